@@ -1,9 +1,10 @@
-/* The program regent-agent: start, loop, end.
+/* Entry point of regent-agent: loads the configuration, enrolls if necessary,
+ * and runs the agent.
  *
- * The end waits for nobody: neither for a program of the operator's that still
- * runs, nor for a thread that a library lost. By then the copy is on the disk
- * and controllers know that this agent leaves; who is slower than the service
- * manager's patience is killed, and that would be told as a failure. */
+ * At exit the process waits neither for running commands nor for leaked
+ * threads. The state is already saved and the controllers have been notified,
+ * and a slow exit would be killed by the service manager and reported as a
+ * failure. */
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -15,14 +16,14 @@ enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
 enum { EXIT_TIMEOUT_S = 1 };
 
 static void
-leave(int number)
+exit_on_alarm(int signal_number)
 {
-	UNUSED(number);
+	UNUSED(signal_number);
 	_exit(STATUS_OK);
 }
 
 static int
-complain(const struct diag *diag, int status)
+print_error(const struct diag *diag, int status)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
@@ -38,9 +39,9 @@ run(const struct agent_config *config)
 	struct diag diag = { 0 };
 
 	if (agent_run(config, &diag) != OK)
-		return complain(&diag, STATUS_FAILED);
+		return print_error(&diag, STATUS_FAILED);
 	/* A thread that nng leaked (see net/sp/client.c) must not block exit(). */
-	IGNORE_RESULT(signal(SIGALRM, leave));
+	IGNORE_RESULT(signal(SIGALRM, exit_on_alarm));
 	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
 	return STATUS_OK;
 }
@@ -51,24 +52,24 @@ main(int argc, char **argv)
 	static struct agent_config config;
 	struct arena *arena = arena_new();
 	enum log_format format;
-	const char *word;
+	const char *subcommand;
 	struct diag diag = { 0 };
 	int status;
 
 	file_open_standard();
-	switch (config_load(&agent_program, argc, argv, arena, &config, &word,
+	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand,
 	    &diag)) {
 	case CONFIG_SHOWN:
 		status = STATUS_OK;
 		goto out;
 	case CONFIG_BAD:
-		status = complain(&diag, STATUS_USAGE);
+		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	case CONFIG_OK:
 		break;
 	}
 	if (agent_config_check(&config, &diag) != OK) {
-		status = complain(&diag, STATUS_USAGE);
+		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	}
 	IGNORE_RESULT(log_format_parse(config.log_format, &format));
@@ -76,7 +77,7 @@ main(int argc, char **argv)
 	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);
 	status = agent_enroll(arena, &config, &diag) == OK ?
 	    run(&config) :
-	    complain(&diag, STATUS_FAILED);
+	    print_error(&diag, STATUS_FAILED);
 out:
 	arena_free(arena);
 	return status;

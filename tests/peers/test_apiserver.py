@@ -132,7 +132,7 @@ def test_a_missing_right_is_named(kube, scaler):
     kube.kubectl("-n", SHOP, "patch", "role", ACCOUNT, "--type", "json", "--patch",
                  '[{"op": "replace", "path": "/rules/1/verbs", "value": ["get"]}]')
     scaler.resize(6)
-    until(lambda: "needs the rule {apiGroups: [apps], resources: "
+    until(lambda: "the RBAC rule {apiGroups: [apps], resources: "
           "[deployments/scale], verbs: [patch]}" in scaler.explain(), 60,
           scaler.explain)
     kube.kubectl("-n", SHOP, "apply", "-f",

@@ -84,14 +84,14 @@ def test_what_scales_in_between_is_seen(make):
         cluster.resize(size)
         cluster.wait(size)
         assert not cluster.server.faults
-    assert "hook failed" not in cluster.agent.text()
+    assert "cannot scale target" not in cluster.agent.text()
 
 
 def test_a_missing_right_is_named(make):
     cluster = make("k3", 4, rules={("get", "deployments"),
                                    ("get", "deployments/scale")})
     cluster.put(replicas=4)
-    rule = ("needs the rule {apiGroups: [apps], resources: "
+    rule = ("the RBAC rule {apiGroups: [apps], resources: "
             "[deployments/scale], verbs: [patch]}")
     until(lambda: rule in cluster.agent.text(), 30, cluster.agent.text)
     cluster.resize(6)
@@ -118,7 +118,7 @@ def test_an_observer_in_vain_is_told_once(make):
     cluster.put(replicas=4)
     until(lambda: cluster.server.asked.count(("get", "deployments", False)) > 3,
           30, "it is tried again")
-    assert cluster.agent.text().count("observer failed") == 1
+    assert cluster.agent.text().count("cannot observe replicas") == 1
     cluster.server.rules = None
-    until(lambda: "it is observed again" in cluster.agent.text(), 30,
+    until(lambda: "observation succeeds again" in cluster.agent.text(), 30,
           cluster.agent.text)

@@ -122,7 +122,7 @@ def test_the_hook_is_told_each_size_once(fleet):
     put_target(fleet, key, min=5, max=9, actuator={"agent": "a4-1"})
     until(lambda: len(told(agent)) > 2, 30, "the third size is set")
     assert told(agent) == [2, 4, 5]
-    assert "another agent has the id" not in agent.text()
+    assert "another agent has the same ID" not in agent.text()
 
 
 def test_what_the_hook_did_is_observed_at_once(fleet):
@@ -144,7 +144,7 @@ def test_of_two_agents_with_one_id_one_runs_the_hook(fleet):
     # A machine was copied: the other folder, the same id.
     copy = fleet.agent("a41-copy", "a41", "--id", "a41-1")
     for agent in (first, copy):
-        until(lambda a=agent: "another agent has the id a41-1" in a.text(),
+        until(lambda a=agent: "another agent has the same ID" in a.text(),
               30, f"{agent.name} knows")
     until(lambda: any(
         row["agent"] == "a41-1" and row["heard"].get("twin")
@@ -459,10 +459,10 @@ def test_a_circuit_with_the_scope_of_an_agent_opens_for_that_one(fleet):
         return sick.circuit("pay")["state"] == "open"
 
     until(opened, 60, "it opens")
-    assert "own calls" in sick.circuit("pay")["reason"]
+    assert "local breaker" in sick.circuit("pay")["reason"]
     own = sick.circuit("pay")["own"]
     assert (own["state"], own["decided_by"]) == ("open", "thresholds")
-    assert own["why"] == "no bundle is here"
+    assert own["why"] == "no bundle is loaded"
     assert well.circuit("pay")["allow"] is True
     row = fleet.ask_json("circuit", "show", circuit_key("c1"))
     assert row["state"] == "closed"

@@ -355,7 +355,7 @@ def test_what_is_too_much_for_an_agent_leaves_the_circuits_answer(tmp_path):
             fleet.ask_json("data", "put", f"big/{i}", "-", stdin=text)
         until(lambda: agent.metric("regent_agent_policy_refused") == 1, 30,
               "it says so")
-        assert "the policy is not asked" in agent.get("/health")[
+        assert "the policy is disabled" in agent.get("/health")[
             "policy"]["why"]
         assert not allows(agent, "batch")
         fleet.ask_json("data", "delete", "big/3")

@@ -67,7 +67,7 @@ def test_a_token_makes_one_agent(fleet, tmp_path):
             "the token was used before")
     refused(start(fleet, "n2", "--join-token", secret), "there is no such token")
     refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
-            "this is no token")
+            "invalid token")
     rows = fleet.ask_json("audit", "list")
     assert {"put_token", "use_token"} <= {row["command"] for row in rows}
     text = json.dumps(rows)

@@ -17,13 +17,13 @@ token_value(const struct managed_target *target, struct arena *arena)
 struct value
 actuator_collect_results(struct actuator *actuator, struct arena *arena)
 {
-	const struct map *sets = &actuator->targets;
-	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	const struct map *targets = &actuator->targets;
+	struct value *list = arena_array(arena, targets->n, sizeof(*list));
 	int64_t now = clock_mono_ns();
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while ((e = map_next(sets, &i)) != NULL) {
+	while ((e = map_next(targets, &i)) != NULL) {
 		struct managed_target *target = e->data;
 
 		if (!target->assigned || target->last_run.result == NULL ||
@@ -76,12 +76,12 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 struct value
 actuator_observations(const struct actuator *actuator, struct arena *arena)
 {
-	const struct map *sets = &actuator->targets;
-	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	const struct map *targets = &actuator->targets;
+	struct value *list = arena_array(arena, targets->n, sizeof(*list));
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while ((e = map_next(sets, &i)) != NULL) {
+	while ((e = map_next(targets, &i)) != NULL) {
 		const struct managed_target *target = e->data;
 
 		if (!target->assigned || !observer_is_fresh(target))
@@ -97,8 +97,10 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 	return value_array(list, n);
 }
 
+/* Returns the managed target with this key, creating it if necessary, or NULL
+ * at the limit. */
 static struct managed_target *
-set_of(struct actuator *actuator, struct str key)
+get_target(struct actuator *actuator, struct str key)
 {
 	struct managed_target *target = map_get(&actuator->targets, key);
 
@@ -106,8 +108,9 @@ set_of(struct actuator *actuator, struct str key)
 		return target;
 	if (actuator->targets.n >= TARGETS_MAX) {
 		if (!actuator->limit_logged)
-			log_error("more than %d targets name this agent: "
-			    STR_FMT " is not set", TARGETS_MAX,
+			log_error("too many targets are assigned to this "
+			    "agent, ignoring one: max=%d target="
+			    STR_FMT, TARGETS_MAX,
 			    STR_ARG(key));
 		actuator->limit_logged = true;
 		return NULL;
@@ -118,9 +121,9 @@ set_of(struct actuator *actuator, struct str key)
 	return target;
 }
 
-/* Does the row name this agent as its actuator, or as the holder? */
+/* Returns true if the row names this agent as actuator or lease holder. */
 static bool
-is_ours(const struct actuator *actuator, const struct row_target *row)
+is_assigned(const struct actuator *actuator, const struct row_target *row)
 {
 	return str_eq_c(value_defined(row->spec.actuator.labels) ?
 		row->lease.agent :
@@ -128,10 +131,11 @@ is_ours(const struct actuator *actuator, const struct row_target *row)
 	    actuator->runtime->config->id);
 }
 
-/* Drops the targets that name us no more; a run ends first, so that none begins
- * beside it when the target comes back. */
+/* Removes the targets that are no longer assigned. One with a scale run in
+ * progress stays until the run ends, so that a reassignment cannot start a
+ * second run beside it. */
 static void
-drop_unwanted(struct actuator *actuator)
+drop_unassigned(struct actuator *actuator)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -146,12 +150,12 @@ drop_unwanted(struct actuator *actuator)
 	}
 }
 
-/* Takes over what the row says of leases. Others may have set the target under
- * other tokens. */
+/* Copies the row's lease. After a token change, another holder may have scaled
+ * the target. */
 static void
-set_lease(struct managed_target *target, const struct row_target *row)
+update_lease(struct managed_target *target, const struct row_target *row)
 {
-	struct replica_decision done = {
+	struct replica_decision applied = {
 		.timeline = state_cache_timeline(target->actuator->cache),
 		.revision = row->done.revision,
 		.desired = row->done.desired,
@@ -167,7 +171,7 @@ set_lease(struct managed_target *target, const struct row_target *row)
 		target->dirty = true;
 		target->applied_here = false;
 	}
-	target->applied_by_any = done;
+	target->applied_by_any = applied;
 }
 
 bool
@@ -180,15 +184,15 @@ actuator_can_scale(const struct actuator *actuator)
 struct value
 actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 {
-	const struct map *sets = &actuator->targets;
-	struct value *list = arena_array(arena, sets->n, sizeof(*list));
+	const struct map *targets = &actuator->targets;
+	struct value *list = arena_array(arena, targets->n, sizeof(*list));
 	uint64_t timeline = state_cache_timeline(actuator->cache);
 	struct map_entry *e;
 	size_t i = 0, n = 0, held = 0;
 
-	while ((e = map_next(sets, &i)) != NULL) {
+	while ((e = map_next(targets, &i)) != NULL) {
 		const struct managed_target *target = e->data;
-		bool now = target->applied.timeline == timeline;
+		bool same_timeline = target->applied.timeline == timeline;
 
 		if (!target->assigned || !target->leased)
 			continue;
@@ -197,9 +201,9 @@ actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 		    WIRE_FIELDS(claim, .key = value_string_c(target->key),
 			.token = wire_u64(arena, target->token),
 			.revision = wire_u64(arena,
-			    now ? target->applied.revision : 0),
+			    same_timeline ? target->applied.revision : 0),
 			.desired = wire_u64(arena, target->applied.desired),
-			.lost = now && !target->applied_here &&
+			.lost = same_timeline && !target->applied_here &&
 				reconciler_has_drifted(target) ?
 			    value_bool(true) :
 			    VALUE_UNDEF));
@@ -211,7 +215,7 @@ actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 
 void
 actuator_confirm_leases(struct actuator *actuator, struct value leases,
-    int64_t asked_ns)
+    int64_t requested_ns)
 {
 	for (uint32_t i = 0; leases.tag == VALUE_ARRAY && i < leases.len; i++) {
 		struct wire_held held;
@@ -223,22 +227,22 @@ actuator_confirm_leases(struct actuator *actuator, struct value leases,
 		    target->token != held.token)
 			continue;
 		target->lease_until_ns = MAX(target->lease_until_ns,
-		    asked_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS);
+		    requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS);
 		reconciler_run(target);
 	}
 }
 
-/* Of `target set`, which may ask for the number that stands. */
+/* Returns the revision of a `target set` override, or 0. */
 static uint64_t
-asked_revision(const struct row_target *row)
+override_revision(const struct row_target *row)
 {
 	return row->hold.kind == ROW_AT_SIZE ? row->changed.revision : 0;
 }
 
 static bool
-is_unsaid(const struct row_target *row)
+is_size_unset(const struct row_target *row)
 {
-	/* 0 may be said, too. */
+	/* An explicit size may be 0, so unset is UINT64_MAX. */
 	return !row->decided.known && !row->hold.known &&
 	    row->spec.replicas == UINT64_MAX;
 }
@@ -254,15 +258,15 @@ actuator_refresh(struct actuator *actuator)
 	for (i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
 		((struct managed_target *)e->data)->assigned = false;
 	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
-		struct managed_target *target = is_ours(actuator, row) ?
-		    set_of(actuator, key) : NULL;
+		struct managed_target *target = is_assigned(actuator, row) ?
+		    get_target(actuator, key) : NULL;
 
 		if (target == NULL)
 			continue;
 		target->assigned = true;
 		target->enforce = row->spec.mode != ROW_OBSERVE;
-		target->size_unset = is_unsaid(row);
-		target->override_revision = asked_revision(row);
+		target->size_unset = is_size_unset(row);
+		target->override_revision = override_revision(row);
 		if (actuator->kube != NULL && target->enforce &&
 		    !target->access_checked) {
 			target->access_checked = true;
@@ -276,10 +280,10 @@ actuator_refresh(struct actuator *actuator)
 			.revision = row->revision,
 			.desired = row->desired,
 		};
-		set_lease(target, row);
+		update_lease(target, row);
 		reconciler_run(target);
 	}
-	drop_unwanted(actuator);
+	drop_unassigned(actuator);
 }
 
 enum err

@@ -29,8 +29,9 @@ target_ready_value(const struct managed_target *target, struct arena *arena)
 	    wire_u64(arena, target->ready) : VALUE_UNDEF;
 }
 
+/* Appends the JSON document that a command receives on standard input. */
 static void
-hook_input(const struct managed_target *target, struct buf *out)
+encode_input(const struct managed_target *target, struct buf *out)
 {
 	struct actuator *actuator = target->actuator;
 	struct arena *arena = arena_new();
@@ -40,7 +41,7 @@ hook_input(const struct managed_target *target, struct buf *out)
 	    MIN(row->reason.len, (size_t)REASON_MAX));
 	char time[RFC3339_MAX];
 
-	reason.len = utf8_invalid_at(reason); /* a rune may be cut */
+	reason.len = utf8_invalid_at(reason); /* Truncation may have split a UTF-8 sequence. */
 
 	clock_format_rfc3339(clock_wall_ns(), time);
 	value_to_json(wire_object(arena, WIRE_FIELDS(scale,
@@ -60,8 +61,8 @@ hook_input(const struct managed_target *target, struct buf *out)
 	arena_free(arena);
 }
 
-/* DIRECTORY/REGION/NAMESPACE/KIND/NAME.json; false for a key that would leave
- * the directory. */
+/* Appends DIRECTORY/REGION/NAMESPACE/KIND/NAME.json. Returns false if the key
+ * would escape the directory. */
 static bool
 file_path(const struct managed_target *target, struct buf *path)
 {
@@ -78,14 +79,15 @@ backend_write_file(struct managed_target *target, struct diag *diag)
 	char *slash;
 	enum err e = OK;
 
-	hook_input(target, &text);
+	encode_input(target, &text);
 	if (file_path(target, &path)) {
 		slash = strrchr(buf_cstr(&path), '/');
 		*slash = '\0';
 		e = file_make_dirs(path.data, diag);
 		*slash = '/';
 	} else {
-		e = err_set(diag, ERR_INVAL, "its key is no name for a file");
+		e = err_set(diag, ERR_INVAL, "the target's key is not a valid "
+		    "file name");
 	}
 	if (e == OK)
 		e = file_write_atomic(path.data, text.data, text.len, diag);
@@ -94,36 +96,38 @@ backend_write_file(struct managed_target *target, struct diag *diag)
 	return e;
 }
 
-/* How long the hook may take: as the target says, and while the lease holds, on
- * which the leader counts. */
+/* Returns the timeout of a scale run. It honors the target's spec, and ends
+ * within the lease, on which the leader relies for fencing. */
 static uint64_t
-hook_limit_ms(const struct managed_target *target)
+scale_timeout_ms(const struct managed_target *target)
 {
 	uint64_t ms = target->actuator->runtime->config->hook_ms;
-	uint64_t said_ms = state_cache_target(target->actuator->cache,
+	uint64_t spec_ms = state_cache_target(target->actuator->cache,
 	    str_from_c(target->key))
 			       ->spec.hook_ms;
 
-	if (said_ms != 0)
-		ms = MIN(ms, said_ms);
+	if (spec_ms != 0)
+		ms = MIN(ms, spec_ms);
 	return target->leased ? MIN(ms, target->hold_ms - MIN(target->hold_ms,
 	    (uint64_t)WIRE_LEASE_GIVE_UP_MS)) : ms;
 }
 
 enum err
-backend_start(struct managed_target *target, bool sets, int64_t until_ns,
-    hook_fn *fn, struct hook **ret, struct diag *diag)
+backend_start(struct managed_target *target, bool scale, int64_t until_ns,
+    hook_fn *on_done, struct hook **ret, struct diag *diag)
 {
-	const struct agent_config *said = target->actuator->runtime->config;
+	const struct agent_config *agent_config = target->actuator->runtime->config;
 	struct kube_client *kube = target->actuator->kube;
-	unsigned ms = (unsigned)(sets ? hook_limit_ms(target) : said->hook_ms);
+	unsigned ms = (unsigned)(scale ? scale_timeout_ms(target) :
+					 agent_config->hook_ms);
 	struct hook_config config = {
-		.argv = (char *const *)(uintptr_t)(sets ? said->on_scale.items :
-		    said->observe.items),
+		.argv = (char *const *)(uintptr_t)(scale ?
+			agent_config->on_scale.items :
+			agent_config->observe.items),
 		.timeout_ms = ms,
 		.until_ns = until_ns,
-		.mute = sets,
-		.fn = fn,
+		.discard_output = scale,
+		.fn = on_done,
 		.owner = target,
 	};
 	struct buf input = { 0 };
@@ -131,18 +135,18 @@ backend_start(struct managed_target *target, bool sets, int64_t until_ns,
 
 	if (kube != NULL) {
 		struct kube_run run = {
-			.job = sets ? WORKLOAD_SET : WORKLOAD_OBSERVE,
+			.job = scale ? WORKLOAD_SET : WORKLOAD_OBSERVE,
 			.key = target->key,
 			.desired = target->latest.desired,
 			.until_ns = until_ns,
 			.timeout_ms = ms,
-			.fn = fn,
+			.fn = on_done,
 			.owner = target,
 		};
 
 		return kube_client_start(kube, &run, diag);
 	}
-	hook_input(target, &input);
+	encode_input(target, &input);
 	config.input = buf_str(&input);
 	e = hook_run(target->actuator->runtime->loop, &config, ret, diag);
 	buf_fini(&input);

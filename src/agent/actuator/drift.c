@@ -1,3 +1,5 @@
+/* Detects drift between a target's observed and desired replica counts, and
+ * computes the exponential backoff for corrections and retries. */
 #include "agent/actuator/drift.h"
 
 int64_t
@@ -8,44 +10,45 @@ drift_backoff_ms(unsigned runs)
 }
 
 void
-drift_reset(struct drift *level, bool settled, int64_t now_ns)
+drift_reset(struct drift *drift, bool converged, int64_t now_ns)
 {
-	level->min_distance = UINT64_MAX;
-	level->since_ns = now_ns;
-	level->converged = settled;
+	drift->min_distance = UINT64_MAX;
+	drift->since_ns = now_ns;
+	drift->converged = converged;
 }
 
 bool
-drift_observe(struct drift *level, uint64_t observed, uint64_t wanted,
+drift_observe(struct drift *drift, uint64_t observed, uint64_t desired,
     int64_t progress_s, int64_t now_ns)
 {
-	uint64_t away = observed > wanted ? observed - wanted :
-	    wanted - observed;
-	bool first = away == 0 && !level->converged;
+	uint64_t distance = observed > desired ? observed - desired :
+	    desired - observed;
+	bool first = distance == 0 && !drift->converged;
 
-	/* It moved away just now, or came nearer. */
-	if (level->min_distance == 0 ? away != 0 : away < level->min_distance) {
-		level->min_distance = away;
-		level->since_ns = now_ns;
+	/* The target has just drifted, or has come closer. */
+	if (drift->min_distance == 0 ? distance != 0 :
+				       distance < drift->min_distance) {
+		drift->min_distance = distance;
+		drift->since_ns = now_ns;
 	}
-	if (away != 0)
+	if (distance != 0)
 		return false;
-	level->converged = true;
-	if (now_ns - level->since_ns >= progress_s * NS_PER_S)
-		level->corrections = 0; /* nobody fights for another number */
+	drift->converged = true;
+	if (now_ns - drift->since_ns >= progress_s * NS_PER_S)
+		drift->corrections = 0; /* The count is stable, so no other scaler competes. */
 	return first;
 }
 
 bool
-drift_needs_correction(const struct drift *level, int64_t progress_s,
+drift_needs_correction(const struct drift *drift, int64_t progress_s,
     int64_t now_ns)
 {
-	int64_t wait_ns = NS_PER_S * (level->converged ?
+	int64_t wait_ns = NS_PER_S * (drift->converged ?
 	    MIN(progress_s, (int64_t)DRIFT_GRACE_S) : progress_s);
 
-	if (level->min_distance == 0 || level->min_distance == UINT64_MAX)
+	if (drift->min_distance == 0 || drift->min_distance == UINT64_MAX)
 		return false;
-	if (level->corrections != 0)
-		wait_ns += drift_backoff_ms(level->corrections - 1) * NS_PER_MS;
-	return now_ns - level->since_ns >= wait_ns;
+	if (drift->corrections != 0)
+		wait_ns += drift_backoff_ms(drift->corrections - 1) * NS_PER_MS;
+	return now_ns - drift->since_ns >= wait_ns;
 }

@@ -1,37 +1,39 @@
-/* Whether a target stands at what was done, or something else moved it.
+/* Drift detection: decides when a target that differs from its applied replica
+ * count must be scaled again.
  *
- * A size is a level, not an edge: what a deploy, a person or a crash changed is
- * put back. Whoever is still on the way gets `progress_s` for each step towards
- * the number. Who was there and then moved away is not on any way: that is put
- * back after LEVEL_AWAY_S, or `progress_s` where that is less. Runs that made
- * nothing better come later and later, as those that failed do.
+ * Reconciliation is level-triggered, so a change by a deployment, an operator
+ * or a crash is reverted. A target that is still converging gets `progress_s`
+ * for each step toward the desired count. A target that had converged and then
+ * drifted is corrected after DRIFT_GRACE_S, or `progress_s` if that is shorter.
+ * Corrections that do not help back off exponentially.
  *
- * Pure: time comes in as nanoseconds of any clock that does not go back. */
+ * The functions do no I/O. Times are nanoseconds of any monotonic clock. */
 #pragma once
 
 #include "base/base.h"
 
 enum {
-	DRIFT_GRACE_S = 15, /* longer than a replica that is exchanged is gone */
+	DRIFT_GRACE_S = 15, /* Longer than the replacement of one replica takes. */
 	DRIFT_BACKOFF_MIN_MS = 1000,
-	DRIFT_BACKOFF_DOUBLINGS = 6, /* then a minute */
+	DRIFT_BACKOFF_DOUBLINGS = 6,
 	DRIFT_BACKOFF_MAX_MS = 60000,
 };
 
-struct drift { /* since the hook ran last */
-	uint64_t min_distance; /* to the number, so far */
-	int64_t since_ns; /* it has been so near, or there, without a break */
-	bool converged; /* it was there */
-	unsigned corrections; /* runs that were due for this number */
+struct drift { /* State since the last scale run. */
+	uint64_t min_distance; /* Closest approach to the desired count. */
+	int64_t since_ns; /* When `min_distance` last changed. */
+	bool converged; /* The desired count has been reached. */
+	unsigned corrections; /* Corrections since the count was last stable. */
 };
 
-/* The hook ended well, or `settled`: somebody else's did long ago. */
-void drift_reset(struct drift *level, bool settled, int64_t now_ns);
-/* So many are there. True where it is there for the first time. */
-bool drift_observe(struct drift *level, uint64_t observed, uint64_t wanted,
+/* Restarts tracking after a successful run. Pass `converged` if the run is old
+ * or was another agent's. */
+void drift_reset(struct drift *drift, bool converged, int64_t now_ns);
+/* Records an observed count. Returns true when it first equals `desired`. */
+bool drift_observe(struct drift *drift, uint64_t observed, uint64_t desired,
     int64_t progress_s, int64_t now_ns);
-/* Must the hook run again? */
-bool drift_needs_correction(const struct drift *level, int64_t progress_s,
+/* Returns true if the target must be scaled again. */
+bool drift_needs_correction(const struct drift *drift, int64_t progress_s,
     int64_t now_ns);
-/* The time to wait after so many runs in vain. */
+/* Returns the backoff in milliseconds after `runs` unsuccessful runs. */
 int64_t drift_backoff_ms(unsigned runs);

@@ -1,13 +1,12 @@
-/* One run of an operator's program.
+/* Subprocess execution with libuv for the actuator's external commands.
  *
- * Its standard input is a sealed file in memory, complete before the process
- * is made: a pipe would be empty, or end half-way, where this process dies
- * between making the other one and writing.
+ * Standard input is a sealed memfd that is complete before the fork. A pipe
+ * would be empty or truncated if the agent died between the fork and the write.
  *
- * A run ends when the process has exited and both of its pipes are at their
- * end, or HOOK_LINGER_MS after its exit: a grandchild that inherited a pipe
- * must not hold the run open. The callback comes after all handles are
- * closed, so that the owner may free everything in it. */
+ * A run ends when the process has exited and both pipes have reached EOF, or
+ * HOOK_LINGER_MS after the exit, so that a grandchild that inherited a pipe
+ * cannot keep it open. The callback runs after all handles are closed, so the
+ * owner may free everything in it. */
 #include "agent/actuator/exec_hook.h"
 #include "agent/actuator/actuator.h"
 
@@ -33,10 +32,10 @@ struct hook {
 	uv_process_t process;
 	uv_pipe_t out, errors;
 	uv_timer_t timer;
-	int late; /* an eventfd: the new process found its time over */
-	unsigned handles; /* not yet closed */
-	bool exited, timed_out, too_much, finishing, mute;
-	unsigned open_pipes; /* of out and errors */
+	int deadline_fd; /* An eventfd that the child signals if it missed its deadline. */
+	unsigned handles; /* Handles that are not closed yet. */
+	bool exited, timed_out, output_exceeded, finishing, discard_output;
+	unsigned open_pipes; /* Output pipes that have not reached EOF. */
 	int status, signal;
 	struct buf output, tail;
 	char chunk[HOOK_CHUNK];
@@ -47,16 +46,16 @@ hook_release(struct hook *hook)
 {
 	buf_fini(&hook->output);
 	buf_fini(&hook->tail);
-	IGNORE_RESULT(close(hook->late));
+	IGNORE_RESULT(close(hook->deadline_fd));
 	mem_free(hook);
 }
 
 static bool
-is_late(const struct hook *hook)
+missed_deadline(const struct hook *hook)
 {
 	eventfd_t n;
 
-	return eventfd_read(hook->late, &n) == 0;
+	return eventfd_read(hook->deadline_fd, &n) == 0;
 }
 
 static void
@@ -69,11 +68,11 @@ hook_report(struct hook *hook)
 		.errors = buf_str(&hook->tail),
 	};
 
-	if (is_late(hook))
+	if (missed_deadline(hook))
 		result.e = ERR_CANCELLED;
 	else if (hook->timed_out)
 		result.e = ERR_TIMEOUT;
-	else if (hook->too_much)
+	else if (hook->output_exceeded)
 		result.e = ERR_LIMIT;
 	else if (hook->signal != 0)
 		result.e = ERR_IO;
@@ -126,7 +125,7 @@ hook_timed_out(uv_timer_t *timer)
 	struct hook *hook = timer->data;
 
 	if (hook->exited) {
-		hook_finish(hook); /* only a lingering pipe was waited for */
+		hook_finish(hook); /* The process has exited, and only a pipe is still open. */
 		return;
 	}
 	hook->timed_out = true;
@@ -157,17 +156,17 @@ hook_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 	*buf = uv_buf_init(hook->chunk, HOOK_CHUNK);
 }
 
-/* Keeps the last HOOK_ERRORS_MAX bytes. */
+/* Appends to the captured standard error, keeping the last HOOK_ERRORS_MAX bytes. */
 static void
 hook_keep_tail(struct hook *hook, const char *p, size_t len)
 {
-	size_t over;
+	size_t excess;
 
 	buf_add(&hook->tail, p, len);
 	if (hook->tail.len <= HOOK_ERRORS_MAX)
 		return;
-	over = hook->tail.len - HOOK_ERRORS_MAX;
-	memmove(hook->tail.data, hook->tail.data + over, HOOK_ERRORS_MAX);
+	excess = hook->tail.len - HOOK_ERRORS_MAX;
+	memmove(hook->tail.data, hook->tail.data + excess, HOOK_ERRORS_MAX);
 	hook->tail.len = HOOK_ERRORS_MAX;
 }
 
@@ -184,12 +183,12 @@ hook_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	}
 	if (stream == (uv_stream_t *)&hook->errors) {
 		hook_keep_tail(hook, buf->base, (size_t)n);
-	} else if (hook->mute) {
+	} else if (hook->discard_output) {
 		return;
 	} else if (hook->output.len + (size_t)n <= HOOK_OUTPUT_MAX) {
 		buf_add(&hook->output, buf->base, (size_t)n);
-	} else if (!hook->too_much) {
-		hook->too_much = true;
+	} else if (!hook->output_exceeded) {
+		hook->output_exceeded = true;
 		hook_kill(hook);
 	}
 }
@@ -202,31 +201,31 @@ hook_init_handles(struct hook *hook, uv_loop_t *loop)
 	MUST(uv_timer_init(loop, &hook->timer) == 0);
 	hook->out.data = hook->errors.data = hook;
 	hook->timer.data = hook->process.data = hook;
-	hook->handles = 4; /* the three, and the process */
+	hook->handles = 4; /* Two pipes, the timer and the process. */
 }
 
-/* -- the last look at the clock ------------------------------------------- */
+/* -- Deadline check between fork and exec ----------------------------------- */
 
-/* What the next fork of this thread is for; libuv has no hook between fork and
- * exec, so it is the C library that calls hook_in_child. */
+/* Parameters for this thread's next fork. libuv has no callback between fork
+ * and exec, so check_deadline_in_child() runs as a pthread_atfork() handler. */
 static _Thread_local struct {
 	int64_t until_ns;
-	int late;
+	int deadline_fd;
 } spawning;
 
 static void
-hook_in_child(void)
+check_deadline_in_child(void)
 {
 	if (spawning.until_ns == 0 || clock_boot_ns() < spawning.until_ns)
 		return;
-	IGNORE_RESULT(eventfd_write(spawning.late, 1));
+	IGNORE_RESULT(eventfd_write(spawning.deadline_fd, 1));
 	_exit(EXIT_FAILURE);
 }
 
 static void
-hook_prepare(void)
+register_fork_handler(void)
 {
-	MUST(pthread_atfork(NULL, NULL, hook_in_child) == 0);
+	MUST(pthread_atfork(NULL, NULL, check_deadline_in_child) == 0);
 }
 
 static int
@@ -236,9 +235,9 @@ spawn_until(struct hook *hook, uv_loop_t *loop,
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	int rv;
 
-	MUST(pthread_once(&once, hook_prepare) == 0);
+	MUST(pthread_once(&once, register_fork_handler) == 0);
 	spawning.until_ns = until_ns;
-	spawning.late = hook->late;
+	spawning.deadline_fd = hook->deadline_fd;
 	rv = uv_spawn(loop, &hook->process, options);
 	spawning.until_ns = 0;
 	return rv;
@@ -251,12 +250,12 @@ hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 
 	if (result->e == ERR_TIMEOUT)
 		n = snprintf(text, HOOK_TEXT_MAX,
-		    "it took too long and was killed");
+		    "timed out and was killed");
 	else if (result->e == ERR_LIMIT)
-		n = snprintf(text, HOOK_TEXT_MAX, "it printed more than %d "
-		    "bytes and was killed", HOOK_OUTPUT_MAX);
+		n = snprintf(text, HOOK_TEXT_MAX, "printed more than %d bytes "
+		    "and was killed", HOOK_OUTPUT_MAX);
 	else if (result->e == ERR_DENIED)
-		n = snprintf(text, HOOK_TEXT_MAX, "Kubernetes did not do it");
+		n = snprintf(text, HOOK_TEXT_MAX, "Kubernetes request failed");
 	else if (result->signal != 0)
 		n = snprintf(text, HOOK_TEXT_MAX, "killed by signal %d",
 		    result->signal);
@@ -272,31 +271,32 @@ hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *r
     struct diag *diag)
 {
 	static const struct wire_spec fields[] = { WIRE_COUNTED(WIRE_SPEC) };
-	struct wire_counted printed;
+	struct wire_counted counts;
 	struct value v;
 	enum err e = value_from_json(arena, output, NULL, &v, diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)
-		e = err_set(diag, ERR_INVAL, "it is %s", value_type_name(v));
+		e = err_set(diag, ERR_INVAL, "expected an object, got %s",
+		    value_type_name(v));
 	if (e == OK)
 		e = wire_check_types(v, fields, ARRAY_LEN(fields), "output",
 		    diag);
 	if (e != OK)
 		return e;
-	wire_counted_read(v, &printed);
-	if (printed.replicas > ACTUATOR_REPLICAS_MAX || (printed.ready !=
-	    ACTUATOR_READY_UNKNOWN && printed.ready > ACTUATOR_REPLICAS_MAX))
-		return err_set(diag, ERR_INVAL, "a number is above %d",
+	wire_counted_read(v, &counts);
+	if (counts.replicas > ACTUATOR_REPLICAS_MAX || (counts.ready !=
+	    ACTUATOR_READY_UNKNOWN && counts.ready > ACTUATOR_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL, "a replica count exceeds %d",
 		    ACTUATOR_REPLICAS_MAX);
-	*ret = printed;
+	*ret = counts;
 	return OK;
 }
 
-/* -- start ---------------------------------------------------------------- */
+/* -- Spawning --------------------------------------------------------------- */
 
-/* A file in memory that can be read only, from its begin. */
+/* Creates a read-only in-memory file that holds `input`. */
 static enum err
-input_make(struct str input, int *ret_fd, struct diag *diag)
+create_input_file(struct str input, int *ret_fd, struct diag *diag)
 {
 	int fd = memfd_create("hook-input", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
@@ -308,7 +308,7 @@ input_make(struct str input, int *ret_fd, struct diag *diag)
 	}
 	if (fd >= 0)
 		IGNORE_RESULT(close(fd));
-	return err_errno(diag, "a hook's standard input");
+	return err_errno(diag, "memfd for a command's standard input");
 }
 
 static int
@@ -329,7 +329,7 @@ hook_spawn(struct hook *hook, uv_loop_t *loop, const struct hook_config *config,
 		.exit_cb = hook_exited,
 		.stdio = stdio,
 		.stdio_count = 3,
-		.flags = UV_PROCESS_DETACHED, /* a process group of its own */
+		.flags = UV_PROCESS_DETACHED, /* Start a new process group. */
 	};
 
 	return spawn_until(hook, loop, &options, config->until_ns);
@@ -340,30 +340,32 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
     struct diag *diag)
 {
 	struct hook *hook;
-	int rv, input, late;
+	int rv, input, deadline_fd;
 	enum err e;
 
 	if (config->input.len > HOOK_INPUT_MAX)
-		return err_set(diag, ERR_LIMIT, "%zu bytes are too many for a "
-		    "hook, %d are allowed", config->input.len, HOOK_INPUT_MAX);
-	late = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	if (late < 0)
-		return err_errno(diag, "a hook's event");
-	e = input_make(config->input, &input, diag);
+		return err_set(diag, ERR_LIMIT,
+		    "the command's input has %zu "
+		    "bytes, but the limit is %d",
+		    config->input.len, HOOK_INPUT_MAX);
+	deadline_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (deadline_fd < 0)
+		return err_errno(diag, "eventfd for a command");
+	e = create_input_file(config->input, &input, diag);
 	if (e != OK) {
-		IGNORE_RESULT(close(late));
+		IGNORE_RESULT(close(deadline_fd));
 		return e;
 	}
 	hook = mem_zalloc(sizeof(*hook));
 	hook->fn = config->fn;
 	hook->owner = config->owner;
-	hook->late = late;
-	hook->mute = config->mute;
+	hook->deadline_fd = deadline_fd;
+	hook->discard_output = config->discard_output;
 	hook_init_handles(hook, loop);
 	rv = hook_spawn(hook, loop, config, input);
 	IGNORE_RESULT(close(input));
 	if (rv != 0) {
-		hook->fn = NULL; /* the error is told here, not there */
+		hook->fn = NULL; /* Return the error instead of running the callback. */
 		hook_finish(hook);
 		return err_set(diag, ERR_IO, "cannot start %s: %s",
 		    config->argv[0], uv_strerror(rv));

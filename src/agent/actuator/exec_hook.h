@@ -1,5 +1,6 @@
-/* Runs an operator's program: the hook that sets a target's size, and the one
- * that observes it. No shell; bounded in time and in what it may print. */
+/* Runs an external command (a hook) such as scale-command or observe-command as
+ * a subprocess, without a shell and with limits on time and output. Call on the
+ * event loop thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,52 +9,60 @@
 #include "api/wire/wire.h"
 
 enum {
-	HOOK_TIMEOUT_MS = 30000, /* default: then it is killed */
-	HOOK_INPUT_MAX = 1 << 20, /* bytes for its standard input */
-	HOOK_OUTPUT_MAX = 1 << 16, /* bytes kept of its standard output */
-	HOOK_ERRORS_MAX = 4096, /* the last bytes of standard error are kept */
+	HOOK_TIMEOUT_MS = 30000, /* Default time after which the command is killed. */
+	HOOK_INPUT_MAX = 1 << 20, /* Bytes of standard input. */
+	HOOK_OUTPUT_MAX = 1 << 16, /* Bytes of standard output. */
+	HOOK_ERRORS_MAX = 4096, /* Bytes kept from the end of standard error. */
 };
 
-struct hook; /* one run */
+struct hook; /* One run of a command. */
 
 struct hook_result {
-	enum err e; /* OK, ERR_TIMEOUT, ERR_IO (not started, killed),
-		     * ERR_REFUSED (exit status not 0), ERR_LIMIT (output),
-		     * ERR_CANCELLED (`until_ns` had passed: nothing ran),
-		     * ERR_DENIED (Kubernetes did not do it: kube.h) */
-	int status; /* exit status, or -1 */
-	int signal; /* that ended it, or 0 */
-	struct str output; /* standard output */
-	struct str errors; /* the end of standard error */
+	/* OK, or one of:
+	 * - ERR_TIMEOUT: the command timed out;
+	 * - ERR_IO: it did not start, or was killed by a signal;
+	 * - ERR_REFUSED: its exit status was not 0;
+	 * - ERR_LIMIT: it printed too much;
+	 * - ERR_CANCELLED: `until_ns` had passed, so nothing ran;
+	 * - ERR_DENIED: a Kubernetes request failed. */
+	enum err e;
+	int status; /* Exit status, or -1. */
+	int signal; /* The terminating signal, or 0. */
+	struct str output; /* Standard output. */
+	struct str errors; /* The end of standard error. */
 };
 enum { HOOK_TEXT_MAX = 128 };
-/* How it ended, for people: "exit status 7". */
+/* Describes how a run ended, such as "exit status 7", and returns `text`. */
 const char *hook_result_text(const struct hook_result *result,
     char text[HOOK_TEXT_MAX]);
-/* What an observer printed. */
+/* Parses an observer's output, {"replicas": N} with an optional "ready". Fails
+ * for invalid JSON, wrong types, or a count above ACTUATOR_REPLICAS_MAX. */
 MUST_CHECK enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
 
-/* Called once, on the loop. The result's bytes live until it returns. */
+/* Receives the result of a run, exactly once. Its strings are valid during the call. */
 typedef void hook_fn(void *owner, const struct hook_result *result);
 
 struct hook_config {
-	char *const *argv; /* argv[0] is looked up in PATH; ends with NULL */
-	struct str input; /* its standard input: there as a whole before it
-			   * starts, whatever happens to this process */
-	int64_t until_ns; /* clock_boot_ns; 0 = none. Looked at in the new
-			   * process, right before it becomes the program */
-	unsigned timeout_ms; /* 0 = HOOK_TIMEOUT_MS */
-	bool mute; /* nobody reads its standard output: there may be any amount.
-		    * Else more than HOOK_OUTPUT_MAX ends it */
+	char *const *argv; /* NULL-terminated; argv[0] is looked up in PATH. */
+	/* Standard input. It is complete before the command starts, even if the
+	 * agent dies. */
+	struct str input;
+	/* Start deadline (clock_boot_ns), or 0. The child checks it just before
+	 * exec. */
+	int64_t until_ns;
+	unsigned timeout_ms; /* 0 selects HOOK_TIMEOUT_MS. */
+	/* Discard standard output. Otherwise more than HOOK_OUTPUT_MAX bytes
+	 * kill the command. */
+	bool discard_output;
 	hook_fn *fn;
 	void *owner;
 };
 
-/* Starts one run in a process group of its own. `*ret` may be handed to
- * hook_kill until the callback has run. ERR_IO when it cannot be started: then
- * no callback comes. */
+/* Starts a command in its own process group. `*ret` is valid until the callback
+ * has run. Returns ERR_IO if the command cannot start and ERR_LIMIT if the
+ * input is too large; the callback does not run after an error. */
 MUST_CHECK enum err hook_run(uv_loop_t *loop, const struct hook_config *config,
     struct hook **ret, struct diag *diag);
-/* Kills its process group; the callback still comes. */
+/* Sends SIGKILL to the command's process group. The callback still runs. */
 void hook_kill(struct hook *hook);

@@ -1,7 +1,8 @@
-/* Asks the API server what workload.c says, one request after the other.
+/* HTTP transport to the Kubernetes API server. It sends the requests that
+ * kubernetes_scale.c builds, one at a time per run.
  *
- * The token is read for each request: it is exchanged long before it ends, and a
- * file in memory costs nothing beside a request. */
+ * The service account token is read for each request, because it is rotated and
+ * the read is cheap compared with the request. */
 #include "agent/actuator/kubernetes_client.h"
 
 #include <inttypes.h>
@@ -11,68 +12,64 @@
 
 struct kube_client {
 	struct http_client *client;
-	struct buf url; /* without a path */
-	const char *token_file, *ca_file; /* the latter NULL = the system's */
-	struct asked *asked; /* under way */
+	struct buf url; /* Base URL without a path. */
+	const char *token_file, *ca_file; /* A NULL `ca_file` selects the system's CAs. */
+	struct operation *operations; /* List of the runs in progress. */
 };
 
-struct asked { /* one run */
+struct operation { /* One run in progress. */
 	struct kube_client *kube;
-	struct asked *prev, *next;
+	struct operation *prev, *next;
 	struct kube_run run;
 	char *key;
 	struct workload workload;
 	struct http_call *call;
-	int64_t end_ns; /* clock_mono_ns */
+	int64_t end_ns; /* Monotonic timeout of the whole run. */
 };
 
-/* -- the life of a run ----------------------------------------------------- */
-
 static void
-asked_free(struct asked *asked)
+operation_free(struct operation *op)
 {
-	mem_free(asked->key);
-	mem_free(asked);
+	mem_free(op->key);
+	mem_free(op);
 }
 
 static void
-asked_end(struct asked *asked, enum err e, const char *why)
+operation_finish(struct operation *op, enum err e, const char *error)
 {
 	struct hook_result result = { .e = e, .status = e == OK ? 0 : -1,
-		.errors = str_from_c(why) };
+		.errors = str_from_c(error) };
 	struct buf output = { 0 };
 
-	if (asked->next != NULL)
-		asked->next->prev = asked->prev;
-	if (asked->prev != NULL)
-		asked->prev->next = asked->next;
+	if (op->next != NULL)
+		op->next->prev = op->prev;
+	if (op->prev != NULL)
+		op->prev->next = op->next;
 	else
-		asked->kube->asked = asked->next;
-	if (e == OK && asked->run.job == WORKLOAD_OBSERVE)
+		op->kube->operations = op->next;
+	if (e == OK && op->run.job == WORKLOAD_OBSERVE)
 		buf_printf(&output, "{\"replicas\":%" PRIu64 ",\"ready\":%"
-		    PRIu64 "}", asked->workload.replicas, asked->workload.ready);
+		    PRIu64 "}", op->workload.replicas, op->workload.ready);
 	result.output = buf_str(&output);
-	asked->run.fn(asked->run.owner, &result);
+	op->run.fn(op->run.owner, &result);
 	buf_fini(&output);
-	asked_free(asked);
+	operation_free(op);
 }
-
-/* -- one request ----------------------------------------------------------- */
 
 static void on_reply(void *owner, const struct http_reply *reply);
 
 static enum err
-asked_send(struct asked *asked, struct diag *diag)
+operation_send(struct operation *op, struct diag *diag)
 {
-	const struct kube_client *kube = asked->kube;
+	const struct kube_client *kube = op->kube;
 	struct buf url = { 0 }, patch = { 0 }, token = { 0 };
-	int64_t left_ms = (asked->end_ns - clock_mono_ns()) / NS_PER_MS;
-	struct http_ask ask = {
+	int64_t left_ms = (op->end_ns - clock_mono_ns()) / NS_PER_MS;
+	struct http_ask request = {
 		.reply_max = WORKLOAD_REPLY_MAX,
 		.timeout_ms = (unsigned)MAX(left_ms, 1),
 		.ca_file = kube->ca_file,
 		.fn = on_reply,
-		.owner = asked,
+		.owner = op,
 	};
 	const char *headers[4] = { "Accept: application/json" };
 	size_t n = 1;
@@ -80,18 +77,18 @@ asked_send(struct asked *asked, struct diag *diag)
 	    http_bearer(kube->token_file, &token, diag);
 
 	buf_add_str(&url, buf_str(&kube->url));
-	ask.method = workload_next_request(&asked->workload, &url, &patch);
-	ask.url = buf_cstr(&url);
-	ask.body = buf_str(&patch);
-	ask.headers = headers;
+	request.method = workload_next_request(&op->workload, &url, &patch);
+	request.url = buf_cstr(&url);
+	request.body = buf_str(&patch);
+	request.headers = headers;
 	if (token.len != 0)
 		headers[n++] = buf_cstr(&token);
 	if (patch.len != 0) {
 		headers[n++] = "Content-Type: application/json-patch+json";
-		ask.until_ns = asked->run.until_ns;
+		request.until_ns = op->run.until_ns;
 	}
 	if (e == OK)
-		e = http_call(kube->client, &ask, &asked->call, diag);
+		e = http_call(kube->client, &request, &op->call, diag);
 	buf_fini(&url);
 	buf_fini(&patch);
 	buf_fini(&token);
@@ -101,70 +98,72 @@ asked_send(struct asked *asked, struct diag *diag)
 static void
 on_reply(void *owner, const struct http_reply *reply)
 {
-	struct asked *asked = owner;
+	struct operation *op = owner;
 	enum workload_step next = WORKLOAD_FAILED;
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
-	struct diag why = { 0 };
+	struct diag error = { 0 };
 
-	asked->call = NULL;
+	op->call = NULL;
 	if (reply->e == ERR_CANCELLED) {
-		asked_end(asked, reply->e, reply->text);
+		operation_finish(op, reply->e, reply->text);
 		return;
 	}
 	if (reply->e != OK)
-		IGNORE_RESULT(err_set(&why, reply->e, "the API server at %s: %s",
-		    buf_cstr(&asked->kube->url), reply->text));
+		IGNORE_RESULT(err_set(&error, reply->e, "request to the API "
+		    "server at %s failed: %s",
+		    buf_cstr(&op->kube->url), reply->text));
 	else
-		next = workload_handle_response(&asked->workload, reply->status,
-		    reply->body, &why);
-	if (next == WORKLOAD_CONTINUE && asked_send(asked, &why) == OK)
+		next = workload_handle_response(&op->workload, reply->status,
+		    reply->body, &error);
+	if (next == WORKLOAD_CONTINUE && operation_send(op, &error) == OK)
 		return;
-	diag_format(&why, text, sizeof(text));
-	asked_end(asked, next == WORKLOAD_DONE ? OK : ERR_DENIED, text);
+	diag_format(&error, text, sizeof(text));
+	operation_finish(op, next == WORKLOAD_DONE ? OK : ERR_DENIED, text);
 }
 
 enum err
 kube_client_start(struct kube_client *kube, const struct kube_run *run,
     struct diag *diag)
 {
-	struct asked *asked = mem_zalloc(sizeof(*asked));
+	struct operation *op = mem_zalloc(sizeof(*op));
 	enum err e;
 
-	asked->kube = kube;
-	asked->run = *run;
-	asked->key = mem_memdup0(run->key, strlen(run->key));
-	asked->run.key = asked->key;
-	asked->end_ns = clock_mono_ns() + run->timeout_ms * NS_PER_MS;
-	e = workload_init(&asked->workload, run->job, str_from_c(asked->key),
+	op->kube = kube;
+	op->run = *run;
+	op->key = mem_memdup0(run->key, strlen(run->key));
+	op->run.key = op->key;
+	op->end_ns = clock_mono_ns() + run->timeout_ms * NS_PER_MS;
+	e = workload_init(&op->workload, run->job, str_from_c(op->key),
 	    run->desired, diag);
 	if (e == OK)
-		e = asked_send(asked, diag);
+		e = operation_send(op, diag);
 	if (e != OK) {
-		asked_free(asked);
+		operation_free(op);
 		return e;
 	}
-	asked->next = kube->asked;
-	if (asked->next != NULL)
-		asked->next->prev = asked;
-	kube->asked = asked;
+	op->next = kube->operations;
+	if (op->next != NULL)
+		op->next->prev = op;
+	kube->operations = op;
 	return OK;
 }
 
-/* -- may it be set? -------------------------------------------------------- */
+/* -- Access check ----------------------------------------------------------- */
 
 static void
-log_refused(const char *key, const char *why)
+log_access_failure(const char *key, const char *error)
 {
-	log_error("%s: it could not be set: %s", key, why);
+	log_error("Kubernetes dry run failed, so scaling would fail: target=%s "
+	    "error=%s", key, error);
 }
 
 static void
-on_tried(void *owner, const struct hook_result *result)
+on_access_checked(void *owner, const struct hook_result *result)
 {
 	char *key = owner;
 
 	if (result->e != OK && result->e != ERR_CANCELLED)
-		log_refused(key, result->errors.p);
+		log_access_failure(key, result->errors.p);
 	mem_free(key);
 }
 
@@ -172,17 +171,17 @@ void
 kube_client_check_access(struct kube_client *kube, const char *key)
 {
 	struct kube_run run = { .job = WORKLOAD_DRY_RUN, .key = key,
-		.timeout_ms = HTTP_TIMEOUT_MS, .fn = on_tried,
+		.timeout_ms = HTTP_TIMEOUT_MS, .fn = on_access_checked,
 		.owner = mem_memdup0(key, strlen(key)) };
 	struct diag diag = { 0 };
 
 	if (kube_client_start(kube, &run, &diag) == OK)
 		return;
-	log_refused(key, diag.text);
+	log_access_failure(key, diag.text);
 	mem_free(run.owner);
 }
 
-/* -- the server ------------------------------------------------------------ */
+/* -- Life cycle ------------------------------------------------------------- */
 
 static enum err
 find_url(const struct kube_client_config *config, struct buf *url,
@@ -196,17 +195,17 @@ find_url(const struct kube_client_config *config, struct buf *url,
 		while (url->len > 0 && url->data[url->len - 1] == '/')
 			url->len--;
 	} else if (host == NULL || port == NULL) {
-		return err_set(diag, ERR_INVAL, "kubernetes: this is no pod, "
-		    "where KUBERNETES_SERVICE_HOST and _PORT say where the API "
-		    "server is: kubernetes-url names it");
+		return err_set(diag, ERR_INVAL, "kubernetes: "
+		    "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are "
+		    "not set; outside a pod, set kubernetes-url");
 	} else {
 		buf_printf(url, strchr(host, ':') != NULL ? "https://[%s]:%s" :
 		    "https://%s:%s", host, port);
 	}
 	if (!str_starts_with(buf_str(url), STR("https://")) &&
 	    !http_url_is_local(buf_cstr(url)))
-		return err_set(diag, ERR_INVAL, "kubernetes-url: %s: beyond this "
-		    "machine it begins with https://", buf_cstr(url));
+		return err_set(diag, ERR_INVAL, "kubernetes-url: %s: a remote "
+		    "URL must begin with https://", buf_cstr(url));
 	return OK;
 }
 
@@ -236,10 +235,10 @@ kube_client_close(struct kube_client *kube)
 {
 	if (kube == NULL)
 		return;
-	while (kube->asked != NULL) {
-		if (kube->asked->call != NULL)
-			http_call_cancel(kube->asked->call);
-		asked_end(kube->asked, ERR_CANCELLED, "");
+	while (kube->operations != NULL) {
+		if (kube->operations->call != NULL)
+			http_call_cancel(kube->operations->call);
+		operation_finish(kube->operations, ERR_CANCELLED, "");
 	}
 	http_client_free(kube->client);
 	buf_fini(&kube->url);

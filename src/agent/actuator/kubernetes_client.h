@@ -1,5 +1,5 @@
-/* The API server of a Kubernetes cluster, in the place of an operator's programs: it
- * sets and observes targets whose keys name its workloads (workload.h). */
+/* Asynchronous Kubernetes API client that scales and observes the workloads
+ * named by target keys (see kubernetes_scale.h). Call on the event loop thread. */
 #pragma once
 
 #include <uv.h>
@@ -9,34 +9,36 @@
 
 struct kube_client;
 
-struct kube_client_config { /* borrowed */
-	const char *url; /* "" = as a pod is told by its environment */
-	const char *token_file, *ca_file; /* "" = none; the system's authorities */
+struct kube_client_config { /* The client borrows the file names. */
+	const char *url; /* "" selects the in-cluster address from the environment. */
+	const char *token_file, *ca_file; /* "" means no token, or the system's CAs. */
 };
 
-/* ERR_INVAL: there is no such server, or the token would travel in the clear. */
+/* Creates a client without contacting the server. Returns ERR_INVAL if there is
+ * no address, or if a remote one does not use HTTPS. */
 MUST_CHECK enum err kube_client_open(uv_loop_t *loop,
     const struct kube_client_config *config, struct kube_client **ret,
     struct diag *diag);
-/* Runs end with ERR_CANCELLED. NULL is fine. */
+/* Ends all runs with ERR_CANCELLED and frees the client. Accepts NULL. */
 void kube_client_close(struct kube_client *kube);
 
 struct kube_run {
 	enum workload_job job;
-	const char *key; /* of the target */
+	const char *key; /* The target's key. */
 	uint64_t desired;
-	int64_t until_ns; /* clock_boot_ns; 0 = none. Nothing is changed after */
+	/* No patch is sent after this time (clock_boot_ns); 0 for no deadline. */
+	int64_t until_ns;
 	unsigned timeout_ms;
-	/* Hears of it as of a program: what was observed is its output, what went
-	 * wrong its errors. `e` is OK, ERR_CANCELLED (`until_ns` had passed) or
-	 * ERR_DENIED. */
+	/* Receives the result in the form of a command's: the observation as
+	 * output, the failure as errors. `e` is OK, ERR_CANCELLED (deadline
+	 * passed or client closed) or ERR_DENIED. */
 	hook_fn *fn;
 	void *owner;
 };
-/* ERR_INVAL: the key names no workload, or there is no token. No callback comes
- * then. */
+/* Starts a run and copies `run`. Fails if the key names no workload or the
+ * token cannot be read; the callback does not run after an error. */
 MUST_CHECK enum err kube_client_start(struct kube_client *kube,
     const struct kube_run *run, struct diag *diag);
-/* Says in the log whether the target could be set, and if not, which rule of a role
- * is missing. */
+/* Checks with a server-side dry run that the target can be scaled. Logs a
+ * failure, including the missing RBAC rule. */
 void kube_client_check_access(struct kube_client *kube, const char *key);

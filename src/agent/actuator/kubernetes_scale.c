@@ -1,3 +1,5 @@
+/* Requests and responses for the Kubernetes scale subresource, using JSON Patch
+ * (RFC 6902) for optimistic concurrency. */
 #include "agent/actuator/kubernetes_scale.h"
 
 #include <ctype.h>
@@ -6,11 +8,11 @@
 #include "api/wire/wire.h"
 
 enum {
-	WORKLOAD_NAME_MAX = 253, /* bytes, as Kubernetes has it */
+	WORKLOAD_NAME_MAX = 253, /* Kubernetes' limit in bytes. */
 	KEY_PARTS = 4,
 };
 
-/* What can be scaled of the API group apps. */
+/* The scalable kinds of the API group apps. */
 static const struct {
 	const char *kind, *resource;
 } resources[] = {
@@ -19,28 +21,28 @@ static const struct {
 	{ "replicaset", "replicasets" },
 };
 
-/* Small letters, digits, '-' and '.', of which the last two are inside: so no name
- * leads elsewhere in a URL. */
+/* Accepts lowercase letters and digits, with '-' and '.' only inside, so that a
+ * name cannot alter the URL. */
 static enum err
-check_part(struct str part, const char *what, struct diag *diag)
+check_part(struct str part, const char *label, struct diag *diag)
 {
-	bool good = part.len != 0 && part.len <= WORKLOAD_NAME_MAX &&
+	bool valid = part.len != 0 && part.len <= WORKLOAD_NAME_MAX &&
 	    isalnum((unsigned char)part.p[0]) &&
 	    isalnum((unsigned char)part.p[part.len - 1]);
 
-	for (size_t i = 0; good && i < part.len; i++)
-		good = islower((unsigned char)part.p[i]) ||
+	for (size_t i = 0; valid && i < part.len; i++)
+		valid = islower((unsigned char)part.p[i]) ||
 		    isdigit((unsigned char)part.p[i]) || part.p[i] == '-' ||
 		    part.p[i] == '.';
-	return good ? OK : err_set(diag, ERR_INVAL, STR_FMT " is no %s of "
-	    "Kubernetes", STR_ARG(part), what);
+	return valid ? OK : err_set(diag, ERR_INVAL, STR_FMT " is not a valid "
+	    "Kubernetes %s", STR_ARG(part), label);
 }
 
 enum err
 workload_init(struct workload *workload, enum workload_job job, struct str key,
     uint64_t desired, struct diag *diag)
 {
-	struct workload made = { .job = job, .desired = desired };
+	struct workload parsed = { .job = job, .desired = desired };
 	struct str parts[KEY_PARTS] = { { "", 0 } };
 	size_t n = 0, from = 0;
 	enum err e;
@@ -53,31 +55,32 @@ workload_init(struct workload *workload, enum workload_job job, struct str key,
 	}
 	for (size_t i = 0; i < ARRAY_LEN(resources); i++)
 		if (str_eq_c(parts[2], resources[i].kind))
-			made.resource = resources[i].resource;
-	if (made.resource == NULL)
-		return err_set(diag, ERR_INVAL, "the kind " STR_FMT " cannot "
-		    "be scaled in Kubernetes: a key is REGION/NAMESPACE/KIND/"
-		    "NAME, and KIND deployment, statefulset or replicaset",
+			parsed.resource = resources[i].resource;
+	if (parsed.resource == NULL)
+		return err_set(diag, ERR_INVAL,
+		    "cannot scale the kind " STR_FMT " in "
+		    "Kubernetes: the key must be REGION/NAMESPACE/KIND/NAME, "
+		    "with KIND deployment, statefulset or replicaset",
 		    STR_ARG(parts[2]));
-	made.namespace = parts[1];
-	made.name = parts[3];
-	e = check_part(made.namespace, "namespace", diag);
+	parsed.namespace = parts[1];
+	parsed.name = parts[3];
+	e = check_part(parsed.namespace, "namespace", diag);
 	if (e == OK)
-		e = check_part(made.name, "name", diag);
+		e = check_part(parsed.name, "name", diag);
 	if (e == OK)
-		*workload = made;
+		*workload = parsed;
 	return e;
 }
 
-/* The resource that a rule names. */
+/* Returns the subresource suffix, as used in URLs and RBAC rules. */
 static const char *
 subresource(const struct workload *workload)
 {
 	return workload->job == WORKLOAD_OBSERVE ? "" : "/scale";
 }
 
-/* Scale leaves a 0 out: it is `null` for the test, and only `add` sets a member that
- * may be missing. */
+/* A Scale object omits a count of 0. The test therefore compares with null, and
+ * the patch uses `add`, which also sets a missing member. */
 static void
 write_patch(const struct workload *workload, struct buf *out)
 {
@@ -108,18 +111,18 @@ workload_next_request(const struct workload *workload, struct buf *path,
 	return "PATCH";
 }
 
-/* -- answers --------------------------------------------------------------- */
+/* -- Responses -------------------------------------------------------------- */
 
-/* Of a Scale, or of the workload itself; both leave out what is 0. */
+/* Fields of a Scale object or a workload. Both omit counts of 0. */
 #define OBJECT(FIELD) \
-	FIELD(spec, MAP, REQUIRED, "what is wanted") \
-	FIELD(status, MAP, OPTIONAL, "what there is")
-#define SPEC(FIELD) FIELD(replicas, U64, OPTIONAL, "how many")
+	FIELD(spec, MAP, REQUIRED, "desired state") \
+	FIELD(status, MAP, OPTIONAL, "observed state")
+#define SPEC(FIELD) FIELD(replicas, U64, OPTIONAL, "desired replicas")
 #define STATUS(FIELD) \
-	FIELD(replicas, U64, OPTIONAL, "how many") \
-	FIELD##_AS(ready, "readyReplicas", U64, OPTIONAL, "of these")
-/* What is said instead where something went wrong. */
-#define FAILURE(FIELD) FIELD(message, STR, OPTIONAL, "for people")
+	FIELD(replicas, U64, OPTIONAL, "current replicas") \
+	FIELD##_AS(ready, "readyReplicas", U64, OPTIONAL, "ready replicas")
+/* Fields of the Status object in an error response. */
+#define FAILURE(FIELD) FIELD(message, STR, OPTIONAL, "error message")
 WIRE_STRUCT(object, OBJECT)
 WIRE_STRUCT(spec, SPEC)
 WIRE_STRUCT(status, STATUS)
@@ -132,25 +135,25 @@ static const struct json_limits limits = {
 };
 
 static enum err
-take_object(struct workload *workload, struct value v, struct diag *diag)
+read_replicas(struct workload *workload, struct value v, struct diag *diag)
 {
-	static const struct wire_spec of_object[] = { OBJECT(WIRE_SPEC) };
-	static const struct wire_spec of_spec[] = { SPEC(WIRE_SPEC) };
-	static const struct wire_spec of_status[] = { STATUS(WIRE_SPEC) };
+	static const struct wire_spec object_fields[] = { OBJECT(WIRE_SPEC) };
+	static const struct wire_spec spec_fields[] = { SPEC(WIRE_SPEC) };
+	static const struct wire_spec status_fields[] = { STATUS(WIRE_SPEC) };
 	struct object object;
 	struct spec spec;
 	struct status status;
-	enum err e = wire_check_types(v, of_object, ARRAY_LEN(of_object), NULL,
-	    diag);
+	enum err e = wire_check_types(v, object_fields,
+	    ARRAY_LEN(object_fields), NULL, diag);
 
 	if (e != OK)
 		return e;
 	object_read(v, &object);
-	e = wire_check_types(object.spec, of_spec, ARRAY_LEN(of_spec), "spec",
-	    diag);
+	e = wire_check_types(object.spec, spec_fields, ARRAY_LEN(spec_fields),
+	    "spec", diag);
 	if (e == OK && value_defined(object.status))
-		e = wire_check_types(object.status, of_status,
-		    ARRAY_LEN(of_status), "status", diag);
+		e = wire_check_types(object.status, status_fields,
+		    ARRAY_LEN(status_fields), "status", diag);
 	if (e != OK)
 		return e;
 	spec_read(object.spec, &spec);
@@ -162,25 +165,25 @@ take_object(struct workload *workload, struct value v, struct diag *diag)
 }
 
 static enum err
-take_found(struct workload *workload, struct str body, struct diag *diag)
+parse_response(struct workload *workload, struct str body, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct value v;
 	enum err e = value_from_json(arena, body, &limits, &v, diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)
-		e = err_set(diag, ERR_INVAL, "it is %s", value_type_name(v));
+		e = err_set(diag, ERR_INVAL, "expected an object, got %s",
+		    value_type_name(v));
 	if (e == OK)
-		e = take_object(workload, v, diag);
+		e = read_replicas(workload, v, diag);
 	arena_free(arena);
 	return e;
 }
 
-/* For who reads `regent explain target`: what was asked, what came, and what to do
- * about it. */
+/* Describes a failed request and its remedy, for `regent explain target`. */
 static void
-explain(const struct workload *workload, unsigned status, struct str body,
-    struct diag *why)
+describe_failure(const struct workload *workload, unsigned status, struct str body,
+    struct diag *error)
 {
 	const char *verb = workload->patching ? "patch" : "get";
 	struct arena *arena = arena_new();
@@ -190,49 +193,49 @@ explain(const struct workload *workload, unsigned status, struct str body,
 
 	if (value_from_json(arena, body, &limits, &v, NULL) == OK)
 		failure_read(v, &failure);
-	buf_printf(&text, "the API server answers %u to %s %s%s", status, verb,
+	buf_printf(&text, "the API server returned %u for %s %s%s", status, verb,
 	    workload->resource, subresource(workload));
 	if (status == 403)
-		buf_printf(&text, ": in the namespace " STR_FMT " a role of "
-		    "this agent's service account needs the rule {apiGroups: "
+		buf_printf(&text, ": in namespace " STR_FMT ", grant the "
+		    "agent's service account the RBAC rule {apiGroups: "
 		    "[apps], resources: [%s%s], verbs: [%s]}",
 		    STR_ARG(workload->namespace), workload->resource,
 		    subresource(workload), verb);
 	if (failure.message.len != 0)
 		buf_printf(&text, ": " STR_FMT, (int)MIN(failure.message.len,
 		    (size_t)WORKLOAD_MESSAGE_MAX), failure.message.p);
-	IGNORE_RESULT(err_set(why, ERR_DENIED, "%s", buf_cstr(&text)));
+	IGNORE_RESULT(err_set(error, ERR_DENIED, "%s", buf_cstr(&text)));
 	buf_fini(&text);
 	arena_free(arena);
 }
 
-/* Somebody else scaled or changed it in between, or the server has a bad moment. */
+/* Returns true for a concurrent modification or a server error. */
 static bool
-is_passing(unsigned status)
+is_transient(unsigned status)
 {
 	return status == 409 || status == 422 || status >= 500;
 }
 
 enum workload_step
 workload_handle_response(struct workload *workload, unsigned status,
-    struct str body, struct diag *why)
+    struct str body, struct diag *error)
 {
 	struct diag diag = { 0 };
 
 	if (status != 200) {
-		if (is_passing(status) && !workload->retried) {
+		if (is_transient(status) && !workload->retried) {
 			workload->retried = true;
 			workload->patching = false;
 			return WORKLOAD_CONTINUE;
 		}
-		explain(workload, status, body, why);
+		describe_failure(workload, status, body, error);
 		return WORKLOAD_FAILED;
 	}
 	if (workload->patching)
 		return WORKLOAD_DONE;
-	if (take_found(workload, body, &diag) != OK) {
-		IGNORE_RESULT(err_set(why, ERR_INVAL, "the API server's answer is "
-		    "none about %s%s: %s", workload->resource,
+	if (parse_response(workload, body, &diag) != OK) {
+		IGNORE_RESULT(err_set(error, ERR_INVAL, "invalid response from "
+		    "the API server for %s%s: %s", workload->resource,
 		    subresource(workload), diag.text));
 		return WORKLOAD_FAILED;
 	}

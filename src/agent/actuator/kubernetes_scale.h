@@ -1,51 +1,50 @@
-/* A target as a workload of Kubernetes: what its API server is asked, and what the
- * answers mean.
+/* State machine for scaling and observing a Kubernetes workload through its
+ * scale subresource. It builds requests and interprets responses, and does no
+ * I/O.
  *
- * A size is read and then patched on condition that it is still what was read.
- * That compares just what matters: the resourceVersion changes with every pod. An
- * answer that may be another one the next time is asked for once more, from the
- * reading on; what then fails is tried again as a hook is.
- *
- * Pure: kube.c does the asking. */
+ * Scaling is a compare-and-swap: read the size, then send a JSON Patch that
+ * tests it. Comparing resourceVersion would fail needlessly, because that
+ * changes with every pod. After a transient error the sequence restarts once;
+ * the reconciler retries further failures. */
 #pragma once
 
 #include "base/base.h"
 
 enum {
-	WORKLOAD_REPLY_MAX = 2 << 20, /* bytes; etcd takes objects of 1.5 MiB */
-	WORKLOAD_DEPTH_MAX = 100, /* of an answer's JSON */
-	WORKLOAD_MESSAGE_MAX = 500, /* bytes kept of what the server explains */
+	WORKLOAD_REPLY_MAX = 2 << 20, /* Bytes; etcd accepts objects of up to 1.5 MiB. */
+	WORKLOAD_DEPTH_MAX = 100, /* JSON nesting depth of a response. */
+	WORKLOAD_MESSAGE_MAX = 500, /* Bytes kept of the server's error message. */
 };
 
 enum workload_job {
-	WORKLOAD_SET, /* to `desired` */
-	WORKLOAD_DRY_RUN, /* may it be set? Changes nothing */
+	WORKLOAD_SET, /* Scale to `desired`. */
+	WORKLOAD_DRY_RUN, /* Check access without changing anything. */
 	WORKLOAD_OBSERVE,
 };
 
-struct workload { /* one job */
+struct workload { /* State of one job. */
 	enum workload_job job;
 	uint64_t desired;
-	struct str namespace, name; /* of the key */
-	const char *resource; /* "deployments" */
-	bool patching; /* the size was read: */
-	bool retried; /* it is the second time */
-	uint64_t replicas, ready; /* as the last answer had them */
+	struct str namespace, name; /* Borrowed from the key. */
+	const char *resource; /* For example "deployments". */
+	bool patching; /* The size has been read, and the patch is next. */
+	bool retried; /* The sequence has been restarted. */
+	uint64_t replicas, ready; /* From the last read. */
 };
 
-/* Of a target's key, REGION/NAMESPACE/KIND/NAME, which must outlive it. ERR_INVAL:
- * there is no such workload, and why. */
+/* Initializes a job for the key REGION/NAMESPACE/KIND/NAME, which must outlive
+ * it. Returns ERR_INVAL if the key cannot name a scalable workload. */
 MUST_CHECK enum err workload_init(struct workload *workload,
     enum workload_job job, struct str key, uint64_t desired, struct diag *diag);
 
-/* What is asked next: appends the path with its query, and the JSON patch, if it is
- * one. Returns the method. */
+/* Appends the next request's path and query to `path`, and its body, if any, to
+ * `patch`. Returns the HTTP method. */
 const char *workload_next_request(const struct workload *workload, struct buf *path,
     struct buf *patch);
 
 enum workload_step { WORKLOAD_CONTINUE, WORKLOAD_DONE, WORKLOAD_FAILED };
 
-/* Takes the answer with this status. For WORKLOAD_FAILED `why` says what went wrong,
- * and names the rule that a role lacks. */
+/* Processes a response and returns the next step. For WORKLOAD_FAILED, `diag`
+ * describes the failure and any missing RBAC rule. */
 enum workload_step workload_handle_response(struct workload *workload,
-    unsigned status, struct str body, struct diag *why);
+    unsigned status, struct str body, struct diag *diag);

@@ -39,7 +39,7 @@ observer_record(struct managed_target *target, uint64_t replicas,
     uint64_t ready, bool overlapped)
 {
 	if (target->failure_logged_ns != 0)
-		log_info("%s: it is observed again", target->key);
+		log_info("observation succeeds again: target=%s", target->key);
 	target->failure_logged_ns = 0;
 	target->has_observed = true;
 	target->observed = replicas;
@@ -53,8 +53,8 @@ observer_record(struct managed_target *target, uint64_t replicas,
 		journal_save(target);
 }
 
-/* It is tried every few seconds for each target, and what is in its way may stay there
- * for hours: that is told when it begins, and then each minute. */
+/* Returns the log level for a failed observation. A failure can repeat every
+ * few seconds for hours, so it is a warning at first and then once per minute. */
 static enum log_level
 failure_log_level(struct managed_target *target)
 {

@@ -50,7 +50,7 @@ reconciler_new_target(struct actuator *actuator, struct str key)
 }
 
 static void
-set_failed(struct managed_target *target)
+schedule_retry(struct managed_target *target)
 {
 	target->backing_off = true;
 	net_timer_start(target->retry,
@@ -75,7 +75,7 @@ result_name(enum err e, int signal)
 }
 
 static void
-run_keep(struct managed_target *target, const struct hook_result *result)
+record_result(struct managed_target *target, const struct hook_result *result)
 {
 	mem_free(target->last_run.errors);
 	target->last_run.result = result_name(result->e, result->signal);
@@ -90,31 +90,32 @@ run_keep(struct managed_target *target, const struct hook_result *result)
 	    target->key, target->last_run.result, 1);
 }
 
-/* The run in hand ended well. Under another token others may have set it
- * since. */
+/* Records the current run as applied. If the token has changed since it
+ * started, another holder may have scaled the target. */
 static void
-set_done(struct managed_target *target)
+mark_applied(struct managed_target *target)
 {
-	bool same = target->token == target->running_token;
+	bool same_token = target->token == target->running_token;
 
 	target->applied = target->running;
-	target->dirty = !same;
-	target->applied_here = same;
+	target->dirty = !same_token;
+	target->applied_here = same_token;
 	target->failures = 0;
 	drift_reset(&target->drift, false, clock_mono_ns());
 	journal_save(target);
 }
 
 static void
-hook_done(void *owner, const struct hook_result *result)
+on_scale_done(void *owner, const struct hook_result *result)
 {
-	char how[HOOK_TEXT_MAX];
+	char text[HOOK_TEXT_MAX];
 	struct managed_target *target = owner;
 
 	target->scaling = false;
 	if (result->e == OK)
-		set_done(target);
-	if (!target->closing && !target->assigned) { /* it only waited for its end */
+		mark_applied(target);
+	/* The target was only kept until this run ended. */
+	if (!target->closing && !target->assigned) {
 		IGNORE_RESULT(map_delete(&target->actuator->targets,
 		    str_from_c(target->key)));
 		target->closing = true;
@@ -124,43 +125,48 @@ hook_done(void *owner, const struct hook_result *result)
 		return;
 	}
 	if (result->e == ERR_CANCELLED) {
-		log_warn("%s: the lease was over before the hook of revision "
-		    "%" PRIu64 " began", target->key, target->running.revision);
-		reconciler_run(target); /* it may be confirmed by now */
+		log_warn("lease expired before the scale run started: "
+		    "target=%s revision=%" PRIu64, target->key, target->running.revision);
+		reconciler_run(target); /* The lease may have been renewed meanwhile. */
 		return;
 	}
-	run_keep(target, result);
+	record_result(target, result);
 	if (result->e == OK) {
-		log_info("%s: set to %" PRIu64 " by revision %" PRIu64,
-		    target->key, target->running.desired, target->running.revision);
+		log_info("scaled target: target=%s replicas=%" PRIu64
+			 " revision=%" PRIu64,
+		    target->key, target->running.desired,
+		    target->running.revision);
 	} else {
-		log_warn("%s: hook failed (%s): " STR_FMT, target->key,
-		    hook_result_text(result, how),
+		log_warn(
+		    "cannot scale target: target=%s error=%s output=" STR_FMT,
+		    target->key, hook_result_text(result, text),
 		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX),
 		    result->errors.p);
-		set_failed(target);
+		schedule_retry(target);
 	}
-	reconciler_run(target); /* a newer one may wait */
-	reconciler_observe(target); /* what came of it? */
+	reconciler_run(target); /* A newer decision may be waiting. */
+	reconciler_observe(target); /* Observe the effect at once. */
 }
 
-/* It cannot be set at all: why is told as a hook's errors are. */
+/* Records a run that could not start as a failed run. */
 static void
-set_not_started(struct managed_target *target, const struct diag *diag)
+record_start_failure(struct managed_target *target, const struct diag *diag)
 {
-	char why[DIAG_TEXT_MAX + DIAG_FILE_MAX];
+	char error[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 	struct hook_result result = { .e = ERR_IO, .status = -1 };
 
-	diag_format(diag, why, sizeof(why));
-	result.errors = str_from_c(why);
-	run_keep(target, &result);
-	log_error("%s: %s", target->key, why);
-	set_failed(target);
+	diag_format(diag, error, sizeof(error));
+	result.errors = str_from_c(error);
+	record_result(target, &result);
+	log_error("cannot start the scale run: target=%s error=%s", target->key,
+	    error);
+	schedule_retry(target);
 }
 
-/* Does more run there than a size that nobody said? */
+/* Returns true if a target without an explicit size may have more replicas than
+ * desired (invariant 7). */
 static bool
-is_taken_over(const struct managed_target *target)
+awaits_adoption(const struct managed_target *target)
 {
 	return target->size_unset && target->applied.revision == 0 &&
 	    backend_has_observer(target->actuator->runtime->config) &&
@@ -169,19 +175,20 @@ is_taken_over(const struct managed_target *target)
 		    target->observed > target->latest.desired));
 }
 
-/* May it begin anything now? */
+/* Returns true if a run may start now. */
 static bool
-set_may(const struct managed_target *target)
+may_run(const struct managed_target *target)
 {
 	return target->assigned && target->enforce && !target->scaling &&
-	    !is_taken_over(target) && actuator_can_scale(target->actuator) &&
+	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
 	    (target->leased ? clock_boot_ns() < target->lease_until_ns :
 	    connectivity_owns_id(target->actuator->connectivity));
 }
 
-/* What another holder did needs no run of ours. */
+/* Adopts a newer decision that another lease holder applied, so that it needs
+ * no run here. */
 static void
-take_others(struct managed_target *target)
+adopt_applied(struct managed_target *target)
 {
 	if (target->scaling || target->applied_by_any.revision == 0 ||
 	    !is_newer(&target->applied_by_any, &target->applied))
@@ -202,15 +209,17 @@ reconciler_has_drifted(const struct managed_target *target)
 		clock_mono_ns());
 }
 
-/* Must the hook run for what is wanted? */
+/* Returns true if the latest decision needs a run. Marks it as applied if it
+ * repeats the applied count, and counts a drift correction. */
 static bool
-is_due(struct managed_target *target)
+needs_run(struct managed_target *target)
 {
-	/* An operator who asks for what stands sees that it does not. */
-	bool asked = target->override_revision > target->applied.revision;
+	/* `target set` always runs, even for the applied count: the operator
+	 * sees that the target differs. */
+	bool overridden = target->override_revision > target->applied.revision;
 
 	if (is_newer(&target->latest, &target->applied) &&
-	    target->applied.revision != 0 && !target->dirty && !asked &&
+	    target->applied.revision != 0 && !target->dirty && !overridden &&
 	    target->latest.desired == target->applied.desired)
 		target->applied = target->latest;
 	if (is_newer(&target->latest, &target->applied))
@@ -219,8 +228,9 @@ is_due(struct managed_target *target)
 	if (target->backing_off || !target->applied_here ||
 	    !reconciler_has_drifted(target))
 		return false;
-	log_info("%s: %" PRIu64 " are there, and %" PRIu64 " are wanted: it "
-	    "is set again", target->key, target->observed, target->latest.desired);
+	log_info("correcting drift: target=%s observed=%" PRIu64
+		 " desired=%" PRIu64,
+	    target->key, target->observed, target->latest.desired);
 	target->drift.corrections++;
 	return true;
 }
@@ -229,13 +239,13 @@ void
 reconciler_run(struct managed_target *target)
 {
 	const struct hook_result written = { .e = OK, .errors = STR("") };
-	bool hooked = backend_has_scaler(target->actuator->runtime->config);
-	struct hook *hook; /* is never killed */
+	bool has_scaler = backend_has_scaler(target->actuator->runtime->config);
+	struct hook *hook; /* Unused, because a scale run is never killed. */
 	struct diag diag = { 0 };
 	enum err e = OK;
 
-	take_others(target);
-	if (!set_may(target) || !is_due(target))
+	adopt_applied(target);
+	if (!may_run(target) || !needs_run(target))
 		return;
 	if (is_newer(&target->latest, &target->running))
 		target->failures = 0;
@@ -247,24 +257,24 @@ reconciler_run(struct managed_target *target)
 		target->dirty = true;
 		journal_save(target);
 	}
-	/* A disk may have taken its time. */
-	if (!set_may(target))
+	/* The lease may have expired during the journal write. */
+	if (!may_run(target))
 		return;
 	if (backend_has_directory(target->actuator->runtime->config))
 		e = backend_write_file(target, &diag);
-	if (e == OK && hooked)
+	if (e == OK && has_scaler)
 		e = backend_start(target, true,
 		    target->leased ?
 			target->lease_until_ns :
 			connectivity_id_lease_until(target->actuator
 							->connectivity),
-		    hook_done, &hook, &diag);
-	target->scaling = e == OK && hooked;
+		    on_scale_done, &hook, &diag);
+	target->scaling = e == OK && has_scaler;
 	if (e != OK) {
-		set_not_started(target, &diag);
-	} else if (!hooked) {
-		set_done(target);
-		run_keep(target, &written);
+		record_start_failure(target, &diag);
+	} else if (!has_scaler) {
+		mark_applied(target);
+		record_result(target, &written);
 	}
 	target->overlapped = true;
 }

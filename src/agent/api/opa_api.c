@@ -1,26 +1,26 @@
-/* OPA's REST API over the region's policy, for applications that ask an OPA beside
- * them today: documents and queries on threads of their own.
+/* The OPA REST API over the region's bundle, so that the agent can replace an
+ * OPA sidecar. Evaluations run on a worker pool.
  *
- * What is served follows the policy when the next one asks. It is the active bundle's
- * and the operators' documents, so that whoever would write is refused as where a bundle
- * owns all of data. */
+ * A new bundle is picked up lazily by the next request. The bundle and the
+ * operators' documents own all of `data`, so writes are rejected as OPA rejects
+ * them for bundle roots. */
 #include "agent/api/internal.h"
 
 #include "base/resource_limits.h"
 
 enum {
-	REST_THREADS = 2,
-	REST_MEMORY_MAX = 64 << 20, /* bytes of one evaluation */
+	WORKER_THREADS = 2,
+	EVAL_MEMORY_MAX = 64 << 20, /* Bytes per evaluation. */
 };
 
 struct opa_service {
 	struct opa *opa;
 	struct opa_server *server;
-	struct ledger *ledger; /* NULL = decisions are not logged */
-	const struct compiled_bundle *served; /* NULL = none yet */
+	struct ledger *decision_log; /* NULL if decision logging is off. */
+	const struct compiled_bundle *served; /* NULL before the first bundle. */
 };
 
-/* What is released is so by any thread. */
+/* The release callbacks may run on any thread. */
 static void
 release_policy(void *compiled)
 {
@@ -33,9 +33,10 @@ release_arena(void *arena)
 	arena_free(arena);
 }
 
-/* Before there is a policy nothing is defined, and the API's health says why. */
+/* Returns an empty snapshot for the time before the first bundle. All documents
+ * are undefined, and the health check reports the missing bundle. */
 static struct opa_parts
-nothing(const struct agent_api *api)
+empty_parts(const struct agent_api *api)
 {
 	const struct bundle none = { .revision = "" };
 	struct arena *arena = arena_new();
@@ -49,57 +50,59 @@ nothing(const struct agent_api *api)
 }
 
 static void
-renew(struct agent_api *api)
+load_current_bundle(struct agent_api *api)
 {
-	struct compiled_bundle *now = bundle_cache_current(api->bundles);
-	struct opa_parts parts = now == NULL ? nothing(api) : now->opa_parts;
+	struct compiled_bundle *current = bundle_cache_current(api->bundles);
+	struct opa_parts parts = current == NULL ? empty_parts(api) :
+						   current->opa_parts;
 	struct rego_errors errors = { .arena = arena_new() };
 
-	if (now != NULL) {
+	if (current != NULL) {
 		parts.release = release_policy;
-		parts.owner = compiled_bundle_ref(now);
+		parts.owner = compiled_bundle_ref(current);
 	}
 	MUST(opa_load(api->opa_service->opa, &parts, &errors) == OK);
 	arena_free(errors.arena);
-	api->opa_service->served = now;
+	api->opa_service->served = current;
 }
 
 static void
-count(void *owner, const struct http_answer *answer)
+count_response(void *owner, const struct http_answer *response)
 {
 	struct agent_api *api = owner;
 
-	agent_response_count(api->runtime->metrics, answer);
+	agent_response_count(api->runtime->metrics, response);
 }
 
 static struct opa *
-opa_now(struct agent_api *api)
+current_opa(struct agent_api *api)
 {
 	if (api->opa_service->served != bundle_cache_current(api->bundles))
-		renew(api);
+		load_current_bundle(api);
 	return api->opa_service->opa;
 }
 
 struct opa *
 agent_opa_decision_logger(struct agent_api *api)
 {
-	return api->opa_service == NULL || api->opa_service->ledger == NULL ?
+	return api->opa_service == NULL || api->opa_service->decision_log == NULL ?
 	    NULL :
-	    opa_now(api);
+	    current_opa(api);
 }
 
 void
 agent_opa_handle_request(struct agent_api *api, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	opa_serve(api->opa_service->server, opa_now(api), STR(""), request, answer);
+	opa_serve(api->opa_service->server, current_opa(api), STR(""), request,
+	    response);
 }
 
 enum err
 agent_opa_open(struct agent_api *api, struct diag *diag)
 {
 	struct opa_config config = { .version = REGO_V1,
-		.limits = { .fuel = PIPELINE_FUEL, .memory = REST_MEMORY_MAX },
+		.limits = { .fuel = PIPELINE_FUEL, .memory = EVAL_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
@@ -108,33 +111,33 @@ agent_opa_open(struct agent_api *api, struct diag *diag)
 		.log = { .id = api->runtime->config->id,
 		    .region = api->runtime->config->region } };
 	struct ledger_config log = api->runtime->config->log;
-	struct opa_service *rest = mem_zalloc(sizeof(*rest));
+	struct opa_service *service = mem_zalloc(sizeof(*service));
 	enum err e;
 
-	api->opa_service = rest;
+	api->opa_service = service;
 	log.directory = api->runtime->config->directory;
 	log.metrics = api->runtime->metrics;
-	e = ledger_new(api->runtime->loop, &log, &rest->ledger, diag);
+	e = ledger_new(api->runtime->loop, &log, &service->decision_log, diag);
 	if (e != OK)
 		return e;
-	config.log.ledger = rest->ledger;
-	rest->opa = opa_new(&config);
-	rest->server = opa_server_new(api->runtime->loop, REST_THREADS,
-	    &(struct opa_owner){ .count = count, .owner = api });
-	renew(api);
+	config.log.ledger = service->decision_log;
+	service->opa = opa_new(&config);
+	service->server = opa_server_new(api->runtime->loop, WORKER_THREADS,
+	    &(struct opa_owner){ .count = count_response, .owner = api });
+	load_current_bundle(api);
 	return OK;
 }
 
 void
 agent_opa_close(struct agent_api *api)
 {
-	struct opa_service *rest = api->opa_service;
+	struct opa_service *service = api->opa_service;
 
-	if (rest == NULL)
+	if (service == NULL)
 		return;
-	opa_server_free(rest->server);
-	opa_free(rest->opa);
-	ledger_free(rest->ledger);
-	mem_free(rest);
+	opa_server_free(service->server);
+	opa_free(service->opa);
+	ledger_free(service->decision_log);
+	mem_free(service);
 	api->opa_service = NULL;
 }

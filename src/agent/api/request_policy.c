@@ -1,36 +1,35 @@
-/* What the policy says of one request, where the circuit denies.
+/* Per-request policy evaluation, which can admit a single request that its
+ * circuit denies.
  *
- * The policy runs on a worker, and the answer is the machine's if it has not
- * come within `policy-timeout`. Then the evaluation is cancelled, so that a
- * policy without an end holds the worker no longer than that. All deadlines
- * are equally long, so that those who wait stand in the order of theirs; a
- * timer of the kernel's rings for the first one, since the loop's own timers
- * are no finer than this deadline.
+ * The policy runs on a worker. If it has not finished within `policy-timeout`,
+ * it is canceled and the circuit's result is sent. All requests have the same
+ * timeout, so a FIFO queue is ordered by deadline. A timerfd fires for the
+ * first one, because libuv's millisecond timers are too coarse.
  *
- * An operator's hold is not up for discussion: then nothing is asked. */
+ * The policy is not consulted while an operator's override is in effect. */
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "agent/api/internal.h"
 
 enum {
-	ASK_REQUEST_MAX = 64 << 10, /* Bytes of the request body. */
-	ASK_DEPTH_MAX = 32, /* of the request's JSON */
-	ASK_QUEUE_MAX = 64, /* requests that wait for the worker */
-	ASK_REASON_MAX = 480, /* bytes of the policy's reason */
+	BODY_BYTES_MAX = 64 << 10, /* Bytes of the request body. */
+	BODY_DEPTH_MAX = 32, /* JSON nesting depth of the request. */
+	QUEUE_MAX = 64, /* Requests waiting for the worker. */
+	REASON_MAX = 480, /* Bytes of the policy's reason. */
 };
 
-struct ask { /* one request */
-	struct check_queue *asker;
-	struct http_later *later; /* NULL: it was answered */
-	struct ask *next; /* in the order of deadlines */
+struct check { /* One request being evaluated. */
+	struct check_queue *queue;
+	struct http_later *deferred; /* NULL once the response has been sent. */
+	struct check *next; /* In deadline order. */
 	struct arena *arena;
 	struct compiled_bundle *policy;
 	struct value input;
-	struct admission_result gate; /* the machine's */
-	int64_t now_ns, deadline_ns; /* wall; monotonic */
+	struct admission_result admission; /* The circuit's result. */
+	int64_t now_ns, deadline_ns; /* Wall-clock and monotonic time, respectively. */
 	atomic_bool cancel;
-	/* The policy's. */
+	/* The policy's result. */
 	enum err e;
 	bool allow;
 	struct str reason;
@@ -39,141 +38,142 @@ struct ask { /* one request */
 struct check_queue {
 	struct agent_api *api;
 	struct net_pool *pool;
-	struct ask *first, **last; /* that wait */
-	int fd; /* of the kernel's timer */
+	struct check *first, **last; /* The checks that have no response yet. */
+	int fd; /* The timerfd. */
 	uv_poll_t poll;
-	struct arena *arena; /* of one answer */
+	struct arena *arena; /* Scratch space for one response. */
 };
 
-/* -- on the worker -------------------------------------------------------- */
+/* -- Worker thread ---------------------------------------------------------- */
 
 static enum err
-ask_query(struct ask *ask, enum policy_query query, struct value *ret)
+eval_query(struct check *check, enum policy_query query, struct value *ret)
 {
-	const struct policy_eval_options question = { ask->input, ask->now_ns,
-		&ask->cancel };
+	const struct policy_eval_options options = { check->input, check->now_ns,
+		&check->cancel };
 
-	return compiled_bundle_eval(ask->policy, query, &question, ask->arena, ret,
-	    NULL);
+	return compiled_bundle_eval(check->policy, query, &options,
+	    check->arena, ret, NULL);
 }
 
 static void
-ask_run(void *data)
+check_run(void *data)
 {
-	struct ask *ask = data;
+	struct check *check = data;
 	struct value allow = VALUE_UNDEF, deny = VALUE_UNDEF;
 	struct value reason = VALUE_UNDEF;
 
-	ask->e = ask_query(ask, POLICY_ALLOW, &allow);
-	if (ask->e == OK)
-		ask->e = ask_query(ask, POLICY_DENY, &deny);
-	if (ask->e == OK)
-		ask->e = ask_query(ask, POLICY_REASON, &reason);
-	if (ask->e != OK)
+	check->e = eval_query(check, POLICY_ALLOW, &allow);
+	if (check->e == OK)
+		check->e = eval_query(check, POLICY_DENY, &deny);
+	if (check->e == OK)
+		check->e = eval_query(check, POLICY_REASON, &reason);
+	if (check->e != OK)
 		return;
-	ask->allow = allow.tag == VALUE_TRUE && deny.tag != VALUE_TRUE;
-	if (reason.tag == VALUE_STRING && reason.len <= ASK_REASON_MAX)
-		ask->reason = value_str(reason);
+	check->allow = allow.tag == VALUE_TRUE && deny.tag != VALUE_TRUE;
+	if (reason.tag == VALUE_STRING && reason.len <= REASON_MAX)
+		check->reason = value_str(reason);
 }
 
-/* -- answering ------------------------------------------------------------ */
+/* -- Responses -------------------------------------------------------------- */
 
-/* `result` is why the policy's answer does not count, or NULL. The question's
- * arena is the worker's until that is done. */
+/* Sends the response. `result` is NULL to use the policy's result, or else the
+ * metric label for ignoring it. The check's own arena is not used, because the
+ * worker may still own it. */
 static void
-ask_answer(struct ask *ask, const char *result)
+check_respond(struct check *check, const char *result)
 {
-	struct agent_api *api = ask->asker->api;
-	struct arena *arena = ask->asker->arena;
-	struct admission_result gate = ask->gate;
-	struct http_answer answer;
+	struct agent_api *api = check->queue->api;
+	struct arena *arena = check->queue->arena;
+	struct admission_result admission = check->admission;
+	struct http_answer response;
 
 	if (result == NULL) {
-		gate.allow = ask->allow;
-		gate.reason = ask->reason.len != 0 ? arena_strndup(arena,
-		    ask->reason.p, ask->reason.len) : ask->allow ?
-		    "the policy lets this request through" : gate.reason;
-		if (gate.allow)
-			gate.retry_after_ms = 0;
-		result = gate.allow ? "allow" : "deny";
+		admission.allow = check->allow;
+		admission.reason = check->reason.len != 0 ? arena_strndup(arena,
+		    check->reason.p, check->reason.len) : check->allow ?
+		    "the policy admits this request" : admission.reason;
+		if (admission.allow)
+			admission.retry_after_ms = 0;
+		result = admission.allow ? "allow" : "deny";
 	}
 	metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
-	http_answer_init(&answer);
+	http_answer_init(&response);
 	agent_response_write_admission(api->runtime->metrics, api->breakers,
-	    arena, &gate, &answer);
-	http_later_end(ask->later, &answer);
-	ask->later = NULL;
+	    arena, &admission, &response);
+	http_later_end(check->deferred, &response);
+	check->deferred = NULL;
 	arena_reset(arena);
 }
 
 static void
-ask_free(struct ask *ask)
+check_free(struct check *check)
 {
-	compiled_bundle_unref(ask->policy);
-	arena_free(ask->arena);
-	mem_free(ask);
+	compiled_bundle_unref(check->policy);
+	arena_free(check->arena);
+	mem_free(check);
 }
 
 static void
-asker_set_timer(struct check_queue *asker)
+queue_arm_timer(struct check_queue *queue)
 {
 	struct itimerspec when = { 0 };
 
-	if (asker->first != NULL) {
-		when.it_value.tv_sec = asker->first->deadline_ns / NS_PER_S;
-		when.it_value.tv_nsec = asker->first->deadline_ns % NS_PER_S;
+	if (queue->first != NULL) {
+		when.it_value.tv_sec = queue->first->deadline_ns / NS_PER_S;
+		when.it_value.tv_nsec = queue->first->deadline_ns % NS_PER_S;
 	}
-	MUST(timerfd_settime(asker->fd, TFD_TIMER_ABSTIME, &when, NULL) == 0);
+	MUST(timerfd_settime(queue->fd, TFD_TIMER_ABSTIME, &when, NULL) == 0);
 }
 
 static void
-asker_unlink(struct check_queue *asker, struct ask *ask)
+queue_remove(struct check_queue *queue, struct check *check)
 {
-	struct ask **at = &asker->first;
+	struct check **at = &queue->first;
 
-	while (*at != ask)
+	while (*at != check)
 		at = &(*at)->next;
-	*at = ask->next;
-	if (asker->last == &ask->next)
-		asker->last = at;
+	*at = check->next;
+	if (queue->last == &check->next)
+		queue->last = at;
 }
 
-/* The worker is done with it, in time or not. */
+/* Runs when the worker has finished, even after the deadline. */
 static void
-ask_done(void *data)
+check_done(void *data)
 {
-	struct ask *ask = data;
-	struct check_queue *asker = ask->asker;
+	struct check *check = data;
+	struct check_queue *queue = check->queue;
 
-	if (ask->later != NULL) {
-		asker_unlink(asker, ask);
-		ask_answer(ask, ask->e == OK ? NULL : "failed");
-		asker_set_timer(asker);
+	if (check->deferred != NULL) {
+		queue_remove(queue, check);
+		check_respond(check, check->e == OK ? NULL : "failed");
+		queue_arm_timer(queue);
 	}
-	ask_free(ask);
+	check_free(check);
 }
 
 static void
-asker_rings(uv_poll_t *poll, int status, int events)
+on_deadline(uv_poll_t *poll, int status, int events)
 {
-	struct check_queue *asker = poll->data;
+	struct check_queue *queue = poll->data;
 	int64_t now = clock_mono_ns();
-	uint64_t rings;
+	uint64_t expirations;
 
 	UNUSED(status);
 	UNUSED(events);
-	IGNORE_RESULT(read(asker->fd, &rings, sizeof(rings)));
-	while (asker->first != NULL && asker->first->deadline_ns <= now) {
-		struct ask *ask = asker->first;
+	IGNORE_RESULT(read(queue->fd, &expirations, sizeof(expirations)));
+	while (queue->first != NULL && queue->first->deadline_ns <= now) {
+		struct check *check = queue->first;
 
-		asker_unlink(asker, ask);
-		atomic_store(&ask->cancel, true);
-		ask_answer(ask, "late"); /* freed when the worker is done */
+		queue_remove(queue, check);
+		atomic_store(&check->cancel, true);
+		check_respond(check, "late"); /* The check is freed when the worker finishes. */
 	}
-	asker_set_timer(asker);
+	queue_arm_timer(queue);
 }
 
-/* -- asking --------------------------------------------------------------- */
+/* -- Requests --------------------------------------------------------------- */
 
 static struct value
 map_or_empty(struct value v)
@@ -190,13 +190,14 @@ time_text(struct arena *arena, int64_t ns)
 	return value_string_c(arena_strdup(arena, text));
 }
 
-/* What the policy saw when the circuit opened, and the request. */
+/* Builds the input document from the request and the metrics that opened the
+ * circuit. */
 static struct value
-ask_input(const struct agent_api *api, struct arena *arena, struct str key,
+build_input(const struct agent_api *api, struct arena *arena, struct str key,
     const struct row_circuit *row, struct value request, int64_t now_ns)
 {
 	const struct row_circuit_spec *spec = &row->spec;
-	struct local_breaker_state own = local_breaker_get(api->breakers, key);
+	struct local_breaker_state local = local_breaker_get(api->breakers, key);
 	const char *zone = agent_zone(api->runtime->config);
 	struct str parts[4] = { { 0 } }, rest = key;
 	struct row_input frozen;
@@ -212,15 +213,15 @@ ask_input(const struct agent_api *api, struct arena *arena, struct str key,
 		rest = str_from(rest.p + MIN(len + 1, rest.len),
 		    rest.len - MIN(len + 1, rest.len));
 	}
-	if (own.state == ROW_CLOSED)
-		own = (struct local_breaker_state){ .frozen = row->frozen,
+	if (local.state == ROW_CLOSED)
+		local = (struct local_breaker_state){ .frozen = row->frozen,
 			.since_ns = row->since, .opens = row->opens,
 			.state = row->state };
-	row_input_read(own.frozen, &frozen);
+	row_input_read(local.frozen, &frozen);
 	circuit = wire_object(arena, (struct wire_field[]){
-	    { "state", row_word_value(ROW_WORDS_state, (int)own.state) },
-	    { "since", time_text(arena, own.since_ns) },
-	    { "opens", wire_u64(arena, own.opens) },
+	    { "state", row_word_value(ROW_WORDS_state, (int)local.state) },
+	    { "since", time_text(arena, local.since_ns) },
+	    { "opens", wire_u64(arena, local.opens) },
 	    { NULL, VALUE_UNDEF } });
 	return value_copy(arena, wire_object(arena, (struct wire_field[]){
 	    { "region", value_string_c(api->runtime->config->region) },
@@ -239,64 +240,63 @@ ask_input(const struct agent_api *api, struct arena *arena, struct str key,
 	    { NULL, VALUE_UNDEF } }));
 }
 
-/* Hands it to the worker; false when that has too much to do. */
+/* Submits the check to the worker. Returns false if the queue is full. */
 static bool
-ask_start(struct agent_api *api, struct arena *arena,
-    const struct http_request *request, const struct admission_result *gate,
+check_submit(struct agent_api *api, struct arena *arena,
+    const struct http_request *request, const struct admission_result *admission,
     struct value input, int64_t now_ns)
 {
-	struct check_queue *asker = api->checks;
-	struct ask *ask = mem_zalloc(sizeof(*ask));
+	struct check_queue *queue = api->checks;
+	struct check *check = mem_zalloc(sizeof(*check));
 
-	ask->asker = asker;
-	ask->arena = arena;
-	ask->policy = compiled_bundle_ref(bundle_cache_current(api->bundles));
-	ask->input = input;
-	ask->gate = *gate;
-	ask->gate.key = str_from(arena_strndup(arena, gate->key.p,
-	    gate->key.len), gate->key.len);
-	ask->gate.settings = value_copy(arena, gate->settings);
-	ask->now_ns = now_ns;
-	ask->deadline_ns = clock_mono_ns() +
+	check->queue = queue;
+	check->arena = arena;
+	check->policy = compiled_bundle_ref(bundle_cache_current(api->bundles));
+	check->input = input;
+	check->admission = *admission;
+	check->admission.key = str_from(arena_strndup(arena, admission->key.p,
+	    admission->key.len), admission->key.len);
+	check->admission.settings = value_copy(arena, admission->settings);
+	check->now_ns = now_ns;
+	check->deadline_ns = clock_mono_ns() +
 	    (int64_t)api->runtime->config->ask_us * NS_PER_US;
-	if (net_pool_submit(asker->pool, ask_run, ask_done, ask) != OK) {
-		compiled_bundle_unref(ask->policy);
-		mem_free(ask);
+	if (net_pool_submit(queue->pool, check_run, check_done, check) != OK) {
+		compiled_bundle_unref(check->policy);
+		mem_free(check);
 		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy",
 		    NULL, 1);
 		return false;
 	}
-	ask->later = http_later(request);
-	*asker->last = ask;
-	asker->last = &ask->next;
-	if (asker->first == ask)
-		asker_set_timer(asker);
+	check->deferred = http_later(request);
+	*queue->last = check;
+	queue->last = &check->next;
+	if (queue->first == check)
+		queue_arm_timer(queue);
 	return true;
 }
 
-/* Is there anything that a policy may say? */
+/* Returns true if the policy could change the circuit's result. */
 static bool
-may_ask(const struct agent_api *api, const struct admission_result *gate,
-    const struct row_circuit *row)
+policy_applies(const struct agent_api *api,
+    const struct admission_result *admission, const struct row_circuit *row)
 {
-	return !gate->allow && bundle_cache_current(api->bundles) != NULL &&
+	return !admission->allow && bundle_cache_current(api->bundles) != NULL &&
 	    row->mode == ROW_AUTO;
 }
 
-#define QUESTION(FIELD) \
-	FIELD(request, ANY, OPTIONAL, "what the policy sees as input.request") \
-	FIELD(key, STR, OPTIONAL, "of the session or user who calls") \
-	FIELD(instance, STR, OPTIONAL, "which one of the service is called") \
-	FIELD(counted, BOOL, OPTIONAL, "what comes of it is told in shared " \
-	    "memory")
-WIRE_STRUCT(question, QUESTION)
+#define CHECK_BODY(FIELD) \
+	FIELD(request, ANY, OPTIONAL, "passed to the policy as input.request") \
+	FIELD(key, STR, OPTIONAL, "identifies the calling session or user") \
+	FIELD(instance, STR, OPTIONAL, "instance of the service to call") \
+	FIELD(counted, BOOL, OPTIONAL, "the caller reports through shared memory")
+WIRE_STRUCT(check_body, CHECK_BODY)
 
 static enum err
-read_question(struct arena *arena, struct str body, struct question *ret,
+parse_body(struct arena *arena, struct str body, struct check_body *ret,
     struct diag *diag)
 {
-	static const struct wire_spec fields[] = { QUESTION(WIRE_SPEC) };
-	const struct json_limits limits = { ASK_REQUEST_MAX, ASK_DEPTH_MAX };
+	static const struct wire_spec fields[] = { CHECK_BODY(WIRE_SPEC) };
+	const struct json_limits limits = { BODY_BYTES_MAX, BODY_DEPTH_MAX };
 	struct value v = value_object_from(NULL, 0);
 	enum err e = body.len == 0 ? OK : value_from_json(arena, body,
 	    &limits, &v, diag);
@@ -304,91 +304,93 @@ read_question(struct arena *arena, struct str body, struct question *ret,
 	if (e == OK)
 		e = wire_check(v, fields, ARRAY_LEN(fields), "body", diag);
 	if (e == OK)
-		question_read(v, ret);
+		check_body_read(v, ret);
 	return e;
 }
 
 bool
 request_policy_handle_check(struct agent_api *api, struct str name,
-    const struct http_request *request, struct http_answer *answer)
+    const struct http_request *request, struct http_answer *response)
 {
 	struct arena *arena = arena_new();
 	int64_t now_ns = clock_wall_ns();
-	struct admission_result gate;
-	struct question question;
+	struct admission_result admission;
+	struct check_body decoded;
 	const struct row_circuit *row;
 	struct diag diag = { 0 };
 	char text[512];
-	bool later = false;
+	bool deferred = false;
 
-	if (read_question(arena, request->body, &question, &diag) != OK) {
+	if (parse_body(arena, request->body, &decoded, &diag) != OK) {
 		diag_format(&diag, text, sizeof(text));
-		http_fail(answer, 400, "%s", text);
+		http_fail(response, 400, "%s", text);
 	} else if (!admission_check(api->breakers,
 		       state_cache_instance_name(arena, name,
-			   question.instance),
-		       question.key, now_ns, &gate)) {
-		http_fail(answer, 404, "there is no circuit " STR_FMT ", or "
-		    "more than one ends so", STR_ARG(name));
+			   decoded.instance),
+		       decoded.key, now_ns, &admission)) {
+		http_fail(response, 404, "circuit " STR_FMT " is "
+		    "unknown or its name is ambiguous", STR_ARG(name));
 	} else {
-		gate.counted = question.counted;
-		row = state_cache_circuit(api->cache, gate.key);
-		later = may_ask(api, &gate, row) && ask_start(api, arena,
-		    request, &gate, ask_input(api, arena, gate.key, row,
-		    question.request, now_ns), now_ns);
-		if (!later)
+		admission.counted = decoded.counted;
+		row = state_cache_circuit(api->cache, admission.key);
+		deferred = policy_applies(api, &admission, row) &&
+		    check_submit(api, arena, request, &admission,
+			build_input(api, arena, admission.key, row,
+			    decoded.request, now_ns),
+			now_ns);
+		if (!deferred)
 			agent_response_write_admission(api->runtime->metrics,
-			    api->breakers, arena, &gate, answer);
+			    api->breakers, arena, &admission, response);
 	}
-	if (!later)
+	if (!deferred)
 		arena_free(arena);
-	return later;
+	return deferred;
 }
 
-/* -- all of them ---------------------------------------------------------- */
+/* -- Life cycle ------------------------------------------------------------- */
 
 enum err
 request_policy_open(struct agent_api *api, struct diag *diag)
 {
-	struct check_queue *asker = mem_zalloc(sizeof(*asker));
+	struct check_queue *queue = mem_zalloc(sizeof(*queue));
 
-	asker->api = api;
-	asker->last = &asker->first;
-	asker->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-	if (asker->fd < 0) {
-		mem_free(asker);
+	queue->api = api;
+	queue->last = &queue->first;
+	queue->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+	if (queue->fd < 0) {
+		mem_free(queue);
 		return err_errno(diag, "timerfd");
 	}
-	MUST(uv_poll_init(api->runtime->loop, &asker->poll, asker->fd) == 0);
-	asker->poll.data = asker;
-	MUST(uv_poll_start(&asker->poll, UV_READABLE, asker_rings) == 0);
-	asker->pool = net_pool_new(api->runtime->loop, 1, ASK_QUEUE_MAX);
-	asker->arena = arena_new();
-	api->checks = asker;
+	MUST(uv_poll_init(api->runtime->loop, &queue->poll, queue->fd) == 0);
+	queue->poll.data = queue;
+	MUST(uv_poll_start(&queue->poll, UV_READABLE, on_deadline) == 0);
+	queue->pool = net_pool_new(api->runtime->loop, 1, QUEUE_MAX);
+	queue->arena = arena_new();
+	api->checks = queue;
 	return OK;
 }
 
 static void
-asker_closed(uv_handle_t *handle)
+on_queue_closed(uv_handle_t *handle)
 {
-	struct check_queue *asker = handle->data;
+	struct check_queue *queue = handle->data;
 
-	close(asker->fd);
-	arena_free(asker->arena);
-	mem_free(asker);
+	close(queue->fd);
+	arena_free(queue->arena);
+	mem_free(queue);
 }
 
 void
 request_policy_close(struct agent_api *api)
 {
-	struct check_queue *asker = api->checks;
-	struct ask *ask;
+	struct check_queue *queue = api->checks;
+	struct check *check;
 
-	if (asker == NULL)
+	if (queue == NULL)
 		return;
-	for (ask = asker->first; ask != NULL; ask = ask->next)
-		atomic_store(&ask->cancel, true);
-	net_pool_close(asker->pool); /* those who wait get their answers */
-	uv_close((uv_handle_t *)&asker->poll, asker_closed);
+	for (check = queue->first; check != NULL; check = check->next)
+		atomic_store(&check->cancel, true);
+	net_pool_close(queue->pool); /* Responds to the pending requests. */
+	uv_close((uv_handle_t *)&queue->poll, on_queue_closed);
 	api->checks = NULL;
 }

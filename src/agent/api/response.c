@@ -6,37 +6,37 @@
 #include <stdio.h>
 
 void
-agent_response_write_json(struct http_answer *answer, struct value v)
+agent_response_write_json(struct http_answer *response, struct value v)
 {
-	output_to_json("", v, JSON_COMPACT, &answer->body);
-	buf_add_byte(&answer->body, '\n');
+	output_to_json("", v, JSON_COMPACT, &response->body);
+	buf_add_byte(&response->body, '\n');
 }
 
 void
-agent_response_count(struct metrics *metrics, const struct http_answer *answer)
+agent_response_count(struct metrics *metrics, const struct http_answer *response)
 {
 	char code[16];
 
-	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", answer->status));
+	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", response->status));
 	metric_add(metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 
 struct value
 agent_response_admission_value(const struct breakers *breakers, struct arena *arena,
-    const struct admission_result *answer)
+    const struct admission_result *result)
 {
 	return wire_object(arena, (struct wire_field[]){
-	    { "circuit", value_string(answer->key) },
-	    { "state", row_word_value(ROW_WORDS_state, (int)answer->state) },
-	    { "allow", value_bool(answer->allow) },
-	    { "reason", value_string_c(answer->reason) },
-	    { "retry_after_ms", value_int(answer->retry_after_ms) },
-	    { "generation", wire_u64(arena, answer->generation) },
-	    { "share", answer->share == 0 ? VALUE_UNDEF :
-		signal_rounded(arena, (double)answer->share * 100 /
+	    { "circuit", value_string(result->key) },
+	    { "state", row_word_value(ROW_WORDS_state, (int)result->state) },
+	    { "allow", value_bool(result->allow) },
+	    { "reason", value_string_c(result->reason) },
+	    { "retry_after_ms", value_int(result->retry_after_ms) },
+	    { "generation", wire_u64(arena, result->generation) },
+	    { "share", result->share == 0 ? VALUE_UNDEF :
+		signal_rounded(arena, (double)result->share * 100 /
 		(double)CIRCUIT_ALL) },
-	    { "settings", answer->settings },
-	    { "own", local_breaker_status(breakers, arena, answer->key) },
+	    { "settings", result->settings },
+	    { "own", local_breaker_status(breakers, arena, result->key) },
 	    { NULL, VALUE_UNDEF } });
 }
 

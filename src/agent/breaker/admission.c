@@ -1,148 +1,152 @@
-/* May I call? The answer for one request, from the copy of the circuit's row.
+/* Admission control: decides from a circuit's cached row whether one call may
+ * proceed, and manages the probe permits of half-open circuits like a counting
+ * semaphore with deadlines.
  *
- * Permits of a half-open circuit are the fleet's; this agent hands out only
- * what the row gives it, {"permits": {"agents": {AGENT: N}, "probe_ms": MS}},
- * each at most once per generation. One that was handed out and never reported
- * comes back at its deadline, so that a killed application blocks nothing; and
- * who asks meanwhile is lent it as soon as a call would have been reported. Where
- * that was needed once, something asks that never calls: then permits go round
- * fast, until they reach a caller.
+ * The row assigns permits to agents as {"permits": {"agents": {AGENT: N},
+ * "probe_ms": MS}}. Each is consumed at most once per generation. A permit
+ * whose call is never reported returns at its deadline, so that a killed
+ * application blocks nothing. Before that, it is lent to another caller once
+ * its call should have been reported. If that has happened, some client polls
+ * without calling, and permits then rotate quickly until they reach a real
+ * caller.
  *
- * Permits are set aside for applications that take them from shared memory
- * (shared.c); their deadline begins when they are taken, and as long as they are
- * not they can be recalled for somebody else.
+ * Permits can be reserved for applications that use shared memory
+ * (shm_publisher.c). Their deadline starts when they are acquired, and until
+ * then they can be reclaimed.
  *
- * Where the row says {"permits": {"share": PERCENT}}, so many of this agent's calls
- * pass (circuit.h has which), and there are no permits.
+ * With {"permits": {"share": PERCENT}} there are no permits; that share of the
+ * calls passes.
  *
- * How probes ended is told once a second, in proportion: where more calls are
- * reported than were let through, or some by one way and some by another, it does
- * not matter which of them come first. Where nobody asks, and calls go on, those
- * are the probes.
+ * Probe results are reported once per second and proportionally. If more calls
+ * are reported than were admitted, the order of the reports therefore does not
+ * matter. If no caller checks the circuit but calls continue, those calls serve
+ * as the probes.
  *
- * Without controllers this agent's own breaker (local.c) may be half open: its
- * permits are handed out in the same way.
+ * A half-open local breaker (local_breaker.c) has its permits handed out in the
+ * same way.
  *
  * Invariants:
- *  1. At any time no more permits of a generation are out, set aside or used up
- *     than the row, or the own breaker, gives this agent; a lent one is one.
- *  2. A generation that was there before this start gets none at all: nobody
- *     knows what the agent handed out before it was restarted. */
+ * 1. The permits of a generation that are outstanding, reserved or consumed
+ *    never exceed this agent's allotment. A lent permit counts once.
+ * 2. A generation that began before this process gets no permits, because it is
+ *    unknown how many an earlier process handed out. */
 #include "agent/breaker/internal.h"
 
 enum {
-	GATE_PERMITS_MAX = 64, /* of one agent at a time */
-	GATE_PROBE_MS = 10000, /* where the row names no deadline */
-	GATE_SLACK_MS = 100, /* a call may be timed from before its check */
-	GATE_COUNTED_MS = 1000, /* counted calls may have begun before */
-	GATE_PATIENCE_MS = 2000, /* at least, for the report of a probe */
-	GATE_LEND_MS = 50, /* between two, where askers do not call */
+	PERMITS_MAX = 64, /* Outstanding permits per circuit. */
+	DEFAULT_PROBE_MS = 10000, /* Permit lifetime if the row sets none. */
+	TIMING_SLACK_MS = 100, /* A caller may start timing before its check. */
+	COLLECTOR_DELAY_MS = 1000, /* Assumed age of the calls that a collector counts. */
+	/* Minimum wait for a probe's outcome before lending its permit. */
+	LEND_AFTER_MS = 2000,
+	LEND_AFTER_POLLER_MS = 50, /* That wait once a client is known to poll without calling. */
 };
 
-/* Of a circuit while it is half open, from the first permit on. */
-struct gate {
+/* The permits of one half-open circuit in its current generation. */
+struct permit_pool {
 	char *key;
 	uint64_t generation;
-	bool spent; /* invariant 2 */
-	bool asked; /* somebody was let through as a probe */
-	bool looked; /* somebody asked, and never called */
-	uint32_t used; /* permits that were reported, are out or set aside */
-	uint32_t settled; /* of those, reported */
-	int64_t since_ns; /* when anything was first heard of it */
-	uint64_t turn; /* of callers that are not known */
-	/* Calls that ended since, and what was told of them. An error that a
-	 * source counts may come before its call. */
+	bool inherited; /* The generation predates this process (invariant 2). */
+	bool probed; /* A caller has been admitted as a probe. */
+	bool has_poller; /* A client has acquired a permit without calling. */
+	uint32_t used; /* Permits that are consumed, outstanding or reserved. */
+	uint32_t settled; /* Permits that are consumed. */
+	int64_t since_ns; /* When the agent first saw this generation. */
+	uint64_t sequence; /* Sampling sequence for anonymous callers. */
+	/* Calls that have ended in this generation, and the probe results
+	 * reported for them. A collector may count an error before its call. */
 	int64_t ended, failed;
-	uint64_t told_ok, told_failed;
-	int64_t deadlines[GATE_PERMITS_MAX]; /* of those out; 0 = free */
+	uint64_t reported_ok, reported_failed;
+	int64_t deadlines[PERMITS_MAX]; /* Of outstanding permits; 0 marks a free slot. */
 };
 
 static void
-gate_begin(struct gate *gate, uint64_t generation, int64_t now_ns)
+pool_reset(struct permit_pool *pool, uint64_t generation, int64_t now_ns)
 {
-	*gate = (struct gate){ .key = gate->key, .generation = generation,
-		.turn = gate->turn, .since_ns = now_ns,
-		/* Who reports late was calling all the time. */
-		.looked = gate->looked && gate->settled == 0 };
+	*pool = (struct permit_pool){ .key = pool->key, .generation = generation,
+		.sequence = pool->sequence, .since_ns = now_ns,
+		/* A late outcome shows that the client did make calls. */
+		.has_poller = pool->has_poller && pool->settled == 0 };
 }
 
-static struct gate *
-gate_of(struct breakers *breakers, struct str key, uint64_t generation,
+static struct permit_pool *
+get_pool(struct breakers *breakers, struct str key, uint64_t generation,
     int64_t now_ns)
 {
-	struct gate *gate = map_get(&breakers->permit_pools, key);
+	struct permit_pool *pool = map_get(&breakers->permit_pools, key);
 
-	if (gate == NULL) {
-		gate = mem_zalloc(sizeof(*gate));
-		gate->key = mem_memdup0(key.p, key.len);
-		/* The first calls of many agents are not all turned away. */
-		gate->turn = breakers->runtime->epoch + circuit_seed(key);
-		gate_begin(gate, generation, now_ns);
+	if (pool == NULL) {
+		pool = mem_zalloc(sizeof(*pool));
+		pool->key = mem_memdup0(key.p, key.len);
+		/* Start at a random position, so that agents do not all deny their first
+		 * calls. */
+		pool->sequence = breakers->runtime->epoch + circuit_seed(key);
+		pool_reset(pool, generation, now_ns);
 		IGNORE_RESULT(map_put(&breakers->permit_pools,
-		    str_from(gate->key, key.len), gate));
+		    str_from(pool->key, key.len), pool));
 	}
-	if (gate->generation != generation)
-		gate_begin(gate, generation, now_ns);
-	return gate;
+	if (pool->generation != generation)
+		pool_reset(pool, generation, now_ns);
+	return pool;
 }
 
 static int64_t
 probe_ns(const struct row_circuit *row)
 {
 	int64_t ms = row->permits.probe_ms != 0 ? row->permits.probe_ms :
-	    GATE_PROBE_MS;
+	    DEFAULT_PROBE_MS;
 
 	return MIN(MAX(ms, 1), INT64_C(3600000)) * NS_PER_MS;
 }
 
-/* Whose permits are handed out: the row's, or this agent's own. */
-struct source {
-	bool limits; /* some calls pass, and others do not */
+/* This agent's allotment, from the circuit's row or from the local breaker. */
+struct allotment {
+	bool limited; /* Only some calls may pass. */
 	bool local;
 	uint64_t generation;
 	uint32_t permits;
-	uint64_t share; /* of the calls, without permits; 0 = only probes */
+	uint64_t share; /* Admitted fraction of the calls; 0 means probes only. */
 	int64_t probe_ns;
 };
 
-/* Of all calls that anybody may let through; 0 = only probes. */
+/* Returns the admitted fraction of CIRCUIT_ALL, or 0 if only probes pass. */
 static uint64_t
-share_of(const struct row_circuit *row)
+row_share(const struct row_circuit *row)
 {
 	return row->state != ROW_HALF_OPEN ||
 	    !value_is_number(row->permits.share) ? 0 :
 	    circuit_share(value_to_double(row->permits.share));
 }
 
-static struct source
-source_of(const struct breakers *breakers, struct str key,
+static struct allotment
+get_allotment(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
 	struct local_breaker_state local = local_breaker_get(breakers, key);
-	struct source source = { .share = share_of(row),
+	struct allotment allotment = { .share = row_share(row),
 		.generation = row->generation, .probe_ns = probe_ns(row) };
 	uint64_t permits = wire_u64_or(row->permits.agents,
 	    breakers->runtime->config->id, 0);
 
-	/* An open circuit may have probes as well. */
-	source.limits = !mode_is_shadow(row) && (row->state ==
+	/* An open circuit may have probes too. */
+	allotment.limited = !mode_is_shadow(row) && (row->state ==
 	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN));
 
 	if (local.state == ROW_HALF_OPEN) {
 		permits = local.permits;
-		source = (struct source){ .limits = true, .local = true,
+		allotment = (struct allotment){ .limited = true, .local = true,
 			.generation = local.generation,
 			.probe_ns = local.probe_ns };
 	}
-	source.permits = (uint32_t)MIN(permits, source.share != 0 ?
-	    (uint64_t)UINT32_MAX : (uint64_t)GATE_PERMITS_MAX);
-	return source;
+	allotment.permits = (uint32_t)MIN(permits, allotment.share != 0 ?
+	    (uint64_t)UINT32_MAX : (uint64_t)PERMITS_MAX);
+	return allotment;
 }
 
-/* Whose permits and share it is, of an instance: while the service's own circuit
- * limits calls there is one gate for all of them. */
+/* Returns the key of the pool that `key` uses. All instances share their
+ * service's pool while the service's own circuit limits calls. */
 static struct str
-owner_of(const struct breakers *breakers, struct str key)
+pool_key(const struct breakers *breakers, struct str key)
 {
 	ptrdiff_t at = str_find(key, STR("@"), 0);
 	struct str owner;
@@ -155,37 +159,37 @@ owner_of(const struct breakers *breakers, struct str key)
 	return owner.len == 0 ? key : owner;
 }
 
-/* Forgets the gates that `all` or a change of state made useless. */
+/* Frees all pools, or only those of circuits that no longer limit calls. */
 static void
-gates_drop(struct breakers *breakers, bool all)
+drop_pools(struct breakers *breakers, bool all)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&breakers->permit_pools, &i)) != NULL) {
-		struct gate *gate = e->data;
+		struct permit_pool *pool = e->data;
 
 		if (!all &&
-		    source_of(breakers, e->key,
+		    get_allotment(breakers, e->key,
 			state_cache_circuit(breakers->cache, e->key))
-			.limits)
+			.limited)
 			continue;
 		IGNORE_RESULT(map_delete(&breakers->permit_pools, e->key));
-		mem_free(gate->key);
-		mem_free(gate);
+		mem_free(pool->key);
+		mem_free(pool);
 	}
 }
 
 void
 admission_poll(struct breakers *breakers)
 {
-	gates_drop(breakers, false);
+	drop_pools(breakers, false);
 }
 
 void
 admission_fini(struct breakers *breakers)
 {
-	gates_drop(breakers, true);
+	drop_pools(breakers, true);
 	map_fini(&breakers->permit_pools);
 }
 
@@ -201,101 +205,102 @@ admission_on_synced(struct breakers *breakers)
 	agent_state_mark_synced(breakers->state);
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
 		if (row->state == ROW_HALF_OPEN)
-			gate_of(breakers, key, row->generation, clock_wall_ns())
-			    ->spent = true;
+			get_pool(breakers, key, row->generation, clock_wall_ns())
+			    ->inherited = true;
 }
 
-/* -- permits -------------------------------------------------------------- */
+/* -- Permits ---------------------------------------------------------------- */
 
 uint32_t
 admission_permits(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
-	struct source source = source_of(breakers, key, row);
+	struct allotment allotment = get_allotment(breakers, key, row);
 
-	return source.limits && source.share == 0 ? source.permits : 0;
+	return allotment.limited && allotment.share == 0 ? allotment.permits : 0;
 }
 
 uint64_t
 admission_share(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
-	struct source source = source_of(breakers, key, row);
+	struct allotment allotment = get_allotment(breakers, key, row);
 
-	return source.limits ? source.share : 0;
+	return allotment.limited ? allotment.share : 0;
 }
 
-/* Gives back what was never reported; returns a place for one more, or NULL. */
+/* Releases expired permits and returns a free deadline slot, or NULL. */
 static int64_t *
-gate_expire(struct gate *gate, int64_t now_ns)
+pool_expire(struct permit_pool *pool, int64_t now_ns)
 {
-	int64_t *place = NULL;
+	int64_t *slot = NULL;
 	size_t i;
 
-	for (i = 0; i < GATE_PERMITS_MAX; i++) {
-		if (gate->deadlines[i] != 0 && gate->deadlines[i] <= now_ns) {
-			gate->deadlines[i] = 0;
-			gate->used--;
+	for (i = 0; i < PERMITS_MAX; i++) {
+		if (pool->deadlines[i] != 0 && pool->deadlines[i] <= now_ns) {
+			pool->deadlines[i] = 0;
+			pool->used--;
 		}
-		if (gate->deadlines[i] == 0)
-			place = &gate->deadlines[i];
+		if (pool->deadlines[i] == 0)
+			slot = &pool->deadlines[i];
 	}
-	return place;
+	return slot;
 }
 
-/* Permits that nobody has. */
+/* Returns the number of permits that can be handed out. */
 static uint32_t
-gate_free_permits(const struct breakers *breakers, const struct gate *gate,
-    const struct source *source)
+available_permits(const struct breakers *breakers, const struct permit_pool *pool,
+    const struct allotment *allotment)
 {
-	return source->share == 0 &&
-		(source->local ||
-		    (agent_state_is_synced(breakers->state) && !gate->spent)) &&
-		gate->used < source->permits ?
-	    source->permits - gate->used :
+	return allotment->share == 0 &&
+		(allotment->local ||
+		    (agent_state_is_synced(breakers->state) && !pool->inherited)) &&
+		pool->used < allotment->permits ?
+	    allotment->permits - pool->used :
 	    0;
 }
 
-/* The permit that is out longest, if its call would have been reported by now. */
+/* Returns the slot of the oldest outstanding permit if its outcome is overdue,
+ * or NULL. */
 static int64_t *
-gate_lend(const struct breakers *breakers, struct str key, struct gate *gate,
-    const struct source *source, int64_t now_ns)
+lend_permit(const struct breakers *breakers, struct str key,
+    struct permit_pool *pool, const struct allotment *allotment, int64_t now_ns)
 {
-	int64_t patience_ns = MAX(inflight_max_duration_ns(breakers, key) * 3 / 2,
-	    GATE_PATIENCE_MS * NS_PER_MS);
+	int64_t wait_ns = MAX(inflight_max_duration_ns(breakers, key) * 3 / 2,
+	    LEND_AFTER_MS * NS_PER_MS);
 	int64_t *oldest = NULL;
 
-	for (size_t i = 0; i < GATE_PERMITS_MAX; i++)
-		if (gate->deadlines[i] > now_ns &&
-		    (oldest == NULL || gate->deadlines[i] < *oldest))
-			oldest = &gate->deadlines[i];
-	if (gate->looked && patience_ns == GATE_PATIENCE_MS * NS_PER_MS)
-		patience_ns = GATE_LEND_MS * NS_PER_MS;
+	for (size_t i = 0; i < PERMITS_MAX; i++)
+		if (pool->deadlines[i] > now_ns &&
+		    (oldest == NULL || pool->deadlines[i] < *oldest))
+			oldest = &pool->deadlines[i];
+	if (pool->has_poller && wait_ns == LEND_AFTER_MS * NS_PER_MS)
+		wait_ns = LEND_AFTER_POLLER_MS * NS_PER_MS;
 	if (oldest == NULL ||
-	    now_ns - (*oldest - source->probe_ns) < patience_ns)
+	    now_ns - (*oldest - allotment->probe_ns) < wait_ns)
 		return NULL;
-	gate->looked = true;
+	pool->has_poller = true;
 	return oldest;
 }
 
 static bool
-take_permit(struct breakers *breakers, struct str key,
+acquire_permit(struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns)
 {
-	struct source source = source_of(breakers, key, row);
-	struct gate *gate = gate_of(breakers, owner_of(breakers, key),
-	    source.generation, now_ns);
-	int64_t *place = gate_expire(gate, now_ns);
+	struct allotment allotment = get_allotment(breakers, key, row);
+	struct permit_pool *pool = get_pool(breakers, pool_key(breakers, key),
+	    allotment.generation, now_ns);
+	int64_t *slot = pool_expire(pool, now_ns);
 
-	if (place != NULL && gate_free_permits(breakers, gate, &source) != 0)
-		gate->used++;
-	else if (place == NULL || breakers->reclaim_permit == NULL ||
+	if (slot != NULL && available_permits(breakers, pool, &allotment) != 0)
+		pool->used++;
+	else if (slot == NULL || breakers->reclaim_permit == NULL ||
 	    !breakers->reclaim_permit(breakers, key))
-		place = gate_lend(breakers, key, gate, &source, now_ns);
-	if (place == NULL)
+		slot = lend_permit(breakers, key, pool, &allotment, now_ns);
+	if (slot == NULL)
 		return false;
-	gate->asked = true;
-	*place = now_ns + source.probe_ns;
+	pool->probed = true;
+	*slot = now_ns + allotment.probe_ns;
 	return true;
 }
 
@@ -303,17 +308,17 @@ uint32_t
 admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
     int64_t now_ns)
 {
-	struct source source = source_of(breakers, key,
+	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
-	struct gate *gate;
+	struct permit_pool *pool;
 
-	if (!source.limits)
+	if (!allotment.limited)
 		return 0;
-	gate = gate_of(breakers, owner_of(breakers, key), source.generation,
+	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
 	    now_ns);
-	IGNORE_RESULT(gate_expire(gate, now_ns));
-	n = MIN(n, gate_free_permits(breakers, gate, &source));
-	gate->used += n;
+	IGNORE_RESULT(pool_expire(pool, now_ns));
+	n = MIN(n, available_permits(breakers, pool, &allotment));
+	pool->used += n;
 	return n;
 }
 
@@ -321,69 +326,69 @@ void
 admission_start_reserved(struct breakers *breakers, struct str key,
     uint64_t generation, uint32_t n, int64_t now_ns)
 {
-	struct gate *gate = map_get(&breakers->permit_pools,
-	    owner_of(breakers, key));
-	struct source source = source_of(breakers, key,
+	struct permit_pool *pool = map_get(&breakers->permit_pools,
+	    pool_key(breakers, key));
+	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
-	int64_t *place;
+	int64_t *slot;
 
-	if (gate == NULL || gate->generation != generation)
+	if (pool == NULL || pool->generation != generation)
 		return;
-	gate->asked |= n != 0;
-	/* As many places as permits: there is one for each. */
-	for (; n > 0 && (place = gate_expire(gate, now_ns)) != NULL; n--)
-		*place = now_ns + source.probe_ns;
+	pool->probed |= n != 0;
+	/* There are as many slots as permits, so each one finds a slot. */
+	for (; n > 0 && (slot = pool_expire(pool, now_ns)) != NULL; n--)
+		*slot = now_ns + allotment.probe_ns;
 }
 
-/* -- how they ended ------------------------------------------------------- */
+/* -- Probe results ---------------------------------------------------------- */
 
-/* Tells what is new of the probes' outcomes. Where more calls ended than there
- * are probes, as many of these failed as of all, rounded up. */
+/* Reports new probe results. If more calls ended than there are probes, the
+ * probes get the failure ratio of all calls, rounded up. */
 static void
-gate_tell(struct breakers *breakers, struct str key, struct gate *gate,
-    const struct source *source, int64_t now_s)
+report_probes(struct breakers *breakers, struct str key, struct permit_pool *pool,
+    const struct allotment *allotment, int64_t now_s)
 {
-	uint64_t ended = (uint64_t)MAX(gate->ended, 0);
-	uint64_t failed = MIN((uint64_t)MAX(gate->failed, 0), ended);
-	uint64_t most = source->share == 0 ? gate->settled :
-	    source->permits != 0 ? source->permits : ended;
-	uint64_t all = MIN(ended, most), told = gate->told_ok +
-	    gate->told_failed, ok, bad;
+	uint64_t ended = (uint64_t)MAX(pool->ended, 0);
+	uint64_t failed = MIN((uint64_t)MAX(pool->failed, 0), ended);
+	uint64_t max = allotment->share == 0 ? pool->settled :
+	    allotment->permits != 0 ? allotment->permits : ended;
+	uint64_t all = MIN(ended, max), reported = pool->reported_ok +
+	    pool->reported_failed, ok, bad;
 
 	if (all == 0)
 		return;
 	bad = (failed * all + ended - 1) / ended;
 	ok = all - bad;
-	/* What was told cannot be taken back. */
-	bad -= MIN(bad, gate->told_failed);
-	ok -= MIN(ok, gate->told_ok);
-	ok = MIN(ok, all - MIN(all, told + bad));
+	/* Results that were already reported cannot be retracted. */
+	bad -= MIN(bad, pool->reported_failed);
+	ok -= MIN(ok, pool->reported_ok);
+	ok = MIN(ok, all - MIN(all, reported + bad));
 	if (ok + bad == 0)
 		return;
-	gate->told_ok += ok;
-	gate->told_failed += bad;
-	if (source->local)
-		local_breaker_add_probes(breakers, key, gate->generation, ok, bad);
+	pool->reported_ok += ok;
+	pool->reported_failed += bad;
+	if (allotment->local)
+		local_breaker_add_probes(breakers, key, pool->generation, ok, bad);
 	else
-		buckets_add_probes(breakers->buckets, key, gate->generation, ok,
+		buckets_add_probes(breakers->buckets, key, pool->generation, ok,
 		    bad, now_s);
 }
 
-/* Calls of the gate's word ended: they settle permits that are out. */
+/* Records ended calls and returns how many outstanding permits they consume. */
 static uint32_t
-gate_end(struct gate *gate, uint32_t count, bool failed, int64_t now_ns)
+pool_settle(struct permit_pool *pool, uint32_t count, bool failed, int64_t now_ns)
 {
 	uint32_t settled = 0;
 
-	gate->ended += count;
-	gate->failed += failed ? count : 0;
-	for (size_t i = 0; i < GATE_PERMITS_MAX && settled < count; i++) {
-		if (gate->deadlines[i] <= now_ns)
-			continue; /* free, or it came too late */
-		gate->deadlines[i] = 0; /* used up, and not given back */
+	pool->ended += count;
+	pool->failed += failed ? count : 0;
+	for (size_t i = 0; i < PERMITS_MAX && settled < count; i++) {
+		if (pool->deadlines[i] <= now_ns)
+			continue; /* The slot is free or has expired. */
+		pool->deadlines[i] = 0; /* The permit is consumed, so `used` stays. */
 		settled++;
 	}
-	gate->settled += settled;
+	pool->settled += settled;
 	return settled;
 }
 
@@ -392,70 +397,70 @@ admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t count, bool failed, int64_t now_ns, bool *ret_stale)
 {
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
-	struct source source = source_of(breakers, key, row);
-	struct gate *gate;
+	struct allotment allotment = get_allotment(breakers, key, row);
+	struct permit_pool *pool;
 	uint32_t settled;
 
 	*ret_stale = generation != row->generation &&
-	    generation != source.generation;
-	if (generation != source.generation || !source.limits)
+	    generation != allotment.generation;
+	if (generation != allotment.generation || !allotment.limited)
 		return 0;
-	key = owner_of(breakers, key);
-	gate = gate_of(breakers, key, generation, now_ns);
-	settled = gate_end(gate, count, failed, now_ns);
-	if (source.local)
-		gate_tell(breakers, key, gate, &source, now_ns / NS_PER_S);
-	return source.local ? 0 : settled;
+	key = pool_key(breakers, key);
+	pool = get_pool(breakers, key, generation, now_ns);
+	settled = pool_settle(pool, count, failed, now_ns);
+	if (allotment.local)
+		report_probes(breakers, key, pool, &allotment, now_ns / NS_PER_S);
+	return allotment.local ? 0 : settled;
 }
 
-/* Was a permit handed out when a call began that is reported now? */
+/* Returns true if a call that began at `began_ns` can have been admitted as a probe. */
 static bool
-was_out(const struct gate *gate, const struct source *source, int64_t began_ns,
-    int64_t now_ns)
+was_permit_outstanding(const struct permit_pool *pool,
+    const struct allotment *allotment, int64_t began_ns, int64_t now_ns)
 {
 	size_t i;
 
-	if (source->share != 0)
-		return gate->since_ns <= began_ns;
-	for (i = 0; i < GATE_PERMITS_MAX; i++)
-		if (gate->deadlines[i] > now_ns &&
-		    gate->deadlines[i] - source->probe_ns <= began_ns)
+	if (allotment->share != 0)
+		return pool->since_ns <= began_ns;
+	for (i = 0; i < PERMITS_MAX; i++)
+		if (pool->deadlines[i] > now_ns &&
+		    pool->deadlines[i] - allotment->probe_ns <= began_ns)
 			return true;
 	return false;
 }
 
-/* Nobody asks, and calls go on: they are the probes. */
+/* Uses calls that were made without a check as probes. */
 static void
-gate_watch(struct breakers *breakers, struct gate *gate,
-    const struct source *source, uint32_t count)
+adopt_as_probes(struct breakers *breakers, struct permit_pool *pool,
+    const struct allotment *allotment, uint32_t count)
 {
-	uint32_t n = MIN(count, gate_free_permits(breakers, gate, source));
+	uint32_t n = MIN(count, available_permits(breakers, pool, allotment));
 
-	gate->used += n;
-	gate->settled += n;
+	pool->used += n;
+	pool->settled += n;
 }
 
 uint32_t
 admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count,
     bool failed, int64_t began_ns, int64_t now_ns, uint64_t *ret_generation)
 {
-	struct source source = source_of(breakers, key,
+	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
-	struct gate *gate;
+	struct permit_pool *pool;
 	bool stale;
 
-	if (!source.limits)
+	if (!allotment.limited)
 		return 0;
-	gate = gate_of(breakers, owner_of(breakers, key), source.generation,
+	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
 	    now_ns);
-	if (!was_out(gate, &source, began_ns + GATE_SLACK_MS * NS_PER_MS,
-	    now_ns)) {
-		if (gate->asked || gate->since_ns >= began_ns)
+	if (!was_permit_outstanding(pool, &allotment,
+		began_ns + TIMING_SLACK_MS * NS_PER_MS, now_ns)) {
+		if (pool->probed || pool->since_ns >= began_ns)
 			return 0;
-		gate_watch(breakers, gate, &source, count);
+		adopt_as_probes(breakers, pool, &allotment, count);
 	}
-	*ret_generation = source.generation;
-	return admission_settle(breakers, key, source.generation, count, failed,
+	*ret_generation = allotment.generation;
+	return admission_settle(breakers, key, allotment.generation, count, failed,
 	    now_ns, &stale);
 }
 
@@ -467,18 +472,18 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 	uint64_t generation = 0;
 	int64_t began_ns = now_ns;
 	uint32_t n = (uint32_t)MIN(ended, SIGNAL_COUNT_MAX);
-	struct gate *gate;
+	struct permit_pool *pool;
 
-	gate = map_get(&breakers->permit_pools, owner_of(breakers, key));
-	/* Who asks makes no others. */
-	if (gate == NULL || !gate->asked)
-		began_ns -= GATE_COUNTED_MS * NS_PER_MS;
+	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
+	/* A caller that checks the circuit makes no other calls. */
+	if (pool == NULL || !pool->probed)
+		began_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
 	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false,
 	    began_ns, now_ns, &generation));
-	gate = map_get(&breakers->permit_pools, owner_of(breakers, key));
-	if (gate != NULL && gate->generation == row->generation &&
-	    (generation != 0 || gate->ended != 0))
-		gate->failed += (int64_t)MIN(failed, SIGNAL_COUNT_MAX);
+	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
+	if (pool != NULL && pool->generation == row->generation &&
+	    (generation != 0 || pool->ended != 0))
+		pool->failed += (int64_t)MIN(failed, SIGNAL_COUNT_MAX);
 	return generation;
 }
 
@@ -486,21 +491,21 @@ uint32_t
 admission_release(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t n, int64_t now_ns)
 {
-	struct gate *gate = map_get(&breakers->permit_pools,
-	    owner_of(breakers, key));
-	uint32_t given = 0;
+	struct permit_pool *pool = map_get(&breakers->permit_pools,
+	    pool_key(breakers, key));
+	uint32_t released = 0;
 	size_t i;
 
-	if (gate == NULL || gate->generation != generation)
+	if (pool == NULL || pool->generation != generation)
 		return 0;
-	for (i = 0; i < GATE_PERMITS_MAX && given < n; i++) {
-		if (gate->deadlines[i] <= now_ns)
+	for (i = 0; i < PERMITS_MAX && released < n; i++) {
+		if (pool->deadlines[i] <= now_ns)
 			continue;
-		gate->deadlines[i] = 0;
-		gate->used--;
-		given++;
+		pool->deadlines[i] = 0;
+		pool->used--;
+		released++;
 	}
-	return given;
+	return released;
 }
 
 void
@@ -510,18 +515,18 @@ admission_report_probes(struct breakers *breakers, int64_t now_s)
 	size_t i = 0;
 
 	while ((e = map_next(&breakers->permit_pools, &i)) != NULL) {
-		struct gate *gate = e->data;
-		struct source source = source_of(breakers, e->key,
+		struct permit_pool *pool = e->data;
+		struct allotment allotment = get_allotment(breakers, e->key,
 		    state_cache_circuit(breakers->cache, e->key));
 
-		if (source.limits && source.generation == gate->generation)
-			gate_tell(breakers, e->key, gate, &source, now_s);
+		if (allotment.limited && allotment.generation == pool->generation)
+			report_probes(breakers, e->key, pool, &allotment, now_s);
 	}
 }
 
-/* -- the answer ----------------------------------------------------------- */
+/* -- Admission results ------------------------------------------------------ */
 
-/* Rounded up; 0 where it is over, or has no end. */
+/* Returns the remaining time, rounded up, or 0 if it has passed or has no end. */
 static int64_t
 ms_until(int64_t until_ns, int64_t now_ns)
 {
@@ -530,37 +535,38 @@ ms_until(int64_t until_ns, int64_t now_ns)
 }
 
 static void
-answer_open(struct admission_result *answer, const char *reason, int64_t until_ns,
+deny_until(struct admission_result *result, const char *reason, int64_t until_ns,
     int64_t now_ns)
 {
-	answer->allow = false;
-	answer->reason = reason;
-	answer->retry_after_ms = ms_until(until_ns, now_ns);
+	result->allow = false;
+	result->reason = reason;
+	result->retry_after_ms = ms_until(until_ns, now_ns);
 }
 
-/* Its own breaker is not closed. */
+/* Applies a local breaker that is not closed to the result. */
 static void
-answer_local(struct admission_result *answer,
+apply_local_breaker(struct admission_result *result,
     const struct local_breaker_state *local, int64_t now_ns)
 {
-	answer->allow = false;
-	answer->state = local->state;
+	result->allow = false;
+	result->state = local->state;
 	if (local->state == ROW_OPEN) {
-		answer->reason = local->by_policy ?
-		    "the policy opened it for this agent's own calls" :
-		    "this agent's own calls fail";
-		answer->retry_after_ms = ms_until(local->until_ns, now_ns);
+		result->reason = local->by_policy ?
+		    "the policy opened the local breaker" :
+		    "the local breaker is open because this agent's calls fail";
+		result->retry_after_ms = ms_until(local->until_ns, now_ns);
 	} else {
-		answer->limited = true;
-		answer->reason = "this agent's own calls failed: only probes "
-		    "are let through";
-		answer->generation = local->generation;
+		result->limited = true;
+		result->reason = "the local breaker is half-open: only probes "
+		    "are admitted";
+		result->generation = local->generation;
 	}
 }
 
-/* An empty one says that there are none any more. */
+/* Returns the settings for callers. An empty object in the row means that they
+ * were removed. */
 static struct value
-settings_of(const struct row_circuit *row)
+caller_settings(const struct row_circuit *row)
 {
 	return row->settings.tag == VALUE_OBJECT && row->settings.len != 0 ?
 	    row->settings : VALUE_UNDEF;
@@ -571,63 +577,64 @@ admission_peek(const struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns)
 {
 	enum breaker_mode mode = mode_effective(breakers, row, now_ns);
-	struct admission_result answer = { .key = key,
+	struct admission_result result = { .key = key,
 		.state = breaker_effective(mode, row->state),
 		.allow = true, .reason = "",
 		.generation = row->generation,
-		.settings = settings_of(row) };
+		.settings = caller_settings(row) };
 	struct local_breaker_state local = local_breaker_get(breakers, key);
 
 	if (mode == BREAKER_HELD_CLOSED) {
-		answer.reason = "forced closed";
+		result.reason = "forced closed";
 	} else if (mode == BREAKER_HELD_OPEN) {
-		answer_open(&answer, "forced open", row->hold.until, now_ns);
+		deny_until(&result, "forced open", row->hold.until, now_ns);
 	} else if (row->state != ROW_CLOSED) {
 		if (mode_is_expired(breakers, row, now_ns)) {
-			answer.state = ROW_CLOSED;
-			answer.reason = "no controller, and its time is over";
+			result.state = ROW_CLOSED;
+			result.reason = "the circuit's state expired while no "
+			    "controller was reachable";
 		} else if (mode == BREAKER_SHADOW) {
-			answer.reason = "it is open, and in shadow";
+			result.reason = "the circuit is open, but in shadow mode";
 		} else if (row->state == ROW_HALF_OPEN) {
-			answer.allow = false;
-			answer.limited = true;
-			answer.share = share_of(row);
-			answer.reason = answer.share != 0 ?
+			result.allow = false;
+			result.limited = true;
+			result.share = row_share(row);
+			result.reason = result.share != 0 ?
 			    CIRCUIT_SHARE_REASON :
 			    "only probes are let through";
 		} else {
-			answer_open(&answer, "the circuit is open",
+			deny_until(&result, "the circuit is open",
 			    row->open_until, now_ns);
-			answer.limited = true;
+			result.limited = true;
 		}
 	}
-	if (answer.allow && (mode == BREAKER_AUTO || mode == BREAKER_SHADOW) &&
+	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_SHADOW) &&
 	    local.state != ROW_CLOSED)
-		answer_local(&answer, &local, now_ns);
-	/* It does not look well, and denies nobody. */
-	if (answer.share == CIRCUIT_ALL) {
-		answer.allow = true;
-		answer.reason = "";
+		apply_local_breaker(&result, &local, now_ns);
+	/* A half-open circuit with a share of 100% denies nothing. */
+	if (result.share == CIRCUIT_ALL) {
+		result.allow = true;
+		result.reason = "";
 	}
-	return answer;
+	return result;
 }
 
-/* Is this call one of those that pass? */
+/* Returns true if this call passes a limited circuit, by permit or by sampling. */
 static bool
-is_let(struct breakers *breakers, const struct admission_result *answer,
+admit_limited(struct breakers *breakers, const struct admission_result *result,
     const struct row_circuit *row, struct str caller, int64_t now_ns)
 {
-	struct source source = source_of(breakers, answer->key, row);
-	struct gate *gate;
+	struct allotment allotment = get_allotment(breakers, result->key, row);
+	struct permit_pool *pool;
 
-	if (!source.limits)
+	if (!allotment.limited)
 		return false;
-	if (source.share == 0)
-		return take_permit(breakers, answer->key, row, now_ns);
-	gate = gate_of(breakers, owner_of(breakers, answer->key), source.generation,
-	    now_ns);
-	return (caller.len != 0 ? circuit_place_of(circuit_seed(answer->key),
-	    caller) : circuit_place_at(gate->turn++)) < source.share;
+	if (allotment.share == 0)
+		return acquire_permit(breakers, result->key, row, now_ns);
+	pool = get_pool(breakers, pool_key(breakers, result->key),
+	    allotment.generation, now_ns);
+	return (caller.len != 0 ? circuit_place_of(circuit_seed(result->key),
+	    caller) : circuit_place_at(pool->sequence++)) < allotment.share;
 }
 
 bool
@@ -637,37 +644,38 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 	struct str key;
 	const struct row_circuit *row =
 	    state_cache_find_circuit(breakers->cache, name, &key);
-	struct admission_result answer;
+	struct admission_result result;
 
 	if (!row->known)
 		return false;
-	answer = admission_peek(breakers, key, row, now_ns);
-	if (answer.limited && is_let(breakers, &answer, row, caller, now_ns)) {
-		answer.allow = true;
-		answer.retry_after_ms = 0;
-		answer.reason = answer.share != 0 ? "" : CIRCUIT_PROBE_REASON;
+	result = admission_peek(breakers, key, row, now_ns);
+	if (result.limited &&
+	    admit_limited(breakers, &result, row, caller, now_ns)) {
+		result.allow = true;
+		result.retry_after_ms = 0;
+		result.reason = result.share != 0 ? "" : CIRCUIT_PROBE_REASON;
 	}
-	*ret = answer;
+	*ret = result;
 	return true;
 }
 
-/* What is let through is under way, and what is not is demand all the same; but
- * not of those who only look. */
+/* Tracks an admitted call as in flight. Counts a denied call as demand, unless
+ * the circuit's clients only poll. */
 static void
-count_call(struct breakers *breakers, const struct admission_result *gate)
+count_call(struct breakers *breakers, const struct admission_result *result)
 {
 	const struct outcome denial = { .rejected = true, .duration_ms = -1,
-		.count = 1, .generation = gate->generation };
+		.count = 1, .generation = result->generation };
 
-	if (gate->counted)
+	if (result->counted)
 		return;
-	if (gate->limited && gate->share == 0)
-		inflight_mark_probing(breakers, gate->key, gate->generation);
-	if (gate->allow)
-		inflight_begin(breakers, gate->key, INFLIGHT_API, gate->generation,
-		    circuit_tick(clock_mono_ns()), 1);
-	else if (inflight_callers_report(breakers, gate->key) &&
-	    !buckets_add_outcome(breakers->buckets, gate->key, &denial,
+	if (result->limited && result->share == 0)
+		inflight_mark_probing(breakers, result->key, result->generation);
+	if (result->allow)
+		inflight_begin(breakers, result->key, INFLIGHT_API,
+		    result->generation, circuit_tick(clock_mono_ns()), 1);
+	else if (inflight_callers_report(breakers, result->key) &&
+	    !buckets_add_outcome(breakers->buckets, result->key, &denial,
 		clock_wall_ns() / NS_PER_S))
 		metric_add(breakers->runtime->metrics, METRIC_OUTCOMES_DROPPED,
 		    NULL, NULL, 1);
@@ -675,9 +683,9 @@ count_call(struct breakers *breakers, const struct admission_result *gate)
 
 void
 admission_record(struct breakers *breakers, struct arena *arena,
-    const struct admission_result *gate)
+    const struct admission_result *result)
 {
-	count_call(breakers, gate);
+	count_call(breakers, result);
 	metric_add(breakers->runtime->metrics, METRIC_CHECKS, arena_strndup(arena,
-	    gate->key.p, gate->key.len), gate->allow ? "allow" : "deny", 1);
+	    result->key.p, result->key.len), result->allow ? "allow" : "deny", 1);
 }

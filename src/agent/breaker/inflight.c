@@ -1,253 +1,262 @@
-/* Calls under way. A service that hangs ends no call, and who counts only those
- * that ended sees nothing: so a call counts as slow as soon as it has lasted too
- * long, once, and not when it ends.
+/* Tracks in-flight calls to detect a service that hangs. Such a service ends no
+ * calls, so counting outcomes alone shows nothing. A call therefore counts as
+ * slow, once, as soon as it exceeds the time limit.
  *
- * Calls are counted by the tick in which they were let through and by the word of
- * the circuit then. When a tick is as old as a call may last, what has not ended
- * of it hangs; or else nobody ever says how it ended: an application that does
- * not report, a program that only looks at the circuit, one that was killed. How
- * many of a circuit's calls are of that kind is seen while all is well, and as
- * many are expected. A circuit of which more than half end unheard is not judged
- * by this at all, nor one of which little is known. While a circuit was open other
- * callers may have come: where a probe went well the silent ones do not hang, and say
- * how many of now are of that kind. Whoever speaks after all is taken back.
+ * Calls are grouped into cohorts by start tick and generation. When a cohort
+ * reaches the limit, its open calls either hang or will never be reported, for
+ * example by a client that only polls or was killed. The usual share of
+ * unreported calls is learned while the service is healthy, and only an excess
+ * above three standard deviations of the binomial distribution counts as hung.
+ * Detection is off for a circuit with few samples or with more than half of its
+ * calls unreported.
  *
- * How long a call may last is the circuit's `slow_ms`; where it has none, twice as
- * long as any lasted that went well lately, and never under SLOW_MIN_MS. */
+ * New clients may have appeared while a circuit was open. If a probe succeeds,
+ * the unreported probes of its generation therefore update the learned share
+ * instead of counting as hung. A late outcome corrects the statistics.
+ *
+ * The time limit is the circuit's `slow_ms`. Without that setting it is twice
+ * the longest recent successful call, and at least SLOW_MIN_MS. */
 #include <math.h>
 #include <stdlib.h>
 
 #include "agent/breaker/internal.h"
 
 enum {
-	CELLS_MAX = 2048, /* ticks and words, of one circuit and way */
-	SLOW_MIN_MS = 5000, /* where nobody says what is slow */
-	KNOWN_MIN = 20, /* calls, before anything hangs */
-	KNOWN_MAX = 4000, /* calls that the past is remembered by */
-	RECENT = 60, /* calls; of more the older half is forgotten */
+	COHORTS_MAX = 2048, /* Per circuit and source. */
+	SLOW_MIN_MS = 5000, /* Lower bound of the adaptive time limit. */
+	SAMPLES_MIN = 20, /* Samples needed before any call counts as hung. */
+	SAMPLES_MAX =
+	    4000, /* The long-term counts are halved above this many samples. */
+	RECENT_MAX =
+	    60, /* The recent counts are halved above this many calls. */
 	SIGMAS = 3,
-	DOUBT = 8, /* silent calls of a tick that hangs count so much less in it */
-	LONGEST_S = 300, /* the longest call of this time and the one before */
-	FLIGHT_IDLE_S = 600,
+	HUNG_COHORT_DIVISOR =
+	    8, /* Down-weights unreported calls in a cohort that has hung calls. */
+	MAXIMUM_PERIOD_S =
+	    300, /* The duration maxima cover this period and the previous one. */
+	TRACKER_IDLE_S = 600,
 };
 
-/* Calls of one tick and word. */
-struct cell {
+/* The calls that began in one tick under one generation. */
+struct cohort {
 	unsigned tick;
 	uint64_t generation;
 	uint32_t began, ended;
-	uint32_t late; /* counted as slow, and not ended yet */
-	uint32_t silent; /* counted as unheard, and not ended yet */
-	bool judged;
+	uint32_t hung; /* Open calls that were counted as slow. */
+	uint32_t unreported; /* Open calls that were counted as unreported. */
+	bool classified;
 };
 
-struct flight { /* the calls of one circuit */
+struct call_tracker { /* The in-flight calls of one circuit. */
 	char *key;
-	VEC(struct cell) cells;
-	uint64_t known, unheard; /* of the past */
-	/* The newest calls, how many of them have not ended, and of these those
-	 * that were counted as late. */
-	uint64_t recent, open, late;
-	bool heard; /* somebody said how such a call ended */
-	uint64_t probes; /* the newest word that let only probes through */
-	bool probed; /* one of them went well */
-	int64_t longest_ns[2]; /* that went well; [1] is of the time before */
-	int64_t worst_ns[2]; /* however it ended, as its caller said */
+	VEC(struct cohort) cohorts;
+	uint64_t samples, unreported; /* Long-term counts. */
+	/* The recent calls, those of them that were still open at the time
+	 * limit, and those counted as hung. */
+	uint64_t recent, open, hung;
+	bool has_outcomes; /* A caller has reported an outcome. */
+	uint64_t probe_generation; /* The newest generation that admitted only probes. */
+	bool probe_succeeded; /* One of those probes succeeded. */
+	/* Longest successful call in this period and the previous one. */
+	int64_t longest_ns[2];
+	int64_t worst_ns[2]; /* Longest reported call with any result, per period. */
 	int64_t longest_since_s, used_s;
-	int64_t slow_ms; /* as set; 0 = it is not */
+	int64_t slow_ms; /* The circuit's setting, or 0. */
 };
 
 static void
-flight_free(struct flight *flight)
+tracker_free(struct call_tracker *tracker)
 {
-	vec_fini(&flight->cells);
-	mem_free(flight->key);
-	mem_free(flight);
+	vec_fini(&tracker->cohorts);
+	mem_free(tracker->key);
+	mem_free(tracker);
 }
 
-/* Newest first: most calls are short. */
-static struct cell *
-find_cell(struct flight *flight, uint64_t generation, unsigned tick)
+/* Searches from the newest cohort, because most calls are short. */
+static struct cohort *
+find_cohort(struct call_tracker *tracker, uint64_t generation, unsigned tick)
 {
-	for (size_t i = flight->cells.n; i-- > 0;) {
-		struct cell *cell = &flight->cells.items[i];
+	for (size_t i = tracker->cohorts.n; i-- > 0;) {
+		struct cohort *cohort = &tracker->cohorts.items[i];
 
-		if (cell->tick == tick && cell->generation == generation)
-			return cell;
+		if (cohort->tick == tick && cohort->generation == generation)
+			return cohort;
 	}
 	return NULL;
 }
 
-static struct cell *
-cell_of(struct flight *flight, uint64_t generation, unsigned tick)
+static struct cohort *
+get_cohort(struct call_tracker *tracker, uint64_t generation, unsigned tick)
 {
-	struct cell *cell = find_cell(flight, generation, tick);
+	struct cohort *cohort = find_cohort(tracker, generation, tick);
 
-	if (cell != NULL || flight->cells.n == CELLS_MAX)
-		return cell;
-	vec_push(&flight->cells,
-	    ((struct cell){ .tick = tick, .generation = generation }));
-	return &vec_last(&flight->cells);
+	if (cohort != NULL || tracker->cohorts.n == COHORTS_MAX)
+		return cohort;
+	vec_push(&tracker->cohorts,
+	    ((struct cohort){ .tick = tick, .generation = generation }));
+	return &vec_last(&tracker->cohorts);
 }
 
-/* Made where it is missing; NULL where there is no room. */
-static struct flight *
-flight_of(struct breakers *breakers, struct str key, enum inflight_source way)
+/* Returns the circuit's tracker, creating it if necessary, or NULL at the limit. */
+static struct call_tracker *
+get_tracker(struct breakers *breakers, struct str key, enum inflight_source source)
 {
-	struct flight *flight = map_get(&breakers->trackers[way], key);
+	struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
 
-	if (flight != NULL || breakers->trackers[way].n >= BUCKETS_KEYS_MAX)
-		return flight;
-	flight = mem_zalloc(sizeof(*flight));
-	flight->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&breakers->trackers[way],
-	    str_from(flight->key, key.len), flight));
-	return flight;
+	if (tracker != NULL || breakers->trackers[source].n >= BUCKETS_KEYS_MAX)
+		return tracker;
+	tracker = mem_zalloc(sizeof(*tracker));
+	tracker->key = mem_memdup0(key.p, key.len);
+	IGNORE_RESULT(map_put(&breakers->trackers[source],
+	    str_from(tracker->key, key.len), tracker));
+	return tracker;
 }
 
 void
-inflight_begin(struct breakers *breakers, struct str key, enum inflight_source way,
-    uint64_t generation, unsigned tick, uint32_t n)
+inflight_begin(struct breakers *breakers, struct str key,
+    enum inflight_source source, uint64_t generation, unsigned tick, uint32_t n)
 {
-	struct flight *flight = flight_of(breakers, key, way);
-	struct cell *cell = flight == NULL ? NULL :
-	    cell_of(flight, generation, tick);
+	struct call_tracker *tracker = get_tracker(breakers, key, source);
+	struct cohort *cohort = tracker == NULL ? NULL :
+	    get_cohort(tracker, generation, tick);
 
-	if (cell != NULL)
-		cell->began += n;
+	if (cohort != NULL)
+		cohort->began += n;
 }
 
 void
 inflight_mark_probing(struct breakers *breakers, struct str key,
     uint64_t generation)
 {
-	struct flight *flight = flight_of(breakers, key, INFLIGHT_API);
+	struct call_tracker *tracker = get_tracker(breakers, key, INFLIGHT_API);
 
-	if (flight == NULL || flight->probes == generation)
+	if (tracker == NULL || tracker->probe_generation == generation)
 		return;
-	flight->probes = generation;
-	flight->probed = false;
+	tracker->probe_generation = generation;
+	tracker->probe_succeeded = false;
 }
 
-/* Calls of a cell ended: how many of them were late? */
+/* Ends `n` calls of a cohort and returns how many had been counted as hung. */
 static uint32_t
-cell_end(struct flight *flight, struct cell *cell, uint32_t n)
+cohort_end(struct call_tracker *tracker, struct cohort *cohort, uint32_t n)
 {
-	uint32_t late = MIN(n, cell->late);
-	uint32_t silent = MIN(n - late, cell->silent);
+	uint32_t hung = MIN(n, cohort->hung);
+	uint32_t unreported = MIN(n - hung, cohort->unreported);
 
-	cell->ended += n;
-	cell->late -= late;
-	cell->silent -= silent;
-	flight->unheard -= MIN(flight->unheard, (uint64_t)silent);
-	return late;
+	cohort->ended += n;
+	cohort->hung -= hung;
+	cohort->unreported -= unreported;
+	tracker->unreported -= MIN(tracker->unreported, (uint64_t)unreported);
+	return hung;
 }
 
 static void
-remember_longest(struct flight *flight, int64_t took_ns)
+remember_longest(struct call_tracker *tracker, int64_t duration_ns)
 {
-	flight->longest_ns[0] = MAX(flight->longest_ns[0], took_ns);
+	tracker->longest_ns[0] = MAX(tracker->longest_ns[0], duration_ns);
 }
 
 uint32_t
 inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
-    unsigned tick, uint32_t n, bool well, int64_t now_ns)
+    unsigned tick, uint32_t n, bool succeeded, int64_t now_ns)
 {
-	/* Its beginning may lie in a word that was looked at before: it comes,
-	 * for the very first calls, too. */
-	struct flight *flight = flight_of(breakers, key, INFLIGHT_SHM);
-	struct cell *cell;
-	uint32_t late;
+	/* A ring is not read in order, so an end may arrive before its start.
+	 * Create the tracker and the cohort if necessary. */
+	struct call_tracker *tracker = get_tracker(breakers, key, INFLIGHT_SHM);
+	struct cohort *cohort;
+	uint32_t hung;
 
-	if (flight == NULL)
+	if (tracker == NULL)
 		return 0;
-	cell = cell_of(flight, generation, tick);
-	late = cell == NULL ? 0 : cell_end(flight, cell, n);
-	if (well && late == 0)
-		remember_longest(flight, circuit_ticks_since(tick, now_ns) *
+	cohort = get_cohort(tracker, generation, tick);
+	hung = cohort == NULL ? 0 : cohort_end(tracker, cohort, n);
+	if (succeeded && hung == 0)
+		remember_longest(tracker, circuit_ticks_since(tick, now_ns) *
 		    CIRCUIT_TICK_MS * NS_PER_MS);
-	return late;
+	return hung;
 }
 
-/* Calls of this cell that may be those which are reported now. */
+/* Returns the cohort's open calls if it matches `generation`, where 0 matches any. */
 static uint32_t
-cell_open(const struct cell *cell, uint64_t generation)
+cohort_open_calls(const struct cohort *cohort, uint64_t generation)
 {
-	return cell->began > cell->ended && (generation == 0 ||
-	    cell->generation == generation) ? cell->began - cell->ended : 0;
+	return cohort->began > cohort->ended && (generation == 0 ||
+	    cohort->generation == generation) ? cohort->began - cohort->ended : 0;
 }
 
 uint32_t
 inflight_end_by_duration(struct breakers *breakers, struct str key,
-    uint64_t *generation, uint32_t n, bool well, int64_t took_ns,
+    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
     int64_t now_ns)
 {
-	struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API], key);
-	int64_t age = MAX(took_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
+	struct call_tracker *tracker =
+	    map_get(&breakers->trackers[INFLIGHT_API], key);
+	int64_t age = MAX(duration_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
 	uint64_t wanted = *generation;
-	uint32_t late = 0;
+	uint32_t hung = 0;
 
-	if (flight == NULL)
+	if (tracker == NULL)
 		return 0;
-	flight->worst_ns[0] = MAX(flight->worst_ns[0], took_ns);
-	/* First those that began when they should have, then the oldest. */
-	for (int any = took_ns < 0; any < 2; any++)
-		for (size_t i = 0; i < flight->cells.n && n > 0; i++) {
-			struct cell *cell = &flight->cells.items[i];
-			uint32_t open = MIN(cell_open(cell, wanted), n);
+	tracker->worst_ns[0] = MAX(tracker->worst_ns[0], duration_ns);
+	/* First match the cohorts whose age fits the duration, then the oldest ones. */
+	for (int any = duration_ns < 0; any < 2; any++)
+		for (size_t i = 0; i < tracker->cohorts.n && n > 0; i++) {
+			struct cohort *cohort = &tracker->cohorts.items[i];
+			uint32_t open = MIN(cohort_open_calls(cohort, wanted), n);
 
 			if (open == 0 || (!any && llabs(age - (int64_t)
-			    circuit_ticks_since(cell->tick, now_ns)) > 1))
+			    circuit_ticks_since(cohort->tick, now_ns)) > 1))
 				continue;
-			late += cell_end(flight, cell, open);
-			flight->heard = true;
-			flight->probed |= well &&
-			    cell->generation == flight->probes;
-			*generation = cell->generation;
+			hung += cohort_end(tracker, cohort, open);
+			tracker->has_outcomes = true;
+			tracker->probe_succeeded |= succeeded &&
+			    cohort->generation == tracker->probe_generation;
+			*generation = cohort->generation;
 			n -= open;
 		}
-	if (well && late == 0)
-		remember_longest(flight, took_ns);
-	return late;
+	if (succeeded && hung == 0)
+		remember_longest(tracker, duration_ns);
+	return hung;
 }
 
 bool
 inflight_callers_report(const struct breakers *breakers, struct str key)
 {
-	const struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API],
-	    key);
+	const struct call_tracker *tracker =
+	    map_get(&breakers->trackers[INFLIGHT_API], key);
 
-	return flight != NULL && flight->heard &&
-	    (flight->known < KNOWN_MIN || 2 * flight->unheard <= flight->known);
+	return tracker != NULL && tracker->has_outcomes &&
+	    (tracker->samples < SAMPLES_MIN ||
+		2 * tracker->unreported <= tracker->samples);
 }
 
 int64_t
 inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 {
-	const struct flight *flight = map_get(&breakers->trackers[INFLIGHT_API],
-	    key);
+	const struct call_tracker *tracker =
+	    map_get(&breakers->trackers[INFLIGHT_API], key);
 
-	return flight == NULL ? 0 : MAX(flight->worst_ns[0],
-	    flight->worst_ns[1]);
+	return tracker == NULL ? 0 : MAX(tracker->worst_ns[0],
+	    tracker->worst_ns[1]);
 }
 
-/* -- what hangs ----------------------------------------------------------- */
+/* -- Hang detection --------------------------------------------------------- */
 
 static int64_t
-slow_ns_of(const struct breakers *breakers, struct str key)
+time_limit_ns(const struct breakers *breakers, struct str key)
 {
 	int64_t longest = 0;
 
-	for (size_t way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
-		const struct flight *flight = map_get(&breakers->trackers[way],
-		    key);
+	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
+		const struct call_tracker *tracker =
+		    map_get(&breakers->trackers[source], key);
 
-		if (flight == NULL)
+		if (tracker == NULL)
 			continue;
-		if (flight->slow_ms != 0)
-			return flight->slow_ms * NS_PER_MS;
+		if (tracker->slow_ms != 0)
+			return tracker->slow_ms * NS_PER_MS;
 		longest = MAX(longest,
-		    MAX(flight->longest_ns[0], flight->longest_ns[1]));
+		    MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
 	}
 	return MAX(2 * longest, SLOW_MIN_MS * NS_PER_MS);
 }
@@ -255,100 +264,105 @@ slow_ns_of(const struct breakers *breakers, struct str key)
 int64_t
 inflight_slow_ns(const struct breakers *breakers, struct str key)
 {
-	const struct flight *told = map_get(&breakers->trackers[INFLIGHT_SHM], key);
-	const struct flight *asked = map_get(&breakers->trackers[INFLIGHT_API],
+	const struct call_tracker *shm =
+	    map_get(&breakers->trackers[INFLIGHT_SHM], key);
+	const struct call_tracker *api = map_get(&breakers->trackers[INFLIGHT_API],
 	    key);
-	int64_t ms = told != NULL ? told->slow_ms : asked != NULL ?
-	    asked->slow_ms : 0;
+	int64_t ms = shm != NULL ? shm->slow_ms : api != NULL ?
+	    api->slow_ms : 0;
 
 	return ms == 0 ? INT64_MAX : ms * NS_PER_MS;
 }
 
-/* How many of the newest calls hang, more than chance makes of those that are never
- * heard of, and were not counted yet. */
+/* Returns how many recent open calls exceed the expected number of unreported
+ * ones and have not been counted as hung yet. */
 static uint64_t
-hanging(const struct flight *flight)
+excess_open_calls(const struct call_tracker *tracker)
 {
-	double unheard = (double)flight->unheard / (double)flight->known;
-	double n = (double)flight->recent, more = (double)flight->open -
-	    n * unheard - SIGMAS * sqrt(n * unheard * (1 - unheard));
+	double rate = (double)tracker->unreported / (double)tracker->samples;
+	double n = (double)tracker->recent, excess = (double)tracker->open -
+	    n * rate - SIGMAS * sqrt(n * rate * (1 - rate));
 
-	return more > (double)flight->late ? (uint64_t)more - flight->late : 0;
+	return excess > (double)tracker->hung ?
+	    (uint64_t)excess - tracker->hung :
+	    0;
 }
 
-/* How many of the tick's calls hang; the others that have not ended are those of
- * which nobody will say it. */
+/* Classifies a cohort's open calls as hung or unreported, and returns the
+ * number of hung ones. */
 static uint32_t
-cell_judge(struct flight *flight, struct cell *cell)
+cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
 {
-	uint32_t open = cell->began > cell->ended ? cell->began -
-	    cell->ended : 0;
-	bool looked = flight->probed && cell->generation == flight->probes;
-	uint32_t late = 0, silent;
+	uint32_t open = cohort->began > cohort->ended ? cohort->began -
+	    cohort->ended : 0;
+	bool from_pollers = tracker->probe_succeeded &&
+	    cohort->generation == tracker->probe_generation;
+	uint32_t hung = 0, unreported;
 
-	/* Who said how a call ended is known, whatever hangs beside it. */
-	flight->known += cell->began - open;
-	flight->recent += cell->began;
-	flight->open += open;
-	if (!looked && flight->known >= KNOWN_MIN &&
-	    2 * flight->unheard <= flight->known)
-		late = (uint32_t)MIN(hanging(flight), (uint64_t)open);
-	flight->late += late;
-	if (flight->recent > RECENT) {
-		flight->recent /= 2;
-		flight->open /= 2;
-		flight->late /= 2;
+	/* Calls that ended are valid samples even if others in the cohort hang. */
+	tracker->samples += cohort->began - open;
+	tracker->recent += cohort->began;
+	tracker->open += open;
+	if (!from_pollers && tracker->samples >= SAMPLES_MIN &&
+	    2 * tracker->unreported <= tracker->samples)
+		hung = (uint32_t)MIN(excess_open_calls(tracker), (uint64_t)open);
+	tracker->hung += hung;
+	if (tracker->recent > RECENT_MAX) {
+		tracker->recent /= 2;
+		tracker->open /= 2;
+		tracker->hung /= 2;
 	}
 
-	cell->judged = true;
-	cell->late = late;
-	silent = late == 0 ? open : open / DOUBT;
-	cell->silent = silent;
-	flight->known += silent;
-	flight->unheard += silent;
-	if (flight->known > KNOWN_MAX) {
-		flight->known /= 2;
-		flight->unheard /= 2;
+	cohort->classified = true;
+	cohort->hung = hung;
+	unreported = hung == 0 ? open : open / HUNG_COHORT_DIVISOR;
+	cohort->unreported = unreported;
+	tracker->samples += unreported;
+	tracker->unreported += unreported;
+	if (tracker->samples > SAMPLES_MAX) {
+		tracker->samples /= 2;
+		tracker->unreported /= 2;
 	}
-	return late;
+	return hung;
 }
 
 static void
-flight_judge(struct breakers *breakers, struct flight *flight,
-    enum inflight_source way, int64_t now_ns, int64_t now_s)
+detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
+    enum inflight_source source, int64_t now_ns, int64_t now_s)
 {
-	struct str key = str_from_c(flight->key);
-	int64_t slow_ns = slow_ns_of(breakers, key);
-	bool told = way == INFLIGHT_SHM;
+	struct str key = str_from_c(tracker->key);
+	int64_t slow_ns = time_limit_ns(breakers, key);
+	bool shm = source == INFLIGHT_SHM;
 	size_t i, n = 0;
 
-	for (i = 0; i < flight->cells.n; i++) {
-		struct cell *cell = &flight->cells.items[i];
-		unsigned since = circuit_ticks_since(cell->tick, now_ns);
-		bool over = since >= CIRCUIT_TICKS_MAX - 10;
-		uint32_t late;
+	for (i = 0; i < tracker->cohorts.n; i++) {
+		struct cohort *cohort = &tracker->cohorts.items[i];
+		unsigned since = circuit_ticks_since(cohort->tick, now_ns);
+		bool expired = since >= CIRCUIT_TICKS_MAX - 10;
+		uint32_t hung;
 
-		if (!cell->judged && (over || (int64_t)since *
+		if (!cohort->classified && (expired || (int64_t)since *
 		    CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
-			late = cell_judge(flight, cell);
-			if (late != 0)
+			hung = cohort_classify(tracker, cohort);
+			if (hung != 0)
 				buckets_add_hung(breakers->buckets, key,
-				    cell->generation, late, told, now_s);
+				    cohort->generation, hung, shm, now_s);
 		}
-		if (over && cell->began > cell->ended &&
-		    (told || cell->late != 0))
+		if (expired && cohort->began > cohort->ended &&
+		    (shm || cohort->hung != 0))
 			buckets_add_abandoned(breakers->buckets, key,
-			    cell->generation,
-			    told ? cell->began - cell->ended : cell->late,
+			    cohort->generation,
+			    shm ? cohort->began - cohort->ended : cohort->hung,
 			    now_s);
-		if (!over && (!cell->judged || cell->began > cell->ended))
-			flight->cells.items[n++] = *cell;
+		if (!expired &&
+		    (!cohort->classified || cohort->began > cohort->ended))
+			tracker->cohorts.items[n++] = *cohort;
 	}
-	flight->cells.n = n;
+	tracker->cohorts.n = n;
 }
 
 static void
-flight_settings(const struct breakers *breakers, struct flight *flight,
+refresh_settings(const struct breakers *breakers, struct call_tracker *tracker,
     const struct row_circuit *row)
 {
 	const struct compiled_bundle *policy =
@@ -356,41 +370,43 @@ flight_settings(const struct breakers *breakers, struct flight *flight,
 	struct breaker_settings settings;
 
 	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
-	    str_from_c(flight->key), row->spec.raw, &settings);
-	flight->slow_ms = settings.slow_ms;
+	    str_from_c(tracker->key), row->spec.raw, &settings);
+	tracker->slow_ms = settings.slow_ms;
 }
 
 void
 inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 {
-	for (enum inflight_source way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
+	for (enum inflight_source source = 0; source < INFLIGHT_SOURCE__COUNT;
+	     source++) {
 		struct map_entry *e;
 		size_t i = 0;
 
-		while ((e = map_next(&breakers->trackers[way], &i)) != NULL) {
-			struct flight *flight = e->data;
+		while ((e = map_next(&breakers->trackers[source], &i)) != NULL) {
+			struct call_tracker *tracker = e->data;
 			const struct row_circuit *row =
 			    state_cache_circuit(breakers->cache, e->key);
 
-			if (flight->cells.n != 0)
-				flight->used_s = now_ns / NS_PER_S;
-			if (!row->known || flight->used_s +
-			    FLIGHT_IDLE_S < now_ns / NS_PER_S) {
-				IGNORE_RESULT(map_delete(&breakers->trackers[way],
+			if (tracker->cohorts.n != 0)
+				tracker->used_s = now_ns / NS_PER_S;
+			if (!row->known || tracker->used_s +
+			    TRACKER_IDLE_S < now_ns / NS_PER_S) {
+				IGNORE_RESULT(map_delete(&breakers->trackers
+							      [source],
 				    e->key));
-				flight_free(flight);
+				tracker_free(tracker);
 				continue;
 			}
-			if (flight->longest_since_s + LONGEST_S <
+			if (tracker->longest_since_s + MAXIMUM_PERIOD_S <
 			    now_ns / NS_PER_S) {
-				flight->longest_ns[1] = flight->longest_ns[0];
-				flight->longest_ns[0] = 0;
-				flight->worst_ns[1] = flight->worst_ns[0];
-				flight->worst_ns[0] = 0;
-				flight->longest_since_s = now_ns / NS_PER_S;
+				tracker->longest_ns[1] = tracker->longest_ns[0];
+				tracker->longest_ns[0] = 0;
+				tracker->worst_ns[1] = tracker->worst_ns[0];
+				tracker->worst_ns[0] = 0;
+				tracker->longest_since_s = now_ns / NS_PER_S;
 			}
-			flight_settings(breakers, flight, row);
-			flight_judge(breakers, flight, way, now_ns, now_s);
+			refresh_settings(breakers, tracker, row);
+			detect_hung_calls(breakers, tracker, source, now_ns, now_s);
 		}
 	}
 }
@@ -398,13 +414,13 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 void
 inflight_fini(struct breakers *breakers)
 {
-	for (size_t way = 0; way < INFLIGHT_SOURCE__COUNT; way++) {
+	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
 		struct map_entry *e;
 		size_t i = 0;
 
-		while ((e = map_next(&breakers->trackers[way], &i)) != NULL)
-			flight_free(e->data);
-		map_fini(&breakers->trackers[way]);
-		breakers->trackers[way] = (struct map){ 0 };
+		while ((e = map_next(&breakers->trackers[source], &i)) != NULL)
+			tracker_free(e->data);
+		map_fini(&breakers->trackers[source]);
+		breakers->trackers[source] = (struct map){ 0 };
 	}
 }

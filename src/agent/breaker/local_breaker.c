@@ -1,102 +1,99 @@
-/* The agent's own breaker: this agent's own traffic opens a circuit for this
- * agent. Of a circuit with `scope: agent` always; of the others with `on-disconnect:
- * local`, while no controller is there that hears a leader.
+/* Local circuit breaker, which opens a circuit for this agent alone, based on
+ * this agent's own traffic. It always decides circuits with `scope: agent`.
+ * With `on-disconnect: local` it decides the others while the agent is
+ * disconnected.
  *
- *	CLOSED --its calls fail--> OPEN --time passed--> HALF_OPEN
- *	   ^                        ^                     |    |
- *	   |                        +--- probes fail -----+    |
- *	   +------------------ probes go well -----------------+
+ *   CLOSED --calls fail--> OPEN --open time ends--> HALF_OPEN
+ *     ^                     ^                        |    |
+ *     |                     +------ probes fail -----+    |
+ *     +------------------ probes succeed -----------------+
  *
- * Whether its calls fail the policy says, as it would to a controller: the same
- * document is made of what was reported of the circuit in its window, kept as
- * controllers keep theirs. It is asked while the circuit is closed, from
- * `local_volume` calls on; of fewer than `min_volume`, `local_failures` percent
- * must be bad as well. Where there is no policy, or it fails, that share of
- * `local_volume` calls is what opens. What the policy leaves undefined changes
- * nothing.
+ * While the breaker is closed, the policy evaluates the same input document as
+ * on a controller, built from local metric windows. It needs `local_volume`
+ * calls, and below `min_volume` calls `local_failures` percent of them must
+ * also be bad. If the policy is missing or fails, `local_volume` and
+ * `local_failures` alone decide. An undefined result changes nothing.
  *
- * It opens for the circuit's open time, doubled each time and with the fleet's
- * jitter, key by key. Half open it lets `local_permits` probes
- * through, of all applications together: gate.c hands them out as it does those
- * of the fleet, under a generation that is this breaker's own; those that are
- * never reported come back there, so that it cannot be stuck. Its settings are
- * those that controllers would go by: the bundle's that this agent has, and the
- * operator's over them.
+ * The open time grows by exponential backoff with per-key jitter. A half-open
+ * breaker admits `local_permits` probes in total, under its own generation.
+ * admission.c hands them out and recovers unreported ones, so the breaker
+ * cannot get stuck. The settings come from the cached bundle and the circuit's
+ * spec, as on a controller.
  *
- * What an operator holds, and an open or half open circuit of the fleet whose
- * time still runs, come first. When a controller is back, what it says counts,
- * and nothing of this stays but the window. */
+ * An override, or an unexpired open or half-open state from the controllers,
+ * takes precedence. When a controller is back, its state applies and only the
+ * metric window is kept. */
 #include "agent/breaker/internal.h"
 
 enum {
-	LOCAL_LEVEL_MAX = 16, /* doublings of the open time */
-	LOCAL_TOLD_MAX = 32, /* circuits in one report */
-	LOCAL_IDLE_S = 600, /* without calls: forgotten */
+	LOCAL_LEVEL_MAX = 16, /* Doublings of the open time. */
+	LOCAL_REPORTED_MAX = 32, /* Circuits per report. */
+	LOCAL_IDLE_S = 600, /* A closed breaker without calls is evicted after this time. */
 };
-/* Generations of probes begin here: none of the fleet's is so large, and they
- * are whole numbers in any JSON reader. */
+/* First generation of local probes. It is above any controller generation, and
+ * still exact as a JSON double. */
 #define LOCAL_GENERATION (UINT64_C(1) << 52)
 
-enum local_by { BY_NOTHING, BY_POLICY, BY_THRESHOLDS };
+enum verdict_origin { ORIGIN_NONE, ORIGIN_POLICY, ORIGIN_THRESHOLDS };
 
-struct local { /* one circuit */
+struct local_breaker { /* The breaker of one circuit. */
 	char *key;
-	int64_t used_s; /* the last second with calls */
-	bool always; /* scope: agent */
-	bool ours; /* as of the last look: this agent judges it */
+	int64_t used_s; /* The last second with calls. */
+	bool agent_scope; /* The circuit has `scope: agent`. */
+	bool active; /* This agent decided the circuit at the last tick. */
 	enum row_state state;
-	int64_t until_ns; /* OPEN until then; HALF_OPEN at least */
-	int64_t since_ns; /* CLOSED: calls count from here on; 0 = all do */
-	int64_t changed_ns; /* when it came to its state */
-	struct arena *arena; /* of what opened it; NULL = nothing did yet */
+	int64_t until_ns; /* End of the open time, or the probe deadline. */
+	int64_t since_ns; /* Only calls after this time count; 0 counts all. */
+	int64_t changed_ns; /* Time of the last transition. */
+	struct arena *arena; /* Backs `frozen`; NULL before the first opening. */
 	struct value frozen;
-	int64_t eased_ns; /* when a doubling was added or taken back */
+	int64_t decayed_ns; /* When the breaker last closed or lowered its backoff level. */
 	unsigned level;
 	uint64_t opens;
-	uint64_t generation; /* of probes, and how they went: */
+	uint64_t generation; /* Generation of the current probes. */
 	uint64_t probes_ok, probes_failed;
-	struct breaker_settings settings; /* as of the last look */
-	uint64_t asked; /* the question whose answer counts; 0 = none */
-	enum local_by by; /* what judged it last, and why so: */
-	char *why;
+	struct breaker_settings settings; /* As of the last tick. */
+	uint64_t query_id; /* ID of the query whose verdict applies, or 0. */
+	enum verdict_origin origin; /* Origin of the last verdict; `reason` explains it. */
+	char *reason;
 };
 
 static void
-local_free(struct local *local)
+local_free(struct local_breaker *local)
 {
 	mem_free(local->key);
-	mem_free(local->why);
+	mem_free(local->reason);
 	arena_free(local->arena);
 	mem_free(local);
 }
 
-/* -- what this agent saw -------------------------------------------------- */
+/* -- Metric windows --------------------------------------------------------- */
 
 static bool
-is_for_agents(const struct row_circuit *row)
+has_agent_scope(const struct row_circuit *row)
 {
 	return row->spec.scope == ROW_AGENT;
 }
 
 static bool
-judges_all(const struct breakers *breakers)
+falls_back_to_local(const struct breakers *breakers)
 {
 	return strcmp(breakers->runtime->config->on_loss, "local") == 0;
 }
 
-/* Is it a circuit that this agent may have to judge? */
+/* Returns true if the key is a circuit that this agent may have to decide. */
 static bool
-is_of_interest(const struct breakers *breakers, struct str key)
+is_tracked(const struct breakers *breakers, struct str key)
 {
 	return str_find(key, STR("/circuit/"), 0) >= 0 &&
-	    (judges_all(breakers) ||
-		is_for_agents(state_cache_circuit(breakers->cache, key)));
+	    (falls_back_to_local(breakers) ||
+		has_agent_scope(state_cache_circuit(breakers->cache, key)));
 }
 
-static struct local *
-local_of(struct breakers *breakers, struct str key)
+static struct local_breaker *
+get_local(struct breakers *breakers, struct str key)
 {
-	struct local *local = map_get(&breakers->local_breakers, key);
+	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 
 	if (local != NULL || breakers->local_breakers.n >= BUCKETS_KEYS_MAX)
 		return local;
@@ -107,9 +104,10 @@ local_of(struct breakers *breakers, struct str key)
 	return local;
 }
 
-/* The buckets of its circuits; silence counts where there were calls. */
+/* Returns the buckets of those circuits. An empty bucket is kept only if the
+ * circuit has had calls. */
 static struct value
-buckets_of_interest(struct breakers *breakers, struct arena *arena,
+filter_buckets(struct breakers *breakers, struct arena *arena,
     struct value buckets)
 {
 	struct value *list = arena_array(arena, buckets.len, sizeof(*list));
@@ -117,12 +115,12 @@ buckets_of_interest(struct breakers *breakers, struct arena *arena,
 
 	for (uint32_t i = 0; i < buckets.len; i++) {
 		struct wire_bucket bucket;
-		struct local *local;
+		struct local_breaker *local;
 
 		wire_bucket_read(buckets.items[i], &bucket);
-		if (!is_of_interest(breakers, bucket.key))
+		if (!is_tracked(breakers, bucket.key))
 			continue;
-		local = bucket.requests != 0 ? local_of(breakers, bucket.key) :
+		local = bucket.requests != 0 ? get_local(breakers, bucket.key) :
 		    map_get(&breakers->local_breakers, bucket.key);
 		if (local == NULL)
 			continue;
@@ -143,24 +141,25 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
 	    { "region", value_string_c(breakers->runtime->config->region) },
 	    { "epoch", wire_u64(arena, breakers->runtime->epoch) },
 	    { "seq", wire_u64(arena, breakers->local_report_seq++) },
-	    { "buckets", buckets_of_interest(breakers, arena, buckets) },
+	    { "buckets", filter_buckets(breakers, arena, buckets) },
 	    { NULL, VALUE_UNDEF } });
 	struct signal_report report;
 	struct diag diag = { 0 };
 
 	if (signal_report_parse(arena, fields, &report, &diag) != OK)
-		log_error("its own buckets: %s", diag.text);
+		log_error("cannot parse the agent's own buckets: error=%s",
+		    diag.text);
 	else if (report.n_buckets != 0)
 		IGNORE_RESULT(fleet_add(breakers->local_windows, &report,
 		    now_ns / NS_PER_S));
 	arena_free(arena);
 }
 
-/* -- each second ---------------------------------------------------------- */
+/* -- State transitions ------------------------------------------------------ */
 
 static void
-go_open(struct breakers *breakers, struct local *local, int64_t now_ns,
-    const char *why)
+enter_open(struct breakers *breakers, struct local_breaker *local, int64_t now_ns,
+    const char *reason)
 {
 	local->state = ROW_OPEN;
 	local->changed_ns = now_ns;
@@ -170,13 +169,14 @@ go_open(struct breakers *breakers, struct local *local, int64_t now_ns,
 	local->level = MIN(local->level + 1, (unsigned)LOCAL_LEVEL_MAX);
 	metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key,
 	    NULL, 1);
-	local->asked = 0;
-	log_warn("%s: opened by this agent alone for %lld ms: %s", local->key,
-	    (long long)((local->until_ns - now_ns) / NS_PER_MS), why);
+	local->query_id = 0;
+	log_warn("local breaker opened: circuit=%s duration=%lldms reason=%s",
+	    local->key, (long long)((local->until_ns - now_ns) / NS_PER_MS),
+	    reason);
 }
 
 static void
-go_half_open(struct local *local, int64_t now_ns)
+enter_half_open(struct local_breaker *local, int64_t now_ns)
 {
 	local->state = ROW_HALF_OPEN;
 	local->changed_ns = now_ns;
@@ -184,29 +184,31 @@ go_half_open(struct local *local, int64_t now_ns)
 	    LOCAL_GENERATION + (uint64_t)(now_ns / NS_PER_MS));
 	local->probes_ok = local->probes_failed = 0;
 	local->until_ns = now_ns + local->settings.probe_ms * NS_PER_MS;
-	log_info("%s: tried again, by this agent alone", local->key);
+	log_info("local breaker is half-open: circuit=%s", local->key);
 }
 
 static void
-go_closed(struct local *local, int64_t now_ns)
+enter_closed(struct local_breaker *local, int64_t now_ns)
 {
 	local->state = ROW_CLOSED;
 	local->until_ns = 0;
 	local->since_ns = now_ns;
-	local->eased_ns = now_ns;
-	log_info("%s: closed by this agent alone: probes went well",
+	local->decayed_ns = now_ns;
+	log_info("local breaker closed after successful probes: circuit=%s",
 	    local->key);
 }
 
 static uint64_t
-local_permits(const struct local *local)
+local_permits(const struct local_breaker *local)
 {
 	return (uint64_t)local->settings.local_permits;
 }
 
-/* All permits end as outcomes, sooner or later: so does this. */
+/* Opens or closes a half-open breaker once its probes are conclusive. That
+ * always happens eventually, because unreported permits are handed out again. */
 static void
-probes_judge(struct breakers *breakers, struct local *local, int64_t now_ns)
+evaluate_probes(struct breakers *breakers, struct local_breaker *local,
+    int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
 	uint64_t permits = local_permits(local);
@@ -214,41 +216,44 @@ probes_judge(struct breakers *breakers, struct local *local, int64_t now_ns)
 	uint64_t needed = MIN((uint64_t)s->successes, permits);
 
 	local->until_ns = now_ns + s->probe_ms * NS_PER_MS;
-	/* Too many, even if all that are still out go well. */
+	/* Reopen if the limit is exceeded even if all remaining probes succeed. */
 	if (local->probes_failed * 100 >
 	    (uint64_t)s->probe_failures * MAX(permits, total))
-		go_open(breakers, local, now_ns, "its probes fail");
+		enter_open(breakers, local, now_ns, "probes failed");
 	else if (local->probes_ok >= needed || total >= permits)
-		go_closed(local, now_ns);
+		enter_closed(local, now_ns);
 }
 
-/* -- closed --------------------------------------------------------------- */
+/* -- Evaluation while closed ------------------------------------------------ */
 
-/* What judged it; told when that changes. */
+/* Records the origin of a verdict, and logs a change to the fallback thresholds. */
 static void
-say_who(struct local *local, enum local_by by, const char *why)
+set_origin(struct local_breaker *local, enum verdict_origin origin,
+    const char *reason)
 {
-	if (local->by == by && local->why != NULL &&
-	    strcmp(local->why, why) == 0)
+	if (local->origin == origin && local->reason != NULL &&
+	    strcmp(local->reason, reason) == 0)
 		return;
-	if (by == BY_THRESHOLDS)
-		log_info("%s: judged by local_failures, not by the policy: %s",
-		    local->key, why);
-	mem_free(local->why);
-	local->by = by;
-	local->why = mem_memdup0(why, strlen(why));
+	if (origin == ORIGIN_THRESHOLDS)
+		log_info("local breaker uses local_failures instead of the "
+		    "policy: circuit=%s reason=%s",
+		    local->key, reason);
+	mem_free(local->reason);
+	local->origin = origin;
+	local->reason = mem_memdup0(reason, strlen(reason));
 }
 
 static bool
-are_many_bad(const struct local *local, const struct pipeline_own *own)
+exceeds_failure_threshold(const struct local_breaker *local,
+    const struct pipeline_own *query)
 {
-	return own->errors * 100 >=
-	    (uint64_t)local->settings.local_failures * own->requests;
+	return query->errors * 100 >=
+	    (uint64_t)local->settings.local_failures * query->requests;
 }
 
-/* Requests are judged by what opened the circuit. */
+/* Saves the input that opened the breaker, for per-request policy checks. */
 static void
-freeze(struct local *local, const struct pipeline_own *own)
+save_input(struct local_breaker *local, const struct pipeline_own *query)
 {
 	static const char *const names[] = { "metrics", "window", "time" };
 
@@ -256,79 +261,80 @@ freeze(struct local *local, const struct pipeline_own *own)
 		local->arena = arena_new();
 	arena_reset(local->arena);
 	local->frozen = value_copy(local->arena,
-	    wire_part(local->arena, own->input, names, ARRAY_LEN(names)));
+	    wire_part(local->arena, query->input, names, ARRAY_LEN(names)));
 }
 
-/* Where the policy cannot say. */
+/* Decides by the fixed thresholds when the policy gives no usable verdict. */
 static void
-thresholds_judge(struct breakers *breakers, struct local *local,
-    const struct pipeline_own *own, const char *why, int64_t now_ns)
+evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
+    const struct pipeline_own *query, const char *reason, int64_t now_ns)
 {
-	say_who(local, BY_THRESHOLDS, why);
-	if (own->requests >= (uint64_t)local->settings.local_volume &&
-	    are_many_bad(local, own)) {
-		freeze(local, own);
-		go_open(breakers, local, now_ns, "its calls fail");
+	set_origin(local, ORIGIN_THRESHOLDS, reason);
+	if (query->requests >= (uint64_t)local->settings.local_volume &&
+	    exceeds_failure_threshold(local, query)) {
+		save_input(local, query);
+		enter_open(breakers, local, now_ns, "calls failed");
 	}
 }
 
-/* Few calls prove little: of those many must be bad, whatever the policy
- * demands. */
+/* Applies the policy's verdict. A small sample is weak evidence, so below
+ * `min_volume` it must also reach `local_failures`. */
 static void
-local_verdict(struct breakers *breakers, struct str key, uint64_t stamp,
-    const struct pipeline_own *own, int64_t now_ns)
+on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
+    const struct pipeline_own *query, int64_t now_ns)
 {
-	struct local *local = map_get(&breakers->local_breakers, key);
+	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 
-	if (local == NULL || local->asked != stamp)
-		return; /* it is forgotten, held, or decided by others */
-	local->asked = 0;
-	if (own->answer == DECIDE_FAILED) {
-		thresholds_judge(breakers, local, own, own->text, now_ns);
+	if (local == NULL || local->query_id != query_id)
+		return; /* The breaker was evicted or reset after the query started. */
+	local->query_id = 0;
+	if (query->answer == DECIDE_FAILED) {
+		evaluate_thresholds(breakers, local, query, query->text, now_ns);
 		return;
 	}
-	say_who(local, BY_POLICY, own->answer == DECIDE_UNDEFINED ?
-	    own->text : "");
-	if (own->answer == DECIDE_NUMBER && own->open && (own->requests >=
+	set_origin(local, ORIGIN_POLICY, query->answer == DECIDE_UNDEFINED ?
+	    query->text : "");
+	if (query->answer == DECIDE_NUMBER && query->open && (query->requests >=
 	    (uint64_t)local->settings.min_volume ||
-	    are_many_bad(local, own))) {
-		freeze(local, own);
-		go_open(breakers, local, now_ns,
-		    "so says the policy of its calls");
+	    exceeds_failure_threshold(local, query))) {
+		save_input(local, query);
+		enter_open(breakers, local, now_ns,
+		    "policy verdict");
 	}
 }
 
 static void
-closed_judge(struct breakers *breakers, struct local *local,
+evaluate_closed(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
-	const char *zone = agent_zone(breakers->runtime->config), *why;
-	struct pipeline_own own = { .breaker = { .since_ns = local->since_ns,
+	const char *zone = agent_zone(breakers->runtime->config), *reason;
+	struct pipeline_own query = { .breaker = { .since_ns = local->since_ns,
 		.opens = local->opens } };
 
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
-		own.zone = str_from_c(zone);
+		query.zone = str_from_c(zone);
 	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s,
-	    &own);
-	if (!local_policy_is_available(breakers, &why)) {
-		if (own.requests != 0)
+	    &query);
+	if (!local_policy_is_available(breakers, &reason)) {
+		if (query.requests != 0)
 			metric_add(breakers->runtime->metrics,
 			    METRIC_LOCAL_VERDICTS, "no_policy", NULL, 1);
-		thresholds_judge(breakers, local, &own, why, now_ns);
-	} else if (own.requests != 0 &&
-	    own.requests >= (uint64_t)MIN(s->local_volume, s->min_volume)) {
-		local->asked = ++breakers->last_query_id;
-		local_policy_enqueue(breakers, &own, local->asked);
+		evaluate_thresholds(breakers, local, &query, reason, now_ns);
+	} else if (query.requests != 0 &&
+	    query.requests >= (uint64_t)MIN(s->local_volume, s->min_volume)) {
+		local->query_id = ++breakers->last_query_id;
+		local_policy_enqueue(breakers, &query, local->query_id);
 	}
 }
 
-/* `may_ask`: it is not this second that waits for the last one's answers. */
+/* Advances one breaker. `can_query` is false while the previous batch is still
+ * running. */
 static void
-local_judge(struct breakers *breakers, struct local *local,
-    const struct row_circuit *row, bool may_ask, int64_t now_ns)
+local_step(struct breakers *breakers, struct local_breaker *local,
+    const struct row_circuit *row, bool can_query, int64_t now_ns)
 {
-	/* A clock that was set back makes nothing longer. */
+	/* Keep a backward clock step from prolonging the state. */
 	local->until_ns = MIN(local->until_ns, now_ns + MAX(
 	    breaker_longest_ms(&local->settings),
 	    local->settings.probe_ms) * NS_PER_MS);
@@ -336,36 +342,37 @@ local_judge(struct breakers *breakers, struct local *local,
 	switch (local->state) {
 	case ROW_OPEN:
 		if (now_ns >= local->until_ns)
-			go_half_open(local, now_ns);
+			enter_half_open(local, now_ns);
 		return;
 	case ROW_HALF_OPEN:
-		probes_judge(breakers, local, now_ns);
+		evaluate_probes(breakers, local, now_ns);
 		return;
 	case ROW_CLOSED:
 		break;
 	}
 	if (local->level > 0 &&
-	    now_ns - local->eased_ns > local->settings.decay_s * NS_PER_S) {
+	    now_ns - local->decayed_ns > local->settings.decay_s * NS_PER_S) {
 		local->level--;
-		local->eased_ns = now_ns;
+		local->decayed_ns = now_ns;
 	}
-	if (may_ask)
-		closed_judge(breakers, local, row, now_ns);
+	if (can_query)
+		evaluate_closed(breakers, local, row, now_ns);
 }
 
-/* -- each second ---------------------------------------------------------- */
+/* -- Periodic tick ---------------------------------------------------------- */
 
-/* Is this agent left to itself? */
+/* Returns true if the local breakers stand in for unreachable controllers. */
 static bool
-is_alone(const struct breakers *breakers)
+is_fallback_active(const struct breakers *breakers)
 {
-	return judges_all(breakers) &&
+	return falls_back_to_local(breakers) &&
 	    connectivity_is_disconnected(breakers->connectivity);
 }
 
-/* An operator's word, and a state of the fleet whose time runs, come first. */
+/* Returns true unless an override, shadow mode or an unexpired state from the
+ * controllers takes precedence. */
 static bool
-is_ours_to_judge(const struct breakers *breakers, const struct row_circuit *row,
+is_unconstrained(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
 	return row->mode == ROW_AUTO && !mode_is_shadow(row) &&
@@ -373,17 +380,17 @@ is_ours_to_judge(const struct breakers *breakers, const struct row_circuit *row,
 }
 
 static void
-local_forget(struct local *local)
+local_reset(struct local_breaker *local)
 {
 	local->state = ROW_CLOSED;
 	local->until_ns = local->since_ns = 0;
 	local->level = 0;
-	local->asked = 0;
+	local->query_id = 0;
 }
 
-/* The windows that its circuits need. */
+/* Subscribes to the metric windows that the breakers need, and expires old data. */
 static void
-locals_watch(struct breakers *breakers, int64_t now_ns)
+watch_windows(struct breakers *breakers, int64_t now_ns)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -391,7 +398,7 @@ locals_watch(struct breakers *breakers, int64_t now_ns)
 	fleet_listen(breakers->local_windows, now_ns / NS_PER_S);
 	fleet_watch_begin(breakers->local_windows);
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
-		const struct local *local = e->data;
+		const struct local_breaker *local = e->data;
 		const struct signal_watch watch = { .key = e->key,
 			.windows_s = { (unsigned)local->settings.window_s },
 			.n_windows = local->settings.window_s != 0 };
@@ -403,32 +410,32 @@ locals_watch(struct breakers *breakers, int64_t now_ns)
 }
 
 static void
-local_tick_one(struct breakers *breakers, struct local *local,
-    const struct row_circuit *row, bool may_ask, int64_t now_ns)
+local_tick_one(struct breakers *breakers, struct local_breaker *local,
+    const struct row_circuit *row, bool can_query, int64_t now_ns)
 {
 	const struct compiled_bundle *policy =
 	    bundle_cache_current(breakers->bundles);
 
-	local->always = is_for_agents(row);
-	local->ours = (local->always || is_alone(breakers)) &&
-	    is_ours_to_judge(breakers, row, now_ns);
+	local->agent_scope = has_agent_scope(row);
+	local->active = (local->agent_scope || is_fallback_active(breakers)) &&
+	    is_unconstrained(breakers, row, now_ns);
 	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
 	    str_from_c(local->key), row->spec.raw, &local->settings);
-	if (local->ours)
-		local_judge(breakers, local, row, may_ask, now_ns);
+	if (local->active)
+		local_step(breakers, local, row, can_query, now_ns);
 	else
-		local_forget(local);
+		local_reset(local);
 }
 
 void
 local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 {
-	bool may_ask = local_policy_begin(breakers, now_ns);
+	bool can_query = local_policy_begin(breakers, now_ns);
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
-		struct local *local = e->data;
+		struct local_breaker *local = e->data;
 		const struct row_circuit *row = state_cache_circuit(breakers->cache,
 		    e->key);
 
@@ -439,24 +446,24 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 			local_free(local);
 			continue;
 		}
-		local_tick_one(breakers, local, row, may_ask, now_ns);
+		local_tick_one(breakers, local, row, can_query, now_ns);
 	}
-	if (may_ask)
+	if (can_query)
 		local_policy_submit(breakers);
-	locals_watch(breakers, now_ns);
+	watch_windows(breakers, now_ns);
 }
 
 static struct value
-status_value(struct arena *arena, const struct local *local)
+status_value(struct arena *arena, const struct local_breaker *local)
 {
 	static const char *const names[] = { "nothing", "policy",
 		"thresholds" };
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_word_value(ROW_WORDS_state, (int)local->state) },
-	    { "decided_by", value_string_c(names[local->by]) },
-	    { "why", value_string_c(local->why == NULL ? "" :
-		arena_strdup(arena, local->why)) },
+	    { "decided_by", value_string_c(names[local->origin]) },
+	    { "why", value_string_c(local->reason == NULL ? "" :
+		arena_strdup(arena, local->reason)) },
 	    { "opens", wire_u64(arena, local->opens) },
 	    { "until", local->state == ROW_CLOSED ? VALUE_UNDEF :
 		value_int(local->until_ns) },
@@ -467,11 +474,11 @@ struct value
 local_breaker_status(const struct breakers *breakers, struct arena *arena,
     struct str key)
 {
-	const struct local none = { 0 },
+	const struct local_breaker none = { 0 },
 			   *local = map_get(&breakers->local_breakers, key);
 	bool decides = local != NULL ?
-	    local->ours :
-	    is_for_agents(state_cache_circuit(breakers->cache, key));
+	    local->active :
+	    has_agent_scope(state_cache_circuit(breakers->cache, key));
 
 	return !decides ? VALUE_UNDEF : status_value(arena, local != NULL ?
 	    local : &none);
@@ -480,17 +487,17 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena,
 struct value
 local_breaker_report(struct breakers *breakers, struct arena *arena)
 {
-	struct value *list = arena_array(arena, LOCAL_TOLD_MAX, sizeof(*list));
+	struct value *list = arena_array(arena, LOCAL_REPORTED_MAX, sizeof(*list));
 	bool before = breakers->local_reported;
 	struct map_entry *e;
 	uint32_t n = 0;
 	size_t i = 0;
 
-	while (n < LOCAL_TOLD_MAX &&
+	while (n < LOCAL_REPORTED_MAX &&
 	    (e = map_next(&breakers->local_breakers, &i)) != NULL) {
-		const struct local *local = e->data;
+		const struct local_breaker *local = e->data;
 
-		if (local->ours && local->state != ROW_CLOSED)
+		if (local->active && local->state != ROW_CLOSED)
 			list[n++] = value_object_with(arena,
 			    status_value(arena, local), value_string_c("key"),
 			    value_string_c(arena_strdup(arena, local->key)));
@@ -503,15 +510,15 @@ struct local_breaker_state
 local_breaker_get(const struct breakers *breakers, struct str key)
 {
 	ptrdiff_t at = str_find(key, STR("@"), 0);
-	const struct local *local = map_get(&breakers->local_breakers,
+	const struct local_breaker *local = map_get(&breakers->local_breakers,
 	    at < 0 ? key : str_from(key.p, (size_t)at));
 
 	if (local == NULL || local->state == ROW_CLOSED ||
-	    !(local->always || is_alone(breakers)))
+	    !(local->agent_scope || is_fallback_active(breakers)))
 		return (struct local_breaker_state){ .state = ROW_CLOSED };
 	return (struct local_breaker_state){ .state = local->state,
 		.until_ns = local->until_ns,
-		.by_policy = local->by == BY_POLICY,
+		.by_policy = local->origin == ORIGIN_POLICY,
 		.since_ns = local->changed_ns, .opens = local->opens,
 		.frozen = local->frozen,
 		.generation = local->generation,
@@ -523,7 +530,7 @@ void
 local_breaker_add_probes(struct breakers *breakers, struct str key,
     uint64_t generation, uint64_t ok, uint64_t failed)
 {
-	struct local *local = map_get(&breakers->local_breakers, key);
+	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 
 	if (local == NULL || local->state != ROW_HALF_OPEN ||
 	    local->generation != generation)
@@ -536,7 +543,7 @@ void
 local_breaker_init(struct breakers *breakers)
 {
 	breakers->local_windows = fleet_new();
-	local_policy_init(breakers, local_verdict);
+	local_policy_init(breakers, on_verdict);
 }
 
 void

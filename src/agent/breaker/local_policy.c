@@ -1,185 +1,183 @@
-/* What the policy says of this agent's own calls, for its own breaker.
+/* Batched policy evaluation for the local breakers, on a worker thread.
  *
- * Once a second all questions of that second go to a worker as one round. The
- * round has the time until the next tick; what it has not answered then is
- * cancelled, and each evaluation has little fuel, so that a policy without an
- * end costs the agent no more than the worker's time. Answers come back to the
- * breaker (local.c) with the number of their question: the circuit may be
- * another one by then. */
+ * Each tick submits its queries as one batch, which is canceled if it is still
+ * running at the next tick. Each evaluation also has little fuel, so that a
+ * runaway policy costs only the worker's time. A verdict carries the ID of its
+ * query, because the breaker may have been reset in the meantime. */
 
 #include "agent/breaker/internal.h"
 
-enum { JUDGE_QUEUE = 2 };
-#define JUDGE_FUEL UINT64_C(1000000) /* steps of one evaluation */
+enum { QUEUE_MAX = 2 };
+#define EVAL_FUEL UINT64_C(1000000) /* Steps per evaluation. */
 
-struct question {
-	uint64_t stamp;
-	struct pipeline_own own;
+struct queued_query {
+	uint64_t id;
+	struct pipeline_own query;
 };
 
-struct round {
+struct batch {
 	struct breakers *breakers;
-	struct arena *arena; /* the worker's while it runs */
-	struct compiled_bundle *policy; /* NULL = none */
+	struct arena *arena; /* Owned by the worker while the batch runs. */
+	struct compiled_bundle *policy; /* NULL if no bundle is loaded. */
 	struct pipeline_tick tick;
 	atomic_bool cancel;
-	VEC(struct question) questions;
+	VEC(struct queued_query) queries;
 };
 
 struct local_policy {
-	local_verdict_fn *fn; /* gets the answers */
+	local_verdict_fn *on_verdict;
 	struct net_pool *pool;
-	struct round *now; /* that is being made, or runs */
+	struct batch *batch; /* The batch that is being built or is running. */
 	bool running;
 };
 
 static void
-round_free(struct round *round)
+batch_free(struct batch *batch)
 {
-	compiled_bundle_unref(round->policy);
-	arena_free(round->arena);
-	mem_free(round);
+	compiled_bundle_unref(batch->policy);
+	arena_free(batch->arena);
+	mem_free(batch);
 }
 
 bool
 local_policy_begin(struct breakers *breakers, int64_t now_ns)
 {
 	struct pipeline_active active = { .policy = NULL };
-	struct local_policy *judge = breakers->local_policy;
-	struct round *round;
+	struct local_policy *worker = breakers->local_policy;
+	struct batch *batch;
 
-	if (judge->running) {
-		atomic_store(&judge->now->cancel, true);
+	if (worker->running) {
+		atomic_store(&worker->batch->cancel, true);
 		return false;
 	}
-	round = mem_zalloc(sizeof(*round));
-	round->breakers = breakers;
-	round->arena = arena_new();
-	round->policy =
+	batch = mem_zalloc(sizeof(*batch));
+	batch->breakers = breakers;
+	batch->arena = arena_new();
+	batch->policy =
 	    compiled_bundle_ref(bundle_cache_current(breakers->bundles));
-	if (round->policy != NULL)
-		active.policy = round->policy->policy;
-	round->tick = pipeline_tick_of(breakers->local_windows, now_ns,
+	if (batch->policy != NULL)
+		active.policy = batch->policy->policy;
+	batch->tick = pipeline_tick_of(breakers->local_windows, now_ns,
 	    NS_PER_S, &active);
-	round->tick.cancel = &round->cancel;
-	round->tick.fuel = JUDGE_FUEL;
-	judge->now = round;
+	batch->tick.cancel = &batch->cancel;
+	batch->tick.fuel = EVAL_FUEL;
+	worker->batch = batch;
 	return true;
 }
 
 void
 local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
-    const struct breaker_settings *settings, struct pipeline_own *own)
+    const struct breaker_settings *settings, struct pipeline_own *query)
 {
-	struct round *round = breakers->local_policy->now;
-	struct arena *arena = round->arena;
+	struct batch *batch = breakers->local_policy->batch;
+	struct arena *arena = batch->arena;
 
-	own->key = str_from(arena_strndup(arena, key.p, key.len), key.len);
-	own->spec = value_copy(arena, spec);
-	pipeline_own_read(&round->tick, own, settings, arena);
+	query->key = str_from(arena_strndup(arena, key.p, key.len), key.len);
+	query->spec = value_copy(arena, spec);
+	pipeline_own_read(&batch->tick, query, settings, arena);
 }
 
 bool
-local_policy_is_available(const struct breakers *breakers, const char **ret_why)
+local_policy_is_available(const struct breakers *breakers, const char **ret_reason)
 {
 	const struct pipeline_policy *policy =
-	    breakers->local_policy->now->tick.active.policy;
+	    breakers->local_policy->batch->tick.active.policy;
 
-	*ret_why = policy == NULL ? "no bundle is here" :
+	*ret_reason = policy == NULL ? "no bundle is loaded" :
 	    "the bundle has no rule for circuits";
 	return policy != NULL && pipeline_policy_has_circuits(policy);
 }
 
 void
-local_policy_enqueue(struct breakers *breakers, const struct pipeline_own *own,
-    uint64_t stamp)
+local_policy_enqueue(struct breakers *breakers, const struct pipeline_own *query,
+    uint64_t query_id)
 {
-	struct round *round = breakers->local_policy->now;
-	struct question question = { stamp, *own };
+	struct batch *batch = breakers->local_policy->batch;
+	struct queued_query queued = { query_id, *query };
 
-	/* The fleet goes on meanwhile, and the zone's name is the agent's. */
-	question.own.input = value_copy(round->arena, own->input);
-	avec_push(round->arena, &round->questions, question);
+	/* Copy the input, because the metric windows change while the worker runs. */
+	queued.query.input = value_copy(batch->arena, query->input);
+	avec_push(batch->arena, &batch->queries, queued);
 }
 
-/* -- on the worker -------------------------------------------------------- */
+/* -- Worker thread ---------------------------------------------------------- */
 
 static void
-round_run(void *data)
+batch_run(void *data)
 {
-	struct round *round = data;
+	struct batch *batch = data;
 
-	for (size_t i = 0; i < round->questions.n; i++)
-		pipeline_own_ask(&round->tick, &round->questions.items[i].own,
-		    round->arena);
+	for (size_t i = 0; i < batch->queries.n; i++)
+		pipeline_own_ask(&batch->tick, &batch->queries.items[i].query,
+		    batch->arena);
 }
 
-/* -- the answers ---------------------------------------------------------- */
+/* -- Verdicts --------------------------------------------------------------- */
 
 static const char *
-result_of(const struct pipeline_own *own)
+verdict_label(const struct pipeline_own *query)
 {
-	if (own->answer == DECIDE_NUMBER)
-		return own->open ? "open" : "closed";
-	return pipeline_failure_name(own->failure);
+	if (query->answer == DECIDE_NUMBER)
+		return query->open ? "open" : "closed";
+	return pipeline_failure_name(query->failure);
 }
 
 static void
-round_done(void *data)
+batch_done(void *data)
 {
-	struct round *round = data;
-	struct breakers *breakers = round->breakers;
+	struct batch *batch = data;
+	struct breakers *breakers = batch->breakers;
 
 	breakers->local_policy->running = false;
-	breakers->local_policy->now = NULL;
-	for (size_t i = 0; i < round->questions.n; i++) {
-		const struct question *question = &round->questions.items[i];
+	breakers->local_policy->batch = NULL;
+	for (size_t i = 0; i < batch->queries.n; i++) {
+		const struct queued_query *queued = &batch->queries.items[i];
 
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS,
-		    result_of(&question->own), NULL, 1);
-		breakers->local_policy->fn(breakers, question->own.key,
-		    question->stamp, &question->own, round->tick.tick_ns);
+		    verdict_label(&queued->query), NULL, 1);
+		breakers->local_policy->on_verdict(breakers, queued->query.key,
+		    queued->id, &queued->query, batch->tick.tick_ns);
 	}
-	round_free(round);
+	batch_free(batch);
 }
 
 void
 local_policy_submit(struct breakers *breakers)
 {
-	struct local_policy *judge = breakers->local_policy;
-	struct round *round = judge->now;
+	struct local_policy *worker = breakers->local_policy;
+	struct batch *batch = worker->batch;
 
-	if (round->questions.n == 0) {
-		judge->now = NULL;
-		round_free(round);
+	if (batch->queries.n == 0) {
+		worker->batch = NULL;
+		batch_free(batch);
 		return;
 	}
-	round->tick.fleet = NULL;
-	judge->running = true;
-	MUST(net_pool_submit(judge->pool, round_run, round_done, round) == OK);
+	batch->tick.fleet = NULL;
+	worker->running = true;
+	MUST(net_pool_submit(worker->pool, batch_run, batch_done, batch) == OK);
 }
 
-/* -- start and end -------------------------------------------------------- */
+/* -- Life cycle ------------------------------------------------------------- */
 
 void
-local_policy_init(struct breakers *breakers, local_verdict_fn *fn)
+local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict)
 {
 	breakers->local_policy = mem_zalloc(sizeof(*breakers->local_policy));
-	breakers->local_policy->fn = fn;
+	breakers->local_policy->on_verdict = on_verdict;
 	breakers->local_policy->pool = net_pool_new(breakers->runtime->loop, 1,
-	    JUDGE_QUEUE);
+	    QUEUE_MAX);
 }
 
 void
 local_policy_fini(struct breakers *breakers)
 {
-	struct local_policy *judge = breakers->local_policy;
+	struct local_policy *worker = breakers->local_policy;
 
-	if (judge == NULL)
+	if (worker == NULL)
 		return;
-	if (judge->running)
-		atomic_store(&judge->now->cancel, true);
-	net_pool_close(judge->pool); /* its answers come before it returns */
-	mem_free(judge);
+	if (worker->running)
+		atomic_store(&worker->batch->cancel, true);
+	net_pool_close(worker->pool); /* Delivers pending verdicts before it returns. */
+	mem_free(worker);
 	breakers->local_policy = NULL;
 }

@@ -1,5 +1,5 @@
-/* What a circuit's row says to this agent: who rules the circuit, and for how long
- * that holds when no controller is there to end it. */
+/* Computes a circuit's effective mode (automatic, shadow or override) and when
+ * its cached state expires while the agent is disconnected. */
 #include "agent/breaker/internal.h"
 
 bool
@@ -8,9 +8,9 @@ mode_is_shadow(const struct row_circuit *row)
 	return row->spec.mode == ROW_SHADOW;
 }
 
-/* Without any controller OPEN and HALF_OPEN end some time after they should
- * have been looked at; what is held stays, unless it was for a time that is
- * over. */
+/* An open or half-open state expires one grace period after the controllers
+ * should have reevaluated it. A forced-open override expires only if it has an
+ * end time. */
 int64_t
 mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 {
@@ -32,9 +32,9 @@ mode_is_expired(const struct breakers *breakers, const struct row_circuit *row,
 	    now_ns > mode_expiry_ns(breakers, row);
 }
 
-/* Nobody is there to end it. */
+/* Returns true if a timed override has run out and no controller can remove it. */
 static bool
-hold_is_over(const struct breakers *breakers, const struct row_circuit *row,
+override_is_expired(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
 	int64_t until = row->hold.until;
@@ -49,7 +49,7 @@ enum breaker_mode
 mode_effective(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
-	if (row->mode != ROW_AUTO && !hold_is_over(breakers, row, now_ns))
+	if (row->mode != ROW_AUTO && !override_is_expired(breakers, row, now_ns))
 		return row->mode == ROW_HELD_OPEN ? BREAKER_HELD_OPEN :
 		    BREAKER_HELD_CLOSED;
 	return mode_is_shadow(row) ? BREAKER_SHADOW : BREAKER_AUTO;

@@ -1,12 +1,13 @@
-/* Shared memory for applications: the table of circuits is told what the gate
- * would answer, and the rings of their users are emptied into the reports.
+/* The agent's side of the shared-memory protocol with libregent: publishes
+ * admission results in the circuit table, and drains the per-user ring buffers
+ * of outcomes into the metric buckets.
  *
- * Permits of a half-open circuit are the gate's. An application takes them
- * without asking, so they are set aside for its ring beforehand: when the circuit
- * becomes half open, evenly for the rings that used it in the last ten minutes,
- * and later for those that turn calls away. What was set aside and not taken is
- * recalled when another ring, or an application that asks over HTTP, wants it.
- * The deadline of a permit begins when it is seen that it was taken. */
+ * Applications acquire probe permits without calling the agent, so permits are
+ * reserved for a ring in advance. When a circuit becomes half-open, they are
+ * spread evenly over the rings that used it in the last ten minutes. Later they
+ * go to rings that report denied calls. An unused reservation is reclaimed when
+ * another ring or an HTTP caller needs it. A permit's deadline starts when the
+ * agent sees that it was acquired. */
 #include <errno.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -18,22 +19,22 @@
 enum {
 	RINGS_MAX = 16, /* Users whose applications report through a ring. */
 	DRAIN_INTERVAL_MS = 50,
-	RING_IDLE_S = 600, /* a ring that did not use a circuit for so long */
+	RING_IDLE_S = 600, /* A ring idle for longer gets no initial permits. */
 	SOCKET_PATH_MAX = 512,
 };
 
-/* What this agent knows of a ring's circuit. */
-struct use {
-	unsigned stamp, seen; /* permits that were seen taken, with the stamp */
-	int64_t last_s; /* reported last; 0 = never */
+/* One ring's use of one circuit. */
+struct ring_usage {
+	unsigned stamp, acquired; /* `acquired` counts the permits seen acquired under `stamp`. */
+	int64_t last_s; /* Time of the last record, or 0. */
 };
 
 struct ring {
 	struct breakers *breakers;
 	unsigned uid;
-	struct circuit_ring *ring; /* NULL: it was damaged */
-	struct use uses[CIRCUIT_SLOTS_MAX];
-	/* While it is emptied. */
+	struct circuit_ring *ring; /* NULL while the file is damaged. */
+	struct ring_usage uses[CIRCUIT_SLOTS_MAX];
+	/* State of the current drain. */
 	int64_t now_ns;
 	uint64_t accepted, stale, dropped;
 };
@@ -43,106 +44,110 @@ struct shm_publisher {
 	struct ring *rings[RINGS_MAX];
 	size_t n_rings;
 	struct net_timer *timer;
-	/* The stamp of which permits were set aside at once, + 1. */
+	/* Per slot, one more than the stamp whose initial permits were distributed. */
 	unsigned offered[CIRCUIT_SLOTS_MAX];
-	bool told_full, told_damage;
+	bool full_logged, damage_logged;
 };
 
-/* -- permits -------------------------------------------------------------- */
+/* -- Permits ---------------------------------------------------------------- */
 
-/* Starts the deadlines of what was taken since the last time; returns how many
- * are still there to take. */
+/* Starts the deadlines of newly acquired permits, and returns how many reserved
+ * ones remain. */
 static uint32_t
-ring_notice(struct ring *ring, const struct circuit_place *place)
+observe_permits(struct ring *ring, const struct circuit_place *location)
 {
-	struct use *use = &ring->uses[place->slot];
-	unsigned given, taken = circuit_ring_taken(ring->ring, place->slot,
-	    place->stamp, &given);
+	struct ring_usage *usage = &ring->uses[location->slot];
+	unsigned given, taken = circuit_ring_taken(ring->ring, location->slot,
+	    location->stamp, &given);
 
-	if (use->stamp != place->stamp) {
-		use->stamp = place->stamp;
-		use->seen = 0;
+	if (usage->stamp != location->stamp) {
+		usage->stamp = location->stamp;
+		usage->acquired = 0;
 	}
-	if (taken > use->seen) {
-		admission_start_reserved(ring->breakers, place->name,
-		    place->generation, taken - use->seen, ring->now_ns);
-		use->seen = taken;
+	if (taken > usage->acquired) {
+		admission_start_reserved(ring->breakers, location->name,
+		    location->generation, taken - usage->acquired, ring->now_ns);
+		usage->acquired = taken;
 	}
 	return given > taken ? given - taken : 0;
 }
 
-/* Takes one back from a ring other than `except`. */
+/* Reclaims one reserved permit from any ring but `except`. Returns false if
+ * there is none. */
 static bool
-recall(struct shm_publisher *shared, const struct circuit_place *place,
+reclaim_from_rings(struct shm_publisher *shm, const struct circuit_place *location,
     const struct ring *except)
 {
 	size_t i;
 
-	for (i = 0; i < shared->n_rings; i++) {
-		struct ring *ring = shared->rings[i];
+	for (i = 0; i < shm->n_rings; i++) {
+		struct ring *ring = shm->rings[i];
 
 		if (ring != except && ring->ring != NULL &&
-		    circuit_ring_recall(ring->ring, place->slot, place->stamp))
+		    circuit_ring_recall(ring->ring, location->slot,
+			location->stamp))
 			return true;
 	}
 	return false;
 }
 
 static bool
-shared_recall(struct breakers *breakers, struct str key)
+reclaim_permit(struct breakers *breakers, struct str key)
 {
-	struct circuit_place place;
+	struct circuit_place location;
 
-	return circuit_table_find(breakers->shm->table, key, &place) &&
-	    recall(breakers->shm, &place, NULL);
+	return circuit_table_find(breakers->shm->table, key, &location) &&
+	    reclaim_from_rings(breakers->shm, &location, NULL);
 }
 
-/* One for a ring that turned calls away and has none. */
+/* Reserves one permit for a ring that has denied calls, if it has none left. */
 static void
-ring_offer(struct ring *ring, const struct circuit_place *place)
+ring_offer(struct ring *ring, const struct circuit_place *location)
 {
 	struct breakers *breakers = ring->breakers;
 
-	if (ring_notice(ring, place) != 0)
+	if (observe_permits(ring, location) != 0)
 		return;
-	if (admission_reserve(breakers, place->name, 1, ring->now_ns) != 0 ||
-	    recall(breakers->shm, place, ring))
-		circuit_ring_give(ring->ring, place->slot, place->stamp, 1);
+	if (admission_reserve(breakers, location->name, 1, ring->now_ns) != 0 ||
+	    reclaim_from_rings(breakers->shm, location, ring))
+		circuit_ring_give(ring->ring, location->slot, location->stamp, 1);
 }
 
-/* All there are, evenly, to the rings that may have calls to make. */
+/* Distributes all available permits round-robin over the active rings, once per
+ * stamp. */
 static void
-offer_all(struct breakers *breakers, const struct circuit_place *place,
+offer_all(struct breakers *breakers, const struct circuit_place *location,
     int64_t now_ns)
 {
-	struct shm_publisher *shared = breakers->shm;
+	struct shm_publisher *shm = breakers->shm;
 	bool any = true;
 	size_t i;
 
-	if (shared->offered[place->slot] == place->stamp + 1)
+	if (shm->offered[location->slot] == location->stamp + 1)
 		return;
-	shared->offered[place->slot] = place->stamp + 1;
+	shm->offered[location->slot] = location->stamp + 1;
 	while (any) {
 		any = false;
-		for (i = 0; i < shared->n_rings; i++) {
-			struct ring *ring = shared->rings[i];
-			const struct use *use = &ring->uses[place->slot];
+		for (i = 0; i < shm->n_rings; i++) {
+			struct ring *ring = shm->rings[i];
+			const struct ring_usage *usage =
+			    &ring->uses[location->slot];
 
-			if (ring->ring == NULL || use->last_s == 0 ||
-			    use->last_s + RING_IDLE_S < now_ns / NS_PER_S ||
-			    admission_reserve(breakers, place->name, 1,
+			if (ring->ring == NULL || usage->last_s == 0 ||
+			    usage->last_s + RING_IDLE_S < now_ns / NS_PER_S ||
+			    admission_reserve(breakers, location->name, 1,
 				now_ns) == 0)
 				continue;
-			circuit_ring_give(ring->ring, place->slot, place->stamp,
-			    1);
+			circuit_ring_give(ring->ring, location->slot,
+			    location->stamp, 1);
 			any = true;
 		}
 	}
 }
 
-/* -- the table ------------------------------------------------------------ */
+/* -- Circuit table ---------------------------------------------------------- */
 
-/* The same moment on the clock that applications read. */
+/* Converts wall-clock time to the monotonic clock that applications read. */
 static int64_t
 to_mono(int64_t wall_ns, int64_t now_ns)
 {
@@ -151,7 +156,7 @@ to_mono(int64_t wall_ns, int64_t now_ns)
 	return MAX(clock_mono_ns() + (wall_ns - now_ns), 1);
 }
 
-/* As the shared memory has them. */
+/* Encodings of states and modes in shared memory. */
 static const unsigned state_numbers[] = {
 	[ROW_CLOSED] = 0,
 	[ROW_OPEN] = 1,
@@ -164,71 +169,80 @@ static const unsigned mode_numbers[] = {
 };
 
 static bool
-tell_circuit(struct breakers *breakers, struct str key,
+publish_circuit(struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns)
 {
-	struct admission_result gate = admission_peek(breakers, key, row, now_ns);
+	struct admission_result result = admission_peek(breakers, key, row, now_ns);
 	struct circuit_entry entry = {
-		.state = state_numbers[gate.state],
+		.state = state_numbers[result.state],
 		.mode = mode_numbers[row->mode],
-		.generation = gate.generation,
-		.permits = gate.limited ? admission_permits(breakers, key, row) : 0,
-		.share = gate.limited ? admission_share(breakers, key, row) : 0,
-		.until_ns = to_mono(MAX(mode_expiry_ns(breakers, row),
-		    local_breaker_get(breakers, key).until_ns), now_ns),
-		.retry_ns = gate.retry_after_ms == 0 ? 0 : to_mono(now_ns +
-		    gate.retry_after_ms * NS_PER_MS, now_ns),
+		.generation = result.generation,
+		.permits = result.limited ?
+		    admission_permits(breakers, key, row) :
+		    0,
+		.share = result.limited ? admission_share(breakers, key, row) :
+					  0,
+		.until_ns =
+		    to_mono(MAX(mode_expiry_ns(breakers, row),
+				local_breaker_get(breakers, key).until_ns),
+			now_ns),
+		.retry_ns = result.retry_after_ms == 0 ?
+		    0 :
+		    to_mono(now_ns + result.retry_after_ms * NS_PER_MS, now_ns),
 	};
-	struct circuit_place place;
+	struct circuit_place location;
 	struct buf text = { 0 };
-	bool told;
+	bool published;
 
-	if (value_defined(gate.settings))
-		value_to_json(gate.settings, JSON_COMPACT, &text);
+	if (value_defined(result.settings))
+		value_to_json(result.settings, JSON_COMPACT, &text);
 	entry.settings = buf_str(&text);
-	told = circuit_table_put(breakers->shm->table, key, &entry);
+	published = circuit_table_put(breakers->shm->table, key, &entry);
 	buf_fini(&text);
-	if (told && entry.permits != 0 &&
-	    circuit_table_find(breakers->shm->table, key, &place))
-		offer_all(breakers, &place, now_ns);
-	return told;
+	if (published && entry.permits != 0 &&
+	    circuit_table_find(breakers->shm->table, key, &location))
+		offer_all(breakers, &location, now_ns);
+	return published;
 }
 
 static void
-rings_mend(struct shm_publisher *shared, const char *dir)
+repair_rings(struct shm_publisher *shm, const char *dir)
 {
 	struct diag diag = { 0 };
 	size_t i;
 
-	for (i = 0; i < shared->n_rings; i++)
-		if (shared->rings[i]->ring == NULL && circuit_ring_open(dir,
-		    shared->rings[i]->uid, circuit_table_lanes(shared->table),
-		    &shared->rings[i]->ring, &diag) != OK)
-			log_error("the ring of user %u: %s",
-			    shared->rings[i]->uid, diag.text);
+	for (i = 0; i < shm->n_rings; i++)
+		if (shm->rings[i]->ring == NULL && circuit_ring_open(dir,
+		    shm->rings[i]->uid, circuit_table_lanes(shm->table),
+		    &shm->rings[i]->ring, &diag) != OK)
+			log_error("cannot recreate a shared-memory ring: "
+			    "uid=%u error=%s",
+			    shm->rings[i]->uid, diag.text);
 }
 
-/* Applications that begin now find nothing where a table was removed. */
+/* Recreates a damaged or removed table, which new applications could not open
+ * otherwise. */
 static void
-table_mend(struct shm_publisher *shared)
+repair_table(struct shm_publisher *shm)
 {
 	struct diag diag = { 0 };
-	bool mended = circuit_table_mend(shared->table, &diag);
+	bool repaired = circuit_table_mend(shm->table, &diag);
 
-	if (mended) {
-		log_warn("the table of circuits was damaged or removed; there "
-		    "is a new one");
-		memset(shared->offered, 0, sizeof(shared->offered));
-	} else if (diag.code != OK && !shared->told_damage) {
-		log_error("the table of circuits is gone: %s", diag.text);
+	if (repaired) {
+		log_warn("recreated the shared-memory circuit table, which was "
+		    "damaged or removed");
+		memset(shm->offered, 0, sizeof(shm->offered));
+	} else if (diag.code != OK && !shm->damage_logged) {
+		log_error("cannot recreate the shared-memory circuit table: "
+		    "error=%s", diag.text);
 	}
-	shared->told_damage = !mended && diag.code != OK;
+	shm->damage_logged = !repaired && diag.code != OK;
 }
 
 void
 shm_publisher_refresh(struct breakers *breakers)
 {
-	struct shm_publisher *shared = breakers->shm;
+	struct shm_publisher *shm = breakers->shm;
 	int64_t now_ns = clock_wall_ns();
 	bool full = false;
 	const struct row_circuit *row;
@@ -237,78 +251,77 @@ shm_publisher_refresh(struct breakers *breakers)
 
 	/* An agent without any state leaves its predecessor's table alone. Those
 	 * entries expire by themselves and must be neither confirmed nor removed. */
-	if (shared == NULL || !agent_state_is_ready(breakers->state))
+	if (shm == NULL || !agent_state_is_ready(breakers->state))
 		return;
-	table_mend(shared);
-	rings_mend(shared, breakers->runtime->config->circuit_dir);
-	circuit_table_beat(shared->table, clock_mono_ns());
-	circuit_table_begin(shared->table);
+	repair_table(shm);
+	repair_rings(shm, breakers->runtime->config->circuit_dir);
+	circuit_table_beat(shm->table, clock_mono_ns());
+	circuit_table_begin(shm->table);
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
-		full |= !tell_circuit(breakers, key, row, now_ns);
-	circuit_table_end(shared->table);
-	if (full && !shared->told_full)
-		log_warn("there are more circuits than the %d that "
-		    "applications can be told in shared memory",
+		full |= !publish_circuit(breakers, key, row, now_ns);
+	circuit_table_end(shm->table);
+	if (full && !shm->full_logged)
+		log_warn("some circuits do not fit the shared-memory table: max=%d",
 		    CIRCUIT_SLOTS_MAX);
-	shared->told_full = full;
+	shm->full_logged = full;
 }
 
-/* -- rings ---------------------------------------------------------------- */
+/* -- Outcome rings ---------------------------------------------------------- */
 
-/* The word under which these calls were let through, or denied; false where
- * nobody remembers it. */
+/* Finds the circuit and generation that admitted or denied a record's calls.
+ * Returns false if the table no longer has them. */
 static bool
-find_word(const struct ring *ring, const struct circuit_record *record,
-    struct circuit_place *place, bool *ret_stale)
+find_generation(const struct ring *ring, const struct circuit_record *record,
+    struct circuit_place *location, bool *ret_stale)
 {
 	const struct circuit_table *table = ring->breakers->shm->table;
 
-	if (!circuit_table_at(table, record->slot, place))
+	if (!circuit_table_at(table, record->slot, location))
 		return false;
-	*ret_stale = place->stamp != record->stamp;
+	*ret_stale = location->stamp != record->stamp;
 	return !*ret_stale || circuit_table_before(table, record->slot,
-	    record->stamp, &place->generation);
+	    record->stamp, &location->generation);
 }
 
-/* What a probe's end means for its permit. */
+/* Settles a probe's permit, or releases it if the call was not made. */
 static void
 end_probe(struct ring *ring, const struct circuit_record *record,
-    const struct circuit_place *place)
+    const struct circuit_place *location)
 {
 	bool stale;
 
-	/* It was taken before it was reported: see that first. */
-	IGNORE_RESULT(ring_notice(ring, place));
+	/* Account for the acquisition first, because it preceded the outcome. */
+	IGNORE_RESULT(observe_permits(ring, location));
 	if (record->rejected || record->health || record->neutral)
-		IGNORE_RESULT(admission_release(ring->breakers, place->name,
-		    place->generation, record->count, ring->now_ns));
+		IGNORE_RESULT(admission_release(ring->breakers, location->name,
+		    location->generation, record->count, ring->now_ns));
 	else
-		IGNORE_RESULT(admission_settle(ring->breakers, place->name,
-		    place->generation, record->count, record->failed,
+		IGNORE_RESULT(admission_settle(ring->breakers, location->name,
+		    location->generation, record->count, record->failed,
 		    ring->now_ns, &stale));
 }
 
-/* Calls that ended. */
+/* Accounts for calls that have ended. */
 static void
 on_end(struct ring *ring, const struct circuit_record *record,
-    const struct circuit_place *place, struct outcome *outcome)
+    const struct circuit_place *location, struct outcome *outcome)
 {
 	struct breakers *breakers = ring->breakers;
 	int64_t mono_ns = clock_mono_ns();
 	bool stale,
-	    judged = !record->rejected && !record->health && !record->neutral;
+	    has_result = !record->rejected && !record->health && !record->neutral;
 
-	outcome->late = inflight_end(breakers, place->name, place->generation,
-	    record->tick, record->count, judged && !record->failed, mono_ns);
-	outcome->slow |= judged && outcome->duration_ms * NS_PER_MS >=
-	    (double)inflight_slow_ns(breakers, place->name);
+	outcome->hung = inflight_end(breakers, location->name, location->generation,
+	    record->tick, record->count, has_result && !record->failed, mono_ns);
+	outcome->slow |= has_result && outcome->duration_ms * NS_PER_MS >=
+	    (double)inflight_slow_ns(breakers, location->name);
 	if (outcome->stale)
 		return;
 	if (record->probe)
-		end_probe(ring, record, place);
-	else if (judged)
-		IGNORE_RESULT(admission_settle(breakers, place->name,
-		    place->generation, record->count, record->failed,
+		end_probe(ring, record, location);
+	else if (has_result)
+		IGNORE_RESULT(admission_settle(breakers, location->name,
+		    location->generation, record->count, record->failed,
 		    ring->now_ns, &stale));
 }
 
@@ -317,33 +330,33 @@ on_record(void *owner, const struct circuit_record *record)
 {
 	struct ring *ring = owner;
 	struct breakers *breakers = ring->breakers;
-	struct circuit_place place;
+	struct circuit_place location;
 	struct outcome outcome = { .error = record->failed,
 		.slow = record->slow, .rejected = record->rejected ||
 		    record->denied,
 		.health = record->health, .neutral = record->neutral,
-		.count = record->count, .told = !record->denied,
+		.count = record->count, .admission_counted = !record->denied,
 		.duration_ms = record->latency < 0 ? -1 :
 		    hist_middle((unsigned)record->latency) / 1000 };
 
-	if (!find_word(ring, record, &place, &outcome.stale)) {
+	if (!find_generation(ring, record, &location, &outcome.stale)) {
 		ring->stale += record->began ? 0 : record->count;
 		return;
 	}
-	outcome.generation = place.generation;
-	ring->uses[place.slot].last_s = ring->now_ns / NS_PER_S;
+	outcome.generation = location.generation;
+	ring->uses[location.slot].last_s = ring->now_ns / NS_PER_S;
 	if (record->began) {
-		inflight_begin(breakers, place.name, INFLIGHT_SHM, place.generation,
-		    record->tick, record->count);
-		buckets_add_admitted(breakers->buckets, place.name,
-		    place.generation, record->count, ring->now_ns / NS_PER_S);
+		inflight_begin(breakers, location.name, INFLIGHT_SHM,
+		    location.generation, record->tick, record->count);
+		buckets_add_admitted(breakers->buckets, location.name,
+		    location.generation, record->count, ring->now_ns / NS_PER_S);
 		return;
 	}
 	if (!record->denied)
-		on_end(ring, record, &place, &outcome);
+		on_end(ring, record, &location, &outcome);
 	else if (!outcome.stale)
-		ring_offer(ring, &place);
-	if (!buckets_add_outcome(breakers->buckets, place.name, &outcome,
+		ring_offer(ring, &location);
+	if (!buckets_add_outcome(breakers->buckets, location.name, &outcome,
 	    ring->now_ns / NS_PER_S))
 		ring->dropped += record->count;
 	else if (outcome.stale)
@@ -352,18 +365,18 @@ on_record(void *owner, const struct circuit_record *record)
 		ring->accepted += record->count;
 }
 
-/* All permits whose taking nobody has seen yet. */
+/* Starts the deadlines of the ring's newly acquired permits, for all circuits. */
 static void
-notice_all(struct ring *ring)
+observe_all_permits(struct ring *ring)
 {
-	struct circuit_place place;
+	struct circuit_place location;
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&ring->breakers->permit_pools, &i)) != NULL)
 		if (circuit_table_find(ring->breakers->shm->table, e->key,
-		    &place))
-			IGNORE_RESULT(ring_notice(ring, &place));
+		    &location))
+			IGNORE_RESULT(observe_permits(ring, &location));
 }
 
 static void
@@ -371,25 +384,25 @@ ring_drain(struct ring *ring, int64_t now_ns)
 {
 	struct metrics *metrics = ring->breakers->runtime->metrics;
 	uint64_t lost;
-	bool whole;
+	bool intact;
 
 	if (ring->ring == NULL)
 		return;
 	ring->now_ns = now_ns;
 	ring->accepted = ring->stale = ring->dropped = 0;
-	notice_all(ring);
-	whole = circuit_ring_drain(ring->ring, on_record, ring, &lost);
+	observe_all_permits(ring);
+	intact = circuit_ring_drain(ring->ring, on_record, ring, &lost);
 	metric_add(metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)ring->accepted);
 	metric_add(metrics, METRIC_OUTCOMES, "stale", NULL,
 	    (double)ring->stale);
 	metric_add(metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    (double)(ring->dropped + lost));
-	if (whole)
+	if (intact)
 		return;
-	log_warn("the ring of user %u was damaged or removed; it gets a "
-	    "new one", ring->uid);
-	notice_all(ring); /* what it was given may all be out */
+	log_warn("replacing a damaged or removed shared-memory ring: uid=%u",
+	    ring->uid);
+	observe_all_permits(ring); /* Its reserved permits may all be in use. */
 	circuit_ring_close(ring->ring);
 	ring->ring = NULL;
 }
@@ -405,7 +418,7 @@ shm_publisher_drain(struct breakers *breakers)
 }
 
 static void
-shared_poll(void *data)
+on_drain_timer(void *data)
 {
 	struct breakers *breakers = data;
 
@@ -414,7 +427,7 @@ shared_poll(void *data)
 	shm_publisher_drain(breakers);
 }
 
-/* -- start and end -------------------------------------------------------- */
+/* -- Life cycle ------------------------------------------------------------- */
 
 static enum err
 find_user(const char *text, unsigned *ret_uid, struct diag *diag)
@@ -433,7 +446,7 @@ find_user(const char *text, unsigned *ret_uid, struct diag *diag)
 	user = getpwnam(text);
 	if (user == NULL)
 		return err_set(diag, ERR_NOTFOUND,
-		    "circuit-users: there is no user %s", text);
+		    "circuit-users: unknown user %s", text);
 	*ret_uid = user->pw_uid;
 	return OK;
 }
@@ -441,44 +454,46 @@ find_user(const char *text, unsigned *ret_uid, struct diag *diag)
 static enum err
 add_ring(struct breakers *breakers, unsigned uid, struct diag *diag)
 {
-	struct shm_publisher *shared = breakers->shm;
+	struct shm_publisher *shm = breakers->shm;
 	struct ring *ring;
 	size_t i;
 	enum err e;
 
-	for (i = 0; i < shared->n_rings; i++)
-		if (shared->rings[i]->uid == uid)
+	for (i = 0; i < shm->n_rings; i++)
+		if (shm->rings[i]->uid == uid)
 			return OK;
-	if (shared->n_rings == RINGS_MAX)
-		return err_set(diag, ERR_LIMIT, "circuit-users: more than %d",
+	if (shm->n_rings == RINGS_MAX)
+		return err_set(diag, ERR_LIMIT,
+		    "circuit-users: at most %d users are allowed",
 		    RINGS_MAX - 1);
 	ring = mem_zalloc(sizeof(*ring));
 	ring->breakers = breakers;
 	ring->uid = uid;
 	e = circuit_ring_open(breakers->runtime->config->circuit_dir, uid,
-	    circuit_table_lanes(shared->table), &ring->ring, diag);
+	    circuit_table_lanes(shm->table), &ring->ring, diag);
 	if (e == OK)
-		shared->rings[shared->n_rings++] = ring;
+		shm->rings[shm->n_rings++] = ring;
 	else
 		mem_free(ring);
 	return e;
 }
 
-/* The socket's path as an application in another directory must know it. */
+/* Makes the socket path absolute, for applications with another working directory. */
 static enum err
 socket_path(const char *socket, char path[SOCKET_PATH_MAX], struct diag *diag)
 {
-	char here[SOCKET_PATH_MAX / 2];
+	char cwd[SOCKET_PATH_MAX / 2];
 	int n;
 
 	if (socket[0] == '/' || socket[0] == '\0')
 		n = snprintf(path, SOCKET_PATH_MAX, "%s", socket);
-	else if (getcwd(here, sizeof(here)) == NULL)
-		return err_errno(diag, "the working directory");
+	else if (getcwd(cwd, sizeof(cwd)) == NULL)
+		return err_errno(diag, "working directory");
 	else
-		n = snprintf(path, SOCKET_PATH_MAX, "%s/%s", here, socket);
+		n = snprintf(path, SOCKET_PATH_MAX, "%s/%s", cwd, socket);
 	if (n < 0 || n >= SOCKET_PATH_MAX)
-		return err_set(diag, ERR_LIMIT, "socket: %s: too long", socket);
+		return err_set(diag, ERR_LIMIT, "socket: path is too long: %s",
+		    socket);
 	return OK;
 }
 
@@ -505,53 +520,53 @@ open_all(struct breakers *breakers, struct diag *diag)
 	return e;
 }
 
-/* A directory that nobody named need not work: several agents on one machine,
- * or one without rights there, do without. */
+/* The default directory is optional, so that several agents on one host, or one
+ * without permission to write there, can still start. */
 enum err
 shm_publisher_open(struct breakers *breakers, struct diag *diag)
 {
 	const char *dir = breakers->runtime->config->circuit_dir;
-	struct diag why = { 0 };
+	struct diag error = { 0 };
 	enum err e;
 
 	if (dir == NULL || dir[0] == '\0')
 		return OK;
 	breakers->shm = mem_zalloc(sizeof(*breakers->shm));
-	breakers->reclaim_permit = shared_recall;
-	e = open_all(breakers, &why);
+	breakers->reclaim_permit = reclaim_permit;
+	e = open_all(breakers, &error);
 	if (e != OK) {
 		shm_publisher_close(breakers);
 		if (strcmp(dir, REGENT_CIRCUIT_DIR) != 0 ||
 		    breakers->runtime->config->circuit_users.n != 0) {
-			*diag = why;
+			*diag = error;
 			return e;
 		}
-		log_warn("applications find no circuits in shared memory "
-		    "(shm-dir): %s", why.text);
+		log_warn("shared memory is disabled because shm-dir cannot be "
+		    "set up: error=%s", error.text);
 		return OK;
 	}
 	breakers->shm->timer = net_timer_new(breakers->runtime->loop,
-	    shared_poll, breakers);
+	    on_drain_timer, breakers);
 	net_timer_start(breakers->shm->timer, 0, DRAIN_INTERVAL_MS);
-	shm_publisher_refresh(breakers); /* offline start: what is on disk counts */
+	shm_publisher_refresh(breakers); /* Publish the state that was loaded from disk. */
 	return OK;
 }
 
 void
 shm_publisher_close(struct breakers *breakers)
 {
-	struct shm_publisher *shared = breakers->shm;
+	struct shm_publisher *shm = breakers->shm;
 	size_t i;
 
-	if (shared == NULL)
+	if (shm == NULL)
 		return;
-	net_timer_free(shared->timer);
-	for (i = 0; i < shared->n_rings; i++) {
-		circuit_ring_close(shared->rings[i]->ring);
-		mem_free(shared->rings[i]);
+	net_timer_free(shm->timer);
+	for (i = 0; i < shm->n_rings; i++) {
+		circuit_ring_close(shm->rings[i]->ring);
+		mem_free(shm->rings[i]);
 	}
-	circuit_table_close(shared->table);
-	mem_free(shared);
+	circuit_table_close(shm->table);
+	mem_free(shm);
 	breakers->shm = NULL;
 	breakers->reclaim_permit = NULL;
 }

@@ -1,51 +1,59 @@
-/* The messages of Envoy's access log service, of which these fields matter here:
+/* Decodes Envoy's gRPC access log (envoy.service.accesslog.v3) and classifies
+ * each request as an outcome. These protobuf fields are used:
  *
- *	StreamAccessLogsMessage { HTTPAccessLogEntries http_logs = 2; }
- *	HTTPAccessLogEntries { repeated HTTPAccessLogEntry log_entry = 1; }
- *	HTTPAccessLogEntry { AccessLogCommon common_properties = 1;
- *		HTTPRequestProperties request = 3; HTTPResponseProperties response = 4; }
- *	AccessLogCommon { Duration time_to_first_upstream_tx_byte = 7,
- *		time_to_first_upstream_rx_byte = 9, time_to_last_upstream_rx_byte = 10;
- *		string upstream_cluster = 15; ResponseFlags response_flags = 16;
- *		Metadata metadata = 17; map custom_tags = 22; Duration duration = 23;
- *		bool intermediate_log_entry = 26; }
- *	HTTPRequestProperties { string authority = 3; string path = 5; }
- *	HTTPResponseProperties { UInt32Value response_code = 1; map response_headers = 4,
- *		response_trailers = 5; }
+ *   StreamAccessLogsMessage { HTTPAccessLogEntries http_logs = 2; }
+ *   HTTPAccessLogEntries { repeated HTTPAccessLogEntry log_entry = 1; }
+ *   HTTPAccessLogEntry { AccessLogCommon common_properties = 1;
+ *       HTTPRequestProperties request = 3;
+ *       HTTPResponseProperties response = 4; }
+ *   AccessLogCommon { Duration time_to_first_upstream_tx_byte = 7,
+ *       time_to_first_upstream_rx_byte = 9,
+ *       time_to_last_upstream_rx_byte = 10; string upstream_cluster = 15;
+ *       ResponseFlags response_flags = 16; Metadata metadata = 17;
+ *       map custom_tags = 22; Duration duration = 23;
+ *       bool intermediate_log_entry = 26; }
+ *   HTTPRequestProperties { string authority = 3; string path = 5; }
+ *   HTTPResponseProperties { UInt32Value response_code = 1;
+ *       map response_headers = 4, response_trailers = 5; }
  *
- * A circuit judges the service behind the proxy: what the proxy answered itself says
- * nothing of it, unless it could not reach the service. What it turned away is told as
- * rejected, which is no failure, or an open circuit would keep itself open. */
+ * A circuit measures the upstream service. A response that the proxy generated
+ * is therefore neutral, unless the service was unreachable. A request that the
+ * proxy shed counts as rejected and not as failed; otherwise an open circuit
+ * would keep itself open. */
 #include "agent/envoy/internal.h"
 #include "base/protobuf.h"
 
-/* ResponseFlags: a bit for each field. */
+/* ResponseFlags is stored as a bit set, indexed by field number. */
 #define FLAG(field) (UINT64_C(1) << (field))
-enum { OVERFLOWN = 8, RATE_LIMITED = 12, UNAUTHORIZED = 13 };
+enum { UPSTREAM_OVERFLOW = 8, RATE_LIMITED = 12, UNAUTHORIZED = 13 };
 
-/* The service was not reached, or did not answer to the end. */
-static const uint64_t failures = FLAG(2) /* no healthy host */ |
-    FLAG(3) /* time-out */ | FLAG(4) /* reset here */ | FLAG(5) /* or there */ |
-    FLAG(6) /* no connection */ | FLAG(7) /* which ended */ |
-    FLAG(16) /* retries, too */ | FLAG(20) /* longest duration */ |
-    FLAG(24) /* no HTTP */ | FLAG(27) /* no address */;
+/* The flags for an upstream that was unreachable or did not finish its response. */
+static const uint64_t failures = FLAG(2) /* No healthy upstream. */ |
+    FLAG(3) /* Upstream request timeout. */ | FLAG(4) /* Local reset. */ |
+    FLAG(5) /* Upstream remote reset. */ |
+    FLAG(6) /* Upstream connection failure. */ |
+    FLAG(7) /* Upstream connection termination. */ |
+    FLAG(16) /* Retry limit exceeded. */ |
+    FLAG(20) /* Maximum stream duration reached. */ |
+    FLAG(24) /* Upstream protocol error. */ |
+    FLAG(27) /* DNS resolution failure. */;
 
-/* Of gRPC, those that blame the server: unknown, deadline exceeded, unimplemented,
- * internal, unavailable, data loss. */
+/* The gRPC statuses that are server errors: UNKNOWN, DEADLINE_EXCEEDED,
+ * UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS. */
 static const uint64_t server_statuses = FLAG(2) | FLAG(4) | FLAG(12) |
     FLAG(13) | FLAG(14) | FLAG(15);
 
-/* What says how it ended, before it is judged. */
-struct ending {
+/* The fields of an entry that determine its outcome. */
+struct response_info {
 	uint64_t flags;
-	uint64_t code; /* 0 = none was sent */
+	uint64_t code; /* HTTP status; 0 if no response was sent. */
 	uint64_t grpc_status;
-	double asked_ms, heard_ms, answered_ms, all_ms; /* -1 = not said */
+	double first_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* Each is -1 if absent. */
 };
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Decoding --------------------------------------------------------------- */
 
-/* google.protobuf.Duration */
+/* Decodes a google.protobuf.Duration. */
 static bool
 read_duration(struct str message, double *ret_ms)
 {
@@ -74,10 +82,10 @@ read_flags(struct str message, uint64_t *ret)
 	return !in.broken;
 }
 
-/* What a filter noted in a google.protobuf.Struct: authz.c's answer, if it has both its
- * circuit and its generation. */
+/* Decodes one filter's metadata, a google.protobuf.Struct. It comes from
+ * ext_authz.c if it has both a circuit and a generation. */
 static bool
-read_noted(struct str message, struct access_log_entry *ret)
+read_filter_metadata(struct str message, struct access_log_entry *ret)
 {
 	struct proto in = proto_from(message), value;
 	struct proto_field f, v;
@@ -108,50 +116,50 @@ static bool
 read_metadata(struct str message, struct access_log_entry *ret)
 {
 	struct proto in = proto_from(message);
-	struct str filter, noted;
+	struct str filter, fields;
 	struct proto_field f;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f))
+	while (valid && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			good = proto_pair(f.bytes, &filter, &noted) &&
-			    read_noted(noted, ret);
-	return good && !in.broken;
+			valid = proto_pair(f.bytes, &filter, &fields) &&
+			    read_filter_metadata(fields, ret);
+	return valid && !in.broken;
 }
 
 static bool
 read_common(struct str message, struct access_log_entry *ret,
-    struct ending *ending)
+    struct response_info *info)
 {
 	struct proto in = proto_from(message);
 	struct str name, value;
 	struct proto_field f;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f)) {
+	while (valid && proto_next(&in, &f)) {
 		if (f.tag == PROTO_BYTES(7))
-			good = read_duration(f.bytes, &ending->asked_ms);
+			valid = read_duration(f.bytes, &info->first_tx_ms);
 		else if (f.tag == PROTO_BYTES(9))
-			good = read_duration(f.bytes, &ending->heard_ms);
+			valid = read_duration(f.bytes, &info->first_rx_ms);
 		else if (f.tag == PROTO_BYTES(10))
-			good = read_duration(f.bytes, &ending->answered_ms);
+			valid = read_duration(f.bytes, &info->last_rx_ms);
 		else if (f.tag == PROTO_BYTES(15))
 			ret->cluster = f.bytes;
 		else if (f.tag == PROTO_BYTES(16))
-			good = read_flags(f.bytes, &ending->flags);
+			valid = read_flags(f.bytes, &info->flags);
 		else if (f.tag == PROTO_BYTES(17))
-			good = read_metadata(f.bytes, ret);
+			valid = read_metadata(f.bytes, ret);
 		else if (f.tag == PROTO_BYTES(23))
-			good = read_duration(f.bytes, &ending->all_ms);
+			valid = read_duration(f.bytes, &info->total_ms);
 		else if (f.tag == PROTO_NUMBER(26))
 			ret->complete = f.n == 0;
 		if (f.tag != PROTO_BYTES(22))
 			continue;
-		good = proto_pair(f.bytes, &name, &value);
+		valid = proto_pair(f.bytes, &name, &value);
 		if (str_eq_c(name, "circuit"))
 			ret->tag = value;
 	}
-	return good && !in.broken;
+	return valid && !in.broken;
 }
 
 static bool
@@ -168,7 +176,7 @@ read_request(struct str message, struct access_log_entry *ret)
 	return !in.broken;
 }
 
-/* They are from 0 to 16. */
+/* Parses a gRPC status code. Returns 0 for invalid text. */
 static uint64_t
 read_status(struct str text)
 {
@@ -183,58 +191,59 @@ read_status(struct str text)
 }
 
 static bool
-read_response(struct str message, struct ending *ending)
+read_response(struct str message, struct response_info *info)
 {
 	struct proto in = proto_from(message), code;
 	struct str name, value;
 	struct proto_field f, n;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f)) {
+	while (valid && proto_next(&in, &f)) {
 		if (f.tag == PROTO_BYTES(1)) {
 			code = proto_from(f.bytes);
 			while (proto_next(&code, &n))
 				if (n.tag == PROTO_NUMBER(1))
-					ending->code = n.n;
-			good = !code.broken;
+					info->code = n.n;
+			valid = !code.broken;
 		}
 		if (f.tag != PROTO_BYTES(4) && f.tag != PROTO_BYTES(5))
 			continue;
-		good = proto_pair(f.bytes, &name, &value);
+		valid = proto_pair(f.bytes, &name, &value);
 		if (str_eq_c(name, "grpc-status"))
-			ending->grpc_status = read_status(value);
+			info->grpc_status = read_status(value);
 	}
-	return good && !in.broken;
+	return valid && !in.broken;
 }
 
-/* From the moment when the service was asked, if it ever was. */
+/* Returns the upstream's latency, or the total duration if the upstream did not
+ * finish. */
 static double
-duration_of(const struct ending *ending)
+upstream_duration_ms(const struct response_info *info)
 {
-	if (ending->answered_ms < 0)
-		return ending->all_ms;
-	return MAX(ending->answered_ms - MAX(ending->asked_ms, 0.0), 0.0);
+	if (info->last_rx_ms < 0)
+		return info->total_ms;
+	return MAX(info->last_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
 }
 
 static struct outcome
-judge(const struct access_log_entry *entry, const struct ending *ending)
+classify(const struct access_log_entry *entry, const struct response_info *info)
 {
 	struct outcome outcome = { .count = 1,
-		.duration_ms = duration_of(ending) };
-	uint64_t flags = ending->flags;
+		.duration_ms = upstream_duration_ms(info) };
+	uint64_t flags = info->flags;
 
-	/* A retry that had no room has the flag, too, behind a failure. */
+	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
-	    ((flags & FLAG(OVERFLOWN)) != 0 && (flags & failures) == 0 &&
-	    ending->heard_ms < 0))
+	    ((flags & FLAG(UPSTREAM_OVERFLOW)) != 0 && (flags & failures) == 0 &&
+	    info->first_rx_ms < 0))
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
-	else if (entry->cluster.len == 0 || ending->code == 0)
-		outcome.neutral = true; /* the proxy answered, or nobody waited */
+	else if (entry->cluster.len == 0 || info->code == 0)
+		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
-		outcome.error = ending->code >= 500 ||
-		    (server_statuses & FLAG(ending->grpc_status % 64)) != 0;
+		outcome.error = info->code >= 500 ||
+		    (server_statuses & FLAG(info->grpc_status % 64)) != 0;
 	return outcome;
 }
 
@@ -242,33 +251,33 @@ bool
 access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
 	struct access_log_entry entry = { .complete = true };
-	struct ending ending = { .asked_ms = -1, .heard_ms = -1,
-		.answered_ms = -1, .all_ms = -1 };
+	struct response_info info = { .first_tx_ms = -1, .first_rx_ms = -1,
+		.last_rx_ms = -1, .total_ms = -1 };
 	struct proto in = proto_from(message);
 	struct proto_field f;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f))
+	while (valid && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			good = read_common(f.bytes, &entry, &ending);
+			valid = read_common(f.bytes, &entry, &info);
 		else if (f.tag == PROTO_BYTES(3))
-			good = read_request(f.bytes, &entry);
+			valid = read_request(f.bytes, &entry);
 		else if (f.tag == PROTO_BYTES(4))
-			good = read_response(f.bytes, &ending);
-	if (!good || in.broken)
+			valid = read_response(f.bytes, &info);
+	if (!valid || in.broken)
 		return false;
-	entry.denied = (ending.flags & FLAG(UNAUTHORIZED)) != 0;
-	entry.outcome = judge(&entry, &ending);
+	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
+	entry.outcome = classify(&entry, &info);
 	*ret = entry;
 	return true;
 }
 
-/* -- counting ------------------------------------------------------------- */
+/* -- Counting --------------------------------------------------------------- */
 
-/* What the agent was asked before counts; else what the proxy's configuration says, as
- * when it asks; else the service's own name. */
+/* Returns the entry's circuit. The order of precedence is the ext_authz check,
+ * the custom tag, authz-routes, and the cluster name. */
 static struct str
-circuit_of(const struct envoy *envoy, const struct access_log_entry *entry)
+entry_circuit(const struct envoy *envoy, const struct access_log_entry *entry)
 {
 	struct str name = entry->checked_circuit;
 
@@ -280,14 +289,14 @@ circuit_of(const struct envoy *envoy, const struct access_log_entry *entry)
 	    entry->cluster);
 }
 
-/* False: it is none of ours. */
+/* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
-entry_said(struct envoy *envoy, const struct access_log_entry *entry,
+entry_to_outcome(struct envoy *envoy, const struct access_log_entry *entry,
     struct reported_outcome *ret)
 {
-	struct str name = circuit_of(envoy, entry), key;
+	struct str name = entry_circuit(envoy, entry), key;
 
-	/* What an agent denied it has counted then. */
+	/* An agent counted a denied request when it denied it. */
 	if (!entry->complete || name.len == 0 || entry->denied ||
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
@@ -298,15 +307,15 @@ entry_said(struct envoy *envoy, const struct access_log_entry *entry,
 	return true;
 }
 
-/* The message is read whole before any of it counts. */
+/* Decodes all entries before counting any of them. */
 static enum err
-take_entries(struct envoy *envoy, struct str entries, struct arena *arena,
+ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
     struct diag *diag)
 {
 	struct proto in = proto_from(entries);
-	VEC(struct reported_outcome) all = { 0 };
+	VEC(struct reported_outcome) outcomes = { 0 };
 	struct access_log_entry entry;
-	struct reported_outcome said;
+	struct reported_outcome outcome;
 	struct proto_field f;
 	size_t n = 0;
 	enum err e;
@@ -318,21 +327,20 @@ take_entries(struct envoy *envoy, struct str entries, struct arena *arena,
 			return err_set(diag, ERR_LIMIT, "more than %d entries "
 			    "in one message", ACCESS_LOG_ENTRIES_MAX);
 		if (!access_log_decode_entry(f.bytes, &entry))
-			return err_set(diag, ERR_SYNTAX, "an entry of the "
-			    "access log is none");
-		if (entry_said(envoy, &entry, &said))
-			avec_push(arena, &all, said);
+			return err_set(diag, ERR_SYNTAX, "invalid access log "
+			    "entry");
+		if (entry_to_outcome(envoy, &entry, &outcome))
+			avec_push(arena, &outcomes, outcome);
 	}
 	if (in.broken)
-		return err_set(diag, ERR_SYNTAX, "the access log's message is "
-		    "not whole");
-	if (all.n == 0)
+		return err_set(diag, ERR_SYNTAX, "truncated access log message");
+	if (outcomes.n == 0)
 		return OK;
-	e = push_api_add_outcomes(envoy->ingest, arena, all.items, all.n,
+	e = push_api_add_outcomes(envoy->ingest, arena, outcomes.items, outcomes.n,
 	    clock_wall_ns(), diag);
-	if (e == ERR_BUSY) /* a log is not sent again */
+	if (e == ERR_BUSY) /* Envoy does not resend log entries. */
 		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED,
-		    NULL, NULL, (double)all.n);
+		    NULL, NULL, (double)outcomes.n);
 	return e;
 }
 
@@ -351,8 +359,8 @@ access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
 		if (f.tag == PROTO_BYTES(2))
 			entries = f.bytes;
 	e = in.broken ? err_set(&diag, ERR_SYNTAX,
-	    "no StreamAccessLogsMessage") :
-	    take_entries(envoy, entries, arena, &diag);
+	    "invalid StreamAccessLogsMessage") :
+	    ingest_entries(envoy, entries, arena, &diag);
 	if (e == ERR_BUSY)
 		grpc_hold(call);
 	else if (e != OK)

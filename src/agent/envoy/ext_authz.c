@@ -1,31 +1,29 @@
-/* What a proxy asks before it calls a service: may this request pass?
+/* Request handlers for Envoy's ext_authz filter, over gRPC and HTTP.
  *
- * The circuit is the one that the proxy names, or that of the longest route which the
- * request fits. It is asked as by an application that is about to call: a probe or a
- * share is let through. One that nobody knows denies nobody: a proxy's configuration
- * that is ahead of the circuit's, or behind it, stops no traffic.
+ * The policy runs first, if one is configured, so that a request it denies
+ * consumes no probe permit. The circuit is the one that the proxy names, or
+ * else that of the longest matching route prefix. It is checked as for an
+ * application's call. An unknown circuit fails open, so that a proxy
+ * configuration that is ahead of or behind the circuits stops no traffic.
  *
- * Where the policy has a say it comes first: whom it denies takes no probe from others.
- *
- * Over HTTP a denial by a circuit is a 429, since Envoy takes each 5xx for a fault of
- * ours. */
+ * Over HTTP a circuit denies with 429, because Envoy treats any 5xx as a
+ * failure of the authorization service. */
 #include <stdio.h>
 
 #include "agent/envoy/internal.h"
 
-#define PATH "/v1/authz"
+#define HTTP_PREFIX "/v1/authz"
 
 enum {
 	AUTHZ_UNKNOWN_MAX = 64, /* Unknown circuit names that are logged. */
-	DENIED = 503, /* by a circuit */
-	ANSWER_USUAL = 256, /* bytes */
+	CIRCUIT_DENIED_STATUS = 503, /* Status for the client when a circuit denies. */
+	RESPONSE_BYTES_HINT = 256, /* Initial size of the response buffer. */
 };
 
-/* -- which circuit -------------------------------------------------------- */
+/* -- Route matching --------------------------------------------------------- */
 
-/* Without its port. */
 static struct str
-name_of(struct str host)
+strip_port(struct str host)
 {
 	size_t i = host.len;
 
@@ -34,44 +32,45 @@ name_of(struct str host)
 	return i > 0 && host.p[i - 1] == ':' ? str_from(host.p, i - 1) : host;
 }
 
-/* "/pay" is the prefix of "/pay/x" and "/pay?x", and not of "/payments". */
+/* Matches whole segments: "/pay" matches "/pay/x" and "/pay?x", but not "/payments". */
 static bool
-is_below(struct str path, struct str prefix)
+has_path_prefix(struct str path, struct str prefix)
 {
 	return str_starts_with(path, prefix) &&
 	    (path.len == prefix.len || str_ends_with(prefix, STR("/")) ||
 	    strchr("/?#", path.p[prefix.len]) != NULL);
 }
 
-/* A route of this host goes before one of any, and then the longest. */
+/* A route for this host beats a route for any host; then the longest prefix wins. */
 struct str
-ext_authz_match_route(const struct envoy *envoy, struct str at, struct str path)
+ext_authz_match_route(const struct envoy *envoy, struct str authority,
+    struct str path)
 {
 	const struct config_texts *routes = &envoy->runtime->config->authz_routes;
-	struct str name = name_of(at), found = STR("");
+	struct str name = strip_port(authority), found = STR("");
 	size_t best = 0;
 
 	for (size_t i = 0; i < routes->n; i++) {
 		struct str host, prefix, circuit;
-		size_t worth;
+		size_t score;
 
 		if (agent_route_read(routes->items[i], &host, &prefix, &circuit,
-		    NULL) != OK || !is_below(path, prefix) ||
+		    NULL) != OK || !has_path_prefix(path, prefix) ||
 		    (host.len != 0 && (host.len != name.len ||
 		    strncasecmp(host.p, name.p, host.len) != 0)))
 			continue;
-		worth = prefix.len + (host.len != 0 ? CONFIG_FILE_MAX : 0);
-		if (worth > best) {
-			best = worth;
+		score = prefix.len + (host.len != 0 ? CONFIG_FILE_MAX : 0);
+		if (score > best) {
+			best = score;
 			found = circuit;
 		}
 	}
 	return found;
 }
 
-/* -- what it says --------------------------------------------------------- */
+/* -- Circuit check ---------------------------------------------------------- */
 
-/* Once for each name. */
+/* Logs each unknown circuit name once. */
 static void
 log_unknown(struct envoy *envoy, struct str name)
 {
@@ -82,8 +81,8 @@ log_unknown(struct envoy *envoy, struct str name)
 		return;
 	copy = mem_memdup0(name.p, name.len);
 	IGNORE_RESULT(map_put(unknown, str_from(copy, name.len), copy));
-	log_warn("a proxy asks for the circuit " STR_FMT ", which is not "
-	    "there, or more than one ends so: its requests pass",
+	log_warn("allowing a proxy's requests for an unknown or ambiguous "
+	    "circuit: circuit=" STR_FMT,
 	    STR_ARG(name));
 }
 
@@ -96,7 +95,7 @@ add_header(struct arena *arena, struct opa_ruling *ruling, const char *name,
 	avec_push(arena, &ruling->lists[OPA_HEADERS], header);
 }
 
-/* What the policy tells callers of this circuit, in Envoy's words. */
+/* Translates the policy's settings for callers into Envoy's request headers. */
 static void
 add_settings(struct arena *arena, struct value settings,
     struct opa_ruling *ruling)
@@ -120,7 +119,7 @@ add_settings(struct arena *arena, struct value settings,
 }
 
 static struct str
-json_of(struct arena *arena, struct value v)
+encode_json(struct arena *arena, struct value v)
 {
 	struct buf text = { 0 };
 	struct str copy;
@@ -132,30 +131,31 @@ json_of(struct arena *arena, struct value v)
 	return copy;
 }
 
-/* The client hears which circuit it is, and when to come again; no more, since it may be
- * anybody. */
+/* Builds a circuit's denial. The client is untrusted, so it gets only the short
+ * name, the state, the reason and the retry time. */
 static void
-deny(struct arena *arena, const struct admission_result *gate,
+deny(struct arena *arena, const struct admission_result *admission,
     struct opa_ruling *ruling)
 {
-	struct str name = gate->key;
-	int64_t wait_s = MAX((gate->retry_after_ms + 999) / 1000, 1);
+	struct str name = admission->key;
+	int64_t wait_s = MAX((admission->retry_after_ms + 999) / 1000, 1);
 
 	for (size_t i = name.len; i > 0; i--)
 		if (name.p[i - 1] == '/') {
 			name = str_from(name.p + i, name.len - i);
 			break;
 		}
-	*ruling = (struct opa_ruling){ .denied = true, .status = DENIED };
+	*ruling = (struct opa_ruling){ .denied = true,
+		.status = CIRCUIT_DENIED_STATUS };
 	add_header(arena, ruling, "content-type", "application/json");
-	/* A hold may have no end. */
-	if (gate->retry_after_ms != 0 || gate->state != ROW_OPEN)
+	/* An override may have no end time. */
+	if (admission->retry_after_ms != 0 || admission->state != ROW_OPEN)
 		add_header(arena, ruling, "retry-after", arena_printf(arena,
 		    "%lld", (long long)wait_s));
-	ruling->body = json_of(arena, wire_object(arena, (struct wire_field[]){
+	ruling->body = encode_json(arena, wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(name) },
-	    { "state", row_word_value(ROW_WORDS_state, (int)gate->state) },
-	    { "reason", value_string_c(gate->reason) },
+	    { "state", row_word_value(ROW_WORDS_state, (int)admission->state) },
+	    { "reason", value_string_c(admission->reason) },
 	    { NULL, VALUE_UNDEF } }));
 }
 
@@ -165,110 +165,113 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
 	    ext_authz_match_route(envoy, request->host, request->path);
-	struct value said = ruling->metadata, metadata;
-	struct admission_result gate;
+	struct value policy_metadata = ruling->metadata, metadata;
+	struct admission_result admission;
 
 	if (ruling->denied)
-		return; /* it takes no probe from others */
+		return; /* A request that the policy denied must not consume a permit. */
 	if (name.len == 0 || !admission_check(envoy->breakers, name, request->key,
-	    clock_wall_ns(), &gate)) {
+	    clock_wall_ns(), &admission)) {
 		metric_add(envoy->runtime->metrics, METRIC_CHECKS, "",
 		    "unknown", 1);
 		if (name.len != 0)
 			log_unknown(envoy, name);
 		return;
 	}
-	admission_record(envoy->breakers, arena, &gate);
-	/* The access log brings circuit and generation back (accesslog.c). */
+	admission_record(envoy->breakers, arena, &admission);
+	/* The access log returns the circuit and generation to access_log.c. */
 	metadata = wire_object(arena, (struct wire_field[]){
-	    { "circuit", value_string(gate.key) },
-	    { "state", row_word_value(ROW_WORDS_state, (int)gate.state) },
-	    { "generation", wire_u64(arena, gate.generation) },
+	    { "circuit", value_string(admission.key) },
+	    { "state", row_word_value(ROW_WORDS_state, (int)admission.state) },
+	    { "generation", wire_u64(arena, admission.generation) },
 	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) },
 	    { NULL, VALUE_UNDEF } });
-	if (gate.allow)
-		add_settings(arena, gate.settings, ruling);
+	if (admission.allow)
+		add_settings(arena, admission.settings, ruling);
 	else
-		deny(arena, &gate, ruling);
-	ruling->metadata = said.tag == VALUE_OBJECT ? value_merge(arena, said,
-	    metadata) : metadata;
+		deny(arena, &admission, ruling);
+	ruling->metadata = policy_metadata.tag == VALUE_OBJECT ?
+	    value_merge(arena, policy_metadata, metadata) :
+	    metadata;
 }
 
-/* -- by gRPC -------------------------------------------------------------- */
+/* -- gRPC ------------------------------------------------------------------- */
 
 static void
-answer_call(struct grpc_call *call, const struct opa_ruling *ruling)
+send_check_response(struct grpc_call *call, const struct opa_ruling *ruling)
 {
 	struct buf out = { 0 };
 
-	buf_reserve(&out, ANSWER_USUAL);
+	buf_reserve(&out, RESPONSE_BYTES_HINT);
 	ext_authz_encode_response(ruling, &out);
 	grpc_answer(call, buf_str(&out));
 	buf_fini(&out);
 }
 
-/* Where the policy fails it is the proxy's own configuration that says what becomes of
- * the request, as where there is no agent. */
+/* Completes a Check call. If the policy failed, the call fails and the proxy's
+ * failure mode decides, as if the agent were down. */
 static void
-call_decided(struct authz_eval *d)
+finish_grpc(struct authz_eval *eval)
 {
-	struct grpc_call *call = d->data;
+	struct grpc_call *call = eval->data;
 
-	if (d->e != OK) {
-		grpc_end(call, GRPC_INTERNAL, "%s", d->diag.text);
+	if (eval->e != OK) {
+		grpc_end(call, GRPC_INTERNAL, "%s", eval->diag.text);
 		return;
 	}
-	ext_authz_check_circuit(d->envoy, d->arena, &d->request, &d->ruling);
-	answer_call(call, &d->ruling);
+	ext_authz_check_circuit(eval->envoy, eval->arena, &eval->request,
+	    &eval->ruling);
+	send_check_response(call, &eval->ruling);
 }
 
 void
 ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
     struct str message)
 {
-	struct authz_eval *d = authz_eval_new(envoy);
+	struct authz_eval *eval = authz_eval_new(envoy);
 	struct diag diag = { 0 };
 	enum err e;
 
-	d->message = str_from(arena_strndup(d->arena, message.p, message.len),
+	eval->message = str_from(arena_strndup(eval->arena, message.p, message.len),
 	    message.len);
-	d->done = call_decided;
-	d->data = call;
-	e = ext_authz_decode_request(d->message, &d->request, &diag);
-	if (e == OK && authz_eval_is_enabled(envoy) && !authz_eval_try_inline(d)) {
-		e = authz_eval_submit(d, &diag);
+	eval->done = finish_grpc;
+	eval->data = call;
+	e = ext_authz_decode_request(eval->message, &eval->request, &diag);
+	if (e == OK && authz_eval_is_enabled(envoy) &&
+	    !authz_eval_try_inline(eval)) {
+		e = authz_eval_submit(eval, &diag);
 		if (e == OK) {
-			call->data = d;
+			call->data = eval;
 			return;
 		}
 	}
 	if (e == OK) {
-		call_decided(d);
+		finish_grpc(eval);
 	} else {
 		grpc_end(call, e == ERR_SYNTAX ? GRPC_INVALID_ARGUMENT :
 		    GRPC_UNAVAILABLE, "%s", diag.text);
 	}
-	authz_eval_free(d);
+	authz_eval_free(eval);
 }
 
 void
 ext_authz_handle_oversized(struct grpc_call *call)
 {
-	answer_call(call, &(struct opa_ruling){ .denied = true, .status = 413 });
+	send_check_response(call,
+	    &(struct opa_ruling){ .denied = true, .status = 413 });
 }
 
 void
 ext_authz_handle_cancel(struct grpc_call *call)
 {
-	struct authz_eval *d = call->data;
+	struct authz_eval *eval = call->data;
 
-	atomic_store(&d->cancel, true);
-	d->data = NULL;
+	atomic_store(&eval->cancel, true);
+	eval->data = NULL;
 }
 
-/* -- over HTTP ------------------------------------------------------------ */
+/* -- HTTP ------------------------------------------------------------------- */
 
-/* A policy may deny with a page that is a 200 for the client. */
 unsigned
 ext_authz_http_status(const struct opa_ruling *ruling)
 {
@@ -278,72 +281,74 @@ ext_authz_http_status(const struct opa_ruling *ruling)
 	    ruling->status;
 }
 
-/* Of a request that passes Envoy takes those headers that its configuration names. */
+/* Builds the HTTP response. For an allowed request, Envoy forwards only the
+ * headers that its configuration lists. */
 static void
-answer_http(struct authz_eval *d, struct http_answer *answer)
+build_http_response(struct authz_eval *eval, struct http_answer *response)
 {
 	const struct http_field end = { NULL, NULL };
-	struct opa_fields *headers = &d->ruling.lists[OPA_HEADERS];
+	struct opa_fields *headers = &eval->ruling.lists[OPA_HEADERS];
 
-	ext_authz_check_circuit(d->envoy, d->arena, &d->request, &d->ruling);
-	avec_push(d->arena, headers, end);
-	answer->fields = headers->items;
-	answer->content_type = NULL; /* it is among them */
-	answer->status = ext_authz_http_status(&d->ruling);
-	buf_add_str(&answer->body, d->ruling.body);
-	answer->arena = d->arena;
-	d->arena = NULL;
-	agent_response_count(d->envoy->runtime->metrics, answer);
+	ext_authz_check_circuit(eval->envoy, eval->arena, &eval->request,
+	    &eval->ruling);
+	avec_push(eval->arena, headers, end);
+	response->fields = headers->items;
+	response->content_type = NULL; /* The ruling's headers include the content type. */
+	response->status = ext_authz_http_status(&eval->ruling);
+	buf_add_str(&response->body, eval->ruling.body);
+	response->arena = eval->arena;
+	eval->arena = NULL;
+	agent_response_count(eval->envoy->runtime->metrics, response);
 }
 
 static void
-http_decided(struct authz_eval *d)
+finish_http(struct authz_eval *eval)
 {
-	struct http_answer answer;
+	struct http_answer response;
 
-	http_answer_init(&answer);
-	if (d->e == OK) {
-		answer_http(d, &answer);
+	http_answer_init(&response);
+	if (eval->e == OK) {
+		build_http_response(eval, &response);
 	} else {
-		http_fail(&answer, 503, "%s", d->diag.text);
-		agent_response_count(d->envoy->runtime->metrics, &answer);
+		http_fail(&response, 503, "%s", eval->diag.text);
+		agent_response_count(eval->envoy->runtime->metrics, &response);
 	}
-	http_later_end(d->data, &answer);
+	http_later_end(eval->data, &response);
 }
 
 static struct str
-copy_of(struct arena *arena, const char *text)
+copy_string(struct arena *arena, const char *text)
 {
 	return str_from_c(arena_strdup(arena, text));
 }
 
 void
 ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	struct authz_eval *d = authz_eval_new(envoy);
+	struct authz_eval *eval = authz_eval_new(envoy);
 	struct diag diag = { 0 };
 
-	d->request.circuit = copy_of(d->arena, http_header(request,
+	eval->request.circuit = copy_string(eval->arena, http_header(request,
 	    "x-regent-circuit"));
-	d->request.host = copy_of(d->arena, http_header(request, "Host"));
-	d->request.path = copy_of(d->arena, http_target(request) +
-	    strlen(PATH));
+	eval->request.host = copy_string(eval->arena, http_header(request, "Host"));
+	eval->request.path = copy_string(eval->arena, http_target(request) +
+	    strlen(HTTP_PREFIX));
 	if (authz_eval_is_enabled(envoy))
-		d->attributes = opa_envoy_attributes(d->arena, request,
-		    d->request.path);
+		eval->attributes = opa_envoy_attributes(eval->arena, request,
+		    eval->request.path);
 	if (!authz_eval_is_enabled(envoy) ||
-	    (request->body.len <= OPA_QUICK_BODY && authz_eval_try_inline(d))) {
-		answer_http(d, answer);
-		authz_eval_free(d);
+	    (request->body.len <= OPA_QUICK_BODY && authz_eval_try_inline(eval))) {
+		build_http_response(eval, response);
+		authz_eval_free(eval);
 		return;
 	}
-	d->done = http_decided;
-	if (authz_eval_submit(d, &diag) == OK) {
-		d->data = http_later(request);
+	eval->done = finish_http;
+	if (authz_eval_submit(eval, &diag) == OK) {
+		eval->data = http_later(request);
 		return;
 	}
-	http_fail(answer, 503, "%s", diag.text);
-	agent_response_count(envoy->runtime->metrics, answer);
-	authz_eval_free(d);
+	http_fail(response, 503, "%s", diag.text);
+	agent_response_count(envoy->runtime->metrics, response);
+	authz_eval_free(eval);
 }

@@ -1,16 +1,15 @@
-/* What the region's policy says of a single request that a proxy asks about.
+/* Evaluates the `authz-decision` rule for ext_authz requests. Input and result
+ * follow the OPA-Envoy plugin, so that its policies run unchanged.
  *
- * `authz-decision` names the document that decides, and what it sees and may say is what
- * OPA's plugin for Envoy has: policies written for that run as they are. All of that is
- * done on a worker, from the bytes that came to what is answered, or on the loop where it is
- * short: as for OPA's clients (opa.h). There is no deadline here, since the proxy has its
- * own, and an evaluation has limits. */
+ * A small request is first tried inline on the event loop under low limits.
+ * Otherwise a worker does the decoding and the evaluation. There is no
+ * deadline: the proxy has its own timeout, and fuel bounds the evaluation. */
 #include "agent/envoy/internal.h"
 
 enum {
-	DECISION_THREADS = 2,
-	DECISION_QUEUE_MAX = 256, /* requests that wait for one */
-	SPARE_BYTES_MAX = 64 << 10, /* that an arena has had, which is kept */
+	WORKER_THREADS = 2,
+	QUEUE_MAX = 256, /* Requests waiting for a worker. */
+	SPARE_BYTES_MAX = 64 << 10, /* Largest arena that is kept for reuse. */
 };
 
 bool
@@ -25,21 +24,21 @@ authz_eval_new(struct envoy *envoy)
 {
 	struct arena *arena = envoy->spare_arena != NULL ? envoy->spare_arena :
 							   arena_new();
-	struct authz_eval *decision = mem_zalloc(sizeof(*decision));
+	struct authz_eval *eval = mem_zalloc(sizeof(*eval));
 
 	envoy->spare_arena = NULL;
-	decision->envoy = envoy;
-	decision->arena = arena;
-	return decision;
+	eval->envoy = envoy;
+	eval->arena = arena;
+	return eval;
 }
 
 void
-authz_eval_free(struct authz_eval *decision)
+authz_eval_free(struct authz_eval *eval)
 {
-	struct envoy *envoy = decision->envoy;
-	struct arena *arena = decision->arena;
+	struct envoy *envoy = eval->envoy;
+	struct arena *arena = eval->arena;
 
-	compiled_bundle_unref(decision->policy);
+	compiled_bundle_unref(eval->policy);
 	if (arena != NULL && envoy->spare_arena == NULL &&
 	    arena_bytes(arena) <= SPARE_BYTES_MAX) {
 		arena_reset(arena);
@@ -47,63 +46,74 @@ authz_eval_free(struct authz_eval *decision)
 	} else {
 		arena_free(arena);
 	}
-	mem_free(decision);
+	mem_free(eval);
 }
 
 /* Replaces an error that the client caused with a denial. Proxies usually fail open,
  * so reporting it as a failure of the agent would bypass the policy. */
 static void
-deny_request(struct authz_eval *d, unsigned status)
+deny_request(struct authz_eval *eval, unsigned status)
 {
-	d->ruling = (struct opa_ruling){ .denied = true, .status = status };
-	d->e = OK;
+	eval->ruling = (struct opa_ruling){ .denied = true, .status = status };
+	eval->e = OK;
 }
 
 static void
-decision_run(void *data)
+eval_run(void *data)
 {
-	struct authz_eval *d = data;
+	struct authz_eval *eval = data;
 	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
 	bool malformed;
 
-	if (d->message.len != 0)
-		d->attributes = ext_authz_decode_attributes(d->arena, d->message);
-	d->e = opa_envoy_input(d->arena, d->attributes, &input, &d->diag);
-	malformed = d->e != OK;
-	if (d->e == OK)
-		d->e = compiled_bundle_eval(d->policy, POLICY_AUTHZ,
+	if (eval->message.len != 0)
+		eval->attributes = ext_authz_decode_attributes(eval->arena,
+		    eval->message);
+	eval->e = opa_envoy_input(eval->arena, eval->attributes, &input,
+	    &eval->diag);
+	malformed = eval->e != OK;
+	if (eval->e == OK)
+		eval->e = compiled_bundle_eval(eval->policy, POLICY_AUTHZ,
 		    &(struct policy_eval_options){
-			input, d->now_ns, &d->cancel, d->quick },
-		    d->arena, &result, &d->diag);
-	if (d->e == OK)
-		d->e = opa_envoy_answer(d->arena, result, &d->ruling, &d->diag);
-	if (d->logger != NULL)
-		opa_log_decision(d->logger, &(struct opa_decision){
-		    .path = str_from_c(d->envoy->runtime->config->authz_decision),
-		    .input = input, .result = result, .at_ns = d->now_ns,
-		    .error = d->e == OK ? NULL : d->diag.text });
+			input, eval->now_ns, &eval->cancel, eval->quick },
+		    eval->arena, &result, &eval->diag);
+	if (eval->e == OK)
+		eval->e = opa_envoy_answer(eval->arena, result, &eval->ruling,
+		    &eval->diag);
+	if (eval->logger != NULL)
+		opa_log_decision(eval->logger,
+		    &(struct opa_decision){
+			.path = str_from_c(eval->envoy->runtime->config
+					       ->authz_decision),
+			.input = input,
+			.result = result,
+			.at_ns = eval->now_ns,
+			.error = eval->e == OK ? NULL : eval->diag.text });
 	/* A large request can exhaust the evaluation limits. The lower limits of an
 	 * inline evaluation do not count, because a worker repeats it. */
-	if (!d->quick && d->e == ERR_LIMIT)
-		deny_request(d, 413);
-	else if (malformed && d->e != ERR_LIMIT)
-		deny_request(d, 400);
+	if (!eval->quick && eval->e == ERR_LIMIT)
+		deny_request(eval, 413);
+	else if (malformed && eval->e != ERR_LIMIT)
+		deny_request(eval, 400);
 }
 
 static void
-decision_count(const struct authz_eval *d)
+count_result(const struct authz_eval *eval)
 {
-	metric_add(d->envoy->runtime->metrics, METRIC_REQUEST_CHECKS, d->e != OK ?
-	    "failed" : d->ruling.denied ? "deny" : "allow", NULL, 1);
+	metric_add(eval->envoy->runtime->metrics, METRIC_REQUEST_CHECKS,
+	    eval->e != OK	    ? "failed" :
+		eval->ruling.denied ? "deny" :
+				      "allow",
+	    NULL, 1);
 }
 
 bool
-authz_eval_try_inline(struct authz_eval *decision)
+authz_eval_try_inline(struct authz_eval *eval)
 {
-	struct envoy *envoy = decision->envoy;
+	struct envoy *envoy = eval->envoy;
 
-	/* What is logged asks two more policies, and writes. */
-	if (decision->message.len > OPA_QUICK_BODY ||
+	/* Decision logging evaluates two more policies and writes, which is too
+	 * slow for the event loop. */
+	if (eval->message.len > OPA_QUICK_BODY ||
 	    bundle_cache_current(envoy->bundles) == NULL ||
 	    agent_opa_decision_logger(envoy->api) != NULL)
 		return false;
@@ -111,52 +121,53 @@ authz_eval_try_inline(struct authz_eval *decision)
 		envoy->inline_skips--;
 		return false;
 	}
-	decision->policy =
+	eval->policy =
 	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
-	decision->now_ns = clock_wall_ns();
-	decision->quick = true;
-	decision_run(decision);
-	if (decision->e == OK) {
-		decision_count(decision);
+	eval->now_ns = clock_wall_ns();
+	eval->quick = true;
+	eval_run(eval);
+	if (eval->e == OK) {
+		count_result(eval);
 		return true;
 	}
-	compiled_bundle_unref(decision->policy);
-	decision->policy = NULL;
-	decision->quick = false;
-	decision->ruling = (struct opa_ruling){ 0 };
-	decision->diag = (struct diag){ 0 };
+	compiled_bundle_unref(eval->policy);
+	eval->policy = NULL;
+	eval->quick = false;
+	eval->ruling = (struct opa_ruling){ 0 };
+	eval->diag = (struct diag){ 0 };
 	envoy->inline_skips = OPA_QUICK_SKIPS;
 	return false;
 }
 
 static void
-decision_done(void *data)
+eval_done(void *data)
 {
-	struct authz_eval *d = data;
+	struct authz_eval *eval = data;
 
-	decision_count(d);
-	if (d->data != NULL)
-		d->done(d);
-	authz_eval_free(d);
+	count_result(eval);
+	if (eval->data != NULL)
+		eval->done(eval);
+	authz_eval_free(eval);
 }
 
 enum err
-authz_eval_submit(struct authz_eval *decision, struct diag *diag)
+authz_eval_submit(struct authz_eval *eval, struct diag *diag)
 {
-	struct envoy *envoy = decision->envoy;
+	struct envoy *envoy = eval->envoy;
 
-	decision->policy =
+	eval->policy =
 	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
-	decision->now_ns = clock_wall_ns();
-	if (decision->policy == NULL)
-		return err_set(diag, ERR_NOTFOUND, "there is no policy yet");
-	decision->logger = agent_opa_decision_logger(envoy->api);
+	eval->now_ns = clock_wall_ns();
+	if (eval->policy == NULL)
+		return err_set(diag, ERR_NOTFOUND, "no policy is loaded yet");
+	eval->logger = agent_opa_decision_logger(envoy->api);
 	if (envoy->authz_pool == NULL)
 		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
-		    DECISION_THREADS, DECISION_QUEUE_MAX);
-	if (net_pool_submit(envoy->authz_pool, decision_run, decision_done,
-	    decision) == OK)
+		    WORKER_THREADS, QUEUE_MAX);
+	if (net_pool_submit(envoy->authz_pool, eval_run, eval_done,
+	    eval) == OK)
 		return OK;
 	metric_add(envoy->runtime->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
-	return err_set(diag, ERR_BUSY, "too many requests wait for the policy");
+	return err_set(diag, ERR_BUSY, "too many requests are waiting for "
+	    "policy evaluation");
 }

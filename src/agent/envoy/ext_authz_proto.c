@@ -1,30 +1,30 @@
-/* The messages of Envoy's ext_authz, of which these fields matter here:
+/* Protobuf codec for Envoy's ext_authz messages (envoy.service.auth.v3). These
+ * fields are used for routing and responses:
  *
- *	CheckRequest { AttributeContext attributes = 1; }
- *	AttributeContext { Request request = 4; map context_extensions = 10; }
- *	Request { HttpRequest http = 2; }
- *	HttpRequest { string path = 4; string host = 5; }
+ *   CheckRequest { AttributeContext attributes = 1; }
+ *   AttributeContext { Request request = 4; map context_extensions = 10; }
+ *   Request { HttpRequest http = 2; }
+ *   HttpRequest { string path = 4; string host = 5; }
+ *   CheckResponse { Status status = 1; Denied denied_response = 2;
+ *       Ok ok_response = 3; Struct dynamic_metadata = 4; }
+ *   Denied { HttpStatus status = 1; repeated HeaderValueOption headers = 2;
+ *       string body = 3; }
+ *   Ok { the fields in `lists` }
  *
- *	CheckResponse { Status status = 1; Denied denied_response = 2;
- *		Ok ok_response = 3; Struct dynamic_metadata = 4; }
- *	Denied { HttpStatus status = 1; repeated HeaderValueOption headers = 2;
- *		string body = 3; }
- *	Ok { repeated HeaderValueOption headers = 2; ... as in `lists` }
- *
- * All headers of the client's request come with it, secrets too: nothing of a message is
- * ever logged. An answer without a single byte lets the request pass, so that each one
- * says what it means. */
+ * A request holds all of the client's headers, including secrets, so this file
+ * logs none of it. Envoy treats an empty response as an approval, so every
+ * response states its result explicitly. */
 #include <math.h>
 
 #include "agent/envoy/ext_authz.h"
 #include "base/protobuf.h"
 
 enum {
-	CODE_PERMISSION_DENIED = 7, /* google.rpc.Code */
+	CODE_PERMISSION_DENIED = 7, /* From google.rpc.Code. */
 	METADATA_DEPTH_MAX = 16,
 };
 
-/* -- requests ------------------------------------------------------------- */
+/* -- Routing fields --------------------------------------------------------- */
 
 static bool
 read_http(struct str message, struct authz_request *ret)
@@ -40,16 +40,16 @@ read_http(struct str message, struct authz_request *ret)
 	return !in.broken;
 }
 
-/* One of what the proxy's configuration says of the route. */
+/* Decodes one entry of the route's context_extensions. */
 static bool
 read_extension(struct str message, struct authz_request *ret)
 {
 	struct str name, value;
-	bool good = proto_pair(message, &name, &value);
+	bool valid = proto_pair(message, &name, &value);
 
 	if (str_eq_c(name, "circuit"))
 		ret->circuit = value;
-	return good;
+	return valid;
 }
 
 static bool
@@ -57,20 +57,20 @@ read_attributes(struct str message, struct authz_request *ret)
 {
 	struct proto in = proto_from(message), request;
 	struct proto_field f, http;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f)) {
+	while (valid && proto_next(&in, &f)) {
 		if (f.tag == PROTO_BYTES(10))
-			good = read_extension(f.bytes, ret);
+			valid = read_extension(f.bytes, ret);
 		if (f.tag != PROTO_BYTES(4))
 			continue;
 		request = proto_from(f.bytes);
-		while (good && proto_next(&request, &http))
+		while (valid && proto_next(&request, &http))
 			if (http.tag == PROTO_BYTES(2))
-				good = read_http(http.bytes, ret);
-		good = good && !request.broken;
+				valid = read_http(http.bytes, ret);
+		valid = valid && !request.broken;
 	}
-	return good && !in.broken;
+	return valid && !in.broken;
 }
 
 enum err
@@ -80,27 +80,27 @@ ext_authz_decode_request(struct str message, struct authz_request *ret,
 	struct authz_request request = { { 0 } };
 	struct proto in = proto_from(message);
 	struct proto_field f;
-	bool good = true;
+	bool valid = true;
 
-	while (good && proto_next(&in, &f))
+	while (valid && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			good = read_attributes(f.bytes, &request);
-	if (!good || in.broken)
-		return err_set(diag, ERR_SYNTAX, "no CheckRequest");
+			valid = read_attributes(f.bytes, &request);
+	if (!valid || in.broken)
+		return err_set(diag, ERR_SYNTAX, "invalid CheckRequest");
 	*ret = request;
 	return OK;
 }
 
-/* -- attributes ----------------------------------------------------------- */
+/* -- Attributes as JSON ----------------------------------------------------- */
 
-/* Of the messages in an AttributeContext, by the names that they have in JSON. */
-enum type { TEXT, NUMBER, MESSAGE, TEXTS, STRUCTS }; /* two are maps */
+/* Descriptors of the messages in an AttributeContext, with their JSON field names. */
+enum type { TEXT, NUMBER, MESSAGE, TEXTS, STRUCTS }; /* The last two are maps. */
 
 struct field {
 	unsigned number;
 	const char *name;
 	enum type type;
-	const struct field *inner; /* of messages */
+	const struct field *inner; /* Fields of a nested message. */
 };
 
 static const struct field socket_address[] = {
@@ -128,7 +128,7 @@ static const struct field http[] = {
 	{ 4, "path", TEXT }, { 5, "host", TEXT }, { 6, "scheme", TEXT },
 	{ 7, "query", TEXT }, { 8, "fragment", TEXT }, { 9, "size", NUMBER },
 	{ 10, "protocol", TEXT }, { 11, "body", TEXT },
-	/* pack_as_bytes: policies find it where they look for a text. */
+	/* With pack_as_bytes, raw_body is presented as "body" too. */
 	{ 12, "body", TEXT }, { 0 },
 };
 static const struct field request[] = {
@@ -149,7 +149,7 @@ static const struct field attributes[] = {
 static struct value read_struct(struct str message, struct arena *arena,
     unsigned depth);
 
-/* google.protobuf.Value */
+/* Decodes a google.protobuf.Value. */
 static struct value
 read_value(struct str message, struct arena *arena, unsigned depth)
 {
@@ -178,7 +178,7 @@ read_value(struct str message, struct arena *arena, unsigned depth)
 	return v;
 }
 
-/* One pair of a map. */
+/* Decodes a map entry as two strings, and stores the raw value in `*ret_value`. */
 static struct value_pair
 read_pair(struct str message, struct arena *arena, struct str *ret_value)
 {
@@ -189,7 +189,7 @@ read_pair(struct str message, struct arena *arena, struct str *ret_value)
 		value_string(utf8_mended(arena, *ret_value)) };
 }
 
-/* google.protobuf.Struct */
+/* Decodes a google.protobuf.Struct. */
 static struct value
 read_struct(struct str message, struct arena *arena, unsigned depth)
 {
@@ -212,7 +212,7 @@ read_struct(struct str message, struct arena *arena, unsigned depth)
 static struct value read_message(const struct field *fields, struct str message,
     struct arena *arena);
 
-/* What the message has of this field; undefined where it has none. */
+/* Returns the field's value, or undefined if the message lacks it. */
 static struct value
 read_field(const struct field *field, struct str message, struct arena *arena)
 {
@@ -269,12 +269,13 @@ ext_authz_decode_attributes(struct arena *arena, struct str message)
 	return read_field(check, message, arena);
 }
 
-/* -- answers -------------------------------------------------------------- */
+/* -- Responses -------------------------------------------------------------- */
 
-/* Of the lists of a ruling, in an Ok: the field, and what one of it is. */
+/* For each list in a ruling, its field number in OkHttpResponse and its element
+ * type. */
 static const struct {
 	unsigned field;
-	enum { HEADER, NAME, PARAMETER } is;
+	enum { HEADER, NAME, PARAMETER } kind;
 } lists[] = {
 	[OPA_HEADERS] = { 2, HEADER },
 	[OPA_CLIENT_HEADERS] = { 6, HEADER },
@@ -284,25 +285,25 @@ static const struct {
 };
 
 static void
-write_list(const struct opa_ruling *ruling, enum opa_list which,
+write_list(const struct opa_ruling *ruling, enum opa_list list_id,
     struct buf *out)
 {
-	const struct opa_fields *fields = &ruling->lists[which];
+	const struct opa_fields *fields = &ruling->lists[list_id];
 
 	for (size_t i = 0; i < fields->n; i++) {
 		struct str name = str_from_c(fields->items[i].name);
 		size_t item, header = 0;
 
-		if (lists[which].is == NAME) {
-			proto_add_bytes(out, lists[which].field, name);
+		if (lists[list_id].kind == NAME) {
+			proto_add_bytes(out, lists[list_id].field, name);
 			continue;
 		}
-		item = proto_begin(out, lists[which].field);
-		if (lists[which].is == HEADER)
+		item = proto_begin(out, lists[list_id].field);
+		if (lists[list_id].kind == HEADER)
 			header = proto_begin(out, 1);
 		proto_add_bytes(out, 1, name);
 		proto_add_bytes(out, 2, str_from_c(fields->items[i].value));
-		if (lists[which].is == HEADER)
+		if (lists[list_id].kind == HEADER)
 			proto_end(out, header);
 		proto_end(out, item);
 	}
@@ -310,7 +311,7 @@ write_list(const struct opa_ruling *ruling, enum opa_list which,
 
 static void write_struct(struct value object, unsigned depth, struct buf *out);
 
-/* google.protobuf.Value */
+/* Encodes a google.protobuf.Value. */
 static void
 write_value(struct value v, unsigned depth, struct buf *out)
 {
@@ -344,7 +345,7 @@ write_value(struct value v, unsigned depth, struct buf *out)
 	}
 }
 
-/* google.protobuf.Struct, of an object whose keys are texts. */
+/* Encodes an object with string keys as a google.protobuf.Struct. */
 static void
 write_struct(struct value object, unsigned depth, struct buf *out)
 {
@@ -380,9 +381,9 @@ ext_authz_encode_response(const struct opa_ruling *ruling, struct buf *out)
 	}
 	proto_end(out, response);
 	if (ruling->metadata.tag == VALUE_OBJECT) {
-		size_t more = proto_begin(out, 4);
+		size_t metadata_mark = proto_begin(out, 4);
 
 		write_struct(ruling->metadata, 0, out);
-		proto_end(out, more);
+		proto_end(out, metadata_mark);
 	}
 }

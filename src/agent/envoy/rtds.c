@@ -1,59 +1,61 @@
-/* What is said to Envoy's runtime, for each circuit that does not let all calls pass:
+/* Builds Envoy's runtime layer from the circuits, and publishes it through RTDS
+ * or a file.
  *
- *	upstream.maintenance_mode.CLUSTER: 100
+ * For a circuit that denies calls, the layer holds the percentage that Envoy
+ * rejects with 503. If the policy's settings disable retries, it holds that
+ * limit too:
  *
- * is the share that it answers with 503 itself; and where the policy's settings want no
- * retries
+ *   upstream.maintenance_mode.CLUSTER: 100
+ *   circuit_breakers.CLUSTER.default.max_retries: 0
  *
- *	circuit_breakers.CLUSTER.default.max_retries: 0
+ * Each update carries the whole layer, and an absent key means no limit. Over
+ * gRPC the layer has a TTL, so that no open circuit outlives the agent. Envoy
+ * applies no TTL to a file. These protobuf fields are used:
  *
- * What is not said has no limit: each message has all there is. By gRPC it ends by itself,
- * so that no open circuit outlives this agent; Envoy does not do that for a file.
- *
- * Its messages, of which these fields matter here:
- *
- *	DiscoveryRequest { repeated string resource_names = 3; Status error_detail = 6; }
- *	DiscoveryResponse { string version_info = 1; repeated Any resources = 2;
- *		string type_url = 4, nonce = 5; }
- *	Resource { string version = 1; Any resource = 2; string name = 3; Duration ttl = 6; }
- *	Runtime { string name = 1; Struct layer = 2; } */
+ *   DiscoveryRequest { repeated string resource_names = 3;
+ *       Status error_detail = 6; }
+ *   DiscoveryResponse { string version_info = 1; repeated Any resources = 2;
+ *       string type_url = 4, nonce = 5; }
+ *   Resource { string version = 1; Any resource = 2; string name = 3;
+ *       Duration ttl = 6; }
+ *   Runtime { string name = 1; Struct layer = 2; } */
 #include "agent/envoy/internal.h"
 #include "base/protobuf.h"
 
 #define TYPE "type.googleapis.com/envoy.service."
-#define FILE_LAYER "regent" /* the layer's name, where a file says it */
+#define FILE_LAYER "regent" /* Name of the layer in the file. */
 
-/* Of what a policy tells callers. */
-#define SETTINGS(FIELD) FIELD(retries, U64, UNSAID, "at most")
-WIRE_STRUCT(settings_said, SETTINGS)
+/* The field of the policy's caller settings that RTDS supports. */
+#define SETTINGS(FIELD) FIELD(retries, U64, UNSAID, "maximum number of retries")
+WIRE_STRUCT(caller_settings, SETTINGS)
 
 struct watcher {
 	struct grpc_call *call;
-	struct str name; /* of its layer */
-	bool refuses; /* that was logged */
+	struct str name; /* Name of the requested layer. */
+	bool nack_logged; /* The proxy's last NACK was logged. */
 	struct watcher *next, **link;
 };
 
 struct rtds {
 	struct watcher *watchers;
 	size_t n_watchers;
-	struct buf json, proto; /* the layer's pairs, in both ways */
+	struct buf json, proto; /* The layer's entries in both encodings. */
 	uint64_t version;
-	bool unwritten; /* the file is not what it should be */
+	bool write_failed; /* The last file write failed. */
 };
 
-/* -- the layer ------------------------------------------------------------ */
+/* -- Layer ------------------------------------------------------------------ */
 
 static void
-put(struct rtds *rtds, const char *before, struct str cluster,
-    const char *behind, unsigned n)
+add_entry(struct rtds *rtds, const char *prefix, struct str cluster,
+    const char *suffix, unsigned n)
 {
 	struct buf name = { 0 };
 	double number = n;
 	size_t pair, value;
 	uint64_t bits;
 
-	buf_printf(&name, "%s" STR_FMT "%s", before, STR_ARG(cluster), behind);
+	buf_printf(&name, "%s" STR_FMT "%s", prefix, STR_ARG(cluster), suffix);
 	if (rtds->json.len != 0)
 		buf_add_byte(&rtds->json, ',');
 	value_to_json(value_string(buf_str(&name)), JSON_COMPACT,
@@ -70,46 +72,46 @@ put(struct rtds *rtds, const char *before, struct str cluster,
 	buf_fini(&name);
 }
 
-/* In percent. */
+/* Returns the percentage of requests that Envoy must reject. */
 static unsigned
-turned_away(const struct envoy *envoy, const struct admission_result *gate,
-    const struct row_circuit *row)
+rejected_percent(const struct envoy *envoy,
+    const struct admission_result *admission, const struct row_circuit *row)
 {
 	unsigned passing = 0;
 
-	if (gate->allow)
+	if (admission->allow)
 		return 0;
-	if (gate->share != 0)
-		passing = (unsigned)MAX(gate->share * 100 / CIRCUIT_ALL,
+	if (admission->share != 0)
+		passing = (unsigned)MAX(admission->share * 100 / CIRCUIT_ALL,
 		    UINT64_C(1));
-	else if (gate->limited &&
-	    admission_permits(envoy->breakers, gate->key, row) != 0)
+	else if (admission->limited &&
+	    admission_permits(envoy->breakers, admission->key, row) != 0)
 		passing = RTDS_PROBES_PERCENT;
 	return 100 - passing;
 }
 
 static void
-put_cluster(struct envoy *envoy, struct str cluster, struct str key,
+add_cluster(struct envoy *envoy, struct str cluster, struct str key,
     const struct row_circuit *row)
 {
-	struct admission_result gate = admission_peek(envoy->breakers, key, row,
-	    clock_wall_ns());
-	unsigned away = turned_away(envoy, &gate, row);
-	struct settings_said said;
+	struct admission_result admission = admission_peek(envoy->breakers, key,
+	    row, clock_wall_ns());
+	unsigned percent = rejected_percent(envoy, &admission, row);
+	struct caller_settings settings;
 
-	if (away != 0)
-		put(envoy->rtds, "upstream.maintenance_mode.", cluster, "",
-		    away);
-	settings_said_read(gate.settings, &said);
-	if (said.retries == 0)
-		put(envoy->rtds, "circuit_breakers.", cluster,
+	if (percent != 0)
+		add_entry(envoy->rtds, "upstream.maintenance_mode.", cluster, "",
+		    percent);
+	caller_settings_read(admission.settings, &settings);
+	if (settings.retries == 0)
+		add_entry(envoy->rtds, "circuit_breakers.", cluster,
 		    ".default.max_retries", 0);
 }
 
-/* A cluster has the name of its circuit, if that is the only one, or is named in
- * envoy-clusters. */
+/* Adds all clusters. A cluster belongs to the circuit that envoy-clusters
+ * assigns, or else to the only circuit with its name. */
 static void
-put_all(struct envoy *envoy)
+add_all_clusters(struct envoy *envoy)
 {
 	const struct config_texts *clusters =
 	    &envoy->runtime->config->envoy_clusters;
@@ -124,7 +126,7 @@ put_all(struct envoy *envoy)
 			continue;
 		row = state_cache_find_circuit(envoy->cache, circuit, &key);
 		if (row->known)
-			put_cluster(envoy, cluster, key, row);
+			add_cluster(envoy, cluster, key, row);
 	}
 	for (size_t i = 0;
 	     state_cache_next_circuit(envoy->cache, &i, &key, &row);) {
@@ -139,7 +141,7 @@ put_all(struct envoy *envoy)
 			cluster.p &&
 		    state_cache_find_circuit(envoy->cache, cluster, &found)
 			->known)
-			put_cluster(envoy, cluster, key, row);
+			add_cluster(envoy, cluster, key, row);
 	}
 }
 
@@ -151,16 +153,16 @@ has_file(const struct envoy *envoy)
 	return path != NULL && path[0] != '\0';
 }
 
-/* Does anybody look at the layer? */
+/* Returns true if a file or a proxy consumes the layer. */
 static bool
-is_read(const struct envoy *envoy)
+has_consumer(const struct envoy *envoy)
 {
 	return has_file(envoy) || envoy->rtds->n_watchers != 0;
 }
 
-/* Did it change? */
+/* Rebuilds the layer and returns true if it changed. */
 static bool
-layer_renew(struct envoy *envoy)
+rebuild_layer(struct envoy *envoy)
 {
 	struct rtds *rtds = envoy->rtds;
 	struct buf before = rtds->json;
@@ -168,16 +170,16 @@ layer_renew(struct envoy *envoy)
 
 	rtds->json = (struct buf){ 0 };
 	buf_clear(&rtds->proto);
-	put_all(envoy);
+	add_all_clusters(envoy);
 	changed = !str_eq(buf_str(&before), buf_str(&rtds->json));
 	rtds->version += changed;
 	buf_fini(&before);
 	return changed;
 }
 
-/* -- by gRPC -------------------------------------------------------------- */
+/* -- gRPC ------------------------------------------------------------------- */
 
-/* google.protobuf.Any */
+/* Starts a google.protobuf.Any. The caller ends `*ret_inner` and then the result. */
 static size_t
 begin_any(struct buf *out, unsigned field, const char *type, size_t *ret_inner)
 {
@@ -189,7 +191,7 @@ begin_any(struct buf *out, unsigned field, const char *type, size_t *ret_inner)
 }
 
 static void
-put_resource(const struct rtds *rtds, struct str version, struct str name,
+encode_resource(const struct rtds *rtds, struct str version, struct str name,
     struct buf *out)
 {
 	size_t any, inner, ttl, layer;
@@ -208,10 +210,10 @@ put_resource(const struct rtds *rtds, struct str version, struct str name,
 	proto_end(out, ttl);
 }
 
-/* Envoy forgets it in the end unless it hears all of it again: the short heartbeat of
- * the protocol, without the resource, does not prolong it. */
+/* Sends the whole layer. An xDS heartbeat without the resource does not renew
+ * the TTL in Envoy. */
 static void
-watcher_tell(const struct rtds *rtds, const struct watcher *watcher)
+send_layer(const struct rtds *rtds, const struct watcher *watcher)
 {
 	struct buf out = { 0 }, text = { 0 };
 	struct str version;
@@ -221,22 +223,22 @@ watcher_tell(const struct rtds *rtds, const struct watcher *watcher)
 	version = buf_str(&text);
 	proto_add_bytes(&out, 1, version);
 	any = begin_any(&out, 2, TYPE "discovery.v3.Resource", &inner);
-	put_resource(rtds, version, watcher->name, &out);
+	encode_resource(rtds, version, watcher->name, &out);
 	proto_end(&out, inner);
 	proto_end(&out, any);
 	proto_add_bytes(&out, 4, STR(TYPE "runtime.v3.Runtime"));
 	proto_add_bytes(&out, 5, version);
-	/* Who does not read is let go by the server. */
+	/* The server disconnects a proxy that does not read. */
 	IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
 	buf_fini(&out);
 	buf_fini(&text);
 }
 
 static void
-tell_all(const struct rtds *rtds)
+broadcast_layer(const struct rtds *rtds)
 {
 	for (const struct watcher *w = rtds->watchers; w != NULL; w = w->next)
-		watcher_tell(rtds, w);
+		send_layer(rtds, w);
 }
 
 bool
@@ -251,7 +253,7 @@ rtds_decode_request(struct str message, struct str *ret_name, struct str *ret_er
 			*ret_name = f.bytes;
 		if (f.tag != PROTO_BYTES(6))
 			continue;
-		*ret_error = STR("it does not say why");
+		*ret_error = STR("no reason given");
 		for (status = proto_from(f.bytes); proto_next(&status, &text);)
 			if (text.tag == PROTO_BYTES(2))
 				*ret_error = text.bytes;
@@ -269,25 +271,25 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	if (!rtds_decode_request(message, &name, &error) || (watcher == NULL &&
 	    (name.len == 0 || name.len > RTDS_NAME_MAX))) {
 		rtds_handle_cancel(envoy, call);
-		grpc_end(call, GRPC_INVALID_ARGUMENT, "a DiscoveryRequest with "
-		    "the name of a layer is due");
+		grpc_end(call, GRPC_INVALID_ARGUMENT, "expected a "
+		    "DiscoveryRequest with a layer name");
 		return;
 	}
 	if (watcher != NULL) {
-		if (error.len != 0 && !watcher->refuses)
-			log_warn("Envoy refuses its runtime: %.*s",
+		if (error.len != 0 && !watcher->nack_logged)
+			log_warn("Envoy rejected the runtime layer: error=%.*s",
 			    (int)MIN(error.len, (size_t)DIAG_TEXT_MAX / 2),
 			    error.p);
-		watcher->refuses = error.len != 0;
+		watcher->nack_logged = error.len != 0;
 		return;
 	}
 	if (rtds->n_watchers == RTDS_WATCHERS_MAX) {
-		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "%d proxies are told "
-		    "already", RTDS_WATCHERS_MAX);
+		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "the limit of %d "
+		    "subscribed proxies is reached", RTDS_WATCHERS_MAX);
 		return;
 	}
-	if (!is_read(envoy))
-		IGNORE_RESULT(layer_renew(envoy));
+	if (!has_consumer(envoy))
+		IGNORE_RESULT(rebuild_layer(envoy));
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
 		.name = str_from(mem_memdup0(name.p, name.len), name.len),
@@ -297,7 +299,7 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	rtds->watchers = watcher;
 	rtds->n_watchers++;
 	call->data = watcher;
-	watcher_tell(rtds, watcher);
+	send_layer(rtds, watcher);
 }
 
 void
@@ -316,9 +318,10 @@ rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call)
 	call->data = NULL;
 }
 
-/* -- by file -------------------------------------------------------------- */
+/* -- File ------------------------------------------------------------------- */
 
-/* Envoy, which has a user of its own, sees a file only when it is renamed. */
+/* Replaces the file with a world-readable one. Envoy runs as another user and
+ * only notices a rename. */
 static void
 write_file(const struct envoy *envoy)
 {
@@ -336,40 +339,41 @@ write_file(const struct envoy *envoy)
 	buf_add_str(&text, buf_str(&rtds->json));
 	buf_add_c(&text, "}}]}\n");
 	failed = file_write_public(path, text.data, text.len, &diag) != OK;
-	if (failed && !rtds->unwritten)
-		log_error("envoy-runtime-file: %s: %s", path, diag.text);
-	rtds->unwritten = failed;
+	if (failed && !rtds->write_failed)
+		log_error("cannot write envoy-runtime-file: path=%s error=%s",
+		    path, diag.text);
+	rtds->write_failed = failed;
 	buf_fini(&text);
 }
 
-/* -- all of it ------------------------------------------------------------ */
+/* -- Life cycle ------------------------------------------------------------- */
 
 void
 rtds_refresh(struct envoy *envoy)
 {
-	if (envoy->rtds == NULL || !is_read(envoy) || !layer_renew(envoy))
+	if (envoy->rtds == NULL || !has_consumer(envoy) || !rebuild_layer(envoy))
 		return;
-	tell_all(envoy->rtds);
+	broadcast_layer(envoy->rtds);
 	write_file(envoy);
 }
 
 void
 rtds_poll(struct envoy *envoy)
 {
-	if (!is_read(envoy))
+	if (!has_consumer(envoy))
 		return;
-	if (layer_renew(envoy) || envoy->rtds->unwritten)
+	if (rebuild_layer(envoy) || envoy->rtds->write_failed)
 		write_file(envoy);
-	tell_all(envoy->rtds);
+	broadcast_layer(envoy->rtds);
 }
 
 void
 rtds_open(struct envoy *envoy)
 {
 	envoy->rtds = mem_zalloc(sizeof(*envoy->rtds));
-	/* Of the one before this, none is the same. */
+	/* Start from the clock, so that no version of an earlier process is reused. */
 	envoy->rtds->version = (uint64_t)clock_wall_ns();
-	IGNORE_RESULT(layer_renew(envoy));
+	IGNORE_RESULT(rebuild_layer(envoy));
 	write_file(envoy);
 }
 

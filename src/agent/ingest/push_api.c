@@ -1,39 +1,39 @@
-/* Outcomes and signals of applications.
+/* Parsing, validation and rate limiting of the outcomes and signals that
+ * applications push.
  *
- * A body is read and checked whole: one bad field refuses all of it, with the
- * field's name. What is well-formed is counted one by one: outcomes of an old
- * generation are stale, and names that the agent's state does not hold are
- * dropped, because an agent reports only what it knows. */
+ * One invalid field rejects the whole body, with the name of that field. Valid
+ * items are counted individually: an outcome of an old generation is stale, and
+ * an item for an unknown circuit or target is dropped. */
 #include "agent/ingest/internal.h"
 
 #include "base/name_validation.h"
 
-#define INTAKE_OUTCOME(FIELD) \
-	FIELD(circuit, STR, OPTIONAL, "called through this circuit") \
-	FIELD(instance, STR, OPTIONAL, "which one of the service was called") \
-	FIELD(target, STR, OPTIONAL, "served by this target") \
-	FIELD(ok, MAYBE, OPTIONAL, "it went well") \
-	FIELD(error, MAYBE, OPTIONAL, "it failed") \
-	FIELD(duration_ms, ANY, OPTIONAL, "how long it took") \
-	FIELD(count, U64, UNSAID, "calls like this one") \
-	FIELD(slow, BOOL, OPTIONAL, "slower than the caller wanted") \
-	FIELD(rejected, BOOL, OPTIONAL, "turned away by the breaker") \
-	FIELD(health, BOOL, OPTIONAL, "a health check") \
-	FIELD(neutral, BOOL, OPTIONAL, "given up, or never made") \
-	FIELD(generation, U64, UNSAID, "the circuit's, of the check")
-WIRE_STRUCT(outcome_said, INTAKE_OUTCOME)
-const struct wire_spec push_api_outcome_fields[] = { INTAKE_OUTCOME(WIRE_SPEC) };
+#define OUTCOME_FIELDS(FIELD) \
+	FIELD(circuit, STR, OPTIONAL, "circuit that guarded the call") \
+	FIELD(instance, STR, OPTIONAL, "instance of the service that was called") \
+	FIELD(target, STR, OPTIONAL, "target that served the call") \
+	FIELD(ok, MAYBE, OPTIONAL, "the call succeeded") \
+	FIELD(error, MAYBE, OPTIONAL, "the call failed") \
+	FIELD(duration_ms, ANY, OPTIONAL, "duration of the call") \
+	FIELD(count, U64, UNSAID, "number of identical calls") \
+	FIELD(slow, BOOL, OPTIONAL, "the caller considers the call slow") \
+	FIELD(rejected, BOOL, OPTIONAL, "a breaker rejected the call") \
+	FIELD(health, BOOL, OPTIONAL, "the call was a health check") \
+	FIELD(neutral, BOOL, OPTIONAL, "the call was abandoned or never made") \
+	FIELD(generation, U64, UNSAID, "generation returned by the check")
+WIRE_STRUCT(outcome_body, OUTCOME_FIELDS)
+const struct wire_spec push_api_outcome_fields[] = { OUTCOME_FIELDS(WIRE_SPEC) };
 const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 
-#define INTAKE_SIGNAL(FIELD) \
-	FIELD(target, STR, REQUIRED, "its key, or the end of one") \
-	FIELD(cpu, ANY, OPTIONAL, "used share") \
-	FIELD(memory, ANY, OPTIONAL, "used share") \
-	FIELD(replicas, U64, UNSAID, "how many run") \
-	FIELD(ready, U64, UNSAID, "how many of these are ready") \
-	FIELD(gauges, MAP, OPTIONAL, "names to numbers")
-WIRE_STRUCT(signal_said, INTAKE_SIGNAL)
-const struct wire_spec push_api_signal_fields[] = { INTAKE_SIGNAL(WIRE_SPEC) };
+#define SIGNAL_FIELDS(FIELD) \
+	FIELD(target, STR, REQUIRED, "key or unique key suffix") \
+	FIELD(cpu, ANY, OPTIONAL, "CPU utilization") \
+	FIELD(memory, ANY, OPTIONAL, "memory utilization") \
+	FIELD(replicas, U64, UNSAID, "running replicas") \
+	FIELD(ready, U64, UNSAID, "ready replicas") \
+	FIELD(gauges, MAP, OPTIONAL, "map of gauge names to numbers")
+WIRE_STRUCT(signal_body, SIGNAL_FIELDS)
+const struct wire_spec push_api_signal_fields[] = { SIGNAL_FIELDS(WIRE_SPEC) };
 const size_t push_api_signal_n_fields = ARRAY_LEN(push_api_signal_fields);
 
 static enum err
@@ -45,7 +45,7 @@ parse(struct arena *arena, struct str body, struct value *ret,
 	return value_from_json(arena, body, &limits, ret, diag);
 }
 
-/* A number from 0 to `max`; absent = -1. */
+/* Reads a number from 0 to `max`. An absent field yields -1. */
 static enum err
 get_number(struct value v, const char *name, double max, double *ret,
     struct diag *diag)
@@ -58,26 +58,29 @@ get_number(struct value v, const char *name, double max, double *ret,
 	}
 	if (!value_is_number(v) || !(d >= 0) || d > max)
 		return err_set(diag, ERR_INVAL,
-		    "field \"%s\" is not a number from 0 to %.0f", name, max);
+		    "field \"%s\" must be a number from 0 to %.0f", name, max);
 	*ret = d;
 	return OK;
 }
 
-/* Is there room in this second for `n` more? Takes it. The last fifth is for those
- * who say little: it is not one process's that says much. */
+/* Admits `n` items in this second, or returns ERR_BUSY. The last fifth of the
+ * budget is reserved for small batches, so that one busy process cannot starve
+ * the others. */
 static enum err
-limit_take(struct rate_limiter *limit, size_t n, int64_t now_ns,
+rate_limiter_acquire(struct rate_limiter *limiter, size_t n, int64_t now_ns,
     struct diag *diag)
 {
 	int64_t second = now_ns / NS_PER_S;
 
-	if (limit->second != second)
-		*limit = (struct rate_limiter){ .second = second };
-	if (limit->n + n > PUSH_API_PER_S_MAX ||
-	    (n > PUSH_API_SMALL_BATCH && limit->n + n > PUSH_API_PER_S_MAX / 5 * 4))
-		return err_set(diag, ERR_BUSY, "more than %d in one second",
+	if (limiter->second != second)
+		*limiter = (struct rate_limiter){ .second = second };
+	if (limiter->n + n > PUSH_API_PER_S_MAX ||
+	    (n > PUSH_API_SMALL_BATCH &&
+		limiter->n + n > PUSH_API_PER_S_MAX / 5 * 4))
+		return err_set(diag, ERR_BUSY, "rate limit of %d items per "
+		    "second exceeded",
 		    PUSH_API_PER_S_MAX);
-	limit->n += (unsigned)n;
+	limiter->n += (unsigned)n;
 	return OK;
 }
 
@@ -97,18 +100,18 @@ push_api_target_key(struct arena *arena, struct str key,
 	    (int)slash, key.p, STR_ARG(service)));
 }
 
-/* -- outcomes ------------------------------------------------------------- */
+/* -- Outcomes --------------------------------------------------------------- */
 
 static enum err
-parse_flags(const struct outcome_said *said, struct outcome *outcome,
+parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
     struct diag *diag)
 {
-	struct value ok = said->ok, error = said->error;
+	struct value ok = decoded->ok, error = decoded->error;
 
-	outcome->slow = said->slow;
-	outcome->rejected = said->rejected;
-	outcome->health = said->health;
-	outcome->neutral = said->neutral;
+	outcome->slow = decoded->slow;
+	outcome->rejected = decoded->rejected;
+	outcome->health = decoded->health;
+	outcome->neutral = decoded->neutral;
 	outcome->error = error.tag == VALUE_TRUE || ok.tag == VALUE_FALSE;
 	if (value_is_bool(ok) && value_is_bool(error))
 		return err_set(diag, ERR_INVAL,
@@ -124,53 +127,54 @@ static enum err
 parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 {
 	struct reported_outcome posted = { .has_generation = false };
-	struct outcome_said said;
+	struct outcome_body decoded;
 	enum err e;
 
 	e = wire_check(v, push_api_outcome_fields, push_api_outcome_n_fields,
 	    "outcome", diag);
-	outcome_said_read(v, &said);
+	outcome_body_read(v, &decoded);
 	if (e == OK)
-		e = parse_flags(&said, &posted.outcome, diag);
+		e = parse_flags(&decoded, &posted.outcome, diag);
 	if (e == OK)
-		e = get_number(said.duration_ms, "duration_ms",
+		e = get_number(decoded.duration_ms, "duration_ms",
 		    OUTCOME_DURATION_MAX_MS, &posted.outcome.duration_ms, diag);
 	if (e != OK)
 		return e;
-	if ((said.circuit.len == 0) == (said.target.len == 0))
+	if ((decoded.circuit.len == 0) == (decoded.target.len == 0))
 		return err_set(diag, ERR_INVAL,
-		    "one of \"circuit\" and \"target\" is due");
-	posted.object = said.circuit.len != 0 ? ROW_CIRCUIT : ROW_TARGET;
-	posted.name = posted.object == ROW_CIRCUIT ? said.circuit : said.target;
+		    "exactly one of \"circuit\" and \"target\" is required");
+	posted.object = decoded.circuit.len != 0 ? ROW_CIRCUIT : ROW_TARGET;
+	posted.name = posted.object == ROW_CIRCUIT ? decoded.circuit :
+						     decoded.target;
 	e = name_check(NAME_TEXT, posted.name,
 	    row_word(ROW_WORDS_object, (int)posted.object), diag);
 	if (e != OK)
 		return e;
-	posted.instance = said.instance;
+	posted.instance = decoded.instance;
 	if (posted.instance.len != 0 && posted.object == ROW_TARGET)
 		return err_set(diag, ERR_INVAL,
-		    "field \"instance\" is for a \"circuit\"");
-	if (said.count == UINT64_MAX)
-		said.count = 1;
-	if (said.count < 1 || said.count > OUTCOME_COUNT_MAX)
+		    "field \"instance\" requires \"circuit\"");
+	if (decoded.count == UINT64_MAX)
+		decoded.count = 1;
+	if (decoded.count < 1 || decoded.count > OUTCOME_COUNT_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "field \"count\" is not from 1 to %d", OUTCOME_COUNT_MAX);
-	posted.outcome.count = (uint32_t)said.count;
-	posted.has_generation = said.generation != UINT64_MAX;
-	posted.generation = posted.has_generation ? said.generation : 0;
+		    "field \"count\" must be from 1 to %d", OUTCOME_COUNT_MAX);
+	posted.outcome.count = (uint32_t)decoded.count;
+	posted.has_generation = decoded.generation != UINT64_MAX;
+	posted.generation = posted.has_generation ? decoded.generation : 0;
 	*ret = posted;
 	return OK;
 }
 
-#define BODY(FIELD) FIELD(outcomes, LIST, REQUIRED, "how calls ended")
-WIRE_STRUCT(body_said, BODY)
+#define BODY(FIELD) FIELD(outcomes, LIST, REQUIRED, "call outcomes")
+WIRE_STRUCT(outcomes_body, BODY)
 
 static enum err
 parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret,
     size_t *ret_n, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
-	struct body_said said;
+	struct outcomes_body decoded;
 	struct reported_outcome *posted;
 	struct diag inner = { 0 };
 	struct value root, list;
@@ -181,8 +185,8 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 		e = wire_check(root, fields, ARRAY_LEN(fields), "body", diag);
 	if (e != OK)
 		return e;
-	body_said_read(root, &said);
-	list = said.outcomes;
+	outcomes_body_read(root, &decoded);
+	list = decoded.outcomes;
 	if (list.len > PUSH_API_OUTCOMES_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d outcomes",
 		    PUSH_API_OUTCOMES_MAX);
@@ -198,11 +202,11 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 	return OK;
 }
 
-/* Why something well-formed was dropped though its name is known. */
-static const char too_much[] = "this agent reports for too many circuits and "
-    "targets already, or for too many calls in this second";
+/* The reason for dropping a valid item with a known name. */
+static const char limit_reason[] = "the agent has reached its limit of circuits "
+    "and targets, or of calls in this second";
 
-struct tally {
+struct push_counts {
 	uint64_t accepted, stale, dropped;
 	bool full;
 	struct value unknown[PUSH_API_UNKNOWN_MAX];
@@ -210,16 +214,16 @@ struct tally {
 };
 
 static void
-tally_unknown(struct tally *tally, struct str name)
+count_unknown(struct push_counts *counts, struct str name)
 {
-	tally->dropped++;
-	if (tally->n_unknown < PUSH_API_UNKNOWN_MAX)
-		tally->unknown[tally->n_unknown++] = value_string(name);
+	counts->dropped++;
+	if (counts->n_unknown < PUSH_API_UNKNOWN_MAX)
+		counts->unknown[counts->n_unknown++] = value_string(name);
 }
 
-/* What was said of a call that this agent let through, or turned away, and that
- * had no outcome: its permit is free at once. What the agent turned away itself
- * was counted then. */
+/* Releases the permit of a call that has no result. A rejection with a
+ * generation is neutral, because the agent counted its own denials when it made
+ * them. */
 static void
 settle_neutral(struct agent_ingest *ingest, struct str key,
     const struct reported_outcome *posted, int64_t now_ns, struct outcome *outcome)
@@ -234,19 +238,19 @@ settle_neutral(struct agent_ingest *ingest, struct str key,
 	outcome->neutral |= posted->has_generation && outcome->rejected;
 }
 
-/* What the outcome says of the circuit's probes, and of calls under way. */
+/* Settles a circuit's probe permits and in-flight calls with an outcome. */
 static void
 settle(struct agent_ingest *ingest, struct str key,
     const struct reported_outcome *posted, int64_t now_ns,
     struct outcome *outcome)
 {
-	int64_t took_ns = outcome->duration_ms < 0 ? -1 :
+	int64_t duration_ns = outcome->duration_ms < 0 ? -1 :
 	    (int64_t)(outcome->duration_ms * NS_PER_MS);
-	bool judged = !outcome->rejected && !outcome->health &&
+	bool has_result = !outcome->rejected && !outcome->health &&
 	    !outcome->neutral;
 
 	outcome->generation = posted->generation;
-	if (!judged)
+	if (!has_result)
 		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
 		IGNORE_RESULT(admission_settle(ingest->breakers, key,
@@ -254,25 +258,26 @@ settle(struct agent_ingest *ingest, struct str key,
 		    &outcome->stale));
 	else
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key,
-		    outcome->count, outcome->error, now_ns - MAX(took_ns, 0),
+		    outcome->count, outcome->error, now_ns - MAX(duration_ns, 0),
 		    now_ns, &outcome->generation));
 	if (outcome->rejected && !outcome->neutral)
-		return; /* the caller's own denial */
-	outcome->late = inflight_end_by_duration(ingest->breakers, key,
-	    &outcome->generation, outcome->count, judged && !outcome->error,
-	    took_ns, clock_mono_ns());
-	outcome->slow |= judged &&
-	    took_ns >= inflight_slow_ns(ingest->breakers, key);
+		return; /* The caller rejected the call without a check. */
+	outcome->hung = inflight_end_by_duration(ingest->breakers, key,
+	    &outcome->generation, outcome->count, has_result && !outcome->error,
+	    duration_ns, clock_mono_ns());
+	outcome->slow |= has_result &&
+	    duration_ns >= inflight_slow_ns(ingest->breakers, key);
 }
 
 static void
 count_outcome(struct agent_ingest *ingest, struct arena *arena,
-    const struct reported_outcome *posted, int64_t now_ns, struct tally *tally)
+    const struct reported_outcome *posted, int64_t now_ns,
+    struct push_counts *counts)
 {
 	struct outcome outcome = posted->outcome;
 	struct str key;
 	const struct row_target *target = NULL;
-	bool known, taken;
+	bool known, counted;
 
 	if (posted->object == ROW_CIRCUIT) {
 		known = state_cache_find_circuit(ingest->cache,
@@ -285,77 +290,77 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		known = target->known;
 	}
 	if (!known) {
-		tally_unknown(tally, posted->name);
+		count_unknown(counts, posted->name);
 		return;
 	}
 	if (target == NULL)
 		settle(ingest, key, posted, now_ns, &outcome);
 	else
 		key = push_api_target_key(arena, key, target);
-	taken = buckets_add_outcome(ingest->buckets, key, &outcome,
+	counted = buckets_add_outcome(ingest->buckets, key, &outcome,
 	    now_ns / NS_PER_S);
-	tally->accepted += taken && !outcome.stale;
-	tally->stale += taken && outcome.stale;
-	tally->dropped += !taken;
-	tally->full |= !taken;
+	counts->accepted += counted && !outcome.stale;
+	counts->stale += counted && outcome.stale;
+	counts->dropped += !counted;
+	counts->full |= !counted;
 }
 
 static enum err
 count_outcomes(struct agent_ingest *ingest, struct arena *arena,
-    const struct reported_outcome *said, size_t n, int64_t now_ns,
-    struct tally *tally, struct diag *diag)
+    const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
+    struct push_counts *counts, struct diag *diag)
 {
-	enum err e = limit_take(&ingest->limiter, n, now_ns, diag);
+	enum err e = rate_limiter_acquire(&ingest->limiter, n, now_ns, diag);
 
 	if (e != OK)
 		return e;
 	for (size_t i = 0; i < n; i++)
-		count_outcome(ingest, arena, &said[i], now_ns, tally);
+		count_outcome(ingest, arena, &outcomes[i], now_ns, counts);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
-	    (double)tally->accepted);
+	    (double)counts->accepted);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL,
-	    (double)tally->stale);
+	    (double)counts->stale);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
-	    (double)tally->dropped);
+	    (double)counts->dropped);
 	return OK;
 }
 
 enum err
 push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
-    const struct reported_outcome *said, size_t n, int64_t now_ns,
+    const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
     struct diag *diag)
 {
-	struct tally tally = { 0 };
+	struct push_counts counts = { 0 };
 
-	return count_outcomes(ingest, arena, said, n, now_ns, &tally, diag);
+	return count_outcomes(ingest, arena, outcomes, n, now_ns, &counts, diag);
 }
 
 enum err
 push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
-	struct tally *tally = arena_zalloc(arena, sizeof(*tally));
+	struct push_counts *counts = arena_zalloc(arena, sizeof(*counts));
 	struct reported_outcome *posted;
 	size_t n;
 	enum err e = parse_outcomes(arena, body, &posted, &n, diag);
 
 	if (e == OK)
-		e = count_outcomes(ingest, arena, posted, n, now_ns, tally,
+		e = count_outcomes(ingest, arena, posted, n, now_ns, counts,
 		    diag);
 	if (e != OK)
 		return e;
 	*ret = wire_object(arena, (struct wire_field[]){
-	    { "accepted", wire_u64(arena, tally->accepted) },
-	    { "stale", wire_u64(arena, tally->stale) },
-	    { "dropped", wire_u64(arena, tally->dropped) },
-	    { "unknown", tally->n_unknown == 0 ? VALUE_UNDEF :
-		value_array(tally->unknown, tally->n_unknown) },
-	    { "why", tally->full ? value_string_c(too_much) : VALUE_UNDEF },
+	    { "accepted", wire_u64(arena, counts->accepted) },
+	    { "stale", wire_u64(arena, counts->stale) },
+	    { "dropped", wire_u64(arena, counts->dropped) },
+	    { "unknown", counts->n_unknown == 0 ? VALUE_UNDEF :
+		value_array(counts->unknown, counts->n_unknown) },
+	    { "why", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 	return OK;
 }
 
-/* -- signals -------------------------------------------------------------- */
+/* -- Signals ---------------------------------------------------------------- */
 
 struct gauges {
 	struct str target;
@@ -383,9 +388,9 @@ parse_named(struct value map, struct gauges *g, struct diag *diag)
 		    !name_is(NAME_TEXT, value_str(name)) ||
 		    name.len > SIGNAL_GAUGE_NAME_MAX || !value_is_number(v) ||
 		    !(d >= -SIGNAL_NUMBER_MAX) || d > SIGNAL_NUMBER_MAX)
-			return err_set(diag, ERR_INVAL, "field \"gauges\" is "
-			    "not names of 1 to %d bytes to numbers up to "
-			    "10^15", SIGNAL_GAUGE_NAME_MAX);
+			return err_set(diag, ERR_INVAL, "field \"gauges\" must "
+			    "map names of 1 to %d bytes to numbers of at "
+			    "most 10^15", SIGNAL_GAUGE_NAME_MAX);
 		g->named[g->n_named++] = (struct signal_gauge){
 			value_str(name), d };
 	}
@@ -397,44 +402,45 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
     struct diag *diag)
 {
 	struct gauges g = { 0 };
-	struct signal_said said;
+	struct signal_body decoded;
 	struct value root = VALUE_UNDEF;
 	enum err e = parse(arena, body, &root, diag);
 
 	if (e == OK)
 		e = wire_check(root, push_api_signal_fields,
 		    push_api_signal_n_fields, "signal", diag);
-	signal_said_read(root, &said);
+	signal_body_read(root, &decoded);
 	if (e == OK)
-		e = get_number(said.cpu, "cpu", SIGNAL_GAUGE_MAX, &g.cpu, diag);
+		e = get_number(decoded.cpu, "cpu", SIGNAL_GAUGE_MAX, &g.cpu, diag);
 	if (e == OK)
-		e = get_number(said.memory, "memory", SIGNAL_GAUGE_MAX,
+		e = get_number(decoded.memory, "memory", SIGNAL_GAUGE_MAX,
 		    &g.memory, diag);
 	if (e == OK)
-		e = parse_named(said.gauges, &g, diag);
+		e = parse_named(decoded.gauges, &g, diag);
 	if (e != OK)
 		return e;
-	g.target = said.target;
-	g.has_replicas = said.replicas != UINT64_MAX;
-	g.replicas = g.has_replicas ? said.replicas : 0;
-	g.ready = said.ready;
+	g.target = decoded.target;
+	g.has_replicas = decoded.replicas != UINT64_MAX;
+	g.replicas = g.has_replicas ? decoded.replicas : 0;
+	g.ready = decoded.ready;
 	if (g.replicas > ACTUATOR_REPLICAS_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "field \"replicas\" is not from 0 to %d",
+		    "field \"replicas\" must be from 0 to %d",
 		    ACTUATOR_REPLICAS_MAX);
 	if (g.ready != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
 	    g.ready > g.replicas))
-		return err_set(diag, ERR_INVAL, "field \"ready\" is not how "
-		    "many of \"replicas\" are ready");
+		return err_set(diag, ERR_INVAL, "field \"ready\" requires "
+		    "\"replicas\" and must not exceed it");
 	if (g.cpu < 0 && g.memory < 0 && !g.has_replicas && g.n_named == 0)
-		return err_set(diag, ERR_INVAL, "\"cpu\", \"memory\", "
-		    "\"replicas\" or \"gauges\" is due");
+		return err_set(diag, ERR_INVAL, "one of \"cpu\", \"memory\", "
+		    "\"replicas\" and \"gauges\" is required");
 	*ret = g;
 	return OK;
 }
 
-/* The names that the target's own `gauges` leave out: no controller keeps these.
- * Of a service, another target may have them. */
+/* Returns the gauge names that the target's spec does not declare, and that the
+ * controllers therefore discard. Returns undefined for a service, because
+ * another of its targets may declare them. */
 static struct value
 unknown_names(struct arena *arena, const struct row_target *row,
     const struct gauges *gauges)
@@ -451,46 +457,45 @@ unknown_names(struct arena *arena, const struct row_target *row,
 	    VALUE_UNDEF : value_array(names, n);
 }
 
-struct uncounted { /* what a post said in vain */
-	struct value unknown; /* names of gauges */
-	const char *why; /* or NULL */
+struct ignored_parts { /* The parts of a signal that were ignored. */
+	struct value unknown; /* Undeclared gauge names. */
+	const char *reason; /* May be NULL. */
 };
 
-/* What does not count of it, `ret` says: replicas do only from the agent that
- * sets the target. False where nothing else was said, or nothing counts. */
+/* Records a signal and describes its ignored parts in `*ret`. Only the target's
+ * actuator accepts a replica count. Returns false if the signal was dropped. */
 static bool
 count_signals(struct agent_ingest *ingest, struct arena *arena,
-    const struct gauges *gauges, int64_t now_ns, struct uncounted *ret)
+    const struct gauges *gauges, int64_t now_ns, struct ignored_parts *ret)
 {
-	bool used = gauges->cpu >= 0 || gauges->memory >= 0, counted = true;
+	bool has_utilization = gauges->cpu >= 0 || gauges->memory >= 0,
+	     counted = true;
 	struct str key;
 	const struct row_target *row = state_cache_find_target(ingest->cache,
 	    gauges->target, &key);
 
-	*ret = (struct uncounted){ .unknown = VALUE_UNDEF };
+	*ret = (struct ignored_parts){ .unknown = VALUE_UNDEF };
 	if (!row->known) {
-		ret->why = "there is no such target here, or more than one "
-		    "ends so";
+		ret->reason = "the target is unknown or its name is ambiguous";
 		return false;
 	}
 	ret->unknown = unknown_names(arena, row, gauges);
 	if (gauges->has_replicas &&
 	    !actuator_record_replicas(ingest->actuator, key, gauges->replicas,
 		gauges->ready)) {
-		ret->why = "replicas are told by the agent that sets the "
-		    "target";
-		if (!used && gauges->n_named == 0)
+		ret->reason = "only the target's actuator accepts a replica count";
+		if (!has_utilization && gauges->n_named == 0)
 			return false;
 	}
 	key = push_api_target_key(arena, key, row);
 	if (gauges->n_named != 0)
 		counted = buckets_set_gauges(ingest->buckets, key, gauges->named,
 		    gauges->n_named, now_ns / NS_PER_S);
-	if (counted && used)
+	if (counted && has_utilization)
 		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu,
 		    gauges->memory, now_ns / NS_PER_S);
 	if (!counted)
-		ret->why = too_much;
+		ret->reason = limit_reason;
 	return counted;
 }
 
@@ -499,22 +504,22 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct gauges gauges;
-	struct uncounted vain;
+	struct ignored_parts ignored;
 	bool counted;
 	enum err e = parse_signals(arena, body, &gauges, diag);
 
 	if (e == OK)
-		e = limit_take(&ingest->limiter, 1, now_ns, diag);
+		e = rate_limiter_acquire(&ingest->limiter, 1, now_ns, diag);
 	if (e != OK)
 		return e;
-	counted = count_signals(ingest, arena, &gauges, now_ns, &vain);
+	counted = count_signals(ingest, arena, &gauges, now_ns, &ignored);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    counted ? 0 : 1);
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "accepted", value_int(counted) },
 	    { "dropped", value_int(!counted) },
-	    { "unknown", vain.unknown },
-	    { "why", wire_text_c(vain.why) },
+	    { "unknown", ignored.unknown },
+	    { "why", wire_text_c(ignored.reason) },
 	    { NULL, VALUE_UNDEF } });
 	return OK;
 }

@@ -15,17 +15,18 @@ next_url(const char **text)
 	return url;
 }
 
-/* A mistake is told at once: later it would look like a controller that is
- * away. */
+/* Rejects a malformed URL at start. Later it would look like an unreachable
+ * controller. */
 static enum err
 check_urls(const struct controller_urls *urls, struct diag *diag)
 {
-	const char *const each[] = { urls->feed, urls->request, urls->report };
+	const char *const all[] = { urls->feed, urls->request, urls->report };
 
-	for (size_t i = 0; i < ARRAY_LEN(each); i++)
-		if (!bus_url_is_good(each[i]))
-			return err_set(diag, ERR_INVAL, "controllers: \"%s\" is "
-			    "neither tcp://HOST:PORT nor ipc://PATH", each[i]);
+	for (size_t i = 0; i < ARRAY_LEN(all); i++)
+		if (!bus_url_is_good(all[i]))
+			return err_set(diag, ERR_INVAL, "controllers: invalid "
+			    "URL \"%s\": expected tcp://HOST:PORT or "
+			    "ipc://PATH", all[i]);
 	return OK;
 }
 
@@ -38,7 +39,8 @@ parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 
 	if (texts->n == 0 || texts->n > AGENT_CONTROLLERS_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "controllers: name 1 to %d, each as FEED,ASK,REPORT",
+		    "controllers: expected 1 to %d entries of the form "
+		    "FEED,ASK,REPORT",
 		    AGENT_CONTROLLERS_MAX);
 	for (i = 0; i < texts->n; i++) {
 		struct controller_urls *urls = &runtime->urls[i];
@@ -50,8 +52,9 @@ parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 		runtime->n_urls++;
 		if (urls->report[0] == '\0' || *text != '\0')
 			return err_set(diag, ERR_INVAL,
-			    "controllers: \"%s\" is not FEED,ASK,REPORT: three "
-			    "URLs in one text, which YAML wants in quotes, as "
+			    "controllers: invalid entry \"%s\": expected "
+			    "FEED,ASK,REPORT, three URLs in one string "
+			    "(quoted in YAML), such as "
 			    "'tcp://HOST:7410,tcp://HOST:7411,tcp://HOST:7412'",
 			    texts->items[i]);
 		e = check_urls(urls, diag);
@@ -63,8 +66,8 @@ parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 		    !bus_url_is_local(urls->request) ||
 		    !bus_url_is_local(urls->report))
 			return err_set(diag, ERR_DENIED, "controllers: %s is "
-			    "not on this machine: that needs --pki-dir, or "
-			    "--insecure, in the clear", texts->items[i]);
+			    "remote: set --pki-dir, or --insecure to connect "
+			    "without encryption", texts->items[i]);
 	}
 	return OK;
 }
@@ -78,8 +81,8 @@ open_credentials(struct agent_runtime *runtime, struct diag *diag)
 	enum err e;
 
 	if (config->pki == NULL || config->pki[0] == '\0') {
-		log_info("no credentials (--pki-dir): whoever is at a controller's "
-		    "port is believed");
+		log_info("running without credentials (--pki-dir), so "
+		    "controllers are not authenticated");
 		return OK;
 	}
 	e = pki_open(config->pki, &runtime->pki, diag);
@@ -89,8 +92,8 @@ open_credentials(struct agent_runtime *runtime, struct diag *diag)
 	if (self->kind != PKI_AGENT || strcmp(self->name, config->id) != 0 ||
 	    strcmp(self->region, config->region) != 0) {
 		pki_identity_write(self, uri);
-		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "has the "
-		    "certificate of %s, this is agent/%s/%s", uri,
+		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "the "
+		    "certificate belongs to %s, but this agent is agent/%s/%s", uri,
 		    config->region, config->id);
 	}
 	return OK;

@@ -1,4 +1,5 @@
-/* What others ask of this agent by gRPC. Who may is the same as for HTTP. */
+/* The agent's gRPC method table: health, Envoy's services and OTLP metrics.
+ * Authentication is the same as for HTTP. */
 #include "agent/server/internal.h"
 #include "agent/envoy/access_log.h"
 #include "agent/envoy/ext_authz.h"
@@ -6,7 +7,7 @@
 #include "metrics/collect/collect.h"
 
 static void
-take_health(struct grpc_call *call, struct str message)
+handle_health(struct grpc_call *call, struct str message)
 {
 	struct agent_listeners *listeners = call->owner;
 
@@ -14,24 +15,25 @@ take_health(struct grpc_call *call, struct str message)
 	grpc_answer_health(call, agent_state_is_ready(listeners->state));
 }
 
-/* OpenTelemetry's senders try again what is UNAVAILABLE, and nothing else of these. */
+/* Handles an OTLP export. Overload maps to UNAVAILABLE, the only one of these
+ * statuses that OpenTelemetry exporters retry. */
 static void
-take_metrics(struct grpc_call *call, struct str message)
+handle_otlp(struct grpc_call *call, struct str message)
 {
 	struct agent_listeners *listeners = call->owner;
 	const struct source_body body = { message, "", false };
-	struct buf answer = { 0 };
+	struct buf response = { 0 };
 	struct diag diag = { 0 };
 	enum err e = sources_metrics(agent_ingest_collectors(listeners->ingest),
-	    &body, &answer, &diag);
+	    &body, &response, &diag);
 
 	if (e == OK)
-		grpc_answer(call, buf_str(&answer));
+		grpc_answer(call, buf_str(&response));
 	else
 		grpc_end(call, e == ERR_BUSY ? GRPC_UNAVAILABLE :
 		    e == ERR_NOTFOUND ? GRPC_UNIMPLEMENTED :
 		    GRPC_INVALID_ARGUMENT, "%s", diag.text);
-	buf_fini(&answer);
+	buf_fini(&response);
 }
 
 static void
@@ -67,19 +69,20 @@ handle_rtds_cancel(struct grpc_call *call)
 }
 
 static const struct grpc_method methods[] = {
-	GRPC_HEALTH(take_health),
+	GRPC_HEALTH(handle_health),
 	{ "/envoy.service.auth.v3.Authorization/Check", HTTP_CALLER, false,
 	    handle_check, NULL, ext_authz_handle_cancel,
-	    "May a proxy's request pass?", ext_authz_handle_oversized },
+	    "Authorize a request for a proxy.", ext_authz_handle_oversized },
 	{ "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
 	    HTTP_CALLER, true, handle_access_log, NULL, NULL,
-	    "How requests ended that a proxy passed on." },
+	    "Report the outcomes of proxied requests." },
 	{ "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
-	    HTTP_CALLER, false, take_metrics, NULL, NULL,
-	    "OpenTelemetry's metrics (OTLP), for `sources`." },
+	    HTTP_CALLER, false, handle_otlp, NULL, NULL,
+	    "Send OpenTelemetry metrics (OTLP) to `sources`." },
 	{ "/envoy.service.runtime.v3.RuntimeDiscoveryService/StreamRuntime",
 	    HTTP_VIEWER, true, handle_rtds_request, NULL, handle_rtds_cancel,
-	    "Which share of a cluster's requests a proxy turns away." },
+	    "Subscribe to the share of each cluster's requests that a proxy "
+	    "must reject." },
 };
 
 enum err

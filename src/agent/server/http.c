@@ -1,11 +1,11 @@
-/* HTTP for applications, on loopback or a Unix socket: may I call, how calls
- * ended, how busy a target is; and for operators /metrics and /health. On other
- * machines they need a token, since no certificate is an application's.
+/* The agent's HTTP routes: circuit checks and metric pushes for applications,
+ * and /metrics and /health for operators. Local clients use loopback or a Unix
+ * socket. Remote applications need a bearer token, because they have no
+ * certificates.
  *
- * Nothing here waits for a controller: answers come from the copy, and only
- * where a policy is asked (ask.c) they come a moment later, within its
- * deadline. A circuit that is not known is a 404 and no guess: only the
- * application knows whether a call without an answer is made. */
+ * Responses come from the state cache and never wait for a controller. An
+ * unknown circuit yields 404 and no guess, because only the application knows
+ * whether to fail open. */
 #include <stdio.h>
 
 #include "agent/server/internal.h"
@@ -14,25 +14,26 @@
 #include "agent/ingest/push_api.h"
 #include "metrics/collect/collect.h"
 
-/* -- circuits ------------------------------------------------------------- */
+/* -- Circuits --------------------------------------------------------------- */
 
-/* "NAME/check": what is known of the request is posted. */
+/* Handles POST /v1/circuits/NAME/check. */
 static void
 serve_check(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	static const char suffix[] = "/check";
 	struct agent_listeners *listeners = owner;
 	struct str name = str_from_c(request->rest);
 
 	if (!str_ends_with(name, str_from_c(suffix)))
-		http_fail(answer, 405, "only .../check takes POST");
+		http_fail(response, 405, "POST is only allowed for "
+		    "/v1/circuits/NAME/check");
 	else if (request_policy_handle_check(listeners->api,
 		     str_from(name.p, name.len - strlen(suffix)), request,
-		     answer))
-		return; /* answered, and counted, later */
-	if (answer->status != 200)
-		agent_response_count(listeners->runtime->metrics, answer);
+		     response))
+		return; /* The response is sent and counted later. */
+	if (response->status != 200)
+		agent_response_count(listeners->runtime->metrics, response);
 }
 
 static struct str
@@ -43,9 +44,9 @@ query_or_none(const struct http_request *request, const char *name)
 	return value == NULL ? STR("") : str_from_c(value);
 }
 
-/* Nobody calls: there is nothing to take, and nothing to count. */
+/* Reads a circuit's status without acquiring a permit or counting a call. */
 static bool
-look_at(struct agent_listeners *listeners, struct str name,
+peek_circuit(struct agent_listeners *listeners, struct str name,
     struct admission_result *ret)
 {
 	struct str key;
@@ -61,31 +62,31 @@ look_at(struct agent_listeners *listeners, struct str name,
 
 static void
 serve_circuit(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
 	struct str name = state_cache_instance_name(arena,
 	    str_from_c(request->rest), query_or_none(request, "instance"));
-	struct admission_result gate;
+	struct admission_result admission;
 
 	if (http_query(request, "look") != NULL ?
-		look_at(listeners, name, &gate) :
+		peek_circuit(listeners, name, &admission) :
 		admission_check(listeners->breakers, name,
-		    query_or_none(request, "key"), clock_wall_ns(), &gate)) {
+		    query_or_none(request, "key"), clock_wall_ns(), &admission)) {
 		agent_response_write_admission(listeners->runtime->metrics,
-		    listeners->breakers, arena, &gate, answer);
+		    listeners->breakers, arena, &admission, response);
 	} else {
-		http_fail(answer, 404, "there is no circuit %s, or more than "
-		    "one ends so", request->rest);
-		agent_response_count(listeners->runtime->metrics, answer);
+		http_fail(response, 404, "circuit %s is unknown or its name is "
+		    "ambiguous", request->rest);
+		agent_response_count(listeners->runtime->metrics, response);
 	}
 	arena_free(arena);
 }
 
 static void
 serve_circuits(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
@@ -97,28 +98,30 @@ serve_circuits(void *owner, const struct http_request *request,
 
 	UNUSED(request);
 	while (state_cache_next_circuit(listeners->cache, &i, &key, &row)) {
-		struct admission_result gate =
+		struct admission_result admission =
 		    admission_peek(listeners->breakers, key, row, now_ns);
 
 		avec_push(arena, &list,
 		    agent_response_admission_value(listeners->breakers, arena,
-			&gate));
+			&admission));
 	}
-	agent_response_write_json(answer, wire_object(arena, (struct wire_field[]){
-	    { "circuits", value_array(list.items, list.n) },
-	    { NULL, VALUE_UNDEF } }));
-	agent_response_count(listeners->runtime->metrics, answer);
+	agent_response_write_json(response,
+	    wire_object(arena,
+		(struct wire_field[]){
+		    { "circuits", value_array(list.items, list.n) },
+		    { NULL, VALUE_UNDEF } }));
+	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
 
-/* -- what applications say ------------------------------------------------ */
+/* -- Metric ingestion ------------------------------------------------------- */
 
-typedef enum err intake_fn(struct agent_ingest *ingest, struct arena *arena,
+typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena,
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 static void
-serve_intake(struct agent_listeners *listeners, intake_fn *fn,
-    const struct http_request *request, struct http_answer *answer)
+serve_push(struct agent_listeners *listeners, push_fn *fn,
+    const struct http_request *request, struct http_answer *response)
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
@@ -128,71 +131,73 @@ serve_intake(struct agent_listeners *listeners, intake_fn *fn,
 	switch (fn(listeners->ingest, arena, request->body, clock_wall_ns(),
 	    &result, &diag)) {
 	case OK:
-		agent_response_write_json(answer, result);
+		agent_response_write_json(response, result);
 		break;
 	case ERR_BUSY:
-		http_fail(answer, 429, "%s", diag.text);
-		answer->retry_after_s = 1;
+		http_fail(response, 429, "%s", diag.text);
+		response->retry_after_s = 1;
 		break;
 	default:
 		diag_format(&diag, text, sizeof(text));
-		http_fail(answer, 400, "%s", text);
+		http_fail(response, 400, "%s", text);
 		metric_add(listeners->runtime->metrics, METRIC_OUTCOMES,
 		    "refused", NULL, 1);
 		break;
 	}
-	agent_response_count(listeners->runtime->metrics, answer);
+	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
 
 static void
 serve_outcomes(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	serve_intake(owner, push_api_handle_outcomes, request, answer);
+	serve_push(owner, push_api_handle_outcomes, request, response);
 }
 
 static void
 serve_signals(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	serve_intake(owner, push_api_handle_signals, request, answer);
+	serve_push(owner, push_api_handle_signals, request, response);
 }
 
-/* Prometheus drops what is answered by 400 or 429, and sends again what is by 503. */
+/* Maps a collector error to a status. Prometheus drops data after 400 or 429
+ * and retries after 503. */
 static void
-answer_sender(enum err e, const struct diag *diag, struct http_answer *answer)
+set_collector_status(enum err e, const struct diag *diag,
+    struct http_answer *response)
 {
 	if (e == OK)
 		return;
-	http_fail(answer, e == ERR_BUSY ? 503 : e == ERR_NOTFOUND ? 404 :
+	http_fail(response, e == ERR_BUSY ? 503 : e == ERR_NOTFOUND ? 404 :
 	    400, "%s", diag->text);
-	answer->retry_after_s = e == ERR_BUSY;
+	response->retry_after_s = e == ERR_BUSY;
 }
 
 static void
-serve_write(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+serve_remote_write(void *owner, const struct http_request *request,
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct diag diag = { 0 };
 
 	if (strstr(http_header(request, "Content-Type"), "write.v2") != NULL) {
-		http_fail(answer, 415, "remote write 1.0 is read here: leave "
-		    "protobuf_message at prometheus.WriteRequest");
+		http_fail(response, 415, "only remote write 1.0 is supported: "
+		    "set protobuf_message to prometheus.WriteRequest");
 	} else {
-		answer->status = 204;
-		answer_sender(
+		response->status = 204;
+		set_collector_status(
 		    sources_write(agent_ingest_collectors(listeners->ingest),
 			request->body, &diag),
-		    &diag, answer);
+		    &diag, response);
 	}
-	agent_response_count(listeners->runtime->metrics, answer);
+	agent_response_count(listeners->runtime->metrics, response);
 }
 
 static void
 serve_otlp(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 	const struct source_body body = { request->body,
@@ -200,53 +205,54 @@ serve_otlp(void *owner, const struct http_request *request,
 		strstr(http_header(request, "Content-Type"), "json") != NULL };
 	struct diag diag = { 0 };
 	enum err e = sources_metrics(agent_ingest_collectors(listeners->ingest),
-	    &body, &answer->body, &diag);
+	    &body, &response->body, &diag);
 
 	if (e == OK && !body.is_json)
-		answer->content_type = "application/x-protobuf";
-	answer_sender(e, &diag, answer);
-	agent_response_count(listeners->runtime->metrics, answer);
+		response->content_type = "application/x-protobuf";
+	set_collector_status(e, &diag, response);
+	agent_response_count(listeners->runtime->metrics, response);
 }
 
-/* -- operators ------------------------------------------------------------ */
+/* -- Metrics and health ----------------------------------------------------- */
 
 static void
 serve_metrics(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 
 	UNUSED(request);
-	agent_response_count(listeners->runtime->metrics, answer);
-	answer->content_type = METRICS_CONTENT_TYPE;
-	metrics_render(listeners->runtime->metrics, &answer->body);
+	agent_response_count(listeners->runtime->metrics, response);
+	response->content_type = METRICS_CONTENT_TYPE;
+	metrics_render(listeners->runtime->metrics, &response->body);
 }
 
-/* With ?live any answer is good: a restart brings no state. */
+/* Handles /health. With ?live the status is always 200, because a restart would
+ * not supply a missing state. */
 static void
 serve_health(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 	bool healthy = agent_state_is_ready(listeners->state);
-	bool strange = request->role == HTTP_ANYBODY;
+	bool anonymous = request->role == HTTP_ANYBODY;
 	struct arena *arena;
 
-	/* So OPA's clients ask whether there is a policy. */
+	/* OPA clients use these parameters to wait for a bundle. */
 	if (opa_asks_health(request)) {
 		opa_serve_health(request,
-		    bundle_cache_current(listeners->bundles) != NULL, answer);
-		agent_response_count(listeners->runtime->metrics, answer);
+		    bundle_cache_current(listeners->bundles) != NULL, response);
+		agent_response_count(listeners->runtime->metrics, response);
 		return;
 	}
 	arena = arena_new();
 	if (!healthy && http_query(request, "live") == NULL)
-		answer->status = 503;
-	agent_response_write_json(answer,
+		response->status = 503;
+	agent_response_write_json(response,
 	    wire_object(arena,
 		(struct wire_field[]){ { "healthy", value_bool(healthy) },
-		    /* Strangers hear no more. */
-		    { strange ? NULL : "agent",
+		    /* Anonymous clients get no further fields. */
+		    { anonymous ? NULL : "agent",
 			value_string_c(listeners->runtime->config->id) },
 		    { "region",
 			value_string_c(listeners->runtime->config->region) },
@@ -254,65 +260,70 @@ serve_health(void *owner, const struct http_request *request,
 		    { "policy",
 			bundle_cache_status(listeners->bundles, arena) },
 		    { NULL, VALUE_UNDEF } }));
-	agent_response_count(listeners->runtime->metrics, answer);
+	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
 
 static void
 serve_ext_authz(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 
-	ext_authz_handle_http(listeners->envoy, request, answer);
+	ext_authz_handle_http(listeners->envoy, request, response);
 }
 
 static void
 serve_opa(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct agent_listeners *listeners = owner;
 
-	agent_opa_handle_request(listeners->api, request, answer);
+	agent_opa_handle_request(listeners->api, request, response);
 }
 
 #define AUTHZ_HELP \
-	"May a proxy's request pass? 200, or 429. x-regent-circuit says which " \
-	"circuit, or else authz-routes."
+	"Authorize a request for a proxy: 200 or 429. The header " \
+	"x-regent-circuit or authz-routes selects the circuit."
 static const struct http_route serve_routes[] = {
-	{ "GET", "/v1/circuits", HTTP_VIEWER, serve_circuits, "All circuits." },
+	{ "GET", "/v1/circuits", HTTP_VIEWER, serve_circuits,
+	    "List all "
+	    "circuits." },
 	{ "POST", "/v1/circuits/*", HTTP_CALLER, serve_check,
-	    "May this request pass? .../NAME/check, {\"request\": ..., "
-	    "\"key\": ...}." },
+	    "Check one request against circuit and policy: .../NAME/check with "
+	    "{\"request\": ..., \"key\": ...}." },
 	{ "GET", "/v1/circuits/*", HTTP_CALLER, serve_circuit,
-	    "May I call? Takes a permit where one is needed. ?key= says for "
-	    "whom, ?instance= which one, ?look that nobody calls." },
+	    "Check whether a call may proceed, acquiring a permit if needed. "
+	    "?key= names the caller, ?instance= the instance; ?look only "
+	    "reads the state." },
 	{ "POST", "/v1/outcomes", HTTP_CALLER, serve_outcomes,
-	    "How calls ended: schema/outcomes.json." },
+	    "Report call outcomes (schema/outcomes.json)." },
 	{ "POST", "/v1/signals", HTTP_CALLER, serve_signals,
-	    "How busy a target is: schema/signals.json." },
-	{ "POST", "/api/v1/write", HTTP_CALLER, serve_write,
-	    "Prometheus' remote write 1.0, for `sources`." },
+	    "Report a target's utilization and gauges (schema/signals.json)." },
+	{ "POST", "/api/v1/write", HTTP_CALLER, serve_remote_write,
+	    "Send Prometheus remote write 1.0 data to `sources`." },
 	{ "POST", "/v1/metrics", HTTP_CALLER, serve_otlp,
-	    "OpenTelemetry's metrics (OTLP), for `sources`." },
+	    "Send OpenTelemetry metrics (OTLP) to `sources`." },
 	{ "*", "/v1/authz", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	{ "*", "/v1/authz/*", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	OPA_ROUTES(HTTP_VIEWER, serve_opa),
-	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
+	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,
+	    "Return the agent's metrics as OpenMetrics." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
-	    "200 as soon as there is a state to obey." },
+	    "Return 200 once the agent has a state to enforce." },
 };
 
-/* Applications of all users ask here, as they may on loopback: a socket's file
- * that only its owner may write to lets nobody else connect. */
+/* Applications of any user may connect, as on loopback. Connecting to a Unix
+ * socket requires write permission. */
 enum { SOCKET_MODE = 0666 };
 
-/* Whoever belongs to the cluster may look, but for other agents. */
+/* Grants read access to every certificate of the cluster except those of other
+ * agents. */
 static enum http_role
-role_of(void *owner, const struct pki_identity *who)
+certificate_role(void *owner, const struct pki_identity *identity)
 {
 	UNUSED(owner);
-	return who->kind == PKI_AGENT ? HTTP_ANYBODY : HTTP_VIEWER;
+	return identity->kind == PKI_AGENT ? HTTP_ANYBODY : HTTP_VIEWER;
 }
 
 struct http_door_config
@@ -323,7 +334,7 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 		.insecure = listeners->runtime->config->insecure,
 		.pki = listeners->runtime->pki,
 		.tokens = listeners->runtime->config->http_tokens,
-		.role = role_of,
+		.role = certificate_role,
 		.hosts = listeners->runtime->config->http_hosts.items,
 		.n_hosts = listeners->runtime->config->http_hosts.n,
 		.tell = daemon_tokens_tell,
@@ -334,7 +345,7 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 }
 
 static enum err
-serve_at(struct agent_listeners *listeners, const char *address,
+listen_at(struct agent_listeners *listeners, const char *address,
     struct http_server **ret, struct diag *diag)
 {
 	const struct http_config config = {
@@ -353,13 +364,13 @@ agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 	enum err e = OK;
 
 	if (listeners->runtime->config->http_address[0] != '\0')
-		e = serve_at(listeners,
+		e = listen_at(listeners,
 		    listeners->runtime->config->http_address, &listeners->http,
 		    diag);
 	if (e == OK && listeners->runtime->config->socket[0] != '\0') {
 		buf_printf(&listeners->unix_address, "unix:%s",
 		    listeners->runtime->config->socket);
-		e = serve_at(listeners, buf_cstr(&listeners->unix_address),
+		e = listen_at(listeners, buf_cstr(&listeners->unix_address),
 		    &listeners->http_unix, diag);
 	}
 	return e;

@@ -1,27 +1,28 @@
-/* Open buckets, one per key and second; at most two seconds of a key are open
- * at a time, because the clock may have passed a border before the timer.
+/* One-second metric buckets, kept in a two-slot ring per key. Two slots are
+ * needed because the clock may enter a new second before the flush timer fires.
  *
- * A second that was closed is never opened again, so that controllers need no
- * more than to add up what they get: what comes late counts in the oldest
- * second that is open. A key of which somebody spoke lately has a bucket each
- * second, also an empty one: that nobody called, and that nobody tells, are
- * not the same to who decides. */
+ * A flushed second is never reopened, so the controllers only have to add up
+ * what they receive. Late data is counted in the oldest open second. A recently
+ * used key yields a bucket every second, even an empty one, because the
+ * controllers must distinguish no traffic from no data. */
 #include "agent/state/buckets.h"
 
-enum { WORDS = SIGNAL_FLOWS_MAX - 1 }; /* one place is for all others */
+enum {
+	GENERATIONS_MAX = SIGNAL_FLOWS_MAX - 1
+}; /* One flow is reserved for all other generations. */
 
-struct open {
+struct bucket {
 	bool used;
 	int64_t start_s;
 	struct signal_sums sums;
 	struct hist latency;
 	uint64_t generation, probes_ok, probes_failed;
-	struct signal_word words[WORDS]; /* the newest first */
-	size_t n_words;
+	struct signal_word flows[GENERATIONS_MAX]; /* Newest first. */
+	size_t n_flows;
 	struct signal_flow others;
-	bool told; /* more than how calls ended */
-	struct signal_sums counted; /* by sources, under this word: */
-	uint64_t counted_generation;
+	bool has_flows; /* The report needs per-generation flows. */
+	struct signal_sums collected; /* Counted by collectors, under `collector_generation`. */
+	uint64_t collector_generation;
 	struct {
 		char name[SIGNAL_GAUGE_NAME_MAX + 1];
 		double value;
@@ -31,10 +32,11 @@ struct open {
 
 struct series {
 	char *key;
-	int64_t used_s; /* last outcome or gauge */
-	int64_t closed_s; /* buckets before this second are closed */
-	uint64_t held_errors, held_slow; /* more than requests so far */
-	struct open open[2];
+	int64_t used_s; /* Time of the last outcome or gauge. */
+	int64_t closed_s; /* Buckets before this second have been flushed. */
+	/* Excess over the requests, carried to the next second. */
+	uint64_t carried_errors, carried_slow;
+	struct bucket slots[2];
 };
 
 struct buckets {
@@ -55,45 +57,45 @@ series_free(struct series *series)
 }
 
 void
-buckets_free(struct buckets *outcomes)
+buckets_free(struct buckets *set)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	if (outcomes == NULL)
+	if (set == NULL)
 		return;
-	while ((e = map_next(&outcomes->series, &i)) != NULL)
+	while ((e = map_next(&set->series, &i)) != NULL)
 		series_free(e->data);
-	map_fini(&outcomes->series);
-	mem_free(outcomes);
+	map_fini(&set->series);
+	mem_free(set);
 }
 
-/* The bucket of this second; NULL when there are too many keys. */
-static struct open *
-open_of(struct buckets *outcomes, struct str key, int64_t now_s)
+/* Returns the key's bucket for `now_s`, or NULL if there are too many keys. */
+static struct bucket *
+get_bucket(struct buckets *set, struct str key, int64_t now_s)
 {
-	struct series *series = map_get(&outcomes->series, key);
-	struct open *open;
+	struct series *series = map_get(&set->series, key);
+	struct bucket *slot;
 
 	if (series == NULL) {
-		if (outcomes->series.n >= BUCKETS_KEYS_MAX)
+		if (set->series.n >= BUCKETS_KEYS_MAX)
 			return NULL;
 		series = mem_zalloc(sizeof(*series));
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
-		IGNORE_RESULT(map_put(&outcomes->series,
+		IGNORE_RESULT(map_put(&set->series,
 		    str_from(series->key, key.len), series));
 	}
 	series->used_s = now_s;
-	/* A clock that went back a little adds to the oldest open second. */
+	/* After a small backward clock jump, use the oldest open second. */
 	now_s = MAX(now_s, series->closed_s);
-	open = &series->open[now_s % 2];
-	if (!open->used)
-		*open = (struct open){ .used = true, .start_s = now_s };
-	return open;
+	slot = &series->slots[now_s % 2];
+	if (!slot->used)
+		*slot = (struct bucket){ .used = true, .start_s = now_s };
+	return slot;
 }
 
-/* -- what became of calls -------------------------------------------------- */
+/* -- Call flows by generation ---------------------------------------------- */
 
 static void
 flow_sum(struct signal_flow *to, const struct signal_flow *add)
@@ -107,122 +109,126 @@ flow_sum(struct signal_flow *to, const struct signal_flow *add)
 	to->ended += add->ended;
 }
 
-/* The newest words have places of their own, all others one together. */
+/* Returns the counters of a generation. The newest generations have their own;
+ * all others share one set. */
 static struct signal_flow *
-flow_of(struct open *open, uint64_t generation)
+get_flow(struct bucket *slot, uint64_t generation)
 {
 	size_t i = 0;
 
-	while (i < open->n_words && open->words[i].generation > generation)
+	while (i < slot->n_flows && slot->flows[i].generation > generation)
 		i++;
-	if (i < open->n_words && open->words[i].generation == generation)
-		return &open->words[i].flow;
-	if (i == WORDS || generation == 0)
-		return &open->others;
-	if (open->n_words == WORDS)
-		flow_sum(&open->others, &open->words[WORDS - 1].flow);
+	if (i < slot->n_flows && slot->flows[i].generation == generation)
+		return &slot->flows[i].flow;
+	if (i == GENERATIONS_MAX || generation == 0)
+		return &slot->others;
+	if (slot->n_flows == GENERATIONS_MAX)
+		flow_sum(&slot->others, &slot->flows[GENERATIONS_MAX - 1].flow);
 	else
-		open->n_words++;
-	memmove(open->words + i + 1, open->words + i,
-	    (open->n_words - 1 - i) * sizeof(*open->words));
-	open->words[i] = (struct signal_word){ .generation = generation };
-	return &open->words[i].flow;
+		slot->n_flows++;
+	memmove(slot->flows + i + 1, slot->flows + i,
+	    (slot->n_flows - 1 - i) * sizeof(*slot->flows));
+	slot->flows[i] = (struct signal_word){ .generation = generation };
+	return &slot->flows[i].flow;
 }
 
 static void
-flow_add(struct open *open, uint64_t generation, const struct signal_flow *add)
+flow_add(struct bucket *slot, uint64_t generation, const struct signal_flow *add)
 {
-	flow_sum(flow_of(open, generation), add);
-	open->told |= generation != 0;
+	flow_sum(get_flow(slot, generation), add);
+	slot->has_flows |= generation != 0;
 }
 
-/* Those that were late count no second time as bad. */
+/* Adds an outcome to its flow. Calls already counted as hung are not counted as
+ * bad again. */
 static void
-add_outcome(struct open *open, const struct outcome *outcome)
+add_outcome(struct bucket *slot, const struct outcome *outcome)
 {
 	uint64_t count = outcome->count;
-	uint64_t fresh = count - MIN(count, (uint64_t)outcome->late);
-	struct signal_flow flow = { .let = outcome->told ? 0 : fresh,
-		.ended = count };
+	uint64_t uncounted = count - MIN(count, (uint64_t)outcome->hung);
+	struct signal_flow flow = {
+		.let = outcome->admission_counted ? 0 : uncounted,
+		.ended = count
+	};
 
-	if (outcome->rejected && !outcome->told)
+	if (outcome->rejected && !outcome->admission_counted)
 		flow = (struct signal_flow){ .denied = count };
 	if (!outcome->neutral && !outcome->rejected && !outcome->health) {
 		flow.answered = outcome->error ? 0 : count;
 		*(outcome->error ? &flow.failed : outcome->slow ? &flow.late :
-		    &flow.good) = fresh;
+		    &flow.good) = uncounted;
 	}
-	flow_add(open, outcome->generation, &flow);
+	flow_add(slot, outcome->generation, &flow);
 }
 
 void
-buckets_add_admitted(struct buckets *outcomes, struct str key, uint64_t generation,
+buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation,
     uint32_t n, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open == NULL)
+	if (slot == NULL)
 		return;
-	flow_add(open, generation, &(struct signal_flow){ .let = n });
-	open->told = true;
+	flow_add(slot, generation, &(struct signal_flow){ .let = n });
+	slot->has_flows = true;
 }
 
 void
-buckets_add_abandoned(struct buckets *outcomes, struct str key, uint64_t generation,
+buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation,
     uint32_t n, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open != NULL)
-		flow_add(open, generation, &(struct signal_flow){ .ended = n });
+	if (slot != NULL)
+		flow_add(slot, generation, &(struct signal_flow){ .ended = n });
 }
 
 void
-buckets_add_hung(struct buckets *outcomes, struct str key, uint64_t generation,
-    uint32_t n, bool told, int64_t now_s)
+buckets_add_hung(struct buckets *set, struct str key, uint64_t generation,
+    uint32_t n, bool admission_counted, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open == NULL || open->sums.requests + n > SIGNAL_COUNT_MAX)
+	if (slot == NULL || slot->sums.requests + n > SIGNAL_COUNT_MAX)
 		return;
-	open->sums.requests += n;
-	open->sums.slow += n;
-	flow_add(open, generation,
-	    &(struct signal_flow){ .let = told ? 0 : n, .late = n });
-	open->told = true;
+	slot->sums.requests += n;
+	slot->sums.slow += n;
+	flow_add(slot, generation,
+	    &(struct signal_flow){ .let = admission_counted ? 0 : n, .late = n });
+	slot->has_flows = true;
 }
 
 void
-buckets_add_probes(struct buckets *outcomes, struct str key, uint64_t generation,
+buckets_add_probes(struct buckets *set, struct str key, uint64_t generation,
     uint64_t ok, uint64_t failed, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open == NULL || generation < open->generation)
+	if (slot == NULL || generation < slot->generation)
 		return;
-	if (generation > open->generation)
-		open->probes_ok = open->probes_failed = 0;
-	open->generation = generation;
-	open->probes_ok += ok;
-	open->probes_failed += failed;
+	if (generation > slot->generation)
+		slot->probes_ok = slot->probes_failed = 0;
+	slot->generation = generation;
+	slot->probes_ok += ok;
+	slot->probes_failed += failed;
 }
 
 void
-buckets_set_collector_generation(struct buckets *outcomes, struct str key,
+buckets_set_collector_generation(struct buckets *set, struct str key,
     uint64_t generation, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open != NULL)
-		open->counted_generation = MAX(open->counted_generation,
+	if (slot != NULL)
+		slot->collector_generation = MAX(slot->collector_generation,
 		    generation);
 }
 
-/* -- adding ---------------------------------------------------------------- */
+/* -- Counting --------------------------------------------------------------- */
 
-/* More than SIGNAL_COUNT_MAX is not believed, and would spoil the whole report. So
- * that no process takes all of it, beyond the half nobody may take more at once
- * than a small part of the rest. */
+/* Returns true if `n` more calls fit. A count above SIGNAL_COUNT_MAX would
+ * invalidate the whole report. Once a bucket is half full, one addition may use
+ * only a small part of the rest, so that a single process cannot fill it. */
 static bool
 has_room(const struct signal_sums *sums, uint64_t n)
 {
@@ -234,19 +240,19 @@ has_room(const struct signal_sums *sums, uint64_t n)
 }
 
 bool
-buckets_add_outcome(struct buckets *outcomes, struct str key,
+buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
-	uint32_t fresh = outcome->count - MIN(outcome->count, outcome->late);
+	struct bucket *slot = get_bucket(set, key, now_s);
+	uint32_t uncounted = outcome->count - MIN(outcome->count, outcome->hung);
 	struct signal_sums *sums;
 
-	if (open == NULL)
+	if (slot == NULL)
 		return false;
-	sums = &open->sums;
+	sums = &slot->sums;
 	if (!has_room(sums, outcome->count))
 		return false;
-	add_outcome(open, outcome);
+	add_outcome(slot, outcome);
 	if (outcome->neutral || outcome->stale)
 		return true;
 	if (outcome->health) {
@@ -257,68 +263,68 @@ buckets_add_outcome(struct buckets *outcomes, struct str key,
 		sums->rejected += outcome->count;
 		return true;
 	}
-	sums->requests += fresh;
+	sums->requests += uncounted;
 	if (outcome->error)
 		sums->errors += outcome->count;
 	if (outcome->slow)
-		sums->slow += fresh;
+		sums->slow += uncounted;
 	if (outcome->duration_ms >= 0)
-		hist_add(&open->latency,
+		hist_add(&slot->latency,
 		    hist_index(outcome->duration_ms * 1000), outcome->count);
 	return true;
 }
 
 bool
-buckets_set_utilization(struct buckets *outcomes, struct str key, double cpu,
+buckets_set_utilization(struct buckets *set, struct str key, double cpu,
     double memory, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (open == NULL)
+	if (slot == NULL)
 		return false;
 	if (cpu >= 0) {
-		open->sums.cpu_sum = cpu;
-		open->sums.cpu_n = 1;
+		slot->sums.cpu_sum = cpu;
+		slot->sums.cpu_n = 1;
 	}
 	if (memory >= 0) {
-		open->sums.memory_sum = memory;
-		open->sums.memory_n = 1;
+		slot->sums.memory_sum = memory;
+		slot->sums.memory_n = 1;
 	}
 	return true;
 }
 
 static bool
-gauge_put(struct open *open, const struct signal_gauge *gauge)
+gauge_put(struct bucket *slot, const struct signal_gauge *gauge)
 {
 	size_t i;
 
-	for (i = 0; i < open->n_gauges; i++)
-		if (str_eq_c(gauge->name, open->gauges[i].name))
+	for (i = 0; i < slot->n_gauges; i++)
+		if (str_eq_c(gauge->name, slot->gauges[i].name))
 			break;
 	if (i == SIGNAL_GAUGES_MAX || gauge->name.len > SIGNAL_GAUGE_NAME_MAX)
 		return false;
-	if (i == open->n_gauges) {
-		memcpy(open->gauges[i].name, gauge->name.p, gauge->name.len);
-		open->gauges[i].name[gauge->name.len] = '\0';
-		open->n_gauges++;
+	if (i == slot->n_gauges) {
+		memcpy(slot->gauges[i].name, gauge->name.p, gauge->name.len);
+		slot->gauges[i].name[gauge->name.len] = '\0';
+		slot->n_gauges++;
 	}
-	open->gauges[i].value = gauge->value;
+	slot->gauges[i].value = gauge->value;
 	return true;
 }
 
 bool
-buckets_set_gauges(struct buckets *outcomes, struct str key,
+buckets_set_gauges(struct buckets *set, struct str key,
     const struct signal_gauge *gauges, size_t n, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
-	bool taken = open != NULL;
+	struct bucket *slot = get_bucket(set, key, now_s);
+	bool stored = slot != NULL;
 
-	for (size_t i = 0; open != NULL && i < n; i++)
-		taken &= gauge_put(open, &gauges[i]);
-	return taken;
+	for (size_t i = 0; slot != NULL && i < n; i++)
+		stored &= gauge_put(slot, &gauges[i]);
+	return stored;
 }
 
-/* One number for a second, whatever it is the mean of. */
+/* Stores the mean of `n` samples as the single sample of this second. */
 static void
 gauge_mean(double sum, uint64_t n, double *ret_sum, uint64_t *ret_n)
 {
@@ -329,7 +335,7 @@ gauge_mean(double sum, uint64_t n, double *ret_sum, uint64_t *ret_n)
 }
 
 static void
-sums_count(struct signal_sums *to, const struct signal_sums *sums)
+sums_add(struct signal_sums *to, const struct signal_sums *sums)
 {
 	to->requests += sums->requests;
 	to->errors += sums->errors;
@@ -339,59 +345,59 @@ sums_count(struct signal_sums *to, const struct signal_sums *sums)
 }
 
 bool
-buckets_add_sums(struct buckets *outcomes, struct str key,
+buckets_add_sums(struct buckets *set, struct str key,
     const struct signal_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s)
 {
-	struct open *open = open_of(outcomes, key, now_s);
+	struct bucket *slot = get_bucket(set, key, now_s);
 	struct signal_sums *to;
 	size_t i;
 
-	if (open == NULL)
+	if (slot == NULL)
 		return false;
-	to = &open->sums;
+	to = &slot->sums;
 	if (!has_room(to, sums->requests + sums->rejected + sums->health) ||
 	    to->errors + sums->errors > SIGNAL_COUNT_MAX ||
 	    to->slow + sums->slow > SIGNAL_COUNT_MAX)
 		return false;
-	sums_count(to, sums);
-	sums_count(&open->counted, sums);
+	sums_add(to, sums);
+	sums_add(&slot->collected, sums);
 	gauge_mean(sums->cpu_sum, sums->cpu_n, &to->cpu_sum, &to->cpu_n);
 	gauge_mean(sums->memory_sum, sums->memory_n, &to->memory_sum,
 	    &to->memory_n);
 	for (i = 0; i < n_latency; i++)
-		hist_add(&open->latency, latency[i].index, latency[i].count);
+		hist_add(&slot->latency, latency[i].index, latency[i].count);
 	return true;
 }
 
-/* Errors that a source counted apart may come a moment before their requests:
- * what is too much waits for the next second, once. */
+/* Limits `*count` to `requests` and carries the excess into the next second,
+ * once. A collector may deliver errors shortly before their requests. */
 static void
-hold_back(uint64_t requests, uint64_t *count, uint64_t *held)
+carry_excess(uint64_t requests, uint64_t *count, uint64_t *carried)
 {
-	uint64_t all = MIN(*count + *held, SIGNAL_COUNT_MAX);
+	uint64_t all = MIN(*count + *carried, SIGNAL_COUNT_MAX);
 
-	*held = *count > requests ? *count - requests : 0;
+	*carried = *count > requests ? *count - requests : 0;
 	*count = MIN(all, requests);
 }
 
 static void
-bucket_gauges(struct arena *arena, const struct open *open,
+encode_gauges(struct arena *arena, const struct bucket *slot,
     struct signal_bucket *bucket)
 {
-	struct signal_gauge *gauges = open->n_gauges == 0 ? NULL :
-	    arena_array(arena, open->n_gauges, sizeof(*gauges));
+	struct signal_gauge *gauges = slot->n_gauges == 0 ? NULL :
+	    arena_array(arena, slot->n_gauges, sizeof(*gauges));
 
-	for (size_t i = 0; i < open->n_gauges; i++)
+	for (size_t i = 0; i < slot->n_gauges; i++)
 		gauges[i] = (struct signal_gauge){ str_from_c(arena_strdup(
-		    arena, open->gauges[i].name)), open->gauges[i].value };
+		    arena, slot->gauges[i].name)), slot->gauges[i].value };
 	bucket->gauges = gauges;
-	bucket->n_gauges = open->n_gauges;
+	bucket->n_gauges = slot->n_gauges;
 }
 
-/* More is not believed, and would spoil the whole report. */
+/* Clamps the counts, because larger ones would invalidate the whole report. */
 static struct signal_flow
-flow_limited(struct signal_flow flow)
+flow_clamp(struct signal_flow flow)
 {
 	uint64_t *counts[] = { &flow.let, &flow.denied, &flow.good,
 		&flow.failed, &flow.late, &flow.answered, &flow.ended };
@@ -402,9 +408,10 @@ flow_limited(struct signal_flow flow)
 	return flow;
 }
 
-/* What only sources counted. Errors may come a moment before their requests. */
+/* Derives a flow from a collector's sums, in which errors may precede their
+ * requests. */
 static struct signal_flow
-flow_counted(const struct signal_sums *sums)
+flow_from_sums(const struct signal_sums *sums)
 {
 	uint64_t errors = MIN(sums->errors, sums->requests);
 	uint64_t bad = MIN(MAX(errors, sums->slow), sums->requests);
@@ -417,31 +424,31 @@ flow_counted(const struct signal_sums *sums)
 }
 
 static void
-bucket_words(struct arena *arena, struct open *open,
+encode_flows(struct arena *arena, struct bucket *slot,
     struct signal_bucket *bucket)
 {
-	struct signal_word *words = arena_zalloc(arena,
-	    SIGNAL_FLOWS_MAX * sizeof(*words));
-	struct signal_flow counted = flow_counted(&open->counted);
+	struct signal_word *flows = arena_zalloc(arena,
+	    SIGNAL_FLOWS_MAX * sizeof(*flows));
+	struct signal_flow counted = flow_from_sums(&slot->collected);
 
-	if (open->counted.requests + open->counted.rejected != 0)
-		flow_add(open, open->counted_generation, &counted);
-	if (!open->told)
+	if (slot->collected.requests + slot->collected.rejected != 0)
+		flow_add(slot, slot->collector_generation, &counted);
+	if (!slot->has_flows)
 		return;
-	for (size_t i = 0; i < open->n_words; i++)
-		words[i] = (struct signal_word){ open->words[i].generation,
-			flow_limited(open->words[i].flow) };
-	words[open->n_words].flow = flow_limited(open->others);
-	bucket->words = words;
-	bucket->n_words = open->n_words +
-	    (open->others.let + open->others.denied + open->others.ended != 0);
+	for (size_t i = 0; i < slot->n_flows; i++)
+		flows[i] = (struct signal_word){ slot->flows[i].generation,
+			flow_clamp(slot->flows[i].flow) };
+	flows[slot->n_flows].flow = flow_clamp(slot->others);
+	bucket->words = flows;
+	bucket->n_words = slot->n_flows +
+	    (slot->others.let + slot->others.denied + slot->others.ended != 0);
 }
 
-/* Takes what stands behind the first `c` off the name. */
+/* Removes the first `separator` and the rest from `*name`, and returns that rest. */
 static struct str
-cut_behind(struct str *name, struct str c)
+split_suffix(struct str *name, struct str separator)
 {
-	ptrdiff_t at = str_find(*name, c, 0);
+	ptrdiff_t at = str_find(*name, separator, 0);
 	struct str rest = STR("");
 
 	if (at >= 0) {
@@ -451,96 +458,98 @@ cut_behind(struct str *name, struct str c)
 	return rest;
 }
 
-/* A series is called KEY[@INSTANCE][\nENDPOINT]. */
+/* Encodes a bucket for a report, splitting its key into KEY[@INSTANCE][\nENDPOINT]. */
 static struct value
-bucket_value(struct arena *arena, struct series *series, struct open *open)
+encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 {
-	/* Copied: the series may be forgotten before the report is made. */
+	/* Copy the key, because the series may be evicted before the report is sent. */
 	struct str key = str_from_c(arena_strdup(arena, series->key));
-	struct str endpoint = cut_behind(&key, STR("\n"));
-	struct str instance = cut_behind(&key, STR("@"));
+	struct str endpoint = split_suffix(&key, STR("\n"));
+	struct str instance = split_suffix(&key, STR("@"));
 	struct signal_bucket bucket = {
 		.key = key, .instance = instance, .endpoint = endpoint,
-		.start_s = open->start_s, .sums = open->sums,
-		.probe_generation = open->generation,
-		.probes_ok = open->probes_ok,
-		.probes_failed = open->probes_failed };
-	struct hist_pair *pairs = open->latency.total == 0 ? NULL :
+		.start_s = slot->start_s, .sums = slot->sums,
+		.probe_generation = slot->generation,
+		.probes_ok = slot->probes_ok,
+		.probes_failed = slot->probes_failed };
+	struct hist_pair *pairs = slot->latency.total == 0 ? NULL :
 	    arena_array(arena, HIST_BUCKETS, sizeof(*pairs));
 	unsigned i;
 
-	hold_back(bucket.sums.requests, &bucket.sums.errors,
-	    &series->held_errors);
-	hold_back(bucket.sums.requests, &bucket.sums.slow, &series->held_slow);
-	for (i = 0; open->latency.total != 0 && i < HIST_BUCKETS; i++)
-		if (open->latency.counts[i] != 0)
+	carry_excess(bucket.sums.requests, &bucket.sums.errors,
+	    &series->carried_errors);
+	carry_excess(bucket.sums.requests, &bucket.sums.slow,
+	    &series->carried_slow);
+	for (i = 0; slot->latency.total != 0 && i < HIST_BUCKETS; i++)
+		if (slot->latency.counts[i] != 0)
 			pairs[bucket.n_latency++] = (struct hist_pair){
 				(uint16_t)i, (uint32_t)MIN(
-				    open->latency.counts[i],
+				    slot->latency.counts[i],
 				    SIGNAL_COUNT_MAX) };
 	bucket.latency = pairs;
-	bucket_gauges(arena, open, &bucket);
-	bucket_words(arena, open, &bucket);
+	encode_gauges(arena, slot, &bucket);
+	encode_flows(arena, slot, &bucket);
 	return signal_bucket_value(arena, &bucket);
 }
 
-/* A clock that was set back: nothing may wait until it has come so far again. */
+/* Rewinds a series after a backward clock step, so that its buckets do not wait
+ * for the clock to catch up. */
 static void
-series_set_back(struct series *series, int64_t now_s)
+series_rewind(struct series *series, int64_t now_s)
 {
 	size_t k;
 
 	if (series->closed_s <= now_s + BUCKETS_CLOCK_STEP_S)
 		return;
 	series->closed_s = now_s;
-	for (k = 0; k < ARRAY_LEN(series->open); k++)
-		series->open[k].start_s = now_s - 1;
+	for (k = 0; k < ARRAY_LEN(series->slots); k++)
+		series->slots[k].start_s = now_s - 1;
 }
 
-/* For how long it may be silent. */
+/* Returns the idle time after which the series is evicted. */
 static int64_t
-idle_s(const struct buckets *outcomes, const struct series *series)
+idle_timeout_s(const struct buckets *set, const struct series *series)
 {
 	return str_find(str_from_c(series->key), STR("/circuit/"), 0) >= 0 ||
-	    outcomes->series.n > BUCKETS_MANY_KEYS ?
+	    set->series.n > BUCKETS_MANY_KEYS ?
 	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
 }
 
 bool
-buckets_has_key(const struct buckets *outcomes, struct str key)
+buckets_has_key(const struct buckets *set, struct str key)
 {
-	return map_has(&outcomes->series, key);
+	return map_has(&set->series, key);
 }
 
 struct value
-buckets_flush(struct buckets *outcomes, struct arena *arena, int64_t now_s)
+buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 {
-	struct value *buckets = arena_array(arena, outcomes->series.n * 2,
+	struct value *buckets = arena_array(arena, set->series.n * 2,
 	    sizeof(*buckets));
 	struct map_entry *e;
 	size_t i = 0, k, n = 0;
 
-	while ((e = map_next(&outcomes->series, &i)) != NULL) {
+	while ((e = map_next(&set->series, &i)) != NULL) {
 		struct series *series = e->data;
 		size_t before = n;
 
-		series_set_back(series, now_s);
-		for (k = 0; k < ARRAY_LEN(series->open); k++) {
-			struct open *open = &series->open[k];
+		series_rewind(series, now_s);
+		for (k = 0; k < ARRAY_LEN(series->slots); k++) {
+			struct bucket *slot = &series->slots[k];
 
-			if (!open->used || open->start_s >= now_s)
+			if (!slot->used || slot->start_s >= now_s)
 				continue;
-			buckets[n++] = bucket_value(arena, series, open);
-			open->used = false;
+			buckets[n++] = encode_bucket(arena, series, slot);
+			slot->used = false;
 		}
 		if (n == before && series->closed_s < now_s) {
-			struct open silence = { .start_s = now_s - 1 };
+			struct bucket empty = { .start_s = now_s - 1 };
 
-			buckets[n++] = bucket_value(arena, series, &silence);
+			buckets[n++] = encode_bucket(arena, series, &empty);
 		}
 		series->closed_s = MAX(series->closed_s, now_s);
-		if (series->used_s + idle_s(outcomes, series) < now_s) {
-			IGNORE_RESULT(map_delete(&outcomes->series, e->key));
+		if (series->used_s + idle_timeout_s(set, series) < now_s) {
+			IGNORE_RESULT(map_delete(&set->series, e->key));
 			series_free(series);
 		}
 	}

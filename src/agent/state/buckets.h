@@ -1,85 +1,96 @@
-/* What applications report, as closed one-second buckets.
+/* Pre-aggregation of application metrics into one-second buckets (tumbling
+ * windows).
  *
- * Outcomes are counted into the bucket of the second in which they arrive.
- * Each second the buckets that are over are closed into one report, numbered
- * within this start (epoch), for every controller. A key that was used within
- * the last ten minutes reports its silence too, so that a quiet agent is not
- * taken for a lost one.
+ * An outcome is counted in the second in which it arrives. Once per second the
+ * finished buckets are flushed into a report for the controllers. A recently
+ * used key also yields empty buckets, so that an idle agent is not mistaken for
+ * a lost one.
  *
- * A key may be "KEY@INSTANCE": what was called, beside the circuit's key. */
+ * A key has the form KEY[@INSTANCE][\nENDPOINT]: an instance of a service and a
+ * scraped endpoint each have their own series. Keys are copied. `now_s` is Unix
+ * time in seconds. The functions are not thread-safe. */
 #pragma once
 
 #include "metrics/window/window.h"
 
 enum {
-	/* That one agent reports for: 1,000 circuits and 500 targets have room. */
+	/* Keys per agent, enough for 1,000 circuits and 500 targets. */
 	BUCKETS_KEYS_MAX = 2000,
-	/* A key is forgotten after this silence. A target's stays longer: that
-	 * nobody calls is said each second, or it would never shrink. */
+	/* An idle key is evicted after this time. A target's key stays longer,
+	 * because the target only scales in while its idleness is reported. */
 	BUCKETS_IDLE_S = 600,
 	BUCKETS_TARGET_IDLE_S = 7 * 86400,
-	BUCKETS_MANY_KEYS = 400, /* keys; with more all go after OUTCOME_IDLE_S */
-	BUCKETS_CLOCK_STEP_S = 3, /* the clock went back by more: it was set */
-	OUTCOME_COUNT_MAX = 1000000, /* calls that one outcome may stand for */
-	BUCKETS_SHARE_DIVISOR = 50000, /* as many as come in a second */
+	BUCKETS_MANY_KEYS = 400, /* With more keys, all expire after BUCKETS_IDLE_S. */
+	BUCKETS_CLOCK_STEP_S = 3, /* A larger backward jump is treated as a clock step. */
+	OUTCOME_COUNT_MAX = 1000000, /* Calls that one outcome may represent. */
+	/* Divisor for the fair share of a nearly full bucket; equals the push
+	 * API's rate limit. */
+	BUCKETS_SHARE_DIVISOR = 50000,
 };
 #define OUTCOME_DURATION_MAX_MS 86400000.0
 
+/* The result of one call, or of several identical calls. */
 struct outcome {
 	bool error, slow, rejected, health;
-	bool neutral; /* given up, or never made: it counts for nothing */
-	double duration_ms; /* negative = not known */
-	uint32_t count; /* calls like this one */
-	/* Of a circuit: */
-	uint64_t generation; /* of the word that let them through; 0 = unknown */
-	bool stale; /* that word is old: it says nothing of the service now */
-	bool told; /* that they were let through: outcomes_let() */
-	uint32_t late; /* counted before, as outcomes_late() */
+	bool neutral; /* The call was abandoned or never made, and is not counted. */
+	double duration_ms; /* Negative if unknown. */
+	uint32_t count; /* Number of calls. */
+	/* The remaining fields apply only to circuits. */
+	uint64_t generation; /* The generation that admitted the calls; 0 if unknown. */
+	/* That generation is outdated, so the result says nothing about the
+	 * service now. */
+	bool stale;
+	bool admission_counted; /* buckets_add_admitted() has already counted the calls. */
+	uint32_t hung; /* Calls that buckets_add_hung() has already counted. */
 };
 
-/* What was scraped from an endpoint has buckets of its own: the key is KEY, a new
- * line, and the endpoint (signal.h). */
-struct buckets; /* all open buckets */
+struct buckets;
 
+/* Creates an empty set of buckets. */
 struct buckets *buckets_new(void);
-void buckets_free(struct buckets *outcomes); /* NULL is fine */
 
-/* Counts one outcome; false when OUTCOME_KEYS_MAX, or of this key in this second
- * SIGNAL_COUNT_MAX is reached; one that stands for many even before, so that
- * single calls of others are counted. */
-bool buckets_add_outcome(struct buckets *outcomes, struct str key,
+/* Frees all buckets. Accepts NULL. */
+void buckets_free(struct buckets *set);
+
+/* Counts an outcome. Returns false if there are BUCKETS_KEYS_MAX keys, or if
+ * the key has reached SIGNAL_COUNT_MAX calls in this second. Large counts are
+ * rejected earlier, to keep room for single calls from other applications. */
+bool buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s);
-/* Calls of a circuit that were let through. */
-void buckets_add_admitted(struct buckets *outcomes, struct str key,
+/* Counts `n` calls that a circuit admitted. */
+void buckets_add_admitted(struct buckets *set, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);
-/* Calls that have not ended and count as slow from now on; `told` as above. */
-void buckets_add_hung(struct buckets *outcomes, struct str key,
-    uint64_t generation, uint32_t n, bool told, int64_t now_s);
-/* Calls of which nobody will say how they ended. */
-void buckets_add_abandoned(struct buckets *outcomes, struct str key,
+/* Counts `n` calls that are still running as slow. `admission_counted` means
+ * that buckets_add_admitted() has counted them. */
+void buckets_add_hung(struct buckets *set, struct str key,
+    uint64_t generation, uint32_t n, bool admission_counted, int64_t now_s);
+/* Counts `n` calls whose outcome will never be reported as ended. */
+void buckets_add_abandoned(struct buckets *set, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);
-/* How probes of a half-open circuit ended, of the newest generation; they are
- * counted as calls as well. */
-void buckets_add_probes(struct buckets *outcomes, struct str key,
+/* Counts probe results. A bucket keeps only those of the newest generation. The
+ * caller also counts the probes as outcomes. */
+void buckets_add_probes(struct buckets *set, struct str key,
     uint64_t generation, uint64_t ok, uint64_t failed, int64_t now_s);
-/* What sources count in this second was let through under this word. */
-void buckets_set_collector_generation(struct buckets *outcomes, struct str key,
+/* Attributes the calls that collectors count in this second to `generation`. */
+void buckets_set_collector_generation(struct buckets *set, struct str key,
     uint64_t generation, int64_t now_s);
-/* Counts sums and latencies of whatever source, whose gauges are sums over
- * their n; false as above. */
-bool buckets_add_sums(struct buckets *outcomes, struct str key,
+/* Adds a collector's counts and latency histogram, and sets CPU and memory to
+ * the means of its samples. Returns false at the limits of
+ * buckets_add_outcome(). */
+bool buckets_add_sums(struct buckets *set, struct str key,
     const struct signal_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s);
-/* Gauges of a key: negative = not given. The last one of a second counts. */
-bool buckets_set_utilization(struct buckets *outcomes, struct str key, double cpu,
+/* Sets CPU and memory utilization; a negative value is ignored. The last value
+ * in a second wins. Returns false if there are too many keys. */
+bool buckets_set_utilization(struct buckets *set, struct str key, double cpu,
     double memory, int64_t now_s);
-/* Gauges by name; the last one of a second counts. False as above, and where the
- * key has more than SIGNAL_GAUGES_MAX in a second. */
-bool buckets_set_gauges(struct buckets *outcomes, struct str key,
+/* Sets named gauges; the last value in a second wins. Returns false if there
+ * are too many keys, or more than SIGNAL_GAUGES_MAX gauges for this key. */
+bool buckets_set_gauges(struct buckets *set, struct str key,
     const struct signal_gauge *gauges, size_t n, int64_t now_s);
-/* Was anything said of the key lately? */
-bool buckets_has_key(const struct buckets *outcomes, struct str key);
-/* Closes what is older than `now_s` and returns it as an array of buckets as
- * in signal.h; an empty array when there is nothing to say. */
-struct value buckets_flush(struct buckets *outcomes, struct arena *arena,
+/* Returns true if the key has been used and not evicted yet. */
+bool buckets_has_key(const struct buckets *set, struct str key);
+/* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly
+ * empty array of buckets in report format, allocated in `arena`. */
+struct value buckets_flush(struct buckets *set, struct arena *arena,
     int64_t now_s);

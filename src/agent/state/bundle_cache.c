@@ -1,13 +1,14 @@
-/* The region's policy on this agent, for what is asked per request.
+/* Content-addressed download, storage and compilation of the region's bundle
+ * and its data.external documents.
  *
- * The active bundle is named by its digest, and so are the documents that it
- * sees as data.external. They are read from the directory, or else fetched in
- * pieces from the controller, checked against their digests, kept beside the
- * last good state, and compiled as one; all of that but the fetching on a
- * worker. Until the new ones are all there, and when they are of no use, the
- * last good ones answer together. Documents of more than POLICY_EXTERNAL_MAX
- * bytes are not fetched: without them the policy could say anything, so it is
- * not asked at all, and the circuits' own answers stand. */
+ * Each file is identified by its SHA-256 digest. It is read from the data
+ * directory, or else downloaded in chunks from the controller. A worker
+ * verifies the files, compiles them together and stores them. The last known
+ * good bundle stays active until a new set is complete and compiles.
+ *
+ * Documents above POLICY_EXTERNAL_MAX bytes are not downloaded. The policy
+ * could return anything without them, so it is then not evaluated at all and
+ * the circuits decide alone. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,28 +18,28 @@
 
 enum {
 	POLICY_QUEUE = 4,
-	POLICY_FILES_MAX = 1 + 256, /* the bundle, and documents */
-	POLICY_WHY_MAX = 512, /* bytes */
-	ASK_MEMORY_MAX = 16 << 20, /* bytes of one evaluation */
+	POLICY_FILES_MAX = 1 + 256, /* One bundle and its documents. */
+	ERROR_MAX = 512, /* Bytes of an error message. */
+	EVAL_MEMORY_MAX = 16 << 20, /* Bytes per evaluation. */
 };
-#define ASK_FUEL UINT64_C(1000000)
+#define EVAL_FUEL UINT64_C(1000000)
 
-/* The bundle, or a document. */
+/* A bundle archive or a document. */
 struct file {
 	char sha256[SHA256_HEX_SIZE];
-	char *at; /* a document's path below data.external; NULL = bundle */
-	uint64_t size; /* of a document; of a bundle as it is fetched */
-	struct buf bytes; /* so far */
-	bool missing; /* neither kept here nor fetched yet */
-	bool fetched; /* and to be kept */
+	char *path; /* A document's path below data.external; NULL for the bundle. */
+	uint64_t size; /* Expected size of a document. */
+	struct buf bytes; /* The content received so far. */
+	bool missing; /* The file must be downloaded. */
+	bool fetched; /* The file was downloaded and must be stored. */
 };
 
-/* What is compiled together. */
-struct parts {
-	char id[SHA256_HEX_SIZE]; /* of all their digests and places */
-	struct file *files; /* the bundle first, then documents by path */
+/* The files that are compiled together. */
+struct file_set {
+	char id[SHA256_HEX_SIZE]; /* Hash of all digests and paths. */
+	struct file *files; /* The bundle, then the documents sorted by path. */
 	size_t n;
-	uint64_t external; /* bytes of the documents */
+	uint64_t external; /* Total size of the documents in bytes. */
 };
 
 struct bundle_cache {
@@ -46,47 +47,48 @@ struct bundle_cache {
 	const struct state_cache *state_cache;
 	bundle_fetch_fn *fetch; /* NULL while there is no subscription. */
 	void *fetch_arg;
-	struct net_pool *pool; /* one thread: reads, checks, compiles */
-	struct compiled_bundle *now; /* the last good one, or NULL */
-	char wanted[SHA256_HEX_SIZE]; /* id of the parts; "" = no bundle */
-	char tried[SHA256_HEX_SIZE]; /* what was of no use, or is `now` */
-	struct parts *parts; /* of the wanted ones, unless a job has them */
-	bool busy; /* a job runs */
-	char why[POLICY_WHY_MAX]; /* the wanted ones are of no use; or "" */
-	char bundle[SHA256_HEX_SIZE]; /* of `now` */
-	uint64_t external; /* bytes that `now` sees */
+	struct net_pool *pool; /* One thread that reads, verifies and compiles. */
+	struct compiled_bundle *current; /* The last known good bundle, or NULL. */
+	/* ID of the file set to load; "" if there is no bundle. */
+	char wanted[SHA256_HEX_SIZE];
+	char tried[SHA256_HEX_SIZE]; /* ID of the last file set that was loaded or rejected. */
+	struct file_set *files; /* The wanted files, unless a job owns them. */
+	bool busy; /* A job is running. */
+	char error[ERROR_MAX]; /* Why the last file set was rejected, or "". */
+	char bundle[SHA256_HEX_SIZE]; /* Digest of the current bundle. */
+	uint64_t external; /* Bytes of its documents. */
 	size_t documents;
 };
 
-/* -- parts ----------------------------------------------------------------- */
+/* -- File sets -------------------------------------------------------------- */
 
 static void
-parts_free(struct parts *parts)
+file_set_free(struct file_set *set)
 {
 	size_t i;
 
-	if (parts == NULL)
+	if (set == NULL)
 		return;
-	for (i = 0; i < parts->n; i++) {
-		mem_free(parts->files[i].at);
-		buf_fini(&parts->files[i].bytes);
+	for (i = 0; i < set->n; i++) {
+		mem_free(set->files[i].path);
+		buf_fini(&set->files[i].bytes);
 	}
-	mem_free(parts->files);
-	mem_free(parts);
+	mem_free(set->files);
+	mem_free(set);
 }
 
 static int
-by_place(const void *a, const void *b)
+compare_paths(const void *a, const void *b)
 {
-	return strcmp(((const struct file *)a)->at,
-	    ((const struct file *)b)->at);
+	return strcmp(((const struct file *)a)->path,
+	    ((const struct file *)b)->path);
 }
 
 static void
-parts_add(struct parts *parts, struct str at, struct value row)
+file_set_add(struct file_set *set, struct str path, struct value row)
 {
-	struct file *file = &parts->files[parts->n];
-	struct row_document document; /* a bundle's row says the same */
+	struct file *file = &set->files[set->n];
+	struct row_document document; /* A bundle row has the same fields. */
 	struct str sha256;
 	size_t i;
 
@@ -94,58 +96,59 @@ parts_add(struct parts *parts, struct str at, struct value row)
 	sha256 = document.sha256;
 	for (i = 0; i < sha256.len; i++)
 		if (strchr("0123456789abcdef", sha256.p[i]) == NULL)
-			return; /* it becomes a file's name */
-	if (sha256.len != SHA256_HEX_SIZE - 1 || parts->n == POLICY_FILES_MAX)
+			return; /* The digest becomes part of a file name. */
+	if (sha256.len != SHA256_HEX_SIZE - 1 || set->n == POLICY_FILES_MAX)
 		return;
 	memcpy(file->sha256, sha256.p, sha256.len);
-	if (at.len != 0) {
-		file->at = mem_memdup0(at.p, at.len);
+	if (path.len != 0) {
+		file->path = mem_memdup0(path.p, path.len);
 		file->size = document.size;
-		parts->external += MIN(file->size,
-		    UINT64_MAX - parts->external);
+		set->external += MIN(file->size,
+		    UINT64_MAX - set->external);
 	}
-	parts->n++;
+	set->n++;
 }
 
-/* What the copy says; NULL where there is no bundle. */
-static struct parts *
-parts_of(const struct bundle_cache *cache)
+/* Returns the files that the state cache names, or NULL if there is no bundle. */
+static struct file_set *
+file_set_from_state(const struct bundle_cache *cache)
 {
-	struct parts *parts = mem_zalloc(sizeof(*parts));
+	struct file_set *set = mem_zalloc(sizeof(*set));
 	struct value row = state_cache_get(cache->state_cache, "bundle",
 	    str_from_c(cache->runtime->config->region));
 	struct buf text = { 0 };
-	struct str at;
+	struct str path;
 	size_t i;
 
-	parts->files = mem_calloc(POLICY_FILES_MAX, sizeof(*parts->files));
-	parts_add(parts, STR(""), row);
-	if (parts->n == 0) {
-		parts_free(parts);
+	set->files = mem_calloc(POLICY_FILES_MAX, sizeof(*set->files));
+	file_set_add(set, STR(""), row);
+	if (set->n == 0) {
+		file_set_free(set);
 		return NULL;
 	}
-	for (i = 0; state_cache_next(cache->state_cache, "data", &i, &at, &row);)
-		parts_add(parts, at, row);
-	qsort(parts->files + 1, parts->n - 1, sizeof(*parts->files), by_place);
-	for (i = 0; i < parts->n; i++)
-		buf_printf(&text, "%s %s\n", parts->files[i].sha256,
-		    i == 0 ? "" : parts->files[i].at);
-	sha256_hex(text.data, text.len, parts->id);
+	for (i = 0; state_cache_next(cache->state_cache, "data", &i, &path, &row);)
+		file_set_add(set, path, row);
+	qsort(set->files + 1, set->n - 1, sizeof(*set->files), compare_paths);
+	for (i = 0; i < set->n; i++)
+		buf_printf(&text, "%s %s\n", set->files[i].sha256,
+		    i == 0 ? "" : set->files[i].path);
+	sha256_hex(text.data, text.len, set->id);
 	buf_fini(&text);
-	return parts;
+	return set;
 }
 
-/* Others are wanted now; what there is of the same is not fetched again. */
+/* Moves content from an old file set to a new one, so that unchanged files are
+ * not downloaded again. */
 static void
-parts_inherit(struct parts *parts, struct parts *old)
+file_set_inherit(struct file_set *set, struct file_set *old)
 {
 	size_t i, k;
 
-	if (parts == NULL || old == NULL)
+	if (set == NULL || old == NULL)
 		return;
-	for (i = 0; i < parts->n; i++)
-		for (k = 0; k < old->n && parts->files[i].bytes.len == 0; k++) {
-			struct file *file = &parts->files[i];
+	for (i = 0; i < set->n; i++)
+		for (k = 0; k < old->n && set->files[i].bytes.len == 0; k++) {
+			struct file *file = &set->files[i];
 			struct file *from = &old->files[k];
 
 			if (strcmp(from->sha256, file->sha256) != 0)
@@ -157,30 +160,31 @@ parts_inherit(struct parts *parts, struct parts *old)
 		}
 }
 
-/* The next that must be fetched, or NULL. */
+/* Returns the next file to download, or NULL. */
 static struct file *
-parts_missing(const struct parts *parts)
+file_set_next_missing(const struct file_set *set)
 {
 	size_t i;
 
-	for (i = 0; i < parts->n; i++)
-		if (parts->files[i].missing)
-			return &parts->files[i];
+	for (i = 0; i < set->n; i++)
+		if (set->files[i].missing)
+			return &set->files[i];
 	return NULL;
 }
 
-/* DIRECTORY/bundle-DIGEST or data-DIGEST; false where nothing is kept. */
+/* Appends DIRECTORY/bundle-DIGEST or DIRECTORY/data-DIGEST. Returns false if
+ * there is no data directory. */
 static bool
-file_place(const char *directory, const struct file *file, struct buf *path)
+stored_path(const char *directory, const struct file *file, struct buf *path)
 {
 	if (directory[0] == '\0')
 		return false;
 	buf_printf(path, "%s/%s-%s", directory,
-	    file->at == NULL ? "bundle" : "data", file->sha256);
+	    file->path == NULL ? "bundle" : "data", file->sha256);
 	return true;
 }
 
-/* -- compiled bundles ----------------------------------------------------- */
+/* -- Compilation ------------------------------------------------------------ */
 
 struct compiled_bundle *
 compiled_bundle_ref(struct compiled_bundle *compiled)
@@ -206,17 +210,17 @@ compiled_bundle_unref(struct compiled_bundle *compiled)
 
 enum err
 compiled_bundle_eval(const struct compiled_bundle *compiled,
-    enum policy_query query, const struct policy_eval_options *ask,
+    enum policy_query query, const struct policy_eval_options *options,
     struct arena *arena, struct value *ret, struct diag *diag)
 {
-	const struct rego_eval eval = { .input = ask->input,
+	const struct rego_eval eval = { .input = options->input,
 		.data = pipeline_policy_data(compiled->policy),
 		.steady = pipeline_policy_steady(compiled->policy),
-		.now_ns = ask->now_ns,
-		.seed = (uint64_t)ask->now_ns,
-		.limits = { .fuel = ask->quick ? OPA_QUICK_FUEL : ASK_FUEL,
-		    .memory = ask->quick ? OPA_QUICK_MEMORY : ASK_MEMORY_MAX },
-		.cancel = ask->cancel };
+		.now_ns = options->now_ns,
+		.seed = (uint64_t)options->now_ns,
+		.limits = { .fuel = options->quick ? OPA_QUICK_FUEL : EVAL_FUEL,
+		    .memory = options->quick ? OPA_QUICK_MEMORY : EVAL_MEMORY_MAX },
+		.cancel = options->cancel };
 	struct rego_errors errors = { .arena = arena };
 	enum err e = rego_eval_value(compiled->queries[query], &eval, arena,
 	    ret, &errors);
@@ -236,9 +240,9 @@ static const char *const query_names[] = {
 	[POLICY_REASON] = "reason",
 };
 
-/* "envoy/authz/allow" is data["envoy"]["authz"]["allow"]. */
+/* Converts a path such as "envoy/authz/allow" to data["envoy"]["authz"]["allow"]. */
 static void
-decision_text(const char *path, struct buf *out)
+path_to_query(const char *path, struct buf *out)
 {
 	buf_add_c(out, "data");
 	while (*path != '\0') {
@@ -268,7 +272,7 @@ prepare(struct compiled_bundle *compiled, const struct bundle *bundle,
 			buf_printf(&text, "%s.%s", bundle->request,
 			    query_names[i]);
 		else if (decision != NULL && decision[0] != '\0')
-			decision_text(decision, &text);
+			path_to_query(decision, &text);
 		else
 			continue;
 		e = rego_prepare(pipeline_policy_rego(compiled->policy),
@@ -278,25 +282,25 @@ prepare(struct compiled_bundle *compiled, const struct bundle *bundle,
 	return e;
 }
 
-/* Adds the documents to the bundle. */
+/* Adds the documents to the bundle as data.external. */
 static enum err
-see_external(struct arena *arena, const struct parts *parts,
+add_external_documents(struct arena *arena, const struct file_set *set,
     struct bundle *bundle, struct diag *diag)
 {
 	struct value all = value_object_from(NULL, 0), value;
 	enum err e = OK;
 	size_t i;
 
-	for (i = 1; e == OK && i < parts->n; i++) {
-		const struct file *file = &parts->files[i];
+	for (i = 1; e == OK && i < set->n; i++) {
+		const struct file *file = &set->files[i];
 
 		e = value_from_json(arena, buf_str(&file->bytes), NULL, &value,
 		    diag);
 		if (e == OK)
 			all = value_merge(arena, all,
-			    value_nest(arena, str_from_c(file->at), value));
+			    value_nest(arena, str_from_c(file->path), value));
 		else
-			err_at(diag, e, file->at, 0, 0, "no JSON");
+			err_at(diag, e, file->path, 0, 0, "invalid JSON");
 	}
 	if (e == OK)
 		*bundle = bundle_with_external(arena, bundle, all);
@@ -304,21 +308,21 @@ see_external(struct arena *arena, const struct parts *parts,
 }
 
 static enum err
-compile(const struct agent_config *config, const struct parts *parts,
+compile(const struct agent_config *config, const struct file_set *set,
     struct compiled_bundle **ret, struct diag *diag)
 {
 	struct compiled_bundle *compiled = mem_zalloc(sizeof(*compiled));
-	struct arena *arena = arena_new(); /* of the bundle */
+	struct arena *arena = arena_new(); /* Backs the parsed bundle. */
 	struct rego_errors errors = { .arena = arena };
 	struct bundle bundle = { 0 };
 	struct buf text = { 0 };
-	enum err e = bundle_read_archive(arena, buf_str(&parts->files[0].bytes),
+	enum err e = bundle_read_archive(arena, buf_str(&set->files[0].bytes),
 	    &bundle, diag);
 
 	atomic_init(&compiled->refs, 1);
 	compiled->arena = arena_new();
 	if (e == OK)
-		e = see_external(arena, parts, &bundle, diag);
+		e = add_external_documents(arena, set, &bundle, diag);
 	if (e == OK)
 		e = prepare(compiled, &bundle, config->authz_decision, &errors,
 		    diag);
@@ -343,19 +347,19 @@ compile(const struct agent_config *config, const struct parts *parts,
 	return e;
 }
 
-/* -- one bundle and its documents, on the worker --------------------------- */
+/* -- Load jobs -------------------------------------------------------------- */
 
-struct policy_job {
+struct load_job {
 	struct bundle_cache *cache;
 	const char *directory;
-	struct parts *parts;
-	enum err e; /* ERR_NOTFOUND: some are missing */
+	struct file_set *files;
+	enum err e; /* ERR_NOTFOUND if files must be downloaded. */
 	struct compiled_bundle *compiled;
 	struct diag diag;
 };
 
 static bool
-is_digest_of(const char *sha256, struct str bytes)
+digest_matches(const char *sha256, struct str bytes)
 {
 	char hex[SHA256_HEX_SIZE];
 
@@ -363,20 +367,21 @@ is_digest_of(const char *sha256, struct str bytes)
 	return strcmp(hex, sha256) == 0;
 }
 
-/* Reads it if it is kept: a damaged one is as good as none. */
+/* Verifies a downloaded file, or reads a stored one. A stored file that is
+ * corrupt counts as missing. */
 static enum err
-file_have(const char *directory, struct file *file, struct diag *diag)
+load_file(const char *directory, struct file *file, struct diag *diag)
 {
 	struct buf path = { 0 };
 
 	if (file->fetched)
-		return is_digest_of(file->sha256, buf_str(&file->bytes)) ? OK :
+		return digest_matches(file->sha256, buf_str(&file->bytes)) ? OK :
 		    err_set(diag, ERR_CORRUPT,
-		    "what was fetched has another digest");
-	file->missing = !file_place(directory, file, &path) ||
+		    "a downloaded file does not match its digest");
+	file->missing = !stored_path(directory, file, &path) ||
 	    file_read(buf_cstr(&path), BUNDLE_ARCHIVE_BYTES_MAX, &file->bytes,
 	    diag) != OK ||
-	    !is_digest_of(file->sha256, buf_str(&file->bytes));
+	    !digest_matches(file->sha256, buf_str(&file->bytes));
 	if (file->missing)
 		buf_clear(&file->bytes);
 	buf_fini(&path);
@@ -384,15 +389,15 @@ file_have(const char *directory, struct file *file, struct diag *diag)
 }
 
 static void
-file_keep(const char *directory, const struct file *file)
+store_file(const char *directory, const struct file *file)
 {
 	struct buf path = { 0 };
 	struct diag diag = { 0 };
 
-	if (file->fetched && file_place(directory, file, &path) &&
+	if (file->fetched && stored_path(directory, file, &path) &&
 	    file_write_atomic(buf_cstr(&path), file->bytes.data,
 	    file->bytes.len, &diag) != OK)
-		log_warn("the policy is not kept: %s: %s", diag.file,
+		log_warn("cannot store a policy file: path=%s error=%s", diag.file,
 		    diag.text);
 	buf_fini(&path);
 }
@@ -400,26 +405,26 @@ file_keep(const char *directory, const struct file *file)
 static void
 job_run(void *data)
 {
-	struct policy_job *job = data;
-	struct parts *parts = job->parts;
+	struct load_job *job = data;
+	struct file_set *set = job->files;
 	size_t i;
 
-	for (i = 0; job->e == OK && i < parts->n; i++)
-		if (parts->files[i].fetched || parts->files[i].bytes.len == 0)
-			job->e = file_have(job->directory, &parts->files[i],
+	for (i = 0; job->e == OK && i < set->n; i++)
+		if (set->files[i].fetched || set->files[i].bytes.len == 0)
+			job->e = load_file(job->directory, &set->files[i],
 			    &job->diag);
-	if (job->e == OK && parts_missing(parts) != NULL)
+	if (job->e == OK && file_set_next_missing(set) != NULL)
 		job->e = ERR_NOTFOUND;
 	if (job->e == OK)
-		job->e = compile(job->cache->runtime->config, parts,
+		job->e = compile(job->cache->runtime->config, set,
 		    &job->compiled, &job->diag);
-	for (i = 0; job->e == OK && i < parts->n; i++)
-		file_keep(job->directory, &parts->files[i]);
+	for (i = 0; job->e == OK && i < set->n; i++)
+		store_file(job->directory, &set->files[i]);
 }
 
-/* Only the newest are kept. */
+/* Deletes the stored files that are not in `set`. */
 static void
-remove_others(const char *directory, const struct parts *parts)
+remove_unused_files(const char *directory, const struct file_set *set)
 {
 	DIR *dir = directory[0] == '\0' ? NULL : opendir(directory);
 	struct dirent *entry;
@@ -433,11 +438,11 @@ remove_others(const char *directory, const struct parts *parts)
 		    strncmp(name, "data-", 5) != 0)
 			continue;
 		sha256 = strchr(name, '-') + 1;
-		for (i = 0; i < parts->n; i++)
-			if (strcmp(parts->files[i].sha256, sha256) == 0)
+		for (i = 0; i < set->n; i++)
+			if (strcmp(set->files[i].sha256, sha256) == 0)
 				break;
 		buf_printf(&path, "%s/%s", directory, name);
-		if (i == parts->n)
+		if (i == set->n)
 			IGNORE_RESULT(unlink(buf_cstr(&path)));
 		buf_fini(&path);
 	}
@@ -445,120 +450,121 @@ remove_others(const char *directory, const struct parts *parts)
 		closedir(dir);
 }
 
-static void policy_next(struct bundle_cache *cache);
+static void advance(struct bundle_cache *cache);
 
 static void
-policy_told(struct bundle_cache *cache)
+update_metrics(struct bundle_cache *cache)
 {
 	struct metrics *metrics = cache->runtime->metrics;
-	bool none = cache->now == NULL;
+	bool none = cache->current == NULL;
 
 	metric_set(metrics, METRIC_POLICY_REFUSED, NULL, NULL,
-	    cache->why[0] != '\0');
+	    cache->error[0] != '\0');
 	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL,
 	    none ? 0 : (double)cache->external);
 }
 
-/* These were tried; `why` they are of no use, or "". */
+/* Records the result of loading a file set. `error` is "" on success. */
 static void
-policy_tried(struct bundle_cache *cache, const char *id, const char *why)
+record_attempt(struct bundle_cache *cache, const char *id, const char *error)
 {
 	IGNORE_RESULT(snprintf(cache->tried, sizeof(cache->tried), "%s", id));
-	IGNORE_RESULT(snprintf(cache->why, sizeof(cache->why), "%s", why));
-	policy_told(cache);
+	IGNORE_RESULT(snprintf(cache->error, sizeof(cache->error), "%s", error));
+	update_metrics(cache);
 }
 
 static void
 job_done(void *data)
 {
-	struct policy_job *job = data;
+	struct load_job *job = data;
 	struct bundle_cache *cache = job->cache;
-	struct parts *parts = job->parts;
-	const char *sha256 = parts->files[0].sha256;
+	struct file_set *set = job->files;
+	const char *sha256 = set->files[0].sha256;
 
-	bool refused = cache->wanted[0] == '\0' ||
+	bool withdrawn = cache->wanted[0] == '\0' ||
 	    strcmp(cache->wanted, cache->tried) == 0;
 
 	cache->busy = false;
-	if (job->e == OK && refused) {
-		compiled_bundle_unref(job->compiled); /* since then: nobody is asked */
+	if (job->e == OK && withdrawn) {
+		/* The policy was withdrawn while the job ran. */
+		compiled_bundle_unref(job->compiled);
 	} else if (job->e == OK) {
-		compiled_bundle_unref(cache->now);
-		cache->now = job->compiled;
+		compiled_bundle_unref(cache->current);
+		cache->current = job->compiled;
 		memcpy(cache->bundle, sha256, SHA256_HEX_SIZE);
-		cache->external = parts->external;
-		cache->documents = parts->n - 1;
-		policy_tried(cache, parts->id, "");
-		log_info("policy %.12s is ready, with %zu documents", sha256,
-		    parts->n - 1);
-		remove_others(job->directory, parts);
+		cache->external = set->external;
+		cache->documents = set->n - 1;
+		record_attempt(cache, set->id, "");
+		log_info("loaded policy: bundle=%.12s documents=%zu", sha256,
+		    set->n - 1);
+		remove_unused_files(job->directory, set);
 	} else if (job->e != ERR_NOTFOUND) {
-		policy_tried(cache, parts->id, job->diag.text);
-		log_warn("policy %.12s is of no use, the last good one "
-		    "stays: %s", sha256, job->diag.text);
-	} else if (strcmp(cache->wanted, parts->id) == 0) {
-		parts_free(cache->parts);
-		cache->parts = parts; /* to be gone on with */
-		parts = NULL;
+		record_attempt(cache, set->id, job->diag.text);
+		log_warn("cannot load policy, keeping the last good one: "
+		    "bundle=%.12s error=%s", sha256, job->diag.text);
+	} else if (strcmp(cache->wanted, set->id) == 0) {
+		file_set_free(cache->files);
+		cache->files = set; /* Continue with the download. */
+		set = NULL;
 	}
-	parts_inherit(cache->parts, parts);
-	parts_free(parts);
+	file_set_inherit(cache->files, set);
+	file_set_free(set);
 	mem_free(job);
-	policy_next(cache);
+	advance(cache);
 }
 
-/* Takes what was fetched, or looks for what is kept. */
+/* Passes the wanted files to the worker. */
 static void
 job_start(struct bundle_cache *cache)
 {
-	struct policy_job *job = mem_zalloc(sizeof(*job));
+	struct load_job *job = mem_zalloc(sizeof(*job));
 
 	job->cache = cache;
 	job->directory = cache->runtime->config->directory;
-	job->parts = cache->parts;
-	cache->parts = NULL;
+	job->files = cache->files;
+	cache->files = NULL;
 	cache->busy = true;
 	MUST(net_pool_submit(cache->pool, job_run, job_done, job) == OK);
 }
 
-/* -- fetching ------------------------------------------------------------- */
+/* -- Downloads -------------------------------------------------------------- */
 
 void
 bundle_cache_on_chunk(struct bundle_cache *cache,
     const struct wire_message *message)
 {
-	struct file *file = cache->busy || cache->parts == NULL ? NULL :
-	    parts_missing(cache->parts);
-	struct wire_fetched said;
+	struct file *file = cache->busy || cache->files == NULL ? NULL :
+	    file_set_next_missing(cache->files);
+	struct wire_fetched chunk;
 
-	wire_fetched_read(message->fields, &said);
-	if (file == NULL || !str_eq_c(said.sha256, file->sha256))
-		return; /* another one is wanted by now */
-	if (!str_eq_c(said.code, "OK") || said.offset != file->bytes.len ||
-	    message->body.len == 0 || said.size > BUNDLE_ARCHIVE_BYTES_MAX ||
-	    (file->at != NULL && said.size != file->size) ||
-	    file->bytes.len + message->body.len > said.size) {
-		buf_clear(&file->bytes); /* from the start, at the tick */
+	wire_fetched_read(message->fields, &chunk);
+	if (file == NULL || !str_eq_c(chunk.sha256, file->sha256))
+		return; /* The chunk belongs to a file that is no longer needed. */
+	if (!str_eq_c(chunk.code, "OK") || chunk.offset != file->bytes.len ||
+	    message->body.len == 0 || chunk.size > BUNDLE_ARCHIVE_BYTES_MAX ||
+	    (file->path != NULL && chunk.size != file->size) ||
+	    file->bytes.len + message->body.len > chunk.size) {
+		buf_clear(&file->bytes); /* The next poll restarts the download. */
 		return;
 	}
 	buf_add_str(&file->bytes, message->body);
-	if (file->bytes.len == said.size) {
+	if (file->bytes.len == chunk.size) {
 		file->missing = false;
 		file->fetched = true;
 	}
-	policy_next(cache);
+	advance(cache);
 }
 
-/* What is to be done next, if anything. */
+/* Requests the next chunk, or starts a job if no file is missing. */
 static void
-policy_next(struct bundle_cache *cache)
+advance(struct bundle_cache *cache)
 {
 	const struct file *file;
 
-	if (cache->busy || cache->parts == NULL ||
+	if (cache->busy || cache->files == NULL ||
 	    strcmp(cache->wanted, cache->tried) == 0)
 		return;
-	file = parts_missing(cache->parts);
+	file = file_set_next_missing(cache->files);
 	if (file == NULL)
 		job_start(cache);
 	else if (cache->fetch != NULL)
@@ -566,48 +572,49 @@ policy_next(struct bundle_cache *cache)
 }
 
 static void
-policy_none(struct bundle_cache *cache, const char *id, const char *why)
+disable_policy(struct bundle_cache *cache, const char *id, const char *error)
 {
-	compiled_bundle_unref(cache->now);
-	cache->now = NULL;
-	policy_tried(cache, id, why);
+	compiled_bundle_unref(cache->current);
+	cache->current = NULL;
+	record_attempt(cache, id, error);
 }
 
 void
 bundle_cache_refresh(struct bundle_cache *cache)
 {
-	struct parts *parts = parts_of(cache);
-	const char *id = parts == NULL ? "" : parts->id;
-	char why[POLICY_WHY_MAX];
+	struct file_set *set = file_set_from_state(cache);
+	const char *id = set == NULL ? "" : set->id;
+	char error[ERROR_MAX];
 
 	if (strcmp(id, cache->wanted) == 0) {
-		parts_free(parts);
+		file_set_free(set);
 		return;
 	}
 	IGNORE_RESULT(snprintf(cache->wanted, sizeof(cache->wanted), "%s", id));
-	parts_inherit(parts, cache->parts);
-	parts_free(cache->parts);
-	cache->parts = parts;
-	if (parts == NULL) {
-		policy_none(cache, "", "");
-	} else if (parts->external > POLICY_EXTERNAL_MAX) {
-		IGNORE_RESULT(snprintf(why, sizeof(why), "data.external has %llu "
-		    "bytes, more than %d: the policy is not asked",
-		    (unsigned long long)parts->external, POLICY_EXTERNAL_MAX));
-		log_warn("policy %.12s: %s", parts->files[0].sha256, why);
-		policy_none(cache, id, why);
+	file_set_inherit(set, cache->files);
+	file_set_free(cache->files);
+	cache->files = set;
+	if (set == NULL) {
+		disable_policy(cache, "", "");
+	} else if (set->external > POLICY_EXTERNAL_MAX) {
+		IGNORE_RESULT(snprintf(error, sizeof(error), "data.external has "
+		    "%llu bytes, more than %d: the policy is disabled",
+		    (unsigned long long)set->external, POLICY_EXTERNAL_MAX));
+		log_warn("cannot load policy: bundle=%.12s error=%s",
+		    set->files[0].sha256, error);
+		disable_policy(cache, id, error);
 	}
-	policy_next(cache);
+	advance(cache);
 }
 
 struct value
 bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {
-	bool ready = cache->now != NULL;
+	bool ready = cache->current != NULL;
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "ready", value_bool(ready) },
-	    { "current", value_bool(ready && cache->why[0] == '\0' &&
+	    { "current", value_bool(ready && cache->error[0] == '\0' &&
 		strcmp(cache->wanted, cache->tried) == 0) },
 	    { "bundle", ready ? value_string_c(cache->bundle) :
 		VALUE_UNDEF },
@@ -615,20 +622,20 @@ bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 		VALUE_UNDEF },
 	    { "external_bytes", ready ? wire_u64(arena, cache->external) :
 		VALUE_UNDEF },
-	    { "why", row_text(str_from_c(cache->why)) },
+	    { "why", row_text(str_from_c(cache->error)) },
 	    { NULL, VALUE_UNDEF } });
 }
 
 void
 bundle_cache_poll(struct bundle_cache *cache)
 {
-	policy_next(cache);
+	advance(cache);
 }
 
 struct compiled_bundle *
 bundle_cache_current(const struct bundle_cache *cache)
 {
-	return cache->now;
+	return cache->current;
 }
 
 struct bundle_cache *
@@ -657,11 +664,11 @@ bundle_cache_free(struct bundle_cache *cache)
 {
 	if (cache == NULL)
 		return;
-	cache->busy = true; /* nothing new is begun */
+	cache->busy = true; /* Start no further job. */
 	cache->wanted[0] = '\0';
-	parts_free(cache->parts);
-	cache->parts = NULL;
+	file_set_free(cache->files);
+	cache->files = NULL;
 	net_pool_close(cache->pool);
-	compiled_bundle_unref(cache->now);
+	compiled_bundle_unref(cache->current);
 	mem_free(cache);
 }

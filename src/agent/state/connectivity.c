@@ -1,46 +1,43 @@
-/* Contact with controllers: how long ago one was there that hears the leader, and
- * whose this agent's id is, as the leader said last. What others may do depends
- * on it; feed.c, which listens, tells it here.
+/* Heartbeat-based failure detection for the controller connection, with
+ * diagnosis of outages.
  *
- * An agent that reaches no controller says so: whom it tried, and why it came to
- * nothing.
- *
- * nng dials again and again and tells nobody. So once controllers are silent,
- * one after the other is connected to by hand, only to learn what is wrong:
- * that is what the log and /health tell, soon, then at long intervals, and when
- * somebody is back. */
+ * nng redials silently and reports no errors. After a few seconds without
+ * heartbeats, this file therefore opens a plain connection to each controller
+ * in turn, only to learn what is wrong. The results appear in /health and in
+ * the log: early, then at long intervals, and once more on recovery. */
 #include <stdio.h>
 
 #include "agent/state/connectivity.h"
 #include "api/wire/wire.h"
 
 enum {
-	CONTACT_PROBE_S = 4, /* of silence, before it is looked into */
-	CONTACT_TELL_S = 12, /* and before it is told */
-	CONTACT_AGAIN_S = 600, /* told again */
-	CONTACT_CONNECT_MS = 3000,
-	CONTACT_WHY_MAX = 96,
-	CONTACT_FRAME_MAX = 64, /* nothing is read */
-	CONTACT_LOST = 2, /* times the configured silence: nobody is there */
+	PROBE_AFTER_S = 4, /* Silence before the first diagnostic connection. */
+	LOG_AFTER_S = 12, /* Silence before the outage is logged. */
+	LOG_REPEAT_S = 600, /* Interval at which the log message repeats. */
+	PROBE_TIMEOUT_MS = 3000,
+	ERROR_MAX = 96,
+	PROBE_FRAME_MAX = 64, /* A diagnostic connection reads no frames. */
+	DISCONNECT_FACTOR = 2, /* Multiple of controller-timeout that counts as disconnected. */
 };
 
 struct connectivity {
 	const struct agent_runtime *runtime;
-	int64_t heard_ns, told_ns; /* monotonic; told: 0 = not told */
-	int64_t fresh_ns; /* monotonic: a leader was surely there */
-	int64_t leader_ms; /* as the controller said last; -1 = never */
-	int64_t sole_ns; /* clock_boot_ns: until then the id is surely ours */
-	bool met; /* a controller spoke to this process */
-	bool taken; /* another process has the id, as the leader said last */
-	char why[AGENT_CONTROLLERS_MAX][CONTACT_WHY_MAX];
-	/* It took a connection, and was silent. */
-	bool there[AGENT_CONTROLLERS_MAX];
-	size_t next; /* controller to be looked at */
+	/* Monotonic. `logged_ns` is 0 unless an outage was logged. */
+	int64_t heartbeat_ns, logged_ns;
+	int64_t leader_seen_ns; /* The last time at which a leader certainly existed (monotonic). */
+	int64_t leader_ms; /* From the last heartbeat; -1 if unknown. */
+	int64_t id_lease_until_ns; /* End of the lease on the agent ID (clock_boot_ns). */
+	bool ever_connected; /* A controller has sent a message to this process. */
+	bool id_taken; /* The leader reported that another process holds the ID. */
+	char errors[AGENT_CONTROLLERS_MAX][ERROR_MAX];
+	/* The controller accepted a diagnostic connection. */
+	bool reachable[AGENT_CONTROLLERS_MAX];
+	size_t next; /* Index of the controller to diagnose next. */
 	struct probe *probe;
 };
 
-/* A connection that is closed as soon as it is open; it may outlive `contact`,
- * which is NULL then. */
+/* A diagnostic connection, closed as soon as it opens. It may outlive the
+ * tracker; `connectivity` is then NULL. */
 struct probe {
 	struct connectivity *connectivity;
 	struct net_stream *stream;
@@ -49,21 +46,20 @@ struct probe {
 };
 
 static void
-contact_learn(struct connectivity *connectivity, size_t controller, const char *why)
+set_error(struct connectivity *connectivity, size_t controller, const char *error)
 {
-	IGNORE_RESULT(snprintf(connectivity->why[controller], CONTACT_WHY_MAX,
-	    "%.*s", CONTACT_WHY_MAX - 1, why));
+	IGNORE_RESULT(snprintf(connectivity->errors[controller], ERROR_MAX,
+	    "%.*s", ERROR_MAX - 1, error));
 }
 
-/* nng does not tell how TLS ended: these are the mistakes made most. */
+/* Returns the most likely cause for a reachable but silent controller. nng does
+ * not report TLS errors. */
 static const char *
-contact_silent(const struct connectivity *connectivity)
+silence_hint(const struct connectivity *connectivity)
 {
 	return connectivity->runtime->pki == NULL ?
-	    "it is there, and says nothing: does it ask for certificates "
-	    "(--pki-dir)?" :
-	    "it is there, and says nothing: has it a certificate of our "
-	    "authority?";
+	    "reachable but silent; it may require a certificate (--pki-dir)" :
+	    "reachable but silent; its certificate may be from another CA";
 }
 
 static void
@@ -86,7 +82,7 @@ probe_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 }
 
 static void
-probe_closed(struct net_stream *stream, enum err why, const struct diag *diag,
+probe_closed(struct net_stream *stream, enum err e, const struct diag *diag,
     void *data)
 {
 	struct probe *probe = data;
@@ -94,16 +90,16 @@ probe_closed(struct net_stream *stream, enum err why, const struct diag *diag,
 
 	UNUSED(stream);
 	if (connectivity != NULL) {
-		connectivity->there[probe->controller] = probe->opened;
-		contact_learn(connectivity, probe->controller, probe->opened ?
-		    contact_silent(connectivity) : why == ERR_TIMEOUT ?
-		    "no answer" : diag->text);
+		connectivity->reachable[probe->controller] = probe->opened;
+		set_error(connectivity, probe->controller, probe->opened ?
+		    silence_hint(connectivity) : e == ERR_TIMEOUT ?
+		    "no response" : diag->text);
 		connectivity->probe = NULL;
 	}
 	mem_free(probe);
 }
 
-/* "tcp://HOST:PORT" or "ipc://PATH", as the network part reads them. */
+/* Strips the scheme from "tcp://HOST:PORT" or "ipc://PATH". */
 static const char *
 plain_address(const char *url)
 {
@@ -113,13 +109,13 @@ plain_address(const char *url)
 }
 
 static void
-contact_probe(struct connectivity *connectivity)
+start_probe(struct connectivity *connectivity)
 {
 	static const struct net_stream_ops ops = { .on_open = probe_opened,
 		.on_frame = probe_frame, .on_close = probe_closed };
 	static const struct net_stream_config config = {
-		.frame_max = CONTACT_FRAME_MAX, .send_max = CONTACT_FRAME_MAX,
-		.connect_timeout_ms = CONTACT_CONNECT_MS };
+		.frame_max = PROBE_FRAME_MAX, .send_max = PROBE_FRAME_MAX,
+		.connect_timeout_ms = PROBE_TIMEOUT_MS };
 	size_t controller = connectivity->next;
 	struct net_address address;
 	struct diag diag = { 0 };
@@ -127,12 +123,12 @@ contact_probe(struct connectivity *connectivity)
 	if (connectivity->probe != NULL)
 		return;
 	connectivity->next = (controller + 1) % connectivity->runtime->n_urls;
-	/* Names are found by those who stay connected. */
+	/* Host names are not resolved for a diagnostic connection. */
 	if (net_address_parse(plain_address(connectivity->runtime
 						->urls[controller]
 						.feed),
 		&address, &diag) != OK) {
-		contact_learn(connectivity, controller, "no answer");
+		set_error(connectivity, controller, "no response");
 		return;
 	}
 	connectivity->probe = mem_zalloc(sizeof(*connectivity->probe));
@@ -141,49 +137,48 @@ contact_probe(struct connectivity *connectivity)
 	if (net_connect(connectivity->runtime->loop, &address, &config, &ops,
 		connectivity->probe, &connectivity->probe->stream,
 		&diag) != OK) {
-		contact_learn(connectivity, controller, diag.text);
+		set_error(connectivity, controller, diag.text);
 		mem_free(connectivity->probe);
 		connectivity->probe = NULL;
 	}
 }
 
 static void
-contact_tell(struct connectivity *connectivity, int64_t silent_s)
+log_outage(struct connectivity *connectivity, int64_t silent_s)
 {
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
 		buf_printf(&text, "%s%s (%s)", i == 0 ? "" : ", ",
 		    connectivity->runtime->urls[i].feed,
-		    connectivity->why[i][0] == '\0' ? "not tried yet" :
-						      connectivity->why[i]);
-	log_error("no controller speaks to this agent since %lld s, and what it "
-	    "knows grows old: tried %s", (long long)silent_s, buf_cstr(&text));
+		    connectivity->errors[i][0] == '\0' ? "not tried yet" :
+						      connectivity->errors[i]);
+	log_error("no controller is responding, so the cached state is aging: "
+	    "silence=%llds controllers=%s", (long long)silent_s, buf_cstr(&text));
 	buf_fini(&text);
 }
 
-/* -- is a leader there? --------------------------------------------------- */
+/* -- Leader contact --------------------------------------------------------- */
 
 static int64_t
-fresh_ms(const struct connectivity *connectivity)
+leader_age_ms(const struct connectivity *connectivity)
 {
-	return (clock_mono_ns() - connectivity->fresh_ns) / NS_PER_MS;
+	return (clock_mono_ns() - connectivity->leader_seen_ns) / NS_PER_MS;
 }
 
 bool
 connectivity_has_leader(const struct connectivity *connectivity)
 {
 	return connectivity->leader_ms >= 0 &&
-	    fresh_ms(connectivity) <
+	    leader_age_ms(connectivity) <
 	    (int64_t)connectivity->runtime->config->silence_ms;
 }
 
-/* Before it listens nobody is missed yet: what is on disk holds. */
 bool
 connectivity_is_disconnected(const struct connectivity *connectivity)
 {
-	return fresh_ms(connectivity) >
-	    CONTACT_LOST * (int64_t)connectivity->runtime->config->silence_ms;
+	return leader_age_ms(connectivity) >
+	    DISCONNECT_FACTOR * (int64_t)connectivity->runtime->config->silence_ms;
 }
 
 int64_t
@@ -202,82 +197,82 @@ bool
 connectivity_is_reachable(const struct connectivity *connectivity,
     size_t controller)
 {
-	return connectivity->there[controller];
+	return connectivity->reachable[controller];
 }
 
-/* -- whose is the id? ----------------------------------------------------- */
+/* -- Lease on the agent ID -------------------------------------------------- */
 
 void
 connectivity_on_message(struct connectivity *connectivity)
 {
-	connectivity->met = true;
+	connectivity->ever_connected = true;
 }
 
 void
 connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
-    int64_t asked_ns)
+    int64_t requested_ns)
 {
-	connectivity->taken = taken;
-	connectivity->sole_ns = taken ? 0 : asked_ns +
+	connectivity->id_taken = taken;
+	connectivity->id_lease_until_ns = taken ? 0 : requested_ns +
 	    WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 }
 
 bool
 connectivity_id_is_taken(const struct connectivity *connectivity)
 {
-	return connectivity->taken;
+	return connectivity->id_taken;
 }
 
 int64_t
 connectivity_id_lease_until(const struct connectivity *connectivity)
 {
-	return clock_boot_ns() >= connectivity->sole_ns ? 0 :
-	    connectivity->sole_ns;
+	return clock_boot_ns() >= connectivity->id_lease_until_ns ? 0 :
+	    connectivity->id_lease_until_ns;
 }
 
 bool
 connectivity_owns_id(const struct connectivity *connectivity)
 {
-	return clock_boot_ns() < connectivity->sole_ns ||
-	    (!connectivity->taken &&
-		(!connectivity->met ||
+	return clock_boot_ns() < connectivity->id_lease_until_ns ||
+	    (!connectivity->id_taken &&
+		(!connectivity->ever_connected ||
 		    connectivity_is_disconnected(connectivity)));
 }
 
-/* -- silence -------------------------------------------------------------- */
+/* -- Heartbeats ------------------------------------------------------------- */
 
 void
 connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	if (connectivity->told_ns != 0)
-		log_info("a controller speaks to this agent again, after "
-		    "%lld s", (long long)((now_ns - connectivity->heard_ns) /
-		    NS_PER_S));
-	connectivity->told_ns = 0;
-	connectivity->heard_ns = now_ns;
+	if (connectivity->logged_ns != 0)
+		log_info("a controller is responding again: silence=%llds",
+		    (long long)((now_ns - connectivity->heartbeat_ns) /
+			NS_PER_S));
+	connectivity->logged_ns = 0;
+	connectivity->heartbeat_ns = now_ns;
 	connectivity->leader_ms = leader_ms;
 	if (leader_ms >= 0)
-		connectivity->fresh_ns = MAX(connectivity->fresh_ns,
+		connectivity->leader_seen_ns = MAX(connectivity->leader_seen_ns,
 		    now_ns - MIN(leader_ms, INT32_MAX) * NS_PER_MS);
-	memset(connectivity->why, 0, sizeof(connectivity->why));
-	memset(connectivity->there, 0, sizeof(connectivity->there));
+	memset(connectivity->errors, 0, sizeof(connectivity->errors));
+	memset(connectivity->reachable, 0, sizeof(connectivity->reachable));
 }
 
 void
 connectivity_poll(struct connectivity *connectivity)
 {
 	int64_t now_ns = clock_mono_ns();
-	int64_t silent_s = (now_ns - connectivity->heard_ns) / NS_PER_S;
+	int64_t silent_s = (now_ns - connectivity->heartbeat_ns) / NS_PER_S;
 
-	if (silent_s >= CONTACT_PROBE_S)
-		contact_probe(connectivity);
-	if (silent_s < CONTACT_TELL_S || (connectivity->told_ns != 0 &&
-	    now_ns - connectivity->told_ns < CONTACT_AGAIN_S * NS_PER_S))
+	if (silent_s >= PROBE_AFTER_S)
+		start_probe(connectivity);
+	if (silent_s < LOG_AFTER_S || (connectivity->logged_ns != 0 &&
+	    now_ns - connectivity->logged_ns < LOG_REPEAT_S * NS_PER_S))
 		return;
-	contact_tell(connectivity, silent_s);
-	connectivity->told_ns = now_ns;
+	log_outage(connectivity, silent_s);
+	connectivity->logged_ns = now_ns;
 }
 
 struct value
@@ -286,7 +281,8 @@ connectivity_status(const struct connectivity *connectivity, struct arena *arena
 	struct value *rows = arena_array(arena, connectivity->runtime->n_urls,
 	    sizeof(*rows));
 
-	if ((clock_mono_ns() - connectivity->heard_ns) / NS_PER_S < CONTACT_PROBE_S)
+	if ((clock_mono_ns() - connectivity->heartbeat_ns) / NS_PER_S <
+	    PROBE_AFTER_S)
 		return VALUE_UNDEF;
 	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
 		rows[i] = wire_object(arena,
@@ -296,7 +292,7 @@ connectivity_status(const struct connectivity *connectivity, struct arena *arena
 					       .feed) },
 			{ "why",
 			    value_string_c(arena_strdup(arena,
-				connectivity->why[i])) },
+				connectivity->errors[i])) },
 			{ NULL, VALUE_UNDEF } });
 	return value_array(rows, (uint32_t)connectivity->runtime->n_urls);
 }
@@ -307,10 +303,10 @@ connectivity_new(const struct agent_runtime *runtime)
 	struct connectivity *connectivity = mem_zalloc(sizeof(*connectivity));
 
 	connectivity->runtime = runtime;
-	connectivity->heard_ns = clock_mono_ns();
+	connectivity->heartbeat_ns = clock_mono_ns();
 	connectivity->leader_ms = -1;
 	/* The cached state stays valid while the agent looks for a controller. */
-	connectivity->fresh_ns = connectivity->heard_ns;
+	connectivity->leader_seen_ns = connectivity->heartbeat_ns;
 	return connectivity;
 }
 

@@ -1,15 +1,10 @@
-/* The agent's copy of its region's state.
+/* In-memory replica of the region's rows, with a suffix index for short names.
  *
- * File: "regent-agent state N\n", the SHA-256 of the rest in hexadecimal and a
- * newline, then one MessagePack value {cluster, generation, revision, rows:
- * [{kind, key, value}]}.
- *
- * A change is checked whole before any of it is applied: half a change would
- * be a state that never was, and would answer calls until somebody notices.
- * What the controller sent is kept as it came, and goes to the disk so. Beside
- * it stands what this agent sees of it (row_show): of a circuit by zones the
- * machine of its own zone, and a row for each instance that somebody asked
- * for. So nobody else in the agent knows of zones. */
+ * An update is validated completely before any of it is applied, because a
+ * partial update would expose a state that never existed. Each row is stored
+ * and saved as the controller sent it. Readers get a derived view: a zonal
+ * circuit shows the state of this agent's zone, and each requested instance has
+ * its own row. The rest of the agent therefore needs no knowledge of zones. */
 #include "agent/state/state_cache.h"
 
 #include <unistd.h>
@@ -20,46 +15,47 @@
 #include "api/wire/wire.h"
 
 struct row {
-	char *id; /* "kind key" */
-	/* Of an instance: where its circuit's id ends, and for how many ticks
-	 * nobody spoke of it. It has no value, and is on no disk. */
-	size_t of;
-	unsigned idle;
+	char *id; /* "KIND KEY". */
+	/* For an instance row, the length of its circuit's ID and the seconds
+	 * since its last use. Otherwise both are 0. An instance row has no
+	 * `value` and is not saved. */
+	size_t parent_id_len;
+	unsigned idle_s;
 	struct arena *arena;
-	struct value value; /* as it was published */
-	struct value seen; /* as it is for an agent of our zone */
-	/* The same, read once, for whoever looks at it again and again; each
-	 * NULL for rows of other kinds. */
+	struct value value; /* As published. */
+	struct value view; /* As it applies to this agent's zone. */
+	/* The decoded `view`. Each is NULL for rows of another kind. */
 	struct row_circuit *circuit;
 	struct row_target *target;
 };
 
-/* Of which kinds rows are found by the end of their key. */
-static const char *const ended_kinds[] = { "circuit", "target" };
+/* Kinds whose rows can be found by a key suffix. */
+static const char *const indexed_kinds[] = { "circuit", "target" };
 enum {
-	ENDED_KINDS = ARRAY_LEN(ended_kinds),
-	TOLD_MAX = 100, /* names that several rows have, in the log */
+	N_INDEXED_KINDS = ARRAY_LEN(indexed_kinds),
+	LOGGED_NAMES_MAX = 100, /* Ambiguous names that are logged. */
 };
 
 struct state_cache {
-	char *path; /* NULL = nowhere */
-	int lock; /* keeps other agents out of the directory; -1 = none */
-	char cluster[STATE_CACHE_CLUSTER_MAX + 1]; /* "" while empty */
-	char heir[STATE_CACHE_CLUSTER_MAX + 1]; /* has its state now; "" = none */
-	char *zone; /* NULL = none */
+	char *path; /* NULL without persistence. */
+	int lock; /* Descriptor of the directory lock, or -1. */
+	char cluster[STATE_CACHE_CLUSTER_MAX + 1]; /* "" while the cache is empty. */
+	char successor[STATE_CACHE_CLUSTER_MAX +
+	    1]; /* The cluster restored from this one, or "". */
+	char *zone; /* NULL if the agent has no zone. */
 	uint64_t timeline, revision;
-	struct map rows; /* "kind key" -> struct row */
-	/* What is behind any '/' of a key -> struct row, or `several`. */
-	struct map ends[ENDED_KINDS];
-	struct map told; /* "KIND NAME" that was logged as `several`; owned */
-	VEC(struct row *) instances; /* those of `rows` that are some */
-	struct row_circuit no_circuit; /* for keys that are not here */
+	struct map rows; /* Row ID to struct row. */
+	/* Maps each key suffix after a slash to its row, or to `ambiguous`. */
+	struct map suffixes[N_INDEXED_KINDS];
+	struct map logged_names; /* Owns each ambiguous "KIND NAME" that was logged. */
+	VEC(struct row *) instances; /* The instance rows, which are also in `rows`. */
+	struct row_circuit no_circuit; /* Returned for unknown keys. */
 	struct row_target no_target;
-	bool gone; /* a row was deleted: `ends` is empty until all are in */
+	bool index_stale; /* `suffixes` is empty until the update is complete. */
 	bool dirty;
 };
 
-static const struct row several; /* rows whose keys end alike */
+static const struct row ambiguous; /* Marks a suffix that several keys share. */
 
 static void
 row_free(struct row *row)
@@ -72,43 +68,43 @@ row_free(struct row *row)
 }
 
 static void
-ends_forget(struct state_cache *cache)
+index_clear(struct state_cache *cache)
 {
-	for (size_t k = 0; k < ENDED_KINDS; k++)
-		map_fini(&cache->ends[k]);
+	for (size_t k = 0; k < N_INDEXED_KINDS; k++)
+		map_fini(&cache->suffixes[k]);
 }
 
 static void
-copy_clear(struct state_cache *cache)
+clear_rows(struct state_cache *cache)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	ends_forget(cache);
+	index_clear(cache);
 	while ((e = map_next(&cache->rows, &i)) != NULL)
-		if (((const struct row *)e->data)->of == 0)
+		if (((const struct row *)e->data)->parent_id_len == 0)
 			row_free(e->data);
 	map_fini(&cache->rows);
-	/* Who asked for an instance will ask again. */
+	/* Keep the instance rows, because their callers will use them again. */
 	for (i = 0; i < cache->instances.n; i++)
 		IGNORE_RESULT(map_put(&cache->rows, str_from_c(
 		    cache->instances.items[i]->id),
 		    cache->instances.items[i]));
-	cache->gone = cache->instances.n != 0;
+	cache->index_stale = cache->instances.n != 0;
 }
 
 void
 state_cache_close(struct state_cache *cache)
 {
-	struct map_entry *told;
+	struct map_entry *logged;
 	size_t i = 0;
 
 	if (cache == NULL)
 		return;
-	copy_clear(cache);
-	while ((told = map_next(&cache->told, &i)) != NULL)
-		mem_free(told->data);
-	map_fini(&cache->told);
+	clear_rows(cache);
+	while ((logged = map_next(&cache->logged_names, &i)) != NULL)
+		mem_free(logged->data);
+	map_fini(&cache->logged_names);
 	for (i = 0; i < cache->instances.n; i++)
 		row_free(cache->instances.items[i]);
 	vec_fini(&cache->instances);
@@ -120,31 +116,31 @@ state_cache_close(struct state_cache *cache)
 	mem_free(cache);
 }
 
-/* -- rows ----------------------------------------------------------------- */
+/* -- Updates ---------------------------------------------------------------- */
 
-/* The row with the state of a part of it, which is closed where nothing is said of
- * it. */
+/* Returns `row` with the breaker state of a zone or instance. An undefined
+ * `part` is closed. */
 static struct value
 with_state(struct value row, struct value part, struct arena *arena)
 {
 	const struct value none = value_object_from(NULL, 0);
-	struct row_breaker_state machine;
+	struct row_breaker_state breaker;
 
-	row_breaker_state_read(part, &machine);
+	row_breaker_state_read(part, &breaker);
 	return ROW_REWRITE(arena, row, breaker_state,
-	    .state = row_word_value(ROW_WORDS_state, (int)machine.state),
-	    .since = value_int(machine.since),
-	    .opens = wire_u64(arena, machine.opens),
-	    .open_until = value_int(machine.open_until),
-	    .generation = wire_u64(arena, machine.generation),
-	    .permits = machine.permits.known ? machine.permits.raw : none,
-	    .frozen = value_defined(machine.frozen) ? machine.frozen : none);
+	    .state = row_word_value(ROW_WORDS_state, (int)breaker.state),
+	    .since = value_int(breaker.since),
+	    .opens = wire_u64(arena, breaker.opens),
+	    .open_until = value_int(breaker.open_until),
+	    .generation = wire_u64(arena, breaker.generation),
+	    .permits = breaker.permits.known ? breaker.permits.raw : none,
+	    .frozen = value_defined(breaker.frozen) ? breaker.frozen : none);
 }
 
-/* A circuit that is decided by zone, for an agent that has one: the state of its
- * zone stands in the row's place. A zone of which nothing is said is closed. */
+/* Returns the row as it applies to this agent. A zonal circuit gets the state
+ * of the agent's zone, and is closed if that zone is not listed. */
 static struct value
-seen_from(const struct state_cache *cache, struct str kind, struct value row,
+zone_view(const struct state_cache *cache, struct str kind, struct value row,
     struct arena *arena)
 {
 	struct row_circuit circuit;
@@ -156,39 +152,40 @@ seen_from(const struct state_cache *cache, struct str kind, struct value row,
 	    value_get(circuit.zones, value_string_c(cache->zone)), arena);
 }
 
-/* Whoever looks at the row sees this. */
+/* Sets and decodes the row's view. */
 static void
-row_show(struct row *row, struct value seen)
+row_set_view(struct row *row, struct value view)
 {
 	struct str id = str_from_c(row->id);
 
-	row->seen = seen;
+	row->view = view;
 	row->circuit = NULL;
 	row->target = NULL;
 	if (str_starts_with(id, STR("circuit "))) {
 		row->circuit = arena_zalloc(row->arena, sizeof(*row->circuit));
-		row_circuit_read(seen, row->circuit);
+		row_circuit_read(view, row->circuit);
 	} else if (str_starts_with(id, STR("target "))) {
 		row->target = arena_zalloc(row->arena, sizeof(*row->target));
-		row_target_read(seen, row->target);
+		row_target_read(view, row->target);
 	}
 }
 
-/* The instance's part of the row's state; or where only the service's own circuit is
- * not closed, all of it. While that one limits calls all instances are closed. */
+/* Returns the view of one instance. It shows the service's circuit if that has
+ * an override, or is the only one that is not closed; otherwise it shows the
+ * instance's own state. */
 static struct value
-instance_seen(struct value row, struct str key, struct str name,
+instance_view(struct value row, struct str key, struct str name,
     struct arena *arena)
 {
-	struct row_circuit all;
+	struct row_circuit parent;
 	struct row_breaker_state own;
 	struct value part;
 
-	row_circuit_read(row, &all);
-	part = value_get(all.instances, value_string(name));
+	row_circuit_read(row, &parent);
+	part = value_get(parent.instances, value_string(name));
 	row_breaker_state_read(part, &own);
-	if (all.mode != ROW_AUTO ||
-	    (all.state != ROW_CLOSED && own.state == ROW_CLOSED))
+	if (parent.mode != ROW_AUTO ||
+	    (parent.state != ROW_CLOSED && own.state == ROW_CLOSED))
 		return value_object_with(arena, row, value_string_c("owner"),
 		    value_string(key));
 	return value_object_with(arena, with_state(row, part, arena),
@@ -196,112 +193,119 @@ instance_seen(struct value row, struct str key, struct str name,
 	    value_int((int64_t)(SIGNAL_INSTANCE + own.generation)));
 }
 
-/* After its circuit's row changed. False: that has no instances any more. */
+/* Rebuilds an instance row from its circuit. Returns false if the circuit is
+ * gone or no longer has instances. */
 static bool
-instance_renew(struct state_cache *cache, struct row *row)
+instance_refresh(struct state_cache *cache, struct row *row)
 {
-	const struct row *all = map_get(&cache->rows,
-	    str_from(row->id, row->of));
+	const struct row *parent = map_get(&cache->rows,
+	    str_from(row->id, row->parent_id_len));
 	struct str key;
 
-	if (all == NULL || all->circuit == NULL ||
-	    !str_eq_c(all->circuit->spec.each, "instance"))
+	if (parent == NULL || parent->circuit == NULL ||
+	    !str_eq_c(parent->circuit->spec.each, "instance"))
 		return false;
 	if (row->arena == NULL)
 		row->arena = arena_new();
 	arena_reset(row->arena);
 	key = str_from_c(row->id + strlen("circuit "));
-	row_show(row, instance_seen(value_copy(row->arena, all->seen),
-	    str_from(key.p, row->of - strlen("circuit ")),
-	    str_from_c(row->id + row->of + 1), row->arena));
+	row_set_view(row, instance_view(value_copy(row->arena, parent->view),
+	    str_from(key.p, row->parent_id_len - strlen("circuit ")),
+	    str_from_c(row->id + row->parent_id_len + 1), row->arena));
 	return true;
 }
 
-/* Which of the ended kinds it is, or ENDED_KINDS. */
+/* Returns the index of `kind` in indexed_kinds, or N_INDEXED_KINDS. */
 static size_t
-ended_kind(struct str kind)
+kind_index(struct str kind)
 {
 	size_t k = 0;
 
-	while (k < ENDED_KINDS && !str_eq_c(kind, ended_kinds[k]))
+	while (k < N_INDEXED_KINDS && !str_eq_c(kind, indexed_kinds[k]))
 		k++;
 	return k;
 }
 
-/* Applications that say only the name were answered until now. */
+/* Logs once that a short name has become ambiguous, because applications that
+ * use it stop working. */
 static void
-tell_several(struct state_cache *cache, const struct row *row,
+log_ambiguous_name(struct state_cache *cache, const struct row *row,
     const struct row *other, struct str name)
 {
-	struct buf told = { 0 };
-	char *own;
+	struct buf logged = { 0 };
+	char *owned;
 
-	if (other == &several || str_find(name, STR("/"), 0) >= 0)
+	if (other == &ambiguous || str_find(name, STR("/"), 0) >= 0)
 		return;
-	buf_printf(&told, "%.*s " STR_FMT, (int)strcspn(row->id, " "), row->id,
+	buf_printf(&logged, "%.*s " STR_FMT, (int)strcspn(row->id, " "), row->id,
 	    STR_ARG(name));
-	if (cache->told.n < TOLD_MAX && !map_has(&cache->told, buf_str(&told))) {
-		own = buf_take(&told);
-		IGNORE_RESULT(map_put(&cache->told, str_from_c(own), own));
-		log_info("%s has the name of %s: applications that say only "
-		    STR_FMT " reach neither, and must say more of the key",
+	if (cache->logged_names.n < LOGGED_NAMES_MAX &&
+	    !map_has(&cache->logged_names, buf_str(&logged))) {
+		owned = buf_take(&logged);
+		IGNORE_RESULT(map_put(&cache->logged_names, str_from_c(owned),
+		    owned));
+		log_info("short name is ambiguous, so applications must use a "
+		    "longer key suffix: first=%s second=%s name="
+		    STR_FMT,
 		    row->id, other->id, STR_ARG(name));
 	}
-	buf_fini(&told);
+	buf_fini(&logged);
 }
 
 static void
-ends_add(struct state_cache *cache, const struct row *row)
+index_add(struct state_cache *cache, const struct row *row)
 {
 	struct str rest = str_from_c(row->id);
-	size_t k = ended_kind(str_from(rest.p,
+	size_t k = kind_index(str_from(rest.p,
 	    (size_t)str_find(rest, STR(" "), 0)));
 	ptrdiff_t slash;
 
-	if (k == ENDED_KINDS || cache->gone)
+	if (k == N_INDEXED_KINDS || cache->index_stale)
 		return;
 	while ((slash = str_find(rest, STR("/"), 0)) >= 0) {
-		struct map *ends = &cache->ends[k];
+		struct map *suffixes = &cache->suffixes[k];
 		const struct row *other;
 
 		rest = str_from(rest.p + slash + 1,
 		    rest.len - (size_t)slash - 1);
-		other = map_get(ends, rest);
+		other = map_get(suffixes, rest);
 		if (other != NULL)
-			tell_several(cache, row, other, rest);
-		IGNORE_RESULT(map_put(ends, rest, (void *)(uintptr_t)(other != NULL ?
-		    &several : row)));
+			log_ambiguous_name(cache, row, other, rest);
+		IGNORE_RESULT(map_put(suffixes, rest,
+		    (void *)(uintptr_t)(other != NULL ? &ambiguous : row)));
 	}
 }
 
-/* After rows went: which one of several is left, only all of them tell. */
+/* Rebuilds the suffix index. After a deletion only a full scan shows whether a
+ * suffix is unique again. */
 static void
-ends_renew(struct state_cache *cache)
+index_rebuild(struct state_cache *cache)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	cache->gone = false;
+	cache->index_stale = false;
 	while ((e = map_next(&cache->rows, &i)) != NULL)
-		if (((const struct row *)e->data)->of == 0)
-			ends_add(cache, e->data);
+		if (((const struct row *)e->data)->parent_id_len == 0)
+			index_add(cache, e->data);
 }
 
 static void
-copy_delete(struct state_cache *cache, struct str id)
+delete_row(struct state_cache *cache, struct str id)
 {
 	struct row *row = map_delete(&cache->rows, id);
 
 	if (row == NULL)
 		return;
-	ends_forget(cache); /* their keys are in the rows */
-	cache->gone = true;
+	index_clear(cache); /* The index borrows its keys from the rows. */
+	cache->index_stale = true;
 	row_free(row);
 }
 
-/* A row that is there gets another value, and keeps its id, which maps borrow. */
+/* Inserts, replaces or deletes a row. A replaced row keeps its ID, which the
+ * maps borrow. */
 static void
-copy_put(struct state_cache *cache, struct str kind, struct str key,
+put_row(struct state_cache *cache, struct str kind, struct str key,
     struct value value)
 {
 	struct arena *arena;
@@ -310,7 +314,7 @@ copy_put(struct state_cache *cache, struct str kind, struct str key,
 
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(kind), STR_ARG(key));
 	if (value.tag == VALUE_NULL) {
-		copy_delete(cache, buf_str(&id));
+		delete_row(cache, buf_str(&id));
 		buf_fini(&id);
 		return;
 	}
@@ -319,36 +323,36 @@ copy_put(struct state_cache *cache, struct str kind, struct str key,
 		row = mem_zalloc(sizeof(*row));
 		row->id = buf_take(&id);
 		IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
-		ends_add(cache, row);
+		index_add(cache, row);
 	}
 	buf_fini(&id);
 	arena = arena_new();
 	arena_free(row->arena);
 	row->arena = arena;
 	row->value = value_copy(arena, value);
-	row_show(row, seen_from(cache, kind, row->value, arena));
+	row_set_view(row, zone_view(cache, kind, row->value, arena));
 }
 
-/* Of a row, what the agent could not do without. */
+/* The row fields that the agent cannot work without. */
 #define NEEDED(FIELD) \
-	FIELD(state, STR, OPTIONAL, "of a circuit") \
-	FIELD(mode, STR, OPTIONAL, "of a circuit") \
-	FIELD(generation, ANY, OPTIONAL, "of a circuit") \
-	FIELD(zones, ANY, OPTIONAL, "of a circuit") \
-	FIELD(instances, ANY, OPTIONAL, "of a circuit") \
-	FIELD(desired, ANY, OPTIONAL, "of a target") \
-	FIELD(revision, ANY, OPTIONAL, "of a target")
+	FIELD(state, STR, OPTIONAL, "circuit state") \
+	FIELD(mode, STR, OPTIONAL, "circuit mode") \
+	FIELD(generation, ANY, OPTIONAL, "circuit generation") \
+	FIELD(zones, ANY, OPTIONAL, "circuit states by zone") \
+	FIELD(instances, ANY, OPTIONAL, "circuit states by instance") \
+	FIELD(desired, ANY, OPTIONAL, "desired replicas of a target") \
+	FIELD(revision, ANY, OPTIONAL, "revision of a target's decision")
 WIRE_STRUCT(needed, NEEDED)
 
 static bool
-is_word(struct str text, enum row_words words)
+is_enum_name(struct str text, enum row_words words)
 {
-	int word;
+	int number;
 
-	return row_word_read(words, text, &word);
+	return row_word_read(words, text, &number);
 }
 
-/* Has each member of a map, if it is one, a state? */
+/* Returns true unless `rows` is a map with a member that has no valid state. */
 static bool
 have_states(struct value rows)
 {
@@ -356,7 +360,7 @@ have_states(struct value rows)
 		struct needed part;
 
 		needed_read(rows.pairs[i].val, &part);
-		if (!is_word(part.state, ROW_WORDS_state))
+		if (!is_enum_name(part.state, ROW_WORDS_state))
 			return false;
 	}
 	return true;
@@ -370,34 +374,34 @@ is_count(struct value v)
 	return value_is_number(v) && value_to_int64(v, &n) && n >= 0;
 }
 
-/* Why the agent could not act on this row, or NULL. A kind that is not known
- * is kept for whoever asks for it. */
+/* Returns why the row is unusable, or NULL if it is valid. Rows of unknown
+ * kinds are accepted. */
 static const char *
-row_complaint(struct str kind, struct value row)
+validate_row(struct str kind, struct value row)
 {
-	struct needed said;
+	struct needed fields;
 
 	if (row.tag == VALUE_NULL)
 		return NULL;
 	if (row.tag != VALUE_OBJECT)
-		return "its value is neither a map nor null";
-	needed_read(row, &said);
+		return "value is neither a map nor null";
+	needed_read(row, &fields);
 	if (str_eq_c(kind, "circuit")) {
-		if (!is_word(said.state, ROW_WORDS_state))
-			return "its state is not known";
-		if (!is_word(said.mode, ROW_WORDS_mode))
-			return "its mode is not known";
-		if (!is_count(said.generation))
-			return "its generation is not a whole number";
-		if (!have_states(said.zones))
-			return "the state of a zone is not known";
-		if (!have_states(said.instances))
-			return "the state of an instance is not known";
+		if (!is_enum_name(fields.state, ROW_WORDS_state))
+			return "unknown state";
+		if (!is_enum_name(fields.mode, ROW_WORDS_mode))
+			return "unknown mode";
+		if (!is_count(fields.generation))
+			return "generation is not a non-negative integer";
+		if (!have_states(fields.zones))
+			return "unknown state in a zone";
+		if (!have_states(fields.instances))
+			return "unknown state in an instance";
 	} else if (str_eq_c(kind, "target")) {
-		if (!is_count(said.desired))
-			return "its desired replicas are not a whole number";
-		if (!is_count(said.revision))
-			return "its revision is not a whole number";
+		if (!is_count(fields.desired))
+			return "desired is not a non-negative integer";
+		if (!is_count(fields.revision))
+			return "revision is not a non-negative integer";
 	}
 	return NULL;
 }
@@ -407,20 +411,21 @@ is_new(const struct state_cache *cache, struct value item)
 {
 	struct wire_change change;
 	struct buf id = { 0 };
-	bool is;
+	bool result;
 
 	wire_change_read(item, &change);
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(change.kind),
 	    STR_ARG(change.key));
-	is = change.value.tag != VALUE_NULL &&
+	result = change.value.tag != VALUE_NULL &&
 	    !map_has(&cache->rows, buf_str(&id));
 	buf_fini(&id);
-	return is;
+	return result;
 }
 
-/* Would there be more rows than may be? Most changes are of rows that are there. */
+/* Returns true if the changes would exceed STATE_CACHE_ROWS_MAX. Changes to
+ * existing rows do not count. */
 static bool
-are_too_many(const struct state_cache *cache, struct value changes, bool whole)
+exceeds_row_limit(const struct state_cache *cache, struct value changes, bool whole)
 {
 	size_t n = whole ? changes.len : cache->rows.n;
 
@@ -430,51 +435,51 @@ are_too_many(const struct state_cache *cache, struct value changes, bool whole)
 	return n > STATE_CACHE_ROWS_MAX;
 }
 
-/* Everything is checked before anything is put. */
 static bool
-changes_make_sense(const struct state_cache *cache, struct value changes,
+validate_changes(const struct state_cache *cache, struct value changes,
     bool whole, struct diag *diag)
 {
 	uint32_t i;
 
-	if (changes.tag != VALUE_ARRAY || are_too_many(cache, changes, whole)) {
-		err_set(diag, ERR_LIMIT, "not a list of changes, or more than "
-		    "%d rows", STATE_CACHE_ROWS_MAX);
+	if (changes.tag != VALUE_ARRAY ||
+	    exceeds_row_limit(cache, changes, whole)) {
+		err_set(diag, ERR_LIMIT, "expected a list of changes for at "
+		    "most %d rows", STATE_CACHE_ROWS_MAX);
 		return false;
 	}
 	for (i = 0; i < changes.len; i++) {
 		struct wire_change change;
-		const char *complaint;
+		const char *error;
 
 		wire_change_read(changes.items[i], &change);
-		complaint = change.kind.len == 0 || change.key.len == 0 ||
-		    !value_defined(change.value) ? "not {kind, key, value}" :
-		    row_complaint(change.kind, change.value);
-		if (complaint == NULL)
+		error = change.kind.len == 0 || change.key.len == 0 ||
+		    !value_defined(change.value) ? "expected {kind, key, value}" :
+		    validate_row(change.kind, change.value);
+		if (error == NULL)
 			continue;
 		err_set(diag, ERR_INVAL, "changes[%u]: " STR_FMT " " STR_FMT
 		    ": %s", i, (int)MIN(change.kind.len, 64u), change.kind.p,
-		    (int)MIN(change.key.len, 256u), change.key.p, complaint);
+		    (int)MIN(change.key.len, 256u), change.key.p, error);
 		return false;
 	}
 	return true;
 }
 
 static void
-instances_renew(struct state_cache *cache)
+instances_refresh(struct state_cache *cache)
 {
 	for (size_t i = 0; i < cache->instances.n; i++) {
 		struct row *row = cache->instances.items[i];
 
-		if (instance_renew(cache, row))
+		if (instance_refresh(cache, row))
 			continue;
 		cache->instances.items[i--] = vec_pop(&cache->instances);
-		copy_delete(cache, str_from_c(row->id));
+		delete_row(cache, str_from_c(row->id));
 	}
 }
 
 static void
-copy_apply(struct state_cache *cache, struct value changes)
+apply_changes(struct state_cache *cache, struct value changes)
 {
 	uint32_t i;
 
@@ -482,11 +487,11 @@ copy_apply(struct state_cache *cache, struct value changes)
 		struct wire_change change;
 
 		wire_change_read(changes.items[i], &change);
-		copy_put(cache, change.kind, change.key, change.value);
+		put_row(cache, change.kind, change.key, change.value);
 	}
-	instances_renew(cache);
-	if (cache->gone)
-		ends_renew(cache);
+	instances_refresh(cache);
+	if (cache->index_stale)
+		index_rebuild(cache);
 	cache->dirty = true;
 }
 
@@ -498,14 +503,14 @@ state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
 	if (timeline < cache->timeline ||
 	    (timeline == cache->timeline && revision <= cache->revision))
 		return STATE_CACHE_STALE;
-	/* Several changes may come as one, of which we had some: each is the whole
-	 * row, in their order. */
+	/* A publication may merge changes that are partly applied already. That
+	 * is safe, because each change holds a whole row and they are in order. */
 	if (cache->cluster[0] == '\0' || timeline != cache->timeline ||
 	    previous > cache->revision)
 		return STATE_CACHE_GAP;
-	if (!changes_make_sense(cache, changes, false, diag))
+	if (!validate_changes(cache, changes, false, diag))
 		return STATE_CACHE_REJECTED;
-	copy_apply(cache, changes);
+	apply_changes(cache, changes);
 	cache->revision = revision;
 	return STATE_CACHE_APPLIED;
 }
@@ -517,7 +522,7 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 {
 	if (cluster.len == 0 || cluster.len > STATE_CACHE_CLUSTER_MAX ||
 	    state_cache_is_foreign(cache, cluster)) {
-		err_set(diag, ERR_INVAL, "it is of another cluster");
+		err_set(diag, ERR_INVAL, "the response is from another cluster");
 		return STATE_CACHE_REJECTED;
 	}
 	if (timeline < cache->timeline ||
@@ -526,14 +531,15 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	if ((timeline != cache->timeline || cache->cluster[0] == '\0') &&
 	    !whole) {
 		err_set(diag, ERR_INVAL,
-		    "a difference to a timeline that is not here");
+		    "the response is a delta against a timeline that is not "
+		    "cached");
 		return STATE_CACHE_REJECTED;
 	}
-	if (!changes_make_sense(cache, changes, whole, diag))
+	if (!validate_changes(cache, changes, whole, diag))
 		return STATE_CACHE_REJECTED;
 	if (whole)
-		copy_clear(cache);
-	copy_apply(cache, changes);
+		clear_rows(cache);
+	apply_changes(cache, changes);
 	memcpy(cache->cluster, cluster.p, cluster.len);
 	cache->cluster[cluster.len] = '\0';
 	cache->timeline = timeline;
@@ -545,22 +551,23 @@ bool
 state_cache_is_foreign(const struct state_cache *cache, struct str cluster)
 {
 	return cache->cluster[0] != '\0' && !str_eq_c(cluster, cache->cluster) &&
-	    (cache->heir[0] == '\0' || !str_eq_c(cluster, cache->heir));
+	    (cache->successor[0] == '\0' || !str_eq_c(cluster, cache->successor));
 }
 
 void
 state_cache_accept_successor(struct state_cache *cache, struct str cluster,
-    struct value was)
+    struct value predecessors)
 {
-	bool heir = false;
+	bool is_successor = false;
 
-	for (uint32_t i = 0; was.tag == VALUE_ARRAY && i < was.len; i++)
-		heir |= was.items[i].tag == VALUE_STRING &&
-		    str_eq_c(value_str(was.items[i]), cache->cluster);
-	if (!heir || cluster.len > STATE_CACHE_CLUSTER_MAX)
+	for (uint32_t i = 0;
+	     predecessors.tag == VALUE_ARRAY && i < predecessors.len; i++)
+		is_successor |= predecessors.items[i].tag == VALUE_STRING &&
+		    str_eq_c(value_str(predecessors.items[i]), cache->cluster);
+	if (!is_successor || cluster.len > STATE_CACHE_CLUSTER_MAX)
 		return;
-	memcpy(cache->heir, cluster.p, cluster.len);
-	cache->heir[cluster.len] = '\0';
+	memcpy(cache->successor, cluster.p, cluster.len);
+	cache->successor[cluster.len] = '\0';
 }
 
 void
@@ -574,15 +581,15 @@ state_cache_set_zone(struct state_cache *cache, const char *zone)
 	while ((e = map_next(&cache->rows, &i)) != NULL) {
 		struct row *row = e->data;
 
-		if (row->of != 0)
+		if (row->parent_id_len != 0)
 			continue;
-		row_show(row, seen_from(cache, str_from(e->key.p,
+		row_set_view(row, zone_view(cache, str_from(e->key.p,
 		    (size_t)str_find(e->key, STR(" "), 0)), row->value,
 		    row->arena));
 	}
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Lookups ---------------------------------------------------------------- */
 
 uint64_t
 state_cache_timeline(const struct state_cache *cache)
@@ -615,17 +622,17 @@ state_cache_get(const struct state_cache *cache, const char *kind, struct str ke
 {
 	const struct row *row = row_get(cache, kind, key);
 
-	return row == NULL ? VALUE_UNDEF : row->seen;
+	return row == NULL ? VALUE_UNDEF : row->view;
 }
 
 static const struct row_circuit *
-circuit_of(const struct state_cache *cache, const struct row *row)
+circuit_from_row(const struct state_cache *cache, const struct row *row)
 {
 	return row == NULL ? &cache->no_circuit : row->circuit;
 }
 
 static const struct row_target *
-target_of(const struct state_cache *cache, const struct row *row)
+target_from_row(const struct state_cache *cache, const struct row *row)
 {
 	return row == NULL ? &cache->no_target : row->target;
 }
@@ -633,16 +640,16 @@ target_of(const struct state_cache *cache, const struct row *row)
 const struct row_circuit *
 state_cache_circuit(const struct state_cache *cache, struct str key)
 {
-	return circuit_of(cache, row_get(cache, "circuit", key));
+	return circuit_from_row(cache, row_get(cache, "circuit", key));
 }
 
 const struct row_target *
 state_cache_target(const struct state_cache *cache, struct str key)
 {
-	return target_of(cache, row_get(cache, "target", key));
+	return target_from_row(cache, row_get(cache, "target", key));
 }
 
-/* The next row of this kind, or NULL. */
+/* Returns the next row of this kind, or NULL. */
 static const struct row *
 row_next(const struct state_cache *cache, const char *kind, size_t *i,
     struct str *ret_key)
@@ -666,7 +673,7 @@ state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
 {
 	const struct row *row = row_next(cache, kind, i, ret_key);
 
-	*ret_row = row == NULL ? VALUE_UNDEF : row->seen;
+	*ret_row = row == NULL ? VALUE_UNDEF : row->view;
 	return row != NULL;
 }
 
@@ -676,7 +683,7 @@ state_cache_next_circuit(const struct state_cache *cache, size_t *i,
 {
 	const struct row *row = row_next(cache, "circuit", i, ret_key);
 
-	*ret_row = circuit_of(cache, row);
+	*ret_row = circuit_from_row(cache, row);
 	return row != NULL;
 }
 
@@ -686,11 +693,11 @@ state_cache_next_target(const struct state_cache *cache, size_t *i,
 {
 	const struct row *row = row_next(cache, "target", i, ret_key);
 
-	*ret_row = target_of(cache, row);
+	*ret_row = target_from_row(cache, row);
 	return row != NULL;
 }
 
-/* The row with this key, or the only one whose key ends so. */
+/* Returns the row with this key or unique key suffix, or NULL. */
 static const struct row *
 row_find(const struct state_cache *cache, const char *kind, struct str name,
     struct str *ret_key)
@@ -700,37 +707,37 @@ row_find(const struct state_cache *cache, const char *kind, struct str name,
 	*ret_key = name;
 	if (row != NULL)
 		return row;
-	row = map_get(&cache->ends[ended_kind(str_from_c(kind))], name);
-	if (row == NULL || row == &several)
+	row = map_get(&cache->suffixes[kind_index(str_from_c(kind))], name);
+	if (row == NULL || row == &ambiguous)
 		return NULL;
 	*ret_key = str_from_c(row->id + strlen(kind) + 1);
 	return row;
 }
 
-/* "NAME@INSTANCE", which may be new; or else the circuit NAME, which has no such
- * circuits, or too many. */
+/* Returns the row for "NAME@INSTANCE", creating it if necessary. Falls back to
+ * the circuit NAME if that has no instances or the limit is reached. */
 static const struct row *
 instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
     struct str *ret_key)
 {
 	struct str instance = str_from(name.p + at + 1,
 	    name.len - (size_t)at - 1), key;
-	const struct row *all = row_find(cache, "circuit", str_from(name.p,
+	const struct row *parent = row_find(cache, "circuit", str_from(name.p,
 	    (size_t)at), &key);
 	struct buf id = { 0 };
 	struct row *row;
 
 	*ret_key = key;
-	if (all == NULL || !name_is(NAME_INSTANCE, instance))
-		return all;
+	if (parent == NULL || !name_is(NAME_INSTANCE, instance))
+		return parent;
 	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key),
 	    STR_ARG(instance));
 	row = map_get(&cache->rows, buf_str(&id));
 	if (row == NULL && cache->instances.n < STATE_CACHE_INSTANCES_MAX) {
 		row = mem_zalloc(sizeof(*row));
-		row->of = strlen("circuit ") + key.len;
+		row->parent_id_len = strlen("circuit ") + key.len;
 		row->id = buf_take(&id);
-		if (instance_renew(cache, row)) {
+		if (instance_refresh(cache, row)) {
 			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id),
 			    row));
 			vec_push(&cache->instances, row);
@@ -741,8 +748,8 @@ instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
 	}
 	buf_fini(&id);
 	if (row == NULL)
-		return all;
-	row->idle = 0;
+		return parent;
+	row->idle_s = 0;
 	*ret_key = str_from_c(row->id + strlen("circuit "));
 	return row;
 }
@@ -754,9 +761,9 @@ state_cache_expire_instances(struct state_cache *cache,
 	for (size_t i = 0; i < cache->instances.n; i++) {
 		struct row *row = cache->instances.items[i];
 
-		row->idle = used(arg, str_from_c(row->id +
-		    strlen("circuit "))) ? 0 : row->idle + 1;
-		if (row->idle <= STATE_CACHE_INSTANCE_IDLE_S)
+		row->idle_s = used(arg, str_from_c(row->id +
+		    strlen("circuit "))) ? 0 : row->idle_s + 1;
+		if (row->idle_s <= STATE_CACHE_INSTANCE_IDLE_S)
 			continue;
 		cache->instances.items[i--] = vec_pop(&cache->instances);
 		IGNORE_RESULT(map_delete(&cache->rows, str_from_c(row->id)));
@@ -770,7 +777,7 @@ state_cache_find_circuit(struct state_cache *cache, struct str name,
 {
 	ptrdiff_t at = str_find(name, STR("@"), 0);
 
-	return circuit_of(cache, at < 0 ? row_find(cache, "circuit", name,
+	return circuit_from_row(cache, at < 0 ? row_find(cache, "circuit", name,
 	    ret_key) : instance_find(cache, name, at, ret_key));
 }
 
@@ -778,7 +785,7 @@ const struct row_target *
 state_cache_find_target(struct state_cache *cache, struct str name,
     struct str *ret_key)
 {
-	return target_of(cache, row_find(cache, "target", name, ret_key));
+	return target_from_row(cache, row_find(cache, "target", name, ret_key));
 }
 
 struct str
@@ -788,7 +795,7 @@ state_cache_instance_name(struct arena *arena, struct str name, struct str insta
 	    STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
 }
 
-/* -- the disk ------------------------------------------------------------- */
+/* -- Persistence ------------------------------------------------------------ */
 
 static struct value
 snapshot_rows(const struct state_cache *cache, struct arena *arena)
@@ -801,7 +808,7 @@ snapshot_rows(const struct state_cache *cache, struct arena *arena)
 		const struct row *row = e->data;
 		size_t space = (size_t)str_find(e->key, STR(" "), 0);
 
-		if (row->of != 0)
+		if (row->parent_id_len != 0)
 			continue;
 		rows[n++] = wire_object(arena, (struct wire_field[]){
 		    { "kind", value_string(str_from(row->id, space)) },
@@ -837,12 +844,12 @@ restore_snapshot(struct state_cache *cache, const struct state_snapshot *snapsho
 {
 	if (snapshot->cluster.len == 0 ||
 	    snapshot->cluster.len > STATE_CACHE_CLUSTER_MAX ||
-	    !changes_make_sense(cache, snapshot->rows, true, NULL))
+	    !validate_changes(cache, snapshot->rows, true, NULL))
 		return false;
 	cache->timeline = snapshot->timeline;
 	cache->revision = snapshot->revision;
 	memcpy(cache->cluster, snapshot->cluster.p, snapshot->cluster.len);
-	copy_apply(cache, snapshot->rows);
+	apply_changes(cache, snapshot->rows);
 	cache->dirty = false;
 	return true;
 }

@@ -1,132 +1,133 @@
-/* Reports: each second the closed buckets go to every controller, on a socket
- * each, so that all of them have the same windows. A report that a controller
- * could not take waits, the newest AGENT_REPORTS_MAX of them.
+/* Sends the metric buckets to every controller once per second, each on its own
+ * socket, so that all controllers have the same windows. Undelivered reports
+ * wait in a bounded ring buffer per controller, which drops the oldest.
  *
- * Without credentials reports are pushed, and what becomes of them is not known.
- * With them each is a question, in a session that proves whose it is, and waits
- * until it was answered. */
+ * Without credentials, reports are pushed without acknowledgment. With
+ * credentials, each report is a request in an authenticated session and stays
+ * queued until it is acknowledged. */
 #include "agent/sync/internal.h"
 
 enum {
 	QUEUE_MAX = 60, /* Reports queued per controller. */
-	REPORT_BYTES_MAX = 512 << 10, /* of buckets in one report */
-	REPORT_IDLE_S = 3, /* an agent without calls says that it is there */
+	REPORT_BYTES_MAX = 512 << 10, /* Bytes of buckets per report. */
+	REPORT_IDLE_S = 3, /* An idle agent sends a heartbeat at this interval. */
 };
 
-struct waiting { /* for one controller */
+struct report_queue { /* The undelivered reports for one controller. */
 	struct buf bytes[QUEUE_MAX];
-	size_t at, n;
-	uint64_t first; /* number of the oldest */
+	size_t head, n;
+	uint64_t first; /* Sequence number of the oldest report. */
 	struct bus *push;
-	struct rpc_client *link; /* with credentials, instead */
-	uint64_t asked; /* number of the one that is being told */
-	bool asking;
+	struct rpc_client *client; /* Replaces `push` if there are credentials. */
+	uint64_t in_flight_seq; /* Sequence number of the report in flight. */
+	bool in_flight;
 };
 
 struct reporter {
-	int64_t sent_ns; /* monotonic */
-	struct waiting waiting[AGENT_CONTROLLERS_MAX];
+	int64_t sent_ns; /* Monotonic. */
+	struct report_queue queues[AGENT_CONTROLLERS_MAX];
 	uint64_t seq;
 };
 
 static void
-waiting_drop(struct waiting *waiting)
+queue_pop(struct report_queue *queue)
 {
-	waiting->at = (waiting->at + 1) % QUEUE_MAX;
-	waiting->n--;
-	waiting->first++;
+	queue->head = (queue->head + 1) % QUEUE_MAX;
+	queue->n--;
+	queue->first++;
 }
 
 static void
-wait_for(struct reporter *reports, size_t i, struct str bytes)
+queue_push(struct reporter *reporter, size_t i, struct str bytes)
 {
-	struct waiting *waiting = &reports->waiting[i];
+	struct report_queue *queue = &reporter->queues[i];
 	struct buf *slot;
 
-	if (waiting->n == QUEUE_MAX)
-		waiting_drop(waiting);
-	slot = &waiting->bytes[(waiting->at + waiting->n) % QUEUE_MAX];
+	if (queue->n == QUEUE_MAX)
+		queue_pop(queue);
+	slot = &queue->bytes[(queue->head + queue->n) % QUEUE_MAX];
 	buf_clear(slot);
 	buf_add_str(slot, bytes);
-	waiting->n++;
+	queue->n++;
 }
 
-static void send_waiting(struct waiting *waiting);
+static void queue_flush(struct report_queue *queue);
 
 static void
-on_heard(void *arg, bool heard, struct str bytes)
+on_acknowledged(void *arg, bool received, struct str bytes)
 {
-	struct waiting *waiting = arg;
+	struct report_queue *queue = arg;
 
 	UNUSED(bytes);
-	waiting->asking = false;
-	if (!heard)
-		return; /* at the next tick */
-	if (waiting->n > 0 && waiting->first == waiting->asked)
-		waiting_drop(waiting);
-	send_waiting(waiting);
+	queue->in_flight = false;
+	if (!received)
+		return; /* The next flush retries. */
+	if (queue->n > 0 && queue->first == queue->in_flight_seq)
+		queue_pop(queue);
+	queue_flush(queue);
 }
 
-/* One after the other, so that they come in order. */
+/* Sends the oldest report unless one is in flight, which keeps reports in order. */
 static void
-ask_waiting(struct waiting *waiting)
+queue_send_next(struct report_queue *queue)
 {
-	if (waiting->asking || waiting->n == 0)
+	if (queue->in_flight || queue->n == 0)
 		return;
-	waiting->asked = waiting->first;
-	waiting->asking = rpc_client_send(waiting->link,
-	    buf_str(&waiting->bytes[waiting->at]), on_heard, waiting) == OK;
+	queue->in_flight_seq = queue->first;
+	queue->in_flight = rpc_client_send(queue->client,
+	    buf_str(&queue->bytes[queue->head]), on_acknowledged, queue) == OK;
 }
 
 static void
-send_waiting(struct waiting *waiting)
+queue_flush(struct report_queue *queue)
 {
-	if (waiting->link != NULL) {
-		ask_waiting(waiting);
+	if (queue->client != NULL) {
+		queue_send_next(queue);
 		return;
 	}
-	while (waiting->n > 0 && bus_send(waiting->push,
-	    buf_str(&waiting->bytes[waiting->at])) == OK)
-		waiting_drop(waiting);
+	while (queue->n > 0 && bus_send(queue->push,
+	    buf_str(&queue->bytes[queue->head])) == OK)
+		queue_pop(queue);
 }
 
-/* One report, to all. */
+/* Encodes one report and queues it for all controllers. */
 static void
-report_send(struct agent_sync *sync, struct arena *arena, struct value buckets,
-    struct value observed, struct value hooks, struct value own, bool last)
+enqueue_report(struct agent_sync *sync, struct arena *arena,
+    struct value buckets, struct value observed, struct value hooks,
+    struct value local_breakers, bool last)
 {
-	struct reporter *reports = sync->reporter;
+	struct reporter *reporter = sync->reporter;
 	const char *zone = agent_zone(sync->runtime->config);
 	const struct wire_field *fields = WIRE_FIELDS(report,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .seq = wire_u64(arena, reports->seq++),
+	    .seq = wire_u64(arena, reporter->seq++),
 	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone),
 	    .buckets = buckets,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
-	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks, .own = own,
+	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks, .own = local_breakers,
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
-	    !value_defined(own) && !last;
+	    !value_defined(local_breakers) && !last;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	size_t i;
 
-	reports->sent_ns = clock_mono_ns();
+	reporter->sent_ns = clock_mono_ns();
 	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes,
 	    &diag) != OK)
-		log_error("report: %s", diag.text);
-	/* One that only says "here" takes no room from those that wait. */
+		log_error("cannot encode a report: error=%s", diag.text);
+	/* A heartbeat must not displace queued reports. */
 	for (i = 0; bytes.len != 0 && i < sync->runtime->n_urls; i++)
-		if (!empty || reports->waiting[i].n == 0)
-			wait_for(reports, i, buf_str(&bytes));
+		if (!empty || reporter->queues[i].n == 0)
+			queue_push(reporter, i, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
-/* The first buckets that fit a message: one bucket always does. */
+/* Returns how many leading buckets fit one report. The first one always does. */
 static uint32_t
-first_buckets(struct value buckets)
+count_fitting_buckets(struct value buckets)
 {
 	struct buf bytes = { 0 };
 	uint32_t n = 0;
@@ -149,31 +150,32 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	    clock_wall_ns() / NS_PER_S + last);
 	struct value observed = actuator_observations(sync->actuator, arena);
 	struct value hooks = actuator_collect_results(sync->actuator, arena);
-	struct value own = local_breaker_report(sync->breakers, arena);
+	struct value local_breakers = local_breaker_report(sync->breakers, arena);
 	struct value none = value_array(NULL, 0);
 	size_t i;
 
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
-	if (hooks.len != 0) /* long, maybe: it goes alone */
-		report_send(sync, arena, none, none, hooks, VALUE_UNDEF,
+	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
+		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF,
 		    false);
-	/* The last one is sent in any case: it says goodbye to all. */
-	while (buckets.len != 0 || observed.len != 0 || value_defined(own) ||
-	    last) {
-		uint32_t n = first_buckets(buckets);
+	/* The final report is sent even if it is empty, because it announces
+	 * the shutdown. */
+	while (buckets.len != 0 || observed.len != 0 ||
+	    value_defined(local_breakers) || last) {
+		uint32_t n = count_fitting_buckets(buckets);
 
-		report_send(sync, arena, value_array(buckets.items, n),
-		    observed, none, own, last && n == buckets.len);
-		own = VALUE_UNDEF;
+		enqueue_report(sync, arena, value_array(buckets.items, n),
+		    observed, none, local_breakers, last && n == buckets.len);
+		local_breakers = VALUE_UNDEF;
 		last = last && n != buckets.len;
 		buckets = value_array(buckets.items + n, buckets.len - n);
 		observed = none;
 	}
 	if (clock_mono_ns() - sync->reporter->sent_ns >=
 	    REPORT_IDLE_S * NS_PER_S)
-		report_send(sync, arena, none, none, none, VALUE_UNDEF, false);
+		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, false);
 	for (i = 0; i < sync->runtime->n_urls; i++)
-		send_waiting(&sync->reporter->waiting[i]);
+		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
 }
 
@@ -183,12 +185,12 @@ reporter_dial(struct agent_sync *sync)
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < sync->runtime->n_urls; i++) {
-		const struct waiting *waiting = &sync->reporter->waiting[i];
+		const struct report_queue *queue = &sync->reporter->queues[i];
 		const char *url = sync->runtime->urls[i].report;
 
-		if ((waiting->link != NULL ? rpc_client_dial(waiting->link, url,
-		    &diag) : bus_dial(waiting->push, url, &diag)) != OK)
-			log_warn("%s", diag.text);
+		if ((queue->client != NULL ? rpc_client_dial(queue->client, url,
+		    &diag) : bus_dial(queue->push, url, &diag)) != OK)
+			log_warn("cannot dial a controller: error=%s", diag.text);
 	}
 }
 
@@ -201,12 +203,12 @@ reporter_open(struct agent_sync *sync, struct diag *diag)
 	sync->reporter = mem_zalloc(sizeof(*sync->reporter));
 	sync->reporter->sent_ns = clock_mono_ns();
 	for (i = 0; i < sync->runtime->n_urls && e == OK; i++) {
-		struct waiting *waiting = &sync->reporter->waiting[i];
+		struct report_queue *queue = &sync->reporter->queues[i];
 
 		e = sync->runtime->pki != NULL ?
-		    rpc_client_open(sync->runtime, &waiting->link, diag) :
+		    rpc_client_open(sync->runtime, &queue->client, diag) :
 		    bus_open(sync->runtime->loop, BUS_PUSH, NULL, NULL,
-			&waiting->push, diag);
+			&queue->push, diag);
 	}
 	if (e == OK)
 		reporter_dial(sync);
@@ -221,12 +223,12 @@ reporter_close(struct agent_sync *sync)
 	if (sync->reporter == NULL)
 		return;
 	for (i = 0; i < AGENT_CONTROLLERS_MAX; i++) {
-		struct waiting *waiting = &sync->reporter->waiting[i];
+		struct report_queue *queue = &sync->reporter->queues[i];
 
-		bus_close(waiting->push);
-		rpc_client_close(waiting->link);
+		bus_close(queue->push);
+		rpc_client_close(queue->client);
 		for (k = 0; k < QUEUE_MAX; k++)
-			buf_fini(&waiting->bytes[k]);
+			buf_fini(&queue->bytes[k]);
 	}
 	mem_free(sync->reporter);
 	sync->reporter = NULL;

@@ -1,21 +1,22 @@
-/* Questions to a controller over one socket.
+/* RPC client over an nng request socket, with mutual authentication and
+ * automatic session recovery.
  *
- * With credentials (--pki-dir) both prove who they are first (net/sp/secure_session.h): nothing is
- * asked of somebody who did not, and nothing is believed that was not said in
- * this session. It ends when the controller does not know it any more, or is
- * another one; then it begins anew by itself. A question of the old session is
- * lost with it, and whoever asked is told. */
+ * With credentials, a handshake comes first (net/sp/secure_session.h). No
+ * request is sent before it, and only responses from the current session are
+ * accepted. If the controller no longer knows the session, the client starts a
+ * new one. Requests of the old session are then lost, and their callers are
+ * notified. */
 #include "agent/sync/rpc_client.h"
 
 enum {
-	LINK_AGAIN_S = 20, /* nobody proves to be a controller: dialled again */
-	LINK_AGAIN_MAX_S = 640, /* each time later */
+	REDIAL_MIN_S = 20, /* Redial if no handshake succeeds within this time. */
+	REDIAL_MAX_S = 640, /* Upper bound for the exponential backoff. */
 };
 
-struct asked {
-	struct rpc_client *link;
-	uint64_t session, number; /* 0 = in the clear */
-	rpc_response_fn *on_answer; /* NULL = free */
+struct pending_request {
+	struct rpc_client *client;
+	uint64_t session, number; /* `session` is 0 without credentials. */
+	rpc_response_fn *on_response; /* NULL marks a free slot. */
 	void *arg;
 };
 
@@ -23,231 +24,240 @@ struct rpc_client {
 	const struct agent_runtime *runtime;
 	const char *url;
 	struct bus *req;
-	struct seal *seal; /* NULL until the controller proved itself */
-	struct seal *greeting; /* a hello is on its way */
+	struct seal *seal; /* NULL until the controller has authenticated. */
+	struct seal *handshake; /* The session being negotiated, or NULL. */
 	struct seal_tuning tuning;
-	bool told; /* why there is no session */
-	int64_t again_ns, patience_ns; /* monotonic: when it is dialled again */
-	struct asked asked[BUS_REQUESTS_MAX];
+	bool error_logged; /* An authentication failure has been logged. */
+	/* Time of the next redial (monotonic), and the current backoff. */
+	int64_t redial_ns, backoff_ns;
+	struct pending_request pending[BUS_REQUESTS_MAX];
 };
 
 enum err
 rpc_client_open(const struct agent_runtime *runtime, struct rpc_client **ret,
     struct diag *diag)
 {
-	struct rpc_client *link = mem_zalloc(sizeof(*link));
+	struct rpc_client *client = mem_zalloc(sizeof(*client));
 	enum err e;
 
-	link->runtime = runtime;
-	e = bus_open(runtime->loop, BUS_REQ, NULL, link, &link->req, diag);
+	client->runtime = runtime;
+	e = bus_open(runtime->loop, BUS_REQ, NULL, client, &client->req, diag);
 	if (e != OK) {
-		mem_free(link);
+		mem_free(client);
 		return e;
 	}
 	if (runtime->pki != NULL)
-		bus_secure(link->req, runtime->pki);
-	*ret = link;
+		bus_secure(client->req, runtime->pki);
+	*ret = client;
 	return OK;
 }
 
 void
-rpc_client_close(struct rpc_client *link)
+rpc_client_close(struct rpc_client *client)
 {
-	if (link == NULL)
+	if (client == NULL)
 		return;
-	bus_close(link->req);
-	seal_free(link->seal);
-	seal_free(link->greeting);
-	mem_free(link);
+	bus_close(client->req);
+	seal_free(client->seal);
+	seal_free(client->handshake);
+	mem_free(client);
 }
 
-/* -- greeting -------------------------------------------------------------- */
+/* -- Handshake -------------------------------------------------------------- */
 
 static void
-link_end(struct rpc_client *link)
+end_session(struct rpc_client *client)
 {
-	seal_free(link->seal);
-	link->seal = NULL;
+	seal_free(client->seal);
+	client->seal = NULL;
 }
 
 static const char *
-why_not(struct str answer)
+rejection_reason(struct str response)
 {
-	switch (seal_why_of(answer)) {
+	switch (seal_why_of(response)) {
 	case SEAL_STRANGER:
-		return "it does not believe this agent's certificate, and its "
-		    "log says why";
+		return "the controller rejected this agent's certificate; see "
+		    "its log";
 	case SEAL_VERSION:
-		return "it speaks another version of the protocol";
+		return "the controller uses another protocol version";
 	case SEAL_BUSY:
-		return "it is busy";
+		return "the controller is busy";
 	case SEAL_UNKNOWN:
 	case SEAL_REPEATED:
 		break;
 	}
-	return "it is no controller with credentials";
+	return "the peer is not a controller with credentials";
 }
 
 static void
-on_greeted(void *arg, struct str bytes)
+on_handshake_response(void *arg, struct str bytes)
 {
-	struct rpc_client *link = arg;
+	struct rpc_client *client = arg;
 	struct diag diag = { 0 };
 	enum err e = ERR_DENIED;
 
 	if (seal_kind_of(bytes) == SEAL_WELCOME)
-		e = seal_welcomed(link->greeting, link->runtime->pki, bytes,
-		    &link->tuning, &diag);
+		e = seal_welcomed(client->handshake, client->runtime->pki, bytes,
+		    &client->tuning, &diag);
 	else
-		err_set(&diag, e, "%s", why_not(bytes));
+		err_set(&diag, e, "%s", rejection_reason(bytes));
 	if (e == OK) {
-		link_end(link);
-		link->seal = link->greeting;
-		link->told = false;
-		link->patience_ns = 0;
+		end_session(client);
+		client->seal = client->handshake;
+		client->error_logged = false;
+		client->backoff_ns = 0;
 	} else {
-		if (!link->told)
-			log_warn("%s: %s", link->url, diag.text);
-		link->told = true;
-		seal_free(link->greeting);
+		if (!client->error_logged)
+			log_warn(
+			    "cannot authenticate the controller: address=%s error=%s",
+			    client->url, diag.text);
+		client->error_logged = true;
+		seal_free(client->handshake);
 	}
-	link->greeting = NULL;
+	client->handshake = NULL;
 }
 
 static void
-link_greet(struct rpc_client *link)
+start_handshake(struct rpc_client *client)
 {
 	struct buf hello = { 0 };
 
-	if (link->greeting != NULL)
+	if (client->handshake != NULL)
 		return;
-	link->greeting = seal_new(link->runtime->pki, &hello);
-	if (bus_ask(link->req, buf_str(&hello), on_greeted, link) != OK) {
-		seal_free(link->greeting);
-		link->greeting = NULL;
+	client->handshake = seal_new(client->runtime->pki, &hello);
+	if (bus_ask(client->req, buf_str(&hello), on_handshake_response,
+		client) != OK) {
+		seal_free(client->handshake);
+		client->handshake = NULL;
 	}
 	buf_fini(&hello);
 }
 
 enum err
-rpc_client_dial(struct rpc_client *link, const char *url, struct diag *diag)
+rpc_client_dial(struct rpc_client *client, const char *url, struct diag *diag)
 {
-	enum err e = bus_dial(link->req, url, diag);
+	enum err e = bus_dial(client->req, url, diag);
 
-	link->patience_ns = MAX(LINK_AGAIN_S * NS_PER_S,
-	    MIN(2 * link->patience_ns, LINK_AGAIN_MAX_S * NS_PER_S));
-	link->again_ns = clock_mono_ns() + link->patience_ns;
-	link->url = url;
-	link->told = false;
-	link_end(link);
-	if (e == OK && link->runtime->pki != NULL)
-		link_greet(link);
+	client->backoff_ns = MAX(REDIAL_MIN_S * NS_PER_S,
+	    MIN(2 * client->backoff_ns, REDIAL_MAX_S * NS_PER_S));
+	client->redial_ns = clock_mono_ns() + client->backoff_ns;
+	client->url = url;
+	client->error_logged = false;
+	end_session(client);
+	if (e == OK && client->runtime->pki != NULL)
+		start_handshake(client);
 	return e;
 }
 
-/* -- asking ---------------------------------------------------------------- */
+/* -- Requests --------------------------------------------------------------- */
 
-/* What was said in the session, or false. */
+/* Verifies a response and appends its plaintext. Returns false if the request
+ * is lost, and starts a new session if the current one is broken. */
 static bool
-link_answered(struct rpc_client *link, const struct asked *asked, struct str bytes,
-    struct buf *plain)
+verify_response(struct rpc_client *client,
+    const struct pending_request *pending, struct str bytes, struct buf *plain)
 {
 	struct diag diag = { 0 };
 
-	if (link->seal == NULL || seal_id(link->seal) != asked->session)
+	if (client->seal == NULL || seal_id(client->seal) != pending->session)
 		return false;
 	if (seal_kind_of(bytes) == SEAL_MESSAGE) {
-		if (seal_answered(link->seal, asked->number, bytes, plain,
+		if (seal_answered(client->seal, pending->number, bytes, plain,
 		    &diag) == OK)
 			return true;
-		log_warn("%s: %s", link->url, diag.text);
-	} else if (seal_id_of(bytes) == asked->session &&
+		log_warn(
+		    "cannot authenticate the controller: address=%s error=%s",
+		    client->url, diag.text);
+	} else if (seal_id_of(bytes) == pending->session &&
 	    seal_why_of(bytes) != SEAL_UNKNOWN) {
-		return false; /* another time */
+		return false; /* The error is transient, so keep the session. */
 	}
-	link_end(link);
-	link_greet(link);
+	end_session(client);
+	start_handshake(client);
 	return false;
 }
 
 static void
-on_answer(void *arg, struct str bytes)
+dispatch_response(void *arg, struct str bytes)
 {
-	struct asked *asked = arg, was = *asked;
+	struct pending_request *pending = arg, request = *pending;
 	struct buf plain = { 0 };
 
-	asked->on_answer = NULL;
-	if (was.session == 0)
-		was.on_answer(was.arg, true, bytes);
-	else if (link_answered(was.link, &was, bytes, &plain))
-		was.on_answer(was.arg, true, buf_str(&plain));
+	pending->on_response = NULL;
+	if (request.session == 0)
+		request.on_response(request.arg, true, bytes);
+	else if (verify_response(request.client, &request, bytes, &plain))
+		request.on_response(request.arg, true, buf_str(&plain));
 	else
-		was.on_answer(was.arg, false, STR(""));
+		request.on_response(request.arg, false, STR(""));
 	buf_fini(&plain);
 }
 
-/* Is there somebody who proved himself, and may still be asked? Whoever took the
- * port for a while may keep the connection for ever: it is given up then. */
+/* Returns true if there is a valid session, and otherwise works toward one. It
+ * redials eventually, because an impostor that held the port could keep the
+ * connection open forever. */
 static bool
-link_is_up(struct rpc_client *link)
+ensure_session(struct rpc_client *client)
 {
 	struct diag diag = { 0 };
 
-	if (link->seal != NULL && seal_until_ns(link->seal) < clock_wall_ns())
-		link_end(link);
-	if (link->seal != NULL)
-		link->again_ns = clock_mono_ns() + LINK_AGAIN_S * NS_PER_S;
-	else if (clock_mono_ns() < link->again_ns)
-		link_greet(link);
-	else if (rpc_client_dial(link, link->url, &diag) != OK)
-		log_warn("%s", diag.text);
-	return link->seal != NULL;
+	if (client->seal != NULL && seal_until_ns(client->seal) < clock_wall_ns())
+		end_session(client);
+	if (client->seal != NULL)
+		client->redial_ns = clock_mono_ns() + REDIAL_MIN_S * NS_PER_S;
+	else if (clock_mono_ns() < client->redial_ns)
+		start_handshake(client);
+	else if (rpc_client_dial(client, client->url, &diag) != OK)
+		log_warn("cannot dial a controller: error=%s", diag.text);
+	return client->seal != NULL;
 }
 
 enum err
-rpc_client_send(struct rpc_client *link, struct str bytes, rpc_response_fn *on_said,
-    void *arg)
+rpc_client_send(struct rpc_client *client, struct str bytes,
+    rpc_response_fn *on_response, void *arg)
 {
-	struct asked *asked = link->asked;
+	struct pending_request *pending = client->pending;
 	struct buf sealed = { 0 };
 	enum err e;
 
-	while (asked < link->asked + ARRAY_LEN(link->asked) &&
-	    asked->on_answer != NULL)
-		asked++;
-	if (asked == link->asked + ARRAY_LEN(link->asked) ||
-	    (link->runtime->pki != NULL && !link_is_up(link)))
+	while (pending < client->pending + ARRAY_LEN(client->pending) &&
+	    pending->on_response != NULL)
+		pending++;
+	if (pending == client->pending + ARRAY_LEN(client->pending) ||
+	    (client->runtime->pki != NULL && !ensure_session(client)))
 		return ERR_BUSY;
-	*asked = (struct asked){ .link = link, .on_answer = on_said,
-		.arg = arg };
-	if (link->runtime->pki != NULL) {
-		asked->session = seal_id(link->seal);
-		asked->number = seal_ask(link->seal, bytes, &sealed);
+	*pending = (struct pending_request){
+		.client = client, .on_response = on_response, .arg = arg
+	};
+	if (client->runtime->pki != NULL) {
+		pending->session = seal_id(client->seal);
+		pending->number = seal_ask(client->seal, bytes, &sealed);
 		bytes = buf_str(&sealed);
 	}
-	e = bus_ask(link->req, bytes, on_answer, asked);
+	e = bus_ask(client->req, bytes, dispatch_response, pending);
 	if (e != OK)
-		asked->on_answer = NULL;
+		pending->on_response = NULL;
 	buf_fini(&sealed);
 	return e;
 }
 
-/* -- publications ---------------------------------------------------------- */
+/* -- Publications ----------------------------------------------------------- */
 
 bool
-rpc_client_verify_publication(struct rpc_client *link, struct str publication,
-    bool proved, struct buf *plain)
+rpc_client_verify_publication(struct rpc_client *client, struct str publication,
+    bool from_member, struct buf *plain)
 {
 	struct diag diag = { 0 };
 
-	if (link->runtime->pki == NULL) {
+	if (client->runtime->pki == NULL) {
 		buf_add_str(plain, publication);
 		return true;
 	}
-	/* Before the controller proved itself nothing is for us. */
-	if (link->seal == NULL)
+	/* No publication can be verified before the handshake. */
+	if (client->seal == NULL)
 		return false;
-	switch (seal_heard(link->seal, &link->tuning, publication, proved,
+	switch (seal_heard(client->seal, &client->tuning, publication, from_member,
 	    plain, &diag)) {
 	case OK:
 		return true;
@@ -257,9 +267,10 @@ rpc_client_verify_publication(struct rpc_client *link, struct str publication,
 	default:
 		break;
 	}
-	if (!link->told)
-		log_warn("a publication that %s did not sign: %s", link->url,
+	if (!client->error_logged)
+		log_warn("dropping a publication with an invalid signature: "
+		    "address=%s error=%s", client->url,
 		    diag.text);
-	link->told = true;
+	client->error_logged = true;
 	return false;
 }

@@ -1,272 +1,286 @@
-/* The feed: publications of one controller, applied in order.
+/* Subscription to one controller's change feed, with gap detection, catch-up
+ * and failover. It also sends the agent's other requests: registration,
+ * acknowledgments, leases, downloads and certificate renewal.
  *
- *	dial --> SYNCING --caught up--> READY --gap--> SYNCING
+ *   dial --> SYNCING --caught up--> READY --gap--> SYNCING
  *
- * One controller is listened to. When it falls silent, or does not hear the
- * leader, the next one is dialled, at most one a second. Publications and
- * ticks are hints: what counts is (timeline, revision), and whatever is
- * missing is asked for.
+ * If the controller is silent or has lost the leader, the agent dials the next
+ * one, at most once per second. Publications and heartbeats (ticks) are only
+ * hints: (timeline, revision) is authoritative, and missing changes are
+ * requested.
  *
- * A question is never given up: nng sends it again to whichever controller is
- * dialled, and answers are idempotent. So of each kind at most one is open:
- * otherwise those that only a leader can answer would leave no room for those
- * that every controller can.
+ * Requests never time out. nng resends them to whichever controller is dialed,
+ * and they are idempotent. At most one request of each kind is pending, so that
+ * those that need a leader cannot crowd out the others.
  *
- * What is of another cluster, or of an older timeline than ours, is not
- * listened to at all, and does not count as contact. */
+ * Messages from another cluster or an older timeline are ignored and do not
+ * count as contact. */
 #include "agent/sync/internal.h"
 #include "regent/version.h"
 
 enum {
-	FEED_ACK_S = 5, /* the newest revision is acknowledged so often */
-	FEED_ENROL_S = 6 * 3600, /* and up to twice as long: it enrols again */
-	FEED_MOVE_MS = 1000, /* at least between two moves */
-	FEED_JITTER_MS = 500,
-	FEED_PATIENCE_MAX = 4, /* times the configured silence */
-	FEED_ROUNDS_MAX = 3, /* after which it grows no more */
-	FEED_ALONE_S = 20, /* the only controller is dialled again so late, */
-	FEED_ALONE_MAX = 4, /* and up to so many times later */
-	FEED_TWIN_S = 600, /* another agent with our id is told so often */
+	ACK_INTERVAL_S = 5, /* Interval of acknowledgments while nothing changes. */
+	/* The agent registers again after one to two times this interval. */
+	REGISTER_INTERVAL_S = 6 * 3600,
+	FAILOVER_MIN_MS = 1000, /* Minimum time between failovers. */
+	FAILOVER_JITTER_MS = 500,
+	TIMEOUT_FACTOR_MAX = 4, /* Multiple of controller-timeout. */
+	BACKOFF_ROUNDS_MAX = 3, /* Rounds after which the timeout stops growing. */
+	SINGLE_REDIAL_S = 20, /* Redial interval if there is only one controller. */
+	SINGLE_REDIAL_FACTOR_MAX = 4, /* That interval grows up to this multiple. */
+	DUPLICATE_LOG_INTERVAL_S = 600, /* Interval for logging a duplicate agent ID. */
 };
 
-enum feed_state { FEED_SYNCING, FEED_READY };
+enum subscription_state { FEED_SYNCING, FEED_READY };
 
-/* Questions, each open at most once. */
-enum question { ASK_CATCH_UP, ASK_ENROL, ASK_ACK, ASK_BYE, ASK_FETCH,
-	ASK_LEASE, ASK_CERTIFY, ASK__COUNT };
+/* Kinds of request. At most one of each is pending. */
+enum request_kind {
+	REQUEST_CATCH_UP,
+	REQUEST_REGISTER,
+	REQUEST_ACK,
+	REQUEST_GOODBYE,
+	REQUEST_FETCH,
+	REQUEST_LEASE,
+	REQUEST_CERTIFICATE,
+	REQUEST__COUNT
+};
 
-struct asking { /* of one question */
-	struct subscription *feed;
-	void (*on_answer)(struct subscription *feed, struct str bytes);
-	bool open;
+struct request_slot { /* The pending request of one kind. */
+	struct subscription *subscription;
+	void (*on_response)(struct subscription *sub, struct str bytes);
+	bool pending;
 };
 
 struct subscription {
 	struct agent_sync *sync;
 	struct bus *sub;
-	struct rpc_client *link;
-	enum feed_state state;
-	size_t controller; /* which of agent->urls */
-	int64_t dialled_ns, heard_ns; /* monotonic; heard: the last tick */
-	bool own; /* that one said that our region has a stream of its own */
-	struct asking asking[ASK__COUNT];
-	bool enrolled, told_foreign;
-	int64_t enrolled_ns; /* asked last */
-	uint64_t refused; /* a revision that made no sense here; 0 = none */
-	char why[DIAG_TEXT_MAX];
-	int64_t leasing_ns; /* clock_boot_ns: when ASK_LEASE was asked */
-	bool sole; /* as of the last tick */
-	bool twin; /* a controller hears two of that id */
-	bool waits; /* the id is its last start's for some seconds */
-	int64_t twin_ns; /* monotonic: told last; 0 = not told */
-	agent_sync_fn *bye_heard;
+	struct rpc_client *client;
+	enum subscription_state state;
+	size_t controller; /* Index into the runtime's `urls`. */
+	int64_t dialed_ns, heartbeat_ns; /* Both are monotonic. */
+	bool has_region_stream; /* The last heartbeat listed a stream for this region. */
+	struct request_slot requests[REQUEST__COUNT];
+	bool registered, foreign_logged;
+	int64_t registered_ns; /* Time of the last registration request. */
+	uint64_t rejected_revision; /* The revision that failed validation, or 0. */
+	char rejection[DIAG_TEXT_MAX];
+	int64_t lease_requested_ns; /* When the pending lease request was sent (clock_boot_ns). */
+	bool owns_id; /* As of the last check. */
+	bool duplicate_id; /* A controller sees two agents with this ID. */
+	bool awaits_old_lease; /* The previous process's lease on the ID has not expired yet. */
+	int64_t duplicate_logged_ns; /* Monotonic; 0 if never logged. */
+	agent_sync_fn *on_goodbye;
 	void *goodbye_arg;
 	int64_t acked_ns;
-	uint64_t acked; /* the revision */
-	/* Parts of a long answer, until the last one is there. */
-	struct arena *parts_arena;
-	VEC(struct value) parts;
-	size_t parts_bytes;
-	struct value place; /* of the next one */
-	unsigned moves; /* in vain */
+	uint64_t acked; /* The last acknowledged revision. */
+	/* The pages of a catch-up response, collected until the last one arrives. */
+	struct arena *pages_arena;
+	VEC(struct value) changes;
+	size_t pages_bytes;
+	struct value cursor; /* Continuation token for the next page. */
+	unsigned failovers; /* Failovers since the last contact with a leader. */
 };
 
-/* -- asking --------------------------------------------------------------- */
+/* -- Requests and catch-up -------------------------------------------------- */
 
-static void feed_ask(struct subscription *feed);
+static void request_catch_up(struct subscription *sub);
 
 static void
-parts_forget(struct subscription *feed)
+discard_pages(struct subscription *sub)
 {
-	arena_free(feed->parts_arena);
-	feed->parts_arena = NULL;
-	feed->parts.items = NULL;
-	feed->parts.n = feed->parts.cap = 0;
-	feed->parts_bytes = 0;
-	feed->place = VALUE_UNDEF;
+	arena_free(sub->pages_arena);
+	sub->pages_arena = NULL;
+	sub->changes.items = NULL;
+	sub->changes.n = sub->changes.cap = 0;
+	sub->pages_bytes = 0;
+	sub->cursor = VALUE_UNDEF;
 }
 
-/* A question that was lost is asked again at the next tick. */
+/* Dispatches a response. A lost request is sent again by a later poll or heartbeat. */
 static void
-on_answer(void *arg, bool heard, struct str bytes)
+dispatch_response(void *arg, bool received, struct str bytes)
 {
-	struct asking *asking = arg;
-	struct subscription *feed = asking->feed;
+	struct request_slot *slot = arg;
+	struct subscription *sub = slot->subscription;
 
-	asking->open = false;
-	if (heard)
-		asking->on_answer(feed, bytes);
-	else if (asking == &feed->asking[ASK_CATCH_UP])
-		parts_forget(feed);
+	slot->pending = false;
+	if (received)
+		slot->on_response(sub, bytes);
+	else if (slot == &sub->requests[REQUEST_CATCH_UP])
+		discard_pages(sub);
 }
 
 static void
-feed_send(struct subscription *feed, enum question question, enum wire_type type,
+send_request(struct subscription *sub, enum request_kind kind, enum wire_type type,
     const struct wire_field fields[],
-    void (*on_said)(struct subscription *feed, struct str bytes))
+    void (*on_response)(struct subscription *sub, struct str bytes))
 {
-	struct asking *asking = &feed->asking[question];
+	struct request_slot *slot = &sub->requests[kind];
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (asking->open)
+	if (slot->pending)
 		return;
-	asking->feed = feed;
-	asking->on_answer = on_said;
+	slot->subscription = sub;
+	slot->on_response = on_response;
 	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
 	    OK)
-		log_error("question: %s", diag.text);
+		log_error("cannot encode a request: error=%s", diag.text);
 	else
-		asking->open = rpc_client_send(feed->link, buf_str(&bytes),
-		    on_answer, asking) == OK;
+		slot->pending = rpc_client_send(sub->client, buf_str(&bytes),
+		    dispatch_response, slot) == OK;
 	buf_fini(&bytes);
 }
 
 static void
-feed_refuse(struct subscription *feed, uint64_t revision, const struct diag *diag)
+reject_revision(struct subscription *sub, uint64_t revision,
+    const struct diag *diag)
 {
-	feed->refused = revision;
-	IGNORE_RESULT(snprintf(feed->why, sizeof(feed->why), "%s", diag->text));
-	feed->acked_ns = 0; /* tell it at the next tick */
-	log_warn("revision %llu refused, the last good state stays: %s",
+	sub->rejected_revision = revision;
+	IGNORE_RESULT(snprintf(sub->rejection, sizeof(sub->rejection), "%s",
+	    diag->text));
+	sub->acked_ns = 0; /* Report the rejection at the next poll. */
+	log_warn("rejected an update, keeping the last good state: "
+	    "revision=%llu error=%s",
 	    (unsigned long long)revision, diag->text);
 }
 
 static void
-feed_ready(struct subscription *feed)
+mark_ready(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 
-	feed->state = FEED_READY;
+	sub->state = FEED_READY;
 	metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 	    (double)state_cache_revision(sync->cache));
 	admission_on_synced(sync->breakers);
 }
 
-/* The answer is whole: `parts` are its changes. */
+/* Applies the collected pages of a complete catch-up response. */
 static void
-caught_up_whole(struct subscription *feed, const struct wire_caught_up *said)
+apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct diag diag = { 0 };
 
-	switch (state_cache_apply_catch_up(sync->cache, said->cluster,
-	    said->timeline, said->revision, said->whole,
-	    value_array(feed->parts.items, feed->parts.n), &diag)) {
+	switch (state_cache_apply_catch_up(sync->cache, decoded->cluster,
+	    decoded->timeline, decoded->revision, decoded->whole,
+	    value_array(sub->changes.items, sub->changes.n), &diag)) {
 	case STATE_CACHE_APPLIED:
-		feed->refused = 0;
-		feed_ready(feed);
+		sub->rejected_revision = 0;
+		mark_ready(sub);
 		sync->on_change(sync->on_change_arg);
 		break;
-	case STATE_CACHE_STALE: /* a publication was quicker */
-		feed_ready(feed);
+	case STATE_CACHE_STALE: /* A publication arrived first. */
+		mark_ready(sub);
 		break;
 	case STATE_CACHE_GAP:
 	case STATE_CACHE_REJECTED:
-		feed_refuse(feed, said->revision, &diag);
+		reject_revision(sub, decoded->revision, &diag);
 		break;
 	}
-	parts_forget(feed);
+	discard_pages(sub);
 }
 
 static struct str
-reason_of(struct str text)
+reason_or_default(struct str text)
 {
 	return text.p != NULL ? text : STR("no reason given");
 }
 
-/* One part of an answer: false when it is of no use. */
+/* Collects one page of a catch-up response. Returns false if it is unusable. */
 static bool
-take_part(struct subscription *feed, struct str bytes, struct wire_caught_up *said)
+collect_page(struct subscription *sub, struct str bytes,
+    struct wire_caught_up *decoded)
 {
 	struct wire_message message;
 	struct diag diag = { 0 };
 	struct str copy;
 	uint32_t i;
 
-	if (feed->parts_arena == NULL)
-		feed->parts_arena = arena_new();
-	copy = str_from(arena_memdup(feed->parts_arena, bytes.p, bytes.len),
+	if (sub->pages_arena == NULL)
+		sub->pages_arena = arena_new();
+	copy = str_from(arena_memdup(sub->pages_arena, bytes.p, bytes.len),
 	    bytes.len);
-	if (wire_decode(feed->parts_arena, copy, WIRE_CHANNEL_AGENT, &message,
+	if (wire_decode(sub->pages_arena, copy, WIRE_CHANNEL_AGENT, &message,
 	    &diag) != OK || message.type != WIRE_CAUGHT_UP) {
-		log_warn("an answer that makes no sense: %s", diag.text);
+		log_warn("invalid catch-up response: error=%s", diag.text);
 		return false;
 	}
-	wire_caught_up_read(message.fields, said);
-	if (!str_eq_c(said->code, "OK")) {
-		log_info("not caught up: " STR_FMT,
-		    STR_ARG(reason_of(said->text)));
+	wire_caught_up_read(message.fields, decoded);
+	if (!str_eq_c(decoded->code, "OK")) {
+		log_info("cannot catch up yet: error=" STR_FMT,
+		    STR_ARG(reason_or_default(decoded->text)));
 		return false;
 	}
-	if (state_cache_is_foreign(feed->sync->cache, said->cluster))
+	if (state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return false;
-	feed->parts_bytes += bytes.len;
-	if (feed->parts_bytes > STATE_CACHE_BYTES_MAX) {
-		err_set(&diag, ERR_LIMIT, "the state has more than %d bytes",
+	sub->pages_bytes += bytes.len;
+	if (sub->pages_bytes > STATE_CACHE_BYTES_MAX) {
+		err_set(&diag, ERR_LIMIT, "the region's state exceeds %d bytes",
 		    STATE_CACHE_BYTES_MAX);
-		feed_refuse(feed, said->revision, &diag);
+		reject_revision(sub, decoded->revision, &diag);
 		return false;
 	}
-	for (i = 0; i < said->changes.len; i++)
-		avec_push(feed->parts_arena, &feed->parts,
-		    said->changes.items[i]);
-	feed->place = said->place;
+	for (i = 0; i < decoded->changes.len; i++)
+		avec_push(sub->pages_arena, &sub->changes,
+		    decoded->changes.items[i]);
+	sub->cursor = decoded->place;
 	return true;
 }
 
 static void
-on_caught_up(struct subscription *feed, struct str bytes)
+on_caught_up(struct subscription *sub, struct str bytes)
 {
-	struct wire_caught_up said = { .code = STR("") };
+	struct wire_caught_up decoded = { .code = STR("") };
 
-	connectivity_on_message(feed->sync->connectivity);
-	if (!take_part(feed, bytes, &said)) {
-		/* At the next tick: from the start, or where many join at once
-		 * with what is here. */
-		if (!str_eq_c(said.code, err_name(ERR_BUSY)))
-			parts_forget(feed);
-	} else if (value_defined(said.place)) {
-		feed_ask(feed);
+	connectivity_on_message(sub->sync->connectivity);
+	if (!collect_page(sub, bytes, &decoded)) {
+		/* The next heartbeat triggers a retry. It resumes if the controller was
+		 * only busy, and restarts otherwise. */
+		if (!str_eq_c(decoded.code, err_name(ERR_BUSY)))
+			discard_pages(sub);
+	} else if (value_defined(decoded.place)) {
+		request_catch_up(sub);
 	} else {
-		caught_up_whole(feed, &said);
+		apply_catch_up(sub, &decoded);
 	}
 }
 
 static void
-feed_ask(struct subscription *feed)
+request_catch_up(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(catch_up,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .place = feed->place);
+	    .place = sub->cursor);
 
-	feed->state = FEED_SYNCING;
-	feed_send(feed, ASK_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
+	sub->state = FEED_SYNCING;
+	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
 	arena_free(arena);
 }
 
-/* -- enrolling and acknowledging ------------------------------------------ */
+/* -- Registration and acknowledgments --------------------------------------- */
 
 static void
-on_enrolled(struct subscription *feed, struct str bytes)
+on_registered(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct wire_enrolled said;
+	struct wire_enrolled decoded;
 	struct diag diag = { 0 };
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
 	    &diag) == OK && message.type == WIRE_ENROLLED) {
-		wire_enrolled_read(message.fields, &said);
-		feed->enrolled = str_eq_c(said.code, "OK");
-		if (!feed->enrolled)
-			log_info("not enrolled yet: " STR_FMT,
-			    STR_ARG(reason_of(said.text)));
+		wire_enrolled_read(message.fields, &decoded);
+		sub->registered = str_eq_c(decoded.code, "OK");
+		if (!sub->registered)
+			log_info("cannot register yet: error=" STR_FMT,
+			    STR_ARG(reason_or_default(decoded.text)));
 	}
 	arena_free(arena);
 }
@@ -291,9 +305,9 @@ labels_value(const struct agent_sync *sync, struct arena *arena)
 }
 
 static void
-feed_enrol(struct subscription *feed)
+request_registration(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
 	const struct value any = value_string_c("*");
 	const struct wire_field *fields = WIRE_FIELDS(enrol,
@@ -305,147 +319,152 @@ feed_enrol(struct subscription *feed)
 	    .actuates = actuator_can_scale(sync->actuator) ? value_array(&any, 1) :
 		VALUE_UNDEF);
 
-	feed->enrolled_ns = clock_mono_ns();
-	feed_send(feed, ASK_ENROL, WIRE_ENROL, fields, on_enrolled);
+	sub->registered_ns = clock_mono_ns();
+	send_request(sub, REQUEST_REGISTER, WIRE_ENROL, fields, on_registered);
 	arena_free(arena);
 }
 
 static void
-take_twin(struct subscription *feed, bool twin)
+set_duplicate_id(struct subscription *sub, bool duplicate)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	feed->twin = twin;
-	if (!twin || (feed->twin_ns != 0 &&
-	    now_ns - feed->twin_ns < FEED_TWIN_S * NS_PER_S))
+	sub->duplicate_id = duplicate;
+	if (!duplicate ||
+	    (sub->duplicate_logged_ns != 0 &&
+		now_ns - sub->duplicate_logged_ns <
+		    DUPLICATE_LOG_INTERVAL_S * NS_PER_S))
 		return;
-	feed->twin_ns = now_ns;
-	log_error("another agent has the id %s, too: give each its own --id%s",
-	    feed->sync->runtime->config->id,
-	    !connectivity_id_is_taken(feed->sync->connectivity) ?
-		"" :
-		"; that one sets the targets, this one does not");
+	sub->duplicate_logged_ns = now_ns;
+	log_error("another agent has the same ID; give each its own --id: "
+		  "agent=%s scaling=%s",
+	    sub->sync->runtime->config->id,
+	    !connectivity_id_is_taken(sub->sync->connectivity) ? "enabled" :
+								 "disabled");
 }
 
 static void
-on_acked(struct subscription *feed, struct str bytes)
+on_acked(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct wire_acked said;
+	struct wire_acked decoded;
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
 	    OK && message.type == WIRE_ACKED) {
-		wire_acked_read(message.fields, &said);
-		take_twin(feed, said.twin);
-		/* Somebody deleted it while it runs. An answer from before it
-		 * enrolled says nothing. */
-		if (feed->enrolled &&
-		    str_eq_c(said.code, err_name(ERR_NOTFOUND)))
-			feed_enrol(feed);
+		wire_acked_read(message.fields, &decoded);
+		set_duplicate_id(sub, decoded.twin);
+		/* The agent was deleted while running. A response from before its
+		 * registration proves nothing. */
+		if (sub->registered &&
+		    str_eq_c(decoded.code, err_name(ERR_NOTFOUND)))
+			request_registration(sub);
 	}
 	arena_free(arena);
 }
 
 static void
-on_bye(struct subscription *feed, struct str bytes)
+on_goodbye_response(struct subscription *sub, struct str bytes)
 {
 
 	UNUSED(bytes);
-	feed->bye_heard(feed->goodbye_arg);
+	sub->on_goodbye(sub->goodbye_arg);
 }
 
 static void
-feed_ack(struct subscription *feed)
+send_ack(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(ack,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .refused = feed->refused == 0 ? VALUE_UNDEF :
-		wire_u64(arena, feed->refused),
-	    .why = feed->refused == 0 ? VALUE_UNDEF :
-		value_string_c(feed->why));
+	    .refused = sub->rejected_revision == 0 ? VALUE_UNDEF :
+		wire_u64(arena, sub->rejected_revision),
+	    .why = sub->rejected_revision == 0 ? VALUE_UNDEF :
+		value_string_c(sub->rejection));
 
-	feed_send(feed, ASK_ACK, WIRE_ACK, fields, on_acked);
-	feed->acked_ns = clock_mono_ns();
-	feed->acked = state_cache_revision(sync->cache);
+	send_request(sub, REQUEST_ACK, WIRE_ACK, fields, on_acked);
+	sub->acked_ns = clock_mono_ns();
+	sub->acked = state_cache_revision(sync->cache);
 	arena_free(arena);
 }
 
 void
-agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *heard, void *arg)
+agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
 {
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(bye,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .epoch = wire_u64(arena, sync->runtime->epoch));
 
-	sync->subscription->bye_heard = heard;
+	sync->subscription->on_goodbye = on_ack;
 	sync->subscription->goodbye_arg = arg;
-	feed_send(sync->subscription, ASK_BYE, WIRE_BYE, fields, on_bye);
+	send_request(sync->subscription, REQUEST_GOODBYE, WIRE_BYE, fields,
+	    on_goodbye_response);
 	arena_free(arena);
 }
 
-/* -- leases --------------------------------------------------------------- */
+/* -- Leases ----------------------------------------------------------------- */
 
-/* The leader said whose the id is. It cannot know at once that the start before
- * has ended, if that did not say goodbye. */
+/* Records who holds the agent ID. After a crash the leader must wait for the
+ * previous process's lease to expire, which is not a duplicate. */
 static void
-take_id(struct subscription *feed, bool taken, bool waits)
+handle_id_lease(struct subscription *sub, bool taken, bool awaits_old_lease)
 {
-	connectivity_on_id_lease(feed->sync->connectivity, taken, feed->leasing_ns);
-	if (waits && !feed->waits)
-		log_info("this agent was started again: it sets targets when the "
-		    "lease of its last start has run out, in some seconds");
-	feed->waits = waits;
-	if (taken && !waits)
-		take_twin(feed, true);
+	connectivity_on_id_lease(sub->sync->connectivity, taken,
+	    sub->lease_requested_ns);
+	if (awaits_old_lease && !sub->awaits_old_lease)
+		log_info("scaling resumes in a few seconds, when the lease of "
+		    "the agent's previous process has expired");
+	sub->awaits_old_lease = awaits_old_lease;
+	if (taken && !awaits_old_lease)
+		set_duplicate_id(sub, true);
 }
 
-/* What waited for it goes on. */
+/* Resumes reconciliation when this process gains the agent ID. */
 static void
-sole_renew(struct subscription *feed)
+check_id_ownership(struct subscription *sub)
 {
-	bool sole = connectivity_owns_id(feed->sync->connectivity);
+	bool owns_id = connectivity_owns_id(sub->sync->connectivity);
 
-	if (sole && !feed->sole)
-		actuator_refresh(feed->sync->actuator);
-	feed->sole = sole;
+	if (owns_id && !sub->owns_id)
+		actuator_refresh(sub->sync->actuator);
+	sub->owns_id = owns_id;
 }
 
 static void
-on_leased(struct subscription *feed, struct str bytes)
+on_leased(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct wire_leased said = { .taken = false };
+	struct wire_leased decoded = { .taken = false };
 	struct diag diag = { 0 };
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
 	    &diag) != OK || message.type != WIRE_LEASED)
-		log_warn("an answer about leases that makes no sense: %s",
+		log_warn("invalid lease response: error=%s",
 		    diag.text);
 	else
-		wire_leased_read(message.fields, &said);
-	if (str_eq_c(said.code, "OK")) {
-		take_id(feed, said.taken, said.waits);
-		actuator_confirm_leases(feed->sync->actuator, said.leases,
-		    feed->leasing_ns);
-		sole_renew(feed);
+		wire_leased_read(message.fields, &decoded);
+	if (str_eq_c(decoded.code, "OK")) {
+		handle_id_lease(sub, decoded.taken, decoded.waits);
+		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
+		    sub->lease_requested_ns);
+		check_id_ownership(sub);
 	}
 	arena_free(arena);
 }
 
-/* Who has a hook asks each second: so it keeps its id and what it holds, and is
- * known to be there for what nobody holds. */
+/* Renews the leases on the agent ID and on targets. An agent that can scale
+ * sends this every second, which also makes it a candidate for unassigned
+ * targets. */
 static void
-feed_lease(struct subscription *feed)
+request_leases(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(lease,
 	    .agent = value_string_c(sync->runtime->config->id),
@@ -457,51 +476,51 @@ feed_lease(struct subscription *feed)
 		value_bool(connectivity_id_lease_until(sync->connectivity) !=
 		    0));
 
-	/* An answer counts from its own question's time. */
-	if (!feed->asking[ASK_LEASE].open)
-		feed->leasing_ns = clock_boot_ns();
-	feed_send(feed, ASK_LEASE, WIRE_LEASE, fields, on_leased);
+	/* A lease runs from the time of its request, so keep that of a pending one. */
+	if (!sub->requests[REQUEST_LEASE].pending)
+		sub->lease_requested_ns = clock_boot_ns();
+	send_request(sub, REQUEST_LEASE, WIRE_LEASE, fields, on_leased);
 	arena_free(arena);
 }
 
-/* -- the certificate ------------------------------------------------------- */
+/* -- Certificate renewal ---------------------------------------------------- */
 
 static void
-on_certified(struct subscription *feed, struct str bytes)
+on_certified(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct wire_certified said;
+	struct wire_certified decoded;
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
 	    OK && message.type == WIRE_CERTIFIED) {
-		wire_certified_read(message.fields, &said);
-		certificate_renewal_finish(feed->sync, &said);
+		wire_certified_read(message.fields, &decoded);
+		certificate_renewal_finish(sub->sync, &decoded);
 	}
 	arena_free(arena);
 }
 
 static void
-feed_certify(struct subscription *feed)
+request_certificate(struct subscription *sub)
 {
-	const struct agent_config *config = feed->sync->runtime->config;
+	const struct agent_config *config = sub->sync->runtime->config;
 	struct buf request = { 0 };
 	struct diag diag = { 0 };
 
 	if (pki_request(config->pki, &request, &diag) != OK)
-		log_warn("no new certificate: %s", diag.text);
+		log_warn("cannot renew the certificate: error=%s", diag.text);
 	else
-		feed_send(feed, ASK_CERTIFY, WIRE_CERTIFY,
+		send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
 		    WIRE_FIELDS(certify,
 		    .agent = value_string_c(config->id),
 		    .request = value_string(buf_str(&request))), on_certified);
 	buf_fini(&request);
 }
 
-/* -- bundles --------------------------------------------------------------- */
+/* -- Bundle downloads ------------------------------------------------------- */
 
 static void
-on_fetched(struct subscription *feed, struct str bytes)
+on_fetched(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
@@ -509,9 +528,9 @@ on_fetched(struct subscription *feed, struct str bytes)
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
 	    &diag) == OK && message.type == WIRE_FETCHED)
-		bundle_cache_on_chunk(feed->sync->bundles, &message);
+		bundle_cache_on_chunk(sub->sync->bundles, &message);
 	else
-		log_warn("a piece that makes no sense: %s", diag.text);
+		log_warn("invalid download chunk: error=%s", diag.text);
 	arena_free(arena);
 }
 
@@ -525,240 +544,250 @@ subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset)
 	    .sha256 = value_string_c(sha256),
 	    .offset = wire_u64(arena, offset));
 
-	feed_send(sync->subscription, ASK_FETCH, WIRE_FETCH, fields, on_fetched);
+	send_request(sync->subscription, REQUEST_FETCH, WIRE_FETCH, fields,
+	    on_fetched);
 	arena_free(arena);
 }
 
-/* -- publications --------------------------------------------------------- */
+/* -- Publications ----------------------------------------------------------- */
 
-/* Somebody has this revision: is it news? */
+/* Requests a catch-up if the controller has a newer revision than the cache. */
 static void
-take_revision(struct subscription *feed, uint64_t timeline, uint64_t revision)
+handle_revision(struct subscription *sub, uint64_t timeline, uint64_t revision)
 {
-	const struct state_cache *copy = feed->sync->cache;
+	const struct state_cache *copy = sub->sync->cache;
 	bool newer = timeline > state_cache_timeline(copy) ||
 	    revision > state_cache_revision(copy);
 
-	if (!newer && feed->state != FEED_READY)
-		feed_ready(feed);
-	/* What was refused is not asked for again: something newer is. */
-	if (newer && (feed->refused == 0 || revision != feed->refused))
-		feed_ask(feed);
+	if (!newer && sub->state != FEED_READY)
+		mark_ready(sub);
+	/* Do not request a rejected revision again; wait for a newer one. */
+	if (newer &&
+	    (sub->rejected_revision == 0 || revision != sub->rejected_revision))
+		request_catch_up(sub);
 }
 
-/* What was published of our own stream. */
+/* Applies a publication from this region's stream. */
 static void
-take_changes(struct subscription *feed, const struct wire_publish *said)
+handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 	struct diag diag = { 0 };
 
-	switch (state_cache_apply_changes(sync->cache, said->timeline,
-	    said->previous, said->revision, said->changes, &diag)) {
+	switch (state_cache_apply_changes(sync->cache, decoded->timeline,
+	    decoded->previous, decoded->revision, decoded->changes, &diag)) {
 	case STATE_CACHE_APPLIED:
-		feed->refused = 0;
+		sub->rejected_revision = 0;
 		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
-		    (double)said->revision);
+		    (double)decoded->revision);
 		sync->on_change(sync->on_change_arg);
 		break;
 	case STATE_CACHE_STALE:
 		break;
 	case STATE_CACHE_GAP:
 		metric_add(sync->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL, 1);
-		take_revision(feed, said->timeline, said->revision);
+		handle_revision(sub, decoded->timeline, decoded->revision);
 		break;
 	case STATE_CACHE_REJECTED:
-		feed_refuse(feed, said->revision, &diag);
+		reject_revision(sub, decoded->revision, &diag);
 		break;
 	}
 }
 
-/* Is it worth listening to? */
+/* Returns true if a message is for this region, cluster and timeline. */
 static bool
-is_heard(struct subscription *feed, const struct wire_tick *said)
+is_relevant(struct subscription *sub, const struct wire_tick *decoded)
 {
-	if (!str_eq_c(said->region, feed->sync->runtime->config->region) &&
-	    !str_eq_c(said->region, "*"))
+	if (!str_eq_c(decoded->region, sub->sync->runtime->config->region) &&
+	    !str_eq_c(decoded->region, "*"))
 		return false;
-	if (said->timeline < state_cache_timeline(feed->sync->cache))
+	if (decoded->timeline < state_cache_timeline(sub->sync->cache))
 		return false;
-	if (!state_cache_is_foreign(feed->sync->cache, said->cluster))
+	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
-	state_cache_accept_successor(feed->sync->cache, said->cluster, said->was);
-	if (!state_cache_is_foreign(feed->sync->cache, said->cluster))
+	state_cache_accept_successor(sub->sync->cache, decoded->cluster,
+	    decoded->was);
+	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
-	if (said->member == 0)
-		return false; /* a tick also says whose state it continues */
-	if (!feed->told_foreign)
-		log_error("the controller is of cluster " STR_FMT ", the "
-		    "state here of another: empty %s to follow it",
-		    STR_ARG(said->cluster), feed->sync->runtime->config->directory);
-	feed->told_foreign = true;
+	if (decoded->member == 0)
+		/* Wait for a heartbeat, which lists the cluster's predecessors. */
+		return false;
+	if (!sub->foreign_logged)
+		log_error(
+		    "the saved state is from another cluster; empty the "
+		    "data directory to follow this controller: cluster=" STR_FMT
+		    " path=%s",
+		    STR_ARG(decoded->cluster),
+		    sub->sync->runtime->config->directory);
+	sub->foreign_logged = true;
 	return false;
 }
 
-/* The newest revision tells that a last publication was lost, and how long ago
- * the controller heard a leader tells whether to stay. A region without a stream
- * of its own follows that of "*". */
+/* Handles a heartbeat. Its revision reveals a lost final publication, and its
+ * leader age drives failover. A region without its own stream follows the
+ * stream "*". */
 static void
-take_newest(struct subscription *feed, const struct wire_tick *said)
+handle_heartbeat(struct subscription *sub, const struct wire_tick *decoded)
 {
-	const char *region = feed->sync->runtime->config->region;
+	const char *region = sub->sync->runtime->config->region;
 
-	feed->heard_ns = clock_mono_ns();
-	connectivity_on_heartbeat(feed->sync->connectivity, said->leader_ms);
-	if (connectivity_has_leader(feed->sync->connectivity))
-		feed->moves = 0;
-	feed->own = str_eq_c(said->region, region) ||
-	    value_defined(wire_get(said->streams, region));
-	take_revision(feed, said->timeline,
-	    wire_u64_or(said->streams, region, said->revision));
+	sub->heartbeat_ns = clock_mono_ns();
+	connectivity_on_heartbeat(sub->sync->connectivity, decoded->leader_ms);
+	if (connectivity_has_leader(sub->sync->connectivity))
+		sub->failovers = 0;
+	sub->has_region_stream = str_eq_c(decoded->region, region) ||
+	    value_defined(wire_get(decoded->streams, region));
+	handle_revision(sub, decoded->timeline,
+	    wire_u64_or(decoded->streams, region, decoded->revision));
 }
 
 static void
-take_message(struct subscription *feed, const struct wire_message *message)
+handle_message(struct subscription *sub, const struct wire_message *message)
 {
-	struct wire_tick said; /* a publication says as much, but for the member */
+	struct wire_tick decoded; /* A publication has the same fields, except for the member. */
 	struct wire_publish published;
 
-	wire_tick_read(message->fields, &said);
-	if (!is_heard(feed, &said))
+	wire_tick_read(message->fields, &decoded);
+	if (!is_relevant(sub, &decoded))
 		return;
-	connectivity_on_message(feed->sync->connectivity);
+	connectivity_on_message(sub->sync->connectivity);
 	wire_publish_read(message->fields, &published);
 	if (message->type == WIRE_TICK)
-		take_newest(feed, &said);
-	else if (!str_eq_c(said.region, "*"))
-		take_changes(feed, &published);
-	else if (!feed->own)
-		take_revision(feed, said.timeline, said.revision);
+		handle_heartbeat(sub, &decoded);
+	else if (!str_eq_c(decoded.region, "*"))
+		handle_changes(sub, &published);
+	else if (!sub->has_region_stream)
+		handle_revision(sub, decoded.timeline, decoded.revision);
 }
 
-/* Is a controller at the other end, by its certificate? */
+/* Returns true if the peer's certificate is that of a controller. */
 static bool
 is_member(const struct bus *sub)
 {
-	const struct pki_identity *speaker = bus_speaker(sub);
+	const struct pki_identity *peer = bus_speaker(sub);
 
-	return speaker != NULL && speaker->kind == PKI_MEMBER;
+	return peer != NULL && peer->kind == PKI_MEMBER;
 }
 
 static void
-on_feed(void *owner, struct str bytes, uint64_t reply)
+on_publication(void *owner, struct str bytes, uint64_t reply)
 {
-	struct subscription *feed = owner;
+	struct subscription *sub = owner;
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct buf said = { 0 };
+	struct buf plain = { 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(reply);
-	if (!rpc_client_verify_publication(feed->link, bytes,
-		is_member(feed->sub), &said))
-		; /* for others, or by nobody that is known */
-	else if (wire_decode(arena, buf_str(&said), WIRE_CHANNEL_FEED,
+	if (!rpc_client_verify_publication(sub->client, bytes,
+		is_member(sub->sub), &plain))
+		; /* The message is for other agents, or is not authentic. */
+	else if (wire_decode(arena, buf_str(&plain), WIRE_CHANNEL_FEED,
 	    &message, &diag) == OK)
-		take_message(feed, &message);
+		handle_message(sub, &message);
 	else
-		log_warn("feed: %s", diag.text);
-	buf_fini(&said);
+		log_warn("invalid publication: error=%s", diag.text);
+	buf_fini(&plain);
 	arena_free(arena);
 }
 
-/* -- which controller ----------------------------------------------------- */
+/* -- Failover --------------------------------------------------------------- */
 
 void
 subscription_redial(struct agent_sync *sync)
 {
-	struct subscription *feed = sync->subscription;
-	const struct controller_urls *urls = &sync->runtime->urls[feed->controller];
+	struct subscription *sub = sync->subscription;
+	const struct controller_urls *urls = &sync->runtime->urls[sub->controller];
 	struct diag diag = { 0 };
 
-	if (bus_dial(feed->sub, urls->feed, &diag) != OK)
-		log_warn("%s", diag.text);
-	if (rpc_client_dial(feed->link, urls->request, &diag) != OK)
-		log_warn("%s", diag.text);
+	if (bus_dial(sub->sub, urls->feed, &diag) != OK)
+		log_warn("cannot dial a controller: error=%s", diag.text);
+	if (rpc_client_dial(sub->client, urls->request, &diag) != OK)
+		log_warn("cannot dial a controller: error=%s", diag.text);
 }
 
 static void
-feed_dial(struct subscription *feed)
+dial_controller(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 
 	subscription_redial(sync);
-	feed->dialled_ns = feed->heard_ns = clock_mono_ns();
+	sub->dialed_ns = sub->heartbeat_ns = clock_mono_ns();
 	connectivity_on_dial(sync->connectivity);
-	feed->enrolled = feed->told_foreign = false;
-	feed->refused = 0;
-	feed->state = FEED_SYNCING;
+	sub->registered = sub->foreign_logged = false;
+	sub->rejected_revision = 0;
+	sub->state = FEED_SYNCING;
 }
 
 uint64_t
-subscription_timeout_factor(uint64_t rounds, bool there)
+subscription_timeout_factor(uint64_t rounds, bool reachable)
 {
-	return there ? (uint64_t)FEED_PATIENCE_MAX
-		<< MIN(rounds, (uint64_t)FEED_ROUNDS_MAX) :
-		       MIN(rounds, (uint64_t)FEED_PATIENCE_MAX - 1) + 1;
+	return reachable ? (uint64_t)TIMEOUT_FACTOR_MAX
+		<< MIN(rounds, (uint64_t)BACKOFF_ROUNDS_MAX) :
+		       MIN(rounds, (uint64_t)TIMEOUT_FACTOR_MAX - 1) + 1;
 }
 
-/* The silence that is borne differs between agents, so that they do not all
- * move at once. The only controller is left where somebody could hold the connection
- * who is not the controller. */
+/* Returns the failover timeout, with jitter so that agents do not all move at
+ * once. A single controller is redialed only with credentials, where an
+ * impostor could be holding the connection. */
 static int64_t
-feed_patience_ns(const struct subscription *feed)
+failover_timeout_ns(const struct subscription *sub)
 {
-	const struct agent_sync *sync = feed->sync;
-	uint64_t mixed = rng_mix(sync->runtime->epoch + feed->moves);
-	uint64_t times = subscription_timeout_factor(feed->moves /
+	const struct agent_sync *sync = sub->sync;
+	uint64_t mixed = rng_mix(sync->runtime->epoch + sub->failovers);
+	uint64_t factor = subscription_timeout_factor(sub->failovers /
 		sync->runtime->n_urls,
-	    connectivity_is_reachable(sync->connectivity, feed->controller));
+	    connectivity_is_reachable(sync->connectivity, sub->controller));
 
 	if (sync->runtime->n_urls == 1)
 		return sync->runtime->pki == NULL ? INT64_MAX :
-					    FEED_ALONE_S * NS_PER_S *
-			MIN(1 + (int64_t)feed->moves, FEED_ALONE_MAX);
-	return (int64_t)(MAX(sync->runtime->config->silence_ms * times,
-	    (uint64_t)FEED_MOVE_MS) + mixed % FEED_JITTER_MS) * NS_PER_MS;
+					    SINGLE_REDIAL_S * NS_PER_S *
+			MIN(1 + (int64_t)sub->failovers, SINGLE_REDIAL_FACTOR_MAX);
+	return (int64_t)(MAX(sync->runtime->config->silence_ms * factor,
+	    (uint64_t)FAILOVER_MIN_MS) + mixed % FAILOVER_JITTER_MS) * NS_PER_MS;
 }
 
 static void
-feed_move(struct subscription *feed)
+fail_over(struct subscription *sub)
 {
-	struct agent_sync *sync = feed->sync;
+	struct agent_sync *sync = sub->sync;
 
-	feed->controller = (feed->controller + 1) % sync->runtime->n_urls;
-	feed->moves++;
+	sub->controller = (sub->controller + 1) % sync->runtime->n_urls;
+	sub->failovers++;
 	metric_add(sync->runtime->metrics, METRIC_FEED_MOVES, NULL, NULL, 1);
 	if (sync->runtime->n_urls > 1)
-		log_info("moving to controller %s",
-		    sync->runtime->urls[feed->controller].feed);
-	feed_dial(feed);
+		log_info("failing over to the next controller: address=%s",
+		    sync->runtime->urls[sub->controller].feed);
+	dial_controller(sub);
 }
 
 void
 agent_sync_poll(struct agent_sync *sync)
 {
-	struct subscription *feed = sync->subscription;
+	struct subscription *sub = sync->subscription;
 	int64_t now = clock_mono_ns();
 
 	connectivity_poll(sync->connectivity);
-	sole_renew(feed);
+	check_id_ownership(sub);
 	if (!connectivity_has_leader(sync->connectivity) &&
-	    now - feed->dialled_ns > feed_patience_ns(feed)) {
-		feed_move(feed);
+	    now - sub->dialed_ns > failover_timeout_ns(sub)) {
+		fail_over(sub);
 		return;
 	}
-	/* Again and again: who is gone for long is forgotten. */
-	if (!feed->enrolled || now - feed->enrolled_ns > NS_PER_S *
-	    (int64_t)(FEED_ENROL_S + sync->runtime->epoch % FEED_ENROL_S))
-		feed_enrol(feed);
+	/* Register periodically, because the controllers remove agents that
+	 * stay away. */
+	if (!sub->registered ||
+	    now - sub->registered_ns > NS_PER_S *
+		    (int64_t)(REGISTER_INTERVAL_S +
+			sync->runtime->epoch % REGISTER_INTERVAL_S))
+		request_registration(sub);
 	else if (actuator_can_scale(sync->actuator))
-		feed_lease(feed);
+		request_leases(sub);
 	if (certificate_renewal_is_due(sync))
-		feed_certify(feed);
-	if (feed->acked != state_cache_revision(sync->cache) ||
-	    now - feed->acked_ns > FEED_ACK_S * NS_PER_S)
-		feed_ack(feed);
+		request_certificate(sub);
+	if (sub->acked != state_cache_revision(sync->cache) ||
+	    now - sub->acked_ns > ACK_INTERVAL_S * NS_PER_S)
+		send_ack(sub);
 }
 
 bool
@@ -770,22 +799,23 @@ agent_sync_is_current(const struct agent_sync *sync)
 struct value
 agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 {
-	const struct subscription *feed = sync->subscription;
+	const struct subscription *sub = sync->subscription;
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "controller", value_string_c(
-		sync->runtime->urls[feed->controller].feed) },
+		sync->runtime->urls[sub->controller].feed) },
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
-	    { "in_sync", value_bool(feed->state == FEED_READY) },
-	    { "enrolled", value_bool(feed->enrolled) },
-	    { "silent_ms", value_int((clock_mono_ns() - feed->heard_ns) /
+	    { "in_sync", value_bool(sub->state == FEED_READY) },
+	    { "enrolled", value_bool(sub->registered) },
+	    { "silent_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) /
 		NS_PER_MS) },
 	    { "leader_ms", value_int(connectivity_leader_ms(sync->connectivity)) },
 	    { "timeline", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "generation", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "revision", wire_u64(arena, state_cache_revision(sync->cache)) },
-	    { "twin", feed->twin || (connectivity_id_is_taken(sync->connectivity) &&
-		!feed->waits) ? value_bool(true) : VALUE_UNDEF },
+	    { "twin", sub->duplicate_id ||
+		(connectivity_id_is_taken(sync->connectivity) &&
+		!sub->awaits_old_lease) ? value_bool(true) : VALUE_UNDEF },
 	    { "tried", connectivity_status(sync->connectivity, arena) },
 	    { NULL, VALUE_UNDEF } });
 }
@@ -793,33 +823,34 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 enum err
 subscription_open(struct agent_sync *sync, struct diag *diag)
 {
-	struct subscription *feed = mem_zalloc(sizeof(*feed));
+	struct subscription *sub = mem_zalloc(sizeof(*sub));
 	enum err e;
 
-	sync->subscription = feed;
-	feed->sync = sync;
-	feed->controller = (size_t)(sync->runtime->epoch % sync->runtime->n_urls);
-	e = bus_open(sync->runtime->loop, BUS_SUB, on_feed, feed, &feed->sub, diag);
+	sync->subscription = sub;
+	sub->sync = sync;
+	sub->controller = (size_t)(sync->runtime->epoch % sync->runtime->n_urls);
+	e = bus_open(sync->runtime->loop, BUS_SUB, on_publication, sub,
+	    &sub->sub, diag);
 	if (e == OK && sync->runtime->pki != NULL)
-		bus_secure(feed->sub, sync->runtime->pki);
+		bus_secure(sub->sub, sync->runtime->pki);
 	if (e == OK)
-		e = rpc_client_open(sync->runtime, &feed->link, diag);
+		e = rpc_client_open(sync->runtime, &sub->client, diag);
 	if (e != OK)
 		return e;
-	feed_dial(feed);
+	dial_controller(sub);
 	return OK;
 }
 
 void
 subscription_close(struct agent_sync *sync)
 {
-	struct subscription *feed = sync->subscription;
+	struct subscription *sub = sync->subscription;
 
-	if (feed == NULL)
+	if (sub == NULL)
 		return;
-	bus_close(feed->sub);
-	rpc_client_close(feed->link);
-	parts_forget(feed);
-	mem_free(feed);
+	bus_close(sub->sub);
+	rpc_client_close(sub->client);
+	discard_pages(sub);
+	mem_free(sub);
 	sync->subscription = NULL;
 }

@@ -1,4 +1,4 @@
-/* Controllers for tests of the agent. */
+/* Fake controllers and component wiring for the agent's unit tests. */
 #include "fixture.h"
 
 #include "agent/state/bundle_cache.h"
@@ -8,31 +8,31 @@
 #include <unistd.h>
 
 struct value
-world_json(struct world *world, const char *text)
+fixture_json(struct fixture *fixture, const char *text)
 {
 	struct value v;
 	struct diag diag = { 0 };
 
-	if (value_from_json(world->arena, str_from_c(text), NULL, &v, &diag) !=
+	if (value_from_json(fixture->arena, str_from_c(text), NULL, &v, &diag) !=
 	    OK)
 		fail_msg("%s: %s", text, diag.text);
 	return v;
 }
 
 const char *
-world_directory(struct world *world)
+fixture_directory(struct fixture *fixture)
 {
-	char *dir = arena_strdup(world->arena, "/tmp/regent-agent-XXXXXX");
+	char *dir = arena_strdup(fixture->arena, "/tmp/regent-agent-XXXXXX");
 
 	assert_non_null(mkdtemp(dir));
-	world->config.directory = dir;
+	fixture->config.directory = dir;
 	return dir;
 }
 
-/* -- what controllers say ------------------------------------------------- */
+/* -- Publications ----------------------------------------------------------- */
 
 static void
-fake_publish(struct fake *fake, enum wire_type type,
+fake_publish(struct fake_controller *fake, enum wire_type type,
     const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
@@ -46,46 +46,46 @@ fake_publish(struct fake *fake, enum wire_type type,
 }
 
 static void
-fake_tick(struct fake *fake)
+fake_tick(struct fake_controller *fake)
 {
-	struct world *world = fake->world;
-	struct value revision = value_int((int64_t)world->revision);
-	struct value_pair stream = { value_string_c(world->stream), revision };
-	bool all = strcmp(world->stream, "*") == 0;
+	struct fixture *fixture = fake->fixture;
+	struct value revision = value_int((int64_t)fixture->revision);
+	struct value_pair stream = { value_string_c(fixture->stream), revision };
+	bool all = strcmp(fixture->stream, "*") == 0;
 
 	fake_publish(fake, WIRE_TICK, (struct wire_field[]){
-	    { "cluster", value_string_c(world->cluster) },
-	    { "generation", value_int((int64_t)world->generation) },
+	    { "cluster", value_string_c(fixture->cluster) },
+	    { "generation", value_int((int64_t)fixture->timeline) },
 	    { "region", value_string_c("*") },
 	    { "revision", all ? revision : value_int(0) },
 	    { "streams", value_object_from(&stream, all ? 0 : 1) },
-	    { "node", value_int(1 + (fake - world->fakes)) },
+	    { "node", value_int(1 + (fake - fixture->fakes)) },
 	    { "leader_ms", value_int(fake->leader_ms) },
 	    { "time", value_int(0) }, { NULL, VALUE_UNDEF } });
 }
 
 void
-world_publish(struct world *world, uint64_t previous, uint64_t revision,
+fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
     const char *changes)
 {
 	size_t i;
 
-	for (i = 0; i < world->n_fakes; i++)
-		fake_publish(&world->fakes[i], WIRE_PUBLISH,
+	for (i = 0; i < fixture->n_fakes; i++)
+		fake_publish(&fixture->fakes[i], WIRE_PUBLISH,
 		    (struct wire_field[]){
-		    { "cluster", value_string_c(world->cluster) },
-		    { "generation", value_int((int64_t)world->generation) },
-		    { "region", value_string_c(world->stream) },
+		    { "cluster", value_string_c(fixture->cluster) },
+		    { "generation", value_int((int64_t)fixture->timeline) },
+		    { "region", value_string_c(fixture->stream) },
 		    { "revision", value_int((int64_t)revision) },
 		    { "previous", value_int((int64_t)previous) },
-		    { "changes", world_json(world, changes) },
+		    { "changes", fixture_json(fixture, changes) },
 		    { "time", value_int(0) }, { NULL, VALUE_UNDEF } });
 }
 
-/* -- what they are asked -------------------------------------------------- */
+/* -- Request handlers ------------------------------------------------------- */
 
 static void
-fake_answer(struct fake *fake, uint64_t reply, enum wire_type type,
+fake_respond(struct fake_controller *fake, uint64_t reply, enum wire_type type,
     const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
@@ -99,99 +99,100 @@ fake_answer(struct fake *fake, uint64_t reply, enum wire_type type,
 }
 
 static void
-answer_catch_up(struct fake *fake, struct value asked, uint64_t reply)
+handle_catch_up(struct fake_controller *fake, struct value request, uint64_t reply)
 {
-	struct world *world = fake->world;
-	struct value rows = world_json(world, world->rows);
-	/* What a place is knows only who gave it. */
-	uint64_t part = wire_u64_or(wire_get(asked, "place"), "part", 0);
+	struct fixture *fixture = fake->fixture;
+	struct value rows = fixture_json(fixture, fixture->rows);
+	/* The continuation token is opaque to the agent. */
+	uint64_t part = wire_u64_or(wire_get(request, "place"), "part", 0);
 	struct value_pair next = { value_string_c("part"),
 		value_int((int64_t)part + 1) };
-	bool more = world->parts && part + 1 < rows.len;
+	bool more = fixture->paginate && part + 1 < rows.len;
 
-	if (world->parts)
+	if (fixture->paginate)
 		rows = value_array(rows.items + part, 1);
-	fake_answer(fake, reply, WIRE_CAUGHT_UP, (struct wire_field[]){
+	fake_respond(fake, reply, WIRE_CAUGHT_UP, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
-	    { "cluster", value_string_c(world->cluster) },
-	    { "generation", value_int((int64_t)world->generation) },
-	    { "region", value_string_c(world->config.region) },
-	    { "revision", value_int((int64_t)world->revision) },
+	    { "cluster", value_string_c(fixture->cluster) },
+	    { "generation", value_int((int64_t)fixture->timeline) },
+	    { "region", value_string_c(fixture->config.region) },
+	    { "revision", value_int((int64_t)fixture->revision) },
 	    { "whole", value_bool(true) }, { "changes", rows },
 	    { "place", more ? value_object_from(&next, 1) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 }
 
 static struct str
-fetched(const struct world *world, struct str sha256)
+file_by_digest(const struct fixture *fixture, struct str sha256)
 {
 	size_t i;
 
-	for (i = 0; i < world->n_documents; i++)
-		if (str_eq_c(sha256, world->documents[i].sha256))
-			return world->documents[i].text;
-	return world->bundle;
+	for (i = 0; i < fixture->n_documents; i++)
+		if (str_eq_c(sha256, fixture->documents[i].sha256))
+			return fixture->documents[i].text;
+	return fixture->bundle;
 }
 
 static void
-answer_fetch(struct fake *fake, struct value asked, uint64_t reply)
+handle_fetch(struct fake_controller *fake, struct value request, uint64_t reply)
 {
-	struct str bundle = fetched(fake->world, wire_str_or(asked, "sha256",
-	    STR(""))), piece;
-	uint64_t offset = wire_u64_or(asked, "offset", 0);
+	struct str bundle = file_by_digest(fake->fixture,
+		       wire_str_or(request, "sha256", STR(""))),
+		   chunk;
+	uint64_t offset = wire_u64_or(request, "offset", 0);
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	assert_true(offset < bundle.len);
-	piece = str_from(bundle.p + offset, MIN(bundle.len - offset,
-	    (size_t)WORLD_PIECE));
+	chunk = str_from(bundle.p + offset, MIN(bundle.len - offset,
+	    (size_t)FIXTURE_CHUNK));
 	if (wire_encode_fields(WIRE_FETCHED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
-	    { "sha256", wire_get(asked, "sha256") },
+	    { "sha256", wire_get(request, "sha256") },
 	    { "offset", value_int((int64_t)offset) },
 	    { "size", value_int((int64_t)bundle.len) },
-	    { NULL, VALUE_UNDEF } }, piece, &bytes, &diag) != OK)
+	    { NULL, VALUE_UNDEF } }, chunk, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	bus_reply(fake->rep, reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-answer_ack(struct fake *fake, uint64_t reply)
+handle_ack(struct fake_controller *fake, uint64_t reply)
 {
-	fake_answer(fake, reply, WIRE_ACKED, (struct wire_field[]){
-	    { "code", value_string_c(fake->world->deleted ? "NOTFOUND" : "OK") },
+	fake_respond(fake, reply, WIRE_ACKED, (struct wire_field[]){
+	    { "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") },
 	    { NULL, VALUE_UNDEF } });
 }
 
 static void
-answer_enrol(struct fake *fake, uint64_t reply)
+handle_registration(struct fake_controller *fake, uint64_t reply)
 {
-	fake->world->deleted = false;
-	fake_answer(fake, reply, WIRE_ENROLLED, (struct wire_field[]){
+	fake->fixture->deleted = false;
+	fake_respond(fake, reply, WIRE_ENROLLED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
-	    { "cluster", value_string_c(fake->world->cluster) },
+	    { "cluster", value_string_c(fake->fixture->cluster) },
 	    { "node", value_int(1) }, { "generation", value_int(1) },
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* The id is the agent's, unless a test says otherwise: so it may set targets. */
+/* Grants the agent ID unless the test has set `id_taken`. */
 static void
-answer_lease(struct fake *fake, uint64_t reply)
+handle_lease(struct fake_controller *fake, uint64_t reply)
 {
-	const struct world *world = fake->world;
+	const struct fixture *fixture = fake->fixture;
 
-	fake_answer(fake, reply, WIRE_LEASED, (struct wire_field[]){
+	fake_respond(fake, reply, WIRE_LEASED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
-	    { "taken", value_bool(world->id_taken) },
-	    { "waits", value_bool(world->id_waits) }, { NULL, VALUE_UNDEF } });
+	    { "taken", value_bool(fixture->id_taken) },
+	    { "waits", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
 }
 
 static void
-on_question(void *owner, struct str bytes, uint64_t reply)
+on_request(void *owner, struct str bytes, uint64_t reply)
 {
-	struct fake *fake = owner;
-	struct world *world = fake->world;
+	struct fake_controller *fake = owner;
+	struct fixture *fixture = fake->fixture;
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct diag diag = { 0 };
@@ -200,119 +201,119 @@ on_question(void *owner, struct str bytes, uint64_t reply)
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) !=
 	    OK)
 		fail_msg("%s", diag.text);
-	fake->asked[message.type]++;
+	fake->requests[message.type]++;
 	if (message.type == WIRE_CATCH_UP) {
-		answer_catch_up(fake, message.fields, reply);
+		handle_catch_up(fake, message.fields, reply);
 	} else if (message.type == WIRE_FETCH) {
-		answer_fetch(fake, message.fields, reply);
+		handle_fetch(fake, message.fields, reply);
 	} else if (message.type == WIRE_ENROL) {
-		if (!world->no_leader)
-			answer_enrol(fake, reply);
+		if (!fixture->no_leader)
+			handle_registration(fake, reply);
 	} else if (message.type == WIRE_LEASE) {
-		answer_lease(fake, reply);
+		handle_lease(fake, reply);
 	} else {
-		answer_ack(fake, reply);
+		handle_ack(fake, reply);
 	}
 	if (message.type == WIRE_ACK) {
-		world->acked = wire_u64_or(message.fields, "revision", 0);
-		world->refused = wire_u64_or(message.fields, "refused", 0);
+		fixture->acked = wire_u64_or(message.fields, "revision", 0);
+		fixture->refused = wire_u64_or(message.fields, "refused", 0);
 		why = wire_str_or(message.fields, "why", STR(""));
-		IGNORE_RESULT(snprintf(world->why, sizeof(world->why), STR_FMT,
-		    STR_ARG(why)));
+		IGNORE_RESULT(snprintf(fixture->rejection,
+		    sizeof(fixture->rejection), STR_FMT, STR_ARG(why)));
 	}
-	world->bye |= message.type == WIRE_BYE;
+	fixture->bye |= message.type == WIRE_BYE;
 	arena_free(arena);
 }
 
 static void
 on_report(void *owner, struct str bytes, uint64_t reply)
 {
-	struct fake *fake = owner;
-	struct world *world = fake->world;
+	struct fake_controller *fake = owner;
+	struct fixture *fixture = fake->fixture;
 	struct arena *arena = arena_new();
 	struct signal_report report;
 	struct wire_message message;
 	struct diag diag = { 0 };
 
 	UNUSED(reply);
-	/* The controller's own reader must understand it. */
+	/* Every report must pass the controller's parser. */
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
 	    &diag) != OK || signal_report_parse(arena, message.fields,
 	    &report, &diag) != OK)
 		fail_msg("%s", diag.text);
 	fake->reports++;
-	if (fake == world->fakes && world->n_reports < WORLD_REPORTS_MAX)
-		world->reports[world->n_reports++] = value_copy(world->arena,
+	if (fake == fixture->fakes && fixture->n_reports < FIXTURE_REPORTS_MAX)
+		fixture->reports[fixture->n_reports++] = value_copy(fixture->arena,
 		    message.fields);
 	arena_free(arena);
 }
 
-/* -- time ----------------------------------------------------------------- */
+/* -- Event loop ------------------------------------------------------------- */
 
 static void
-world_step(uv_timer_t *timer)
+fixture_step(uv_timer_t *timer)
 {
-	struct world *world = timer->data;
+	struct fixture *fixture = timer->data;
 	size_t i;
 
-	for (i = 0; i < world->n_fakes; i++)
-		if (!world->fakes[i].mute)
-			fake_tick(&world->fakes[i]);
-	if ((world->until != NULL && world->until(world)) ||
-	    clock_mono_ns() > world->deadline_ns)
-		uv_stop(&world->loop);
+	for (i = 0; i < fixture->n_fakes; i++)
+		if (!fixture->fakes[i].silent)
+			fake_tick(&fixture->fakes[i]);
+	if ((fixture->until != NULL && fixture->until(fixture)) ||
+	    clock_mono_ns() > fixture->deadline_ns)
+		uv_stop(&fixture->loop);
 }
 
 void
-world_run(struct world *world, bool (*until)(struct world *world))
+fixture_run_until(struct fixture *fixture, bool (*until)(struct fixture *fixture))
 {
-	world->until = until;
-	world->deadline_ns = clock_mono_ns() + WORLD_WAIT_MS * NS_PER_MS;
-	uv_run(&world->loop, UV_RUN_DEFAULT);
-	assert_true(until(world));
+	fixture->until = until;
+	fixture->deadline_ns = clock_mono_ns() + FIXTURE_WAIT_MS * NS_PER_MS;
+	uv_run(&fixture->loop, UV_RUN_DEFAULT);
+	assert_true(until(fixture));
 }
 
 void
-world_pause(struct world *world, unsigned ms)
+fixture_run_for(struct fixture *fixture, unsigned ms)
 {
-	world->until = NULL;
-	world->deadline_ns = clock_mono_ns() + ms * NS_PER_MS;
-	uv_run(&world->loop, UV_RUN_DEFAULT);
+	fixture->until = NULL;
+	fixture->deadline_ns = clock_mono_ns() + ms * NS_PER_MS;
+	uv_run(&fixture->loop, UV_RUN_DEFAULT);
 }
 
 bool
-world_caught_up(struct world *world)
+fixture_caught_up(struct fixture *fixture)
 {
-	return state_cache_revision(world->cache) == world->revision;
+	return state_cache_revision(fixture->cache) == fixture->revision;
 }
 
 bool
-world_acked(struct world *world)
+fixture_acked(struct fixture *fixture)
 {
-	return world->acked == world->revision;
+	return fixture->acked == fixture->revision;
 }
 
 bool
-world_has_policy(struct world *world)
+fixture_has_policy(struct fixture *fixture)
 {
-	return bundle_cache_current(world->bundles) != NULL;
+	return bundle_cache_current(fixture->bundles) != NULL;
 }
 
 const char *
-world_document(struct world *world, const char *text)
+fixture_document(struct fixture *fixture, const char *text)
 {
-	char *hex = arena_alloc(world->arena, SHA256_HEX_SIZE);
+	char *hex = arena_alloc(fixture->arena, SHA256_HEX_SIZE);
 
-	assert_true(world->n_documents < ARRAY_LEN(world->documents));
+	assert_true(fixture->n_documents < ARRAY_LEN(fixture->documents));
 	sha256_hex(text, strlen(text), hex);
-	world->documents[world->n_documents].sha256 = hex;
-	world->documents[world->n_documents++].text =
-	    str_from_c(arena_strdup(world->arena, text));
+	fixture->documents[fixture->n_documents].sha256 = hex;
+	fixture->documents[fixture->n_documents++].text =
+	    str_from_c(arena_strdup(fixture->arena, text));
 	return hex;
 }
 
 const char *
-world_bundle(struct world *world, const char *policy)
+fixture_bundle(struct fixture *fixture, const char *policy)
 {
 	char dir[] = "/tmp/regent-bundle-XXXXXX";
 	char hex[SHA256_HEX_SIZE];
@@ -327,232 +328,236 @@ world_bundle(struct world *world, const char *policy)
 	if (bundle_pack_path(dir, &how, &archive, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sha256_hex(archive.data, archive.len, hex);
-	world->bundle = str_from(arena_memdup(world->arena, archive.data,
+	fixture->bundle = str_from(arena_memdup(fixture->arena, archive.data,
 	    archive.len), archive.len);
 	assert_int_equal(file_remove_tree(dir, &diag), OK);
 	buf_fini(&path);
 	buf_fini(&archive);
-	return arena_strdup(world->arena, hex);
+	return arena_strdup(fixture->arena, hex);
 }
 
-/* -- start and end -------------------------------------------------------- */
+/* -- Setup and teardown ----------------------------------------------------- */
 
 static struct bus *
-fake_open(struct fake *fake, enum bus_kind kind, bus_message_fn *fn,
+fake_open(struct fake_controller *fake, enum bus_kind kind, bus_message_fn *fn,
     const char *url)
 {
 	struct diag diag = { 0 };
 	struct bus *bus;
 
-	if (bus_open(&fake->world->loop, kind, fn, fake, &bus,
+	if (bus_open(&fake->fixture->loop, kind, fn, fake, &bus,
 	    &diag) != OK || bus_listen(bus, url, false, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return bus;
 }
 
 void
-world_reopen_pull(struct fake *fake, const char *url)
+fixture_reopen_pull(struct fake_controller *fake, const char *url)
 {
 	fake->pull = fake_open(fake, BUS_PULL, on_report, url);
 }
 
 static const char *
-fake_urls(struct fake *fake)
+fake_urls(struct fake_controller *fake)
 {
-	return arena_printf(fake->world->arena, "tcp://127.0.0.1:%u,"
+	return arena_printf(fake->fixture->arena, "tcp://127.0.0.1:%u,"
 	    "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u", bus_port(fake->pub),
 	    bus_port(fake->rep), bus_port(fake->pull));
 }
 
 void
-world_start(struct world *world, size_t n_fakes)
+fixture_start(struct fixture *fixture, size_t n_fakes)
 {
 	static const char *const any = "tcp://127.0.0.1:0";
 	const char **urls;
 	size_t i;
 
-	*world = (struct world){ .arena = arena_new(), .cluster = "c0ffee",
-		.generation = 1, .rows = "[]", .stream = "eu",
+	*fixture = (struct fixture){ .arena = arena_new(), .cluster = "c0ffee",
+		.timeline = 1, .rows = "[]", .stream = "eu",
 		.n_fakes = n_fakes };
-	world->config = (struct agent_config){ .id = "a1", .region = "eu",
+	fixture->config = (struct agent_config){ .id = "a1", .region = "eu",
 		.directory = "", .http_address = "",
 		.grpc_address = "", .socket = "",
 		.on_loss = "hold", .log_format = "text",
 		.observe_ms = 100, .hook_ms = 5000, .silence_ms = 1000,
 		.grace_ms = 300, .ask_us = 20000000 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
-	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* as daemons do */
-	assert_int_equal(uv_loop_init(&world->loop), 0);
-	urls = arena_array(world->arena, WORLD_FAKES_MAX, sizeof(*urls));
+	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */
+	assert_int_equal(uv_loop_init(&fixture->loop), 0);
+	urls = arena_array(fixture->arena, FIXTURE_FAKES_MAX, sizeof(*urls));
 	urls[0] = "ipc:///tmp/regent-none-a,ipc:///tmp/regent-none-b,"
 	    "ipc:///tmp/regent-none-c";
 	for (i = 0; i < n_fakes; i++) {
-		struct fake *fake = &world->fakes[i];
+		struct fake_controller *fake = &fixture->fakes[i];
 
-		fake->world = world;
+		fake->fixture = fixture;
 		fake->pub = fake_open(fake, BUS_PUB, NULL, any);
-		fake->rep = fake_open(fake, BUS_REP, on_question, any);
+		fake->rep = fake_open(fake, BUS_REP, on_request, any);
 		fake->pull = fake_open(fake, BUS_PULL, on_report, any);
 		urls[i] = fake_urls(fake);
 	}
-	world->config.controllers = (struct config_texts){ urls,
+	fixture->config.controllers = (struct config_texts){ urls,
 		MAX(n_fakes, (size_t)1) };
-	assert_int_equal(uv_timer_init(&world->loop, &world->step), 0);
-	world->step.data = world;
-	uv_timer_start(&world->step, world_step, WORLD_STEP_MS, WORLD_STEP_MS);
+	assert_int_equal(uv_timer_init(&fixture->loop, &fixture->step), 0);
+	fixture->step.data = fixture;
+	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS,
+	    FIXTURE_STEP_MS);
 }
 
 static void
 on_state_changed(void *arg)
 {
-	struct world *world = arg;
+	struct fixture *fixture = arg;
 
-	actuator_refresh(world->actuator);
-	shm_publisher_refresh(world->breakers);
-	envoy_refresh(world->envoy);
-	bundle_cache_refresh(world->bundles);
+	actuator_refresh(fixture->actuator);
+	shm_publisher_refresh(fixture->breakers);
+	envoy_refresh(fixture->envoy);
+	bundle_cache_refresh(fixture->bundles);
 }
 
 /* Polls the components in the same order as the daemon. */
 static void
 on_poll(void *arg)
 {
-	struct world *world = arg;
+	struct fixture *fixture = arg;
 
-	agent_sync_poll(world->sync);
-	agent_state_poll(world->state);
-	breakers_poll(world->breakers);
-	envoy_poll(world->envoy);
-	breakers_flush(world->breakers);
-	agent_sync_report(world->sync, false);
-	local_breaker_tick(world->breakers, clock_wall_ns());
-	agent_state_save(world->state);
+	agent_sync_poll(fixture->sync);
+	agent_state_poll(fixture->state);
+	breakers_poll(fixture->breakers);
+	envoy_poll(fixture->envoy);
+	breakers_flush(fixture->breakers);
+	agent_sync_report(fixture->sync, false);
+	local_breaker_tick(fixture->breakers, clock_wall_ns());
+	agent_state_save(fixture->state);
 }
 
 enum err
-world_try_open(struct world *world, struct diag *diag)
+fixture_try_open(struct fixture *fixture, struct diag *diag)
 {
-	enum err e = agent_runtime_open(&world->loop, &world->config,
-	    &world->runtime, diag);
-	const struct agent_runtime *runtime = world->runtime;
+	enum err e = agent_runtime_open(&fixture->loop, &fixture->config,
+	    &fixture->runtime, diag);
+	const struct agent_runtime *runtime = fixture->runtime;
 
 	if (e == OK)
-		e = agent_state_open(runtime, &world->state, diag);
+		e = agent_state_open(runtime, &fixture->state, diag);
 	if (e == OK)
-		e = breakers_open(runtime, world->state, &world->breakers, diag);
+		e = breakers_open(runtime, fixture->state, &fixture->breakers,
+		    diag);
 	if (e == OK)
-		e = actuator_open(runtime, world->state, &world->actuator, diag);
+		e = actuator_open(runtime, fixture->state, &fixture->actuator,
+		    diag);
 	if (e == OK)
-		e = agent_ingest_open(runtime, world->state, world->breakers,
-		    world->actuator, &world->ingest, diag);
+		e = agent_ingest_open(runtime, fixture->state, fixture->breakers,
+		    fixture->actuator, &fixture->ingest, diag);
 	if (e == OK)
-		e = agent_api_open(runtime, world->state, world->breakers,
-		    &world->api, diag);
+		e = agent_api_open(runtime, fixture->state, fixture->breakers,
+		    &fixture->api, diag);
 	if (e != OK)
 		return e;
-	world->envoy = envoy_new(runtime, world->state, world->breakers,
-	    world->ingest, world->api);
-	e = agent_sync_open(runtime, world->state, world->breakers,
-	    world->actuator, on_state_changed, world, &world->sync, diag);
+	fixture->envoy = envoy_new(runtime, fixture->state, fixture->breakers,
+	    fixture->ingest, fixture->api);
+	e = agent_sync_open(runtime, fixture->state, fixture->breakers,
+	    fixture->actuator, on_state_changed, fixture, &fixture->sync, diag);
 	if (e == OK)
-		e = agent_listeners_open(runtime, world->state, world->breakers,
-		    world->ingest, world->api, world->envoy, world->sync,
-		    &world->listeners, diag);
+		e = agent_listeners_open(runtime, fixture->state, fixture->breakers,
+		    fixture->ingest, fixture->api, fixture->envoy, fixture->sync,
+		    &fixture->listeners, diag);
 	if (e != OK)
 		return e;
-	world->cache = agent_state_cache(world->state);
-	world->bundles = agent_state_bundles(world->state);
-	world->connectivity = agent_state_connectivity(world->state);
-	world->buckets = agent_state_buckets(world->state);
-	world->poll_timer = net_timer_new(&world->loop, on_poll, world);
-	net_timer_start(world->poll_timer, 0, 1000);
+	fixture->cache = agent_state_cache(fixture->state);
+	fixture->bundles = agent_state_bundles(fixture->state);
+	fixture->connectivity = agent_state_connectivity(fixture->state);
+	fixture->buckets = agent_state_buckets(fixture->state);
+	fixture->poll_timer = net_timer_new(&fixture->loop, on_poll, fixture);
+	net_timer_start(fixture->poll_timer, 0, 1000);
 	return OK;
 }
 
 void
-world_open(struct world *world)
+fixture_open(struct fixture *fixture)
 {
 	struct diag diag = { 0 };
 
-	if (world_try_open(world, &diag) != OK)
+	if (fixture_try_open(fixture, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
 
 static void
-close_components(struct world *world)
+close_components(struct fixture *fixture)
 {
-	net_timer_free(world->poll_timer);
-	agent_listeners_close(world->listeners);
-	agent_sync_close(world->sync);
-	envoy_free(world->envoy);
-	agent_api_close(world->api);
-	agent_ingest_close(world->ingest);
-	actuator_close(world->actuator);
-	breakers_close(world->breakers);
-	agent_state_close(world->state);
-	agent_runtime_close(world->runtime);
-	world->poll_timer = NULL;
-	world->listeners = NULL;
-	world->sync = NULL;
-	world->envoy = NULL;
-	world->api = NULL;
-	world->ingest = NULL;
-	world->actuator = NULL;
-	world->breakers = NULL;
-	world->state = NULL;
-	world->runtime = NULL;
+	net_timer_free(fixture->poll_timer);
+	agent_listeners_close(fixture->listeners);
+	agent_sync_close(fixture->sync);
+	envoy_free(fixture->envoy);
+	agent_api_close(fixture->api);
+	agent_ingest_close(fixture->ingest);
+	actuator_close(fixture->actuator);
+	breakers_close(fixture->breakers);
+	agent_state_close(fixture->state);
+	agent_runtime_close(fixture->runtime);
+	fixture->poll_timer = NULL;
+	fixture->listeners = NULL;
+	fixture->sync = NULL;
+	fixture->envoy = NULL;
+	fixture->api = NULL;
+	fixture->ingest = NULL;
+	fixture->actuator = NULL;
+	fixture->breakers = NULL;
+	fixture->state = NULL;
+	fixture->runtime = NULL;
 }
 
 static void
-world_quiet(struct world *world)
+drain_loop(struct fixture *fixture)
 {
 	int i;
 
 	for (i = 0; i < 3; i++) {
-		IGNORE_RESULT(uv_run(&world->loop, UV_RUN_NOWAIT));
+		IGNORE_RESULT(uv_run(&fixture->loop, UV_RUN_NOWAIT));
 		usleep(20000);
 	}
 }
 
 void
-world_put(struct world *world, uint64_t revision, const char *changes)
+fixture_set_state(struct fixture *fixture, uint64_t revision, const char *changes)
 {
 	struct diag diag = { 0 };
 
-	world->revision = revision;
-	if (state_cache_apply_catch_up(world->cache, str_from_c(world->cluster),
-	    world->generation, revision, true, world_json(world, changes),
+	fixture->revision = revision;
+	if (state_cache_apply_catch_up(fixture->cache, str_from_c(fixture->cluster),
+	    fixture->timeline, revision, true, fixture_json(fixture, changes),
 	    &diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
 }
 
 void
-world_close(struct world *world)
+fixture_close(struct fixture *fixture)
 {
-	uv_timer_stop(&world->step);
-	world_quiet(world); /* or nng may hang, as bus.c says */
-	close_components(world);
-	uv_timer_start(&world->step, world_step, WORLD_STEP_MS, WORLD_STEP_MS);
-	world_pause(world, 1); /* handles are freed by the loop */
+	uv_timer_stop(&fixture->step);
+	drain_loop(fixture); /* Otherwise nng may hang on close. */
+	close_components(fixture);
+	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS,
+	    FIXTURE_STEP_MS);
+	fixture_run_for(fixture, 1); /* Let the loop free the closed handles. */
 }
 
 void
-world_end(struct world *world)
+fixture_stop(struct fixture *fixture)
 {
 	struct diag diag = { 0 };
 	size_t i;
 
-	world_close(world);
-	for (i = 0; i < world->n_fakes; i++) {
-		bus_close(world->fakes[i].pub);
-		bus_close(world->fakes[i].rep);
-		bus_close(world->fakes[i].pull);
+	fixture_close(fixture);
+	for (i = 0; i < fixture->n_fakes; i++) {
+		bus_close(fixture->fakes[i].pub);
+		bus_close(fixture->fakes[i].rep);
+		bus_close(fixture->fakes[i].pull);
 	}
-	uv_close((uv_handle_t *)&world->step, NULL);
-	uv_run(&world->loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&world->loop), 0);
-	if (world->config.directory[0] != '\0')
-		assert_int_equal(file_remove_tree(world->config.directory,
+	uv_close((uv_handle_t *)&fixture->step, NULL);
+	uv_run(&fixture->loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&fixture->loop), 0);
+	if (fixture->config.directory[0] != '\0')
+		assert_int_equal(file_remove_tree(fixture->config.directory,
 		    &diag), OK);
-	arena_free(world->arena);
+	arena_free(fixture->arena);
 }

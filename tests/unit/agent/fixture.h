@@ -1,5 +1,5 @@
-/* An agent and its controllers on one loop: real sockets, and controllers that
- * say what the test wants. */
+/* Test fixture that constructs the agent's components and scripted fake
+ * controllers on one event loop, connected by real sockets. */
 #pragma once
 
 #include <setjmp.h>
@@ -15,27 +15,27 @@
 #include "agent/server/listeners.h"
 
 enum {
-	WORLD_FAKES_MAX = 3,
-	WORLD_STEP_MS = 50, /* ticks are sent so often */
-	WORLD_WAIT_MS = 20000,
-	WORLD_REPORTS_MAX = 256,
-	WORLD_PIECE = 100, /* bytes of a bundle */
+	FIXTURE_FAKES_MAX = 3,
+	FIXTURE_STEP_MS = 50, /* Heartbeat interval of the fake controllers. */
+	FIXTURE_WAIT_MS = 20000,
+	FIXTURE_REPORTS_MAX = 256,
+	FIXTURE_CHUNK = 100, /* Bytes per download chunk. */
 };
 
-struct world;
+struct fixture;
 
-struct fake { /* one controller */
-	struct world *world;
+struct fake_controller { /* A fake controller. */
+	struct fixture *fixture;
 	struct bus *pub, *rep, *pull;
-	bool mute; /* no ticks */
+	bool silent; /* Send no heartbeats. */
 	int64_t leader_ms;
-	unsigned asked[WIRE__COUNT]; /* by type */
+	unsigned requests[WIRE__COUNT]; /* Received requests by message type. */
 	unsigned reports;
 };
 
-struct world {
+struct fixture {
 	uv_loop_t loop;
-	/* The components under test. They are NULL until world_open(). */
+	/* The components under test. They are NULL until fixture_open(). */
 	struct agent_runtime *runtime;
 	struct agent_state *state;
 	struct breakers *breakers;
@@ -53,65 +53,74 @@ struct world {
 	struct buckets *buckets;
 
 	struct agent_config config;
-	struct fake fakes[WORLD_FAKES_MAX];
+	struct fake_controller fakes[FIXTURE_FAKES_MAX];
 	size_t n_fakes;
 	struct arena *arena;
-	/* What the controllers have. */
-	const char *cluster, *rows; /* rows: changes as JSON */
-	const char *stream; /* of ticks; the agent's region by default */
-	uint64_t generation, revision;
-	struct str bundle; /* what is fetched, in pieces of WORLD_PIECE */
-	/* Documents, which are fetched by their own digests. */
+	/* The state that the fake controllers serve. */
+	const char *cluster, *rows; /* `rows` is a JSON array of changes. */
+	const char *stream; /* The stream in heartbeats; the agent's region by default. */
+	uint64_t timeline, revision;
+	struct str bundle; /* The archive that the agent downloads. */
+	/* Data documents, which the agent downloads by digest. */
 	struct { const char *sha256; struct str text; } documents[4];
 	size_t n_documents;
-	bool parts; /* answers have one change each */
-	bool no_leader; /* enrolling is not answered */
-	bool deleted; /* the agent, until it enrols again */
-	bool id_taken, id_waits; /* what the leader says of the agent's id */
-	/* The last acknowledgement. */
+	bool paginate; /* Send catch-up responses with one change per page. */
+	bool no_leader; /* Do not respond to registration requests. */
+	bool deleted; /* Report the agent as deleted until it registers again. */
+	bool id_taken, id_waits; /* The leader's response about the agent ID. */
+	/* The last acknowledgment. */
 	uint64_t acked, refused;
-	char why[256];
+	char rejection[256];
 	bool bye;
-	struct value reports[WORLD_REPORTS_MAX]; /* of the first one */
+	struct value reports[FIXTURE_REPORTS_MAX]; /* Received by the first controller. */
 	size_t n_reports;
 	uv_timer_t step;
-	bool (*until)(struct world *world);
+	bool (*until)(struct fixture *fixture);
 	int64_t deadline_ns;
 };
 
-/* Starts `n_fakes` controllers; none = the agent's go nowhere. */
-void world_start(struct world *world, size_t n_fakes);
-/* Opens the agent; the config may be changed before. */
-void world_open(struct world *world);
-/* Works like world_open(), but returns an error instead of failing the test. */
-enum err world_try_open(struct world *world, struct diag *diag);
-/* Closes the agent only. */
-void world_close(struct world *world);
-void world_end(struct world *world);
-/* Runs the loop until it is true, or fails. */
-void world_run(struct world *world, bool (*until)(struct world *world));
-/* Runs the loop for this long. */
-void world_pause(struct world *world, unsigned ms);
+/* Starts `n_fakes` fake controllers. With none, the agent dials an unused address. */
+void fixture_start(struct fixture *fixture, size_t n_fakes);
+/* Constructs the agent's components. Change `config` before this call. */
+void fixture_open(struct fixture *fixture);
+/* Works like fixture_open(), but returns an error instead of failing the test. */
+enum err fixture_try_open(struct fixture *fixture, struct diag *diag);
+/* Closes the agent's components and keeps the controllers running. */
+void fixture_close(struct fixture *fixture);
 
-/* The first `n` controllers publish these changes as revision. */
-void world_publish(struct world *world, uint64_t previous, uint64_t revision,
+/* Closes everything and removes the temporary directory. */
+void fixture_stop(struct fixture *fixture);
+/* Runs the loop until `until` returns true. Fails the test after FIXTURE_WAIT_MS. */
+void fixture_run_until(struct fixture *fixture,
+    bool (*until)(struct fixture *fixture));
+/* Runs the loop for `ms` milliseconds. */
+void fixture_run_for(struct fixture *fixture, unsigned ms);
+
+/* Makes all controllers publish the JSON `changes` as `revision`. */
+void fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
     const char *changes);
-/* Takes reports again, at this place. */
-void world_reopen_pull(struct fake *fake, const char *url);
-/* Puts rows into the copy, as if caught up. */
-void world_put(struct world *world, uint64_t revision, const char *changes);
+/* Makes a controller listen for reports at `url` again. */
+void fixture_reopen_pull(struct fake_controller *fake, const char *url);
+/* Replaces the state cache with the JSON `changes`, without notifying any component. */
+void fixture_set_state(struct fixture *fixture, uint64_t revision,
+    const char *changes);
 
-/* Makes a bundle of this policy, to be fetched; its digest. */
-const char *world_bundle(struct world *world, const char *policy);
+/* Builds a bundle from `policy`, offers it for download, and returns its digest. */
+const char *fixture_bundle(struct fixture *fixture, const char *policy);
 
-/* Another document to be fetched; its digest. */
-const char *world_document(struct world *world, const char *text);
+/* Offers a document for download and returns its digest. */
+const char *fixture_document(struct fixture *fixture, const char *text);
 
-/* For world_run. */
-bool world_has_policy(struct world *world);
-bool world_caught_up(struct world *world);
-bool world_acked(struct world *world);
+/* Returns true once a bundle is loaded. */
+bool fixture_has_policy(struct fixture *fixture);
 
-struct value world_json(struct world *world, const char *text);
-/* A directory of its own; removed by world_end. */
-const char *world_directory(struct world *world);
+/* Returns true once the state cache has the controllers' revision. */
+bool fixture_caught_up(struct fixture *fixture);
+
+/* Returns true once the agent has acknowledged that revision. */
+bool fixture_acked(struct fixture *fixture);
+
+/* Parses JSON into the fixture's arena, or fails the test. */
+struct value fixture_json(struct fixture *fixture, const char *text);
+/* Creates a temporary data directory, which fixture_stop() removes. */
+const char *fixture_directory(struct fixture *fixture);

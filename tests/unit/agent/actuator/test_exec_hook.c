@@ -1,4 +1,4 @@
-/* Running an operator's program: real processes. */
+/* Tests the execution of external commands with real processes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 
 #include "agent/actuator/exec_hook.h"
 
-struct seen {
+struct captured {
 	unsigned calls;
 	enum err e;
 	int status, signal;
@@ -19,29 +19,29 @@ struct seen {
 };
 
 static void
-remember(void *owner, const struct hook_result *result)
+capture(void *owner, const struct hook_result *run_result)
 {
-	struct seen *seen = owner;
+	struct captured *seen = owner;
 
 	seen->calls++;
-	seen->e = result->e;
-	seen->status = result->status;
-	seen->signal = result->signal;
-	buf_add_str(&seen->output, result->output);
-	buf_add_str(&seen->errors, result->errors);
+	seen->e = run_result->e;
+	seen->status = run_result->status;
+	seen->signal = run_result->signal;
+	buf_add_str(&seen->output, run_result->output);
+	buf_add_str(&seen->errors, run_result->errors);
 }
 
-/* Runs a shell script to its end. */
-static struct seen
+/* Runs a shell script until it ends. */
+static struct captured
 run_until(const char *script, struct str input, unsigned timeout_ms,
     int64_t until_ns)
 {
 	char sh[] = "/bin/sh", c[] = "-c", *text = mem_strdup(script);
 	char *argv[] = { sh, c, text, NULL };
-	struct seen seen = { 0 };
+	struct captured seen = { 0 };
 	struct hook_config config = { .argv = argv, .input = input,
 		.timeout_ms = timeout_ms, .until_ns = until_ns,
-		.fn = remember, .owner = &seen };
+		.fn = capture, .owner = &seen };
 	struct hook *hook;
 	struct diag diag;
 	uv_loop_t loop;
@@ -55,14 +55,14 @@ run_until(const char *script, struct str input, unsigned timeout_ms,
 	return seen;
 }
 
-static struct seen
+static struct captured
 run(const char *script, struct str input, unsigned timeout_ms)
 {
 	return run_until(script, input, timeout_ms, 0);
 }
 
 static void
-forget(struct seen *seen)
+captured_fini(struct captured *seen)
 {
 	buf_fini(&seen->output);
 	buf_fini(&seen->errors);
@@ -71,82 +71,82 @@ forget(struct seen *seen)
 static void
 input_goes_in_and_output_comes_out(void **state)
 {
-	struct seen seen = run("cat; echo bad >&2", STR("{\"replicas\":3}"), 0);
+	struct captured seen = run("cat; echo bad >&2", STR("{\"replicas\":3}"), 0);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, OK);
 	assert_string_equal(buf_cstr(&seen.output), "{\"replicas\":3}");
 	assert_string_equal(buf_cstr(&seen.errors), "bad\n");
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
 an_exit_status_is_reported(void **state)
 {
-	struct seen seen = run("exit 7", STR(""), 0);
+	struct captured seen = run("exit 7", STR(""), 0);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, ERR_REFUSED);
 	assert_int_equal(seen.status, 7);
-	forget(&seen);
+	captured_fini(&seen);
 	seen = run("kill -TERM $$", STR(""), 0);
 	assert_int_equal(seen.e, ERR_IO);
 	assert_int_equal(seen.signal, SIGTERM);
 	assert_int_equal(seen.status, -1);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
 a_program_that_hangs_is_killed_with_its_children(void **state)
 {
-	struct seen seen = run("sleep 60 & sleep 60", STR(""), 100);
+	struct captured seen = run("sleep 60 & sleep 60", STR(""), 100);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, ERR_TIMEOUT);
 	assert_int_equal(seen.signal, SIGKILL);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
 a_grandchild_does_not_hold_the_run_open(void **state)
 {
-	struct seen seen = run("sleep 5 & echo done", STR(""), 0);
+	struct captured seen = run("sleep 5 & echo done", STR(""), 0);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, OK);
 	assert_string_equal(buf_cstr(&seen.output), "done\n");
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
 only_the_end_of_the_errors_is_kept(void **state)
 {
-	struct seen seen = run("i=0; while [ $i -lt 2000 ]; do "
+	struct captured seen = run("i=0; while [ $i -lt 2000 ]; do "
 	    "echo line $i >&2; i=$((i + 1)); done", STR(""), 0);
 
 	UNUSED(state);
 	assert_int_equal(seen.errors.len, HOOK_ERRORS_MAX);
 	assert_non_null(strstr(buf_cstr(&seen.errors), "line 1999\n"));
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
 endless_output_ends_the_run(void **state)
 {
-	struct seen seen = run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
+	struct captured seen = run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
 	    "done", STR(""), 0);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, ERR_LIMIT);
 	assert_true(seen.output.len <= HOOK_OUTPUT_MAX);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
-input_that_nobody_reads_does_no_harm(void **state)
+unread_input_does_not_block(void **state)
 {
 	struct buf input = { 0 };
-	struct seen seen;
+	struct captured seen;
 
 	UNUSED(state);
 	buf_reserve(&input, HOOK_INPUT_MAX);
@@ -155,19 +155,19 @@ input_that_nobody_reads_does_no_harm(void **state)
 	seen = run("exit 0", buf_str(&input), 0);
 	assert_int_equal(seen.e, OK);
 	buf_fini(&input);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
-/* All of it is there before the program begins: nobody is left to write it when
- * the process that began the program was killed. */
+/* The input must be complete at the start, because the agent may die before it
+ * could write more. */
 static void
-input_is_whole_before_the_program_begins(void **state)
+input_is_complete_before_start(void **state)
 {
 	struct buf input = { 0 };
 	char sh[] = "/bin/sh", c[] = "-c", script[] = "wc -c";
 	char *argv[] = { sh, c, script, NULL };
-	struct seen seen = { 0 };
-	struct hook_config config = { .argv = argv, .fn = remember,
+	struct captured seen = { 0 };
+	struct hook_config config = { .argv = argv, .fn = capture,
 		.owner = &seen };
 	struct hook *hook;
 	struct diag diag;
@@ -181,7 +181,7 @@ input_is_whole_before_the_program_begins(void **state)
 	config.input = buf_str(&input);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(hook_run(&loop, &config, &hook, &diag), OK);
-	/* It ends though nothing of this process runs in between. */
+	/* The command ends although the event loop is not running. */
 	assert_int_equal(waitid(P_ALL, 0, &info, WEXITED | WNOWAIT), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -189,47 +189,47 @@ input_is_whole_before_the_program_begins(void **state)
 	assert_int_equal(strtol(buf_cstr(&seen.output), NULL, 10),
 	    HOOK_INPUT_MAX);
 	buf_fini(&input);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
-input_cannot_be_changed_by_who_reads_it(void **state)
+input_is_read_only(void **state)
 {
-	struct seen seen = run("echo no >&0 || cat", STR("whole\n"), 0);
+	struct captured seen = run("echo no >&0 || cat", STR("whole\n"), 0);
 
 	UNUSED(state);
 	assert_string_equal(buf_cstr(&seen.output), "whole\n");
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
-nothing_begins_after_its_time(void **state)
+command_does_not_start_after_deadline(void **state)
 {
-	struct seen seen = run_until("echo ran", STR(""), 0,
+	struct captured seen = run_until("echo ran", STR(""), 0,
 	    clock_boot_ns() - 1);
 
 	UNUSED(state);
 	assert_int_equal(seen.e, ERR_CANCELLED);
 	assert_int_equal(seen.output.len, 0);
-	forget(&seen);
+	captured_fini(&seen);
 	seen = run_until("echo ran; exit 1", STR(""), 0,
 	    clock_boot_ns() + 600 * NS_PER_S);
 	assert_int_equal(seen.e, ERR_REFUSED);
 	assert_string_equal(buf_cstr(&seen.output), "ran\n");
-	forget(&seen);
-	/* And what has no such time is not held to the last one's. */
+	captured_fini(&seen);
+	/* A run without a deadline does not inherit the previous one. */
 	seen = run("echo ran", STR(""), 0);
 	assert_int_equal(seen.e, OK);
-	forget(&seen);
+	captured_fini(&seen);
 }
 
 static void
-a_program_that_is_not_there_is_told_at_once(void **state)
+missing_program_fails_synchronously(void **state)
 {
 	char name[] = "/no/such/program";
 	char *argv[] = { name, NULL };
-	struct seen seen = { 0 };
-	struct hook_config config = { .argv = argv, .fn = remember,
+	struct captured seen = { 0 };
+	struct hook_config config = { .argv = argv, .fn = capture,
 		.owner = &seen };
 	struct hook *hook;
 	struct diag diag = { 0 };
@@ -255,14 +255,14 @@ main(void)
 		cmocka_unit_test(a_grandchild_does_not_hold_the_run_open),
 		cmocka_unit_test(only_the_end_of_the_errors_is_kept),
 		cmocka_unit_test(endless_output_ends_the_run),
-		cmocka_unit_test(input_that_nobody_reads_does_no_harm),
-		cmocka_unit_test(input_is_whole_before_the_program_begins),
-		cmocka_unit_test(input_cannot_be_changed_by_who_reads_it),
-		cmocka_unit_test(nothing_begins_after_its_time),
-		cmocka_unit_test(a_program_that_is_not_there_is_told_at_once),
+		cmocka_unit_test(unread_input_does_not_block),
+		cmocka_unit_test(input_is_complete_before_start),
+		cmocka_unit_test(input_is_read_only),
+		cmocka_unit_test(command_does_not_start_after_deadline),
+		cmocka_unit_test(missing_program_fails_synchronously),
 	};
 
-	/* As the agent does: a closed pipe is an error, not a death. */
+	/* Ignore SIGPIPE, as the agent does. */
 	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

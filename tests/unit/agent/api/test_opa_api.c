@@ -1,4 +1,4 @@
-/* OPA's REST API at an agent: the region's policy, as far as it is there. */
+/* Tests the agent's OPA REST API, with and without a loaded bundle. */
 #include "unit/agent/fixture.h"
 
 #include "agent/state/bundle_cache.h"
@@ -8,121 +8,122 @@ static const char policy[] =
     "import rego.v1\n"
     "allow if input.user in data.external.staff\n";
 
-struct scene {
-	struct world world;
+struct test_case {
+	struct fixture fixture;
 	struct http_client *client;
 	unsigned status;
-	char body[1024]; /* of the last answer */
+	char body[1024]; /* Of the last response. */
 };
 
 static void
 on_reply(void *owner, const struct http_reply *reply)
 {
-	struct scene *scene = owner;
+	struct test_case *test = owner;
 
 	assert_int_equal(reply->e, OK);
-	scene->status = reply->status;
-	IGNORE_RESULT(snprintf(scene->body, sizeof(scene->body), STR_FMT,
+	test->status = reply->status;
+	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT,
 	    STR_ARG(reply->body)));
 }
 
 static bool
-answered(struct world *world)
+has_response(struct fixture *fixture)
 {
-	return ((struct scene *)(void *)world)->status != 0;
+	return ((struct test_case *)(void *)fixture)->status != 0;
 }
 
 static void
-ask(struct scene *scene, const char *method, const char *path, const char *body)
+send_request(struct test_case *test, const char *method, const char *path,
+    const char *body)
 {
 	char url[128];
-	struct http_ask what = { .url = url, .method = method,
-		.body = str_from_c(body), .fn = on_reply, .owner = scene };
+	struct http_ask request = { .url = url, .method = method,
+		.body = str_from_c(body), .fn = on_reply, .owner = test };
 	struct diag diag = { 0 };
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
-	    agent_listeners_http_port(scene->world.listeners), path));
-	scene->status = 0;
-	assert_int_equal(http_call(scene->client, &what, NULL, &diag), OK);
-	world_run(&scene->world, answered);
+	    agent_listeners_http_port(test->fixture.listeners), path));
+	test->status = 0;
+	assert_int_equal(http_call(test->client, &request, NULL, &diag), OK);
+	fixture_run_until(&test->fixture, has_response);
 }
 
 static void
-begin(struct scene *scene, const char *rows)
+begin(struct test_case *test, const char *rows)
 {
-	struct world *world = &scene->world;
+	struct fixture *fixture = &test->fixture;
 
-	world->config.http_address = "127.0.0.1:0";
-	world->revision = 5;
-	world->rows = rows;
-	world_open(world);
-	scene->client = http_client_new(&world->loop);
+	fixture->config.http_address = "127.0.0.1:0";
+	fixture->revision = 5;
+	fixture->rows = rows;
+	fixture_open(fixture);
+	test->client = http_client_new(&fixture->loop);
 }
 
 static void
-end(struct scene *scene)
+end(struct test_case *test)
 {
-	http_client_free(scene->client);
-	world_end(&scene->world);
+	http_client_free(test->client);
+	fixture_stop(&test->fixture);
 }
 
 static void
-documents_of_the_policy_are_told_and_not_written(void **state)
+bundle_documents_are_readable_but_not_writable(void **state)
 {
-	struct scene scene = { 0 };
-	struct world *world = &scene.world;
+	struct test_case test = { 0 };
+	struct fixture *fixture = &test.fixture;
 	const char *bundle, *staff;
 
 	UNUSED(state);
-	world_start(world, 1);
-	bundle = world_bundle(world, policy);
-	staff = world_document(world, "[\"ann\"]");
-	begin(&scene, arena_printf(world->arena, "[{\"kind\":\"bundle\","
+	fixture_start(fixture, 1);
+	bundle = fixture_bundle(fixture, policy);
+	staff = fixture_document(fixture, "[\"ann\"]");
+	begin(&test, arena_printf(fixture->arena, "[{\"kind\":\"bundle\","
 	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
 	    "{\"kind\":\"data\",\"key\":\"staff\",\"value\":{\"sha256\":\"%s\","
-	    "\"size\":7}}]", bundle, world->bundle.len, staff));
-	world_run(world, world_has_policy);
-	ask(&scene, "POST", "/v1/data/shop/allow", "{\"input\":{\"user\":"
+	    "\"size\":7}}]", bundle, fixture->bundle.len, staff));
+	fixture_run_until(fixture, fixture_has_policy);
+	send_request(&test, "POST", "/v1/data/shop/allow", "{\"input\":{\"user\":"
 	    "\"ann\"}}");
-	assert_int_equal(scene.status, 200);
-	assert_non_null(strstr(scene.body, "\"decision_id\":"));
-	assert_non_null(strstr(scene.body, "\"result\":true"));
-	ask(&scene, "GET", "/v1/data/external", "");
-	assert_non_null(strstr(scene.body, "\"result\":{\"staff\":[\"ann\"]}"));
-	ask(&scene, "GET", "/v1/policies", "");
-	assert_non_null(strstr(scene.body, "package shop"));
-	ask(&scene, "PUT", "/v1/data/external/staff", "[]");
-	assert_int_equal(scene.status, 400);
-	assert_non_null(strstr(scene.body,
+	assert_int_equal(test.status, 200);
+	assert_non_null(strstr(test.body, "\"decision_id\":"));
+	assert_non_null(strstr(test.body, "\"result\":true"));
+	send_request(&test, "GET", "/v1/data/external", "");
+	assert_non_null(strstr(test.body, "\"result\":{\"staff\":[\"ann\"]}"));
+	send_request(&test, "GET", "/v1/policies", "");
+	assert_non_null(strstr(test.body, "package shop"));
+	send_request(&test, "PUT", "/v1/data/external/staff", "[]");
+	assert_int_equal(test.status, 400);
+	assert_non_null(strstr(test.body,
 	    "all paths owned by bundle \\\"eu\\\""));
-	ask(&scene, "PUT", "/v1/policies/mine", "package mine\n");
-	assert_int_equal(scene.status, 400);
-	ask(&scene, "GET", "/health?bundles", "");
-	assert_int_equal(scene.status, 200);
-	end(&scene);
+	send_request(&test, "PUT", "/v1/policies/mine", "package mine\n");
+	assert_int_equal(test.status, 400);
+	send_request(&test, "GET", "/health?bundles", "");
+	assert_int_equal(test.status, 200);
+	end(&test);
 }
 
 static void
-without_a_policy_the_health_says_so(void **state)
+health_reports_missing_bundle(void **state)
 {
-	struct scene scene = { 0 };
+	struct test_case test = { 0 };
 
 	UNUSED(state);
-	world_start(&scene.world, 1);
-	begin(&scene, "[]");
-	ask(&scene, "GET", "/health?bundles", "");
-	assert_int_equal(scene.status, 500);
-	assert_non_null(strstr(scene.body, "bundles are not activated"));
-	ask(&scene, "GET", "/health?plugins=true", "");
-	assert_int_equal(scene.status, 500);
-	ask(&scene, "GET", "/health?plugins&exclude-plugin=bundle", "");
-	assert_string_equal(scene.body, "{}\n");
-	ask(&scene, "POST", "/v1/data/shop/allow", "{\"input\":{}}");
-	assert_int_equal(scene.status, 200);
-	assert_null(strstr(scene.body, "result"));
-	ask(&scene, "PUT", "/v1/data/x", "1");
-	assert_int_equal(scene.status, 400);
-	end(&scene);
+	fixture_start(&test.fixture, 1);
+	begin(&test, "[]");
+	send_request(&test, "GET", "/health?bundles", "");
+	assert_int_equal(test.status, 500);
+	assert_non_null(strstr(test.body, "bundles are not activated"));
+	send_request(&test, "GET", "/health?plugins=true", "");
+	assert_int_equal(test.status, 500);
+	send_request(&test, "GET", "/health?plugins&exclude-plugin=bundle", "");
+	assert_string_equal(test.body, "{}\n");
+	send_request(&test, "POST", "/v1/data/shop/allow", "{\"input\":{}}");
+	assert_int_equal(test.status, 200);
+	assert_null(strstr(test.body, "result"));
+	send_request(&test, "PUT", "/v1/data/x", "1");
+	assert_int_equal(test.status, 400);
+	end(&test);
 }
 
 int
@@ -130,8 +131,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    documents_of_the_policy_are_told_and_not_written),
-		cmocka_unit_test(without_a_policy_the_health_says_so),
+		    bundle_documents_are_readable_but_not_writable),
+		cmocka_unit_test(health_reports_missing_bundle),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

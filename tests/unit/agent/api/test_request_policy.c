@@ -1,5 +1,5 @@
-/* What the policy says of single requests: a bundle that is fetched from a
- * controller, and questions over HTTP. */
+/* Tests per-request policy checks over HTTP, and the download and storage of
+ * the bundle that they use. */
 #include "unit/agent/fixture.h"
 
 #include <unistd.h>
@@ -21,7 +21,7 @@ static const char admins[] =
     "reason := sprintf(\"%v failed\", [input.metrics.error_rate]) if "
     "input.service == \"pay\"\n";
 
-/* No end within any deadline. */
+/* This policy exceeds any deadline. */
 static const char endless[] =
     "package circuit_breaker\n"
     "import rego.v1\n"
@@ -31,173 +31,174 @@ static const char endless[] =
     "	i * j < 0\n"
     "}\n";
 
-struct scene {
-	struct world world;
+struct test_case {
+	struct fixture fixture;
 	const char *sha256;
 	struct http_client *client;
 	unsigned status;
-	char body[1024]; /* of the last answer */
+	char body[1024]; /* Of the last response. */
 };
 
 static const char *
-rows_of(struct scene *scene, const char *sha256, const char *circuit)
+build_rows(struct test_case *test, const char *sha256, const char *circuit)
 {
-	return arena_printf(scene->world.arena, "[{\"kind\":\"bundle\","
+	return arena_printf(test->fixture.arena, "[{\"kind\":\"bundle\","
 	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
 	    "{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":%s}]",
-	    sha256, scene->world.bundle.len, circuit);
+	    sha256, test->fixture.bundle.len, circuit);
 }
 
 static const char *const open_row = ROW("open", "auto", ",\"frozen\":{"
     "\"metrics\":{\"error_rate\":0.5}},\"settings\":{\"timeout_ms\":80}");
 
 static void
-begin(struct scene *scene, const char *policy, const char *circuit)
+begin(struct test_case *test, const char *policy, const char *circuit)
 {
-	struct world *world = &scene->world;
+	struct fixture *fixture = &test->fixture;
 
-	*scene = (struct scene){ 0 };
-	world_start(world, 1);
-	scene->sha256 = world_bundle(world, policy);
-	IGNORE_RESULT(world_directory(world));
-	world->config.http_address = "127.0.0.1:0";
-	world->revision = 5;
-	world->rows = rows_of(scene, scene->sha256, circuit);
-	world_open(world);
-	world_run(world, world_has_policy);
-	scene->client = http_client_new(&world->loop);
+	*test = (struct test_case){ 0 };
+	fixture_start(fixture, 1);
+	test->sha256 = fixture_bundle(fixture, policy);
+	IGNORE_RESULT(fixture_directory(fixture));
+	fixture->config.http_address = "127.0.0.1:0";
+	fixture->revision = 5;
+	fixture->rows = build_rows(test, test->sha256, circuit);
+	fixture_open(fixture);
+	fixture_run_until(fixture, fixture_has_policy);
+	test->client = http_client_new(&fixture->loop);
 }
 
 static void
-end(struct scene *scene)
+end(struct test_case *test)
 {
-	http_client_free(scene->client);
-	world_end(&scene->world);
+	http_client_free(test->client);
+	fixture_stop(&test->fixture);
 }
 
 static void
 on_reply(void *owner, const struct http_reply *reply)
 {
-	struct scene *scene = owner;
+	struct test_case *test = owner;
 
 	assert_int_equal(reply->e, OK);
-	scene->status = reply->status;
-	IGNORE_RESULT(snprintf(scene->body, sizeof(scene->body), STR_FMT,
+	test->status = reply->status;
+	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT,
 	    STR_ARG(reply->body)));
 }
 
 static bool
-answered(struct world *world)
+has_response(struct fixture *fixture)
 {
-	return ((struct scene *)(void *)world)->status != 0;
+	return ((struct test_case *)(void *)fixture)->status != 0;
 }
 
 static void
-post(struct scene *scene, const char *name, const char *body)
+post(struct test_case *test, const char *name, const char *body)
 {
 	char url[128];
-	struct http_ask ask = { .url = url, .method = "POST",
-		.body = str_from_c(body), .fn = on_reply, .owner = scene };
+	struct http_ask request = { .url = url, .method = "POST",
+		.body = str_from_c(body), .fn = on_reply, .owner = test };
 	struct diag diag = { 0 };
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u/v1/circuits/"
-	    "%s/check", agent_listeners_http_port(scene->world.listeners), name));
-	scene->status = 0;
-	assert_int_equal(http_call(scene->client, &ask, NULL, &diag), OK);
-	world_run(&scene->world, answered);
+	    "%s/check", agent_listeners_http_port(test->fixture.listeners), name));
+	test->status = 0;
+	assert_int_equal(http_call(test->client, &request, NULL, &diag), OK);
+	fixture_run_until(&test->fixture, has_response);
 }
 
-#define assert_says(scene, text) \
+#define assert_body_contains(test, text) \
 	do { \
-		assert_int_equal((scene)->status, 200); \
-		if (strstr((scene)->body, text) == NULL) \
-			fail_msg("%s", (scene)->body); \
+		assert_int_equal((test)->status, 200); \
+		if (strstr((test)->body, text) == NULL) \
+			fail_msg("%s", (test)->body); \
 	} while (0)
 
 static double
-checks(const struct scene *scene, const char *result)
+checks(const struct test_case *test, const char *result)
 {
-	return metric_value(scene->world.runtime->metrics, METRIC_REQUEST_CHECKS,
+	return metric_value(test->fixture.runtime->metrics, METRIC_REQUEST_CHECKS,
 	    result, NULL);
 }
 
 static void
-admins_pass_and_others_hear_why_not(void **state)
+policy_admits_admins_and_explains_denials(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 
 	UNUSED(state);
-	begin(&scene, admins, open_row);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":true");
-	assert_says(&scene, "\"retry_after_ms\":0");
-	post(&scene, "payments", "{\"request\":{\"role\":\"guest\"}}");
-	assert_says(&scene, "\"allow\":false");
-	assert_says(&scene, "\"reason\":\"0.5 failed\"");
-	assert_says(&scene, "\"state\":\"open\"");
-	assert_says(&scene, "\"settings\":{\"timeout_ms\":80}");
-	post(&scene, KEY, "{\"request\":{\"role\":\"admin\",\"path\":"
+	begin(&test, admins, open_row);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	assert_body_contains(&test, "\"retry_after_ms\":0");
+	post(&test, "payments", "{\"request\":{\"role\":\"guest\"}}");
+	assert_body_contains(&test, "\"allow\":false");
+	assert_body_contains(&test, "\"reason\":\"0.5 failed\"");
+	assert_body_contains(&test, "\"state\":\"open\"");
+	assert_body_contains(&test, "\"settings\":{\"timeout_ms\":80}");
+	post(&test, KEY, "{\"request\":{\"role\":\"admin\",\"path\":"
 	    "\"/never\"}}");
-	assert_says(&scene, "\"allow\":false");
-	post(&scene, "payments", ""); /* nothing is known of it */
-	assert_says(&scene, "\"allow\":false");
-	end(&scene);
+	assert_body_contains(&test, "\"allow\":false");
+	post(&test, "payments", ""); /* An empty body is a request without attributes. */
+	assert_body_contains(&test, "\"allow\":false");
+	end(&test);
 }
 
 static void
-only_a_circuit_that_denies_is_asked_about(void **state)
+policy_is_skipped_for_closed_or_overridden_circuit(void **state)
 {
 	static const char *const request =
 	    "{\"request\":{\"role\":\"guest\",\"path\":\"/never\"}}";
-	struct scene scene;
+	struct test_case test;
 
 	UNUSED(state);
-	begin(&scene, admins, ROW("closed", "auto", ""));
-	post(&scene, "payments", request);
-	assert_says(&scene, "\"allow\":true");
-	assert_true(checks(&scene, "deny") + checks(&scene, "allow") == 0);
-	end(&scene);
-	begin(&scene, admins, ROW("closed", "forced_open", ""));
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"reason\":\"forced open\"");
-	assert_true(checks(&scene, "allow") == 0);
-	end(&scene);
+	begin(&test, admins, ROW("closed", "auto", ""));
+	post(&test, "payments", request);
+	assert_body_contains(&test, "\"allow\":true");
+	assert_true(checks(&test, "deny") + checks(&test, "allow") == 0);
+	end(&test);
+	begin(&test, admins, ROW("closed", "forced_open", ""));
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"reason\":\"forced open\"");
+	assert_true(checks(&test, "allow") == 0);
+	end(&test);
 }
 
 static void
-a_policy_without_an_end_leaves_the_circuits_answer(void **state)
+policy_timeout_returns_circuit_result(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 	int i;
 
 	UNUSED(state);
-	begin(&scene, endless, open_row);
-	scene.world.config.ask_us = 1000;
+	begin(&test, endless, open_row);
+	test.fixture.config.ask_us = 1000;
 	for (i = 0; i < 5; i++) {
-		post(&scene, "payments", "{\"request\":{}}");
-		assert_says(&scene, "\"allow\":false");
-		assert_says(&scene, "the circuit is open");
+		post(&test, "payments", "{\"request\":{}}");
+		assert_body_contains(&test, "\"allow\":false");
+		assert_body_contains(&test, "the circuit is open");
 	}
-	assert_true(checks(&scene, "late") + checks(&scene, "failed") == 5);
-	end(&scene);
+	assert_true(checks(&test, "late") + checks(&test, "failed") == 5);
+	end(&test);
 }
 
 static bool
-own_is_open(struct world *world)
+local_breaker_is_open(struct fixture *fixture)
 {
-	return local_breaker_get(world->breakers, STR(KEY)).state == ROW_OPEN;
+	return local_breaker_get(fixture->breakers, STR(KEY)).state == ROW_OPEN;
 }
 
-/* By what opened it, and not by the nothing that the fleet's row has. */
+/* The input comes from the local breaker, because the controllers' row has no
+ * metrics. */
 static void
-an_agents_own_circuit_is_asked_about_with_what_opened_it(void **state)
+local_breaker_supplies_policy_input(void **state)
 {
-	struct scene scene;
-	struct world *world = &scene.world;
+	struct test_case test;
+	struct fixture *fixture = &test.fixture;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
 	UNUSED(state);
-	begin(&scene, "package circuit_breaker\nimport rego.v1\n"
+	begin(&test, "package circuit_breaker\nimport rego.v1\n"
 	    "bad if input.metrics.error_rate > 0.1\n"
 	    "open if bad\n"
 	    "allow if not bad\n"
@@ -207,82 +208,82 @@ an_agents_own_circuit_is_asked_about_with_what_opened_it(void **state)
 	    "{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":0,"
 	    "\"spec\":{\"service\":\"pay\",\"scope\":\"agent\","
 	    "\"open_ms\":3600000,\"max_open_ms\":3600000}}");
-	local_breaker_add_buckets(world->breakers,
-	    world_json(world,
-		arena_printf(world->arena,
+	local_breaker_add_buckets(fixture->breakers,
+	    fixture_json(fixture,
+		arena_printf(fixture->arena,
 		    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":200,"
 		    "\"errors\":100}]",
 		    (long long)now_s - 1)),
 	    now_s * NS_PER_S);
-	world_run(world, own_is_open); /* at a tick of the agent's */
-	post(&scene, "payments", "{\"request\":{}}");
-	assert_says(&scene, "\"allow\":false");
-	assert_says(&scene, "open: 0.5 failed");
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":true");
-	end(&scene);
+	fixture_run_until(fixture, local_breaker_is_open); /* The breaker opens at the next tick. */
+	post(&test, "payments", "{\"request\":{}}");
+	assert_body_contains(&test, "\"allow\":false");
+	assert_body_contains(&test, "open: 0.5 failed");
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	end(&test);
 }
 
 static void
-a_policy_that_fails_leaves_the_circuits_answer(void **state)
+policy_error_returns_circuit_result(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 
 	UNUSED(state);
-	begin(&scene, "package circuit_breaker\n"
+	begin(&test, "package circuit_breaker\n"
 	    "allow := true if input.service == \"pay\"\n"
 	    "allow := false if input.name == \"payments\"\n", open_row);
-	post(&scene, "payments", "{\"request\":{}}");
-	assert_says(&scene, "the circuit is open");
-	assert_true(checks(&scene, "failed") == 1 ||
-	    checks(&scene, "late") == 1);
-	end(&scene);
+	post(&test, "payments", "{\"request\":{}}");
+	assert_body_contains(&test, "the circuit is open");
+	assert_true(checks(&test, "failed") == 1 ||
+	    checks(&test, "late") == 1);
+	end(&test);
 }
 
 static void
-what_is_not_a_question_is_refused(void **state)
+invalid_check_request_is_rejected(void **state)
 {
 	static const char *const bad[] = { "{", "[]", "{\"reqest\":1}" };
-	struct scene scene;
+	struct test_case test;
 	size_t i;
 
 	UNUSED(state);
-	begin(&scene, admins, open_row);
+	begin(&test, admins, open_row);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
-		post(&scene, "payments", bad[i]);
-		assert_int_equal(scene.status, 400);
+		post(&test, "payments", bad[i]);
+		assert_int_equal(test.status, 400);
 	}
-	post(&scene, "nobody", "{}");
-	assert_int_equal(scene.status, 404);
-	end(&scene);
+	post(&test, "nobody", "{}");
+	assert_int_equal(test.status, 404);
+	end(&test);
 }
 
 static void
-the_bundle_is_kept_for_a_start_without_controllers(void **state)
+stored_bundle_loads_without_controllers(void **state)
 {
-	struct scene scene;
-	unsigned asked;
+	struct test_case test;
+	unsigned fetches;
 
 	UNUSED(state);
-	begin(&scene, admins, open_row);
-	asked = scene.world.fakes[0].asked[WIRE_FETCH];
-	assert_true(asked > 1); /* in pieces */
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	world_run(&scene.world, world_acked);
-	http_client_free(scene.client);
-	world_close(&scene.world);
-	scene.world.fakes[0].mute = true;
-	scene.world.rows = "[]";
-	world_open(&scene.world);
-	scene.client = http_client_new(&scene.world.loop);
-	world_run(&scene.world, world_has_policy);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":true");
-	assert_int_equal(scene.world.fakes[0].asked[WIRE_FETCH], asked);
-	end(&scene);
+	begin(&test, admins, open_row);
+	fetches = test.fixture.fakes[0].requests[WIRE_FETCH];
+	assert_true(fetches > 1); /* The bundle arrived in several chunks. */
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	fixture_run_until(&test.fixture, fixture_acked);
+	http_client_free(test.client);
+	fixture_close(&test.fixture);
+	test.fixture.fakes[0].silent = true;
+	test.fixture.rows = "[]";
+	fixture_open(&test.fixture);
+	test.client = http_client_new(&test.fixture.loop);
+	fixture_run_until(&test.fixture, fixture_has_policy);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	assert_int_equal(test.fixture.fakes[0].requests[WIRE_FETCH], fetches);
+	end(&test);
 }
 
-/* -- documents ------------------------------------------------------------- */
+/* -- Data documents --------------------------------------------------------- */
 
 static const char listed[] =
     "package circuit_breaker\n"
@@ -291,197 +292,191 @@ static const char listed[] =
     "reason := data.external.text\n";
 
 static const char *
-data_row(struct scene *scene, const char *path, const char *text)
+data_row(struct test_case *test, const char *path, const char *text)
 {
-	return arena_printf(scene->world.arena, "{\"kind\":\"data\",\"key\":"
+	return arena_printf(test->fixture.arena, "{\"kind\":\"data\",\"key\":"
 	    "\"%s\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}}", path,
-	    world_document(&scene->world, text), strlen(text));
+	    fixture_document(&test->fixture, text), strlen(text));
 }
 
 static bool
-sees_a_document(struct world *world)
+document_is_loaded(struct fixture *fixture)
 {
-	return metric_value(world->runtime->metrics, METRIC_EXTERNAL, NULL, NULL) >
-	    0;
+	return metric_value(fixture->runtime->metrics, METRIC_EXTERNAL, NULL,
+		   NULL) > 0;
 }
 
 static bool
-is_refused(struct world *world)
+policy_is_rejected(struct fixture *fixture)
 {
-	return metric_value(world->runtime->metrics, METRIC_POLICY_REFUSED,
+	return metric_value(fixture->runtime->metrics, METRIC_POLICY_REFUSED,
 	    NULL, NULL) == 1;
 }
 
 static void
-publish_rows(struct scene *scene, const char *rows)
+publish_rows(struct test_case *test, const char *rows)
 {
-	struct world *world = &scene->world;
+	struct fixture *fixture = &test->fixture;
 
-	world->revision++;
-	world_publish(world, world->revision - 1, world->revision,
-	    arena_printf(world->arena, "[%s]", rows));
+	fixture->revision++;
+	fixture_publish(fixture, fixture->revision - 1, fixture->revision,
+	    arena_printf(fixture->arena, "[%s]", rows));
 }
 
 static void
-the_policy_sees_what_operators_put(void **state)
+policy_follows_document_changes(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 	const char *row;
 
 	UNUSED(state);
-	begin(&scene, listed, open_row);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":false");
-	row = data_row(&scene, "roles/trusted", "[\"admin\",\"batch\"]");
-	publish_rows(&scene, row);
-	world_run(&scene.world, sees_a_document);
-	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_says(&scene, "\"allow\":true");
-	post(&scene, "payments", "{\"request\":{\"role\":\"guest\"}}");
-	assert_says(&scene, "\"allow\":false");
-	/* Another one beside it. */
-	publish_rows(&scene, data_row(&scene, "text", "\"closed for repairs, "
+	begin(&test, listed, open_row);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":false");
+	row = data_row(&test, "roles/trusted", "[\"admin\",\"batch\"]");
+	publish_rows(&test, row);
+	fixture_run_until(&test.fixture, document_is_loaded);
+	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	post(&test, "payments", "{\"request\":{\"role\":\"guest\"}}");
+	assert_body_contains(&test, "\"allow\":false");
+	/* Add a second document. */
+	publish_rows(&test, data_row(&test, "text", "\"closed for repairs, "
 	    "which take so long that this text comes in several pieces: "
 	    "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\""));
-	world_pause(&scene.world, 500);
-	post(&scene, "payments", "{\"request\":{\"role\":\"guest\"}}");
-	assert_says(&scene, "closed for repairs");
-	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_says(&scene, "\"allow\":true");
-	/* And gone. */
-	publish_rows(&scene, "{\"kind\":\"data\",\"key\":\"roles/trusted\","
+	fixture_run_for(&test.fixture, 500);
+	post(&test, "payments", "{\"request\":{\"role\":\"guest\"}}");
+	assert_body_contains(&test, "closed for repairs");
+	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	/* Delete the first document. */
+	publish_rows(&test, "{\"kind\":\"data\",\"key\":\"roles/trusted\","
 	    "\"value\":null}");
-	world_pause(&scene.world, 500);
-	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_says(&scene, "\"allow\":false");
-	end(&scene);
+	fixture_run_for(&test.fixture, 500);
+	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
+	assert_body_contains(&test, "\"allow\":false");
+	end(&test);
 }
 
 static void
-documents_are_kept_for_a_start_without_controllers(void **state)
+stored_documents_load_without_controllers(void **state)
 {
-	struct scene scene;
-	unsigned asked;
+	struct test_case test;
+	unsigned fetches;
 
 	UNUSED(state);
-	begin(&scene, listed, open_row);
-	publish_rows(&scene, data_row(&scene, "roles/trusted", "[\"batch\"]"));
-	world_run(&scene.world, sees_a_document);
-	world_run(&scene.world, world_acked);
-	world_pause(&scene.world, 1200); /* the state is saved each second */
-	asked = scene.world.fakes[0].asked[WIRE_FETCH];
-	http_client_free(scene.client);
-	world_close(&scene.world);
-	scene.world.fakes[0].mute = true;
-	scene.world.rows = "[]";
-	world_open(&scene.world);
-	scene.client = http_client_new(&scene.world.loop);
-	world_run(&scene.world, sees_a_document);
-	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_says(&scene, "\"allow\":true");
-	assert_int_equal(scene.world.fakes[0].asked[WIRE_FETCH], asked);
-	end(&scene);
+	begin(&test, listed, open_row);
+	publish_rows(&test, data_row(&test, "roles/trusted", "[\"batch\"]"));
+	fixture_run_until(&test.fixture, document_is_loaded);
+	fixture_run_until(&test.fixture, fixture_acked);
+	fixture_run_for(&test.fixture, 1200); /* The state is saved every second. */
+	fetches = test.fixture.fakes[0].requests[WIRE_FETCH];
+	http_client_free(test.client);
+	fixture_close(&test.fixture);
+	test.fixture.fakes[0].silent = true;
+	test.fixture.rows = "[]";
+	fixture_open(&test.fixture);
+	test.client = http_client_new(&test.fixture.loop);
+	fixture_run_until(&test.fixture, document_is_loaded);
+	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	assert_int_equal(test.fixture.fakes[0].requests[WIRE_FETCH], fetches);
+	end(&test);
 }
 
-/* Without them the policy might say anything: it is not asked. */
+/* The policy is disabled, because it could return anything without its documents. */
 static void
-with_too_large_documents_the_circuits_answer_stands(void **state)
+oversized_documents_disable_policy(void **state)
 {
 	struct arena *arena = arena_new();
-	struct scene scene;
+	struct test_case test;
 	struct value status;
 	const char *row;
 
 	UNUSED(state);
-	begin(&scene, admins, open_row);
-	row = data_row(&scene, "big", "1");
-	publish_rows(&scene, arena_printf(scene.world.arena, "%.*s%d}}",
+	begin(&test, admins, open_row);
+	row = data_row(&test, "big", "1");
+	publish_rows(&test, arena_printf(test.fixture.arena, "%.*s%d}}",
 	    (int)(strlen(row) - 3), row, POLICY_EXTERNAL_MAX + 1));
-	world_run(&scene.world, is_refused);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":false");
-	assert_says(&scene, "the circuit is open");
-	status = bundle_cache_status(scene.world.bundles, arena);
+	fixture_run_until(&test.fixture, policy_is_rejected);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":false");
+	assert_body_contains(&test, "the circuit is open");
+	status = bundle_cache_status(test.fixture.bundles, arena);
 	assert_false(wire_bool_or(status, "ready", true));
 	assert_true(str_find(wire_str_or(status, "why", STR("")),
 	    STR("more than 16777216"), 0) >= 0);
-	/* And is asked again as soon as they fit. */
-	publish_rows(&scene, data_row(&scene, "big", "2"));
-	world_run(&scene.world, world_has_policy);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":true");
-	assert_false(is_refused(&scene.world));
-	end(&scene);
+	/* The policy is enabled again once the documents fit. */
+	publish_rows(&test, data_row(&test, "big", "2"));
+	fixture_run_until(&test.fixture, fixture_has_policy);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	assert_false(policy_is_rejected(&test.fixture));
+	end(&test);
 	arena_free(arena);
 }
 
 static void
-a_document_that_is_no_json_leaves_the_last_good_ones(void **state)
+invalid_document_keeps_last_good_policy(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 
 	UNUSED(state);
-	begin(&scene, listed, open_row);
-	publish_rows(&scene, data_row(&scene, "roles/trusted", "[\"batch\"]"));
-	world_run(&scene.world, sees_a_document);
-	publish_rows(&scene, data_row(&scene, "roles/trusted", "[\"ad"));
-	world_run(&scene.world, is_refused);
-	post(&scene, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_says(&scene, "\"allow\":true");
-	end(&scene);
+	begin(&test, listed, open_row);
+	publish_rows(&test, data_row(&test, "roles/trusted", "[\"batch\"]"));
+	fixture_run_until(&test.fixture, document_is_loaded);
+	publish_rows(&test, data_row(&test, "roles/trusted", "[\"ad"));
+	fixture_run_until(&test.fixture, policy_is_rejected);
+	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	end(&test);
 }
 
 static bool
-new_one_is_refused(struct world *world)
+download_has_finished(struct fixture *fixture)
 {
-	return world->fakes[0].asked[WIRE_FETCH] > 20;
+	return fixture->fakes[0].requests[WIRE_FETCH] > 20;
 }
 
-/* What comes must be what was named, or the last good one goes on. */
+/* A download that does not match its digest leaves the last good bundle active. */
 static void
-a_bundle_of_another_digest_is_not_taken(void **state)
+bundle_with_wrong_digest_is_rejected(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 	char other[SHA256_HEX_SIZE];
 
 	UNUSED(state);
-	begin(&scene, admins, open_row);
+	begin(&test, admins, open_row);
 	memset(other, 'a', sizeof(other) - 1);
 	other[sizeof(other) - 1] = '\0';
-	scene.world.revision = 6;
-	scene.world.fakes[0].asked[WIRE_FETCH] = (unsigned)(20 -
-	    scene.world.bundle.len / WORLD_PIECE);
-	world_publish(&scene.world, 5, 6, rows_of(&scene, other, open_row));
-	world_run(&scene.world, new_one_is_refused);
-	world_pause(&scene.world, 300);
-	post(&scene, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_says(&scene, "\"allow\":true");
-	end(&scene);
+	test.fixture.revision = 6;
+	test.fixture.fakes[0].requests[WIRE_FETCH] = (unsigned)(20 -
+	    test.fixture.bundle.len / FIXTURE_CHUNK);
+	fixture_publish(&test.fixture, 5, 6, build_rows(&test, other, open_row));
+	fixture_run_until(&test.fixture, download_has_finished);
+	fixture_run_for(&test.fixture, 300);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	end(&test);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(admins_pass_and_others_hear_why_not),
-		cmocka_unit_test(only_a_circuit_that_denies_is_asked_about),
+		cmocka_unit_test(policy_admits_admins_and_explains_denials),
 		cmocka_unit_test(
-		    a_policy_without_an_end_leaves_the_circuits_answer),
-		cmocka_unit_test(
-		    an_agents_own_circuit_is_asked_about_with_what_opened_it),
-		cmocka_unit_test(
-		    a_policy_that_fails_leaves_the_circuits_answer),
-		cmocka_unit_test(what_is_not_a_question_is_refused),
-		cmocka_unit_test(
-		    the_bundle_is_kept_for_a_start_without_controllers),
-		cmocka_unit_test(a_bundle_of_another_digest_is_not_taken),
-		cmocka_unit_test(the_policy_sees_what_operators_put),
-		cmocka_unit_test(
-		    documents_are_kept_for_a_start_without_controllers),
-		cmocka_unit_test(
-		    with_too_large_documents_the_circuits_answer_stands),
-		cmocka_unit_test(
-		    a_document_that_is_no_json_leaves_the_last_good_ones),
+		    policy_is_skipped_for_closed_or_overridden_circuit),
+		cmocka_unit_test(policy_timeout_returns_circuit_result),
+		cmocka_unit_test(local_breaker_supplies_policy_input),
+		cmocka_unit_test(policy_error_returns_circuit_result),
+		cmocka_unit_test(invalid_check_request_is_rejected),
+		cmocka_unit_test(stored_bundle_loads_without_controllers),
+		cmocka_unit_test(bundle_with_wrong_digest_is_rejected),
+		cmocka_unit_test(policy_follows_document_changes),
+		cmocka_unit_test(stored_documents_load_without_controllers),
+		cmocka_unit_test(oversized_documents_disable_policy),
+		cmocka_unit_test(invalid_document_keeps_last_good_policy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* May I call? Permits above all. */
+/* Tests admission control: circuit states, overrides, probe permits and traffic
+ * shares. */
 #include "unit/agent/fixture.h"
 
 #include <math.h>
@@ -8,101 +9,103 @@
 #define S(seconds) ((seconds)*NS_PER_S)
 
 static const char *
-row(struct world *world, const char *fields)
+row(struct fixture *fixture, const char *fields)
 {
-	return arena_printf(world->arena, "[{\"kind\":\"circuit\",\"key\":\""
+	return arena_printf(fixture->arena, "[{\"kind\":\"circuit\",\"key\":\""
 	    KEY "\",\"value\":{\"mode\":\"auto\",\"state\":\"closed\","
 	    "\"generation\":3,%s}}]", fields);
 }
 
 static void
-begin(struct world *world, const char *fields)
+begin(struct fixture *fixture, const char *fields)
 {
-	world_start(world, 0);
-	world_open(world);
-	world_put(world, 1, "[]");
-	admission_on_synced(world->breakers);
-	world_put(world, 2, row(world, fields));
+	fixture_start(fixture, 0);
+	fixture_open(fixture);
+	fixture_set_state(fixture, 1, "[]");
+	admission_on_synced(fixture->breakers);
+	fixture_set_state(fixture, 2, row(fixture, fields));
 }
 
 static struct admission_result
-check(struct world *world, int64_t now_ns)
+check(struct fixture *fixture, int64_t now_ns)
 {
-	struct admission_result answer;
+	struct admission_result result;
 
-	assert_true(admission_check(world->breakers, STR("payments"), STR(""),
-	    now_ns, &answer));
-	return answer;
+	assert_true(admission_check(fixture->breakers, STR("payments"), STR(""),
+	    now_ns, &result));
+	return result;
 }
 
 static uint32_t
-settle(struct world *world, uint64_t generation, uint32_t count, int64_t now_ns)
+settle(struct fixture *fixture, uint64_t generation, uint32_t count, int64_t now_ns)
 {
 	bool stale;
-	uint32_t n = admission_settle(world->breakers, STR(KEY), generation, count,
-	    false, now_ns, &stale);
+	uint32_t n = admission_settle(fixture->breakers, STR(KEY), generation,
+	    count, false, now_ns, &stale);
 
 	assert_false(stale);
 	return n;
 }
 
 static void
-a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
+circuit_is_found_by_key_or_suffix(void **state)
 {
-	struct world world;
-	struct admission_result answer;
+	struct fixture fixture;
+	struct admission_result result;
 
 	UNUSED(state);
-	begin(&world, "\"since\":0");
-	assert_true(admission_check(world.breakers, STR(KEY), STR(""), 0, &answer));
-	assert_true(answer.allow);
-	assert_true(admission_check(world.breakers, STR("circuit/payments"),
-	    STR(""), 0, &answer));
-	assert_true(str_eq_c(answer.key, KEY));
-	assert_false(admission_check(world.breakers, STR("ayments"), STR(""), 0,
-	    &answer));
-	assert_false(admission_check(world.breakers, STR(""), STR(""), 0, &answer));
-	world_end(&world);
+	begin(&fixture, "\"since\":0");
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), 0,
+	    &result));
+	assert_true(result.allow);
+	assert_true(admission_check(fixture.breakers, STR("circuit/payments"),
+	    STR(""), 0, &result));
+	assert_true(str_eq_c(result.key, KEY));
+	assert_false(admission_check(fixture.breakers, STR("ayments"), STR(""), 0,
+	    &result));
+	assert_false(admission_check(fixture.breakers, STR(""), STR(""), 0,
+	    &result));
+	fixture_stop(&fixture);
 }
 
 static void
-an_open_circuit_says_when_to_come_again(void **state)
+open_circuit_returns_retry_after(void **state)
 {
-	struct world world;
-	struct admission_result answer;
+	struct fixture fixture;
+	struct admission_result result;
 
 	UNUSED(state);
-	begin(&world, "\"state\":\"open\",\"open_until\":5000000000");
-	answer = check(&world, S(3));
-	assert_false(answer.allow);
-	assert_int_equal(answer.state, ROW_OPEN);
-	assert_int_equal(answer.retry_after_ms, 2000);
-	assert_int_equal(answer.generation, 3);
-	world_end(&world);
+	begin(&fixture, "\"state\":\"open\",\"open_until\":5000000000");
+	result = check(&fixture, S(3));
+	assert_false(result.allow);
+	assert_int_equal(result.state, ROW_OPEN);
+	assert_int_equal(result.retry_after_ms, 2000);
+	assert_int_equal(result.generation, 3);
+	fixture_stop(&fixture);
 }
 
 static void
-what_is_forced_rules(void **state)
+override_takes_precedence(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, "\"state\":\"open\",\"mode\":\"forced_closed\"");
-	assert_true(check(&world, 0).allow);
-	world_put(&world, 3, row(&world, "\"mode\":\"forced_open\""));
-	assert_false(check(&world, 0).allow);
-	assert_int_equal(check(&world, 0).retry_after_ms, 0);
-	world_put(&world, 4, row(&world, "\"mode\":\"forced_open\","
+	begin(&fixture, "\"state\":\"open\",\"mode\":\"forced_closed\"");
+	assert_true(check(&fixture, 0).allow);
+	fixture_set_state(&fixture, 3, row(&fixture, "\"mode\":\"forced_open\""));
+	assert_false(check(&fixture, 0).allow);
+	assert_int_equal(check(&fixture, 0).retry_after_ms, 0);
+	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
 	    "\"forced\":{\"until\":5000000000}"));
-	assert_int_equal(check(&world, S(3)).retry_after_ms, 2000);
-	world_end(&world);
+	assert_int_equal(check(&fixture, S(3)).retry_after_ms, 2000);
+	fixture_stop(&fixture);
 }
 
 static void
-what_is_in_shadow_denies_nothing(void **state)
+shadow_mode_denies_nothing(void **state)
 {
 	static const char *const states[] = { "open", "half_open" };
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(states); i++) {
@@ -110,18 +113,18 @@ what_is_in_shadow_denies_nothing(void **state)
 
 		IGNORE_RESULT(snprintf(text, sizeof(text), "\"state\":\"%s\","
 		    "\"spec\":{\"mode\":\"shadow\"}", states[i]));
-		begin(&world, text);
-		assert_true(check(&world, 0).allow);
-		assert_int_equal(check(&world, 0).state, ROW_CLOSED);
-		assert_string_equal(check(&world, 0).reason,
-		    "it is open, and in shadow");
-		world_end(&world);
+		begin(&fixture, text);
+		assert_true(check(&fixture, 0).allow);
+		assert_int_equal(check(&fixture, 0).state, ROW_CLOSED);
+		assert_string_equal(check(&fixture, 0).reason,
+		    "the circuit is open, but in shadow mode");
+		fixture_stop(&fixture);
 	}
-	/* An operator's word counts all the same. */
-	begin(&world, "\"mode\":\"forced_open\",\"spec\":{\"mode\":"
+	/* An override applies even in shadow mode. */
+	begin(&fixture, "\"mode\":\"forced_open\",\"spec\":{\"mode\":"
 	    "\"shadow\"}");
-	assert_false(check(&world, 0).allow);
-	world_end(&world);
+	assert_false(check(&fixture, 0).allow);
+	fixture_stop(&fixture);
 }
 
 static const char *const half_open = "\"state\":\"half_open\","
@@ -129,95 +132,95 @@ static const char *const half_open = "\"state\":\"half_open\","
     "\"probe_ms\":2000},\"open_until\":1000000000";
 
 static void
-no_more_permits_than_given_are_handed_out(void **state)
+permits_are_limited_to_allotment(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	int i, allowed = 0;
 
 	UNUSED(state);
-	begin(&world, half_open);
+	begin(&fixture, half_open);
 	for (i = 0; i < 100; i++)
-		allowed += check(&world, S(10)).allow;
+		allowed += check(&fixture, S(10)).allow;
 	assert_int_equal(allowed, 3);
-	/* What is reported is used up ... */
-	assert_int_equal(settle(&world, 3, 1, S(11)), 1);
-	assert_false(check(&world, S(11)).allow);
-	/* ... and what is never reported comes back: the other two. */
+	/* A reported permit is consumed. */
+	assert_int_equal(settle(&fixture, 3, 1, S(11)), 1);
+	assert_false(check(&fixture, S(11)).allow);
+	/* The two unreported permits return at their deadline. */
 	for (i = 0; i < 100; i++)
-		allowed += check(&world, S(13)).allow;
+		allowed += check(&fixture, S(13)).allow;
 	assert_int_equal(allowed, 5);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-outcomes_settle_only_permits_that_are_out(void **state)
+outcomes_settle_only_outstanding_permits(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, half_open);
-	assert_int_equal(settle(&world, 3, 5, S(10)), 0);
-	assert_true(check(&world, S(10)).allow);
-	assert_true(check(&world, S(10)).allow);
-	assert_int_equal(settle(&world, 3, 50, S(11)), 2);
-	assert_int_equal(settle(&world, 3, 50, S(11)), 0);
-	/* Too late: its permit was given back. */
-	assert_true(check(&world, S(11)).allow);
-	assert_int_equal(settle(&world, 3, 1, S(14)), 0);
-	world_end(&world);
+	begin(&fixture, half_open);
+	assert_int_equal(settle(&fixture, 3, 5, S(10)), 0);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_int_equal(settle(&fixture, 3, 50, S(11)), 2);
+	assert_int_equal(settle(&fixture, 3, 50, S(11)), 0);
+	/* An outcome after the deadline settles nothing. */
+	assert_true(check(&fixture, S(11)).allow);
+	assert_int_equal(settle(&fixture, 3, 1, S(14)), 0);
+	fixture_stop(&fixture);
 }
 
 static void
 outcomes_of_an_old_generation_are_stale(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	bool stale;
 
 	UNUSED(state);
-	begin(&world, half_open);
-	assert_int_equal(admission_settle(world.breakers, STR(KEY), 2, 1, false,
+	begin(&fixture, half_open);
+	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), 2, 1, false,
 	    S(10), &stale), 0);
 	assert_true(stale);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
 a_new_generation_has_its_own_permits(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	int i, allowed = 0;
 
 	UNUSED(state);
-	begin(&world, half_open);
+	begin(&fixture, half_open);
 	for (i = 0; i < 10; i++)
-		allowed += check(&world, S(10)).allow;
-	world_put(&world, 3, row(&world, "\"state\":\"half_open\","
+		allowed += check(&fixture, S(10)).allow;
+	fixture_set_state(&fixture, 3, row(&fixture, "\"state\":\"half_open\","
 	    "\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
 	for (i = 0; i < 10; i++)
-		allowed += check(&world, S(10)).allow;
+		allowed += check(&fixture, S(10)).allow;
 	assert_int_equal(allowed, 3 + 1);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-a_restarted_agent_gets_no_permits_of_a_generation_before_it(void **state)
+restarted_agent_gets_no_inherited_permits(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world_open(&world);
-	world_put(&world, 2, row(&world, half_open));
-	assert_false(check(&world, S(10)).allow); /* not in sync yet */
-	admission_on_synced(world.breakers);
-	assert_false(check(&world, S(10)).allow);
-	world_put(&world, 3, row(&world, "\"state\":\"half_open\","
+	fixture_start(&fixture, 0);
+	fixture_open(&fixture);
+	fixture_set_state(&fixture, 2, row(&fixture, half_open));
+	assert_false(check(&fixture, S(10)).allow); /* The agent has not synced yet. */
+	admission_on_synced(fixture.breakers);
+	assert_false(check(&fixture, S(10)).allow);
+	fixture_set_state(&fixture, 3, row(&fixture, "\"state\":\"half_open\","
 	    "\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
-	assert_true(check(&world, S(10)).allow);
-	world_end(&world);
+	assert_true(check(&fixture, S(10)).allow);
+	fixture_stop(&fixture);
 }
 
-/* 20 random histories: never more out or used up than given. */
+/* Checks the permit limit over 20 random histories. */
 static void
 permits_are_never_exceeded(void **state)
 {
@@ -225,335 +228,335 @@ permits_are_never_exceeded(void **state)
 
 	UNUSED(state);
 	for (seed = 1; seed <= 20; seed++) {
-		struct world world;
+		struct fixture fixture;
 		struct rng rng;
-		int64_t now = S(10), dues[4096] = { 0 };
+		int64_t now = S(10), deadlines[4096] = { 0 };
 		unsigned i, k, n = 0, used = 0;
 
 		rng_seed(&rng, seed);
-		begin(&world, half_open);
+		begin(&fixture, half_open);
 		for (i = 0; i < 2000; i++) {
 			unsigned out = 0;
 
 			now += (int64_t)rng_below(&rng, 500) * NS_PER_MS;
 			if (rng_below(&rng, 3) == 0)
-				used += settle(&world, 3, 1, now);
-			else if (check(&world, now).allow)
-				dues[n++] = now + S(2);
+				used += settle(&fixture, 3, 1, now);
+			else if (check(&fixture, now).allow)
+				deadlines[n++] = now + S(2);
 			for (k = 0; k < n; k++)
-				out += dues[k] > now;
-			/* Those used up may be among those out. */
+				out += deadlines[k] > now;
+			/* A consumed permit may still be counted in `out`. */
 			assert_true(used <= 3);
 			assert_true(out <= 3);
 		}
 		assert_int_equal(used, 3);
-		world_end(&world);
+		fixture_stop(&fixture);
 	}
 }
 
-static const char *const patient = "\"state\":\"half_open\","
+static const char *const long_probe_deadline = "\"state\":\"half_open\","
     "\"permits\":{\"agents\":{\"a1\":1},\"probe_ms\":60000}";
 
-/* Something that only looks has the one permit; then it goes round. */
+/* A client that only polls holds the single permit, which then rotates. */
 static void
-a_probe_that_nobody_reports_on_goes_to_the_next_caller(void **state)
+unreported_permit_is_lent_to_next_caller(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	int i, allowed = 0;
 
 	UNUSED(state);
-	begin(&world, patient);
-	assert_true(check(&world, S(10)).allow);
-	assert_false(check(&world, S(11)).allow);
-	assert_true(check(&world, S(12)).allow);
+	begin(&fixture, long_probe_deadline);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_false(check(&fixture, S(11)).allow);
+	assert_true(check(&fixture, S(12)).allow);
 	for (i = 0; i < 100; i++)
-		allowed += check(&world, S(13) + i * 10 * NS_PER_MS).allow;
+		allowed += check(&fixture, S(13) + i * 10 * NS_PER_MS).allow;
 	assert_in_range(allowed, 15, 20);
-	/* It is one permit still. */
-	assert_int_equal(settle(&world, 3, 1, S(14)), 1);
-	assert_false(check(&world, S(20)).allow);
-	world_end(&world);
+	/* The lent permit still counts once. */
+	assert_int_equal(settle(&fixture, 3, 1, S(14)), 1);
+	assert_false(check(&fixture, S(20)).allow);
+	fixture_stop(&fixture);
 }
 
-/* Callers that wait long for a service that hangs do call. */
+/* A caller that waits long for a hung service is not a poller. */
 static void
-who_calls_for_long_keeps_its_probe_as_long(void **state)
+slow_caller_keeps_its_permit_longer(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t generation = 0;
 
 	UNUSED(state);
-	begin(&world, patient);
-	inflight_begin(world.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
-	IGNORE_RESULT(inflight_end_by_duration(world.breakers, STR(KEY),
+	begin(&fixture, long_probe_deadline);
+	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
+	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
 	    &generation, 1, false, S(8), S(9)));
-	assert_true(check(&world, S(10)).allow);
-	assert_false(check(&world, S(21)).allow);
-	assert_true(check(&world, S(23)).allow);
-	assert_false(check(&world, S(24)).allow);
-	world_end(&world);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_false(check(&fixture, S(21)).allow);
+	assert_true(check(&fixture, S(23)).allow);
+	assert_false(check(&fixture, S(24)).allow);
+	fixture_stop(&fixture);
 }
 
 static void
-gates_of_circuits_that_are_not_half_open_are_forgotten(void **state)
+pool_is_freed_when_circuit_closes(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, half_open);
-	assert_true(check(&world, S(10)).allow);
-	assert_int_equal(world.breakers->permit_pools.n, 1);
-	admission_poll(world.breakers);
-	assert_int_equal(world.breakers->permit_pools.n, 1);
-	world_put(&world, 3, row(&world, "\"since\":0"));
-	admission_poll(world.breakers);
-	assert_int_equal(world.breakers->permit_pools.n, 0);
-	world_end(&world);
+	begin(&fixture, half_open);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_int_equal(fixture.breakers->permit_pools.n, 1);
+	admission_poll(fixture.breakers);
+	assert_int_equal(fixture.breakers->permit_pools.n, 1);
+	fixture_set_state(&fixture, 3, row(&fixture, "\"since\":0"));
+	admission_poll(fixture.breakers);
+	assert_int_equal(fixture.breakers->permit_pools.n, 0);
+	fixture_stop(&fixture);
 }
 
-/* -- without controllers -------------------------------------------------- */
+/* -- Disconnected operation ------------------------------------------------- */
 
 static void
-without_controllers_open_ends_after_its_grace(void **state)
+open_state_expires_after_disconnect_grace(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world.config.silence_ms = 100;
-	world_open(&world);
-	world_put(&world, 2,
-	    row(&world, "\"state\":\"open\",\"open_until\":5000000000"));
-	/* As long as one may be found, it holds. */
-	assert_false(check(&world, S(100)).allow);
-	world_pause(&world, 300);
-	assert_false(check(&world, S(5)).allow);
-	assert_false(check(&world, S(5) + 300 * NS_PER_MS).allow);
-	assert_true(check(&world, S(5) + 301 * NS_PER_MS).allow);
-	/* What an operator forced stays. */
-	world_put(&world, 3, row(&world, "\"mode\":\"forced_open\""));
-	assert_false(check(&world, S(1000)).allow);
-	/* For a time, it ends with its grace as well: nobody else ends it. */
-	world_put(&world, 4, row(&world, "\"mode\":\"forced_open\","
+	fixture_start(&fixture, 0);
+	fixture.config.silence_ms = 100;
+	fixture_open(&fixture);
+	fixture_set_state(&fixture, 2,
+	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));
+	/* The state holds until the agent counts as disconnected. */
+	assert_false(check(&fixture, S(100)).allow);
+	fixture_run_for(&fixture, 300);
+	assert_false(check(&fixture, S(5)).allow);
+	assert_false(check(&fixture, S(5) + 300 * NS_PER_MS).allow);
+	assert_true(check(&fixture, S(5) + 301 * NS_PER_MS).allow);
+	/* An override without an end time stays. */
+	fixture_set_state(&fixture, 3, row(&fixture, "\"mode\":\"forced_open\""));
+	assert_false(check(&fixture, S(1000)).allow);
+	/* A timed override expires after the grace period. */
+	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
 	    "\"forced\":{\"until\":2000000000000}"));
-	assert_false(check(&world, S(2000) + 300 * NS_PER_MS).allow);
-	assert_true(check(&world, S(2000) + 301 * NS_PER_MS).allow);
-	world_end(&world);
+	assert_false(check(&fixture, S(2000) + 300 * NS_PER_MS).allow);
+	assert_true(check(&fixture, S(2000) + 301 * NS_PER_MS).allow);
+	fixture_stop(&fixture);
 }
 
 static void
-without_controllers_circuits_close_where_told_to(void **state)
+on_disconnect_closed_fails_open(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world.config.silence_ms = 100;
-	world.config.on_loss = "closed";
-	world_open(&world);
-	world_put(&world, 2,
-	    row(&world, "\"state\":\"open\",\"open_until\":5000000000"));
-	assert_false(check(&world, S(1)).allow);
-	world_pause(&world, 300);
-	assert_true(check(&world, S(1)).allow);
-	world_end(&world);
+	fixture_start(&fixture, 0);
+	fixture.config.silence_ms = 100;
+	fixture.config.on_loss = "closed";
+	fixture_open(&fixture);
+	fixture_set_state(&fixture, 2,
+	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));
+	assert_false(check(&fixture, S(1)).allow);
+	fixture_run_for(&fixture, 300);
+	assert_true(check(&fixture, S(1)).allow);
+	fixture_stop(&fixture);
 }
 
-/* -- a share of the calls -------------------------------------------------- */
+/* -- Traffic shares --------------------------------------------------------- */
 
 static void
-share(struct world *world, uint64_t revision, const char *percent)
+share(struct fixture *fixture, uint64_t revision, const char *percent)
 {
-	world_put(world, revision, arena_printf(world->arena,
+	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
 	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
 	    "{\"mode\":\"auto\",\"state\":\"half_open\",\"generation\":4,"
 	    "\"permits\":{\"share\":%s}}}]", percent));
 }
 
 static void
-a_share_of_the_calls_is_let_through_evenly(void **state)
+share_is_admitted_evenly(void **state)
 {
-	struct world world;
-	unsigned let = 0;
+	struct fixture fixture;
+	unsigned admitted = 0;
 
 	UNUSED(state);
-	begin(&world, "\"since\":0");
-	share(&world, 3, "12.5");
+	begin(&fixture, "\"since\":0");
+	share(&fixture, 3, "12.5");
 	for (unsigned i = 1; i <= 4000; i++) {
-		let += check(&world, S(100)).allow;
-		assert_true(llabs((long long)let * 8 - i) <= 24);
+		admitted += check(&fixture, S(100)).allow;
+		assert_true(llabs((long long)admitted * 8 - i) <= 24);
 	}
-	share(&world, 4, "0");
-	assert_false(check(&world, S(100)).allow);
-	world_end(&world);
+	share(&fixture, 4, "0");
+	assert_false(check(&fixture, S(100)).allow);
+	fixture_stop(&fixture);
 }
 
 static bool
-is_let(struct world *world, unsigned caller)
+is_admitted(struct fixture *fixture, unsigned caller)
 {
-	struct admission_result answer;
+	struct admission_result result;
 	char name[16];
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
-	assert_true(admission_check(world->breakers, STR(KEY), str_from_c(name),
-	    S(100), &answer));
-	return answer.allow;
+	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name),
+	    S(100), &result));
+	return result.allow;
 }
 
-/* Who only looks at a circuit is none of those who pass, unless all do. */
+/* A peek shows the call as denied unless the share is 100%. */
 static void
-a_look_tells_whether_anybody_is_denied(void **state)
+peek_allows_only_at_full_share(void **state)
 {
-	struct admission_result answer;
-	struct world world;
+	struct admission_result result;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, "\"since\":0");
-	share(&world, 3, "99");
-	answer = admission_peek(world.breakers, STR(KEY),
-	    state_cache_circuit(world.cache, STR(KEY)), S(100));
-	assert_false(answer.allow);
-	assert_string_equal(answer.reason, CIRCUIT_SHARE_REASON);
-	share(&world, 4, "100");
-	answer = admission_peek(world.breakers, STR(KEY),
-	    state_cache_circuit(world.cache, STR(KEY)), S(100));
-	assert_true(answer.allow);
-	assert_string_equal(answer.reason, "");
-	assert_int_equal(answer.state, ROW_HALF_OPEN);
-	world_end(&world);
+	begin(&fixture, "\"since\":0");
+	share(&fixture, 3, "99");
+	result = admission_peek(fixture.breakers, STR(KEY),
+	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
+	assert_false(result.allow);
+	assert_string_equal(result.reason, CIRCUIT_SHARE_REASON);
+	share(&fixture, 4, "100");
+	result = admission_peek(fixture.breakers, STR(KEY),
+	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
+	assert_true(result.allow);
+	assert_string_equal(result.reason, "");
+	assert_int_equal(result.state, ROW_HALF_OPEN);
+	fixture_stop(&fixture);
 }
 
 static void
-those_who_are_in_stay_in_while_the_share_grows(void **state)
+admitted_callers_stay_admitted_as_share_grows(void **state)
 {
 	static const char *const shares[] = { "5", "25", "43.5", "50", "99" };
 	bool in[1000] = { false };
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, "\"since\":0");
+	begin(&fixture, "\"since\":0");
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
-		unsigned let = 0;
+		unsigned admitted = 0;
 
-		share(&world, 3 + i, shares[i]);
+		share(&fixture, 3 + i, shares[i]);
 		for (unsigned k = 0; k < ARRAY_LEN(in); k++) {
-			bool now = is_let(&world, k);
+			bool now = is_admitted(&fixture, k);
 
 			assert_true(now || !in[k]);
-			assert_int_equal(is_let(&world, k), now);
+			assert_int_equal(is_admitted(&fixture, k), now);
 			in[k] = now;
-			let += now;
+			admitted += now;
 		}
-		assert_true(fabs(let - 10 * atof(shares[i])) < 50);
+		assert_true(fabs(admitted - 10 * atof(shares[i])) < 50);
 	}
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* -- how probes ended ------------------------------------------------------ */
+/* -- Probe results ---------------------------------------------------------- */
 
 static void
-told(struct world *world, uint64_t ok, uint64_t failed)
+assert_probe_results(struct fixture *fixture, uint64_t ok, uint64_t failed)
 {
 	struct value buckets;
 
-	admission_report_probes(world->breakers, 20);
-	buckets = buckets_flush(world->buckets, world->arena, 21);
+	admission_report_probes(fixture->breakers, 20);
+	buckets = buckets_flush(fixture->buckets, fixture->arena, 21);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(wire_u64_or(buckets.items[0], "probes_ok", 0), ok);
 	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0),
 	    failed);
 }
 
-/* One permit, and a report of many calls for it: what failed is no less of the
- * probe than of the calls, wherever it stands. */
+/* If many calls are reported per permit, the probes get their failure ratio in
+ * any order. */
 static void
-it_does_not_matter_which_outcomes_come_first(void **state)
+probe_results_ignore_outcome_order(void **state)
 {
 	bool stale;
 
 	UNUSED(state);
 	for (int failed_first = 0; failed_first < 2; failed_first++) {
-		struct world world;
+		struct fixture fixture;
 
-		begin(&world, half_open);
+		begin(&fixture, half_open);
 		for (int i = 0; i < 3; i++) {
-			assert_true(check(&world, S(20)).allow);
+			assert_true(check(&fixture, S(20)).allow);
 			for (int k = 0; k < 2; k++) {
 				bool failed = k != failed_first;
 
-				IGNORE_RESULT(admission_settle(world.breakers,
+				IGNORE_RESULT(admission_settle(fixture.breakers,
 				    STR(KEY), 3, failed ? 12 : 8, failed, S(20),
 				    &stale));
 			}
 		}
-		told(&world, 1, 2);
-		world_end(&world);
+		assert_probe_results(&fixture, 1, 2);
+		fixture_stop(&fixture);
 	}
 }
 
-/* They are counted apart, and errors may come first. */
+/* A collector counts calls and errors separately. */
 static void
-counted_calls_settle_the_permits_that_are_out(void **state)
+collector_counts_settle_permits(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, half_open);
-	assert_true(check(&world, S(20)).allow);
-	assert_true(check(&world, S(20)).allow);
-	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 1, 0,
+	begin(&fixture, half_open);
+	assert_true(check(&fixture, S(20)).allow);
+	assert_true(check(&fixture, S(20)).allow);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0,
 			     S(20)),
 	    3);
-	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 0, 1,
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 0, 1,
 			     S(20)),
 	    3);
-	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 1, 0,
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0,
 			     S(20)),
 	    3);
-	told(&world, 1, 1);
-	world_end(&world);
+	assert_probe_results(&fixture, 1, 1);
+	fixture_stop(&fixture);
 }
 
 static void
-where_nobody_asks_the_calls_that_go_on_are_the_probes(void **state)
+unchecked_calls_serve_as_probes(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, half_open);
-	/* Some may have begun before it was half open. */
-	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 50,
+	begin(&fixture, half_open);
+	/* These calls may have begun before the circuit was half-open. */
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50,
 			     50, S(18)),
 	    0);
-	assert_int_equal(admission_settle_counts(world.breakers, STR(KEY), 50,
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50,
 			     0, S(20)),
 	    3);
-	told(&world, 3, 0);
-	assert_false(check(&world, S(20)).allow); /* all three are used up */
-	world_end(&world);
+	assert_probe_results(&fixture, 3, 0);
+	assert_false(check(&fixture, S(20)).allow); /* All three permits are consumed. */
+	fixture_stop(&fixture);
 }
 
 static void
-a_call_that_was_not_made_gives_its_permit_back(void **state)
+unused_permit_is_released(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, half_open);
+	begin(&fixture, half_open);
 	for (int i = 0; i < 3; i++)
-		assert_true(check(&world, S(20)).allow);
-	assert_false(check(&world, S(20)).allow);
-	assert_int_equal(admission_release(world.breakers, STR(KEY), 2, 1,
+		assert_true(check(&fixture, S(20)).allow);
+	assert_false(check(&fixture, S(20)).allow);
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 2, 1,
 			     S(20)),
 	    0);
-	assert_int_equal(admission_release(world.breakers, STR(KEY), 3, 1,
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 1,
 			     S(20)),
 	    1);
-	assert_true(check(&world, S(20)).allow);
-	assert_int_equal(admission_release(world.breakers, STR(KEY), 3, 9,
+	assert_true(check(&fixture, S(20)).allow);
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 9,
 			     S(20)),
 	    3);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 int
@@ -561,35 +564,35 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    a_circuit_is_found_by_its_key_or_the_end_of_one),
-		cmocka_unit_test(an_open_circuit_says_when_to_come_again),
-		cmocka_unit_test(what_is_forced_rules),
-		cmocka_unit_test(what_is_in_shadow_denies_nothing),
-		cmocka_unit_test(no_more_permits_than_given_are_handed_out),
-		cmocka_unit_test(outcomes_settle_only_permits_that_are_out),
+		    circuit_is_found_by_key_or_suffix),
+		cmocka_unit_test(open_circuit_returns_retry_after),
+		cmocka_unit_test(override_takes_precedence),
+		cmocka_unit_test(shadow_mode_denies_nothing),
+		cmocka_unit_test(permits_are_limited_to_allotment),
+		cmocka_unit_test(outcomes_settle_only_outstanding_permits),
 		cmocka_unit_test(outcomes_of_an_old_generation_are_stale),
 		cmocka_unit_test(a_new_generation_has_its_own_permits),
 		cmocka_unit_test(
-		    a_restarted_agent_gets_no_permits_of_a_generation_before_it),
+		    restarted_agent_gets_no_inherited_permits),
 		cmocka_unit_test(permits_are_never_exceeded),
 		cmocka_unit_test(
-		    gates_of_circuits_that_are_not_half_open_are_forgotten),
+		    pool_is_freed_when_circuit_closes),
 		cmocka_unit_test(
-		    a_probe_that_nobody_reports_on_goes_to_the_next_caller),
-		cmocka_unit_test(who_calls_for_long_keeps_its_probe_as_long),
-		cmocka_unit_test(without_controllers_open_ends_after_its_grace),
+		    unreported_permit_is_lent_to_next_caller),
+		cmocka_unit_test(slow_caller_keeps_its_permit_longer),
+		cmocka_unit_test(open_state_expires_after_disconnect_grace),
 		cmocka_unit_test(
-		    without_controllers_circuits_close_where_told_to),
-		cmocka_unit_test(a_share_of_the_calls_is_let_through_evenly),
+		    on_disconnect_closed_fails_open),
+		cmocka_unit_test(share_is_admitted_evenly),
 		cmocka_unit_test(
-		    those_who_are_in_stay_in_while_the_share_grows),
-		cmocka_unit_test(a_look_tells_whether_anybody_is_denied),
-		cmocka_unit_test(it_does_not_matter_which_outcomes_come_first),
-		cmocka_unit_test(counted_calls_settle_the_permits_that_are_out),
+		    admitted_callers_stay_admitted_as_share_grows),
+		cmocka_unit_test(peek_allows_only_at_full_share),
+		cmocka_unit_test(probe_results_ignore_outcome_order),
+		cmocka_unit_test(collector_counts_settle_permits),
 		cmocka_unit_test(
-		    where_nobody_asks_the_calls_that_go_on_are_the_probes),
+		    unchecked_calls_serve_as_probes),
 		cmocka_unit_test(
-		    a_call_that_was_not_made_gives_its_permit_back),
+		    unused_permit_is_released),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Calls that hang: each counts as slow once, while it does, and callers that
- * never say how a call ended are not taken for such. */
+/* Tests hang detection: a hung call counts as slow exactly once, and clients
+ * that never report outcomes are not mistaken for hung calls. */
 #include "unit/agent/fixture.h"
 
 #include <stdlib.h>
@@ -10,36 +10,36 @@
 enum { BEGIN_S = 1000 };
 
 static void
-begin(struct world *world, const char *spec)
+begin(struct fixture *fixture, const char *spec)
 {
-	world_start(world, 0);
-	world_open(world);
-	world_put(world, 2, arena_printf(world->arena, "[{\"kind\":"
+	fixture_start(fixture, 0);
+	fixture_open(fixture);
+	fixture_set_state(fixture, 2, arena_printf(fixture->arena, "[{\"kind\":"
 	    "\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":\"auto\","
 	    "\"state\":\"closed\",\"generation\":3,\"spec\":{%s}}}]", spec));
 }
 
-/* What this second's bucket says. */
+/* The totals of one flushed second. */
 struct second {
 	uint64_t requests, slow, errors;
-	struct signal_flow flow; /* of the word 3 */
+	struct signal_flow flow; /* Of the newest generation. */
 };
 
 static struct second
-close_second(struct world *world, int64_t now_s)
+close_second(struct fixture *fixture, int64_t now_s)
 {
 	struct value buckets, fields;
 	struct signal_report report;
 	struct second ret = { 0 };
 
-	inflight_poll(world->breakers, S(now_s + 1), now_s);
-	buckets = buckets_flush(world->buckets, world->arena,
+	inflight_poll(fixture->breakers, S(now_s + 1), now_s);
+	buckets = buckets_flush(fixture->buckets, fixture->arena,
 	    now_s + 1);
-	fields = wire_object(world->arena, (struct wire_field[]){
+	fields = wire_object(fixture->arena, (struct wire_field[]){
 	    { "agent", value_string_c("a") }, { "epoch", value_int(1) },
 	    { "seq", value_int(1) }, { "buckets", buckets },
 	    { NULL, VALUE_UNDEF } });
-	assert_int_equal(signal_report_parse(world->arena, fields, &report,
+	assert_int_equal(signal_report_parse(fixture->arena, fields, &report,
 	    NULL), OK);
 	for (size_t i = 0; i < report.n_buckets; i++) {
 		const struct signal_bucket *bucket = &report.buckets[i];
@@ -53,245 +53,249 @@ close_second(struct world *world, int64_t now_s)
 	return ret;
 }
 
-/* Calls that the library tells of: let through in a second, and ended in it. */
+/* Simulates `n` shared-memory calls in one second, of which `ended` succeed at once. */
 static void
-calls(struct world *world, int64_t now_s, uint32_t n, uint32_t ended)
+calls(struct fixture *fixture, int64_t now_s, uint32_t n, uint32_t ended)
 {
 	unsigned tick = circuit_tick(S(now_s));
-	const struct outcome outcome = { .count = ended, .told = true,
+	const struct outcome outcome = { .count = ended, .admission_counted = true,
 		.generation = 3, .duration_ms = 20 };
 
-	inflight_begin(world->breakers, STR(KEY), INFLIGHT_SHM, 3, tick, n);
-	buckets_add_admitted(world->buckets, STR(KEY), 3, n, now_s);
+	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_SHM, 3, tick, n);
+	buckets_add_admitted(fixture->buckets, STR(KEY), 3, n, now_s);
 	if (ended == 0)
 		return;
-	assert_int_equal(inflight_end(world->breakers, STR(KEY), 3, tick, ended,
+	assert_int_equal(inflight_end(fixture->breakers, STR(KEY), 3, tick, ended,
 	    true, S(now_s)), 0);
-	assert_true(buckets_add_outcome(world->buckets, STR(KEY), &outcome,
+	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome,
 	    now_s));
 }
 
 static void
-calls_that_hang_are_slow_once_and_while_they_do(void **state)
+hung_calls_count_as_slow_once(void **state)
 {
-	struct outcome failed = { .error = true, .count = 10, .told = true,
-		.generation = 3, .duration_ms = 10000 };
-	struct world world;
+	struct outcome failed = { .error = true,
+		.count = 10,
+		.admission_counted = true,
+		.generation = 3,
+		.duration_ms = 10000 };
+	struct fixture fixture;
 	struct second second;
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&world, "\"settings\":{\"slow_ms\":2000}");
+	begin(&fixture, "\"settings\":{\"slow_ms\":2000}");
 	for (; s < BEGIN_S + 10; s++) {
-		calls(&world, s, 10, 10);
-		second = close_second(&world, s);
+		calls(&fixture, s, 10, 10);
+		second = close_second(&fixture, s);
 		assert_int_equal(second.slow, 0);
 		assert_int_equal(second.flow.good, 10);
 	}
 	for (; s < BEGIN_S + 20; s++) {
-		calls(&world, s, 10, 0);
-		second = close_second(&world, s);
+		calls(&fixture, s, 10, 0);
+		second = close_second(&fixture, s);
 		assert_int_equal(second.flow.let, 10);
 		assert_int_equal(second.flow.late, second.slow);
 		assert_int_equal(second.requests, second.slow);
 		slow += second.slow;
 	}
-	assert_in_range(slow, 60, 80); /* but for the last two seconds */
-	/* At last one second's calls fail: they were counted already. */
-	failed.late = inflight_end(world.breakers, STR(KEY), 3,
+	assert_in_range(slow, 60, 80); /* The last two seconds are still within the limit. */
+	/* The calls of one second finally fail; they were already counted as slow. */
+	failed.hung = inflight_end(fixture.breakers, STR(KEY), 3,
 	    circuit_tick(S(BEGIN_S + 10)), 10, false, S(s));
-	assert_int_equal(failed.late, 10);
-	assert_true(buckets_add_outcome(world.buckets, STR(KEY), &failed, s));
-	calls(&world, s, 20, 20);
-	second = close_second(&world, s);
+	assert_int_equal(failed.hung, 10);
+	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &failed, s));
+	calls(&fixture, s, 20, 20);
+	second = close_second(&fixture, s);
 	assert_int_equal(second.errors, 10);
 	assert_int_equal(second.requests, 20 + second.flow.late);
 	assert_int_equal(second.flow.failed, 0);
 	assert_int_equal(second.flow.ended, 30);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Thirty calls went well, the last of them while others hung already: that some
- * callers say how it ended is known, and the rest must not be learnt as silence. */
+/* Thirty calls succeed, the last of them while others already hang. The hung
+ * calls must not be learned as unreported. */
 static void
-a_service_may_hang_from_its_first_calls_on(void **state)
+early_hang_is_detected(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&world, "\"settings\":{\"slow_ms\":1000}");
-	calls(&world, s, 15, 15);
-	slow += close_second(&world, s++).slow;
-	calls(&world, s, 21, 15);
-	slow += close_second(&world, s++).slow;
+	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
+	calls(&fixture, s, 15, 15);
+	slow += close_second(&fixture, s++).slow;
+	calls(&fixture, s, 21, 15);
+	slow += close_second(&fixture, s++).slow;
 	assert_int_equal(slow, 0);
 	for (; s < BEGIN_S + 12; s++) {
-		calls(&world, s, 10, 0);
-		slow += close_second(&world, s).slow;
+		calls(&fixture, s, 10, 0);
+		slow += close_second(&fixture, s).slow;
 	}
 	assert_true(slow > 60);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Words of a ring are read in any order: the first thing that an agent hears of a
- * circuit may be how its calls ended. */
+/* A ring is not read in order, so the first record of a circuit may be an end. */
 static void
-the_end_may_be_heard_before_the_beginning(void **state)
+end_may_arrive_before_start(void **state)
 {
 	unsigned tick = circuit_tick(S(BEGIN_S));
-	struct world world;
+	struct fixture fixture;
 	uint64_t slow = 0;
 
 	UNUSED(state);
-	begin(&world, "\"settings\":{\"slow_ms\":1000}");
-	assert_int_equal(inflight_end(world.breakers, STR(KEY), 3, tick, 30,
+	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
+	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30,
 	    true, S(BEGIN_S)), 0);
-	inflight_begin(world.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
-	assert_int_equal(close_second(&world, BEGIN_S).slow, 0);
+	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
+	assert_int_equal(close_second(&fixture, BEGIN_S).slow, 0);
 	for (int64_t s = BEGIN_S + 1; s < BEGIN_S + 13; s++) {
-		calls(&world, s, 10, 0);
-		slow += close_second(&world, s).slow;
+		calls(&fixture, s, 10, 0);
+		slow += close_second(&fixture, s).slow;
 	}
 	assert_true(slow > 60);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* One in four is never heard of again: a program that only looks, or one whose
- * reports are lost. */
+/* A quarter of the calls is never reported, as with a polling client or lost
+ * reports. */
 static void
-callers_that_never_report_do_not_hang(void **state)
+unreported_calls_are_not_hung(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&world, "\"settings\":{\"slow_ms\":1000}");
+	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
 	for (; s < BEGIN_S + 200; s++) {
-		calls(&world, s, 12, 9);
-		slow += close_second(&world, s).slow;
+		calls(&fixture, s, 12, 9);
+		slow += close_second(&fixture, s).slow;
 	}
 	assert_int_equal(slow, 0);
-	/* But where all of them are silent something is wrong. */
+	/* If no call is reported at all, the service hangs. */
 	for (; s < BEGIN_S + 210; s++) {
-		calls(&world, s, 12, 0);
-		slow += close_second(&world, s).slow;
+		calls(&fixture, s, 12, 0);
+		slow += close_second(&fixture, s).slow;
 	}
 	assert_true(slow > 40);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-what_is_let_and_never_ends_is_given_up(void **state)
+call_without_outcome_is_abandoned(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t ended = 0;
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&world, "");
-	calls(&world, s, 12, 0);
+	begin(&fixture, "");
+	calls(&fixture, s, 12, 0);
 	for (; s < BEGIN_S + 120; s++)
-		ended += close_second(&world, s).flow.ended;
+		ended += close_second(&fixture, s).flow.ended;
 	assert_int_equal(ended, 12);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Without a setting it is what went well lately that says what is slow. */
+/* Without slow_ms, the limit follows the recent successful calls. */
 static void
-long_calls_are_not_slow_where_they_are_usual(void **state)
+limit_adapts_to_long_calls(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t slow = 0;
 
 	UNUSED(state);
-	begin(&world, "");
+	begin(&fixture, "");
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 120; s++) {
 		unsigned tick = circuit_tick(S(s - 8));
 
-		calls(&world, s, 10, 0);
+		calls(&fixture, s, 10, 0);
 		if (s >= BEGIN_S + 8)
-			assert_int_equal(inflight_end(world.breakers, STR(KEY),
+			assert_int_equal(inflight_end(fixture.breakers, STR(KEY),
 			    3, tick, 10, true, S(s)), 0);
-		slow += close_second(&world, s).slow;
+		slow += close_second(&fixture, s).slow;
 	}
 	assert_int_equal(slow, 0);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Over HTTP the agent knows when it was asked, and the outcome how long the call
- * took. */
+/* For API callers, the reported duration identifies the cohort. */
 static void
-calls_that_were_asked_for_are_found_again(void **state)
+api_calls_are_matched_by_duration(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t generation, slow = 0;
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&world, "\"settings\":{\"slow_ms\":3000}");
+	begin(&fixture, "\"settings\":{\"slow_ms\":3000}");
 	for (; s < BEGIN_S + 20; s++) {
-		inflight_begin(world.breakers, STR(KEY), INFLIGHT_API, 3,
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
 		    circuit_tick(S(s)), 5);
 		generation = 0;
 		if (s < BEGIN_S + 10)
-			assert_int_equal(inflight_end_by_duration(world.breakers,
+			assert_int_equal(inflight_end_by_duration(fixture.breakers,
 			    STR(KEY), &generation, 5, true, NS_PER_S / 10,
 			    S(s)), 0);
 		assert_int_equal(generation, s < BEGIN_S + 10 ? 3 : 0);
-		slow += close_second(&world, s).slow;
+		slow += close_second(&fixture, s).slow;
 		assert_true(slow == 0 || s > BEGIN_S + 11);
 	}
 	assert_in_range(slow, 25, 40);
-	/* Those of eight seconds ago, and not the newest. */
-	assert_int_equal(inflight_end_by_duration(world.breakers, STR(KEY),
+	/* The duration selects the calls from eight seconds ago, not the newest. */
+	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
 			     &generation, 5, false, S(8), S(s)),
 	    5);
-	assert_int_equal(inflight_end_by_duration(world.breakers, STR(KEY),
+	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
 			     &generation, 5, false, S(1), S(s)),
 	    0);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Calls of a word that were asked for, of which some went well. */
+/* Simulates `n` API checks with `succeeded` outcomes, and returns the second's
+ * slow count. */
 static uint64_t
-asked(struct world *world, int64_t s, uint64_t generation, uint32_t n,
-    uint32_t well)
+api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n,
+    uint32_t succeeded)
 {
-	inflight_begin(world->breakers, STR(KEY), INFLIGHT_API, generation,
+	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_API, generation,
 	    circuit_tick(S(s)), n);
-	if (well != 0)
-		assert_int_equal(inflight_end_by_duration(world->breakers, STR(KEY),
-		    &generation, well, true, NS_PER_S / 10, S(s)), 0);
-	return close_second(world, s).slow;
+	if (succeeded != 0)
+		assert_int_equal(inflight_end_by_duration(fixture->breakers,
+				     STR(KEY), &generation, succeeded, true,
+				     NS_PER_S / 10, S(s)),
+		    0);
+	return close_second(fixture, s).slow;
 }
 
-/* All callers say how their calls end. While the circuit is open something begins to
- * look at it all the time: it takes most probes, and later most of what passes. */
+/* All callers report at first. While the circuit is open a poller appears,
+ * which takes most probes and later most admissions. */
 static void
-who_looks_since_it_opened_does_not_hang(void **state)
+new_poller_is_not_hung(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	for (uint32_t well = 0; well < 2; well++) {
+	for (uint32_t succeeded = 0; succeeded < 2; succeeded++) {
 		uint64_t slow = 0;
 		int64_t s = BEGIN_S;
 
-		begin(&world, "\"settings\":{\"slow_ms\":3000}");
+		begin(&fixture, "\"settings\":{\"slow_ms\":3000}");
 		for (; s < BEGIN_S + 10; s++)
-			slow += asked(&world, s, 3, 5, 5);
-		inflight_mark_probing(world.breakers, STR(KEY), 4);
+			slow += api_calls(&fixture, s, 3, 5, 5);
+		inflight_mark_probing(fixture.breakers, STR(KEY), 4);
 		for (; s < BEGIN_S + 13; s++)
-			slow += asked(&world, s, 4, 50, 3 * well);
+			slow += api_calls(&fixture, s, 4, 50, 3 * succeeded);
 		for (; s < BEGIN_S + 40; s++)
-			slow += asked(&world, s, 5, 8, well);
-		/* Where none went well it is the service. */
-		assert_int_equal(slow != 0, well == 0);
-		world_end(&world);
+			slow += api_calls(&fixture, s, 5, 8, succeeded);
+		/* If no probe succeeded, the service hangs. */
+		assert_int_equal(slow != 0, succeeded == 0);
+		fixture_stop(&fixture);
 	}
 }
 
@@ -300,14 +304,14 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    calls_that_hang_are_slow_once_and_while_they_do),
-		cmocka_unit_test(a_service_may_hang_from_its_first_calls_on),
-		cmocka_unit_test(the_end_may_be_heard_before_the_beginning),
-		cmocka_unit_test(callers_that_never_report_do_not_hang),
-		cmocka_unit_test(what_is_let_and_never_ends_is_given_up),
-		cmocka_unit_test(long_calls_are_not_slow_where_they_are_usual),
-		cmocka_unit_test(calls_that_were_asked_for_are_found_again),
-		cmocka_unit_test(who_looks_since_it_opened_does_not_hang),
+		    hung_calls_count_as_slow_once),
+		cmocka_unit_test(early_hang_is_detected),
+		cmocka_unit_test(end_may_arrive_before_start),
+		cmocka_unit_test(unreported_calls_are_not_hung),
+		cmocka_unit_test(call_without_outcome_is_abandoned),
+		cmocka_unit_test(limit_adapts_to_long_calls),
+		cmocka_unit_test(api_calls_are_matched_by_duration),
+		cmocka_unit_test(new_poller_is_not_hung),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

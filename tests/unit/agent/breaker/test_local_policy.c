@@ -1,5 +1,5 @@
-/* The agent's own breaker goes by the policy: a bundle that is fetched, and
- * calls that this agent saw alone. */
+/* Tests that the local breaker follows the downloaded policy, and falls back to
+ * its thresholds when the policy cannot decide. */
 #include "unit/agent/fixture.h"
 
 #include "agent/state/bundle_cache.h"
@@ -7,80 +7,80 @@
 #define KEY "eu/shop/circuit/payments"
 #define RULES "package circuit_breaker\nimport rego.v1\n"
 
-struct scene {
-	struct world world;
-	int64_t now_s; /* of the agent's ticks, which the test makes */
+struct test_case {
+	struct fixture fixture;
+	int64_t now_s; /* Simulated time; the test runs the ticks itself. */
 };
 
 static const char *
-rows_of(struct world *world, const char *sha256, const char *mode,
+build_rows(struct fixture *fixture, const char *sha256, const char *mode,
     const char *spec)
 {
-	return arena_printf(world->arena, "[{\"kind\":\"bundle\","
+	return arena_printf(fixture->arena, "[{\"kind\":\"bundle\","
 	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
 	    "{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{"
 	    "\"state\":\"closed\",\"mode\":\"%s\",\"generation\":3,"
-	    "\"spec\":%s}}]", sha256, world->bundle.len, mode, spec);
+	    "\"spec\":%s}}]", sha256, fixture->bundle.len, mode, spec);
 }
 
 static void
-begin(struct scene *scene, const char *policy)
+begin(struct test_case *test, const char *policy)
 {
-	struct world *world = &scene->world;
+	struct fixture *fixture = &test->fixture;
 	const char *sha256;
 
-	*scene = (struct scene){ .now_s = INT64_C(1900000000) };
-	world_start(world, 1);
-	sha256 = world_bundle(world, policy);
-	world->revision = 5;
-	world->rows = rows_of(world, sha256, "auto", "{\"scope\":\"agent\","
+	*test = (struct test_case){ .now_s = INT64_C(1900000000) };
+	fixture_start(fixture, 1);
+	sha256 = fixture_bundle(fixture, policy);
+	fixture->revision = 5;
+	fixture->rows = build_rows(fixture, sha256, "auto", "{\"scope\":\"agent\","
 	    "\"service\":\"pay\",\"labels\":{\"tier\":\"1\"},"
 	    "\"settings\":{\"jitter\":0}}");
-	world_open(world);
-	world_run(world, world_has_policy);
-	net_timer_stop(world->poll_timer);
+	fixture_open(fixture);
+	fixture_run_until(fixture, fixture_has_policy);
+	net_timer_stop(fixture->poll_timer);
 }
 
-/* A second with such calls, and what the agent makes of it. */
+/* Adds one second of calls and runs the following tick. */
 static void
-second(struct scene *scene, int requests, int errors)
+run_second(struct test_case *test, int requests, int errors)
 {
-	struct world *world = &scene->world;
+	struct fixture *fixture = &test->fixture;
 
-	local_breaker_add_buckets(world->breakers,
-	    world_json(world,
-		arena_printf(world->arena,
+	local_breaker_add_buckets(fixture->breakers,
+	    fixture_json(fixture,
+		arena_printf(fixture->arena,
 		    "[{\"key\":\"" KEY "\",\"start\":%lld,\"requests\":%d,"
 		    "\"errors\":%d}]",
-		    (long long)scene->now_s, requests, errors)),
-	    (scene->now_s + 1) * NS_PER_S);
-	scene->now_s++;
-	local_breaker_tick(world->breakers, scene->now_s * NS_PER_S);
+		    (long long)test->now_s, requests, errors)),
+	    (test->now_s + 1) * NS_PER_S);
+	test->now_s++;
+	local_breaker_tick(fixture->breakers, test->now_s * NS_PER_S);
 }
 
 static bool
-is_judged(struct world *world)
+has_verdict(struct fixture *fixture)
 {
 	static const char *const results[] = { "open", "closed", "undefined",
 		"error", "out_of_fuel", "cancelled", "unusable", "no_policy" };
 	double n = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		n += metric_value(world->runtime->metrics, METRIC_LOCAL_VERDICTS,
+		n += metric_value(fixture->runtime->metrics, METRIC_LOCAL_VERDICTS,
 		    results[i], NULL);
 	return n > 0;
 }
 
 static const char *
-status(struct scene *scene)
+status(struct test_case *test)
 {
 	struct buf text = { 0 };
 	const char *copy;
 
-	value_to_json(local_breaker_status(scene->world.breakers,
-			  scene->world.arena, STR(KEY)),
+	value_to_json(local_breaker_status(test->fixture.breakers,
+			  test->fixture.arena, STR(KEY)),
 	    JSON_COMPACT, &text);
-	copy = arena_strdup(scene->world.arena, buf_cstr(&text));
+	copy = arena_strdup(test->fixture.arena, buf_cstr(&text));
 	buf_fini(&text);
 	return copy;
 }
@@ -97,20 +97,20 @@ static const struct {
 	const char *policy;
 	int requests, errors;
 	const char *state, *by, *why, *result;
-} judgements[] = {
-	/* Its own thresholds would say otherwise, both ways. */
+} cases[] = {
+	/* The policy overrules the thresholds in both directions. */
 	{ RATE("0.05"), 200, 12, "open", "policy", "", "open" },
 	{ RATE("0.05"), 200, 9, "closed", "policy", "", "closed" },
 	{ RATE("0.9"), 200, 160, "closed", "policy", "", "closed" },
-	/* Few calls must be clear. */
+	/* A small sample must also reach local_failures. */
 	{ RATE("0.05"), 30, 6, "closed", "policy", "", "open" },
 	{ RATE("0.05"), 30, 15, "open", "policy", "", "open" },
-	/* No opinion is none. */
+	/* An undefined result changes nothing. */
 	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "closed",
 	    "policy", "no result", "undefined" },
 	{ RULES "allow if input.metrics.error_rate < 0.7\n"
 	    "deny if not allow\n", 200, 160, "open", "policy", "", "open" },
-	/* What cannot answer leaves it to the thresholds. */
+	/* The thresholds decide if the policy fails. */
 	{ ENDLESS, 200, 160, "open", "thresholds", "steps", "out_of_fuel" },
 	{ ENDLESS, 200, 80, "closed", "thresholds", "steps", "out_of_fuel" },
 	{ RULES "open := \"wide\"", 200, 160, "open", "thresholds", "wide",
@@ -119,7 +119,7 @@ static const struct {
 	    "thresholds", "", "error" },
 	{ "package scaling\ndesired_replicas := 3", 200, 160, "open",
 	    "thresholds", "no rule for circuits", "no_policy" },
-	/* It sees what controllers would show it, of this agent. */
+	/* The input has the same shape as on a controller. */
 	{ RULES "open if {\n"
 	    "	input.circuit == {\"state\": \"closed\", "
 	    "\"since\": \"1970-01-01T00:00:00Z\", \"opens\": 0}\n"
@@ -135,112 +135,112 @@ static const struct {
 };
 
 static void
-the_policy_judges_an_agents_own_calls(void **state)
+policy_decides_local_breaker(void **state)
 {
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(judgements); i++) {
-		struct scene scene;
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct test_case test;
 		const char *got, *want;
 
-		begin(&scene, judgements[i].policy);
-		second(&scene, judgements[i].requests, judgements[i].errors);
-		world_run(&scene.world, is_judged);
-		got = status(&scene);
-		want = arena_printf(scene.world.arena, "\"decided_by\":\"%s\"",
-		    judgements[i].by);
+		begin(&test, cases[i].policy);
+		run_second(&test, cases[i].requests, cases[i].errors);
+		fixture_run_until(&test.fixture, has_verdict);
+		got = status(&test);
+		want = arena_printf(test.fixture.arena, "\"decided_by\":\"%s\"",
+		    cases[i].by);
 		if (strstr(got, want) == NULL ||
-		    strstr(got, judgements[i].why) == NULL ||
-		    strstr(got, arena_printf(scene.world.arena,
-		    "\"state\":\"%s\"", judgements[i].state)) == NULL)
+		    strstr(got, cases[i].why) == NULL ||
+		    strstr(got, arena_printf(test.fixture.arena,
+		    "\"state\":\"%s\"", cases[i].state)) == NULL)
 			fail_msg("%zu: %s", i, got);
-		if (metric_value(scene.world.runtime->metrics,
-		    METRIC_LOCAL_VERDICTS, judgements[i].result, NULL) != 1)
-			fail_msg("%zu: not %s", i, judgements[i].result);
-		world_end(&scene.world);
+		if (metric_value(test.fixture.runtime->metrics,
+		    METRIC_LOCAL_VERDICTS, cases[i].result, NULL) != 1)
+			fail_msg("%zu: not %s", i, cases[i].result);
+		fixture_stop(&test.fixture);
 	}
 }
 
 static void
-it_is_asked_with_enough_calls_only_and_while_closed(void **state)
+policy_runs_only_when_closed_with_enough_calls(void **state)
 {
-	struct scene scene;
+	struct test_case test;
 
 	UNUSED(state);
-	begin(&scene, RULES "open := true");
-	second(&scene, 19, 19); /* local_volume is 20 */
-	world_pause(&scene.world, 50);
-	assert_false(is_judged(&scene.world));
-	assert_non_null(strstr(status(&scene), "\"decided_by\":\"nothing\""));
-	second(&scene, 1, 1);
-	world_run(&scene.world, is_judged);
-	assert_non_null(strstr(status(&scene), "\"state\":\"open\""));
-	second(&scene, 100, 100);
-	world_pause(&scene.world, 50);
-	assert_true(metric_value(scene.world.runtime->metrics,
+	begin(&test, RULES "open := true");
+	run_second(&test, 19, 19); /* The default of local_volume is 20. */
+	fixture_run_for(&test.fixture, 50);
+	assert_false(has_verdict(&test.fixture));
+	assert_non_null(strstr(status(&test), "\"decided_by\":\"nothing\""));
+	run_second(&test, 1, 1);
+	fixture_run_until(&test.fixture, has_verdict);
+	assert_non_null(strstr(status(&test), "\"state\":\"open\""));
+	run_second(&test, 100, 100);
+	fixture_run_for(&test.fixture, 50);
+	assert_true(metric_value(test.fixture.runtime->metrics,
 	    METRIC_LOCAL_VERDICTS, "open", NULL) == 1);
-	world_end(&scene.world);
+	fixture_stop(&test.fixture);
 }
 
 static void
-what_opened_it_opens_it_no_more_once_it_is_closed(void **state)
+old_failures_do_not_reopen_breaker(void **state)
 {
-	struct scene scene;
-	struct admission_result answer;
+	struct test_case test;
+	struct admission_result result;
 	bool stale;
 	int i;
 
 	UNUSED(state);
-	begin(&scene, RULES "open if input.metrics.error_rate > 0.1\n");
-	second(&scene, 200, 200);
-	world_run(&scene.world, is_judged);
+	begin(&test, RULES "open if input.metrics.error_rate > 0.1\n");
+	run_second(&test, 200, 200);
+	fixture_run_until(&test.fixture, has_verdict);
 	for (i = 0; i < 6; i++)
-		second(&scene, 0, 0);
+		run_second(&test, 0, 0);
 	for (i = 0; i < 3; i++) {
-		assert_true(admission_check(scene.world.breakers, STR("payments"),
-		    STR(""), scene.now_s * NS_PER_S, &answer));
-		assert_true(answer.allow);
-		assert_int_equal(admission_settle(scene.world.breakers, STR(KEY),
-		    answer.generation, 1, false, scene.now_s * NS_PER_S,
+		assert_true(admission_check(test.fixture.breakers, STR("payments"),
+		    STR(""), test.now_s * NS_PER_S, &result));
+		assert_true(result.allow);
+		assert_int_equal(admission_settle(test.fixture.breakers, STR(KEY),
+		    result.generation, 1, false, test.now_s * NS_PER_S,
 		    &stale), 0);
 	}
 	for (i = 0; i < 4; i++) {
-		second(&scene, 200, 0);
-		world_pause(&scene.world, 50);
+		run_second(&test, 200, 0);
+		fixture_run_for(&test.fixture, 50);
 	}
-	assert_non_null(strstr(status(&scene), "\"state\":\"closed\""));
-	assert_non_null(strstr(status(&scene), "\"opens\":1"));
-	world_end(&scene.world);
+	assert_non_null(strstr(status(&test), "\"state\":\"closed\""));
+	assert_non_null(strstr(status(&test), "\"opens\":1"));
+	fixture_stop(&test.fixture);
 }
 
 static void
-an_answer_that_comes_after_an_operators_word_is_dropped(void **state)
+verdict_after_override_is_dropped(void **state)
 {
-	struct scene scene;
-	struct world *world = &scene.world;
+	struct test_case test;
+	struct fixture *fixture = &test.fixture;
 
 	UNUSED(state);
-	begin(&scene, RULES "open := true");
-	second(&scene, 200, 200); /* asked, and not yet answered */
-	world_put(world, 6,
-	    rows_of(world, "00", "forced_closed", "{\"scope\":\"agent\"}"));
-	second(&scene, 200, 200);
-	world_run(world, is_judged);
-	assert_true(metric_value(world->runtime->metrics, METRIC_LOCAL_OPENS,
+	begin(&test, RULES "open := true");
+	run_second(&test, 200, 200); /* The verdict is still pending. */
+	fixture_set_state(fixture, 6,
+	    build_rows(fixture, "00", "forced_closed", "{\"scope\":\"agent\"}"));
+	run_second(&test, 200, 200);
+	fixture_run_until(fixture, has_verdict);
+	assert_true(metric_value(fixture->runtime->metrics, METRIC_LOCAL_OPENS,
 	    KEY, NULL) == 0);
-	world_end(world);
+	fixture_stop(fixture);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_policy_judges_an_agents_own_calls),
+		cmocka_unit_test(policy_decides_local_breaker),
 		cmocka_unit_test(
-		    it_is_asked_with_enough_calls_only_and_while_closed),
+		    policy_runs_only_when_closed_with_enough_calls),
 		cmocka_unit_test(
-		    what_opened_it_opens_it_no_more_once_it_is_closed),
+		    old_failures_do_not_reopen_breaker),
 		cmocka_unit_test(
-		    an_answer_that_comes_after_an_operators_word_is_dropped),
+		    verdict_after_override_is_dropped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

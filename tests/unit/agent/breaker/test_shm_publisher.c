@@ -1,5 +1,5 @@
-/* Shared memory: applications see what the gate would answer, and what they
- * report is in the agent's reports. */
+/* Tests the shared-memory protocol against libregent: the circuit table, the
+ * outcome rings and the reservation of permits. */
 #include "unit/agent/fixture.h"
 
 #include <fcntl.h>
@@ -15,87 +15,87 @@
 
 enum { BUCKETS_MAX = 64 };
 
-struct rig {
-	struct world world;
+struct application {
+	struct fixture fixture;
 	struct regent_circuit *circuit;
 };
 
 static void
-put(struct rig *rig, uint64_t revision, const char *fields)
+put(struct application *app, uint64_t revision, const char *fields)
 {
-	world_put(&rig->world, revision, arena_printf(rig->world.arena,
+	fixture_set_state(&app->fixture, revision, arena_printf(app->fixture.arena,
 	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":"
 	    "\"auto\",\"state\":\"closed\",\"generation\":3,%s}}]", fields));
-	shm_publisher_refresh(rig->world.breakers);
+	shm_publisher_refresh(app->fixture.breakers);
 }
 
 static const char *
-circuit_dir(struct world *world)
+circuit_dir(struct fixture *fixture)
 {
-	return arena_printf(world->arena, "%s/circuits",
-	    world_directory(world));
+	return arena_printf(fixture->arena, "%s/circuits",
+	    fixture_directory(fixture));
 }
 
 static void
-begin(struct rig *rig)
+begin(struct application *app)
 {
-	struct world *world = &rig->world;
+	struct fixture *fixture = &app->fixture;
 
-	world_start(world, 0);
-	world->config.circuit_dir = circuit_dir(world);
-	world_open(world);
-	world_put(world, 1, "[]");
-	admission_on_synced(world->breakers);
-	put(rig, 2, "\"since\":0");
-	assert_int_equal(regent_circuit_open(world->config.circuit_dir,
-	    "payments", &rig->circuit), 0);
+	fixture_start(fixture, 0);
+	fixture->config.circuit_dir = circuit_dir(fixture);
+	fixture_open(fixture);
+	fixture_set_state(fixture, 1, "[]");
+	admission_on_synced(fixture->breakers);
+	put(app, 2, "\"since\":0");
+	assert_int_equal(regent_circuit_open(fixture->config.circuit_dir,
+	    "payments", &app->circuit), 0);
 }
 
 static void
-end(struct rig *rig)
+end(struct application *app)
 {
-	regent_circuit_close(rig->circuit);
-	world_end(&rig->world);
+	regent_circuit_close(app->circuit);
+	fixture_stop(&app->fixture);
 }
 
 static struct regent_circuit_answer
-check(struct rig *rig)
+check(struct application *app)
 {
 	struct regent_circuit_answer answer;
 
-	IGNORE_RESULT(regent_circuit_check(rig->circuit, &answer));
+	IGNORE_RESULT(regent_circuit_check(app->circuit, &answer));
 	return answer;
 }
 
 static void
-report(struct rig *rig, const struct regent_circuit_answer *answer,
+report(struct application *app, const struct regent_circuit_answer *answer,
     unsigned call)
 {
-	assert_true(regent_circuit_report(rig->circuit, answer, call, 2000000));
+	assert_true(regent_circuit_report(app->circuit, answer, call, 2000000));
 }
 
 static bool
-http_allows(struct rig *rig)
+http_allows(struct application *app)
 {
 	struct admission_result answer;
 
-	assert_true(admission_check(rig->world.breakers, STR("payments"), STR(""),
+	assert_true(admission_check(app->fixture.breakers, STR("payments"), STR(""),
 	    clock_wall_ns(), &answer));
 	return answer.allow;
 }
 
-/* What is open now, closed. */
+/* Flushes all open buckets. */
 static struct value
-close_buckets(struct rig *rig)
+close_buckets(struct application *app)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
-	admission_report_probes(rig->world.breakers, now_s);
-	return buckets_flush(rig->world.buckets, rig->world.arena,
+	admission_report_probes(app->fixture.breakers, now_s);
+	return buckets_flush(app->fixture.buckets, app->fixture.arena,
 	    now_s + 1);
 }
 
-/* The sum of a number over buckets. */
+/* Sums a field over the buckets. */
 static uint64_t
 sum(struct value buckets, const char *name)
 {
@@ -107,96 +107,95 @@ sum(struct value buckets, const char *name)
 	return n;
 }
 
-/* -- the table ------------------------------------------------------------ */
+/* -- Circuit table ---------------------------------------------------------- */
 
 static void
-applications_see_what_the_gate_answers(void **state)
+table_mirrors_admission_results(void **state)
 {
 	struct regent_circuit_answer answer;
 	struct regent_circuit_status status;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	assert_int_equal(check(&rig).state, REGENT_CIRCUIT_CLOSED);
-	put(&rig, 3, arena_printf(rig.world.arena, "\"state\":\"open\","
+	begin(&app);
+	assert_int_equal(check(&app).state, REGENT_CIRCUIT_CLOSED);
+	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
 	    "\"open_until\":%lld,\"settings\":{\"timeout_ms\":250}",
 	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
-	answer = check(&rig);
+	answer = check(&app);
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
 	assert_in_range(answer.retry_after_ms, 1000, 101000);
-	regent_circuit_look(rig.circuit, &status);
+	regent_circuit_look(app.circuit, &status);
 	assert_string_equal(status.settings, "{\"timeout_ms\":250}");
 	assert_string_equal(status.name, KEY);
 	assert_int_equal(status.generation, 3);
-	put(&rig, 4, "\"mode\":\"forced_open\"");
-	assert_int_equal(check(&rig).mode, REGENT_CIRCUIT_FORCED_OPEN);
-	assert_false(check(&rig).allow);
-	put(&rig, 5, "\"state\":\"open\",\"mode\":\"forced_closed\"");
-	assert_true(check(&rig).allow);
-	world_put(&rig.world, 6, "[]");
-	shm_publisher_refresh(rig.world.breakers);
-	assert_int_equal(check(&rig).state, REGENT_CIRCUIT_UNKNOWN);
-	end(&rig);
+	put(&app, 4, "\"mode\":\"forced_open\"");
+	assert_int_equal(check(&app).mode, REGENT_CIRCUIT_FORCED_OPEN);
+	assert_false(check(&app).allow);
+	put(&app, 5, "\"state\":\"open\",\"mode\":\"forced_closed\"");
+	assert_true(check(&app).allow);
+	fixture_set_state(&app.fixture, 6, "[]");
+	shm_publisher_refresh(app.fixture.breakers);
+	assert_int_equal(check(&app).state, REGENT_CIRCUIT_UNKNOWN);
+	end(&app);
 }
 
-/* Its disk was lost: what the agent before it told stays until it knows better,
- * or lapses. */
+/* An agent that lost its disk keeps its predecessor's table until it has synced. */
 static void
-an_agent_that_knows_nothing_takes_nothing_away(void **state)
+agent_without_state_keeps_old_table(void **state)
 {
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	put(&rig, 3, arena_printf(rig.world.arena, "\"state\":\"open\","
+	begin(&app);
+	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
 	    "\"open_until\":%lld",
 	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
-	assert_false(check(&rig).allow);
-	world_close(&rig.world);
-	rig.world.config.directory = "";
-	world_open(&rig.world);
-	world_pause(&rig.world, 1500);
-	assert_false(check(&rig).allow);
-	admission_on_synced(rig.world.breakers);
-	put(&rig, 4, "\"since\":0");
-	assert_true(check(&rig).allow);
-	rig.world.config.directory = arena_strndup(rig.world.arena,
-	    rig.world.config.circuit_dir,
-	    strlen(rig.world.config.circuit_dir) - strlen("/circuits"));
-	end(&rig);
+	assert_false(check(&app).allow);
+	fixture_close(&app.fixture);
+	app.fixture.config.directory = "";
+	fixture_open(&app.fixture);
+	fixture_run_for(&app.fixture, 1500);
+	assert_false(check(&app).allow);
+	admission_on_synced(app.fixture.breakers);
+	put(&app, 4, "\"since\":0");
+	assert_true(check(&app).allow);
+	app.fixture.config.directory = arena_strndup(app.fixture.arena,
+	    app.fixture.config.circuit_dir,
+	    strlen(app.fixture.config.circuit_dir) - strlen("/circuits"));
+	end(&app);
 }
 
-/* -- reports -------------------------------------------------------------- */
+/* -- Outcome rings ---------------------------------------------------------- */
 
 static void
-what_applications_report_is_counted(void **state)
+ring_outcomes_are_counted(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	answer = check(&rig);
-	report(&rig, &answer, REGENT_CALL_OK);
-	report(&rig, &answer, REGENT_CALL_FAILED);
-	report(&rig, &answer, REGENT_CALL_FAILED | REGENT_CALL_SLOW);
-	report(&rig, &answer, REGENT_CALL_REJECTED);
-	report(&rig, &answer, REGENT_CALL_HEALTH);
-	shm_publisher_drain(rig.world.breakers);
-	assert_true(metric_value(rig.world.runtime->metrics, METRIC_OUTCOMES,
+	begin(&app);
+	answer = check(&app);
+	report(&app, &answer, REGENT_CALL_OK);
+	report(&app, &answer, REGENT_CALL_FAILED);
+	report(&app, &answer, REGENT_CALL_FAILED | REGENT_CALL_SLOW);
+	report(&app, &answer, REGENT_CALL_REJECTED);
+	report(&app, &answer, REGENT_CALL_HEALTH);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES,
 	    "accepted", NULL) == 5);
-	assert_int_equal(sum(close_buckets(&rig), "requests"), 3);
-	end(&rig);
-	begin(&rig);
-	answer = check(&rig);
-	report(&rig, &answer, REGENT_CALL_FAILED);
-	put(&rig, 3, "\"state\":\"open\"");
-	assert_false(check(&rig).allow);
-	shm_publisher_drain(rig.world.breakers);
-	assert_int_equal(sum(close_buckets(&rig), "rejected"), 1);
-	end(&rig);
+	assert_int_equal(sum(close_buckets(&app), "requests"), 3);
+	end(&app);
+	begin(&app);
+	answer = check(&app);
+	report(&app, &answer, REGENT_CALL_FAILED);
+	put(&app, 3, "\"state\":\"open\"");
+	assert_false(check(&app).allow);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_int_equal(sum(close_buckets(&app), "rejected"), 1);
+	end(&app);
 }
 
 static void
@@ -204,18 +203,18 @@ latencies_arrive_in_their_bucket(void **state)
 {
 	struct regent_circuit_answer answer;
 	struct value buckets, pairs;
-	struct rig rig;
+	struct application app;
 	uint32_t n = 0;
 	double us;
 
 	UNUSED(state);
-	begin(&rig);
-	answer = check(&rig);
+	begin(&app);
+	answer = check(&app);
 	for (us = 1.5; us < 1e9; us *= 1.7)
-		assert_true(regent_circuit_report(rig.circuit, &answer, 0,
+		assert_true(regent_circuit_report(app.circuit, &answer, 0,
 		    (int64_t)(us * 1000)));
-	shm_publisher_drain(rig.world.breakers);
-	buckets = close_buckets(&rig);
+	shm_publisher_drain(app.fixture.breakers);
+	buckets = close_buckets(&app);
 	assert_int_equal(buckets.len, 1);
 	pairs = wire_get(buckets.items[0], "hist");
 	for (us = 1.5; us < 1e9; us *= 1.7, n++) {
@@ -224,98 +223,98 @@ latencies_arrive_in_their_bucket(void **state)
 		    value_to_double(pairs.items[2 * n]));
 	}
 	assert_int_equal(2 * n, pairs.len);
-	end(&rig);
+	end(&app);
 }
 
 static void
 reports_of_an_old_generation_are_stale(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	answer = check(&rig);
-	put(&rig, 3, "\"generation\":9");
-	report(&rig, &answer, REGENT_CALL_FAILED);
-	shm_publisher_drain(rig.world.breakers);
-	assert_true(metric_value(rig.world.runtime->metrics, METRIC_OUTCOMES,
+	begin(&app);
+	answer = check(&app);
+	put(&app, 3, "\"generation\":9");
+	report(&app, &answer, REGENT_CALL_FAILED);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES,
 	    "stale", NULL) == 1);
-	assert_int_equal(sum(close_buckets(&rig), "requests"), 0);
-	end(&rig);
+	assert_int_equal(sum(close_buckets(&app), "requests"), 0);
+	end(&app);
 }
 
 static void
-a_truncated_ring_is_made_again(void **state)
+truncated_ring_is_recreated(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig;
+	struct application app;
 	unsigned i;
 
 	UNUSED(state);
-	begin(&rig);
-	assert_int_equal(truncate(arena_printf(rig.world.arena,
-	    "%s/ring.%u", rig.world.config.circuit_dir, geteuid()), 0), 0);
-	shm_publisher_drain(rig.world.breakers);
-	shm_publisher_drain(rig.world.breakers);
-	shm_publisher_refresh(rig.world.breakers);
-	/* The application finds it within a second or so. Until then it would
-	 * touch what is not there, as it deserves. */
-	regent_circuit_close(rig.circuit);
-	assert_int_equal(regent_circuit_open(rig.world.config.circuit_dir,
-	    "payments", &rig.circuit), 0);
-	answer = check(&rig);
+	begin(&app);
+	assert_int_equal(truncate(arena_printf(app.fixture.arena,
+	    "%s/ring.%u", app.fixture.config.circuit_dir, geteuid()), 0), 0);
+	shm_publisher_drain(app.fixture.breakers);
+	shm_publisher_drain(app.fixture.breakers);
+	shm_publisher_refresh(app.fixture.breakers);
+	/* An application finds the new ring within about a second. Until then
+	 * it would fault on the truncated file, so reopen it here. */
+	regent_circuit_close(app.circuit);
+	assert_int_equal(regent_circuit_open(app.fixture.config.circuit_dir,
+	    "payments", &app.circuit), 0);
+	answer = check(&app);
 	for (i = 0; i < 10; i++)
-		report(&rig, &answer, REGENT_CALL_OK);
-	shm_publisher_drain(rig.world.breakers);
-	assert_int_equal(sum(close_buckets(&rig), "requests"), 10);
-	end(&rig);
+		report(&app, &answer, REGENT_CALL_OK);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_int_equal(sum(close_buckets(&app), "requests"), 10);
+	end(&app);
 }
 
 static void
-files_that_were_removed_are_made_again(void **state)
+removed_files_are_recreated(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	assert_int_equal(unlink(arena_printf(rig.world.arena,
-	    "%s/ring.%u", rig.world.config.circuit_dir, geteuid())), 0);
-	assert_int_equal(unlink(arena_printf(rig.world.arena, "%s/table",
-	    rig.world.config.circuit_dir)), 0);
-	shm_publisher_drain(rig.world.breakers);
-	shm_publisher_refresh(rig.world.breakers);
-	regent_circuit_close(rig.circuit);
-	assert_int_equal(regent_circuit_open(rig.world.config.circuit_dir,
-	    "payments", &rig.circuit), 0);
-	answer = check(&rig);
+	begin(&app);
+	assert_int_equal(unlink(arena_printf(app.fixture.arena,
+	    "%s/ring.%u", app.fixture.config.circuit_dir, geteuid())), 0);
+	assert_int_equal(unlink(arena_printf(app.fixture.arena, "%s/table",
+	    app.fixture.config.circuit_dir)), 0);
+	shm_publisher_drain(app.fixture.breakers);
+	shm_publisher_refresh(app.fixture.breakers);
+	regent_circuit_close(app.circuit);
+	assert_int_equal(regent_circuit_open(app.fixture.config.circuit_dir,
+	    "payments", &app.circuit), 0);
+	answer = check(&app);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
-	report(&rig, &answer, REGENT_CALL_OK);
-	shm_publisher_drain(rig.world.breakers);
-	assert_int_equal(sum(close_buckets(&rig), "requests"), 1);
-	end(&rig);
+	report(&app, &answer, REGENT_CALL_OK);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_int_equal(sum(close_buckets(&app), "requests"), 1);
+	end(&app);
 }
 
-/* -- permits -------------------------------------------------------------- */
+/* -- Permits ---------------------------------------------------------------- */
 
-/* The ring has used the circuit lately, or not. */
+/* Reports one call, so that the ring counts as active. */
 static void
-use(struct rig *rig)
+mark_ring_active(struct application *app)
 {
-	struct regent_circuit_answer answer = check(rig);
+	struct regent_circuit_answer answer = check(app);
 
-	report(rig, &answer, REGENT_CALL_OK);
-	shm_publisher_drain(rig->world.breakers);
+	report(app, &answer, REGENT_CALL_OK);
+	shm_publisher_drain(app->fixture.breakers);
 }
 
 static unsigned
-probes(struct rig *rig, unsigned n, struct regent_circuit_answer *ret)
+probes(struct application *app, unsigned n, struct regent_circuit_answer *ret)
 {
 	unsigned i, allowed = 0;
 
 	for (i = 0; i < n; i++) {
-		*ret = check(rig);
+		*ret = check(app);
 		allowed += ret->allow && ret->probe;
 		if (ret->allow)
 			return allowed;
@@ -324,198 +323,196 @@ probes(struct rig *rig, unsigned n, struct regent_circuit_answer *ret)
 }
 
 static unsigned
-all_probes(struct rig *rig)
+all_probes(struct application *app)
 {
 	struct regent_circuit_answer answer;
 	unsigned i, allowed = 0;
 
 	for (i = 0; i < 10; i++)
-		allowed += probes(rig, 1, &answer);
+		allowed += probes(app, 1, &answer);
 	return allowed;
 }
 
 static void
-a_ring_in_use_has_the_agents_permits_at_once(void **state)
+active_ring_gets_permits_immediately(void **state)
 {
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	use(&rig);
-	put(&rig, 3, HALF_OPEN);
-	assert_int_equal(all_probes(&rig), 3);
-	assert_false(http_allows(&rig));
-	shm_publisher_drain(rig.world.breakers);
-	assert_int_equal(all_probes(&rig), 0);
-	end(&rig);
+	begin(&app);
+	mark_ring_active(&app);
+	put(&app, 3, HALF_OPEN);
+	assert_int_equal(all_probes(&app), 3);
+	assert_false(http_allows(&app));
+	shm_publisher_drain(app.fixture.breakers);
+	assert_int_equal(all_probes(&app), 0);
+	end(&app);
 }
 
 static void
-a_ring_that_was_idle_gets_permits_when_it_wants_them(void **state)
+idle_ring_gets_permits_on_demand(void **state)
 {
-	struct rig rig;
+	struct application app;
 	unsigned i, allowed = 0;
 
 	UNUSED(state);
-	begin(&rig);
-	put(&rig, 3, HALF_OPEN);
+	begin(&app);
+	put(&app, 3, HALF_OPEN);
 	for (i = 0; i < 10; i++) {
 		struct regent_circuit_answer answer;
 
-		allowed += probes(&rig, 2, &answer);
-		shm_publisher_drain(rig.world.breakers);
+		allowed += probes(&app, 2, &answer);
+		shm_publisher_drain(app.fixture.breakers);
 	}
 	assert_int_equal(allowed, 3);
-	assert_false(http_allows(&rig));
-	end(&rig);
+	assert_false(http_allows(&app));
+	end(&app);
 }
 
 static void
-permits_that_a_ring_does_not_take_are_recalled(void **state)
+unused_reservations_are_reclaimed(void **state)
 {
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	use(&rig);
-	put(&rig, 3, HALF_OPEN);
-	assert_true(http_allows(&rig));
-	assert_true(http_allows(&rig));
-	assert_int_equal(all_probes(&rig), 1);
-	assert_false(http_allows(&rig));
-	end(&rig);
+	begin(&app);
+	mark_ring_active(&app);
+	put(&app, 3, HALF_OPEN);
+	assert_true(http_allows(&app));
+	assert_true(http_allows(&app));
+	assert_int_equal(all_probes(&app), 1);
+	assert_false(http_allows(&app));
+	end(&app);
 }
 
-/* Its report decides; and it is out until then. */
 static void
-the_outcomes_of_probes_are_told_apart(void **state)
+probe_results_are_reported_separately(void **state)
 {
 	struct regent_circuit_answer answer;
 	struct value buckets;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	use(&rig);
-	put(&rig, 3, HALF_OPEN);
-	assert_int_equal(probes(&rig, 1, &answer), 1);
-	report(&rig, &answer, REGENT_CALL_OK);
-	assert_int_equal(probes(&rig, 1, &answer), 1);
-	report(&rig, &answer, REGENT_CALL_FAILED);
-	shm_publisher_drain(rig.world.breakers);
-	buckets = close_buckets(&rig);
+	begin(&app);
+	mark_ring_active(&app);
+	put(&app, 3, HALF_OPEN);
+	assert_int_equal(probes(&app, 1, &answer), 1);
+	report(&app, &answer, REGENT_CALL_OK);
+	assert_int_equal(probes(&app, 1, &answer), 1);
+	report(&app, &answer, REGENT_CALL_FAILED);
+	shm_publisher_drain(app.fixture.breakers);
+	buckets = close_buckets(&app);
 	assert_int_equal(sum(buckets, "probe_generation"), 4);
 	assert_int_equal(sum(buckets, "probes_ok"), 1);
 	assert_int_equal(sum(buckets, "probes_failed"), 1);
-	end(&rig);
+	end(&app);
 }
 
-/* Something else forbade the call: the permit is for another one, at once. */
+/* The caller rejects the call for another reason, so its permit is free at once. */
 static void
-a_probe_that_was_not_made_comes_back(void **state)
+rejected_probe_releases_permit(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig;
+	struct application app;
 
 	UNUSED(state);
-	begin(&rig);
-	use(&rig);
-	put(&rig, 3, HALF_OPEN);
-	assert_int_equal(probes(&rig, 1, &answer), 1);
-	report(&rig, &answer, REGENT_CALL_REJECTED);
-	shm_publisher_drain(rig.world.breakers);
-	assert_true(http_allows(&rig));
-	assert_int_equal(all_probes(&rig), 2);
-	assert_false(http_allows(&rig));
-	assert_int_equal(sum(close_buckets(&rig), "probes_ok"), 0);
-	end(&rig);
+	begin(&app);
+	mark_ring_active(&app);
+	put(&app, 3, HALF_OPEN);
+	assert_int_equal(probes(&app, 1, &answer), 1);
+	report(&app, &answer, REGENT_CALL_REJECTED);
+	shm_publisher_drain(app.fixture.breakers);
+	assert_true(http_allows(&app));
+	assert_int_equal(all_probes(&app), 2);
+	assert_false(http_allows(&app));
+	assert_int_equal(sum(close_buckets(&app), "probes_ok"), 0);
+	end(&app);
 }
 
 static void
-a_probe_that_is_never_reported_comes_back(void **state)
+unreported_probe_permit_expires(void **state)
 {
-	struct rig rig;
+	struct application app;
 	int64_t end_ns = clock_mono_ns() + 20 * NS_PER_S;
 
 	UNUSED(state);
-	begin(&rig);
-	use(&rig);
-	put(&rig, 3, HALF_OPEN_FOR("1000"));
-	assert_in_range(all_probes(&rig), 3, 10);
-	shm_publisher_drain(rig.world.breakers);
-	while (all_probes(&rig) == 0 && clock_mono_ns() < end_ns) {
-		shm_publisher_drain(rig.world.breakers);
+	begin(&app);
+	mark_ring_active(&app);
+	put(&app, 3, HALF_OPEN_FOR("1000"));
+	assert_in_range(all_probes(&app), 3, 10);
+	shm_publisher_drain(app.fixture.breakers);
+	while (all_probes(&app) == 0 && clock_mono_ns() < end_ns) {
+		shm_publisher_drain(app.fixture.breakers);
 		usleep(20000);
 	}
 	assert_true(clock_mono_ns() < end_ns);
-	end(&rig);
+	end(&app);
 }
 
-/* -- configuration -------------------------------------------------------- */
+/* -- Configuration and restart ---------------------------------------------- */
 
 static void
 users_get_a_ring_of_their_own(void **state)
 {
 	static const char *const users[] = { "65534", "65534" };
 	struct diag diag = { 0 };
-	struct world world;
+	struct fixture fixture;
 	struct stat st;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world.config.circuit_dir = circuit_dir(&world);
-	world.config.circuit_users = (struct config_texts){
+	fixture_start(&fixture, 0);
+	fixture.config.circuit_dir = circuit_dir(&fixture);
+	fixture.config.circuit_users = (struct config_texts){
 	    (const char **)(uintptr_t)users, 2 };
 	if (geteuid() != 0) {
-		assert_int_equal(world_try_open(&world, &diag),
+		assert_int_equal(fixture_try_open(&fixture, &diag),
 		    ERR_DENIED);
 	} else {
-		world_open(&world);
-		assert_int_equal(stat(arena_printf(world.arena,
-		    "%s/ring.65534", world.config.circuit_dir), &st), 0);
+		fixture_open(&fixture);
+		assert_int_equal(stat(arena_printf(fixture.arena,
+		    "%s/ring.65534", fixture.config.circuit_dir), &st), 0);
 		assert_int_equal(st.st_uid, 65534);
 		assert_int_equal(st.st_mode & 07777, 0600);
 	}
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-a_user_that_is_not_there_is_named(void **state)
+unknown_user_is_named_in_error(void **state)
 {
 	static const char *const users[] = { "no-such-user" };
 	struct diag diag = { 0 };
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world.config.circuit_dir = circuit_dir(&world);
-	world.config.circuit_users = (struct config_texts){
+	fixture_start(&fixture, 0);
+	fixture.config.circuit_dir = circuit_dir(&fixture);
+	fixture.config.circuit_users = (struct config_texts){
 	    (const char **)(uintptr_t)users, 1 };
-	assert_int_equal(world_try_open(&world, &diag),
+	assert_int_equal(fixture_try_open(&fixture, &diag),
 	    ERR_NOTFOUND);
 	assert_non_null(strstr(diag.text, "no-such-user"));
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* An agent that starts without any controller goes by what is on its disk. */
 static void
-an_open_circuit_on_disk_is_told_from_the_first_moment_on(void **state)
+saved_state_is_published_at_start(void **state)
 {
 	struct regent_circuit_answer answer;
-	struct rig rig = { .circuit = NULL };
-	struct world *world = &rig.world;
+	struct application app = { .circuit = NULL };
+	struct fixture *fixture = &app.fixture;
 
 	UNUSED(state);
-	begin(&rig);
-	put(&rig, 3, "\"state\":\"open\",\"since\":1,"
+	begin(&app);
+	put(&app, 3, "\"state\":\"open\",\"since\":1,"
 	    "\"open_until\":1");
-	assert_false(check(&rig).allow);
-	world_close(world);
-	world_open(world);
-	answer = check(&rig);
+	assert_false(check(&app).allow);
+	fixture_close(fixture);
+	fixture_open(fixture);
+	answer = check(&app);
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
-	end(&rig);
+	end(&app);
 }
 
 int
@@ -523,25 +520,25 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    an_open_circuit_on_disk_is_told_from_the_first_moment_on),
-		cmocka_unit_test(applications_see_what_the_gate_answers),
+		    saved_state_is_published_at_start),
+		cmocka_unit_test(table_mirrors_admission_results),
 		cmocka_unit_test(
-		    an_agent_that_knows_nothing_takes_nothing_away),
-		cmocka_unit_test(what_applications_report_is_counted),
+		    agent_without_state_keeps_old_table),
+		cmocka_unit_test(ring_outcomes_are_counted),
 		cmocka_unit_test(latencies_arrive_in_their_bucket),
 		cmocka_unit_test(reports_of_an_old_generation_are_stale),
-		cmocka_unit_test(a_truncated_ring_is_made_again),
-		cmocka_unit_test(files_that_were_removed_are_made_again),
-		cmocka_unit_test(a_ring_in_use_has_the_agents_permits_at_once),
+		cmocka_unit_test(truncated_ring_is_recreated),
+		cmocka_unit_test(removed_files_are_recreated),
+		cmocka_unit_test(active_ring_gets_permits_immediately),
 		cmocka_unit_test(
-		    a_ring_that_was_idle_gets_permits_when_it_wants_them),
+		    idle_ring_gets_permits_on_demand),
 		cmocka_unit_test(
-		    permits_that_a_ring_does_not_take_are_recalled),
-		cmocka_unit_test(the_outcomes_of_probes_are_told_apart),
-		cmocka_unit_test(a_probe_that_was_not_made_comes_back),
-		cmocka_unit_test(a_probe_that_is_never_reported_comes_back),
+		    unused_reservations_are_reclaimed),
+		cmocka_unit_test(probe_results_are_reported_separately),
+		cmocka_unit_test(rejected_probe_releases_permit),
+		cmocka_unit_test(unreported_probe_permit_expires),
 		cmocka_unit_test(users_get_a_ring_of_their_own),
-		cmocka_unit_test(a_user_that_is_not_there_is_named),
+		cmocka_unit_test(unknown_user_is_named_in_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

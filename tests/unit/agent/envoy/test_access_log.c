@@ -1,15 +1,20 @@
-/* What becomes of the entries of a proxy's access log. */
+/* Tests how Envoy access log entries are classified and attributed to circuits. */
 #include "agent/envoy/access_log.h"
 #include "base/protobuf.h"
 #include "unit/agent/fixture.h"
 
 #include <stdlib.h>
 
-enum { TIMED_OUT = 3, OVERFLOWN = 8, DENIED = 13, LEFT = 15 }; /* flags */
+enum {
+	TIMED_OUT = 3,
+	UPSTREAM_OVERFLOW = 8,
+	DENIED = 13,
+	CLIENT_DISCONNECTED = 15
+}; /* ResponseFlags fields. */
 
-/* An entry as the proxy would send it; 0 and NULL are left out. */
-struct told {
-	const char *cluster, *tag, *asked, *path, *grpc_status;
+/* The fields of a test entry. Zero and NULL fields are omitted. */
+struct entry_spec {
+	const char *cluster, *tag, *checked_circuit, *path, *grpc_status;
 	unsigned generation, flag, code, began_ms, ended_ms;
 };
 
@@ -40,21 +45,21 @@ put_duration(struct buf *out, unsigned field, unsigned ms)
 	proto_end(out, duration);
 }
 
-/* {"x": {"circuit": asked, "generation": generation}} */
+/* Encodes the metadata {"x": {"circuit": CIRCUIT, "generation": GENERATION}}. */
 static void
-put_asked(struct buf *out, const struct told *told)
+put_check_metadata(struct buf *out, const struct entry_spec *spec)
 {
 	size_t metadata = proto_begin(out, 17), filter = proto_begin(out, 1);
-	size_t noted, pair, value;
-	double generation = told->generation;
+	size_t fields, pair, value;
+	double generation = spec->generation;
 	uint64_t bits;
 
 	put_text(out, 1, "x");
-	noted = proto_begin(out, 2);
+	fields = proto_begin(out, 2);
 	pair = proto_begin(out, 1);
 	put_text(out, 1, "circuit");
 	value = proto_begin(out, 2);
-	put_text(out, 3, told->asked);
+	put_text(out, 3, spec->checked_circuit);
 	proto_end(out, value);
 	proto_end(out, pair);
 	pair = proto_begin(out, 1);
@@ -65,7 +70,7 @@ put_asked(struct buf *out, const struct told *told)
 	proto_add_fixed64(out, bits);
 	proto_end(out, value);
 	proto_end(out, pair);
-	proto_end(out, noted);
+	proto_end(out, fields);
 	proto_end(out, filter);
 	proto_end(out, metadata);
 }
@@ -86,100 +91,116 @@ put_flag(struct buf *out, unsigned flag)
 }
 
 static struct access_log_entry
-read_told(struct buf *out, const struct told *told)
+encode_and_decode(struct buf *out, const struct entry_spec *spec)
 {
 	struct access_log_entry entry;
 	size_t part = proto_begin(out, 1), code;
 
-	put_duration(out, 7, told->began_ms);
-	if (told->ended_ms != 0) {
-		put_duration(out, 9, told->ended_ms);
-		put_duration(out, 10, told->ended_ms);
+	put_duration(out, 7, spec->began_ms);
+	if (spec->ended_ms != 0) {
+		put_duration(out, 9, spec->ended_ms);
+		put_duration(out, 10, spec->ended_ms);
 	}
-	put_text(out, 15, told->cluster);
-	if (told->flag != 0)
-		put_flag(out, told->flag);
-	if (told->asked != NULL)
-		put_asked(out, told);
-	if (told->tag != NULL)
-		put_pair(out, 22, "circuit", told->tag);
+	put_text(out, 15, spec->cluster);
+	if (spec->flag != 0)
+		put_flag(out, spec->flag);
+	if (spec->checked_circuit != NULL)
+		put_check_metadata(out, spec);
+	if (spec->tag != NULL)
+		put_pair(out, 22, "circuit", spec->tag);
 	put_duration(out, 23, 9000);
 	proto_end(out, part);
 	part = proto_begin(out, 3);
-	put_text(out, 5, told->path);
+	put_text(out, 5, spec->path);
 	proto_end(out, part);
 	part = proto_begin(out, 4);
 	code = proto_begin(out, 1);
-	proto_put_number(out, 1, told->code);
+	proto_put_number(out, 1, spec->code);
 	proto_end(out, code);
-	if (told->grpc_status != NULL)
-		put_pair(out, 5, "grpc-status", told->grpc_status);
+	if (spec->grpc_status != NULL)
+		put_pair(out, 5, "grpc-status", spec->grpc_status);
 	proto_end(out, part);
 	assert_true(access_log_decode_entry(buf_str(out), &entry));
 	return entry;
 }
 
 static void
-only_the_services_own_failures_are_errors(void **state)
+only_upstream_failures_are_errors(void **state)
 {
 	static const struct {
-		struct told told;
-		const char *is;
+		struct entry_spec spec;
+		const char *expected;
 	} rows[] = {
 		{ { .cluster = "a", .code = 200, .ended_ms = 5 }, "good" },
 		{ { .cluster = "a", .code = 404, .ended_ms = 5 }, "good" },
 		{ { .cluster = "a", .code = 503, .ended_ms = 5 }, "error" },
 		{ { .cluster = "a", .code = 504, .flag = TIMED_OUT }, "error" },
 		{ { .code = 503, .flag = 2 }, "error" },
-		{ { .cluster = "a", .code = 200, .ended_ms = 5,
-		    .grpc_status = "14" }, "error" },
-		{ { .cluster = "a", .code = 200, .ended_ms = 5,
-		    .grpc_status = "5" }, "good" },
-		{ { .cluster = "a", .code = 200, .ended_ms = 5,
-		    .grpc_status = "999999999999999999999" }, "good" },
+		{ { .cluster = "a",
+		      .code = 200,
+		      .ended_ms = 5,
+		      .grpc_status = "14" },
+		    "error" },
+		{ { .cluster = "a",
+		      .code = 200,
+		      .ended_ms = 5,
+		      .grpc_status = "5" },
+		    "good" },
+		{ { .cluster = "a",
+		      .code = 200,
+		      .ended_ms = 5,
+		      .grpc_status = "999999999999999999999" },
+		    "good" },
 		{ { .code = 503, .flag = DENIED }, "rejected" },
-		{ { .code = 503, .flag = OVERFLOWN }, "rejected" },
-		/* There was no room for a retry, behind a real answer. */
-		{ { .cluster = "a", .code = 503, .flag = OVERFLOWN,
-		    .ended_ms = 5 }, "error" },
-		{ { .cluster = "a", .code = 0, .flag = LEFT }, "neutral" },
-		{ { .code = 503 }, "neutral" }, /* the proxy's own answer */
+		{ { .code = 503, .flag = UPSTREAM_OVERFLOW }, "rejected" },
+		/* A retry was shed after a real upstream response. */
+		{ { .cluster = "a",
+		      .code = 503,
+		      .flag = UPSTREAM_OVERFLOW,
+		      .ended_ms = 5 },
+		    "error" },
+		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED },
+		    "neutral" },
+		{ { .code = 503 },
+		    "neutral" }, /* The proxy responded itself. */
 	};
 	struct buf out = { 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct outcome outcome = read_told(&out, &rows[i].told).outcome;
+		struct outcome outcome =
+		    encode_and_decode(&out, &rows[i].spec).outcome;
 
 		assert_string_equal(outcome.error ? "error" : outcome.rejected ?
 		    "rejected" : outcome.neutral ? "neutral" : "good",
-		    rows[i].is);
+		    rows[i].expected);
 		buf_clear(&out);
 	}
 	buf_fini(&out);
 }
 
 static void
-the_service_is_timed_and_not_its_client(void **state)
+duration_excludes_client_time(void **state)
 {
-	struct told told = { .cluster = "a", .code = 200, .began_ms = 1500,
+	struct entry_spec spec = { .cluster = "a", .code = 200, .began_ms = 1500,
 		.ended_ms = 1750 };
 	struct buf out = { 0 };
 
 	UNUSED(state);
-	assert_true(read_told(&out, &told).outcome.duration_ms == 250);
+	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 250);
 	buf_clear(&out);
-	told.ended_ms = 0;
-	assert_true(read_told(&out, &told).outcome.duration_ms == 9000);
+	spec.ended_ms = 0;
+	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 9000);
 	out.len--;
 	assert_false(access_log_decode_entry(buf_str(&out),
 	    &(struct access_log_entry){ 0 }));
 	buf_fini(&out);
 }
 
-/* As Envoy 1.39 sent them: one passed, the other was denied by this agent. */
+/* The samples come from Envoy 1.39: one allowed request and one that the agent
+ * denied. */
 static void
-envoys_entries_are_read(void **state)
+recorded_envoy_entries_decode(void **state)
 {
 	static const char *const names[] = { "asked", "denied" };
 	const char *top = getenv("srcdir");
@@ -207,94 +228,99 @@ envoys_entries_are_read(void **state)
 	}
 }
 
-/* -- which circuit it is for ---------------------------------------------- */
+/* -- Circuit attribution ---------------------------------------------------- */
 
 #define ROW(name) \
 	"{\"kind\":\"circuit\",\"key\":\"eu/shop/circuit/" name "\",\"value\":{" \
 	"\"mode\":\"auto\",\"generation\":3,\"state\":\"closed\"}}"
 
-/* How many calls the agent counted for the circuit, as "requests" or "rejected". */
+/* Ingests an entry and returns the circuit's count in the bucket field `field`. */
 static uint64_t
-count(struct world *world, const char *key, const char *as,
-    const struct told *told)
+count(struct fixture *fixture, const char *key, const char *field,
+    const struct entry_spec *spec)
 {
 	struct buf entry = { 0 }, message = { 0 };
 	struct grpc_call call = { 0 };
 	struct value buckets;
-	static int64_t second; /* is closed in each round */
+	static int64_t second; /* Advances so that each call flushes a new second. */
 	size_t logs;
 	uint64_t n = 0;
 
-	IGNORE_RESULT(read_told(&entry, told).complete);
+	IGNORE_RESULT(encode_and_decode(&entry, spec).complete);
 	logs = proto_begin(&message, 2);
 	proto_add_bytes(&message, 1, buf_str(&entry));
 	proto_end(&message, logs);
-	access_log_handle_message(world->envoy, &call, buf_str(&message));
-	buckets = buckets_flush(world->buckets, world->arena,
+	access_log_handle_message(fixture->envoy, &call, buf_str(&message));
+	buckets = buckets_flush(fixture->buckets, fixture->arena,
 	    clock_wall_ns() / NS_PER_S + ++second);
 	for (uint32_t i = 0; i < buckets.len; i++)
 		if (str_eq_c(value_str(wire_get(buckets.items[i], "key")), key))
-			n += wire_u64_or(buckets.items[i], as, 0);
+			n += wire_u64_or(buckets.items[i], field, 0);
 	buf_fini(&entry);
 	buf_fini(&message);
 	return n;
 }
 
 static void
-an_entry_counts_for_the_circuit_that_was_meant(void **state)
+entry_is_attributed_to_its_circuit(void **state)
 {
 	static const char *const routes[] = { "/cart=cart" };
 	static const char *const clusters[] = { "out|80||p=payments" };
 	static const struct {
 		const char *name;
-		struct told told;
+		struct entry_spec spec;
 	} rows[] = {
 		{ "payments", { .cluster = "payments" } },
 		{ "payments", { .cluster = "out|80||p" } },
 		{ "cart", { .cluster = "payments", .path = "/cart?x" } },
-		{ "payments", { .cluster = "x", .tag = "payments",
-		    .path = "/cart" } },
-		{ "payments", { .cluster = "x", .tag = "cart",
-		    .asked = "eu/shop/circuit/payments", .generation = 3 } },
+		{ "payments",
+		    { .cluster = "x", .tag = "payments", .path = "/cart" } },
+		{ "payments",
+		    { .cluster = "x",
+			.tag = "cart",
+			.checked_circuit = "eu/shop/circuit/payments",
+			.generation = 3 } },
 	};
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 0);
-	world.config.authz_routes = (struct config_texts){
+	fixture_start(&fixture, 0);
+	fixture.config.authz_routes = (struct config_texts){
 		(const char **)routes, ARRAY_LEN(routes) };
-	world.config.envoy_clusters = (struct config_texts){
+	fixture.config.envoy_clusters = (struct config_texts){
 		(const char **)clusters, ARRAY_LEN(clusters) };
-	world_open(&world);
-	world_put(&world, 1, "[" ROW("payments") "," ROW("cart") "]");
+	fixture_open(&fixture);
+	fixture_set_state(&fixture, 1, "[" ROW("payments") "," ROW("cart") "]");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct told told = rows[i].told;
-		const char *key = arena_printf(world.arena,
+		struct entry_spec spec = rows[i].spec;
+		const char *key = arena_printf(fixture.arena,
 		    "eu/shop/circuit/%s", rows[i].name);
 
-		told.code = 200;
-		told.ended_ms = 5;
-		assert_int_equal(count(&world, key, "requests", &told), 1);
+		spec.code = 200;
+		spec.ended_ms = 5;
+		assert_int_equal(count(&fixture, key, "requests", &spec), 1);
 	}
-	assert_int_equal(count(&world, "eu/shop/circuit/payments", "requests",
-	    &(struct told){ .cluster = "other", .code = 200 }), 0);
-	assert_int_equal(count(&world, "eu/shop/circuit/payments", "rejected",
-	    &(struct told){ .tag = "payments", .flag = OVERFLOWN }), 1);
-	/* Who denied it has counted it. */
-	assert_int_equal(count(&world, "eu/shop/circuit/payments", "rejected",
-	    &(struct told){ .tag = "payments", .flag = DENIED }), 0);
-	world_end(&world);
+	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "requests",
+	    &(struct entry_spec){ .cluster = "other", .code = 200 }), 0);
+	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
+			     &(struct entry_spec){ .tag = "payments",
+				 .flag = UPSTREAM_OVERFLOW }),
+	    1);
+	/* The agent counted a denied request when it denied it. */
+	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
+	    &(struct entry_spec){ .tag = "payments", .flag = DENIED }), 0);
+	fixture_stop(&fixture);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_the_services_own_failures_are_errors),
-		cmocka_unit_test(the_service_is_timed_and_not_its_client),
-		cmocka_unit_test(envoys_entries_are_read),
+		cmocka_unit_test(only_upstream_failures_are_errors),
+		cmocka_unit_test(duration_excludes_client_time),
+		cmocka_unit_test(recorded_envoy_entries_decode),
 		cmocka_unit_test(
-		    an_entry_counts_for_the_circuit_that_was_meant),
+		    entry_is_attributed_to_its_circuit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

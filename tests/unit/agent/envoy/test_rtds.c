@@ -1,4 +1,4 @@
-/* What Envoy's runtime is told of circuits, as it stands in the file. */
+/* Tests the Envoy runtime layer, as written to envoy-runtime-file. */
 #include "agent/envoy/rtds.h"
 #include "unit/agent/fixture.h"
 
@@ -12,23 +12,23 @@ static const char *const clusters[] = { "out|80||pay=shop/circuit/payments",
 	"out|80||pay=cart", "gone=gone" };
 
 static void
-begin(struct world *world)
+begin(struct fixture *fixture)
 {
-	world_start(world, 0);
-	world->config.envoy_clusters = (struct config_texts){
+	fixture_start(fixture, 0);
+	fixture->config.envoy_clusters = (struct config_texts){
 		(const char **)clusters, ARRAY_LEN(clusters) };
-	world->config.envoy_runtime_file = arena_printf(world->arena,
-	    "%s/runtime", world_directory(world));
-	world_open(world);
+	fixture->config.envoy_runtime_file = arena_printf(fixture->arena,
+	    "%s/runtime", fixture_directory(fixture));
+	fixture_open(fixture);
 }
 
 static void
-expect(const struct world *world, const char *layer)
+expect(const struct fixture *fixture, const char *layer)
 {
 	struct buf text = { 0 };
 	char wanted[512];
 
-	assert_int_equal(file_read(world->config.envoy_runtime_file, 1 << 20,
+	assert_int_equal(file_read(fixture->config.envoy_runtime_file, 1 << 20,
 	    &text, NULL), OK);
 	snprintf(wanted, sizeof(wanted), "\"name\":\"regent\",\"layer\":{%s}}]}\n",
 	    layer);
@@ -38,7 +38,7 @@ expect(const struct world *world, const char *layer)
 }
 
 static void
-only_what_is_turned_away_is_told(void **state)
+layer_lists_only_limited_clusters(void **state)
 {
 	static const struct {
 		const char *row, *layer;
@@ -58,44 +58,44 @@ only_what_is_turned_away_is_told(void **state)
 		    "\"state\":\"closed\",\"settings\":{\"retries\":0}"),
 		    "\"circuit_breakers.a.default.max_retries\":0" },
 	};
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world);
-	expect(&world, "");
+	begin(&fixture);
+	expect(&fixture, "");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		world_put(&world, i + 1, arena_printf(world.arena, "[%s]",
-		    rows[i].row));
-		envoy_refresh(world.envoy);
-		expect(&world, rows[i].layer);
+		fixture_set_state(&fixture, i + 1,
+		    arena_printf(fixture.arena, "[%s]", rows[i].row));
+		envoy_refresh(fixture.envoy);
+		expect(&fixture, rows[i].layer);
 	}
-	/* Nobody else takes it back. */
-	world_close(&world);
-	expect(&world, "");
-	world_end(&world);
+	/* Closing the agent empties the layer. */
+	fixture_close(&fixture);
+	expect(&fixture, "");
+	fixture_stop(&fixture);
 }
 
 static void
-a_cluster_has_its_circuits_name_or_is_named(void **state)
+cluster_maps_by_config_or_unique_name(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world);
-	world_put(&world, 1, "[" ROW("shop/circuit/payments", OPEN) ","
+	begin(&fixture);
+	fixture_set_state(&fixture, 1, "[" ROW("shop/circuit/payments", OPEN) ","
 	    ROW("bank/circuit/payments", OPEN) "," ROW("shop/circuit/cart",
 	    "\"state\":\"closed\"") "]");
-	envoy_refresh(world.envoy);
-	expect(&world, "\"upstream.maintenance_mode.out|80||pay\":100");
-	world_end(&world);
+	envoy_refresh(fixture.envoy);
+	expect(&fixture, "\"upstream.maintenance_mode.out|80||pay\":100");
+	fixture_stop(&fixture);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_what_is_turned_away_is_told),
-		cmocka_unit_test(a_cluster_has_its_circuits_name_or_is_named),
+		cmocka_unit_test(layer_lists_only_limited_clusters),
+		cmocka_unit_test(cluster_maps_by_config_or_unique_name),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

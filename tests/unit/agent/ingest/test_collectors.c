@@ -1,4 +1,4 @@
-/* From a source to the report that a controller gets. */
+/* Tests the path from a StatsD collector to the report that a controller receives. */
 #include "unit/agent/fixture.h"
 
 #include <arpa/inet.h>
@@ -24,27 +24,27 @@ static const char *const yaml =
     "{match: '*.call', circuit: $1, signal: calls}]}";
 
 static void
-start(struct world *world)
+start(struct fixture *fixture)
 {
 	struct diag diag = { 0 };
 
-	world_start(world, 1);
-	world->rows = rows;
-	world->revision = 5;
-	if (yaml_to_value(world->arena, str_from_c(yaml), NULL,
-	    &world->config.sources, &diag) != OK)
+	fixture_start(fixture, 1);
+	fixture->rows = rows;
+	fixture->revision = 5;
+	if (yaml_to_value(fixture->arena, str_from_c(yaml), NULL,
+	    &fixture->config.sources, &diag) != OK)
 		fail_msg("%s", diag.text);
-	world_open(world);
-	world_run(world, world_caught_up);
+	fixture_open(fixture);
+	fixture_run_until(fixture, fixture_caught_up);
 }
 
 static void
-say(struct world *world, const char *packet)
+send_statsd(struct fixture *fixture, const char *packet)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 		.sin_port = htons((uint16_t)sources_statsd_port(
-		    agent_ingest_collectors(world->ingest))) };
+		    agent_ingest_collectors(fixture->ingest))) };
 	int fd = socket(AF_INET, SOCK_DGRAM, 0);
 
 	assert_int_equal(sendto(fd, packet, strlen(packet), 0,
@@ -52,16 +52,16 @@ say(struct world *world, const char *packet)
 	close(fd);
 }
 
-/* What the controller was told of a key in all. */
+/* Sums a field of a key over all reports. */
 static int64_t
-reported(struct world *world, const char *key, const char *field)
+reported(struct fixture *fixture, const char *key, const char *field)
 {
 	int64_t sum = 0;
 	size_t i;
 	uint32_t k;
 
-	for (i = 0; i < world->n_reports; i++) {
-		struct value buckets = wire_get(world->reports[i], "buckets");
+	for (i = 0; i < fixture->n_reports; i++) {
+		struct value buckets = wire_get(fixture->reports[i], "buckets");
 
 		for (k = 0; k < buckets.len; k++)
 			if (str_eq_c(wire_str_or(buckets.items[k], "key",
@@ -72,59 +72,59 @@ reported(struct world *world, const char *key, const char *field)
 }
 
 static bool
-everything_came(struct world *world)
+all_reported(struct fixture *fixture)
 {
-	return reported(world, "eu/shop/service/shop", "errors") == 4 &&
-	    reported(world, "eu/shop/circuit/payments", "requests") == 1;
+	return reported(fixture, "eu/shop/service/shop", "errors") == 4 &&
+	    reported(fixture, "eu/shop/circuit/payments", "requests") == 1;
 }
 
 static void
 a_packet_becomes_a_report(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	start(&world);
-	say(&world, "web.ok:10|c\nweb.err:4|c\npayments.call:7|ms\n"
+	start(&fixture);
+	send_statsd(&fixture, "web.ok:10|c\nweb.err:4|c\npayments.call:7|ms\n"
 	    "web.cpu:0.5|g\nweb.n:3|g\nnobody.ok:1|c");
-	world_run(&world, everything_came);
-	assert_int_equal(reported(&world, "eu/shop/service/shop", "requests"),
+	fixture_run_until(&fixture, all_reported);
+	assert_int_equal(reported(&fixture, "eu/shop/service/shop", "requests"),
 	    10);
-	assert_true(metric_value(world.runtime->metrics, METRIC_SOURCE_SAMPLES,
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_SOURCE_SAMPLES,
 	    "statsd", "unknown") == 1);
-	assert_int_equal(value_path_c(actuator_observations(world.actuator,
-	    world.arena).items[0], (const char *const[]){ "replicas",
+	assert_int_equal(value_path_c(actuator_observations(fixture.actuator,
+	    fixture.arena).items[0], (const char *const[]){ "replicas",
 	    NULL }).i, 3);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
-/* Until the second after `second_s` has begun, and is young. */
+/* Waits until the first quarter of a second after `second_s`. */
 static void
-pause_beyond(struct world *world, int64_t second_s)
+wait_past_second(struct fixture *fixture, int64_t second_s)
 {
 	while (clock_wall_ns() / NS_PER_S <= second_s ||
 	    clock_wall_ns() % NS_PER_S > NS_PER_S / 4)
-		world_pause(world, 10);
+		fixture_run_for(fixture, 10);
 }
 
-/* A controller would refuse the whole report. */
+/* A controller would reject a report with more errors than requests. */
 static void
 errors_are_never_more_than_requests(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	int64_t second_s;
 
 	UNUSED(state);
-	start(&world);
-	pause_beyond(&world, 0);
+	start(&fixture);
+	wait_past_second(&fixture, 0);
 	second_s = clock_wall_ns() / NS_PER_S;
-	say(&world, "web.err:4|c");
-	pause_beyond(&world, second_s);
-	say(&world, "web.ok:10|c\npayments.call:1|ms");
-	world_run(&world, everything_came);
-	assert_int_equal(reported(&world, "eu/shop/service/shop", "requests"),
+	send_statsd(&fixture, "web.err:4|c");
+	wait_past_second(&fixture, second_s);
+	send_statsd(&fixture, "web.ok:10|c\npayments.call:1|ms");
+	fixture_run_until(&fixture, all_reported);
+	assert_int_equal(reported(&fixture, "eu/shop/service/shop", "requests"),
 	    10);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 int

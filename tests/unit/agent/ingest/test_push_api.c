@@ -1,4 +1,5 @@
-/* What applications post: all or nothing, and errors that name the field. */
+/* Tests the push API: atomic validation, errors that name the field, rate
+ * limiting and the JSON schemas. */
 #include "unit/agent/fixture.h"
 #include "agent/ingest/internal.h"
 
@@ -17,161 +18,161 @@ static const char *const rows = "["
     "\"revision\":2,\"spec\":{\"gauges\":{\"depth\":\"sum\"}}}}]";
 
 static void
-begin(struct world *world)
+begin(struct fixture *fixture)
 {
-	world_start(world, 0);
-	world_open(world);
-	world_put(world, 2, rows);
+	fixture_start(fixture, 0);
+	fixture_open(fixture);
+	fixture_set_state(fixture, 2, rows);
 }
 
 static struct value
-post(struct world *world, const char *body)
+post(struct fixture *fixture, const char *body)
 {
-	struct value answer;
+	struct value response;
 	struct diag diag = { 0 };
 
-	if (push_api_handle_outcomes(world->ingest, world->arena, str_from_c(body),
-	    100 * NS_PER_S, &answer, &diag) != OK)
+	if (push_api_handle_outcomes(fixture->ingest, fixture->arena,
+		str_from_c(body), 100 * NS_PER_S, &response, &diag) != OK)
 		fail_msg("%s", diag.text);
-	return answer;
+	return response;
 }
 
 static struct value
-closed(struct world *world)
+flush(struct fixture *fixture)
 {
-	admission_report_probes(world->breakers, 100);
-	return buckets_flush(world->buckets, world->arena, 101);
+	admission_report_probes(fixture->breakers, 100);
+	return buckets_flush(fixture->buckets, fixture->arena, 101);
 }
 
 static void
 outcomes_are_counted_by_key(void **state)
 {
-	struct world world;
-	struct value answer, bucket;
+	struct fixture fixture;
+	struct value response, bucket;
 
 	UNUSED(state);
-	begin(&world);
-	answer = post(&world, "{\"outcomes\":["
+	begin(&fixture);
+	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"duration_ms\":12.5},"
 	    "{\"circuit\":\"" KEY "\",\"error\":true,\"count\":4},"
 	    "{\"circuit\":\"payments\",\"ok\":false},"
 	    "{\"circuit\":\"payments\",\"rejected\":true,\"count\":2}]}");
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 4);
-	bucket = closed(&world).items[0];
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 4);
+	bucket = flush(&fixture).items[0];
 	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")), KEY));
 	assert_int_equal(wire_u64_or(bucket, "requests", 0), 6);
 	assert_int_equal(wire_u64_or(bucket, "errors", 0), 5);
 	assert_int_equal(wire_u64_or(bucket, "rejected", 0), 2);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
 a_target_reports_under_its_service(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	struct value bucket;
 
 	UNUSED(state);
-	begin(&world);
-	IGNORE_RESULT(post(&world, "{\"outcomes\":[{\"target\":\"" TARGET "\","
+	begin(&fixture);
+	IGNORE_RESULT(post(&fixture, "{\"outcomes\":[{\"target\":\"" TARGET "\","
 	    "\"ok\":true}]}").len);
-	bucket = closed(&world).items[0];
+	bucket = flush(&fixture).items[0];
 	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")),
 	    "eu/shop/service/shop"));
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
 unknown_names_are_dropped_and_named(void **state)
 {
-	struct world world;
-	struct value answer;
+	struct fixture fixture;
+	struct value response;
 
 	UNUSED(state);
-	begin(&world);
-	answer = post(&world, "{\"outcomes\":["
+	begin(&fixture);
+	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"nothing\",\"ok\":true},"
 	    "{\"circuit\":\"payments\",\"ok\":true}]}");
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	assert_int_equal(wire_u64_or(answer, "dropped", 0), 1);
-	assert_true(str_eq_c(value_str(wire_get(answer, "unknown").items[0]),
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
+	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
+	assert_true(str_eq_c(value_str(wire_get(response, "unknown").items[0]),
 	    "nothing"));
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
 outcomes_of_an_old_generation_do_not_count(void **state)
 {
-	struct world world;
-	struct value answer;
+	struct fixture fixture;
+	struct value response;
 
 	UNUSED(state);
-	begin(&world);
-	answer = post(&world, "{\"outcomes\":["
+	begin(&fixture);
+	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"generation\":2},"
 	    "{\"circuit\":\"payments\",\"ok\":true,\"generation\":3}]}");
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	assert_int_equal(wire_u64_or(answer, "stale", 0), 1);
-	assert_int_equal(wire_u64_or(closed(&world).items[0], "requests", 0),
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
+	assert_int_equal(wire_u64_or(response, "stale", 0), 1);
+	assert_int_equal(wire_u64_or(flush(&fixture).items[0], "requests", 0),
 	    1);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-probe(struct world *world)
+probe(struct fixture *fixture)
 {
-	struct admission_result gate;
+	struct admission_result admission;
 
-	assert_true(admission_check(world->breakers, STR(KEY), STR(""),
-	    99900 * NS_PER_MS, &gate));
-	assert_true(gate.allow);
+	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""),
+	    99900 * NS_PER_MS, &admission));
+	assert_true(admission.allow);
 }
 
 #define MANY(...) "{\"outcomes\":[" __VA_ARGS__ "]}"
 #define ENDED(how) "{\"circuit\":\"payments\"," how "}"
 
-/* Applications that never heard of generations close a circuit as well. */
+/* An application that sends no generations can still close a circuit. */
 static void
-probes_are_known_without_their_generation(void **state)
+probes_are_inferred_without_generation(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	struct value bucket;
 
 	UNUSED(state);
-	begin(&world);
-	admission_on_synced(world.breakers);
-	world_put(&world, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
+	begin(&fixture);
+	admission_on_synced(fixture.breakers);
+	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
 	    "\"value\":{\"state\":\"half_open\",\"mode\":\"auto\","
 	    "\"generation\":4,\"permits\":{\"agents\":{\"a1\":9}}}}]");
-	/* Nobody was let through yet. */
-	IGNORE_RESULT(post(&world, MANY(ENDED("\"ok\":true"))).len);
+	/* No probe has been admitted yet. */
+	IGNORE_RESULT(post(&fixture, MANY(ENDED("\"ok\":true"))).len);
 	for (int i = 0; i < 5; i++)
-		probe(&world);
-	/* It began before them; never made, a health check, given up: no
-	 * probes, and their permits are free. */
-	IGNORE_RESULT(post(&world, MANY(
+		probe(&fixture);
+	/* None of these is a probe: one call began earlier, and the others were
+	 * rejected, a health check or abandoned, which releases their permits. */
+	IGNORE_RESULT(post(&fixture, MANY(
 	    ENDED("\"ok\":false,\"duration_ms\":5000") ","
 	    ENDED("\"rejected\":true,\"generation\":4") ","
 	    ENDED("\"health\":true,\"ok\":true,\"generation\":4") ","
 	    ENDED("\"neutral\":true"))).len);
-	IGNORE_RESULT(post(&world, MANY(
+	IGNORE_RESULT(post(&fixture, MANY(
 	    ENDED("\"ok\":true,\"duration_ms\":50") ","
 	    ENDED("\"ok\":false") "," ENDED("\"ok\":true"))).len);
-	bucket = closed(&world).items[0];
+	bucket = flush(&fixture).items[0];
 	assert_int_equal(wire_u64_or(bucket, "requests", 0), 5);
 	assert_int_equal(wire_u64_or(bucket, "probe_generation", 0), 4);
 	assert_int_equal(wire_u64_or(bucket, "probes_ok", 0), 1);
 	assert_int_equal(wire_u64_or(bucket, "probes_failed", 0), 1);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 #define ONE(outcome) "{\"outcomes\":[{\"circuit\":\"payments\"," outcome "}]}"
 
 static void
-bad_bodies_are_refused_with_the_field_and_change_nothing(void **state)
+invalid_body_names_field_and_counts_nothing(void **state)
 {
 	static const struct {
-		const char *body, *says;
+		const char *body, *error;
 	} bad[] = {
 		{ "", "" },
 		{ "{\"outcomes\":[{]}", "" },
@@ -199,23 +200,23 @@ bad_bodies_are_refused_with_the_field_and_change_nothing(void **state)
 		    "{\"circuit\":\"payments\"}]}", "outcomes[1]" },
 		{ "{\"outcomes\":[[[[[[[[[[[]]]]]]]]]]]}", "" },
 	};
-	struct world world;
+	struct fixture fixture;
 	size_t i;
 
 	UNUSED(state);
-	begin(&world);
+	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
-		struct value answer;
-		enum err e = push_api_handle_outcomes(world.ingest, world.arena,
-		    str_from_c(bad[i].body), 100 * NS_PER_S, &answer, &diag);
+		struct value response;
+		enum err e = push_api_handle_outcomes(fixture.ingest, fixture.arena,
+		    str_from_c(bad[i].body), 100 * NS_PER_S, &response, &diag);
 
-		if (e == OK || strstr(diag.text, bad[i].says) == NULL)
+		if (e == OK || strstr(diag.text, bad[i].error) == NULL)
 			fail_msg("%s: %s %s", bad[i].body, err_name(e),
 			    diag.text);
 	}
-	assert_int_equal(closed(&world).len, 0);
-	world_end(&world);
+	assert_int_equal(flush(&fixture).len, 0);
+	fixture_stop(&fixture);
 }
 
 static void
@@ -232,99 +233,103 @@ gauges_are_checked_and_counted(void **state)
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"a\":1,\"b\":1,"
 		"\"c\":1,\"d\":1,\"e\":1,\"f\":1,\"g\":1,\"h\":1,\"i\":1}}",
 		"{\"target\":\"" TARGET "\",\"gauges\":[1]}" };
-	struct world world;
-	struct value answer, bucket;
+	struct fixture fixture;
+	struct value response, bucket;
 	struct diag diag = { 0 };
 	size_t i;
 
 	UNUSED(state);
-	begin(&world);
+	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_not_equal(push_api_handle_signals(world.ingest,
-					 world.arena, str_from_c(bad[i]),
-					 100 * NS_PER_S, &answer, &diag),
+		assert_int_not_equal(push_api_handle_signals(fixture.ingest,
+					 fixture.arena, str_from_c(bad[i]),
+					 100 * NS_PER_S, &response, &diag),
 		    OK);
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"" TARGET "\",\"cpu\":0.5}"), 100 * NS_PER_S,
-	    &answer, &diag), OK);
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	bucket = closed(&world).items[0];
+	    &response, &diag), OK);
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
+	bucket = flush(&fixture).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.5);
 	assert_false(value_defined(wire_get(bucket, "memory")));
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"" TARGET "\",\"gauges\":{\"depth\":7,"
-	    "\"age\":-1.5}}"), 101 * NS_PER_S, &answer, &diag), OK);
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	bucket = wire_get(buckets_flush(world.buckets, world.arena,
+	    "\"age\":-1.5}}"), 101 * NS_PER_S, &response, &diag), OK);
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
+	bucket = wire_get(buckets_flush(fixture.buckets, fixture.arena,
 	    102).items[0], "gauges");
 	assert_int_equal(bucket.len, 2);
 	assert_true(value_to_double(wire_get(bucket, "age")) == -1.5);
-	/* This agent does not set the target: its count is not believed. */
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	/* The replica count is dropped, because this agent does not scale the
+	 * target. */
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
-	    &answer, &diag), OK);
-	assert_int_equal(wire_u64_or(answer, "dropped", 0), 1);
-	assert_true(value_defined(wire_get(answer, "why")));
-	/* What else it says is. */
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	    &response, &diag), OK);
+	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
+	assert_true(value_defined(wire_get(response, "why")));
+	/* The other fields of such a signal are accepted. */
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
-	    102 * NS_PER_S, &answer, &diag), OK);
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
-	assert_true(value_defined(wire_get(answer, "why")));
+	    102 * NS_PER_S, &response, &diag), OK);
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
+	assert_true(value_defined(wire_get(response, "why")));
 	bucket =
-	    buckets_flush(world.buckets, world.arena, 103).items[0];
+	    buckets_flush(fixture.buckets, fixture.arena, 103).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.25);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-gauges_that_the_target_does_not_name_are_told(void **state)
+undeclared_gauges_are_listed(void **state)
 {
-	struct world world;
-	struct value answer, unknown;
+	struct fixture fixture;
+	struct value response, unknown;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	begin(&world);
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	begin(&fixture);
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
-	    "\"queue_depth\":7}}"), 100 * NS_PER_S, &answer, &diag), OK);
-	unknown = wire_get(answer, "unknown");
+	    "\"queue_depth\":7}}"), 100 * NS_PER_S, &response, &diag), OK);
+	unknown = wire_get(response, "unknown");
 	assert_int_equal(unknown.len, 1);
 	assert_true(str_eq_c(value_str(unknown.items[0]), "queue_depth"));
-	/* Others may name those of a service. */
-	assert_int_equal(push_api_handle_signals(world.ingest, world.arena,
+	/* Another target of the service may declare the gauge. */
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
 	    STR("{\"target\":\"checkout\",\"gauges\":{\"depth\":7}}"),
-	    100 * NS_PER_S, &answer, &diag), OK);
-	assert_false(value_defined(wire_get(answer, "unknown")));
-	world_end(&world);
+	    100 * NS_PER_S, &response, &diag), OK);
+	assert_false(value_defined(wire_get(response, "unknown")));
+	fixture_stop(&fixture);
 }
 
 static void
-too_much_in_a_second_is_turned_away(void **state)
+rate_limit_rejects_excess(void **state)
 {
-	struct world world;
-	struct value answer;
+	struct fixture fixture;
+	struct value response;
 	struct diag diag = { 0 };
 	struct str body = STR(ONE("\"ok\":true"));
 
 	UNUSED(state);
-	begin(&world);
-	world.ingest->limiter = (struct rate_limiter){ 100,
+	begin(&fixture);
+	fixture.ingest->limiter = (struct rate_limiter){ 100,
 		PUSH_API_PER_S_MAX - 1 };
-	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
-	    100 * NS_PER_S, &answer, &diag), OK);
-	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
-	    100 * NS_PER_S, &answer, &diag), ERR_BUSY);
-	assert_int_equal(push_api_handle_outcomes(world.ingest, world.arena, body,
-	    101 * NS_PER_S, &answer, &diag), OK);
-	world_end(&world);
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+			     body, 100 * NS_PER_S, &response, &diag),
+	    OK);
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+			     body, 100 * NS_PER_S, &response, &diag),
+	    ERR_BUSY);
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+			     body, 101 * NS_PER_S, &response, &diag),
+	    OK);
+	fixture_stop(&fixture);
 }
 
-/* -- the schemas ---------------------------------------------------------- */
+/* -- JSON schemas ----------------------------------------------------------- */
 
 static struct value
-schema(struct world *world, const char *name)
+schema(struct fixture *fixture, const char *name)
 {
 	const char *top = getenv("srcdir");
 	struct buf text = { 0 }, path = { 0 };
@@ -335,7 +340,7 @@ schema(struct world *world, const char *name)
 	    name);
 	if (file_read(buf_cstr(&path), 1 << 20, &text, &diag) != OK)
 		fail_msg("%s", diag.text);
-	v = world_json(world, buf_cstr(&text));
+	v = fixture_json(fixture, buf_cstr(&text));
 	buf_fini(&text);
 	buf_fini(&path);
 	return v;
@@ -362,25 +367,25 @@ assert_same_fields(struct value properties, const struct wire_spec *specs,
 }
 
 static void
-the_schemas_say_what_the_code_does(void **state)
+schemas_match_field_tables(void **state)
 {
 	static const char *const outcome[] = { "properties", "outcomes",
 		"items", "properties", NULL };
 	static const char *const max[] = { "properties", "outcomes", "maxItems",
 		NULL };
-	struct world world;
+	struct fixture fixture;
 	struct value v;
 
 	UNUSED(state);
-	begin(&world);
-	v = schema(&world, "outcomes.json");
+	begin(&fixture);
+	v = schema(&fixture, "outcomes.json");
 	assert_same_fields(value_path_c(v, outcome), push_api_outcome_fields,
 	    push_api_outcome_n_fields);
 	assert_int_equal(value_path_c(v, max).i, PUSH_API_OUTCOMES_MAX);
-	v = schema(&world, "signals.json");
+	v = schema(&fixture, "signals.json");
 	assert_same_fields(wire_get(v, "properties"), push_api_signal_fields,
 	    push_api_signal_n_fields);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 int
@@ -391,13 +396,13 @@ main(void)
 		cmocka_unit_test(a_target_reports_under_its_service),
 		cmocka_unit_test(unknown_names_are_dropped_and_named),
 		cmocka_unit_test(outcomes_of_an_old_generation_do_not_count),
-		cmocka_unit_test(probes_are_known_without_their_generation),
+		cmocka_unit_test(probes_are_inferred_without_generation),
 		cmocka_unit_test(
-		    bad_bodies_are_refused_with_the_field_and_change_nothing),
+		    invalid_body_names_field_and_counts_nothing),
 		cmocka_unit_test(gauges_are_checked_and_counted),
-		cmocka_unit_test(gauges_that_the_target_does_not_name_are_told),
-		cmocka_unit_test(too_much_in_a_second_is_turned_away),
-		cmocka_unit_test(the_schemas_say_what_the_code_does),
+		cmocka_unit_test(undeclared_gauges_are_listed),
+		cmocka_unit_test(rate_limit_rejects_excess),
+		cmocka_unit_test(schemas_match_field_tables),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

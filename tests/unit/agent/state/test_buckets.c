@@ -1,4 +1,5 @@
-/* Buckets: every outcome counts once, in a second that is over. */
+/* Tests the metric buckets: every outcome is flushed exactly once, after its
+ * second has ended. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,259 +24,261 @@ number(struct value bucket, const char *name)
 }
 
 static void
-add(struct buckets *outcomes, struct outcome outcome, int64_t now_s)
+add(struct buckets *set, struct outcome outcome, int64_t now_s)
 {
 	if (outcome.count == 0)
 		outcome.count = 1;
-	assert_true(buckets_add_outcome(outcomes, KEY, &outcome, now_s));
+	assert_true(buckets_add_outcome(set, KEY, &outcome, now_s));
 }
 
 static void
 a_bucket_is_closed_once_when_its_second_is_over(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
 	UNUSED(state);
-	add(outcomes, (struct outcome){ .duration_ms = 4 }, 100);
-	assert_int_equal(buckets_flush(outcomes, arena, 100).len, 0);
-	add(outcomes, (struct outcome){ .duration_ms = 4, .error = true,
+	add(set, (struct outcome){ .duration_ms = 4 }, 100);
+	assert_int_equal(buckets_flush(set, arena, 100).len, 0);
+	add(set, (struct outcome){ .duration_ms = 4, .error = true,
 	    .slow = true }, 100);
-	add(outcomes, (struct outcome){ .duration_ms = 4 }, 101);
-	buckets = buckets_flush(outcomes, arena, 101);
+	add(set, (struct outcome){ .duration_ms = 4 }, 101);
+	buckets = buckets_flush(set, arena, 101);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "start"), 100);
 	assert_int_equal(number(buckets.items[0], "requests"), 2);
 	assert_int_equal(number(buckets.items[0], "errors"), 1);
 	assert_int_equal(number(buckets.items[0], "slow"), 1);
 	assert_int_equal(value_object_get_c(buckets.items[0], "hist")->len, 2);
-	buckets = buckets_flush(outcomes, arena, 102);
+	buckets = buckets_flush(set, arena, 102);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "requests"), 1);
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
 static void
 rejections_and_health_checks_are_no_requests(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
 	UNUSED(state);
-	add(outcomes, (struct outcome){ .duration_ms = -1, .rejected = true,
+	add(set, (struct outcome){ .duration_ms = -1, .rejected = true,
 	    .error = true, .count = 5 }, 100);
-	add(outcomes, (struct outcome){ .duration_ms = 9, .health = true,
+	add(set, (struct outcome){ .duration_ms = 9, .health = true,
 	    .error = true }, 100);
-	bucket = buckets_flush(outcomes, arena, 101).items[0];
+	bucket = buckets_flush(set, arena, 101).items[0];
 	assert_int_equal(number(bucket, "requests"), 0);
 	assert_int_equal(number(bucket, "errors"), 0);
 	assert_int_equal(number(bucket, "rejected"), 5);
 	assert_int_equal(number(bucket, "health"), 1);
 	assert_null(value_object_get_c(bucket, "hist"));
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
 static void
 probes_are_counted_for_the_newest_generation(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
 	UNUSED(state);
-	buckets_add_probes(outcomes, KEY, 7, 5, 0, 100);
-	buckets_add_probes(outcomes, KEY, 8, 0, 1, 100);
-	buckets_add_probes(outcomes, KEY, 8, 1, 0, 100);
-	buckets_add_probes(outcomes, KEY, 7, 0, 3, 100);
-	bucket = buckets_flush(outcomes, arena, 101).items[0];
+	buckets_add_probes(set, KEY, 7, 5, 0, 100);
+	buckets_add_probes(set, KEY, 8, 0, 1, 100);
+	buckets_add_probes(set, KEY, 8, 1, 0, 100);
+	buckets_add_probes(set, KEY, 7, 0, 3, 100);
+	bucket = buckets_flush(set, arena, 101).items[0];
 	assert_int_equal(number(bucket, "probe_generation"), 8);
 	assert_int_equal(number(bucket, "probes_ok"), 1);
 	assert_int_equal(number(bucket, "probes_failed"), 1);
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
-/* [generation, let, denied, good, failed, late, answered, ended] */
+/* Returns the flows as JSON: [generation, admitted, denied, good, failed, late,
+ * answered, ended]. */
 static const char *
-words(struct arena *arena, struct buckets *outcomes, int64_t now_s)
+flush_flows(struct arena *arena, struct buckets *set, int64_t now_s)
 {
-	struct value bucket = buckets_flush(outcomes, arena, now_s).items[0];
+	struct value bucket = buckets_flush(set, arena, now_s).items[0];
 	const struct value *v = value_object_get_c(bucket, "flows");
 	struct buf text = { 0 };
-	const char *kept;
+	const char *json;
 
 	if (v != NULL)
 		value_to_json(*v, JSON_COMPACT, &text);
-	kept = arena_strndup(arena, text.data, text.len);
+	json = arena_strndup(arena, text.data, text.len);
 	buf_fini(&text);
-	return kept;
+	return json;
 }
 
 static void
-what_became_of_calls_is_told_by_their_word(void **state)
+flows_are_reported_by_generation(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
-	buckets_add_admitted(outcomes, KEY, 3, 10, 100);
-	add(outcomes, (struct outcome){ .told = true, .generation = 3,
+	buckets_add_admitted(set, KEY, 3, 10, 100);
+	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
 	    .count = 4, .duration_ms = 1 }, 100);
-	add(outcomes, (struct outcome){ .told = true, .generation = 3,
+	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
 	    .neutral = true, .duration_ms = -1 }, 100);
-	add(outcomes, (struct outcome){ .told = true, .generation = 2,
+	add(set, (struct outcome){ .admission_counted = true, .generation = 2,
 	    .stale = true, .error = true, .duration_ms = 1 }, 100);
-	add(outcomes, (struct outcome){ .rejected = true, .generation = 3,
+	add(set, (struct outcome){ .rejected = true, .generation = 3,
 	    .count = 7, .duration_ms = -1 }, 100);
-	assert_string_equal(words(arena, outcomes, 101),
+	assert_string_equal(flush_flows(arena, set, 101),
 	    "[[3,10,7,4,0,0,4,5],[2,0,0,0,1,0,0,1]]");
-	/* It hangs, and fails in the end: bad once. */
-	buckets_add_hung(outcomes, KEY, 3, 3, true, 101);
-	add(outcomes, (struct outcome){ .told = true, .generation = 3,
-	    .late = 3, .count = 3, .error = true, .duration_ms = 1 }, 101);
-	assert_string_equal(words(arena, outcomes, 102),
+	/* A call that hangs and then fails counts as bad once. */
+	buckets_add_hung(set, KEY, 3, 3, true, 101);
+	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
+	    .hung = 3, .count = 3, .error = true, .duration_ms = 1 }, 101);
+	assert_string_equal(flush_flows(arena, set, 102),
 	    "[[3,0,0,0,0,3,0,3]]");
-	/* Of five words the newest three, and the others together. */
+	/* The newest three of five generations are listed, and the others are
+	 * merged. */
 	for (uint64_t i = 5; i > 0; i--)
-		buckets_add_admitted(outcomes, KEY, i, (uint32_t)i, 102);
-	assert_string_equal(words(arena, outcomes, 103),
+		buckets_add_admitted(set, KEY, i, (uint32_t)i, 102);
+	assert_string_equal(flush_flows(arena, set, 103),
 	    "[[5,5,0,0,0,0,0,0],[4,4,0,0,0,0,0,0],[3,3,0,0,0,0,0,0],"
 	    "[0,3,0,0,0,0,0,0]]");
-	/* Ended calls alone are no news. */
-	add(outcomes, (struct outcome){ .duration_ms = 1 }, 103);
-	assert_string_equal(words(arena, outcomes, 104), "");
+	/* Outcomes without a generation produce no flows. */
+	add(set, (struct outcome){ .duration_ms = 1 }, 103);
+	assert_string_equal(flush_flows(arena, set, 104), "");
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
 static void
-silence_is_reported_and_ends(void **state)
+idle_key_is_reported_until_evicted(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 	int64_t now;
 
 	UNUSED(state);
-	add(outcomes, (struct outcome){ .duration_ms = 1 }, 100);
+	add(set, (struct outcome){ .duration_ms = 1 }, 100);
 	for (now = 101; now < 700; now++) {
-		buckets = buckets_flush(outcomes, arena, now);
+		buckets = buckets_flush(set, arena, now);
 		assert_int_equal(buckets.len, 1);
 		assert_int_equal(number(buckets.items[0], "start"), now - 1);
 	}
-	IGNORE_RESULT(buckets_flush(outcomes, arena, 701).len);
-	assert_int_equal(buckets_flush(outcomes, arena, 702).len, 0);
+	IGNORE_RESULT(buckets_flush(set, arena, 701).len);
+	assert_int_equal(buckets_flush(set, arena, 702).len, 0);
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
-/* A target that nobody calls shrinks only as long as somebody says so. */
+/* An idle target only scales in while its idleness is reported. */
 static void
-of_targets_silence_is_reported_for_days(void **state)
+idle_target_is_reported_for_days(void **state)
 {
 	const struct outcome outcome = { .duration_ms = 4, .count = 1 };
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 	char name[40];
 
 	UNUSED(state);
-	assert_true(buckets_add_outcome(outcomes, STR("eu/shop/deployment/web"),
+	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"),
 	    &outcome, 100));
 	for (int64_t s = 101; s < 5 * 86400; s += 7200)
-		buckets = buckets_flush(outcomes, arena, s);
+		buckets = buckets_flush(set, arena, s);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "requests"), 0);
-	/* Not where there are more names than anybody watches. */
+	/* With many keys, targets expire as quickly as circuits. */
 	for (int i = 0; i < BUCKETS_MANY_KEYS; i++) {
 		snprintf(name, sizeof(name), "eu/shop/deployment/n%d", i);
-		assert_true(buckets_add_outcome(outcomes, str_from_c(name),
+		assert_true(buckets_add_outcome(set, str_from_c(name),
 		    &outcome, 5 * 86400));
 	}
-	buckets_flush(outcomes, arena, 5 * 86400 + BUCKETS_IDLE_S);
-	assert_int_equal(buckets_flush(outcomes, arena, 5 * 86400 +
+	buckets_flush(set, arena, 5 * 86400 + BUCKETS_IDLE_S);
+	assert_int_equal(buckets_flush(set, arena, 5 * 86400 +
 	    BUCKETS_IDLE_S).len, 0);
-	buckets = buckets_flush(outcomes, arena, 5 * 86400 +
+	buckets = buckets_flush(set, arena, 5 * 86400 +
 	    BUCKETS_IDLE_S + 1);
 	assert_int_equal(buckets.len, BUCKETS_MANY_KEYS);
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
 static void
-a_clock_that_is_set_back_stops_nothing(void **state)
+backward_clock_step_does_not_stall_flush(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
 	UNUSED(state);
-	add(outcomes, (struct outcome){ .duration_ms = 1 }, 5000);
-	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1000);
-	IGNORE_RESULT(buckets_flush(outcomes, arena, 1001).len);
-	add(outcomes, (struct outcome){ .duration_ms = 1 }, 1001);
-	buckets = buckets_flush(outcomes, arena, 1002);
+	add(set, (struct outcome){ .duration_ms = 1 }, 5000);
+	add(set, (struct outcome){ .duration_ms = 1 }, 1000);
+	IGNORE_RESULT(buckets_flush(set, arena, 1001).len);
+	add(set, (struct outcome){ .duration_ms = 1 }, 1001);
+	buckets = buckets_flush(set, arena, 1002);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(number(buckets.items[0], "start"), 1001);
 	assert_int_equal(number(buckets.items[0], "requests"), 1);
 	arena_free(arena);
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
 static void
-there_is_a_most_of_keys(void **state)
+number_of_keys_is_limited(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct outcome outcome = { .duration_ms = 1, .count = 1 };
 	char key[32];
-	int i, taken = 0;
+	int i, accepted = 0;
 
 	UNUSED(state);
 	for (i = 0; i < BUCKETS_KEYS_MAX + 10; i++) {
 		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
-		taken += buckets_add_outcome(outcomes, str_from_c(key),
+		accepted += buckets_add_outcome(set, str_from_c(key),
 		    &outcome, 1);
 	}
-	assert_int_equal(taken, BUCKETS_KEYS_MAX);
-	buckets_free(outcomes);
+	assert_int_equal(accepted, BUCKETS_KEYS_MAX);
+	buckets_free(set);
 }
 
-/* One process says that it made thousands of millions of calls. */
+/* One process reports billions of calls. */
 static void
-there_is_a_most_of_calls_in_a_second_but_not_for_one(void **state)
+large_counts_cannot_starve_single_calls(void **state)
 {
-	struct buckets *outcomes = buckets_new();
+	struct buckets *set = buckets_new();
 	struct outcome outcome = { .duration_ms = 1,
 		.count = OUTCOME_COUNT_MAX };
-	uint64_t taken = 0;
+	uint64_t accepted = 0;
 	int i;
 
 	UNUSED(state);
 	for (i = 0; i < 2000; i++)
-		taken += buckets_add_outcome(outcomes, KEY, &outcome, 1);
-	assert_int_equal(taken * OUTCOME_COUNT_MAX, SIGNAL_COUNT_MAX / 2);
-	/* Whatever it tries, single calls of others are counted. */
+		accepted += buckets_add_outcome(set, KEY, &outcome, 1);
+	assert_int_equal(accepted * OUTCOME_COUNT_MAX, SIGNAL_COUNT_MAX / 2);
+	/* Single calls from other processes are still counted. */
 	for (i = 0; i < BUCKETS_SHARE_DIVISOR; i++) {
 		outcome.count = i % 2 == 0 ? 1 : 10000;
-		taken = buckets_add_outcome(outcomes, KEY, &outcome, 1);
-		assert_true(taken || outcome.count != 1);
+		accepted = buckets_add_outcome(set, KEY, &outcome, 1);
+		assert_true(accepted || outcome.count != 1);
 	}
-	buckets_free(outcomes);
+	buckets_free(set);
 }
 
-/* Whatever the seconds, timers and jumps: what goes in comes out, once. */
+/* Checks conservation under random flushes and clock jumps. */
 static void
-every_outcome_comes_out_once(void **state)
+every_outcome_is_flushed_once(void **state)
 {
 	uint64_t seed;
 
 	UNUSED(state);
 	for (seed = 1; seed <= 50; seed++) {
-		struct buckets *outcomes = buckets_new();
+		struct buckets *set = buckets_new();
 		struct arena *arena = arena_new();
 		struct rng rng;
 		int64_t now = 1000;
@@ -291,17 +294,17 @@ every_outcome_comes_out_once(void **state)
 				now -= (int64_t)rng_below(&rng, 100);
 			now += rng_below(&rng, 4) == 0;
 			if (rng_below(&rng, 3) != 0) {
-				add(outcomes,
+				add(set,
 				    (struct outcome){ .duration_ms = 1 }, now);
 				in++;
 				continue;
 			}
-			buckets = buckets_flush(outcomes, arena, now);
+			buckets = buckets_flush(set, arena, now);
 			for (k = 0; k < buckets.len; k++)
 				out += number(buckets.items[k], "requests");
 		}
 		for (i = 0; i < 200; i++) {
-			struct value buckets = buckets_flush(outcomes, arena,
+			struct value buckets = buckets_flush(set, arena,
 			    now + i);
 
 			for (k = 0; k < buckets.len; k++)
@@ -309,7 +312,7 @@ every_outcome_comes_out_once(void **state)
 		}
 		assert_int_equal(in, out);
 		arena_free(arena);
-		buckets_free(outcomes);
+		buckets_free(set);
 	}
 }
 
@@ -321,13 +324,13 @@ main(void)
 		    a_bucket_is_closed_once_when_its_second_is_over),
 		cmocka_unit_test(rejections_and_health_checks_are_no_requests),
 		cmocka_unit_test(probes_are_counted_for_the_newest_generation),
-		cmocka_unit_test(what_became_of_calls_is_told_by_their_word),
-		cmocka_unit_test(silence_is_reported_and_ends),
-		cmocka_unit_test(of_targets_silence_is_reported_for_days),
-		cmocka_unit_test(a_clock_that_is_set_back_stops_nothing),
-		cmocka_unit_test(there_is_a_most_of_keys),
-		cmocka_unit_test(there_is_a_most_of_calls_in_a_second_but_not_for_one),
-		cmocka_unit_test(every_outcome_comes_out_once),
+		cmocka_unit_test(flows_are_reported_by_generation),
+		cmocka_unit_test(idle_key_is_reported_until_evicted),
+		cmocka_unit_test(idle_target_is_reported_for_days),
+		cmocka_unit_test(backward_clock_step_does_not_stall_flush),
+		cmocka_unit_test(number_of_keys_is_limited),
+		cmocka_unit_test(large_counts_cannot_starve_single_calls),
+		cmocka_unit_test(every_outcome_is_flushed_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

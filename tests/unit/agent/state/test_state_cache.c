@@ -1,4 +1,5 @@
-/* The copy on disk: whole or not at all. */
+/* Tests the state cache and its file: ordering, atomic updates, persistence,
+ * zones and suffix lookup. */
 #include "unit/agent/fixture.h"
 
 #include <stdlib.h>
@@ -7,126 +8,129 @@
 	"{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3," \
 	"\"text\":\"\\u0000 and more\",\"number\":1.50}}]"
 
-struct kept {
+struct cache_fixture {
 	struct arena *arena;
 	char *dir;
-	struct state_cache *copy;
+	struct state_cache *cache;
 };
 
 static struct value
-json(struct kept *kept, const char *text)
+json(struct cache_fixture *fixture, const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(kept->arena, str_from_c(text), NULL,
+	assert_int_equal(value_from_json(fixture->arena, str_from_c(text), NULL,
 	    &v, NULL), OK);
 	return v;
 }
 
 static enum err
-reopen(struct kept *kept)
+reopen(struct cache_fixture *fixture)
 {
 	struct diag diag = { 0 };
 
-	state_cache_close(kept->copy);
-	assert_int_equal(state_cache_open(kept->dir, "eu", &kept->copy, &diag), OK);
+	state_cache_close(fixture->cache);
+	assert_int_equal(state_cache_open(fixture->dir, "eu", &fixture->cache,
+			     &diag),
+	    OK);
 	return diag.code;
 }
 
 static void
-begin(struct kept *kept)
+begin(struct cache_fixture *fixture)
 {
 	struct diag diag = { 0 };
 
-	*kept = (struct kept){ .arena = arena_new() };
-	kept->dir = arena_strdup(kept->arena, "/tmp/regent-copy-XXXXXX");
-	assert_non_null(mkdtemp(kept->dir));
-	assert_int_equal(reopen(kept), OK);
-	assert_int_equal(state_cache_apply_catch_up(kept->copy, STR("c0ffee"),
-			     2, 9, true, json(kept, ROWS), &diag),
+	*fixture = (struct cache_fixture){ .arena = arena_new() };
+	fixture->dir = arena_strdup(fixture->arena, "/tmp/regent-copy-XXXXXX");
+	assert_non_null(mkdtemp(fixture->dir));
+	assert_int_equal(reopen(fixture), OK);
+	assert_int_equal(state_cache_apply_catch_up(fixture->cache, STR("c0ffee"),
+			     2, 9, true, json(fixture, ROWS), &diag),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_save(kept->copy, &diag), OK);
+	assert_int_equal(state_cache_save(fixture->cache, &diag), OK);
 }
 
 static void
-end(struct kept *kept)
+end(struct cache_fixture *fixture)
 {
-	state_cache_close(kept->copy);
-	assert_int_equal(file_remove_tree(kept->dir, NULL), OK);
-	arena_free(kept->arena);
+	state_cache_close(fixture->cache);
+	assert_int_equal(file_remove_tree(fixture->dir, NULL), OK);
+	arena_free(fixture->arena);
 }
 
 static void
 two_agents_never_share_a_directory(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 	struct state_cache *other = NULL;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	begin(&kept);
-	assert_int_equal(state_cache_open(kept.dir, "us", &other, &diag), ERR_BUSY);
-	assert_non_null(strstr(diag.text, kept.dir));
+	begin(&fixture);
+	assert_int_equal(state_cache_open(fixture.dir, "us", &other, &diag),
+	    ERR_BUSY);
+	assert_non_null(strstr(diag.text, fixture.dir));
 	assert_non_null(strstr(diag.text, "--data-dir"));
-	assert_int_equal(reopen(&kept), OK); /* the end of one frees it */
-	end(&kept);
+	assert_int_equal(reopen(&fixture), OK); /* Closing the cache releases the lock. */
+	end(&fixture);
 }
 
 static void
-what_was_saved_is_there_again(void **state)
+saved_state_is_restored(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 	struct value row;
 
 	UNUSED(state);
-	begin(&kept);
-	assert_int_equal(reopen(&kept), OK);
-	assert_int_equal(state_cache_timeline(kept.copy), 2);
-	assert_int_equal(state_cache_revision(kept.copy), 9);
-	assert_false(state_cache_is_foreign(kept.copy, STR("c0ffee")));
-	assert_true(state_cache_is_foreign(kept.copy, STR("decaf")));
-	row = state_cache_get(kept.copy, "circuit", STR("eu/a/circuit/b"));
+	begin(&fixture);
+	assert_int_equal(reopen(&fixture), OK);
+	assert_int_equal(state_cache_timeline(fixture.cache), 2);
+	assert_int_equal(state_cache_revision(fixture.cache), 9);
+	assert_false(state_cache_is_foreign(fixture.cache, STR("c0ffee")));
+	assert_true(state_cache_is_foreign(fixture.cache, STR("decaf")));
+	row = state_cache_get(fixture.cache, "circuit", STR("eu/a/circuit/b"));
 	assert_true(value_eq(row,
-	    wire_get(json(&kept, ROWS).items[0], "value")));
-	end(&kept);
+	    wire_get(json(&fixture, ROWS).items[0], "value")));
+	end(&fixture);
 }
 
 static void
-a_cluster_that_has_its_state_is_followed(void **state)
+restored_cluster_is_accepted(void **state)
 {
-	struct value changes, was;
+	struct value changes, predecessors;
 	struct diag diag = { 0 };
-	struct kept kept;
+	struct cache_fixture fixture;
 
 	UNUSED(state);
-	begin(&kept);
+	begin(&fixture);
 	changes = value_array(NULL, 0);
-	was = json(&kept, "[\"bead\"]");
-	state_cache_accept_successor(kept.copy, STR("decaf"), was);
-	assert_true(state_cache_is_foreign(kept.copy, STR("decaf")));
-	was = json(&kept, "[\"bead\", \"c0ffee\"]");
-	state_cache_accept_successor(kept.copy, STR("decaf"), was);
-	assert_false(state_cache_is_foreign(kept.copy, STR("decaf")));
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("decaf"), 3,
+	predecessors = json(&fixture, "[\"bead\"]");
+	state_cache_accept_successor(fixture.cache, STR("decaf"), predecessors);
+	assert_true(state_cache_is_foreign(fixture.cache, STR("decaf")));
+	predecessors = json(&fixture, "[\"bead\", \"c0ffee\"]");
+	state_cache_accept_successor(fixture.cache, STR("decaf"), predecessors);
+	assert_false(state_cache_is_foreign(fixture.cache, STR("decaf")));
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3,
 			     1, true, changes, &diag),
 	    STATE_CACHE_APPLIED);
-	assert_false(state_cache_is_foreign(kept.copy, STR("decaf")));
-	assert_true(state_cache_is_foreign(kept.copy, STR("c0ffee")));
-	end(&kept);
+	assert_false(state_cache_is_foreign(fixture.cache, STR("decaf")));
+	assert_true(state_cache_is_foreign(fixture.cache, STR("c0ffee")));
+	end(&fixture);
 }
 
-/* Any one byte changed, and any end cut off. */
+/* Tries every single-byte corruption and every truncation. */
 static void
-a_damaged_file_is_as_good_as_none(void **state)
+corrupt_file_yields_empty_cache(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 	struct buf good = { 0 }, bad = { 0 };
 	char *path;
 	size_t i;
 
 	UNUSED(state);
-	begin(&kept);
-	path = arena_printf(kept.arena, "%s/state-eu", kept.dir);
+	begin(&fixture);
+	path = arena_printf(fixture.arena, "%s/state-eu", fixture.dir);
 	assert_int_equal(file_read(path, 1 << 20, &good, NULL), OK);
 	for (i = 0; i < 2 * good.len; i++) {
 		buf_clear(&bad);
@@ -137,18 +141,18 @@ a_damaged_file_is_as_good_as_none(void **state)
 			bad.len = i - good.len;
 		assert_int_equal(file_write_atomic(path, bad.data, bad.len,
 		    NULL), OK);
-		assert_int_equal(reopen(&kept), ERR_CORRUPT);
-		assert_int_equal(state_cache_revision(kept.copy), 0);
-		assert_false(value_defined(state_cache_get(kept.copy, "circuit",
+		assert_int_equal(reopen(&fixture), ERR_CORRUPT);
+		assert_int_equal(state_cache_revision(fixture.cache), 0);
+		assert_false(value_defined(state_cache_get(fixture.cache, "circuit",
 		    STR("eu/a/circuit/b"))));
 	}
 	buf_fini(&good);
 	buf_fini(&bad);
-	end(&kept);
+	end(&fixture);
 }
 
 static void
-what_is_refused_changes_nothing(void **state)
+rejected_update_changes_nothing(void **state)
 {
 	static const char *const bad[] = { "{}", "[3]", "[{}]",
 		"[{\"kind\":\"circuit\",\"key\":\"k\"}]",
@@ -157,63 +161,67 @@ what_is_refused_changes_nothing(void **state)
 		"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":"
 		"null},{\"kind\":\"target\",\"key\":\"k\",\"value\":"
 		"{\"desired\":-1,\"revision\":1}}]" };
-	struct kept kept;
+	struct cache_fixture fixture;
 	size_t i;
 
 	UNUSED(state);
-	begin(&kept);
+	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
 
-		assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10,
-		    json(&kept, bad[i]), &diag), STATE_CACHE_REJECTED);
+		assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
+		    json(&fixture, bad[i]), &diag), STATE_CACHE_REJECTED);
 		assert_int_not_equal(diag.code, OK);
-		assert_int_equal(state_cache_apply_catch_up(kept.copy,
+		assert_int_equal(state_cache_apply_catch_up(fixture.cache,
 				     STR("c0ffee"), 2, 10, true,
-				     json(&kept, bad[i]), &diag),
+				     json(&fixture, bad[i]), &diag),
 		    STATE_CACHE_REJECTED);
 	}
-	assert_int_equal(state_cache_revision(kept.copy), 9);
-	assert_true(value_defined(state_cache_get(kept.copy, "circuit",
+	assert_int_equal(state_cache_revision(fixture.cache), 9);
+	assert_true(value_defined(state_cache_get(fixture.cache, "circuit",
 	    STR("eu/a/circuit/b"))));
-	end(&kept);
+	end(&fixture);
 }
 
 static void
-only_what_continues_is_taken(void **state)
+only_contiguous_updates_are_applied(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 	struct value none;
 
 	UNUSED(state);
-	begin(&kept);
-	none = json(&kept, "[]");
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 8, 9, none, NULL),
+	begin(&fixture);
+	none = json(&fixture, "[]");
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 8, 9, none,
+			     NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_changes(kept.copy, 1, 9, 12, none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 9, 12,
+			     none, NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 12, none,
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 12, none,
 			     NULL),
 	    STATE_CACHE_GAP);
-	assert_int_equal(state_cache_apply_changes(kept.copy, 3, 9, 10, none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 3, 9, 10,
+			     none, NULL),
 	    STATE_CACHE_GAP);
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 12, none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 12,
+			     none, NULL),
 	    STATE_CACHE_APPLIED);
-	/* Several changes as one, of which the first are here. */
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 14, none,
+	/* A merged publication may overlap applied revisions. */
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 14, none,
 			     NULL),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
 			     13, true, none, NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 3,
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 3,
 			     11, false, none, NULL),
 	    STATE_CACHE_REJECTED);
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("decaf"), 3,
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3,
 			     11, true, none, NULL),
 	    STATE_CACHE_REJECTED);
-	assert_int_equal(state_cache_revision(kept.copy), 14);
-	end(&kept);
+	assert_int_equal(state_cache_revision(fixture.cache), 14);
+	end(&fixture);
 }
 
 #define BY_ZONE "[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\"," \
@@ -222,13 +230,13 @@ only_what_continues_is_taken(void **state)
 	"\"zones\":{\"n\":{\"state\":\"open\",\"generation\":5}}}}]"
 
 static const char *
-state_seen(struct kept *kept, const char *zone, uint64_t *ret_generation,
-    uint32_t *ret_permits)
+zone_state(struct cache_fixture *fixture, const char *zone,
+    uint64_t *ret_generation, uint32_t *ret_permits)
 {
 	struct value row, permits;
 
-	state_cache_set_zone(kept->copy, zone);
-	row = state_cache_get(kept->copy, "circuit", STR("eu/a/circuit/b"));
+	state_cache_set_zone(fixture->cache, zone);
+	row = state_cache_get(fixture->cache, "circuit", STR("eu/a/circuit/b"));
 	permits = wire_get(row, "permits");
 	*ret_generation = wire_u64_or(row, "generation", 99);
 	*ret_permits = permits.tag == VALUE_OBJECT ? permits.len : 99;
@@ -239,42 +247,45 @@ state_seen(struct kept *kept, const char *zone, uint64_t *ret_generation,
 static void
 an_agent_sees_the_state_of_its_zone(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 	uint64_t generation;
 	uint32_t permits;
 
 	UNUSED(state);
-	begin(&kept);
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10, json(&kept,
-	    arena_printf(kept.arena, BY_ZONE, "zone")), NULL), STATE_CACHE_APPLIED);
-	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
+	begin(&fixture);
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
+			     json(&fixture,
+				 arena_printf(fixture.arena, BY_ZONE, "zone")),
+			     NULL),
+	    STATE_CACHE_APPLIED);
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
 	    "open");
 	assert_int_equal(generation, 5);
 	assert_int_equal(permits, 0);
-	/* Nothing is said of its zone: nothing is open, nor is a permit its. */
-	assert_string_equal(state_seen(&kept, "m", &generation, &permits),
+	/* An unlisted zone is closed and has no permits. */
+	assert_string_equal(zone_state(&fixture, "m", &generation, &permits),
 	    "closed");
 	assert_int_equal(generation, 0);
 	assert_int_equal(permits, 0);
-	assert_string_equal(state_seen(&kept, NULL, &generation, &permits),
+	assert_string_equal(zone_state(&fixture, NULL, &generation, &permits),
 	    "closed");
 	assert_int_equal(generation, 3);
 	assert_int_equal(permits, 1);
-	/* What is on disk is of all zones. */
-	state_cache_set_zone(kept.copy, "m");
-	assert_int_equal(state_cache_save(kept.copy, NULL), OK);
-	assert_int_equal(reopen(&kept), OK);
-	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
+	/* The file holds all zones. */
+	state_cache_set_zone(fixture.cache, "m");
+	assert_int_equal(state_cache_save(fixture.cache, NULL), OK);
+	assert_int_equal(reopen(&fixture), OK);
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
 	    "open");
-	/* Others are for the whole fleet. */
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 11,
-			     json(&kept,
-				 arena_printf(kept.arena, BY_ZONE, "fleet")),
+	/* Other scopes ignore the zone. */
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 11,
+			     json(&fixture,
+				 arena_printf(fixture.arena, BY_ZONE, "fleet")),
 			     NULL),
 	    STATE_CACHE_APPLIED);
-	assert_string_equal(state_seen(&kept, "n", &generation, &permits),
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
 	    "closed");
-	end(&kept);
+	end(&fixture);
 }
 
 #define CIRCUIT(key) "{\"kind\":\"circuit\",\"key\":\"" key "\",\"value\":" \
@@ -282,137 +293,142 @@ an_agent_sees_the_state_of_its_zone(void **state)
 #define GONE(key) "{\"kind\":\"circuit\",\"key\":\"" key "\",\"value\":null}"
 
 static const char *
-key_found(struct kept *kept, const char *name)
+key_found(struct cache_fixture *fixture, const char *name)
 {
 	struct str key;
 
-	return !state_cache_find_circuit(kept->copy, str_from_c(name), &key)
+	return !state_cache_find_circuit(fixture->cache, str_from_c(name), &key)
 		    ->known ?
 	    "" :
-	    arena_strndup(kept->arena, key.p, key.len);
+	    arena_strndup(fixture->arena, key.p, key.len);
 }
 
 static void
-a_row_is_found_by_the_end_of_its_key_where_no_other_ends_so(void **state)
+row_is_found_by_unique_suffix(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 
 	UNUSED(state);
-	begin(&kept);
-	assert_string_equal(key_found(&kept, "b"), "eu/a/circuit/b");
-	assert_string_equal(key_found(&kept, "circuit/b"), "eu/a/circuit/b");
-	assert_string_equal(key_found(&kept, "eu/a/circuit/b"),
+	begin(&fixture);
+	assert_string_equal(key_found(&fixture, "b"), "eu/a/circuit/b");
+	assert_string_equal(key_found(&fixture, "circuit/b"), "eu/a/circuit/b");
+	assert_string_equal(key_found(&fixture, "eu/a/circuit/b"),
 	    "eu/a/circuit/b");
-	assert_string_equal(key_found(&kept, "it/b"), "");
-	assert_string_equal(key_found(&kept, ""), "");
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 9, 10,
-			     json(&kept,
+	assert_string_equal(key_found(&fixture, "it/b"), "");
+	assert_string_equal(key_found(&fixture, ""), "");
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
+			     json(&fixture,
 				 "[" CIRCUIT("eu/b/circuit/b") "," CIRCUIT(
 				     "eu/a/circuit/b") "]"),
 			     NULL),
 	    STATE_CACHE_APPLIED);
-	assert_string_equal(key_found(&kept, "b"), "");
-	assert_string_equal(key_found(&kept, "a/circuit/b"), "eu/a/circuit/b");
-	/* One goes and one comes, at once. */
-	assert_int_equal(state_cache_apply_changes(kept.copy, 2, 10, 11,
-			     json(&kept,
+	assert_string_equal(key_found(&fixture, "b"), "");
+	assert_string_equal(key_found(&fixture, "a/circuit/b"), "eu/a/circuit/b");
+	/* One update deletes a row and adds another. */
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 11,
+			     json(&fixture,
 				 "[" GONE("eu/a/circuit/b") "," CIRCUIT(
 				     "eu/a/circuit/c") "]"),
 			     NULL),
 	    STATE_CACHE_APPLIED);
-	assert_string_equal(key_found(&kept, "b"), "eu/b/circuit/b");
-	assert_string_equal(key_found(&kept, "c"), "eu/a/circuit/c");
-	assert_string_equal(key_found(&kept, "a/circuit/b"), "");
-	end(&kept);
+	assert_string_equal(key_found(&fixture, "b"), "eu/b/circuit/b");
+	assert_string_equal(key_found(&fixture, "c"), "eu/a/circuit/c");
+	assert_string_equal(key_found(&fixture, "a/circuit/b"), "");
+	end(&fixture);
 }
 
-/* Publishes the changes, and counts the names that the log says to be of several. */
+/* Applies the changes and returns how many ambiguous names were logged. */
 static unsigned
-told_by(struct kept *kept, uint64_t revision, const char *changes)
+count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision,
+    const char *changes)
 {
 	FILE *log = tmpfile();
-	int standard = dup(STDERR_FILENO);
+	int saved_stderr = dup(STDERR_FILENO);
 	char line[4096];
 	unsigned n = 0;
 
 	assert_non_null(log);
 	assert_true(dup2(fileno(log), STDERR_FILENO) >= 0);
-	assert_int_equal(state_cache_apply_changes(kept->copy, 2, revision - 1,
-			     revision, json(kept, changes), NULL),
+	assert_int_equal(state_cache_apply_changes(fixture->cache, 2, revision - 1,
+			     revision, json(fixture, changes), NULL),
 	    STATE_CACHE_APPLIED);
-	assert_true(dup2(standard, STDERR_FILENO) >= 0);
-	IGNORE_RESULT(close(standard));
+	assert_true(dup2(saved_stderr, STDERR_FILENO) >= 0);
+	IGNORE_RESULT(close(saved_stderr));
 	rewind(log);
 	while (fgets(line, sizeof(line), log) != NULL)
-		n += strstr(line, "reach neither") != NULL;
+		n += strstr(line, "is ambiguous") != NULL;
 	IGNORE_RESULT(fclose(log));
 	return n;
 }
 
 static void
-a_name_that_several_have_is_told_once(void **state)
+ambiguous_name_is_logged_once(void **state)
 {
-	struct kept kept;
+	struct cache_fixture fixture;
 
 	UNUSED(state);
-	begin(&kept);
-	assert_int_equal(told_by(&kept, 10, "[" CIRCUIT("eu/a/circuit/c") "]"),
+	begin(&fixture);
+	assert_int_equal(count_ambiguity_logs(&fixture, 10,
+			     "[" CIRCUIT("eu/a/circuit/c") "]"),
 	    0);
-	assert_int_equal(told_by(&kept, 11, "[" CIRCUIT("eu/b/circuit/b") "]"),
+	assert_int_equal(count_ambiguity_logs(&fixture, 11,
+			     "[" CIRCUIT("eu/b/circuit/b") "]"),
 	    1);
-	/* Nor is it again when all names are read anew. */
-	assert_int_equal(told_by(&kept, 12, "[" GONE("eu/a/circuit/c") ","
-	    CIRCUIT("eu/c/circuit/b") "]"), 0);
-	end(&kept);
+	/* Rebuilding the index does not log the name again. */
+	assert_int_equal(
+	    count_ambiguity_logs(&fixture, 12,
+		"[" GONE("eu/a/circuit/c") "," CIRCUIT("eu/c/circuit/b") "]"),
+	    0);
+	end(&fixture);
 }
 
-/* {kind, key, value} of targets `from` to `to`. */
+/* Returns the changes that create the targets `from` to `to` - 1. */
 static struct value
-targets(struct kept *kept, unsigned from, unsigned to)
+targets(struct cache_fixture *fixture, unsigned from, unsigned to)
 {
-	struct value *items = arena_array(kept->arena, to - from,
+	struct value *items = arena_array(fixture->arena, to - from,
 	    sizeof(*items));
 
 	for (unsigned i = from; i < to; i++)
-		items[i - from] = wire_object(kept->arena,
+		items[i - from] = wire_object(fixture->arena,
 		    (const struct wire_field[]){
 		    { "kind", value_string_c("target") },
-		    { "key", value_string_c(arena_printf(kept->arena,
+		    { "key", value_string_c(arena_printf(fixture->arena,
 			"eu/a/deployment/%u", i)) },
-		    { "value", wire_object(kept->arena,
+		    { "value", wire_object(fixture->arena,
 			(const struct wire_field[]){
 			{ "desired", value_int(2) }, { "revision",
 			    value_int(3) }, { NULL } }) }, { NULL } });
 	return value_array(items, to - from);
 }
 
-/* Who was away while a script changed most of a large region catches up. */
+/* An agent must be able to catch up after most rows of a large region have changed. */
 static void
-only_new_rows_may_be_too_many(void **state)
+row_limit_counts_only_new_rows(void **state)
 {
 	const unsigned half = STATE_CACHE_ROWS_MAX / 2 + 1;
 	struct diag diag = { 0 };
-	struct kept kept;
+	struct cache_fixture fixture;
 
 	UNUSED(state);
-	begin(&kept);
-	if (state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2, 10, true,
-	    targets(&kept, 0, half), &diag) != STATE_CACHE_APPLIED)
+	begin(&fixture);
+	if (state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10, true,
+	    targets(&fixture, 0, half), &diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
-			     11, false, targets(&kept, 0, half), &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
+			     11, false, targets(&fixture, 0, half), &diag),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2,
-			     12, false, targets(&kept, half, 2 * half), &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
+			     12, false, targets(&fixture, half, 2 * half), &diag),
 	    STATE_CACHE_REJECTED);
-	assert_int_equal(state_cache_revision(kept.copy), 11);
-	end(&kept);
+	assert_int_equal(state_cache_revision(fixture.cache), 11);
+	end(&fixture);
 }
 
-/* The service's own circuit may be half open and deny nothing: an instance that is
- * left out is not called all the same. */
+/* An ejected instance stays open even if the service's circuit is half-open and
+ * admits all calls. */
 static void
-an_instance_that_is_left_out_stays_so(void **state)
+ejected_instance_stays_open(void **state)
 {
 	static const struct {
 		const char *instance, *mode;
@@ -427,15 +443,15 @@ an_instance_that_is_left_out_stays_so(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const struct row_circuit *row;
 		struct diag diag = { 0 };
-		struct kept kept;
+		struct cache_fixture fixture;
 		struct str key;
 
-		begin(&kept);
+		begin(&fixture);
 		assert_int_equal(
-		    state_cache_apply_catch_up(kept.copy, STR("c0ffee"), 2, 10,
+		    state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10,
 			true,
-			json(&kept,
-			    arena_printf(kept.arena,
+			json(&fixture,
+			    arena_printf(fixture.arena,
 				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
 				"\"value\":{\"state\":\"half_open\",\"mode\":\"%s\","
 				"\"generation\":3,\"permits\":{\"share\":100},\"instances\":{\"i-3\":"
@@ -444,11 +460,11 @@ an_instance_that_is_left_out_stays_so(void **state)
 				cases[i].mode)),
 			&diag),
 		    STATE_CACHE_APPLIED);
-		row = state_cache_find_circuit(kept.copy, str_from_c(
+		row = state_cache_find_circuit(fixture.cache, str_from_c(
 		    cases[i].instance), &key);
 		assert_true(row->known);
 		assert_int_equal(row->state, cases[i].want);
-		end(&kept);
+		end(&fixture);
 	}
 }
 
@@ -457,17 +473,17 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(two_agents_never_share_a_directory),
-		cmocka_unit_test(what_was_saved_is_there_again),
-		cmocka_unit_test(a_cluster_that_has_its_state_is_followed),
-		cmocka_unit_test(a_damaged_file_is_as_good_as_none),
-		cmocka_unit_test(what_is_refused_changes_nothing),
-		cmocka_unit_test(only_what_continues_is_taken),
-		cmocka_unit_test(only_new_rows_may_be_too_many),
+		cmocka_unit_test(saved_state_is_restored),
+		cmocka_unit_test(restored_cluster_is_accepted),
+		cmocka_unit_test(corrupt_file_yields_empty_cache),
+		cmocka_unit_test(rejected_update_changes_nothing),
+		cmocka_unit_test(only_contiguous_updates_are_applied),
+		cmocka_unit_test(row_limit_counts_only_new_rows),
 		cmocka_unit_test(an_agent_sees_the_state_of_its_zone),
-		cmocka_unit_test(an_instance_that_is_left_out_stays_so),
+		cmocka_unit_test(ejected_instance_stays_open),
 		cmocka_unit_test(
-		    a_row_is_found_by_the_end_of_its_key_where_no_other_ends_so),
-		cmocka_unit_test(a_name_that_several_have_is_told_once),
+		    row_is_found_by_unique_suffix),
+		cmocka_unit_test(ambiguous_name_is_logged_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* The feed over real sockets: what an agent knows, and whom it listens to. */
+/* Tests the subscription and the reporter over real sockets: catch-up, gaps,
+ * failover, registration and report delivery. */
 #include "unit/agent/fixture.h"
 #include "agent/sync/internal.h"
 
@@ -13,339 +14,341 @@ static const char *const open_row =
     CHANGE("{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3}");
 
 static struct str
-state_of(struct world *world, const char *key)
+circuit_state(struct fixture *fixture, const char *key)
 {
-	return wire_str_or(state_cache_get(world->cache, "circuit",
+	return wire_str_or(state_cache_get(fixture->cache, "circuit",
 	    str_from_c(key)), "state", STR("none"));
 }
 
-#define assert_state(world, key, text) \
-	assert_true(str_eq_c(state_of(world, key), text))
+#define assert_state(fixture, key, text) \
+	assert_true(str_eq_c(circuit_state(fixture, key), text))
 
 /* An agent that has caught up with `n` controllers at revision 5. */
 static void
-begin(struct world *world, size_t n)
+begin(struct fixture *fixture, size_t n)
 {
-	world_start(world, n);
-	world->revision = 5;
-	world->rows = CHANGE(CLOSED_ROW);
-	world_open(world);
-	world_run(world, world_caught_up);
+	fixture_start(fixture, n);
+	fixture->revision = 5;
+	fixture->rows = CHANGE(CLOSED_ROW);
+	fixture_open(fixture);
+	fixture_run_until(fixture, fixture_caught_up);
 }
 
 static void
 an_agent_catches_up_and_follows(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	assert_state(&world, PAYMENTS, "closed");
-	world.revision = 8;
-	world.rows = "[]"; /* it must not ask */
-	world_publish(&world, 5, 8, open_row);
-	world_run(&world, world_caught_up);
-	assert_state(&world, PAYMENTS, "open");
-	assert_int_equal(world.fakes[0].asked[WIRE_CATCH_UP], 1);
-	world_run(&world, world_acked);
-	assert_int_equal(world.refused, 0);
-	/* The same again, and an older one, change nothing. */
-	world_publish(&world, 5, 8, CHANGE("null"));
-	world_publish(&world, 3, 7, CHANGE("null"));
-	world_pause(&world, 300);
-	assert_state(&world, PAYMENTS, "open");
-	world_end(&world);
+	begin(&fixture, 1);
+	assert_state(&fixture, PAYMENTS, "closed");
+	fixture.revision = 8;
+	fixture.rows = "[]"; /* A catch-up would now return the wrong state. */
+	fixture_publish(&fixture, 5, 8, open_row);
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_state(&fixture, PAYMENTS, "open");
+	assert_int_equal(fixture.fakes[0].requests[WIRE_CATCH_UP], 1);
+	fixture_run_until(&fixture, fixture_acked);
+	assert_int_equal(fixture.refused, 0);
+	/* A duplicate and an older publication change nothing. */
+	fixture_publish(&fixture, 5, 8, CHANGE("null"));
+	fixture_publish(&fixture, 3, 7, CHANGE("null"));
+	fixture_run_for(&fixture, 300);
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
 }
 
 static bool
-is_in_sync(struct world *world)
+is_in_sync(struct fixture *fixture)
 {
-	return agent_state_is_synced(world->state);
+	return agent_state_is_synced(fixture->state);
 }
 
 static void
 an_agent_of_an_empty_state_is_in_sync(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.stream = "*";
-	world_open(&world);
-	world_run(&world, is_in_sync);
-	assert_int_equal(state_cache_timeline(world.cache), 1);
-	assert_int_equal(state_cache_revision(world.cache), 0);
-	world_end(&world);
+	fixture_start(&fixture, 1);
+	fixture.stream = "*";
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, is_in_sync);
+	assert_int_equal(state_cache_timeline(fixture.cache), 1);
+	assert_int_equal(state_cache_revision(fixture.cache), 0);
+	fixture_stop(&fixture);
 }
 
 static bool
-gap_was_seen(struct world *world)
+gap_was_seen(struct fixture *fixture)
 {
-	return metric_value(world->runtime->metrics, METRIC_FEED_GAPS, NULL,
+	return metric_value(fixture->runtime->metrics, METRIC_FEED_GAPS, NULL,
 	    NULL) > 0;
 }
 
 static void
-a_gap_is_filled_by_asking(void **state)
+gap_triggers_catch_up(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	world.fakes[0].mute = true; /* only the publication tells */
-	world.rows = open_row;
-	world.revision = 9;
-	world_publish(&world, 7, 9, "[]"); /* 7 was lost */
-	world_run(&world, world_caught_up);
-	assert_true(gap_was_seen(&world));
-	assert_state(&world, PAYMENTS, "open");
-	world_end(&world);
+	begin(&fixture, 1);
+	fixture.fakes[0].silent = true; /* Only the publication can reveal the gap. */
+	fixture.rows = open_row;
+	fixture.revision = 9;
+	fixture_publish(&fixture, 7, 9, "[]"); /* Revision 7 was lost. */
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_true(gap_was_seen(&fixture));
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
 }
 
 static void
-a_lost_last_message_is_noticed_by_the_tick(void **state)
+heartbeat_reveals_lost_publication(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	world.rows = open_row;
-	world.revision = 6; /* nothing is published */
-	world_run(&world, world_caught_up);
-	assert_state(&world, PAYMENTS, "open");
-	assert_false(gap_was_seen(&world));
-	world_end(&world);
+	begin(&fixture, 1);
+	fixture.rows = open_row;
+	fixture.revision = 6; /* Nothing is published. */
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_state(&fixture, PAYMENTS, "open");
+	assert_false(gap_was_seen(&fixture));
+	fixture_stop(&fixture);
 }
 
 static void
-a_long_answer_comes_in_parts(void **state)
+catch_up_is_paginated(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.parts = true;
-	world.revision = 4;
-	world.rows = "["
+	fixture_start(&fixture, 1);
+	fixture.paginate = true;
+	fixture.revision = 4;
+	fixture.rows = "["
 	    "{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":{\"version\":1}},"
 	    "{\"kind\":\"target\",\"key\":\"eu/a/deployment/b\",\"value\":"
 	    "{\"desired\":3,\"revision\":4}},"
 	    "{\"kind\":\"circuit\",\"key\":\"" PAYMENTS
 	    "\",\"value\":" CLOSED_ROW "}]";
-	world_open(&world);
-	world_run(&world, world_caught_up);
-	assert_int_equal(world.fakes[0].asked[WIRE_CATCH_UP], 3);
-	assert_state(&world, PAYMENTS, "closed");
-	assert_int_equal(wire_u64_or(state_cache_get(world.cache, "target",
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_int_equal(fixture.fakes[0].requests[WIRE_CATCH_UP], 3);
+	assert_state(&fixture, PAYMENTS, "closed");
+	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "target",
 	    STR("eu/a/deployment/b")), "desired", 0), 3);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static bool
-refusal_was_told(struct world *world)
+rejection_was_reported(struct fixture *fixture)
 {
-	return world->refused == 6;
+	return fixture->refused == 6;
 }
 
 static void
-a_refused_change_keeps_the_last_good_state_and_is_told(void **state)
+invalid_update_is_rejected_and_reported(void **state)
 {
-	struct world world;
-	unsigned asked;
+	struct fixture fixture;
+	unsigned requests;
 
 	UNUSED(state);
-	begin(&world, 1);
-	world.revision = 6;
-	world.rows = CHANGE("{\"state\":\"ajar\",\"mode\":\"auto\","
+	begin(&fixture, 1);
+	fixture.revision = 6;
+	fixture.rows = CHANGE("{\"state\":\"ajar\",\"mode\":\"auto\","
 	    "\"generation\":3}");
-	world_publish(&world, 5, 6, world.rows);
-	world_run(&world, refusal_was_told);
-	assert_non_null(strstr(world.why, PAYMENTS));
-	assert_non_null(strstr(world.why, "state"));
-	assert_int_equal(world.acked, 5);
-	assert_state(&world, PAYMENTS, "closed");
-	/* It is not asked for again and again ... */
-	asked = world.fakes[0].asked[WIRE_CATCH_UP];
-	world_pause(&world, 500);
-	assert_int_equal(world.fakes[0].asked[WIRE_CATCH_UP], asked);
-	/* ... until there is something newer, and that is good. */
-	world.revision = 7;
-	world.rows = open_row;
-	world_run(&world, world_acked);
-	assert_int_equal(world.refused, 0);
-	assert_state(&world, PAYMENTS, "open");
-	world_end(&world);
+	fixture_publish(&fixture, 5, 6, fixture.rows);
+	fixture_run_until(&fixture, rejection_was_reported);
+	assert_non_null(strstr(fixture.rejection, PAYMENTS));
+	assert_non_null(strstr(fixture.rejection, "state"));
+	assert_int_equal(fixture.acked, 5);
+	assert_state(&fixture, PAYMENTS, "closed");
+	/* The rejected revision is not requested again. */
+	requests = fixture.fakes[0].requests[WIRE_CATCH_UP];
+	fixture_run_for(&fixture, 500);
+	assert_int_equal(fixture.fakes[0].requests[WIRE_CATCH_UP], requests);
+	/* A newer valid revision is applied. */
+	fixture.revision = 7;
+	fixture.rows = open_row;
+	fixture_run_until(&fixture, fixture_acked);
+	assert_int_equal(fixture.refused, 0);
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
 }
 
 static void
-an_older_generation_is_not_listened_to(void **state)
+older_timeline_is_ignored(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.generation = 4;
-	world.revision = 5;
-	world.rows = CHANGE(CLOSED_ROW);
-	world_open(&world);
-	world_run(&world, world_caught_up);
-	world.generation = 3;
-	world.revision = 50;
-	world_publish(&world, 5, 50, open_row);
-	world_pause(&world, 1500);
-	assert_int_equal(state_cache_revision(world.cache), 5);
-	assert_false(connectivity_has_leader(world.connectivity));
-	/* A newer one replaces everything, even at a lower revision. */
-	world.generation = 5;
-	world.revision = 2;
-	world.rows = open_row;
-	world_run(&world, world_caught_up);
-	assert_int_equal(state_cache_timeline(world.cache), 5);
-	assert_state(&world, PAYMENTS, "open");
-	world_end(&world);
+	fixture_start(&fixture, 1);
+	fixture.timeline = 4;
+	fixture.revision = 5;
+	fixture.rows = CHANGE(CLOSED_ROW);
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, fixture_caught_up);
+	fixture.timeline = 3;
+	fixture.revision = 50;
+	fixture_publish(&fixture, 5, 50, open_row);
+	fixture_run_for(&fixture, 1500);
+	assert_int_equal(state_cache_revision(fixture.cache), 5);
+	assert_false(connectivity_has_leader(fixture.connectivity));
+	/* A newer timeline replaces the state, even at a lower revision. */
+	fixture.timeline = 5;
+	fixture.revision = 2;
+	fixture.rows = open_row;
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_int_equal(state_cache_timeline(fixture.cache), 5);
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
 }
 
 static void
-another_cluster_is_not_obeyed(void **state)
+foreign_cluster_is_ignored(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
+	begin(&fixture, 1);
 	log_init("test", LOG_TEXT, LOG_ERROR + 1);
-	world.cluster = "decaf";
-	world.revision = 70;
-	world.rows = open_row;
-	world_publish(&world, 5, 70, open_row);
-	world_pause(&world, 1500);
-	assert_int_equal(state_cache_revision(world.cache), 5);
-	assert_state(&world, PAYMENTS, "closed");
-	assert_false(connectivity_has_leader(world.connectivity));
-	world_end(&world);
+	fixture.cluster = "decaf";
+	fixture.revision = 70;
+	fixture.rows = open_row;
+	fixture_publish(&fixture, 5, 70, open_row);
+	fixture_run_for(&fixture, 1500);
+	assert_int_equal(state_cache_revision(fixture.cache), 5);
+	assert_state(&fixture, PAYMENTS, "closed");
+	assert_false(connectivity_has_leader(fixture.connectivity));
+	fixture_stop(&fixture);
 }
 
-/* -- which controller ----------------------------------------------------- */
+/* -- Failover --------------------------------------------------------------- */
 
 static size_t
-controller_of(struct world *world)
+current_controller(struct fixture *fixture)
 {
 	struct arena *arena = arena_new();
-	struct str url = wire_str_or(agent_sync_status(world->sync, arena),
+	struct str url = wire_str_or(agent_sync_status(fixture->sync, arena),
 	    "controller", STR(""));
 	size_t i;
 
-	for (i = 0; i < world->n_fakes; i++)
-		if (str_eq_c(url, world->runtime->urls[i].feed))
+	for (i = 0; i < fixture->n_fakes; i++)
+		if (str_eq_c(url, fixture->runtime->urls[i].feed))
 			break;
 	arena_free(arena);
 	return i;
 }
 
-static size_t was_at;
+static size_t old_controller;
 
 static bool
-moved_and_fresh(struct world *world)
+has_failed_over(struct fixture *fixture)
 {
-	return controller_of(world) != was_at &&
-	    connectivity_has_leader(world->connectivity) && world_caught_up(world);
+	return current_controller(fixture) != old_controller &&
+	    connectivity_has_leader(fixture->connectivity) &&
+	    fixture_caught_up(fixture);
 }
 
 static void
-an_agent_leaves_a_controller_that_hears_no_leader(void **state)
+leaderless_controller_causes_failover(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 2);
-	was_at = controller_of(&world);
-	world.fakes[was_at].leader_ms = 5000;
-	world_run(&world, moved_and_fresh);
-	assert_int_equal((int)metric_value(world.runtime->metrics,
+	begin(&fixture, 2);
+	old_controller = current_controller(&fixture);
+	fixture.fakes[old_controller].leader_ms = 5000;
+	fixture_run_until(&fixture, has_failed_over);
+	assert_int_equal((int)metric_value(fixture.runtime->metrics,
 	    METRIC_FEED_MOVES, NULL, NULL), 1);
-	/* What the other one knows is caught up with. */
-	world.revision = 6;
-	world.rows = open_row;
-	world_run(&world, world_acked);
-	assert_state(&world, PAYMENTS, "open");
-	world_end(&world);
+	/* The agent follows the new controller. */
+	fixture.revision = 6;
+	fixture.rows = open_row;
+	fixture_run_until(&fixture, fixture_acked);
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
 }
 
 static void
-an_agent_leaves_a_silent_controller(void **state)
+silent_controller_causes_failover(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 2);
-	was_at = controller_of(&world);
-	world.fakes[was_at].mute = true;
-	world_run(&world, moved_and_fresh);
-	world_end(&world);
+	begin(&fixture, 2);
+	old_controller = current_controller(&fixture);
+	fixture.fakes[old_controller].silent = true;
+	fixture_run_until(&fixture, has_failed_over);
+	fixture_stop(&fixture);
 }
 
 static void
-an_agent_that_cannot_enrol_catches_up_all_the_same(void **state)
+unregistered_agent_still_catches_up(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.no_leader = true;
-	world.config.silence_ms = 60000;
-	world_open(&world);
-	world_pause(&world, 3500); /* several ticks */
-	assert_int_equal(world.fakes[0].asked[WIRE_ENROL], 1);
-	world.revision = 5;
-	world.rows = CHANGE(CLOSED_ROW);
-	world_run(&world, world_acked);
-	assert_state(&world, PAYMENTS, "closed");
-	world_end(&world);
+	fixture_start(&fixture, 1);
+	fixture.no_leader = true;
+	fixture.config.silence_ms = 60000;
+	fixture_open(&fixture);
+	fixture_run_for(&fixture, 3500); /* Wait for several polls. */
+	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROL], 1);
+	fixture.revision = 5;
+	fixture.rows = CHANGE(CLOSED_ROW);
+	fixture_run_until(&fixture, fixture_acked);
+	assert_state(&fixture, PAYMENTS, "closed");
+	fixture_stop(&fixture);
 }
 
 static bool
-enrolled_twice(struct world *world)
+registered_twice(struct fixture *fixture)
 {
-	return world->fakes[0].asked[WIRE_ENROL] == 2;
+	return fixture->fakes[0].requests[WIRE_ENROL] == 2;
 }
 
 static void
-an_agent_that_was_deleted_enrols_again_at_once(void **state)
+deleted_agent_registers_again(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	world_run(&world, world_acked);
-	assert_int_equal(world.fakes[0].asked[WIRE_ENROL], 1);
-	world.deleted = true;
-	world.revision = 6; /* which it acknowledges */
-	world_run(&world, enrolled_twice);
-	assert_false(world.deleted);
-	world_end(&world);
+	begin(&fixture, 1);
+	fixture_run_until(&fixture, fixture_acked);
+	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROL], 1);
+	fixture.deleted = true;
+	fixture.revision = 6; /* This triggers an acknowledgment. */
+	fixture_run_until(&fixture, registered_twice);
+	assert_false(fixture.deleted);
+	fixture_stop(&fixture);
 }
 
 static void
-a_region_without_a_stream_follows_that_of_all(void **state)
+region_without_stream_follows_wildcard(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.stream = "*";
-	world.revision = 5;
-	world.rows = "[{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":"
+	fixture_start(&fixture, 1);
+	fixture.stream = "*";
+	fixture.revision = 5;
+	fixture.rows = "[{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":"
 	    "{\"version\":2}}]";
-	world_open(&world);
-	world_run(&world, world_acked);
-	assert_int_equal(wire_u64_or(state_cache_get(world.cache, "bundle",
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, fixture_acked);
+	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "bundle",
 	    STR("eu")), "version", 0), 2);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static bool
-knows_why(struct world *world)
+has_diagnosis(struct fixture *fixture)
 {
-	struct value tried = wire_get(agent_sync_status(world->sync, world->arena),
+	struct value tried = wire_get(agent_sync_status(fixture->sync,
+					  fixture->arena),
 	    "tried");
 
 	return tried.tag == VALUE_ARRAY && tried.len == 1 &&
@@ -353,25 +356,26 @@ knows_why(struct world *world)
 }
 
 static bool
-tried_nobody(struct world *world)
+has_no_diagnosis(struct fixture *fixture)
 {
-	return !value_defined(wire_get(agent_sync_status(world->sync, world->arena),
+	return !value_defined(wire_get(agent_sync_status(fixture->sync,
+					   fixture->arena),
 	    "tried"));
 }
 
 static void
-an_agent_says_whom_it_cannot_reach_and_why(void **state)
+status_diagnoses_unreachable_controller(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	assert_true(tried_nobody(&world));
-	world.fakes[0].mute = true;
-	world_run(&world, knows_why);
-	world.fakes[0].mute = false;
-	world_run(&world, tried_nobody);
-	world_end(&world);
+	begin(&fixture, 1);
+	assert_true(has_no_diagnosis(&fixture));
+	fixture.fakes[0].silent = true;
+	fixture_run_until(&fixture, has_diagnosis);
+	fixture.fakes[0].silent = false;
+	fixture_run_until(&fixture, has_no_diagnosis);
+	fixture_stop(&fixture);
 }
 
 static bool acknowledged;
@@ -383,89 +387,90 @@ on_goodbye_acknowledged(void *arg)
 }
 
 static bool
-said_goodbye(struct world *world)
+goodbye_is_complete(struct fixture *fixture)
 {
-	return world->bye && acknowledged;
+	return fixture->bye && acknowledged;
 }
 
 static void
 an_agent_starts_without_any_controller(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	size_t i;
 
 	UNUSED(state);
-	world_start(&world, 2);
-	world_directory(&world);
-	world.revision = 5;
-	world.rows = CHANGE(CLOSED_ROW);
-	world_open(&world);
-	world_run(&world, world_acked);
-	world_pause(&world, 1100); /* it is written within a second */
-	world_close(&world);
-	for (i = 0; i < world.n_fakes; i++)
-		world.fakes[i].mute = true;
-	world_open(&world);
-	assert_int_equal(state_cache_revision(world.cache), 5);
-	assert_state(&world, PAYMENTS, "closed");
-	world_end(&world);
+	fixture_start(&fixture, 2);
+	fixture_directory(&fixture);
+	fixture.revision = 5;
+	fixture.rows = CHANGE(CLOSED_ROW);
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, fixture_acked);
+	fixture_run_for(&fixture, 1100); /* The state is saved within a second. */
+	fixture_close(&fixture);
+	for (i = 0; i < fixture.n_fakes; i++)
+		fixture.fakes[i].silent = true;
+	fixture_open(&fixture);
+	assert_int_equal(state_cache_revision(fixture.cache), 5);
+	assert_state(&fixture, PAYMENTS, "closed");
+	fixture_stop(&fixture);
 }
 
 static bool
-has_twin(struct world *world)
+has_duplicate_id(struct fixture *fixture)
 {
-	return value_defined(wire_get(agent_sync_status(world->sync, world->arena),
+	return value_defined(wire_get(agent_sync_status(fixture->sync,
+					  fixture->arena),
 	    "twin"));
 }
 
 static bool
-must_wait(struct world *world)
+id_is_taken(struct fixture *fixture)
 {
-	return connectivity_id_is_taken(world->connectivity);
+	return connectivity_id_is_taken(fixture->connectivity);
 }
 
-/* Its own last start has the id for some seconds more. */
+/* The agent's previous process holds the ID for a few more seconds. */
 static void
-a_restart_is_no_second_agent(void **state)
+restart_is_not_reported_as_duplicate_id(void **state)
 {
 	static const char *hook[] = { "true", NULL };
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	world_start(&world, 1);
-	world.config.on_scale = (struct config_texts){ hook, 1 };
-	world.id_taken = world.id_waits = true;
-	world_open(&world);
-	world_run(&world, must_wait);
-	assert_false(connectivity_owns_id(world.connectivity));
-	assert_false(has_twin(&world));
-	world.id_waits = false; /* that speaks: there are two */
-	world_run(&world, has_twin);
-	world_end(&world);
+	fixture_start(&fixture, 1);
+	fixture.config.on_scale = (struct config_texts){ hook, 1 };
+	fixture.id_taken = fixture.id_waits = true;
+	fixture_open(&fixture);
+	fixture_run_until(&fixture, id_is_taken);
+	assert_false(connectivity_owns_id(fixture.connectivity));
+	assert_false(has_duplicate_id(&fixture));
+	fixture.id_waits = false; /* The holder is alive, so it is a duplicate. */
+	fixture_run_until(&fixture, has_duplicate_id);
+	fixture_stop(&fixture);
 }
 
 static void
-an_agent_that_stops_says_goodbye(void **state)
+goodbye_is_sent_and_acknowledged(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&world, 1);
-	world_run(&world, world_acked);
-	agent_sync_goodbye(world.sync, on_goodbye_acknowledged, &acknowledged);
-	world_run(&world, said_goodbye);
-	world_end(&world);
+	begin(&fixture, 1);
+	fixture_run_until(&fixture, fixture_acked);
+	agent_sync_goodbye(fixture.sync, on_goodbye_acknowledged, &acknowledged);
+	fixture_run_until(&fixture, goodbye_is_complete);
+	fixture_stop(&fixture);
 }
 
-/* -- reports -------------------------------------------------------------- */
+/* -- Reports ---------------------------------------------------------------- */
 
 static bool
-all_got_reports(struct world *world)
+all_got_reports(struct fixture *fixture)
 {
 	size_t i;
 
-	for (i = 0; i < world->n_fakes; i++)
-		if (world->fakes[i].reports < 3)
+	for (i = 0; i < fixture->n_fakes; i++)
+		if (fixture->fakes[i].reports < 3)
 			return false;
 	return true;
 }
@@ -473,68 +478,70 @@ all_got_reports(struct world *world)
 static void
 closed_buckets_go_to_every_controller_once(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	uint64_t requests = 0, seqs = 0;
 	struct outcome outcome = { .duration_ms = 12, .count = 1 };
 	size_t i;
 	uint32_t k;
 
 	UNUSED(state);
-	begin(&world, 3);
+	begin(&fixture, 3);
 	for (i = 0; i < 7; i++)
-		assert_true(buckets_add_outcome(world.buckets, STR(PAYMENTS),
+		assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS),
 		    &outcome, clock_wall_ns() / NS_PER_S));
-	world_run(&world, all_got_reports);
-	for (i = 0; i < world.n_reports; i++) {
-		struct value buckets = wire_get(world.reports[i], "buckets");
+	fixture_run_until(&fixture, all_got_reports);
+	for (i = 0; i < fixture.n_reports; i++) {
+		struct value buckets = wire_get(fixture.reports[i], "buckets");
 
-		assert_int_equal(wire_u64_or(world.reports[i], "epoch", 0),
-		    world.runtime->epoch);
-		assert_int_equal(wire_u64_or(world.reports[i], "seq", 99),
+		assert_int_equal(wire_u64_or(fixture.reports[i], "epoch", 0),
+		    fixture.runtime->epoch);
+		assert_int_equal(wire_u64_or(fixture.reports[i], "seq", 99),
 		    seqs++);
 		for (k = 0; k < buckets.len; k++)
 			requests += wire_u64_or(buckets.items[k], "requests",
 			    0);
 	}
 	assert_int_equal(requests, 7);
-	world_end(&world);
+	fixture_stop(&fixture);
 }
 
 static void
-a_controller_that_was_away_gets_what_waited(void **state)
+queued_reports_are_delivered_after_outage(void **state)
 {
-	struct world world;
+	struct fixture fixture;
 	struct outcome outcome = { .duration_ms = 12, .count = 1 };
 	const char *url;
 
 	UNUSED(state);
-	begin(&world, 1);
-	url = arena_strdup(world.arena, world.runtime->urls[0].report);
-	bus_close(world.fakes[0].pull);
-	world.fakes[0].pull = NULL;
-	world_pause(&world, 300);
-	assert_true(buckets_add_outcome(world.buckets, STR(PAYMENTS), &outcome,
+	begin(&fixture, 1);
+	url = arena_strdup(fixture.arena, fixture.runtime->urls[0].report);
+	bus_close(fixture.fakes[0].pull);
+	fixture.fakes[0].pull = NULL;
+	fixture_run_for(&fixture, 300);
+	assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS), &outcome,
 	    clock_wall_ns() / NS_PER_S));
-	world_pause(&world, 3000);
-	assert_int_equal(world.n_reports, 0);
-	world_reopen_pull(&world.fakes[0], url);
-	world_run(&world, all_got_reports);
-	/* The first of them, not only those since it is back. */
-	assert_int_equal(wire_u64_or(world.reports[0], "seq", 99), 0);
-	world_end(&world);
+	fixture_run_for(&fixture, 3000);
+	assert_int_equal(fixture.n_reports, 0);
+	fixture_reopen_pull(&fixture.fakes[0], url);
+	fixture_run_until(&fixture, all_got_reports);
+	/* Delivery starts with the first queued report. */
+	assert_int_equal(wire_u64_or(fixture.reports[0], "seq", 99), 0);
+	fixture_stop(&fixture);
 }
 
-/* A thousand that come back at once take a minute or two to be greeted. */
+/* The handshakes of a thousand reconnecting agents take a minute or two. */
 static void
-patience_grows_with_controllers_that_are_there(void **state)
+reachable_controller_gets_longer_timeout(void **state)
 {
-	static const uint64_t gone[] = { 1, 2, 3, 4, 4, 4 };
-	static const uint64_t there[] = { 4, 8, 16, 32, 32, 32 };
+	static const uint64_t unreachable[] = { 1, 2, 3, 4, 4, 4 };
+	static const uint64_t reachable[] = { 4, 8, 16, 32, 32, 32 };
 
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(gone); i++) {
-		assert_int_equal(subscription_timeout_factor(i, false), gone[i]);
-		assert_int_equal(subscription_timeout_factor(i, true), there[i]);
+	for (size_t i = 0; i < ARRAY_LEN(unreachable); i++) {
+		assert_int_equal(subscription_timeout_factor(i, false),
+		    unreachable[i]);
+		assert_int_equal(subscription_timeout_factor(i, true),
+		    reachable[i]);
 	}
 	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
 }
@@ -545,29 +552,29 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_agent_catches_up_and_follows),
 		cmocka_unit_test(
-		    patience_grows_with_controllers_that_are_there),
+		    reachable_controller_gets_longer_timeout),
 		cmocka_unit_test(an_agent_of_an_empty_state_is_in_sync),
-		cmocka_unit_test(a_gap_is_filled_by_asking),
-		cmocka_unit_test(a_lost_last_message_is_noticed_by_the_tick),
-		cmocka_unit_test(a_long_answer_comes_in_parts),
+		cmocka_unit_test(gap_triggers_catch_up),
+		cmocka_unit_test(heartbeat_reveals_lost_publication),
+		cmocka_unit_test(catch_up_is_paginated),
 		cmocka_unit_test(
-		    a_refused_change_keeps_the_last_good_state_and_is_told),
-		cmocka_unit_test(an_older_generation_is_not_listened_to),
-		cmocka_unit_test(another_cluster_is_not_obeyed),
+		    invalid_update_is_rejected_and_reported),
+		cmocka_unit_test(older_timeline_is_ignored),
+		cmocka_unit_test(foreign_cluster_is_ignored),
 		cmocka_unit_test(
-		    an_agent_leaves_a_controller_that_hears_no_leader),
-		cmocka_unit_test(an_agent_leaves_a_silent_controller),
+		    leaderless_controller_causes_failover),
+		cmocka_unit_test(silent_controller_causes_failover),
 		cmocka_unit_test(
-		    an_agent_that_cannot_enrol_catches_up_all_the_same),
+		    unregistered_agent_still_catches_up),
 		cmocka_unit_test(
-		    an_agent_that_was_deleted_enrols_again_at_once),
-		cmocka_unit_test(a_region_without_a_stream_follows_that_of_all),
-		cmocka_unit_test(an_agent_says_whom_it_cannot_reach_and_why),
+		    deleted_agent_registers_again),
+		cmocka_unit_test(region_without_stream_follows_wildcard),
+		cmocka_unit_test(status_diagnoses_unreachable_controller),
 		cmocka_unit_test(an_agent_starts_without_any_controller),
-		cmocka_unit_test(a_restart_is_no_second_agent),
-		cmocka_unit_test(an_agent_that_stops_says_goodbye),
+		cmocka_unit_test(restart_is_not_reported_as_duplicate_id),
+		cmocka_unit_test(goodbye_is_sent_and_acknowledged),
 		cmocka_unit_test(closed_buckets_go_to_every_controller_once),
-		cmocka_unit_test(a_controller_that_was_away_gets_what_waited),
+		cmocka_unit_test(queued_reports_are_delivered_after_outage),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
