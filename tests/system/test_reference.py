@@ -142,6 +142,14 @@ def test_relative_links_point_to_existing_files_and_headings():
     assert not broken
 
 
+def test_repository_paths_in_code_spans_exist():
+    paths = {name for path in MARKDOWN_FILES for name in re.findall(
+        r"`((?:src|tests|contrib|deploy|include)/[\w./-]+)", without_code(read(path)))}
+    build_products = {"tests/sim/sim", "tests/fuzz/fuzz_NAME"}
+    assert [name for name in paths - build_products
+            if not os.path.exists(os.path.join(SOURCE, name))] == []
+
+
 def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
     keys = set()
     for program in ("regentd", "regent-agent"):
