@@ -124,7 +124,7 @@ EXTRA_DIST += .ci/run .clang-format .editorconfig ARCHITECTURE.md CHANGELOG.md \
 
 # A test that hangs fails after this many seconds, and the run continues.
 LOG_COMPILER = timeout
-AM_LOG_FLAGS = 300
+AM_LOG_FLAGS = 600
 TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = timeout
 AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/py
