@@ -39,7 +39,7 @@ DEPENDENCIES = {
 # before it. "." stands for the files directly in the subsystem's folder.
 FOLDER_ORDER = {
     "value": ". yaml",
-    "api": "wire row shm",
+    "api": "wire row shm .",
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
             "plan bytecode vm explain partial . host tool lsp ir_export",
@@ -73,7 +73,8 @@ PUBLIC_HEADERS = {
                 "metrics/collect/keys.h", "metrics/collect/signal.def",
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
-                 "decision/sim/sim.h", "decision/sim/scenario.def"],
+                 "decision/sim/sim.h", "decision/sim/scenario.def",
+                 "decision/scaling/guard.def"],
     "storage": ["storage/raft/node.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",
                 "storage/history/history.h"],

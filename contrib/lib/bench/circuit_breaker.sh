@@ -48,7 +48,7 @@ decisions_histories() {
 		a_thousand_agents_admit_no_more_than_there_are_permits)" \
 		'of 1000 agents' '<=' 0
 	row decisions half_open.dead_locks \
-		"$(violations $program no_history_ends_in_a_dead_lock)" \
+		"$(violations $program no_history_deadlocks)" \
 		'of 10000 histories' '<=' 0
 }
 

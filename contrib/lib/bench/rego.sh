@@ -89,7 +89,7 @@ rego_mutated_modules() {
 # list the intended differences.
 rego_command_lines() {
 	local passed failed
-	builddir=$build "$top/tests/cli/run" -k prints_what >lines.log 2>&1
+	builddir=$build "$top/tests/cli/run" -k output_matches_opa >lines.log 2>&1
 	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
 	failed=$(grep -oE '[0-9]+ failed' lines.log | tail -n 1 | awk '{ print $1 }')
 	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 300

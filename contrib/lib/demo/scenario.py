@@ -422,6 +422,8 @@ class Demo:
                     self.changes("eu")[1] > 0:
                 break
             time.sleep(0.3)
+        for region in REGIONS:
+            self.log_decisions(region)
         self.check("the agents accept all reported calls",
                    0 < self.accepted == self.sent, f"{self.accepted} of {self.sent}")
         scale_outs, scale_ins = self.changes("eu")
