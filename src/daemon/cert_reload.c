@@ -1,12 +1,12 @@
-/* Credentials that follow their files: whoever renews them writes new files, and
- * the program goes on. */
+/* Certificate rotation without a restart: polls the PKI directory for new files
+ * (hot reload) and warns before the certificate expires. */
 #include "base/base.h"
 #include "daemon/daemon.h"
 #include "net/net.h"
 
 enum {
-	RENEW_MS = 2000,
-	WARN_S = 3600, /* between two warnings that they end soon */
+	POLL_INTERVAL_MS = 2000,
+	WARNING_INTERVAL_S = 3600, /* Minimum time between two expiry warnings. */
 };
 
 struct daemon_credentials {
@@ -14,11 +14,11 @@ struct daemon_credentials {
 	struct net_timer *timer;
 	void (*tell)(const struct pki *pki, void *data);
 	void *data;
-	int64_t warn_ns; /* wall clock: the next warning */
+	int64_t warn_ns; /* Wall-clock time of the next warning. */
 };
 
 static void
-warn_if_due(struct daemon_credentials *credentials)
+warn_if_expiring(struct daemon_credentials *credentials)
 {
 	const struct pki *pki = credentials->pki;
 	int64_t now = clock_wall_ns();
@@ -26,16 +26,17 @@ warn_if_due(struct daemon_credentials *credentials)
 
 	if (!pki_is_due(pki, now) || now < credentials->warn_ns)
 		return;
-	credentials->warn_ns = now + WARN_S * NS_PER_S;
+	credentials->warn_ns = now + WARNING_INTERVAL_S * NS_PER_S;
 	pki_identity_write(pki_self(pki), uri);
 	clock_format_rfc3339(pki_until_ns(pki), until);
-	log_warn("the certificate of %s %s %s: issue a new one into the folder "
-	    "of --pki-dir, it is taken at once", uri,
-	    now < pki_until_ns(pki) ? "ends" : "has ended", until);
+	log_warn("certificate %s; issue a new one into --pki-dir: identity=%s "
+		 "expires=%s",
+	    now < pki_until_ns(pki) ? "expires soon" : "has expired", uri,
+	    until);
 }
 
 static void
-renew(void *data)
+poll_pki_dir(void *data)
 {
 	struct daemon_credentials *credentials = data;
 	struct diag diag = { 0 };
@@ -45,33 +46,33 @@ renew(void *data)
 		char text[DIAG_FILE_MAX + DIAG_TEXT_MAX];
 
 		diag_format(&diag, text, sizeof(text));
-		log_error("new credentials are not taken, the old ones stay: "
-		    "%s", text);
+		log_error("cannot reload the certificate; keeping the previous "
+		    "one: error=%s", text);
 	} else if (changed) {
 		char until[RFC3339_MAX];
 
 		clock_format_rfc3339(pki_until_ns(credentials->pki), until);
-		log_info("new credentials, until %s", until);
+		log_info("loaded new credentials: expires=%s", until);
 		credentials->warn_ns = 0;
 		credentials->tell(credentials->pki, credentials->data);
 	}
-	warn_if_due(credentials);
+	warn_if_expiring(credentials);
 }
 
 struct daemon_credentials *
 daemon_credentials_new(uv_loop_t *loop, struct pki *pki,
-    void (*tell)(const struct pki *pki, void *data), void *data)
+    void (*on_change)(const struct pki *pki, void *data), void *data)
 {
 	struct daemon_credentials *credentials =
 	    mem_zalloc(sizeof(*credentials));
 
 	credentials->pki = pki;
-	credentials->tell = tell;
+	credentials->tell = on_change;
 	credentials->data = data;
-	credentials->timer = net_timer_new(loop, renew, credentials);
-	net_timer_start(credentials->timer, RENEW_MS, RENEW_MS);
-	tell(pki, data);
-	warn_if_due(credentials);
+	credentials->timer = net_timer_new(loop, poll_pki_dir, credentials);
+	net_timer_start(credentials->timer, POLL_INTERVAL_MS, POLL_INTERVAL_MS);
+	on_change(pki, data);
+	warn_if_expiring(credentials);
 	return credentials;
 }
 
@@ -97,8 +98,9 @@ daemon_tokens_tell(const struct diag *diag)
 
 	diag_format(diag, text, sizeof(text));
 	if (diag->code == OK)
-		log_info("new tokens (http-tokens)");
+		log_info("reloaded http-tokens");
 	else
-		log_error("new tokens are not taken, the old ones stay: %s",
+		log_error("cannot reload http-tokens; keeping the previous "
+		    "tokens: error=%s",
 		    text);
 }

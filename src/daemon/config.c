@@ -1,11 +1,12 @@
-/* Configuration from a YAML file and flags, by one table. */
+/* Table-driven configuration loader: applies the defaults, a YAML file and the
+ * command-line flags, in that order. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
 #include "daemon/daemon.h"
-#include "daemon/help.h"
+#include "daemon/config_help.h"
 #include "value/yaml/yaml.h"
 #include "value/value.h"
 
@@ -58,17 +59,18 @@ unknown_key(const struct config_key *keys, struct str name, const char *file,
 }
 
 static void *
-field_of(void *config, const struct config_key *key)
+get_field(void *config, const struct config_key *key)
 {
 	return (char *)config + key->offset;
 }
 
 static enum err
-texts_add(struct arena *arena, struct config_texts *texts, const char *text,
+list_append(struct arena *arena, struct config_texts *texts, const char *text,
     const struct config_key *key, struct diag *diag)
 {
 	if (texts->n == CONFIG_TEXTS_MAX)
-		return err_set(diag, ERR_LIMIT, "%s: more than %d items",
+		return err_set(diag, ERR_LIMIT, "%s: the list has more than %d "
+		    "items",
 		    key->name, CONFIG_TEXTS_MAX);
 	if (texts->items == NULL)
 		texts->items = arena_zalloc(arena,
@@ -129,12 +131,12 @@ set_bool(bool *field, const struct config_key *key, const char *text,
 	return OK;
 }
 
-/* Sets one value; to lists it adds. */
+/* Sets a scalar key, or appends to a list key. */
 static enum err
 set_text(struct arena *arena, void *config, const struct config_key *key,
     const char *text, struct diag *diag)
 {
-	void *field = field_of(config, key);
+	void *field = get_field(config, key);
 
 	switch (key->type) {
 	case CONFIG_TEXT:
@@ -142,7 +144,7 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 		return OK;
 	case CONFIG_TEXTS:
 	case CONFIG_WORDS:
-		return texts_add(arena, field, text, key, diag);
+		return list_append(arena, field, text, key, diag);
 	case CONFIG_BOOL:
 		return set_bool(field, key, text, diag);
 	case CONFIG_NUMBER:
@@ -157,16 +159,16 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 }
 
 static void
-texts_clear(void *config, const struct config_key *key)
+list_clear(void *config, const struct config_key *key)
 {
 	if (key->type == CONFIG_TEXTS || key->type == CONFIG_WORDS)
-		*(struct config_texts *)field_of(config,
+		*(struct config_texts *)get_field(config,
 		    key) = (struct config_texts){ 0 };
 }
 
-/* -- the file ------------------------------------------------------------- */
+/* Configuration file */
 
-/* A scalar of the file as text; NULL for anything else. */
+/* Returns a YAML scalar as text, or NULL if the value is not a scalar. */
 static const char *
 scalar_text(struct arena *arena, struct value v)
 {
@@ -196,10 +198,10 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 	if (v.tag == VALUE_NULL)
 		return OK;
 	if (key->type == CONFIG_TREE) {
-		*(struct value *)field_of(config, key) = v;
+		*(struct value *)get_field(config, key) = v;
 		return OK;
 	}
-	texts_clear(config, key);
+	list_clear(config, key);
 	for (i = 0; list && v.tag == VALUE_ARRAY && i < v.len && e == OK; i++) {
 		text = scalar_text(arena, v.items[i]);
 		if (text == NULL)
@@ -210,8 +212,8 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 		return e;
 	text = v.tag == VALUE_ARRAY ? NULL : scalar_text(arena, v);
 	if (text == NULL)
-		return err_at(diag, ERR_INVAL, file, 0, 0, "%s: %s expected",
-		    key->name, list ? "a list of text" : "one value");
+		return err_at(diag, ERR_INVAL, file, 0, 0, "%s: expected %s",
+		    key->name, list ? "a list of strings" : "a single value");
 	return set_text(arena, config, key, text, diag);
 }
 
@@ -233,7 +235,7 @@ load_file(struct loader *loader, const char *file,
 		return OK;
 	if (root.tag != VALUE_OBJECT)
 		return err_at(diag, ERR_INVAL, file, 0, 0,
-		    "keys and values expected");
+		    "expected a YAML mapping of keys to values");
 	for (i = 0; i < root.len && e == OK; i++) {
 		struct str name = value_str(root.pairs[i].key);
 		const struct config_key *key = resolve_key(loader, name);
@@ -247,31 +249,31 @@ load_file(struct loader *loader, const char *file,
 	return e;
 }
 
-/* -- flags ---------------------------------------------------------------- */
+/* Flags */
 
 struct flags {
 	int argc;
 	char **argv;
-	int at; /* the next word */
+	int next; /* Index of the next argument. */
 };
 
 static bool
-is_flag(const char *word)
+is_flag(const char *arg)
 {
-	return strncmp(word, "--", 2) == 0 && word[2] != '\0';
+	return strncmp(arg, "--", 2) == 0 && arg[2] != '\0';
 }
 
-/* The value of the flag that was just read: behind '=', or the next word. */
+/* Returns the value of the flag just read: the text after '=', or the next argument. */
 static enum err
 flag_value(struct flags *flags, const struct config_key *key,
-    const char *behind, const char **ret, struct diag *diag)
+    const char *inline_value, const char **ret, struct diag *diag)
 {
-	if (behind != NULL)
-		*ret = behind;
+	if (inline_value != NULL)
+		*ret = inline_value;
 	else if (key->type == CONFIG_BOOL)
 		*ret = "true";
-	else if (flags->at < flags->argc)
-		*ret = flags->argv[flags->at++];
+	else if (flags->next < flags->argc)
+		*ret = flags->argv[flags->next++];
 	else
 		return err_set(diag, ERR_INVAL, "--%s needs a value",
 		    key->name);
@@ -279,39 +281,39 @@ flag_value(struct flags *flags, const struct config_key *key,
 }
 
 static enum err
-set_words(struct flags *flags, struct arena *arena, void *config,
+set_command(struct flags *flags, struct arena *arena, void *config,
     const struct config_key *key, struct diag *diag)
 {
 	enum err e = OK;
 
-	while (e == OK && flags->at < flags->argc &&
-	    !is_flag(flags->argv[flags->at]))
-		e = set_text(arena, config, key, flags->argv[flags->at++],
+	while (e == OK && flags->next < flags->argc &&
+	    !is_flag(flags->argv[flags->next]))
+		e = set_text(arena, config, key, flags->argv[flags->next++],
 		    diag);
 	return e;
 }
 
 static enum err
 set_flag(struct loader *loader, struct flags *flags,
-    struct arena *arena, void *config, const char *word, bool seen[],
+    struct arena *arena, void *config, const char *arg, bool seen[],
     struct diag *diag)
 {
 	const struct config_program *program = loader->program;
-	const char *equals = strchr(word, '=');
-	struct str name = str_from(word + 2,
-	    equals == NULL ? strlen(word + 2) : (size_t)(equals - word - 2));
+	const char *equals = strchr(arg, '=');
+	struct str name = str_from(arg + 2,
+	    equals == NULL ? strlen(arg + 2) : (size_t)(equals - arg - 2));
 	const struct config_key *key = resolve_key(loader, name);
 	const char *value = NULL;
 	enum err e;
 
 	if (key == NULL)
 		return unknown_key(program->keys, name, NULL, diag);
-	/* The first flag of a list replaces what the file says. */
+	/* The first flag for a list replaces the list from the file. */
 	if (!seen[key - program->keys])
-		texts_clear(config, key);
+		list_clear(config, key);
 	seen[key - program->keys] = true;
 	if (key->type == CONFIG_WORDS && equals == NULL)
-		return set_words(flags, arena, config, key, diag);
+		return set_command(flags, arena, config, key, diag);
 	e = flag_value(flags, key, equals == NULL ? NULL : equals + 1, &value,
 	    diag);
 	if (e != OK)
@@ -319,42 +321,40 @@ set_flag(struct loader *loader, struct flags *flags,
 	return set_text(arena, config, key, value, diag);
 }
 
-/* All flags; --config was handled before. */
+/* Applies every flag except --config, which load_file() has handled. */
 static enum err
-load_flags(struct loader *loader, int argc, char **argv,
-    struct arena *arena, void *config, const char **ret_word, struct diag *diag)
+load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
+    void *config, const char **ret_subcommand, struct diag *diag)
 {
 	struct flags flags = { argc, argv, 1 };
 	bool seen[CONFIG_KEYS_MAX] = { false };
 	const char *const *words = loader->program->words;
 	enum err e = OK;
 
-	*ret_word = NULL;
-	while (e == OK && flags.at < argc) {
-		const char *word = argv[flags.at++];
+	*ret_subcommand = NULL;
+	while (e == OK && flags.next < argc) {
+		const char *arg = argv[flags.next++];
 
-		if (strcmp(word, "--config") == 0) {
-			flags.at++;
-		} else if (strncmp(word, "--config=", 9) == 0) {
+		if (strcmp(arg, "--config") == 0) {
+			flags.next++;
+		} else if (strncmp(arg, "--config=", 9) == 0) {
 			continue;
-		} else if (is_flag(word)) {
-			e = set_flag(loader, &flags, arena, config, word, seen,
+		} else if (is_flag(arg)) {
+			e = set_flag(loader, &flags, arena, config, arg, seen,
 			    diag);
 		} else {
 			while (words != NULL && *words != NULL &&
-			    strcmp(*words, word) != 0)
+			    strcmp(*words, arg) != 0)
 				words++;
 			if (words == NULL || *words == NULL ||
-			    *ret_word != NULL)
+			    *ret_subcommand != NULL)
 				return err_set(diag, ERR_INVAL,
-				    "%s: unexpected word", word);
-			*ret_word = *words;
+				    "%s: unexpected argument", arg);
+			*ret_subcommand = *words;
 		}
 	}
 	return e;
 }
-
-/* -- all together --------------------------------------------------------- */
 
 static enum err
 load_defaults(const struct config_program *program, struct arena *arena,
@@ -399,7 +399,7 @@ warn_about_aliases(const struct loader *loader, void *config)
 	enum log_format format;
 
 	if (key != NULL &&
-	    log_format_parse(*(const char **)field_of(config, key), &format))
+	    log_format_parse(*(const char **)get_field(config, key), &format))
 		log_init(program->name, format, LOG_INFO);
 	for (size_t i = 0; i < CONFIG_KEYS_MAX; i++)
 		if (loader->used_aliases[i] != NULL)
@@ -410,7 +410,8 @@ warn_about_aliases(const struct loader *loader, void *config)
 
 enum config_result
 config_load(const struct config_program *program, int argc, char **argv,
-    struct arena *arena, void *config, const char **ret_word, struct diag *diag)
+    struct arena *arena, void *config, const char **ret_subcommand,
+    struct diag *diag)
 {
 	struct loader loader = { .program = program };
 	const char *file;
@@ -424,7 +425,7 @@ config_load(const struct config_program *program, int argc, char **argv,
 	if (e == OK && file != NULL)
 		e = load_file(&loader, file, arena, config, diag);
 	if (e == OK)
-		e = load_flags(&loader, argc, argv, arena, config, ret_word,
+		e = load_flags(&loader, argc, argv, arena, config, ret_subcommand,
 		    diag);
 	if (e != OK)
 		return CONFIG_BAD;

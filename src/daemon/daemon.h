@@ -1,10 +1,11 @@
-/* The front door of daemon: what regentd and regent-agent share as programs.
+/* Process support shared by regentd and regent-agent: configuration, signals,
+ * systemd notification and certificate reload.
  *
- * Configuration: one commented YAML file and flags, from one table per
- * program. Each key is also a flag (`listen-feed: ...` and `--listen-feed`);
- * a flag wins over the file. Unknown keys are refused with the nearest name.
+ * Each daemon has one table of configuration keys. A key is also a flag
+ * (`data-dir: ...` and `--data-dir`), and a flag overrides the file. An unknown
+ * key is rejected with a suggestion.
  *
- * Running: signals, readiness for systemd, and an end within seconds. */
+ * Call these functions on the main thread, which runs the event loop. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,14 +17,15 @@
 
 enum config_type {
 	CONFIG_TEXT, /* const char * */
-	CONFIG_TEXTS, /* struct config_texts; the flag may be repeated */
-	CONFIG_WORDS, /* struct config_texts; a command: the flag takes all
-		       * words up to the next one that begins with "--" */
+	CONFIG_TEXTS, /* struct config_texts. The flag may be repeated. */
+	/* struct config_texts, for a command line. The flag takes every
+	 * argument up to the next one that starts with "--". */
+	CONFIG_WORDS,
 	CONFIG_BOOL, /* bool */
-	CONFIG_NUMBER, /* uint64_t; min..max of the row */
+	CONFIG_NUMBER, /* uint64_t between min and max */
 	CONFIG_DURATION, /* uint64_t in the key's unit: "us", "ms" or "s" */
-	CONFIG_TREE, /* struct value: whatever the file has there; the flag
-		      * takes it as YAML text, such as {a: [1, 2]} */
+	/* struct value with any YAML. The flag takes YAML text, such as {a: [1, 2]}. */
+	CONFIG_TREE,
 };
 
 struct config_texts {
@@ -32,74 +34,86 @@ struct config_texts {
 };
 
 struct config_key {
-	const char *name; /* NULL ends the table */
+	const char *name; /* NULL ends the table. */
 	enum config_type type;
-	size_t offset; /* of the field in the program's structure */
-	const char *fallback; /* as in the file; NULL = empty, 0, false; none
-			       * of a CONFIG_TREE */
-	uint64_t min, max; /* CONFIG_NUMBER */
+	size_t offset; /* Offset of the field in the program's struct. */
+	/* Default, written as in the file. NULL means empty, 0 or false, and is
+	 * required for CONFIG_TREE. */
+	const char *fallback;
+	uint64_t min, max; /* Bounds of a number or duration, in `unit`. */
 	const char *unit; /* "ms", "bytes", or "" */
-	const char *help; /* a sentence */
-	const char *example; /* in --example, where there is no fallback; of a
-			      * CONFIG_TREE commented lines */
+	const char *help; /* One or more sentences. */
+	/* Shown by --example if there is no default. For CONFIG_TREE,
+	 * commented-out lines. */
+	const char *example;
 };
 
 enum {
-	CONFIG_FILE_MAX = 1 << 20, /* bytes of a configuration file */
-	CONFIG_TEXTS_MAX = 64, /* items of a list */
+	CONFIG_FILE_MAX = 1 << 20, /* Size limit of the file, in bytes. */
+	CONFIG_TEXTS_MAX = 64, /* Item limit of a list. */
 };
 
 enum config_result {
 	CONFIG_OK,
-	CONFIG_SHOWN, /* --help, --version or --example: end with success */
-	CONFIG_BAD, /* the diag says why */
+	CONFIG_SHOWN, /* Help or the version was printed; exit with success. */
+	CONFIG_BAD, /* The diag has the reason. */
 };
 
-struct config_section { /* of the manual */
-	const char *title; /* "PROXIES"; NULL ends the list */
-	const char *text; /* paragraphs, with an empty line between them */
-	const char *example; /* lines of the configuration, or NULL */
+struct config_section { /* A section of the man page. */
+	const char *title; /* NULL ends the list. */
+	const char *text; /* Paragraphs, separated by blank lines. */
+	const char *example; /* Sample configuration, or NULL. */
 };
 
 struct config_program {
 	const char *name; /* "regentd" */
-	const char *summary; /* one line for --help */
-	const char *about; /* a paragraph for the manual, or NULL */
-	const char *const *words; /* sub-commands, ends with NULL; or NULL */
+	const char *summary; /* One line, for --help. */
+	const char *about; /* Description for the man page, or NULL. */
+	const char *const *words; /* NULL-terminated subcommands, or NULL. */
 	const struct config_key *keys;
-	const struct config_section *sections; /* or NULL */
-	bool limits; /* the manual lists those of base/resource_limits.def */
+	const struct config_section *sections; /* May be NULL. */
+	bool limits; /* List base/resource_limits.def in the man page. */
 	enum deprecated_kind aliases; /* The old names of its keys. */
 };
 
-/* Fills `config` (zeroed) from the defaults, the file that --config names, and
- * the flags. `*ret_word` is the sub-command, or NULL. All text lives in
- * `arena`. --help, --version, --example and --man print to standard output. */
+/* Fills the zeroed `config` from the defaults, the --config file and the flags,
+ * and logs a warning for each deprecated key. Stores the subcommand, or NULL,
+ * in `*ret_subcommand`. Strings are allocated in `arena` or borrowed from
+ * `argv`. Returns CONFIG_SHOWN after printing --help, --version, --example or
+ * --man. */
 enum config_result config_load(const struct config_program *program, int argc,
-    char **argv, struct arena *arena, void *config, const char **ret_word,
+    char **argv, struct arena *arena, void *config, const char **ret_subcommand,
     struct diag *diag);
-/* Appends the commented example file, from the table. */
+/* Appends a commented example configuration file. */
 void config_example(const struct config_program *program, struct buf *out);
 
-/* Sends a line such as "READY=1" to systemd, where it listens. */
+/* Sends a state such as "READY=1" to systemd, as sd_notify(3) does. Does
+ * nothing if NOTIFY_SOCKET is unset. */
 void daemon_notify(const char *text);
-/* Calls `fn` once at SIGTERM or SIGINT; a second signal ends the process at
- * once. SIGPIPE is ignored. */
 struct daemon_signals;
+
+/* Calls `fn` once on SIGTERM or SIGINT, for a graceful shutdown. A second
+ * signal exits immediately. SIGPIPE is ignored. */
 struct daemon_signals *daemon_signals_new(uv_loop_t *loop,
     void (*fn)(void *data), void *data);
-void daemon_signals_free(struct daemon_signals *signals); /* NULL is fine */
 
-/* Looks after credentials that were opened before: takes what comes into their
- * folder, and warns in the log when they end soon. `tell` is called now, and
- * whenever there are new ones. */
+/* Stops handling signals. The memory is freed when the loop next runs. Accepts NULL. */
+void daemon_signals_free(struct daemon_signals *signals);
+
 struct daemon_credentials;
+
+/* Starts polling the directory of `pki`, which is borrowed, for a rotated
+ * certificate, and logs a warning when expiry is near. Calls `on_change`
+ * immediately and after each reload. */
 struct daemon_credentials *daemon_credentials_new(uv_loop_t *loop,
-    struct pki *pki, void (*tell)(const struct pki *pki, void *data),
+    struct pki *pki, void (*on_change)(const struct pki *pki, void *data),
     void *data);
+
+/* Stops polling. Accepts NULL. */
 void daemon_credentials_free(struct daemon_credentials *credentials);
-/* Logs that the file of tokens was read again, or why it could not be used
- * (http_config.tell). */
+/* Logs the result of reloading the bearer token file. It is a callback for the
+ * HTTP server. */
 void daemon_tokens_tell(const struct diag *diag);
-/* Logs that places have run out (http_config.crowded). */
+/* Logs a rate-limited warning from a server, such as a reached connection
+ * limit. `text` comes from log_vformat(). */
 void daemon_crowded_tell(const char *text);

@@ -3,8 +3,9 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/cert_reload.c \
 	src/daemon/config.c \
 	src/daemon/daemon.h \
-	src/daemon/help.c \
-	src/daemon/help.h \
+	src/daemon/config_help.c \
+	src/daemon/config_help.h \
+	src/daemon/otlp_config_keys.def \
 	src/daemon/otlp_exporter.c \
 	src/daemon/otlp_exporter.h \
 	src/daemon/sandbox.c \

@@ -1,13 +1,15 @@
-/* Metrics for a collector of OpenTelemetry.
+/* OTLP/HTTP metrics exporter: encodes protobuf by hand, and retries with
+ * exponential backoff and jitter.
  *
- *	request: 1 resource metrics -> 1 resource (1 attributes), 2 scope metrics
- *	scope metrics: 1 scope (1 name, 2 version), 2 metrics
- *	metric: 1 name, 2 description, 5 gauge, 7 sum or 9 histogram (1 points,
- *	    2 temporality, 3 is monotonic)
- *	point: 2 since, 3 time, 4 value, 7 attributes
- *	point of a histogram: 2 since, 3 time, 4 count, 5 sum, 6 counts, 7 bounds,
- *	    9 attributes
- *	attribute: 1 key, 2 value (1 text) */
+ * Field numbers, from opentelemetry/proto/metrics/v1/metrics.proto:
+ *   request:         1 resource_metrics (1 resource (1 attributes), 2 scope_metrics)
+ *   scope_metrics:   1 scope (1 name, 2 version), 2 metrics
+ *   metric:          1 name, 2 description, and 5 gauge, 7 sum or 9 histogram
+ *                    (1 data_points, 2 temporality, 3 is_monotonic)
+ *   number point:    2 start_time, 3 time, 4 value, 7 attributes
+ *   histogram point: 2 start_time, 3 time, 4 count, 5 sum, 6 bucket_counts,
+ *                    7 bounds, 9 attributes
+ *   attribute:       1 key, 2 value (1 string) */
 #include "daemon/otlp_exporter.h"
 
 #include <stdio.h>
@@ -20,9 +22,9 @@
 
 enum {
 	CUMULATIVE = 2,
-	RETRY_MAX_MS = 60000, /* or the interval, where that is longer */
+	RETRY_MAX_MS = 60000, /* Backoff limit, unless the interval is longer. */
 	RETRY_DOUBLINGS = 10,
-	HEADERS_OWN = 3, /* of each request */
+	N_FIXED_HEADERS = 3, /* Headers that every request has. */
 };
 
 struct export {
@@ -32,12 +34,12 @@ struct export {
 	struct http_client *client;
 	struct http_trust trust;
 	struct net_timer *timer;
-	int64_t now_ns; /* of the round in hand */
-	struct metric_at at; /* where its next request begins */
+	int64_t now_ns; /* Timestamp of the current export. */
+	struct metric_at at; /* First series of the next request. */
 	unsigned failures;
 };
 
-/* -- the message ---------------------------------------------------------- */
+/* Encoding */
 
 static void
 put_double(struct buf *out, unsigned field, double d)
@@ -68,7 +70,8 @@ put_attribute(struct buf *out, unsigned field, struct str key, struct str text)
 	proto_end(out, attribute);
 }
 
-/* NAME="VALUE",..., where \ stands before ", \ and the n of a line's end. */
+/* Converts OpenMetrics labels (NAME="VALUE",... with backslash escapes) to
+ * attributes. */
 static void
 put_labels(struct buf *out, unsigned field, struct str labels)
 {
@@ -91,7 +94,7 @@ put_labels(struct buf *out, unsigned field, struct str labels)
 			    '\n' : labels.p[i]);
 		}
 		put_attribute(out, field, name, buf_str(&text));
-		i += 2; /* the quote and the comma */
+		i += 2; /* Skip the quote and the comma. */
 	}
 	buf_fini(&text);
 }
@@ -137,7 +140,8 @@ put_histogram(struct buf *out, const struct metric_series *series,
 	proto_end(out, point);
 }
 
-/* Says what the metric is, and leaves it open for its points. */
+/* Writes a metric's name and type. The caller adds the points and closes both
+ * messages in `ret_open`. */
 static void
 begin_metric(struct buf *out, const struct metric_series *series,
     size_t ret_open[2])
@@ -189,14 +193,14 @@ put_metrics(const struct metrics *metrics, int64_t now_ns,
 }
 
 size_t
-export_write(const struct metrics *metrics, const struct export_who *who,
+export_write(const struct metrics *metrics, const struct export_who *resource,
     int64_t now_ns, struct metric_at *at, struct buf *out)
 {
 	size_t all = proto_begin(out, 1), part = proto_begin(out, 1), scope, n;
 
-	put_attribute(out, 1, STR("service.name"), str_from_c(who->service));
+	put_attribute(out, 1, STR("service.name"), str_from_c(resource->service));
 	put_attribute(out, 1, STR("service.instance.id"),
-	    str_from_c(who->instance));
+	    str_from_c(resource->instance));
 	put_attribute(out, 1, STR("service.version"), STR(REGENT_VERSION));
 	proto_end(out, part);
 	part = proto_begin(out, 2);
@@ -210,14 +214,12 @@ export_write(const struct metrics *metrics, const struct export_who *who,
 	return n;
 }
 
-/* -- the file of headers -------------------------------------------------- */
-
-/* Cuts the text into lines, behind those that are there already. */
+/* Reads the header file into `text`, and stores its lines after the fixed headers. */
 static enum err
 read_headers(const char *path, struct buf *text,
     const char *headers[HTTP_HEADERS_MAX + 1], struct diag *diag)
 {
-	size_t n = HEADERS_OWN;
+	size_t n = N_FIXED_HEADERS;
 	char *line, *rest;
 	enum err e;
 
@@ -231,22 +233,22 @@ read_headers(const char *path, struct buf *text,
 		if (line[0] == '\0')
 			continue;
 		if (strchr(line, ':') == NULL || strchr(line, '\r') != NULL)
-			return err_set(diag, ERR_INVAL, "otlp-headers: a line "
-			    "of %s is not Name: value", path);
+			return err_set(diag, ERR_INVAL, "otlp-headers: %s has "
+			    "a line that is not Name: value", path);
 		if (n == HTTP_HEADERS_MAX)
 			return err_set(diag, ERR_INVAL, "otlp-headers: %s has "
 			    "more than %d lines", path,
-			    HTTP_HEADERS_MAX - HEADERS_OWN);
+			    HTTP_HEADERS_MAX - N_FIXED_HEADERS);
 		headers[n++] = line;
 	}
 	return OK;
 }
 
-/* -- rounds --------------------------------------------------------------- */
+/* Sending */
 
-/* Those that started at once do not send at once for ever. */
+/* Schedules the next export. The jitter spreads out daemons that started together. */
 static void
-plan(struct export *export)
+schedule_export(struct export *export)
 {
 	uint64_t interval = export->config.interval_ms;
 	uint64_t ms = MIN(interval << MIN(export->failures,
@@ -255,24 +257,24 @@ plan(struct export *export)
 	net_timer_start(export->timer, ms - rng_os_u64() % (ms / 10), 0);
 }
 
-static void send_some(struct export *export);
+static void send_batch(struct export *export);
 
 static void
-fail(struct export *export, const char *why)
+fail(struct export *export, const char *error)
 {
 	if (export->failures++ == 0)
-		log_warn("metrics for %s: %s: they are sent again later",
-		    export->config.url, why);
-	plan(export);
+		log_warn("cannot export metrics; will retry: url=%s error=%s",
+		    export->config.url, error);
+	schedule_export(export);
 }
 
 static void
-answered(void *data, const struct http_reply *reply)
+on_response(void *data, const struct http_reply *reply)
 {
 	struct export *export = data;
 	char status[32];
 
-	IGNORE_RESULT(snprintf(status, sizeof(status), "it answers %u",
+	IGNORE_RESULT(snprintf(status, sizeof(status), "HTTP status %u",
 	    reply->status));
 	if (reply->e != OK) {
 		fail(export, reply->text);
@@ -280,40 +282,40 @@ answered(void *data, const struct http_reply *reply)
 		fail(export, status);
 	} else {
 		if (export->failures != 0)
-			log_info("metrics for %s: it takes them again",
+			log_info("metrics export recovered: url=%s",
 			    export->config.url);
 		export->failures = 0;
-		send_some(export);
+		send_batch(export);
 	}
 }
 
-/* A request begins where the one before it ended, until all is said. */
+/* Sends the next batch of series, or schedules the next export if none is left. */
 static void
-send_some(struct export *export)
+send_batch(struct export *export)
 {
 	const char *headers[HTTP_HEADERS_MAX + 1] = {
 		"Content-Type: application/x-protobuf",
 		"Content-Encoding: gzip", "Expect:" };
-	const struct export_who who = { export->service, export->instance };
-	struct http_ask ask = { .url = export->config.url, .headers = headers,
-		.fn = answered, .owner = export };
+	const struct export_who resource = { export->service, export->instance };
+	struct http_ask request = { .url = export->config.url, .headers = headers,
+		.fn = on_response, .owner = export };
 	struct buf body = { 0 }, text = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (export_write(export->metrics, &who, export->now_ns, &export->at,
+	if (export_write(export->metrics, &resource, export->now_ns, &export->at,
 	    &body) == 0) {
-		plan(export);
+		schedule_export(export);
 	} else {
 		gzip_pack(&body);
 		http_trust_find(&export->trust, export->config.pki);
-		ask.body = buf_str(&body);
-		ask.ca_file = export->trust.ca;
-		ask.certificate = export->trust.certificate;
-		ask.key = export->trust.key;
+		request.body = buf_str(&body);
+		request.ca_file = export->trust.ca;
+		request.certificate = export->trust.certificate;
+		request.key = export->trust.key;
 		e = read_headers(export->config.headers, &text, headers, &diag);
 		if (e == OK)
-			e = http_call(export->client, &ask, NULL, &diag);
+			e = http_call(export->client, &request, NULL, &diag);
 		if (e != OK)
 			fail(export, diag.text);
 	}
@@ -322,18 +324,18 @@ send_some(struct export *export)
 }
 
 static void
-begin_round(void *data)
+start_export(void *data)
 {
 	struct export *export = data;
 
 	export->now_ns = clock_wall_ns();
 	export->at = (struct metric_at){ 0 };
-	send_some(export);
+	send_batch(export);
 }
 
 enum err
 export_new(uv_loop_t *loop, const struct export_config *config,
-    const struct export_who *who, const struct metrics *metrics,
+    const struct export_who *resource, const struct metrics *metrics,
     struct export **ret, struct diag *diag)
 {
 	const char *headers[HTTP_HEADERS_MAX + 1];
@@ -355,12 +357,12 @@ export_new(uv_loop_t *loop, const struct export_config *config,
 		return e;
 	export = mem_zalloc(sizeof(*export));
 	export->config = *config;
-	export->service = mem_strdup(who->service);
-	export->instance = mem_strdup(who->instance);
+	export->service = mem_strdup(resource->service);
+	export->instance = mem_strdup(resource->instance);
 	export->metrics = metrics;
 	export->client = http_client_new(loop);
-	export->timer = net_timer_new(loop, begin_round, export);
-	plan(export);
+	export->timer = net_timer_new(loop, start_export, export);
+	schedule_export(export);
 	*ret = export;
 	return OK;
 }

@@ -1,8 +1,9 @@
-/* Metrics on their way out: what /metrics says, sent to a collector of OpenTelemetry
- * (OTLP over HTTP, in protocol buffers) again and again.
+/* OpenTelemetry metrics exporter: periodically pushes the daemon's own metrics
+ * to a collector, as OTLP over HTTP with protobuf.
  *
- * What a counter says is all since its series began, so that nothing is lost where a
- * request is: nothing is kept for a collector that is down. */
+ * Counters use cumulative temporality, so a lost request loses no counts and
+ * nothing is buffered while the collector is down. Call these functions on the
+ * event loop thread. */
 #pragma once
 
 #include <uv.h>
@@ -10,48 +11,53 @@
 #include "base/telemetry.h"
 
 enum {
-	EXPORT_POINTS_MAX = 2000, /* of one request: it takes some ms of the loop */
-	EXPORT_HEADERS_MAX = 8 << 10, /* bytes of their file */
+	/* Points per request, which bounds the time that encoding blocks the loop. */
+	EXPORT_POINTS_MAX = 2000,
+	EXPORT_HEADERS_MAX = 8 << 10, /* Size limit of the header file, in bytes. */
 };
 
-struct export_config { /* borrowed, as the configuration has it */
-	const char *url; /* NULL, "" = there is no export: *ret is NULL */
-	const char *headers; /* a file with Name: value in each line; "" = none */
-	/* A folder as http_trust_find() has them; "" = none, and the system's
-	 * authorities. */
+struct export_config { /* The strings are borrowed. */
+	const char *url; /* NULL or "" disables the exporter. */
+	const char *headers; /* File with one "Name: value" per line, or "". */
+	/* TLS directory as for http_trust_find(), or "" to use the system's CAs. */
 	const char *pki;
 	uint64_t interval_ms;
 };
 
-struct export_who { /* the attributes of its resource; copied */
-	const char *service; /* "regentd" */
-	const char *instance; /* among those of that name */
+struct export_who { /* OTLP resource attributes. The exporter copies them. */
+	const char *service; /* service.name, such as "regentd" */
+	const char *instance; /* service.instance.id */
 };
 
 struct export;
 
-/* ERR_INVAL: no such URL, or no such headers; ERR_IO, ERR_NOTFOUND: they cannot be
- * read. */
+/* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
+ * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or header file, and
+ * ERR_IO or ERR_NOTFOUND if the file cannot be read. */
 MUST_CHECK enum err export_new(uv_loop_t *loop,
-    const struct export_config *config, const struct export_who *who,
+    const struct export_config *config, const struct export_who *resource,
     const struct metrics *metrics, struct export **ret, struct diag *diag);
-void export_free(struct export *export); /* NULL is fine */
 
-/* Appends an ExportMetricsServiceRequest with the series from `*at` on; how many there
- * are, at most EXPORT_POINTS_MAX. */
-size_t export_write(const struct metrics *metrics, const struct export_who *who,
-    int64_t now_ns, struct metric_at *at, struct buf *out);
+/* Stops and frees the exporter. Accepts NULL. */
+void export_free(struct export *export);
 
-/* For the manuals of the programs that have these keys. */
+/* Appends an ExportMetricsServiceRequest with the series from `*at` on, and
+ * advances `*at`. Returns the number of points, at most EXPORT_POINTS_MAX. */
+size_t export_write(const struct metrics *metrics,
+    const struct export_who *resource, int64_t now_ns, struct metric_at *at,
+    struct buf *out);
+
+/* Man page text for both daemons. */
 #define EXPORT_MANUAL \
-	"What /metrics says goes to a collector of OpenTelemetry as well, with otlp-url. It " \
-	"is sent by HTTP, in protocol buffers that gzip has packed, under the same names, but " \
-	"for the end _total, which Prometheus adds itself. Counters are cumulative. The " \
-	"resource has service.name, which is the program, and service.instance.id. While the " \
-	"collector is down nothing is kept for it: the next request says all. otlp-headers " \
-	"names a file for what it wants to be told, such as Authorization: Bearer TOKEN. A " \
-	"collector at https:// is trusted by the system's authorities, or by ca.pem in the " \
-	"folder of otlp-pki. These files are read each time."
+	"With otlp-url, the metrics of /metrics are also pushed to an " \
+	"OpenTelemetry collector, as gzip-compressed protobuf over HTTP. " \
+	"They have the same names, without the _total suffix that Prometheus " \
+	"adds. Counters are cumulative, so nothing is buffered while the " \
+	"collector is down. The resource attributes are service.name (the " \
+	"program) and service.instance.id. otlp-headers names a file with " \
+	"extra request headers, such as Authorization: Bearer TOKEN. An " \
+	"https collector is verified against the system's CAs, or against " \
+	"ca.pem in the otlp-pki directory. These files are read for every " \
+	"request."
 #define EXPORT_EXAMPLE \
-	"otlp-url: http://127.0.0.1:4318/v1/metrics\n" \
-	"otlp-interval: 15000\n"
+	"otlp-url: http://127.0.0.1:4318/v1/metrics\notlp-interval: 15s\n"

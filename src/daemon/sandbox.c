@@ -1,6 +1,9 @@
-/* The process begins as a copy of one with many threads, and may wait for ever for a
- * lock that one of those had. It has nothing else to wait for: one that computes
- * nothing is ended, and another one may begin. */
+/* Subprocess sandbox with resource limits (fork, setrlimit) and a deadlock
+ * watchdog.
+ *
+ * The child is forked from a multithreaded parent and can deadlock on a mutex
+ * held at fork time. It never waits for anything else, so the parent kills a
+ * child whose CPU time stops advancing, and the caller retries. */
 #include "daemon/sandbox.h"
 
 #include <errno.h>
@@ -18,18 +21,18 @@
 #include "base/resource_limits.h"
 
 enum {
-	IDLE_MS = 1500, /* from one look at what it computed to the next: */
-	IDLE_MAX = 3, /* where that is the same so often it hangs */
+	IDLE_MS = 1500, /* Time between two checks of the child's CPU time. */
+	IDLE_MAX = 3, /* Checks without progress that mean a deadlock. */
 };
 
-/* What the sanitizers reserve leaves no room for a limit. */
+/* Sanitizers reserve too much address space for RLIMIT_AS to work. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 enum { LIMITS_MEMORY = 0 };
 #else
 enum { LIMITS_MEMORY = 1 };
 #endif
 
-/* -- in that process -------------------------------------------------------------- */
+/* Child */
 
 void
 apart_limit_cpu(unsigned seconds)
@@ -43,9 +46,9 @@ apart_limit_cpu(unsigned seconds)
 	IGNORE_RESULT(setrlimit(RLIMIT_CPU, &limit));
 }
 
-/* From now on this process may live for so long. */
+/* Makes SIGALRM kill this process after `ms` milliseconds. */
 static void
-limit_life(unsigned ms)
+limit_wall_time(unsigned ms)
 {
 	const struct itimerval timer = { .it_value = { ms / 1000,
 	    (suseconds_t)(ms % 1000) * 1000 } };
@@ -72,26 +75,26 @@ limit_memory(void)
 }
 
 static void
-run(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
+run_child(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 {
 	const struct rlimit none = { 0 };
 	struct buf out = { 0 };
 
-	/* What its parent closes meanwhile is to end: connections, and the pipe
-	 * of another bundle. */
+	/* Close inherited descriptors, so that connections and other sandboxes'
+	 * pipes close when the parent closes them. */
 	file_close_others(fd);
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
-	signal(SIGTERM, SIG_DFL); /* the handler is our parent's */
+	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers. */
 	signal(SIGINT, SIG_DFL);
 	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
-	limit_life(ms);
+	limit_wall_time(ms);
 	limit_memory();
 	apart_limit_cpu(cpu_s);
 	fn(data, &out);
 	_exit(file_write_all(fd, out.data, out.len, NULL) != OK);
 }
 
-/* -- in ours ---------------------------------------------------------------------- */
+/* Parent */
 
 enum err
 apart_begin(struct apart *apart, apart_fn *fn, void *data, unsigned ms,
@@ -100,23 +103,25 @@ apart_begin(struct apart *apart, apart_fn *fn, void *data, unsigned ms,
 	int fds[2];
 
 	if (pipe2(fds, O_CLOEXEC) != 0)
-		return err_set(diag, ERR_IO, "a pipe: %s", strerror(errno));
+		return err_set(diag, ERR_IO,
+		    "cannot create the sandbox pipe: %s", strerror(errno));
 	apart->looked_ns = clock_mono_ns();
 	apart->computed_ns = -1;
 	apart->idle = 0;
 	apart->pid = fork();
 	if (apart->pid == 0)
-		run(fn, data, ms, cpu_s, fds[1]);
+		run_child(fn, data, ms, cpu_s, fds[1]);
 	close(fds[1]);
 	apart->fd = fds[0];
 	if (apart->pid > 0)
 		return OK;
 	close(fds[0]);
-	return err_set(diag, ERR_IO, "a process: %s", strerror(errno));
+	return err_set(diag, ERR_IO, "cannot fork the sandbox: %s",
+	    strerror(errno));
 }
 
 static int64_t
-computed_ns(pid_t pid)
+get_cpu_time_ns(pid_t pid)
 {
 	struct timespec used;
 	clockid_t clock;
@@ -130,43 +135,43 @@ bool
 apart_works(struct apart *apart, unsigned ms)
 {
 	struct pollfd from = { .fd = apart->fd, .events = POLLIN };
-	int64_t now_ns, computed;
+	int64_t now_ns, cpu_ns;
 
 	if (poll(&from, 1, (int)ms) > 0)
 		return false;
 	now_ns = clock_mono_ns();
 	if (now_ns < apart->looked_ns + IDLE_MS * NS_PER_MS)
 		return true;
-	computed = computed_ns(apart->pid);
-	apart->idle = computed == apart->computed_ns ? apart->idle + 1 : 0;
-	apart->computed_ns = computed;
+	cpu_ns = get_cpu_time_ns(apart->pid);
+	apart->idle = cpu_ns == apart->computed_ns ? apart->idle + 1 : 0;
+	apart->computed_ns = cpu_ns;
 	apart->looked_ns = now_ns;
 	return apart->idle < IDLE_MAX;
 }
 
 enum apart_end
-apart_end(struct apart *apart, struct buf *said)
+apart_end(struct apart *apart, struct buf *output)
 {
-	bool hangs = false;
+	bool deadlocked = false;
 	ssize_t n = 0;
 	int status = 0;
 
 	do {
 		while (apart->idle < IDLE_MAX && apart_works(apart, IDLE_MS))
 			;
-		hangs = apart->idle == IDLE_MAX;
-		if (hangs)
+		deadlocked = apart->idle == IDLE_MAX;
+		if (deadlocked)
 			break;
-		buf_reserve(said, BUFSIZ);
-		n = read(apart->fd, said->data + said->len, BUFSIZ);
-		said->len += n > 0 ? (size_t)n : 0;
+		buf_reserve(output, BUFSIZ);
+		n = read(apart->fd, output->data + output->len, BUFSIZ);
+		output->len += n > 0 ? (size_t)n : 0;
 	} while (n > 0 || (n < 0 && errno == EINTR));
-	if (hangs)
+	if (deadlocked)
 		IGNORE_RESULT(kill(apart->pid, SIGKILL));
 	while (waitpid(apart->pid, &status, 0) < 0 && errno == EINTR)
 		;
 	close(apart->fd);
-	if (hangs)
+	if (deadlocked)
 		return APART_HANGS;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU)
 		return APART_COMPUTED;

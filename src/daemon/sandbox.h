@@ -1,44 +1,50 @@
-/* Work in a process of its own: for bundles, which are strangers' programs.
+/* Sandbox: runs untrusted work, such as a bundle's tests, in a forked child
+ * process with CPU, memory and wall-clock limits (setrlimit).
  *
- * Whatever one is made of, it costs that process: it has a limit of processor time
- * and of memory, which no loop in the engine has to look at, and its end is not
- * ours. It begins as a copy of this one, so it needs nothing to be handed over, and
- * sees what was there at that moment, whatever is done here meanwhile. */
+ * The kernel enforces the limits, so the engine does not have to poll them, and
+ * a crash affects only the child. The child sees a copy-on-write snapshot of
+ * the parent's memory, so no input has to be serialized. Use each sandbox from
+ * one thread; the waiting functions block. */
 #pragma once
 
 #include <sys/types.h>
 
 #include "base/base.h"
 
-/* What it does: all that it has to say goes into `out`. It opens no view of the
- * state, and takes no lock. */
+/* Runs in the child and appends its result to `out`. It must not take a lock or
+ * open a view of the state, because the parent's other threads do not exist
+ * there. */
 typedef void apart_fn(void *data, struct buf *out);
 
 struct apart {
 	pid_t pid;
 	int fd;
-	/* When it was looked at last, what it had computed then, and how often that was
-	 * the same before. */
+	/* Deadlock detection: the time of the last check, the child's CPU time
+	 * then, and the number of consecutive checks without progress. */
 	int64_t looked_ns, computed_ns;
 	int idle;
 };
 
-enum { APART_TRIES = 3 }; /* of one that hangs */
+enum { APART_TRIES = 3 }; /* Attempts that callers make if the child deadlocks. */
 
 enum apart_end {
 	APART_DONE,
-	APART_HANGS, /* it waited for a lock of a thread that is not there: again */
-	APART_COMPUTED, /* too long */
-	APART_LATE, /* it lived too long */
-	APART_BROKEN, /* most likely it had too little memory */
+	APART_HANGS, /* The child blocked on a lock held at fork time; retry. */
+	APART_COMPUTED, /* The CPU limit was exceeded. */
+	APART_LATE, /* The wall-clock limit was exceeded. */
+	APART_BROKEN, /* The child failed, most likely for lack of memory. */
 };
 
-/* Begins it, for `ms` at most, and so many seconds of processor time. ERR_IO. */
-MUST_CHECK enum err apart_begin(struct apart *apart, apart_fn *fn, void *data,
+/* Forks a child that calls `fn`, limited to `ms` of wall-clock time and `cpu_s`
+ * of CPU time. Returns ERR_IO on failure. After success the caller must call
+ * sandbox_wait(). */
+MUST_CHECK enum err apart_begin(struct apart *sandbox, apart_fn *fn, void *data,
     unsigned ms, unsigned cpu_s, struct diag *diag);
-/* Is it at work? Waits so long for what it says, or for its end. */
-bool apart_works(struct apart *apart, unsigned ms);
-/* Waits for its end, and appends what it said. */
-enum apart_end apart_end(struct apart *apart, struct buf *said);
-/* In that process: from now on it may compute for so long. */
+/* Waits up to `ms` for output or exit. Returns true if the child is still
+ * working, and false if it has output, has exited or is deadlocked. */
+bool apart_works(struct apart *sandbox, unsigned ms);
+/* Waits for the child to exit, appends its output, and releases the sandbox.
+ * Kills a child that is deadlocked. */
+enum apart_end apart_end(struct apart *sandbox, struct buf *output);
+/* Allows the child `seconds` more CPU time from now. Call it in the child. */
 void apart_limit_cpu(unsigned seconds);

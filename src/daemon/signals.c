@@ -1,5 +1,6 @@
-/* Signals, and readiness for systemd: one datagram to the socket that
- * NOTIFY_SOCKET names (sd_notify(3)); no library is needed for that. */
+/* Graceful shutdown on SIGTERM and SIGINT, and systemd readiness notification.
+ * The sd_notify(3) protocol is one datagram to NOTIFY_SOCKET, so libsystemd is
+ * not needed. */
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -23,7 +24,7 @@ daemon_notify(const char *text)
 		return;
 	memcpy(address.sun_path, path, len);
 	if (path[0] == '@')
-		address.sun_path[0] = '\0'; /* an abstract one */
+		address.sun_path[0] = '\0'; /* Abstract socket namespace. */
 	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
@@ -37,18 +38,18 @@ struct daemon_signals {
 	uv_signal_t term, interrupt;
 	void (*fn)(void *data);
 	void *data;
-	unsigned open;
-	bool told;
+	unsigned n_open_handles;
+	bool stopping;
 };
 
 static void
-signal_came(uv_signal_t *handle, int number)
+on_signal(uv_signal_t *handle, int number)
 {
 	struct daemon_signals *signals = handle->data;
 
-	if (signals->told)
+	if (signals->stopping)
 		_exit(128 + number);
-	signals->told = true;
+	signals->stopping = true;
 	daemon_notify("STOPPING=1");
 	signals->fn(signals->data);
 }
@@ -60,22 +61,22 @@ daemon_signals_new(uv_loop_t *loop, void (*fn)(void *data), void *data)
 
 	signals->fn = fn;
 	signals->data = data;
-	signals->open = 2;
+	signals->n_open_handles = 2;
 	signals->term.data = signals->interrupt.data = signals;
 	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	MUST(uv_signal_init(loop, &signals->term) == 0);
 	MUST(uv_signal_init(loop, &signals->interrupt) == 0);
-	MUST(uv_signal_start(&signals->term, signal_came, SIGTERM) == 0);
-	MUST(uv_signal_start(&signals->interrupt, signal_came, SIGINT) == 0);
+	MUST(uv_signal_start(&signals->term, on_signal, SIGTERM) == 0);
+	MUST(uv_signal_start(&signals->interrupt, on_signal, SIGINT) == 0);
 	return signals;
 }
 
 static void
-signal_closed(uv_handle_t *handle)
+on_handle_closed(uv_handle_t *handle)
 {
 	struct daemon_signals *signals = handle->data;
 
-	if (--signals->open == 0)
+	if (--signals->n_open_handles == 0)
 		mem_free(signals);
 }
 
@@ -84,6 +85,6 @@ daemon_signals_free(struct daemon_signals *signals)
 {
 	if (signals == NULL)
 		return;
-	uv_close((uv_handle_t *)&signals->term, signal_closed);
-	uv_close((uv_handle_t *)&signals->interrupt, signal_closed);
+	uv_close((uv_handle_t *)&signals->term, on_handle_closed);
+	uv_close((uv_handle_t *)&signals->interrupt, on_handle_closed);
 }

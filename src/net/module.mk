@@ -21,7 +21,6 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/handshake_throttle.c \
 	src/net/http/handshake_throttle.h \
 	src/net/http/http.h \
-	src/net/http/keys.def \
 	src/net/http/origin_check.c \
 	src/net/http/origin_check.h \
 	src/net/http/response.c \

@@ -23,7 +23,7 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/decision_log/file_sink.c \
 	src/opa/decision_log/http_sink.c \
 	src/opa/decision_log/internal.h \
-	src/opa/decision_log/keys.def \
+	src/opa/decision_log/config_keys.def \
 	src/opa/decision_log/logger.c \
 	src/opa/decision_log/logger.h \
 	src/opa/decision_log/spool.c \

@@ -64,11 +64,11 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 # exports all of its headers except internal.h.
 PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
-            "net/http/client.h", "net/http/gzip.h", "net/http/keys.def"],
+            "net/http/client.h", "net/http/gzip.h", "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
-            "opa/decision_log/keys.def", "opa/server/opa.h"],
+            "opa/decision_log/config_keys.def", "opa/server/opa.h"],
     "metrics": ["metrics/window/window.h", "metrics/collect/collect.h",
                 "metrics/collect/keys.h", "metrics/collect/signal.def",
                 "metrics/promql/promql.h"],

@@ -143,7 +143,7 @@ def points_of(body):
 
 def example(url):
     """Of the manual, with another place and another second."""
-    text = manual_example("regent-agent", "METRICS FOR A COLLECTOR")
+    text = manual_example("regent-agent", "OPENTELEMETRY EXPORT")
     assert "http://127.0.0.1:4318/" in text and "15000" in text
     return text.replace("http://127.0.0.1:4318/", url).replace("15000", "1000")
 

@@ -193,7 +193,7 @@ def test_tokens_have_roles_and_are_read_again(fleet, places):
     assert agent.status("/v1/outcomes", VIEWER, body="{}") == 403
     assert agent.status("/v1/outcomes", CALLER, body="{}") == 400
     agent.tokens("viewer nonsense\n")
-    until(lambda: "are not taken" in fleet.agents["n1"].text(), 20, "a word")
+    until(lambda: "cannot reload http-tokens" in fleet.agents["n1"].text(), 20, "a word")
     assert agent.status("/v1/circuits", VIEWER) == 200
     agent.tokens("viewer " + "n" * 20 + "\n")
     until(lambda: agent.status("/v1/circuits", "n" * 20) == 200, 20, "taken")

@@ -244,7 +244,7 @@ def test_an_address_that_others_reach_is_taken_with_insecure(tmp_path):
     (["--id", "0"], "id"),
     (["start"], "start"),
     (["--scaling-interval", "1500", "--id", "1"], "whole seconds"),
-    (["--id", "1", "--peers", "2=127.0.0.1:1"], "not among them"),
+    (["--id", "1", "--peers", "2=127.0.0.1:1"], "is not listed"),
     (["--id", "1", "--peers", "1=127.0.0.1:1", "--peers", "1=127.0.0.1:2"],
      "twice"),
     (["--id", "1", "--peers", "here"], "ID=HOST:PORT"),

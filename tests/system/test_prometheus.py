@@ -103,7 +103,7 @@ def test_a_target_is_scaled_on_what_prometheus_says(fast, prometheus,
     until(lambda: show(fast, key)["desired"] == 4, 40, "and in again")
     assert_as_recorded(fast, prometheus, key)
     leader = fast.leader()
-    assert leader.metric('regent_queries_total{answer="number"}') > 0
+    assert leader.metric('regent_queries_total{result="number"}') > 0
     # The others did not ask, and do not make up what would be decided now.
     for member in fast.controllers.values():
         said = member.ask_json("explain", "target", key)
@@ -128,7 +128,7 @@ def test_no_data_is_never_0(fast, exporter):
     until(lambda: show(fast, key)["desired"] == 7, 40, "62 / 10")
     exporter.body = b"other 1\n"
     until(lambda: fast.leader().metric(
-        'regent_queries_total{answer="nothing"}') > 0, 40, "an empty vector")
+        'regent_queries_total{result="nothing"}') > 0, 40, "an empty vector")
     until(lambda: "has no answer" in json.dumps(newest_trace(fast, key)), 40,
           "the policy says nothing")
     assert show(fast, key)["desired"] == 7
@@ -147,7 +147,7 @@ def test_several_series_are_no_number(fast, exporter):
     key = put_target(fast, "q3/shop/deployment/worker",
                      queue_depth='queue_depth{q=~"a|b"}')
     until(lambda: fast.leader().metric(
-        'regent_queries_total{answer="many"}') > 2, 40, "it is counted")
+        'regent_queries_total{result="many"}') > 2, 40, "it is counted")
     assert show(fast, key)["desired"] == 2
     assert fast.regent("target", "delete", key).code == OK
 
@@ -156,7 +156,7 @@ def test_a_query_that_is_none_is_counted_as_failed(fast):
     key = put_target(fast, "q4/shop/deployment/worker",
                      queue_depth="sum(queue_depth")
     until(lambda: fast.leader().metric(
-        'regent_queries_total{answer="failed"}') > 2, 40, "it is counted")
+        'regent_queries_total{result="failed"}') > 2, 40, "it is counted")
     assert show(fast, key)["desired"] == 2
     assert fast.regent("target", "delete", key).code == OK
 

@@ -154,7 +154,7 @@ def test_opentelemetry_is_answered_by_grpc(make_fleet, tmp_path):
     """Byte for byte, as its SDKs send and hear it."""
     ports = free_port(), free_port()
     fleet = make_fleet(0)
-    text = manual_example("regent-agent", "METRICS OF APPLICATIONS")
+    text = manual_example("regent-agent", "APPLICATION METRICS")
     listening(fleet.agent("a", "eu", "--config", write(
         str(tmp_path), "agent.yaml", text.replace("7421", str(ports[0])))))
     listening(fleet.agent("b", "eu", "--grpc-address",

@@ -1,4 +1,4 @@
-# Scrapes controllers and agents of one machine; put your own addresses.
+# Example Prometheus configuration for one host. Replace the addresses with yours.
 global: {scrape_interval: 15s}
 rule_files: [regent.rules.yml]
 scrape_configs:

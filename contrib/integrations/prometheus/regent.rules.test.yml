@@ -1,4 +1,4 @@
-# promtool test rules regent.rules.test.yml
+# Unit tests for the alerting rules. Run: promtool test rules regent.rules.test.yml
 rule_files: [regent.rules.yml]
 evaluation_interval: 30s
 tests:
@@ -13,12 +13,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "2 controllers lead: nothing is decided"
-              do: "regent cluster status, at each controller"
+              summary: "The cluster has 2 leaders instead of one; no decisions are made."
+              action: "Run regent cluster status against each controller."
       - {eval_time: 8m, alertname: RegentNoLeader, exp_alerts: []}
   - interval: 1m
     input_series:
-      # Times are those of the test, which begins at 0.
+      # The test clock starts at 0.
       - {series: 'regent_certificate_start_time_seconds{instance="a"}', values: "0x60"}
       - {series: 'regent_certificate_end_time_seconds{instance="a"}', values: "3000x60"}
       - {series: 'regent_certificate_start_time_seconds{instance="b"}', values: "0x60"}
@@ -30,8 +30,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "the certificate of a ends in 2m 0s: nobody will hear it then"
-              do: "regent pki issue, into the folder that its --pki-dir names"
+              summary: "The certificate of a expires in 2m 0s."
+              action: "Issue a new certificate into its --pki-dir with regent pki issue."
   - interval: 1m
     input_series:
       - {series: 'regent_member_up{instance="a",member="3"}', values: "1x5 0x10"}
@@ -48,15 +48,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, member: "3"}
             exp_annotations:
-              summary: "member 3 is away, or refused"
-              do: "regent cluster status; its log"
+              summary: "Member 3 is down, or its connections are rejected."
+              action: "Run regent cluster status and check the member's log."
       - eval_time: 9m
         alertname: RegentClockSkew
         exp_alerts:
           - exp_labels: {severity: warning, member: "3"}
             exp_annotations:
-              summary: "the clock of member 3 is off by 60 s"
-              do: "the time service of that machine"
+              summary: "The clock of member 3 is off by 60 s."
+              action: "Check NTP on that host."
   - interval: 1m
     input_series:
       - {series: 'regent_target_stuck{target="a"}', values: "1x10"}
@@ -93,44 +93,44 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, target: a}
             exp_annotations:
-              summary: "a does not follow its decision"
-              do: "the actuator's agent: its hook, its log"
+              summary: "Target a is not converging on its desired replicas."
+              action: "Check the hook and the log of the actuator's agent."
       - eval_time: 5m
         alertname: RegentTargetLeaseMissing
         exp_alerts:
           - exp_labels: {severity: critical, target: a}
             exp_annotations:
-              summary: "no agent that is heard may set a"
-              do: "regent agent list: one with the labels and a hook is due"
+              summary: "No live agent is allowed to scale a."
+              action: "Run regent agent list. An agent with matching labels and a hook must be running."
       - eval_time: 5m
         alertname: RegentDuplicateAgentID
         exp_alerts:
           - exp_labels: {severity: warning, agent: n1}
             exp_annotations:
-              summary: "two processes have the agent id n1, and one of them sets nothing"
-              do: "give each agent its own --id"
+              summary: "Two processes use the agent ID n1; one of them does not scale its targets."
+              action: "Give each agent a unique --id."
       - {eval_time: 7m, alertname: RegentTargetAnomaly, exp_alerts: []}
       - eval_time: 15m
         alertname: RegentTargetAnomaly
         exp_alerts:
           - exp_labels: {severity: warning, region: eu}
             exp_annotations:
-              summary: "targets of eu that are far from what they had at this hour of the last days: 2"
-              do: "regent status"
+              summary: "Targets in eu that are far from their baseline for this hour: 2."
+              action: "Run regent status."
       - {eval_time: 1h, alertname: RegentTargetOverridden, exp_alerts: []}
       - eval_time: 4h30m
         alertname: RegentTargetOverridden
         exp_alerts:
           - exp_labels: {severity: info, target: a, guard: pin}
             exp_annotations:
-              summary: "an operator holds a since hours"
-              do: "regent status; regent target resume a"
+              summary: "Target a has had an override for more than 4 hours."
+              action: "If the override is no longer needed, run regent target resume a."
       - eval_time: 15m
         alertname: RegentTargetUnobserved
         exp_alerts:
           - exp_labels: {severity: warning, target: a}
             exp_annotations:
-              summary: "nobody reports the replicas of a"
+              summary: "No agent reports the replicas of a."
       - {eval_time: 4m, alertname: RegentCircuitOpen, exp_alerts: []}
       - eval_time: 9m
         alertname: RegentCircuitOpen
@@ -138,8 +138,8 @@ tests:
           - exp_labels:
               {severity: critical, circuit: p, regent_circuit_state: open}
             exp_annotations:
-              summary: "circuit p is open"
-              do: "regent explain circuit p"
+              summary: "Circuit p is open."
+              action: "Run regent explain circuit p."
       - {eval_time: 14m, alertname: RegentCircuitOpen, exp_alerts: []}
       - {eval_time: 290m, alertname: RegentCircuitOverridden, exp_alerts: []}
       - {eval_time: 5m, alertname: RegentCircuitSheddingIneffective, exp_alerts: []}
@@ -148,24 +148,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, circuit: q}
             exp_annotations:
-              summary: "calls of circuit q fail, and denying some did not help: load is not the reason"
-              do: "regent explain circuit q"
+              summary: "Calls through circuit q are failing, and shedding load did not help."
+              action: "Run regent explain circuit q."
       - {eval_time: 2m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 5m
         alertname: RegentLocalCircuitOpen
         exp_alerts:
           - exp_labels: {severity: warning, circuit: p, instance: n1}
             exp_annotations:
-              summary: "an agent (n1) opened circuit p for itself alone"
-              do: "regent explain circuit p"
+              summary: "Agent n1 opened its local breaker for circuit p."
+              action: "Run regent explain circuit p."
       - {eval_time: 20m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 20m
         alertname: RegentEvaluationsFailing
         exp_alerts:
           - exp_labels: {severity: warning, kind: scale, reason: error}
             exp_annotations:
-              summary: "policies give no usable answer (scale, error): what was decided stays"
-              do: "regent decisions; regent explain target KEY"
+              summary: "Policy evaluations are failing (scale, error); the last decisions are kept."
+              action: "Run regent decisions, then regent explain target KEY."
   - interval: 1m
     input_series:
       - series: 'regent_ticks_total{kind="scale"}'
@@ -191,13 +191,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, region: eu, kind: scale}
             exp_annotations:
-              summary: "the policy of eu computes for 500ms in each scale tick"
-              do: "regent bench, with the region's bundle; regent bundle rollback"
+              summary: "The policy of eu uses 500ms of CPU time per scale tick."
+              action: "Profile the bundle with regent bench, or run regent bundle rollback."
       - {eval_time: 50m, alertname: RegentDocumentStale, exp_alerts: []}
       - eval_time: 50m
         alertname: RegentBundleStale
         exp_alerts:
           - exp_labels: {severity: warning, region: eu, result: failed}
             exp_annotations:
-              summary: "the bundle of eu could not be pulled, or is refused; the last good one decides"
-              do: "regent bundle source set"
+              summary: "The bundle of eu cannot be fetched or is rejected; the last good version stays active."
+              action: "Run regent bundle source list."

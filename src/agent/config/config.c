@@ -1,5 +1,5 @@
-/* regent-agent's configuration: one table, which the file, the command line,
- * the help and the manual page are made of. */
+/* Configuration keys of regent-agent, and their validation. The YAML file, the
+ * flags, --help and the man page all come from one table. */
 #include "agent/config/config.h"
 #include "base/name_validation.h"
 #include "regent/circuit.h"
@@ -11,168 +11,184 @@
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
 	    fallback, min, max, unit, help }
 
-/* What has no default, with an example. */
-#define KEY_LIKE(name, type, field, min, max, example, help) \
+/* A key that has an example instead of a default. */
+#define KEY_WITH_EXAMPLE(name, type, field, min, max, example, help) \
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
 	    NULL, min, max, "", help, example }
 
 static const struct config_key agent_keys[] = {
-	KEY_LIKE("id", TEXT, id, 0, 0, "node-1",
-	    "This agent's name, unlike that of any other."),
-	KEY_LIKE("region", TEXT, region, 0, 0, "eu",
-	    "The region whose decisions it obeys."),
+	KEY_WITH_EXAMPLE("id", TEXT, id, 0, 0, "node-1",
+	    "Set this agent's unique name."),
+	KEY_WITH_EXAMPLE("region", TEXT, region, 0, 0, "eu",
+	    "Apply the decisions of this region."),
 	KEY("data-dir", TEXT, directory, "/var/lib/regent-agent", 0, 0, "",
-	    "Where the last good state is kept; empty for nowhere."),
-	KEY_LIKE("controllers", TEXTS, controllers, 0, 0,
+	    "Cache the last known good state in this directory. Empty disables "
+	    "the cache."),
+	KEY_WITH_EXAMPLE("controllers", TEXTS, controllers, 0, 0,
 	    "'tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412'",
-	    "Each as FEED,ASK,REPORT: three nng URLs."),
+	    "List the controllers, each as three nng URLs: FEED,ASK,REPORT."),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7420", 0, 0, "",
-	    "Where applications ask and report; empty for nowhere. Beyond "
-	    "loopback over TLS, with pki."),
+	    "Serve the application API on this address. Empty disables it. A "
+	    "non-loopback address uses TLS with pki-dir."),
 	KEY("grpc-address", TEXT, grpc_address, "", 0, 0, "",
-	    "Where proxies ask by gRPC, and OpenTelemetry sends metrics, as "
-	    "127.0.0.1:7421; empty for nowhere. "
-	    "Who may is said by the same keys as for http-address."),
-	KEY_LIKE("authz-routes", TEXTS, authz_routes, 0, 0,
+	    "Serve gRPC for proxies and OpenTelemetry on this address, such as "
+	    "127.0.0.1:7421, with the same authentication as http-address. "
+	    "Empty disables it."),
+	KEY_WITH_EXAMPLE("authz-routes", TEXTS, authz_routes, 0, 0,
 	    "/pay=payments, shop.example/cart=cart",
-	    "Which circuit a proxy's request is for, where the proxy does not "
-	    "say: HOST/PREFIX=CIRCUIT; without HOST any."),
-	KEY_LIKE("envoy-clusters", TEXTS, envoy_clusters, 0, 0,
+	    "Map proxied requests that name no circuit to one, as "
+	    "HOST/PREFIX=CIRCUIT. An empty HOST matches any host."),
+	KEY_WITH_EXAMPLE("envoy-clusters", TEXTS, envoy_clusters, 0, 0,
 	    "payments_v2=payments",
-	    "Envoy's names of services that are not called as their circuits "
-	    "are: CLUSTER=CIRCUIT."),
+	    "Map Envoy clusters to circuits with a different name, as "
+	    "CLUSTER=CIRCUIT."),
 	KEY("envoy-runtime-file", TEXT, envoy_runtime_file, "", 0, 0, "",
-	    "Where Envoys read which requests to turn away, if they do not ask "
-	    "by gRPC; empty for nowhere."),
+	    "Write circuit states to this Envoy runtime file, for Envoys that "
+	    "do not use gRPC."),
 	KEY("authz-decision", TEXT, authz_decision, "", 0, 0, "",
-	    "What the region's policy says of each such request, as OPA's "
-	    "plugin for Envoy has it: envoy/authz/allow; empty for nothing."),
+	    "Authorize each proxied request with this rule, such as "
+	    "envoy/authz/allow, like the OPA-Envoy plugin."),
 	KEY("authorization", BOOL, authorization, "false", 0, 0, "",
-	    "The bundle's data.system.authz.allow judges each request to OPA's "
-	    "REST API, as with OPA's --authorization=basic; a bearer token is "
-	    "input.identity. Without a bundle none is answered."),
+	    "Authorize OPA REST API requests with the bundle's "
+	    "data.system.authz.allow, like OPA's --authorization=basic. A "
+	    "bearer token is input.identity. Without a bundle, every request "
+	    "is rejected."),
 	KEY("http-tokens", TEXT, http_tokens, "", 0, 0, "",
-	    "The file with tokens for applications on other machines, ROLE "
-	    "TOKEN in each line: a viewer looks, a caller asks and reports; "
-	    "empty for none."),
-	KEY_LIKE("http-hosts", TEXTS, http_hosts, 0, 0, "node-1.example",
-	    "Names by which others ask there, besides this machine's and its "
-	    "certificate's."),
+	    "Read bearer tokens for remote applications from this file, one "
+	    "ROLE TOKEN per line. A viewer can read; a caller can also check "
+	    "circuits and report."),
+	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
+	    "node-1.example",
+	    "Accept these names in the Host header, in addition to the names "
+	    "of this host and its certificate."),
 	KEY("socket", TEXT, socket, "", 0, 0, "",
-	    "The same as HTTP over a Unix socket at this path, for all users."),
+	    "Also serve the HTTP API on this Unix socket, to all local users."),
 	KEY("shm-dir", TEXT, circuit_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
-	    "Where libregent finds circuits; empty for nowhere."),
+	    "Publish circuit states to libregent through shared memory in this "
+	    "directory. Empty disables it."),
 	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
-	    "Users, besides its own, whose applications report there."),
-	KEY_LIKE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
-	    "NAME=VALUE; actuators choose agents by them; zone=NAME: its zone."),
-	KEY_LIKE("scale-command", WORDS, on_scale, 0, 0, "/usr/local/bin/scale",
-	    "Program and arguments that set a target's size."),
+	    "Let these users report outcomes through shared memory, in "
+	    "addition to the agent's own user."),
+	KEY_WITH_EXAMPLE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
+	    "Set labels, as NAME=VALUE, by which targets select their "
+	    "actuator. The label zone sets the agent's zone."),
+	KEY_WITH_EXAMPLE("scale-command", WORDS, on_scale, 0, 0,
+	    "/usr/local/bin/scale",
+	    "Run this command to set a target's replica count."),
 	KEY("scale-directory", TEXT, scale_directory, "", 0, 0, "",
-	    "Where REGION/NAMESPACE/KIND/NAME.json says what is wanted of each "
-	    "target."),
-	KEY_LIKE("observe-command", WORDS, observe, 0, 0, "/usr/local/bin/count-replicas",
-	    "Program and arguments that print {\"replicas\":N}, or "
+	    "Write each target's desired state to "
+	    "REGION/NAMESPACE/KIND/NAME.json in this directory."),
+	KEY_WITH_EXAMPLE("observe-command", WORDS, observe, 0, 0,
+	    "/usr/local/bin/count-replicas",
+	    "Run this command to count replicas. It prints {\"replicas\":N} or "
 	    "{\"replicas\":N,\"ready\":M}."),
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
-	    "Set and observe targets by the /scale of a Kubernetes cluster, with "
-	    "no program: REGION/NAMESPACE/deployment/NAME, or statefulset, or "
-	    "replicaset."),
+	    "Scale and observe targets through the Kubernetes scale "
+	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
+	    "is deployment, statefulset or replicaset."),
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
-	    "Its API server; empty in a pod."),
-	KEY("kubernetes-token-file", TEXT, kubernetes_token,
-	    KUBE_FILES "token", 0, 0, "",
-	    "Read for each request, so that it may be exchanged; empty for "
-	    "none."),
-	KEY("kubernetes-ca-file", TEXT, kubernetes_ca, KUBE_FILES "ca.crt", 0, 0,
-	    "", "Who signs that server's certificate; empty for the system's "
-	    "authorities."),
+	    "Use this Kubernetes API server. Leave it empty in a pod."),
+	KEY("kubernetes-token-file", TEXT, kubernetes_token, KUBE_FILES "token",
+	    0, 0, "",
+	    "Read the bearer token from this file for every request, so that "
+	    "it can be rotated. Empty sends none."),
+	KEY("kubernetes-ca-file", TEXT, kubernetes_ca, KUBE_FILES "ca.crt", 0,
+	    0, "",
+	    "Verify the API server against this CA. Empty uses the "
+	    "system's CAs."),
 	KEY("observe-interval", DURATION, observe_ms, "5s", 100, 600000, "ms",
-	    "How often a target is observed."),
+	    "Observe each target at this interval."),
 	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
-	    "When a program that hangs is killed."),
+	    "Kill a scale or observe command after this long."),
 	KEY("controller-timeout", DURATION, silence_ms, "3s", 500, 600000, "ms",
-	    "Without ticks, or the leader's, for this long: next controller."),
+	    "Fail over to the next controller after this long without a tick "
+	    "or without a leader."),
 	KEY("on-disconnect", TEXT, on_loss, "hold", 0, 0, "",
-	    "Circuits without any controller: hold, closed, or local."),
+	    "Choose what circuits do while no controller is reachable: hold "
+	    "(keep the last state), closed (fail open) or local (use a local "
+	    "breaker)."),
 	KEY("policy-timeout", DURATION, ask_us, "1ms", 100, 1000000, "us",
-	    "For the policy to judge a request; then the circuit's answer "
-	    "stands."),
-	KEY("disconnect-grace-period", DURATION, grace_ms, "10s", 0, 3600000, "ms",
-	    "Held open so long after its time, without any controller."),
-	{ .name = "sources", .type = CONFIG_TREE,
-	    .offset = offsetof(struct agent_config, sources), .unit = "",
-	    .help = "Signals besides HTTP: statsd, scrape, remote_write, otlp, "
-		"cgroup, process, machine.", .example = sources_example },
-#include "opa/decision_log/keys.def"
-#include "net/http/keys.def"
+	    "Limit the policy evaluation for one request. After the timeout, "
+	    "the circuit's state decides."),
+	KEY("disconnect-grace-period", DURATION, grace_ms, "10s", 0, 3600000,
+	    "ms",
+	    "Keep a circuit open for this long past its open time while no "
+	    "controller is reachable."),
+	{ .name = "sources",
+	    .type = CONFIG_TREE,
+	    .offset = offsetof(struct agent_config, sources),
+	    .unit = "",
+	    .help = "Collect metrics from statsd, scrape, remote_write, otlp, "
+		    "cgroup, process or machine sources.",
+	    .example = sources_example },
+#include "opa/decision_log/config_keys.def"
+#include "daemon/otlp_config_keys.def"
 	KEY("pki-dir", TEXT, pki, "", 0, 0, "",
-	    "The folder with this agent's certificate, see regent pki issue; "
-	    "empty for none: whoever is at a controller's port is believed."),
+	    "Read this agent's certificate from this directory (see regent pki "
+	    "issue). Without one, controllers are not authenticated."),
 	KEY("join-token", TEXT, enrol, "", 0, 0, "",
-	    "A token of regent agent token, to get the certificate with at the "
-	    "first start; then it is in pki, or in the folder pki of directory."),
+	    "Enroll with this token from regent agent token at the first "
+	    "start. The certificate is stored in pki-dir, or in the "
+	    "subdirectory pki of data-dir."),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
-	    "Listen on other than loopback addresses, in the clear."),
+	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
-	    "text or json, on standard error."),
-	KEY("verbose", BOOL, verbose, "false", 0, 0, "",
-	    "Log what only a developer wants to read."),
+	    "Log to standard error as text (logfmt) or json."),
+	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages."),
 	{ 0 },
 };
 
 static const struct config_section agent_sections[] = {
 	{ "PROXIES",
-	    "Envoy asks at grpc-address before it lets a request pass, by its "
-	    "filter ext_authz, and no application changes. "
-	    "contrib/integrations/envoy/envoy.yaml is a whole configuration of it. Which circuit "
-	    "a request is for says the route there (context_extensions: "
-	    "{circuit: payments}), or else authz-routes here.\n\n"
-	    "Where the circuit is open the client gets 503 with retry-after, "
-	    "and the reason; where it is half open a probe or a share passes. "
-	    "A request that passes takes along what the policy's settings "
-	    "for callers say: timeout_ms and retries become "
-	    "x-envoy-upstream-rq-timeout-ms and x-envoy-max-retries. A "
-	    "circuit that is not there denies nothing, and is told in the "
-	    "log.\n\n"
-	    "Envoy's access log says how the requests ended: see access_log "
-	    "there. Each is an outcome of the circuit that was asked, or that "
-	    "the log's custom tag \"circuit\" names, or authz-routes, or of "
-	    "that with the name of the cluster (envoy-clusters has other "
-	    "names). 5xx, time-outs, resets and missing connections are "
-	    "failures, and so is the status of gRPC where it is logged; what "
-	    "Envoy turned away itself is none.\n\n"
-	    "An Envoy need not ask: contrib/integrations/envoy/envoy-runtime.yaml is one that "
-	    "follows the agent's word as a layer of its runtime (rtds_layer). "
-	    "It answers an open circuit's requests itself (503, maintenance "
-	    "mode), and lets a share or one in ten pass where it is half "
-	    "open; where the policy's settings say retries: 0 it makes none. "
-	    "Five seconds after the agent has gone all requests pass again. "
-	    "envoy-runtime-file has the same in a file, for a layer called "
-	    "regent with a path_config_source; an agent that is killed takes "
-	    "nothing back there.\n\n"
-	    "With authz-decision the region's policy judges each request first. "
-	    "It sees and says what policies for OPA's plugin for Envoy do "
-	    "(input.attributes, parsed_path, parsed_query, parsed_body of JSON "
-	    "and forms; a boolean, or an object with allowed, http_status, "
-	    "headers, body and so on). Where it fails, Envoy's "
-	    "failure_mode_allow says what becomes of the request.\n\n"
-	    "The same by HTTP, for proxies without gRPC: path_prefix "
-	    "/v1/authz at http-address, and the header x-regent-circuit, or "
-	    "authz-routes. The proxy sets that header or removes it: clients "
-	    "could choose another circuit. A denial is 429 there instead of "
-	    "a 5xx, which Envoy takes for a fault of the agent, and 403 "
-	    "instead of a 2xx.",
+	    "Envoy's ext_authz filter checks each request with the agent on "
+	    "grpc-address, so applications need no changes. "
+	    "contrib/integrations/envoy/envoy.yaml is a complete "
+	    "configuration. The circuit of a request comes from its route "
+	    "(context_extensions: {circuit: payments}), or else from "
+	    "authz-routes.\n\nIf the circuit is open, the client receives "
+	    "503 with retry-after and the reason. If it is half-open, probes "
+	    "or a share of the requests pass. The policy's client settings "
+	    "timeout_ms and retries are added to an allowed request as "
+	    "x-envoy-upstream-rq-timeout-ms and x-envoy-max-retries. An "
+	    "unknown circuit denies nothing and is logged.\n\nEnvoy's access "
+	    "log service reports the outcomes; see access_log in that file. "
+	    "An outcome counts for the circuit that was checked, or the one "
+	    "named by the custom tag \"circuit\", by authz-routes or by the "
+	    "cluster name (see envoy-clusters). 5xx responses, timeouts, "
+	    "resets, connection failures and logged gRPC errors are "
+	    "failures. Requests that Envoy itself rejected are not.\n\nTo "
+	    "avoid a check per request, Envoy can receive circuit states as "
+	    "a runtime layer (rtds_layer); see "
+	    "contrib/integrations/envoy/envoy-runtime.yaml. Envoy then "
+	    "rejects the requests of an open circuit itself (503, "
+	    "maintenance mode), and lets a share or one in ten pass while it "
+	    "is half-open. The client setting retries: 0 disables retries. "
+	    "All requests pass again five seconds after the agent stops. "
+	    "envoy-runtime-file writes the same values to a file, for a "
+	    "layer named regent with a path_config_source. That file keeps "
+	    "its last state if the agent is killed.\n\nWith authz-decision, "
+	    "the region's policy authorizes each request first. Its input "
+	    "and result follow the OPA-Envoy plugin: input.attributes, "
+	    "parsed_path, parsed_query and parsed_body (JSON and forms); a "
+	    "boolean, or an object with allowed, http_status, headers, body "
+	    "and so on. If the evaluation fails, Envoy's failure_mode_allow "
+	    "applies.\n\nProxies without gRPC can check over HTTP, with "
+	    "path_prefix /v1/authz on http-address. The circuit comes from "
+	    "the header x-regent-circuit or from authz-routes. The proxy "
+	    "must set or remove that header, or clients could choose another "
+	    "circuit. A denial with a 5xx status is sent as 429, because "
+	    "Envoy treats 5xx as a failure of the agent, and one with a 2xx "
+	    "status is sent as 403.",
 	    "grpc-address: 127.0.0.1:7421\n"
 	    "authz-routes: [/pay=payments, shop.example/cart=cart]\n"
 	    "authz-decision: envoy/authz/allow\n" },
-	{ "METRICS OF APPLICATIONS",
-	    "SDKs of OpenTelemetry and its Collector send metrics by gRPC to "
-	    "grpc-address, or by HTTP to /v1/metrics at http-address. The rules "
-	    "of otlp in sources say which of them are signals, and of which "
-	    "target or circuit; all else is passed over. Who sends too much at "
-	    "once is told to come again (UNAVAILABLE, 503). Where points cannot "
-	    "be read the answer says how many.",
+	{ "APPLICATION METRICS",
+	    "OpenTelemetry SDKs and the Collector can send metrics over gRPC "
+	    "to grpc-address, or over HTTP to /v1/metrics on http-address. "
+	    "The otlp rules in sources map them to the signals of targets "
+	    "and circuits; other metrics are ignored. Under overload, the "
+	    "agent asks the client to retry (UNAVAILABLE, 503). The response "
+	    "counts the points that could not be parsed.",
 	    "grpc-address: 127.0.0.1:7421\n"
 	    "sources:\n"
 	    "  otlp:\n"
@@ -180,52 +196,52 @@ static const struct config_section agent_sections[] = {
 	    "    - {match: http.server.request.duration, signal: calls,\n"
 	    "       target: '${service.name}', slow_ms: 500}\n" },
 	{ "DECISION LOG", LEDGER_MANUAL, LEDGER_EXAMPLE },
-	{ "METRICS FOR A COLLECTOR", EXPORT_MANUAL, EXPORT_EXAMPLE },
+	{ "OPENTELEMETRY EXPORT", EXPORT_MANUAL, EXPORT_EXAMPLE },
 	{ 0 },
 };
 
 const struct config_program agent_program = {
 	.name = "regent-agent",
-	.summary = "obeys and reports, on every node",
-	.about = "It follows one controller's decisions for its region and "
-	    "keeps the last good state on disk, so that it starts and answers "
-	    "with no controller at all. Applications ask it whether to call "
-	    "(GET /v1/circuits/NAME) and tell it how calls ended (POST "
-	    "/v1/outcomes) and how busy they are (POST /v1/signals); it "
-	    "reports that to every controller each second. Targets that name "
-	    "it are set by the program of --scale-command, which gets a JSON "
-	    "document on its standard input (target, desired, previous, observed, "
-	    "ready, revision, generation, token, reason, time) and must be "
-	    "idempotent; revision grows with each decision, token with each "
-	    "change of the actuator, so that what is set can be fenced (or the "
-	    "same document is written to a file below --scale-directory, "
-	    "whole or not at all), and are counted by that of --observe-command, "
-	    "which prints {\"replicas\":N}, and where it knows how many of these "
-	    "are ready {\"replicas\":N,\"ready\":M}. With --kubernetes it needs no "
-	    "program: the target eu/shop/deployment/web is the Deployment web in "
-	    "the namespace shop, whose /scale it reads and patches; in a pod its "
-	    "service account needs the verbs get and patch for deployments/scale, "
-	    "and get for deployments. A target may choose by labels instead of "
-	    "by name: then one of the agents that have them and a hook or a "
-	    "directory holds its lease. "
-	    "Applications made for OPA ask the region's policy by OPA's REST API "
-	    "(/v1/data/PATH, /v1/query), which changes nothing here. "
-	    "Applications that link libregent (regent_circuit(3)) ask and "
-	    "tell the same through shared memory in --shm-dir; its own "
-	    "user has a ring there for outcomes, others need --circuit-users "
-	    "and CAP_CHOWN.",
+	.summary = "the Regent node agent",
+	.about = "regent-agent subscribes to its region's decisions at one "
+	    "controller. It caches the last known good state on disk, so it "
+	    "starts and serves requests without a controller. Applications "
+	    "check a circuit (GET /v1/circuits/NAME), and report call "
+	    "outcomes (POST /v1/outcomes) and load (POST /v1/signals). The "
+	    "agent sends these metrics to every controller once per "
+	    "second.\n\nThe agent is the actuator of the targets that name "
+	    "it. If a target selects its actuator by labels, one of the "
+	    "matching agents that can scale holds its lease. --scale-command "
+	    "receives a JSON document on standard input (target, desired, "
+	    "previous, observed, ready, revision, generation, token, reason, "
+	    "time) and must be idempotent. revision increases with each "
+	    "decision and token with each change of actuator, so both can "
+	    "serve as fencing tokens. --scale-directory writes the same "
+	    "document to a file atomically. --observe-command prints "
+	    "{\"replicas\":N}, or {\"replicas\":N,\"ready\":M} if it knows "
+	    "how many replicas are ready.\n\nWith --kubernetes, no commands "
+	    "are needed. The target eu/shop/deployment/web is the Deployment "
+	    "web in the namespace shop, and the agent reads and patches its "
+	    "scale subresource. The service account needs get and patch on "
+	    "deployments/scale, and get on deployments.\n\nOPA clients can "
+	    "evaluate the region's policy through the read-only OPA REST API "
+	    "(/v1/data/PATH, /v1/query). Applications that link libregent "
+	    "(regent_circuit(3)) check circuits and report outcomes through "
+	    "shared memory in --shm-dir. The agent's own user has a ring "
+	    "buffer there; other users require --circuit-users and CAP_CHOWN.",
 	.keys = agent_keys,
 	.aliases = DEPRECATED_AGENT_KEY,
 	.sections = agent_sections,
 };
 
-/* The region is part of a file's name, and the id of messages and keys. */
+/* Validates a required name. The region becomes part of a file name, and the ID
+ * part of messages and keys. */
 static enum err
 check_name(const char *key, const char *text, struct diag *diag)
 {
 	if (text == NULL || text[0] == '\0')
-		return err_set(diag, ERR_INVAL, "%s: missing: an agent needs "
-		    "its id, region and controllers", key);
+		return err_set(diag, ERR_INVAL, "%s: missing: an agent "
+		    "requires id, region and controllers", key);
 	return name_check(NAME_ID, str_from_c(text), key, diag);
 }
 
@@ -279,9 +295,9 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		    config->log_format);
 	if (config->kubernetes && (config->on_scale.n != 0 ||
 	    config->observe.n != 0))
-		return err_set(diag, ERR_INVAL, "kubernetes: it sets and "
-		    "observes targets: scale-command and observe are another "
-		    "agent's");
+		return err_set(diag, ERR_INVAL, "kubernetes: cannot be "
+		    "combined with scale-command or observe-command; run a "
+		    "separate agent for those");
 	for (size_t i = 0; i < config->labels.n; i++) {
 		const char *equals = strchr(config->labels.items[i], '=');
 
@@ -291,7 +307,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 			    config->labels.items[i]);
 		if (strlen(equals + 1) > SIGNAL_ZONE_MAX)
 			return err_set(diag, ERR_LIMIT,
-			    "labels: %s: a value has at most %d bytes",
+			    "labels: %s: the value is longer than %d bytes",
 			    config->labels.items[i], SIGNAL_ZONE_MAX);
 	}
 	for (size_t i = 0; i < config->authz_routes.n; i++) {
@@ -314,7 +330,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 	    strcmp(config->on_loss, "local") != 0 &&
 	    strcmp(config->on_loss, "closed") != 0)
 		return err_set(diag, ERR_INVAL,
-		    "on-disconnect: %s is none of hold, closed, local",
+		    "on-disconnect: %s is not one of hold, closed, local",
 		    config->on_loss);
 	return OK;
 }

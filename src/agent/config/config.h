@@ -11,30 +11,30 @@ struct agent_config {
 	const char *directory;
 	struct config_texts controllers; /* "FEED,ASK,REPORT": nng URLs */
 	const char *http_address;
-	const char *grpc_address; /* "" = none */
+	const char *grpc_address; /* "" disables it. */
 	struct config_texts authz_routes; /* "HOST/PREFIX=CIRCUIT" */
-	const char *envoy_runtime_file; /* "" or NULL = none is written */
+	const char *envoy_runtime_file; /* "" or NULL disables it. */
 	struct config_texts envoy_clusters; /* "CLUSTER=CIRCUIT" */
-	bool authorization; /* data.system.authz.allow judges the REST API */
-	const char *authz_decision; /* "" = policies have no say there */
-	const char *http_tokens; /* "" = none */
+	bool authorization;
+	const char *authz_decision; /* "" disables it. */
+	const char *http_tokens; /* "" disables it. */
 	struct config_texts http_hosts;
 	const char *socket;
-	const char *circuit_dir; /* "" or NULL = no shared memory */
-	struct config_texts circuit_users; /* names or numbers */
+	const char *circuit_dir; /* "" or NULL disables shared memory. */
+	struct config_texts circuit_users; /* User names or IDs. */
 	struct config_texts on_scale, observe;
 	struct config_texts labels; /* NAME=VALUE */
-	const char *scale_directory; /* "" or NULL = none is written */
+	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
 	const char *on_loss; /* "hold", "closed" or "local" */
 	const char *log_format;
-	const char *pki; /* "" or NULL = no credentials */
-	const char *enrol; /* "" = no token */
-	struct value sources; /* as in the file (metrics/collect/collect.h) */
-	struct ledger_config log; /* as written */
+	const char *pki; /* "" or NULL if there is no certificate. */
+	const char *enrol; /* "" if there is no token. */
+	struct value sources; /* Parsed by metrics/collect/collect.h. */
+	struct ledger_config log;
 	struct export_config otlp;
 	bool insecure, verbose;
-	bool kubernetes; /* sets and observes, in the place of programs */
+	bool kubernetes;
 	uint64_t observe_ms, hook_ms, silence_ms, grace_ms, ask_us;
 };
 

@@ -1,4 +1,5 @@
-/* regentd's configuration, checked. */
+/* Configuration of regentd. The key table in config.c documents each field. An
+ * empty string means that an optional address, file or URL is unset. */
 #pragma once
 
 #include "storage/raft/node.h"
@@ -8,59 +9,63 @@
 #include "opa/decision_log/logger.h"
 
 struct controller_config {
-	/* As written. */
+	/* Set by config_load(). */
 	uint64_t id;
 	const char *directory;
 	const char *cluster_name;
 	struct config_texts peers; /* "ID=HOST:PORT" */
-	const char *peer_address; /* NULL = this member's in `peers` */
+	const char *peer_address; /* NULL means this member's entry in `peers`. */
 	const char *admin_socket;
-	const char *operator_address; /* "" = none */
-	const char *feed_address; /* nng URLs, for agents */
+	const char *operator_address;
+	const char *feed_address; /* nng URLs for agents. */
 	const char *ask_address;
 	const char *report_address;
-	const char *http_address; /* "" = none */
-	const char *grpc_address; /* "" = none */
-	const char *http_tokens; /* "" = none */
+	const char *http_address;
+	const char *grpc_address;
+	const char *http_tokens;
 	struct config_texts http_hosts;
-	const char *front_proxy; /* a file; "" = none */
+	const char *front_proxy; /* Path of a CA certificate. */
 	const char *front_proxy_name;
-	bool authorization; /* data.system.authz.allow judges the REST API */
-	bool http_data; /* for everybody on this machine */
-	const char *prometheus_url; /* "" = none */
-	struct config_texts pull_networks; /* none = all but the special ones */
+	bool authorization;
+	bool http_data;
+	const char *prometheus_url;
+	struct config_texts pull_networks;
 	struct config_texts pull_tokens; /* "URL FILE" */
-	struct ledger_config log; /* as written */
+	struct ledger_config log;
 	struct export_config otlp;
 	bool log_ticks;
 	const char *log_format;
-	const char *pki; /* "" = none */
+	const char *pki;
 	bool insecure;
 	bool dev;
 	bool verbose;
 	uint64_t map_mib, slots_mib, history_mib;
 	uint64_t snapshot_entries;
 	uint64_t election_ms;
-	uint64_t circuit_ms, scale_ms; /* ticks */
-	uint64_t forget_s; /* agents that are gone; 0 = never */
-	/* Made of it. */
+	uint64_t circuit_ms, scale_ms; /* Evaluation intervals. */
+	uint64_t forget_s; /* 0 means never. */
+	/* Derived at startup. */
 	struct cluster_peer members[CLUSTER_MEMBERS_MAX];
 	size_t n_members;
 	struct reach pull_reach;
-	bool temporary; /* the directory was made for --dev */
-	char **argv; /* of this process, to be started with again */
+	bool temporary; /* --dev created the data directory. */
+	char **argv; /* The process's arguments, for a restart by exec. */
 };
 
+/* The key table and man page of regentd, for config_load(). */
 extern const struct config_program controller_program;
 
-/* Checks what the table cannot, and fills members. */
+/* Validates what the key table cannot express, and fills in `members` and the
+ * egress allowlist. Returns ERR_INVAL with the name of the key. */
 MUST_CHECK enum err controller_config_check(struct controller_config *config,
     struct diag *diag);
-/* The token that a server of documents or bundles wants, from the first of pull_tokens
- * whose URL begins the one that is asked; NULL = none. Files are read each time, for
- * tokens change. */
+/* Finds the bearer token for `url` in the first pull-tokens entry that is a
+ * prefix of it. Stores the token, allocated in `arena`, or NULL. Reads the file
+ * on every call, so that tokens can be rotated. Returns ERR_INVAL for a
+ * malformed token or a URL with "..", or the error from reading the file. */
 MUST_CHECK enum err pull_token(const struct controller_config *config,
     const char *url, struct arena *arena, const char **ret, struct diag *diag);
-/* What --dev means: one member, a temporary directory, free ports. */
+/* Applies --dev: a single member with a temporary data directory and a free
+ * peer port. Fails if the directory cannot be created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
     struct controller_config *config, struct diag *diag);

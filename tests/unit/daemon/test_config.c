@@ -1,4 +1,4 @@
-/* Configuration: defaults, the file, flags, and what is wrong with them. */
+/* Tests the configuration loader: defaults, the file, flags and error messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "daemon/daemon.h"
-#include "daemon/help.h"
+#include "daemon/config_help.h"
 
 struct config {
 	const char *name;
@@ -21,9 +21,9 @@ struct config {
 
 static const struct config_key keys[] = {
 	{ "name", CONFIG_TEXT, offsetof(struct config, name), "nobody", 0, 0,
-	    "", "Who it is." },
+	    "", "Name." },
 	{ "peers", CONFIG_TEXTS, offsetof(struct config, peers), NULL, 0, 0, "",
-	    "The others." },
+	    "Other members." },
 	{ "scale-command", CONFIG_WORDS, offsetof(struct config, command), NULL, 0,
 	    0, "", "A program and its arguments." },
 	{ "insecure", CONFIG_BOOL, offsetof(struct config, insecure), NULL, 0,
@@ -56,7 +56,7 @@ load(struct arena *arena, struct config *config, const char **word,
 	load(arena, &config, &word, &diag, (const char *[]){ __VA_ARGS__, NULL })
 
 static void
-flags_win_over_defaults(void **state)
+flags_override_defaults(void **state)
 {
 	struct arena *arena = arena_new();
 	struct config config;
@@ -87,7 +87,7 @@ flags_win_over_defaults(void **state)
 }
 
 static void
-the_file_is_read_and_flags_win_over_it(void **state)
+flags_override_the_file(void **state)
 {
 	static const char text[] = "name: filed # who\npeers: [x, y, z]\n"
 	    "insecure: true\ntimeout: 20\nscale-command: [prog, arg]\n";
@@ -113,11 +113,11 @@ the_file_is_read_and_flags_win_over_it(void **state)
 }
 
 static void
-mistakes_are_named(void **state)
+invalid_input_names_the_key(void **state)
 {
 	static const struct {
-		const char *flag, *value, *says;
-	} wrong[] = {
+		const char *flag, *value, *expected;
+	} cases[] = {
 		{ "--peer", "x", "unknown key peer: did you mean peers?" },
 		{ "--timeout", "9", "9 is not between 10ms and 5000ms" },
 		{ "--timeout", "6s", "6s is not between" },
@@ -126,7 +126,7 @@ mistakes_are_named(void **state)
 		{ "--timeout", "12x", "not a duration" },
 		{ "--insecure=maybe", NULL, "neither true nor false" },
 		{ "--name", NULL, "--name needs a value" },
-		{ "start", NULL, "start: unexpected word" },
+		{ "start", NULL, "start: unexpected argument" },
 		{ "--config", "/no/such/file", "No such file" },
 		{ "--config", NULL, "--config needs a file" },
 	};
@@ -134,14 +134,14 @@ mistakes_are_named(void **state)
 	size_t i;
 
 	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(wrong); i++) {
+	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct config config;
 		struct diag diag = { 0 };
 		const char *word;
 
-		assert_int_equal(LOAD(wrong[i].flag, wrong[i].value),
+		assert_int_equal(LOAD(cases[i].flag, cases[i].value),
 		    CONFIG_BAD);
-		if (strstr(diag.text, wrong[i].says) == NULL)
+		if (strstr(diag.text, cases[i].expected) == NULL)
 			fail_msg("got: %s", diag.text);
 	}
 	arena_free(arena);
@@ -169,9 +169,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(flags_win_over_defaults),
-		cmocka_unit_test(the_file_is_read_and_flags_win_over_it),
-		cmocka_unit_test(mistakes_are_named),
+		cmocka_unit_test(flags_override_defaults),
+		cmocka_unit_test(flags_override_the_file),
+		cmocka_unit_test(invalid_input_names_the_key),
 		cmocka_unit_test(example_and_manual_come_from_the_table),
 	};
 

@@ -1,4 +1,4 @@
-/* Metrics as a collector of OpenTelemetry gets them. */
+/* Tests the OTLP encoding of metrics and the exporter's configuration checks. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,12 +10,12 @@
 #include "daemon/otlp_exporter.h"
 #include "net/http/http.h"
 
-static const struct export_who who = { "regentd", "c/1" };
+static const struct export_who resource = { "regentd", "c/1" };
 
-/* Appends each text, number and double in the order in which it stands, with the path of
- * fields that leads there: "1.2.2.1=name". */
+/* Flattens a protobuf message into lines of the form "1.2.2.1=name": the path
+ * of field numbers, and the value. */
 static void
-tell(struct str message, const char *path, struct arena *arena,
+flatten(struct str message, const char *path, struct arena *arena,
     struct buf *out)
 {
 	struct proto in = proto_from(message);
@@ -26,7 +26,7 @@ tell(struct str message, const char *path, struct arena *arena,
 		    f.tag >> 3);
 
 		if ((f.tag & 7) == PROTO_IS_BYTES) {
-			/* These messages are told from texts by where they are. */
+			/* Only its path distinguishes a string from a nested message. */
 			static const char *const texts[] = { ".1.1.1.1",
 				".1.1.1.2.1", ".1.2.1.1", ".1.2.1.2",
 				".1.2.2.1", ".1.2.2.2", ".1.2.2.5.1.7.1",
@@ -40,7 +40,7 @@ tell(struct str message, const char *path, struct arena *arena,
 				buf_printf(out, "%s=" STR_FMT "\n", here,
 				    STR_ARG(f.bytes));
 			else
-				tell(f.bytes, here, arena, out);
+				flatten(f.bytes, here, arena, out);
 		} else if ((f.tag & 7) == PROTO_IS_64 && f.tag >> 3 == 4) {
 			buf_printf(out, "%s=%g\n", here, proto_double(&f));
 		} else {
@@ -54,16 +54,16 @@ tell(struct str message, const char *path, struct arena *arena,
 static void
 each_series_is_a_point(void **state)
 {
-	static const char wanted[] =
+	static const char expected[] =
 	    ".1.2.2.1=regent_start_time_seconds\n"
-	    ".1.2.2.2=When the process started, in seconds since 1970.\n"
+	    ".1.2.2.2=Start time of the process, in Unix seconds.\n"
 	    ".1.2.2.5.1.3=77\n"
 	    ".1.2.2.5.1.4=1.5\n"
 	    ".1.2.2.1=regent_ticks\n"
 	    ".1.2.2.2=Ticks evaluated.\n"
 	    ".1.2.2.7.2=2\n"
 	    ".1.2.2.7.3=1\n"
-	    ".1.2.2.7.1.2=77\n" /* the clock went back: no later than now */
+	    ".1.2.2.7.1.2=77\n" /* The start time is clamped to now. */
 	    ".1.2.2.7.1.3=77\n"
 	    ".1.2.2.7.1.4=3\n"
 	    ".1.2.2.7.1.7.1=kind\n"
@@ -83,14 +83,14 @@ each_series_is_a_point(void **state)
 	metric_add(metrics, METRIC_TICKS, "a\"\\\n,b", NULL, 3);
 	metric_add(metrics, METRIC_TICKS, "", NULL, 1);
 	metric_set(metrics, METRIC_UP_SINCE, NULL, NULL, 1.5);
-	assert_int_equal(export_write(metrics, &who, 77, &at, &out), 3);
-	tell(buf_str(&out), "", arena, &text);
+	assert_int_equal(export_write(metrics, &resource, 77, &at, &out), 3);
+	flatten(buf_str(&out), "", arena, &text);
 	found = strstr(buf_cstr(&text), ".1.2.2.1=");
 	assert_non_null(found);
-	assert_string_equal(found, wanted);
+	assert_string_equal(found, expected);
 	assert_non_null(strstr(text.data, ".1.1.1.1=service.instance.id\n"
 	    ".1.1.1.2.1=c/1\n"));
-	assert_int_equal(export_write(metrics, &who, 77, &at, &out), 0);
+	assert_int_equal(export_write(metrics, &resource, 77, &at, &out), 0);
 	buf_fini(&out);
 	buf_fini(&text);
 	arena_free(arena);
@@ -98,7 +98,7 @@ each_series_is_a_point(void **state)
 }
 
 static void
-many_series_are_several_requests(void **state)
+series_beyond_the_limit_go_in_the_next_request(void **state)
 {
 	struct metrics *metrics = metrics_new();
 	struct metric_at at = { 0 };
@@ -110,16 +110,16 @@ many_series_are_several_requests(void **state)
 		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", i));
 		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
 	}
-	assert_int_equal(export_write(metrics, &who, 1, &at, &out),
+	assert_int_equal(export_write(metrics, &resource, 1, &at, &out),
 	    EXPORT_POINTS_MAX);
-	assert_int_equal(export_write(metrics, &who, 1, &at, &out), 1);
-	assert_int_equal(export_write(metrics, &who, 1, &at, &out), 0);
+	assert_int_equal(export_write(metrics, &resource, 1, &at, &out), 1);
+	assert_int_equal(export_write(metrics, &resource, 1, &at, &out), 0);
 	buf_fini(&out);
 	metrics_free(metrics);
 }
 
 static void
-a_configuration_that_cannot_work_is_refused(void **state)
+invalid_configuration_is_rejected(void **state)
 {
 	const struct export_config ftp = { .url = "ftp://x" },
 		nowhere = { .url = "http://x", .headers = "/nowhere" },
@@ -129,11 +129,12 @@ a_configuration_that_cannot_work_is_refused(void **state)
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(export_new(NULL, &ftp, &who, metrics, &export, &diag),
+	assert_int_equal(export_new(NULL, &ftp, &resource, metrics, &export, &diag),
 	    ERR_INVAL);
-	assert_int_not_equal(export_new(NULL, &nowhere, &who, metrics, &export,
+	assert_int_not_equal(export_new(NULL, &nowhere, &resource, metrics, &export,
 	    &diag), OK);
-	assert_int_equal(export_new(NULL, &none, &who, metrics, &export, &diag),
+	assert_int_equal(export_new(NULL, &none, &resource, metrics, &export,
+			     &diag),
 	    OK);
 	assert_null(export);
 	metrics_free(metrics);
@@ -144,8 +145,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_series_is_a_point),
-		cmocka_unit_test(many_series_are_several_requests),
-		cmocka_unit_test(a_configuration_that_cannot_work_is_refused),
+		cmocka_unit_test(series_beyond_the_limit_go_in_the_next_request),
+		cmocka_unit_test(invalid_configuration_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,9 +1,9 @@
-/* What a daemon says of itself: help, an example of its configuration, its
- * manual page; all from the table of keys. */
+/* Generates a daemon's --help text, example configuration file and man page
+ * from its key table. */
 #include <stdio.h>
 
 #include "daemon/daemon.h"
-#include "daemon/help.h"
+#include "daemon/config_help.h"
 #include "regent/version.h"
 
 /* Returns the unit to print next to a key's default. A duration has its own. */
@@ -17,12 +17,14 @@ static void
 show_help(const struct config_program *program)
 {
 	const struct config_key *key;
-	const char *const *word;
+	const char *const *subcommand;
 
-	printf("%s: %s\n\nusage: %s", program->name, program->summary,
+	printf("%s: %s\n\nUsage: %s", program->name, program->summary,
 	    program->name);
-	for (word = program->words; word != NULL && *word != NULL; word++)
-		printf("%s%s", word == program->words ? " [" : "|", *word);
+	for (subcommand = program->words;
+	     subcommand != NULL && *subcommand != NULL; subcommand++)
+		printf("%s%s", subcommand == program->words ? " [" : "|",
+		    *subcommand);
 	printf("%s [--config FILE] [--KEY VALUE]...\n\n",
 	    program->words == NULL ? "" : "]");
 	for (key = program->keys; key->name != NULL; key++)
@@ -33,7 +35,7 @@ show_help(const struct config_program *program)
 		    key->fallback == NULL ? "" : unit_label(key),
 		    key->fallback == NULL ? "" : "]");
 	printf("  --%-24s %s\n  --%-24s %s\n  --%-24s %s\n", "config FILE",
-	    "The configuration, as YAML; keys as above.", "example",
+	    "Read these keys from a YAML file.", "example",
 	    "Print a commented configuration file.", "version",
 	    "Print the version.");
 }
@@ -44,8 +46,9 @@ config_example(const struct config_program *program, struct buf *out)
 	const struct config_key *key;
 
 	buf_printf(out, "# Configuration of %s. Every key is also a flag "
-	    "(--KEY VALUE), which wins\n# over this file. What is commented "
-	    "out is the default, or an example where\n# there is none.\n",
+	    "(--KEY VALUE), which\n# overrides this file. Commented-out "
+	    "values are the defaults, or examples for\n# keys that have no "
+	    "default. Durations take a unit, such as 500ms or 30s.\n",
 	    program->name);
 	for (key = program->keys; key->name != NULL; key++) {
 		const char *value = key->fallback != NULL ? key->fallback :
@@ -66,7 +69,7 @@ config_example(const struct config_program *program, struct buf *out)
 	}
 }
 
-/* Text of a table as roff: a backslash and a leading dot are escaped. */
+/* Appends text as roff, escaping backslashes and hyphens. */
 static void
 add_roff(struct buf *out, const char *text)
 {
@@ -77,7 +80,7 @@ add_roff(struct buf *out, const char *text)
 	}
 }
 
-/* What strangers can use up, from its table. */
+/* Appends the LIMITS section from base/resource_limits.def. */
 static void
 add_limits(struct buf *out)
 {
@@ -90,8 +93,8 @@ add_limits(struct buf *out)
 #undef LIMIT
 	};
 
-	buf_add_c(out, ".SH LIMITS\nWhat agents, applications and those who "
-	    "only reach a port can use up at most.\n");
+	buf_add_c(out, ".SH LIMITS\nThese limits bound the resources that "
+	    "agents, applications and unauthenticated clients can consume.\n");
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
 		buf_printf(out, ".TP\n.B %lld %s\n", limits[i].value,
 		    limits[i].unit);
@@ -135,10 +138,10 @@ config_manual(const struct config_program *program, struct buf *out)
 		add_roff(out, program->about);
 		buf_add_byte(out, '\n');
 	}
-	buf_add_c(out, ".SH CONFIGURATION\nEach key stands in the YAML file "
-	    "that \\fB\\-\\-config\\fR names, or is given as a flag, which "
-	    "wins over the file. \\fB\\-\\-example\\fR prints a commented "
-	    "file.\n");
+	buf_add_c(out, ".SH CONFIGURATION\nSet each key in the YAML file given "
+	    "by \\fB\\-\\-config\\fR, or as a flag, which overrides the "
+	    "file. Durations take a unit, such as 500ms or 30s. "
+	    "\\fB\\-\\-example\\fR prints a commented file.\n");
 	for (key = program->keys; key->name != NULL; key++) {
 		buf_add_c(out, ".TP\n.B ");
 		add_roff(out, key->name);
@@ -161,11 +164,11 @@ config_manual(const struct config_program *program, struct buf *out)
 
 static void
 show_text(const struct config_program *program,
-    void (*make)(const struct config_program *program, struct buf *out))
+    void (*generate)(const struct config_program *program, struct buf *out))
 {
 	struct buf out = { 0 };
 
-	make(program, &out);
+	generate(program, &out);
 	fputs(buf_cstr(&out), stdout);
 	buf_fini(&out);
 }
