@@ -253,10 +253,10 @@ def test_a_target_that_is_far_from_its_last_days_is_marked(
     assert fleet.regent("restore", str(file)).code == OK
     until(lambda: "20 replicas, which is unusual" in
           fleet.regent("status").out, 30, "status says so")
-    had = "it had about 4 at this hour of the last 7 days"
+    had = "about 4 at this hour of the last 7 days"
     told = [line for line in fleet.regent("decisions").out.splitlines()
             if had in line]
-    assert len(told) == 1 and "; unusual: " in told[0], told
+    assert len(told) == 1 and "; anomaly: " in told[0], told
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
     assert fleet.ask_json("target", "show", WEB)["status"]["unusual"] in had
     assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \

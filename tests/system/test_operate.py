@@ -162,7 +162,7 @@ def test_a_version_is_tried_before_it_decides(dev, tmp_path):
                       stdin="{min: 1, max: 9}").code == OK
     odd = says(tmp_path, '{"web": "x", "pay": 4}[input.deployment]')
     answer = push(dev, odd, "a11", "--strict")
-    assert answer.code == REFUSED and "not a number" in answer.err
+    assert answer.code == REFUSED and "expected a number" in answer.err
     words = ("bundle", "push", odd, "--region", "a11")
     code, shown = at_a_terminal(dev, b"n\n", *words)
     assert code == REFUSED and "a11/shop/deployment/web  3" in shown

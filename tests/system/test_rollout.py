@@ -80,7 +80,7 @@ def test_a_version_that_would_do_quite_another_thing_comes_back(fleet):
     before = rollout(fleet)["active"]
     until(lambda: rollout(fleet)["course"] == "stopped", 60, "it stops")
     shown = fleet.any().regent("rollout", "status")
-    assert "stopped at replay: it asks for 120 replicas" in shown.out, shown
+    assert "stopped at replay: the candidate proposes 120 replicas" in shown.out, shown
     assert f"{KEYS[0]}: current {was}, candidate 20" in shown.out, shown
     assert "stopped on its way" in fleet.any().regent("status").out
     answer = fleet.any().regent("rollout", "resume", "--region", "eu")
@@ -91,7 +91,7 @@ def test_a_version_that_would_do_quite_another_thing_comes_back(fleet):
     # It goes no further than that: what it does is still quite another thing.
     until(lambda: rollout(fleet)["course"] == "stopped", 60, "it stops again")
     shown = fleet.any().regent("rollout", "status")
-    assert "stopped at shadow: it asks for 120 replicas" in shown.out, shown
+    assert "stopped at shadow: the candidate proposes 120 replicas" in shown.out, shown
     assert "by root@1: a sale" in shown.out, shown
     assert desired(fleet) == [was] * 6
     assert rollout(fleet)["active"] == before
