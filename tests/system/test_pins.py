@@ -45,7 +45,7 @@ def test_a_paused_target_is_shown_everywhere_and_ends_by_itself(fast):
           "the pause ends")
     assert held(fast, key) is None
     rows = fast.regent("decisions", "--target", key, "--json").lines()
-    assert any("ended: paused by" in row["reason"] for row in rows), rows
+    assert any("override expired: paused by" in row["reason"] for row in rows), rows
 
 
 def test_a_set_target_has_exactly_that_size_within_its_bounds(fast):
