@@ -88,7 +88,7 @@ static const struct {
 	  "\"settings\": {\"scale_down_stabilization_s\": 0}}, [{\"time\": 5, "
 	  "\"input\": {\"metrics\": {\"load\": 1}, \"window\": "
 	  "{\"coverage\": 0.2, \"samples\": 9}}}])]",
-	    "[\"freshness 3 (20 % of the agents report, 50 % should)\"]" },
+	    "[\"freshness 3 (20% of the agents report, 50% required)\"]" },
 };
 
 static void
@@ -125,7 +125,7 @@ static const struct {
 	{ "regent.pipeline({\"entry\": \"scaling) (\"}, [])", "target.entry" },
 	{ "regent.pipeline({\"key\": \"web\"}, [{\"time\": 5, \"input\": "
 	    "{}}])", "target.key" },
-	{ "regent.pipeline({}, [1])", "series[0]: an object" },
+	{ "regent.pipeline({}, [1])", "series[0]: expected an object" },
 	{ "regent.pipeline({}, [{\"input\": {}}])", "series[0].time" },
 	{ "regent.pipeline({}, [{\"time\": \"today\", \"input\": {}}])",
 	    "series[0].time" },
@@ -154,15 +154,16 @@ static const struct {
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": [1]")),
 	    "series[0].agents" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": 1}")),
-	    "series[0].agents[\"a\"]: an object" },
+	    "series[0].agents[\"a\"]: expected an object" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
 	    "{\"calls\": 1}}")), "unknown key \"calls\"" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
 	    "{\"requests\": 1, \"errors\": 2}}")), "errors or slow calls exceed" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
-	    "{\"requests\": 1e300}}")), "agents[\"a\"].requests: a count" },
+	    "{\"requests\": 1e300}}")), "agents[\"a\"].requests: expected a "
+	    "count" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"ok\": -1}")),
-	    "series[0].probes.ok: a count" },
+	    "series[0].probes.ok: expected a count" },
 	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"good\": 1}")),
 	    "series[0].probes: unknown key \"good\"" },
 };
@@ -255,7 +256,8 @@ static const struct {
 	{ "[[a.state, a.held, a.reason] | some a in regent.pipeline("
 	  "{\"kind\": \"circuit\", \"entry\": \"circuit_breaker.text\"}, "
 	  "[{\"time\": 5, \"input\": {}}])]",
-	    "[[\"closed\",\"failed\",\"open is \\\"wide\\\"\"]]" },
+	    "[[\"closed\",\"failed\",\"open has the unsupported value "
+	    "\\\"wide\\\"\"]]" },
 	/* Ineffective shedding, and a share set by the policy. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
 	    "20)]", "")), "[\"the only agent reports failures; 20.2% of calls "

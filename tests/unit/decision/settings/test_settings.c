@@ -175,7 +175,7 @@ static const struct {
 	    "metrics[\"cpu\"]", "below" },
 	{ ROW_TARGET, "{\"metrics\": {\"\": {}}}", "metrics", "name" },
 	{ ROW_TARGET, "{\"expects\": \"cpu\"}", "expects", "list" },
-	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "text" },
+	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "name" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",
 	    "schedule[0]", "\"from\"" },
 	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },

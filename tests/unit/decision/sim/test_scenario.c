@@ -77,8 +77,8 @@ errors_name_the_key(void **state)
 		    "scenarios.a.events: must be an array of at most 16 "
 		    "events" },
 		{ "scenarios: {a: {length_s: 60}}",
-		    "scenarios.a: from_s 60, to_s 660 and length_s 60 expected "
-		    "from_s < to_s <= length_s" },
+		    "scenarios.a: expected from_s < to_s <= length_s, got 60, "
+		    "660 and 60" },
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
 		{ "scenarios: {a: {about: 1}}",
 		    "scenarios.a.about: must be a string" },
