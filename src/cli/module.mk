@@ -128,8 +128,8 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes logging metric-sources monitoring multi-region \
 	opa operations overrides policies ports rbac retention rollout \
 	sizing tls troubleshooting upgrades
-reference_topics = api circuit commands configuration deprecated errors hook input limits \
-	manifest metrics scenarios settings sources target
+reference_topics = api circuit commands configuration deprecated errors hook \
+	input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/docs/concepts.md src/docs/glossary.md \

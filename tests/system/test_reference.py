@@ -1,6 +1,7 @@
 """Tests of the manual (src/docs): its generated tables, output forms, search, links and
 examples, and the JSON Schemas that `regent help` and `regent check` use."""
 import glob
+import itertools
 import json
 import os
 import re
@@ -179,7 +180,8 @@ def test_every_documented_command_line_parses():
     """Appending --help makes regent parse a command line without running it."""
     for path in MARKDOWN_FILES:
         for line in re.findall(r"(?:^|sudo |\| )regent (.*)", "".join(shell_blocks(read(path))), re.M):
-            words = shlex.split(re.split(r" (?:[|>&]|<<)", line)[0], comments=True)
+            words = list(itertools.takewhile(lambda word: word[0] not in "|&<>",
+                                             shlex.split(line, comments=True)))
             result = run_regent(*words, "--help")
             assert result.code == OK and result.err == "", (path, line, result.err)
 

@@ -3,6 +3,7 @@
 "use strict";
 
 const RESULTS_MAX = 30;
+const STOP_WORDS = /^(an|and|are|can|do|does|for|how|if|in|is|it|my|of|on|or|the|to|what|when|which|why|with)$/;
 const topics = [...document.querySelectorAll("section")];
 const queryBox = document.getElementById("query");
 const results = document.getElementById("results");
@@ -51,6 +52,7 @@ function element(tag, properties) {
 
 function search() {
   const terms = (queryBox.value.toLowerCase().match(/[a-z0-9]{2,}/g) ?? [])
+    .filter(word => !STOP_WORDS.test(word))
     .map(word => word.replace(/^(.{4,}?)(ions?|ing|ies|ed|es|e|s|y)$/, "$1"))
     .map(stem => new RegExp("(?<![a-z0-9])" + stem, "gi"));
   if (terms.length === 0) return showTopic();

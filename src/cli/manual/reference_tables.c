@@ -201,7 +201,7 @@ static const struct entry metrics[] = {
 
 static const struct entry limits[] = {
 #define LIMIT(ident, value, unit, description, rationale) \
-	{ #ident, #value, unit, description ". " rationale "." },
+	{ #ident, "", "", #value " " unit " " description ". " rationale "." },
 #include "base/resource_limits.def"
 #undef LIMIT
 };
