@@ -532,5 +532,5 @@ def test_an_agent_does_not_follow_another_cluster(make_fleet):
     for mine, theirs in zip(agent.proxies[1], other.any().ports):
         mine.target = theirs
     agent.start()
-    until(lambda: "of another" in agent.text(), 30, "it says so")
+    until(lambda: "from another cluster" in agent.text(), 30, "it says so")
     assert agent.circuit("pay")["reason"] == "forced open"

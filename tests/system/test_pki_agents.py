@@ -114,7 +114,7 @@ def test_strangers_are_no_agents(fleet):
             feed = stranger.feed()
             assert not feed["enrolled"] and not feed["in_sync"], feed
             assert stranger.id not in known(fleet)
-        assert "no credentials" in strangers[1].text()
+        assert "without credentials" in strangers[1].text()
     finally:
         for stranger in strangers:
             stranger.kill()

@@ -37,8 +37,8 @@ struct outcome {
 	uint32_t count; /* Number of calls. */
 	/* The remaining fields apply only to circuits. */
 	uint64_t generation; /* The generation that admitted the calls; 0 if unknown. */
-	/* That generation is outdated, so the result says nothing about the
-	 * service now. */
+	/* That generation is outdated, so the result does not reflect the
+	 * service's current health. */
 	bool stale;
 	bool admission_counted; /* buckets_add_admitted() has already counted the calls. */
 	uint32_t hung; /* Calls that buckets_add_hung() has already counted. */
@@ -64,7 +64,7 @@ void buckets_add_admitted(struct buckets *set, struct str key,
  * that buckets_add_admitted() has counted them. */
 void buckets_add_hung(struct buckets *set, struct str key,
     uint64_t generation, uint32_t n, bool admission_counted, int64_t now_s);
-/* Counts `n` calls whose outcome will never be reported as ended. */
+/* Ends `n` calls for which no outcome will ever be reported. */
 void buckets_add_abandoned(struct buckets *set, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);
 /* Counts probe results. A bucket keeps only those of the newest generation. The

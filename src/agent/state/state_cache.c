@@ -178,19 +178,19 @@ instance_view(struct value row, struct str key, struct str name,
     struct arena *arena)
 {
 	struct row_circuit parent;
-	struct row_breaker_state own;
+	struct row_breaker_state instance;
 	struct value part;
 
 	row_circuit_read(row, &parent);
 	part = value_get(parent.instances, value_string(name));
-	row_breaker_state_read(part, &own);
+	row_breaker_state_read(part, &instance);
 	if (parent.mode != ROW_AUTO ||
-	    (parent.state != ROW_CLOSED && own.state == ROW_CLOSED))
+	    (parent.state != ROW_CLOSED && instance.state == ROW_CLOSED))
 		return value_object_with(arena, row, value_string_c("owner"),
 		    value_string(key));
 	return value_object_with(arena, with_state(row, part, arena),
 	    value_string_c("generation"),
-	    value_int((int64_t)(SIGNAL_INSTANCE + own.generation)));
+	    value_int((int64_t)(SIGNAL_INSTANCE + instance.generation)));
 }
 
 /* Rebuilds an instance row from its circuit. Returns false if the circuit is

@@ -31,7 +31,7 @@ enum {
 	DUPLICATE_LOG_INTERVAL_S = 600, /* Interval for logging a duplicate agent ID. */
 };
 
-enum subscription_state { FEED_SYNCING, FEED_READY };
+enum subscription_state { STATE_SYNCING, STATE_READY };
 
 /* Kinds of request. At most one of each is pending. */
 enum request_kind {
@@ -150,7 +150,7 @@ mark_ready(struct subscription *sub)
 {
 	struct agent_sync *sync = sub->sync;
 
-	sub->state = FEED_READY;
+	sub->state = STATE_READY;
 	metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 	    (double)state_cache_revision(sync->cache));
 	admission_on_synced(sync->breakers);
@@ -259,7 +259,7 @@ request_catch_up(struct subscription *sub)
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
 	    .place = sub->cursor);
 
-	sub->state = FEED_SYNCING;
+	sub->state = STATE_SYNCING;
 	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
 	arena_free(arena);
 }
@@ -409,7 +409,7 @@ agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
 
 /* -- Leases ----------------------------------------------------------------- */
 
-/* Records who holds the agent ID. After a crash the leader must wait for the
+/* Records the ID's holder. After a crash the leader must wait for the
  * previous process's lease to expire, which is not a duplicate. */
 static void
 handle_id_lease(struct subscription *sub, bool taken, bool awaits_old_lease)
@@ -559,7 +559,7 @@ handle_revision(struct subscription *sub, uint64_t timeline, uint64_t revision)
 	bool newer = timeline > state_cache_timeline(copy) ||
 	    revision > state_cache_revision(copy);
 
-	if (!newer && sub->state != FEED_READY)
+	if (!newer && sub->state != STATE_READY)
 		mark_ready(sub);
 	/* Do not request a rejected revision again; wait for a newer one. */
 	if (newer &&
@@ -716,7 +716,7 @@ dial_controller(struct subscription *sub)
 	connectivity_on_dial(sync->connectivity);
 	sub->registered = sub->foreign_logged = false;
 	sub->rejected_revision = 0;
-	sub->state = FEED_SYNCING;
+	sub->state = STATE_SYNCING;
 }
 
 uint64_t
@@ -793,7 +793,7 @@ agent_sync_poll(struct agent_sync *sync)
 bool
 agent_sync_is_current(const struct agent_sync *sync)
 {
-	return sync->subscription->state == FEED_READY;
+	return sync->subscription->state == STATE_READY;
 }
 
 struct value
@@ -805,7 +805,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	    { "controller", value_string_c(
 		sync->runtime->urls[sub->controller].feed) },
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
-	    { "in_sync", value_bool(sub->state == FEED_READY) },
+	    { "in_sync", value_bool(sub->state == STATE_READY) },
 	    { "enrolled", value_bool(sub->registered) },
 	    { "silent_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) /
 		NS_PER_MS) },

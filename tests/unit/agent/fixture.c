@@ -196,7 +196,7 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct diag diag = { 0 };
-	struct str why;
+	struct str rejection;
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) !=
 	    OK)
@@ -217,9 +217,9 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 	if (message.type == WIRE_ACK) {
 		fixture->acked = wire_u64_or(message.fields, "revision", 0);
 		fixture->refused = wire_u64_or(message.fields, "refused", 0);
-		why = wire_str_or(message.fields, "why", STR(""));
+		rejection = wire_str_or(message.fields, "why", STR(""));
 		IGNORE_RESULT(snprintf(fixture->rejection,
-		    sizeof(fixture->rejection), STR_FMT, STR_ARG(why)));
+		    sizeof(fixture->rejection), STR_FMT, STR_ARG(rejection)));
 	}
 	fixture->bye |= message.type == WIRE_BYE;
 	arena_free(arena);

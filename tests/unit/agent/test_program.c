@@ -156,23 +156,23 @@ static void
 agent_enforces_state_and_shuts_down_gracefully(void **state)
 {
 	struct program p;
-	struct value answer;
+	struct value json;
 	int64_t began;
 
 	UNUSED(state);
 	begin(&p);
 	fixture_run_until(&p.fixture, is_in_sync);
 	fixture_run_until(&p.fixture, hook_ran);
-	answer = http_request_json(&p, GET("/v1/circuits/payments"));
-	assert_true(str_eq_c(wire_str_or(answer, "circuit", STR("")), CIRCUIT));
-	assert_true(str_eq_c(wire_str_or(answer, "state", STR("")), "open"));
-	assert_false(wire_bool_or(answer, "allow", true));
-	answer = http_request_json(&p, GET("/health"));
-	assert_true(wire_bool_or(answer, "healthy", false));
-	answer = http_request_json(&p, "POST /v1/outcomes HTTP/1.1\r\nHost: x\r\n"
+	json = http_request_json(&p, GET("/v1/circuits/payments"));
+	assert_true(str_eq_c(wire_str_or(json, "circuit", STR("")), CIRCUIT));
+	assert_true(str_eq_c(wire_str_or(json, "state", STR("")), "open"));
+	assert_false(wire_bool_or(json, "allow", true));
+	json = http_request_json(&p, GET("/health"));
+	assert_true(wire_bool_or(json, "healthy", false));
+	json = http_request_json(&p, "POST /v1/outcomes HTTP/1.1\r\nHost: x\r\n"
 	    "Connection: close\r\nContent-Length: 53\r\n\r\n"
 	    "{\"outcomes\":[{\"circuit\":\"payments\",\"error\":true}]}\r\n\r\n");
-	assert_int_equal(wire_u64_or(answer, "accepted", 0), 1);
+	assert_int_equal(wire_u64_or(json, "accepted", 0), 1);
 	began = clock_mono_ns();
 	assert_int_equal(kill(p.pid, SIGTERM), 0);
 	fixture_run_until(&p.fixture, has_ended);
@@ -181,8 +181,8 @@ agent_enforces_state_and_shuts_down_gracefully(void **state)
 	assert_true(p.fixture.bye);
 	/* The final report contains the outcome. */
 	assert_true(p.fixture.n_reports >= 1);
-	answer = wire_get(p.fixture.reports[p.fixture.n_reports - 1], "buckets");
-	assert_true(answer.len >= 1);
+	json = wire_get(p.fixture.reports[p.fixture.n_reports - 1], "buckets");
+	assert_true(json.len >= 1);
 	end(&p);
 }
 
@@ -198,7 +198,7 @@ static void
 killed_agent_restarts_without_controllers(void **state)
 {
 	struct program p;
-	struct value answer;
+	struct value json;
 
 	UNUSED(state);
 	begin(&p);
@@ -212,10 +212,10 @@ killed_agent_restarts_without_controllers(void **state)
 	p.fixture.fakes[0].rep = NULL;
 	start(&p);
 	fixture_run_until(&p.fixture, is_responding);
-	answer = http_request_json(&p, GET("/v1/circuits"));
-	answer = wire_get(answer, "circuits");
-	assert_int_equal(answer.len, 1);
-	assert_false(wire_bool_or(answer.items[0], "allow", true));
+	json = http_request_json(&p, GET("/v1/circuits"));
+	json = wire_get(json, "circuits");
+	assert_int_equal(json.len, 1);
+	assert_false(wire_bool_or(json.items[0], "allow", true));
 	/* The applied decision is not applied again. */
 	fixture_run_for(&p.fixture, 500);
 	assert_int_equal(count_runs(&p), 1);

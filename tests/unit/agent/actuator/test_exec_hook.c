@@ -21,14 +21,14 @@ struct captured {
 static void
 capture(void *owner, const struct hook_result *run_result)
 {
-	struct captured *seen = owner;
+	struct captured *captured = owner;
 
-	seen->calls++;
-	seen->e = run_result->e;
-	seen->status = run_result->status;
-	seen->signal = run_result->signal;
-	buf_add_str(&seen->output, run_result->output);
-	buf_add_str(&seen->errors, run_result->errors);
+	captured->calls++;
+	captured->e = run_result->e;
+	captured->status = run_result->status;
+	captured->signal = run_result->signal;
+	buf_add_str(&captured->output, run_result->output);
+	buf_add_str(&captured->errors, run_result->errors);
 }
 
 /* Runs a shell script until it ends. */
@@ -38,10 +38,10 @@ run_until(const char *script, struct str input, unsigned timeout_ms,
 {
 	char sh[] = "/bin/sh", c[] = "-c", *text = mem_strdup(script);
 	char *argv[] = { sh, c, text, NULL };
-	struct captured seen = { 0 };
+	struct captured captured = { 0 };
 	struct hook_config config = { .argv = argv, .input = input,
 		.timeout_ms = timeout_ms, .until_ns = until_ns,
-		.fn = capture, .owner = &seen };
+		.fn = capture, .owner = &captured };
 	struct hook *hook;
 	struct diag diag;
 	uv_loop_t loop;
@@ -50,9 +50,9 @@ run_until(const char *script, struct str input, unsigned timeout_ms,
 	assert_int_equal(hook_run(&loop, &config, &hook, &diag), OK);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(seen.calls, 1);
+	assert_int_equal(captured.calls, 1);
 	mem_free(text);
-	return seen;
+	return captured;
 }
 
 static struct captured
@@ -62,100 +62,103 @@ run(const char *script, struct str input, unsigned timeout_ms)
 }
 
 static void
-captured_fini(struct captured *seen)
+captured_fini(struct captured *captured)
 {
-	buf_fini(&seen->output);
-	buf_fini(&seen->errors);
+	buf_fini(&captured->output);
+	buf_fini(&captured->errors);
 }
 
 static void
 input_goes_in_and_output_comes_out(void **state)
 {
-	struct captured seen = run("cat; echo bad >&2", STR("{\"replicas\":3}"), 0);
+	struct captured captured = run("cat; echo bad >&2",
+	    STR("{\"replicas\":3}"), 0);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, OK);
-	assert_string_equal(buf_cstr(&seen.output), "{\"replicas\":3}");
-	assert_string_equal(buf_cstr(&seen.errors), "bad\n");
-	captured_fini(&seen);
+	assert_int_equal(captured.e, OK);
+	assert_string_equal(buf_cstr(&captured.output), "{\"replicas\":3}");
+	assert_string_equal(buf_cstr(&captured.errors), "bad\n");
+	captured_fini(&captured);
 }
 
 static void
 an_exit_status_is_reported(void **state)
 {
-	struct captured seen = run("exit 7", STR(""), 0);
+	struct captured captured = run("exit 7", STR(""), 0);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, ERR_REFUSED);
-	assert_int_equal(seen.status, 7);
-	captured_fini(&seen);
-	seen = run("kill -TERM $$", STR(""), 0);
-	assert_int_equal(seen.e, ERR_IO);
-	assert_int_equal(seen.signal, SIGTERM);
-	assert_int_equal(seen.status, -1);
-	captured_fini(&seen);
+	assert_int_equal(captured.e, ERR_REFUSED);
+	assert_int_equal(captured.status, 7);
+	captured_fini(&captured);
+	captured = run("kill -TERM $$", STR(""), 0);
+	assert_int_equal(captured.e, ERR_IO);
+	assert_int_equal(captured.signal, SIGTERM);
+	assert_int_equal(captured.status, -1);
+	captured_fini(&captured);
 }
 
 static void
 a_program_that_hangs_is_killed_with_its_children(void **state)
 {
-	struct captured seen = run("sleep 60 & sleep 60", STR(""), 100);
+	struct captured captured = run("sleep 60 & sleep 60", STR(""), 100);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, ERR_TIMEOUT);
-	assert_int_equal(seen.signal, SIGKILL);
-	captured_fini(&seen);
+	assert_int_equal(captured.e, ERR_TIMEOUT);
+	assert_int_equal(captured.signal, SIGKILL);
+	captured_fini(&captured);
 }
 
 static void
 a_grandchild_does_not_hold_the_run_open(void **state)
 {
-	struct captured seen = run("sleep 5 & echo done", STR(""), 0);
+	struct captured captured = run("sleep 5 & echo done", STR(""), 0);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, OK);
-	assert_string_equal(buf_cstr(&seen.output), "done\n");
-	captured_fini(&seen);
+	assert_int_equal(captured.e, OK);
+	assert_string_equal(buf_cstr(&captured.output), "done\n");
+	captured_fini(&captured);
 }
 
 static void
 only_the_end_of_the_errors_is_kept(void **state)
 {
-	struct captured seen = run("i=0; while [ $i -lt 2000 ]; do "
+	struct captured captured = run("i=0; while [ $i -lt 2000 ]; do "
 	    "echo line $i >&2; i=$((i + 1)); done", STR(""), 0);
 
 	UNUSED(state);
-	assert_int_equal(seen.errors.len, HOOK_ERRORS_MAX);
-	assert_non_null(strstr(buf_cstr(&seen.errors), "line 1999\n"));
-	captured_fini(&seen);
+	assert_int_equal(captured.errors.len, HOOK_ERRORS_MAX);
+	assert_non_null(strstr(buf_cstr(&captured.errors), "line 1999\n"));
+	captured_fini(&captured);
 }
 
 static void
 endless_output_ends_the_run(void **state)
 {
-	struct captured seen = run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
-	    "done", STR(""), 0);
+	struct captured captured =
+	    run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
+		"done",
+		STR(""), 0);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, ERR_LIMIT);
-	assert_true(seen.output.len <= HOOK_OUTPUT_MAX);
-	captured_fini(&seen);
+	assert_int_equal(captured.e, ERR_LIMIT);
+	assert_true(captured.output.len <= HOOK_OUTPUT_MAX);
+	captured_fini(&captured);
 }
 
 static void
 unread_input_does_not_block(void **state)
 {
 	struct buf input = { 0 };
-	struct captured seen;
+	struct captured captured;
 
 	UNUSED(state);
 	buf_reserve(&input, HOOK_INPUT_MAX);
 	memset(input.data, 'x', HOOK_INPUT_MAX);
 	input.len = HOOK_INPUT_MAX;
-	seen = run("exit 0", buf_str(&input), 0);
-	assert_int_equal(seen.e, OK);
+	captured = run("exit 0", buf_str(&input), 0);
+	assert_int_equal(captured.e, OK);
 	buf_fini(&input);
-	captured_fini(&seen);
+	captured_fini(&captured);
 }
 
 /* The input must be complete at the start, because the agent may die before it
@@ -166,9 +169,9 @@ input_is_complete_before_start(void **state)
 	struct buf input = { 0 };
 	char sh[] = "/bin/sh", c[] = "-c", script[] = "wc -c";
 	char *argv[] = { sh, c, script, NULL };
-	struct captured seen = { 0 };
+	struct captured captured = { 0 };
 	struct hook_config config = { .argv = argv, .fn = capture,
-		.owner = &seen };
+		.owner = &captured };
 	struct hook *hook;
 	struct diag diag;
 	siginfo_t info;
@@ -185,42 +188,42 @@ input_is_complete_before_start(void **state)
 	assert_int_equal(waitid(P_ALL, 0, &info, WEXITED | WNOWAIT), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(seen.e, OK);
-	assert_int_equal(strtol(buf_cstr(&seen.output), NULL, 10),
+	assert_int_equal(captured.e, OK);
+	assert_int_equal(strtol(buf_cstr(&captured.output), NULL, 10),
 	    HOOK_INPUT_MAX);
 	buf_fini(&input);
-	captured_fini(&seen);
+	captured_fini(&captured);
 }
 
 static void
 input_is_read_only(void **state)
 {
-	struct captured seen = run("echo no >&0 || cat", STR("whole\n"), 0);
+	struct captured captured = run("echo no >&0 || cat", STR("whole\n"), 0);
 
 	UNUSED(state);
-	assert_string_equal(buf_cstr(&seen.output), "whole\n");
-	captured_fini(&seen);
+	assert_string_equal(buf_cstr(&captured.output), "whole\n");
+	captured_fini(&captured);
 }
 
 static void
 command_does_not_start_after_deadline(void **state)
 {
-	struct captured seen = run_until("echo ran", STR(""), 0,
+	struct captured captured = run_until("echo ran", STR(""), 0,
 	    clock_boot_ns() - 1);
 
 	UNUSED(state);
-	assert_int_equal(seen.e, ERR_CANCELLED);
-	assert_int_equal(seen.output.len, 0);
-	captured_fini(&seen);
-	seen = run_until("echo ran; exit 1", STR(""), 0,
+	assert_int_equal(captured.e, ERR_CANCELLED);
+	assert_int_equal(captured.output.len, 0);
+	captured_fini(&captured);
+	captured = run_until("echo ran; exit 1", STR(""), 0,
 	    clock_boot_ns() + 600 * NS_PER_S);
-	assert_int_equal(seen.e, ERR_REFUSED);
-	assert_string_equal(buf_cstr(&seen.output), "ran\n");
-	captured_fini(&seen);
+	assert_int_equal(captured.e, ERR_REFUSED);
+	assert_string_equal(buf_cstr(&captured.output), "ran\n");
+	captured_fini(&captured);
 	/* A run without a deadline does not inherit the previous one. */
-	seen = run("echo ran", STR(""), 0);
-	assert_int_equal(seen.e, OK);
-	captured_fini(&seen);
+	captured = run("echo ran", STR(""), 0);
+	assert_int_equal(captured.e, OK);
+	captured_fini(&captured);
 }
 
 static void
@@ -228,9 +231,9 @@ missing_program_fails_synchronously(void **state)
 {
 	char name[] = "/no/such/program";
 	char *argv[] = { name, NULL };
-	struct captured seen = { 0 };
+	struct captured captured = { 0 };
 	struct hook_config config = { .argv = argv, .fn = capture,
-		.owner = &seen };
+		.owner = &captured };
 	struct hook *hook;
 	struct diag diag = { 0 };
 	uv_loop_t loop;
@@ -241,7 +244,7 @@ missing_program_fails_synchronously(void **state)
 	assert_non_null(strstr(diag.text, "/no/such/program"));
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(seen.calls, 0);
+	assert_int_equal(captured.calls, 0);
 }
 
 int

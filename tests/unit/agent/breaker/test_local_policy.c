@@ -96,7 +96,7 @@ status(struct test_case *test)
 static const struct {
 	const char *policy;
 	int requests, errors;
-	const char *state, *by, *why, *result;
+	const char *state, *by, *reason, *result;
 } cases[] = {
 	/* The policy overrules the thresholds in both directions. */
 	{ RATE("0.05"), 200, 12, "open", "policy", "", "open" },
@@ -149,7 +149,7 @@ policy_decides_local_breaker(void **state)
 		want = arena_printf(test.fixture.arena, "\"decided_by\":\"%s\"",
 		    cases[i].by);
 		if (strstr(got, want) == NULL ||
-		    strstr(got, cases[i].why) == NULL ||
+		    strstr(got, cases[i].reason) == NULL ||
 		    strstr(got, arena_printf(test.fixture.arena,
 		    "\"state\":\"%s\"", cases[i].state)) == NULL)
 			fail_msg("%zu: %s", i, got);

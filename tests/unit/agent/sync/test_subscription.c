@@ -23,7 +23,7 @@ circuit_state(struct fixture *fixture, const char *key)
 #define assert_state(fixture, key, text) \
 	assert_true(str_eq_c(circuit_state(fixture, key), text))
 
-/* An agent that has caught up with `n` controllers at revision 5. */
+/* Starts an agent with `n` controllers and waits until it has revision 5. */
 static void
 begin(struct fixture *fixture, size_t n)
 {
