@@ -94,7 +94,7 @@ expand_tables(struct str text, struct str command_reference, struct buf *out)
 		else
 			MUST(reference_table_add(name, out));
 		buf_add_byte(out, '\n');
-		/* Drop the paragraph that stands in for the table in the repository. */
+		/* Drop the paragraph that substitutes for the table in the repository. */
 		while (line.len > 0)
 			line = markdown_next_line(&text);
 	}
