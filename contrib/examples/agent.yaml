@@ -1,98 +1,98 @@
-# Configuration of regent-agent. Every key is also a flag (--KEY VALUE), which wins
-# over this file. What is commented out is the default, or an example where
-# there is none.
+# Configuration of regent-agent. Every key is also a flag (--KEY VALUE), which
+# overrides this file. Commented-out values are the defaults, or examples for
+# keys that have no default. Durations take a unit, such as 500ms or 30s.
 
-# This agent's name, unlike that of any other.
+# Set this agent's unique name.
 #id: node-1
 
-# The region whose decisions it obeys.
+# Apply the decisions of this region.
 #region: eu
 
-# Where the last good state is kept; empty for nowhere.
+# Cache the last known good state in this directory. Empty disables the cache.
 #data-dir: /var/lib/regent-agent
 
-# Each as FEED,ASK,REPORT: three nng URLs.
+# List the controllers, each as three nng URLs: FEED,ASK,REPORT.
 #controllers: ['tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412']
 
-# Where applications ask and report; empty for nowhere. Beyond loopback over TLS, with pki.
+# Serve the application API on this address. Empty disables it. A non-loopback address uses TLS with pki-dir.
 #http-address: 127.0.0.1:7420
 
-# Where proxies ask by gRPC, and OpenTelemetry sends metrics, as 127.0.0.1:7421; empty for nowhere. Who may is said by the same keys as for http-address.
+# Serve gRPC for proxies and OpenTelemetry on this address, such as 127.0.0.1:7421, with the same authentication as http-address. Empty disables it.
 #grpc-address:
 
-# Which circuit a proxy's request is for, where the proxy does not say: HOST/PREFIX=CIRCUIT; without HOST any.
+# Map proxied requests that name no circuit to one, as HOST/PREFIX=CIRCUIT. An empty HOST matches any host.
 #authz-routes: [/pay=payments, shop.example/cart=cart]
 
-# Envoy's names of services that are not called as their circuits are: CLUSTER=CIRCUIT.
+# Map Envoy clusters to circuits with a different name, as CLUSTER=CIRCUIT.
 #envoy-clusters: [payments_v2=payments]
 
-# Where Envoys read which requests to turn away, if they do not ask by gRPC; empty for nowhere.
+# Write circuit states to this Envoy runtime file, for Envoys that do not use gRPC.
 #envoy-runtime-file:
 
-# What the region's policy says of each such request, as OPA's plugin for Envoy has it: envoy/authz/allow; empty for nothing.
+# Authorize each proxied request with this rule, such as envoy/authz/allow, like the OPA-Envoy plugin.
 #authz-decision:
 
-# The bundle's data.system.authz.allow judges each request to OPA's REST API, as with OPA's --authorization=basic; a bearer token is input.identity. Without a bundle none is answered.
+# Authorize OPA REST API requests with the bundle's data.system.authz.allow, like OPA's --authorization=basic. A bearer token is input.identity. Without a bundle, every request is rejected.
 #authorization: false
 
-# The file with tokens for applications on other machines, ROLE TOKEN in each line: a viewer looks, a caller asks and reports; empty for none.
+# Read bearer tokens for remote applications from this file, one ROLE TOKEN per line. A viewer can read; a caller can also check circuits and report.
 #http-tokens:
 
-# Names by which others ask there, besides this machine's and its certificate's.
+# Accept these names in the Host header, in addition to the names of this host and its certificate.
 #http-hosts: [node-1.example]
 
-# The same as HTTP over a Unix socket at this path, for all users.
+# Also serve the HTTP API on this Unix socket, to all local users.
 #socket:
 
-# Where libregent finds circuits; empty for nowhere.
+# Publish circuit states to libregent through shared memory in this directory. Empty disables it.
 #shm-dir: /run/regent-agent/circuits
 
-# Users, besides its own, whose applications report there.
+# Let these users report outcomes through shared memory, in addition to the agent's own user.
 #circuit-users: []
 
-# NAME=VALUE; actuators choose agents by them; zone=NAME: its zone.
+# Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone.
 #labels: [zone=a, role=scaler]
 
-# Program and arguments that set a target's size.
+# Run this command to set a target's replica count.
 #scale-command: [/usr/local/bin/scale]
 
-# Where REGION/NAMESPACE/KIND/NAME.json says what is wanted of each target.
+# Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this directory.
 #scale-directory:
 
-# Program and arguments that print {"replicas":N}, or {"replicas":N,"ready":M}.
+# Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}.
 #observe-command: [/usr/local/bin/count-replicas]
 
-# Set and observe targets by the /scale of a Kubernetes cluster, with no program: REGION/NAMESPACE/deployment/NAME, or statefulset, or replicaset.
+# Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is deployment, statefulset or replicaset.
 #kubernetes: false
 
-# Its API server; empty in a pod.
+# Use this Kubernetes API server. Leave it empty in a pod.
 #kubernetes-url:
 
-# Read for each request, so that it may be exchanged; empty for none.
+# Read the bearer token from this file for every request, so that it can be rotated. Empty sends none.
 #kubernetes-token-file: /var/run/secrets/kubernetes.io/serviceaccount/token
 
-# Who signs that server's certificate; empty for the system's authorities.
+# Verify the API server against this CA. Empty uses the system's CAs.
 #kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
 
-# How often a target is observed.
+# Observe each target at this interval.
 #observe-interval: 5s
 
-# When a program that hangs is killed.
+# Kill a scale or observe command after this long.
 #hook-timeout: 30s
 
-# Without ticks, or the leader's, for this long: next controller.
+# Fail over to the next controller after this long without a tick or without a leader.
 #controller-timeout: 3s
 
-# Circuits without any controller: hold, closed, or local.
+# Choose what circuits do while no controller is reachable: hold (keep the last state), closed (fail open) or local (use a local breaker).
 #on-disconnect: hold
 
-# For the policy to judge a request; then the circuit's answer stands.
+# Limit the policy evaluation for one request. After the timeout, the circuit's state decides.
 #policy-timeout: 1ms
 
-# Held open so long after its time, without any controller.
+# Keep a circuit open for this long past its open time while no controller is reachable.
 #disconnect-grace-period: 10s
 
-# Signals besides HTTP: statsd, scrape, remote_write, otlp, cgroup, process, machine.
+# Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources.
 #sources:
 #  statsd:                       # counters, gauges, timers; tags too
 #    address: 127.0.0.1:8125     # UDP
@@ -129,53 +129,53 @@
 #  machine:
 #  - {target: web, cpu: usage}   # the load average over the CPUs
 
-# Where decisions are logged, as OPA logs them: http://HOST:PORT or https, a collector that is sent arrays of events; a file, which gets a line each; - for standard output; empty for nowhere.
+# Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-).
 #decision-log:
 
-# The collector's path, behind that URL.
+# Append this path to the collector's URL.
 #decision-log-resource: /logs
 
-# The file with the bearer token for it; empty for none.
+# Read the collector's bearer token from this file.
 #decision-log-token:
 
-# The folder with ca.pem, whom the collector's certificate is trusted by, and cert.pem and key.pem, which it is shown; each may be missing.
+# Read the collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional.
 #decision-log-pki:
 
-# The most that events may take on disk until a collector has them; then the oldest are lost. (MiB)
+# Limit the disk space for events that are not yet uploaded. The oldest events are dropped first. (MiB)
 #decision-log-size: 256
 
-# The most that one array may have, packed. (bytes)
+# Limit the compressed size of one upload. (bytes)
 #decision-log-upload: 32768
 
-# Between two arrays, unless one is full.
+# Wait at least this long between uploads, unless a batch is full.
 #decision-log-min-delay: 1s
 
-# The same at most: how long it is, is drawn each time.
+# Wait at most this long between uploads. Each delay is random.
 #decision-log-max-delay: 5s
 
-# Where this program's own metrics are sent by OpenTelemetry's protocol, as http://127.0.0.1:4318/v1/metrics; empty for nowhere.
+# Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics.
 #otlp-url:
 
-# How often.
+# Export metrics at this interval.
 #otlp-interval: 1m
 
-# The file with headers for that, Name: value in each line; empty for none.
+# Send the headers in this file, one Name: value per line, to the OTLP collector.
 #otlp-headers:
 
-# The folder with ca.pem, whom an https collector's certificate is trusted by, and cert.pem and key.pem, which it is shown; each may be missing.
+# Read the OTLP collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional.
 #otlp-pki:
 
-# The folder with this agent's certificate, see regent pki issue; empty for none: whoever is at a controller's port is believed.
+# Read this agent's certificate from this directory (see regent pki issue). Without one, controllers are not authenticated.
 #pki-dir:
 
-# A token of regent agent token, to get the certificate with at the first start; then it is in pki, or in the folder pki of directory.
+# Enroll with this token from regent agent token at the first start. The certificate is stored in pki-dir, or in the subdirectory pki of data-dir.
 #join-token:
 
-# Listen on other than loopback addresses, in the clear.
+# Allow unencrypted traffic on non-loopback addresses.
 #insecure: false
 
-# text or json, on standard error.
+# Log to standard error as text (logfmt) or json.
 #log-format: text
 
-# Log what only a developer wants to read.
+# Log debug messages.
 #verbose: false

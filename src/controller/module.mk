@@ -143,14 +143,25 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/windows.h
 
 # The page is one document, packed, in page.c.
-page_parts = src/controller/dashboard/ui/join src/controller/dashboard/ui/index.html \
-	src/controller/dashboard/ui/page.css src/controller/dashboard/ui/page.js \
-	src/controller/dashboard/ui/rollout.js
-EXTRA_DIST += $(page_parts)
+dashboard_ui_files = \
+	src/controller/dashboard/ui/actions.js \
+	src/controller/dashboard/ui/api_client.js \
+	src/controller/dashboard/ui/app.js \
+	src/controller/dashboard/ui/charts.js \
+	src/controller/dashboard/ui/cluster.js \
+	src/controller/dashboard/ui/detail.js \
+	src/controller/dashboard/ui/embed.sh \
+	src/controller/dashboard/ui/index.html \
+	src/controller/dashboard/ui/overview.js \
+	src/controller/dashboard/ui/policies.js \
+	src/controller/dashboard/ui/rollout.js \
+	src/controller/dashboard/ui/style.css \
+	src/controller/dashboard/ui/templates.js
+EXTRA_DIST += $(dashboard_ui_files)
 CLEANFILES += src/controller/dashboard/ui.inc
 $(src_controller_libcontroller_la_OBJECTS): | src/controller/dashboard/ui.inc
-src/controller/dashboard/ui.inc: $(page_parts)
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(srcdir)/src/controller/dashboard/ui/join \
+src/controller/dashboard/ui.inc: $(dashboard_ui_files)
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(srcdir)/src/controller/dashboard/ui/embed.sh \
 		$(srcdir)/src/controller/dashboard/ui >$@.new && mv $@.new $@
 
 sbin_PROGRAMS += regentd

@@ -19,36 +19,36 @@ def clock(text):
     return NOW - (3 * 60 + 14 - int(hours) * 60 - int(minutes)) * 60
 
 
-def needs():
-    def need(level, word, key, since, title, text, cmd):
-        return {"level": level, "word": word, "since": clock(since),
+def alerts():
+    def alert(level, word, key, since, title, text, cmd):
+        return {"severity": level, "status": word, "since": clock(since),
                 "title": title, "text": text, "cmd": cmd,
                 **({"key": key} if key else {})}
     return [
-        need(0, "open", PAYMENTS, "02:41", "Calls to payments are cut off in eu",
+        alert(0, "open", PAYMENTS, "02:41", "Calls to payments are cut off in eu",
              "4 of 6 agents see 31 % of the calls fail.",
              f"regent explain circuit {PAYMENTS}"),
-        need(0, "stuck", CHECKOUT, "03:06",
+        alert(0, "stuck", CHECKOUT, "03:06",
              "checkout has fewer replicas than decided",
              "eu-scaler-2: its hook fails, exit status 1.",
              f"regent explain target {CHECKOUT}"),
-        need(0, "missing", None, "02:58", "Controller 3 is silent",
+        alert(0, "missing", None, "02:58", "Controller 3 is silent",
              "Two of three go on. Without one more, nothing is decided.",
              "regent cluster status"),
-        need(1, "blind", "us/media/deployment/transcoder", "02:12",
+        alert(1, "no metrics", "us/media/deployment/transcoder", "02:12",
              "Only 41 % of the agents of transcoder report",
              "50 % should: until then nothing is taken away.",
              "regent agent list"),
-        need(2, "held", "eu/shop/deployment/search", "01:22",
+        alert(2, "override", "eu/shop/deployment/search", "01:22",
              "search is set to 12 until 04:30", "By oncall: “until the fix is out”.",
              "regent target resume eu/shop/deployment/search")]
 
 
-def marks():
-    return [{"t": clock("01:22"), "kind": "operator", "by": "oncall",
+def annotations():
+    return [{"t": clock("01:22"), "kind": "operator", "user": "oncall",
              "key": "eu/shop/deployment/search", "region": "eu",
              "text": "set to 12", "short": "search set to 12"},
-            {"t": clock("02:34"), "kind": "bundle", "region": "eu", "by": "ci",
+            {"t": clock("02:34"), "kind": "bundle", "region": "eu", "user": "ci",
              "text": "scale checkout on errors too", "short": "eu bundle 14"}]
 
 
@@ -90,13 +90,13 @@ def history(key, points=POINTS):
             "limits": {"min": 1, "max": 10}}
 
 
-def thing(key, need=""):
+def thing(key, alert=""):
     past = history(key)
     last = past["steps"][-1]
     if "/circuit/" in key:
-        return {"key": key, "circuit": True, "needs": need, "state": last[1],
-                "reason": "4 agents report failures" if need else "", **past}
-    return {"key": key, "circuit": False, "needs": need, "desired": last[2],
+        return {"key": key, "circuit": True, "alert": alert, "state": last[1],
+                "reason": "4 agents report failures" if alert else "", **past}
+    return {"key": key, "circuit": False, "alert": alert, "desired": last[2],
             "observed": last[3], "reason": "p99 latency 1180 ms is above 800 ms",
             "decided": [FROM + last[0], last[2] - 1, last[2]], **past}
 
@@ -112,10 +112,10 @@ class Standin:
 
     def __init__(self, page):
         self.page, self.many, self.is_leader = page, 0, True
-        self.fixed = {"me": {"name": "oncall", "acts": True,
+        self.fixed = {"whoami": {"name": "oncall", "can_write": True,
                              "roles": {"*": "viewer"}}}  # path -> answer
         self.posted, self.listeners, self.deaf, self.token = [], [], False, None
-        self.needs, self.marks = needs(), marks()
+        self.alerts, self.annotations = alerts(), annotations()
         outer = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -153,31 +153,31 @@ class Standin:
                     f"{'deployment' if i % 9 else 'circuit'}/api-{i}": ""
                     for i in range(self.many)}
         some = "frontend cart catalog".split()
-        return {**{n["key"]: n["word"] for n in self.needs if "key" in n},
+        return {**{n["key"]: n["status"] for n in self.alerts if "key" in n},
                 **{f"{region}/shop/deployment/{name}": ""
                    for region in ("eu", "us") for name in some},
                 "eu/shop/circuit/stock": "", "us/mail/circuit/smtp": "",
                 CHECKOUT: "stuck", PAYMENTS: "open"}
 
-    def now(self):
+    def overview(self):
         groups = {}
-        for key, need in self.keys().items():
+        for key, alert in self.keys().items():
             name = "/".join(key.split("/")[:2])
             group = groups.setdefault(name, {"name": name, "targets": 0,
-                                             "circuits": 0, "needs": 0})
+                                             "circuits": 0, "alerts": 0})
             group["circuits" if "/circuit/" in key else "targets"] += 1
-            group["needs"] += bool(need)
+            group["alerts"] += bool(alert)
         return {"time": NOW, "leader": 2, "revision": 7, "agents": 212,
-                "reporting": 204, "well_since": NOW - 40000,
-                "needs": self.needs, "more": 0, "marks": self.marks,
+                "reporting": 204, "healthy_since": NOW - 40000,
+                "alerts": self.alerts, "more": 0, "annotations": self.annotations,
                 "groups": list(groups.values())}
 
     def objects(self, query):
         words, keys = query.get("filter", "").lower().split(), self.keys()
-        found = sorted((not need, key) for key, need in keys.items()
+        found = sorted((not alert, key) for key, alert in keys.items()
                        if key.startswith(query.get("group", "")) and all(
                            w in f"{key} {'circuit' if '/circuit/' in key else 'target'}"
-                           f" {need}" for w in words))
+                           f" {alert}" for w in words))
         found = [key for _, key in found]
         at = found.index(query["after"]) + 1 if "after" in query else 0
         some = found[at:at + int(query["limit"])]
@@ -201,27 +201,27 @@ class Standin:
             "trace": [f"raw {step[1]}", *held, f"final {step[2]}"], **kept},
             **({"rules": {"overloaded": True, "limits": {"latency_ms": 800,
                                                       "error_rate": .03}},
-                "why": {"desired_replicas": "data.scaling.desired_replicas is 8\n"
+                "reason": {"desired_replicas": "data.scaling.desired_replicas is 8\n"
                         "  scaling/scaling.rego:61 holds and gives 8\n"}}
                if kept else {})}
 
     @staticmethod
     def bundles():
         def version(number, since, note):
-            return {"version": number, "time": since, "by": "ci", "note": note,
+            return {"version": number, "time": since, "user": "ci", "note": note,
                     "tests": 64}
 
         def differs(key, at, now, then, times):
             return {"key": key, "first": clock(at), "last": clock(at), "at": clock(at),
-                    "now": now, "then": then, "times": times}
+                    "current": now, "candidate": then, "times": times}
         periods = [[clock("00:00") + i * 1800, clock("00:30") + i * 1800, 180, 360,
                     *((300, 1800, 1260) if i in (2, 3, 4) else (0, 1800, 1800))]
                    for i in range(6)]
         most = [differs(PAYMENTS, "02:41", 1, 0, 1), differs(CHECKOUT, "01:20", 7, 4, 540)]
         return {"eu": {"active": 14, "since": clock("02:34"),
-                       "rollout": {"version": 15, "step": "shadow", "course": "going",
+                       "rollout": {"version": 15, "step": "shadow", "phase": "going",
                                    "release": {"shadow_s": 3600, "canary_s": 600},
-                                   "compared": {"periods": periods, "most": most}},
+                                   "compared": {"periods": periods, "divergences": most}},
                        "versions": [
             version(15, clock("00:00"), "fewer replicas at night"),
             version(14, clock("02:34"), "scale checkout on errors too"),
@@ -235,10 +235,10 @@ class Standin:
             member(1, "follower", hash="7c1e90ab12", contact_ms=14),
             member(2, "leader", hash="7c1e90ab12", contact_ms=0),
             member(3, "unreachable", contact_ms=920000)],
-            "agents": {"count": 212, "by": [["1.4.0", "eu", 90], ["1.3.2", "eu", 28],
+            "agents": {"count": 212, "groups": [["1.4.0", "eu", 90], ["1.3.2", "eu", 28],
                                             ["1.4.0", "us", 94]],
-                       "odd": [{"agent": "eu-node-18",
-                                "why": "its clock is off by -3.4 s"}]}}
+                       "unhealthy": [{"agent": "eu-node-18",
+                                "reason": "its clock is off by -3.4 s"}]}}
 
     # -- HTTP
 
@@ -278,7 +278,7 @@ class Standin:
             self.send(handler, self.explain(rest, query))
         elif first == "objects":
             self.send(handler, self.objects(query))
-        elif path in ("now", "bundles", "cluster"):
+        elif path in ("overview", "bundles", "cluster"):
             self.send(handler, getattr(self, path)())
         else:
             self.send(handler, {"error": f"no such path: {path}"}, 404)
@@ -290,7 +290,7 @@ class Standin:
         handler.send_header("Content-Type", "text/event-stream")
         handler.send_header("Connection", "close")
         handler.end_headers()
-        self.tell("now", self.now(), [mine])
+        self.tell("now", self.overview(), [mine])
         while (text := mine.get()) is not None:
             try:
                 handler.wfile.write(text.encode())

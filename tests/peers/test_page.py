@@ -85,37 +85,37 @@ def test_the_keys_do_what_they_say(night, chromium):
     chromium.press("Enter")
     chromium.sees("checkout has 7 of 8 replicas", "h1")
     chromium.press("2")
-    chromium.sees("Version 14 decides in eu", "h1")
+    chromium.sees("Version 14 is active in eu", "h1")
     chromium.press("3")
-    chromium.sees("2 of 3 controllers are there", "h1")
+    chromium.sees("2 of 3 controllers are up", "h1")
     chromium.press("Escape")
     chromium.sees("Calls to payments", "h1")
     chromium.press("?")
-    chromium.sees("next, previous line", "#keys")
+    chromium.sees("next or previous row", "#keys")
     chromium.press("Escape", "1")
     chromium.wait("!document.querySelector('#keys').open")
     chromium.press("/")
-    chromium.wait("document.activeElement.id === 'f'")
+    chromium.wait("document.activeElement.id === 'filter'")
 
 
 def test_a_filter_finds_by_words_of_key_kind_and_need(night, chromium):
-    chromium.press("/", "held")
-    chromium.wait("document.querySelectorAll('a.r').length === 1")
-    chromium.sees("search", "a.r")
-    chromium.press(*["\ue003"] * 4, "us circuit")
-    chromium.sees("smtp", "a.r")
-    assert chromium.run("document.activeElement.id") == "f"
+    chromium.press("/", "override")
+    chromium.wait("document.querySelectorAll('a.row').length === 1")
+    chromium.sees("search", "a.row")
+    chromium.press(*["\ue003"] * 8, "us circuit")
+    chromium.sees("smtp", "a.row")
+    assert chromium.run("document.activeElement.id") == "filter"
     chromium.click("[data-mode=targets]")
-    chromium.sees("Nothing is like that", ".rows")
+    chromium.sees("No matches", ".rows")
 
 
 def test_a_chosen_time_is_in_the_address_and_stays(night, chromium):
     chromium.go("/" + CHECKOUT)
-    chromium.sees("What the policy saw")
+    chromium.sees("Policy input")
     chromium.press("Left", "Left", "Left")
     chromium.wait(f"{HERE}.endsWith('{CHECKOUT}@2026-12-21T02:51:00Z')")
-    chromium.sees("the policy asked for 5, and 6 were decided: circuit payments is open")
-    chromium.sees("Input not kept")
+    chromium.sees("the policy proposed 5, and the decision was 6: circuit payments is open")
+    chromium.sees("Input not stored")
     before = chromium.text(".lead")
     chromium.click("[data-span='3600']")
     chromium.wait("document.querySelector('[data-span=\"3600\"]').ariaPressed === 'true'")
@@ -123,20 +123,20 @@ def test_a_chosen_time_is_in_the_address_and_stays(night, chromium):
     chromium.wait("!view.stale")
     assert chromium.text(".lead") == before
     assert chromium.run(PRESSED) == "1 h"  # it keeps the focus
-    chromium.click(".tl")
+    chromium.click(".timeline")
     chromium.wait(f"!{HERE}.endsWith('02:51:00Z')")
 
 
 def test_an_unusual_target_has_a_sign_and_says_what_it_had(night, chromium):
     key = "eu/shop/deployment/cart"
-    night.needs.insert(3, {
-        "level": 1, "word": "unusual", "key": key, "since": NOW - 600,
+    night.alerts.insert(3, {
+        "severity": 1, "status": "anomaly", "key": key, "since": NOW - 600,
         "title": "cart is to have 40 replicas, which is unusual",
         "text": "It had about 4 to 6 at this hour of the last 7 days.",
         "cmd": f"regent explain target {key}"})
     chromium.open(night.url)
     chromium.sees("cart is to have 40 replicas")
-    assert chromium.run("document.querySelector('.needs use[href=\"#unusual\"]')"
+    assert chromium.run("document.querySelector('.alerts use[href=\"#anomaly\"]')"
                         ".getBoundingClientRect().width") > 0
     chromium.go("/" + key)
     chromium.sees("It had about 4 to 6 at this hour", ".head")
@@ -145,17 +145,17 @@ def test_an_unusual_target_has_a_sign_and_says_what_it_had(night, chromium):
 def test_what_is_not_known_is_a_gap(night, chromium):
     chromium.go("/" + CHECKOUT)
     chromium.sees("p99 latency")
-    assert chromium.run("document.querySelector('.sig').getAttribute('d')"
+    assert chromium.run("document.querySelector('.metric').getAttribute('d')"
                         ".match(/M/g).length") == 2
 
 
 def test_it_is_live_and_keeps_its_place(night, chromium):
     chromium.look(height=500)
-    chromium.run("document.querySelector('.first').scrollIntoView()")
+    chromium.run("document.querySelector('.alerts-title').scrollIntoView()")
     chromium.click("[data-copy='regent cluster status']")
     place = chromium.run("scrollY")
-    night.needs = [{**n, "text": "It is new."} for n in night.needs]
-    night.tell("now", night.now())
+    night.alerts = [{**n, "text": "It is new."} for n in night.alerts]
+    night.tell("now", night.overview())
     chromium.sees("It is new.")
     assert chromium.run("scrollY") == place
     assert chromium.run(PRESSED).strip() == "regent cluster status"
@@ -165,14 +165,14 @@ def test_it_says_how_long_the_controller_is_silent(night, chromium):
     night.deaf = True
     night.hang_up()
     # What it had sent may still be heard now.
-    chromium.wait("(heard = Date.now() - 20000, tick(), "
-                  "$('header').innerText.includes('This controller is silent for 2'))")
+    chromium.wait("(lastContactMs = Date.now() - 20000, updateHeader(), "
+                  "$('header').innerText.includes('No response from this controller for 2'))")
     chromium.sees("Calls to payments", "h1")  # what was known stays
     errors = until(chromium.errors, 20, "it asks again")
     night.deaf = False
-    night.needs = []
-    chromium.sees("All is well", "h1")
-    chromium.wait("!document.querySelector('header .bad')")
+    night.alerts = []
+    chromium.sees("All systems healthy", "h1")
+    chromium.wait("!document.querySelector('header .critical')")
     assert "503" in errors[0]
     chromium.errors()  # those that came meanwhile
 
@@ -180,12 +180,12 @@ def test_it_says_how_long_the_controller_is_silent(night, chromium):
 def test_nobody_who_looks_away_holds_a_connection(night, chromium):
     look = """(Object.defineProperty(document, 'hidden', {value: a[0], configurable: true}),
         document.dispatchEvent(new Event('visibilitychange')))"""
-    chromium.wait("!stop.signal.aborted")
+    chromium.wait("!streamAbort.signal.aborted")
     chromium.run(look, True)
-    assert chromium.run("stop.signal.aborted")
-    night.needs = []
+    assert chromium.run("streamAbort.signal.aborted")
+    night.alerts = []
     chromium.run(look, False)
-    chromium.sees("All is well", "h1")
+    chromium.sees("All systems healthy", "h1")
 
 
 def test_who_comes_from_elsewhere_is_asked_for_a_token(night, chromium):
@@ -200,27 +200,27 @@ def test_who_comes_from_elsewhere_is_asked_for_a_token(night, chromium):
 
 def test_text_of_others_stays_text(night, chromium):
     bad = "<img src=x onerror=alert(1)>\"'><script>document.title='no'</script>"
-    night.needs[0].update(title=bad, text=bad, cmd=bad)
-    night.marks[0].update(short=bad, text=bad, by=bad)
-    night.tell("now", night.now())
+    night.alerts[0].update(title=bad, text=bad, cmd=bad)
+    night.annotations[0].update(short=bad, text=bad, user=bad)
+    night.tell("now", night.overview())
     chromium.sees("<img src=x onerror=alert(1)>", "h1")
     assert chromium.run("document.querySelectorAll('img, main script').length") == 0
     assert chromium.run("document.title").endswith("Regent")
 
 
 def test_what_a_version_in_shadow_would_have_done_last_night(night, chromium):
-    night.needs.append({"level": 2, "word": "shadow", "region": "eu",
+    night.alerts.append({"severity": 2, "status": "shadow", "region": "eu",
                         "title": "Version 15 of eu runs in shadow"})
-    night.tell("now", night.now())
+    night.tell("now", night.overview())
     chromium.sees("Version 15 of eu runs in shadow")
-    chromium.click(".needs a[href='#/policies/eu']")
-    chromium.sees("version 15 would have decided otherwise 900 of 2,160 times (41.7 %)")
-    chromium.sees("01:00 to 02:30: fewer replicas. On average it asked for 7 in all, "
-                  "version 14 for 10 (30 % fewer).", ".spells")
-    chromium.sees(f"{PAYMENTS}\t02:41\tdenies calls\tlets all pass\t1", ".found table")
-    chromium.sees(f"{CHECKOUT}\t01:20\t7\t4\t540", ".found table")
+    chromium.click(".alerts a[href='#/policies/eu']")
+    chromium.sees("version 15 decided differently 900 of 2,160 times (41.7%)")
+    chromium.sees("01:00 to 02:30: fewer replicas. On average it proposed 7 in total, "
+                  "against 10 by version 14 (30% fewer).", ".periods")
+    chromium.sees(f"{PAYMENTS}\t02:41\tdenies calls\tallows calls\t1", ".analysis table")
+    chromium.sees(f"{CHECKOUT}\t01:20\t7\t4\t540", ".analysis table")
     chromium.sees("From version 14 to 15")
-    chromium.sees("it decides for a few in 60 min, by itself")
+    chromium.sees("it becomes a canary in 60 min")
     chromium.sees("regent rollout abort --region eu")
 
 
@@ -247,7 +247,7 @@ const light = c => { const [r, g, b] = c.match(/[\\d.]+/g).slice(0, 3)
 const behind = e => { for (; e; e = e.parentElement) { const c = getComputedStyle(e).backgroundColor;
 	if (!/, 0\\)$/.test(c)) return c; } return getComputedStyle(document.documentElement).backgroundColor; };
 return Math.min(...[...document.querySelectorAll('header *, main *')]
-	.filter(e => [...e.childNodes].some(n => n.nodeType === 3 && n.data.trim()) && !e.matches('.flagt, option, title'))
+	.filter(e => [...e.childNodes].some(n => n.nodeType === 3 && n.data.trim()) && !e.matches('.time-label-text, option, title'))
 	.map(e => { const s = getComputedStyle(e), a = light(e instanceof SVGElement ? s.fill : s.color), b = light(behind(e));
 		return (Math.max(a, b) + .05) / (Math.min(a, b) + .05); })); })()"""
 
@@ -276,7 +276,7 @@ def test_ten_thousand_targets_are_few_elements(night, chromium):
 
 def test_who_may_act_does_so_with_a_note(night, chromium):
     assert chromium.run("document.querySelector('[data-act]')") is None
-    night.fixed["me"] = {"name": "oncall", "acts": True,
+    night.fixed["whoami"] = {"name": "oncall", "can_write": True,
                          "roles": {"*": "viewer", "eu": "operator"}}
     chromium.open(night.url + "#/us/shop/deployment/cart")
     chromium.sees("cart has")
@@ -284,11 +284,11 @@ def test_who_may_act_does_so_with_a_note(night, chromium):
     chromium.go("/" + PAYMENTS)
     chromium.sees("Force …")
     chromium.click("[data-act=force]")
-    chromium.click("dialog .do")
+    chromium.click("dialog .primary")
     assert night.posted == []  # it has no note
     chromium.press("incident 42")
     chromium.wait("document.querySelector('[name=note]').value === 'incident 42'")
-    chromium.click("dialog .do")
+    chromium.click("dialog .primary")
     chromium.sees("Done", "#toast")
     (path, headers, said), = night.posted
     assert path == "/v1/regent/actions/force" and headers["Regent-Act"] == "1"
@@ -330,7 +330,7 @@ def test_a_newcomer_reads_what_is_wrong_and_why(make_fleet, chromium, traffic, t
     other = next(c for c in fleet.controllers.values() if c is not leader)
     chromium.look(1280, 720, "dark")
     chromium.open(f"http://127.0.0.1:{other.http}/")
-    chromium.sees("Nothing is scaled or protected yet")
+    chromium.sees("No targets or circuits yet")
     leader.ask_json("bundle", "push", bundle, "--region", "eu", "--note", "first")
     agents = [fleet.agent(f"node-{i}", "eu") for i in (1, 2, 3)]
     for i, name in enumerate(("checkout", "search", "cart"), 1):
@@ -338,7 +338,7 @@ def test_a_newcomer_reads_what_is_wrong_and_why(make_fleet, chromium, traffic, t
             f"min: 1\nmax: 10\nreplicas: {i + 1}\nactuator: {{agent: node-{i}}}\n"))
     leader.ask_json("circuit", "put", PAYMENTS, "-", stdin=json.dumps(
         {"service": "payments", "min_volume": 50, "open_ms": 600000}))
-    chromium.sees("All is well")
+    chromium.sees("All systems healthy")
     paid = {"circuit": "payments", "ok": True, "count": 10}
     rows = [row("checkout", 9, 240), row("search", 7, 310), row("cart", 5, 90), paid]
     traffic(agents, rows)
@@ -357,9 +357,9 @@ def test_a_newcomer_reads_what_is_wrong_and_why(make_fleet, chromium, traffic, t
     if PICTURE:
         chromium.picture(PICTURE)
     chromium.go("/" + CHECKOUT)
-    chromium.sees("What the policy saw")
+    chromium.sees("Policy input")
     chromium.sees("limit 700 ms")
-    chromium.sees("is above 700 ms", ".why")
+    chromium.sees("is above 700 ms", ".explanation")
     assert chromium.errors() == []
 
 
@@ -370,17 +370,17 @@ def test_an_open_page_tells_of_a_lost_leader_and_a_lost_majority(make_fleet, chr
     shown, other = fleet.followers()
     chromium.look(412)
     chromium.open(f"http://127.0.0.1:{shown.http}/")
-    chromium.sees("All is well", "h1")
+    chromium.sees("All systems healthy", "h1")
     leader.kill()
     chromium.sees(f"Controller {leader.id} is silent", "h1")
     other.kill()
     chromium.sees("No controller leads", "h1")
-    chromium.sees("nobody leads", "header")
+    chromium.sees("no leader", "header")
     assert "0 targets" not in chromium.text()  # what is not known is no zero
     assert chromium.run("document.documentElement.scrollWidth") <= 412
     if PICTURE:
         chromium.picture(PICTURE)
     for c in leader, other:
         c.start()
-    chromium.sees("All is well", "h1")
+    chromium.sees("All systems healthy", "h1")
     chromium.errors()  # it asked while nobody led

@@ -11,7 +11,7 @@ from fleet import OK, SOURCE, Process, free_port, http_get, until, write
 
 PANELS = {"row", "stat", "timeseries", "state-timeline"}
 UNITS = {"short", "none", "ops", "reqps", "percentunit", "bytes", "s"}
-ALONE = "Members, as others hear them"  # which a single one has none of
+ALONE = "Member connectivity"  # which a single one has none of
 POLICY = """package scaling
 
 desired_replicas := 9 if input.current_replicas

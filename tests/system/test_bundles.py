@@ -166,3 +166,11 @@ def test_a_server_wants_a_token_and_a_region_a_signature(tmp_path):
 def test_what_makes_no_sense_is_refused(fleet, words, code):
     answer = fleet.regent("bundle", "source", "set", *words)
     assert answer.code == code and answer.err, answer
+
+
+def test_push_with_dry_run_validates_and_stores_nothing(make_fleet, tmp_path):
+    fleet = make_fleet(0)
+    result = fleet.ask_json("bundle", "push", make_bundle(str(tmp_path)),
+                            "--region", "eu", "--dry-run")
+    assert result["valid"] and not result["stored"]
+    assert fleet.ask_json("bundle", "list") == []

@@ -114,7 +114,7 @@ def test_certificates_end_and_are_renewed_without_a_restart(make_fleet):
     seconds = int(20 * SLOW)
     fleet = make_fleet(3, valid=f"{seconds}s")
     pids = [c.process.pid for c in fleet.controllers.values()]
-    until(lambda: all("has ended" in c.text() or "ends" in c.text()
+    until(lambda: all("has expired" in c.text() or "expires soon" in c.text()
                       for c in fleet.controllers.values()), 30, "a warning")
     until(lambda: fleet.find_leader() is None, seconds + 60,
           "nobody believes in certificates that are over")

@@ -1,5 +1,5 @@
 /* The page for people, which every member serves at `/`: src/controller/dashboard/ui, as its
- * `join` made one document of it. It says nothing by itself, so everybody may have it; what
+ * `embed.sh` made one document of it. It says nothing by itself, so everybody may have it; what
  * it then asks for takes a role. */
 #include "controller/dashboard/ui.inc"
 #include "controller/dashboard/dashboard.h"

@@ -1,0 +1,242 @@
+/* Application shell: hash routing, DOM diffing, live refresh, keyboard and pointer handling, and sign-in.
+ *
+ * A view is a function that returns its whole HTML. render() patches only what differs, so focus, selection, scroll
+ * position and expanded sections survive live updates. */
+
+/* Patches the children of `old` to match those of `fresh`. */
+function patchChildren(old, fresh) {
+	const oldNodes = [...old.childNodes], newNodes = [...fresh.childNodes];
+	newNodes.forEach((n, i) => {
+		const o = oldNodes[i];
+		if (!o) old.append(n);
+		else if (o.nodeName !== n.nodeName) o.replaceWith(n);
+		else if (n.nodeType !== 1) {
+			if (o.data !== n.data) o.data = n.data;
+		} else if (!('keep' in o.dataset && 'keep' in n.dataset)) {
+			for (const { name } of [...o.attributes])
+				if (!n.hasAttribute(name) && name !== 'open') o.removeAttribute(name); /* Keep <details> expanded. */
+			for (const { name, value } of n.attributes)
+				if (o.getAttribute(name) !== value) o.setAttribute(name, value);
+			patchChildren(o, n);
+		}
+	});
+	oldNodes.slice(newNodes.length).forEach(n => n.remove());
+}
+
+function render(into, text) {
+	const template = document.createElement('template'), focused = document.activeElement;
+	const idOf = e => e.id || e.getAttribute('href') || JSON.stringify({ ...e.dataset, i: 0, size: 0 });
+	const id = into.contains(focused) && idOf(focused);
+	template.innerHTML = text.s;
+	patchChildren(into, template.content);
+	if (!id || into.contains(document.activeElement) && idOf(document.activeElement) === id) return;
+	[...into.querySelectorAll('a, button, input, select, summary')].find(e => idOf(e) === id)?.focus({ preventScroll: true });
+}
+
+const view = { path: null, key: null, draw: null, data: null, stale: false };
+let navigationId = 0;
+
+/* Parses the URL fragment: #/KEY@TIME, #/policies/REGION/VERSION/OTHER, #/cluster or #/.
+ *
+ * Its names appear in commands that users copy into a shell, and links are untrusted. A fragment with any character that
+ * a name cannot contain therefore shows the overview. */
+function parseRoute(hash) {
+	let fragment = hash.slice(2);
+	try { fragment = decodeURIComponent(fragment); } catch { /* Use it undecoded. */ }
+	if (/[^\w.:@/*-]/.test(fragment)) fragment = '';
+	const [path, t] = fragment.split('@'), p = path.split('/');
+	if (p[0] === 'policies') return { path, tab: 1, draw: viewPolicies, load: () => loadPolicies(...p.slice(1)) };
+	if (p[0] === 'cluster') return { path, tab: 2, draw: viewCluster, load: () => request('cluster') };
+	if (p.length < 4) return { path, tab: 0, draw: viewOverview, load: () => null };
+	return { path, key: path, tab: 0, draw: viewObject, load: () => loadObject(path, Date.parse(t) / 1e3 || undefined) };
+}
+
+/* Loads and shows the page for the URL fragment. Scrolls to the top if the page changed. */
+async function route() {
+	const { path, key, tab, draw, load } = parseRoute(location.hash), id = ++navigationId, fresh = view.path !== path;
+	let data, failed;
+	if (!overview) return;
+	try { data = await load(); } catch (e) { failed = e; }
+	if (id !== navigationId) return; /* A newer navigation has started. */
+	if (failed && !fresh) return; /* Keep the old content; the header shows the lost connection. */
+	document.querySelectorAll('nav a').forEach((a, i) => a.setAttribute('aria-current', i === tab ? 'page' : 'false'));
+	Object.assign(view, { path, key, draw: failed ? () => viewError(failed) : draw, data, stale: false });
+	paint();
+	if (fresh) scrollTo(0, 0);
+}
+
+const viewError = e => html`<section class="head">
+<h1>${e.status === 404 ? 'Not found' : 'The request failed'}</h1><p>${e.message}.</p></section>`;
+
+function paint() {
+	render(main, view.draw(view.data));
+	renderRows();
+	document.title = `${overview.alerts.filter(n => !n.severity).length || 'OK'} · Regent`;
+	updateHeader();
+}
+
+/* Refreshes pause while a dialog is open, text is selected, or the pointer is on a row. */
+let pointerMovedMs = 0, refreshTimer = 0;
+const isUserBusy = () => $('dialog[open]') || !getSelection().isCollapsed && main.contains(getSelection().anchorNode) ||
+	Date.now() - pointerMovedMs < 3e3 && $('.alerts li:hover, .row:hover, .versions li:hover');
+
+function refresh() {
+	if (document.hidden || isUserBusy() || !view.draw) return;
+	if (view.draw !== viewOverview) return route();
+	paint();
+	refreshRows();
+}
+
+/* Schedules a debounced refresh. */
+function scheduleRefresh() {
+	if (!view.draw) return route();
+	refreshTimer ||= setTimeout(() => {
+		refreshTimer = 0;
+		if (isUserBusy()) scheduleRefresh();
+		else if (view.draw === viewOverview || view.stale) refresh();
+	}, 500);
+}
+
+function updateHeader() {
+	const idleS = (Date.now() - lastContactMs) / 1e3;
+	if (!overview) return;
+	render($('#live'), idleS > STALE_AFTER_S ? html`<b class="critical">No response from this controller for ${formatDuration(idleS)}</b>` :
+		html`<b>${formatClock(serverTime(), 1)} UTC</b>, ${overview.leader ? `leader: controller ${overview.leader}` : html`<b class="critical">no leader</b>`}`);
+}
+
+function toast(text) {
+	const { classList } = $('#toast');
+	$('#toast').textContent = text;
+	classList.add('visible');
+	setTimeout(() => classList.remove('visible'), 1200);
+}
+
+/* Copies with execCommand(), because navigator.clipboard is unavailable over plain HTTP. */
+function copy(text) {
+	const focused = document.activeElement, area = document.body.appendChild(document.createElement('textarea'));
+	area.value = text;
+	area.select();
+	document.execCommand('copy');
+	area.remove();
+	focused?.focus({ preventScroll: true });
+	toast('Copied');
+}
+
+/* Moves the keyboard selection through the alerts and then the rows. */
+function moveSelection(direction) {
+	const k = overview.alerts.length;
+	selected = Math.max(0, Math.min(k + items.length - 1, selected + direction));
+	paint();
+	const y = selected < k ? $(`[data-n="${selected}"]`).getBoundingClientRect().top :
+		$('.rows').getBoundingClientRect().top + (selected - k) * rowHeight();
+	if (y < 70 || y > innerHeight - 80) scrollBy(0, y - innerHeight / 2);
+	renderRows();
+	$(selected < k ? `[data-n="${selected}"] a, [data-n="${selected}"] button` : `[data-i="${selected - k}"]`)?.focus({ preventScroll: true });
+}
+
+function copySelectedCommand() {
+	const n = overview.alerts[selected], key = view.key ?? items[selected - overview.alerts.length]?.key;
+	copy(view.draw === viewOverview && n?.cmd || (key ? `regent explain ${parseKey(key).kind} ${key}` : 'regent status'));
+}
+
+async function focusFilter() {
+	if (view.draw !== viewOverview) {
+		history.pushState(0, '', '#/');
+		await route();
+	}
+	$('#filter').focus();
+}
+
+const keyHandlers = {
+	'/': focusFilter, '?': () => $('#keys').showModal(), c: copySelectedCommand,
+	j: () => view.draw === viewOverview && moveSelection(1), k: () => view.draw === viewOverview && moveSelection(-1),
+	1: () => location.hash = '#/', 2: () => location.hash = '#/policies', 3: () => location.hash = '#/cluster',
+	ArrowLeft: () => view.draw === viewObject && stepDecision(-1), ArrowRight: () => view.draw === viewObject && stepDecision(1),
+};
+document.onkeydown = e => {
+	const typing = e.target.matches('input, select');
+	if (e.ctrlKey || e.metaKey || e.altKey || $('dialog[open]') || !view.draw) return;
+	if (e.key === 'Escape') typing ? e.target.blur() : location.hash = '#/';
+	else if (!typing && Object.hasOwn(keyHandlers, e.key)) {
+		e.preventDefault();
+		keyHandlers[e.key]();
+	}
+};
+
+const clickHandlers = { /* Keyed by the button's data attribute. */
+	copy: d => copy(d.copy), href: d => location.hash = d.href, go: d => stepDecision(+d.go), act: openActionDialog,
+	group: (d, b) => { expandedGroups.set(d.group, b.getAttribute('aria-expanded') !== 'true'); renderRows(); },
+	span: d => { selectedRange = +d.span; Math.max(RANGE_MAX, selectedRange) === view.data.range ? paint() : route(); },
+	mode: d => { mode = d.mode; selected = -1; paint(); },
+	close: (d, b) => b.closest('dialog').close(),
+	help: () => $('#keys').showModal(),
+};
+document.onclick = e => {
+	const b = e.target.closest('button'), lanes = e.target.closest('.timeline');
+	if (lanes) {
+		const { from, to } = view.data, { left, plot } = lanes.dataset;
+		const share = (e.clientX - lanes.getBoundingClientRect().left - left) / plot;
+		selectTime(from + Math.max(0, Math.min(1, share)) * (to - from));
+	} else if (b) {
+		clickHandlers[Object.keys(clickHandlers).find(name => name in b.dataset)]?.(b.dataset, b);
+	}
+};
+
+let filterTimer;
+document.oninput = e => {
+	if (e.target.id !== 'filter') return;
+	clearTimeout(filterTimer);
+	filterTimer = setTimeout(() => {
+		for (const q of lists.keys()) if (q.startsWith('filter')) lists.delete(q);
+		filter = e.target.value;
+		selected = -1;
+		renderRows();
+	}, 120);
+};
+document.onchange = e => {
+	if (e.target.dataset.compare) location.hash = `#/policies/${e.target.dataset.compare}/${e.target.value}`;
+};
+
+/* Moves one shared cursor across all charts on the page. */
+document.onpointermove = e => {
+	const line = $('.annotations .cursor'), flag = $('#cursor-label');
+	pointerMovedMs = Date.now();
+	if (!line) return;
+	const { left, width } = $('.annotations').getBoundingClientRect(), x = e.clientX - left, inside = x >= 0 && x <= width && width > 0;
+	line.setAttribute('x1', x);
+	line.setAttribute('x2', x);
+	flag.setAttribute('transform', `translate(${x})`);
+	if (inside) flag.lastElementChild.textContent = formatClock(axisStart() + x / width * axisRange, axisRange < 600);
+	line.classList.toggle('visible', inside);
+	flag.classList.toggle('visible', inside);
+};
+onscroll = () => renderRows(true);
+onhashchange = route;
+onresize = () => view.draw && paint();
+setInterval(updateHeader, 1e3);
+setInterval(refresh, 1e4);
+
+/* Prompts for a bearer token after a 401 or 403 response. */
+function promptForToken(e) {
+	render(main, html`<section class="head"><h1>Sign in</h1><p>${e.message}.</p><form class="commands">
+<input type="password" name="token" aria-label="Token" placeholder="Token" required autocomplete="off"><button>Sign in</button></form></section>`);
+	$('form', main).onsubmit = e => {
+		e.preventDefault();
+		sessionStorage.setItem('token', e.target.token.value.trim());
+		init();
+	};
+}
+
+async function init() {
+	try {
+		const [body, identity] = await Promise.all([request('overview'), request('whoami').catch(() => ({}))]);
+		user = identity;
+		onEvent('now', body);
+		streamEvents();
+	} catch (e) {
+		if (e.status === 401 || e.status === 403) return promptForToken(e);
+		render(main, viewError(e));
+		setTimeout(init, 3e3);
+	}
+}
+init();

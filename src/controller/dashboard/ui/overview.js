@@ -1,0 +1,202 @@
+/* Overview page: active alerts, and a paginated, virtualized list of targets and circuits. */
+
+const PAGE_SIZE = 100, ANNOTATION_SYMBOLS = { bundle: '▲', data: '▲', operator: '◆' };
+const SEVERITY_TEXT = ['critical', 'warn', 'policy'], SEVERITY_FILL = ['fill-critical', 'fill-warning', 'fill-override'];
+const lists = new Map; /* Maps each query to the objects loaded so far. */
+const expandedGroups = new Map; /* Groups that the user expanded or collapsed. */
+let filter = '', mode = 'all', selected = -1, items = [];
+let axisRange = RANGE_MAX; /* Range of the time axis; shorter for a new cluster. */
+
+const axisStart = () => serverTime() - axisRange;
+const axisPercent = t => Math.max(0, Math.min(100, (t - axisStart()) / axisRange * 100)).toFixed(2);
+const visibleAnnotations = (from = axisStart()) => overview.annotations.filter(m => m.t > from).sort((a, b) => a.t - b.t);
+const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mark.short}`;
+
+/* Draws the time ticks, and as many annotation labels as fit, newest first. */
+function renderAxis() {
+	const width = innerWidth > 1100 ? 430 : 280, every = RANGES[axisRange] * (width > 400 ? 1 : 2), hours = [], names = [];
+	let right = width;
+	for (let t = Math.ceil(axisStart() / every) * every; t < serverTime() - axisRange / 30; t += every)
+		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, axisRange < 600)}</text>`);
+	for (const m of visibleAnnotations().toReversed()) {
+		const w = annotationLabel(m).length * 6.4, x = axisPercent(m.t) / 100 * width, left = Math.min(x - 4, right - w);
+		if (left < 0 || left < x - w + 4) continue;
+		names.push(html`<text x="${px(left)}" y="11">${annotationLabel(m)}</text>`);
+		right = left - 10;
+	}
+	return html`<svg aria-hidden="true">${hours}${names}<g id="cursor-label" data-keep>
+<rect class="time-label" x="-23" y="17" width="46" height="18" rx="3"/><text class="anchor-middle time-label-text" y="30"></text></g></svg>`;
+}
+
+function renderAlert(alert, i) {
+	const to = alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region : alert.status === 'missing' ? '#/cluster' : '';
+	const title = alert.title + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
+	return html`${alert.severity > 0 && !overview.alerts[i - 1]?.severity && html`<li class="divider"><h2>Warnings and overrides</h2></li>`}
+<li data-n="${i}" class="${i === selected && 'selected'}">
+<div class="status ${SEVERITY_TEXT[alert.severity]}">${icon(alert.status)}<span>${alert.status}<small>${alert.since && formatDuration(serverTime() - alert.since)}</small></span></div>
+<div class="message">${to ? html`<a href="${to}">${title}</a>` : html`<b>${title}</b>`}
+<span class="dim">${alert.text}</span><br>${alert.cmd && commandButton(alert.cmd)}</div>
+<svg class="bar" role="img" aria-label="${alert.since && 'since ' + formatTime(alert.since)}">${alert.since && html`
+<rect class="${SEVERITY_FILL[alert.severity]}" x="${axisPercent(alert.since)}%" y="4" height="8" width="${px(100 - axisPercent(alert.since))}%"/>`}</svg></li>`;
+}
+
+/* Renders the headline: the most severe alert and its start, or that the system is healthy. */
+function renderSummary(nCritical) {
+	const rest = overview.alerts.length - nCritical + (overview.more ?? 0), first = nCritical ? overview.alerts[0] : null;
+	const sum = field => overview.groups.reduce((n, g) => n + g[field], 0), targets = sum('targets'), circuits = sum('circuits');
+	const since = first ? first.since && `Since ${formatTime(first.since)}, ${formatDuration(serverTime() - first.since)} ago.` :
+		overview.healthy_since && `For ${formatDuration(serverTime() - overview.healthy_since)}.`;
+	const headline = !overview.leader ? 'No leader' : /* A new leader has no status yet. */
+		overview.healthy_since || !overview.annotations.length ? 'All systems healthy' : 'Waiting for the first evaluation';
+	return html`<section class="head"><h1 class="${first && 'critical'}">
+${icon(first?.status ?? 'ok', first ? '' : 'observed')}${first?.title ?? headline}</h1>
+<p><b>${since}</b> ${nCritical > 1 && `${pluralize(nCritical - 1, 'more critical alert')}.`}
+${rest > 0 && `${pluralize(rest, 'non-critical alert')}.`}
+${overview.leader > 0 && `${pluralize(targets, 'target')} and ${pluralize(circuits, 'circuit')}; ${overview.reporting ?? 0} of ${pluralize(overview.agents ?? 0, 'agent')} reporting.`}</p>
+${overview.leader > 0 && !targets && !circuits && html`<p>No targets or circuits yet. Start with a policy, a target and a circuit:</p>
+<div class="commands">${['bundle push DIR --region REGION', 'target put --help', 'circuit put --help'].map(c => commandButton('regent ' + c))}</div>`}
+</section>`;
+}
+
+const modes = { all: 'all', alerting: 'with alerts', targets: 'targets', circuits: 'circuits' };
+function viewOverview() {
+	const nCritical = overview.alerts.filter(n => !n.severity).length;
+	return html`${renderSummary(nCritical)}
+<div class="page"><svg class="annotations" aria-hidden="true">
+${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.t)}%" x2="${axisPercent(m.t)}%" y1="44" y2="100%"/>`)}<line class="cursor" data-keep y1="44" y2="100%"/></svg>
+<div class="axis">${renderAxis()}</div><h2 class="alerts-title">${nCritical ? 'Critical alerts' : 'No critical alerts'}</h2>
+<ol class="alerts">${overview.alerts.map(renderAlert)}</ol>
+${overview.more > 0 && html`<p class="dim small">${pluralize(overview.more, 'more alert')} in the list below.</p>`}
+<div class="section tools"><h2>Targets and circuits</h2>
+<input id="filter" type="search" placeholder="Filter: eu checkout, override …" aria-label="Filter" value="${filter}">
+${Object.entries(modes).map(([k, t]) => html`<button data-mode="${k}" aria-pressed="${mode === k}">${t}</button>`)}${legend()}</div>
+<div class="rows" data-keep><div></div></div></div>`;
+}
+
+/* Returns the query string for the current filter and mode. */
+function filterQuery() {
+	const kind = { targets: ' target', circuits: ' circuit' }[mode] ?? '', text = (filter + kind).trim();
+	return text && 'filter=' + encodeURIComponent(text);
+}
+const groupQuery = name => 'group=' + encodeURIComponent(name);
+
+function getList(q) {
+	if (!lists.has(q)) lists.set(q, { rows: [], after: [], complete: false, busy: false, failed: '' });
+	return lists.get(q);
+}
+
+async function loadPage(q, from = getList(q).rows.length) {
+	const list = getList(q), after = list.after[from];
+	if (list.busy) return;
+	list.busy = true;
+	try {
+		const body = await request(`objects?limit=${PAGE_SIZE}&${q}${after ? '&after=' + encodeURIComponent(after) : ''}`);
+		list.rows.splice(from, PAGE_SIZE, ...body.objects.map(o => withAbsoluteTimes(o, body.from)));
+		list.after[from + PAGE_SIZE] = body.next;
+		list.complete = !body.next || list.complete;
+		if (!body.next) list.rows.length = from + body.objects.length;
+		list.failed = '';
+	} catch (e) { list.failed = e.message; }
+	list.busy = false;
+	if (view.draw !== viewOverview) return;
+	const previous = axisRange;
+	axisRange = fitRange(Math.min(...list.rows.map(o => o.steps[0]?.[0] ?? serverTime())));
+	previous === axisRange ? renderRows() : paint();
+}
+
+/* Builds the list items: groups, the objects of expanded groups, and placeholders for pages to load. A group of more than
+ * 20 objects shows only those with alerts until it is expanded. */
+function buildItems() {
+	const q = filterQuery(), found = getList(q), alertsOnly = mode === 'alerting', groups = new Map;
+	const groupsByName = new Map(overview.groups.map(g => [g.name, g])), alertCount = name => groupsByName.get(name)?.alerts ?? 0;
+	for (const o of found.rows) {
+		const { group } = parseKey(o.key);
+		if (alertsOnly && !o.alert) break; /* Objects with alerts are sorted first. */
+		if (!groups.has(group)) groups.set(group, []);
+		groups.get(group).push(o);
+	}
+	if (!q && !alertsOnly) for (const name of groupsByName.keys()) if (!groups.has(name)) groups.set(name, []);
+	items = [];
+	for (const [name, objects] of [...groups].sort((a, b) => alertCount(b[0]) - alertCount(a[0]) || a[0].localeCompare(b[0]))) {
+		const group = groupsByName.get(name) ?? { name, targets: 0, circuits: 0, alerts: 0 };
+		const open = expandedGroups.get(name) ?? (alertsOnly || q !== '' || group.targets + group.circuits <= 20);
+		const groupList = open && !q && !alertsOnly && found.rows.length && !found.complete ? getList(groupQuery(name)) : null;
+		items.push({ group, open }, ...(groupList?.rows.length ? groupList.rows : objects).filter(o => open || o.alert));
+		if (groupList && !groupList.complete) items.push({ more: groupQuery(name) });
+	}
+	if (!found.complete && (q || !found.rows.length || alertsOnly && found.rows.at(-1).alert)) items.push({ more: q });
+}
+
+/* Returns the icon, value and reason for an object's row. */
+function describeObject(object) {
+	if (object.circuit) {
+		const rate = object.signals?.error_rate?.findLast(v => v != null), state = object.state ?? 'closed';
+		return { icon: { open: 'open', half_open: 'half' }[state] ?? (object.alert || 'closed'), number: humanize(state),
+			cls: object.alert === 'override' ? 'policy' : object.alert || state !== 'closed' ? 'critical' : 'dim',
+			reason: object.reason || rate != null && `${formatMetric('error_rate', rate)} of calls fail` };
+	}
+	const [t, before, after] = object.decided ?? [], converged = object.observed == null || object.observed === object.desired;
+	return { icon: object.alert || 'target', number: converged ? object.desired : `${object.observed} of ${object.desired}`,
+		cls: { '': 'dim', stuck: 'critical', override: 'policy' }[object.alert ?? ''] ?? 'warn',
+		/* The reason belongs to the latest decision, which may not be the one that changed the count. */
+		reason: [before != null && `${before} → ${after} at ${formatTime(t)}`, object.reason].filter(Boolean).join('; ') };
+}
+
+function sparkline(object) {
+	const end = serverTime(), x = timeScale(axisStart(), end, 400), part = clipRows(object.steps, axisStart(), end);
+	const values = object.signals?.error_rate ?? [], peak = Math.max(.05, ...values) * 1.1;
+	const top = Math.max(4, ...part.flatMap(r => [r[2], r[3]])) * 1.12;
+	return html`<svg class="sparkline" viewBox="0 0 400 26" preserveAspectRatio="none" aria-hidden="true">${object.circuit ? html`
+${stateBand(part, x, 19, end, 7)}
+<path class="metric" d="${linePath(curveSegments(values, i => i / (values.length - 1) * 400, v => 18 - v / peak * 17))}"/>` :
+		replicaChart(part, x, v => 26 - v / top * 26, 26, end)}</svg>`;
+}
+
+function renderRow(item, i) {
+	const mark = i + overview.alerts.length === selected && 'selected';
+	if (item.group) {
+		const { name, targets, circuits, alerts } = item.group;
+		const size = [targets && pluralize(targets, 'target'), circuits && pluralize(circuits, 'circuit')].filter(Boolean);
+		return html`<button class="row group ${mark}" data-i="${i}" data-group="${name}" aria-expanded="${item.open}">${icon('more')}
+<b>${name}</b><span class="dim">${alerts ? pluralize(alerts, 'alert') : 'healthy'}</span><span class="description">${size.join(', ')}</span></button>`;
+	}
+	if (!item.key) return html`<span class="row dim" data-i="${i}"><i></i><span>${getList(item.more).failed || '…'}</span></span>`;
+	const { icon: sign, cls, number, reason } = describeObject(item);
+	return html`<a class="row ${mark}" data-i="${i}" href="#/${item.key}">${icon(sign, cls)}<b>${parseKey(item.key).name}</b>
+<span class="${item.alert && cls}">${number}</span><span class="description">${reason}</span>${sparkline(item)}</a>`;
+}
+
+/* Only the visible rows exist in the DOM. */
+const rowHeight = () => parseInt(getComputedStyle(document.documentElement).getPropertyValue('--row-height'));
+function visibleRange() {
+	const first = Math.max(0, Math.floor(-$('.rows').getBoundingClientRect().top / rowHeight()) - 4);
+	return [first, Math.min(items.length, first + Math.ceil(innerHeight / rowHeight()) + 8)];
+}
+
+let firstRendered; /* Index of the first rendered row. */
+function renderRows(scrolled) {
+	const box = $('.rows');
+	if (!box) return;
+	if (!scrolled) buildItems();
+	const [first, end] = visibleRange(), visible = items.slice(first, end);
+	if (scrolled && firstRendered === first) return;
+	firstRendered = first;
+	box.style.height = items.length * rowHeight() + 'px';
+	box.firstElementChild.style.top = first * rowHeight() + 'px';
+	render(box.firstElementChild, html`${visible.map((o, i) => renderRow(o, first + i))}
+${!items.length && html`<p class="dim small">No matches.</p>`}`);
+	for (const o of visible) if ('more' in o && !getList(o.more).failed) loadPage(o.more);
+}
+
+/* Reloads the pages that contain visible rows. */
+let refreshedMs = 0;
+async function refreshRows() {
+	if (Date.now() - refreshedMs < 2e3) return;
+	refreshedMs = Date.now();
+	const visible = new Set(items.slice(...visibleRange()).map(o => o.key));
+	for (const [q, l] of lists) {
+		const pages = new Set(l.rows.flatMap((o, i) => visible.has(o.key) ? [i - i % PAGE_SIZE] : []));
+		if (!l.rows.length && q === filterQuery()) pages.add(0);
+		for (const page of pages) await loadPage(q, page);
+	}
+}
