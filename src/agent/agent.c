@@ -47,9 +47,9 @@ on_certificate_loaded(const struct pki *pki, void *data)
 	struct agent *agent = data;
 	struct metrics *metrics = agent->runtime->metrics;
 
-	metric_set(metrics, METRIC_CERTIFICATE_FROM, NULL, NULL,
+	metric_set(metrics, METRIC_CERTIFICATE_START, NULL, NULL,
 	    (double)pki_from_ns(pki) / (double)NS_PER_S);
-	metric_set(metrics, METRIC_CERTIFICATE_UNTIL, NULL, NULL,
+	metric_set(metrics, METRIC_CERTIFICATE_END, NULL, NULL,
 	    (double)pki_until_ns(pki) / (double)NS_PER_S);
 	if (agent->sync != NULL)
 		agent_sync_reconnect(agent->sync);

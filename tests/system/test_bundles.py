@@ -9,8 +9,8 @@ import tarfile
 
 import pytest
 from conftest import running
-from fleet import (NOTFOUND, OK, QUICK, REFUSED, USAGE, HttpServer, run_regent,
-                   until, write)
+from fleet import (NOTFOUND, OK, QUICK, REFUSED, USAGE, HttpServer, make_bundle,
+                   run_regent, until, write)
 
 POLICY = "package scaling\n\ndesired_replicas := %s\n"
 

@@ -63,9 +63,10 @@ def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
         key = f"eu/shop/{'circuit' if kind == 'circuit' else 'deployment'}/web"
         value = "on" if old in ("veto_out", "what_if") else \
             "5m" if old.endswith("_s") else 5
+        bounds = {"min": 1, "max": 5} if kind == "target" else {"service": "web"}
         for name in old, new:
-            result = fleet.regent(kind, "put", key, "-",
-                                  stdin=json.dumps({"settings": {name: value}}))
+            spec = {**bounds, "settings": {name: value}}
+            result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
             assert result.code == OK, result
         assert f"name={old} replacement={new}" in fleet.any().text()
 
@@ -90,7 +91,8 @@ def test_old_guard_names_map_to_existing_guards():
 def test_json_has_both_keys_and_user_data_is_unchanged(make_fleet):
     fleet, key = make_fleet(0), "eu/shop/deployment/web"
     labels = {old.split(".")[-1]: "x" for old, _ in aliases("JSON_KEY")}
-    fleet.regent("target", "put", key, "-", stdin=json.dumps({"labels": labels}))
+    fleet.regent("target", "put", key, "-",
+                 stdin=json.dumps({"min": 1, "max": 5, "labels": labels}))
     fleet.regent("target", "set", key, "3")
     target = fleet.ask_json("target", "show", key)
     assert target["override"] == target["pin"]

@@ -121,7 +121,7 @@ tests:
       - eval_time: 4h30m
         alertname: RegentTargetOverridden
         exp_alerts:
-          - exp_labels: {severity: info, target: a, guard: pin}
+          - exp_labels: {severity: info, target: a, guard: override}
             exp_annotations:
               summary: "Target a has had an override for more than 4 hours."
               action: "If the override is no longer needed, run regent target resume a."

@@ -111,7 +111,7 @@ agent_runtime_open(uv_loop_t *loop, const struct agent_config *config,
 	runtime->epoch = rng_os_u64() >> 1; /* The epoch must fit an int64. */
 	runtime->metrics = metrics_new();
 	metric_set(runtime->metrics, METRIC_INFO, "regent-agent", REGENT_VERSION, 1);
-	metric_set(runtime->metrics, METRIC_UP_SINCE, NULL, NULL,
+	metric_set(runtime->metrics, METRIC_START_TIME, NULL, NULL,
 	    (double)clock_wall_ns() / (double)NS_PER_S);
 	e = open_credentials(runtime, diag);
 	if (e == OK)

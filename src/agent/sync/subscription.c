@@ -754,7 +754,7 @@ fail_over(struct subscription *sub)
 
 	sub->controller = (sub->controller + 1) % sync->runtime->n_urls;
 	sub->failovers++;
-	metric_add(sync->runtime->metrics, METRIC_FEED_MOVES, NULL, NULL, 1);
+	metric_add(sync->runtime->metrics, METRIC_CONTROLLER_CHANGES, NULL, NULL, 1);
 	if (sync->runtime->n_urls > 1)
 		log_info("failing over to the next controller: address=%s",
 		    sync->runtime->urls[sub->controller].feed);

@@ -38,7 +38,7 @@ target_gone(const char *key, void *data)
 {
 	struct lease_service *leases = data;
 
-	metric_remove(leases->rt->metrics, METRIC_UNHELD, key, NULL);
+	metric_remove(leases->rt->metrics, METRIC_LEASE_MISSING, key, NULL);
 	metric_forget(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
 }
 
@@ -368,7 +368,7 @@ leases_grant(struct lease_service *leases)
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct leased *leased = e->data;
 
-		metric_set(leases->rt->metrics, METRIC_UNHELD, leased->key,
+		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key,
 		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
 	}
 	for (size_t i = 0; i < n; i++)

@@ -39,7 +39,7 @@ heard_single(struct agent_registry *registry, struct agent_liveness *heard)
 	if (heard->twin_ns == 0)
 		return;
 	log_info("agent %s: one process has this id again", heard->agent);
-	metric_remove(registry->rt->metrics, METRIC_TWINS, heard->agent, NULL);
+	metric_remove(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, heard->agent, NULL);
 	heard->twin_ns = 0;
 }
 
@@ -114,7 +114,7 @@ liveness_mark_duplicate_id(struct agent_registry *registry,
 	if (heard->twin_ns == 0) {
 		log_warn("agent %s: two processes have this id: give each its "
 		    "own", heard->agent);
-		metric_set(registry->rt->metrics, METRIC_TWINS, heard->agent,
+		metric_set(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, heard->agent,
 		    NULL, 1);
 	}
 	heard->twin_ns = heard->last_ns;

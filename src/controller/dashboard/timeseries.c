@@ -3,6 +3,7 @@
  *
  * Recent data comes from the status cache of the leader. The time before this
  * member became leader is filled in from stored decisions. */
+#include "base/deprecated.h"
 #include "controller/dashboard/internal.h"
 #include "controller/replica/history_writer.h"
 
@@ -36,8 +37,11 @@ guard_of(struct arena *arena, struct value trace)
 		struct str line = value_str(trace.items[i]);
 		ptrdiff_t end = str_find(line, STR(" "), 0);
 
-		if (end > 0 && !str_starts_with(line, STR("final ")))
-			return arena_strndup(arena, line.p, (size_t)end);
+		if (end <= 0 || str_starts_with(line, STR("final ")))
+			continue;
+		line = deprecated_resolve(DEPRECATED_GUARD,
+		    str_from(line.p, (size_t)end));
+		return arena_strndup(arena, line.p, line.len);
 	}
 	return "";
 }

@@ -34,9 +34,9 @@ struct gauges {
 static const enum metric_id ids[2][GAUGES_MAX] = {
 	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK,
 	    METRIC_FROZEN, METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED,
-	    METRIC_READY, METRIC_UNUSUAL, METRIC_CONTESTED },
+	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
-	    METRIC_CAPPED, METRIC_NO_HELP },
+	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE },
 };
 static const size_t n_ids[2] = { 11, 5 };
 
@@ -106,10 +106,10 @@ say_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
 	if (strcmp(guard, object->guard) == 0)
 		return;
 	if (object->guard[0] != '\0')
-		metric_remove(gauges->metrics, METRIC_HELD_BY, object->key,
+		metric_remove(gauges->metrics, METRIC_LIMITED, object->key,
 		    object->guard);
 	if (guard[0] != '\0')
-		metric_set(gauges->metrics, METRIC_HELD_BY, object->key, guard,
+		metric_set(gauges->metrics, METRIC_LIMITED, object->key, guard,
 		    1);
 	IGNORE_RESULT(snprintf(object->guard, sizeof(object->guard), "%s", guard));
 }
@@ -131,7 +131,7 @@ say_state(struct gauges *gauges, struct gauge_object *object, int state,
 {
 	say_one_of(gauges, METRIC_CIRCUIT_STATE, object, states, &object->state,
 	    state);
-	say_one_of(gauges, METRIC_CIRCUIT_MACHINE, object, states,
+	say_one_of(gauges, METRIC_CIRCUIT_COMPUTED_STATE, object, states,
 	    &object->machine, machine);
 	say_one_of(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
 	    mode);
@@ -189,7 +189,7 @@ gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
 		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
 	it->seen[kind] = tick;
-	metric_set(gauges->metrics, METRIC_DECIDES, region, NULL,
+	metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, region, NULL,
 	    (double)version);
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
 	    (double)spent_ns / (double)NS_PER_S);
@@ -238,7 +238,7 @@ regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 			it->seen[kind] = 0;
 		if (it->seen[0] != 0 || it->seen[1] != 0)
 			continue;
-		metric_forget(gauges->metrics, METRIC_DECIDES, it->name);
+		metric_forget(gauges->metrics, METRIC_BUNDLE_VERSION, it->name);
 		metric_forget(gauges->metrics, METRIC_EVAL_TIME, it->name);
 		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
 		mem_free(it->name);

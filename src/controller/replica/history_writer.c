@@ -378,7 +378,7 @@ past_worked(void *data)
 	past->busy = false;
 	metric_set(past->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
 	    (double)counts.bytes);
-	metric_set(past->rt->metrics, METRIC_HISTORY_SINCE, NULL, NULL,
+	metric_set(past->rt->metrics, METRIC_HISTORY_START, NULL, NULL,
 	    (double)counts.from_ns / (double)NS_PER_S);
 }
 

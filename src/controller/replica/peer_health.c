@@ -24,8 +24,8 @@ struct peer_health {
 };
 
 static const enum metric_id of_members[] = { METRIC_MEMBER_UP,
-	METRIC_MEMBER_APPLIED, METRIC_MEMBER_REFUSED, METRIC_MEMBER_REJOINS,
-	METRIC_MEMBER_DIFFERS, METRIC_MEMBER_CLOCK, METRIC_MEMBER_VOTES };
+	METRIC_MEMBER_APPLIED, METRIC_MEMBER_REFUSED, METRIC_MEMBER_REJOINING,
+	METRIC_MEMBER_HASH_MISMATCH, METRIC_MEMBER_CLOCK, METRIC_MEMBER_IS_VOTER };
 
 static void
 write_id(uint64_t id, char out[24])
@@ -59,7 +59,7 @@ static void
 say_member(struct metrics *metrics, const struct cluster_member *m,
     const char *id)
 {
-	metric_set(metrics, METRIC_MEMBER_VOTES, id, NULL,
+	metric_set(metrics, METRIC_MEMBER_IS_VOTER, id, NULL,
 	    m->part == CLUSTER_VOTER);
 	metric_set(metrics, METRIC_MEMBER_UP, id, NULL,
 	    m->connected && m->refused[0] == '\0');
@@ -67,8 +67,8 @@ say_member(struct metrics *metrics, const struct cluster_member *m,
 	    (double)m->applied_index);
 	metric_set(metrics, METRIC_MEMBER_REFUSED, id, NULL,
 	    m->refused[0] != '\0');
-	metric_set(metrics, METRIC_MEMBER_REJOINS, id, NULL, m->rejoins);
-	metric_set(metrics, METRIC_MEMBER_DIFFERS, id, NULL,
+	metric_set(metrics, METRIC_MEMBER_REJOINING, id, NULL, m->rejoins);
+	metric_set(metrics, METRIC_MEMBER_HASH_MISMATCH, id, NULL,
 	    m->differs_at != 0);
 	metric_set(metrics, METRIC_MEMBER_CLOCK, id, NULL,
 	    (double)m->clock_ms / 1000);

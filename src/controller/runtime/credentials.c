@@ -35,9 +35,9 @@ tell(const struct pki *pki, void *data)
 {
 	const struct credentials *credentials = data;
 
-	metric_set(credentials->rt->metrics, METRIC_CERTIFICATE_FROM, NULL,
+	metric_set(credentials->rt->metrics, METRIC_CERTIFICATE_START, NULL,
 	    NULL, (double)pki_from_ns(pki) / (double)NS_PER_S);
-	metric_set(credentials->rt->metrics, METRIC_CERTIFICATE_UNTIL, NULL,
+	metric_set(credentials->rt->metrics, METRIC_CERTIFICATE_END, NULL,
 	    NULL, (double)pki_until_ns(pki) / (double)NS_PER_S);
 	credentials->on_reload(credentials->data);
 }

@@ -20,7 +20,7 @@ runtime_init(struct runtime *rt, const struct controller_config *config,
 	rt->started_ns = clock_wall_ns();
 	rt->metrics = metrics_new();
 	metric_set(rt->metrics, METRIC_INFO, "regentd", REGENT_VERSION, 1);
-	metric_set(rt->metrics, METRIC_UP_SINCE, NULL, NULL,
+	metric_set(rt->metrics, METRIC_START_TIME, NULL, NULL,
 	    (double)rt->started_ns / (double)NS_PER_S);
 	rt->pool = net_pool_new(loop, POOL_THREADS, POOL_JOBS_MAX);
 	rt->background_pool = net_pool_new(loop, 1, BACKGROUND_JOBS_MAX);

@@ -255,7 +255,7 @@ slots_written(void *data)
 	struct block_store *slots = data;
 
 	slots->busy = false;
-	metric_set(slots->rt->metrics, METRIC_SLOTS_BYTES, NULL, NULL,
+	metric_set(slots->rt->metrics, METRIC_METRICS_STORAGE_BYTES, NULL, NULL,
 	    (double)slots->bytes);
 }
 

@@ -137,7 +137,7 @@ windows_poll(struct windows *windows)
 	    (double)counts.skewed);
 	metric_set(windows->rt->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL,
 	    (double)counts.unknown);
-	metric_set(windows->rt->metrics, METRIC_KNOWN, NULL, NULL,
+	metric_set(windows->rt->metrics, METRIC_WINDOW_COVERAGE, NULL, NULL,
 	    counts.known_s);
 	block_store_poll(windows->blocks, now_s);
 }

@@ -94,14 +94,14 @@ remove_and_clear_drop_series(void **state)
 	UNUSED(state);
 	metric_set(metrics, METRIC_DESIRED, "a", NULL, 1);
 	metric_set(metrics, METRIC_DESIRED, "b", NULL, 2);
-	metric_set(metrics, METRIC_HELD_BY, "a", "rates", 1);
+	metric_set(metrics, METRIC_LIMITED, "a", "rates", 1);
 	metric_state(metrics, METRIC_CIRCUIT_STATE, "pay", states, "open");
 	metric_remove(metrics, METRIC_DESIRED, "a", NULL);
 	metric_remove(metrics, METRIC_DESIRED, "never", NULL);
 	assert_true(metric_value(metrics, METRIC_DESIRED, "a", NULL) == 0);
 	assert_true(metric_value(metrics, METRIC_DESIRED, "b", NULL) == 2);
 	metric_state(metrics, METRIC_CIRCUIT_STATE, "pay", states, NULL);
-	metric_remove(metrics, METRIC_HELD_BY, "a", "rates");
+	metric_remove(metrics, METRIC_LIMITED, "a", "rates");
 	metric_clear(metrics, METRIC_DESIRED);
 	metrics_render(metrics, &out);
 	assert_string_equal(buf_cstr(&out), "# EOF\n");

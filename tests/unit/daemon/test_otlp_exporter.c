@@ -82,7 +82,7 @@ each_series_is_a_point(void **state)
 	UNUSED(state);
 	metric_add(metrics, METRIC_TICKS, "a\"\\\n,b", NULL, 3);
 	metric_add(metrics, METRIC_TICKS, "", NULL, 1);
-	metric_set(metrics, METRIC_UP_SINCE, NULL, NULL, 1.5);
+	metric_set(metrics, METRIC_START_TIME, NULL, NULL, 1.5);
 	assert_int_equal(export_write(metrics, &resource, 77, &at, &out), 3);
 	flatten(buf_str(&out), "", arena, &text);
 	found = strstr(buf_cstr(&text), ".1.2.2.1=");

@@ -263,7 +263,7 @@ leaderless_controller_causes_failover(void **state)
 	fixture.fakes[old_controller].leader_ms = 5000;
 	fixture_run_until(&fixture, has_failed_over);
 	assert_int_equal((int)metric_value(fixture.runtime->metrics,
-	    METRIC_FEED_MOVES, NULL, NULL), 1);
+	    METRIC_CONTROLLER_CHANGES, NULL, NULL), 1);
 	/* The agent follows the new controller. */
 	fixture.revision = 6;
 	fixture.rows = open_row;

@@ -46,7 +46,7 @@ is_twin(struct world *w)
 {
 	const struct agent_liveness *heard = map_get(&w->registry->liveness,
 	    STR("a"));
-	bool told = metric_value(w->rt.metrics, METRIC_TWINS, "a", NULL) == 1;
+	bool told = metric_value(w->rt.metrics, METRIC_AGENT_DUPLICATE_ID, "a", NULL) == 1;
 
 	assert_int_equal(told, heard != NULL && heard->twin_ns != 0);
 	return told;

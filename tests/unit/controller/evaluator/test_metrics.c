@@ -108,7 +108,7 @@ a_target_is_told_as_its_tick_had_it(void **state)
 	assert_true(is(w, METRIC_READY, WEB, NULL) == 3);
 	assert_true(is(w, METRIC_STUCK, WEB, NULL) == 1);
 	assert_true(is(w, METRIC_COVERAGE, WEB, NULL) == 0.5);
-	assert_true(is(w, METRIC_HELD_BY, WEB, "max") == 1);
+	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 1);
 	target(w, 2, "max",
 	    (struct pipeline_observed){ .known = true, .replicas = 5 });
 	assert_true(is(w, METRIC_STUCK, WEB, NULL) == 0);
@@ -138,10 +138,10 @@ only_the_guard_of_now_holds_it(void **state)
 
 	target(w, 1, "max", none);
 	target(w, 2, "frozen", none);
-	assert_true(is(w, METRIC_HELD_BY, WEB, "max") == 0);
-	assert_true(is(w, METRIC_HELD_BY, WEB, "frozen") == 1);
+	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 0);
+	assert_true(is(w, METRIC_LIMITED, WEB, "frozen") == 1);
 	target(w, 3, NULL, none);
-	assert_false(says(w, METRIC_HELD_BY, WEB));
+	assert_false(says(w, METRIC_LIMITED, WEB));
 }
 
 /* Few targets are: the others have no line. */
@@ -153,11 +153,11 @@ what_is_unusual_is_told_while_it_is(void **state)
 	const struct pipeline_result odd = { .unusual = "4", .contested = "5" };
 
 	gauges_target(w->gauges, STR(WEB), 1, &odd, &none);
-	assert_true(is(w, METRIC_UNUSUAL, WEB, NULL) == 1);
-	assert_true(is(w, METRIC_CONTESTED, WEB, NULL) == 1);
+	assert_true(is(w, METRIC_ANOMALY, WEB, NULL) == 1);
+	assert_true(is(w, METRIC_CANDIDATE_DIVERGENT, WEB, NULL) == 1);
 	target(w, 2, "", none);
-	assert_false(says(w, METRIC_UNUSUAL, WEB));
-	assert_false(says(w, METRIC_CONTESTED, WEB));
+	assert_false(says(w, METRIC_ANOMALY, WEB));
+	assert_false(says(w, METRIC_CANDIDATE_DIVERGENT, WEB));
 }
 
 /* -- circuits --------------------------------------------------------------- */
@@ -194,11 +194,11 @@ callers_meet_what_an_operator_forces(void **state)
 
 	circuit(w, 1, ROW_CLOSED, BREAKER_HELD_OPEN, 0);
 	assert_true(in(w, METRIC_CIRCUIT_STATE, "open"));
-	assert_true(in(w, METRIC_CIRCUIT_MACHINE, "closed"));
+	assert_true(in(w, METRIC_CIRCUIT_COMPUTED_STATE, "closed"));
 	assert_true(in(w, METRIC_CIRCUIT_MODE, "forced_open"));
 	circuit(w, 2, ROW_OPEN, BREAKER_SHADOW, 0);
 	assert_true(in(w, METRIC_CIRCUIT_STATE, "closed"));
-	assert_true(in(w, METRIC_CIRCUIT_MACHINE, "open"));
+	assert_true(in(w, METRIC_CIRCUIT_COMPUTED_STATE, "open"));
 }
 
 static void
@@ -232,7 +232,7 @@ a_tick_forgets_what_it_did_not_meet(void **state)
 	/* A tick of targets says nothing of circuits. */
 	gauges_sweep(w->gauges, ROW_TARGET, 3);
 	assert_false(says(w, METRIC_DESIRED, WEB));
-	assert_false(says(w, METRIC_HELD_BY, WEB));
+	assert_false(says(w, METRIC_LIMITED, WEB));
 	assert_true(says(w, METRIC_CIRCUIT_STATE, PAY));
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 4);
 	assert_false(says(w, METRIC_CIRCUIT_STATE, PAY));
@@ -252,7 +252,7 @@ who_leads_no_more_says_nothing(void **state)
 	assert_false(says(w, METRIC_CIRCUIT_STATE, PAY));
 	target(w, 2, "max", (struct pipeline_observed){ .known = true });
 	assert_true(is(w, METRIC_DESIRED, WEB, NULL) == 5);
-	assert_true(is(w, METRIC_HELD_BY, WEB, "max") == 1);
+	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 1);
 }
 
 static void
@@ -264,15 +264,15 @@ a_region_is_spoken_of_while_it_has_objects(void **state)
 	gauges_sweep(w->gauges, ROW_TARGET, 1);
 	gauges_region(w->gauges, ROW_CIRCUIT, "eu", 2, 8, NS_PER_S);
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 2);
-	assert_true(is(w, METRIC_DECIDES, "eu", NULL) == 8);
+	assert_true(is(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 8);
 	assert_true(is(w, METRIC_EVAL_TIME, "eu", "scale") == 0.5);
 	gauges_region(w->gauges, ROW_TARGET, "eu", 3, 8, NS_PER_S);
 	gauges_sweep(w->gauges, ROW_TARGET, 3);
 	assert_true(is(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
 	gauges_sweep(w->gauges, ROW_TARGET, 4);
-	assert_true(says(w, METRIC_DECIDES, "eu"));
+	assert_true(says(w, METRIC_BUNDLE_VERSION, "eu"));
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 5);
-	assert_false(says(w, METRIC_DECIDES, "eu"));
+	assert_false(says(w, METRIC_BUNDLE_VERSION, "eu"));
 	assert_false(says(w, METRIC_EVAL_TIME, "eu"));
 }
 

@@ -54,7 +54,7 @@ open_credentials(struct diag *diag)
 static double
 until_s(void)
 {
-	return metric_value(rt.metrics, METRIC_CERTIFICATE_UNTIL, NULL, NULL);
+	return metric_value(rt.metrics, METRIC_CERTIFICATE_END, NULL, NULL);
 }
 
 static void
