@@ -1,11 +1,10 @@
-/* regentd: init, start, stop.
+/* Startup, graceful shutdown and subcommands (init, join, rejoin, recover) of
+ * regentd. This file wires the components together.
  *
- * Parts are opened in the order in which they need each other, and the admin
- * socket last: who can connect finds everything ready. A start that fails
- * half-way ends the process, since parts of libraft may run that have no way
- * back. So does a stop, as soon as the store is quiet, or after STOP_MS if it
- * never is: what was acknowledged is on the disk, and nothing else was
- * promised. */
+ * Components start in dependency order. A start that fails halfway exits the
+ * process, because libraft cannot be torn down once it runs. Shutdown exits as
+ * soon as the store is idle, or after STOP_MS at the latest. That is safe,
+ * because everything acknowledged is already on disk. */
 #include "controller/controller.h"
 
 #include <grp.h>
@@ -44,7 +43,7 @@ enum {
 	STATUS_OK = 0,
 	STATUS_FAILED = 1,
 	STATUS_USAGE = 2,
-	STATUS_REFUSED = 3, /* as long as nobody does anything about it */
+	STATUS_REFUSED = 3, /* restarting does not help until an operator acts */
 };
 
 enum {
@@ -81,7 +80,7 @@ struct controller {
 };
 
 static int
-complain(const struct diag *diag, int status)
+print_error(const struct diag *diag, int status)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
@@ -91,7 +90,7 @@ complain(const struct diag *diag, int status)
 	return status;
 }
 
-/* What --dev made does not stay behind. */
+/* Removes the temporary data directory of --dev. */
 static void
 remove_temporary(const struct controller_config *config)
 {
@@ -118,21 +117,21 @@ init_directory(const struct controller_config *config, struct diag *diag)
 	return e;
 }
 
-/* -- words ---------------------------------------------------------------------- */
+/* Subcommands */
 
 static enum err
-word_init(const struct controller_config *config, struct diag *diag)
+run_init(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = init_directory(config, diag);
 
 	if (e == OK)
-		printf("member %llu is ready in %s\n",
+		printf("Initialized member %llu in %s.\n",
 		    (unsigned long long)config->id, config->directory);
 	return e;
 }
 
 static enum err
-word_join(const struct controller_config *config, struct diag *diag)
+run_join(const struct controller_config *config, struct diag *diag)
 {
 	struct pki *pki;
 	enum err e = credentials_load(config, &pki, diag);
@@ -142,8 +141,8 @@ word_join(const struct controller_config *config, struct diag *diag)
 		e = replica_join(config, diag);
 	for (size_t i = 0; e == OK && i < config->n_members; i++)
 		if (config->members[i].id == config->id)
-			printf("member %llu is ready in %s: start it, and let "
-			    "it in with `regent cluster add %llu %s`\n",
+			printf("Initialized member %llu in %s. Start it, then "
+			    "add it with `regent cluster add %llu %s`.\n",
 			    (unsigned long long)config->id, config->directory,
 			    (unsigned long long)config->id,
 			    config->members[i].address);
@@ -151,29 +150,29 @@ word_join(const struct controller_config *config, struct diag *diag)
 }
 
 static enum err
-word_rejoin(const struct controller_config *config, struct diag *diag)
+run_rejoin(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = replica_rejoin(config, diag);
 
 	if (e == OK)
-		printf("member %llu begins anew when it is started, and votes "
-		    "once it has everything from the others; what it had is in "
-		    "%s/before\n",
+		printf("Member %llu will resynchronize from the leader at its "
+		    "next start, and vote once it has caught up. Its old "
+		    "data is in %s/before.\n",
 		    (unsigned long long)config->id, config->directory);
 	return e;
 }
 
 static enum err
-word_recover(const struct controller_config *config, struct diag *diag)
+run_recover(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = cluster_survive(config->directory, diag);
 
 	if (e == OK)
-		printf("what member %llu has is what counts now: start it, and "
-		    "it leads alone. Others that come back, with `regentd "
-		    "rejoin` or with `regentd init` on a new disk, begin anew "
-		    "from it; `regent cluster remove` is for those that do "
-		    "not\n", (unsigned long long)config->id);
+		printf("The state of member %llu is now authoritative. Start "
+		    "it, and it leads alone. Other members resynchronize "
+		    "from it after `regentd rejoin`, or after `regentd init` "
+		    "on a new disk. Remove those that will not return with "
+		    "`regent cluster remove`.\n", (unsigned long long)config->id);
 	return e;
 }
 
@@ -181,15 +180,15 @@ static const struct {
 	const char *name;
 	enum err (*run)(const struct controller_config *config,
 	    struct diag *diag);
-} words[] = {
-	{ "init", word_init },
-	{ "join", word_join },
-	{ "rejoin", word_rejoin },
-	{ "recover", word_recover },
+} subcommands[] = {
+	{ "init", run_init },
+	{ "join", run_join },
+	{ "rejoin", run_rejoin },
+	{ "recover", run_recover },
 };
 
-/* Who is root works as the directory's owner: the service, which runs as that,
- * must read what is written here. */
+/* Drops root privileges to the owner of the data directory, because the service
+ * runs as that user and must be able to read the new files. */
 static enum err
 become_owner(const char *dir, struct diag *diag)
 {
@@ -202,25 +201,25 @@ become_owner(const char *dir, struct diag *diag)
 }
 
 static int
-run_word(const char *word, const struct controller_config *config)
+run_subcommand(const char *subcommand, const struct controller_config *config)
 {
 	struct diag diag = { 0 };
 
 	if (become_owner(config->directory, &diag) != OK)
-		return complain(&diag, STATUS_FAILED);
-	for (size_t i = 0; i < ARRAY_LEN(words); i++)
-		if (strcmp(words[i].name, word) == 0)
-			return words[i].run(config, &diag) == OK ? STATUS_OK :
-			    complain(&diag, STATUS_FAILED);
+		return print_error(&diag, STATUS_FAILED);
+	for (size_t i = 0; i < ARRAY_LEN(subcommands); i++)
+		if (strcmp(subcommands[i].name, subcommand) == 0)
+			return subcommands[i].run(config, &diag) == OK ? STATUS_OK :
+			    print_error(&diag, STATUS_FAILED);
 	return STATUS_USAGE;
 }
 
-/* -- stopping ------------------------------------------------------------------- */
+/* Shutdown */
 
-/* The store is quiet: nothing is lost by ending here, and libraft has no
- * orderly end. */
+/* Exits once the store is idle. Nothing is lost, and libraft has no orderly
+ * shutdown. */
 static void
-end(void *data)
+exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
@@ -231,17 +230,17 @@ end(void *data)
 }
 
 static void
-end_late(void *data)
+on_stop_timeout(void *data)
 {
 	UNUSED(data);
-	log_warn("stopped before the store was quiet");
+	log_warn("shutdown timed out before the store was idle");
 	_exit(STATUS_OK);
 }
 
 /* Stops all components, after leadership was transferred or the transfer timed
  * out. */
 static void
-handed_over(void *data)
+on_leadership_transferred(void *data)
 {
 	struct controller *c = data;
 
@@ -262,7 +261,7 @@ handed_over(void *data)
 	api_server_close(c->api);
 	c->rt.url = NULL;
 	opa_api_close(c->opa_api);
-	cluster_quiesce(replica_cluster(c->replica), end, c);
+	cluster_quiesce(replica_cluster(c->replica), exit_when_idle, c);
 }
 
 static void
@@ -271,24 +270,26 @@ stop(void *data)
 	struct controller *c = data;
 
 	log_info("stopping");
-	c->stop_timer = net_timer_new(&c->loop, end_late, c);
+	c->stop_timer = net_timer_new(&c->loop, on_stop_timeout, c);
 	net_timer_start(c->stop_timer, STOP_MS, 0);
-	cluster_hand_over(replica_cluster(c->replica), handed_over, c);
+	cluster_hand_over(replica_cluster(c->replica),
+	    on_leadership_transferred, c);
 }
 
-/* -- starting ------------------------------------------------------------------- */
+/* Startup */
 
 static void
-tell(const struct controller *c)
+log_startup(const struct controller *c)
 {
-	log_info("regentd " REGENT_VERSION ", member %llu, in %s",
+	log_info("regentd started: version=" REGENT_VERSION " member=%llu path=%s",
 	    (unsigned long long)c->rt.config->id, c->rt.config->directory);
-	log_info("admin socket %s, agents at %s %s %s, http %s",
+	log_info("listening: admin_socket=%s feed_address=%s ask_address=%s "
+	    "report_address=%s http_address=%s",
 	    c->rt.config->admin_socket, c->rt.config->feed_address,
 	    c->rt.config->ask_address, c->rt.config->report_address,
 	    c->rt.config->http_address);
 	if (c->rt.config->dev)
-		log_info("to talk to it: regent --socket %s status",
+		log_info("development mode, connect with regent --socket: path=%s",
 		    c->rt.config->admin_socket);
 }
 
@@ -411,20 +412,20 @@ start(struct controller *c, struct diag *diag)
 static int
 run(const struct controller_config *config)
 {
-	static struct controller controller; /* one, until _exit */
+	static struct controller controller; /* lives until _exit() */
 	struct controller *c = &controller;
 	struct diag diag = { 0 };
 
 	runtime_init(&c->rt, config, &c->loop);
 	if (start(c, &diag) != OK) {
-		/* Parts of libraft may be running: no orderly way back. */
+		/* Parts of libraft may be running and cannot be stopped in order. */
 		fflush(stdout);
 		remove_temporary(config);
-		_exit(complain(&diag,
+		_exit(print_error(&diag,
 		    diag.code == ERR_REFUSED ? STATUS_REFUSED : STATUS_FAILED));
 	}
 	c->signals = daemon_signals_new(&c->loop, stop, c);
-	tell(c);
+	log_startup(c);
 	daemon_notify("READY=1");
 	uv_run(&c->loop, UV_RUN_DEFAULT);
 	return STATUS_OK;
@@ -456,27 +457,29 @@ controller_main(int argc, char **argv)
 {
 	static struct controller_config config;
 	struct arena *arena = arena_new();
-	const char *word = NULL;
+	const char *subcommand = NULL;
 	struct diag diag = { 0 };
 	int status = STATUS_OK;
 
 	file_open_standard();
 	switch (config_load(&controller_program, argc, argv, arena, &config,
-	    &word, &diag)) {
+	    &subcommand, &diag)) {
 	case CONFIG_SHOWN:
 		goto out;
 	case CONFIG_BAD:
-		status = complain(&diag, STATUS_USAGE);
+		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	case CONFIG_OK:
 		break;
 	}
 	if (prepare(arena, &config, &diag) != OK) {
 		remove_temporary(&config);
-		status = complain(&diag, STATUS_USAGE);
+		status = print_error(&diag, STATUS_USAGE);
 	} else {
 		config.argv = argv;
-		status = word == NULL ? run(&config) : run_word(word, &config);
+		status = subcommand == NULL ?
+		    run(&config) :
+		    run_subcommand(subcommand, &config);
 	}
 out:
 	arena_free(arena);

@@ -1,10 +1,16 @@
-/* The front door of controller: regentd, where cluster, state, policy and
- * sockets meet.
+/* regentd, the Regent controller: a member of a Raft cluster that stores
+ * policies and objects, evaluates them and publishes the decisions to agents.
  *
- * One loop thread owns Raft, sockets and all structures; the store thread of
- * the cluster applies entries; workers check bundles and evaluate ticks over
- * views of the state. What a client is told was applied here before. */
+ * The daemon consists of components, one folder each. A folder uses only those
+ * before it in this order, and reaches later ones through callbacks: config,
+ * runtime, replica, rpc, windows, agents, bundles, rollout, evaluator,
+ * handlers, dashboard, server. Only controller.c sees all of them.
+ *
+ * One event loop thread owns Raft, the sockets and the components. The store
+ * thread applies log entries. Worker threads validate bundles and evaluate
+ * ticks on read snapshots of the state. A client sees only what this member has
+ * applied. */
 #pragma once
 
-/* regentd's main(): returns its exit status. */
+/* Runs regentd and returns its exit status. */
 int controller_main(int argc, char **argv);

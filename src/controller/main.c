@@ -1,4 +1,4 @@
-/* The program regentd. */
+/* Entry point of regentd. */
 #include "controller/controller.h"
 
 int

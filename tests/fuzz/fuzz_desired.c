@@ -38,6 +38,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	check(desired_selector(bytes, &said, &diag), &said, &diag);
 	diag = (struct diag){ 0 };
-	check(keda_read(bytes, &said, &diag), &said, &diag);
+	check(keda_parse_ref(bytes, &said, &diag), &said, &diag);
 	return 0;
 }

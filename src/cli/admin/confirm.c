@@ -14,15 +14,6 @@
 #include "base/resource_limits.h"
 #include "cli/rego/input_schemas.h"
 
-/* Result of the controller's dry run. */
-#define DRY_RUN(FIELD) \
-	FIELD(differs, ANY, OPTIONAL, "objects whose results differ") \
-	FIELD(more, U64, OPTIONAL, "differing objects that are not listed") \
-	FIELD(tried, U64, OPTIONAL, "objects") \
-	FIELD(left, U64, OPTIONAL, "objects skipped at the time limit") \
-	FIELD(why_not, STR, OPTIONAL, "reason why the dry run did not run")
-WIRE_STRUCT(dry_run, DRY_RUN)
-
 static void
 print_dry_run(struct value value)
 {
@@ -33,9 +24,9 @@ print_dry_run(struct value value)
 		{ NULL, NULL, false },
 	};
 	struct buf out = { 0 };
-	struct dry_run result;
+	struct wire_dry_run result;
 
-	dry_run_read(value, &result);
+	wire_dry_run_read(value, &result);
 	if (result.differs.tag == VALUE_ARRAY && result.differs.len != 0) {
 		buf_add_c(&out, "Dry run: with the current input, this "
 		    "version's results differ from the active version's:\n");
@@ -43,14 +34,14 @@ print_dry_run(struct value value)
 	}
 	if (result.more != 0)
 		buf_printf(&out, "and %" PRIu64 " more\n", result.more);
-	if (result.left != 0)
+	if (result.skipped != 0)
 		buf_printf(&out,
 		    "%" PRIu64 " targets and circuits evaluated, %" PRIu64
 		    " skipped at the time limit\n",
-		    result.tried, result.left);
-	if (result.why_not.len != 0)
+		    result.evaluated, result.skipped);
+	if (result.error.len != 0)
 		buf_printf(&out, "Dry run skipped: " STR_FMT "\n",
-		    STR_ARG(result.why_not));
+		    STR_ARG(result.error));
 	command_complain(&out);
 	buf_fini(&out);
 }

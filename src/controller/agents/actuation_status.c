@@ -1,80 +1,79 @@
-/* How the hooks of actuators went, as their agents report it: soft state, for
- * people who ask this controller. It is kept as JSON, since nothing here reads
- * it, and forgotten when it is not told again. */
+/* The last actuation result of each target, as reported by its agent. This is
+ * soft state for display only, so it is stored as JSON and expires after a TTL. */
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
 enum {
-	HOOKED_MAX = 20000, /* targets */
-	HOOKED_BYTES_MAX = 16 << 10, /* of one target's */
-	HOOKED_GONE_S = 120,
+	ACTUATIONS_MAX = 20000, /* targets */
+	ACTUATION_BYTES_MAX = 16 << 10, /* per target */
+	ACTUATION_TTL_S = 120,
 };
 
-struct hooked {
+struct actuation {
 	char *key, *agent, *json;
-	uint64_t token; /* of the lease; 0 = the actuator is named */
+	uint64_t token; /* lease token; 0 if the target names its agent */
 	bool failed;
-	int64_t told_ns; /* monotonic */
-	size_t bytes; /* of the JSON */
+	int64_t reported_ns; /* monotonic */
+	size_t bytes; /* length of `json` */
 };
 
 static void
-hooked_free(struct agent_registry *registry, struct hooked *hooked)
+actuation_free(struct agent_registry *registry, struct actuation *actuation)
 {
-	registry->json_bytes -= hooked->bytes;
-	mem_free(hooked->key);
-	mem_free(hooked->agent);
-	mem_free(hooked->json);
-	mem_free(hooked);
+	registry->json_bytes -= actuation->bytes;
+	mem_free(actuation->key);
+	mem_free(actuation->agent);
+	mem_free(actuation->json);
+	mem_free(actuation);
 }
 
-static struct hooked *
-hooked_of(struct agent_registry *registry, struct str key)
+static struct actuation *
+get_or_add(struct agent_registry *registry, struct str key)
 {
-	struct hooked *hooked = map_get(&registry->actuations, key);
+	struct actuation *actuation = map_get(&registry->actuations, key);
 
-	if (hooked != NULL || registry->actuations.n >= HOOKED_MAX)
-		return hooked;
-	hooked = mem_zalloc(sizeof(*hooked));
-	hooked->key = mem_memdup0(key.p, key.len);
+	if (actuation != NULL || registry->actuations.n >= ACTUATIONS_MAX)
+		return actuation;
+	actuation = mem_zalloc(sizeof(*actuation));
+	actuation->key = mem_memdup0(key.p, key.len);
 	IGNORE_RESULT(map_put(&registry->actuations,
-	    str_from(hooked->key, key.len), hooked));
-	return hooked;
+	    str_from(actuation->key, key.len), actuation));
+	return actuation;
 }
 
 static void
-hooked_set(struct agent_registry *registry, struct hooked *hooked,
+actuation_set(struct agent_registry *registry, struct actuation *actuation,
     struct str agent, struct buf *json)
 {
-	mem_free(hooked->agent);
-	mem_free(hooked->json);
-	hooked->agent = mem_memdup0(agent.p, agent.len);
-	hooked->json = mem_memdup0(buf_cstr(json), json->len);
-	registry->json_bytes += json->len - hooked->bytes;
-	hooked->bytes = json->len;
+	mem_free(actuation->agent);
+	mem_free(actuation->json);
+	actuation->agent = mem_memdup0(agent.p, agent.len);
+	actuation->json = mem_memdup0(buf_cstr(json), json->len);
+	registry->json_bytes += json->len - actuation->bytes;
+	actuation->bytes = json->len;
 }
 
 static void
-take_hook(struct agent_registry *registry, const struct wire_report *report,
+store_result(struct agent_registry *registry, const struct wire_report *report,
     struct value item, struct buf *json, uint64_t revision, int64_t now_ns)
 {
-	struct hooked *hooked;
+	struct actuation *actuation;
 	struct wire_hook hook;
 
 	wire_hook_read(item, &hook);
-	/* A token is a revision: a later one was never given. */
+	/* A lease token is a revision, so one above the applied revision is invalid. */
 	if (!name_is(NAME_TEXT, hook.key) || hook.key.len > SIGNAL_NAME_MAX ||
 	    !report_covers_key(report, hook.key) ||
 	    hook.token > revision)
 		return;
-	hooked = hooked_of(registry, hook.key);
-	if (hooked == NULL || (hook.token != 0 && hook.token < hooked->token))
+	actuation = get_or_add(registry, hook.key);
+	if (actuation == NULL || (hook.token != 0 && hook.token < actuation->token))
 		return;
-	hooked->failed = !str_eq_c(hook.result, "ok");
-	hooked->token = hook.token;
-	hooked->told_ns = now_ns;
-	hooked_set(registry, hooked, report->agent, json);
+	actuation->failed = !str_eq_c(hook.result, "ok");
+	actuation->token = hook.token;
+	actuation->reported_ns = now_ns;
+	actuation_set(registry, actuation, report->agent, json);
 }
 
 void
@@ -89,9 +88,9 @@ actuation_status_update(struct agent_registry *registry,
 
 		value_to_json(list.items[i], JSON_COMPACT, &json);
 		if (list.items[i].tag == VALUE_OBJECT &&
-		    json.len <= HOOKED_BYTES_MAX &&
+		    json.len <= ACTUATION_BYTES_MAX &&
 		    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES)
-			take_hook(registry, report, list.items[i], &json,
+			store_result(registry, report, list.items[i], &json,
 			    revision, now_ns);
 		buf_fini(&json);
 	}
@@ -100,17 +99,17 @@ actuation_status_update(struct agent_registry *registry,
 void
 actuation_status_expire(struct agent_registry *registry, int64_t now_ns)
 {
-	int64_t old = now_ns - HOOKED_GONE_S * NS_PER_S;
+	int64_t old = now_ns - ACTUATION_TTL_S * NS_PER_S;
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&registry->actuations, &i)) != NULL) {
-		struct hooked *hooked = e->data;
+		struct actuation *actuation = e->data;
 
-		if (hooked->told_ns >= old)
+		if (actuation->reported_ns >= old)
 			continue;
 		IGNORE_RESULT(map_delete(&registry->actuations, e->key));
-		hooked_free(registry, hooked);
+		actuation_free(registry, actuation);
 	}
 }
 
@@ -118,14 +117,14 @@ struct value
 actuation_status_get(const struct agent_registry *registry, struct arena *arena,
     struct str key)
 {
-	const struct hooked *hooked = map_get(&registry->actuations, key);
+	const struct actuation *actuation = map_get(&registry->actuations, key);
 	struct value v = VALUE_UNDEF;
 
-	if (hooked == NULL || value_from_json(arena,
-	    str_from_c(hooked->json), NULL, &v, NULL) != OK)
+	if (actuation == NULL || value_from_json(arena,
+	    str_from_c(actuation->json), NULL, &v, NULL) != OK)
 		return VALUE_UNDEF;
 	return value_object_with(arena, v, value_string_c("agent"),
-	    value_string_c(arena_strdup(arena, hooked->agent)));
+	    value_string_c(arena_strdup(arena, actuation->agent)));
 }
 
 uint64_t
@@ -137,9 +136,9 @@ actuation_status_count_failed(const struct agent_registry *registry,
 	size_t i = 0;
 
 	while ((e = map_next(&registry->actuations, &i)) != NULL) {
-		const struct hooked *hooked = e->data;
+		const struct actuation *actuation = e->data;
 
-		n += hooked->failed && str_eq_c(agent, hooked->agent);
+		n += actuation->failed && str_eq_c(agent, actuation->agent);
 	}
 	return n;
 }

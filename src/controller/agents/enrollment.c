@@ -1,12 +1,13 @@
-/* Agents that have no certificate yet, and come with a one-time token.
+/* Agent enrollment (TLS bootstrapping) with a one-time join token.
  *
- *	regent		makes the token, and has the leader write down what proves it
- *	agent		signs its request for a certificate with it, and posts that
- *	any member	asks the leader whether the token is good, which uses it up
- *	and then	issues the certificate, with the issuer in its folder
+ * 1. The CLI generates a token, and the leader stores its verifier.
+ * 2. The agent signs its certificate request with the token and posts it to any
+ *    member.
+ * 3. That member has the leader verify and consume the token, then issues the
+ *    certificate.
  *
- * net/pki/enrollment.c says why nothing of this is secret, and what an issuer may do. Who has a
- * certificate gets its next one for the asking, over its session (feed.c). */
+ * net/pki/enrollment.c explains why none of these messages is secret. An agent
+ * that has a certificate renews it over its session instead. */
 #include "controller/agents/enrollment.h"
 
 #include <stdio.h>
@@ -14,9 +15,9 @@
 #include "controller/agents/cert_issuer.h"
 
 enum {
-	ENROL_AT_ONCE = 32, /* strangers' requests that the leader is asked about */
-	ENROL_WAIT_MS = 10000,
-	ENROL_BODY_MAX = 4096, /* bytes of what a stranger says */
+	PENDING_MAX = 32, /* unauthenticated requests that wait for the leader */
+	LEADER_TIMEOUT_MS = 10000,
+	BODY_BYTES_MAX = 4096, /* bytes */
 };
 
 struct enrollment {
@@ -31,21 +32,22 @@ struct token_proposal {
 	struct request *request;
 };
 
-#define COMER(FIELD) \
-	FIELD(agent, STR, REQUIRED, "its id") \
-	FIELD(region, STR, REQUIRED, "where it is") \
-	FIELD(request, STR, REQUIRED, "for a certificate, in PEM") \
-	FIELD(proved, STR, REQUIRED, "its signature by the token, hexadecimal")
-WIRE_STRUCT(comer, COMER)
+#define ENROLL_ARGS(FIELD) \
+	FIELD(agent, STR, REQUIRED, "agent ID") \
+	FIELD(region, STR, REQUIRED, "region of the agent") \
+	FIELD(request, STR, REQUIRED, "certificate signing request, in PEM") \
+	FIELD(proved, STR, REQUIRED, "signature of the request by the token, " \
+	    "in hex")
+WIRE_STRUCT(enroll_args, ENROLL_ARGS)
 
-/* -- the token ------------------------------------------------------------------ */
+/* Creating tokens */
 
 static void
-token_made(enum err e, const struct state_result *result, void *data)
+on_token_stored(enum err e, const struct state_result *result, void *data)
 {
 	const struct token_proposal *proposal = data;
 	struct request *request = proposal->request;
-	unsigned char print[PKI_PRINT_SIZE];
+	unsigned char fingerprint[PKI_PRINT_SIZE];
 	char hex[2 * PKI_PRINT_SIZE + 1];
 
 	if (e != OK || result->code != OK) {
@@ -54,12 +56,12 @@ token_made(enum err e, const struct state_result *result, void *data)
 		return;
 	}
 	if (proposal->rt->url == NULL) {
-		request_fail(request, ERR_CLOSED, "this controller stops: ask "
-		    "another one for a token");
+		request_fail(request, ERR_CLOSED, "this controller is shutting "
+		    "down: create the token on another one");
 		return;
 	}
-	pki_authority_print(proposal->rt->pki, print);
-	hex_encode(print, sizeof(print), hex);
+	pki_authority_print(proposal->rt->pki, fingerprint);
+	hex_encode(fingerprint, sizeof(fingerprint), hex);
 	request_done(request, value_object_with(request->arena,
 	    value_object_with(request->arena, result->value,
 	    value_string_c("url"), value_string_c(proposal->rt->url)),
@@ -81,21 +83,21 @@ enrollment_create_token(const struct enrollment *enrollment,
 
 	*proposal = (struct token_proposal){ rt, request };
 	if (rt->pki == NULL || !pki_issues(rt->pki))
-		request_fail(request, ERR_UNSUPPORTED, "this controller issues "
-		    "no certificates: `regent pki issuer` makes an issuer, for "
-		    "the folder of --pki-dir of each controller");
+		request_fail(request, ERR_UNSUPPORTED, "this controller has no "
+		    "certificate issuer: create one with `regent pki issuer` "
+		    "and put it in each controller's --pki-dir");
 	else if (rt->url == NULL)
-		request_fail(request, ERR_UNSUPPORTED, "this controller serves "
-		    "no HTTP (http-address), where agents enrol");
-	else if (replica_submit(request->replica, &command, token_made,
+		request_fail(request, ERR_UNSUPPORTED, "agents cannot enroll, "
+		    "because this controller has no http-address");
+	else if (replica_submit(request->replica, &command, on_token_stored,
 		     proposal, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
-/* -- at the leader ----------------------------------------------------------------- */
+/* Redeeming tokens, on the leader */
 
 static void
-token_used(enum err e, const struct state_result *result, void *data)
+on_token_consumed(enum err e, const struct state_result *result, void *data)
 {
 	struct request *request = data;
 
@@ -106,9 +108,9 @@ token_used(enum err e, const struct state_result *result, void *data)
 		    e != OK ? err_text(e) : result->text);
 }
 
-/* The token of that agent. */
+/* Reads the agent's token. Returns ERR_DENIED if there is none. */
 static enum err
-token_of(struct request *request, const struct comer *comer,
+read_token(struct request *request, const struct enroll_args *enroll_args,
     struct row_token *ret, struct diag *diag)
 {
 	struct state_view *view;
@@ -117,66 +119,70 @@ token_of(struct request *request, const struct comer *comer,
 
 	if (e != OK)
 		return e;
-	e = state_get(view, STATE_TABLE_TOKEN, comer->agent, request->arena,
+	e = state_get(view, STATE_TABLE_TOKEN, enroll_args->agent, request->arena,
 	    &row, diag);
 	state_view_close(view);
 	row_token_read(row, ret);
 	return e != ERR_NOTFOUND ? e : err_set(diag, ERR_DENIED,
-	    "there is no such token");
+	    "unknown join token");
 }
 
 static void
-enrol_take(struct request *request)
+redeem_token(struct request *request)
 {
 	struct arena *arena = request->arena;
 	char used[SHA256_HEX_SIZE];
 	struct state_command command = { .kind = STATE_USE_TOKEN,
 		.principal = request->principal };
 	struct diag diag = { 0 };
-	struct comer comer;
+	struct enroll_args enroll_args;
 	struct row_token token = { .known = false };
 	enum err e;
 
-	comer_read(request->args, &comer);
-	e = pki_request_key(comer.request, used, &diag);
+	enroll_args_read(request->args, &enroll_args);
+	e = pki_request_key(enroll_args.request, used, &diag);
 	if (e == OK)
-		e = token_of(request, &comer, &token, &diag);
+		e = read_token(request, &enroll_args, &token, &diag);
 	if (e == OK)
-		e = pki_proof_check(token.proof, arena_strndup(arena, comer.region.p,
-		    comer.region.len), arena_strndup(arena, comer.agent.p,
-		    comer.agent.len), comer.request, comer.proved, &diag);
-	/* Whoever saw it may send it again and again: that is nothing to log. */
+		e = pki_proof_check(token.proof,
+		    arena_strndup(arena, enroll_args.region.p,
+			enroll_args.region.len),
+		    arena_strndup(arena, enroll_args.agent.p,
+			enroll_args.agent.len),
+		    enroll_args.request, enroll_args.proved, &diag);
+	/* A repeated request succeeds without a proposal, so replays cannot
+	 * fill the Raft log. */
 	if (e == OK && str_eq_c(token.used, used) &&
-	    str_eq(token.region, comer.region) &&
+	    str_eq(token.region, enroll_args.region) &&
 	    token.until > clock_wall_ns()) {
 		request_done(request, VALUE_UNDEF, 0);
 		return;
 	}
 	if (e == OK) {
 		command.args = wire_object(arena, ARGS_FIELDS(use_token,
-		    .agent = value_string(comer.agent),
-		    .region = value_string(comer.region),
+		    .agent = value_string(enroll_args.agent),
+		    .region = value_string(enroll_args.region),
 		    .proof = value_string(token.proof),
 		    .used = value_string_c(arena_strdup(arena, used))));
-		e = replica_submit(request->replica, &command, token_used,
+		e = replica_submit(request->replica, &command, on_token_consumed,
 		    request, &diag);
 	}
 	if (e != OK)
 		request_fail_diag(request, &diag);
 }
 
-/* -- strangers ------------------------------------------------------------------------- */
+/* The HTTP endpoint */
 
-struct stranger {
+struct pending_enrollment {
 	struct enrollment *enrollment;
 	struct http_later *later;
-	struct net_timer *timer; /* rings once the handler has returned */
+	struct net_timer *timer; /* fires after the HTTP handler has returned */
 	const char *region, *agent;
-	struct str request; /* all in the request's arena */
+	struct str request; /* these three are in the request's arena */
 };
 
 static unsigned
-status_of(enum err code)
+http_status(enum err code)
 {
 	switch (code) {
 	case ERR_DENIED:
@@ -187,53 +193,55 @@ status_of(enum err code)
 	case ERR_UNSUPPORTED:
 		return 501;
 	default:
-		return 503; /* another time, or elsewhere */
+		return 503; /* retry later or on another member */
 	}
 }
 
-/* The leader has said whether the token is good. */
+/* Issues the certificate if the leader accepted the token, and sends the HTTP
+ * response. */
 static void
-judged(struct request *request, enum err code, const char *text,
+on_token_checked(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct stranger *s = request->owner;
+	struct pending_enrollment *pending = request->owner;
 	struct value certificate = VALUE_UNDEF, authorities = VALUE_UNDEF;
-	struct http_answer answer;
+	struct http_answer response;
 	struct diag diag = { 0 };
 
 	UNUSED(result);
 	UNUSED(revision);
 	UNUSED(more);
-	http_answer_init(&answer);
-	s->enrollment->n_pending--;
-	net_timer_free(s->timer);
+	http_answer_init(&response);
+	pending->enrollment->n_pending--;
+	net_timer_free(pending->timer);
 	if (code == OK) {
-		code = cert_issuer_sign(s->enrollment->rt, request->arena,
-		    s->region, s->agent, s->request, &certificate, &authorities,
-		    &diag);
+		code = cert_issuer_sign(pending->enrollment->rt, request->arena,
+		    pending->region, pending->agent, pending->request,
+		    &certificate, &authorities, &diag);
 		text = diag.text;
 	}
 	if (code == OK)
 		value_to_json(wire_object(request->arena,
 		    (struct wire_field[]){ { "certificate", certificate },
 		    { "authorities", authorities }, { NULL, VALUE_UNDEF } }),
-		    JSON_COMPACT, &answer.body);
+		    JSON_COMPACT, &response.body);
 	else
-		http_fail(&answer, status_of(code), "%s",
+		http_fail(&response, http_status(code), "%s",
 		    text == NULL ? err_text(code) : text);
 	if (code != OK)
-		log_warn("agent %s of region %s does not enrol: %s", s->agent,
-		    s->region, text == NULL ? err_text(code) : text);
-	http_later_end(s->later, &answer);
+		log_warn("enrollment failed: agent=%s region=%s error=%s",
+		    pending->agent, pending->region,
+		    text == NULL ? err_text(code) : text);
+	http_later_end(pending->later, &response);
 	request_free(request);
 }
 
 static enum err
-read_stranger(struct request *request, struct str body, struct comer *ret,
+parse_request(struct request *request, struct str body, struct enroll_args *ret,
     struct diag *diag)
 {
-	static const struct wire_spec specs[] = { COMER(WIRE_SPEC) };
-	const struct json_limits limits = { .bytes = ENROL_BODY_MAX,
+	static const struct wire_spec specs[] = { ENROLL_ARGS(WIRE_SPEC) };
+	const struct json_limits limits = { .bytes = BODY_BYTES_MAX,
 		.depth = 2 };
 	char key[SHA256_HEX_SIZE];
 	enum err e = value_from_json(request->arena, body, &limits,
@@ -241,70 +249,73 @@ read_stranger(struct request *request, struct str body, struct comer *ret,
 
 	if (e == OK)
 		e = wire_check_types(request->args, specs, ARRAY_LEN(specs),
-		    "enrolment", diag);
+		    "enrollment", diag);
 	if (e != OK)
 		return e;
-	comer_read(request->args, ret);
-	e = name_check(NAME_ID, ret->agent, "agent's id", diag);
+	enroll_args_read(request->args, ret);
+	e = name_check(NAME_ID, ret->agent, "agent ID", diag);
 	if (e == OK)
 		e = name_check(NAME_ID, ret->region, "region", diag);
 	return e != OK ? e : pki_request_key(ret->request, key, diag);
 }
 
 static void
-ask_leader(void *data)
+forward_to_leader(void *data)
 {
 	struct request *request = data;
 	const struct wire_message message = { .type = WIRE_FORWARD,
 		.fields = wire_object(request->arena, WIRE_FIELDS(request,
 		    .cmd = value_string_c("agent enrol"),
 		    .args = request->args,
-		    .timeout_ms = value_int(ENROL_WAIT_MS))) };
+		    .timeout_ms = value_int(LEADER_TIMEOUT_MS))) };
 
 	request_start(request, &message);
 }
 
 void
 enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct request *request;
-	struct stranger *s;
+	struct pending_enrollment *pending;
 	struct diag diag = { 0 };
-	struct comer comer;
+	struct enroll_args enroll_args;
 
 	if (enrollment->rt->pki == NULL || !pki_issues(enrollment->rt->pki)) {
-		http_fail(answer, 501, "this controller issues no certificates");
+		http_fail(response, 501,
+		    "this controller has no certificate issuer");
 		return;
 	}
-	if (enrollment->n_pending >= ENROL_AT_ONCE) {
-		http_fail(answer, 503, "too many agents enrol");
-		answer->retry_after_s = 1;
+	if (enrollment->n_pending >= PENDING_MAX) {
+		http_fail(response, 503, "too many concurrent enrollments");
+		response->retry_after_s = 1;
 		return;
 	}
 	request = request_new(enrollment->rpc);
-	if (read_stranger(request, http->body, &comer, &diag) != OK) {
-		http_fail(answer, 400, "%s", diag.text);
+	if (parse_request(request, http->body, &enroll_args, &diag) != OK) {
+		http_fail(response, 400, "%s", diag.text);
 		request_free(request);
 		return;
 	}
-	s = arena_alloc(request->arena, sizeof(*s));
-	*s = (struct stranger){ enrollment, http_later(http),
-		net_timer_new(enrollment->rt->loop, ask_leader, request),
-		arena_strndup(request->arena, comer.region.p, comer.region.len),
-		arena_strndup(request->arena, comer.agent.p, comer.agent.len),
-		comer.request };
+	pending = arena_alloc(request->arena, sizeof(*pending));
+	*pending = (struct pending_enrollment){ enrollment, http_later(http),
+		net_timer_new(enrollment->rt->loop, forward_to_leader, request),
+		arena_strndup(request->arena, enroll_args.region.p,
+		    enroll_args.region.len),
+		arena_strndup(request->arena, enroll_args.agent.p,
+		    enroll_args.agent.len),
+		enroll_args.request };
 	enrollment->n_pending++;
-	request->owner = s;
-	request->respond = judged;
+	request->owner = pending;
+	request->respond = on_token_checked;
 	request->principal = str_from_c(arena_printf(request->arena,
 	    "agent@%llu", (unsigned long long)enrollment->rt->config->id));
-	net_timer_start(s->timer, 0, 0);
+	net_timer_start(pending->timer, 0, 0);
 }
 
 static const struct rpc_command commands[] = {
 	{ "agent enrol", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    enrol_take, NULL },
+	    redeem_token, NULL },
 	{ NULL },
 };
 

@@ -1,74 +1,74 @@
-/* Agents that are gone for long are forgotten: machines come and go, and what each
- * left in the state would fill it.
+/* Garbage collection of agent rows. Hosts come and go, and their rows would
+ * otherwise fill the state.
  *
- * An agent reports to every controller, so the leader hears each that runs; and it
- * enrols again from time to time, which the state remembers. Who did neither for
- * the time that is set goes. */
+ * Every running agent reports to the leader and periodically registers again.
+ * An agent is deleted if it has not registered within agent-ttl and the leader
+ * has no liveness record of it. */
 #include "controller/agents/gc.h"
 
 enum {
-	FORGET_POLL_MS = 10000,
-	FORGET_LISTEN = 6, /* polls: a new leader hears first who is there */
-	FORGET_AT_ONCE = 64, /* of one poll */
+	GC_POLL_MS = 10000,
+	GC_WARMUP_POLLS = 6, /* polls for which a new leader only collects reports */
+	GC_BATCH_MAX = 64, /* deletions per poll */
 };
 
-struct gone { /* an agent that may be forgotten */
+struct candidate { /* an agent whose registration has expired */
 	char *agent;
 	int64_t last;
 };
 
-struct forgetter {
+struct agent_gc {
 	const struct runtime *rt;
 	struct replica *replica;
 	const struct agent_registry *registry;
 	struct net_timer *timer;
-	unsigned led; /* polls, since this member leads */
-	int64_t before; /* who enrolled last before this is gone */
+	unsigned leader_polls; /* polls since this member became leader */
+	int64_t before; /* registrations before this time have expired */
 	bool scanning;
-	VEC(struct gone) gone;
+	VEC(struct candidate) candidates;
 };
 
 static void
-forgotten(enum err e, const struct state_result *result, void *data)
+on_deleted(enum err e, const struct state_result *result, void *data)
 {
-	struct gone *gone = data;
+	struct candidate *candidate = data;
 
 	if (e == OK && result->code == OK)
-		log_info("agent %s is gone for long: forgotten", gone->agent);
-	mem_free(gone->agent);
-	mem_free(gone);
+		log_info("deleted expired agent: agent=%s", candidate->agent);
+	mem_free(candidate->agent);
+	mem_free(candidate);
 }
 
 static void
-forget(struct forgetter *forgetter, const struct gone *who)
+propose_delete(struct agent_gc *gc, const struct candidate *expired)
 {
 	struct arena *arena = arena_new();
-	struct gone *gone = mem_zalloc(sizeof(*gone));
+	struct candidate *candidate = mem_zalloc(sizeof(*candidate));
 	struct state_command command = { .kind = STATE_DELETE_AGENT,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(delete_agent,
-			.agent = value_string_c(who->agent),
-			.last = value_int(who->last),
+			.agent = value_string_c(expired->agent),
+			.last = value_int(expired->last),
 			.note = value_string_c(arena_printf(arena,
-			    "%s: gone for long",
-			    who->agent)))), /* as of people */
-		.principal = runtime_principal(forgetter->rt, arena) };
+			    "%s: expired",
+			    expired->agent)))), /* same format as `agent delete` */
+		.principal = runtime_principal(gc->rt, arena) };
 	struct diag diag = { 0 };
 
-	gone->agent = mem_strdup(who->agent);
-	if (replica_submit(forgetter->replica, &command, forgotten, gone,
+	candidate->agent = mem_strdup(expired->agent);
+	if (replica_submit(gc->replica, &command, on_deleted, candidate,
 		&diag) != OK) {
-		mem_free(gone->agent);
-		mem_free(gone); /* at another poll */
+		mem_free(candidate->agent);
+		mem_free(candidate); /* a later poll retries */
 	}
 	arena_free(arena);
 }
 
-/* Those of one page that enrolled long ago; ERR_NOTFOUND after the last page. Some
- * of them may live, which only the loop's thread knows: however many these are, they
- * hide nobody who is gone. */
+/* Collects the expired registrations of one page. Returns ERR_NOTFOUND after
+ * the last page. The scan has no limit, because only the event loop knows which
+ * of these agents are alive, and live ones must not crowd out dead ones. */
 static enum err
-scan_page(struct forgetter *forgetter, struct state_view *view,
+scan_page(struct agent_gc *gc, struct state_view *view,
     struct state_list_query *query, struct arena *arena, struct diag *diag)
 {
 	struct value rows;
@@ -82,26 +82,26 @@ scan_page(struct forgetter *forgetter, struct state_view *view,
 
 		row_agent_read(rows.items[i], &row);
 		query->after = row.agent;
-		if (row.last < forgetter->before)
-			vec_push(&forgetter->gone, ((struct gone){
+		if (row.last < gc->before)
+			vec_push(&gc->candidates, ((struct candidate){
 			    mem_memdup0(row.agent.p, row.agent.len),
 			    row.last }));
 	}
 	return rows.len < STATE_LIST_MAX ? ERR_NOTFOUND : OK;
 }
 
-/* On a worker. */
+/* Scans the agent table, on a worker. */
 static void
 scan_run(void *data)
 {
-	struct forgetter *forgetter = data;
+	struct agent_gc *gc = data;
 	struct state_list_query query = { .limit = 0 };
 	struct arena *arena = arena_new();
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (replica_open_view(forgetter->replica, &view, &diag) == OK) {
-		while (scan_page(forgetter, view, &query, arena, &diag) == OK)
+	if (replica_open_view(gc->replica, &view, &diag) == OK) {
+		while (scan_page(gc, view, &query, arena, &diag) == OK)
 			continue;
 		state_view_close(view);
 	}
@@ -111,40 +111,40 @@ scan_run(void *data)
 static void
 scan_done(void *data)
 {
-	struct forgetter *forgetter = data;
+	struct agent_gc *gc = data;
 	unsigned n = 0;
 
-	forgetter->scanning = false;
-	for (size_t i = 0; i < forgetter->gone.n; i++) {
-		struct gone *gone = &forgetter->gone.items[i];
+	gc->scanning = false;
+	for (size_t i = 0; i < gc->candidates.n; i++) {
+		struct candidate *candidate = &gc->candidates.items[i];
 
-		if (n < FORGET_AT_ONCE && !forgetter->rt->stopping &&
-		    liveness_find(forgetter->registry,
-			str_from_c(gone->agent)) == NULL) {
-			forget(forgetter, gone);
+		if (n < GC_BATCH_MAX && !gc->rt->stopping &&
+		    liveness_find(gc->registry,
+			str_from_c(candidate->agent)) == NULL) {
+			propose_delete(gc, candidate);
 			n++;
 		}
-		mem_free(gone->agent);
+		mem_free(candidate->agent);
 	}
-	forgetter->gone.n = 0;
+	gc->candidates.n = 0;
 }
 
 static void
-forget_poll(void *data)
+on_timer(void *data)
 {
-	struct forgetter *forgetter = data;
+	struct agent_gc *gc = data;
 
-	net_timer_start(forgetter->timer, FORGET_POLL_MS, 0);
-	if (!cluster_is_leader(replica_cluster(forgetter->replica)) ||
-	    forgetter->rt->stopping)
-		forgetter->led = 0;
-	else if (forgetter->led < FORGET_LISTEN)
-		forgetter->led++;
-	else if (!forgetter->scanning) {
-		forgetter->before = clock_wall_ns() -
-		    NS_PER_S * (int64_t)forgetter->rt->config->forget_s;
-		forgetter->scanning = net_pool_submit(forgetter->rt->pool,
-					  scan_run, scan_done, forgetter) == OK;
+	net_timer_start(gc->timer, GC_POLL_MS, 0);
+	if (!cluster_is_leader(replica_cluster(gc->replica)) ||
+	    gc->rt->stopping)
+		gc->leader_polls = 0;
+	else if (gc->leader_polls < GC_WARMUP_POLLS)
+		gc->leader_polls++;
+	else if (!gc->scanning) {
+		gc->before = clock_wall_ns() -
+		    NS_PER_S * (int64_t)gc->rt->config->forget_s;
+		gc->scanning = net_pool_submit(gc->rt->pool,
+					  scan_run, scan_done, gc) == OK;
 	}
 }
 
@@ -152,16 +152,16 @@ void
 agent_gc_start(const struct runtime *rt, struct replica *replica,
     const struct agent_registry *registry)
 {
-	struct forgetter *forgetter;
+	struct agent_gc *gc;
 
 	if (rt->config->forget_s == 0)
 		return;
-	forgetter = mem_zalloc(sizeof(*forgetter));
-	forgetter->rt = rt;
-	forgetter->replica = replica;
-	forgetter->registry = registry;
-	forgetter->timer = net_timer_new(rt->loop, forget_poll, forgetter);
-	net_timer_start(forgetter->timer, FORGET_POLL_MS, 0);
+	gc = mem_zalloc(sizeof(*gc));
+	gc->rt = rt;
+	gc->replica = replica;
+	gc->registry = registry;
+	gc->timer = net_timer_new(rt->loop, on_timer, gc);
+	net_timer_start(gc->timer, GC_POLL_MS, 0);
 }
 
 bool
@@ -170,14 +170,14 @@ agent_is_unregistered(const struct replica *replica, struct str agent)
 	struct arena *arena;
 	struct state_view *view;
 	struct value row;
-	bool has;
+	bool missing;
 
 	if (replica_open_view(replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	has = state_get(view, STATE_TABLE_AGENT, agent, arena, &row, NULL) ==
+	missing = state_get(view, STATE_TABLE_AGENT, agent, arena, &row, NULL) ==
 	    ERR_NOTFOUND;
 	arena_free(arena);
 	state_view_close(view);
-	return has;
+	return missing;
 }

@@ -1,7 +1,8 @@
-/* Reports of agents: into the windows, each once, and what is told of them.
+/* Ingests agent reports into the metric windows and the agent registry.
  *
- * The worker that evaluates a tick holds the windows for one object at a time;
- * reports that come meanwhile wait in order. */
+ * A worker holds the windows' mutex for one object at a time. Reports that
+ * arrive meanwhile wait in a bounded FIFO backlog, so the event loop never
+ * blocks. */
 #include <stdio.h>
 
 #include "base/name_validation.h"
@@ -14,11 +15,12 @@ enum {
 	BACKLOG_SLICE_MS = 5, /* time budget of one attempt */
 };
 
-/* -- reports ----------------------------------------------------------------------- */
+/* Reports */
 
-/* Two agents scrape one endpoint, as with one configuration for all. */
+/* Warns when two agents scrape one endpoint, as happens with a shared configuration. */
 static void
-tell_twice(struct agent_server *server, const struct signal_report *report)
+log_duplicate_scrapes(struct agent_server *server,
+    const struct signal_report *report)
 {
 	struct signal_twice twice;
 
@@ -28,19 +30,21 @@ tell_twice(struct agent_server *server, const struct signal_report *report)
 		if (report->buckets[i].endpoint.len == 0 ||
 		    !fleet_twice(windows_store(server->windows), key, &twice))
 			continue;
-		log_warn(STR_FMT ": %s is scraped by %s and %s: %s",
+		log_warn("endpoint is scraped by two agents: key=" STR_FMT
+			 " endpoint=%s agent=%s other_agent=%s effect=%s",
 		    STR_ARG(key), twice.endpoint, twice.agents[0],
-		    twice.agents[1], twice.sure ? "it counts once" :
-		    "if that is the same one, it counts twice; let one agent "
-		    "scrape it");
+		    twice.agents[1],
+		    twice.sure ?
+			"counted once" :
+			"counted twice if it is one process; let one agent scrape it");
 	}
 }
 
-/* The windows, and a view of the state for what is heard of targets. The view first:
- * whoever waits for one may wait for a worker to let its own go, and that one for
- * the windows. False: not now. */
+/* Opens a state view and takes the windows' mutex, or returns false. The view
+ * comes first: opening one can wait for a worker, which may be waiting for the
+ * mutex. */
 static bool
-windows_take(struct agent_server *server)
+try_acquire(struct agent_server *server)
 {
 	if (replica_open_view(server->replica, &server->view, NULL) != OK)
 		return false;
@@ -51,35 +55,35 @@ windows_take(struct agent_server *server)
 }
 
 static void
-windows_leave(struct agent_server *server)
+release(struct agent_server *server)
 {
 	windows_unlock(server->windows);
 	state_view_close(server->view);
 }
 
-/* observed_holds_fn: as the state says, where this member has applied it. */
+/* Checks the agent and its lease token against the locally applied state. */
 static bool
-holds(void *arg, struct str key, struct str agent, uint64_t token)
+is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
 {
 	const struct agent_server *server = arg;
 	struct arena *arena = arena_new();
 	struct value row = VALUE_UNDEF;
 	struct row_target target;
-	bool is;
+	bool matches;
 
 	if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
 		NULL) != OK)
 		row = VALUE_UNDEF;
 	row_target_read(row, &target);
-	is = value_defined(target.spec.actuator.labels) ?
+	matches = value_defined(target.spec.actuator.labels) ?
 	    str_eq(target.lease.agent, agent) && target.lease.token == token :
 	    agent.len != 0 && str_eq(target.spec.actuator.agent, agent);
 	arena_free(arena);
-	return is;
+	return matches;
 }
 
 static void
-take_report(struct agent_server *server, const struct agent_peer *who,
+ingest_report(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
 {
 	static const char *const results[] = {
@@ -92,24 +96,24 @@ take_report(struct agent_server *server, const struct agent_peer *who,
 	struct arena *arena = arena_new();
 	struct signal_report report;
 	struct wire_message message;
-	struct wire_report said; /* what is not for the windows */
+	struct wire_report msg; /* the fields that are not metrics */
 	struct diag diag = { 0 };
-	enum signal_taken taken;
+	enum signal_taken outcome;
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 	if (e == OK)
-		e = agent_peer_check(who, message.fields, &diag);
+		e = agent_peer_check(peer, message.fields, &diag);
 	if (e == OK)
 		e = signal_report_parse(arena, message.fields, &report, &diag);
 	if (e != OK) {
-		log_debug("report: %s", diag.text);
+		log_debug("rejected report: error=%s", diag.text);
 		metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL,
 		    1);
 		arena_free(arena);
 		return;
 	}
-	wire_report_read(message.fields, &said);
+	wire_report_read(message.fields, &msg);
 	if (!liveness_admit_report(server->registry, report.agent, report.epoch,
 		clock_mono_ns())) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited",
@@ -117,86 +121,85 @@ take_report(struct agent_server *server, const struct agent_peer *who,
 		arena_free(arena);
 		return;
 	}
-	/* "Here", and no more: nothing for the windows. */
+	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye &&
-	    !value_defined(said.observed) && !value_defined(said.hooks) &&
-	    !value_defined(said.own)) {
+	    !value_defined(msg.observed) && !value_defined(msg.hooks) &&
+	    !value_defined(msg.own)) {
 		arena_free(arena);
 		return;
 	}
-	taken = fleet_add(windows_store(server->windows), &report,
+	outcome = fleet_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
 	clock_skew_set(server->registry, report.agent,
 	    fleet_skew(windows_store(server->windows), report.agent));
-	tell_twice(server, &report);
-	windows_update_observed(server->windows, report.agent, said.observed,
-	    clock_wall_ns(), holds, server);
-	actuation_status_update(server->registry, &said,
+	log_duplicate_scrapes(server, &report);
+	windows_update_observed(server->windows, report.agent, msg.observed,
+	    clock_wall_ns(), is_actuator, server);
+	actuation_status_update(server->registry, &msg,
 	    replica_revision(server->replica), clock_mono_ns());
-	local_breakers_update(server->registry, &said, clock_mono_ns());
-	metric_add(server->rt->metrics, METRIC_REPORTS, results[taken], NULL,
+	local_breakers_update(server->registry, &msg, clock_mono_ns());
+	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL,
 	    1);
 	arena_free(arena);
 }
 
-/* -- reports that wait ------------------------------------------------------------- */
+/* Backlog */
 
-/* A policy that burns all its fuel holds the windows for long, and so may the
- * worker that writes slots where it is given no processor: the loop does not
- * wait for them, reports do. */
+/* Queues a report, or returns false if the backlog is full. A slow policy or a
+ * descheduled writer can hold the mutex for a long time. */
 static bool
-put_off(struct agent_server *server, const struct agent_peer *who,
+backlog_push(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
 {
-	struct queued_report *late;
+	struct queued_report *queued;
 
-	if (server->backlog_bytes + sizeof(*late) + bytes.len >
+	if (server->backlog_bytes + sizeof(*queued) + bytes.len >
 	    LIMIT_REPORT_BACKLOG_BYTES)
 		return false;
-	late = mem_alloc(sizeof(*late) + bytes.len);
-	*late = (struct queued_report){ .who = *who, .len = bytes.len };
+	queued = mem_alloc(sizeof(*queued) + bytes.len);
+	*queued = (struct queued_report){ .peer = *peer, .len = bytes.len };
 	if (bytes.len != 0)
-		memcpy(late->bytes, bytes.p, bytes.len);
+		memcpy(queued->bytes, bytes.p, bytes.len);
 	if (server->backlog == NULL)
 		net_timer_start(server->backlog_timer, BACKLOG_POLL_MS,
 		    BACKLOG_POLL_MS);
-	*server->backlog_end = late;
-	server->backlog_end = &late->next;
-	server->backlog_bytes += sizeof(*late) + late->len;
+	*server->backlog_end = queued;
+	server->backlog_end = &queued->next;
+	server->backlog_bytes += sizeof(*queued) + queued->len;
 	return true;
 }
 
 static struct queued_report *
-late_first(struct agent_server *server)
+backlog_pop(struct agent_server *server)
 {
-	struct queued_report *late = server->backlog;
+	struct queued_report *queued = server->backlog;
 
-	if (late == NULL)
+	if (queued == NULL)
 		return NULL;
-	server->backlog = late->next;
-	server->backlog_bytes -= sizeof(*late) + late->len;
+	server->backlog = queued->next;
+	server->backlog_bytes -= sizeof(*queued) + queued->len;
 	if (server->backlog == NULL)
 		server->backlog_end = &server->backlog;
-	return late;
+	return queued;
 }
 
-/* Takes some of them; the loop has others to serve. */
+/* Ingests queued reports for at most BACKLOG_SLICE_MS. */
 static void
-take_late(void *data)
+drain_backlog(void *data)
 {
 	struct agent_server *server = data;
 	int64_t until_ns = clock_mono_ns() + BACKLOG_SLICE_MS * NS_PER_MS;
-	struct queued_report *late;
+	struct queued_report *queued;
 
-	if (!windows_take(server))
+	if (!try_acquire(server))
 		return;
 	while (clock_mono_ns() < until_ns &&
-	    (late = late_first(server)) != NULL) {
-		take_report(server, &late->who,
-		    str_from(late->bytes, late->len));
-		mem_free(late);
+	    (queued = backlog_pop(server)) != NULL) {
+		ingest_report(server, &queued->peer,
+		    str_from(queued->bytes, queued->len));
+		mem_free(queued);
 	}
-	windows_leave(server);
+	release(server);
 	if (server->backlog == NULL)
 		net_timer_stop(server->backlog_timer);
 }
@@ -205,44 +208,44 @@ void
 ingest_open(struct agent_server *server)
 {
 	server->backlog_end = &server->backlog;
-	server->backlog_timer = net_timer_new(server->rt->loop, take_late,
+	server->backlog_timer = net_timer_new(server->rt->loop, drain_backlog,
 	    server);
 }
 
 void
 ingest_close(struct agent_server *server)
 {
-	struct queued_report *late;
+	struct queued_report *queued;
 
-	while ((late = late_first(server)) != NULL)
-		mem_free(late);
+	while ((queued = backlog_pop(server)) != NULL)
+		mem_free(queued);
 	net_timer_free(server->backlog_timer);
 	server->backlog_timer = NULL;
 }
 
-/* Who can be answered says it again where there is no room. */
+/* If the backlog is full, an agent with a session is asked to resend the report. */
 void
-ingest_handle_report(void *owner, struct str bytes, uint64_t reply)
+ingest_handle_report(void *data, struct str bytes, uint64_t reply)
 {
-	struct agent_server *server = owner;
-	struct agent_peer who;
-	struct str said;
+	struct agent_server *server = data;
+	struct agent_peer peer;
+	struct str msg;
 
-	if (!agent_session_receive(server, server->pull, bytes, reply, &who,
-		&said))
+	if (!agent_session_receive(server, server->pull, bytes, reply, &peer,
+		&msg))
 		return;
-	if (server->backlog == NULL && windows_take(server)) {
-		take_report(server, &who, said);
-		windows_leave(server);
-	} else if (!put_off(server, &who, said)) {
+	if (server->backlog == NULL && try_acquire(server)) {
+		ingest_report(server, &peer, msg);
+		release(server);
+	} else if (!backlog_push(server, &peer, msg)) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL,
 		    1);
 		if (reply != 0)
-			agent_session_respond_busy(server->pull, &who);
+			agent_session_respond_busy(server->pull, &peer);
 		return;
 	}
 	if (reply != 0)
-		agent_session_respond(server, server->pull, &who, STR(""));
+		agent_session_respond(server, server->pull, &peer, STR(""));
 }
 
 void

@@ -1,15 +1,14 @@
-/* Leases: which agent sets a target whose actuator is chosen by labels
- * (storage/state/lease.c).
+/* Leases with fencing tokens, which elect one agent as the actuator of a target
+ * that selects agents by label.
  *
- * The leader alone confirms and grants. Agents with labels and a hook ask each
- * second; the answer names the leases that hold, and only what was confirmed a
- * short while ago lets an agent begin (wire.h: the times, and what is assumed
- * of clocks). So the leader need not reach a holder to be rid of it: it stops
- * confirming, waits until the holder must have ended by itself, and grants the
- * lease to another.
+ * Only the leader grants and confirms leases. Candidate agents ask every
+ * second, and may start an actuation only shortly after a confirmation; wire.h
+ * has the timing and the clock assumptions. The leader can therefore replace an
+ * unreachable holder: it stops confirming, waits until the holder must have
+ * stopped, and grants the lease to another agent.
  *
- * What is decided, and what always holds, stands in lessor.h. Here are clocks,
- * the state, the log and the answers. */
+ * lessor.h has the rules and invariants. This file connects them to the clocks,
+ * the state and the Raft log. */
 #include "controller/agents/lease_service.h"
 
 #include "controller/agents/lessor.h"
@@ -26,15 +25,15 @@ struct lease_service {
 	bool scanning;
 };
 
-struct proposal { /* a command on its way */
+struct proposal { /* a command in flight */
 	struct lease_service *leases;
 	uint64_t epoch;
-	char *key, *agent; /* agent NULL: it is about what was done */
+	char *key, *agent; /* `agent` is NULL for an actuation record */
 	uint64_t hold_ms;
 };
 
 static void
-target_gone(const char *key, void *data)
+on_target_removed(const char *key, void *data)
 {
 	struct lease_service *leases = data;
 
@@ -42,28 +41,29 @@ target_gone(const char *key, void *data)
 	metric_forget(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
 }
 
-/* -- proposing -------------------------------------------------------------- */
+/* Proposals */
 
 static void
-proposal_end(enum err e, const struct state_result *result, void *data)
+on_proposal_done(enum err e, const struct state_result *result, void *data)
 {
 	struct proposal *p = data;
 	struct lease_service *leases = p->leases;
-	struct leased *leased = lessor_target(&leases->lessor, p->epoch,
+	struct lease_target *leased = lessor_target(&leases->lessor, p->epoch,
 	    str_from_c(p->key));
 	bool done = e == OK && result->code == OK;
 
 	if (!done)
-		log_info("lease of %s: %s", p->key,
+		log_info("lease proposal failed: target=%s error=%s", p->key,
 		    e != OK ? err_text(e) : result->text);
 	if (leased != NULL && p->agent == NULL && !done)
-		lessor_untold(leased);
+		lessor_record_failed(leased);
 	if (leased != NULL && p->agent != NULL)
 		lessor_granted(&leases->lessor, leased, done ? p->agent : NULL,
 		    done ? result->revision : 0, p->hold_ms, clock_mono_ns());
 	if (leased != NULL && p->agent != NULL && done) {
-		log_info("lease of %s: %s has it, token %llu", leased->key,
-		    leased->agent, (unsigned long long)leased->token);
+		log_info("granted lease: target=%s agent=%s token=%llu",
+		    leased->key, leased->agent,
+		    (unsigned long long)leased->token);
 		metric_add(leases->rt->metrics, METRIC_LEASE_GRANTS,
 		    leased->key, NULL, 1);
 	}
@@ -72,9 +72,10 @@ proposal_end(enum err e, const struct state_result *result, void *data)
 	mem_free(p);
 }
 
-/* `agent` NULL: something was done. */
+/* Proposes a grant to `agent`, or an actuation record if it is NULL. Returns
+ * false on failure. */
 static bool
-propose(struct lease_service *leases, const struct leased *leased,
+propose(struct lease_service *leases, const struct lease_target *leased,
     enum state_command_kind kind, const struct wire_field fields[],
     const char *agent, uint64_t hold_ms)
 {
@@ -91,10 +92,11 @@ propose(struct lease_service *leases, const struct leased *leased,
 	p->key = mem_memdup0(leased->key, strlen(leased->key));
 	p->agent = agent == NULL ? NULL : mem_memdup0(agent, strlen(agent));
 	p->hold_ms = hold_ms;
-	submitted = replica_submit(leases->replica, &command, proposal_end, p,
+	submitted = replica_submit(leases->replica, &command, on_proposal_done, p,
 	    &diag) == OK;
 	if (!submitted) {
-		log_info("lease of %s: %s", leased->key, diag.text);
+		log_info("lease proposal failed: target=%s error=%s",
+		    leased->key, diag.text);
 		mem_free(p->key);
 		mem_free(p->agent);
 		mem_free(p);
@@ -103,16 +105,16 @@ propose(struct lease_service *leases, const struct leased *leased,
 	return submitted;
 }
 
-/* The holder did what is newer than the row knows; or what another did holds no
- * more, and it would do it again, under a new number. */
+/* Records that the holder actuated a newer revision, or that an earlier
+ * actuation was lost and must be repeated under a new revision. */
 static void
-take_done(struct lease_service *leases, struct leased *leased,
+record_actuation(struct lease_service *leases, struct lease_target *leased,
     const struct wire_claim *claim)
 {
 	bool lost = claim->lost;
 	struct arena *arena;
 
-	if (!lessor_is_news(leased, claim->revision, &lost))
+	if (!lessor_should_record(leased, claim->revision, &lost))
 		return;
 	arena = arena_new();
 	if (propose(leases, leased, STATE_DONE_TARGET,
@@ -122,7 +124,7 @@ take_done(struct lease_service *leases, struct leased *leased,
 	    .revision = wire_u64(arena, claim->revision),
 	    .desired = wire_u64(arena, claim->desired),
 	    .lost = lost ? value_bool(true) : VALUE_UNDEF), NULL, 0))
-		lessor_told(leased, claim->revision, lost);
+		lessor_mark_recorded(leased, claim->revision, lost);
 	arena_free(arena);
 }
 
@@ -131,22 +133,22 @@ grant(struct lease_service *leases, const struct lessor_grant *grant)
 {
 	struct arena *arena = arena_new();
 
-	if (propose(leases, grant->leased, STATE_LEASE_TARGET,
+	if (propose(leases, grant->target, STATE_LEASE_TARGET,
 	    ARGS_FIELDS(lease_target,
-	    .key = value_string_c(grant->leased->key),
+	    .key = value_string_c(grant->target->key),
 	    .agent = value_string_c(grant->lessee->agent),
-	    .token = wire_u64(arena, grant->leased->token),
+	    .token = wire_u64(arena, grant->target->token),
 	    .hold_ms = wire_u64(arena, grant->hold_ms)),
 	    grant->lessee->agent, grant->hold_ms))
-		lessor_proposed(grant->leased);
+		lessor_proposed(grant->target);
 	arena_free(arena);
 }
 
-/* -- questions of agents ---------------------------------------------------- */
+/* Lease requests */
 
-/* The agent with its row as it is now. */
+/* Returns the lessee with its current row, or NULL if there are too many. */
 static struct lessee *
-lessee_of(struct lease_service *leases, struct str agent)
+load_lessee(struct lease_service *leases, struct str agent)
 {
 	struct lessee *lessee = lessor_agent(&leases->lessor, agent);
 	struct value row = VALUE_UNDEF;
@@ -167,18 +169,18 @@ void
 lease_service_release_id(struct lease_service *leases, struct str agent,
     uint64_t epoch)
 {
-	lessor_bye(&leases->lessor, agent, epoch);
+	lessor_release_id(&leases->lessor, agent, epoch);
 }
 
 static void
-answer_taken(struct request *request, bool waits)
+respond_id_in_use(struct request *request, bool waits)
 {
 	request_done(request, wire_object(request->arena,
 	    WIRE_FIELDS(leased, .taken = value_bool(true),
 	    .waits = waits ? value_bool(true) : VALUE_UNDEF)), 0);
 }
 
-/* Which of the claims in `list` hold; takes what was done under them. */
+/* Returns the claims that are still valid, and records their actuations. */
 static struct value
 confirm_all(struct request *request, const struct lessee *lessee,
     struct value list)
@@ -190,14 +192,14 @@ confirm_all(struct request *request, const struct lessee *lessee,
 
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_claim claim;
-		struct leased *leased;
+		struct lease_target *leased;
 
 		wire_claim_read(list.items[i], &claim);
 		leased = lessor_confirm(&leases->lessor, lessee, claim.key,
 		    claim.token, clock_mono_ns());
 		if (leased == NULL)
 			continue;
-		take_done(leases, leased, &claim);
+		record_actuation(leases, leased, &claim);
 		held[n++] = wire_object(request->arena,
 		    WIRE_FIELDS(held,
 		    .key = value_string(claim.key),
@@ -207,51 +209,51 @@ confirm_all(struct request *request, const struct lessee *lessee,
 }
 
 static void
-leases_ask(struct request *request)
+run_lease_request(struct request *request)
 {
 	struct lease_service *leases = request->service;
-	struct wire_lease said;
+	struct wire_lease msg;
 	struct lessee *lessee;
 	bool current;
 
-	wire_lease_read(request->args, &said);
-	current = said.timeline == replica_timeline(request->replica);
-	if (!lessor_is_sure(&leases->lessor, clock_mono_ns())) {
+	wire_lease_read(request->args, &msg);
+	current = msg.timeline == replica_timeline(request->replica);
+	if (!lessor_is_ready(&leases->lessor, clock_mono_ns())) {
 		request_fail(request, ERR_NOTLEADER,
-		    "this controller only begins to lead, or goes on");
+		    "this controller's leadership is not established yet");
 		return;
 	}
-	lessee = said.leases.tag != VALUE_ARRAY ||
-	    said.leases.len > WIRE_LEASES_MAX || said.agent.len == 0 ||
-	    said.agent.len > STATE_NAME_MAX ? NULL :
-	    lessee_of(leases, said.agent);
+	lessee = msg.leases.tag != VALUE_ARRAY ||
+	    msg.leases.len > WIRE_LEASES_MAX || msg.agent.len == 0 ||
+	    msg.agent.len > STATE_NAME_MAX ? NULL :
+	    load_lessee(leases, msg.agent);
 	if (lessee == NULL) {
-		request_fail(request, ERR_INVAL, "no question about leases, "
-		    "or too much of one");
+		request_fail(request, ERR_INVAL, "invalid or oversized lease "
+		    "request");
 		return;
 	}
-	switch (lessor_take_id(&leases->lessor, lessee, said.epoch, said.sole,
+	switch (lessor_claim_id(&leases->lessor, lessee, msg.epoch, msg.sole,
 	    clock_mono_ns())) {
-	case LESSOR_OURS:
+	case LESSOR_ID_GRANTED:
 		break;
-	case LESSOR_TAKEN:
+	case LESSOR_ID_DUPLICATE:
 		liveness_mark_duplicate_id(leases->registry,
-		    liveness_touch(leases->registry, said.agent,
+		    liveness_touch(leases->registry, msg.agent,
 			clock_mono_ns()));
-		answer_taken(request, false);
+		respond_id_in_use(request, false);
 		return;
-	case LESSOR_WAITS:
-		answer_taken(request, true);
+	case LESSOR_ID_WAIT:
+		respond_id_in_use(request, true);
 		return;
-	case LESSOR_UNSURE:
-		request_fail(request, ERR_BUSY, "this controller only begins "
-		    "to lead: another process may have the id");
+	case LESSOR_ID_UNKNOWN:
+		request_fail(request, ERR_BUSY, "the leader is new and cannot "
+		    "yet rule out another process with this agent ID");
 		return;
 	}
-	lessee->hook_ms = said.hook_ms;
+	lessee->hook_ms = msg.hook_ms;
 	request_done(request, wire_object(request->arena,
 	    WIRE_FIELDS(leased, .leases = current ?
-		confirm_all(request, lessee, said.leases) :
+		confirm_all(request, lessee, msg.leases) :
 		value_array(NULL, 0))), 0);
 }
 
@@ -263,20 +265,20 @@ lease_service_count(const struct lease_service *leases, struct str agent)
 
 	for (size_t i = 0;
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
-		const struct leased *leased = e->data;
+		const struct lease_target *leased = e->data;
 
 		n += str_eq_c(agent, leased->agent);
 	}
 	return n;
 }
 
-/* -- reading the state, on a worker ------------------------------------------- */
+/* Scanning targets, on a worker */
 
 struct scan {
 	struct lease_service *leases;
 	uint64_t number, epoch;
 	struct arena *arena;
-	VEC(struct row_target) targets; /* those with labels */
+	VEC(struct row_target) targets; /* those that select agents by label */
 	struct diag diag;
 	bool failed;
 };
@@ -318,7 +320,7 @@ scan_done(void *data)
 
 	scan->leases->scanning = false;
 	if (scan->failed)
-		log_error("leases: %s", scan->diag.text);
+		log_error("cannot scan leases: error=%s", scan->diag.text);
 	else
 		lessor_scan_end(&scan->leases->lessor, scan->number,
 		    scan->epoch, scan->targets.items, scan->targets.n,
@@ -346,7 +348,7 @@ scan_start(struct lease_service *leases)
 	if (net_pool_submit(leases->rt->pool, scan_run, scan_done, scan) !=
 	    OK) {
 		arena_free(scan->arena);
-		mem_free(scan); /* too much to do: at the next poll */
+		mem_free(scan); /* the pool is full; the next poll retries */
 		return;
 	}
 	leases->scanning = true;
@@ -354,19 +356,19 @@ scan_start(struct lease_service *leases)
 	    replica_timeline(leases->replica));
 }
 
-/* -- twice a second ------------------------------------------------------------- */
+/* Polling */
 
 static void
-leases_grant(struct lease_service *leases)
+grant_leases(struct lease_service *leases)
 {
 	int64_t now_ns = clock_mono_ns();
-	struct lessor_grant grants[LESSOR_AT_ONCE];
+	struct lessor_grant grants[LESSOR_GRANTS_MAX];
 	size_t n = lessor_grants(&leases->lessor, now_ns, grants);
 	struct map_entry *e;
 
 	for (size_t i = 0;
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
-		const struct leased *leased = e->data;
+		const struct lease_target *leased = e->data;
 
 		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key,
 		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
@@ -376,24 +378,24 @@ leases_grant(struct lease_service *leases)
 }
 
 static void
-leases_poll(void *data)
+on_timer(void *data)
 {
 	struct lease_service *leases = data;
-	bool leads = cluster_is_leader(replica_cluster(leases->replica));
+	bool is_leader = cluster_is_leader(replica_cluster(leases->replica));
 
 	if (leases->rt->stopping)
 		return;
 	lessor_poll(&leases->lessor,
-	    leads ? cluster_term(replica_cluster(leases->replica)) : 0,
+	    is_leader ? cluster_term(replica_cluster(leases->replica)) : 0,
 	    clock_mono_ns(), clock_wall_ns());
 	scan_start(leases);
-	if (leads && leases->lessor.scanned != 0)
-		leases_grant(leases);
+	if (is_leader && leases->lessor.scanned != 0)
+		grant_leases(leases);
 }
 
 static const struct rpc_command commands[] = {
 	{ "agent lease", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    leases_ask, NULL },
+	    run_lease_request, NULL },
 	{ NULL },
 };
 
@@ -407,9 +409,9 @@ lease_service_start(const struct runtime *rt, struct replica *replica,
 	leases->replica = replica;
 	leases->registry = registry;
 	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms,
-	    clock_mono_ns(), target_gone, leases);
+	    clock_mono_ns(), on_target_removed, leases);
 	rpc_register(rpc, commands, leases);
-	leases->timer = net_timer_new(rt->loop, leases_poll, leases);
+	leases->timer = net_timer_new(rt->loop, on_timer, leases);
 	net_timer_start(leases->timer, LEASES_POLL_MS, LEASES_POLL_MS);
 	return leases;
 }

@@ -1,4 +1,5 @@
-/* Who gets a lease: see lessor.h. */
+/* Lease bookkeeping for the leader. Holders are chosen by rendezvous hashing
+ * (highest random weight). lessor.h lists the invariants. */
 #include "controller/agents/lessor.h"
 
 static void
@@ -10,34 +11,34 @@ lessee_free(struct lessee *lessee)
 }
 
 static void
-leased_free(struct lessor *lessor, struct leased *leased)
+target_free(struct lessor *lessor, struct lease_target *target)
 {
-	lessor->gone(leased->key, lessor->data);
-	arena_free(leased->arena);
-	mem_free(leased->key);
-	mem_free(leased->agent);
-	mem_free(leased);
+	lessor->on_remove(target->key, lessor->data);
+	arena_free(target->arena);
+	mem_free(target->key);
+	mem_free(target->agent);
+	mem_free(target);
 }
 
 static void
-set_holder(struct leased *leased, struct str agent, uint64_t token,
+set_holder(struct lease_target *target, struct str agent, uint64_t token,
     int64_t now_ns)
 {
-	mem_free(leased->agent);
-	leased->agent = mem_memdup0(agent.p, agent.len);
-	leased->token = token;
-	leased->confirmed_ns = now_ns;
-	leased->moving = false;
+	mem_free(target->agent);
+	target->agent = mem_memdup0(agent.p, agent.len);
+	target->token = token;
+	target->confirmed_ns = now_ns;
+	target->moving = false;
 }
 
-/* -- leading ------------------------------------------------------------------ */
+/* Leadership */
 
 void
 lessor_init(struct lessor *lessor, unsigned election_ms, int64_t now_ns,
-    lessor_gone_fn *gone, void *data)
+    lessor_remove_fn *on_remove, void *data)
 {
 	*lessor = (struct lessor){ .election_ms = election_ms,
-		.polled_ns = now_ns, .gone = gone, .data = data };
+		.polled_ns = now_ns, .on_remove = on_remove, .data = data };
 }
 
 void
@@ -48,7 +49,7 @@ lessor_fini(struct lessor *lessor)
 	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;)
 		lessee_free(e->data);
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;)
-		leased_free(lessor, e->data);
+		target_free(lessor, e->data);
 	map_fini(&lessor->lessees);
 	map_fini(&lessor->targets);
 	lessor->lessees = lessor->targets = (struct map){ 0 };
@@ -59,7 +60,7 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
     int64_t wall_ns)
 {
 	if (now_ns - lessor->polled_ns > LESSOR_PAUSE_MS * NS_PER_MS)
-		lessor->sure_ns = now_ns +
+		lessor->ready_ns = now_ns +
 		    NS_PER_MS * (int64_t)(2 * lessor->election_ms);
 	lessor->polled_ns = now_ns;
 	if (term == lessor->term)
@@ -75,14 +76,14 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
 }
 
 bool
-lessor_is_sure(const struct lessor *lessor, int64_t now_ns)
+lessor_is_ready(const struct lessor *lessor, int64_t now_ns)
 {
 	return lessor->leading && lessor->scanned != 0 &&
-	    now_ns >= lessor->sure_ns &&
+	    now_ns >= lessor->ready_ns &&
 	    now_ns - lessor->polled_ns <= LESSOR_PAUSE_MS * NS_PER_MS;
 }
 
-/* -- agents ------------------------------------------------------------------- */
+/* Agents */
 
 struct lessee *
 lessor_agent(struct lessor *lessor, struct str agent)
@@ -103,7 +104,8 @@ lessor_agent(struct lessor *lessor, struct str agent)
 	return lessee;
 }
 
-/* Another start has the id: does it speak still, since `epoch` does? */
+/* Queues `epoch` for an ID that another process owns. It is a duplicate if the
+ * owner has sent a request since. */
 static enum lessor_id
 wait_for_id(struct lessee *lessee, uint64_t epoch, int64_t now_ns)
 {
@@ -111,85 +113,86 @@ wait_for_id(struct lessee *lessee, uint64_t epoch, int64_t now_ns)
 		lessee->next = epoch;
 		lessee->next_ns = now_ns;
 	}
-	return lessee->heard_ns - lessee->next_ns > LESSOR_LATE_MS *
-	    NS_PER_MS ? LESSOR_TAKEN : LESSOR_WAITS;
+	return lessee->last_seen_ns - lessee->next_ns > LESSOR_LATE_MS *
+	    NS_PER_MS ? LESSOR_ID_DUPLICATE : LESSOR_ID_WAIT;
 }
 
 enum lessor_id
-lessor_take_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
+lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
     bool sole, int64_t now_ns)
 {
-	bool free = now_ns - (lessee->epoch == 0 ? lessor->led_ns :
-	    lessee->heard_ns) > LESSOR_ID_MS * NS_PER_MS;
+	bool is_free = now_ns - (lessee->epoch == 0 ? lessor->led_ns :
+	    lessee->last_seen_ns) > LESSOR_ID_MS * NS_PER_MS;
 
-	if (epoch != 0 && epoch != lessee->epoch && !free) {
+	if (epoch != 0 && epoch != lessee->epoch && !is_free) {
 		if (lessee->epoch != 0)
 			return wait_for_id(lessee, epoch, now_ns);
 		if (!sole && lessee->row.first < lessor->led_wall_ns)
-			return LESSOR_UNSURE;
+			return LESSOR_ID_UNKNOWN;
 	}
 	if (epoch != lessee->epoch)
 		lessee->next = 0;
 	lessee->epoch = epoch;
-	lessee->heard_ns = now_ns;
-	return LESSOR_OURS;
+	lessee->last_seen_ns = now_ns;
+	return LESSOR_ID_GRANTED;
 }
 
 void
-lessor_bye(struct lessor *lessor, struct str agent, uint64_t epoch)
+lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch)
 {
 	struct lessee *lessee = map_get(&lessor->lessees, agent);
 
 	if (lessee != NULL && epoch != 0 && lessee->epoch == epoch)
-		lessee->heard_ns = 0;
+		lessee->last_seen_ns = 0;
 }
 
-struct leased *
+struct lease_target *
 lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
     struct str key, uint64_t token, int64_t now_ns)
 {
-	struct leased *leased = map_get(&lessor->targets, key);
+	struct lease_target *target = map_get(&lessor->targets, key);
 
-	if (leased == NULL || leased->moving || leased->token == 0 ||
-	    strcmp(leased->agent, lessee->agent) != 0 ||
-	    leased->token != token || !state_may_lease(&lessee->row,
-	    str_from_c(leased->key), &leased->actuator))
+	if (target == NULL || target->moving || target->token == 0 ||
+	    strcmp(target->agent, lessee->agent) != 0 ||
+	    target->token != token || !state_may_lease(&lessee->row,
+	    str_from_c(target->key), &target->actuator))
 		return NULL;
-	leased->confirmed_ns = now_ns;
-	return leased;
+	target->confirmed_ns = now_ns;
+	return target;
 }
 
 bool
-lessor_is_news(const struct leased *leased, uint64_t revision, bool *lost)
+lessor_should_record(const struct lease_target *target, uint64_t revision,
+    bool *lost)
 {
-	*lost = *lost && revision == leased->done && revision > leased->lost;
-	return (revision > leased->done || *lost) && !leased->moving;
+	*lost = *lost && revision == target->done && revision > target->lost;
+	return (revision > target->done || *lost) && !target->moving;
 }
 
 void
-lessor_told(struct leased *leased, uint64_t revision, bool lost)
+lessor_mark_recorded(struct lease_target *target, uint64_t revision, bool lost)
 {
-	leased->done = revision;
-	leased->lost = lost ? revision : leased->lost;
+	target->done = revision;
+	target->lost = lost ? revision : target->lost;
 }
 
 void
-lessor_untold(struct leased *leased)
+lessor_record_failed(struct lease_target *target)
 {
-	leased->done = leased->lost = 0;
+	target->done = target->lost = 0;
 }
 
-/* -- grants ------------------------------------------------------------------- */
+/* Grants */
 
 bool
-lessor_is_confirmed(const struct leased *leased, int64_t now_ns)
+lessor_is_confirmed(const struct lease_target *target, int64_t now_ns)
 {
-	return leased->token != 0 &&
-	    now_ns - leased->confirmed_ns < WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
+	return target->token != 0 &&
+	    now_ns - target->confirmed_ns < WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 }
 
-/* The same agent for the same target as long as it is there, and targets
- * spread over agents. */
+/* Returns the rendezvous hash, which keeps a target with one agent and spreads
+ * targets evenly. */
 static uint64_t
 weight(const char *key, const char *agent)
 {
@@ -203,7 +206,7 @@ weight(const char *key, const char *agent)
 }
 
 static struct lessee *
-best_lessee(const struct lessor *lessor, const struct leased *leased,
+best_lessee(const struct lessor *lessor, const struct lease_target *target,
     int64_t now_ns)
 {
 	struct lessee *best = NULL;
@@ -213,48 +216,48 @@ best_lessee(const struct lessor *lessor, const struct leased *leased,
 		struct lessee *lessee = e->data;
 
 		if (lessee->leases < WIRE_LEASES_MAX &&
-		    now_ns - lessee->heard_ns < LESSOR_LIVE_MS * NS_PER_MS &&
-		    state_may_lease(&lessee->row, str_from_c(leased->key),
-		    &leased->actuator) && (best == NULL ||
-		    weight(leased->key, lessee->agent) >
-		    weight(leased->key, best->agent)))
+		    now_ns - lessee->last_seen_ns < LESSOR_LIVE_MS * NS_PER_MS &&
+		    state_may_lease(&lessee->row, str_from_c(target->key),
+		    &target->actuator) && (best == NULL ||
+		    weight(target->key, lessee->agent) >
+		    weight(target->key, best->agent)))
 			best = lessee;
 	}
 	return best;
 }
 
-/* Must the holder have ended by itself? */
+/* Returns true if the holder must have stopped acting by now. */
 static bool
-is_over(const struct lessor *lessor, const struct leased *leased,
+is_expired(const struct lessor *lessor, const struct lease_target *target,
     int64_t now_ns)
 {
-	uint64_t ms = leased->hold_ms + WIRE_LEASE_SLACK_MS +
+	uint64_t ms = target->hold_ms + WIRE_LEASE_SLACK_MS +
 	    2 * lessor->election_ms;
 
-	return leased->token == 0 ||
-	    now_ns - leased->confirmed_ns > (int64_t)ms * NS_PER_MS;
+	return target->token == 0 ||
+	    now_ns - target->confirmed_ns > (int64_t)ms * NS_PER_MS;
 }
 
-/* Forgets who is gone, and counts what the others have. */
+/* Removes silent agents and counts the leases of the others. */
 static void
 count_leases(struct lessor *lessor, int64_t now_ns)
 {
-	int64_t old_ns = now_ns - LESSOR_GONE_MS * NS_PER_MS;
+	int64_t old_ns = now_ns - LESSOR_AGENT_TTL_MS * NS_PER_MS;
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;) {
 		struct lessee *lessee = e->data;
 
 		lessee->leases = 0;
-		if (lessee->heard_ns >= old_ns)
+		if (lessee->last_seen_ns >= old_ns)
 			continue;
 		IGNORE_RESULT(map_delete(&lessor->lessees, e->key));
 		lessee_free(lessee);
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
-		const struct leased *leased = e->data;
+		const struct lease_target *target = e->data;
 		struct lessee *lessee = map_get(&lessor->lessees,
-		    str_from_c(leased->agent));
+		    str_from_c(target->agent));
 
 		if (lessee != NULL)
 			lessee->leases++;
@@ -263,7 +266,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 
 size_t
 lessor_grants(struct lessor *lessor, int64_t now_ns,
-    struct lessor_grant grants[LESSOR_AT_ONCE])
+    struct lessor_grant grants[LESSOR_GRANTS_MAX])
 {
 	struct map_entry *e;
 	size_t n = 0;
@@ -271,54 +274,54 @@ lessor_grants(struct lessor *lessor, int64_t now_ns,
 	if (!lessor->leading || lessor->scanned == 0)
 		return 0;
 	count_leases(lessor, now_ns);
-	for (size_t i = 0; n < LESSOR_AT_ONCE &&
+	for (size_t i = 0; n < LESSOR_GRANTS_MAX &&
 	    (e = map_next(&lessor->targets, &i)) != NULL;) {
-		struct leased *leased = e->data;
-		struct lessee *lessee = leased->busy ||
-		    !is_over(lessor, leased, now_ns) ? NULL :
-		    best_lessee(lessor, leased, now_ns);
+		struct lease_target *target = e->data;
+		struct lessee *lessee = target->busy ||
+		    !is_expired(lessor, target, now_ns) ? NULL :
+		    best_lessee(lessor, target, now_ns);
 
 		if (lessee == NULL)
 			continue;
 		lessee->leases++;
-		grants[n++] = (struct lessor_grant){ leased, lessee,
+		grants[n++] = (struct lessor_grant){ target, lessee,
 			WIRE_LEASE_GIVE_UP_MS +
-			MIN(lessee->hook_ms, leased->hook_ms) };
+			MIN(lessee->hook_ms, target->hook_ms) };
 	}
 	return n;
 }
 
 void
-lessor_proposed(struct leased *leased)
+lessor_proposed(struct lease_target *target)
 {
-	leased->busy = leased->moving = true;
+	target->busy = target->moving = true;
 }
 
-struct leased *
+struct lease_target *
 lessor_target(const struct lessor *lessor, uint64_t epoch, struct str key)
 {
 	return epoch == lessor->epoch ? map_get(&lessor->targets, key) : NULL;
 }
 
 void
-lessor_granted(const struct lessor *lessor, struct leased *leased,
+lessor_granted(const struct lessor *lessor, struct lease_target *target,
     const char *agent, uint64_t token, uint64_t hold_ms, int64_t now_ns)
 {
-	leased->busy = false;
-	leased->granted = lessor->scans;
+	target->busy = false;
+	target->granted = lessor->scans;
 	if (agent == NULL)
 		return;
-	set_holder(leased, str_from_c(agent), token, now_ns);
-	leased->hold_ms = hold_ms;
+	set_holder(target, str_from_c(agent), token, now_ns);
+	target->hold_ms = hold_ms;
 }
 
-/* -- the state ------------------------------------------------------------------ */
+/* Scans */
 
 bool
 lessor_scan_due(const struct lessor *lessor, int64_t now_ns, uint64_t revision,
     uint64_t timeline)
 {
-	int64_t ms = lessor->leading ? LESSOR_SCAN_MS : LESSOR_SCAN_HERE_MS;
+	int64_t ms = lessor->leading ? LESSOR_SCAN_MS : LESSOR_FOLLOWER_SCAN_MS;
 
 	return lessor->scanned_ns == 0 ||
 	    (now_ns - lessor->scanned_ns >= ms * NS_PER_MS &&
@@ -336,42 +339,42 @@ lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision,
 	lessor->scanned_timeline = timeline;
 }
 
-static struct leased *
-leased_new(struct lessor *lessor, struct str key, int64_t now_ns)
+static struct lease_target *
+target_new(struct lessor *lessor, struct str key, int64_t now_ns)
 {
-	struct leased *leased = mem_zalloc(sizeof(*leased));
+	struct lease_target *target = mem_zalloc(sizeof(*target));
 
-	leased->key = mem_memdup0(key.p, key.len);
-	leased->agent = mem_memdup0("", 0);
-	leased->confirmed_ns = now_ns;
-	IGNORE_RESULT(map_put(&lessor->targets, str_from(leased->key, key.len),
-	    leased));
-	return leased;
+	target->key = mem_memdup0(key.p, key.len);
+	target->agent = mem_memdup0("", 0);
+	target->confirmed_ns = now_ns;
+	IGNORE_RESULT(map_put(&lessor->targets, str_from(target->key, key.len),
+	    target));
+	return target;
 }
 
 static void
-take_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
+merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
     int64_t now_ns)
 {
-	struct leased *leased = map_get(&lessor->targets, row->key);
+	struct lease_target *target = map_get(&lessor->targets, row->key);
 
-	if (leased == NULL)
-		leased = leased_new(lessor, row->key, now_ns);
-	leased->seen = number;
-	if (leased->busy || number <= leased->granted)
+	if (target == NULL)
+		target = target_new(lessor, row->key, now_ns);
+	target->last_scan = number;
+	if (target->busy || number <= target->granted)
 		return;
-	if (row->lease.token != leased->token) {
-		set_holder(leased, row->lease.agent, row->lease.token, now_ns);
-		leased->done = 0;
+	if (row->lease.token != target->token) {
+		set_holder(target, row->lease.agent, row->lease.token, now_ns);
+		target->done = 0;
 	}
-	leased->hold_ms = row->lease.hold_ms;
-	leased->hook_ms = row->spec.hook_ms == 0 ? LESSOR_HOOK_MS :
+	target->hold_ms = row->lease.hold_ms;
+	target->hook_ms = row->spec.hook_ms == 0 ? LESSOR_HOOK_MS :
 	    row->spec.hook_ms;
-	leased->done = MAX(leased->done, row->done.revision);
-	arena_free(leased->arena);
-	leased->arena = arena_new();
-	row_actuator_read(value_copy(leased->arena, row->spec.actuator.raw),
-	    &leased->actuator);
+	target->done = MAX(target->done, row->done.revision);
+	arena_free(target->arena);
+	target->arena = arena_new();
+	row_actuator_read(value_copy(target->arena, row->spec.actuator.raw),
+	    &target->actuator);
 }
 
 void
@@ -383,14 +386,14 @@ lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
 	if (epoch != lessor->epoch)
 		return;
 	for (size_t i = 0; i < n; i++)
-		take_row(lessor, number, &rows[i], now_ns);
+		merge_row(lessor, number, &rows[i], now_ns);
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
-		struct leased *leased = e->data;
+		struct lease_target *target = e->data;
 
-		if (leased->seen == number || leased->busy)
+		if (target->last_scan == number || target->busy)
 			continue;
 		IGNORE_RESULT(map_delete(&lessor->targets, e->key));
-		leased_free(lessor, leased);
+		target_free(lessor, target);
 	}
 	lessor->scanned = number;
 }

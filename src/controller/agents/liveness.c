@@ -1,50 +1,48 @@
-/* What this controller heard of agents: soft, and not replicated. All report to
- * every controller, so each knows when an agent spoke last.
+/* Agent liveness, per-agent report rate limiting (GCRA) and duplicate ID
+ * detection. Every agent reports to every member, so none of this is
+ * replicated.
  *
- * Two processes with one id, of a machine that was copied, are known by their
- * reports: each names its start, and those of two starts come by turns. A restart
- * goes from one to the next and never back. */
+ * Each report carries its process's epoch. Two processes with one ID, as on a
+ * cloned host, make the epoch alternate. A restart changes it only once. */
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
 enum {
-	HEARD_TURNS = 4, /* between two starts: no late report explains them */
-	HEARD_TURN_S = 10, /* two turns of one pair lie no further apart */
-	HEARD_WAITED = 300, /* reports that may come at once */
-	HEARD_TWIN_S = 30, /* without a turn there is one agent again */
+	ALTERNATIONS_MIN = 4, /* alternations that delayed reports cannot explain */
+	ALTERNATION_GAP_S = 10, /* longest gap between two alternations */
+	REPORT_BURST = 300, /* burst size of the rate limiter */
+	DUPLICATE_TTL_S = 30, /* without an alternation, the duplicate is cleared */
 };
 
 struct agent_liveness *
 liveness_touch(struct agent_registry *registry, struct str agent,
     int64_t now_ns)
 {
-	struct agent_liveness *heard = map_get(&registry->liveness, agent);
+	struct agent_liveness *liveness = map_get(&registry->liveness, agent);
 
-	if (heard == NULL) {
+	if (liveness == NULL) {
 		if (registry->liveness.n >= LIVENESS_AGENTS_MAX)
 			liveness_expire(registry, now_ns);
-		heard = mem_zalloc(sizeof(*heard));
-		heard->agent = mem_memdup0(agent.p, agent.len);
+		liveness = mem_zalloc(sizeof(*liveness));
+		liveness->agent = mem_memdup0(agent.p, agent.len);
 		IGNORE_RESULT(map_put(&registry->liveness,
-		    str_from(heard->agent, agent.len), heard));
+		    str_from(liveness->agent, agent.len), liveness));
 	}
-	heard->last_ns = now_ns;
-	heard->left = false;
-	return heard;
+	liveness->last_ns = now_ns;
+	liveness->left = false;
+	return liveness;
 }
 
 static void
-heard_single(struct agent_registry *registry, struct agent_liveness *heard)
+clear_duplicate_id(struct agent_registry *registry, struct agent_liveness *liveness)
 {
-	if (heard->twin_ns == 0)
+	if (liveness->duplicate_ns == 0)
 		return;
-	log_info("agent %s: one process has this id again", heard->agent);
-	metric_remove(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, heard->agent, NULL);
-	heard->twin_ns = 0;
+	log_info("agent ID is unique again: agent=%s", liveness->agent);
+	metric_remove(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, liveness->agent, NULL);
+	liveness->duplicate_ns = 0;
 }
 
-/* Soft state must not grow for ever: it goes when it is old, or at random when
- * there is too much of it. */
 void
 liveness_expire(struct agent_registry *registry, int64_t now_ns)
 {
@@ -53,99 +51,115 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 	size_t i = 0;
 
 	while ((e = map_next(&registry->liveness, &i)) != NULL) {
-		struct agent_liveness *heard = e->data;
+		struct agent_liveness *liveness = e->data;
 
-		if (now_ns - heard->twin_ns > HEARD_TWIN_S * NS_PER_S)
-			heard_single(registry, heard);
-		if (heard->last_ns >= old &&
+		if (now_ns - liveness->duplicate_ns > DUPLICATE_TTL_S * NS_PER_S)
+			clear_duplicate_id(registry, liveness);
+		if (liveness->last_ns >= old &&
 		    registry->liveness.n < LIVENESS_AGENTS_MAX)
 			continue;
-		heard_single(registry, heard);
+		clear_duplicate_id(registry, liveness);
 		IGNORE_RESULT(map_delete(&registry->liveness, e->key));
-		mem_free(heard->agent);
-		mem_free(heard);
+		mem_free(liveness->agent);
+		mem_free(liveness);
 	}
 }
 
-/* Those that waited for this controller come at once. */
+/* Applies the rate limit. The burst admits reports that queued up while this
+ * member was unreachable. */
 static bool
-take_place(struct agent_liveness *heard, int64_t now_ns)
+rate_limit_allows(struct agent_liveness *liveness, int64_t now_ns)
 {
 	const int64_t each_ns = NS_PER_S / LIMIT_REPORTS;
 
-	heard->due_ns = MAX(heard->due_ns, now_ns);
-	if (heard->due_ns - now_ns > HEARD_WAITED * each_ns)
+	liveness->due_ns = MAX(liveness->due_ns, now_ns);
+	if (liveness->due_ns - now_ns > REPORT_BURST * each_ns)
 		return false;
-	heard->due_ns += each_ns;
+	liveness->due_ns += each_ns;
 	return true;
 }
 
 static void
-take_epoch(struct agent_registry *registry, struct agent_liveness *heard,
+track_epoch(struct agent_registry *registry, struct agent_liveness *liveness,
     uint64_t epoch)
 {
-	if (epoch == heard->epoch)
+	if (epoch == liveness->epoch)
 		return;
-	heard->turns = epoch == heard->other && heard->last_ns -
-	    heard->turned_ns < HEARD_TURN_S * NS_PER_S ? heard->turns + 1 : 0;
-	heard->other = heard->epoch;
-	heard->epoch = epoch;
-	heard->turned_ns = heard->last_ns;
-	if (heard->turns >= HEARD_TURNS)
-		liveness_mark_duplicate_id(registry, heard);
+	liveness->alternations = epoch == liveness->previous_epoch &&
+		liveness->last_ns - liveness->epoch_changed_ns <
+		    ALTERNATION_GAP_S * NS_PER_S ?
+	    liveness->alternations + 1 :
+	    0;
+	liveness->previous_epoch = liveness->epoch;
+	liveness->epoch = epoch;
+	liveness->epoch_changed_ns = liveness->last_ns;
+	if (liveness->alternations >= ALTERNATIONS_MIN)
+		liveness_mark_duplicate_id(registry, liveness);
 }
 
 bool
 liveness_admit_report(struct agent_registry *registry, struct str agent,
     uint64_t epoch, int64_t now_ns)
 {
-	struct agent_liveness *heard = liveness_touch(registry, agent, now_ns);
+	struct agent_liveness *liveness = liveness_touch(registry, agent, now_ns);
 
-	if (!take_place(heard, now_ns))
+	if (!rate_limit_allows(liveness, now_ns))
 		return false;
-	take_epoch(registry, heard, epoch);
+	track_epoch(registry, liveness, epoch);
 	return true;
 }
 
 void
 liveness_mark_duplicate_id(struct agent_registry *registry,
-    struct agent_liveness *heard)
+    struct agent_liveness *liveness)
 {
-	if (heard->twin_ns == 0) {
-		log_warn("agent %s: two processes have this id: give each its "
-		    "own", heard->agent);
-		metric_set(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, heard->agent,
+	if (liveness->duplicate_ns == 0) {
+		log_warn("two processes use one agent ID, give each its own: "
+		    "agent=%s", liveness->agent);
+		metric_set(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, liveness->agent,
 		    NULL, 1);
 	}
-	heard->twin_ns = heard->last_ns;
+	liveness->duplicate_ns = liveness->last_ns;
 }
 
 struct value
 agent_registry_describe(const struct agent_registry *registry,
     struct arena *arena, struct str agent)
 {
-	const struct agent_liveness *heard = map_get(&registry->liveness,
+	const struct agent_liveness *liveness = map_get(&registry->liveness,
 	    agent);
 	int64_t skew_s = clock_skew_get(registry, agent);
 	uint64_t failed = actuation_status_count_failed(registry, agent);
 
-	if (heard == NULL && skew_s == 0 && failed == 0)
+	if (liveness == NULL && skew_s == 0 && failed == 0)
 		return VALUE_UNDEF;
-	return wire_object(arena, (struct wire_field[]){
-	    { "silent_ms", heard == NULL ? VALUE_UNDEF :
-		value_int((clock_mono_ns() - heard->last_ns) / NS_PER_MS) },
-	    { "revision", heard == NULL || heard->revision == 0 ?
-		VALUE_UNDEF : wire_u64(arena, heard->revision) },
-	    { "refused", heard == NULL || heard->refused == 0 ? VALUE_UNDEF :
-		wire_u64(arena, heard->refused) },
-	    { "why", heard == NULL || heard->why[0] == '\0' ? VALUE_UNDEF :
-		value_string_c(arena_strdup(arena, heard->why)) },
-	    { "twin", heard == NULL || heard->twin_ns == 0 ? VALUE_UNDEF :
-		value_bool(true) },
-	    { "hooks_failed", failed == 0 ? VALUE_UNDEF :
-		wire_u64(arena, failed) },
-	    { "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },
-	    { NULL, VALUE_UNDEF } });
+	return wire_object(arena,
+	    (struct wire_field[]){
+		{ "silent_ms",
+		    liveness == NULL ?
+			VALUE_UNDEF :
+			value_int((clock_mono_ns() - liveness->last_ns) /
+			    NS_PER_MS) },
+		{ "revision",
+		    liveness == NULL || liveness->revision == 0 ?
+			VALUE_UNDEF :
+			wire_u64(arena, liveness->revision) },
+		{ "refused",
+		    liveness == NULL || liveness->refused == 0 ?
+			VALUE_UNDEF :
+			wire_u64(arena, liveness->refused) },
+		{ "why",
+		    liveness == NULL || liveness->reason[0] == '\0' ?
+			VALUE_UNDEF :
+			value_string_c(arena_strdup(arena, liveness->reason)) },
+		{ "twin",
+		    liveness == NULL || liveness->duplicate_ns == 0 ?
+			VALUE_UNDEF :
+			value_bool(true) },
+		{ "hooks_failed",
+		    failed == 0 ? VALUE_UNDEF : wire_u64(arena, failed) },
+		{ "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },
+		{ NULL, VALUE_UNDEF } });
 }
 
 void
@@ -158,12 +172,12 @@ liveness_count(const struct agent_registry *registry, unsigned within_ms,
 	*ret_known = *ret_reporting = 0;
 	for (size_t i = 0;
 	     (entry = map_next(&registry->liveness, &i)) != NULL;) {
-		const struct agent_liveness *heard = entry->data;
+		const struct agent_liveness *liveness = entry->data;
 
-		if (heard->left)
+		if (liveness->left)
 			continue;
 		++*ret_known;
-		*ret_reporting += now - heard->last_ns <
+		*ret_reporting += now - liveness->last_ns <
 		    within_ms * NS_PER_MS;
 	}
 }

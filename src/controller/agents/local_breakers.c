@@ -1,38 +1,37 @@
-/* Circuits that agents opened for themselves alone, as they report it: soft
- * state, for people who ask this controller. Of each agent the newest list is
- * kept as JSON, since nothing here reads it, and forgotten when it is not told
- * again. */
+/* The circuits that agents have opened with their local breakers. This is soft
+ * state for display only, so each agent's latest list is stored as JSON and
+ * expires after a TTL. */
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
 enum {
-	OWNS_BYTES_MAX = 64 << 10, /* of one agent's list */
-	OWNS_GONE_S = 30,
+	LIST_BYTES_MAX = 64 << 10, /* per agent */
+	LIST_TTL_S = 30,
 };
 
-struct owned { /* one agent's */
+struct breaker_list {
 	char *agent, *json;
-	int64_t told_ns; /* monotonic */
-	size_t bytes; /* of the JSON */
+	int64_t reported_ns; /* monotonic */
+	size_t bytes; /* length of `json` */
 };
 
 static void
-owned_free(struct owned *owned)
+list_free(struct breaker_list *entry)
 {
-	mem_free(owned->agent);
-	mem_free(owned->json);
-	mem_free(owned);
+	mem_free(entry->agent);
+	mem_free(entry->json);
+	mem_free(entry);
 }
 
 static void
-owned_forget(struct agent_registry *registry, struct str agent)
+list_remove(struct agent_registry *registry, struct str agent)
 {
-	struct owned *owned = map_delete(&registry->breakers, agent);
+	struct breaker_list *entry = map_delete(&registry->breakers, agent);
 
-	if (owned == NULL)
+	if (entry == NULL)
 		return;
-	registry->json_bytes -= owned->bytes;
-	owned_free(owned);
+	registry->json_bytes -= entry->bytes;
+	list_free(entry);
 }
 
 void
@@ -42,31 +41,31 @@ local_breakers_update(struct agent_registry *registry,
 	struct value list = report->own;
 	struct str agent = report->agent;
 	struct buf json = { 0 };
-	struct owned *owned;
+	struct breaker_list *entry;
 
 	if (list.tag != VALUE_ARRAY || agent.len == 0 ||
 	    agent.len > SIGNAL_NAME_MAX)
-		return; /* nothing new */
+		return; /* the report has no list */
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct wire_own own;
+		struct wire_own breaker;
 
-		wire_own_read(list.items[i], &own);
-		if (!report_covers_key(report, own.key))
+		wire_own_read(list.items[i], &breaker);
+		if (!report_covers_key(report, breaker.key))
 			return;
 	}
-	owned_forget(registry, agent);
+	list_remove(registry, agent);
 	value_to_json(list, JSON_COMPACT, &json);
-	if (list.len != 0 && json.len <= OWNS_BYTES_MAX &&
+	if (list.len != 0 && json.len <= LIST_BYTES_MAX &&
 	    registry->breakers.n < SIGNAL_AGENTS_MAX &&
 	    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
-		owned = mem_zalloc(sizeof(*owned));
-		owned->agent = mem_memdup0(agent.p, agent.len);
-		owned->json = mem_memdup0(json.data, json.len);
-		owned->told_ns = now_ns;
-		owned->bytes = json.len;
+		entry = mem_zalloc(sizeof(*entry));
+		entry->agent = mem_memdup0(agent.p, agent.len);
+		entry->json = mem_memdup0(json.data, json.len);
+		entry->reported_ns = now_ns;
+		entry->bytes = json.len;
 		registry->json_bytes += json.len;
 		IGNORE_RESULT(map_put(&registry->breakers,
-		    str_from(owned->agent, agent.len), owned));
+		    str_from(entry->agent, agent.len), entry));
 	}
 	buf_fini(&json);
 }
@@ -74,16 +73,16 @@ local_breakers_update(struct agent_registry *registry,
 void
 local_breakers_expire(struct agent_registry *registry, int64_t now_ns)
 {
-	int64_t old = now_ns - OWNS_GONE_S * NS_PER_S;
+	int64_t old = now_ns - LIST_TTL_S * NS_PER_S;
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&registry->breakers, &i)) != NULL) {
-		struct owned *owned = e->data;
+		struct breaker_list *entry = e->data;
 
-		if (owned->told_ns >= old)
+		if (entry->reported_ns >= old)
 			continue;
-		owned_forget(registry, e->key);
+		list_remove(registry, e->key);
 	}
 }
 
@@ -96,21 +95,21 @@ local_breakers_get(const struct agent_registry *registry, struct arena *arena,
 	size_t i = 0;
 
 	while ((e = map_next(&registry->breakers, &i)) != NULL) {
-		const struct owned *owned = e->data;
+		const struct breaker_list *entry = e->data;
 		struct value list = VALUE_UNDEF;
 
-		if (value_from_json(arena, str_from_c(owned->json), NULL,
+		if (value_from_json(arena, str_from_c(entry->json), NULL,
 		    &list, NULL) != OK)
 			continue;
 		for (uint32_t k = 0; k < list.len; k++) {
-			struct wire_own own;
+			struct wire_own breaker;
 
-			wire_own_read(list.items[k], &own);
-			if (str_eq(own.key, key))
+			wire_own_read(list.items[k], &breaker);
+			if (str_eq(breaker.key, key))
 				avec_push(arena, &found, value_object_with(
 				    arena, list.items[k],
 				    value_string_c("agent"), value_string_c(
-				    arena_strdup(arena, owned->agent))));
+				    arena_strdup(arena, entry->agent))));
 		}
 	}
 	return value_array(found.items, found.n);

@@ -1,17 +1,17 @@
-/* What was applied is published to agents, and nothing else ever is.
+/* Publishes applied changes to agents, with batching (write coalescing).
  *
- * A publication is signed once for all who hear it, and that costs more than to
- * apply what it tells. So the first goes out at once, and what is applied in the
- * next GATHER_MS goes out as one: from the stream's revision before the first change
- * to that after the last. Where nobody listens nothing is made. */
+ * Signing a publication costs more than applying its changes. The first change
+ * therefore goes out at once, and those of the next BATCH_MS go out together,
+ * covering the revisions from before the first to after the last. Nothing is
+ * encoded while no agent is subscribed. */
 #include "controller/agents/server_internal.h"
 
 enum {
-	GATHER_MS = 2,
-	GATHER_MAX = 64, /* changes: their message has room for them */
+	BATCH_MS = 2,
+	BATCH_CHANGES_MAX = 64, /* changes that fit into one message */
 };
 
-struct publish_batch { /* of one stream, that wait */
+struct publish_batch { /* the pending changes of one region's stream */
 	struct publish_batch *next;
 	struct arena *arena;
 	struct str region;
@@ -33,117 +33,116 @@ publisher_send(struct agent_server *server, struct str region,
 		metric_add(server->rt->metrics, METRIC_PUBLISHED, NULL, NULL,
 		    1);
 	} else {
-		/* Too large for one message: agents will see the gap, ask,
-		 * and get it in parts. */
-		log_info("publication: %s", diag.text);
+		/* The message is too large. Agents detect the gap and fetch the changes
+		 * in pages. */
+		log_info("skipped publication: error=%s", diag.text);
 	}
 	buf_fini(&bytes);
 }
 
 static void
-gathered_free(struct publish_batch *g)
+batch_free(struct publish_batch *batch)
 {
-	vec_fini(&g->changes);
-	arena_free(g->arena);
+	vec_fini(&batch->changes);
+	arena_free(batch->arena);
 }
 
 static void
-gathered_tell(struct agent_server *server, struct publish_batch *g)
+batch_publish(struct agent_server *server, struct publish_batch *batch)
 {
-	publisher_send(server, g->region, WIRE_PUBLISH,
+	publisher_send(server, batch->region, WIRE_PUBLISH,
 	    WIRE_FIELDS(publish, .cluster = value_string_c(server->cluster_id),
-		.timeline = wire_u64(g->arena, g->timeline),
-		.region = value_string(g->region),
-		.revision = wire_u64(g->arena, g->revision),
-		.previous = wire_u64(g->arena, g->previous),
-		.changes = value_array(g->changes.items,
-		    (uint32_t)g->changes.n),
-		.time = value_int(g->time)));
-	gathered_free(g);
+		.timeline = wire_u64(batch->arena, batch->timeline),
+		.region = value_string(batch->region),
+		.revision = wire_u64(batch->arena, batch->revision),
+		.previous = wire_u64(batch->arena, batch->previous),
+		.changes = value_array(batch->changes.items,
+		    (uint32_t)batch->changes.n),
+		.time = value_int(batch->time)));
+	batch_free(batch);
 }
 
 void
 publisher_flush(void *data)
 {
 	struct agent_server *server = data;
-	struct publish_batch *g;
+	struct publish_batch *batch;
 
-	while ((g = server->batches) != NULL) {
-		server->batches = g->next;
-		gathered_tell(server, g);
+	while ((batch = server->batches) != NULL) {
+		server->batches = batch->next;
+		batch_publish(server, batch);
 		server->last_published_ns = clock_mono_ns();
 	}
 }
 
-/* Where changes of this stream go: behind those that wait, if they continue them. */
+/* Returns the batch for a stream's changes. Publishes the pending batch first
+ * if they do not continue it or do not fit. */
 static struct publish_batch *
-gathered_of(struct agent_server *server, const struct state_results *results,
+get_batch(struct agent_server *server, const struct state_results *results,
     const struct state_stream_change *s)
 {
 	struct arena *arena;
-	struct publish_batch *g, **link = &server->batches;
+	struct publish_batch *batch, **link = &server->batches;
 
-	while ((g = *link) != NULL && !str_eq(g->region, s->region))
-		link = &g->next;
-	if (g != NULL && g->timeline == results->timeline &&
-	    g->revision == s->previous &&
-	    g->changes.n + s->changes.len <= GATHER_MAX)
-		return g;
-	if (g != NULL) {
-		*link = g->next;
-		gathered_tell(server, g);
+	while ((batch = *link) != NULL && !str_eq(batch->region, s->region))
+		link = &batch->next;
+	if (batch != NULL && batch->timeline == results->timeline &&
+	    batch->revision == s->previous &&
+	    batch->changes.n + s->changes.len <= BATCH_CHANGES_MAX)
+		return batch;
+	if (batch != NULL) {
+		*link = batch->next;
+		batch_publish(server, batch);
 	}
 	arena = arena_new();
-	g = arena_zalloc(arena, sizeof(*g));
-	*g = (struct publish_batch){ .next = server->batches,
+	batch = arena_zalloc(arena, sizeof(*batch));
+	*batch = (struct publish_batch){ .next = server->batches,
 		.arena = arena,
 		.region = str_from(arena_memdup(arena, s->region.p,
 				       s->region.len),
 		    s->region.len),
 		.timeline = results->timeline,
 		.previous = s->previous };
-	return server->batches = g;
+	return server->batches = batch;
 }
 
 void
 publisher_on_applied(void *data, const struct state_results *results)
 {
 	struct agent_server *server = data;
-	bool wait;
+	bool had_batches;
 
-	/* While the controller stops, entries are applied to the end of the
-	 * queue, and nobody listens any more. */
+	/* During shutdown, entries are still applied after the socket has closed. */
 	if ( server->pub == NULL || !bus_is_heard(server->pub) ||
 	    !agent_server_has_cluster_id(server))
 		return;
-	wait = server->batches != NULL;
+	had_batches = server->batches != NULL;
 	for (size_t i = 0; i < results->n_streams; i++) {
 		const struct state_stream_change *s = &results->streams[i];
-		struct publish_batch *g = gathered_of(server, results, s);
+		struct publish_batch *batch = get_batch(server, results, s);
 
 		for (uint32_t k = 0; k < s->changes.len; k++)
-			vec_push(&g->changes,
-			    value_copy(g->arena, s->changes.items[k]));
-		g->revision = results->revision;
-		g->time = results->time;
+			vec_push(&batch->changes,
+			    value_copy(batch->arena, s->changes.items[k]));
+		batch->revision = results->revision;
+		batch->time = results->time;
 	}
 	if (clock_mono_ns() - server->last_published_ns >=
-	    GATHER_MS * NS_PER_MS)
+	    BATCH_MS * NS_PER_MS)
 		publisher_flush(server);
-	else if (!wait)
-		net_timer_start(server->flush_timer, GATHER_MS, 0);
+	else if (!had_batches)
+		net_timer_start(server->flush_timer, BATCH_MS, 0);
 }
 
-/* What waits is not told any more: agents ask for it. */
 void
 publisher_close(struct agent_server *server)
 {
-	struct publish_batch *g;
+	struct publish_batch *batch;
 
 	net_timer_free(server->flush_timer);
 	server->flush_timer = NULL;
-	while ((g = server->batches) != NULL) {
-		server->batches = g->next;
-		gathered_free(g);
+	while ((batch = server->batches) != NULL) {
+		server->batches = batch->next;
+		batch_free(batch);
 	}
 }

@@ -3,7 +3,7 @@
 
 #include "controller/agents/registry_internal.h"
 
-/* An agent whose clock is off; soft, and the loop's own. */
+/* An agent with a skewed clock. */
 struct skewed {
 	char *agent;
 	int64_t skew_s;
@@ -20,9 +20,10 @@ clock_skew_set(struct agent_registry *registry, struct str agent,
 		skewed->agent = mem_memdup0(agent.p, agent.len);
 		IGNORE_RESULT(map_put(&registry->skews, str_from(skewed->agent,
 		    agent.len), skewed));
-		log_warn("agent " STR_FMT ": its clock is %lld s %s: its "
-		    "buckets are moved", STR_ARG(agent),
-		    (long long)(skew_s < 0 ? -skew_s : skew_s),
+		log_warn(
+		    "agent clock is skewed, shifting its buckets: agent=" STR_FMT
+		    " skew_s=%lld direction=%s",
+		    STR_ARG(agent), (long long)(skew_s < 0 ? -skew_s : skew_s),
 		    skew_s < 0 ? "behind" : "ahead");
 	}
 	if (skewed == NULL)
@@ -30,13 +31,12 @@ clock_skew_set(struct agent_registry *registry, struct str agent,
 	skewed->skew_s = skew_s;
 	if (skew_s != 0)
 		return;
-	log_info("agent " STR_FMT ": its clock is right again", STR_ARG(agent));
+	log_info("agent clock is in sync again: agent=" STR_FMT, STR_ARG(agent));
 	IGNORE_RESULT(map_delete(&registry->skews, agent));
 	mem_free(skewed->agent);
 	mem_free(skewed);
 }
 
-/* Those that the windows forgot. */
 void
 clock_skew_expire(struct agent_registry *registry, struct fleet *store)
 {

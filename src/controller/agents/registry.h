@@ -24,12 +24,12 @@ struct agent_liveness {
 	bool left; /* the last message was a goodbye */
 	uint64_t revision,
 	    refused; /* last applied and last rejected revision */
-	char why[160]; /* reason for the rejection */
+	char reason[160]; /* reason for the rejection */
 	uint64_t epoch,
-	    other; /* process epochs of the last report and the one before */
-	unsigned turns; /* consecutive alternations between the two epochs */
-	int64_t turned_ns; /* time of the last epoch change */
-	int64_t twin_ns; /* when a duplicate ID was last detected, or 0 */
+	    previous_epoch; /* process epochs of the last report and the one before */
+	unsigned alternations; /* consecutive alternations between the two epochs */
+	int64_t epoch_changed_ns; /* time of the last epoch change */
+	int64_t duplicate_ns; /* when a duplicate ID was last detected, or 0 */
 	int64_t
 	    due_ns; /* theoretical arrival time of the report rate limiter */
 };

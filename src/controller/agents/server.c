@@ -1,8 +1,9 @@
-/* Agents: what they ask is answered, and a tick each second says how far the state
- * is.
+/* Handles agent requests (register, catch up, fetch, lease, certificate
+ * renewal) and publishes a heartbeat every second.
  *
- * PUB drops silently, so each publication (publish.c) names the stream's revision
- * before it, the tick names the newest, and whoever misses something asks. */
+ * A PUB socket drops messages silently. Each publication therefore names the
+ * previous revision and the heartbeat names the latest, so an agent can detect
+ * a gap and catch up. */
 #include "controller/agents/server.h"
 
 #include <stdio.h>
@@ -33,13 +34,13 @@ agent_server_has_cluster_id(struct agent_server *server)
 	return true;
 }
 
-/* -- ticks ----------------------------------------------------------------------- */
+/* Heartbeat */
 
-/* One message for all: an agent finds its region's stream in it, or else follows
- * that of "*". */
+/* Publishes one heartbeat for all agents. An agent whose region has no stream
+ * follows "*". */
 static enum err
-tick(struct agent_server *server, struct arena *arena, struct state_view *view,
-    struct diag *diag)
+publish_heartbeat(struct agent_server *server, struct arena *arena,
+    struct state_view *view, struct diag *diag)
 {
 	struct value regions, was;
 	struct value_pair *pairs;
@@ -75,7 +76,6 @@ tick(struct agent_server *server, struct arena *arena, struct state_view *view,
 	return OK;
 }
 
-/* Whoever showed a certificate to the old credentials comes back. */
 void
 agent_server_reload_credentials(struct agent_server *server)
 {
@@ -86,7 +86,7 @@ agent_server_reload_credentials(struct agent_server *server)
 }
 
 static void
-feed_poll(void *data)
+on_timer(void *data)
 {
 	struct agent_server *server = data;
 	struct arena *arena = arena_new();
@@ -101,308 +101,314 @@ feed_poll(void *data)
 		return;
 	}
 	if (agent_server_has_cluster_id(server) &&
-	    tick(server, arena, view, &diag) != OK)
-		log_error("tick: %s", diag.text);
+	    publish_heartbeat(server, arena, view, &diag) != OK)
+		log_error("cannot publish heartbeat: error=%s", diag.text);
 	state_view_close(view);
 	arena_free(arena);
 	ingest_poll(server);
 }
 
-/* -- answering ------------------------------------------------------------------- */
+/* Requests */
 
-struct question {
+struct agent_request {
 	struct agent_server *server;
 	struct arena *arena;
 	struct wire_message message;
-	struct agent_peer who;
+	struct agent_peer peer;
 };
 
-/* Sends the answer, and frees the question. */
+/* Sends the response and frees the request. */
 static void
-question_end(struct question *q, struct str bytes)
+finish_request(struct agent_request *call, struct str bytes)
 {
-	if (q->server->rep != NULL)
-		agent_session_respond(q->server, q->server->rep, &q->who,
+	if (call->server->rep != NULL)
+		agent_session_respond(call->server, call->server->rep, &call->peer,
 		    bytes);
-	arena_free(q->arena);
+	arena_free(call->arena);
 }
 
 static void
-question_answer(struct question *q, enum wire_type type,
+respond(struct agent_request *call, enum wire_type type,
     const struct wire_field fields[], struct str body)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	if (wire_encode_fields(type, fields, body, &bytes, &diag) != OK)
-		log_error("answer to an agent: %s", diag.text);
-	question_end(q, buf_str(&bytes));
+		log_error("cannot encode response to an agent: error=%s",
+		    diag.text);
+	finish_request(call, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-enrolled(struct question *q, enum err code, const char *text)
+respond_registered(struct agent_request *call, enum err code, const char *text)
 {
-	question_answer(q, WIRE_ENROLLED,
+	respond(call, WIRE_ENROLLED,
 	    WIRE_FIELDS(enrolled, .code = value_string_c(err_name(code)),
 		.text = wire_text_c(text),
-		.cluster = value_string_c(q->server->cluster_id),
-		.member = wire_u64(q->arena, q->server->rt->config->id),
-		.timeline = wire_u64(q->arena,
-		    replica_timeline(q->server->replica))),
+		.cluster = value_string_c(call->server->cluster_id),
+		.member = wire_u64(call->arena, call->server->rt->config->id),
+		.timeline = wire_u64(call->arena,
+		    replica_timeline(call->server->replica))),
 	    str_from("", 0));
 }
 
-/* The leader has, or has not, written the agent's row. */
+/* Relays the leader's verdict on a registration. */
 static void
-registered(struct request *request, enum err code, const char *text,
+on_registered(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct question *q = request->owner;
+	struct agent_request *call = request->owner;
 
 	UNUSED(result);
 	UNUSED(revision);
 	UNUSED(more);
-	enrolled(q, code, text);
+	respond_registered(call, code, text);
 	request_free(request);
 }
 
 static void
-answer_enrol(struct question *q)
+handle_register(struct agent_request *call)
 {
-	struct request *request = request_new(q->server->rpc);
+	struct request *request = request_new(call->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
-	struct wire_enrol said;
+	struct wire_enrol msg;
 
-	wire_enrol_read(q->message.fields, &said);
-	IGNORE_RESULT(liveness_touch(q->server->registry, said.agent,
+	wire_enrol_read(call->message.fields, &msg);
+	IGNORE_RESULT(liveness_touch(call->server->registry, msg.agent,
 	    clock_mono_ns()));
-	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
+	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent register"),
-	    .args = wire_object(q->arena, ARGS_FIELDS(register_agent,
-		.agent = value_string(said.agent),
-		.region = value_string(said.region),
-		.program = value_string(said.program),
-		.labels = said.labels,
-		.actuates = said.actuates))));
-	request->owner = q;
-	request->respond = registered;
+	    .args = wire_object(call->arena, ARGS_FIELDS(register_agent,
+		.agent = value_string(msg.agent),
+		.region = value_string(msg.region),
+		.program = value_string(msg.program),
+		.labels = msg.labels,
+		.actuates = msg.actuates))));
+	request->owner = call;
+	request->respond = on_registered;
 	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)q->server->rt->config->id));
+	    "agent@%llu", (unsigned long long)call->server->rt->config->id));
 	request_start(request, &message);
 }
 
-/* An agent that catches up: its region may have megabytes, so they are read
- * part by part, beside the loop. */
-struct catching {
-	struct question *q;
-	struct wire_catch_up said;
-	struct buf answer;
+/* A catch-up request. A region can have megabytes of state, so a worker reads
+ * it in pages. */
+struct catch_up_job {
+	struct agent_request *call;
+	struct wire_catch_up msg;
+	struct buf response;
 };
 
 static void
-caught_up(struct catching *catching, enum err e, const struct state_feed *feed,
+encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *feed,
     const struct diag *diag)
 {
-	struct question *q = catching->q;
-	struct diag why = { 0 };
+	struct agent_request *call = job->call;
+	struct diag error = { 0 };
 
 	if (wire_encode_fields(WIRE_CAUGHT_UP, WIRE_FIELDS(caught_up,
 	    .code = value_string_c(err_name(e)),
 	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag->text),
-	    .cluster = value_string_c(q->server->cluster_id),
-	    .timeline = wire_u64(q->arena, feed->timeline),
-	    .region = value_string(catching->said.region),
-	    .revision = wire_u64(q->arena, feed->revision),
+	    .cluster = value_string_c(call->server->cluster_id),
+	    .timeline = wire_u64(call->arena, feed->timeline),
+	    .region = value_string(job->msg.region),
+	    .revision = wire_u64(call->arena, feed->revision),
 	    .whole = value_bool(feed->whole),
 	    .changes = feed->changes,
-	    .place = feed->place), str_from("", 0), &catching->answer,
-	    &why) != OK)
-		log_error("answer to an agent: %s", why.text);
+	    .place = feed->place), str_from("", 0), &job->response,
+	    &error) != OK)
+		log_error("cannot encode response to an agent: error=%s",
+		    error.text);
 }
 
-/* Runs on a worker. */
+/* Reads one page, on a worker. */
 static void
 catch_up_read(void *data)
 {
-	struct catching *catching = data;
-	const struct wire_catch_up *said = &catching->said;
+	struct catch_up_job *job = data;
+	const struct wire_catch_up *msg = &job->msg;
 	const struct state_feed_query query = {
-		.region = said->region,
-		.timeline = said->timeline,
-		.revision = said->revision,
-		.place = said->place,
+		.region = msg->region,
+		.timeline = msg->timeline,
+		.revision = msg->revision,
+		.place = msg->place,
 		.bytes = PART_BYTES,
 	};
 	struct state_feed feed = { .place = VALUE_UNDEF,
 		.changes = value_array(NULL, 0) };
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = replica_open_view(catching->q->server->replica, &view,
+	enum err e = replica_open_view(job->call->server->replica, &view,
 	    &diag);
 
 	if (e == OK) {
-		e = state_feed(view, &query, catching->q->arena, &feed, &diag);
+		e = state_feed(view, &query, job->call->arena, &feed, &diag);
 		state_view_close(view);
 	}
-	caught_up(catching, e, &feed, &diag);
+	encode_catch_up(job, e, &feed, &diag);
 }
 
 static void
 catch_up_done(void *data)
 {
-	struct catching *catching = data;
-	struct buf answer = catching->answer;
+	struct catch_up_job *job = data;
+	struct buf response = job->response;
 
-	question_end(catching->q, buf_str(&answer)); /* and `catching` */
-	buf_fini(&answer);
+	finish_request(job->call, buf_str(&response)); /* also frees `job` */
+	buf_fini(&response);
 }
 
 static void
-answer_catch_up(struct question *q)
+handle_catch_up(struct agent_request *call)
 {
-	struct catching *catching = arena_zalloc(q->arena, sizeof(*catching));
+	struct catch_up_job *job = arena_zalloc(call->arena, sizeof(*job));
 	const struct state_feed nothing = { .place = VALUE_UNDEF,
 		.changes = value_array(NULL, 0) };
 	struct diag diag = { 0 };
 	enum err e;
 
-	catching->q = q;
-	wire_catch_up_read(q->message.fields, &catching->said);
-	IGNORE_RESULT(liveness_touch(q->server->registry, catching->said.agent,
+	job->call = call;
+	wire_catch_up_read(call->message.fields, &job->msg);
+	IGNORE_RESULT(liveness_touch(call->server->registry, job->msg.agent,
 	    clock_mono_ns()));
-	if (!agent_server_has_cluster_id(q->server))
-		e = err_set(&diag, ERR_NOLEADER, "this controller joins a "
-		    "cluster, and has nothing yet");
-	else if (net_pool_submit(q->server->rt->catch_up_pool, catch_up_read,
-	    catch_up_done, catching) == OK)
+	if (!agent_server_has_cluster_id(call->server))
+		e = err_set(&diag, ERR_NOLEADER, "this controller is joining a "
+		    "cluster and has no state yet");
+	else if (net_pool_submit(call->server->rt->catch_up_pool, catch_up_read,
+	    catch_up_done, job) == OK)
 		return;
 	else
-		e = err_set(&diag, ERR_BUSY, "too many agents catch up: ask "
-		    "again");
-	caught_up(catching, e, &nothing, &diag);
-	catch_up_done(catching);
+		e = err_set(&diag, ERR_BUSY, "too many agents are catching up: "
+		    "try again later");
+	encode_catch_up(job, e, &nothing, &diag);
+	catch_up_done(job);
 }
 
 static void
-leased(struct request *request, enum err code, const char *text,
+on_lease_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct question *q = request->owner;
-	struct wire_leased said; /* leases_ask answers with its fields */
+	struct agent_request *call = request->owner;
+	struct wire_leased msg; /* the lease service returns these fields */
 
 	UNUSED(revision);
 	UNUSED(more);
-	wire_leased_read(code == OK ? result : VALUE_UNDEF, &said);
-	question_answer(q, WIRE_LEASED, WIRE_FIELDS(leased,
+	wire_leased_read(code == OK ? result : VALUE_UNDEF, &msg);
+	respond(call, WIRE_LEASED, WIRE_FIELDS(leased,
 	    .code = value_string_c(err_name(code)),
 	    .text = wire_text_c(text),
-	    .leases = said.leases,
-	    .taken = said.taken ? value_bool(true) : VALUE_UNDEF,
-	    .waits = said.waits ? value_bool(true) : VALUE_UNDEF), str_from("", 0));
+	    .leases = msg.leases,
+	    .taken = msg.taken ? value_bool(true) : VALUE_UNDEF,
+	    .waits = msg.waits ? value_bool(true) : VALUE_UNDEF), str_from("", 0));
 	request_free(request);
 }
 
-/* Only the leader knows; an answer that comes late is worth little. */
+/* Forwards a lease request to the leader, with a short timeout because a late
+ * confirmation is useless. */
 static void
-answer_lease(struct question *q)
+handle_lease(struct agent_request *call)
 {
-	struct request *request = request_new(q->server->rpc);
+	struct request *request = request_new(call->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
-	struct wire_lease said;
+	struct wire_lease msg;
 
-	wire_lease_read(q->message.fields, &said);
-	IGNORE_RESULT(liveness_touch(q->server->registry, said.agent,
+	wire_lease_read(call->message.fields, &msg);
+	IGNORE_RESULT(liveness_touch(call->server->registry, msg.agent,
 	    clock_mono_ns()));
-	message.fields = wire_object(q->arena, WIRE_FIELDS(request,
+	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent lease"),
-	    .args = q->message.fields,
+	    .args = call->message.fields,
 	    .timeout_ms = value_int(LEASE_WAIT_MS)));
-	request->owner = q;
-	request->respond = leased;
+	request->owner = call;
+	request->respond = on_lease_response;
 	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)q->server->rt->config->id));
+	    "agent@%llu", (unsigned long long)call->server->rt->config->id));
 	request_start(request, &message);
 }
 
-/* Is it a bundle or a document of the agent's region, or of all regions? Looked up
- * for the first piece. */
+/* Authorizes a download: the blob must be a bundle or document of the agent's
+ * region or of "*". The session caches the result for later chunks. */
 static enum err
-check_reach(struct question *q, struct state_view *view, struct str sha256,
-    struct diag *diag)
+authorize_fetch(struct agent_request *call, struct state_view *view,
+    struct str sha256, struct diag *diag)
 {
 	static const enum state_table tables[] = { STATE_TABLE_VERSION,
 		STATE_TABLE_DATA };
-	const struct str regions[] = { str_from_c(q->who.region), STR("*") };
+	const struct str regions[] = { str_from_c(call->peer.region), STR("*") };
 
-	if (q->who.session == 0 ||
-	    agent_session_can_fetch(q->server, &q->who, sha256))
+	if (call->peer.session == 0 ||
+	    agent_session_can_fetch(call->server, &call->peer, sha256))
 		return OK;
 	for (size_t i = 0; i < 4; i++) {
 		const struct state_list_query query = {
 			.region = regions[i / 2] };
 		struct value rows = VALUE_UNDEF;
-		enum err e = state_list(view, tables[i % 2], &query, q->arena,
+		enum err e = state_list(view, tables[i % 2], &query, call->arena,
 		    &rows, diag);
 
 		if (e != OK)
 			return e;
 		for (uint32_t k = 0; k < rows.len; k++) {
-			struct row_document row; /* a version says it alike */
+			struct row_document row; /* version rows have the same sha256 field */
 
 			row_document_read(rows.items[k], &row);
 			if (!str_eq(row.sha256, sha256))
 				continue;
-			agent_session_allow_fetch(q->server, &q->who, sha256);
+			agent_session_allow_fetch(call->server, &call->peer,
+			    sha256);
 			return OK;
 		}
 	}
 	return err_set(diag, ERR_NOTFOUND, "region %s has no bundle or "
-	    "document of this digest", q->who.region);
+	    "document with this digest", call->peer.region);
 }
 
 static void
-answer_fetch(struct question *q)
+handle_fetch(struct agent_request *call)
 {
-	struct wire_fetch said;
+	struct wire_fetch msg;
 	uint64_t size = 0;
 	struct state_view *view;
-	struct buf piece = { 0 };
+	struct buf chunk = { 0 };
 	struct diag diag = { 0 };
-	enum err e = replica_open_view(q->server->replica, &view, &diag);
+	enum err e = replica_open_view(call->server->replica, &view, &diag);
 
-	wire_fetch_read(q->message.fields, &said);
+	wire_fetch_read(call->message.fields, &msg);
 	if (e == OK) {
-		e = check_reach(q, view, said.sha256, &diag);
+		e = authorize_fetch(call, view, msg.sha256, &diag);
 		if (e == OK)
-			e = state_bundle_read(view, said.sha256, said.offset,
-			    PART_BYTES, &piece, &size, &diag);
+			e = state_bundle_read(view, msg.sha256, msg.offset,
+			    PART_BYTES, &chunk, &size, &diag);
 		state_view_close(view);
 	}
-	question_answer(q, WIRE_FETCHED, WIRE_FIELDS(fetched,
+	respond(call, WIRE_FETCHED, WIRE_FIELDS(fetched,
 	    .code = value_string_c(err_name(e)),
 	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
-	    .sha256 = value_string(said.sha256),
-	    .offset = wire_u64(q->arena, said.offset),
-	    .size = wire_u64(q->arena, size)), buf_str(&piece));
-	buf_fini(&piece);
+	    .sha256 = value_string(msg.sha256),
+	    .offset = wire_u64(call->arena, msg.offset),
+	    .size = wire_u64(call->arena, size)), buf_str(&chunk));
+	buf_fini(&chunk);
 }
 
-/* Whoever has a certificate gets the next one, under the same name. */
+/* Renews the certificate of an authenticated agent, for the same identity. */
 static void
-answer_certify(struct question *q)
+handle_renew_certificate(struct agent_request *call)
 {
 	struct value certificate = VALUE_UNDEF, authorities = VALUE_UNDEF;
-	struct wire_certify said;
+	struct wire_certify msg;
 	struct diag diag = { 0 };
 	enum err e;
 
-	wire_certify_read(q->message.fields, &said);
-	e = q->who.session == 0 ? err_set(&diag, ERR_DENIED,
-	    "nobody knows who asks") : cert_issuer_sign(q->server->rt, q->arena,
-	    q->who.region, q->who.agent, said.request, &certificate,
-	    &authorities, &diag);
-	question_answer(q, WIRE_CERTIFIED, WIRE_FIELDS(certified,
+	wire_certify_read(call->message.fields, &msg);
+	e = call->peer.session == 0 ?
+	    err_set(&diag, ERR_DENIED,
+		"certificate renewal requires an authenticated session") :
+	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region,
+		call->peer.agent, msg.request, &certificate, &authorities,
+		&diag);
+	respond(call, WIRE_CERTIFIED, WIRE_FIELDS(certified,
 	    .code = value_string_c(err_name(e)),
 	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
 	    .certificate = certificate,
@@ -410,118 +416,120 @@ answer_certify(struct question *q)
 }
 
 static void
-acked(struct question *q, enum err code, bool twin)
+respond_ack(struct agent_request *call, enum err code, bool duplicate_id)
 {
-	question_answer(q, WIRE_ACKED, WIRE_FIELDS(acked,
-	    .code = value_string_c(err_name(code)),
-	    .twin = twin ? value_bool(true) : VALUE_UNDEF), str_from("", 0));
+	respond(call, WIRE_ACKED,
+	    WIRE_FIELDS(acked, .code = value_string_c(err_name(code)),
+		.twin = duplicate_id ? value_bool(true) : VALUE_UNDEF),
+	    str_from("", 0));
 }
 
 static void
-answer_ack(struct question *q)
+handle_ack(struct agent_request *call)
 {
-	struct wire_ack said;
-	struct agent_liveness *heard;
+	struct wire_ack msg;
+	struct agent_liveness *liveness;
 
-	wire_ack_read(q->message.fields, &said);
-	heard = liveness_touch(q->server->registry, said.agent,
+	wire_ack_read(call->message.fields, &msg);
+	liveness = liveness_touch(call->server->registry, msg.agent,
 	    clock_mono_ns());
-	heard->revision = said.revision;
-	heard->refused = said.refused;
-	IGNORE_RESULT(snprintf(heard->why, sizeof(heard->why), STR_FMT,
-	    STR_ARG(said.why)));
-	if (heard->refused != 0)
-		log_warn("agent " STR_FMT " refused revision %llu: %s",
-		    STR_ARG(said.agent), (unsigned long long)heard->refused,
-		    heard->why);
-	acked(q,
-	    agent_is_unregistered(q->server->replica, said.agent) ?
+	liveness->revision = msg.revision;
+	liveness->refused = msg.refused;
+	IGNORE_RESULT(snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
+	    STR_ARG(msg.why)));
+	if (liveness->refused != 0)
+		log_warn("agent rejected a revision: agent=" STR_FMT
+			 " revision=%llu error=%s",
+		    STR_ARG(msg.agent), (unsigned long long)liveness->refused,
+		    liveness->reason);
+	respond_ack(call,
+	    agent_is_unregistered(call->server->replica, msg.agent) ?
 		ERR_NOTFOUND :
 		OK,
-	    heard->twin_ns != 0);
+	    liveness->duplicate_ns != 0);
 }
 
 static void
-answer_bye(struct question *q)
+handle_goodbye(struct agent_request *call)
 {
-	struct wire_bye said;
+	struct wire_bye msg;
 
-	wire_bye_read(q->message.fields, &said);
-	/* While a policy runs there is no waiting: a goodbye that is not heard
-	 * only means that the agent is expected for ten minutes more. */
-	if (windows_trylock(q->server->windows)) {
-		fleet_goodbye(windows_store(q->server->windows), said.agent,
-		    said.epoch);
-		windows_unlock(q->server->windows);
+	wire_bye_read(call->message.fields, &msg);
+	/* Do not block on the mutex. If the goodbye is lost, the agent is only
+	 * expected for ten more minutes. */
+	if (windows_trylock(call->server->windows)) {
+		fleet_goodbye(windows_store(call->server->windows), msg.agent,
+		    msg.epoch);
+		windows_unlock(call->server->windows);
 	}
-	liveness_touch(q->server->registry, said.agent, clock_mono_ns())->left =
+	liveness_touch(call->server->registry, msg.agent, clock_mono_ns())->left =
 	    true;
-	lease_service_release_id(q->server->leases, said.agent, said.epoch);
-	acked(q, OK, false);
+	lease_service_release_id(call->server->leases, msg.agent, msg.epoch);
+	respond_ack(call, OK, false);
 }
 
 static const struct {
 	enum wire_type type;
-	void (*answer)(struct question *q);
-} questions[] = {
-	{ WIRE_ENROL, answer_enrol },
-	{ WIRE_CATCH_UP, answer_catch_up },
-	{ WIRE_FETCH, answer_fetch },
-	{ WIRE_LEASE, answer_lease },
-	{ WIRE_CERTIFY, answer_certify },
-	{ WIRE_ACK, answer_ack },
-	{ WIRE_BYE, answer_bye },
+	void (*handle)(struct agent_request *call);
+} handlers[] = {
+	{ WIRE_ENROL, handle_register },
+	{ WIRE_CATCH_UP, handle_catch_up },
+	{ WIRE_FETCH, handle_fetch },
+	{ WIRE_LEASE, handle_lease },
+	{ WIRE_CERTIFY, handle_renew_certificate },
+	{ WIRE_ACK, handle_ack },
+	{ WIRE_BYE, handle_goodbye },
 };
 
-/* What is remembered of an agent stands under its name, which each question has. */
+/* Validates the agent ID, which every request has and which becomes a registry key. */
 static bool
-has_name(const struct question *q, struct diag *diag)
+has_valid_id(const struct agent_request *call, struct diag *diag)
 {
-	struct wire_bye said;
+	struct wire_bye msg;
 
-	wire_bye_read(q->message.fields, &said);
-	return name_check(NAME_ID, said.agent, "agent's id", diag) == OK;
+	wire_bye_read(call->message.fields, &msg);
+	return name_check(NAME_ID, msg.agent, "agent ID", diag) == OK;
 }
 
 static void
-on_question(void *owner, struct str bytes, uint64_t reply)
+on_request(void *owner, struct str bytes, uint64_t reply)
 {
 	struct agent_server *server = owner;
 	struct arena *arena = arena_new();
-	struct question *q = arena_zalloc(arena, sizeof(*q));
+	struct agent_request *call = arena_zalloc(arena, sizeof(*call));
 	struct diag diag = { 0 };
-	struct str said;
+	struct str msg;
 	size_t i;
 
-	*q = (struct question){ .server = server, .arena = arena };
-	if (!agent_session_receive(server, server->rep, bytes, reply, &q->who,
-		&said)) {
+	*call = (struct agent_request){ .server = server, .arena = arena };
+	if (!agent_session_receive(server, server->rep, bytes, reply, &call->peer,
+		&msg)) {
 		arena_free(arena);
 		return;
 	}
-	said = str_from(arena_memdup(arena, said.p, said.len), said.len);
-	if (wire_decode(arena, said, WIRE_CHANNEL_AGENT, &q->message,
-	    &diag) == OK && agent_peer_check(&q->who, q->message.fields,
-	    &diag) == OK && has_name(q, &diag)) {
-		for (i = 0; i < ARRAY_LEN(questions); i++) {
-			if (questions[i].type == q->message.type) {
-				questions[i].answer(q);
+	msg = str_from(arena_memdup(arena, msg.p, msg.len), msg.len);
+	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message,
+	    &diag) == OK && agent_peer_check(&call->peer, call->message.fields,
+	    &diag) == OK && has_valid_id(call, &diag)) {
+		for (i = 0; i < ARRAY_LEN(handlers); i++) {
+			if (handlers[i].type == call->message.type) {
+				handlers[i].handle(call);
 				return;
 			}
 		}
-		err_set(&diag, ERR_INVAL, "a %s is no question",
-		    wire_type_name(q->message.type));
+		err_set(&diag, ERR_INVAL, "unexpected %s message",
+		    wire_type_name(call->message.type));
 	}
-	log_warn("an agent asked: %s", diag.text);
-	question_answer(q, WIRE_ACKED, WIRE_FIELDS(acked,
+	log_warn("invalid agent request: error=%s", diag.text);
+	respond(call, WIRE_ACKED, WIRE_FIELDS(acked,
 	    .code = value_string_c(err_name(diag.code)),
 	    .text = value_string_c(diag.text)), str_from("", 0));
 }
 
-/* -- opening ------------------------------------------------------------------------- */
+/* Lifecycle */
 
 static enum err
-feed_listen(struct agent_server *server, enum bus_kind kind, bus_message_fn *fn,
+open_socket(struct agent_server *server, enum bus_kind kind, bus_message_fn *fn,
     const char *address, struct bus **ret, struct diag *diag)
 {
 	enum err e = bus_open(server->rt->loop, kind, fn, server, ret, diag);
@@ -551,19 +559,19 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 	server->rejected_warning.log = daemon_crowded_tell;
 	agent_sessions_open(server);
 	ingest_open(server);
-	e = feed_listen(server, BUS_PUB, NULL, rt->config->feed_address,
+	e = open_socket(server, BUS_PUB, NULL, rt->config->feed_address,
 	    &server->pub, diag);
 	if (e == OK)
-		e = feed_listen(server, BUS_REP, on_question,
+		e = open_socket(server, BUS_REP, on_request,
 		    rt->config->ask_address, &server->rep, diag);
 	if (e == OK)
-		e = feed_listen(server, rt->pki == NULL ? BUS_PULL : BUS_REP,
+		e = open_socket(server, rt->pki == NULL ? BUS_PULL : BUS_REP,
 		    ingest_handle_report, rt->config->report_address,
 		    &server->pull, diag);
 	if (e != OK)
 		return e;
 	server->flush_timer = net_timer_new(rt->loop, publisher_flush, server);
-	server->timer = net_timer_new(rt->loop, feed_poll, server);
+	server->timer = net_timer_new(rt->loop, on_timer, server);
 	net_timer_start(server->timer, HEARTBEAT_INTERVAL_MS,
 	    HEARTBEAT_INTERVAL_MS);
 	replica_subscribe(replica,

@@ -16,7 +16,7 @@ struct agent_peer {
 /* A report that waits for the windows' mutex. */
 struct queued_report {
 	struct queued_report *next;
-	struct agent_peer who;
+	struct agent_peer peer;
 	size_t len;
 	char bytes[];
 };

@@ -1,11 +1,11 @@
-/* A dry run: what would a bundle answer for each target and circuit of its region, by
- * what agents say of them at this moment, and what does the bundle answer that decides
- * now? What no test thought of shows here: a metric that is not there, a text where a
- * number is due, twice as many replicas.
+/* Dry run: evaluates a candidate bundle and the active one on the current
+ * metrics of each target and circuit, and lists the differences. It catches
+ * what tests miss, such as an absent metric, a wrong type or twice as many
+ * replicas.
  *
- * It costs a process of its own (apart.h), which has a copy of the windows as they are
- * when it begins. They are locked for that moment alone: neither ticks nor the loop
- * wait for it, however many objects there are. */
+ * It runs in a forked sandbox process, with a copy-on-write snapshot of the
+ * windows. The mutex is held only during the fork, so neither ticks nor the
+ * event loop wait for the evaluation. */
 #include "controller/bundles/dry_run.h"
 
 #include <math.h>
@@ -17,205 +17,211 @@
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	TRIAL_TOLD_MAX = 20, /* objects that are named */
-	TRIAL_CPU_S = 3, /* for all objects; what is left then is not tried */
-	TRIAL_NICE = 10, /* who decides comes first */
+	LISTED_MAX = 20, /* differences that are listed */
+	DRY_RUN_CPU_S = 3, /* for all objects; the rest are skipped */
+	DRY_RUN_NICE = 10, /* lower priority than real ticks */
 };
 
-/* The bundle decides in these; each has documents of its own. */
-struct part {
+/* A region in which the bundle would be active, with its documents. */
+struct affected_region {
 	struct str region;
 	struct value external;
 };
 
-struct trying {
-	const struct trial *trial;
+struct dry_run_ctx {
+	const struct dry_run_options *options;
 	struct arena *arena;
 	struct value targets, circuits; /* rows of all regions */
-	bool was; /* there is an active one: */
+	bool has_active; /* `active` and `before` are set */
 	struct row_active active;
 	struct bundle before;
-	struct part *parts;
-	size_t n_parts;
+	struct affected_region *regions;
+	size_t n_regions;
 };
 
-/* -- what is worth a line ---------------------------------------------------------- */
+/* Differences */
 
-struct said { /* of one object, by one policy */
+struct eval_result { /* of one policy for one object */
 	enum pipeline_failure failure;
-	const char *text; /* for people: the answer, or the failure's */
-	double number; /* of replicas, or the share of the calls that pass */
+	const char *text; /* the result or the error, for display */
+	double number; /* replicas, or the fraction of admitted calls */
 };
 
-enum weight { AS_BEFORE, MOVED, SILENT, WRONG };
+enum severity { UNCHANGED, CHANGED, NOW_UNDEFINED, NOW_FAILS };
 
-static enum weight
-weigh(const struct said *was, const struct said *is, unsigned percent)
+static enum severity
+classify(const struct eval_result *current, const struct eval_result *candidate,
+    unsigned percent)
 {
-	if (is->failure == PIPELINE_UNDEFINED)
-		return was->failure == PIPELINE_GOOD ? SILENT : AS_BEFORE;
-	if (is->failure != PIPELINE_GOOD)
-		return was->failure == is->failure ? AS_BEFORE : WRONG;
-	return was->failure == PIPELINE_GOOD &&
-	    fabs(is->number - was->number) * 100 > was->number * percent ?
-	    MOVED : AS_BEFORE;
+	if (candidate->failure == PIPELINE_UNDEFINED)
+		return current->failure == PIPELINE_GOOD ? NOW_UNDEFINED :
+							   UNCHANGED;
+	if (candidate->failure != PIPELINE_GOOD)
+		return current->failure == candidate->failure ? UNCHANGED :
+								NOW_FAILS;
+	return current->failure == PIPELINE_GOOD &&
+		fabs(candidate->number - current->number) * 100 >
+		    current->number * percent ?
+	    CHANGED :
+	    UNCHANGED;
 }
 
-struct found {
-	struct { /* the worst first */
-		enum weight weight;
-		const char *key, *was, *is;
-	} told[TRIAL_TOLD_MAX];
-	size_t n; /* told */
-	uint64_t tried, more, left;
+struct findings {
+	struct { /* most severe first */
+		enum severity severity;
+		const char *key, *current, *candidate;
+	} listed[LISTED_MAX];
+	size_t n; /* entries in `listed` */
+	uint64_t evaluated, more, skipped;
 };
 
 static void
-found_add(struct found *found, struct arena *arena, enum weight weight,
-    struct str key, const struct said *was, const struct said *is)
+findings_add(struct findings *findings, struct arena *arena,
+    enum severity severity, struct str key, const struct eval_result *current,
+    const struct eval_result *candidate)
 {
-	size_t at = found->n;
+	size_t at = findings->n;
 
-	while (at > 0 && found->told[at - 1].weight < weight)
+	while (at > 0 && findings->listed[at - 1].severity < severity)
 		at--;
-	found->more += found->n == TRIAL_TOLD_MAX;
-	if (at == TRIAL_TOLD_MAX)
+	findings->more += findings->n == LISTED_MAX;
+	if (at == LISTED_MAX)
 		return;
-	found->n = MIN(found->n + 1, (size_t)TRIAL_TOLD_MAX);
-	memmove(&found->told[at + 1], &found->told[at],
-	    (found->n - at - 1) * sizeof(found->told[0]));
-	found->told[at].weight = weight;
-	found->told[at].key = arena_strndup(arena, key.p, key.len);
-	found->told[at].was = arena_strdup(arena, was->text);
-	found->told[at].is = arena_strdup(arena, is->text);
+	findings->n = MIN(findings->n + 1, (size_t)LISTED_MAX);
+	memmove(&findings->listed[at + 1], &findings->listed[at],
+	    (findings->n - at - 1) * sizeof(findings->listed[0]));
+	findings->listed[at].severity = severity;
+	findings->listed[at].key = arena_strndup(arena, key.p, key.len);
+	findings->listed[at].current = arena_strdup(arena, current->text);
+	findings->listed[at].candidate = arena_strdup(arena, candidate->text);
 }
 
 static struct value
-found_value(const struct found *found, struct arena *arena)
+findings_value(const struct findings *findings, struct arena *arena)
 {
-	struct value *rows = arena_array(arena, found->n, sizeof(*rows));
+	struct value *rows = arena_array(arena, findings->n, sizeof(*rows));
 
-	for (size_t i = 0; i < found->n; i++)
-		rows[i] = wire_object(arena, (struct wire_field[]){
-		    { "key", value_string_c(found->told[i].key) },
-		    { "now", value_string_c(found->told[i].was) },
-		    { "then", value_string_c(found->told[i].is) },
-		    { NULL, VALUE_UNDEF } });
-	return wire_object(arena, (struct wire_field[]){
-	    { "differs", value_array(rows, found->n) },
-	    { "more", wire_u64(arena, found->more) },
-	    { "tried", wire_u64(arena, found->tried) },
-	    { "left", wire_u64(arena, found->left) },
-	    { NULL, VALUE_UNDEF } });
+	for (size_t i = 0; i < findings->n; i++)
+		rows[i] = wire_object(arena, WIRE_FIELDS(dry_run_difference,
+		    .key = value_string_c(findings->listed[i].key),
+		    .current = value_string_c(findings->listed[i].current),
+		    .candidate = value_string_c(findings->listed[i].candidate)));
+	return wire_object(arena, WIRE_FIELDS(dry_run,
+	    .differs = value_array(rows, findings->n),
+	    .more = wire_u64(arena, findings->more),
+	    .evaluated = wire_u64(arena, findings->evaluated),
+	    .skipped = wire_u64(arena, findings->skipped)));
 }
 
-/* -- asking, in that process ------------------------------------------------------- */
+/* Evaluation, in the sandbox */
 
-static struct said
-ask_target(const struct trying *t, struct pipeline_tick *tick, struct value row,
-    struct str key, struct arena *arena)
+static struct eval_result
+evaluate_target(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
+    struct value row, struct str key, struct arena *arena)
 {
 	struct pipeline_observed observed =
-	    windows_get_observed(t->trial->windows, key);
+	    windows_get_observed(ctx->options->windows, key);
 	struct pipeline_result result;
 
 	pipeline_target(tick, row, &observed, arena, &result);
-	return (struct said){ result.failure,
+	return (struct eval_result){ result.failure,
 		result.failure == PIPELINE_GOOD ?
 		arena_printf(arena, "%u", result.proposed) : result.text,
 		result.proposed };
 }
 
-/* Of a circuit that is closed, whatever it is now: else no policy would be asked. */
-static struct said
-ask_circuit(const struct trying *t, struct pipeline_tick *tick,
+/* Evaluates a circuit as if it were closed, because otherwise the policy is not
+ * consulted. */
+static struct eval_result
+evaluate_circuit(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
     struct value row, struct str key, struct arena *arena)
 {
 	struct breaker_settings settings;
 	struct pipeline_own own = { .key = key };
 	struct row_circuit circuit;
 
-	UNUSED(t);
+	UNUSED(ctx);
 	row_circuit_read(row, &circuit);
 	own.spec = circuit.spec.raw;
 	pipeline_breaker_settings(tick->active.policy, key, own.spec, &settings);
 	pipeline_own_read(tick, &own, &settings, arena);
 	pipeline_own_ask(tick, &own, arena);
-	return (struct said){ own.failure,
+	return (struct eval_result){ own.failure,
 		own.failure != PIPELINE_GOOD ? own.text :
 		own.passes >= 1 ? "closed" : own.passes <= 0 ? "open" :
 		arena_printf(arena, "%.3g %% pass", 100 * own.passes),
 		own.passes };
 }
 
-typedef struct said ask_fn(const struct trying *t, struct pipeline_tick *tick,
-    struct value row, struct str key, struct arena *arena);
+typedef struct eval_result evaluate_fn(const struct dry_run_ctx *ctx,
+    struct pipeline_tick *tick, struct value row, struct str key,
+    struct arena *arena);
 
-/* One region's turn. */
-struct turn {
-	const struct trying *t;
+/* The comparison for one region. */
+struct region_run {
+	const struct dry_run_ctx *ctx;
 	struct pipeline_tick *tick;
 	struct str region;
-	const struct pipeline_policy *policies[2]; /* now, and then */
+	const struct pipeline_policy *policies[2]; /* active and candidate */
 	int64_t end_ns;
-	struct found *found;
+	struct findings *findings;
 };
 
 static bool
-has_time(const struct turn *turn)
+has_time(const struct region_run *run)
 {
-	return clock_process_ns() < TRIAL_CPU_S * NS_PER_S &&
-	    clock_mono_ns() < turn->end_ns;
+	return clock_process_ns() < DRY_RUN_CPU_S * NS_PER_S &&
+	    clock_mono_ns() < run->end_ns;
 }
 
 static void
-try_row(const struct turn *turn, struct value row, const struct row_object_ref *named,
-    ask_fn *ask)
+compare_row(const struct region_run *run, struct value row,
+    const struct row_object_ref *ref, evaluate_fn *evaluate)
 {
-	const struct trying *t = turn->t;
+	const struct dry_run_ctx *ctx = run->ctx;
 	struct arena *arena = arena_new();
-	struct said said[2];
-	enum weight weight;
+	struct eval_result results[2];
+	enum severity severity;
 
-	turn->tick->tick_ns = latest_tick_ns(named->tick);
-	for (size_t i = 0; i < ARRAY_LEN(said); i++) {
-		turn->tick->active.policy = turn->policies[i];
-		said[i] = ask(t, turn->tick, row, named->key, arena);
+	run->tick->tick_ns = latest_tick_ns(ref->tick);
+	for (size_t i = 0; i < ARRAY_LEN(results); i++) {
+		run->tick->active.policy = run->policies[i];
+		results[i] = evaluate(ctx, run->tick, row, ref->key, arena);
 	}
-	weight = weigh(&said[0], &said[1], t->trial->percent);
-	if (weight != AS_BEFORE)
-		found_add(turn->found, t->arena, weight, named->key, &said[0],
-		    &said[1]);
+	severity = classify(&results[0], &results[1], ctx->options->percent);
+	if (severity != UNCHANGED)
+		findings_add(run->findings, ctx->arena, severity, ref->key,
+		    &results[0], &results[1]);
 	arena_free(arena);
 }
 
 static void
-try_rows(const struct turn *turn, struct value rows, ask_fn *ask)
+compare_rows(const struct region_run *run, struct value rows, evaluate_fn *evaluate)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_object_ref named;
+		struct row_object_ref ref;
 		struct state_key parts;
 
-		row_object_ref_read(rows.items[i], &named);
-		if (state_key_parse(named.key, &parts, NULL) != OK ||
-		    !str_eq(parts.region, turn->region))
+		row_object_ref_read(rows.items[i], &ref);
+		if (state_key_parse(ref.key, &parts, NULL) != OK ||
+		    !str_eq(parts.region, run->region))
 			continue;
-		if (turn->policies[1] == NULL || !has_time(turn)) {
-			turn->found->left++;
+		if (run->policies[1] == NULL || !has_time(run)) {
+			run->findings->skipped++;
 			continue;
 		}
-		try_row(turn, rows.items[i], &named, ask);
-		turn->found->tried++;
+		compare_row(run, rows.items[i], &ref, evaluate);
+		run->findings->evaluated++;
 	}
 }
 
-/* NULL where it does not compile with these documents. */
+/* Returns NULL if the bundle does not compile with these documents. */
 static struct pipeline_policy *
-compile(const struct trying *t, const struct bundle *bundle,
+compile(const struct dry_run_ctx *ctx, const struct bundle *bundle,
     struct value external)
 {
-	struct rego_errors errors = { .arena = t->arena };
-	struct bundle with = bundle_with_external(t->arena, bundle, external);
+	struct rego_errors errors = { .arena = ctx->arena };
+	struct bundle with = bundle_with_external(ctx->arena, bundle, external);
 	struct pipeline_policy *policy = NULL;
 
 	return pipeline_policy_new(&with, &policy, &errors, NULL) == OK ?
@@ -223,171 +229,176 @@ compile(const struct trying *t, const struct bundle *bundle,
 }
 
 static void
-try_all(void *data, struct buf *out)
+compare_all(void *data, struct buf *out)
 {
-	const struct trying *t = data;
-	int64_t end_ns = clock_mono_ns() + t->trial->ms / 2 * NS_PER_MS;
-	struct found found = { .n = 0 };
+	const struct dry_run_ctx *ctx = data;
+	int64_t end_ns = clock_mono_ns() + ctx->options->ms / 2 * NS_PER_MS;
+	struct findings findings = { .n = 0 };
 	struct pipeline_tick tick =
-	    pipeline_tick_of(windows_store(t->trial->windows),
+	    pipeline_tick_of(windows_store(ctx->options->windows),
 		latest_tick_ns(0),
-		(int64_t)t->trial->rt->config->scale_ms * NS_PER_MS, NULL);
+		(int64_t)ctx->options->rt->config->scale_ms * NS_PER_MS, NULL);
 
-	IGNORE_RESULT(nice(TRIAL_NICE));
-	tick.queried = t->trial->queried;
-	pipeline_tick_circuits(&tick, t->arena, t->circuits);
+	IGNORE_RESULT(nice(DRY_RUN_NICE));
+	tick.queried = ctx->options->queried;
+	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
 	tick.scratch = arena_new();
-	tick.active.version = t->active.version;
-	tick.active.activation = t->active.activation;
-	for (size_t i = 0; i < t->n_parts; i++) {
-		const struct part *part = &t->parts[i];
-		const struct turn turn = { t, &tick, part->region, {
-			t->was ? compile(t, &t->before, part->external) : NULL,
-			compile(t, t->trial->bundle, part->external) },
-			end_ns, &found };
+	tick.active.version = ctx->active.version;
+	tick.active.activation = ctx->active.activation;
+	for (size_t i = 0; i < ctx->n_regions; i++) {
+		const struct affected_region *part = &ctx->regions[i];
+		const struct region_run run = { ctx, &tick, part->region,
+			{ ctx->has_active ?
+				compile(ctx, &ctx->before, part->external) :
+				NULL,
+			    compile(ctx, ctx->options->bundle,
+				part->external) },
+			end_ns, &findings };
 
-		try_rows(&turn, t->targets, ask_target);
-		try_rows(&turn, t->circuits, ask_circuit);
+		compare_rows(&run, ctx->targets, evaluate_target);
+		compare_rows(&run, ctx->circuits, evaluate_circuit);
 	}
-	if (found.n != 0 || found.left != 0)
-		value_to_json(found_value(&found, t->arena), JSON_COMPACT, out);
+	if (findings.n != 0 || findings.skipped != 0)
+		value_to_json(findings_value(&findings, ctx->arena),
+		    JSON_COMPACT, out);
 }
 
-/* -- before ------------------------------------------------------------------------ */
+/* Preparation */
 
 static void
-add_part(struct trying *t, struct state_view *view, struct str region)
+add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region)
 {
-	struct part *part = &t->parts[t->n_parts++];
+	struct affected_region *part = &ctx->regions[ctx->n_regions++];
 	char digest[SHA256_HEX_SIZE];
 
-	*part = (struct part){ region, VALUE_UNDEF };
-	IGNORE_RESULT(state_external(view, region, t->arena, &part->external, digest,
-	    NULL));
+	*part = (struct affected_region){ region, VALUE_UNDEF };
+	IGNORE_RESULT(state_external(view, region, ctx->arena, &part->external,
+	    digest, NULL));
 }
 
-/* Where does it decide? That of "*" does so where a region has none of its own. */
+/* Finds the regions in which the bundle would be active. A bundle for "*"
+ * applies where a region has none of its own. */
 static enum err
-find_parts(struct trying *t, struct state_view *view, struct diag *diag)
+find_regions(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
 {
 	struct value regions, row;
 	enum err e;
 
-	if (!str_eq_c(t->trial->region, "*")) {
-		t->parts = arena_alloc(t->arena, sizeof(*t->parts));
-		add_part(t, view, t->trial->region);
+	if (!str_eq_c(ctx->options->region, "*")) {
+		ctx->regions = arena_alloc(ctx->arena, sizeof(*ctx->regions));
+		add_region(ctx, view, ctx->options->region);
 		return OK;
 	}
-	e = state_regions(view, t->arena, &regions, diag);
+	e = state_regions(view, ctx->arena, &regions, diag);
 	if (e != OK)
 		return e;
-	t->parts = arena_array(t->arena, regions.len, sizeof(*t->parts));
+	ctx->regions = arena_array(ctx->arena, regions.len, sizeof(*ctx->regions));
 	for (uint32_t i = 0; i < regions.len; i++) {
 		struct str region = value_str(regions.items[i]);
 		struct row_active active;
 
-		if (state_active(view, region, t->arena, &row, NULL) == OK) {
+		if (state_active(view, region, ctx->arena, &row, NULL) == OK) {
 			row_active_read(row, &active);
 			if (!str_eq_c(active.region, "*"))
 				continue;
 		}
-		add_part(t, view, region);
+		add_region(ctx, view, region);
 	}
 	return OK;
 }
 
-/* What decides there now, if anything does. */
+/* Loads the active bundle, if there is one. */
 static enum err
-find_before(struct trying *t, struct state_view *view, struct diag *diag)
+load_active(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
 {
 	struct buf archive = { 0 };
 	struct value row = VALUE_UNDEF;
 	uint64_t size;
-	enum err e = state_active(view, t->trial->region, t->arena, &row, diag);
+	enum err e = state_active(view, ctx->options->region, ctx->arena, &row,
+	    diag);
 
-	row_active_read(row, &t->active);
+	row_active_read(row, &ctx->active);
 	if (e == ERR_NOTFOUND)
 		return OK;
 	if (e == OK)
-		e = state_bundle_read(view, t->active.sha256, 0,
+		e = state_bundle_read(view, ctx->active.sha256, 0,
 		    STATE_BUNDLE_MAX, &archive, &size, diag);
 	if (e == OK)
-		e = bundle_read_archive(t->arena, buf_str(&archive), &t->before,
+		e = bundle_read_archive(ctx->arena, buf_str(&archive), &ctx->before,
 		    diag);
-	t->was = e == OK;
+	ctx->has_active = e == OK;
 	buf_fini(&archive);
 	return e;
 }
 
 static enum err
-trial_read(struct trying *t, struct diag *diag)
+load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 {
 	struct state_view *view;
-	enum err e = replica_open_view(t->trial->replica, &view, diag);
+	enum err e = replica_open_view(ctx->options->replica, &view, diag);
 
 	if (e != OK)
 		return e;
-	e = find_before(t, view, diag);
+	e = load_active(ctx, view, diag);
 	if (e == OK)
-		e = find_parts(t, view, diag);
+		e = find_regions(ctx, view, diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_TARGET, STR(""), t->arena,
-		    &t->targets, diag);
+		e = table_read_all(view, STATE_TABLE_TARGET, STR(""), ctx->arena,
+		    &ctx->targets, diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), t->arena,
-		    &t->circuits, diag);
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), ctx->arena,
+		    &ctx->circuits, diag);
 	state_view_close(view);
 	return e;
 }
 
-/* -- all of it --------------------------------------------------------------------- */
+/* Running the sandbox */
 
 static enum apart_end
-trial_once(struct trying *t, struct buf *said, struct diag *diag)
+run_sandbox(struct dry_run_ctx *ctx, struct buf *output, struct diag *diag)
 {
-	struct apart apart;
+	struct apart sandbox;
 	enum err e;
 
-	windows_lock(t->trial->windows);
-	e = apart_begin(&apart, try_all, t, t->trial->ms,
-	    TRIAL_CPU_S + LIMIT_COMPILE_CPU_S, diag);
-	windows_unlock(t->trial->windows);
-	return e == OK ? apart_end(&apart, said) : APART_BROKEN;
+	windows_lock(ctx->options->windows);
+	e = apart_begin(&sandbox, compare_all, ctx, ctx->options->ms,
+	    DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, diag);
+	windows_unlock(ctx->options->windows);
+	return e == OK ? apart_end(&sandbox, output) : APART_BROKEN;
 }
 
 static struct value
-not_tried(struct arena *arena, const char *why)
+error_result(struct arena *arena, const char *error)
 {
-	return wire_object(arena, (struct wire_field[]){
-	    { "why_not", value_string_c(arena_strdup(arena, why)) },
-	    { NULL, VALUE_UNDEF } });
+	return wire_object(arena, WIRE_FIELDS(dry_run,
+	    .error = value_string_c(arena_strdup(arena, error))));
 }
 
 struct value
-trial_run(const struct trial *trial, struct arena *arena)
+bundle_dry_run(const struct dry_run_options *options, struct arena *arena)
 {
-	struct trying t = { .trial = trial, .arena = arena_new() };
+	struct dry_run_ctx ctx = { .options = options, .arena = arena_new() };
 	enum apart_end end = APART_HANGS;
-	struct value found = VALUE_UNDEF;
-	struct buf said = { 0 };
+	struct value findings = VALUE_UNDEF;
+	struct buf output = { 0 };
 	struct diag diag = { 0 };
 
-	if (trial_read(&t, &diag) != OK) {
-		found = not_tried(arena, diag.text);
-	} else if (t.targets.len + t.circuits.len != 0 &&
-	    !(t.was && str_eq_c(t.active.sha256, trial->sha256))) {
+	if (load_inputs(&ctx, &diag) != OK) {
+		findings = error_result(arena, diag.text);
+	} else if (ctx.targets.len + ctx.circuits.len != 0 &&
+	    !(ctx.has_active && str_eq_c(ctx.active.sha256, options->sha256))) {
 		for (int i = 0; i < APART_TRIES && end == APART_HANGS; i++) {
-			buf_clear(&said);
-			end = trial_once(&t, &said, &diag);
+			buf_clear(&output);
+			end = run_sandbox(&ctx, &output, &diag);
 		}
 		if (end != APART_DONE)
-			found = not_tried(arena, diag.text[0] != '\0' ?
-			    diag.text : "it took too long, or too much memory");
-		else if (said.len != 0 && value_from_json(arena, buf_str(&said),
-		    NULL, &found, &diag) != OK)
-			found = not_tried(arena, diag.text);
+			findings = error_result(arena, diag.text[0] != '\0' ?
+			    diag.text : "the time or memory limit was exceeded");
+		else if (output.len != 0 && value_from_json(arena, buf_str(&output),
+		    NULL, &findings, &diag) != OK)
+			findings = error_result(arena, diag.text);
 	}
-	buf_fini(&said);
-	arena_free(t.arena);
-	return found;
+	buf_fini(&output);
+	arena_free(ctx.arena);
+	return findings;
 }

@@ -1,13 +1,13 @@
-/* Documents and bundles that are pulled: while this member leads, it fetches each
- * from its URL on the grid of its interval, and puts or pushes what comes as an
- * operator would.
+/* Polls HTTP sources of bundles and documents on the leader, with ETags and
+ * exponential backoff with jitter. A download is submitted just like an
+ * operator's push.
  *
- * Whatever goes wrong leaves the last good one in place. The reason is kept with the
- * row, written when it changes, so that it can be read at any member.
+ * A failure leaves the last good version in place. Its reason is written to the
+ * source's row when it changes, so any member can show it.
  *
- * To compile a bundle and to run its tests takes long. So one that was taken is known
- * by its row, and one that was refused by this member: neither is judged again while
- * the URL has the same. */
+ * Validating a bundle is slow, so an unchanged one is not validated again: the
+ * row identifies the last accepted bundle, and this member caches the last
+ * rejection. */
 #include "controller/bundles/poller.h"
 
 #include <assert.h>
@@ -17,51 +17,50 @@
 
 enum {
 	PULL_POLL_MS = 1000,
-	PULL_TIMEOUT_MS = 10000, /* of one fetch */
-	PULLS_MAX = 16, /* fetches at one time */
-	PULL_TEXT_MAX = 400, /* bytes of a reason that are kept */
+	PULL_TIMEOUT_MS = 10000, /* of one document download */
+	DOWNLOADS_MAX = 16, /* concurrent downloads */
+	PULL_TEXT_MAX = 400, /* bytes of an error message that are stored */
 	PULL_BUNDLE_TIMEOUT_MS = 60000,
-	PULL_PUSH_TIMEOUT_MS = 600000, /* for vetting, behind others */
-	PULL_LATER_S = 600, /* the longest pause after failures */
-	PULL_REFUSED_S = 600, /* for so long a bundle stays refused unseen:
-			       * documents and keys change */
+	PULL_PUSH_TIMEOUT_MS = 600000, /* includes the wait in the validation queue */
+	BACKOFF_MAX_S = 600, /* maximum backoff */
+	REJECTION_TTL_S = 600, /* a rejection expires, because documents and keys can change */
 };
 
-struct pull;
+struct source;
 
-struct pull_kind {
-	const char *what;
+struct source_kind {
+	const char *name;
 	enum state_table table;
 	enum state_command_kind note;
 	enum metric_id pulls, pulled_at;
 	size_t reply_max;
 	unsigned timeout_ms;
-	int64_t later_ns; /* the longest pause after failures; 0 = none */
-	void (*put)(struct pull *pull, const struct row_document *row);
+	int64_t backoff_max_ns; /* maximum backoff; 0 disables it */
+	void (*put)(struct source *source, const struct row_document *row);
 };
 
-/* The bundle that was fetched last, once there was a word on it. */
-struct judged {
-	char sha256[SHA256_HEX_SIZE]; /* "" = none */
-	struct buf etag; /* by which its server knows it; empty = by none */
-	struct buf why; /* it was refused; empty = it was taken */
+/* The cached validation result of the last downloaded bundle. */
+struct verdict {
+	char sha256[SHA256_HEX_SIZE]; /* empty if there is none */
+	struct buf etag; /* empty if the server sent none */
+	struct buf error; /* reason for the rejection; empty if accepted */
 	int64_t until_ns; /* wall clock */
 };
 
-/* One document, by "region/path", or one bundle, by its region. */
-struct pull {
+/* One source, keyed by "region/path" for a document or by region for a bundle. */
+struct source {
 	struct source_poller *poller;
-	const struct pull_kind *kind;
+	const struct source_kind *kind;
 	char *key;
-	uint64_t revision; /* of the pull in its row */
-	int64_t next_ns; /* wall clock */
-	unsigned n_failed; /* fetches, one after the other */
-	bool busy; /* until it ended, well or not */
-	bool fetched; /* `body` waits for its turn to be put */
+	uint64_t revision; /* of the source in its row */
+	int64_t next_ns; /* next download; wall clock */
+	unsigned n_failed; /* consecutive failed downloads */
+	bool busy; /* downloading or submitting */
+	bool fetched; /* `body` waits to be submitted */
 	struct buf body, etag;
-	struct judged judged; /* of bundles */
-	bool seen; /* by the poll in hand */
-	struct row_pull row; /* of the poll in hand */
+	struct verdict verdict; /* only for bundles */
+	bool seen; /* found by the current poll */
+	struct row_pull row; /* valid during the current poll */
 };
 
 struct source_poller {
@@ -70,181 +69,183 @@ struct source_poller {
 	struct bundle_service *service;
 	struct net_timer *timer;
 	struct rng rng;
-	struct map pulls; /* key -> struct pull */
+	struct map sources; /* key -> struct source */
 	unsigned n_busy;
-	bool putting; /* one at a time: the others' vetting must not take all
-		       * workers from ticks */
+	bool submitting; /* one submission at a time, to leave workers for other jobs */
 };
 
-/* A restored backup may say anything. */
+/* Returns the polling interval, clamped because a restored backup may hold any
+ * value. */
 static int64_t
-every_ns(const struct pull *pull)
+every_ns(const struct source *source)
 {
 	const uint64_t max = STATE_PULL_MAX_S * (uint64_t)NS_PER_S;
 
-	return MAX((int64_t)MIN(pull->row.every_ns, max), NS_PER_S);
+	return MAX((int64_t)MIN(source->row.every_ns, max), NS_PER_S);
 }
 
-/* -- what came of it --------------------------------------------------------- */
+/* Outcomes */
 
-/* The row as it is now; false where it is gone or another's. */
+/* Reads the source's row. Returns false if the source was deleted or replaced. */
 static bool
-row_now(const struct pull *pull, struct arena *arena, struct row_document *ret)
+read_row(const struct source *source, struct arena *arena, struct row_document *ret)
 {
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
-	enum err e = replica_open_view(pull->poller->replica, &view, NULL);
+	enum err e = replica_open_view(source->poller->replica, &view, NULL);
 
 	if (e != OK)
 		return false;
-	e = state_get(view, pull->kind->table, str_from_c(pull->key), arena,
+	e = state_get(view, source->kind->table, str_from_c(source->key), arena,
 	    &row, NULL);
 	state_view_close(view);
 	row_document_read(row, ret);
-	return e == OK && ret->pull.revision == pull->revision;
+	return e == OK && ret->pull.revision == source->revision;
 }
 
 static void
-noted(enum err e, const struct state_result *result, void *data)
+on_status_recorded(enum err e, const struct state_result *result, void *data)
 {
 	UNUSED(data);
 	if (e == OK && result->code != OK)
-		log_info("a pull's end was not noted: %s", result->text);
+		log_info("cannot record source status: error=%s", result->text);
 }
 
-/* Keeps the reason with the row, if that says another; NULL = it went well. */
+/* Stores the error in the row if it has changed. NULL means success. */
 static void
-pull_note(const struct pull *pull, const char *why)
+record_status(const struct source *source, const char *error)
 {
 	struct arena *arena = arena_new();
-	struct state_command command = { .kind = pull->kind->note };
+	struct state_command command = { .kind = source->kind->note };
 	struct diag diag = { 0 };
 	struct row_document row;
 	char line[PULL_TEXT_MAX + 1] = "";
 
-	if (!row_now(pull, arena, &row))
+	if (!read_row(source, arena, &row))
 		goto out;
-	if (why != NULL)
-		IGNORE_RESULT(snprintf(line, sizeof(line), "%s", why));
+	if (error != NULL)
+		IGNORE_RESULT(snprintf(line, sizeof(line), "%s", error));
 	utf8_mend(line);
 	if (str_eq_c(row.error.text, line))
 		goto out;
-	/* A bundle has no path, and all else is the same. */
+	/* Bundles use the same arguments, without a path. */
 	command.args = wire_object(arena, ARGS_FIELDS(note_pull,
 	    .region = value_string(row.region),
 	    .path = row_text(row.path),
-	    .pull = wire_u64(arena, pull->revision),
-	    .error = why == NULL ? VALUE_UNDEF : value_string_c(line)));
-	if (why != NULL)
-		log_warn("%s %s: %s", pull->kind->what, pull->key, line);
-	if (replica_submit(pull->poller->replica, &command, noted, NULL,
-		&diag) != OK)
-		log_info("%s %s: not noted: %s", pull->kind->what, pull->key,
-		    diag.text);
+	    .pull = wire_u64(arena, source->revision),
+	    .error = error == NULL ? VALUE_UNDEF : value_string_c(line)));
+	if (error != NULL)
+		log_warn("cannot update from source: kind=%s key=%s error=%s",
+		    source->kind->name, source->key, line);
+	if (replica_submit(source->poller->replica, &command,
+		on_status_recorded, NULL, &diag) != OK)
+		log_info("cannot record source status: kind=%s key=%s error=%s",
+		    source->kind->name, source->key, diag.text);
 out:
 	arena_free(arena);
 }
 
 static void
-pull_end(struct pull *pull, const char *why)
+finish(struct source *source, const char *error)
 {
-	pull->busy = false;
-	pull->poller->n_busy--;
-	metric_add(pull->poller->rt->metrics, pull->kind->pulls, pull->key,
-	    why == NULL ? "ok" : "failed", 1);
-	if (why == NULL)
-		metric_set(pull->poller->rt->metrics, pull->kind->pulled_at,
-		    pull->key, NULL,
+	source->busy = false;
+	source->poller->n_busy--;
+	metric_add(source->poller->rt->metrics, source->kind->pulls, source->key,
+	    error == NULL ? "ok" : "failed", 1);
+	if (error == NULL)
+		metric_set(source->poller->rt->metrics, source->kind->pulled_at,
+		    source->key, NULL,
 		    (double)clock_wall_ns() / (double)NS_PER_S);
-	if (cluster_is_leader(replica_cluster(pull->poller->replica)) &&
-	    !pull->poller->rt->stopping)
-		pull_note(pull, why);
+	if (cluster_is_leader(replica_cluster(source->poller->replica)) &&
+	    !source->poller->rt->stopping)
+		record_status(source, error);
 }
 
-/* Nothing came. A server that has failed is asked less and less often, and not by all
- * who wait for it at the same moment. */
+/* Ends a failed download and backs off exponentially, with jitter. */
 static void
-pull_fail(struct pull *pull, const char *why)
+fail_with_backoff(struct source *source, const char *error)
 {
-	int64_t every = every_ns(pull), later = every;
+	int64_t every = every_ns(source), backoff = every;
 
-	for (unsigned i = 0; i < pull->n_failed && later < pull->kind->later_ns;
+	for (unsigned i = 0;
+	     i < source->n_failed && backoff < source->kind->backoff_max_ns;
 	     i++)
-		later = MIN(2 * later, pull->kind->later_ns);
-	pull->n_failed++;
-	if (later > every)
-		pull->next_ns = clock_wall_ns() + later - (int64_t)rng_below(
-		    &pull->poller->rng, (uint64_t)(later - every) / 2 + 1);
-	pull_end(pull, why);
+		backoff = MIN(2 * backoff, source->kind->backoff_max_ns);
+	source->n_failed++;
+	if (backoff > every)
+		source->next_ns = clock_wall_ns() + backoff - (int64_t)rng_below(
+		    &source->poller->rng, (uint64_t)(backoff - every) / 2 + 1);
+	finish(source, error);
 }
 
-static void pulls_put(struct source_poller *poller);
+static void submit_next(struct source_poller *poller);
 
 static void
-pull_put_done(enum err code, const char *text, struct value result,
+on_submitted(enum err code, const char *text, struct value result,
     uint64_t revision, void *data)
 {
-	struct pull *pull = data;
-	struct source_poller *poller = pull->poller;
+	struct source *source = data;
+	struct source_poller *poller = source->poller;
 
 	UNUSED(result);
 	UNUSED(revision);
-	poller->putting = false;
-	pull_end(pull, code == OK ? NULL : text);
-	pulls_put(poller);
+	poller->submitting = false;
+	finish(source, code == OK ? NULL : text);
+	submit_next(poller);
 }
 
 static void
-put_document(struct pull *pull, const struct row_document *row)
+submit_document(struct source *source, const struct row_document *row)
 {
 	struct arena *arena = arena_new();
 	struct document document = {
 		.region = row->region,
 		.path = row->path,
-		.principal = runtime_principal(pull->poller->rt, arena),
-		.text = buf_str(&pull->body),
+		.principal = runtime_principal(source->poller->rt, arena),
+		.text = buf_str(&source->body),
 		.note = VALUE_UNDEF,
 		.from = arena_strndup(arena, row->path.p, row->path.len),
 		.sha256 = arena_strndup(arena, row->sha256.p, row->sha256.len),
-		.pull = pull->revision,
+		.pull = source->revision,
 	};
 
-	if (document_submit(pull->poller->service, &document, pull_put_done,
-		pull) != OK)
-		pull_put_done(ERR_BUSY, "too much to do", VALUE_UNDEF, 0, pull);
+	if (document_submit(source->poller->service, &document, on_submitted,
+		source) != OK)
+		on_submitted(ERR_BUSY, "the validation queue is full",
+		    VALUE_UNDEF, 0, source);
 	arena_free(arena);
 }
 
-/* -- bundles ------------------------------------------------------------------- */
+/* Bundles */
 
 static void
-judged_forget(struct judged *judged)
+verdict_clear(struct verdict *verdict)
 {
-	buf_fini(&judged->etag);
-	buf_fini(&judged->why);
-	*judged = (struct judged){ .until_ns = 0 };
+	buf_fini(&verdict->etag);
+	buf_fini(&verdict->error);
+	*verdict = (struct verdict){ .until_ns = 0 };
 }
 
-/* Is there a word on it that counts? One that holds for longer than any does is of a
- * clock that was ahead. */
+/* Returns true if the cached verdict is usable. An expiry beyond the TTL comes
+ * from a clock that was ahead. */
 static bool
-judged_holds(const struct judged *judged)
+verdict_is_valid(const struct verdict *verdict)
 {
-	int64_t left = judged->until_ns - clock_wall_ns();
+	int64_t left = verdict->until_ns - clock_wall_ns();
 
-	return judged->sha256[0] != '\0' && (judged->why.len == 0 ||
-	    (left > 0 && left <= PULL_REFUSED_S * NS_PER_S));
+	return verdict->sha256[0] != '\0' && (verdict->error.len == 0 ||
+	    (left > 0 && left <= REJECTION_TTL_S * NS_PER_S));
 }
 
-/* The URL has the bundle that it had before. */
+/* Repeats the cached verdict for an unchanged bundle. */
 static void
-bundle_same(struct pull *pull)
+finish_unchanged(struct source *source)
 {
-	pull_end(pull, pull->judged.why.len == 0 ? NULL :
-	    buf_cstr(&pull->judged.why));
+	finish(source, source->verdict.error.len == 0 ? NULL :
+	    buf_cstr(&source->verdict.error));
 }
 
-/* Is it the bundle's fault, and not that of the moment? */
+/* Returns true if the result depends on the bundle and is not transient. */
 static bool
 is_verdict(enum err e)
 {
@@ -254,54 +255,54 @@ is_verdict(enum err e)
 }
 
 static void
-bundle_pushed(struct request *request, enum err code, const char *text,
+on_bundle_pushed(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct pull *pull = request->owner;
+	struct source *source = request->owner;
 
 	assert(!more);
 	if (text == NULL)
 		text = err_text(code);
 	if (!is_verdict(code))
-		judged_forget(&pull->judged);
+		verdict_clear(&source->verdict);
 	else if (code != OK)
-		buf_add_c(&pull->judged.why, text);
-	pull_put_done(code, text, result, revision, pull);
+		buf_add_c(&source->verdict.error, text);
+	on_submitted(code, text, result, revision, source);
 	request_free(request);
 }
 
-/* What was taken last is known by the row: whatever an operator lets decide since
- * then decides until there is something new. */
+/* Pushes a bundle unless the row shows that it was the last one accepted. An
+ * operator's rollback therefore lasts until the source changes. */
 static void
-put_bundle(struct pull *pull, const struct row_document *row)
+submit_bundle(struct source *source, const struct row_document *row)
 {
-	struct judged *judged = &pull->judged;
+	struct verdict *verdict = &source->verdict;
 	char sha256[SHA256_HEX_SIZE];
 	struct request *request;
 	bool same;
 
-	sha256_hex(pull->body.data, pull->body.len, sha256);
-	same = judged_holds(judged) && strcmp(sha256, judged->sha256) == 0;
+	sha256_hex(source->body.data, source->body.len, sha256);
+	same = verdict_is_valid(verdict) && strcmp(sha256, verdict->sha256) == 0;
 	if (!same) {
-		judged_forget(judged);
-		memcpy(judged->sha256, sha256, sizeof(sha256));
-		judged->until_ns = clock_wall_ns() + PULL_REFUSED_S * NS_PER_S;
+		verdict_clear(verdict);
+		memcpy(verdict->sha256, sha256, sizeof(sha256));
+		verdict->until_ns = clock_wall_ns() + REJECTION_TTL_S * NS_PER_S;
 	}
-	buf_clear(&judged->etag);
-	buf_add_str(&judged->etag, buf_str(&pull->etag));
+	buf_clear(&verdict->etag);
+	buf_add_str(&verdict->etag, buf_str(&source->etag));
 	if (same || str_eq_c(row->sha256, sha256)) {
-		pull->poller->putting = false;
-		bundle_same(pull);
+		source->poller->submitting = false;
+		finish_unchanged(source);
 		return;
 	}
-	request = request_new(pull->poller->service->rpc);
-	request->respond = bundle_pushed;
-	request->owner = pull;
-	request->principal = runtime_principal(pull->poller->rt,
+	request = request_new(source->poller->service->rpc);
+	request->respond = on_bundle_pushed;
+	request->owner = source;
+	request->principal = runtime_principal(source->poller->rt,
 	    request->arena);
-	request->body = str_from(arena_memdup(request->arena, pull->body.data,
-	    pull->body.len), pull->body.len);
-	request->forwarding.forwarded = true; /* nobody else tries it again */
+	request->body = str_from(arena_memdup(request->arena, source->body.data,
+	    source->body.len), source->body.len);
+	request->forwarding.forwarded = true; /* disables forwarding and retries */
 	request->forwarding.deadline_ns = clock_mono_ns() +
 	    PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
 	request->args = value_copy(request->arena, wire_object(request->arena,
@@ -310,208 +311,209 @@ put_bundle(struct pull *pull, const struct row_document *row)
 		{ "from", value_string(row->pull.url) },
 		{ NULL, VALUE_UNDEF } }));
 	request_routing_read(request->args, &request->routing);
-	bundle_push(pull->poller->service, request, pull->revision);
+	bundle_push(source->poller->service, request, source->revision);
 }
 
-/* -- whose turn it is ------------------------------------------------------------ */
+/* Submission queue */
 
 static void
-pull_put(struct pull *pull)
+submit(struct source *source)
 {
 	struct arena *arena = arena_new();
 	struct row_document row;
 
-	pull->fetched = false;
-	if (row_now(pull, arena, &row)) {
-		pull->poller->putting = true;
-		pull->kind->put(pull, &row);
+	source->fetched = false;
+	if (read_row(source, arena, &row)) {
+		source->poller->submitting = true;
+		source->kind->put(source, &row);
 	} else {
-		pull_end(pull, NULL); /* nobody wants it any more */
+		finish(source, NULL); /* the source was deleted or replaced */
 	}
-	buf_fini(&pull->body);
-	buf_fini(&pull->etag);
+	buf_fini(&source->body);
+	buf_fini(&source->etag);
 	arena_free(arena);
 }
 
 static void
-pulls_put(struct source_poller *poller)
+submit_next(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; !poller->putting && (entry = map_next(
-	    &poller->pulls, &i)) != NULL;) {
-		struct pull *pull = entry->data;
+	for (size_t i = 0; !poller->submitting && (entry = map_next(
+	    &poller->sources, &i)) != NULL;) {
+		struct source *source = entry->data;
 
-		if (pull->fetched)
-			pull_put(pull);
+		if (source->fetched)
+			submit(source);
 	}
 }
 
 static void
-pull_reply(void *owner, const struct http_reply *reply)
+on_response(void *owner, const struct http_reply *reply)
 {
-	struct pull *pull = owner;
-	char why[64];
+	struct source *source = owner;
+	char error[64];
 
 	if (reply->e != OK) {
-		pull_fail(pull,
+		fail_with_backoff(source,
 		    reply->text[0] != '\0' ? reply->text : err_text(reply->e));
-	} else if (reply->status == 304 && pull->judged.sha256[0] != '\0') {
-		pull->n_failed = 0;
-		bundle_same(pull);
+	} else if (reply->status == 304 && source->verdict.sha256[0] != '\0') {
+		source->n_failed = 0;
+		finish_unchanged(source);
 	} else if (reply->status != 200) {
-		IGNORE_RESULT(snprintf(why, sizeof(why), "the server answered %u",
+		IGNORE_RESULT(snprintf(error, sizeof(error), "the server returned "
+		    "HTTP status %u",
 		    reply->status));
-		pull_fail(pull, why);
+		fail_with_backoff(source, error);
 	} else {
-		buf_add_str(&pull->body, reply->body);
-		buf_add_str(&pull->etag, reply->etag);
-		pull->n_failed = 0;
-		pull->fetched = true;
-		pulls_put(pull->poller);
+		buf_add_str(&source->body, reply->body);
+		buf_add_str(&source->etag, reply->etag);
+		source->n_failed = 0;
+		source->fetched = true;
+		submit_next(source->poller);
 	}
 }
 
-/* -- when ---------------------------------------------------------------------- */
+/* Scheduling */
 
-/* What goes with the question: whose token the server wants, and what is here. */
+/* Builds the Authorization and If-None-Match headers. */
 static enum err
-pull_headers(const struct pull *pull, const char *url, struct arena *arena,
+build_headers(const struct source *source, const char *url, struct arena *arena,
     const char *ret[3], struct diag *diag)
 {
-	const struct judged *judged = &pull->judged;
+	const struct verdict *verdict = &source->verdict;
 	const char *token = NULL;
 	size_t n = 0;
-	enum err e = pull_token(pull->poller->rt->config, url, arena, &token,
+	enum err e = pull_token(source->poller->rt->config, url, arena, &token,
 	    diag);
 
 	if (token != NULL)
 		ret[n++] = arena_printf(arena, "Authorization: Bearer %s",
 		    token);
-	if (judged_holds(judged) && judged->etag.len != 0)
+	if (verdict_is_valid(verdict) && verdict->etag.len != 0)
 		ret[n++] = arena_printf(arena, "If-None-Match: " STR_FMT,
-		    STR_ARG(buf_str(&judged->etag)));
+		    STR_ARG(buf_str(&verdict->etag)));
 	ret[n] = NULL;
 	return e;
 }
 
 static void
-pull_start(struct pull *pull, int64_t now_ns)
+start_download(struct source *source, int64_t now_ns)
 {
-	const struct row_pull *row = &pull->row;
-	struct source_poller *poller = pull->poller;
-	int64_t every = every_ns(pull);
+	const struct row_pull *row = &source->row;
+	struct source_poller *poller = source->poller;
+	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
 	const char *headers[3];
-	struct http_ask ask = {
+	struct http_ask request = {
 		.url = arena_strndup(arena, row->url.p, row->url.len),
 		.headers = headers,
-		.reply_max = pull->kind->reply_max,
-		.timeout_ms = pull->kind->timeout_ms,
-		.fn = pull_reply,
+		.reply_max = source->kind->reply_max,
+		.timeout_ms = source->kind->timeout_ms,
+		.fn = on_response,
 		.reach = &poller->rt->config->pull_reach,
-		.owner = pull,
+		.owner = source,
 	};
 	struct diag diag = { 0 };
 
-	pull->busy = true;
+	source->busy = true;
 	poller->n_busy++;
-	/* The same grid for whoever leads next. */
-	pull->next_ns = now_ns - now_ns % every + every;
-	if (pull_headers(pull, ask.url, arena, headers, &diag) != OK ||
-	    http_call(poller->rt->http, &ask, NULL, &diag) != OK)
-		pull_end(pull, diag.text);
+	/* Align to multiples of the interval, so that a new leader keeps the
+	 * schedule. */
+	source->next_ns = now_ns - now_ns % every + every;
+	if (build_headers(source, request.url, arena, headers, &diag) != OK ||
+	    http_call(poller->rt->http, &request, NULL, &diag) != OK)
+		finish(source, diag.text);
 	arena_free(arena);
 }
 
-static struct pull *
-pull_of(struct source_poller *poller, const struct pull_kind *kind,
+static struct source *
+get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
     const struct row_document *row)
 {
 	uint64_t revision = row->pull.revision;
 	struct buf key = { 0 };
-	struct pull *pull;
+	struct source *source;
 
 	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(row->region),
 	    row->path.len == 0 ? "" : "/", STR_ARG(row->path));
-	pull = map_get(&poller->pulls, buf_str(&key));
-	if (pull == NULL) {
-		pull = mem_zalloc(sizeof(*pull));
-		pull->poller = poller;
-		pull->kind = kind;
-		pull->key = mem_memdup0(key.data, key.len);
-		IGNORE_RESULT(map_put(&poller->pulls,
-		    str_from(pull->key, key.len), pull));
+	source = map_get(&poller->sources, buf_str(&key));
+	if (source == NULL) {
+		source = mem_zalloc(sizeof(*source));
+		source->poller = poller;
+		source->kind = kind;
+		source->key = mem_memdup0(key.data, key.len);
+		IGNORE_RESULT(map_put(&poller->sources,
+		    str_from(source->key, key.len), source));
 	}
 	buf_fini(&key);
-	if (pull->revision != revision && !pull->busy) {
-		pull->revision = revision;
-		pull->next_ns = 0;
-		pull->n_failed = 0;
-		judged_forget(&pull->judged);
+	if (source->revision != revision && !source->busy) {
+		source->revision = revision;
+		source->next_ns = 0;
+		source->n_failed = 0;
+		verdict_clear(&source->verdict);
 	}
-	pull->seen = true;
-	return pull;
+	source->seen = true;
+	return source;
 }
 
-/* Who has waited longest: where as many servers hang as are asked at one time,
- * those behind them would never be asked. One that is further away than its
- * interval was put there by a clock that was ahead. */
-static struct pull *
-pull_due(struct source_poller *poller, int64_t now_ns)
+/* Returns the most overdue source, so that hanging servers cannot starve the
+ * others. Resets due times left by a clock that was ahead. */
+static struct source *
+next_due(struct source_poller *poller, int64_t now_ns)
 {
 	struct map_entry *entry;
-	struct pull *due = NULL;
+	struct source *due = NULL;
 
-	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
-		struct pull *pull = entry->data;
+	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
+		struct source *source = entry->data;
 
-		if (pull->next_ns - now_ns >
-		    MAX(every_ns(pull), pull->kind->later_ns))
-			pull->next_ns = 0;
-		if (pull->seen && !pull->busy && pull->next_ns <= now_ns &&
-		    (due == NULL || pull->next_ns < due->next_ns))
-			due = pull;
+		if (source->next_ns - now_ns >
+		    MAX(every_ns(source), source->kind->backoff_max_ns))
+			source->next_ns = 0;
+		if (source->seen && !source->busy && source->next_ns <= now_ns &&
+		    (due == NULL || source->next_ns < due->next_ns))
+			due = source;
 	}
 	return due;
 }
 
-/* Forgets what is not pulled any more; what is on its way ends first. */
+/* Removes deleted sources once they are idle. */
 static void
-pulls_sweep(struct source_poller *poller)
+remove_deleted(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
-		struct pull *pull = entry->data;
+	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
+		struct source *source = entry->data;
 
-		if (pull->seen || pull->busy) {
-			pull->seen = false;
+		if (source->seen || source->busy) {
+			source->seen = false;
 			continue;
 		}
-		IGNORE_RESULT(map_delete(&poller->pulls, entry->key));
-		metric_forget(poller->rt->metrics, pull->kind->pulls,
-		    pull->key);
-		metric_forget(poller->rt->metrics, pull->kind->pulled_at,
-		    pull->key);
-		judged_forget(&pull->judged);
-		mem_free(pull->key);
-		mem_free(pull);
+		IGNORE_RESULT(map_delete(&poller->sources, entry->key));
+		metric_forget(poller->rt->metrics, source->kind->pulls,
+		    source->key);
+		metric_forget(poller->rt->metrics, source->kind->pulled_at,
+		    source->key);
+		verdict_clear(&source->verdict);
+		mem_free(source->key);
+		mem_free(source);
 	}
 }
 
-static const struct pull_kind kinds[] = {
+static const struct source_kind kinds[] = {
 	{ "document", STATE_TABLE_DATA, STATE_NOTE_PULL, METRIC_PULLS,
 	    METRIC_PULLED_AT, STATE_DATA_MAX, PULL_TIMEOUT_MS, 0,
-	    put_document },
-	{ "bundle of region", STATE_TABLE_PULL, STATE_NOTE_BUNDLE,
+	    submit_document },
+	{ "bundle", STATE_TABLE_PULL, STATE_NOTE_BUNDLE,
 	    METRIC_BUNDLE_PULLS, METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX,
-	    PULL_BUNDLE_TIMEOUT_MS, PULL_LATER_S * NS_PER_S, put_bundle },
+	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S * NS_PER_S, submit_bundle },
 };
 
-/* What is pulled, as the state has it now. */
+/* Synchronizes the sources with the state. */
 static enum err
-pulls_read(struct source_poller *poller, struct state_view *view,
+read_sources(struct source_poller *poller, struct state_view *view,
     struct arena *arena)
 {
 	struct row_document row;
@@ -526,7 +528,7 @@ pulls_read(struct source_poller *poller, struct state_view *view,
 		for (uint32_t i = 0; i < rows.len; i++) {
 			row_document_read(rows.items[i], &row);
 			if (row.pull.known)
-				pull_of(poller, &kinds[k], &row)->row =
+				get_or_add_source(poller, &kinds[k], &row)->row =
 				    row.pull;
 		}
 	}
@@ -534,52 +536,53 @@ pulls_read(struct source_poller *poller, struct state_view *view,
 }
 
 static void
-pulls_start(struct source_poller *poller, struct arena *arena)
+start_due(struct source_poller *poller, struct arena *arena)
 {
 	int64_t now_ns = clock_wall_ns();
 	struct state_view *view;
-	struct pull *pull;
+	struct source *source;
 	enum err e = replica_open_view(poller->replica, &view, NULL);
 
 	if (e != OK)
 		return;
-	e = pulls_read(poller, view, arena);
+	e = read_sources(poller, view, arena);
 	state_view_close(view);
 	if (e != OK)
 		return;
-	while (poller->n_busy < PULLS_MAX &&
-	    (pull = pull_due(poller, now_ns)) != NULL)
-		pull_start(pull, now_ns);
-	pulls_sweep(poller);
+	while (poller->n_busy < DOWNLOADS_MAX &&
+	    (source = next_due(poller, now_ns)) != NULL)
+		start_download(source, now_ns);
+	remove_deleted(poller);
 }
 
-/* Another member leads, and takes what this one does not hear of. */
+/* Clears the cached verdicts on a follower, because the leader may accept other
+ * bundles meanwhile. */
 static void
-pulls_forget(struct source_poller *poller)
+clear_verdicts(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&poller->pulls, &i)) != NULL;) {
-		struct pull *pull = entry->data;
+	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
+		struct source *source = entry->data;
 
-		if (!pull->busy)
-			judged_forget(&pull->judged);
+		if (!source->busy)
+			verdict_clear(&source->verdict);
 	}
 }
 
 static void
-pulls_poll(void *data)
+on_timer(void *data)
 {
 	struct source_poller *poller = data;
 	struct arena *arena;
 
 	if (!cluster_is_leader(replica_cluster(poller->replica)))
-		pulls_forget(poller);
+		clear_verdicts(poller);
 	if (poller->rt->stopping ||
 	    !cluster_is_leader(replica_cluster(poller->replica)))
 		return;
 	arena = arena_new();
-	pulls_start(poller, arena);
+	start_due(poller, arena);
 	arena_free(arena);
 }
 
@@ -621,7 +624,7 @@ source_poller_start(struct bundle_service *service)
 	poller->replica = service->replica;
 	poller->service = service;
 	rng_seed(&poller->rng, rng_os_u64());
-	poller->timer = net_timer_new(poller->rt->loop, pulls_poll, poller);
+	poller->timer = net_timer_new(poller->rt->loop, on_timer, poller);
 	net_timer_start(poller->timer, PULL_POLL_MS, PULL_POLL_MS);
 	return poller;
 }

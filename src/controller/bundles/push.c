@@ -1,11 +1,11 @@
-/* A bundle is checked on a worker before anything of it is proposed: it must
- * read, compile, stay within its roots, define what it is to decide, and pass
- * its own tests. Only then its pieces go through the log, and last the command
- * that makes them a version. Two pushes of the same bytes share the pieces.
+/* Bundle push and activation. A worker verifies the signature and validates the
+ * bundle before anything is proposed. The archive then goes through the Raft
+ * log in chunks, and a last command turns them into a version. Pushes of
+ * identical bytes share their chunks.
  *
- * Before it decides, now or later, it is tried on the live input (trial.h). What that
- * finds is told, and keeps nothing from being done; but who is `careful` hears of it
- * first, and nothing is done. A rollback waits for nothing. */
+ * Activation includes a dry run on live input. Its findings are advisory,
+ * unless the client set `careful`: then they are returned and nothing changes.
+ * A rollback skips all of this. */
 #include <stdio.h>
 
 #include "controller/bundles/dry_run.h"
@@ -15,8 +15,8 @@
 #include "controller/rpc/typo_check.h"
 
 enum {
-	CHANGE_PERCENT = 50, /* a number that changes by more is told */
-	TRIAL_MS_MAX = 10000,
+	CHANGE_PERCENT = 50, /* default threshold of the dry run */
+	DRY_RUN_MS_MAX = 10000,
 };
 
 struct push {
@@ -26,12 +26,12 @@ struct push {
 	uint64_t source_revision; /* of the polled source, or 0 */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
-	struct vet vet;
-	struct value files; /* names, for people */
-	struct value queried; /* see trial.h */
-	struct value found; /* by its trial; undefined = nothing */
-	bool in_steps; /* whatever the region's rules are, which are: */
-	struct value release; /* undefined = it decides at once */
+	struct validation validation;
+	struct value files; /* file names, for display */
+	struct value queried; /* latest Prometheus results */
+	struct value findings; /* result of the dry run, or undefined */
+	bool in_steps; /* roll out in steps even without rollout rules */
+	struct value release; /* rollout rules; undefined activates at once */
 };
 
 static void
@@ -39,10 +39,10 @@ push_free(void *data)
 {
 	struct push *push = data;
 
-	vet_fini(&push->vet);
+	validation_fini(&push->validation);
 }
 
-/* -- on a worker ----------------------------------------------------------------- */
+/* Validation, on a worker */
 
 static void
 push_list_files(struct push *push, const struct bundle *bundle)
@@ -58,7 +58,7 @@ push_list_files(struct push *push, const struct bundle *bundle)
 	push->files = value_array(files, bundle->n_sources);
 }
 
-/* What the region's policies will see as data.external. */
+/* Reads the documents that the region's policies see as data.external. */
 static enum err
 push_external(struct push *push, struct arena *arena, struct value *ret,
     struct diag *diag)
@@ -75,7 +75,7 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 	return e;
 }
 
-/* The keys of the region, and those of all. */
+/* Reads the signing keys of the region and those of "*". */
 static enum err
 push_keys(struct push *push, struct arena *arena, struct value *ret_own,
     struct value *ret_all, struct diag *diag)
@@ -104,18 +104,18 @@ read_signed(struct arena *arena, struct str bytes, struct value keys,
 
 	for (uint32_t i = 0; e != OK && i < keys.len; i++) {
 		struct bundle_verifier verifier = { NULL };
-		const struct bundle_how how = { .verifier = &verifier };
+		const struct bundle_how options = { .verifier = &verifier };
 		struct row_key key;
 
 		row_key_read(keys.items[i], &key);
 		verifier.alg = arena_strndup(arena, key.alg.p, key.alg.len);
 		verifier.key = key.pem;
-		e = bundle_read_archive_how(arena, bytes, &how, ret, diag);
+		e = bundle_read_archive_how(arena, bytes, &options, ret, diag);
 	}
 	return e;
 }
 
-/* Where there are keys, one of them has signed the bundle. */
+/* Reads the archive. If signing keys exist, one of them must have signed it. */
 static enum err
 push_read(struct push *push, struct arena *arena, struct bundle *ret,
     struct diag *diag)
@@ -131,26 +131,26 @@ push_read(struct push *push, struct arena *arena, struct bundle *ret,
 	if (read_signed(arena, push->bytes, own, ret, &inner) == OK ||
 	    read_signed(arena, push->bytes, all, ret, &inner) == OK)
 		return OK;
-	return err_set(diag, ERR_REFUSED, "no key of this region has signed "
-	    "the bundle (%s): regent build --signing-key makes an archive with "
-	    "a signature, regent signing-key list names the keys", inner.text);
+	return err_set(diag, ERR_REFUSED, "the bundle is not signed by a key "
+	    "of this region (%s): sign it with `regent build --signing-key`, "
+	    "and see `regent signing-key list`", inner.text);
 }
 
-/* What may be a mistake, though it can be done: most likely the region's name is
- * misspelt; and what nothing decides stays as it is, which nobody may see for long. */
+/* Adds notes for a probably misspelled region, and for objects that the bundle
+ * has no policy for and that would silently stop changing. */
 static void
-push_note(struct push *push, struct arena *arena, const struct bundle *bundle)
+add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 {
 	struct request *request = push->request;
 	struct str region = request->routing.region;
 	const struct {
 		bool decided;
 		enum state_table table;
-		const char *what, *package;
+		const char *name, *package;
 	} kinds[] = {
-		{ push->vet.scales, STATE_TABLE_TARGET, "targets",
+		{ push->validation.scales, STATE_TABLE_TARGET, "targets",
 		    bundle->scaling },
-		{ push->vet.breaks, STATE_TABLE_CIRCUIT, "circuits",
+		{ push->validation.breaks, STATE_TABLE_CIRCUIT, "circuits",
 		    bundle->circuit },
 	};
 	struct state_view *view;
@@ -161,14 +161,14 @@ push_note(struct push *push, struct arena *arena, const struct bundle *bundle)
 	if (!push->args.new_region &&
 	    !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR("")))
-		request_add_note(request, "region " STR_FMT " has no target, circuit or agent yet, "
-		    "but others have: is that its name?", STR_ARG(region));
+		request_add_note(request, "region " STR_FMT " has no target, "
+		    "circuit or agent yet: check the name", STR_ARG(region));
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		if (!kinds[i].decided && region_has_row(view, arena,
 		    kinds[i].table, region))
 			request_add_note(request, "region "
-			    STR_FMT " has %s, and the bundle no %s: nothing "
-			    "decides them", STR_ARG(region), kinds[i].what,
+			    STR_FMT " has %s, but the bundle has no %s to "
+			    "decide them", STR_ARG(region), kinds[i].name,
 			    kinds[i].package);
 	state_view_close(view);
 }
@@ -196,9 +196,9 @@ read_rules(struct state_view *view, const struct row_active *active,
 	return e;
 }
 
-/* Those by which the region's bundles go out: the one that decides has them in
- * data.regent.release. Undefined where it has none, or where there is nothing by which
- * two versions could be compared. */
+/* Reads the rollout rules (data.regent.release) of the active bundle. They are
+ * undefined if it has none, or if the region has no object to compare versions
+ * on. */
 static enum err
 find_rules(const struct replica *replica, struct str region,
     struct arena *arena, struct value *ret, struct diag *diag)
@@ -220,7 +220,7 @@ find_rules(const struct replica *replica, struct str region,
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Does it decide at once? */
+/* Determines whether the bundle is activated at once or rolled out. */
 static void
 push_find_rules(struct push *push)
 {
@@ -229,17 +229,17 @@ push_find_rules(struct push *push)
 
 	if (find_rules(request->replica, request->routing.region,
 		request->arena, &push->release, &diag) != OK)
-		vet_refuse_diag(&push->vet, &diag);
+		validation_fail_diag(&push->validation, &diag);
 	else if (push->in_steps && !value_defined(push->release))
 		push->release = value_object_from(NULL, 0);
 }
 
-/* The client waits for the rest, too. */
+/* Runs the dry run in at most half of the client's remaining time. */
 static void
-push_try(struct push *push, const struct bundle *bundle)
+run_dry_run(struct push *push, const struct bundle *bundle)
 {
 	struct request *request = push->request;
-	const struct trial trial = {
+	const struct dry_run_options options = {
 		.rt = push->service->rt,
 		.replica = request->replica,
 		.windows = push->service->windows,
@@ -249,15 +249,15 @@ push_try(struct push *push, const struct bundle *bundle)
 		.percent = push->args.change == UINT64_MAX ? CHANGE_PERCENT :
 		    (unsigned)MIN(push->args.change, (uint64_t)INT32_MAX),
 		.ms = MIN((request_remaining_ms(request) + 1) / 2,
-		    (unsigned)TRIAL_MS_MAX),
+		    (unsigned)DRY_RUN_MS_MAX),
 		.queried = push->queried,
 	};
 
-	push->found = trial_run(&trial, request->arena);
+	push->findings = bundle_dry_run(&options, request->arena);
 }
 
 static void
-push_check(void *data)
+validate_job(void *data)
 {
 	struct push *push = data;
 	struct arena *arena = arena_new();
@@ -265,33 +265,36 @@ push_check(void *data)
 	struct bundle bundle;
 	struct diag diag = { 0 };
 
-	/* Others, who still wait, are next. */
+	/* Do not delay other pushes for a client that has timed out. */
 	if (clock_mono_ns() > push->request->forwarding.deadline_ns) {
-		vet_refuse(&push->vet, ERR_TIMEOUT, "nobody waits for it");
+		validation_fail(&push->validation, ERR_TIMEOUT,
+		    "the request timed out in "
+		    "the validation queue");
 		arena_free(arena);
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
 	if (push_read(push, arena, &bundle, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
-		vet_refuse_diag(&push->vet, &diag);
+		validation_fail_diag(&push->validation, &diag);
 	} else {
 		push_list_files(push, &bundle);
-		vet_bundle(&push->vet, arena, &bundle, external);
-		if (push->vet.code == OK)
-			push_note(push, arena, &bundle);
-		if (push->vet.code == OK &&
+		validate_bundle(&push->validation, arena, &bundle, external);
+		if (push->validation.code == OK)
+			add_notes(push, arena, &bundle);
+		if (push->validation.code == OK &&
 		    push->args.activate.tag != VALUE_FALSE) {
 			push_find_rules(push);
-			push_try(push, &bundle);
+			run_dry_run(push, &bundle);
 		}
 	}
 	arena_free(arena);
 }
 
-/* A version that is there. Where it is not, the state says so. */
+/* Runs the dry run for a stored version. The state machine reports a missing
+ * version later. */
 static void
-push_try_version(void *data)
+dry_run_version_job(void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
@@ -319,17 +322,17 @@ push_try_version(void *data)
 	if (e == OK && bundle_read_archive(arena, buf_str(&archive), &bundle,
 	    NULL) == OK) {
 		sha256_hex(archive.data, archive.len, push->sha256);
-		push_try(push, &bundle);
+		run_dry_run(push, &bundle);
 	}
 	push_find_rules(push);
 	buf_fini(&archive);
 	arena_free(arena);
 }
 
-/* -- on the loop -------------------------------------------------------------------- */
+/* Commit, on the event loop */
 
 static void
-push_refused(struct push *push, enum err e, const struct state_result *result)
+fail_proposal(struct push *push, enum err e, const struct state_result *result)
 {
 	if (e != OK)
 		request_fail(push->request, e, "%s", err_text(e));
@@ -338,43 +341,44 @@ push_refused(struct push *push, enum err e, const struct state_result *result)
 }
 
 static struct value
-with_found(const struct push *push, struct value result)
+with_findings(const struct push *push, struct value result)
 {
-	return !value_defined(push->found) ? result : value_object_with(
-	    push->request->arena, result, value_string_c("trial"), push->found);
+	return !value_defined(push->findings) ? result : value_object_with(
+	    push->request->arena, result, value_string_c("trial"), push->findings);
 }
 
-/* Who is careful says then whether it is to be done all the same. */
+/* Responds with the findings and returns true if the client wants to confirm
+ * them first. */
 static bool
-push_waits(const struct push *push)
+needs_confirmation(const struct push *push)
 {
-	if (!push->args.careful || !value_defined(push->found))
+	if (!push->args.careful || !value_defined(push->findings))
 		return false;
-	request_done(push->request, with_found(push,
+	request_done(push->request, with_findings(push,
 	    value_object_from(NULL, 0)), 0);
 	return true;
 }
 
 static void
-push_version_done(enum err e, const struct state_result *result, void *data)
+on_committed(enum err e, const struct state_result *result, void *data)
 {
 	struct push *push = data;
 	struct row_result done;
 
 	row_result_read(e == OK ? result->value : VALUE_UNDEF, &done);
 	if (done.step.len != 0)
-		request_add_note(push->request, "version %llu goes out in steps: rollout "
-		    "status says how it compares",
+		request_add_note(push->request, "version %llu is being rolled "
+		    "out in steps: see `regent rollout status`",
 		    (unsigned long long)done.version);
 	if (e != OK || result->code != OK)
-		push_refused(push, e, result);
+		fail_proposal(push, e, result);
 	else
-		request_done(push->request, with_found(push, result->value),
+		request_done(push->request, with_findings(push, result->value),
 		    result->revision);
 }
 
 static void
-push_uploaded(enum err e, const struct state_result *result, void *data)
+on_uploaded(enum err e, const struct state_result *result, void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
@@ -388,7 +392,7 @@ push_uploaded(enum err e, const struct state_result *result, void *data)
 	struct diag diag = { 0 };
 
 	if (e != OK || result->code != OK) {
-		push_refused(push, e, result);
+		fail_proposal(push, e, result);
 		return;
 	}
 	command.args = wire_object(arena, ARGS_FIELDS(put_bundle,
@@ -403,7 +407,7 @@ push_uploaded(enum err e, const struct state_result *result, void *data)
 	    .release = push->release,
 	    .pull = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
-	if (replica_submit(request->replica, &command, push_version_done, push,
+	if (replica_submit(request->replica, &command, on_committed, push,
 	    &diag) != OK)
 		request_fail_diag(request, &diag);
 }
@@ -423,7 +427,7 @@ finish_dry_run(const struct push *push)
 	dry_run_args_read(request->args, &args);
 	if (!args.dry_run)
 		return false;
-	request_done(request, with_found(push, wire_object(request->arena,
+	request_done(request, with_findings(push, wire_object(request->arena,
 	    (struct wire_field[]){ { "valid", value_bool(true) },
 		{ "stored", value_bool(false) },
 		{ "sha256", value_string_c(push->sha256) },
@@ -431,40 +435,41 @@ finish_dry_run(const struct push *push)
 	return true;
 }
 
-/* Is there anything that the client must hear first? Then it is answered. */
+/* Responds and returns true if the push must not be committed. */
 static bool
-push_ends(struct push *push)
+finish_early(struct push *push)
 {
 	struct request *request = push->request;
 
-	if (push->vet.code == OK && value_defined(push->release) &&
+	if (push->validation.code == OK && value_defined(push->release) &&
 	    !replica_members_support(request->replica, STATE_ENTRY_ROLLOUT))
-		vet_refuse(&push->vet, ERR_REFUSED, "a member has an older version, "
-		    "which lets no bundle go out in steps: install this one there "
-		    "first");
-	if (push->vet.code == OK)
-		return finish_dry_run(push) || push_waits(push);
-	log_info("bundle of " STR_FMT " refused: %s", STR_ARG(request->principal),
-	    buf_cstr(&push->vet.why));
-	request_fail(request, push->vet.code, "%s", buf_cstr(&push->vet.why));
+		validation_fail(&push->validation, ERR_REFUSED,
+		    "a member runs an older "
+		    "version that does not support rollouts: upgrade it first");
+	if (push->validation.code == OK)
+		return finish_dry_run(push) || needs_confirmation(push);
+	log_info("rejected bundle: user=" STR_FMT " error=%s",
+	    STR_ARG(request->principal), buf_cstr(&push->validation.error));
+	request_fail(request, push->validation.code, "%s",
+	    buf_cstr(&push->validation.error));
 	return true;
 }
 
 static void
-push_checked(void *data)
+on_validated(void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
 
-	if (push_ends(push))
+	if (finish_early(push))
 		return;
 	blob_upload_start(request->replica, request->arena, request->principal,
 	    &(struct blob_range){ push->sha256, push->bytes, 0 },
-	    push_uploaded, push);
+	    on_uploaded, push);
 }
 
 static void
-push_activated(void *data)
+on_version_checked(void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
@@ -483,12 +488,12 @@ push_activated(void *data)
 	};
 	struct diag diag = { 0 };
 
-	if (!push_ends(push) && replica_submit(request->replica, &command,
-	    push_version_done, push, &diag) != OK)
+	if (!finish_early(push) && replica_submit(request->replica, &command,
+	    on_committed, push, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
-/* Has a worker begin. */
+/* Starts the validation job. */
 static void
 push_start(struct bundle_service *service, struct request *request,
     bool in_steps, uint64_t source_revision, net_fn *run, net_fn *done)
@@ -501,11 +506,11 @@ push_start(struct bundle_service *service, struct request *request,
 	push->args = get_push_args(request);
 	push->source_revision = source_revision;
 	push->bytes = request->body;
-	push->found = push->release = VALUE_UNDEF;
+	push->findings = push->release = VALUE_UNDEF;
 	push->in_steps = in_steps;
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &push->queried));
-	vet_init(&push->vet);
+	validation_init(&push->validation);
 	request->data = push;
 	request->data_free = push_free;
 	e = net_pool_submit(service->rt->background_pool, run, done, push);
@@ -513,7 +518,6 @@ push_start(struct bundle_service *service, struct request *request,
 		request_fail(request, e, "%s", err_text(e));
 }
 
-/* {region, version, note, if_revision} */
 static void
 activate(struct bundle_service *service, struct request *request, bool in_steps)
 {
@@ -527,12 +531,12 @@ activate(struct bundle_service *service, struct request *request, bool in_steps)
 		return;
 	}
 	bundle_note_source(request);
-	push_start(service, request, in_steps, 0, push_try_version,
-	    push_activated);
+	push_start(service, request, in_steps, 0, dry_run_version_job,
+	    on_version_checked);
 }
 
 static void
-push_activate(struct request *request)
+run_bundle_activate(struct request *request)
 {
 	activate(request->service, request, false);
 }
@@ -556,15 +560,16 @@ bundle_note_source(struct request *request)
 	if (state_get(view, STATE_TABLE_PULL, region, request->arena, &row,
 	    NULL) == OK) {
 		row_document_read(row, &pull);
-		request->note = arena_printf(request->arena, "region " STR_FMT
-		    " pulls its bundle: this one decides until there is a new "
-		    "one at " STR_FMT "; bundle source set --stop ends that",
+		request->note = arena_printf(request->arena,
+		    "region " STR_FMT
+		    " polls a bundle source: this version stays active until a "
+		    "new one appears at " STR_FMT
+		    "; stop polling with `regent bundle source set --stop`",
 		    STR_ARG(region), STR_ARG(pull.pull.url));
 	}
 	state_view_close(view);
 }
 
-/* {region, activate, note, from}, and the archive as body. */
 void
 bundle_push(struct bundle_service *service, struct request *request,
     uint64_t source_revision)
@@ -577,9 +582,9 @@ bundle_push(struct bundle_service *service, struct request *request,
 	if (e == OK)
 		e = state_name_check(region, "region", true, &diag);
 	if (e == OK && request->body.len == 0)
-		e = err_set(&diag, ERR_INVAL, "no bundle came with it");
+		e = err_set(&diag, ERR_INVAL, "the request contains no bundle");
 	if (e == OK && request->body.len > STATE_BUNDLE_MAX)
-		e = err_set(&diag, ERR_LIMIT, "larger than %d bytes",
+		e = err_set(&diag, ERR_LIMIT, "the bundle is larger than %d bytes",
 		    STATE_BUNDLE_MAX);
 	if (e == OK)
 		e = typo_check_region(request, region, &diag);
@@ -589,8 +594,8 @@ bundle_push(struct bundle_service *service, struct request *request,
 	}
 	if (source_revision == 0)
 		bundle_note_source(request);
-	push_start(service, request, false, source_revision, push_check,
-	    push_checked);
+	push_start(service, request, false, source_revision, validate_job,
+	    on_validated);
 }
 
 static void
@@ -603,6 +608,6 @@ const struct rpc_command push_commands[] = {
 	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_bundle_push, push_args_specs },
 	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    push_activate, push_args_specs },
+	    run_bundle_activate, push_args_specs },
 	{ NULL },
 };

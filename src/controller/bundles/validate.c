@@ -1,15 +1,13 @@
-/* What a bundle must pass before it may decide, and before a document that its
- * policies see may change. Runs on a worker.
+/* Validates a bundle before it is activated, and again before a document that
+ * it reads changes.
  *
- * A broken policy would be noticed when a region's targets stand still, so it
- * is tried as it will decide: compiled with the documents that it will see,
- * and by its own tests. Those are a stranger's programs: each has its fuel and
- * its memory, and all of them together VET_TESTS_S, after which the bundle is
- * refused.
+ * The bundle is compiled with the documents that it will see, and its own tests
+ * are run. Tests are untrusted code: each has a fuel and memory limit, and all
+ * together have TESTS_CPU_S.
  *
- * All of it costs a process of its own (apart.h). Each controller compiles again
- * what has passed, between two ticks, so compiling has less time than the tests.
- * Beside that there is a limit of time as it passes. */
+ * Everything runs in a sandbox process with CPU and wall-clock limits.
+ * Compiling has the tighter limit, because every controller compiles an
+ * accepted bundle again between two ticks. */
 #include "controller/bundles/validate.h"
 
 #include "base/resource_limits.h"
@@ -17,56 +15,57 @@
 #include "decision/sim/sim.h"
 #include "rego/tool.h"
 
-/* Limits of one test of a bundle. */
+/* Limits for a bundle's tests. */
 enum {
-	VET_TEST_MEMORY = 64 << 20,
-	VET_TESTS_MAX = 10000,
-	VET_TESTS_S = 20, /* for all of them */
-	VET_ALL_S = 120, /* for everything, on a machine that has much to do */
+	TEST_MEMORY_BYTES = 64 << 20,
+	TESTS_MAX = 10000,
+	TESTS_CPU_S = 20, /* for all tests together */
+	WALL_TIME_S = 120, /* wall clock, generous for a busy host */
 };
-/* The builtin's name stands behind it. */
-#define VET_OFFLINE \
-	"what decides asks no other machine: let `regent data source set` " \
-	"bring the answer, or a `queries` of targets"
-#define VET_TEST_FUEL UINT64_C(20000000)
-#define VET_SEED UINT64_C(1)
+/* The compiler appends the name of the offending builtin. */
+#define OFFLINE_MESSAGE \
+	"policies that make decisions cannot use the network; fetch the data " \
+	"with `regent data source set` or a target's `queries`"
+#define TEST_FUEL UINT64_C(20000000)
+#define TEST_SEED UINT64_C(1)
 
 void
-vet_init(struct vet *vet)
+validation_init(struct validation *validation)
 {
-	*vet = (struct vet){ .now_ns = clock_wall_ns(),
-		.tests_ms = VET_TESTS_S * 1000, .all_ms = VET_ALL_S * 1000 };
+	*validation = (struct validation){ .now_ns = clock_wall_ns(),
+		.tests_ms = TESTS_CPU_S * 1000, .all_ms = WALL_TIME_S * 1000 };
 }
 
 void
-vet_fini(struct vet *vet)
+validation_fini(struct validation *validation)
 {
-	buf_fini(&vet->why);
+	buf_fini(&validation->error);
 }
 
 void
-vet_refuse(struct vet *vet, enum err code, const char *fmt, ...)
+validation_fail(struct validation *validation, enum err code, const char *fmt, ...)
 {
 	va_list ap;
 
-	vet->code = code;
+	validation->code = code;
 	va_start(ap, fmt);
-	buf_vprintf(&vet->why, fmt, ap);
+	buf_vprintf(&validation->error, fmt, ap);
 	va_end(ap);
 }
 
 void
-vet_refuse_diag(struct vet *vet, const struct diag *diag)
+validation_fail_diag(struct validation *validation, const struct diag *diag)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
 	diag_format(diag, text, sizeof(text));
-	vet_refuse(vet, ERR_REFUSED, "%s", text);
+	validation_fail(validation, ERR_REFUSED, "%s", text);
 }
 
-/* The settings in data.regent must make sense, for all that they name. */
+/* Checks the settings in data.regent. */
 static bool
-vet_settings(struct vet *vet, struct arena *arena, const struct bundle *bundle)
+check_settings(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy = NULL;
@@ -75,38 +74,40 @@ vet_settings(struct vet *vet, struct arena *arena, const struct bundle *bundle)
 
 	pipeline_policy_free(policy);
 	if (e != ERR_INVAL)
-		return true; /* what does not compile is told below */
-	vet_refuse(vet, ERR_REFUSED, "%s", diag.text);
+		return true; /* compile errors are reported by a later step */
+	validation_fail(validation, ERR_REFUSED, "%s", diag.text);
 	return false;
 }
 
 static bool
-vet_said(struct vet *vet, const char *what, const struct rego_errors *errors)
+fail_with_errors(struct validation *validation, const char *prefix,
+    const struct rego_errors *errors)
 {
-	vet->code = ERR_REFUSED;
-	buf_add_c(&vet->why, what);
-	rego_errors_format(errors, &vet->why);
+	validation->code = ERR_REFUSED;
+	buf_add_c(&validation->error, prefix);
+	rego_errors_format(errors, &validation->error);
 	return false;
 }
 
-/* The policies alone, as they will decide; nothing of a test may be needed. */
+/* Compiles the policies without their tests, as the evaluator will. */
 static bool
-vet_compile(struct vet *vet, struct arena *arena, const struct bundle *bundle,
-    struct rego_policy **ret)
+compile_policies(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle, struct rego_policy **ret)
 {
 	struct rego_errors errors = { .arena = arena,
 		.parse_limit = REGO_ERRORS_MAX };
 	const struct rego_options options = { .data = bundle->data,
-		.offline = VET_OFFLINE };
+		.offline = OFFLINE_MESSAGE };
 
 	if (rego_compile(bundle->sources, bundle->n_policies, &options, ret,
 		&errors) != OK)
-		return vet_said(vet, "the bundle does not compile: ", &errors);
+		return fail_with_errors(validation,
+		    "the bundle does not compile: ", &errors);
 	return true;
 }
 
 static bool
-vet_compile_tests(struct vet *vet, struct arena *arena,
+compile_tests(struct validation *validation, struct arena *arena,
     const struct bundle *bundle, struct rego_policy **ret)
 {
 	struct rego_errors errors = { .arena = arena,
@@ -115,82 +116,86 @@ vet_compile_tests(struct vet *vet, struct arena *arena,
 
 	if (test_compile(bundle->sources, bundle->n_sources, &options, ret,
 	    &errors) != OK)
-		return vet_said(vet,
+		return fail_with_errors(validation,
 		    "the bundle's tests do not compile: ", &errors);
 	return true;
 }
 
-/* Every rule must lie under the bundle's roots. */
+/* Checks that every rule is under the bundle's roots. */
 static bool
-vet_check_roots(struct vet *vet, const struct bundle *bundle,
+check_roots(struct validation *validation, const struct bundle *bundle,
     const struct rego_policy *policy)
 {
 	struct rego_rule_info rule;
 
 	if (!bundle_strays(bundle, policy, &rule))
 		return true;
-	vet_refuse(vet, ERR_REFUSED, "%s:%u: package %s lies outside of the "
+	validation_fail(validation, ERR_REFUSED, "%s:%u: package %s is outside the "
 	    "bundle's roots", rule.file, rule.row, rule.package);
 	return false;
 }
 
 static bool
-vet_check_entry(struct vet *vet, const struct bundle *bundle,
+check_entry_points(struct validation *validation, const struct bundle *bundle,
     struct rego_policy *policy)
 {
 	struct diag diag = { 0 };
 
 	if (bundle_check_entries(bundle, policy, &diag) != OK) {
-		vet_refuse_diag(vet, &diag);
+		validation_fail_diag(validation, &diag);
 		return false;
 	}
-	vet->scales = rego_policy_has_path(policy, bundle->scaling);
-	vet->breaks = rego_policy_has_path(policy, bundle->circuit);
-	if (!vet->scales && !vet->breaks) {
-		vet_refuse(vet, ERR_REFUSED, "the bundle decides nothing: "
-		    "neither %s nor %s is there (metadata.regent in .manifest "
-		    "names others)", bundle->scaling, bundle->circuit);
+	validation->scales = rego_policy_has_path(policy, bundle->scaling);
+	validation->breaks = rego_policy_has_path(policy, bundle->circuit);
+	if (!validation->scales && !validation->breaks) {
+		validation_fail(validation, ERR_REFUSED,
+		    "the bundle has no entry point: "
+		    "neither %s nor %s exists (set metadata.regent in "
+		    ".manifest to use other packages)",
+		    bundle->scaling, bundle->circuit);
 		return false;
 	}
 	if (pipeline_check_rules(policy, bundle->scaling, bundle->circuit,
 	    &diag) == OK)
 		return true;
-	vet_refuse_diag(vet, &diag);
+	validation_fail_diag(validation, &diag);
 	return false;
 }
 
 static void
-refuse_test(struct vet *vet, bool first, const struct rego_rule_info *rule,
-    const struct test_result *result)
+report_failed_test(struct validation *validation, bool first,
+    const struct rego_rule_info *rule, const struct test_result *result)
 {
-	bool untrue = result->outcome == TEST_FAIL;
+	bool failed = result->outcome == TEST_FAIL;
 
-	vet_refuse(vet, ERR_REFUSED, "%s\n%s:%u: %s %s%s",
+	validation_fail(validation, ERR_REFUSED, "%s\n%s:%u: %s %s%s",
 	    first ? "the bundle fails its own tests:" : "", rule->file,
 	    rule->row, rule->path,
-	    untrue ? "is not true" : "ended with an error: ",
-	    untrue || result->errors.list.n == 0 ?
+	    failed ? "failed" : "failed with an error: ",
+	    failed || result->errors.list.n == 0 ?
 		"" :
 		result->errors.list.items[0].text);
 }
 
 static bool
-vet_run_tests(struct vet *vet, struct arena *arena, const struct bundle *bundle,
-    struct rego_policy *policy, const struct rego_host *host)
+run_tests(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle, struct rego_policy *policy,
+    const struct rego_host *host)
 {
 	struct test_cases cases = test_find(arena, policy);
 	struct rego_eval eval = {
 		.data = bundle->data,
-		.now_ns = vet->now_ns,
-		.seed = VET_SEED,
-		.limits = { .fuel = VET_TEST_FUEL, .memory = VET_TEST_MEMORY },
+		.now_ns = validation->now_ns,
+		.seed = TEST_SEED,
+		.limits = { .fuel = TEST_FUEL, .memory = TEST_MEMORY_BYTES },
 		.host = host,
 	};
-	int64_t deadline_ns = clock_mono_ns() + vet->tests_ms * NS_PER_MS;
+	int64_t deadline_ns = clock_mono_ns() + validation->tests_ms * NS_PER_MS;
 	size_t i, failed = 0;
 
-	if (cases.n > VET_TESTS_MAX) {
-		vet_refuse(vet, ERR_LIMIT, "more than %d tests", VET_TESTS_MAX);
+	if (cases.n > TESTS_MAX) {
+		validation_fail(validation, ERR_LIMIT,
+		    "the bundle has more than %d tests", TESTS_MAX);
 		return false;
 	}
 	for (i = 0; i < cases.n; i++) {
@@ -198,23 +203,25 @@ vet_run_tests(struct vet *vet, struct arena *arena, const struct bundle *bundle,
 		struct test_result result;
 
 		if (clock_mono_ns() > deadline_ns) {
-			vet_refuse(vet, ERR_LIMIT, "the bundle's tests take "
-			    "longer than %d s", VET_TESTS_S);
+			validation_fail(validation, ERR_LIMIT,
+			    "the bundle's tests take "
+			    "longer than %d s",
+			    TESTS_CPU_S);
 			return false;
 		}
 		scratch = arena_new();
 		result = test_run(scratch, policy, &cases.list[i], &eval);
 		if (result.outcome == TEST_FAIL || result.outcome == TEST_ERROR)
-			refuse_test(vet, failed++ == 0, &cases.list[i].rule,
-			    &result);
+			report_failed_test(validation, failed++ == 0,
+			    &cases.list[i].rule, &result);
 		arena_free(scratch);
 	}
 	return failed == 0;
 }
 
 static bool
-vet_test(struct vet *vet, struct arena *arena, const struct bundle *bundle,
-    struct rego_policy *policy)
+test_with_simulator(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle, struct rego_policy *policy)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_tester *tester;
@@ -223,23 +230,24 @@ vet_test(struct vet *vet, struct arena *arena, const struct bundle *bundle,
 
 	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit,
 	    &tester, &errors) != OK)
-		return vet_said(vet, "the bundle's entry point: ", &errors);
+		return fail_with_errors(validation,
+		    "invalid entry point: ", &errors);
 	host = loop_tester_host(tester);
-	passed = vet_run_tests(vet, arena, bundle, policy, &host);
+	passed = run_tests(validation, arena, bundle, policy, &host);
 	pipeline_tester_free(tester);
 	return passed;
 }
 
-/* data.external is the operator's. */
+/* Checks that the bundle leaves data.external to the operator. */
 static bool
-vet_reserved(struct vet *vet, const struct bundle *bundle,
+check_reserved_paths(struct validation *validation, const struct bundle *bundle,
     const struct rego_policy *policy)
 {
 	size_t i, n = rego_policy_n_rules(policy);
 
 	if (bundle_has_external(bundle)) {
-		vet_refuse(vet, ERR_REFUSED, "the bundle holds data.external, "
-		    "which is what `regent data put` makes");
+		validation_fail(validation, ERR_REFUSED, "the bundle contains "
+		    "data.external, which is reserved for `regent data put`");
 		return false;
 	}
 	for (i = 0; i < n; i++) {
@@ -249,113 +257,124 @@ vet_reserved(struct vet *vet, const struct bundle *bundle,
 		if (!str_eq_c(package, "data.external") &&
 		    !str_starts_with(package, STR("data.external.")))
 			continue;
-		vet_refuse(vet, ERR_REFUSED, "%s:%u: data.external is what "
-		    "`regent data put` makes, and no package", rule.file,
-		    rule.row);
+		validation_fail(validation, ERR_REFUSED,
+		    "%s:%u: data.external is reserved "
+		    "for `regent data put` and cannot be a package",
+		    rule.file, rule.row);
 		return false;
 	}
 	return true;
 }
 
-/* Everything that asks for a policy, in the order in which it is told. */
+/* Runs the checks in order and stops at the first failure. */
 static void
-vet_all(struct vet *vet, struct arena *arena, const struct bundle *bundle,
-    const struct bundle *with)
+run_checks(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle, const struct bundle *with_data)
 {
 	struct rego_policy *policy = NULL, *tested = NULL;
 
-	if (vet_settings(vet, arena, with) &&
-	    vet_compile(vet, arena, with, &policy))
-		apart_limit_cpu(VET_TESTS_S);
-	if (policy != NULL && vet_check_roots(vet, bundle, policy) &&
-	    vet_reserved(vet, bundle, policy) &&
-	    vet_check_entry(vet, bundle, policy) &&
-	    vet_compile_tests(vet, arena, with, &tested))
-		IGNORE_RESULT(vet_test(vet, arena, with, tested));
+	if (check_settings(validation, arena, with_data) &&
+	    compile_policies(validation, arena, with_data, &policy))
+		apart_limit_cpu(TESTS_CPU_S);
+	if (policy != NULL && check_roots(validation, bundle, policy) &&
+	    check_reserved_paths(validation, bundle, policy) &&
+	    check_entry_points(validation, bundle, policy) &&
+	    compile_tests(validation, arena, with_data, &tested))
+		IGNORE_RESULT(test_with_simulator(validation, arena, with_data,
+		    tested));
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);
 }
 
-/* -- in a process of its own ------------------------------------------------------ */
+/* The sandbox */
 
-/* What it says first, in a byte each; behind it stands why. */
-enum { SAID_CODE, SAID_SCALES, SAID_BREAKS, SAID_SIZE };
+/* The sandbox writes these bytes, followed by the error message. */
+enum { RESULT_CODE, RESULT_SCALES, RESULT_BREAKS, RESULT_SIZE };
 
-struct vetted {
-	struct vet *vet;
+struct sandbox_input {
+	struct validation *validation;
 	struct arena *arena;
-	const struct bundle *bundle, *with;
+	const struct bundle *bundle, *with_data;
 };
 
 static void
-vet_apart(void *data, struct buf *out)
+sandbox_main(void *data, struct buf *out)
 {
-	const struct vetted *v = data;
-	struct vet *vet = v->vet;
+	const struct sandbox_input *v = data;
+	struct validation *validation = v->validation;
 
-	vet_all(vet, v->arena, v->bundle, v->with);
-	buf_add_byte(out, (char)vet->code);
-	buf_add_byte(out, vet->scales);
-	buf_add_byte(out, vet->breaks);
-	buf_add_str(out, buf_str(&vet->why));
+	run_checks(validation, v->arena, v->bundle, v->with_data);
+	buf_add_byte(out, (char)validation->code);
+	buf_add_byte(out, validation->scales);
+	buf_add_byte(out, validation->breaks);
+	buf_add_str(out, buf_str(&validation->error));
 }
 
 static void
-vet_take(struct vet *vet, struct str said)
+parse_result(struct validation *validation, struct str output)
 {
-	if (said.len < SAID_SIZE) {
-		vet_refuse(vet, ERR_IO, "the bundle's process said nothing");
+	if (output.len < RESULT_SIZE) {
+		validation_fail(validation, ERR_IO,
+		    "the validation process returned no "
+		    "result");
 		return;
 	}
-	if (said.p[SAID_CODE] != OK)
-		vet_refuse(vet, (enum err)said.p[SAID_CODE], "%.*s",
-		    (int)said.len - SAID_SIZE, said.p + SAID_SIZE);
-	vet->scales = said.p[SAID_SCALES] != 0;
-	vet->breaks = said.p[SAID_BREAKS] != 0;
+	if (output.p[RESULT_CODE] != OK)
+		validation_fail(validation, (enum err)output.p[RESULT_CODE], "%.*s",
+		    (int)output.len - RESULT_SIZE, output.p + RESULT_SIZE);
+	validation->scales = output.p[RESULT_SCALES] != 0;
+	validation->breaks = output.p[RESULT_BREAKS] != 0;
 }
 
-/* False where the process hung. */
+/* Runs one sandbox. Returns false if it hung. */
 static bool
-vet_once(struct vetted *v)
+run_sandbox(struct sandbox_input *v)
 {
-	struct vet *vet = v->vet;
-	struct buf said = { 0 };
-	struct apart apart;
+	struct validation *validation = v->validation;
+	struct buf output = { 0 };
+	struct apart sandbox;
 	struct diag diag = { 0 };
 	enum apart_end end;
 
-	if (apart_begin(&apart, vet_apart, v, vet->all_ms, LIMIT_COMPILE_CPU_S,
-	    &diag) != OK) {
-		vet_refuse(vet, diag.code, "%s", diag.text);
+	if (apart_begin(&sandbox, sandbox_main, v, validation->all_ms,
+		LIMIT_COMPILE_CPU_S, &diag) != OK) {
+		validation_fail(validation, diag.code, "%s", diag.text);
 		return true;
 	}
-	end = apart_end(&apart, &said);
+	end = apart_end(&sandbox, &output);
 	if (end == APART_COMPUTED)
-		vet_refuse(vet, ERR_LIMIT, "the bundle takes longer than %d s "
-		    "to compile, or %d s to test", LIMIT_COMPILE_CPU_S, VET_TESTS_S);
+		validation_fail(validation, ERR_LIMIT,
+		    "the bundle takes longer than %d s "
+		    "to compile, or %d s to test",
+		    LIMIT_COMPILE_CPU_S, TESTS_CPU_S);
 	else if (end == APART_LATE)
-		vet_refuse(vet, ERR_LIMIT, "the bundle was not compiled and "
-		    "tested after %d s: this controller has too much to do, "
-		    "so push it again", VET_ALL_S);
+		validation_fail(validation, ERR_LIMIT,
+		    "validation did not finish after %d "
+		    "s, because this controller is overloaded: push the "
+		    "bundle again",
+		    WALL_TIME_S);
 	else if (end == APART_BROKEN)
-		vet_refuse(vet, ERR_LIMIT, "the bundle needs more than %d MiB "
-		    "to compile and to test", LIMIT_SANDBOX_BYTES >> 20);
+		validation_fail(validation, ERR_LIMIT,
+		    "the bundle needs more than %d MiB "
+		    "to compile and test",
+		    LIMIT_SANDBOX_BYTES >> 20);
 	else if (end == APART_DONE)
-		vet_take(vet, buf_str(&said));
-	buf_fini(&said);
+		parse_result(validation, buf_str(&output));
+	buf_fini(&output);
 	return end != APART_HANGS;
 }
 
 void
-vet_bundle(struct vet *vet, struct arena *arena, const struct bundle *bundle,
-    struct value external)
+validate_bundle(struct validation *validation, struct arena *arena,
+    const struct bundle *bundle, struct value external)
 {
-	struct bundle with = bundle_with_external(arena, bundle, external);
-	struct vetted vetted = { vet, arena, bundle, &with };
+	struct bundle with_data = bundle_with_external(arena, bundle, external);
+	struct sandbox_input input = { validation, arena, bundle, &with_data };
 
 	for (int i = 0; i < APART_TRIES; i++)
-		if (vet_once(&vetted))
+		if (run_sandbox(&input))
 			return;
-	vet_refuse(vet, ERR_BUSY, "whatever compiles the bundle hangs: push it "
-	    "again");
+	validation_fail(validation, ERR_BUSY,
+	    "the validation process hung: push the "
+	    "bundle again");
 }

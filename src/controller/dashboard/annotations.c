@@ -1,28 +1,28 @@
-/* What people did lately, as marks of a time line: most of what goes wrong began with
- * one of them. */
+/* Timeline annotations from the audit log. They mark recent operator changes on
+ * the charts, because most incidents start with one. */
 #include "controller/dashboard/internal.h"
 #include "controller/evaluator/status_cache.h"
 
 enum { ANNOTATIONS_MAX = 40 };
 
-#define MARKED(FIELD) \
-	FIELD(version, U64, OPTIONAL, "of a bundle") \
-	FIELD(replicas, U64, UNSAID, "at which a target is held") \
-	FIELD(state, STR, OPTIONAL, "in which a circuit is held")
-WIRE_STRUCT(marked, MARKED)
+#define AUDIT_ARGS(FIELD) \
+	FIELD(version, U64, OPTIONAL, "bundle version") \
+	FIELD(replicas, U64, UNSAID, "replicas of a target override") \
+	FIELD(state, STR, OPTIONAL, "state of a circuit override")
+WIRE_STRUCT(audit_args, AUDIT_ARGS)
 
 static const struct {
 	enum state_command_kind command;
-	const char *kind, *what;
-} marks[] = {
+	const char *kind, *label;
+} annotations[] = {
 	{ STATE_PUT_BUNDLE, "bundle", "new bundle" },
 	{ STATE_ACTIVATE, "bundle", "bundle" },
-	{ STATE_ROLLBACK, "bundle", "back to bundle" },
+	{ STATE_ROLLBACK, "bundle", "rolled back to bundle" },
 	{ STATE_PUT_DATA, "data", "new document" },
 	{ STATE_DELETE_DATA, "data", "document deleted" },
 	{ STATE_PUT_TARGET, "operator", "put" },
 	{ STATE_DELETE_TARGET, "operator", "deleted" },
-	{ STATE_PIN_TARGET, "operator", "held" },
+	{ STATE_PIN_TARGET, "operator", "pinned" },
 	{ STATE_RELEASE_TARGET, "operator", "resumed" },
 	{ STATE_PUT_CIRCUIT, "operator", "put" },
 	{ STATE_DELETE_CIRCUIT, "operator", "deleted" },
@@ -30,55 +30,55 @@ static const struct {
 	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
 };
 
-/* "checkout held at 12", "eu back to bundle 14" */
+/* Returns a label such as "checkout pinned at 12" or "eu rolled back to bundle 14". */
 static const char *
-short_text(struct arena *arena, struct str key, const char *what,
-    struct value asked)
+short_text(struct arena *arena, struct str key, const char *label,
+    struct value args)
 {
-	struct marked marked;
+	struct audit_args audit_args;
 	size_t name = key.len;
 
-	marked_read(asked, &marked);
+	audit_args_read(args, &audit_args);
 	while (name > 0 && key.p[name - 1] != '/')
 		name--;
 	key = str_from(key.p + name, key.len - name);
-	if (marked.version != 0)
+	if (audit_args.version != 0)
 		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key),
-		    what, (unsigned long long)marked.version);
-	if (marked.replicas != UINT64_MAX)
+		    label, (unsigned long long)audit_args.version);
+	if (audit_args.replicas != UINT64_MAX)
 		return arena_printf(arena, STR_FMT " %s at %llu", STR_ARG(key),
-		    what, (unsigned long long)marked.replicas);
-	return arena_printf(arena, STR_FMT " %s%s" STR_FMT, STR_ARG(key), what,
-	    marked.state.len != 0 ? " " : "", STR_ARG(marked.state));
+		    label, (unsigned long long)audit_args.replicas);
+	return arena_printf(arena, STR_FMT " %s%s" STR_FMT, STR_ARG(key), label,
+	    audit_args.state.len != 0 ? " " : "", STR_ARG(audit_args.state));
 }
 
 static struct value
-mark_value(struct arena *arena, const struct row_audit *row, size_t i)
+annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 {
-	bool object = strcmp(marks[i].kind, "operator") == 0;
+	bool object = strcmp(annotations[i].kind, "operator") == 0;
 
-	return wire_object(arena, (struct wire_field[]){
-	    { "t", value_int(row->time / NS_PER_S) },
-	    { "kind", value_string_c(marks[i].kind) },
-	    { "key", object ? value_string(row->key) : VALUE_UNDEF },
-	    { "region", value_string(region_from_key(row->key)) },
-	    { "by", row_text(row->by) },
-	    { "text", row_text(row->note) },
-	    { "short", value_string_c(short_text(arena, row->key, marks[i].what,
-		row->asked)) },
-	    { NULL, VALUE_UNDEF } });
+	return wire_object(arena,
+	    (struct wire_field[]){ { "t", value_int(row->time / NS_PER_S) },
+		{ "kind", value_string_c(annotations[i].kind) },
+		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
+		{ "region", value_string(region_from_key(row->key)) },
+		{ "by", row_text(row->by) }, { "text", row_text(row->note) },
+		{ "short",
+		    value_string_c(short_text(arena, row->key,
+			annotations[i].label, row->asked)) },
+		{ NULL, VALUE_UNDEF } });
 }
 
 enum err
-timeline_annotations_read(struct region_filter *sight, struct arena *arena,
+timeline_annotations_read(struct region_filter *filter, struct arena *arena,
     uint64_t first, struct value *ret, uint64_t *ret_next, struct diag *diag)
 {
 	const struct state_list_query query = { .newest_first = true,
 		.limit = 3 * ANNOTATIONS_MAX };
-	int64_t oldest_ns = clock_wall_ns() - SEEN_SPAN_S * NS_PER_S;
+	int64_t oldest_ns = clock_wall_ns() - STATUS_SPAN_S * NS_PER_S;
 	struct value rows, *list = arena_array(arena, ANNOTATIONS_MAX,
 	    sizeof(*list));
-	enum err e = state_list(sight->view, STATE_TABLE_AUDIT, &query, arena,
+	enum err e = state_list(filter->view, STATE_TABLE_AUDIT, &query, arena,
 	    &rows, diag);
 	size_t n = 0;
 
@@ -92,12 +92,12 @@ timeline_annotations_read(struct region_filter *sight, struct arena *arena,
 		*ret_next = MAX(*ret_next, row.number + 1);
 		if (row.number < first || row.time < oldest_ns)
 			break;
-		while (k < ARRAY_LEN(marks) && !str_eq_c(row.command,
-		    state_command_name(marks[k].command)))
+		while (k < ARRAY_LEN(annotations) && !str_eq_c(row.command,
+		    state_command_name(annotations[k].command)))
 			k++;
-		if (k < ARRAY_LEN(marks) &&
-		    region_filter_allows(sight, region_from_key(row.key)))
-			list[n++] = mark_value(arena, &row, k);
+		if (k < ARRAY_LEN(annotations) &&
+		    region_filter_allows(filter, region_from_key(row.key)))
+			list[n++] = annotation_value(arena, &row, k);
 	}
 	*ret = value_array(list, n);
 	return e;

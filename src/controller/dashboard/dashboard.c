@@ -7,7 +7,7 @@ enum { DASHBOARD_REQUESTS_MAX = 64 }; /* in progress at a time */
 
 struct dashboard *
 dashboard_new(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct seen *status_cache,
+    struct rpc *rpc, struct status_cache *status_cache,
     const struct agent_registry *registry)
 {
 	struct dashboard *dashboard = mem_alloc(sizeof(*dashboard));
@@ -15,9 +15,9 @@ dashboard_new(const struct runtime *rt, struct replica *replica,
 	*dashboard = (struct dashboard){ .rt = rt,
 		.replica = replica,
 		.rpc = rpc,
-		.seen = status_cache,
+		.status_cache = status_cache,
 		.registry = registry };
-	dashboard->views = (struct client_quota){
+	dashboard->request_quota = (struct client_quota){
 		.resource = "dashboard request",
 		.max = DASHBOARD_REQUESTS_MAX,
 		.warning = { .log = daemon_crowded_tell }

@@ -14,7 +14,7 @@ struct dashboard;
 /* Creates the dashboard and registers its commands. It lives until the process
  * exits. */
 struct dashboard *dashboard_new(const struct runtime *rt,
-    struct replica *replica, struct rpc *rpc, struct seen *status_cache,
+    struct replica *replica, struct rpc *rpc, struct status_cache *status_cache,
     const struct agent_registry *registry);
 
 /* Ends all event streams. Call before the HTTP server is freed. */

@@ -18,11 +18,11 @@ struct dashboard {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct rpc *rpc;
-	struct seen *seen;
+	struct status_cache *status_cache;
 	const struct agent_registry *registry;
 	struct response_cache *cache; /* NULL until the first request */
 	struct sse_hub *sse; /* NULL until the first event stream */
-	struct client_quota views; /* API requests in progress */
+	struct client_quota request_quota; /* API requests in progress */
 };
 
 extern const struct rpc_command overview_commands[], timeseries_commands[],
@@ -38,7 +38,7 @@ get_dashboard(const struct request *request)
 /* Decides which regions a principal may see. */
 struct region_filter {
 	struct state_view *view;
-	struct str who; /* the principal; empty allows all regions */
+	struct str principal; /* the principal; empty allows all regions */
 };
 
 /* Returns true if the region is visible. `filter` is a struct region_filter. */
@@ -51,7 +51,7 @@ struct str region_from_key(struct str key);
 struct response_ctx {
 	struct request *request;
 	struct dashboard *dashboard;
-	struct region_filter sight;
+	struct region_filter filter;
 	struct arena *arena; /* holds the response while it is cached */
 	int64_t now_s;
 	struct value overrides; /* rows of the overridden objects */
@@ -72,7 +72,7 @@ void response_cache_clear(struct dashboard *dashboard);
 
 /* Reads the row of a cached object. The output for the other kind, or both if
  * the row is gone, is set to unknown. */
-void read_object_row(struct response_ctx *ctx, const struct seen_object *object,
+void read_object_row(struct response_ctx *ctx, const struct status_object *object,
     struct row_target *ret_target, struct row_circuit *ret_circuit);
 
 /* Returns a Unix time as a value, or undefined for 0. */

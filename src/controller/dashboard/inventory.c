@@ -1,5 +1,4 @@
-/* What changes rarely, and is looked at now and then: bundles with their files, and
- * which agents there are. */
+/* The dashboard's inventory views: bundle versions, bundle source files and agents. */
 #include "controller/dashboard/internal.h"
 #include "controller/rpc/rbac.h"
 #include "opa/bundle/bundle.h"
@@ -13,7 +12,7 @@ enum {
 	FIELD(version, U64, OPTIONAL, "bundle version")
 RPC_ARGS(files_args, FILES_ARGS)
 
-/* -- bundles ------------------------------------------------------------------- */
+/* Bundles */
 
 static struct value
 version_value(struct arena *arena, struct value row)
@@ -31,7 +30,7 @@ version_value(struct arena *arena, struct value row)
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* One region's, the newest first. */
+/* Returns the versions of one region, newest first. */
 static struct value
 region_value(struct arena *arena, const struct row_active *active,
     struct value versions, struct str region)
@@ -86,7 +85,7 @@ bundles_value(struct request *request, struct value active,
 }
 
 static void
-shelf_bundles(struct request *request)
+run_bundles(struct request *request)
 {
 	const struct state_list_query query = { .limit = 0 };
 	struct state_view *view = request_view(request);
@@ -109,9 +108,9 @@ shelf_bundles(struct request *request)
 		request_fail_diag(request, &diag);
 }
 
-/* -- a bundle's files ---------------------------------------------------------- */
+/* Bundle files */
 
-struct files {
+struct files_job {
 	struct request *request;
 	struct row_version version;
 	struct value texts;
@@ -120,7 +119,7 @@ struct files {
 };
 
 static struct value
-texts_of(struct arena *arena, const struct bundle *bundle)
+file_texts(struct arena *arena, const struct bundle *bundle)
 {
 	struct value_pair *pairs = arena_array(arena, bundle->n_sources + 1,
 	    sizeof(*pairs));
@@ -144,7 +143,7 @@ texts_of(struct arena *arena, const struct bundle *bundle)
 static void
 files_read(void *data)
 {
-	struct files *files = data;
+	struct files_job *files = data;
 	struct request *request = files->request;
 	struct buf archive = { 0 };
 	struct state_view *view;
@@ -166,20 +165,20 @@ files_read(void *data)
 		return;
 	for (size_t i = 0; i < bundle.n_sources; i++)
 		all += bundle.sources[i].text.len;
-	/* Each line begins with two blanks for a level. */
+	/* Estimate the JSON size with two spaces of indentation per level. */
 	all += value_bulk(bundle.data) * MAX(sizeof(struct value),
 	    2 * (size_t)value_depth(bundle.data));
 	if (all > BUNDLE_TEXT_BYTES_MAX)
 		files->e = err_set(&files->diag, ERR_LIMIT,
-		    "its files are too long to be shown");
+		    "the bundle's files are too large to display");
 	else
-		files->texts = texts_of(request->arena, &bundle);
+		files->texts = file_texts(request->arena, &bundle);
 }
 
 static void
 files_done(void *data)
 {
-	struct files *files = data;
+	struct files_job *files = data;
 
 	if (files->e == OK)
 		request_done(files->request, files->texts, 0);
@@ -188,9 +187,9 @@ files_done(void *data)
 }
 
 static void
-shelf_files(struct request *request)
+run_files(struct request *request)
 {
-	struct files *files = arena_zalloc(request->arena, sizeof(*files));
+	struct files_job *files = arena_zalloc(request->arena, sizeof(*files));
 	struct state_view *view = request_view(request);
 	struct value row = VALUE_UNDEF;
 	struct diag diag = { 0 };
@@ -213,9 +212,9 @@ shelf_files(struct request *request)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
-/* -- agents -------------------------------------------------------------------- */
+/* Agents */
 
-struct agents {
+struct agents_job {
 	struct request *request;
 	struct value rows;
 	struct diag diag;
@@ -225,7 +224,7 @@ struct agents {
 static void
 agents_read(void *data)
 {
-	struct agents *agents = data;
+	struct agents_job *agents = data;
 	const struct state_list_query query = { .limit = 0 };
 	struct state_view *view;
 
@@ -238,44 +237,45 @@ agents_read(void *data)
 	state_view_close(view);
 }
 
-/* What is wrong with it, or NULL. */
+/* Returns a description of the agent's problem, or NULL if it is healthy. */
 static const char *
-odd_text(struct dashboard *dashboard, struct arena *arena, struct str agent)
+describe_problem(struct dashboard *dashboard, struct arena *arena, struct str agent)
 {
-	const struct agent_liveness *heard = liveness_find(dashboard->registry,
+	const struct agent_liveness *liveness = liveness_find(dashboard->registry,
 	    agent);
 	int64_t skew_s = clock_skew_get(dashboard->registry, agent), silent_ms;
 
-	if (heard == NULL)
+	if (liveness == NULL)
 		return "silent";
-	silent_ms = (clock_mono_ns() - heard->last_ns) / NS_PER_MS;
+	silent_ms = (clock_mono_ns() - liveness->last_ns) / NS_PER_MS;
 	if (silent_ms > DASHBOARD_AGENT_TIMEOUT_MS)
 		return arena_printf(arena, "silent for %lld s",
 		    (long long)(silent_ms / 1000));
-	if (heard->twin_ns != 0)
-		return "two processes have this id";
+	if (liveness->duplicate_ns != 0)
+		return "two processes use this agent ID";
 	if (skew_s != 0)
-		return arena_printf(arena, "its clock is %+lld s off",
+		return arena_printf(arena, "clock is off by %+lld s",
 		    (long long)skew_s);
-	return heard->refused == 0 ? NULL : arena_strdup(arena, heard->why);
+	return liveness->refused == 0 ? NULL :
+					arena_strdup(arena, liveness->reason);
 }
 
-struct sort_of { /* agents that are the same */
+struct agent_group { /* agents with one version and region */
 	struct str program, region;
 	uint32_t n;
 };
 
 static struct value
-sorts_value(struct arena *arena, const struct sort_of *sorts, size_t n)
+groups_value(struct arena *arena, const struct agent_group *groups, size_t n)
 {
 	struct value *rows = arena_array(arena, n, sizeof(*rows));
 
 	for (size_t i = 0; i < n; i++) {
 		struct value *row = arena_array(arena, 3, sizeof(*row));
 
-		row[0] = value_string(sorts[i].program);
-		row[1] = value_string(sorts[i].region);
-		row[2] = value_int(sorts[i].n);
+		row[0] = value_string(groups[i].program);
+		row[1] = value_string(groups[i].region);
+		row[2] = value_int(groups[i].n);
 		rows[i] = value_array(row, 3);
 	}
 	return value_array(rows, n);
@@ -284,12 +284,12 @@ sorts_value(struct arena *arena, const struct sort_of *sorts, size_t n)
 static void
 agents_done(void *data)
 {
-	struct agents *agents = data;
+	struct agents_job *agents = data;
 	struct request *request = agents->request;
 	struct arena *arena = request->arena;
-	struct value odd[AGENTS_LISTED_MAX];
-	VEC(struct sort_of) sorts = { 0 };
-	size_t n_odd = 0, k;
+	struct value unhealthy[AGENTS_LISTED_MAX];
+	VEC(struct agent_group) groups = { 0 };
+	size_t n_unhealthy = 0, k;
 
 	if (agents->e != OK) {
 		request_fail_diag(request, &agents->diag);
@@ -297,39 +297,40 @@ agents_done(void *data)
 	}
 	for (uint32_t i = 0; i < agents->rows.len; i++) {
 		struct row_agent row;
-		const char *why;
+		const char *problem;
 
 		row_agent_read(agents->rows.items[i], &row);
-		for (k = 0; k < sorts.n; k++)
-			if (str_eq(sorts.items[k].program, row.program) &&
-			    str_eq(sorts.items[k].region, row.region))
+		for (k = 0; k < groups.n; k++)
+			if (str_eq(groups.items[k].program, row.program) &&
+			    str_eq(groups.items[k].region, row.region))
 				break;
-		if (k == sorts.n && k < AGENTS_LISTED_MAX)
-			avec_push(arena, &sorts, ((struct sort_of){
+		if (k == groups.n && k < AGENTS_LISTED_MAX)
+			avec_push(arena, &groups, ((struct agent_group){
 			    row.program, row.region, 0 }));
-		if (k < sorts.n)
-			sorts.items[k].n++;
-		why = n_odd == AGENTS_LISTED_MAX ? NULL :
-		    odd_text(get_dashboard(request), arena, row.agent);
-		if (why != NULL)
-			odd[n_odd++] = wire_object(arena, (struct wire_field[]){
-			    { "agent", value_string(row.agent) },
-			    { "region", value_string(row.region) },
-			    { "why", value_string_c(why) },
-			    { NULL, VALUE_UNDEF } });
+		if (k < groups.n)
+			groups.items[k].n++;
+		problem = n_unhealthy == AGENTS_LISTED_MAX ? NULL :
+		    describe_problem(get_dashboard(request), arena, row.agent);
+		if (problem != NULL)
+			unhealthy[n_unhealthy++] = wire_object(arena,
+			    (struct wire_field[]){
+				{ "agent", value_string(row.agent) },
+				{ "region", value_string(row.region) },
+				{ "why", value_string_c(problem) },
+				{ NULL, VALUE_UNDEF } });
 	}
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "count", value_int(agents->rows.len) },
-	    { "by", sorts_value(arena, sorts.items, sorts.n) },
-	    { "odd", value_array(arena_memdup(arena, odd, n_odd *
-		sizeof(*odd)), n_odd) },
+	    { "by", groups_value(arena, groups.items, groups.n) },
+	    { "odd", value_array(arena_memdup(arena, unhealthy, n_unhealthy *
+		sizeof(*unhealthy)), n_unhealthy) },
 	    { NULL, VALUE_UNDEF } }), 0);
 }
 
 static void
-shelf_agents(struct request *request)
+run_agents(struct request *request)
 {
-	struct agents *agents = arena_zalloc(request->arena, sizeof(*agents));
+	struct agents_job *agents = arena_zalloc(request->arena, sizeof(*agents));
 
 	agents->request = request;
 	if (net_pool_submit(get_dashboard(request)->rt->pool, agents_read,
@@ -339,10 +340,10 @@ shelf_agents(struct request *request)
 
 const struct rpc_command inventory_commands[] = {
 	{ "board agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    shelf_agents, NULL },
+	    run_agents, NULL },
 	{ "board bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
-	    shelf_bundles, NULL },
+	    run_bundles, NULL },
 	{ "board files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    shelf_files, files_args_specs },
+	    run_files, files_args_specs },
 	{ NULL },
 };

@@ -11,18 +11,18 @@ enum {
 	OVERRIDES_MAX = 1000,
 };
 
-struct kept { /* an answer */
-	char *what; /* the question, and who may see what is in it */
-	int64_t made_ns;
+struct cache_entry { /* a cached response */
+	char *key; /* cache key: the command, its arguments and the visible regions */
+	int64_t built_ns;
 	struct arena *arena;
 	struct value value;
 };
 
 struct response_cache {
-	struct kept kept[CACHE_ENTRIES];
-	int64_t held_ns; /* when these were read: */
+	struct cache_entry entries[CACHE_ENTRIES];
+	int64_t overrides_ns; /* when `overrides` was read */
 	struct arena *arena;
-	struct value held;
+	struct value overrides;
 };
 
 struct str
@@ -36,30 +36,32 @@ region_from_key(struct str key)
 bool
 region_filter_allows(void *data, struct str region)
 {
-	struct region_filter *sight = data;
+	struct region_filter *filter = data;
 	int role = STATE_NOTHING;
 
-	return sight->who.len == 0 || (state_may(sight->view, sight->who,
-	    region, &role, NULL) == OK && role != STATE_NOTHING);
+	return filter->principal.len == 0 ||
+	    (state_may(filter->view, filter->principal, region, &role, NULL) ==
+		    OK &&
+		role != STATE_NOTHING);
 }
 
-/* The place of the answer: what was there is of the same question, or the oldest. */
-static struct kept *
-kept_of(struct response_cache *board, struct str what)
+/* Returns the entry for the key, evicting the oldest one on a miss. */
+static struct cache_entry *
+get_entry(struct response_cache *cache, struct str key)
 {
-	struct kept *oldest = &board->kept[0];
+	struct cache_entry *oldest = &cache->entries[0];
 
 	for (size_t i = 0; i < CACHE_ENTRIES; i++) {
-		struct kept *kept = &board->kept[i];
+		struct cache_entry *entry = &cache->entries[i];
 
-		if (kept->what != NULL && str_eq_c(what, kept->what))
-			return kept;
-		if (kept->made_ns < oldest->made_ns)
-			oldest = kept;
+		if (entry->key != NULL && str_eq_c(key, entry->key))
+			return entry;
+		if (entry->built_ns < oldest->built_ns)
+			oldest = entry;
 	}
 	arena_free(oldest->arena);
-	mem_free(oldest->what);
-	*oldest = (struct kept){ .what = mem_memdup0(what.p, what.len) };
+	mem_free(oldest->key);
+	*oldest = (struct cache_entry){ .key = mem_memdup0(key.p, key.len) };
 	return oldest;
 }
 
@@ -71,8 +73,8 @@ response_cache_clear(struct dashboard *dashboard)
 	if (cache == NULL)
 		return;
 	for (size_t i = 0; i < CACHE_ENTRIES; i++) {
-		arena_free(cache->kept[i].arena);
-		mem_free(cache->kept[i].what);
+		arena_free(cache->entries[i].arena);
+		mem_free(cache->entries[i].key);
 	}
 	arena_free(cache->arena);
 	mem_free(cache);
@@ -80,58 +82,61 @@ response_cache_clear(struct dashboard *dashboard)
 }
 
 static bool
-is_fresh(int64_t made_ns)
+is_fresh(int64_t built_ns)
 {
-	return made_ns != 0 &&
-	    clock_mono_ns() - made_ns < CACHE_TTL_MS * NS_PER_MS;
+	return built_ns != 0 &&
+	    clock_mono_ns() - built_ns < CACHE_TTL_MS * NS_PER_MS;
 }
 
-/* What operators hold is known to no tick until the next one. */
+/* Reads the overrides from the state, because the status cache learns of them
+ * only at the next tick. */
 static enum err
-held_renew(struct dashboard *dashboard, struct state_view *view,
+refresh_overrides(struct dashboard *dashboard, struct state_view *view,
     struct diag *diag)
 {
 	const struct state_list_query query = { .limit = OVERRIDES_MAX };
-	struct response_cache *board = dashboard->cache;
+	struct response_cache *cache = dashboard->cache;
 	enum err e;
 
-	if (is_fresh(board->held_ns))
+	if (is_fresh(cache->overrides_ns))
 		return OK;
-	arena_free(board->arena);
-	board->arena = arena_new();
-	board->held = VALUE_UNDEF;
-	e = state_list(view, STATE_TABLE_HELD, &query, board->arena,
-	    &board->held, diag);
-	seen_hold(dashboard->seen, board->held);
-	board->held_ns = e == OK ? clock_mono_ns() : 0;
+	arena_free(cache->arena);
+	cache->arena = arena_new();
+	cache->overrides = VALUE_UNDEF;
+	e = state_list(view, STATE_TABLE_HELD, &query, cache->arena,
+	    &cache->overrides, diag);
+	status_cache_set_overrides(dashboard->status_cache, cache->overrides);
+	cache->overrides_ns = e == OK ? clock_mono_ns() : 0;
 	return e;
 }
 
 static enum err
-make(struct kept *kept, struct response_ctx *ctx, response_build_fn *fn,
-    struct diag *diag)
+rebuild(struct cache_entry *entry, struct response_ctx *ctx,
+    response_build_fn *build, struct diag *diag)
 {
 	enum err e;
 
-	arena_free(kept->arena);
-	kept->arena = ctx->arena = arena_new();
-	kept->made_ns = 0;
-	e = held_renew(ctx->dashboard, ctx->sight.view, diag);
-	ctx->overrides = ctx->dashboard->cache->held;
+	arena_free(entry->arena);
+	entry->arena = ctx->arena = arena_new();
+	entry->built_ns = 0;
+	e = refresh_overrides(ctx->dashboard, ctx->filter.view, diag);
+	ctx->overrides = ctx->dashboard->cache->overrides;
 	if (!cluster_is_leader(replica_cluster(ctx->dashboard->replica)))
-		seen_clear(ctx->dashboard->seen); /* it is of when this one led */
-	seen_show(ctx->dashboard->seen, region_filter_allows, &ctx->sight);
+		status_cache_clear(
+		    ctx->dashboard
+			->status_cache); /* the data is from an earlier term */
+	status_cache_set_visibility(ctx->dashboard->status_cache,
+	    region_filter_allows, &ctx->filter);
 	if (e == OK)
-		e = fn(ctx, &kept->value, diag);
+		e = build(ctx, &entry->value, diag);
 	if (e == OK)
-		kept->made_ns = clock_mono_ns();
+		entry->built_ns = clock_mono_ns();
 	return e;
 }
 
-/* What is asked, and which regions are seen: whoever has roles in the same ones gets
- * the same answer. */
+/* Builds the cache key. Callers with roles in the same regions share an entry. */
 static enum err
-question_of(struct response_ctx *ctx, struct buf *ret, struct diag *diag)
+build_key(struct response_ctx *ctx, struct buf *ret, struct diag *diag)
 {
 	struct request *request = ctx->request;
 	struct value names = value_array(NULL, 0);
@@ -139,13 +144,13 @@ question_of(struct response_ctx *ctx, struct buf *ret, struct diag *diag)
 
 	buf_printf(ret, "%s ", request->command->name);
 	value_to_json(request->args, JSON_COMPACT, ret);
-	if (ctx->sight.who.len == 0)
+	if (ctx->filter.principal.len == 0)
 		return OK;
-	e = state_regions(ctx->sight.view, request->arena, &names, diag);
+	e = state_regions(ctx->filter.view, request->arena, &names, diag);
 	buf_add_c(ret,
-	    region_filter_allows(&ctx->sight, STR("*")) ? " of *" : " of");
+	    region_filter_allows(&ctx->filter, STR("*")) ? " of *" : " of");
 	for (uint32_t i = 0; e == OK && i < names.len; i++)
-		if (region_filter_allows(&ctx->sight,
+		if (region_filter_allows(&ctx->filter,
 			value_str(names.items[i])))
 			buf_printf(ret, " " STR_FMT,
 			    STR_ARG(value_str(names.items[i])));
@@ -153,48 +158,47 @@ question_of(struct response_ctx *ctx, struct buf *ret, struct diag *diag)
 }
 
 void
-response_cache_serve(struct request *request, response_build_fn *fn,
+response_cache_serve(struct request *request, response_build_fn *build,
     const struct history_steps *older)
 {
 	struct response_ctx ctx = { .request = request,
 		.dashboard = get_dashboard(request),
 		.older = older,
-		.sight = { request_view(request),
+		.filter = { request_view(request),
 		    request->rbac_enforced ? request->principal : STR("") },
 		.now_s = clock_wall_ns() / NS_PER_S };
-	struct buf question = { 0 };
+	struct buf key = { 0 };
 	struct diag diag = { 0 };
-	struct kept *kept = NULL;
+	struct cache_entry *entry = NULL;
 	enum err e;
 
-	if (ctx.sight.view == NULL)
+	if (ctx.filter.view == NULL)
 		return;
 	if (get_dashboard(request)->cache == NULL)
 		get_dashboard(request)->cache =
 		    mem_zalloc(sizeof(*get_dashboard(request)->cache));
-	e = question_of(&ctx, &question, &diag);
+	e = build_key(&ctx, &key, &diag);
 	if (e == OK)
-		kept = kept_of(get_dashboard(request)->cache,
-		    buf_str(&question));
-	if (e == OK && !is_fresh(kept->made_ns))
-		e = make(kept, &ctx, fn, &diag);
-	buf_fini(&question);
-	state_view_close(ctx.sight.view);
+		entry = get_entry(get_dashboard(request)->cache,
+		    buf_str(&key));
+	if (e == OK && !is_fresh(entry->built_ns))
+		e = rebuild(entry, &ctx, build, &diag);
+	buf_fini(&key);
+	state_view_close(ctx.filter.view);
 	if (e == OK)
-		request_done(request, kept->value, 0);
+		request_done(request, entry->value, 0);
 	else
 		request_fail_diag(request, &diag);
 }
 
-/* The object's row, where it is still there. */
 void
-read_object_row(struct response_ctx *ctx, const struct seen_object *object,
+read_object_row(struct response_ctx *ctx, const struct status_object *object,
     struct row_target *ret_target, struct row_circuit *ret_circuit)
 {
 	struct value row = VALUE_UNDEF;
 	bool circuit = object->kind == ROW_CIRCUIT;
 
-	if (state_get(ctx->sight.view, circuit ? STATE_TABLE_CIRCUIT :
+	if (state_get(ctx->filter.view, circuit ? STATE_TABLE_CIRCUIT :
 	    STATE_TABLE_TARGET, str_from_c(object->key), ctx->arena, &row,
 	    NULL) != OK)
 		row = VALUE_UNDEF;

@@ -1,6 +1,6 @@
-/* The dashboard's questions, each as a command that `regent` could ask: so who may see
- * what, which member answers, and who is named in the audit is decided where it is
- * decided for everybody. */
+/* The HTTP routes of the dashboard API. Each maps to an admin command, so RBAC,
+ * forwarding and auditing are shared with the CLI. Actions are protected
+ * against cross-site request forgery (CSRF). */
 #include "controller/dashboard/routes.h"
 
 #include <stdlib.h>
@@ -9,11 +9,11 @@
 #include "controller/rpc/http_bridge.h"
 
 enum {
-	VIEW_TIMEOUT_MS = 4000, /* a page asks again */
-	ACT_BODY_MAX = 8 << 10,
+	REQUEST_TIMEOUT_MS = 4000, /* the browser retries */
+	ACTION_BODY_MAX = 8 << 10,
 };
 
-#define ACT_HEADER "Regent-Act" /* which no form of another site can send */
+#define CSRF_HEADER "Regent-Act" /* a cross-site form cannot send a custom header */
 
 static const struct http_field fields[] = {
 	{ "Cache-Control", "no-store" },
@@ -21,27 +21,27 @@ static const struct http_field fields[] = {
 	{ NULL, NULL },
 };
 
-/* -- who ----------------------------------------------------------------------- */
+/* The viewer */
 
 void
-viewer_of(const struct dashboard *dashboard, const struct http_request *request,
-    struct viewer *ret)
+viewer_from_http(const struct dashboard *dashboard,
+    const struct http_request *request, struct viewer *ret)
 {
 	struct http_who who;
-	struct rpc_principal person;
+	struct rpc_principal principal;
 
 	http_who(request, &who);
-	*ret = (struct viewer){ .known = principal_from_http(dashboard->rt,
-				    &who, &person) };
-	ret->rbac_enforced = ret->known && !person.owner;
-	ret->policies = ret->known || who.token >= HTTP_VIEWER ||
+	*ret = (struct viewer){ .authenticated = principal_from_http(dashboard->rt,
+				    &who, &principal) };
+	ret->rbac_enforced = ret->authenticated && !principal.owner;
+	ret->can_read_policies = ret->authenticated || who.token >= HTTP_VIEWER ||
 	    (who.here && dashboard->rt->config->http_data);
-	memcpy(ret->who, ret->known ? person.name : "viewer",
-	    ret->known ? sizeof(ret->who) : sizeof("viewer"));
+	memcpy(ret->name, ret->authenticated ? principal.name : "viewer",
+	    ret->authenticated ? sizeof(ret->name) : sizeof("viewer"));
 }
 
 struct request *
-viewer_request(struct dashboard *dashboard, const struct viewer *viewer,
+viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer,
     request_respond_fn *fn, void *owner)
 {
 	struct request *request = request_new(dashboard->rpc);
@@ -50,31 +50,32 @@ viewer_request(struct dashboard *dashboard, const struct viewer *viewer,
 	request->owner = owner;
 	request->rbac_enforced = viewer->rbac_enforced;
 	request->principal = str_from_c(arena_strdup(request->arena,
-	    viewer->who));
+	    viewer->name));
 	return request;
 }
 
 void
-viewer_ask(struct request *request, const char *command, struct value args)
+viewer_start_request(struct request *request, const char *command,
+    struct value args)
 {
 	const struct wire_message message =
 	    request_build_message(request->arena, command, args,
-		VIEW_TIMEOUT_MS);
+		REQUEST_TIMEOUT_MS);
 
 	request_start(request, &message);
 }
 
-/* -- one question -------------------------------------------------------------- */
+/* Running a command */
 
-struct path {
-	const char *path; /* with a '/' at its end something follows */
+struct route {
+	const char *path; /* a trailing '/' matches a prefix */
 	const char *command;
-	const char *otherwise; /* if there is no leader; or NULL */
-	const char *also; /* whose answer is added, as `agents`; or NULL */
-	bool policies; /* only for those who may read these */
+	const char *fallback; /* command to run if there is no leader, or NULL */
+	const char *second; /* command whose result is added as `agents`, or NULL */
+	bool policies; /* requires permission to read policies */
 };
 
-static const struct path paths[] = {
+static const struct route routes[] = {
 	{ "overview", "board now", "board alone", NULL, false },
 	{ "objects", "board objects", NULL, NULL, false },
 	{ "history/", "board history", NULL, NULL, false },
@@ -84,21 +85,21 @@ static const struct path paths[] = {
 	{ "cluster", "cluster status", NULL, "board agents", false },
 };
 
-struct view { /* a question, until it is answered */
+struct api_call { /* an API request in progress */
 	struct dashboard *dashboard;
 	struct viewer viewer;
-	const struct path *path; /* NULL: an act */
+	const struct route *path; /* NULL for an action */
 	const char *command;
 	struct arena *arena;
 	struct value args;
 	struct http_later *later;
-	struct quota_holder *sitter; /* whose place it has */
-	struct net_timer *timer; /* rings once the handler has returned */
-	struct http_answer answer;
+	struct quota_holder *quota; /* the request's quota slot */
+	struct net_timer *timer; /* fires after the HTTP handler has returned */
+	struct http_answer response;
 };
 
 static void
-view_fail(struct http_answer *answer, enum err code, const char *text)
+set_error(struct http_answer *response, enum err code, const char *text)
 {
 	static const struct {
 		enum err code;
@@ -113,30 +114,31 @@ view_fail(struct http_answer *answer, enum err code, const char *text)
 	for (size_t i = 0; i < ARRAY_LEN(known); i++)
 		if (known[i].code == code)
 			status = known[i].status;
-	http_fail(answer, status, "%s", text == NULL ? err_text(code) : text);
-	answer->retry_after_s = status == 503 ? 1 : 0;
+	http_fail(response, status, "%s", text == NULL ? err_text(code) : text);
+	response->retry_after_s = status == 503 ? 1 : 0;
 }
 
 static void
-view_end(struct view *view)
+call_finish(struct api_call *view)
 {
-	view->answer.fields = fields;
-	view->answer.pack = true;
+	view->response.fields = fields;
+	view->response.pack = true;
 	net_timer_free(view->timer);
-	quota_release(&view->dashboard->views, view->sitter);
-	http_later_end(view->later, &view->answer);
+	quota_release(&view->dashboard->request_quota, view->quota);
+	http_later_end(view->later, &view->response);
 	arena_free(view->arena);
 	mem_free(view);
 }
 
-#define SHOWN(FIELD) \
-	FIELD(now, ANY, OPTIONAL, "what would be decided") \
-	FIELD(why, ANY, OPTIONAL, "lines of a circuit, or rules of a target")
-WIRE_STRUCT(shown, SHOWN)
+#define EXPLANATION(FIELD) \
+	FIELD(now, ANY, OPTIONAL, "evaluation for the current moment") \
+	FIELD(why, ANY, OPTIONAL, "a circuit's explanation lines, or a " \
+	    "target's rules")
+WIRE_STRUCT(explanation, EXPLANATION)
 
-/* An explanation without what only who may read policies sees. */
+/* Redacts an explanation for a client that may not read policies. */
 static struct value
-without_policies(struct arena *arena, struct value result)
+redact_policies(struct arena *arena, struct value result)
 {
 	static const char *const parts[] = { "object", "hook", "own", "missing",
 		"now_why_not", "newest", "decision" };
@@ -144,26 +146,26 @@ without_policies(struct arena *arena, struct value result)
 		"proposed", "desired", "failure", "text", "trace", "state",
 		"why" };
 	struct value ret = wire_part(arena, result, parts, ARRAY_LEN(parts));
-	struct shown shown, now;
+	struct explanation shown, now;
 
-	shown_read(result, &shown);
-	shown_read(shown.now, &now);
+	explanation_read(result, &shown);
+	explanation_read(shown.now, &now);
 	if (value_defined(shown.now))
 		ret = value_object_with(arena, ret, value_string_c("now"),
 		    wire_part(arena, shown.now, now_parts,
 			ARRAY_LEN(now_parts) - (now.why.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_why_not"),
-	    value_string_c("rules are shown to who has a role, or with "
-		"anonymous-data-api: true to everybody on the controller's machine"));
+	    value_string_c("viewing rules requires a role, or "
+	    "anonymous-data-api: true for local clients"));
 }
 
-static void view_ask(struct view *view, const char *command);
+static void call_run(struct api_call *view, const char *command);
 
-/* What another command says is one more field of the answer, if it says anything. */
+/* Appends the second command's result to the JSON body, if it succeeded. */
 static void
-view_add(struct view *view, enum err code, struct value result)
+append_agents(struct api_call *view, enum err code, struct value result)
 {
-	struct buf *body = &view->answer.body;
+	struct buf *body = &view->response.body;
 
 	if (code != OK)
 		return;
@@ -174,89 +176,91 @@ view_add(struct view *view, enum err code, struct value result)
 }
 
 static void
-viewed(struct request *request, enum err code, const char *text,
+on_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct view *view = request->owner;
-	const struct path *path = view->path;
+	struct api_call *view = request->owner;
+	const struct route *path = view->path;
 	const char *next = NULL;
 
 	UNUSED(revision);
 	UNUSED(more);
-	if (view->answer.body.len != 0) {
-		view_add(view, code, result);
+	if (view->response.body.len != 0) {
+		append_agents(view, code, result);
 	} else if (code == OK) {
-		if (path != NULL && !view->viewer.policies &&
+		if (path != NULL && !view->viewer.can_read_policies &&
 		    strcmp(path->command, "explain") == 0)
-			result = without_policies(request->arena, result);
+			result = redact_policies(request->arena, result);
 		if (!value_defined(result))
 			result = value_object_from(NULL, 0);
-		output_to_json("", result, JSON_COMPACT, &view->answer.body);
-		buf_add_byte(&view->answer.body, '\n');
-		next = path == NULL ? NULL : path->also;
-	} else if (path != NULL && path->otherwise != NULL &&
-	    view->command != path->otherwise && code != ERR_DENIED) {
-		next = path->otherwise;
+		output_to_json("", result, JSON_COMPACT, &view->response.body);
+		buf_add_byte(&view->response.body, '\n');
+		next = path == NULL ? NULL : path->second;
+	} else if (path != NULL && path->fallback != NULL &&
+	    view->command != path->fallback && code != ERR_DENIED) {
+		next = path->fallback;
 	} else {
-		view_fail(&view->answer, code, text);
+		set_error(&view->response, code, text);
 	}
 	request_free(request);
 	if (next != NULL)
-		view_ask(view, next);
+		call_run(view, next);
 	else
-		view_end(view);
+		call_finish(view);
 }
 
 static void
-view_ask(struct view *view, const char *command)
+call_run(struct api_call *view, const char *command)
 {
 	view->command = command;
-	viewer_ask(viewer_request(view->dashboard, &view->viewer, viewed, view),
+	viewer_start_request(viewer_new_request(view->dashboard, &view->viewer,
+				 on_response, view),
 	    command, view->args);
 }
 
-/* Who may not is told so at once, which no handler of http may do. */
+/* Starts the command from a timer, because it can complete at once and an HTTP
+ * handler must not complete its own deferred response. */
 static void
-view_begin(void *data)
+on_timer(void *data)
 {
-	struct view *view = data;
-	const struct path *path = view->path;
+	struct api_call *view = data;
+	const struct route *path = view->path;
 
-	view_ask(view,
-	    path != NULL && path->otherwise != NULL &&
+	call_run(view,
+	    path != NULL && path->fallback != NULL &&
 		    cluster_leader(replica_cluster(view->dashboard->replica)) ==
 			0 ?
-		path->otherwise :
+		path->fallback :
 		view->command);
 }
 
 static void
-view_start(struct dashboard *dashboard, const struct http_request *request,
-    const struct view *asked, struct http_answer *answer)
+call_start(struct dashboard *dashboard, const struct http_request *request,
+    const struct api_call *init, struct http_answer *response)
 {
-	struct quota_holder *sitter;
+	struct quota_holder *quota;
 	struct http_who who;
-	struct view *view;
+	struct api_call *view;
 
 	http_who(request, &who);
-	sitter = quota_acquire(&dashboard->views, &who);
-	if (sitter == NULL) {
-		arena_free(asked->arena);
-		http_fail(answer, 503, "too many questions at once");
-		answer->retry_after_s = 1;
+	quota = quota_acquire(&dashboard->request_quota, &who);
+	if (quota == NULL) {
+		arena_free(init->arena);
+		http_fail(response, 503, "too many concurrent dashboard requests");
+		response->retry_after_s = 1;
 		return;
 	}
 	view = mem_alloc(sizeof(*view));
-	*view = *asked;
+	*view = *init;
 	view->dashboard = dashboard;
-	view->sitter = sitter;
+	view->quota = quota;
 	view->later = http_later(request);
-	http_answer_init(&view->answer);
-	view->timer = net_timer_new(dashboard->rt->loop, view_begin, view);
+	http_answer_init(&view->response);
+	view->timer = net_timer_new(dashboard->rt->loop, on_timer, view);
 	net_timer_start(view->timer, 0, 0);
 }
 
-/* -- arguments ----------------------------------------------------------------- */
+/* Arguments */
 
 static bool
 number_read(const char *text, struct value *ret)
@@ -268,30 +272,31 @@ number_read(const char *text, struct value *ret)
 	return end != text && *end == '\0' && n >= 0;
 }
 
-/* Of the query and of what follows the path. False where that is the answer. */
+/* Builds the arguments from the query and the path. Returns false after it has
+ * written an error response. */
 static bool
-args_read(const struct http_request *request, const struct path *path,
-    struct view *view, struct http_answer *answer)
+args_read(const struct http_request *request, const struct route *path,
+    struct api_call *view, struct http_answer *response)
 {
 	static const char *const texts[] = { "group", "filter", "after" };
-	static const char *const numbers[][2] = { /* as the command says it */
+	static const char *const numbers[][2] = { /* query parameter, and command argument */
 		{ "limit", "limit" }, { "points", "points" }, { "at", "at" },
 		{ "from", "begin" }, { "to", "end" } };
 	struct arena *arena = view->arena;
 	struct value args = value_object_from(NULL, 0), number;
-	const char *rest = request->rest + strlen(path->path), *slash, *said;
+	const char *rest = request->rest + strlen(path->path), *slash, *text;
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-		if ((said = http_query(request, texts[i])) != NULL)
+		if ((text = http_query(request, texts[i])) != NULL)
 			args = value_object_with(arena, args,
 			    value_string_c(texts[i]),
-			    value_string_c(arena_strdup(arena, said)));
+			    value_string_c(arena_strdup(arena, text)));
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
-		if ((said = http_query(request, numbers[i][0])) == NULL)
+		if ((text = http_query(request, numbers[i][0])) == NULL)
 			continue;
-		if (!number_read(said, &number)) {
-			http_fail(answer, 400, "%s=%s is no number", numbers[i][0],
-			    said);
+		if (!number_read(text, &number)) {
+			http_fail(response, 400, "%s=%s is not a number",
+			    numbers[i][0], text);
 			return false;
 		}
 		args = value_object_with(arena, args,
@@ -300,7 +305,7 @@ args_read(const struct http_request *request, const struct path *path,
 	slash = strchr(rest, '/');
 	if (strcmp(path->path, "bundles/") == 0) {
 		if (slash == NULL || !number_read(slash + 1, &number)) {
-			http_fail(answer, 404, "the path is "
+			http_fail(response, 404, "the path must be "
 			    "bundles/REGION/VERSION");
 			return false;
 		}
@@ -317,24 +322,24 @@ args_read(const struct http_request *request, const struct path *path,
 	return true;
 }
 
-static const struct path *
-path_of(const char *said)
+static const struct route *
+find_route(const char *text)
 {
-	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
-		size_t len = strlen(paths[i].path);
+	for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
+		size_t len = strlen(routes[i].path);
 
-		if (paths[i].path[len - 1] == '/' ?
-		    strncmp(said, paths[i].path, len) == 0 :
-		    strcmp(said, paths[i].path) == 0)
-			return &paths[i];
+		if (routes[i].path[len - 1] == '/' ?
+		    strncmp(text, routes[i].path, len) == 0 :
+		    strcmp(text, routes[i].path) == 0)
+			return &routes[i];
 	}
 	return NULL;
 }
 
-/* -- who am I? ----------------------------------------------------------------- */
+/* Identity and roles */
 
 static struct value
-roles_of(struct dashboard *dashboard, struct arena *arena,
+roles_value(struct dashboard *dashboard, struct arena *arena,
     const struct viewer *viewer)
 {
 	struct value roles = value_object_from(NULL, 0), names = VALUE_UNDEF;
@@ -344,17 +349,17 @@ roles_of(struct dashboard *dashboard, struct arena *arena,
 	if (!viewer->rbac_enforced)
 		return value_object_with(arena, roles, value_string_c("*"),
 		    row_word_value(ROW_WORDS_role,
-		    viewer->known ? ROW_ADMIN : ROW_VIEWER));
+		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
 		return roles;
-	if (state_may(view, str_from_c(viewer->who), STR("*"), &least, NULL) ==
+	if (state_may(view, str_from_c(viewer->name), STR("*"), &least, NULL) ==
 	    OK && least != STATE_NOTHING)
 		roles = value_object_with(arena, roles, value_string_c("*"),
 		    row_word_value(ROW_WORDS_role, least));
 	if (state_regions(view, arena, &names, NULL) != OK)
 		names = value_array(NULL, 0);
 	for (uint32_t i = 0; i < names.len; i++)
-		if (state_may(view, str_from_c(viewer->who),
+		if (state_may(view, str_from_c(viewer->name),
 		    value_str(names.items[i]), &role, NULL) == OK &&
 		    role > least)
 			roles = value_object_with(arena, roles, names.items[i],
@@ -364,55 +369,54 @@ roles_of(struct dashboard *dashboard, struct arena *arena,
 }
 
 static void
-serve_me(struct dashboard *dashboard, const struct viewer *viewer,
-    struct http_answer *answer)
+serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
+    struct http_answer *response)
 {
 	struct arena *arena = arena_new();
 
 	output_to_json("", wire_object(arena, (struct wire_field[]){
-	    { "name", viewer->known ? value_string_c(viewer->who) :
+	    { "name", viewer->authenticated ? value_string_c(viewer->name) :
 		VALUE_UNDEF },
-	    { "acts", value_bool(viewer->known) },
-	    { "roles", roles_of(dashboard, arena, viewer) },
-	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &answer->body);
-	buf_add_byte(&answer->body, '\n');
+	    { "acts", value_bool(viewer->authenticated) },
+	    { "roles", roles_value(dashboard, arena, viewer) },
+	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
+	buf_add_byte(&response->body, '\n');
 	arena_free(arena);
 }
 
 void
 dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	const struct path *path = path_of(request->rest);
-	struct view view = { .path = path };
+	const struct route *path = find_route(request->rest);
+	struct api_call view = { .path = path };
 
-	answer->fields = fields;
-	viewer_of(dashboard, request, &view.viewer);
+	response->fields = fields;
+	viewer_from_http(dashboard, request, &view.viewer);
 	if (strcmp(request->rest, "whoami") == 0) {
-		serve_me(dashboard, &view.viewer, answer);
+		serve_whoami(dashboard, &view.viewer, response);
 	} else if (strcmp(request->rest, "events") == 0) {
-		news_serve(dashboard, request, answer);
+		sse_serve(dashboard, request, response);
 	} else if (path == NULL) {
-		http_fail(answer, 404, "no such path: %s", request->path);
-	} else if (path->policies && !view.viewer.policies) {
-		http_fail(answer, 403, "policies are read by who has a role, or "
-		    "with anonymous-data-api: true by everybody on the controller's "
-		    "machine");
+		http_fail(response, 404, "no such path: %s", request->path);
+	} else if (path->policies && !view.viewer.can_read_policies) {
+		http_fail(response, 403, "reading policies requires a role, or "
+		    "anonymous-data-api: true for local clients");
 	} else {
 		view.arena = arena_new();
 		view.command = path->command;
-		if (args_read(request, path, &view, answer))
-			view_start(dashboard, request, &view, answer);
+		if (args_read(request, path, &view, response))
+			call_start(dashboard, request, &view, response);
 		else
 			arena_free(view.arena);
 	}
 }
 
-/* -- acts ---------------------------------------------------------------------- */
+/* Actions */
 
 static const struct {
 	const char *name, *command;
-} acts[] = {
+} actions[] = {
 	{ "force", "circuit force" },
 	{ "release", "circuit release" },
 	{ "hold", "target set" },
@@ -421,51 +425,54 @@ static const struct {
 	{ "rollback", "bundle rollback" },
 };
 
-/* Did this page ask, and not one of another site, which the browser takes to belong to
- * the same person? (Host and Origin were compared before.) */
+/* Returns true if the request comes from the dashboard itself and not from
+ * another site. The HTTP server has already compared Host and Origin. */
 static bool
-is_ours(const struct http_request *request)
+is_same_origin(const struct http_request *request)
 {
 	const char *site = http_header(request, "Sec-Fetch-Site");
 
-	return strcmp(http_header(request, ACT_HEADER), "1") == 0 &&
+	return strcmp(http_header(request, CSRF_HEADER), "1") == 0 &&
 	    (*site == '\0' || strcmp(site, "same-origin") == 0);
 }
 
 #define ACT(FIELD) \
 	FIELD(note, STR, REQUIRED, "why") \
-	FIELD(for_s, ANY, OPTIONAL, "how many seconds")
+	FIELD(for_s, ANY, OPTIONAL, "duration in seconds")
 WIRE_STRUCT(act, ACT)
 
-/* The body as the command has its arguments. */
+/* Converts the JSON body to command arguments. Returns false after it has
+ * written an error response. */
 static bool
-act_args(struct arena *arena, struct str body, struct value *ret,
-    struct http_answer *answer)
+parse_action(struct arena *arena, struct str body, struct value *ret,
+    struct http_answer *response)
 {
-	static const char *const taken[] = { "key", "region", "state",
+	static const char *const accepted[] = { "key", "region", "state",
 		"replicas", "version", "if_revision", "note" };
-	const struct json_limits limits = { .bytes = ACT_BODY_MAX,
+	const struct json_limits limits = { .bytes = ACTION_BODY_MAX,
 		.depth = 4 };
 	struct diag diag = { 0 };
 	struct act act;
 	int64_t for_s;
 
 	if (value_from_json(arena, body, &limits, ret, &diag) != OK) {
-		http_fail(answer, 400, "the body is no JSON: %s", diag.text);
+		http_fail(response, 400, "the body is not valid JSON: %s",
+		    diag.text);
 		return false;
 	}
 	act_read(*ret, &act);
 	if (act.note.len == 0) {
-		http_fail(answer, 400, "`note` says why: the audit shows it");
+		http_fail(response, 400, "`note` is required: give a reason for "
+		    "the audit log");
 		return false;
 	}
-	*ret = wire_part(arena, *ret, taken, ARRAY_LEN(taken));
+	*ret = wire_part(arena, *ret, accepted, ARRAY_LEN(accepted));
 	if (!value_defined(act.for_s))
 		return true;
 	if (!value_to_int64(act.for_s, &for_s) || for_s <= 0 ||
 	    for_s > STATE_HOLD_MAX_S) {
-		http_fail(answer, 400, "`for_s` is a number of seconds, %d at "
-		    "most", STATE_HOLD_MAX_S);
+		http_fail(response, 400, "`for_s` must be a number of seconds "
+		    "from 1 to %d", STATE_HOLD_MAX_S);
 		return false;
 	}
 	*ret = value_object_with(arena, *ret, value_string_c("for_ns"),
@@ -475,29 +482,30 @@ act_args(struct arena *arena, struct str body, struct value *ret,
 
 void
 dashboard_serve_action(struct dashboard *dashboard,
-    const struct http_request *request, struct http_answer *answer)
+    const struct http_request *request, struct http_answer *response)
 {
-	struct view view = { .path = NULL };
+	struct api_call view = { .path = NULL };
 	size_t i = 0;
 
-	answer->fields = fields;
-	viewer_of(dashboard, request, &view.viewer);
-	while (i < ARRAY_LEN(acts) && strcmp(request->rest, acts[i].name) != 0)
+	response->fields = fields;
+	viewer_from_http(dashboard, request, &view.viewer);
+	while (i < ARRAY_LEN(actions) &&
+	    strcmp(request->rest, actions[i].name) != 0)
 		i++;
-	if (i == ARRAY_LEN(acts)) {
-		http_fail(answer, 404, "no such path: %s", request->path);
-	} else if (!is_ours(request)) {
-		http_fail(answer, 403, "this takes the header " ACT_HEADER
-		    ": 1, and no page of another site may ask");
-	} else if (!view.viewer.known) {
-		http_fail(answer, 403, "nobody knows who asks here: `regent %s` "
-		    "does it, or this page with an operator's certificate",
-		    acts[i].command);
+	if (i == ARRAY_LEN(actions)) {
+		http_fail(response, 404, "no such path: %s", request->path);
+	} else if (!is_same_origin(request)) {
+		http_fail(response, 403, "actions require the header " CSRF_HEADER
+		    ": 1 and cannot come from another site");
+	} else if (!view.viewer.authenticated) {
+		http_fail(response, 403, "actions require an operator "
+		    "certificate; or use `regent %s`",
+		    actions[i].command);
 	} else {
 		view.arena = arena_new();
-		view.command = acts[i].command;
-		if (act_args(view.arena, request->body, &view.args, answer))
-			view_start(dashboard, request, &view, answer);
+		view.command = actions[i].command;
+		if (parse_action(view.arena, request->body, &view.args, response))
+			call_start(dashboard, request, &view, response);
 		else
 			arena_free(view.arena);
 	}

@@ -1,78 +1,80 @@
-/* What the dashboard asks for over HTTP, below /v1/regent/. All but `act` is GET, and
- * all answers are JSON. Times are seconds since 1970, what is not known is absent, and
- * a refusal is {"error": TEXT}.
+/* Reference for the dashboard's HTTP API under /v1/regent/, and identification
+ * of its clients.
  *
- *	now		{time, leader, members, away, revision, agents, reporting,
- *			well_since,
- *			needs: [{level, word, key, since, until, title, text, cmd}],
- *			more, marks: [{t, kind, key, region, by, text, short}],
- *			groups: [{name, targets, circuits, needs}]}
- *			Level 0 needs a person now, 1 can wait, 2 is on purpose; words
- *			are open, stuck, missing, blind, "no answer" and held. `more`
- *			are not in the list. Kinds are bundle, data and operator.
- *	objects?group=&filter=&after=&limit=
- *			{from, to, next, objects: [{key, circuit, needs, desired,
- *			observed, max, held: {by, note, until}, guard, state, reason,
- *			decided: [t, before, after], steps, signals: {error_rate}}]}
- *			100 at most, those with needs first; `next` is the `after` of
- *			the next page, absent behind the last one. `decided` may have
- *			t alone. Signals, of circuits only, have 130 points.
- *	history/KEY?from=&to=&points=
- *			{from, to, known, steps, signals: {NAME: [number or null]},
- *			limits: {min, max}}
- *			Steps are [s, proposed, desired, observed, guard], of circuits
- *			[s, state], `s` seconds behind `from`; each stands until the
- *			next one. Before `known` another member led, and only what
- *			decisions say is told.
- *			A point of a signal is the highest number in its time.
- *	explain/KEY?at=	as `regent explain --json` has it, with times in ns; with `at`
- *			the decision that stood then, and no `now`
- *	bundles		{REGION: {active, since, versions: [{version, time, by, note,
- *			from, size}]}}, the newest first
- *	bundles/REGION/VERSION
- *			{PATH: text}
- *	cluster		as `regent cluster status --json` has it, and
- *			agents: {count, by: [[program, region, n]],
- *			odd: [{agent, region, why}]}
- *	me		{name, acts, roles: {REGION: role}}: who one is, and may one act?
- *	events		server-sent events (news.c): `now`, its whole answer, when it
- *			changed; `decision` {key, t, before, after, reason}; `audit`, a
- *			mark as above. Their ids are revisions, and who comes back
- *			begins with `now`. A comment comes every ten seconds.
- *	POST act/force	{key, state: open or closed, for_s, note}
- *	     act/release, act/resume
- *			{key, note}: ends what force, hold and pause began
- *	     act/hold	{key, replicas, for_s, note}
- *	     act/pause	{key, for_s, note}
- *	     act/rollback
- *			{region, version, note}
- *			A note is required, and so is the header "Regent-Act: 1".
+ * Responses are JSON, times are Unix seconds, unknown values are omitted, and
+ * an error is {"error": TEXT}.
  *
- * Everybody sees the regions where they have a role, and may do there what `regent`
- * lets them do. Who shows a token sees all and changes nothing, like everybody on the
- * controller's own machine: nobody knows there who asks. What shows policies or
- * documents (rules of `explain`, a bundle's files) these see only with anonymous-data-api. */
+ *   GET overview
+ *     {time, leader, members, away, revision, agents, reporting, healthy_since,
+ *      alerts: [{severity, status, key, since, until, title, text, cmd}], more,
+ *      annotations: [{t, kind, key, region, user, text, short}],
+ *      groups: [{name, targets, circuits, alerts}]}
+ *     Severity 0 is critical, 1 is a warning and 2 is intentional. `more` counts
+ *     the omitted alerts. An annotation's kind is bundle, data or operator.
+ *   GET objects?group=&filter=&after=&limit=
+ *     {from, to, next, objects: [{key, circuit, alerts, desired, observed, max,
+ *      override: {user, note, until}, guard, state, reason,
+ *      decided: [t, before, after], steps, signals: {error_rate}}]}
+ *     Returns at most 100 objects, those with alerts first. Pass `next` as
+ *     `after` to get the next page. `decided` may have only t.
+ *   GET history/KEY?from=&to=&points=
+ *     {from, to, known, steps, signals: {NAME: [number or null]},
+ *      limits: {min, max}}
+ *     A step is [s, proposed, desired, observed, guard], or [s, state] for a
+ *     circuit, and starts s seconds after `from`. Steps before `known` come from
+ *     stored decisions. Each point is the maximum of its interval.
+ *   GET explain/KEY?at=
+ *     The output of `regent explain --json`, with times in nanoseconds.
+ *   GET bundles
+ *     {REGION: {active, since, versions: [{version, time, user, note, from,
+ *      size}]}}, newest first.
+ *   GET bundles/REGION/VERSION
+ *     {PATH: text}
+ *   GET cluster
+ *     The output of `regent cluster status --json`, and in `agents` their number,
+ *     their groups by version and region, and the unhealthy ones.
+ *   GET whoami
+ *     {name, can_write, roles: {REGION: role}}
+ *   GET events
+ *     Server-sent events: `now` (the overview, first and whenever it changes),
+ *     `decision` {key, t, before, after, reason} and `audit` (an annotation).
+ *     Event IDs are revisions. A keepalive comment is sent every 10 seconds.
+ *   POST actions/force     {key, state: open or closed, for_s, note}
+ *   POST actions/hold      {key, replicas, for_s, note}
+ *   POST actions/pause     {key, for_s, note}
+ *   POST actions/release   {key, note}, which ends a circuit's override
+ *   POST actions/resume    {key, note}, which ends a target's override
+ *   POST actions/rollback  {region, version, note}
+ *     Actions require a note and the header "Regent-Act: 1".
+ *
+ * An operator sees the regions in which it has a role, and has the same
+ * permissions as in the CLI. A client with a bearer token, and an anonymous
+ * local client, can read all regions and change nothing. The anonymous client
+ * sees policies and documents only with anonymous-data-api. */
 #pragma once
 
 #include "controller/dashboard/internal.h"
 #include "controller/rpc/rbac.h"
 
 struct viewer {
-	char who[PRINCIPAL_NAME_MAX]; /* as the audit names people */
-	bool known; /* a person, who may have roles */
-	bool rbac_enforced; /* by roles; else all regions are seen */
-	bool policies; /* and what they say */
+	char name[PRINCIPAL_NAME_MAX]; /* name for the audit log */
+	bool authenticated; /* authenticated as an operator or a local user */
+	bool rbac_enforced; /* otherwise all regions are visible */
+	bool can_read_policies; /* may read policy source and documents */
 };
-void viewer_of(const struct dashboard *dashboard,
+
+/* Identifies the client of an HTTP request and its permissions. */
+void viewer_from_http(const struct dashboard *dashboard,
     const struct http_request *request, struct viewer *ret);
-/* A command of the viewer's, whose answer `fn` takes, with `owner`; started by
- * viewer_ask(). */
-struct request *viewer_request(struct dashboard *dashboard,
+/* Creates a request on behalf of the viewer. `fn` receives the response and
+ * finds `owner` in the request. */
+struct request *viewer_new_request(struct dashboard *dashboard,
     const struct viewer *viewer, request_respond_fn *fn, void *owner);
-void viewer_ask(struct request *request, const char *command,
+
+/* Starts such a request, with the dashboard's timeout. */
+void viewer_start_request(struct request *request, const char *command,
     struct value args);
 
-/* -- news.c: events ------------------------------------------------------------ */
-
-void news_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *answer);
+/* Turns an HTTP request into a stream of server-sent events. */
+void sse_serve(struct dashboard *dashboard, const struct http_request *request,
+    struct http_answer *response);

@@ -1,84 +1,87 @@
-/* Events for pages that are open: once a second, while there are any, it is asked how
- * all stands, and told where that changed.
+/* Server-sent events (SSE) for open dashboards. While any client is connected,
+ * the overview is polled every second and changes are pushed.
  *
- * Who sees the same is one audience, for which it is asked once, so that sixteen pages
- * cost little more than one. */
+ * Clients with the same permissions form one audience and share one poll
+ * (fan-out). */
 #include "api/output_keys.h"
 #include "controller/dashboard/routes.h"
 
 enum {
-	NEWS_MS = 1000,
-	NEWS_COMMENT_S = 10, /* so that both ends know of each other */
-	NEWS_READ_S = 3600, /* then the browser comes anew, with its rights of then */
-	NEWS_DECISIONS_MAX = 100, /* in a second; more are in the next `objects` */
+	POLL_MS = 1000,
+	KEEPALIVE_S = 10, /* keepalive interval */
+	STREAM_LIFETIME_S = 3600, /* then the browser reconnects and is authenticated again */
+	DECISIONS_MAX = 100, /* per poll; the object list shows the rest */
 };
 
-struct reader {
+struct subscriber {
 	struct http_stream *stream;
 	struct audience *audience;
-	bool told; /* how all stands */
-	int64_t since_ns, heard_ns;
-	struct reader *next;
+	bool initialized; /* has received the overview */
+	int64_t since_ns, last_sent_ns;
+	struct subscriber *next;
 };
 
 struct audience {
 	struct dashboard *dashboard;
 	struct viewer viewer;
-	bool asking;
-	struct buf now; /* the newest answer, behind its time and revision */
-	uint64_t revision, marked; /* up to which decisions and marks were told */
+	bool pending;
+	struct buf overview; /* the last overview, without its time and revision */
+	uint64_t revision, next_audit_row; /* positions in the decisions and the audit log */
 	struct audience *next;
 };
 
 struct sse_hub {
-	struct reader *readers;
+	struct subscriber *subscribers;
 	struct audience *audiences;
-	struct net_timer *timer; /* NULL while nobody is there */
+	struct net_timer *timer; /* NULL while no client is connected */
 };
 
-/* -- telling ------------------------------------------------------------------- */
+/* Sending */
 
 static void
-reader_drop(struct reader **link)
+subscriber_drop(struct subscriber **link)
 {
-	struct reader *reader = *link;
+	struct subscriber *subscriber = *link;
 
-	*link = reader->next;
-	http_stream_end(reader->stream);
-	mem_free(reader);
+	*link = subscriber->next;
+	http_stream_end(subscriber->stream);
+	mem_free(subscriber);
 }
 
 static bool
 has_new(const struct audience *audience)
 {
-	for (const struct reader *reader = audience->dashboard->sse->readers;
-	    reader != NULL; reader = reader->next)
-		if (reader->audience == audience && !reader->told)
+	for (const struct subscriber *subscriber =
+		 audience->dashboard->sse->subscribers;
+	     subscriber != NULL; subscriber = subscriber->next)
+		if (subscriber->audience == audience && !subscriber->initialized)
 			return true;
 	return false;
 }
 
-enum ears { THE_NEW = 1, THE_OTHERS = 2 }; /* who knows nothing yet, and who does */
+enum recipients { TO_NEW = 1, TO_EXISTING = 2 }; /* by whether a client has the overview */
 
 static void
-tell(struct audience *audience, unsigned ears, const struct buf *event)
+broadcast(struct audience *audience, unsigned recipients, const struct buf *event)
 {
-	struct reader **link = &audience->dashboard->sse->readers;
+	struct subscriber **link = &audience->dashboard->sse->subscribers;
 
 	while (*link != NULL) {
-		struct reader *reader = *link;
+		struct subscriber *subscriber = *link;
 
-		if (reader->audience == audience &&
-		    (ears & (reader->told ? THE_OTHERS : THE_NEW)) != 0) {
-			reader->told = true;
-			reader->heard_ns = clock_mono_ns();
-			if (!http_stream_send(reader->stream,
+		if (subscriber->audience == audience &&
+		    (recipients &
+			(subscriber->initialized ? TO_EXISTING : TO_NEW)) !=
+			0) {
+			subscriber->initialized = true;
+			subscriber->last_sent_ns = clock_mono_ns();
+			if (!http_stream_send(subscriber->stream,
 			    buf_str(event))) {
-				reader_drop(link);
+				subscriber_drop(link);
 				continue;
 			}
 		}
-		link = &reader->next;
+		link = &subscriber->next;
 	}
 }
 
@@ -91,7 +94,7 @@ event_begin(struct buf *event, const char *name, uint64_t revision)
 }
 
 static void
-event_tell(struct audience *audience, const char *name, uint64_t revision,
+send_event(struct audience *audience, const char *name, uint64_t revision,
     struct value data)
 {
 	struct buf event = { 0 };
@@ -99,176 +102,180 @@ event_tell(struct audience *audience, const char *name, uint64_t revision,
 	event_begin(&event, name, revision);
 	output_to_json("", data, JSON_COMPACT, &event);
 	buf_add_c(&event, "\n\n");
-	tell(audience, THE_OTHERS, &event);
+	broadcast(audience, TO_EXISTING, &event);
 	buf_fini(&event);
 }
 
-/* -- decisions and marks ------------------------------------------------------- */
+/* Decisions and annotations */
 
 static struct value
 decision_value(struct arena *arena, const struct row_decision *row)
 {
-	struct row_breaker_state machine;
+	struct row_breaker_state breaker;
 
-	row_breaker_state_read(row->circuit, &machine);
+	row_breaker_state_read(row->circuit, &breaker);
 	return wire_object(arena, (struct wire_field[]){
 	    { "key", value_string(row->key) },
 	    { "t", value_int(row->time / NS_PER_S) },
 	    { "before", row->before },
 	    { "after", row->desired != UINT64_MAX ?
 		wire_u64(arena, row->desired) :
-		!machine.known || machine.raw.len == 0 ? VALUE_UNDEF :
-		row_word_value(ROW_WORDS_state, (int)machine.state) },
+		!breaker.known || breaker.raw.len == 0 ? VALUE_UNDEF :
+		row_word_value(ROW_WORDS_state, (int)breaker.state) },
 	    { "reason", row_text(row->reason) },
 	    { NULL, VALUE_UNDEF } });
 }
 
 static void
-tell_changes(struct audience *audience, struct region_filter *sight,
+send_changes(struct audience *audience, struct region_filter *filter,
     struct arena *arena)
 {
 	const struct state_decision_query query = { .oldest_first = true,
-		.after = audience->revision, .limit = NEWS_DECISIONS_MAX };
+		.after = audience->revision, .limit = DECISIONS_MAX };
 	struct state_status status;
-	struct value rows, marks;
-	uint64_t marked;
+	struct value rows, annotations;
+	uint64_t next_audit_row;
 
-	if (state_status(sight->view, &status, NULL) != OK ||
+	if (state_status(filter->view, &status, NULL) != OK ||
 	    status.revision == audience->revision ||
-	    state_decisions(sight->view, &query, arena, &rows, NULL) != OK ||
-	    timeline_annotations_read(sight, arena, audience->marked, &marks,
-		&marked, NULL) != OK)
+	    state_decisions(filter->view, &query, arena, &rows, NULL) != OK ||
+	    timeline_annotations_read(filter, arena, audience->next_audit_row,
+		&annotations, &next_audit_row, NULL) != OK)
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_decision row;
 
 		row_decision_read(rows.items[i], &row);
-		if (region_filter_allows(sight, region_from_key(row.key)))
-			event_tell(audience, "decision", row.revision,
+		if (region_filter_allows(filter, region_from_key(row.key)))
+			send_event(audience, "decision", row.revision,
 			    decision_value(arena, &row));
 	}
-	for (uint32_t i = marks.len; i-- > 0;)
-		event_tell(audience, "audit", status.revision,
-		    marks.items[i]);
+	for (uint32_t i = annotations.len; i-- > 0;)
+		send_event(audience, "audit", status.revision,
+		    annotations.items[i]);
 	audience->revision = status.revision;
-	audience->marked = marked;
+	audience->next_audit_row = next_audit_row;
 }
 
 static void
 changes_poll(struct audience *audience)
 {
-	struct region_filter sight = { .who = audience->viewer.rbac_enforced ?
-		str_from_c(audience->viewer.who) : STR("") };
+	struct region_filter filter = {
+		.principal = audience->viewer.rbac_enforced ?
+		    str_from_c(audience->viewer.name) :
+		    STR("")
+	};
 	struct arena *arena = arena_new();
 
-	if (replica_open_view(audience->dashboard->replica, &sight.view,
+	if (replica_open_view(audience->dashboard->replica, &filter.view,
 		NULL) == OK) {
-		tell_changes(audience, &sight, arena);
-		state_view_close(sight.view);
+		send_changes(audience, &filter, arena);
+		state_view_close(filter.view);
 	}
 	arena_free(arena);
 }
 
-/* -- how all stands ------------------------------------------------------------ */
+/* The overview */
 
-#define TOLD_NOW(FIELD) \
-	FIELD(revision, U64, REQUIRED, "of the state")
-WIRE_STRUCT(told_now, TOLD_NOW)
+#define OVERVIEW(FIELD) \
+	FIELD(revision, U64, REQUIRED, "revision of the state")
+WIRE_STRUCT(overview, OVERVIEW)
 
-/* Time and revision go on while nothing happens, and are no news. */
+/* Sends the overview if it has changed, ignoring its time and revision, and to
+ * new clients. */
 static void
-now_tell(struct audience *audience, struct arena *arena, struct value result)
+send_overview(struct audience *audience, struct arena *arena, struct value result)
 {
-	struct value still = value_object_with(arena, result,
+	struct value normalized = value_object_with(arena, result,
 	    value_string_c("time"), value_int(0));
 	struct buf text = { 0 }, event = { 0 };
-	struct told_now now;
+	struct overview now;
 	bool changed;
 
-	value_to_json(value_object_with(arena, still,
+	value_to_json(value_object_with(arena, normalized,
 	    value_string_c("revision"), value_int(0)), JSON_COMPACT, &text);
-	changed = !str_eq(buf_str(&text), buf_str(&audience->now));
-	buf_fini(&audience->now);
-	audience->now = text;
+	changed = !str_eq(buf_str(&text), buf_str(&audience->overview));
+	buf_fini(&audience->overview);
+	audience->overview = text;
 	if (changed || has_new(audience)) {
-		told_now_read(result, &now);
+		overview_read(result, &now);
 		event_begin(&event, "now", now.revision);
 		output_to_json("", result, JSON_COMPACT, &event);
 		buf_add_c(&event, "\n\n");
-		tell(audience, changed ? THE_NEW | THE_OTHERS : THE_NEW,
+		broadcast(audience, changed ? TO_NEW | TO_EXISTING : TO_NEW,
 		    &event);
 	}
 	buf_fini(&event);
 }
 
-/* Whose roles ended is told nothing more. */
+/* Disconnects an audience whose roles were revoked. */
 static void
 audience_end(struct audience *audience)
 {
-	struct reader **link = &audience->dashboard->sse->readers;
+	struct subscriber **link = &audience->dashboard->sse->subscribers;
 
 	while (*link != NULL)
 		if ((*link)->audience == audience)
-			reader_drop(link);
+			subscriber_drop(link);
 		else
 			link = &(*link)->next;
 }
 
 static void
-now_answered(struct request *request, enum err code, const char *text,
+on_overview(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
 	struct audience *audience = request->owner;
-	bool alone = strcmp(request->command->name, "board alone") == 0;
+	bool is_fallback = strcmp(request->command->name, "board alone") == 0;
 
 	UNUSED(text);
 	UNUSED(revision);
 	UNUSED(more);
-	audience->asking = false;
+	audience->pending = false;
 	if (code == OK)
-		now_tell(audience, request->arena, result);
+		send_overview(audience, request->arena, result);
 	else if (code == ERR_DENIED)
 		audience_end(audience);
 	request_free(request);
-	if (code == OK || code == ERR_DENIED || alone ||
+	if (code == OK || code == ERR_DENIED || is_fallback ||
 	    audience->dashboard->rt->stopping)
 		return;
-	audience->asking = true;
-	viewer_ask(viewer_request(audience->dashboard, &audience->viewer,
-		       now_answered, audience),
+	audience->pending = true;
+	viewer_start_request(viewer_new_request(audience->dashboard,
+				 &audience->viewer, on_overview, audience),
 	    "board alone", value_object_from(NULL, 0));
 }
 
-/* -- each second --------------------------------------------------------------- */
+/* Polling */
 
-/* Is there still somebody? Says a word to those who heard none for long. */
+/* Sends keepalives and drops expired clients. Returns true if any client remains. */
 static bool
-audience_stays(struct audience *audience)
+audience_keepalive(struct audience *audience)
 {
-	struct reader **link = &audience->dashboard->sse->readers;
+	struct subscriber **link = &audience->dashboard->sse->subscribers;
 	int64_t now = clock_mono_ns();
 	bool any = false;
 
 	while (*link != NULL) {
-		struct reader *reader = *link;
+		struct subscriber *subscriber = *link;
 
-		if (reader->audience != audience) {
-			link = &reader->next;
+		if (subscriber->audience != audience) {
+			link = &subscriber->next;
 			continue;
 		}
-		if (now - reader->since_ns > NEWS_READ_S * NS_PER_S) {
-			reader_drop(link);
+		if (now - subscriber->since_ns > STREAM_LIFETIME_S * NS_PER_S) {
+			subscriber_drop(link);
 			continue;
 		}
-		if (now - reader->heard_ns >= NEWS_COMMENT_S * NS_PER_S) {
-			reader->heard_ns = now;
-			if (!http_stream_send(reader->stream, STR(":\n\n"))) {
-				reader_drop(link);
+		if (now - subscriber->last_sent_ns >= KEEPALIVE_S * NS_PER_S) {
+			subscriber->last_sent_ns = now;
+			if (!http_stream_send(subscriber->stream, STR(":\n\n"))) {
+				subscriber_drop(link);
 				continue;
 			}
 		}
 		any = true;
-		link = &reader->next;
+		link = &subscriber->next;
 	}
 	return any;
 }
@@ -279,12 +286,12 @@ audience_free(struct audience **link)
 	struct audience *audience = *link;
 
 	*link = audience->next;
-	buf_fini(&audience->now);
+	buf_fini(&audience->overview);
 	mem_free(audience);
 }
 
 static void
-news_poll(void *data)
+on_timer(void *data)
 {
 	struct dashboard *dashboard = data;
 	struct audience **link = &dashboard->sse->audiences;
@@ -292,13 +299,14 @@ news_poll(void *data)
 	while (*link != NULL) {
 		struct audience *audience = *link;
 
-		if (audience->asking) {
+		if (audience->pending) {
 			link = &audience->next;
-		} else if (audience_stays(audience)) {
+		} else if (audience_keepalive(audience)) {
 			changes_poll(audience);
-			audience->asking = true;
-			viewer_ask(viewer_request(dashboard, &audience->viewer,
-				       now_answered, audience),
+			audience->pending = true;
+			viewer_start_request(viewer_new_request(dashboard,
+						 &audience->viewer, on_overview,
+						 audience),
 			    cluster_leader(replica_cluster(dashboard
 							       ->replica)) ==
 				    0 ?
@@ -316,21 +324,21 @@ news_poll(void *data)
 	}
 }
 
-/* -- coming and going ---------------------------------------------------------- */
+/* Connecting and closing */
 
 static struct audience *
-audience_of(struct dashboard *dashboard, const struct viewer *viewer)
+get_audience(struct dashboard *dashboard, const struct viewer *viewer)
 {
 	struct audience *audience = dashboard->sse->audiences;
-	struct region_filter sight = { .who = STR("") };
+	struct region_filter filter = { .principal = STR("") };
 	struct state_status status = { 0 };
 	struct arena *arena;
-	struct value marks;
+	struct value annotations;
 
 	while (audience != NULL &&
 	    (audience->viewer.rbac_enforced != viewer->rbac_enforced ||
 		(viewer->rbac_enforced &&
-		    strcmp(audience->viewer.who, viewer->who) != 0)))
+		    strcmp(audience->viewer.name, viewer->name) != 0)))
 		audience = audience->next;
 	if (audience != NULL)
 		return audience;
@@ -339,44 +347,44 @@ audience_of(struct dashboard *dashboard, const struct viewer *viewer)
 	audience->viewer = *viewer;
 	audience->next = dashboard->sse->audiences;
 	dashboard->sse->audiences = audience;
-	if (replica_open_view(dashboard->replica, &sight.view, NULL) != OK)
+	if (replica_open_view(dashboard->replica, &filter.view, NULL) != OK)
 		return audience;
 	arena = arena_new();
-	if (state_status(sight.view, &status, NULL) == OK &&
-	    timeline_annotations_read(&sight, arena, 0, &marks,
-		&audience->marked, NULL) == OK)
+	if (state_status(filter.view, &status, NULL) == OK &&
+	    timeline_annotations_read(&filter, arena, 0, &annotations,
+		&audience->next_audit_row, NULL) == OK)
 		audience->revision = status.revision;
 	arena_free(arena);
-	state_view_close(sight.view);
+	state_view_close(filter.view);
 	return audience;
 }
 
 void
-news_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *answer)
+sse_serve(struct dashboard *dashboard, const struct http_request *request,
+    struct http_answer *response)
 {
-	struct http_stream *stream = http_stream(request, answer);
-	struct reader *reader;
+	struct http_stream *stream = http_stream(request, response);
+	struct subscriber *subscriber;
 	struct viewer viewer;
 
 	if (stream == NULL)
 		return;
-	viewer_of(dashboard, request, &viewer);
+	viewer_from_http(dashboard, request, &viewer);
 	if (dashboard->sse == NULL)
 		dashboard->sse = mem_zalloc(sizeof(*dashboard->sse));
 	if (dashboard->sse->timer == NULL)
 		dashboard->sse->timer = net_timer_new(dashboard->rt->loop,
-		    news_poll, dashboard);
-	/* Who comes hears at once how all stands. */
-	net_timer_start(dashboard->sse->timer, 0, NEWS_MS);
-	reader = mem_zalloc(sizeof(*reader));
-	reader->stream = stream;
-	reader->audience = audience_of(dashboard, &viewer);
-	reader->since_ns = reader->heard_ns = clock_mono_ns();
-	reader->next = dashboard->sse->readers;
-	dashboard->sse->readers = reader;
-	answer->content_type = "text/event-stream";
-	buf_add_c(&answer->body, "retry: 2000\n\n");
+		    on_timer, dashboard);
+	/* Poll at once, so that the new client gets the overview immediately. */
+	net_timer_start(dashboard->sse->timer, 0, POLL_MS);
+	subscriber = mem_zalloc(sizeof(*subscriber));
+	subscriber->stream = stream;
+	subscriber->audience = get_audience(dashboard, &viewer);
+	subscriber->since_ns = subscriber->last_sent_ns = clock_mono_ns();
+	subscriber->next = dashboard->sse->subscribers;
+	dashboard->sse->subscribers = subscriber;
+	response->content_type = "text/event-stream";
+	buf_add_c(&response->body, "retry: 2000\n\n");
 }
 
 void
@@ -388,11 +396,11 @@ dashboard_close(struct dashboard *dashboard)
 		return;
 	net_timer_free(dashboard->sse->timer);
 	dashboard->sse->timer = NULL;
-	while (dashboard->sse->readers != NULL)
-		reader_drop(&dashboard->sse->readers);
-	/* Those for whom an answer is still due live until the process ends. */
+	while (dashboard->sse->subscribers != NULL)
+		subscriber_drop(&dashboard->sse->subscribers);
+	/* An audience with a pending request lives until the process exits. */
 	for (link = &dashboard->sse->audiences; *link != NULL;)
-		if ((*link)->asking)
+		if ((*link)->pending)
 			link = &(*link)->next;
 		else
 			audience_free(link);

@@ -28,10 +28,11 @@ RPC_ARGS(objects_args, OBJECTS_ARGS)
 	FIELD(points, U64, UNSAID, "points per series")
 RPC_ARGS(series_args, SERIES_ARGS)
 
-/* The guard that held the number: of the lines "raw 7 (why)", "rates 5 (why)",
- * "final 5" the last that is neither the first nor the end. */
+/* Returns the guard that limited a decision. In the trace "raw 7 (...)", "rates
+ * 5 (...)", "final 5", it is the last line that is neither the first nor the
+ * final one. */
 static const char *
-guard_of(struct arena *arena, struct value trace)
+limiting_guard(struct arena *arena, struct value trace)
 {
 	for (uint32_t i = trace.tag == VALUE_ARRAY ? trace.len : 0; i-- > 1;) {
 		struct str line = value_str(trace.items[i]);
@@ -46,43 +47,44 @@ guard_of(struct arena *arena, struct value trace)
 	return "";
 }
 
-static struct seen_step
-step_of(struct arena *arena, enum row_object kind, struct value decision)
+static struct status_step
+step_from_decision(struct arena *arena, enum row_object kind, struct value decision)
 {
 	struct row_decision row;
-	struct row_breaker_state machine;
+	struct row_breaker_state breaker;
 	struct row_status status;
 	int64_t proposed;
-	int word;
+	int state;
 
 	row_decision_read(decision, &row);
-	row_breaker_state_read(row.circuit, &machine);
+	row_breaker_state_read(row.circuit, &breaker);
 	row_status_read(row.status, &status);
 	if (kind == ROW_CIRCUIT)
-		return (struct seen_step){ .tick_s = row.tick / NS_PER_S,
+		return (struct status_step){ .tick_s = row.tick / NS_PER_S,
 			.guard = "", .state = row_word_read(ROW_WORDS_state,
-			status.state, &word) ? (enum row_state)word :
-			machine.state };
+			status.state, &state) ? (enum row_state)state :
+			breaker.state };
 	if (!value_to_int64(row.proposed, &proposed))
 		proposed = (int64_t)row.desired;
-	return (struct seen_step){ .tick_s = row.tick / NS_PER_S,
-		.guard = guard_of(arena, row.trace),
+	return (struct status_step){ .tick_s = row.tick / NS_PER_S,
+		.guard = limiting_guard(arena, row.trace),
 		.proposed = (uint32_t)proposed,
 		.desired = (uint32_t)row.desired,
-		/* It does not say whether 0 were there, or nobody said. */
+		/* A stored 0 can also mean that nothing was observed. */
 		.observed = status.observed == 0 ? UINT32_MAX :
 		    (uint32_t)status.observed };
 }
 
-/* What history tells of an object, read by a worker; the request's own. */
+/* The steps of one object from the history. A worker fills them in the
+ * request's arena. */
 struct history_steps {
 	struct request *request;
 	int64_t from_ns, to_ns;
-	VEC(struct seen_step) steps;
+	VEC(struct status_step) steps;
 };
 
 static bool
-same_step(const struct seen_step *a, const struct seen_step *b)
+same_step(const struct status_step *a, const struct status_step *b)
 {
 	return a->proposed == b->proposed && a->desired == b->desired &&
 	    a->observed == b->observed && a->state == b->state &&
@@ -90,7 +92,7 @@ same_step(const struct seen_step *a, const struct seen_step *b)
 }
 
 static void
-older_read(void *data)
+read_history_steps(void *data)
 {
 	struct history_steps *older = data;
 	struct request *request = older->request;
@@ -100,24 +102,26 @@ older_read(void *data)
 	    history_read(history_writer_store(replica_history(request
 								  ->replica)),
 		&query);
-	struct arena *arena = arena_new(); /* their inputs are long */
+	struct arena *arena = arena_new(); /* scratch space, because inputs are large */
 	struct history_record record;
 
 	while (older->steps.n < HISTORY_STEPS_MAX &&
 	    history_next(reader, &record)) {
 		struct row_decision decision;
-		struct seen_step step;
-		struct row_history_entry past;
+		struct status_step step;
+		struct row_history_entry entry;
 		struct value body;
 
 		arena_reset(arena);
 		if (record.kind != HISTORY_DECISION || value_from_msgpack(arena,
 		    record.body, &msgpack_limits_default, &body, NULL) != OK)
 			continue;
-		row_history_entry_read(body, &past);
-		row_decision_read(past.decision, &decision);
-		step = step_of(request->arena, str_eq_c(decision.kind, "circuit") ?
-		    ROW_CIRCUIT : ROW_TARGET, past.decision);
+		row_history_entry_read(body, &entry);
+		row_decision_read(entry.decision, &decision);
+		step = step_from_decision(request->arena,
+		    str_eq_c(decision.kind, "circuit") ? ROW_CIRCUIT :
+							 ROW_TARGET,
+		    entry.decision);
 		if (older->steps.n == 0 || !same_step(&step,
 		    &vec_last(&older->steps)))
 			avec_push(request->arena, &older->steps, step);
@@ -126,16 +130,17 @@ older_read(void *data)
 	history_reader_free(reader);
 }
 
-/* The object with steps that decisions still tell, `limit` at most, where it was seen
- * first within the span: they are all that is known of the time before. */
-static struct seen_object
-with_older(struct response_ctx *ctx, const struct seen_object *object,
-    const struct seen_span *span, size_t limit)
+/* Returns a copy of the object with the steps from before its first cached one.
+ * They come from ctx->older, or else from at most `limit` decisions in the
+ * state. */
+static struct status_object
+with_older_steps(struct response_ctx *ctx, const struct status_object *object,
+    const struct status_span *span, size_t limit)
 {
 	const struct state_decision_query query = {
 		.key = str_from_c(object->key), .limit = limit };
 	const struct history_steps *older = ctx->older;
-	struct seen_object all = *object;
+	struct status_object all = *object;
 	struct arena *arena;
 	struct value rows;
 
@@ -153,14 +158,14 @@ with_older(struct response_ctx *ctx, const struct seen_object *object,
 			    object->steps.items[i]);
 		return all;
 	}
-	arena = arena_new(); /* their inputs are long */
-	if (state_decisions(ctx->sight.view, &query, arena, &rows, NULL) !=
+	arena = arena_new(); /* scratch space, because inputs are large */
+	if (state_decisions(ctx->filter.view, &query, arena, &rows, NULL) !=
 	    OK)
 		rows = value_array(NULL, 0);
 	memset(&all.steps, 0, sizeof(all.steps));
 	for (uint32_t i = rows.len; i-- > 0;) {
-		struct seen_step step = step_of(ctx->arena, object->kind,
-		    rows.items[i]);
+		struct status_step step = step_from_decision(ctx->arena,
+		    object->kind, rows.items[i]);
 
 		if (step.tick_s < object->steps.items[0].tick_s)
 			avec_push(ctx->arena, &all.steps, step);
@@ -171,13 +176,14 @@ with_older(struct response_ctx *ctx, const struct seen_object *object,
 	return all;
 }
 
-/* When its number changed last, from what to what. */
+/* Returns the last change of the desired count as [time, before, after], or as
+ * [time]. */
 static struct value
-decided_value(struct arena *arena, const struct seen_object *object,
+decided_value(struct arena *arena, const struct status_object *object,
     const struct row_target *row)
 {
 	struct value *items = arena_array(arena, 3, sizeof(*items));
-	const struct seen_step *steps = object->steps.items;
+	const struct status_step *steps = object->steps.items;
 	size_t i = object->steps.n;
 
 	while (i > 1 && steps[i - 1].desired == steps[i - 2].desired)
@@ -194,66 +200,81 @@ decided_value(struct arena *arena, const struct seen_object *object,
 	return value_array(items, 1);
 }
 
-/* What an operator holds: {by, note, until}. */
+/* Describes an override: its user, note and expiry. */
 static struct value
-hold_value(struct arena *arena, const struct row_override *hold)
+override_value(struct arena *arena, const struct row_override *override)
 {
-	return !hold->known ? VALUE_UNDEF : wire_object(arena,
+	return !override->known ? VALUE_UNDEF : wire_object(arena,
 	    (struct wire_field[]){
-	    { "by", row_text(hold->by) },
-	    { "note", row_text(hold->note) },
-	    { "until", time_value(hold->until == INT64_MAX ? 0 :
-		hold->until / NS_PER_S) },
+	    { "by", row_text(override->by) },
+	    { "note", row_text(override->note) },
+	    { "until", time_value(override->until == INT64_MAX ? 0 :
+		override->until / NS_PER_S) },
 	    { NULL, VALUE_UNDEF } });
 }
 
 static struct value
-object_value(struct response_ctx *ctx, const struct seen_object *object,
-    const struct seen_span *span)
+object_value(struct response_ctx *ctx, const struct status_object *object,
+    const struct status_span *span)
 {
-	const struct seen_object all = with_older(ctx, object, span,
+	const struct status_object all = with_older_steps(ctx, object, span,
 	    SPARKLINE_DECISIONS_MAX);
-	const struct seen_step *step = &vec_last(&object->steps);
+	const struct status_step *step = &vec_last(&object->steps);
 	struct arena *arena = ctx->arena;
 	bool is_circuit = object->kind == ROW_CIRCUIT;
 	struct row_circuit circuit;
 	struct row_target target;
 
 	read_object_row(ctx, object, &target, &circuit);
-	return wire_object(arena, (struct wire_field[]){
-	    { "key", value_string_c(arena_strdup(arena, object->key)) },
-	    { "circuit", value_bool(is_circuit) },
-	    { "needs", value_string_c(seen_need_word(seen_need_of(object))) },
-	    { "desired", is_circuit ? VALUE_UNDEF : value_int(step->desired) },
-	    { "observed", is_circuit || step->observed == UINT32_MAX ?
-		VALUE_UNDEF : value_int(step->observed) },
-	    { "max", !target.known || target.spec.max == UINT32_MAX ?
-		VALUE_UNDEF : wire_u64(arena, target.spec.max) },
-	    { "held", hold_value(arena, is_circuit ? &circuit.hold :
-		&target.hold) },
-	    { "guard", row_text(str_from_c(step->guard)) },
-	    { "state", is_circuit ? row_word_value(ROW_WORDS_state,
-		(int)step->state) : VALUE_UNDEF },
-	    { "reason", row_text(is_circuit ? circuit.reason : target.reason) },
-	    { "decided", is_circuit ? VALUE_UNDEF :
-		decided_value(arena, &all, &target) },
-	    { "steps", seen_steps(&all, span, arena) },
-	    { "signals", is_circuit ? seen_signals(object, span, "error_rate",
-		arena) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } });
+	return wire_object(arena,
+	    (struct wire_field[]){
+		{ "key", value_string_c(arena_strdup(arena, object->key)) },
+		{ "circuit", value_bool(is_circuit) },
+		{ "needs",
+		    value_string_c(
+			status_alert_name(status_object_alert(object))) },
+		{ "desired",
+		    is_circuit ? VALUE_UNDEF : value_int(step->desired) },
+		{ "observed",
+		    is_circuit || step->observed == UINT32_MAX ?
+			VALUE_UNDEF :
+			value_int(step->observed) },
+		{ "max",
+		    !target.known || target.spec.max == UINT32_MAX ?
+			VALUE_UNDEF :
+			wire_u64(arena, target.spec.max) },
+		{ "held",
+		    override_value(arena,
+			is_circuit ? &circuit.hold : &target.hold) },
+		{ "guard", row_text(str_from_c(step->guard)) },
+		{ "state",
+		    is_circuit ?
+			row_word_value(ROW_WORDS_state, (int)step->state) :
+			VALUE_UNDEF },
+		{ "reason",
+		    row_text(is_circuit ? circuit.reason : target.reason) },
+		{ "decided",
+		    is_circuit ? VALUE_UNDEF :
+				 decided_value(arena, &all, &target) },
+		{ "steps", status_object_steps(&all, span, arena) },
+		{ "signals",
+		    is_circuit ? status_object_series(object, span,
+				     "error_rate", arena) :
+				 VALUE_UNDEF },
+		{ NULL, VALUE_UNDEF } });
 }
 
 static enum err
-objects_make(struct response_ctx *ctx, struct value *ret, struct diag *diag)
+build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
 	const struct objects_args args = get_objects_args(ctx->request);
-	const struct seen_span span = { ctx->now_s - SEEN_SPAN_S,
+	const struct status_span span = { ctx->now_s - STATUS_SPAN_S,
 		ctx->now_s, DASHBOARD_SPARKLINE_POINTS };
-	struct seen_query query = { .after = args.after,
+	struct status_query query = { .after = args.after,
 		.limit = MIN(MAX(ctx->request->routing.limit, (uint64_t)1),
 		    (uint64_t)OBJECTS_PER_PAGE_MAX) };
 	struct arena *arena = ctx->arena;
-	const struct seen_object **list;
+	const struct status_object **list;
 	struct value *rows;
 	struct str next;
 	size_t n;
@@ -261,7 +282,8 @@ objects_make(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	UNUSED(diag);
 	query.group = args.group;
 	query.filter = args.filter;
-	n = seen_page(ctx->dashboard->seen, &query, arena, &list, &next);
+	n = status_cache_list_page(ctx->dashboard->status_cache, &query, arena,
+	    &list, &next);
 	rows = arena_array(arena, n, sizeof(*rows));
 	for (size_t i = 0; i < n; i++)
 		rows[i] = object_value(ctx, list[i], &span);
@@ -275,58 +297,60 @@ objects_make(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 }
 
 static void
-board_objects(struct request *request)
+run_objects(struct request *request)
 {
-	response_cache_serve(request, objects_make, NULL);
+	response_cache_serve(request, build_objects, NULL);
 }
 
-/* Nothing was seen of it: does it wait for its first tick, or is there none? */
+/* Returns ERR_NOTFOUND for an object that is not cached, saying whether it exists. */
 static enum err
-fail_unseen(struct response_ctx *ctx, struct str key, struct diag *diag)
+fail_not_cached(struct response_ctx *ctx, struct str key, struct diag *diag)
 {
 	const enum state_table tables[] = { STATE_TABLE_TARGET,
 		STATE_TABLE_CIRCUIT };
 	struct value row;
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
-		if (state_get(ctx->sight.view, tables[i], key, ctx->arena,
+		if (state_get(ctx->filter.view, tables[i], key, ctx->arena,
 			&row, NULL) == OK)
-			return err_set(diag, ERR_NOTFOUND, "nothing was decided "
-			    "of " STR_FMT " yet", STR_ARG(key));
-	return err_set(diag, ERR_NOTFOUND, "there is no target or circuit "
+			return err_set(diag, ERR_NOTFOUND,
+			    "no decision for " STR_FMT " yet", STR_ARG(key));
+	return err_set(diag, ERR_NOTFOUND, "no such target or circuit: "
 	    STR_FMT, STR_ARG(key));
 }
 
 static enum err
-history_make(struct response_ctx *ctx, struct value *ret, struct diag *diag)
+build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
 	struct str key = ctx->request->routing.key;
-	const struct seen_object *object = seen_find(ctx->dashboard->seen, key);
+	const struct status_object *object =
+	    status_cache_find(ctx->dashboard->status_cache, key);
 	struct arena *arena = ctx->arena;
-	struct seen_object all;
-	const struct series_args asked = get_series_args(ctx->request);
-	struct seen_span span;
+	struct status_object all;
+	const struct series_args args = get_series_args(ctx->request);
+	struct status_span span;
 	struct row_circuit circuit;
 	struct row_target target;
 
 	if (object == NULL)
-		return fail_unseen(ctx, key, diag);
-	span.to_s = asked.end <= 0 ? ctx->now_s :
-	    MIN(asked.end, ctx->now_s);
-	span.from_s = MAX(asked.begin, span.to_s - (ctx->older != NULL ?
-	    (int64_t)HISTORY_SPAN_MAX_S : (int64_t)SEEN_SPAN_S));
-	span.points = (unsigned)MIN(asked.points == UINT64_MAX ? SEEN_POINTS :
-	    MAX(asked.points, (uint64_t)1), (uint64_t)SERIES_POINTS_MAX);
+		return fail_not_cached(ctx, key, diag);
+	span.to_s = args.end <= 0 ? ctx->now_s :
+	    MIN(args.end, ctx->now_s);
+	span.from_s = MAX(args.begin, span.to_s - (ctx->older != NULL ?
+	    (int64_t)HISTORY_SPAN_MAX_S : (int64_t)STATUS_SPAN_S));
+	span.points = (unsigned)MIN(args.points == UINT64_MAX ? STATUS_POINTS :
+	    MAX(args.points, (uint64_t)1), (uint64_t)SERIES_POINTS_MAX);
 	if (span.from_s >= span.to_s)
-		return err_set(diag, ERR_INVAL, "it ends before it begins");
-	all = with_older(ctx, object, &span, SERIES_DECISIONS_MAX);
+		return err_set(diag, ERR_INVAL, "the time range ends before it "
+		    "begins");
+	all = with_older_steps(ctx, object, &span, SERIES_DECISIONS_MAX);
 	read_object_row(ctx, object, &target, &circuit);
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
 	    { "known", value_int(object->steps.items[0].tick_s) },
-	    { "steps", seen_steps(&all, &span, arena) },
-	    { "signals", seen_signals(object, &span, NULL, arena) },
+	    { "steps", status_object_steps(&all, &span, arena) },
+	    { "signals", status_object_series(object, &span, NULL, arena) },
 	    { "limits", !target.known ? VALUE_UNDEF : wire_object(arena,
 		(struct wire_field[]){
 		{ "min", wire_u64(arena, target.spec.min) },
@@ -338,18 +362,18 @@ history_make(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 }
 
 static void
-older_done(void *data)
+on_history_read(void *data)
 {
 	struct history_steps *older = data;
 
-	response_cache_serve(older->request, history_make, older);
+	response_cache_serve(older->request, build_series, older);
 }
 
 static void
-board_history(struct request *request)
+run_series(struct request *request)
 {
 	struct history_steps *older;
-	const struct series_args asked = get_series_args(request);
+	const struct series_args args = get_series_args(request);
 	struct diag diag = { 0 };
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
@@ -357,26 +381,27 @@ board_history(struct request *request)
 		request_fail_diag(request, &diag);
 		return;
 	}
-	/* What a leader may have seen itself is in its memory. */
-	if (asked.begin == 0 || asked.begin >= now_s - SEEN_SPAN_S - SEEN_POINT_S ||
+	/* The status cache covers recent ranges, so the history is not needed. */
+	if (args.begin == 0 ||
+	    args.begin >= now_s - STATUS_SPAN_S - STATUS_POINT_S ||
 	    replica_history(request->replica) == NULL) {
-		response_cache_serve(request, history_make, NULL);
+		response_cache_serve(request, build_series, NULL);
 		return;
 	}
 	older = arena_zalloc(request->arena, sizeof(*older));
 	older->request = request;
-	older->from_ns = MAX(asked.begin, now_s - HISTORY_SPAN_MAX_S) *
+	older->from_ns = MAX(args.begin, now_s - HISTORY_SPAN_MAX_S) *
 	    NS_PER_S;
 	older->to_ns = now_s * NS_PER_S;
 	if (net_pool_submit(get_dashboard(request)->rt->background_pool,
-		older_read, older_done, older) != OK)
+		read_history_steps, on_history_read, older) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
 const struct rpc_command timeseries_commands[] = {
 	{ "board objects", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    board_objects, objects_args_specs },
+	    run_objects, objects_args_specs },
 	{ "board history", ROW_VIEWER, SCOPE_KEY, ROUTE_LEADER,
-	    board_history, series_args_specs },
+	    run_series, series_args_specs },
 	{ NULL },
 };

@@ -1,37 +1,39 @@
-/* Once a minute the leader has it written down what stood in each region beside the
- * signals (api/row/checkpoint.def): all members keep it with their history. */
+/* Per-minute checkpoints of the evaluation inputs other than metrics. The
+ * leader proposes them, and every member keeps them in its history for
+ * backtests. Not thread-safe. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	MINUTES_S = 60, /* from one row to the next */
-	MINUTES_WHOLE_S = 3600, /* and from one with all targets to the next */
-	MINUTES_TARGETS_MAX = 500, /* of one row */
+	CHECKPOINT_INTERVAL_S = 60, /* interval between checkpoints */
+	CHECKPOINT_FULL_INTERVAL_S = 3600, /* interval between full checkpoints */
+	CHECKPOINT_TARGETS_MAX = 500, /* per row */
 };
 
-struct minutes { /* starts zeroed */
-	struct map told; /* what was told of each target and region */
-	int64_t last_s, whole_s; /* when something was told, and all of it */
+struct checkpointer { /* zero-initialize */
+	struct map hashes; /* target key or region -> hash of the last value */
+	int64_t last_s, last_full_s; /* times of the last checkpoint and the last full one */
 };
 
-struct minutes_region {
+struct checkpoint_region {
 	const char *name;
 	uint64_t version;
-	const char *external; /* digest of its documents */
+	const char *external; /* digest of the documents */
 };
 
-struct minutes_target {
+struct checkpoint_target {
 	struct str key;
 	const struct pipeline_observed *observed;
-	struct value queried; /* undefined = nothing is asked for it */
+	struct value queried; /* undefined if the target has no queries */
 };
 
-/* Another member led meanwhile: the next rows have all. */
-void minutes_clear(struct minutes *minutes);
-/* The rows of this tick, in `arena`; an empty array where none is due or nothing
- * changed. */
-struct value minutes_rows(struct minutes *minutes, int64_t tick_ns,
-    const struct minutes_region regions[], size_t n_regions,
-    const struct minutes_target targets[], size_t n_targets,
+/* Frees the hashes, so that the next checkpoint is a full one. Call when the
+ * leadership changes. */
+void checkpointer_reset(struct checkpointer *checkpointer);
+/* Returns the checkpoint rows for a tick in `arena`. The array is empty if none
+ * is due or nothing changed. */
+struct value checkpointer_build_rows(struct checkpointer *checkpointer,
+    int64_t tick_ns, const struct checkpoint_region regions[], size_t n_regions,
+    const struct checkpoint_target targets[], size_t n_targets,
     struct arena *arena);

@@ -1,30 +1,31 @@
-/* A region's share of the time: see share.h. */
+/* CPU throttling of slow regions, with round-robin resumption over their objects. */
 #include "controller/evaluator/cpu_budget.h"
 
 #include "base/resource_limits.h"
 
 enum {
-	SHARE_REST = 4, /* times what it took */
-	SHARE_OBJECT_US = 500, /* more for each object: ten times the usual */
+	SUSPEND_FACTOR = 4, /* multiple of the time used */
+	OBJECT_ALLOWANCE_US = 500, /* allowance per object, ten times the typical cost */
 };
 
 static void
-share_begin(struct share *share, uint64_t tick, int64_t now_ns)
+begin_tick(struct cpu_budget *budget, uint64_t tick, int64_t now_ns)
 {
-	struct buf from = share->from;
+	struct buf from = budget->from;
 
-	share->tick = tick;
-	share->spent_ns = 0;
-	share->n = 0;
-	share->rests = now_ns < share->rests_until_ns;
-	if (share->rests)
+	budget->tick = tick;
+	budget->spent_ns = 0;
+	budget->n = 0;
+	budget->suspended = now_ns < budget->suspended_until_ns;
+	if (budget->suspended)
 		return;
-	share->from = share->after;
-	share->after = from;
-	buf_clear(&share->after);
+	budget->from = budget->after;
+	budget->after = from;
+	buf_clear(&budget->after);
 }
 
-/* As the store has them: part by part, so that `eu/shop` is before `eu/shop-2`. */
+/* Compares keys in store order, segment by segment, so that `eu/shop` precedes
+ * `eu/shop-2`. */
 static int
 key_cmp(struct str a, struct str b)
 {
@@ -40,31 +41,32 @@ key_cmp(struct str a, struct str b)
 }
 
 bool
-share_allows(struct share *share, uint64_t tick, struct str key, int64_t now_ns)
+cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
+    int64_t now_ns)
 {
-	if (share->tick != tick)
-		share_begin(share, tick, now_ns);
-	return !share->rests && key_cmp(key, buf_str(&share->from)) > 0;
+	if (budget->tick != tick)
+		begin_tick(budget, tick, now_ns);
+	return !budget->suspended && key_cmp(key, buf_str(&budget->from)) > 0;
 }
 
 bool
-share_spend(struct share *share, struct str key, int64_t took_ns,
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
     int64_t now_ns)
 {
-	share->spent_ns += took_ns;
-	share->n++;
-	if (share->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS +
-	    share->n * SHARE_OBJECT_US * NS_PER_US)
+	budget->spent_ns += took_ns;
+	budget->n++;
+	if (budget->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS +
+	    budget->n * OBJECT_ALLOWANCE_US * NS_PER_US)
 		return false;
-	share->rests = true;
-	share->rests_until_ns = now_ns + SHARE_REST * share->spent_ns;
-	buf_add_str(&share->after, key);
+	budget->suspended = true;
+	budget->suspended_until_ns = now_ns + SUSPEND_FACTOR * budget->spent_ns;
+	buf_add_str(&budget->after, key);
 	return true;
 }
 
 void
-share_fini(struct share *share)
+cpu_budget_fini(struct cpu_budget *budget)
 {
-	buf_fini(&share->from);
-	buf_fini(&share->after);
+	buf_fini(&budget->from);
+	buf_fini(&budget->after);
 }

@@ -1,27 +1,29 @@
-/* How long a region's policy may compute, so that other regions are decided in
- * time: a tick decides all of them, one after the other.
+/* Per-region CPU budget, so that one slow policy cannot delay the other regions
+ * of a tick (fair scheduling).
  *
- * Who takes longer than LIMIT_REGION_CPU_MS stops there, rests four times as long as
- * that took, and goes on behind the object that was last. What stands of the
- * others stays until then. */
+ * A region that exceeds LIMIT_REGION_CPU_MS is suspended for four times the
+ * time that it used, and then resumes after its last evaluated object. Skipped
+ * objects keep their last decision. Not thread-safe. */
 #pragma once
 
 #include "base/base.h"
 
-struct share { /* of one region and one kind of ticks; starts zeroed */
-	uint64_t tick; /* the last one that asked */
-	int64_t spent_ns, rests_until_ns; /* monotonic */
-	unsigned n; /* objects in this tick */
-	bool rests;
-	struct buf from, after; /* keys; from this tick on, and from the next */
+struct cpu_budget { /* of one region and tick kind; zero-initialize */
+	uint64_t tick; /* number of the current tick */
+	int64_t spent_ns, suspended_until_ns; /* monotonic */
+	unsigned n; /* objects evaluated in this tick */
+	bool suspended;
+	struct buf from, after; /* resume keys for this tick and the next */
 };
 
-/* Is this object decided in the tick of that number? They come in the order of
- * their keys. */
-bool share_allows(struct share *share, uint64_t tick, struct str key,
+/* Returns true if the object may be evaluated in tick number `tick`. Call in
+ * key order. */
+bool cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
     int64_t now_ns);
-/* It took so long. True where that was too much: no other of the region is
- * decided in this tick. */
-bool share_spend(struct share *share, struct str key, int64_t took_ns,
+/* Charges an object's CPU time. Returns true if the budget is now exhausted for
+ * this tick. */
+bool cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
     int64_t now_ns);
-void share_fini(struct share *share);
+
+/* Frees the resume keys. */
+void cpu_budget_fini(struct cpu_budget *budget);

@@ -40,7 +40,7 @@ struct evaluator *evaluator_start(const struct runtime *rt,
 void evaluator_stop(struct evaluator *evaluator);
 
 /* Returns the cache of tick results, for use on the event loop thread. */
-struct seen *evaluator_status_cache(const struct evaluator *evaluator);
+struct status_cache *evaluator_status_cache(const struct evaluator *evaluator);
 
 /* Evaluates the circuit in `row` against the local windows, without side
  * effects. Returns the explanation in `arena`, or undefined. Call on a worker

@@ -1,5 +1,5 @@
-/* One tick on its way, from ticks.c, where it begins and ends, to its worker
- * (ticks_decide.c) and to what follows from it (ticks_propose.c). */
+/* Private state of the evaluator. A job is one tick: loop.c starts it,
+ * evaluate.c runs it on a worker, and propose.c commits its results. */
 #pragma once
 
 #include "controller/evaluator/checkpoint.h"
@@ -7,42 +7,42 @@
 #include "controller/evaluator/scheduler.h"
 #include "decision/pipeline/pipeline.h"
 
-struct outcome {
+struct tick_outcome {
 	struct str key;
-	struct str package; /* that was asked, for the log: "scaling" */
-	struct signal_sums sums; /* of a circuit's last minute, once in one */
+	struct str package; /* for the decision log, such as "scaling" */
+	struct signal_sums sums; /* a circuit's last minute; valid if `summed` */
 	bool summed;
-	struct pipeline_observed observed; /* of a target */
+	struct pipeline_observed observed; /* only for targets */
 	struct pipeline_result result;
-	struct value tape; /* what it was made of; undefined = unwritten */
+	struct value tape; /* the recorded inputs, or undefined */
 };
 
-struct spent { /* on a region's objects */
+struct region_usage { /* the CPU time of one region in a tick */
 	const char *region, *external;
 	uint64_t version;
 	int64_t ns;
 };
 
-struct job {
+struct tick_job {
 	struct evaluator *evaluator;
-	uint64_t number; /* from 1 */
+	uint64_t number; /* starts at 1 */
 	enum tick_kind kind;
-	int64_t tick_ns; /* 0 = only find the newest tick there is */
-	int64_t newest_ns; /* of any row */
+	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
+	int64_t newest_ns; /* latest tick of any row */
 	int64_t began_ns; /* monotonic */
 	struct arena *arena;
-	struct value queried; /* what monitoring answered; in the arena */
-	VEC(struct outcome) outcomes;
-	VEC(struct str) kept; /* objects whose turn it was not */
-	VEC(struct spent) spent;
-	VEC(struct state_command) rollouts; /* what follows for them */
-	bool watch; /* says what the windows are to hold; no tick */
-	bool tapes, usual; /* all members know these */
-	struct diag diag; /* if the state could not be read */
+	struct value queried; /* Prometheus results, in `arena` */
+	VEC(struct tick_outcome) outcomes;
+	VEC(struct str) skipped; /* keys skipped by the CPU budget */
+	VEC(struct region_usage) usage;
+	VEC(struct state_command) rollouts; /* commands that advance rollouts */
+	bool watch; /* updates the window subscriptions; not a tick */
+	bool records_inputs, baselines; /* all members support recordings, and baselines */
+	struct diag diag; /* set if `failed` */
 	bool failed;
-	struct map stale; /* keys of objects whose decision was dropped */
-	size_t proposing; /* commands without an answer */
-	bool made; /* all of them, as far as is known */
+	struct map stale; /* keys whose decision the state machine dropped */
+	size_t proposing; /* proposals in flight */
+	bool committed; /* no proposal has failed so far */
 };
 
 struct evaluator {
@@ -51,21 +51,22 @@ struct evaluator {
 	struct windows *windows;
 	struct prometheus *prometheus;
 	struct tick_logger logger;
-	struct seen *seen;
+	struct status_cache *status_cache;
 	struct net_timer *timer;
-	struct plan plan;
+	struct scheduler scheduler;
 	struct gauges *gauges;
-	struct minutes minutes;
-	uint64_t n_jobs; /* so far */
-	struct map regions; /* name -> struct region; the worker's */
+	struct checkpointer checkpointer;
+	uint64_t n_jobs; /* started so far */
+	struct map regions; /* name -> struct region; owned by the worker */
 };
 
-/* Decides, on a worker. */
-void job_run(void *data);
-/* Is it for the decision log? A change is; where each tick is to be, so is whatever the
- * policy was asked. */
-bool job_logs(const struct job *job, const struct outcome *outcome);
-/* Proposes what it came to; back on the loop. */
-void job_propose(struct job *job);
-/* Each answer may have been the last one that it waited for: then it is over. */
-void job_end(struct job *job);
+/* Runs the job in `data`, on a worker. */
+void tick_job_run(void *data);
+/* Returns true if the outcome belongs in the decision log: a change does, and
+ * with log-ticks so does every policy evaluation. */
+bool tick_job_should_log(const struct tick_job *job,
+    const struct tick_outcome *outcome);
+/* Proposes the job's results. Call on the event loop thread. */
+void tick_job_propose(struct tick_job *job);
+/* Finishes and frees the job if no proposal is in flight. */
+void tick_job_finish(struct tick_job *job);

@@ -1,28 +1,22 @@
-/* Ticks: while this member leads, every circuit and target is evaluated on a
- * grid of nominal times, and what changed is proposed.
+/* The evaluator's control loop. On the leader, it evaluates all circuits and
+ * targets at fixed nominal times and updates the metrics and the status cache.
  *
- * When which tick is due is decided in plan.c. Here a worker reads one view of
- * the state and the windows of now; the rows that it makes name what they were
- * computed from, so that a row that an operator's command overtook is dropped
- * by apply.
- *
- * From one tick to the next only compiled policies are kept: all memory of
- * decisions is in the rows, so that whoever leads next goes on as if nothing
- * had happened. What could not be proposed is not tried again: the next tick
- * decides anew, by newer windows. */
+ * scheduler.c decides which tick is due. Each proposed row names the revision
+ * that it was computed from (optimistic concurrency), so the state machine
+ * drops a decision that an operator's command has overtaken. */
 #include "controller/evaluator/internal.h"
 #include "controller/evaluator/metrics.h"
 #include "controller/evaluator/status_cache.h"
 
-enum { TICK_POLL_MS = 200 /* how often it is asked whether a tick is due */ };
+enum { TICK_POLL_MS = 200 /* interval between checks for a due tick */ };
 
 static const char *const tick_names[] = { "circuit", "scale" };
 
-/* -- on the loop: metrics ------------------------------------------------------------ */
+/* Results */
 
 static void
-count_outcome(struct evaluator *evaluator, const struct job *job,
-    const struct outcome *outcome)
+export_outcome(struct evaluator *evaluator, const struct tick_job *job,
+    const struct tick_outcome *outcome)
 {
 	const struct pipeline_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
@@ -35,83 +29,87 @@ count_outcome(struct evaluator *evaluator, const struct job *job,
 	if (job->kind == TICK_CIRCUITS) {
 		gauges_circuit(evaluator->gauges, outcome->key, job->number,
 		    result);
-		seen_circuit(evaluator->seen, outcome->key, tick_s, result,
+		status_cache_update_circuit(evaluator->status_cache,
+		    outcome->key, tick_s, result,
 		    outcome->summed ? &outcome->sums : NULL);
 	} else {
 		gauges_target(evaluator->gauges, outcome->key, job->number,
 		    result, &outcome->observed);
-		seen_target(evaluator->seen, outcome->key, tick_s, result,
-		    &outcome->observed);
+		status_cache_update_target(evaluator->status_cache,
+		    outcome->key, tick_s, result, &outcome->observed);
 	}
 }
 
 static void
 job_done(void *data)
 {
-	struct job *job = data;
+	struct tick_job *job = data;
 	struct evaluator *evaluator = job->evaluator;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT :
 	    ROW_TARGET;
 	size_t i;
 
 	if (job->failed) {
-		log_error("tick: %s", job->diag.text);
+		log_error("tick failed: error=%s", job->diag.text);
 	} else if (job->watch) {
-		log_debug("signals: what is watched is known");
+		log_debug("updated window subscriptions");
 	} else if (job->tick_ns == 0) {
-		plan_reached(&evaluator->plan, job->kind, job->newest_ns, true);
+		scheduler_advance(&evaluator->scheduler, job->kind,
+		    job->newest_ns, true);
 	} else {
-		plan_reached(&evaluator->plan, job->kind, job->tick_ns, false);
+		scheduler_advance(&evaluator->scheduler, job->kind,
+		    job->tick_ns, false);
 		metric_add(evaluator->rt->metrics, METRIC_TICKS,
 		    tick_names[job->kind], NULL, 1);
 		metric_time(evaluator->rt->metrics, METRIC_TICK_TIME,
 		    tick_names[job->kind], NULL,
 		    clock_mono_ns() - job->began_ns);
 		for (i = 0; i < job->outcomes.n; i++)
-			count_outcome(evaluator, job, &job->outcomes.items[i]);
-		for (i = 0; i < job->kept.n; i++) {
-			gauges_stay(evaluator->gauges, kind, job->kept.items[i],
+			export_outcome(evaluator, job, &job->outcomes.items[i]);
+		for (i = 0; i < job->skipped.n; i++) {
+			gauges_keep(evaluator->gauges, kind, job->skipped.items[i],
 			    job->number);
-			seen_stay(evaluator->seen, job->kept.items[i],
-			    job->tick_ns / NS_PER_S);
+			status_cache_keep(evaluator->status_cache,
+			    job->skipped.items[i], job->tick_ns / NS_PER_S);
 		}
-		for (i = 0; i < job->spent.n; i++)
+		for (i = 0; i < job->usage.n; i++)
 			gauges_region(evaluator->gauges, kind,
-			    job->spent.items[i].region, job->number,
-			    job->spent.items[i].version,
-			    job->spent.items[i].ns);
+			    job->usage.items[i].region, job->number,
+			    job->usage.items[i].version,
+			    job->usage.items[i].ns);
 		gauges_sweep(evaluator->gauges, kind, job->number);
-		seen_sweep(evaluator->seen, kind, job->tick_ns / NS_PER_S);
-		job_propose(job);
+		status_cache_sweep(evaluator->status_cache, kind,
+		    job->tick_ns / NS_PER_S);
+		tick_job_propose(job);
 	}
-	job_end(job);
+	tick_job_finish(job);
 }
 
-/* -- when --------------------------------------------------------------------------------- */
+/* Scheduling */
 
 static bool
-job_start(struct evaluator *evaluator, const struct plan_step *step)
+job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 {
-	struct job *job = mem_zalloc(sizeof(*job));
+	struct tick_job *job = mem_zalloc(sizeof(*job));
 
 	job->evaluator = evaluator;
 	job->number = ++evaluator->n_jobs;
 	job->began_ns = clock_mono_ns();
-	job->watch = step->what == PLAN_WATCH;
+	job->watch = step->action == SCHEDULER_SUBSCRIBE;
 	job->kind = job->watch ? TICK_TARGETS : step->kind;
 	job->tick_ns = step->tick_ns;
 	job->arena = arena_new();
-	job->tapes = replica_history(evaluator->replica) != NULL &&
+	job->records_inputs = replica_history(evaluator->replica) != NULL &&
 	    replica_members_support(evaluator->replica, STATE_ENTRY_TAPE);
-	job->usual = replica_members_support(evaluator->replica,
+	job->baselines = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_USUAL);
 	job->queried = job->kind == TICK_TARGETS && !job->watch ?
 	    prometheus_results(evaluator->prometheus, job->tick_ns,
 		job->arena) :
 	    VALUE_UNDEF;
-	if (net_pool_submit(evaluator->rt->pool, job_run, job_done, job) == OK)
+	if (net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
 		return true;
-	arena_free(job->arena); /* too much to do: at the next poll */
+	arena_free(job->arena); /* the pool is full; the next poll retries */
 	mem_free(job);
 	return false;
 }
@@ -122,21 +120,21 @@ rewind_done(enum err e, const struct state_result *result, void *data)
 	struct evaluator *evaluator = data;
 
 	if (e != OK || result->code != OK)
-		log_warn("the ticks' time was not set back: %s",
+		log_warn("cannot rewind tick times: error=%s",
 		    e != OK ? err_text(e) : result->text);
-	plan_rewound(&evaluator->plan);
+	scheduler_end_rewind(&evaluator->scheduler);
 }
 
 static bool
-rewind_start(struct evaluator *evaluator, const struct plan_step *step,
-    const struct plan_now *now)
+rewind_start(struct evaluator *evaluator, const struct scheduler_step *step,
+    const struct scheduler_now *now)
 {
 	struct state_command command = { .kind = STATE_REWIND };
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 	enum err e;
 
-	log_warn("decisions go on by this clock, %lld s back",
+	log_warn("rewinding tick times to the current clock: by_s=%lld",
 	    (long long)(step->by_ns / NS_PER_S));
 	command.principal = runtime_principal(evaluator->rt, arena);
 	command.args = wire_object(arena, ARGS_FIELDS(rewind,
@@ -149,53 +147,53 @@ rewind_start(struct evaluator *evaluator, const struct plan_step *step,
 }
 
 static bool
-step_start(struct evaluator *evaluator, const struct plan_step *step,
-    const struct plan_now *now)
+step_start(struct evaluator *evaluator, const struct scheduler_step *step,
+    const struct scheduler_now *now)
 {
-	switch (step->what) {
-	case PLAN_NOTHING:
+	switch (step->action) {
+	case SCHEDULER_IDLE:
 		return false;
-	case PLAN_REWIND:
+	case SCHEDULER_REWIND:
 		return rewind_start(evaluator, step, now);
-	case PLAN_TICK:
+	case SCHEDULER_TICK:
 		if (step->kind == TICK_TARGETS &&
 		    !prometheus_poll(evaluator->prometheus, step->tick_ns))
 			return false;
 		break;
-	case PLAN_WATCH:
-	case PLAN_FIND:
+	case SCHEDULER_SUBSCRIBE:
+	case SCHEDULER_FIND:
 		break;
 	}
 	return job_start(evaluator, step);
 }
 
 static void
-ticker_poll(void *data)
+on_timer(void *data)
 {
 	struct evaluator *evaluator = data;
-	struct plan_now now = { .wall_ns = clock_wall_ns(),
+	struct scheduler_now now = { .wall_ns = clock_wall_ns(),
 		.mono_ns = clock_mono_ns(),
 		.revision = replica_revision(evaluator->replica),
 		.timeline = replica_timeline(evaluator->replica) };
-	struct plan_step step;
+	struct scheduler_step step;
 
-	if (plan_lead(&evaluator->plan,
+	if (scheduler_set_term(&evaluator->scheduler,
 		cluster_is_leader(replica_cluster(evaluator->replica)) ?
 		    cluster_term(replica_cluster(evaluator->replica)) :
 		    0)) {
 		gauges_clear(evaluator->gauges);
-		minutes_clear(&evaluator->minutes);
-		seen_clear(evaluator->seen);
+		checkpointer_reset(&evaluator->checkpointer);
+		status_cache_clear(evaluator->status_cache);
 	}
 	if (evaluator->rt->stopping)
 		return;
-	step = plan_next(&evaluator->plan, &now);
+	step = scheduler_next(&evaluator->scheduler, &now);
 	if (step.noticed)
-		log_warn("the newest decision is %lld s ahead of this clock: "
-		    "is it right? Nothing is decided now",
+		log_warn("last decision is in the future, evaluation is "
+		    "suspended; check the clock: ahead_s=%lld",
 		    (long long)(step.by_ns / NS_PER_S));
 	if (step_start(evaluator, &step, &now))
-		plan_begin(&evaluator->plan, &step, &now);
+		scheduler_begin(&evaluator->scheduler, &step, &now);
 }
 
 struct evaluator *
@@ -210,13 +208,13 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 		.windows = windows,
 		.prometheus = prometheus,
 		.logger = *logger };
-	evaluator->plan.period_ns[TICK_CIRCUITS] =
+	evaluator->scheduler.period_ns[TICK_CIRCUITS] =
 	    (int64_t)rt->config->circuit_ms * NS_PER_MS;
-	evaluator->plan.period_ns[TICK_TARGETS] =
+	evaluator->scheduler.period_ns[TICK_TARGETS] =
 	    (int64_t)rt->config->scale_ms * NS_PER_MS;
 	evaluator->gauges = gauges_new(rt->metrics);
-	evaluator->seen = seen_new();
-	evaluator->timer = net_timer_new(rt->loop, ticker_poll, evaluator);
+	evaluator->status_cache = status_cache_new();
+	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
 	net_timer_start(evaluator->timer, TICK_POLL_MS, TICK_POLL_MS);
 	return evaluator;
 }
@@ -228,8 +226,8 @@ evaluator_stop(struct evaluator *evaluator)
 	evaluator->timer = NULL;
 }
 
-struct seen *
+struct status_cache *
 evaluator_status_cache(const struct evaluator *evaluator)
 {
-	return evaluator->seen;
+	return evaluator->status_cache;
 }

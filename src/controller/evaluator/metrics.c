@@ -1,9 +1,8 @@
-/* What /metrics says of targets and circuits, on the controller that leads.
+/* Exports per-target and per-circuit Prometheus gauges on the leader.
  *
- * Most numbers stay from tick to tick, so what was said last is remembered, and
- * only a change goes to the table. What a tick did not meet is gone, and so is
- * everything when another member leads: two members never speak of one
- * object. */
+ * Most values rarely change, so only changes are written to the registry.
+ * Series are removed when their object disappears or the leadership changes, so
+ * two members never export the same object. */
 #include "controller/evaluator/metrics.h"
 
 #include <assert.h>
@@ -14,21 +13,21 @@ enum { GAUGES_MAX = 11 };
 
 struct gauge_object {
 	char *key;
-	uint64_t seen; /* number of the tick that met it */
-	double last[GAUGES_MAX]; /* NAN = not said */
+	uint64_t last_tick; /* number of the last tick that visited it */
+	double last[GAUGES_MAX]; /* NAN if not exported */
 	char guard[24];
-	int state, machine, mode; /* -1 = not said */
+	int state, machine, mode; /* -1 if not exported */
 };
 
 struct gauge_region {
 	char *name;
-	uint64_t seen[2]; /* as above, by kind of object; 0 = it has none */
+	uint64_t last_tick[2]; /* last tick per object kind; 0 if it has no such objects */
 };
 
 struct gauges {
 	struct metrics *metrics;
 	struct map regions;
-	struct map objects[2]; /* targets, circuits: by key */
+	struct map objects[2]; /* by kind, then by key */
 };
 
 static const enum metric_id ids[2][GAUGES_MAX] = {
@@ -45,11 +44,11 @@ static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 static const char *const states[] = { "closed", "open", "half_open", NULL };
 static const char *const modes[] = { "auto", "forced_open", "forced_closed",
 	"shadow", NULL };
-/* In the order of their enum. */
+/* The name tables follow the order of their enums. */
 static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
-    "the states' names");
+    "order of state names");
 static_assert(BREAKER_AUTO == 0 && BREAKER_HELD_OPEN == 1 &&
-    BREAKER_HELD_CLOSED == 2 && BREAKER_SHADOW == 3, "the modes' names");
+    BREAKER_HELD_CLOSED == 2 && BREAKER_SHADOW == 3, "order of mode names");
 
 struct gauges *
 gauges_new(struct metrics *metrics)
@@ -60,10 +59,10 @@ gauges_new(struct metrics *metrics)
 	return gauges;
 }
 
-/* -- one object --------------------------------------------------------------- */
+/* Exporting */
 
 static struct gauge_object *
-object_of(struct gauges *gauges, enum row_object kind, struct str key,
+get_object(struct gauges *gauges, enum row_object kind, struct str key,
     uint64_t tick)
 {
 	struct map *map = &gauges->objects[kind];
@@ -77,13 +76,13 @@ object_of(struct gauges *gauges, enum row_object kind, struct str key,
 		object->state = object->machine = object->mode = -1;
 		IGNORE_RESULT(map_put(map, str_from(object->key, key.len), object));
 	}
-	object->seen = tick;
+	object->last_tick = tick;
 	return object;
 }
 
 static void
-say(struct gauges *gauges, enum row_object kind, struct gauge_object *object,
-    const double *now)
+export_values(struct gauges *gauges, enum row_object kind,
+    struct gauge_object *object, const double *now)
 {
 	for (size_t i = 0; i < n_ids[kind]; i++) {
 		double *last = &object->last[i];
@@ -101,7 +100,7 @@ say(struct gauges *gauges, enum row_object kind, struct gauge_object *object,
 }
 
 static void
-say_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
+export_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
 {
 	if (strcmp(guard, object->guard) == 0)
 		return;
@@ -115,7 +114,7 @@ say_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
 }
 
 static void
-say_one_of(struct gauges *gauges, enum metric_id id,
+export_state_set(struct gauges *gauges, enum metric_id id,
     const struct gauge_object *object, const char *const names[], int *last,
     int now)
 {
@@ -126,14 +125,14 @@ say_one_of(struct gauges *gauges, enum metric_id id,
 }
 
 static void
-say_state(struct gauges *gauges, struct gauge_object *object, int state,
+export_state(struct gauges *gauges, struct gauge_object *object, int state,
     int machine, int mode)
 {
-	say_one_of(gauges, METRIC_CIRCUIT_STATE, object, states, &object->state,
-	    state);
-	say_one_of(gauges, METRIC_CIRCUIT_COMPUTED_STATE, object, states,
+	export_state_set(gauges, METRIC_CIRCUIT_STATE, object, states,
+	    &object->state, state);
+	export_state_set(gauges, METRIC_CIRCUIT_COMPUTED_STATE, object, states,
 	    &object->machine, machine);
-	say_one_of(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
+	export_state_set(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
 	    mode);
 }
 
@@ -142,7 +141,7 @@ gauges_target(struct gauges *gauges, struct str key, uint64_t tick,
     const struct pipeline_result *result,
     const struct pipeline_observed *observed)
 {
-	struct gauge_object *object = object_of(gauges, ROW_TARGET, key, tick);
+	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
 	const double now[GAUGES_MAX] = { result->proposed, result->desired,
 		observed->known ? observed->replicas : NAN, result->stuck,
 		result->frozen, result->evidence.coverage,
@@ -153,15 +152,15 @@ gauges_target(struct gauges *gauges, struct str key, uint64_t tick,
 		result->unusual != NULL ? 1 : NAN,
 		result->contested != NULL ? 1 : NAN };
 
-	say(gauges, ROW_TARGET, object, now);
-	say_guard(gauges, object, result->guard == NULL ? "" : result->guard);
+	export_values(gauges, ROW_TARGET, object, now);
+	export_guard(gauges, object, result->guard == NULL ? "" : result->guard);
 }
 
 void
 gauges_circuit(struct gauges *gauges, struct str key, uint64_t tick,
     const struct pipeline_result *result)
 {
-	struct gauge_object *object = object_of(gauges, ROW_CIRCUIT, key, tick);
+	struct gauge_object *object = get_object(gauges, ROW_CIRCUIT, key, tick);
 	bool half_open = result->state == ROW_HALF_OPEN;
 	const double now[GAUGES_MAX] = { result->evidence.coverage,
 		half_open ? (double)result->permits : NAN,
@@ -169,8 +168,8 @@ gauges_circuit(struct gauges *gauges, struct str key, uint64_t tick,
 		result->capped ? 1 : NAN,
 		strcmp(result->kept, "no_help") == 0 ? 1 : NAN };
 
-	say(gauges, ROW_CIRCUIT, object, now);
-	say_state(gauges, object, (int)breaker_effective(result->mode,
+	export_values(gauges, ROW_CIRCUIT, object, now);
+	export_state(gauges, object, (int)breaker_effective(result->mode,
 	    result->state), (int)result->state, (int)result->mode);
 	if (result->opened)
 		metric_add(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key,
@@ -188,14 +187,14 @@ gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
 		it->name = mem_strdup(region);
 		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
-	it->seen[kind] = tick;
+	it->last_tick[kind] = tick;
 	metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, region, NULL,
 	    (double)version);
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
 	    (double)spent_ns / (double)NS_PER_S);
 }
 
-/* -- objects that are gone ------------------------------------------------------ */
+/* Removing series */
 
 static void
 object_drop(struct gauges *gauges, enum row_object kind,
@@ -204,10 +203,10 @@ object_drop(struct gauges *gauges, enum row_object kind,
 	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN,
 		NAN, NAN, NAN, NAN, NAN, NAN };
 
-	say(gauges, kind, object, nothing);
-	say_guard(gauges, object, "");
+	export_values(gauges, kind, object, nothing);
+	export_guard(gauges, object, "");
 	if (kind == ROW_CIRCUIT) {
-		say_state(gauges, object, -1, -1, -1);
+		export_state(gauges, object, -1, -1, -1);
 		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS,
 		    object->key, NULL);
 	}
@@ -217,13 +216,13 @@ object_drop(struct gauges *gauges, enum row_object kind,
 }
 
 void
-gauges_stay(struct gauges *gauges, enum row_object kind, struct str key,
+gauges_keep(struct gauges *gauges, enum row_object kind, struct str key,
     uint64_t tick)
 {
 	struct gauge_object *object = map_get(&gauges->objects[kind], key);
 
 	if (object != NULL)
-		object->seen = tick;
+		object->last_tick = tick;
 }
 
 static void
@@ -234,9 +233,9 @@ regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 	for (size_t i = 0; (entry = map_next(&gauges->regions, &i)) != NULL;) {
 		struct gauge_region *it = entry->data;
 
-		if (it->seen[kind] != tick)
-			it->seen[kind] = 0;
-		if (it->seen[0] != 0 || it->seen[1] != 0)
+		if (it->last_tick[kind] != tick)
+			it->last_tick[kind] = 0;
+		if (it->last_tick[0] != 0 || it->last_tick[1] != 0)
 			continue;
 		metric_forget(gauges->metrics, METRIC_BUNDLE_VERSION, it->name);
 		metric_forget(gauges->metrics, METRIC_EVAL_TIME, it->name);
@@ -256,7 +255,7 @@ gauges_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 	    &i)) != NULL;) {
 		struct gauge_object *object = entry->data;
 
-		if (object->seen != tick)
+		if (object->last_tick != tick)
 			object_drop(gauges, kind, object);
 	}
 }

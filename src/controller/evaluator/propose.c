@@ -1,15 +1,15 @@
-/* What follows from a tick: commands for the state, and lines for those who keep a log of
- * decisions. */
+/* Proposes the decisions, rollout steps and checkpoints of a tick, and hands
+ * the committed decisions to the decision log. */
 #include "controller/evaluator/internal.h"
 #include "opa/server/opa.h"
 
-enum { TICK_ROWS_BYTES = 128 << 10 /* of one decide command */ };
+enum { TICK_ROWS_BYTES = 128 << 10 /* per decide command */ };
 
-/* -- on the logger's thread ------------------------------------------------------------ */
+/* Decision log, on the logger's thread */
 
-/* What came of it, as it is kept: without what nobody reads. */
+/* Returns the result for the decision log, without the input and internal state. */
 static struct value
-result_of(struct job *job, const struct outcome *outcome)
+log_result(struct tick_job *job, const struct tick_outcome *outcome)
 {
 	const struct pipeline_result *result = &outcome->result;
 	struct arena *arena = job->arena;
@@ -32,7 +32,7 @@ result_of(struct job *job, const struct outcome *outcome)
 }
 
 bool
-job_logs(const struct job *job, const struct outcome *outcome)
+tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outcome)
 {
 	const struct pipeline_result *result = &outcome->result;
 
@@ -46,24 +46,24 @@ job_logs(const struct job *job, const struct outcome *outcome)
 static void
 log_all(void *data)
 {
-	struct job *job = data;
+	struct tick_job *job = data;
 
 	for (size_t i = 0; i < job->outcomes.n; i++) {
-		const struct outcome *outcome = &job->outcomes.items[i];
+		const struct tick_outcome *outcome = &job->outcomes.items[i];
 		const struct pipeline_result *result = &outcome->result;
 		struct opa_decision decision = { .path = outcome->package,
 			.input = result->input, .at_ns = job->tick_ns };
-		struct row_proposed_decision made;
+		struct row_proposed_decision decoded;
 		struct state_key parts;
 		struct diag diag = { 0 };
 
 		if (map_has(&job->stale, outcome->key) ||
-		    !job_logs(job, outcome))
+		    !tick_job_should_log(job, outcome))
 			continue;
-		row_proposed_decision_read(result->row, &made);
+		row_proposed_decision_read(result->row, &decoded);
 		if (!value_defined(decision.input))
-			decision.input = made.input;
-		decision.result = result_of(job, outcome);
+			decision.input = decoded.input;
+		decision.result = log_result(job, outcome);
 		if (state_key_parse(outcome->key, &parts, &diag) == OK)
 			job->evaluator->logger
 			    .write(job->evaluator->logger.data, parts.region,
@@ -71,20 +71,20 @@ log_all(void *data)
 	}
 }
 
-/* -- on the loop: proposing ----------------------------------------------------------- */
+/* Proposals, on the event loop */
 
 static void
-noted(enum err e, const struct state_result *result, void *data)
+on_audit_done(enum err e, const struct state_result *result, void *data)
 {
 	UNUSED(data);
 	if (e != OK || result->code != OK)
-		log_warn("a circuit that does not help is not in the audit: %s",
+		log_warn("cannot audit ineffective load shedding: error=%s",
 		    err_text(e != OK ? e : result->code));
 }
 
-/* People look in the audit for what was done to their calls, and in vain. */
+/* Writes to the audit log that a circuit denied calls without helping the service. */
 static void
-note_in_vain(struct job *job, const struct outcome *outcome)
+audit_ineffective_shedding(struct tick_job *job, const struct tick_outcome *outcome)
 {
 	struct state_command command = { .kind = STATE_AUDIT };
 	struct diag diag = { 0 };
@@ -94,87 +94,87 @@ note_in_vain(struct job *job, const struct outcome *outcome)
 	    .event = value_string_c("no_help"),
 	    .key = value_string(outcome->key),
 	    .text = value_string_c(outcome->result.in_vain)));
-	if (replica_submit(job->evaluator->replica, &command, noted, NULL,
+	if (replica_submit(job->evaluator->replica, &command, on_audit_done, NULL,
 		&diag) != OK)
-		log_warn("a circuit that does not help is not in the audit: %s",
+		log_warn("cannot audit ineffective load shedding: error=%s",
 		    diag.text);
 }
 
 static void
 job_free(void *data)
 {
-	struct job *job = data;
+	struct tick_job *job = data;
 
 	map_fini(&job->stale);
 	arena_free(job->arena);
 	mem_free(job);
 }
 
-/* Gives the job to the thread that logs, where there is something to log; else it is
- * done. */
+/* Passes the job to the logger's thread if it has anything to log, and frees it
+ * otherwise. */
 static void
-job_log(struct job *job)
+job_log(struct tick_job *job)
 {
-	struct net_pool *logger = job->made &&
+	struct net_pool *logger = job->committed &&
 		job->evaluator->logger.log != NULL ?
 	    job->evaluator->logger.get_pool(job->evaluator->logger.data) :
 	    NULL;
 	size_t i = 0;
 
 	while (logger != NULL && i < job->outcomes.n &&
-	    !job_logs(job, &job->outcomes.items[i]))
+	    !tick_job_should_log(job, &job->outcomes.items[i]))
 		i++;
 	if (logger == NULL || i == job->outcomes.n) {
 		job_free(job);
 	} else if (net_pool_submit(logger, log_all, job_free, job) != OK) {
-		ledger_lose(job->evaluator->logger.log, "all of a tick: those before are not "
-		    "done yet");
+		ledger_lose(job->evaluator->logger.log, "the logger is behind, "
+		    "dropping a whole tick");
 		job_free(job);
 	}
 }
 
 void
-job_end(struct job *job)
+tick_job_finish(struct tick_job *job)
 {
 	if (job->proposing != 0)
 		return;
-	for (size_t i = 0; job->made && i < job->outcomes.n; i++)
+	for (size_t i = 0; job->committed && i < job->outcomes.n; i++)
 		if (job->outcomes.items[i].result.in_vain != NULL &&
 		    !map_has(&job->stale, job->outcomes.items[i].key))
-			note_in_vain(job, &job->outcomes.items[i]);
-	plan_end(&job->evaluator->plan);
+			audit_ineffective_shedding(job, &job->outcomes.items[i]);
+	scheduler_end(&job->evaluator->scheduler);
 	job_log(job);
 }
 
 static void
-decide_done(enum err e, const struct state_result *result, void *data)
+on_decisions_done(enum err e, const struct state_result *result, void *data)
 {
-	struct job *job = data;
-	struct row_decisions made;
+	struct tick_job *job = data;
+	struct row_decisions decoded;
 
 	if (e != OK)
-		log_info("tick: decisions not made: %s", err_text(e));
+		log_info("decisions were not committed: error=%s", err_text(e));
 	else if (result->code != OK)
-		log_warn("tick: decisions refused: %s", result->text);
-	job->made = job->made && e == OK && result->code == OK;
-	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &made);
-	for (uint32_t i = 0; made.stale.tag == VALUE_ARRAY &&
-	    i < made.stale.len; i++) {
+		log_warn("decisions were rejected: error=%s", result->text);
+	job->committed = job->committed && e == OK && result->code == OK;
+	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &decoded);
+	for (uint32_t i = 0; decoded.stale.tag == VALUE_ARRAY &&
+	    i < decoded.stale.len; i++) {
 		struct row_dropped_decision stale;
 
-		row_dropped_decision_read(made.stale.items[i], &stale);
-		/* Of what was not decided there is nothing to say. */
+		row_dropped_decision_read(decoded.stale.items[i], &stale);
+		/* A dropped decision must not appear in the decision log. */
 		IGNORE_RESULT(map_put(&job->stale, str_from(arena_strndup(job->arena,
 		    stale.key.p, stale.key.len), stale.key.len), job));
-		log_debug("tick: " STR_FMT " dropped: " STR_FMT,
+		log_debug("dropped stale decision: key=" STR_FMT " reason=" STR_FMT,
 		    STR_ARG(stale.key), STR_ARG(stale.reason));
 	}
 	job->proposing--;
-	job_end(job);
+	tick_job_finish(job);
 }
 
 static void
-propose_rows(struct job *job, const struct value *rows,
+propose_rows(struct tick_job *job, const struct value *rows,
     const struct value *tapes, size_t n)
 {
 	struct state_command command = { .kind = STATE_DECIDE };
@@ -186,18 +186,19 @@ propose_rows(struct job *job, const struct value *rows,
 			tape = value_array(tapes, n);
 	command.args = wire_object(job->arena,
 	    ARGS_FIELDS(decide, .rows = value_array(rows, n), .tapes = tape));
-	if (replica_submit(job->evaluator->replica, &command, decide_done, job,
-		&diag) == OK) {
+	if (replica_submit(job->evaluator->replica, &command, on_decisions_done,
+		job, &diag) == OK) {
 		job->proposing++;
 	} else {
-		job->made = false;
-		log_info("tick: not proposed: %s", diag.text);
+		job->committed = false;
+		log_info("cannot propose decisions: error=%s", diag.text);
 	}
 }
 
-/* Many rows go as several commands; the log puts them into few entries. */
+/* Splits the rows into commands of limited size, which the replica batches into
+ * few entries. */
 static void
-propose_all(struct job *job)
+propose_all(struct tick_job *job)
 {
 	struct value *rows = arena_array(job->arena, job->outcomes.n,
 	    sizeof(*rows));
@@ -233,19 +234,19 @@ propose_all(struct job *job)
 }
 
 static void
-rollout_said(enum err e, const struct state_result *result, void *data)
+on_rollout_done(enum err e, const struct state_result *result, void *data)
 {
-	struct job *job = data;
+	struct tick_job *job = data;
 
 	if (e != OK || result->code != OK)
-		log_info("a rollout does not go on yet: %s", e != OK ?
+		log_info("cannot advance rollout, will retry: error=%s", e != OK ?
 		    err_text(e) : result->text);
 	job->proposing--;
-	job_end(job);
+	tick_job_finish(job);
 }
 
 static void
-propose_rollouts(struct job *job)
+propose_rollouts(struct tick_job *job)
 {
 	struct str principal = runtime_principal(job->evaluator->rt,
 	    job->arena);
@@ -255,70 +256,72 @@ propose_rollouts(struct job *job)
 		job->rollouts.items[i].principal = principal;
 		job->proposing++;
 		e = replica_submit(job->evaluator->replica,
-		    &job->rollouts.items[i], rollout_said, job, NULL);
+		    &job->rollouts.items[i], on_rollout_done, job, NULL);
 		if (e != OK)
-			rollout_said(e, NULL, job);
+			on_rollout_done(e, NULL, job);
 	}
 }
 
 static void
-minute_noted(enum err e, const struct state_result *result, void *data)
+on_checkpoint_done(enum err e, const struct state_result *result, void *data)
 {
 	UNUSED(data);
 	if (e != OK || result->code != OK)
-		log_debug("what stood in regions was not kept: %s",
+		log_debug("cannot store checkpoint: error=%s",
 		    err_text(e != OK ? e : result->code));
 }
 
-/* What stood beside the signals, for the history of all members. */
+/* Proposes the per-minute checkpoint, if one is due. */
 static void
-note_minute(struct job *job)
+propose_checkpoint(struct tick_job *job)
 {
 	struct arena *arena = job->arena;
-	struct minutes_region *regions = arena_array(arena, job->spent.n,
+	struct checkpoint_region *regions = arena_array(arena, job->usage.n,
 	    sizeof(*regions));
-	struct minutes_target *targets = arena_array(arena, job->outcomes.n,
+	struct checkpoint_target *targets = arena_array(arena, job->outcomes.n,
 	    sizeof(*targets));
 	struct state_command command = { .kind = STATE_DECIDE };
 	struct diag diag = { 0 };
 	struct value rows;
 
-	for (size_t i = 0; i < job->spent.n; i++)
-		regions[i] = (struct minutes_region){
-			job->spent.items[i].region, job->spent.items[i].version,
-			job->spent.items[i].external
+	for (size_t i = 0; i < job->usage.n; i++)
+		regions[i] = (struct checkpoint_region){
+			job->usage.items[i].region, job->usage.items[i].version,
+			job->usage.items[i].external
 		};
 	for (size_t i = 0; i < job->outcomes.n; i++) {
-		const struct outcome *outcome = &job->outcomes.items[i];
+		const struct tick_outcome *outcome = &job->outcomes.items[i];
 
-		targets[i] = (struct minutes_target){ outcome->key,
+		targets[i] = (struct checkpoint_target){ outcome->key,
 			&outcome->observed,
 			value_get(job->queried, value_string(outcome->key)) };
 	}
-	rows = minutes_rows(&job->evaluator->minutes, job->tick_ns, regions,
-	    job->spent.n, targets, job->outcomes.n, arena);
+	rows = checkpointer_build_rows(&job->evaluator->checkpointer,
+	    job->tick_ns, regions, job->usage.n, targets, job->outcomes.n,
+	    arena);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		command.args = wire_object(arena,
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
 			.minutes = value_array(&rows.items[i], 1)));
 		if (replica_submit(job->evaluator->replica, &command,
-			minute_noted, NULL, &diag) != OK)
-			log_debug("what stood in regions was not kept: %s",
+			on_checkpoint_done, NULL, &diag) != OK)
+			log_debug("cannot store checkpoint: error=%s",
 			    diag.text);
 	}
 }
 
 void
-job_propose(struct job *job)
+tick_job_propose(struct tick_job *job)
 {
-	/* Each command may be answered at once: hold the job. */
+	/* Hold a reference, because a proposal can complete synchronously. */
 	job->proposing = 1;
-	job->made = cluster_is_leader(replica_cluster(job->evaluator->replica));
-	if (job->made)
+	job->committed =
+	    cluster_is_leader(replica_cluster(job->evaluator->replica));
+	if (job->committed)
 		propose_all(job);
-	if (job->made)
+	if (job->committed)
 		propose_rollouts(job);
-	if (job->made && job->tapes && job->kind == TICK_TARGETS)
-		note_minute(job);
+	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS)
+		propose_checkpoint(job);
 	job->proposing--;
 }

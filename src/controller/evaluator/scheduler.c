@@ -1,110 +1,113 @@
-/* What the ticker does next: see plan.h. */
+/* Fixed-rate scheduling of circuit and scaling ticks, with catch-up after a
+ * leader change and recovery from clock jumps. */
 #include "controller/evaluator/scheduler.h"
 
 bool
-plan_lead(struct plan *plan, uint64_t term)
+scheduler_set_term(struct scheduler *scheduler, uint64_t term)
 {
-	if (term == plan->term)
+	if (term == scheduler->term)
 		return false;
-	plan->term = term;
-	plan->stale = plan->busy;
-	plan->seen[TICK_CIRCUITS] = plan->seen[TICK_TARGETS] = false;
+	scheduler->term = term;
+	scheduler->stale = scheduler->busy;
+	scheduler->known[TICK_CIRCUITS] = scheduler->known[TICK_TARGETS] = false;
 	return true;
 }
 
-/* What is watched is said again when the state went on. */
+/* Returns true if the state has changed and the subscriptions are old enough to
+ * update. */
 static bool
-watch_due(const struct plan *plan, const struct plan_now *now)
+subscribe_due(const struct scheduler *scheduler, const struct scheduler_now *now)
 {
-	return plan->watched_ns == 0 ||
-	    (now->mono_ns - plan->watched_ns >= PLAN_WATCH_MS * NS_PER_MS &&
-	    (plan->watched_revision != now->revision ||
-	    plan->watched_timeline != now->timeline));
+	return scheduler->watched_ns == 0 ||
+	    (now->mono_ns - scheduler->watched_ns >=
+		    SCHEDULER_SUBSCRIBE_MS * NS_PER_MS &&
+		(scheduler->watched_revision != now->revision ||
+		    scheduler->watched_timeline != now->timeline));
 }
 
-/* Ticks that were decided by a clock that was ahead lie in the future, and
- * nothing would be decided until then. When that lasts, they are moved back. */
+/* Returns true if the latest tick has been far in the future for the whole
+ * grace period. Without a rewind, nothing would be evaluated until that time. */
 static bool
-rewind_due(struct plan *plan, const struct plan_now *now,
-    struct plan_step *step)
+rewind_due(struct scheduler *scheduler, const struct scheduler_now *now,
+    struct scheduler_step *step)
 {
-	step->by_ns = MAX(plan->last_ns[TICK_CIRCUITS],
-	    plan->last_ns[TICK_TARGETS]) - now->wall_ns;
-	if (step->by_ns < PLAN_AHEAD_S * NS_PER_S) {
-		plan->ahead_ns = 0;
+	step->by_ns = MAX(scheduler->last_ns[TICK_CIRCUITS],
+	    scheduler->last_ns[TICK_TARGETS]) - now->wall_ns;
+	if (step->by_ns < SCHEDULER_AHEAD_S * NS_PER_S) {
+		scheduler->ahead_ns = 0;
 		return false;
 	}
-	step->noticed = plan->ahead_ns == 0;
+	step->noticed = scheduler->ahead_ns == 0;
 	if (step->noticed)
-		plan->ahead_ns = now->mono_ns;
-	if (now->mono_ns - plan->ahead_ns < PLAN_AHEAD_WAIT_S * NS_PER_S)
+		scheduler->ahead_ns = now->mono_ns;
+	if (now->mono_ns - scheduler->ahead_ns < SCHEDULER_AHEAD_WAIT_S * NS_PER_S)
 		return false;
-	plan->ahead_ns = now->mono_ns; /* if it fails: not at once again */
+	scheduler->ahead_ns = now->mono_ns; /* delays the retry if the rewind fails */
 	return true;
 }
 
-struct plan_step
-plan_next(struct plan *plan, const struct plan_now *now)
+struct scheduler_step
+scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 {
-	struct plan_step step = { .what = PLAN_NOTHING };
+	struct scheduler_step step = { .action = SCHEDULER_IDLE };
 
-	if (plan->busy)
+	if (scheduler->busy)
 		return step;
-	if (watch_due(plan, now)) {
-		step.what = PLAN_WATCH;
+	if (subscribe_due(scheduler, now)) {
+		step.action = SCHEDULER_SUBSCRIBE;
 		return step;
 	}
-	if (plan->term == 0)
+	if (scheduler->term == 0)
 		return step;
-	if (plan->seen[TICK_CIRCUITS] && plan->seen[TICK_TARGETS] &&
-	    rewind_due(plan, now, &step)) {
-		step.what = PLAN_REWIND;
+	if (scheduler->known[TICK_CIRCUITS] && scheduler->known[TICK_TARGETS] &&
+	    rewind_due(scheduler, now, &step)) {
+		step.action = SCHEDULER_REWIND;
 		return step;
 	}
 	for (step.kind = 0; step.kind < TICK_KINDS; step.kind++) {
-		if (!plan->seen[step.kind])
-			step.what = PLAN_FIND;
-		else if (pipeline_due(plan->period_ns[step.kind],
-		    plan->last_ns[step.kind], now->wall_ns, &step.tick_ns))
-			step.what = PLAN_TICK;
-		if (step.what != PLAN_NOTHING)
+		if (!scheduler->known[step.kind])
+			step.action = SCHEDULER_FIND;
+		else if (pipeline_due(scheduler->period_ns[step.kind],
+		    scheduler->last_ns[step.kind], now->wall_ns, &step.tick_ns))
+			step.action = SCHEDULER_TICK;
+		if (step.action != SCHEDULER_IDLE)
 			break;
 	}
 	return step;
 }
 
 void
-plan_begin(struct plan *plan, const struct plan_step *step,
-    const struct plan_now *now)
+scheduler_begin(struct scheduler *scheduler, const struct scheduler_step *step,
+    const struct scheduler_now *now)
 {
-	plan->busy = true;
-	if (step->what != PLAN_WATCH)
+	scheduler->busy = true;
+	if (step->action != SCHEDULER_SUBSCRIBE)
 		return;
-	plan->watched_ns = now->mono_ns;
-	plan->watched_revision = now->revision;
-	plan->watched_timeline = now->timeline;
+	scheduler->watched_ns = now->mono_ns;
+	scheduler->watched_revision = now->revision;
+	scheduler->watched_timeline = now->timeline;
 }
 
 void
-plan_reached(struct plan *plan, enum tick_kind kind, int64_t tick_ns,
+scheduler_advance(struct scheduler *scheduler, enum tick_kind kind, int64_t tick_ns,
     bool found)
 {
-	if (plan->stale)
+	if (scheduler->stale)
 		return;
-	plan->last_ns[kind] = tick_ns;
-	plan->seen[kind] |= found;
+	scheduler->last_ns[kind] = tick_ns;
+	scheduler->known[kind] |= found;
 }
 
 void
-plan_end(struct plan *plan)
+scheduler_end(struct scheduler *scheduler)
 {
-	plan->busy = plan->stale = false;
+	scheduler->busy = scheduler->stale = false;
 }
 
 void
-plan_rewound(struct plan *plan)
+scheduler_end_rewind(struct scheduler *scheduler)
 {
-	plan->busy = plan->stale = false;
-	plan->ahead_ns = 0;
-	plan->seen[TICK_CIRCUITS] = plan->seen[TICK_TARGETS] = false;
+	scheduler->busy = scheduler->stale = false;
+	scheduler->ahead_ns = 0;
+	scheduler->known[TICK_CIRCUITS] = scheduler->known[TICK_TARGETS] = false;
 }

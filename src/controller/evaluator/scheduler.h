@@ -1,70 +1,70 @@
-/* What the ticker does next, with time handed in: which tick is due, from where
- * a new leader goes on, and what becomes of ticks that a clock that was ahead
- * left in the future. ticks.c evaluates and proposes.
+/* The tick scheduler: which tick is due, where a new leader resumes, and how to
+ * recover from ticks that a fast clock left in the future. It does no I/O; the
+ * caller passes in the time.
  *
  * Invariants:
- *  1. One thing is in flight at a time, from its beginning to the last answer of
- *     the log.
- *  2. Who leads evaluates nothing before it knows the newest tick that any row
- *     has; it goes on after that one.
- *  3. No tick is evaluated twice, and none before one that was. */
+ * 1. One step is in flight at a time, until its last proposal has completed.
+ * 2. A new leader first finds the latest tick in any row, and continues after
+ *    it.
+ * 3. Ticks are evaluated in order, each at most once. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	PLAN_WATCH_MS = 10000, /* at most so often it is said what is watched */
-	PLAN_AHEAD_S = 60, /* a newest tick less in the future is waited for */
-	PLAN_AHEAD_WAIT_S = 30, /* for a clock that is being set */
+	SCHEDULER_SUBSCRIBE_MS = 10000, /* minimum interval between subscription updates */
+	SCHEDULER_AHEAD_S = 60, /* a tick less far in the future is simply awaited */
+	SCHEDULER_AHEAD_WAIT_S = 30, /* grace period for a clock correction, before a rewind */
 };
 
 enum tick_kind { TICK_CIRCUITS, TICK_TARGETS, TICK_KINDS };
 
-struct plan { /* starts zeroed, but for the periods */
+struct scheduler { /* zero-initialize, then set period_ns */
 	int64_t period_ns[TICK_KINDS];
-	uint64_t term; /* in which this member leads; 0 = it does not */
+	uint64_t term; /* in which this member leads, or 0 */
 	bool busy;
-	bool stale; /* what is in flight began in another term */
-	bool seen[TICK_KINDS]; /* is last_ns known in this term? */
+	bool stale; /* the step in flight began in another term */
+	bool known[TICK_KINDS]; /* last_ns is known in this term */
 	int64_t last_ns[TICK_KINDS];
-	int64_t ahead_ns; /* monotonic: since when it is ahead; 0 = it is not */
-	int64_t watched_ns; /* monotonic; 0 = never */
-	uint64_t watched_revision, watched_timeline; /* of the state then */
+	int64_t ahead_ns; /* when a future tick was noticed, or 0; monotonic */
+	int64_t watched_ns; /* last subscription update, or 0; monotonic */
+	uint64_t watched_revision, watched_timeline; /* at that update */
 };
 
-struct plan_now {
+struct scheduler_now {
 	int64_t wall_ns, mono_ns;
 	uint64_t revision, timeline; /* of the state */
 };
 
-enum plan_what {
-	PLAN_NOTHING,
-	PLAN_WATCH, /* say what the windows are to hold: on every member */
-	PLAN_FIND, /* the newest tick there is */
-	PLAN_TICK, /* evaluate */
-	PLAN_REWIND, /* move ticks back */
+enum scheduler_action {
+	SCHEDULER_IDLE,
+	SCHEDULER_SUBSCRIBE, /* update the window subscriptions; on every member */
+	SCHEDULER_FIND, /* find the latest evaluated tick */
+	SCHEDULER_TICK, /* evaluate a tick */
+	SCHEDULER_REWIND, /* move future tick times back */
 };
 
-struct plan_step {
-	enum plan_what what;
-	enum tick_kind kind; /* of FIND and TICK */
-	int64_t tick_ns; /* of TICK */
-	int64_t by_ns; /* how far the newest tick is ahead, if it matters */
-	bool noticed; /* that it is ahead, just now: people should know */
+struct scheduler_step {
+	enum scheduler_action action;
+	enum tick_kind kind; /* for FIND and TICK */
+	int64_t tick_ns; /* for TICK */
+	int64_t by_ns; /* how far the latest tick is in the future */
+	bool noticed; /* a future tick was just noticed; log it */
 };
 
-/* In which term does this member lead? 0 = it does not. True where that
- * changed. */
-bool plan_lead(struct plan *plan, uint64_t term);
-/* What is to be done now. */
-struct plan_step plan_next(struct plan *plan, const struct plan_now *now);
-/* The step is in flight; one that could not begin comes again. */
-void plan_begin(struct plan *plan, const struct plan_step *step,
-    const struct plan_now *now);
-/* The newest tick is known; or this one was evaluated. */
-void plan_reached(struct plan *plan, enum tick_kind kind, int64_t tick_ns,
-    bool found);
-/* Nothing is in flight any more. */
-void plan_end(struct plan *plan);
-/* Ticks were moved back, or not: where they are is to be found anew. */
-void plan_rewound(struct plan *plan);
+/* Sets the term in which this member leads, or 0. Returns true if it changed. */
+bool scheduler_set_term(struct scheduler *scheduler, uint64_t term);
+/* Returns the step that is due now. */
+struct scheduler_step scheduler_next(struct scheduler *scheduler,
+    const struct scheduler_now *now);
+/* Marks the step as in flight. A step that was not begun is returned again. */
+void scheduler_begin(struct scheduler *scheduler, const struct scheduler_step *step,
+    const struct scheduler_now *now);
+/* Records an evaluated tick, or with `found` the result of a FIND step. */
+void scheduler_advance(struct scheduler *scheduler, enum tick_kind kind,
+    int64_t tick_ns, bool found);
+/* Marks the step in flight as complete. */
+void scheduler_end(struct scheduler *scheduler);
+/* Completes a rewind, successful or not, so that the latest ticks are looked up
+ * again. */
+void scheduler_end_rewind(struct scheduler *scheduler);

@@ -1,4 +1,5 @@
-/* Ticks remembered for people who look; seen.h has the idea. */
+/* In-memory cache of tick results: alert state, step history and per-minute
+ * metric series in ring buffers, with search and cursor pagination. */
 #include "controller/evaluator/status_cache.h"
 
 #include <ctype.h>
@@ -11,185 +12,186 @@
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
 
-struct seen {
-	struct map objects, groups; /* by their names, which are theirs */
-	struct map names; /* of signals */
-	VEC(struct seen_object *) sorted; /* by key */
-	bool unsorted; /* objects came or went */
-	int64_t first_s; /* tick that is known of */
+struct status_cache {
+	struct map objects, groups; /* the values own the keys */
+	struct map names; /* interned metric names */
+	VEC(struct status_object *) sorted; /* by key */
+	bool unsorted; /* `sorted` must be rebuilt */
+	int64_t first_s; /* time of the first tick */
 };
 
 static const struct {
-	unsigned level;
-	const char *word;
-} needs[] = {
-	[SEEN_WELL] = { 2, "" },
-	[SEEN_HELD] = { 2, "override" },
-	[SEEN_UNUSUAL] = { 1, "anomaly" },
-	[SEEN_NO_ANSWER] = { 1, "no result" },
-	[SEEN_BLIND] = { 1, "no metrics" },
-	[SEEN_STUCK] = { 0, "stuck" },
-	[SEEN_OPEN] = { 0, "open" },
+	unsigned severity;
+	const char *name;
+} alerts[] = {
+	[STATUS_HEALTHY] = { 2, "" },
+	[STATUS_OVERRIDDEN] = { 2, "override" },
+	[STATUS_ANOMALY] = { 1, "anomaly" },
+	[STATUS_NO_RESULT] = { 1, "no result" },
+	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
+	[STATUS_STUCK] = { 0, "stuck" },
+	[STATUS_OPEN] = { 0, "open" },
 };
 
 const char *
-seen_need_word(enum seen_need need)
+status_alert_name(enum status_alert alert)
 {
-	return needs[need].word;
+	return alerts[alert].name;
 }
 
 unsigned
-seen_need_level(enum seen_need need)
+status_alert_severity(enum status_alert alert)
 {
-	return needs[need].level;
+	return alerts[alert].severity;
 }
 
-enum seen_need
-seen_need_of(const struct seen_object *object)
+enum status_alert
+status_object_alert(const struct status_object *object)
 {
-	return object->need == SEEN_WELL && object->held ? SEEN_HELD :
-							   object->need;
+	return object->alert == STATUS_HEALTHY && object->overridden ?
+	    STATUS_OVERRIDDEN :
+	    object->alert;
 }
 
-/* -- objects ------------------------------------------------------------------- */
+/* Objects */
 
-struct seen *
-seen_new(void)
+struct status_cache *
+status_cache_new(void)
 {
-	return mem_zalloc(sizeof(struct seen));
+	return mem_zalloc(sizeof(struct status_cache));
 }
 
-static struct seen_group *
-group_of(struct seen *seen, struct str key)
+static struct status_group *
+get_group(struct status_cache *cache, struct str key)
 {
 	ptrdiff_t region = str_find(key, STR("/"), 0);
 	ptrdiff_t end = str_find(key, STR("/"), (size_t)region + 1);
 	struct str name = str_from(key.p, (size_t)end);
-	struct seen_group *group = map_get(&seen->groups, name);
+	struct status_group *group = map_get(&cache->groups, name);
 
 	if (group != NULL)
 		return group;
 	group = mem_zalloc(sizeof(*group));
 	group->name = mem_memdup0(name.p, name.len);
 	group->region = str_from(group->name, (size_t)region);
-	IGNORE_RESULT(map_put(&seen->groups, str_from(group->name, name.len),
+	IGNORE_RESULT(map_put(&cache->groups, str_from(group->name, name.len),
 		    group));
 	return group;
 }
 
-static struct seen_object *
-object_of(struct seen *seen, enum row_object kind, struct str key)
+static struct status_object *
+get_object(struct status_cache *cache, enum row_object kind, struct str key)
 {
-	struct seen_object *object = map_get(&seen->objects, key);
+	struct status_object *object = map_get(&cache->objects, key);
 
 	if (object != NULL)
 		return object;
 	object = mem_zalloc(sizeof(*object));
 	object->key = mem_memdup0(key.p, key.len);
 	object->kind = kind;
-	object->group = group_of(seen, key);
+	object->group = get_group(cache, key);
 	*(kind == ROW_CIRCUIT ? &object->group->circuits :
 				&object->group->targets) += 1;
-	IGNORE_RESULT(map_put(&seen->objects, str_from(object->key, key.len),
+	IGNORE_RESULT(map_put(&cache->objects, str_from(object->key, key.len),
 		    object));
-	seen->unsorted = true;
+	cache->unsorted = true;
 	return object;
 }
 
 static void
-need_is(struct seen *seen, struct seen_object *object, enum seen_need need,
-    int64_t tick_s)
+set_alert(struct status_cache *cache, struct status_object *object,
+    enum status_alert alert, int64_t tick_s)
 {
-	struct seen_group *group = object->group;
-	uint32_t before = group->bad;
+	struct status_group *group = object->group;
+	uint32_t before = group->n_critical;
 
-	if (seen->first_s == 0)
-		seen->first_s = tick_s;
-	if (need == object->need)
+	if (cache->first_s == 0)
+		cache->first_s = tick_s;
+	if (alert == object->alert)
 		return;
-	group->bad += (needs[need].level == 0);
-	group->bad -= (needs[object->need].level == 0);
-	if (before != 0 && group->bad == 0)
-		group->well_s = tick_s;
+	group->n_critical += (alerts[alert].severity == 0);
+	group->n_critical -= (alerts[object->alert].severity == 0);
+	if (before != 0 && group->n_critical == 0)
+		group->healthy_since_s = tick_s;
 	object->since_s = object->tick_s == 0 ? 0 : tick_s;
-	object->need = need;
+	object->alert = alert;
 }
 
 static void
-object_drop(struct seen *seen, struct seen_object *object)
+object_drop(struct status_cache *cache, struct status_object *object)
 {
-	struct seen_group *group = object->group;
+	struct status_group *group = object->group;
 
-	need_is(seen, object, SEEN_WELL, object->tick_s);
+	set_alert(cache, object, STATUS_HEALTHY, object->tick_s);
 	*(object->kind == ROW_CIRCUIT ? &group->circuits :
 					&group->targets) -= 1;
 	if (group->targets + group->circuits == 0) {
-		IGNORE_RESULT(map_delete(&seen->groups, str_from_c(group->name)));
+		IGNORE_RESULT(map_delete(&cache->groups, str_from_c(group->name)));
 		mem_free(group->name);
 		mem_free(group);
 	}
-	IGNORE_RESULT(map_delete(&seen->objects, str_from_c(object->key)));
-	for (size_t i = 0; i < SEEN_LINES_MAX; i++)
-		mem_free(object->lines[i].points);
+	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
+	for (size_t i = 0; i < STATUS_SERIES_MAX; i++)
+		mem_free(object->series[i].points);
 	vec_fini(&object->steps);
 	mem_free(object->key);
 	mem_free(object);
-	seen->unsorted = true;
+	cache->unsorted = true;
 }
 
 void
-seen_sweep(struct seen *seen, enum row_object kind, int64_t tick_s)
+status_cache_sweep(struct status_cache *cache, enum row_object kind, int64_t tick_s)
 {
 	struct map_entry *entry;
 
-	/* That there is nothing is known, too. */
-	if (kind == ROW_TARGET && seen->first_s == 0)
-		seen->first_s = tick_s;
-	for (size_t i = 0; (entry = map_next(&seen->objects, &i)) != NULL;) {
-		struct seen_object *object = entry->data;
+	/* A tick without any object also starts the healthy period. */
+	if (kind == ROW_TARGET && cache->first_s == 0)
+		cache->first_s = tick_s;
+	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
+		struct status_object *object = entry->data;
 
 		if (object->kind == kind && object->tick_s != tick_s)
-			object_drop(seen, object);
+			object_drop(cache, object);
 	}
 }
 
 void
-seen_clear(struct seen *seen)
+status_cache_clear(struct status_cache *cache)
 {
-	seen_sweep(seen, ROW_TARGET, -1);
-	seen_sweep(seen, ROW_CIRCUIT, -1);
-	seen->first_s = 0;
+	status_cache_sweep(cache, ROW_TARGET, -1);
+	status_cache_sweep(cache, ROW_CIRCUIT, -1);
+	cache->first_s = 0;
 }
 
 void
-seen_free(struct seen *seen)
+status_cache_free(struct status_cache *cache)
 {
 	struct map_entry *entry;
 
-	if (seen == NULL)
+	if (cache == NULL)
 		return;
-	seen_clear(seen);
-	for (size_t i = 0; (entry = map_next(&seen->names, &i)) != NULL;)
+	status_cache_clear(cache);
+	for (size_t i = 0; (entry = map_next(&cache->names, &i)) != NULL;)
 		mem_free(entry->data);
-	map_fini(&seen->names);
-	map_fini(&seen->objects);
-	map_fini(&seen->groups);
-	vec_fini(&seen->sorted);
-	mem_free(seen);
+	map_fini(&cache->names);
+	map_fini(&cache->objects);
+	map_fini(&cache->groups);
+	vec_fini(&cache->sorted);
+	mem_free(cache);
 }
 
 void
-seen_stay(struct seen *seen, struct str key, int64_t tick_s)
+status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s)
 {
-	struct seen_object *object = map_get(&seen->objects, key);
+	struct status_object *object = map_get(&cache->objects, key);
 
 	if (object != NULL)
 		object->tick_s = tick_s;
 }
 
-/* -- signals ------------------------------------------------------------------- */
+/* Metric series */
 
-#define NO_POINT UINT16_C(0x7fc0) /* no number */
+#define NO_POINT UINT16_C(0x7fc0) /* NaN in bfloat16 */
 
 static float
 point_read(uint16_t point)
@@ -212,72 +214,73 @@ point_write(double number)
 }
 
 static const char *
-name_of(struct seen *seen, struct str name)
+intern_name(struct status_cache *cache, struct str name)
 {
-	char *known = map_get(&seen->names, name);
+	char *known = map_get(&cache->names, name);
 
-	if (known != NULL || seen->names.n == SEEN_NAMES_MAX)
+	if (known != NULL || cache->names.n == STATUS_NAMES_MAX)
 		return known;
 	known = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(&seen->names, str_from(known, name.len), known));
+	IGNORE_RESULT(map_put(&cache->names, str_from(known, name.len), known));
 	return known;
 }
 
-static struct seen_line *
-line_of(struct seen *seen, struct seen_object *object, struct str name)
+static struct status_series *
+get_series(struct status_cache *cache, struct status_object *object,
+    struct str name)
 {
-	struct seen_line *line = object->lines;
-	struct seen_line *end = line + SEEN_LINES_MAX;
+	struct status_series *line = object->series;
+	struct status_series *end = line + STATUS_SERIES_MAX;
 
 	while (line < end && line->name != NULL && !str_eq_c(name, line->name))
 		line++;
 	if (line == end)
 		return NULL;
 	if (line->name == NULL) {
-		line->name = name_of(seen, name);
+		line->name = intern_name(cache, name);
 		if (line->name == NULL)
 			return NULL;
-		line->points = mem_alloc(SEEN_POINTS * sizeof(*line->points));
-		for (size_t i = 0; i < SEEN_POINTS; i++)
+		line->points = mem_alloc(STATUS_POINTS * sizeof(*line->points));
+		for (size_t i = 0; i < STATUS_POINTS; i++)
 			line->points[i] = NO_POINT;
 	}
 	return line;
 }
 
-/* What was not told since the last tick is not known. */
+/* Clears the points for the minutes since the last tick. */
 static void
-lines_turn(struct seen_object *object, int64_t tick_s)
+advance_series(struct status_object *object, int64_t tick_s)
 {
-	int64_t now = tick_s / SEEN_POINT_S;
-	int64_t last = MAX(object->tick_s / SEEN_POINT_S, now - SEEN_POINTS);
+	int64_t now = tick_s / STATUS_POINT_S;
+	int64_t last = MAX(object->tick_s / STATUS_POINT_S, now - STATUS_POINTS);
 
 	for (; last < now; last++)
-		for (size_t i = 0; i < SEEN_LINES_MAX; i++)
-			if (object->lines[i].points != NULL)
-				object->lines[i].points[(last + 1) %
-				    SEEN_POINTS] = NO_POINT;
+		for (size_t i = 0; i < STATUS_SERIES_MAX; i++)
+			if (object->series[i].points != NULL)
+				object->series[i].points[(last + 1) %
+				    STATUS_POINTS] = NO_POINT;
 }
 
 static void
-line_add(struct seen *seen, struct seen_object *object, struct str name,
-    int64_t tick_s, double number)
+series_add(struct status_cache *cache, struct status_object *object,
+    struct str name, int64_t tick_s, double number)
 {
-	struct seen_line *line = line_of(seen, object, name);
+	struct status_series *line = get_series(cache, object, name);
 	uint16_t *point;
 
 	if (line == NULL)
 		return;
-	point = &line->points[tick_s / SEEN_POINT_S % SEEN_POINTS];
+	point = &line->points[tick_s / STATUS_POINT_S % STATUS_POINTS];
 	if (*point == NO_POINT || point_read(*point) < number)
 		*point = point_write(number);
 }
 
-/* -- ticks --------------------------------------------------------------------- */
+/* Updates from ticks */
 
 static void
-step_add(struct seen_object *object, const struct seen_step *now)
+step_add(struct status_object *object, const struct status_step *now)
 {
-	const struct seen_step *last = object->steps.n == 0 ?
+	const struct status_step *last = object->steps.n == 0 ?
 	    NULL :
 	    &vec_last(&object->steps);
 
@@ -285,19 +288,19 @@ step_add(struct seen_object *object, const struct seen_step *now)
 	    last->desired == now->desired && last->observed == now->observed &&
 	    last->state == now->state && strcmp(last->guard, now->guard) == 0)
 		return;
-	if (object->steps.n == SEEN_STEPS_MAX) {
-		object->steps.n -= SEEN_STEPS_MAX / 4;
+	if (object->steps.n == STATUS_STEPS_MAX) {
+		object->steps.n -= STATUS_STEPS_MAX / 4;
 		memmove(object->steps.items,
-		    object->steps.items + SEEN_STEPS_MAX / 4,
+		    object->steps.items + STATUS_STEPS_MAX / 4,
 		    object->steps.n * sizeof(*object->steps.items));
 	}
 	vec_push(&object->steps, *now);
 }
 
-/* Why the guard held the number: of its line "freshness 4 (no agent reports)" what
- * stands in brackets. */
+/* Returns the limiting guard's reason: the parenthesized part of a trace line
+ * such as "freshness 4 (no agent reports)". */
 static struct str
-why_held(const struct pipeline_result *result)
+guard_reason(const struct pipeline_result *result)
 {
 	struct str guard = str_from_c(result->guard);
 
@@ -313,36 +316,36 @@ why_held(const struct pipeline_result *result)
 	return STR("");
 }
 
-/* Where all is new nobody is blind yet, and where agents report of few calls the
- * target is idle. */
+/* Returns true if too few agents report. Cold windows and an idle target do not
+ * count. */
 static bool
-is_blind(const struct pipeline_result *result)
+has_low_coverage(const struct pipeline_result *result)
 {
 	return strcmp(result->guard, "freshness") == 0 &&
 	    result->evidence.warm &&
-	    str_find(why_held(result), STR("samples"), 0) < 0;
+	    str_find(guard_reason(result), STR("samples"), 0) < 0;
 }
 
-static enum seen_need
-need_of_target(const struct pipeline_result *result)
+static enum status_alert
+target_alert(const struct pipeline_result *result)
 {
 	if (result->stuck)
-		return SEEN_STUCK;
+		return STATUS_STUCK;
 	if (result->failure != PIPELINE_GOOD ||
 	    result->evidence.unanswered != 0)
-		return SEEN_NO_ANSWER;
-	if (result->guard != NULL && is_blind(result))
-		return SEEN_BLIND;
-	return result->unusual != NULL ? SEEN_UNUSUAL : SEEN_WELL;
+		return STATUS_NO_RESULT;
+	if (result->guard != NULL && has_low_coverage(result))
+		return STATUS_LOW_COVERAGE;
+	return result->unusual != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
 }
 
-/* An operator may say another number and let go of it between two ticks: it is a step
- * of its own, since no guard of the next tick is why it changed. */
+/* Adds a step for an override that began and ended between two ticks, so that
+ * the change is not attributed to a guard of this tick. */
 static void
-step_add_said(struct seen_object *object, int64_t tick_s,
+add_override_step(struct status_object *object, int64_t tick_s,
     const struct pipeline_result *result)
 {
-	struct seen_step step;
+	struct status_step step;
 
 	if (object->steps.n == 0 ||
 	    vec_last(&object->steps).desired == result->before ||
@@ -356,178 +359,181 @@ step_add_said(struct seen_object *object, int64_t tick_s,
 }
 
 void
-seen_target(struct seen *seen, struct str key, int64_t tick_s,
-    const struct pipeline_result *result,
+status_cache_update_target(struct status_cache *cache, struct str key,
+    int64_t tick_s, const struct pipeline_result *result,
     const struct pipeline_observed *observed)
 {
-	struct seen_object *object = object_of(seen, ROW_TARGET, key);
+	struct status_object *object = get_object(cache, ROW_TARGET, key);
 	struct row_input input;
-	struct str why;
+	struct str detail;
 
-	need_is(seen, object, need_of_target(result), tick_s);
-	if (object->need == SEEN_BLIND)
-		why = why_held(result);
-	else if (object->need == SEEN_UNUSUAL)
-		why = str_from_c(result->unusual);
+	set_alert(cache, object, target_alert(result), tick_s);
+	if (object->alert == STATUS_LOW_COVERAGE)
+		detail = guard_reason(result);
+	else if (object->alert == STATUS_ANOMALY)
+		detail = str_from_c(result->unusual);
 	else
-		why = str_from_c(result->text == NULL ? "" : result->text);
-	IGNORE_RESULT(snprintf(object->why, sizeof(object->why), STR_FMT,
-	    STR_ARG(why)));
-	utf8_mend(object->why);
-	step_add_said(object, tick_s, result);
+		detail = str_from_c(result->text == NULL ? "" : result->text);
+	IGNORE_RESULT(snprintf(object->detail, sizeof(object->detail), STR_FMT,
+	    STR_ARG(detail)));
+	utf8_mend(object->detail);
+	add_override_step(object, tick_s, result);
 	step_add(object,
-	    &(struct seen_step){ .tick_s = tick_s,
+	    &(struct status_step){ .tick_s = tick_s,
 		.proposed = result->proposed,
 		.desired = result->desired,
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
 		.guard = result->guard == NULL ? "" : result->guard });
-	lines_turn(object, tick_s);
+	advance_series(object, tick_s);
 	row_input_read(result->input, &input);
 	for (uint32_t i = 0;
 	     input.metrics.tag == VALUE_OBJECT && i < input.metrics.len; i++)
 		if (value_is_number(input.metrics.pairs[i].val))
-			line_add(seen, object,
+			series_add(cache, object,
 			    value_str(input.metrics.pairs[i].key), tick_s,
 			    value_to_double(input.metrics.pairs[i].val));
 	object->tick_s = tick_s;
 }
 
 void
-seen_circuit(struct seen *seen, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct signal_sums *sums)
+status_cache_update_circuit(struct status_cache *cache, struct str key,
+    int64_t tick_s, const struct pipeline_result *result,
+    const struct signal_sums *sums)
 {
-	struct seen_object *object = object_of(seen, ROW_CIRCUIT, key);
+	struct status_object *object = get_object(cache, ROW_CIRCUIT, key);
 	enum row_state state = breaker_effective(result->mode, result->state);
-	bool held = result->mode == BREAKER_HELD_OPEN ||
+	bool overridden = result->mode == BREAKER_HELD_OPEN ||
 	    result->mode == BREAKER_HELD_CLOSED;
 
-	need_is(seen, object,
-	    state == ROW_CLOSED || held ? SEEN_WELL : SEEN_OPEN, tick_s);
+	set_alert(cache, object,
+	    state == ROW_CLOSED || overridden ? STATUS_HEALTHY : STATUS_OPEN,
+	    tick_s);
 	step_add(object,
-	    &(struct seen_step){
+	    &(struct status_step){
 		.tick_s = tick_s, .guard = "", .state = state });
-	lines_turn(object, tick_s);
+	advance_series(object, tick_s);
 	if (sums != NULL) {
 		double n = (double)sums->requests;
 
-		line_add(seen, object, STR("request_rate"), tick_s,
-		    n / SEEN_POINT_S);
+		series_add(cache, object, STR("request_rate"), tick_s,
+		    n / STATUS_POINT_S);
 		if (sums->requests != 0) {
-			line_add(seen, object, STR("error_rate"), tick_s,
+			series_add(cache, object, STR("error_rate"), tick_s,
 			    (double)sums->errors / n);
-			line_add(seen, object, STR("slow_rate"), tick_s,
+			series_add(cache, object, STR("slow_rate"), tick_s,
 			    (double)sums->slow / n);
 		}
 	}
 	object->tick_s = tick_s;
 }
 
-/* -- who looks ----------------------------------------------------------------- */
+/* Queries */
 
 void
-seen_hold(struct seen *seen, struct value rows)
+status_cache_set_overrides(struct status_cache *cache, struct value rows)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&seen->objects, &i)) != NULL;)
-		((struct seen_object *)entry->data)->held = false;
+	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;)
+		((struct status_object *)entry->data)->overridden = false;
 	for (uint32_t i = 0; rows.tag == VALUE_ARRAY && i < rows.len; i++) {
-		struct seen_object *object;
-		struct row_object_ref named;
+		struct status_object *object;
+		struct row_object_ref ref;
 
-		row_object_ref_read(rows.items[i], &named);
-		object = map_get(&seen->objects, named.key);
+		row_object_ref_read(rows.items[i], &ref);
+		object = map_get(&cache->objects, ref.key);
 		if (object != NULL)
-			object->held = true;
+			object->overridden = true;
 	}
 }
 
 void
-seen_show(struct seen *seen, bool (*may)(void *ctx, struct str region),
-    void *ctx)
+status_cache_set_visibility(struct status_cache *cache,
+    bool (*is_visible)(void *ctx, struct str region), void *ctx)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&seen->groups, &i)) != NULL;) {
-		struct seen_group *group = entry->data;
+	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
+		struct status_group *group = entry->data;
 
-		group->shown = may(ctx, group->region);
+		group->visible = is_visible(ctx, group->region);
 	}
 }
 
 int64_t
-seen_well_since(const struct seen *seen)
+status_cache_healthy_since(const struct status_cache *cache)
 {
-	int64_t since_s = seen->first_s;
+	int64_t since_s = cache->first_s;
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&seen->groups, &i)) != NULL;) {
-		const struct seen_group *group = entry->data;
+	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
+		const struct status_group *group = entry->data;
 
-		if (group->shown && group->bad != 0)
+		if (group->visible && group->n_critical != 0)
 			return 0;
-		if (group->shown)
-			since_s = MAX(since_s, group->well_s);
+		if (group->visible)
+			since_s = MAX(since_s, group->healthy_since_s);
 	}
 	return since_s;
 }
 
-struct seen_object *
-seen_find(const struct seen *seen, struct str key)
+struct status_object *
+status_cache_find(const struct status_cache *cache, struct str key)
 {
-	return map_get(&seen->objects, key);
+	return map_get(&cache->objects, key);
 }
 
 static int
-by_need(const void *a, const void *b)
+by_severity(const void *a, const void *b)
 {
-	const struct seen_object *x = *(const struct seen_object *const *)a;
-	const struct seen_object *y = *(const struct seen_object *const *)b;
+	const struct status_object *x = *(const struct status_object *const *)a;
+	const struct status_object *y = *(const struct status_object *const *)b;
 
-	if (x->need != y->need)
-		return x->need > y->need ? -1 : 1;
+	if (x->alert != y->alert)
+		return x->alert > y->alert ? -1 : 1;
 	if (x->since_s != y->since_s)
 		return x->since_s < y->since_s ? -1 : 1;
 	return strcmp(x->key, y->key);
 }
 
 size_t
-seen_needs(const struct seen *seen, struct arena *arena,
-    const struct seen_object ***ret)
+status_cache_list_alerts(const struct status_cache *cache, struct arena *arena,
+    const struct status_object ***ret)
 {
-	VEC(const struct seen_object *) list = { 0 };
+	VEC(const struct status_object *) list = { 0 };
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&seen->objects, &i)) != NULL;) {
-		const struct seen_object *object = entry->data;
+	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
+		const struct status_object *object = entry->data;
 
-		if (object->need != SEEN_WELL && object->group->shown)
+		if (object->alert != STATUS_HEALTHY && object->group->visible)
 			avec_push(arena, &list, object);
 	}
 	if (list.n > 1)
-		qsort(list.items, list.n, sizeof(*list.items), by_need);
+		qsort(list.items, list.n, sizeof(*list.items), by_severity);
 	*ret = list.items;
 	return list.n;
 }
 
 struct value
-seen_groups(struct seen *seen, struct arena *arena)
+status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 {
-	struct value *rows = arena_array(arena, seen->groups.n, sizeof(*rows));
+	struct value *rows = arena_array(arena, cache->groups.n, sizeof(*rows));
 	struct map_entry *entry;
 	size_t n = 0;
 
-	for (size_t i = 0; (entry = map_next(&seen->groups, &i)) != NULL;)
-		((struct seen_group *)entry->data)->needs = 0;
-	for (size_t i = 0; (entry = map_next(&seen->objects, &i)) != NULL;) {
-		const struct seen_object *object = entry->data;
+	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;)
+		((struct status_group *)entry->data)->alerts = 0;
+	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
+		const struct status_object *object = entry->data;
 
-		object->group->needs += seen_need_of(object) != SEEN_WELL;
+		object->group->alerts += status_object_alert(object) !=
+		    STATUS_HEALTHY;
 	}
-	for (size_t i = 0; (entry = map_next(&seen->groups, &i)) != NULL;) {
-		const struct seen_group *group = entry->data;
+	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
+		const struct status_group *group = entry->data;
 
-		if (group->shown)
+		if (group->visible)
 			rows[n++] = wire_object(arena,
 			    (struct wire_field[]){
 				{ "name",
@@ -535,24 +541,24 @@ seen_groups(struct seen *seen, struct arena *arena)
 					group->name)) },
 				{ "targets", value_int(group->targets) },
 				{ "circuits", value_int(group->circuits) },
-				{ "needs", value_int(group->needs) },
+				{ "needs", value_int(group->alerts) },
 				{ NULL, VALUE_UNDEF } });
 	}
 	return value_array(rows, n);
 }
 
-/* -- a page of objects --------------------------------------------------------- */
+/* Pagination */
 
-struct words { /* of a filter, in small letters */
-	char text[SEEN_FILTER_MAX + 1];
-	const char *items[SEEN_WORDS_MAX];
+struct terms { /* the lowercase terms of a filter */
+	char text[STATUS_FILTER_MAX + 1];
+	const char *items[STATUS_TERMS_MAX];
 	size_t n;
 };
 
 static void
-words_read(struct str filter, struct words *ret)
+parse_terms(struct str filter, struct terms *ret)
 {
-	size_t len = MIN(filter.len, (size_t)SEEN_FILTER_MAX);
+	size_t len = MIN(filter.len, (size_t)STATUS_FILTER_MAX);
 	bool within = false;
 
 	ret->n = 0;
@@ -562,7 +568,7 @@ words_read(struct str filter, struct words *ret)
 		ret->text[i] = space ?
 		    '\0' :
 		    (char)tolower((unsigned char)filter.p[i]);
-		if (!space && !within && ret->n < SEEN_WORDS_MAX)
+		if (!space && !within && ret->n < STATUS_TERMS_MAX)
 			ret->items[ret->n++] = &ret->text[i];
 		within = !space;
 	}
@@ -570,24 +576,24 @@ words_read(struct str filter, struct words *ret)
 }
 
 static bool
-matches(const struct seen_object *object, const struct seen_query *query,
-    const struct words *words)
+matches(const struct status_object *object, const struct status_query *query,
+    const struct terms *terms)
 {
 	char text[KEY_MAX + 32];
 
-	if (!object->group->shown ||
+	if (!object->group->visible ||
 	    (query->group.len != 0 &&
 		!str_eq_c(query->group, object->group->name)))
 		return false;
-	if (words->n == 0)
+	if (terms->n == 0)
 		return true;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
 	    row_word(ROW_WORDS_object, (int)object->kind),
-	    seen_need_word(seen_need_of(object))));
+	    status_alert_name(status_object_alert(object))));
 	for (char *c = text; *c != '\0'; c++)
 		*c = (char)tolower((unsigned char)*c);
-	for (size_t i = 0; i < words->n; i++)
-		if (strstr(text, words->items[i]) == NULL)
+	for (size_t i = 0; i < terms->n; i++)
+		if (strstr(text, terms->items[i]) == NULL)
 			return false;
 	return true;
 }
@@ -595,58 +601,60 @@ matches(const struct seen_object *object, const struct seen_query *query,
 static int
 by_key(const void *a, const void *b)
 {
-	return strcmp((*(const struct seen_object *const *)a)->key,
-	    (*(const struct seen_object *const *)b)->key);
+	return strcmp((*(const struct status_object *const *)a)->key,
+	    (*(const struct status_object *const *)b)->key);
 }
 
 static void
-objects_sort(struct seen *seen)
+objects_sort(struct status_cache *cache)
 {
 	struct map_entry *entry;
 
-	if (!seen->unsorted)
+	if (!cache->unsorted)
 		return;
-	seen->unsorted = false;
-	seen->sorted.n = 0;
-	for (size_t i = 0; (entry = map_next(&seen->objects, &i)) != NULL;)
-		vec_push(&seen->sorted, entry->data);
-	if (seen->sorted.n > 1)
-		qsort(seen->sorted.items, seen->sorted.n,
-		    sizeof(*seen->sorted.items), by_key);
+	cache->unsorted = false;
+	cache->sorted.n = 0;
+	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;)
+		vec_push(&cache->sorted, entry->data);
+	if (cache->sorted.n > 1)
+		qsort(cache->sorted.items, cache->sorted.n,
+		    sizeof(*cache->sorted.items), by_key);
 }
 
-/* `after` begins with a '!' among those that need a look. */
+/* A cursor among the objects with alerts starts with '!'. */
 size_t
-seen_page(struct seen *seen, const struct seen_query *query,
-    struct arena *arena, const struct seen_object ***ret, struct str *ret_next)
+status_cache_list_page(struct status_cache *cache, const struct status_query *query,
+    struct arena *arena, const struct status_object ***ret, struct str *ret_next)
 {
 	bool first = query->after.len == 0 || query->after.p[0] == '!';
 	struct str after = first && query->after.len != 0 ?
 	    str_from(query->after.p + 1, query->after.len - 1) :
 	    query->after;
-	VEC(const struct seen_object *) list = { 0 };
-	struct words words;
+	VEC(const struct status_object *) list = { 0 };
+	struct terms terms;
 
-	objects_sort(seen);
-	words_read(query->filter, &words);
+	objects_sort(cache);
+	parse_terms(query->filter, &terms);
 	*ret_next = STR("");
 	for (int urgent = first; urgent >= 0; urgent--) {
-		for (size_t i = 0; i < seen->sorted.n; i++) {
-			const struct seen_object *object =
-			    seen->sorted.items[i];
+		for (size_t i = 0; i < cache->sorted.n; i++) {
+			const struct status_object *object =
+			    cache->sorted.items[i];
 
-			if ((seen_need_of(object) != SEEN_WELL) !=
+			if ((status_object_alert(object) != STATUS_HEALTHY) !=
 				(urgent != 0) ||
 			    (after.len != 0 &&
 				str_cmp(str_from_c(object->key), after) <= 0) ||
-			    !matches(object, query, &words))
+			    !matches(object, query, &terms))
 				continue;
 			if (list.n == query->limit) {
 				object = vec_last(&list);
 				*ret_next = str_from_c(arena_printf(arena,
 				    "%s%s",
-				    seen_need_of(object) != SEEN_WELL ? "!" :
-									"",
+				    status_object_alert(object) !=
+					    STATUS_HEALTHY ?
+					"!" :
+					"",
 				    object->key));
 				goto out;
 			}
@@ -659,10 +667,10 @@ out:
 	return list.n;
 }
 
-/* -- how it was ---------------------------------------------------------------- */
+/* Time series */
 
 static struct value
-step_value(const struct seen_object *object, const struct seen_step *step,
+step_value(const struct status_object *object, const struct status_step *step,
     int64_t after_s, struct arena *arena)
 {
 	struct value *row = arena_array(arena, 5, sizeof(*row));
@@ -681,26 +689,26 @@ step_value(const struct seen_object *object, const struct seen_step *step,
 }
 
 struct value
-seen_steps(const struct seen_object *object, const struct seen_span *span,
-    struct arena *arena)
+status_object_steps(const struct status_object *object,
+    const struct status_span *span, struct arena *arena)
 {
 	struct value *rows = arena_array(arena, object->steps.n, sizeof(*rows));
 	size_t n = 0;
 
 	for (size_t i = 0; i < object->steps.n; i++) {
-		const struct seen_step *step = &object->steps.items[i];
+		const struct status_step *step = &object->steps.items[i];
 
 		if (step->tick_s >= span->to_s)
 			break;
 		if (step->tick_s <= span->from_s)
-			n = 0; /* the one that stood then */
+			n = 0; /* the step in effect at the start comes first */
 		rows[n++] = step_value(object, step,
 		    MAX(step->tick_s - span->from_s, (int64_t)0), arena);
 	}
 	return value_array(rows, n);
 }
 
-/* Short, for it is only drawn. */
+/* Rounds to about three digits, because the value is only drawn. */
 static struct value
 number_value(struct arena *arena, float number)
 {
@@ -713,26 +721,26 @@ number_value(struct arena *arena, float number)
 }
 
 static struct value
-line_value(const struct seen_object *object, const struct seen_line *line,
-    const struct seen_span *span, struct arena *arena)
+series_value(const struct status_object *object, const struct status_series *line,
+    const struct status_span *span, struct arena *arena)
 {
 	struct value *points = arena_array(arena, span->points,
 	    sizeof(*points));
-	int64_t last = object->tick_s / SEEN_POINT_S;
+	int64_t last = object->tick_s / STATUS_POINT_S;
 
 	for (unsigned i = 0; i < span->points; i++) {
 		int64_t length = span->to_s - span->from_s;
 		int64_t from = (span->from_s + length * i / span->points) /
-		    SEEN_POINT_S;
+		    STATUS_POINT_S;
 		int64_t to = (span->from_s + length * (i + 1) / span->points -
 				 1) /
-		    SEEN_POINT_S;
+		    STATUS_POINT_S;
 		float highest = 0;
 		bool known = false;
 
-		for (from = MAX(from, last - SEEN_POINTS + 1);
+		for (from = MAX(from, last - STATUS_POINTS + 1);
 		     from <= MIN(to, last); from++) {
-			uint16_t point = line->points[from % SEEN_POINTS];
+			uint16_t point = line->points[from % STATUS_POINTS];
 
 			if (point == NO_POINT)
 				continue;
@@ -746,21 +754,21 @@ line_value(const struct seen_object *object, const struct seen_line *line,
 }
 
 struct value
-seen_signals(const struct seen_object *object, const struct seen_span *span,
-    const char *only, struct arena *arena)
+status_object_series(const struct status_object *object,
+    const struct status_span *span, const char *only, struct arena *arena)
 {
-	struct value_pair *pairs = arena_array(arena, SEEN_LINES_MAX,
+	struct value_pair *pairs = arena_array(arena, STATUS_SERIES_MAX,
 	    sizeof(*pairs));
 	size_t n = 0;
 
-	for (size_t i = 0; i < SEEN_LINES_MAX; i++) {
-		const struct seen_line *line = &object->lines[i];
+	for (size_t i = 0; i < STATUS_SERIES_MAX; i++) {
+		const struct status_series *line = &object->series[i];
 
 		if (line->points != NULL &&
 		    (only == NULL || strcmp(only, line->name) == 0))
 			pairs[n++] = (struct value_pair){
 				value_string_c(arena_strdup(arena, line->name)),
-				line_value(object, line, span, arena)
+				series_value(object, line, span, arena)
 			};
 	}
 	return value_object_from(pairs, n);

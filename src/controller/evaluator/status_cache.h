@@ -1,131 +1,151 @@
-/* What the ticks of this member came to while it leads: how each object stands, and
- * how that changed in the last hours.
+/* The status cache: the leader's in-memory record of each object's health,
+ * decisions and metrics over the last three hours, for the dashboard.
  *
- * Decisions are written only where something changes, and only so many are kept; for
- * people who look, what a policy asked for in between, and what was there, is kept
- * here, in memory. All of it is used on the loop's thread. */
+ * The replicated state keeps only changes, and only a limited number. This
+ * cache also has what the policy proposed and what was observed in between.
+ * Call all functions on the event loop thread. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	SEEN_POINT_S = 60, /* of a signal the highest of so many seconds, */
-	SEEN_POINTS = 180, /* and so many of these */
-	SEEN_SPAN_S = SEEN_POINT_S * SEEN_POINTS,
-	SEEN_STEPS_MAX = 100, /* of one object */
-	SEEN_LINES_MAX = 8, /* signals of one object */
-	SEEN_NAMES_MAX = 256, /* of signals of all objects */
-	SEEN_WORDS_MAX = 8, /* of a filter, */
-	SEEN_FILTER_MAX = 200, /* and its bytes */
+	STATUS_POINT_S = 60, /* a point is the maximum over this many seconds */
+	STATUS_POINTS = 180, /* points per series */
+	STATUS_SPAN_S = STATUS_POINT_S * STATUS_POINTS,
+	STATUS_STEPS_MAX = 100, /* per object */
+	STATUS_SERIES_MAX = 8, /* series per object */
+	STATUS_NAMES_MAX = 256, /* distinct metric names */
+	STATUS_TERMS_MAX = 8, /* search terms in a filter */
+	STATUS_FILTER_MAX = 200, /* bytes of a filter */
 };
 
-/* Why somebody should look at an object; the worst last. */
-enum seen_need {
-	SEEN_WELL,
-	SEEN_HELD, /* by an operator */
-	SEEN_UNUSUAL, /* far from what it had in the last days */
-	SEEN_NO_ANSWER, /* the policy, or monitoring, has none */
-	SEEN_BLIND, /* too few agents report */
-	SEEN_STUCK, /* what was decided is not there */
-	SEEN_OPEN, /* calls are denied */
+/* The reason why an object needs attention, in ascending severity. */
+enum status_alert {
+	STATUS_HEALTHY,
+	STATUS_OVERRIDDEN, /* by an operator */
+	STATUS_ANOMALY, /* far from the baseline of the last days */
+	STATUS_NO_RESULT, /* the policy or a query has no result */
+	STATUS_LOW_COVERAGE, /* too few agents report */
+	STATUS_STUCK, /* the desired replica count is not reached */
+	STATUS_OPEN, /* calls are denied */
 };
-/* "", "held", "unusual", "no answer", "blind", "stuck", "open" */
-const char *seen_need_word(enum seen_need need);
-/* 0 = a person is needed now, 1 = it can wait, 2 = it is on purpose */
-unsigned seen_need_level(enum seen_need need);
+/* Returns the name of an alert in the dashboard API; "" for a healthy object. */
+const char *status_alert_name(enum status_alert alert);
+/* Returns the severity: 0 is critical, 1 is a warning, 2 is intentional. */
+unsigned status_alert_severity(enum status_alert alert);
 
-struct seen_group { /* REGION/NAMESPACE */
+struct status_group { /* REGION/NAMESPACE */
 	char *name;
 	struct str region;
-	bool shown; /* to who looks: seen_show */
-	uint32_t targets, circuits, needs;
-	uint32_t bad; /* of them are open or stuck */
-	int64_t well_s; /* since there was one of these no more; 0 = always */
+	bool visible; /* set by status_cache_set_visibility() */
+	uint32_t targets, circuits, alerts;
+	uint32_t n_critical; /* objects that are open or stuck */
+	int64_t healthy_since_s; /* when `n_critical` last dropped to 0; 0 if never above */
 };
 
-struct seen_step { /* how an object stood from a tick on */
+struct status_step { /* an object's state from one tick until the next step */
 	int64_t tick_s;
-	const char *guard; /* that held a target; "" = none */
-	uint32_t proposed, desired; /* of a target */
-	uint32_t observed; /* the same; UINT32_MAX = not known */
-	enum row_state state; /* of a circuit, as callers meet it */
+	const char *guard; /* that limited a target, or "" */
+	uint32_t proposed, desired; /* targets only */
+	uint32_t observed; /* targets only; UINT32_MAX if unknown */
+	enum row_state state; /* effective state; circuits only */
 };
 
-struct seen_line { /* a signal */
+struct status_series { /* one metric */
 	const char *name;
-	uint16_t *points; /* a ring by the minute: the upper half of floats */
+	uint16_t *points; /* ring buffer of bfloat16 values, one per minute */
 };
 
-struct seen_object {
+struct status_object {
 	char *key;
 	enum row_object kind;
-	struct seen_group *group;
-	int64_t tick_s; /* of its last tick */
-	enum seen_need need; /* by that tick */
-	int64_t since_s; /* of the need; 0 = it was there from the beginning */
-	char why[160]; /* it is blind or unusual, or there is no answer */
-	bool held;
-	VEC(struct seen_step) steps; /* the newest last */
-	struct seen_line lines[SEEN_LINES_MAX];
+	struct status_group *group;
+	int64_t tick_s; /* of the last tick */
+	enum status_alert alert; /* as of that tick */
+	int64_t since_s; /* when the alert began; 0 if before the first tick */
+	char detail[160]; /* details of the alert */
+	bool overridden;
+	VEC(struct status_step) steps; /* oldest first */
+	struct status_series series[STATUS_SERIES_MAX];
 };
-enum seen_need seen_need_of(const struct seen_object *object);
 
-struct seen;
-struct seen *seen_new(void);
-void seen_free(struct seen *seen); /* NULL is fine */
+/* Returns the object's alert, or STATUS_OVERRIDDEN if it is healthy and overridden. */
+enum status_alert status_object_alert(const struct status_object *object);
 
-/* -- what ticks say --------------------------------------------------------- */
+struct status_cache;
 
-void seen_target(struct seen *seen, struct str key, int64_t tick_s,
-    const struct pipeline_result *result,
+/* Creates an empty cache. */
+struct status_cache *status_cache_new(void);
+
+/* Frees the cache. Accepts NULL. */
+void status_cache_free(struct status_cache *cache);
+
+/* Updates from ticks */
+
+/* Records the result of a target's tick. */
+void status_cache_update_target(struct status_cache *cache, struct str key,
+    int64_t tick_s, const struct pipeline_result *result,
     const struct pipeline_observed *observed);
-/* `sums` are the calls of the minute before the tick; NULL = not known. */
-void seen_circuit(struct seen *seen, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct signal_sums *sums);
-/* It was not its turn. */
-void seen_stay(struct seen *seen, struct str key, int64_t tick_s);
-/* Forgets objects of the kind that the tick did not meet. */
-void seen_sweep(struct seen *seen, enum row_object kind, int64_t tick_s);
-/* Forgets all: another member leads. */
-void seen_clear(struct seen *seen);
+/* Records the result of a circuit's tick. `sums` covers the preceding minute,
+ * and may be NULL. */
+void status_cache_update_circuit(struct status_cache *cache, struct str key,
+    int64_t tick_s, const struct pipeline_result *result,
+    const struct signal_sums *sums);
+/* Keeps an object that the tick skipped. */
+void status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s);
+/* Removes the objects of `kind` that the tick did not visit. */
+void status_cache_sweep(struct status_cache *cache, enum row_object kind,
+    int64_t tick_s);
+/* Removes all objects. Call when the leadership changes. */
+void status_cache_clear(struct status_cache *cache);
 
-/* -- what people ask --------------------------------------------------------- */
+/* Queries */
 
-/* Which objects operators hold: an array of rows. */
-void seen_hold(struct seen *seen, struct value rows);
-/* Who looks may see these regions; before what follows. */
-void seen_show(struct seen *seen, bool (*may)(void *ctx, struct str region),
-    void *ctx);
+/* Marks the objects in the array `rows` as overridden, and all others as not. */
+void status_cache_set_overrides(struct status_cache *cache, struct value rows);
+/* Sets the regions that the following queries may return. */
+void status_cache_set_visibility(struct status_cache *cache,
+    bool (*is_visible)(void *ctx, struct str region), void *ctx);
 
-/* Since when no object is open or stuck, as far as is known; 0 = one is. */
-int64_t seen_well_since(const struct seen *seen);
-struct seen_object *seen_find(const struct seen *seen, struct str key);
-/* Those that somebody should look at now or later, the worst and the oldest first, in
- * `arena`; those that are only held are not among them. How many. */
-size_t seen_needs(const struct seen *seen, struct arena *arena,
-    const struct seen_object ***ret);
-/* [{name, targets, circuits, needs}] */
-struct value seen_groups(struct seen *seen, struct arena *arena);
+/* Returns the Unix time since which no visible object has been open or stuck,
+ * or 0 if one is. */
+int64_t status_cache_healthy_since(const struct status_cache *cache);
 
-struct seen_query {
-	struct str group; /* "" = all */
-	struct str filter; /* words, each of which is in key, kind or need */
-	struct str after; /* as the page before said; "" = from the start */
+/* Returns the object, whether visible or not, or NULL. */
+struct status_object *status_cache_find(const struct status_cache *cache,
+    struct str key);
+/* Lists the visible objects with alerts in `arena`, most severe and oldest
+ * first, and returns their number. An override alone is not an alert. */
+size_t status_cache_list_alerts(const struct status_cache *cache,
+    struct arena *arena, const struct status_object ***ret);
+/* Returns an array in `arena` with the object and alert counts of each visible
+ * group. */
+struct value status_cache_list_groups(struct status_cache *cache,
+    struct arena *arena);
+
+struct status_query {
+	struct str group; /* "" for all groups */
+	struct str filter; /* terms that must all occur in the key, kind or alert name */
+	struct str after; /* cursor from the previous page, or "" */
 	size_t limit;
 };
-/* Those that match, those with needs first, then by key. How many, and the `after` of
- * the next page, "" where there is none; all in `arena`. */
-size_t seen_page(struct seen *seen, const struct seen_query *query,
-    struct arena *arena, const struct seen_object ***ret, struct str *ret_next);
+/* Lists a page of matching objects, those with alerts first and then by key,
+ * and returns their number. `*ret_next` is the next cursor, or "". Allocates in
+ * `arena`. */
+size_t status_cache_list_page(struct status_cache *cache,
+    const struct status_query *query, struct arena *arena,
+    const struct status_object ***ret, struct str *ret_next);
 
-struct seen_span { /* `points` of the same length, from `from_s` to `to_s` */
+struct status_span { /* a time range divided into `points` equal parts */
 	int64_t from_s, to_s;
 	unsigned points;
 };
-/* The steps from its beginning on, [[seconds after from_s, ...]]: of a target
- * proposed, desired, observed and the guard's name, of a circuit its state. */
-struct value seen_steps(const struct seen_object *object,
-    const struct seen_span *span, struct arena *arena);
-/* {NAME: [the highest number of each point, or null]}; of all signals, or of one. */
-struct value seen_signals(const struct seen_object *object,
-    const struct seen_span *span, const char *only, struct arena *arena);
+/* Returns the steps in the span as arrays: the offset in seconds, then for a
+ * target the proposed, desired and observed replicas and the guard, or for a
+ * circuit its state. */
+struct value status_object_steps(const struct status_object *object,
+    const struct status_span *span, struct arena *arena);
+/* Returns {metric: [maximum per point, or null]} for all metrics, or for `only`
+ * if it is not NULL. */
+struct value status_object_series(const struct status_object *object,
+    const struct status_span *span, const char *only, struct arena *arena);

@@ -6,34 +6,34 @@
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
 RPC_ARGS(agent_delete_args, AGENT_DELETE_ARGS)
 
-/* An agent's row, with what this controller heard of it. */
+/* Adds this member's liveness data and lease count to an agent's row. */
 static struct value
-agent_shown(struct request *request, struct value row)
+agent_view(struct request *request, struct value row)
 {
 	struct row_agent agent;
-	struct value heard;
+	struct value liveness;
 	uint64_t leases;
 
 	row_agent_read(row, &agent);
-	heard = agent_registry_describe(get_handlers(request)->registry,
+	liveness = agent_registry_describe(get_handlers(request)->registry,
 	    request->arena, agent.agent);
 	leases = lease_service_count(get_handlers(request)->leases,
 	    agent.agent);
 	if (leases != 0)
 		row = value_object_with(request->arena, row,
 		    value_string_c("leases"), wire_u64(request->arena, leases));
-	return !value_defined(heard) ? row : value_object_with(request->arena,
-	    row, value_string_c("heard"), heard);
+	return !value_defined(liveness) ? row : value_object_with(request->arena,
+	    row, value_string_c("heard"), liveness);
 }
 
 static void
 run_agent_list(struct request *request)
 {
-	list_table(request, STATE_TABLE_AGENT, agent_shown);
+	list_table(request, STATE_TABLE_AGENT, agent_view);
 }
 
-/* Nothing but the note tells in the audit which agent it was: what the command itself
- * writes there must be the same at members of older versions. */
+/* Puts the agent ID into the note, because the audit row that the command
+ * writes must stay identical to that of older members. */
 static void
 run_agent_delete(struct request *request)
 {

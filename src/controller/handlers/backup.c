@@ -1,11 +1,11 @@
-/* Backups on their way to people, and back.
+/* Backup and restore commands, with chunked transfer in both directions.
  *
- * A backup is written to a file of this member that has no name, so that nobody
- * holds up the state's pages, nor this member's memory, while it is fetched in
- * pieces. What is fetched no more is dropped.
+ * A backup is written to an unlinked temporary file, so a slow download holds
+ * neither an LMDB snapshot nor memory. An abandoned backup is dropped after
+ * BACKUP_IDLE_MS.
  *
- * On the way back the pieces go through the log, as those of a bundle do; what
- * makes them the state is one command more (storage/state/restore.c). */
+ * A restore uploads its chunks through the Raft log like a bundle. One more
+ * command then replaces the state. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -18,10 +18,10 @@
 #include "controller/replica/blob_upload.h"
 
 enum {
-	BACKUPS_MAX = 4, /* that wait to be fetched */
+	BACKUPS_MAX = 4, /* waiting to be downloaded */
 	BACKUP_IDLE_MS = 60000,
-	BACKUP_PIECE = 1 << 20, /* bytes of an answer */
-	BACKUP_SPARE_MIB = 128, /* of the disk, that stay free */
+	BACKUP_CHUNK_BYTES = 1 << 20, /* bytes per response */
+	BACKUP_SPARE_MIB = 128, /* disk space that must stay free */
 };
 
 #define BACKUP_ARGS(FIELD) \
@@ -30,15 +30,15 @@ enum {
 	FIELD(sha256, STR, OPTIONAL, "digest of the whole backup")
 RPC_ARGS(backup_args, BACKUP_ARGS)
 
-/* One that was made here. */
+/* A backup that is being created or downloaded. */
 struct backup {
 	struct handlers *handlers;
-	struct request *request; /* until it is made */
+	struct request *request; /* NULL once the file is complete */
 	int fd;
 	uint64_t number;
 	char cluster[2 * CLUSTER_ID_SIZE + 1];
-	struct state_backup made;
-	enum err e; /* why there is none */
+	struct state_backup summary;
+	enum err e; /* result of the worker */
 	struct diag diag;
 	struct net_timer *timer;
 	struct backup *next;
@@ -64,7 +64,7 @@ backup_idle(void *data)
 	backup_free(data);
 }
 
-/* -- making one, on a worker ----------------------------------------------- */
+/* Creating a backup, on a worker */
 
 static enum err
 sink(const void *p, size_t len, void *data, struct diag *diag)
@@ -75,7 +75,7 @@ sink(const void *p, size_t len, void *data, struct diag *diag)
 }
 
 static enum err
-make_file(struct backup *backup)
+create_file(struct backup *backup)
 {
 	char path[PATH_MAX];
 
@@ -87,7 +87,7 @@ make_file(struct backup *backup)
 	return OK;
 }
 
-/* A controller whose disk is full ends: no backup is worth that. */
+/* Checks for enough disk space, because a controller exits when its disk is full. */
 static enum err
 check_disk(struct backup *backup, struct state_view *view)
 {
@@ -102,18 +102,18 @@ check_disk(struct backup *backup, struct state_view *view)
 	free_mib = disk.f_bavail * disk.f_frsize >> 20;
 	if (free_mib >= (status.bytes >> 20) + BACKUP_SPARE_MIB)
 		return OK;
-	return err_set(&backup->diag, ERR_LIMIT, "%llu MiB are left on the disk "
-	    "of %s, too few to write a backup there: ask another member",
+	return err_set(&backup->diag, ERR_LIMIT, "not enough disk space for a "
+	    "backup: %llu MiB are free in %s; use another member",
 	    (unsigned long long)free_mib, dir);
 }
 
 static void
-backup_make(void *data)
+create_job(void *data)
 {
 	struct backup *backup = data;
 	struct state_view *view;
 
-	backup->e = make_file(backup);
+	backup->e = create_file(backup);
 	if (backup->e == OK)
 		backup->e = replica_open_view(backup->handlers->replica, &view,
 		    &backup->diag);
@@ -122,14 +122,14 @@ backup_make(void *data)
 	backup->e = check_disk(backup, view);
 	if (backup->e == OK)
 		backup->e = state_backup(view, str_from_c(backup->cluster),
-		    sink, backup, &backup->made, &backup->diag);
+		    sink, backup, &backup->summary, &backup->diag);
 	state_view_close(view);
 }
 
-/* -- on the loop ----------------------------------------------------------- */
+/* Downloading, on the event loop */
 
 static void
-backup_made(void *data)
+on_created(void *data)
 {
 	struct backup *backup = data;
 	struct request *request = backup->request;
@@ -146,15 +146,15 @@ backup_made(void *data)
 	net_timer_start(backup->timer, BACKUP_IDLE_MS, 0);
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "backup", wire_u64(arena, backup->number) },
-	    { "bytes", wire_u64(arena, backup->made.bytes) },
-	    { "rows", wire_u64(arena, backup->made.rows) },
-	    { "revision", wire_u64(arena, backup->made.revision) },
-	    { "time", value_int(backup->made.time) },
+	    { "bytes", wire_u64(arena, backup->summary.bytes) },
+	    { "rows", wire_u64(arena, backup->summary.rows) },
+	    { "revision", wire_u64(arena, backup->summary.revision) },
+	    { "time", value_int(backup->summary.time) },
 	    { NULL, VALUE_UNDEF } }), 0);
 }
 
 static void
-backup_run(struct request *request)
+run_backup(struct request *request)
 {
 	struct backup *backup, *other;
 	struct cluster_status status;
@@ -165,8 +165,8 @@ backup_run(struct request *request)
 	     other = other->next, n++)
 		number = MAX(number, other->number + 1);
 	if (n >= BACKUPS_MAX) {
-		request_fail(request, ERR_BUSY, "%d backups are being fetched "
-		    "from this member", BACKUPS_MAX);
+		request_fail(request, ERR_BUSY, "%d backups are already being "
+		    "downloaded from this member", BACKUPS_MAX);
 		return;
 	}
 	backup = mem_zalloc(sizeof(*backup));
@@ -179,48 +179,49 @@ backup_run(struct request *request)
 	cluster_status(replica_cluster(request->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, backup->cluster);
 	if (net_pool_submit(get_handlers(request)->rt->background_pool,
-		backup_make, backup_made, backup) == OK)
+		create_job, on_created, backup) == OK)
 		return;
 	backup_free(backup);
-	request_fail(request, ERR_BUSY, "too much is to be done here");
+	request_fail(request, ERR_BUSY, "this member's job queue is full: try "
+	    "again later");
 }
 
-/* {backup, offset}: the next piece, as the answer's body. */
+/* Handles "backup read": responds with the chunk at `offset` as the body. */
 static void
-backup_read(struct request *request)
+run_backup_read(struct request *request)
 {
 	struct backup *backup = get_handlers(request)->backups;
-	const struct backup_args said = get_backup_args(request);
+	const struct backup_args args = get_backup_args(request);
 	char *bytes;
 	ssize_t n;
 
-	while (backup != NULL && backup->number != said.backup)
+	while (backup != NULL && backup->number != args.backup)
 		backup = backup->next;
 	if (backup == NULL || backup->timer == NULL) {
-		request_fail(request, ERR_NOTFOUND, "the backup is no longer "
-		    "here: begin again");
+		request_fail(request, ERR_NOTFOUND, "the backup has expired: "
+		    "start a new one");
 		return;
 	}
-	bytes = arena_alloc(request->arena, BACKUP_PIECE);
+	bytes = arena_alloc(request->arena, BACKUP_CHUNK_BYTES);
 	do
-		n = pread(backup->fd, bytes, BACKUP_PIECE,
-		    (off_t)MIN(said.offset, backup->made.bytes));
+		n = pread(backup->fd, bytes, BACKUP_CHUNK_BYTES,
+		    (off_t)MIN(args.offset, backup->summary.bytes));
 	while (n < 0 && errno == EINTR);
 	if (n < 0) {
-		request_fail(request, ERR_IO, "the backup cannot be read");
+		request_fail(request, ERR_IO, "cannot read the backup file");
 		return;
 	}
 	request->reply = str_from(bytes, (size_t)n);
 	net_timer_start(backup->timer, BACKUP_IDLE_MS, 0);
-	if (said.offset + (uint64_t)n >= backup->made.bytes)
+	if (args.offset + (uint64_t)n >= backup->summary.bytes)
 		backup_free(backup);
 	request_done(request, VALUE_UNDEF, 0);
 }
 
-/* -- back ------------------------------------------------------------------ */
+/* Restoring */
 
 static void
-piece_put(enum err e, const struct state_result *result, void *data)
+on_chunk_stored(enum err e, const struct state_result *result, void *data)
 {
 	struct request *request = data;
 
@@ -233,34 +234,35 @@ piece_put(enum err e, const struct state_result *result, void *data)
 }
 
 static void
-put_piece(struct request *request)
+upload_chunk(struct request *request)
 {
-	const struct backup_args said = get_backup_args(request);
+	const struct backup_args args = get_backup_args(request);
 
 	blob_upload_start(request->replica, request->arena, request->principal,
 	    &(struct blob_range){ arena_strndup(request->arena,
-	    said.sha256.p, said.sha256.len), request->body,
-	    said.offset / STATE_CHUNK_SIZE }, piece_put, request);
+	    args.sha256.p, args.sha256.len), request->body,
+	    args.offset / STATE_CHUNK_SIZE }, on_chunk_stored, request);
 }
 
-/* {sha256, offset}, and bytes of the file from there as body. The first piece finds out
- * whether the others would come in vain. */
+/* Handles "restore put", whose body is the chunk at `offset`. The first chunk
+ * also checks that all members support restores. */
 static void
-backup_put(struct request *request)
+run_restore_put(struct request *request)
 {
-	const struct backup_args said = get_backup_args(request);
+	const struct backup_args args = get_backup_args(request);
 
-	if (said.sha256.len != SHA256_HEX_SIZE - 1 || request->body.len == 0 ||
-	    said.offset % STATE_CHUNK_SIZE != 0)
-		request_fail(request, ERR_INVAL, "no piece of a backup");
-	else if (said.offset == 0)
-		require_member_support(request, STATE_RESTORE, put_piece);
+	if (args.sha256.len != SHA256_HEX_SIZE - 1 || request->body.len == 0 ||
+	    args.offset % STATE_CHUNK_SIZE != 0)
+		request_fail(request, ERR_INVAL, "invalid backup chunk: check "
+		    "sha256, offset and body");
+	else if (args.offset == 0)
+		require_member_support(request, STATE_RESTORE, upload_chunk);
 	else
-		put_piece(request);
+		upload_chunk(request);
 }
 
 static void
-write_restore(struct request *request)
+propose_restore(struct request *request)
 {
 	propose_args(request, STATE_RESTORE);
 }
@@ -268,16 +270,16 @@ write_restore(struct request *request)
 static void
 run_restore(struct request *request)
 {
-	require_member_support(request, STATE_RESTORE, write_restore);
+	require_member_support(request, STATE_RESTORE, propose_restore);
 }
 
 const struct rpc_command backup_commands[] = {
 	{ "backup", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_READ,
-	    backup_run, NULL },
+	    run_backup, NULL },
 	{ "backup read", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
-	    backup_read, backup_args_specs },
+	    run_backup_read, backup_args_specs },
 	{ "restore put", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    backup_put, backup_args_specs },
+	    run_restore_put, backup_args_specs },
 	{ "restore", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    run_restore, NULL },
 	{ NULL },

@@ -27,7 +27,7 @@ with_active(struct request *request, struct value row, struct value list)
 	return row;
 }
 
-/* Versions, and which of them decide. */
+/* Lists the versions and marks the active ones. */
 static void
 run_bundle_list(struct request *request)
 {
@@ -53,7 +53,7 @@ run_bundle_list(struct request *request)
 	state_view_close(view);
 }
 
-/* {region, version}; without a version, the active one. */
+/* Shows the requested version, or the active one. */
 static void
 run_bundle_show(struct request *request)
 {
@@ -96,27 +96,27 @@ run_bundle_delete(struct request *request)
 }
 
 static void
-write_bundle_pull(struct request *request)
+propose_source(struct request *request)
 {
 	propose_args(request, STATE_PULL_BUNDLE);
 }
 
 static void
-run_bundle_pull(struct request *request)
+run_source_set(struct request *request)
 {
 	if (check_source(request))
 		require_member_support(request, STATE_PULL_BUNDLE,
-		    write_bundle_pull);
+		    propose_source);
 }
 
 static void
-run_bundle_pulls(struct request *request)
+run_source_list(struct request *request)
 {
 	list_table(request, STATE_TABLE_PULL, NULL);
 }
 
 static void
-run_bundle_stop(struct request *request)
+run_source_stop(struct request *request)
 {
 	propose_args(request, STATE_STOP_BUNDLE);
 }
@@ -131,10 +131,10 @@ const struct rpc_command bundle_commands[] = {
 	{ "bundle delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_bundle_delete, NULL },
 	{ "bundle pull", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_pull, create_args_specs },
+	    run_source_set, create_args_specs },
 	{ "bundle pull stop", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_stop, NULL },
+	    run_source_stop, NULL },
 	{ "bundle pull list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_bundle_pulls, list_args_specs },
+	    run_source_list, list_args_specs },
 	{ NULL },
 };

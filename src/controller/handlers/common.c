@@ -13,7 +13,6 @@ respond_with(struct request *request, enum err e, struct value result,
 		request_fail_diag(request, diag);
 }
 
-/* Some rows of the table, as asked. On failure the request is answered. */
 bool
 read_page(struct request *request, enum state_table table,
     struct state_view *view, struct value *ret)
@@ -90,8 +89,8 @@ show_key(struct request *request, enum state_table table, row_view_fn *convert)
 		show_row(request, table, request->routing.key, convert);
 }
 
-/* The state takes no argument that it does not know, and that a region is new was for
- * names.c. */
+/* The state machine rejects unknown arguments, so `new_region`, which only the
+ * typo check uses, is removed. */
 void
 propose_args(struct request *request, enum state_command_kind kind)
 {
@@ -106,7 +105,8 @@ propose_args(struct request *request, enum state_command_kind kind)
 	request_propose(request, kind, value_object_sorted(pairs, n));
 }
 
-/* The state knows the form of a spec, the pipeline what its numbers mean. */
+/* Checks the spec's shape with `check` and the meaning of its settings with the
+ * pipeline. */
 void
 put_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag))
@@ -130,7 +130,6 @@ put_object(struct request *request, enum state_command_kind kind,
 	}
 }
 
-/* What is of all regions unless one is named. */
 void
 propose_with_default_region(struct request *request,
     enum state_command_kind kind)
@@ -141,8 +140,8 @@ propose_with_default_region(struct request *request,
 	propose_args(request, kind);
 }
 
-/* In a region that is misspelt a role would let nobody do anything, and a key keep no
- * bundle out. */
+/* In a misspelled region, a role would grant nothing and a signing key would
+ * protect nothing. */
 void
 propose_in_known_region(struct request *request, enum state_command_kind kind)
 {
@@ -154,7 +153,6 @@ propose_in_known_region(struct request *request, enum state_command_kind kind)
 		propose_with_default_region(request, kind);
 }
 
-/* False where it is answered that the region is none, or the URL out of reach. */
 bool
 check_source(struct request *request)
 {

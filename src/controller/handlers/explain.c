@@ -1,14 +1,12 @@
-/* Explains an object: who holds it; why a circuit is as it is now; its newest
- * decision, with each guard's line; and of the newest that changed something its
- * input, what the rules of the bundle that decided say of that input, and which
- * of their conditions hold.
+/* The explain command: shows an object's override, its latest decision with the
+ * guard trace, and which rule conditions held for the latest recorded input.
  *
- * The rules are evaluated anew, on a worker: a decision is a function of
- * (bundle, input, tick), so they say now what they said then.
+ * A worker evaluates the rules again. A decision is a deterministic function of
+ * the bundle, the input and the tick time, so the result is the original one.
  *
- * A target that stays as it is may have been decided hours ago, and no input is
- * kept of what changed nothing. So what a tick would decide of it at this moment
- * is told first; nothing of that is proposed. */
+ * A stable target may not have changed for hours, and inputs are stored only
+ * for changes. The response therefore also has a what-if evaluation for the
+ * current moment, which is never proposed. */
 #include <stdio.h>
 
 #include "controller/bundles/validate.h"
@@ -22,67 +20,66 @@
 	FIELD(at, U64, OPTIONAL, "point in time, in Unix seconds")
 RPC_ARGS(explain_args, EXPLAIN_ARGS)
 
-/* Limits of that evaluation: those of a tick. */
 struct explain {
 	struct request *request;
 	enum row_object kind;
-	struct value object; /* in the request's arena, as these: */
-	struct row_object_ref named; /* the same */
-	struct value newest; /* decision, where it kept no input; or UNDEF */
-	struct row_decision decision; /* the newest that kept its input, or at
-				       * all */
-	struct value rules; /* UNDEF where they could not be evaluated */
-	struct value reasons; /* rule -> why it has its value, lines */
-	const char *missing; /* the agent that is to set it, and is not there */
-	bool other_data; /* the documents are no longer those of then */
-	char why[DIAG_TEXT_MAX];
-	/* Of a target: what would be decided now; of a circuit: see
-	 * ticks_look(). */
+	struct value object; /* this and the next values are in the request's arena */
+	struct row_object_ref ref;
+	struct value newest; /* the latest decision, if `decision` is an older one */
+	/* the latest decision with an input, or else the latest */
+	struct row_decision decision;
+	struct value rules; /* undefined if the evaluation failed */
+	struct value reasons; /* rule name -> explanation text */
+	const char *missing; /* the actuator, if it is not registered */
+	bool other_data; /* the documents have changed since the decision */
+	char rules_error[DIAG_TEXT_MAX];
+	/* The evaluation for the current moment. */
 	struct value now;
-	/* Of a target: what monitoring answered last, if that is known here. */
+	/* The latest Prometheus results, if this member has them. */
 	bool has_queried;
 	struct value queried;
-	char now_why_not[DIAG_TEXT_MAX];
-	enum err e; /* of the worker */
+	char now_error[DIAG_TEXT_MAX];
+	enum err e; /* result of the worker */
 	struct diag diag;
 };
 
 static void
-explain_fail(struct explain *explain, const char *why)
+explain_fail(struct explain *explain, const char *error)
 {
-	IGNORE_RESULT(snprintf(explain->why, sizeof(explain->why), "%s", why));
+	IGNORE_RESULT(snprintf(explain->rules_error,
+	    sizeof(explain->rules_error), "%s", error));
 }
 
-/* -- on a worker ------------------------------------------------------------------ */
+/* The stored decision, on a worker */
 
-/* What this member kept of then, with its history. */
+/* Reads a blob from this member's history. Returns false if it is not there. */
 static bool
-read_past(struct explain *explain, struct str digest, struct buf *ret)
+read_history_blob(struct explain *explain, struct str digest, struct buf *ret)
 {
-	const struct history_writer *past =
+	const struct history_writer *writer =
 	    replica_history(explain->request->replica);
 
-	return past != NULL && digest.len != 0 &&
-	    history_named(history_writer_store(past), digest, ret, NULL) == OK;
+	return writer != NULL && digest.len != 0 &&
+	    history_named(history_writer_store(writer), digest, ret, NULL) == OK;
 }
 
-/* The documents of then, where they were kept, else as they are now. */
+/* Reads the documents that the decision used, or else the current ones. */
 static enum err
 read_external(struct explain *explain, struct state_view *view,
     struct arena *arena, struct value *ret, struct diag *diag)
 {
 	char digest[SHA256_HEX_SIZE] = "";
 	struct state_key parts;
-	struct buf then = { 0 };
+	struct buf json = { 0 };
 	enum err e = state_key_parse(explain->decision.key, &parts, diag);
 
-	if (read_past(explain, explain->decision.external, &then)) {
-		e = value_from_json(arena, str_from(arena_strndup(arena, then.data,
-		    then.len), then.len), &json_limits_default, ret, diag);
-		buf_fini(&then);
+	if (read_history_blob(explain, explain->decision.external, &json)) {
+		e = value_from_json(arena, str_from(arena_strndup(arena, json.data,
+		    json.len), json.len), &json_limits_default, ret, diag);
+		buf_fini(&json);
 		return e;
 	}
-	buf_fini(&then);
+	buf_fini(&json);
 	if (e == OK)
 		e = state_external(view, parts.region, arena, ret, digest,
 		    diag);
@@ -106,7 +103,8 @@ read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
 		return false;
 	e = state_bundle_read(view, explain->decision.sha256, 0,
 	    STATE_BUNDLE_MAX, &archive, &size, diag);
-	if (e != OK && read_past(explain, explain->decision.sha256, &archive))
+	if (e != OK &&
+	    read_history_blob(explain, explain->decision.sha256, &archive))
 		e = OK;
 	if (e == OK)
 		e = read_external(explain, view, arena, &external, diag);
@@ -133,14 +131,14 @@ evaluate(struct explain *explain, struct arena *arena,
 	return e;
 }
 
-/* Why the rule has its value; undefined where the policy has no such rule. */
+/* Explains a rule's value. Returns undefined if the policy has no such rule. */
 static struct value
-why_rule(struct explain *explain, const struct rego_eval *eval,
+explain_rule(struct explain *explain, const struct rego_eval *eval,
     struct rego_policy *policy, const char *path)
 {
 	struct arena *arena = explain->request->arena;
-	struct arena *own = arena_new();
-	struct rego_errors errors = { .arena = own };
+	struct arena *scratch = arena_new();
+	struct rego_errors errors = { .arena = scratch };
 	struct value lines = VALUE_UNDEF;
 	struct rego_query *query;
 	struct buf text = { 0 };
@@ -153,34 +151,34 @@ why_rule(struct explain *explain, const struct rego_eval *eval,
 		rego_query_free(query);
 	}
 	buf_fini(&text);
-	arena_free(own);
+	arena_free(scratch);
 	return lines;
 }
 
-/* The same of each rule that answers for a target, or for a circuit. */
+/* Explains each entry point rule of the object's kind. */
 static struct value
-why_rules(struct explain *explain, const struct rego_eval *eval,
+explain_rules(struct explain *explain, const struct rego_eval *eval,
     struct rego_policy *policy, const char *package)
 {
-	static const char *const answers[2][5] = {
+	static const char *const entry_rules[2][5] = {
 		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
 		{ "decision", "open", "allow", NULL },
 	};
 	struct arena *arena = explain->request->arena;
-	struct wire_field fields[ARRAY_LEN(answers[0])] = { 0 };
+	struct wire_field fields[ARRAY_LEN(entry_rules[0])] = { 0 };
 	size_t n = 0;
 
-	for (const char *const *name = answers[explain->kind];
+	for (const char *const *name = entry_rules[explain->kind];
 	    *name != NULL; name++)
-		fields[n++] = (struct wire_field){ *name, why_rule(explain,
+		fields[n++] = (struct wire_field){ *name, explain_rule(explain,
 		    eval, policy, arena_printf(arena, "%s.%s", package,
 		    *name)) };
 	return wire_object(arena, fields);
 }
 
-/* What was there when the object was decided, but for the data. */
+/* Returns the evaluation context of a tick, without the data. */
 static struct rego_eval
-eval_of(struct str key, int64_t tick_ns, struct value input)
+tick_eval(struct str key, int64_t tick_ns, struct value input)
 {
 	return (struct rego_eval){
 		.input = input,
@@ -191,14 +189,14 @@ eval_of(struct str key, int64_t tick_ns, struct value input)
 	};
 }
 
-/* What the rules said of the newest input that was kept. */
+/* Evaluates the rules again for the stored input. */
 static void
-explain_then(struct explain *explain)
+explain_stored(struct explain *explain)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct rego_options options = { 0 };
-	struct rego_eval eval = eval_of(explain->decision.key,
+	struct rego_eval eval = tick_eval(explain->decision.key,
 	    explain->decision.tick, explain->decision.input);
 	struct rego_policy *policy = NULL;
 	const char *package;
@@ -222,7 +220,7 @@ explain_then(struct explain *explain)
 	if (e == OK)
 		e = evaluate(explain, arena, &eval, query, &errors);
 	if (e == OK)
-		explain->reasons = why_rules(explain, &eval, policy, package);
+		explain->reasons = explain_rules(explain, &eval, policy, package);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
 		explain_fail(explain, buf_cstr(&text));
@@ -234,10 +232,10 @@ out:
 	arena_free(arena);
 }
 
-/* -- what would be decided now ------------------------------------------------------ */
+/* The current moment, on a worker */
 
-/* What a tick has in common for all targets of the region, all in `arena` but the
- * policy, which is NULL where none is active. */
+/* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
+ * stays NULL if no bundle is active. */
 static enum err
 now_tick(struct explain *explain, struct state_view *view,
     struct pipeline_policy **ret_policy, struct arena *arena,
@@ -252,7 +250,7 @@ now_tick(struct explain *explain, struct state_view *view,
 
 	*tick = pipeline_tick_of(windows_store(get_handlers(explain->request)
 						   ->windows),
-	    latest_tick_ns(explain->named.tick),
+	    latest_tick_ns(explain->ref.tick),
 	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms *
 		NS_PER_MS,
 	    NULL);
@@ -262,7 +260,7 @@ now_tick(struct explain *explain, struct state_view *view,
 	if (e != OK)
 		return e;
 	pipeline_tick_circuits(tick, arena, circuits);
-	e = state_key_parse(explain->named.key, &key, diag);
+	e = state_key_parse(explain->ref.key, &key, diag);
 	if (e == OK && state_active(view, key.region, arena, &row, NULL) != OK)
 		return OK;
 	row_active_read(row, &active);
@@ -293,27 +291,27 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
     const struct pipeline_result *result, struct arena *arena)
 {
 	const struct pipeline_policy *policy = tick->active.policy;
-	struct rego_eval eval = eval_of(explain->named.key, tick->tick_ns,
+	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns,
 	    result->input);
 	struct row_input input;
-	bool good = result->failure == PIPELINE_GOOD;
+	bool ok = result->failure == PIPELINE_GOOD;
 	struct value why = VALUE_UNDEF;
 
 	row_input_read(result->input, &input);
 	if (policy != NULL) {
 		eval.data = pipeline_policy_data(policy);
-		why = why_rules(explain, &eval, pipeline_policy_rego(policy),
+		why = explain_rules(explain, &eval, pipeline_policy_rego(policy),
 		    pipeline_policy_scaling(policy));
 	}
 	return wire_object(arena, (struct wire_field[]){
 	    { "time", value_int(tick->tick_ns) },
 	    { "observed", input.current_replicas },
 	    { "ready", input.ready_replicas },
-	    { "proposed", good ? value_int(result->proposed) : VALUE_UNDEF },
+	    { "proposed", ok ? value_int(result->proposed) : VALUE_UNDEF },
 	    { "desired", value_int(result->desired) },
-	    { "failure", good ? VALUE_UNDEF :
+	    { "failure", ok ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(result->failure)) },
-	    { "text", good ? VALUE_UNDEF : value_string_c(result->text) },
+	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) },
 	    { "trace", now_trace(result, arena) },
 	    { "input", result->input },
 	    { "why", why },
@@ -354,27 +352,26 @@ explain_target_now(struct explain *explain)
 		windows_lock(get_handlers(explain->request)->windows);
 		observed = windows_get_observed(get_handlers(explain->request)
 						    ->windows,
-		    explain->named.key);
+		    explain->ref.key);
 		pipeline_target(&tick, explain->object, &observed, arena,
 		    &result);
 		windows_unlock(get_handlers(explain->request)->windows);
 		explain->now = value_copy(explain->request->arena,
 		    now_value(explain, &tick, &result, arena));
 	} else {
-		memcpy(explain->now_why_not, diag.text, sizeof(diag.text));
+		memcpy(explain->now_error, diag.text, sizeof(diag.text));
 	}
 	pipeline_policy_free(policy);
 	arena_free(arena);
 }
 
-/* The newest before `until_ns` of those that the state has no longer; undefined where
- * there is none. */
+/* Returns the last decision before `until_ns` from the history, or undefined. */
 static struct value
-find_past(struct explain *explain, int64_t until_ns)
+find_in_history(struct explain *explain, int64_t until_ns)
 {
-	struct history_writer *past =
+	struct history_writer *writer =
 	    replica_history(explain->request->replica);
-	const struct history_query query = { .key = explain->named.key,
+	const struct history_query query = { .key = explain->ref.key,
 		.kinds = 1u << HISTORY_DECISION, .to_ns = until_ns,
 		.newest_first = true };
 	struct value body = VALUE_UNDEF;
@@ -382,9 +379,9 @@ find_past(struct explain *explain, int64_t until_ns)
 	struct history_record record;
 	struct row_history_entry row;
 
-	if (past == NULL)
+	if (writer == NULL)
 		return VALUE_UNDEF;
-	reader = history_read(history_writer_store(past), &query);
+	reader = history_read(history_writer_store(writer), &query);
 	if (history_next(reader, &record) && value_from_msgpack(
 	    explain->request->arena, record.body, &msgpack_limits_default, &body,
 	    NULL) != OK)
@@ -394,15 +391,15 @@ find_past(struct explain *explain, int64_t until_ns)
 	return row.decision;
 }
 
-/* The decision that stood at a time, whether it kept its input or not. There may be
- * thousands behind it, each with a long input. */
+/* Finds the decision that was in effect at the requested time. It reads page by
+ * page, because thousands of newer decisions with large inputs may come first. */
 static enum err
-find_then(struct explain *explain, struct diag *diag)
+find_at_time(struct explain *explain, struct diag *diag)
 {
-	struct state_decision_query query = { .key = explain->named.key };
+	struct state_decision_query query = { .key = explain->ref.key };
 	int64_t until_ns = ((int64_t)MIN(get_explain_args(explain->request).at,
 	    (uint64_t)INT64_MAX / NS_PER_S - 1) + 1) * NS_PER_S;
-	struct arena *arena = NULL; /* of one page */
+	struct arena *arena = NULL; /* holds one page */
 	struct state_page page = { .next = STR("") };
 	struct value found = VALUE_UNDEF;
 	struct state_view *view;
@@ -429,10 +426,10 @@ find_then(struct explain *explain, struct diag *diag)
 	state_view_close(view);
 	arena_free(arena);
 	if (e == OK && !value_defined(found))
-		found = find_past(explain, until_ns);
+		found = find_in_history(explain, until_ns);
 	row_decision_read(found, &explain->decision);
 	return e != OK || value_defined(found) ? e : err_set(diag,
-	    ERR_NOTFOUND, "no decision of that time is kept");
+	    ERR_NOTFOUND, "no decision from that time is retained");
 }
 
 static void
@@ -441,22 +438,22 @@ explain_run(void *data)
 	struct explain *explain = data;
 
 	if (get_explain_args(explain->request).at != 0)
-		explain->e = find_then(explain, &explain->diag);
+		explain->e = find_at_time(explain, &explain->diag);
 	if (value_defined(explain->decision.input))
-		explain_then(explain);
+		explain_stored(explain);
 	if (get_explain_args(explain->request).at != 0)
-		return; /* it is long ago */
+		return; /* only the past was requested */
 	if (explain->kind == ROW_CIRCUIT)
 		explain_circuit_now(explain);
 	else if (explain->has_queried)
 		explain_target_now(explain);
 	else
-		IGNORE_RESULT(snprintf(explain->now_why_not,
-		    sizeof(explain->now_why_not), "what Prometheus answered "
-		    "is known to the controller that leads"));
+		IGNORE_RESULT(snprintf(explain->now_error,
+		    sizeof(explain->now_error), "only the leader has the "
+		    "Prometheus results"));
 }
 
-/* -- on the loop -------------------------------------------------------------------- */
+/* On the event loop */
 
 static void
 explain_done(void *data)
@@ -480,31 +477,31 @@ explain_done(void *data)
 			    VALUE_UNDEF :
 			    actuation_status_get(get_handlers(explain->request)
 						     ->registry,
-				explain->request->arena, explain->named.key) },
+				explain->request->arena, explain->ref.key) },
 		    { "own",
 			explain->kind == ROW_TARGET ?
 			    VALUE_UNDEF :
 			    local_breakers_get(get_handlers(explain->request)
 						   ->registry,
-				explain->request->arena, explain->named.key) },
+				explain->request->arena, explain->ref.key) },
 		    { "missing", wire_text_c(explain->missing) },
 		    { "now", explain->now },
 		    { "now_why_not",
-			explain->now_why_not[0] == '\0' ?
+			explain->now_error[0] == '\0' ?
 			    VALUE_UNDEF :
-			    value_string_c(explain->now_why_not) },
+			    value_string_c(explain->now_error) },
 		    { "newest", explain->newest },
 		    { "decision", explain->decision.raw },
 		    { "rules", explain->rules }, { "why", explain->reasons },
-		    { "rules_why_not", row_text(str_from_c(explain->why)) },
+		    { "rules_why_not", row_text(str_from_c(explain->rules_error)) },
 		    { "other_data",
 			explain->other_data ? value_bool(true) : VALUE_UNDEF },
 		    { NULL, VALUE_UNDEF } }),
 	    0);
 }
 
-/* The newest decision, and the newest one that kept its input: what changed
- * nothing keeps none. */
+/* Finds the latest decision and the latest one with an input. Decisions that
+ * changed nothing store no input. */
 static enum err
 find_decision(struct explain *explain, struct state_view *view, struct str key,
     struct diag *diag)
@@ -527,7 +524,8 @@ find_decision(struct explain *explain, struct state_view *view, struct str key,
 	return e;
 }
 
-/* A name that is misspelt looks like a target that never moves. */
+/* Notes an unregistered actuator, because a typo there looks like a target that
+ * never scales. */
 static void
 find_actuator(struct explain *explain, struct state_view *view, struct str name)
 {
@@ -540,7 +538,7 @@ find_actuator(struct explain *explain, struct state_view *view, struct str name)
 }
 
 static void
-explain_object(struct request *request)
+run_explain(struct request *request)
 {
 	struct explain *explain = arena_zalloc(request->arena,
 	    sizeof(*explain));
@@ -565,7 +563,7 @@ explain_object(struct request *request)
 	    ROW_TARGET;
 	e = state_get(view, explain->kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
 	    STATE_TABLE_TARGET, key, request->arena, &explain->object, &diag);
-	row_object_ref_read(explain->object, &explain->named);
+	row_object_ref_read(explain->object, &explain->ref);
 	row_target_read(explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : explain->object,
 	    &target);
 	if (e == OK)
@@ -588,6 +586,6 @@ explain_object(struct request *request)
 
 const struct rpc_command explain_commands[] = {
 	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
-	    explain_object, explain_args_specs },
+	    run_explain, explain_args_specs },
 	{ NULL },
 };

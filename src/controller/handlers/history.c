@@ -1,5 +1,9 @@
-/* What people ask of this member's history. Much of it may have to be read for a few rows:
- * a worker does that, for which no tick waits. */
+/* Queries on this member's history: decisions, the blobs that they refer to,
+ * and metric blocks. A query can scan a lot of data, so it runs on the
+ * background pool.
+ *
+ * With the `lacks` argument, a peer asks only how many of the requested seconds
+ * are missing here. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,8 +12,8 @@
 #include "controller/windows/persist.h"
 
 enum {
-	NAMED_PIECE = 4 << 20,
-	NO_TAPE_S = 3600, /* what such a decision counts for: it is worth asking others */
+	BLOB_CHUNK_BYTES = 4 << 20,
+	NO_RECORDING_S = 3600, /* a decision without a recording counts as this much missing */
 };
 
 #define HISTORY_ARGS(FIELD) \
@@ -26,34 +30,34 @@ enum {
 	FIELD(lacks, BOOL, OPTIONAL, "only report the missing seconds")
 RPC_ARGS(history_args, HISTORY_ARGS)
 
-struct reading {
+struct history_job {
 	struct request *request;
-	struct history_args asked;
+	struct history_args args;
 	struct value rows;
 	uint64_t size;
 	struct buf bytes;
-	int64_t lacks_s; /* so much of what is asked is missing here */
+	int64_t missing_s; /* requested seconds that this member does not have */
 	enum err e;
 	struct diag diag;
 };
 
-/* Where the last page ended; the first one has no cursor. */
+/* Parses the cursor. The first page has none and starts at 0. */
 static MUST_CHECK enum err
-read_cursor(struct reading *reading, uint64_t *ret)
+read_cursor(struct history_job *job, uint64_t *ret)
 {
-	struct str cursor = reading->request->routing.cursor;
+	struct str cursor = job->request->routing.cursor;
 
 	*ret = 0;
 	return cursor.len == 0 || str_to_u64(cursor, ret) ?
 	    OK :
-	    err_set(&reading->diag, ERR_INVAL, "cursor: it is none");
+	    err_set(&job->diag, ERR_INVAL, "invalid cursor");
 }
 
-/* -- decisions ------------------------------------------------------------------------ */
+/* Decisions */
 
-/* Times of people are whole seconds. */
+/* Converts a client's time in seconds to nanoseconds, saturating. */
 static int64_t
-ns_of(int64_t seconds)
+seconds_to_ns(int64_t seconds)
 {
 	return MIN(MAX(seconds, (int64_t)0), INT64_MAX / NS_PER_S - 1) *
 	    NS_PER_S;
@@ -68,7 +72,7 @@ time_text(struct arena *arena, int64_t ns)
 	return arena_strdup(arena, text);
 }
 
-/* When the record was made that stands before that one. */
+/* Returns the time of the record before `number`, or 0. */
 static int64_t
 time_before(struct history *history, uint64_t number)
 {
@@ -82,93 +86,94 @@ time_before(struct history *history, uint64_t number)
 	return time_ns;
 }
 
-/* Where something may be missing, says so, and how much. */
+/* Computes how much of the range is missing, and describes the gaps in a note. */
 static void
-note_gaps(struct reading *reading, struct history *history,
-    const struct history_query *asked)
+note_gaps(struct history_job *job, struct history *history,
+    const struct history_query *range)
 {
 	const struct history_query query = { .kinds = 1u << HISTORY_GAP,
-		.from_ns = asked->from_ns,
-		.to_ns = asked->to_ns };
-	struct arena *arena = reading->request->arena;
+		.from_ns = range->from_ns,
+		.to_ns = range->to_ns };
+	struct arena *arena = job->request->arena;
 	int64_t from_ns = history_counts(history).from_ns;
 	struct history_reader *reader = history_read(history, &query);
 	struct history_record record;
-	int64_t lacks_ns = MAX((from_ns == 0 ? clock_wall_ns() : from_ns) -
-		asked->from_ns,
+	int64_t missing_ns = MAX((from_ns == 0 ? clock_wall_ns() : from_ns) -
+		range->from_ns,
 	    (int64_t)0);
 	const char *note = NULL;
 
-	if (from_ns > asked->from_ns)
+	if (from_ns > range->from_ns)
 		note = arena_printf(arena, "this member's history begins at %s",
 		    time_text(arena, from_ns));
 	while (history_next(reader, &record)) {
 		int64_t before_ns = time_before(history, record.number);
 
-		lacks_ns += record.time_ns - MAX(before_ns, asked->from_ns);
+		missing_ns += record.time_ns - MAX(before_ns, range->from_ns);
 		note = arena_printf(arena,
-		    "%s%sthis member was away before %s: there others may know more",
+		    "%s%sthis member was down before %s, so other members may "
+		    "have more",
 		    note == NULL ? "" : note, note == NULL ? "" : "; ",
 		    time_text(arena, record.time_ns));
 	}
 	history_reader_free(reader);
-	reading->lacks_s = lacks_ns / NS_PER_S;
-	/* Who asks for tapes was told before. */
-	reading->request->note = reading->asked.taped ? NULL : note;
+	job->missing_s = missing_ns / NS_PER_S;
+	/* A client that asks for recordings has already seen the note. */
+	job->request->note = job->args.taped ? NULL : note;
 }
 
-/* What people get of a record; undefined where that is not asked for. */
+/* Returns the row for a record, or undefined if its kind was not requested. */
 static struct value
-told(struct reading *reading, const struct history_record *record)
+record_value(struct history_job *job, const struct history_record *record)
 {
-	struct arena *arena = reading->request->arena;
+	struct arena *arena = job->request->arena;
 	struct value body = VALUE_UNDEF;
-	struct row_history_entry past;
+	struct row_history_entry entry;
 
 	if (record->kind != HISTORY_DECISION &&
-	    (record->kind != HISTORY_MINUTE || !reading->asked.minutes))
+	    (record->kind != HISTORY_MINUTE || !job->args.minutes))
 		return VALUE_UNDEF;
-	reading->e = value_from_msgpack(arena, record->body,
-	    &msgpack_limits_default, &body, &reading->diag);
-	if (reading->e != OK)
+	job->e = value_from_msgpack(arena, record->body,
+	    &msgpack_limits_default, &body, &job->diag);
+	if (job->e != OK)
 		return VALUE_UNDEF;
 	if (record->kind == HISTORY_MINUTE)
 		return ROW_WRITE(arena, history_entry, .minute = body);
-	row_history_entry_read(body, &past);
-	if (reading->asked.taped && !value_defined(past.tape) &&
-	    reading->request->routing.cursor.len == 0)
-		reading->lacks_s += NO_TAPE_S;
-	return reading->asked.whole ? body : past.decision;
+	row_history_entry_read(body, &entry);
+	if (job->args.taped && !value_defined(entry.tape) &&
+	    job->request->routing.cursor.len == 0)
+		job->missing_s += NO_RECORDING_S;
+	return job->args.whole ? body : entry.decision;
 }
 
 static void
 list_read(void *data)
 {
-	struct reading *reading = data;
-	struct request *request = reading->request;
+	struct history_job *job = data;
+	struct request *request = job->request;
 	struct history *history =
 	    history_writer_store(replica_history(request->replica));
 	struct history_query query = { .key = request->routing.target,
 		.region = request->routing.region,
-		.from_ns = ns_of(reading->asked.begin),
-		.to_ns = ns_of(reading->asked.end),
-		.newest_first = reading->asked.newest };
+		.from_ns = seconds_to_ns(job->args.begin),
+		.to_ns = seconds_to_ns(job->args.end),
+		.newest_first = job->args.newest };
 	size_t limit = request_limit(request, PAGE_ROWS), bytes = 0;
 	VEC(struct value) rows = { 0 };
 	struct history_reader *reader;
 	struct history_record record;
 
-	reading->e = read_cursor(reading, &query.after);
-	if (reading->e != OK)
+	job->e = read_cursor(job, &query.after);
+	if (job->e != OK)
 		return;
 	if (request->routing.cursor.len == 0)
-		note_gaps(reading, history, &query);
-	if (reading->asked.lacks && !reading->asked.taped)
+		note_gaps(job, history, &query);
+	if (job->args.lacks && !job->args.taped)
 		return;
 	reader = history_read(history, &query);
-	while (reading->e == OK && rows.n < limit && bytes < PAGE_BYTES &&
+	while (job->e == OK && rows.n < limit && bytes < PAGE_BYTES &&
 	    history_next(reader, &record)) {
-		struct value row = told(reading, &record);
+		struct value row = record_value(job, &record);
 
 		query.after = record.number;
 		if (!value_defined(row))
@@ -180,72 +185,73 @@ list_read(void *data)
 		request->cursor = str_from_c(arena_printf(request->arena,
 		    "%" PRIu64, query.after));
 	history_reader_free(reader);
-	reading->rows = value_array(rows.items, rows.n);
+	job->rows = value_array(rows.items, rows.n);
 }
 
 static void
-list_answer(void *data)
+respond_list(void *data)
 {
-	const struct reading *reading = data;
+	const struct history_job *job = data;
 
-	if (reading->e == OK)
-		request_done(reading->request, reading->rows, 0);
+	if (job->e == OK)
+		request_done(job->request, job->rows, 0);
 	else
-		request_fail_diag(reading->request, &reading->diag);
+		request_fail_diag(job->request, &job->diag);
 }
 
-/* What was read is the answer, which `answer` gives, unless another member knows more. */
+/* Responds through `respond`, unless another member has more of the data. */
 static void
-end(struct reading *reading, net_fn *answer)
+finish(struct history_job *job, net_fn *respond)
 {
-	struct request *request = reading->request;
+	struct request *request = job->request;
 
-	if (reading->e != OK && reading->lacks_s == 0)
-		request_fail_diag(request, &reading->diag);
-	else if (reading->asked.lacks)
-		request_done(request, value_int(reading->lacks_s), 0);
+	if (job->e != OK && job->missing_s == 0)
+		request_fail_diag(request, &job->diag);
+	else if (job->args.lacks)
+		request_done(request, value_int(job->missing_s), 0);
 	else
-		history_proxy_search(request, reading->lacks_s, answer,
-		    reading);
+		history_proxy_search(request, job->missing_s, respond,
+		    job);
 }
 
 static void
 list_done(void *data)
 {
-	end(data, list_answer);
+	finish(data, respond_list);
 }
 
 static void
-start(struct request *request, net_fn *read, net_fn *done)
+start_job(struct request *request, net_fn *read, net_fn *done)
 {
-	struct reading *reading = arena_zalloc(request->arena,
-	    sizeof(*reading));
+	struct history_job *job = arena_zalloc(request->arena,
+	    sizeof(*job));
 
-	reading->request = request;
-	reading->asked = get_history_args(request);
+	job->request = request;
+	job->args = get_history_args(request);
 	if (history_proxy_continue(request))
 		return;
 	if (replica_history(request->replica) == NULL) {
-		reading->e = err_set(&reading->diag, ERR_NOTFOUND,
+		job->e = err_set(&job->diag, ERR_NOTFOUND,
 		    "this member keeps no history: --history-retention-size is 0");
-		reading->lacks_s = INT32_MAX;
-		end(reading, list_answer);
+		job->missing_s = INT32_MAX;
+		finish(job, respond_list);
 	} else if (net_pool_submit(get_handlers(request)->rt->background_pool,
-		       read, done, reading) != OK)
+		       read, done, job) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }
 
 static void
-past_list(struct request *request)
+run_history(struct request *request)
 {
-	start(request, list_read, list_done);
+	start_job(request, list_read, list_done);
 }
 
-/* -- what they name --------------------------------------------------------------------- */
+/* Referenced blobs */
 
-/* Whoever may read the region's decisions may read what they name, and nothing else. */
+/* Returns true if a decision of the region refers to the blob. A viewer of the
+ * region may read only such blobs. */
 static bool
-is_named(struct history *history, struct str region, struct str digest)
+is_referenced(struct history *history, struct str region, struct str digest)
 {
 	const struct history_query query = {
 		.region = str_eq_c(region, "*") ? STR("") : region,
@@ -260,110 +266,111 @@ is_named(struct history *history, struct str region, struct str digest)
 	return found;
 }
 
-/* A version of the region's bundle, though it may never have decided. */
+/* Reads a stored version of the region's bundle, even one that was never active. */
 static enum err
-read_version(struct reading *reading)
+read_version(struct history_job *job)
 {
-	struct request *request = reading->request;
+	struct request *request = job->request;
 	struct state_view *view;
 	struct row_version version;
 	struct value row;
-	enum err e = replica_open_view(request->replica, &view, &reading->diag);
+	enum err e = replica_open_view(request->replica, &view, &job->diag);
 
 	if (e != OK)
 		return e;
 	e = state_get(view, STATE_TABLE_VERSION,
 	    str_from_c(arena_printf(request->arena, STR_FMT "/%" PRIu64,
-		STR_ARG(request->routing.region), reading->asked.version)),
-	    request->arena, &row, &reading->diag);
+		STR_ARG(request->routing.region), job->args.version)),
+	    request->arena, &row, &job->diag);
 	row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 	if (e == OK)
 		e = state_bundle_read(view, version.sha256, 0, STATE_BUNDLE_MAX,
-		    &reading->bytes, &reading->size, &reading->diag);
+		    &job->bytes, &job->size, &job->diag);
 	state_view_close(view);
 	return e;
 }
 
-/* From the history, or as long as that has it not yet, from the state. */
+/* Reads a blob from the history, or from the state if the history does not have
+ * it yet. */
 static enum err
-read_named(struct reading *reading, struct str digest)
+read_blob(struct history_job *job, struct str digest)
 {
 	char name[SHA256_HEX_SIZE];
 	enum err e;
 
-	if (!is_named(history_writer_store(replica_history(reading->request
+	if (!is_referenced(history_writer_store(replica_history(job->request
 							       ->replica)),
-		reading->request->routing.region, digest))
-		return err_set(&reading->diag, ERR_NOTFOUND,
-		    "no decision that is kept here names it");
-	e = history_named(history_writer_store(replica_history(reading->request
+		job->request->routing.region, digest))
+		return err_set(&job->diag, ERR_NOTFOUND,
+		    "no retained decision refers to this digest");
+	e = history_named(history_writer_store(replica_history(job->request
 								   ->replica)),
-	    digest, &reading->bytes, &reading->diag);
+	    digest, &job->bytes, &job->diag);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	if (e == ERR_NOTFOUND)
-		e = history_writer_find_blob(replica_history(reading->request
+		e = history_writer_find_blob(replica_history(job->request
 								 ->replica),
-		    name, &reading->bytes, &reading->diag);
-	return e != OK || reading->bytes.len != 0 ?
+		    name, &job->bytes, &job->diag);
+	return e != OK || job->bytes.len != 0 ?
 	    e :
-	    err_set(&reading->diag, ERR_NOTFOUND,
-		"it was not kept, and is gone");
+	    err_set(&job->diag, ERR_NOTFOUND,
+		"the blob is no longer retained");
 }
 
 static void
-named_read(void *data)
+blob_read(void *data)
 {
-	struct reading *reading = data;
-	struct request *request = reading->request;
+	struct history_job *job = data;
+	struct request *request = job->request;
 	struct str all;
 	uint64_t offset;
 
-	reading->e = reading->asked.version != 0 ?
-	    read_version(reading) :
-	    read_named(reading, reading->asked.digest);
-	reading->lacks_s = reading->e == ERR_NOTFOUND ? INT32_MAX : 0;
-	if (reading->e != OK)
+	job->e = job->args.version != 0 ?
+	    read_version(job) :
+	    read_blob(job, job->args.digest);
+	job->missing_s = job->e == ERR_NOTFOUND ? INT32_MAX : 0;
+	if (job->e != OK)
 		return;
-	all = buf_str(&reading->bytes);
-	offset = MIN(reading->asked.offset, (uint64_t)all.len);
-	request->reply.len = MIN(all.len - offset, (size_t)NAMED_PIECE);
+	all = buf_str(&job->bytes);
+	offset = MIN(job->args.offset, (uint64_t)all.len);
+	request->reply.len = MIN(all.len - offset, (size_t)BLOB_CHUNK_BYTES);
 	request->reply.p = arena_memdup(request->arena, all.p + offset,
 	    request->reply.len);
-	reading->size = all.len;
+	job->size = all.len;
 }
 
 static void
-named_answer(void *data)
+respond_blob(void *data)
 {
-	const struct reading *reading = data;
+	const struct history_job *job = data;
 
-	if (reading->e == OK)
-		request_done(reading->request,
-		    value_int((int64_t)reading->size), 0);
+	if (job->e == OK)
+		request_done(job->request,
+		    value_int((int64_t)job->size), 0);
 	else
-		request_fail_diag(reading->request, &reading->diag);
+		request_fail_diag(job->request, &job->diag);
 }
 
 static void
-named_done(void *data)
+blob_done(void *data)
 {
-	struct reading *reading = data;
+	struct history_job *job = data;
 
-	buf_fini(&reading->bytes);
-	end(reading, named_answer);
+	buf_fini(&job->bytes);
+	finish(job, respond_blob);
 }
 
 static void
-past_named(struct request *request)
+run_history_blob(struct request *request)
 {
-	start(request, named_read, named_done);
+	start_job(request, blob_read, blob_done);
 }
 
-/* -- signals ---------------------------------------------------------------------- */
+/* Metric blocks */
 
-/* The records, each with what is of the region. */
+/* Copies the records, keeping only the region's keys. */
 static enum err
-only_region(struct str records, struct str region, struct buf *ret,
+filter_region(struct str records, struct str region, struct buf *ret,
     struct diag *diag)
 {
 	struct slot_span span;
@@ -382,55 +389,55 @@ only_region(struct str records, struct str region, struct buf *ret,
 }
 
 static void
-signals_read(void *data)
+blocks_read(void *data)
 {
-	struct reading *reading = data;
-	struct request *request = reading->request;
+	struct history_job *job = data;
+	struct request *request = job->request;
 	struct str region = request->routing.region;
-	unsigned width_s = reading->asked.width == SLOT_MINUTE_S ? SLOT_MINUTE_S :
+	unsigned width_s = job->args.width == SLOT_MINUTE_S ? SLOT_MINUTE_S :
 	    SIGNAL_TEN_S;
 	uint64_t position;
 
-	reading->e = read_cursor(reading, &position);
-	if (reading->e != OK)
+	job->e = read_cursor(job, &position);
+	if (job->e != OK)
 		return;
 	if (position == 0)
-		reading->lacks_s =
-		    slots_lack_s(windows_blocks(get_handlers(request)->windows),
-			width_s, reading->asked.begin,
-			clock_wall_ns() / NS_PER_S);
-	if (reading->asked.lacks)
+		job->missing_s =
+		    block_store_missing_s(windows_blocks(get_handlers(request)
+							     ->windows),
+			width_s, job->args.begin, clock_wall_ns() / NS_PER_S);
+	if (job->args.lacks)
 		return;
-	position = slots_give(windows_blocks(get_handlers(request)->windows),
-	    width_s, reading->asked.begin, position, &reading->bytes);
+	position = block_store_read(windows_blocks(get_handlers(request)->windows),
+	    width_s, job->args.begin, position, &job->bytes);
 	if (region.len != 0 && !str_eq_c(region, "*")) {
-		struct buf all = reading->bytes;
+		struct buf all = job->bytes;
 
-		reading->bytes = (struct buf){ 0 };
-		reading->e = only_region(buf_str(&all), region, &reading->bytes,
-		    &reading->diag);
+		job->bytes = (struct buf){ 0 };
+		job->e = filter_region(buf_str(&all), region, &job->bytes,
+		    &job->diag);
 		buf_fini(&all);
 	}
 	request->reply = str_from(arena_memdup(request->arena,
-	    buf_str(&reading->bytes).p, reading->bytes.len), reading->bytes.len);
+	    buf_str(&job->bytes).p, job->bytes.len), job->bytes.len);
 	if (position != 0)
 		request->cursor = str_from_c(arena_printf(request->arena, "%" PRIu64,
 		    position));
-	reading->size = reading->bytes.len;
+	job->size = job->bytes.len;
 }
 
 static void
-past_signals(struct request *request)
+run_history_blocks(struct request *request)
 {
-	start(request, signals_read, named_done);
+	start_job(request, blocks_read, blob_done);
 }
 
 const struct rpc_command history_commands[] = {
 	{ "history", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ_OR_PEER,
-	    past_list, history_args_specs },
+	    run_history, history_args_specs },
 	{ "history named", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
-	    past_named, history_args_specs },
+	    run_history_blob, history_args_specs },
 	{ "history signals", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
-	    past_signals, history_args_specs },
+	    run_history_blocks, history_args_specs },
 	{ NULL },
 };

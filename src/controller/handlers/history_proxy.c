@@ -1,25 +1,25 @@
-/* History that this member lacks, for it is new or was away: the one that lacks least of it
- * answers instead, and the next pages come from there, too. */
+/* Proxies a history query to the member with the most complete data, when this
+ * member is new or was down. Later pages go to the same member. */
 #include <inttypes.h>
 
 #include "controller/handlers/internal.h"
 #include "controller/replica/history_writer.h"
 
 enum {
-	ASK_MS = 1500,
-	LESS_S = 60, /* for less nobody is asked */
+	PROBE_TIMEOUT_MS = 1500,
+	MIN_GAIN_S = 60, /* a smaller gain is not worth proxying */
 };
 
 struct search {
 	struct request *request;
-	int64_t lacks_s; /* the least so far, */
-	uint64_t member; /* and who says so; 0 = this one */
+	int64_t missing_s; /* the smallest gap so far */
+	uint64_t member; /* that has it; 0 for this member */
 	size_t waiting;
-	net_fn *here;
+	net_fn *local;
 	void *data;
 };
 
-struct asking {
+struct probe {
 	struct search *search;
 	uint64_t member;
 };
@@ -30,74 +30,75 @@ search_end(struct search *search)
 	struct request *request = search->request;
 
 	if (search->member == 0)
-		search->here(search->data);
+		search->local(search->data);
 	else
 		request_proxy(request, search->member, request->args);
 }
 
 static void
-search_hear(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_probe_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
-	const struct asking *asking = data;
-	struct search *search = asking->search;
+	const struct probe *probe = data;
+	struct search *search = probe->search;
 	struct arena *arena = search->request->arena;
-	struct wire_forwarded said = { .result = VALUE_UNDEF };
+	struct wire_forwarded msg = { .result = VALUE_UNDEF };
 	struct wire_message message;
-	int64_t lacks_s;
+	int64_t missing_s;
 
 	if (e == OK)
 		e = wire_decode(arena,
 		    str_from(arena_memdup(arena, bytes, len), len),
 		    WIRE_CHANNEL_PEER, &message, NULL);
 	if (e == OK && message.type == WIRE_FORWARDED)
-		wire_forwarded_read(message.fields, &said);
-	if (value_is_number(said.result) &&
-	    value_to_int64(said.result, &lacks_s) && lacks_s >= 0 &&
-	    lacks_s < search->lacks_s - LESS_S) {
-		search->lacks_s = lacks_s;
-		search->member = asking->member;
+		wire_forwarded_read(message.fields, &msg);
+	if (value_is_number(msg.result) &&
+	    value_to_int64(msg.result, &missing_s) && missing_s >= 0 &&
+	    missing_s < search->missing_s - MIN_GAIN_S) {
+		search->missing_s = missing_s;
+		search->member = probe->member;
 	}
 	if (--search->waiting == 0)
 		search_end(search);
 }
 
 static void
-search_ask(struct search *search, uint64_t member, struct str question)
+send_probe(struct search *search, uint64_t member, struct str encoded)
 {
-	struct asking *asking = arena_alloc(search->request->arena,
-	    sizeof(*asking));
+	struct probe *probe = arena_alloc(search->request->arena,
+	    sizeof(*probe));
 
-	*asking = (struct asking){ search, member };
+	*probe = (struct probe){ search, member };
 	search->waiting +=
 	    cluster_request(replica_cluster(search->request->replica), member,
-		question.p, question.len, ASK_MS, search_hear, asking) == OK;
+		encoded.p, encoded.len, PROBE_TIMEOUT_MS, on_probe_response,
+		probe) == OK;
 }
 
 void
-history_proxy_search(struct request *request, int64_t lacks_s, net_fn *here,
+history_proxy_search(struct request *request, int64_t missing_s, net_fn *local,
     void *data)
 {
 	struct search *search = arena_zalloc(request->arena, sizeof(*search));
 	struct cluster_status status;
-	struct buf question = { 0 };
+	struct buf encoded = { 0 };
 
 	*search = (struct search){ .request = request,
-		.lacks_s = lacks_s,
-		.waiting = 1, /* until all are asked */
-		.here = here,
+		.missing_s = missing_s,
+		.waiting = 1, /* held until all requests are sent */
+		.local = local,
 		.data = data };
-	if (lacks_s > LESS_S && !request->forwarding.forwarded &&
+	if (missing_s > MIN_GAIN_S && !request->forwarding.forwarded &&
 	    !request->routing.stale &&
 	    request_encode(request,
 		value_object_with(request->arena, request->args,
 		    value_string_c("lacks"), value_bool(true)),
-		&question, NULL) == OK) {
+		&encoded, NULL) == OK) {
 		cluster_status(replica_cluster(request->replica), &status);
 		for (size_t i = 1; i < status.n_members; i++)
-			search_ask(search, status.members[i].id,
-			    buf_str(&question));
+			send_probe(search, status.members[i].id,
+			    buf_str(&encoded));
 	}
-	buf_fini(&question);
+	buf_fini(&encoded);
 	if (--search->waiting == 0)
 		search_end(search);
 }

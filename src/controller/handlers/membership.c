@@ -1,8 +1,8 @@
-/* The members of the cluster, as people change them.
+/* Admin commands for Raft membership: add, remove, transfer leadership and
+ * recover from quorum loss.
  *
- * Whether a change is safe is for the cluster to say (storage/raft/membership_rules.h). What was
- * done is in the audit; who asked hears it before, since a member that was
- * removed has no connection after that. */
+ * The Raft layer decides whether a change is safe. The response does not wait
+ * for the audit row, because a removed member loses its connections. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,22 +16,22 @@
 RPC_ARGS(member_args, MEMBER_ARGS)
 
 static void
-noted(enum err e, const struct state_result *result, void *data)
+on_audit_done(enum err e, const struct state_result *result, void *data)
 {
 	UNUSED(data);
 	if (e != OK || result->code != OK)
-		log_warn("a change of the members is not in the audit: %s",
+		log_warn("cannot audit membership change: error=%s",
 		    err_text(e != OK ? e : result->code));
 }
 
 static void
-note(struct handlers *handlers, struct str by, const char *event, uint64_t id,
-    const char *text)
+audit_change(struct handlers *handlers, struct str user, const char *event,
+    uint64_t id, const char *text)
 {
 	struct arena *arena = arena_new();
 	struct state_command command = {
 		.kind = STATE_AUDIT,
-		.principal = by,
+		.principal = user,
 		.args = wire_object(arena, ARGS_FIELDS(audit,
 		    .event = value_string_c(event),
 		    .key = id == 0 ? VALUE_UNDEF : value_string_c(
@@ -40,40 +40,40 @@ note(struct handlers *handlers, struct str by, const char *event, uint64_t id,
 	};
 	struct diag diag = { 0 };
 
-	if (replica_submit(handlers->replica, &command, noted, NULL, &diag) !=
-	    OK)
-		log_warn("a change of the members is not in the audit: %s",
+	if (replica_submit(handlers->replica, &command, on_audit_done, NULL,
+		&diag) != OK)
+		log_warn("cannot audit membership change: error=%s",
 		    diag.text);
 	arena_free(arena);
 }
 
 void
-membership_on_change(void *data, uint64_t id, const char *what)
+membership_on_change(void *data, uint64_t id, const char *change)
 {
 	struct handlers *handlers = data;
-	char by[32];
+	char user[32];
 
-	IGNORE_RESULT(snprintf(by, sizeof(by), "member/%" PRIu64,
+	IGNORE_RESULT(snprintf(user, sizeof(user), "member/%" PRIu64,
 	    handlers->rt->config->id));
-	note(handlers, str_from_c(by), "member", id, what);
+	audit_change(handlers, str_from_c(user), "member", id, change);
 }
 
-/* With the reason that was given for it. */
+/* Logs and audits a change that an operator requested, with the note. */
 static void
-note_asked(struct request *request, const char *event, const char *what)
+audit_request(struct request *request, const char *event, const char *change)
 {
-	struct str why = get_member_args(request).note;
+	struct str reason = get_member_args(request).note;
 
-	log_info("member %" PRIu64 " %s, by " STR_FMT,
-	    get_member_args(request).member, what, STR_ARG(request->principal));
-	note(get_handlers(request), request->principal, event,
+	log_info("membership changed: member=%" PRIu64 " change=%s user=" STR_FMT,
+	    get_member_args(request).member, change, STR_ARG(request->principal));
+	audit_change(get_handlers(request), request->principal, event,
 	    get_member_args(request).member,
-	    arena_printf(request->arena, "%s%s" STR_FMT, what,
-		why.len == 0 ? "" : ": ", STR_ARG(why)));
+	    arena_printf(request->arena, "%s%s" STR_FMT, change,
+		reason.len == 0 ? "" : ": ", STR_ARG(reason)));
 }
 
 static void
-answer(struct request *request, uint64_t member)
+respond_member(struct request *request, uint64_t member)
 {
 	request_done(request, wire_object(request->arena,
 	    (struct wire_field[]){
@@ -82,7 +82,7 @@ answer(struct request *request, uint64_t member)
 }
 
 static void
-added(enum err e, void *data)
+on_added(enum err e, void *data)
 {
 	struct request *request = data;
 
@@ -90,22 +90,23 @@ added(enum err e, void *data)
 		request_fail(request, e, "%s", err_text(e));
 		return;
 	}
-	note_asked(request, "member-added",
-	    arena_printf(request->arena, "was let in, at " STR_FMT,
+	audit_request(request, "member-added",
+	    arena_printf(request->arena, "added at " STR_FMT,
 		STR_ARG(get_member_args(request).address)));
-	answer(request, get_member_args(request).member);
+	respond_member(request, get_member_args(request).member);
 }
 
 static bool
-has_member(struct request *request)
+check_member_id(struct request *request)
 {
 	if (get_member_args(request).member != 0)
 		return true;
-	request_fail(request, ERR_INVAL, "a member's id is a number above 0");
+	request_fail(request, ERR_INVAL, "the member ID must be a positive number");
 	return false;
 }
 
-/* Who asks again may not know what became of the first time. */
+/* Returns true if the peer is already a member, which makes "cluster add"
+ * idempotent. */
 static bool
 is_member(const struct handlers *handlers, const struct cluster_peer *peer)
 {
@@ -120,29 +121,29 @@ is_member(const struct handlers *handlers, const struct cluster_peer *peer)
 }
 
 static void
-roster_run_add(struct request *request)
+run_cluster_add(struct request *request)
 {
 	struct str address = get_member_args(request).address;
 	struct cluster_peer peer = { .id = get_member_args(request).member };
 	struct diag diag = { 0 };
 
-	if (!has_member(request))
+	if (!check_member_id(request))
 		return;
 	if (address.len == 0 || address.len >= sizeof(peer.address)) {
 		request_fail(request, ERR_INVAL, "the member's address is "
-		    "missing: HOST:PORT, as in its own peers");
+		    "missing: give HOST:PORT as in its `peers` setting");
 		return;
 	}
 	memcpy(peer.address, address.p, address.len);
 	if (is_member(get_handlers(request), &peer))
-		answer(request, get_member_args(request).member);
-	else if (cluster_add(replica_cluster(request->replica), &peer, added,
+		respond_member(request, get_member_args(request).member);
+	else if (cluster_add(replica_cluster(request->replica), &peer, on_added,
 		     request, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
 static void
-removed(enum err e, void *data)
+on_removed(enum err e, void *data)
 {
 	struct request *request = data;
 
@@ -150,13 +151,13 @@ removed(enum err e, void *data)
 		request_fail(request, e, "%s", err_text(e));
 		return;
 	}
-	note_asked(request, "member-removed", "was removed");
-	answer(request, get_member_args(request).member);
+	audit_request(request, "member-removed", "removed");
+	respond_member(request, get_member_args(request).member);
 }
 
-/* Another one leads, which the request is sent to next. */
+/* Retries the removal of this member on the new leader. */
 static void
-moved(enum err e, void *data)
+on_stepped_down(enum err e, void *data)
 {
 	struct request *request = data;
 
@@ -164,61 +165,62 @@ moved(enum err e, void *data)
 		request_fail(request, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
 	else
-		request_fail(request, ERR_REFUSED, "member %" PRIu64 " leads, "
-		    "and nobody took over: nothing was changed",
+		request_fail(request, ERR_REFUSED,
+		    "cannot remove member %" PRIu64 ": it is "
+		    "the leader, and no other member took over",
 		    get_member_args(request).member);
 }
 
 static void
-roster_run_remove(struct request *request)
+run_cluster_remove(struct request *request)
 {
 	struct cluster *cluster = replica_cluster(request->replica);
 	uint64_t id = get_member_args(request).member;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (!has_member(request))
+	if (!check_member_id(request))
 		return;
 	if (id == get_handlers(request)->rt->config->id)
-		e = cluster_transfer(cluster, 0, moved, request, &diag);
+		e = cluster_transfer(cluster, 0, on_stepped_down, request, &diag);
 	else
-		e = cluster_remove(cluster, id, removed, request, &diag);
+		e = cluster_remove(cluster, id, on_removed, request, &diag);
 	if (e != OK)
 		request_fail_diag(request, &diag);
 }
 
 static void
-transferred(enum err e, void *data)
+on_transferred(enum err e, void *data)
 {
 	struct request *request = data;
 
 	if (e == OK) {
-		answer(request,
+		respond_member(request,
 		    cluster_leader(replica_cluster(request->replica)));
 	} else {
-		request_fail(request, ERR_REFUSED, "nobody took over: this "
-		    "member leads on");
+		request_fail(request, ERR_REFUSED, "leadership transfer "
+		    "failed: no other member took over");
 	}
 }
 
 static void
-roster_run_transfer(struct request *request)
+run_cluster_transfer(struct request *request)
 {
 	struct diag diag = { 0 };
 
 	if (get_member_args(request).member ==
 	    get_handlers(request)->rt->config->id) {
-		answer(request, get_member_args(request).member); /* it leads already */
+		respond_member(request, get_member_args(request).member); /* already the leader */
 		return;
 	}
 	if (cluster_transfer(replica_cluster(request->replica),
-		get_member_args(request).member, transferred, request,
+		get_member_args(request).member, on_transferred, request,
 		&diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
 static void
-roster_run_recover(struct request *request)
+run_cluster_recover(struct request *request)
 {
 	struct diag diag = { 0 };
 
@@ -226,20 +228,20 @@ roster_run_recover(struct request *request)
 		request_fail_diag(request, &diag);
 		return;
 	}
-	log_warn("what this member has is what counts from now on, by " STR_FMT
-	    ": it starts again, and leads alone", STR_ARG(request->principal));
-	answer(request, get_handlers(request)->rt->config->id);
+	log_warn("recovering from quorum loss, restarting as the only voter: "
+	    "user=" STR_FMT, STR_ARG(request->principal));
+	respond_member(request, get_handlers(request)->rt->config->id);
 	replica_restart(request->replica);
 }
 
 const struct rpc_command membership_commands[] = {
 	{ "cluster add", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    roster_run_add, member_args_specs },
+	    run_cluster_add, member_args_specs },
 	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    roster_run_remove, member_args_specs },
+	    run_cluster_remove, member_args_specs },
 	{ "cluster transfer", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    roster_run_transfer, member_args_specs },
+	    run_cluster_transfer, member_args_specs },
 	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
-	    roster_run_recover, NULL },
+	    run_cluster_recover, NULL },
 	{ NULL },
 };

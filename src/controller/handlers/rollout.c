@@ -1,5 +1,4 @@
-/* What people say of versions that go out in steps. What the ticks make of it stands in
- * rollout.c. */
+/* Admin commands that start, list, pause, resume and abort rollouts. */
 #include "controller/handlers/internal.h"
 #include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
@@ -11,34 +10,33 @@
 RPC_ARGS(rollout_args, ROLLOUT_ARGS)
 
 static void
-start(struct request *request)
+start_rollout(struct request *request)
 {
 	struct str region = request->routing.region;
 	struct state_view *view = request_view(request);
-	bool has;
+	bool has_objects;
 
 	if (view == NULL)
 		return;
-	has = region_has_object(view, request->arena, region);
+	has_objects = region_has_object(view, request->arena, region);
 	state_view_close(view);
-	if (has)
+	if (has_objects)
 		bundle_start_rollout(get_handlers(request)->bundles, request);
 	else
 		request_fail(request, ERR_REFUSED,
-		    "region " STR_FMT " has no target "
-		    "or circuit by which versions could be compared: bundle activate "
-		    "lets one decide at once",
+		    "region " STR_FMT " has no target or circuit to compare "
+		    "versions on: use `regent bundle activate` instead",
 		    STR_ARG(region));
 }
 
 static void
-release_run_start(struct request *request)
+run_rollout_start(struct request *request)
 {
-	require_member_support(request, STATE_START_ROLLOUT, start);
+	require_member_support(request, STATE_START_ROLLOUT, start_rollout);
 }
 
 static void
-release_run_list(struct request *request)
+run_rollout_list(struct request *request)
 {
 	const struct state_list_query all = { .limit = 0 };
 	struct arena *arena = request->arena;
@@ -77,7 +75,7 @@ release_run_list(struct request *request)
 }
 
 static void
-turn(struct request *request, enum row_course to, bool next)
+set_phase(struct request *request, enum row_course to, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
 
@@ -91,33 +89,33 @@ turn(struct request *request, enum row_course to, bool next)
 }
 
 static void
-release_run_wait(struct request *request)
+run_rollout_pause(struct request *request)
 {
-	turn(request, ROW_WAITING, false);
+	set_phase(request, ROW_WAITING, false);
 }
 
 static void
-release_run_resume(struct request *request)
+run_rollout_resume(struct request *request)
 {
-	turn(request, ROW_GOING, get_rollout_args(request).next);
+	set_phase(request, ROW_GOING, get_rollout_args(request).next);
 }
 
 static void
-release_run_abort(struct request *request)
+run_rollout_abort(struct request *request)
 {
-	turn(request, ROW_STOPPED, false);
+	set_phase(request, ROW_STOPPED, false);
 }
 
 const struct rpc_command rollout_commands[] = {
 	{ "rollout start", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    release_run_start, push_args_specs },
+	    run_rollout_start, push_args_specs },
 	{ "rollout list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    release_run_list, NULL },
+	    run_rollout_list, NULL },
 	{ "rollout pause", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
-	    release_run_wait, rollout_args_specs },
+	    run_rollout_pause, rollout_args_specs },
 	{ "rollout resume", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    release_run_resume, rollout_args_specs },
+	    run_rollout_resume, rollout_args_specs },
 	{ "rollout abort", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
-	    release_run_abort, rollout_args_specs },
+	    run_rollout_abort, rollout_args_specs },
 	{ NULL },
 };

@@ -7,7 +7,7 @@
 #include "controller/runtime/credentials.h"
 #include "regent/version.h"
 
-enum { MEMBER_ASK_MS = 1500 }; /* within READ_LED_LEFT_MS */
+enum { MEMBER_TIMEOUT_MS = 1500 }; /* must fit within the reserve of a ROUTE_LEADER_CHECK command */
 
 static struct value
 role_value(enum cluster_role role)
@@ -21,7 +21,7 @@ role_value(enum cluster_role role)
 	return value_string_c(names[role]);
 }
 
-/* What this member says of itself. */
+/* Returns this member's own status. */
 static struct value
 member_status(struct request *request)
 {
@@ -69,27 +69,27 @@ run_member_status(struct request *request)
 	request_done(request, member_status(request), 0);
 }
 
-enum { STATUS_HELD_MAX = 1000 };
+enum { OVERRIDES_LISTED_MAX = 1000 };
 
-/* Of what operators hold: which, how, who, until when, why. */
+/* Returns a summary of each visible override. */
 static struct value
-held_value(struct request *request, struct value rows)
+overrides_value(struct request *request, struct value rows)
 {
-	static const char *const told[] = { "key", "desired", "state",
+	static const char *const fields[] = { "key", "desired", "state",
 		"machine", "pin", "mode", "forced" };
 	struct arena *arena = request->arena;
 	struct value *items = arena_array(arena, rows.len, sizeof(*items));
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_object_ref named;
+		struct row_object_ref ref;
 
-		row_object_ref_read(rows.items[i], &named);
-		if (!rbac_row_is_visible(request, named.raw))
+		row_object_ref_read(rows.items[i], &ref);
+		if (!rbac_row_is_visible(request, ref.raw))
 			continue;
-		items[n++] = wire_part(arena, named.mode.len == 0 ? named.raw :
-		    pipeline_circuit_shown(arena, named.raw), told,
-		    ARRAY_LEN(told));
+		items[n++] = wire_part(arena, ref.mode.len == 0 ? ref.raw :
+		    pipeline_circuit_shown(arena, ref.raw), fields,
+		    ARRAY_LEN(fields));
 	}
 	return value_array(items, n);
 }
@@ -98,9 +98,9 @@ static void
 run_status(struct request *request)
 {
 	struct state_list_query query = { .limit = 0 };
-	struct state_list_query some = { .limit = STATUS_HELD_MAX };
+	struct state_list_query some = { .limit = OVERRIDES_LISTED_MAX };
 	struct value active = VALUE_UNDEF, status, failed;
-	struct state_page held;
+	struct state_page overrides;
 	struct state_view *view;
 	struct diag diag = { 0 };
 	enum err e;
@@ -113,7 +113,7 @@ run_status(struct request *request)
 	    &active, &diag);
 	if (e == OK)
 		e = state_list_page(view, STATE_TABLE_HELD, &some,
-		    request->arena, &held, &diag);
+		    request->arena, &overrides, &diag);
 	if (e == OK)
 		e = source_list_failures(request, view, &failed, &diag);
 	state_view_close(view);
@@ -125,44 +125,46 @@ run_status(struct request *request)
 			status = value_object_with(request->arena, status,
 			    value_string_c("pulls_failed"), failed);
 		status = value_object_with(request->arena, status,
-		    value_string_c("held"), held_value(request, held.rows));
-		if (held.next.len != 0)
+		    value_string_c("held"),
+		    overrides_value(request, overrides.rows));
+		if (overrides.next.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("held_more"), value_bool(true));
 	}
 	respond_with(request, e, status, &diag);
 }
 
-/* Of member_status(), what is told of all. */
-#define MEMBER_SAID(FIELD) \
+/* The fields of member_status() that the cluster status uses. */
+#define MEMBER_REPORT(FIELD) \
 	FIELD(role, ANY, OPTIONAL, "follower, candidate or leader") \
-	FIELD(term, ANY, OPTIONAL, "of the log") \
-	FIELD(applied, ANY, OPTIONAL, "the newest entry") \
-	FIELD(revision, ANY, OPTIONAL, "of the state") \
-	FIELD(hash, ANY, OPTIONAL, "of the state") \
-	FIELD(format, U64, OPTIONAL, "the newest of entries that it applies") \
-	FIELD(certificate_until, ANY, OPTIONAL, "in ns; absent without one")
-WIRE_STRUCT(member_said, MEMBER_SAID)
+	FIELD(term, ANY, OPTIONAL, "Raft term") \
+	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
+	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
+	FIELD(hash, ANY, OPTIONAL, "hash of the state") \
+	FIELD(format, U64, OPTIONAL, "newest supported entry format") \
+	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
+	    "without one")
+WIRE_STRUCT(member_report, MEMBER_REPORT)
 
 struct survey {
 	struct request *request;
 	struct cluster_status cluster;
-	struct value said[CLUSTER_MEMBERS_MAX]; /* UNDEF = no answer */
+	struct value reports[CLUSTER_MEMBERS_MAX]; /* undefined if the member did not respond */
 	size_t waiting;
 	void (*end)(struct survey *survey);
-	/* For members_know: */
+	/* Used by require_member_support(). */
 	enum state_command_kind kind;
 	void (*then)(struct request *request);
 };
 
-struct survey_ask {
+struct survey_call {
 	struct survey *survey;
 	size_t i;
 };
 
-/* What a member is that does not vote yet; undefined where it does. */
+/* Returns the role of a non-voting member, or undefined for a voter. */
 static struct value
-part_value(const struct cluster_member *member)
+non_voter_role(const struct cluster_member *member)
 {
 	return member->part == CLUSTER_VOTER ?
 	    VALUE_UNDEF :
@@ -170,7 +172,7 @@ part_value(const struct cluster_member *member)
 }
 
 static void
-members_told(struct survey *survey)
+respond_cluster_status(struct survey *survey)
 {
 	struct arena *arena = survey->request->arena;
 	struct value *rows = arena_array(arena, survey->cluster.n_members,
@@ -179,23 +181,23 @@ members_told(struct survey *survey)
 
 	for (i = 0; i < survey->cluster.n_members; i++) {
 		const struct cluster_member *m = &survey->cluster.members[i];
-		bool heard = value_defined(survey->said[i]);
-		struct member_said said;
+		bool responded = value_defined(survey->reports[i]);
+		struct member_report report;
 
-		member_said_read(survey->said[i], &said);
+		member_report_read(survey->reports[i], &report);
 		rows[i] = wire_object(arena, (struct wire_field[]){
 		    { "id", wire_u64(arena, m->id) },
 		    { "address", value_string_c(m->address) },
-		    { "role", heard ? said.role :
+		    { "role", responded ? report.role :
 			value_string_c("unreachable") },
-		    { "term", heard ? said.term : wire_u64(arena, m->term) },
-		    { "applied", heard ? said.applied :
+		    { "term", responded ? report.term : wire_u64(arena, m->term) },
+		    { "applied", responded ? report.applied :
 			wire_u64(arena, m->applied_index) },
-		    { "revision", said.revision },
-		    { "hash", said.hash },
-		    { "certificate_until", said.certificate_until },
+		    { "revision", report.revision },
+		    { "hash", report.hash },
+		    { "certificate_until", report.certificate_until },
 		    { "contact_ms", value_int(m->contact_ms) },
-		    { "part", part_value(m) },
+		    { "part", non_voter_role(m) },
 		    { "behind", m->part == CLUSTER_VOTER ||
 			m->last_index >= survey->cluster.last_index ?
 			VALUE_UNDEF : wire_u64(arena,
@@ -217,12 +219,12 @@ members_told(struct survey *survey)
 }
 
 static void
-survey_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_survey_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
-	struct survey_ask *ask = data;
-	struct survey *survey = ask->survey;
+	struct survey_call *call = data;
+	struct survey *survey = call->survey;
 	struct arena *arena = survey->request->arena;
-	struct wire_forwarded said;
+	struct wire_forwarded report;
 	struct wire_message message;
 	struct diag diag = { 0 };
 
@@ -233,8 +235,8 @@ survey_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 		e = wire_decode(arena, copy, WIRE_CHANNEL_PEER, &message,
 		    &diag);
 		if (e == OK && message.type == WIRE_FORWARDED) {
-			wire_forwarded_read(message.fields, &said);
-			survey->said[ask->i] = said.result;
+			wire_forwarded_read(message.fields, &report);
+			survey->reports[call->i] = report.result;
 		}
 	}
 	if (--survey->waiting == 0)
@@ -242,41 +244,41 @@ survey_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 }
 
 static void
-survey_ask(struct survey *survey, size_t i)
+survey_send(struct survey *survey, size_t i)
 {
 	struct request *request = survey->request;
-	struct survey_ask *ask = arena_alloc(request->arena, sizeof(*ask));
+	struct survey_call *call = arena_alloc(request->arena, sizeof(*call));
 	const struct wire_field *fields = WIRE_FIELDS(forward,
 	    .cmd = value_string_c("member status"),
 	    .principal = value_string(request->principal),
-	    .role = value_string_c("admin")); /* we ask for ourselves */
+	    .role = value_string_c("admin")); /* this member asks on its own behalf */
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	*ask = (struct survey_ask){ survey, i };
+	*call = (struct survey_call){ survey, i };
 	if (wire_encode_fields(WIRE_FORWARD, fields, str_from("", 0), &bytes,
 		&diag) == OK &&
 	    cluster_request(replica_cluster(request->replica),
 		survey->cluster.members[i].id, bytes.data, bytes.len,
-		MEMBER_ASK_MS, survey_answer, ask) == OK)
+		MEMBER_TIMEOUT_MS, on_survey_response, call) == OK)
 		survey->waiting++;
 	buf_fini(&bytes);
 }
 
 static void
-survey_members(struct request *request, const struct survey *asked)
+survey_members(struct request *request, const struct survey *init)
 {
-	struct survey *survey = arena_memdup(request->arena, asked,
-	    sizeof(*asked));
+	struct survey *survey = arena_memdup(request->arena, init,
+	    sizeof(*init));
 
 	survey->request = request;
 	cluster_status(replica_cluster(request->replica), &survey->cluster);
 	if (request->leader_unconfirmed)
 		survey->cluster.leader_id = 0;
-	survey->waiting = 1; /* until all are asked */
-	survey->said[0] = member_status(request);
+	survey->waiting = 1; /* held until all requests are sent */
+	survey->reports[0] = member_status(request);
 	for (size_t i = 1; i < survey->cluster.n_members; i++)
-		survey_ask(survey, i);
+		survey_send(survey, i);
 	if (--survey->waiting == 0)
 		survey->end(survey);
 }
@@ -284,23 +286,24 @@ survey_members(struct request *request, const struct survey *asked)
 static void
 run_cluster_status(struct request *request)
 {
-	survey_members(request, &(struct survey){ .end = members_told });
+	survey_members(request, &(struct survey){ .end = respond_cluster_status });
 }
 
-/* Who is away is not waited for: it says so itself when it comes back. */
+/* Unreachable members are ignored. An outdated one exits with its own error
+ * when it returns. */
 static void
-members_judged(struct survey *survey)
+check_member_formats(struct survey *survey)
 {
 	for (size_t i = 1; i < survey->cluster.n_members; i++) {
-		struct member_said said;
+		struct member_report report;
 
-		member_said_read(survey->said[i], &said);
-		if (!value_defined(survey->said[i]) ||
-		    said.format >= state_command_since(survey->kind))
+		member_report_read(survey->reports[i], &report);
+		if (!value_defined(survey->reports[i]) ||
+		    report.format >= state_command_since(survey->kind))
 			continue;
-		request_fail(survey->request, ERR_REFUSED, "member %llu has an "
-		    "older version, which does not know this command: install "
-		    "this one there first",
+		request_fail(survey->request, ERR_REFUSED, "member %llu runs "
+		    "an older version that does not support this command: "
+		    "upgrade it first",
 		    (unsigned long long)survey->cluster.members[i].id);
 		return;
 	}
@@ -311,7 +314,7 @@ void
 require_member_support(struct request *request, enum state_command_kind kind,
     void (*then)(struct request *request))
 {
-	survey_members(request, &(struct survey){ .end = members_judged,
+	survey_members(request, &(struct survey){ .end = check_member_formats,
 	    .kind = kind, .then = then });
 }
 

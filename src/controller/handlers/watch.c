@@ -1,7 +1,6 @@
-/* What can be read and also followed: decisions, and changes of objects.
- *
- * Each answer has some of it, so that none is too long, and a client that follows
- * gets further ones for as long as it stays. */
+/* The list-and-watch commands for decisions and object changes. Results come in
+ * pages of bounded size, and a watch streams further pages until the client
+ * disconnects. */
 #include "controller/handlers/internal.h"
 #include "controller/rpc/admin_server.h"
 
@@ -11,13 +10,13 @@
 	FIELD(follow, BOOL, OPTIONAL, "keep streaming updates")
 RPC_ARGS(watch_args, WATCH_ARGS)
 
-/* Changes in one answer: so many of the longest rows fit. */
-enum { CHANGES_AT_ONCE = 200 };
+/* This many of the largest rows fit into one response. */
+enum { CHANGES_PER_RESPONSE = 200 };
 
-/* -- decisions --------------------------------------------------------------------- */
+/* Decisions */
 
 static enum err
-tell_decisions(struct request *request, struct state_view *view, uint64_t since,
+send_new_decisions(struct request *request, struct state_view *view, uint64_t since,
     struct diag *diag)
 {
 	struct arena *arena = arena_new();
@@ -42,9 +41,10 @@ tell_decisions(struct request *request, struct state_view *view, uint64_t since,
 	return e;
 }
 
-/* {target, region, limit, before, cursor, follow} */
+/* Handles "decisions": sends a page, newest first, and then watches if `follow`
+ * is set. */
 static void
-follow_decisions(struct request *request)
+run_decisions(struct request *request)
 {
 	struct state_decision_query query = {
 		.key = request->routing.target,
@@ -75,23 +75,23 @@ follow_decisions(struct request *request)
 		request_done(request, page.rows, 0);
 		return;
 	}
-	request_follow(request, tell_decisions, status.revision);
+	request_follow(request, send_new_decisions, status.revision);
 	request->respond(request, OK, request->note, page.rows, 0, true);
 	request->cursor = STR("");
 }
 
-/* -- changes ----------------------------------------------------------------------- */
+/* Changes */
 
-/* Answers with the changes, in as many pieces as they need; the last one says up to
- * which revision these were all, and which is the newest. */
+/* Sends changes in as many responses as needed. The last one has the revision
+ * that they cover and the newest revision. */
 static void
-answer_changes(struct request *request, struct arena *arena,
+respond_changes(struct request *request, struct arena *arena,
     struct value changes, uint64_t revision, uint64_t newest, bool more)
 {
 	uint32_t at = 0, n;
 
-	for (; changes.len - at > (uint32_t)CHANGES_AT_ONCE; at += n) {
-		n = CHANGES_AT_ONCE;
+	for (; changes.len - at > (uint32_t)CHANGES_PER_RESPONSE; at += n) {
+		n = CHANGES_PER_RESPONSE;
 		request->respond(request, OK, NULL, wire_object(arena,
 		    (struct wire_field[]){
 		    { "changes", value_array(changes.items + at, n) },
@@ -106,7 +106,7 @@ answer_changes(struct request *request, struct arena *arena,
 }
 
 static enum err
-tell_changes(struct request *request, struct state_view *view, uint64_t since,
+send_new_changes(struct request *request, struct state_view *view, uint64_t since,
     struct diag *diag)
 {
 	struct state_change_query query = { .region = request->routing.region,
@@ -114,7 +114,7 @@ tell_changes(struct request *request, struct state_view *view, uint64_t since,
 	struct state_status status;
 	enum err e = state_status(view, &status, diag);
 
-	request->note = NULL; /* it was told with the first answer */
+	request->note = NULL; /* the first response had the note */
 	while (e == OK && query.after < status.revision) {
 		struct arena *arena = arena_new();
 		struct value changes;
@@ -122,15 +122,14 @@ tell_changes(struct request *request, struct state_view *view, uint64_t since,
 		e = state_changes(view, &query, arena, &changes, &query.after,
 		    diag);
 		if (e == OK && changes.len != 0)
-			answer_changes(request, arena, changes, query.after,
+			respond_changes(request, arena, changes, query.after,
 			    status.revision, true);
 		arena_free(arena);
 	}
 	return e;
 }
 
-/* One page of changes, or the first answer to who follows, which says that it was
- * heard; the others come at once behind it. */
+/* Sends one page of changes, or acknowledges a watch and sends its backlog. */
 static enum err
 changes_start(struct request *request, struct state_view *view,
     struct diag *diag)
@@ -147,27 +146,27 @@ changes_start(struct request *request, struct state_view *view,
 	if (query.after == UINT64_MAX)
 		query.after = status.revision;
 	if (query.after > status.revision)
-		return err_set(diag, ERR_INVAL, "revision %llu is not there "
+		return err_set(diag, ERR_INVAL, "revision %llu does not exist "
 		    "yet: the newest is %llu", (unsigned long long)query.after,
 		    (unsigned long long)status.revision);
 	revision = query.after;
 	if (get_watch_args(request).follow) {
-		request_follow(request, tell_changes, status.revision);
-		answer_changes(request, request->arena, changes, revision,
+		request_follow(request, send_new_changes, status.revision);
+		respond_changes(request, request->arena, changes, revision,
 		    status.revision, true);
-		return tell_changes(request, view, revision, diag);
+		return send_new_changes(request, view, revision, diag);
 	}
 	e = state_changes(view, &query, request->arena, &changes, &revision,
 	    diag);
 	if (e == OK)
-		answer_changes(request, request->arena, changes, revision,
+		respond_changes(request, request->arena, changes, revision,
 		    status.revision, false);
 	return e;
 }
 
-/* {region, since, follow}: without `since` what changes from now on. */
+/* Handles "watch". Without `since`, it starts at the current revision. */
 static void
-follow_changes(struct request *request)
+run_watch(struct request *request)
 {
 	struct state_view *view = request_view(request);
 	struct diag diag = { 0 };
@@ -183,8 +182,8 @@ follow_changes(struct request *request)
 
 const struct rpc_command watch_commands[] = {
 	{ "decisions", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ,
-	    follow_decisions, watch_args_specs },
+	    run_decisions, watch_args_specs },
 	{ "watch", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    follow_changes, watch_args_specs },
+	    run_watch, watch_args_specs },
 	{ NULL },
 };

@@ -1,31 +1,29 @@
-/* The bytes of a bundle, a document or a backup on their way into the state: piece after
- * piece through the log.
+/* Uploads a blob into the replicated state in chunks, with one chunk in flight
+ * (stop-and-wait).
  *
- * The next piece is proposed when the one before is applied: a large bundle
- * must not fill the log's queue, in which the decisions of ticks stand as
- * well. Where it breaks off, what came so far is of no use to anybody, and the
- * state drops it (storage/state/blob.c). */
+ * A large bundle must not fill the proposal queue, which tick decisions share.
+ * The state machine garbage-collects the chunks of an interrupted upload. */
 #include "controller/replica/blob_upload.h"
 
 struct upload {
 	struct replica *replica;
 	struct arena *arena;
 	struct str principal;
-	struct blob_range all;
+	struct blob_range range;
 	replica_done_fn *done;
 	void *data;
-	size_t next; /* the first byte that was not proposed yet */
+	size_t next; /* offset of the first byte not yet proposed */
 };
 
 static void upload_next(struct upload *upload);
 
 static void
-piece_done(enum err e, const struct state_result *result, void *data)
+on_chunk_applied(enum err e, const struct state_result *result, void *data)
 {
 	struct upload *upload = data;
 
 	if (e != OK || result->code != OK ||
-	    upload->next == upload->all.bytes.len)
+	    upload->next == upload->range.bytes.len)
 		upload->done(e, result, upload->data);
 	else
 		upload_next(upload);
@@ -41,15 +39,15 @@ upload_next(struct upload *upload)
 	struct diag diag = { 0 };
 	enum err e;
 
-	command.body = str_from(upload->all.bytes.p + upload->next,
-	    MIN(upload->all.bytes.len - upload->next,
+	command.body = str_from(upload->range.bytes.p + upload->next,
+	    MIN(upload->range.bytes.len - upload->next,
 	    (size_t)STATE_CHUNK_SIZE));
 	command.args = wire_object(upload->arena, ARGS_FIELDS(put_chunk,
-	    .sha256 = value_string_c(upload->all.sha256),
-	    .chunk = wire_u64(upload->arena, upload->all.first +
+	    .sha256 = value_string_c(upload->range.sha256),
+	    .chunk = wire_u64(upload->arena, upload->range.first +
 		upload->next / STATE_CHUNK_SIZE)));
 	upload->next += command.body.len;
-	e = replica_submit(upload->replica, &command, piece_done, upload,
+	e = replica_submit(upload->replica, &command, on_chunk_applied, upload,
 	    &diag);
 	if (e != OK)
 		upload->done(e, NULL, upload->data);
@@ -63,7 +61,7 @@ blob_upload_start(struct replica *replica, struct arena *arena,
 	struct upload *upload = arena_zalloc(arena, sizeof(*upload));
 
 	*upload = (struct upload){ .replica = replica, .arena = arena,
-		.principal = principal, .all = *bytes, .done = done,
+		.principal = principal, .range = *bytes, .done = done,
 		.data = data };
 	upload_next(upload);
 }

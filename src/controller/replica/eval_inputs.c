@@ -1,7 +1,7 @@
-/* What ticks read, and with them who asks what one would decide now. */
+/* Paged table scans, bundle compilation and tick times for policy evaluation. */
 #include "controller/replica/eval_inputs.h"
 
-enum { TICKS_PART_BYTES = 128 << 10 }; /* of rows that are read at a time */
+enum { SCAN_PAGE_BYTES = 128 << 10 }; /* of rows per page of a scan */
 
 int64_t
 latest_tick_ns(int64_t decided_ns)
@@ -10,13 +10,13 @@ latest_tick_ns(int64_t decided_ns)
 	    decided_ns + 1);
 }
 
-/* Of 12,000 targets with 2 KB each all rows are 50 MB, and what a tick makes of them as
- * much again: so they are read some at a time, always into the same memory. */
+/* The rows of 12,000 targets take about 50 MB, and a tick allocates as much
+ * again. The scan therefore reads one page at a time and reuses its arena. */
 enum err
 table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
     void *data, struct diag *diag)
 {
-	struct state_list_query query = { .bytes = TICKS_PART_BYTES };
+	struct state_list_query query = { .bytes = SCAN_PAGE_BYTES };
 	struct arena *arena = arena_new();
 	struct state_page page;
 	struct buf next = { 0 };

@@ -1,10 +1,11 @@
-/* This member's own history: what was decided is written beside the state, with all that
- * it was made of, and kept for days (src/history).
+/* Writes each applied decision, with its inputs, to this member's history,
+ * which is retained for KEEP_DAYS.
  *
- * It is written before the state is committed: after a crash nothing is missing, and what
- * the log then brings again is there already. Where the state came from another member as
- * a whole, its newest decisions are taken over, and a gap says that others may be missing.
- * What the files cannot hold is lost, and said; the state does not wait for it. */
+ * Records are written before the state is committed (write-ahead), so none is
+ * missing after a crash, and entries replayed from the Raft log are
+ * deduplicated. After a snapshot install, the decisions in the snapshot are
+ * copied, and a gap record marks that others may be missing. A write failure
+ * loses records and is logged; it never blocks the state machine. */
 #include "controller/replica/history_writer.h"
 
 #include <limits.h>
@@ -15,16 +16,16 @@
 
 enum {
 	POLL_MS = 1000,
-	WORK_S = 30, /* from one packing to the next, and behind what failed */
+	MAINTENANCE_S = 30, /* compaction interval, and retry delay after an error */
 	KEEP_DAYS = 7,
 	CATCH_UP_PAGE_ROWS = 1000,
 	CATCH_UP_PAGE_BYTES = 1 << 20,
-	NAMED_AT_ONCE = 64,
-	OFFER_S = 60, /* from a tick until what it decided is surely looked at */
-	OFFERED_MAX = HISTORY_NAMED_MAX, /* bytes */
+	BLOBS_PER_RUN = 64,
+	CACHE_TTL_S = 60, /* by then a tick's decisions have been applied */
+	CACHE_BYTES_MAX = HISTORY_NAMED_MAX, /* bytes in the document cache */
 };
 
-/* Documents that a tick saw, as JSON. */
+/* The documents that a tick used, as JSON. */
 struct cached_documents {
 	char digest[SHA256_HEX_SIZE];
 	struct buf json;
@@ -36,24 +37,24 @@ struct history_writer {
 	struct state *state;
 	struct history *history;
 	struct net_timer *timer;
-	bool busy; /* a worker has it */
-	/* The worker's, monotonic: when it packs again, and may look again for what
-	 * decisions name. */
-	int64_t due_ns, named_ns;
-	pthread_mutex_t lock; /* of these two; any thread */
-	VEC(struct cached_documents) offers; /* the oldest first */
-	size_t offered_bytes;
-	/* Of the store thread: */
-	bool added; /* since it wrote */
-	bool told; /* that decisions are lost */
-	struct history_record was; /* the last one, when it catches up */
+	bool busy; /* a maintenance job is running */
+	/* Monotonic times of the next compaction and the next blob search. They
+	 * belong to the maintenance job. */
+	int64_t due_ns, blobs_due_ns;
+	pthread_mutex_t lock; /* protects the next two fields */
+	VEC(struct cached_documents) cache; /* oldest first */
+	size_t cache_bytes;
+	/* The remaining fields belong to the store thread. */
+	bool added; /* records are buffered */
+	bool failure_logged; /* a write failure has been logged */
+	struct history_record last_before; /* the last record before a catch-up */
 	struct arena *arena;
 };
 
-/* -- adding: on the store thread ---------------------------------------------------- */
+/* Appending, on the store thread */
 
 static void
-add_decision(struct history_writer *past, struct arena *arena,
+add_decision(struct history_writer *writer, struct arena *arena,
     const struct row_history_entry_values *values, struct history_record *record)
 {
 	struct row_decision decision;
@@ -66,40 +67,40 @@ add_decision(struct history_writer *past, struct arena *arena,
 	record->names[0] = decision.sha256;
 	record->names[1] = decision.external;
 	record->body = buf_str(&body);
-	history_add(past->history, record);
-	past->added = true;
+	history_add(writer->history, record);
+	writer->added = true;
 	buf_fini(&body);
 }
 
 static void
-add_minute(struct history_writer *past, struct arena *arena, struct value row,
+add_checkpoint(struct history_writer *writer, struct arena *arena, struct value row,
     struct history_record *record)
 {
-	struct row_checkpoint minute;
+	struct row_checkpoint checkpoint;
 	struct buf body = { 0 };
 
-	row_checkpoint_read(row, &minute);
+	row_checkpoint_read(row, &checkpoint);
 	value_to_msgpack(row, &body);
 	record->kind = HISTORY_MINUTE;
 	record->key = str_from_c(arena_printf(arena, STR_FMT "/*",
-	    STR_ARG(minute.region)));
-	record->names[1] = minute.external;
+	    STR_ARG(checkpoint.region)));
+	record->names[1] = checkpoint.external;
 	record->body = buf_str(&body);
-	history_add(past->history, record);
-	past->added = true;
+	history_add(writer->history, record);
+	writer->added = true;
 	buf_fini(&body);
 }
 
 void
-history_writer_add(struct history_writer *past,
+history_writer_add(struct history_writer *writer,
     const struct state_results *results)
 {
-	if (past == NULL || results->skipped)
+	if (writer == NULL || results->skipped)
 		return;
 	for (size_t i = 0; i < results->n_decided; i++) {
 		const struct state_decided *decided = &results->decided[i];
 
-		add_decision(past, results->arena,
+		add_decision(writer, results->arena,
 		    &(struct row_history_entry_values){ .decision = decided->decision,
 			.was = decided->was,
 			.tape = decided->tape },
@@ -108,9 +109,9 @@ history_writer_add(struct history_writer *past,
 			.place = decided->place,
 			.time_ns = results->time });
 	}
-	/* Behind the decisions, for places only grow. */
+	/* Checkpoints follow the decisions, because positions must increase. */
 	for (uint32_t i = 0; i < results->minutes.len; i++)
-		add_minute(past, results->arena, results->minutes.items[i],
+		add_checkpoint(writer, results->arena, results->minutes.items[i],
 		    &(struct history_record){ .timeline = results->timeline,
 			.revision = results->revision,
 			.place = (uint32_t)results->n_decided + i,
@@ -118,33 +119,34 @@ history_writer_add(struct history_writer *past,
 }
 
 void
-history_writer_flush(struct history_writer *past)
+history_writer_flush(struct history_writer *writer)
 {
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (past == NULL || !past->added)
+	if (writer == NULL || !writer->added)
 		return;
-	past->added = false;
-	e = history_write(past->history, &diag);
-	if ((e != OK) == past->told)
+	writer->added = false;
+	e = history_write(writer->history, &diag);
+	if ((e != OK) == writer->failure_logged)
 		return;
-	past->told = e != OK;
+	writer->failure_logged = e != OK;
 	if (e != OK)
-		log_warn("history: decisions are lost: %s", diag.text);
+		log_warn("cannot write history, decisions are lost: error=%s",
+		    diag.text);
 	else
-		log_info("history: decisions are kept again");
+		log_info("history writes have recovered");
 }
 
-/* Says that there may be others between the last one and these. */
+/* Marks that decisions may be missing before `first`. */
 static void
-add_gap(struct history_writer *past, const struct row_decision *first,
+add_gap(struct history_writer *writer, const struct row_decision *first,
     uint64_t timeline)
 {
 	struct buf body = { 0 };
 
 	value_to_msgpack(value_object_from(NULL, 0), &body);
-	history_add(past->history,
+	history_add(writer->history,
 	    &(struct history_record){ .kind = HISTORY_GAP,
 		.timeline = timeline,
 		.revision = first->revision - 1,
@@ -155,20 +157,20 @@ add_gap(struct history_writer *past, const struct row_decision *first,
 }
 
 static void
-add_rows(struct history_writer *past, struct arena *arena, struct value rows,
+add_rows(struct history_writer *writer, struct arena *arena, struct value rows,
     uint64_t timeline, struct history_record *last)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_decision row;
 
 		row_decision_read(rows.items[i], &row);
-		if (last->number == 0 && past->was.number != 0)
-			add_gap(past, &row, timeline);
+		if (last->number == 0 && writer->last_before.number != 0)
+			add_gap(writer, &row, timeline);
 		last->number = 1;
 		last->place = row.revision == last->revision ? last->place + 1 :
 							       0;
 		last->revision = row.revision;
-		add_decision(past, arena,
+		add_decision(writer, arena,
 		    &(struct row_history_entry_values){ .decision = rows.items[i] },
 		    &(struct history_record){ .timeline = timeline,
 			.revision = row.revision,
@@ -178,7 +180,7 @@ add_rows(struct history_writer *past, struct arena *arena, struct value rows,
 }
 
 void
-history_writer_catch_up(struct history_writer *past)
+history_writer_catch_up(struct history_writer *writer)
 {
 	struct state_decision_query query = { .oldest_first = true,
 		.limit = CATCH_UP_PAGE_ROWS,
@@ -190,15 +192,15 @@ history_writer_catch_up(struct history_writer *past)
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (past == NULL)
+	if (writer == NULL)
 		return;
-	past->was = history_last(past->history);
-	e = state_view_open(past->state, &view, &diag);
+	writer->last_before = history_last(writer->history);
+	e = state_view_open(writer->state, &view, &diag);
 	if (e != OK)
 		return;
 	e = state_status(view, &status, &diag);
-	if (e == OK && past->was.timeline == status.timeline)
-		query.after = past->was.revision;
+	if (e == OK && writer->last_before.timeline == status.timeline)
+		query.after = writer->last_before.revision;
 	do {
 		struct arena *arena = arena_new();
 
@@ -206,81 +208,83 @@ history_writer_catch_up(struct history_writer *past)
 			e = state_decisions_page(view, &query, arena, &page,
 			    &diag);
 		if (e == OK)
-			add_rows(past, arena, page.rows, status.timeline,
+			add_rows(writer, arena, page.rows, status.timeline,
 			    &last);
-		query.cursor = str_from(arena_strndup(past->arena, page.next.p,
+		query.cursor = str_from(arena_strndup(writer->arena, page.next.p,
 					    page.next.len),
 		    page.next.len);
 		arena_free(arena);
 	} while (e == OK && query.cursor.len != 0);
 	state_view_close(view);
-	arena_reset(past->arena);
-	history_writer_flush(past);
+	arena_reset(writer->arena);
+	history_writer_flush(writer);
 }
 
-/* -- what decisions name: on a worker ------------------------------------------------ */
+/* Referenced blobs, on a worker */
 
-/* With the lock. */
+/* Evicts old and excess cache entries. The caller holds the lock. */
 static void
-offers_expire(struct history_writer *past)
+cache_expire(struct history_writer *writer)
 {
-	struct cached_documents *offers = past->offers.items;
+	struct cached_documents *entries = writer->cache.items;
 	size_t n = 0;
 
-	for (; n < past->offers.n && (past->offered_bytes > OFFERED_MAX ||
-	    offers[n].until_ns < clock_mono_ns()); n++) {
-		past->offered_bytes -= offers[n].json.len;
-		buf_fini(&offers[n].json);
+	for (; n < writer->cache.n && (writer->cache_bytes > CACHE_BYTES_MAX ||
+	    entries[n].until_ns < clock_mono_ns()); n++) {
+		writer->cache_bytes -= entries[n].json.len;
+		buf_fini(&entries[n].json);
 	}
-	past->offers.n -= n;
+	writer->cache.n -= n;
 	if (n != 0)
-		memmove(offers, offers + n, past->offers.n * sizeof(*offers));
+		memmove(entries, entries + n, writer->cache.n * sizeof(*entries));
 }
 
 void
-history_writer_cache_documents(struct history_writer *past, const char *digest,
+history_writer_cache_documents(struct history_writer *writer, const char *digest,
     struct value documents)
 {
-	struct cached_documents offer = { .until_ns = clock_mono_ns() +
-		OFFER_S * NS_PER_S };
+	struct cached_documents entry = { .until_ns = clock_mono_ns() +
+		CACHE_TTL_S * NS_PER_S };
 
-	IGNORE_RESULT(snprintf(offer.digest, sizeof(offer.digest), "%s", digest));
-	value_to_json(documents, JSON_COMPACT, &offer.json);
-	MUST(pthread_mutex_lock(&past->lock) == 0);
-	vec_push(&past->offers, offer);
-	past->offered_bytes += offer.json.len;
-	offers_expire(past);
-	MUST(pthread_mutex_unlock(&past->lock) == 0);
+	IGNORE_RESULT(snprintf(entry.digest, sizeof(entry.digest), "%s", digest));
+	value_to_json(documents, JSON_COMPACT, &entry.json);
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	vec_push(&writer->cache, entry);
+	writer->cache_bytes += entry.json.len;
+	cache_expire(writer);
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
 }
 
 static bool
-find_offer(struct history_writer *past, const char *digest, struct buf *ret)
+cache_find(struct history_writer *writer, const char *digest, struct buf *ret)
 {
 	bool found = false;
 
-	MUST(pthread_mutex_lock(&past->lock) == 0);
-	for (size_t i = 0; !found && i < past->offers.n; i++) {
-		found = strcmp(past->offers.items[i].digest, digest) == 0;
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	for (size_t i = 0; !found && i < writer->cache.n; i++) {
+		found = strcmp(writer->cache.items[i].digest, digest) == 0;
 		if (found)
-			buf_add_str(ret, buf_str(&past->offers.items[i].json));
+			buf_add_str(ret, buf_str(&writer->cache.items[i].json));
 	}
-	MUST(pthread_mutex_unlock(&past->lock) == 0);
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
 	return found;
 }
 
 void
-history_writer_store_documents(struct history_writer *past, const char *digest)
+history_writer_store_documents(struct history_writer *writer, const char *digest)
 {
 	struct buf json = { 0 };
 	struct diag diag = { 0 };
 
-	/* What fails here is tried again, and said, once a record names it. */
-	if (!history_has(past->history, digest) && find_offer(past, digest, &json))
-		IGNORE_RESULT(history_keep(past->history, digest, buf_str(&json), &diag));
+	/* A failure is retried and logged once a record refers to the documents. */
+	if (!history_has(writer->history, digest) &&
+	    cache_find(writer, digest, &json))
+		IGNORE_RESULT(history_keep(writer->history, digest,
+		    buf_str(&json), &diag));
 	buf_fini(&json);
 }
 
-/* The documents that some region sees, if they are these. */
+/* Appends the documents of any region that has this digest. */
 static enum err
 find_documents(struct state_view *view, const char *digest, struct buf *ret,
     struct diag *diag)
@@ -294,11 +298,12 @@ find_documents(struct state_view *view, const char *digest, struct buf *ret,
 		struct str region = i == regions.len ?
 		    STR("*") :
 		    value_str(regions.items[i]);
-		char seen[SHA256_HEX_SIZE] = "";
+		char found_digest[SHA256_HEX_SIZE] = "";
 		struct value documents;
 
-		e = state_external(view, region, arena, &documents, seen, diag);
-		if (e == OK && strcmp(seen, digest) == 0)
+		e = state_external(view, region, arena, &documents,
+		    found_digest, diag);
+		if (e == OK && strcmp(found_digest, digest) == 0)
 			value_to_json(documents, JSON_COMPACT, ret);
 	}
 	arena_free(arena);
@@ -306,16 +311,16 @@ find_documents(struct state_view *view, const char *digest, struct buf *ret,
 }
 
 enum err
-history_writer_find_blob(struct history_writer *past, const char *digest,
+history_writer_find_blob(struct history_writer *writer, const char *digest,
     struct buf *ret, struct diag *diag)
 {
 	struct state_view *view;
 	uint64_t size;
 	enum err e;
 
-	if (find_offer(past, digest, ret))
+	if (cache_find(writer, digest, ret))
 		return OK;
-	e = state_view_open(past->state, &view, diag);
+	e = state_view_open(writer->state, &view, diag);
 	if (e != OK)
 		return e;
 	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX,
@@ -327,73 +332,74 @@ history_writer_find_blob(struct history_writer *past, const char *digest,
 }
 
 static void
-keep_named(struct history_writer *past, int64_t now_ns)
+store_missing_blobs(struct history_writer *writer, int64_t now_ns)
 {
 	char digest[SHA256_HEX_SIZE];
 
 	for (int i = 0;
-	     i < NAMED_AT_ONCE && history_lacks(past->history, digest); i++) {
+	     i < BLOBS_PER_RUN && history_lacks(writer->history, digest); i++) {
 		struct buf bytes = { 0 };
 		struct diag diag = { 0 };
-		enum err e = history_writer_find_blob(past, digest, &bytes,
+		enum err e = history_writer_find_blob(writer, digest, &bytes,
 		    &diag);
 
 		if (e == OK)
-			e = history_keep(past->history, digest, buf_str(&bytes),
+			e = history_keep(writer->history, digest, buf_str(&bytes),
 			    &diag);
 		buf_fini(&bytes);
 		if (e != OK) {
-			past->named_ns = now_ns + WORK_S * NS_PER_S;
-			log_warn("history: %s", diag.text);
+			writer->blobs_due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
+			log_warn("cannot store blob in history: error=%s",
+			    diag.text);
 			return;
 		}
 	}
 }
 
 static void
-past_work(void *data)
+run_maintenance(void *data)
 {
-	struct history_writer *past = data;
+	struct history_writer *writer = data;
 	int64_t now_ns = clock_mono_ns();
 	struct diag diag = { 0 };
 
-	if (now_ns >= past->named_ns)
-		keep_named(past, now_ns);
-	MUST(pthread_mutex_lock(&past->lock) == 0);
-	offers_expire(past);
-	MUST(pthread_mutex_unlock(&past->lock) == 0);
-	if (now_ns < past->due_ns)
+	if (now_ns >= writer->blobs_due_ns)
+		store_missing_blobs(writer, now_ns);
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	cache_expire(writer);
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
+	if (now_ns < writer->due_ns)
 		return;
-	past->due_ns = now_ns + WORK_S * NS_PER_S;
-	if (history_work(past->history, clock_wall_ns(), &diag) != OK)
-		log_warn("history: %s", diag.text);
+	writer->due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
+	if (history_work(writer->history, clock_wall_ns(), &diag) != OK)
+		log_warn("cannot compact history: error=%s", diag.text);
 }
 
 static void
-past_worked(void *data)
+on_maintenance_done(void *data)
 {
-	struct history_writer *past = data;
-	struct history_counts counts = history_counts(past->history);
+	struct history_writer *writer = data;
+	struct history_counts counts = history_counts(writer->history);
 
-	past->busy = false;
-	metric_set(past->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
+	writer->busy = false;
+	metric_set(writer->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
 	    (double)counts.bytes);
-	metric_set(past->rt->metrics, METRIC_HISTORY_START, NULL, NULL,
+	metric_set(writer->rt->metrics, METRIC_HISTORY_START, NULL, NULL,
 	    (double)counts.from_ns / (double)NS_PER_S);
 }
 
 static void
-past_poll(void *data)
+on_timer(void *data)
 {
-	struct history_writer *past = data;
+	struct history_writer *writer = data;
 
-	if (past->busy || past->rt->stopping)
+	if (writer->busy || writer->rt->stopping)
 		return;
-	past->busy = net_pool_submit(past->rt->background_pool, past_work,
-			 past_worked, past) == OK;
+	writer->busy = net_pool_submit(writer->rt->background_pool, run_maintenance,
+			 on_maintenance_done, writer) == OK;
 }
 
-/* -- opening ---------------------------------------------------------------------------- */
+/* Lifecycle */
 
 struct history_writer *
 history_writer_open(const struct runtime *rt, struct state *state)
@@ -402,53 +408,54 @@ history_writer_open(const struct runtime *rt, struct state *state)
 		.max_bytes = rt->config->history_mib << 20,
 		.keep_ns = KEEP_DAYS * INT64_C(24) * 3600 * NS_PER_S
 	};
-	struct history_writer *past;
+	struct history_writer *writer;
 	char dir[PATH_MAX];
 	struct diag diag = { 0 };
 	struct history_counts counts;
 
 	if (rt->config->history_mib == 0)
 		return NULL;
-	past = mem_zalloc(sizeof(*past));
-	past->rt = rt;
-	past->state = state;
-	past->arena = arena_new();
+	writer = mem_zalloc(sizeof(*writer));
+	writer->rt = rt;
+	writer->state = state;
+	writer->arena = arena_new();
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history",
 	    rt->config->directory));
-	if (history_open(dir, &options, &past->history, &diag) != OK) {
-		log_error("history is not kept: %s", diag.text);
-		arena_free(past->arena);
-		mem_free(past);
+	if (history_open(dir, &options, &writer->history, &diag) != OK) {
+		log_error("cannot open history, it is disabled: error=%s",
+		    diag.text);
+		arena_free(writer->arena);
+		mem_free(writer);
 		return NULL;
 	}
-	counts = history_counts(past->history);
+	counts = history_counts(writer->history);
 	if (counts.damaged != 0)
-		log_warn("history: %llu damaged files of %s were removed",
+		log_warn("removed corrupt history files: count=%llu path=%s",
 		    (unsigned long long)counts.damaged, dir);
-	MUST(pthread_mutex_init(&past->lock, NULL) == 0);
-	history_writer_catch_up(past);
-	past->timer = net_timer_new(rt->loop, past_poll, past);
-	net_timer_start(past->timer, POLL_MS, POLL_MS);
-	return past;
+	MUST(pthread_mutex_init(&writer->lock, NULL) == 0);
+	history_writer_catch_up(writer);
+	writer->timer = net_timer_new(rt->loop, on_timer, writer);
+	net_timer_start(writer->timer, POLL_MS, POLL_MS);
+	return writer;
 }
 
 void
-history_writer_close(struct history_writer *past)
+history_writer_close(struct history_writer *writer)
 {
-	if (past == NULL)
+	if (writer == NULL)
 		return;
-	net_timer_free(past->timer);
-	history_close(past->history);
-	for (size_t i = 0; i < past->offers.n; i++)
-		buf_fini(&past->offers.items[i].json);
-	vec_fini(&past->offers);
-	MUST(pthread_mutex_destroy(&past->lock) == 0);
-	arena_free(past->arena);
-	mem_free(past);
+	net_timer_free(writer->timer);
+	history_close(writer->history);
+	for (size_t i = 0; i < writer->cache.n; i++)
+		buf_fini(&writer->cache.items[i].json);
+	vec_fini(&writer->cache);
+	MUST(pthread_mutex_destroy(&writer->lock) == 0);
+	arena_free(writer->arena);
+	mem_free(writer);
 }
 
 struct history *
-history_writer_store(const struct history_writer *past)
+history_writer_store(const struct history_writer *writer)
 {
-	return past->history;
+	return writer->history;
 }

@@ -1,14 +1,6 @@
-/* The state under Raft: entries are made of commands, applied on the store
- * thread, and their results come back to the loop.
- *
- * Invariants:
- *  1. Nothing is acknowledged that is not stored, nor a state that is not what
- *     was written: in doubt the process ends, and the others go on.
- *  2. What the loop knows of the state (revision, timeline) moves in
- *     on_applied alone, behind the commit: a view that is opened afterwards
- *     has at least that.
- *  3. A command ends as applied, as never proposed, or as not known. Who tries
- *     again after the last numbers it, so that the state can tell a repeat. */
+/* The replicated state machine on top of Raft: batches commands into log
+ * entries, applies them on the store thread and delivers the results to the
+ * event loop. replica.h lists the invariants. */
 #include "controller/replica/replica.h"
 
 #include <assert.h>
@@ -38,7 +30,7 @@ struct replica {
 	uint64_t digest, digest_index;
 };
 
-/* A caller that waits for a revision to be applied here. */
+/* A caller that waits for a revision to be applied. */
 struct waiter {
 	uint64_t revision;
 	net_fn *fn;
@@ -47,17 +39,17 @@ struct waiter {
 	struct waiter *next, **link;
 };
 
-/* One command on its way. */
-struct submitted {
+/* A proposal in flight. */
+struct proposal {
 	replica_done_fn *done;
 	void *data;
 };
 
-/* -- what the cluster calls ------------------------------------------------ */
+/* Raft callbacks */
 
 enum {
-	ROOM_MIB = 64, /* less is most often why */
-	CLOCK_STEP_MS = 500, /* a correction is corrected by no less */
+	DISK_FULL_MIB = 64, /* less free space is the likely cause of a failure */
+	CLOCK_STEP_MS = 500, /* smallest change of the clock offset that is applied */
 	VERSION_BYTES_MAX = 64,
 };
 
@@ -91,21 +83,21 @@ replica_wake(struct replica *replica)
 }
 
 static void
-die(const char *why, void *data)
+die(const char *reason, void *data)
 {
 	const struct replica *replica = data;
 	struct statvfs disk;
 
 	if (statvfs(replica->rt->config->directory, &disk) == 0 &&
-	    disk.f_bavail * disk.f_frsize < (uint64_t)ROOM_MIB << 20)
-		log_error("the disk of %s is full: %llu MiB are left",
+	    disk.f_bavail * disk.f_frsize < (uint64_t)DISK_FULL_MIB << 20)
+		log_error("disk is full: path=%s free_mib=%llu",
 		    replica->rt->config->directory,
 		    (unsigned long long)(disk.f_bavail * disk.f_frsize >> 20));
-	log_error("%s: ending now, so that nothing wrong is acknowledged", why);
+	log_error("exiting to avoid acknowledging bad data: error=%s", reason);
 	_exit(CLUSTER_EXIT_STATUS);
 }
 
-/* As a new process, since libraft has no way back. */
+/* Re-executes the process, because libraft cannot be restarted in place. */
 static void
 restart(void *data)
 {
@@ -115,7 +107,7 @@ restart(void *data)
 	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
 		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
 	IGNORE_RESULT(execv("/proc/self/exe", replica->rt->config->argv));
-	die("it cannot be started again", data);
+	die("cannot re-execute the process", data);
 }
 
 void
@@ -127,21 +119,21 @@ replica_restart(struct replica *replica)
 	    FLUSH_MS, 0);
 }
 
-/* The others removed it. Nothing is left to do for it, and nobody to hand over
- * to. */
+/* Shuts down after this member was removed from the cluster. */
 static void
-removed(const char *why, void *data)
+on_removed(const char *reason, void *data)
 {
 	const struct replica *replica = data;
 
-	log_error("%s: this controller ends, and does not start again from %s. "
-	    "regentd join there makes a new member of it", why,
+	log_error("removed from the cluster, shutting down; run `regentd join` "
+	    "to reuse the directory: reason=%s path=%s", reason,
 	    replica->rt->config->directory);
-	IGNORE_RESULT(kill(getpid(), SIGTERM)); /* in order: who waits hears of it */
+	/* graceful, so that waiting clients get a response */
+	IGNORE_RESULT(kill(getpid(), SIGTERM));
 }
 
 static void
-on_part(uint64_t id, const char *change, void *data)
+on_member_change(uint64_t id, const char *change, void *data)
 {
 	const struct replica *replica = data;
 
@@ -154,24 +146,25 @@ on_part(uint64_t id, const char *change, void *data)
 	}
 }
 
-/* Begins anew at once. */
+/* Restarts at once, to resynchronize from the leader. */
 static void
-lost(const char *why, void *data)
+on_data_lost(const char *reason, void *data)
 {
 	const struct replica *replica = data;
 
-	log_error("%s: this member begins anew from the others, and votes once "
-	    "it has everything; what it had is kept in %s/before", why,
+	log_error("local data is unusable, resynchronizing from the leader: "
+	    "reason=%s old_data=%s/before", reason,
 	    replica->rt->config->directory);
-	IGNORE_RESULT(sleep(1)); /* no hurry, should it happen again */
+	IGNORE_RESULT(sleep(1)); /* slows down a restart loop */
 	restart(data);
 }
 
-/* A command waits behind the number of the object that it changes. */
+/* A queued command is prefixed with a hash of the object that it changes, so
+ * that one entry has at most one command per object. */
 enum { SUBJECT_SIZE = sizeof(uint64_t) };
 
 static size_t
-make_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
+build_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
     void *data)
 {
 	static const char none[SUBJECT_SIZE];
@@ -277,22 +270,22 @@ snapshot_open(void **ret_view, struct diag *diag, void *data)
 	    diag);
 }
 
-/* Rows that are not what was written are nothing to go on with, and a log that
- * no snapshot ever shortens would fill the memory. */
+/* Dumps and verifies a snapshot, and exits on failure. Corrupt rows must not
+ * spread, and without snapshots the log would exhaust memory. */
 static enum err
 snapshot_dump(void *view, struct buf *bytes, struct diag *diag, void *data)
 {
 	size_t before = bytes->len;
-	struct diag why = { 0 };
-	enum err e = state_dump(view, bytes, &why);
+	struct diag reason = { 0 };
+	enum err e = state_dump(view, bytes, &reason);
 
 	UNUSED(diag);
 	state_view_close(view);
 	if (e == OK)
 		e = state_check_dump(str_from(bytes->data + before,
-		    bytes->len - before), &why);
+		    bytes->len - before), &reason);
 	if (e != OK)
-		die(why.text, data);
+		die(reason.text, data);
 	return e;
 }
 
@@ -308,9 +301,9 @@ restore(const unsigned char *bytes, size_t len, struct diag *diag, void *data)
 	return e;
 }
 
-/* Reads revision and timeline anew: the state was replaced, or opened. */
+/* Reads the revision, timeline and hash after the state was opened or replaced. */
 static enum err
-replica_renew(struct replica *replica, struct diag *diag)
+reload_position(struct replica *replica, struct diag *diag)
 {
 	struct state_view *view;
 	struct state_status status;
@@ -335,10 +328,11 @@ on_restored(uint64_t index, void *data)
 	struct replica *replica = data;
 	struct diag diag = { 0 };
 
-	log_info("state replaced by a snapshot, applied up to index %llu",
+	log_info("installed snapshot: index=%llu",
 	    (unsigned long long)index);
-	if (replica_renew(replica, &diag) != OK)
-		log_error("%s", diag.text);
+	if (reload_position(replica, &diag) != OK)
+		log_error("cannot read the installed snapshot: error=%s",
+		    diag.text);
 	replica_wake(replica);
 }
 
@@ -356,8 +350,8 @@ digest(const struct cluster_results *opaque, uint64_t *index, void *data)
 	return results->skipped ? 0 : results->digest;
 }
 
-/* Times that are decided, and those of windows, are the members' common time:
- * the clock of one that is wrong reaches nobody. */
+/* Shifts this process's wall clock to the cluster time. Decisions and windows
+ * use that time, so one member's wrong clock has no effect on them. */
 static void
 on_clock(int64_t ahead_ns, void *data)
 {
@@ -366,10 +360,10 @@ on_clock(int64_t ahead_ns, void *data)
 
 	if ((ahead_ns == 0) != (before_ns == 0))
 		log_line(ahead_ns == 0 ? LOG_INFO : LOG_WARN, ahead_ns == 0 ?
-		    "this machine's clock is right again" : "this machine's "
-		    "clock is %lld s %s those of the other members, whose time "
-		    "counts: see to its time service",
-		    llabs(ahead_ns / NS_PER_S), ahead_ns < 0 ? "ahead of" :
+		    "local clock is in sync again" : "local clock is "
+		    "skewed, using the cluster time; check NTP: skew_s=%lld "
+		    "direction=%s",
+		    llabs(ahead_ns / NS_PER_S), ahead_ns < 0 ? "ahead" :
 		    "behind");
 	if (ahead_ns == 0 || before_ns == 0 ||
 	    llabs(ahead_ns - before_ns) > CLOCK_STEP_MS * NS_PER_MS) {
@@ -385,7 +379,7 @@ on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 		"leader" };
 	struct replica *replica = data;
 
-	log_info("now %s in term %llu, leader %llu", names[role],
+	log_info("Raft role changed: role=%s term=%llu leader=%llu", names[role],
 	    (unsigned long long)term, (unsigned long long)leader_id);
 	metric_set(replica->rt->metrics, METRIC_RAFT_LEADER, NULL, NULL,
 	    role == CLUSTER_LEADER);
@@ -410,14 +404,14 @@ on_request(uint64_t from, const unsigned char *bytes, size_t len,
 }
 
 static void
-on_note(enum log_level level, const char *text, void *data)
+on_log(enum log_level level, const char *text, void *data)
 {
 	UNUSED(data);
 	log_record(level, text);
 }
 
 static const struct cluster_ops replica_ops = {
-	.make_entry = make_entry,
+	.make_entry = build_entry,
 	.apply = apply,
 	.commit = commit,
 	.settle = settle,
@@ -430,17 +424,17 @@ static const struct cluster_ops replica_ops = {
 	.on_restored = on_restored,
 	.on_role = on_role,
 	.on_request = on_request,
-	.on_note = on_note,
+	.on_note = on_log,
 	.die = die,
-	.lost = lost,
-	.removed = removed,
-	.on_part = on_part,
+	.lost = on_data_lost,
+	.removed = on_removed,
+	.on_part = on_member_change,
 };
 
-/* -- opening ---------------------------------------------------------------- */
+/* Startup */
 
-/* Reads all of the state once: what the disk damaged is found before anybody
- * gets it as an answer. `*ret_index` is the last applied entry. */
+/* Verifies the whole state, so that disk corruption is found before it is
+ * served. Sets `*ret_index` to the last applied entry. */
 static enum err
 verify_state(struct replica *replica, uint64_t *ret_index, struct diag *diag)
 {
@@ -459,11 +453,11 @@ verify_state(struct replica *replica, uint64_t *ret_index, struct diag *diag)
 	return e;
 }
 
-/* The log, whose own damage is another matter, has all that the state had. */
-#define STATE_DAMAGED \
-	"is damaged: remove it, and it is made again from this member's log"
+/* The Raft log can rebuild the state. Log corruption is handled separately. */
+#define STATE_CORRUPT \
+	"is corrupt: remove it, and it is rebuilt from this member's Raft log"
 
-/* LMDB trusts its pages, so that damaged ones may end it in the middle. */
+/* LMDB trusts its pages, so a corrupt one can crash it with these signals. */
 static const int crashes[] = { SIGSEGV, SIGBUS, SIGFPE, SIGABRT };
 static char crash_text[PATH_MAX + 128];
 
@@ -483,25 +477,25 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
 		    << 20 };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
-	char why[DIAG_TEXT_MAX];
+	char reason[DIAG_TEXT_MAX];
 	enum err e = file_make_dirs(dir, diag);
 
 	IGNORE_RESULT(snprintf(crash_text, sizeof(crash_text),
-	    "regentd: %s " STATE_DAMAGED "\n", dir));
+	    "regentd: %s " STATE_CORRUPT "\n", dir));
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &crash, &before[i]));
 	if (e == OK)
 		e = state_open(dir, &store, &replica->state, diag);
 	if (e == OK)
-		e = replica_renew(replica, diag);
+		e = reload_position(replica, diag);
 	if (e == OK)
 		e = verify_state(replica, ret_index, diag);
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &before[i], NULL));
 	if (e != ERR_CORRUPT)
 		return e;
-	IGNORE_RESULT(snprintf(why, sizeof(why), "%s", diag->text));
-	return err_set(diag, e, "%s " STATE_DAMAGED " (%s)", dir, why);
+	IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
+	return err_set(diag, e, "%s " STATE_CORRUPT " (%s)", dir, reason);
 }
 
 enum err
@@ -512,13 +506,13 @@ replica_rejoin(const struct controller_config *config, struct diag *diag)
 	    diag);
 }
 
-/* Which version worked in the directory last: who finds a format there that it does
- * not know says whose it is. */
+/* Records the version that last used the data directory, or adds it to an
+ * ERR_VERSION message. */
 static enum err
-note_version(const char *dir, enum err e, struct diag *diag)
+record_version(const char *dir, enum err e, struct diag *diag)
 {
 	struct buf text = { 0 };
-	char path[PATH_MAX], why[DIAG_TEXT_MAX];
+	char path[PATH_MAX], reason[DIAG_TEXT_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/version", dir));
 	IGNORE_RESULT(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL));
@@ -526,9 +520,9 @@ note_version(const char *dir, enum err e, struct diag *diag)
 		e = file_write_atomic(path, REGENT_VERSION "\n",
 		    sizeof(REGENT_VERSION), diag);
 	} else if (e == ERR_VERSION && text.len > 1) {
-		IGNORE_RESULT(snprintf(why, sizeof(why), "%s", diag->text));
-		e = err_set(diag, e, "%s; regentd %.*s worked here last, and "
-		    "reads it", why, (int)text.len - 1, text.data);
+		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
+		e = err_set(diag, e, "%s; use regentd %.*s, which wrote this "
+		    "directory", reason, (int)text.len - 1, text.data);
 	}
 	buf_fini(&text);
 	return e;
@@ -566,7 +560,7 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	replica->rt = rt;
 	if (cluster_must_renew(config->directory))
 		e = replica_rejoin(config, diag);
-	/* Beside the cluster's own files: each locks its directory. */
+	/* The state has its own directory, because it and Raft each lock theirs. */
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->directory));
 	if (e == OK)
 		e = open_state(replica, dir, &options.applied_index, diag);
@@ -576,27 +570,27 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	if (e == OK)
 		e = cluster_start(replica->rt->loop, &options, &replica_ops,
 		    replica, &replica->cluster, diag);
-	e = note_version(config->directory, e, diag);
+	e = record_version(config->directory, e, diag);
 	if (e == OK)
 		*ret = replica;
 	return e;
 }
 
-/* -- commands --------------------------------------------------------------- */
+/* Proposals */
 
 static void
-submitted_done(enum err e, struct cluster_results *opaque, size_t i, void *data)
+on_proposal_done(enum err e, struct cluster_results *opaque, size_t i, void *data)
 {
 	struct state_results *results = (struct state_results *)opaque;
-	struct submitted *submitted = data;
+	struct proposal *proposal = data;
 	const struct state_result *result = NULL;
 
 	if (e == OK) {
 		assert(results != NULL && i < results->n);
 		result = &results->items[i];
 	}
-	submitted->done(e, result, submitted->data);
-	mem_free(submitted);
+	proposal->done(e, result, proposal->data);
+	mem_free(proposal);
 }
 
 enum err
@@ -604,7 +598,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag)
 {
 	uint64_t subject = state_command_subject(command);
-	struct submitted *submitted;
+	struct proposal *proposal;
 	struct buf bytes = { 0 };
 	enum err e;
 
@@ -612,12 +606,12 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	e = state_command_encode(command, &bytes, diag);
 	if (e != OK)
 		goto out;
-	submitted = mem_alloc(sizeof(*submitted));
-	*submitted = (struct submitted){ done, data };
+	proposal = mem_alloc(sizeof(*proposal));
+	*proposal = (struct proposal){ done, data };
 	e = cluster_propose(replica->cluster, bytes.data, bytes.len,
-	    submitted_done, submitted);
+	    on_proposal_done, proposal);
 	if (e != OK) {
-		mem_free(submitted);
+		mem_free(proposal);
 		err_set(diag, e, "%s", err_text(e));
 	}
 	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED,
@@ -640,7 +634,7 @@ replica_members_support(const struct replica *replica, unsigned format)
 	return all;
 }
 
-/* -- waiting ----------------------------------------------------------------- */
+/* Waiting and accessors */
 
 void
 replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,

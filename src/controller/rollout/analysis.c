@@ -1,87 +1,88 @@
-/* A version on its way, from tick to tick, once it was replayed. */
+/* Progressive delivery of a bundle version: the shadow and canary steps, which
+ * follow the backtest. */
 #include "controller/rollout/analysis.h"
 
 #include "controller/replica/eval_inputs.h"
 #include "storage/state/args.h"
 
-struct onlooker { /* of a target */
+struct shadow_entry { /* of one target */
 	struct pipeline_beside beside;
-	char key[]; /* without an end */
+	char key[]; /* not NUL-terminated */
 };
 
-/* -- which version ----------------------------------------------------------------- */
+/* The candidate version */
 
 static void
-drop_policy(struct rollout *r)
+drop_policy(struct rollout *rollout)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&r->onlookers, &i)) != NULL;)
+	for (size_t i = 0; (entry = map_next(&rollout->shadows, &i)) != NULL;)
 		mem_free(entry->data);
-	map_fini(&r->onlookers);
-	pipeline_policy_free(r->policy);
-	r->policy = NULL;
-	r->active = (struct pipeline_active){ .version = 0 };
+	map_fini(&rollout->shadows);
+	pipeline_policy_free(rollout->policy);
+	rollout->policy = NULL;
+	rollout->active = (struct pipeline_active){ .version = 0 };
 }
 
 void
-rollout_fini(struct rollout *r)
+rollout_fini(struct rollout *rollout)
 {
-	drop_policy(r);
-	diary_fini(&r->diary);
-	arena_free(r->arena);
-	*r = (struct rollout){ .arena = NULL };
+	drop_policy(rollout);
+	divergence_log_fini(&rollout->divergence);
+	arena_free(rollout->arena);
+	*rollout = (struct rollout){ .arena = NULL };
 }
 
 static void
-load_policy(struct rollout *r, struct state_view *view)
+load_policy(struct rollout *rollout, struct state_view *view)
 {
-	struct str region = str_from_c(r->region);
-	const struct row_active bundle = { .sha256 = r->row.sha256,
-		.size = r->row.size };
+	struct str region = str_from_c(rollout->region);
+	const struct row_active bundle = { .sha256 = rollout->row.sha256,
+		.size = rollout->row.size };
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct value external = VALUE_UNDEF;
 	struct diag diag = { 0 };
-	enum err e = state_external(view, region, arena, &external, r->external,
-	    &diag);
+	enum err e = state_external(view, region, arena, &external,
+	    rollout->external, &diag);
 
 	if (e == OK)
-		e = compile_active_bundle(view, &bundle, external, &r->policy,
+		e = compile_active_bundle(view, &bundle, external, &rollout->policy,
 		    &errors, &diag);
 	if (e != OK)
-		log_error("region " STR_FMT
-			  ": version %llu, which is on its way, "
-			  "cannot be asked: %s",
-		    STR_ARG(region), (unsigned long long)r->row.version,
+		log_error("cannot compile rollout candidate: region=" STR_FMT
+			  " version=%llu error=%s",
+		    STR_ARG(region), (unsigned long long)rollout->row.version,
 		    errors.list.n != 0 ? errors.list.items[0].text : diag.text);
-	r->active = (struct pipeline_active){ .policy = r->policy,
-		.version = r->row.version,
-		.activation = r->row.activation,
-		.external = r->external };
+	rollout->active = (struct pipeline_active){ .policy = rollout->policy,
+		.version = rollout->row.version,
+		.activation = rollout->row.activation,
+		.external = rollout->external };
 	arena_free(arena);
 }
 
-/* The state has the sums of the last tick of targets, and we what came since. Another
- * member may have led meanwhile: then it knows more. */
+/* Merges the stored row with the local sums, which also cover circuit ticks
+ * since the last scaling tick. The stored sums win if another leader has
+ * advanced them. */
 static void
-take_row(struct rollout *r, const struct row_rollout *row)
+merge_row(struct rollout *rollout, const struct row_rollout *row)
 {
-	struct row_rollout was = r->row;
-	struct row_rollout_comparison *sums = &r->row.compared, state;
+	struct row_rollout previous = rollout->row;
+	struct row_rollout_comparison *sums = &rollout->row.compared, state;
 
-	arena_free(r->arena);
-	r->arena = arena_new();
-	r->examples.items = NULL;
-	r->examples.n = r->examples.cap = 0;
-	row_rollout_read(value_copy(r->arena, row->raw), &r->row);
+	arena_free(rollout->arena);
+	rollout->arena = arena_new();
+	rollout->examples.items = NULL;
+	rollout->examples.n = rollout->examples.cap = 0;
+	row_rollout_read(value_copy(rollout->arena, row->raw), &rollout->row);
 	state = *sums;
-	if (was.activation != row->activation || was.step != row->step ||
-	    was.compared.seconds < state.seconds) {
-		diary_read(&r->diary, &state);
+	if (previous.activation != row->activation || previous.step != row->step ||
+	    previous.compared.seconds < state.seconds) {
+		divergence_log_load(&rollout->divergence, &state);
 		return;
 	}
-	*sums = was.compared;
+	*sums = previous.compared;
 	sums->first = state.first;
 	sums->examples = state.examples;
 	sums->periods = state.periods;
@@ -89,157 +90,166 @@ take_row(struct rollout *r, const struct row_rollout *row)
 }
 
 void
-rollout_renew(struct rollout *r, struct state_view *view, const char *region,
+rollout_sync(struct rollout *rollout, struct state_view *view, const char *region,
     const struct row_rollout *row, const char *external)
 {
 	if (!state_rollout_is_on(row) || row->step == ROW_STEP_REPLAY) {
-		if (r->arena != NULL)
-			rollout_fini(r);
+		if (rollout->arena != NULL)
+			rollout_fini(rollout);
 		return;
 	}
-	take_row(r, row);
-	r->region = region;
-	if (r->active.activation == row->activation &&
-	    strcmp(r->external, external) == 0)
+	merge_row(rollout, row);
+	rollout->region = region;
+	if (rollout->active.activation == row->activation &&
+	    strcmp(rollout->external, external) == 0)
 		return;
-	drop_policy(r);
-	load_policy(r, view);
+	drop_policy(rollout);
+	load_policy(rollout, view);
 }
 
-/* -- one object -------------------------------------------------------------------- */
+/* Comparing one object */
 
 static struct pipeline_beside *
-onlooker_of(struct rollout *r, struct str key)
+get_shadow(struct rollout *rollout, struct str key)
 {
-	struct onlooker *onlooker = map_get(&r->onlookers, key);
+	struct shadow_entry *entry = map_get(&rollout->shadows, key);
 
-	if (onlooker == NULL) {
-		onlooker = mem_zalloc(sizeof(*onlooker) + key.len);
-		memcpy(onlooker->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&r->onlookers, str_from(onlooker->key, key.len),
-			    onlooker));
+	if (entry == NULL) {
+		entry = mem_zalloc(sizeof(*entry) + key.len);
+		memcpy(entry->key, key.p, key.len);
+		IGNORE_RESULT(map_put(&rollout->shadows,
+		    str_from(entry->key, key.len), entry));
 	}
-	return &onlooker->beside;
+	return &entry->beside;
 }
 
 void
-rollout_begin(struct rollout *r, enum row_object kind, struct value row,
+rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
     struct str key, struct pipeline_tick *tick)
 {
 	uint64_t place;
 
 	tick->beside = NULL;
-	if (r->arena == NULL)
+	if (rollout->arena == NULL)
 		return;
 	place = state_rollout_place(key) + 1;
-	r->first = r->first == 0 ? place : MIN(r->first, place);
-	r->canary = state_rollout_has(&r->row, key, row);
-	r->canaries |= r->canary;
-	r->other = r->canary ? tick->active : r->active;
-	if (r->canary)
-		tick->active = r->active;
+	rollout->first = rollout->first == 0 ? place : MIN(rollout->first, place);
+	rollout->canary = state_rollout_has(&rollout->row, key, row);
+	rollout->canaries |= rollout->canary;
+	rollout->other = rollout->canary ? tick->active : rollout->active;
+	if (rollout->canary)
+		tick->active = rollout->active;
 	if (kind == ROW_CIRCUIT)
 		return;
-	tick->beside = onlooker_of(r, key);
-	tick->beside->active = r->other;
+	tick->beside = get_shadow(rollout, key);
+	tick->beside->active = rollout->other;
 	tick->beside->asked = false;
 }
 
 static void
-take_target(struct rollout *r, struct value row,
+compare_target(struct rollout *rollout, struct value row,
     const struct pipeline_beside *beside, uint64_t tick_s)
 {
-	const struct pipeline_said *now = r->canary ? &beside->aside :
+	const struct pipeline_said *current = rollout->canary ? &beside->aside :
 						      &beside->acts;
-	const struct pipeline_said *then = r->canary ? &beside->acts :
+	const struct pipeline_said *candidate = rollout->canary ? &beside->acts :
 						       &beside->aside;
-	struct row_object_ref named;
+	struct row_object_ref ref;
 
-	pipeline_compare(&r->row.compared, now, then);
-	row_object_ref_read(row, &named);
-	if (now->failure == PIPELINE_GOOD && then->failure == PIPELINE_GOOD)
-		diary_take(&r->diary, ROW_TARGET, named.key, tick_s,
-		    now->wants, then->wants);
-	if (r->examples.n == RELEASE_EXAMPLES_MAX ||
-	    (now->failure == then->failure && now->wants == then->wants &&
-		now->desired == then->desired))
+	pipeline_compare(&rollout->row.compared, current, candidate);
+	row_object_ref_read(row, &ref);
+	if (current->failure == PIPELINE_GOOD &&
+	    candidate->failure == PIPELINE_GOOD)
+		divergence_log_record(&rollout->divergence, ROW_TARGET, ref.key,
+		    tick_s, current->wants, candidate->wants);
+	if (rollout->examples.n == RELEASE_EXAMPLES_MAX ||
+	    (current->failure == candidate->failure &&
+		current->wants == candidate->wants &&
+		current->desired == candidate->desired))
 		return;
-	avec_push(r->arena, &r->examples,
-	    pipeline_example(r->arena, named.key, value_int(now->wants),
-		then->failure == PIPELINE_GOOD ?
-		    value_int(then->wants) :
-		    value_string_c(pipeline_failure_name(then->failure))));
+	avec_push(rollout->arena, &rollout->examples,
+	    pipeline_example(rollout->arena, ref.key, value_int(current->wants),
+		candidate->failure == PIPELINE_GOOD ?
+		    value_int(candidate->wants) :
+		    value_string_c(pipeline_failure_name(candidate->failure))));
 }
 
-/* A closed circuit: would it open now? What is open already says nothing more. The diary
- * also has the tick at which one begins to deny, which the sums would count too often. */
+/* Compares whether each version would open a closed circuit. The sums are
+ * sampled every ROLLOUT_CIRCUITS_S. The divergence log also gets every tick at
+ * which the circuit opens, which would bias the sums. */
 static void
-take_circuit(struct rollout *r, struct value row,
-    const struct pipeline_result *acts, const struct pipeline_tick *tick,
+compare_circuit(struct rollout *rollout, struct value row,
+    const struct pipeline_result *deciding, const struct pipeline_tick *tick,
     struct arena *arena)
 {
 	struct pipeline_tick other = *tick;
 	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
-	bool due = tick_s % ROLLOUT_CIRCUITS_S == 0;
-	struct pipeline_result aside;
-	const struct pipeline_result *now = r->canary ? &aside : acts;
-	const struct pipeline_result *then = r->canary ? acts : &aside;
+	bool sampled = tick_s % ROLLOUT_CIRCUITS_S == 0;
+	struct pipeline_result shadow_result;
+	const struct pipeline_result *current = rollout->canary ?
+	    &shadow_result :
+	    deciding;
+	const struct pipeline_result *candidate = rollout->canary ?
+	    deciding :
+	    &shadow_result;
 	struct row_circuit circuit;
 
-	if (!due && acts->state == ROW_CLOSED)
+	if (!sampled && deciding->state == ROW_CLOSED)
 		return;
 	row_circuit_read(row, &circuit);
 	if (circuit.state != ROW_CLOSED)
 		return;
-	other.active = r->other;
-	pipeline_circuit(&other, row, arena, &aside);
-	if (due)
-		pipeline_compare_circuit(&r->row.compared, now, then);
-	diary_take(&r->diary, ROW_CIRCUIT, circuit.key, tick_s,
-	    now->state != ROW_CLOSED, then->state != ROW_CLOSED);
+	other.active = rollout->other;
+	pipeline_circuit(&other, row, arena, &shadow_result);
+	if (sampled)
+		pipeline_compare_circuit(&rollout->row.compared, current,
+		    candidate);
+	divergence_log_record(&rollout->divergence, ROW_CIRCUIT, circuit.key,
+	    tick_s, current->state != ROW_CLOSED,
+	    candidate->state != ROW_CLOSED);
 }
 
 void
-rollout_take(struct rollout *r, enum row_object kind, struct value row,
+rollout_compare(struct rollout *rollout, enum row_object kind, struct value row,
     const struct pipeline_result *result, struct pipeline_tick *tick,
     struct arena *arena)
 {
 	const struct pipeline_beside *beside = tick->beside;
 
-	tick->beside = NULL; /* who asks again asks who decided */
-	if (r->arena == NULL)
+	tick->beside = NULL; /* a repeated evaluation uses only the deciding version */
+	if (rollout->arena == NULL)
 		return;
 	if (beside != NULL && beside->asked)
-		take_target(r, row, beside,
+		compare_target(rollout, row, beside,
 		    (uint64_t)(tick->tick_ns / NS_PER_S));
 	else if (kind == ROW_CIRCUIT)
-		take_circuit(r, row, result, tick, arena);
+		compare_circuit(rollout, row, result, tick, arena);
 }
 
-/* -- all of them ------------------------------------------------------------------- */
+/* Advancing the rollout */
 
 size_t
-rollout_say(struct str region, const struct row_rollout *row,
+rollout_build_commands(struct str region, const struct row_rollout *row,
     const char *reason, bool over, struct arena *arena,
-    struct state_command ret[ROLLOUT_SAYS_MAX])
+    struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
-	struct value where = value_copy(arena, value_string(region));
+	struct value region_value = value_copy(arena, value_string(region));
 	struct value activation = wire_u64(arena, row->activation);
 	struct value step = row_word_value(ROW_WORDS_step, (int)row->step);
 
 	if (reason != NULL)
-		log_warn("region " STR_FMT
-			 ": version %llu, which was on its way, stops: %s",
+		log_warn("stopping rollout: region=" STR_FMT
+			 " version=%llu reason=%s",
 		    STR_ARG(region), (unsigned long long)row->version, reason);
 	ret[0] = (struct state_command){ .kind = STATE_NOTE_ROLLOUT,
 		.args = wire_object(arena,
-		    ARGS_FIELDS(note_rollout, .region = where,
+		    ARGS_FIELDS(note_rollout, .region = region_value,
 			.activation = activation, .step = step,
 			.compared = value_copy(arena,
 			    pipeline_compared(arena, &row->compared)))) };
 	ret[1] = (struct state_command){ .kind = STATE_TURN_ROLLOUT,
 		.args = wire_object(arena,
-		    ARGS_FIELDS(turn_rollout, .region = where,
+		    ARGS_FIELDS(turn_rollout, .region = region_value,
 			.activation = activation, .step = step,
 			.to = row_word_value(ROW_WORDS_course,
 			    reason != NULL ? ROW_STOPPED : ROW_GOING),
@@ -249,45 +259,49 @@ rollout_say(struct str region, const struct row_rollout *row,
 	return reason != NULL || over ? 2 : 1;
 }
 
-/* Where names and labels are nobody's, nothing would be found. */
+/* Returns a reason to stop if the canary selects no object, because the step
+ * would then prove nothing. */
 static const char *
-judge_canary(struct rollout *r)
+check_canary(struct rollout *rollout)
 {
-	r->n_none = r->row.step != ROW_STEP_CANARY || r->canaries ?
+	rollout->n_ticks_without_canary = rollout->row.step != ROW_STEP_CANARY ||
+		rollout->canaries ?
 	    0 :
-	    r->n_none + 1;
-	r->canaries = false;
-	return r->n_none < RELEASE_TICKS_MIN ?
+	    rollout->n_ticks_without_canary + 1;
+	rollout->canaries = false;
+	return rollout->n_ticks_without_canary < RELEASE_TICKS_MIN ?
 	    NULL :
-	    "no target or circuit is what data.regent.release says of the canary";
+	    "no target or circuit matches the canary in data.regent.release";
 }
 
 size_t
-rollout_judge(struct rollout *r, const struct pipeline_policy *policy,
+rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
     const struct pipeline_tick *tick, struct arena *arena,
-    struct state_command ret[ROLLOUT_SAYS_MAX])
+    struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
-	struct row_rollout_comparison *sums = &r->row.compared;
+	struct row_rollout_comparison *sums = &rollout->row.compared;
 	const char *reason;
 	bool over;
 
-	if (r->arena == NULL)
+	if (rollout->arena == NULL)
 		return 0;
-	if (r->examples.n != 0)
-		sums->examples = value_array(r->examples.items, r->examples.n);
-	sums->first = r->first;
-	r->first = 0;
+	if (rollout->examples.n != 0)
+		sums->examples = value_array(rollout->examples.items,
+		    rollout->examples.n);
+	sums->first = rollout->first;
+	rollout->first = 0;
 	pipeline_compare_end(sums, tick->period_ns);
-	diary_write(&r->diary, (uint64_t)(tick->tick_ns / NS_PER_S), r->arena,
-	    sums);
-	over = r->row.course == ROW_GOING && sums->ticks >= RELEASE_TICKS_MIN &&
-	    sums->seconds >= (r->row.step == ROW_STEP_SHADOW ?
-				     r->row.release.shadow_s :
-				     r->row.release.canary_s);
-	reason = judge_canary(r);
+	divergence_log_store(&rollout->divergence,
+	    (uint64_t)(tick->tick_ns / NS_PER_S), rollout->arena, sums);
+	over = rollout->row.course == ROW_GOING &&
+	    sums->ticks >= RELEASE_TICKS_MIN &&
+	    sums->seconds >= (rollout->row.step == ROW_STEP_SHADOW ?
+				     rollout->row.release.shadow_s :
+				     rollout->row.release.canary_s);
+	reason = check_canary(rollout);
 	if (reason == NULL)
-		reason = pipeline_release_judge(policy, &r->row, tick->tick_ns,
-		    arena);
-	return rollout_say(str_from_c(r->region), &r->row, reason, over, arena,
-	    ret);
+		reason = pipeline_release_judge(policy, &rollout->row,
+		    tick->tick_ns, arena);
+	return rollout_build_commands(str_from_c(rollout->region),
+	    &rollout->row, reason, over, arena, ret);
 }

@@ -1,8 +1,9 @@
-/* The version that is on its way in a region, as ticks have it: who decides for which
- * object, how the two compare, and what follows from that. Only workers of ticks use it.
+/* Shadow and canary analysis of a rollout: selects the version that decides for
+ * each object, compares the two versions and advances or stops the rollout.
+ * Only the evaluator's worker uses a struct rollout.
  *
- * What it has found so far stands in the state (storage/state/rollout.c), for whoever leads next;
- * only the guards' memory of the version that does not decide begins anew there. */
+ * The comparison is stored in the replicated state, so a new leader continues
+ * it. Only the guard state of the shadow version is lost then. */
 #pragma once
 
 #include "controller/rollout/divergence.h"
@@ -10,47 +11,52 @@
 #include "storage/state/state.h"
 
 enum {
-	ROLLOUT_SAYS_MAX = 2, /* commands of one tick */
-	ROLLOUT_CIRCUITS_S = 10, /* so often circuits are compared */
+	ROLLOUT_COMMANDS_MAX = 2, /* commands per tick */
+	ROLLOUT_CIRCUITS_S = 10, /* interval between circuit comparisons */
 };
 
-struct rollout { /* of one region; starts zeroed */
-	struct arena *arena; /* of `row`; NULL = none is on its way */
-	const char *region; /* its name */
-	struct row_rollout row; /* with what was found since the state had it */
+struct rollout { /* of one region; zero-initialize */
+	struct arena *arena; /* holds `row`; NULL if no rollout is running */
+	const char *region; /* borrowed */
+	struct row_rollout row; /* includes results that are not committed yet */
 	struct pipeline_active
-	    active; /* the version; without a policy if broken */
-	struct pipeline_policy *policy; /* the same, and ours */
-	char external[SHA256_HEX_SIZE]; /* of the documents that it sees */
-	struct map onlookers; /* key -> who only looks on, of a target */
-	struct pipeline_active other; /* the same, of the object in hand */
-	bool canary; /* and does the version decide for it? */
-	bool canaries; /* did it for any, since a tick of targets ended? */
-	unsigned n_none; /* of these ticks without any, in a row */
-	uint64_t first; /* of row_rollout_comparison, as it becomes */
-	VEC(struct value) examples; /* of this tick; in the arena */
-	struct diary diary; /* of the step */
+	    active; /* the candidate; has no policy if it does not compile */
+	struct pipeline_policy *policy; /* owns active.policy */
+	char external[SHA256_HEX_SIZE]; /* digest of the candidate's documents */
+	struct map shadows; /* target key -> state of the shadow evaluation */
+	struct pipeline_active other; /* the shadow version for the current object */
+	bool canary; /* the candidate decides for the current object */
+	bool canaries; /* it decided for any object since the last scaling tick */
+	unsigned n_ticks_without_canary; /* consecutive scaling ticks without a canary object */
+	uint64_t first; /* next value of row_rollout_comparison.first */
+	VEC(struct value) examples; /* from this tick; in `arena` */
+	struct divergence_log divergence; /* of the current step */
 };
 
-/* Takes over what the state has; `external` is the documents' digest. The region's name
- * is borrowed. */
-void rollout_renew(struct rollout *rollout, struct state_view *view,
+/* Synchronizes with the rollout row and compiles the candidate if needed.
+ * `external` is the digest of the documents. Borrows `region`. */
+void rollout_sync(struct rollout *rollout, struct state_view *view,
     const char *region, const struct row_rollout *row, const char *external);
+
+/* Frees the contents and zeroes the struct. */
 void rollout_fini(struct rollout *rollout);
 
-/* An object is about to be decided: says in `tick` by whom, and who looks on. */
+/* Sets the deciding and the shadow version in `tick`, before an object is evaluated. */
 void rollout_begin(struct rollout *rollout, enum row_object kind,
     struct value row, struct str key, struct pipeline_tick *tick);
-/* It was; the windows are as they were. */
-void rollout_take(struct rollout *rollout, enum row_object kind,
+/* Compares the versions after an object was evaluated. The windows must not
+ * have changed in between. */
+void rollout_compare(struct rollout *rollout, enum row_object kind,
     struct value row, const struct pipeline_result *result,
     struct pipeline_tick *tick, struct arena *arena);
-/* Says what its step found so far, and that it stops for this reason, or else goes on where
- * the step is `over`. Gives what is to be proposed, in `arena`. */
-size_t rollout_say(struct str region, const struct row_rollout *row,
+/* Builds the commands that store the comparison and then stop the rollout, if
+ * `reason` is set, or advance it, if the step is `over`. Returns their number;
+ * their arguments are in `arena`. */
+size_t rollout_build_commands(struct str region, const struct row_rollout *row,
     const char *reason, bool over, struct arena *arena,
-    struct state_command ret[ROLLOUT_SAYS_MAX]);
-/* All targets were. Gives the same. */
-size_t rollout_judge(struct rollout *rollout,
+    struct state_command ret[ROLLOUT_COMMANDS_MAX]);
+/* Applies the rollout rules after a scaling tick. Returns commands as
+ * rollout_build_commands() does. */
+size_t rollout_evaluate(struct rollout *rollout,
     const struct pipeline_policy *policy, const struct pipeline_tick *tick,
-    struct arena *arena, struct state_command ret[ROLLOUT_SAYS_MAX]);
+    struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX]);

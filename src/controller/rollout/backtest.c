@@ -1,11 +1,12 @@
-/* The first step of a version that goes out in steps: it decides the last day again, beside
- * the version that decides now, by the signals and the history that this member kept.
+/* The backtest step of a rollout: replays recent history through the candidate
+ * and the active version, using this member's metric blocks and decision
+ * history.
  *
- * That is much to compute: a process of its own does it (apart.h), after all others, and has
- * a limit. The leader begins one for a region at a time; whoever leads next begins anew. Of
- * few objects all are replayed, each ten seconds; of more the targets alone, each minute, and
- * of many a share of these. What is found leads on as that of later steps does (rollout.c).
- * Where nothing is kept of the past, nothing speaks against the next step. */
+ * It runs in a low-priority sandbox process with a CPU limit, for one region at
+ * a time. A new leader starts over. A small region is replayed completely at
+ * 10-second resolution; a larger one only for its targets, by the minute, and
+ * sampled if necessary. The result is judged like that of the later steps.
+ * Without stored history, the step passes. */
 #include "controller/rollout/backtest.h"
 
 #include <sys/time.h>
@@ -20,25 +21,25 @@
 
 enum {
 	REPLAY_POLL_MS = 1000,
-	REPLAY_DECISIONS_MAX = 2000000, /* that each of both makes */
-	REPLAY_HISTORY_S = 15, /* of processor time, for what was decided, */
-	REPLAY_CPU_S = 60, /* and for all: then what was found counts */
-	REPLAY_MS = 600000, /* it may live so long, and decides nothing */
-	REPLAY_LAST_S = 120, /* in the last seconds of that */
+	REPLAY_DECISIONS_MAX = 2000000, /* per version */
+	REPLAY_HISTORY_S = 15, /* CPU time for reading the history */
+	REPLAY_CPU_S = 60, /* CPU time in total; the partial result then counts */
+	REPLAY_MS = 600000, /* wall-clock limit of the process */
+	REPLAY_LAST_S = 120, /* the replay stops this long before that limit */
 	REPLAY_NICE = 10,
 };
 
-/* One replay, as its process gets it. */
-struct replay {
+/* The input of one backtest. */
+struct backtest_job {
 	struct arena *arena;
 	struct row_rollout rollout;
 	struct str region;
-	struct pipeline_policy *now, *then;
-	struct value targets, circuits; /* that take part */
+	struct pipeline_policy *current, *candidate;
+	struct value targets, circuits; /* rows that take part */
 	struct candidate_options options;
-	struct history_reader *history; /* NULL = none is kept */
-	const struct block_store *slots;
-	struct row_rollout found; /* only `compared`, and a `reason` to stop */
+	struct history_reader *history; /* NULL if history is disabled */
+	const struct block_store *blocks;
+	struct row_rollout result; /* only `compared`, and the `reason` to stop */
 };
 
 struct backtester {
@@ -46,28 +47,28 @@ struct backtester {
 	struct replica *replica;
 	const struct windows *windows;
 	struct net_timer *timer;
-	uint64_t revision; /* at which none was to be done */
-	bool busy; /* a worker has what follows */
-	struct replay *replay; /* in hand, or NULL */
-	struct apart apart; /* its process, where it */
+	uint64_t revision; /* at which the last search ran */
+	bool busy; /* a worker owns the following fields */
+	struct backtest_job *job; /* the current backtest, or NULL */
+	struct apart sandbox; /* valid while `runs` is set */
 	bool runs;
-	int tries; /* that ended; APART_TRIES = there is an answer */
-	size_t proposing; /* commands without an answer */
+	int tries; /* finished attempts; the maximum means done */
+	size_t proposing; /* proposals in flight */
 };
 
 static void
-replay_free(struct replay *replay)
+job_free(struct backtest_job *job)
 {
-	if (replay == NULL)
+	if (job == NULL)
 		return;
-	history_reader_free(replay->history);
-	pipeline_policy_free(replay->now);
-	pipeline_policy_free(replay->then);
-	arena_free(replay->arena);
-	mem_free(replay);
+	history_reader_free(job->history);
+	pipeline_policy_free(job->current);
+	pipeline_policy_free(job->candidate);
+	arena_free(job->arena);
+	mem_free(job);
 }
 
-/* -- in that process --------------------------------------------------------------- */
+/* In the sandbox */
 
 static bool
 has_time(int64_t cpu_s)
@@ -75,10 +76,11 @@ has_time(int64_t cpu_s)
 	return clock_process_ns() < cpu_s * NS_PER_S;
 }
 
-/* One decision may take a second, and a page of signals has thousands. A busy machine
- * gives this process so little that its life may end before. */
+/* Returns true while time is left. It is checked per decision, because one can
+ * take a second. On a busy host the wall-clock limit can come before the CPU
+ * limit. */
 static bool
-go_on(void)
+should_continue(void)
 {
 	struct itimerval life;
 
@@ -87,19 +89,19 @@ go_on(void)
 		life.it_value.tv_sec >= REPLAY_LAST_S);
 }
 
-/* What stood when it begins, and beside the signals since then. */
+/* Loads the initial state and the later checkpoints from the history. */
 static void
-take_history(const struct replay *replay, struct candidate *candidate)
+load_history(const struct backtest_job *job, struct candidate *candidate)
 {
-	int64_t from_ns = replay->options.from_s * NS_PER_S;
+	int64_t from_ns = job->options.from_s * NS_PER_S;
 	struct history_record record;
 
-	while (replay->history != NULL && has_time(REPLAY_HISTORY_S) &&
-	    history_next(replay->history, &record)) {
+	while (job->history != NULL && has_time(REPLAY_HISTORY_S) &&
+	    history_next(job->history, &record)) {
 		bool decision = record.kind == HISTORY_DECISION;
 		struct value body = VALUE_UNDEF;
 		struct arena *arena;
-		struct row_history_entry past;
+		struct row_history_entry entry;
 
 		if (decision && record.time_ns > from_ns &&
 		    !candidate_lacks(candidate, record.key))
@@ -107,9 +109,9 @@ take_history(const struct replay *replay, struct candidate *candidate)
 		arena = arena_new();
 		IGNORE_RESULT(value_from_msgpack(arena, record.body,
 			    &msgpack_limits_default, &body, NULL));
-		row_history_entry_read(body, &past);
+		row_history_entry_read(body, &entry);
 		IGNORE_RESULT(candidate_take(candidate,
-			    decision ? past.decision :
+			    decision ? entry.decision :
 				       ROW_WRITE(arena, history_entry, .minute = body),
 			    NULL));
 		arena_free(arena);
@@ -117,63 +119,63 @@ take_history(const struct replay *replay, struct candidate *candidate)
 }
 
 static void
-take_signals(const struct replay *replay, struct candidate *candidate)
+replay_metrics(const struct backtest_job *job, struct candidate *candidate)
 {
-	int64_t from_s = replay->options.from_s - CANDIDATE_BEFORE_S;
+	int64_t from_s = job->options.from_s - CANDIDATE_BEFORE_S;
 	struct buf records = { 0 };
 	uint64_t position = 0;
 	enum err e;
 
 	do {
 		buf_clear(&records);
-		position = slots_give(replay->slots, replay->options.period_s,
+		position = block_store_read(job->blocks, job->options.period_s,
 		    from_s, position, &records);
 		e = candidate_signals(candidate, buf_str(&records), NULL);
-	} while (e == OK && position != 0 && go_on());
+	} while (e == OK && position != 0 && should_continue());
 	candidate_end(candidate);
 	buf_fini(&records);
 }
 
-/* Why the version is to stop; NULL = nothing speaks against it. One that is so slow that
- * there are too few figures fails for what it was asked, too: where it does not, it is
- * the version that decides which took the time. */
+/* Returns the reason to stop the rollout, or NULL. With too few ticks for the
+ * rules, any candidate failure stops it; without failures, it was the active
+ * version that used up the time. */
 static const char *
-judge(const struct replay *replay, const struct row_rollout *rollout)
+find_stop_reason(const struct backtest_job *job, const struct row_rollout *rollout)
 {
 	const struct row_rollout_comparison *sums = &rollout->compared;
 
 	if (sums->ticks < RELEASE_TICKS_MIN && sums->failed != 0)
-		return arena_printf(replay->arena,
-		    "it fails for %llu of %llu that were asked, where the "
-		    "version that decides does not",
+		return arena_printf(job->arena,
+		    "it fails for %llu of %llu evaluations in which the active "
+		    "version succeeds",
 		    (unsigned long long)sums->failed,
 		    (unsigned long long)(sums->targets + sums->circuits));
-	return pipeline_release_judge(replay->now, rollout,
-	    replay->options.to_s * NS_PER_S, replay->arena);
+	return pipeline_release_judge(job->current, rollout,
+	    job->options.to_s * NS_PER_S, job->arena);
 }
 
-/* Says what it found, and why the version is to stop, if it is. */
+/* Runs the backtest and writes the comparison and any stop reason as JSON. */
 static void
-replay_run(void *data, struct buf *out)
+sandbox_main(void *data, struct buf *out)
 {
-	const struct replay *replay = data;
-	struct row_rollout rollout = replay->rollout;
-	struct arena *arena = replay->arena;
+	const struct backtest_job *job = data;
+	struct row_rollout rollout = job->rollout;
+	struct arena *arena = job->arena;
 	struct candidate *candidate;
 	const char *reason;
 
 	IGNORE_RESULT(nice(REPLAY_NICE));
-	if (candidate_new(&replay->options, replay->targets, &candidate,
+	if (candidate_new(&job->options, job->targets, &candidate,
 		NULL) != OK ||
-	    candidate_circuits(candidate, replay->circuits, NULL) != OK)
+	    candidate_circuits(candidate, job->circuits, NULL) != OK)
 		return;
-	take_history(replay, candidate);
-	candidate_begin(candidate, replay->now);
-	candidate_beside(candidate, replay->then);
-	take_signals(replay, candidate);
+	load_history(job, candidate);
+	candidate_begin(candidate, job->current);
+	candidate_beside(candidate, job->candidate);
+	replay_metrics(job, candidate);
 	rollout.compared = candidate_compared(candidate, arena);
-	rollout.compared.first = replay->rollout.compared.first;
-	reason = judge(replay, &rollout);
+	rollout.compared.first = job->rollout.compared.first;
+	reason = find_stop_reason(job, &rollout);
 	value_to_json(ROW_WRITE(arena, rollout,
 			  .compared = pipeline_compared(arena,
 			      &rollout.compared),
@@ -182,68 +184,69 @@ replay_run(void *data, struct buf *out)
 	    JSON_COMPACT, out);
 }
 
-/* -- on a worker: what is to be replayed ------------------------------------------------ */
+/* Preparation, on a worker */
 
-/* So many of them, from all folders alike. */
+/* Returns `n` evenly spaced rows (systematic sampling). */
 static struct value
-share_of(struct arena *arena, struct value rows, uint64_t n)
+sample_rows(struct arena *arena, struct value rows, uint64_t n)
 {
-	struct value *some;
+	struct value *sample;
 
 	if (rows.len <= n)
 		return rows;
-	some = arena_array(arena, n, sizeof(*some));
+	sample = arena_array(arena, n, sizeof(*sample));
 	for (uint64_t i = 0; i < n; i++)
-		some[i] = rows.items[i * rows.len / n];
-	return value_array(some, n);
+		sample[i] = rows.items[i * rows.len / n];
+	return value_array(sample, n);
 }
 
 static void
-plan(struct replay *replay, int64_t now_s)
+choose_resolution(struct backtest_job *job, int64_t now_s)
 {
-	uint64_t length_s = replay->rollout.release.replay_s;
+	uint64_t length_s = job->rollout.release.replay_s;
 	uint64_t tens = length_s / SIGNAL_TEN_S + 1;
 	uint64_t minutes = length_s / SLOT_MINUTE_S + 1;
-	uint64_t n = replay->targets.len + (uint64_t)replay->circuits.len;
+	uint64_t n = job->targets.len + (uint64_t)job->circuits.len;
 
-	replay->options = (struct candidate_options){ .from_s = now_s -
+	job->options = (struct candidate_options){ .from_s = now_s -
 		    (int64_t)length_s,
 		.to_s = now_s,
 		.period_s = SIGNAL_TEN_S,
-		.go_on = go_on };
+		.go_on = should_continue };
 	if (length_s <= SLOT_TENS_KEPT_S && n <= CANDIDATE_TARGETS_MAX &&
 	    n * tens <= REPLAY_DECISIONS_MAX)
 		return;
-	replay->options.period_s = SLOT_MINUTE_S;
-	replay->circuits = value_array(NULL, 0);
-	replay->targets = share_of(replay->arena, replay->targets,
+	job->options.period_s = SLOT_MINUTE_S;
+	job->circuits = value_array(NULL, 0);
+	job->targets = sample_rows(job->arena, job->targets,
 	    MIN(REPLAY_DECISIONS_MAX / minutes + 1,
 		(uint64_t)CANDIDATE_TARGETS_MAX));
 }
 
-/* Both policies, with the documents of now. One that decides and is broken has no say. */
+/* Compiles both versions with the current documents. A broken active version is
+ * ignored. */
 static enum err
-read_policies(struct replay *replay, struct state_view *view,
+read_policies(struct backtest_job *job, struct state_view *view,
     const struct row_active *active, struct diag *diag)
 {
-	const struct row_active then = { .sha256 = replay->rollout.sha256,
-		.size = replay->rollout.size };
+	const struct row_active candidate_row = { .sha256 = job->rollout.sha256,
+		.size = job->rollout.size };
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct value external = VALUE_UNDEF;
 	char digest[SHA256_HEX_SIZE];
-	enum err e = state_external(view, replay->region, arena, &external,
+	enum err e = state_external(view, job->region, arena, &external,
 	    digest, diag);
 
 	if (e == OK)
 		IGNORE_RESULT(compile_active_bundle(view, active, external,
-		    &replay->now, &errors, diag));
+		    &job->current, &errors, diag));
 	errors.list.n = 0;
 	if (e == OK &&
-	    compile_active_bundle(view, &then, external, &replay->then, &errors,
-		diag) != OK)
-		replay->found.reason = str_from_c(arena_printf(replay->arena,
-		    "it cannot be asked: %s",
+	    compile_active_bundle(view, &candidate_row, external,
+		&job->candidate, &errors, diag) != OK)
+		job->result.reason = str_from_c(arena_printf(job->arena,
+		    "it does not compile: %s",
 		    errors.list.n != 0 ? errors.list.items[0].text :
 					 diag->text));
 	arena_free(arena);
@@ -251,51 +254,51 @@ read_policies(struct replay *replay, struct state_view *view,
 }
 
 static enum err
-read_region(struct replay *replay, struct backtester *backtester,
+read_region(struct backtest_job *job, struct backtester *backtester,
     struct state_view *view, const struct row_active *active, struct diag *diag)
 {
-	struct arena *arena = replay->arena;
+	struct arena *arena = job->arena;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 	enum err e;
 
-	replay->region = active->region;
-	replay->rollout = active->rollout;
-	e = read_policies(replay, view, active, diag);
+	job->region = active->region;
+	job->rollout = active->rollout;
+	e = read_policies(job, view, active, diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_TARGET, replay->region,
-		    arena, &replay->targets, diag);
+		e = table_read_all(view, STATE_TABLE_TARGET, job->region,
+		    arena, &job->targets, diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, replay->region,
-		    arena, &replay->circuits, diag);
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, job->region,
+		    arena, &job->circuits, diag);
 	if (e != OK)
 		return e;
-	plan(replay, now_s);
-	replay->slots = windows_blocks(backtester->windows);
+	choose_resolution(job, now_s);
+	job->blocks = windows_blocks(backtester->windows);
 	if (replica_history(backtester->replica) != NULL)
-		replay->history = history_read(
+		job->history = history_read(
 		    history_writer_store(replica_history(backtester->replica)),
-		    &(struct history_query){ .region = replay->region,
+		    &(struct history_query){ .region = job->region,
 			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_MINUTE,
-			.from_ns = (replay->options.from_s -
+			.from_ns = (job->options.from_s -
 				       CANDIDATE_BEFORE_S) *
 			    NS_PER_S });
 	return OK;
 }
 
 static void
-replays_find(struct backtester *backtester)
+find_rollout(struct backtester *backtester)
 {
 	const struct state_list_query all = { .limit = 0 };
-	struct replay *replay = mem_zalloc(sizeof(*replay));
+	struct backtest_job *job = mem_zalloc(sizeof(*job));
 	struct value rows = VALUE_UNDEF;
 	struct state_view *view;
 	struct diag diag = { 0 };
 	bool found = false;
 	enum err e = replica_open_view(backtester->replica, &view, &diag);
 
-	replay->arena = arena_new();
+	job->arena = arena_new();
 	if (e == OK) {
-		e = state_list(view, STATE_TABLE_ACTIVE, &all, replay->arena,
+		e = state_list(view, STATE_TABLE_ACTIVE, &all, job->arena,
 		    &rows, &diag);
 		for (uint32_t i = 0; e == OK && !found && i < rows.len; i++) {
 			struct row_active active;
@@ -305,81 +308,81 @@ replays_find(struct backtester *backtester)
 			    active.rollout.course == ROW_GOING &&
 			    active.rollout.step == ROW_STEP_REPLAY;
 			if (found)
-				e = read_region(replay, backtester, view,
+				e = read_region(job, backtester, view,
 				    &active, &diag);
 		}
 		state_view_close(view);
 	}
 	if (e != OK)
-		log_warn("a version on its way is not replayed yet: %s",
+		log_warn("cannot start backtest, will retry: error=%s",
 		    diag.text);
 	if (e == OK && found)
-		backtester->replay = replay;
+		backtester->job = job;
 	else
-		replay_free(replay);
+		job_free(job);
 }
 
 static void
-replays_begin(void *data)
+start_sandbox(void *data)
 {
 	struct backtester *backtester = data;
-	const struct replay *replay;
+	const struct backtest_job *job;
 	struct diag diag = { 0 };
 
-	if (backtester->replay == NULL)
-		replays_find(backtester);
-	replay = backtester->replay;
-	if (replay == NULL)
+	if (backtester->job == NULL)
+		find_rollout(backtester);
+	job = backtester->job;
+	if (job == NULL)
 		return;
-	if (replay->found.reason.len != 0) {
+	if (job->result.reason.len != 0) {
 		backtester->tries = APART_TRIES;
 		return;
 	}
-	log_info("region " STR_FMT
-		 ": version %llu decides the last %llu s again",
-	    STR_ARG(replay->region),
-	    (unsigned long long)replay->rollout.version,
-	    (unsigned long long)replay->rollout.release.replay_s);
-	backtester->runs = apart_begin(&backtester->apart, replay_run,
-			    backtester->replay, REPLAY_MS,
+	log_info("starting backtest: region=" STR_FMT
+		 " version=%llu span_s=%llu",
+	    STR_ARG(job->region),
+	    (unsigned long long)job->rollout.version,
+	    (unsigned long long)job->rollout.release.replay_s);
+	backtester->runs = apart_begin(&backtester->sandbox, sandbox_main,
+			    backtester->job, REPLAY_MS,
 			    REPLAY_CPU_S + REPLAY_HISTORY_S, &diag) == OK;
 	if (!backtester->runs)
-		log_warn("a version on its way is not replayed yet: %s",
+		log_warn("cannot start backtest, will retry: error=%s",
 		    diag.text);
 }
 
-/* It has ended, or hangs. */
+/* Collects the result of a process that has exited or hangs. */
 static void
-replays_take(void *data)
+collect_result(void *data)
 {
 	struct backtester *backtester = data;
-	struct replay *replay = backtester->replay;
+	struct backtest_job *job = backtester->job;
 	struct value value = VALUE_UNDEF;
-	struct buf said = { 0 };
-	enum apart_end end = apart_end(&backtester->apart, &said);
+	struct buf output = { 0 };
+	enum apart_end end = apart_end(&backtester->sandbox, &output);
 
 	backtester->runs = false;
 	backtester->tries = end == APART_HANGS ? backtester->tries + 1 :
 						 APART_TRIES;
 	if (end == APART_DONE)
-		IGNORE_RESULT(value_from_json(replay->arena, buf_str(&said),
+		IGNORE_RESULT(value_from_json(job->arena, buf_str(&output),
 			    &json_limits_default, &value, NULL));
-	row_rollout_read(value, &replay->found);
-	if (!replay->found.known)
-		replay->found.reason = STR("its replay came to no end: it took "
-					   "too long, or too much memory");
-	buf_fini(&said);
+	row_rollout_read(value, &job->result);
+	if (!job->result.known)
+		job->result.reason = STR("the backtest exceeded its time or "
+		    "memory limit");
+	buf_fini(&output);
 }
 
-/* -- on the loop ------------------------------------------------------------------------ */
+/* On the event loop */
 
 static void
-replays_said(enum err e, const struct state_result *result, void *data)
+on_proposal_done(enum err e, const struct state_result *result, void *data)
 {
 	struct backtester *backtester = data;
 
 	if (e != OK || result->code != OK)
-		log_info("a replay comes to nothing: %s",
+		log_info("cannot record backtest result: error=%s",
 		    e != OK ? err_text(e) : result->text);
 	backtester->proposing--;
 }
@@ -387,45 +390,45 @@ replays_said(enum err e, const struct state_result *result, void *data)
 static void
 propose(struct backtester *backtester)
 {
-	struct replay *replay = backtester->replay;
-	struct row_rollout rollout = replay->rollout;
-	struct str reason = replay->found.reason;
-	struct state_command said[ROLLOUT_SAYS_MAX];
+	struct backtest_job *job = backtester->job;
+	struct row_rollout rollout = job->rollout;
+	struct str reason = job->result.reason;
+	struct state_command commands[ROLLOUT_COMMANDS_MAX];
 	size_t n;
 
-	rollout.compared = replay->found.compared;
-	n = rollout_say(replay->region, &rollout,
+	rollout.compared = job->result.compared;
+	n = rollout_build_commands(job->region, &rollout,
 	    reason.len == 0 ?
 		NULL :
-		arena_strndup(replay->arena, reason.p, reason.len),
-	    true, replay->arena, said);
+		arena_strndup(job->arena, reason.p, reason.len),
+	    true, job->arena, commands);
 	for (size_t i = 0; i < n; i++) {
-		said[i].principal = runtime_principal(backtester->rt,
-		    replay->arena);
+		commands[i].principal = runtime_principal(backtester->rt,
+		    job->arena);
 		backtester->proposing += replica_submit(backtester->replica,
-					     &said[i], replays_said, backtester,
-					     NULL) == OK;
+					     &commands[i], on_proposal_done,
+					     backtester, NULL) == OK;
 	}
 }
 
 static void
-replays_worked(void *data)
+on_job_done(void *data)
 {
 	struct backtester *backtester = data;
 
 	backtester->busy = false;
 	if (backtester->tries < APART_TRIES)
-		return; /* it runs, or begins again */
+		return; /* still running, or to be retried */
 	if (cluster_is_leader(replica_cluster(backtester->replica)))
 		propose(backtester);
-	replay_free(backtester->replay);
-	backtester->replay = NULL;
+	job_free(backtester->job);
+	backtester->job = NULL;
 	backtester->revision = 0;
 	backtester->tries = 0;
 }
 
 static void
-replays_poll(void *data)
+on_timer(void *data)
 {
 	struct backtester *backtester = data;
 	net_fn *work = NULL;
@@ -434,18 +437,18 @@ replays_poll(void *data)
 	    backtester->rt->stopping)
 		return;
 	if (backtester->runs) {
-		if (!apart_works(&backtester->apart, 0))
-			work = replays_take;
+		if (!apart_works(&backtester->sandbox, 0))
+			work = collect_result;
 	} else if (cluster_is_leader(replica_cluster(backtester->replica)) &&
-	    (backtester->replay != NULL ||
+	    (backtester->job != NULL ||
 		backtester->revision !=
 		    replica_revision(backtester->replica))) {
 		backtester->revision = replica_revision(backtester->replica);
-		work = replays_begin;
+		work = start_sandbox;
 	}
 	backtester->busy = work != NULL &&
 	    net_pool_submit(backtester->rt->background_pool, work,
-		replays_worked, backtester) == OK;
+		on_job_done, backtester) == OK;
 }
 
 struct backtester *
@@ -457,7 +460,7 @@ backtester_start(const struct runtime *rt, struct replica *replica,
 	backtester->rt = rt;
 	backtester->replica = replica;
 	backtester->windows = windows;
-	backtester->timer = net_timer_new(rt->loop, replays_poll, backtester);
+	backtester->timer = net_timer_new(rt->loop, on_timer, backtester);
 	net_timer_start(backtester->timer, REPLAY_POLL_MS, REPLAY_POLL_MS);
 	return backtester;
 }

@@ -1,84 +1,85 @@
-/* When and where a version on its way decided otherwise: see diary.h. */
+/* Rollout divergence log: a time series that is downsampled as it grows, and
+ * the top-N diverging objects. */
 #include "controller/rollout/divergence.h"
 
 #include "api/wire/wire.h"
 
-/* How long periods are; each is whole ones of that before. */
+/* The period lengths. Each is a multiple of the previous one. */
 static const uint64_t lengths_s[] = { 60, 300, 1800, 3600 };
 
 struct tally {
-	struct row_divergence most;
-	char key[]; /* without an end */
+	struct row_divergence counts;
+	char key[]; /* not NUL-terminated */
 };
 
-/* A period is written as a list of these. */
-#define AT(field) offsetof(struct diary_period, field)
+/* A period is stored as an array of these fields. */
+#define AT(field) offsetof(struct divergence_period, field)
 static const size_t columns[] = { AT(from_s), AT(to_s), AT(ticks), AT(targets),
-	AT(differ), AT(now), AT(then) };
+	AT(differ), AT(current), AT(candidate) };
 #undef AT
 
 static uint64_t *
-column(struct diary_period *period, size_t i)
+column(struct divergence_period *period, size_t i)
 {
 	return (uint64_t *)(void *)((char *)period + columns[i]);
 }
 
-/* -- objects ------------------------------------------------------------------------ */
+/* Objects */
 
 static struct row_divergence *
-most_of(struct diary *diary, struct str key)
+get_counts(struct divergence_log *log, struct str key)
 {
-	struct tally *tally = map_get(&diary->tallies, key);
+	struct tally *tally = map_get(&log->tallies, key);
 
 	if (tally == NULL) {
 		tally = mem_zalloc(sizeof(*tally) + key.len);
 		memcpy(tally->key, key.p, key.len);
-		tally->most.key = str_from(tally->key, key.len);
-		IGNORE_RESULT(map_put(&diary->tallies, tally->most.key, tally));
+		tally->counts.key = str_from(tally->key, key.len);
+		IGNORE_RESULT(map_put(&log->tallies, tally->counts.key, tally));
 	}
-	return &tally->most;
+	return &tally->counts;
 }
 
 static uint64_t
-apart(uint64_t a, uint64_t b)
+distance(uint64_t a, uint64_t b)
 {
 	return a > b ? a - b : b - a;
 }
 
 void
-diary_take(struct diary *diary, enum row_object kind, struct str key,
-    uint64_t tick_s, uint32_t now, uint32_t then)
+divergence_log_record(struct divergence_log *log, enum row_object kind,
+    struct str key, uint64_t tick_s, uint32_t current, uint32_t candidate)
 {
-	struct row_divergence *most;
+	struct row_divergence *counts;
 
 	if (kind != ROW_CIRCUIT) {
-		diary->tick.targets++;
-		diary->tick.differ += now != then;
-		diary->tick.now += now;
-		diary->tick.then += then;
+		log->tick.targets++;
+		log->tick.differ += current != candidate;
+		log->tick.current += current;
+		log->tick.candidate += candidate;
 	}
-	if (now == then)
+	if (current == candidate)
 		return;
-	most = most_of(diary, key);
-	if (most->times++ == 0)
-		most->first = tick_s;
-	most->last = tick_s;
-	if (apart(now, then) <= apart(most->now, most->then))
+	counts = get_counts(log, key);
+	if (counts->times++ == 0)
+		counts->first = tick_s;
+	counts->last = tick_s;
+	if (distance(current, candidate) <= distance(counts->now, counts->then))
 		return;
-	most->at = tick_s;
-	most->now = now;
-	most->then = then;
+	counts->at = tick_s;
+	counts->now = current;
+	counts->then = candidate;
 }
 
 static bool
-is_circuit(const struct row_divergence *most)
+is_circuit(const struct row_divergence *counts)
 {
-	return str_find(most->key, STR("/circuit/"), 0) >= 0;
+	return str_find(counts->key, STR("/circuit/"), 0) >= 0;
 }
 
-/* A circuit differs at single ticks, and each of these matters. */
+/* Orders circuits first, because they diverge at single ticks and each one matters. */
 static bool
-is_before(const struct row_divergence *a, const struct row_divergence *b)
+ranks_before(const struct row_divergence *a, const struct row_divergence *b)
 {
 	if (is_circuit(a) != is_circuit(b))
 		return is_circuit(a);
@@ -87,22 +88,22 @@ is_before(const struct row_divergence *a, const struct row_divergence *b)
 }
 
 static struct value
-most_value(const struct diary *diary, struct arena *arena)
+top_objects_value(const struct divergence_log *log, struct arena *arena)
 {
-	const struct row_divergence *best[DIARY_MOST_MAX + 1];
-	struct value *items = arena_array(arena, DIARY_MOST_MAX,
+	const struct row_divergence *best[DIVERGENCE_OBJECTS_MAX + 1];
+	struct value *items = arena_array(arena, DIVERGENCE_OBJECTS_MAX,
 	    sizeof(*items));
 	const struct map_entry *entry;
 	size_t n = 0;
 
-	for (size_t i = 0; (entry = map_next(&diary->tallies, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&log->tallies, &i)) != NULL;) {
 		const struct tally *tally = entry->data;
 		size_t at = n;
 
-		for (; at > 0 && is_before(&tally->most, best[at - 1]); at--)
+		for (; at > 0 && ranks_before(&tally->counts, best[at - 1]); at--)
 			best[at] = best[at - 1];
-		best[at] = &tally->most;
-		n += n < DIARY_MOST_MAX;
+		best[at] = &tally->counts;
+		n += n < DIVERGENCE_OBJECTS_MAX;
 	}
 	for (size_t i = 0; i < n; i++)
 		items[i] = ROW_WRITE(arena, divergence,
@@ -116,123 +117,125 @@ most_value(const struct diary *diary, struct arena *arena)
 	return value_array(items, n);
 }
 
-/* -- periods ------------------------------------------------------------------------ */
+/* Periods */
 
-/* Adds it to the last period, or behind that as one of this length. A clock that went
- * back adds to the last one. */
+/* Adds sums to the last period, or starts a new one of `length_s`. After a
+ * backward clock step they go to the last period. */
 static void
-period_add(struct diary *diary, struct diary_period more, uint64_t length_s)
+period_add(struct divergence_log *log, struct divergence_period sums,
+    uint64_t length_s)
 {
-	struct diary_period *last = &diary->periods[MAX(diary->n, (size_t)1) - 1];
+	struct divergence_period *last = &log->periods[MAX(log->n, (size_t)1) - 1];
 
-	if (diary->n == 0 || more.from_s >= last->to_s) {
-		more.from_s -= more.from_s % length_s;
-		more.to_s = more.from_s + length_s;
-		diary->periods[diary->n++] = more;
+	if (log->n == 0 || sums.from_s >= last->to_s) {
+		sums.from_s -= sums.from_s % length_s;
+		sums.to_s = sums.from_s + length_s;
+		log->periods[log->n++] = sums;
 		return;
 	}
-	last->ticks += more.ticks;
-	last->targets += more.targets;
-	last->differ += more.differ;
-	last->now += more.now;
-	last->then += more.then;
+	last->ticks += sums.ticks;
+	last->targets += sums.targets;
+	last->differ += sums.differ;
+	last->current += sums.current;
+	last->candidate += sums.candidate;
 }
 
-/* Sees to it that there is room for the tick, and gives the length of periods then. */
+/* Merges or drops periods until the tick fits. Returns the resulting period length. */
 static uint64_t
-make_room(struct diary *diary, uint64_t tick_s)
+downsample(struct divergence_log *log, uint64_t tick_s)
 {
 	size_t i = 0;
 
-	while (diary->n != 0 && i + 1 < ARRAY_LEN(lengths_s) &&
-	    lengths_s[i] < diary->periods[0].to_s - diary->periods[0].from_s)
+	while (log->n != 0 && i + 1 < ARRAY_LEN(lengths_s) &&
+	    lengths_s[i] < log->periods[0].to_s - log->periods[0].from_s)
 		i++;
-	while (diary->n == DIARY_PERIODS_MAX &&
-	    tick_s >= diary->periods[diary->n - 1].to_s) {
+	while (log->n == DIVERGENCE_PERIODS_MAX &&
+	    tick_s >= log->periods[log->n - 1].to_s) {
 		size_t from = i + 1 == ARRAY_LEN(lengths_s);
 
 		i += from == 0;
-		diary->n = 0;
-		for (size_t k = from; k < DIARY_PERIODS_MAX; k++)
-			period_add(diary, diary->periods[k], lengths_s[i]);
+		log->n = 0;
+		for (size_t k = from; k < DIVERGENCE_PERIODS_MAX; k++)
+			period_add(log, log->periods[k], lengths_s[i]);
 	}
 	return lengths_s[i];
 }
 
 static struct value
-periods_value(struct diary *diary, struct arena *arena)
+periods_value(struct divergence_log *log, struct arena *arena)
 {
-	struct value *rows = arena_array(arena, diary->n, sizeof(*rows));
+	struct value *rows = arena_array(arena, log->n, sizeof(*rows));
 
-	for (size_t i = 0; i < diary->n; i++) {
+	for (size_t i = 0; i < log->n; i++) {
 		struct value *row = arena_array(arena, ARRAY_LEN(columns),
 		    sizeof(*row));
 
 		for (size_t k = 0; k < ARRAY_LEN(columns); k++)
-			row[k] = wire_u64(arena, *column(&diary->periods[i], k));
+			row[k] = wire_u64(arena, *column(&log->periods[i], k));
 		rows[i] = value_array(row, ARRAY_LEN(columns));
 	}
-	return value_array(rows, diary->n);
+	return value_array(rows, log->n);
 }
 
 static bool
-period_read(struct value row, struct diary_period *ret)
+period_read(struct value row, struct divergence_period *ret)
 {
-	bool good = row.tag == VALUE_ARRAY && row.len >= ARRAY_LEN(columns);
+	bool valid = row.tag == VALUE_ARRAY && row.len >= ARRAY_LEN(columns);
 
-	for (size_t k = 0; good && k < ARRAY_LEN(columns); k++) {
+	for (size_t k = 0; valid && k < ARRAY_LEN(columns); k++) {
 		int64_t n = -1;
 
-		good = value_is_number(row.items[k]) &&
+		valid = value_is_number(row.items[k]) &&
 		    value_to_int64(row.items[k], &n) && n >= 0;
 		*column(ret, k) = (uint64_t)n;
 	}
-	return good;
+	return valid;
 }
 
-/* -- all of it ---------------------------------------------------------------------- */
+/* Loading and storing */
 
 void
-diary_write(struct diary *diary, uint64_t tick_s, struct arena *arena,
-    struct row_rollout_comparison *compared)
+divergence_log_store(struct divergence_log *log, uint64_t tick_s,
+    struct arena *arena, struct row_rollout_comparison *compared)
 {
-	diary->tick.from_s = tick_s;
-	diary->tick.ticks = 1;
-	period_add(diary, diary->tick, make_room(diary, tick_s));
-	diary->tick = (struct diary_period){ 0 };
-	compared->periods = periods_value(diary, arena);
-	compared->most = most_value(diary, arena);
+	log->tick.from_s = tick_s;
+	log->tick.ticks = 1;
+	period_add(log, log->tick, downsample(log, tick_s));
+	log->tick = (struct divergence_period){ 0 };
+	compared->periods = periods_value(log, arena);
+	compared->most = top_objects_value(log, arena);
 }
 
 void
-diary_read(struct diary *diary, const struct row_rollout_comparison *compared)
+divergence_log_load(struct divergence_log *log,
+    const struct row_rollout_comparison *compared)
 {
 	struct value periods = compared->periods, list = compared->most;
 
-	diary_fini(diary);
+	divergence_log_fini(log);
 	for (uint32_t i = 0; periods.tag == VALUE_ARRAY && i < periods.len &&
-	     diary->n < DIARY_PERIODS_MAX;
+	     log->n < DIVERGENCE_PERIODS_MAX;
 	     i++)
-		if (period_read(periods.items[i], &diary->periods[diary->n]))
-			diary->n++;
+		if (period_read(periods.items[i], &log->periods[log->n]))
+			log->n++;
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		struct row_divergence read, *most;
+		struct row_divergence read, *counts;
 
 		row_divergence_read(list.items[i], &read);
-		most = most_of(diary, read.key);
-		read.key = most->key;
+		counts = get_counts(log, read.key);
+		read.key = counts->key;
 		read.raw = VALUE_UNDEF;
-		*most = read;
+		*counts = read;
 	}
 }
 
 void
-diary_fini(struct diary *diary)
+divergence_log_fini(struct divergence_log *log)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&diary->tallies, &i)) != NULL;)
+	for (size_t i = 0; (entry = map_next(&log->tallies, &i)) != NULL;)
 		mem_free(entry->data);
-	map_fini(&diary->tallies);
-	*diary = (struct diary){ .n = 0 };
+	map_fini(&log->tallies);
+	*log = (struct divergence_log){ .n = 0 };
 }

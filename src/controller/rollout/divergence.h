@@ -1,40 +1,46 @@
-/* When and where a version on its way decided otherwise, for people who ask what it would
- * have done last night. The sums by which it is judged forget within minutes.
+/* The divergence log: when and for which objects a rollout candidate decided
+ * differently. It covers two days for display, while the sums that gate the
+ * rollout decay within minutes.
  *
- * It is written with those sums (`periods` and `most` of api/row/rollout_comparison.def), and read from
- * them by whoever leads next. Only of the objects in `most` does that one know the past. */
+ * It is stored with those sums, in the fields `periods` and `most`, so a new
+ * leader continues it. Per-object counts survive only for the objects in
+ * `most`. Not thread-safe. */
 #pragma once
 
 #include "api/row/row.h"
 
 enum {
-	DIARY_PERIODS_MAX = 48, /* they grow up to an hour; then the oldest go */
-	DIARY_MOST_MAX = 10,
+	DIVERGENCE_PERIODS_MAX = 48, /* periods merge up to an hour; then the oldest is dropped */
+	DIVERGENCE_OBJECTS_MAX = 10,
 };
 
-/* Sums over the ticks of targets in a time. */
-struct diary_period {
+/* Sums over the scaling ticks of one period. */
+struct divergence_period {
 	uint64_t from_s, to_s;
 	uint64_t ticks, targets, differ;
-	uint64_t now, then; /* replicas that are asked for */
+	uint64_t current, candidate; /* replicas proposed by each version */
 };
 
-struct diary { /* starts zeroed */
-	struct diary_period periods[DIARY_PERIODS_MAX];
+struct divergence_log { /* zero-initialize */
+	struct divergence_period periods[DIVERGENCE_PERIODS_MAX];
 	size_t n;
-	struct diary_period tick; /* so far */
-	struct map tallies; /* key -> of an object for which it differed */
+	struct divergence_period tick; /* sums of the current tick */
+	struct map tallies; /* key -> counts of an object that diverged */
 };
 
-/* Forgets all, and goes on from what was written. */
-void diary_read(struct diary *diary, const struct row_rollout_comparison *compared);
-void diary_fini(struct diary *diary);
+/* Replaces the contents with the stored ones. */
+void divergence_log_load(struct divergence_log *log,
+    const struct row_rollout_comparison *compared);
 
-/* What the version that decides said of an object, and the one on its way. Of a circuit that
- * was closed: whether it begins to deny calls. Of a target the replicas that it asks for: the
- * guards of one that never acts begin at the other's number each time, and hide most. */
-void diary_take(struct diary *diary, enum row_object kind, struct str key,
-    uint64_t tick_s, uint32_t now, uint32_t then);
-/* A tick of targets is over: sets the two fields, in `arena`. */
-void diary_write(struct diary *diary, uint64_t tick_s, struct arena *arena,
-    struct row_rollout_comparison *compared);
+/* Frees the contents and zeroes the log. */
+void divergence_log_fini(struct divergence_log *log);
+
+/* Records the results of both versions for an object. For a closed circuit they
+ * are whether it opens. For a target they are the proposed replicas, because
+ * the guards restart from the active version's count on every tick and would
+ * hide most differences. */
+void divergence_log_record(struct divergence_log *log, enum row_object kind,
+    struct str key, uint64_t tick_s, uint32_t current, uint32_t candidate);
+/* Ends a scaling tick, and stores the log in `compared`, allocated in `arena`. */
+void divergence_log_store(struct divergence_log *log, uint64_t tick_s,
+    struct arena *arena, struct row_rollout_comparison *compared);

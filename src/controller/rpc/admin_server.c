@@ -1,11 +1,10 @@
-/* Sessions of `regent`, one frame a message: over the admin socket, where the kernel
- * tells who comes, and over mutual TLS from other machines.
+/* The admin server: CLI sessions with one message per frame, over the Unix
+ * socket (authenticated by peer credentials) or over mutual TLS.
  *
- * A session decides nothing: it numbers requests, hands them on and sends what
- * comes back, in any order. Who goes away takes nothing back that was
- * proposed: it is answered into nothing, and only what was not proposed yet is
- * given up. Who reads too slowly loses the session, so that no client can fill
- * this member's memory. */
+ * A session multiplexes requests by ID, and responses can arrive in any order.
+ * A disconnect cancels only the requests that have not been proposed. A client
+ * that reads too slowly is disconnected, so it cannot exhaust this member's
+ * memory. */
 #include "controller/rpc/admin_server.h"
 
 #include <assert.h>
@@ -26,22 +25,22 @@ enum {
 struct session {
 	struct admin_server *admin;
 	struct net_stream *stream;
-	bool remote; /* from another machine */
-	bool placed; /* it has one of the places */
-	bool welcome; /* hello was fine */
-	int64_t heard_ns; /* its last frame, or its beginning */
-	struct rpc_principal person;
+	bool remote; /* over TLS, not over the Unix socket */
+	bool admitted; /* counts against ADMIN_SESSIONS_MAX */
+	bool welcome; /* the hello was accepted */
+	int64_t last_active_ns; /* time of the last frame, or of the connect */
+	struct rpc_principal principal;
 	struct session *next, **link;
-	VEC(struct slot *) slots; /* unanswered requests */
+	VEC(struct pending_request *) pending; /* pending requests */
 };
 
-/* An unanswered request of a session; its session is NULL once that ended. */
-struct slot {
+/* A pending request. `session` is NULL after the client has disconnected. */
+struct pending_request {
 	struct session *session;
 	struct request *request;
-	uint64_t id; /* the client's */
-	request_follow_fn *follow; /* NULL = one answer ends it */
-	uint64_t followed; /* what is new up to this revision was sent */
+	uint64_t id; /* chosen by the client */
+	request_follow_fn *follow; /* NULL unless the request is a watch */
+	uint64_t followed; /* the watch has sent all changes up to this revision */
 };
 
 struct admin_server {
@@ -49,10 +48,10 @@ struct admin_server {
 	struct replica *replica;
 	struct rpc *rpc;
 	struct net_listener *listener;
-	struct net_listener *remote; /* NULL = nobody comes from elsewhere */
+	struct net_listener *remote; /* NULL without an admin address */
 	struct session *sessions;
-	struct ratelimited_warning crowd, strangers;
-	unsigned n_strangers;
+	struct ratelimited_warning limit_warning, rejected_warning;
+	unsigned n_rejected;
 };
 
 static const struct net_stream_config admin_stream = {
@@ -65,13 +64,13 @@ static const struct net_stream_config admin_stream = {
 	.gathers = true,
 };
 
-/* An answer that is too long for a message is an error to tell. */
+/* Encodes an ERR_LIMIT response in place of one that exceeds the message size. */
 static void
-session_send_limit(struct value id, const char *why, struct buf *bytes)
+session_send_limit(struct value id, const char *reason, struct buf *bytes)
 {
 	IGNORE_RESULT(wire_encode_fields(WIRE_ANSWER, WIRE_FIELDS(answer,
 	    .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
-	    .text = value_string_c(why)), STR(""), bytes, NULL));
+	    .text = value_string_c(reason)), STR(""), bytes, NULL));
 }
 
 static void
@@ -83,7 +82,8 @@ session_send(struct session *session, enum wire_type type,
 	enum err e = wire_encode_fields(type, fields, body, &bytes, &diag);
 
 	if (e != OK)
-		log_error("answer to %s: %s", session->person.name, diag.text);
+		log_error("cannot encode response: user=%s error=%s",
+		    session->principal.name, diag.text);
 	if (e == ERR_LIMIT && type == WIRE_ANSWER) {
 		session_send_limit(fields[0].value, diag.text, &bytes);
 		e = OK;
@@ -92,127 +92,128 @@ session_send(struct session *session, enum wire_type type,
 		net_stream_close(session->stream);
 	} else if (net_stream_send(session->stream, bytes.data, bytes.len) !=
 	    OK) {
-		net_stream_close(session->stream); /* it reads too slowly */
+		net_stream_close(session->stream); /* the client reads too slowly */
 	}
 	buf_fini(&bytes);
 }
 
 static void
-slot_drop(struct slot *slot)
+pending_remove(struct pending_request *pending)
 {
-	struct session *session = slot->session;
+	struct session *session = pending->session;
 	size_t i;
 
-	for (i = 0; session != NULL && i < session->slots.n; i++) {
-		if (session->slots.items[i] == slot) {
-			session->slots.items[i] = vec_last(&session->slots);
-			session->slots.n--;
+	for (i = 0; session != NULL && i < session->pending.n; i++) {
+		if (session->pending.items[i] == pending) {
+			session->pending.items[i] = vec_last(&session->pending);
+			session->pending.n--;
 			break;
 		}
 	}
-	mem_free(slot);
+	mem_free(pending);
 }
 
 static void
-answer_session(struct request *request, enum err code, const char *text,
+respond_to_session(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct slot *slot = request->owner;
+	struct pending_request *pending = request->owner;
 	const struct wire_field *fields = WIRE_FIELDS(answer,
-	    .id = wire_u64(request->arena, slot->id),
+	    .id = wire_u64(request->arena, pending->id),
 	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
 	    .result = result, .more = more ? value_bool(true) : VALUE_UNDEF,
 	    .next = row_text(request->cursor), .stale_ms = request->stale_ms);
 
 	UNUSED(revision);
-	if (slot->session != NULL)
-		session_send(slot->session, WIRE_ANSWER, fields,
+	if (pending->session != NULL)
+		session_send(pending->session, WIRE_ANSWER, fields,
 		    request->reply);
 	if (more)
 		return;
-	slot_drop(slot);
+	pending_remove(pending);
 	request_free(request);
 }
 
-/* -- frames ------------------------------------------------------------------ */
+/* Frames */
 
-/* Whoever is refused hears why before the connection ends. */
+/* Sends the reason for the rejection, then closes the connection. */
 static void
-session_refuse(struct session *session, const char *why)
+session_reject(struct session *session, const char *reason)
 {
-	log_warn("%s, %s: %s", net_stream_peer(session->stream),
-	    session->person.name, why);
+	log_warn("rejected admin session: address=%s user=%s error=%s",
+	    net_stream_peer(session->stream), session->principal.name, reason);
 	session_send(session, WIRE_ANSWER, WIRE_FIELDS(answer,
 	    .id = value_int(0),
 	    .code = value_string_c(err_name(ERR_DENIED)),
-	    .text = value_string_c(why)), STR(""));
+	    .text = value_string_c(reason)), STR(""));
 	net_stream_finish(session->stream);
 }
 
-/* Nothing, only to hear what is decided, or an answer. */
-enum want { WANTS_NOTHING, WANTS_NEWS, WANTS_ANSWER };
+/* The activity of a session, in eviction order. */
+enum activity { SESSION_IDLE, SESSION_WATCHING, SESSION_BUSY };
 
-static enum want
-session_wants(const struct session *session)
+static enum activity
+session_activity(const struct session *session)
 {
-	for (size_t i = 0; i < session->slots.n; i++)
-		if (session->slots.items[i]->follow == NULL)
-			return WANTS_ANSWER;
-	return session->slots.n == 0 ? WANTS_NOTHING : WANTS_NEWS;
+	for (size_t i = 0; i < session->pending.n; i++)
+		if (session->pending.items[i]->follow == NULL)
+			return SESSION_BUSY;
+	return session->pending.n == 0 ? SESSION_IDLE : SESSION_WATCHING;
 }
 
 static bool
-goes_before(const struct session *a, const struct session *b)
+evicts_before(const struct session *a, const struct session *b)
 {
-	enum want x = session_wants(a), y = session_wants(b);
+	enum activity x = session_activity(a), y = session_activity(b);
 
-	return x != y ? x < y : a->heard_ns < b->heard_ns;
+	return x != y ? x < y : a->last_active_ns < b->last_active_ns;
 }
 
-/* Gives the session a place. Scripts leave sessions behind: where there is none
- * left, that one goes which wants nothing for the longest time, or else only
- * follows, so that no operator is kept out; and of his own, if he has his share of
- * the places. Other machines have places of their own: none of theirs keeps anybody
- * from the admin socket. False where all want an answer. */
+/* Admits a session. Scripts leak sessions, so at the limit the least recently
+ * used idle one is evicted, or else one that only watches. A user who has
+ * reached LIMIT_PERSON_SHARE evicts only that user's own sessions. Local and
+ * remote sessions are counted separately, so remote clients cannot block the
+ * Unix socket. Returns false if all sessions have pending requests. */
 static bool
-session_place(struct session *session)
+session_admit(struct session *session)
 {
 	struct session *oldest = NULL, *own = NULL, *s;
 	unsigned n = 0, n_own = 0;
 
-	if (session->placed)
+	if (session->admitted)
 		return true;
 	for (s = session->admin->sessions; s != NULL; s = s->next) {
-		bool is_own = strcmp(s->person.name, session->person.name) == 0;
+		bool is_own = strcmp(s->principal.name,
+				  session->principal.name) == 0;
 
-		if (!s->placed || s->remote != session->remote ||
+		if (!s->admitted || s->remote != session->remote ||
 		    !net_stream_is_open(s->stream))
 			continue;
 		n++;
 		n_own += is_own;
-		if (session_wants(s) == WANTS_ANSWER)
+		if (session_activity(s) == SESSION_BUSY)
 			continue;
-		if (oldest == NULL || goes_before(s, oldest))
+		if (oldest == NULL || evicts_before(s, oldest))
 			oldest = s;
-		if (is_own && (own == NULL || goes_before(s, own)))
+		if (is_own && (own == NULL || evicts_before(s, own)))
 			own = s;
 	}
 	if (n_own >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
 	if (n >= ADMIN_SESSIONS_MAX)
-		log_warn_ratelimited(&session->admin->crowd,
-		    "all %u sessions of operators "
-		    "are taken, %u of them by %s, who wants another one",
-		    n, n_own, session->person.name);
+		log_warn_ratelimited(&session->admin->limit_warning,
+		    "admin session limit reached: total=%u user_sessions=%u "
+		    "user=%s",
+		    n, n_own, session->principal.name);
 	if (n >= ADMIN_SESSIONS_MAX && oldest == NULL) {
-		session_refuse(session, "all sessions that there may be wait "
-		    "for answers: try again soon");
+		session_reject(session, "too many admin sessions have pending "
+		    "requests: try again later");
 		return false;
 	}
 	if (n >= ADMIN_SESSIONS_MAX)
 		net_stream_close(oldest->stream);
 	net_stream_keep(session->stream);
-	session->placed = true;
+	session->admitted = true;
 	return true;
 }
 
@@ -221,18 +222,19 @@ session_hello(struct session *session, struct arena *arena,
     const struct wire_message *message)
 {
 	const char *role = rbac_highest_role(session->admin->replica,
-	    &session->person);
+	    &session->principal);
 	struct cluster_status status;
-	struct wire_hello said;
+	struct wire_hello msg;
 	char id[2 * CLUSTER_ID_SIZE + 1];
 
-	wire_hello_read(message->fields, &said);
-	if (said.protocol != WIRE_PROTOCOL) {
-		log_warn("%s speaks another protocol", session->person.name);
+	wire_hello_read(message->fields, &msg);
+	if (msg.protocol != WIRE_PROTOCOL) {
+		log_warn("client uses an unsupported protocol version: user=%s",
+		    session->principal.name);
 		net_stream_close(session->stream);
 		return;
 	}
-	if (!session_place(session))
+	if (!session_admit(session))
 		return;
 	cluster_status(replica_cluster(session->admin->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, id);
@@ -242,7 +244,7 @@ session_hello(struct session *session, struct arena *arena,
 	    .program = value_string_c("regentd " REGENT_VERSION),
 	    .member = wire_u64(arena, session->admin->rt->config->id),
 	    .cluster = value_string_c(id),
-	    .principal = value_string_c(session->person.name),
+	    .principal = value_string_c(session->principal.name),
 	    .role = value_string_c(role == NULL ? "none" : role)), STR(""));
 }
 
@@ -250,21 +252,22 @@ static void
 session_request(struct session *session, struct request *request,
     const struct wire_message *message)
 {
-	struct slot *slot = mem_zalloc(sizeof(*slot));
-	struct wire_request said;
+	struct pending_request *pending = mem_zalloc(sizeof(*pending));
+	struct wire_request msg;
 
-	wire_request_read(message->fields, &said);
-	slot->session = session;
-	slot->request = request;
-	slot->id = said.id;
-	request->owner = slot;
-	request->respond = answer_session;
-	request->rbac_enforced = !session->person.owner;
+	wire_request_read(message->fields, &msg);
+	pending->session = session;
+	pending->request = request;
+	pending->id = msg.id;
+	request->owner = pending;
+	request->respond = respond_to_session;
+	request->rbac_enforced = !session->principal.owner;
 	request->principal = str_from_c(arena_strdup(request->arena,
-	    session->person.name));
-	vec_push(&session->slots, slot);
-	if (session->slots.n > ADMIN_REQUESTS_MAX)
-		request_fail(request, ERR_BUSY, "more than %d requests wait",
+	    session->principal.name));
+	vec_push(&session->pending, pending);
+	if (session->pending.n > ADMIN_REQUESTS_MAX)
+		request_fail(request, ERR_BUSY, "more than %d requests are "
+		    "pending in this session",
 		    ADMIN_REQUESTS_MAX);
 	else
 		request_start(request, message);
@@ -273,30 +276,32 @@ session_request(struct session *session, struct request *request,
 static void
 session_cancel(struct session *session, const struct wire_message *message)
 {
-	struct wire_cancel said;
+	struct wire_cancel msg;
 	size_t i;
 
-	wire_cancel_read(message->fields, &said);
-	for (i = 0; i < session->slots.n; i++) {
-		struct slot *slot = session->slots.items[i];
+	wire_cancel_read(message->fields, &msg);
+	for (i = 0; i < session->pending.n; i++) {
+		struct pending_request *pending = session->pending.items[i];
 
-		if (slot->id == said.id && slot->follow != NULL) {
-			request_fail(slot->request, ERR_CANCELLED,
-			    "as you wish");
+		if (pending->id == msg.id && pending->follow != NULL) {
+			request_fail(pending->request, ERR_CANCELLED,
+			    "canceled by the client");
 			return;
 		}
 	}
 }
 
-/* A certificate may end, or its authority, while somebody talks to us. */
+/* Closes the session and returns false if its certificate or CA has become
+ * invalid since the handshake. */
 static bool
-is_believed(struct session *session)
+recheck_certificate(struct session *session)
 {
 	struct diag diag = { 0 };
 
 	if (!session->remote || net_stream_recheck(session->stream, &diag) == OK)
 		return true;
-	log_warn("%s is heard no more: %s", session->person.name, diag.text);
+	log_warn("closing session, certificate is no longer valid: user=%s "
+	    "error=%s", session->principal.name, diag.text);
 	net_stream_close(session->stream);
 	return false;
 }
@@ -313,15 +318,15 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	enum err e;
 
 	UNUSED(data);
-	if (!is_believed(session))
+	if (!recheck_certificate(session))
 		return;
 	request = request_new(session->admin->rpc);
-	session->heard_ns = clock_mono_ns();
+	session->last_active_ns = clock_mono_ns();
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_ADMIN, &message,
 	    &diag);
 	if (e == OK && !session->welcome && message.type != WIRE_HELLO)
-		e = err_set(&diag, ERR_INVAL, "a hello comes first");
+		e = err_set(&diag, ERR_INVAL, "the first message must be a hello");
 	if (e == OK && message.type == WIRE_REQUEST) {
 		session_request(session, request, &message);
 		return;
@@ -331,29 +336,29 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	else if (e == OK && message.type == WIRE_CANCEL)
 		session_cancel(session, &message);
 	else if (e == OK)
-		e = err_set(&diag, ERR_INVAL, "a %s is not for a controller",
+		e = err_set(&diag, ERR_INVAL, "unexpected %s message",
 		    wire_type_name(message.type));
 	if (e != OK) {
-		log_warn("admin socket, %s: %s", session->person.name,
-		    diag.text);
+		log_warn("invalid admin message: user=%s error=%s",
+		    session->principal.name, diag.text);
 		net_stream_close(stream);
 	}
 	request_free(request);
 }
 
-/* -- sessions ---------------------------------------------------------------- */
+/* Sessions */
 
 static void
 session_open(struct net_stream *stream, void *data)
 {
 	struct admin_server *admin = data;
-	char why[DIAG_TEXT_MAX];
+	char reason[DIAG_TEXT_MAX];
 	struct session *session = mem_zalloc(sizeof(*session));
 	struct diag diag = { 0 };
 
 	session->admin = admin;
 	session->stream = stream;
-	session->heard_ns = clock_mono_ns();
+	session->last_active_ns = clock_mono_ns();
 	session->remote = net_stream_identity(stream) != NULL;
 	session->next = admin->sessions;
 	session->link = &admin->sessions;
@@ -361,56 +366,55 @@ session_open(struct net_stream *stream, void *data)
 		admin->sessions->link = &session->next;
 	admin->sessions = session;
 	net_stream_set_data(stream, session);
-	if (principal_from_stream(admin->rt, stream, &session->person, &diag) !=
+	if (principal_from_stream(admin->rt, stream, &session->principal, &diag) !=
 	    OK) {
-		session_refuse(session, diag.text);
-	} else if (rbac_highest_role(admin->replica, &session->person) ==
+		session_reject(session, diag.text);
+	} else if (rbac_highest_role(admin->replica, &session->principal) ==
 	    NULL) {
-		IGNORE_RESULT(snprintf(why, sizeof(why), "%s has no role here: an "
-		    "admin grants one with regent role grant %s viewer",
-		    session->person.name, session->person.name));
-		session_refuse(session, why);
-	} else if (session->remote) { /* it has proved who it is */
-		IGNORE_RESULT(session_place(session));
+		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s has no role: an "
+		    "admin can grant one with `regent role grant %s viewer`",
+		    session->principal.name, session->principal.name));
+		session_reject(session, reason);
+	} else if (session->remote) { /* TLS has authenticated the client */
+		IGNORE_RESULT(session_admit(session));
 	}
 }
 
-/* Who was not let in never had a session. Now and then a line says so. */
+/* Logs a failed TLS handshake, with a rate limit. */
 static void
-stranger(const struct diag *diag, void *data)
+on_handshake_failed(const struct diag *diag, void *data)
 {
 	struct admin_server *admin = data;
 
-	admin->n_strangers++;
-	log_warn_ratelimited(&admin->strangers,
-	    "an operator was not let in, the %u. since "
-	    "this start: %s",
-	    admin->n_strangers, diag->text);
+	admin->n_rejected++;
+	log_warn_ratelimited(&admin->rejected_warning,
+	    "rejected admin connection: total=%u error=%s",
+	    admin->n_rejected, diag->text);
 }
 
 static void
-session_close(struct net_stream *stream, enum err why, const struct diag *diag,
+session_close(struct net_stream *stream, enum err reason, const struct diag *diag,
     void *data)
 {
 	struct session *session = net_stream_data(stream);
 	size_t i;
 
 	UNUSED(data);
-	if (why != OK && why != ERR_CLOSED)
-		log_info("admin socket, %s: %s", session->person.name,
-		    diag->text);
-	for (i = session->slots.n; i-- > 0;) {
-		struct slot *slot = session->slots.items[i];
+	if (reason != OK && reason != ERR_CLOSED)
+		log_info("admin session failed: user=%s error=%s",
+		    session->principal.name, diag->text);
+	for (i = session->pending.n; i-- > 0;) {
+		struct pending_request *pending = session->pending.items[i];
 
-		/* Others are answered into nothing when they end. */
-		slot->session = NULL;
-		slot->request->forwarding.gone = true;
-		if (slot->follow != NULL) {
-			request_free(slot->request);
-			mem_free(slot);
+		/* Requests other than watches finish, and their responses are dropped. */
+		pending->session = NULL;
+		pending->request->forwarding.canceled = true;
+		if (pending->follow != NULL) {
+			request_free(pending->request);
+			mem_free(pending);
 		}
 	}
-	vec_fini(&session->slots);
+	vec_fini(&session->pending);
 	*session->link = session->next;
 	if (session->next != NULL)
 		session->next->link = session->link;
@@ -421,10 +425,10 @@ static const struct net_stream_ops admin_ops = {
 	.on_open = session_open,
 	.on_frame = session_frame,
 	.on_close = session_close,
-	.on_stranger = stranger,
+	.on_stranger = on_handshake_failed,
 };
 
-/* Operators on other machines. */
+/* Opens the mutual TLS listener for remote operators. */
 static enum err
 remote_open(struct admin_server *admin, struct diag *diag)
 {
@@ -447,42 +451,42 @@ remote_open(struct admin_server *admin, struct diag *diag)
 	return e;
 }
 
-/* -- following ----------------------------------------------------------------- */
+/* Watches */
 
 void
 request_follow(struct request *request, request_follow_fn *fn, uint64_t since)
 {
-	struct slot *slot = request->owner;
+	struct pending_request *pending = request->owner;
 
-	slot->follow = fn;
-	slot->followed = since;
+	pending->follow = fn;
+	pending->followed = since;
 }
 
 static bool
-is_news(const struct state_results *results)
+has_changes(const struct state_results *results)
 {
 	for (size_t i = 0; i < results->n; i++) {
-		struct row_decisions made;
+		struct row_decisions decisions;
 
-		row_decisions_read(results->items[i].value, &made);
-		if (made.applied != UINT64_MAX)
+		row_decisions_read(results->items[i].value, &decisions);
+		if (decisions.applied != UINT64_MAX)
 			return true;
 	}
 	return results->n_streams != 0;
 }
 
-/* Several entries may be seen together: what counts is what the view has. */
+/* Sends the changes that the current view has, which can span several entries. */
 static void
-slot_tell(struct slot *slot)
+send_watch_update(struct pending_request *pending)
 {
-	struct request *request = slot->request;
+	struct request *request = pending->request;
 	struct state_status status;
 	struct state_view *view;
 	struct diag diag = { 0 };
 	enum err e = rbac_authorize(request, &diag);
 
-	request->stale_ms = VALUE_UNDEF; /* it is of now */
-	/* What was allowed once may be so no more. */
+	request->stale_ms = VALUE_UNDEF; /* updates are never stale */
+	/* The role may have been revoked since the watch began. */
 	if (e == OK)
 		e = replica_open_view(request->replica, &view, &diag);
 	if (e != OK) {
@@ -490,32 +494,33 @@ slot_tell(struct slot *slot)
 		return;
 	}
 	e = state_status(view, &status, &diag);
-	if (e == OK && status.revision > slot->followed)
-		e = slot->follow(request, view, slot->followed, &diag);
+	if (e == OK && status.revision > pending->followed)
+		e = pending->follow(request, view, pending->followed, &diag);
 	state_view_close(view);
 	if (e == OK)
-		slot->followed = MAX(slot->followed, status.revision);
+		pending->followed = MAX(pending->followed, status.revision);
 	else
 		request_fail_diag(request, &diag);
 }
 
 static void
-admin_applied(void *data, const struct state_results *results)
+on_applied(void *data, const struct state_results *results)
 {
 	struct admin_server *admin = data;
 	struct session *session, *next;
 	size_t i;
 
-	if ( !is_news(results))
+	if ( !has_changes(results))
 		return;
 	for (session = admin->sessions; session != NULL; session = next) {
 		next = session->next;
-		if (session->slots.n == 0 || !is_believed(session))
+		if (session->pending.n == 0 || !recheck_certificate(session))
 			continue;
-		/* One that ends leaves its place to the last. */
-		for (i = session->slots.n; i-- > 0;)
-			if (session->slots.items[i]->follow != NULL)
-				slot_tell(session->slots.items[i]);
+		/* Iterate backwards, because removing a request moves the last one into
+		 * its place. */
+		for (i = session->pending.n; i-- > 0;)
+			if (session->pending.items[i]->follow != NULL)
+				send_watch_update(session->pending.items[i]);
 	}
 }
 
@@ -527,25 +532,26 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 	struct net_listener_config config = {
 		.stream = admin_stream,
 		.strangers_max = ADMIN_UNAUTHENTICATED_MAX,
-		.unix_mode = 0666, /* the kernel tells who comes */
+		.unix_mode = 0666, /* peer credentials authenticate the client */
 	};
 	struct net_address address;
 	enum err e;
 
 	e = net_address_parse(rt->config->admin_socket, &address, diag);
 	if (e == OK && !net_address_is_unix(&address))
-		e = err_set(diag, ERR_INVAL, "admin-socket: %s is not the "
-		    "path of a Unix socket", rt->config->admin_socket);
+		e = err_set(diag, ERR_INVAL, "admin-socket: %s is not a Unix "
+		    "socket path", rt->config->admin_socket);
 	if (e != OK)
 		return e;
 	admin = mem_zalloc(sizeof(*admin));
-	admin->crowd.log = admin->strangers.log = daemon_crowded_tell;
+	admin->limit_warning.log = admin->rejected_warning.log =
+	    daemon_crowded_tell;
 	admin->rt = rt;
 	admin->replica = replica;
 	admin->rpc = rpc;
 	replica_subscribe(replica,
 	    &(struct replica_subscriber){
-		.on_applied = admin_applied, .data = admin });
+		.on_applied = on_applied, .data = admin });
 	e = net_listen(rt->loop, &address, &config, &admin_ops, admin,
 	    &admin->listener, diag);
 	if (e == OK)

@@ -1,10 +1,9 @@
-/* Requests: from the admin socket or from another member, answered here or at
- * the leader. Which, and whether there is another try, is decided in course.c.
+/* Request dispatch: command lookup, argument checks, authorization, forwarding
+ * to the leader and retries. forwarding.c has the routing and retry rules.
  *
- * Each ends in one last answer, whatever is lost on the way: a client that
- * hears nothing could not know whether to ask again. What the leader did is
- * answered once this member has applied it too, so that who wrote here reads
- * here what was written. */
+ * Every request gets a final response, whatever is lost on the way, because a
+ * client without one cannot know whether to retry. A forwarded write is
+ * answered after this member has applied it (read-your-writes). */
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -36,9 +35,9 @@ request_free(struct request *request)
 }
 
 enum err
-request_require(struct str said, const char *name, struct diag *diag)
+request_require(struct str value, const char *name, struct diag *diag)
 {
-	return said.p != NULL ? OK : err_set(diag, ERR_INVAL,
+	return value.p != NULL ? OK : err_set(diag, ERR_INVAL,
 	    "field \"%s\" is missing", name);
 }
 
@@ -70,15 +69,15 @@ request_add_note(struct request *request, const char *fmt, ...)
 }
 
 size_t
-request_limit(const struct request *request, size_t unsaid)
+request_limit(const struct request *request, size_t fallback)
 {
 	uint64_t limit = request->routing.limit;
 
-	return limit == UINT64_MAX || limit == 0 ? unsaid :
+	return limit == UINT64_MAX || limit == 0 ? fallback :
 	    MIN(limit, (uint64_t)PAGE_ROWS);
 }
 
-/* -- again -------------------------------------------------------------------- */
+/* Completion and retry */
 
 static void request_dispatch(void *data);
 
@@ -88,22 +87,21 @@ request_retry_later(struct request *request)
 	if (request->retry == NULL)
 		request->retry = net_timer_new(request->rpc->rt->loop,
 		    request_dispatch, request);
-	net_timer_start(request->retry, COURSE_RETRY_MS, 0);
+	net_timer_start(request->retry, FORWARDING_RETRY_MS, 0);
 }
 
-/* The end without a result, unless there is another try: all of it from the
- * start. */
+/* Responds with an error, or schedules a retry from the start. */
 static void
 request_end(struct request *request, enum err code, const char *text)
 {
-	const struct course_now now = { .mono_ns = clock_mono_ns(),
+	const struct forwarding_env now = { .mono_ns = clock_mono_ns(),
 		.stopping = request->rpc->rt->stopping };
-	enum err told;
+	enum err final_code;
 
-	if (!course_again(&request->forwarding, code, &now)) {
-		told = course_code(&request->forwarding, code);
-		request->respond(request, told, told == code ? text :
-		    err_text(told), VALUE_UNDEF, 0, false);
+	if (!forwarding_should_retry(&request->forwarding, code, &now)) {
+		final_code = forwarding_final_code(&request->forwarding, code);
+		request->respond(request, final_code, final_code == code ? text :
+		    err_text(final_code), VALUE_UNDEF, 0, false);
 		return;
 	}
 	if (request->data_free != NULL)
@@ -141,7 +139,7 @@ request_done(struct request *request, struct value result, uint64_t revision)
 }
 
 static void
-write_done(enum err e, const struct state_result *result, void *data)
+on_proposal_done(enum err e, const struct state_result *result, void *data)
 {
 	struct request *request = data;
 
@@ -169,28 +167,28 @@ request_propose(struct request *request, enum state_command_kind kind,
 	};
 	struct diag diag = { 0 };
 
-	if (replica_submit(request->replica, &command, write_done, request,
+	if (replica_submit(request->replica, &command, on_proposal_done, request,
 		&diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
-/* -- at the leader ---------------------------------------------------------- */
+/* Forwarding */
 
-/* The leader's answer to what we sent on. */
-struct forwarded {
+/* A forwarded request's result, held until its revision is applied locally. */
+struct forwarded_result {
 	struct request *request;
 	struct value result;
 	uint64_t revision;
 };
 
 static void
-forwarded_end(void *data)
+on_forwarded_applied(void *data)
 {
-	struct forwarded *f = data;
+	struct forwarded_result *f = data;
 
 	if (replica_revision(f->request->replica) < f->revision)
-		request_fail(f->request, ERR_TIMEOUT, "it was done, but this "
-		    "member is behind and does not show it yet");
+		request_fail(f->request, ERR_TIMEOUT, "the command succeeded, "
+		    "but this member has not applied it yet");
 	else
 		request_done(f->request, f->result, f->revision);
 }
@@ -204,11 +202,11 @@ request_remaining_ms(const struct request *request)
 }
 
 static void
-forwarded_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_forward_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
 	struct request *request = data;
-	struct forwarded *f = arena_zalloc(request->arena, sizeof(*f));
-	struct wire_forwarded said;
+	struct forwarded_result *f = arena_zalloc(request->arena, sizeof(*f));
+	struct wire_forwarded msg;
 	struct wire_message message;
 	struct diag diag = { 0 };
 	struct str copy;
@@ -222,35 +220,36 @@ forwarded_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message,
 	    &diag);
 	if (e == OK && message.type != WIRE_FORWARDED)
-		e = err_set(&diag, ERR_INVAL, "the leader answered with a %s",
+		e = err_set(&diag, ERR_INVAL, "the leader sent an unexpected "
+		    "%s message",
 		    wire_type_name(message.type));
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	wire_forwarded_read(message.fields, &said);
-	code = err_from_name(arena_strndup(request->arena, said.code.p,
-	    said.code.len));
+	wire_forwarded_read(message.fields, &msg);
+	code = err_from_name(arena_strndup(request->arena, msg.code.p,
+	    msg.code.len));
 	if (code != OK) {
-		request_end(request, code, said.text.len == 0 ? NULL :
-		    arena_strndup(request->arena, said.text.p,
-		    said.text.len));
+		request_end(request, code, msg.text.len == 0 ? NULL :
+		    arena_strndup(request->arena, msg.text.p,
+		    msg.text.len));
 		return;
 	}
 	request->reply = message.body;
-	if (said.next.len != 0 && request->member != 0)
+	if (msg.next.len != 0 && request->member != 0)
 		request->cursor = str_from_c(arena_printf(request->arena,
 		    "%llu:" STR_FMT, (unsigned long long)request->member,
-		    STR_ARG(said.next)));
+		    STR_ARG(msg.next)));
 	f->request = request;
-	f->result = said.result;
-	f->revision = said.revision;
-	if (said.text.len != 0)
-		request->note = arena_strndup(request->arena, said.text.p,
-		    said.text.len);
-	/* Who wrote here reads here what was written. */
+	f->result = msg.result;
+	f->revision = msg.revision;
+	if (msg.text.len != 0)
+		request->note = arena_strndup(request->arena, msg.text.p,
+		    msg.text.len);
+	/* Wait for the revision, so that the client can read its own write here. */
 	replica_wait(request->replica, f->revision,
-	    request_remaining_ms(request), forwarded_end, f);
+	    request_remaining_ms(request), on_forwarded_applied, f);
 }
 
 enum err
@@ -281,7 +280,7 @@ send_to(struct request *request, uint64_t member, struct value args,
 	if (e == OK)
 		e = cluster_request(replica_cluster(request->replica), member,
 		    bytes.data, bytes.len, request_remaining_ms(request),
-		    forwarded_answer, request);
+		    on_forward_response, request);
 	buf_fini(&bytes);
 	return e;
 }
@@ -296,8 +295,7 @@ request_proxy(struct request *request, uint64_t member, struct value args)
 	e = send_to(request, member, args, &diag);
 	if (e != OK)
 		request_fail(request, e,
-		    "member %llu has it, and cannot be "
-		    "asked: %s",
+		    "cannot reach member %llu, which has the data: %s",
 		    (unsigned long long)member,
 		    diag.text[0] != '\0' ? diag.text : err_text(e));
 }
@@ -318,26 +316,26 @@ request_forward(struct request *request)
 		    diag.text[0] != '\0' ? diag.text : err_text(e));
 }
 
-/* -- who may ------------------------------------------------------------------ */
+/* Authorization */
 
 enum {
-	REFUSED_MAX = 20, /* refusals in the audit, of one period */
-	REFUSED_PERIOD_S = 60,
+	DENIALS_MAX = 20, /* denials written to the audit log per period */
+	DENIALS_PERIOD_S = 60,
 };
 
 static void
-noted(enum err e, const struct state_result *result, void *data)
+on_audit_done(enum err e, const struct state_result *result, void *data)
 {
 	UNUSED(data);
 	if (e != OK || result->code != OK)
-		log_warn("a refusal is not in the audit: %s",
+		log_warn("cannot audit a denied request: error=%s",
 		    err_text(e != OK ? e : result->code));
 }
 
-/* Who tries again and again fills the log of this member, and not the audit of
- * all. */
+/* Writes a denial to the audit log. The rate limit keeps one client from
+ * flooding the replicated log. */
 static void
-note_refusal(struct request *request, const char *text)
+audit_denial(struct request *request, const char *text)
 {
 	int64_t now = clock_mono_ns();
 	struct state_command command = {
@@ -350,18 +348,17 @@ note_refusal(struct request *request, const char *text)
 	};
 	struct diag diag = { 0 };
 
-	if (now - request->rpc->denied_since_ns > REFUSED_PERIOD_S * NS_PER_S) {
+	if (now - request->rpc->denied_since_ns > DENIALS_PERIOD_S * NS_PER_S) {
 		request->rpc->denied_since_ns = now;
 		request->rpc->n_denied = 0;
 	}
-	if (request->rpc->n_denied++ < REFUSED_MAX &&
-	    replica_submit(request->replica, &command, noted, NULL, &diag) !=
-		OK)
-		log_warn("a refusal is not in the audit: %s", diag.text);
+	if (request->rpc->n_denied++ < DENIALS_MAX &&
+	    replica_submit(request->replica, &command, on_audit_done, NULL,
+		&diag) != OK)
+		log_warn("cannot audit a denied request: error=%s", diag.text);
 }
 
-/* Runs the command, if who asks may. If not, that is the answer, and the audit shows
- * who tried to change something. */
+/* Runs the command if RBAC allows it. Denied writes are audited. */
 static void
 request_run(struct request *request)
 {
@@ -371,24 +368,24 @@ request_run(struct request *request)
 		request->command->run(request);
 		return;
 	}
-	log_warn("refused: %s", diag.text);
+	log_warn("request denied: error=%s", diag.text);
 	if (diag.code == ERR_DENIED &&
 	    request->command->route == ROUTE_LEADER &&
 	    request->command->role != ROW_VIEWER)
-		note_refusal(request, diag.text);
+		audit_denial(request, diag.text);
 	request_fail_diag(request, &diag);
 }
 
-/* -- reading ------------------------------------------------------------------ */
+/* Routing */
 
 void
 request_run_read(struct request *request)
 {
 	request->read_ready = true;
-	if (request->forwarding.gone)
-		request_fail(request, ERR_CANCELLED, "nobody waits for it");
+	if (request->forwarding.canceled)
+		request_fail(request, ERR_CANCELLED, "the client has disconnected");
 	else
-		request_run(request); /* by the roles of that moment, too */
+		request_run(request); /* authorizes against the up-to-date roles */
 }
 
 static void
@@ -396,13 +393,13 @@ request_dispatch(void *data)
 {
 	struct request *request = data;
 	const struct cluster *cluster = replica_cluster(request->replica);
-	const struct course_now now = { .mono_ns = clock_mono_ns(),
+	const struct forwarding_env now = { .mono_ns = clock_mono_ns(),
 		.stopping = request->rpc->rt->stopping,
-		.leads = cluster_is_leader(cluster),
+		.is_leader = cluster_is_leader(cluster),
 		.leader = cluster_leader(cluster) };
 
-	switch (course_next(&request->forwarding, &now)) {
-	case COURSE_RUN:
+	switch (forwarding_next_step(&request->forwarding, &now)) {
+	case FORWARDING_RUN:
 		if (!request->read_ready && !request->forwarding.forwarded &&
 		    (request->command->route == ROUTE_READ ||
 			request->command->route == ROUTE_READ_OR_PEER ||
@@ -411,28 +408,28 @@ request_dispatch(void *data)
 		else
 			request_run(request);
 		break;
-	case COURSE_FORWARD:
+	case FORWARDING_FORWARD:
 		request_forward(request);
 		break;
-	case COURSE_STOPPING:
+	case FORWARDING_STOPPING:
 		request_fail(request, ERR_NOLEADER,
-		    "this controller stops; nothing was changed");
+		    "this controller is shutting down; nothing was changed");
 		break;
-	case COURSE_GONE:
-		request_fail(request, ERR_CANCELLED, "nobody waits for it");
+	case FORWARDING_CANCELED:
+		request_fail(request, ERR_CANCELLED, "the client has disconnected");
 		break;
-	case COURSE_NO_LEADER:
+	case FORWARDING_NO_LEADER:
 		request_fail(request, ERR_NOLEADER, "%s",
 		    err_text(ERR_NOLEADER));
 		break;
-	case COURSE_MOVED:
+	case FORWARDING_LEADER_MOVED:
 		request_fail(request, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
 		break;
 	}
 }
 
-/* -- starting ---------------------------------------------------------------- */
+/* Starting a request */
 
 /* Sets request->command and request->service if `name` is registered. */
 static void
@@ -471,26 +468,26 @@ check_arg_types(const struct request *request, struct diag *diag)
 void
 request_start(struct request *request, const struct wire_message *message)
 {
-	struct wire_request said; /* a forwarded one says the same */
+	struct wire_request msg; /* WIRE_FORWARD has the same fields */
 	struct diag diag = { 0 };
 
-	wire_request_read(message->fields, &said);
-	request->args = value_defined(said.args) ? said.args :
+	wire_request_read(message->fields, &msg);
+	request->args = value_defined(msg.args) ? msg.args :
 	    value_object_from(NULL, 0);
 	request->body = message->body;
-	request->client = said.client;
-	request->seq = said.seq;
-	request->forwarding.numbered = request->client.len != 0;
+	request->client = msg.client;
+	request->seq = msg.seq;
+	request->forwarding.idempotent = request->client.len != 0;
 	request->forwarding.deadline_ns = clock_mono_ns() +
 	    NS_PER_MS *
-		(int64_t)MIN(said.timeout_ms == UINT64_MAX ?
+		(int64_t)MIN(msg.timeout_ms == UINT64_MAX ?
 			RPC_TIMEOUT_DEFAULT_MS :
-			said.timeout_ms,
+			msg.timeout_ms,
 		    RPC_TIMEOUT_MAX_MS);
-	find_command(request, said.cmd);
+	find_command(request, msg.cmd);
 	if (request->command == NULL) {
 		request_fail(request, ERR_INVAL, "unknown command " STR_FMT,
-		    STR_ARG(said.cmd));
+		    STR_ARG(msg.cmd));
 		return;
 	}
 	if (request->forwarding.forwarded &&
@@ -498,7 +495,7 @@ request_start(struct request *request, const struct wire_message *message)
 	    request->command->route != ROUTE_READ_OR_PEER &&
 	    request->command->route != ROUTE_LEADER) {
 		request_fail(request, ERR_DENIED,
-		    "%s is answered to clients, not to other members",
+		    "%s cannot be requested by another member",
 		    request->command->name);
 		return;
 	}
@@ -512,10 +509,10 @@ request_start(struct request *request, const struct wire_message *message)
 	request_dispatch(request);
 }
 
-/* -- from other members ------------------------------------------------------ */
+/* Requests from peers, and the registry */
 
 static void
-answer_member(struct request *request, enum err code, const char *text,
+respond_to_peer(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
 	struct buf bytes = { 0 };
@@ -525,11 +522,11 @@ answer_member(struct request *request, enum err code, const char *text,
 	    .result = result, .revision = wire_u64(request->arena, revision),
 	    .next = row_text(request->cursor));
 
-	assert(!more); /* nothing that streams is sent on */
+	assert(!more); /* watches are never forwarded */
 	if (wire_encode_fields(WIRE_FORWARDED, fields,
 		request->reply.p == NULL ? STR("") : request->reply, &bytes,
 		&diag) != OK) {
-		log_error("answer to a member: %s", diag.text);
+		log_error("cannot encode response to a peer: error=%s", diag.text);
 		buf_clear(&bytes);
 	}
 	cluster_reply(request->owner, bytes.data, bytes.len);
@@ -560,14 +557,14 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 {
 	struct rpc *rpc = data;
 	struct request *request = request_new(rpc);
-	struct wire_forward said;
+	struct wire_forward msg;
 	struct wire_message message;
 	struct diag diag = { 0 };
 	struct str copy;
 	enum err e;
 
 	request->owner = reply;
-	request->respond = answer_member;
+	request->respond = respond_to_peer;
 	request->forwarding.forwarded = true;
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message,
@@ -577,15 +574,15 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 		return;
 	}
 	if (e == OK && message.type != WIRE_FORWARD)
-		e = err_set(&diag, ERR_INVAL, "a %s is no question",
+		e = err_set(&diag, ERR_INVAL, "unexpected %s message",
 		    wire_type_name(message.type));
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	wire_forward_read(message.fields, &said);
-	request->principal = said.principal;
-	request->rbac_enforced = !str_eq_c(said.role, "admin");
+	wire_forward_read(message.fields, &msg);
+	request->principal = msg.principal;
+	request->rbac_enforced = !str_eq_c(msg.role, "admin");
 	request_start(request, &message);
 }
 

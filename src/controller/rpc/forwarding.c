@@ -1,18 +1,20 @@
-/* A request's way: see course.h. */
+/* Leader forwarding and retry rules, with at-most-once semantics for commands
+ * that the state machine cannot deduplicate. */
 #include "controller/rpc/forwarding.h"
 
-enum course_step
-course_next(const struct course *course, const struct course_now *now)
+enum forwarding_step
+forwarding_next_step(const struct forwarding *forwarding,
+    const struct forwarding_env *env)
 {
-	if (now->stopping)
-		return COURSE_STOPPING;
-	if (course->gone)
-		return COURSE_GONE;
-	if (!course->for_leader || now->leads)
-		return COURSE_RUN;
-	if (now->leader == 0)
-		return COURSE_NO_LEADER;
-	return course->forwarded ? COURSE_MOVED : COURSE_FORWARD;
+	if (env->stopping)
+		return FORWARDING_STOPPING;
+	if (forwarding->canceled)
+		return FORWARDING_CANCELED;
+	if (!forwarding->for_leader || env->is_leader)
+		return FORWARDING_RUN;
+	if (env->leader == 0)
+		return FORWARDING_NO_LEADER;
+	return forwarding->forwarded ? FORWARDING_LEADER_MOVED : FORWARDING_FORWARD;
 }
 
 static bool
@@ -22,20 +24,25 @@ was_not_proposed(enum err e)
 }
 
 bool
-course_again(struct course *course, enum err code, const struct course_now *now)
+forwarding_should_retry(struct forwarding *forwarding, enum err code,
+    const struct forwarding_env *env)
 {
 	if (!was_not_proposed(code) &&
-	    (code != ERR_TIMEOUT || !course->numbered))
+	    (code != ERR_TIMEOUT || !forwarding->idempotent))
 		return false;
-	course->unsure |= code == ERR_TIMEOUT;
-	/* Requests of other members are tried again by them. */
-	return !course->forwarded && !course->gone && !now->stopping &&
-	    now->mono_ns + COURSE_RETRY_MS * NS_PER_MS <= course->deadline_ns;
+	forwarding->maybe_applied |= code == ERR_TIMEOUT;
+	/* The peer that forwarded a request also retries it. */
+	return !forwarding->forwarded && !forwarding->canceled &&
+	    !env->stopping &&
+	    env->mono_ns + FORWARDING_RETRY_MS * NS_PER_MS <=
+	    forwarding->deadline_ns;
 }
 
 enum err
-course_code(const struct course *course, enum err code)
+forwarding_final_code(const struct forwarding *forwarding, enum err code)
 {
-	return course->unsure && (was_not_proposed(code) || code == ERR_BUSY) ?
-	    ERR_TIMEOUT : code;
+	return forwarding->maybe_applied &&
+		(was_not_proposed(code) || code == ERR_BUSY) ?
+	    ERR_TIMEOUT :
+	    code;
 }

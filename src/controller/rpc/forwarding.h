@@ -1,44 +1,47 @@
-/* A request's way: answered here, sent on to the leader, or tried again until
- * the client gives up. request.c carries it out.
+/* Routing and retry rules for requests: run locally, forward to the leader, or
+ * retry until the client's deadline. The functions do no I/O.
  *
- * What was perhaps done once is never told as if it had not been proposed, and is
- * tried again only where the state would know it: its client numbers commands,
- * and of those the state does what it did not do before, and gives the first
- * answer again. */
+ * After a timeout the command may have been committed. It is retried only if it
+ * has a client sequence number, which lets the state machine deduplicate it.
+ * Once any attempt has timed out, the client gets ERR_TIMEOUT and never
+ * ERR_NOLEADER. */
 #pragma once
 
 #include "base/base.h"
 
-enum { COURSE_RETRY_MS = 150 /* between tries to find a leader */ };
+enum { FORWARDING_RETRY_MS = 150 /* delay between attempts */ };
 
-struct course {
-	int64_t deadline_ns; /* monotonic: the client waits no longer */
-	bool for_leader; /* nobody else can answer */
-	bool numbered; /* the state would know it again */
-	bool forwarded; /* came from another member: not sent on again */
-	bool gone; /* nobody waits for the answer */
-	bool unsure; /* it may have been done by an earlier try */
+struct forwarding {
+	int64_t deadline_ns; /* monotonic */
+	bool for_leader; /* only the leader can run the command */
+	bool idempotent; /* has a client sequence number */
+	bool forwarded; /* came from a peer, so it is not forwarded again */
+	bool canceled; /* the client has disconnected */
+	bool maybe_applied; /* an earlier attempt timed out */
 };
 
-struct course_now {
+struct forwarding_env {
 	int64_t mono_ns;
-	bool stopping; /* this member ends */
-	bool leads;
-	uint64_t leader; /* 0 = not known */
+	bool stopping; /* this member is shutting down */
+	bool is_leader;
+	uint64_t leader; /* 0 if unknown */
 };
 
-enum course_step {
-	COURSE_RUN, /* here */
-	COURSE_FORWARD, /* to the leader */
-	COURSE_STOPPING, /* the others: it ends, unless it is tried again */
-	COURSE_GONE,
-	COURSE_NO_LEADER,
-	COURSE_MOVED, /* the leader, since it was sent here */
+enum forwarding_step {
+	FORWARDING_RUN, /* on this member */
+	FORWARDING_FORWARD, /* to the leader */
+	FORWARDING_STOPPING, /* this and the remaining steps fail the attempt */
+	FORWARDING_CANCELED,
+	FORWARDING_NO_LEADER,
+	FORWARDING_LEADER_MOVED, /* leadership moved after the peer forwarded the request */
 };
-enum course_step course_next(const struct course *course,
-    const struct course_now *now);
-/* A try ended with this error. Is there another one, in COURSE_RETRY_MS? */
-bool course_again(struct course *course, enum err code,
-    const struct course_now *now);
-/* What the client is told at the end, where a try ended with `code`. */
-enum err course_code(const struct course *course, enum err code);
+
+/* Returns what to do with the request now. */
+enum forwarding_step forwarding_next_step(const struct forwarding *forwarding,
+    const struct forwarding_env *env);
+/* Records that an attempt failed with `code`. Returns true if the request
+ * should be retried after FORWARDING_RETRY_MS. */
+bool forwarding_should_retry(struct forwarding *forwarding, enum err code,
+    const struct forwarding_env *env);
+/* Returns the error for the client when the last attempt failed with `code`. */
+enum err forwarding_final_code(const struct forwarding *forwarding, enum err code);

@@ -1,4 +1,4 @@
-/* Commands that come over HTTP. */
+/* Bridges HTTP handlers to admin commands, with a deferred HTTP response. */
 #include "controller/rpc/http_bridge.h"
 
 #include "controller/rpc/internal.h"
@@ -6,26 +6,26 @@
 struct http_bridge {
 	struct request *request;
 	struct http_later *later;
-	struct net_timer *timer; /* rings once the handler has returned */
+	struct net_timer *timer; /* fires after the HTTP handler has returned */
 	struct wire_message message;
-	http_bridge_done_fn *end;
+	http_bridge_done_fn *done;
 	void *data;
 };
 
 static void
-ask_answer(struct request *request, enum err code, const char *text,
+on_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	struct http_bridge *ask = request->owner;
-	struct http_answer answer;
+	struct http_bridge *bridge = request->owner;
+	struct http_answer response;
 
 	UNUSED(revision);
 	UNUSED(more);
-	net_timer_free(ask->timer);
-	http_answer_init(&answer);
-	ask->end(ask->data, code, text == NULL ? err_text(code) : text, result,
-	    &answer);
-	http_later_end(ask->later, &answer);
+	net_timer_free(bridge->timer);
+	http_answer_init(&response);
+	bridge->done(bridge->data, code, text == NULL ? err_text(code) : text,
+	    result, &response);
+	http_later_end(bridge->later, &response);
 	request_free(request);
 }
 
@@ -41,54 +41,57 @@ request_build_message(struct arena *arena, const char *command,
 }
 
 void
-request_set_principal(struct request *request, const struct rpc_principal *who)
+request_set_principal(struct request *request,
+    const struct rpc_principal *principal)
 {
-	request->rbac_enforced = who != NULL && !who->owner;
-	request->principal = str_from_c(who == NULL ? "" :
-	    arena_strdup(request->arena, who->name));
+	request->rbac_enforced = principal != NULL && !principal->owner;
+	request->principal = str_from_c(principal == NULL ? "" :
+	    arena_strdup(request->arena, principal->name));
 }
 
 struct http_bridge *
 http_bridge_new(struct rpc *rpc, const struct http_request *http,
-    const struct rpc_principal *who, http_bridge_done_fn *end, void *data)
+    const struct rpc_principal *principal, http_bridge_done_fn *done, void *data)
 {
 	struct request *request = request_new(rpc);
-	struct http_bridge *ask = arena_zalloc(request->arena, sizeof(*ask));
+	struct http_bridge *bridge = arena_zalloc(request->arena, sizeof(*bridge));
 
-	ask->request = request;
-	ask->later = http_later(http);
-	ask->end = end;
-	ask->data = data;
-	request->owner = ask;
-	request->respond = ask_answer;
-	request_set_principal(request, who);
-	return ask;
+	bridge->request = request;
+	bridge->later = http_later(http);
+	bridge->done = done;
+	bridge->data = data;
+	request->owner = bridge;
+	request->respond = on_response;
+	request_set_principal(request, principal);
+	return bridge;
 }
 
 struct arena *
-http_bridge_arena(const struct http_bridge *ask)
+http_bridge_arena(const struct http_bridge *bridge)
 {
-	return ask->request->arena;
+	return bridge->request->arena;
 }
 
-/* Who may not is told so at once, which no handler of http may do. */
+/* Starts the request from a timer, because it can complete at once and an HTTP
+ * handler must not complete its own deferred response. */
 static void
-ask_ring(void *data)
+on_timer(void *data)
 {
-	struct http_bridge *ask = data;
+	struct http_bridge *bridge = data;
 
-	request_start(ask->request, &ask->message);
+	request_start(bridge->request, &bridge->message);
 }
 
 void
-http_bridge_start(struct http_bridge *ask, const char *command,
+http_bridge_start(struct http_bridge *bridge, const char *command,
     struct value args, struct str body, unsigned timeout_ms)
 {
-	struct arena *arena = ask->request->arena;
+	struct arena *arena = bridge->request->arena;
 
-	ask->message = request_build_message(arena, command, args, timeout_ms);
-	ask->message.body = str_from(arena_strndup(arena, body.p, body.len),
+	bridge->message = request_build_message(arena, command, args, timeout_ms);
+	bridge->message.body = str_from(arena_strndup(arena, body.p, body.len),
 	    body.len);
-	ask->timer = net_timer_new(ask->request->rpc->rt->loop, ask_ring, ask);
-	net_timer_start(ask->timer, 0, 0);
+	bridge->timer = net_timer_new(bridge->request->rpc->rt->loop, on_timer,
+	    bridge);
+	net_timer_start(bridge->timer, 0, 0);
 }

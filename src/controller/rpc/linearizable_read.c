@@ -1,26 +1,26 @@
-/* Reads through any member show everything that was acknowledged before they
- * began.
+/* Linearizable reads on any member with the ReadIndex protocol (Ongaro's Raft
+ * thesis, section 6.4).
  *
- * The leader confirms with a majority that it still leads, and says how far a
- * member must be to know all of that; the member waits until it is there. An
- * answer counts only for reads that began before the leader was asked: so one
- * question is on its way at a time, and all that come meanwhile share the next.
+ * The leader confirms its leadership with a quorum and returns its revision.
+ * The member waits until it has applied that revision. A read index is valid
+ * only for reads that began before it was requested, so one request is in
+ * flight and later reads are batched into the next.
  *
- * Where no leader confirms it, that is the answer: who would rather see what
- * this member has says `stale`, and is told how old it is. Who asks how the cluster is
- * (ADMIN_LED) gets just that as the answer: a leader that lost the others does not know
- * it yet, and must not say that all is well. */
+ * Without a confirmed leader the read fails, unless it has the `stale`
+ * argument, which returns local data and its age. A ROUTE_LEADER_CHECK command
+ * runs anyway and reports that there is no leader: a partitioned leader does
+ * not know yet that it is deposed, and must not report a healthy cluster. */
 #include "controller/rpc/internal.h"
 
 enum {
-	/* So long without a leader, an election is no longer what it waits for. */
+	/* After this long without a leader, an election is unlikely to be the cause. */
 	READ_WAIT_MS = 5000,
-	READ_ASK_MS = 2500, /* for one question to the leader */
-	READ_LED_LEFT_MS = 2000, /* that an answer of ADMIN_LED takes itself */
-	READ_SHOW_S = 10, /* an age of less is told in ms */
+	READ_INDEX_TIMEOUT_MS = 2500, /* timeout of one ReadIndex request */
+	LEADER_CHECK_RESERVE_MS = 2000, /* reserved for a ROUTE_LEADER_CHECK handler */
+	READ_SHOW_S = 10, /* smaller ages are shown in ms */
 };
 
-/* -- as it is ------------------------------------------------------------------- */
+/* Stale reads */
 
 static void
 read_stale(struct request *request)
@@ -29,15 +29,15 @@ read_stale(struct request *request)
 	bool seconds = ms >= READ_SHOW_S * 1000;
 
 	request->stale_ms = value_int(ms);
-	request->note = ms < 0 ? "this is what this member had when it "
-	    "started: it has not been in step with a leader since" :
-	    arena_printf(request->arena, "this is what this member had %lld %s "
-	    "ago: others may have changed it since",
+	request->note = ms < 0 ? "stale data: this member has not been in sync "
+	    "with a leader since it started" :
+	    arena_printf(request->arena, "stale data from %lld %s ago: it may "
+	    "have changed since",
 	    (long long)(seconds ? ms / 1000 : ms), seconds ? "s" : "ms");
 	request_run_read(request);
 }
 
-/* -- as it is now ----------------------------------------------------------------- */
+/* Linearizable reads */
 
 static void
 read_fail(struct request *request, enum err code, const char *text)
@@ -50,8 +50,8 @@ read_fail(struct request *request, enum err code, const char *text)
 	request->respond(request, code, text, VALUE_UNDEF, 0, false);
 }
 
-/* Until when somebody may still confirm it. That there is no leader is itself an answer
- * of ADMIN_LED, though not while an election runs, as right after the start. */
+/* Returns until when to wait for a leader. ROUTE_LEADER_CHECK waits only about
+ * as long as an election takes, because "no leader" is a valid result for it. */
 static int64_t
 read_until_ns(const struct request *request)
 {
@@ -59,7 +59,7 @@ read_until_ns(const struct request *request)
 	int64_t wait_ms = READ_WAIT_MS;
 
 	if (request->command->route == ROUTE_LEADER_CHECK) {
-		deadline_ns -= READ_LED_LEFT_MS * NS_PER_MS;
+		deadline_ns -= LEADER_CHECK_RESERVE_MS * NS_PER_MS;
 		if (cluster_leader(replica_cluster(request->replica)) == 0)
 			wait_ms = MIN(wait_ms,
 			    2 * (int64_t)request->rpc->rt->config->election_ms);
@@ -67,59 +67,58 @@ read_until_ns(const struct request *request)
 	return MIN(deadline_ns, request->since_ns + wait_ms * NS_PER_MS);
 }
 
-/* Nobody said what was acknowledged last: asks again soon, for as long as that may
- * help. */
+/* Retries after a failed ReadIndex request, or fails if the time is up. */
 static void
-read_again(struct request *request)
+read_retry(struct request *request)
 {
-	int64_t away_ms =
+	int64_t contact_ms =
 	    cluster_leader_contact_ms(replica_cluster(request->replica));
 	int64_t now = clock_mono_ns();
 
-	if (!request->rpc->rt->stopping && away_ms < READ_WAIT_MS &&
+	if (!request->rpc->rt->stopping && contact_ms < READ_WAIT_MS &&
 	    now < read_until_ns(request)) {
 		request_retry_later(request);
 		return;
 	}
-	read_fail(request, ERR_NOLEADER, away_ms < 0 ? "this member has heard "
-	    "no leader since it started, and may know less than others: "
-	    "--stale shows what it has" : arena_printf(request->arena,
-	    "no leader has confirmed for %lld s that this member knows what "
-	    "others do: --stale shows what it has, and how old that is",
-	    (long long)(MAX(away_ms, (now - request->since_ns) / NS_PER_MS) /
+	read_fail(request, ERR_NOLEADER, contact_ms < 0 ? "this member has had no "
+	    "leader since it started, so its data may be outdated: use "
+	    "--stale to read it anyway" : arena_printf(request->arena,
+	    "no leader has confirmed this member's data for %lld s: use "
+	    "--stale to read it anyway",
+	    (long long)(MAX(contact_ms, (now - request->since_ns) / NS_PER_MS) /
 	    1000)));
 }
 
-/* This member has what the leader had, or the client waits no longer. */
+/* Continues after the read index was applied or the deadline passed. */
 static void
-read_waited(void *data)
+on_revision_applied(void *data)
 {
 	struct request *request = data;
 
 	if (replica_revision(request->replica) >= request->revision)
 		request_run_read(request);
 	else
-		read_fail(request, ERR_TIMEOUT, "this member is behind the "
-		    "others, and did not catch up in time: --stale shows what "
-		    "it has, and how old that is");
+		read_fail(request, ERR_TIMEOUT, "this member did not catch up "
+		    "with the leader in time: use --stale to read its data "
+		    "anyway");
 }
 
 static void
-read_here(enum err e, void *data)
+on_leadership_confirmed(enum err e, void *data)
 {
 	if (e == OK)
 		request_run_read(data);
 	else
-		read_again(data);
+		read_retry(data);
 }
 
-/* -- at a follower ------------------------------------------------------------------ */
+/* Batching on a follower */
 
-static void reads_ask(struct rpc *rpc);
+static void batch_send(struct rpc *rpc);
 
-/* The question is answered; `e` says whether the leader did it. */
+/* Completes the batch in flight with the leader's result, and sends the next one. */
 static void
-reads_end(struct rpc *rpc, enum err e, uint64_t revision)
+batch_complete(struct rpc *rpc, enum err e, uint64_t revision)
 {
 	struct request *request = rpc->reads.in_flight, *next;
 
@@ -128,38 +127,39 @@ reads_end(struct rpc *rpc, enum err e, uint64_t revision)
 		next = request->next;
 		request->revision = revision;
 		if (e == OK && request->command->route == ROUTE_LEADER_CHECK)
-			request_run_read(request); /* and says how far it is */
+			/* a status reports the lag and does not wait */
+			request_run_read(request);
 		else if (e == OK)
 			replica_wait(rpc->replica, revision,
-			    request_remaining_ms(request), read_waited,
+			    request_remaining_ms(request), on_revision_applied,
 			    request);
 		else
-			read_again(request);
+			read_retry(request);
 	}
-	reads_ask(rpc);
+	batch_send(rpc);
 }
 
 static void
-reads_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
 	struct rpc *rpc = data;
 	struct arena *arena = arena_new();
-	struct wire_forwarded said = { .revision = 0 };
+	struct wire_forwarded msg = { .revision = 0 };
 	struct wire_message message;
 
 	if (e == OK)
 		e = wire_decode(arena, str_from((const char *)bytes, len),
 		    WIRE_CHANNEL_PEER, &message, NULL);
 	if (e == OK && message.type == WIRE_FORWARDED)
-		wire_forwarded_read(message.fields, &said);
-	e = str_eq_c(said.code, "OK") ? OK : ERR_NOLEADER;
+		wire_forwarded_read(message.fields, &msg);
+	e = str_eq_c(msg.code, "OK") ? OK : ERR_NOLEADER;
 	arena_free(arena);
-	reads_end(rpc, e, said.revision);
+	batch_complete(rpc, e, msg.revision);
 }
 
-/* Asks for all that wait, unless the question before is not answered yet. */
+/* Requests a read index for the waiting reads, unless a request is in flight. */
 static void
-reads_ask(struct rpc *rpc)
+batch_send(struct rpc *rpc)
 {
 	const struct wire_field *fields = WIRE_FIELDS(forward,
 	    .cmd = value_string_c("read"),
@@ -178,10 +178,11 @@ reads_ask(struct rpc *rpc)
 		    NULL);
 	if (e == OK)
 		e = cluster_request(replica_cluster(rpc->replica), leader,
-		    bytes.data, bytes.len, READ_ASK_MS, reads_answer, rpc);
+		    bytes.data, bytes.len, READ_INDEX_TIMEOUT_MS, on_read_index,
+		    rpc);
 	buf_fini(&bytes);
 	if (e != OK)
-		reads_end(rpc, e, 0);
+		batch_complete(rpc, e, 0);
 }
 
 void
@@ -190,23 +191,23 @@ linearizable_read_start(struct request *request)
 	if (request->routing.stale) {
 		read_stale(request);
 	} else if (request->routing.cursor.len != 0) {
-		/* The page before was of a state that had it all. */
+		/* Later pages need no check, because the first page was linearizable. */
 		request_run_read(request);
 	} else if (cluster_is_leader(replica_cluster(request->replica))) {
-		if (cluster_read(replica_cluster(request->replica), read_here,
-			request) != OK)
-			read_again(request);
+		if (cluster_read(replica_cluster(request->replica),
+			on_leadership_confirmed, request) != OK)
+			read_retry(request);
 	} else {
 		request->next = request->rpc->reads.waiting;
 		request->rpc->reads.waiting = request;
-		reads_ask(request->rpc);
+		batch_send(request->rpc);
 	}
 }
 
-/* -- for other members ---------------------------------------------------------------- */
+/* On the leader */
 
 static void
-read_told(enum err e, void *data)
+on_peer_read_confirmed(enum err e, void *data)
 {
 	struct request *request = data;
 
@@ -220,8 +221,8 @@ read_told(enum err e, void *data)
 void
 read_index_serve(struct request *request)
 {
-	enum err e = cluster_read(replica_cluster(request->replica), read_told,
-	    request);
+	enum err e = cluster_read(replica_cluster(request->replica),
+	    on_peer_read_confirmed, request);
 
 	if (e != OK)
 		request_fail(request, e, "%s", err_text(e));

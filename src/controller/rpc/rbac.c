@@ -1,14 +1,12 @@
-/* Who asks, and what that one may do.
+/* Authentication and role-based access control (RBAC), with roles per region.
  *
- * On the admin socket the kernel tells the user, who is named by the machine's
- * list of users and by the member: "root@1". On the operators' port a certificate
- * tells the name: "ann". No certificate's name has an '@', so nobody can pass for
- * the other.
+ * On the Unix socket, peer credentials identify a local user, named with the
+ * member ID as in "root@1". Over TLS, the certificate gives the name, as in
+ * "ann". Certificate names cannot contain '@', so the two kinds cannot collide.
  *
- * Each command needs a role in the region that it is about (admin_commands). It is
- * looked for where the command runs, so a change needs it at the leader. Root and
- * the controller's user, on the admin socket, may do everything, whatever was
- * granted or revoked: nobody can lock everyone out. */
+ * The role is checked on the member that runs the command, so writes are
+ * authorized on the leader. Root and regentd's own user bypass RBAC on the Unix
+ * socket, so that no grant or revocation can lock out every admin. */
 #include "controller/rpc/rbac.h"
 
 #include <inttypes.h>
@@ -16,10 +14,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { USER_BYTES = 4096 }; /* of an entry in the list of users */
+enum { USER_BYTES = 4096 }; /* buffer size for getpwuid_r() */
 
 static void
-name_user(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MAX])
+format_user_name(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MAX])
 {
 	char bytes[USER_BYTES];
 	struct passwd entry, *found = NULL;
@@ -38,7 +36,7 @@ static void
 principal_from_uid(const struct runtime *rt, uid_t uid,
     struct rpc_principal *ret)
 {
-	name_user(rt, uid, ret->name);
+	format_user_name(rt, uid, ret->name);
 	ret->owner = uid == 0 || uid == geteuid();
 }
 
@@ -67,22 +65,23 @@ principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
 	*ret = (struct rpc_principal){ .name = "?" };
 	if (identity != NULL) {
 		if (identity->kind != PKI_OPERATOR)
-			return err_set(diag, ERR_DENIED, "has the certificate "
-			    "of a program, not of an operator");
+			return err_set(diag, ERR_DENIED, "the certificate is "
+			    "not an operator certificate");
 		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
 		    identity->name));
 		return OK;
 	}
 	if (net_stream_credentials(stream, &uid, &gid, &pid) != OK)
-		return err_set(diag, ERR_DENIED, "nobody knows who it is");
+		return err_set(diag, ERR_DENIED, "cannot read the peer "
+		    "credentials of the socket");
 	principal_from_uid(rt, uid, ret);
 	return OK;
 }
 
-/* -- roles ------------------------------------------------------------------------- */
+/* Roles */
 
 static struct str
-region_of_key(struct str key)
+region_from_object_key(struct str key)
 {
 	const char *slash = key.len == 0 ? NULL : memchr(key.p, '/', key.len);
 
@@ -90,9 +89,9 @@ region_of_key(struct str key)
 	    (size_t)(slash - key.p));
 }
 
-/* The region that the request is about: "*" = all, "" = any will do. */
+/* Returns the region in which the role is required: "*" for all, "" for any. */
 static struct str
-region_of(const struct request *request)
+required_region(const struct request *request)
 {
 	struct str region = STR("");
 
@@ -102,22 +101,23 @@ region_of(const struct request *request)
 	case SCOPE_ALL_REGIONS:
 		break;
 	case SCOPE_KEY:
-		region = region_of_key(request->routing.key);
+		region = region_from_object_key(request->routing.key);
 		break;
 	case SCOPE_REGION:
 		region = request->routing.region;
 		break;
-	case SCOPE_REGION_OR_TARGET: /* of the region and of the object, if both */
+	/* `region` takes precedence; the handler filters by both */
+	case SCOPE_REGION_OR_TARGET:
 		region = request->routing.region;
 		if (region.len == 0)
-			region = region_of_key(request->routing.target);
+			region = region_from_object_key(request->routing.target);
 		break;
 	}
 	return region.len == 0 ? STR("*") : region;
 }
 
 static enum err
-role_of(const struct replica *replica, struct str who, struct str region,
+lookup_role(const struct replica *replica, struct str name, struct str region,
     int *ret, struct diag *diag)
 {
 	struct state_view *view;
@@ -125,15 +125,15 @@ role_of(const struct replica *replica, struct str who, struct str region,
 
 	if (e != OK)
 		return e;
-	e = state_may(view, who, region, ret, diag);
+	e = state_may(view, name, region, ret, diag);
 	state_view_close(view);
 	return e;
 }
 
 static const char *
-where(struct arena *arena, struct str region)
+describe_region(struct arena *arena, struct str region)
 {
-	return region.len == 0 ? "some region" : str_eq_c(region, "*") ?
+	return region.len == 0 ? "any region" : str_eq_c(region, "*") ?
 	    "all regions" : arena_printf(arena, "region " STR_FMT,
 	    STR_ARG(region));
 }
@@ -142,20 +142,20 @@ enum err
 rbac_authorize(struct request *request, struct diag *diag)
 {
 	const struct rpc_command *command = request->command;
-	struct str region = region_of(request);
+	struct str region = required_region(request);
 	int role = STATE_NOTHING;
 	enum err e;
 
 	if (!request->rbac_enforced)
 		return OK;
-	e = role_of(request->replica, request->principal, region, &role, diag);
+	e = lookup_role(request->replica, request->principal, region, &role, diag);
 	if (e != OK || role >= (int)command->role)
 		return e;
 	return err_set(diag, ERR_DENIED,
-	    "%s needs the role %s in %s; " STR_FMT " %s%s there", command->name,
+	    "%s requires the role %s in %s; " STR_FMT " %s%s there", command->name,
 	    row_word(ROW_WORDS_role, (int)command->role),
-	    where(request->arena, region), STR_ARG(request->principal),
-	    role == STATE_NOTHING ? "has none" : "is ",
+	    describe_region(request->arena, region), STR_ARG(request->principal),
+	    role == STATE_NOTHING ? "has no role" : "is ",
 	    role == STATE_NOTHING ? "" : row_word(ROW_WORDS_role, role));
 }
 
@@ -163,43 +163,44 @@ bool
 rbac_row_is_visible(const struct request *request, struct value row)
 {
 	int role = STATE_NOTHING;
-	struct row_object_ref named;
+	struct row_object_ref ref;
 	struct str region;
 
 	if (!request->rbac_enforced)
 		return true;
-	row_object_ref_read(row, &named);
-	region = named.key.len != 0 ? region_of_key(named.key) : named.region;
-	return role_of(request->replica, request->principal, region.len == 0 ?
+	row_object_ref_read(row, &ref);
+	region = ref.key.len != 0 ? region_from_object_key(ref.key) : ref.region;
+	return lookup_role(request->replica, request->principal, region.len == 0 ?
 	    STR("*") : region, &role, NULL) == OK && role != STATE_NOTHING;
 }
 
 struct value
 rbac_filter_rows(struct request *request, struct value rows)
 {
-	struct value *seen;
+	struct value *visible;
 	size_t n = 0;
 
 	if (!request->rbac_enforced)
 		return rows;
-	seen = arena_array(request->arena, rows.len, sizeof(*seen));
+	visible = arena_array(request->arena, rows.len, sizeof(*visible));
 	for (uint32_t i = 0; i < rows.len; i++)
 		if (rbac_row_is_visible(request, rows.items[i]))
-			seen[n++] = rows.items[i];
-	return value_array(seen, n);
+			visible[n++] = rows.items[i];
+	return value_array(visible, n);
 }
 
 const char *
 rbac_highest_role(const struct replica *replica,
-    const struct rpc_principal *person)
+    const struct rpc_principal *principal)
 {
 	int role = STATE_NOTHING;
 	struct diag diag = { 0 };
 
-	if (person->owner)
+	if (principal->owner)
 		return row_word(ROW_WORDS_role, ROW_ADMIN);
-	if (role_of(replica, str_from_c(person->name), STR(""), &role, &diag) !=
-	    OK)
-		log_error("roles of %s: %s", person->name, diag.text);
+	if (lookup_role(replica, str_from_c(principal->name), STR(""), &role,
+		&diag) != OK)
+		log_error("cannot read roles: user=%s error=%s",
+		    principal->name, diag.text);
 	return role == STATE_NOTHING ? NULL : row_word(ROW_WORDS_role, role);
 }

@@ -112,7 +112,7 @@ struct request {
 	struct str body;
 	struct str client; /* with `seq`, the deduplication key; may be empty */
 	uint64_t seq;
-	struct course forwarding;
+	struct forwarding forwarding;
 	struct net_timer *retry; /* NULL until the first retry */
 	int64_t since_ns; /* monotonic start time */
 	bool read_ready; /* the consistency check is complete */

@@ -1,20 +1,20 @@
-/* Names that nothing has are most likely misspelt. What is put in a region that nobody
- * knows would decide nothing, and nobody would miss it: who means it says so.
+/* Typo detection with "did you mean" suggestions by edit distance.
  *
- * An agent and a circuit may well come after the target that names them, from the same
- * folder of files or with a machine that starts later: whoever writes a target cannot
- * be made to wait for them. So these are mentioned, with what may be meant. */
+ * An object in a misspelled region would silently have no effect, so an unknown
+ * region is rejected unless the client confirms it. An unknown agent or circuit
+ * only produces a note, because it may legitimately be created after the target
+ * that refers to it. */
 #include "controller/rpc/typo_check.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 enum {
-	NAMES_AGENTS_MAX = 500, /* that are looked at */
-	NAMES_NEAR_MAX = 3, /* edits of a name that still suggest another */
+	AGENTS_COMPARED_MAX = 500, /* agents that are compared */
+	EDIT_DISTANCE_MAX = 3, /* largest edit distance of a suggestion */
 };
 
-/* -- regions ---------------------------------------------------------------------- */
+/* Regions */
 
 bool
 region_has_row(struct state_view *view, struct arena *arena,
@@ -43,8 +43,8 @@ region_is_in_use(struct state_view *view, struct arena *arena,
 	    region_has_row(view, arena, STATE_TABLE_AGENT, region);
 }
 
-/* Of the regions that have something; one that has agents alone is no region yet, so
- * that there may be none. */
+/* Returns the nearest region that is in use, or "". A region that has only
+ * agents is not in `all`. */
 static struct str
 nearest_region(struct state_view *view, struct arena *arena, struct str region,
     struct value all)
@@ -62,7 +62,7 @@ nearest_region(struct state_view *view, struct arena *arena, struct str region,
 	return nearest;
 }
 
-/* Was it begun by a bundle or a document, it is known: they were meant. */
+/* Returns true if the region exists, even if it has only a bundle or a document. */
 static bool
 is_known(struct str region, struct value all)
 {
@@ -94,31 +94,31 @@ typo_check_region(struct request *request, struct str region,
 	    region_is_in_use(view, arena, STR(""))) {
 		nearest = nearest_region(view, arena, region, all);
 		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " has no "
-		    "target, circuit or agent, and others have%s" STR_FMT "%s "
-		    "--create-region begins it", STR_ARG(region),
+		    "target, circuit or agent%s" STR_FMT "%s "
+		    "Use --create-region to create it", STR_ARG(region),
 		    nearest.len == 0 ? "" : ": did you mean ", STR_ARG(nearest),
-		    nearest.len == 0 ? ":" : "?");
+		    nearest.len == 0 ? "." : "?");
 	}
 	state_view_close(view);
 	return e;
 }
 
-/* -- what a target names ------------------------------------------------------------ */
+/* References in a spec */
 
-/* Who could set the target, and who has nearly the name that is said? */
+/* Adds a note if no registered agent can actuate the target. */
 static void
 note_actuator(struct request *request, struct state_view *view,
     struct str region, const struct row_actuator *actuator)
 {
 	const struct state_list_query query = { .region = region,
-		.limit = NAMES_AGENTS_MAX };
-	unsigned best = NAMES_NEAR_MAX + 1;
+		.limit = AGENTS_COMPARED_MAX };
+	unsigned best = EDIT_DISTANCE_MAX + 1;
 	struct str near = STR("");
 	struct value rows, row;
 
 	if (state_list(view, STATE_TABLE_AGENT, &query, request->arena, &rows,
 	    NULL) != OK || rows.len == 0 || (actuator->agent.len == 0 ?
-	    rows.len == NAMES_AGENTS_MAX : state_get(view, STATE_TABLE_AGENT,
+	    rows.len == AGENTS_COMPARED_MAX : state_get(view, STATE_TABLE_AGENT,
 	    actuator->agent, request->arena, &row, NULL) != ERR_NOTFOUND))
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
@@ -136,19 +136,19 @@ note_actuator(struct request *request, struct state_view *view,
 		}
 	}
 	if (actuator->agent.len == 0)
-		request_add_note(request, "no agent of region " STR_FMT " has the "
-		    "actuator's labels yet: nobody sets the target",
+		request_add_note(request, "no agent of region " STR_FMT " has "
+		    "the actuator's labels yet, so the target is not scaled",
 		    STR_ARG(region));
 	else
 		request_add_note(request,
 		    "region " STR_FMT " has no agent " STR_FMT
-		    " yet, and nobody else sets the target%s" STR_FMT "%s",
+		    " yet, so the target is not scaled%s" STR_FMT "%s",
 		    STR_ARG(region), STR_ARG(actuator->agent),
 		    near.len == 0 ? "" : ": did you mean ", STR_ARG(near),
 		    near.len == 0 ? "" : "?");
 }
 
-/* The first one says enough. */
+/* Adds a note for the first unknown circuit in depends_on. */
 static void
 note_circuits(struct request *request, struct state_view *view,
     struct value keys)
@@ -166,10 +166,10 @@ note_circuits(struct request *request, struct state_view *view,
 	}
 }
 
-/* Applications may say the end of a key where no other of their region ends so: a
- * new object can end that for one that is there. */
+/* Adds a note if a new object makes a short name ambiguous. Applications may
+ * use any unique suffix of a key. */
 static void
-note_namesake(struct request *request, struct state_view *view,
+note_ambiguous_name(struct request *request, struct state_view *view,
     enum state_table table)
 {
 	struct str key = request->routing.key, other;
@@ -178,29 +178,29 @@ note_namesake(struct request *request, struct state_view *view,
 	if (state_get(view, table, key, request->arena, &row, NULL) ==
 	    ERR_NOTFOUND && state_namesake(view, table, key, request->arena,
 	    &other, NULL) == OK)
-		request_add_note(request, STR_FMT " has the same name: applications "
-		    "that say only the name reach neither, and must say more "
-		    "of the key", STR_ARG(other));
+		request_add_note(request, STR_FMT " has the same name: "
+		    "applications must use a longer part of the key to reach "
+		    "either one", STR_ARG(other));
 }
 
-/* A target begins with `replicas`: said later it would be missed in silence. */
+/* Adds a note if `replicas` has no effect, because it is only the initial count. */
 static void
-note_replicas(struct request *request, struct state_view *view, uint64_t said)
+note_replicas(struct request *request, struct state_view *view, uint64_t replicas)
 {
 	struct row_target target;
 	struct value row;
 
-	if (said == UINT64_MAX ||
+	if (replicas == UINT64_MAX ||
 	    state_get(view, STATE_TABLE_TARGET, request->routing.key,
 		request->arena, &row, NULL) != OK)
 		return;
 	row_target_read(row, &target);
-	if (state_is_decided(&target) && said != target.spec.replicas &&
-	    said != target.desired)
+	if (state_is_decided(&target) && replicas != target.spec.replicas &&
+	    replicas != target.desired)
 		request_add_note(request,
-		    "replicas says only where a target begins: "
-		    "this one stays at %" PRIu64 ", and regent target set "
-		    "changes that",
+		    "replicas is only the initial count: the target stays at %" PRIu64
+		    "; use `regent target set` to "
+		    "change it",
 		    target.desired);
 }
 
@@ -215,7 +215,7 @@ typo_check_object(struct request *request, enum state_table table,
 	if (state_key_parse(request->routing.key, &key, NULL) != OK ||
 	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	note_namesake(request, view, table);
+	note_ambiguous_name(request, view, table);
 	row_target_spec_read(table == STATE_TABLE_TARGET ?
 	    raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)

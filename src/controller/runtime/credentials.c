@@ -1,4 +1,5 @@
-/* The member's certificate: who it is for, and what is told of it. */
+/* Loads this member's TLS certificate, checks its identity and exports its
+ * validity period as metrics. */
 #include "controller/runtime/credentials.h"
 
 #include <inttypes.h>
@@ -22,8 +23,8 @@ credentials_load(const struct controller_config *config, struct pki **ret_pki,
 	if (self->kind != PKI_MEMBER || self->member != config->id) {
 		pki_identity_write(self, uri);
 		pki_close(pki);
-		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "has the "
-		    "certificate of %s, this is member %" PRIu64, uri,
+		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "the "
+		    "certificate belongs to %s, but this is member %" PRIu64, uri,
 		    config->id);
 	}
 	*ret_pki = pki;
@@ -31,7 +32,7 @@ credentials_load(const struct controller_config *config, struct pki **ret_pki,
 }
 
 static void
-tell(const struct pki *pki, void *data)
+on_certificate_loaded(const struct pki *pki, void *data)
 {
 	const struct credentials *credentials = data;
 
@@ -56,11 +57,10 @@ credentials_open(struct credentials *credentials, struct runtime *rt,
 		    rt->config->front_proxy_name, &rt->proxy, diag);
 	if (e == OK && rt->pki != NULL)
 		credentials->watcher = daemon_credentials_new(rt->loop, rt->pki,
-		    tell, credentials);
+		    on_certificate_loaded, credentials);
 	else if (e == OK)
-		log_info("no credentials (--pki-dir): other members are heard on "
-		    "this machine only, and everybody is believed, agents, "
-		    "too");
+		log_info("no TLS credentials (--pki-dir), so peers must be "
+		    "local and neither peers nor agents are authenticated");
 	return e;
 }
 

@@ -1,12 +1,12 @@
-/* How many replicas a target is to have, for the scalers of others.
+/* The Kubernetes External Metrics API and the endpoint for KEDA's metrics-api
+ * scaler.
  *
- * They act on what they are told: on 0 they end everything, and of an old number they
- * do not see that it is old. So there is a number only where this member knows what
- * was decided last, as every read does (reads.c); all else is an error, upon which
- * they leave things as they are, and whose text they show to people: it says what to
- * mend.
+ * Autoscalers act on any number: 0 removes all replicas, and they cannot
+ * recognize a stale value. A number is therefore returned only after a
+ * linearizable read. Anything else is an error, which makes them keep the
+ * current count and show the message to the user.
  *
- * An autoscaler adds up all items that it gets. So there is exactly one. */
+ * The HPA sums all returned items, so there is exactly one. */
 #include "controller/server/external_metrics.h"
 
 #include <stdio.h>
@@ -17,35 +17,35 @@
 #define GROUP "external.metrics.k8s.io"
 #define METRIC "regent_desired_replicas"
 
-/* -- which target ------------------------------------------------------------ */
+/* Selecting the target */
 
 const char *
-desired_pattern(struct arena *arena, const struct state_key *said)
+desired_pattern(struct arena *arena, const struct state_key *key)
 {
-	const struct str *parts[] = { &said->region, &said->space, &said->kind };
+	const struct str *parts[] = { &key->region, &key->space, &key->kind };
 	struct str any[3];
 
 	for (int i = 0; i < 3; i++)
 		any[i] = parts[i]->len == 0 ? STR("*") : *parts[i];
 	return arena_printf(arena, STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT,
 	    STR_ARG(any[0]), STR_ARG(any[1]), STR_ARG(any[2]),
-	    STR_ARG(said->name));
+	    STR_ARG(key->name));
 }
 
 const char *
-desired_path(struct arena *arena, const char *said)
+desired_path(struct arena *arena, const char *suffix)
 {
 	static const char *const any[] = { "*/*/*/", "*/*/", "*/" };
 	size_t n = 0;
 
-	for (const char *p = said; *p != '\0'; p++)
+	for (const char *p = suffix; *p != '\0'; p++)
 		n += *p == '/';
 	return arena_printf(arena, "%s%s", n < ARRAY_LEN(any) ? any[n] : "",
-	    said);
+	    suffix);
 }
 
 static struct str
-take_until(struct str *text, char end)
+split_at(struct str *text, char end)
 {
 	const char *at = text->len == 0 ? NULL : memchr(text->p, end, text->len);
 	size_t len = at == NULL ? text->len : (size_t)(at - text->p);
@@ -58,39 +58,41 @@ take_until(struct str *text, char end)
 enum err
 desired_selector(struct str selector, struct state_key *ret, struct diag *diag)
 {
-	struct state_key said = { .space = ret->space };
+	struct state_key key = { .space = ret->space };
 
 	for (int n = 0; selector.len != 0; n++) {
-		struct str value = take_until(&selector, ',');
-		struct str name = take_until(&value, '=');
+		struct str value = split_at(&selector, ',');
+		struct str name = split_at(&value, '=');
 
-		if (str_starts_with(value, STR("="))) /* a==b is a=b */
+		if (str_starts_with(value, STR("="))) /* a==b means a=b */
 			value = str_from(value.p + 1, value.len - 1);
 		if (n == DESIRED_LABELS_MAX)
-			return err_set(diag, ERR_INVAL, "the metric's selector "
+			return err_set(diag, ERR_INVAL, "the metric selector "
 			    "has more than %d labels", DESIRED_LABELS_MAX);
 		if (str_eq_c(name, "region"))
-			said.region = value;
+			key.region = value;
 		else if (str_eq_c(name, "kind"))
-			said.kind = value;
+			key.kind = value;
 		else if (str_eq_c(name, "target"))
-			said.name = value;
+			key.name = value;
 		else
-			return err_set(diag, ERR_INVAL, "the metric's selector "
-			    "takes matchLabels region, kind and target, not "
-			    "%.*s", (int)MIN(name.len, (size_t)NAME_ID_BYTES),
-			    name.p);
+			return err_set(diag, ERR_INVAL,
+			    "the metric selector "
+			    "supports the matchLabels region, kind and "
+			    "target, not %.*s",
+			    (int)MIN(name.len, (size_t)NAME_ID_BYTES), name.p);
 	}
-	if (said.name.len == 0)
-		return err_set(diag, ERR_INVAL, "the metric's selector lacks "
-		    "the label target: the name of a target of Regent");
-	*ret = said;
+	if (key.name.len == 0)
+		return err_set(diag, ERR_INVAL, "the metric selector needs the "
+		    "label target, with the name of a Regent target");
+	*ret = key;
 	return OK;
 }
 
-/* -- its number ---------------------------------------------------------------- */
+/* The replica count */
 
-/* Is there no policy, or did it fail? Who has no opinion wants no change. */
+/* Returns true if the policy is missing or failed. An undefined result is not a
+ * failure; it keeps the count. */
 static bool
 is_failed(const struct row_target *target)
 {
@@ -110,29 +112,30 @@ desired_read(struct value row, uint64_t *ret, struct diag *diag)
 
 	row_target_read(row, &target);
 	if (target.spec.mode == ROW_OBSERVE)
-		return err_set(diag, ERR_REFUSED, STR_FMT " is in mode observe, "
-		    "where nobody is to follow what is decided: mode enforce "
-		    "ends that", STR_ARG(target.key));
-	/* What it began with, or had before its policy failed, is no decision. */
+		return err_set(diag, ERR_REFUSED, STR_FMT " is in mode "
+		    "observe, so its decisions must not be applied: set mode "
+		    "enforce", STR_ARG(target.key));
+	/* The initial count, or the count from before a policy failure, is not
+	 * a decision. */
 	if (!target.hold.known &&
 	    (target.tick == INT64_MIN || is_failed(&target)))
-		return err_set(diag, ERR_NOLEADER, "no policy decides on "
-		    STR_FMT " now: regent explain target " STR_FMT " says why",
+		return err_set(diag, ERR_NOLEADER, "no policy decision for "
+		    STR_FMT ": run `regent explain target " STR_FMT "` for the "
+		    "reason",
 		    STR_ARG(target.key), STR_ARG(target.key));
 	*ret = target.desired;
 	return OK;
 }
 
 unsigned
-desired_judge(enum err code, const char *text, struct value row, uint64_t *ret,
-    struct diag *diag)
+desired_http_status(enum err code, const char *text, struct value row,
+    uint64_t *ret, struct diag *diag)
 {
 	if (code == OK)
 		code = desired_read(row, ret, diag);
 	else if (code == ERR_NOLEADER || code == ERR_TIMEOUT)
-		IGNORE_RESULT(err_set(diag, code, "no majority of Regent's controllers "
-		    "confirms what is decided: regent cluster status says which "
-		    "are away"));
+		IGNORE_RESULT(err_set(diag, code, "the Regent controllers have "
+		    "no quorum: see `regent cluster status`"));
 	else
 		IGNORE_RESULT(err_set(diag, code, "%s", text));
 	switch (code) {
@@ -161,64 +164,64 @@ desired_args(struct arena *arena, const char *pattern)
 }
 
 const struct rpc_principal *
-desired_who(const struct runtime *rt, const struct http_who *who,
-    struct rpc_principal *person)
+desired_principal(const struct runtime *rt, const struct http_who *who,
+    struct rpc_principal *principal)
 {
 	return who->certified && who->token < HTTP_VIEWER &&
-	    principal_from_http(rt, who, person) ? person : NULL;
+	    principal_from_http(rt, who, principal) ? principal : NULL;
 }
 
 static void
-ask_target(struct api_server *server, const struct http_request *http,
+query_target(struct api_server *server, const struct http_request *http,
     const char *pattern, http_bridge_done_fn *end)
 {
 	struct http_who who;
-	struct rpc_principal person;
-	struct http_bridge *ask;
+	struct rpc_principal principal;
+	struct http_bridge *bridge;
 
 	http_who(http, &who);
-	ask = http_bridge_new(server->rpc, http,
-	    desired_who(server->rt, &who, &person), end, NULL);
-	http_bridge_start(ask, DESIRED_FIND,
-	    desired_args(http_bridge_arena(ask), pattern), STR(""),
-	    DESIRED_ANSWER_MS);
+	bridge = http_bridge_new(server->rpc, http,
+	    desired_principal(server->rt, &who, &principal), end, NULL);
+	http_bridge_start(bridge, DESIRED_FIND,
+	    desired_args(http_bridge_arena(bridge), pattern), STR(""),
+	    DESIRED_TIMEOUT_MS);
 }
 
-/* -- KEDA ------------------------------------------------------------------------ */
+/* KEDA */
 
 void
-desired_tell_keda(void *data, enum err code, const char *text, struct value row,
-    struct http_answer *answer)
+desired_respond_keda(void *data, enum err code, const char *text, struct value row,
+    struct http_answer *response)
 {
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
-	unsigned status = desired_judge(code, text, row, &desired, &diag);
+	unsigned status = desired_http_status(code, text, row, &desired, &diag);
 
 	UNUSED(data);
 	if (status == 200)
-		buf_printf(&answer->body, "{\"desired\":%llu}\n",
+		buf_printf(&response->body, "{\"desired\":%llu}\n",
 		    (unsigned long long)desired);
 	else
-		http_fail(answer, status, "%s", diag.text);
+		http_fail(response, status, "%s", diag.text);
 }
 
 void
 desired_serve_keda(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(answer);
-	ask_target(owner, request, desired_path(arena, request->rest),
-	    desired_tell_keda);
+	UNUSED(response);
+	query_target(owner, request, desired_path(arena, request->rest),
+	    desired_respond_keda);
 	arena_free(arena);
 }
 
-/* -- Kubernetes ------------------------------------------------------------------- */
+/* Kubernetes */
 
-/* An error as Kubernetes' clients read it. */
+/* Responds with a Kubernetes Status object. */
 static void
-kube_fail(struct http_answer *answer, unsigned status, const char *text)
+kube_fail(struct http_answer *response, unsigned status, const char *text)
 {
 	static const struct {
 		unsigned status;
@@ -232,66 +235,66 @@ kube_fail(struct http_answer *answer, unsigned status, const char *text)
 	for (size_t i = 0; i < ARRAY_LEN(reasons); i++)
 		if (reasons[i].status == status)
 			reason = reasons[i].reason;
-	answer->status = status;
-	buf_add_c(&answer->body, "{\"kind\":\"Status\",\"apiVersion\":\"v1\","
+	response->status = status;
+	buf_add_c(&response->body, "{\"kind\":\"Status\",\"apiVersion\":\"v1\","
 	    "\"metadata\":{},\"status\":\"Failure\",\"message\":");
-	value_to_json(value_string_c(text), 0, &answer->body);
-	buf_printf(&answer->body, ",\"reason\":\"%s\",\"code\":%u}\n", reason,
+	value_to_json(value_string_c(text), 0, &response->body);
+	buf_printf(&response->body, ",\"reason\":\"%s\",\"code\":%u}\n", reason,
 	    status);
 }
 
 void
-desired_tell_kube(void *data, enum err code, const char *text, struct value row,
-    struct http_answer *answer)
+desired_respond_kubernetes(void *data, enum err code, const char *text,
+    struct value row, struct http_answer *response)
 {
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
-	unsigned status = desired_judge(code, text, row, &desired, &diag);
+	unsigned status = desired_http_status(code, text, row, &desired, &diag);
 	char time[RFC3339_MAX];
 
 	UNUSED(data);
 	if (status != 200) {
-		kube_fail(answer, status, diag.text);
+		kube_fail(response, status, diag.text);
 		return;
 	}
 	clock_format_rfc3339(clock_wall_ns() / NS_PER_S * NS_PER_S, time);
-	buf_printf(&answer->body, "{\"kind\":\"ExternalMetricValueList\","
+	buf_printf(&response->body, "{\"kind\":\"ExternalMetricValueList\","
 	    "\"apiVersion\":\"" GROUP "/v1beta1\",\"metadata\":{},\"items\":[{"
 	    "\"metricName\":\"" METRIC "\",\"metricLabels\":{},"
 	    "\"timestamp\":\"%s\",\"value\":\"%llu\"}]}\n", time,
 	    (unsigned long long)desired);
 }
 
-/* NAMESPACE/METRIC */
+/* Serves the path NAMESPACE/METRIC. */
 void
 desired_serve_metric(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const char *selector = http_query(request, "labelSelector");
 	const char *slash = strchr(request->rest, '/');
 	struct arena *arena = arena_new();
-	struct state_key said = { .space = str_from(request->rest,
+	struct state_key key = { .space = str_from(request->rest,
 	    slash == NULL ? 0 : (size_t)(slash - request->rest)) };
 	struct diag diag = { 0 };
 
 	if (slash == NULL || strcmp(slash + 1, METRIC) != 0)
-		kube_fail(answer, 404, "Regent has one metric, " METRIC);
+		kube_fail(response, 404, "the only metric is " METRIC);
 	else if (desired_selector(str_from_c(selector == NULL ? "" : selector),
-	    &said, &diag) != OK)
-		kube_fail(answer, 400, diag.text);
+	    &key, &diag) != OK)
+		kube_fail(response, 400, diag.text);
 	else
-		ask_target(owner, request, desired_pattern(arena, &said),
-		    desired_tell_kube);
+		query_target(owner, request, desired_pattern(arena, &key),
+		    desired_respond_kubernetes);
 	arena_free(arena);
 }
 
 void
 desired_serve_group(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_add_c(&answer->body, "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\","
+	buf_add_c(&response->body, "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\","
 	    "\"name\":\"" GROUP "\",\"versions\":[{\"groupVersion\":\"" GROUP
 	    "/v1beta1\",\"version\":\"v1beta1\"}],\"preferredVersion\":{"
 	    "\"groupVersion\":\"" GROUP "/v1beta1\",\"version\":\"v1beta1\"}}\n");
@@ -299,11 +302,11 @@ desired_serve_group(void *owner, const struct http_request *request,
 
 void
 desired_serve_resources(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_add_c(&answer->body, "{\"kind\":\"APIResourceList\",\"apiVersion\":"
+	buf_add_c(&response->body, "{\"kind\":\"APIResourceList\",\"apiVersion\":"
 	    "\"v1\",\"groupVersion\":\"" GROUP "/v1beta1\",\"resources\":[{"
 	    "\"name\":\"" METRIC "\",\"singularName\":\"\",\"namespaced\":true,"
 	    "\"kind\":\"ExternalMetricValueList\",\"verbs\":[\"get\"]}]}\n");

@@ -1,9 +1,10 @@
-/* What others ask of this member by gRPC. Who may is the same as for HTTP. */
+/* The controller's gRPC listener: health checks and the KEDA external scaler.
+ * Authentication is the same as for HTTP. */
 #include "controller/server/internal.h"
 #include "controller/server/keda.h"
 
 static void
-take_health(struct grpc_call *call, struct str message)
+handle_health(struct grpc_call *call, struct str message)
 {
 	const struct api_server *server = call->owner;
 
@@ -12,7 +13,7 @@ take_health(struct grpc_call *call, struct str message)
 }
 
 static const struct grpc_method methods[] = {
-	GRPC_HEALTH(take_health),
+	GRPC_HEALTH(handle_health),
 	KEDA_METHODS,
 };
 

@@ -1,10 +1,10 @@
-/* /metrics and /health, of this member alone; and where agents enrol.
+/* The controller's HTTP listener: the route table, /health and /metrics.
  *
- * /health speaks of the leader's being heard, and of bundles only to who asks for them:
- * whoever restarts what is not healthy would otherwise restart members because of a
- * policy, and end a cluster that works. Everybody may ask for it, also from other
- * machines: who probes there has no certificate. /metrics names targets and
- * circuits, and is for those who may look. */
+ * /health checks for a leader, and for bundles only on request. Otherwise a
+ * supervisor would restart members because of a bad policy and take down a
+ * working cluster. It needs no authentication, because probes have no
+ * certificate. /metrics names targets and circuits, so it requires the viewer
+ * role. */
 #include <stdio.h>
 
 #include "controller/dashboard/routes.h"
@@ -14,135 +14,138 @@
 
 static void
 serve_metrics(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct api_server *server = owner;
 
 	UNUSED(request);
-	answer->content_type = METRICS_CONTENT_TYPE;
-	metrics_render(server->rt->metrics, &answer->body);
+	response->content_type = METRICS_CONTENT_TYPE;
+	metrics_render(server->rt->metrics, &response->body);
 }
 
-/* With ?live any answer is good: a restart brings no leader. */
+/* With ?live the status is always 200, because a restart does not bring back a
+ * leader. */
 static void
 serve_health(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	struct api_server *server = owner;
-	bool well = replica_is_healthy(server->replica);
+	bool healthy = replica_is_healthy(server->replica);
 
 	if (opa_asks_health(request)) {
 		opa_serve_health(request, opa_api_has_bundle(server->opa_api),
-		    answer);
+		    response);
 		return;
 	}
-	if (!well && http_query(request, "live") == NULL)
-		answer->status = 503;
-	buf_printf(&answer->body,
+	if (!healthy && http_query(request, "live") == NULL)
+		response->status = 503;
+	buf_printf(&response->body,
 	    "{\"healthy\":%s,\"leader\":%llu,"
 	    "\"leader_contact_ms\":%lld,\"revision\":%llu,"
 	    "\"stale_ms\":%lld%s}\n",
-	    well ? "true" : "false",
+	    healthy ? "true" : "false",
 	    (unsigned long long)
 		cluster_leader(replica_cluster(server->replica)),
 	    (long long)
 		cluster_leader_contact_ms(replica_cluster(server->replica)),
 	    (unsigned long long)replica_revision(server->replica),
 	    (long long)cluster_age_ms(replica_cluster(server->replica)),
-	    well ? "" :
-		   ",\"why\":\"no leader: nothing can be written or decided\"");
+	    healthy ? "" :
+		   ",\"why\":\"no leader: writes and decisions are suspended\"");
 }
 
 static void
 serve_dashboard(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const struct api_server *server = owner;
 
-	dashboard_serve(server->dashboard, request, answer);
+	dashboard_serve(server->dashboard, request, response);
 }
 
 static void
 serve_dashboard_action(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const struct api_server *server = owner;
 
-	dashboard_serve_action(server->dashboard, request, answer);
+	dashboard_serve_action(server->dashboard, request, response);
 }
 
 static void
 serve_opa_api(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const struct api_server *server = owner;
 
-	opa_api_serve(server->opa_api, request, answer);
+	opa_api_serve(server->opa_api, request, response);
 }
 
 static void
 serve_bundle(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const struct api_server *server = owner;
 
-	opa_api_serve_bundle(server->opa_api, request, answer);
+	opa_api_serve_bundle(server->opa_api, request, response);
 }
 
 static void
 serve_enrollment(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
 	const struct api_server *server = owner;
 
-	enrollment_serve(server->enrollment, request, answer);
+	enrollment_serve(server->enrollment, request, response);
 }
 
-static const struct http_route web_routes[] = {
-	{ "GET", "/", HTTP_ANYBODY, dashboard_serve_page, "The page for people." },
-	{ "GET", "/favicon.ico", HTTP_ANYBODY, dashboard_serve_icon, "Its sign." },
+static const struct http_route routes[] = {
+	{ "GET", "/", HTTP_ANYBODY, dashboard_serve_page, "Serve the dashboard." },
+	{ "GET", "/favicon.ico", HTTP_ANYBODY, dashboard_serve_icon, "Serve "
+	    "the dashboard's icon." },
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
 	{ "GET", "/v1/regent/*", HTTP_VIEWER, serve_dashboard,
-	    "What the dashboard shows." },
+	    "Read dashboard data." },
 	{ "POST", "/v1/regent/actions/*", HTTP_VIEWER, serve_dashboard_action,
-	    "What it can do, for who may." },
+	    "Perform an operator action." },
 	{ "GET", "/v1/keda/*", HTTP_VIEWER, desired_serve_keda,
-	    "Replicas of a target, for KEDA." },
+	    "Get a target's desired replicas, for KEDA." },
 	{ "GET", "/apis/external.metrics.k8s.io", HTTP_VIEWER,
-	    desired_serve_group, "What Kubernetes asks for first." },
+	    desired_serve_group, "Describe the External Metrics API group." },
 	{ "GET", "/apis/external.metrics.k8s.io/v1beta1", HTTP_VIEWER,
-	    desired_serve_resources, "What there is, and whether all is well." },
+	    desired_serve_resources, "List the external metrics." },
 	{ "GET", "/apis/external.metrics.k8s.io/v1beta1/namespaces/*",
 	    HTTP_VIEWER, desired_serve_metric,
-	    "Replicas of a target, for Kubernetes' autoscaler." },
+	    "Get a target's desired replicas, for the HPA." },
 	OPA_ROUTES(HTTP_VIEWER, serve_opa_api),
 	{ "GET", "/bundles/*", HTTP_VIEWER, serve_bundle,
-	    "The active bundle of REGION.tar.gz, for OPAs." },
+	    "Download a region's active bundle as REGION.tar.gz." },
 	{ "POST", "/v1/enroll", HTTP_ANYBODY, serve_enrollment,
-	    "An agent's request for a certificate, signed by a token." },
+	    "Enroll an agent with a join token." },
 	{ "GET", "/health", HTTP_ANYBODY, serve_health,
-	    "200 while a leader is heard; with ?live always." },
+	    "Return 200 if there is a leader; always with ?live." },
 };
 
-/* Members, and people who have a role in any region, may look. */
+/* Grants the viewer role to members, and to operators with a role in any region. */
 static enum http_role
-role_of(void *owner, const struct pki_identity *who)
+get_http_role(void *owner, const struct pki_identity *identity)
 {
 	const struct api_server *server = owner;
-	struct rpc_principal person = { .owner = false };
+	struct rpc_principal principal = { .owner = false };
 
-	if (who->kind == PKI_MEMBER)
+	if (identity->kind == PKI_MEMBER)
 		return HTTP_VIEWER;
-	IGNORE_RESULT(snprintf(person.name, sizeof(person.name), "%s", who->name));
-	return who->kind == PKI_OPERATOR &&
-		rbac_highest_role(server->replica, &person) != NULL ?
+	IGNORE_RESULT(snprintf(principal.name, sizeof(principal.name), "%s",
+	    identity->name));
+	return identity->kind == PKI_OPERATOR &&
+		rbac_highest_role(server->replica, &principal) != NULL ?
 	    HTTP_VIEWER :
 	    HTTP_ANYBODY;
 }
 
-/* "0.0.0.0" is no place: then it is where the other members find this one. */
+/* Builds the advertised URL. For a wildcard address it uses this member's peer host. */
 static char *
-url_of(const struct api_server *server)
+build_url(const struct api_server *server)
 {
 	const char *at = server->rt->config->http_address, *colon;
 	struct buf url = { 0 };
@@ -173,7 +176,7 @@ api_server_auth_config(struct api_server *server, const char *address)
 		.insecure = server->rt->config->insecure,
 		.pki = server->rt->pki,
 		.tokens = server->rt->config->http_tokens,
-		.role = role_of,
+		.role = get_http_role,
 		.hosts = server->rt->config->http_hosts.items,
 		.n_hosts = server->rt->config->http_hosts.n,
 		.tell = daemon_tokens_tell,
@@ -190,8 +193,8 @@ api_server_listen_http(struct api_server *server, struct diag *diag)
 		    server->rt->config->http_address),
 		.proxy = server->rt->proxy,
 		.metrics = server->rt->metrics,
-		.routes = web_routes,
-		.n_routes = ARRAY_LEN(web_routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 	};
 	enum err e;
 
@@ -200,7 +203,7 @@ api_server_listen_http(struct api_server *server, struct diag *diag)
 	e = http_server_new(server->rt->loop, &config, &server->http_server,
 	    diag);
 	if (e == OK)
-		server->base_url = url_of(server);
+		server->base_url = build_url(server);
 	return e;
 }
 
@@ -211,5 +214,5 @@ api_server_reload_credentials(struct api_server *server)
 
 	if (server->http_server != NULL &&
 	    http_server_renew(server->http_server, &diag) != OK)
-		log_error("HTTP: %s", diag.text);
+		log_error("cannot reload HTTP credentials: error=%s", diag.text);
 }

@@ -1,12 +1,11 @@
-/* KEDA's external scaler.
+/* The KEDA external scaler, which also supports scaling from and to zero.
  *
- * A question is the command that HTTP asks, too (desired.h), and so is what it means
- * where there is no number: an error, upon which KEDA does what its `fallback` says.
+ * A call runs the same command as the External Metrics API. Without a valid
+ * decision it fails, and KEDA applies its `fallback`.
  *
- * Who streams is told at once, for a target that is to have some after none. What this
- * member has applied is good enough for that, as long as it hears the leader: when it
- * does not, the stream ends, and KEDA opens another one, at whichever member. It ends with
- * the role of who asks, too. */
+ * A stream reports activation within a second, from the locally applied state.
+ * It ends when this member loses contact with the leader, so that KEDA
+ * reconnects elsewhere, or when the caller loses its role. */
 #include "controller/server/keda.h"
 
 #include <stdio.h>
@@ -17,22 +16,22 @@
 
 #define METRIC "desired"
 
-enum { STREAM_MS = 1000 }; /* between two looks */
+enum { STREAM_MS = 1000 }; /* polling interval of a stream */
 
-struct scaling { /* a question, or a stream */
+struct keda_call { /* a unary call or a stream */
 	struct api_server *server;
-	struct grpc_call *call; /* NULL: it is gone */
-	struct request *request; /* says who asks, and is there until the end */
-	bool asking; /* its answer is still to come */
-	void (*tell)(struct grpc_call *call, uint64_t desired); /* NULL: a stream */
-	char key[STATE_KEY_TEXT_MAX]; /* that is streamed */
-	struct quota_holder *sitter; /* of a stream, whose place it has */
+	struct grpc_call *call; /* NULL after the client has canceled */
+	struct request *request; /* holds the principal for the whole call */
+	bool pending; /* the command has not completed */
+	void (*respond)(struct grpc_call *call, uint64_t desired); /* NULL for a stream */
+	char key[STATE_KEY_TEXT_MAX]; /* of the streamed target */
+	struct quota_holder *quota; /* the stream's quota slot */
 	struct net_timer *timer;
-	bool told, active; /* as it was told */
-	uint64_t looked; /* the revision that this is of */
+	bool sent, active; /* whether a value was sent, and the last one */
+	uint64_t checked_revision; /* revision of the last check */
 };
 
-/* -- messages ----------------------------------------------------------------- */
+/* Messages */
 
 static void
 read_metadata(struct str entry, struct state_key *ret)
@@ -55,51 +54,51 @@ read_metadata(struct str entry, struct state_key *ret)
 }
 
 enum err
-keda_read(struct str message, struct state_key *ret, struct diag *diag)
+keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag)
 {
 	struct proto in = proto_from(message);
-	struct state_key said = { .name = STR("") };
-	struct str own = STR("");
+	struct state_key key = { .name = STR("") };
+	struct str object_name = STR("");
 	struct proto_field f;
 
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			own = f.bytes;
+			object_name = f.bytes;
 		else if (f.tag == PROTO_BYTES(2))
-			said.space = f.bytes;
+			key.space = f.bytes;
 		else if (f.tag == PROTO_BYTES(3))
-			read_metadata(f.bytes, &said);
-	if (said.name.len == 0)
-		said.name = own;
-	if (in.broken || said.name.len == 0)
-		return err_set(diag, ERR_INVAL, "the message is no "
+			read_metadata(f.bytes, &key);
+	if (key.name.len == 0)
+		key.name = object_name;
+	if (in.broken || key.name.len == 0)
+		return err_set(diag, ERR_INVAL, "the message is not a "
 		    "ScaledObjectRef with a name");
-	*ret = said;
+	*ret = key;
 	return OK;
 }
 
 static void
-answer(struct grpc_call *call, struct buf *message)
+send_response(struct grpc_call *call, struct buf *message)
 {
 	grpc_answer(call, buf_str(message));
 	buf_fini(message);
 }
 
 void
-keda_take_spec(struct grpc_call *call, struct str message)
+keda_get_metric_spec(struct grpc_call *call, struct str message)
 {
 	struct buf out = { 0 };
 	size_t spec = proto_begin(&out, 1);
 
 	UNUSED(message);
 	proto_add_bytes(&out, 1, STR(METRIC));
-	proto_put_number(&out, 2, 1); /* of it, a replica */
+	proto_put_number(&out, 2, 1); /* targetSize: 1 per replica */
 	proto_end(&out, spec);
-	answer(call, &out);
+	send_response(call, &out);
 }
 
 static void
-tell_metrics(struct grpc_call *call, uint64_t desired)
+respond_metrics(struct grpc_call *call, uint64_t desired)
 {
 	struct buf out = { 0 };
 	size_t value = proto_begin(&out, 1);
@@ -107,191 +106,193 @@ tell_metrics(struct grpc_call *call, uint64_t desired)
 	proto_add_bytes(&out, 1, STR(METRIC));
 	proto_put_number(&out, 2, desired);
 	proto_end(&out, value);
-	answer(call, &out);
+	send_response(call, &out);
 }
 
 static void
-tell_active(struct grpc_call *call, uint64_t desired)
+respond_active(struct grpc_call *call, uint64_t desired)
 {
 	struct buf out = { 0 };
 
 	proto_put_number(&out, 1, desired != 0);
-	answer(call, &out);
+	send_response(call, &out);
 }
 
-/* -- how it ends ------------------------------------------------------------------ */
+/* Ending a call */
 
 static void
-scaling_free(struct scaling *scaling)
+call_free(struct keda_call *keda)
 {
-	net_timer_free(scaling->timer);
-	quota_release(&scaling->server->keda_streams, scaling->sitter);
-	request_free(scaling->request);
-	mem_free(scaling);
+	net_timer_free(keda->timer);
+	quota_release(&keda->server->keda_streams, keda->quota);
+	request_free(keda->request);
+	mem_free(keda);
 }
 
 void
-keda_gone(struct grpc_call *call)
+keda_on_cancel(struct grpc_call *call)
 {
-	struct scaling *scaling = call->data;
+	struct keda_call *keda = call->data;
 
-	scaling->call = NULL;
-	if (scaling->asking)
-		scaling->request->forwarding.gone = true; /* found() comes still */
+	keda->call = NULL;
+	if (keda->pending)
+		keda->request->forwarding.canceled = true; /* on_target_found() frees the call */
 	else
-		scaling_free(scaling);
+		call_free(keda);
 }
 
 static void
-scaling_fail(struct scaling *scaling, unsigned http, const char *text)
+call_fail(struct keda_call *keda, unsigned http, const char *text)
 {
-	grpc_end(scaling->call, http == 400 ? GRPC_INVALID_ARGUMENT :
+	grpc_end(keda->call, http == 400 ? GRPC_INVALID_ARGUMENT :
 	    http == 403 ? GRPC_PERMISSION_DENIED :
 	    http == 404 ? GRPC_NOT_FOUND :
 	    http == 429 ? GRPC_RESOURCE_EXHAUSTED : GRPC_UNAVAILABLE, "%s",
 	    text);
-	scaling_free(scaling);
+	call_free(keda);
 }
 
-/* -- streams ---------------------------------------------------------------------- */
+/* Streams */
 
-/* Tells what is news. */
+/* Sends the value if it has changed. */
 static void
-stream_tell(struct scaling *scaling, bool active)
+stream_send(struct keda_call *keda, bool active)
 {
 	struct buf out = { 0 };
 	enum err e = OK;
 
-	if (!scaling->told || active != scaling->active) {
+	if (!keda->sent || active != keda->active) {
 		proto_put_number(&out, 1, active);
-		e = grpc_send(scaling->call, buf_str(&out));
+		e = grpc_send(keda->call, buf_str(&out));
 		buf_fini(&out);
 	}
-	scaling->told = true;
-	scaling->active = active;
+	keda->sent = true;
+	keda->active = active;
 	if (e != OK)
-		scaling_fail(scaling, 503, "what was sent is not read");
+		call_fail(keda, 503, "the client does not read the stream");
 }
 
 static void
 stream_poll(void *data)
 {
-	struct scaling *scaling = data;
-	uint64_t revision = replica_revision(scaling->server->replica);
+	struct keda_call *keda = data;
+	uint64_t revision = replica_revision(keda->server->replica);
 	struct arena *arena;
 	struct value row = VALUE_UNDEF;
 	struct state_view *view = NULL;
-	struct diag diag = { 0 }, why = { 0 };
+	struct diag diag = { 0 }, error = { 0 };
 	uint64_t desired = 0;
 	unsigned status;
-	enum err e = replica_is_healthy(scaling->server->replica) ?
+	enum err e = replica_is_healthy(keda->server->replica) ?
 	    OK :
 	    ERR_NOLEADER;
 
-	if (e == OK && scaling->looked == revision)
+	if (e == OK && keda->checked_revision == revision)
 		return; /* neither the target nor a role has changed */
-	scaling->looked = revision;
+	keda->checked_revision = revision;
 	arena = arena_new();
 	if (e == OK)
-		e = replica_open_view(scaling->server->replica, &view, &diag);
+		e = replica_open_view(keda->server->replica, &view, &diag);
 	if (e == OK)
 		e = state_get(view, STATE_TABLE_TARGET,
-		    str_from_c(scaling->key), arena, &row, &diag);
+		    str_from_c(keda->key), arena, &row, &diag);
 	state_view_close(view);
-	if (e == OK && !rbac_row_is_visible(scaling->request, row))
-		e = err_set(&diag, ERR_DENIED, STR_FMT " has no role there any "
-		    "more", STR_ARG(scaling->request->principal));
-	status = desired_judge(e, diag.text, row, &desired, &why);
+	if (e == OK && !rbac_row_is_visible(keda->request, row))
+		e = err_set(&diag, ERR_DENIED, STR_FMT " no longer has a role "
+		    "in the target's region", STR_ARG(keda->request->principal));
+	status = desired_http_status(e, diag.text, row, &desired, &error);
 	arena_free(arena);
 	if (status == 200)
-		stream_tell(scaling, desired != 0);
+		stream_send(keda, desired != 0);
 	else
-		scaling_fail(scaling, status, why.text);
+		call_fail(keda, status, error.text);
 }
 
 static void
-stream_start(struct scaling *scaling, struct value row, uint64_t desired)
+stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 {
-	struct row_object_ref named;
+	struct row_object_ref ref;
 	struct http_who who;
 
-	grpc_who(scaling->call, &who);
-	scaling->sitter = quota_acquire(&scaling->server->keda_streams, &who);
-	if (scaling->sitter == NULL) {
-		scaling_fail(scaling, 429, "too many streams at once");
+	grpc_who(keda->call, &who);
+	keda->quota = quota_acquire(&keda->server->keda_streams, &who);
+	if (keda->quota == NULL) {
+		call_fail(keda, 429, "too many concurrent streams");
 		return;
 	}
-	row_object_ref_read(row, &named);
-	IGNORE_RESULT(snprintf(scaling->key, sizeof(scaling->key), STR_FMT,
-	    STR_ARG(named.key)));
-	scaling->timer = net_timer_new(scaling->server->rt->loop, stream_poll,
-	    scaling);
-	net_timer_start(scaling->timer, STREAM_MS, STREAM_MS);
-	stream_tell(scaling, desired != 0);
+	row_object_ref_read(row, &ref);
+	IGNORE_RESULT(snprintf(keda->key, sizeof(keda->key), STR_FMT,
+	    STR_ARG(ref.key)));
+	keda->timer = net_timer_new(keda->server->rt->loop, stream_poll,
+	    keda);
+	net_timer_start(keda->timer, STREAM_MS, STREAM_MS);
+	stream_send(keda, desired != 0);
 }
 
-/* -- questions ---------------------------------------------------------------------- */
+/* Calls */
 
 static void
-found(struct request *request, enum err code, const char *text,
+on_target_found(struct request *request, enum err code, const char *text,
     struct value row, uint64_t revision, bool more)
 {
-	struct scaling *scaling = request->owner;
+	struct keda_call *keda = request->owner;
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
-	unsigned status = desired_judge(code, text == NULL ? err_text(code) :
+	unsigned status = desired_http_status(code, text == NULL ? err_text(code) :
 	    text, row, &desired, &diag);
 
 	UNUSED(revision);
 	UNUSED(more);
-	scaling->asking = false;
-	if (scaling->call == NULL) {
-		scaling_free(scaling);
+	keda->pending = false;
+	if (keda->call == NULL) {
+		call_free(keda);
 	} else if (status != 200) {
-		scaling_fail(scaling, status, diag.text);
-	} else if (scaling->tell == NULL) {
-		stream_start(scaling, row, desired);
+		call_fail(keda, status, diag.text);
+	} else if (keda->respond == NULL) {
+		stream_start(keda, row, desired);
 	} else {
-		scaling->tell(scaling->call, desired);
-		scaling_free(scaling);
+		keda->respond(keda->call, desired);
+		call_free(keda);
 	}
 }
 
 static void
-find(struct grpc_call *call, struct str message,
-    void (*tell)(struct grpc_call *call, uint64_t desired))
+find_target(struct grpc_call *call, struct str message,
+    void (*respond)(struct grpc_call *call, uint64_t desired))
 {
 	struct api_server *server = call->owner;
-	struct scaling *scaling;
-	struct wire_message asks;
+	struct keda_call *keda;
+	struct wire_message command;
 	struct request *request;
-	struct rpc_principal person;
+	struct rpc_principal principal;
 	struct http_who who;
-	struct state_key said;
+	struct state_key key;
 	struct diag diag = { 0 };
 
-	if (keda_read(message, &said, &diag) != OK) {
+	if (keda_parse_ref(message, &key, &diag) != OK) {
 		grpc_end(call, GRPC_INVALID_ARGUMENT, "%s", diag.text);
 		return;
 	}
 	request = request_new(server->rpc);
-	scaling = mem_zalloc(sizeof(*scaling));
-	*scaling = (struct scaling){ .server = server, .call = call,
-		.request = request, .asking = true, .tell = tell };
-	call->data = scaling;
-	request->owner = scaling;
-	request->respond = found;
+	keda = mem_zalloc(sizeof(*keda));
+	*keda = (struct keda_call){ .server = server, .call = call,
+		.request = request, .pending = true, .respond = respond };
+	call->data = keda;
+	request->owner = keda;
+	request->respond = on_target_found;
 	grpc_who(call, &who);
-	request_set_principal(request, desired_who(server->rt, &who, &person));
-	asks = request_build_message(request->arena, DESIRED_FIND, desired_args(
-	    request->arena, desired_pattern(request->arena, &said)),
-	    DESIRED_ANSWER_MS);
-	request_start(request, &asks);
+	request_set_principal(request,
+	    desired_principal(server->rt, &who, &principal));
+	command = request_build_message(request->arena, DESIRED_FIND, desired_args(
+	    request->arena, desired_pattern(request->arena, &key)),
+	    DESIRED_TIMEOUT_MS);
+	request_start(request, &command);
 }
 
-/* {1: the reference, 2: the metric's name, of which there is one} */
+/* A GetMetricsRequest has the reference in field 1. Field 2, the metric name,
+ * is ignored. */
 void
-keda_take_metrics(struct grpc_call *call, struct str message)
+keda_get_metrics(struct grpc_call *call, struct str message)
 {
 	struct proto in = proto_from(message);
 	struct str reference = STR("");
@@ -300,17 +301,17 @@ keda_take_metrics(struct grpc_call *call, struct str message)
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
 			reference = f.bytes;
-	find(call, reference, tell_metrics);
+	find_target(call, reference, respond_metrics);
 }
 
 void
-keda_take_active(struct grpc_call *call, struct str message)
+keda_is_active(struct grpc_call *call, struct str message)
 {
-	find(call, message, tell_active);
+	find_target(call, message, respond_active);
 }
 
 void
-keda_take_stream(struct grpc_call *call, struct str message)
+keda_stream_is_active(struct grpc_call *call, struct str message)
 {
-	find(call, message, NULL);
+	find_target(call, message, NULL);
 }

@@ -1,31 +1,41 @@
-/* KEDA's external scaler: how many replicas a target is to have, by gRPC. */
+/* The KEDA external scaler gRPC service. The handlers run on the event loop
+ * thread, and their owner is the API server. */
 #pragma once
 
 #include "net/grpc/grpc.h"
 #include "storage/state/state.h"
 
-/* The target that a ScaledObjectRef means: by region, kind and target in the trigger's
- * metadata, and the ScaledObject's own namespace, and name where no target is said.
- * ERR_INVAL. */
-MUST_CHECK enum err keda_read(struct str message, struct state_key *ret,
+/* Parses a ScaledObjectRef into a target key. Region, kind and target come from
+ * the trigger metadata, the namespace from the ScaledObject, and the target
+ * defaults to its name. Returns ERR_INVAL for a malformed message. */
+MUST_CHECK enum err keda_parse_ref(struct str message, struct state_key *ret,
     struct diag *diag);
 
-void keda_take_spec(struct grpc_call *call, struct str message);
-void keda_take_metrics(struct grpc_call *call, struct str message);
-void keda_take_active(struct grpc_call *call, struct str message);
-void keda_take_stream(struct grpc_call *call, struct str message);
-void keda_gone(struct grpc_call *call);
+/* Handles GetMetricSpec: one metric, with a target of 1 per replica. */
+void keda_get_metric_spec(struct grpc_call *call, struct str message);
 
-/* Rows of a table of methods. */
+/* Handles GetMetrics: responds with the desired replicas. */
+void keda_get_metrics(struct grpc_call *call, struct str message);
+
+/* Handles IsActive: responds whether the desired count is above zero. */
+void keda_is_active(struct grpc_call *call, struct str message);
+
+/* Handles StreamIsActive: sends that value now and whenever it changes. */
+void keda_stream_is_active(struct grpc_call *call, struct str message);
+
+/* Cleans up after the client has canceled a call. */
+void keda_on_cancel(struct grpc_call *call);
+
+/* The rows for the gRPC method table. */
 #define KEDA_METHODS \
-	KEDA_METHOD("GetMetricSpec", keda_take_spec, NULL, \
-	    "What KEDA has the autoscaler ask for."), \
-	KEDA_METHOD("GetMetrics", keda_take_metrics, keda_gone, \
-	    "How many replicas there are to be."), \
-	KEDA_METHOD("IsActive", keda_take_active, keda_gone, \
-	    "Are there to be any?"), \
-	KEDA_METHOD("StreamIsActive", keda_take_stream, keda_gone, \
-	    "The same, and whenever it changes.")
-#define KEDA_METHOD(name, take, gone, help) \
-	{ "/externalscaler.ExternalScaler/" name, HTTP_VIEWER, false, take, \
-	    NULL, gone, help }
+	KEDA_METHOD("GetMetricSpec", keda_get_metric_spec, NULL, \
+	    "Describe the metric for the autoscaler."), \
+	KEDA_METHOD("GetMetrics", keda_get_metrics, keda_on_cancel, \
+	    "Get the desired replicas."), \
+	KEDA_METHOD("IsActive", keda_is_active, keda_on_cancel, \
+	    "Report whether any replica is desired."), \
+	KEDA_METHOD("StreamIsActive", keda_stream_is_active, keda_on_cancel, \
+	    "Stream changes of IsActive.")
+#define KEDA_METHOD(name, handler, on_cancel, help) \
+	{ "/externalscaler.ExternalScaler/" name, HTTP_VIEWER, false, handler, \
+	    NULL, on_cancel, help }

@@ -1,15 +1,13 @@
-/* OPA's REST API, by any member, from what is active in a region.
+/* The OPA REST API and bundle server, on any member, for the active bundle of
+ * each region.
  *
- * Each region that is asked for has its policy compiled here, when it is first asked
- * for and when its bundle or documents have changed. Which one is meant is said by
- * ?region= or input.region; where only one decides it is that.
+ * A region's policy is compiled on first use and again when its bundle or
+ * documents change. The request selects the region with ?region= or
+ * input.region, unless only one region has a bundle.
  *
- * Policies and documents may hold what is not for everybody on the machine. So who asks
- * has a role in the region, as at the admin socket, or a token; everybody on loopback is
- * answered only where the configuration says so (anonymous-data-api).
- *
- * Documents of operators are read and written below /v1/data/external. Who writes them
- * is asked for a role as by any other way (write.c); all else is the bundle's. */
+ * Policies and documents can be confidential, so reading requires a role in the
+ * region or a bearer token, unless anonymous-data-api allows local clients.
+ * Only the documents under /v1/data/external can be written. */
 #include "controller/server/opa_api.h"
 
 #include <pthread.h>
@@ -22,16 +20,16 @@
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	REST_THREADS = 2,
-	REST_MEMORY_MAX = 64 << 20, /* bytes of one evaluation */
-	REST_TICKS_MAX = 4, /* whose decisions wait to be logged */
+	API_THREADS = 2,
+	EVAL_MEMORY_MAX = 64 << 20, /* per evaluation */
+	PENDING_TICKS_MAX = 4, /* ticks that wait to be logged */
 };
 
-struct place { /* a region */
+struct region { /* the served policy of one region */
 	char name[NAME_ID_BYTES + 1];
 	struct opa *opa;
-	uint64_t activation; /* of what is served; 0 = nothing yet */
-	char external[SHA256_HEX_SIZE]; /* digest of the documents */
+	uint64_t activation; /* of the loaded bundle, or 0 */
+	char external[SHA256_HEX_SIZE]; /* digest of the loaded documents */
 };
 
 struct opa_api {
@@ -40,18 +38,18 @@ struct opa_api {
 	struct rpc *rpc;
 	struct ledger *ledger;
 	struct opa_server *server;
-	char id[24]; /* this member's, as a text */
-	/* Of the log: its thread, and the region that was its last, since when. */
+	char id[24]; /* the member ID as text */
+	/* The decision log's thread, and its cache of the last region used. */
 	struct net_pool *logger;
 	struct opa *logged;
 	char logged_region[NAME_ID_BYTES + 1];
 	int64_t logged_ns;
-	atomic_bool closing; /* what is not logged yet will not be */
-	pthread_mutex_t lock; /* of the places */
-	struct map places; /* name -> struct place */
+	atomic_bool closing; /* drop the decisions that are not logged yet */
+	pthread_mutex_t lock; /* protects `regions` */
+	struct map regions; /* name -> struct region */
 };
 
-/* -- what is served ----------------------------------------------------------- */
+/* Policy cache */
 
 static void
 release(void *arena)
@@ -60,14 +58,14 @@ release(void *arena)
 }
 
 static enum err
-place_load(struct place *place, struct state_view *view,
+region_load(struct region *served, struct state_view *view,
     const struct row_active *active, struct diag *diag)
 {
-	struct arena *arena = arena_new(); /* of what is served */
+	struct arena *arena = arena_new(); /* holds the served bundle */
 	struct rego_errors errors = { .arena = arena_new() };
-	struct str name = str_from_c(place->name);
+	struct str name = str_from_c(served->name);
 	char digest[SHA256_HEX_SIZE] = "";
-	struct buf archive = { 0 }, why = { 0 };
+	struct buf archive = { 0 }, error = { 0 };
 	struct value external = VALUE_UNDEF;
 	struct bundle bundle;
 	struct opa_parts parts;
@@ -83,22 +81,22 @@ place_load(struct place *place, struct state_view *view,
 		e = state_external(view, name, arena, &external, digest, diag);
 	if (e == OK) {
 		bundle = bundle_with_external(arena, &bundle, external);
-		parts = opa_bundle_parts(arena, place->name, &bundle);
+		parts = opa_bundle_parts(arena, served->name, &bundle);
 		parts.data = bundle.data;
 		parts.release = release;
 		parts.owner = arena;
-		arena = NULL; /* given away */
-		e = opa_load(place->opa, &parts, &errors);
+		arena = NULL; /* now owned by `parts` */
+		e = opa_load(served->opa, &parts, &errors);
 	}
 	if (errors.list.n != 0) {
-		rego_errors_format(&errors, &why);
-		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&why)));
+		rego_errors_format(&errors, &error);
+		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&error)));
 	}
 	if (e == OK) {
-		place->activation = active->activation;
-		memcpy(place->external, digest, sizeof(digest));
+		served->activation = active->activation;
+		memcpy(served->external, digest, sizeof(digest));
 	}
-	buf_fini(&why);
+	buf_fini(&error);
 	buf_fini(&archive);
 	arena_free(errors.arena);
 	arena_free(arena);
@@ -106,58 +104,60 @@ place_load(struct place *place, struct state_view *view,
 }
 
 static struct opa *
-place_opa(struct opa_api *rest, const char *region)
+new_engine(struct opa_api *api, const char *region)
 {
 	const struct opa_config config = { .version = REGO_V1,
-		.limits = { .fuel = PIPELINE_FUEL, .memory = REST_MEMORY_MAX },
+		.limits = { .fuel = PIPELINE_FUEL, .memory = EVAL_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,
-		.authorizes = rest->rt->config->authorization,
+		.authorizes = api->rt->config->authorization,
 		.identifies = true,
-		.log = { .ledger = rest->ledger, .id = rest->id,
+		.log = { .ledger = api->ledger, .id = api->id,
 		    .region = region } };
 
 	return opa_new(&config);
 }
 
-/* The region as the view has it. */
+/* Returns the region's policy, recompiled if the view has another bundle or
+ * other documents. */
 static enum err
-place_renew(struct opa_api *rest, struct state_view *view, struct str name,
+region_refresh(struct opa_api *api, struct state_view *view, struct str name,
     struct opa **ret, struct diag *diag)
 {
-	struct place *place = map_get(&rest->places, name);
+	struct region *served = map_get(&api->regions, name);
 	struct arena *arena = arena_new();
 	char digest[SHA256_HEX_SIZE] = "";
 	struct value row = VALUE_UNDEF;
 	struct row_active active;
 	enum err e;
 
-	if (place == NULL) {
-		place = mem_zalloc(sizeof(*place));
-		IGNORE_RESULT(snprintf(place->name, sizeof(place->name), STR_FMT,
+	if (served == NULL) {
+		served = mem_zalloc(sizeof(*served));
+		IGNORE_RESULT(snprintf(served->name, sizeof(served->name), STR_FMT,
 		    STR_ARG(name)));
-		place->opa = place_opa(rest, place->name);
-		IGNORE_RESULT(map_put(&rest->places, str_from_c(place->name),
-		    place));
+		served->opa = new_engine(api, served->name);
+		IGNORE_RESULT(map_put(&api->regions, str_from_c(served->name),
+		    served));
 	}
 	e = state_active(view, name, arena, &row, diag);
 	row_active_read(row, &active);
 	if (e == OK)
 		e = state_external(view, name, arena, NULL, digest, diag);
-	if (e == OK && (active.activation != place->activation ||
-	    strcmp(digest, place->external) != 0))
-		e = place_load(place, view, &active, diag);
+	if (e == OK && (active.activation != served->activation ||
+	    strcmp(digest, served->external) != 0))
+		e = region_load(served, view, &active, diag);
 	arena_free(arena);
-	*ret = place->opa;
+	*ret = served->opa;
 	return e;
 }
 
-/* -- which region ------------------------------------------------------------- */
+/* Selecting the region */
 
-/* May who asks see it? Certificates have roles by region. */
+/* Returns true if the principal has a role in the region. An empty name may see
+ * all regions. */
 static bool
-may_see(struct state_view *view, struct str who, struct str region)
+is_visible(struct state_view *view, struct str who, struct str region)
 {
 	int role = STATE_NOTHING;
 
@@ -165,14 +165,14 @@ may_see(struct state_view *view, struct str who, struct str region)
 	    OK && role != STATE_NOTHING);
 }
 
-struct choice {
-	size_t n; /* regions that decide */
-	VEC(struct str) names; /* of the regions that decide, and may be seen */
+struct region_list {
+	size_t n; /* regions with an active bundle */
+	VEC(struct str) names; /* those of them that the caller may see */
 };
 
 static enum err
-list(struct state_view *view, struct str who, struct arena *arena,
-    struct choice *ret, struct diag *diag)
+list_regions(struct state_view *view, struct str who, struct arena *arena,
+    struct region_list *ret, struct diag *diag)
 {
 	struct value regions = value_array(NULL, 0), row;
 	enum err e = state_regions(view, arena, &regions, diag);
@@ -183,96 +183,100 @@ list(struct state_view *view, struct str who, struct arena *arena,
 		if (state_active(view, name, arena, &row, NULL) != OK)
 			continue;
 		ret->n++;
-		if (may_see(view, who, name))
+		if (is_visible(view, who, name))
 			avec_push(arena, &ret->names, name);
 	}
 	return e;
 }
 
 bool
-opa_api_has_bundle(struct opa_api *rest)
+opa_api_has_bundle(struct opa_api *api)
 {
-	struct choice choice = { 0 };
+	struct region_list active_regions = { 0 };
 	struct state_view *view;
 	struct arena *arena;
 
-	if (replica_open_view(rest->replica, &view, NULL) != OK)
+	if (replica_open_view(api->replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	IGNORE_RESULT(list(view, STR(""), arena, &choice, NULL));
+	IGNORE_RESULT(list_regions(view, STR(""), arena, &active_regions, NULL));
 	arena_free(arena);
 	state_view_close(view);
-	return choice.n > 0;
+	return active_regions.n > 0;
 }
 
-/* The region that the request names. Where only one decides a policy's input may have a
- * region of its own. */
+/* Returns the region that the request names. With only one active region,
+ * input.region is left to the policy. */
 static struct str
-named(const struct choice *choice, struct arena *arena,
+requested_region(const struct region_list *active_regions, struct arena *arena,
     const struct opa_request *request)
 {
-	struct str said = choice->n == 1 && str_find(request->target,
+	struct str name = active_regions->n == 1 && str_find(request->target,
 	    STR("region="), 0) < 0 ? STR("") :
 	    opa_named(arena, request, "region");
 
-	return said.len == 0 && choice->names.n == 1 ? choice->names.items[0] :
-						       said;
+	return name.len == 0 && active_regions->names.n == 1 ?
+	    active_regions->names.items[0] :
+	    name;
 }
 
-/* False where it answered. */
+/* Selects the region. Returns false after it has written an error response. */
 static bool
-choose(struct state_view *view, const struct choice *choice,
+select_region(struct state_view *view, const struct region_list *active_regions,
     struct arena *arena, const struct opa_request *request, struct str *ret,
-    struct opa_answer *answer)
+    struct opa_answer *response)
 {
-	struct str said = named(choice, arena, request);
+	struct str name = requested_region(active_regions, arena, request);
 	struct buf names = { 0 };
 
-	for (size_t i = 0; i < choice->names.n; i++) {
-		if (str_eq(said, choice->names.items[i])) {
-			*ret = choice->names.items[i];
+	for (size_t i = 0; i < active_regions->names.n; i++) {
+		if (str_eq(name, active_regions->names.items[i])) {
+			*ret = active_regions->names.items[i];
 			buf_fini(&names);
 			return true;
 		}
 		buf_printf(&names, "%s" STR_FMT, i == 0 ? "" : ", ",
-		    STR_ARG(choice->names.items[i]));
+		    STR_ARG(active_regions->names.items[i]));
 	}
-	if (said.len != 0 && !may_see(view, request->who, said))
-		opa_refuse(answer, 401, "unauthorized", STR_FMT " has no role "
-		    "in region " STR_FMT, STR_ARG(request->who), STR_ARG(said));
-	else if (choice->names.n == 0)
-		opa_refuse(answer, 400, "invalid_parameter",
-		    "no region has a bundle");
+	if (name.len != 0 && !is_visible(view, request->who, name))
+		opa_refuse(response, 401, "unauthorized", STR_FMT " has no role "
+		    "in region " STR_FMT, STR_ARG(request->who), STR_ARG(name));
+	else if (active_regions->names.n == 0)
+		opa_refuse(response, 400, "invalid_parameter",
+		    "no region has an active bundle");
 	else
-		opa_refuse(answer, 400, "invalid_parameter", "?region= or "
-		    "input.region says whose policy is asked: %s",
+		opa_refuse(response, 400, "invalid_parameter", "select a region "
+		    "with ?region= or input.region: %s",
 		    buf_cstr(&names));
 	buf_fini(&names);
 	return false;
 }
 
 static struct opa *
-pick(void *owner, const struct opa_request *request, struct opa_answer *answer)
+pick(void *owner, const struct opa_request *request, struct opa_answer *response)
 {
-	struct opa_api *rest = owner;
+	struct opa_api *api = owner;
 	struct arena *arena = arena_new();
 	struct state_view *view = NULL;
-	struct choice choice = { 0 };
+	struct region_list active_regions = { 0 };
 	struct opa *opa = NULL;
 	struct diag diag = { 0 };
 	struct str name;
 	enum err e;
 
-	/* Before the view: or an older one could put an old policy back. */
-	MUST(pthread_mutex_lock(&rest->lock) == 0);
-	e = replica_open_view(rest->replica, &view, &diag);
+	/* Lock before opening the view, or an older view could restore an
+	 * outdated policy. */
+	MUST(pthread_mutex_lock(&api->lock) == 0);
+	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK)
-		e = list(view, request->who, arena, &choice, &diag);
-	if (e == OK && choose(view, &choice, arena, request, &name, answer))
-		e = place_renew(rest, view, name, &opa, &diag);
-	MUST(pthread_mutex_unlock(&rest->lock) == 0);
+		e = list_regions(view, request->who, arena, &active_regions, &diag);
+	if (e == OK &&
+	    select_region(view, &active_regions, arena, request, &name,
+		response))
+		e = region_refresh(api, view, name, &opa, &diag);
+	MUST(pthread_mutex_unlock(&api->lock) == 0);
 	if (e != OK) {
-		opa_refuse(answer, 500, "internal_error", "%s", diag.text);
+		opa_refuse(response, 500, "internal_error", "%s", diag.text);
 		opa = NULL;
 	}
 	state_view_close(view);
@@ -280,38 +284,38 @@ pick(void *owner, const struct opa_request *request, struct opa_answer *answer)
 	return opa;
 }
 
-/* -- the log of decisions ------------------------------------------------------ */
+/* Decision log */
 
 struct net_pool *
 opa_api_log_pool(void *data)
 {
-	const struct opa_api *rest = data;
+	const struct opa_api *api = data;
 
-	return rest->logger;
+	return api->logger;
 }
 
-/* The region's policies, which say what is masked; those of a second ago will do. */
+/* Loads the region's policy, which has the mask rules. It may be up to a second old. */
 static enum err
-logged_renew(struct opa_api *rest, struct str region, struct diag *diag)
+refresh_log_policy(struct opa_api *api, struct str region, struct diag *diag)
 {
 	struct state_view *view = NULL;
 	enum err e;
 
-	if (str_eq_c(region, rest->logged_region) &&
-	    clock_mono_ns() - rest->logged_ns < NS_PER_S)
+	if (str_eq_c(region, api->logged_region) &&
+	    clock_mono_ns() - api->logged_ns < NS_PER_S)
 		return OK;
-	rest->logged_region[0] = '\0';
-	MUST(pthread_mutex_lock(&rest->lock) == 0);
-	e = replica_open_view(rest->replica, &view, diag);
+	api->logged_region[0] = '\0';
+	MUST(pthread_mutex_lock(&api->lock) == 0);
+	e = replica_open_view(api->replica, &view, diag);
 	if (e == OK)
-		e = place_renew(rest, view, region, &rest->logged, diag);
-	MUST(pthread_mutex_unlock(&rest->lock) == 0);
+		e = region_refresh(api, view, region, &api->logged, diag);
+	MUST(pthread_mutex_unlock(&api->lock) == 0);
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	IGNORE_RESULT(snprintf(rest->logged_region, sizeof(rest->logged_region),
+	IGNORE_RESULT(snprintf(api->logged_region, sizeof(api->logged_region),
 	    STR_FMT, STR_ARG(region)));
-	rest->logged_ns = clock_mono_ns();
+	api->logged_ns = clock_mono_ns();
 	return OK;
 }
 
@@ -319,63 +323,65 @@ void
 opa_api_log_decision(void *data, struct str region,
     const struct opa_decision *decision)
 {
-	struct opa_api *rest = data;
+	struct opa_api *api = data;
 	struct diag diag = { 0 };
 
-	if (atomic_load(&rest->closing))
+	if (atomic_load(&api->closing))
 		return;
-	if (logged_renew(rest, region, &diag) == OK)
-		opa_log_decision(rest->logged, decision);
+	if (refresh_log_policy(api, region, &diag) == OK)
+		opa_log_decision(api->logged, decision);
 	else
-		ledger_lose(rest->ledger, "region " STR_FMT ": %s",
+		ledger_lose(api->ledger, "region " STR_FMT ": %s",
 		    STR_ARG(region), diag.text);
 }
 
-/* -- requests ----------------------------------------------------------------- */
+/* Requests */
 
-/* May who asks read anything? Then *ret is whose roles count, "" where all regions may be
- * read. If not, that is the answer. */
+/* Authorizes a read. Sets `*ret` to the principal whose roles apply, with an
+ * empty name for full access. Returns false after it has written an error
+ * response. */
 static bool
-may_read(struct opa_api *rest, const struct http_request *request,
-    struct rpc_principal *ret, struct http_answer *answer)
+authorize_read(struct opa_api *api, const struct http_request *request,
+    struct rpc_principal *ret, struct http_answer *response)
 {
 	struct http_who who;
 	bool known;
 
 	http_who(request, &who);
-	known = principal_from_http(rest->rt, &who, ret);
+	known = principal_from_http(api->rt, &who, ret);
 	if (ret->owner || who.token >= HTTP_VIEWER ||
-	    (who.here && rest->rt->config->http_data)) {
+	    (who.here && api->rt->config->http_data)) {
 		ret->name[0] = '\0';
 		return true;
 	}
-	if (known && rbac_highest_role(rest->replica, ret) != NULL)
+	if (known && rbac_highest_role(api->replica, ret) != NULL)
 		return true;
 	if (known)
-		opa_serve_refusal(answer, 401, "unauthorized", "%s has no role: "
-		    "`regent role grant %s viewer` gives one", ret->name,
+		opa_serve_refusal(response, 401, "unauthorized", "%s has no "
+		    "role: grant one with `regent role grant %s viewer`", ret->name,
 		    ret->name);
 	else
-		opa_serve_refusal(answer, 401, "unauthorized", "policies and documents "
-		    "are read by who shows a token (http-tokens) or an "
-		    "operator's certificate, or asks at a Unix socket; with "
-		    "anonymous-data-api: true by everybody on the controller's machine");
+		opa_serve_refusal(response, 401, "unauthorized",
+		    "reading policies and documents requires a bearer token "
+		    "(http-tokens), an operator certificate or a Unix "
+		    "socket; anonymous-data-api: true allows all local "
+		    "clients");
 	return false;
 }
 
 void
-opa_api_serve(struct opa_api *rest, const struct http_request *request,
-    struct http_answer *answer)
+opa_api_serve(struct opa_api *api, const struct http_request *request,
+    struct http_answer *response)
 {
-	struct rpc_principal person;
+	struct rpc_principal principal;
 
-	if (!opa_api_handle_write(rest->rt, rest->rpc, request, answer) &&
-	    may_read(rest, request, &person, answer))
-		opa_serve(rest->server, NULL, str_from_c(person.name),
-		    request, answer);
+	if (!opa_api_handle_write(api->rt, api->rpc, request, response) &&
+	    authorize_read(api, request, &principal, response))
+		opa_serve(api->server, NULL, str_from_c(principal.name),
+		    request, response);
 }
 
-/* The region's active bundle, or why there is none. */
+/* Finds the active bundle for a file name of the form REGION.tar.gz. */
 static enum err
 bundle_find(struct state_view *view, struct str who, struct str file,
     struct arena *arena, struct row_active *ret, struct diag *diag)
@@ -387,9 +393,9 @@ bundle_find(struct state_view *view, struct str who, struct str file,
 
 	if (!str_ends_with(file, end) ||
 	    state_name_check(region, "region", false, NULL) != OK)
-		return err_set(diag, ERR_NOTFOUND, "a bundle is asked for as "
+		return err_set(diag, ERR_NOTFOUND, "the path must be "
 		    "/bundles/REGION.tar.gz");
-	if (!may_see(view, who, region))
+	if (!is_visible(view, who, region))
 		return err_set(diag, ERR_DENIED, STR_FMT " has no role in "
 		    "region " STR_FMT, STR_ARG(who), STR_ARG(region));
 	e = state_active(view, region, arena, &row, diag);
@@ -397,58 +403,59 @@ bundle_find(struct state_view *view, struct str who, struct str file,
 	return e;
 }
 
-/* As it was pushed, so that its signature holds. */
+/* Serves the archive unchanged, so that its signature stays valid. */
 static enum err
-bundle_answer(struct state_view *view, struct str who,
-    const struct http_request *request, struct http_answer *answer,
+respond_bundle(struct state_view *view, struct str who,
+    const struct http_request *request, struct http_answer *response,
     struct diag *diag)
 {
-	struct http_field *fields = arena_array(answer->arena, 2, sizeof(*fields));
+	struct http_field *fields = arena_array(response->arena, 2,
+	    sizeof(*fields));
 	struct row_active active;
 	uint64_t size;
 	enum err e = bundle_find(view, who, str_from_c(request->rest),
-	    answer->arena, &active, diag);
+	    response->arena, &active, diag);
 
 	if (e != OK)
 		return e;
 	fields[0] = (struct http_field){ "ETag",
-		arena_printf(answer->arena, "\"" STR_FMT "\"",
+		arena_printf(response->arena, "\"" STR_FMT "\"",
 		    STR_ARG(active.sha256)) };
 	fields[1] = (struct http_field){ 0 };
-	answer->fields = fields;
-	answer->content_type = "application/gzip";
+	response->fields = fields;
+	response->content_type = "application/gzip";
 	if (strstr(http_header(request, "If-None-Match"), fields[0].value) ==
 	    NULL)
 		return state_bundle_read(view, active.sha256, 0, active.size,
-		    &answer->body, &size, diag);
-	answer->status = 304;
+		    &response->body, &size, diag);
+	response->status = 304;
 	return OK;
 }
 
 void
-opa_api_serve_bundle(struct opa_api *rest, const struct http_request *request,
-    struct http_answer *answer)
+opa_api_serve_bundle(struct opa_api *api, const struct http_request *request,
+    struct http_answer *response)
 {
 	struct state_view *view;
-	struct rpc_principal person;
+	struct rpc_principal principal;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (!may_read(rest, request, &person, answer))
+	if (!authorize_read(api, request, &principal, response))
 		return;
-	answer->arena = arena_new();
-	e = replica_open_view(rest->replica, &view, &diag);
+	response->arena = arena_new();
+	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK) {
-		e = bundle_answer(view, str_from_c(person.name), request,
-		    answer, &diag);
+		e = respond_bundle(view, str_from_c(principal.name), request,
+		    response, &diag);
 		state_view_close(view);
 	}
 	if (e == OK)
 		return;
-	buf_fini(&answer->body);
-	arena_free(answer->arena);
-	http_answer_init(answer);
-	http_fail(answer, e == ERR_NOTFOUND ? 404 : e == ERR_DENIED ? 401 : 500,
+	buf_fini(&response->body);
+	arena_free(response->arena);
+	http_answer_init(response);
+	http_fail(response, e == ERR_NOTFOUND ? 404 : e == ERR_DENIED ? 401 : 500,
 	    "%s", diag.text);
 }
 
@@ -456,38 +463,38 @@ struct opa_api *
 opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
     struct ledger *log)
 {
-	struct opa_api *rest = mem_zalloc(sizeof(*rest));
+	struct opa_api *api = mem_zalloc(sizeof(*api));
 
-	rest->rt = rt;
-	rest->replica = replica;
-	rest->rpc = rpc;
-	rest->ledger = log;
-	IGNORE_RESULT(snprintf(rest->id, sizeof(rest->id), "%llu",
+	api->rt = rt;
+	api->replica = replica;
+	api->rpc = rpc;
+	api->ledger = log;
+	IGNORE_RESULT(snprintf(api->id, sizeof(api->id), "%llu",
 	    (unsigned long long)rt->config->id));
-	MUST(pthread_mutex_init(&rest->lock, NULL) == 0);
+	MUST(pthread_mutex_init(&api->lock, NULL) == 0);
 	if (log != NULL || rt->config->http_address[0] != '\0')
-		rest->server = opa_server_new(rt->loop, REST_THREADS,
-		    &(struct opa_owner){ .pick = pick, .owner = rest });
+		api->server = opa_server_new(rt->loop, API_THREADS,
+		    &(struct opa_owner){ .pick = pick, .owner = api });
 	if (log != NULL)
-		rest->logger = net_pool_new(rt->loop, 1, REST_TICKS_MAX);
-	return rest;
+		api->logger = net_pool_new(rt->loop, 1, PENDING_TICKS_MAX);
+	return api;
 }
 
 void
-opa_api_close(struct opa_api *rest)
+opa_api_close(struct opa_api *api)
 {
 	struct map_entry *entry;
 
-	atomic_store(&rest->closing, true);
-	opa_server_free(rest->server);
-	net_pool_close(rest->logger);
-	rest->logger = NULL;
-	for (size_t i = 0; (entry = map_next(&rest->places, &i)) != NULL;) {
-		struct place *place = entry->data;
+	atomic_store(&api->closing, true);
+	opa_server_free(api->server);
+	net_pool_close(api->logger);
+	api->logger = NULL;
+	for (size_t i = 0; (entry = map_next(&api->regions, &i)) != NULL;) {
+		struct region *served = entry->data;
 
-		opa_free(place->opa);
-		mem_free(place);
+		opa_free(served->opa);
+		mem_free(served);
 	}
-	map_fini(&rest->places);
-	MUST(pthread_mutex_destroy(&rest->lock) == 0);
+	map_fini(&api->regions);
+	MUST(pthread_mutex_destroy(&api->lock) == 0);
 }

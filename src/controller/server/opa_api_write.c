@@ -1,9 +1,8 @@
-/* Documents that are written over HTTP: `regent data put` and `data delete`, by those
- * who may do that.
+/* Maps PUT and DELETE of the OPA Data API to the commands "data put" and "data
+ * delete".
  *
- * Roles are people's. So whoever writes shows an operator's certificate, or is root or
- * the controller's user at a Unix socket; on loopback nobody knows who asks, and
- * nothing is written. */
+ * A write needs a principal: an operator certificate, or peer credentials on a
+ * Unix socket. Loopback TCP is anonymous and cannot write. */
 #include "controller/server/opa_api_write.h"
 
 #include "controller/rpc/http_bridge.h"
@@ -12,71 +11,72 @@
 #define PREFIX "/v1/data/external/"
 
 static void
-fail(struct http_answer *answer, enum err code, const char *text)
+fail(struct http_answer *response, enum err code, const char *text)
 {
-	bool wrong = code == ERR_INVAL || code == ERR_SYNTAX ||
+	bool bad_request = code == ERR_INVAL || code == ERR_SYNTAX ||
 	    code == ERR_LIMIT || code == ERR_REFUSED;
 
 	if (code == ERR_DENIED)
-		opa_serve_refusal(answer, 401, "unauthorized", "%s", text);
+		opa_serve_refusal(response, 401, "unauthorized", "%s", text);
 	else if (code == ERR_NOTFOUND)
-		opa_serve_refusal(answer, 404, "resource_not_found", "%s",
+		opa_serve_refusal(response, 404, "resource_not_found", "%s",
 		    text);
 	else
-		opa_serve_refusal(answer, wrong ? 400 : 503,
-		    wrong ? "invalid_parameter" : "internal_error", "%s", text);
+		opa_serve_refusal(response, bad_request ? 400 : 503,
+		    bad_request ? "invalid_parameter" : "internal_error", "%s",
+		    text);
 }
 
 static void
-written(void *data, enum err code, const char *text, struct value result,
-    struct http_answer *answer)
+on_written(void *data, enum err code, const char *text, struct value result,
+    struct http_answer *response)
 {
 	UNUSED(data);
 	UNUSED(result);
 	if (code != OK) {
-		fail(answer, code, text);
+		fail(response, code, text);
 		return;
 	}
-	answer->status = 204;
-	answer->content_type = NULL;
+	response->status = 204;
+	response->content_type = NULL;
 }
 
-/* There was to be no such document. */
+/* Responds to a PUT with If-None-Match: *, for which an existing document gives 304. */
 static void
-written_once(void *data, enum err code, const char *text, struct value result,
-    struct http_answer *answer)
+on_created(void *data, enum err code, const char *text, struct value result,
+    struct http_answer *response)
 {
-	written(data, code == ERR_CONFLICT ? OK : code, text, result, answer);
+	on_written(data, code == ERR_CONFLICT ? OK : code, text, result, response);
 	if (code == ERR_CONFLICT)
-		answer->status = 304;
+		response->status = 304;
 }
 
 bool
 opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
-    const struct http_request *request, struct http_answer *answer)
+    const struct http_request *request, struct http_answer *response)
 {
 	bool put = strcmp(request->method, "PUT") == 0;
 	const char *region = http_query(request, "region");
 	struct http_who who;
-	struct rpc_principal person;
+	struct rpc_principal principal;
 	struct arena *arena;
-	struct http_bridge *ask;
-	bool once;
+	struct http_bridge *bridge;
+	bool create_only;
 
 	if ((!put && strcmp(request->method, "DELETE") != 0) ||
 	    strncmp(request->path, PREFIX, strlen(PREFIX)) != 0)
 		return false;
 	http_who(request, &who);
-	if (!principal_from_http(rt, &who, &person)) {
-		fail(answer, ERR_DENIED, "documents are written by who shows "
-		    "an operator's certificate, or by `regent data put`");
+	if (!principal_from_http(rt, &who, &principal)) {
+		fail(response, ERR_DENIED, "writing documents requires an "
+		    "operator certificate; or use `regent data put`");
 		return true;
 	}
-	once = strcmp(http_header(request, "If-None-Match"), "*") == 0;
-	ask = http_bridge_new(rpc, request, &person,
-	    once ? written_once : written, NULL);
-	arena = http_bridge_arena(ask);
-	http_bridge_start(ask, put ? "data put" : "data delete",
+	create_only = strcmp(http_header(request, "If-None-Match"), "*") == 0;
+	bridge = http_bridge_new(rpc, request, &principal,
+	    create_only ? on_created : on_written, NULL);
+	arena = http_bridge_arena(bridge);
+	http_bridge_start(bridge, put ? "data put" : "data delete",
 	    wire_object(arena,
 		(struct wire_field[]){
 		    { "region",
@@ -85,7 +85,8 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 		    { "path",
 			value_string_c(arena_strdup(arena,
 			    request->path + strlen(PREFIX))) },
-		    { "if_revision", put && once ? value_int(0) : VALUE_UNDEF },
+		    { "if_revision",
+			put && create_only ? value_int(0) : VALUE_UNDEF },
 		    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF },
 		    { NULL, VALUE_UNDEF } }),
 	    request->body, 0);

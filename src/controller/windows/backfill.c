@@ -1,24 +1,25 @@
-/* Closed slots between members: a controller that was away, or is new, asks for
- * those that it did not hear itself, and goes on without where nobody answers:
- * its windows are cold then, and it only scales out.
+/* Backfill of metric blocks from peers (anti-entropy). A new or restarted
+ * member fetches the closed blocks that it missed. If no peer answers, its
+ * windows stay cold and it only scales out until they fill.
  *
- * A position is where a file begins, in seconds, and the offset in it. */
+ * A position combines a file's start time in seconds with an offset in that
+ * file. */
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "controller/windows/persist.h"
 
 enum {
-	FETCH_AFTER_S = 15, /* then what we missed is closed at the others */
-	FETCH_AGAIN_S = 3,
+	FETCH_AFTER_S = 15, /* by then the peers have closed the missed blocks */
+	FETCH_RETRY_S = 3,
 	FETCH_GIVE_UP_S = 120,
 	FETCH_TIMEOUT_MS = 10000,
 };
 #define FETCH_BYTES_MAX (UINT64_C(512) << 20)
 
-/* -- giving ------------------------------------------------------------------------ */
+/* Serving */
 
-struct giving {
+struct serve_job {
 	const struct block_store *slots;
 	struct cluster_reply *reply;
 	int64_t since_s;
@@ -27,16 +28,16 @@ struct giving {
 };
 
 static void
-give_read(void *data)
+serve_read(void *data)
 {
-	struct giving *giving = data;
+	struct serve_job *job = data;
 
-	giving->position = slots_give(giving->slots, SIGNAL_TEN_S,
-	    giving->since_s, giving->position, &giving->records);
+	job->position = block_store_read(job->slots, SIGNAL_TEN_S,
+	    job->since_s, job->position, &job->records);
 }
 
 static void
-give(struct giving *giving, enum err code)
+serve_respond(struct serve_job *job, enum err code)
 {
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
@@ -44,75 +45,75 @@ give(struct giving *giving, enum err code)
 
 	if (wire_encode_fields(WIRE_SLOTTED, WIRE_FIELDS(slotted,
 	    .code = value_string_c(err_name(code)),
-	    .position = wire_u64(arena, giving->position)),
-	    buf_str(&giving->records), &bytes, &diag) != OK)
-		log_error("slots for a member: %s", diag.text);
-	cluster_reply(giving->reply, bytes.data, bytes.len);
+	    .position = wire_u64(arena, job->position)),
+	    buf_str(&job->records), &bytes, &diag) != OK)
+		log_error("cannot encode backfill response: error=%s", diag.text);
+	cluster_reply(job->reply, bytes.data, bytes.len);
 	buf_fini(&bytes);
-	buf_fini(&giving->records);
+	buf_fini(&job->records);
 	arena_free(arena);
-	mem_free(giving);
+	mem_free(job);
 }
 
 static void
-give_done(void *data)
+serve_done(void *data)
 {
-	give(data, OK);
+	serve_respond(data, OK);
 }
 
 void
 windows_serve_backfill(void *data, const struct wire_message *message,
     struct cluster_reply *reply)
 {
-	struct giving *giving = mem_zalloc(sizeof(*giving));
-	struct wire_slots said;
+	struct serve_job *job = mem_zalloc(sizeof(*job));
+	struct wire_slots msg;
 
-	wire_slots_read(message->fields, &said);
-	giving->slots = windows_blocks(data);
-	giving->reply = reply;
-	giving->since_s = said.since;
-	giving->position = said.position;
-	if (giving->slots == NULL)
-		give(giving, ERR_NOTFOUND);
-	else if (net_pool_submit(giving->slots->rt->pool, give_read, give_done,
-		     giving) != OK)
-		give(giving, ERR_BUSY);
+	wire_slots_read(message->fields, &msg);
+	job->slots = windows_blocks(data);
+	job->reply = reply;
+	job->since_s = msg.since;
+	job->position = msg.position;
+	if (job->slots == NULL)
+		serve_respond(job, ERR_NOTFOUND);
+	else if (net_pool_submit(job->slots->rt->pool, serve_read, serve_done,
+		     job) != OK)
+		serve_respond(job, ERR_BUSY);
 }
 
-/* -- taking ------------------------------------------------------------------------ */
+/* Fetching */
 
-struct taking {
+struct load_job {
 	struct block_store *slots;
 	struct buf records;
 	bool last;
-	size_t n; /* that we did not have */
+	size_t n; /* records that were missing here */
 };
 
-/* Of those that ended before this process began. */
+/* Returns the start of the oldest 10-second block to backfill. */
 static int64_t
-oldest_ten(const struct block_store *slots)
+oldest_block_s(const struct block_store *blocks)
 {
-	return slots->fetch_s - slots->fetch_s % SIGNAL_TEN_S -
-	    FETCH_TENS * SIGNAL_TEN_S;
+	return blocks->fetch_s - blocks->fetch_s % SIGNAL_TEN_S -
+	    BACKFILL_BLOCKS * SIGNAL_TEN_S;
 }
 
-/* What we heard from its beginning to its end is ours. */
+/* Marks the blocks that this member received completely. Backfill skips them. */
 static void
-own_tens(struct block_store *slots)
+mark_complete_blocks(struct block_store *blocks)
 {
-	int64_t s = oldest_ten(slots);
+	int64_t s = oldest_block_s(blocks);
 	size_t i;
 
-	for (i = 0; i < FETCH_TENS; i++, s += SIGNAL_TEN_S)
-		slots->own[i] = fleet_heard_ten(windows_store(slots->windows),
+	for (i = 0; i < BACKFILL_BLOCKS; i++, s += SIGNAL_TEN_S)
+		blocks->own[i] = fleet_heard_ten(windows_store(blocks->windows),
 				    s) == SIGNAL_TEN_S;
-	slots->asked = true;
+	blocks->own_marked = true;
 }
 
 static size_t
-take_record(struct block_store *slots, struct str rest, size_t *ret_n)
+load_record(struct block_store *blocks, struct str rest, size_t *ret_n)
 {
-	struct fleet *fleet = windows_store(slots->windows);
+	struct fleet *store = windows_store(blocks->windows);
 	struct slot_span span;
 	struct diag diag = { 0 };
 	size_t size;
@@ -121,12 +122,12 @@ take_record(struct block_store *slots, struct str rest, size_t *ret_n)
 	if (rest.len < SLOT_HEADER ||
 	    slot_peek(rest, &size, &span, &diag) != OK || size > rest.len)
 		return 0;
-	i = (span.start_s - oldest_ten(slots)) / SIGNAL_TEN_S;
-	if (span.width_s != SIGNAL_TEN_S || span.start_s < oldest_ten(slots) ||
-	    i >= FETCH_TENS || slots->own[i])
+	i = (span.start_s - oldest_block_s(blocks)) / SIGNAL_TEN_S;
+	if (span.width_s != SIGNAL_TEN_S || span.start_s < oldest_block_s(blocks) ||
+	    i >= BACKFILL_BLOCKS || blocks->own[i])
 		return size;
-	if (fleet_slot_read(fleet, str_from(rest.p, size), &diag) != OK) {
-		log_warn("slots of a member: %s", diag.text);
+	if (fleet_slot_read(store, str_from(rest.p, size), &diag) != OK) {
+		log_warn("invalid backfill record: error=%s", diag.text);
 		return 0;
 	}
 	++*ret_n;
@@ -134,65 +135,65 @@ take_record(struct block_store *slots, struct str rest, size_t *ret_n)
 }
 
 static void
-take_records(void *data)
+load_records(void *data)
 {
-	struct taking *taking = data;
-	struct block_store *slots = taking->slots;
-	struct str rest = buf_str(&taking->records);
+	struct load_job *job = data;
+	struct block_store *blocks = job->slots;
+	struct str rest = buf_str(&job->records);
 
 	while (rest.len != 0) {
 		size_t size;
 
-		windows_lock(slots->windows);
-		size = take_record(slots, rest, &taking->n);
-		windows_unlock(slots->windows);
+		windows_lock(blocks->windows);
+		size = load_record(blocks, rest, &job->n);
+		windows_unlock(blocks->windows);
 		if (size == 0)
 			break;
 		rest = str_from(rest.p + size, rest.len - size);
 	}
-	if (!taking->last)
+	if (!job->last)
 		return;
-	windows_lock(slots->windows);
-	fleet_slots_done(windows_store(slots->windows));
-	windows_unlock(slots->windows);
+	windows_lock(blocks->windows);
+	fleet_slots_done(windows_store(blocks->windows));
+	windows_unlock(blocks->windows);
 }
 
 static void
-take_done(void *data)
+load_done(void *data)
 {
-	struct taking *taking = data;
-	struct block_store *slots = taking->slots;
+	struct load_job *job = data;
+	struct block_store *blocks = job->slots;
 
-	slots->fetched += taking->n;
-	slots->fetching = false;
-	slots->fetch_due_s = 0; /* the next piece at once */
-	if (taking->last) {
-		slots->fetch_s = 0;
-		if (slots->fetched != 0)
-			log_info("signals: %zu records of another member "
-			    "fill what was missing", slots->fetched);
+	blocks->fetched += job->n;
+	blocks->fetching = false;
+	blocks->fetch_due_s = 0; /* request the next chunk at once */
+	if (job->last) {
+		blocks->fetch_s = 0;
+		if (blocks->fetched != 0)
+			log_info("backfilled metric windows from a peer: "
+			    "records=%zu", blocks->fetched);
 	}
-	buf_fini(&taking->records);
-	mem_free(taking);
+	buf_fini(&job->records);
+	mem_free(job);
 }
 
-/* Another member is asked, from the beginning. */
+/* Starts over with the next peer. */
 static void
-fetch_elsewhere(struct block_store *slots)
+try_next_peer(struct block_store *blocks)
 {
-	slots->fetching = false;
-	slots->fetch_member++;
-	slots->fetch_position = 0;
+	blocks->fetching = false;
+	blocks->fetch_member++;
+	blocks->fetch_position = 0;
 }
 
 static void
-fetch_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_fetch_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
-	struct block_store *slots = data;
-	struct taking *taking;
+	struct block_store *blocks = data;
+	struct load_job *job;
 	struct arena *arena;
 	struct wire_message message;
-	struct wire_slotted said = { .position = 0 };
+	struct wire_slotted msg = { .position = 0 };
 	struct diag diag = { 0 };
 
 	arena = arena_new();
@@ -200,30 +201,30 @@ fetch_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 		e = wire_decode(arena, str_from((const char *)bytes, len),
 		    WIRE_CHANNEL_PEER, &message, &diag);
 	if (e == OK && message.type == WIRE_SLOTTED)
-		wire_slotted_read(message.fields, &said);
-	if (!str_eq_c(said.code, "OK")) {
-		fetch_elsewhere(slots);
+		wire_slotted_read(message.fields, &msg);
+	if (!str_eq_c(msg.code, "OK")) {
+		try_next_peer(blocks);
 		arena_free(arena);
 		return;
 	}
-	taking = mem_zalloc(sizeof(*taking));
-	taking->slots = slots;
-	buf_add_str(&taking->records, message.body);
-	slots->fetch_position = said.position;
-	slots->fetch_bytes += message.body.len;
-	taking->last = slots->fetch_position == 0 ||
-	    slots->fetch_bytes > FETCH_BYTES_MAX;
+	job = mem_zalloc(sizeof(*job));
+	job->slots = blocks;
+	buf_add_str(&job->records, message.body);
+	blocks->fetch_position = msg.position;
+	blocks->fetch_bytes += message.body.len;
+	job->last = blocks->fetch_position == 0 ||
+	    blocks->fetch_bytes > FETCH_BYTES_MAX;
 	arena_free(arena);
-	if (net_pool_submit(slots->rt->pool, take_records, take_done, taking) ==
+	if (net_pool_submit(blocks->rt->pool, load_records, load_done, job) ==
 	    OK)
 		return;
-	buf_fini(&taking->records);
-	mem_free(taking);
-	fetch_elsewhere(slots);
+	buf_fini(&job->records);
+	mem_free(job);
+	try_next_peer(blocks);
 }
 
 static void
-fetch_ask(struct block_store *slots, uint64_t member)
+fetch_from(struct block_store *blocks, uint64_t member)
 {
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
@@ -231,41 +232,41 @@ fetch_ask(struct block_store *slots, uint64_t member)
 	enum err e;
 
 	e = wire_encode_fields(WIRE_SLOTS, WIRE_FIELDS(slots,
-	    .since = value_int(oldest_ten(slots)),
-	    .position = wire_u64(arena, slots->fetch_position)),
+	    .since = value_int(oldest_block_s(blocks)),
+	    .position = wire_u64(arena, blocks->fetch_position)),
 	    str_from("", 0), &bytes, &diag);
 	if (e == OK)
-		e = cluster_request(replica_cluster(slots->replica), member,
-		    bytes.data, bytes.len, FETCH_TIMEOUT_MS, fetch_answer,
-		    slots);
-	slots->fetching = e == OK;
+		e = cluster_request(replica_cluster(blocks->replica), member,
+		    bytes.data, bytes.len, FETCH_TIMEOUT_MS, on_fetch_response,
+		    blocks);
+	blocks->fetching = e == OK;
 	if (e != OK)
-		fetch_elsewhere(slots);
+		try_next_peer(blocks);
 	buf_fini(&bytes);
 	arena_free(arena);
 }
 
 void
-slots_fetch_poll(struct block_store *slots, int64_t now_s)
+backfill_poll(struct block_store *blocks, int64_t now_s)
 {
 	struct cluster_status status;
 	size_t others;
 
-	if (slots->fetch_s == 0 || slots->fetching ||
-	    now_s < MAX(slots->fetch_s + FETCH_AFTER_S, slots->fetch_due_s))
+	if (blocks->fetch_s == 0 || blocks->fetching ||
+	    now_s < MAX(blocks->fetch_s + FETCH_AFTER_S, blocks->fetch_due_s))
 		return;
-	if (!slots->asked) {
-		if (!windows_trylock(slots->windows))
+	if (!blocks->own_marked) {
+		if (!windows_trylock(blocks->windows))
 			return;
-		own_tens(slots);
-		windows_unlock(slots->windows);
+		mark_complete_blocks(blocks);
+		windows_unlock(blocks->windows);
 	}
-	cluster_status(replica_cluster(slots->replica), &status);
-	others = status.n_members - 1; /* this one is the first */
-	if (others == 0 || now_s > slots->fetch_s + FETCH_GIVE_UP_S) {
-		slots->fetch_s = 0;
+	cluster_status(replica_cluster(blocks->replica), &status);
+	others = status.n_members - 1; /* this member is first in the list */
+	if (others == 0 || now_s > blocks->fetch_s + FETCH_GIVE_UP_S) {
+		blocks->fetch_s = 0;
 		return;
 	}
-	slots->fetch_due_s = now_s + FETCH_AGAIN_S;
-	fetch_ask(slots, status.members[1 + slots->fetch_member % others].id);
+	blocks->fetch_due_s = now_s + FETCH_RETRY_S;
+	fetch_from(blocks, status.members[1 + blocks->fetch_member % others].id);
 }

@@ -1,69 +1,70 @@
-/* How many replicas targets have, as their actuators report it: soft state. The
- * windows' mutex guards it, since workers that evaluate ticks read it. */
+/* Tracks the replica counts that actuators report, as soft state with a TTL.
+ * Only a target's actuator is trusted. */
 #include "controller/windows/observed_replicas.h"
 
 #include <stdio.h>
 
 #include "api/wire/wire.h"
 
-enum { OBSERVED_SURE_S = 10 }; /* so long a holder is believed unasked */
+enum { VERIFIED_TTL_S = 10 }; /* how long an actuator check is cached */
 
 static struct observed_replicas *
-observed_of(struct map *map, struct str key)
+get_or_add(struct map *map, struct str key)
 {
-	struct observed_replicas *seen = map_get(map, key);
+	struct observed_replicas *observed = map_get(map, key);
 
-	if (seen != NULL || map->n >= OBSERVED_MAX)
-		return seen;
-	seen = mem_zalloc(sizeof(*seen));
-	seen->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(map, str_from(seen->key, key.len), seen));
-	return seen;
+	if (observed != NULL || map->n >= OBSERVED_MAX)
+		return observed;
+	observed = mem_zalloc(sizeof(*observed));
+	observed->key = mem_memdup0(key.p, key.len);
+	IGNORE_RESULT(map_put(map, str_from(observed->key, key.len), observed));
+	return observed;
 }
 
-/* Is it the one that was asked about lately? */
+/* Returns true if this agent and token were verified recently. */
 static bool
-is_sure(const struct observed_replicas *seen, struct str agent, uint64_t token,
-    int64_t wall_ns)
+is_verified(const struct observed_replicas *observed, struct str agent,
+    uint64_t token, int64_t wall_ns)
 {
-	return seen != NULL && seen->token == token &&
-	    str_eq_c(agent, seen->agent) && wall_ns >= seen->verified_ns &&
-	    wall_ns - seen->verified_ns < OBSERVED_SURE_S * NS_PER_S;
+	return observed != NULL && observed->token == token &&
+	    str_eq_c(agent, observed->agent) && wall_ns >= observed->verified_ns &&
+	    wall_ns - observed->verified_ns < VERIFIED_TTL_S * NS_PER_S;
 }
 
 void
 observed_replicas_update(struct map *map, struct str agent, struct value list,
-    int64_t wall_ns, observed_is_actuator_fn *holds, void *arg)
+    int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		struct wire_observed now;
-		struct observed_replicas *seen;
-		bool sure;
+		struct wire_observed report;
+		struct observed_replicas *observed;
+		bool verified;
 
-		wire_observed_read(list.items[i], &now);
-		if (!name_is(NAME_TEXT, now.key) ||
-		    now.key.len > SIGNAL_NAME_MAX)
+		wire_observed_read(list.items[i], &report);
+		if (!name_is(NAME_TEXT, report.key) ||
+		    report.key.len > SIGNAL_NAME_MAX)
 			continue;
-		seen = map_get(map, now.key);
-		sure = is_sure(seen, agent, now.token, wall_ns);
-		if (!sure && !holds(arg, now.key, agent, now.token))
+		observed = map_get(map, report.key);
+		verified = is_verified(observed, agent, report.token, wall_ns);
+		if (!verified && !is_actuator(arg, report.key, agent, report.token))
 			continue;
-		seen = observed_of(map, now.key);
-		if (seen == NULL)
-			continue; /* others of the list may be known */
-		if (!sure) {
-			IGNORE_RESULT(snprintf(seen->agent, sizeof(seen->agent),
-			    STR_FMT, STR_ARG(agent)));
-			seen->verified_ns = wall_ns;
+		observed = get_or_add(map, report.key);
+		if (observed == NULL)
+			continue; /* the map is full, but later targets may be in it */
+		if (!verified) {
+			IGNORE_RESULT(snprintf(observed->agent,
+			    sizeof(observed->agent), STR_FMT, STR_ARG(agent)));
+			observed->verified_ns = wall_ns;
 		}
-		if (seen->at_ns != 0 && (seen->replicas != now.replicas ||
-		    seen->ready != now.ready))
-			seen->since_ns = wall_ns;
-		seen->token = now.token;
-		seen->replicas = now.replicas;
-		seen->ready = now.ready;
-		seen->revision = now.revision;
-		seen->at_ns = wall_ns;
+		if (observed->at_ns != 0 &&
+		    (observed->replicas != report.replicas ||
+			observed->ready != report.ready))
+			observed->since_ns = wall_ns;
+		observed->token = report.token;
+		observed->replicas = report.replicas;
+		observed->ready = report.ready;
+		observed->revision = report.revision;
+		observed->at_ns = wall_ns;
 	}
 }
 
@@ -74,28 +75,28 @@ observed_replicas_expire(struct map *map, int64_t wall_ns)
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(map, &i)) != NULL;) {
-		struct observed_replicas *seen = e->data;
+		struct observed_replicas *observed = e->data;
 
-		if (seen->at_ns >= old_ns)
+		if (observed->at_ns >= old_ns)
 			continue;
 		IGNORE_RESULT(map_delete(map, e->key));
-		mem_free(seen->key);
-		mem_free(seen);
+		mem_free(observed->key);
+		mem_free(observed);
 	}
 }
 
 struct pipeline_observed
 observed_replicas_get(const struct map *map, struct str key)
 {
-	const struct observed_replicas *seen = map_get(map, key);
+	const struct observed_replicas *observed = map_get(map, key);
 	uint32_t replicas;
 
-	if (seen == NULL)
+	if (observed == NULL)
 		return (struct pipeline_observed){ .known = false };
-	replicas = (uint32_t)MIN(seen->replicas, UINT32_MAX);
+	replicas = (uint32_t)MIN(observed->replicas, UINT32_MAX);
 	return (struct pipeline_observed){ .known = true,
 		.replicas = replicas,
-		.ready_known = seen->ready != UINT64_MAX,
-		.ready = (uint32_t)MIN(seen->ready, replicas),
-		.at_ns = seen->at_ns, .since_ns = seen->since_ns };
+		.ready_known = observed->ready != UINT64_MAX,
+		.ready = (uint32_t)MIN(observed->ready, replicas),
+		.at_ns = observed->at_ns, .since_ns = observed->since_ns };
 }

@@ -1,33 +1,33 @@
-/* Closed slots on disk, for slots.c and fetch.c. */
+/* The block store: closed metric blocks in files on this member's disk. */
 #pragma once
 
 #include "controller/windows/windows.h"
 
 enum {
-	SLOTS_PATH_MAX = 4200,
-	FETCH_TENS = SIGNAL_WINDOW_MAX_S / SIGNAL_TEN_S,
+	BLOCK_PATH_MAX = 4200,
+	BACKFILL_BLOCKS = SIGNAL_WINDOW_MAX_S / SIGNAL_TEN_S,
 };
 
 struct block_store {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct windows *windows;
-	char dir[SLOTS_PATH_MAX - 64];
+	char dir[BLOCK_PATH_MAX - 64];
 	uint64_t max_bytes;
-	bool busy; /* a job writes */
-	/* Below: the job's while it runs. */
-	uint64_t bytes; /* of all files */
+	bool busy; /* a write job is running */
+	/* The write job owns the following fields while it runs. */
+	uint64_t bytes; /* total size of the files */
 	int64_t now_s;
-	int64_t next_ten_s, next_minute_s; /* not closed yet */
-	int64_t open_due_s, room_due_s;
-	/* What other members are asked for (fetch.c). */
-	int64_t fetch_s; /* since when; 0 = nothing is missing */
+	int64_t next_ten_s, next_minute_s; /* starts of the first blocks that are still open */
+	int64_t open_due_s, retention_due_s;
+	/* Backfill state. */
+	int64_t fetch_s; /* when the backfill began; 0 if nothing is missing */
 	int64_t fetch_due_s;
-	size_t fetch_member; /* whose turn it is */
+	size_t fetch_member; /* index of the peer to ask */
 	uint64_t fetch_position, fetch_bytes;
-	bool asked, fetching;
-	bool own[FETCH_TENS]; /* heard by ourselves, from the oldest on */
-	size_t fetched; /* records */
+	bool own_marked, fetching;
+	bool own[BACKFILL_BLOCKS]; /* blocks received completely, oldest first */
+	size_t fetched; /* records loaded */
 };
 
 /* Opens the block directory and loads recent blocks into `windows`, logging and
@@ -39,39 +39,43 @@ struct block_store *block_store_open(const struct runtime *rt,
 
 /* Starts a job that writes closed blocks, and advances the backfill. Call every
  * second on the event loop thread. Accepts NULL. */
-void block_store_poll(struct block_store *slots, int64_t now_s);
+void block_store_poll(struct block_store *blocks, int64_t now_s);
 
 /* Writes the open blocks synchronously, unless a job is already writing.
  * Accepts NULL. */
-void block_store_flush(struct block_store *slots);
+void block_store_flush(struct block_store *blocks);
 
-struct slots_file {
+struct block_file {
 	unsigned width_s;
 	int64_t start_s;
 	uint64_t bytes;
 };
 
-void slots_path(const struct block_store *slots, unsigned width_s,
-    int64_t start_s, char path[SLOTS_PATH_MAX]);
-/* All files by their start; the caller frees them with mem_free. */
-size_t slots_files(const struct block_store *slots, struct slots_file **ret);
-/* Appends `n` bytes; ERR_IO when there are fewer. */
-MUST_CHECK enum err slots_read_at(int fd, uint64_t offset, size_t n,
+/* Formats the path of the file with this block width and start time. */
+void block_file_path(const struct block_store *blocks, unsigned width_s,
+    int64_t start_s, char path[BLOCK_PATH_MAX]);
+/* Lists the files by start time and returns their number. The caller frees
+ * `*ret` with mem_free(). */
+size_t block_store_list_files(const struct block_store *blocks,
+    struct block_file **ret);
+/* Appends `n` bytes from `offset` to `buf`. Returns ERR_IO on a short read. */
+MUST_CHECK enum err block_file_read(int fd, uint64_t offset, size_t n,
     struct buf *buf);
-/* The record at an offset; false where none begins. */
-bool slots_peek_at(int fd, uint64_t offset, size_t *ret_size,
+/* Reads the record header at `offset`. Returns false if there is no valid one. */
+bool block_file_peek(int fd, uint64_t offset, size_t *ret_size,
     struct slot_span *ret);
 
-/* Appends about a megabyte of records, whole ones, of this width that begin at `since_s`
- * or later. A position is where the call before ended, 0 = at the beginning; returns the
- * next one, 0 = these were all. NULL has none. Any thread. */
-uint64_t slots_give(const struct block_store *slots, unsigned width_s,
+/* Appends about 1 MiB of whole records of this width that start at `since_s` or
+ * later. Pass `position` 0 first, then the previous result, until the result is
+ * 0. Accepts NULL. Thread-safe. */
+uint64_t block_store_read(const struct block_store *blocks, unsigned width_s,
     int64_t since_s, uint64_t position, struct buf *records);
 
-/* How many of the seconds since then are in no record of this width. Any thread. */
-int64_t slots_lack_s(const struct block_store *slots, unsigned width_s,
+/* Returns how many seconds since `since_s` no record of this width covers.
+ * Accepts NULL. Thread-safe. */
+int64_t block_store_missing_s(const struct block_store *blocks, unsigned width_s,
     int64_t since_s, int64_t now_s);
 
-/* -- fetch.c ---------------------------------------------------------------- */
-
-void slots_fetch_poll(struct block_store *slots, int64_t now_s);
+/* Requests the next chunk of missing blocks from a peer when one is due. Call
+ * every second on the event loop thread. */
+void backfill_poll(struct block_store *blocks, int64_t now_s);

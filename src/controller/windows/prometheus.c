@@ -1,12 +1,12 @@
-/* What targets ask of monitoring: before a tick of targets is evaluated, their
- * queries are asked as of the tick's nominal time.
+/* Runs the PromQL queries of all targets before a scaling tick, as instant
+ * queries at the tick's nominal time.
  *
- * One round is on its way at a time. Ticks of circuits do not wait for it, and
- * a tick of targets waits no longer than ROUND_MS: what was not answered by
- * then has no answer. A new leader that makes up for a tick asks for the same
- * time, and so gets the same. The same query of several targets is asked
- * once; what says how many call is also asked as of a minute before, so that
- * nobody must remember it. */
+ * One round runs at a time. Circuit ticks do not wait for it, and a scaling
+ * tick waits at most ROUND_MS; a query that is unanswered by then has no
+ * result. A new leader that catches up on a tick queries the same time and gets
+ * the same results. Identical queries are deduplicated. The request rate is
+ * also queried for BEFORE_S earlier, so the traffic drop guard needs no stored
+ * state. */
 #include "controller/windows/prometheus.h"
 
 #include <stdio.h>
@@ -16,38 +16,38 @@
 
 enum {
 	ROUND_MS = 3000,
-	ASK_MS = 2500, /* of one query */
-	ASK_BYTES_MAX = 256 << 10, /* of an answer */
-	ASKS_AT_ONCE = 32,
-	ASKS_MAX = 4096, /* different queries of one round */
-	BEFORE_S = 60, /* the drop of calls that a guard looks for */
+	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
+	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
+	CONCURRENT_QUERIES = 32,
+	QUERIES_MAX = 4096, /* distinct queries per round */
+	BEFORE_S = 60, /* lookback of the traffic drop guard */
 };
 
-struct ask { /* one query */
+struct query {
 	struct round *round;
 	struct str text;
 	int64_t at_ns;
-	struct ask *before; /* the same, BEFORE_S earlier; NULL = nobody wants it */
+	struct query *before; /* the query BEFORE_S earlier, or NULL */
 	bool answered;
 	enum promql_answer answer;
 	double number;
-	struct http_call *call; /* on its way */
+	struct http_call *call; /* NULL unless in flight */
 };
 
-struct want { /* one metric of one target */
+struct binding { /* binds a query to one metric of one target */
 	struct str key, name;
-	struct ask *ask;
+	struct query *query;
 };
 
 struct round {
-	struct prometheus *queries;
+	struct prometheus *prometheus;
 	int64_t tick_ns;
 	struct arena *arena;
-	VEC(struct ask *) asks; /* those of before are the last */
-	VEC(struct want) wants; /* by key */
-	struct map by_text; /* query -> its ask */
+	VEC(struct query *) queries; /* lookback queries come last */
+	VEC(struct binding) bindings; /* sorted by target key */
+	struct map by_text; /* PromQL text -> struct query */
 	bool overflow;
-	size_t next; /* the first that was not asked yet */
+	size_t next; /* index of the first query not yet sent */
 	size_t n_waiting;
 	struct net_timer *deadline;
 	bool done;
@@ -56,66 +56,66 @@ struct round {
 struct prometheus {
 	const struct runtime *rt;
 	struct replica *replica;
-	struct round *round; /* NULL = none yet */
-	bool complained; /* in the round before */
+	struct round *round; /* NULL before the first round */
+	bool warned; /* the previous round logged a warning */
 };
 
-/* -- on a worker: what is asked ------------------------------------------------- */
+/* Collecting the queries, on a worker */
 
-/* NULL where there are too many. */
-static struct ask *
-ask_add(struct round *round, struct str text, int64_t at_ns)
+/* Adds a query. Returns NULL if the round is full. */
+static struct query *
+query_add(struct round *round, struct str text, int64_t at_ns)
 {
-	struct ask *ask;
+	struct query *query;
 
-	if (round->asks.n == ASKS_MAX) {
+	if (round->queries.n == QUERIES_MAX) {
 		round->overflow = true;
 		return NULL;
 	}
-	ask = arena_zalloc(round->arena, sizeof(*ask));
-	*ask = (struct ask){ .round = round, .text = text, .at_ns = at_ns,
+	query = arena_zalloc(round->arena, sizeof(*query));
+	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
 		.answer = PROMQL_FAILED };
-	avec_push(round->arena, &round->asks, ask);
-	return ask;
+	avec_push(round->arena, &round->queries, query);
+	return query;
 }
 
 static void
-want_add(struct round *round, struct str key, struct value name,
+binding_add(struct round *round, struct str key, struct value name,
     struct str text)
 {
-	struct ask *ask = map_get(&round->by_text, text);
-	struct want want;
+	struct query *query = map_get(&round->by_text, text);
+	struct binding binding;
 
-	if (ask == NULL) {
-		ask = ask_add(round, text, round->tick_ns);
-		if (ask == NULL)
+	if (query == NULL) {
+		query = query_add(round, text, round->tick_ns);
+		if (query == NULL)
 			return;
-		IGNORE_RESULT(map_put(&round->by_text, text, ask));
+		IGNORE_RESULT(map_put(&round->by_text, text, query));
 	}
-	want = (struct want){ key, value_str(name), ask };
-	avec_push(round->arena, &round->wants, want);
+	binding = (struct binding){ key, value_str(name), query };
+	avec_push(round->arena, &round->bindings, binding);
 }
 
 static bool
-is_rate(const struct want *want)
+is_rate(const struct binding *binding)
 {
-	return str_eq_c(want->name, PIPELINE_RATE);
+	return str_eq_c(binding->name, PIPELINE_RATE);
 }
 
 static void
-befores_add(struct round *round)
+add_lookback_queries(struct round *round)
 {
-	for (size_t i = 0; i < round->wants.n; i++) {
-		struct ask *ask = round->wants.items[i].ask;
+	for (size_t i = 0; i < round->bindings.n; i++) {
+		struct query *query = round->bindings.items[i].query;
 
-		if (is_rate(&round->wants.items[i]) && ask->before == NULL)
-			ask->before = ask_add(round, ask->text,
-			    ask->at_ns - BEFORE_S * NS_PER_S);
+		if (is_rate(&round->bindings.items[i]) && query->before == NULL)
+			query->before = query_add(round, query->text,
+			    query->at_ns - BEFORE_S * NS_PER_S);
 	}
 }
 
 static void
-wants_add(void *data, struct value row, struct arena *arena)
+add_target_queries(void *data, struct value row, struct arena *arena)
 {
 	struct round *round = data;
 	struct row_target target;
@@ -129,7 +129,7 @@ wants_add(void *data, struct value row, struct arena *arena)
 	key = value_str(value_copy(round->arena, value_string(target.key)));
 	all = value_copy(round->arena, target.spec.queries);
 	for (uint32_t i = 0; i < all.len; i++)
-		want_add(round, key, all.pairs[i].key,
+		binding_add(round, key, all.pairs[i].key,
 		    value_str(all.pairs[i].val));
 }
 
@@ -140,84 +140,88 @@ round_list(void *data)
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (replica_open_view(round->queries->replica, &view, &diag) == OK) {
-		IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET, wants_add,
-		    round, &diag));
+	if (replica_open_view(round->prometheus->replica, &view, &diag) == OK) {
+		IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET,
+		    add_target_queries, round, &diag));
 		state_view_close(view);
 	}
-	befores_add(round);
+	add_lookback_queries(round);
 }
 
-/* -- on the loop: asking ---------------------------------------------------------- */
+/* Sending the queries, on the event loop */
 
 static void
 round_end(struct round *round)
 {
-	struct prometheus *queries = round->queries;
+	struct prometheus *prometheus = round->prometheus;
 	size_t n_failed = 0;
 
 	round->done = true;
 	net_timer_free(round->deadline);
 	round->deadline = NULL;
-	for (size_t i = 0; i < round->asks.n; i++) {
-		struct ask *ask = round->asks.items[i];
+	for (size_t i = 0; i < round->queries.n; i++) {
+		struct query *query = round->queries.items[i];
 
-		if (ask->call != NULL)
-			http_call_cancel(ask->call);
-		ask->call = NULL;
-		n_failed += ask->answer == PROMQL_FAILED;
-		metric_add(queries->rt->metrics, METRIC_QUERIES,
-		    promql_answer_name(ask->answer), NULL, 1);
+		if (query->call != NULL)
+			http_call_cancel(query->call);
+		query->call = NULL;
+		n_failed += query->answer == PROMQL_FAILED;
+		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
+		    promql_answer_name(query->answer), NULL, 1);
 	}
-	if (n_failed != 0 && !queries->complained)
-		log_warn("prometheus: %zu of %zu queries have no answer",
-		    n_failed, round->asks.n);
-	if (round->overflow && !queries->complained)
-		log_warn("prometheus: more than %d queries: the others are "
-		    "not asked", ASKS_MAX);
-	queries->complained = n_failed != 0 || round->overflow;
+	if (n_failed != 0 && !prometheus->warned)
+		log_warn("Prometheus queries failed: failed=%zu total=%zu",
+		    n_failed, round->queries.n);
+	if (round->overflow && !prometheus->warned)
+		log_warn(
+		    "too many Prometheus queries, skipping the rest: max=%d",
+		    QUERIES_MAX);
+	prometheus->warned = n_failed != 0 || round->overflow;
 }
 
 static void
-round_late(void *data)
+on_round_timeout(void *data)
 {
 	round_end(data);
 }
 
-static void round_ask(struct round *round);
+static void round_send(struct round *round);
 
 static void
-ask_reply(void *owner, const struct http_reply *reply)
+on_response(void *owner, const struct http_reply *reply)
 {
-	struct ask *ask = owner;
-	char why[PROMQL_WHY_MAX] = "";
+	struct query *query = owner;
+	char error[PROMQL_WHY_MAX] = "";
 
-	ask->call = NULL;
-	ask->answered = true;
+	query->call = NULL;
+	query->answered = true;
 	if (reply->e == OK)
-		ask->answer = promql_read(reply->status, reply->body,
-		    &ask->number, why);
-	if (reply->e != OK || why[0] != '\0')
-		log_debug("prometheus: " STR_FMT ": %s", STR_ARG(ask->text),
-		    reply->e != OK ? reply->text : why);
-	ask->round->n_waiting--;
-	round_ask(ask->round);
+		query->answer = promql_read(reply->status, reply->body,
+		    &query->number, error);
+	if (reply->e != OK || error[0] != '\0')
+		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
+		    STR_ARG(query->text), reply->e != OK ? reply->text : error);
+	query->round->n_waiting--;
+	round_send(query->round);
 }
 
 static void
-round_ask(struct round *round)
+round_send(struct round *round)
 {
-	while (round->next < round->asks.n && round->n_waiting < ASKS_AT_ONCE &&
-	    !round->queries->rt->stopping) {
-		struct ask *ask = round->asks.items[round->next++];
+	while (round->next < round->queries.n &&
+	    round->n_waiting < CONCURRENT_QUERIES &&
+	    !round->prometheus->rt->stopping) {
+		struct query *query = round->queries.items[round->next++];
 		struct buf url = { 0 };
-		struct http_ask question = { .reply_max = ASK_BYTES_MAX,
-			.timeout_ms = ASK_MS, .fn = ask_reply, .owner = ask };
+		struct http_ask request = { .reply_max = RESPONSE_BYTES_MAX,
+			.timeout_ms = QUERY_TIMEOUT_MS,
+			.fn = on_response,
+			.owner = query };
 
-		promql_url(round->queries->rt->config->prometheus_url,
-		    ask->text, ask->at_ns, &url);
-		question.url = buf_cstr(&url);
-		if (http_call(round->queries->rt->http, &question, &ask->call,
+		promql_url(round->prometheus->rt->config->prometheus_url,
+		    query->text, query->at_ns, &url);
+		request.url = buf_cstr(&url);
+		if (http_call(round->prometheus->rt->http, &request, &query->call,
 			NULL) == OK)
 			round->n_waiting++;
 		buf_fini(&url);
@@ -231,14 +235,14 @@ round_listed(void *data)
 {
 	struct round *round = data;
 
-	if (round->queries->rt->stopping || round->asks.n == 0) {
+	if (round->prometheus->rt->stopping || round->queries.n == 0) {
 		round->done = true;
 		return;
 	}
-	round->deadline = net_timer_new(round->queries->rt->loop, round_late,
-	    round);
+	round->deadline = net_timer_new(round->prometheus->rt->loop,
+	    on_round_timeout, round);
 	net_timer_start(round->deadline, ROUND_MS, 0);
-	round_ask(round);
+	round_send(round);
 }
 
 static void
@@ -252,118 +256,118 @@ round_free(struct round *round)
 }
 
 static void
-round_start(struct prometheus *queries, int64_t tick_ns)
+round_start(struct prometheus *prometheus, int64_t tick_ns)
 {
 	struct round *round = mem_zalloc(sizeof(*round));
 
-	round_free(queries->round);
-	queries->round = round;
-	round->queries = queries;
+	round_free(prometheus->round);
+	prometheus->round = round;
+	round->prometheus = prometheus;
 	round->tick_ns = tick_ns;
 	round->arena = arena_new();
-	if (net_pool_submit(queries->rt->pool, round_list, round_listed,
+	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed,
 	    round) != OK)
-		round->done = true; /* too much to do: without answers */
+		round->done = true; /* the pool is full: the tick gets no results */
 }
 
-/* -- for ticks ---------------------------------------------------------------------- */
+/* Results */
 
 bool
-prometheus_poll(struct prometheus *queries, int64_t tick_ns)
+prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 {
-	if (queries->rt->config->prometheus_url[0] == '\0')
+	if (prometheus->rt->config->prometheus_url[0] == '\0')
 		return true;
-	if (queries->round != NULL && !queries->round->done)
+	if (prometheus->round != NULL && !prometheus->round->done)
 		return false;
-	if (queries->round != NULL && queries->round->tick_ns == tick_ns)
+	if (prometheus->round != NULL && prometheus->round->tick_ns == tick_ns)
 		return true;
-	round_start(queries, tick_ns);
-	return queries->round->done;
+	round_start(prometheus, tick_ns);
+	return prometheus->round->done;
 }
 
 static struct value
-answer_value(const struct ask *ask, struct arena *arena)
+result_value(const struct query *query, struct arena *arena)
 {
-	return ask == NULL || ask->answer != PROMQL_NUMBER ? VALUE_NIL :
-	    value_number_from_double(arena, ask->number);
+	return query == NULL || query->answer != PROMQL_NUMBER ? VALUE_NIL :
+	    value_number_from_double(arena, query->number);
 }
 
-/* {name: number or null} of the wants [from, to), which are of one target. */
+/* Returns {name: number or null} for the bindings [from, to) of one target. */
 static struct value
-answers_of(const struct round *round, size_t from, size_t to,
+target_results(const struct round *round, size_t from, size_t to,
     struct arena *arena)
 {
-	/* A rate has one of before. */
+	/* The request rate has a second, earlier value. */
 	struct value_pair *pairs = arena_array(arena, 2 * (to - from),
 	    sizeof(*pairs));
 	size_t n = 0;
 
 	for (size_t i = from; i < to; i++) {
-		const struct want *want = &round->wants.items[i];
+		const struct binding *binding = &round->bindings.items[i];
 
-		pairs[n++] = (struct value_pair){ value_string(want->name),
-			answer_value(want->ask, arena) };
-		if (is_rate(want))
+		pairs[n++] = (struct value_pair){ value_string(binding->name),
+			result_value(binding->query, arena) };
+		if (is_rate(binding))
 			pairs[n++] = (struct value_pair){
 				value_string_c(PIPELINE_RATE_BEFORE),
-				answer_value(want->ask->before, arena) };
+				result_value(binding->query->before, arena) };
 	}
 	return value_object_from(pairs, n);
 }
 
-/* {target's key: answers_of()} */
+/* Returns the results of all targets, by key. */
 static struct value
-answers_all(const struct round *round, struct arena *arena)
+all_results(const struct round *round, struct arena *arena)
 {
 	struct value_pair *pairs;
 	size_t from, to, n = 0;
 
-	if (round->wants.n == 0)
+	if (round->bindings.n == 0)
 		return VALUE_UNDEF;
-	pairs = arena_array(arena, round->wants.n, sizeof(*pairs));
-	for (from = 0; from < round->wants.n; from = to) {
-		struct str key = round->wants.items[from].key;
+	pairs = arena_array(arena, round->bindings.n, sizeof(*pairs));
+	for (from = 0; from < round->bindings.n; from = to) {
+		struct str key = round->bindings.items[from].key;
 
-		for (to = from + 1; to < round->wants.n &&
-		    str_eq(round->wants.items[to].key, key); to++)
+		for (to = from + 1; to < round->bindings.n &&
+		    str_eq(round->bindings.items[to].key, key); to++)
 			;
 		pairs[n++] = (struct value_pair){ value_string(key),
-			answers_of(round, from, to, arena) };
+			target_results(round, from, to, arena) };
 	}
 	return value_copy(arena, value_object_from(pairs, n));
 }
 
 struct value
-prometheus_results(struct prometheus *queries, int64_t tick_ns,
+prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
     struct arena *arena)
 {
-	const struct round *round = queries->round;
+	const struct round *round = prometheus->round;
 
 	if (round == NULL || !round->done || round->tick_ns != tick_ns)
 		return VALUE_UNDEF;
-	return answers_all(round, arena);
+	return all_results(round, arena);
 }
 
 bool
-prometheus_latest(struct prometheus *queries, struct arena *arena,
+prometheus_latest(struct prometheus *prometheus, struct arena *arena,
     struct value *ret)
 {
-	const struct round *round = queries->round;
+	const struct round *round = prometheus->round;
 
 	*ret = VALUE_UNDEF;
-	if (queries->rt->config->prometheus_url[0] == '\0')
+	if (prometheus->rt->config->prometheus_url[0] == '\0')
 		return true;
 	if (round == NULL || !round->done ||
-	    !cluster_is_leader(replica_cluster(queries->replica)))
+	    !cluster_is_leader(replica_cluster(prometheus->replica)))
 		return false;
-	*ret = answers_all(round, arena);
+	*ret = all_results(round, arena);
 	return true;
 }
 
 void
-prometheus_stop(struct prometheus *queries)
+prometheus_stop(struct prometheus *prometheus)
 {
-	struct round *round =  queries->round;
+	struct round *round =  prometheus->round;
 
 	if (round == NULL || round->deadline == NULL)
 		return;
@@ -374,9 +378,9 @@ prometheus_stop(struct prometheus *queries)
 struct prometheus *
 prometheus_new(const struct runtime *rt, struct replica *replica)
 {
-	struct prometheus *queries = mem_zalloc(sizeof(*queries));
+	struct prometheus *prometheus = mem_zalloc(sizeof(*prometheus));
 
-	queries->rt = rt;
-	queries->replica = replica;
-	return queries;
+	prometheus->rt = rt;
+	prometheus->replica = replica;
+	return prometheus;
 }

@@ -122,7 +122,7 @@ windows_poll(struct windows *windows)
 	struct signal_counts counts;
 
 	if (!windows_trylock(windows))
-		return; /* at the next tick */
+		return; /* the next poll retries */
 	fleet_listen(windows->store, now_s);
 	if (now_s % EXPIRE_INTERVAL_S == 0) {
 		fleet_expire(windows->store, now_s);

@@ -1,10 +1,12 @@
-/* Bundles that are pushed or pulled, for member.h's member. */
+/* Builds bundles for tests that use fixture.h. */
 #pragma once
 
 #include "fixture.h"
 
 #include "controller/bundles/validate.h"
 
+/* Returns an archive whose policy sets desired_replicas to the expression
+ * `replicas`. */
 static inline struct str
 bundle_with(const char *replicas, struct value data)
 {
@@ -22,9 +24,9 @@ bundle_with(const char *replicas, struct value data)
 	return kept;
 }
 
-/* A bundle that says `replicas`, with so many bytes that do not pack. */
+/* Returns such an archive with `n_random` bytes of incompressible data. */
 static inline struct str
-bundle_of(const char *replicas, size_t n_random)
+bundle_with_padding(const char *replicas, size_t n_random)
 {
 	struct buf random = { 0 };
 	struct value data;
@@ -39,7 +41,7 @@ bundle_of(const char *replicas, size_t n_random)
 	return bundle_with(replicas, data);
 }
 
-/* The version that decides in the region; 0 = none. */
+/* Returns the active version of region eu, or 0. */
 static inline uint64_t
 active(void)
 {

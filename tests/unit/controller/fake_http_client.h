@@ -1,5 +1,5 @@
-/* Requests out that a test answers, for member.h's member. One file includes
- * this. */
+/* A fake HTTP client whose requests the test completes. Include it in one file
+ * per test program. */
 #pragma once
 
 #include "fixture.h"
@@ -8,15 +8,15 @@ enum { CALLS_MAX = 256 };
 
 struct http_call {
 	char *url;
-	const char *headers; /* each with a line's end */
+	const char *headers; /* each ends with a newline */
 	struct http_ask ask;
-	bool open; /* neither answered nor cancelled */
+	bool open; /* neither completed nor canceled */
 };
 
 static struct {
 	struct http_call items[CALLS_MAX];
 	size_t n;
-	bool busy; /* no more are taken */
+	bool busy; /* reject new requests */
 } calls;
 
 enum err
@@ -46,7 +46,7 @@ http_call_cancel(struct http_call *call)
 	call->open = false;
 }
 
-/* The oldest call that waits and whose URL has `part` in it; NULL = none. */
+/* Returns the oldest pending request whose URL contains `part`, or NULL. */
 static inline struct http_call *
 call_to(const char *part)
 {
@@ -67,33 +67,34 @@ calls_open(void)
 	return n;
 }
 
-/* The server answers that call. */
+/* Completes the pending request whose URL contains `part`. */
 static inline void
-answers_as(const char *part, unsigned status, struct str body, const char *etag)
+respond_with_etag(const char *part, unsigned status, struct str body,
+    const char *etag)
 {
 	struct http_call *call = call_to(part);
 
 	if (call == NULL)
-		fail_msg("nobody asks %s", part);
+		fail_msg("no pending request for %s", part);
 	call->open = false;
 	call->ask.fn(call->ask.owner, &(struct http_reply){ .status = status,
 		.text = "", .body = body, .etag = str_from_c(etag) });
 }
 
 static inline void
-answers(const char *part, unsigned status, const char *body)
+respond_to(const char *part, unsigned status, const char *body)
 {
-	answers_as(part, status, str_from_c(body), "");
+	respond_with_etag(part, status, str_from_c(body), "");
 }
 
-/* None comes. */
+/* Fails the pending request whose URL contains `part`. */
 static inline void
-fails(const char *part, enum err e, const char *text)
+fail_call(const char *part, enum err e, const char *text)
 {
 	struct http_call *call = call_to(part);
 
 	if (call == NULL)
-		fail_msg("nobody asks %s", part);
+		fail_msg("no pending request for %s", part);
 	call->open = false;
 	call->ask.fn(call->ask.owner,
 	    &(struct http_reply){ .e = e, .text = text });

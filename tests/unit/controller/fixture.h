@@ -1,6 +1,9 @@
-/* A member without sockets, threads and Raft: the state is real, and everything
- * else that a request meets stands here, in place of the controller's own, and
- * waits until a test lets it go on. One file includes this. */
+/* The shared fixture of the controller's unit tests: one member without
+ * sockets, threads or Raft.
+ *
+ * The state and the components are real. The replica, the Raft node, timers and
+ * worker pools are fakes, whose pending work the test completes step by step.
+ * Include this header in one file per test program. */
 #pragma once
 
 #include "unit/storage/state/common.h"
@@ -13,13 +16,13 @@
 
 enum { WAITING_MAX = 64 };
 
-struct answer { /* to a client */
+struct response { /* the last response to a client */
 	unsigned n;
 	enum err code;
 	struct str text;
 	struct value result;
 	uint64_t revision;
-	struct str next; /* the cursor of further rows */
+	struct str next; /* cursor of the next page */
 	struct value stale_ms;
 };
 
@@ -29,13 +32,13 @@ struct net_timer {
 	bool armed, again;
 };
 
-struct submitted { /* a command in the log */
+struct submitted { /* a proposed command */
 	struct str bytes;
 	replica_done_fn *done;
 	void *data;
 };
 
-struct job { /* for a worker */
+struct job { /* a job in the fake worker pool */
 	net_fn *run, *done;
 	void *data;
 };
@@ -49,44 +52,44 @@ static struct member {
 	struct prometheus *prometheus;
 	struct bundle_service *bundles;
 	struct agent_registry *registry;
-	struct seen *seen;
+	struct status_cache *seen;
 	struct dashboard *dashboard;
 	void (*get_status)(struct cluster_status *ret); /* or NULL */
 	struct request *followed; /* the last call of request_follow() */
 	request_follow_fn *on_change;
 	uint64_t followed_since;
-	bool leads;
-	bool rbac_enforced; /* who asks needs roles */
-	uint64_t leader; /* 0 = not known */
-	int64_t away_ms; /* since another one that leads was heard */
-	bool alone; /* it leads nobody any more, and does not know it */
+	bool is_leader;
+	bool rbac_enforced; /* for requests of the test client */
+	uint64_t leader; /* 0 if unknown */
+	int64_t contact_ms; /* since the last contact with the leader */
+	bool partitioned; /* the leader has lost its quorum without noticing */
 	struct submitted log[WAITING_MAX];
-	size_t n_log, n_done; /* proposed; answered */
+	size_t n_log, n_done; /* commands proposed, and completed */
 	struct job jobs[4];
 	size_t n_jobs;
-	struct net_timer *timer; /* the one that was armed last */
-	bool at_once; /* timers may ring as soon as the loop turns */
-	struct str sent; /* to the leader */
+	struct net_timer *timer; /* the timer that was started last */
+	bool at_once; /* allow timers without a delay */
+	struct str sent; /* the last request to a peer */
 	cluster_answer_fn *sent_done;
 	void *sent_data;
-	uint64_t waits_for; /* a revision; 0 = nobody waits */
+	uint64_t waits_for; /* the revision in replica_wait(), or 0 */
 	net_fn *waits_fn;
 	void *waits_data;
-	struct cluster_peer changed; /* let in, removed, or to lead */
+	struct cluster_peer changed; /* the pending membership change */
 	cluster_changed_fn *changed_done;
 	void *changed_data;
-	struct str replied; /* to a member */
+	struct str replied; /* the last response to a peer */
 	unsigned n_replied;
-	struct answer answer;
+	struct response response;
 } m;
 
-/* -- in place of cluster, replica.c and the loop -------------------------------- */
+/* Fake Raft node, replica, pool and timers */
 
 bool
 cluster_is_leader(const struct cluster *cluster)
 {
 	UNUSED(cluster);
-	return m.leads;
+	return m.is_leader;
 }
 
 uint64_t
@@ -100,28 +103,28 @@ int64_t
 cluster_leader_contact_ms(const struct cluster *cluster)
 {
 	UNUSED(cluster);
-	return m.leads ? 0 : m.away_ms;
+	return m.is_leader ? 0 : m.contact_ms;
 }
 
 int64_t
 cluster_age_ms(struct cluster *cluster)
 {
 	UNUSED(cluster);
-	return m.leads ? 0 : 5000;
+	return m.is_leader ? 0 : 5000;
 }
 
-/* What was acknowledged before is here at once. */
+/* Confirms a read at once. */
 enum err
 cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
 {
 	UNUSED(cluster);
-	if (!m.leads)
+	if (!m.is_leader)
 		return ERR_NOTLEADER;
-	done(m.alone ? ERR_NOTLEADER : OK, data);
+	done(m.partitioned ? ERR_NOTLEADER : OK, data);
 	return OK;
 }
 
-/* Members are changed when the test says so. */
+/* Records a membership change, which the test completes. */
 static enum err
 change_members(const struct cluster_peer *peer, cluster_changed_fn *done,
     void *data)
@@ -196,7 +199,7 @@ bool
 replica_is_healthy(const struct replica *replica)
 {
 	UNUSED(replica);
-	return m.leads;
+	return m.is_leader;
 }
 
 void
@@ -240,7 +243,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	enum err e;
 
 	UNUSED(replica);
-	if (!m.leads)
+	if (!m.is_leader)
 		return err_set(diag, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
 	e = state_command_encode(command, &bytes, diag);
@@ -325,9 +328,9 @@ net_timer_free(struct net_timer *timer)
 	mem_free(timer);
 }
 
-/* -- what tests let happen --------------------------------------------------------- */
+/* Completing pending work */
 
-/* This member has what somebody waits for. */
+/* Applies the revision that a request waits for. */
 static inline void
 catch_up(void)
 {
@@ -335,7 +338,7 @@ catch_up(void)
 	m.waits_fn(m.waits_data);
 }
 
-/* The log's oldest command is applied and answered. */
+/* Applies and completes the oldest pending command. */
 static inline void
 log_apply(void)
 {
@@ -347,9 +350,9 @@ log_apply(void)
 	s->done(OK, &m.f->results->items[0], s->data);
 }
 
-/* It is answered with an error; it may be applied nevertheless. */
+/* Fails the oldest pending command with `e`, optionally after applying it. */
 static inline void
-log_lose(enum err e, bool applied)
+log_fail(enum err e, bool applied)
 {
 	const struct submitted *s = &m.log[m.n_done];
 
@@ -367,9 +370,9 @@ log_apply_all(void)
 		log_apply();
 }
 
-/* Workers do all that waits. */
+/* Runs all pending jobs. */
 static inline void
-work(void)
+run_jobs(void)
 {
 	for (size_t i = 0; i < m.n_jobs; i++) {
 		struct job job = m.jobs[i];
@@ -380,9 +383,9 @@ work(void)
 	m.n_jobs = 0;
 }
 
-/* The timer that was armed rings. */
+/* Fires the timer that was started last. */
 static inline void
-ring(void)
+fire_timer(void)
 {
 	assert_non_null(m.timer);
 	assert_true(m.timer->armed);
@@ -396,33 +399,33 @@ is_armed(void)
 	return m.timer != NULL && m.timer->armed;
 }
 
-/* -- clients ------------------------------------------------------------------------- */
+/* Clients and setup */
 
 static inline void
-take_answer(struct request *request, enum err code, const char *text,
+record_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
-	m.answer.n++;
-	m.answer.code = code;
-	m.answer.text = text == NULL ? STR("") : keep(text, strlen(text));
-	m.answer.result = value_copy(m.f->arena, result);
-	m.answer.revision = revision;
-	m.answer.next = keep(request->cursor.p, request->cursor.len);
-	m.answer.stale_ms = request->stale_ms;
+	m.response.n++;
+	m.response.code = code;
+	m.response.text = text == NULL ? STR("") : keep(text, strlen(text));
+	m.response.result = value_copy(m.f->arena, result);
+	m.response.revision = revision;
+	m.response.next = keep(request->cursor.p, request->cursor.len);
+	m.response.stale_ms = request->stale_ms;
 	if (!more)
 		request_free(request);
 }
 
-/* A client asks; the fields of its message are JSON. */
+/* Starts a client request from the JSON fields of its message. */
 static inline struct request *
-asks(const char *fields, struct str body)
+send_command(const char *fields, struct str body)
 {
 	struct request *request = request_new(m.rpc);
 	struct wire_message message = { .type = WIRE_REQUEST,
 		.fields = json(m.f, "%s", fields), .body = body };
 
-	m.answer = (struct answer){ 0 };
-	request->respond = take_answer;
+	m.response = (struct response){ 0 };
+	request->respond = record_response;
 	request->principal = STR("1000@1");
 	request->rbac_enforced = m.rbac_enforced;
 	request_start(request, &message);
@@ -430,16 +433,16 @@ asks(const char *fields, struct str body)
 }
 
 static inline void
-answered(enum err code, const char *text)
+expect_outcome(enum err code, const char *text)
 {
-	assert_int_equal(m.answer.n, 1);
-	if (m.answer.code != code)
-		fail_msg("%s: " STR_FMT, err_name(m.answer.code),
-		    STR_ARG(m.answer.text));
-	if (text != NULL && strstr(arena_strndup(m.f->arena, m.answer.text.p,
-	    m.answer.text.len), text) == NULL)
-		fail_msg("\"" STR_FMT "\" does not say \"%s\"",
-		    STR_ARG(m.answer.text), text);
+	assert_int_equal(m.response.n, 1);
+	if (m.response.code != code)
+		fail_msg("%s: " STR_FMT, err_name(m.response.code),
+		    STR_ARG(m.response.text));
+	if (text != NULL && strstr(arena_strndup(m.f->arena, m.response.text.p,
+	    m.response.text.len), text) == NULL)
+		fail_msg("\"" STR_FMT "\" does not contain \"%s\"",
+		    STR_ARG(m.response.text), text);
 }
 
 /* Keeps a component that lives until the process exits reachable for
@@ -463,9 +466,10 @@ member_open(void **state)
 		.id = 1, .scale_ms = 10000, .prometheus_url = ""
 	};
 
-	m = (struct member){
-		.f = fixture_new(), .leads = true, .leader = 1, .away_ms = 5000
-	};
+	m = (struct member){ .f = fixture_new(),
+		.is_leader = true,
+		.leader = 1,
+		.contact_ms = 5000 };
 	m.rt = (struct runtime){ .config = &config, .metrics = metrics_new() };
 	m.replica.state = m.f->state;
 	m.rpc = keep_alive(rpc_new(&m.rt, &m.replica));
@@ -503,7 +507,7 @@ member_open_with_commands(void **state)
 	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows,
 	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
 	    m.bundles));
-	m.seen = keep_alive(seen_new());
+	m.seen = keep_alive(status_cache_new());
 	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
 	    m.registry));
 	return 0;

@@ -37,7 +37,7 @@ TESTS += $(controller_tests)
 EXTRA_DIST += \
 	tests/unit/controller/bundle_helpers.h \
 	tests/unit/controller/fake_http_client.h \
-	tests/unit/controller/common.h \
+	tests/unit/controller/json_helpers.h \
 	tests/unit/controller/fake_replica.h \
 	tests/unit/controller/fixture.h
 
@@ -71,7 +71,7 @@ tests_unit_controller_handlers_test_commands_LDFLAGS = $(AM_LDFLAGS) \
 tests_unit_controller_replica_test_history_writer_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=slots_give,--wrap=getitimer
+	-Wl,--wrap=block_store_read,--wrap=getitimer
 tests_unit_controller_rollout_test_divergence_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_dispatch_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_forwarding_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

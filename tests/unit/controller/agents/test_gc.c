@@ -1,17 +1,17 @@
-/* Agents that are gone for long are forgotten, by the leader. */
+/* Tests the leader's garbage collection of expired agents. */
 #include "unit/controller/fixture.h"
 #include "controller/agents/gc.h"
 
 static struct controller_config config;
 
-/* Two agents that enrolled long ago; n2 is heard of still. */
+/* Registers two agents long ago. Only n2 is alive. */
 static void
-begin(bool leads)
+begin(bool is_leader)
 {
 	config = (struct controller_config){ .id = 1, .forget_s = 3600 };
 	m.rt.config = &config;
 	m.registry = keep_alive(agent_registry_new(&m.rt));
-	m.leads = leads;
+	m.is_leader = is_leader;
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	does(m.f, STATE_REGISTER_AGENT,
@@ -27,36 +27,35 @@ end(void)
 }
 
 static bool
-is_there(const char *agent)
+is_registered(const char *agent)
 {
 	return value_defined(row_of(m.f, STATE_TABLE_AGENT, agent));
 }
 
 static void
-who_is_gone_for_long_is_forgotten(void **state)
+expired_agent_is_deleted(void **state)
 {
 	UNUSED(state);
 	begin(true);
-	/* A new leader hears first who is there. */
+	/* A new leader first collects reports. */
 	for (int i = 0; i < 6; i++) {
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 	}
 	assert_int_equal(m.n_log, 0);
-	ring();
-	work();
+	fire_timer();
+	run_jobs();
 	assert_int_equal(m.n_log, 1);
 	log_apply_all();
-	assert_false(is_there("n1"));
-	assert_true(is_there("n2"));
+	assert_false(is_registered("n1"));
+	assert_true(is_registered("n2"));
 	assert_text(row_of(m.f, STATE_TABLE_AUDIT, "0"), "note",
-	    "n1: gone for long");
+	    "n1: expired");
 	end();
 }
 
-/* However many of them there are. */
 static void
-who_lives_hides_nobody_who_is_gone(void **state)
+many_live_agents_do_not_hide_an_expired_one(void **state)
 {
 	UNUSED(state);
 	begin(true);
@@ -69,60 +68,60 @@ who_lives_hides_nobody_who_is_gone(void **state)
 		    str_from_c(arena_printf(m.f->arena, "a%d", i)), 0));
 	}
 	for (int i = 0; i < 7; i++) {
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 	}
 	log_apply_all();
-	assert_false(is_there("n1"));
-	assert_true(is_there("a99"));
+	assert_false(is_registered("n1"));
+	assert_true(is_registered("a99"));
 	end();
 }
 
 static void
-who_came_back_meanwhile_stays(void **state)
+agent_that_registers_during_deletion_is_kept(void **state)
 {
 	UNUSED(state);
 	begin(true);
 	for (int i = 0; i < 7; i++) {
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 	}
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	log_apply_all();
-	assert_true(is_there("n1"));
+	assert_true(is_registered("n1"));
 	end();
 }
 
 static void
-only_the_leader_forgets(void **state)
+follower_deletes_nothing(void **state)
 {
 	UNUSED(state);
 	begin(false);
 	for (int i = 0; i < 20; i++) {
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 	}
 	assert_int_equal(m.n_log, 0);
 	end();
 }
 
 static void
-who_enrolled_lately_stays(void **state)
+recently_registered_agent_is_kept(void **state)
 {
 	UNUSED(state);
 	m.f->now = clock_wall_ns() - 60 * NS_PER_S;
 	begin(true);
 	for (int i = 0; i < 20; i++) {
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 	}
 	assert_int_equal(m.n_log, 0);
 	end();
 }
 
 static void
-who_was_deleted_is_known_as_such(void **state)
+deleted_agent_is_unregistered(void **state)
 {
 	UNUSED(state);
 	begin(true);
@@ -137,12 +136,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_MEMBER(who_is_gone_for_long_is_forgotten),
-		WITH_MEMBER(who_lives_hides_nobody_who_is_gone),
-		WITH_MEMBER(who_came_back_meanwhile_stays),
-		WITH_MEMBER(only_the_leader_forgets),
-		WITH_MEMBER(who_enrolled_lately_stays),
-		WITH_MEMBER(who_was_deleted_is_known_as_such),
+		WITH_MEMBER(expired_agent_is_deleted),
+		WITH_MEMBER(many_live_agents_do_not_hide_an_expired_one),
+		WITH_MEMBER(agent_that_registers_during_deletion_is_kept),
+		WITH_MEMBER(follower_deletes_nothing),
+		WITH_MEMBER(recently_registered_agent_is_kept),
+		WITH_MEMBER(deleted_agent_is_unregistered),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
-/* Leases over hours: two controllers that lead by turns, stand still and take
- * each other for deposed; agents that are cut off; grants whose answers are
- * lost. Never do two agents act on one target. A failure names its seed. */
-#include "unit/controller/common.h"
+/* Randomized simulation of the lessor over hours, with leader changes, process
+ * pauses, partitioned agents and lost responses. It checks mutual exclusion:
+ * two agents never act on one target at once. A failure prints its seed. */
+#include "unit/controller/json_helpers.h"
 
 #include "controller/agents/lessor.h"
 
@@ -18,32 +18,32 @@ enum {
 
 struct member { /* a controller */
 	struct lessor lessor;
-	int64_t leads_until; /* as it believes; INT64_MAX: it does lead */
+	int64_t leads_until; /* believes it leads until then; INT64_MAX for the real leader */
 	uint64_t term; /* in which it was elected */
-	int64_t still_until; /* it does nothing */
+	int64_t paused_until; /* the process is paused until then */
 };
 
-struct grant { /* on its way */
+struct grant { /* a proposal in flight */
 	struct member *member;
 	int64_t due_ns;
 	uint64_t epoch, token, hold_ms;
 	struct row_target *row;
 	char agent[4];
-	bool made;
+	bool committed;
 };
 
-struct play {
+struct sim {
 	uint64_t seed;
 	struct rng rng;
 	struct arena *arena;
 	int64_t now_ns;
 	struct member members[2];
-	size_t leader; /* who may commit */
+	size_t leader; /* the member that can commit */
 	struct row_agent agent_row;
 	struct row_target rows[TARGETS];
 	uint64_t revision;
-	char holders[TARGETS][4]; /* what the rows' agents borrow */
-	int64_t cut_until[AGENTS];
+	char holders[TARGETS][4]; /* storage for the rows' holder names */
+	int64_t partitioned_until[AGENTS];
 	int64_t acts_until[TARGETS][AGENTS];
 	struct grant pending[PENDING_MAX];
 	size_t n_pending;
@@ -58,196 +58,196 @@ target_gone(const char *key, void *data)
 }
 
 static bool
-chance(struct play *p, unsigned one_in)
+chance(struct sim *sim, unsigned one_in)
 {
-	return rng_below(&p->rng, one_in) == 0;
+	return rng_below(&sim->rng, one_in) == 0;
 }
 
 static int64_t
-up_to(struct play *p, unsigned ms)
+up_to(struct sim *sim, unsigned ms)
 {
-	return p->now_ns + MS(rng_below(&p->rng, ms + 1));
+	return sim->now_ns + MS(rng_below(&sim->rng, ms + 1));
 }
 
-/* -- the log --------------------------------------------------------------------- */
+/* The Raft log */
 
-/* Only the true leader's commands are made, and only where the token is still the
- * one that they name. */
+/* Commits a grant only if it comes from the real leader and names the current token. */
 static void
-propose(struct play *p, struct member *member, const struct lessor_grant *grant)
+propose(struct sim *sim, struct member *member, const struct lessor_grant *grant)
 {
-	struct grant *g = &p->pending[p->n_pending];
+	struct grant *g = &sim->pending[sim->n_pending];
 
-	if (p->n_pending == PENDING_MAX)
+	if (sim->n_pending == PENDING_MAX)
 		return;
-	p->n_pending++;
-	*g = (struct grant){ .member = member, .due_ns = up_to(p, 400),
+	sim->n_pending++;
+	*g = (struct grant){ .member = member, .due_ns = up_to(sim, 400),
 		.epoch = member->lessor.epoch, .hold_ms = grant->hold_ms };
 	IGNORE_RESULT(snprintf(g->agent, sizeof(g->agent), "%s",
 	    grant->lessee->agent));
 	for (size_t i = 0; i < TARGETS; i++)
-		if (str_eq_c(p->rows[i].key, grant->leased->key))
-			g->row = &p->rows[i];
-	lessor_proposed(grant->leased);
-	g->made = member == &p->members[p->leader] &&
-	    g->row->lease.token == grant->leased->token;
-	if (!g->made)
+		if (str_eq_c(sim->rows[i].key, grant->target->key))
+			g->row = &sim->rows[i];
+	lessor_proposed(grant->target);
+	g->committed = member == &sim->members[sim->leader] &&
+	    g->row->lease.token == grant->target->token;
+	if (!g->committed)
 		return;
-	memcpy(p->holders[g->row - p->rows], g->agent, sizeof(g->agent));
-	g->token = ++p->revision;
+	memcpy(sim->holders[g->row - sim->rows], g->agent, sizeof(g->agent));
+	g->token = ++sim->revision;
 	g->row->lease = (struct row_lease){ .known = true,
-		.agent = str_from_c(p->holders[g->row - p->rows]),
+		.agent = str_from_c(sim->holders[g->row - sim->rows]),
 		.token = g->token, .hold_ms = g->hold_ms };
-	p->n_moved++;
+	sim->n_moved++;
 }
 
 static void
-answer_grants(struct play *p)
+deliver_responses(struct sim *sim)
 {
-	for (size_t i = 0; i < p->n_pending;) {
-		struct grant g = p->pending[i];
-		struct leased *leased = lessor_target(&g.member->lessor,
+	for (size_t i = 0; i < sim->n_pending;) {
+		struct grant g = sim->pending[i];
+		struct lease_target *target = lessor_target(&g.member->lessor,
 		    g.epoch, g.row->key);
 
-		if (g.due_ns > p->now_ns) {
+		if (g.due_ns > sim->now_ns) {
 			i++;
 			continue;
 		}
-		p->pending[i] = p->pending[--p->n_pending];
-		if (leased != NULL) /* one in ten answers is lost */
-			lessor_granted(&g.member->lessor, leased,
-			    g.made && !chance(p, 10) ? g.agent : NULL, g.token,
-			    g.hold_ms, p->now_ns);
+		sim->pending[i] = sim->pending[--sim->n_pending];
+		if (target != NULL) /* one response in ten is lost */
+			lessor_granted(&g.member->lessor, target,
+			    g.committed && !chance(sim, 10) ? g.agent : NULL,
+			    g.token, g.hold_ms, sim->now_ns);
 	}
 }
 
-/* -- controllers ------------------------------------------------------------------- */
+/* Controllers */
 
 static void
-poll_member(struct play *p, struct member *member)
+poll_member(struct sim *sim, struct member *member)
 {
 	struct lessor *lessor = &member->lessor;
-	struct lessor_grant grants[LESSOR_AT_ONCE];
+	struct lessor_grant grants[LESSOR_GRANTS_MAX];
 	size_t n;
 
-	if (p->now_ns < member->still_until)
+	if (sim->now_ns < member->paused_until)
 		return;
-	lessor_poll(lessor, p->now_ns < member->leads_until ? member->term : 0,
-	    p->now_ns, p->now_ns);
-	if (lessor_scan_due(lessor, p->now_ns, p->revision, 1)) {
-		lessor_scan_begin(lessor, p->now_ns, p->revision, 1);
-		lessor_scan_end(lessor, lessor->scans, lessor->epoch, p->rows,
-		    TARGETS, p->now_ns);
+	lessor_poll(lessor, sim->now_ns < member->leads_until ? member->term : 0,
+	    sim->now_ns, sim->now_ns);
+	if (lessor_scan_due(lessor, sim->now_ns, sim->revision, 1)) {
+		lessor_scan_begin(lessor, sim->now_ns, sim->revision, 1);
+		lessor_scan_end(lessor, lessor->scans, lessor->epoch, sim->rows,
+		    TARGETS, sim->now_ns);
 	}
-	n = lessor_grants(lessor, p->now_ns, grants);
+	n = lessor_grants(lessor, sim->now_ns, grants);
 	for (size_t i = 0; i < n; i++)
-		propose(p, member, &grants[i]);
+		propose(sim, member, &grants[i]);
 }
 
-/* The other one is elected. Who led comes to know of it within an election's
- * time-out in which it runs. */
+/* Elects the other member. The old leader notices within one election timeout
+ * of running. */
 static void
-elect(struct play *p)
+elect(struct sim *sim)
 {
-	struct member *old = &p->members[p->leader];
+	struct member *old = &sim->members[sim->leader];
 
-	old->leads_until = MAX(old->still_until, p->now_ns) +
-	    MS(rng_below(&p->rng, ELECTION_MS));
-	p->leader = 1 - p->leader;
-	p->members[p->leader].leads_until = INT64_MAX;
-	p->members[p->leader].term = old->term + 1;
-	p->members[p->leader].still_until = 0;
+	old->leads_until = MAX(old->paused_until, sim->now_ns) +
+	    MS(rng_below(&sim->rng, ELECTION_MS));
+	sim->leader = 1 - sim->leader;
+	sim->members[sim->leader].leads_until = INT64_MAX;
+	sim->members[sim->leader].term = old->term + 1;
+	sim->members[sim->leader].paused_until = 0;
 }
 
-/* -- agents ------------------------------------------------------------------------- */
+/* Agents */
 
-/* It was confirmed: from now on it may begin, and what it began may run on. */
+/* Records how long a confirmed agent may act, and fails if another one still may. */
 static void
-act(struct play *p, size_t target, size_t agent)
+act(struct sim *sim, size_t target, size_t agent)
 {
 	for (size_t i = 0; i < AGENTS; i++)
-		if (i != agent && p->acts_until[target][i] > p->now_ns)
+		if (i != agent && sim->acts_until[target][i] > sim->now_ns)
 			fail_msg("seed %llu: agents %zu and %zu act on target "
-			    "%zu", (unsigned long long)p->seed, i, agent,
+			    "%zu", (unsigned long long)sim->seed, i, agent,
 			    target);
-	p->acts_until[target][agent] = p->now_ns +
+	sim->acts_until[target][agent] = sim->now_ns +
 	    MS(WIRE_LEASE_GIVE_UP_MS + HOOK_MS);
-	p->n_confirmed++;
+	sim->n_confirmed++;
 }
 
 static void
-ask(struct play *p, size_t agent)
+request_lease(struct sim *sim, size_t agent)
 {
-	struct member *member = &p->members[rng_below(&p->rng, 2)];
+	struct member *member = &sim->members[rng_below(&sim->rng, 2)];
 	const char name[] = { 'a', (char)('0' + agent), '\0' };
 	struct lessee *lessee;
 
-	if (p->now_ns < p->cut_until[agent] ||
-	    p->now_ns < member->still_until ||
-	    !lessor_is_sure(&member->lessor, p->now_ns))
+	if (sim->now_ns < sim->partitioned_until[agent] ||
+	    sim->now_ns < member->paused_until ||
+	    !lessor_is_ready(&member->lessor, sim->now_ns))
 		return;
 	lessee = lessor_agent(&member->lessor, str_from_c(name));
-	lessee->row = p->agent_row;
+	lessee->row = sim->agent_row;
 	lessee->hook_ms = HOOK_MS;
-	if (lessor_take_id(&member->lessor, lessee, 1, true, p->now_ns) !=
-	    LESSOR_OURS)
+	if (lessor_claim_id(&member->lessor, lessee, 1, true, sim->now_ns) !=
+	    LESSOR_ID_GRANTED)
 		return;
 	for (size_t i = 0; i < TARGETS; i++)
-		if (str_eq_c(p->rows[i].lease.agent, name) &&
-		    lessor_confirm(&member->lessor, lessee, p->rows[i].key,
-		    p->rows[i].lease.token, p->now_ns) != NULL)
-			act(p, i, agent);
+		if (str_eq_c(sim->rows[i].lease.agent, name) &&
+		    lessor_confirm(&member->lessor, lessee, sim->rows[i].key,
+		    sim->rows[i].lease.token, sim->now_ns) != NULL)
+			act(sim, i, agent);
 }
 
-/* -- the play ------------------------------------------------------------------------ */
+/* The simulation */
 
-/* Stands still; who was deposed meanwhile, or just before, learns it after. */
+/* Pauses a member. If it is deposed, it notices only after the pause. */
 static void
-stand_still(struct play *p, struct member *member)
+pause_member(struct sim *sim, struct member *member)
 {
-	member->still_until = MAX(member->still_until, up_to(p, 20000));
-	if (member->leads_until != INT64_MAX && member->leads_until > p->now_ns)
-		member->leads_until = member->still_until +
-		    MS(rng_below(&p->rng, ELECTION_MS));
+	member->paused_until = MAX(member->paused_until, up_to(sim, 20000));
+	if (member->leads_until != INT64_MAX && member->leads_until > sim->now_ns)
+		member->leads_until = member->paused_until +
+		    MS(rng_below(&sim->rng, ELECTION_MS));
 }
 
 static void
-begin(struct play *p, uint64_t seed)
+begin(struct sim *sim, uint64_t seed)
 {
-	p->seed = seed;
-	rng_seed(&p->rng, seed);
-	p->arena = arena_new();
-	p->now_ns = 1000 * NS_PER_S;
-	row_agent_read(json(p->arena, "{\"region\":\"eu\",\"labels\":{},"
-	    "\"actuates\":[\"*\"]}"), &p->agent_row);
+	sim->seed = seed;
+	rng_seed(&sim->rng, seed);
+	sim->arena = arena_new();
+	sim->now_ns = 1000 * NS_PER_S;
+	row_agent_read(json(sim->arena, "{\"region\":\"eu\",\"labels\":{},"
+	    "\"actuates\":[\"*\"]}"), &sim->agent_row);
 	for (int i = 0; i < TARGETS; i++)
-		row_target_read(json(p->arena, "{\"key\":\"eu/shop/deployment/"
+		row_target_read(json(sim->arena, "{\"key\":\"eu/shop/deployment/"
 		    "n%d\",\"spec\":{\"actuator\":{\"labels\":{}}}}", i),
-		    &p->rows[i]);
+		    &sim->rows[i]);
 	for (size_t i = 0; i < 2; i++)
-		lessor_init(&p->members[i].lessor, ELECTION_MS, p->now_ns,
+		lessor_init(&sim->members[i].lessor, ELECTION_MS, sim->now_ns,
 		    target_gone, NULL);
-	p->members[0].leads_until = INT64_MAX;
-	p->members[0].term = 1;
+	sim->members[0].leads_until = INT64_MAX;
+	sim->members[0].term = 1;
 }
 
 static void
-step(struct play *p, uint64_t number)
+step(struct sim *sim, uint64_t number)
 {
-	p->now_ns += MS(STEP_MS);
-	if (chance(p, 1200)) /* every two minutes */
-		elect(p);
-	if (chance(p, 1200))
-		stand_still(p, &p->members[rng_below(&p->rng, 2)]);
-	if (chance(p, 300))
-		p->cut_until[rng_below(&p->rng, AGENTS)] = up_to(p, 40000);
-	answer_grants(p);
+	sim->now_ns += MS(STEP_MS);
+	if (chance(sim, 1200)) /* about every two minutes */
+		elect(sim);
+	if (chance(sim, 1200))
+		pause_member(sim, &sim->members[rng_below(&sim->rng, 2)]);
+	if (chance(sim, 300))
+		sim->partitioned_until[rng_below(&sim->rng, AGENTS)] =
+		    up_to(sim, 40000);
+	deliver_responses(sim);
 	for (size_t i = 0; i < 2; i++)
 		if ((number + i) % 5 == 0)
-			poll_member(p, &p->members[i]);
+			poll_member(sim, &sim->members[i]);
 	for (size_t i = 0; i < AGENTS; i++)
 		if ((number + i) % 5 == 0)
-			ask(p, i);
+			request_lease(sim, i);
 }
 
 static void
@@ -255,18 +255,18 @@ two_agents_never_act_on_one_target(void **state)
 {
 	UNUSED(state);
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-		struct play *p = mem_zalloc(sizeof(*p));
+		struct sim *sim = mem_zalloc(sizeof(*sim));
 
-		begin(p, seed);
+		begin(sim, seed);
 		for (uint64_t i = 0; i < HOURS * 3600 * 1000 / STEP_MS; i++)
-			step(p, i);
-		/* It was worth looking at. */
-		assert_true(p->n_moved > 50);
-		assert_true(p->n_confirmed > 5000);
-		lessor_fini(&p->members[0].lessor);
-		lessor_fini(&p->members[1].lessor);
-		arena_free(p->arena);
-		mem_free(p);
+			step(sim, i);
+		/* Check that the run exercised the lessor. */
+		assert_true(sim->n_moved > 50);
+		assert_true(sim->n_confirmed > 5000);
+		lessor_fini(&sim->members[0].lessor);
+		lessor_fini(&sim->members[1].lessor);
+		arena_free(sim->arena);
+		mem_free(sim);
 	}
 }
 

@@ -1,22 +1,22 @@
-/* How what is applied becomes publications, with a clock that the test moves. */
-#include "unit/controller/common.h"
+/* Tests the batching of publications, with a fake clock. */
+#include "unit/controller/json_helpers.h"
 
 #include "controller/agents/server_internal.h"
 
-static struct world {
+static struct env {
 	uv_loop_t loop;
 	struct runtime rt;
-	struct agent_server feed;
+	struct agent_server server;
 	struct arena *arena;
 	int64_t now_ns;
-	bool heard;
-	unsigned told;
+	bool subscribed;
+	unsigned n_published;
 	struct wire_publish last;
 } w;
 
 int64_t __wrap_clock_mono_ns(void);
 bool __wrap_bus_is_heard(const struct bus *bus);
-void __wrap_agent_sessions_publish(struct agent_server *feed, struct str region,
+void __wrap_agent_sessions_publish(struct agent_server *server, struct str region,
     struct str bytes);
 
 int64_t
@@ -29,39 +29,39 @@ bool
 __wrap_bus_is_heard(const struct bus *bus)
 {
 	UNUSED(bus);
-	return w.heard;
+	return w.subscribed;
 }
 
 void
-__wrap_agent_sessions_publish(struct agent_server *feed, struct str region,
+__wrap_agent_sessions_publish(struct agent_server *server, struct str region,
     struct str bytes)
 {
 	struct wire_message message;
 	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len),
 	    bytes.len);
 
-	UNUSED(feed);
+	UNUSED(server);
 	UNUSED(region);
 	assert_int_equal(wire_decode(w.arena, kept, WIRE_CHANNEL_FEED, &message,
 			     NULL),
 	    OK);
 	wire_publish_read(message.fields, &w.last);
-	w.told++;
+	w.n_published++;
 }
 
 static int
 begin(void **state)
 {
 	UNUSED(state);
-	w = (struct world){
-		.now_ns = NS_PER_S, .heard = true, .arena = arena_new()
+	w = (struct env){
+		.now_ns = NS_PER_S, .subscribed = true, .arena = arena_new()
 	};
 	assert_int_equal(uv_loop_init(&w.loop), 0);
 	w.rt.metrics = metrics_new();
-	w.feed.rt = &w.rt;
-	w.feed.pub = (struct bus *)&w; /* which nobody looks into */
-	memcpy(w.feed.cluster_id, "c0ffee", sizeof("c0ffee"));
-	w.feed.flush_timer = net_timer_new(&w.loop, publisher_flush, &w.feed);
+	w.server.rt = &w.rt;
+	w.server.pub = (struct bus *)&w; /* never dereferenced */
+	memcpy(w.server.cluster_id, "c0ffee", sizeof("c0ffee"));
+	w.server.flush_timer = net_timer_new(&w.loop, publisher_flush, &w.server);
 	return 0;
 }
 
@@ -69,7 +69,7 @@ static int
 end(void **state)
 {
 	UNUSED(state);
-	publisher_close(&w.feed);
+	publisher_close(&w.server);
 	uv_run(&w.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w.loop), 0);
 	metrics_free(w.rt.metrics);
@@ -77,7 +77,7 @@ end(void **state)
 	return 0;
 }
 
-/* An entry that changed so many rows of a region. */
+/* Applies an entry that changes `n` rows of a region. */
 static void
 applied(const char *region, uint64_t timeline, uint64_t previous,
     uint64_t revision, uint32_t n)
@@ -95,21 +95,21 @@ applied(const char *region, uint64_t timeline, uint64_t previous,
 
 	for (uint32_t i = 0; i < n; i++)
 		changes[i] = value_int((int64_t)revision);
-	publisher_on_applied(&w.feed, &results);
+	publisher_on_applied(&w.server, &results);
 }
 
 static void
-the_first_goes_at_once_and_the_next_together(void **state)
+first_change_is_immediate_and_later_ones_batch(void **state)
 {
 	UNUSED(state);
 	applied("eu", 1, 4, 5, 1);
-	assert_int_equal(w.told, 1);
+	assert_int_equal(w.n_published, 1);
 	applied("eu", 1, 5, 7, 2);
 	applied("us", 1, 2, 8, 1);
 	applied("eu", 1, 7, 9, 1);
-	assert_int_equal(w.told, 1);
-	uv_run(&w.loop, UV_RUN_DEFAULT); /* its timer */
-	assert_int_equal(w.told, 3);
+	assert_int_equal(w.n_published, 1);
+	uv_run(&w.loop, UV_RUN_DEFAULT); /* fires the flush timer */
+	assert_int_equal(w.n_published, 3);
 	assert_string_equal(arena_strndup(w.arena, w.last.region.p,
 				w.last.region.len),
 	    "eu");
@@ -120,30 +120,30 @@ the_first_goes_at_once_and_the_next_together(void **state)
 }
 
 static void
-what_does_not_continue_what_waits_is_told_apart(void **state)
+discontinuous_change_starts_a_new_batch(void **state)
 {
 	UNUSED(state);
 	applied("eu", 1, 4, 5, 1);
 	applied("eu", 1, 5, 6, 1);
-	applied("eu", 2, 6, 7, 1); /* of another timeline */
-	assert_int_equal(w.told, 2);
+	applied("eu", 2, 6, 7, 1); /* another timeline */
+	assert_int_equal(w.n_published, 2);
 	assert_int_equal(w.last.revision, 6);
-	applied("eu", 2, 7, 8, 64); /* too many for one */
-	assert_int_equal(w.told, 3);
+	applied("eu", 2, 7, 8, 64); /* too many for one batch */
+	assert_int_equal(w.n_published, 3);
 	assert_int_equal(w.last.revision, 7);
 	w.now_ns += NS_PER_S;
 	applied("us", 2, 0, 9, 1);
-	assert_int_equal(w.told, 5); /* what waited, too */
+	assert_int_equal(w.n_published, 5); /* also flushes the pending batch */
 }
 
 static void
-nothing_is_made_for_nobody(void **state)
+nothing_is_published_without_subscribers(void **state)
 {
 	UNUSED(state);
-	w.heard = false;
+	w.subscribed = false;
 	applied("eu", 1, 4, 5, 1);
-	assert_int_equal(w.told, 0);
-	assert_null(w.feed.batches);
+	assert_int_equal(w.n_published, 0);
+	assert_null(w.server.batches);
 }
 
 int
@@ -151,12 +151,11 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-		    the_first_goes_at_once_and_the_next_together, begin, end),
+		    first_change_is_immediate_and_later_ones_batch, begin, end),
 		cmocka_unit_test_setup_teardown(
-		    what_does_not_continue_what_waits_is_told_apart, begin,
-		    end),
-		cmocka_unit_test_setup_teardown(nothing_is_made_for_nobody,
-		    begin, end),
+		    discontinuous_change_starts_a_new_batch, begin, end),
+		cmocka_unit_test_setup_teardown(
+		    nothing_is_published_without_subscribers, begin, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Documents of operators: read, held against bundles, and committed. */
+/* Tests the parsing, validation and commit of data documents. */
 #include "unit/controller/fixture.h"
 
 #include "controller/bundles/validate.h"
@@ -7,10 +7,13 @@
 static void
 put_in(const char *region, const char *text)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"data put\",\"args\":{\"region\":"
-	    "\"%s\",\"path\":\"limits/web\",\"from\":\"web.yaml\"}}", region),
+	send_command(
+	    arena_printf(m.f->arena,
+		"{\"cmd\":\"data put\",\"args\":{\"region\":"
+		"\"%s\",\"path\":\"limits/web\",\"from\":\"web.yaml\"}}",
+		region),
 	    str_from_c(text));
-	work();
+	run_jobs();
 	log_apply_all();
 }
 
@@ -20,20 +23,23 @@ put(const char *text)
 	put_in("eu", text);
 }
 
-/* The document as it is shown. */
+/* Returns the document from "data show". */
 static struct value
-shown(const char *region)
+get_document(const char *region)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"data show\",\"args\":{\"region\":"
-	    "\"%s\",\"path\":\"limits/web\"}}", region), STR(""));
-	answered(OK, NULL);
-	return wire_get(m.answer.result, "document");
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"data show\",\"args\":{\"region\":"
+			 "\"%s\",\"path\":\"limits/web\"}}",
+			 region),
+	    STR(""));
+	expect_outcome(OK, NULL);
+	return wire_get(m.response.result, "document");
 }
 
-/* A bundle whose own test demands that data.external.limits.web.most is a
- * number, if it is there. */
+/* Pushes a bundle whose test requires data.external.limits.web.most to be a
+ * number, if it exists. */
 static void
-push_demanding(const char *region)
+push_bundle_with_test(const char *region)
 {
 	const struct rego_source sources[] = {
 		{ .file = "scaling.rego", .text = STR("package scaling\n\n"
@@ -49,11 +55,14 @@ push_demanding(const char *region)
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{\"region\":"
-	    "\"%s\"}}", region), buf_str(&archive));
-	work();
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"bundle push\",\"args\":{\"region\":"
+			 "\"%s\"}}",
+			 region),
+	    buf_str(&archive));
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	buf_fini(&archive);
 }
 
@@ -62,25 +71,25 @@ yaml_and_json_give_the_same_document(void **state)
 {
 	UNUSED(state);
 	put("most: 5\nzones: [a, b]\n");
-	answered(OK, NULL);
-	assert_true(value_eq(shown("eu"),
+	expect_outcome(OK, NULL);
+	assert_true(value_eq(get_document("eu"),
 	    json(m.f, "{\"most\":5,\"zones\":[\"a\",\"b\"]}")));
 	put("{\"most\":5,\"zones\":[\"a\",\"b\"]}");
-	answered(OK, NULL);
-	assert_true(value_eq(shown("eu"),
+	expect_outcome(OK, NULL);
+	assert_true(value_eq(get_document("eu"),
 	    json(m.f, "{\"most\":5,\"zones\":[\"a\",\"b\"]}")));
 }
 
-/* What a broken server sends must not take the place of the last good one. */
+/* A broken server's response must not replace the last good document. */
 static void
-what_is_no_document_leaves_the_last_good_one(void **state)
+invalid_text_keeps_the_previous_document(void **state)
 {
 	static const struct {
-		const char *text, *says;
+		const char *text, *expected;
 	} rows[] = {
-		{ "", "it is empty" },
-		{ " \n", "it is empty" },
-		{ "<html><body>Bad gateway</body></html>", "a page of HTML" },
+		{ "", "is empty" },
+		{ " \n", "is empty" },
+		{ "<html><body>Bad gateway</body></html>", "HTML or XML" },
 		{ "upstream timed out", "text, not JSON" },
 		{ "{\"most\": 5", "web.yaml" },
 		{ "a: [1\nb: 2", "web.yaml" },
@@ -88,27 +97,27 @@ what_is_no_document_leaves_the_last_good_one(void **state)
 
 	UNUSED(state);
 	put("most: 5");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		size_t before = m.n_log;
 
 		put(rows[i].text);
-		assert_int_not_equal(m.answer.code, OK);
-		answered(m.answer.code, rows[i].says);
+		assert_int_not_equal(m.response.code, OK);
+		expect_outcome(m.response.code, rows[i].expected);
 		assert_int_equal(m.n_log, before);
 	}
-	assert_true(value_eq(shown("eu"), json(m.f, "{\"most\":5}")));
+	assert_true(value_eq(get_document("eu"), json(m.f, "{\"most\":5}")));
 }
 
 static void
-null_and_one_text_are_documents_if_they_say_so(void **state)
+explicit_null_and_quoted_string_are_accepted(void **state)
 {
 	UNUSED(state);
 	put("null");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	put("\"one text\"");
-	answered(OK, NULL);
-	assert_true(value_eq(shown("eu"), value_string_c("one text")));
+	expect_outcome(OK, NULL);
+	assert_true(value_eq(get_document("eu"), value_string_c("one text")));
 }
 
 static void
@@ -123,74 +132,75 @@ a_document_that_is_too_deep_or_too_large_is_refused(void **state)
 	for (int i = 0; i <= STATE_DATA_DEPTH_MAX; i++)
 		buf_add_c(&deep, "]");
 	put(buf_cstr(&deep));
-	assert_int_not_equal(m.answer.code, OK);
+	assert_int_not_equal(m.response.code, OK);
 	buf_fini(&deep);
 	memset(large, ' ', STATE_DATA_MAX + 2);
 	large[0] = '1';
 	put(large);
-	answered(ERR_LIMIT, "larger than");
+	expect_outcome(ERR_LIMIT, "larger than");
 	assert_int_equal(m.n_log, 0);
 }
 
 static void
-a_path_or_a_region_that_is_none_is_refused_at_once(void **state)
+invalid_path_or_region_is_rejected_early(void **state)
 {
 	UNUSED(state);
-	asks(
+	send_command(
 	    "{\"cmd\":\"data put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
 	    STR("1"));
-	answered(ERR_INVAL, "region");
-	asks("{\"cmd\":\"data put\",\"args\":{\"path\":\"a//b\"}}", STR("1"));
-	answered(ERR_INVAL, NULL);
-	asks("{\"cmd\":\"data put\",\"args\":{}}", STR("1"));
-	answered(ERR_INVAL, NULL);
+	expect_outcome(ERR_INVAL, "region");
+	send_command("{\"cmd\":\"data put\",\"args\":{\"path\":\"a//b\"}}",
+	    STR("1"));
+	expect_outcome(ERR_INVAL, NULL);
+	send_command("{\"cmd\":\"data put\",\"args\":{}}", STR("1"));
+	expect_outcome(ERR_INVAL, NULL);
 	assert_int_equal(m.n_jobs, 0);
 }
 
-/* -- with bundles ------------------------------------------------------------------ */
+/* Validation against bundles */
 
 static void
 a_document_that_fails_the_bundles_tests_is_refused(void **state)
 {
 	UNUSED(state);
-	push_demanding("eu");
+	push_bundle_with_test("eu");
 	put("most: 5");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	put("most: five");
-	answered(ERR_REFUSED, "active in region eu, with this document");
-	assert_true(value_eq(shown("eu"), json(m.f, "{\"most\":5}")));
+	expect_outcome(ERR_REFUSED, "active in region eu, with this document");
+	assert_true(value_eq(get_document("eu"), json(m.f, "{\"most\":5}")));
 }
 
 static void
-the_bundle_of_another_region_has_no_say(void **state)
+bundle_of_another_region_is_not_consulted(void **state)
 {
 	UNUSED(state);
-	push_demanding("us");
+	push_bundle_with_test("us");
 	put("most: five");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
 static void
-a_document_for_all_regions_is_held_against_each_of_them(void **state)
+global_document_is_validated_in_every_region(void **state)
 {
 	UNUSED(state);
-	push_demanding("us");
+	push_bundle_with_test("us");
 	put_in("*", "most: five");
-	answered(ERR_REFUSED, "active in region us");
+	expect_outcome(ERR_REFUSED, "active in region us");
 }
 
 static void
-a_region_with_a_document_of_its_own_does_not_see_that_of_all(void **state)
+regional_document_shadows_the_global_one(void **state)
 {
 	UNUSED(state);
-	push_demanding("us");
+	push_bundle_with_test("us");
 	put_in("us", "most: 5");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	put_in("*", "most: five");
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
-/* -- on its way ---------------------------------------------------------------------- */
+/* document_submit() */
 
 static unsigned ended;
 static enum err ended_with;
@@ -208,7 +218,7 @@ document_done(enum err code, const char *text, struct value result,
 }
 
 static void
-what_is_there_already_is_not_committed_again(void **state)
+unchanged_document_is_not_committed(void **state)
 {
 	struct document document = { .region = STR("eu"), .path = STR("a"),
 		.principal = STR("regentd@1"), .text = STR("{\"x\": 1}"),
@@ -217,12 +227,12 @@ what_is_there_already_is_not_committed_again(void **state)
 
 	UNUSED(state);
 	ended = 0;
-	sha256_hex("{\"x\":1}", 7, hex); /* as it is kept */
+	sha256_hex("{\"x\":1}", 7, hex); /* the canonical form */
 	document.sha256 = hex;
 	assert_int_equal(document_submit(m.bundles, &document, document_done,
 			     &ended),
 	    OK);
-	work();
+	run_jobs();
 	assert_int_equal(ended, 1);
 	assert_int_equal(ended_with, OK);
 	assert_int_equal(m.n_log, 0);
@@ -230,14 +240,14 @@ what_is_there_already_is_not_committed_again(void **state)
 	assert_int_equal(document_submit(m.bundles, &document, document_done,
 			     &ended),
 	    OK);
-	work();
+	run_jobs();
 	log_apply_all();
 	assert_int_equal(ended, 2);
 	assert_int_equal(m.n_log, 2);
 }
 
 static void
-a_lost_leader_ends_it_once(void **state)
+lost_leadership_calls_back_once(void **state)
 {
 	const struct document document = { .region = STR("eu"),
 		.path = STR("a"), .principal = STR("regentd@1"),
@@ -246,15 +256,15 @@ a_lost_leader_ends_it_once(void **state)
 	UNUSED(state);
 	for (unsigned lost_at = 0; lost_at < 3; lost_at++) {
 		ended = 0;
-		m.leads = lost_at != 0;
+		m.is_leader = lost_at != 0;
 		assert_int_equal(document_submit(m.bundles, &document,
 				     document_done, &ended),
 		    OK);
-		work();
+		run_jobs();
 		if (lost_at == 2)
 			log_apply();
 		if (lost_at != 0)
-			log_lose(ERR_NOTLEADER, false);
+			log_fail(ERR_NOTLEADER, false);
 		assert_int_equal(ended, 1);
 		assert_int_equal(ended_with, ERR_NOTLEADER);
 	}
@@ -265,21 +275,21 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_COMMANDS(yaml_and_json_give_the_same_document),
-		WITH_COMMANDS(what_is_no_document_leaves_the_last_good_one),
-		WITH_COMMANDS(null_and_one_text_are_documents_if_they_say_so),
+		WITH_COMMANDS(invalid_text_keeps_the_previous_document),
+		WITH_COMMANDS(explicit_null_and_quoted_string_are_accepted),
 		WITH_COMMANDS(
 		    a_document_that_is_too_deep_or_too_large_is_refused),
 		WITH_COMMANDS(
-		    a_path_or_a_region_that_is_none_is_refused_at_once),
+		    invalid_path_or_region_is_rejected_early),
 		WITH_COMMANDS(
 		    a_document_that_fails_the_bundles_tests_is_refused),
-		WITH_COMMANDS(the_bundle_of_another_region_has_no_say),
+		WITH_COMMANDS(bundle_of_another_region_is_not_consulted),
 		WITH_COMMANDS(
-		    a_document_for_all_regions_is_held_against_each_of_them),
+		    global_document_is_validated_in_every_region),
 		WITH_COMMANDS(
-		    a_region_with_a_document_of_its_own_does_not_see_that_of_all),
-		WITH_COMMANDS(what_is_there_already_is_not_committed_again),
-		WITH_COMMANDS(a_lost_leader_ends_it_once),
+		    regional_document_shadows_the_global_one),
+		WITH_COMMANDS(unchanged_document_is_not_committed),
+		WITH_COMMANDS(lost_leadership_calls_back_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Documents and bundles that are fetched: when, what becomes of what comes, and of
- * what does not. */
+/* Tests the polling of document and bundle sources: schedule, caching, backoff
+ * and failures. */
 #include "unit/controller/bundle_helpers.h"
 #include "unit/controller/fake_http_client.h"
 #include "controller/bundles/poller.h"
@@ -7,7 +7,7 @@
 static int64_t wall_ns;
 static struct source_poller *poller;
 
-/* The linker puts it in place of clock_wall_ns (module.mk). */
+/* The linker substitutes this for clock_wall_ns() (see module.mk). */
 int64_t __wrap_clock_wall_ns(void);
 
 int64_t
@@ -39,29 +39,29 @@ end(void **state)
 	return member_close(state);
 }
 
-/* An operator has a document pulled. */
+/* Adds a document source. */
 static void
-pull(const char *path, const char *host, int every_s)
+add_source(const char *path, const char *host, int every_s)
 {
 	does(m.f, STATE_PULL_DATA, json(m.f, "{\"region\":\"eu\",\"path\":"
 	    "\"%s\",\"url\":\"http://%s/doc\",\"every_ns\":%lld}", path, host,
 	    (long long)every_s * NS_PER_S));
 }
 
-/* Time goes by, and the timer rings. */
+/* Advances the clock and fires the poll timer. */
 static void
-after(int s)
+advance(int s)
 {
 	wall_ns += s * NS_PER_S;
-	ring();
+	fire_timer();
 }
 
-/* What came is checked and committed. */
+/* Validates and commits all downloads. */
 static void
-put_all(void)
+commit_all(void)
 {
 	while (m.n_jobs != 0 || m.n_done < m.n_log) {
-		work();
+		run_jobs();
 		log_apply_all();
 	}
 }
@@ -73,9 +73,9 @@ row(const char *path)
 	    arena_printf(m.f->arena, "eu/%s", path));
 }
 
-/* Has the document these bytes? */
+/* Returns true if the stored document equals `text`. */
 static bool
-is_there(const char *path, const char *text)
+document_equals(const char *path, const char *text)
 {
 	char hex[SHA256_HEX_SIZE];
 
@@ -83,7 +83,7 @@ is_there(const char *path, const char *text)
 	return str_eq_c(wire_str_or(row(path), "sha256", STR("")), hex);
 }
 
-/* What the row says went wrong; "" = nothing. */
+/* Returns the source's stored error, or "". */
 static struct str
 error(const char *path)
 {
@@ -91,209 +91,210 @@ error(const char *path)
 }
 
 static void
-a_document_is_fetched_on_the_grid_of_its_interval(void **state)
+downloads_are_aligned_to_the_interval(void **state)
 {
 	UNUSED(state);
-	pull("prices", "shop", 60);
-	after(1);
-	answers("shop", 200, "{\"a\":1}");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":1}"));
-	/* Whoever leads next fetches it at the same times: 1000020, ...80. */
-	after(15);
+	add_source("prices", "shop", 60);
+	advance(1);
+	respond_to("shop", 200, "{\"a\":1}");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":1}"));
+	/* The schedule is aligned to the interval: 1000020, 1000080 and so on. */
+	advance(15);
 	assert_null(call_to("shop"));
-	after(1);
-	answers("shop", 200, "{\"a\":2}");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":2}"));
-	after(59);
+	advance(1);
+	respond_to("shop", 200, "{\"a\":2}");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":2}"));
+	advance(59);
 	assert_null(call_to("shop"));
-	after(1);
+	advance(1);
 	assert_non_null(call_to("shop"));
 }
 
 static void
-what_goes_wrong_leaves_the_last_good_one(void **state)
+failure_keeps_the_previous_document(void **state)
 {
-	size_t noted;
+	size_t n_log;
 
 	UNUSED(state);
-	pull("prices", "shop", 60);
-	after(1);
-	answers("shop", 200, "{\"a\":1}");
-	put_all();
-	after(60);
-	answers("shop", 503, "{\"a\":2}");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":1}"));
-	assert_true(str_eq_c(error("prices"), "the server answered 503"));
-	/* The same again is no news, and costs no entry of the log. */
-	noted = m.n_log;
-	after(60);
-	answers("shop", 503, "");
-	assert_int_equal(m.n_log, noted);
-	after(60);
-	fails("shop", ERR_TIMEOUT, "no answer in 10 s");
-	put_all();
+	add_source("prices", "shop", 60);
+	advance(1);
+	respond_to("shop", 200, "{\"a\":1}");
+	commit_all();
+	advance(60);
+	respond_to("shop", 503, "{\"a\":2}");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":1}"));
+	assert_true(str_eq_c(error("prices"), "the server returned HTTP status "
+	    "503"));
+	/* A repeated error costs no log entry. */
+	n_log = m.n_log;
+	advance(60);
+	respond_to("shop", 503, "");
+	assert_int_equal(m.n_log, n_log);
+	advance(60);
+	fail_call("shop", ERR_TIMEOUT, "no answer in 10 s");
+	commit_all();
 	assert_true(str_eq_c(error("prices"), "no answer in 10 s"));
-	after(60);
-	answers("shop", 200, "<html>");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":1}"));
-	assert_true(str_find(error("prices"), STR("it is"), 0) >= 0);
-	/* It comes back as it was: there is nothing to commit but that. */
-	noted = m.n_log;
-	after(60);
-	answers("shop", 200, "{\"a\":1}");
-	put_all();
-	assert_int_equal(m.n_log, noted + 1);
+	advance(60);
+	respond_to("shop", 200, "<html>");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":1}"));
+	assert_true(str_find(error("prices"), STR("the document is"), 0) >= 0);
+	/* The old content is back, so only the error is cleared. */
+	n_log = m.n_log;
+	advance(60);
+	respond_to("shop", 200, "{\"a\":1}");
+	commit_all();
+	assert_int_equal(m.n_log, n_log + 1);
 	assert_int_equal(error("prices").len, 0);
-	assert_true(is_there("prices", "{\"a\":1}"));
+	assert_true(document_equals("prices", "{\"a\":1}"));
 }
 
-/* The URL was changed, or the document is the operator's own again, while the
- * server still thought. */
+/* The source is replaced or deleted during a download. */
 static void
-what_nobody_wants_any_more_is_not_put(void **state)
+download_of_a_removed_source_is_discarded(void **state)
 {
 	UNUSED(state);
-	pull("prices", "old", 60);
-	after(1);
-	pull("prices", "new", 60);
-	after(1);
-	assert_null(call_to("new")); /* one fetch of a document at a time */
-	answers("old", 200, "{\"a\":1}");
-	put_all();
+	add_source("prices", "old", 60);
+	advance(1);
+	add_source("prices", "new", 60);
+	advance(1);
+	assert_null(call_to("new")); /* one download per source at a time */
+	respond_to("old", 200, "{\"a\":1}");
+	commit_all();
 	assert_int_equal(error("prices").len, 0);
-	assert_false(is_there("prices", "{\"a\":1}"));
-	after(1); /* and not at the end of the interval */
-	answers("new", 200, "{\"a\":2}");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":2}"));
-	after(60);
+	assert_false(document_equals("prices", "{\"a\":1}"));
+	advance(1); /* without waiting for the interval */
+	respond_to("new", 200, "{\"a\":2}");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":2}"));
+	advance(60);
 	does(m.f, STATE_DELETE_DATA, json(m.f, "{\"region\":\"eu\","
 	    "\"path\":\"prices\"}"));
-	answers("new", 200, "{\"a\":3}");
-	put_all();
+	respond_to("new", 200, "{\"a\":3}");
+	commit_all();
 	assert_false(value_defined(row("prices")));
-	after(60);
-	after(60);
+	advance(60);
+	advance(60);
 	assert_int_equal(calls_open(), 0);
 }
 
 static void
-only_the_leader_fetches_and_says_how_it_went(void **state)
+only_the_leader_polls_and_records_status(void **state)
 {
 	UNUSED(state);
-	pull("prices", "shop", 60);
-	m.leads = false;
-	after(1);
+	add_source("prices", "shop", 60);
+	m.is_leader = false;
+	advance(1);
 	assert_int_equal(calls.n, 0);
-	m.leads = true;
-	after(1);
-	m.leads = false;
-	answers("shop", 500, "");
-	put_all();
+	m.is_leader = true;
+	advance(1);
+	m.is_leader = false;
+	respond_to("shop", 500, "");
+	commit_all();
 	assert_int_equal(m.n_log, 0);
-	m.leads = true;
+	m.is_leader = true;
 	m.rt.stopping = true;
-	after(60);
+	advance(60);
 	assert_int_equal(calls_open(), 0);
 }
 
-/* Vetting takes a worker for long: the others are for ticks. */
+/* Validation is slow, so only one document is submitted at a time. */
 static void
-what_came_is_put_one_after_the_other(void **state)
+downloads_are_submitted_one_at_a_time(void **state)
 {
 	UNUSED(state);
-	pull("a", "one", 60);
-	pull("b", "two", 60);
-	pull("c", "three", 60);
-	after(1);
-	answers("three", 200, "{\"c\":1}");
-	answers("one", 200, "{\"a\":1}");
-	answers("two", 200, "{\"b\":1}");
+	add_source("a", "one", 60);
+	add_source("b", "two", 60);
+	add_source("c", "three", 60);
+	advance(1);
+	respond_to("three", 200, "{\"c\":1}");
+	respond_to("one", 200, "{\"a\":1}");
+	respond_to("two", 200, "{\"b\":1}");
 	assert_int_equal(m.n_jobs, 1);
-	put_all();
-	assert_true(is_there("a", "{\"a\":1}") && is_there("b", "{\"b\":1}") &&
-	    is_there("c", "{\"c\":1}"));
-	/* Nobody has time: that is said, and it comes again. */
-	after(60);
+	commit_all();
+	assert_true(document_equals("a", "{\"a\":1}") &&
+	    document_equals("b", "{\"b\":1}") &&
+	    document_equals("c", "{\"c\":1}"));
+	/* A full job queue is recorded as an error, and the next poll retries. */
+	advance(60);
 	m.n_jobs = ARRAY_LEN(m.jobs);
-	answers("one", 200, "{\"a\":2}");
+	respond_to("one", 200, "{\"a\":2}");
 	m.n_jobs = 0;
-	put_all();
-	assert_true(str_eq_c(error("a"), "too much to do"));
-	after(60);
-	answers("two", 200, "{\"b\":1}");
-	answers("one", 200, "{\"a\":2}");
-	put_all();
-	assert_true(is_there("a", "{\"a\":2}"));
+	commit_all();
+	assert_true(str_eq_c(error("a"), "the validation queue is full"));
+	advance(60);
+	respond_to("two", 200, "{\"b\":1}");
+	respond_to("one", 200, "{\"a\":2}");
+	commit_all();
+	assert_true(document_equals("a", "{\"a\":2}"));
 	assert_int_equal(error("a").len, 0);
 }
 
-/* Servers that never answer keep all places: those that wait for one come first
- * when one is free, or a document behind them would never be fetched. */
+/* Hanging servers occupy all download slots. A waiting source must get the next
+ * free one. */
 static void
-many_that_hang_keep_nobody_out(void **state)
+hanging_servers_do_not_starve_others(void **state)
 {
 	enum { HANGING = 20, AT_ONCE = 16 };
 
 	UNUSED(state);
 	for (int i = 0; i < HANGING; i++)
-		pull(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
-	pull("last", "shop", 5);
-	after(1);
+		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
+	add_source("last", "shop", 5);
+	advance(1);
 	assert_int_equal(calls_open(), AT_ONCE);
 	for (int round = 0; call_to("shop") == NULL; round++) {
 		assert_true(round < 3);
 		wall_ns += 10 * NS_PER_S;
 		while (call_to("hangs") != NULL)
-			fails("hangs", ERR_TIMEOUT, "no answer in 10 s");
-		after(0);
+			fail_call("hangs", ERR_TIMEOUT, "no answer in 10 s");
+		advance(0);
 		assert_true(calls_open() <= AT_ONCE);
 	}
-	answers("shop", 200, "{\"a\":1}");
-	put_all();
-	assert_true(is_there("last", "{\"a\":1}"));
+	respond_to("shop", 200, "{\"a\":1}");
+	commit_all();
+	assert_true(document_equals("last", "{\"a\":1}"));
 }
 
 static void
-a_clock_that_was_ahead_stops_nothing(void **state)
+polling_survives_a_backward_clock_step(void **state)
 {
 	UNUSED(state);
-	pull("prices", "shop", 60);
+	add_source("prices", "shop", 60);
 	wall_ns += 24 * 3600 * NS_PER_S;
-	after(1);
-	answers("shop", 200, "{\"a\":1}");
-	put_all();
+	advance(1);
+	respond_to("shop", 200, "{\"a\":1}");
+	commit_all();
 	wall_ns -= 24 * 3600 * NS_PER_S;
-	after(60);
-	answers("shop", 200, "{\"a\":2}");
-	put_all();
-	assert_true(is_there("prices", "{\"a\":2}"));
+	advance(60);
+	respond_to("shop", 200, "{\"a\":2}");
+	commit_all();
+	assert_true(document_equals("prices", "{\"a\":2}"));
 }
 
 static void
-a_call_that_cannot_be_made_is_told(void **state)
+failure_to_send_is_recorded(void **state)
 {
 	UNUSED(state);
-	pull("prices", "shop", 60);
+	add_source("prices", "shop", 60);
 	calls.busy = true;
-	after(1);
-	put_all();
+	advance(1);
+	commit_all();
 	assert_true(str_eq_c(error("prices"), "too many calls"));
 	calls.busy = false;
-	after(60);
-	answers("shop", 200, "{}");
-	put_all();
-	assert_true(is_there("prices", "{}"));
+	advance(60);
+	respond_to("shop", 200, "{}");
+	commit_all();
+	assert_true(document_equals("prices", "{}"));
 }
 
-/* -- bundles ------------------------------------------------------------------- */
+/* Bundles */
 
 static void
-pull_bundle(const char *host)
+add_bundle_source(const char *host)
 {
 	does(m.f, STATE_PULL_BUNDLE, json(m.f, "{\"region\":\"eu\",\"url\":"
 	    "\"http://%s/b.tar.gz\",\"every_ns\":60000000000}", host));
@@ -306,9 +307,9 @@ bundle_error(void)
 	    "error"), "text", STR(""));
 }
 
-/* The server is asked with this header. */
+/* Checks the headers of the pending request to `host`. */
 static void
-asked_with(const char *host, const char *header)
+expect_headers(const char *host, const char *header)
 {
 	const struct http_call *call = call_to(host);
 
@@ -317,137 +318,141 @@ asked_with(const char *host, const char *header)
 }
 
 static void
-a_bundle_is_pushed_when_it_is_a_new_one(void **state)
+only_a_changed_bundle_is_pushed(void **state)
 {
-	struct str first = bundle_of("3", 0), second = bundle_of("4", 0);
+	struct str first = bundle_with_padding("3", 0),
+		   second = bundle_with_padding("4", 0);
 	struct value version;
 
 	UNUSED(state);
-	pull_bundle("shop");
-	after(1);
-	asked_with("shop", "");
-	answers_as("shop", 200, first, "\"1\"");
-	put_all();
+	add_bundle_source("shop");
+	advance(1);
+	expect_headers("shop", "");
+	respond_with_etag("shop", 200, first, "\"1\"");
+	commit_all();
 	assert_int_equal(active(), 1);
 	version = row_of(m.f, STATE_TABLE_VERSION, "eu/1");
 	assert_text(version, "by", "regentd@1");
 	assert_text(version, "from", "http://shop/b.tar.gz");
-	after(60);
-	asked_with("shop", "If-None-Match: \"1\"\n");
-	answers_as("shop", 304, STR(""), "\"1\"");
-	/* A server without such a thing sends the same again. */
-	after(60);
-	answers_as("shop", 200, first, "");
+	advance(60);
+	expect_headers("shop", "If-None-Match: \"1\"\n");
+	respond_with_etag("shop", 304, STR(""), "\"1\"");
+	/* A server without ETag support sends the same bytes again. */
+	advance(60);
+	respond_with_etag("shop", 200, first, "");
 	assert_int_equal(m.n_jobs, 0);
-	after(60);
-	asked_with("shop", "");
-	answers_as("shop", 200, second, "");
-	put_all();
+	advance(60);
+	expect_headers("shop", "");
+	respond_with_etag("shop", 200, second, "");
+	commit_all();
 	assert_int_equal(active(), 2);
 }
 
-/* Also under a leader that never saw the bundle. */
+/* This also holds for a new leader that has not seen the bundle. */
 static void
 a_rollback_holds_until_there_is_a_new_bundle(void **state)
 {
-	struct str first = bundle_of("3", 0), second = bundle_of("4", 0);
+	struct str first = bundle_with_padding("3", 0),
+		   second = bundle_with_padding("4", 0);
 
 	UNUSED(state);
-	pull_bundle("shop");
-	after(1);
-	answers_as("shop", 200, first, "");
-	put_all();
-	after(60);
-	answers_as("shop", 200, second, "\"2\"");
-	put_all();
+	add_bundle_source("shop");
+	advance(1);
+	respond_with_etag("shop", 200, first, "");
+	commit_all();
+	advance(60);
+	respond_with_etag("shop", 200, second, "\"2\"");
+	commit_all();
 	does(m.f, STATE_ROLLBACK, json(m.f, "{\"region\":\"eu\"}"));
-	m.leads = false;
-	after(1);
-	m.leads = true;
-	after(60);
-	asked_with("shop", "");
-	answers_as("shop", 200, second, "\"2\"");
-	put_all();
+	m.is_leader = false;
+	advance(1);
+	m.is_leader = true;
+	advance(60);
+	expect_headers("shop", "");
+	respond_with_etag("shop", 200, second, "\"2\"");
+	commit_all();
 	assert_int_equal(active(), 1);
-	after(60);
-	answers_as("shop", 200, bundle_of("5", 0), "\"3\"");
-	put_all();
+	advance(60);
+	respond_with_etag("shop", 200, bundle_with_padding("5", 0), "\"3\"");
+	commit_all();
 	assert_int_equal(active(), 3);
 }
 
 static void
-a_refused_bundle_is_not_compiled_each_time(void **state)
+rejected_bundle_is_cached(void **state)
 {
-	struct str good = bundle_of("3", 0), bad = bundle_of("nothing", 0);
-	size_t noted;
+	struct str good = bundle_with_padding("3", 0),
+		   bad = bundle_with_padding("nothing", 0);
+	size_t n_log;
 
 	UNUSED(state);
-	pull_bundle("shop");
-	after(1);
-	answers_as("shop", 200, good, "\"1\"");
-	put_all();
-	after(60);
-	answers_as("shop", 200, bad, "\"2\"");
-	put_all();
+	add_bundle_source("shop");
+	advance(1);
+	respond_with_etag("shop", 200, good, "\"1\"");
+	commit_all();
+	advance(60);
+	respond_with_etag("shop", 200, bad, "\"2\"");
+	commit_all();
 	assert_int_equal(active(), 1);
 	assert_true(str_find(bundle_error(), STR("does not compile"), 0) >= 0);
-	noted = m.n_log;
-	after(60);
-	asked_with("shop", "If-None-Match: \"2\"\n");
-	answers_as("shop", 304, STR(""), "");
-	after(60);
-	answers_as("shop", 200, bad, "\"2\"");
+	n_log = m.n_log;
+	advance(60);
+	expect_headers("shop", "If-None-Match: \"2\"\n");
+	respond_with_etag("shop", 304, STR(""), "");
+	advance(60);
+	respond_with_etag("shop", 200, bad, "\"2\"");
 	assert_int_equal(m.n_jobs, 0);
-	assert_int_equal(m.n_log, noted); /* the same again is no news */
-	/* What it was refused for may have changed. */
-	after(600);
-	asked_with("shop", "");
-	answers_as("shop", 200, bad, "\"2\"");
+	assert_int_equal(m.n_log, n_log); /* the error is unchanged */
+	/* The cached rejection expires. */
+	advance(600);
+	expect_headers("shop", "");
+	respond_with_etag("shop", 200, bad, "\"2\"");
 	assert_int_equal(m.n_jobs, 1);
-	put_all();
-	/* Nor is it refused until a clock that was ahead would say so. */
-	after(-86400);
-	asked_with("shop", "");
-	answers_as("shop", 200, bad, "\"2\"");
+	commit_all();
+	/* A rejection cached while the clock was ahead is discarded. */
+	advance(-86400);
+	expect_headers("shop", "");
+	respond_with_etag("shop", 200, bad, "\"2\"");
 	assert_int_equal(m.n_jobs, 1);
-	put_all();
-	/* The one that decides is there again. */
-	after(60);
-	answers_as("shop", 200, good, "\"1\"");
+	commit_all();
+	/* The source serves the active bundle again. */
+	advance(60);
+	respond_with_etag("shop", 200, good, "\"1\"");
 	assert_int_equal(m.n_jobs, 0);
-	put_all();
+	commit_all();
 	assert_int_equal(bundle_error().len, 0);
 	assert_int_equal(active(), 1);
 }
 
 static void
-a_server_that_fails_is_asked_less_often(void **state)
+failing_source_backs_off(void **state)
 {
 	int waited;
 
 	UNUSED(state);
-	pull_bundle("shop");
-	after(1);
+	add_bundle_source("shop");
+	advance(1);
 	for (int i = 0; i < 6; i++) {
-		answers("shop", 503, "");
-		put_all();
+		respond_to("shop", 503, "");
+		commit_all();
 		for (waited = 0; call_to("shop") == NULL; waited++)
-			after(1);
+			advance(1);
 		assert_in_range(waited, i == 0 ? 1 : 60, 601);
 	}
 	assert_true(waited > 300);
-	assert_true(str_eq_c(bundle_error(), "the server answered 503"));
-	answers_as("shop", 200, bundle_of("3", 0), "");
-	put_all();
+	assert_true(str_eq_c(bundle_error(), "the server returned HTTP status "
+	    "503"));
+	respond_with_etag("shop", 200, bundle_with_padding("3", 0), "");
+	commit_all();
 	assert_int_equal(active(), 1);
-	after(60);
+	advance(60);
 	assert_non_null(call_to("shop"));
 }
 
 static void
-a_token_goes_only_where_it_belongs(void **state)
+token_is_sent_only_to_its_url_prefix(void **state)
 {
-	static const char *const climbing[] = { "http://shop/a/../b",
+	static const char *const traversals[] = { "http://shop/a/../b",
 		"http://shop/a/%2e%2e/b", "http://shop/a/%2E./b" };
 	char path[64], row[128];
 	const char *rows[] = { row }, *token;
@@ -457,20 +462,20 @@ a_token_goes_only_where_it_belongs(void **state)
 	snprintf(path, sizeof(path), "%s/token", m.f->dir);
 	snprintf(row, sizeof(row), "http://shop/ %s", path);
 	config.pull_tokens = (struct config_texts){ rows, 1 };
-	pull_bundle("shop");
-	after(1);
-	put_all();
-	assert_true(bundle_error().len != 0); /* there is no such file */
+	add_bundle_source("shop");
+	advance(1);
+	commit_all();
+	assert_true(bundle_error().len != 0); /* the token file is missing */
 	assert_int_equal(file_write(path, "secret\n", 7, &diag), OK);
-	after(60);
-	asked_with("shop", "Authorization: Bearer secret\n");
-	answers("shop", 503, "");
-	for (size_t i = 0; i < ARRAY_LEN(climbing); i++)
-		assert_int_equal(pull_token(&config, climbing[i], m.f->arena,
+	advance(60);
+	expect_headers("shop", "Authorization: Bearer secret\n");
+	respond_to("shop", 503, "");
+	for (size_t i = 0; i < ARRAY_LEN(traversals); i++)
+		assert_int_equal(pull_token(&config, traversals[i], m.f->arena,
 		    &token, &diag), ERR_INVAL);
-	pull_bundle("shop.example");
-	after(1);
-	asked_with("shop.example", "");
+	add_bundle_source("shop.example");
+	advance(1);
+	expect_headers("shop.example", "");
 	config.pull_tokens.n = 0;
 }
 
@@ -480,19 +485,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(a_document_is_fetched_on_the_grid_of_its_interval),
-		CASE(what_goes_wrong_leaves_the_last_good_one),
-		CASE(what_nobody_wants_any_more_is_not_put),
-		CASE(only_the_leader_fetches_and_says_how_it_went),
-		CASE(what_came_is_put_one_after_the_other),
-		CASE(many_that_hang_keep_nobody_out),
-		CASE(a_clock_that_was_ahead_stops_nothing),
-		CASE(a_call_that_cannot_be_made_is_told),
-		CASE(a_bundle_is_pushed_when_it_is_a_new_one),
+		CASE(downloads_are_aligned_to_the_interval),
+		CASE(failure_keeps_the_previous_document),
+		CASE(download_of_a_removed_source_is_discarded),
+		CASE(only_the_leader_polls_and_records_status),
+		CASE(downloads_are_submitted_one_at_a_time),
+		CASE(hanging_servers_do_not_starve_others),
+		CASE(polling_survives_a_backward_clock_step),
+		CASE(failure_to_send_is_recorded),
+		CASE(only_a_changed_bundle_is_pushed),
 		CASE(a_rollback_holds_until_there_is_a_new_bundle),
-		CASE(a_refused_bundle_is_not_compiled_each_time),
-		CASE(a_server_that_fails_is_asked_less_often),
-		CASE(a_token_goes_only_where_it_belongs),
+		CASE(rejected_bundle_is_cached),
+		CASE(failing_source_backs_off),
+		CASE(token_is_sent_only_to_its_url_prefix),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,76 +1,76 @@
-/* A push: vetted, in pieces through the log, and last a version. */
+/* Tests bundle push: validation, dry run, chunked upload and leader changes. */
 #include "unit/controller/bundle_helpers.h"
 
 #define PUSH "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
 	"\"client\":\"c\",\"seq\":3}"
 
 static void
-pushes(const char *replicas, const char *more)
+push_replicas(const char *replicas, const char *more)
 {
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{"
-	    "\"region\":\"eu\"%s}}", more), bundle_of(replicas, 0));
-	work();
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{"
+	    "\"region\":\"eu\"%s}}", more), bundle_with_padding(replicas, 0));
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
 static void
-a_bundle_becomes_a_version_and_decides(void **state)
+pushed_bundle_becomes_active(void **state)
 {
 	UNUSED(state);
-	asks(PUSH, bundle_of("3", 0));
-	assert_int_equal(m.n_log, 0); /* first it is checked */
-	work();
+	send_command(PUSH, bundle_with_padding("3", 0));
+	assert_int_equal(m.n_log, 0); /* validation comes first */
+	run_jobs();
 	assert_int_equal(m.n_log, 1);
 	log_apply();
-	assert_int_equal(active(), 0); /* its bytes alone decide nothing */
+	assert_int_equal(active(), 0); /* the chunks alone activate nothing */
 	log_apply();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_true(active() != 0);
-	assert_int_equal(m.answer.revision, status_of(m.f).revision);
+	assert_int_equal(m.response.revision, status_of(m.f).revision);
 }
 
 static void
-without_activation_the_version_before_decides_on(void **state)
+push_without_activation_keeps_the_active_version(void **state)
 {
 	uint64_t before;
 
 	UNUSED(state);
-	asks(PUSH, bundle_of("3", 0));
-	work();
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
 	log_apply_all();
 	before = active();
-	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
-	    "\"activate\":false}}", bundle_of("4", 0));
-	work();
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
+	    "\"activate\":false}}", bundle_with_padding("4", 0));
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_int_equal(active(), before);
 }
 
 static void
-a_large_one_goes_piece_after_piece(void **state)
+large_bundle_is_uploaded_in_chunks(void **state)
 {
 	struct str archive;
-	size_t pieces;
+	size_t chunks;
 
 	UNUSED(state);
-	archive = bundle_of("3", 5 * STATE_CHUNK_SIZE);
-	pieces = (archive.len + STATE_CHUNK_SIZE - 1) / STATE_CHUNK_SIZE;
-	assert_true(pieces >= 3);
-	asks(PUSH, archive);
-	work();
-	for (size_t i = 0; i < pieces; i++) {
-		assert_int_equal(m.n_log, i + 1); /* one on its way */
+	archive = bundle_with_padding("3", 5 * STATE_CHUNK_SIZE);
+	chunks = (archive.len + STATE_CHUNK_SIZE - 1) / STATE_CHUNK_SIZE;
+	assert_true(chunks >= 3);
+	send_command(PUSH, archive);
+	run_jobs();
+	for (size_t i = 0; i < chunks; i++) {
+		assert_int_equal(m.n_log, i + 1); /* one chunk in flight */
 		log_apply();
 	}
 	log_apply();
-	answered(OK, NULL);
-	assert_int_equal(m.n_log, pieces + 1);
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.n_log, chunks + 1);
 	assert_true(active() != 0);
 }
 
-/* What nests deep has long lines, since each is indented. */
+/* Deep nesting makes the indented JSON large. */
 static void
 files_are_shown_unless_they_are_too_long(void **state)
 {
@@ -84,59 +84,59 @@ files_are_shown_unless_they_are_too_long(void **state)
 	buf_add_byte(&deep, '0');
 	for (unsigned i = 0; i < 900; i++)
 		buf_add_byte(&deep, ']');
-	asks(PUSH, bundle_of("3", 0));
-	work();
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
 	log_apply_all();
-	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
 	    bundle_with("3", json(m.f, "{\"deep\":%s}", buf_cstr(&deep))));
 	buf_fini(&deep);
-	work();
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
-	asks(
+	expect_outcome(OK, NULL);
+	send_command(
 	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
 	    STR(""));
-	work();
-	answered(OK, NULL);
-	asks(
+	run_jobs();
+	expect_outcome(OK, NULL);
+	send_command(
 	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
 	    STR(""));
-	work();
-	answered(ERR_LIMIT, "too long to be shown");
+	run_jobs();
+	expect_outcome(ERR_LIMIT, "too large to display");
 }
 
-/* "europe" was written for "eu", maybe. */
+/* The region name may be a typo. */
 static void
-a_region_that_has_nothing_is_refused_where_others_have(void **state)
+unknown_region_is_rejected(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
-	asks(PUSH, bundle_of("3", 0));
-	answered(ERR_REFUSED, "did you mean us? --create-region begins it");
+	send_command(PUSH, bundle_with_padding("3", 0));
+	expect_outcome(ERR_REFUSED, "did you mean us? --create-region begins it");
 	assert_int_equal(m.n_jobs, 0);
-	pushes("3", ",\"new_region\":true");
-	assert_int_equal(m.answer.text.len, 0);
-	pushes("4", "");
-	answered(OK, "region eu has no target, circuit or agent yet");
+	push_replicas("3", ",\"new_region\":true");
+	assert_int_equal(m.response.text.len, 0);
+	push_replicas("4", "");
+	expect_outcome(OK, "region eu has no target, circuit or agent yet");
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
-	    bundle_of("4", 0));
-	work();
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	    bundle_with_padding("4", 0));
+	run_jobs();
 	log_apply();
 	log_apply();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.text.len, 0);
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.text.len, 0);
 }
 
-/* -- tried before they decide ------------------------------------------------------- */
+/* Dry run */
 
-/* What its trial found of the only target. */
+/* Checks the dry run's only difference. */
 static void
-found(const char *now, const char *then)
+expect_difference(const char *now, const char *then)
 {
-	struct value trial = value_get(m.answer.result,
+	struct value dry_run = value_get(m.response.result,
 	    value_string_c("trial"));
-	struct value differs = value_get(trial,
+	struct value differs = value_get(dry_run,
 	    value_string_c("differs"));
 
 	assert_int_equal(differs.len, 1);
@@ -146,84 +146,84 @@ found(const char *now, const char *then)
 }
 
 static void
-another_answer_is_told_and_decides_all_the_same(void **state)
+differences_are_reported_but_do_not_block(void **state)
 {
 	uint64_t before;
 
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	pushes("4", "");
-	assert_false(value_defined(value_get(m.answer.result,
+	push_replicas("4", "");
+	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
 	before = active();
-	pushes("6", "");
-	assert_false(value_defined(value_get(m.answer.result,
+	push_replicas("6", "");
+	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
-	pushes("3", ",\"change\":40");
-	found("6", "3");
-	pushes("{\"web\": \"x\", \"pay\": 1}[input.deployment]", "");
-	found("3", "desired_replicas is of type string, not a number");
+	push_replicas("3", ",\"change\":40");
+	expect_difference("6", "3");
+	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", "");
+	expect_difference("3", "desired_replicas is of type string, not a number");
 	assert_int_equal(active(), before + 3);
 }
 
 static void
-an_answer_that_is_missing_is_told_where_there_was_one(void **state)
+newly_undefined_result_is_reported(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	pushes("input.metrics.load", "");
-	pushes("2 * input.metrics.load", "");
-	assert_false(value_defined(value_get(m.answer.result,
+	push_replicas("input.metrics.load", "");
+	push_replicas("2 * input.metrics.load", "");
+	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
-	pushes("3", "");
-	pushes("input.metrics.load", "");
-	found("3", "the policy returned no result");
+	push_replicas("3", "");
+	push_replicas("input.metrics.load", "");
+	expect_difference("3", "the policy returned no result");
 }
 
 static void
-who_is_careful_hears_of_it_before_anything_is_done(void **state)
+careful_push_stops_at_a_difference(void **state)
 {
 	uint64_t before;
 
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	pushes("3", ",\"careful\":true");
+	push_replicas("3", ",\"careful\":true");
 	before = active();
 	assert_true(before != 0);
-	pushes("9", ",\"careful\":true");
-	found("3", "9");
+	push_replicas("9", ",\"careful\":true");
+	expect_difference("3", "9");
 	assert_int_equal(active(), before);
-	pushes("9", ",\"activate\":false");
-	assert_false(value_defined(value_get(m.answer.result,
+	push_replicas("9", ",\"activate\":false");
+	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
-	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
+	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":2,\"careful\":true}}", STR(""));
-	work();
+	run_jobs();
 	log_apply_all();
-	found("3", "9");
+	expect_difference("3", "9");
 	assert_int_equal(active(), before);
-	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
+	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":2}}", STR(""));
-	work();
+	run_jobs();
 	log_apply_all();
-	found("3", "9");
+	expect_difference("3", "9");
 	assert_int_equal(active(), 2);
-	asks("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
+	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
 	    "\"version\":7}}", STR(""));
-	work();
+	run_jobs();
 	log_apply_all();
-	answered(ERR_NOTFOUND, "no bundle version 7");
+	expect_outcome(ERR_NOTFOUND, "no bundle version 7");
 }
 
 static struct value
-told(const char *name)
+dry_run_field(const char *name)
 {
-	return value_get(value_get(m.answer.result, value_string_c("trial")),
+	return value_get(value_get(m.response.result, value_string_c("trial")),
 	    value_string_c(name));
 }
 
 static void
-the_worst_is_named_first_and_what_is_too_much_is_counted(void **state)
+differences_are_ranked_and_truncated(void **state)
 {
 	struct value first;
 
@@ -231,19 +231,19 @@ the_worst_is_named_first_and_what_is_too_much_is_counted(void **state)
 	for (int i = 0; i < 25; i++)
 		put_target(m.f, arena_printf(m.f->arena,
 		    "eu/shop/deployment/t%d", i), 1, 9);
-	pushes("3", "");
-	pushes("object.get({\"t7\": \"x\"}, input.deployment, 9)", "");
-	assert_int_equal(told("differs").len, 20);
-	first = value_get(told("differs").items[0], value_string_c("key"));
+	push_replicas("3", "");
+	push_replicas("object.get({\"t7\": \"x\"}, input.deployment, 9)", "");
+	assert_int_equal(dry_run_field("differs").len, 20);
+	first = value_get(dry_run_field("differs").items[0], value_string_c("key"));
 	assert_true(str_eq_c(value_str(first), "eu/shop/deployment/t7"));
-	assert_true(value_eq(told("more"), value_int(5)));
-	assert_true(value_eq(told("tried"), value_int(25)));
-	assert_true(value_eq(told("left"), value_int(0)));
+	assert_true(value_eq(dry_run_field("more"), value_int(5)));
+	assert_true(value_eq(dry_run_field("tried"), value_int(25)));
+	assert_true(value_eq(dry_run_field("left"), value_int(0)));
 }
 
-/* A bundle that has one rule for circuits is pushed. */
+/* Pushes a bundle with one circuit rule. */
 static void
-judges(const char *rule)
+push_circuit_rule(const char *rule)
 {
 	const struct rego_source source = { .file = "circuit.rego",
 		.text = str_from_c(arena_printf(m.f->arena,
@@ -253,16 +253,16 @@ judges(const char *rule)
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
-	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
 	    keep(archive.data, archive.len));
 	buf_fini(&archive);
-	work();
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
 static void
-circuits_are_tried_as_if_they_were_closed(void **state)
+dry_run_treats_circuits_as_closed(void **state)
 {
 	static const struct {
 		const char *rule, *now, *then;
@@ -277,20 +277,20 @@ circuits_are_tried_as_if_they_were_closed(void **state)
 	UNUSED(state);
 	put_circuit(m.f, "eu/shop/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		judges(rows[i].rule);
-		assert_int_equal(value_defined(told("differs")),
+		push_circuit_rule(rows[i].rule);
+		assert_int_equal(value_defined(dry_run_field("differs")),
 		    rows[i].now != NULL);
 		if (rows[i].now != NULL)
-			assert_true(value_eq(told("differs").items[0],
+			assert_true(value_eq(dry_run_field("differs").items[0],
 			    json(m.f, "{\"key\":\"eu/shop/circuit/pay\","
 			    "\"now\":\"%s\",\"then\":\"%s\"}", rows[i].now,
 			    rows[i].then)));
 	}
 }
 
-/* A region's own bundle decides there whatever is pushed for all. */
+/* A region with its own bundle is not affected by a push to "*". */
 static void
-what_is_for_all_regions_is_tried_where_it_will_decide(void **state)
+global_bundle_is_compared_only_where_it_applies(void **state)
 {
 	static const char push[] = "{\"cmd\":\"bundle push\",\"args\":{"
 	    "\"region\":\"*\"}}";
@@ -298,46 +298,46 @@ what_is_for_all_regions_is_tried_where_it_will_decide(void **state)
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
-	pushes("3", "");
-	asks(push, bundle_of("4", 0));
-	work();
+	push_replicas("3", "");
+	send_command(push, bundle_with_padding("4", 0));
+	run_jobs();
 	log_apply_all();
-	asks(push, bundle_of("9", 0));
-	work();
+	send_command(push, bundle_with_padding("9", 0));
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
-	assert_int_equal(told("differs").len, 1);
-	assert_true(value_eq(told("differs").items[0], json(m.f,
+	expect_outcome(OK, NULL);
+	assert_int_equal(dry_run_field("differs").len, 1);
+	assert_true(value_eq(dry_run_field("differs").items[0], json(m.f,
 	    "{\"key\":\"us/shop/deployment/web\",\"now\":\"4\","
 	    "\"then\":\"9\"}")));
 }
 
-/* -- what may be a mistake ---------------------------------------------------------- */
+/* Notes and rejections */
 
-/* Circuits that nobody judges stay closed, however much fails. */
+/* Without a policy, circuits would stay closed however many calls fail. */
 static void
-what_nothing_decides_any_more_is_mentioned(void **state)
+objects_without_a_policy_produce_a_note(void **state)
 {
 	UNUSED(state);
 	put_circuit(m.f, "eu/shop/circuit/pay");
-	asks(PUSH, bundle_of("3", 0));
-	work();
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
 	log_apply_all();
-	answered(OK, "region eu has circuits, and the bundle no "
+	expect_outcome(OK, "region eu has circuits, but the bundle has no "
 	    "data.circuit_breaker");
 }
 
 static void
-what_is_refused_never_reaches_the_log(void **state)
+rejected_bundle_is_not_proposed(void **state)
 {
 	UNUSED(state);
-	asks(PUSH, bundle_of("nothing", 0));
-	work();
-	answered(ERR_REFUSED, "does not compile");
-	asks(PUSH, STR("no archive"));
-	work();
-	assert_int_equal(m.answer.n, 1);
-	assert_int_not_equal(m.answer.code, OK);
+	send_command(PUSH, bundle_with_padding("nothing", 0));
+	run_jobs();
+	expect_outcome(ERR_REFUSED, "does not compile");
+	send_command(PUSH, STR("no archive"));
+	run_jobs();
+	assert_int_equal(m.response.n, 1);
+	assert_int_not_equal(m.response.code, OK);
 	assert_int_equal(m.n_log, 0);
 }
 
@@ -348,113 +348,113 @@ a_push_without_a_region_or_a_bundle_is_refused_at_once(void **state)
 	    STATE_BUNDLE_MAX + 1), STATE_BUNDLE_MAX + 1);
 
 	UNUSED(state);
-	asks("{\"cmd\":\"bundle push\",\"args\":{}}", STR("x"));
-	answered(ERR_INVAL, "region");
-	asks("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}",
+	send_command("{\"cmd\":\"bundle push\",\"args\":{}}", STR("x"));
+	expect_outcome(ERR_INVAL, "region");
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}",
 	    STR("x"));
-	answered(ERR_INVAL, "region");
-	asks(PUSH, STR(""));
-	answered(ERR_INVAL, "no bundle came with it");
-	asks(PUSH, too_much);
-	answered(ERR_LIMIT, "larger than");
+	expect_outcome(ERR_INVAL, "region");
+	send_command(PUSH, STR(""));
+	expect_outcome(ERR_INVAL, "contains no bundle");
+	send_command(PUSH, too_much);
+	expect_outcome(ERR_LIMIT, "larger than");
 	assert_int_equal(m.n_jobs, 0);
 }
 
 static void
-when_workers_have_too_much_to_do_it_is_told(void **state)
+full_job_queue_returns_busy(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(m.jobs); i++)
-		asks(PUSH, bundle_of("3", 0));
-	assert_int_equal(m.answer.n, 0);
-	asks(PUSH, bundle_of("3", 0));
-	answered(ERR_BUSY, NULL);
-	work();
+		send_command(PUSH, bundle_with_padding("3", 0));
+	assert_int_equal(m.response.n, 0);
+	send_command(PUSH, bundle_with_padding("3", 0));
+	expect_outcome(ERR_BUSY, NULL);
+	run_jobs();
 	log_apply_all();
 }
 
-/* -- leaders that are lost ------------------------------------------------------------ */
+/* Leader changes */
 
 static void
-a_leader_lost_between_two_pieces_begins_again(void **state)
+leader_loss_during_upload_restarts_the_push(void **state)
 {
 	UNUSED(state);
-	asks(PUSH, bundle_of("3", 3 * STATE_CHUNK_SIZE));
-	work();
+	send_command(PUSH, bundle_with_padding("3", 3 * STATE_CHUNK_SIZE));
+	run_jobs();
 	log_apply();
-	log_lose(ERR_NOTLEADER, false);
-	assert_int_equal(m.answer.n, 0);
-	ring();
-	work(); /* checked again: another may have been pushed meanwhile */
+	log_fail(ERR_NOTLEADER, false);
+	assert_int_equal(m.response.n, 0);
+	fire_timer();
+	run_jobs(); /* the retry validates again */
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_true(active() != 0);
 }
 
 static void
-a_version_whose_answer_was_lost_is_made_once(void **state)
+retry_after_timeout_creates_one_version(void **state)
 {
 	uint64_t version;
 
 	UNUSED(state);
-	asks(PUSH, bundle_of("3", 0));
-	work();
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
 	log_apply();
-	log_lose(ERR_TIMEOUT, true);
+	log_fail(ERR_TIMEOUT, true);
 	version = active();
 	assert_true(version != 0);
-	ring();
-	work();
+	fire_timer();
+	run_jobs();
 	log_apply_all();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_int_equal(active(), version);
-	assert_int_equal(wire_u64_or(m.answer.result, "version", 0), version);
+	assert_int_equal(wire_u64_or(m.response.result, "version", 0), version);
 }
 
 static void
-who_leads_no_more_when_it_is_checked_sends_it_on(void **state)
+deposed_leader_forwards_the_push(void **state)
 {
 	UNUSED(state);
-	asks(PUSH, bundle_of("3", 0));
-	m.leads = false;
+	send_command(PUSH, bundle_with_padding("3", 0));
+	m.is_leader = false;
 	m.leader = 2;
-	work();
-	assert_int_equal(m.answer.n, 0);
+	run_jobs();
+	assert_int_equal(m.response.n, 0);
 	assert_int_equal(m.n_log, 0);
-	ring();
+	fire_timer();
 	assert_true(m.sent.len != 0);
 	m.sent_done(ERR_REFUSED, NULL, 0, m.sent_data);
-	answered(ERR_REFUSED, NULL);
+	expect_outcome(ERR_REFUSED, NULL);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_COMMANDS(another_answer_is_told_and_decides_all_the_same),
+		WITH_COMMANDS(differences_are_reported_but_do_not_block),
 		WITH_COMMANDS(
-		    an_answer_that_is_missing_is_told_where_there_was_one),
+		    newly_undefined_result_is_reported),
 		WITH_COMMANDS(
-		    who_is_careful_hears_of_it_before_anything_is_done),
+		    careful_push_stops_at_a_difference),
 		WITH_COMMANDS(
-		    the_worst_is_named_first_and_what_is_too_much_is_counted),
-		WITH_COMMANDS(circuits_are_tried_as_if_they_were_closed),
+		    differences_are_ranked_and_truncated),
+		WITH_COMMANDS(dry_run_treats_circuits_as_closed),
 		WITH_COMMANDS(
-		    what_is_for_all_regions_is_tried_where_it_will_decide),
-		WITH_COMMANDS(a_bundle_becomes_a_version_and_decides),
-		WITH_COMMANDS(without_activation_the_version_before_decides_on),
-		WITH_COMMANDS(a_large_one_goes_piece_after_piece),
+		    global_bundle_is_compared_only_where_it_applies),
+		WITH_COMMANDS(pushed_bundle_becomes_active),
+		WITH_COMMANDS(push_without_activation_keeps_the_active_version),
+		WITH_COMMANDS(large_bundle_is_uploaded_in_chunks),
 		WITH_COMMANDS(files_are_shown_unless_they_are_too_long),
 		WITH_COMMANDS(
-		    a_region_that_has_nothing_is_refused_where_others_have),
-		WITH_COMMANDS(what_nothing_decides_any_more_is_mentioned),
-		WITH_COMMANDS(what_is_refused_never_reaches_the_log),
+		    unknown_region_is_rejected),
+		WITH_COMMANDS(objects_without_a_policy_produce_a_note),
+		WITH_COMMANDS(rejected_bundle_is_not_proposed),
 		WITH_COMMANDS(
 		    a_push_without_a_region_or_a_bundle_is_refused_at_once),
-		WITH_COMMANDS(when_workers_have_too_much_to_do_it_is_told),
-		WITH_COMMANDS(a_leader_lost_between_two_pieces_begins_again),
-		WITH_COMMANDS(a_version_whose_answer_was_lost_is_made_once),
-		WITH_COMMANDS(who_leads_no_more_when_it_is_checked_sends_it_on),
+		WITH_COMMANDS(full_job_queue_returns_busy),
+		WITH_COMMANDS(leader_loss_during_upload_restarts_the_push),
+		WITH_COMMANDS(retry_after_timeout_creates_one_version),
+		WITH_COMMANDS(deposed_leader_forwards_the_push),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

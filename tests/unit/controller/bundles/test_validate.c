@@ -1,5 +1,6 @@
-/* What a bundle must pass before it may decide. */
-#include "unit/controller/common.h"
+/* Tests bundle validation: compilation, entry points, roots, tests and resource
+ * limits. */
+#include "unit/controller/json_helpers.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -10,22 +11,22 @@
 #define SCALING "package scaling\n\ndesired_replicas := 3\n"
 #define CIRCUIT "package circuit_breaker\n\nopen := false\n"
 
-struct world {
+struct env {
 	struct arena *arena;
 	struct rego_source sources[8];
 	size_t n_sources;
 	const char *data, *manifest, *external;
-	struct vet vet;
+	struct validation validation;
 };
 
 static int
 setup(void **state)
 {
-	struct world *w = mem_zalloc(sizeof(*w));
+	struct env *w = mem_zalloc(sizeof(*w));
 
 	w->arena = arena_new();
 	w->data = w->manifest = w->external = "{}";
-	vet_init(&w->vet);
+	validation_init(&w->validation);
 	*state = w;
 	return 0;
 }
@@ -33,24 +34,24 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
-	vet_fini(&w->vet);
+	validation_fini(&w->validation);
 	arena_free(w->arena);
 	mem_free(w);
 	return 0;
 }
 
 static void
-file_put(struct world *w, const char *file, const char *text)
+file_put(struct env *w, const char *file, const char *text)
 {
 	w->sources[w->n_sources++] = (struct rego_source){ .file = file,
 		.text = str_from_c(text) };
 }
 
-/* As it comes from `regent push`. */
+/* Packs the sources into an archive, reads it back and validates it. */
 static enum err
-vet(struct world *w)
+validate(struct env *w)
 {
 	const struct bundle_parts parts = { .sources = w->sources,
 		.n_sources = w->n_sources, .data = json(w->arena, "%s",
@@ -62,45 +63,45 @@ vet(struct world *w)
 	if (bundle_write(&parts, &archive, &diag) != OK ||
 	    bundle_read_archive(w->arena, buf_str(&archive), &bundle,
 	    &diag) != OK)
-		fail_msg("no bundle: %s", diag.text);
+		fail_msg("cannot build the bundle: %s", diag.text);
 	buf_fini(&archive);
-	vet_bundle(&w->vet, w->arena, &bundle,
+	validate_bundle(&w->validation, w->arena, &bundle,
 	    json(w->arena, "%s", w->external));
-	return w->vet.code;
+	return w->validation.code;
 }
 
 static void
-says(struct world *w, const char *text)
+expect_error(struct env *w, const char *text)
 {
-	if (strstr(buf_cstr(&w->vet.why), text) == NULL)
-		fail_msg("\"%s\" does not say \"%s\"", buf_cstr(&w->vet.why),
-		    text);
+	if (strstr(buf_cstr(&w->validation.error), text) == NULL)
+		fail_msg("\"%s\" does not contain \"%s\"",
+		    buf_cstr(&w->validation.error), text);
 }
 
 static void
-one_that_decides_something_passes(void **state)
+scaling_policy_is_accepted(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
-	assert_int_equal(vet(w), OK);
-	assert_int_equal(w->vet.why.len, 0);
+	assert_int_equal(validate(w), OK);
+	assert_int_equal(w->validation.error.len, 0);
 }
 
 static void
-one_for_circuits_alone_passes(void **state)
+circuit_policy_is_accepted(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "circuit.rego", CIRCUIT);
-	assert_int_equal(vet(w), OK);
+	assert_int_equal(validate(w), OK);
 }
 
-/* Half an hour of a service, and all that its policies say meanwhile. */
+/* A test may simulate half an hour of a service. */
 static void
-its_tests_may_simulate(void **state)
+tests_may_use_the_simulator(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "circuit.rego", CIRCUIT);
@@ -108,42 +109,43 @@ its_tests_may_simulate(void **state)
 	    "package scaling_test\n\n"
 	    "run := regent.simulate({\"length_s\": 1800, \"load\": 100})\n\n"
 	    "test_it_is_obeyed if run.minutes[29].replicas == 3\n");
-	assert_int_equal(vet(w), OK);
+	assert_int_equal(validate(w), OK);
 }
 
 static void
-one_that_would_wait_for_other_machines_is_refused(void **state)
+network_builtin_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING "\nratio := http.send({\"method\": "
 	    "\"get\", \"url\": \"http://x\"}).body.ratio\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "scaling.rego:5");
-	says(w, "let `regent data source set` bring the answer");
-	says(w, ": http.send");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "scaling.rego:5");
+	expect_error(w, "`regent data source set`");
+	expect_error(w, ": http.send");
 }
 
 static void
-one_that_decides_nothing_is_refused(void **state)
+bundle_without_entry_point_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "other.rego", "package other\n\nx := 1\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "neither data.scaling nor data.circuit_breaker");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "neither data.scaling nor data.circuit_breaker");
 }
 
 static void
 a_package_without_a_rule_that_decides_is_refused(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "circuit.rego", CIRCUIT);
 	file_put(w, "scaling.rego", "package scaling\n\n"
 	    "desired_replica := 3\n\nreasons := \"none\"\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "data.scaling cannot decide anything: define one of the rules "
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w,
+	    "data.scaling cannot decide anything: define one of the rules "
 	    "desired_replicas, proposals, ratio");
 }
 
@@ -158,17 +160,17 @@ a_rule_that_can_have_no_usable_type_is_refused(void **state)
 		    "an object of numbers" },
 		{ "ratio := true", "a number" },
 	};
-	struct world *w = *state;
+	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
-		vet_fini(&w->vet);
-		vet_init(&w->vet);
+		validation_fini(&w->validation);
+		validation_init(&w->validation);
 		file_put(w, "scaling.rego", arena_printf(w->arena,
 		    "package scaling\n\n%s\n", rules[i][0]));
-		assert_int_equal(vet(w), ERR_REFUSED);
-		says(w, "scaling.rego:3");
-		says(w, arena_printf(w->arena, "is never %s", rules[i][1]));
+		assert_int_equal(validate(w), ERR_REFUSED);
+		expect_error(w, "scaling.rego:3");
+		expect_error(w, arena_printf(w->arena, "is never %s", rules[i][1]));
 	}
 }
 
@@ -184,50 +186,51 @@ a_rule_that_may_have_a_usable_type_passes(void **state)
 		"proposals[name] := n if some name, n in input.x",
 		"proposals := {\"a\": 1, \"b\": \"unknown\"}",
 	};
-	struct world *w = *state;
+	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
 		file_put(w, "scaling.rego", arena_printf(w->arena,
 		    "package scaling\n\nx := input.x\n\n%s\n", rules[i]));
-		if (vet(w) != OK)
-			fail_msg("%s: %s", rules[i], buf_cstr(&w->vet.why));
+		if (validate(w) != OK)
+			fail_msg("%s: %s", rules[i],
+			    buf_cstr(&w->validation.error));
 	}
 }
 
 static void
-what_does_not_compile_is_told_with_its_place(void **state)
+compile_error_has_its_location(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", "package scaling\n\ndesired_replicas := x\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "the bundle does not compile: ");
-	says(w, "scaling.rego:3");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "the bundle does not compile: ");
+	expect_error(w, "scaling.rego:3");
 }
 
 static void
 a_package_outside_of_the_roots_is_refused(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->manifest = "{\"roots\":[\"scaling\"]}";
 	file_put(w, "other.rego", "package other\n\nx := 1\n");
 	file_put(w, "scaling.rego", SCALING);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "other.rego:3: package data.other lies outside");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "other.rego:3: package data.other is outside");
 }
 
 static void
-an_entry_point_that_is_not_there_is_refused(void **state)
+missing_entry_point_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->manifest = "{\"metadata\":{\"regent\":{\"scaling\":"
 	    "\"data.scalng\"}}}";
 	file_put(w, "scaling.rego", SCALING);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "data.scalng");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "data.scalng");
 }
 
 static void
@@ -240,7 +243,7 @@ any_rule_that_decides_makes_an_entry_point(void **state)
 		BUNDLE_DECIDING_RULES(X)
 #undef X
 	};
-	struct world *w = *state;
+	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
@@ -248,98 +251,99 @@ any_rule_that_decides_makes_an_entry_point(void **state)
 		    "{\"%s\":\"mine\"}}}", rules[i].entry);
 		file_put(w, "mine.rego", arena_printf(w->arena,
 		    "package mine\n\n%s := input.x\n", rules[i].rule));
-		if (vet(w) != OK)
-			fail_msg("%s: %s", rules[i].rule, buf_cstr(&w->vet.why));
+		if (validate(w) != OK)
+			fail_msg("%s: %s", rules[i].rule,
+			    buf_cstr(&w->validation.error));
 	}
 }
 
 static void
-the_operators_data_is_no_bundles(void **state)
+bundle_data_under_external_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->data = "{\"external\":{\"x\":1}}";
 	file_put(w, "scaling.rego", SCALING);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "`regent data put`");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "`regent data put`");
 }
 
 static void
-a_package_below_the_operators_data_is_refused(void **state)
+package_under_external_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "mine.rego", "package external.mine\n\nx := 1\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "mine.rego:3: data.external is what");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "mine.rego:3: data.external is reserved");
 }
 
 static void
-a_package_of_a_like_name_is_fine(void **state)
+package_with_a_similar_name_is_accepted(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "mine.rego", "package externals\n\nx := 1\n");
-	assert_int_equal(vet(w), OK);
+	assert_int_equal(validate(w), OK);
 }
 
-/* -- its own tests ------------------------------------------------------------ */
+/* The bundle's tests */
 
 static void
 every_test_that_fails_is_named(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
 	    "test_three if data.scaling.desired_replicas == 3\n\n"
 	    "test_four if data.scaling.desired_replicas == 4\n\n"
 	    "test_five if data.scaling.desired_replicas == 5\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "the bundle fails its own tests:\n");
-	says(w, "scaling_test.rego:5: ");
-	says(w, "scaling_test.rego:7: ");
-	assert_null(strstr(buf_cstr(&w->vet.why), "test_three"));
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "the bundle fails its own tests:\n");
+	expect_error(w, "scaling_test.rego:5: ");
+	expect_error(w, "scaling_test.rego:7: ");
+	assert_null(strstr(buf_cstr(&w->validation.error), "test_three"));
 }
 
 static void
-what_a_test_needs_is_not_there_when_it_decides(void **state)
+policy_cannot_depend_on_test_files(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", "package scaling\n\n"
 	    "desired_replicas := data.scaling.helper(2)\n");
 	file_put(w, "scaling_test.rego", "package scaling\n\n"
 	    "helper(x) := x\n\ntest_it if replicas == 2\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "the bundle does not compile: ");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "the bundle does not compile: ");
 }
 
 static void
-tests_that_do_not_compile_are_told_as_such(void **state)
+test_compile_error_is_reported_separately(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
 	    "test_it if nothing_like_it\n");
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "the bundle's tests do not compile: ");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "the bundle's tests do not compile: ");
 }
 
 static void
-tests_that_take_too_long_are_ended(void **state)
+tests_have_a_time_limit(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
 	    "test_three if data.scaling.desired_replicas == 3\n");
-	w->vet.tests_ms = 0;
-	assert_int_equal(vet(w), ERR_LIMIT);
-	says(w, "longer than 20 s");
+	w->validation.tests_ms = 0;
+	assert_int_equal(validate(w), ERR_LIMIT);
+	expect_error(w, "longer than 20 s");
 }
 
 #define LONG_TEST \
@@ -348,30 +352,30 @@ tests_that_take_too_long_are_ended(void **state)
 	"some x in all; some y in all; x * y == -1]) == 7\n"
 
 static void
-a_test_that_counts_for_ever_is_ended(void **state)
+test_has_a_fuel_limit(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", LONG_TEST);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w,
-	    "ended with an error: evaluation stopped: more than 20000000 steps");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w,
+	    "failed with an error: evaluation stopped: more than 20000000 steps");
 }
 
 static void
-who_waits_for_it_waits_no_longer_than_that(void **state)
+validation_has_a_wall_clock_limit(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", LONG_TEST);
-	w->vet.all_ms = 10;
-	assert_int_equal(vet(w), ERR_LIMIT);
-	says(w, "after 120 s");
+	w->validation.all_ms = 10;
+	assert_int_equal(validate(w), ERR_LIMIT);
+	expect_error(w, "after 120 s");
 }
 
-/* Stops the first child that the main thread has, as a lock would. */
+/* Stops the main thread's first child process, to imitate a deadlock. */
 static void *
 stop_child(void *data)
 {
@@ -392,9 +396,9 @@ stop_child(void *data)
 }
 
 static void
-another_process_takes_the_place_of_one_that_hangs(void **state)
+hung_sandbox_is_retried(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 	pthread_t thread;
 	pid_t pid = 0;
 	enum err e;
@@ -402,97 +406,97 @@ another_process_takes_the_place_of_one_that_hangs(void **state)
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", LONG_TEST);
 	assert_int_equal(pthread_create(&thread, NULL, stop_child, &pid), 0);
-	e = vet(w);
+	e = validate(w);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_int_equal(kill(pid, 0), -1);
 	assert_int_equal(e, ERR_REFUSED);
-	says(w, "ended with an error");
+	expect_error(w, "failed with an error");
 }
 
-/* -- with documents ------------------------------------------------------------- */
+/* Documents */
 
 #define BY_DOCUMENT "package scaling\n\ndesired_replicas := data.external.least\n"
 #define TEST_OF_IT "package scaling_test\n\n" \
 	"test_it if data.scaling.desired_replicas == 2\n"
 
 static void
-tests_see_what_operators_put(void **state)
+tests_see_external_documents(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->external = "{\"least\":2}";
 	file_put(w, "scaling.rego", BY_DOCUMENT);
 	file_put(w, "scaling_test.rego", TEST_OF_IT);
-	assert_int_equal(vet(w), OK);
+	assert_int_equal(validate(w), OK);
 }
 
 static void
 a_document_that_fails_the_tests_is_refused(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->external = "{\"least\":\"two\"}";
 	file_put(w, "scaling.rego", BY_DOCUMENT);
 	file_put(w, "scaling_test.rego", TEST_OF_IT);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "fails its own tests");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "fails its own tests");
 }
 
 static void
 documents_may_lie_outside_of_the_roots(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->manifest = "{\"roots\":[\"scaling\"]}";
 	w->external = "{\"least\":2}";
 	file_put(w, "scaling.rego", BY_DOCUMENT);
-	assert_int_equal(vet(w), OK);
+	assert_int_equal(validate(w), OK);
 }
 
 static void
-settings_that_make_no_sense_are_refused(void **state)
+invalid_settings_are_rejected(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	w->data = "{\"regent\":{\"circuits\":{\"*\":"
 	    "{\"no_such_setting\":1}}}}";
 	file_put(w, "scaling.rego", SCALING);
-	assert_int_equal(vet(w), ERR_REFUSED);
-	says(w, "no_such_setting");
+	assert_int_equal(validate(w), ERR_REFUSED);
+	expect_error(w, "no_such_setting");
 }
 
-#define WITH_WORLD(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_WORLD(one_that_decides_something_passes),
-		WITH_WORLD(one_for_circuits_alone_passes),
-		WITH_WORLD(its_tests_may_simulate),
-		WITH_WORLD(one_that_would_wait_for_other_machines_is_refused),
-		WITH_WORLD(one_that_decides_nothing_is_refused),
-		WITH_WORLD(a_package_without_a_rule_that_decides_is_refused),
-		WITH_WORLD(a_rule_that_can_have_no_usable_type_is_refused),
-		WITH_WORLD(a_rule_that_may_have_a_usable_type_passes),
-		WITH_WORLD(what_does_not_compile_is_told_with_its_place),
-		WITH_WORLD(a_package_outside_of_the_roots_is_refused),
-		WITH_WORLD(an_entry_point_that_is_not_there_is_refused),
-		WITH_WORLD(any_rule_that_decides_makes_an_entry_point),
-		WITH_WORLD(the_operators_data_is_no_bundles),
-		WITH_WORLD(a_package_below_the_operators_data_is_refused),
-		WITH_WORLD(a_package_of_a_like_name_is_fine),
-		WITH_WORLD(every_test_that_fails_is_named),
-		WITH_WORLD(what_a_test_needs_is_not_there_when_it_decides),
-		WITH_WORLD(tests_that_do_not_compile_are_told_as_such),
-		WITH_WORLD(tests_that_take_too_long_are_ended),
-		WITH_WORLD(a_test_that_counts_for_ever_is_ended),
-		WITH_WORLD(who_waits_for_it_waits_no_longer_than_that),
-		WITH_WORLD(another_process_takes_the_place_of_one_that_hangs),
-		WITH_WORLD(tests_see_what_operators_put),
-		WITH_WORLD(a_document_that_fails_the_tests_is_refused),
-		WITH_WORLD(documents_may_lie_outside_of_the_roots),
-		WITH_WORLD(settings_that_make_no_sense_are_refused),
+		WITH_ENV(scaling_policy_is_accepted),
+		WITH_ENV(circuit_policy_is_accepted),
+		WITH_ENV(tests_may_use_the_simulator),
+		WITH_ENV(network_builtin_is_rejected),
+		WITH_ENV(bundle_without_entry_point_is_rejected),
+		WITH_ENV(a_package_without_a_rule_that_decides_is_refused),
+		WITH_ENV(a_rule_that_can_have_no_usable_type_is_refused),
+		WITH_ENV(a_rule_that_may_have_a_usable_type_passes),
+		WITH_ENV(compile_error_has_its_location),
+		WITH_ENV(a_package_outside_of_the_roots_is_refused),
+		WITH_ENV(missing_entry_point_is_rejected),
+		WITH_ENV(any_rule_that_decides_makes_an_entry_point),
+		WITH_ENV(bundle_data_under_external_is_rejected),
+		WITH_ENV(package_under_external_is_rejected),
+		WITH_ENV(package_with_a_similar_name_is_accepted),
+		WITH_ENV(every_test_that_fails_is_named),
+		WITH_ENV(policy_cannot_depend_on_test_files),
+		WITH_ENV(test_compile_error_is_reported_separately),
+		WITH_ENV(tests_have_a_time_limit),
+		WITH_ENV(test_has_a_fuel_limit),
+		WITH_ENV(validation_has_a_wall_clock_limit),
+		WITH_ENV(hung_sandbox_is_retried),
+		WITH_ENV(tests_see_external_documents),
+		WITH_ENV(a_document_that_fails_the_tests_is_refused),
+		WITH_ENV(documents_may_lie_outside_of_the_roots),
+		WITH_ENV(invalid_settings_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* What people see of how all stands: by what ticks came to, by rows, and by what they
- * may see. */
+/* Tests the dashboard commands: overview, alerts, object list, time series and
+ * inventory, with RBAC filtering. */
 #include "unit/controller/fixture.h"
 
 #include "controller/evaluator/status_cache.h"
@@ -9,7 +9,7 @@
 #define PAY "eu/shop/circuit/pay"
 #define FAR "us/mail/deployment/far"
 
-/* -- in place of the cluster, and of what explains -------------------------------------- */
+/* Fake cluster status */
 
 static int64_t contact_ms; /* of member 2 */
 
@@ -21,16 +21,16 @@ get_status(struct cluster_status *ret)
 		{ .id = 2, .connected = true, .contact_ms = contact_ms } } };
 }
 
-/* -- a member whose ticks saw something ------------------------------------------------- */
+/* Helpers */
 
-static int64_t tick_s; /* the newest */
+static int64_t tick_s; /* time of the latest tick */
 
 static void
 tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 {
 	const char *const trace[] = { "raw 6", arena_printf(m.f->arena,
 		"%s %u (41 %% of the agents report)", guard, desired), "final" };
-	const struct seen_object *object = seen_find(m.seen,
+	const struct status_object *object = status_cache_find(m.seen,
 	    str_from_c(key));
 	const struct pipeline_result result = { .proposed = 6,
 		.desired = desired, .guard = guard, .stuck = stuck,
@@ -40,7 +40,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		.text = "division by zero",
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
 
-	seen_target(m.seen, str_from_c(key), tick_s, &result,
+	status_cache_update_target(m.seen, str_from_c(key), tick_s, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 2 });
 }
 
@@ -49,7 +49,7 @@ tick_circuit(const char *key, enum row_state state)
 {
 	const struct signal_sums sums = { .requests = 100, .errors = 31 };
 
-	seen_circuit(m.seen, str_from_c(key), tick_s,
+	status_cache_update_circuit(m.seen, str_from_c(key), tick_s,
 	    &(struct pipeline_result){ .state = state }, &sums);
 }
 
@@ -58,7 +58,7 @@ open_all(void **state)
 {
 	int rv = member_open_with_commands(state);
 
-	/* Marks are of the last hours, by the clock of now. */
+	/* Annotations cover the last hours of the real clock. */
 	m.f->now = clock_wall_ns() - 60 * NS_PER_S;
 	m.get_status = get_status;
 	contact_ms = 10;
@@ -83,17 +83,17 @@ close_all(void **state)
 	return member_close(state);
 }
 
-/* Asks; the answers before are too old to be given again. */
+/* Clears the response cache and runs a command. */
 static struct value
-ask(const char *cmd, const char *args)
+run_command(const char *cmd, const char *args)
 {
 	response_cache_clear(m.dashboard);
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"%s\",\"args\":%s}", cmd,
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"%s\",\"args\":%s}", cmd,
 	    args), STR(""));
-	return m.answer.result;
+	return m.response.result;
 }
 
-/* What stands at a path of names and, for arrays, numbers: "needs/0/word". */
+/* Returns the value at a path of keys and array indexes, such as "needs/0/word". */
 static struct value
 at(struct value v, const char *path)
 {
@@ -107,7 +107,7 @@ at(struct value v, const char *path)
 }
 
 static void
-is(struct value v, const char *path, const char *expected)
+expect_json(struct value v, const char *path, const char *expected)
 {
 	struct buf text = { 0 };
 
@@ -120,34 +120,35 @@ is(struct value v, const char *path, const char *expected)
 }
 
 static void
-says(struct value v, const char *path, const char *part)
+expect_text(struct value v, const char *path, const char *part)
 {
 	struct str text = value_str(at(v, path));
 
 	if (str_find(text, str_from_c(part), 0) < 0)
-		fail_msg("%s: \"" STR_FMT "\" does not say \"%s\"", path,
+		fail_msg("%s: \"" STR_FMT "\" does not contain \"%s\"", path,
 		    STR_ARG(text), part);
 }
 
-/* -- now ---------------------------------------------------------------------------------- */
+/* Overview */
 
 static void
-where_all_is_well_nothing_needs_a_look(void **state)
+healthy_cluster_has_no_alerts(void **state)
 {
-	struct value now = ask("board now", "{}");
+	struct value now = run_command("board now", "{}");
 
 	UNUSED(state);
-	answered(OK, NULL);
-	is(now, "needs", "[]");
-	is(now, "leader", "1");
+	expect_outcome(OK, NULL);
+	expect_json(now, "needs", "[]");
+	expect_json(now, "leader", "1");
 	assert_int_equal(at(now, "well_since").i, tick_s - 10);
-	is(now, "groups", "[{\"circuits\":1,\"name\":\"eu/shop\",\"needs\":0,"
+	expect_json(now, "groups",
+	    "[{\"circuits\":1,\"name\":\"eu/shop\",\"needs\":0,"
 	    "\"targets\":1},{\"circuits\":0,\"name\":\"us/mail\",\"needs\":0,"
 	    "\"targets\":1}]");
 }
 
 static void
-the_worst_is_told_first_with_what_to_do(void **state)
+alerts_are_ordered_by_severity(void **state)
 {
 	struct value now;
 
@@ -156,57 +157,57 @@ the_worst_is_told_first_with_what_to_do(void **state)
 	tick_target(FAR, 1, "freshness", false);
 	tick_circuit(PAY, ROW_OPEN);
 	contact_ms = 90000;
-	now = ask("board now", "{}");
+	now = run_command("board now", "{}");
 	assert_int_equal(at(now, "needs").len, 4);
-	is(now, "needs/0/word", "\"open\"");
-	says(now, "needs/0/title", "Calls to pay are cut off in eu");
-	says(now, "needs/0/cmd", "regent explain circuit " PAY);
+	expect_json(now, "needs/0/word", "\"open\"");
+	expect_text(now, "needs/0/title", "Calls to pay are blocked in eu");
+	expect_text(now, "needs/0/cmd", "regent explain circuit " PAY);
 	assert_int_equal(at(now, "needs/0/since").i, tick_s);
-	is(now, "needs/1/word", "\"stuck\"");
-	says(now, "needs/1/title", "web has 2 of 4 replicas");
-	is(now, "needs/2/word", "\"missing\"");
-	says(now, "needs/2/title", "Controller 2 is silent");
-	is(now, "needs/3/word", "\"no metrics\"");
-	is(now, "needs/3/level", "1");
-	says(now, "needs/3/title", "Too little is known of far");
-	is(now, "needs/3/text", "\"41 % of the agents report\"");
-	is(now, "well_since", "");
+	expect_json(now, "needs/1/word", "\"stuck\"");
+	expect_text(now, "needs/1/title", "web has 2 of 4 replicas");
+	expect_json(now, "needs/2/word", "\"missing\"");
+	expect_text(now, "needs/2/title", "Controller 2 is down");
+	expect_json(now, "needs/3/word", "\"no metrics\"");
+	expect_json(now, "needs/3/level", "1");
+	expect_text(now, "needs/3/title", "Too few metrics for far");
+	expect_json(now, "needs/3/text", "\"41 % of the agents report\"");
+	expect_json(now, "well_since", "");
 }
 
 static void
-a_policy_without_a_number_says_why(void **state)
+policy_error_appears_in_the_alert(void **state)
 {
 	struct value now;
 
 	UNUSED(state);
 	tick_target(WEB, 4, "?", false);
-	now = ask("board now", "{}");
-	is(now, "needs/0/word", "\"no result\"");
-	is(now, "needs/0/text", "\"division by zero\"");
+	now = run_command("board now", "{}");
+	expect_json(now, "needs/0/word", "\"no result\"");
+	expect_json(now, "needs/0/text", "\"division by zero\"");
 }
 
 static void
-an_unusual_target_can_wait(void **state)
+anomaly_is_a_warning(void **state)
 {
 	struct value now;
 
 	UNUSED(state);
-	seen_target(m.seen, STR(WEB), tick_s,
+	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 40,
 		.unusual = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
-	now = ask("board now", "{}");
-	is(now, "needs/0/word", "\"anomaly\"");
-	is(now, "needs/0/level", "1");
-	says(now, "needs/0/title",
-	    "web is to have 40 replicas, which is unusual");
-	is(now, "needs/0/text",
-	    "\"It had about 4 to 6 at this hour of the last 7 days.\"");
+	now = run_command("board now", "{}");
+	expect_json(now, "needs/0/word", "\"anomaly\"");
+	expect_json(now, "needs/0/level", "1");
+	expect_text(now, "needs/0/title",
+	    "web has an unusual desired count of 40 replicas");
+	expect_json(now, "needs/0/text",
+	    "\"The baseline is about 4 to 6 at this hour of the last 7 days.\"");
 	assert_int_equal(at(now, "well_since").i, tick_s - 10);
 }
 
 static void
-what_operators_hold_is_on_purpose(void **state)
+overrides_are_listed_as_intentional(void **state)
 {
 	struct value now;
 
@@ -216,22 +217,22 @@ what_operators_hold_is_on_purpose(void **state)
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
 	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"open\",\"note\":\"drill\"}"));
-	now = ask("board now", "{}");
+	now = run_command("board now", "{}");
 	assert_int_equal(at(now, "needs").len, 3);
-	is(now, "needs/0/level", "2");
-	says(now, "needs/0/title", "pay is forced open");
-	says(now, "needs/0/cmd", "regent circuit release " PAY);
-	is(now, "needs/0/until", "");
-	says(now, "needs/1/title", "web is set to 7");
-	says(now, "needs/1/text", "By 1000@1: a sale");
+	expect_json(now, "needs/0/level", "2");
+	expect_text(now, "needs/0/title", "pay is forced open");
+	expect_text(now, "needs/0/cmd", "regent circuit release " PAY);
+	expect_json(now, "needs/0/until", "");
+	expect_text(now, "needs/1/title", "web is set to 7");
+	expect_text(now, "needs/1/text", "By 1000@1: a sale");
 	assert_int_equal(at(now, "needs/1/until").i -
 	    at(now, "needs/1/since").i, 60);
-	says(now, "needs/2/title", "far is paused at 1");
-	is(now, "groups/0/needs", "2");
+	expect_text(now, "needs/2/title", "far is paused at 1");
+	expect_json(now, "groups/0/needs", "2");
 }
 
 static void
-what_people_did_is_marked(void **state)
+operator_changes_are_annotated(void **state)
 {
 	struct value now;
 
@@ -239,22 +240,22 @@ what_people_did_is_marked(void **state)
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"note\":\"a sale\"}"));
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"ann\",\"region\":\"eu\","
-	    "\"role\":\"viewer\"}")); /* nothing that changes a target */
+	    "\"role\":\"viewer\"}")); /* not annotated */
 	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"closed\"}"));
-	now = ask("board now", "{}");
+	now = run_command("board now", "{}");
 	assert_int_equal(at(now, "marks").len, 5);
-	is(now, "marks/0/short", "\"pay forced closed\"");
-	is(now, "marks/1/short", "\"web held at 7\"");
-	is(now, "marks/1/text", "\"a sale\"");
-	is(now, "marks/1/by", "\"1000@1\"");
-	is(now, "marks/1/region", "\"eu\"");
-	is(now, "marks/4/short", "\"web put\"");
+	expect_json(now, "marks/0/short", "\"pay forced closed\"");
+	expect_json(now, "marks/1/short", "\"web pinned at 7\"");
+	expect_json(now, "marks/1/text", "\"a sale\"");
+	expect_json(now, "marks/1/by", "\"1000@1\"");
+	expect_json(now, "marks/1/region", "\"eu\"");
+	expect_json(now, "marks/4/short", "\"web put\"");
 }
 
-/* More than there is room for are counted, and not read one by one. */
+/* Alerts beyond the limit are only counted. */
 static void
-many_needs_are_counted(void **state)
+excess_alerts_are_counted(void **state)
 {
 	struct value now;
 
@@ -262,30 +263,30 @@ many_needs_are_counted(void **state)
 	for (int i = 0; i < DASHBOARD_ALERTS_MAX + 20; i++)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i),
 		    3, "", true);
-	now = ask("board now", "{}");
+	now = run_command("board now", "{}");
 	assert_int_equal(at(now, "needs").len, DASHBOARD_ALERTS_MAX);
-	is(now, "more", "20");
+	expect_json(now, "more", "20");
 }
 
 static void
-a_member_without_a_leader_says_that(void **state)
+missing_leader_is_an_alert(void **state)
 {
 	struct value now;
 
 	UNUSED(state);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	seen_clear(m.seen);
-	now = ask("board alone", "{}");
-	answered(OK, NULL);
-	says(now, "needs/0/title", "No controller leads");
-	is(now, "groups", "[]");
+	status_cache_clear(m.seen);
+	now = run_command("board alone", "{}");
+	expect_outcome(OK, NULL);
+	expect_text(now, "needs/0/title", "The cluster has no leader");
+	expect_json(now, "groups", "[]");
 }
 
-/* -- who sees what --------------------------------------------------------------------------- */
+/* RBAC */
 
 static void
-a_person_sees_the_own_regions(void **state)
+viewer_sees_only_its_regions(void **state)
 {
 	struct value v;
 
@@ -294,119 +295,120 @@ a_person_sees_the_own_regions(void **state)
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
 	m.rbac_enforced = true;
-	IGNORE_RESULT(ask("board now", "{}").len);
-	answered(ERR_DENIED, "has none");
-	assert_int_equal(m.n_log, 0); /* who only looks is not in the audit */
+	IGNORE_RESULT(run_command("board now", "{}").len);
+	expect_outcome(ERR_DENIED, "has no role");
+	assert_int_equal(m.n_log, 0); /* denied reads are not audited */
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	v = ask("board now", "{}");
-	answered(OK, NULL);
+	v = run_command("board now", "{}");
+	expect_outcome(OK, NULL);
 	assert_int_equal(at(v, "needs").len, 1);
-	is(v, "needs/0/key", "\"" FAR "\"");
+	expect_json(v, "needs/0/key", "\"" FAR "\"");
 	assert_int_equal(at(v, "groups").len, 1);
 	assert_int_equal(at(v, "marks").len, 1);
-	v = ask("board objects", "{}");
+	v = run_command("board objects", "{}");
 	assert_int_equal(at(v, "objects").len, 1);
-	IGNORE_RESULT(ask("board history", "{\"key\":\"" WEB "\"}").len);
-	answered(ERR_DENIED, "region eu");
-	IGNORE_RESULT(ask("board history", "{\"key\":\"" FAR "\"}").len);
-	answered(OK, NULL);
+	IGNORE_RESULT(run_command("board history", "{\"key\":\"" WEB "\"}").len);
+	expect_outcome(ERR_DENIED, "region eu");
+	IGNORE_RESULT(run_command("board history", "{\"key\":\"" FAR "\"}").len);
+	expect_outcome(OK, NULL);
 }
 
-/* Sixteen who ask for the same get the same, made once; another one's roles do not
- * count for them. */
+/* A cached response is shared only between callers who see the same regions. */
 static void
-an_answer_is_given_again_to_who_may_see_as_much(void **state)
+cache_is_keyed_by_visible_regions(void **state)
 {
 	static const char now[] = "{\"cmd\":\"board now\"}";
 
 	UNUSED(state);
-	is(ask("board now", "{}"), "needs", "[]");
+	expect_json(run_command("board now", "{}"), "needs", "[]");
 	tick_target(WEB, 4, "", true);
-	asks(now, STR(""));
-	is(m.answer.result, "needs", "[]");
+	send_command(now, STR(""));
+	expect_json(m.response.result, "needs", "[]");
 	m.rbac_enforced = true;
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
-	asks(now, STR(""));
-	is(m.answer.result, "needs/0/word", "\"stuck\"");
-	assert_int_equal(at(m.answer.result, "groups").len, 1);
+	send_command(now, STR(""));
+	expect_json(m.response.result, "needs/0/word", "\"stuck\"");
+	assert_int_equal(at(m.response.result, "groups").len, 1);
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	asks(now, STR("")); /* now there is more to see */
-	assert_int_equal(at(m.answer.result, "groups").len, 2);
+	send_command(now, STR("")); /* one more region is visible */
+	assert_int_equal(at(m.response.result, "groups").len, 2);
 }
 
-/* -- objects ------------------------------------------------------------------------------------ */
+/* Objects and time series */
 
 static void
-an_object_comes_with_its_last_hours(void **state)
+object_list_includes_recent_steps(void **state)
 {
 	struct value v;
 
 	UNUSED(state);
 	tick_target(WEB, 6, "rates", false);
-	v = ask("board objects", "{\"group\":\"eu/shop\"}");
+	v = run_command("board objects", "{\"group\":\"eu/shop\"}");
 	assert_int_equal(at(v, "objects").len, 2);
-	is(v, "next", "");
-	is(v, "objects/0/key", "\"" PAY "\"");
-	is(v, "objects/0/state", "\"closed\"");
+	expect_json(v, "next", "");
+	expect_json(v, "objects/0/key", "\"" PAY "\"");
+	expect_json(v, "objects/0/state", "\"closed\"");
 	assert_int_equal(at(v, "objects/0/signals/error_rate").len,
 	    DASHBOARD_SPARKLINE_POINTS);
-	is(v, "objects/1/desired", "6");
-	is(v, "objects/1/observed", "2");
-	is(v, "objects/1/guard", "\"rates\"");
+	expect_json(v, "objects/1/desired", "6");
+	expect_json(v, "objects/1/observed", "2");
+	expect_json(v, "objects/1/guard", "\"rates\"");
 	assert_int_equal(at(v, "objects/1/decided/0").i, tick_s);
-	is(v, "objects/1/decided/1", "4");
-	is(v, "objects/1/decided/2", "6");
+	expect_json(v, "objects/1/decided/1", "4");
+	expect_json(v, "objects/1/decided/2", "6");
 	assert_int_equal(at(v, "objects/1/steps").len, 2);
 	assert_int_equal(at(v, "objects/1/steps/1/0").i + at(v, "from").i,
 	    tick_s);
 }
 
 static void
-objects_come_in_pages(void **state)
+object_list_is_paginated(void **state)
 {
-	struct value v = ask("board objects", "{\"limit\":2}");
+	struct value v = run_command("board objects", "{\"limit\":2}");
 	const char *next;
 
 	UNUSED(state);
 	assert_int_equal(at(v, "objects").len, 2);
 	next = arena_printf(m.f->arena, "{\"after\":\"" STR_FMT "\"}",
 	    STR_ARG(value_str(at(v, "next"))));
-	v = ask("board objects", next);
+	v = run_command("board objects", next);
 	assert_int_equal(at(v, "objects").len, 1);
-	is(v, "objects/0/key", "\"" FAR "\"");
-	v = ask("board objects", "{\"filter\":\"TARGET us\",\"limit\":0}");
+	expect_json(v, "objects/0/key", "\"" FAR "\"");
+	v = run_command("board objects", "{\"filter\":\"TARGET us\",\"limit\":0}");
 	assert_int_equal(at(v, "objects").len, 1);
 }
 
 static void
-a_history_has_as_many_points_as_are_asked_for(void **state)
+series_has_the_requested_points(void **state)
 {
 	struct value v;
 
 	UNUSED(state);
-	v = ask("board history", "{\"key\":\"" WEB "\",\"points\":7}");
+	v = run_command("board history", "{\"key\":\"" WEB "\",\"points\":7}");
 	assert_int_equal(at(v, "signals/queue").len, 7);
-	is(v, "signals/queue/6", "5");
-	is(v, "signals/queue/0", "null");
-	is(v, "limits", "{\"max\":9,\"min\":2}");
+	expect_json(v, "signals/queue/6", "5");
+	expect_json(v, "signals/queue/0", "null");
+	expect_json(v, "limits", "{\"max\":9,\"min\":2}");
 	assert_int_equal(at(v, "known").i, tick_s - 10);
-	v = ask("board history", "{\"key\":\"" FAR "\"}");
-	is(v, "limits", "{\"min\":1}");
-	IGNORE_RESULT(ask("board history", "{\"key\":\"" WEB "\",\"begin\":9,"
-	    "\"end\":8}").len);
-	answered(ERR_INVAL, "ends before");
-	IGNORE_RESULT(ask("board history", "{\"key\":\"eu/a/b/c\"}").len);
-	answered(ERR_NOTFOUND, "there is no target or circuit eu/a/b/c");
-	IGNORE_RESULT(ask("board history", "{}").len);
-	answered(ERR_INVAL, "key");
+	v = run_command("board history", "{\"key\":\"" FAR "\"}");
+	expect_json(v, "limits", "{\"min\":1}");
+	IGNORE_RESULT(run_command("board history",
+	    "{\"key\":\"" WEB "\",\"begin\":9,"
+	    "\"end\":8}")
+			  .len);
+	expect_outcome(ERR_INVAL, "ends before");
+	IGNORE_RESULT(run_command("board history", "{\"key\":\"eu/a/b/c\"}").len);
+	expect_outcome(ERR_NOTFOUND, "no such target or circuit: eu/a/b/c");
+	IGNORE_RESULT(run_command("board history", "{}").len);
+	expect_outcome(ERR_INVAL, "key");
 }
 
-/* Another member led until now: what it decided is in the state. */
+/* The decisions of the previous leader come from the state. */
 static void
-what_was_before_is_told_by_decisions(void **state)
+older_steps_come_from_stored_decisions(void **state)
 {
 	int64_t then_s = tick_s - 600;
 	struct value v;
@@ -420,22 +422,22 @@ what_was_before_is_told_by_decisions(void **state)
 	    "\"final 8\"],\"status\":{\"observed\":3}}]}",
 	    (unsigned long long)m.f->results->revision,
 	    (long long)then_s * NS_PER_S));
-	v = ask("board history", "{\"key\":\"" WEB "\"}");
+	v = run_command("board history", "{\"key\":\"" WEB "\"}");
 	assert_int_equal(at(v, "steps").len, 2);
 	assert_int_equal(at(v, "steps/0/0").i + at(v, "from").i, then_s);
-	is(v, "steps/0/1", "9");
-	is(v, "steps/0/2", "8");
-	is(v, "steps/0/3", "3");
-	is(v, "steps/0/4", "\"rates\"");
-	is(v, "steps/1/2", "4");
-	v = ask("board objects", "{\"filter\":\"web\"}");
-	is(v, "objects/0/decided/1", "8");
-	is(v, "objects/0/reason", "\"busy\"");
+	expect_json(v, "steps/0/1", "9");
+	expect_json(v, "steps/0/2", "8");
+	expect_json(v, "steps/0/3", "3");
+	expect_json(v, "steps/0/4", "\"rates\"");
+	expect_json(v, "steps/1/2", "4");
+	v = run_command("board objects", "{\"filter\":\"web\"}");
+	expect_json(v, "objects/0/decided/1", "8");
+	expect_json(v, "objects/0/reason", "\"busy\"");
 }
 
-/* As many as there may be in a fleet of some size, all of them as long as keys are. */
+/* Uses a large fleet with long keys. */
 static void
-ten_thousand_targets_have_short_answers(void **state)
+responses_stay_small_with_10000_targets(void **state)
 {
 	struct buf text = { 0 };
 
@@ -450,18 +452,18 @@ ten_thousand_targets_have_short_answers(void **state)
 		}
 		tick_s += i < 200 ? 6000 : 0;
 	}
-	value_to_json(ask("board now", "{}"), JSON_COMPACT, &text);
+	value_to_json(run_command("board now", "{}"), JSON_COMPACT, &text);
 	assert_in_range(text.len, 10000, 40000);
 	buf_clear(&text);
-	value_to_json(ask("board objects", "{}"), JSON_COMPACT, &text);
+	value_to_json(run_command("board objects", "{}"), JSON_COMPACT, &text);
 	assert_in_range(text.len, 10000, 150000);
 	buf_fini(&text);
 }
 
-/* -- what any member knows ------------------------------------------------------------------------ */
+/* Inventory */
 
 static void
-bundles_are_told_by_region(void **state)
+bundles_are_listed_by_region(void **state)
 {
 	struct value v;
 
@@ -469,44 +471,50 @@ bundles_are_told_by_region(void **state)
 	push(m.f, "eu", 'a', true);
 	push(m.f, "eu", 'b', true);
 	push(m.f, "us", 'c', true);
-	v = ask("board bundles", "{}");
-	is(v, "eu/active", "2");
-	is(v, "eu/versions/0/note", "\"b\"");
-	is(v, "eu/versions/1/version", "1");
-	is(v, "us/versions/0/note", "\"c\"");
+	v = run_command("board bundles", "{}");
+	expect_json(v, "eu/active", "2");
+	expect_json(v, "eu/versions/0/note", "\"b\"");
+	expect_json(v, "eu/versions/1/version", "1");
+	expect_json(v, "us/versions/0/note", "\"c\"");
 	does(m.f, STATE_START_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"version\":1}"));
-	is(ask("board bundles", "{}"), "eu/rollout/step", "\"replay\"");
-	v = ask("board now", "{}");
-	is(v, "marks/0/short", "\"us new bundle\"");
-	is(v, "needs", "[]");
+	expect_json(run_command("board bundles", "{}"), "eu/rollout/step",
+	    "\"replay\"");
+	v = run_command("board now", "{}");
+	expect_json(v, "marks/0/short", "\"us new bundle\"");
+	expect_json(v, "needs", "[]");
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f,
 		"{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"it halves all\"}"));
-	v = ask("board now", "{}");
-	says(v, "needs/0/title", "Version 1 of eu stopped on its way");
-	says(v, "needs/0/text", "At replay: it halves all");
+	v = run_command("board now", "{}");
+	expect_text(v, "needs/0/title",
+	    "The rollout of version 1 in eu has stopped");
+	expect_text(v, "needs/0/text", "At replay: it halves all");
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\"}"));
-	is(ask("board now", "{}"), "needs", "[]");
+	expect_json(run_command("board now", "{}"), "needs", "[]");
 	m.rbac_enforced = true;
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	v = ask("board bundles", "{}");
+	v = run_command("board bundles", "{}");
 	assert_int_equal(v.len, 1);
 }
 
 static void
-a_bundle_that_cannot_be_read_is_told(void **state)
+unreadable_bundle_is_an_error(void **state)
 {
 	UNUSED(state);
 	push(m.f, "eu", 'a', true);
-	IGNORE_RESULT(ask("board files", "{\"region\":\"eu\",\"version\":1}").len);
-	work();
-	assert_int_equal(m.answer.n, 1);
-	assert_int_not_equal(m.answer.code, OK);
-	IGNORE_RESULT(ask("board files", "{\"region\":\"eu\",\"version\":9}").len);
-	answered(ERR_NOTFOUND, "eu/9");
+	IGNORE_RESULT(run_command("board files",
+	    "{\"region\":\"eu\",\"version\":1}")
+			  .len);
+	run_jobs();
+	assert_int_equal(m.response.n, 1);
+	assert_int_not_equal(m.response.code, OK);
+	IGNORE_RESULT(run_command("board files",
+	    "{\"region\":\"eu\",\"version\":9}")
+			  .len);
+	expect_outcome(ERR_NOTFOUND, "eu/9");
 }
 
 static void
@@ -519,14 +527,14 @@ agents_are_counted_by_version_and_region(void **state)
 		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
 		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
 		    i == 2 ? "us" : "eu"));
-	IGNORE_RESULT(ask("board agents", "{}").len);
-	work();
-	answered(OK, NULL);
-	v = m.answer.result;
-	is(v, "count", "3");
-	is(v, "by", "[[\"regent-agent 1\",\"eu\",2],"
+	IGNORE_RESULT(run_command("board agents", "{}").len);
+	run_jobs();
+	expect_outcome(OK, NULL);
+	v = m.response.result;
+	expect_json(v, "count", "3");
+	expect_json(v, "by", "[[\"regent-agent 1\",\"eu\",2],"
 	    "[\"regent-agent 1\",\"us\",1]]");
-	is(v, "odd/0", "{\"agent\":\"a0\",\"region\":\"eu\","
+	expect_json(v, "odd/0", "{\"agent\":\"a0\",\"region\":\"eu\","
 	    "\"why\":\"silent\"}");
 }
 
@@ -535,23 +543,23 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
 	const struct CMUnitTest tests[] = {
-		TEST(where_all_is_well_nothing_needs_a_look),
-		TEST(the_worst_is_told_first_with_what_to_do),
-		TEST(a_policy_without_a_number_says_why),
-		TEST(an_unusual_target_can_wait),
-		TEST(what_operators_hold_is_on_purpose),
-		TEST(what_people_did_is_marked),
-		TEST(many_needs_are_counted),
-		TEST(a_member_without_a_leader_says_that),
-		TEST(a_person_sees_the_own_regions),
-		TEST(an_answer_is_given_again_to_who_may_see_as_much),
-		TEST(an_object_comes_with_its_last_hours),
-		TEST(objects_come_in_pages),
-		TEST(a_history_has_as_many_points_as_are_asked_for),
-		TEST(what_was_before_is_told_by_decisions),
-		TEST(ten_thousand_targets_have_short_answers),
-		TEST(bundles_are_told_by_region),
-		TEST(a_bundle_that_cannot_be_read_is_told),
+		TEST(healthy_cluster_has_no_alerts),
+		TEST(alerts_are_ordered_by_severity),
+		TEST(policy_error_appears_in_the_alert),
+		TEST(anomaly_is_a_warning),
+		TEST(overrides_are_listed_as_intentional),
+		TEST(operator_changes_are_annotated),
+		TEST(excess_alerts_are_counted),
+		TEST(missing_leader_is_an_alert),
+		TEST(viewer_sees_only_its_regions),
+		TEST(cache_is_keyed_by_visible_regions),
+		TEST(object_list_includes_recent_steps),
+		TEST(object_list_is_paginated),
+		TEST(series_has_the_requested_points),
+		TEST(older_steps_come_from_stored_decisions),
+		TEST(responses_stay_small_with_10000_targets),
+		TEST(bundles_are_listed_by_region),
+		TEST(unreadable_bundle_is_an_error),
 		TEST(agents_are_counted_by_version_and_region),
 	};
 

@@ -1,4 +1,5 @@
-/* The dashboard's questions over HTTP: who may ask what, and what becomes of it. */
+/* Tests the dashboard's HTTP routes: permissions, arguments, actions and
+ * server-sent events. */
 #include "unit/controller/fixture.h"
 
 #include "controller/evaluator/status_cache.h"
@@ -6,7 +7,7 @@
 
 #define WEB "eu/shop/deployment/web"
 
-/* -- in place of the HTTP server ---------------------------------------------------------- */
+/* Fake HTTP server */
 
 struct http_later {
 	int unused;
@@ -18,14 +19,14 @@ struct http_stream {
 
 static struct {
 	struct http_who who;
-	const char *query, *value; /* one parameter */
-	const char *act, *site; /* headers */
+	const char *query, *value; /* one query parameter */
+	const char *act, *site; /* request headers */
 	struct http_later later;
 	bool waits;
 	struct http_stream streams[4];
 	size_t n_streams;
 	unsigned status;
-	char *body; /* of the last answer */
+	char *body; /* of the last response */
 } http;
 
 void
@@ -54,11 +55,11 @@ http_header(const struct http_request *request, const char *name)
 }
 
 static void
-take(struct http_answer *answer)
+record_response(struct http_answer *response)
 {
-	http.status = answer->status;
-	http.body = arena_strdup(m.f->arena, buf_cstr(&answer->body));
-	buf_fini(&answer->body);
+	http.status = response->status;
+	http.body = arena_strdup(m.f->arena, buf_cstr(&response->body));
+	buf_fini(&response->body);
 }
 
 struct http_later *
@@ -70,22 +71,22 @@ http_later(const struct http_request *request)
 }
 
 void
-http_later_end(struct http_later *later, struct http_answer *answer)
+http_later_end(struct http_later *later, struct http_answer *response)
 {
 	assert_ptr_equal(later, &http.later);
 	assert_true(http.waits);
 	http.waits = false;
-	take(answer);
+	record_response(response);
 }
 
 struct http_stream *
-http_stream(const struct http_request *request, struct http_answer *answer)
+http_stream(const struct http_request *request, struct http_answer *response)
 {
 	struct http_stream *stream = &http.streams[http.n_streams];
 
 	UNUSED(request);
 	if (http.n_streams == ARRAY_LEN(http.streams)) {
-		http_fail(answer, 503, "too many");
+		http_fail(response, 503, "too many");
 		return NULL;
 	}
 	http.n_streams++;
@@ -108,11 +109,11 @@ http_stream_end(struct http_stream *stream)
 	stream->open = false;
 }
 
-/* -- asking ------------------------------------------------------------------------------------ */
+/* Helpers */
 
 static const struct controller_config with_data = { .id = 1, .http_data = true };
 
-static bool answers_late; /* the leader does */
+static bool leader_times_out; /* forwarded requests time out */
 
 static int
 open_all(void **state)
@@ -122,11 +123,11 @@ open_all(void **state)
 	memset(&http, 0, sizeof(http));
 	http.who.here = true;
 	m.at_once = true;
-	answers_late = false;
-	m.dashboard->views.max = 1;
+	leader_times_out = false;
+	m.dashboard->request_quota.max = 1;
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB
 	    "\",\"spec\":{\"min\":2}}"));
-	seen_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
+	status_cache_update_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
 	    &(struct pipeline_result){ .desired = 2, .input = VALUE_UNDEF },
 	    &(struct pipeline_observed){ .known = false });
 	return rv;
@@ -144,53 +145,54 @@ close_all(void **state)
 	return member_close(state);
 }
 
-/* Asks, and waits for the answer. */
+/* Sends a request and waits for the response. */
 static void
-ask(void (*fn)(struct dashboard *, const struct http_request *,
+send_request(void (*fn)(struct dashboard *, const struct http_request *,
     struct http_answer *), const char *path, const char *body)
 {
 	const struct http_request request = { .method = "GET", .path = path,
 		.rest = path, .body = str_from_c(body) };
-	struct http_answer answer;
+	struct http_answer response;
 
-	http_answer_init(&answer);
-	fn(m.dashboard, &request, &answer);
+	http_answer_init(&response);
+	fn(m.dashboard, &request, &response);
 	if (http.waits) {
-		ring();
-		if (answers_late)
+		fire_timer();
+		if (leader_times_out)
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 		if (m.n_jobs != 0)
-			work();
+			run_jobs();
 		while (m.n_done < m.n_log)
 			log_apply();
-		buf_fini(&answer.body);
+		buf_fini(&response.body);
 	} else {
-		take(&answer);
+		record_response(&response);
 	}
 	assert_false(http.waits);
 }
 
 static void
-gets(const char *path, unsigned status, const char *part)
+expect_get(const char *path, unsigned status, const char *part)
 {
-	ask(dashboard_serve, path, "");
+	send_request(dashboard_serve, path, "");
 	if (http.status != status || strstr(http.body, part) == NULL)
 		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
 		    status, part, http.body);
 }
 
 static void
-posts(const char *path, const char *body, unsigned status, const char *part)
+expect_post(const char *path, const char *body, unsigned status, const char *part)
 {
-	ask(dashboard_serve_action, path, body);
+	send_request(dashboard_serve_action, path, body);
 	if (http.status != status || strstr(http.body, part) == NULL)
 		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
 		    status, part, http.body);
 }
 
-/* From here on it is ann who asks, with a certificate. */
+/* Authenticates later requests as the operator ann, and grants `role` unless it
+ * is NULL. */
 static void
-ann_is(const char *role, const char *region)
+act_as_ann(const char *role, const char *region)
 {
 	http.who = (struct http_who){ .certified = true,
 		.identity.kind = PKI_OPERATOR };
@@ -201,98 +203,102 @@ ann_is(const char *role, const char *region)
 		    "\"region\":\"%s\",\"role\":\"%s\"}", region, role));
 }
 
-/* -- looking -------------------------------------------------------------------------------------- */
+/* Reads */
 
 static void
-each_path_has_its_answer(void **state)
+every_route_responds(void **state)
 {
 	UNUSED(state);
-	gets("overview", 200, "\"groups\":[{\"alerts\":0,\"circuits\":0,\"name\":\"eu/shop\"");
-	gets("objects", 200, "\"key\":\"" WEB "\"");
-	gets("history/" WEB, 200, "\"steps\":[[");
-	gets("bundles", 200, "{}");
-	gets("cluster", 200, ",\"agents\":{\"by\":[],\"count\":0,\"odd\":[]}}");
-	gets("whoami", 200, "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
-	gets("nothing", 404, "no such path");
-	gets("history/eu/a/b/c", 404, "eu/a/b/c");
-	gets("history/", 400, "key");
+	expect_get("overview", 200,
+	    "\"groups\":[{\"alerts\":0,\"circuits\":0,\"name\":\"eu/shop\"");
+	expect_get("objects", 200, "\"key\":\"" WEB "\"");
+	expect_get("history/" WEB, 200, "\"steps\":[[");
+	expect_get("bundles", 200, "{}");
+	expect_get("cluster", 200,
+	    ",\"agents\":{\"by\":[],\"count\":0,\"odd\":[]}}");
+	expect_get("whoami", 200,
+	    "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
+	expect_get("nothing", 404, "no such path");
+	expect_get("history/eu/a/b/c", 404, "eu/a/b/c");
+	expect_get("history/", 400, "key");
 }
 
 static void
-a_parameter_is_read_or_refused(void **state)
+query_parameters_are_validated(void **state)
 {
 	UNUSED(state);
 	http.query = "points";
 	http.value = "3x";
-	gets("history/" WEB, 400, "points=3x is no number");
+	expect_get("history/" WEB, 400, "points=3x is not a number");
 	http.value = "-3";
-	gets("history/" WEB, 400, "no number");
+	expect_get("history/" WEB, 400, "not a number");
 	http.value = "3";
-	gets("history/" WEB, 200, "steps");
+	expect_get("history/" WEB, 200, "steps");
 	http.query = "group";
 	http.value = "us/shop";
-	gets("objects", 200, "\"objects\":[]");
-	http.query = "from"; /* is later than now */
+	expect_get("objects", 200, "\"objects\":[]");
+	http.query = "from"; /* in the future */
 	http.value = "99999999999";
-	gets("history/" WEB, 400, "ends before it begins");
+	expect_get("history/" WEB, 400, "ends before it begins");
 }
 
 static void
-policies_are_not_for_everybody_on_the_machine(void **state)
+anonymous_client_cannot_read_policies(void **state)
 {
 	UNUSED(state);
-	gets("bundles/eu/1", 403, "anonymous-data-api");
+	expect_get("bundles/eu/1", 403, "anonymous-data-api");
 	m.rt.config = &with_data;
-	gets("bundles/eu/1", 404, "eu/1");
-	gets("bundles/eu", 404, "REGION/VERSION");
-	gets("bundles/eu/x", 404, "REGION/VERSION");
+	expect_get("bundles/eu/1", 404, "eu/1");
+	expect_get("bundles/eu", 404, "REGION/VERSION");
+	expect_get("bundles/eu/x", 404, "REGION/VERSION");
 }
 
 static void
-without_a_leader_this_member_says_what_it_knows(void **state)
+overview_falls_back_without_a_leader(void **state)
 {
 	UNUSED(state);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	gets("overview", 200, "No controller leads");
-	m.leader = 2; /* which does not answer */
-	answers_late = true;
+	expect_get("overview", 200, "The cluster has no leader");
+	m.leader = 2; /* unreachable */
+	leader_times_out = true;
 	response_cache_clear(m.dashboard);
-	gets("overview", 200, "Controller 2 leads, and does not answer here");
-	gets("objects", 503, "no answer in time");
+	expect_get("overview", 200, "controller 2, is unreachable");
+	expect_get("objects", 503, "no answer in time");
 }
 
 static void
-a_person_sees_what_the_roles_are_for(void **state)
+roles_limit_the_visible_regions(void **state)
 {
 	UNUSED(state);
-	ann_is(NULL, NULL);
-	gets("overview", 403, "ann has none");
-	ann_is("viewer", "us");
-	gets("overview", 200, "\"groups\":[]");
-	gets("history/" WEB, 403, "region eu");
-	gets("whoami", 200, "{\"acts\":true,\"can_write\":true,\"name\":\"ann\",\"roles\":{");
-	ann_is("operator", "eu");
-	gets("history/" WEB, 200, "steps");
-	gets("whoami", 200, "\"eu\":\"operator\"");
+	act_as_ann(NULL, NULL);
+	expect_get("overview", 403, "ann has no role");
+	act_as_ann("viewer", "us");
+	expect_get("overview", 200, "\"groups\":[]");
+	expect_get("history/" WEB, 403, "region eu");
+	expect_get("whoami", 200,
+	    "{\"acts\":true,\"can_write\":true,\"name\":\"ann\",\"roles\":{");
+	act_as_ann("operator", "eu");
+	expect_get("history/" WEB, 200, "steps");
+	expect_get("whoami", 200, "\"eu\":\"operator\"");
 }
 
-/* -- acting ------------------------------------------------------------------------------------------ */
+/* Actions */
 
 #define HOLD "{\"key\":\"" WEB "\",\"replicas\":5,\"for_s\":60,\"note\":\"sale\"}"
 
 static void
-who_may_acts_under_the_own_name(void **state)
+action_is_attributed_to_the_operator(void **state)
 {
 	struct state_view *view;
 	struct value row;
 	struct row_target target;
 
 	UNUSED(state);
-	ann_is("operator", "eu");
+	act_as_ann("operator", "eu");
 	http.act = "1";
 	http.site = "same-origin";
-	posts("hold", HOLD, 200, "\"key\":\"" WEB "\"");
+	expect_post("hold", HOLD, 200, "\"key\":\"" WEB "\"");
 	view = view_of(m.f);
 	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR(WEB),
 	    m.f->arena, &row, NULL), OK);
@@ -301,70 +307,70 @@ who_may_acts_under_the_own_name(void **state)
 	assert_int_equal(target.hold.replicas, 5);
 	assert_true(str_eq_c(target.hold.by, "ann"));
 	assert_int_equal(target.hold.until - target.hold.time, 60 * NS_PER_S);
-	posts("resume", "{\"key\":\"" WEB "\",\"note\":\"over\"}", 200, WEB);
-	posts("rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
+	expect_post("resume", "{\"key\":\"" WEB "\",\"note\":\"over\"}", 200, WEB);
+	expect_post("rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
 }
 
 static void
-who_may_not_changes_nothing(void **state)
+unauthorized_action_changes_nothing(void **state)
 {
 	size_t before = m.n_log;
 
 	UNUSED(state);
 	http.act = "1";
-	posts("hold", HOLD, 403, "nobody knows who asks");
+	expect_post("hold", HOLD, 403, "operator certificate");
 	http.who.token = HTTP_CALLER;
-	posts("hold", HOLD, 403, "nobody knows who asks");
+	expect_post("hold", HOLD, 403, "operator certificate");
 	assert_int_equal(m.n_log, before);
-	ann_is("viewer", "eu");
-	posts("hold", HOLD, 403, "needs the role operator in region eu");
+	act_as_ann("viewer", "eu");
+	expect_post("hold", HOLD, 403, "requires the role operator in region eu");
 }
 
 static void
-pages_of_other_sites_cannot_act(void **state)
+cross_site_action_is_rejected(void **state)
 {
 	UNUSED(state);
-	ann_is("operator", "eu");
-	posts("hold", HOLD, 403, "Regent-Act");
+	act_as_ann("operator", "eu");
+	expect_post("hold", HOLD, 403, "Regent-Act");
 	http.act = "1";
 	http.site = "cross-site";
-	posts("hold", HOLD, 403, "another site");
+	expect_post("hold", HOLD, 403, "another site");
 	http.site = "same-site";
-	posts("hold", HOLD, 403, "another site");
+	expect_post("hold", HOLD, 403, "another site");
 	assert_int_equal(m.n_log, 0);
 }
 
 static void
-an_act_says_why_and_what(void **state)
+action_body_is_validated(void **state)
 {
 	UNUSED(state);
-	ann_is("admin", "*");
+	act_as_ann("admin", "*");
 	http.act = "1";
-	posts("hold", "{\"key\":\"" WEB "\"}", 400, "`note`");
-	posts("hold", "{", 400, "no JSON");
-	posts("hold", "[[[[[[1]]]]]]", 400, "no JSON");
-	posts("hold", "{\"note\":\"x\",\"for_s\":\"long\"}", 400, "seconds");
-	posts("hold", "{\"note\":\"x\",\"for_s\":0}", 400, "seconds");
-	posts("hold", "{\"note\":\"x\"}", 400, "key");
-	posts("delete", HOLD, 404, "no such path");
+	expect_post("hold", "{\"key\":\"" WEB "\"}", 400, "`note`");
+	expect_post("hold", "{", 400, "not valid JSON");
+	expect_post("hold", "[[[[[[1]]]]]]", 400, "not valid JSON");
+	expect_post("hold", "{\"note\":\"x\",\"for_s\":\"long\"}", 400, "seconds");
+	expect_post("hold", "{\"note\":\"x\",\"for_s\":0}", 400, "seconds");
+	expect_post("hold", "{\"note\":\"x\"}", 400, "key");
+	expect_post("delete", HOLD, 404, "no such path");
 	assert_int_equal(m.n_log, 0);
 }
 
-/* -- events ---------------------------------------------------------------------------------------------- */
+/* Events */
 
 static struct http_stream *
-follows(void)
+subscribe(void)
 {
 	struct http_stream *stream = &http.streams[http.n_streams];
 
-	ask(dashboard_serve, "events", "");
+	send_request(dashboard_serve, "events", "");
 	assert_int_equal(http.status, 200);
 	return stream;
 }
 
-/* What came since the last call. */
+/* Returns the data sent since the last call. */
 static const char *
-heard(struct http_stream *stream)
+take_events(struct http_stream *stream)
 {
 	const char *text = arena_strdup(m.f->arena, buf_cstr(&stream->sent));
 
@@ -372,53 +378,53 @@ heard(struct http_stream *stream)
 	return text;
 }
 
-/* A second goes by. */
+/* Clears the cache and runs one poll. */
 static void
-second(void)
+poll_once(void)
 {
 	response_cache_clear(m.dashboard);
-	ring();
+	fire_timer();
 }
 
 static void
-who_follows_hears_what_changed(void **state)
+subscriber_receives_changes(void **state)
 {
-	struct http_stream *one = follows(), *two;
+	struct http_stream *one = subscribe(), *two;
 
 	UNUSED(state);
-	second();
-	assert_non_null(strstr(heard(one), "event: now\nid: "));
-	second();
-	assert_string_equal(heard(one), "");
-	two = follows();
-	second();
-	assert_string_equal(heard(one), "");
-	assert_non_null(strstr(heard(two), "event: now\n"));
+	poll_once();
+	assert_non_null(strstr(take_events(one), "event: now\nid: "));
+	poll_once();
+	assert_string_equal(take_events(one), "");
+	two = subscribe();
+	poll_once();
+	assert_string_equal(take_events(one), "");
+	assert_non_null(strstr(take_events(two), "event: now\n"));
 	m.f->now = clock_wall_ns();
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"note\":\"sale\"}"));
-	second();
-	assert_non_null(strstr(heard(one), "event: audit\n"));
-	assert_non_null(strstr(heard(two), "\"word\":\"override\""));
+	poll_once();
+	assert_non_null(strstr(take_events(one), "event: audit\n"));
+	assert_non_null(strstr(take_events(two), "\"word\":\"override\""));
 }
 
 static void
-who_reads_too_slowly_or_lost_the_role_hears_no_more(void **state)
+slow_or_revoked_subscriber_is_dropped(void **state)
 {
-	struct http_stream *slow = follows(), *fine = follows(), *denied;
+	struct http_stream *slow = subscribe(), *fine = subscribe(), *denied;
 
 	UNUSED(state);
 	slow->slow = true;
-	second();
+	poll_once();
 	assert_false(slow->open);
 	assert_true(fine->open);
-	ann_is("viewer", "eu");
-	denied = follows();
-	second();
-	assert_non_null(strstr(heard(denied), "event: now\n"));
+	act_as_ann("viewer", "eu");
+	denied = subscribe();
+	poll_once();
+	assert_non_null(strstr(take_events(denied), "event: now\n"));
 	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"ann\","
 	    "\"region\":\"eu\"}"));
-	second();
+	poll_once();
 	assert_false(denied->open);
 	assert_true(fine->open);
 }
@@ -428,17 +434,17 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
 	const struct CMUnitTest tests[] = {
-		TEST(each_path_has_its_answer),
-		TEST(a_parameter_is_read_or_refused),
-		TEST(policies_are_not_for_everybody_on_the_machine),
-		TEST(without_a_leader_this_member_says_what_it_knows),
-		TEST(a_person_sees_what_the_roles_are_for),
-		TEST(who_may_acts_under_the_own_name),
-		TEST(who_may_not_changes_nothing),
-		TEST(pages_of_other_sites_cannot_act),
-		TEST(an_act_says_why_and_what),
-		TEST(who_follows_hears_what_changed),
-		TEST(who_reads_too_slowly_or_lost_the_role_hears_no_more),
+		TEST(every_route_responds),
+		TEST(query_parameters_are_validated),
+		TEST(anonymous_client_cannot_read_policies),
+		TEST(overview_falls_back_without_a_leader),
+		TEST(roles_limit_the_visible_regions),
+		TEST(action_is_attributed_to_the_operator),
+		TEST(unauthorized_action_changes_nothing),
+		TEST(cross_site_action_is_rejected),
+		TEST(action_body_is_validated),
+		TEST(subscriber_receives_changes),
+		TEST(slow_or_revoked_subscriber_is_dropped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

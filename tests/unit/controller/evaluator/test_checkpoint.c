@@ -1,13 +1,13 @@
-/* What stood in regions is told once a minute, and all of it once an hour. */
-#include "unit/controller/common.h"
+/* Tests that checkpoints are deltas every minute and full every hour. */
+#include "unit/controller/json_helpers.h"
 
 #include "controller/evaluator/checkpoint.h"
 #include "api/row/row.h"
 
-#define HOUR INT64_C(1700002800) /* seconds; a whole hour */
+#define HOUR INT64_C(1700002800) /* Unix time of a full hour */
 
 static struct arena *arena;
-static struct minutes minutes;
+static struct checkpointer checkpointer;
 static struct pipeline_observed observed[3];
 static struct value queried;
 
@@ -16,7 +16,7 @@ begin(void **state)
 {
 	UNUSED(state);
 	arena = arena_new();
-	minutes = (struct minutes){ .last_s = 0 };
+	checkpointer = (struct checkpointer){ .last_s = 0 };
 	queried = VALUE_UNDEF;
 	for (size_t i = 0; i < ARRAY_LEN(observed); i++)
 		observed[i] = (struct pipeline_observed){ .known = true,
@@ -28,23 +28,24 @@ static int
 end(void **state)
 {
 	UNUSED(state);
-	minutes_clear(&minutes);
+	checkpointer_reset(&checkpointer);
 	arena_free(arena);
 	return 0;
 }
 
-/* The rows of a tick, as "region number-of-targets", and "!" for whole ones. */
+/* Returns a tick's rows as "REGION N_TARGETS", with "!" after full ones. */
 static const char *
-told(int64_t tick_s, const char *external)
+summarize(int64_t tick_s, const char *external)
 {
-	const struct minutes_region regions[] = { { "eu", 1, external },
+	const struct checkpoint_region regions[] = { { "eu", 1, external },
 		{ "us", 2, "" } };
-	const struct minutes_target targets[] = { { STR("eu/a/deployment/web"),
+	const struct checkpoint_target targets[] = { { STR("eu/a/deployment/web"),
 						      &observed[0], queried },
 		{ STR("eu/a/deployment/www"), &observed[1], VALUE_UNDEF },
 		{ STR("us/a/deployment/web"), &observed[2], VALUE_UNDEF } };
-	struct value rows = minutes_rows(&minutes, tick_s * NS_PER_S, regions,
-	    ARRAY_LEN(regions), targets, ARRAY_LEN(targets), arena);
+	struct value rows = checkpointer_build_rows(&checkpointer,
+	    tick_s * NS_PER_S, regions, ARRAY_LEN(regions), targets,
+	    ARRAY_LEN(targets), arena);
 	struct buf text = { 0 };
 	const char *kept;
 
@@ -61,42 +62,42 @@ told(int64_t tick_s, const char *external)
 }
 
 static void
-only_what_changed_is_told_again(void **state)
+delta_has_only_changes(void **state)
 {
 	UNUSED(state);
-	assert_string_equal(told(HOUR, ""), "eu 2! us 1! ");
-	assert_string_equal(told(HOUR + 10, ""), "");
-	assert_string_equal(told(HOUR + 60, ""), "");
+	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR + 10, ""), "");
+	assert_string_equal(summarize(HOUR + 60, ""), "");
 	observed[1].replicas = 9;
-	assert_string_equal(told(HOUR + 90, ""), "");
-	assert_string_equal(told(HOUR + 120, ""), "eu 1 ");
+	assert_string_equal(summarize(HOUR + 90, ""), "");
+	assert_string_equal(summarize(HOUR + 120, ""), "eu 1 ");
 	observed[2].known = false;
-	assert_string_equal(told(HOUR + 180, ""), "us 1 ");
+	assert_string_equal(summarize(HOUR + 180, ""), "us 1 ");
 	queried =
 	    value_object_from((struct value_pair[]){ { value_string_c("depth"),
 				  value_int(7) } },
 		1);
-	assert_string_equal(told(HOUR + 240, ""), "eu 1 ");
-	assert_string_equal(told(HOUR + 300, "other documents"), "eu 0 ");
-	assert_string_equal(told(HOUR + 360, "other documents"), "");
-	assert_string_equal(told(HOUR + 3600, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR + 240, ""), "eu 1 ");
+	assert_string_equal(summarize(HOUR + 300, "other documents"), "eu 0 ");
+	assert_string_equal(summarize(HOUR + 360, "other documents"), "");
+	assert_string_equal(summarize(HOUR + 3600, ""), "eu 2! us 1! ");
 }
 
 static void
-a_new_leader_tells_all(void **state)
+new_leader_writes_a_full_checkpoint(void **state)
 {
 	UNUSED(state);
-	assert_string_equal(told(HOUR, ""), "eu 2! us 1! ");
-	minutes_clear(&minutes);
-	assert_string_equal(told(HOUR + 60, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
+	checkpointer_reset(&checkpointer);
+	assert_string_equal(summarize(HOUR + 60, ""), "eu 2! us 1! ");
 }
 
 static void
-many_targets_are_several_rows(void **state)
+large_region_is_split_into_rows(void **state)
 {
-	enum { N = 2 * MINUTES_TARGETS_MAX + 1 };
-	const struct minutes_region region = { "eu", 1, "" };
-	struct minutes_target *targets = arena_array(arena, N,
+	enum { N = 2 * CHECKPOINT_TARGETS_MAX + 1 };
+	const struct checkpoint_region region = { "eu", 1, "" };
+	struct checkpoint_target *targets = arena_array(arena, N,
 	    sizeof(*targets));
 	struct row_checkpoint row;
 	struct value rows;
@@ -104,13 +105,13 @@ many_targets_are_several_rows(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < N; i++)
-		targets[i] = (struct minutes_target){
+		targets[i] = (struct checkpoint_target){
 			str_from_c(arena_printf(arena, "eu/a/deployment/%zu",
 			    i)),
 			&observed[0], VALUE_UNDEF
 		};
-	rows = minutes_rows(&minutes, HOUR * NS_PER_S, &region, 1, targets, N,
-	    arena);
+	rows = checkpointer_build_rows(&checkpointer, HOUR * NS_PER_S, &region, 1,
+	    targets, N, arena);
 	assert_int_equal(rows.len, 3);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		row_checkpoint_read(rows.items[i], &row);
@@ -125,9 +126,9 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, begin, end)
 	const struct CMUnitTest tests[] = {
-		T(only_what_changed_is_told_again),
-		T(a_new_leader_tells_all),
-		T(many_targets_are_several_rows),
+		T(delta_has_only_changes),
+		T(new_leader_writes_a_full_checkpoint),
+		T(large_region_is_split_into_rows),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

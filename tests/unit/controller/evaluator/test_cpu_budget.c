@@ -1,5 +1,5 @@
-/* How long a region's policy may compute, while others wait. */
-#include "unit/controller/common.h"
+/* Tests the per-region CPU budget. */
+#include "unit/controller/json_helpers.h"
 
 #include "base/resource_limits.h"
 #include "controller/evaluator/cpu_budget.h"
@@ -7,76 +7,76 @@
 #define BEGIN_NS (100 * NS_PER_S)
 #define LONG_NS (LIMIT_REGION_CPU_MS * 2 * NS_PER_MS)
 
-static const char keys[] = "abcdefghij"; /* of ten objects */
+static const char keys[] = "abcdefghij"; /* one character per object */
 
-/* The keys of those that are decided in this tick, each of which takes so long. */
+/* Runs a tick in which each object takes `took_ns`. Returns the evaluated keys. */
 static const char *
-tick(struct share *share, int64_t took_ns, int64_t now_ns)
+tick(struct cpu_budget *budget, int64_t took_ns, int64_t now_ns)
 {
 	static char decided[sizeof(keys)];
-	uint64_t number = share->tick + 1;
+	uint64_t number = budget->tick + 1;
 	size_t n = 0;
 
 	for (size_t i = 0; keys[i] != '\0'; i++) {
 		struct str key = str_from(&keys[i], 1);
 
-		if (!share_allows(share, number, key, now_ns))
+		if (!cpu_budget_allows(budget, number, key, now_ns))
 			continue;
 		decided[n++] = keys[i];
-		IGNORE_RESULT(share_spend(share, key, took_ns, now_ns));
+		IGNORE_RESULT(cpu_budget_charge(budget, key, took_ns, now_ns));
 	}
 	decided[n] = '\0';
 	return decided;
 }
 
 static void
-end(struct share *share)
+end(struct cpu_budget *budget)
 {
-	buf_fini(&share->from);
-	buf_fini(&share->after);
+	buf_fini(&budget->from);
+	buf_fini(&budget->after);
 }
 
 static void
-a_usual_policy_decides_all_in_each_tick(void **state)
+fast_policy_evaluates_all_objects(void **state)
 {
-	struct share share = { 0 };
+	struct cpu_budget budget = { 0 };
 
 	UNUSED(state);
 	for (int i = 0; i < 3; i++)
-		assert_string_equal(tick(&share, NS_PER_MS, BEGIN_NS), keys);
-	end(&share);
+		assert_string_equal(tick(&budget, NS_PER_MS, BEGIN_NS), keys);
+	end(&budget);
 }
 
 static void
-a_slow_one_decides_one_after_the_other_and_rests_between(void **state)
+slow_policy_is_throttled_round_robin(void **state)
 {
-	struct share share = { 0 };
+	struct cpu_budget budget = { 0 };
 	int64_t now_ns = BEGIN_NS;
 
 	UNUSED(state);
 	for (size_t i = 0; i < 2 * strlen(keys); i++) {
-		const char *decided = tick(&share, LONG_NS, now_ns);
+		const char *decided = tick(&budget, LONG_NS, now_ns);
 
-		/* Behind the last one it begins anew. */
+		/* After the last object, the round starts again. */
 		if (decided[0] == '\0')
-			decided = tick(&share, LONG_NS, now_ns);
+			decided = tick(&budget, LONG_NS, now_ns);
 		assert_int_equal(strlen(decided), 1);
 		assert_int_equal(decided[0], keys[i % strlen(keys)]);
-		assert_string_equal(tick(&share, LONG_NS, now_ns), "");
+		assert_string_equal(tick(&budget, LONG_NS, now_ns), "");
 		now_ns += 3 * LONG_NS;
-		assert_string_equal(tick(&share, LONG_NS, now_ns), "");
+		assert_string_equal(tick(&budget, LONG_NS, now_ns), "");
 		now_ns += LONG_NS;
 	}
-	end(&share);
+	end(&budget);
 }
 
-/* They come as the store has them: a name before those that only begin with it. */
+/* Keys arrive in store order, which differs from byte order. */
 static void
-none_is_passed_over(void **state)
+resumption_skips_no_object(void **state)
 {
 	static const char *const names[] = { "eu/shop/d/a", "eu/shop/d/b",
 		"eu/shop-eu/d/a", "eu/shop.old/d/a" };
-	struct share share = { 0 };
+	struct cpu_budget budget = { 0 };
 	int64_t now_ns = BEGIN_NS;
 	uint64_t number = 0;
 
@@ -88,46 +88,47 @@ none_is_passed_over(void **state)
 		for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 			struct str key = str_from_c(names[i]);
 
-			if (!share_allows(&share, number, key, now_ns))
+			if (!cpu_budget_allows(&budget, number, key, now_ns))
 				continue;
 			assert_int_equal(i, turn);
-			assert_true(share_spend(&share, key, LONG_NS, now_ns));
+			assert_true(cpu_budget_charge(&budget, key, LONG_NS,
+			    now_ns));
 			n++;
 		}
 		assert_int_equal(n, 1);
 		now_ns += 5 * LONG_NS;
 	}
-	end(&share);
+	end(&budget);
 }
 
-/* Ten thousand take their time, and each of them none. */
+/* The budget grows with the number of objects. */
 static void
-many_objects_are_no_slow_policy(void **state)
+many_fast_objects_stay_within_budget(void **state)
 {
-	struct share share = { 0 };
+	struct cpu_budget budget = { 0 };
 
 	UNUSED(state);
 	for (int i = 0; i < 10000; i++) {
 		char key[8];
 		int len = snprintf(key, sizeof(key), "%06d", i);
 
-		assert_true(share_allows(&share, 1, str_from(key, (size_t)len),
-		    BEGIN_NS));
-		assert_false(share_spend(&share, str_from(key, (size_t)len),
+		assert_true(cpu_budget_allows(&budget, 1,
+		    str_from(key, (size_t)len), BEGIN_NS));
+		assert_false(cpu_budget_charge(&budget, str_from(key, (size_t)len),
 		    200 * NS_PER_US, BEGIN_NS));
 	}
-	end(&share);
+	end(&budget);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_usual_policy_decides_all_in_each_tick),
+		cmocka_unit_test(fast_policy_evaluates_all_objects),
 		cmocka_unit_test(
-		    a_slow_one_decides_one_after_the_other_and_rests_between),
-		cmocka_unit_test(none_is_passed_over),
-		cmocka_unit_test(many_objects_are_no_slow_policy),
+		    slow_policy_is_throttled_round_robin),
+		cmocka_unit_test(resumption_skips_no_object),
+		cmocka_unit_test(many_fast_objects_stay_within_budget),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,4 @@
-/* Ticks as the leader runs them: whose policy has to share the time, and what becomes of
- * versions that go out in steps. */
+/* Tests the evaluator's loop on a leader: CPU budgets, memory use and rollouts. */
 #include "unit/controller/bundle_helpers.h"
 
 #include "controller/server/opa_api.h"
@@ -10,7 +9,7 @@
 
 static int64_t now_ns;
 
-/* The linker puts these in place of the clocks (module.mk). */
+/* The linker substitutes these for the clocks (see module.mk). */
 int64_t __wrap_clock_wall_ns(void);
 int64_t __wrap_clock_mono_ns(void);
 
@@ -26,26 +25,28 @@ __wrap_clock_mono_ns(void)
 	return now_ns;
 }
 
-/* -- in place of what ticks ask ------------------------------------------------- */
+/* Fake CPU budget and Prometheus */
 
-static unsigned shared; /* objects that were decided in their region's turn */
-static unsigned ticks; /* of targets */
+static unsigned n_budgeted; /* objects checked against a CPU budget */
+static unsigned ticks; /* scaling ticks */
 
 bool
-share_allows(struct share *share, uint64_t tick, struct str key, int64_t at_ns)
+cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
+    int64_t at_ns)
 {
-	UNUSED(share);
+	UNUSED(budget);
 	UNUSED(tick);
 	UNUSED(key);
 	UNUSED(at_ns);
-	shared++;
+	n_budgeted++;
 	return true;
 }
 
 bool
-share_spend(struct share *share, struct str key, int64_t took_ns, int64_t at_ns)
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
+    int64_t at_ns)
 {
-	UNUSED(share);
+	UNUSED(budget);
 	UNUSED(key);
 	UNUSED(took_ns);
 	UNUSED(at_ns);
@@ -53,9 +54,9 @@ share_spend(struct share *share, struct str key, int64_t took_ns, int64_t at_ns)
 }
 
 void
-share_fini(struct share *share)
+cpu_budget_fini(struct cpu_budget *budget)
 {
-	UNUSED(share);
+	UNUSED(budget);
 }
 
 bool
@@ -77,7 +78,7 @@ prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 	return VALUE_UNDEF;
 }
 
-/* -- the member ----------------------------------------------------------------- */
+/* Setup */
 
 static const struct controller_config config = {
 	.id = 1, .circuit_ms = 1000, .scale_ms = 10000
@@ -96,16 +97,16 @@ begin(void **state)
 	return 0;
 }
 
-/* Half a minute goes by. */
+/* Runs the loop for 30 seconds. */
 static void
-goes_on(void)
+run_30_s(void)
 {
 	m.replica.revision = status_of(m.f).revision;
-	shared = ticks = 0;
+	n_budgeted = ticks = 0;
 	for (int i = 0; i < 150; i++) {
 		now_ns += 200 * NS_PER_MS;
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 		log_apply_all();
 		m.n_log = m.n_done = 0;
 	}
@@ -113,29 +114,29 @@ goes_on(void)
 }
 
 static void
-who_is_alone_again_shares_with_nobody(void **state)
+single_region_is_not_budgeted(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, "eu/a/deployment/x", 1, 9);
-	goes_on();
-	assert_int_equal(shared, 0);
+	run_30_s();
+	assert_int_equal(n_budgeted, 0);
 	put_target(m.f, "us/a/deployment/x", 1, 9);
-	goes_on();
-	assert_true(shared > 0);
+	run_30_s();
+	assert_true(n_budgeted > 0);
 	does(m.f, STATE_DELETE_TARGET,
 	    json(m.f, "{\"key\":\"us/a/deployment/x\"}"));
-	goes_on();
-	goes_on();
-	assert_int_equal(shared, 0);
+	run_30_s();
+	run_30_s();
+	assert_int_equal(n_budgeted, 0);
 }
 
-/* -- many targets ------------------------------------------------------------------ */
+/* Many targets */
 
 enum { MANY = 400, LABELS = 20, ROOM = 1 << 20 };
 
 struct reading {
 	unsigned n;
-	size_t most; /* bytes in the arena */
+	size_t peak_bytes; /* peak size of the arena */
 };
 
 static void
@@ -146,7 +147,7 @@ read_one(void *data, struct value row, struct arena *arena)
 
 	row_target_read(row, &target);
 	reading->n += target.spec.labels.len == LABELS;
-	reading->most = MAX(reading->most, arena_bytes(arena));
+	reading->peak_bytes = MAX(reading->peak_bytes, arena_bytes(arena));
 }
 
 static void
@@ -166,21 +167,21 @@ many_targets_are_decided_in_little_memory(void **state)
 			"{\"key\":\"eu/many/deployment/t%d\",\"spec\":{"
 			"\"min\":1,\"max\":9,\"labels\":{%s}}}",
 			i, buf_cstr(&labels)));
-	goes_on();
+	run_30_s();
 	assert_int_equal(state_view_open(m.f->state, &view, &m.f->diag), OK);
 	assert_int_equal(table_scan(view, STATE_TABLE_TARGET, read_one,
 			     &reading, &m.f->diag),
 	    OK);
 	state_view_close(view);
 	assert_int_equal(reading.n, MANY);
-	assert_true(reading.most < ROOM);
+	assert_true(reading.peak_bytes < ROOM);
 	for (int i = 0; i < MANY; i++) {
 		const char *key = arena_printf(m.f->arena,
 		    "eu/many/deployment/t%d", i);
-		const struct seen_object *seen = seen_find(m.seen,
+		const struct status_object *object = status_cache_find(m.seen,
 		    str_from_c(key));
 
-		if (seen == NULL || seen->steps.n == 0)
+		if (object == NULL || object->steps.n == 0)
 			fail_msg("%s was not decided", key);
 		does(m.f, STATE_DELETE_TARGET,
 		    json(m.f, "{\"key\":\"%s\"}", key));
@@ -188,19 +189,19 @@ many_targets_are_decided_in_little_memory(void **state)
 	buf_fini(&labels);
 }
 
-/* -- versions that go out in steps ------------------------------------------------ */
+/* Rollouts */
 
 enum { SEEDS = 100, TARGETS = 20 };
 
-/* Of one seed: each has its own targets. */
-struct play {
+/* One randomized run, with its own targets. */
+struct scenario {
 	unsigned seed;
 	const char *keys[TARGETS];
-	uint64_t sizes[TARGETS]; /* that the first version asks for */
+	uint64_t sizes[TARGETS]; /* replicas under the old version */
 };
 
 static const char *
-bundle_pushed(struct str archive)
+upload_bundle(struct str archive)
 {
 	char *hex = arena_alloc(m.f->arena, SHA256_HEX_SIZE);
 
@@ -212,9 +213,10 @@ bundle_pushed(struct str archive)
 	return hex;
 }
 
-/* The new version asks for `replicas`, where the old one asks for `size`. */
+/* Starts a rollout from a version that returns `sizes` to one that returns
+ * `replicas`. */
 static void
-rolls_out(struct play *p, struct rng *rng, const char *replicas,
+start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
     const char *release)
 {
 	struct buf sizes = { 0 };
@@ -233,7 +235,7 @@ rolls_out(struct play *p, struct rng *rng, const char *replicas,
 			"{\"min\":1,\"max\":40,\"replicas\":%d}}",
 			p->keys[i], (int)p->sizes[i]));
 	}
-	/* Guards that would let it act at once. */
+	/* These settings let a change take effect at once. */
 	data = json(m.f,
 	    "{\"sizes\":{%s},\"regent\":{\"release\":%s,\"targets\":"
 	    "{\"*\":{\"scale_down_stabilization_s\":0,\"cooldown_s\":0,\"down_votes\":1}}}}",
@@ -245,22 +247,23 @@ rolls_out(struct play *p, struct rng *rng, const char *replicas,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":"
 		"\"%s\",\"size\":%zu,\"activate\":true}",
-		bundle_pushed(old), old.len));
+		upload_bundle(old), old.len));
 	does(m.f, STATE_PUT_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":"
 		"\"%s\",\"size\":%zu,\"activate\":true,\"release\":%s}",
-		bundle_pushed(new), new.len, release));
+		upload_bundle(new), new.len, release));
 }
 
-/* Each target is called ten times in a second, which goes by. */
+/* Advances one second, with ten requests per target. */
 static void
-second_goes_by(const struct play *p)
+run_1_s(const struct scenario *p)
 {
 	struct signal_bucket buckets[TARGETS];
 	int64_t now_s = now_ns / NS_PER_S;
 	const struct signal_report report = { .epoch = 1,
-		.agent = str_from_c(p->keys[0]), /* no agent calls thousands */
+		/* one agent per run, to stay under its key limit */
+		.agent = str_from_c(p->keys[0]),
 		.seq = (uint64_t)now_s,
 		.buckets = buckets,
 		.n_buckets = TARGETS };
@@ -273,10 +276,10 @@ second_goes_by(const struct play *p)
 			     now_s + 1),
 	    SIGNAL_TAKEN);
 	for (int i = 0; i < 2;
-	     i++) { /* a tick of circuits, and one of targets */
+	     i++) { /* one circuit tick and one scaling tick */
 		now_ns += NS_PER_S / 2;
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 		log_apply_all();
 		m.n_log = m.n_done = 0;
 	}
@@ -291,10 +294,10 @@ rollout(void)
 	return row.rollout;
 }
 
-/* How many targets have another size than by the old version? Those that do are of the
- * canary. */
+/* Counts the targets that differ from the old version's result, and checks that
+ * they are canaries. */
 static size_t
-moved(const struct play *p)
+count_changed(const struct scenario *p)
 {
 	struct row_rollout now = rollout();
 	size_t n = 0;
@@ -313,41 +316,42 @@ moved(const struct play *p)
 }
 
 static void
-forget(const struct play *p)
+delete_targets(const struct scenario *p)
 {
 	for (size_t i = 0; i < TARGETS; i++)
 		does(m.f, STATE_DELETE_TARGET,
 		    json(m.f, "{\"key\":\"%s\"}", p->keys[i]));
 }
 
-/* Until the version stops. Gives how many targets it decided otherwise. */
+/* Rolls out a version that halves all targets, until it is stopped. Returns the
+ * peak number of changed targets. */
 static size_t
-halves(struct play *p, struct rng *rng, const char *release)
+roll_out_halving(struct scenario *p, struct rng *rng, const char *release)
 {
-	size_t most = 0;
+	size_t peak = 0;
 	int s = 0;
 
-	rolls_out(p, rng, "ceil(data.sizes[input.deployment] / 2)", release);
+	start_rollout(p, rng, "ceil(data.sizes[input.deployment] / 2)", release);
 	for (; rollout().course == ROW_GOING; s++) {
 		assert_true(s < 600);
-		second_goes_by(p);
+		run_1_s(p);
 		if (rollout().course == ROW_GOING)
-			most = MAX(most, moved(p));
+			peak = MAX(peak, count_changed(p));
 	}
 	assert_int_equal(rollout().course, ROW_STOPPED);
 	assert_true(rollout().reason.len > 0);
-	/* All comes back to what it was. */
+	/* All targets return to their previous size. */
 	for (s = 0; s < 60; s++)
-		second_goes_by(p);
-	assert_int_equal(moved(p), 0);
-	forget(p);
-	return most;
+		run_1_s(p);
+	assert_int_equal(count_changed(p), 0);
+	delete_targets(p);
+	return peak;
 }
 
 static void
-a_version_that_halves_all_targets_never_decides_for_all(void **state)
+halving_version_is_never_promoted(void **state)
 {
-	struct play p = { .seed = 0 };
+	struct scenario p = { .seed = 0 };
 	size_t canaries = 0;
 
 	UNUSED(state);
@@ -355,43 +359,44 @@ a_version_that_halves_all_targets_never_decides_for_all(void **state)
 		struct rng rng;
 
 		rng_seed(&rng, p.seed);
-		/* By the default rules it does not even come to the canary, though
-		 * nobody knows the past. */
+		/* With the default rules, the shadow step stops it even without a
+		 * backtest. */
 		if (p.seed % 2 == 0)
-			assert_int_equal(halves(&p, &rng, "{\"replay_s\":0}"),
+			assert_int_equal(roll_out_halving(&p, &rng,
+					     "{\"replay_s\":0}"),
 			    0);
 		else
-			canaries += halves(&p, &rng,
+			canaries += roll_out_halving(&p, &rng,
 			    "{\"replay_s\":0,\"shadow_s\":0}");
 	}
 	assert_true(canaries > 0);
 }
 
 static void
-a_version_that_decides_alike_comes_to_decide_for_all(void **state)
+equivalent_version_is_promoted(void **state)
 {
-	struct play p = { .seed = SEEDS };
+	struct scenario p = { .seed = SEEDS };
 	struct rng rng;
 	uint64_t old;
 
 	UNUSED(state);
 	rng_seed(&rng, 1);
-	rolls_out(&p, &rng, "data.sizes[input.deployment] + 0",
+	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
 	    "{\"replay_s\":0,\"shadow_s\":60,\"canary_s\":60}");
 	old = active();
 	for (int s = 0; s < 60; s++)
-		second_goes_by(&p);
+		run_1_s(&p);
 	assert_int_equal(active(), old);
 	for (int s = 0; s < 90; s++)
-		second_goes_by(&p);
+		run_1_s(&p);
 	assert_int_equal(active(), old + 1);
 	assert_int_equal(rollout().course, ROW_DONE);
-	assert_int_equal(moved(&p), 0);
+	assert_int_equal(count_changed(&p), 0);
 }
 
-/* The first time that it decides it knows all that it wants to see. */
+/* The candidate's windows must be full when it first decides. */
 static void
-windows_of_a_version_on_its_way_are_kept(void **state)
+candidate_windows_are_subscribed(void **state)
 {
 	struct str old = bundle_with("2", json(m.f, "{}"));
 	struct str new = bundle_with("2",
@@ -407,9 +412,9 @@ windows_of_a_version_on_its_way_are_kept(void **state)
 		    json(m.f,
 			"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
 			"\"activate\":true%s}",
-			bundle_pushed(archive), archive.len,
+			upload_bundle(archive), archive.len,
 			i == 0 ? "" : ",\"release\":{\"replay_s\":0}"));
-		goes_on();
+		run_30_s();
 		assert_int_equal(fleet_keeps(windows_store(m.windows)) >= 1800,
 		    i);
 	}
@@ -418,17 +423,17 @@ windows_of_a_version_on_its_way_are_kept(void **state)
 }
 
 static void
-a_canary_of_nobody_is_none(void **state)
+empty_canary_stops_the_rollout(void **state)
 {
-	struct play p = { .seed = SEEDS + 1 };
+	struct scenario p = { .seed = SEEDS + 1 };
 	struct rng rng;
 
 	UNUSED(state);
 	rng_seed(&rng, 1);
-	rolls_out(&p, &rng, "data.sizes[input.deployment] + 0",
+	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
 	    "{\"replay_s\":0,\"shadow_s\":0,\"canary\":[\"shop/deployment/none\"]}");
 	for (int s = 0; s < 60; s++)
-		second_goes_by(&p);
+		run_1_s(&p);
 	assert_int_equal(rollout().course, ROW_STOPPED);
 	assert_non_null(strstr(arena_strndup(m.f->arena, rollout().reason.p,
 				   rollout().reason.len),
@@ -438,16 +443,17 @@ a_canary_of_nobody_is_none(void **state)
 int
 main(void)
 {
-	/* One member for all: its ticker lives as long as the program. */
+	/* All tests share one member, because the evaluator lives until the
+	 * process exits. */
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(who_is_alone_again_shares_with_nobody),
+		cmocka_unit_test(single_region_is_not_budgeted),
 		cmocka_unit_test(many_targets_are_decided_in_little_memory),
 		cmocka_unit_test(
-		    a_version_that_halves_all_targets_never_decides_for_all),
+		    halving_version_is_never_promoted),
 		cmocka_unit_test(
-		    a_version_that_decides_alike_comes_to_decide_for_all),
-		cmocka_unit_test(windows_of_a_version_on_its_way_are_kept),
-		cmocka_unit_test(a_canary_of_nobody_is_none),
+		    equivalent_version_is_promoted),
+		cmocka_unit_test(candidate_windows_are_subscribed),
+		cmocka_unit_test(empty_canary_stops_the_rollout),
 	};
 
 	return cmocka_run_group_tests(tests, begin, member_close);

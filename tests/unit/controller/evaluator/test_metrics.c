@@ -1,5 +1,5 @@
-/* What /metrics says of targets and circuits: what came of their last tick, and
- * nothing of those that are gone. */
+/* Tests that the per-object gauges reflect the last tick and disappear with
+ * their objects. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
 
-struct world {
+struct env {
 	struct metrics *metrics;
 	struct gauges *gauges;
 };
@@ -20,7 +20,7 @@ struct world {
 static int
 begin(void **state)
 {
-	struct world *w = mem_zalloc(sizeof(*w));
+	struct env *w = mem_zalloc(sizeof(*w));
 
 	w->metrics = metrics_new();
 	w->gauges = gauges_new(w->metrics);
@@ -31,22 +31,22 @@ begin(void **state)
 static int
 end(void **state)
 {
-	/* They live until the process ends. */
-	static struct gauges *lives[16];
+	/* Gauges are never freed, so keep them reachable. */
+	static struct gauges *kept[16];
 	static size_t n;
-	struct world *w = *state;
+	struct env *w = *state;
 
-	assert_true(n < ARRAY_LEN(lives));
-	lives[n++] = w->gauges;
+	assert_true(n < ARRAY_LEN(kept));
+	kept[n++] = w->gauges;
 	gauges_clear(w->gauges);
 	metrics_free(w->metrics);
 	mem_free(w);
 	return 0;
 }
 
-/* Is there such a line, whatever its number? 0 is one, too. */
+/* Returns true if the series exists, with any value. */
 static bool
-says(const struct world *w, enum metric_id id, const char *key)
+has_series(const struct env *w, enum metric_id id, const char *key)
 {
 	struct buf all = { 0 }, line = { 0 };
 	bool found;
@@ -61,14 +61,15 @@ says(const struct world *w, enum metric_id id, const char *key)
 }
 
 static double
-is(const struct world *w, enum metric_id id, const char *key, const char *label)
+gauge_value(const struct env *w, enum metric_id id, const char *key,
+    const char *label)
 {
 	return metric_value(w->metrics, id, key, label);
 }
 
-/* A set of states has a line for each, and 1 for the one that holds. */
+/* Returns true if `state` is the current one in a state set. */
 static bool
-in(const struct world *w, enum metric_id id, const char *state)
+has_state(const struct env *w, enum metric_id id, const char *state)
 {
 	struct buf all = { 0 }, line = { 0 };
 	bool found;
@@ -82,10 +83,10 @@ in(const struct world *w, enum metric_id id, const char *state)
 	return found;
 }
 
-/* -- targets ---------------------------------------------------------------- */
+/* Targets */
 
 static void
-target(struct world *w, uint64_t tick, const char *guard,
+target(struct env *w, uint64_t tick, const char *guard,
     struct pipeline_observed observed)
 {
 	const struct pipeline_result result = { .proposed = 7, .desired = 5,
@@ -96,74 +97,75 @@ target(struct world *w, uint64_t tick, const char *guard,
 }
 
 static void
-a_target_is_told_as_its_tick_had_it(void **state)
+target_gauges_match_the_tick(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	target(w, 1, "max", (struct pipeline_observed){ .known = true,
 	    .replicas = 4, .ready_known = true, .ready = 3 });
-	assert_true(is(w, METRIC_PROPOSED, WEB, NULL) == 7);
-	assert_true(is(w, METRIC_DESIRED, WEB, NULL) == 5);
-	assert_true(is(w, METRIC_OBSERVED, WEB, NULL) == 4);
-	assert_true(is(w, METRIC_READY, WEB, NULL) == 3);
-	assert_true(is(w, METRIC_STUCK, WEB, NULL) == 1);
-	assert_true(is(w, METRIC_COVERAGE, WEB, NULL) == 0.5);
-	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 1);
+	assert_true(gauge_value(w, METRIC_PROPOSED, WEB, NULL) == 7);
+	assert_true(gauge_value(w, METRIC_DESIRED, WEB, NULL) == 5);
+	assert_true(gauge_value(w, METRIC_OBSERVED, WEB, NULL) == 4);
+	assert_true(gauge_value(w, METRIC_READY, WEB, NULL) == 3);
+	assert_true(gauge_value(w, METRIC_STUCK, WEB, NULL) == 1);
+	assert_true(gauge_value(w, METRIC_COVERAGE, WEB, NULL) == 0.5);
+	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "max") == 1);
 	target(w, 2, "max",
 	    (struct pipeline_observed){ .known = true, .replicas = 5 });
-	assert_true(is(w, METRIC_STUCK, WEB, NULL) == 0);
-	assert_true(is(w, METRIC_OBSERVED, WEB, NULL) == 5);
+	assert_true(gauge_value(w, METRIC_STUCK, WEB, NULL) == 0);
+	assert_true(gauge_value(w, METRIC_OBSERVED, WEB, NULL) == 5);
 }
 
-/* A 0 would be a number of replicas. */
+/* A 0 would be mistaken for a replica count. */
 static void
-what_nobody_observes_has_no_line(void **state)
+unobserved_replicas_have_no_series(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	target(w, 1, "",
 	    (struct pipeline_observed){ .known = true, .replicas = 4 });
-	assert_true(says(w, METRIC_OBSERVED, WEB));
-	assert_false(says(w, METRIC_READY, WEB));
+	assert_true(has_series(w, METRIC_OBSERVED, WEB));
+	assert_false(has_series(w, METRIC_READY, WEB));
 	target(w, 2, "", (struct pipeline_observed){ .known = false });
-	assert_false(says(w, METRIC_OBSERVED, WEB));
-	assert_true(says(w, METRIC_DESIRED, WEB));
+	assert_false(has_series(w, METRIC_OBSERVED, WEB));
+	assert_true(has_series(w, METRIC_DESIRED, WEB));
 }
 
 static void
-only_the_guard_of_now_holds_it(void **state)
+only_the_current_guard_is_exported(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
 
 	target(w, 1, "max", none);
 	target(w, 2, "frozen", none);
-	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 0);
-	assert_true(is(w, METRIC_LIMITED, WEB, "frozen") == 1);
+	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "max") == 0);
+	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "frozen") == 1);
 	target(w, 3, NULL, none);
-	assert_false(says(w, METRIC_LIMITED, WEB));
+	assert_false(has_series(w, METRIC_LIMITED, WEB));
 }
 
-/* Few targets are: the others have no line. */
+/* Anomalies are rare, so other targets have no series. */
 static void
-what_is_unusual_is_told_while_it_is(void **state)
+anomaly_series_exists_only_while_active(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
-	const struct pipeline_result odd = { .unusual = "4", .contested = "5" };
+	const struct pipeline_result anomalous = { .unusual = "4",
+		.contested = "5" };
 
-	gauges_target(w->gauges, STR(WEB), 1, &odd, &none);
-	assert_true(is(w, METRIC_ANOMALY, WEB, NULL) == 1);
-	assert_true(is(w, METRIC_CANDIDATE_DIVERGENT, WEB, NULL) == 1);
+	gauges_target(w->gauges, STR(WEB), 1, &anomalous, &none);
+	assert_true(gauge_value(w, METRIC_ANOMALY, WEB, NULL) == 1);
+	assert_true(gauge_value(w, METRIC_CANDIDATE_DIVERGENT, WEB, NULL) == 1);
 	target(w, 2, "", none);
-	assert_false(says(w, METRIC_ANOMALY, WEB));
-	assert_false(says(w, METRIC_CANDIDATE_DIVERGENT, WEB));
+	assert_false(has_series(w, METRIC_ANOMALY, WEB));
+	assert_false(has_series(w, METRIC_CANDIDATE_DIVERGENT, WEB));
 }
 
-/* -- circuits --------------------------------------------------------------- */
+/* Circuits */
 
 static void
-circuit(struct world *w, uint64_t tick, enum row_state state,
+circuit(struct env *w, uint64_t tick, enum row_state state,
     enum breaker_mode mode, uint64_t permits)
 {
 	const struct pipeline_result result = { .state = state, .mode = mode,
@@ -175,105 +177,105 @@ circuit(struct world *w, uint64_t tick, enum row_state state,
 static void
 a_circuit_is_in_one_state(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	circuit(w, 1, ROW_OPEN, BREAKER_AUTO, 0);
-	assert_true(in(w, METRIC_CIRCUIT_STATE, "open"));
-	assert_false(in(w, METRIC_CIRCUIT_STATE, "closed"));
-	assert_true(in(w, METRIC_CIRCUIT_MODE, "auto"));
+	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "open"));
+	assert_false(has_state(w, METRIC_CIRCUIT_STATE, "closed"));
+	assert_true(has_state(w, METRIC_CIRCUIT_MODE, "auto"));
 	circuit(w, 2, ROW_HALF_OPEN, BREAKER_AUTO, 10);
-	assert_false(in(w, METRIC_CIRCUIT_STATE, "open"));
-	assert_true(in(w, METRIC_CIRCUIT_STATE, "half_open"));
+	assert_false(has_state(w, METRIC_CIRCUIT_STATE, "open"));
+	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "half_open"));
 }
 
-/* The machine goes on below what an operator says. */
+/* The computed state continues underneath an override. */
 static void
-callers_meet_what_an_operator_forces(void **state)
+override_sets_the_effective_state(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	circuit(w, 1, ROW_CLOSED, BREAKER_HELD_OPEN, 0);
-	assert_true(in(w, METRIC_CIRCUIT_STATE, "open"));
-	assert_true(in(w, METRIC_CIRCUIT_COMPUTED_STATE, "closed"));
-	assert_true(in(w, METRIC_CIRCUIT_MODE, "forced_open"));
+	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "open"));
+	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "closed"));
+	assert_true(has_state(w, METRIC_CIRCUIT_MODE, "forced_open"));
 	circuit(w, 2, ROW_OPEN, BREAKER_SHADOW, 0);
-	assert_true(in(w, METRIC_CIRCUIT_STATE, "closed"));
-	assert_true(in(w, METRIC_CIRCUIT_COMPUTED_STATE, "open"));
+	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "closed"));
+	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "open"));
 }
 
 static void
-permits_are_told_while_it_is_half_open(void **state)
+permits_are_exported_while_half_open(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	circuit(w, 1, ROW_HALF_OPEN, BREAKER_AUTO, 10);
-	assert_true(is(w, METRIC_PERMITS, PAY, NULL) == 10);
-	assert_true(is(w, METRIC_PERMITS_USED, PAY, NULL) == 5);
+	assert_true(gauge_value(w, METRIC_PERMITS, PAY, NULL) == 10);
+	assert_true(gauge_value(w, METRIC_PERMITS_USED, PAY, NULL) == 5);
 	circuit(w, 2, ROW_CLOSED, BREAKER_AUTO, 0);
-	assert_false(says(w, METRIC_PERMITS, PAY));
+	assert_false(has_series(w, METRIC_PERMITS, PAY));
 }
 
-/* -- what is gone ----------------------------------------------------------- */
+/* Removal */
 
 static void
-a_tick_forgets_what_it_did_not_meet(void **state)
+sweep_removes_unvisited_objects(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
 
 	target(w, 1, "max", none);
 	circuit(w, 2, ROW_OPEN, BREAKER_AUTO, 0);
 	gauges_sweep(w->gauges, ROW_TARGET, 1);
-	assert_true(says(w, METRIC_DESIRED, WEB));
-	/* It was another one's turn. */
-	gauges_stay(w->gauges, ROW_TARGET, STR(WEB), 2);
+	assert_true(has_series(w, METRIC_DESIRED, WEB));
+	/* The CPU budget skipped the target. */
+	gauges_keep(w->gauges, ROW_TARGET, STR(WEB), 2);
 	gauges_sweep(w->gauges, ROW_TARGET, 2);
-	assert_true(says(w, METRIC_DESIRED, WEB));
-	/* A tick of targets says nothing of circuits. */
+	assert_true(has_series(w, METRIC_DESIRED, WEB));
+	/* A scaling tick does not affect circuits. */
 	gauges_sweep(w->gauges, ROW_TARGET, 3);
-	assert_false(says(w, METRIC_DESIRED, WEB));
-	assert_false(says(w, METRIC_LIMITED, WEB));
-	assert_true(says(w, METRIC_CIRCUIT_STATE, PAY));
+	assert_false(has_series(w, METRIC_DESIRED, WEB));
+	assert_false(has_series(w, METRIC_LIMITED, WEB));
+	assert_true(has_series(w, METRIC_CIRCUIT_STATE, PAY));
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 4);
-	assert_false(says(w, METRIC_CIRCUIT_STATE, PAY));
-	assert_false(says(w, METRIC_CIRCUIT_MODE, PAY));
+	assert_false(has_series(w, METRIC_CIRCUIT_STATE, PAY));
+	assert_false(has_series(w, METRIC_CIRCUIT_MODE, PAY));
 }
 
-/* Two controllers that tell of one target would be added up. */
+/* Series from two controllers for one target would be summed. */
 static void
-who_leads_no_more_says_nothing(void **state)
+deposed_leader_exports_nothing(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
 	target(w, 1, "max", (struct pipeline_observed){ .known = true });
 	circuit(w, 1, ROW_OPEN, BREAKER_AUTO, 0);
 	gauges_clear(w->gauges);
-	assert_false(says(w, METRIC_DESIRED, WEB));
-	assert_false(says(w, METRIC_CIRCUIT_STATE, PAY));
+	assert_false(has_series(w, METRIC_DESIRED, WEB));
+	assert_false(has_series(w, METRIC_CIRCUIT_STATE, PAY));
 	target(w, 2, "max", (struct pipeline_observed){ .known = true });
-	assert_true(is(w, METRIC_DESIRED, WEB, NULL) == 5);
-	assert_true(is(w, METRIC_LIMITED, WEB, "max") == 1);
+	assert_true(gauge_value(w, METRIC_DESIRED, WEB, NULL) == 5);
+	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "max") == 1);
 }
 
 static void
-a_region_is_spoken_of_while_it_has_objects(void **state)
+region_series_last_while_it_has_objects(void **state)
 {
-	const struct world *w = *state;
+	const struct env *w = *state;
 
 	gauges_region(w->gauges, ROW_TARGET, "eu", 1, 7, NS_PER_S / 2);
 	gauges_sweep(w->gauges, ROW_TARGET, 1);
 	gauges_region(w->gauges, ROW_CIRCUIT, "eu", 2, 8, NS_PER_S);
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 2);
-	assert_true(is(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 8);
-	assert_true(is(w, METRIC_EVAL_TIME, "eu", "scale") == 0.5);
+	assert_true(gauge_value(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 8);
+	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 0.5);
 	gauges_region(w->gauges, ROW_TARGET, "eu", 3, 8, NS_PER_S);
 	gauges_sweep(w->gauges, ROW_TARGET, 3);
-	assert_true(is(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
+	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
 	gauges_sweep(w->gauges, ROW_TARGET, 4);
-	assert_true(says(w, METRIC_BUNDLE_VERSION, "eu"));
+	assert_true(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
 	gauges_sweep(w->gauges, ROW_CIRCUIT, 5);
-	assert_false(says(w, METRIC_BUNDLE_VERSION, "eu"));
-	assert_false(says(w, METRIC_EVAL_TIME, "eu"));
+	assert_false(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
+	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
 }
 
 int
@@ -281,16 +283,16 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(test) cmocka_unit_test_setup_teardown(test, begin, end)
-		T(a_target_is_told_as_its_tick_had_it),
-		T(what_nobody_observes_has_no_line),
-		T(only_the_guard_of_now_holds_it),
-		T(what_is_unusual_is_told_while_it_is),
+		T(target_gauges_match_the_tick),
+		T(unobserved_replicas_have_no_series),
+		T(only_the_current_guard_is_exported),
+		T(anomaly_series_exists_only_while_active),
 		T(a_circuit_is_in_one_state),
-		T(callers_meet_what_an_operator_forces),
-		T(permits_are_told_while_it_is_half_open),
-		T(a_tick_forgets_what_it_did_not_meet),
-		T(who_leads_no_more_says_nothing),
-		T(a_region_is_spoken_of_while_it_has_objects),
+		T(override_sets_the_effective_state),
+		T(permits_are_exported_while_half_open),
+		T(sweep_removes_unvisited_objects),
+		T(deposed_leader_exports_nothing),
+		T(region_series_last_while_it_has_objects),
 #undef T
 	};
 

@@ -1,25 +1,25 @@
-/* What is remembered of ticks for people who look. */
+/* Tests the status cache: steps, metric series, alerts and pagination. */
 #include "controller/evaluator/status_cache.h"
 
-#include "unit/controller/common.h"
+#include "unit/controller/json_helpers.h"
 
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
 #define FAR "us/mail/deployment/far"
 
-enum { BEGIN_S = 1800000000 }; /* a whole minute */
+enum { BEGIN_S = 1800000000 }; /* a full minute */
 
-struct world {
-	struct seen *seen;
+struct env {
+	struct status_cache *cache;
 	struct arena *arena;
 };
 
 static int
 begin(void **state)
 {
-	struct world *w = mem_zalloc(sizeof(*w));
+	struct env *w = mem_zalloc(sizeof(*w));
 
-	w->seen = seen_new();
+	w->cache = status_cache_new();
 	w->arena = arena_new();
 	*state = w;
 	return 0;
@@ -28,19 +28,19 @@ begin(void **state)
 static int
 end(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
-	seen_free(w->seen);
+	status_cache_free(w->cache);
 	arena_free(w->arena);
 	mem_free(w);
 	return 0;
 }
 
 static void
-target(struct world *w, const char *key, int64_t after_s, uint32_t desired,
+target(struct env *w, const char *key, int64_t after_s, uint32_t desired,
     bool stuck)
 {
-	const struct seen_object *object = seen_find(w->seen,
+	const struct status_object *object = status_cache_find(w->cache,
 	    str_from_c(key));
 	const struct pipeline_result result = { .proposed = 7,
 		.desired = desired,
@@ -52,27 +52,29 @@ target(struct world *w, const char *key, int64_t after_s, uint32_t desired,
 		    "\"p99_latency_ms\": %lld}}",
 		    (long long)after_s) };
 
-	seen_target(w->seen, str_from_c(key), BEGIN_S + after_s, &result,
+	status_cache_update_target(w->cache, str_from_c(key), BEGIN_S + after_s,
+	    &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 3 });
 }
 
 static void
-circuit(struct world *w, int64_t after_s, enum row_state state)
+circuit(struct env *w, int64_t after_s, enum row_state state)
 {
 	const struct pipeline_result result = { .state = state };
 	const struct signal_sums sums = { .requests = 600, .errors = 60 };
 
-	seen_circuit(w->seen, STR(PAY), BEGIN_S + after_s, &result, &sums);
+	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s,
+	    &result, &sums);
 }
 
 static bool
-everywhere(void *ctx, struct str region)
+is_visible(void *ctx, struct str region)
 {
 	return ctx == NULL || str_eq_c(region, ctx);
 }
 
 static void
-is(struct world *w, struct value value, const char *expected)
+expect_json(struct env *w, struct value value, const char *expected)
 {
 	struct buf text = { 0 };
 
@@ -83,163 +85,177 @@ is(struct world *w, struct value value, const char *expected)
 }
 
 static void
-only_what_changed_is_a_step(void **state)
+only_changes_add_steps(void **state)
 {
-	struct world *w = *state;
-	struct seen_span span = { BEGIN_S, BEGIN_S + 100, 10 };
+	struct env *w = *state;
+	struct status_span span = { BEGIN_S, BEGIN_S + 100, 10 };
 
 	for (int i = 0; i < 5; i++)
 		target(w, WEB, i * 10, i < 3 ? 4 : 5, false);
-	is(w, seen_steps(seen_find(w->seen, STR(WEB)), &span, w->arena),
+	expect_json(w,
+	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
+		w->arena),
 	    "[[0,7,4,3,\"rates\"],[30,7,5,3,\"rates\"]]");
-	span.from_s += 20; /* what stood then is the first */
-	is(w, seen_steps(seen_find(w->seen, STR(WEB)), &span, w->arena),
+	span.from_s += 20; /* the step in effect at the start comes first */
+	expect_json(w,
+	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
+		w->arena),
 	    "[[0,7,4,3,\"rates\"],[10,7,5,3,\"rates\"]]");
 }
 
-/* Somebody set 6, and let go of it, between two ticks: no guard is why there are 6. */
+/* An override to 6 begins and ends between two ticks, so no guard caused the change. */
 static void
-what_an_operator_said_meanwhile_is_a_step(void **state)
+override_between_ticks_adds_a_step(void **state)
 {
-	struct world *w = *state;
-	const struct seen_span span = { BEGIN_S, BEGIN_S + 100, 10 };
+	struct env *w = *state;
+	const struct status_span span = { BEGIN_S, BEGIN_S + 100, 10 };
 	struct pipeline_result result = { .proposed = 7, .desired = 6,
 		.before = 6, .guard = "in_progress", .input = VALUE_UNDEF };
 
 	target(w, WEB, 0, 4, false);
-	seen_target(w->seen, STR(WEB), BEGIN_S + 10, &result,
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 6 });
 	result.desired = result.before = 5;
-	result.guard = "override"; /* that is why, and still there */
-	seen_target(w->seen, STR(WEB), BEGIN_S + 20, &result,
+	result.guard = "override"; /* this override is still in place */
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 20, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 5 });
-	is(w, seen_steps(seen_find(w->seen, STR(WEB)), &span, w->arena),
+	expect_json(w,
+	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
+		w->arena),
 	    "[[0,7,4,3,\"rates\"],[10,6,6,3,\"\"],[10,7,6,6,\"converging\"],"
 	    "[20,7,5,5,\"pin\"]]");
 }
 
 static void
-an_object_has_so_many_steps_at_most(void **state)
+steps_are_bounded(void **state)
 {
-	struct world *w = *state;
-	const struct seen_object *object;
+	struct env *w = *state;
+	const struct status_object *object;
 
 	for (uint32_t i = 0; i < 1000; i++)
 		target(w, WEB, i * 10, i, false);
-	object = seen_find(w->seen, STR(WEB));
-	assert_true(object->steps.n <= SEEN_STEPS_MAX);
+	object = status_cache_find(w->cache, STR(WEB));
+	assert_true(object->steps.n <= STATUS_STEPS_MAX);
 	assert_int_equal(vec_last(&object->steps).desired, 999);
 }
 
-/* Three minutes, of which nothing is known of the second. */
+/* Three minutes, with no data for the second. */
 static void
-what_is_not_known_is_no_zero(void **state)
+missing_points_are_null(void **state)
 {
-	struct world *w = *state;
-	const struct seen_span span = { BEGIN_S, BEGIN_S + 180, 3 };
+	struct env *w = *state;
+	const struct status_span span = { BEGIN_S, BEGIN_S + 180, 3 };
 
 	target(w, WEB, 10, 4, false);
 	target(w, WEB, 20, 4, false);
 	target(w, WEB, 130, 4, false);
-	is(w, seen_signals(seen_find(w->seen, STR(WEB)), &span, NULL, w->arena),
+	expect_json(w,
+	    status_object_series(status_cache_find(w->cache, STR(WEB)), &span,
+		NULL, w->arena),
 	    "{\"error_rate\":[0.25,null,0.25],"
 	    "\"p99_latency_ms\":[20,null,130]}");
-	is(w,
-	    seen_signals(seen_find(w->seen, STR(WEB)), &span, "error_rate",
-		w->arena),
+	expect_json(w,
+	    status_object_series(status_cache_find(w->cache, STR(WEB)), &span,
+		"error_rate", w->arena),
 	    "{\"error_rate\":[0.25,null,0.25]}");
 }
 
 static void
-the_worst_comes_first_and_is_gone_when_it_ends(void **state)
+alerts_are_ordered_and_cleared(void **state)
 {
-	struct world *w = *state;
-	const struct seen_object **list;
+	struct env *w = *state;
+	const struct status_object **list;
 
-	seen_show(w->seen, everywhere, NULL);
+	status_cache_set_visibility(w->cache, is_visible, NULL);
 	target(w, WEB, 0, 4, false);
 	circuit(w, 0, ROW_CLOSED);
-	assert_int_equal(seen_well_since(w->seen), BEGIN_S);
+	assert_int_equal(status_cache_healthy_since(w->cache), BEGIN_S);
 	target(w, WEB, 10, 4, true);
 	circuit(w, 11, ROW_OPEN);
-	seen_show(w->seen, everywhere, NULL);
-	assert_int_equal(seen_needs(w->seen, w->arena, &list), 2);
+	status_cache_set_visibility(w->cache, is_visible, NULL);
+	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 2);
 	assert_string_equal(list[0]->key, PAY);
 	assert_int_equal(list[0]->since_s, BEGIN_S + 11);
-	assert_string_equal(seen_need_word(list[1]->need), "stuck");
-	assert_int_equal(seen_well_since(w->seen), 0);
-	/* Who does not see them is not to wonder what it is. */
-	seen_show(w->seen, everywhere, (char[]){ "far" });
-	assert_int_equal(seen_well_since(w->seen), BEGIN_S);
+	assert_string_equal(status_alert_name(list[1]->alert), "stuck");
+	assert_int_equal(status_cache_healthy_since(w->cache), 0);
+	/* Alerts in invisible regions do not affect the healthy time. */
+	status_cache_set_visibility(w->cache, is_visible, (char[]){ "far" });
+	assert_int_equal(status_cache_healthy_since(w->cache), BEGIN_S);
 	circuit(w, 12, ROW_CLOSED);
-	seen_show(w->seen, everywhere, NULL);
-	seen_sweep(w->seen, ROW_TARGET, BEGIN_S + 20); /* it was deleted */
-	assert_int_equal(seen_needs(w->seen, w->arena, &list), 0);
-	assert_true(seen_well_since(w->seen) != 0);
-	seen_show(w->seen, everywhere, NULL);
-	is(w, seen_groups(w->seen, w->arena),
+	status_cache_set_visibility(w->cache, is_visible, NULL);
+	status_cache_sweep(w->cache, ROW_TARGET, BEGIN_S + 20); /* the target was deleted */
+	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 0);
+	assert_true(status_cache_healthy_since(w->cache) != 0);
+	status_cache_set_visibility(w->cache, is_visible, NULL);
+	expect_json(w, status_cache_list_groups(w->cache, w->arena),
 	    "[{\"circuits\":1,\"name\":"
 	    "\"eu/shop\",\"needs\":0,\"targets\":0}]");
 }
 
-/* Of a target that nobody calls all is known that there is. */
+/* Few samples mean an idle target, not missing agents. */
 static void
-an_idle_target_is_not_blind(void **state)
+idle_target_has_no_coverage_alert(void **state)
 {
 	static const struct {
 		const char *line;
 		bool warm;
-		enum seen_need need;
+		enum status_alert alert;
 	} rows[] = {
-		{ "freshness 4 (no agent reports metrics)", true, SEEN_BLIND },
-		{ "freshness 4 (3 samples, 20 are enough)", true, SEEN_WELL },
+		{ "freshness 4 (no agent reports metrics)", true,
+		    STATUS_LOW_COVERAGE },
+		{ "freshness 4 (3 samples, 20 are enough)", true,
+		    STATUS_HEALTHY },
 		{ "freshness 4 (the metric windows are not full yet)", false,
-		    SEEN_WELL },
-		{ "freshness 4 (", true, SEEN_BLIND },
+		    STATUS_HEALTHY },
+		{ "freshness 4 (", true, STATUS_LOW_COVERAGE },
 	};
-	struct world *w = *state;
+	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		const struct pipeline_result result = { .guard = "freshness",
 			.trace = &rows[i].line, .n_trace = 1,
 			.evidence.warm = rows[i].warm, .input = VALUE_UNDEF };
 
-		seen_target(w->seen, STR(WEB), BEGIN_S + (int64_t)i, &result,
+		status_cache_update_target(w->cache, STR(WEB),
+		    BEGIN_S + (int64_t)i, &result,
 		    &(struct pipeline_observed){ .known = false });
-		assert_int_equal(seen_find(w->seen, STR(WEB))->need,
-		    rows[i].need);
+		assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
+		    rows[i].alert);
 		if (i == 0)
-			assert_string_equal(seen_find(w->seen, STR(WEB))->why,
+			assert_string_equal(status_cache_find(w->cache, STR(WEB))
+						->detail,
 			    "no agent reports");
 	}
 }
 
 static void
-who_may_see_one_region_sees_no_other(void **state)
+invisible_regions_are_filtered(void **state)
 {
-	struct world *w = *state;
-	const struct seen_object **list;
-	const struct seen_query query = { .limit = 10 };
+	struct env *w = *state;
+	const struct status_object **list;
+	const struct status_query query = { .limit = 10 };
 	char region[] = "us";
 	struct str next;
 
 	target(w, WEB, 0, 4, true);
 	target(w, FAR, 0, 4, true);
-	seen_show(w->seen, everywhere, region);
-	assert_int_equal(seen_needs(w->seen, w->arena, &list), 1);
+	status_cache_set_visibility(w->cache, is_visible, region);
+	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 1);
 	assert_string_equal(list[0]->key, FAR);
-	assert_int_equal(seen_page(w->seen, &query, w->arena, &list, &next), 1);
+	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena,
+			     &list, &next),
+	    1);
 	assert_string_equal(list[0]->key, FAR);
-	assert_int_equal(seen_groups(w->seen, w->arena).len, 1);
+	assert_int_equal(status_cache_list_groups(w->cache, w->arena).len, 1);
 }
 
-/* Page after page gives each object once, those that need a look first. */
+/* The pages list each object once, those with alerts first. */
 static void
-pages_follow_each_other(void **state)
+pages_cover_all_objects(void **state)
 {
-	struct world *w = *state;
-	struct seen_query query = { .limit = 7 };
-	const struct seen_object **list;
+	struct env *w = *state;
+	struct status_query query = { .limit = 7 };
+	const struct status_object **list;
 	size_t all = 0, pages = 0;
 	struct str next;
 
@@ -248,12 +264,13 @@ pages_follow_each_other(void **state)
 		    arena_printf(w->arena, "eu/n%d/deployment/web-%02d", i % 3,
 			i),
 		    0, 4, i % 5 == 0);
-	seen_show(w->seen, everywhere, NULL);
+	status_cache_set_visibility(w->cache, is_visible, NULL);
 	do {
-		size_t n = seen_page(w->seen, &query, w->arena, &list, &next);
+		size_t n = status_cache_list_page(w->cache, &query, w->arena,
+		    &list, &next);
 
 		for (size_t i = 0; i < n; i++)
-			assert_int_equal(list[i]->need == SEEN_STUCK,
+			assert_int_equal(list[i]->alert == STATUS_STUCK,
 			    all + i < 10);
 		all += n;
 		pages++;
@@ -261,10 +278,12 @@ pages_follow_each_other(void **state)
 	} while (next.len != 0);
 	assert_int_equal(all, 50);
 	assert_int_equal(pages, 8);
-	query = (struct seen_query){ .limit = 50,
+	query = (struct status_query){ .limit = 50,
 		.group = STR("eu/n1"),
 		.filter = STR(" STUCK  n1/ ") };
-	assert_int_equal(seen_page(w->seen, &query, w->arena, &list, &next), 3);
+	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena,
+			     &list, &next),
+	    3);
 }
 
 int
@@ -272,14 +291,14 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 	const struct CMUnitTest tests[] = {
-		TEST(only_what_changed_is_a_step),
-		TEST(what_an_operator_said_meanwhile_is_a_step),
-		TEST(an_object_has_so_many_steps_at_most),
-		TEST(what_is_not_known_is_no_zero),
-		TEST(the_worst_comes_first_and_is_gone_when_it_ends),
-		TEST(an_idle_target_is_not_blind),
-		TEST(who_may_see_one_region_sees_no_other),
-		TEST(pages_follow_each_other),
+		TEST(only_changes_add_steps),
+		TEST(override_between_ticks_adds_a_step),
+		TEST(steps_are_bounded),
+		TEST(missing_points_are_null),
+		TEST(alerts_are_ordered_and_cleared),
+		TEST(idle_target_has_no_coverage_alert),
+		TEST(invisible_regions_are_filtered),
+		TEST(pages_cover_all_objects),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,10 @@
-/* What people can ask of a controller: which rows they get, and what is refused
- * before anything is proposed. */
+/* Tests the admin command handlers: lists, argument checks, typo notes,
+ * watches, status and membership. */
 #include "unit/controller/fixture.h"
 
 #include <string.h>
 
-/* -- in place of what these commands only ask ------------------------------------ */
+/* Setup */
 
 static void
 get_status(struct cluster_status *ret)
@@ -38,11 +38,11 @@ open_all(void **state)
 #define WITH_HANDLERS(test) \
 	cmocka_unit_test_setup_teardown(test, open_all, member_close)
 
-/* -- asking ------------------------------------------------------------------------ */
+/* Helpers */
 
 PRINTF_LIKE(2, 3)
 static void
-ask(const char *cmd, const char *fmt, ...)
+run_command(const char *cmd, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -52,18 +52,18 @@ ask(const char *cmd, const char *fmt, ...)
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
 	buf_add_c(&text, "}}");
-	asks(buf_cstr(&text), STR(""));
+	send_command(buf_cstr(&text), STR(""));
 	buf_fini(&text);
 }
 
-/* The keys of the rows that came, with a space behind each. */
+/* Returns the keys of the rows in the response, each followed by a space. */
 static const char *
 keys(void)
 {
-	struct value rows = m.answer.result;
+	struct value rows = m.response.result;
 	const char *all = "";
 
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_int_equal(rows.tag, VALUE_ARRAY);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_object_ref row;
@@ -75,43 +75,43 @@ keys(void)
 	return all;
 }
 
-/* -- lists ------------------------------------------------------------------------- */
+/* Lists */
 
 #define A "eu/shop/deployment/a"
 #define B "eu/shop/deployment/b"
 #define C "us/shop/deployment/c"
 
 static void
-a_list_is_of_a_region_and_goes_on_behind_a_key(void **state)
+list_filters_by_region_and_start_key(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, A, 1, 9);
 	put_target(m.f, B, 1, 9);
 	put_target(m.f, C, 1, 9);
-	ask("target list", " ");
+	run_command("target list", " ");
 	assert_string_equal(keys(), A " " B " " C " ");
-	ask("target list", "\"region\":\"eu\"");
+	run_command("target list", "\"region\":\"eu\"");
 	assert_string_equal(keys(), A " " B " ");
-	ask("target list", "\"after\":\"" A "\",\"limit\":1");
+	run_command("target list", "\"after\":\"" A "\",\"limit\":1");
 	assert_string_equal(keys(), B " ");
 }
 
 static void
-a_list_says_that_there_is_more(void **state)
+list_returns_a_cursor(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, A, 1, 9);
 	put_target(m.f, B, 1, 9);
 	put_target(m.f, C, 1, 9);
-	ask("target list", "\"limit\":2");
+	run_command("target list", "\"limit\":2");
 	assert_string_equal(keys(), A " " B " ");
-	assert_true(m.answer.next.len != 0);
-	ask("target list", "\"cursor\":\"" STR_FMT "\"",
-	    STR_ARG(m.answer.next));
+	assert_true(m.response.next.len != 0);
+	run_command("target list", "\"cursor\":\"" STR_FMT "\"",
+	    STR_ARG(m.response.next));
 	assert_string_equal(keys(), C " ");
-	assert_int_equal(m.answer.next.len, 0);
-	ask("target list", "\"cursor\":\"eu\"");
-	answered(ERR_INVAL, "what the answer before called next");
+	assert_int_equal(m.response.next.len, 0);
+	run_command("target list", "\"cursor\":\"eu\"");
+	expect_outcome(ERR_INVAL, "what the answer before called next");
 }
 
 static void
@@ -119,40 +119,40 @@ a_row_is_shown_by_its_key(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, A, 1, 9);
-	ask("target show", "\"key\":\"" A "\"");
-	answered(OK, NULL);
-	assert_text(m.answer.result, "key", A);
-	ask("target show", "\"key\":\"" B "\"");
-	answered(ERR_NOTFOUND, B);
+	run_command("target show", "\"key\":\"" A "\"");
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "key", A);
+	run_command("target show", "\"key\":\"" B "\"");
+	expect_outcome(ERR_NOTFOUND, B);
 }
 
-/* Where arguments come in, and so in all commands alike. */
+/* The dispatcher checks argument types for all commands. */
 static void
-what_is_missing_or_of_another_type_is_named(void **state)
+argument_errors_name_the_field(void **state)
 {
 	UNUSED(state);
-	ask("target show", " ");
-	answered(ERR_INVAL, "field \"key\" is missing");
-	ask("circuit show", "\"key\":7");
-	answered(ERR_INVAL, "circuit show: field \"key\" is not text");
-	ask("bundle show", " ");
-	answered(ERR_INVAL, "field \"region\" is missing");
-	ask("target list", "\"limit\":-1");
-	answered(ERR_INVAL, "field \"limit\" is not a whole number");
-	ask("target put", "\"key\":\"" A "\"");
-	answered(ERR_INVAL, "field \"spec\" is missing");
-	ask("target put", "\"key\":\"" A "\",\"spec\":[]");
-	answered(ERR_INVAL, "field \"spec\" is not a map");
+	run_command("target show", " ");
+	expect_outcome(ERR_INVAL, "field \"key\" is missing");
+	run_command("circuit show", "\"key\":7");
+	expect_outcome(ERR_INVAL, "circuit show: field \"key\" is not text");
+	run_command("bundle show", " ");
+	expect_outcome(ERR_INVAL, "field \"region\" is missing");
+	run_command("target list", "\"limit\":-1");
+	expect_outcome(ERR_INVAL, "field \"limit\" is not a whole number");
+	run_command("target put", "\"key\":\"" A "\"");
+	expect_outcome(ERR_INVAL, "field \"spec\" is missing");
+	run_command("target put", "\"key\":\"" A "\",\"spec\":[]");
+	expect_outcome(ERR_INVAL, "field \"spec\" is not a map");
 	assert_int_equal(m.n_log, 0);
 }
 
-/* -- objects ----------------------------------------------------------------------- */
+/* Objects */
 
 static void
 a_spec_is_checked_before_it_is_proposed(void **state)
 {
 	static const struct {
-		const char *cmd, *spec, *says;
+		const char *cmd, *spec, *expected;
 	} rows[] = {
 		{ "target put", "{\"min\":1}", "\"max\" is missing" },
 		{ "target put", "{\"min\":3,\"max\":2}", "min (3) is above" },
@@ -165,75 +165,79 @@ a_spec_is_checked_before_it_is_proposed(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		ask(rows[i].cmd, "\"key\":\"eu/shop/%s/a\",\"spec\":%s",
+		run_command(rows[i].cmd, "\"key\":\"eu/shop/%s/a\",\"spec\":%s",
 		    rows[i].cmd[0] == 'c' ? "circuit" : "deployment",
 		    rows[i].spec);
-		answered(ERR_INVAL, rows[i].says);
+		expect_outcome(ERR_INVAL, rows[i].expected);
 	}
 	assert_int_equal(m.n_log, 0);
-	ask("target put", "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
+	run_command("target put",
+	    "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
 	log_apply();
-	answered(OK, NULL);
-	assert_text(m.answer.result, "key", A);
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "key", A);
 }
 
-/* -- names that nothing has ----------------------------------------------------------- */
+/* Typo checks */
 
 static void
-nothing_is_put_in_a_region_that_nobody_knows(void **state)
+unknown_region_is_rejected(void **state)
 {
 	static const char spec[] = "\"spec\":{\"min\":1,\"max\":2}";
 
 	UNUSED(state);
-	ask("target put", "\"key\":\"eu/a/d/x\",%s", spec);
-	log_apply(); /* the first one begins wherever it is */
-	answered(OK, NULL);
-	ask("target put", "\"key\":\"europe/a/d/x\",%s", spec);
-	answered(ERR_REFUSED, "region europe has no target, circuit or agent, "
-	    "and others have: did you mean eu? --create-region begins it");
-	ask("data pull", "\"region\":\"ue\",\"path\":\"a\","
+	run_command("target put", "\"key\":\"eu/a/d/x\",%s", spec);
+	log_apply(); /* the first region needs no confirmation */
+	expect_outcome(OK, NULL);
+	run_command("target put", "\"key\":\"europe/a/d/x\",%s", spec);
+	expect_outcome(ERR_REFUSED, "region europe has no target, circuit or agent"
+	    ": did you mean eu? Use --create-region");
+	run_command("data pull", "\"region\":\"ue\",\"path\":\"a\","
 	    "\"url\":\"http://10.0.0.1/\"");
-	answered(ERR_REFUSED, "did you mean eu?");
-	ask("key put", "\"region\":\"ue\",\"name\":\"ci\",\"alg\":\"RS256\","
+	expect_outcome(ERR_REFUSED, "did you mean eu?");
+	run_command("key put",
+	    "\"region\":\"ue\",\"name\":\"ci\",\"alg\":\"RS256\","
 	    "\"pem\":\"x\"");
-	answered(ERR_REFUSED, "did you mean eu?");
-	ask("role grant", "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\"");
-	answered(ERR_REFUSED, "did you mean eu?");
+	expect_outcome(ERR_REFUSED, "did you mean eu?");
+	run_command("role grant",
+	    "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\"");
+	expect_outcome(ERR_REFUSED, "did you mean eu?");
 	assert_int_equal(m.n_log, m.n_done);
-	ask("role grant", "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\","
+	run_command("role grant",
+	    "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\","
 	    "\"new_region\":true");
 	log_apply();
-	answered(OK, NULL);
-	ask("target put", "\"key\":\"us/a/d/x\",\"new_region\":true,%s",
+	expect_outcome(OK, NULL);
+	run_command("target put", "\"key\":\"us/a/d/x\",\"new_region\":true,%s",
 	    spec);
 	log_apply();
-	answered(OK, NULL);
-	ask("target put", "\"key\":\"us/a/d/y\",%s", spec);
+	expect_outcome(OK, NULL);
+	run_command("target put", "\"key\":\"us/a/d/y\",%s", spec);
 	log_apply();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
 static void
-enrol(const char *agent)
+register_agent(const char *agent)
 {
 	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"%s\","
 	    "\"region\":\"eu\",\"actuates\":[\"*\"],"
 	    "\"labels\":{\"role\":\"web\"}}", agent));
 }
 
-/* Agents and circuits may come later, so that it is put all the same. */
+/* Agents and circuits may be created later, so the put succeeds. */
 static void
-what_a_target_names_and_is_not_there_is_noted(void **state)
+unknown_references_produce_notes(void **state)
 {
 	static const struct {
-		const char *spec, *says;
+		const char *spec, *expected;
 	} rows[] = {
 		{ "\"actuator\":{\"agent\":\"eu-1\"}", "" },
 		{ "\"actuator\":{\"agent\":\"eu-l\"}",
-		    "no agent eu-l yet, and nobody else sets the target: did "
-		    "you mean eu-1?" },
+		    "no agent eu-l yet, so the target is not scaled: did you "
+		    "mean eu-1?" },
 		{ "\"actuator\":{\"agent\":\"tokyo\"}",
-		    "no agent tokyo yet, and nobody else sets the target" },
+		    "no agent tokyo yet, so the target is not scaled" },
 		{ "\"actuator\":{\"labels\":{\"role\":\"web\"}}", "" },
 		{ "\"actuator\":{\"labels\":{\"role\":\"db\"}}",
 		    "has the actuator's labels yet" },
@@ -243,70 +247,70 @@ what_a_target_names_and_is_not_there_is_noted(void **state)
 	};
 
 	UNUSED(state);
-	ask("target put", "\"key\":\"eu/a/d/x\",\"spec\":{\"min\":1,"
+	run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{\"min\":1,"
 	    "\"max\":2,%s}", rows[1].spec);
 	log_apply();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.text.len, 0); /* there is none at all yet */
-	enrol("eu-1");
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.text.len, 0); /* no agent is registered yet */
+	register_agent("eu-1");
 	put_circuit(m.f, "eu/a/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		ask("target put", "\"key\":\"eu/a/d/x\",\"spec\":{"
+		run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{"
 		    "\"min\":1,\"max\":2,%s}", rows[i].spec);
 		log_apply();
-		answered(OK, rows[i].says);
-		assert_int_equal(m.answer.text.len == 0,
-		    rows[i].says[0] == '\0');
+		expect_outcome(OK, rows[i].expected);
+		assert_int_equal(m.response.text.len == 0,
+		    rows[i].expected[0] == '\0');
 	}
 }
 
 static void
-a_new_object_whose_name_another_has_is_noted(void **state)
+ambiguous_name_produces_a_note(void **state)
 {
 	static const struct {
-		const char *key, *says;
+		const char *key, *expected;
 	} rows[] = {
 		{ "eu/a/circuit/db", "" }, { "eu/b/circuit/db2", "" },
 		{ "eu/b/circuit/db", "eu/a/circuit/db has the same name" },
-		{ "eu/b/circuit/db", "" }, /* is there */
+		{ "eu/b/circuit/db", "" }, /* already exists */
 	};
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		ask("circuit put", "\"key\":\"%s\",\"spec\":"
+		run_command("circuit put", "\"key\":\"%s\",\"spec\":"
 		    "{\"service\":\"a\"}", rows[i].key);
 		log_apply();
-		answered(OK, rows[i].says);
-		assert_int_equal(m.answer.text.len == 0,
-		    rows[i].says[0] == '\0');
+		expect_outcome(OK, rows[i].expected);
+		assert_int_equal(m.response.text.len == 0,
+		    rows[i].expected[0] == '\0');
 	}
 }
 
-/* Callers meet the forced state; what the machine would do stands beside it. */
+/* `state` is the effective state, and `machine` the computed one. */
 static void
-a_circuit_is_shown_as_callers_meet_it(void **state)
+circuit_shows_its_effective_state(void **state)
 {
 	UNUSED(state);
 	put_circuit(m.f, PAYMENTS);
-	ask("circuit force", "\"key\":\"" PAYMENTS "\",\"state\":\"open\"");
+	run_command("circuit force", "\"key\":\"" PAYMENTS "\",\"state\":\"open\"");
 	log_apply();
-	answered(OK, NULL);
-	ask("circuit show", "\"key\":\"" PAYMENTS "\"");
-	answered(OK, NULL);
-	assert_text(m.answer.result, "state", "open");
-	assert_text(m.answer.result, "machine", "closed");
-	ask("status", " ");
-	answered(OK, NULL);
-	m.answer.result = wire_get(m.answer.result, "held");
+	expect_outcome(OK, NULL);
+	run_command("circuit show", "\"key\":\"" PAYMENTS "\"");
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "state", "open");
+	assert_text(m.response.result, "machine", "closed");
+	run_command("status", " ");
+	expect_outcome(OK, NULL);
+	m.response.result = wire_get(m.response.result, "held");
 	assert_string_equal(keys(), PAYMENTS " ");
-	assert_text(m.answer.result.items[0], "state", "open");
-	assert_false(value_defined(wire_get(m.answer.result.items[0], "spec")));
+	assert_text(m.response.result.items[0], "state", "open");
+	assert_false(value_defined(wire_get(m.response.result.items[0], "spec")));
 }
 
-/* -- bundles and documents ---------------------------------------------------------- */
+/* Bundles and documents */
 
 static void
-the_version_that_decides_is_marked(void **state)
+active_version_is_marked(void **state)
 {
 	struct value rows;
 
@@ -314,33 +318,33 @@ the_version_that_decides_is_marked(void **state)
 	push(m.f, "eu", 'a', true);
 	push(m.f, "eu", 'b', false);
 	push(m.f, "us", 'c', true);
-	ask("bundle list", "\"region\":\"eu\"");
+	run_command("bundle list", "\"region\":\"eu\"");
 	assert_string_equal(keys(), "eu eu ");
-	rows = m.answer.result;
+	rows = m.response.result;
 	assert_true(wire_bool_or(rows.items[0], "active", false));
 	assert_false(wire_bool_or(rows.items[1], "active", false));
-	ask("bundle show", "\"region\":\"eu\"");
-	answered(OK, NULL);
-	assert_int_equal(wire_u64_or(m.answer.result, "version", 0), 1);
-	ask("bundle show", "\"region\":\"eu\",\"version\":2");
-	answered(OK, NULL);
-	assert_text(m.answer.result, "note", "b");
+	run_command("bundle show", "\"region\":\"eu\"");
+	expect_outcome(OK, NULL);
+	assert_int_equal(wire_u64_or(m.response.result, "version", 0), 1);
+	run_command("bundle show", "\"region\":\"eu\",\"version\":2");
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "note", "b");
 }
 
 static void
-a_document_without_a_region_is_of_all(void **state)
+document_region_defaults_to_all(void **state)
 {
 	UNUSED(state);
 	puts_document(m.f, "*", "a", "{}");
 	puts_document(m.f, "eu", "a", "{}");
-	ask("data delete", "\"path\":\"a\"");
+	run_command("data delete", "\"path\":\"a\"");
 	log_apply();
-	answered(OK, NULL);
-	ask("data list", " ");
+	expect_outcome(OK, NULL);
+	run_command("data list", " ");
 	assert_string_equal(keys(), "eu ");
 }
 
-/* -- what happened ------------------------------------------------------------------- */
+/* Decisions and watches */
 
 static void
 decide(const char *key, int64_t tick)
@@ -361,31 +365,31 @@ decisions_are_of_a_target_newest_first(void **state)
 	decide(A, 10);
 	decide(C, 10);
 	decide(A, 20);
-	ask("decisions", " ");
+	run_command("decisions", " ");
 	assert_string_equal(keys(), A " " C " " A " ");
-	ask("decisions", "\"region\":\"us\"");
+	run_command("decisions", "\"region\":\"us\"");
 	assert_string_equal(keys(), C " ");
-	ask("decisions", "\"target\":\"" A "\",\"limit\":1");
+	run_command("decisions", "\"target\":\"" A "\",\"limit\":1");
 	assert_string_equal(keys(), A " ");
-	assert_int_equal(wire_i64_or(m.answer.result.items[0], "tick", 0), 20);
+	assert_int_equal(wire_i64_or(m.response.result.items[0], "tick", 0), 20);
 }
 
-/* The request stays open for those that come. */
+/* The request stays open for later decisions. */
 static void
-who_follows_is_answered_again(void **state)
+follow_keeps_the_request_open(void **state)
 {
 	UNUSED(state);
 	m.followed = NULL;
-	ask("decisions", "\"follow\":true");
-	answered(OK, NULL);
+	run_command("decisions", "\"follow\":true");
+	expect_outcome(OK, NULL);
 	assert_non_null(m.followed);
 	request_done(m.followed, VALUE_NIL, 0);
-	assert_int_equal(m.answer.n, 2);
+	assert_int_equal(m.response.n, 2);
 }
 
-/* Who watches from a revision gets what changed since, and then what changes. */
+/* A watch sends the changes since the revision, then new ones. */
 static void
-changes_are_told_from_a_revision_on(void **state)
+watch_starts_after_a_revision(void **state)
 {
 	struct state_view *view;
 	struct value rows;
@@ -393,15 +397,15 @@ changes_are_told_from_a_revision_on(void **state)
 	UNUSED(state);
 	put_target(m.f, A, 1, 9);
 	put_target(m.f, B, 1, 9);
-	ask("watch", "\"since\":1");
-	answered(OK, NULL);
-	assert_int_equal(wire_u64_or(m.answer.result, "revision", 0), 2);
-	m.answer.result = wire_get(m.answer.result, "changes");
+	run_command("watch", "\"since\":1");
+	expect_outcome(OK, NULL);
+	assert_int_equal(wire_u64_or(m.response.result, "revision", 0), 2);
+	m.response.result = wire_get(m.response.result, "changes");
 	assert_string_equal(keys(), B " ");
-	ask("watch", "\"since\":3");
-	answered(ERR_INVAL, "the newest is 2");
-	ask("watch", "\"follow\":true");
-	answered(OK, NULL);
+	run_command("watch", "\"since\":3");
+	expect_outcome(ERR_INVAL, "the newest is 2");
+	run_command("watch", "\"follow\":true");
+	expect_outcome(OK, NULL);
 	assert_int_equal(m.followed_since, 2);
 	put_target(m.f, C, 1, 9);
 	view = view_of(m.f);
@@ -409,28 +413,28 @@ changes_are_told_from_a_revision_on(void **state)
 			     &m.f->diag),
 	    OK);
 	state_view_close(view);
-	assert_int_equal(m.answer.n, 2);
-	rows = wire_get(m.answer.result, "changes");
+	assert_int_equal(m.response.n, 2);
+	rows = wire_get(m.response.result, "changes");
 	assert_int_equal(rows.len, 1);
 	assert_text(rows.items[0], "key", C);
 	request_done(m.followed, VALUE_NIL, 0);
 }
 
-/* -- agents and members ---------------------------------------------------------------- */
+/* Agents and members */
 
 static void
-an_agent_is_told_with_what_was_heard_of_it(void **state)
+agent_list_includes_liveness_and_leases(void **state)
 {
 	struct value rows;
 
 	UNUSED(state);
-	ask("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
+	run_command("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
 	log_apply();
-	ask("agent register", "\"agent\":\"a2\",\"region\":\"eu\"");
+	run_command("agent register", "\"agent\":\"a2\",\"region\":\"eu\"");
 	log_apply();
-	ask("agent list", " ");
-	answered(OK, NULL);
-	rows = m.answer.result;
+	run_command("agent list", " ");
+	expect_outcome(OK, NULL);
+	rows = m.response.result;
 	assert_int_equal(rows.len, 2);
 	assert_int_equal(wire_u64_or(rows.items[0], "leases", 0), 2);
 	assert_true(value_defined(wire_get(rows.items[0], "heard")));
@@ -439,46 +443,46 @@ an_agent_is_told_with_what_was_heard_of_it(void **state)
 }
 
 static void
-the_audit_says_which_agent_was_deleted(void **state)
+audit_names_the_deleted_agent(void **state)
 {
 	static const char *const notes[] = { "", ",\"note\":\"it moved\"" };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(notes); i++) {
-		ask("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
+		run_command("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
 		log_apply();
-		ask("agent delete", "\"agent\":\"a1\"%s", notes[i]);
+		run_command("agent delete", "\"agent\":\"a1\"%s", notes[i]);
 		log_apply();
-		answered(OK, NULL);
+		expect_outcome(OK, NULL);
 	}
-	ask("audit list", " ");
-	answered(OK, NULL);
-	assert_int_equal(m.answer.result.len, 2);
-	assert_text(m.answer.result.items[0], "note", "a1: it moved");
-	assert_text(m.answer.result.items[1], "note", "a1");
+	run_command("audit list", " ");
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.result.len, 2);
+	assert_text(m.response.result.items[0], "note", "a1: it moved");
+	assert_text(m.response.result.items[1], "note", "a1");
 }
 
 static void
-a_member_that_is_silent_is_told_as_such(void **state)
+silent_member_is_unreachable(void **state)
 {
 	struct value members;
 
 	UNUSED(state);
-	m.leader = 2; /* to whom member.h lets anybody write */
-	ask("cluster status", " ");
-	assert_int_equal(m.answer.n, 0);
+	m.leader = 2; /* the fixture allows requests only to this member */
+	run_command("cluster status", " ");
+	assert_int_equal(m.response.n, 0);
 	m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
-	answered(OK, NULL);
-	members = wire_get(m.answer.result, "members");
+	expect_outcome(OK, NULL);
+	members = wire_get(m.response.result, "members");
 	assert_int_equal(members.len, 2);
 	assert_text(members.items[0], "role", "leader");
 	assert_text(members.items[1], "role", "unreachable");
 	assert_int_equal(wire_u64_or(members.items[1], "applied", 0), 8);
 }
 
-/* The other member says which entries it knows. */
+/* Responds as the other member, with its newest entry format. */
 static void
-says_format(int format)
+peer_responds(int format)
 {
 	struct buf bytes = { 0 };
 
@@ -492,77 +496,77 @@ says_format(int format)
 }
 
 static const struct controller_config quick = { .election_ms = 1000 };
-static const char *const of_leaders[] = { "status", "cluster status" };
+static const char *const status_commands[] = { "status", "cluster status" };
 
-/* Right after the start an election runs: its end is the answer. */
+/* The status waits for a running election. */
 static void
-who_asks_how_it_is_hears_of_the_leader_that_comes(void **state)
+status_waits_for_an_election(void **state)
 {
 	UNUSED(state);
 	m.rt.config = &quick;
-	m.leads = false;
-	m.away_ms = 100;
-	for (size_t i = 0; i < ARRAY_LEN(of_leaders); i++) {
+	m.is_leader = false;
+	m.contact_ms = 100;
+	for (size_t i = 0; i < ARRAY_LEN(status_commands); i++) {
 		m.leader = 0;
-		ask(of_leaders[i], " ");
-		ring();
-		assert_int_equal(m.answer.n, 0);
+		run_command(status_commands[i], " ");
+		fire_timer();
+		assert_int_equal(m.response.n, 0);
 		m.leader = 2;
-		ring();
-		says_format(0); /* it leads */
-		if (i == 1) /* member 2 is asked */
+		fire_timer();
+		peer_responds(0); /* confirms the leadership */
+		if (i == 1) /* the status request to member 2 */
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
-		answered(OK, NULL);
-		assert_int_equal(wire_u64_or(m.answer.result, "leader", 0), 1);
+		expect_outcome(OK, NULL);
+		assert_int_equal(wire_u64_or(m.response.result, "leader", 0), 1);
 	}
 }
 
-/* Where most members are lost there is no leader for long: that is what is asked. */
+/* Without a quorum, the status must still arrive before the client's deadline. */
 static void
-without_a_leader_it_is_told_how_it_is_in_time(void **state)
+status_responds_in_time_without_a_leader(void **state)
 {
 	struct request *request;
 
 	UNUSED(state);
 	m.rt.config = &quick;
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	m.away_ms = 100;
-	asks("{\"cmd\":\"status\",\"timeout_ms\":2000}", STR(""));
-	answered(OK, NULL);
-	request = asks("{\"cmd\":\"status\"}", STR(""));
-	assert_int_equal(m.answer.n, 0);
+	m.contact_ms = 100;
+	send_command("{\"cmd\":\"status\",\"timeout_ms\":2000}", STR(""));
+	expect_outcome(OK, NULL);
+	request = send_command("{\"cmd\":\"status\"}", STR(""));
+	assert_int_equal(m.response.n, 0);
 	request->since_ns -= 2 * NS_PER_S;
-	ring();
-	answered(OK, NULL);
+	fire_timer();
+	expect_outcome(OK, NULL);
 }
 
-/* It led a moment ago, and takes itself for the leader still. */
+/* A partitioned leader does not know yet that it is deposed. */
 static void
-a_leader_that_lost_the_others_is_none(void **state)
+partitioned_leader_reports_no_leader(void **state)
 {
 	UNUSED(state);
 	m.rt.config = &quick;
-	m.leader = 2; /* whom member.h lets anybody ask */
-	m.alone = true;
-	for (size_t i = 0; i < ARRAY_LEN(of_leaders); i++) {
-		asks(arena_printf(m.f->arena, "{\"cmd\":\"%s\","
-		    "\"timeout_ms\":2000}", of_leaders[i]), STR(""));
+	m.leader = 2; /* the fixture allows requests only to this member */
+	m.partitioned = true;
+	for (size_t i = 0; i < ARRAY_LEN(status_commands); i++) {
+		send_command(arena_printf(m.f->arena, "{\"cmd\":\"%s\","
+		    "\"timeout_ms\":2000}", status_commands[i]), STR(""));
 		if (i == 1)
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
-		answered(OK, NULL);
-		assert_int_equal(wire_u64_or(m.answer.result, "leader", 9), 0);
+		expect_outcome(OK, NULL);
+		assert_int_equal(wire_u64_or(m.response.result, "leader", 9), 0);
 	}
 }
 
-/* A member of the version before would end when it comes to such a command. */
+/* An older member would exit when it reaches such a command. */
 static void
-nothing_is_done_that_a_member_does_not_know(void **state)
+command_needs_support_from_all_members(void **state)
 {
 	static const struct {
 		const char *cmd;
 		int since;
-		enum err code; /* where all know it */
+		enum err code; /* result when all members support it */
 	} rows[] = {
 		{ "restore", STATE_ENTRY_RESTORE, ERR_NOTFOUND },
 		{ "restore put", STATE_ENTRY_RESTORE, OK },
@@ -576,23 +580,23 @@ nothing_is_done_that_a_member_does_not_know(void **state)
 		    "\"args\":{\"sha256\":\"%064d\",\"size\":9}}",
 		    rows[i].cmd, 7);
 
-		asks(text, STR("bytes"));
-		says_format(rows[i].since - 1);
-		answered(ERR_REFUSED, "member 2 has an older version");
+		send_command(text, STR("bytes"));
+		peer_responds(rows[i].since - 1);
+		expect_outcome(ERR_REFUSED, "member 2 runs an older version");
 		assert_int_equal(m.n_log, m.n_done);
-		asks(text, STR("bytes"));
-		says_format(rows[i].since);
+		send_command(text, STR("bytes"));
+		peer_responds(rows[i].since);
 		log_apply_all();
-		answered(rows[i].code, NULL);
+		expect_outcome(rows[i].code, NULL);
 	}
 }
 
-/* Only the first piece of a backup asks: each question may take its time. */
+/* Only the first chunk checks the members' versions, because that can be slow. */
 static void
-further_pieces_of_a_backup_ask_nobody(void **state)
+later_restore_chunks_skip_the_version_check(void **state)
 {
 	UNUSED(state);
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"restore put\",\"args\":"
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"restore put\",\"args\":"
 	    "{\"sha256\":\"%064d\",\"offset\":%d}}", 7, STATE_CHUNK_SIZE),
 	    STR("bytes"));
 	assert_int_equal(m.sent.len, 0);
@@ -601,66 +605,66 @@ further_pieces_of_a_backup_ask_nobody(void **state)
 }
 
 static void
-a_member_comes_and_goes_and_the_audit_says_who_wanted_it(void **state)
+membership_changes_are_audited(void **state)
 {
 	static const struct controller_config config = { .id = 1 };
 
 	UNUSED(state);
 	m.rt.config = &config;
-	ask("cluster add", "\"member\":4");
-	answered(ERR_INVAL, "address is missing");
-	ask("cluster add", "\"member\":2,\"address\":\"b:1\"");
-	answered(OK, NULL); /* it is one */
+	run_command("cluster add", "\"member\":4");
+	expect_outcome(ERR_INVAL, "address is missing");
+	run_command("cluster add", "\"member\":2,\"address\":\"b:1\"");
+	expect_outcome(OK, NULL); /* already a member */
 	assert_null(m.changed_done);
-	ask("cluster add", "\"member\":4,\"address\":\"d:1\"");
-	assert_int_equal(m.answer.n, 0);
+	run_command("cluster add", "\"member\":4,\"address\":\"d:1\"");
+	assert_int_equal(m.response.n, 0);
 	assert_string_equal(m.changed.address, "d:1");
 	m.changed_done(OK, m.changed_data);
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_int_equal(m.n_log, 1);
-	/* This one is the leader: another one must be, before it goes. */
-	ask("cluster remove", "\"member\":1");
+	/* The leader must transfer its leadership before it is removed. */
+	run_command("cluster remove", "\"member\":1");
 	assert_int_equal(m.changed.id, 0);
 	m.changed_done(ERR_TIMEOUT, m.changed_data);
-	answered(ERR_REFUSED, "nobody took over");
-	ask("cluster remove", "\"member\":2");
+	expect_outcome(ERR_REFUSED, "no other member took over");
+	run_command("cluster remove", "\"member\":2");
 	assert_int_equal(m.changed.id, 2);
 	m.changed_done(OK, m.changed_data);
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 	assert_int_equal(m.n_log, 2);
-	ask("cluster recover", " ");
-	answered(ERR_REFUSED, "was heard");
+	run_command("cluster recover", " ");
+	expect_outcome(ERR_REFUSED, "was heard");
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_HANDLERS(nothing_is_put_in_a_region_that_nobody_knows),
-		WITH_HANDLERS(what_a_target_names_and_is_not_there_is_noted),
-		WITH_HANDLERS(a_list_is_of_a_region_and_goes_on_behind_a_key),
-		WITH_HANDLERS(a_list_says_that_there_is_more),
+		WITH_HANDLERS(unknown_region_is_rejected),
+		WITH_HANDLERS(unknown_references_produce_notes),
+		WITH_HANDLERS(list_filters_by_region_and_start_key),
+		WITH_HANDLERS(list_returns_a_cursor),
 		WITH_HANDLERS(a_row_is_shown_by_its_key),
-		WITH_HANDLERS(what_is_missing_or_of_another_type_is_named),
+		WITH_HANDLERS(argument_errors_name_the_field),
 		WITH_HANDLERS(a_spec_is_checked_before_it_is_proposed),
-		WITH_HANDLERS(a_new_object_whose_name_another_has_is_noted),
-		WITH_HANDLERS(a_circuit_is_shown_as_callers_meet_it),
-		WITH_HANDLERS(the_version_that_decides_is_marked),
-		WITH_HANDLERS(a_document_without_a_region_is_of_all),
+		WITH_HANDLERS(ambiguous_name_produces_a_note),
+		WITH_HANDLERS(circuit_shows_its_effective_state),
+		WITH_HANDLERS(active_version_is_marked),
+		WITH_HANDLERS(document_region_defaults_to_all),
 		WITH_HANDLERS(decisions_are_of_a_target_newest_first),
-		WITH_HANDLERS(who_follows_is_answered_again),
-		WITH_HANDLERS(changes_are_told_from_a_revision_on),
-		WITH_HANDLERS(an_agent_is_told_with_what_was_heard_of_it),
-		WITH_HANDLERS(the_audit_says_which_agent_was_deleted),
-		WITH_HANDLERS(a_member_that_is_silent_is_told_as_such),
+		WITH_HANDLERS(follow_keeps_the_request_open),
+		WITH_HANDLERS(watch_starts_after_a_revision),
+		WITH_HANDLERS(agent_list_includes_liveness_and_leases),
+		WITH_HANDLERS(audit_names_the_deleted_agent),
+		WITH_HANDLERS(silent_member_is_unreachable),
 		WITH_HANDLERS(
-		    who_asks_how_it_is_hears_of_the_leader_that_comes),
-		WITH_HANDLERS(without_a_leader_it_is_told_how_it_is_in_time),
-		WITH_HANDLERS(a_leader_that_lost_the_others_is_none),
-		WITH_HANDLERS(nothing_is_done_that_a_member_does_not_know),
-		WITH_HANDLERS(further_pieces_of_a_backup_ask_nobody),
+		    status_waits_for_an_election),
+		WITH_HANDLERS(status_responds_in_time_without_a_leader),
+		WITH_HANDLERS(partitioned_leader_reports_no_leader),
+		WITH_HANDLERS(command_needs_support_from_all_members),
+		WITH_HANDLERS(later_restore_chunks_skip_the_version_check),
 		WITH_HANDLERS(
-		    a_member_comes_and_goes_and_the_audit_says_who_wanted_it),
+		    membership_changes_are_audited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

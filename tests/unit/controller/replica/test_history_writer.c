@@ -1,4 +1,4 @@
-/* A member writes down what entries decide, and tells it to people. */
+/* Tests the history writer together with the commands that read the history. */
 #include "unit/controller/fixture.h"
 
 #include <stdlib.h>
@@ -11,17 +11,17 @@
 
 static struct controller_config config;
 static char dir[64];
-static bool has_other; /* member 2 is there */
+static bool has_peer; /* the cluster has a second member */
 
 static void
 get_status(struct cluster_status *ret)
 {
 	*ret = (struct cluster_status){ .id = 1,
 		.members = { { .id = 1 }, { .id = 2 } },
-		.n_members = has_other ? 2 : 1 };
+		.n_members = has_peer ? 2 : 1 };
 }
 
-/* -- a member that keeps history --------------------------------------------------- */
+/* Setup */
 
 static int
 begin(void **state)
@@ -51,7 +51,7 @@ end(void **state)
 	struct diag diag = { 0 };
 
 	stop();
-	has_other = false;
+	has_peer = false;
 	assert_int_equal(file_remove_tree(dir, &diag), OK);
 	return member_close(state);
 }
@@ -64,7 +64,8 @@ start(void)
 	assert_non_null(m.replica.history);
 }
 
-/* As the store thread does it; without a member that listens, only the state knows. */
+/* Applies a decision as the store thread does. If the writer is closed, only
+ * the state gets it. */
 static void
 decide(const char *key, int64_t tick, unsigned desired, const char *more)
 {
@@ -81,22 +82,22 @@ decide(const char *key, int64_t tick, unsigned desired, const char *more)
 	history_writer_flush(m.replica.history);
 }
 
-/* The reasons of the decisions that come, with a space behind each. */
+/* Runs "history" and returns the decisions' reasons, each followed by a space. */
 static const char *
-told(const char *args)
+list_reasons(const char *args)
 {
 	struct buf text = { 0 };
 	const char *kept;
 
-	asks(arena_printf(m.f->arena, "{\"cmd\":\"history\",\"args\":{%s}}",
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"history\",\"args\":{%s}}",
 		 args),
 	    STR(""));
-	work();
-	answered(OK, NULL);
-	for (uint32_t i = 0; i < m.answer.result.len; i++) {
+	run_jobs();
+	expect_outcome(OK, NULL);
+	for (uint32_t i = 0; i < m.response.result.len; i++) {
 		struct row_decision row;
 
-		row_decision_read(m.answer.result.items[i], &row);
+		row_decision_read(m.response.result.items[i], &row);
 		buf_printf(&text, STR_FMT " ", STR_ARG(row.reason));
 	}
 	kept = arena_strdup(m.f->arena, buf_cstr(&text));
@@ -104,34 +105,34 @@ told(const char *args)
 	return kept;
 }
 
-/* -- tests ---------------------------------------------------------------------------- */
+/* Local history */
 
 static void
-what_entries_decide_is_told(void **state)
+applied_decisions_are_listed(void **state)
 {
 	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	decide(FAR, 10, 3, "");
 	decide(WEB, 20, 4, "");
-	assert_string_equal(told(" "), "r2 r3 r4 ");
-	assert_string_equal(told("\"target\":\"" WEB "\""), "r2 r4 ");
-	assert_string_equal(told("\"region\":\"us\""), "r3 ");
-	assert_string_equal(told("\"newest\":true,\"limit\":1"), "r4 ");
-	assert_string_equal(told("\"limit\":2"), "r2 r3 ");
-	assert_string_equal(told(arena_printf(m.f->arena,
+	assert_string_equal(list_reasons(" "), "r2 r3 r4 ");
+	assert_string_equal(list_reasons("\"target\":\"" WEB "\""), "r2 r4 ");
+	assert_string_equal(list_reasons("\"region\":\"us\""), "r3 ");
+	assert_string_equal(list_reasons("\"newest\":true,\"limit\":1"), "r4 ");
+	assert_string_equal(list_reasons("\"limit\":2"), "r2 r3 ");
+	assert_string_equal(list_reasons(arena_printf(m.f->arena,
 				"\"cursor\":\"" STR_FMT "\"",
-				STR_ARG(m.answer.next))),
+				STR_ARG(m.response.next))),
 	    "r4 ");
-	asks("{\"cmd\":\"history\",\"args\":{\"cursor\":\"x\"}}", STR(""));
-	work();
-	answered(ERR_INVAL, "cursor");
+	send_command("{\"cmd\":\"history\",\"args\":{\"cursor\":\"x\"}}", STR(""));
+	run_jobs();
+	expect_outcome(ERR_INVAL, "cursor");
 }
 
 static void
-a_decision_is_kept_with_what_it_was_made_of(void **state)
+decision_is_stored_with_its_inputs(void **state)
 {
-	struct row_history_entry past;
+	struct row_history_entry entry;
 	struct row_target was;
 	struct row_tape tape;
 
@@ -139,23 +140,23 @@ a_decision_is_kept_with_what_it_was_made_of(void **state)
 	start();
 	decide(WEB, 10, 2, "");
 	decide(WEB, 20, 3, ",\"tapes\":[{\"program\":\"1.2.3\"}]");
-	asks("{\"cmd\":\"history\",\"args\":{\"whole\":true}}", STR(""));
-	work();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.result.len, 2);
-	row_history_entry_read(m.answer.result.items[0], &past);
-	assert_false(value_defined(past.tape));
-	row_history_entry_read(m.answer.result.items[1], &past);
-	row_target_read(past.was, &was);
-	row_tape_read(past.tape, &tape);
+	send_command("{\"cmd\":\"history\",\"args\":{\"whole\":true}}", STR(""));
+	run_jobs();
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.result.len, 2);
+	row_history_entry_read(m.response.result.items[0], &entry);
+	assert_false(value_defined(entry.tape));
+	row_history_entry_read(m.response.result.items[1], &entry);
+	row_target_read(entry.was, &was);
+	row_tape_read(entry.tape, &tape);
 	assert_int_equal(was.desired, 2);
 	assert_int_equal(was.tick, 10);
 	assert_true(str_eq_c(tape.program, "1.2.3"));
 }
 
-/* As after an upgrade, or a crash of the machine. */
+/* This happens after an upgrade or a crash of the host. */
 static void
-what_only_the_state_has_is_taken_over(void **state)
+open_copies_missing_decisions(void **state)
 {
 	UNUSED(state);
 	decide(WEB, 10, 2, "");
@@ -164,30 +165,30 @@ what_only_the_state_has_is_taken_over(void **state)
 	stop();
 	decide(WEB, 30, 4, "");
 	start();
-	assert_string_equal(told(" "), "r2 r3 r4 ");
+	assert_string_equal(list_reasons(" "), "r2 r3 r4 ");
 	stop();
 	start();
-	assert_string_equal(told(" "), "r2 r3 r4 ");
+	assert_string_equal(list_reasons(" "), "r2 r3 r4 ");
 }
 
 static void
-a_gap_is_told(void **state)
+gap_produces_a_note(void **state)
 {
 	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
-	assert_string_equal(told(" "), "r2 ");
-	answered(OK, "history begins at");
+	assert_string_equal(list_reasons(" "), "r2 ");
+	expect_outcome(OK, "history begins at");
 	stop();
 	decide(WEB, 20, 3, "");
 	start();
-	assert_string_equal(told(" "), "r2 r3 ");
-	answered(OK, "this member was away before");
+	assert_string_equal(list_reasons(" "), "r2 r3 ");
+	expect_outcome(OK, "this member was down before");
 }
 
-/* They stand among the decisions of their region, and are none. */
+/* Checkpoints are stored between decisions, but are listed only on request. */
 static void
-minutes_are_kept_in_their_order(void **state)
+checkpoints_are_stored_in_order(void **state)
 {
 	const struct history_query query = { .region = STR("eu") };
 	struct history_reader *reader;
@@ -205,7 +206,7 @@ minutes_are_kept_in_their_order(void **state)
 	history_writer_add(m.replica.history, m.f->results);
 	history_writer_flush(m.replica.history);
 	decide(WEB, 30, 3, "");
-	assert_string_equal(told(" "), "r2 r3 ");
+	assert_string_equal(list_reasons(" "), "r2 r3 ");
 	reader = history_read(history_writer_store(m.replica.history), &query);
 	assert_true(history_next(reader, &record));
 	assert_true(history_next(reader, &record));
@@ -219,15 +220,16 @@ minutes_are_kept_in_their_order(void **state)
 	assert_true(history_next(reader, &record));
 	assert_false(history_next(reader, &record));
 	history_reader_free(reader);
-	asks("{\"cmd\":\"history\",\"args\":{\"minutes\":true,\"whole\":true}}",
+	send_command(
+	    "{\"cmd\":\"history\",\"args\":{\"minutes\":true,\"whole\":true}}",
 	    STR(""));
-	work();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.result.len, 3);
+	run_jobs();
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.result.len, 3);
 }
 
 static void
-what_no_decision_names_is_given_to_nobody(void **state)
+unreferenced_blob_is_not_served(void **state)
 {
 	char digest[SHA256_HEX_SIZE];
 
@@ -235,35 +237,36 @@ what_no_decision_names_is_given_to_nobody(void **state)
 	start();
 	decide(WEB, 10, 2, "");
 	sha256_hex("secret", 6, digest);
-	asks(arena_printf(m.f->arena,
+	send_command(arena_printf(m.f->arena,
 		 "{\"cmd\":\"history named\",\"args\":"
 		 "{\"region\":\"eu\",\"digest\":\"%s\"}}",
 		 digest),
 	    STR(""));
-	work();
-	answered(ERR_NOTFOUND, "no decision");
+	run_jobs();
+	expect_outcome(ERR_NOTFOUND, "no retained decision");
 }
 
 static void
-who_keeps_none_says_so(void **state)
+disabled_history_is_an_error(void **state)
 {
 	UNUSED(state);
 	config.history_mib = 0;
 	m.replica.history = history_writer_open(&m.rt, m.f->state);
 	decide(WEB, 10, 2, "");
-	asks("{\"cmd\":\"history\",\"args\":{}}", STR(""));
-	answered(ERR_NOTFOUND, "--history-retention-size");
+	send_command("{\"cmd\":\"history\",\"args\":{}}", STR(""));
+	expect_outcome(ERR_NOTFOUND, "--history-retention-size");
 }
 
-/* -- what another member has ------------------------------------------------------------- */
+/* Proxying to a peer */
 
-/* Member 2 was asked something that has these words, and answers. */
+/* Checks that the request to member 2 contains `expected`, and responds to it. */
 static void
-other_says(const char *asked, const struct wire_field *fields, const char *body)
+peer_responds(const char *expected, const struct wire_field *fields,
+    const char *body)
 {
 	struct buf bytes = { 0 };
 
-	assert_non_null(memmem(m.sent.p, m.sent.len, asked, strlen(asked)));
+	assert_non_null(memmem(m.sent.p, m.sent.len, expected, strlen(expected)));
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields,
 			     str_from_c(body), &bytes, &m.f->diag),
 	    OK);
@@ -271,66 +274,67 @@ other_says(const char *asked, const struct wire_field *fields, const char *body)
 	m.sent_done(OK, (unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);
 }
-#define SAYS(...) \
+#define RESPONSE(...) \
 	WIRE_FIELDS(forwarded, .code = value_string_c("OK"), __VA_ARGS__)
 
 static void
-who_lacks_history_has_another_one_tell_it(void **state)
+incomplete_history_is_proxied(void **state)
 {
 	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
-	has_other = true;
+	has_peer = true;
 	m.leader = 2;
-	asks("{\"cmd\":\"history\",\"args\":{\"region\":\"eu\"}}", STR(""));
-	work();
-	other_says("lacks", SAYS(.result = value_int(3)), "");
-	other_says("history",
-	    SAYS(.result = json(m.f, "[{},{},{}]"),
+	send_command("{\"cmd\":\"history\",\"args\":{\"region\":\"eu\"}}", STR(""));
+	run_jobs();
+	peer_responds("lacks", RESPONSE(.result = value_int(3)), "");
+	peer_responds("history",
+	    RESPONSE(.result = json(m.f, "[{},{},{}]"),
 		.next = value_string_c("77")),
 	    "");
-	answered(OK, NULL);
-	assert_int_equal(m.answer.result.len, 3);
-	assert_true(str_eq_c(m.answer.next, "2:77"));
-	/* The next page is there, too. */
-	asks("{\"cmd\":\"history\",\"args\":{\"cursor\":\"2:77\"}}", STR(""));
-	other_says("cursor\xa2"
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.result.len, 3);
+	assert_true(str_eq_c(m.response.next, "2:77"));
+	/* The next page goes to the same member. */
+	send_command("{\"cmd\":\"history\",\"args\":{\"cursor\":\"2:77\"}}",
+	    STR(""));
+	peer_responds("cursor\xa2"
 		   "77",
-	    SAYS(.result = json(m.f, "[{}]")), "");
-	answered(OK, NULL);
-	assert_int_equal(m.answer.next.len, 0);
+	    RESPONSE(.result = json(m.f, "[{}]")), "");
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.next.len, 0);
 }
 
 static void
-who_knows_as_much_as_others_tells_it_itself(void **state)
+most_complete_member_responds_itself(void **state)
 {
 	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
-	has_other = true;
+	has_peer = true;
 	m.leader = 2;
-	asks("{\"cmd\":\"history\",\"args\":{}}", STR(""));
-	work();
-	other_says("lacks", SAYS(.result = value_int(INT32_MAX)), "");
-	answered(OK, "history begins at");
-	assert_int_equal(m.answer.result.len, 1);
+	send_command("{\"cmd\":\"history\",\"args\":{}}", STR(""));
+	run_jobs();
+	peer_responds("lacks", RESPONSE(.result = value_int(INT32_MAX)), "");
+	expect_outcome(OK, "history begins at");
+	assert_int_equal(m.response.result.len, 1);
 }
 
 static void
-what_decisions_name_is_found_at_another_one(void **state)
+missing_blob_is_proxied(void **state)
 {
 	UNUSED(state);
 	start();
-	has_other = true;
+	has_peer = true;
 	m.leader = 2;
-	asks("{\"cmd\":\"history named\",\"args\":{\"region\":\"eu\","
+	send_command("{\"cmd\":\"history named\",\"args\":{\"region\":\"eu\","
 	     "\"digest\":\"ab\"}}",
 	    STR(""));
-	work();
-	other_says("lacks", SAYS(.result = value_int(0)), "");
-	other_says("named", SAYS(.result = value_int(6)), "bundle");
-	answered(OK, NULL);
-	assert_int_equal(m.answer.result.i, 6);
+	run_jobs();
+	peer_responds("lacks", RESPONSE(.result = value_int(0)), "");
+	peer_responds("named", RESPONSE(.result = value_int(6)), "bundle");
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.result.i, 6);
 }
 
 int
@@ -338,16 +342,16 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, begin, end)
 	const struct CMUnitTest tests[] = {
-		T(what_entries_decide_is_told),
-		T(a_decision_is_kept_with_what_it_was_made_of),
-		T(what_only_the_state_has_is_taken_over),
-		T(a_gap_is_told),
-		T(minutes_are_kept_in_their_order),
-		T(what_no_decision_names_is_given_to_nobody),
-		T(who_keeps_none_says_so),
-		T(who_lacks_history_has_another_one_tell_it),
-		T(who_knows_as_much_as_others_tells_it_itself),
-		T(what_decisions_name_is_found_at_another_one),
+		T(applied_decisions_are_listed),
+		T(decision_is_stored_with_its_inputs),
+		T(open_copies_missing_decisions),
+		T(gap_produces_a_note),
+		T(checkpoints_are_stored_in_order),
+		T(unreferenced_blob_is_not_served),
+		T(disabled_history_is_an_error),
+		T(incomplete_history_is_proxied),
+		T(most_complete_member_responds_itself),
+		T(missing_blob_is_proxied),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The first step of a version that goes out: by the signals of before. */
+/* Tests the backtest step of a rollout against stored metric blocks. */
 #include <sys/time.h>
 #include <unistd.h>
 
@@ -9,26 +9,26 @@
 #define WEB "eu/shop/deployment/web"
 enum { PAST_S = 600, WAIT_MS = 60000 };
 
-static struct buf past; /* closed slots */
+static struct buf stored_blocks; /* the stored blocks */
 static struct backtester *backtester;
 
-/* The linker puts it in place of slots.c's (module.mk). */
-uint64_t __wrap_slots_give(const struct block_store *slots, unsigned width_s,
+/* The linker substitutes this for block_store_read() (see module.mk). */
+uint64_t __wrap_block_store_read(const struct block_store *blocks, unsigned width_s,
     int64_t since_s, uint64_t position, struct buf *records);
 
 uint64_t
-__wrap_slots_give(const struct block_store *slots, unsigned width_s,
+__wrap_block_store_read(const struct block_store *blocks, unsigned width_s,
     int64_t since_s, uint64_t position, struct buf *records)
 {
-	UNUSED(slots);
+	UNUSED(blocks);
 	UNUSED(since_s);
 	UNUSED(position);
 	assert_int_equal(width_s, SIGNAL_TEN_S);
-	buf_add_str(records, buf_str(&past));
+	buf_add_str(records, buf_str(&stored_blocks));
 	return 0;
 }
 
-/* Seconds that a replay's process has to live. */
+/* The wall-clock seconds that the sandbox has left. */
 static time_t life_s;
 int __wrap_getitimer(int which, struct itimerval *ret);
 
@@ -40,9 +40,9 @@ __wrap_getitimer(int which, struct itimerval *ret)
 	return 0;
 }
 
-/* Ten calls in each second until now. */
+/* Stores blocks with ten requests per second, up to now. */
 static void
-there_is_a_past_of(int64_t length_s)
+store_traffic(int64_t length_s)
 {
 	struct fleet *fleet = fleet_new();
 	int64_t end_s = clock_wall_ns() / NS_PER_S;
@@ -67,14 +67,14 @@ there_is_a_past_of(int64_t length_s)
 					     &(struct slot_span){
 						 s + 1 - SIGNAL_TEN_S,
 						 SIGNAL_TEN_S, SIGNAL_TEN_S },
-					     false, &past),
+					     false, &stored_blocks),
 			    1);
 	}
 	fleet_free(fleet);
 }
 
 static void
-pushed(const char *replicas)
+push_version(const char *replicas)
 {
 	struct str archive = bundle_with(replicas, json(m.f, "{}"));
 	char hex[SHA256_HEX_SIZE];
@@ -104,13 +104,13 @@ begin(void **state)
 	return rv;
 }
 
-/* A controller keeps it until the process ends, since a worker may have it. */
+/* Frees the backtester, which a controller keeps until it exits. */
 static int
 end(void **state)
 {
 	backtester_stop(backtester);
 	mem_free(backtester);
-	buf_fini(&past);
+	buf_fini(&stored_blocks);
 	return member_close(state);
 }
 
@@ -123,19 +123,19 @@ rollout(void)
 	return row.rollout;
 }
 
-/* Until the replay of the second version has ended. */
+/* Pushes both versions and runs until the backtest of the second has ended. */
 static struct row_rollout
-replayed_beside(const char *now, const char *replicas)
+backtest_against(const char *now, const char *replicas)
 {
-	pushed(now);
-	pushed(replicas);
+	push_version(now);
+	push_version(replicas);
 	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0;
 	     rollout().step == ROW_STEP_REPLAY && rollout().course == ROW_GOING;
 	     ms++) {
 		assert_true(ms < WAIT_MS);
-		ring();
-		work();
+		fire_timer();
+		run_jobs();
 		log_apply_all();
 		m.n_log = m.n_done = 0;
 		usleep(1000);
@@ -144,19 +144,19 @@ replayed_beside(const char *now, const char *replicas)
 }
 
 static struct row_rollout
-replayed(const char *replicas)
+backtest(const char *replicas)
 {
-	return replayed_beside("input.metrics.request_rate", replicas);
+	return backtest_against("input.metrics.request_rate", replicas);
 }
 
 static void
-what_would_have_halved_the_past_stops(void **state)
+halving_version_is_stopped(void **state)
 {
 	struct row_rollout stopped;
 
 	UNUSED(state);
-	there_is_a_past_of(PAST_S);
-	stopped = replayed("input.metrics.request_rate / 2");
+	store_traffic(PAST_S);
+	stopped = backtest("input.metrics.request_rate / 2");
 	assert_int_equal(stopped.course, ROW_STOPPED);
 	assert_true(str_starts_with(stopped.reason, STR("it asks for ")));
 	assert_in_range(stopped.compared.seconds, PAST_S - 60, PAST_S);
@@ -165,14 +165,14 @@ what_would_have_halved_the_past_stops(void **state)
 }
 
 static void
-what_comes_to_the_same_goes_on_to_the_shadow(void **state)
+equivalent_version_advances_to_shadow(void **state)
 {
 	struct row_rollout going;
 	struct row_rollout_step passed;
 
 	UNUSED(state);
-	there_is_a_past_of(PAST_S);
-	going = replayed("input.metrics.request_rate + 0");
+	store_traffic(PAST_S);
+	going = backtest("input.metrics.request_rate + 0");
 	assert_int_equal(going.course, ROW_GOING);
 	assert_int_equal(going.step, ROW_STEP_SHADOW);
 	row_rollout_step_read(going.passed.items[0], &passed);
@@ -180,61 +180,61 @@ what_comes_to_the_same_goes_on_to_the_shadow(void **state)
 	assert_int_equal(passed.compared.differ, 0);
 }
 
-/* So it is where both take so long that there is time for few ticks. */
+/* This happens when both versions are so slow that few ticks fit. */
 static void
-who_fails_at_fewer_ticks_than_figures_need_stops(void **state)
+failure_with_few_ticks_stops_the_rollout(void **state)
 {
 	struct row_rollout stopped;
 
 	UNUSED(state);
-	there_is_a_past_of(2 * SIGNAL_TEN_S);
-	stopped = replayed("input.metrics.request_rate / 0");
+	store_traffic(2 * SIGNAL_TEN_S);
+	stopped = backtest("input.metrics.request_rate / 0");
 	assert_int_equal(stopped.course, ROW_STOPPED);
 	assert_in_range(stopped.compared.ticks, 1, RELEASE_TICKS_MIN - 1);
 	assert_true(str_starts_with(stopped.reason, STR("it fails for ")));
 }
 
 static void
-who_does_not_fail_there_goes_on(void **state)
+success_with_few_ticks_advances(void **state)
 {
 	UNUSED(state);
-	there_is_a_past_of(2 * SIGNAL_TEN_S);
-	assert_int_equal(replayed("20").step, ROW_STEP_SHADOW);
+	store_traffic(2 * SIGNAL_TEN_S);
+	assert_int_equal(backtest("20").step, ROW_STEP_SHADOW);
 }
 
 static void
-what_a_busy_machine_leaves_no_time_for_speaks_against_nobody(void **state)
+running_out_of_time_advances(void **state)
 {
 	UNUSED(state);
-	there_is_a_past_of(PAST_S);
+	store_traffic(PAST_S);
 	life_s = 1;
-	assert_int_equal(replayed("input.metrics.request_rate / 2").step,
+	assert_int_equal(backtest("input.metrics.request_rate / 2").step,
 	    ROW_STEP_SHADOW);
 }
 
 static void
-beside_a_broken_version_each_is_good(void **state)
+broken_active_version_does_not_block(void **state)
 {
 	UNUSED(state);
-	there_is_a_past_of(PAST_S);
-	assert_int_equal(replayed_beside("1 +", "1").step, ROW_STEP_SHADOW);
+	store_traffic(PAST_S);
+	assert_int_equal(backtest_against("1 +", "1").step, ROW_STEP_SHADOW);
 }
 
 static void
-where_nothing_is_known_of_the_past_nothing_speaks_against_it(void **state)
+backtest_without_history_advances(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(replayed("1").step, ROW_STEP_SHADOW);
+	assert_int_equal(backtest("1").step, ROW_STEP_SHADOW);
 }
 
 static void
-who_does_not_lead_replays_nothing(void **state)
+follower_runs_no_backtest(void **state)
 {
 	UNUSED(state);
-	pushed("2");
-	pushed("1");
-	m.leads = false;
-	ring();
+	push_version("2");
+	push_version("1");
+	m.is_leader = false;
+	fire_timer();
 	assert_int_equal(m.n_jobs, 0);
 }
 
@@ -243,14 +243,14 @@ main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, begin, end)
 	const struct CMUnitTest tests[] = {
-		T(what_would_have_halved_the_past_stops),
-		T(what_comes_to_the_same_goes_on_to_the_shadow),
-		T(who_fails_at_fewer_ticks_than_figures_need_stops),
-		T(who_does_not_fail_there_goes_on),
-		T(what_a_busy_machine_leaves_no_time_for_speaks_against_nobody),
-		T(beside_a_broken_version_each_is_good),
-		T(where_nothing_is_known_of_the_past_nothing_speaks_against_it),
-		T(who_does_not_lead_replays_nothing),
+		T(halving_version_is_stopped),
+		T(equivalent_version_advances_to_shadow),
+		T(failure_with_few_ticks_stops_the_rollout),
+		T(success_with_few_ticks_advances),
+		T(running_out_of_time_advances),
+		T(broken_active_version_does_not_block),
+		T(backtest_without_history_advances),
+		T(follower_runs_no_backtest),
 	};
 #undef T
 

@@ -1,7 +1,8 @@
-/* Requests on their way: each is answered once, by whoever can. */
+/* Tests request dispatch: routing, linearizable reads, RBAC, retries and
+ * requests from peers. */
 #include "unit/controller/fixture.h"
 
-static enum err outcome; /* of the next try of "change" */
+static enum err outcome; /* result of the next attempt of "change" */
 static unsigned tries, freed;
 
 static void
@@ -11,7 +12,7 @@ run_question(struct request *request)
 }
 
 static void
-data_gone(void *data)
+on_data_freed(void *data)
 {
 	assert_ptr_equal(data, &freed);
 	freed++;
@@ -22,7 +23,7 @@ run_change(struct request *request)
 {
 	tries++;
 	request->data = &freed;
-	request->data_free = data_gone;
+	request->data_free = on_data_freed;
 	if (outcome == OK)
 		request_done(request, wire_get(request->args, "x"), 9);
 	else
@@ -55,15 +56,15 @@ open_all(void **state)
 }
 
 static void
-follow(void)
+become_follower(void)
 {
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 2;
 }
 
-/* What the leader answers to the request that was sent on. */
+/* Responds to the forwarded request as the leader. */
 static void
-leader_answers(const char *code, const char *text, uint64_t revision)
+leader_responds(const char *code, const char *text, uint64_t revision)
 {
 	struct buf bytes = { 0 };
 	const struct wire_field fields[] = {
@@ -81,84 +82,84 @@ leader_answers(const char *code, const char *text, uint64_t revision)
 	buf_fini(&bytes);
 }
 
-/* -- here ------------------------------------------------------------------------ */
+/* Local commands and reads */
 
 static void
-a_question_is_answered_by_any_member(void **state)
+local_command_runs_on_a_follower(void **state)
 {
 	UNUSED(state);
-	follow();
-	asks("{\"cmd\":\"question\"}", STR(""));
-	answered(OK, NULL);
-	assert_int_equal(m.answer.revision, 7);
+	become_follower();
+	send_command("{\"cmd\":\"question\"}", STR(""));
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.revision, 7);
 	assert_int_equal(m.sent.len, 0);
 }
 
-/* What others acknowledged before is in the answer. */
+/* The read waits for the leader's revision. */
 static void
-a_follower_reads_what_the_leader_would(void **state)
+follower_read_waits_for_the_read_index(void **state)
 {
 	struct wire_message sent;
 
 	UNUSED(state);
-	follow();
-	asks("{\"cmd\":\"look\"}", STR(""));
+	become_follower();
+	send_command("{\"cmd\":\"look\"}", STR(""));
 	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
 	    &sent, &m.f->diag), OK);
 	assert_text(sent.fields, "cmd", "read");
-	leader_answers("OK", NULL, 88);
-	assert_int_equal(m.answer.n, 0);
+	leader_responds("OK", NULL, 88);
+	assert_int_equal(m.response.n, 0);
 	assert_int_equal(m.waits_for, 88);
 	catch_up();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.text.len, 0);
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.text.len, 0);
 }
 
-/* Many readers cost the leader one question at a time: those who come while one is
- * on its way share the next, and nobody the answer to a question of before. */
+/* Reads that arrive during a ReadIndex request share the next one, and never
+ * use the earlier result. */
 static void
-readers_share_the_next_question(void **state)
+reads_are_batched(void **state)
 {
 	UNUSED(state);
-	follow();
+	become_follower();
 	m.replica.revision = 88;
-	asks("{\"cmd\":\"look\"}", STR(""));
+	send_command("{\"cmd\":\"look\"}", STR(""));
 	assert_true(m.sent.len != 0);
 	m.sent = STR("");
-	asks("{\"cmd\":\"look\"}", STR(""));
-	asks("{\"cmd\":\"look\"}", STR(""));
+	send_command("{\"cmd\":\"look\"}", STR(""));
+	send_command("{\"cmd\":\"look\"}", STR(""));
 	assert_int_equal(m.sent.len, 0);
-	leader_answers("OK", NULL, 88);
-	assert_int_equal(m.answer.n, 1);
+	leader_responds("OK", NULL, 88);
+	assert_int_equal(m.response.n, 1);
 	assert_true(m.sent.len != 0);
 	m.sent = STR("");
-	leader_answers("OK", NULL, 88);
-	assert_int_equal(m.answer.n, 3);
+	leader_responds("OK", NULL, 88);
+	assert_int_equal(m.response.n, 3);
 	assert_int_equal(m.sent.len, 0);
 }
 
-/* What nobody confirms is no answer, unless one asks for just that. */
+/* Without a leader, only a stale read succeeds. */
 static void
-who_is_cut_off_says_so(void **state)
+partitioned_member_serves_only_stale_reads(void **state)
 {
 	UNUSED(state);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	asks("{\"cmd\":\"look\"}", STR(""));
-	answered(ERR_NOLEADER, "--stale shows what it has");
-	asks("{\"cmd\":\"look\",\"args\":{\"stale\":true}}", STR(""));
-	answered(OK, "what this member had 5000 ms ago");
-	assert_true(value_eq(m.answer.stale_ms, value_int(5000)));
+	send_command("{\"cmd\":\"look\"}", STR(""));
+	expect_outcome(ERR_NOLEADER, "--stale");
+	send_command("{\"cmd\":\"look\",\"args\":{\"stale\":true}}", STR(""));
+	expect_outcome(OK, "stale data from 5000 ms ago");
+	assert_true(value_eq(m.response.stale_ms, value_int(5000)));
 }
 
-/* Further rows of a list are of a state that had it all. */
+/* The first page was already linearizable. */
 static void
 only_the_first_page_asks_the_leader(void **state)
 {
 	UNUSED(state);
-	follow();
-	asks("{\"cmd\":\"look\",\"args\":{\"cursor\":\"00\"}}", STR(""));
-	answered(OK, NULL);
+	become_follower();
+	send_command("{\"cmd\":\"look\",\"args\":{\"cursor\":\"00\"}}", STR(""));
+	expect_outcome(OK, NULL);
 	assert_int_equal(m.sent.len, 0);
 }
 
@@ -166,32 +167,32 @@ static void
 an_unknown_command_is_named(void **state)
 {
 	UNUSED(state);
-	asks("{\"cmd\":\"chnage\"}", STR(""));
-	answered(ERR_INVAL, "unknown command chnage");
-	asks("{}", STR(""));
-	answered(ERR_INVAL, "unknown command");
+	send_command("{\"cmd\":\"chnage\"}", STR(""));
+	expect_outcome(ERR_INVAL, "unknown command chnage");
+	send_command("{}", STR(""));
+	expect_outcome(ERR_INVAL, "unknown command");
 }
 
 static void
-the_leader_answers_and_frees_what_the_command_had(void **state)
+response_frees_the_handler_data(void **state)
 {
 	UNUSED(state);
-	asks(CHANGE, STR(""));
-	answered(OK, NULL);
-	assert_true(value_eq(m.answer.result, value_int(5)));
+	send_command(CHANGE, STR(""));
+	expect_outcome(OK, NULL);
+	assert_true(value_eq(m.response.result, value_int(5)));
 	assert_int_equal(freed, 1);
 }
 
-/* -- at the leader --------------------------------------------------------------- */
+/* Forwarding */
 
 static void
-a_follower_sends_it_on_with_who_asked(void **state)
+follower_forwards_with_the_principal(void **state)
 {
 	struct wire_message sent;
 
 	UNUSED(state);
-	follow();
-	asks(CHANGE, STR("bytes"));
+	become_follower();
+	send_command(CHANGE, STR("bytes"));
 	assert_int_equal(tries, 0);
 	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
 	    &sent, &m.f->diag), OK);
@@ -201,44 +202,44 @@ a_follower_sends_it_on_with_who_asked(void **state)
 	assert_text(sent.fields, "principal", "1000@1");
 	assert_int_equal(wire_u64_or(sent.fields, "seq", 0), 3);
 	assert_true(str_eq_c(sent.body, "bytes"));
-	leader_answers("REFUSED", "it is held", 0);
-	answered(ERR_REFUSED, "it is held");
+	leader_responds("REFUSED", "it is held", 0);
+	expect_outcome(ERR_REFUSED, "it is held");
 }
 
-/* Who writes through a follower reads there what was written. */
+/* A client can read its own write on the follower. */
 static void
-a_follower_answers_when_it_has_what_was_written(void **state)
+follower_responds_after_applying_the_write(void **state)
 {
 	UNUSED(state);
-	follow();
-	asks(CHANGE, STR(""));
-	leader_answers("OK", NULL, 88);
-	assert_int_equal(m.answer.n, 0);
+	become_follower();
+	send_command(CHANGE, STR(""));
+	leader_responds("OK", NULL, 88);
+	assert_int_equal(m.response.n, 0);
 	assert_int_equal(m.waits_for, 88);
 	catch_up();
-	answered(OK, NULL);
-	assert_int_equal(m.answer.revision, 88);
-	assert_true(value_eq(m.answer.result, value_int(6)));
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.revision, 88);
+	assert_true(value_eq(m.response.result, value_int(6)));
 }
 
 static void
-nonsense_from_the_leader_is_an_error(void **state)
+malformed_leader_response_is_an_error(void **state)
 {
 	UNUSED(state);
-	follow();
-	asks(CHANGE, STR(""));
+	become_follower();
+	send_command(CHANGE, STR(""));
 	m.sent_done(OK, (const unsigned char *)"?", 1, m.sent_data);
-	assert_int_equal(m.answer.n, 1);
-	assert_int_not_equal(m.answer.code, OK);
-	asks(CHANGE, STR(""));
-	leader_answers("NO_SUCH_CODE", NULL, 0);
-	assert_int_equal(m.answer.n, 1);
-	assert_int_not_equal(m.answer.code, OK);
+	assert_int_equal(m.response.n, 1);
+	assert_int_not_equal(m.response.code, OK);
+	send_command(CHANGE, STR(""));
+	leader_responds("NO_SUCH_CODE", NULL, 0);
+	assert_int_equal(m.response.n, 1);
+	assert_int_not_equal(m.response.code, OK);
 }
 
-/* -- who may not --------------------------------------------------------------- */
+/* Authorization */
 
-/* The newest command in the log. */
+/* Returns the last proposed command. */
 static struct state_command
 logged(void)
 {
@@ -251,163 +252,164 @@ logged(void)
 }
 
 static void
-who_may_not_change_is_refused_and_written_down(void **state)
+denied_write_is_audited(void **state)
 {
 	struct state_command c;
 
 	UNUSED(state);
 	m.rbac_enforced = true;
-	asks(CHANGE, STR(""));
-	answered(ERR_DENIED, "change needs the role author in all regions");
+	send_command(CHANGE, STR(""));
+	expect_outcome(ERR_DENIED,
+	    "change requires the role author in all regions");
 	assert_int_equal(tries, 0);
 	c = logged();
 	assert_int_equal(c.kind, STATE_AUDIT);
 	assert_true(str_eq_c(c.principal, "1000@1"));
 	assert_text(c.args, "event", "refused");
-	asks("{\"cmd\":\"question\"}", STR(""));
-	answered(ERR_DENIED, "question needs the role viewer");
-	assert_int_equal(m.n_log, 1); /* who only reads changes nothing */
+	send_command("{\"cmd\":\"question\"}", STR(""));
+	expect_outcome(ERR_DENIED, "question requires the role viewer");
+	assert_int_equal(m.n_log, 1); /* denied reads are not audited */
 	log_apply_all();
 }
 
-/* Whoever tries for ever cannot push everything else out of the audit. */
+/* Repeated denials must not flood the audit log. */
 static void
-only_some_refusals_are_written_down(void **state)
+audit_of_denials_is_rate_limited(void **state)
 {
 	UNUSED(state);
 	m.rbac_enforced = true;
 	for (int i = 0; i < 50; i++) {
-		asks(CHANGE, STR(""));
-		answered(ERR_DENIED, NULL);
+		send_command(CHANGE, STR(""));
+		expect_outcome(ERR_DENIED, NULL);
 	}
 	assert_int_equal(m.n_log, 20);
 	log_apply_all();
 }
 
-/* A follower may not know yet what was granted, or revoked: the leader does. */
+/* A follower may not have applied the latest grant or revocation. */
 static void
-the_leader_decides_who_may_change(void **state)
+writes_are_authorized_on_the_leader(void **state)
 {
 	struct wire_message sent;
 
 	UNUSED(state);
 	m.rbac_enforced = true;
-	follow();
-	asks(CHANGE, STR(""));
+	become_follower();
+	send_command(CHANGE, STR(""));
 	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
 	    &sent, &m.f->diag), OK);
 	assert_text(sent.fields, "role", "granted");
-	leader_answers("DENIED", "no", 0);
-	answered(ERR_DENIED, "no");
+	leader_responds("DENIED", "no", 0);
+	expect_outcome(ERR_DENIED, "no");
 	assert_int_equal(m.n_log, 0);
 }
 
-/* -- again ------------------------------------------------------------------------ */
+/* Retries */
 
 static void
-without_a_leader_it_is_tried_until_there_is_one(void **state)
+request_is_retried_until_a_leader_exists(void **state)
 {
 	UNUSED(state);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	asks(CHANGE, STR(""));
+	send_command(CHANGE, STR(""));
 	for (int i = 0; i < 5; i++) {
-		assert_int_equal(m.answer.n, 0);
-		ring();
+		assert_int_equal(m.response.n, 0);
+		fire_timer();
 	}
-	m.leads = true;
+	m.is_leader = true;
 	m.leader = 1;
-	ring();
-	answered(OK, NULL);
+	fire_timer();
+	expect_outcome(OK, NULL);
 	assert_int_equal(tries, 1);
 	assert_false(is_armed());
 }
 
 static void
-each_try_begins_with_nothing_of_the_one_before(void **state)
+retry_frees_the_previous_attempt(void **state)
 {
 	UNUSED(state);
-	outcome = ERR_NOTLEADER; /* lost while it ran */
-	asks(CHANGE, STR(""));
-	assert_int_equal(m.answer.n, 0);
+	outcome = ERR_NOTLEADER; /* leadership is lost while the handler runs */
+	send_command(CHANGE, STR(""));
+	assert_int_equal(m.response.n, 0);
 	assert_int_equal(freed, 1);
 	outcome = OK;
-	ring();
-	answered(OK, NULL);
+	fire_timer();
+	expect_outcome(OK, NULL);
 	assert_int_equal(tries, 2);
 	assert_int_equal(freed, 2);
 }
 
 static void
-a_lost_answer_is_asked_for_again_by_the_same_number(void **state)
+timeout_is_retried_with_the_same_sequence_number(void **state)
 {
 	struct str first;
 
 	UNUSED(state);
-	follow();
-	asks(CHANGE, STR(""));
+	become_follower();
+	send_command(CHANGE, STR(""));
 	first = m.sent;
 	m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
-	assert_int_equal(m.answer.n, 0);
+	assert_int_equal(m.response.n, 0);
 	m.sent = STR("");
-	ring();
+	fire_timer();
 	assert_true(str_eq(m.sent, first));
-	leader_answers("OK", NULL, 1);
+	leader_responds("OK", NULL, 1);
 	catch_up();
-	answered(OK, NULL);
+	expect_outcome(OK, NULL);
 }
 
 static void
-a_lost_answer_without_a_number_stays_in_doubt(void **state)
+timeout_without_sequence_number_is_final(void **state)
 {
 	UNUSED(state);
-	follow();
-	asks("{\"cmd\":\"change\"}", STR(""));
+	become_follower();
+	send_command("{\"cmd\":\"change\"}", STR(""));
 	m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
-	answered(ERR_TIMEOUT, NULL);
+	expect_outcome(ERR_TIMEOUT, NULL);
 }
 
 static void
-who_stops_says_so_and_keeps_the_doubt(void **state)
+shutdown_preserves_an_unknown_outcome(void **state)
 {
 	UNUSED(state);
 	outcome = ERR_TIMEOUT;
-	asks(CHANGE, STR(""));
+	send_command(CHANGE, STR(""));
 	m.rt.stopping = true;
-	ring();
-	answered(ERR_TIMEOUT, err_text(ERR_TIMEOUT));
-	asks(CHANGE, STR(""));
-	answered(ERR_NOLEADER, "stops; nothing was changed");
+	fire_timer();
+	expect_outcome(ERR_TIMEOUT, err_text(ERR_TIMEOUT));
+	send_command(CHANGE, STR(""));
+	expect_outcome(ERR_NOLEADER, "shutting down; nothing was changed");
 }
 
 static void
 a_client_with_no_time_left_is_answered_at_once(void **state)
 {
 	UNUSED(state);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 0;
-	asks("{\"cmd\":\"change\",\"timeout_ms\":100}", STR(""));
-	answered(ERR_NOLEADER, NULL);
+	send_command("{\"cmd\":\"change\",\"timeout_ms\":100}", STR(""));
+	expect_outcome(ERR_NOLEADER, NULL);
 }
 
 static void
-a_request_that_nobody_waits_for_is_not_tried_again(void **state)
+canceled_request_is_not_retried(void **state)
 {
 	struct request *request;
 
 	UNUSED(state);
 	outcome = ERR_NOLEADER;
-	request = asks(CHANGE, STR(""));
-	request->forwarding.gone = true; /* its session closed */
-	ring();
-	answered(ERR_CANCELLED, NULL);
+	request = send_command(CHANGE, STR(""));
+	request->forwarding.canceled = true; /* as if its session had closed */
+	fire_timer();
+	expect_outcome(ERR_CANCELLED, NULL);
 	assert_int_equal(tries, 1);
 }
 
-/* -- from other members ------------------------------------------------------------ */
+/* Requests from peers */
 
 static struct value
-member_asks(const char *bytes, size_t len)
+peer_sends_bytes(const char *bytes, size_t len)
 {
 	struct wire_message reply;
 
@@ -422,7 +424,7 @@ member_asks(const char *bytes, size_t len)
 }
 
 static struct value
-sends_as(const char *command, const char *role)
+peer_sends_as(const char *command, const char *role)
 {
 	struct buf bytes = { 0 };
 	struct value reply;
@@ -436,75 +438,75 @@ sends_as(const char *command, const char *role)
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARD, fields, STR(""),
 	    &bytes, &m.f->diag), OK);
-	reply = member_asks(bytes.data, bytes.len);
+	reply = peer_sends_bytes(bytes.data, bytes.len);
 	buf_fini(&bytes);
 	return reply;
 }
 
 static struct value
-member_sends(const char *command)
+peer_sends(const char *command)
 {
-	return sends_as(command, "admin");
+	return peer_sends_as(command, "admin");
 }
 
 static void
-a_person_at_another_member_needs_his_role_here(void **state)
+forwarded_request_is_authorized(void **state)
 {
 	struct value args = json(m.f, "{\"who\":\"1000@2\",\"region\":\"*\","
 	    "\"role\":\"author\"}");
 
 	UNUSED(state);
-	assert_text(sends_as("change", "granted"), "code", "DENIED");
+	assert_text(peer_sends_as("change", "granted"), "code", "DENIED");
 	log_apply_all();
 	does(m.f, STATE_GRANT, args);
-	assert_text(sends_as("change", "granted"), "code", "OK");
+	assert_text(peer_sends_as("change", "granted"), "code", "OK");
 }
 
 static void
 the_leader_answers_other_members(void **state)
 {
-	struct value reply = member_sends("change");
+	struct value reply = peer_sends("change");
 
 	UNUSED(state);
 	assert_text(reply, "code", "OK");
 	assert_int_equal(wire_u64_or(reply, "result", 0), 5);
 	assert_int_equal(wire_u64_or(reply, "revision", 0), 9);
-	assert_text(member_sends("nothing"), "text", "unknown command nothing");
+	assert_text(peer_sends("nothing"), "text", "unknown command nothing");
 }
 
 static void
-who_leads_no_more_says_so_and_sends_nothing_on(void **state)
+forwarded_request_is_not_forwarded_again(void **state)
 {
 	UNUSED(state);
-	follow();
-	assert_text(member_sends("change"), "code", "NOTLEADER");
+	become_follower();
+	assert_text(peer_sends("change"), "code", "NOTLEADER");
 	assert_int_equal(m.sent.len, 0);
 	assert_false(is_armed());
 }
 
-/* Some answers go on for as long as a session lasts. */
+/* Peers must not start commands that can stream. */
 static void
-a_member_asks_only_what_members_ask(void **state)
+peer_cannot_run_client_commands(void **state)
 {
 	UNUSED(state);
-	assert_text(member_sends("question"), "code", "DENIED");
-	assert_text(member_sends("look"), "code", "DENIED");
-	assert_text(member_sends("health"), "code", "OK");
+	assert_text(peer_sends("question"), "code", "DENIED");
+	assert_text(peer_sends("look"), "code", "DENIED");
+	assert_text(peer_sends("health"), "code", "OK");
 }
 
 static void
-what_is_no_question_gets_an_error(void **state)
+unexpected_peer_message_is_an_error(void **state)
 {
 	struct buf answer = { 0 };
 	const struct wire_field fields[] = { { "code", value_string_c("OK") },
 		{ NULL, VALUE_UNDEF } };
 
 	UNUSED(state);
-	assert_text(member_asks("?", 1), "code", "VERSION");
+	assert_text(peer_sends_bytes("?", 1), "code", "VERSION");
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""),
 	    &answer, &m.f->diag), OK);
-	assert_text(member_asks(answer.data, answer.len), "text",
-	    "a forwarded is no question");
+	assert_text(peer_sends_bytes(answer.data, answer.len), "text",
+	    "unexpected forwarded message");
 	buf_fini(&answer);
 }
 
@@ -515,31 +517,31 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH(a_question_is_answered_by_any_member),
-		WITH(a_follower_reads_what_the_leader_would),
-		WITH(readers_share_the_next_question),
-		WITH(who_is_cut_off_says_so),
+		WITH(local_command_runs_on_a_follower),
+		WITH(follower_read_waits_for_the_read_index),
+		WITH(reads_are_batched),
+		WITH(partitioned_member_serves_only_stale_reads),
 		WITH(only_the_first_page_asks_the_leader),
 		WITH(an_unknown_command_is_named),
-		WITH(the_leader_answers_and_frees_what_the_command_had),
-		WITH(a_follower_sends_it_on_with_who_asked),
-		WITH(a_follower_answers_when_it_has_what_was_written),
-		WITH(nonsense_from_the_leader_is_an_error),
-		WITH(who_may_not_change_is_refused_and_written_down),
-		WITH(only_some_refusals_are_written_down),
-		WITH(the_leader_decides_who_may_change),
-		WITH(without_a_leader_it_is_tried_until_there_is_one),
-		WITH(each_try_begins_with_nothing_of_the_one_before),
-		WITH(a_lost_answer_is_asked_for_again_by_the_same_number),
-		WITH(a_lost_answer_without_a_number_stays_in_doubt),
-		WITH(who_stops_says_so_and_keeps_the_doubt),
+		WITH(response_frees_the_handler_data),
+		WITH(follower_forwards_with_the_principal),
+		WITH(follower_responds_after_applying_the_write),
+		WITH(malformed_leader_response_is_an_error),
+		WITH(denied_write_is_audited),
+		WITH(audit_of_denials_is_rate_limited),
+		WITH(writes_are_authorized_on_the_leader),
+		WITH(request_is_retried_until_a_leader_exists),
+		WITH(retry_frees_the_previous_attempt),
+		WITH(timeout_is_retried_with_the_same_sequence_number),
+		WITH(timeout_without_sequence_number_is_final),
+		WITH(shutdown_preserves_an_unknown_outcome),
 		WITH(a_client_with_no_time_left_is_answered_at_once),
-		WITH(a_request_that_nobody_waits_for_is_not_tried_again),
-		WITH(a_person_at_another_member_needs_his_role_here),
+		WITH(canceled_request_is_not_retried),
+		WITH(forwarded_request_is_authorized),
 		WITH(the_leader_answers_other_members),
-		WITH(who_leads_no_more_says_so_and_sends_nothing_on),
-		WITH(a_member_asks_only_what_members_ask),
-		WITH(what_is_no_question_gets_an_error),
+		WITH(forwarded_request_is_not_forwarded_again),
+		WITH(peer_cannot_run_client_commands),
+		WITH(unexpected_peer_message_is_an_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,95 +1,103 @@
-/* A request's way: here, to the leader, or once more. */
-#include "unit/controller/common.h"
+/* Tests the rules for forwarding and retrying requests. */
+#include "unit/controller/json_helpers.h"
 
 #include "controller/rpc/forwarding.h"
 
 #define NOW_NS (100 * NS_PER_S)
 
-/* A command for the leader, whose client numbers it and waits ten seconds. */
-static const struct course command = { .deadline_ns = NOW_NS + 10 * NS_PER_S,
-	.for_leader = true, .numbered = true };
-static const struct course_now follower = { .mono_ns = NOW_NS, .leader = 2 };
-static const struct course_now leader = { .mono_ns = NOW_NS, .leader = 1,
-	.leads = true };
-static const struct course_now nobody = { .mono_ns = NOW_NS };
+/* An idempotent leader command with a deadline in ten seconds. */
+static const struct forwarding command = { .deadline_ns = NOW_NS + 10 * NS_PER_S,
+	.for_leader = true, .idempotent = true };
+static const struct forwarding_env follower = { .mono_ns = NOW_NS, .leader = 2 };
+static const struct forwarding_env leader = { .mono_ns = NOW_NS, .leader = 1,
+	.is_leader = true };
+static const struct forwarding_env leaderless = { .mono_ns = NOW_NS };
 
 static void
-any_member_answers_what_needs_no_leader(void **state)
+local_command_runs_on_any_member(void **state)
 {
-	struct course question = command;
+	struct forwarding local = command;
 
 	UNUSED(state);
-	question.for_leader = false;
-	assert_int_equal(course_next(&question, &follower), COURSE_RUN);
-	assert_int_equal(course_next(&question, &nobody), COURSE_RUN);
-	question.forwarded = true;
-	assert_int_equal(course_next(&question, &follower), COURSE_RUN);
+	local.for_leader = false;
+	assert_int_equal(forwarding_next_step(&local, &follower),
+	    FORWARDING_RUN);
+	assert_int_equal(forwarding_next_step(&local, &leaderless), FORWARDING_RUN);
+	local.forwarded = true;
+	assert_int_equal(forwarding_next_step(&local, &follower),
+	    FORWARDING_RUN);
 }
 
 static void
 a_command_goes_to_the_leader(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(course_next(&command, &leader), COURSE_RUN);
-	assert_int_equal(course_next(&command, &follower), COURSE_FORWARD);
-	assert_int_equal(course_next(&command, &nobody), COURSE_NO_LEADER);
+	assert_int_equal(forwarding_next_step(&command, &leader), FORWARDING_RUN);
+	assert_int_equal(forwarding_next_step(&command, &follower),
+	    FORWARDING_FORWARD);
+	assert_int_equal(forwarding_next_step(&command, &leaderless),
+	    FORWARDING_NO_LEADER);
 }
 
-/* Two members that take each other for the leader would else send it on for
- * ever. */
+/* Otherwise two members that each take the other for the leader would loop. */
 static void
-a_command_is_sent_on_once(void **state)
+command_is_forwarded_only_once(void **state)
 {
-	struct course sent = command;
+	struct forwarding sent = command;
 
 	UNUSED(state);
 	sent.forwarded = true;
-	assert_int_equal(course_next(&sent, &leader), COURSE_RUN);
-	assert_int_equal(course_next(&sent, &follower), COURSE_MOVED);
-	assert_int_equal(course_next(&sent, &nobody), COURSE_NO_LEADER);
+	assert_int_equal(forwarding_next_step(&sent, &leader), FORWARDING_RUN);
+	assert_int_equal(forwarding_next_step(&sent, &follower),
+	    FORWARDING_LEADER_MOVED);
+	assert_int_equal(forwarding_next_step(&sent, &leaderless),
+	    FORWARDING_NO_LEADER);
 }
 
 static void
-who_stops_or_is_waited_for_by_nobody_does_nothing(void **state)
+shutdown_or_cancel_ends_the_request(void **state)
 {
-	struct course gone = command;
-	struct course_now stopping = leader;
+	struct forwarding canceled = command;
+	struct forwarding_env stopping = leader;
 
 	UNUSED(state);
-	gone.gone = true;
+	canceled.canceled = true;
 	stopping.stopping = true;
-	assert_int_equal(course_next(&gone, &leader), COURSE_GONE);
-	assert_int_equal(course_next(&command, &stopping), COURSE_STOPPING);
+	assert_int_equal(forwarding_next_step(&canceled, &leader),
+	    FORWARDING_CANCELED);
+	assert_int_equal(forwarding_next_step(&command, &stopping),
+	    FORWARDING_STOPPING);
 }
 
 static void
-what_was_never_proposed_is_tried_until_the_client_gives_up(void **state)
+unproposed_command_is_retried_until_the_deadline(void **state)
 {
-	struct course course = command;
-	struct course_now now = nobody;
+	struct forwarding attempt = command;
+	struct forwarding_env now = leaderless;
 	unsigned tries = 0;
 
 	UNUSED(state);
-	course.numbered = false; /* needs no number: nothing was done */
-	while (course_again(&course,
+	attempt.idempotent = false; /* safe to retry, because nothing was proposed */
+	while (forwarding_should_retry(&attempt,
 	    tries % 2 == 0 ? ERR_NOLEADER : ERR_NOTLEADER, &now)) {
-		now.mono_ns += COURSE_RETRY_MS * NS_PER_MS;
-		assert_true(now.mono_ns <= course.deadline_ns);
+		now.mono_ns += FORWARDING_RETRY_MS * NS_PER_MS;
+		assert_true(now.mono_ns <= attempt.deadline_ns);
 		tries++;
 	}
-	assert_int_equal(tries, 10000 / COURSE_RETRY_MS);
-	assert_int_equal(course_code(&course, ERR_NOLEADER), ERR_NOLEADER);
+	assert_int_equal(tries, 10000 / FORWARDING_RETRY_MS);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER),
+	    ERR_NOLEADER);
 }
 
 static void
-what_may_have_been_done_is_tried_again_only_by_its_number(void **state)
+timeout_is_retried_only_if_idempotent(void **state)
 {
-	struct course with = command, without = command;
+	struct forwarding with = command, without = command;
 
 	UNUSED(state);
-	without.numbered = false;
-	assert_true(course_again(&with, ERR_TIMEOUT, &follower));
-	assert_false(course_again(&without, ERR_TIMEOUT, &follower));
+	without.idempotent = false;
+	assert_true(forwarding_should_retry(&with, ERR_TIMEOUT, &follower));
+	assert_false(forwarding_should_retry(&without, ERR_TIMEOUT, &follower));
 }
 
 static void
@@ -100,75 +108,78 @@ a_refusal_is_final(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(codes); i++) {
-		struct course course = command;
+		struct forwarding attempt = command;
 
-		assert_false(course_again(&course, codes[i], &leader));
-		assert_int_equal(course_code(&course, codes[i]), codes[i]);
+		assert_false(forwarding_should_retry(&attempt, codes[i], &leader));
+		assert_int_equal(forwarding_final_code(&attempt, codes[i]),
+		    codes[i]);
 	}
 }
 
-/* After a time-out nobody knows whether it was done: that no later try reached a
- * leader does not change it. */
+/* The first attempt may have committed, even if later ones found no leader. */
 static void
-a_doubt_is_never_told_as_a_no(void **state)
+timeout_is_not_reported_as_no_leader(void **state)
 {
-	struct course course = command;
+	struct forwarding attempt = command;
 
 	UNUSED(state);
-	assert_true(course_again(&course, ERR_TIMEOUT, &follower));
-	assert_true(course_again(&course, ERR_NOLEADER, &nobody));
-	assert_int_equal(course_code(&course, ERR_NOLEADER), ERR_TIMEOUT);
-	assert_int_equal(course_code(&course, ERR_NOTLEADER), ERR_TIMEOUT);
-	assert_int_equal(course_code(&course, ERR_BUSY), ERR_TIMEOUT);
-	/* What the state answers, it answers for all tries. */
-	assert_int_equal(course_code(&course, ERR_REFUSED), ERR_REFUSED);
+	assert_true(forwarding_should_retry(&attempt, ERR_TIMEOUT, &follower));
+	assert_true(forwarding_should_retry(&attempt, ERR_NOLEADER, &leaderless));
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER),
+	    ERR_TIMEOUT);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOTLEADER),
+	    ERR_TIMEOUT);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_BUSY), ERR_TIMEOUT);
+	/* The state machine's verdict covers all attempts. */
+	assert_int_equal(forwarding_final_code(&attempt, ERR_REFUSED), ERR_REFUSED);
 }
 
 static void
-another_members_request_is_tried_again_by_that_member(void **state)
+forwarded_request_is_not_retried_here(void **state)
 {
-	struct course sent = command;
+	struct forwarding sent = command;
 
 	UNUSED(state);
 	sent.forwarded = true;
-	assert_false(course_again(&sent, ERR_NOTLEADER, &follower));
-	assert_int_equal(course_code(&sent, ERR_NOTLEADER), ERR_NOTLEADER);
-	assert_false(course_again(&sent, ERR_TIMEOUT, &follower));
-	assert_int_equal(course_code(&sent, ERR_NOTLEADER), ERR_TIMEOUT);
+	assert_false(forwarding_should_retry(&sent, ERR_NOTLEADER, &follower));
+	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER),
+	    ERR_NOTLEADER);
+	assert_false(forwarding_should_retry(&sent, ERR_TIMEOUT, &follower));
+	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER), ERR_TIMEOUT);
 }
 
 static void
-nothing_is_tried_again_for_nobody_or_by_who_stops(void **state)
+no_retry_after_cancel_or_shutdown(void **state)
 {
-	struct course gone = command, course = command;
-	struct course_now stopping = follower;
+	struct forwarding canceled = command, attempt = command;
+	struct forwarding_env stopping = follower;
 
 	UNUSED(state);
-	gone.gone = true;
+	canceled.canceled = true;
 	stopping.stopping = true;
-	assert_false(course_again(&gone, ERR_NOLEADER, &follower));
-	assert_false(course_again(&course, ERR_NOLEADER, &stopping));
+	assert_false(forwarding_should_retry(&canceled, ERR_NOLEADER, &follower));
+	assert_false(forwarding_should_retry(&attempt, ERR_NOLEADER, &stopping));
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(any_member_answers_what_needs_no_leader),
+		cmocka_unit_test(local_command_runs_on_any_member),
 		cmocka_unit_test(a_command_goes_to_the_leader),
-		cmocka_unit_test(a_command_is_sent_on_once),
+		cmocka_unit_test(command_is_forwarded_only_once),
 		cmocka_unit_test(
-		    who_stops_or_is_waited_for_by_nobody_does_nothing),
+		    shutdown_or_cancel_ends_the_request),
 		cmocka_unit_test(
-		    what_was_never_proposed_is_tried_until_the_client_gives_up),
+		    unproposed_command_is_retried_until_the_deadline),
 		cmocka_unit_test(
-		    what_may_have_been_done_is_tried_again_only_by_its_number),
+		    timeout_is_retried_only_if_idempotent),
 		cmocka_unit_test(a_refusal_is_final),
-		cmocka_unit_test(a_doubt_is_never_told_as_a_no),
+		cmocka_unit_test(timeout_is_not_reported_as_no_leader),
 		cmocka_unit_test(
-		    another_members_request_is_tried_again_by_that_member),
+		    forwarded_request_is_not_retried_here),
 		cmocka_unit_test(
-		    nothing_is_tried_again_for_nobody_or_by_who_stops),
+		    no_retry_after_cancel_or_shutdown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,12 +1,12 @@
-/* Who may do what: each command that there is, against each role. */
+/* Tests RBAC: every registered command against every role. */
 #include "unit/controller/fixture.h"
 #include "controller/rpc/rbac.h"
 
-/* What each command needs, once more: who changes the table means to. */
-static const struct due {
+/* An independent list of the required roles, so that changing one is deliberate. */
+static const struct role_commands {
 	enum row_role role;
 	const char *commands[40];
-} dues[] = {
+} required_roles[] = {
 	{ ROW_VIEWER, { "status", "cluster status", "member status",
 	    "bundle list", "bundle show", "bundle pull list", "target list",
 	    "target show", "target find",
@@ -32,13 +32,13 @@ static const struct due {
 };
 
 static int
-role_due(const char *name)
+required_role(const char *name)
 {
-	for (size_t i = 0; i < ARRAY_LEN(dues); i++)
-		for (size_t k = 0; dues[i].commands[k] != NULL; k++)
-			if (strcmp(dues[i].commands[k], name) == 0)
-				return (int)dues[i].role;
-	fail_msg("this test does not know what %s needs", name);
+	for (size_t i = 0; i < ARRAY_LEN(required_roles); i++)
+		for (size_t k = 0; required_roles[i].commands[k] != NULL; k++)
+			if (strcmp(required_roles[i].commands[k], name) == 0)
+				return (int)required_roles[i].role;
+	fail_msg("add the command %s to required_roles", name);
 	return -1;
 }
 
@@ -77,11 +77,11 @@ grant(struct fixture *f, const char *who, const char *region, int role)
 
 static void
 check(struct fixture *f, const struct rpc_command *command, const char *who,
-    const char *args, bool may)
+    const char *args, bool allowed)
 {
 	enum err e = authorize(f, command, who, args);
 
-	if (e != (may ? OK : ERR_DENIED))
+	if (e != (allowed ? OK : ERR_DENIED))
 		fail_msg("%s, %s %s: %s", who, command->name, args,
 		    e == OK ? "allowed" : f->diag.text);
 }
@@ -102,7 +102,7 @@ each_command_needs_its_role(void **state)
 		grant(f, away, "us", role);
 		for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL;
 		     i++) {
-			bool enough = role >= role_due(c->name);
+			bool enough = role >= required_role(c->name);
 			bool any = c->scope == SCOPE_ANY_REGION;
 
 			check(f, c, all, IN_EU, enough);
@@ -117,9 +117,9 @@ each_command_needs_its_role(void **state)
 		check(f, c, "nobody", IN_EU, false);
 }
 
-/* Arguments that a command does not use open no door. */
+/* An argument that the command does not use must not grant access. */
 static void
-only_the_region_that_it_is_about_counts(void **state)
+only_the_scope_argument_selects_the_region(void **state)
 {
 	struct fixture *f = *state;
 	const struct rpc_command *c;
@@ -142,16 +142,16 @@ the_error_names_the_role(void **state)
 	const struct rpc_command *c = find_command("bundle push");
 
 	check(f, c, "ann", IN_EU, false);
-	assert_string_equal(f->diag.text, "bundle push needs the role author "
-	    "in region eu; ann has none there");
+	assert_string_equal(f->diag.text, "bundle push requires the role "
+	    "author in region eu; ann has no role there");
 	grant(f, "ann", "*", ROW_OPERATOR);
 	check(f, c, "ann", IN_EU, false);
-	assert_string_equal(f->diag.text, "bundle push needs the role author "
-	    "in region eu; ann is operator there");
+	assert_string_equal(f->diag.text, "bundle push requires the role "
+	    "author in region eu; ann is operator there");
 }
 
 static void
-what_was_revoked_is_gone(void **state)
+revoke_removes_all_roles_of_a_principal(void **state)
 {
 	struct fixture *f = *state;
 
@@ -165,13 +165,13 @@ what_was_revoked_is_gone(void **state)
 	    json(f, "{\"who\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
 
-/* Lists of the whole cluster have what one may see. */
+/* Cluster-wide lists are filtered by region. */
 static void
-who_sees_one_region_sees_its_rows(void **state)
+rows_are_filtered_by_region(void **state)
 {
 	static const struct {
 		const char *row;
-		bool seen;
+		bool visible;
 	} rows[] = {
 		{ "{\"key\":\"eu/a/b/c\"}", true },
 		{ "{\"key\":\"us/a/b/c\"}", false },
@@ -183,44 +183,44 @@ who_sees_one_region_sees_its_rows(void **state)
 	struct fixture *f = *state;
 	struct request request = { .replica = &m.replica, .arena = f->arena,
 		.principal = STR("ann"), .rbac_enforced = true };
-	struct value all[ARRAY_LEN(rows)], seen;
+	struct value all[ARRAY_LEN(rows)], visible;
 
 	grant(f, "ann", "eu", ROW_VIEWER);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		all[i] = json(f, "%s", rows[i].row);
-		if (rbac_row_is_visible(&request, all[i]) != rows[i].seen)
+		if (rbac_row_is_visible(&request, all[i]) != rows[i].visible)
 			fail_msg("%s", rows[i].row);
 	}
-	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(seen.len, 2);
-	assert_true(value_eq(seen.items[1], all[2]));
+	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
+	assert_int_equal(visible.len, 2);
+	assert_true(value_eq(visible.items[1], all[2]));
 	request.rbac_enforced = false;
-	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(seen.len, ARRAY_LEN(all));
+	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
+	assert_int_equal(visible.len, ARRAY_LEN(all));
 	request.rbac_enforced = true;
 	grant(f, "ann", "*", ROW_VIEWER);
-	seen = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(seen.len, ARRAY_LEN(all));
+	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
+	assert_int_equal(visible.len, ARRAY_LEN(all));
 }
 
 static void
-the_owner_of_the_socket_is_admin_whatever_rows_say(void **state)
+socket_owner_is_always_admin(void **state)
 {
 	struct fixture *f = *state;
-	struct rpc_principal person = { .name = "root@1", .owner = true };
+	struct rpc_principal principal = { .name = "root@1", .owner = true };
 
 	grant(f, "root@1", "*", ROW_VIEWER);
-	assert_string_equal(rbac_highest_role(&m.replica, &person), "admin");
-	person.owner = false; /* the same name without the socket */
-	assert_string_equal(rbac_highest_role(&m.replica, &person), "viewer");
+	assert_string_equal(rbac_highest_role(&m.replica, &principal), "admin");
+	principal.owner = false; /* the same name, but not on the Unix socket */
+	assert_string_equal(rbac_highest_role(&m.replica, &principal), "viewer");
 	does(f, STATE_REVOKE, json(f, "{\"who\":\"root@1\"}"));
-	assert_null(rbac_highest_role(&m.replica, &person));
+	assert_null(rbac_highest_role(&m.replica, &principal));
 	grant(f, "root@1", "eu", ROW_OPERATOR);
 	grant(f, "root@1", "us", ROW_AUTHOR);
-	assert_string_equal(rbac_highest_role(&m.replica, &person), "author");
+	assert_string_equal(rbac_highest_role(&m.replica, &principal), "author");
 }
 
-/* What somebody had there before is no longer what he has. */
+/* A later grant replaces the earlier role, even with a lower one. */
 static void
 the_last_grant_in_a_region_counts(void **state)
 {
@@ -237,7 +237,7 @@ the_last_grant_in_a_region_counts(void **state)
 }
 
 static void
-a_person_is_named_as_by_names_him(void **state)
+principal_names_are_validated(void **state)
 {
 	static const struct {
 		const char *who;
@@ -259,14 +259,14 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_COMMANDS(each_command_needs_its_role),
-		WITH_COMMANDS(only_the_region_that_it_is_about_counts),
+		WITH_COMMANDS(only_the_scope_argument_selects_the_region),
 		WITH_COMMANDS(the_error_names_the_role),
-		WITH_COMMANDS(what_was_revoked_is_gone),
-		WITH_COMMANDS(who_sees_one_region_sees_its_rows),
+		WITH_COMMANDS(revoke_removes_all_roles_of_a_principal),
+		WITH_COMMANDS(rows_are_filtered_by_region),
 		WITH_COMMANDS(
-		    the_owner_of_the_socket_is_admin_whatever_rows_say),
+		    socket_owner_is_always_admin),
 		WITH_COMMANDS(the_last_grant_in_a_region_counts),
-		WITH_COMMANDS(a_person_is_named_as_by_names_him),
+		WITH_COMMANDS(principal_names_are_validated),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

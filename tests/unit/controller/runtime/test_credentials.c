@@ -1,5 +1,4 @@
-/* The member's certificate: only its own is taken, and a new one is soon known
- * everywhere. */
+/* Tests the loading and reloading of the member's certificate. */
 #include "unit/net/pki/fixture.h"
 
 #include "controller/runtime/credentials.h"
@@ -58,7 +57,7 @@ until_s(void)
 }
 
 static void
-without_credentials_nothing_is_told(void **state)
+without_credentials_there_is_no_expiry(void **state)
 {
 	struct arena *arena = arena_new();
 
@@ -71,25 +70,25 @@ without_credentials_nothing_is_told(void **state)
 }
 
 static void
-only_the_members_own_certificate_is_taken(void **state)
+certificate_of_another_identity_is_rejected(void **state)
 {
 	struct diag diag = { 0 };
 
 	config.pki = made_path(*state, "n1");
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
-	assert_non_null(strstr(diag.text, "agent/eu/n1, this is member 2"));
+	assert_non_null(strstr(diag.text, "agent/eu/n1, but this is member 2"));
 	assert_null(rt.pki);
 	config.pki = made_path(*state, "two");
 	config.id = 3;
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
-	assert_non_null(strstr(diag.text, "member/2, this is member 3"));
+	assert_non_null(strstr(diag.text, "member/2, but this is member 3"));
 	config.pki = made_path(*state, "none");
 	assert_int_equal(open_credentials(&diag), ERR_NOTFOUND);
 	assert_non_null(strstr(diag.file, "none/ca.pem"));
 }
 
 static void
-a_new_certificate_is_known_without_a_restart(void **state)
+rotated_certificate_is_reloaded(void **state)
 {
 	int64_t end = clock_mono_ns() + 60 * NS_PER_S;
 	struct arena *arena = arena_new();
@@ -117,9 +116,9 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(without_credentials_nothing_is_told),
-		TEST(only_the_members_own_certificate_is_taken),
-		TEST(a_new_certificate_is_known_without_a_restart),
+		TEST(without_credentials_there_is_no_expiry),
+		TEST(certificate_of_another_identity_is_rejected),
+		TEST(rotated_certificate_is_reloaded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

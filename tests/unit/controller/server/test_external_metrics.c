@@ -1,5 +1,6 @@
-/* What the scalers of others are told of a target. */
-#include "unit/controller/common.h"
+/* Tests the responses to Kubernetes and KEDA, and the parsing of their target
+ * references. */
+#include "unit/controller/json_helpers.h"
 
 #include "controller/server/external_metrics.h"
 #include "controller/server/keda.h"
@@ -8,42 +9,44 @@
 #define DECIDED KEY ",\"tick\":5,\"desired\":12"
 
 static void
-tells(http_bridge_done_fn *tell, enum err code, const char *said,
+expect_response(http_bridge_done_fn *respond, enum err code, const char *input,
     const char *row, unsigned status, const char *text)
 {
 	struct arena *arena = arena_new();
-	struct http_answer answer;
+	struct http_answer response;
 
-	http_answer_init(&answer);
-	tell(NULL, code, said, row == NULL ? VALUE_UNDEF : json(arena, "%s",
-	    row), &answer);
-	if (answer.status != status ||
-	    strstr(buf_cstr(&answer.body), text) == NULL)
-		fail_msg("%u %s, not %u %s", answer.status,
-		    buf_cstr(&answer.body), status, text);
-	json(arena, "%s", buf_cstr(&answer.body));
-	buf_fini(&answer.body);
+	http_answer_init(&response);
+	respond(NULL, code, input, row == NULL ? VALUE_UNDEF : json(arena, "%s",
+	    row), &response);
+	if (response.status != status ||
+	    strstr(buf_cstr(&response.body), text) == NULL)
+		fail_msg("%u %s, not %u %s", response.status,
+		    buf_cstr(&response.body), status, text);
+	json(arena, "%s", buf_cstr(&response.body));
+	buf_fini(&response.body);
 	arena_free(arena);
 }
 
 static void
-there_is_one_item_with_the_number(void **state)
+response_has_exactly_one_item(void **state)
 {
 	UNUSED(state);
-	tells(desired_tell_keda, OK, "", "{" DECIDED "}", 200,
+	expect_response(desired_respond_keda, OK, "", "{" DECIDED "}", 200,
 	    "{\"desired\":12}\n");
-	tells(desired_tell_kube, OK, "", "{" DECIDED "}", 200,
+	expect_response(desired_respond_kubernetes, OK, "", "{" DECIDED "}", 200,
 	    "\"metadata\":{},\"items\":[{\"metricName\":"
 	    "\"regent_desired_replicas\",\"metricLabels\":{},\"timestamp\":\"");
-	tells(desired_tell_kube, OK, "", "{" DECIDED "}", 200,
+	expect_response(desired_respond_kubernetes, OK, "", "{" DECIDED "}", 200,
 	    "Z\",\"value\":\"12\"}]}\n");
-	tells(desired_tell_keda, OK, "", "{" DECIDED ",\"status\":{\"failure\":"
-	    "\"undefined\"}}", 200, "{\"desired\":12}");
+	expect_response(desired_respond_keda, OK, "",
+	    "{" DECIDED ",\"status\":{\"failure\":"
+	    "\"undefined\"}}",
+	    200, "{\"desired\":12}");
 }
 
-/* Neither 0, nor what was right before. */
+/* The response must be an error, not 0 or a stale count. */
 static void
-what_is_not_decided_is_no_number(void **state)
+missing_decision_is_an_error(void **state)
 {
 	static const char *const rows[] = {
 		"{" KEY ",\"desired\":2}",
@@ -53,40 +56,49 @@ what_is_not_decided_is_no_number(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		tells(desired_tell_keda, OK, "", rows[i], 503, "{\"error\":\"");
-		tells(desired_tell_kube, OK, "", rows[i], 503, "\"message\":"
-		    "\"no policy decides on eu/shop/deployment/checkout now: ");
+		expect_response(desired_respond_keda, OK, "", rows[i], 503,
+		    "{\"error\":\"");
+		expect_response(desired_respond_kubernetes, OK, "", rows[i], 503,
+		    "\"message\":\"no policy decision for "
+		    "eu/shop/deployment/checkout: ");
 	}
-	tells(desired_tell_kube, OK, "", "{" DECIDED ",\"spec\":{\"mode\":"
-	    "\"observe\"}}", 409, "is in mode observe");
+	expect_response(desired_respond_kubernetes, OK, "",
+	    "{" DECIDED ",\"spec\":{\"mode\":"
+	    "\"observe\"}}",
+	    409, "is in mode observe");
 }
 
 static void
-what_an_operator_holds_is_the_number(void **state)
+override_is_returned_without_a_policy(void **state)
 {
 	UNUSED(state);
-	tells(desired_tell_keda, OK, "", "{" KEY ",\"desired\":6,\"pin\":{"
+	expect_response(desired_respond_keda, OK, "",
+	    "{" KEY ",\"desired\":6,\"pin\":{"
 	    "\"kind\":\"set\",\"replicas\":6,\"by\":\"ann\"},\"status\":{"
-	    "\"failure\":\"no_policy\"}}", 200, "{\"desired\":6}");
+	    "\"failure\":\"no_policy\"}}",
+	    200, "{\"desired\":6}");
 }
 
 static void
-errors_say_what_to_mend(void **state)
+errors_map_to_http_statuses(void **state)
 {
 	UNUSED(state);
-	tells(desired_tell_kube, ERR_NOTFOUND, "no \"x\"", NULL, 404,
+	expect_response(desired_respond_kubernetes, ERR_NOTFOUND, "no \"x\"",
+	    NULL, 404,
 	    "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},"
 	    "\"status\":\"Failure\",\"message\":\"no \\\"x\\\"\",\"reason\":"
 	    "\"NotFound\",\"code\":404}");
-	tells(desired_tell_kube, ERR_NOLEADER, "x", NULL, 503,
-	    "regent cluster status says which are away");
-	tells(desired_tell_keda, ERR_TIMEOUT, "x", NULL, 503, "no majority");
-	tells(desired_tell_kube, ERR_DENIED, "x", NULL, 403, "\"Forbidden\"");
-	tells(desired_tell_keda, ERR_IO, "x", NULL, 503, "x");
+	expect_response(desired_respond_kubernetes, ERR_NOLEADER, "x", NULL, 503,
+	    "regent cluster status");
+	expect_response(desired_respond_keda, ERR_TIMEOUT, "x", NULL, 503,
+	    "no quorum");
+	expect_response(desired_respond_kubernetes, ERR_DENIED, "x", NULL, 403,
+	    "\"Forbidden\"");
+	expect_response(desired_respond_keda, ERR_IO, "x", NULL, 503, "x");
 }
 
 static void
-selects(struct arena *arena, const char *selector, const char *pattern)
+expect_pattern(struct arena *arena, const char *selector, const char *pattern)
 {
 	struct state_key got = { .space = STR("shop") };
 	struct diag diag = { 0 };
@@ -98,7 +110,7 @@ selects(struct arena *arena, const char *selector, const char *pattern)
 }
 
 static void
-refuses(const char *selector, const char *text)
+expect_invalid(const char *selector, const char *text)
 {
 	struct state_key got = { .space = STR("shop") };
 	struct diag diag = { 0 };
@@ -109,18 +121,18 @@ refuses(const char *selector, const char *text)
 }
 
 static void
-labels_mean_a_target(void **state)
+selector_becomes_a_pattern(void **state)
 {
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
-	selects(arena, "region=eu,target=checkout", "eu/shop/*/checkout");
-	selects(arena, "kind=job,target==a", "*/shop/job/a");
-	refuses("", "lacks the label target");
-	refuses("region=eu", "lacks the label target");
-	refuses("target in (a,b)", "takes matchLabels region");
-	refuses("target!=a", "takes matchLabels region");
-	refuses("region=a,region=a,region=a,region=a,region=a,region=a,"
+	expect_pattern(arena, "region=eu,target=checkout", "eu/shop/*/checkout");
+	expect_pattern(arena, "kind=job,target==a", "*/shop/job/a");
+	expect_invalid("", "needs the label target");
+	expect_invalid("region=eu", "needs the label target");
+	expect_invalid("target in (a,b)", "supports the matchLabels region");
+	expect_invalid("target!=a", "supports the matchLabels region");
+	expect_invalid("region=a,region=a,region=a,region=a,region=a,region=a,"
 	    "region=a,region=a,target=a", "more than 8");
 	assert_string_equal(desired_path(arena, "a"), "*/*/*/a");
 	assert_string_equal(desired_path(arena, "s/d/a"), "*/s/d/a");
@@ -128,24 +140,25 @@ labels_mean_a_target(void **state)
 	arena_free(arena);
 }
 
-/* What KEDA sent, and a ScaledObject that says nothing more. */
+/* Uses a message captured from KEDA, and its prefix without metadata. */
 static void
-keda_means_a_target(void **state)
+scaled_object_ref_becomes_a_pattern(void **state)
 {
-	static const char said[] = "\n\bcheckout\x12\x04shop\x1a\r\n\x06target"
+	static const char input[] = "\n\bcheckout\x12\x04shop\x1a\r\n\x06target"
 	    "\x12\x03web\x1a\f\n\x06region\x12\x02" "eu";
 	struct arena *arena = arena_new();
 	struct state_key key;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(keda_read(str_from(said, sizeof(said) - 1),
+	assert_int_equal(keda_parse_ref(str_from(input, sizeof(input) - 1),
 	    &key, &diag), OK);
 	assert_string_equal(desired_pattern(arena, &key), "eu/shop/*/web");
-	assert_int_equal(keda_read(str_from(said, 16), &key, &diag), OK);
+	assert_int_equal(keda_parse_ref(str_from(input, 16), &key, &diag), OK);
 	assert_string_equal(desired_pattern(arena, &key), "*/shop/*/checkout");
-	assert_int_equal(keda_read(str_from(said, 15), &key, &diag), ERR_INVAL);
-	assert_int_equal(keda_read(STR(""), &key, &diag), ERR_INVAL);
+	assert_int_equal(keda_parse_ref(str_from(input, 15), &key, &diag),
+	    ERR_INVAL);
+	assert_int_equal(keda_parse_ref(STR(""), &key, &diag), ERR_INVAL);
 	arena_free(arena);
 }
 
@@ -153,12 +166,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(there_is_one_item_with_the_number),
-		cmocka_unit_test(what_is_not_decided_is_no_number),
-		cmocka_unit_test(what_an_operator_holds_is_the_number),
-		cmocka_unit_test(errors_say_what_to_mend),
-		cmocka_unit_test(labels_mean_a_target),
-		cmocka_unit_test(keda_means_a_target),
+		cmocka_unit_test(response_has_exactly_one_item),
+		cmocka_unit_test(missing_decision_is_an_error),
+		cmocka_unit_test(override_is_returned_without_a_policy),
+		cmocka_unit_test(errors_map_to_http_statuses),
+		cmocka_unit_test(selector_becomes_a_pattern),
+		cmocka_unit_test(scaled_object_ref_becomes_a_pattern),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

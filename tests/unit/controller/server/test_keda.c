@@ -1,4 +1,5 @@
-/* KEDA's external scaler: each call ends once, with a number or with why there is none. */
+/* Tests the KEDA external scaler: every call ends exactly once, with a value or
+ * an error. */
 #include "unit/controller/fixture.h"
 
 #include "controller/server/keda.h"
@@ -8,7 +9,7 @@
 #define REFERENCE "\n\bcheckout\x12\x04shop"
 #define METRICS "\n\x10" REFERENCE "\x12\x07" "desired"
 
-static struct { /* what the client of one call sees */
+static struct { /* the client's view of one call */
 	struct grpc_call call;
 	unsigned n_sent;
 	struct str sent; /* the last message */
@@ -17,14 +18,14 @@ static struct { /* what the client of one call sees */
 	char text[DIAG_TEXT_MAX];
 } client;
 
-/* -- in place of others ------------------------------------------------------- */
+/* Fake gRPC server */
 
-/* Something was decided meanwhile. */
+/* Advances the revision and runs one poll of the stream. */
 static void
-second(void)
+poll_once(void)
 {
 	m.replica.revision++;
-	ring();
+	fire_timer();
 }
 
 static struct http_who caller;
@@ -69,7 +70,7 @@ grpc_answer(struct grpc_call *call, struct str message)
 	grpc_end(call, GRPC_OK, "%s", "");
 }
 
-/* -- calls ------------------------------------------------------------------------ */
+/* Tests */
 
 static struct api_server server;
 
@@ -88,23 +89,23 @@ open_all(void **state)
 	cmocka_unit_test_setup_teardown(test, open_all, member_close)
 
 static void
-calls(void (*take)(struct grpc_call *call, struct str message),
+call_method(void (*handler)(struct grpc_call *call, struct str message),
     const char *message)
 {
 	memset(&client, 0, sizeof(client));
 	client.call.owner = &server;
-	take(&client.call, str_from_c(message));
+	handler(&client.call, str_from_c(message));
 }
 
 static void
-hears(const void *bytes, size_t len)
+expect_message(const void *bytes, size_t len)
 {
 	assert_int_equal(client.sent.len, len);
 	assert_memory_equal(client.sent.p, bytes, len);
 }
 
 static void
-hears_why(enum grpc_status status, const char *text)
+expect_error(enum grpc_status status, const char *text)
 {
 	assert_true(client.ended);
 	if (client.status != status || strstr(client.text, text) == NULL)
@@ -112,126 +113,129 @@ hears_why(enum grpc_status status, const char *text)
 }
 
 static void
-hold(unsigned replicas)
+set_replicas(unsigned replicas)
 {
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" KEY "\","
 	    "\"replicas\":%u}", replicas));
 }
 
 static void
-a_question_has_one_answer(void **state)
+unary_call_has_one_response(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	hold(12);
-	calls(keda_take_spec, REFERENCE);
-	hears("\n\v\n\x07" "desired\x10\x01", 13);
-	calls(keda_take_metrics, METRICS);
-	hears("\n\v\n\x07" "desired\x10\f", 13);
+	set_replicas(12);
+	call_method(keda_get_metric_spec, REFERENCE);
+	expect_message("\n\v\n\x07" "desired\x10\x01", 13);
+	call_method(keda_get_metrics, METRICS);
+	expect_message("\n\v\n\x07" "desired\x10\f", 13);
 	assert_true(client.ended);
-	calls(keda_take_active, REFERENCE);
-	hears("\b\x01", 2);
-	hold(0);
-	calls(keda_take_metrics, METRICS);
-	hears("\n\v\n\x07" "desired\x10\0", 13);
-	calls(keda_take_active, REFERENCE);
-	hears("\b\0", 2);
+	call_method(keda_is_active, REFERENCE);
+	expect_message("\b\x01", 2);
+	set_replicas(0);
+	call_method(keda_get_metrics, METRICS);
+	expect_message("\n\v\n\x07" "desired\x10\0", 13);
+	call_method(keda_is_active, REFERENCE);
+	expect_message("\b\0", 2);
 }
 
 static void
-what_is_not_known_is_an_error(void **state)
+missing_value_is_an_error(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	calls(keda_take_metrics, METRICS);
-	hears_why(GRPC_UNAVAILABLE, "no policy decides on " KEY);
-	calls(keda_take_active, "\n\x07" "chekout");
-	hears_why(GRPC_NOT_FOUND, "did you mean " KEY);
-	calls(keda_take_active, "\n\x03" "a/b");
-	hears_why(GRPC_INVALID_ARGUMENT, "");
-	calls(keda_take_metrics, REFERENCE); /* as if it were the other message */
-	hears_why(GRPC_INVALID_ARGUMENT, "ScaledObjectRef");
-	m.leads = false;
+	call_method(keda_get_metrics, METRICS);
+	expect_error(GRPC_UNAVAILABLE, "no policy decision for " KEY);
+	call_method(keda_is_active, "\n\x07" "chekout");
+	expect_error(GRPC_NOT_FOUND, "did you mean " KEY);
+	call_method(keda_is_active, "\n\x03" "a/b");
+	expect_error(GRPC_INVALID_ARGUMENT, "");
+	call_method(keda_get_metrics, REFERENCE); /* the wrong message type */
+	expect_error(GRPC_INVALID_ARGUMENT, "ScaledObjectRef");
+	m.is_leader = false;
 	m.leader = 0;
-	calls(keda_take_active, REFERENCE);
-	hears_why(GRPC_UNAVAILABLE, "no majority");
+	call_method(keda_is_active, REFERENCE);
+	expect_error(GRPC_UNAVAILABLE, "no quorum");
 	assert_int_equal(client.n_sent, 0);
 }
 
 static void
-a_stream_tells_what_is_news(void **state)
+stream_sends_only_changes(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	hold(0);
-	calls(keda_take_stream, REFERENCE);
-	hears("\b\0", 2);
-	second();
+	set_replicas(0);
+	call_method(keda_stream_is_active, REFERENCE);
+	expect_message("\b\0", 2);
+	poll_once();
 	assert_int_equal(client.n_sent, 1);
-	hold(1);
-	second();
-	hears("\b\x01", 2);
-	hold(2);
-	second();
+	set_replicas(1);
+	poll_once();
+	expect_message("\b\x01", 2);
+	set_replicas(2);
+	poll_once();
 	assert_int_equal(client.n_sent, 2);
-	m.leads = false; /* another member may know more */
-	second();
-	hears_why(GRPC_UNAVAILABLE, "no majority");
+	m.is_leader = false; /* contact with the leader is lost */
+	poll_once();
+	expect_error(GRPC_UNAVAILABLE, "no quorum");
 	assert_null(m.timer);
 }
 
 static void
-a_stream_that_nobody_reads_ends(void **state)
+unread_stream_is_closed(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	hold(0);
-	calls(keda_take_stream, REFERENCE);
+	set_replicas(0);
+	call_method(keda_stream_is_active, REFERENCE);
 	client.slow = true;
-	hold(1);
-	second();
-	hears_why(GRPC_UNAVAILABLE, "not read");
+	set_replicas(1);
+	poll_once();
+	expect_error(GRPC_UNAVAILABLE, "does not read");
 	assert_null(m.timer);
 }
 
-/* While it is streamed to, and while the leader is asked. */
+/* Cancels once during a stream and once during a read. */
 static void
-who_has_left_is_told_nothing(void **state)
+canceled_call_gets_no_response(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	hold(1);
-	calls(keda_take_stream, REFERENCE);
-	keda_gone(&client.call);
+	set_replicas(1);
+	call_method(keda_stream_is_active, REFERENCE);
+	keda_on_cancel(&client.call);
 	assert_null(m.timer);
-	m.leads = false;
+	m.is_leader = false;
 	m.leader = 2;
-	calls(keda_take_active, REFERENCE);
-	keda_gone(&client.call);
+	call_method(keda_is_active, REFERENCE);
+	keda_on_cancel(&client.call);
 	m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 	assert_false(client.ended);
 	assert_int_equal(client.n_sent, 0);
 }
 
-/* As over HTTP. */
+/* Roles apply as they do over HTTP. */
 static void
-people_are_told_of_their_regions(void **state)
+operator_needs_a_role_in_the_region(void **state)
 {
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
-	hold(1);
+	set_replicas(1);
 	caller = (struct http_who){ .certified = true, .identity = {
 	    .kind = PKI_OPERATOR, .name = "ann" } };
-	calls(keda_take_active, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
-	hears_why(GRPC_PERMISSION_DENIED, "needs the role viewer in region eu");
+	call_method(keda_is_active, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
+	expect_error(GRPC_PERMISSION_DENIED,
+	    "requires the role viewer in region eu");
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"ann\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
-	calls(keda_take_stream, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
-	hears("\b\x01", 2);
+	call_method(keda_stream_is_active,
+	    REFERENCE "\x1a\f\n\x06region\x12\x02"
+		      "eu");
+	expect_message("\b\x01", 2);
 	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"ann\","
 	    "\"region\":\"eu\"}"));
-	second();
-	hears_why(GRPC_PERMISSION_DENIED, "ann has no role there any more");
+	poll_once();
+	expect_error(GRPC_PERMISSION_DENIED, "ann no longer has a role");
 	assert_null(m.timer);
 	caller = (struct http_who){ 0 };
 }
@@ -240,12 +244,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_SERVER(a_question_has_one_answer),
-		WITH_SERVER(what_is_not_known_is_an_error),
-		WITH_SERVER(a_stream_tells_what_is_news),
-		WITH_SERVER(a_stream_that_nobody_reads_ends),
-		WITH_SERVER(who_has_left_is_told_nothing),
-		WITH_SERVER(people_are_told_of_their_regions),
+		WITH_SERVER(unary_call_has_one_response),
+		WITH_SERVER(missing_value_is_an_error),
+		WITH_SERVER(stream_sends_only_changes),
+		WITH_SERVER(unread_stream_is_closed),
+		WITH_SERVER(canceled_call_gets_no_response),
+		WITH_SERVER(operator_needs_a_role_in_the_region),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

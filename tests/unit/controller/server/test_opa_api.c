@@ -1,11 +1,11 @@
-/* Which policy is served: never an older one than before. */
+/* Tests that the OPA API never goes back to an older policy. */
 #include "unit/storage/state/common.h"
 
 #include <pthread.h>
 
 #include "controller/server/opa_api.h"
 
-static struct opa_owner owner; /* what the controller gives those who serve */
+static struct opa_owner owner; /* callbacks passed to the OPA server */
 static int locks, views;
 static struct fixture *f;
 
@@ -51,9 +51,10 @@ __wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
 	return state_view_open(f->state, ret, diag);
 }
 
-/* Who waited for another thread with a view of before would put that policy back. */
+/* A thread that waited for the lock with an older view would restore that
+ * view's policy. */
 static void
-nobody_waits_with_a_view(void **state)
+view_is_opened_under_the_lock(void **state)
 {
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data") };
@@ -61,17 +62,17 @@ nobody_waits_with_a_view(void **state)
 		.http_address = "127.0.0.1:0" };
 	const struct runtime rt = { .config = &config };
 	struct opa_api *api;
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 
 	UNUSED(state);
 	f = fixture_new();
 	api = opa_api_new(&rt, NULL, NULL, NULL);
 	locks = 0;
-	assert_null(owner.pick(owner.owner, &request, &answer));
+	assert_null(owner.pick(owner.owner, &request, &response));
 	assert_int_equal(views, 1);
 	assert_int_equal(locks, 0);
-	assert_int_equal(answer.status, 400); /* no region has a bundle */
-	buf_fini(&answer.body);
+	assert_int_equal(response.status, 400); /* no region has a bundle */
+	buf_fini(&response.body);
 	opa_api_close(api);
 	mem_free(api);
 	fixture_free(f);
@@ -81,7 +82,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(nobody_waits_with_a_view),
+		cmocka_unit_test(view_is_opened_under_the_lock),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

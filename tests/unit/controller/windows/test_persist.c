@@ -1,6 +1,5 @@
-/* Closed slots on disk: what a member knows after it was killed, whatever became
- * of its files. */
-#include "unit/controller/common.h"
+/* Tests the block store: recovery after a crash, torn records, retention and reads. */
+#include "unit/controller/json_helpers.h"
 
 #include <dirent.h>
 #include <stdlib.h>
@@ -11,14 +10,14 @@
 
 #define WEB "eu/shop/circuit/web"
 
-enum { START_S = 1700000400 }; /* a file of tens begins */
+enum { START_S = 1700000400 }; /* the start of a file of 10-second blocks */
 
-/* -- in place of the loop, of other members, and of the clock ------------------- */
+/* Fake worker pool, backfill and clock */
 
 static struct {
 	net_fn *run, *done;
 	void *data;
-} job; /* for a worker */
+} job; /* the last submitted job */
 
 enum err
 net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
@@ -31,15 +30,15 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 }
 
 void
-slots_fetch_poll(struct block_store *slots, int64_t now_s)
+backfill_poll(struct block_store *blocks, int64_t now_s)
 {
-	UNUSED(slots);
+	UNUSED(blocks);
 	UNUSED(now_s);
 }
 
 static int64_t wall_s;
 
-/* The linker puts it in place of clock_wall_ns (module.mk). */
+/* The linker substitutes this for clock_wall_ns() (see module.mk). */
 int64_t __wrap_clock_wall_ns(void);
 
 int64_t
@@ -48,13 +47,13 @@ __wrap_clock_wall_ns(void)
 	return wall_s * NS_PER_S;
 }
 
-/* -- a member ----------------------------------------------------------------------- */
+/* Tests */
 
-struct world {
+struct env {
 	struct controller_config config;
 	struct runtime rt;
 	struct windows *windows;
-	struct block_store *slots;
+	struct block_store *blocks;
 	struct signal_counts counts;
 	uint64_t seq;
 };
@@ -62,27 +61,27 @@ struct world {
 /* Opens the block store separately from the windows, so that tests can reach
  * it. */
 static void
-starts(struct world *w)
+start(struct env *w)
 {
 	w->config.slots_mib = 0;
 	w->windows = windows_new(&w->rt, NULL);
 	w->config.slots_mib = 16;
-	w->slots = block_store_open(&w->rt, NULL, w->windows, &w->counts);
-	assert_non_null(w->slots);
+	w->blocks = block_store_open(&w->rt, NULL, w->windows, &w->counts);
+	assert_non_null(w->blocks);
 }
 
-/* Nothing is written any more. */
+/* Stops without flushing, like a killed process. */
 static void
-killed(struct world *w)
+crash(struct env *w)
 {
 	windows_free(w->windows);
-	mem_free(w->slots);
+	mem_free(w->blocks);
 }
 
 static int
 setup(void **state)
 {
-	struct world *w = mem_zalloc(sizeof(*w));
+	struct env *w = mem_zalloc(sizeof(*w));
 	char dir[] = "/tmp/regent-slots-XXXXXX";
 
 	assert_non_null(mkdtemp(dir));
@@ -90,7 +89,7 @@ setup(void **state)
 	w->rt.config = &w->config;
 	w->rt.metrics = metrics_new();
 	wall_s = START_S;
-	starts(w);
+	start(w);
 	*state = w;
 	return 0;
 }
@@ -98,9 +97,9 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
-	killed(w);
+	crash(w);
 	assert_int_equal(file_remove_tree(w->config.directory, NULL), OK);
 	mem_free((void *)(uintptr_t)w->config.directory);
 	metrics_free(w->rt.metrics);
@@ -108,9 +107,9 @@ teardown(void **state)
 	return 0;
 }
 
-/* Each second an agent tells of three calls. */
+/* Runs for `seconds`, with three requests in each. */
 static void
-lives(struct world *w, int seconds)
+run_for(struct env *w, int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
 		struct signal_bucket bucket = { .key = STR(WEB),
@@ -124,15 +123,15 @@ lives(struct world *w, int seconds)
 		assert_int_equal(fleet_add(windows_store(w->windows), &report,
 				     wall_s),
 		    SIGNAL_TAKEN);
-		block_store_poll(w->slots, wall_s);
+		block_store_poll(w->blocks, wall_s);
 		job.run(job.data);
 		job.done(job.data);
 	}
 }
 
-/* Calls of the last whole minute. */
+/* Returns the requests of the last full minute. */
 static uint64_t
-calls(struct world *w)
+last_minute_requests(struct env *w)
 {
 	struct signal_stats *stats = mem_zalloc(sizeof(*stats));
 	uint64_t n;
@@ -144,17 +143,17 @@ calls(struct world *w)
 	return n;
 }
 
-/* The newest file of tens. */
+/* Formats the path of the newest file of 10-second blocks. */
 static void
-newest(struct world *w, char path[SLOTS_PATH_MAX])
+newest_file(struct env *w, char path[BLOCK_PATH_MAX])
 {
-	struct slots_file *files;
-	size_t n = slots_files(w->slots, &files);
+	struct block_file *files;
+	size_t n = block_store_list_files(w->blocks, &files);
 
 	while (n > 0 && files[n - 1].width_s != SIGNAL_TEN_S)
 		n--;
 	assert_true(n > 0);
-	slots_path(w->slots, SIGNAL_TEN_S, files[n - 1].start_s, path);
+	block_file_path(w->blocks, SIGNAL_TEN_S, files[n - 1].start_s, path);
 	mem_free(files);
 }
 
@@ -168,80 +167,80 @@ size_of(const char *path)
 }
 
 static void
-who_was_killed_knows_what_it_heard(void **state)
+windows_are_restored_after_a_crash(void **state)
 {
-	struct world *w = *state;
+	struct env *w = *state;
 
-	lives(w, 127);
-	assert_int_equal(calls(w), 180);
-	killed(w);
+	run_for(w, 127);
+	assert_int_equal(last_minute_requests(w), 180);
+	crash(w);
 	wall_s++;
-	starts(w);
-	assert_int_equal(calls(w), 180);
+	start(w);
+	assert_int_equal(last_minute_requests(w), 180);
 	assert_true(w->counts.known_s >= 120);
-	/* It was away for longer: that much is not known, and not 0 calls. */
-	killed(w);
+	/* Downtime counts as unknown, not as zero traffic. */
+	crash(w);
 	wall_s += 300;
-	starts(w);
+	start(w);
 	assert_in_range(w->counts.known_s, 120, 130);
 }
 
-/* The next record must not stand behind half a one, where nobody finds it. */
+/* Otherwise the torn record would hide all later ones. */
 static void
-half_a_record_is_cut_off(void **state)
+torn_record_is_truncated(void **state)
 {
-	struct world *w = *state;
-	char path[SLOTS_PATH_MAX];
+	struct env *w = *state;
+	char path[BLOCK_PATH_MAX];
 	off_t whole;
 
-	lives(w, 127);
-	newest(w, path);
+	run_for(w, 127);
+	newest_file(w, path);
 	whole = size_of(path);
-	killed(w);
+	crash(w);
 	assert_int_equal(truncate(path, whole - 5), 0);
-	starts(w);
+	start(w);
 	assert_true(size_of(path) < whole - 5);
-	lives(w, 70);
-	assert_int_equal(calls(w), 180);
-	killed(w);
-	starts(w);
-	assert_int_equal(calls(w), 180);
+	run_for(w, 70);
+	assert_int_equal(last_minute_requests(w), 180);
+	crash(w);
+	start(w);
+	assert_int_equal(last_minute_requests(w), 180);
 }
 
-/* Whatever the quota is, the newest is there. */
+/* The newest data survives any quota. */
 static void
-the_oldest_files_make_room(void **state)
+quota_deletes_the_oldest_files(void **state)
 {
-	struct world *w = *state;
-	char path[SLOTS_PATH_MAX], first[SLOTS_PATH_MAX];
-	struct slots_file *files;
+	struct env *w = *state;
+	char path[BLOCK_PATH_MAX], first[BLOCK_PATH_MAX];
+	struct block_file *files;
 	uint64_t bytes = 0;
 	size_t n;
 
-	lives(w, 590);
-	newest(w, first);
-	w->slots->max_bytes = 2 * (uint64_t)size_of(first);
-	lives(w, 3000);
-	newest(w, path);
+	run_for(w, 590);
+	newest_file(w, first);
+	w->blocks->max_bytes = 2 * (uint64_t)size_of(first);
+	run_for(w, 3000);
+	newest_file(w, path);
 	assert_int_not_equal(access(first, F_OK), 0);
-	n = slots_files(w->slots, &files);
+	n = block_store_list_files(w->blocks, &files);
 	for (size_t i = 0; i < n; i++)
 		bytes += files[i].bytes;
 	mem_free(files);
-	assert_true(bytes <= w->slots->max_bytes);
-	killed(w);
-	starts(w);
-	assert_int_equal(calls(w), 180);
+	assert_true(bytes <= w->blocks->max_bytes);
+	crash(w);
+	start(w);
+	assert_int_equal(last_minute_requests(w), 180);
 }
 
-/* What others ask for comes in pieces, each of whole records, and each record once. */
+/* Reads return whole records, in order and once each. */
 static void
-closed_slots_are_given_by_their_width(void **state)
+blocks_are_read_by_width(void **state)
 {
 	static const unsigned widths[] = { SIGNAL_TEN_S, SLOT_MINUTE_S };
-	struct world *w = *state;
+	struct env *w = *state;
 
-	lives(w, 1300);
+	run_for(w, 1300);
 	for (size_t i = 0; i < ARRAY_LEN(widths); i++) {
 		struct buf records = { 0 };
 		uint64_t position = 0;
@@ -249,7 +248,7 @@ closed_slots_are_given_by_their_width(void **state)
 		size_t size, n = 0;
 
 		do
-			position = slots_give(w->slots, widths[i],
+			position = block_store_read(w->blocks, widths[i],
 			    START_S + 300, position, &records);
 		while (position != 0);
 		for (struct str rest = buf_str(&records); rest.len != 0; n++) {
@@ -264,18 +263,20 @@ closed_slots_are_given_by_their_width(void **state)
 		assert_in_range(n, 900 / widths[i], 1000 / widths[i]);
 		buf_fini(&records);
 	}
-	assert_int_equal(slots_give(NULL, SIGNAL_TEN_S, 0, 0, NULL), 0);
-	/* All is there but the last moments, and what was before. */
+	assert_int_equal(block_store_read(NULL, SIGNAL_TEN_S, 0, 0, NULL), 0);
+	/* Only the last moments and the time before the start are missing. */
 	for (size_t i = 0; i < ARRAY_LEN(widths); i++) {
-		assert_in_range(slots_lack_s(w->slots, widths[i],
+		assert_in_range(block_store_missing_s(w->blocks, widths[i],
 				    START_S + 300, START_S + 1300),
 		    0, 150);
-		assert_in_range(slots_lack_s(w->slots, widths[i],
+		assert_in_range(block_store_missing_s(w->blocks, widths[i],
 				    START_S - 5000, START_S + 1300),
 		    5000, 5150);
 	}
-	assert_int_equal(slots_lack_s(NULL, SIGNAL_TEN_S, 10, 30), 20);
-	assert_int_equal(slots_lack_s(NULL, SIGNAL_TEN_S, INT64_MIN, 30), 30);
+	assert_int_equal(block_store_missing_s(NULL, SIGNAL_TEN_S, 10, 30), 20);
+	assert_int_equal(block_store_missing_s(NULL, SIGNAL_TEN_S, INT64_MIN,
+			     30),
+	    30);
 }
 
 #define CASE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -284,10 +285,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(who_was_killed_knows_what_it_heard),
-		CASE(half_a_record_is_cut_off),
-		CASE(closed_slots_are_given_by_their_width),
-		CASE(the_oldest_files_make_room),
+		CASE(windows_are_restored_after_a_crash),
+		CASE(torn_record_is_truncated),
+		CASE(blocks_are_read_by_width),
+		CASE(quota_deletes_the_oldest_files),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* What targets ask of monitoring: which questions are asked, for which time, and
- * what a tick gets of the answers. */
+/* Tests the Prometheus queries of a tick: deduplication, timing, concurrency
+ * and failures. */
 #include "unit/controller/fake_http_client.h"
 #include "controller/windows/prometheus.h"
 
@@ -48,112 +48,114 @@ number(const char *n)
 	    "[1,\"%s\"]}]}}", n);
 }
 
-/* What the tick gets. */
+/* Checks the results for a tick; NULL expects none. */
 static void
-gets(int64_t tick_s, const char *want)
+expect_results(int64_t tick_s, const char *want)
 {
-	struct value is = prometheus_results(m.prometheus, tick_s * NS_PER_S,
+	struct value actual = prometheus_results(m.prometheus, tick_s * NS_PER_S,
 	    m.f->arena);
 	struct buf text = { 0 };
 
-	if (want != NULL && value_eq(is, json(m.f, "%s", want)))
+	if (want != NULL && value_eq(actual, json(m.f, "%s", want)))
 		return;
-	if (want == NULL && !value_defined(is))
+	if (want == NULL && !value_defined(actual))
 		return;
-	value_to_json(is, JSON_COMPACT, &text);
+	value_to_json(actual, JSON_COMPACT, &text);
 	fail_msg("%s, want %s", buf_cstr(&text),
 	    want == NULL ? "nothing" : want);
 }
 
 static void
-a_tick_waits_for_its_answers(void **state)
+tick_waits_for_its_results(void **state)
 {
 	UNUSED(state);
 	target("web", "{\"jobs\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
 	assert_false(ready(TICK_S));
-	assert_false(ready(TICK_S)); /* nor is it asked again */
-	work();
+	assert_false(ready(TICK_S)); /* does not start a second round */
+	run_jobs();
 	assert_int_equal(calls_open(), 2);
 	assert_non_null(strstr(call_to("jobs")->url, "time=1700000010"));
-	answers("jobs", 200, number("7"));
+	respond_to("jobs", 200, number("7"));
 	assert_false(ready(TICK_S));
-	gets(TICK_S, NULL);
-	answers("lag", 200, number("0.5"));
+	expect_results(TICK_S, NULL);
+	respond_to("lag", 200, number("0.5"));
 	assert_true(ready(TICK_S));
-	gets(TICK_S, "{\"eu/shop/deployment/web\":{\"jobs\":7,\"lag\":0.5}}");
-	/* They are of that time, and of no other. */
-	gets(TICK_S + 10, NULL);
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/web\":{\"jobs\":7,\"lag\":0.5}}");
+	/* Results belong to exactly one tick. */
+	expect_results(TICK_S + 10, NULL);
 	assert_false(ready(TICK_S + 10));
-	gets(TICK_S, NULL);
+	expect_results(TICK_S, NULL);
 }
 
 static void
-the_same_question_is_asked_once(void **state)
+identical_queries_are_deduplicated(void **state)
 {
 	UNUSED(state);
 	target("api", "{\"jobs\":\"sum(jobs)\"}");
 	target("web", "{\"todo\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
 	assert_false(ready(TICK_S));
-	work();
+	run_jobs();
 	assert_int_equal(calls.n, 2);
-	answers("jobs", 200, number("7"));
-	answers("lag", 200, number("1"));
-	gets(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":7},"
+	respond_to("jobs", 200, number("7"));
+	respond_to("lag", 200, number("1"));
+	expect_results(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":7},"
 	    "\"eu/shop/deployment/web\":{\"todo\":7,\"lag\":1}}");
 }
 
-/* Who looks for a sudden drop of the calls need not remember how many there were.
- * What everybody waits for is asked first. */
+/* The traffic drop guard needs the earlier rate. That query is sent last. */
 static void
-how_many_called_a_minute_before_is_asked_too(void **state)
+request_rate_has_a_lookback_query(void **state)
 {
 	UNUSED(state);
 	target("api", "{\"request_rate\":\"calls\",\"jobs\":\"jobs\"}");
 	target("web", "{\"request_rate\":\"calls\"}");
 	assert_false(ready(TICK_S));
-	work();
+	run_jobs();
 	assert_int_equal(calls.n, 3);
 	assert_non_null(strstr(calls.items[2].url,
 	    "calls&time=1699999950.000"));
-	answers("calls&time=1700000010", 200, number("5"));
-	answers("calls&time=1699999950", 200, number("90"));
-	answers("jobs", 200, number("1"));
-	gets(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":1,\"request_rate\":"
+	respond_to("calls&time=1700000010", 200, number("5"));
+	respond_to("calls&time=1699999950", 200, number("90"));
+	respond_to("jobs", 200, number("1"));
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/api\":{\"jobs\":1,\"request_rate\":"
 	    "5,\"request_rate a minute before\":90},"
 	    "\"eu/shop/deployment/web\":{\"request_rate\":5,"
 	    "\"request_rate a minute before\":90}}");
 }
 
-/* A policy sees null, not the number of before. */
+/* The policy sees null, not the previous value. */
 static void
-without_an_answer_there_is_no_number(void **state)
+failed_query_gives_null(void **state)
 {
 	UNUSED(state);
 	target("web", "{\"a\":\"a\",\"b\":\"b\",\"c\":\"c\"}");
 	assert_false(ready(TICK_S));
-	work();
-	answers("query=a", 200, number("1"));
-	answers("query=b", 500, "");
-	fails("query=c", ERR_TIMEOUT, "no answer");
+	run_jobs();
+	respond_to("query=a", 200, number("1"));
+	respond_to("query=b", 500, "");
+	fail_call("query=c", ERR_TIMEOUT, "no answer");
 	assert_true(ready(TICK_S));
-	gets(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":null,"
+	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":null,"
 	    "\"c\":null}}");
 	assert_false(ready(TICK_S + 10));
-	work();
-	answers("query=a", 200, number("2"));
+	run_jobs();
+	respond_to("query=a", 200, number("2"));
 	assert_false(ready(TICK_S + 10));
-	ring(); /* so long no tick waits */
+	fire_timer(); /* the round's deadline */
 	assert_true(ready(TICK_S + 10));
 	assert_int_equal(calls_open(), 0);
-	gets(TICK_S + 10, "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":null,"
+	expect_results(TICK_S + 10,
+	    "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":null,"
 	    "\"c\":null}}");
 }
 
 static void
-so_many_are_asked_at_once_and_no_more(void **state)
+concurrency_is_limited(void **state)
 {
 	enum { TARGETS = 10, AT_ONCE = 32 };
-	size_t answered = 0;
+	size_t expect_outcome = 0;
 
 	UNUSED(state);
 	for (int i = 0; i < TARGETS; i++)
@@ -161,46 +163,46 @@ so_many_are_asked_at_once_and_no_more(void **state)
 		    m.f->arena, "{\"a\":\"a%d\",\"b\":\"b%d\",\"c\":\"c%d\","
 		    "\"d\":\"d%d\"}", i, i, i, i));
 	assert_false(ready(TICK_S));
-	work();
+	run_jobs();
 	while (!ready(TICK_S)) {
 		assert_int_equal(calls_open(),
-		    MIN(AT_ONCE, 4 * TARGETS - answered));
-		answers("query", 200, number("1"));
-		answered++;
+		    MIN(AT_ONCE, 4 * TARGETS - expect_outcome));
+		respond_to("query", 200, number("1"));
+		expect_outcome++;
 	}
-	assert_int_equal(answered, 4 * TARGETS);
+	assert_int_equal(expect_outcome, 4 * TARGETS);
 }
 
 static void
-nobody_waits_for_what_is_not_asked(void **state)
+tick_does_not_wait_for_unsent_queries(void **state)
 {
 	UNUSED(state);
 	target("web", "{}");
 	assert_false(ready(TICK_S));
-	work();
+	run_jobs();
 	assert_true(ready(TICK_S));
-	gets(TICK_S, NULL);
+	expect_results(TICK_S, NULL);
 	target("web", "{\"a\":\"a\"}");
-	/* All workers are busy. */
+	/* The worker pool is full. */
 	m.n_jobs = ARRAY_LEN(m.jobs);
 	assert_true(ready(TICK_S + 10));
 	m.n_jobs = 0;
-	/* No call can be made. */
+	/* The HTTP client rejects requests. */
 	calls.busy = true;
 	assert_false(ready(TICK_S + 20));
-	work();
+	run_jobs();
 	assert_true(ready(TICK_S + 20));
-	gets(TICK_S + 20, "{\"eu/shop/deployment/web\":{\"a\":null}}");
-	/* Nobody named a server. */
+	expect_results(TICK_S + 20, "{\"eu/shop/deployment/web\":{\"a\":null}}");
+	/* No server is configured. */
 	config.prometheus_url = "";
 	assert_true(ready(TICK_S + 30));
 	config.prometheus_url = "http://prom";
 	assert_int_equal(m.n_jobs, 0);
 }
 
-/* Who explains a target uses the newest answers; only the leader has any. */
+/* The explain command uses the latest results, which only the leader has. */
 static void
-the_newest_answers_are_for_explaining(void **state)
+latest_results_exist_only_on_the_leader(void **state)
 {
 	struct value newest;
 
@@ -208,13 +210,13 @@ the_newest_answers_are_for_explaining(void **state)
 	target("web", "{\"a\":\"a\"}");
 	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	assert_false(ready(TICK_S));
-	work();
+	run_jobs();
 	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
-	answers("query=a", 200, number("3"));
+	respond_to("query=a", 200, number("3"));
 	assert_true(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	assert_true(value_eq(newest,
 	    json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
-	m.leads = false;
+	m.is_leader = false;
 	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 }
 
@@ -224,13 +226,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(a_tick_waits_for_its_answers),
-		CASE(the_same_question_is_asked_once),
-		CASE(how_many_called_a_minute_before_is_asked_too),
-		CASE(without_an_answer_there_is_no_number),
-		CASE(so_many_are_asked_at_once_and_no_more),
-		CASE(nobody_waits_for_what_is_not_asked),
-		CASE(the_newest_answers_are_for_explaining),
+		CASE(tick_waits_for_its_results),
+		CASE(identical_queries_are_deduplicated),
+		CASE(request_rate_has_a_lookback_query),
+		CASE(failed_query_gives_null),
+		CASE(concurrency_is_limited),
+		CASE(tick_does_not_wait_for_unsent_queries),
+		CASE(latest_results_exist_only_on_the_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

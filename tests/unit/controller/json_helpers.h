@@ -1,5 +1,4 @@
-/* What tests of the controller's decisions share: a clock that they move, and
- * rows written as JSON. */
+/* The cmocka includes and a JSON helper, for controller tests that need no state. */
 #pragma once
 
 #include <setjmp.h>
