@@ -111,6 +111,6 @@ def test_one_person_does_not_end_the_sessions_of_others(fleet):
     bob = [Session(port, fleet.issue("operator/bob"))
            for _ in range(SESSIONS + 5)]
     assert ann.is_open()
-    assert "sessions of operators are taken" in fleet.any().text()
+    assert "admin session limit reached" in fleet.any().text()
     for session in [ann, *bob]:
         session.socket.close()

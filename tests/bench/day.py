@@ -268,7 +268,7 @@ class Day:
             found.append({"decisions": made["decisions"], "equal": equal,
                           "equal_percent": 100 * equal / made["decisions"],
                           "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,
-                          "snapshots": controller.text().count("replaced by a snapshot")})
+                          "snapshots": controller.text().count("installed snapshot")})
         worst = {name: min(row[name] for row in found) for name in found[0]}
         return {**worst,
                 "missing": max(row["decisions"] for row in found) - worst["decisions"]}

@@ -240,6 +240,6 @@ def test_the_autoscaler_follows(kube, metrics):
                 words, env=kube.env, stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL))
             stack.callback(process.kill)
-        until(lambda: "no policy decides on" in said(), 60, said)
+        until(lambda: "no policy decision for" in said(), 60, said)
         metrics.ask_json("target", "set", KEY, "12")
         until(lambda: kube.run(place) == 12, 60, said)

@@ -66,7 +66,7 @@ def test_every_member_knows_or_says_that_it_does_not(make_fleet):
             assert judge(*send(member.http, question())) == size
     for member in members[1:]:
         member.kill()
-    until(lambda: "no majority of Regent's controllers" in str(
+    until(lambda: "controllers have no quorum" in str(
         judge(*send(members[0].http, question()))), 30, "it does not know")
 
 

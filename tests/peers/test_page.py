@@ -72,7 +72,7 @@ def test_it_is_small_kept_and_closed_to_strangers(dev, page):
     assert headers["X-Content-Type-Options"] == "nosniff"
     assert get(dev, "/", Accept_Encoding="gzip",
                If_None_Match=headers["ETag"])[0] == 304
-    assert b"for browsers" in get(dev, "/")[2]
+    assert b"requires gzip" in get(dev, "/")[2]
 
 
 def test_the_keys_do_what_they_say(night, chromium):
@@ -372,9 +372,9 @@ def test_an_open_page_tells_of_a_lost_leader_and_a_lost_majority(make_fleet, chr
     chromium.open(f"http://127.0.0.1:{shown.http}/")
     chromium.sees("All systems healthy", "h1")
     leader.kill()
-    chromium.sees(f"Controller {leader.id} is silent", "h1")
+    chromium.sees(f"Controller {leader.id} is down", "h1")
     other.kill()
-    chromium.sees("No controller leads", "h1")
+    chromium.sees("The cluster has no leader", "h1")
     chromium.sees("no leader", "header")
     assert "0 targets" not in chromium.text()  # what is not known is no zero
     assert chromium.run("document.documentElement.scrollWidth") <= 412

@@ -91,7 +91,7 @@ def test_a_region_follows_a_server(fleet, tmp_path):
     until(lambda: active(fleet, "p2")["version"] == 2, 30, "the next one, too")
     # What an operator goes back to stays, while the server has the same.
     answer = fleet.regent("bundle", "rollback", "--region", "p2")
-    assert answer.code == OK and "until there is a new one" in answer.err, \
+    assert answer.code == OK and "until a new one appears" in answer.err, \
         answer
     assert "\x9b" not in answer.err  # the URL is somebody's
     asked = pulls(fleet, "p2", "ok")
@@ -117,8 +117,8 @@ def test_what_goes_wrong_is_told_and_changes_nothing(fleet, tmp_path):
                             "--every", "5s").code == OK
         until(lambda: "error" in pulled(fleet, "p3"), 30, "it is refused")
         until(lambda: pulls(fleet, "p3", "failed") >= 2, 30, "and again")
-        assert "bundle of region p3: " in fleet.any().text()
-        assert fleet.any().text().count("bundle of region p3: ") == 1
+        assert "kind=bundle key=p3 " in fleet.any().text()
+        assert fleet.any().text().count("kind=bundle key=p3 ") == 1
         assert fleet.ask_json("status")["pulls_failed"][0]["region"] == "p3"
         server.status = 500
         until(lambda: "answered 500" in pulled(fleet, "p3")["error"]["text"],
@@ -148,7 +148,7 @@ def test_a_server_wants_a_token_and_a_region_a_signature(tmp_path):
                              "k1").code == OK
             assert it.regent("bundle", "source", "set", server.url + "b.tar.gz",
                              "--region", "k1", "--every", "5s").code == OK
-            until(lambda: "has signed" in pulled(it, "k1").get("error", {}).get(
+            until(lambda: "is not signed" in pulled(it, "k1").get("error", {}).get(
                 "text", ""), 30, "nobody has signed it")
             assert server.headers["Authorization"] == "Bearer t0ken"
             server.body = build("--signing-key", key)

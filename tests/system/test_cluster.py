@@ -313,7 +313,7 @@ def test_a_follower_away_for_longer_than_the_log_gets_a_snapshot(make_fleet):
             break
     away.start()
     fleet.wait_equal(60)
-    assert "replaced by a snapshot" in away.text()
+    assert "installed snapshot" in away.text()
     # It is a full member again: it votes, and goes on from there.
     next(c for c in fleet.controllers.values()
          if c not in (away, leader)).stop()
@@ -406,7 +406,7 @@ def test_a_damaged_state_is_told_and_made_again_from_the_log(
     done = subprocess.run(c.words, capture_output=True, timeout=30 * SLOW)
     folder = os.path.join(c.folder, "state")
     assert done.returncode == 1, done
-    assert f"{folder} is damaged: remove it".encode() in done.stderr, done
+    assert f"{folder} is corrupt: remove it".encode() in done.stderr, done
     shutil.rmtree(folder)
     c.start()
     until(lambda: c.status().get("role") == "leader", 20, "it is back")

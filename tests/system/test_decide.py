@@ -137,7 +137,7 @@ def test_a_rollback_wins_against_decisions_on_their_way(fleet, tmp_path):
     draw = random.Random(1)
 
     def dropped():
-        return sum(c.text().count("dropped:")
+        return sum(c.text().count("dropped stale decision")
                    for c in fleet.controllers.values())
 
     def sizes():

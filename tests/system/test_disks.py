@@ -59,7 +59,7 @@ def test_an_old_disk_that_is_put_back_loses_nothing(make_fleet):
     put_back(third, old)
     two.start(wait=False)
     third.start(wait=False)
-    until(lambda: "begins anew" in third.text(), 30, "it is told")
+    until(lambda: "resynchronizing" in third.text(), 30, "it is told")
     assert not healthy(two), "there is no leader without the first one"
     one.start()
     until(lambda: is_whole(fleet) and all(map(
@@ -89,7 +89,7 @@ def test_a_copy_made_while_it_ran_leaves_nobody_differing(make_fleet):
     for n in range(3):
         two.ask_json("target", "put", f"{KEY}{n}", "-", stdin=SPEC)
     one.start()
-    until(lambda: "begins anew" in one.text() or shows(two), 60, "it is found")
+    until(lambda: "resynchronizing" in one.text() or shows(two), 60, "it is found")
     until(lambda: is_whole(fleet) and
           len({shows(c) for c in fleet.controllers.values()}) == 1, 60,
           "all are one again")
@@ -119,7 +119,7 @@ def test_where_most_begin_anew_the_log_says_how_it_goes_on(make_fleet):
         shutil.rmtree(c.folder)
         c.init()
         c.start(wait=False)
-    until(lambda: "`regent cluster recover` on one that" in one.text(), 30,
+    until(lambda: "`regent cluster recover` on a member" in one.text(), 30,
           "it is told")
     assert one.regent("cluster", "recover").code == OK
     until(lambda: is_whole(fleet) and all(map(
@@ -196,7 +196,7 @@ def test_one_that_is_cut_off_says_that_it_may_be_old(make_fleet):
     assert answer.code == OK and " ago: " in answer.err, answer
     [row] = one.ask_json("target", "list", "--stale")
     assert row["key"] == KEY and 0 < row["stale_ms"] < 60000 * SLOW, row
-    until(lambda: "1 of 3 members are here, 2 are needed" in one.text(), 30,
+    until(lambda: "reachable=1 voters=3 quorum=2" in one.text(), 30,
           "the log says what that means")
 
 
@@ -231,7 +231,7 @@ def test_one_wrong_clock_ends_no_hold(make_fleet):
                  "DONT_FAKE_MONOTONIC": "1",
                  "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
     third.start()
-    until(lambda: "s ahead of those of the other members" in third.text(), 30,
+    until(lambda: "direction=ahead" in third.text(), 30,
           "it knows")
     fleet.ask_json("circuit", "put", key, "-", stdin="service: pay\n")
     fleet.ask_json("circuit", "force", key, "open", "--for", "30m")

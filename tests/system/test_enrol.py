@@ -65,7 +65,7 @@ def test_a_token_makes_one_agent(fleet, tmp_path):
     # Another machine comes too late, and with another name even earlier.
     refused(start(fleet, "n1", "--join-token", secret, folder=str(tmp_path / "b")),
             "the token was used before")
-    refused(start(fleet, "n2", "--join-token", secret), "there is no such token")
+    refused(start(fleet, "n2", "--join-token", secret), "unknown join token")
     refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
             "invalid token")
     rows = fleet.ask_json("audit", "list")

@@ -48,4 +48,4 @@ def test_who_reads_a_newer_format_is_named(make_fleet):
     write(controller.folder, "version", "9.8.7\n")
     controller.start(wait=False)
     until(lambda: not controller.runs(), 20, "it does not start")
-    assert "regentd 9.8.7 worked here last, and reads it" in controller.text()
+    assert "use regentd 9.8.7" in controller.text()

@@ -93,7 +93,7 @@ def test_so_they_are_though_each_member_was_away_for_long(make_fleet, tmp_path):
                 session.write("target put", key=WEB.replace("eu", "us", 1),
                               spec={"min": 1, "max": 1 + i})
         member.start()
-        until(lambda member=member: "replaced by a snapshot" in member.text(), 30,
+        until(lambda member=member: "installed snapshot" in member.text(), 30,
               "it is back")
     fleet.wait_equal()
     for member in fleet.controllers.values():
@@ -147,7 +147,7 @@ def test_the_page_goes_back_a_week(fleet):
     assert status == 200 and now - past["from"] >= 7 * 86400 - 9, past
     # Before this leader led, too.
     first = past["from"] + past["steps"][0][0]
-    assert first < past["known"] or leader.text().count("now leader") == 1
+    assert first < past["known"] or leader.text().count("role=leader") == 1
 
 
 def test_versions_of_a_bundle_differ_by_lines(fleet, tmp_path):

@@ -70,7 +70,7 @@ def test_members_come_and_go_while_the_cluster_works(make_fleet):
     # The leader is removed by its own word: it hands over first, and ends.
     one.ask_json("cluster", "remove", "1")
     until(lambda: not one.runs(), 30, "it ends")
-    assert "was removed" in one.text()
+    assert "removed from the cluster" in one.text()
     done = subprocess.run(one.words, capture_output=True, text=True,
                           timeout=60)
     assert done.returncode == 3 and "was removed" in done.stderr, done

@@ -265,7 +265,7 @@ def test_lists_are_whole_and_changes_are_told_from_a_revision(make_fleet):
         [f"eu/p/d/t{n:04}" for n in range(count)]
     assert len(fleet.ask_json("target", "list", "--limit", "1100")) == 1100
     answer = fleet.regent("target", "list", "--stale")
-    assert answer.err.count("this is what this member had") == 1, answer.err
+    assert answer.err.count("stale data from") == 1, answer.err
     assert "newest 100" in fleet.regent("audit", "list").err
     key, revision = rows[7]["key"], rows[7]["revision"]
     answer = fleet.regent("target", "set", key, "2", "--if-revision",

@@ -94,7 +94,7 @@ def test_programs_are_no_operators(secure):
         answer = run_regent("status", "--server", at(secure.any()), "--pki-dir",
                             secure.issue(name))
         assert answer.code == REFUSED, answer
-        assert "of a program" in answer.err, answer
+        assert "not an operator certificate" in answer.err, answer
     # Nor is a controller who only has an operator's certificate.
     with impostor(secure) as port:
         answer = remote(secure, "ann", "status", at_=f"127.0.0.1:{port}")
@@ -308,7 +308,7 @@ def test_the_audit_shows_who_tried_to_change_something(secure):
           "all refusals are in the audit")
     assert all(r["event"] == "refused" and r["key"] == key
                for r in refusals())
-    assert "needs the role author" in secure.any().regent("audit", "list").out
+    assert "requires the role author" in secure.any().regent("audit", "list").out
 
 
 def test_a_pipeline_pushes_a_bundle(secure, tmp_path):
@@ -316,7 +316,7 @@ def test_a_pipeline_pushes_a_bundle(secure, tmp_path):
     bundle = str(tmp_path)
     write(bundle, "scaling.rego", "package scaling\n\ndesired_replicas := 2\n")
     answer = remote(secure, "ci", "bundle", "push", bundle, "--region", "us")
-    assert answer.code == REFUSED and "in region us; ci has none" in answer.err
+    assert answer.code == REFUSED and "in region us; ci has no role" in answer.err
     servers = ",".join(at(c) for c in secure.controllers.values())
     answer = remote(secure, "ci", "bundle", "push", bundle, "--region", "eu",
                     at_=servers)
@@ -447,7 +447,7 @@ def test_bundles_are_signed_where_a_region_has_keys(secure, tmp_path):
                          "signed").code == OK
     for path in (source, build(keys[1])):
         answer = push(path)
-        assert answer.code == REFUSED and "has signed" in answer.err, answer
+        assert answer.code == REFUSED and "is not signed" in answer.err, answer
     assert push(source, "free").code == OK
     assert push(build(keys[0])).code == OK
     assert "ci" in secure.regent("signing-key", "list").out

@@ -97,7 +97,7 @@ def test_a_controller_has_its_own_certificate(secure, tmp_path, name):
              "1=127.0.0.1:1", "--data-dir", str(tmp_path), "--pki-dir", folder],
             capture_output=True, text=True, timeout=60)
         assert done.returncode == 1
-        assert f"spiffe://regent/{name}, this is member 1" in done.stderr
+        assert f"spiffe://regent/{name}, but this is member 1" in done.stderr
 
 
 def test_other_machines_need_certificates(tmp_path):

@@ -109,7 +109,7 @@ def test_a_target_is_scaled_on_what_prometheus_says(fast, prometheus,
         said = member.ask_json("explain", "target", key)
         assert ("now" in said) != ("now_why_not" in said), said
         if member is not leader:
-            assert "that leads" in said["now_why_not"]
+            assert "only the leader" in said["now_why_not"]
             assert "now: unavailable: " in member.regent("explain", "target",
                                                        key).out
     # Who leads next asks the same server, for the ticks' own times.

@@ -98,7 +98,7 @@ def test_a_test_that_never_ends_is_refused(dev, good, tmp_path):
 
 def test_a_bundle_that_decides_nothing_is_refused(dev, good, tmp_path):
     refused(dev, good, archive(tmp_path / "b.tar.gz", [
-        ("other.rego", b"package other\n\nx := 1\n")]), "decides nothing")
+        ("other.rego", b"package other\n\nx := 1\n")]), "no entry point")
 
 
 @pytest.mark.parametrize("names,texts", [

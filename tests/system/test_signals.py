@@ -124,7 +124,7 @@ def test_a_killed_controller_is_warm_when_it_is_back(make_fleet, tmp_path):
     assert status["signals"]["known_s"] >= before - 5, status
     assert status["uptime_s"] < before - 5 or SLOW > 1, status
     assert status["signals"]["keys"] == 1
-    assert "of 1 keys" in controller.text()
+    assert " keys=1" in controller.text()
     push_sized_by_samples(fleet, str(tmp_path), 150)
     until(lambda: fleet.ask_json("target", "show", KEY)["desired"] == 7, 30,
           "its window holds what was reported before the kill")
@@ -139,7 +139,7 @@ def test_a_member_without_slots_gets_them_from_another(make_fleet):
     shutil.rmtree(follower.folder + "/slots")
     follower.start()
     until(lambda: known(follower, 55), 60, "more is known than was heard")
-    assert "of another member" in follower.text()
+    assert "backfilled metric windows" in follower.text()
     # It has not listened for so long itself.
     status = follower.status()
     assert status["signals"]["known_s"] > status["uptime_s"] + 10, status
@@ -166,7 +166,7 @@ def test_a_clock_that_is_off_is_told(dev):
               "the metric counts it")
         listed = run_regent("agent", "list", "--socket", controller.socket)
         assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
-    assert "its clock is 40 s ahead" in controller.text()
+    assert "skew_s=40 direction=ahead" in controller.text()
 
 
 def test_an_agent_cannot_report_what_it_is_not_bound_to(dev):

@@ -56,7 +56,7 @@ def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
     two.start()
     fleet.wait_equal()
     answer = fleet.regent(*PULL)
-    assert answer.code == REFUSED and "has an older version" in answer.err
+    assert answer.code == REFUSED and "runs an older version" in answer.err
     install(fleet, NEXT, two, three)
     work(fleet, "all-are-next")
     install(fleet, "regentd", one, two, three)

@@ -114,7 +114,7 @@ def test_the_decision_of_then_is_explained(fleet):
         then = look(leader, f"explain/{PAY}?at={at}")
         assert then["decision"]["key"] == PAY and "now" not in then
     status, text = http_get(leader.http, f"{BASE}explain/{PAY}?at=9")
-    assert status == 404 and "no decision of that time" in text
+    assert status == 404 and "no decision from that time" in text
 
 
 def test_nobody_acts_whom_nobody_knows(fleet):

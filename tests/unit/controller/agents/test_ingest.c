@@ -18,7 +18,7 @@ struct env {
 };
 
 static int
-setup(void **state)
+open_env(void **state)
 {
 	static const struct controller_config config = { .id = 1 };
 	struct env *w = mem_zalloc(sizeof(*w));
@@ -40,7 +40,7 @@ setup(void **state)
 }
 
 static int
-teardown(void **state)
+close_env(void **state)
 {
 	struct env *w = *state;
 
@@ -203,7 +203,7 @@ malformed_report_does_not_affect_others(void **state)
 }
 
 #define CASE(test) \
-	cmocka_unit_test_setup_teardown(test, setup, teardown)
+	cmocka_unit_test_setup_teardown(test, open_env, close_env)
 
 int
 main(void)

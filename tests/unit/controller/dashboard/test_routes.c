@@ -55,7 +55,7 @@ http_header(const struct http_request *request, const char *name)
 }
 
 static void
-record_response(struct http_answer *response)
+record_http_response(struct http_answer *response)
 {
 	http.status = response->status;
 	http.body = arena_strdup(m.f->arena, buf_cstr(&response->body));
@@ -76,7 +76,7 @@ http_later_end(struct http_later *later, struct http_answer *response)
 	assert_ptr_equal(later, &http.later);
 	assert_true(http.waits);
 	http.waits = false;
-	record_response(response);
+	record_http_response(response);
 }
 
 struct http_stream *
@@ -166,7 +166,7 @@ send_request(void (*fn)(struct dashboard *, const struct http_request *,
 			log_apply();
 		buf_fini(&response.body);
 	} else {
-		record_response(&response);
+		record_http_response(&response);
 	}
 	assert_false(http.waits);
 }
