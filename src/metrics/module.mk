@@ -1,6 +1,6 @@
 noinst_LTLIBRARIES += src/metrics/libmetrics.la
 src_metrics_libmetrics_la_SOURCES = \
-	src/metrics/collect/cgroup.c \
+	src/metrics/collect/resource_usage.c \
 	src/metrics/collect/collect.h \
 	src/metrics/collect/datagram.c \
 	src/metrics/collect/decompress.c \
@@ -8,9 +8,9 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/endpoint_id.c \
 	src/metrics/collect/exposition_parser.c \
 	src/metrics/collect/exposition_parser.h \
-	src/metrics/collect/fate.def \
+	src/metrics/collect/sample_outcomes.def \
 	src/metrics/collect/internal.h \
-	src/metrics/collect/keys.h \
+	src/metrics/collect/config_keys.h \
 	src/metrics/collect/mapping.c \
 	src/metrics/collect/mapping.h \
 	src/metrics/collect/mapping_match.c \
@@ -18,23 +18,23 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/otlp.c \
 	src/metrics/collect/otlp.h \
 	src/metrics/collect/otlp_json.c \
-	src/metrics/collect/proc.c \
-	src/metrics/collect/proc.h \
-	src/metrics/collect/receiver.c \
-	src/metrics/collect/receiver.h \
+	src/metrics/collect/procfs.c \
+	src/metrics/collect/procfs.h \
+	src/metrics/collect/push_receiver.c \
+	src/metrics/collect/push_receiver.h \
 	src/metrics/collect/remote_write.c \
 	src/metrics/collect/remote_write.h \
 	src/metrics/collect/scrape.c \
-	src/metrics/collect/signal.def \
-	src/metrics/collect/sources.c \
-	src/metrics/collect/spread.c \
+	src/metrics/collect/signal_types.def \
+	src/metrics/collect/collectors.c \
+	src/metrics/collect/rate_smoothing.c \
 	src/metrics/collect/statsd.c \
 	src/metrics/collect/statsd.h \
 	src/metrics/promql/promql.c \
 	src/metrics/promql/promql.h \
 	src/metrics/window/agent_cap.c \
 	src/metrics/window/block.c \
-	src/metrics/window/by_generation.c \
+	src/metrics/window/call_outcomes.c \
 	src/metrics/window/gauge.c \
 	src/metrics/window/hist.c \
 	src/metrics/window/hist.h \
@@ -42,8 +42,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/internal.h \
 	src/metrics/window/prefix_sum.c \
 	src/metrics/window/prefix_sum.h \
-	src/metrics/window/read.c \
-	src/metrics/window/read_log.c \
+	src/metrics/window/query.c \
+	src/metrics/window/recording.c \
 	src/metrics/window/report.c \
 	src/metrics/window/reporters.c \
 	src/metrics/window/scrape_dedup.c \

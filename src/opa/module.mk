@@ -12,7 +12,7 @@ src_opa_libbundle_la_SOURCES = \
 	src/opa/bundle/files.h \
 	src/opa/bundle/manifest.c \
 	src/opa/bundle/manifest.def \
-	src/opa/bundle/patch.c \
+	src/opa/bundle/delta.c \
 	src/opa/bundle/roots.c \
 	src/opa/bundle/roots.h \
 	src/opa/bundle/sign.c \
@@ -30,21 +30,21 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/decision_log/spool.h \
 	src/opa/server/authz.c \
 	src/opa/server/compile.c \
-	src/opa/server/data.c \
+	src/opa/server/data_read.c \
 	src/opa/server/envoy.c \
 	src/opa/server/eval.c \
-	src/opa/server/filter.c \
+	src/opa/server/data_filter.c \
 	src/opa/server/health.c \
 	src/opa/server/internal.h \
-	src/opa/server/labels.c \
+	src/opa/server/rule_labels.c \
 	src/opa/server/log_event.c \
-	src/opa/server/mask.c \
+	src/opa/server/log_mask.c \
 	src/opa/server/opa.h \
 	src/opa/server/policies.c \
 	src/opa/server/query.c \
 	src/opa/server/request.c \
 	src/opa/server/response.c \
 	src/opa/server/router.c \
-	src/opa/server/serve.c \
+	src/opa/server/http_handler.c \
 	src/opa/server/snapshot.c \
-	src/opa/server/write.c
+	src/opa/server/data_write.c

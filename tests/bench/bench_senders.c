@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "unit/metrics/collect/message.h"
+#include "unit/metrics/collect/protobuf_builder.h"
 #include "rego/tool.h"
 #include "metrics/collect/otlp.h"
-#include "metrics/collect/receiver.h"
+#include "metrics/collect/push_receiver.h"
 #include "metrics/collect/remote_write.h"
 
 enum {

@@ -94,7 +94,7 @@ tests_bench_bench_ask_LDADD = libregent.la $(BASE_LIBS)
 
 check_PROGRAMS += tests/bench/bench_senders
 tests_bench_bench_senders_SOURCES = tests/bench/bench_senders.c \
-	tests/unit/metrics/collect/message.h
+	tests/unit/metrics/collect/protobuf_builder.h
 tests_bench_bench_senders_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 
 check_PROGRAMS += tests/bench/bench_agents

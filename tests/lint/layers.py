@@ -70,7 +70,7 @@ PUBLIC_HEADERS = {
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
             "opa/decision_log/config_keys.def", "opa/server/opa.h"],
     "metrics": ["metrics/window/window.h", "metrics/collect/collect.h",
-                "metrics/collect/keys.h", "metrics/collect/signal.def",
+                "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def",

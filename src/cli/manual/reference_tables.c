@@ -2,7 +2,7 @@
  * (.def files) and JSON Schemas that the programs themselves use. */
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
-#include "metrics/collect/keys.h"
+#include "metrics/collect/config_keys.h"
 #include "api/wire/wire.h"
 
 /* -- Schemas -------------------------------------------------------------- */
@@ -257,7 +257,7 @@ static const struct entry scenario_event[] = {
 
 static const struct entry source_signals[] = {
 #define X(ident, name, kind, description) { name, #kind, "", description },
-#include "metrics/collect/signal.def"
+#include "metrics/collect/signal_types.def"
 #undef X
 };
 

@@ -1,8 +1,8 @@
-/* Datagrams of a UDP port or a Unix socket.
+/* Datagram listener for a UDP port or a Unix socket, used by statsd.
  *
- * libuv has no datagrams of Unix sockets, so that both kinds are plain
- * descriptors which the loop watches. A sender that never stops gets its
- * share of the loop and not more. */
+ * libuv has no Unix datagram sockets, so both kinds are plain descriptors that
+ * the loop polls. Reads are batched so that a flooding sender cannot starve the
+ * loop. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -13,9 +13,9 @@
 #include "metrics/collect/statsd.h"
 
 enum {
-	LISTEN_BATCH = 64, /* datagrams before the loop goes on */
-	LISTEN_BUFFER = 4 << 20, /* bytes that the kernel is asked to keep */
-	LISTEN_MODE = 0666, /* who may reach the path may send */
+	LISTEN_BATCH = 64, /* Datagrams per loop iteration. */
+	LISTEN_BUFFER = 4 << 20, /* Requested receive buffer, in bytes. */
+	LISTEN_MODE = 0666, /* The directory's permissions control access. */
 };
 
 struct listener {
@@ -24,7 +24,7 @@ struct listener {
 	uv_poll_t poll;
 	int fd;
 	unsigned port;
-	char *path; /* removed at the end, or NULL */
+	char *path; /* Unlinked on close; NULL for UDP. */
 	char packet[STATSD_PACKET_MAX];
 };
 
@@ -74,7 +74,7 @@ listener_bind(struct listener *listener, const struct net_address *address,
 		return err_errno(diag, address->text);
 	if (listener->path != NULL)
 		IGNORE_RESULT(chmod(listener->path, LISTEN_MODE));
-	/* As much as the machine allows. */
+	/* The kernel clamps the size to its limit. */
 	IGNORE_RESULT(setsockopt(listener->fd, SOL_SOCKET, SO_RCVBUF, &size,
 	    sizeof(size)));
 	if (getsockname(listener->fd, (struct sockaddr *)&bound, &len) == 0 &&
@@ -108,8 +108,8 @@ listener_open(uv_loop_t *loop, const char *text, bool insecure, listener_fn *fn,
 	if (e != OK)
 		return e;
 	if (!insecure && !net_address_is_local(&address))
-		return err_set(diag, ERR_DENIED, "%s: not on this machine: "
-		    "--insecure allows it", text);
+		return err_set(diag, ERR_DENIED, "cannot listen on %s: not a "
+		    "loopback address; use --insecure to allow it", text);
 	listener = mem_zalloc(sizeof(*listener));
 	listener->fn = fn;
 	listener->owner = owner;

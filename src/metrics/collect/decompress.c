@@ -1,4 +1,5 @@
-/* Bodies of requests that came compressed. */
+/* Decompresses Snappy and gzip request bodies, with a limit against
+ * decompression bombs. */
 #include "metrics/collect/decompress.h"
 
 #include <snappy-c.h>
@@ -6,19 +7,20 @@
 #include "net/http/http.h"
 
 static enum err
-unpack_snappy(struct str body, struct buf *ret, struct diag *diag)
+decompress_snappy(struct str body, struct buf *ret, struct diag *diag)
 {
 	size_t len = 0;
 
 	if (snappy_uncompressed_length(body.p, body.len, &len) != SNAPPY_OK)
-		return err_set(diag, ERR_SYNTAX, "not compressed by snappy");
+		return err_set(diag, ERR_SYNTAX, "body is not valid snappy data");
 	if (len > UNPACK_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d bytes, unpacked",
+		return err_set(diag, ERR_LIMIT, "decompressed body is more "
+		    "than %d bytes",
 		    UNPACK_MAX);
 	buf_reserve(ret, len + 1);
 	if (snappy_uncompress(body.p, body.len, ret->data + ret->len, &len) !=
 	    SNAPPY_OK)
-		return err_set(diag, ERR_SYNTAX, "not compressed by snappy");
+		return err_set(diag, ERR_SYNTAX, "body is not valid snappy data");
 	ret->len += len;
 	return OK;
 }
@@ -28,12 +30,12 @@ unpack(struct str body, const char *encoding, struct buf *ret,
     struct diag *diag)
 {
 	if (strcmp(encoding, "snappy") == 0)
-		return unpack_snappy(body, ret, diag);
+		return decompress_snappy(body, ret, diag);
 	if (strcmp(encoding, "gzip") == 0)
 		return gzip_unpack(body, UNPACK_MAX, ret, diag);
 	if (encoding[0] != '\0' && strcmp(encoding, "identity") != 0)
 		return err_set(diag, ERR_INVAL, "Content-Encoding: %.40s is "
-		    "not read here", encoding);
+		    "not supported", encoding);
 	buf_add_str(ret, body);
 	return OK;
 }

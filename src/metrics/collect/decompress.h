@@ -1,11 +1,12 @@
-/* Bodies of requests that came compressed. */
+/* Size-limited decompression of request bodies (Snappy and gzip). */
 #pragma once
 
 #include "base/base.h"
 
-enum { UNPACK_MAX = 8 << 20 }; /* bytes of one, unpacked */
+enum { UNPACK_MAX = 8 << 20 }; /* Decompressed bytes. */
 
-/* Appends what `body` is in that Content-Encoding: "snappy", which is its block
- * format, "gzip", "identity" or "". ERR_INVAL: another one; ERR_SYNTAX, ERR_LIMIT. */
+/* Appends `body`, decoded according to its Content-Encoding: "snappy" (block
+ * format), "gzip", "identity" or "". Returns ERR_INVAL for another encoding,
+ * ERR_SYNTAX for corrupt data, and ERR_LIMIT if the result is too large. */
 MUST_CHECK enum err unpack(struct str body, const char *encoding,
     struct buf *ret, struct diag *diag);

@@ -1,15 +1,16 @@
-/* Which endpoint is it? The same configuration on every node has the same URLs,
- * and 127.0.0.1 is another one on each. */
+/* Computes a fleet-wide identity for a scraped endpoint, for deduplication. The
+ * URL is not enough, because 127.0.0.1 is a different endpoint on each node. */
 #include <sys/stat.h>
 
 #include "net/http/http.h"
 #include "metrics/collect/internal.h"
 
-enum { PLAIN_MAX = 160 }; /* bytes of the URL in the name */
+enum { PLAIN_MAX = 160 }; /* URL bytes included in the ID. */
 
-/* Of this boot and network namespace: containers of one machine differ. */
+/* Appends the boot ID and the network namespace, which distinguishes containers
+ * on one host. */
 static void
-add_here(struct buf *buf)
+add_host_id(struct buf *buf)
 {
 	struct stat st = { 0 };
 
@@ -19,37 +20,38 @@ add_here(struct buf *buf)
 	buf_printf(buf, " %llu", (unsigned long long)st.st_ino);
 }
 
-/* What may speak of that one: other rules change nothing of what it is told. */
+/* Appends the rules that can apply to this target or circuit, so that unrelated
+ * rules do not change the ID. */
 static void
-add_rules(const struct source_place *place, enum row_object object,
+add_rules(const struct source_place *endpoint, enum row_object object,
     struct str name, struct buf *buf)
 {
-	for (size_t i = 0; i < place->rules.n; i++) {
-		const struct source_rule *rule = &place->rules.items[i];
+	for (size_t i = 0; i < endpoint->rules.n; i++) {
+		const struct source_rule *rule = &endpoint->rules.items[i];
 
 		if (rule->object == object && (str_eq(rule->to, name) ||
 		    str_find(rule->to, STR("$"), 0) >= 0))
-			value_to_msgpack(place->list.items[i], buf);
+			value_to_msgpack(endpoint->list.items[i], buf);
 	}
 }
 
 void
-source_endpoint(const struct source_place *place, enum row_object object,
+source_endpoint(const struct source_place *endpoint, enum row_object object,
     struct str name, struct buf *ret)
 {
 	char hex[SHA256_HEX_SIZE];
 	struct buf plain = { 0 }, all = { 0 };
-	bool here = http_url_is_local(place->url);
+	bool is_local = http_url_is_local(endpoint->url);
 
-	http_url_plain(place->url, &plain, &all);
-	add_rules(place, object, name, &all);
-	if (here)
-		add_here(&all);
+	http_url_plain(endpoint->url, &plain, &all);
+	add_rules(endpoint, object, name, &all);
+	if (is_local)
+		add_host_id(&all);
 	else
-		buf_printf(&all, "%.3f", place->started);
+		buf_printf(&all, "%.3f", endpoint->started);
 	sha256_hex(all.data, all.len, hex);
 	buf_clear(ret);
-	if (place->started == 0 && !here)
+	if (endpoint->started == 0 && !is_local)
 		buf_add_byte(ret, SIGNAL_UNSURE);
 	buf_printf(ret, "%.*s #%.16s", (int)MIN(plain.len, (size_t)PLAIN_MAX),
 	    buf_cstr(&plain), hex);

@@ -1,5 +1,5 @@
-/* The reader of exposed metrics. It knows one family at a time, which is all
- * that both formats need: the lines of a family stand together. */
+/* Parser for the Prometheus and OpenMetrics text formats. It tracks one metric
+ * family at a time, since both formats keep a family's lines together. */
 #include "metrics/collect/exposition_parser.h"
 
 #include <math.h>
@@ -9,13 +9,13 @@ enum { NUMBER_MAX = 63 };
 
 struct expose {
 	struct str rest;
-	struct str family; /* of the last TYPE line */
+	struct str family; /* From the last TYPE line. */
 	enum expose_type type;
 	struct source_label labels[EXPOSE_LABELS_MAX];
-	struct buf values; /* of labels, with escapes undone */
+	struct buf values; /* Unescaped label values. */
 };
 
-/* What is left of one line. */
+/* The unparsed rest of a line. */
 struct scan {
 	const char *p, *end;
 };
@@ -44,9 +44,9 @@ scan_name(struct scan *scan)
 	return str_from(from, (size_t)(scan->p - from));
 }
 
-/* What stands up to the next blank. */
+/* Returns the next whitespace-delimited token. */
 static struct str
-scan_word(struct scan *scan)
+scan_token(struct scan *scan)
 {
 	const char *from;
 
@@ -67,41 +67,41 @@ scan_byte(struct scan *scan, char c)
 	return true;
 }
 
-/* -- comments that say something ------------------------------------------ */
+/* -- TYPE comments -- */
 
 static enum expose_type
-type_of(struct str word)
+parse_type(struct str token)
 {
-	if (str_eq_c(word, "counter"))
+	if (str_eq_c(token, "counter"))
 		return EXPOSE_COUNTER;
-	if (str_eq_c(word, "gauge"))
+	if (str_eq_c(token, "gauge"))
 		return EXPOSE_GAUGE;
-	if (str_eq_c(word, "histogram"))
+	if (str_eq_c(token, "histogram"))
 		return EXPOSE_HISTOGRAM;
-	if (str_eq_c(word, "untyped") || str_eq_c(word, "unknown"))
+	if (str_eq_c(token, "untyped") || str_eq_c(token, "unknown"))
 		return EXPOSE_UNTYPED;
 	return EXPOSE_OTHER;
 }
 
 static void
-take_comment(struct expose *expose, struct scan scan)
+parse_comment(struct expose *parser, struct scan scan)
 {
-	struct str word = scan_word(&scan);
+	struct str token = scan_token(&scan);
 
-	if (!str_eq_c(word, "TYPE"))
+	if (!str_eq_c(token, "TYPE"))
 		return;
-	expose->family = scan_word(&scan);
-	expose->type = type_of(scan_word(&scan));
+	parser->family = scan_token(&scan);
+	parser->type = parse_type(scan_token(&scan));
 }
 
-/* -- samples -------------------------------------------------------------- */
+/* -- Samples -- */
 
-/* A quoted value, with its escapes undone, at the end of expose->values;
- * `ret->p` is an offset for now, since the buffer may move. */
+/* Unescapes a quoted label value into parser->values. `*ret_from` is an offset,
+ * because the buffer may move. */
 static bool
-scan_value(struct expose *expose, struct scan *scan, size_t *ret_from)
+scan_value(struct expose *parser, struct scan *scan, size_t *ret_from)
 {
-	struct buf *out = &expose->values;
+	struct buf *out = &parser->values;
 
 	*ret_from = out->len;
 	if (!scan_byte(scan, '"'))
@@ -114,7 +114,7 @@ scan_value(struct expose *expose, struct scan *scan, size_t *ret_from)
 				return false;
 			c = *scan->p == 'n' ? '\n' : *scan->p;
 		}
-		if (c == '\0') /* it stands between labels in keys */
+		if (c == '\0') /* NUL separates labels in series keys. */
 			return false;
 		buf_add_byte(out, c);
 	}
@@ -122,48 +122,48 @@ scan_value(struct expose *expose, struct scan *scan, size_t *ret_from)
 }
 
 static bool
-scan_labels(struct expose *expose, struct scan *scan, size_t *ret_n)
+scan_labels(struct expose *parser, struct scan *scan, size_t *ret_n)
 {
 	size_t from[EXPOSE_LABELS_MAX];
 	size_t n = 0, i;
 
-	buf_clear(&expose->values);
+	buf_clear(&parser->values);
 	while (!scan_byte(scan, '}')) {
 		if (n == EXPOSE_LABELS_MAX || (n != 0 && !scan_byte(scan, ',')))
 			return false;
-		if (n != 0 && scan_byte(scan, '}')) /* a last comma */
+		if (n != 0 && scan_byte(scan, '}')) /* Trailing comma. */
 			break;
 		skip_blanks(scan);
-		expose->labels[n].name = scan_name(scan);
-		if (expose->labels[n].name.len == 0 || !scan_byte(scan, '=') ||
-		    !scan_value(expose, scan, &from[n]))
+		parser->labels[n].name = scan_name(scan);
+		if (parser->labels[n].name.len == 0 || !scan_byte(scan, '=') ||
+		    !scan_value(parser, scan, &from[n]))
 			return false;
-		expose->labels[n].value.len = expose->values.len - from[n];
+		parser->labels[n].value.len = parser->values.len - from[n];
 		n++;
 	}
 	for (i = 0; i < n; i++)
-		expose->labels[i].value.p = expose->values.data == NULL ? "" :
-		    expose->values.data + from[i];
+		parser->labels[i].value.p = parser->values.data == NULL ? "" :
+		    parser->values.data + from[i];
 	*ret_n = n;
 	return true;
 }
 
-/* No hexadecimals and underscores, which Go reads as well. */
+/* Unlike Go's parser, this rejects hexadecimal numbers and underscores. */
 bool
-expose_number(struct str word, double *ret)
+expose_number(struct str token, double *ret)
 {
 	char copy[NUMBER_MAX + 1];
 	char *end;
 	size_t i;
 
-	if (word.len == 0 || word.len > NUMBER_MAX)
+	if (token.len == 0 || token.len > NUMBER_MAX)
 		return false;
-	for (i = 0; i < word.len; i++)
-		if (strchr("0123456789+-.eEinfINFatyTYA", word.p[i]) == NULL ||
-		    word.p[i] == '\0')
+	for (i = 0; i < token.len; i++)
+		if (strchr("0123456789+-.eEinfINFatyTYA", token.p[i]) == NULL ||
+		    token.p[i] == '\0')
 			return false;
-	memcpy(copy, word.p, word.len);
-	copy[word.len] = '\0';
+	memcpy(copy, token.p, token.len);
+	copy[token.len] = '\0';
 	*ret = strtod(copy, &end);
 	return *end == '\0';
 }
@@ -171,7 +171,7 @@ expose_number(struct str word, double *ret)
 static const char *const suffixes[] = { "", "_total", "_bucket", "_count",
 	"_sum", "_created" };
 
-/* Is it of the family that the last TYPE line named? */
+/* Returns true if the sample name belongs to the family. */
 static bool
 is_of_family(struct str name, struct str family)
 {
@@ -187,41 +187,41 @@ is_of_family(struct str name, struct str family)
 }
 
 static bool
-take_sample(struct expose *expose, struct scan scan, struct expose_sample *ret)
+parse_sample(struct expose *parser, struct scan scan, struct expose_sample *ret)
 {
 	const char *from = scan.p;
 	struct str name = scan_name(&scan);
 	size_t n_labels = 0;
 
 	if (name.len == 0 ||
-	    (scan_byte(&scan, '{') && !scan_labels(expose, &scan, &n_labels)))
+	    (scan_byte(&scan, '{') && !scan_labels(parser, &scan, &n_labels)))
 		return false;
 	ret->series = str_from(from, (size_t)(scan.p - from));
-	/* A time stamp and an exemplar may follow: neither is of use here. */
-	if (!expose_number(scan_word(&scan), &ret->value))
+	/* A timestamp and an exemplar may follow; both are ignored. */
+	if (!expose_number(scan_token(&scan), &ret->value))
 		return false;
-	ret->sample = (struct source_sample){ name, expose->labels, n_labels };
+	ret->sample = (struct source_sample){ name, parser->labels, n_labels };
 	ret->family = name;
 	ret->type = EXPOSE_UNTYPED;
-	if (is_of_family(name, expose->family)) {
-		ret->family = expose->family;
-		ret->type = expose->type;
+	if (is_of_family(name, parser->family)) {
+		ret->family = parser->family;
+		ret->type = parser->type;
 	}
 	return true;
 }
 
 enum expose_step
-expose_next(struct expose *expose, struct expose_sample *ret)
+expose_next(struct expose *parser, struct expose_sample *ret)
 {
-	while (expose->rest.len != 0) {
-		const char *from = expose->rest.p;
-		const char *end = memchr(from, '\n', expose->rest.len);
-		size_t len = end == NULL ? expose->rest.len :
+	while (parser->rest.len != 0) {
+		const char *from = parser->rest.p;
+		const char *end = memchr(from, '\n', parser->rest.len);
+		size_t len = end == NULL ? parser->rest.len :
 		    (size_t)(end - from);
 		struct scan scan = { from, from + len };
 
-		expose->rest.p += MIN(len + 1, expose->rest.len);
-		expose->rest.len -= MIN(len + 1, expose->rest.len);
+		parser->rest.p += MIN(len + 1, parser->rest.len);
+		parser->rest.len -= MIN(len + 1, parser->rest.len);
 		if (len > EXPOSE_LINE_MAX)
 			return EXPOSE_BAD;
 		if (len != 0 && from[len - 1] == '\r')
@@ -231,16 +231,16 @@ expose_next(struct expose *expose, struct expose_sample *ret)
 			continue;
 		if (*scan.p == '#') {
 			scan.p++;
-			take_comment(expose, scan);
+			parse_comment(parser, scan);
 			continue;
 		}
-		return take_sample(expose, scan, ret) ? EXPOSE_SAMPLE :
+		return parse_sample(parser, scan, ret) ? EXPOSE_SAMPLE :
 		    EXPOSE_BAD;
 	}
 	return EXPOSE_END;
 }
 
-/* May its value be counted from one time to the next? */
+/* Returns true if the sample is cumulative, so its increase is meaningful. */
 static bool
 is_counter(const struct expose_sample *s)
 {
@@ -249,7 +249,7 @@ is_counter(const struct expose_sample *s)
 	case EXPOSE_COUNTER:
 		return true;
 	case EXPOSE_HISTOGRAM:
-	case EXPOSE_OTHER: /* of a summary */
+	case EXPOSE_OTHER: /* A summary. */
 		return str_ends_with(s->sample.name, STR("_count"));
 	case EXPOSE_TIMES:
 	case EXPOSE_GAUGE:
@@ -287,17 +287,17 @@ expose_is_whole(struct str text)
 struct expose *
 expose_new(struct str text)
 {
-	struct expose *expose = mem_zalloc(sizeof(*expose));
+	struct expose *parser = mem_zalloc(sizeof(*parser));
 
-	expose->rest = text;
-	return expose;
+	parser->rest = text;
+	return parser;
 }
 
 void
-expose_free(struct expose *expose)
+expose_free(struct expose *parser)
 {
-	if (expose == NULL)
+	if (parser == NULL)
 		return;
-	buf_fini(&expose->values);
-	mem_free(expose);
+	buf_fini(&parser->values);
+	mem_free(parser);
 }

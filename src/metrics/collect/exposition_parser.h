@@ -1,12 +1,12 @@
-/* The text that metrics are exposed in: Prometheus' 0.0.4 and OpenMetrics 1.0,
- * a sample at a time. */
+/* Streaming parser for the Prometheus text exposition format 0.0.4 and
+ * OpenMetrics 1.0. */
 #pragma once
 
 #include "metrics/collect/mapping.h"
 
 enum {
-	EXPOSE_LABELS_MAX = 64, /* of one sample */
-	EXPOSE_LINE_MAX = 64 << 10, /* bytes */
+	EXPOSE_LABELS_MAX = 64, /* Per sample. */
+	EXPOSE_LINE_MAX = 64 << 10, /* Bytes. */
 };
 
 enum expose_type {
@@ -14,39 +14,45 @@ enum expose_type {
 	EXPOSE_COUNTER,
 	EXPOSE_GAUGE,
 	EXPOSE_HISTOGRAM,
-	EXPOSE_OTHER, /* a summary, a state set, ... */
-	EXPOSE_TIMES, /* a whole histogram: none that a text has */
+	EXPOSE_OTHER, /* A summary, a state set, etc. */
+	EXPOSE_TIMES, /* A complete histogram; never returned by the parser. */
 };
 
 struct expose_sample {
-	struct source_sample sample; /* a histogram's parts with their suffix */
+	struct source_sample sample; /* Includes suffixes such as _bucket. */
 	enum expose_type type;
-	struct str family; /* the name without the suffix */
-	struct str series; /* name and labels as written: who it is */
-	double value; /* may be NaN or infinite */
+	struct str family; /* The name without its suffix. */
+	struct str series; /* Series identity: name and labels as written. */
+	double value; /* May be NaN or infinite. */
 };
 
-struct expose; /* a reader over one text */
+struct expose;
 
-/* Borrows `text`, which must outlive the reader. */
+/* Creates a parser. It borrows `text`, which must outlive it. */
 struct expose *expose_new(struct str text);
-void expose_free(struct expose *expose); /* NULL is fine */
+
+/* Frees the parser, which may be NULL. */
+void expose_free(struct expose *parser);
 
 enum expose_step {
-	EXPOSE_SAMPLE, /* lives until the next step */
-	EXPOSE_BAD, /* a line that is not written so: passed over */
+	EXPOSE_SAMPLE, /* The sample is valid until the next call. */
+	EXPOSE_BAD, /* A malformed line was skipped. */
 	EXPOSE_END,
 };
-enum expose_step expose_next(struct expose *expose, struct expose_sample *ret);
 
-/* May the rule be about such a sample? */
+/* Parses the next sample into `ret`. */
+enum expose_step expose_next(struct expose *parser, struct expose_sample *ret);
+
+/* Returns true if the rule's kind is compatible with the sample's type. */
 bool expose_suits(const struct source_rule *rule,
     const struct expose_sample *s);
-/* Does the rule want what it grows by, and not what it is? */
+/* Returns true if the rule uses the sample's increase instead of its value. */
 bool expose_is_growth(const struct source_rule *rule,
     const struct expose_sample *s);
 
-/* A value or a bound: as Go reads them, "+Inf" and "NaN" too. */
+/* Parses a value or bucket bound, including "+Inf" and "NaN". Returns false if
+ * it is malformed. */
 bool expose_number(struct str text, double *ret);
-/* OpenMetrics ends with "# EOF", or it was cut off. */
+/* Returns true if the text ends with "# EOF". OpenMetrics text without it is
+ * truncated. */
 bool expose_is_whole(struct str text);

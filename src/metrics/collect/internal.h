@@ -1,90 +1,112 @@
-/* What the files of source share. */
+/* Interfaces shared between the metric collectors. All of them run on the event
+ * loop thread. */
 #pragma once
 
 #include "metrics/collect/mapping.h"
 
-/* Hands a draft to the owner and counts how it fared. */
+/* Delivers an update to the sink and counts the outcome. */
 void source_give(const struct source_owner *owner, const char *source,
-    const struct source_take *take);
+    const struct source_take *update);
+
+/* Counts one sample with the given outcome. */
 static inline void
 source_count(const struct source_owner *owner, const char *source,
-    enum source_fate fate)
+    enum source_fate outcome)
 {
-	owner->count(owner->arg, source, fate, 1);
+	owner->count(owner->arg, source, outcome, 1);
 }
 
-/* -- listen.c: datagrams -------------------------------------------------- */
+/* -- Datagram listener (datagram.c) -- */
 
 struct listener;
 typedef void listener_fn(void *owner, struct str packet);
 
-/* `address` is HOST:PORT, UDP, or "unix:PATH". */
+/* Listens on `address`, a UDP HOST:PORT or "unix:PATH", and calls `fn` for each
+ * datagram. Returns ERR_DENIED for a non-local address without `insecure`. */
 MUST_CHECK enum err listener_open(uv_loop_t *loop, const char *address,
     bool insecure, listener_fn *fn, void *owner, struct listener **ret,
     struct diag *diag);
-void listener_close(struct listener *listener); /* NULL is fine */
-unsigned listener_port(const struct listener *listener); /* 0: a path */
 
-/* -- tally.c: what a scrape counted, second by second ---------------------- */
+/* Closes the listener asynchronously. Accepts NULL. */
+void listener_close(struct listener *listener);
+
+/* Returns the bound UDP port, or 0 for a Unix socket. */
+unsigned listener_port(const struct listener *listener);
+
+/* -- Rate smoothing (rate_smoothing.c) -- */
 
 struct tally;
 
+/* Creates a smoother. It borrows both arguments. */
 struct tally *tally_new(const struct source_owner *owner, const char *source);
-void tally_free(struct tally *tally); /* NULL is fine */
-/* Counts are given out from the next second on, over `seconds`; gauges in the
- * next one, as the mean of what is added, and replicas as the sum; gauges by
- * name as the sum, in each of the seconds; latencies at once. */
-void tally_add(struct tally *tally, const struct source_take *take,
+
+/* Frees the smoother, which may be NULL. */
+void tally_free(struct tally *smoother);
+/* Queues an update and counts the sample. Counts are spread over the next
+ * `seconds`. CPU and memory (averaged) and replicas (summed) are emitted once,
+ * in the next second. Custom gauges are summed and repeated every second.
+ * Latencies are emitted immediately. */
+void tally_add(struct tally *smoother, const struct source_take *update,
     unsigned seconds);
-/* The same, and counts nothing: what was said before is said again. False where
- * there are too many names. */
-bool tally_put(struct tally *tally, const struct source_take *take,
+/* Like smoother_add(), but does not count a sample. Returns false if there are
+ * too many targets and circuits. */
+bool tally_put(struct tally *smoother, const struct source_take *update,
     unsigned seconds);
-/* Each second. */
-void tally_poll(struct tally *tally);
-struct source_place { /* where a scrape reads */
+/* Emits this second's share of the queued updates. Call it every second. */
+void tally_poll(struct tally *smoother);
+struct source_place {
 	const char *url;
-	double started; /* its process, as it says; 0 = not known */
+	double started; /* Process start time; 0 if unknown. */
 	struct source_rules rules;
-	struct value list; /* the same, as it was written */
+	struct value list; /* The rules as configured. */
 };
-/* All that is given out from now on was scraped there; borrowed. */
-void tally_from(struct tally *tally, const struct source_place *place);
+/* Attributes all later updates to `endpoint`, which is borrowed. */
+void tally_from(struct tally *smoother, const struct source_place *endpoint);
 
-/* -- place.c: which endpoint is it? ---------------------------------------- */
+/* -- Endpoint identity (endpoint_id.c) -- */
 
-/* Names the endpoint that speaks of a target or circuit, the same at each agent
- * that reaches it, and reads that from it by the same rules: addresses of this
- * machine are told from those of others by its boot and network namespace, all
- * others by when their process started (else: SIGNAL_UNSURE). */
-void source_endpoint(const struct source_place *place, enum row_object object,
+/* Writes an endpoint ID that is equal on all agents that scrape the same
+ * endpoint with the same rules. A local endpoint is identified by boot ID and
+ * network namespace, a remote one by its process start time. Without that, the
+ * ID starts with METRIC_ENDPOINT_AMBIGUOUS. */
+void source_endpoint(const struct source_place *endpoint, enum row_object object,
     struct str name, struct buf *ret);
 
-/* -- what is looked at again and again ------------------------------------ */
+/* -- Polling collectors -- */
 
-struct scrapes; /* scrape.c: HTTP endpoints */
+struct scrapes;
 
+/* Creates a scraper for each entry of `list`. Returns ERR_INVAL or ERR_LIMIT
+ * for invalid configuration, and ERR_DENIED for a non-local URL without
+ * `insecure`. */
 MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena,
     struct value list, bool insecure, const struct source_owner *owner,
     struct scrapes **ret, struct diag *diag);
-void scrapes_close(struct scrapes *scrapes); /* NULL is fine */
-/* Each second. */
+
+/* Cancels running scrapes and frees the scrapers. Accepts NULL. */
+void scrapes_close(struct scrapes *scrapes);
+/* Starts the scrapes that are due and emits smoothed counts. Call it every second. */
 void scrapes_poll(struct scrapes *scrapes);
 
-/* As if the endpoint of the first one had answered so. */
+/* Processes `text` as a response of the first endpoint, without any I/O. */
 void scrapes_feed(struct scrapes *scrapes, struct str text);
 
-struct groups; /* group.c: cgroups, processes, the machine */
+struct groups;
 
+/* Creates the cgroup, process and machine collectors in `config`. Returns
+ * ERR_INVAL or ERR_LIMIT for invalid configuration. */
 MUST_CHECK enum err groups_open(struct arena *arena, struct value config,
     const struct source_owner *owner, struct groups **ret, struct diag *diag);
-void groups_close(struct groups *groups); /* NULL is fine */
-/* Each second. */
+
+/* Frees the collectors. Accepts NULL. */
+void groups_close(struct groups *groups);
+/* Reads the resource usage that is due. Call it every second. */
 void groups_poll(struct groups *groups);
 
-/* -- sources.c: for their configuration ----------------------------------- */
+/* -- Configuration (collectors.c) -- */
 
-/* A whole number from `min` to `max`; UINT64_MAX, it was not said: `fallback`. */
-MUST_CHECK enum err source_get_number(uint64_t said, const char *name,
+/* Checks that `value` is in [min, max], or returns ERR_INVAL. UINT64_MAX means
+ * unset and selects `fallback`. */
+MUST_CHECK enum err source_get_number(uint64_t value, const char *name,
     uint64_t fallback, uint64_t min, uint64_t max, uint64_t *ret,
     struct diag *diag);

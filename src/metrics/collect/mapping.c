@@ -1,8 +1,8 @@
-/* Rules: patterns, names made of what they matched, and what a number becomes.
+/* Metric mapping rules: glob matching, name templates, and conversion of sample
+ * values.
  *
- * A pattern is matched with the last star only on trial: what a star before it
- * stands for is always the shortest that fits, so that matching takes at most
- * pattern times text steps. */
+ * The matcher backtracks only on the last star. Earlier stars take their
+ * shortest match, so matching takes O(pattern * text) steps. */
 #include "metrics/collect/mapping.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 #include "api/wire/wire.h"
 
 enum { CAPTURES_MAX = 9 };
-#define COUNT_MAX 1e9 /* that one sample may stand for */
+#define COUNT_MAX 1e9 /* Maximum count in one sample. */
 #define US_MAX 86400e6
 
 static const struct {
@@ -20,7 +20,7 @@ static const struct {
 } signals[SOURCE_SIGNAL__COUNT] = {
 #define X(ident, name, kind, what) \
 	[SOURCE_SIGNAL_##ident] = { name, SOURCE_KIND_##kind },
-#include "metrics/collect/signal.def"
+#include "metrics/collect/signal_types.def"
 #undef X
 };
 
@@ -31,11 +31,11 @@ static const struct {
 	{ "s", 1e6 }, { "ms", 1e3 }, { "us", 1 }, { "ns", 1e-3 },
 };
 
-/* -- patterns ------------------------------------------------------------- */
+/* -- Patterns -- */
 
 struct captures {
 	struct str items[CAPTURES_MAX];
-	size_t n; /* stars so far, those past the ninth too */
+	size_t n; /* Stars so far; may exceed CAPTURES_MAX. */
 };
 
 static void
@@ -45,7 +45,8 @@ captures_set(struct captures *c, size_t star, const char *from, const char *to)
 		c->items[star - 1] = str_from(from, (size_t)(to - from));
 }
 
-/* `barrier` is what a star never stands for; 0 = there is none. */
+/* Matches a glob and records its captures. A star never matches `barrier`,
+ * unless that is 0. */
 static bool
 glob(struct str pattern, struct str text, char barrier, struct captures *c)
 {
@@ -65,7 +66,7 @@ glob(struct str pattern, struct str text, char barrier, struct captures *c)
 			t++;
 		} else if (star != NULL && reached < t_end &&
 		    (barrier == '\0' || *reached != barrier)) {
-			p = star; /* the last star takes one more */
+			p = star; /* Extend the last star by one byte. */
 			t = ++reached;
 		} else {
 			return false;
@@ -86,7 +87,7 @@ label_find(const struct source_sample *sample, struct str name)
 	return NULL;
 }
 
-/* What stands behind a '$': 0 when it is nothing known. */
+/* Resolves the reference after a '$'. Returns its length, or 0 if it is invalid. */
 static size_t
 expand_one(struct str rest, const struct source_sample *sample,
     const struct captures *c, struct str *ret)
@@ -161,51 +162,51 @@ source_rule_wants(const struct source_rule *rule,
 	return expand(rule->to, sample, &captures, to);
 }
 
-/* -- what a number becomes ------------------------------------------------ */
+/* -- Value conversion -- */
 
 static void
-draft_start(const struct source_rule *rule, struct str to,
-    struct source_draft *draft)
+builder_start(const struct source_rule *rule, struct str to,
+    struct source_draft *builder)
 {
-	draft->take = (struct source_take){ .object = rule->object,
-		.name = to, .latency = draft->pairs };
+	builder->take = (struct source_take){ .object = rule->object,
+		.name = to, .latency = builder->pairs };
 }
 
 bool
 source_draft_count(struct source_rule *rule, double n, struct str to,
-    struct source_draft *draft)
+    struct source_draft *builder)
 {
-	struct signal_sums *sums = &draft->take.sums;
-	uint64_t whole;
+	struct signal_sums *sums = &builder->take.sums;
+	uint64_t count;
 
 	assert(rule->kind == SOURCE_KIND_COUNT);
-	draft_start(rule, to, draft);
+	builder_start(rule, to, builder);
 	if (!(n >= 0) || n > COUNT_MAX)
 		return false;
 	n += rule->rest;
-	whole = (uint64_t)n;
-	rule->rest = n - (double)whole;
+	count = (uint64_t)n;
+	rule->rest = n - (double)count;
 	switch (rule->signal) {
 	case SOURCE_SIGNAL_REQUESTS:
-		sums->requests = whole;
+		sums->requests = count;
 		break;
 	case SOURCE_SIGNAL_FAILURES:
-		sums->requests = sums->errors = whole;
+		sums->requests = sums->errors = count;
 		break;
 	case SOURCE_SIGNAL_ERRORS:
-		sums->errors = whole;
+		sums->errors = count;
 		break;
 	case SOURCE_SIGNAL_SLOW:
-		sums->slow = whole;
+		sums->slow = count;
 		break;
 	case SOURCE_SIGNAL_REJECTED:
-		sums->rejected = whole;
+		sums->rejected = count;
 		break;
 	case SOURCE_SIGNAL_HEALTH:
-		sums->health = whole;
+		sums->health = count;
 		break;
 	case SOURCE_SIGNAL_NEUTRAL:
-		draft->take.neutral = whole;
+		builder->take.neutral = count;
 		break;
 	default:
 		assert(false);
@@ -215,33 +216,33 @@ source_draft_count(struct source_rule *rule, double n, struct str to,
 
 void
 source_draft_times(const struct source_rule *rule, struct str to,
-    struct source_draft *draft)
+    struct source_draft *builder)
 {
 	assert(rule->kind == SOURCE_KIND_TIME);
-	draft_start(rule, to, draft);
+	builder_start(rule, to, builder);
 }
 
-/* Indices come in ascending order; the same one may come again. */
+/* Indexes must not decrease between calls. */
 static void
-draft_add(struct source_draft *draft, unsigned index, uint64_t n)
+builder_add(struct source_draft *builder, unsigned index, uint64_t n)
 {
-	struct source_take *take = &draft->take;
-	struct hist_pair *last = draft->pairs + take->n_latency - 1;
+	struct source_take *update = &builder->take;
+	struct hist_pair *last = builder->pairs + update->n_latency - 1;
 
 	if (n == 0)
 		return;
-	if (take->n_latency != 0 && last->index == index) {
+	if (update->n_latency != 0 && last->index == index) {
 		last->count = (uint32_t)MIN(last->count + n,
 		    (uint64_t)COUNT_MAX);
 		return;
 	}
-	assert(take->n_latency < SOURCE_PAIRS_MAX &&
-	    (take->n_latency == 0 || last->index < index));
-	draft->pairs[take->n_latency++] = (struct hist_pair){ (uint16_t)index,
+	assert(update->n_latency < SOURCE_PAIRS_MAX &&
+	    (update->n_latency == 0 || last->index < index));
+	builder->pairs[update->n_latency++] = (struct hist_pair){ (uint16_t)index,
 		(uint32_t)n };
 }
 
-/* The share of a range that lies at or below `us`. */
+/* Returns the fraction of the range that is at most `us`. */
 static double
 share_below(double low, double high, double us)
 {
@@ -252,9 +253,9 @@ share_below(double low, double high, double us)
 
 bool
 source_draft_range(const struct source_rule *rule, double low, double high,
-    uint64_t n, struct source_draft *draft)
+    uint64_t n, struct source_draft *builder)
 {
-	struct signal_sums *sums = &draft->take.sums;
+	struct signal_sums *sums = &builder->take.sums;
 	unsigned i, first, last;
 	uint64_t before = 0, upto;
 
@@ -275,64 +276,64 @@ source_draft_range(const struct source_rule *rule, double low, double high,
 	for (i = first; i <= last; i++, before = upto) {
 		upto = i == last ? n : (uint64_t)llround((double)n *
 		    share_below(low, high, exp2((i + 1) / (double)(1 << HIST_SCALE))));
-		draft_add(draft, i, upto - before);
+		builder_add(builder, i, upto - before);
 	}
 	return true;
 }
 
 bool
 source_draft_time(const struct source_rule *rule, double duration, double n,
-    struct str to, struct source_draft *draft)
+    struct str to, struct source_draft *builder)
 {
-	source_draft_times(rule, to, draft);
+	source_draft_times(rule, to, builder);
 	if (!(duration >= 0) || !isfinite(duration) || !(n >= 1) ||
 	    n > COUNT_MAX)
 		return false;
 	return source_draft_range(rule, duration, duration,
-	    (uint64_t)llround(n), draft);
+	    (uint64_t)llround(n), builder);
 }
 
 bool
 source_draft_gauge(const struct source_rule *rule, double value, struct str to,
-    struct source_draft *draft)
+    struct source_draft *builder)
 {
-	struct source_take *take = &draft->take;
+	struct source_take *update = &builder->take;
 
 	assert(rule->kind == SOURCE_KIND_GAUGE);
-	draft_start(rule, to, draft);
+	builder_start(rule, to, builder);
 	value *= rule->scale;
 	if (rule->signal == SOURCE_SIGNAL_GAUGE) {
 		if (!(fabs(value) <= SIGNAL_NUMBER_MAX))
 			return false;
-		draft->gauge = (struct signal_gauge){ rule->name, value };
-		take->gauges = &draft->gauge;
-		take->n_gauges = 1;
+		builder->gauge = (struct signal_gauge){ rule->name, value };
+		update->gauges = &builder->gauge;
+		update->n_gauges = 1;
 		return true;
 	}
 	if (!(value >= 0) || value > SIGNAL_GAUGE_MAX)
 		return false;
 	if (rule->signal == SOURCE_SIGNAL_CPU) {
-		take->sums.cpu_sum = value;
-		take->sums.cpu_n = 1;
+		update->sums.cpu_sum = value;
+		update->sums.cpu_n = 1;
 	} else if (rule->signal == SOURCE_SIGNAL_MEMORY) {
-		take->sums.memory_sum = value;
-		take->sums.memory_n = 1;
+		update->sums.memory_sum = value;
+		update->sums.memory_n = 1;
 	} else if (rule->signal == SOURCE_SIGNAL_READY) {
-		take->has_ready = true;
-		take->ready = (uint64_t)llround(value);
+		update->has_ready = true;
+		update->ready = (uint64_t)llround(value);
 	} else {
-		take->has_replicas = true;
-		take->replicas = (uint64_t)llround(value);
+		update->has_replicas = true;
+		update->replicas = (uint64_t)llround(value);
 	}
 	return true;
 }
 
-/* -- reading them --------------------------------------------------------- */
+/* -- Configuration -- */
 
 WIRE_STRUCT(rule_said, SOURCE_KEYS_RULE)
 static const struct wire_spec rule_fields[] = { SOURCE_KEYS_RULE(WIRE_SPEC) };
 
-/* A positive number; absent = `fallback`. */
+/* Reads a positive number, or `fallback` if the field is absent. */
 static enum err
 get_positive(struct value field, const char *name, double fallback, double *ret,
     struct diag *diag)
@@ -360,9 +361,9 @@ parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
 			break;
 	if (i == SOURCE_SIGNAL__COUNT)
 		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is "
-		    "none of "
+		    "not one of "
 #define X(ident, text, kind, what) text " "
-#include "metrics/collect/signal.def"
+#include "metrics/collect/signal_types.def"
 #undef X
 		    , STR_ARG(name));
 	rule->signal = (enum source_signal)i;
@@ -371,16 +372,16 @@ parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
 }
 
 static enum err
-parse_unit(const struct rule_said *said, double unit_us,
+parse_unit(const struct rule_said *parsed, double unit_us,
     struct source_rule *rule, struct diag *diag)
 {
-	struct str unit = said->unit;
+	struct str unit = parsed->unit;
 	double slow_ms = 0;
 	size_t i;
-	enum err e = get_positive(said->scale, "scale", 1, &rule->scale, diag);
+	enum err e = get_positive(parsed->scale, "scale", 1, &rule->scale, diag);
 
 	if (e == OK)
-		e = get_positive(said->slow_ms, "slow_ms", 0, &slow_ms, diag);
+		e = get_positive(parsed->slow_ms, "slow_ms", 0, &slow_ms, diag);
 	if (e != OK)
 		return e;
 	rule->slow_us = slow_ms * 1e3;
@@ -393,7 +394,7 @@ parse_unit(const struct rule_said *said, double unit_us,
 			rule->scale *= units[i].us / unit_us;
 			return OK;
 		}
-	return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is none of "
+	return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is not one of "
 	    "s, ms, us, ns", STR_ARG(unit));
 }
 
@@ -415,7 +416,7 @@ parse_tags(struct arena *arena, struct value tags, struct source_rule *rule,
 
 		if (value_is_collection(pattern))
 			return err_set(diag, ERR_INVAL,
-			    "\"tags\": text to text expected");
+			    "\"tags\": expected a map of strings");
 		if (pattern.tag == VALUE_STRING)
 			buf_add_str(&text, value_str(pattern));
 		else
@@ -433,25 +434,27 @@ check_names(const struct source_rule *rule, struct str target,
     struct str circuit, struct diag *diag)
 {
 	if (rule->match.len == 0 || rule->match.len > SOURCE_NAME_MAX)
-		return err_set(diag, ERR_INVAL, "\"match\": 1 to %d bytes",
+		return err_set(diag, ERR_INVAL, "\"match\": must be 1 to %d bytes",
 		    SOURCE_NAME_MAX);
 	if ((target.len == 0) == (circuit.len == 0))
 		return err_set(diag, ERR_INVAL,
-		    "one of \"target\" and \"circuit\" is due");
+		    "exactly one of \"target\" and \"circuit\" is required");
 	if (rule->to.len > SOURCE_NAME_MAX)
-		return err_set(diag, ERR_INVAL, "\"%s\": 1 to %d bytes",
+		return err_set(diag, ERR_INVAL, "\"%s\": must be 1 to %d bytes",
 		    row_word(ROW_WORDS_object, (int)rule->object), SOURCE_NAME_MAX);
 	if (rule->object == ROW_CIRCUIT && rule->kind == SOURCE_KIND_GAUGE)
 		return err_set(diag, ERR_INVAL,
 		    "\"signal\": a circuit has no %s",
 		    signals[rule->signal].name);
 	if (rule->counter && rule->kind != SOURCE_KIND_GAUGE)
-		return err_set(diag, ERR_INVAL, "\"counter\": only of "
+		return err_set(diag, ERR_INVAL, "\"counter\": allowed only for "
 		    "gauges");
 	if ((rule->signal == SOURCE_SIGNAL_GAUGE) != (rule->name.len != 0) ||
 	    rule->name.len > SIGNAL_GAUGE_NAME_MAX)
-		return err_set(diag, ERR_INVAL, "\"name\": 1 to %d bytes, of "
-		    "signal gauge and of no other", SIGNAL_GAUGE_NAME_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "\"name\": must be 1 to %d "
+		    "bytes for signal gauge, and absent otherwise",
+		    SIGNAL_GAUGE_NAME_MAX);
 	return OK;
 }
 
@@ -459,26 +462,26 @@ static enum err
 parse_rule(struct arena *arena, struct value v, double unit_us,
     struct source_rule *ret, struct diag *diag)
 {
-	struct rule_said said;
+	struct rule_said parsed;
 	enum err e = wire_check(v, rule_fields, ARRAY_LEN(rule_fields), "rule",
 	    diag);
 
-	rule_said_read(v, &said);
+	rule_said_read(v, &parsed);
 	*ret = (struct source_rule){ 0 };
 	if (e == OK)
-		e = parse_signal(said.signal, ret, diag);
+		e = parse_signal(parsed.signal, ret, diag);
 	if (e == OK)
-		e = parse_unit(&said, unit_us, ret, diag);
+		e = parse_unit(&parsed, unit_us, ret, diag);
 	if (e == OK)
-		e = parse_tags(arena, said.tags, ret, diag);
+		e = parse_tags(arena, parsed.tags, ret, diag);
 	if (e != OK)
 		return e;
-	ret->match = said.match;
-	ret->object = said.circuit.len != 0 ? ROW_CIRCUIT : ROW_TARGET;
-	ret->to = said.circuit.len != 0 ? said.circuit : said.target;
-	ret->name = said.name;
-	ret->counter = said.counter;
-	return check_names(ret, said.target, said.circuit, diag);
+	ret->match = parsed.match;
+	ret->object = parsed.circuit.len != 0 ? ROW_CIRCUIT : ROW_TARGET;
+	ret->to = parsed.circuit.len != 0 ? parsed.circuit : parsed.target;
+	ret->name = parsed.name;
+	ret->counter = parsed.counter;
+	return check_names(ret, parsed.target, parsed.circuit, diag);
 }
 
 enum err
@@ -492,7 +495,7 @@ source_rules_parse(struct arena *arena, struct value list, double unit_us,
 
 	if (list.tag != VALUE_ARRAY || list.len == 0)
 		return err_set(diag, ERR_INVAL,
-		    "rules: a list of at least one rule is due");
+		    "rules: at least one rule is required");
 	if (list.len > SOURCE_RULES_MAX)
 		return err_set(diag, ERR_LIMIT, "rules: more than %d",
 		    SOURCE_RULES_MAX);

@@ -1,17 +1,18 @@
-/* Rules: which samples are wanted, and what they say of whom. */
+/* Metric mapping rules: select samples by name and labels, and convert them to
+ * updates for a target or circuit. */
 #pragma once
 
-#include "metrics/collect/keys.h"
+#include "metrics/collect/config_keys.h"
 #include "metrics/collect/collect.h"
 
 enum source_signal {
 #define X(ident, name, kind, what) SOURCE_SIGNAL_##ident,
-#include "metrics/collect/signal.def"
+#include "metrics/collect/signal_types.def"
 #undef X
 	SOURCE_SIGNAL__COUNT
 };
 
-enum source_kind { /* of a signal */
+enum source_kind { /* The kind of metric that a signal needs. */
 	SOURCE_KIND_COUNT,
 	SOURCE_KIND_TIME,
 	SOURCE_KIND_GAUGE,
@@ -28,18 +29,18 @@ struct source_sample {
 };
 
 struct source_rule {
-	struct str match; /* of the name: '*' stands for what has no '.' in it */
-	struct source_label *tags; /* '*' in a value stands for anything */
+	struct str match; /* Name pattern; '*' does not match '.'. */
+	struct source_label *tags; /* In a value, '*' matches anything. */
 	size_t n_tags;
-	enum row_object object; /* whom it speaks of */
-	struct str to; /* the name, with $1..$9 and ${TAG} in it */
+	enum row_object object; /* Target or circuit. */
+	struct str to; /* Name template with $1..$9 and ${TAG}. */
 	enum source_signal signal;
 	enum source_kind kind;
-	struct str name; /* of a gauge by name */
-	double scale; /* of gauges; of times: to microseconds */
-	double slow_us; /* of times: slower is slow; 0 = nothing is */
-	bool counter; /* a gauge of how fast a counter grows */
-	double rest; /* of counts: what is not a whole one yet */
+	struct str name; /* Name of a custom gauge. */
+	double scale; /* Factor; converts durations to microseconds. */
+	double slow_us; /* Slow-call threshold; 0 if none. */
+	bool counter; /* The gauge is a counter's rate. */
+	double rest; /* Fractional count carried over. */
 };
 
 struct source_rules {
@@ -47,36 +48,45 @@ struct source_rules {
 	size_t n;
 };
 
-/* Reads a list of rules. Everything lives in `arena`, or is borrowed from
- * `list`. `unit_us` is the unit of times where a rule names none. */
+/* Parses a list of rules. The result lives in `arena` and borrows from `list`.
+ * `unit_us` is the default unit of durations. Returns ERR_INVAL or ERR_LIMIT. */
 MUST_CHECK enum err source_rules_parse(struct arena *arena, struct value list,
     double unit_us, struct source_rules *ret, struct diag *diag);
 
-/* Does the rule want it? Then `to` holds whom it speaks of. */
+/* Returns true if the rule matches the sample, and writes the expanded target
+ * or circuit name to `to`. */
 bool source_rule_wants(const struct source_rule *rule,
     const struct source_sample *sample, struct buf *to);
 
 enum { SOURCE_PAIRS_MAX = HIST_BUCKETS };
 
-/* A take that is being made, with room for its latencies. */
+/* An update under construction, with storage for its latencies and gauge. */
 struct source_draft {
 	struct source_take take;
 	struct hist_pair pairs[SOURCE_PAIRS_MAX];
 	struct signal_gauge gauge;
 };
 
-/* Start a draft of what the rule makes of a number; false: it makes nothing of
- * it (not finite, negative, or too large). `to` is borrowed. */
+/* Builds an update that adds `n` to the rule's counter. The update borrows
+ * `to`. Returns false if `n` is negative, too large or not finite. */
 bool source_draft_count(struct source_rule *rule, double n, struct str to,
-    struct source_draft *draft);
+    struct source_draft *builder);
+
+/* Builds an update for `n` calls of the given duration, in the rule's unit.
+ * Returns false for unusable numbers. */
 bool source_draft_time(const struct source_rule *rule, double duration,
-    double n, struct str to, struct source_draft *draft);
+    double n, struct str to, struct source_draft *builder);
+
+/* Builds an update that sets the rule's gauge. Returns false if the scaled
+ * value is out of range. */
 bool source_draft_gauge(const struct source_rule *rule, double value,
-    struct str to, struct source_draft *draft);
-/* One range of a histogram, ranges ascending: `n` calls took more than `low`
- * and not more than `high`; evenly within, as histogram_quantile() of
- * Prometheus has it. Start with source_draft_times(). */
+    struct str to, struct source_draft *builder);
+/* Starts an empty histogram update, to be filled by update_add_range(). */
 void source_draft_times(const struct source_rule *rule, struct str to,
-    struct source_draft *draft);
+    struct source_draft *builder);
+
+/* Adds `n` calls with durations in (low, high], distributed uniformly as in
+ * Prometheus' histogram_quantile(). Add ranges in ascending order. Returns
+ * false for an invalid range or count. */
 bool source_draft_range(const struct source_rule *rule, double low, double high,
-    uint64_t n, struct source_draft *draft);
+    uint64_t n, struct source_draft *builder);

@@ -1,4 +1,4 @@
-/* What rules want of a series. */
+/* Finds the mapping rules that match a series, and computes histogram deltas. */
 #include "metrics/collect/mapping_match.h"
 
 #include <math.h>
@@ -21,17 +21,17 @@ wishes_find(const struct source_rules *rules, const struct expose_sample *s,
 }
 
 void
-wishes_fini(struct wish *wishes, size_t n)
+wishes_fini(struct wish *matches, size_t n)
 {
 	size_t i;
 
 	for (i = 0; i < n; i++)
-		mem_free((void *)(uintptr_t)wishes[i].to.p);
+		mem_free((void *)(uintptr_t)matches[i].to.p);
 }
 
 bool
-buckets_draft(const struct bucket *buckets, size_t n, const struct wish *wish,
-    struct source_draft *draft)
+buckets_draft(const struct bucket *buckets, size_t n, const struct wish *match,
+    struct source_draft *builder)
 {
 	double below = 0, low = 0;
 	bool reset = false;
@@ -39,17 +39,17 @@ buckets_draft(const struct bucket *buckets, size_t n, const struct wish *wish,
 
 	for (i = 0; i < n; i++)
 		reset |= buckets[i].now < buckets[i].last;
-	source_draft_times(wish->rule, wish->to, draft);
+	source_draft_times(match->rule, match->to, builder);
 	for (i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];
 		double upto = reset ? b->now : b->now - b->last;
-		/* Past the last bound nothing is known but that. */
+		/* The +Inf bucket is treated as lying at the last finite bound. */
 		double high = isinf(b->le) ? low : b->le;
 
 		if (upto < below || upto - below > (double)SIGNAL_COUNT_MAX ||
 		    (i != 0 && b->le <= buckets[i - 1].le) ||
-		    !source_draft_range(wish->rule, low, high,
-		    (uint64_t)(upto - below), draft))
+		    !source_draft_range(match->rule, low, high,
+		    (uint64_t)(upto - below), builder))
 			return false;
 		below = upto;
 		low = high;

@@ -1,60 +1,61 @@
-/* OpenTelemetry's metrics.
+/* Decoder for OpenTelemetry (OTLP) metrics. The field numbers are:
  *
- *	request: 1 resource metrics -> 1 resource (1 attributes), 2 scope metrics
- *	scope metrics: 1 scope, 2 metrics
- *	metric: 1 name, and one of 5 gauge, 7 sum, 9 histogram, 10 exponential
- *	gauge, ...: 1 points, 2 temporality, 3 is monotonic
+ *   request        1 resource metrics: 1 resource (1 attributes),
+ *                  2 scope metrics
+ *   scope metrics  1 scope, 2 metrics
+ *   metric         1 name; 5 gauge, 7 sum, 9 histogram or 10 exponential
+ *   gauge, ...     1 points, 2 temporality, 3 is monotonic
  *
- * The attributes of the resource and of the point are the series' labels. A sum or
- * histogram that counts from another time on is another series: one of another
- * process, or of the same one after a reset. */
+ * Resource and point attributes become labels. A cumulative metric with a new
+ * start time is a new series, since it comes from another process or follows a
+ * reset. */
 #include "metrics/collect/otlp.h"
 
 #include <math.h>
 
 #include "base/protobuf.h"
-#include "metrics/collect/receiver.h"
+#include "metrics/collect/push_receiver.h"
 #include "metrics/collect/decompress.h"
 
 enum {
 	TEMPORALITY_DELTA = 1,
 	FLAG_NO_VALUE = 1,
-	ATTRIBUTE_KEY_MAX = 256, /* bytes; of a longer one the key has a sum */
-	SCALE_MIN = -10, /* of exponential histograms */
+	ATTRIBUTE_KEY_MAX = 256, /* Longer attributes are hashed in the series key. */
+	SCALE_MIN = -10, /* Scale range of exponential histograms. */
 	SCALE_MAX = 20,
 };
 
-enum points { NUMBERS, TIMES, POWERS }; /* what the points of a metric are */
+enum points { NUMBERS, HISTOGRAMS, EXPONENTIALS };
 
-/* Where a point has its attributes and its flags. */
+/* The field numbers of a point's attributes and flags, by point type. */
 static const struct {
 	unsigned attribute, flags;
-} places[] = {
+} point_fields[] = {
 	[NUMBERS] = { PROTO_BYTES(7), PROTO_NUMBER(8) },
-	[TIMES] = { PROTO_BYTES(9), PROTO_NUMBER(10) },
-	[POWERS] = { PROTO_BYTES(1), PROTO_NUMBER(10) },
+	[HISTOGRAMS] = { PROTO_BYTES(9), PROTO_NUMBER(10) },
+	[EXPONENTIALS] = { PROTO_BYTES(1), PROTO_NUMBER(10) },
 };
 
 struct metric {
 	struct str name;
 	enum points points;
 	bool is_gauge, is_delta;
-	bool is_unclear; /* nobody knows what it grew from */
+	bool is_unsupported; /* A non-monotonic delta, which has no baseline. */
 };
 
 struct point {
 	struct push_time at;
 	bool has_no_value;
-	double value; /* of a histogram: how many */
-	struct str counts, bounds; /* of a histogram */
-	struct str positive, negative; /* of an exponential one */
+	double value; /* For a histogram, the count. */
+	struct str counts, bounds; /* Explicit histograms only. */
+	struct str positive, negative; /* Exponential histograms only. */
 	int64_t scale;
 	double zeros, zero_threshold;
 };
 
 struct otlp {
 	struct push *push;
-	struct arena *arena; /* of the request in hand */
+	struct arena *arena; /* Reset after each request. */
 	struct source_label labels[EXPOSE_LABELS_MAX];
 	size_t n_labels;
 	struct buf key;
@@ -63,14 +64,15 @@ struct otlp {
 };
 
 static enum err
-broken(struct diag *diag)
+malformed(struct diag *diag)
 {
-	return err_set(diag, ERR_SYNTAX, "no ExportMetricsServiceRequest");
+	return err_set(diag, ERR_SYNTAX, "body is not a valid "
+	    "ExportMetricsServiceRequest");
 }
 
-/* -- whose it is ---------------------------------------------------------- */
+/* -- Series identity -- */
 
-/* Lists and maps are no text, and are left out. */
+/* Converts an AnyValue to text. Returns a NULL string for lists and maps. */
 static struct str
 read_any(struct otlp *otlp, struct str message)
 {
@@ -98,7 +100,7 @@ read_any(struct otlp *otlp, struct str message)
 	return text;
 }
 
-/* The command line of a Java process can have more bytes than all else. */
+/* Hashes long attributes, such as a Java command line, to keep the key small. */
 static void
 add_to_key(struct otlp *otlp, struct str attribute)
 {
@@ -112,7 +114,7 @@ add_to_key(struct otlp *otlp, struct str attribute)
 	buf_add(&otlp->key, sum, sizeof(sum));
 }
 
-/* Who has more attributes than there is room for has the rest for the key only. */
+/* Attributes beyond the label limit only contribute to the series key. */
 static void
 add_attribute(struct otlp *otlp, struct str message)
 {
@@ -130,9 +132,9 @@ add_attribute(struct otlp *otlp, struct str message)
 		otlp->labels[otlp->n_labels++] = label;
 }
 
-/* -- histograms ----------------------------------------------------------- */
+/* -- Histograms -- */
 
-/* `n` more were not above `le`. */
+/* Appends a bucket with `n` samples up to `le`, and accumulates the count. */
 static bool
 add_bucket(struct otlp *otlp, double le, double n)
 {
@@ -147,7 +149,7 @@ add_bucket(struct otlp *otlp, double le, double n)
 }
 
 static bool
-read_times(struct otlp *otlp, const struct point *point)
+read_explicit(struct otlp *otlp, const struct point *point)
 {
 	struct proto counts = proto_from(point->counts);
 	struct proto bounds = proto_from(point->bounds);
@@ -160,9 +162,9 @@ read_times(struct otlp *otlp, const struct point *point)
 	return !counts.broken && !bounds.broken;
 }
 
-/* Buckets: 1 the first one's index, 2 counts. */
+/* Reads a Buckets message: 1 offset, 2 counts. */
 static struct proto
-read_powers(struct str message, int64_t *ret_index)
+read_buckets(struct str message, int64_t *ret_index)
 {
 	struct proto in = proto_from(message);
 	struct str counts = { NULL, 0 };
@@ -177,9 +179,10 @@ read_powers(struct str message, int64_t *ret_index)
 	return proto_from(counts);
 }
 
-/* Bucket i holds (2^(i / 2^scale), 2^((i + 1) / 2^scale)]. A coarser scale has every
- * second of these bounds, exactly: so what was counted at a finer one before is
- * found again. Empty buckets are left out, but for the lower bound of the next. */
+/* Converts an exponential histogram to explicit buckets. Bucket i holds (2^(i /
+ * 2^scale), 2^((i + 1) / 2^scale)]. A coarser scale shares every second bound
+ * exactly, so deltas stay correct after downscaling. Empty buckets are omitted,
+ * except as the lower bound of the next one. */
 static bool
 read_exponential(struct otlp *otlp, const struct point *point)
 {
@@ -190,12 +193,12 @@ read_exponential(struct otlp *otlp, const struct point *point)
 
 	if (point->scale < SCALE_MIN || point->scale > SCALE_MAX)
 		return false;
-	counts = read_powers(point->negative, &i);
+	counts = read_buckets(point->negative, &i);
 	while (proto_next_number(&counts, &n))
 		below += (double)n;
 	if (below != 0 && !add_bucket(otlp, point->zero_threshold, below))
 		return false;
-	counts = read_powers(point->positive, &i);
+	counts = read_buckets(point->positive, &i);
 	if (i < INT32_MIN || i > INT32_MAX)
 		return false;
 	for (; proto_next_number(&counts, &n); i++) {
@@ -215,13 +218,13 @@ read_exponential(struct otlp *otlp, const struct point *point)
 	return !counts.broken;
 }
 
-/* -- points --------------------------------------------------------------- */
+/* -- Points -- */
 
 static void
 read_value(enum points points, const struct proto_field *f, struct point *point)
 {
 	switch (f->tag) {
-	case PROTO_DOUBLE(4): /* a number, or how many there are */
+	case PROTO_DOUBLE(4): /* A number, or a histogram's count. */
 		point->value = points == NUMBERS ? proto_double(f) :
 		    (double)f->n;
 		break;
@@ -265,9 +268,9 @@ read_point(struct otlp *otlp, const struct metric *metric, struct str message,
 			point->at.since_ms = (int64_t)(f.n / NS_PER_MS);
 		else if (f.tag == PROTO_FIXED64(3))
 			point->at.ms = (int64_t)(f.n / NS_PER_MS);
-		else if (f.tag == places[metric->points].attribute)
+		else if (f.tag == point_fields[metric->points].attribute)
 			add_attribute(otlp, f.bytes);
-		else if (f.tag == places[metric->points].flags)
+		else if (f.tag == point_fields[metric->points].flags)
 			point->has_no_value = f.n & FLAG_NO_VALUE;
 		else
 			read_value(metric->points, &f, point);
@@ -277,15 +280,15 @@ read_point(struct otlp *otlp, const struct metric *metric, struct str message,
 	return !in.broken;
 }
 
-/* A histogram, and how many it has counted: NAME_count, as a scrape has it. */
+/* Ingests a histogram, and its count as NAME_count, like a scrape. */
 static void
-take_histogram(struct otlp *otlp, const struct metric *metric,
+ingest_histogram(struct otlp *otlp, const struct metric *metric,
     const struct point *point, struct expose_sample *s)
 {
 	bool is_good;
 
 	otlp->n_buckets = 0;
-	is_good = metric->points == TIMES ? read_times(otlp, point) :
+	is_good = metric->points == HISTOGRAMS ? read_explicit(otlp, point) :
 	    read_exponential(otlp, point);
 	push_read(otlp->push, otlp->n_buckets);
 	if (is_good)
@@ -302,7 +305,7 @@ take_histogram(struct otlp *otlp, const struct metric *metric,
 }
 
 static enum err
-take_point(struct otlp *otlp, const struct metric *metric, struct str message,
+ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
     struct diag *diag)
 {
 	struct expose_sample s = { .family = metric->name };
@@ -312,8 +315,8 @@ take_point(struct otlp *otlp, const struct metric *metric, struct str message,
 	if (e != OK)
 		return e;
 	if (!read_point(otlp, metric, message, &point))
-		return broken(diag);
-	if (metric->is_unclear || otlp->key.len > PUSH_KEY_MAX) {
+		return malformed(diag);
+	if (metric->is_unsupported || otlp->key.len > PUSH_KEY_MAX) {
 		push_bad(otlp->push);
 		return OK;
 	}
@@ -328,14 +331,14 @@ take_point(struct otlp *otlp, const struct metric *metric, struct str message,
 	else if (metric->points == NUMBERS)
 		push_number(otlp->push, &s, point.at);
 	else
-		take_histogram(otlp, metric, &point, &s);
+		ingest_histogram(otlp, metric, &point, &s);
 	return OK;
 }
 
-/* -- metrics -------------------------------------------------------------- */
+/* -- Metrics -- */
 
 static enum err
-take_points(struct otlp *otlp, struct metric *metric, struct str message,
+ingest_points(struct otlp *otlp, struct metric *metric, struct str message,
     struct diag *diag)
 {
 	size_t key_len = otlp->key.len, n_labels = otlp->n_labels;
@@ -344,23 +347,23 @@ take_points(struct otlp *otlp, struct metric *metric, struct str message,
 	bool is_monotonic = false;
 	enum err e = OK;
 
-	/* What they are may stand behind them. */
+	/* The temporality may follow the points, so read it first. */
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_NUMBER(2))
 			metric->is_delta = f.n == TEMPORALITY_DELTA;
 		else if (f.tag == PROTO_NUMBER(3))
 			is_monotonic = f.n != 0;
 	if (in.broken)
-		return broken(diag);
+		return malformed(diag);
 	if (metric->points == NUMBERS && !is_monotonic) {
-		metric->is_unclear = metric->is_delta;
+		metric->is_unsupported = metric->is_delta;
 		metric->is_gauge = true;
 	}
 	in = proto_from(message);
 	while (e == OK && proto_next(&in, &f)) {
 		if (f.tag != PROTO_BYTES(1))
 			continue;
-		e = take_point(otlp, metric, f.bytes, diag);
+		e = ingest_point(otlp, metric, f.bytes, diag);
 		otlp->key.len = key_len;
 		otlp->n_labels = n_labels;
 	}
@@ -368,7 +371,7 @@ take_points(struct otlp *otlp, struct metric *metric, struct str message,
 }
 
 static enum err
-take_metric(struct otlp *otlp, struct str message, struct diag *diag)
+ingest_metric(struct otlp *otlp, struct str message, struct diag *diag)
 {
 	struct proto in = proto_from(message);
 	struct metric metric = { .name = STR("") };
@@ -389,23 +392,23 @@ take_metric(struct otlp *otlp, struct str message, struct diag *diag)
 			break;
 		case PROTO_BYTES(9):
 		case PROTO_BYTES(10):
-			metric.points = f.tag == PROTO_BYTES(9) ? TIMES :
-			    POWERS;
+			metric.points = f.tag == PROTO_BYTES(9) ? HISTOGRAMS :
+			    EXPONENTIALS;
 			points = f.bytes;
 			break;
 		}
 	if (in.broken)
-		return broken(diag);
+		return malformed(diag);
 	buf_add_str(&otlp->key, metric.name);
 	buf_add_byte(&otlp->key, '\0');
 	if (points.p != NULL)
-		e = take_points(otlp, &metric, points, diag);
+		e = ingest_points(otlp, &metric, points, diag);
 	otlp->key.len = key_len;
 	return e;
 }
 
 static enum err
-take_scope(struct otlp *otlp, struct str message, struct diag *diag)
+ingest_scope(struct otlp *otlp, struct str message, struct diag *diag)
 {
 	struct proto in = proto_from(message);
 	size_t key_len = otlp->key.len;
@@ -416,14 +419,14 @@ take_scope(struct otlp *otlp, struct str message, struct diag *diag)
 		if (f.tag == PROTO_BYTES(1))
 			buf_add_str(&otlp->key, f.bytes);
 		else if (f.tag == PROTO_BYTES(2))
-			e = take_metric(otlp, f.bytes, diag);
+			e = ingest_metric(otlp, f.bytes, diag);
 	otlp->key.len = key_len;
-	return e == OK && in.broken ? broken(diag) : e;
+	return e == OK && in.broken ? malformed(diag) : e;
 }
 
-/* The resource comes first, wherever it stands. */
+/* Reads the resource first, regardless of field order. */
 static enum err
-take_resource(struct otlp *otlp, struct str message, struct diag *diag)
+ingest_resource(struct otlp *otlp, struct str message, struct diag *diag)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -441,18 +444,18 @@ take_resource(struct otlp *otlp, struct str message, struct diag *diag)
 				add_attribute(otlp, attribute.bytes);
 	}
 	if (in.broken)
-		return broken(diag);
+		return malformed(diag);
 	in = proto_from(message);
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(2))
-			e = take_scope(otlp, f.bytes, diag);
+			e = ingest_scope(otlp, f.bytes, diag);
 	return e;
 }
 
-/* -- requests ------------------------------------------------------------- */
+/* -- Requests -- */
 
 static enum err
-take_request(struct otlp *otlp, struct str message, struct diag *diag)
+ingest_request(struct otlp *otlp, struct str message, struct diag *diag)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -460,8 +463,8 @@ take_request(struct otlp *otlp, struct str message, struct diag *diag)
 
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			e = take_resource(otlp, f.bytes, diag);
-	return e == OK && in.broken ? broken(diag) : e;
+			e = ingest_resource(otlp, f.bytes, diag);
+	return e == OK && in.broken ? malformed(diag) : e;
 }
 
 enum err
@@ -475,7 +478,7 @@ otlp_take(struct otlp *otlp, const struct source_body *body, int64_t now_ms,
 	if (e == OK && body->is_json)
 		e = otlp_from_json(buf_str(&plain), &message, diag);
 	if (e == OK)
-		e = take_request(otlp,
+		e = ingest_request(otlp,
 		    buf_str(body->is_json ? &message : &plain), diag);
 	arena_reset(otlp->arena);
 	buf_fini(&plain);
@@ -483,12 +486,13 @@ otlp_take(struct otlp *otlp, const struct source_body *body, int64_t now_ms,
 	return e;
 }
 
-/* ExportMetricsServiceResponse: 1 partial success (1 rejected points, 2 why). */
+/* Writes an ExportMetricsServiceResponse: 1 partial success (1 rejected points,
+ * 2 message). */
 void
 otlp_answer(const struct otlp *otlp, bool is_json, struct buf *ret)
 {
-	static const char why[] = "points that cannot be read, or for whose series "
-	    "there is no room: regent_agent_source_samples_total tells them apart";
+	static const char reason[] = "points were malformed or exceeded a series "
+	    "limit; see regent_agent_source_samples_total";
 	size_t n = push_refused(otlp->push), begun;
 
 	if (is_json) {
@@ -496,12 +500,12 @@ otlp_answer(const struct otlp *otlp, bool is_json, struct buf *ret)
 		if (n != 0)
 			buf_printf(ret, "\"partialSuccess\":{"
 			    "\"rejectedDataPoints\":\"%zu\","
-			    "\"errorMessage\":\"%s\"}", n, why);
+			    "\"errorMessage\":\"%s\"}", n, reason);
 		buf_add_byte(ret, '}');
 	} else if (n != 0) {
 		begun = proto_begin(ret, 1);
 		proto_put_number(ret, 1, n);
-		proto_add_bytes(ret, 2, str_from_c(why));
+		proto_add_bytes(ret, 2, str_from_c(reason));
 		proto_end(ret, begun);
 	}
 }

@@ -1,22 +1,28 @@
-/* OpenTelemetry's metrics (OTLP), in protocol buffers or JSON. */
+/* OpenTelemetry (OTLP) metrics receiver, for Protocol Buffers and JSON. Not
+ * thread-safe. */
 #pragma once
 
 #include "metrics/collect/collect.h"
 
 struct otlp;
 
+/* Creates a receiver with the rules in `config`. It borrows its arguments.
+ * Returns ERR_INVAL or ERR_LIMIT for invalid configuration. */
 MUST_CHECK enum err otlp_open(struct arena *arena, struct value config,
     const struct source_owner *owner, struct otlp **ret, struct diag *diag);
-void otlp_close(struct otlp *otlp); /* NULL is fine */
-/* As sources_metrics(), at that time. */
+
+/* Frees the receiver, which may be NULL. */
+void otlp_close(struct otlp *otlp);
+/* Ingests an export request received at `now_ms`. After ERR_INVAL, ERR_SYNTAX
+ * or ERR_LIMIT, the points before the error have been ingested. */
 MUST_CHECK enum err otlp_take(struct otlp *otlp, const struct source_body *body,
     int64_t now_ms, struct diag *diag);
-/* Appends what is answered to the request that was taken last. */
+/* Appends the response to the last request. */
 void otlp_answer(const struct otlp *otlp, bool is_json, struct buf *ret);
-/* Each second. */
+/* Emits smoothed counts and expires idle series. Call it every second. */
 void otlp_poll(struct otlp *otlp, int64_t now_ms);
 
-/* otlp_json.c: appends the same message in protocol buffers, without what is not
- * read here. */
+/* Transcodes an OTLP/JSON request to Protocol Buffers, dropping the fields that
+ * the receiver ignores. Returns an error for invalid JSON. */
 MUST_CHECK enum err otlp_from_json(struct str json, struct buf *ret,
     struct diag *diag);

@@ -1,5 +1,5 @@
-/* OpenTelemetry's JSON, as the same message in protocol buffers: there is one reader
- * for both. Numbers of 64 bits are written as numbers or as texts. */
+/* Transcodes OTLP/JSON to Protocol Buffers, so that one decoder serves both.
+ * 64-bit integers may be JSON numbers or strings. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -8,8 +8,8 @@
 #include "api/wire/wire.h"
 
 enum {
-	DEPTH_MAX = 32, /* of the JSON */
-	NUMBER_TEXT_MAX = 24, /* bytes */
+	DEPTH_MAX = 32, /* JSON nesting. */
+	NUMBER_TEXT_MAX = 24, /* Bytes. */
 };
 
 enum type { TEXT, NUMBER, SIGNED, FIXED, DOUBLE, MESSAGE };
@@ -18,8 +18,8 @@ struct field {
 	const char *name;
 	unsigned number;
 	enum type type;
-	const struct field *inner; /* of messages */
-	bool is_packed; /* a list of numbers, in one field */
+	const struct field *inner; /* The fields of a MESSAGE. */
+	bool is_packed; /* A packed repeated field. */
 };
 
 static const struct field any[] = {
@@ -40,16 +40,22 @@ static const struct field histogram_point[] = {
 	{ "explicitBounds", 7, DOUBLE, .is_packed = true },
 	{ "attributes", 9, MESSAGE, attribute }, { "flags", 10, NUMBER }, { 0 },
 };
-static const struct field powers[] = {
+static const struct field exponential_buckets[] = {
 	{ "offset", 1, SIGNED }, { "bucketCounts", 2, NUMBER, .is_packed = true },
 	{ 0 },
 };
 static const struct field exponential_point[] = {
 	{ "attributes", 1, MESSAGE, attribute },
-	{ "startTimeUnixNano", 2, FIXED }, { "timeUnixNano", 3, FIXED },
-	{ "count", 4, FIXED }, { "scale", 6, SIGNED }, { "zeroCount", 7, FIXED },
-	{ "positive", 8, MESSAGE, powers }, { "negative", 9, MESSAGE, powers },
-	{ "flags", 10, NUMBER }, { "zeroThreshold", 14, DOUBLE }, { 0 },
+	{ "startTimeUnixNano", 2, FIXED },
+	{ "timeUnixNano", 3, FIXED },
+	{ "count", 4, FIXED },
+	{ "scale", 6, SIGNED },
+	{ "zeroCount", 7, FIXED },
+	{ "positive", 8, MESSAGE, exponential_buckets },
+	{ "negative", 9, MESSAGE, exponential_buckets },
+	{ "flags", 10, NUMBER },
+	{ "zeroThreshold", 14, DOUBLE },
+	{ 0 },
 };
 #define POINTS(kind) \
 	static const struct field kind[] = { \
@@ -82,9 +88,9 @@ static const struct field request[] = {
 	{ "resourceMetrics", 1, MESSAGE, resource_metrics }, { 0 },
 };
 
-/* Its bits: of negative numbers, too. */
+/* Returns an integer's two's complement bits. */
 static uint64_t
-whole_of(struct value v)
+integer_bits(struct value v)
 {
 	char text[NUMBER_TEXT_MAX + 1] = "";
 	int64_t n = 0;
@@ -100,12 +106,12 @@ whole_of(struct value v)
 }
 
 static uint64_t
-double_of(struct value v)
+double_bits(struct value v)
 {
 	double d = value_to_double(v);
 	uint64_t bits;
 
-	/* "NaN", "Infinity" and "-Infinity" */
+	/* Non-finite values are the strings "NaN", "Infinity" and "-Infinity". */
 	if (v.tag == VALUE_STRING)
 		d = str_eq_c(value_str(v), "Infinity") ? INFINITY :
 		    str_eq_c(value_str(v), "-Infinity") ? -INFINITY : NAN;
@@ -116,7 +122,7 @@ double_of(struct value v)
 static void
 add_number(const struct field *field, struct value v, struct buf *out)
 {
-	uint64_t n = field->type == DOUBLE ? double_of(v) : whole_of(v);
+	uint64_t n = field->type == DOUBLE ? double_bits(v) : integer_bits(v);
 
 	if (field->type == DOUBLE || field->type == FIXED)
 		proto_add_fixed64(out, n);
@@ -153,7 +159,7 @@ add_field(const struct field *field, struct value v, struct buf *out)
 	buf_fini(&inner);
 }
 
-/* As deep as the tables are. */
+/* The recursion is bounded by the depth of the field tables. */
 static void
 add_message(const struct field *fields, struct value v, struct buf *out)
 {

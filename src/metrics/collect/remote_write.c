@@ -1,22 +1,22 @@
-/* Prometheus' remote write 1.0.
+/* Decoder for Prometheus remote write 1.0.
  *
- *	WriteRequest { repeated TimeSeries timeseries = 1; }
- *	TimeSeries { repeated Label labels = 1; repeated Sample samples = 2; }
- *	Label { string name = 1; string value = 2; }
- *	Sample { double value = 1; int64 timestamp = 2; }
+ *   WriteRequest { repeated TimeSeries timeseries = 1; }
+ *   TimeSeries { repeated Label labels = 1; repeated Sample samples = 2; }
+ *   Label { string name = 1; string value = 2; }
+ *   Sample { double value = 1; int64 timestamp = 2; }
  *
- * What a metric is comes in other requests, and is not needed: counters are told
- * by their names, as OpenMetrics has it. A histogram's buckets are series of their
- * own, which may come in any order and in several requests. */
+ * Metadata is ignored: counters are recognized by their OpenMetrics suffix.
+ * Histogram buckets are separate series and may arrive in any order, over
+ * several requests. */
 #include "metrics/collect/remote_write.h"
 
 #include <math.h>
 
 #include "base/protobuf.h"
-#include "metrics/collect/receiver.h"
+#include "metrics/collect/push_receiver.h"
 #include "metrics/collect/decompress.h"
 
-#define STALE UINT64_C(0x7ff0000000000002) /* the value of a series that ended */
+#define STALE UINT64_C(0x7ff0000000000002) /* Prometheus' staleness marker. */
 
 struct remote {
 	struct push *push;
@@ -24,14 +24,14 @@ struct remote {
 	struct buf key;
 };
 
-/* A series whose samples are to be read. */
+/* The series being decoded. */
 struct remote_series {
 	struct expose_sample s;
 	bool is_bucket;
 	double le;
 };
 
-/* -- who it is ------------------------------------------------------------ */
+/* -- Labels -- */
 
 static struct source_label
 read_label(struct str message, bool *ret_broken)
@@ -49,8 +49,8 @@ read_label(struct str message, bool *ret_broken)
 	return label;
 }
 
-/* Bounds of buckets do not belong to the histogram's name: the key is made of the
- * other labels, as they were written. */
+/* Builds the series key from the encoded labels. The "le" label of a bucket is
+ * excluded, so that all buckets of a histogram share a key. */
 static bool
 read_labels(struct remote *remote, struct str message,
     struct remote_series *ret)
@@ -99,10 +99,10 @@ read_labels(struct remote *remote, struct str message,
 	    ret->s.series.len <= PUSH_KEY_MAX;
 }
 
-/* -- what it says --------------------------------------------------------- */
+/* -- Samples -- */
 
 static bool
-take_sample(struct remote *remote, struct remote_series *series,
+ingest_sample(struct remote *remote, struct remote_series *series,
     struct str message)
 {
 	struct proto in = proto_from(message);
@@ -129,7 +129,7 @@ take_sample(struct remote *remote, struct remote_series *series,
 }
 
 static enum err
-take_series(struct remote *remote, struct str message, struct diag *diag)
+ingest_series(struct remote *remote, struct str message, struct diag *diag)
 {
 	struct proto in = proto_from(message);
 	struct remote_series series;
@@ -144,8 +144,8 @@ take_series(struct remote *remote, struct str message, struct diag *diag)
 		if (f.tag != PROTO_BYTES(2))
 			continue;
 		e = push_more(remote->push, diag);
-		if (e == OK && !take_sample(remote, &series, f.bytes))
-			e = err_set(diag, ERR_SYNTAX, "a broken sample");
+		if (e == OK && !ingest_sample(remote, &series, f.bytes))
+			e = err_set(diag, ERR_SYNTAX, "malformed sample");
 	}
 	return e;
 }
@@ -163,9 +163,9 @@ remote_take(struct remote *remote, struct str body, int64_t now_ms,
 	in = proto_from(buf_str(&plain));
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
-			e = take_series(remote, f.bytes, diag);
+			e = ingest_series(remote, f.bytes, diag);
 	if (e == OK && in.broken)
-		e = err_set(diag, ERR_SYNTAX, "no WriteRequest");
+		e = err_set(diag, ERR_SYNTAX, "body is not a valid WriteRequest");
 	buf_fini(&plain);
 	return e;
 }

@@ -1,15 +1,20 @@
-/* Prometheus' remote write 1.0: a compressed list of series with their samples. */
+/* Prometheus remote write 1.0 receiver. Not thread-safe. */
 #pragma once
 
 #include "metrics/collect/collect.h"
 
 struct remote;
 
+/* Creates a receiver with the rules in `config`. It borrows its arguments.
+ * Returns ERR_INVAL or ERR_LIMIT for invalid configuration. */
 MUST_CHECK enum err remote_open(struct arena *arena, struct value config,
     const struct source_owner *owner, struct remote **ret, struct diag *diag);
-void remote_close(struct remote *remote); /* NULL is fine */
-/* As sources_write(), at that time. */
+
+/* Frees the receiver, which may be NULL. */
+void remote_close(struct remote *remote);
+/* Ingests a Snappy-compressed WriteRequest received at `now_ms`. After
+ * ERR_SYNTAX or ERR_LIMIT, the samples before the error have been ingested. */
 MUST_CHECK enum err remote_take(struct remote *remote, struct str body,
     int64_t now_ms, struct diag *diag);
-/* Each second. */
+/* Emits smoothed counts and expires idle series. Call it every second. */
 void remote_poll(struct remote *remote, int64_t now_ms);

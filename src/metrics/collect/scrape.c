@@ -1,8 +1,8 @@
-/* Scrapes of HTTP endpoints that expose metrics.
+/* Scrapes Prometheus and OpenMetrics endpoints over HTTP.
  *
- * A counter's first value is only where it starts. One that is smaller than
- * before was reset, and all of it is new; so is a histogram of which one
- * bucket is smaller. What was not seen for a while starts anew. */
+ * A counter's first value is only a baseline. A decrease means a counter reset,
+ * and the whole new value counts. A histogram was reset if any bucket
+ * decreased. A series that was absent for a while starts with a new baseline. */
 #include <assert.h>
 #include <math.h>
 #include <stdlib.h>
@@ -14,49 +14,49 @@
 #include "api/wire/wire.h"
 
 enum {
-	SCRAPE_INTERVAL_S = 5, /* default */
+	SCRAPE_INTERVAL_S = 5, /* Default. */
 	SCRAPE_INTERVAL_MAX_S = 60,
-	SCRAPE_TIMEOUT_MS = 2000, /* default */
-	SCRAPE_BYTES = 1 << 20, /* default */
+	SCRAPE_TIMEOUT_MS = 2000, /* Default. */
+	SCRAPE_BYTES = 1 << 20, /* Default. */
 	SCRAPE_BYTES_MAX = 16 << 20,
-	SCRAPE_SAMPLES_MAX = 50000, /* of one answer */
-	SCRAPE_SERIES_MAX = 5000, /* that rules want, of one endpoint */
-	SCRAPE_BUCKETS_MAX = 256, /* of one histogram */
-	SCRAPE_FORGET_ROUNDS = 10, /* without the series */
-	SCRAPE_STALE_S = 60, /* without an answer: everything starts anew */
+	SCRAPE_SAMPLES_MAX = 50000, /* Per response. */
+	SCRAPE_SERIES_MAX = 5000, /* Matched series per endpoint. */
+	SCRAPE_BUCKETS_MAX = 256, /* Per histogram. */
+	SCRAPE_EXPIRE_ROUNDS = 10, /* Scrapes after which an absent series expires. */
+	SCRAPE_STALE_S = 60, /* A longer outage resets all baselines. */
 };
 
-struct counter { /* one series */
+struct counter {
 	char *key;
 	double last;
-	uint64_t round; /* in which it was seen last */
+	uint64_t round; /* The last scrape that contained it. */
 };
 
-struct histogram { /* one series of buckets */
+struct histogram {
 	char *key;
 	uint64_t round;
-	struct bucket *buckets; /* of SCRAPE_BUCKETS_MAX */
-	size_t n, n_last; /* n_last 0 = it starts here */
-	struct wish wishes[WISHES_MAX];
-	size_t n_wishes;
+	struct bucket *buckets; /* SCRAPE_BUCKETS_MAX entries. */
+	size_t n, n_last; /* n_last is 0 without a baseline. */
+	struct wish matches[WISHES_MAX];
+	size_t n_matches;
 };
 
 struct scrape {
 	struct scrapes *scrapes;
-	struct source_place place;
-	unsigned interval_s, timeout_ms, wait_s; /* until the next one */
+	struct source_place endpoint;
+	unsigned interval_s, timeout_ms, wait_s; /* wait_s counts down to the next scrape. */
 	size_t bytes_max;
-	double told_started; /* the process that the tally knows of */
-	struct tally *tally;
-	struct http_call *call; /* in flight, or NULL */
+	double id_started; /* The start time in the current endpoint ID. */
+	struct tally *smoother;
+	struct http_call *call; /* The running request, or NULL. */
 	struct map counters, histograms;
 	uint64_t round;
-	int64_t heard_ns; /* the last good one */
-	double elapsed_s; /* since the one before it */
-	unsigned spread_s; /* over which counts are given out */
-	int up; /* 1, 0, or -1 = not known yet */
+	int64_t last_success_ns; /* The last successful scrape. */
+	double elapsed_s; /* Between the last two successful scrapes. */
+	unsigned spread_s; /* Seconds over which counts are spread. */
+	int up; /* 1, 0, or -1 before the first scrape. */
 	struct buf key, to;
-	struct source_draft draft;
+	struct source_draft builder;
 };
 
 struct scrapes {
@@ -66,7 +66,7 @@ struct scrapes {
 	size_t n;
 };
 
-/* -- what was seen before ------------------------------------------------- */
+/* -- Series state -- */
 
 static void
 counter_free(struct counter *counter)
@@ -78,15 +78,15 @@ counter_free(struct counter *counter)
 static void
 histogram_free(struct histogram *h)
 {
-	wishes_fini(h->wishes, h->n_wishes);
+	wishes_fini(h->matches, h->n_matches);
 	mem_free(h->key);
 	mem_free(h->buckets);
 	mem_free(h);
 }
 
-/* Forgets series that were not seen since `round`. */
+/* Removes series last seen before `round`. */
 static void
-scrape_forget(struct scrape *scrape, uint64_t round)
+scrape_expire(struct scrape *scrape, uint64_t round)
 {
 	struct map_entry *e;
 	size_t i;
@@ -114,19 +114,19 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
-	source_count(scrape->scrapes->owner, scrape->place.url, SOURCE_LIMIT);
+	source_count(scrape->scrapes->owner, scrape->endpoint.url, SOURCE_LIMIT);
 	return true;
 }
 
 static void
-scrape_count(struct scrape *scrape, enum source_fate fate)
+scrape_count(struct scrape *scrape, enum source_fate outcome)
 {
-	source_count(scrape->scrapes->owner, scrape->place.url, fate);
+	source_count(scrape->scrapes->owner, scrape->endpoint.url, outcome);
 }
 
-/* How much the counter grew; false when that is not known. */
+/* Computes a counter's increase. Returns false if there is no baseline. */
 static bool
-counter_grew(struct scrape *scrape, const struct expose_sample *s, double *ret)
+counter_increase(struct scrape *scrape, const struct expose_sample *s, double *ret)
 {
 	struct counter *counter = map_get(&scrape->counters, s->series);
 	bool known = counter != NULL;
@@ -149,9 +149,10 @@ counter_grew(struct scrape *scrape, const struct expose_sample *s, double *ret)
 	return known;
 }
 
-/* -- histograms ----------------------------------------------------------- */
+/* -- Histograms -- */
 
-/* The labels without "le"; `*ret_le` is that one's number. */
+/* Copies the labels except "le", whose value goes to `*ret_le`. Returns false
+ * if there is no valid "le". */
 static bool
 without_le(const struct expose_sample *s, struct source_label labels[],
     size_t *ret_n, double *ret_le)
@@ -170,9 +171,10 @@ without_le(const struct expose_sample *s, struct source_label labels[],
 	return found;
 }
 
-/* The histogram that a bucket belongs to; NULL where no rule wants it. */
+/* Finds or creates a bucket's histogram. Returns NULL if no rule matches or at
+ * the limit. */
 static struct histogram *
-histogram_of(struct scrape *scrape, const struct source_sample *sample)
+get_histogram(struct scrape *scrape, const struct source_sample *sample)
 {
 	struct histogram *h;
 	struct str key;
@@ -191,9 +193,9 @@ histogram_of(struct scrape *scrape, const struct source_sample *sample)
 	if (h != NULL)
 		return h;
 	h = mem_zalloc(sizeof(*h));
-	h->n_wishes = wishes_find(&scrape->place.rules, &(struct expose_sample){
-	    .sample = *sample, .type = EXPOSE_TIMES }, &scrape->to, h->wishes);
-	if (h->n_wishes == 0 || scrape_is_full(scrape)) {
+	h->n_matches = wishes_find(&scrape->endpoint.rules, &(struct expose_sample){
+	    .sample = *sample, .type = EXPOSE_TIMES }, &scrape->to, h->matches);
+	if (h->n_matches == 0 || scrape_is_full(scrape)) {
 		histogram_free(h);
 		return NULL;
 	}
@@ -203,7 +205,8 @@ histogram_of(struct scrape *scrape, const struct source_sample *sample)
 	return h;
 }
 
-/* Takes one bucket; false where no rule wants it. */
+/* Adds a bucket to its histogram. Returns false if the sample is not a bucket
+ * of a matched histogram. */
 static bool
 histogram_add(struct scrape *scrape, const struct expose_sample *s)
 {
@@ -216,7 +219,7 @@ histogram_add(struct scrape *scrape, const struct expose_sample *s)
 	    !without_le(s, labels, &sample.n_labels, &le))
 		return false;
 	sample.name.len -= strlen("_bucket");
-	h = histogram_of(scrape, &sample);
+	h = get_histogram(scrape, &sample);
 	if (h == NULL)
 		return false;
 	if (h->round != scrape->round) {
@@ -229,7 +232,7 @@ histogram_add(struct scrape *scrape, const struct expose_sample *s)
 		return true;
 	}
 	if (h->n < h->n_last && h->buckets[h->n].le != le)
-		h->n_last = 0; /* other buckets than before: it starts anew */
+		h->n_last = 0; /* The bounds changed, so reset the baseline. */
 	h->buckets[h->n].le = le;
 	h->buckets[h->n++].now = s->value;
 	return true;
@@ -241,10 +244,10 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	bool known = h->n_last == h->n;
 	size_t i;
 
-	for (i = 0; known && i < h->n_wishes; i++) {
-		if (buckets_draft(h->buckets, h->n, &h->wishes[i],
-		    &scrape->draft))
-			tally_add(scrape->tally, &scrape->draft.take,
+	for (i = 0; known && i < h->n_matches; i++) {
+		if (buckets_draft(h->buckets, h->n, &h->matches[i],
+		    &scrape->builder))
+			tally_add(scrape->smoother, &scrape->builder.take,
 			    scrape->spread_s);
 		else
 			scrape_count(scrape, SOURCE_BAD);
@@ -253,119 +256,120 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	h->n_last = h->n;
 }
 
-/* -- one answer ----------------------------------------------------------- */
+/* -- Responses -- */
 
 static bool
-draft_sample(struct scrape *scrape, struct source_rule *rule,
-    const struct expose_sample *s, bool grew_known, double grew)
+build_update(struct scrape *scrape, struct source_rule *rule,
+    const struct expose_sample *s, bool has_increase, double increase)
 {
 	struct str to = buf_str(&scrape->to);
 
 	if (rule->kind == SOURCE_KIND_COUNT)
-		return grew_known &&
-		    source_draft_count(rule, grew, to, &scrape->draft);
+		return has_increase &&
+		    source_draft_count(rule, increase, to, &scrape->builder);
 	if (!expose_is_growth(rule, s))
-		return source_draft_gauge(rule, s->value, to, &scrape->draft);
-	return grew_known && source_draft_gauge(rule,
-	    grew / scrape->elapsed_s, to, &scrape->draft);
+		return source_draft_gauge(rule, s->value, to, &scrape->builder);
+	return has_increase && source_draft_gauge(rule,
+	    increase / scrape->elapsed_s, to, &scrape->builder);
 }
 
 static void
-take_sample(struct scrape *scrape, const struct expose_sample *s)
+ingest_sample(struct scrape *scrape, const struct expose_sample *s)
 {
-	bool wanted = histogram_add(scrape, s);
-	bool looked = false, known = false;
-	double grew = 0;
+	bool matched = histogram_add(scrape, s);
+	bool computed = false, known = false;
+	double increase = 0;
 	size_t i;
 
 	if (str_eq_c(s->sample.name, "process_start_time_seconds") &&
 	    s->sample.n_labels == 0 && isfinite(s->value))
-		scrape->place.started = s->value;
-	for (i = 0; i < scrape->place.rules.n; i++) {
-		struct source_rule *rule = &scrape->place.rules.items[i];
+		scrape->endpoint.started = s->value;
+	for (i = 0; i < scrape->endpoint.rules.n; i++) {
+		struct source_rule *rule = &scrape->endpoint.rules.items[i];
 
 		if (!expose_suits(rule, s) ||
 		    !source_rule_wants(rule, &s->sample, &scrape->to))
 			continue;
-		wanted = true;
-		if (!looked && expose_is_growth(rule, s)) {
-			known = counter_grew(scrape, s, &grew);
-			looked = true;
+		matched = true;
+		if (!computed && expose_is_growth(rule, s)) {
+			known = counter_increase(scrape, s, &increase);
+			computed = true;
 		}
-		if (draft_sample(scrape, rule, s, known, grew))
-			tally_add(scrape->tally, &scrape->draft.take,
+		if (build_update(scrape, rule, s, known, increase))
+			tally_add(scrape->smoother, &scrape->builder.take,
 			    scrape->spread_s);
 	}
-	if (!wanted)
+	if (!matched)
 		scrape_count(scrape, SOURCE_UNUSED);
 }
 
 static void
-scrape_name(struct scrape *scrape)
+scrape_update_id(struct scrape *scrape)
 {
-	scrape->told_started = scrape->place.started;
-	tally_from(scrape->tally, &scrape->place);
+	scrape->id_started = scrape->endpoint.started;
+	tally_from(scrape->smoother, &scrape->endpoint);
 }
 
 static void
-take_text(struct scrape *scrape, struct str text)
+ingest_text(struct scrape *scrape, struct str text)
 {
-	struct expose *expose = expose_new(text);
+	struct expose *parser = expose_new(text);
 	struct expose_sample sample;
 	enum expose_step step;
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while ((step = expose_next(expose, &sample)) != EXPOSE_END) {
+	while ((step = expose_next(parser, &sample)) != EXPOSE_END) {
 		if (n++ == SCRAPE_SAMPLES_MAX) {
 			scrape_count(scrape, SOURCE_LIMIT);
 			break;
 		}
 		if (step == EXPOSE_SAMPLE)
-			take_sample(scrape, &sample);
+			ingest_sample(scrape, &sample);
 		else
 			scrape_count(scrape, SOURCE_BAD);
 	}
-	expose_free(expose);
-	if (scrape->place.started != scrape->told_started)
-		scrape_name(scrape);
+	expose_free(parser);
+	if (scrape->endpoint.started != scrape->id_started)
+		scrape_update_id(scrape);
 	while ((e = map_next(&scrape->histograms, &i)) != NULL) {
 		struct histogram *h = e->data;
 
 		if (h->round == scrape->round)
 			histogram_end(scrape, h);
 	}
-	if (scrape->round > SCRAPE_FORGET_ROUNDS)
-		scrape_forget(scrape, scrape->round - SCRAPE_FORGET_ROUNDS);
+	if (scrape->round > SCRAPE_EXPIRE_ROUNDS)
+		scrape_expire(scrape, scrape->round - SCRAPE_EXPIRE_ROUNDS);
 }
 
 static void
-scrape_up(struct scrape *scrape, bool up, const char *why)
+scrape_up(struct scrape *scrape, bool up, const char *error)
 {
 	const struct source_owner *owner = scrape->scrapes->owner;
 
 	if (scrape->up != up && !up)
-		log_warn("%s: %s", scrape->place.url, why);
+		log_warn("scrape failed: address=%s error=%s",
+		    scrape->endpoint.url, error);
 	else if (scrape->up != up && scrape->up != -1)
-		log_info("%s: answers again", scrape->place.url);
+		log_info("scrape recovered: address=%s", scrape->endpoint.url);
 	scrape->up = up;
-	owner->fact(owner->arg, scrape->place.url, "up", up);
+	owner->fact(owner->arg, scrape->endpoint.url, "up", up);
 }
 
-/* A good answer came. What was counted while none came is given out over as
- * long as that took, so that the rate does not jump. */
+/* Updates the timing after a successful scrape. Counts that accumulated during
+ * an outage are spread over its length, to avoid a rate spike. */
 static void
 scrape_time(struct scrape *scrape)
 {
 	int64_t now = clock_mono_ns();
 
-	scrape->elapsed_s = (double)MAX(now - scrape->heard_ns, NS_PER_MS) /
+	scrape->elapsed_s = (double)MAX(now - scrape->last_success_ns, NS_PER_MS) /
 	    (double)NS_PER_S;
 	if (scrape->elapsed_s > SCRAPE_STALE_S)
-		scrape_forget(scrape, UINT64_MAX);
+		scrape_expire(scrape, UINT64_MAX);
 	scrape->spread_s = MAX(scrape->interval_s,
 	    (unsigned)MIN(scrape->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
-	scrape->heard_ns = now;
+	scrape->last_success_ns = now;
 	scrape->round++;
 }
 
@@ -373,7 +377,7 @@ void
 scrapes_feed(struct scrapes *scrapes, struct str text)
 {
 	scrape_time(&scrapes->items[0]);
-	take_text(&scrapes->items[0], text);
+	ingest_text(&scrapes->items[0], text);
 }
 
 static void
@@ -395,29 +399,31 @@ scrape_done(void *owner, const struct http_reply *reply)
 		return;
 	}
 	if (open && !expose_is_whole(reply->body)) {
-		scrape_up(scrape, false, "the answer is cut off");
+		scrape_up(scrape, false, "the response is truncated");
 		return;
 	}
 	scrape_time(scrape);
-	take_text(scrape, reply->body);
+	ingest_text(scrape, reply->body);
 	scrape_up(scrape, true, "");
 }
 
 static void
-scrape_ask(struct scrape *scrape)
+scrape_start(struct scrape *scrape)
 {
 	static const char *const headers[] = {
 		"Accept: application/openmetrics-text;version=1.0.0;q=0.9,"
 		"text/plain;version=0.0.4;q=0.5,*/*;q=0.1",
 		NULL,
 	};
-	const struct http_ask ask = { .url = scrape->place.url, .headers = headers,
+	const struct http_ask request = { .url = scrape->endpoint.url,
+		.headers = headers,
 		.reply_max = scrape->bytes_max,
-		.timeout_ms = scrape->timeout_ms, .fn = scrape_done,
+		.timeout_ms = scrape->timeout_ms,
+		.fn = scrape_done,
 		.owner = scrape };
 	struct diag diag = { 0 };
 
-	if (scrape->call == NULL && http_call(scrape->scrapes->client, &ask,
+	if (scrape->call == NULL && http_call(scrape->scrapes->client, &request,
 	    &scrape->call, &diag) != OK)
 		scrape_up(scrape, false, diag.text);
 }
@@ -430,15 +436,15 @@ scrapes_poll(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		tally_poll(scrape->tally);
+		tally_poll(scrape->smoother);
 		if (scrape->wait_s != 0 && --scrape->wait_s != 0)
 			continue;
 		scrape->wait_s = scrape->interval_s;
-		scrape_ask(scrape);
+		scrape_start(scrape);
 	}
 }
 
-/* -- their configuration -------------------------------------------------- */
+/* -- Configuration -- */
 
 WIRE_STRUCT(scrape_said, SOURCE_KEYS_SCRAPE)
 static const struct wire_spec scrape_fields[] = { SOURCE_KEYS_SCRAPE(WIRE_SPEC) };
@@ -448,34 +454,38 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
     struct scrape *scrape, struct diag *diag)
 {
 	uint64_t interval = 0, timeout = 0, bytes = 0;
-	struct scrape_said said;
+	struct scrape_said parsed;
 	enum err e = wire_check(v, scrape_fields, ARRAY_LEN(scrape_fields),
 	    "scrape", diag);
 
-	scrape_said_read(v, &said);
+	scrape_said_read(v, &parsed);
 	if (e == OK)
-		e = source_get_number(said.interval_s, "interval_s", SCRAPE_INTERVAL_S, 1,
-		    SCRAPE_INTERVAL_MAX_S, &interval, diag);
+		e = source_get_number(parsed.interval_s, "interval_s",
+		    SCRAPE_INTERVAL_S, 1, SCRAPE_INTERVAL_MAX_S, &interval,
+		    diag);
 	if (e == OK)
-		e = source_get_number(said.timeout_ms, "timeout_ms", SCRAPE_TIMEOUT_MS, 10,
-		    SCRAPE_INTERVAL_MAX_S * 1000, &timeout, diag);
+		e = source_get_number(parsed.timeout_ms, "timeout_ms",
+		    SCRAPE_TIMEOUT_MS, 10, SCRAPE_INTERVAL_MAX_S * 1000,
+		    &timeout, diag);
 	if (e == OK)
-		e = source_get_number(said.bytes_max, "bytes_max", SCRAPE_BYTES,
+		e = source_get_number(parsed.bytes_max, "bytes_max", SCRAPE_BYTES,
 		    1, SCRAPE_BYTES_MAX, &bytes, diag);
 	if (e == OK)
-		e = source_rules_parse(arena, said.rules, 1e6,
-		    &scrape->place.rules, diag);
+		e = source_rules_parse(arena, parsed.rules, 1e6,
+		    &scrape->endpoint.rules, diag);
 	if (e != OK)
 		return e;
-	scrape->place.list = said.rules;
-	scrape->place.url = arena_strndup(arena, said.url.p, said.url.len);
+	scrape->endpoint.list = parsed.rules;
+	scrape->endpoint.url = arena_strndup(arena, parsed.url.p, parsed.url.len);
 	scrape->interval_s = (unsigned)interval;
 	scrape->timeout_ms = (unsigned)timeout;
 	scrape->bytes_max = (size_t)bytes;
 	scrape->up = -1;
-	if (!insecure && !http_url_is_local(scrape->place.url))
-		return err_set(diag, ERR_DENIED, "%s: not http(s) on this "
-		    "machine: --insecure allows others", scrape->place.url);
+	if (!insecure && !http_url_is_local(scrape->endpoint.url))
+		return err_set(diag, ERR_DENIED,
+		    "cannot scrape %s: not a "
+		    "loopback http(s) URL; use --insecure to allow it",
+		    scrape->endpoint.url);
 	return OK;
 }
 
@@ -501,9 +511,9 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 		e = scrape_parse(arena, list.items[i], insecure, scrape,
 		    &inner);
 		scrape->scrapes = scrapes;
-		scrape->tally = tally_new(owner, scrape->place.url);
+		scrape->smoother = tally_new(owner, scrape->endpoint.url);
 		if (e == OK)
-			scrape_name(scrape);
+			scrape_update_id(scrape);
 		scrapes->n++;
 	}
 	if (e != OK) {
@@ -527,10 +537,10 @@ scrapes_close(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		scrape_forget(scrape, UINT64_MAX);
+		scrape_expire(scrape, UINT64_MAX);
 		map_fini(&scrape->counters);
 		map_fini(&scrape->histograms);
-		tally_free(scrape->tally);
+		tally_free(scrape->smoother);
 		buf_fini(&scrape->key);
 		buf_fini(&scrape->to);
 	}

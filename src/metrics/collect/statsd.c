@@ -1,4 +1,4 @@
-/* statsd: the reader of lines, and what they come to. */
+/* statsd line parser, with an LRU cache of gauge values for relative updates. */
 #include "metrics/collect/statsd.h"
 
 #include <math.h>
@@ -7,11 +7,11 @@
 #include "base/name_validation.h"
 #include "metrics/collect/internal.h"
 
-enum { NUMBER_MAX = 63 }; /* bytes */
+enum { NUMBER_MAX = 63 }; /* Bytes. */
 
-/* -- one line ------------------------------------------------------------- */
+/* -- Parsing -- */
 
-/* Cuts the part before `c` off; all of it where there is no `c`. */
+/* Removes and returns the text before `c`, or all of it if there is no `c`. */
 static struct str
 cut(struct str *rest, char c)
 {
@@ -104,7 +104,7 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	ret->name = cut(&text, ':');
 	if (!name_is(NAME_TEXT, ret->name))
 		return false;
-	/* Events ("_e{5,4}:...") and service checks ("_sc|..."). */
+	/* Ignore events ("_e{5,4}:...") and service checks ("_sc|..."). */
 	if (str_starts_with(ret->name, STR("_e{")) ||
 	    str_starts_with(ret->name, STR("_sc|")))
 		return true;
@@ -112,7 +112,7 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	if (!parse_type(cut(&text, '|'), ret))
 		return false;
 	if (ret->type == STATSD_OTHER)
-		return true; /* members of a set are any text */
+		return true; /* Set members need not be numbers. */
 	while (text.len != 0) {
 		section = cut(&text, '|');
 		if (section.len != 0 && section.p[0] == '@' &&
@@ -126,9 +126,9 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	return parse_values(values, ret);
 }
 
-/* -- gauges --------------------------------------------------------------- */
+/* -- Gauge cache -- */
 
-/* They stand in a ring in the order of their last use. */
+/* An entry of the circular LRU list. */
 struct gauge {
 	char *key;
 	double value;
@@ -138,15 +138,15 @@ struct gauge {
 struct statsd {
 	const struct source_rules *rules;
 	const struct source_owner *owner;
-	struct map gauges; /* NAME|#TAGS -> struct gauge */
-	struct gauge used; /* where the ring begins: older = the newest */
+	struct map gauges; /* NAME|TAGS to struct gauge. */
+	struct gauge lru; /* List head; `older` is the newest entry. */
 	struct buf to, key;
 	struct statsd_line line;
-	struct source_draft draft;
+	struct source_draft builder;
 };
 
 static void
-gauge_leave(struct gauge *gauge)
+gauge_unlink(struct gauge *gauge)
 {
 	gauge->older->newer = gauge->newer;
 	gauge->newer->older = gauge->older;
@@ -155,9 +155,9 @@ gauge_leave(struct gauge *gauge)
 static void
 gauge_use(struct statsd *statsd, struct gauge *gauge)
 {
-	gauge->older = statsd->used.older;
-	gauge->newer = &statsd->used;
-	gauge->older->newer = statsd->used.older = gauge;
+	gauge->older = statsd->lru.older;
+	gauge->newer = &statsd->lru;
+	gauge->older->newer = statsd->lru.older = gauge;
 }
 
 static void
@@ -167,19 +167,19 @@ gauge_free(struct gauge *gauge)
 	mem_free(gauge);
 }
 
-/* Makes room: the one that was not used for the longest time goes. */
+/* Evicts the least recently used gauge. */
 static void
-gauges_forget_one(struct statsd *statsd)
+gauges_evict(struct statsd *statsd)
 {
-	struct gauge *oldest = statsd->used.newer;
+	struct gauge *oldest = statsd->lru.newer;
 
 	IGNORE_RESULT(map_delete(&statsd->gauges, str_from_c(oldest->key)));
-	gauge_leave(oldest);
+	gauge_unlink(oldest);
 	gauge_free(oldest);
 }
 
 static struct gauge *
-gauge_of(struct statsd *statsd)
+get_gauge(struct statsd *statsd)
 {
 	const struct statsd_line *line = &statsd->line;
 	struct gauge *gauge;
@@ -191,42 +191,42 @@ gauge_of(struct statsd *statsd)
 	gauge = map_get(&statsd->gauges, buf_str(&statsd->key));
 	if (gauge == NULL) {
 		if (statsd->gauges.n >= STATSD_GAUGES_MAX)
-			gauges_forget_one(statsd);
+			gauges_evict(statsd);
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
 		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key,
 		    statsd->key.len), gauge));
 	} else {
-		gauge_leave(gauge);
+		gauge_unlink(gauge);
 	}
 	gauge_use(statsd, gauge);
 	return gauge;
 }
 
-/* -- what a line comes to ------------------------------------------------- */
+/* -- Applying rules -- */
 
 static bool
-draft_value(struct statsd *statsd, struct source_rule *rule, double number,
+build_update(struct statsd *statsd, struct source_rule *rule, double number,
     double gauge)
 {
 	const struct statsd_line *line = &statsd->line;
 	struct str to = buf_str(&statsd->to);
 
 	switch (rule->kind) {
-	case SOURCE_KIND_COUNT: /* a timer is a call as well */
+	case SOURCE_KIND_COUNT: /* A timer sample also counts as a call. */
 		return source_draft_count(rule, line->type == STATSD_TIMER ?
-		    1 / line->rate : number / line->rate, to, &statsd->draft);
+		    1 / line->rate : number / line->rate, to, &statsd->builder);
 	case SOURCE_KIND_TIME:
 		return source_draft_time(rule, number, 1 / line->rate, to,
-		    &statsd->draft);
+		    &statsd->builder);
 	case SOURCE_KIND_GAUGE:
-		return source_draft_gauge(rule, gauge, to, &statsd->draft);
+		return source_draft_gauge(rule, gauge, to, &statsd->builder);
 	}
 	return false;
 }
 
 static bool
-is_for(const struct source_rule *rule, const struct statsd_line *line)
+accepts_type(const struct source_rule *rule, const struct statsd_line *line)
 {
 	switch (line->type) {
 	case STATSD_COUNTER:
@@ -249,24 +249,24 @@ rule_apply(struct statsd *statsd, struct source_rule *rule,
 	size_t i;
 
 	for (i = 0; i < line->n_values; i++) {
-		/* Of a gauge only what it was set to last is news. */
+		/* Only the final value of a gauge is emitted. */
 		if (gauge != NULL && i + 1 < line->n_values)
 			continue;
-		if (draft_value(statsd, rule, line->values[i].number,
+		if (build_update(statsd, rule, line->values[i].number,
 		    gauge == NULL ? 0 : gauge->value))
 			source_give(statsd->owner, "statsd",
-			    &statsd->draft.take);
+			    &statsd->builder.take);
 		else
 			source_count(statsd->owner, "statsd", SOURCE_BAD);
 	}
 }
 
-/* What the gauge is after this line. */
+/* Applies the line's values to its gauge and returns the gauge. */
 static const struct gauge *
 gauge_set(struct statsd *statsd)
 {
 	const struct statsd_line *line = &statsd->line;
-	struct gauge *gauge = gauge_of(statsd);
+	struct gauge *gauge = get_gauge(statsd);
 	size_t i;
 
 	for (i = 0; i < line->n_values; i++)
@@ -276,27 +276,27 @@ gauge_set(struct statsd *statsd)
 }
 
 static void
-statsd_take(struct statsd *statsd)
+statsd_ingest(struct statsd *statsd)
 {
 	const struct statsd_line *line = &statsd->line;
 	const struct source_sample sample = { line->name, line->tags,
 		line->n_tags };
 	const struct gauge *gauge = NULL;
-	bool wanted = false;
+	bool matched = false;
 	size_t i;
 
 	for (i = 0; i < statsd->rules->n; i++) {
 		struct source_rule *rule = &statsd->rules->items[i];
 
-		if (!is_for(rule, line) ||
+		if (!accepts_type(rule, line) ||
 		    !source_rule_wants(rule, &sample, &statsd->to))
 			continue;
 		if (line->type == STATSD_GAUGE && gauge == NULL)
 			gauge = gauge_set(statsd);
-		wanted = true;
+		matched = true;
 		rule_apply(statsd, rule, gauge);
 	}
-	if (!wanted)
+	if (!matched)
 		source_count(statsd->owner, "statsd", SOURCE_UNUSED);
 }
 
@@ -317,7 +317,7 @@ statsd_packet(struct statsd *statsd, struct str packet)
 			return;
 		}
 		if (statsd_parse(line, &statsd->line))
-			statsd_take(statsd);
+			statsd_ingest(statsd);
 		else
 			source_count(statsd->owner, "statsd", SOURCE_BAD);
 	}
@@ -330,7 +330,7 @@ statsd_new(const struct source_rules *rules, const struct source_owner *owner)
 
 	statsd->rules = rules;
 	statsd->owner = owner;
-	statsd->used.older = statsd->used.newer = &statsd->used;
+	statsd->lru.older = statsd->lru.newer = &statsd->lru;
 	return statsd;
 }
 

@@ -1,4 +1,4 @@
-/* Prometheus' HTTP API, as much of it as instant queries need. */
+/* Client side of the Prometheus HTTP API, limited to instant queries. */
 #include "metrics/promql/promql.h"
 
 #include <math.h>
@@ -8,12 +8,12 @@
 #include "value/value.h"
 
 enum {
-	ANSWER_DEPTH_MAX = 16,
-	NUMBER_MAX = 64, /* bytes of a sample's text */
+	RESPONSE_DEPTH_MAX = 16,
+	NUMBER_MAX = 64, /* Bytes of a sample value. */
 };
 
 const char *
-promql_answer_name(enum promql_answer answer)
+promql_answer_name(enum promql_answer outcome)
 {
 	static const char *const names[] = {
 		[PROMQL_NUMBER] = "number",
@@ -22,10 +22,10 @@ promql_answer_name(enum promql_answer answer)
 		[PROMQL_FAILED] = "failed",
 	};
 
-	return names[answer];
+	return names[outcome];
 }
 
-/* -- the question ----------------------------------------------------------- */
+/* -- Requests -- */
 
 static bool
 is_unreserved(char c)
@@ -50,10 +50,10 @@ promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out)
 	    (int)(ms % 1000));
 }
 
-/* -- the answer ------------------------------------------------------------- */
+/* -- Responses -- */
 
 static struct value
-at(struct value object, const char *name)
+get_field(struct value object, const char *name)
 {
 	const struct value *v = object.tag == VALUE_OBJECT ?
 	    value_object_get_c(object, name) : NULL;
@@ -67,9 +67,9 @@ is_text(struct value v, const char *text)
 	return v.tag == VALUE_STRING && str_eq_c(value_str(v), text);
 }
 
-/* [time, "text"]: numbers come as text, so that NaN and Inf have one. */
+/* Parses [time, "value"]. The value is a string so that it can be NaN or Inf. */
 static enum promql_answer
-read_sample(struct value sample, double *ret, char why[PROMQL_WHY_MAX])
+read_sample(struct value sample, double *ret, char reason[PROMQL_WHY_MAX])
 {
 	char text[NUMBER_MAX], *end;
 	struct str s;
@@ -91,57 +91,59 @@ read_sample(struct value sample, double *ret, char why[PROMQL_WHY_MAX])
 	*ret = number;
 	return PROMQL_NUMBER;
 bad:
-	IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX, "a sample is no number"));
+	IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX, "the sample value is not a "
+	    "number"));
 	return PROMQL_FAILED;
 }
 
 static enum promql_answer
-read_data(struct value data, double *ret, char why[PROMQL_WHY_MAX])
+read_data(struct value data, double *ret, char reason[PROMQL_WHY_MAX])
 {
-	struct value type = at(data, "resultType");
-	struct value result = at(data, "result");
+	struct value type = get_field(data, "resultType");
+	struct value result = get_field(data, "result");
 
 	if (is_text(type, "scalar"))
-		return read_sample(result, ret, why);
+		return read_sample(result, ret, reason);
 	if (!is_text(type, "vector") || result.tag != VALUE_ARRAY) {
-		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
-		    "the query gives neither a vector nor a scalar"));
+		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+		    "the query returned neither a vector nor a scalar"));
 		return PROMQL_FAILED;
 	}
 	if (result.len == 0)
 		return PROMQL_NOTHING;
 	if (result.len == 1)
-		return read_sample(at(result.items[0], "value"), ret, why);
-	IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
-	    "the query gives %u series: aggregate them, as with sum()",
+		return read_sample(get_field(result.items[0], "value"), ret,
+		    reason);
+	IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+	    "the query returned %u series: aggregate them, for example with sum()",
 	    (unsigned)result.len));
 	return PROMQL_MANY;
 }
 
 enum promql_answer
 promql_read(unsigned status, struct str body, double *ret,
-    char why[PROMQL_WHY_MAX])
+    char reason[PROMQL_WHY_MAX])
 {
 	const struct json_limits limits = { .bytes = body.len,
-		.depth = ANSWER_DEPTH_MAX };
-	enum promql_answer answer = PROMQL_FAILED;
+		.depth = RESPONSE_DEPTH_MAX };
+	enum promql_answer outcome = PROMQL_FAILED;
 	struct arena *arena = arena_new();
-	struct value all, error;
+	struct value response, error;
 
-	why[0] = '\0';
-	if (value_from_json(arena, body, &limits, &all, NULL) != OK)
-		all = VALUE_UNDEF;
-	error = at(all, "error");
-	if (is_text(at(all, "status"), "success"))
-		answer = read_data(at(all, "data"), ret, why);
+	reason[0] = '\0';
+	if (value_from_json(arena, body, &limits, &response, NULL) != OK)
+		response = VALUE_UNDEF;
+	error = get_field(response, "error");
+	if (is_text(get_field(response, "status"), "success"))
+		outcome = read_data(get_field(response, "data"), ret, reason);
 	else if (error.tag == VALUE_STRING)
-		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX, STR_FMT,
+		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX, STR_FMT,
 		    (int)MIN(value_str(error).len, (size_t)PROMQL_WHY_MAX),
 		    value_str(error).p));
-	if (answer == PROMQL_FAILED && why[0] == '\0')
-		IGNORE_RESULT(snprintf(why, PROMQL_WHY_MAX,
-		    "no answer of a Prometheus server, but status %u", status));
-	utf8_mend(why);
+	if (outcome == PROMQL_FAILED && reason[0] == '\0')
+		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+		    "not a Prometheus response: HTTP status %u", status));
+	utf8_mend(reason);
 	arena_free(arena);
-	return answer;
+	return outcome;
 }

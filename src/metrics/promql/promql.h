@@ -1,5 +1,5 @@
-/* Instant queries of a Prometheus server: the question as a URL, and what the
- * answer says. No I/O here. */
+/* Builds PromQL instant queries and parses their responses. The functions do no
+ * I/O and are thread-safe. */
 #pragma once
 
 #include "base/base.h"
@@ -8,18 +8,19 @@ enum { PROMQL_WHY_MAX = 200 };
 
 enum promql_answer {
 	PROMQL_NUMBER,
-	PROMQL_NOTHING, /* no series, or none that is a finite number */
-	PROMQL_MANY, /* several series: the query must aggregate them */
-	PROMQL_FAILED, /* an error, or no answer of such a server */
+	PROMQL_NOTHING, /* No series, or no finite value. */
+	PROMQL_MANY, /* Several series; the query must aggregate them. */
+	PROMQL_FAILED, /* An error, or an invalid response. */
 };
-/* "number", "nothing", "many", "failed". */
-const char *promql_answer_name(enum promql_answer answer);
+/* Returns "number", "nothing", "many" or "failed". */
+const char *promql_answer_name(enum promql_answer result);
 
-/* Appends the URL of the query as of `time_ns`. `base` is the server's,
- * without a slash at its end. */
+/* Appends the URL that evaluates `query` at `time_ns`. `base` is the server's
+ * URL without a trailing slash. */
 void promql_url(const char *base, struct str query, int64_t time_ns,
     struct buf *out);
-/* Reads what came with `status`. `*ret` is written with PROMQL_NUMBER only;
- * `why` says what is wrong with PROMQL_MANY and PROMQL_FAILED, else "". */
+/* Parses a response with the HTTP `status`. Writes `*ret` only for
+ * PROMQL_NUMBER. `reason` describes PROMQL_MANY and PROMQL_FAILED, and is
+ * otherwise empty. */
 enum promql_answer promql_read(unsigned status, struct str body, double *ret,
-    char why[PROMQL_WHY_MAX]);
+    char reason[PROMQL_WHY_MAX]);

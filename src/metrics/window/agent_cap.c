@@ -1,12 +1,11 @@
-/* Who has most of a ten's latencies, and which they are: so that in a window one
- * agent can be made to count for no more than all others.
+/* Tracks the agent that dominates each interval's latencies, so that a faulty
+ * or malicious agent can be capped at half of a window's samples.
  *
- * Of every agent a histogram is kept, a coarse one, as long as a ten can be
- * added to.
- * Then one of them at most is, that of an agent with more than all others
- * together: in all other tens nobody has more. So who has more in a window has
- * it in tens of which its own part is known, and taking away from these alone
- * is enough (read.c). A sum of reports decides, not their order. */
+ * While an interval is open, every agent has a coarse histogram. When it
+ * closes, only the histogram of an agent with the majority of the samples is
+ * kept. An agent that dominates a window has its whole excess in such
+ * intervals, so thinning only those is sufficient (query.c). The result does not
+ * depend on report order. */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
@@ -18,11 +17,11 @@ series_ten(const struct series *series, int64_t step)
 }
 
 void
-ten_clear(struct ten *ten)
+ten_clear(struct ten *interval)
 {
-	mem_free(ten->all);
-	mem_free(ten->own);
-	*ten = (struct ten){ 0 };
+	mem_free(interval->all);
+	mem_free(interval->own);
+	*interval = (struct ten){ 0 };
 }
 
 static bool
@@ -48,7 +47,7 @@ fold_all(struct hist_cells **folded, const struct hist_cells *all)
 }
 
 static void
-unroll_all(struct series *series)
+reset_all_rolling(struct series *series)
 {
 	size_t i;
 
@@ -56,31 +55,31 @@ unroll_all(struct series *series)
 		top_unroll(&series->rolling[i]);
 }
 
-/* A ten that is closed is added to only where our clock went back: its top
- * stays. */
+/* A closed interval receives data only after the clock moved back. Its dominant
+ * agent does not change. */
 void
 top_add(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t step)
 {
-	struct ten *ten = series_ten(series, step);
+	struct ten *interval = series_ten(series, step);
 
 	if (is_open(series, step)) {
 		hist_cells_add_folded(own_at(part, step), bucket->latency,
 		    bucket->n_latency);
 		return;
 	}
-	if (ten->top == NULL)
+	if (interval->top == NULL)
 		return;
-	unroll_all(series);
-	if (ten->own == NULL)
-		fold_all(&ten->own, ten->all);
-	if (ten->top == part->agent)
-		hist_cells_add_folded(&ten->own, bucket->latency,
+	reset_all_rolling(series);
+	if (interval->own == NULL)
+		fold_all(&interval->own, interval->all);
+	if (interval->top == part->agent)
+		hist_cells_add_folded(&interval->own, bucket->latency,
 		    bucket->n_latency);
 }
 
 static bool
-has_most(const struct hist_cells *own, const struct hist_cells *all)
+has_majority(const struct hist_cells *own, const struct hist_cells *all)
 {
 	return own != NULL && all != NULL && own->total <= all->total &&
 	    own->total > all->total - own->total;
@@ -89,11 +88,11 @@ has_most(const struct hist_cells *own, const struct hist_cells *all)
 bool
 top_has(const struct series *series, const struct part *part, int64_t step)
 {
-	const struct ten *ten = series_ten(series, step);
+	const struct ten *interval = series_ten(series, step);
 
 	if (is_open(series, step))
-		return has_most(part->own[step % OPEN_TENS], ten->all);
-	return ten->top == part->agent;
+		return has_majority(part->own[step % OPEN_TENS], interval->all);
+	return interval->top == part->agent;
 }
 
 const struct hist_cells *
@@ -107,12 +106,12 @@ top_own(const struct series *series, const struct part *part, int64_t step)
 const struct part *
 top_part(const struct series *series, int64_t step)
 {
-	const struct ten *ten = series_ten(series, step);
+	const struct ten *interval = series_ten(series, step);
 	struct map_entry *e;
 	size_t i = 0;
 
-	if (!is_open(series, step) && ten->top != NULL)
-		return map_get(&series->parts, str_from_c(ten->top->name));
+	if (!is_open(series, step) && interval->top != NULL)
+		return map_get(&series->parts, str_from_c(interval->top->name));
 	while (is_open(series, step) &&
 	    (e = map_next(&series->parts, &i)) != NULL)
 		if (top_has(series, e->data, step))
@@ -123,21 +122,21 @@ top_part(const struct series *series, int64_t step)
 void
 top_close(struct series *series, int64_t step)
 {
-	struct ten *ten;
+	struct ten *interval;
 	struct map_entry *e;
 	size_t i = 0;
 
 	if (step < 1 || !prefix_has(&series->tens, step))
 		return;
-	ten = series_ten(series, step);
+	interval = series_ten(series, step);
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		struct part *part = e->data;
 		struct hist_cells **own = own_at(part, step);
 
-		if (has_most(*own, ten->all)) {
-			ten->top = part->agent;
-			if ((*own)->total != ten->all->total) {
-				ten->own = *own;
+		if (has_majority(*own, interval->all)) {
+			interval->top = part->agent;
+			if ((*own)->total != interval->all->total) {
+				interval->own = *own;
 				*own = NULL;
 			}
 		}
@@ -150,21 +149,21 @@ void
 top_set(struct series *series, struct part *part, int64_t step,
     struct hist_cells *own)
 {
-	struct ten *ten = series_ten(series, step);
+	struct ten *interval = series_ten(series, step);
 
 	if (!prefix_has(&series->tens, step)) {
 		mem_free(own);
 		return;
 	}
 	if (!is_open(series, step)) {
-		unroll_all(series);
-		mem_free(ten->own);
-		ten->own = own;
-		ten->top = part->agent;
+		reset_all_rolling(series);
+		mem_free(interval->own);
+		interval->own = own;
+		interval->top = part->agent;
 		return;
 	}
 	if (own == NULL)
-		fold_all(&own, ten->all);
+		fold_all(&own, interval->all);
 	mem_free(*own_at(part, step));
 	*own_at(part, step) = own;
 }
@@ -183,7 +182,7 @@ top_forget_ten(struct series *series, int64_t step)
 	}
 }
 
-/* -- along with a window ---------------------------------------------------- */
+/* -- Rolling windows -- */
 
 void
 top_unroll(struct rolling *rolling)
@@ -194,7 +193,8 @@ top_unroll(struct rolling *rolling)
 	rolling->shares = 0;
 }
 
-/* A copy of what is the part's own of the ten; NULL where it has not most. */
+/* Returns a copy of the partition's coarse histogram, or NULL if it does not
+ * dominate the interval. */
 static struct hist_cells *
 own_copy(const struct series *series, const struct part *part, int64_t step)
 {
@@ -244,22 +244,22 @@ roll_out(const struct series *series, struct rolling *rolling,
 	mem_free(own);
 }
 
-/* Another agent is followed if it has more of the window; only one that has
- * most of the ten that was closed now can have come to more. */
+/* Switches to another agent if that has more samples in the window. Only the
+ * dominant agent of the interval just closed can have overtaken. */
 static void
 roll(struct series *series, struct rolling *rolling)
 {
 	int64_t closed = series->tens.head - OPEN_TENS;
 	int64_t from = series->tens.head - (int64_t)rolling->n, step;
-	const struct part *had = rolling->top == NULL ? NULL :
+	const struct part *previous = rolling->top == NULL ? NULL :
 	    map_get(&series->parts, str_from_c(rolling->top->name));
 	const struct part *top = closed < 1 ? NULL : top_part(series, closed);
 
-	if (had != NULL && (top == NULL || top == had ||
-	    latencies_in(had, from, closed + 1) >=
+	if (previous != NULL && (top == NULL || top == previous ||
+	    latencies_in(previous, from, closed + 1) >=
 	    latencies_in(top, from, closed + 1))) {
-		roll_out(series, rolling, had, from - 1);
-		roll_in(series, rolling, had, closed);
+		roll_out(series, rolling, previous, from - 1);
+		roll_in(series, rolling, previous, closed);
 		return;
 	}
 	top_unroll(rolling);

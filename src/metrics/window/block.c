@@ -1,19 +1,19 @@
-/* Closed slots as bytes, and back: for a member's own disk and for a peer.
+/* Binary encoding of metric blocks, for persistence and for backfill between
+ * members.
  *
- *	record	"RGS2", u32 bytes of the payload, first 8 bytes of its SHA-256
- *	payload	width, start, seconds known, n agents, names, n keys, keys
- *	name	length, bytes
- *	key	name, longest window in s, sums, cells, top, n parts, parts
- *	top	0, or 1 + the number of the agent that has most of ten seconds'
- *		latencies; then its own cells, of folded buckets (none = all of
- *		them)
- *	cells	first bucket, n (0 = none), then counts; 0 is followed by how
- *		many more of them there are
- *	part	agent's number, last second it was heard in (+ 1, 0 = not), shares
+ *   record   "RGS2", u32 payload size, first 8 bytes of the payload's SHA-256
+ *   payload  width, start, covered seconds, n agents, names, n keys, keys
+ *   name     length, bytes
+ *   key      name, longest window in seconds, sums, cells, top, n parts, parts
+ *   top      0, or 1 + the index of the agent that dominates the latencies,
+ *            then its folded cells (empty if it has all samples)
+ *   cells    first bucket, n, counts; a 0 is followed by the number of
+ *            further zeros
+ *   part     agent index, last reported second + 1 (0 if none), shares
  *
- * Numbers of the payload are base 128, low groups first; those of the header
- * little-endian. A slot of many keys takes several records, each of which is
- * read as a whole before anything of it counts. */
+ * Payload integers are unsigned LEB128 varints; the header is little-endian. A
+ * block with many keys has several records. Each record is validated completely
+ * before any of it is applied. */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
@@ -21,15 +21,15 @@
 enum {
 	CHECKSUM = 8,
 	VARINT_MAX = 10,
-	SLOT_BODY_BYTES = 1 << 20, /* of keys, after which a record ends */
+	RECORD_BODY_BYTES = 1 << 20, /* Key bytes after which a record ends. */
 };
-#define CELL_MAX (UINT64_C(1) << 40) /* calls of one bucket in a slot */
+#define CELL_MAX (UINT64_C(1) << 40) /* Maximum count of one histogram bucket. */
 static const char magic[4] = { 'R', 'G', 'S', '2' };
 
-/* -- writing --------------------------------------------------------------- */
+/* -- Encoding -- */
 
 static void
-put(struct buf *buf, uint64_t n)
+put_varint(struct buf *buf, uint64_t n)
 {
 	for (; n >= 0x80; n >>= 7)
 		buf_add_byte(buf, (char)(n | 0x80));
@@ -41,7 +41,7 @@ put_name(struct buf *buf, const char *name)
 {
 	size_t len = strlen(name);
 
-	put(buf, len);
+	put_varint(buf, len);
 	buf_add(buf, name, len);
 }
 
@@ -50,23 +50,23 @@ put_cells(struct buf *buf, const struct hist_cells *cells)
 {
 	unsigned i, zeros;
 
-	put(buf, cells == NULL ? 0 : cells->from);
-	put(buf, cells == NULL ? 0 : cells->n);
+	put_varint(buf, cells == NULL ? 0 : cells->from);
+	put_varint(buf, cells == NULL ? 0 : cells->n);
 	for (i = 0; cells != NULL && i < cells->n; i += zeros + 1) {
 		uint64_t count = hist_cells_count(cells, i);
 
-		put(buf, count);
+		put_varint(buf, count);
 		zeros = 0;
 		if (count != 0)
 			continue;
 		while (i + 1 + zeros < cells->n &&
 		    hist_cells_count(cells, i + 1 + zeros) == 0)
 			zeros++;
-		put(buf, zeros);
+		put_varint(buf, zeros);
 	}
 }
 
-/* The steps of a span. */
+/* Returns the first interval of a span. */
 static int64_t
 step_from(const struct slot_span *span)
 {
@@ -79,10 +79,10 @@ step_to(const struct slot_span *span)
 	return step_from(span) + (int64_t)span->width_s / SIGNAL_TEN_S;
 }
 
-/* The last second of the span in which the part was heard, 0 = in none that is
- * remembered. */
+/* Returns 1 + the offset of the partition's last reported second in the span,
+ * or 0 if none is tracked. */
 static int64_t
-last_heard(const struct part *part, const struct slot_span *span)
+last_reported(const struct part *part, const struct slot_span *span)
 {
 	int64_t s;
 
@@ -101,7 +101,7 @@ part_has_any(const struct part *part, const struct slot_span *span)
 
 	return shares.v[SHARE_REQUESTS] + shares.v[SHARE_REJECTED] +
 	    shares.v[SHARE_CPU] + shares.v[SHARE_MEMORY] != 0 ||
-	    last_heard(part, span) != 0;
+	    last_reported(part, span) != 0;
 }
 
 static void
@@ -112,7 +112,7 @@ put_parts(struct buf *buf, struct series *series, const struct slot_span *span)
 
 	for (i = 0; (e = map_next(&series->parts, &i)) != NULL;)
 		n += part_has_any(e->data, span);
-	put(buf, n);
+	put_varint(buf, n);
 	for (i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
 		const struct part *part = e->data;
 		struct shares shares = part_shares(&part->tens, step_from(span),
@@ -120,10 +120,10 @@ put_parts(struct buf *buf, struct series *series, const struct slot_span *span)
 
 		if (!part_has_any(part, span))
 			continue;
-		put(buf, part->agent->number);
-		put(buf, (uint64_t)last_heard(part, span));
+		put_varint(buf, part->agent->number);
+		put_varint(buf, (uint64_t)last_reported(part, span));
 		for (k = 0; k < SHARE__COUNT; k++)
-			put(buf, shares.v[k]);
+			put_varint(buf, shares.v[k]);
 	}
 }
 
@@ -136,7 +136,7 @@ put_top(struct buf *buf, const struct series *series,
 	    prefix_has(&series->tens, step);
 	const struct part *top = has ? top_part(series, step) : NULL;
 
-	put(buf, top == NULL ? 0 : (uint64_t)top->agent->number + 1);
+	put_varint(buf, top == NULL ? 0 : (uint64_t)top->agent->number + 1);
 	if (top != NULL)
 		put_cells(buf, top_own(series, top, step));
 }
@@ -151,9 +151,9 @@ put_series(struct buf *buf, struct series *series, const struct slot_span *span)
 	size_t i;
 
 	put_name(buf, series->key);
-	put(buf, series_keeps(series) * SIGNAL_TEN_S);
+	put_varint(buf, series_keeps(series) * SIGNAL_TEN_S);
 	for (i = 0; i < SUM__COUNT; i++)
-		put(buf, sums.v[i]);
+		put_varint(buf, sums.v[i]);
 	for (step = step_from(span); step < step_to(span); step++)
 		if (prefix_has(&series->tens, step))
 			hist_cells_merge(&cells, series_ten(series, step)->all);
@@ -164,35 +164,35 @@ put_series(struct buf *buf, struct series *series, const struct slot_span *span)
 }
 
 static bool
-has_any(const struct series *series, const struct slot_span *span, bool fresh)
+has_any(const struct series *series, const struct slot_span *span, bool dirty_only)
 {
 	struct sums sums = series_sums(&series->tens, step_from(span),
 	    step_to(span));
 
-	if (fresh && (series->fresh >> (step_from(span) % 64) & 1) == 0)
+	if (dirty_only && (series->fresh >> (step_from(span) % 64) & 1) == 0)
 		return false;
 	return sums.v[SUM_BUCKETS] != 0;
 }
 
 static void
-number_agents(struct fleet *fleet)
+number_agents(struct fleet *store)
 {
 	struct map_entry *e;
 	uint32_t number = 0;
 	size_t i = 0;
 
-	while ((e = map_next(&fleet->agents, &i)) != NULL)
+	while ((e = map_next(&store->agents, &i)) != NULL)
 		((struct agent *)e->data)->number = number++;
 }
 
 static void
-put_agents(struct buf *buf, struct fleet *fleet)
+put_agents(struct buf *buf, struct fleet *store)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	put(buf, fleet->agents.n);
-	while ((e = map_next(&fleet->agents, &i)) != NULL)
+	put_varint(buf, store->agents.n);
+	while ((e = map_next(&store->agents, &i)) != NULL)
 		put_name(buf, ((const struct agent *)e->data)->name);
 }
 
@@ -228,13 +228,13 @@ put_header(struct buf *buf, size_t begin)
 static void
 put_span(struct buf *buf, const struct slot_span *span)
 {
-	put(buf, span->width_s);
-	put(buf, (uint64_t)span->start_s);
-	put(buf, span->known_s);
+	put_varint(buf, span->width_s);
+	put_varint(buf, (uint64_t)span->start_s);
+	put_varint(buf, span->known_s);
 }
 
 static void
-put_record(struct fleet *fleet, const struct slot_span *span, size_t n,
+put_record(struct fleet *store, const struct slot_span *span, size_t n,
     const struct buf *body, struct buf *buf)
 {
 	static const char header[SLOT_HEADER];
@@ -242,14 +242,14 @@ put_record(struct fleet *fleet, const struct slot_span *span, size_t n,
 
 	buf_add(buf, header, sizeof(header));
 	put_span(buf, span);
-	put_agents(buf, fleet);
-	put(buf, n);
+	put_agents(buf, store);
+	put_varint(buf, n);
 	buf_add_str(buf, buf_str(body));
 	put_header(buf, begin);
 }
 
 size_t
-fleet_slot_write(struct fleet *fleet, const struct slot_span *span, bool fresh,
+fleet_slot_write(struct fleet *store, const struct slot_span *span, bool dirty_only,
     struct buf *buf)
 {
 	uint64_t bit = UINT64_C(1) << (step_from(span) % 64);
@@ -259,30 +259,30 @@ fleet_slot_write(struct fleet *fleet, const struct slot_span *span, bool fresh,
 
 	assert(span->start_s > 0 && span->start_s % span->width_s == 0);
 	assert(span->known_s <= span->width_s);
-	number_agents(fleet);
-	for (i = 0; (e = map_next(&fleet->keys, &i)) != NULL;) {
+	number_agents(store);
+	for (i = 0; (e = map_next(&store->keys, &i)) != NULL;) {
 		struct series *series = e->data;
 
-		if (!has_any(series, span, fresh))
+		if (!has_any(series, span, dirty_only))
 			continue;
 		put_series(&body, series, span);
-		if (fresh)
+		if (dirty_only)
 			series->fresh &= ~bit;
 		n++;
-		if (body.len < SLOT_BODY_BYTES)
+		if (body.len < RECORD_BODY_BYTES)
 			continue;
-		put_record(fleet, span, n, &body, buf);
+		put_record(store, span, n, &body, buf);
 		all += n;
 		n = 0;
 		buf_clear(&body);
 	}
-	if (n != 0 || (all == 0 && !fresh))
-		put_record(fleet, span, n, &body, buf);
+	if (n != 0 || (all == 0 && !dirty_only))
+		put_record(store, span, n, &body, buf);
 	buf_fini(&body);
 	return all + n;
 }
 
-/* -- reading --------------------------------------------------------------- */
+/* -- Decoding -- */
 
 struct reader {
 	const unsigned char *p, *end;
@@ -290,7 +290,7 @@ struct reader {
 };
 
 static uint64_t
-take(struct reader *r)
+read_varint(struct reader *r)
 {
 	uint64_t n = 0;
 	unsigned i;
@@ -309,25 +309,25 @@ take(struct reader *r)
 	return 0;
 }
 
-/* A number of at most `most`. */
+/* Reads a varint and fails if it exceeds `max`. */
 static uint64_t
-take_most(struct reader *r, uint64_t most)
+read_bounded(struct reader *r, uint64_t max)
 {
-	uint64_t n = take(r);
+	uint64_t n = read_varint(r);
 
-	if (n <= most)
+	if (n <= max)
 		return n;
 	r->bad = true;
 	return 0;
 }
 
-/* How many of something follow, each of at least `bytes`. */
+/* Reads the count of the following elements, each of at least `bytes` bytes. */
 static size_t
-take_count(struct reader *r, size_t most, size_t bytes)
+read_count(struct reader *r, size_t max, size_t bytes)
 {
-	size_t n = (size_t)take_most(r, most);
+	size_t n = (size_t)read_bounded(r, max);
 
-	/* What is left is known only once the number itself is read. */
+	/* Check against the input that remains after the count. */
 	if (n <= (size_t)(r->end - r->p) / bytes)
 		return n;
 	r->bad = true;
@@ -335,9 +335,9 @@ take_count(struct reader *r, size_t most, size_t bytes)
 }
 
 static struct str
-take_name(struct reader *r)
+read_name(struct reader *r)
 {
-	size_t len = take_count(r, SIGNAL_ZONE_KEY_MAX - 1, 1);
+	size_t len = read_count(r, SIGNAL_ZONE_KEY_MAX - 1, 1);
 	struct str name = str_from((const char *)r->p, len);
 
 	if (len == 0 || r->bad || memchr(name.p, '\0', len) != NULL) {
@@ -349,30 +349,30 @@ take_name(struct reader *r)
 }
 
 static void
-take_span(struct reader *r, struct slot_span *span)
+read_span(struct reader *r, struct slot_span *span)
 {
-	span->width_s = (unsigned)take_most(r, SLOT_MINUTE_S);
-	span->start_s = (int64_t)take_most(r, INT64_MAX / 2);
-	span->known_s = (unsigned)take_most(r, span->width_s);
+	span->width_s = (unsigned)read_bounded(r, SLOT_MINUTE_S);
+	span->start_s = (int64_t)read_bounded(r, INT64_MAX / 2);
+	span->known_s = (unsigned)read_bounded(r, span->width_s);
 	if ((span->width_s != SIGNAL_TEN_S && span->width_s != SLOT_MINUTE_S) ||
 	    span->start_s <= 0 ||
 	    span->start_s % (int64_t)MAX(span->width_s, 1u) != 0)
 		r->bad = true;
 }
 
-/* NULL for none. */
+/* Returns NULL for an empty histogram. */
 static struct hist_cells *
-take_cells(struct reader *r)
+read_cells(struct reader *r)
 {
-	unsigned from = (unsigned)take_most(r, HIST_BUCKETS - 1);
-	unsigned n = (unsigned)take_most(r, HIST_BUCKETS - from), i;
+	unsigned from = (unsigned)read_bounded(r, HIST_BUCKETS - 1);
+	unsigned n = (unsigned)read_bounded(r, HIST_BUCKETS - from), i;
 	struct hist_cells *cells = NULL;
 
 	for (i = 0; i < n && !r->bad; i++) {
-		uint64_t count = take(r);
+		uint64_t count = read_varint(r);
 
 		if (count == 0)
-			i += (unsigned)take_most(r, n - 1 - i);
+			i += (unsigned)read_bounded(r, n - 1 - i);
 		else if (count > CELL_MAX)
 			r->bad = true;
 		else
@@ -381,20 +381,20 @@ take_cells(struct reader *r)
 	return cells;
 }
 
-struct read_part {
+struct decoded_part {
 	uint32_t agent;
 	int64_t last_s;
 	struct shares shares;
 };
 
-struct read_series {
-	struct str bytes; /* all of it, as it is in the record */
+struct decoded_series {
+	struct str bytes; /* The encoded series. */
 	struct str key;
 	unsigned window_s;
 	struct sums sums;
 	struct hist_cells *cells, *own;
-	size_t top; /* agent's number + 1 */
-	struct read_part *parts;
+	size_t top; /* Agent index + 1, or 0. */
+	struct decoded_part *parts;
 	size_t n_parts;
 };
 
@@ -402,45 +402,45 @@ struct record {
 	struct slot_span span;
 	struct str *agents;
 	size_t n_agents;
-	struct read_series *series;
+	struct decoded_series *series;
 	size_t n_series;
 };
 
 static void
-take_series(struct arena *arena, struct reader *r, const struct record *record,
-    struct read_series *s)
+decode_series(struct arena *arena, struct reader *r, const struct record *record,
+    struct decoded_series *s)
 {
 	const unsigned char *begin = r->p;
 	size_t i, k;
 
-	s->key = take_name(r);
-	s->window_s = (unsigned)take_most(r, SIGNAL_WINDOW_MAX_S);
+	s->key = read_name(r);
+	s->window_s = (unsigned)read_bounded(r, SIGNAL_WINDOW_MAX_S);
 	for (i = 0; i < SUM__COUNT; i++)
-		s->sums.v[i] = take(r);
-	s->cells = take_cells(r);
-	s->top = (size_t)take_most(r, record->n_agents);
+		s->sums.v[i] = read_varint(r);
+	s->cells = read_cells(r);
+	s->top = (size_t)read_bounded(r, record->n_agents);
 	if (s->top != 0)
-		s->own = take_cells(r);
-	s->n_parts = take_count(r, SIGNAL_AGENTS_PER_KEY_MAX, 2 + SHARE__COUNT);
+		s->own = read_cells(r);
+	s->n_parts = read_count(r, SIGNAL_AGENTS_PER_KEY_MAX, 2 + SHARE__COUNT);
 	s->parts = arena_zalloc(arena, s->n_parts * sizeof(*s->parts));
 	for (i = 0; i < s->n_parts; i++) {
-		struct read_part *part = &s->parts[i];
+		struct decoded_part *part = &s->parts[i];
 
-		part->agent = (uint32_t)take_most(r, SIGNAL_AGENTS_MAX);
+		part->agent = (uint32_t)read_bounded(r, SIGNAL_AGENTS_MAX);
 		part->last_s = record->span.start_s - 1 +
-		    (int64_t)take_most(r, record->span.width_s);
+		    (int64_t)read_bounded(r, record->span.width_s);
 		if (part->agent >= record->n_agents)
 			r->bad = true;
 		for (k = 0; k < SHARE__COUNT; k++)
-			part->shares.v[k] = (uint32_t)take_most(r, UINT32_MAX);
+			part->shares.v[k] = (uint32_t)read_bounded(r, UINT32_MAX);
 	}
 	s->bytes = str_from((const char *)begin, (size_t)(r->p - begin));
 }
 
 static enum err
-corrupt(struct diag *diag, const char *what)
+corrupt(struct diag *diag, const char *reason)
 {
-	return err_set(diag, ERR_CORRUPT, "a closed slot: %s", what);
+	return err_set(diag, ERR_CORRUPT, "corrupt metric block: %s", reason);
 }
 
 enum err
@@ -455,7 +455,7 @@ slot_peek(struct str bytes, size_t *ret_size, struct slot_span *ret,
 
 	assert(bytes.len >= SLOT_HEADER);
 	if (memcmp(p, magic, sizeof(magic)) != 0)
-		return corrupt(diag, "no header");
+		return corrupt(diag, "invalid header");
 	for (i = 3; i >= 0; i--)
 		n = n << 8 | p[sizeof(magic) + (size_t)i];
 	if (n > SLOT_RECORD_MAX - SLOT_HEADER)
@@ -463,9 +463,9 @@ slot_peek(struct str bytes, size_t *ret_size, struct slot_span *ret,
 	r = (struct reader){ p + SLOT_HEADER, p + MIN(bytes.len,
 	    (size_t)n + SLOT_HEADER), false };
 	if (bytes.len > SLOT_HEADER) {
-		take_span(&r, &span);
+		read_span(&r, &span);
 		if (r.bad)
-			return corrupt(diag, "no span");
+			return corrupt(diag, "invalid time span");
 	}
 	*ret_size = (size_t)n + SLOT_HEADER;
 	*ret = span;
@@ -484,26 +484,26 @@ record_free(struct record *record)
 }
 
 static bool
-take_record(struct arena *arena, struct reader *r, struct record *record)
+decode_record(struct arena *arena, struct reader *r, struct record *record)
 {
 	size_t i, n;
 
-	take_span(r, &record->span);
-	n = take_count(r, SIGNAL_AGENTS_MAX, 2);
+	read_span(r, &record->span);
+	n = read_count(r, SIGNAL_AGENTS_MAX, 2);
 	record->agents = arena_array(arena, n, sizeof(*record->agents));
 	for (i = 0; i < n && !r->bad; i++)
-		record->agents[i] = take_name(r);
+		record->agents[i] = read_name(r);
 	record->n_agents = n;
-	n = take_count(r, SIGNAL_KEYS_MAX, 6 + SUM__COUNT);
+	n = read_count(r, SIGNAL_KEYS_MAX, 6 + SUM__COUNT);
 	record->series = arena_zalloc(arena, n * sizeof(*record->series));
 	for (i = 0; i < n && !r->bad; i++) {
 		record->n_series++;
-		take_series(arena, r, record, &record->series[i]);
+		decode_series(arena, r, record, &record->series[i]);
 	}
 	return !r->bad && r->p == r->end;
 }
 
-/* Reads a whole record; ends with record_free. */
+/* Decodes and validates a record. Call record_free() even on failure. */
 static enum err
 record_read(struct arena *arena, struct str bytes, struct record *record,
     struct diag *diag)
@@ -512,11 +512,11 @@ record_read(struct arena *arena, struct str bytes, struct record *record,
 	struct reader r;
 	size_t size;
 	enum err e = bytes.len < SLOT_HEADER ?
-	    corrupt(diag, "cut off") :
+	    corrupt(diag, "truncated record") :
 	    slot_peek(bytes, &size, &record->span, diag);
 
 	if (e == OK && size != bytes.len)
-		e = corrupt(diag, "cut off");
+		e = corrupt(diag, "truncated record");
 	if (e != OK)
 		return e;
 	bytes = str_from(bytes.p + SLOT_HEADER, bytes.len - SLOT_HEADER);
@@ -524,15 +524,16 @@ record_read(struct arena *arena, struct str bytes, struct record *record,
 	r = (struct reader){ (const unsigned char *)bytes.p,
 		(const unsigned char *)bytes.p + bytes.len, false };
 	if (memcmp(digest, bytes.p - CHECKSUM, CHECKSUM) != 0)
-		return corrupt(diag, "not as it was written");
-	return take_record(arena, &r, record) ?
+		return corrupt(diag, "checksum mismatch");
+	return decode_record(arena, &r, record) ?
 	    OK :
-	    corrupt(diag, "not as the format says");
+	    corrupt(diag, "malformed payload");
 }
 
-/* -- of one region --------------------------------------------------------- */
+/* -- Filtering by region -- */
 
-/* Names the agents that the region's keys tell of, and no others: their places stay. */
+/* Writes the agent table with "-" for agents outside the region, which keeps
+ * indexes valid. */
 static void
 put_known_agents(struct buf *buf, struct arena *arena,
     const struct record *record, struct str region)
@@ -540,7 +541,7 @@ put_known_agents(struct buf *buf, struct arena *arena,
 	bool *known = arena_zalloc(arena, record->n_agents + 1);
 
 	for (size_t i = 0; i < record->n_series; i++) {
-		const struct read_series *s = &record->series[i];
+		const struct decoded_series *s = &record->series[i];
 
 		if (!str_is_below(s->key, region))
 			continue;
@@ -549,11 +550,11 @@ put_known_agents(struct buf *buf, struct arena *arena,
 		for (size_t k = 0; k < s->n_parts; k++)
 			known[s->parts[k].agent] = true;
 	}
-	put(buf, record->n_agents);
+	put_varint(buf, record->n_agents);
 	for (size_t i = 0; i < record->n_agents; i++) {
 		struct str name = known[i] ? record->agents[i] : STR("-");
 
-		put(buf, name.len);
+		put_varint(buf, name.len);
 		buf_add_str(buf, name);
 	}
 }
@@ -579,7 +580,7 @@ slot_of_region(struct str bytes, struct str region, struct buf *ret,
 		buf_add(ret, header, sizeof(header));
 		put_span(ret, &record.span);
 		put_known_agents(ret, arena, &record, region);
-		put(ret, n);
+		put_varint(ret, n);
 		buf_add_str(ret, buf_str(&body));
 		put_header(ret, begin);
 	}
@@ -589,95 +590,97 @@ slot_of_region(struct str bytes, struct str region, struct buf *ret,
 	return e;
 }
 
-/* -- back into the fleet --------------------------------------------------- */
+/* -- Restore -- */
 
-/* One of the tens of a span, which has an equal part of what was counted in it. */
+/* Returns one interval's equal share of a span's total. */
 static uint64_t
-part_of(uint64_t whole, const struct slot_span *span, int64_t step)
+interval_share(uint64_t total, const struct slot_span *span, int64_t step)
 {
 	uint64_t n = span->width_s / SIGNAL_TEN_S;
 
-	return whole / n + ((uint64_t)(step - step_from(span)) < whole % n);
+	return total / n + ((uint64_t)(step - step_from(span)) < total % n);
 }
 
 static void
-restore_part(struct fleet *fleet, struct series *series,
-    const struct slot_span *span, struct str name, const struct read_part *read)
+restore_part(struct fleet *store, struct series *series,
+    const struct slot_span *span, struct str name,
+    const struct decoded_part *decoded)
 {
-	struct agent *agent = fleet_agent(fleet, name);
+	struct agent *agent = fleet_agent(store, name);
 	struct part *part = agent == NULL ? NULL : series_part(series, agent);
 	int64_t s;
 
 	if (part == NULL)
 		return;
-	if (read->last_s >= span->start_s) {
-		/* Who was heard at the end was heard before. */
-		for (s = span->start_s; s <= read->last_s; s++)
+	if (decoded->last_s >= span->start_s) {
+		/* Assume that the agent reported every second up to its last one. */
+		for (s = span->start_s; s <= decoded->last_s; s++)
 			presence_add(&part->presence, s);
-		presence_add(&agent->presence, read->last_s);
+		presence_add(&agent->presence, decoded->last_s);
 	}
 	for (s = step_from(span); s < step_to(span); s++) {
 		struct shares shares;
 
 		for (size_t i = 0; i < SHARE__COUNT; i++)
-			shares.v[i] = (uint32_t)part_of(read->shares.v[i], span,
-			    s);
+			shares.v[i] = (uint32_t)
+			    interval_share(decoded->shares.v[i], span, s);
 		part_set_ten(part, s, &shares);
 	}
 }
 
 static void
 restore_top(const struct record *record, struct series *series, int64_t step,
-    struct read_series *read)
+    struct decoded_series *decoded)
 {
-	struct part *part = read->top == 0 ? NULL :
-	    map_get(&series->parts, record->agents[read->top - 1]);
+	struct part *part = decoded->top == 0 ? NULL :
+	    map_get(&series->parts, record->agents[decoded->top - 1]);
 
 	if (part == NULL)
 		return;
-	top_set(series, part, step, read->own);
-	read->own = NULL; /* it is the series' now */
+	top_set(series, part, step, decoded->own);
+	decoded->own = NULL; /* The series owns it now. */
 }
 
-/* Latencies stand in the last ten: whoever reads a minute at its end has all of them
- * once. */
+/* Puts all latencies in the last interval, so that a read at the end of the
+ * minute sees each once. */
 static void
 restore_sums(struct series *series, const struct slot_span *span,
-    struct read_series *read)
+    struct decoded_series *decoded)
 {
 	for (int64_t step = step_from(span); step < step_to(span); step++) {
 		bool last = step + 1 == step_to(span);
 		struct sums sums;
 
 		for (size_t i = 0; i < SUM__COUNT; i++)
-			sums.v[i] = part_of(read->sums.v[i], span, step);
-		series_set_ten(series, step, &sums, last ? read->cells : NULL);
+			sums.v[i] = interval_share(decoded->sums.v[i], span, step);
+		series_set_ten(series, step, &sums, last ? decoded->cells : NULL);
 	}
-	read->cells = NULL; /* it is the series' now */
+	decoded->cells = NULL; /* The series owns them now. */
 }
 
-/* A zone's or an instance's key is with the key that it belongs to. */
+/* A zone or instance key is watched if its parent key is. */
 static bool
-is_watched(const struct fleet *fleet, struct str key)
+is_watched(const struct fleet *store, struct str key)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 
 	while (series == NULL && key.len != 0)
 		if (key.p[--key.len] == '@')
-			series = map_get(&fleet->keys, key);
+			series = map_get(&store->keys, key);
 	return series != NULL && series->watched != 0;
 }
 
-/* Whoever was heard of one key is not silent of the others. */
+/* Restores only agent presence, so that agents of skipped keys do not appear to
+ * be missing. */
 static void
-restore_agents(struct fleet *fleet, const struct record *record,
-    const struct read_series *read)
+restore_agents(struct fleet *store, const struct record *record,
+    const struct decoded_series *decoded)
 {
-	for (size_t i = 0; i < read->n_parts; i++) {
-		const struct read_part *part = &read->parts[i];
+	for (size_t i = 0; i < decoded->n_parts; i++) {
+		const struct decoded_part *part = &decoded->parts[i];
 		struct agent *agent = part->last_s < record->span.start_s ?
 		    NULL :
-		    fleet_agent(fleet, record->agents[part->agent]);
+		    fleet_agent(store, record->agents[part->agent]);
 
 		if (agent != NULL)
 			presence_add(&agent->presence, part->last_s);
@@ -685,34 +688,34 @@ restore_agents(struct fleet *fleet, const struct record *record,
 }
 
 static void
-restore_series(struct fleet *fleet, const struct record *record,
-    struct read_series *read)
+restore_series(struct fleet *store, const struct record *record,
+    struct decoded_series *decoded)
 {
 	struct series *series;
 	size_t i;
 
-	if (fleet->only_watched && !is_watched(fleet, read->key)) {
-		restore_agents(fleet, record, read);
+	if (store->only_watched && !is_watched(store, decoded->key)) {
+		restore_agents(store, record, decoded);
 		return;
 	}
-	series = fleet_series(fleet, read->key, NULL);
+	series = fleet_series(store, decoded->key, NULL);
 	if (series == NULL)
 		return;
-	if (series->watched == 0 && read->window_s > 0 &&
-	    (series->n_windows != 1 || series->windows_s[0] != read->window_s))
-		series_keep(series, &read->window_s, 1);
-	restore_sums(series, &record->span, read);
-	for (i = 0; i < read->n_parts; i++) {
-		restore_part(fleet, series, &record->span,
-		    record->agents[read->parts[i].agent], &read->parts[i]);
-		series->last_s = MAX(series->last_s, read->parts[i].last_s);
+	if (series->watched == 0 && decoded->window_s > 0 &&
+	    (series->n_windows != 1 || series->windows_s[0] != decoded->window_s))
+		series_keep(series, &decoded->window_s, 1);
+	restore_sums(series, &record->span, decoded);
+	for (i = 0; i < decoded->n_parts; i++) {
+		restore_part(store, series, &record->span,
+		    record->agents[decoded->parts[i].agent], &decoded->parts[i]);
+		series->last_s = MAX(series->last_s, decoded->parts[i].last_s);
 	}
 	if (record->span.width_s == SIGNAL_TEN_S)
-		restore_top(record, series, step_from(&record->span), read);
+		restore_top(record, series, step_from(&record->span), decoded);
 }
 
 enum err
-fleet_slot_read(struct fleet *fleet, struct str bytes, struct diag *diag)
+fleet_slot_read(struct fleet *store, struct str bytes, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct record record = { 0 };
@@ -721,17 +724,17 @@ fleet_slot_read(struct fleet *fleet, struct str bytes, struct diag *diag)
 	if (e != OK)
 		goto out;
 	for (size_t i = 0; i < record.n_series; i++)
-		restore_series(fleet, &record, &record.series[i]);
+		restore_series(store, &record, &record.series[i]);
 	for (int64_t s = step_from(&record.span); s < step_to(&record.span);
 	     s++)
-		fleet_know_ten(fleet, s,
-		    (unsigned)part_of(record.span.known_s, &record.span, s));
+		fleet_know_ten(store, s,
+		    (unsigned)interval_share(record.span.known_s, &record.span, s));
 	if (record.span.width_s == SIGNAL_TEN_S &&
 	    record.span.known_s < SIGNAL_TEN_S) {
-		fleet->partial_step = step_from(&record.span);
-		fleet->partial_s = record.span.known_s;
-	} else if (fleet->partial_step == step_from(&record.span)) {
-		fleet->partial_step = 0;
+		store->partial_step = step_from(&record.span);
+		store->partial_s = record.span.known_s;
+	} else if (store->partial_step == step_from(&record.span)) {
+		store->partial_step = 0;
 	}
 out:
 	record_free(&record);
@@ -740,19 +743,19 @@ out:
 }
 
 void
-fleet_slots_watched(struct fleet *fleet)
+fleet_slots_watched(struct fleet *store)
 {
-	fleet->only_watched = true;
+	store->only_watched = true;
 }
 
 void
-fleet_slots_done(struct fleet *fleet)
+fleet_slots_done(struct fleet *store)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&fleet->keys, &i)) != NULL)
-		series_fill_seconds(e->data, fleet->partial_step,
-		    fleet->partial_s);
-	fleet->partial_step = 0;
+	while ((e = map_next(&store->keys, &i)) != NULL)
+		series_fill_seconds(e->data, store->partial_step,
+		    store->partial_s);
+	store->partial_step = 0;
 }

@@ -1,14 +1,14 @@
-/* Gauges by name: what each agent said lately, and what that comes to. Only the
- * names that are watched are kept, so that no agent takes room for others.
+/* Custom gauges: recent values per agent and their aggregation. Only watched
+ * names are stored, so an agent cannot crowd out other gauges.
  *
- * The same reports give the same number in any order: of two in one second the
- * larger counts, and what is summed is sorted first. */
+ * The result is independent of report order: the larger of two values in one
+ * second wins, and floating-point values are sorted before they are summed. */
 #include <stdlib.h>
 
 #include "metrics/window/internal.h"
 
 static struct gauge_slot *
-ring_of(const struct part *part, size_t gauge)
+gauge_ring(const struct part *part, size_t gauge)
 {
 	return part->gauges + gauge * RING_SECONDS;
 }
@@ -18,7 +18,7 @@ gauges_say(struct series *series, const struct signal_watch *watch)
 {
 	for (size_t i = 0; i < watch->n_gauges; i++) {
 		struct str name = watch->gauges[i].name;
-		struct named *named;
+		struct named *gauge;
 		size_t k;
 
 		for (k = 0; k < series->n_said_gauges; k++)
@@ -26,11 +26,11 @@ gauges_say(struct series *series, const struct signal_watch *watch)
 				break;
 		if (k < series->n_said_gauges || k == SIGNAL_GAUGES_MAX ||
 		    name.len == 0 || name.len > SIGNAL_GAUGE_NAME_MAX)
-			continue; /* of two rules the first counts */
-		named = &series->said_gauges[series->n_said_gauges++];
-		memset(named, 0, sizeof(*named));
-		memcpy(named->name, name.p, name.len);
-		named->merge = watch->gauges[i].merge;
+			continue; /* The first watch of a name wins. */
+		gauge = &series->said_gauges[series->n_said_gauges++];
+		memset(gauge, 0, sizeof(*gauge));
+		memcpy(gauge->name, name.p, name.len);
+		gauge->merge = watch->gauges[i].merge;
 	}
 }
 
@@ -48,7 +48,7 @@ gauges_keep(struct series *series)
 	if (k == series->n_said_gauges &&
 	    series->n_said_gauges == series->n_gauges) {
 		memcpy(series->gauges, series->said_gauges,
-		    sizeof(series->gauges)); /* the rules may differ */
+		    sizeof(series->gauges)); /* The merge functions may differ. */
 		return;
 	}
 	while ((e = map_next(&series->parts, &i)) != NULL) {
@@ -69,7 +69,7 @@ gauges_put(struct series *series, struct part *part,
 		struct gauge_slot *slot;
 		size_t k;
 
-		/* Exporters say so where they do not know. */
+		/* Exporters use negative values for unknown. */
 		if (bucket->gauges[i].value < 0)
 			continue;
 		for (k = 0; k < series->n_gauges; k++)
@@ -81,7 +81,7 @@ gauges_put(struct series *series, struct part *part,
 		if (part->gauges == NULL)
 			part->gauges = mem_calloc(series->n_gauges *
 			    RING_SECONDS, sizeof(*slot));
-		slot = &ring_of(part, k)[at % RING_SECONDS];
+		slot = &gauge_ring(part, k)[at % RING_SECONDS];
 		if (slot->at > at)
 			continue;
 		slot->value = slot->at == at ? MAX(slot->value,
@@ -90,20 +90,20 @@ gauges_put(struct series *series, struct part *part,
 	}
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Queries -- */
 
-struct said { /* by one agent */
-	double mean; /* over the window, or the last before it */
+struct gauge_reading { /* One agent's values in a window. */
+	double mean; /* Or the last value before the window. */
 	double last;
-	int64_t last_s; /* 0 = nothing within SIGNAL_SECONDS */
-	uint64_t n; /* in the window */
+	int64_t last_s; /* 0 if there is none within WINDOW_EXACT_S. */
+	uint64_t n; /* Samples in the window. */
 };
 
-static struct said
-said_by(const struct part *part, size_t gauge, unsigned window_s, int64_t at_s)
+static struct gauge_reading
+read_agent(const struct part *part, size_t gauge, unsigned window_s, int64_t at_s)
 {
-	const struct gauge_slot *ring = ring_of(part, gauge);
-	struct said said = { .n = 0 };
+	const struct gauge_slot *ring = gauge_ring(part, gauge);
+	struct gauge_reading reading = { .n = 0 };
 	double sum = 0;
 
 	for (int64_t s = at_s - 1; s >= MAX(at_s - SIGNAL_SECONDS, 0); s--) {
@@ -111,35 +111,35 @@ said_by(const struct part *part, size_t gauge, unsigned window_s, int64_t at_s)
 
 		if (slot->at != s || s == 0)
 			continue;
-		if (said.last_s == 0) {
-			said.last_s = s;
-			said.last = slot->value;
+		if (reading.last_s == 0) {
+			reading.last_s = s;
+			reading.last = slot->value;
 		}
 		if (s < at_s - (int64_t)window_s)
 			break;
 		sum += slot->value;
-		said.n++;
+		reading.n++;
 	}
-	said.mean = said.n == 0 ? said.last : sum / (double)said.n;
-	return said;
+	reading.mean = reading.n == 0 ? reading.last : sum / (double)reading.n;
+	return reading;
 }
 
 static int
-by_size(const void *a, const void *b)
+compare_doubles(const void *a, const void *b)
 {
 	double x = *(const double *)a, y = *(const double *)b;
 
 	return x < y ? -1 : x > y;
 }
 
-/* The sum of the `n` means, which are sorted here; where several agents say it,
- * one of them counts at most as much as all others. */
+/* Sorts and sums `n` means. With enough agents, caps the largest at the sum of
+ * all others. */
 static double
-sum_of(double *means, size_t n, bool *ret_capped)
+capped_sum(double *means, size_t n, bool *ret_capped)
 {
 	double others = 0, top;
 
-	qsort(means, n, sizeof(*means), by_size);
+	qsort(means, n, sizeof(*means), compare_doubles);
 	for (size_t i = 0; i + 1 < n; i++)
 		others += means[i];
 	top = means[n - 1];
@@ -147,76 +147,78 @@ sum_of(double *means, size_t n, bool *ret_capped)
 	return others + (*ret_capped ? others : top);
 }
 
-/* Of two that spoke last in the same second the first by name. */
+/* Returns true if `reading` is newer. Ties go to the first agent by name. */
 static bool
-is_later(const struct said *said, const struct part *part,
-    const struct said *than, const struct part *than_part)
+is_later(const struct gauge_reading *reading, const struct part *part,
+    const struct gauge_reading *other, const struct part *other_part)
 {
-	return than_part == NULL || said->last_s > than->last_s ||
-	    (said->last_s == than->last_s && strcmp(part->agent->name,
-	    than_part->agent->name) < 0);
+	return other_part == NULL || reading->last_s > other->last_s ||
+	    (reading->last_s == other->last_s && strcmp(part->agent->name,
+	    other_part->agent->name) < 0);
 }
 
-/* What one agent that is silent said of it in the last minute of its own; false
- * where it is not silent, or said nothing. */
+/* Imputes a missing agent's value from its last reported minute. Returns false
+ * if the agent is not missing or had no value. */
 static bool
-said_before(const struct part *part, size_t gauge, int64_t at_s, double *ret)
+impute_gauge(const struct part *part, size_t gauge, int64_t at_s, double *ret)
 {
-	struct said said;
+	struct gauge_reading reading;
 
 	if (!part_is_silent(part, at_s))
 		return false;
-	said = said_by(part, gauge, SIGNAL_SECONDS, part->presence.last_s + 1);
-	*ret = said.mean;
-	return said.last_s != 0;
+	reading = read_agent(part, gauge, SIGNAL_SECONDS,
+	    part->presence.last_s + 1);
+	*ret = reading.mean;
+	return reading.last_s != 0;
 }
 
-/* Of `means` the first half is for what is known, the second for all. */
+/* `means` is scratch space for two values per partition: reported means in the
+ * first half, and reported plus imputed ones in the second. */
 static void
 gauge_read(const struct series *series, size_t gauge, unsigned window_s,
     int64_t at_s, double *means, struct signal_stats *ret)
 {
 	const struct part *last_part = NULL, *top_part = NULL;
-	struct said last = { .n = 0 };
+	struct gauge_reading last = { .n = 0 };
 	struct map_entry *e;
-	size_t i = 0, n = 0, n_filled = 0;
+	size_t i = 0, n = 0, n_imputed = 0;
 	double *filled = means + series->parts.n, top = 0, value;
 	bool capped = false, ignored;
 
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
-		struct said said;
+		struct gauge_reading reading;
 
 		if (part->gauges == NULL || agent_gone(part->agent, at_s))
 			continue;
-		said = said_by(part, gauge, window_s, at_s);
-		if (said.last_s == 0) {
-			n_filled += said_before(part, gauge, at_s,
-			    &filled[n_filled]);
+		reading = read_agent(part, gauge, window_s, at_s);
+		if (reading.last_s == 0) {
+			n_imputed += impute_gauge(part, gauge, at_s,
+			    &filled[n_imputed]);
 			continue;
 		}
-		filled[n_filled++] = said.mean;
-		if (is_later(&said, part, &last, last_part)) {
-			last = said;
+		filled[n_imputed++] = reading.mean;
+		if (is_later(&reading, part, &last, last_part)) {
+			last = reading;
 			last_part = part;
 		}
-		if (top_part == NULL || said.mean > top) {
-			top = said.mean;
+		if (top_part == NULL || reading.mean > top) {
+			top = reading.mean;
 			top_part = part;
 		}
-		means[n++] = said.mean;
-		ret->gauge_samples += MAX(said.n, 1);
+		means[n++] = reading.mean;
+		ret->gauge_samples += MAX(reading.n, 1);
 	}
 	if (n == 0)
 		return;
 	value = series->gauges[gauge].merge == SIGNAL_MAX ? top :
 	    series->gauges[gauge].merge == SIGNAL_LAST ? last.last :
-	    sum_of(means, n, &capped);
+	    capped_sum(means, n, &capped);
 	if (capped && ret->capped == NULL)
 		ret->capped = top_part->agent->name;
-	ret->gauges[ret->n_gauges].filled = n_filled == n ||
+	ret->gauges[ret->n_gauges].filled = n_imputed == n ||
 	    series->gauges[gauge].merge != SIGNAL_SUM ? value :
-	    sum_of(filled, n_filled, &ignored);
+	    capped_sum(filled, n_imputed, &ignored);
 	ret->gauges[ret->n_gauges].name = series->gauges[gauge].name;
 	ret->gauges[ret->n_gauges++].value = value;
 }

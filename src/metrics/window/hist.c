@@ -1,4 +1,4 @@
-/* Histograms that merge exactly. */
+/* Exponential latency histograms: quantiles, merging and compact storage. */
 #include "metrics/window/hist.h"
 
 #include <assert.h>
@@ -9,9 +9,9 @@ hist_index(double us)
 {
 	double position;
 
-	if (!(us > 1)) /* NaN too */
+	if (!(us > 1)) /* Also true for NaN. */
 		return 0;
-	/* Upper ends belong to their bucket, as in OpenTelemetry. */
+	/* Upper bounds are inclusive, as in OpenTelemetry. */
 	position = ceil(log2(us) * (1 << HIST_SCALE)) - 1;
 	if (position < 0)
 		return 0;
@@ -20,9 +20,9 @@ hist_index(double us)
 	return (unsigned)position;
 }
 
-/* The arithmetic middle m of (a, b] with |m - x| / x <= (b - a) / (2 a); the
- * harmonic one, 2ab / (a + b), is off by (b - a) / (b + a) at both ends, which
- * is the least possible. */
+/* For a bucket (a, b], the harmonic mean 2ab / (a + b) has the smallest
+ * possible relative error, (b - a) / (b + a). The arithmetic mean errs by up to
+ * (b - a) / 2a. */
 double
 hist_middle(unsigned index)
 {
@@ -34,9 +34,9 @@ hist_middle(unsigned index)
 	return 2 * a * b / (a + b);
 }
 
-/* Before counts are added from the bucket `index` on. */
+/* Lowers `from` before counts are added at `index` or above. */
 static void
-begin_at(struct hist *hist, unsigned index)
+extend_from(struct hist *hist, unsigned index)
 {
 	hist->from = hist->total == 0 ? index : MIN(hist->from, index);
 }
@@ -45,7 +45,7 @@ void
 hist_add(struct hist *hist, unsigned index, uint64_t count)
 {
 	assert(index < HIST_BUCKETS);
-	begin_at(hist, index);
+	extend_from(hist, index);
 	hist->counts[index] += count;
 	hist->total += count;
 }
@@ -54,7 +54,7 @@ double
 hist_quantile(const struct hist *hist, double q)
 {
 	enum { BLOCK = 16 };
-	uint64_t rank, seen = 0;
+	uint64_t rank, cumulative = 0;
 	size_t i, k;
 
 	assert(q >= 0 && q <= 1);
@@ -63,7 +63,7 @@ hist_quantile(const struct hist *hist, double q)
 	rank = (uint64_t)ceil(q * (double)hist->total);
 	if (rank == 0)
 		rank = 1;
-	/* Whole blocks first, by sums that do not wait for each other. */
+	/* Skip whole blocks first. Their independent additions pipeline well. */
 	for (i = hist->from; i < HIST_BUCKETS - BLOCK; i += BLOCK) {
 		const uint64_t *block = hist->counts + i;
 		uint64_t sum = 0;
@@ -71,51 +71,52 @@ hist_quantile(const struct hist *hist, double q)
 		for (k = 0; k < BLOCK; k += 4)
 			sum += (block[k] + block[k + 1]) +
 			    (block[k + 2] + block[k + 3]);
-		if (seen + sum >= rank)
+		if (cumulative + sum >= rank)
 			break;
-		seen += sum;
+		cumulative += sum;
 	}
 	for (; i < HIST_BUCKETS - 1; i++) {
-		seen += hist->counts[i];
-		if (seen >= rank)
+		cumulative += hist->counts[i];
+		if (cumulative >= rank)
 			break;
 	}
 	return hist_middle((unsigned)i);
 }
 
-/* Takes `less` away from the buckets that are folded into the i-th, of each in
- * proportion. */
+/* Removes `n_remove` samples proportionally from the buckets of folded bucket `i`. */
 static void
-fold_less(struct hist *hist, unsigned i, uint64_t less)
+remove_from_folded(struct hist *hist, unsigned i, uint64_t n_remove)
 {
 	uint64_t *counts = hist->counts + (size_t)i * HIST_FOLD;
-	uint64_t all = 0, seen = 0, taken = 0;
+	uint64_t all = 0, cumulative = 0, removed = 0;
 	unsigned k;
 
 	for (k = 0; k < HIST_FOLD; k++)
 		all += counts[k];
-	less = MIN(less, all);
-	hist->total -= less;
-	for (k = 0; k < HIST_FOLD && less != 0; k++) {
+	n_remove = MIN(n_remove, all);
+	hist->total -= n_remove;
+	for (k = 0; k < HIST_FOLD && n_remove != 0; k++) {
 		uint64_t upto, here;
 
-		seen += counts[k];
-		upto = seen == all ? less : MIN(less,
-		    (uint64_t)((double)seen / (double)all * (double)less));
-		here = MIN(upto - taken, counts[k]);
+		cumulative += counts[k];
+		upto = cumulative == all ?
+		    n_remove :
+		    MIN(n_remove,
+			(uint64_t)((double)cumulative / (double)all *
+			    (double)n_remove));
+		here = MIN(upto - removed, counts[k]);
 		counts[k] -= here;
-		taken += here;
+		removed += here;
 	}
-	assert(taken == less);
+	assert(removed == n_remove);
 }
 
-/* The share is taken of the counts so far, so that of many small ones not all
- * are rounded to nothing. */
+/* Rounds the cumulative count, so that many small buckets do not all round to zero. */
 void
 hist_thin(struct hist *hist, const struct hist *own, uint64_t keep)
 {
 	double share = own->total == 0 ? 0 : (double)keep / (double)own->total;
-	uint64_t seen = 0, kept = 0;
+	uint64_t cumulative = 0, kept = 0;
 	unsigned i;
 
 	assert(keep <= own->total);
@@ -124,10 +125,10 @@ hist_thin(struct hist *hist, const struct hist *own, uint64_t keep)
 
 		if (own->counts[i] == 0)
 			continue;
-		seen += own->counts[i];
-		upto = seen == own->total ? keep : MIN(keep,
-		    (uint64_t)((double)seen * share));
-		fold_less(hist, i, own->counts[i] - MIN(upto - kept,
+		cumulative += own->counts[i];
+		upto = cumulative == own->total ? keep : MIN(keep,
+		    (uint64_t)((double)cumulative * share));
+		remove_from_folded(hist, i, own->counts[i] - MIN(upto - kept,
 		    own->counts[i]));
 		kept = upto;
 	}
@@ -155,9 +156,9 @@ hist_subtract_folded(struct hist *folded, const struct hist_cells *cells)
 	folded->total -= cells == NULL ? 0 : cells->total;
 }
 
-/* -- cells ---------------------------------------------------------------- */
+/* -- Compact form -- */
 
-enum { CELLS_STEP = 16 }; /* spans begin and end at multiples of this */
+enum { CELLS_STEP = 16 }; /* Ranges are aligned to this many buckets. */
 
 static uint64_t
 width_max(unsigned width)
@@ -165,7 +166,7 @@ width_max(unsigned width)
 	return width == 8 ? UINT64_MAX : (UINT64_C(1) << 8 * width) - 1;
 }
 
-/* Counts are host integers at multiples of their width. */
+/* Counts are aligned integers in host byte order. */
 static uint64_t
 cell_get(const struct hist_cells *cells, unsigned i)
 {
@@ -209,7 +210,7 @@ hist_cells_count(const struct hist_cells *cells, unsigned i)
 	return cell_get(cells, i);
 }
 
-/* The same counts over a span that holds the old one, at least as wide. */
+/* Returns a copy with a range and count width that are at least those of `old`. */
 static struct hist_cells *
 cells_resized(const struct hist_cells *old, unsigned from, unsigned n,
     unsigned width)
@@ -227,7 +228,7 @@ cells_resized(const struct hist_cells *old, unsigned from, unsigned n,
 	return cells;
 }
 
-/* Makes room for buckets from `first` to `last`. */
+/* Grows the range to include the buckets `first` to `last`. */
 static void
 cells_span(struct hist_cells **cells, unsigned first, unsigned last)
 {
@@ -265,7 +266,7 @@ cell_add(struct hist_cells **cells, unsigned index, uint64_t count)
 	(*cells)->total += count;
 }
 
-/* Most counts fit where they are: as many pairs as do. */
+/* Fast path: adds pairs until one would overflow the current width. */
 #define ADD_FITTING(type) \
 	do { \
 		type *at = (void *)cells->counts; \
@@ -373,8 +374,8 @@ hist_cells_subtract(struct hist_cells *cells, const struct hist_cells *from)
 	}
 }
 
-/* This is what reading a window costs: spans are whole blocks, and pointers move on,
- * so that the compiler does several counts at once. */
+/* These loops dominate the cost of reading a window. The fixed block size lets
+ * the compiler vectorize them. */
 #define EACH_COUNT(name, type, operator) \
 	static void name(uint64_t *restrict counts, const type *restrict from, \
 	    unsigned n) \
@@ -420,7 +421,7 @@ hist_add_cells(struct hist *hist, const struct hist_cells *cells)
 {
 	if (cells == NULL)
 		return;
-	begin_at(hist, cells->from);
+	extend_from(hist, cells->from);
 	EACH_CELL(add);
 	hist->total += cells->total;
 }

@@ -1,26 +1,28 @@
-/* What signal's files share: a series per key, a part of it per agent. */
+/* Data structures of the window store: one series per key, partitioned by
+ * agent. A "step" is an index into a ring, in seconds or in 10-second
+ * intervals. */
 #pragma once
 
 #include "metrics/window/prefix_sum.h"
 #include "metrics/window/window.h"
 
 enum {
-	/* The longest window, and what lies behind it. */
+	/* The longest exact window plus the readable past. */
 	RING_SECONDS = SIGNAL_SECONDS + SIGNAL_PAST_MAX_S,
-	/* Tens behind a window: its far end, what can be read of the past,
-	 * and the one that is open. */
+	/* Intervals kept beyond a window: its far end, the readable past and
+	 * the current interval. */
 	RING_TENS_MORE = 6,
 	RING_TENS_MIN = SIGNAL_KEEP_MIN_S / SIGNAL_TEN_S,
 	HEARD_TENS = SIGNAL_WINDOW_MAX_S / SIGNAL_TEN_S + RING_TENS_MORE,
-	/* Those which can be added to, at the newest and before it. */
+	/* The newest intervals, which still accept late buckets. */
 	OPEN_TENS = 8,
-	LISTEN_GAP_MAX_S = 10, /* between two calls of fleet_listen */
+	LISTEN_GAP_MAX_S = 10, /* Between calls of window_store_tick(). */
 };
 
-/* -- sums ----------------------------------------------------------------- */
+/* -- Sums -- */
 
-/* Everything that is summed, as whole numbers, so that the order of adding
- * does not matter; gauges in steps of 2^-20. */
+/* All sums are integers, so the order of addition does not matter. Gauges are
+ * fixed-point numbers in units of 2^-20. */
 enum sum {
 	SUM_REQUESTS,
 	SUM_ERRORS,
@@ -31,7 +33,7 @@ enum sum {
 	SUM_CPU_N,
 	SUM_MEMORY,
 	SUM_MEMORY_N,
-	SUM_BUCKETS, /* how many were added */
+	SUM_BUCKETS, /* Number of buckets added. */
 	SUM__COUNT,
 };
 struct sums {
@@ -39,12 +41,17 @@ struct sums {
 };
 enum { GAUGE_STEPS = 1 << 20 };
 
+/* Converts the sums of one bucket to fixed point. */
 struct sums sums_from(const struct signal_sums *sums);
+
+/* Converts fixed-point sums to the public form. */
 struct signal_sums sums_public(const struct sums *sums);
+
+/* Adds `from` to `to`. */
 void sums_add(struct sums *to, const struct sums *from);
 
-/* One agent's part, in steps of which no sum over a ring passes 2^32: what is
- * more per step counts as SHARE_STEP_MAX. */
+/* One agent's counts. Each step saturates at SHARE_STEP_MAX, so that no sum
+ * over a ring exceeds 32 bits. */
 enum share {
 	SHARE_REQUESTS,
 	SHARE_ERRORS,
@@ -52,7 +59,7 @@ enum share {
 	SHARE_REJECTED,
 	SHARE_CPU,
 	SHARE_MEMORY,
-	SHARE_LATENCY, /* latencies, whatever the requests are */
+	SHARE_LATENCY, /* Number of latency samples. */
 	SHARE__COUNT,
 };
 struct shares {
@@ -61,41 +68,45 @@ struct shares {
 #define SHARE_STEP_MAX (UINT32_MAX / (HEARD_TENS + 1))
 enum { SHARE_GAUGE_STEPS = 64 };
 
-/* -- when somebody was heard ----------------------------------------------- */
+/* -- Presence -- */
 
-/* By the time of buckets. */
+/* The seconds for which an agent reported, by bucket time. */
 struct presence {
-	int64_t first_s; /* since when without a silence of SIGNAL_SEEN_S */
-	int64_t last_s; /* 0 = never */
-	uint64_t bits; /* bit i: heard at last_s - i */
+	int64_t first_s; /* Start of reporting, after any long outage. */
+	int64_t last_s; /* 0 means never. */
+	uint64_t bits; /* Bit i is set if last_s - i was reported. */
 };
+
+/* Marks the second `at_s` as reported. */
 void presence_add(struct presence *presence, int64_t at_s);
-/* Heard in the SIGNAL_SEEN_S, or SIGNAL_NOW_S, before `at_s`? */
+/* Returns true if there was a report in the WINDOW_EXPECTED_S before `at_s`. */
 bool presence_seen(const struct presence *presence, int64_t at_s);
+
+/* Returns true if there was a report in the WINDOW_ACTIVE_S before `at_s`. */
 bool presence_now(const struct presence *presence, int64_t at_s);
-/* Heard in that very second, of the last 64? */
+/* Returns true if `at_s` was reported. Only the last 64 seconds are tracked. */
 bool presence_at(const struct presence *presence, int64_t at_s);
 
-/* -- agents --------------------------------------------------------------- */
+/* -- Agents -- */
 
-/* Which reports of one start were taken: all before `base`, and those whose
- * bit is set. */
+/* Anti-replay window for one run of an agent. Sequence numbers below `base`,
+ * and those whose bit is set, have been ingested. */
 struct epoch {
 	uint64_t id;
 	bool used, bye;
-	int64_t last_s; /* newest bucket */
+	int64_t last_s; /* Time of the newest bucket. */
 	uint64_t base;
 	uint64_t bits[SIGNAL_SEQ_BITS / 64];
 };
 
-/* The least late of the reports of this half minute, and of the one before:
- * a report waits, but none comes before it was sent. */
+/* Clock skew estimate, from the least delayed report of the current and the
+ * previous half minute. A report can be delayed but never arrives early. */
 struct skew {
-	int64_t since_s; /* 0 = no report yet */
-	int64_t half; /* since 1970 */
-	int64_t best[2]; /* seconds ahead of us; [1] is the older one */
+	int64_t since_s; /* 0 before the first report. */
+	int64_t half; /* Half minutes since the Unix epoch. */
+	int64_t best[2]; /* Seconds ahead of our clock; [1] is older. */
 	bool has[2];
-	int64_t s; /* as it is now: 0 within SIGNAL_SKEW_MAX_S */
+	int64_t s; /* The estimate; 0 within WINDOW_SKEW_MAX_S. */
 };
 
 struct agent {
@@ -103,89 +114,94 @@ struct agent {
 	struct presence presence;
 	struct epoch epochs[SIGNAL_EPOCHS];
 	struct skew skew;
-	size_t n_unknown; /* keys that nobody watches, brought by it */
-	size_t bytes; /* of its parts in windows, about */
-	uint32_t number; /* while a slot is written */
+	size_t n_unknown; /* Unwatched keys that this agent created. */
+	size_t bytes; /* Approximate size of its partitions. */
+	uint32_t number; /* Index in the block being written. */
 };
 
-/* Did its newest start say goodbye, with nothing reported from `at_s` on? */
+/* Returns true if the agent's latest epoch shut down cleanly and reported
+ * nothing from `at_s` on. */
 bool agent_gone(const struct agent *agent, int64_t at_s);
-/* Was this report new? It is not from now on. */
+/* Marks a report as ingested. Returns false if it is a duplicate or too old. */
 bool agent_take(struct agent *agent, uint64_t epoch, uint64_t seq);
+
+/* Marks an epoch as shut down cleanly. */
 void agent_goodbye(struct agent *agent, uint64_t epoch);
-/* A bucket of this start came. */
+/* Records that a bucket of this epoch arrived. */
 void agent_heard(struct agent *agent, uint64_t epoch, int64_t at_s);
-/* How far to move the buckets of a report sent at `sent_s`. */
+/* Updates the skew estimate and returns the seconds by which to move back the
+ * buckets of a report sent at `sent_s`. */
 int64_t agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s);
-/* When it was heard, by clocks that no longer hold; not what it sent. */
+/* Clears all timestamps after a clock change. Sequence numbers are kept. */
 void agent_forget(struct agent *agent);
+
+/* Frees the agent. */
 void agent_free(struct agent *agent);
 
-/* -- series --------------------------------------------------------------- */
+/* -- Series -- */
 
-/* What an agent's probes came to in one second. */
+/* An agent's probe results in one second. */
 struct probe_slot {
 	int64_t at;
 	uint64_t generation;
 	uint32_t ok, failed;
 };
 
-/* What became of calls in one second, of all agents: the newest words, and last
- * all others. Counts stop at UINT32_MAX. */
+/* Call outcomes of all agents in one second: the newest generations separately,
+ * and all others in the last entry. Counts saturate at UINT32_MAX. */
 enum { FLOW_WORDS = 3, FLOW_COUNTS = 7 };
 struct flow_word {
-	uint64_t generation; /* 0 = free, or the others */
-	uint32_t counts[FLOW_COUNTS]; /* as in struct signal_flow */
+	uint64_t generation; /* 0 if unused, and in the last entry. */
+	uint32_t counts[FLOW_COUNTS]; /* In the order of struct metric_flow. */
 };
 struct flow_slot {
 	int64_t at;
 	struct flow_word words[FLOW_WORDS];
 };
 
-/* What an agent said of a gauge by name in one second. */
+/* An agent's value of a custom gauge in one second. */
 struct gauge_slot {
 	int64_t at;
 	double value;
 };
 
-struct named { /* a gauge that is watched */
+struct named { /* A watched custom gauge. */
 	char name[SIGNAL_GAUGE_NAME_MAX + 1];
 	enum signal_merge merge;
 };
 
-/* One agent's part in one key. */
+/* One agent's partition of a series. */
 struct part {
 	struct agent *agent;
 	struct presence presence;
-	int64_t twice_s; /* another one told of its endpoint, too; 0 = never */
-	struct prefix seconds; /* of struct shares; circuits only */
+	int64_t twice_s; /* Last duplicate scrape; 0 if never. */
+	struct prefix seconds; /* Of struct shares; circuits only. */
 	struct prefix tens;
-	int64_t told_from_s, told_to_s; /* words of the circuit; 0 = never */
-	struct probe_slot *probes; /* RING_SECONDS; NULL until there are any */
-	/* RING_SECONDS of each of the series' gauges; NULL until there are
-	 * any. */
+	int64_t told_from_s, told_to_s; /* Range with flows; 0 if none. */
+	struct probe_slot *probes; /* RING_SECONDS entries, or NULL. */
+	/* RING_SECONDS entries for each gauge of the series, or NULL. */
 	struct gauge_slot *gauges;
-	/* Its latencies in the tens that are open, by step % OPEN_TENS:
-	 * HIST_FOLD buckets are one. */
+	/* The agent's coarse latency histograms in the open intervals, indexed
+	 * by step % OPEN_INTERVALS. */
 	struct hist_cells *own[OPEN_TENS];
 };
 
-/* The latencies of ten seconds. Once it is closed there is the agent that has
- * more of them than all others, if one has, and its own, folded; NULL = all of
- * them. */
+/* The latencies of one interval. After it closes, `top` is the agent with the
+ * majority of the samples, if any, and `own` is that agent's coarse histogram
+ * (NULL if it has all samples). */
 struct ten {
 	struct hist_cells *all, *own;
 	const struct agent *top;
 };
 
-/* The histogram of a window that is watched: of the `n` tens before the newest,
- * which is what a tick reads. */
+/* The incrementally maintained histogram of a watched window. It covers the `n`
+ * intervals before the newest one. */
 struct rolling {
 	unsigned n;
 	struct hist_cells *cells;
-	/* Of those that are closed, what one agent has of the tens in which it
-	 * has most, folded, and how many it said these are: of the agent that
-	 * is most likely to have most in the window. NULL = of nobody. */
+	/* The agent most likely to dominate the window, or NULL; its coarse
+	 * histogram over the closed intervals in which it has the majority; and
+	 * its sample count in those. */
 	const struct agent *top;
 	struct hist_cells *own;
 	uint64_t shares;
@@ -195,54 +211,67 @@ struct series {
 	char *key;
 	bool is_circuit;
 	int64_t last_s;
-	struct agent *unknown_of; /* who brought it, while nobody watches */
-	struct prefix seconds, tens; /* of struct sums */
-	struct ten *latency; /* as many as tens.cap */
-	struct flow_slot *flows; /* RING_SECONDS; NULL until there are any */
-	uint64_t fresh; /* bit step % 64: changed since it was written */
+	struct agent *unknown_of; /* The creator, while the key is unwatched. */
+	struct prefix seconds, tens; /* Of struct sums. */
+	struct ten *latency; /* One entry per interval. */
+	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
+	uint64_t fresh; /* Bit step % 64: changed since last written. */
 	struct rolling rolling[SIGNAL_WINDOWS_MAX];
 	size_t n_rolling;
-	struct map parts; /* agent's name -> struct part */
-	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* that are kept */
+	struct map parts; /* Agent name to struct part. */
+	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* Retained windows. */
 	size_t n_windows;
-	/* The round that watched it last (0 = nobody watches), and the windows
-	 * that this round says. */
+	/* The last round that watched the key (0 if unwatched), and the windows
+	 * that this round requested. */
 	uint64_t watched;
 	unsigned said_s[SIGNAL_WINDOWS_MAX];
 	size_t n_said;
-	struct map *bound; /* names; NULL = every agent of the region */
+	struct map *bound; /* Allowed agent names; NULL allows the region. */
 	struct named gauges[SIGNAL_GAUGES_MAX], said_gauges[SIGNAL_GAUGES_MAX];
-	size_t n_gauges, n_said_gauges; /* kept; said in this round */
-	bool by_zone, by_instance; /* as this round says */
-	struct map zones; /* name -> struct series, which the fleet owns */
-	struct map endpoints; /* name -> struct endpoint (twice.c) */
-	const struct endpoint *twice; /* of which nobody was told yet */
-	int64_t twice_s; /* when two agents told of one endpoint; 0 = never */
+	size_t n_gauges, n_said_gauges;
+	bool by_zone, by_instance;
+	struct map zones; /* Name to struct series, owned by the store. */
+	struct map endpoints; /* Name to struct endpoint. */
+	const struct endpoint *twice; /* A duplicate not yet reported. */
+	int64_t twice_s; /* Last duplicate scrape; 0 if never. */
 };
 
+/* Creates an empty series with a copy of `key`. */
 struct series *series_new(struct str key);
+
+/* Frees the series and its partitions. */
 void series_free(struct series *series);
-/* Everything that was reported; what is watched stays. */
+/* Discards all reported data but keeps the watches. */
 void series_forget(struct series *series);
+
+/* Returns true if the agent may report this series. */
 bool series_allows(const struct series *series, struct str agent);
+
+/* Finds or creates the agent's partition. Returns NULL at the agent limit. */
 struct part *series_part(struct series *series, struct agent *agent);
+
+/* Frees a partition. */
 void part_free(struct part *part);
-/* Adds a bucket of `part`'s agent at the second `at_s`. */
+/* Adds a bucket from the agent of `part` at the second `at_s`. */
 void series_add(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at_s);
-/* Forgets the part, and that it was the top of any ten. */
+/* Removes a partition and all references to it as the dominant agent. */
 void series_drop_part(struct series *series, struct part *part);
-/* What a ten had is replaced; gives away `cells`. */
+/* Replaces an interval's data. Takes ownership of `cells`. */
 void series_set_ten(struct series *series, int64_t step,
     const struct sums *sums, struct hist_cells *cells);
+
+/* Replaces a partition's counts for an interval. */
 void part_set_ten(struct part *part, int64_t step, const struct shares *shares);
-/* Keeps what these windows need, each up to SIGNAL_WINDOW_MAX_S. */
+/* Sizes the series for these windows, each at most WINDOW_MAX_S. */
 void series_keep(struct series *series, const unsigned *windows_s, size_t n);
-/* The longest window that is watched, in tens. */
+/* Returns the longest retained window, in intervals. */
 unsigned series_keeps(const struct series *series);
 
-/* Spans of steps: from <= step < to. */
+/* Returns the sums over the steps [from, to). */
 struct sums series_sums(const struct prefix *ring, int64_t from, int64_t to);
+
+/* Returns an agent's counts over the steps [from, to). */
 static inline struct shares
 part_shares(const struct prefix *ring, int64_t from, int64_t to)
 {
@@ -257,156 +286,173 @@ part_shares(const struct prefix *ring, int64_t from, int64_t to)
 		shares.v[i] = last->v[i] - before->v[i];
 	return shares;
 }
-/* Spreads tens over seconds of which nothing is known. */
+/* Spreads recent intervals evenly over seconds that have no data. */
 void series_fill_seconds(struct series *series, int64_t partial_step,
     unsigned partial_s);
 
-/* -- top.c: who has most of a ten's latencies ------------------------------- */
+/* -- Dominant agent per interval (agent_cap.c) -- */
 
-/* The ten of a step that `tens` has. */
+/* Returns the latencies of an interval, which must be in the ring. */
 struct ten *series_ten(const struct series *series, int64_t step);
+
+/* Frees an interval's histograms and zeroes it. */
 void ten_clear(struct ten *ten);
-/* Before the same is added to the ten's own. */
+/* Adds a bucket's latencies to the agent's histogram. Call it before adding
+ * them to the interval's histogram. */
 void top_add(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t step);
-/* The step can be added to no more. */
+/* Closes an interval, keeping only the dominant agent's histogram. */
 void top_close(struct series *series, int64_t step);
-/* Are the part's own latencies of a ten that there is more than those of all
- * others? Then top_own() has them, folded; NULL = all are its own. */
+/* Returns true if the partition has the majority of the interval's latencies. */
 bool top_has(const struct series *series, const struct part *part,
     int64_t step);
+
+/* Returns the dominant partition's coarse histogram, or NULL if it has all of
+ * the interval's latencies. */
 const struct hist_cells *top_own(const struct series *series,
     const struct part *part, int64_t step);
-/* The part that has most, or NULL. */
+/* Returns the interval's dominant partition, or NULL. */
 const struct part *top_part(const struct series *series, int64_t step);
-/* Puts back what was written of a ten that was just set; gives away `own`. */
+/* Restores the dominant agent of a restored interval. Takes ownership of `own`. */
 void top_set(struct series *series, struct part *part, int64_t step,
     struct hist_cells *own);
-/* The newest ten moved on by one. */
+/* Updates the rolling windows after the series advanced by one interval. */
 void top_roll(struct series *series);
+
+/* Clears the dominant agent of a rolling window. */
 void top_unroll(struct rolling *rolling);
-/* Nothing is left of it: of an open ten, or of a part. */
+/* Frees all per-agent histograms of an open interval. */
 void top_forget_ten(struct series *series, int64_t step);
+
+/* Frees a partition's histograms of all open intervals. */
 void top_forget_part(struct part *part);
 
-/* -- flow.c: what became of calls ------------------------------------------ */
+/* -- Call outcomes by generation (call_outcomes.c) -- */
 
+/* Adds a bucket's call outcomes at the second `at`. */
 void flow_put(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at);
 
 struct fleet;
 
-/* -- gauges by name ------------------------------------------------------- */
+/* -- Custom gauges (gauge.c) -- */
 
-/* What this round says is kept from now on; what was kept under another list
- * is forgotten. */
+/* Applies the gauges requested in this round. Discards the stored values if the
+ * list of names changed. */
 void gauges_keep(struct series *series);
-/* One more watch of this round. */
+/* Adds the gauges of a watch to those requested in this round. */
 void gauges_say(struct series *series, const struct signal_watch *watch);
+
+/* Stores the bucket's values of the watched gauges. */
 void gauges_put(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at);
+
+/* Aggregates the custom gauges of a window into `ret`. */
 void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
     struct signal_stats *ret);
 
-/* -- twice.c: endpoints that several agents scrape -------------------------- */
+/* -- Scrape deduplication (scrape_dedup.c) -- */
 
-/* Does the bucket count, or did another agent tell the same? */
+/* Returns false if the bucket duplicates another agent's scrape. */
 bool twice_counts(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at);
-/* Forgets those that nobody told of since `before`. */
+/* Removes endpoints last reported before `before`. */
 void twice_expire(struct series *series, int64_t before);
 
-/* -- fill.c: agents that are silent ----------------------------------------- */
+/* -- Imputation (impute.c) -- */
 
-/* It is expected, and was not heard of this key lately. */
+/* Returns true if the agent is expected but not currently reporting this key. */
 bool part_is_silent(const struct part *part, int64_t at_s);
-/* What `unheard` of the stats is; all before it are read already. */
-double fill_read(const struct fleet *fleet, const struct series *series,
+/* Computes `imputed_calls`. The sums and agent counts of `stats` must be set. */
+double fill_read(const struct fleet *store, const struct series *series,
     const struct signal_stats *stats, int64_t at_s);
 
-/* -- zones ---------------------------------------------------------------- */
+/* -- Zones (zone.c) -- */
 
-/* The windows of the report's zone, of a key that is watched by zone. NULL where
- * a limit is reached. */
-struct series *zones_series(struct fleet *fleet, struct series *series,
+/* Finds or creates the series of a zone. Returns NULL at a limit. */
+struct series *zones_series(struct fleet *store, struct series *series,
     struct str zone);
-/* Watches the zones of a key as the key is. */
-void zones_watch(struct fleet *fleet, const struct series *series,
+/* Applies a key's watch to each of its zones. */
+void zones_watch(struct fleet *store, const struct series *series,
     const struct signal_watch *watch);
-/* Forgets the zones that were not heard since `before`. */
-void zones_expire(struct fleet *fleet, struct series *series, int64_t before);
+/* Detaches the zones last reported before `before`. */
+void zones_expire(struct fleet *store, struct series *series, int64_t before);
+
+/* Frees the zone index. The store owns the zones' series. */
 void zones_free(struct series *series);
 
-/* -- the fleet ------------------------------------------------------------ */
+/* -- Queries -- */
 
-/* -- what is read (read.c, flow.c, zone.c) ---------------------------------- */
-
-/* The public functions of these names, which also go on tapes: tape.c. */
-void window_read(const struct fleet *fleet, struct str key, unsigned window_s,
+/* These implement the window_store_* queries of window.h, which recording.c
+ * wraps to record or replay their results. */
+void window_read(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_stats *ret);
-bool window_sums(const struct fleet *fleet, struct str key, unsigned window_s,
+bool window_sums(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_sums *ret);
-size_t window_shares(const struct fleet *fleet, struct str key,
+size_t window_shares(const struct fleet *store, struct str key,
     unsigned window_s, int64_t at_s, struct signal_share *shares, size_t max);
-size_t window_agents(const struct fleet *fleet, struct str key, int64_t at_s,
+size_t window_agents(const struct fleet *store, struct str key, int64_t at_s,
     struct str *names, size_t max);
-size_t window_probes(const struct fleet *fleet, struct str key,
+size_t window_probes(const struct fleet *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
     struct signal_probes *probes, size_t max);
-size_t window_flow(const struct fleet *fleet, struct str key,
+size_t window_flow(const struct fleet *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s, struct signal_flow *ret);
-size_t window_zones(const struct fleet *fleet, struct str key,
+size_t window_zones(const struct fleet *store, struct str key,
     struct str zones[SIGNAL_ZONES_MAX]);
-bool window_rates(const struct fleet *fleet, struct str key, int64_t at_s,
+bool window_rates(const struct fleet *store, struct str key, int64_t at_s,
     struct signal_rates *ret);
-uint64_t window_run(const struct fleet *fleet, struct str key, unsigned max_s,
+uint64_t window_run(const struct fleet *store, struct str key, unsigned max_s,
     int64_t at_s);
-size_t window_runs(const struct fleet *fleet, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *runs, size_t max);
+size_t window_runs(const struct fleet *store, struct str key, unsigned max_s,
+    int64_t at_s, struct signal_run *streaks, size_t max);
 
-/* Of a fleet that ends; it lives in an arena. NULL is fine. */
+/* Releases a recording's heap memory; the rest is in its arena. Accepts NULL. */
 struct tape;
-void tape_fini(struct tape *tape);
+void tape_fini(struct tape *recording);
 
-/* How many agents reported a second that is a hole. */
+/* The number of agents that reported a second of a gap. */
 struct fill {
 	int64_t at;
 	size_t n;
 };
 
 struct fleet {
-	struct map agents; /* name -> struct agent */
-	struct map keys; /* key -> struct series */
+	struct map agents; /* Name to struct agent. */
+	struct map keys; /* Key to struct series. */
 	size_t n_unknown;
-	/* What agents' parts take, about, and those in keys that nobody watches:
-	 * counted anew by fleet_expire(). */
+	/* Approximate size of all partitions, and of those of unwatched keys.
+	 * window_store_expire() recomputes both. */
 	size_t bytes, unwatched_bytes;
-	uint64_t round; /* of watches */
+	uint64_t round; /* The current round of watches. */
 	struct signal_counts counts;
-	/* Seconds that are known, by second and by ten: uint64_t each. */
+	/* Counts of covered seconds (uint64_t), per second and per interval. */
 	struct prefix heard_seconds, heard_tens;
-	int64_t listened_s; /* the last call of fleet_listen; 0 = none */
+	int64_t listened_s; /* Last window_store_tick(); 0 if none. */
 	struct fill fill[RING_SECONDS];
-	/* The newest ten that was put back, if it is not whole. */
+	/* The newest restored interval, if it is incomplete. */
 	int64_t partial_step;
 	unsigned partial_s;
-	bool only_watched; /* keys are put back from closed slots */
-	struct tape *tape; /* of what is read; NULL = none */
+	bool only_watched; /* Restore only watched keys. */
+	struct tape *tape; /* NULL unless recording or replaying. */
 };
 
-/* NULL where a limit is reached; by NULL: no agent brings it. */
-struct agent *fleet_agent(struct fleet *fleet, struct str name);
-struct series *fleet_series(struct fleet *fleet, struct str key,
+/* Finds or creates an agent. Returns NULL at the limit. */
+struct agent *fleet_agent(struct fleet *store, struct str name);
+
+/* Finds or creates a series and charges it to the agent `by`, which may be
+ * NULL. Returns NULL at a limit. */
+struct series *fleet_series(struct fleet *store, struct str key,
     struct agent *by);
-/* The agent's part in the series, within the limits of bytes; or NULL. */
-struct part *fleet_part(struct fleet *fleet, struct series *series,
+/* Finds or creates the agent's partition. Returns NULL at a memory limit. */
+struct part *fleet_part(struct fleet *store, struct series *series,
     struct agent *agent);
-/* Did this controller listen in that second? */
-bool fleet_heard(const struct fleet *fleet, int64_t second);
-/* Seconds of the window that are no hole. */
-unsigned fleet_known_s(const struct fleet *fleet, unsigned window_s,
+/* Returns true if the second is covered. */
+bool fleet_heard(const struct fleet *store, int64_t second);
+/* Returns the number of covered seconds in the window. */
+unsigned fleet_known_s(const struct fleet *store, unsigned window_s,
     int64_t at_s);
-/* Are these enough to judge by? */
-bool window_whole(const struct fleet *fleet, unsigned window_s, int64_t at_s);
-/* The first `n` seconds of the ten are no hole. */
-void fleet_know_ten(struct fleet *fleet, int64_t step, unsigned n);
+/* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
+bool window_whole(const struct fleet *store, unsigned window_s, int64_t at_s);
+/* Marks the first `n` seconds of an interval as covered. */
+void fleet_know_ten(struct fleet *store, int64_t step, unsigned n);

@@ -1,9 +1,9 @@
-/* Rings of running sums. */
+/* Ring buffer of prefix sums, for constant-time range sums. */
 #include "metrics/window/prefix_sum.h"
 
 #include <assert.h>
 
-const uint64_t prefix_nothing[PREFIX_SUMS_MAX]; /* the sums of no steps */
+const uint64_t prefix_nothing[PREFIX_SUMS_MAX];
 
 static char *
 item(const struct prefix *prefix, uint32_t i)
@@ -17,7 +17,7 @@ base(const struct prefix *prefix)
 	return item(prefix, prefix->cap);
 }
 
-/* Of a step that it has. */
+/* Returns the storage of a step that is in the ring. */
 static char *
 slot(const struct prefix *prefix, int64_t step)
 {
@@ -76,7 +76,7 @@ prefix_advance(struct prefix *prefix, int64_t step)
 		prefix->at = prefix->at + 1 == prefix->cap ? 0 : prefix->at + 1;
 		next = item(prefix, prefix->at);
 
-		/* The oldest makes room. */
+		/* Evict the oldest step. */
 		memcpy(base(prefix), next, prefix->size);
 		if (next != newest)
 			memcpy(next, newest, prefix->size);

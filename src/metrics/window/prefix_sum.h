@@ -1,40 +1,43 @@
-/* Rings of running sums: the sum of any span of steps (seconds, or tens of
- * seconds) costs the same, however long it is. */
+/* Ring buffer of prefix sums. The sum over any range of steps takes constant
+ * time. Not thread-safe. */
 #pragma once
 
 #include "base/base.h"
 
-enum { PREFIX_SUMS_MAX = 16 }; /* numbers of 8 bytes in one step */
+enum { PREFIX_SUMS_MAX = 16 }; /* 64-bit words per step. */
 
-/* Each step holds the sums of all steps up to and with it, so that a span is
- * the difference of two; what overflows does so in both. What the sums are is
- * the owner's: an array of unsigned numbers of `size` bytes in all. */
+/* Each step holds the sums of all steps up to and including it, so a range is
+ * the difference of two steps, which stays correct under wraparound. A step is
+ * an array of unsigned integers of `size` bytes in total. */
 struct prefix {
-	int64_t head; /* the newest step; 0 = none yet */
-	uint32_t cap; /* steps */
+	int64_t head; /* The newest step; 0 if empty. */
+	uint32_t cap; /* In steps. */
 	uint32_t size;
-	uint32_t at; /* where the newest stands in `items` */
-	/* cap of them, and the sums before the oldest; NULL until there is a
-	 * step: most keys are watched before anybody reports them, or never
-	 * reported. */
+	uint32_t at; /* Index of the newest step in `items`. */
+	/* `cap` steps, followed by the sums before the oldest. Allocated on
+	 * first use, because many watched keys are never reported. */
 	char *items;
 };
 
+/* Initializes an empty ring of `cap` steps of `size` bytes each. */
 void prefix_init(struct prefix *prefix, uint32_t cap, size_t size);
-void prefix_fini(struct prefix *prefix); /* fine when zeroed */
-/* Keeps the newest `cap` steps. */
+
+/* Frees the ring's memory. Accepts a zeroed ring. */
+void prefix_fini(struct prefix *prefix);
+/* Changes the capacity, keeping the newest `cap` steps. */
 void prefix_resize(struct prefix *prefix, uint32_t cap);
-/* Makes `step`, which is above 0, the newest if it is newer. */
+/* Advances the ring to `step`, which must be positive, if that is newer. */
 void prefix_advance(struct prefix *prefix, int64_t step);
-/* Is the step one that can be changed? */
+/* Returns true if the step is in the ring. */
 bool prefix_has(const struct prefix *prefix, int64_t step);
-/* The sums at a step that it has. */
+/* Returns the mutable sums of a step, which must be in the ring. */
 void *prefix_at(struct prefix *prefix, int64_t step);
-/* The sums up to and with any step: those of the newest for later ones, and
- * what lies before the oldest for earlier ones. Here, since a window of many
- * agents is read by little else; and counted from the newest, since a remainder
- * would be much of what that costs. */
+/* The sums of an empty ring. */
 extern const uint64_t prefix_nothing[PREFIX_SUMS_MAX];
+
+/* Returns the sums up to and including `step`, clamped to the ring's range. It
+ * is inline and avoids a modulo because it dominates reads of windows with many
+ * agents. */
 static inline const void *
 prefix_sums(const struct prefix *prefix, int64_t step)
 {

@@ -1,12 +1,12 @@
-/* Reports: from the fields of a message to buckets, and back. Nothing that is
- * not a plausible number gets through. */
+/* Encoding and validation of agents' metric reports, and conversion of window
+ * statistics to policy input. */
 #include <assert.h>
 #include <math.h>
 
 #include "base/name_validation.h"
 #include "metrics/window/window.h"
 
-/* The counters of a bucket, in the message and in the sums. */
+/* Maps the counter fields of a message to struct metric_sums. */
 static const struct {
 	const char *name;
 	size_t offset;
@@ -19,18 +19,18 @@ static const struct {
 };
 
 static uint64_t *
-counter_of(struct signal_sums *sums, size_t i)
+counter_at(struct signal_sums *sums, size_t i)
 {
 	return (uint64_t *)(void *)((char *)sums + counters[i].offset);
 }
 
 static enum err
-bad_field(struct diag *diag, const char *name, const char *what)
+bad_field(struct diag *diag, const char *name, const char *reason)
 {
-	return err_set(diag, ERR_INVAL, "%s: %s", name, what);
+	return err_set(diag, ERR_INVAL, "%s: %s", name, reason);
 }
 
-/* An absent counter is 0: nobody counted. */
+/* An absent counter is 0. */
 static enum err
 parse_counters(struct value bucket, struct signal_sums *sums, struct diag *diag)
 {
@@ -46,13 +46,13 @@ parse_counters(struct value bucket, struct signal_sums *sums, struct diag *diag)
 		if (!value_is_number(*v) || !value_to_int64(*v, &n) || n < 0 ||
 		    (uint64_t)n > SIGNAL_COUNT_MAX)
 			return bad_field(diag, counters[i].name,
-			    "not a count from 0 to 10^9");
-		*counter_of(sums, i) = (uint64_t)n;
+			    "expected a count from 0 to 10^9");
+		*counter_at(sums, i) = (uint64_t)n;
 	}
 	if (sums->errors > sums->requests)
-		return bad_field(diag, "errors", "more than requests");
+		return bad_field(diag, "errors", "exceeds requests");
 	if (sums->slow > sums->requests)
-		return bad_field(diag, "slow", "more than requests");
+		return bad_field(diag, "slow", "exceeds requests");
 	return OK;
 }
 
@@ -67,7 +67,7 @@ parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n,
 		return OK;
 	d = value_to_double(*v);
 	if (!value_is_number(*v) || !(d >= 0) || d > SIGNAL_GAUGE_MAX)
-		return bad_field(diag, name, "not a number from 0 to 10^6");
+		return bad_field(diag, name, "expected a number from 0 to 10^6");
 	*sum = d;
 	*n = 1;
 	return OK;
@@ -102,11 +102,11 @@ parse_latency(struct arena *arena, struct value map,
 		return OK;
 	if (v->tag != VALUE_ARRAY || v->len > 2 * HIST_BUCKETS ||
 	    v->len % 2 != 0)
-		return bad_field(diag, "hist", "not an array of pairs");
+		return bad_field(diag, "hist", "expected an array of pairs");
 	pairs = arena_array(arena, v->len / 2, sizeof(*pairs));
 	for (i = 0; i < v->len / 2; i++) {
 		if (!parse_pair(v->items + 2 * i, after, &pairs[i]))
-			return bad_field(diag, "hist", "not pairs of an "
+			return bad_field(diag, "hist", "expected pairs of an "
 			    "ascending index and a count");
 		after = pairs[i].index;
 	}
@@ -122,7 +122,7 @@ parse_name(struct value map, const char *name, enum name_kind kind,
 	const struct value *v = value_object_get_c(map, name);
 
 	if (v == NULL || v->tag != VALUE_STRING || v->len > SIGNAL_NAME_MAX)
-		return bad_field(diag, name, "not a name");
+		return bad_field(diag, name, "expected a name");
 	*ret = value_str(*v);
 	return name_check(kind, *ret, name, diag);
 }
@@ -134,11 +134,11 @@ parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
 
 	if (v == NULL || !value_to_u64(*v, ret))
 		return bad_field(diag, name,
-		    "not an unsigned number of 64 bits");
+		    "expected an unsigned 64-bit integer");
 	return OK;
 }
 
-/* Absent reads as 0. */
+/* Absent fields are 0. */
 static enum err
 parse_probes(struct value map, struct signal_bucket *bucket, struct diag *diag)
 {
@@ -158,7 +158,7 @@ parse_probes(struct value map, struct signal_bucket *bucket, struct diag *diag)
 			e = parse_u64(map, fields[i].name, fields[i].at, diag);
 	if (e == OK && (bucket->probes_ok > SIGNAL_COUNT_MAX ||
 	    bucket->probes_failed > SIGNAL_COUNT_MAX))
-		e = bad_field(diag, "probes_ok", "not a count from 0 to 10^9");
+		e = bad_field(diag, "probes_ok", "expected a count from 0 to 10^9");
 	return e;
 }
 
@@ -172,7 +172,7 @@ parse_gauges(struct arena *arena, struct value map,
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
 	if (v->tag != VALUE_OBJECT || v->len > SIGNAL_GAUGES_MAX)
-		return bad_field(diag, "gauges", "not a map, or too long");
+		return bad_field(diag, "gauges", "not a map, or too many entries");
 	gauges = arena_array(arena, v->len, sizeof(*gauges));
 	for (uint32_t i = 0; i < v->len; i++) {
 		struct value name = v->pairs[i].key, number = v->pairs[i].val;
@@ -183,7 +183,7 @@ parse_gauges(struct arena *arena, struct value map,
 		    name.len > SIGNAL_GAUGE_NAME_MAX ||
 		    !value_is_number(number) || !(fabs(d) <= SIGNAL_NUMBER_MAX))
 			return bad_field(diag, "gauges",
-			    "not names to numbers up to 10^15");
+			    "expected a map from names to numbers up to 10^15");
 		gauges[i] = (struct signal_gauge){ value_str(name), d };
 	}
 	bucket->gauges = gauges;
@@ -192,7 +192,7 @@ parse_gauges(struct arena *arena, struct value map,
 }
 
 static bool
-parse_word(struct value row, struct signal_word *ret)
+parse_flow(struct value row, struct signal_word *ret)
 {
 	uint64_t *counts[] = { &ret->flow.let, &ret->flow.denied,
 		&ret->flow.good, &ret->flow.failed, &ret->flow.late,
@@ -211,22 +211,22 @@ parse_word(struct value row, struct signal_word *ret)
 }
 
 static enum err
-parse_words(struct arena *arena, struct value map, struct signal_bucket *bucket,
+parse_flows(struct arena *arena, struct value map, struct signal_bucket *bucket,
     struct diag *diag)
 {
 	const struct value *v = value_object_get_c(map, "flows");
-	struct signal_word *words;
+	struct signal_word *flows;
 
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
 	if (v->tag != VALUE_ARRAY || v->len > SIGNAL_FLOWS_MAX)
 		return bad_field(diag, "flows", "not an array, or too long");
-	words = arena_array(arena, v->len, sizeof(*words));
+	flows = arena_array(arena, v->len, sizeof(*flows));
 	for (uint32_t i = 0; i < v->len; i++)
-		if (!parse_word(v->items[i], &words[i]))
-			return bad_field(diag, "flows", "not a generation and "
-			    "seven counts that agree, each from 0 to 10^9");
-	bucket->words = words;
+		if (!parse_flow(v->items[i], &flows[i]))
+			return bad_field(diag, "flows", "expected a generation "
+			    "and seven consistent counts from 0 to 10^9");
+	bucket->words = flows;
 	bucket->n_words = v->len;
 	return OK;
 }
@@ -240,11 +240,11 @@ parse_bucket(struct arena *arena, struct value map,
 	enum err e;
 
 	if (map.tag != VALUE_OBJECT)
-		return bad_field(diag, "buckets", "not an array of objects");
+		return bad_field(diag, "buckets", "expected an array of objects");
 	start = value_object_get_c(map, "start");
 	if (start == NULL || !value_is_number(*start) ||
 	    !value_to_int64(*start, &bucket->start_s) || bucket->start_s < 0)
-		return bad_field(diag, "start", "not seconds since 1970");
+		return bad_field(diag, "start", "expected Unix time in seconds");
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
 	if (e == OK && value_object_get_c(map, "instance") != NULL)
 		e = parse_name(map, "instance", NAME_INSTANCE,
@@ -266,12 +266,11 @@ parse_bucket(struct arena *arena, struct value map,
 	if (e == OK)
 		e = parse_probes(map, bucket, diag);
 	if (e == OK)
-		e = parse_words(arena, map, bucket, diag);
+		e = parse_flows(arena, map, bucket, diag);
 	return e;
 }
 
-/* What a report says beside its buckets; absent region, time and bye are
- * fine. */
+/* Parses the fields other than the buckets. Region, zone, time and bye are optional. */
 static enum err
 parse_head(struct value fields, struct signal_report *report, struct diag *diag)
 {
@@ -294,7 +293,7 @@ parse_head(struct value fields, struct signal_report *report, struct diag *diag)
 		e = parse_u64(fields, "seq", &report->seq, diag);
 	if (e == OK && time != NULL &&
 	    (!value_is_number(*time) || !value_to_int64(*time, &ns) || ns < 0))
-		e = bad_field(diag, "time", "not nanoseconds since 1970");
+		e = bad_field(diag, "time", "expected Unix time in nanoseconds");
 	report->sent_s = ns / NS_PER_S;
 	report->bye = bye != NULL && bye->tag == VALUE_TRUE;
 	return e;
@@ -329,7 +328,7 @@ signal_report_parse(struct arena *arena, struct value fields,
 	return OK;
 }
 
-/* -- and back ------------------------------------------------------------- */
+/* -- Encoding -- */
 
 static struct value
 latency_value(struct arena *arena, const struct signal_bucket *bucket)
@@ -360,7 +359,7 @@ gauges_value(struct arena *arena, const struct signal_bucket *bucket)
 }
 
 static struct value
-words_value(struct arena *arena, const struct signal_bucket *bucket)
+flows_value(struct arena *arena, const struct signal_bucket *bucket)
 {
 	enum { ROW = 8 };
 	struct value *rows = arena_array(arena, bucket->n_words, sizeof(*rows));
@@ -399,7 +398,7 @@ signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
 		pairs[n++] = (struct value_pair){ value_string_c("endpoint"),
 			value_string(bucket->endpoint) };
 	for (i = 0; i < ARRAY_LEN(counters); i++) {
-		uint64_t count = *counter_of(&copy, i);
+		uint64_t count = *counter_at(&copy, i);
 
 		if (count != 0)
 			pairs[n++] = (struct value_pair){
@@ -433,16 +432,16 @@ signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
 	}
 	if (bucket->n_words != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("flows"),
-			words_value(arena, bucket) };
+			flows_value(arena, bucket) };
 	return value_object_from(pairs, n);
 }
 
-/* -- the policy's view ---------------------------------------------------- */
+/* -- Policy input -- */
 
 struct value
 signal_rounded(struct arena *arena, double d)
 {
-	enum { PLACES_MAX = 11 }; /* of six digits from 10^-6 on */
+	enum { PLACES_MAX = 11 }; /* Six digits of a number from 10^-6 on. */
 	double size = fabs(d), power = 1e5;
 	int64_t units;
 	int places = 5;
@@ -452,7 +451,7 @@ signal_rounded(struct arena *arena, double d)
 		return value_int(0);
 	if (size >= 1e15 || size < 1e-6)
 		return value_number_from_double(arena, d);
-	/* Six digits, wherever the point is. */
+	/* Scale to six significant digits. */
 	for (; places < PLACES_MAX && size * power < 1e5; places++)
 		power *= 10;
 	for (; places > 0 && size * power >= 1e6; places--)
@@ -473,7 +472,7 @@ signal_forgive(struct signal_stats *stats, uint64_t calls)
 	sums->errors -= MIN(sums->errors, calls);
 	sums->slow -= MIN(sums->slow, calls);
 	if (latency->total == 0)
-		return; /* its counts are not even cleared */
+		return; /* The counts may be uninitialized. */
 	for (unsigned i = HIST_BUCKETS; i-- > 0 && rest > 0;) {
 		uint64_t n = MIN(latency->counts[i], rest);
 
@@ -483,21 +482,22 @@ signal_forgive(struct signal_stats *stats, uint64_t calls)
 	}
 }
 
-/* What is not known is no zero; but of few seconds no rate of many is made. */
+/* Returns the divisor for rates: the covered seconds, but at least half the
+ * window, so that a few seconds are not extrapolated to all of it. */
 static double
 rate_seconds(const struct signal_stats *stats)
 {
 	return MAX(stats->known_s, (stats->window_s + 1) / 2);
 }
 
-/* Where nobody reports, no calls are no rate of 0. */
+/* Without an active agent, zero calls mean an unknown rate, not a rate of 0. */
 double
-signal_rate(const struct signal_stats *stats, bool filled)
+signal_rate(const struct signal_stats *stats, bool imputed)
 {
 	if (!stats->known ||
 	    (stats->sums.requests == 0 && stats->agents_now == 0))
 		return -1;
-	return ((double)stats->sums.requests + (filled ? stats->unheard : 0)) /
+	return ((double)stats->sums.requests + (imputed ? stats->unheard : 0)) /
 	    rate_seconds(stats);
 }
 
@@ -514,7 +514,7 @@ signal_metrics(struct arena *arena, const struct signal_stats *stats)
 #define METRIC(name, number) \
 	(pairs[n++] = (struct value_pair){ value_string_c(name), \
 	    signal_rounded(arena, number) })
-	/* In the order of their names, so that sorting finds them sorted. */
+	/* Add the built-in metrics in key order, which makes sorting cheap. */
 	if (sums->cpu_n != 0)
 		METRIC("cpu_avg", sums->cpu_sum / (double)sums->cpu_n);
 	if (sums->requests != 0)

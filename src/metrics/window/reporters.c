@@ -1,22 +1,23 @@
-/* Agents: each report counts once, when they were heard, and their clocks. */
+/* Per-agent state of the window store: presence bitmaps, report deduplication
+ * with a sliding anti-replay window, and clock skew estimation. */
 #include "metrics/window/internal.h"
 
-/* -- when somebody was heard ----------------------------------------------- */
+/* -- Presence -- */
 
 enum { BITS = 64 };
 
 void
 presence_add(struct presence *p, int64_t at_s)
 {
-	int64_t by = at_s - p->last_s;
+	int64_t shift = at_s - p->last_s;
 
-	if (p->last_s == 0 || by > SIGNAL_SEEN_S)
+	if (p->last_s == 0 || shift > SIGNAL_SEEN_S)
 		*p = (struct presence){ at_s, at_s, 1 };
-	else if (by > 0) {
-		p->bits = (by < BITS ? p->bits << by : 0) | 1;
+	else if (shift > 0) {
+		p->bits = (shift < BITS ? p->bits << shift : 0) | 1;
 		p->last_s = at_s;
-	} else if (-by < BITS) {
-		p->bits |= UINT64_C(1) << -by;
+	} else if (-shift < BITS) {
+		p->bits |= UINT64_C(1) << -shift;
 	}
 	p->first_s = MIN(p->first_s, at_s);
 }
@@ -31,7 +32,7 @@ presence_seen(const struct presence *p, int64_t at_s)
 bool
 presence_now(const struct presence *p, int64_t at_s)
 {
-	/* Bits of the seconds from at_s on are passed over. */
+	/* Skip the bits of at_s and later seconds. */
 	int64_t later = p->last_s - at_s + 1;
 
 	if (p->last_s == 0 || later >= BITS)
@@ -50,7 +51,7 @@ presence_at(const struct presence *p, int64_t at_s)
 	    (p->bits >> before & 1) != 0;
 }
 
-/* -- reports, each once ---------------------------------------------------- */
+/* -- Report deduplication -- */
 
 static struct epoch *
 find_epoch(const struct agent *agent, uint64_t id)
@@ -79,23 +80,23 @@ agent_epoch(struct agent *agent, uint64_t id)
 static void
 epoch_move(struct epoch *epoch, uint64_t base)
 {
-	uint64_t by = base - epoch->base;
+	uint64_t shift = base - epoch->base;
 	size_t words = ARRAY_LEN(epoch->bits), i;
 
 	epoch->base = base;
-	if (by >= SIGNAL_SEQ_BITS) {
+	if (shift >= SIGNAL_SEQ_BITS) {
 		memset(epoch->bits, 0, sizeof(epoch->bits));
 		return;
 	}
-	for (; by >= 64; by -= 64) {
+	for (; shift >= 64; shift -= 64) {
 		memmove(epoch->bits, epoch->bits + 1,
 		    (words - 1) * sizeof(*epoch->bits));
 		epoch->bits[words - 1] = 0;
 	}
-	for (i = 0; by != 0 && i < words; i++) {
+	for (i = 0; shift != 0 && i < words; i++) {
 		uint64_t next = i + 1 < words ? epoch->bits[i + 1] : 0;
 
-		epoch->bits[i] = epoch->bits[i] >> by | next << (64 - by);
+		epoch->bits[i] = epoch->bits[i] >> shift | next << (64 - shift);
 	}
 }
 
@@ -136,14 +137,14 @@ agent_goodbye(struct agent *agent, uint64_t id)
 		epoch->bye = true;
 }
 
-/* A late report of a start that ended changes nothing: the start that was heard
- * last tells. */
+/* The epoch with the newest bucket decides, so a late report from an earlier
+ * epoch has no effect. */
 bool
 agent_gone(const struct agent *agent, int64_t at_s)
 {
 	const struct epoch *last = &agent->epochs[0];
 
-	/* New ones come first, so that the used ones stand together. */
+	/* New epochs are inserted at the front, so the used ones are contiguous. */
 	for (size_t i = 1;
 	     i < ARRAY_LEN(agent->epochs) && agent->epochs[i].used; i++)
 		if (agent->epochs[i].last_s > last->last_s)
@@ -169,12 +170,11 @@ agent_free(struct agent *agent)
 	mem_free(agent);
 }
 
-/* -- clocks ---------------------------------------------------------------- */
+/* -- Clock skew -- */
 
-/* Time only passes while a report is on its way, so the agent's clock is as
- * much ahead as the fastest report says, or more. That it is behind is not
- * known before a report came without delay: reports that waited come at
- * once. */
+/* Transit only adds delay, so the agent's clock is at least as far ahead as the
+ * fastest report shows. A slow clock looks like a backlog of delayed reports,
+ * so it is accepted only after WINDOW_SKEW_SETTLE_S. */
 int64_t
 agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
 {

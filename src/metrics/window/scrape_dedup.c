@@ -1,22 +1,21 @@
-/* Endpoints that several agents scrape, as they do when all have the same
- * configuration: what such a one counted is counted once, by the agent that
- * told it first. Where that falls silent, or tells nothing of it any more, the
- * next one goes on.
+/* Deduplication of endpoints that several agents scrape, as happens when they
+ * share a configuration. Only the first agent's data counts. Another agent
+ * takes over when that one stops reporting or reports only empty buckets.
  *
- * The parts of the others stay what they are: they say who saw calls, and that
- * nobody has more than all others. */
+ * The other agents' partitions are still updated, because they show which
+ * agents saw calls and feed the per-agent cap. */
 #include "metrics/window/internal.h"
 
 enum {
-	AWAY_S = 3, /* silent for longer, and another one goes on */
-	NOTHING_S = 10, /* the same of one that has nothing to tell of it */
+	FAILOVER_MISSING_S = 3, /* Failover delay if the holder stops reporting. */
+	FAILOVER_EMPTY_S = 10, /* Failover delay if its buckets are empty. */
 };
 
 struct endpoint {
 	char *name;
-	char *holder, *other; /* agents */
-	int64_t last_s, told_s; /* of the holder: its newest; with calls */
-	bool found; /* that there are two, was told */
+	char *holder, *other; /* Agent names. */
+	int64_t last_s, last_data_s; /* The holder's last bucket, and last with data. */
+	bool is_duplicate; /* A duplicate has been detected. */
 };
 
 static void
@@ -29,7 +28,7 @@ endpoint_free(struct endpoint *endpoint)
 }
 
 static struct endpoint *
-endpoint_of(struct series *series, struct str name)
+get_endpoint(struct series *series, struct str name)
 {
 	struct endpoint *endpoint = map_get(&series->endpoints, name);
 
@@ -44,16 +43,16 @@ endpoint_of(struct series *series, struct str name)
 }
 
 static void
-name_put(char **name, const char *now)
+set_name(char **name, const char *new_name)
 {
-	if (*name != NULL && strcmp(*name, now) == 0)
+	if (*name != NULL && strcmp(*name, new_name) == 0)
 		return;
 	mem_free(*name);
-	*name = mem_memdup0(now, strlen(now));
+	*name = mem_memdup0(new_name, strlen(new_name));
 }
 
 static bool
-says_anything(const struct signal_bucket *bucket)
+has_data(const struct signal_bucket *bucket)
 {
 	const struct signal_sums *sums = &bucket->sums;
 
@@ -61,25 +60,26 @@ says_anything(const struct signal_bucket *bucket)
 	    sums->memory_n + bucket->n_latency + bucket->n_gauges != 0;
 }
 
-/* Is it this agent that counts the endpoint? */
+/* Returns true if this agent's data counts for the endpoint, taking over from
+ * the holder if necessary. */
 static bool
-holds(struct endpoint *endpoint, const struct part *part,
+acquire_endpoint(struct endpoint *endpoint, const struct part *part,
     const struct signal_bucket *bucket, int64_t at)
 {
 	const char *agent = part->agent->name;
 
 	if (endpoint->holder == NULL ||
 	    strcmp(endpoint->holder, agent) != 0) {
-		if (endpoint->holder != NULL && (!says_anything(bucket) ||
-		    (endpoint->last_s >= at - AWAY_S &&
-		    endpoint->told_s >= at - NOTHING_S)))
+		if (endpoint->holder != NULL && (!has_data(bucket) ||
+		    (endpoint->last_s >= at - FAILOVER_MISSING_S &&
+		    endpoint->last_data_s >= at - FAILOVER_EMPTY_S)))
 			return false;
-		name_put(&endpoint->holder, agent);
-		endpoint->told_s = at;
+		set_name(&endpoint->holder, agent);
+		endpoint->last_data_s = at;
 	}
 	endpoint->last_s = MAX(endpoint->last_s, at);
-	if (says_anything(bucket))
-		endpoint->told_s = MAX(endpoint->told_s, at);
+	if (has_data(bucket))
+		endpoint->last_data_s = MAX(endpoint->last_data_s, at);
 	return true;
 }
 
@@ -88,27 +88,27 @@ twice_counts(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at)
 {
 	struct endpoint *endpoint = bucket->endpoint.len == 0 ? NULL :
-	    endpoint_of(series, bucket->endpoint);
+	    get_endpoint(series, bucket->endpoint);
 
 	if (endpoint == NULL)
 		return true;
-	if (endpoint->found)
+	if (endpoint->is_duplicate)
 		part->twice_s = at;
-	if (holds(endpoint, part, bucket, at))
+	if (acquire_endpoint(endpoint, part, bucket, at))
 		return true;
-	name_put(&endpoint->other, part->agent->name);
+	set_name(&endpoint->other, part->agent->name);
 	series->twice_s = part->twice_s = at;
-	if (!endpoint->found)
+	if (!endpoint->is_duplicate)
 		series->twice = endpoint;
-	endpoint->found = true;
-	/* It may be another one of that name. */
+	endpoint->is_duplicate = true;
+	/* An ambiguous name may denote another endpoint, so its data counts. */
 	return bucket->endpoint.p[0] == SIGNAL_UNSURE;
 }
 
 bool
-fleet_twice(struct fleet *fleet, struct str key, struct signal_twice *ret)
+fleet_twice(struct fleet *store, struct str key, struct signal_twice *ret)
 {
-	struct series *series = map_get(&fleet->keys, key);
+	struct series *series = map_get(&store->keys, key);
 	const struct endpoint *endpoint = series == NULL ? NULL : series->twice;
 
 	if (endpoint == NULL)

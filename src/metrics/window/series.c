@@ -1,15 +1,15 @@
-/* What is kept of one key: running sums by second and by ten, a histogram per
- * ten, and the histogram of each window that is watched, which moves along
- * with the tens. Nothing here looks at who may report what, or when. */
+/* The time series of one key: prefix sums per second and per 10-second
+ * interval, a latency histogram per interval, and a rolling histogram per
+ * watched window. The caller checks authorization and timestamps. */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
 #include <math.h>
 
-/* -- sums ----------------------------------------------------------------- */
+/* -- Sums -- */
 
 static uint64_t
-steps_of(double gauge)
+to_fixed_point(double gauge)
 {
 	return (uint64_t)rint(gauge * GAUGE_STEPS);
 }
@@ -23,9 +23,9 @@ sums_from(const struct signal_sums *s)
 		[SUM_SLOW] = s->slow,
 		[SUM_REJECTED] = s->rejected,
 		[SUM_HEALTH] = s->health,
-		[SUM_CPU] = steps_of(s->cpu_sum),
+		[SUM_CPU] = to_fixed_point(s->cpu_sum),
 		[SUM_CPU_N] = s->cpu_n,
-		[SUM_MEMORY] = steps_of(s->memory_sum),
+		[SUM_MEMORY] = to_fixed_point(s->memory_sum),
 		[SUM_MEMORY_N] = s->memory_n,
 		[SUM_BUCKETS] = 1,
 	} };
@@ -72,7 +72,7 @@ series_sums(const struct prefix *ring, int64_t from, int64_t to)
 	return sums;
 }
 
-/* Adds to a step and, since sums run on, to all after it. */
+/* Adds to a step and, because these are prefix sums, to all later steps. */
 static void
 ring_add(struct prefix *ring, int64_t step, const struct sums *sums)
 {
@@ -83,7 +83,7 @@ ring_add(struct prefix *ring, int64_t step, const struct sums *sums)
 		sums_add(prefix_at(ring, step), sums);
 }
 
-/* -- one agent's part ------------------------------------------------------ */
+/* -- Partitions -- */
 
 static uint32_t
 share_of_gauge(double gauge)
@@ -117,7 +117,7 @@ shares_from(const struct signal_bucket *bucket)
 static void
 ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 {
-	struct shares had;
+	struct shares old;
 	int64_t s;
 	size_t i;
 
@@ -126,10 +126,10 @@ ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 	prefix_advance(ring, step);
 	if (!prefix_has(ring, step))
 		return;
-	had = part_shares(ring, step, step + 1);
+	old = part_shares(ring, step, step + 1);
 	for (i = 0; i < SHARE__COUNT; i++)
 		shares.v[i] = MIN(shares.v[i],
-		    SHARE_STEP_MAX - MIN(had.v[i], SHARE_STEP_MAX));
+		    SHARE_STEP_MAX - MIN(old.v[i], SHARE_STEP_MAX));
 	for (s = step; s <= ring->head; s++) {
 		struct shares *at = prefix_at(ring, s);
 
@@ -138,7 +138,7 @@ ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 	}
 }
 
-/* Of two generations in one second the newer counts. */
+/* If one second has two generations, the newer one wins. */
 static void
 probes_put(struct part *part, const struct signal_bucket *bucket, int64_t at)
 {
@@ -187,7 +187,7 @@ part_free(struct part *part)
 	mem_free(part);
 }
 
-/* -- the series ------------------------------------------------------------ */
+/* -- Series -- */
 
 struct series *
 series_new(struct str key)
@@ -291,24 +291,24 @@ series_allows(const struct series *series, struct str agent)
 void
 series_drop_part(struct series *series, struct part *part)
 {
-	struct ten *ten = series->latency;
+	struct ten *interval = series->latency;
 	size_t i;
 
 	for (i = 0; i < series->n_rolling; i++)
 		if (series->rolling[i].top == part->agent)
 			top_unroll(&series->rolling[i]);
-	for (; ten < series->latency + series->tens.cap; ten++)
-		if (ten->top == part->agent) {
-			mem_free(ten->own);
-			ten->own = NULL;
-			ten->top = NULL;
+	for (; interval < series->latency + series->tens.cap; interval++)
+		if (interval->top == part->agent) {
+			mem_free(interval->own);
+			interval->own = NULL;
+			interval->top = NULL;
 		}
 	IGNORE_RESULT(map_delete(&series->parts, str_from_c(part->agent->name)));
 	part_free(part);
 }
 
-/* Moves on by one ten: the oldest goes; the newest is closed, and moves into
- * the windows, each of which loses its oldest. */
+/* Advances by one interval. Each rolling window gains the interval that was
+ * newest and loses its oldest. */
 static void
 latency_step(struct series *series)
 {
@@ -332,21 +332,22 @@ latency_step(struct series *series)
 static void
 series_advance(struct series *series, int64_t step)
 {
-	struct prefix *tens = &series->tens;
+	struct prefix *intervals = &series->tens;
 
-	if (tens->head == 0 || step - tens->head > (int64_t)tens->cap)
+	if (intervals->head == 0 ||
+	    step - intervals->head > (int64_t)intervals->cap)
 		latency_free(series);
 	else
-		while (tens->head < step) {
+		while (intervals->head < step) {
 			latency_step(series);
-			prefix_advance(tens, tens->head + 1);
+			prefix_advance(intervals, intervals->head + 1);
 			top_roll(series);
 		}
-	prefix_advance(tens, step);
+	prefix_advance(intervals, step);
 }
 
-/* Is the ten one of the window's, which ends before the newest: that one is
- * open still? */
+/* Returns true if the rolling window includes the interval. It never includes
+ * the newest one. */
 static bool
 rolling_has(const struct series *series, const struct rolling *rolling,
     int64_t step)
@@ -355,7 +356,7 @@ rolling_has(const struct series *series, const struct rolling *rolling,
 	    step >= series->tens.head - (int64_t)rolling->n;
 }
 
-/* What is of the key, whoever told it. */
+/* Adds the bucket to the key's totals. */
 static void
 add_counts(struct series *series, struct part *part,
     const struct signal_bucket *bucket, int64_t at)
@@ -399,17 +400,17 @@ series_add(struct series *series, struct part *part,
 	}
 }
 
-/* -- what is watched ------------------------------------------------------- */
+/* -- Retention -- */
 
 unsigned
 series_keeps(const struct series *series)
 {
-	unsigned most = 0;
+	unsigned longest_s = 0;
 	size_t i;
 
 	for (i = 0; i < series->n_windows; i++)
-		most = MAX(most, series->windows_s[i]);
-	return (most + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
+		longest_s = MAX(longest_s, series->windows_s[i]);
+	return (longest_s + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
 }
 
 static void
@@ -438,7 +439,7 @@ series_resize(struct series *series, uint32_t cap)
 		prefix_resize(&((struct part *)e->data)->tens, cap);
 }
 
-/* A short window is read from its tens: that is as fast. */
+/* Short windows get no rolling histogram, since merging their intervals is as fast. */
 void
 series_keep(struct series *series, const unsigned *windows_s, size_t n)
 {
@@ -454,13 +455,13 @@ series_keep(struct series *series, const unsigned *windows_s, size_t n)
 	rolling_clear(series);
 	series->n_rolling = 0;
 	for (i = 0; i < n; i++) {
-		unsigned tens = (windows_s[i] + SIGNAL_TEN_S - 1) /
+		unsigned n_intervals = (windows_s[i] + SIGNAL_TEN_S - 1) /
 		    SIGNAL_TEN_S;
 
 		assert(windows_s[i] <= SIGNAL_WINDOW_MAX_S);
 		if (windows_s[i] > DIRECT_S)
 			series->rolling[series->n_rolling++] =
-			    (struct rolling){ .n = tens };
+			    (struct rolling){ .n = n_intervals };
 	}
 	for (k = 0; k < series->n_rolling; k++) {
 		struct rolling *rolling = &series->rolling[k];
@@ -472,7 +473,7 @@ series_keep(struct series *series, const unsigned *windows_s, size_t n)
 	}
 }
 
-/* -- putting back ---------------------------------------------------------- */
+/* -- Restore -- */
 
 static struct sums
 sums_difference(const struct sums *a, const struct sums *b)
@@ -489,8 +490,8 @@ void
 series_set_ten(struct series *series, int64_t step, const struct sums *sums,
     struct hist_cells *cells)
 {
-	struct sums had, more;
-	struct ten *ten;
+	struct sums old, delta;
+	struct ten *interval;
 	size_t i;
 
 	series_advance(series, step);
@@ -498,10 +499,10 @@ series_set_ten(struct series *series, int64_t step, const struct sums *sums,
 		mem_free(cells);
 		return;
 	}
-	had = series_sums(&series->tens, step, step + 1);
-	more = sums_difference(sums, &had);
-	ring_add(&series->tens, step, &more);
-	ten = series_ten(series, step);
+	old = series_sums(&series->tens, step, step + 1);
+	delta = sums_difference(sums, &old);
+	ring_add(&series->tens, step, &delta);
+	interval = series_ten(series, step);
 	for (i = 0; i < series->n_rolling; i++) {
 		struct rolling *rolling = &series->rolling[i];
 
@@ -509,63 +510,65 @@ series_set_ten(struct series *series, int64_t step, const struct sums *sums,
 		if (!rolling_has(series, rolling, step))
 			continue;
 		if (rolling->cells != NULL)
-			hist_cells_subtract(rolling->cells, ten->all);
+			hist_cells_subtract(rolling->cells, interval->all);
 		hist_cells_merge(&rolling->cells, cells);
 	}
-	ten_clear(ten);
-	ten->all = cells;
+	ten_clear(interval);
+	interval->all = cells;
 	top_forget_ten(series, step);
 }
 
 void
 part_set_ten(struct part *part, int64_t step, const struct shares *shares)
 {
-	struct shares had;
+	struct shares old;
 	int64_t s;
 	size_t i;
 
 	prefix_advance(&part->tens, step);
 	if (!prefix_has(&part->tens, step))
 		return;
-	had = part_shares(&part->tens, step, step + 1);
+	old = part_shares(&part->tens, step, step + 1);
 	for (s = step; s <= part->tens.head; s++) {
 		struct shares *at = prefix_at(&part->tens, s);
 
 		for (i = 0; i < SHARE__COUNT; i++)
 			at->v[i] += MIN(shares->v[i], SHARE_STEP_MAX) -
-			    had.v[i];
+			    old.v[i];
 	}
 }
 
-/* The i-th of n equal parts, the first ones with the remainder. */
+/* Returns the i-th of n equal parts. The first parts get the remainder. */
 static uint64_t
-split(uint64_t whole, unsigned n, unsigned i)
+split(uint64_t total, unsigned n, unsigned i)
 {
-	return whole / n + (i < whole % n);
+	return total / n + (i < total % n);
 }
 
 static void
-fill_ten(struct series *series, int64_t step, unsigned n)
+spread_interval(struct series *series, int64_t step, unsigned n)
 {
 	int64_t begin = step * SIGNAL_TEN_S;
-	struct sums ten = series_sums(&series->tens, step, step + 1);
-	struct sums had = series_sums(&series->seconds, begin,
+	struct sums interval = series_sums(&series->tens, step, step + 1);
+	struct sums old = series_sums(&series->seconds, begin,
 	    begin + SIGNAL_TEN_S);
 	struct map_entry *e;
 	unsigned i;
 	size_t k;
 
-	if (had.v[SUM_BUCKETS] != 0 || ten.v[SUM_BUCKETS] == 0)
+	if (old.v[SUM_BUCKETS] != 0 || interval.v[SUM_BUCKETS] == 0)
 		return;
 	for (i = 0; i < n; i++) {
 		struct sums second;
 
-		/* Most are 0, and a division takes long. */
+		/* Most sums are 0, and division is slow. */
 		for (k = 0; k < SUM__COUNT; k++)
-			second.v[k] = ten.v[k] == 0 ? 0 : split(ten.v[k], n, i);
+			second.v[k] = interval.v[k] == 0 ?
+			    0 :
+			    split(interval.v[k], n, i);
 		ring_add(&series->seconds, begin + i, &second);
 	}
-	/* Of others there are no seconds by agent. */
+	/* Only circuits keep per-agent seconds. */
 	for (k = 0; series->is_circuit &&
 	     (e = map_next(&series->parts, &k)) != NULL;) {
 		struct part *part = e->data;
@@ -589,6 +592,6 @@ series_fill_seconds(struct series *series, int64_t partial_step,
 	int64_t step = MAX(series->tens.head - RING_SECONDS / SIGNAL_TEN_S, 1);
 
 	for (; step <= series->tens.head; step++)
-		fill_ten(series, step,
+		spread_interval(series, step,
 		    step == partial_step ? partial_s : SIGNAL_TEN_S);
 }

@@ -1,59 +1,60 @@
-/* How calls went one after the other, and how many there were before: read of several
+/* Consecutive-failure streaks and request rate trends. Both compare several
  * windows that end at the same second. */
 #include "metrics/window/internal.h"
 
 uint64_t
-window_run(const struct fleet *fleet, struct str key, unsigned max_s,
+window_run(const struct fleet *store, struct str key, unsigned max_s,
     int64_t at_s)
 {
 	struct signal_stats *stats = mem_alloc(sizeof(*stats));
-	uint64_t run = 0;
+	uint64_t streak = 0;
 
 	for (unsigned w = 1; w <= max_s; w++) {
-		window_read(fleet, key, w, at_s, stats);
+		window_read(store, key, w, at_s, stats);
 		if (stats->sums.errors != stats->sums.requests)
 			break;
-		run = stats->sums.requests;
+		streak = stats->sums.requests;
 	}
 	mem_free(stats);
-	return run;
+	return streak;
 }
 
-/* All agents at once, from the newest second backwards. Both lists are by name. */
+/* Extends the streaks of all agents together, from the newest second backward.
+ * Both lists are sorted by name. */
 size_t
-window_runs(const struct fleet *fleet, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *runs, size_t max)
+window_runs(const struct fleet *store, struct str key, unsigned max_s,
+    int64_t at_s, struct signal_run *streaks, size_t max)
 {
 	struct signal_share *shares = mem_calloc(max, sizeof(*shares));
-	bool *over = mem_calloc(max, sizeof(*over));
-	size_t n_runs = window_shares(fleet, key, max_s, at_s, shares, max);
+	bool *ended = mem_calloc(max, sizeof(*ended));
+	size_t n_streaks = window_shares(store, key, max_s, at_s, shares, max);
 
-	for (size_t i = 0; i < n_runs; i++)
-		runs[i] = (struct signal_run){ shares[i].agent, 0 };
+	for (size_t i = 0; i < n_streaks; i++)
+		streaks[i] = (struct signal_run){ shares[i].agent, 0 };
 	for (unsigned w = 1; w <= max_s; w++) {
-		size_t n = window_shares(fleet, key, w, at_s, shares, max);
+		size_t n = window_shares(store, key, w, at_s, shares, max);
 
 		for (size_t i = 0, k = 0; i < n; i++) {
-			while (k < n_runs &&
-			    str_cmp(runs[k].agent, shares[i].agent) < 0)
+			while (k < n_streaks &&
+			    str_cmp(streaks[k].agent, shares[i].agent) < 0)
 				k++;
-			if (k == n_runs || over[k] ||
-			    !str_eq(runs[k].agent, shares[i].agent))
+			if (k == n_streaks || ended[k] ||
+			    !str_eq(streaks[k].agent, shares[i].agent))
 				continue;
-			over[k] = shares[i].errors != shares[i].requests;
-			if (!over[k])
-				runs[k].n = shares[i].requests;
+			ended[k] = shares[i].errors != shares[i].requests;
+			if (!ended[k])
+				streaks[k].n = shares[i].requests;
 		}
 	}
 	mem_free(shares);
-	mem_free(over);
-	return n_runs;
+	mem_free(ended);
+	return n_streaks;
 }
 
-/* Calls in the last `window_s`, SIGNAL_SECONDS at most; false where too little of
- * them is known. */
+/* Counts the calls in the last `window_s`, at most WINDOW_EXACT_S. Returns
+ * false if too little of the window is covered. */
 static bool
-calls_in(const struct fleet *fleet, const struct series *series,
+calls_in(const struct fleet *store, const struct series *series,
     unsigned window_s, int64_t at_s, uint64_t *ret)
 {
 	const struct sums *last = prefix_sums(&series->seconds, at_s - 1);
@@ -61,29 +62,29 @@ calls_in(const struct fleet *fleet, const struct series *series,
 	    MAX(at_s - (int64_t)window_s, 1) - 1);
 
 	*ret = last->v[SUM_REQUESTS] - before->v[SUM_REQUESTS];
-	return window_whole(fleet, window_s, at_s);
+	return window_whole(store, window_s, at_s);
 }
 
 bool
-window_rates(const struct fleet *fleet, struct str key, int64_t at_s,
+window_rates(const struct fleet *store, struct str key, int64_t at_s,
     struct signal_rates *ret)
 {
 	enum { NOW_S = 10, MINUTE_S = SIGNAL_SECONDS };
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct signal_rates rates = { 0, 0 };
-	uint64_t now, before, more;
+	uint64_t now, before, total;
 
-	if (series == NULL || !calls_in(fleet, series, NOW_S, at_s, &now) ||
-	    (calls_in(fleet, series, MINUTE_S, at_s, &more) && more == now))
+	if (series == NULL || !calls_in(store, series, NOW_S, at_s, &now) ||
+	    (calls_in(store, series, MINUTE_S, at_s, &total) && total == now))
 		return false;
 	rates.now = (double)now / NOW_S;
 	before = now;
 	for (unsigned s = 2 * NOW_S; s <= MINUTE_S; s += NOW_S) {
-		if (!calls_in(fleet, series, s, at_s, &more))
+		if (!calls_in(store, series, s, at_s, &total))
 			break;
 		rates.before = MAX(rates.before,
-		    (double)(more - before) / NOW_S);
-		before = more;
+		    (double)(total - before) / NOW_S);
+		before = total;
 	}
 	*ret = rates;
 	return true;

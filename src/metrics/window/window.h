@@ -1,418 +1,444 @@
-/* The front door of signal: what agents report, as sliding windows.
+/* Sliding-window aggregation of the metrics that agents report.
  *
- * Pure: time comes in as seconds since 1970, nothing reads a clock, and the
- * same reports in any order give the same windows. An agent closes a bucket a
- * second for each key (a target or a circuit) and sends reports of buckets
- * numbered within its epoch, so that repeats and late ones do no harm.
+ * An agent closes one bucket per second for each key (a target or a circuit)
+ * and sends the buckets in reports. Reports are numbered within an epoch (one
+ * run of the agent), so duplicate and reordered reports are harmless.
  *
- * Per key there are running sums by the second for SIGNAL_SECONDS and by ten
- * seconds for the longest window that is watched, each ten with a histogram of
- * latencies; per agent and key only sums, and for as long as ten seconds can be
- * added to (then of one agent at most) a histogram. Reading a window costs the same
- * whatever its length.
+ * For each key the store keeps prefix sums per second for WINDOW_EXACT_S, and
+ * per 10-second interval for the longest watched window. Each interval has a
+ * latency histogram. The cost of a read does not depend on the window's length.
  *
- * What is not known is no zero: seconds that this controller did not listen
- * through are holes, and a window knows how many of its seconds are none. */
+ * Missing data is never treated as zero. Seconds in which this controller was
+ * not receiving reports are gaps, and every result says how many of its seconds
+ * are covered.
+ *
+ * The store does no I/O and reads no clock; times are Unix seconds. The same
+ * reports give the same windows in any order. No function is thread-safe. */
 #pragma once
 
 #include "metrics/window/hist.h"
 #include "value/value.h"
 
 enum {
-	SIGNAL_SECONDS = 60, /* windows up to this are exact to the second */
-	SIGNAL_TEN_S = 10, /* longer ones begin at a multiple of this */
+	SIGNAL_SECONDS = 60, /* Windows up to this length are exact. */
+	SIGNAL_TEN_S = 10, /* Longer windows start at a multiple of this. */
 	SIGNAL_WINDOW_MAX_S = 3600,
-	SIGNAL_WINDOWS_MAX = 4, /* watched, of one key */
-	SIGNAL_LATE_MAX_S = 60, /* older buckets are dropped */
-	SIGNAL_AHEAD_MAX_S = 2, /* later ones are moved to now */
-	SIGNAL_KEEP_MIN_S = 140, /* of keys that nobody watches, or */
-	SIGNAL_KEEP_S = 600, /* where nothing was ever watched */
-	SIGNAL_PAST_MAX_S = 36, /* windows that end so long ago can be read */
-	SIGNAL_SKEW_MAX_S = 2, /* clocks that differ more are told of */
-	SIGNAL_SKEW_SETTLE_S = 15, /* before a slow clock is believed */
-	SIGNAL_NOW_S = 10, /* an agent heard within this reports "now" */
-	SIGNAL_SEEN_S = 600, /* and is expected for this long */
-	SIGNAL_SEQ_BITS = 128, /* reports that may overtake each other */
-	SIGNAL_EPOCHS = 4, /* starts of an agent that are told apart */
-	SIGNAL_CAP_AGENTS = 4, /* from so many on one agent's share is capped */
-	SIGNAL_WHOLE_PERCENT = 90, /* of a window known: it can be judged by */
-	SIGNAL_AGENTS_MAX = 10000, /* in a fleet */
+	SIGNAL_WINDOWS_MAX = 4, /* Watched windows per key. */
+	SIGNAL_LATE_MAX_S = 60, /* Older buckets are dropped. */
+	SIGNAL_AHEAD_MAX_S = 2, /* Later buckets are moved to now. */
+	SIGNAL_KEEP_MIN_S = 140, /* Retention of unwatched keys. */
+	SIGNAL_KEEP_S = 600, /* Retention before the first watch. */
+	SIGNAL_PAST_MAX_S = 36, /* Maximum age of a readable window's end. */
+	SIGNAL_SKEW_MAX_S = 2, /* Larger clock skew is corrected. */
+	SIGNAL_SKEW_SETTLE_S = 15, /* Delay before a slow clock is corrected. */
+	SIGNAL_NOW_S = 10, /* An agent is active this long after a report. */
+	SIGNAL_SEEN_S = 600, /* An agent is expected this long after a report. */
+	SIGNAL_SEQ_BITS = 128, /* Reordering window, in reports. */
+	SIGNAL_EPOCHS = 4, /* Epochs tracked per agent. */
+	SIGNAL_CAP_AGENTS = 4, /* Minimum agents for capping one's share. */
+	SIGNAL_WHOLE_PERCENT = 90, /* Coverage needed to use a window. */
+	SIGNAL_AGENTS_MAX = 10000, /* Per store. */
 	SIGNAL_AGENTS_PER_KEY_MAX = 10000,
-	SIGNAL_KEYS_MAX = 40000, /* watched ones and others */
-	SIGNAL_UNKNOWN_MAX = 4000, /* keys that nobody watches */
-	SIGNAL_UNKNOWN_PER_AGENT_MAX = 500, /* of which one agent brought */
-	SIGNAL_BOUND_MAX = 256, /* names of agents that a key is bound to */
-	SIGNAL_BUCKETS_MAX = 5000, /* of one report */
-	SIGNAL_NAME_MAX = 256, /* bytes of a key or an agent's id */
-	SIGNAL_GAUGES_MAX = 8, /* by name, of one key */
-	SIGNAL_GAUGE_NAME_MAX = 64, /* bytes */
-	SIGNAL_ZONES_MAX = 100, /* or instances, of one key */
-	SIGNAL_ZONE_MAX = 64, /* bytes of a zone's or an instance's name */
-	SIGNAL_FLOWS_MAX = 4, /* words of a circuit, of one key and second */
+	SIGNAL_KEYS_MAX = 40000, /* Watched and unwatched. */
+	SIGNAL_UNKNOWN_MAX = 4000, /* Unwatched keys. */
+	SIGNAL_UNKNOWN_PER_AGENT_MAX = 500, /* Unwatched keys per agent. */
+	SIGNAL_BOUND_MAX = 256, /* Agents in a key's allowlist. */
+	SIGNAL_BUCKETS_MAX = 5000, /* Per report. */
+	SIGNAL_NAME_MAX = 256, /* Bytes of a key or an agent ID. */
+	SIGNAL_GAUGES_MAX = 8, /* Custom gauges per key. */
+	SIGNAL_GAUGE_NAME_MAX = 64, /* Bytes. */
+	SIGNAL_ZONES_MAX = 100, /* Zones or instances per key. */
+	SIGNAL_ZONE_MAX = 64, /* Bytes of a zone or instance name. */
+	SIGNAL_FLOWS_MAX = 4, /* Circuit generations per bucket. */
 };
-/* The largest count or gauge that is believed. */
+/* The largest accepted count and gauge values. */
 #define SIGNAL_COUNT_MAX UINT64_C(1000000000)
 #define SIGNAL_GAUGE_MAX 1e6
-#define SIGNAL_NUMBER_MAX 1e15 /* of a gauge by name, either way */
+#define SIGNAL_NUMBER_MAX 1e15 /* Magnitude of a custom gauge. */
 
 #define SIGNAL_UNSURE '?'
 
-/* Sums of one slot or of a whole window. */
+/* Sums over a bucket, an interval or a window. */
 struct signal_sums {
-	uint64_t requests; /* completed calls, own rejections excluded */
-	uint64_t errors; /* of those */
-	uint64_t slow; /* of those */
-	uint64_t rejected; /* turned away by the breaker itself */
-	uint64_t health; /* health checks: counted nowhere else */
-	double cpu_sum, memory_sum; /* of gauges, shares of the limit */
+	uint64_t requests; /* Completed calls, excluding rejected ones. */
+	uint64_t errors; /* Subset of requests. */
+	uint64_t slow; /* Subset of requests. */
+	uint64_t rejected; /* Rejected by the circuit breaker. */
+	uint64_t health; /* Health checks; not counted elsewhere. */
+	double cpu_sum, memory_sum; /* Utilization, as a fraction of the limit. */
 	uint64_t cpu_n, memory_n;
 };
 
-/* A number that somebody gave a name to: the depth of a queue ... Below zero it is
- * taken for "not known", which is what most exporters mean by -1. */
+/* A custom gauge, such as a queue depth. A negative value means unknown, which
+ * is how most exporters use -1. */
 struct signal_gauge {
 	struct str name;
 	double value;
 };
-/* How the values of several agents become one. */
+/* The function that combines the gauge values of several agents. */
 enum signal_merge { SIGNAL_SUM, SIGNAL_MAX, SIGNAL_LAST };
 
-/* What became of a circuit's calls in one second: each counts as let or denied
- * when it asks, once as good, failed or late when that is known, and as ended.
- * Ended ones that are none of the three had no outcome (a caller that gave up,
- * a probe never sent), or were late before. */
+/* Outcomes of a circuit's calls in one second. A call counts as admitted or
+ * rejected when it starts, once as good, failed or late as soon as that is
+ * known, and as ended when it ends. A call can end without an outcome: the
+ * caller canceled it, or a probe was never sent. */
 struct signal_flow {
-	uint64_t let; /* through */
+	uint64_t let;
 	uint64_t denied;
-	uint64_t good; /* ended well, and in time */
-	uint64_t failed; /* before they were late */
-	uint64_t late; /* as soon as they have lasted too long */
-	uint64_t answered; /* ended well, late or not */
+	uint64_t good; /* Succeeded in time. */
+	uint64_t failed; /* Failed before becoming late. */
+	uint64_t late; /* Counted as soon as the call is too slow. */
+	uint64_t answered; /* Succeeded, late or not. */
 	uint64_t ended;
 };
-/* Those that were let through, or denied, under one word of the circuit; 0 =
- * nobody knows under which. */
+/* Outcomes of the calls admitted or rejected under one generation of the
+ * circuit. Generation 0 means unknown. */
 struct signal_word {
 	uint64_t generation;
 	struct signal_flow flow;
 };
 
-/* Words of the circuit of one instance have generations from here on; they are
- * whole numbers in any JSON reader. */
+/* The first generation number of per-instance circuits. It is small enough to
+ * be exact in any JSON parser. */
 #define SIGNAL_INSTANCE (UINT64_C(1) << 48)
 
-/* What one agent saw of one key in one second. */
+/* One agent's measurements of one key in one second. */
 struct signal_bucket {
 	struct str key;
-	struct str instance; /* of the service, that was called; "" = not known */
+	struct str instance; /* The called instance; "" if unknown. */
 	int64_t start_s;
 	struct signal_sums sums;
-	const struct hist_pair *latency; /* microseconds, ascending index */
+	const struct hist_pair *latency; /* Microseconds, by ascending index. */
 	size_t n_latency;
-	/* Outcomes of the half-open circuit's probes, which are calls as well:
-	 * of this generation of permits. 0 = none. */
+	/* Results of half-open probes of this generation (0 if there were
+	 * none). Probes also count as calls. */
 	uint64_t probe_generation, probes_ok, probes_failed;
-	const struct signal_gauge *gauges; /* at most SIGNAL_GAUGES_MAX */
+	const struct signal_gauge *gauges; /* At most METRIC_GAUGES_MAX. */
 	size_t n_gauges;
-	/* "" or the endpoint that all of it was scraped from. Where several
-	 * agents tell of one it counts once, but not where its name begins with
-	 * SIGNAL_UNSURE: there may be more of that name. */
+	/* The scraped endpoint, or "". An endpoint that several agents scrape
+	 * counts once, unless its name starts with METRIC_ENDPOINT_AMBIGUOUS. */
 	struct str endpoint;
-	/* At most SIGNAL_FLOWS_MAX; none where only ended calls are known. */
+	/* At most METRIC_FLOWS_MAX. Empty if only completed calls are known. */
 	const struct signal_word *words;
 	size_t n_words;
 };
 
 struct signal_report {
 	struct str agent;
-	struct str region; /* keys must be of it; "" = any */
-	struct str zone; /* the agent's; "" = none */
+	struct str region; /* Keys must be in this region; "" allows any. */
+	struct str zone; /* The agent's zone, or "". */
 	uint64_t epoch, seq;
-	int64_t sent_s; /* the agent's clock; 0 = not known */
-	bool bye; /* its last: the agent stops on purpose */
+	int64_t sent_s; /* By the agent's clock; 0 if unknown. */
+	bool bye; /* The agent is shutting down cleanly. */
 	const struct signal_bucket *buckets;
 	size_t n_buckets;
 };
 
-/* Reads the fields of a REPORT message: {agent, region, zone, epoch, seq, time,
- * bye, buckets: [{key, instance, endpoint, start, requests, errors, slow, rejected, health, hist:
- * [index, count, index, ...], cpu, memory, gauges: {name: number},
- * probe_generation, probes_ok, probes_failed, flows: [[generation, let, denied,
- * good, failed, late, answered, ended], ...]}]}. All of it lives in `arena`.
- * ERR_INVAL with the field's name for anything that is not a plausible number:
- * negative (but for gauges), not finite, more errors than requests, past
- * SIGNAL_COUNT_MAX. Latencies may be of calls that are counted elsewhere. */
+/* Parses and validates the fields of a REPORT message:
+ *
+ *   {agent, region, zone, epoch, seq, time, bye,
+ *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
+ *      rejected, health, hist: [index, count, ...], cpu, memory,
+ *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
+ *      flows: [[generation, admitted, rejected, good, failed, late,
+ *        succeeded, ended], ...]}]}
+ *
+ * The result is allocated in `arena` and borrows strings from `fields`. Returns
+ * ERR_INVAL, naming the field, for an implausible number: negative (except in
+ * custom gauges), not finite, more errors than requests, or above
+ * METRIC_COUNT_MAX. Latencies may belong to calls that are counted elsewhere. */
 MUST_CHECK enum err signal_report_parse(struct arena *arena,
     struct value fields, struct signal_report *ret, struct diag *diag);
-/* The bucket as such a map, for the sender. */
+/* Encodes a bucket as an element of `buckets`, allocated in `arena`. */
 struct value signal_bucket_value(struct arena *arena,
     const struct signal_bucket *bucket);
 
-struct fleet; /* all windows of one controller */
+struct fleet; /* All metric windows of one controller. */
 
+/* Creates an empty store. Free it with window_store_free(). */
 struct fleet *fleet_new(void);
-void fleet_free(struct fleet *fleet); /* NULL is fine */
+
+/* Frees the store, which may be NULL. */
+void fleet_free(struct fleet *fleet);
 
 enum signal_taken {
-	SIGNAL_TAKEN, /* at least one bucket counted */
-	SIGNAL_REPEATED, /* this report was taken before */
-	SIGNAL_TOO_LATE, /* every bucket was */
-	SIGNAL_UNBOUND, /* every bucket is of a key that is not the agent's */
-	SIGNAL_FULL, /* a limit of the fleet was reached */
+	SIGNAL_TAKEN, /* At least one bucket was counted. */
+	SIGNAL_REPEATED, /* The report was already ingested. */
+	SIGNAL_TOO_LATE, /* All buckets were too old. */
+	SIGNAL_UNBOUND, /* The agent may not report these keys. */
+	SIGNAL_FULL, /* A limit of the store was reached. */
 };
-/* Adds a report at `now_s`. The agent's clock is the newest that any of its
- * reports of the last minute showed: where it differs from ours by more than
- * SIGNAL_SKEW_MAX_S, its buckets are moved by as much. */
+/* Ingests a report received at `now_s`. The agent's clock skew is estimated
+ * from its reports of the last minute. If it exceeds WINDOW_SKEW_MAX_S, the
+ * buckets are shifted to compensate. */
 enum signal_taken fleet_add(struct fleet *fleet,
     const struct signal_report *report, int64_t now_s);
-/* Of this key two agents scrape the same endpoint; tells each endpoint once. What
- * it points to lives until the fleet changes. */
+/* An endpoint that two agents scrape. */
 struct signal_twice {
 	const char *endpoint, *agents[2];
-	bool sure; /* it counts once; else it may be another one */
+	bool sure; /* False if these may be two distinct endpoints. */
 };
+
+/* Returns true, once per endpoint, if two agents scrape the same endpoint for
+ * `key`. The strings in `ret` are valid until the store changes. */
 bool fleet_twice(struct fleet *fleet, struct str key, struct signal_twice *ret);
-/* This start of the agent said goodbye: it is expected no more. */
+/* Records that this epoch of the agent shut down cleanly, so that its reports
+ * are no longer expected. */
 void fleet_goodbye(struct fleet *fleet, struct str agent, uint64_t epoch);
-/* Forgets keys and agents that nobody spoke of for SIGNAL_SEEN_S. */
+/* Removes keys and agents that had no report for WINDOW_EXPECTED_S. */
 void fleet_expire(struct fleet *fleet, int64_t now_s);
-/* Called every second: this controller is listening. What lies between two
- * calls that are more than a few seconds apart is a hole, and so is all before
- * the first; unless it is never called. A second of a hole becomes known when
- * at least half of the agents report it late. Where the clock went back by more
- * than SIGNAL_PAST_MAX_S, everything begins anew. */
+/* Records that this controller is receiving reports. Call it every second.
+ *
+ * The time before the first call, and between calls more than a few seconds
+ * apart, is a gap. A store on which it is never called has no gaps. A second of
+ * a gap becomes covered once at least half of the agents have reported it late.
+ * If the clock moves back by more than WINDOW_PAST_MAX_S, all data is
+ * discarded. */
 void fleet_listen(struct fleet *fleet, int64_t now_s);
 
 struct signal_counts {
-	uint64_t taken, repeated, late, ahead, unbound, full; /* buckets */
-	size_t agents, keys, unknown; /* unknown: keys that nobody watches */
-	size_t skewed; /* agents whose clock is off */
-	unsigned known_s; /* seconds of the last hour that are no hole */
+	uint64_t taken, repeated, late, ahead, unbound, full; /* Buckets. */
+	size_t agents, keys, unknown; /* Unknown keys are the unwatched ones. */
+	size_t skewed; /* Agents with clock skew. */
+	unsigned known_s; /* Covered seconds of the last hour. */
 };
+
+/* Returns the store's ingestion counters and current size. */
 struct signal_counts fleet_counts(const struct fleet *fleet, int64_t now_s);
-/* By how many seconds the agent's clock is ahead of ours; 0 within
- * SIGNAL_SKEW_MAX_S, and for agents that are not known. */
+/* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
+ * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. */
 int64_t fleet_skew(const struct fleet *fleet, struct str agent);
 
-/* -- what is watched ------------------------------------------------------ */
+/* -- Watches -- */
 
-/* A key of which windows will be read. Without, a key keeps
- * SIGNAL_KEEP_MIN_S, or SIGNAL_KEEP_S as long as no key is watched. */
+/* Declares the windows that will be read for a key. An unwatched key retains
+ * WINDOW_KEEP_MIN_S, or WINDOW_KEEP_S until the first round of watches. */
 struct signal_watch {
 	struct str key;
-	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* up to SIGNAL_WINDOW_MAX_S */
+	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* Up to WINDOW_MAX_S each. */
 	size_t n_windows;
-	/* The agents that may report it; none = all of the key's region. */
+	/* The agents that may report the key. Empty allows all agents of its region. */
 	const struct str *agents;
 	size_t n_agents;
-	/* Gauges by name that are kept; those of other names are not. */
+	/* The custom gauges to keep. Others are dropped. */
 	struct {
 		struct str name;
 		enum signal_merge merge;
 	} gauges[SIGNAL_GAUGES_MAX];
 	size_t n_gauges;
-	bool by_zone; /* each zone has windows of its own, too: fleet_zones */
-	bool by_instance; /* or each instance */
+	bool by_zone; /* Also keep windows per zone. */
+	bool by_instance; /* Also keep windows per instance. */
 };
-/* All watches are said anew, between begin and end; a key may be in several,
- * whose windows and agents add up. Those not said are watched no more. */
+/* Starts a round that replaces all watches. */
 void fleet_watch_begin(struct fleet *fleet);
+
+/* Adds a watch to the current round and copies its contents. Several watches of
+ * one key combine their windows and agents. */
 void fleet_watch(struct fleet *fleet, const struct signal_watch *watch);
+
+/* Applies the round. Keys that it did not mention become unwatched. */
 void fleet_watch_end(struct fleet *fleet);
 
-/* -- zones ---------------------------------------------------------------- */
+/* -- Zones -- */
 
-/* Of a key that is watched by zone, what the agents of one zone report stands
- * under a key of its own, which can be read like any other; no agent can report
- * it. Those without a zone have one, too: "". It is the same with instances, but
- * for calls of which the instance is not known: they count for the key alone. */
+/* A key that is watched by zone has a derived key per zone, which can be read
+ * like any other but which agents cannot report. Agents without a zone go to
+ * the zone "". Instances work likewise, except that calls to an unknown
+ * instance count only for the parent key. */
 enum { SIGNAL_ZONE_KEY_MAX = SIGNAL_NAME_MAX + SIGNAL_ZONE_MAX + 2 };
-/* Writes "KEY@ZONE" to `buffer`. */
+/* Writes the derived key "KEY@ZONE" to `buffer` and returns it. */
 struct str signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
     struct str zone);
-/* The zones, or instances, that were heard of the key, by name, "" not among them; at most
- * SIGNAL_ZONES_MAX. Names are borrowed from the fleet. */
+/* Lists the key's zones or instances, sorted and without "", and returns their
+ * number. The names are borrowed from the store. */
 size_t fleet_zones(const struct fleet *fleet, struct str key,
     struct str zones[SIGNAL_ZONES_MAX]);
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Queries -- */
 
 struct signal_stats {
 	struct signal_sums sums;
-	double coverage; /* 0 to 1; 1 where no agent is expected */
+	double coverage; /* 0 to 1; 1 if no agent is expected. */
 	unsigned agents_now, agents_seen;
 	unsigned window_s;
-	unsigned known_s; /* seconds of the window that are no hole */
-	/* The agent whose share was more than that of all others, and was
-	 * counted as theirs; NULL = none. So it is with calls, gauges, and
-	 * latencies, of which those of the tens go in which it has most, of
-	 * all lengths the same share: no agent is more than half of a
-	 * percentile's calls. */
+	unsigned known_s; /* Covered seconds of the window. */
+	/* The agent that outweighed all others together and was capped to their
+	 * total, or NULL. The cap applies to calls, gauges and latencies. */
 	const char *capped;
-	bool known; /* was the key ever reported? */
-	/* Calls that were not reported: an agent that is expected and silent
-	 * counts with its own mean of the last minute in which it was heard. No
-	 * agent has more of these than all others called. */
+	bool known; /* The key has been reported at least once. */
+	/* Imputed calls of agents that are expected but not reporting, at each
+	 * agent's mean rate in its last reported minute. No agent's imputed
+	 * calls exceed the calls of all others. */
 	double unheard;
-	/* Gauges by name that are known. Of each agent that did not go the
-	 * mean over the window, of SIGNAL_SECONDS at most, or what it said last
-	 * in those; then the sum of these, or the largest, or the newest of
-	 * all. Of a sum one agent's share is capped. */
+	/* Custom gauges that have a value. Each agent contributes its mean over
+	 * the window (at most WINDOW_EXACT_S), or else its last value in that
+	 * time. These are combined by sum, maximum or most recent. In a sum,
+	 * one agent's share is capped. */
 	struct {
-		const char *name; /* borrowed from the fleet */
+		const char *name; /* Borrowed from the store. */
 		double value;
-		double filled; /* of a sum, with those of silent agents */
+		double filled; /* A sum that includes imputed values. */
 	} gauges[SIGNAL_GAUGES_MAX];
 	size_t n_gauges;
 	uint64_t gauge_samples;
-	/* Empty for windows of which no call is known; of a key that is not
-	 * known its counts are not even cleared. */
+	/* Empty if the window has no latencies. Unless `known` is set, only
+	 * `total` is initialized. */
 	struct hist latency;
 };
-/* The window of `window_s` seconds that ends before `at_s`. Latencies come
- * from the ten-second slots that the window touches. `capped` is borrowed from
- * the fleet. */
-void fleet_read(const struct fleet *fleet, struct str key, unsigned window_s,
+/* Reads the window of `window_s` seconds that ends just before `at_s`.
+ * Latencies come from all 10-second intervals that overlap it. `capped` is
+ * borrowed from the store. */
+void fleet_read(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_stats *ret);
-/* Its sums alone, which cost next to nothing; false where too few of its seconds
- * are known. Nobody's share is capped. */
+/* Reads only the window's sums, uncapped, which is much cheaper. Returns false
+ * if the key is unknown or too few seconds are covered. */
 bool fleet_sums(const struct fleet *fleet, struct str key, unsigned window_s,
     int64_t at_s, struct signal_sums *ret);
-/* Calls in a second. */
+/* Request rates, per second. */
 struct signal_rates {
-	double now; /* of the last ten seconds */
-	double before; /* of the best ten of their minute before */
+	double now; /* In the last 10 seconds. */
+	double before; /* In the busiest earlier 10 seconds of the minute. */
 };
-/* False where they are not known, or where the last ten seconds have all calls of their
- * minute. */
+/* Reads the current and the previous request rate. Returns false if they are
+ * unknown, or if all calls of the minute fall in its last 10 seconds. */
 bool fleet_rates(const struct fleet *fleet, struct str key, int64_t at_s,
     struct signal_rates *ret);
-/* Are so many of the window's seconds known that it may be judged by? */
+/* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
 bool signal_whole(const struct signal_stats *stats);
 
-/* One agent's part in a circuit's window. */
+/* One agent's counts in a circuit's window. */
 struct signal_share {
 	struct str agent;
 	uint64_t requests, errors, slow, rejected;
 };
-/* Those agents that saw or turned away calls of a circuit (a key with
- * "/circuit/" in it), by name; at most `max` of them. Returns how many; none
- * for other keys. */
+/* Lists up to `max` agents that completed or rejected calls of a circuit,
+ * sorted by name, and returns their number. Returns 0 for a key without
+ * "/circuit/". */
 size_t fleet_shares(const struct fleet *fleet, struct str key,
     unsigned window_s, int64_t at_s, struct signal_share *shares, size_t max);
 
-/* How many calls failed one after the other, of all: those of the whole seconds before
- * `at_s`, `max_s` at most, in which all failed. Never more than there were, for within a
- * second nobody knows the order. */
+/* Returns the number of consecutive failures across all agents: the calls in
+ * the last whole seconds before `at_s`, at most `max_s`, in which every call
+ * failed. This is a lower bound, since the order within a second is unknown. */
 uint64_t fleet_run(const struct fleet *fleet, struct str key, unsigned max_s,
     int64_t at_s);
 struct signal_run {
 	struct str agent;
 	uint64_t n;
 };
-/* The same of each agent that fleet_shares gives for `max_s`, by name; at most `max` of
- * them. */
+/* Lists the consecutive failures of up to `max` agents that had calls in the
+ * last `max_s` seconds, sorted by name, and returns their number. */
 size_t fleet_runs(const struct fleet *fleet, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *runs, size_t max);
+    int64_t at_s, struct signal_run *streaks, size_t max);
 
-/* The agents that report the key now, by name; at most `max` of them. Names are
- * borrowed from the fleet. */
+/* Lists up to `max` agents that currently report the key, sorted by name, and
+ * returns their number. The names are borrowed from the store. */
 size_t fleet_agents(const struct fleet *fleet, struct str key, int64_t at_s,
     struct str *names, size_t max);
 
-/* What one agent reported of one generation's probes. */
+/* One agent's probe results for one generation. */
 struct signal_probes {
 	struct str agent;
 	uint64_t ok, failed;
 };
-/* Those agents that had probes in the seconds from `from_s` (not longer than
- * SIGNAL_SECONDS ago) before `at_s`, by name; at most `max` of them. */
+/* Lists up to `max` agents with probes of `generation` in [from_s, at_s),
+ * sorted by name, and returns their number. The range is limited to the last
+ * WINDOW_EXACT_S. */
 size_t fleet_probes(const struct fleet *fleet, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
     struct signal_probes *probes, size_t max);
 
-/* What became of the calls of a circuit, for each second from `from_s` (not
- * longer than SIGNAL_SECONDS ago) before `at_s`: `ret` has room for as many.
- * Generation 0 = of all words together. Returns how many agents told which calls
- * were let through. Of the others only ended calls are known, which count as let
- * through under a word that nobody knows; where there are no others than these,
- * they are what is returned for every generation. */
+/* Writes a circuit's call outcomes to `ret`, one element per second of [from_s,
+ * at_s). The range is limited to the last WINDOW_EXACT_S. Generation 0 selects
+ * all generations.
+ *
+ * Returns the number of agents that reported admissions. Other agents report
+ * only completed calls, which count as admitted under an unknown generation. If
+ * there are only such agents, their calls are returned for every generation. */
 size_t fleet_flow(const struct fleet *fleet, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s, struct signal_flow *ret);
 
-/* The policy's view: {"cpu_avg", "memory_avg", "p99_latency_ms", "error_rate",
- * "slow_rate", "rejected_rate", "request_rate"}, and gauges by their names; what
- * is not known is absent, never 0. Rounded, so that it is the same text everywhere. */
+/* Builds the metrics object of a policy's input in `arena`: cpu_avg,
+ * memory_avg, p99_latency_ms, error_rate, slow_rate, rejected_rate,
+ * request_rate and the custom gauges. Unknown metrics are absent, never 0.
+ * Values are rounded so that all members produce identical text. */
 struct value signal_metrics(struct arena *arena,
     const struct signal_stats *stats);
-/* Calls in a second, with what is not known of silent agents (`filled`) or
- * without; negative where there is no such rate. */
-double signal_rate(const struct signal_stats *stats, bool filled);
-/* As if so many of the worst calls had gone well and were never slow. */
+/* Returns the calls per second, including imputed calls if `imputed` is set, or
+ * a negative number if the rate is unknown. */
+double signal_rate(const struct signal_stats *stats, bool imputed);
+/* Discounts the `calls` worst calls from the errors, the slow calls and the
+ * latency histogram. */
 void signal_forgive(struct signal_stats *stats, uint64_t calls);
-/* `d`, which is finite, with six significant digits, or to a whole number where
- * it has more before the point. What is below 10^-6 or from 10^15 on stays. */
+/* Rounds the finite `d` to six significant digits, or to an integer if it has
+ * more integer digits. Magnitudes below 10^-6 or from 10^15 on are unchanged. */
 struct value signal_rounded(struct arena *arena, double d);
 
-/* -- tapes ------------------------------------------------------------------ */
+/* -- Record and replay -- */
 
-/* A tape has what was read of a fleet: all of the functions above that read one. So
- * whatever was made of it can be made again when the fleet has long forgotten it. */
+/* A recording holds the results of queries on a store, so that a decision can
+ * be reproduced after the store has dropped the data. */
 
-/* Writes down what is read from now on, in `arena`, until fleet_tape gives it. Of the
- * slowest calls of each window a hundredth is told exactly, and `worst` more. Nobody
- * else may read it meanwhile. */
+/* Starts recording queries in `arena`. For each window, the slowest 1% of the
+ * calls plus `worst` more are recorded exactly. The caller needs exclusive
+ * access to the store until window_store_record_end(). */
 void fleet_tape_begin(struct fleet *fleet, struct arena *arena, uint64_t worst);
+
+/* Stops recording and returns the recording, which lives in the arena. */
 struct value fleet_tape(struct fleet *fleet);
-/* A fleet that answers what is on the tape, which it borrows as it does the arena.
- * Whatever stands there, it can be read. */
-struct fleet *fleet_of_tape(struct arena *arena, struct value tape);
-/* What was read first that is not on the tape, for people; NULL = all of it was. */
+/* Creates a store that responds to queries from `recording`. It borrows the
+ * recording and the arena. A malformed recording is safe to read. */
+struct fleet *fleet_of_tape(struct arena *arena, struct value recording);
+/* Describes the first query that was not found in the recording. Returns NULL
+ * if all were found. */
 const char *fleet_tape_lacks(const struct fleet *fleet);
 
-/* -- closed slots --------------------------------------------------------- */
+/* -- Persisted blocks -- */
 
-/* A record holds what was counted of some keys in 10 or 60 s: fields of
- * variable length behind a header with a checksum. Records of the same key and
- * slot replace each other. */
+/* A block holds the counts of 10 or 60 seconds, in one or more checksummed
+ * records. A record replaces earlier ones for the same key and time span. */
 enum {
-	SLOT_HEADER = 16, /* bytes */
-	SLOT_PEEK = 64, /* bytes that hold the header and the span */
-	SLOT_RECORD_MAX = 6 << 20, /* bytes */
+	SLOT_HEADER = 16, /* Bytes. */
+	SLOT_PEEK = 64, /* Bytes that hold the header and the span. */
+	SLOT_RECORD_MAX = 6 << 20, /* Bytes. */
 	SLOT_MINUTE_S = 60,
-	SLOT_TENS_KEPT_S = 86400, /* of ten seconds; then there are minutes */
+	SLOT_TENS_KEPT_S = 86400, /* Older blocks cover a minute each. */
 };
 struct slot_span {
-	int64_t start_s; /* a multiple of the width */
-	unsigned width_s; /* SIGNAL_TEN_S or SLOT_MINUTE_S */
-	unsigned known_s; /* of its seconds are known */
+	int64_t start_s; /* A multiple of the width. */
+	unsigned width_s; /* WINDOW_INTERVAL_S or BLOCK_MINUTE_S. */
+	unsigned known_s; /* Covered seconds. */
 };
-/* Appends records of the span, which must lie within the last
- * SIGNAL_KEEP_MIN_S; with `fresh` only of keys that changed since the last such
- * call, and none if there are no such keys. Returns of how many. */
+/* Appends the records of `span`, which must lie within the last
+ * WINDOW_KEEP_MIN_S, and returns the number of keys written. With `dirty_only`,
+ * writes only keys that changed since the last such call, and nothing if there
+ * are none. */
 size_t fleet_slot_write(struct fleet *fleet, const struct slot_span *span,
-    bool fresh, struct buf *buf);
-/* How many bytes the record has that these bytes begin with (at least
- * SLOT_HEADER of them), and its span. ERR_CORRUPT. */
+    bool dirty_only, struct buf *buf);
+/* Reads the size and span of the record at the start of `bytes`, which holds at
+ * least BLOCK_HEADER_SIZE bytes. Returns ERR_CORRUPT for an invalid header. */
 MUST_CHECK enum err slot_peek(struct str bytes, size_t *ret_size,
     struct slot_span *ret, struct diag *diag);
-/* Puts a whole record back, instead of what the fleet has of its time; a key that
- * nobody watches yet keeps what the record says. ERR_CORRUPT leaves the fleet as it
- * was; what has no room is left out. Of a minute each ten seconds have an equal part,
- * and its latencies are those of the last: windows are right where it ends. */
+/* Restores one record, replacing the store's data for its span. An unwatched
+ * key takes its retention from the record. Data that exceeds a limit is
+ * skipped. Returns ERR_CORRUPT and leaves the store unchanged if the record is
+ * invalid.
+ *
+ * A one-minute block is split evenly over its intervals, with all latencies in
+ * the last one, so windows are accurate at the end of the minute. */
 MUST_CHECK enum err fleet_slot_read(struct fleet *fleet, struct str bytes,
     struct diag *diag);
-/* Appends such a record without the keys of other regions, and without the names of
- * agents that only those tell of. ERR_CORRUPT. */
+/* Appends a copy of the record without other regions' keys and without the
+ * names of agents that appear only in those. Returns ERR_CORRUPT if it is
+ * invalid. */
 MUST_CHECK enum err slot_of_region(struct str bytes, struct str region,
     struct buf *ret, struct diag *diag);
-/* From now on what is put back is only of keys that are watched: for who reads few of
- * them, and many slots. */
+/* Restricts later restores to watched keys, for callers that read few keys from
+ * many blocks. */
 void fleet_slots_watched(struct fleet *fleet);
-/* After the last: spreads tens over their seconds, where nothing is known of
- * those. */
+/* Finishes a restore by spreading intervals over seconds that have no data. */
 void fleet_slots_done(struct fleet *fleet);
-/* The longest window that any key keeps, in seconds. */
+/* Returns the longest window that any key retains, in seconds. */
 unsigned fleet_keeps(const struct fleet *fleet);
-/* How many of the ten's seconds are no hole. */
+/* Returns the number of covered seconds in the interval that starts at `start_s`. */
 unsigned fleet_heard_ten(const struct fleet *fleet, int64_t start_s);

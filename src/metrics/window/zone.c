@@ -1,5 +1,5 @@
-/* Zones: a key that is watched by zone has, beside its own windows, those of
- * each zone's agents, as series of the fleet like others. */
+/* Per-zone and per-instance windows. Each is an ordinary series of the store
+ * under the derived key "KEY@ZONE". */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
@@ -19,16 +19,16 @@ signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
 }
 
 static struct str
-zone_of(const struct series *zone)
+zone_name(const struct series *zone)
 {
 	const char *at = strrchr(zone->key, '@');
 
 	return str_from_c(at + 1);
 }
 
-/* A zone that comes is watched at once, and said anew with its key. */
+/* A new zone is watched immediately; later rounds renew it with its parent key. */
 struct series *
-zones_series(struct fleet *fleet, struct series *series, struct str zone)
+zones_series(struct fleet *store, struct series *series, struct str zone)
 {
 	struct series *found = map_get(&series->zones, zone);
 	char buffer[SIGNAL_ZONE_KEY_MAX];
@@ -41,17 +41,17 @@ zones_series(struct fleet *fleet, struct series *series, struct str zone)
 		return NULL;
 	watch.key = signal_zone_key(buffer, str_from_c(series->key), zone);
 	memcpy(watch.windows_s, series->windows_s, sizeof(watch.windows_s));
-	fleet_watch(fleet, &watch);
-	found = map_get(&fleet->keys, watch.key);
+	fleet_watch(store, &watch);
+	found = map_get(&store->keys, watch.key);
 	if (found == NULL)
 		return NULL;
 	series_keep(found, found->said_s, found->n_said);
-	IGNORE_RESULT(map_put(&series->zones, zone_of(found), found));
+	IGNORE_RESULT(map_put(&series->zones, zone_name(found), found));
 	return found;
 }
 
 void
-zones_watch(struct fleet *fleet, const struct series *series,
+zones_watch(struct fleet *store, const struct series *series,
     const struct signal_watch *watch)
 {
 	struct map_entry *e;
@@ -62,12 +62,12 @@ zones_watch(struct fleet *fleet, const struct series *series,
 
 		own.key = str_from_c(((struct series *)e->data)->key);
 		own.by_zone = own.by_instance = false;
-		fleet_watch(fleet, &own);
+		fleet_watch(store, &own);
 	}
 }
 
 void
-zones_expire(struct fleet *fleet, struct series *series, int64_t before)
+zones_expire(struct fleet *store, struct series *series, int64_t before)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -81,7 +81,7 @@ zones_expire(struct fleet *fleet, struct series *series, int64_t before)
 		IGNORE_RESULT(map_delete(&series->zones, e->key));
 		if (zone->watched != 0) {
 			zone->watched = 0;
-			fleet->n_unknown++;
+			store->n_unknown++;
 		}
 	}
 }
@@ -99,10 +99,10 @@ by_name(const void *a, const void *b)
 }
 
 size_t
-window_zones(const struct fleet *fleet, struct str key,
+window_zones(const struct fleet *store, struct str key,
     struct str zones[SIGNAL_ZONES_MAX])
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 

@@ -1,8 +1,8 @@
-/* A .tar.gz in memory, read and written through libarchive.
+/* Reads and writes bundle archives (.tar.gz) in memory, using libarchive.
  *
- * Only tar and gzip are enabled, so that the formats nobody needs cannot be
- * attacked; every byte that comes out of the decompressor is counted when it
- * comes, also those of files that are not kept. */
+ * Only tar and gzip are enabled, to minimize the attack surface. Every
+ * decompressed byte counts against the limits, including those of discarded
+ * files. */
 #include <archive.h>
 #include <archive_entry.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 
 enum { CHUNK = 64 << 10 };
 
-#define GZIP_MARK "\x1f\x8b" /* its first bytes */
+#define GZIP_MARK "\x1f\x8b" /* The gzip magic number. */
 
 static enum err
 fail(struct archive *a, const char *path, struct diag *diag)
@@ -61,7 +61,7 @@ read_entry(struct archive *a, struct archive_entry *entry,
 		return err_at(diag, ERR_REFUSED, name, 0, 0,
 		    "neither a file nor a directory: links and devices are "
 		    "refused");
-	if (name[0] == '/') /* `opa build` writes one; it is the bundle's root */
+	if (name[0] == '/') /* `opa build` writes paths with a leading slash. */
 		name++;
 	e = bundle_files_begin(files, name, &path, diag);
 	if (e != OK)
@@ -111,12 +111,13 @@ bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag)
 	a = archive_read_new();
 	if (a == NULL)
 		abort();
-	/* One gzip at most: a filter that is only supported is used again and again,
-	 * for what is packed within. */
+	/* Append exactly one gzip filter. A filter that is merely enabled would
+	 * be applied recursively to nested streams. */
 	if ((str_starts_with(bytes, STR(GZIP_MARK)) &&
 	    archive_read_append_filter(a, ARCHIVE_FILTER_GZIP) != ARCHIVE_OK) ||
 	    archive_read_support_format_tar(a) != ARCHIVE_OK ||
-	    /* Nothing that nobody has looked at stands behind its end. */
+	    /* Also read past the end-of-archive marker, so that no entry escapes
+	     * validation. */
 	    archive_read_set_format_option(a, "tar",
 	    "read_concatenated_archives", "1") != ARCHIVE_OK ||
 	    archive_read_open_memory(a, bytes.p, bytes.len) != ARCHIVE_OK)
@@ -127,7 +128,7 @@ bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag)
 	return e;
 }
 
-/* -- writing -------------------------------------------------------------- */
+/* -- Writing -- */
 
 static la_ssize_t
 append(struct archive *a, void *data, const void *p, size_t len)
@@ -157,8 +158,8 @@ write_file(struct archive *a, const struct bundle_file *file)
 	return ok;
 }
 
-/* The files are in order already; no time, owner or name of the machine gets
- * into the bytes. */
+/* The output is reproducible: the files are already sorted, and no timestamp,
+ * owner or host name is written. */
 enum err
 bundle_pack(const struct bundle_files *files, struct buf *out,
     struct diag *diag)
@@ -176,7 +177,7 @@ bundle_pack(const struct bundle_files *files, struct buf *out,
 	    ARCHIVE_OK &&
 	    archive_write_set_filter_option(a, "gzip", "compression-level",
 	    "9") == ARCHIVE_OK &&
-	    /* Or zeros fill the last block, behind the end of the stream. */
+	    /* Do not pad the last block with zeros after the gzip stream. */
 	    archive_write_set_bytes_in_last_block(a, 1) == ARCHIVE_OK &&
 	    archive_write_open(a, out, NULL, append, NULL) == ARCHIVE_OK;
 	for (size_t i = 0; ok && i < files->list.n; i++)

@@ -1,4 +1,4 @@
-/* From files to a bundle. */
+/* Loads, packs, signs and writes OPA bundles. */
 #include "opa/bundle/bundle.h"
 
 #include <stdlib.h>
@@ -59,9 +59,9 @@ add_sources(const struct bundle_files *files, struct bundle *bundle,
 	return e;
 }
 
-/* Where data came from, and what signatures there are. */
+/* Records the paths of the data files and parses the signatures file. */
 static MUST_CHECK enum err
-note_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
+record_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	const char **data = arena_array(files->arena, files->list.n,
 	    sizeof(*data));
@@ -82,13 +82,13 @@ note_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 	return e;
 }
 
-/* What its callers take for granted where they say nothing. */
-static const struct bundle_how plain = { .unverified = true };
+/* The options of the functions that take none. */
+static const struct bundle_how default_options = { .unverified = true };
 
-/* What says something of the whole bundle stands at its root. A signature that
- * nobody looks at may lie anywhere. */
+/* Checks that manifest, patch and signature files are at the bundle root. A
+ * signature that is not verified may be anywhere. */
 static MUST_CHECK enum err
-check_places(const struct bundle_files *files, const struct bundle_how *how,
+check_root_files(const struct bundle_files *files, const struct bundle_how *options,
     struct diag *diag)
 {
 	for (size_t i = 0; i < files->list.n; i++) {
@@ -97,7 +97,7 @@ check_places(const struct bundle_files *files, const struct bundle_how *how,
 		if (strchr(file->path, '/') == NULL ||
 		    !(file->kind == BUNDLE_MANIFEST ||
 		    file->kind == BUNDLE_PATCH ||
-		    (file->kind == BUNDLE_SIGNATURES && !how->unverified)))
+		    (file->kind == BUNDLE_SIGNATURES && !options->unverified)))
 			continue;
 		return err_set(diag, ERR_REFUSED,
 		    "bundle file \"%s\" must be at the bundle root",
@@ -110,7 +110,7 @@ check_places(const struct bundle_files *files, const struct bundle_how *how,
 }
 
 static MUST_CHECK enum err
-build(struct bundle_files *files, const struct bundle_how *how,
+build(struct bundle_files *files, const struct bundle_how *options,
     struct bundle *ret, struct diag *diag)
 {
 	struct bundle bundle = {
@@ -121,33 +121,33 @@ build(struct bundle_files *files, const struct bundle_how *how,
 	if (files->list.n > 0)
 		qsort(files->list.items, files->list.n,
 		    sizeof(*files->list.items), by_path);
-	e = check_places(files, how, diag);
-	if (e == OK && !how->unverified)
-		e = bundle_verify(files, how->verifier, diag);
+	e = check_root_files(files, options, diag);
+	if (e == OK && !options->unverified)
+		e = bundle_verify(files, options->verifier, diag);
 	if (e == OK) {
 		bundle_files_settle(files);
 		e = bundle_manifest_read(files, &bundle, diag);
 	}
 	if (e == OK)
 		e = bundle_patch_read(files, &bundle, diag);
-	if (e == OK && value_defined(bundle.patch) && !how->delta)
-		e = err_set(diag, ERR_REFUSED, "a delta bundle: there must be "
-		    "policies and data, not patch.json");
-	/* A signature cannot vouch for the data that they are applied to. */
-	if (e == OK && value_defined(bundle.patch) && how->verifier != NULL)
+	if (e == OK && value_defined(bundle.patch) && !options->delta)
+		e = err_set(diag, ERR_REFUSED, "a delta bundle is not accepted "
+		    "here: expected policies and data, not patch.json");
+	/* A signature cannot cover the data that the patch is applied to. */
+	if (e == OK && value_defined(bundle.patch) && options->verifier != NULL)
 		e = err_set(diag, ERR_REFUSED, "delta bundles do not support "
 		    "signature verification");
 	if (e == OK)
 		e = bundle_data_read(files, &bundle, diag);
 	if (e != OK)
 		return e;
-	e = note_files(files, &bundle, diag);
+	e = record_files(files, &bundle, diag);
 	if (e != OK)
 		return e;
 	e = add_sources(files, &bundle, diag);
 	if (e != OK)
 		return e;
-	if (files->list.n == 0 && !how->empty)
+	if (files->list.n == 0 && !options->empty)
 		return err_set(diag, ERR_REFUSED, "the bundle is empty: there "
 		    "is no .rego, data or .manifest file in it");
 	*ret = bundle;
@@ -156,45 +156,45 @@ build(struct bundle_files *files, const struct bundle_how *how,
 
 static MUST_CHECK enum err
 read_archive(struct arena *arena, const char *where, struct str bytes,
-    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files = { .arena = arena,
-		.all = !how->unverified, .where = where };
+		.all = !options->unverified, .where = where };
 	enum err e;
 
 	e = bundle_unpack(&files, bytes, diag);
 	if (e == OK)
-		e = build(&files, how, ret, diag);
+		e = build(&files, options, ret, diag);
 	bundle_files_fini(&files);
 	return e;
 }
 
 enum err
 bundle_read_archive_how(struct arena *arena, struct str bytes,
-    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
 {
-	return read_archive(arena, NULL, bytes, how, ret, diag);
+	return read_archive(arena, NULL, bytes, options, ret, diag);
 }
 
 enum err
 bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
     struct diag *diag)
 {
-	return read_archive(arena, NULL, bytes, &plain, ret, diag);
+	return read_archive(arena, NULL, bytes, &default_options, ret, diag);
 }
 
-/* The files stay in `files`, as they were when they were verified. */
+/* Reads a directory and leaves the verified contents in `files`. */
 static MUST_CHECK enum err
-read_dir(struct arena *arena, const char *path, const struct bundle_how *how,
+read_dir(struct arena *arena, const char *path, const struct bundle_how *options,
     struct bundle_files *files, struct bundle *ret, struct diag *diag)
 {
 	enum err e;
 
 	*files = (struct bundle_files){ .arena = arena, .where = path,
-		.ignore = how->ignore, .n_ignore = how->n_ignore,
-		.all = !how->unverified, .links = how->links };
+		.ignore = options->ignore, .n_ignore = options->n_ignore,
+		.all = !options->unverified, .links = options->links };
 	e = bundle_walk(files, path, diag);
-	return e == OK ? build(files, how, ret, diag) : e;
+	return e == OK ? build(files, options, ret, diag) : e;
 }
 
 static bool
@@ -210,7 +210,7 @@ bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag)
 {
 	struct bundle_files files;
-	enum err e = read_dir(arena, path, &plain, &files, ret, diag);
+	enum err e = read_dir(arena, path, &default_options, &files, ret, diag);
 
 	bundle_files_fini(&files);
 	return e;
@@ -220,37 +220,37 @@ enum err
 bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag)
 {
-	return bundle_read_how(arena, path, &plain, ret, diag);
+	return bundle_read_how(arena, path, &default_options, ret, diag);
 }
 
 enum err
 bundle_read_how(struct arena *arena, const char *path,
-    const struct bundle_how *how, struct bundle *ret, struct diag *diag)
+    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files = { 0 };
 	struct buf bytes = { 0 };
 	enum err e;
 
 	if (is_dir(path)) {
-		e = read_dir(arena, path, how, &files, ret, diag);
+		e = read_dir(arena, path, options, &files, ret, diag);
 		bundle_files_fini(&files);
 		return e;
 	}
 	e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, &bytes, diag);
 	if (e == OK)
-		e = read_archive(arena, path, buf_str(&bytes), how, ret, diag);
+		e = read_archive(arena, path, buf_str(&bytes), options, ret, diag);
 	buf_fini(&bytes);
 	return e;
 }
 
 static MUST_CHECK enum err
-pack_dir(struct arena *arena, const char *path, const struct bundle_how *how,
+pack_dir(struct arena *arena, const char *path, const struct bundle_how *options,
     struct buf *out, struct diag *diag)
 {
 	struct bundle_files files;
 	struct bundle bundle;
 	size_t n = 0;
-	enum err e = read_dir(arena, path, how, &files, &bundle, diag);
+	enum err e = read_dir(arena, path, options, &files, &bundle, diag);
 
 	if (e == OK) {
 		for (size_t i = 0; i < files.list.n; i++)
@@ -264,7 +264,7 @@ pack_dir(struct arena *arena, const char *path, const struct bundle_how *how,
 }
 
 enum err
-bundle_pack_path(const char *path, const struct bundle_how *how,
+bundle_pack_path(const char *path, const struct bundle_how *options,
     struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
@@ -273,13 +273,13 @@ bundle_pack_path(const char *path, const struct bundle_how *how,
 	enum err e;
 
 	if (is_dir(path)) {
-		e = pack_dir(arena, path, how, out, diag);
+		e = pack_dir(arena, path, options, out, diag);
 	} else {
 		e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, out, diag);
-		if (e == OK && !how->unverified)
+		if (e == OK && !options->unverified)
 			e = read_archive(arena, path,
 			    str_from(out->data + before, out->len - before),
-			    how, &bundle, diag);
+			    options, &bundle, diag);
 	}
 	if (e != OK)
 		out->len = before;
@@ -287,7 +287,7 @@ bundle_pack_path(const char *path, const struct bundle_how *how,
 	return e;
 }
 
-/* -- writing -------------------------------------------------------------- */
+/* -- Writing -- */
 
 static int
 by_walk(const void *a, const void *b)
@@ -312,19 +312,18 @@ read_all(struct bundle_files *files, const char *path, struct diag *diag)
 	return e;
 }
 
-/* The names of a folder's parents, `n` levels up, as one finds them in its own
- * path. */
+/* Returns the name of the working directory's ancestor `n` levels up. */
 static MUST_CHECK enum err
 parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
     struct diag *diag)
 {
-	char here[BUNDLE_PATH_MAX * 2], *slash;
+	char cwd[BUNDLE_PATH_MAX * 2], *slash;
 
-	if (getcwd(here, sizeof(here)) == NULL)
+	if (getcwd(cwd, sizeof(cwd)) == NULL)
 		return err_errno(diag, path);
-	while (n-- > 0 && (slash = strrchr(here, '/')) != NULL)
+	while (n-- > 0 && (slash = strrchr(cwd, '/')) != NULL)
 		*slash = '\0';
-	slash = strrchr(here, '/');
+	slash = strrchr(cwd, '/');
 	if (slash == NULL)
 		return err_set(diag, ERR_REFUSED, "bundle %s: path resolves to "
 		    "the filesystem root, which has no name to use in the "
@@ -334,31 +333,31 @@ parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
 }
 
 enum err
-bundle_place(struct arena *arena, struct bundle_places *places,
+bundle_place(struct arena *arena, struct bundle_places *prefixes,
     const char *path, const char **ret, struct diag *diag)
 {
-	const char *place = load_clean_path(arena, path), *name;
+	const char *prefix = load_clean_path(arena, path), *name;
 	size_t up = 0;
 	enum err e;
 
-	for (; strncmp(place, "..", 2) == 0 &&
-	    (place[2] == '/' || place[2] == '\0'); up++)
-		place += 2 + (place[2] == '/');
+	for (; strncmp(prefix, "..", 2) == 0 &&
+	    (prefix[2] == '/' || prefix[2] == '\0'); up++)
+		prefix += 2 + (prefix[2] == '/');
 	if (up > 0) {
 		e = parent_name(arena, up, path, &name, diag);
 		if (e != OK)
 			return e;
-		place = load_clean_path(arena,
-		    arena_printf(arena, "%s/%s", name, place));
+		prefix = load_clean_path(arena,
+		    arena_printf(arena, "%s/%s", name, prefix));
 	}
-	for (size_t i = 0; i < places->list.n; i += 2)
-		if (strcmp(places->list.items[i + 1], place) == 0)
+	for (size_t i = 0; i < prefixes->list.n; i += 2)
+		if (strcmp(prefixes->list.items[i + 1], prefix) == 0)
 			return err_set(diag, ERR_REFUSED, "bundles \"%s\" and "
 			    "\"%s\" would both be placed under \"%s\"",
-			    places->list.items[i], path, place);
-	avec_push(arena, &places->list, path);
-	avec_push(arena, &places->list, place);
-	*ret = place;
+			    prefixes->list.items[i], path, prefix);
+	avec_push(arena, &prefixes->list, path);
+	avec_push(arena, &prefixes->list, prefix);
+	*ret = prefix;
 	return OK;
 }
 
@@ -368,15 +367,15 @@ bundle_sign_paths(const char *const *paths, size_t n,
 {
 	struct arena *arena = arena_new();
 	struct bundle_files all = { .arena = arena };
-	struct bundle_places places = { 0 };
+	struct bundle_places prefixes = { 0 };
 	enum err e = OK;
 
 	for (size_t i = 0; i < n && e == OK; i++) {
 		struct bundle_files one = { .arena = arena, .all = true };
-		const char *place = ".";
+		const char *prefix = ".";
 
 		if (n > 1)
-			e = bundle_place(arena, &places, paths[i], &place,
+			e = bundle_place(arena, &prefixes, paths[i], &prefix,
 			    diag);
 		if (e == OK)
 			e = read_all(&one, paths[i], diag);
@@ -386,7 +385,7 @@ bundle_sign_paths(const char *const *paths, size_t n,
 		for (size_t k = 0; k < one.list.n && e == OK; k++) {
 			struct bundle_file file = one.list.items[k];
 
-			file.path = bundle_path_in(arena, place, file.path);
+			file.path = bundle_path_in(arena, prefix, file.path);
 			avec_push(arena, &all.list, file);
 		}
 		bundle_files_fini(&one);
@@ -397,7 +396,7 @@ bundle_sign_paths(const char *const *paths, size_t n,
 	return e;
 }
 
-/* The manifest's fields as OPA orders them. */
+/* Writes the manifest with its fields in OPA's order. */
 static void
 add_manifest(struct value manifest, struct buf *out)
 {
@@ -435,7 +434,7 @@ add_file(struct bundle_files *files, const char *path, struct buf *content,
 	return e;
 }
 
-/* In the order in which a signature lists them. */
+/* Adds the files in the order in which the signature lists them. */
 static MUST_CHECK enum err
 add_parts(const struct bundle_parts *parts, struct bundle_files *files,
     struct diag *diag)
@@ -466,12 +465,11 @@ add_parts(const struct bundle_parts *parts, struct bundle_files *files,
 	return e;
 }
 
-/* Who reads an archive from its beginning finds data, then policies, then
- * what is said of them. */
+/* Orders an archive: data, policies, signatures, manifest. */
 static int
 by_kind(const void *a, const void *b)
 {
-	static const int places[] = {
+	static const int ranks[] = {
 		[BUNDLE_JSON] = 0,
 		[BUNDLE_OTHER] = 1,
 		[BUNDLE_REGO] = 1,
@@ -479,7 +477,7 @@ by_kind(const void *a, const void *b)
 		[BUNDLE_MANIFEST] = 3,
 	};
 	const struct bundle_file *x = a, *y = b;
-	int diff = places[x->kind] - places[y->kind];
+	int diff = ranks[x->kind] - ranks[y->kind];
 
 	return diff != 0 ? diff : strcmp(x->path, y->path);
 }

@@ -1,13 +1,13 @@
-/* Data files, put where their directories say, and held against the roots. */
+/* Merges a bundle's data files into one document and checks it against the roots. */
 #include <stdlib.h>
 
 #include "opa/bundle/files.h"
 #include "rego/tool.h"
 
-/* Where the objects have a key in common that not both have an object under:
- * its path goes to `out`. The depth is that of the readers. */
+/* Returns true if `a` and `b` have conflicting values, and appends the path to
+ * `out`. The parsers' depth limit bounds the recursion. */
 static bool
-clash(struct value a, struct value b, struct buf *out)
+find_conflict(struct value a, struct value b, struct buf *out)
 {
 	size_t len = out->len;
 	uint32_t i = 0, k = 0;
@@ -20,7 +20,7 @@ clash(struct value a, struct value b, struct buf *out)
 		if (c == 0) {
 			buf_add_byte(out, '/');
 			buf_add_str(out, value_str(a.pairs[i].key));
-			if (clash(a.pairs[i].val, b.pairs[k].val, out))
+			if (find_conflict(a.pairs[i].val, b.pairs[k].val, out))
 				return true;
 			out->len = len;
 		}
@@ -30,7 +30,7 @@ clash(struct value a, struct value b, struct buf *out)
 	return false;
 }
 
-/* {"a": {"b": v}} for a file in a/b. */
+/* Wraps `v` in the file's directories: {"a": {"b": v}} for a file in a/b. */
 static struct value
 nest(struct arena *arena, const char *path, struct value v)
 {
@@ -57,7 +57,7 @@ static MUST_CHECK enum err
 parse(struct arena *arena, const struct bundle_file *file, struct value *ret,
     struct diag *diag)
 {
-	/* Room for the directories around it. */
+	/* Leave depth for the enclosing directories. */
 	struct json_limits limits = {
 		.bytes = BUNDLE_FILE_BYTES_MAX,
 		.depth = VALUE_DEPTH_MAX - BUNDLE_PATH_DEPTH_MAX,
@@ -94,9 +94,10 @@ leads_to_root(const struct bundle *bundle, struct str path)
 	return false;
 }
 
-/* What lies at `path` and no root covers, or false. */
+/* Returns true if part of `v` is outside the roots, and leaves its location in
+ * `path`. */
 static bool
-outside(const struct bundle *bundle, struct value v, struct buf *path)
+find_outside_roots(const struct bundle *bundle, struct value v, struct buf *path)
 {
 	size_t len = path->len;
 
@@ -108,7 +109,7 @@ outside(const struct bundle *bundle, struct value v, struct buf *path)
 		if (len > 0)
 			buf_add_byte(path, '/');
 		buf_add_str(path, value_str(v.pairs[i].key));
-		if (outside(bundle, v.pairs[i].val, path))
+		if (find_outside_roots(bundle, v.pairs[i].val, path))
 			return true;
 		path->len = len;
 	}
@@ -136,12 +137,12 @@ bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
 		if (e != OK)
 			break;
 		buf_clear(&path);
-		if (clash(data, v, &path))
+		if (find_conflict(data, v, &path))
 			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
 			    "data%s has two values", buf_cstr(&path));
 		data = value_merge(files->arena, data, v);
 		buf_clear(&path);
-		if (e == OK && outside(bundle, v, &path))
+		if (e == OK && find_outside_roots(bundle, v, &path))
 			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
 			    "data/%s lies outside of the roots",
 			    buf_cstr(&path));

@@ -1,4 +1,4 @@
-/* The hash of a bundle's file, as signatures list it. */
+/* Computes the file digests listed in bundle signatures. */
 #include <openssl/evp.h>
 
 #include "opa/bundle/files.h"
@@ -17,8 +17,8 @@ static const struct {
 	{ "SHA-512-256", "SHA512-256" },
 };
 
-/* The document's canonical text: keys sorted, nothing between its parts,
- * numbers as they are spelt. */
+/* Writes a document as canonical JSON: sorted keys, no white space, numbers as
+ * written. */
 static MUST_CHECK enum err
 canonical(struct arena *arena, const struct bundle_file *file, struct buf *out,
     struct diag *diag)

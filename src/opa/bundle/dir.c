@@ -1,4 +1,4 @@
-/* A directory as a bundle. */
+/* Reads a bundle from a directory tree. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -34,9 +34,10 @@ read_one(struct bundle_files *files, const char *full, const char *relative,
 	return e;
 }
 
-/* Would it be of the bundle if it were a file, or does it lead to some? */
+/* Returns true if a special file has the name of a bundle file or links to a
+ * directory. */
 static bool
-matters(const struct bundle_files *files, const char *full,
+affects_bundle(const struct bundle_files *files, const char *full,
     const char *relative)
 {
 	struct stat st;
@@ -70,7 +71,7 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 		return read_one(files, full, relative, diag);
 	if (S_ISDIR(st.st_mode))
 		return walk(files, full, relative, depth + 1, diag);
-	if (!S_ISREG(st.st_mode) && !matters(files, full, relative))
+	if (!S_ISREG(st.st_mode) && !affects_bundle(files, full, relative))
 		return OK;
 	if (!S_ISREG(st.st_mode))
 		return err_at(diag, ERR_REFUSED, relative, 0, 0,
@@ -80,7 +81,7 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 }
 
 static bool
-is_left_out(const struct bundle_files *files, const char *name)
+is_ignored(const struct bundle_files *files, const char *name)
 {
 	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
 		return true;
@@ -93,7 +94,7 @@ is_left_out(const struct bundle_files *files, const char *name)
 typedef enum err entry_fn(void *arg, const char *dir, const char *prefix,
     const char *name, unsigned depth, struct diag *diag);
 
-/* Calls `fn` for each name in the folder that is not left out, until it fails. */
+/* Calls `fn` for each entry that is not ignored, stopping at the first error. */
 static MUST_CHECK enum err
 each_entry(const struct bundle_files *files, const char *path,
     const char *prefix, unsigned depth, entry_fn *fn, void *arg,
@@ -110,7 +111,7 @@ each_entry(const struct bundle_files *files, const char *path,
 	if (dir == NULL)
 		return err_errno(diag, path);
 	while (e == OK && (entry = readdir(dir)) != NULL)
-		if (!is_left_out(files, entry->d_name))
+		if (!is_ignored(files, entry->d_name))
 			e = fn(arg, path, prefix, entry->d_name, depth, diag);
 	closedir(dir);
 	return e;
@@ -123,12 +124,12 @@ walk(struct bundle_files *files, const char *path, const char *prefix,
 	return each_entry(files, path, prefix, depth, visit, files, diag);
 }
 
-/* -- the root ------------------------------------------------------------- */
+/* -- Finding the bundle root -- */
 
 struct manifests {
 	const struct bundle_files *files;
-	VEC(const char *) folders; /* that have one, as "a/b" */
-	VEC(const char *) sources; /* policies and data, wherever they are */
+	VEC(const char *) folders; /* Directories with a manifest. */
+	VEC(const char *) sources; /* All policy and data files. */
 };
 
 static bool
@@ -145,9 +146,9 @@ is_source(const char *name)
 static MUST_CHECK enum err find_manifests(struct manifests *found,
     const char *path, const char *prefix, unsigned depth, struct diag *diag);
 
-/* Looks at names only: what lies above a manifest is not read at all. */
+/* Examines only names, because files outside the bundle root must not be read. */
 static enum err
-see_entry(void *arg, const char *dir, const char *prefix, const char *name,
+scan_entry(void *arg, const char *dir, const char *prefix, const char *name,
     unsigned depth, struct diag *diag)
 {
 	struct manifests *found = arg;
@@ -171,7 +172,7 @@ static enum err
 find_manifests(struct manifests *found, const char *path, const char *prefix,
     unsigned depth, struct diag *diag)
 {
-	return each_entry(found->files, path, prefix, depth, see_entry, found,
+	return each_entry(found->files, path, prefix, depth, scan_entry, found,
 	    diag);
 }
 
@@ -189,7 +190,7 @@ manifest_in(struct arena *arena, const char *path, const char *folder)
 	    arena_printf(arena, "%s/%s/.manifest", path, folder));
 }
 
-/* The folder below `path` that has the manifest: the bundle's root. */
+/* Finds the directory under `path` that contains the manifest. */
 static MUST_CHECK enum err
 find_root(const struct bundle_files *files, const char *path, const char **ret,
     struct diag *diag)
@@ -216,18 +217,18 @@ find_root(const struct bundle_files *files, const char *path, const char **ret,
 
 size_t
 bundle_list_above(struct arena *arena, const char *path,
-    const struct bundle_how *how, const char **ret_root,
+    const struct bundle_how *options, const char **ret_root,
     const char *const **ret)
 {
 	const struct bundle_files files = { .arena = arena,
-		.ignore = how->ignore, .n_ignore = how->n_ignore };
+		.ignore = options->ignore, .n_ignore = options->n_ignore };
 	struct manifests found = { .files = &files };
 	const char *root;
 	size_t n = 0, len;
 
 	if (find_manifests(&found, path, "", 0, NULL) != OK ||
 	    found.folders.n != 1 || found.folders.items[0][0] == '\0')
-		return 0; /* a file, a fault that is told elsewhere... */
+		return 0; /* Reading the bundle reports any error. */
 	root = found.folders.items[0];
 	len = strlen(root);
 	for (size_t i = 0; i < found.sources.n; i++) {

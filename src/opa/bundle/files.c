@@ -1,4 +1,4 @@
-/* The files of a bundle in memory: paths checked, sizes counted. */
+/* The in-memory file list of a bundle, with path traversal checks and size limits. */
 #include "opa/bundle/files.h"
 
 #include <stdlib.h>
@@ -20,10 +20,10 @@ base_name(const char *path)
 }
 
 const char *
-bundle_path_in(struct arena *arena, const char *place, const char *file)
+bundle_path_in(struct arena *arena, const char *prefix, const char *file)
 {
 	const char *path = load_clean_path(arena,
-	    arena_printf(arena, "%s/%s", place, file));
+	    arena_printf(arena, "%s/%s", prefix, file));
 
 	return path + (path[0] == '/');
 }
@@ -64,7 +64,7 @@ bundle_walk_cmp(const char *a, const char *b)
 	    (*b == '/' ? 1 : (unsigned char)*b);
 }
 
-/* Is a file of a directory hidden, or in a folder that is? */
+/* Returns true if any component of the path is hidden. */
 static bool
 is_below_hidden(const char *path)
 {
@@ -91,9 +91,9 @@ bundle_files_settle(struct bundle_files *files)
 	files->list.n = n;
 }
 
-/* Why a path is not one inside of the bundle, or NULL. */
+/* Returns the reason why a path is unsafe, or NULL if it is valid. */
 static const char *
-path_wrong(struct str path)
+path_error(struct str path)
 {
 	size_t begin = 0, depth = 0;
 
@@ -128,14 +128,14 @@ enum err
 bundle_files_begin(struct bundle_files *files, const char *path,
     const char **ret_path, struct diag *diag)
 {
-	const char *wrong;
+	const char *error;
 	char *copy;
 
 	if (strncmp(path, "./", 2) == 0)
 		path += 2;
-	wrong = path_wrong(str_from_c(path));
-	if (wrong != NULL)
-		return err_at(diag, ERR_REFUSED, path, 0, 0, "%s", wrong);
+	error = path_error(str_from_c(path));
+	if (error != NULL)
+		return err_at(diag, ERR_REFUSED, path, 0, 0, "%s", error);
 	if (files->paths.n >= BUNDLE_FILES_MAX)
 		return err_set(diag, ERR_LIMIT,
 		    "the bundle has more than %d files", BUNDLE_FILES_MAX);

@@ -1,11 +1,10 @@
-/* Inside of bundle/: the files of a bundle in memory, and the steps that
- * reading one takes. */
+/* The in-memory file list of a bundle, and the internal steps of loading one. */
 #pragma once
 
 #include "opa/bundle/bundle.h"
 
 enum bundle_kind {
-	BUNDLE_OTHER, /* counted, not kept unless all are */
+	BUNDLE_OTHER, /* Kept only if `all` is set. */
 	BUNDLE_REGO,
 	BUNDLE_JSON,
 	BUNDLE_YAML,
@@ -15,91 +14,98 @@ enum bundle_kind {
 };
 
 struct bundle_file {
-	const char *path; /* relative, checked */
+	const char *path; /* Relative and validated. */
 	enum bundle_kind kind;
 	struct str content;
 };
 
 struct bundle_files {
 	struct arena *arena;
-	const char *const *ignore; /* as in struct bundle_how */
+	const char *const *ignore; /* As in struct bundle_options. */
 	size_t n_ignore;
-	bool all; /* keep others and hidden ones too: they are signed */
-	bool links; /* follow them to files */
-	const char *where; /* the path that was given, for errors; or NULL */
-	const char *root; /* of a directory: its manifest's, below that */
-	VEC(struct bundle_file) list; /* in the arena */
-	struct map paths; /* all that were seen */
+	bool all; /* Keep every file, for signing and verification. */
+	bool links; /* Follow symbolic links to files. */
+	const char *where; /* The caller's path, for errors, or NULL. */
+	const char *root; /* Directories only: the relative bundle root. */
+	VEC(struct bundle_file) list; /* In the arena. */
+	struct map paths; /* All paths seen. */
 	size_t bytes;
 };
 
+/* Frees the memory that is not in the arena. */
 void bundle_files_fini(struct bundle_files *files);
 
-/* Checks the path, the number of files, and that it is new. `*ret_path` is
- * the path without "./" in front, in the arena. */
+/* Validates and registers a path. `*ret_path` is a copy in the arena without a
+ * leading "./". Returns ERR_REFUSED for an unsafe or duplicate path, and
+ * ERR_LIMIT for too many files. */
 MUST_CHECK enum err bundle_files_begin(struct bundle_files *files,
     const char *path, const char **ret_path, struct diag *diag);
-/* Would `more` bytes be too many, for a file that has `len` already? Counts
- * them if not. */
+/* Accounts for `more` bytes of a file that already has `len`. Returns ERR_LIMIT
+ * if the file or the bundle becomes too large. */
 MUST_CHECK enum err bundle_files_grow(struct bundle_files *files,
     const char *path, size_t len, size_t more, struct diag *diag);
-/* Keeps (a copy of) the content if the path is one that bundles use. */
+/* Stores a copy of the content, unless the file is of no use to the bundle. */
 void bundle_files_add(struct bundle_files *files, const char *path,
     struct str content);
+
+/* Classifies a file by its name. */
 enum bundle_kind bundle_kind_of(const char *path);
-/* Is it of no interest in a directory, as .git is? */
+/* Returns true for a dot file other than .manifest and .signatures.json. */
 bool bundle_is_hidden(const char *name);
-/* The order in which directories are walked: each with all below it before the
- * next name. */
+/* Compares paths in depth-first directory order. */
 int bundle_walk_cmp(const char *a, const char *b);
-/* Leaves out what was kept to be verified only. */
+/* Drops the files that were kept only for signature verification. */
 void bundle_files_settle(struct bundle_files *files);
 
-/* archive.c */
+/* Adds the files of a .tar.gz. Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
 MUST_CHECK enum err bundle_unpack(struct bundle_files *files, struct str bytes,
     struct diag *diag);
+
+/* Appends the files as a reproducible .tar.gz, in list order. */
 MUST_CHECK enum err bundle_pack(const struct bundle_files *files,
     struct buf *out, struct diag *diag);
 
-/* dir.c: the regular files of the folder with .manifest, at `path` or below it
- * (`files->root`): what lies above is not read. There may be one such folder.
- * Hidden files but .manifest and .signatures.json are left out. A link is
- * refused unless it is of no interest, or to be followed to a file. */
+/* Adds the regular files under the bundle root: the one directory at or below
+ * `path` that contains .manifest, or else `path`. Hidden files are skipped
+ * unless `all` is set. A link that affects the bundle is refused, unless
+ * `links` is set and it points to a file. */
 MUST_CHECK enum err bundle_walk(struct bundle_files *files, const char *path,
     struct diag *diag);
 
-/* manifest.c: everything of `ret` but sources and data. */
+/* Parses the manifest and sets the revision, roots and entry points of `ret`. */
 MUST_CHECK enum err bundle_manifest_read(const struct bundle_files *files,
     struct bundle *ret, struct diag *diag);
-/* The version that the manifest gives a source, and whether it does: v1 where it
- * is silent. `globs` keeps the patterns. */
+/* Looks up a source's Rego version in the manifest, with v1 as the default.
+ * `*ret_stated` is true if the manifest specifies it. `globs` caches the
+ * patterns. */
 MUST_CHECK enum err bundle_version_of(const struct bundle *bundle,
     struct rego_globs *globs, const char *path, enum rego_version *ret,
     bool *ret_stated, struct diag *diag);
 
-/* digest.c: appends the hash of a file in hexadecimal, as signatures have it.
- * Documents are hashed by what they say, whatever their layout. `alg` is as
- * "SHA-256". */
+/* Appends a file's digest in hexadecimal. JSON and YAML are hashed in canonical
+ * form. `alg` is a name such as "SHA-256"; an unknown one yields ERR_REFUSED. */
 MUST_CHECK enum err bundle_digest(struct arena *arena,
     const struct bundle_file *file, struct str alg, struct buf *out,
     struct diag *diag);
 
-/* verify.c: are these the files that were signed? `verifier` may be NULL: then
- * a bundle with a signature is refused. */
+/* Verifies the signature and the digest of every file. If `verifier` is NULL, a
+ * signed bundle is refused. */
 MUST_CHECK enum err bundle_verify(const struct bundle_files *files,
     const struct bundle_verifier *verifier, struct diag *diag);
 
-/* sign.c: appends .signatures.json for the files, in their order; of it
- * itself there is no hash. It names its format, as `opa build` does and
- * `opa sign` does not, with `plugin`. */
+/* Appends a .signatures.json that lists the files in order, except itself. With
+ * `plugin`, adds the "plugin" field, which `opa build` writes and `opa sign`
+ * does not. */
 MUST_CHECK enum err bundle_signatures(const struct bundle_files *files,
     bool plugin, const struct bundle_signer *signer, struct buf *out,
     struct diag *diag);
 
-/* patch.c: the operations of a delta bundle; UNDEF where it is none. */
+/* Parses and validates patch.json into `bundle->patch`, which stays undefined
+ * for a snapshot bundle. */
 MUST_CHECK enum err bundle_patch_read(const struct bundle_files *files,
     struct bundle *bundle, struct diag *diag);
 
-/* data.c */
+/* Merges the data files into `bundle->data`. Returns ERR_REFUSED for conflicts
+ * and for data outside the roots. */
 MUST_CHECK enum err bundle_data_read(const struct bundle_files *files,
     struct bundle *bundle, struct diag *diag);

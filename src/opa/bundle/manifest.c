@@ -1,10 +1,11 @@
-/* .manifest: revision, roots, versions of Rego, and what is ours:
+/* Parses and validates a bundle's .manifest: revision, roots, Rego versions,
+ * and Regent's entry points:
  *
- *	"metadata": {"regent": {"scaling": "scaling",
- *	                        "circuit": "circuit_breaker",
- *	                        "request": "circuit_breaker"}}
+ *   "metadata": {"regent": {"scaling": "scaling",
+ *                           "circuit": "circuit_breaker",
+ *                           "request": "circuit_breaker"}}
  *
- * names the entry points. Keys that nobody knows are kept and ignored. */
+ * Unknown top-level keys are preserved and ignored. */
 #include <limits.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -15,21 +16,22 @@
 #define MANIFEST ".manifest"
 
 static enum err
-refuse(struct diag *diag, const char *what, const char *detail)
+refuse(struct diag *diag, const char *message, const char *detail)
 {
-	return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0, "%s%s%s", what,
+	return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0, "%s%s%s", message,
 	    detail[0] == '\0' ? "" : ": ", detail);
 }
 
 static const char *
-string_of(struct arena *arena, struct value v)
+copy_string(struct arena *arena, struct value v)
 {
 	return arena_strndup(arena, v.text, v.len);
 }
 
-/* -- roots ---------------------------------------------------------------- */
+/* -- Roots -- */
 
-/* Is `path` at or below `root`? Both without slashes at their ends. */
+/* Returns true if `path` is at or below `root`. Neither has leading or trailing
+ * slashes. */
 static bool
 is_below(const char *path, const char *root)
 {
@@ -56,7 +58,7 @@ bundle_covers_package(const struct bundle *bundle, const char *package)
 	bool covers;
 
 	if (bundle_covers(bundle, ""))
-		return true; /* its root is all of data */
+		return true; /* The root is all of data. */
 	arena = arena_new();
 	package += strlen("data");
 	while (*package != '\0') {
@@ -68,7 +70,7 @@ bundle_covers_package(const struct bundle *bundle, const char *package)
 		if (*package == '.') {
 			len = 1 + strcspn(package + 1, ".[");
 			buf_add(&path, package + 1, len - 1);
-		} else { /* ["a string"] */
+		} else { /* A component of the form ["a string"]. */
 			len = 2;
 			while (package[len] != '"')
 				len += 1 + (package[len] == '\\');
@@ -161,7 +163,7 @@ read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 	return OK;
 }
 
-/* -- versions ------------------------------------------------------------- */
+/* -- Rego versions -- */
 
 static bool
 is_version(struct value v)
@@ -207,7 +209,7 @@ bundle_version_of(const struct bundle *bundle, struct rego_globs *globs,
 	bool found = false;
 
 	IGNORE_RESULT(snprintf(full, sizeof(full), "/%s", path));
-	/* The first in the order of the patterns, which is the object's. */
+	/* The first matching pattern in key order wins. */
 	for (uint32_t i = 0; files != NULL && i < files->len && !found; i++) {
 		struct diag inner = { 0 };
 
@@ -218,17 +220,19 @@ bundle_version_of(const struct bundle *bundle, struct rego_globs *globs,
 			version = &files->pairs[i].val;
 	}
 	if (version != NULL)
-		IGNORE_RESULT(value_to_int64(*version, &number)); /* 0, 1 or 2 */
+		/* Validated to be 0, 1 or 2. */
+		IGNORE_RESULT(value_to_int64(*version, &number));
 	*ret = (enum rego_version)number;
 	*ret_stated = version != NULL;
 	return OK;
 }
 
-/* -- entry points --------------------------------------------------------- */
+/* -- Entry points -- */
 
-/* "a.b" or "a/b", with or without "data." in front, as "data.a.b". */
+/* Normalizes "a.b" or "a/b", with an optional "data." prefix, to "data.a.b".
+ * Returns NULL if it is invalid. */
 static const char *
-entry_of(struct arena *arena, struct value v)
+parse_entry(struct arena *arena, struct value v)
 {
 	struct str s = value_str(v);
 	char *text;
@@ -257,15 +261,15 @@ entry_of(struct arena *arena, struct value v)
 static const char *const regent_path[] = { "metadata", "regent", NULL };
 static const struct {
 	const char *key;
-	size_t at; /* of its member */
+	size_t at; /* Offset in struct bundle. */
 } entries[] = {
-#define ENTRY(name, what) { #name, offsetof(struct bundle, name) },
+#define ENTRY(name, message) { #name, offsetof(struct bundle, name) },
 #include "opa/bundle/manifest.def"
 };
 
-/* A package that has none of its entry's rules answers nothing that is asked. */
+/* The decision rules of each entry point. A package needs at least one of them. */
 static const struct {
-	size_t at; /* as in `entries` */
+	size_t at; /* The entry point's offset, as in `entries`. */
 	const char *name;
 } rules[] = {
 #define X(ident, entry, rule, type) { offsetof(struct bundle, entry), rule },
@@ -303,17 +307,18 @@ read_entries(struct arena *arena, struct bundle *bundle, struct diag *diag)
 		if (v == NULL)
 			continue;
 		*entry_at(bundle,
-		    i) = v->tag != VALUE_STRING ? NULL : entry_of(arena, *v);
+		    i) = v->tag != VALUE_STRING ? NULL : parse_entry(arena, *v);
 		if (*entry_at(bundle, i) == NULL)
 			return refuse(diag, "metadata.regent: not the path of "
 			    "a package or rule", entries[i].key);
 	}
-	if (bundle->request == NULL) /* the circuit's, whatever it is */
+	if (bundle->request == NULL) /* Defaults to the circuit entry point. */
 		bundle->request = bundle->circuit;
 	return OK;
 }
 
-/* The package or rule whose name is nearest; NULL without any. */
+/* Returns the package or rule with the smallest edit distance, or NULL if there
+ * are none. */
 static const char *
 nearest_path(const struct rego_policy *policy, const char *path)
 {
@@ -377,10 +382,11 @@ has_rule(const struct rego_policy *policy, const char *package,
 	return has;
 }
 
-/* Has the package any of the rules that are asked there? `ret` gets all names. */
+/* Returns true if the package defines a decision rule of the entry point.
+ * Otherwise `ret` lists the expected names. */
 static bool
-answers(const struct rego_policy *policy, size_t entry, const char *package,
-    struct buf *ret)
+has_decision_rule(const struct rego_policy *policy, size_t entry,
+    const char *package, struct buf *ret)
 {
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		if (rules[i].at != entries[entry].at)
@@ -393,8 +399,9 @@ answers(const struct rego_policy *policy, size_t entry, const char *package,
 	return false;
 }
 
-/* A rule may be an object that has the answers. One beside them is no such thing:
- * opa is asked for a rule, and so is it written here by habit. */
+/* Checks an entry point that names a rule, which is valid if the rule yields an
+ * object of decisions. If its package has decision rules, the author most
+ * likely meant the package, since OPA is usually queried by rule. */
 static MUST_CHECK enum err
 check_rule(const struct rego_policy *policy, size_t entry, const char *path,
     struct diag *diag)
@@ -403,7 +410,7 @@ check_rule(const struct rego_policy *policy, size_t entry, const char *path,
 	enum err e = OK;
 
 	buf_add(&package, path, (size_t)(strrchr(path, '.') - path));
-	if (answers(policy, entry, buf_cstr(&package), &names))
+	if (has_decision_rule(policy, entry, buf_cstr(&package), &names))
 		e = err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
 		    "metadata.regent.%s names the rule %s: name its package, %s",
 		    entries[entry].key, path, buf_cstr(&package));
@@ -428,7 +435,7 @@ check_entry(const struct rego_policy *policy, size_t entry, const char *path,
 		    nearest == NULL ? "" : ": did you mean ",
 		    nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
 	}
-	if (answers(policy, entry, path, &names))
+	if (has_decision_rule(policy, entry, path, &names))
 		e = OK;
 	else if (is_rule(policy, path))
 		e = check_rule(policy, entry, path, diag);
@@ -458,7 +465,7 @@ bundle_check_entries(const struct bundle *bundle,
 	return e;
 }
 
-/* -- the whole ------------------------------------------------------------ */
+/* -- Parsing -- */
 
 static MUST_CHECK enum err
 parse(const struct bundle_files *files, struct value *ret, struct diag *diag)
@@ -494,7 +501,7 @@ bundle_manifest_read(const struct bundle_files *files, struct bundle *ret,
 	if (metadata != NULL && metadata->tag != VALUE_OBJECT)
 		return refuse(diag, "metadata must be an object", "");
 	ret->revision = revision == NULL ? "" :
-	    string_of(files->arena, *revision);
+	    copy_string(files->arena, *revision);
 	e = read_roots(files->arena, ret, diag);
 	if (e == OK)
 		e = check_versions(ret, diag);

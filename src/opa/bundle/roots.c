@@ -1,5 +1,5 @@
-/* Roots of bundles that are read together, judged as OPA does: two bundles never
- * share a part of data, and what lies below a bundle's roots is its own. */
+/* Detects overlapping bundle roots, with OPA's rules and messages. A bundle has
+ * exclusive ownership of the data under its roots. */
 #include "opa/bundle/roots.h"
 
 #include <stdlib.h>
@@ -17,9 +17,9 @@ roots_add(struct arena *arena, struct root_claims *claims, const char *path,
 		    ((struct root_claim){ path, bundle->roots[i] }));
 }
 
-/* -- which exclude each other ------------------------------------------------- */
+/* -- Conflicts -- */
 
-/* Is `inner` at or below `outer`? */
+/* Returns true if `inner` is at or below `outer`. */
 static bool
 is_below(const char *inner, const char *outer)
 {
@@ -30,7 +30,7 @@ is_below(const char *inner, const char *outer)
 }
 
 static bool
-clash(const struct root_claim *a, const struct root_claim *b)
+overlaps(const struct root_claim *a, const struct root_claim *b)
 {
 	return strcmp(a->bundle, b->bundle) != 0 &&
 	    (is_below(a->root, b->root) || is_below(b->root, a->root));
@@ -45,7 +45,7 @@ add_name(struct arena *arena, struct names *names, const char *name)
 	avec_push(arena, &names->list, name);
 }
 
-/* "a, b, c", in order. */
+/* Returns the sorted names, separated by commas. */
 static const char *
 join(struct arena *arena, struct names *names)
 {
@@ -77,17 +77,17 @@ describe(struct arena *arena, const char *a, const char *b)
 const char *
 roots_conflict(struct arena *arena, const struct root_claims *claims)
 {
-	struct names bundles = { 0 }, whole = { 0 }, conflicts = { 0 };
+	struct names bundles = { 0 }, unrooted = { 0 }, conflicts = { 0 };
 
 	for (size_t i = 0; i < claims->list.n; i++) {
 		const struct root_claim *a = &claims->list.items[i];
 
 		if (a->root[0] == '\0')
-			add_name(arena, &whole, a->bundle);
+			add_name(arena, &unrooted, a->bundle);
 		for (size_t k = 0; k < i; k++) {
 			const struct root_claim *b = &claims->list.items[k];
 
-			if (!clash(a, b))
+			if (!overlaps(a, b))
 				continue;
 			add_name(arena, &bundles, a->bundle);
 			add_name(arena, &bundles, b->bundle);
@@ -97,12 +97,12 @@ roots_conflict(struct arena *arena, const struct root_claims *claims)
 	}
 	if (bundles.list.n == 0)
 		return NULL;
-	if (whole.list.n > 0)
+	if (unrooted.list.n > 0)
 		return arena_printf(arena, "bundles [%s] have overlapping "
 		    "roots and cannot be activated simultaneously because "
 		    "bundle(s) [%s] specify empty root paths ('') which "
 		    "overlap with any other bundle root",
-		    join(arena, &bundles), join(arena, &whole));
+		    join(arena, &bundles), join(arena, &unrooted));
 	return arena_printf(arena, "detected overlapping roots in manifests "
 	    "for these bundles: [%s] (%s)", join(arena, &bundles),
 	    join(arena, &conflicts));
@@ -113,7 +113,7 @@ roots_overlap(struct arena *arena, const struct root_claims *claims)
 {
 	for (size_t i = 0; i < claims->list.n; i++)
 		for (size_t k = i + 1; k < claims->list.n; k++)
-			if (clash(&claims->list.items[i],
+			if (overlaps(&claims->list.items[i],
 			    &claims->list.items[k]))
 				return arena_printf(arena, "manifest has "
 				    "overlapped roots: '%s' and '%s'",
@@ -124,11 +124,11 @@ roots_overlap(struct arena *arena, const struct root_claims *claims)
 
 void
 roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
-    const struct bundle_how *how, struct buf *out)
+    const struct bundle_how *options, struct buf *out)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *root, *const *files;
-		size_t n_files = bundle_list_above(arena, paths[i], how, &root,
+		size_t n_files = bundle_list_above(arena, paths[i], options, &root,
 		    &files);
 
 		if (n_files > 0)
@@ -141,12 +141,12 @@ roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
 	}
 }
 
-/* -- data ---------------------------------------------------------------------- */
+/* -- Data -- */
 
-/* The document without what is at the path, which has at most
- * BUNDLE_PATH_DEPTH_MAX parts that matter: deeper there is nothing. */
+/* Returns the document without the value at `path`. The document's depth bounds
+ * the recursion. */
 static struct value
-without(struct arena *arena, struct value doc, const char *path)
+remove_path(struct arena *arena, struct value doc, const char *path)
 {
 	size_t len = strcspn(path, "/"), n = 0;
 	struct value key = value_string(str_from(path, len));
@@ -160,7 +160,7 @@ without(struct arena *arena, struct value doc, const char *path)
 		return doc;
 	if (path[len] == '/')
 		return value_object_with(arena, doc, key,
-		    without(arena, *old, path + len + 1));
+		    remove_path(arena, *old, path + len + 1));
 	pairs = arena_array(arena, doc.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < doc.len; i++)
 		if (!value_eq(doc.pairs[i].key, key))
@@ -174,6 +174,6 @@ roots_put(struct arena *arena, struct value data, const struct bundle *bundle)
 	if (data.tag != VALUE_OBJECT)
 		return bundle->data;
 	for (size_t i = 0; i < bundle->n_roots; i++)
-		data = without(arena, data, bundle->roots[i]);
+		data = remove_path(arena, data, bundle->roots[i]);
 	return value_merge(arena, bundle->data, data);
 }

@@ -1,32 +1,35 @@
-/* Bundles that are read together: each has its own part of data. */
+/* Ownership of data by bundles that are loaded together. */
 #pragma once
 
 #include "opa/bundle/bundle.h"
 
-/* A root, and the bundle whose it is. */
+/* A root and the bundle that owns it. */
 struct root_claim {
-	const char *bundle; /* its path */
-	const char *root; /* "a/b"; "" is all of data */
+	const char *bundle; /* The bundle's path. */
+	const char *root; /* Such as "a/b"; "" is all of data. */
 };
 
 struct root_claims {
 	VEC(struct root_claim) list;
 };
 
+/* Adds a bundle's roots to `claims`, borrowing the strings. */
 void roots_add(struct arena *arena, struct root_claims *claims,
     const char *path, const struct bundle *bundle);
-/* Says which bundles may not be active together; NULL if all may. */
+/* Returns OPA's message for bundles that cannot be active together, or NULL if
+ * no roots overlap. */
 const char *roots_conflict(struct arena *arena,
     const struct root_claims *claims);
-/* The same as of bundles that are to become one: the first two roots. */
+/* Returns OPA's message for the first overlap between bundles being merged, or NULL. */
 const char *roots_overlap(struct arena *arena,
     const struct root_claims *claims);
 
-/* Names the policies and data below each folder that are not of its bundle. */
+/* Appends a warning for each directory with policy or data files outside its
+ * bundle root. */
 void roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
-    const struct bundle_how *how, struct buf *out);
+    const struct bundle_how *options, struct buf *out);
 
-/* What files have brought, an object or nothing, with the bundle's data: that
- * takes the place of all there is below its roots. */
+/* Merges the bundle's data into `data`, an object or undefined, replacing
+ * everything under the bundle's roots. */
 struct value roots_put(struct arena *arena, struct value data,
     const struct bundle *bundle);

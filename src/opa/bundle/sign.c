@@ -1,4 +1,5 @@
-/* .signatures.json, made for the files of a bundle. */
+/* Signs a bundle: generates .signatures.json, a JWT that lists the digest of
+ * every file. */
 #include "base/jws.h"
 #include "opa/bundle/files.h"
 
@@ -8,7 +9,7 @@ add_json(const char *text, struct buf *out)
 	value_to_json(value_string_c(text), JSON_HTML_ESCAPE, out);
 }
 
-/* [{"name": ..., "hash": ..., "algorithm": ...}, ...] */
+/* Writes [{"name": ..., "hash": ..., "algorithm": ...}, ...]. */
 static MUST_CHECK enum err
 add_files(const struct bundle_files *files, struct buf *out, struct diag *diag)
 {
@@ -34,7 +35,7 @@ add_files(const struct bundle_files *files, struct buf *out, struct diag *diag)
 	return e;
 }
 
-/* The payload: its keys are sorted, and the files among them. */
+/* Writes the JWT payload with sorted keys, inserting "files" among the claims. */
 static MUST_CHECK enum err
 add_payload(const struct bundle_files *files,
     const struct bundle_signer *signer, struct buf *out, struct diag *diag)

@@ -1,12 +1,11 @@
-/* .signatures.json, held against the files of a bundle.
+/* Verifies a bundle's signature. .signatures.json holds one JWT, whose payload
+ * lists every file with its digest:
  *
- * It has one JSON Web Token, whose payload lists every file with its hash:
+ *   {"signatures": ["eyJhbGciOi..."], "plugin": "_default"}
+ *   {"files": [{"name", "hash", "algorithm"}, ...], "scope": ...}
  *
- *	{"signatures": ["eyJhbGciOi..."], "plugin": "_default"}
- *	{"files": [{"name", "hash", "algorithm"}, ...], "scope": ...}
- *
- * The algorithm is the one that the key was given for; what the token's
- * header says of it is never followed. */
+ * The algorithm comes from the verifier, never from the token's header, which
+ * prevents algorithm confusion attacks. */
 #include <fnmatch.h>
 #include <strings.h>
 
@@ -36,9 +35,9 @@ find(const struct bundle_files *files, const struct bundle_file **ret,
 	return OK;
 }
 
-/* A member that is a string; "" where there is none. */
+/* Reads a string field, or "" if it is absent. */
 static MUST_CHECK enum err
-text_of(struct value object, const char *key, struct str *ret,
+get_string(struct value object, const char *key, struct str *ret,
     struct diag *diag)
 {
 	const struct value *v = value_object_get_c(object, key);
@@ -65,7 +64,7 @@ read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
 		    inner.col, "%s", inner.text);
 	if (root.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_REFUSED, SIGNATURES ": not an object");
-	e = text_of(root, "plugin", &plugin, diag);
+	e = get_string(root, "plugin", &plugin, diag);
 	if (e != OK)
 		return e;
 	if (plugin.len > 0 && !str_eq_c(plugin, "_default"))
@@ -85,8 +84,8 @@ read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
 	return OK;
 }
 
-/* Header, payload, signature; the first two with the dot between are what is
- * signed. */
+/* Splits a compact JWS. The signed input is the header and payload with the dot
+ * between them. */
 static MUST_CHECK enum err
 split(struct str token, struct str *ret_signed, struct str *ret_payload,
     struct str *ret_signature, struct diag *diag)
@@ -127,14 +126,14 @@ check_signature(const struct bundle_verifier *verifier, struct str input,
 	return e;
 }
 
-/* The payload of a token that the key has signed. */
+/* Verifies the token's signature and scope, and returns its payload. */
 static MUST_CHECK enum err
 read_payload(struct arena *arena, struct str token,
     const struct bundle_verifier *verifier, struct value *ret,
     struct diag *diag)
 {
 	struct str input, encoded, signature, scope;
-	const char *wanted = verifier->scope == NULL ? "" : verifier->scope;
+	const char *expected = verifier->scope == NULL ? "" : verifier->scope;
 	struct buf text = { 0 };
 	struct diag inner = { 0 };
 	struct value payload;
@@ -150,15 +149,15 @@ read_payload(struct arena *arena, struct str token,
 		    "failed to decode JWT payload: %s", inner.text);
 	buf_fini(&text);
 	if (e == OK)
-		e = text_of(payload, "scope", &scope, diag);
-	if (e == OK && !str_eq_c(scope, wanted))
+		e = get_string(payload, "scope", &scope, diag);
+	if (e == OK && !str_eq_c(scope, expected))
 		e = err_set(diag, ERR_REFUSED, "scope mismatch");
 	if (e == OK)
 		*ret = payload;
 	return e;
 }
 
-/* By name: the entries of the payload's "files". */
+/* Indexes the payload's "files" by name. */
 static MUST_CHECK enum err
 read_list(struct value payload, struct map *list, struct diag *diag)
 {
@@ -177,7 +176,7 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 		if (file->tag != VALUE_OBJECT)
 			return err_set(diag, ERR_REFUSED,
 			    "a file of the signature is not an object");
-		e = text_of(*file, "name", &name, diag);
+		e = get_string(*file, "name", &name, diag);
 		if (e != OK)
 			return e;
 		IGNORE_RESULT(map_put(list, name, (void *)(uintptr_t)file));
@@ -207,9 +206,9 @@ check_file(struct arena *arena, const struct bundle_file *file,
 	if (entry == NULL)
 		return err_set(diag, ERR_REFUSED,
 		    "file %s not included in bundle signature", name);
-	e = text_of(*entry, "hash", &hash, diag);
+	e = get_string(*entry, "hash", &hash, diag);
 	if (e == OK)
-		e = text_of(*entry, "algorithm", &alg, diag);
+		e = get_string(*entry, "algorithm", &alg, diag);
 	if (e == OK && alg.len == 0)
 		e = err_set(diag, ERR_REFUSED,
 		    "no hashing algorithm provided for file %s", name);
@@ -224,7 +223,7 @@ check_file(struct arena *arena, const struct bundle_file *file,
 	return e;
 }
 
-/* Every file is on the list, and every entry of the list is a file. */
+/* Checks that the files and the signed list match exactly. */
 static MUST_CHECK enum err
 check_files(const struct bundle_files *files, struct map *list,
     const struct bundle_verifier *verifier, struct diag *diag)

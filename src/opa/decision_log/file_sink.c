@@ -1,5 +1,5 @@
-/* Events to a file or a stream. The file is opened each time, so that whoever rotates it
- * need not say so. */
+/* Decision log sink that writes JSON lines to a file or stream. The file is
+ * reopened for each batch, so log rotation needs no signal. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -14,10 +14,10 @@ enum {
 	FILE_MODE = 0640,
 };
 
-/* Whoever reads the stream may have stopped: he is waited for until the program ends. So
- * much as a pipe takes at once is written when it has room. */
+/* Writes all of `text`, waiting for a stalled reader until shutdown. Writes of
+ * at most PIPE_BUF bytes do not block once poll() reports room. */
 static enum err
-write_patiently(const struct lines *lines, int fd, struct str text,
+write_all(const struct lines *sink, int fd, struct str text,
     struct diag *diag)
 {
 	struct pollfd ready = { .fd = fd, .events = POLLOUT };
@@ -26,8 +26,9 @@ write_patiently(const struct lines *lines, int fd, struct str text,
 		int n = poll(&ready, 1, STALL_POLL_MS);
 		ssize_t done;
 
-		if (n == 0 && atomic_load(lines->stopping))
-			return err_set(diag, ERR_TIMEOUT, "nobody reads them");
+		if (n == 0 && atomic_load(sink->stopping))
+			return err_set(diag, ERR_TIMEOUT, "the reader of the "
+			    "log has stalled");
 		if (n == 0 || (n < 0 && errno == EINTR))
 			continue;
 		done = write(fd, text.p, MIN(text.len, (size_t)PIPE_BUF));
@@ -40,28 +41,28 @@ write_patiently(const struct lines *lines, int fd, struct str text,
 }
 
 void
-lines_write(struct lines *lines, struct str events, struct ledger_count *count)
+lines_write(struct lines *sink, struct str events, struct ledger_count *count)
 {
 	uint64_t n = spool_count(events);
 	struct diag diag = { 0 };
-	int fd = lines->stream;
+	int fd = sink->stream;
 	enum err e = OK;
 
 	if (events.len == 0)
 		return;
-	/* A named pipe that nobody reads would be waited for when it is opened. */
-	if (lines->path != NULL)
-		fd = open(lines->path, O_WRONLY | O_APPEND | O_CREAT |
+	/* Without O_NONBLOCK, opening a FIFO that has no reader would block. */
+	if (sink->path != NULL)
+		fd = open(sink->path, O_WRONLY | O_APPEND | O_CREAT |
 		    O_CLOEXEC | O_NOCTTY | O_NONBLOCK, FILE_MODE);
 	if (fd < 0)
-		e = err_errno(&diag, lines->path);
-	if (e == OK && lines->torn)
-		e = write_patiently(lines, fd, STR("\n"), &diag);
+		e = err_errno(&diag, sink->path);
+	if (e == OK && sink->torn)
+		e = write_all(sink, fd, STR("\n"), &diag);
 	if (e == OK) {
-		e = write_patiently(lines, fd, events, &diag);
-		lines->torn = e != OK;
+		e = write_all(sink, fd, events, &diag);
+		sink->torn = e != OK;
 	}
-	if (lines->path != NULL && fd >= 0)
+	if (sink->path != NULL && fd >= 0)
 		IGNORE_RESULT(close(fd));
 	if (e == OK) {
 		count->written += n;

@@ -1,18 +1,19 @@
-/* Arrays of events for a collector: how many fit, and when the next one is due. */
+/* Decision log sink that uploads gzipped batches to an HTTP collector. It sizes
+ * batches adaptively and retries with exponential backoff and jitter. */
 #include <stdio.h>
 
 #include "opa/decision_log/internal.h"
 
 enum {
-	RETRY_MS = 1000, /* after the first failure; then twice that, ... */
+	RETRY_MS = 1000, /* The first retry delay, which then doubles. */
 	RETRY_MAX_MS = 60000,
 	RETRY_DOUBLINGS = 10,
 };
 
-/* -- its life --------------------------------------------------------------- */
+/* -- Lifecycle -- */
 
 enum err
-upload_open(struct upload *upload, const struct ledger_config *config,
+upload_open(struct upload *sink, const struct ledger_config *config,
     struct diag *diag)
 {
 	const char *resource = config->resource;
@@ -27,98 +28,98 @@ upload_open(struct upload *upload, const struct ledger_config *config,
 	buf_printf(&url, STR_FMT "%s%s", STR_ARG(to),
 	    resource[0] == '/' ? "" : "/", resource);
 	buf_cstr(&url);
-	upload->url = buf_take(&url);
-	upload->token = mem_strdup(config->token == NULL ? "" :
+	sink->url = buf_take(&url);
+	sink->token = mem_strdup(config->token == NULL ? "" :
 	    config->token);
-	upload->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
-	upload->packed_max = config->upload_max;
-	upload->text_max = config->upload_max;
-	upload->delay_min_ms = config->delay_min_ms;
-	upload->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
+	sink->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
+	sink->packed_max = config->upload_max;
+	sink->text_max = config->upload_max;
+	sink->delay_min_ms = config->delay_min_ms;
+	sink->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
 	if (!str_starts_with(to, STR("http://")) &&
 	    !str_starts_with(to, STR("https://")))
 		return err_set(diag, ERR_INVAL, "decision-log: %.200s begins "
 		    "with neither http:// nor https://", config->to);
 	if (config->directory[0] == '\0')
-		return err_set(diag, ERR_INVAL, "decision-log: events for a "
-		    "collector are kept in a directory, and there is none");
+		return err_set(diag, ERR_INVAL, "decision-log: uploading to a "
+		    "collector requires a data directory for the spool");
 	buf_printf(&spool, "%s/decisions", config->directory);
 	e = spool_open(buf_cstr(&spool),
 	    MAX(config->spool_mib, (uint64_t)LEDGER_SPOOL_MIN_MIB) << 20,
-	    &upload->spool, diag);
+	    &sink->spool, diag);
 	buf_fini(&spool);
 	return e;
 }
 
 void
-upload_close(struct upload *upload)
+upload_close(struct upload *sink)
 {
-	spool_close(upload->spool);
-	buf_fini(&upload->ready);
-	buf_fini(&upload->authorization);
-	http_trust_fini(&upload->trust);
-	mem_free(upload->url);
-	mem_free(upload->token);
-	mem_free(upload->pki);
+	spool_close(sink->spool);
+	buf_fini(&sink->ready);
+	buf_fini(&sink->authorization);
+	http_trust_fini(&sink->trust);
+	mem_free(sink->url);
+	mem_free(sink->token);
+	mem_free(sink->pki);
 }
 
-/* -- when ------------------------------------------------------------------- */
+/* -- Scheduling -- */
 
 bool
-upload_is_due(struct upload *upload, uint64_t now_ms)
+upload_is_due(struct upload *sink, uint64_t now_ms)
 {
-	uint64_t bytes = spool_bytes(upload->spool);
+	uint64_t bytes = spool_bytes(sink->spool);
 
-	upload->taken |= upload->took;
-	upload->took = false;
-	/* While it fails a whole array waits as well. */
-	upload->wanted = !upload->asking && bytes > 0 &&
-	    (now_ms >= upload->due_ms ||
-	    (upload->failures == 0 && bytes > upload->text_max));
-	return upload->wanted || upload->taken;
+	sink->taken |= sink->took;
+	sink->took = false;
+	/* A full batch is sent early, except during backoff. */
+	sink->wanted = !sink->asking && bytes > 0 &&
+	    (now_ms >= sink->due_ms ||
+	    (sink->failures == 0 && bytes > sink->text_max));
+	return sink->wanted || sink->taken;
 }
 
 static uint64_t
-between(uint64_t from, uint64_t to)
+random_between(uint64_t from, uint64_t to)
 {
 	return from + rng_os_u64() % (to - from + 1);
 }
 
 void
-upload_plan(struct upload *upload, bool good, uint64_t now_ms)
+upload_plan(struct upload *sink, bool succeeded, uint64_t now_ms)
 {
-	if (good) {
-		upload->failures = 0;
-		upload->due_ms = upload->more ? now_ms : now_ms +
-		    between(upload->delay_min_ms, upload->delay_max_ms);
+	if (succeeded) {
+		sink->failures = 0;
+		sink->due_ms = sink->more ? now_ms : now_ms +
+		    random_between(sink->delay_min_ms, sink->delay_max_ms);
 	} else {
-		uint64_t most = MAX(upload->delay_max_ms,
+		uint64_t max_delay_ms = MAX(sink->delay_max_ms,
 		    (uint64_t)RETRY_MAX_MS);
-		uint64_t wait = MIN(most, (uint64_t)RETRY_MS <<
-		    MIN(upload->failures, (unsigned)RETRY_DOUBLINGS));
+		uint64_t wait = MIN(max_delay_ms, (uint64_t)RETRY_MS <<
+		    MIN(sink->failures, (unsigned)RETRY_DOUBLINGS));
 
-		/* Many that failed at once do not come back at once. */
-		upload->due_ms = now_ms + between(wait / 2, wait);
-		upload->failures++;
+		/* Jitter keeps many senders from retrying at the same time. */
+		sink->due_ms = now_ms + random_between(wait / 2, wait);
+		sink->failures++;
 	}
 }
 
-/* -- on the thread ---------------------------------------------------------- */
+/* -- Worker thread -- */
 
-/* Files may have been replaced since the last time. */
+/* Rereads the credentials, which may have been rotated. */
 static enum err
-read_secrets(struct upload *upload, struct diag *diag)
+read_secrets(struct upload *sink, struct diag *diag)
 {
-	http_trust_find(&upload->trust, upload->pki);
-	buf_clear(&upload->authorization);
-	return upload->token[0] == '\0' ? OK :
-	    http_bearer(upload->token, &upload->authorization, diag);
+	http_trust_find(&sink->trust, sink->pki);
+	buf_clear(&sink->authorization);
+	return sink->token[0] == '\0' ? OK :
+	    http_bearer(sink->token, &sink->authorization, diag);
 }
 
-/* As many of the oldest events as fit. How well they pack is seen by trying, and
- * remembered. */
+/* Builds a batch from as many of the oldest events as fit. The compression
+ * ratio is found by trial and remembered in `text_max`. */
 static void
-make_array(struct upload *upload, struct ledger_count *count)
+build_batch(struct upload *sink, struct ledger_count *count)
 {
 	struct buf text = { 0 };
 	uint64_t bytes = 0;
@@ -126,50 +127,49 @@ make_array(struct upload *upload, struct ledger_count *count)
 	for (;;) {
 		buf_clear(&text);
 		buf_add_byte(&text, '[');
-		upload->n = spool_peek(upload->spool, upload->text_max, &text);
+		sink->n = spool_peek(sink->spool, sink->text_max, &text);
 		buf_add_byte(&text, ']');
-		if (upload->n == 0)
+		if (sink->n == 0)
 			break;
-		bytes = text.len + upload->n * (SPOOL_SUM + 1) - 1;
+		bytes = text.len + sink->n * (SPOOL_SUM + 1) - 1;
 		gzip_pack(&text);
-		if (text.len <= upload->packed_max)
+		if (text.len <= sink->packed_max)
 			break;
-		if (upload->n > 1) {
-			upload->text_max = MAX(upload->text_max / 2, (size_t)1);
+		if (sink->n > 1) {
+			sink->text_max = MAX(sink->text_max / 2, (size_t)1);
 			continue;
 		}
 		count->lost++;
-		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "an event of "
-		    "%zu bytes, packed, is more than one upload may have",
+		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "an "
+		    "event of %zu compressed bytes exceeds the upload limit",
 		    text.len));
-		spool_take(upload->spool);
+		spool_take(sink->spool);
 	}
-	upload->more = spool_bytes(upload->spool) > bytes;
-	if (upload->n > 0 && upload->more &&
-	    text.len <= upload->packed_max / 2)
-		upload->text_max = MIN(upload->text_max * 2,
+	sink->more = spool_bytes(sink->spool) > bytes;
+	if (sink->n > 0 && sink->more &&
+	    text.len <= sink->packed_max / 2)
+		sink->text_max = MIN(sink->text_max * 2,
 		    (size_t)LEDGER_BATCH_MAX);
-	if (upload->n == 0)
+	if (sink->n == 0)
 		buf_fini(&text);
-	upload->ready = text;
+	sink->ready = text;
 }
 
 void
-upload_work(struct upload *upload, struct str events,
+upload_work(struct upload *sink, struct str events,
     struct ledger_count *count)
 {
-	uint64_t lost = spool_lost(upload->spool);
+	uint64_t lost = spool_lost(sink->spool);
 	struct diag diag = { 0 };
 
-	if (upload->taken)
-		spool_take(upload->spool);
-	upload->taken = false;
-	/* Also where the disk has no room for them: what the collector takes is
-	 * removed there. */
-	IGNORE_RESULT(spool_add(upload->spool, events, &diag));
-	if (upload->wanted && read_secrets(upload, &diag) == OK)
-		make_array(upload, count);
-	lost = spool_lost(upload->spool) - lost;
+	if (sink->taken)
+		spool_take(sink->spool);
+	sink->taken = false;
+	/* Continue even if the disk is full, since uploading frees space. */
+	IGNORE_RESULT(spool_add(sink->spool, events, &diag));
+	if (sink->wanted && read_secrets(sink, &diag) == OK)
+		build_batch(sink, count);
+	lost = spool_lost(sink->spool) - lost;
 	count->lost += lost;
 	if (diag.code != OK)
 		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "%s",

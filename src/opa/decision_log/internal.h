@@ -1,4 +1,5 @@
-/* Inside of ledger: one struct, whose parts belong to the loop or to its thread. */
+/* Internal state of the decision logger. Each field belongs to the event loop
+ * or to the worker thread. */
 #pragma once
 
 #include <pthread.h>
@@ -8,71 +9,76 @@
 #include "opa/decision_log/spool.h"
 #include "net/net.h"
 
-/* What the thread wrote, or lost. */
+/* The numbers of events written and lost. */
 struct ledger_count {
 	uint64_t written, lost;
-	char why[DIAG_TEXT_MAX]; /* it lost some, or "" */
+	char why[DIAG_TEXT_MAX]; /* The reason for a loss, or "". */
 };
 
-struct lines { /* a file or a stream */
-	char *path; /* NULL = the stream */
+struct lines {
+	char *path; /* NULL selects `stream`. */
 	int stream;
-	bool torn; /* the last line may lack its end */
-	const atomic_bool *stopping; /* nobody is waited for any more */
+	bool torn; /* The last line may be incomplete. */
+	const atomic_bool *stopping; /* Stop waiting for a stalled reader. */
 };
 
-/* Writes events, a line each. */
-void lines_write(struct lines *lines, struct str events,
+/* Writes newline-terminated events and updates `count`. Runs on the worker thread. */
+void lines_write(struct lines *sink, struct str events,
     struct ledger_count *count);
 
-/* Arrays for a collector, one after the other. */
+/* Uploads one batch at a time. */
 struct upload {
-	char *url, *token, *pki; /* the last two may be "" */
+	char *url, *token, *pki; /* `token` and `pki` may be "". */
 	size_t packed_max;
 	uint64_t delay_min_ms, delay_max_ms;
-	/* The loop's: */
-	uint64_t due_ms; /* by its clock */
-	unsigned failures; /* since the last success */
-	bool asking; /* the collector has the array */
-	bool took; /* and has taken it, which the thread does not know yet */
-	/* The thread's while it works, else the loop's: */
-	bool taken; /* what the spool gave last */
-	bool wanted; /* another array is to be made */
+	/* Owned by the event loop. */
+	uint64_t due_ms; /* In loop time. */
+	unsigned failures; /* Since the last success. */
+	bool asking; /* An upload is in flight. */
+	bool took; /* It succeeded, and the worker does not know yet. */
+	/* Owned by the worker while it runs, otherwise by the loop. */
+	bool taken; /* Remove the last batch from the spool. */
+	bool wanted; /* Build another batch. */
 	struct spool *spool;
-	size_t text_max; /* bytes that become `packed_max`, as far as is known */
-	struct buf ready; /* the array, packed */
-	size_t n; /* events in it; with `more` as it is until the collector answers */
-	bool more; /* are there behind these */
-	struct buf authorization; /* a header, or empty */
+	size_t text_max; /* Estimated input that compresses to `packed_max`. */
+	struct buf ready; /* The compressed batch. */
+	size_t n; /* Events in the batch. */
+	bool more; /* More events are waiting after the batch. */
+	struct buf authorization; /* A header line, or empty. */
 	struct http_trust trust;
 };
 
-MUST_CHECK enum err upload_open(struct upload *upload,
+/* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
+ * URL or a missing directory. Call http_sink_close() even on failure. */
+MUST_CHECK enum err upload_open(struct upload *sink,
     const struct ledger_config *config, struct diag *diag);
-void upload_close(struct upload *upload);
-/* On the loop, while the thread does not work: is there something to do for it? */
-bool upload_is_due(struct upload *upload, uint64_t now_ms);
-/* On the thread: keeps new events, and makes an array where one is wanted. */
-void upload_work(struct upload *upload, struct str events,
+
+/* Releases the sink. Spooled events stay on disk. */
+void upload_close(struct upload *sink);
+/* Returns true if the worker has something to do. Call it on the loop while the
+ * worker is idle. */
+bool upload_is_due(struct upload *sink, uint64_t now_ms);
+/* Spools new events and builds a batch if one is needed. Runs on the worker thread. */
+void upload_work(struct upload *sink, struct str events,
     struct ledger_count *count);
-/* On the loop: when the next one is due, after a success or a failure. */
-void upload_plan(struct upload *upload, bool good, uint64_t now_ms);
+/* Schedules the next upload after a success or a failure. Call it on the loop. */
+void upload_plan(struct upload *sink, bool succeeded, uint64_t now_ms);
 
 struct ledger {
 	uv_loop_t *loop;
 	struct metrics *metrics;
 	struct net_timer *timer;
-	struct net_pool *pool; /* of one thread */
-	struct http_client *client; /* NULL = no collector */
-	bool working; /* the thread does */
-	uint64_t told_ms; /* when the log last said that events are lost */
-	uint64_t untold; /* of those lost since */
+	struct net_pool *pool; /* One worker thread. */
+	struct http_client *client; /* NULL unless uploading. */
+	bool working; /* The worker is running. */
+	uint64_t told_ms; /* Time of the last warning about lost events. */
+	uint64_t untold; /* Events lost since that warning. */
 	atomic_bool stopping;
-	pthread_mutex_t lock; /* of what follows */
+	pthread_mutex_t lock; /* Protects `waiting` and `missed`. */
 	struct buf waiting;
-	struct ledger_count missed; /* that never came there */
-	/* The thread's while it works: */
-	struct buf taken; /* what was waiting */
+	struct ledger_count missed; /* Events that were never queued. */
+	/* Owned by the worker while it runs. */
+	struct buf taken; /* The events being written. */
 	struct ledger_count count;
 	struct lines lines;
 	struct upload upload;

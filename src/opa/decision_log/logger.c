@@ -1,5 +1,5 @@
-/* The ledger on the loop: hands what was added to its thread, and arrays to the
- * collector. */
+/* The decision logger: a bounded queue, a worker thread that writes to the
+ * sink, and HTTP uploads on the event loop. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -8,182 +8,183 @@
 
 enum {
 	UPLOAD_TIMEOUT_MS = 30000,
-	TELL_MS = 60000, /* between two lines of the log about lost events */
+	WARNING_INTERVAL_MS = 60000, /* Between warnings about lost events. */
 };
 
-/* -- adding ----------------------------------------------------------------- */
+/* -- Adding events -- */
 
 void
-ledger_lose(struct ledger *ledger, const char *fmt, ...)
+ledger_lose(struct ledger *logger, const char *fmt, ...)
 {
-	struct ledger_count *missed = &ledger->missed;
+	struct ledger_count *missed = &logger->missed;
 	va_list ap;
 
 	va_start(ap, fmt);
-	MUST(pthread_mutex_lock(&ledger->lock) == 0);
+	MUST(pthread_mutex_lock(&logger->lock) == 0);
 	missed->lost++;
 	if (missed->why[0] == '\0')
 		IGNORE_RESULT(vsnprintf(missed->why, sizeof(missed->why), fmt, ap));
-	MUST(pthread_mutex_unlock(&ledger->lock) == 0);
+	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	va_end(ap);
 }
 
 void
-ledger_add(struct ledger *ledger, struct str event)
+ledger_add(struct ledger *logger, struct str event)
 {
 	bool fits = event.len <= LEDGER_EVENT_MAX;
 
-	MUST(pthread_mutex_lock(&ledger->lock) == 0);
-	fits = fits && ledger->waiting.len + event.len < LEDGER_WAITING_MAX;
+	MUST(pthread_mutex_lock(&logger->lock) == 0);
+	fits = fits && logger->waiting.len + event.len < LEDGER_WAITING_MAX;
 	if (fits) {
-		buf_add_str(&ledger->waiting, event);
-		buf_add_byte(&ledger->waiting, '\n');
+		buf_add_str(&logger->waiting, event);
+		buf_add_byte(&logger->waiting, '\n');
 	}
-	MUST(pthread_mutex_unlock(&ledger->lock) == 0);
+	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	if (!fits && event.len > LEDGER_EVENT_MAX)
-		ledger_lose(ledger, "one has %zu bytes, more than %d",
+		ledger_lose(logger, "an event has %zu bytes, more than the "
+		    "limit of %d",
 		    event.len, LEDGER_EVENT_MAX);
 	else if (!fits)
-		ledger_lose(ledger, "they come faster than they are written");
+		ledger_lose(logger, "events arrive faster than they are written");
 }
 
-/* -- on its thread ---------------------------------------------------------- */
+/* -- Worker thread -- */
 
 static void
 work(void *data)
 {
-	struct ledger *ledger = data;
-	struct buf empty = ledger->taken;
+	struct ledger *logger = data;
+	struct buf empty = logger->taken;
 
 	buf_clear(&empty);
-	MUST(pthread_mutex_lock(&ledger->lock) == 0);
-	ledger->taken = ledger->waiting;
-	ledger->waiting = empty;
-	ledger->count = ledger->missed;
-	ledger->missed = (struct ledger_count){ 0 };
-	MUST(pthread_mutex_unlock(&ledger->lock) == 0);
-	if (ledger->client == NULL)
-		lines_write(&ledger->lines, buf_str(&ledger->taken),
-		    &ledger->count);
+	MUST(pthread_mutex_lock(&logger->lock) == 0);
+	logger->taken = logger->waiting;
+	logger->waiting = empty;
+	logger->count = logger->missed;
+	logger->missed = (struct ledger_count){ 0 };
+	MUST(pthread_mutex_unlock(&logger->lock) == 0);
+	if (logger->client == NULL)
+		lines_write(&logger->lines, buf_str(&logger->taken),
+		    &logger->count);
 	else
-		upload_work(&ledger->upload, buf_str(&ledger->taken),
-		    &ledger->count);
+		upload_work(&logger->upload, buf_str(&logger->taken),
+		    &logger->count);
 }
 
-/* -- on the loop ------------------------------------------------------------ */
+/* -- Event loop -- */
 
 static void
-tell(struct ledger *ledger, const struct ledger_count *count)
+report_counts(struct ledger *logger, const struct ledger_count *count)
 {
-	uint64_t now_ms = uv_now(ledger->loop);
+	uint64_t now_ms = uv_now(logger->loop);
 
-	metric_add(ledger->metrics, METRIC_DECISION_EVENTS, "written", NULL,
+	metric_add(logger->metrics, METRIC_DECISION_EVENTS, "written", NULL,
 	    (double)count->written);
-	metric_add(ledger->metrics, METRIC_DECISION_EVENTS, "lost", NULL,
+	metric_add(logger->metrics, METRIC_DECISION_EVENTS, "lost", NULL,
 	    (double)count->lost);
-	if (ledger->client != NULL)
-		metric_set(ledger->metrics, METRIC_DECISION_BYTES, NULL, NULL,
-		    (double)spool_bytes(ledger->upload.spool));
-	ledger->untold += count->lost;
-	if (count->why[0] == '\0' || (ledger->told_ms != 0 &&
-	    now_ms < ledger->told_ms + TELL_MS))
+	if (logger->client != NULL)
+		metric_set(logger->metrics, METRIC_DECISION_BYTES, NULL, NULL,
+		    (double)spool_bytes(logger->upload.spool));
+	logger->untold += count->lost;
+	if (count->why[0] == '\0' || (logger->told_ms != 0 &&
+	    now_ms < logger->told_ms + WARNING_INTERVAL_MS))
 		return;
-	log_warn("decision log: %s (events that were lost: %llu)", count->why,
-	    (unsigned long long)ledger->untold);
-	ledger->untold = 0;
-	ledger->told_ms = now_ms;
+	log_warn("decision log events lost: error=%s count=%llu", count->why,
+	    (unsigned long long)logger->untold);
+	logger->untold = 0;
+	logger->told_ms = now_ms;
 }
 
-static void poll_ledger(void *data);
+static void poll_logger(void *data);
 
 static void
-answered(void *data, const struct http_reply *reply)
+on_upload_done(void *data, const struct http_reply *reply)
 {
-	struct ledger *ledger = data;
-	struct upload *upload = &ledger->upload;
-	bool took = reply->e == OK && reply->status / 100 == 2;
+	struct ledger *logger = data;
+	struct upload *sink = &logger->upload;
+	bool accepted = reply->e == OK && reply->status / 100 == 2;
 
-	metric_add(ledger->metrics, METRIC_DECISION_UPLOADS,
-	    took ? "ok" : "failed", NULL, 1);
-	if (took)
-		metric_add(ledger->metrics, METRIC_DECISION_EVENTS, "written",
-		    NULL, (double)upload->n);
-	if (took && upload->failures > 0)
-		log_info("decision log: %s takes events again", upload->url);
-	else if (!took && upload->failures == 0 && reply->status != 0)
-		log_warn("decision log: %s answers %u: events are kept, and "
-		    "sent later", upload->url, reply->status);
-	else if (!took && upload->failures == 0)
-		log_warn("decision log: %s: %s: events are kept, and sent "
-		    "later", upload->url, reply->text);
-	upload->asking = false;
-	upload->took = took;
-	upload_plan(upload, took, uv_now(ledger->loop));
-	poll_ledger(ledger);
+	metric_add(logger->metrics, METRIC_DECISION_UPLOADS,
+	    accepted ? "ok" : "failed", NULL, 1);
+	if (accepted)
+		metric_add(logger->metrics, METRIC_DECISION_EVENTS, "written",
+		    NULL, (double)sink->n);
+	if (accepted && sink->failures > 0)
+		log_info("decision log upload recovered: address=%s", sink->url);
+	else if (!accepted && sink->failures == 0 && reply->status != 0)
+		log_warn("decision log upload failed, will retry: address=%s "
+		    "status=%u", sink->url, reply->status);
+	else if (!accepted && sink->failures == 0)
+		log_warn("decision log upload failed, will retry: address=%s "
+		    "error=%s", sink->url, reply->text);
+	sink->asking = false;
+	sink->took = accepted;
+	upload_plan(sink, accepted, uv_now(logger->loop));
+	poll_logger(logger);
 }
 
 static void
-send_array(struct ledger *ledger)
+send_batch(struct ledger *logger)
 {
-	struct upload *upload = &ledger->upload;
+	struct upload *sink = &logger->upload;
 	const char *headers[] = { "Content-Type: application/json",
 		"Content-Encoding: gzip", "Expect:", NULL, NULL };
-	const struct http_ask ask = { .url = upload->url,
-		.body = buf_str(&upload->ready),
+	const struct http_ask request = { .url = sink->url,
+		.body = buf_str(&sink->ready),
 		.headers = headers,
 		.timeout_ms = UPLOAD_TIMEOUT_MS,
-		.ca_file = upload->trust.ca,
-		.certificate = upload->trust.certificate,
-		.key = upload->trust.key,
-		.fn = answered,
-		.owner = ledger };
+		.ca_file = sink->trust.ca,
+		.certificate = sink->trust.certificate,
+		.key = sink->trust.key,
+		.fn = on_upload_done,
+		.owner = logger };
 	struct diag diag = { 0 };
 
-	if (upload->authorization.len > 0)
-		headers[3] = buf_cstr(&upload->authorization);
-	upload->asking = true;
-	if (http_call(ledger->client, &ask, NULL, &diag) != OK)
-		answered(ledger, &(struct http_reply){ .e = diag.code,
+	if (sink->authorization.len > 0)
+		headers[3] = buf_cstr(&sink->authorization);
+	sink->asking = true;
+	if (http_call(logger->client, &request, NULL, &diag) != OK)
+		on_upload_done(logger, &(struct http_reply){ .e = diag.code,
 		    .text = diag.text });
-	buf_fini(&upload->ready);
+	buf_fini(&sink->ready);
 }
 
 static void
-worked(void *data)
+on_work_done(void *data)
 {
-	struct ledger *ledger = data;
+	struct ledger *logger = data;
 
-	ledger->working = false;
-	tell(ledger, &ledger->count);
-	if (atomic_load(&ledger->stopping) || !ledger->upload.wanted)
+	logger->working = false;
+	report_counts(logger, &logger->count);
+	if (atomic_load(&logger->stopping) || !logger->upload.wanted)
 		return;
-	if (ledger->upload.ready.len > 0)
-		send_array(ledger);
-	else /* there was nothing left, or it cannot be read */
-		upload_plan(&ledger->upload,
-		    spool_bytes(ledger->upload.spool) == 0,
-		    uv_now(ledger->loop));
+	if (logger->upload.ready.len > 0)
+		send_batch(logger);
+	else /* The spool is empty or unreadable. */
+		upload_plan(&logger->upload,
+		    spool_bytes(logger->upload.spool) == 0,
+		    uv_now(logger->loop));
 }
 
 static void
-poll_ledger(void *data)
+poll_logger(void *data)
 {
-	struct ledger *ledger = data;
-	bool due;
+	struct ledger *logger = data;
+	bool has_work;
 
-	if (ledger->working)
+	if (logger->working)
 		return;
-	MUST(pthread_mutex_lock(&ledger->lock) == 0);
-	due = ledger->waiting.len > 0 || ledger->missed.lost > 0;
-	MUST(pthread_mutex_unlock(&ledger->lock) == 0);
-	if (ledger->client != NULL)
-		due |= upload_is_due(&ledger->upload, uv_now(ledger->loop));
-	if (due)
-		ledger->working = net_pool_submit(ledger->pool, work, worked,
-		    ledger) == OK;
+	MUST(pthread_mutex_lock(&logger->lock) == 0);
+	has_work = logger->waiting.len > 0 || logger->missed.lost > 0;
+	MUST(pthread_mutex_unlock(&logger->lock) == 0);
+	if (logger->client != NULL)
+		has_work |= upload_is_due(&logger->upload, uv_now(logger->loop));
+	if (has_work)
+		logger->working = net_pool_submit(logger->pool, work, on_work_done,
+		    logger) == OK;
 }
 
-/* -- its life --------------------------------------------------------------- */
+/* -- Lifecycle -- */
 
 static bool
 is_url(const char *to)
@@ -195,70 +196,70 @@ enum err
 ledger_new(uv_loop_t *loop, const struct ledger_config *config,
     struct ledger **ret, struct diag *diag)
 {
-	struct ledger *ledger;
+	struct ledger *logger;
 	enum err e = OK;
 
 	*ret = NULL;
 	if (config->to == NULL || config->to[0] == '\0')
 		return OK;
-	ledger = mem_zalloc(sizeof(*ledger));
+	logger = mem_zalloc(sizeof(*logger));
 	if (is_url(config->to)) {
-		e = upload_open(&ledger->upload, config, diag);
+		e = upload_open(&logger->upload, config, diag);
 		if (e != OK) {
-			upload_close(&ledger->upload);
-			mem_free(ledger);
+			upload_close(&logger->upload);
+			mem_free(logger);
 			return e;
 		}
-		ledger->client = http_client_new(loop);
+		logger->client = http_client_new(loop);
 	} else if (strcmp(config->to, "-") != 0) {
-		ledger->lines.path = mem_strdup(config->to);
+		logger->lines.path = mem_strdup(config->to);
 	}
-	ledger->loop = loop;
-	ledger->metrics = config->metrics;
-	ledger->lines.stream = config->stream != 0 ? config->stream :
+	logger->loop = loop;
+	logger->metrics = config->metrics;
+	logger->lines.stream = config->stream != 0 ? config->stream :
 						     STDOUT_FILENO;
-	ledger->lines.stopping = &ledger->stopping;
-	MUST(pthread_mutex_init(&ledger->lock, NULL) == 0);
-	ledger->pool = net_pool_new(loop, 1, 1);
-	ledger->timer = net_timer_new(loop, poll_ledger, ledger);
-	net_timer_start(ledger->timer, LEDGER_POLL_MS, LEDGER_POLL_MS);
-	*ret = ledger;
+	logger->lines.stopping = &logger->stopping;
+	MUST(pthread_mutex_init(&logger->lock, NULL) == 0);
+	logger->pool = net_pool_new(loop, 1, 1);
+	logger->timer = net_timer_new(loop, poll_logger, logger);
+	net_timer_start(logger->timer, LEDGER_POLL_MS, LEDGER_POLL_MS);
+	*ret = logger;
 	return OK;
 }
 
 void
-ledger_write(struct ledger *ledger)
+ledger_write(struct ledger *logger)
 {
-	work(ledger);
-	tell(ledger, &ledger->count);
+	work(logger);
+	report_counts(logger, &logger->count);
 }
 
 void
-ledger_stop(struct ledger *ledger)
+ledger_stop(struct ledger *logger)
 {
-	if (ledger == NULL || atomic_load(&ledger->stopping))
+	if (logger == NULL || atomic_load(&logger->stopping))
 		return;
-	atomic_store(&ledger->stopping, true);
-	net_timer_free(ledger->timer);
-	http_client_free(ledger->client);
-	net_pool_close(ledger->pool);
-	ledger->upload.taken |= ledger->upload.took;
-	ledger->upload.wanted = false;
-	work(ledger); /* what was added since */
-	tell(ledger, &ledger->count);
-	if (ledger->client != NULL)
-		upload_close(&ledger->upload);
+	atomic_store(&logger->stopping, true);
+	net_timer_free(logger->timer);
+	http_client_free(logger->client);
+	net_pool_close(logger->pool);
+	logger->upload.taken |= logger->upload.took;
+	logger->upload.wanted = false;
+	work(logger); /* Flush the events added since the last run. */
+	report_counts(logger, &logger->count);
+	if (logger->client != NULL)
+		upload_close(&logger->upload);
 }
 
 void
-ledger_free(struct ledger *ledger)
+ledger_free(struct ledger *logger)
 {
-	if (ledger == NULL)
+	if (logger == NULL)
 		return;
-	ledger_stop(ledger);
-	MUST(pthread_mutex_destroy(&ledger->lock) == 0);
-	buf_fini(&ledger->waiting);
-	buf_fini(&ledger->taken);
-	mem_free(ledger->lines.path);
-	mem_free(ledger);
+	ledger_stop(logger);
+	MUST(pthread_mutex_destroy(&logger->lock) == 0);
+	buf_fini(&logger->waiting);
+	buf_fini(&logger->taken);
+	mem_free(logger->lines.path);
+	mem_free(logger);
 }

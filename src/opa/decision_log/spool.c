@@ -1,5 +1,5 @@
-/* Segments, from the oldest, of which events are taken, to the newest, which grows.
- * The same one may be both. */
+/* Segmented on-disk queue. Events are appended to the newest segment and
+ * consumed from the oldest. */
 #include "opa/decision_log/spool.h"
 
 #include <dirent.h>
@@ -13,7 +13,7 @@
 
 enum {
 	PATH_BYTES = 4200,
-	READ_BYTES = 64 << 10, /* at once, when events are looked for */
+	READ_BYTES = 64 << 10,
 };
 
 struct segment {
@@ -24,19 +24,19 @@ struct segment {
 struct spool {
 	char *dir;
 	uint64_t max, lost;
-	uint64_t next; /* number of the next segment */
-	VEC(struct segment) segments; /* the oldest first */
-	/* What was given last: up to there, of the segment of that number. */
-	uint64_t given_number, given_offset;
-	uint64_t given_damaged; /* lines among these */
-	bool open_end; /* the newest may end within a line */
-	DIR *folder; /* open, and locked: another process has its own */
+	uint64_t next; /* Number of the next segment. */
+	VEC(struct segment) segments; /* Oldest first. */
+	/* The end of the last peek. */
+	uint64_t peek_number, peek_offset;
+	uint64_t peek_corrupt; /* Corrupt lines in the last peek. */
+	bool open_end; /* The newest segment may end in a torn line. */
+	DIR *folder; /* Holds the lock against other processes. */
 };
 
-/* -- lines ------------------------------------------------------------------ */
+/* -- Lines -- */
 
 static void
-sum_of(struct str event, char ret[SPOOL_SUM + 1])
+checksum(struct str event, char ret[SPOOL_SUM + 1])
 {
 	unsigned char digest[SHA256_SIZE];
 
@@ -59,7 +59,7 @@ spool_line(struct str *text, struct str *ret_event)
 	if (line.len > SPOOL_SUM + 1 && line.p[SPOOL_SUM] == ' ') {
 		event = str_from(line.p + SPOOL_SUM + 1,
 		    line.len - SPOOL_SUM - 1);
-		sum_of(event, sum);
+		checksum(event, sum);
 		if (memcmp(sum, line.p, SPOOL_SUM) != 0)
 			event = STR("");
 	}
@@ -77,10 +77,10 @@ spool_count(struct str text)
 	return n;
 }
 
-/* -- files ------------------------------------------------------------------ */
+/* -- Files -- */
 
 static void
-path_of(const struct spool *spool, const struct segment *segment,
+segment_path(const struct spool *spool, const struct segment *segment,
     char path[PATH_BYTES])
 {
 	IGNORE_RESULT(snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
@@ -88,7 +88,7 @@ path_of(const struct spool *spool, const struct segment *segment,
 	    (unsigned long long)segment->offset));
 }
 
-/* Appends up to `max` bytes of the segment, from the offset on. */
+/* Appends up to `max` bytes of the segment, starting at `offset`. */
 static MUST_CHECK enum err
 read_at(const struct spool *spool, const struct segment *segment,
     uint64_t offset, size_t max, struct buf *ret)
@@ -97,7 +97,7 @@ read_at(const struct spool *spool, const struct segment *segment,
 	ssize_t n = 1;
 	int fd;
 
-	path_of(spool, segment, path);
+	segment_path(spool, segment, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return errno == ENOENT ? ERR_NOTFOUND : ERR_IO;
@@ -119,16 +119,16 @@ remove_oldest(struct spool *spool)
 {
 	char path[PATH_BYTES];
 
-	path_of(spool, &spool->segments.items[0], path);
+	segment_path(spool, &spool->segments.items[0], path);
 	IGNORE_RESULT(unlink(path));
 	spool->segments.n--;
 	memmove(spool->segments.items, spool->segments.items + 1,
 	    spool->segments.n * sizeof(*spool->segments.items));
 }
 
-/* The oldest segment goes, and what was not taken of it is lost. */
+/* Deletes the oldest segment and counts its unacknowledged events as lost. */
 static void
-lose_oldest(struct spool *spool)
+evict_oldest(struct spool *spool)
 {
 	const struct segment *segment = &spool->segments.items[0];
 	struct buf text = { 0 };
@@ -143,7 +143,7 @@ lose_oldest(struct spool *spool)
 	remove_oldest(spool);
 }
 
-/* -- its life --------------------------------------------------------------- */
+/* -- Lifecycle -- */
 
 static int
 by_number(const void *a, const void *b)
@@ -166,7 +166,7 @@ find_segment(struct spool *spool, const char *name)
 	    name[end] != '\0')
 		return;
 	segment = (struct segment){ .number = number, .offset = offset };
-	path_of(spool, &segment, path);
+	segment_path(spool, &segment, path);
 	if (stat(path, &st) != 0 || !S_ISREG(st.st_mode))
 		return;
 	segment.size = (uint64_t)st.st_size;
@@ -191,8 +191,8 @@ spool_open(const char *dir, uint64_t max, struct spool **ret, struct diag *diag)
 		return err_errno(diag, dir);
 	if (flock(dirfd(folder), LOCK_EX | LOCK_NB) != 0) {
 		closedir(folder);
-		return err_set(diag, ERR_BUSY, "%s: another process keeps its "
-		    "events there", dir);
+		return err_set(diag, ERR_BUSY, "%s: spool is locked by another "
+		    "process", dir);
 	}
 	spool = mem_zalloc(sizeof(*spool));
 	spool->folder = folder;
@@ -239,9 +239,9 @@ spool_lost(const struct spool *spool)
 	return spool->lost;
 }
 
-/* -- adding ----------------------------------------------------------------- */
+/* -- Appending -- */
 
-/* On disk also what was taken of a segment that is still there. */
+/* Includes the acknowledged parts of segments that still exist. */
 static uint64_t
 bytes_on_disk(const struct spool *spool)
 {
@@ -252,7 +252,7 @@ bytes_on_disk(const struct spool *spool)
 	return bytes;
 }
 
-/* The segment that grows. */
+/* Returns the segment to append to, starting a new one if necessary. */
 static struct segment *
 newest(struct spool *spool)
 {
@@ -277,11 +277,11 @@ append(struct spool *spool, struct str lines, struct diag *diag)
 	enum err e;
 	int fd;
 
-	path_of(spool, segment, path);
+	segment_path(spool, segment, path);
 	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0) {
 		e = err_errno(diag, path);
-		if (segment->size == 0) /* it may never have been there */
+		if (segment->size == 0) /* The file may never have been created. */
 			spool->segments.n--;
 		return e;
 	}
@@ -302,7 +302,7 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 
 	if (events.len == 0)
 		return OK;
-	/* So that a line that was cut off is not continued. */
+	/* Terminate a possibly torn line. */
 	if (spool->open_end && spool->segments.n > 0)
 		buf_add_byte(&lines, '\n');
 	while (events.len > 0) {
@@ -311,7 +311,7 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 					   (size_t)(end - events.p);
 		char sum[SPOOL_SUM + 1];
 
-		sum_of(str_from(events.p, len), sum);
+		checksum(str_from(events.p, len), sum);
 		buf_printf(&lines, "%s ", sum);
 		buf_add(&lines, events.p, len);
 		buf_add_byte(&lines, '\n');
@@ -319,12 +319,12 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 		events = str_from(events.p + len, events.len - len);
 	}
 	if (lines.len > spool->max)
-		e = err_set(diag, ERR_LIMIT, "events of %zu bytes are more "
-		    "than the spool may hold", lines.len);
+		e = err_set(diag, ERR_LIMIT, "%zu bytes of events exceed the "
+		    "spool size", lines.len);
 	while (e == OK && spool->segments.n > 0 &&
 	    (bytes_on_disk(spool) + lines.len > spool->max ||
 	    spool->segments.n == SPOOL_SEGMENTS_MAX))
-		lose_oldest(spool);
+		evict_oldest(spool);
 	if (e == OK)
 		e = append(spool, buf_str(&lines), diag);
 	if (e != OK)
@@ -333,12 +333,11 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 	return e;
 }
 
-/* -- taking ----------------------------------------------------------------- */
+/* -- Consuming -- */
 
-/* Events from `text` on into the list, as far as there is room. Gives the bytes that
- * were read. */
+/* Appends events from `text` while they fit. Returns the bytes consumed. */
 static size_t
-gather(struct spool *spool, struct str text, size_t max, struct buf *ret,
+collect_events(struct spool *spool, struct str text, size_t max, struct buf *ret,
     size_t *n)
 {
 	const char *begin = text.p;
@@ -347,8 +346,8 @@ gather(struct spool *spool, struct str text, size_t max, struct buf *ret,
 	while (spool_line(&rest, &event)) {
 		if (*n > 0 && event.len + 1 > max - MIN(max, ret->len))
 			break;
-		/* An empty line is where a cut one was ended. */
-		spool->given_damaged += event.len == 0 && text.p[0] != '\n';
+		/* An empty line only terminates a possibly torn one and is not a loss. */
+		spool->peek_corrupt += event.len == 0 && text.p[0] != '\n';
 		text = rest;
 		if (event.len == 0)
 			continue;
@@ -360,7 +359,7 @@ gather(struct spool *spool, struct str text, size_t max, struct buf *ret,
 	return (size_t)(text.p - begin);
 }
 
-/* Of one segment; what is cut off at its end counts as read. */
+/* Peeks into one segment. A torn last line counts as consumed. */
 static MUST_CHECK enum err
 peek_segment(struct spool *spool, const struct segment *segment, size_t max,
     struct buf *ret, size_t *n)
@@ -370,20 +369,20 @@ peek_segment(struct spool *spool, const struct segment *segment, size_t max,
 	size_t want = max + READ_BYTES, done = 0;
 	enum err e;
 
-	/* Twice as much, until there is a whole event or no more. */
+	/* Double the read size until it holds an event or the rest of the segment. */
 	do {
 		want = (size_t)MIN((uint64_t)want * 2, left);
 		buf_clear(&text);
 		e = read_at(spool, segment, segment->offset, want, &text);
-		spool->given_damaged = 0;
+		spool->peek_corrupt = 0;
 		if (e == OK)
-			done = gather(spool, buf_str(&text), max, ret, n);
+			done = collect_events(spool, buf_str(&text), max, ret, n);
 	} while (e == OK && *n == 0 && want < left);
-	spool->given_number = segment->number;
-	spool->given_offset = segment->offset + done;
+	spool->peek_number = segment->number;
+	spool->peek_offset = segment->offset + done;
 	if (*n == 0) {
-		spool->given_damaged += text.len > done;
-		spool->given_offset = segment->size;
+		spool->peek_corrupt += text.len > done;
+		spool->peek_offset = segment->size;
 	}
 	buf_fini(&text);
 	return e;
@@ -398,10 +397,10 @@ spool_peek(struct spool *spool, size_t max, struct buf *ret)
 		enum err e = peek_segment(spool, &spool->segments.items[0],
 		    max, ret, &n);
 
-		/* What cannot be read now may be so later. */
+		/* A read error may be transient. */
 		if (n > 0 || (e != OK && e != ERR_NOTFOUND))
 			break;
-		spool_take(spool); /* nothing is left of it */
+		spool_take(spool); /* The segment has no valid events left. */
 	}
 	return n;
 }
@@ -412,18 +411,18 @@ spool_take(struct spool *spool)
 	struct segment *oldest = spool->segments.items;
 	char before[PATH_BYTES], path[PATH_BYTES];
 
-	/* It may have gone meanwhile, for want of room. */
-	if (spool->segments.n == 0 || oldest->number != spool->given_number ||
-	    oldest->offset > spool->given_offset)
+	/* The segment may have been evicted since the peek. */
+	if (spool->segments.n == 0 || oldest->number != spool->peek_number ||
+	    oldest->offset > spool->peek_offset)
 		return;
-	spool->lost += spool->given_damaged;
-	spool->given_damaged = 0;
-	if (spool->given_offset == oldest->size) {
+	spool->lost += spool->peek_corrupt;
+	spool->peek_corrupt = 0;
+	if (spool->peek_offset == oldest->size) {
 		remove_oldest(spool);
 		return;
 	}
-	path_of(spool, oldest, before);
-	oldest->offset = spool->given_offset;
-	path_of(spool, oldest, path);
+	segment_path(spool, oldest, before);
+	oldest->offset = spool->peek_offset;
+	segment_path(spool, oldest, path);
 	IGNORE_RESULT(rename(before, path));
 }

@@ -1,7 +1,7 @@
-/* Who may ask: data.system.authz.allow says it, of each request. */
+/* Authorizes REST API requests with the policy data.system.authz.allow. */
 #include "opa/server/internal.h"
 
-/* As Go spells the names of headers: "x-api-key" is X-Api-Key. */
+/* Canonicalizes a header name as Go does: "x-api-key" becomes "X-Api-Key". */
 static struct value
 canonical(struct arena *arena, struct str name)
 {
@@ -20,7 +20,7 @@ canonical(struct arena *arena, struct str name)
 	return value_string(str_from(text, name.len));
 }
 
-/* {name: [value, ...]} with another value of that name. */
+/* Appends a value to the list under `name` in {name: [value, ...]}. */
 static struct value
 add(struct arena *arena, struct value map, struct value name, struct str text)
 {
@@ -50,7 +50,8 @@ headers(struct exchange *x)
 	return map;
 }
 
-/* An escaped slash is part of a name, but in those of policies. */
+/* Splits the path into segments. An escaped slash stays within its segment,
+ * except in policy and compile paths. */
 static struct value
 path(struct exchange *x)
 {
@@ -72,7 +73,8 @@ path(struct exchange *x)
 	return value_array(list.items, list.n);
 }
 
-/* Of those whose body is a question; false with an answer where it is none. */
+/* Parses the body of a POST that carries an input document. On failure,
+ * responds with an error and returns false. */
 static bool
 read_body(struct exchange *x, struct value *ret)
 {
@@ -89,9 +91,9 @@ read_body(struct exchange *x, struct value *ret)
 }
 
 static struct value
-input_of(struct exchange *x, struct value body)
+build_input(struct exchange *x, struct value body)
 {
-	struct str said = ask_header(x->request, "Authorization");
+	struct str authorization = ask_header(x->request, "Authorization");
 	struct value params = value_object_from(NULL, 0);
 	struct value_pair *pairs = arena_array(x->arena, 6, sizeof(*pairs));
 	size_t n = 0;
@@ -108,28 +110,31 @@ input_of(struct exchange *x, struct value body)
 	if (value_defined(body))
 		pairs[n++] = (struct value_pair){ value_string(STR("body")),
 			body };
-	if (x->opa->config.identifies && str_starts_with(said, STR("Bearer ")))
+	if (x->opa->config.identifies &&
+	    str_starts_with(authorization, STR("Bearer ")))
 		pairs[n++] = (struct value_pair){ value_string(STR("identity")),
-			value_string(str_from(said.p + 7, said.len - 7)) };
+			value_string(str_from(authorization.p + 7,
+			    authorization.len - 7)) };
 	return value_object_from(pairs, n);
 }
 
-/* A decision is a boolean, or an object with its reason. */
+/* Interprets the decision, a boolean or an object with `allowed` and `reason`.
+ * Responds with an error unless it allows the request. */
 static bool
-judge(struct exchange *x, const struct ask *ask)
+check_decision(struct exchange *x, const struct ask *call)
 {
-	struct value said = ask->results.n == 0 ? VALUE_UNDEF :
-						  ask->results.list[0].exprs[0];
-	const struct value *allowed = value_object_find(said, "allowed");
-	const struct value *reason = value_object_find(said, "reason");
+	struct value decision = call->results.n == 0 ? VALUE_UNDEF :
+						  call->results.list[0].exprs[0];
+	const struct value *allowed = value_object_find(decision, "allowed");
+	const struct value *reason = value_object_find(decision, "reason");
 
-	if (said.tag == VALUE_TRUE ||
+	if (decision.tag == VALUE_TRUE ||
 	    (allowed != NULL && allowed->tag == VALUE_TRUE))
 		return true;
-	if (!value_defined(said))
+	if (!value_defined(decision))
 		reply_fail(x, 500, "internal_error", NULL,
 		    "authorization policy missing or undefined");
-	else if (said.tag == VALUE_OBJECT && allowed == NULL)
+	else if (decision.tag == VALUE_OBJECT && allowed == NULL)
 		reply_fail(x, 500, "internal_error", NULL,
 		    "document missing or undefined");
 	else if (reason != NULL && reason->tag == VALUE_STRING)
@@ -144,15 +149,15 @@ judge(struct exchange *x, const struct ask *ask)
 bool
 authz_allows(struct exchange *x)
 {
-	struct ask ask = { .query = STR("data.system.authz.allow"),
+	struct ask call = { .query = STR("data.system.authz.allow"),
 		.plain = true };
 	struct value body;
 	bool allowed;
 
 	if (!read_body(x, &body))
 		return false;
-	ask.input = input_of(x, body);
-	allowed = ask_run(x, &ask) && judge(x, &ask);
-	ask_fini(&ask);
+	call.input = build_input(x, body);
+	allowed = ask_run(x, &call) && check_decision(x, &call);
+	ask_fini(&call);
 	return allowed;
 }

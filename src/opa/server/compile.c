@@ -1,4 +1,4 @@
-/* What is left of a query when all but the unknowns is known. */
+/* POST /v1/compile: partial evaluation of a query with unknowns. */
 #include "opa/server/internal.h"
 
 enum err
@@ -29,44 +29,45 @@ compile_texts(struct exchange *x, struct value object, const char *name,
 }
 
 static MUST_CHECK enum err
-read_body(struct exchange *x, struct ask *ask, struct tool_unknowns *how,
+read_body(struct exchange *x, struct ask *call, struct tool_unknowns *unknowns,
     struct diag *diag)
 {
-	const struct value *options, *for_now;
+	const struct value *options, *nondeterministic;
 	struct value body;
-	enum err e = query_read(x, &body, &ask->query, &ask->input, diag);
+	enum err e = query_read(x, &body, &call->query, &call->input, diag);
 
 	if (e == OK)
-		e = compile_texts(x, body, "unknowns", &how->refs, &how->n_refs,
-		    diag);
+		e = compile_texts(x, body, "unknowns", &unknowns->refs,
+		    &unknowns->n_refs, diag);
 	options = e == OK ? ask_member(x, body, "options") : NULL;
 	if (options == NULL)
 		return e;
-	for_now = ask_member(x, *options, "nondeterministicBuiltins");
-	how->for_now = for_now != NULL && for_now->tag == VALUE_TRUE;
-	return compile_texts(x, *options, "disableInlining", &how->whole,
-	    &how->n_whole, diag);
+	nondeterministic = ask_member(x, *options, "nondeterministicBuiltins");
+	unknowns->for_now = nondeterministic != NULL &&
+	    nondeterministic->tag == VALUE_TRUE;
+	return compile_texts(x, *options, "disableInlining", &unknowns->whole,
+	    &unknowns->n_whole, diag);
 }
 
 void
 compile_post(struct exchange *x)
 {
-	struct tool_unknowns how = { 0 };
-	struct ask ask = { .adhoc = true, .unknowns = &how };
+	struct tool_unknowns unknowns = { 0 };
+	struct ask call = { .adhoc = true, .unknowns = &unknowns };
 	struct diag diag = { 0 };
 
-	if (read_body(x, &ask, &how, &diag) != OK) {
+	if (read_body(x, &call, &unknowns, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "error(s) occurred while decoding request: %s", diag.text);
-	} else if (ask.query.len == 0) {
+	} else if (call.query.len == 0) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "missing required 'query' value");
-	} else if (ask_run(x, &ask)) {
+	} else if (ask_run(x, &call)) {
 		reply_member(x, "result");
-		tool_rest_json(&ask.rest, "support", &x->json);
-		ask_tell(x, &ask);
+		tool_rest_json(&call.rest, "support", &x->json);
+		ask_tell(x, &call);
 		reply_metrics(x);
 		reply_object(x);
 	}
-	ask_fini(&ask);
+	ask_fini(&call);
 }

@@ -1,14 +1,14 @@
-/* What OPA's plugin for Envoy lets policies see of a request, and what they may answer:
- * policies that were written for it run here as they are. */
+/* The input and result formats of the OPA-Envoy plugin, so that policies
+ * written for it run unchanged. */
 #include "opa/server/internal.h"
 #include "api/wire/wire.h"
 
 enum {
-	ENVOY_DEPTH_MAX = 100, /* of a JSON body */
-	ENVOY_LIST_MAX = 1000, /* headers and the like in an answer */
+	ENVOY_DEPTH_MAX = 100, /* Nesting of a JSON body. */
+	ENVOY_LIST_MAX = 1000, /* Entries per list in a result. */
 };
 
-/* -- the input ------------------------------------------------------------ */
+/* -- Input -- */
 
 static struct str
 text_at(struct value object, const char *name)
@@ -122,7 +122,7 @@ read_body(struct arena *arena, struct value http, struct value *ret,
 	struct str body = text_at(http, "body"), len;
 	bool form = str_find(type,
 	    STR("application/x-www-form-urlencoded"), 0) >= 0;
-	uint64_t whole = 0;
+	uint64_t content_length = 0;
 
 	*ret = VALUE_NIL;
 	*ret_truncated = false;
@@ -131,8 +131,8 @@ read_body(struct arena *arena, struct value http, struct value *ret,
 		return OK;
 	len = text_at(headers, "content-length");
 	for (size_t i = 0; i < len.len && i < 18; i++)
-		whole = whole * 10 + (uint64_t)(len.p[i] - '0');
-	*ret_truncated = whole > body.len;
+		content_length = content_length * 10 + (uint64_t)(len.p[i] - '0');
+	*ret_truncated = content_length > body.len;
 	if (*ret_truncated)
 		return OK;
 	if (!form)
@@ -148,18 +148,18 @@ struct header_reader {
 	VEC(struct value_pair) pairs;
 };
 
-/* Policies know them in small letters, as HTTP/2 has them. */
+/* Adds a header with its name in lowercase, as in HTTP/2. */
 static void
 read_header(void *ctx, const char *name, const char *value)
 {
 	struct header_reader *reader = ctx;
-	char *small = arena_strdup(reader->arena, name);
+	char *lower = arena_strdup(reader->arena, name);
 	struct value_pair pair;
 
-	for (char *c = small; *c != '\0'; c++)
+	for (char *c = lower; *c != '\0'; c++)
 		if (*c >= 'A' && *c <= 'Z')
 			*c = (char)(*c - 'A' + 'a');
-	pair.key = value_string(utf8_mended(reader->arena, str_from_c(small)));
+	pair.key = value_string(utf8_mended(reader->arena, str_from_c(lower)));
 	pair.val = value_string(utf8_mended(reader->arena,
 	    str_from_c(arena_strdup(reader->arena, value))));
 	avec_push(reader->arena, &reader->pairs, pair);
@@ -212,11 +212,11 @@ opa_envoy_input(struct arena *arena, struct value attributes, struct value *ret,
 	return e;
 }
 
-/* -- the answer ----------------------------------------------------------- */
+/* -- Result -- */
 
 static const struct {
 	const char *name;
-	bool names; /* and no values */
+	bool names; /* The list has names without values. */
 } lists[] = {
 	[OPA_HEADERS] = { "headers" },
 	[OPA_CLIENT_HEADERS] = { "response_headers_to_add" },
@@ -240,42 +240,42 @@ add_field(struct arena *arena, struct opa_fields *fields, struct value name,
 	return true;
 }
 
-/* {"name": "value", "other": ["one", "two"]} */
+/* Reads {"name": "value", "other": ["one", "two"]}. */
 static bool
 read_fields(struct arena *arena, struct value v, struct opa_fields *fields)
 {
-	bool good = v.tag == VALUE_OBJECT;
+	bool ok = v.tag == VALUE_OBJECT;
 
-	for (size_t i = 0; good && i < v.len; i++) {
+	for (size_t i = 0; ok && i < v.len; i++) {
 		struct value name = v.pairs[i].key, value = v.pairs[i].val;
 
 		if (value.tag != VALUE_ARRAY) {
-			good = add_field(arena, fields, name, value);
+			ok = add_field(arena, fields, name, value);
 			continue;
 		}
-		for (size_t k = 0; good && k < value.len; k++)
-			good = add_field(arena, fields, name, value.items[k]);
+		for (size_t k = 0; ok && k < value.len; k++)
+			ok = add_field(arena, fields, name, value.items[k]);
 	}
-	return good;
+	return ok;
 }
 
-/* Of names, or of fields as one object or as several. */
+/* Reads an array of names, or fields given as an object or an array of objects. */
 static bool
 read_list(struct arena *arena, struct value v, bool names,
     struct opa_fields *fields)
 {
-	bool good = true;
+	bool ok = true;
 
 	if (v.tag != VALUE_ARRAY)
 		return !names && read_fields(arena, v, fields);
-	for (size_t i = 0; good && i < v.len; i++)
-		good = names ? add_field(arena, fields, v.items[i],
+	for (size_t i = 0; ok && i < v.len; i++)
+		ok = names ? add_field(arena, fields, v.items[i],
 		    value_string_c("")) : read_fields(arena, v.items[i], fields);
-	return good;
+	return ok;
 }
 
 static enum err
-wrong(const char *name, struct diag *diag)
+invalid_field(const char *name, struct diag *diag)
 {
 	return err_set(diag, ERR_INVAL, "the policy's %s has a wrong type or "
 	    "value", name);
@@ -290,29 +290,29 @@ opa_envoy_answer(struct arena *arena, struct value decision,
 	struct value status = member(decision, "http_status");
 	struct value body = member(decision, "body");
 	struct value metadata = member(decision, "dynamic_metadata");
-	struct opa_ruling ruling = { .status = 403, .metadata = metadata };
-	int64_t n = ruling.status;
+	struct opa_ruling result = { .status = 403, .metadata = metadata };
+	int64_t n = result.status;
 
 	if (!value_is_bool(allowed))
-		return err_set(diag, ERR_INVAL, "the policy says neither true, "
-		    "nor false, nor {\"allowed\": ...}");
-	ruling.denied = allowed.tag == VALUE_FALSE;
+		return err_set(diag, ERR_INVAL, "the policy's result must be "
+		    "true, false or {\"allowed\": ...}");
+	result.denied = allowed.tag == VALUE_FALSE;
 	if (value_defined(status) && (!value_to_int64(status, &n) || n < 100 ||
 	    n > 599))
-		return wrong("http_status", diag);
-	ruling.status = (unsigned)n;
+		return invalid_field("http_status", diag);
+	result.status = (unsigned)n;
 	if (value_defined(body) && body.tag != VALUE_STRING)
-		return wrong("body", diag);
-	ruling.body = value_defined(body) ? value_str(body) : STR("");
+		return invalid_field("body", diag);
+	result.body = value_defined(body) ? value_str(body) : STR("");
 	if (value_defined(metadata) && metadata.tag != VALUE_OBJECT)
-		return wrong("dynamic_metadata", diag);
+		return invalid_field("dynamic_metadata", diag);
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
 		struct value v = member(decision, lists[i].name);
 
 		if (value_defined(v) && !read_list(arena, v, lists[i].names,
-		    &ruling.lists[i]))
-			return wrong(lists[i].name, diag);
+		    &result.lists[i]))
+			return invalid_field(lists[i].name, diag);
 	}
-	*ret = ruling;
+	*ret = result;
 	return OK;
 }

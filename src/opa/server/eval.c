@@ -1,9 +1,10 @@
-/* Evaluating, for one answer: with its explanation, or what went wrong. */
+/* Evaluates the query of a REST API request, with limits, error responses and
+ * explanations. */
 #include "opa/server/internal.h"
 
-/* -- paths ------------------------------------------------------------------ */
+/* -- Paths -- */
 
-/* As OPA reads numbers: "+1", "01" and "1.00" are 1. */
+/* Parses a path segment as an integer as OPA does: "+1", "01" and "1.00" are all 1. */
 static bool
 part_is_number(struct str part, int64_t *ret)
 {
@@ -28,7 +29,7 @@ part_is_number(struct str part, int64_t *ret)
 }
 
 static struct str
-keep(struct arena *arena, struct buf *text)
+move_to_arena(struct arena *arena, struct buf *text)
 {
 	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
 	    text->len);
@@ -39,7 +40,7 @@ keep(struct arena *arena, struct buf *text)
 
 bool
 ask_path_query(struct exchange *x, struct str path, struct str *ret,
-    struct str *shown)
+    struct str *display_path)
 {
 	struct buf query = { 0 }, plain = { 0 };
 
@@ -80,45 +81,45 @@ ask_path_query(struct exchange *x, struct str path, struct str *ret,
 		value_to_rego(value_string(part), &plain);
 		buf_add_byte(&plain, ']');
 	}
-	*ret = keep(x->arena, &query);
-	if (shown != NULL)
-		*shown = keep(x->arena, &plain);
+	*ret = move_to_arena(x->arena, &query);
+	if (display_path != NULL)
+		*display_path = move_to_arena(x->arena, &plain);
 	buf_fini(&plain);
 	return true;
 }
 
-/* -- evaluating ------------------------------------------------------------- */
+/* -- Evaluation -- */
 
-/* What a client wrote is his fault; what is in the policies is the server's. */
+/* Responds with 400 for an error in the client's own query, and with 500 otherwise. */
 static bool
-fail_prepare(struct exchange *x, struct ask *ask,
+fail_prepare(struct exchange *x, struct ask *call,
     const struct rego_errors *errors)
 {
-	ask->unread = errors->list.n > 0 &&
+	call->unread = errors->list.n > 0 &&
 	    errors->list.items[0].code == REGO_PARSE;
-	if (ask->adhoc)
+	if (call->adhoc)
 		reply_fail(x, 400, "invalid_parameter", errors,
 		    "error(s) occurred while %s query",
-		    ask->unread ? "parsing" : "compiling");
+		    call->unread ? "parsing" : "compiling");
 	else
 		reply_fail_text(x, 500, "internal_error", errors);
 	return false;
 }
 
 static bool
-fail_eval(struct exchange *x, const struct ask *ask,
+fail_eval(struct exchange *x, const struct ask *call,
     const struct rego_eval *eval, struct rego_errors *errors)
 {
-	struct rego_options how = world_options(VALUE_UNDEF);
+	struct rego_options options = world_options(VALUE_UNDEF);
 	struct rego_policy *policy;
 	struct rego_errors own = { .arena = x->arena };
 
-	/* Where it was is known to an evaluation that is traced. */
-	how.trace = true;
-	if (errors->list.n > 0 && ask->unknowns == NULL &&
+	/* Evaluate again with tracing to get stack traces. */
+	options.trace = true;
+	if (errors->list.n > 0 && call->unknowns == NULL &&
 	    errors->list.items[0].code != REGO_EVAL_CANCEL &&
-	    world_policy(x->world, &how, &policy, &own) == OK)
-		trace_add_stacks(policy, ask->query, &how, eval, errors, NULL);
+	    world_policy(x->world, &options, &policy, &own) == OK)
+		trace_add_stacks(policy, call->query, &options, eval, errors, NULL);
 	reply_fail(x, 500, "internal_error", errors,
 	    "error(s) occurred while evaluating query");
 	return false;
@@ -133,144 +134,146 @@ ask_room(const struct exchange *x)
 	return memory != 0 ? memory : REGO_MEMORY_DEFAULT;
 }
 
-/* Others are to answer, and the next so many questions as well. */
+/* Abandons the fast path for this request and the next `skips` ones. */
 static bool
-leave(struct exchange *x, unsigned more)
+defer_to_worker(struct exchange *x, unsigned skips)
 {
 	x->left = true;
-	x->opa->skips = more;
+	x->opa->skips = skips;
 	return false;
 }
 
-/* Results share values, and JSON has each in full. */
+/* Limits the expanded size of the results, since JSON repeats shared values in full. */
 static bool
-check_bulk(struct exchange *x, const struct ask *ask)
+check_result_size(struct exchange *x, const struct ask *call)
 {
-	uint64_t bulk = 0, max = ask_room(x) / sizeof(struct value);
+	uint64_t size = 0, max = ask_room(x) / sizeof(struct value);
 
-	for (size_t i = 0; i < ask->results.n && bulk <= max; i++)
-		bulk += value_bulk(ask->adhoc ? ask->results.list[i].bindings :
-						ask->results.list[i].exprs[0]);
-	if (bulk > max && x->quick)
-		return leave(x, OPA_QUICK_SKIPS);
-	if (bulk > max)
-		reply_fail(x, 500, "internal_error", NULL, "the answer has "
-		    "more than %llu values: ask for a part of it",
+	for (size_t i = 0; i < call->results.n && size <= max; i++)
+		size += value_bulk(call->adhoc ? call->results.list[i].bindings :
+						call->results.list[i].exprs[0]);
+	if (size > max && x->quick)
+		return defer_to_worker(x, OPA_QUICK_SKIPS);
+	if (size > max)
+		reply_fail(x, 500, "internal_error", NULL, "the result has "
+		    "more than %llu values: query a part of it",
 		    (unsigned long long)max);
-	return bulk <= max;
+	return size <= max;
 }
 
-/* What the client wants to know of the evaluation itself, but for an explanation. */
+/* Returns true if the client set this diagnostic flag and it applies to the
+ * evaluation. */
 static bool
-wants(const struct exchange *x, const struct ask *ask, const char *flag)
+flag_applies(const struct exchange *x, const struct ask *call, const char *flag)
 {
-	return !ask->plain && ask_flag(x, flag);
+	return !call->plain && ask_flag(x, flag);
 }
 
 static void
-observe(struct exchange *x, struct ask *ask, struct rego_eval *eval)
+attach_tracing(struct exchange *x, struct ask *call, struct rego_eval *eval)
 {
-	trace_log_init(&ask->log, x->arena,
-	    ask->explained && !ask_flag(x, "pretty"));
-	if (ask->explained)
-		eval->trace = &ask->log.sink;
-	if (wants(x, ask, "rule_labels"))
-		labels_init(&ask->labels, x->arena, ask->prepared, eval);
-	if (wants(x, ask, "instrument"))
+	trace_log_init(&call->log, x->arena,
+	    call->explained && !ask_flag(x, "pretty"));
+	if (call->explained)
+		eval->trace = &call->log.sink;
+	if (flag_applies(x, call, "rule_labels"))
+		labels_init(&call->labels, x->arena, call->prepared, eval);
+	if (flag_applies(x, call, "instrument"))
 		stopwatch_instrument(&x->watch, eval);
-	if (eval->trace == NULL) /* else it is by another policy */
+	if (eval->trace == NULL) /* A traced evaluation uses a separately compiled policy. */
 		eval->steady = x->world->steady;
 }
 
 static bool
-find_rest(struct exchange *x, struct ask *ask, const struct rego_eval *eval)
+partial_eval(struct exchange *x, struct ask *call, const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = x->arena };
-	enum err e = tool_rest(ask->prepared, ask->unknowns, eval, x->arena,
-	    &ask->rest, &errors);
+	enum err e = tool_rest(call->prepared, call->unknowns, eval, x->arena,
+	    &call->rest, &errors);
 
 	stopwatch_lap(&x->watch, "rego_partial_eval");
-	if (e == ERR_INVAL || e == ERR_SYNTAX) /* of the unknowns */
-		return fail_prepare(x, ask, &errors);
-	return e == OK || fail_eval(x, ask, eval, &errors);
+	if (e == ERR_INVAL || e == ERR_SYNTAX) /* The unknowns are invalid. */
+		return fail_prepare(x, call, &errors);
+	return e == OK || fail_eval(x, call, eval, &errors);
 }
 
 bool
-ask_run(struct exchange *x, struct ask *ask)
+ask_run(struct exchange *x, struct ask *call)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
-	struct rego_options how = world_options(VALUE_UNDEF);
+	struct rego_options options = world_options(VALUE_UNDEF);
 	struct rego_errors errors = { .arena = x->arena };
-	struct rego_asked asked = { .arena = x->arena };
-	/* Who waits for another machine must not hold the loop. */
-	const struct rego_host host = { .asked = &asked,
+	struct rego_asked host_calls = { .arena = x->arena };
+	/* The fast path runs on the event loop and must not wait for the network. */
+	const struct rego_host host = { .asked = &host_calls,
 		.net = x->quick ? NULL : x->opa->config.net };
-	struct rego_eval eval = { .input = ask->input,
+	struct rego_eval eval = { .input = call->input,
 		.data = x->world->data,
 		.now_ns = clock_wall_ns(),
 		.seed = rng_os_u64(),
-		.strict_errors = ask->strict,
+		.strict_errors = call->strict,
 		.limits = x->opa->config.limits,
 		.cancel = x->cancel,
 		.host = &host,
 		.print = &x->answer->printed };
 	enum err e = OK;
 
-	ask->explained = !ask->plain && ask_explain(x) != TRACE_OFF;
-	how.trace = ask->explained || wants(x, ask, "rule_labels");
-	how.watch = &watch;
-	how.offline = ask->adhoc ? ASK_OFFLINE : NULL;
-	how.query_v0 = x->opa->config.version == REGO_V0;
-	how.query_v2 = x->opa->config.version == REGO_V2;
-	how.partial_query = ask->unknowns != NULL;
-	ask->kept = !ask->adhoc && !how.trace && !how.partial_query;
+	call->explained = !call->plain && ask_explain(x) != TRACE_OFF;
+	options.trace = call->explained || flag_applies(x, call, "rule_labels");
+	options.watch = &watch;
+	options.offline = call->adhoc ? ASK_OFFLINE : NULL;
+	options.query_v0 = x->opa->config.version == REGO_V0;
+	options.query_v2 = x->opa->config.version == REGO_V2;
+	options.partial_query = call->unknowns != NULL;
+	call->kept = !call->adhoc && !options.trace && !options.partial_query;
 	stopwatch_start(&x->watch);
-	if (ask->kept)
-		ask->prepared = world_find(x->world, ask->query);
-	ask->hit = ask->prepared != NULL;
-	if (x->quick && !ask->hit)
-		return leave(x, 0); /* it is to be compiled, once */
-	if (!ask->hit)
-		e = world_prepare(x->world, ask->query, &how, &ask->kept,
-		    &ask->prepared, &errors);
+	if (call->kept)
+		call->prepared = world_find(x->world, call->query);
+	call->hit = call->prepared != NULL;
+	if (x->quick && !call->hit)
+		return defer_to_worker(x, 0); /* A worker compiles and caches the query. */
+	if (!call->hit)
+		e = world_prepare(x->world, call->query, &options, &call->kept,
+		    &call->prepared, &errors);
 	if (e != OK)
-		return fail_prepare(x, ask, &errors);
-	observe(x, ask, &eval);
+		return fail_prepare(x, call, &errors);
+	attach_tracing(x, call, &eval);
 	if (x->quick)
 		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
 			.memory = ask_room(x) };
 	stopwatch_start(&x->watch);
-	if (ask->unknowns != NULL)
-		return find_rest(x, ask, &eval);
-	e = rego_eval(ask->prepared, &eval, x->arena, &ask->results, &errors);
+	if (call->unknowns != NULL)
+		return partial_eval(x, call, &eval);
+	e = rego_eval(call->prepared, &eval, x->arena, &call->results, &errors);
 	stopwatch_lap(&x->watch, "rego_query_eval");
 	eval.trace = NULL;
 	if (e != OK && x->quick)
-		return leave(x, OPA_QUICK_SKIPS);
-	return e == OK ? check_bulk(x, ask) : fail_eval(x, ask, &eval, &errors);
+		return defer_to_worker(x, OPA_QUICK_SKIPS);
+	return e == OK ? check_result_size(x, call) :
+			 fail_eval(x, call, &eval, &errors);
 }
 
 void
-ask_fini(struct ask *ask)
+ask_fini(struct ask *call)
 {
-	trace_log_fini(&ask->log);
-	labels_fini(&ask->labels);
-	if (!ask->kept)
-		rego_query_free(ask->prepared);
+	trace_log_fini(&call->log);
+	labels_fini(&call->labels);
+	if (!call->kept)
+		rego_query_free(call->prepared);
 }
 
-/* -- explanations ----------------------------------------------------------- */
+/* -- Explanations -- */
 
 void
-ask_tell(struct exchange *x, const struct ask *ask)
+ask_tell(struct exchange *x, const struct ask *call)
 {
 	struct trace_items items;
 	struct buf text = { 0 };
 	struct str rest;
 
-	if (!ask->explained)
+	if (!call->explained)
 		return;
-	items = trace_log_select(&ask->log, ask_explain(x));
+	items = trace_log_select(&call->log, ask_explain(x));
 	reply_member(x, "explanation");
 	if (!ask_flag(x, "pretty")) {
 		trace_rest_json(&items, ask_room(x), &x->json);

@@ -1,8 +1,9 @@
-/* How the server stands: its health, and what it was told. */
+/* The /health, /v1/config, /v1/status and index endpoints of the OPA API. */
 #include "opa/server/internal.h"
 #include "regent/version.h"
 
-/* Who answers has what it needs: programs that wait for a bundle answer by themselves. */
+/* Always reports healthy. Programs that wait for a bundle use
+ * opa_serve_health() instead. */
 void
 about_health(struct exchange *x)
 {
@@ -19,22 +20,23 @@ excludes(const struct exchange *x, const char *plugin)
 	return false;
 }
 
-/* In OPA it is the plugin `bundle` that brings the first one. */
+/* Returns the error for a server without a bundle, or NULL if the request does
+ * not check for one. In OPA, the `bundle` plugin is not ready until then. */
 static const char *
-why_unbundled(const struct http_request *request)
+missing_bundle_error(const struct http_request *request)
 {
 	struct exchange x = { .arena = arena_new() };
 	struct str query = str_from_c(http_target(request));
-	const char *why = NULL;
+	const char *reason = NULL;
 
 	IGNORE_RESULT(ask_cut(&query, '?').len);
 	ask_read_params(&x, query);
 	if (ask_flag(&x, "bundles") || ask_flag(&x, "bundle"))
-		why = "one or more bundles are not activated";
+		reason = "one or more bundles are not activated";
 	else if (ask_flag(&x, "plugins") && !excludes(&x, "bundle"))
-		why = "one or more plugins are not up";
+		reason = "one or more plugins are not up";
 	arena_free(x.arena);
-	return why;
+	return reason;
 }
 
 bool
@@ -51,25 +53,25 @@ opa_asks_health(const struct http_request *request)
 
 void
 opa_serve_health(const struct http_request *request, bool has_bundle,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	const char *why = has_bundle ? NULL : why_unbundled(request);
+	const char *reason = has_bundle ? NULL : missing_bundle_error(request);
 
-	if (why == NULL) {
-		buf_add_c(&answer->body, "{}\n");
+	if (reason == NULL) {
+		buf_add_c(&response->body, "{}\n");
 		return;
 	}
-	answer->status = 500;
-	buf_printf(&answer->body, "{\"error\":\"%s\"}\n", why);
+	response->status = 500;
+	buf_printf(&response->body, "{\"error\":\"%s\"}\n", reason);
 }
 
 static void
-unhealthy(struct exchange *x, struct str query, const char *why)
+unhealthy(struct exchange *x, struct str query, const char *reason)
 {
 	buf_clear(&x->json);
 	reply_member(x, "error");
 	value_to_json(value_string_c(arena_printf(x->arena,
-	    "health check (" STR_FMT ") %s", STR_ARG(query), why)),
+	    "health check (" STR_FMT ") %s", STR_ARG(query), reason)),
 	    JSON_HTML_ESCAPE, &x->json);
 	reply_object(x);
 	x->answer->status = 500;
@@ -79,28 +81,28 @@ void
 about_health_rule(struct exchange *x)
 {
 	struct buf path = { 0 };
-	struct ask ask = { 0 };
+	struct ask call = { 0 };
 	struct diag diag = { 0 };
-	struct str shown;
+	struct str display_path;
 
 	MUST(value_from_json(x->arena, x->world->waits ?
 	    STR("{\"plugin_state\":{\"bundle\":\"NOT_READY\"},"
 	    "\"plugins_ready\":false}") :
 	    STR("{\"plugin_state\":{},\"plugins_ready\":true}"),
-	    &json_limits_default, &ask.input, &diag) == OK);
+	    &json_limits_default, &call.input, &diag) == OK);
 	buf_add_c(&path, "system/health/");
 	buf_add_str(&path, x->path);
-	if (!ask_path_query(x, buf_str(&path), &ask.query, &shown))
+	if (!ask_path_query(x, buf_str(&path), &call.query, &display_path))
 		goto out;
-	if (ask_run(x, &ask)) {
-		if (ask.results.n == 0)
-			unhealthy(x, shown, "was undefined");
-		else if (ask.results.list[0].exprs[0].tag != VALUE_TRUE)
-			unhealthy(x, shown, "returned unexpected value");
+	if (ask_run(x, &call)) {
+		if (call.results.n == 0)
+			unhealthy(x, display_path, "was undefined");
+		else if (call.results.list[0].exprs[0].tag != VALUE_TRUE)
+			unhealthy(x, display_path, "returned unexpected value");
 		else
 			reply_object(x);
 	}
-	ask_fini(&ask);
+	ask_fini(&call);
 out:
 	buf_fini(&path);
 }
@@ -128,6 +130,6 @@ about_index(struct exchange *x)
 	x->answer->status = 200;
 	x->answer->content_type = "text/html; charset=utf-8";
 	buf_add_c(&x->answer->body, "<!doctype html>\n<title>Regent</title>\n"
-	    "<pre>Regent " REGENT_VERSION "\n\nPolicies are asked by "
-	    "GET and POST /v1/data/PATH.</pre>\n");
+	    "<pre>Regent " REGENT_VERSION "\n\nQuery policies with GET or POST "
+	    "/v1/data/PATH.</pre>\n");
 }

@@ -1,4 +1,6 @@
-/* Inside of opa: a world, and a request with what becomes its answer. */
+/* Internals of the OPA REST API: snapshots, request parsing, responses and
+ * evaluation. An exchange (one request and its response) is used by one thread,
+ * and allocates in its arena. */
 #pragma once
 
 #include <pthread.h>
@@ -6,78 +8,84 @@
 #include "opa/server/opa.h"
 #include "rego/tool.h"
 
-enum { OPA_ID_SIZE = 37 }; /* of a UUID as text, and its end */
+enum { OPA_ID_SIZE = 37 }; /* A UUID string with its NUL. */
 
-/* -- worlds ----------------------------------------------------------------- */
+/* -- Snapshots -- */
 
-/* Memory that worlds share: that of the parts, and of each write since. */
+/* Reference-counted memory shared by snapshots: one layer for the loaded
+ * contents and one per later write. */
 struct held {
 	atomic_uint refs;
-	struct arena *arena; /* NULL = the owner's */
+	struct arena *arena; /* NULL if the owner holds the memory. */
 	void (*release)(void *owner);
 	void *owner;
-	struct held *below; /* what it borrows from */
-	unsigned depth; /* of those below */
+	struct held *below; /* The layer that this one borrows from. */
+	unsigned depth; /* Number of layers below. */
 };
 
 struct world {
 	atomic_uint refs;
 	struct held *held;
-	const struct rego_source *sources; /* by name */
+	const struct rego_source *sources;
 	size_t n_sources;
-	struct value data; /* an object */
+	struct value data; /* An object. */
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
 	bool waits;
 	struct rego_policy *policy;
-	/* Of a world that was loaded; changes leave it behind. */
+	/* Precomputed rules. Only a freshly loaded snapshot has them. */
 	const struct rego_steady *steady;
-	struct rego_steady *own_steady; /* the same, or NULL */
-	pthread_mutex_t tracing; /* of `traced`, which takes long to compile */
-	struct rego_policy *traced; /* the same for explanations; NULL = not yet */
-	pthread_mutex_t lock; /* of what follows */
-	struct arena *arena; /* of the queries' texts */
-	struct map queries; /* prepared ones, by their texts */
+	struct rego_steady *own_steady; /* Set if this snapshot owns them. */
+	pthread_mutex_t tracing; /* Protects `traced`, which is slow to compile. */
+	struct rego_policy *traced; /* Compiled for tracing on first use. */
+	pthread_mutex_t lock; /* Protects the query cache. */
+	struct arena *arena; /* Holds the cache keys. */
+	struct map queries; /* Query text to prepared query. */
 };
 
 struct opa {
 	struct opa_config config;
-	char id[OPA_ID_SIZE]; /* of this process */
-	pthread_mutex_t lock; /* of `now` */
+	char id[OPA_ID_SIZE]; /* Identifies this process. */
+	pthread_mutex_t lock; /* Protects the current snapshot pointer. */
 	struct world *now;
-	pthread_mutex_t writing; /* held by who makes the next one */
-	unsigned skips; /* so many questions are not tried quickly */
+	pthread_mutex_t writing; /* Serializes writers. */
+	unsigned skips; /* Requests that will skip the fast path. */
 };
 
-/* What the next world is made of: that of now, but for what is set. */
+/* The difference between two snapshots. Unset fields are inherited. */
 struct change {
-	struct arena *arena; /* the change's own, taken */
+	struct arena *arena; /* Ownership passes to the new snapshot. */
 	const struct rego_source *sources;
 	size_t n_sources;
 	struct value data;
-	struct rego_policy *policy; /* taken; NULL = as it is */
+	struct rego_policy *policy; /* Ownership passes; NULL keeps the policy. */
 };
 
+/* Returns a new reference to the current snapshot. Thread-safe. */
 struct world *world_now(struct opa *opa);
-void world_unref(struct world *world);
-/* Puts another in the place of `world`, which is that of now. */
-void world_change(struct opa *opa, const struct world *world,
+
+/* Drops a reference. Accepts NULL. Thread-safe. */
+void world_unref(struct world *snapshot);
+/* Replaces `snapshot`, the current one, with a changed copy. The caller holds
+ * opa->writing. */
+void world_change(struct opa *opa, const struct world *snapshot,
     const struct change *change);
-/* The options for compiling over `data`. */
+/* Returns the compiler options for policies over `data`. */
 struct rego_options world_options(struct value data);
-/* Its policy; with options->trace one that tells of its evaluation. */
-MUST_CHECK enum err world_policy(struct world *world,
+/* Returns the snapshot's policy, borrowed. With options->trace, returns a
+ * variant that is compiled for tracing on first use. */
+MUST_CHECK enum err world_policy(struct world *snapshot,
     const struct rego_options *options, struct rego_policy **ret,
     struct rego_errors *errors);
-/* One that it keeps, or NULL. */
-struct rego_query *world_find(struct world *world, struct str text);
-/* A query of it. `*kept` says whether it may be one that the world keeps, and then
- * whether it is; who gets another frees it. */
-MUST_CHECK enum err world_prepare(struct world *world, struct str text,
-    const struct rego_options *options, bool *kept, struct rego_query **ret,
+/* Returns a cached query, borrowed, or NULL. */
+struct rego_query *world_find(struct world *snapshot, struct str text);
+/* Prepares a query. On input `*cached` allows caching it; on output it is true
+ * if the snapshot owns the query. Otherwise the caller frees it. */
+MUST_CHECK enum err world_prepare(struct world *snapshot, struct str text,
+    const struct rego_options *options, bool *cached, struct rego_query **ret,
     struct rego_errors *errors);
 
-/* -- an exchange ------------------------------------------------------------ */
+/* -- Exchanges -- */
 
 struct param {
 	struct str name, value;
@@ -85,144 +93,170 @@ struct param {
 
 struct exchange {
 	struct opa *opa;
-	struct world *world; /* that of now when it began */
+	struct world *world; /* The snapshot current at the start. */
 	const struct opa_request *request;
 	struct opa_answer *answer;
 	const atomic_bool *cancel;
 	struct arena *arena;
-	size_t body_max; /* bytes, unpacked */
-	/* As it was sent, but without empty parts; behind the route's, once that is
-	 * found. */
+	size_t body_max; /* Decompressed bytes. */
+	/* The undecoded path without empty segments. After routing, only the
+	 * part after the route's prefix. */
 	struct str path;
 	VEC(struct param) params;
 	struct stopwatch watch;
 	int64_t began_ns;
-	char id[OPA_ID_SIZE]; /* of the decision, once it was asked for */
-	struct value error; /* that was answered, for the decision log; or UNDEF */
-	struct buf json; /* the answer's members so far */
-	bool judged; /* by data.system.authz */
-	bool quick; /* what takes long is left to others */
-	bool left; /* so it was: there is no answer */
+	char id[OPA_ID_SIZE]; /* The decision ID, generated on first use. */
+	struct value error; /* For the decision log; undefined if none. */
+	struct buf json; /* The response body so far. */
+	bool judged; /* data.system.authz checks this request. */
+	bool quick; /* Running on the event loop's fast path. */
+	bool left; /* Deferred to a worker, without a response. */
 };
 
-/* Without %XX, and with `plus` without '+' for blanks. False, and as it is, where
- * that is wrong. */
+/* Decodes percent escapes, and '+' if `plus` is set. Returns false, with the
+ * text undecoded, for an invalid escape. */
 bool ask_unescape(struct arena *arena, struct str text, bool plus,
     struct str *ret);
-/* What stands before the byte, which is taken off with it. */
+/* Removes the text up to and including `at` from `*rest`, and returns the part
+ * before it. */
 struct str ask_cut(struct str *rest, char at);
+
+/* Parses a query string into x->params, skipping malformed parameters. */
 void ask_read_params(struct exchange *x, struct str query);
-/* The last of that name, or NULL. */
+/* Returns the last value of a parameter, or NULL. */
 const struct str *ask_param(const struct exchange *x, const char *name);
+
+/* Returns true if a parameter is "true", or appears once without a value. */
 bool ask_flag(const struct exchange *x, const char *name);
+
+/* Returns the mode selected by the `explain` parameter. */
 enum trace_mode ask_explain(const struct exchange *x);
-/* "" without one. */
+/* Returns a header's value, or "" if it is absent. */
 struct str ask_header(const struct opa_request *request, const char *name);
-/* The parts of a path, decoded. False where one has a wrong escape. */
+/* The decoded segments of a path. */
 struct parts {
 	VEC(struct str) list;
 };
+
+/* Appends a path's segments to `ret`. Returns false for an invalid escape or
+ * too many segments. */
 bool ask_parts(struct arena *arena, struct str path, struct parts *ret);
-/* The body, unpacked where it is packed. */
+/* Returns the body, decompressed if it is gzipped. */
 MUST_CHECK enum err ask_body(struct exchange *x, struct str *ret,
     struct diag *diag);
-/* The same as a value, of JSON or YAML; UNDEF where it is empty. */
+/* Parses the body as JSON or YAML. An empty body is undefined. */
 MUST_CHECK enum err ask_document(struct exchange *x, struct value *ret,
     struct diag *diag);
-/* A member of it, or NULL. As in Go, whose clients count on that, "Input" is "input" too:
- * unless a policy has judged the body, which would not have seen it so. */
+/* Returns a field of the body, or NULL. The match is case-insensitive, as Go
+ * clients expect, unless an authorization policy has checked the body: it would
+ * not have seen "Input" as "input". */
 const struct value *ask_member(const struct exchange *x, struct value object,
     const char *name);
 
-/* Begins a member of the answer's object; its value is appended to x->json. */
+/* Starts a field of the response object. The caller appends its value to x->json. */
 void reply_member(struct exchange *x, const char *name);
+
+/* Adds a string field to the response. */
 void reply_text(struct exchange *x, const char *name, struct str text);
+
+/* Adds a field to the response. */
 void reply_value(struct exchange *x, const char *name, struct value v);
-/* A new UUID. */
+/* Generates a random UUID. */
 void reply_make_id(char id[OPA_ID_SIZE]);
-/* The decision's. */
+/* Returns the decision ID, generating it on first use. */
 const char *reply_id(struct exchange *x);
+
+/* Adds the "metrics" field if the client requested it. */
 void reply_metrics(struct exchange *x);
-/* Answers 200 with the members; or the value that was appended alone. */
+/* Closes the response object and responds with 200. */
 void reply_object(struct exchange *x);
+
+/* Responds with 200 and the contents of x->json. */
 void reply_json(struct exchange *x);
-/* Answers with no body. */
+/* Responds with a status and no body. */
 void reply_status(struct exchange *x, unsigned status);
-/* Answers with an error as OPA has them; `errors` (NULL = none) are its list. */
+/* Responds with an error in OPA's format. `errors` may be NULL. */
 void reply_fail(struct exchange *x, unsigned status, const char *code,
     const struct rego_errors *errors, const char *fmt, ...) PRINTF_LIKE(5, 6);
-/* The same of errors as one text. */
+/* Responds with an error whose message is the formatted `errors`. */
 void reply_fail_text(struct exchange *x, unsigned status, const char *code,
     const struct rego_errors *errors);
 
-/* -- evaluating ------------------------------------------------------------- */
+/* -- Evaluation -- */
 
-/* The labels of the rules that held, each set of them once. */
+/* Collects the distinct label sets of the rules that succeeded. */
 struct labels {
 	struct rego_trace sink;
-	const struct rego_trace *next; /* who is told as well, or NULL */
+	const struct rego_trace *next; /* The next trace sink, or NULL. */
 	struct arena *arena;
 	const struct rego_query *query;
-	struct map seen; /* rules, by their addresses */
+	struct map seen; /* Rules, by address. */
 	VEC(struct value) list;
 };
 
-/* In place: it becomes the trace of `eval`, an evaluation of `query`. */
+/* Installs `labels` as the trace sink of `eval`, an evaluation of `query`. It
+ * must not move afterward. */
 void labels_init(struct labels *labels, struct arena *arena,
     const struct rego_query *query, struct rego_eval *eval);
-void labels_fini(struct labels *labels); /* zeroed is fine */
-/* "rule_labels", where there are any. */
+
+/* Releases the collector. Accepts a zeroed one. */
+void labels_fini(struct labels *labels);
+/* Adds the "rule_labels" field if there are any labels. */
 void labels_tell(struct exchange *x, const struct labels *labels);
 
 struct ask {
 	struct str query;
 	struct value input;
-	bool strict; /* errors of builtins end it */
-	bool adhoc; /* a client's own, so what is wrong in it is his */
-	bool plain; /* nobody wants it explained or measured */
-	const struct tool_unknowns *unknowns; /* NULL = all is known */
-	/* Filled. */
+	bool strict; /* Builtin errors abort the evaluation. */
+	bool adhoc; /* The client wrote the query. */
+	bool plain; /* Internal: ignore explain and metrics flags. */
+	const struct tool_unknowns *unknowns; /* NULL for a full evaluation. */
+	/* Outputs. */
 	struct rego_results results;
-	struct tool_rest rest; /* instead of these, where something is unknown */
+	struct tool_rest rest; /* The result of a partial evaluation. */
 	struct rego_query *prepared;
-	bool kept; /* by the world */
-	bool hit; /* it was prepared before */
-	bool unread; /* it cannot be parsed, and was no question */
+	bool kept; /* The snapshot owns `prepared`. */
+	bool hit; /* The query was already in the cache. */
+	bool unread; /* The query did not parse. */
 	bool explained;
 	struct trace_log log;
 	struct labels labels;
 };
 
-/* Why queries that clients write may ask no other machine: they would do so in the
- * server's name. */
+/* The error for network builtins in ad hoc queries, which would let a client
+ * send requests as the server. */
 #define ASK_OFFLINE "unsafe built-in function calls in expression"
 
-/* Bytes that an evaluation may use, and its answer as well. */
+/* Returns the memory limit of an evaluation and of its response, in bytes. */
 size_t ask_room(const struct exchange *x);
-/* False where it answered with an error, or left it to others. */
-bool ask_run(struct exchange *x, struct ask *ask);
-void ask_fini(struct ask *ask);
-/* "explanation", where it is wanted. */
-void ask_tell(struct exchange *x, const struct ask *ask);
-/* The query for the document at a path: data["a"][0]. NULL and an answer where it
- * cannot be one; `shown` (or NULL) gets it as people write it. */
+/* Runs the evaluation. Returns false if it responded with an error or deferred
+ * the request to a worker. Call eval_call_fini() in either case. */
+bool ask_run(struct exchange *x, struct ask *call);
+
+/* Releases an evaluation's resources. */
+void ask_fini(struct ask *call);
+/* Adds the "explanation" field if the client requested it. */
+void ask_tell(struct exchange *x, const struct ask *call);
+/* Converts a URL path to a query such as data["a"][0]. `display_path`, if not
+ * NULL, gets the dotted form. On failure, responds with an error and returns
+ * false. */
 bool ask_path_query(struct exchange *x, struct str path, struct str *ret,
-    struct str *shown);
+    struct str *display_path);
 
-/* -- the decision log ------------------------------------------------------- */
+/* -- Decision log -- */
 
-/* Logs it, if anybody wants to know. After the answer: it takes the exchange's metrics. */
+/* Logs a decision if logging is enabled. Call it after responding, since it
+ * includes the exchange's metrics. */
 void event_log(struct exchange *x, const struct opa_decision *decision);
-/* What an event tells of an answer that is an error: all that were found in a query, the
- * one that ended an evaluation, or else the answer's own code and message. */
+/* Builds an event's "error" field: all errors of an invalid query, the one that
+ * ended an evaluation, or else the response's code and message. */
 struct value event_error(const struct exchange *x, const char *code,
     struct str message, const struct rego_errors *errors);
-/* Erases from the event, and replaces, what the rules say (event.c). ERR_INVAL where one
- * is wrong. */
+/* Applies mask rules to an event. Returns ERR_INVAL for an invalid rule. */
 MUST_CHECK enum err mask_event(struct arena *arena, struct value rules,
     struct value *event, struct diag *diag);
 
-/* -- what is asked for ------------------------------------------------------ */
+/* -- Handlers -- */
 
 typedef void exchange_fn(struct exchange *x);
 exchange_fn data_get, data_post, data_webhook, data_default;
@@ -230,17 +264,19 @@ exchange_fn write_put, write_patch, write_delete;
 exchange_fn policies_list, policies_get, policies_put, policies_delete;
 exchange_fn query_get, query_post;
 exchange_fn compile_post, filter_post;
-/* compile.c: a member that is an array of texts, or is not there: then *ret stays. */
+/* Reads a field that is an array of strings, or returns ERR_INVAL. Leaves
+ * `*ret` unchanged if the field is absent. */
 MUST_CHECK enum err compile_texts(struct exchange *x, struct value object,
     const char *name, const char *const **ret, size_t *ret_n,
     struct diag *diag);
-/* The members of a request's body that ask for something; UNDEF without input. */
+/* Parses a body with "query" and "input". `*ret_input` is undefined if there is
+ * no input. */
 MUST_CHECK enum err query_read(struct exchange *x, struct value *ret_body,
     struct str *ret_query, struct value *ret_input, struct diag *diag);
-exchange_fn about_health, about_health_rule, about_config, about_status,
-    about_index;
+exchange_fn health_get, health_rule_get, opa_config_get, opa_status_get,
+    opa_index_get;
 
-/* May this request be answered? If not, it is. */
+/* Returns true if the request is authorized. Otherwise responds with an error. */
 bool authz_allows(struct exchange *x);
-/* Is the path a bundle's? Then it answered. */
+/* Returns true, and responds with an error, if a bundle owns the path. */
 bool write_is_owned(struct exchange *x, const struct parts *path);

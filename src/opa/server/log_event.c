@@ -1,7 +1,6 @@
-/* Events of the decision log: what was asked, and what was answered, as OPA tells it.
- * The policies have the last word: data.system.log.drop says which are not logged, and
- * data.system.log.mask what is left out of the others. Where these fail nothing is
- * logged, since nobody knows what was to be kept secret. */
+/* Builds decision log events in OPA's format. data.system.log.drop selects
+ * events to skip, and data.system.log.mask redacts fields. If either rule
+ * fails, the event is not logged, since it might contain secrets. */
 #include <assert.h>
 
 #include "opa/server/internal.h"
@@ -28,14 +27,14 @@ put_text(struct fields *fields, const char *name, struct str text)
 }
 
 static struct value
-object_of(struct arena *arena, const struct fields *fields)
+to_object(struct arena *arena, const struct fields *fields)
 {
 	return value_object_from(arena_memdup(arena, fields->list,
 	    fields->n * sizeof(*fields->list)), fields->n);
 }
 
 static struct value
-labels_of(const struct exchange *x)
+build_labels(const struct exchange *x)
 {
 	const struct opa_log *log = &x->opa->config.log;
 	struct fields fields = { 0 };
@@ -45,32 +44,32 @@ labels_of(const struct exchange *x)
 	put_text(&fields, "region", str_from_c(log->region == NULL ? "" :
 								     log->region));
 	put_text(&fields, "version", STR(REGENT_VERSION));
-	return log->labels.tag != VALUE_OBJECT ? object_of(x->arena, &fields) :
-	    value_merge(x->arena, object_of(x->arena, &fields), log->labels);
+	return log->labels.tag != VALUE_OBJECT ? to_object(x->arena, &fields) :
+	    value_merge(x->arena, to_object(x->arena, &fields), log->labels);
 }
 
 static struct value
-bundles_of(const struct exchange *x)
+build_bundles(const struct exchange *x)
 {
-	const struct world *world = x->world;
-	struct value_pair *pairs = arena_array(x->arena, world->n_bundles,
+	const struct world *snapshot = x->world;
+	struct value_pair *pairs = arena_array(x->arena, snapshot->n_bundles,
 	    sizeof(*pairs));
 
-	for (size_t i = 0; i < world->n_bundles; i++) {
+	for (size_t i = 0; i < snapshot->n_bundles; i++) {
 		struct fields bundle = { 0 };
 
 		put_text(&bundle, "revision",
-		    str_from_c(world->bundles[i].revision));
+		    str_from_c(snapshot->bundles[i].revision));
 		pairs[i] = (struct value_pair){
-			value_string_c(world->bundles[i].name),
-			object_of(x->arena, &bundle) };
+			value_string_c(snapshot->bundles[i].name),
+			to_object(x->arena, &bundle) };
 	}
-	return world->n_bundles == 0 ? VALUE_UNDEF :
-	    value_object_from(pairs, world->n_bundles);
+	return snapshot->n_bundles == 0 ? VALUE_UNDEF :
+	    value_object_from(pairs, snapshot->n_bundles);
 }
 
 static struct value
-metrics_of(struct exchange *x)
+build_metrics(struct exchange *x)
 {
 	size_t n = x->watch.laps.n;
 	struct value_pair *pairs = arena_array(x->arena, n + 1, sizeof(*pairs));
@@ -89,7 +88,7 @@ metrics_of(struct exchange *x)
 }
 
 static struct value
-event_of(struct exchange *x, const struct opa_decision *decision)
+build_event(struct exchange *x, const struct opa_decision *decision)
 {
 	struct fields fields = { 0 };
 	char time[RFC3339_MAX];
@@ -99,10 +98,10 @@ event_of(struct exchange *x, const struct opa_decision *decision)
 		path = str_from(path.p + 1, path.len - 1);
 	clock_format_rfc3339(decision->at_ns != 0 ? decision->at_ns :
 						    clock_wall_ns(), time);
-	put(&fields, "labels", labels_of(x));
+	put(&fields, "labels", build_labels(x));
 	put_text(&fields, "decision_id",
 	    str_from_c(decision->id != NULL ? decision->id : reply_id(x)));
-	put(&fields, "bundles", bundles_of(x));
+	put(&fields, "bundles", build_bundles(x));
 	put_text(&fields, "path", path);
 	put_text(&fields, "query", decision->query);
 	put(&fields, "input", decision->input);
@@ -111,8 +110,8 @@ event_of(struct exchange *x, const struct opa_decision *decision)
 	    value_string_c(decision->error) : x->error);
 	put_text(&fields, "requested_by", x->request->from);
 	put_text(&fields, "timestamp", str_from_c(arena_strdup(x->arena, time)));
-	put(&fields, "metrics", metrics_of(x));
-	return value_to_json_value(x->arena, object_of(x->arena, &fields));
+	put(&fields, "metrics", build_metrics(x));
+	return value_to_json_value(x->arena, to_object(x->arena, &fields));
 }
 
 struct value
@@ -131,7 +130,7 @@ event_error(const struct exchange *x, const char *code, struct str message,
 		put_text(&fields, "code", str_from_c(code));
 		put_text(&fields, "message", str_from_c(arena_strndup(x->arena,
 		    message.p, message.len)));
-		return object_of(x->arena, &fields);
+		return to_object(x->arena, &fields);
 	}
 	for (size_t i = 0; i < n; i++) {
 		buf_clear(&json);
@@ -144,36 +143,37 @@ event_error(const struct exchange *x, const char *code, struct str message,
 							list[0];
 }
 
-/* -- what the policies say of it -------------------------------------------- */
+/* -- Drop and mask policies -- */
 
-/* An exchange of its own, whose answer nobody gets. False where that is an error. */
+/* Evaluates a log policy in a private exchange whose response is discarded. On
+ * error, counts the event as lost and returns false. */
 static bool
-ask_policy(struct exchange *x, const char *query, struct value event,
+eval_log_policy(struct exchange *x, const char *query, struct value event,
     struct value *ret)
 {
 	const struct opa_request request = { 0 };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 	struct exchange own = { .opa = x->opa, .world = x->world,
-		.request = &request, .answer = &answer, .cancel = x->cancel,
+		.request = &request, .answer = &response, .cancel = x->cancel,
 		.arena = x->arena, .watch = { .arena = x->arena } };
-	struct ask ask = { .query = str_from_c(query), .input = event,
+	struct ask call = { .query = str_from_c(query), .input = event,
 		.plain = true };
-	bool good = ask_run(&own, &ask);
+	bool ok = ask_run(&own, &call);
 
-	*ret = good && ask.results.n > 0 ? ask.results.list[0].exprs[0] :
+	*ret = ok && call.results.n > 0 ? call.results.list[0].exprs[0] :
 					   VALUE_UNDEF;
-	if (!good)
+	if (!ok)
 		ledger_lose(x->opa->config.log.ledger, "%s: " STR_FMT, query,
-		    STR_ARG(buf_str(&answer.body)));
-	ask_fini(&ask);
-	buf_add_str(&x->answer->printed, buf_str(&answer.printed));
-	buf_fini(&answer.printed);
-	buf_fini(&answer.body);
+		    STR_ARG(buf_str(&response.body)));
+	ask_fini(&call);
+	buf_add_str(&x->answer->printed, buf_str(&response.printed));
+	buf_fini(&response.printed);
+	buf_fini(&response.body);
 	buf_fini(&own.json);
-	return good;
+	return ok;
 }
 
-/* What OPA's own log on a console has besides. */
+/* Adds the fields of OPA's console log format. */
 static struct value
 for_console(struct arena *arena, struct value event)
 {
@@ -197,23 +197,23 @@ event_log(struct exchange *x, const struct opa_decision *decision)
 					       "data.system.log.drop";
 	const char *mask = log->mask != NULL ? log->mask :
 					       "data.system.log.mask";
-	struct value event, said;
+	struct value event, result;
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 
 	if (log->ledger == NULL)
 		return;
 	if (x->world->waits) {
-		ledger_lose(log->ledger, "there is no bundle yet, which would "
-		    "say what is masked");
+		ledger_lose(log->ledger, "no bundle is active yet, so the mask "
+		    "rules are unknown");
 		return;
 	}
-	event = event_of(x, decision);
-	if (!ask_policy(x, drop, event, &said) || said.tag == VALUE_TRUE ||
-	    !ask_policy(x, mask, event, &said))
+	event = build_event(x, decision);
+	if (!eval_log_policy(x, drop, event, &result) || result.tag == VALUE_TRUE ||
+	    !eval_log_policy(x, mask, event, &result))
 		return;
-	if (value_defined(said) &&
-	    mask_event(x->arena, said, &event, &diag) != OK) {
+	if (value_defined(result) &&
+	    mask_event(x->arena, result, &event, &diag) != OK) {
 		ledger_lose(log->ledger, "%s: %s", mask, diag.text);
 		return;
 	}
@@ -228,16 +228,16 @@ void
 opa_log_decision(struct opa *opa, const struct opa_decision *decision)
 {
 	const struct opa_request request = { 0 };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 	struct exchange x = { .opa = opa, .request = &request,
-		.answer = &answer, .arena = arena_new(),
+		.answer = &response, .arena = arena_new(),
 		.world = world_now(opa) };
 
 	x.watch.arena = x.arena;
 	event_log(&x, decision);
-	if (answer.printed.len > 0)
-		log_info("print: " STR_FMT, STR_ARG(buf_str(&answer.printed)));
-	buf_fini(&answer.printed);
+	if (response.printed.len > 0)
+		log_info("print: " STR_FMT, STR_ARG(buf_str(&response.printed)));
+	buf_fini(&response.printed);
 	world_unref(x.world);
 	arena_free(x.arena);
 }

@@ -1,12 +1,12 @@
-/* The front door of opa: OPA's REST API, for any program that has policies and data.
+/* OPA's REST API, as a library for any program that has policies and data.
  *
- * What is served is a world: policies, data and the bundles that own them. It never
- * changes; who writes puts another in its place, and who reads keeps the one that
- * was there when he came. So requests are answered by any number of threads, and
- * each sees all of a write or nothing of it.
+ * Requests are served from an immutable snapshot of policies, data and bundles.
+ * A write installs a new snapshot, and a reader keeps the one that it started
+ * with. Any number of threads can therefore serve requests, and each sees a
+ * write completely or not at all.
  *
- * Answers, errors and status codes are OPA's, also where they are odd; what differs
- * stands with each request in tests/opa/cases. */
+ * Responses, errors and status codes match OPA's, including its quirks. The
+ * differences are noted in tests/opa/cases. */
 #pragma once
 
 #include <uv.h>
@@ -17,215 +17,240 @@
 #include "rego/rego.h"
 
 enum {
-	OPA_QUERIES_MAX = 100, /* prepared ones that a world keeps */
-	OPA_BODY_MAX = 64 << 20, /* bytes of a body, unpacked, at most */
-	OPA_PARAMS_MAX = 100, /* of a request; more are not looked at */
-	OPA_PATH_MAX = 32, /* parts of the path of a document */
-	OPA_GZIP_MIN = 1024, /* bytes of an answer that is worth packing */
-	OPA_JOBS_MAX = 1024, /* requests that wait for a thread */
-	/* Of what is answered quickly: bytes of the body, steps of the evaluation, and
-	 * bytes that it may use. */
+	OPA_QUERIES_MAX = 100, /* Prepared queries cached per snapshot. */
+	OPA_BODY_MAX = 64 << 20, /* Decompressed bytes of a request body. */
+	OPA_PARAMS_MAX = 100, /* Further parameters are ignored. */
+	OPA_PATH_MAX = 32, /* Segments of a document path. */
+	OPA_GZIP_MIN = 1024, /* Smaller responses are not compressed. */
+	OPA_JOBS_MAX = 1024, /* Requests waiting for a worker. */
+	/* Limits of the fast path: body bytes, evaluation steps and memory. */
 	OPA_QUICK_BODY = 4 << 10,
 	OPA_QUICK_FUEL = 1000,
 	OPA_QUICK_MEMORY = 128 << 10,
-	OPA_QUICK_SKIPS = 100, /* questions behind one that took longer */
+	OPA_QUICK_SKIPS = 100, /* Requests that skip it after one exceeded them. */
 };
 
-/* -- what is served --------------------------------------------------------- */
+/* -- Contents -- */
 
 struct opa_bundle {
 	const char *name, *revision;
-	const char *const *roots; /* "a/b"; "" is all of data */
+	const char *const *roots; /* Such as "a/b"; "" is all of data. */
 	size_t n_roots;
 };
 
-/* Borrowed until `release` is called, by any thread. */
+/* The policies and data to serve. They are borrowed until `release` is called,
+ * which may happen on any thread. */
 struct opa_parts {
-	const struct rego_source *sources; /* a file's name is its policy's */
+	const struct rego_source *sources; /* A file name is the policy ID. */
 	size_t n_sources;
-	struct value data; /* an object, or UNDEF */
+	struct value data; /* An object, or undefined. */
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
-	struct rego_policy *policy; /* compiled of these; NULL = not yet */
-	const struct rego_steady *steady; /* of it and the data, where it is given */
-	bool waits; /* for its first bundle, as data.system.health is told */
+	struct rego_policy *policy; /* The compiled sources; NULL compiles them. */
+	const struct rego_steady *steady; /* Precomputed rules, if `policy` is given. */
+	bool waits; /* No bundle yet; visible to data.system.health. */
 	void (*release)(void *owner);
 	void *owner;
 };
 
-/* What a region's bundle serves under this name. It owns all of data: nobody else
- * writes. Texts are copied into the arena; `data` and `policy` are the caller's. */
+/* Describes a region's bundle under `name`. The bundle owns all of data, so
+ * writes are rejected. Strings are copied into `arena`. The caller sets `data`
+ * and `policy`. */
 struct opa_parts opa_bundle_parts(struct arena *arena, const char *name,
     const struct bundle *bundle);
 
-/* Where decisions are logged: each is an event of OPA's decision log. */
+/* Decision log settings. */
 struct opa_log {
-	struct ledger *ledger; /* NULL = nothing is logged */
-	const char *mask, *drop; /* queries; NULL = data.system.log.mask, .drop */
-	const char *id, *region; /* labels; NULL = the process's, and none */
-	struct value labels; /* more of them: an object, or UNDEF */
-	bool console; /* with what OPA's log on a console has besides */
+	struct ledger *ledger; /* NULL disables logging. */
+	const char *mask, *drop; /* Queries; NULL uses data.system.log.*. */
+	const char *id, *region; /* Labels; NULL uses the process ID, and no region. */
+	struct value labels; /* Extra labels: an object, or undefined. */
+	bool console; /* Add the fields of OPA's console format. */
 };
 
 struct opa_config {
-	enum rego_version version; /* of policies that are put */
-	struct rego_limits limits; /* of an evaluation */
-	size_t body_max; /* bytes of a body, unpacked; 0 = OPA_BODY_MAX */
-	size_t query_max; /* bytes of a query that a client writes; 0 = any */
-	bool decision_ids; /* answers have one, as they do with a log */
-	bool authorizes; /* data.system.authz.allow says who may */
-	bool identifies; /* it sees the token as input.identity */
-	const struct rego_net *net; /* NULL = policies ask no other machine */
-	struct opa_log log; /* what it points to outlives the opa */
+	enum rego_version version; /* For uploaded policies. */
+	struct rego_limits limits; /* Per evaluation. */
+	size_t body_max; /* Decompressed bytes; 0 is OPA_BODY_MAX. */
+	size_t query_max; /* Bytes of an ad hoc query; 0 is unlimited. */
+	bool decision_ids; /* Return decision IDs even without a log. */
+	bool authorizes; /* Enforce data.system.authz.allow. */
+	bool identifies; /* Pass the bearer token as input.identity. */
+	const struct rego_net *net; /* NULL disables network builtins. */
+	struct opa_log log; /* Its pointers must outlive the instance. */
 };
 
 struct opa;
 
-/* Serves nothing yet: an empty world. */
+/* Creates an instance with no policies or data. Copies `config`. */
 struct opa *opa_new(const struct opa_config *config);
-void opa_free(struct opa *opa); /* NULL is fine */
-/* Serves these from now on, instead of what was there and was written. Where they
- * do not compile that stays, and `errors` says why; the parts are released. */
+
+/* Frees the instance, which may be NULL. */
+void opa_free(struct opa *opa);
+/* Replaces all policies and data, including earlier writes. If the sources do
+ * not compile, keeps the old contents, fills `errors` and releases `parts`.
+ * Thread-safe. */
 MUST_CHECK enum err opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors);
 
-/* -- a request -------------------------------------------------------------- */
+/* -- Requests -- */
 
 struct opa_header {
 	struct str name, value;
 };
 
-/* As it was sent: nothing of it is decoded. */
+/* A request as received, without any decoding. */
 struct opa_request {
-	struct str method; /* "GET" */
-	struct str target; /* "/v1/data/a%2Fb?pretty" */
+	struct str method; /* Such as "GET". */
+	struct str target; /* Such as "/v1/data/a%2Fb?pretty". */
 	const struct opa_header *headers;
 	size_t n_headers;
 	struct str body;
-	struct str who; /* for who picks: whom it is for; "" = anybody */
-	struct str from; /* the client's address, for the log; "" = not known */
+	struct str who; /* Passed to the `pick` callback; may be "". */
+	struct str from; /* Client address for the log; "" if unknown. */
 };
 
-/* Starts zeroed; the owner frees both texts. */
+/* Zero-initialize it. The caller frees both buffers. */
 struct opa_answer {
 	unsigned status;
-	const char *content_type; /* NULL = none */
-	char allow[sizeof("GET, POST, PUT, PATCH, DELETE")]; /* of a 405: what is, or "" */
-	bool varies; /* a long one is packed for those who accept that */
-	bool packed; /* the body is gzip */
+	const char *content_type; /* NULL if there is no body. */
+	/* The Allow header of a 405, or "". */
+	char allow[sizeof("GET, POST, PUT, PATCH, DELETE")];
+	bool varies; /* Send "Vary: Accept-Encoding". */
+	bool packed; /* The body is gzipped. */
 	struct buf body;
-	struct buf printed; /* by print() in policies */
+	struct buf printed; /* Output of print() in policies. */
 };
 
-/* An error in OPA's form. */
-void opa_refuse(struct opa_answer *answer, unsigned status, const char *code,
+/* Writes an error response in OPA's format. */
+void opa_refuse(struct opa_answer *response, unsigned status, const char *code,
     const char *fmt, ...) PRINTF_LIKE(4, 5);
-/* The value of a parameter in the request's target, or of the member of that name in
- * its input; "" without either, and of bodies past HTTP_BODY_MAX. In the arena. */
+/* Returns the query parameter `name`, or else that field of the input document,
+ * allocated in `arena`. Returns "" if neither exists or the body exceeds
+ * HTTP_BODY_MAX. */
 struct str opa_named(struct arena *arena, const struct opa_request *request,
     const char *name);
 
-/* Answers, on the caller's thread. `cancel` (NULL = nobody) ends an evaluation. */
+/* Handles a request on the calling thread. Setting `*cancel` (optional) aborts
+ * the evaluation. Thread-safe. */
 void opa_ask(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_answer *answer);
-/* Answers a short question about a document where that takes hardly more than to hand it
- * to another thread, and so holds no event loop. False: it was not answered. One thread
- * at a time. */
+    const atomic_bool *cancel, struct opa_answer *response);
+/* Tries the fast path: handles a small data query if that costs about as much
+ * as a handoff to a worker, so it is safe on an event loop. Returns false if
+ * the request was not handled. Only one thread may call it at a time. */
 bool opa_ask_quickly(struct opa *opa, const struct opa_request *request,
-    struct opa_answer *answer);
+    struct opa_answer *response);
 
-/* What somebody has decided by these policies, for the log. */
+/* A decision to log. */
 struct opa_decision {
-	struct str path, query; /* "a/allow"; one of them, the other is "" */
-	struct value input, result; /* or UNDEF */
-	int64_t at_ns; /* 0 = now */
-	const char *id; /* NULL = a new one */
-	const char *error; /* why there is no result, or NULL */
+	struct str path, query; /* Exactly one is nonempty. */
+	struct value input, result; /* Either may be undefined. */
+	int64_t at_ns; /* 0 means now. */
+	const char *id; /* NULL generates an ID. */
+	const char *error; /* The evaluation error, or NULL. */
 };
+
+/* Logs a decision made outside the REST API, after applying the drop and mask
+ * policies. Thread-safe. */
 void opa_log_decision(struct opa *opa, const struct opa_decision *decision);
 
-/* -- over HTTP -------------------------------------------------------------- */
+/* -- HTTP integration -- */
 
-/* Threads that answer what an HTTP server was asked. */
+/* A worker pool that handles requests for an HTTP server. */
 struct opa_server;
 
-struct opa_owner { /* each function may be NULL */
-	/* Whom the request is for, on a thread; NULL where it answered itself. */
+struct opa_owner { /* Each callback may be NULL. */
+	/* Selects the instance for a request, on a worker thread. Returns NULL
+	 * if it wrote the response itself. */
 	struct opa *(*pick)(void *owner, const struct opa_request *request,
-	    struct opa_answer *answer);
-	/* Is told of each answer, on the loop. */
-	void (*count)(void *owner, const struct http_answer *answer);
+	    struct opa_answer *response);
+	/* Observes each response, on the event loop. */
+	void (*count)(void *owner, const struct http_answer *response);
 	void *owner;
 };
 
+/* Creates a pool of `n_threads` workers. Copies `owner`. */
 struct opa_server *opa_server_new(uv_loop_t *loop, unsigned n_threads,
     const struct opa_owner *owner);
-/* Ends evaluations that run. On the loop; NULL is fine. */
+/* Cancels running evaluations and frees the server. Call it on the loop.
+ * Accepts NULL. */
 void opa_server_free(struct opa_server *server);
-/* The rows of a program's table for all that the API has, but for /health. */
+/* Route table rows for the whole API except /health itself. */
 #define OPA_ROUTES(role, fn) \
-	{ "*", "/", role, fn, "OPA's default decision." }, \
-	    OPA_ROUTE("/v0/data", role, fn, "Documents, for webhooks."), \
-	    OPA_ROUTE("/v1/data", role, fn, "Documents, as OPA tells them."), \
-	    OPA_ROUTE("/v1/policies", role, fn, "The policies."), \
-	    OPA_ROUTE("/v1/query", role, fn, "Queries of the client's."), \
-	    OPA_ROUTE("/v1/compile", role, fn, "What is left of queries."), \
-	    OPA_ROUTE("/v1/config", role, fn, "What OPA's clients ask for."), \
-	    OPA_ROUTE("/v1/status", role, fn, "What OPA's clients ask for."), \
+	{ "*", "/", role, fn, "Evaluate OPA's default decision." }, \
+	    OPA_ROUTE("/v0/data", role, fn, "Evaluate a document for a webhook " \
+	    "(OPA API)."), \
+	    OPA_ROUTE("/v1/data", role, fn, "Read or write a document (OPA " \
+	    "Data API)."), \
+	    OPA_ROUTE("/v1/policies", role, fn, "Access policy modules (OPA " \
+	    "Policy API)."), \
+	    OPA_ROUTE("/v1/query", role, fn, "Run an ad hoc query (OPA Query " \
+	    "API)."), \
+	    OPA_ROUTE("/v1/compile", role, fn, "Partially evaluate a query " \
+	    "(OPA Compile API)."), \
+	    OPA_ROUTE("/v1/config", role, fn, "Return the configuration (OPA " \
+	    "Config API)."), \
+	    OPA_ROUTE("/v1/status", role, fn, "Respond as OPA does without its " \
+	    "status plugin."), \
 	{ \
-		"*", "/health/*", role, fn, "What data.system.health says." \
+		"*", "/health/*", role, fn, "Evaluate a rule of " \
+		    "data.system.health." \
 	}
 #define OPA_ROUTE(path, role, fn, help) \
 	{ "*", path, role, fn, help }, { "*", path "*", role, fn, help }
 
-/* An error in OPA's form, as a handler of http answers at once. */
-void opa_serve_refusal(struct http_answer *answer, unsigned status,
+/* Writes an error in OPA's format to an HTTP response. */
+void opa_serve_refusal(struct http_answer *response, unsigned status,
     const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
-/* Has a request to /health any of OPA's parameters? Without, a daemon tells how it stands. */
+/* Returns true if a /health request has any of OPA's parameters. Otherwise the
+ * daemon reports its own health. */
 bool opa_asks_health(const struct http_request *request);
-/* Answers such a one as OPA does: {}, or 500 where it asks for a bundle that is not there. */
+/* Responds to /health as OPA does: {}, or 500 if the request checks for a
+ * bundle and none is active. */
 void opa_serve_health(const struct http_request *request, bool has_bundle,
-    struct http_answer *answer);
-/* Answers as a handler of http does, later. `opa` (NULL = it is picked, for `who`)
- * outlives the server. */
-void opa_serve(struct opa_server *server, struct opa *opa, struct str who,
-    const struct http_request *request, struct http_answer *answer);
+    struct http_answer *response);
+/* Handles an HTTP request, on the fast path or asynchronously on a worker.
+ * Responds with 503 if the queue is full. `opa` must outlive the server; if it
+ * is NULL, `pick` selects one using `principal`. Call it on the loop. */
+void opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
+    const struct http_request *request, struct http_answer *response);
 
-/* -- requests that Envoy asks about ------------------------------------------- */
+/* -- Envoy external authorization -- */
 
-/* Envoy's AttributeContext, as JSON, of a request that it asks about over HTTP: as much as
- * comes with that. `path` is the client's. */
+/* Builds Envoy's AttributeContext in `arena` from an ext_authz HTTP request.
+ * `path` is the original client's path. */
 struct value opa_envoy_attributes(struct arena *arena,
     const struct http_request *request, struct str path);
-/* The input document of OPA's plugin for Envoy; `attributes` are Envoy's AttributeContext
- * as JSON. Borrows from them. ERR_SYNTAX, ERR_LIMIT: a path or body that is none. */
+/* Builds the OPA-Envoy plugin's input document, borrowing from `attributes`,
+ * Envoy's AttributeContext. Returns ERR_SYNTAX or ERR_LIMIT for an invalid path
+ * or body. */
 MUST_CHECK enum err opa_envoy_input(struct arena *arena,
     struct value attributes, struct value *ret, struct diag *diag);
 
 enum opa_list {
-	OPA_HEADERS, /* for the service; for the client where it is denied */
-	OPA_CLIENT_HEADERS, /* added to the service's answer */
-	OPA_REMOVED_HEADERS, /* of the request: names alone, as below */
-	OPA_PARAMETERS, /* of the request's query */
+	OPA_HEADERS, /* Sent upstream, or to the client if denied. */
+	OPA_CLIENT_HEADERS, /* Added to the upstream response. */
+	OPA_REMOVED_HEADERS, /* Request header names. */
+	OPA_PARAMETERS, /* Query parameters to set. */
 	OPA_REMOVED_PARAMETERS,
 	OPA_LIST__COUNT
 };
 
-struct opa_fields { /* in an arena */
+struct opa_fields { /* Allocated in an arena. */
 	struct http_field *items;
 	size_t n, cap;
 };
 
-/* What becomes of such a request; zeroed it passes as it is. */
+/* An authorization result. When zeroed, it allows the request unchanged. */
 struct opa_ruling {
 	bool denied;
-	unsigned status; /* that the client is told where it is denied */
-	struct str body; /* the same */
+	unsigned status; /* HTTP status of a denial. */
+	struct str body; /* Body of a denial. */
 	struct opa_fields lists[OPA_LIST__COUNT];
-	struct value metadata; /* for the proxy's log and filters: an object */
+	struct value metadata; /* Envoy dynamic metadata: an object. */
 };
 
-/* Reads what a policy says for that plugin: a boolean, or an object with `allowed`.
- * ERR_INVAL names the member. */
+/* Parses a policy's result for the plugin: a boolean, or an object with
+ * `allowed`. Returns ERR_INVAL, naming the invalid field. */
 MUST_CHECK enum err opa_envoy_answer(struct arena *arena, struct value decision,
     struct opa_ruling *ret, struct diag *diag);

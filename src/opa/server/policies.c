@@ -1,25 +1,25 @@
-/* Policies: what /v1/policies tells and changes. */
+/* The Policy API: lists, reads, uploads and deletes modules under /v1/policies. */
 #include "opa/server/internal.h"
 
-/* A file's path, without the slash that it may begin with. */
+/* Returns a policy's ID: its file path without a leading slash. */
 static const char *
-id_of(const struct rego_source *source)
+policy_id(const struct rego_source *source)
 {
 	return source->file + (source->file[0] == '/');
 }
 
 static const struct rego_source *
-find(const struct world *world, struct str name)
+find(const struct world *snapshot, struct str name)
 {
-	for (size_t i = 0; i < world->n_sources; i++)
-		if (str_eq_c(name, id_of(&world->sources[i])))
-			return &world->sources[i];
+	for (size_t i = 0; i < snapshot->n_sources; i++)
+		if (str_eq_c(name, policy_id(&snapshot->sources[i])))
+			return &snapshot->sources[i];
 	return NULL;
 }
 
-/* Names have no part that stands for another, so slashes are all the same. */
+/* Returns the decoded policy ID. Escaped and literal slashes are equivalent in it. */
 static struct str
-name_of(struct exchange *x)
+requested_id(struct exchange *x)
 {
 	struct str name;
 
@@ -34,7 +34,7 @@ add_policy(struct exchange *x, const struct rego_source *source)
 	struct rego_errors errors = { .arena = x->arena };
 
 	buf_add_c(&x->json, "{\"id\":");
-	value_to_json(value_string_c(id_of(source)), JSON_HTML_ESCAPE,
+	value_to_json(value_string_c(policy_id(source)), JSON_HTML_ESCAPE,
 	    &x->json);
 	buf_add_c(&x->json, ",\"raw\":");
 	value_to_json(value_string(source->text), JSON_HTML_ESCAPE, &x->json);
@@ -58,7 +58,7 @@ policies_list(struct exchange *x)
 	reply_object(x);
 }
 
-/* There is none of that name. */
+/* Responds with 404 for an unknown policy ID. */
 static void
 fail_name(struct exchange *x, struct str name)
 {
@@ -73,7 +73,7 @@ fail_name(struct exchange *x, struct str name)
 void
 policies_get(struct exchange *x)
 {
-	struct str name = name_of(x);
+	struct str name = requested_id(x);
 	const struct rego_source *source = find(x->world, name);
 
 	if (source == NULL) {
@@ -85,7 +85,7 @@ policies_get(struct exchange *x)
 	reply_object(x);
 }
 
-/* Does a bundle own its package? Then that is the answer. */
+/* Returns true, and responds with an error, if a bundle owns the module's package. */
 static bool
 is_owned(struct exchange *x, const struct rego_source *source)
 {
@@ -102,7 +102,7 @@ is_owned(struct exchange *x, const struct rego_source *source)
 		ptrdiff_t dot = str_find(package, STR("."), 0);
 		size_t len = dot < 0 ? package.len : (size_t)dot;
 
-		if (package.p != text) /* the word data is none of it */
+		if (package.p != text) /* Skip the leading "data". */
 			avec_push(x->arena, &path.list,
 			    str_from(package.p, len));
 		len += dot >= 0;
@@ -111,20 +111,21 @@ is_owned(struct exchange *x, const struct rego_source *source)
 	return write_is_owned(x, &path);
 }
 
-/* Compiles the list, and serves it from now on. */
+/* Compiles the sources and installs them as a new snapshot. Takes ownership of
+ * `arena`. */
 static void
 replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
     size_t n, const char *code)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
-	struct rego_options how = world_options(x->world->data);
+	struct rego_options options = world_options(x->world->data);
 	struct rego_errors errors = { .arena = x->arena };
 	struct change change = { .arena = arena, .sources = sources,
 		.n_sources = n };
 
-	how.watch = &watch;
+	options.watch = &watch;
 	stopwatch_start(&x->watch);
-	if (rego_compile(sources, n, &how, &change.policy, &errors) != OK) {
+	if (rego_compile(sources, n, &options, &change.policy, &errors) != OK) {
 		reply_fail(x, 400, code, &errors,
 		    "error(s) occurred while compiling module(s)");
 		arena_free(arena);
@@ -138,15 +139,15 @@ replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
 void
 policies_put(struct exchange *x)
 {
-	const struct world *world = x->world;
-	struct str name = name_of(x), body = { 0 };
-	const struct rego_source *old = find(world, name);
+	const struct world *snapshot = x->world;
+	struct str name = requested_id(x), body = { 0 };
+	const struct rego_source *old = find(snapshot, name);
 	struct rego_errors errors = { .arena = x->arena };
 	struct rego_source *sources, source = { 0 };
 	struct diag diag = { 0 };
 	struct arena *arena;
-	size_t at = old == NULL ? world->n_sources :
-				  (size_t)(old - world->sources);
+	size_t at = old == NULL ? snapshot->n_sources :
+				  (size_t)(old - snapshot->sources);
 
 	if (old != NULL && is_owned(x, old))
 		return;
@@ -165,7 +166,7 @@ policies_put(struct exchange *x)
 	    arena_strndup(x->arena, name.p, name.len), body,
 	    x->opa->config.version, false };
 	if (rego_check_syntax(&source, 1, NULL, &errors) != OK) {
-		if (errors.list.items[0].loc.row == 0) /* there is no text */
+		if (errors.list.items[0].loc.row == 0) /* The module is empty. */
 			reply_fail(x, 400, "invalid_parameter", NULL,
 			    "%s:0: rego_parse_error: %s", source.file,
 			    errors.list.items[0].text);
@@ -177,23 +178,23 @@ policies_put(struct exchange *x)
 	if (is_owned(x, &source))
 		return;
 	arena = arena_new();
-	sources = arena_array(arena, world->n_sources + 1, sizeof(*sources));
-	if (world->n_sources > 0)
-		memcpy(sources, world->sources,
-		    world->n_sources * sizeof(*sources));
+	sources = arena_array(arena, snapshot->n_sources + 1, sizeof(*sources));
+	if (snapshot->n_sources > 0)
+		memcpy(sources, snapshot->sources,
+		    snapshot->n_sources * sizeof(*sources));
 	source.file = arena_strdup(arena, source.file);
 	source.text.p = arena_strndup(arena, body.p, body.len);
 	sources[at] = source;
-	replace(x, arena, sources, world->n_sources + (old == NULL),
+	replace(x, arena, sources, snapshot->n_sources + (old == NULL),
 	    "invalid_parameter");
 }
 
 void
 policies_delete(struct exchange *x)
 {
-	const struct world *world = x->world;
-	struct str name = name_of(x);
-	const struct rego_source *old = find(world, name);
+	const struct world *snapshot = x->world;
+	struct str name = requested_id(x);
+	const struct rego_source *old = find(snapshot, name);
 	struct rego_source *sources;
 	struct arena *arena;
 	size_t n = 0;
@@ -205,9 +206,9 @@ policies_delete(struct exchange *x)
 	if (is_owned(x, old))
 		return;
 	arena = arena_new();
-	sources = arena_array(arena, world->n_sources, sizeof(*sources));
-	for (size_t i = 0; i < world->n_sources; i++)
-		if (&world->sources[i] != old)
-			sources[n++] = world->sources[i];
+	sources = arena_array(arena, snapshot->n_sources, sizeof(*sources));
+	for (size_t i = 0; i < snapshot->n_sources; i++)
+		if (&snapshot->sources[i] != old)
+			sources[n++] = snapshot->sources[i];
 	replace(x, arena, sources, n, "invalid_operation");
 }

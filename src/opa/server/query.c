@@ -1,10 +1,10 @@
-/* Queries that clients write themselves. */
+/* The Query API: ad hoc queries through GET and POST /v1/query. */
 #include "opa/server/internal.h"
 
 static void
-query_answer(struct exchange *x, struct str query, struct value input)
+query_respond(struct exchange *x, struct str query, struct value input)
 {
-	struct ask ask = { .query = query, .input = input, .adhoc = true };
+	struct ask call = { .query = query, .input = input, .adhoc = true };
 	struct value *results, result = VALUE_UNDEF;
 	size_t blanks = 0;
 
@@ -15,24 +15,24 @@ query_answer(struct exchange *x, struct str query, struct value input)
 		    "cannot evaluate empty query");
 		return;
 	}
-	if (ask_run(x, &ask)) {
-		ask_tell(x, &ask);
+	if (ask_run(x, &call)) {
+		ask_tell(x, &call);
 		reply_metrics(x);
-		results = arena_array(x->arena, ask.results.n,
+		results = arena_array(x->arena, call.results.n,
 		    sizeof(*results));
-		for (size_t i = 0; i < ask.results.n; i++)
-			results[i] = ask.results.list[i].bindings;
-		result = ask.results.n == 0 ? VALUE_NIL :
-		    value_array(results, ask.results.n);
-		if (ask.results.n > 0)
+		for (size_t i = 0; i < call.results.n; i++)
+			results[i] = call.results.list[i].bindings;
+		result = call.results.n == 0 ? VALUE_NIL :
+		    value_array(results, call.results.n);
+		if (call.results.n > 0)
 			reply_value(x, "result", result);
-		labels_tell(x, &ask.labels);
+		labels_tell(x, &call.labels);
 		reply_object(x);
 	}
-	if (!ask.unread)
+	if (!call.unread)
 		event_log(x, &(struct opa_decision){ .query = query,
 		    .input = input, .result = result });
-	ask_fini(&ask);
+	ask_fini(&call);
 }
 
 static enum err
@@ -41,7 +41,7 @@ query_check(const struct exchange *x, struct str query, struct diag *diag)
 	size_t max = x->opa->config.query_max;
 
 	return max == 0 || query.len <= max ? OK : err_set(diag, ERR_LIMIT,
-	    "query: it has more than %zu bytes", max);
+	    "query: more than %zu bytes", max);
 }
 
 void
@@ -56,7 +56,7 @@ query_get(struct exchange *x)
 	else if (query_check(x, *query, &diag) != OK)
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 	else
-		query_answer(x, *query, VALUE_UNDEF);
+		query_respond(x, *query, VALUE_UNDEF);
 }
 
 enum err
@@ -96,7 +96,7 @@ query_post(struct exchange *x)
 	struct str query;
 
 	if (query_read(x, &body, &query, &input, &diag) == OK)
-		query_answer(x, query, input);
+		query_respond(x, query, input);
 	else
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "error(s) occurred "

@@ -1,8 +1,8 @@
-/* Reading requests: parameters, paths, and bodies that may be packed. */
+/* Parses OPA API requests: query parameters, paths, and optionally gzipped bodies. */
 #include "base/ascii.h"
 #include "opa/server/internal.h"
 
-/* -- the first line --------------------------------------------------------- */
+/* -- Request line and headers -- */
 
 bool
 ask_unescape(struct arena *arena, struct str text, bool plus, struct str *ret)
@@ -69,7 +69,7 @@ ask_param(const struct exchange *x, const char *name)
 	return NULL;
 }
 
-/* One without a value is true, where it is the only one of its name. */
+/* A parameter without a value is true if it appears only once. */
 bool
 ask_flag(const struct exchange *x, const char *name)
 {
@@ -136,7 +136,7 @@ ask_header(const struct opa_request *request, const char *name)
 	return STR("");
 }
 
-/* -- bodies ----------------------------------------------------------------- */
+/* -- Bodies -- */
 
 enum err
 ask_body(struct exchange *x, struct str *ret, struct diag *diag)
@@ -212,7 +212,7 @@ opa_named(struct arena *arena, const struct opa_request *request,
 	if (!str_eq_c(request->method, "POST") ||
 	    ask_document(&x, &body, &diag) != OK)
 		return STR("");
-	/* In webhooks the body is the input itself. */
+	/* In a webhook request, the body is the input. */
 	found = ask_member(&x, body, "input");
 	found = value_object_find(found != NULL ? *found : body, name);
 	return found != NULL && found->tag == VALUE_STRING ?

@@ -1,4 +1,4 @@
-/* Answers: OPA's objects, with their members in its order. */
+/* Writes OPA API responses, with fields in OPA's order. */
 #include "opa/server/internal.h"
 
 #include <stdarg.h>
@@ -46,7 +46,7 @@ reply_make_id(char id[OPA_ID_SIZE])
 	unsigned char b[16];
 
 	rng_os_bytes(b, sizeof(b));
-	b[6] = (b[6] & 0x0f) | 0x40; /* a random one, RFC 9562 */
+	b[6] = (b[6] & 0x0f) | 0x40; /* UUID version 4 (RFC 9562). */
 	b[8] = (b[8] & 0x3f) | 0x80;
 	for (size_t i = 0; i < sizeof(b); i++, id += 2) {
 		if (i == 4 || i == 6 || i == 8 || i == 10)
@@ -64,7 +64,7 @@ reply_id(struct exchange *x)
 }
 
 void
-opa_refuse(struct opa_answer *answer, unsigned status, const char *code,
+opa_refuse(struct opa_answer *response, unsigned status, const char *code,
     const char *fmt, ...)
 {
 	struct buf text = { 0 }, json = { 0 };
@@ -76,10 +76,10 @@ opa_refuse(struct opa_answer *answer, unsigned status, const char *code,
 	buf_printf(&json, "{\"code\":\"%s\",\"message\":", code);
 	add_text(&json, buf_str(&text));
 	buf_add_byte(&json, '}');
-	answer->status = status;
-	answer->content_type = "application/json";
-	report_indent(buf_str(&json), &answer->body);
-	buf_add_byte(&answer->body, '\n');
+	response->status = status;
+	response->content_type = "application/json";
+	report_indent(buf_str(&json), &response->body);
+	buf_add_byte(&response->body, '\n');
 	buf_fini(&json);
 	buf_fini(&text);
 }
@@ -87,23 +87,23 @@ opa_refuse(struct opa_answer *answer, unsigned status, const char *code,
 static void
 reply_end(struct exchange *x, unsigned status, bool pretty)
 {
-	struct opa_answer *answer = x->answer;
+	struct opa_answer *response = x->answer;
 
-	answer->status = status;
-	answer->content_type = "application/json";
-	buf_clear(&answer->body);
+	response->status = status;
+	response->content_type = "application/json";
+	buf_clear(&response->body);
 	if (pretty)
 		report_indent_within(buf_str(&x->json), ask_room(x),
-		    &answer->body);
+		    &response->body);
 	else
-		buf_add_str(&answer->body, buf_str(&x->json));
-	buf_add_byte(&answer->body, '\n');
+		buf_add_str(&response->body, buf_str(&x->json));
+	buf_add_byte(&response->body, '\n');
 	buf_clear(&x->json);
-	if (answer->varies && answer->body.len >= OPA_GZIP_MIN &&
+	if (response->varies && response->body.len >= OPA_GZIP_MIN &&
 	    str_find(ask_header(x->request, "Accept-Encoding"), STR("gzip"),
 	    0) >= 0) {
-		gzip_pack(&answer->body);
-		answer->packed = true;
+		gzip_pack(&response->body);
+		response->packed = true;
 	}
 }
 
@@ -147,7 +147,7 @@ reply_fail(struct exchange *x, unsigned status, const char *code,
 	for (size_t i = 0; errors != NULL && i < errors->list.n; i++) {
 		struct rego_error error = errors->list.items[i];
 
-		error.hint = NULL; /* clients know no such member */
+		error.hint = NULL; /* OPA's error format has no such field. */
 		buf_add_byte(&x->json, i == 0 ? '[' : ',');
 		report_error_json(&error, true, &x->json);
 	}

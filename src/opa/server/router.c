@@ -1,15 +1,16 @@
-/* From a request to its answer: which function it is for, and who may ask. */
+/* Routes OPA API requests to their handlers, after path normalization and
+ * authorization. */
 #include <stdio.h>
 
 #include "opa/server/internal.h"
 
 struct route {
-	const char *method; /* "*" = any other than those before */
+	const char *method; /* "*" matches any method not listed earlier. */
 	const char *path;
-	bool open; /* something may stand behind it */
-	bool changes; /* one at a time */
-	bool packs; /* OPA does so only there, and clients count on that */
-	exchange_fn *fn; /* NULL = the method is not allowed */
+	bool is_prefix; /* Also matches paths below this one. */
+	bool writes; /* Needs the write lock. */
+	bool compresses; /* OPA compresses only these routes. */
+	exchange_fn *fn; /* NULL responds with 405. */
 };
 
 static const struct route routes[] = {
@@ -39,7 +40,7 @@ static const struct route routes[] = {
 	{ "GET", "/", false, false, false, about_index },
 };
 
-/* Does the route match? Then *ret_rest is what stands behind it. */
+/* Returns true if the route matches, and sets `*ret_rest` to the rest of the path. */
 static bool
 matches_path(const struct route *route, struct str path, struct str *ret_rest)
 {
@@ -48,7 +49,7 @@ matches_path(const struct route *route, struct str path, struct str *ret_rest)
 	if (!str_starts_with(path, str_from_c(route->path)))
 		return false;
 	*ret_rest = str_from(path.p + len, path.len - len);
-	return path.len == len || (route->open &&
+	return path.len == len || (route->is_prefix &&
 	    (path.p[len] == '/' || route->path[len - 1] == '/'));
 }
 
@@ -59,22 +60,23 @@ matches_method(const struct route *route, struct str method)
 	    str_eq_c(method, route->method);
 }
 
-/* The methods that the path has routes for. */
+/* Fills the Allow header with the methods that the path supports. */
 static void
-list_allowed(struct opa_answer *answer, struct str path)
+list_allowed(struct opa_answer *response, struct str path)
 {
 	struct str rest;
 
 	for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
-		size_t len = strlen(answer->allow);
+		size_t len = strlen(response->allow);
 
 		if (routes[i].fn != NULL && matches_path(&routes[i], path, &rest))
-			IGNORE_RESULT(snprintf(answer->allow + len, sizeof(answer->allow) - len,
-			    "%s%s", len > 0 ? ", " : "", routes[i].method));
+			IGNORE_RESULT(snprintf(response->allow + len,
+			    sizeof(response->allow) - len, "%s%s",
+			    len > 0 ? ", " : "", routes[i].method));
 	}
 }
 
-/* NULL where there is none, and an answer. */
+/* Returns the matching route, or responds with 404 or 405 and returns NULL. */
 static const struct route *
 find(struct exchange *x, struct str path)
 {
@@ -86,7 +88,7 @@ find(struct exchange *x, struct str path)
 		known = true;
 		if (!matches_method(&routes[i], x->request->method))
 			continue;
-		x->answer->varies = routes[i].packs;
+		x->answer->varies = routes[i].compresses;
 		if (routes[i].fn != NULL)
 			return &routes[i];
 		list_allowed(x->answer, path);
@@ -101,23 +103,24 @@ find(struct exchange *x, struct str path)
 	return NULL;
 }
 
-/* Does a bundle own all of it? */
+/* Returns true if a bundle owns all of data. */
 static bool
-is_closed(const struct world *world)
+is_read_only(const struct world *snapshot)
 {
-	for (size_t i = 0; i < world->n_bundles; i++)
-		for (size_t k = 0; k < world->bundles[i].n_roots; k++)
-			if (world->bundles[i].roots[k][0] == '\0')
+	for (size_t i = 0; i < snapshot->n_bundles; i++)
+		for (size_t k = 0; k < snapshot->bundles[i].n_roots; k++)
+			if (snapshot->bundles[i].roots[k][0] == '\0')
 				return true;
 	return false;
 }
 
-/* Who is refused in any case keeps nobody waiting: the thread of an event loop may be
- * about to load the next world. */
+/* Runs a write handler under the write lock. A write that is certain to be
+ * rejected skips the lock, so that it cannot delay an event loop that is
+ * loading a snapshot. */
 static void
-change(struct exchange *x, const struct route *route)
+run_write(struct exchange *x, const struct route *route)
 {
-	if (is_closed(x->world)) {
+	if (is_read_only(x->world)) {
 		route->fn(x);
 		return;
 	}
@@ -128,10 +131,10 @@ change(struct exchange *x, const struct route *route)
 	MUST(pthread_mutex_unlock(&x->opa->writing) == 0);
 }
 
-/* opa sends who asks with a slash too many to the path without it. Here it is dropped
- * before anybody looks, so that who may ask is judged by the path that is answered. */
+/* Removes duplicate and trailing slashes. OPA redirects instead. This runs
+ * before authorization, so the policy sees the path that is served. */
 static struct str
-clean(struct arena *arena, struct str path)
+normalize_path(struct arena *arena, struct str path)
 {
 	char *text = arena_alloc(arena, path.len + 1);
 	size_t n = 0;
@@ -144,16 +147,16 @@ clean(struct arena *arena, struct str path)
 	return str_from(text, n);
 }
 
-/* False where it was left to others. */
+/* Returns false if the request was deferred to a worker. */
 static bool
-answer_request(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, bool quick, struct opa_answer *answer)
+handle_request(struct opa *opa, const struct opa_request *request,
+    const atomic_bool *cancel, bool fast_path, struct opa_answer *response)
 {
 	struct exchange x = { .opa = opa, .request = request,
-		.answer = answer, .cancel = cancel, .arena = arena_new(),
+		.answer = response, .cancel = cancel, .arena = arena_new(),
 		.began_ns = clock_mono_ns(), .world = world_now(opa),
 		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX :
-		    opa->config.body_max, .quick = quick,
+		    opa->config.body_max, .quick = fast_path,
 		.judged = opa->config.authorizes };
 	struct str path = request->target;
 	const char *query = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
@@ -167,16 +170,16 @@ answer_request(struct opa *opa, const struct opa_request *request,
 		ask_read_params(&x, str_from(query + 1, path.len - at - 1));
 		path.len = at;
 	}
-	x.path = clean(x.arena, path);
+	x.path = normalize_path(x.arena, path);
 	if (!ask_unescape(x.arena, x.path, false, &plain)) {
-		answer->status = 400;
-		answer->content_type = "text/plain; charset=utf-8";
-		buf_add_c(&answer->body, "400 Bad Request");
+		response->status = 400;
+		response->content_type = "text/plain; charset=utf-8";
+		buf_add_c(&response->body, "400 Bad Request");
 	} else if (!opa->config.authorizes || authz_allows(&x)) {
-		x.watch.laps.n = 0; /* that was none of the question */
+		x.watch.laps.n = 0; /* Exclude authorization from the request's timers. */
 		route = find(&x, x.path);
-		if (route != NULL && route->changes)
-			change(&x, route);
+		if (route != NULL && route->writes)
+			run_write(&x, route);
 		else if (route != NULL)
 			route->fn(&x);
 	}
@@ -188,14 +191,14 @@ answer_request(struct opa *opa, const struct opa_request *request,
 
 void
 opa_ask(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_answer *answer)
+    const atomic_bool *cancel, struct opa_answer *response)
 {
-	MUST(answer_request(opa, request, cancel, false, answer));
+	MUST(handle_request(opa, request, cancel, false, response));
 }
 
-/* A plain question in JSON, which nobody has to judge or to log. */
+/* Returns true for a small JSON data query that needs no authorization or logging. */
 static bool
-may_be_quick(const struct opa *opa, const struct opa_request *request)
+is_fast_path_eligible(const struct opa *opa, const struct opa_request *request)
 {
 	return opa->config.log.ledger == NULL && !opa->config.authorizes &&
 	    str_eq_c(request->method, "POST") &&
@@ -208,16 +211,16 @@ may_be_quick(const struct opa *opa, const struct opa_request *request)
 
 bool
 opa_ask_quickly(struct opa *opa, const struct opa_request *request,
-    struct opa_answer *answer)
+    struct opa_answer *response)
 {
-	if (!may_be_quick(opa, request))
+	if (!is_fast_path_eligible(opa, request))
 		return false;
 	if (opa->skips > 0) {
 		opa->skips--;
 		return false;
 	}
-	if (answer_request(opa, request, NULL, true, answer))
+	if (handle_request(opa, request, NULL, true, response))
 		return true;
-	buf_clear(&answer->printed);
+	buf_clear(&response->printed);
 	return false;
 }

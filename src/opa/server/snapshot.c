@@ -1,44 +1,44 @@
-/* Worlds: what requests are answered from, and how one follows another.
+/* Immutable, reference-counted snapshots of policies and data (copy-on-write).
  *
- * A write copies what it changes, and borrows the rest from the world before. So
- * the memory of those before stays as long as the last that borrows from it; after
- * CHAIN_MAX writes all is copied once, and they are free. */
+ * A write copies what it changes and shares the rest with the previous
+ * snapshot, which keeps that memory alive. After CHAIN_MAX writes, everything
+ * is copied once so that the chain can be freed. */
 #include "opa/server/internal.h"
 
 enum { CHAIN_MAX = 200 };
 
-/* -- memory ----------------------------------------------------------------- */
+/* -- Memory layers -- */
 
 static struct held *
-held_new(struct arena *arena, struct held *below)
+layer_new(struct arena *arena, struct held *below)
 {
-	struct held *held = mem_zalloc(sizeof(*held));
+	struct held *layer = mem_zalloc(sizeof(*layer));
 
-	atomic_init(&held->refs, 1);
-	held->arena = arena;
-	held->below = below;
+	atomic_init(&layer->refs, 1);
+	layer->arena = arena;
+	layer->below = below;
 	if (below != NULL) {
 		atomic_fetch_add(&below->refs, 1);
-		held->depth = below->depth + 1;
+		layer->depth = below->depth + 1;
 	}
-	return held;
+	return layer;
 }
 
 static void
-held_unref(struct held *held)
+layer_unref(struct held *layer)
 {
-	while (held != NULL && atomic_fetch_sub(&held->refs, 1) == 1) {
-		struct held *below = held->below;
+	while (layer != NULL && atomic_fetch_sub(&layer->refs, 1) == 1) {
+		struct held *below = layer->below;
 
-		arena_free(held->arena);
-		if (held->release != NULL)
-			held->release(held->owner);
-		mem_free(held);
-		held = below;
+		arena_free(layer->arena);
+		if (layer->release != NULL)
+			layer->release(layer->owner);
+		mem_free(layer);
+		layer = below;
 	}
 }
 
-/* -- worlds ----------------------------------------------------------------- */
+/* -- Snapshots -- */
 
 struct rego_options
 world_options(struct value data)
@@ -48,54 +48,54 @@ world_options(struct value data)
 }
 
 static struct world *
-world_new(struct held *held, struct rego_policy *policy)
+snapshot_create(struct held *layer, struct rego_policy *policy)
 {
-	struct world *world = mem_zalloc(sizeof(*world));
+	struct world *snapshot = mem_zalloc(sizeof(*snapshot));
 
-	atomic_init(&world->refs, 1);
-	world->held = held;
-	world->policy = policy;
-	world->data = value_object_from(NULL, 0);
-	world->arena = arena_new();
-	MUST(pthread_mutex_init(&world->tracing, NULL) == 0);
-	MUST(pthread_mutex_init(&world->lock, NULL) == 0);
-	return world;
+	atomic_init(&snapshot->refs, 1);
+	snapshot->held = layer;
+	snapshot->policy = policy;
+	snapshot->data = value_object_from(NULL, 0);
+	snapshot->arena = arena_new();
+	MUST(pthread_mutex_init(&snapshot->tracing, NULL) == 0);
+	MUST(pthread_mutex_init(&snapshot->lock, NULL) == 0);
+	return snapshot;
 }
 
 struct world *
 world_now(struct opa *opa)
 {
-	struct world *world;
+	struct world *snapshot;
 
 	MUST(pthread_mutex_lock(&opa->lock) == 0);
-	world = opa->now;
-	atomic_fetch_add(&world->refs, 1);
+	snapshot = opa->now;
+	atomic_fetch_add(&snapshot->refs, 1);
 	MUST(pthread_mutex_unlock(&opa->lock) == 0);
-	return world;
+	return snapshot;
 }
 
 void
-world_unref(struct world *world)
+world_unref(struct world *snapshot)
 {
 	struct map_entry *entry;
 
-	if (world == NULL || atomic_fetch_sub(&world->refs, 1) != 1)
+	if (snapshot == NULL || atomic_fetch_sub(&snapshot->refs, 1) != 1)
 		return;
-	for (size_t i = 0; (entry = map_next(&world->queries, &i)) != NULL;)
+	for (size_t i = 0; (entry = map_next(&snapshot->queries, &i)) != NULL;)
 		rego_query_free(entry->data);
-	map_fini(&world->queries);
-	arena_free(world->arena);
-	rego_steady_free(world->own_steady);
-	rego_policy_unref(world->traced);
-	rego_policy_unref(world->policy);
-	MUST(pthread_mutex_destroy(&world->lock) == 0);
-	MUST(pthread_mutex_destroy(&world->tracing) == 0);
-	held_unref(world->held);
-	mem_free(world);
+	map_fini(&snapshot->queries);
+	arena_free(snapshot->arena);
+	rego_steady_free(snapshot->own_steady);
+	rego_policy_unref(snapshot->traced);
+	rego_policy_unref(snapshot->policy);
+	MUST(pthread_mutex_destroy(&snapshot->lock) == 0);
+	MUST(pthread_mutex_destroy(&snapshot->tracing) == 0);
+	layer_unref(snapshot->held);
+	mem_free(snapshot);
 }
 
 static void
-world_set(struct opa *opa, struct world *next)
+snapshot_install(struct opa *opa, struct world *next)
 {
 	struct world *old;
 
@@ -106,7 +106,7 @@ world_set(struct opa *opa, struct world *next)
 	world_unref(old);
 }
 
-/* -- changes ---------------------------------------------------------------- */
+/* -- Writes -- */
 
 static const char *
 copy_text(struct arena *arena, const char *text)
@@ -124,20 +124,20 @@ source_copy(struct arena *arena, const struct rego_source *from)
 	return source;
 }
 
-/* All that the world borrows, into one arena of its own. */
+/* Copies everything that the snapshot shares into one arena of its own. */
 static void
-world_settle(struct world *world)
+snapshot_compact(struct world *snapshot)
 {
 	struct arena *arena = arena_new();
-	struct rego_source *sources = arena_array(arena, world->n_sources,
+	struct rego_source *sources = arena_array(arena, snapshot->n_sources,
 	    sizeof(*sources));
-	struct opa_bundle *bundles = arena_array(arena, world->n_bundles,
+	struct opa_bundle *bundles = arena_array(arena, snapshot->n_bundles,
 	    sizeof(*bundles));
 
-	for (size_t i = 0; i < world->n_sources; i++)
-		sources[i] = source_copy(arena, &world->sources[i]);
-	for (size_t i = 0; i < world->n_bundles; i++) {
-		const struct opa_bundle *from = &world->bundles[i];
+	for (size_t i = 0; i < snapshot->n_sources; i++)
+		sources[i] = source_copy(arena, &snapshot->sources[i]);
+	for (size_t i = 0; i < snapshot->n_bundles; i++) {
+		const struct opa_bundle *from = &snapshot->bundles[i];
 		const char **roots = arena_array(arena, from->n_roots,
 		    sizeof(*roots));
 
@@ -146,57 +146,58 @@ world_settle(struct world *world)
 		bundles[i] = (struct opa_bundle){ copy_text(arena, from->name),
 			copy_text(arena, from->revision), roots, from->n_roots };
 	}
-	world->sources = sources;
-	world->bundles = bundles;
-	world->data = value_copy(arena, world->data);
-	held_unref(world->held);
-	world->held = held_new(arena, NULL);
+	snapshot->sources = sources;
+	snapshot->bundles = bundles;
+	snapshot->data = value_copy(arena, snapshot->data);
+	layer_unref(snapshot->held);
+	snapshot->held = layer_new(arena, NULL);
 }
 
 void
-world_change(struct opa *opa, const struct world *world,
+world_change(struct opa *opa, const struct world *snapshot,
     const struct change *change)
 {
-	struct world *next = world_new(held_new(change->arena, world->held),
-	    change->policy != NULL ? change->policy : world->policy);
+	struct world *next = snapshot_create(layer_new(change->arena,
+						 snapshot->held),
+	    change->policy != NULL ? change->policy : snapshot->policy);
 
 	if (change->policy == NULL)
-		rego_policy_ref(world->policy);
+		rego_policy_ref(snapshot->policy);
 	next->sources = change->sources != NULL ? change->sources :
-						  world->sources;
+						  snapshot->sources;
 	next->n_sources = change->sources != NULL ? change->n_sources :
-						    world->n_sources;
-	next->data = value_defined(change->data) ? change->data : world->data;
-	next->bundles = world->bundles;
-	next->n_bundles = world->n_bundles;
-	next->waits = world->waits;
+						    snapshot->n_sources;
+	next->data = value_defined(change->data) ? change->data : snapshot->data;
+	next->bundles = snapshot->bundles;
+	next->n_bundles = snapshot->n_bundles;
+	next->waits = snapshot->waits;
 	if (next->held->depth >= CHAIN_MAX)
-		world_settle(next);
-	world_set(opa, next);
+		snapshot_compact(next);
+	snapshot_install(opa, next);
 }
 
 enum err
 opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors)
 {
-	struct held *held = held_new(NULL, NULL);
-	struct rego_options how = world_options(parts->data);
+	struct held *layer = layer_new(NULL, NULL);
+	struct rego_options compile_options = world_options(parts->data);
 	struct rego_policy *policy = parts->policy;
 	struct world *next;
 	enum err e = OK;
 
-	held->release = parts->release;
-	held->owner = parts->owner;
+	layer->release = parts->release;
+	layer->owner = parts->owner;
 	if (policy != NULL)
 		rego_policy_ref(policy);
 	else
-		e = rego_compile(parts->sources, parts->n_sources, &how,
+		e = rego_compile(parts->sources, parts->n_sources, &compile_options,
 		    &policy, errors);
 	if (e != OK) {
-		held_unref(held);
+		layer_unref(layer);
 		return e;
 	}
-	next = world_new(held, policy);
+	next = snapshot_create(layer, policy);
 	next->sources = parts->sources;
 	next->n_sources = parts->n_sources;
 	if (value_defined(parts->data))
@@ -208,7 +209,7 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 	next->n_bundles = parts->n_bundles;
 	next->waits = parts->waits;
 	MUST(pthread_mutex_lock(&opa->writing) == 0);
-	world_set(opa, next);
+	snapshot_install(opa, next);
 	MUST(pthread_mutex_unlock(&opa->writing) == 0);
 	return OK;
 }
@@ -231,73 +232,74 @@ opa_bundle_parts(struct arena *arena, const char *name,
 		.bundles = one, .n_bundles = 1 };
 }
 
-/* -- queries ---------------------------------------------------------------- */
+/* -- Queries -- */
 
-/* What tells of its evaluation is compiled when it is first asked for. */
+/* The traced policy is compiled on first use. */
 enum err
-world_policy(struct world *world, const struct rego_options *options,
+world_policy(struct world *snapshot, const struct rego_options *options,
     struct rego_policy **ret, struct rego_errors *errors)
 {
-	struct rego_options how = world_options(world->data);
+	struct rego_options compile_options = world_options(snapshot->data);
 	enum err e = OK;
 
-	*ret = world->policy;
+	*ret = snapshot->policy;
 	if (!options->trace)
 		return OK;
-	how.trace = true;
-	MUST(pthread_mutex_lock(&world->tracing) == 0);
-	if (world->traced == NULL)
-		e = rego_compile(world->sources, world->n_sources, &how,
-		    &world->traced, errors);
-	*ret = world->traced;
-	MUST(pthread_mutex_unlock(&world->tracing) == 0);
+	compile_options.trace = true;
+	MUST(pthread_mutex_lock(&snapshot->tracing) == 0);
+	if (snapshot->traced == NULL)
+		e = rego_compile(snapshot->sources, snapshot->n_sources,
+		    &compile_options, &snapshot->traced, errors);
+	*ret = snapshot->traced;
+	MUST(pthread_mutex_unlock(&snapshot->tracing) == 0);
 	return e;
 }
 
-/* Two who prepare the same at once: the second one's is not kept. */
+/* Caches a query. Returns false if the cache is full or another thread cached
+ * it first. */
 static bool
-world_keep(struct world *world, struct str text, struct rego_query *query)
+cache_query(struct world *snapshot, struct str text, struct rego_query *query)
 {
-	bool room;
+	bool can_cache;
 
-	MUST(pthread_mutex_lock(&world->lock) == 0);
-	room = world->queries.n < OPA_QUERIES_MAX &&
-	    !map_has(&world->queries, text);
-	if (room)
-		IGNORE_RESULT(map_put(&world->queries, str_from(arena_strndup(
-		    world->arena, text.p, text.len), text.len), query));
-	MUST(pthread_mutex_unlock(&world->lock) == 0);
-	return room;
+	MUST(pthread_mutex_lock(&snapshot->lock) == 0);
+	can_cache = snapshot->queries.n < OPA_QUERIES_MAX &&
+	    !map_has(&snapshot->queries, text);
+	if (can_cache)
+		IGNORE_RESULT(map_put(&snapshot->queries, str_from(arena_strndup(
+		    snapshot->arena, text.p, text.len), text.len), query));
+	MUST(pthread_mutex_unlock(&snapshot->lock) == 0);
+	return can_cache;
 }
 
 struct rego_query *
-world_find(struct world *world, struct str text)
+world_find(struct world *snapshot, struct str text)
 {
 	struct rego_query *query;
 
-	MUST(pthread_mutex_lock(&world->lock) == 0);
-	query = map_get(&world->queries, text);
-	MUST(pthread_mutex_unlock(&world->lock) == 0);
+	MUST(pthread_mutex_lock(&snapshot->lock) == 0);
+	query = map_get(&snapshot->queries, text);
+	MUST(pthread_mutex_unlock(&snapshot->lock) == 0);
 	return query;
 }
 
 enum err
-world_prepare(struct world *world, struct str text,
-    const struct rego_options *options, bool *kept, struct rego_query **ret,
+world_prepare(struct world *snapshot, struct str text,
+    const struct rego_options *options, bool *cached, struct rego_query **ret,
     struct rego_errors *errors)
 {
 	struct rego_policy *policy;
 	enum err e;
 
-	e = world_policy(world, options, &policy, errors);
+	e = world_policy(snapshot, options, &policy, errors);
 	if (e == OK)
 		e = rego_prepare(policy, text, options, ret, errors);
-	if (e == OK && *kept)
-		*kept = world_keep(world, text, *ret);
+	if (e == OK && *cached)
+		*cached = cache_query(snapshot, text, *ret);
 	return e;
 }
 
-/* -- all of it -------------------------------------------------------------- */
+/* -- Lifecycle -- */
 
 struct opa *
 opa_new(const struct opa_config *config)
@@ -305,13 +307,13 @@ opa_new(const struct opa_config *config)
 	struct opa *opa = mem_zalloc(sizeof(*opa));
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	const struct opa_parts nothing = { .data = VALUE_UNDEF };
+	const struct opa_parts empty = { .data = VALUE_UNDEF };
 
 	opa->config = *config;
 	reply_make_id(opa->id);
 	MUST(pthread_mutex_init(&opa->lock, NULL) == 0);
 	MUST(pthread_mutex_init(&opa->writing, NULL) == 0);
-	MUST(opa_load(opa, &nothing, &errors) == OK);
+	MUST(opa_load(opa, &empty, &errors) == OK);
 	arena_free(arena);
 	return opa;
 }

@@ -1,5 +1,5 @@
 /* Exposed text, as Prometheus and OpenMetrics write it. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 

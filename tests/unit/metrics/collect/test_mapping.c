@@ -1,5 +1,5 @@
 /* Rules: what they want, whom they name, and what becomes of numbers. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 

@@ -1,13 +1,13 @@
 /* OpenTelemetry's metrics. Requests are written as JSON here, and sent as protocol
  * buffers, too. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 #include <zlib.h>
 
 #include "base/protobuf.h"
 #include "metrics/collect/otlp.h"
-#include "metrics/collect/receiver.h"
+#include "metrics/collect/push_receiver.h"
 
 #define T0 INT64_C(1700000000000) /* ms */
 

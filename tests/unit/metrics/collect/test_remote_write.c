@@ -1,11 +1,11 @@
 /* Prometheus' remote write, with requests made here. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 #include <snappy-c.h>
 
-#include "message.h"
-#include "metrics/collect/receiver.h"
+#include "protobuf_builder.h"
+#include "metrics/collect/push_receiver.h"
 #include "metrics/collect/remote_write.h"
 
 #define T0 INT64_C(1700000000000) /* ms */

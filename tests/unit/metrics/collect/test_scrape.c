@@ -1,5 +1,5 @@
 /* Scrapes, against a real HTTP server on the same loop. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 

@@ -1,5 +1,5 @@
 /* statsd: lines as clients write them, and what they come to. */
-#include "gather.h"
+#include "fixture.h"
 
 #include "metrics/collect/statsd.h"
 

@@ -1,22 +1,22 @@
-/* Writing documents: PUT, PATCH and DELETE of /v1/data.
+/* The Data API's write endpoints: PUT, PATCH and DELETE on /v1/data.
  *
- * What is written is an operation of a delta bundle (bundle_patch); whether it may
- * be, and what is said if not, are OPA's. */
+ * Each write is applied as a delta bundle operation (bundle_patch). Validation
+ * and error messages follow OPA. */
 #include "opa/server/internal.h"
 
 #include "opa/bundle/bundle.h"
 
-enum { PATCHES_MAX = 10000 }; /* operations of one request */
+enum { PATCHES_MAX = 10000 }; /* Operations per request. */
 
 enum op { OP_ADD, OP_REPLACE, OP_REMOVE };
-/* As bundles have them: adding makes what is missing above it. */
+/* The delta bundle operation for each. An add creates missing parents. */
 static const char *const op_names[] = { [OP_ADD] = "upsert",
 	[OP_REPLACE] = "replace", [OP_REMOVE] = "remove" };
 
-/* -- what is refused -------------------------------------------------------- */
+/* -- Errors -- */
 
 static struct str
-joined(struct exchange *x, const struct str *parts, size_t n)
+join_path(struct exchange *x, const struct str *parts, size_t n)
 {
 	struct buf text = { 0 };
 	struct str ret;
@@ -41,25 +41,25 @@ joined(struct exchange *x, const struct str *parts, size_t n)
 }
 
 static bool
-fail_missing(struct exchange *x, const struct parts *path, const char *why)
+fail_missing(struct exchange *x, const struct parts *path, const char *reason)
 {
-	struct str at = joined(x, path->list.items, path->list.n);
+	struct str at = join_path(x, path->list.items, path->list.n);
 
-	if (why == NULL)
+	if (reason == NULL)
 		reply_fail(x, 404, "resource_not_found", NULL,
 		    "storage_not_found_error: document does not exist");
 	else
 		reply_fail(x, 404, "resource_not_found", NULL,
 		    "storage_not_found_error: " STR_FMT ": %s", STR_ARG(at),
-		    why);
+		    reason);
 	return false;
 }
 
 static bool
-fail_patch(struct exchange *x, const char *why)
+fail_patch(struct exchange *x, const char *reason)
 {
 	reply_fail(x, 400, "invalid_parameter", NULL,
-	    "storage_invalid_patch_error: %s", why);
+	    "storage_invalid_patch_error: %s", reason);
 	return false;
 }
 
@@ -83,16 +83,16 @@ is_below(const struct parts *path, const char *root)
 bool
 write_is_owned(struct exchange *x, const struct parts *path)
 {
-	const struct world *world = x->world;
-	struct str at = joined(x, path->list.items, path->list.n);
+	const struct world *snapshot = x->world;
+	struct str at = join_path(x, path->list.items, path->list.n);
 
-	if (path->list.n == 0 && world->n_bundles > 0) {
+	if (path->list.n == 0 && snapshot->n_bundles > 0) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "can't write to "
 		    "document root with bundle roots configured");
 		return true;
 	}
-	for (size_t i = 0; i < world->n_bundles; i++) {
-		const struct opa_bundle *bundle = &world->bundles[i];
+	for (size_t i = 0; i < snapshot->n_bundles; i++) {
+		const struct opa_bundle *bundle = &snapshot->bundles[i];
 
 		for (size_t k = 0; k < bundle->n_roots; k++) {
 			if (!is_below(path, bundle->roots[k]))
@@ -111,11 +111,12 @@ write_is_owned(struct exchange *x, const struct parts *path)
 	return false;
 }
 
-/* -- finding ---------------------------------------------------------------- */
+/* -- Lookup -- */
 
-/* The part as an index of `array`; else why it is none. */
+/* Parses a segment as an index of `array`. Returns an error message, or NULL on
+ * success. */
 static const char *
-index_of(struct value array, struct str part, uint32_t *ret)
+parse_index(struct value array, struct str part, uint32_t *ret)
 {
 	uint64_t i = 0;
 
@@ -130,12 +131,13 @@ index_of(struct value array, struct str part, uint32_t *ret)
 	return i < array.len ? NULL : "array index out of range";
 }
 
-/* What stands at the first `n` parts: UNDEF, and why, where nothing does. */
+/* Returns the value at the first `n` segments, or undefined. `*ret_reason`
+ * describes an invalid array index. */
 static struct value
 find(struct value data, const struct parts *path, size_t n,
-    const char **ret_why)
+    const char **ret_reason)
 {
-	*ret_why = NULL;
+	*ret_reason = NULL;
 	for (size_t i = 0; i < n; i++) {
 		struct str part = path->list.items[i];
 		const struct value *found = NULL;
@@ -144,7 +146,7 @@ find(struct value data, const struct parts *path, size_t n,
 		if (data.tag == VALUE_OBJECT)
 			found = value_object_get(data, value_string(part));
 		else if (data.tag == VALUE_ARRAY &&
-		    (*ret_why = index_of(data, part, &at)) == NULL)
+		    (*ret_reason = parse_index(data, part, &at)) == NULL)
 			found = &data.items[at];
 		if (found == NULL)
 			return VALUE_UNDEF;
@@ -153,34 +155,35 @@ find(struct value data, const struct parts *path, size_t n,
 	return data;
 }
 
-/* May the operation be done in the document above it? */
+/* Checks the operation against the parent document. On failure, responds with
+ * an error and returns false. */
 static bool
-may_apply(struct exchange *x, struct value data, const struct parts *path,
+check_operation(struct exchange *x, struct value data, const struct parts *path,
     enum op op)
 {
 	size_t n = path->list.n;
-	const char *why;
-	struct value above = find(data, path, n - 1, &why);
+	const char *reason;
+	struct value parent = find(data, path, n - 1, &reason);
 	struct str last = path->list.items[n - 1];
 	uint32_t at;
 
-	if (above.tag == VALUE_OBJECT)
-		return op == OP_ADD || value_object_get(above,
+	if (parent.tag == VALUE_OBJECT)
+		return op == OP_ADD || value_object_get(parent,
 		    value_string(last)) != NULL ? true :
 		    fail_missing(x, path, NULL);
-	if (above.tag != VALUE_ARRAY)
-		return fail_missing(x, path, why);
-	why = index_of(above, last, &at);
-	if (why == NULL)
+	if (parent.tag != VALUE_ARRAY)
+		return fail_missing(x, path, reason);
+	reason = parse_index(parent, last, &at);
+	if (reason == NULL)
 		return true;
 	if (str_eq_c(last, "-") || str_eq_c(last,
-	    arena_printf(x->arena, "%u", above.len)))
+	    arena_printf(x->arena, "%u", parent.len)))
 		return op == OP_ADD ? true : fail_patch(x, arena_printf(x->arena,
-		    "%s: invalid patch path", joined(x, path->list.items, n).p));
-	return fail_missing(x, path, why);
+		    "%s: invalid patch path", join_path(x, path->list.items, n).p));
+	return fail_missing(x, path, reason);
 }
 
-/* -- changing --------------------------------------------------------------- */
+/* -- Writing -- */
 
 static bool
 apply(struct exchange *x, struct arena *arena, enum op op,
@@ -215,15 +218,15 @@ apply(struct exchange *x, struct arena *arena, enum op op,
 	return e == OK;
 }
 
-/* Does one of the policies' rules stand where data are? Names with other bytes than
- * letters are left to the compiler. */
+/* Returns true if a rule may conflict with the data. Paths with bracketed
+ * components are left to the compiler. */
 static bool
-may_clash(const struct world *world, struct value data)
+may_conflict(const struct world *snapshot, struct value data)
 {
-	size_t n = rego_policy_n_rules(world->policy);
+	size_t n = rego_policy_n_rules(snapshot->policy);
 
 	for (size_t i = 0; i < n; i++) {
-		struct str rest = str_from_c(rego_policy_rule(world->policy,
+		struct str rest = str_from_c(rego_policy_rule(snapshot->policy,
 		    i).path + strlen("data."));
 		const struct value *at = &data;
 
@@ -247,20 +250,20 @@ may_clash(const struct world *world, struct value data)
 static void
 commit(struct exchange *x, struct arena *arena, struct value data)
 {
-	const struct world *world = x->world;
+	const struct world *snapshot = x->world;
 	const struct change change = { .arena = arena, .data = data };
-	struct rego_options how = world_options(data);
+	struct rego_options options = world_options(data);
 	struct rego_errors errors = { .arena = x->arena };
 	struct rego_policy *policy = NULL;
 
-	if (may_clash(world, data) && rego_compile(world->sources,
-	    world->n_sources, &how, &policy, &errors) != OK) {
+	if (may_conflict(snapshot, data) && rego_compile(snapshot->sources,
+	    snapshot->n_sources, &options, &policy, &errors) != OK) {
 		reply_fail_text(x, 400, "invalid_parameter", &errors);
 		arena_free(arena);
 		return;
 	}
 	rego_policy_unref(policy);
-	world_change(x->opa, world, &change);
+	world_change(x->opa, snapshot, &change);
 	if (!ask_flag(x, "metrics")) {
 		reply_status(x, 204);
 		return;
@@ -298,21 +301,22 @@ read_path(struct exchange *x, struct parts *ret)
 	return false;
 }
 
-/* Documents that are missing above it are made: each must be an object. */
+/* Checks that the nearest existing ancestor is an object, so that missing
+ * parents can be created. */
 static bool
-may_put(struct exchange *x, const struct parts *path)
+check_parents(struct exchange *x, const struct parts *path)
 {
-	const char *why;
+	const char *reason;
 
 	for (size_t n = path->list.n; n-- > 0;) {
-		struct value above = find(x->world->data, path, n, &why);
+		struct value parent = find(x->world->data, path, n, &reason);
 
-		if (above.tag == VALUE_OBJECT)
+		if (parent.tag == VALUE_OBJECT)
 			return true;
-		if (value_defined(above)) {
+		if (value_defined(parent)) {
 			reply_fail(x, 404, "resource_conflict", NULL,
 			    "storage_write_conflict_error: %s",
-			    joined(x, path->list.items, n).p);
+			    join_path(x, path->list.items, n).p);
 			return false;
 		}
 	}
@@ -325,16 +329,16 @@ write_put(struct exchange *x)
 	struct arena *arena = arena_new();
 	struct value v = VALUE_UNDEF, data = x->world->data;
 	struct parts path = { 0 };
-	const char *why;
+	const char *reason;
 	bool ok = read_json(x, arena, &v) && read_path(x, &path);
 
-	if (ok && value_defined(find(data, &path, path.list.n, &why))) {
+	if (ok && value_defined(find(data, &path, path.list.n, &reason))) {
 		if (str_eq_c(ask_header(x->request, "If-None-Match"), "*")) {
 			reply_status(x, 304);
 			ok = false;
 		}
 	} else if (ok) {
-		ok = may_put(x, &path);
+		ok = check_parents(x, &path);
 	}
 	if (ok && path.list.n == 0) {
 		ok = v.tag == VALUE_OBJECT ? true :
@@ -355,11 +359,11 @@ write_delete(struct exchange *x)
 	struct arena *arena = arena_new();
 	struct value data = x->world->data;
 	struct parts path = { 0 };
-	const char *why;
+	const char *reason;
 	bool ok = read_path(x, &path);
 
-	if (ok && !value_defined(find(data, &path, path.list.n, &why)))
-		ok = fail_missing(x, &path, why);
+	if (ok && !value_defined(find(data, &path, path.list.n, &reason)))
+		ok = fail_missing(x, &path, reason);
 	else if (ok && path.list.n == 0)
 		ok = fail_patch(x, "root cannot be removed");
 	if (ok && apply(x, arena, OP_REMOVE, &path, VALUE_NIL, &data))
@@ -368,7 +372,7 @@ write_delete(struct exchange *x)
 		arena_free(arena);
 }
 
-/* -- JSON Patch ------------------------------------------------------------- */
+/* -- JSON Patch -- */
 
 struct operation {
 	enum op op;
@@ -377,16 +381,16 @@ struct operation {
 };
 
 static struct str
-text_of(const struct exchange *x, struct value operation, const char *name)
+get_string(const struct exchange *x, struct value operation, const char *name)
 {
 	const struct value *v = ask_member(x, operation, name);
 
 	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
 }
 
-/* "~1" and "~0" of JSON pointers. */
+/* Decodes the JSON Pointer escapes "~1" and "~0". */
 static struct str
-plain(struct arena *arena, struct str part)
+unescape_pointer(struct arena *arena, struct str part)
 {
 	char *out = arena_alloc(arena, part.len + 1);
 	size_t n = 0;
@@ -406,7 +410,8 @@ static bool
 read_operation(struct exchange *x, struct value from, struct operation *ret)
 {
 	const struct value *v = ask_member(x, from, "value");
-	struct str op = text_of(x, from, "op"), path = text_of(x, from, "path");
+	struct str op = get_string(x, from, "op"),
+		   path = get_string(x, from, "path");
 	size_t i = OP_ADD;
 
 	if (str_eq_c(op, "replace"))
@@ -427,7 +432,7 @@ read_operation(struct exchange *x, struct value from, struct operation *ret)
 		return false;
 	}
 	for (size_t k = 0; k < ret->path.list.n; k++)
-		ret->path.list.items[k] = plain(x->arena,
+		ret->path.list.items[k] = unescape_pointer(x->arena,
 		    ret->path.list.items[k]);
 	return true;
 }
@@ -439,7 +444,7 @@ patch(struct exchange *x, struct arena *arena, const struct operation *o,
 	if (write_is_owned(x, &o->path))
 		return false;
 	if (o->path.list.n > 0)
-		return may_apply(x, *data, &o->path, o->op) &&
+		return check_operation(x, *data, &o->path, o->op) &&
 		    apply(x, arena, o->op, &o->path, o->value, data);
 	if (o->op == OP_REMOVE)
 		return fail_patch(x, "root cannot be removed");
@@ -472,7 +477,7 @@ write_patch(struct exchange *x)
 		commit(x, arena, data);
 		return;
 	}
-	if (ok) /* nothing was asked for, whoever owns the data */
+	if (ok) /* An empty patch succeeds even if a bundle owns the data. */
 		reply_status(x, 204);
 	arena_free(arena);
 }

@@ -1,11 +1,11 @@
 /* What the kernel tells: files as it writes them, and its own where they are. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <math.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "metrics/collect/proc.h"
+#include "metrics/collect/procfs.h"
 
 struct scene {
 	struct arena *arena;

@@ -1,4 +1,4 @@
-/* Masks: what is erased from an event of the decision log, or replaced in it. */
+/* Decision log masking: erases or replaces sensitive fields of an event. */
 #include "opa/server/internal.h"
 
 enum { MASK_PARTS_MAX = 64 };
@@ -6,13 +6,13 @@ enum { MASK_PARTS_MAX = 64 };
 struct mask {
 	bool upsert;
 	struct value value;
-	struct str shown; /* the path as the event tells it */
-	struct parts path; /* its parts, escaped: so OPA looks for them */
+	struct str display_path; /* The path as listed in the event. */
+	struct parts path; /* URL-escaped segments, which is how OPA matches them. */
 };
 
-/* -- reading ---------------------------------------------------------------- */
+/* -- Parsing -- */
 
-/* As a part of a URL's path: "a b" is a%20b. */
+/* Escapes a URL path segment: "a b" becomes "a%20b". */
 static struct str
 escaped(struct arena *arena, struct str part)
 {
@@ -38,7 +38,7 @@ static enum err
 read_path(struct arena *arena, struct str path, struct mask *mask,
     struct diag *diag)
 {
-	struct buf shown = { 0 };
+	struct buf display_path = { 0 };
 	struct str rest = path;
 
 	while (rest.len > 0 && rest.p[0] == '/' &&
@@ -51,25 +51,26 @@ read_path(struct arena *arena, struct str path, struct mask *mask,
 			break;
 		part = escaped(arena, part);
 		avec_push(arena, &mask->path.list, part);
-		buf_printf(&shown, "/" STR_FMT, STR_ARG(part));
+		buf_printf(&display_path, "/" STR_FMT, STR_ARG(part));
 		rest = str_from(rest.p + len, rest.len - len);
 	}
-	mask->shown = str_from(arena_strndup(arena, shown.data, shown.len),
-	    shown.len);
-	buf_fini(&shown);
+	mask->display_path = str_from(arena_strndup(arena, display_path.data,
+					  display_path.len),
+	    display_path.len);
+	buf_fini(&display_path);
 	if (path.len == 0 || rest.len > 0)
-		return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is no path "
+		return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is not a path "
 		    "such as /input/password", STR_ARG(path));
 	if (!str_eq_c(mask->path.list.items[0], "input") &&
 	    !str_eq_c(mask->path.list.items[0], "result") &&
 	    !str_eq_c(mask->path.list.items[0], "nd_builtin_cache"))
-		return err_set(diag, ERR_INVAL, STR_FMT ": only /input, /result "
-		    "and /nd_builtin_cache have masks", STR_ARG(path));
+		return err_set(diag, ERR_INVAL, STR_FMT ": only /input, "
+		    "/result and /nd_builtin_cache can be masked", STR_ARG(path));
 	return OK;
 }
 
 static struct str
-text_of(struct value rule, const char *name)
+get_string(struct value rule, const char *name)
 {
 	const struct value *found = value_object_find(rule, name);
 
@@ -82,7 +83,7 @@ read_mask(struct arena *arena, struct value rule, struct mask *ret,
     struct diag *diag)
 {
 	const struct value *found = value_object_find(rule, "value");
-	struct str op = text_of(rule, "op");
+	struct str op = get_string(rule, "op");
 
 	*ret = (struct mask){ .value = found != NULL ? *found : VALUE_NIL };
 	if (rule.tag == VALUE_STRING)
@@ -94,12 +95,12 @@ read_mask(struct arena *arena, struct value rule, struct mask *ret,
 	if (!ret->upsert && !str_eq_c(op, "remove"))
 		return err_set(diag, ERR_INVAL, "op: \"" STR_FMT "\" is "
 		    "neither remove nor upsert", STR_ARG(op));
-	return read_path(arena, text_of(rule, "path"), ret, diag);
+	return read_path(arena, get_string(rule, "path"), ret, diag);
 }
 
-/* -- changing --------------------------------------------------------------- */
+/* -- Applying -- */
 
-/* The place of the part in an object or an array; false where there is none. */
+/* Finds the index of a segment in an object or array. Returns false if it is absent. */
 static bool
 find(struct value v, struct str part, uint32_t *ret)
 {
@@ -127,7 +128,7 @@ find(struct value v, struct str part, uint32_t *ret)
 }
 
 static struct value
-without(struct arena *arena, struct value v, uint32_t at)
+remove_at(struct arena *arena, struct value v, uint32_t at)
 {
 	size_t size = v.tag == VALUE_OBJECT ? sizeof(*v.pairs) :
 					      sizeof(*v.items);
@@ -144,7 +145,7 @@ without(struct arena *arena, struct value v, uint32_t at)
 }
 
 static struct value
-with(struct arena *arena, struct value v, struct str part, uint32_t at,
+replace_at(struct arena *arena, struct value v, struct str part, uint32_t at,
     struct value item)
 {
 	struct value *items;
@@ -156,8 +157,8 @@ with(struct arena *arena, struct value v, struct str part, uint32_t at,
 	return value_array(items, v.len);
 }
 
-/* Changes what stands at the path below `v`. False, and nothing is changed, where there
- * is no such place. */
+/* Applies the mask below `v`. Returns false, leaving `v` unchanged, if the path
+ * does not exist. */
 static bool
 change_at(struct arena *arena, const struct mask *mask, size_t depth,
     struct value *v)
@@ -168,11 +169,11 @@ change_at(struct arena *arena, const struct mask *mask, size_t depth,
 	uint32_t at = 0;
 	bool found = find(*v, part, &at);
 
-	/* In objects a place is made. */
+	/* An upsert creates missing object keys. */
 	if (!found && (!mask->upsert || v->tag != VALUE_OBJECT))
 		return false;
 	if (last && !mask->upsert) {
-		*v = without(arena, *v, at);
+		*v = remove_at(arena, *v, at);
 		return true;
 	}
 	if (found)
@@ -182,7 +183,7 @@ change_at(struct arena *arena, const struct mask *mask, size_t depth,
 		inner = mask->value;
 	else if (!change_at(arena, mask, depth + 1, &inner))
 		return false;
-	*v = with(arena, *v, part, at, inner);
+	*v = replace_at(arena, *v, part, at, inner);
 	return true;
 }
 
@@ -216,12 +217,12 @@ mask_event(struct arena *arena, struct value rules, struct value *event,
 	for (uint32_t i = 0; i < rules.len && e == OK; i++) {
 		uint32_t at;
 
-		/* Of what is not there at all nothing is masked. */
+		/* A mask does not apply if its top-level field is absent. */
 		if (find(*event, masks[i].path.list.items[0], &at) &&
 		    change_at(arena, &masks[i], 0, event))
 			add_text(arena, event,
 			    masks[i].upsert ? "masked" : "erased",
-			    masks[i].shown);
+			    masks[i].display_path);
 	}
 	return e;
 }

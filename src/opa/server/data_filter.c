@@ -1,21 +1,22 @@
-/* /v1/compile/PATH: a rule as a filter for the rows of a data base. */
+/* /v1/compile/PATH: data filtering, which translates a rule to a SQL or UCAST
+ * row filter by partial evaluation. */
 #include "opa/server/internal.h"
 
-/* What is asked for. */
+/* The parsed request. */
 struct filter {
-	struct tool_unknowns how;
-	const char *mask; /* the rule that says what columns show; NULL = all */
+	struct tool_unknowns unknowns;
+	const char *mask; /* The column mask rule, or NULL. */
 	struct value input, mappings;
-	const char *const *dialects; /* "sql+postgresql": of several at once */
+	const char *const *dialects; /* Such as "sql+postgresql"; multi-target only. */
 	size_t n_dialects;
 	enum filter_target targets[FILTER__COUNT];
 	size_t n;
-	bool several;
+	bool multi_target;
 };
 
-#define SEVERAL "application/vnd.opa.multitarget+json"
+#define MULTI_TARGET "application/vnd.opa.multitarget+json"
 
-/* -- the request ------------------------------------------------------------ */
+/* -- Request -- */
 
 static MUST_CHECK enum err
 read_options(struct exchange *x, struct value options, struct filter *ret,
@@ -25,7 +26,7 @@ read_options(struct exchange *x, struct value options, struct filter *ret,
 	const struct value *mappings = ask_member(x, options,
 	    "targetSQLTableMappings");
 	enum err e = compile_texts(x, options, "disableInlining",
-	    &ret->how.whole, &ret->how.n_whole, diag);
+	    &ret->unknowns.whole, &ret->unknowns.n_whole, diag);
 
 	if (e == OK)
 		e = compile_texts(x, options, "targetDialects", &ret->dialects,
@@ -65,8 +66,8 @@ read_body(struct exchange *x, struct filter *ret, struct diag *diag)
 	options = ask_member(x, body, "options");
 	if (input != NULL && input->tag != VALUE_NULL)
 		ret->input = *input;
-	e = compile_texts(x, body, "unknowns", &ret->how.refs, &ret->how.n_refs,
-	    diag);
+	e = compile_texts(x, body, "unknowns", &ret->unknowns.refs,
+	    &ret->unknowns.n_refs, diag);
 	return e == OK && options != NULL ?
 	    read_options(x, *options, ret, diag) :
 	    e;
@@ -95,7 +96,7 @@ add_target(struct filter *filter, const char *dialect, struct diag *diag)
 	return OK;
 }
 
-/* By the header Accept, which must name one. */
+/* Selects the targets from the Accept header, which must have exactly one value. */
 static MUST_CHECK enum err
 read_targets(struct exchange *x, struct filter *ret, struct diag *diag)
 {
@@ -108,44 +109,44 @@ read_targets(struct exchange *x, struct filter *ret, struct diag *diag)
 	if (memchr(accept.p, ',', accept.len) != NULL)
 		return err_set(diag, ERR_INVAL,
 		    "Accept header: multiple headers not supported");
-	ret->several = str_eq_c(accept, SEVERAL);
-	for (size_t i = 0; ret->several && i < ret->n_dialects && e == OK; i++)
+	ret->multi_target = str_eq_c(accept, MULTI_TARGET);
+	for (size_t i = 0; ret->multi_target && i < ret->n_dialects && e == OK; i++)
 		e = add_target(ret, ret->dialects[i], diag);
-	for (unsigned i = 0; !ret->several && i < FILTER__COUNT; i++)
+	for (unsigned i = 0; !ret->multi_target && i < FILTER__COUNT; i++)
 		if (str_eq_c(accept, filter_kinds[i].accept))
 			ret->targets[ret->n++] = (enum filter_target)i;
-	return e != OK || ret->several || ret->n > 0 ?
+	return e != OK || ret->multi_target || ret->n > 0 ?
 	    e :
 	    err_set(diag, ERR_INVAL,
 		"Accept header: unsupported header: " STR_FMT, STR_ARG(accept));
 }
 
-/* -- the answer ------------------------------------------------------------- */
+/* -- Response -- */
 
-/* What the rule that masks says; false where that is an error, which is answered. */
+/* Evaluates the mask rule. On failure, responds with an error and returns false. */
 static bool
 find_masks(struct exchange *x, const struct filter *filter, struct value *ret)
 {
-	struct ask ask = { .input = filter->input, .plain = true };
-	bool good;
+	struct ask call = { .input = filter->input, .plain = true };
+	bool ok;
 
 	*ret = VALUE_UNDEF;
 	if (filter->mask == NULL)
 		return true;
-	ask.query = str_from_c(filter->mask);
-	good = ask_run(x, &ask);
-	if (good && ask.results.n > 0 && ask.results.list[0].n_exprs > 0)
-		*ret = value_copy(x->arena, ask.results.list[0].exprs[0]);
-	ask_fini(&ask);
-	if (!good || !value_defined(*ret) || ret->tag == VALUE_OBJECT)
-		return good;
-	/* Without masks all columns would be shown. */
+	call.query = str_from_c(filter->mask);
+	ok = ask_run(x, &call);
+	if (ok && call.results.n > 0 && call.results.list[0].n_exprs > 0)
+		*ret = value_copy(x->arena, call.results.list[0].exprs[0]);
+	ask_fini(&call);
+	if (!ok || !value_defined(*ret) || ret->tag == VALUE_OBJECT)
+		return ok;
+	/* Ignoring invalid masks would expose all columns. */
 	reply_fail(x, 500, "internal_error", NULL, "convert masks: %s is %s, "
-	    "and no object", filter->mask, value_type_name(*ret));
+	    "not an object", filter->mask, value_type_name(*ret));
 	return false;
 }
 
-/* {"query", "masks"}; nothing where no row passes. */
+/* Builds {"query", "masks"}, or undefined if no row can match. */
 static MUST_CHECK enum err
 add_filter(struct exchange *x, const struct filter *filter,
     const struct tool_rest *rest, enum filter_target target, struct value masks,
@@ -166,9 +167,9 @@ add_filter(struct exchange *x, const struct filter *filter,
 	return OK;
 }
 
-/* Clients keep the order of members, and these are not in that of their names. */
-static const char *const of_filter[] = { "query", "masks", NULL };
-static const char *const of_several[] = { "ucast", "postgresql", "mysql",
+/* Clients preserve the key order, which is not alphabetical. */
+static const char *const filter_keys[] = { "query", "masks", NULL };
+static const char *const target_keys[] = { "ucast", "postgresql", "mysql",
 	"sqlserver", "sqlite", NULL };
 
 static void
@@ -184,8 +185,8 @@ write_result(struct value object, const char *const *names, struct buf *out)
 			continue;
 		buf_printf(out, "%s\"%s\":", comma, *name);
 		comma = ",";
-		if (names == of_several)
-			write_result(*member, of_filter, out);
+		if (names == target_keys)
+			write_result(*member, filter_keys, out);
 		else
 			value_to_json(*member, JSON_HTML_ESCAPE, out);
 	}
@@ -193,7 +194,7 @@ write_result(struct value object, const char *const *names, struct buf *out)
 }
 
 static void
-answer(struct exchange *x, const struct filter *filter, const struct ask *ask,
+respond(struct exchange *x, const struct filter *filter, const struct ask *call,
     struct value masks)
 {
 	struct value_pair *pairs = arena_array(x->arena, FILTER__COUNT,
@@ -208,7 +209,7 @@ answer(struct exchange *x, const struct filter *filter, const struct ask *ask,
 		    &filter_kinds[filter->targets[i]];
 		bool sql = strcmp(kind->target, "sql") == 0;
 
-		e = add_filter(x, filter, &ask->rest, filter->targets[i], masks,
+		e = add_filter(x, filter, &call->rest, filter->targets[i], masks,
 		    &result, &diag);
 		if (value_defined(result))
 			pairs[n++] = (struct value_pair){
@@ -223,18 +224,18 @@ answer(struct exchange *x, const struct filter *filter, const struct ask *ask,
 		    NULL, "%s", diag.text);
 		return;
 	}
-	if (filter->several)
+	if (filter->multi_target)
 		result = value_object_from(pairs, n);
 	if (value_defined(result)) {
 		reply_member(x, "result");
-		write_result(result, filter->several ? of_several : of_filter,
-		    &x->json);
+		write_result(result,
+		    filter->multi_target ? target_keys : filter_keys, &x->json);
 	}
-	ask_tell(x, ask);
+	ask_tell(x, call);
 	reply_metrics(x);
 	reply_object(x);
-	x->answer->content_type = filter->several ?
-	    SEVERAL :
+	x->answer->content_type = filter->multi_target ?
+	    MULTI_TARGET :
 	    filter_kinds[filter->targets[0]].accept;
 	event_log(x,
 	    &(struct opa_decision){
@@ -242,38 +243,40 @@ answer(struct exchange *x, const struct filter *filter, const struct ask *ask,
 }
 
 static void
-translate(struct exchange *x, const struct filter *filter, struct ask *ask)
+translate(struct exchange *x, const struct filter *filter, struct ask *call)
 {
 	struct rego_errors errors = { .arena = x->arena };
 	struct value masks;
 
-	if (filter_check(&ask->rest, filter->targets, filter->n, filter->mappings,
+	if (filter_check(&call->rest, filter->targets, filter->n, filter->mappings,
 	    &errors) != OK)
 		reply_fail(x, 400, "evaluation_error", &errors,
 		    "error(s) occurred while evaluating query");
 	else if (find_masks(x, filter, &masks))
-		answer(x, filter, ask, masks);
+		respond(x, filter, call, masks);
 }
 
-/* A rule's name alone is one of the filter's package. */
+/* Qualifies a bare rule name with the package of the filter rule. */
 static const char *
-whole_path(struct exchange *x, const char *name, struct str of)
+qualify_rule(struct exchange *x, const char *name, struct str rule_path)
 {
-	const char *dot = strrchr(arena_strndup(x->arena, of.p, of.len), '.');
+	const char *dot = strrchr(arena_strndup(x->arena, rule_path.p,
+				      rule_path.len),
+	    '.');
 
 	return strncmp(name, "data.", 5) == 0 || dot == NULL ?
 	    name :
-	    arena_printf(x->arena, "%.*s.%s", (int)(of.len - strlen(dot)), of.p,
-		name);
+	    arena_printf(x->arena, "%.*s.%s",
+		(int)(rule_path.len - strlen(dot)), rule_path.p, name);
 }
 
 void
 filter_post(struct exchange *x)
 {
 	static const char *const nothing = "";
-	struct filter filter = { .how = { .for_now = true, .bare = true } };
-	struct ask ask = { .adhoc = true, .unknowns = &filter.how };
-	struct rego_filter_info said;
+	struct filter filter = { .unknowns = { .for_now = true, .bare = true } };
+	struct ask call = { .adhoc = true, .unknowns = &filter.unknowns };
+	struct rego_filter_info annotations;
 	struct str path;
 	struct diag diag = { 0 };
 
@@ -284,24 +287,24 @@ filter_post(struct exchange *x)
 		    diag.text);
 		return;
 	}
-	if (!ask_path_query(x, x->path, &ask.query, &path))
+	if (!ask_path_query(x, x->path, &call.query, &path))
 		return;
 	if (read_targets(x, &filter, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 		return;
 	}
-	said = rego_policy_filter(x->world->policy,
+	annotations = rego_policy_filter(x->world->policy,
 	    arena_strndup(x->arena, path.p, path.len), x->arena);
-	if (filter.how.n_refs == 0 && said.n_unknowns > 0)
-		filter.how.refs = said.unknowns;
-	else if (filter.how.n_refs == 0)
-		filter.how.refs = &nothing; /* is unknown */
-	if (filter.how.refs == said.unknowns)
-		filter.how.n_refs = said.n_unknowns;
-	filter.mask = filter.mask == NULL ? said.mask :
-					    whole_path(x, filter.mask, path);
-	ask.input = filter.input;
-	if (ask_run(x, &ask))
-		translate(x, &filter, &ask);
-	ask_fini(&ask);
+	if (filter.unknowns.n_refs == 0 && annotations.n_unknowns > 0)
+		filter.unknowns.refs = annotations.unknowns;
+	else if (filter.unknowns.n_refs == 0)
+		filter.unknowns.refs = &nothing; /* There are no unknowns. */
+	if (filter.unknowns.refs == annotations.unknowns)
+		filter.unknowns.n_refs = annotations.n_unknowns;
+	filter.mask = filter.mask == NULL ? annotations.mask :
+					    qualify_rule(x, filter.mask, path);
+	call.input = filter.input;
+	if (ask_run(x, &call))
+		translate(x, &filter, &call);
+	ask_fini(&call);
 }

@@ -1,56 +1,57 @@
-/* Documents: what /v1/data and /v0/data say of them. */
+/* The Data API's read endpoints: GET and POST /v1/data, and the /v0/data webhook. */
 #include "opa/server/internal.h"
 #include "regent/version.h"
 
 static void
-tell_provenance(struct exchange *x)
+add_provenance(struct exchange *x)
 {
-	const struct world *world = x->world;
+	const struct world *snapshot = x->world;
 
 	if (!ask_flag(x, "provenance"))
 		return;
 	reply_member(x, "provenance");
-	/* Builds are the same whenever they are made, but OPA's SDK for JavaScript
-	 * refuses an answer where this is no time. */
+	/* Builds are reproducible and have no timestamp, but OPA's JavaScript
+	 * SDK requires a valid one. */
 	buf_add_c(&x->json, "{\"version\":\"" REGENT_VERSION "\","
 	    "\"build_commit\":\"\",\"build_timestamp\":\"1970-01-01T00:00:00Z\","
 	    "\"build_hostname\":\"\"");
-	for (size_t i = 0; i < world->n_bundles; i++) {
+	for (size_t i = 0; i < snapshot->n_bundles; i++) {
 		buf_add_c(&x->json, i == 0 ? ",\"bundles\":{" : ",");
-		value_to_json(value_string_c(world->bundles[i].name),
+		value_to_json(value_string_c(snapshot->bundles[i].name),
 		    JSON_HTML_ESCAPE, &x->json);
 		buf_add_c(&x->json, ":{\"revision\":");
-		value_to_json(value_string_c(world->bundles[i].revision),
+		value_to_json(value_string_c(snapshot->bundles[i].revision),
 		    JSON_HTML_ESCAPE, &x->json);
 		buf_add_byte(&x->json, '}');
 	}
-	buf_add_c(&x->json, world->n_bundles > 0 ? "}}" : "}");
+	buf_add_c(&x->json, snapshot->n_bundles > 0 ? "}}" : "}");
 }
 
-/* The answer to /v1/data; an undefined document is no member of it. */
+/* Evaluates the document and writes the /v1/data response. An undefined
+ * document has no "result". */
 static void
-data_answer(struct exchange *x, struct value input, bool warn)
+data_respond(struct exchange *x, struct value input, bool warn)
 {
-	struct ask ask = { .input = input,
+	struct ask call = { .input = input,
 		.strict = ask_flag(x, "strict-builtin-errors") };
 	struct value result = VALUE_UNDEF;
 
-	if (!ask_path_query(x, x->path, &ask.query, NULL))
+	if (!ask_path_query(x, x->path, &call.query, NULL))
 		return;
-	if (!ask_run(x, &ask))
+	if (!ask_run(x, &call))
 		goto out;
-	if (ask.results.n > 0)
-		result = ask.results.list[0].exprs[0];
+	if (call.results.n > 0)
+		result = call.results.list[0].exprs[0];
 	if (x->opa->config.decision_ids || x->opa->config.log.ledger != NULL)
 		reply_text(x, "decision_id", str_from_c(reply_id(x)));
-	tell_provenance(x);
+	add_provenance(x);
 	if (value_defined(result) || ask_explain(x) == TRACE_FULL)
-		ask_tell(x, &ask);
-	stopwatch_count(&x->watch, "server_query_cache_hit", ask.hit);
+		ask_tell(x, &call);
+	stopwatch_count(&x->watch, "server_query_cache_hit", call.hit);
 	reply_metrics(x);
 	if (value_defined(result)) {
 		reply_value(x, "result", result);
-		labels_tell(x, &ask.labels);
+		labels_tell(x, &call.labels);
 	}
 	if (warn) {
 		reply_member(x, "warning");
@@ -61,7 +62,7 @@ data_answer(struct exchange *x, struct value input, bool warn)
 out:
 	event_log(x, &(struct opa_decision){ .path = x->path, .input = input,
 	    .result = result});
-	ask_fini(&ask);
+	ask_fini(&call);
 }
 
 void
@@ -80,7 +81,7 @@ data_get(struct exchange *x)
 		return;
 	}
 	stopwatch_lap(&x->watch, "rego_input_parse");
-	data_answer(x, input, false);
+	data_respond(x, input, false);
 }
 
 void
@@ -104,14 +105,15 @@ data_post(struct exchange *x)
 	if (found != NULL && found->tag != VALUE_NULL)
 		input = *found;
 	stopwatch_lap(&x->watch, "rego_input_parse");
-	data_answer(x, input, !value_defined(input));
+	data_respond(x, input, !value_defined(input));
 }
 
-/* -- webhooks: the body is the input, and the answer is the document -------- */
+/* -- Webhooks: the body is the input, and the response is the document -- */
 
-/* Is it there, but undefined? So it is where a rule stands on the way to it. */
+/* Returns true if a rule is at or above the path, which makes the document
+ * undefined instead of missing. */
 static bool
-has_rule(const struct exchange *x, struct str shown)
+has_rule(const struct exchange *x, struct str display_path)
 {
 	size_t n = rego_policy_n_rules(x->world->policy);
 
@@ -119,8 +121,10 @@ has_rule(const struct exchange *x, struct str shown)
 		struct str path =
 		    str_from_c(rego_policy_rule(x->world->policy, i).path);
 
-		if (str_starts_with(shown, path) && (shown.len == path.len ||
-		    shown.p[path.len] == '.' || shown.p[path.len] == '['))
+		if (str_starts_with(display_path, path) &&
+		    (display_path.len == path.len ||
+			display_path.p[path.len] == '.' ||
+			display_path.p[path.len] == '['))
 			return true;
 	}
 	return false;
@@ -130,32 +134,33 @@ static void
 webhook(struct exchange *x, struct str path)
 {
 	struct opa_decision decision = { .path = path };
-	struct ask ask = { 0 };
+	struct ask call = { 0 };
 	struct diag diag = { 0 };
-	struct str shown;
+	struct str display_path;
 
-	if (ask_document(x, &ask.input, &diag) != OK) {
+	if (ask_document(x, &call.input, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "unexpected parse "
 		    "error for input: body contains malformed input document: "
 		    "%s", diag.text);
 		return;
 	}
-	if (!value_defined(ask.input))
-		ask.input = VALUE_NIL;
-	if (!ask_path_query(x, path, &ask.query, &shown))
+	if (!value_defined(call.input))
+		call.input = VALUE_NIL;
+	if (!ask_path_query(x, path, &call.query, &display_path))
 		return;
-	if (ask_run(x, &ask) && ask.results.n == 0) {
+	if (ask_run(x, &call) && call.results.n == 0) {
 		reply_fail(x, 404, "undefined_document", NULL,
-		    "document %s: " STR_FMT, has_rule(x, shown) ? "undefined" :
-		    "missing", STR_ARG(shown));
+		    "document %s: " STR_FMT,
+		    has_rule(x, display_path) ? "undefined" : "missing",
+		    STR_ARG(display_path));
 	} else if (x->answer->status == 0) {
-		decision.result = ask.results.list[0].exprs[0];
+		decision.result = call.results.list[0].exprs[0];
 		value_to_json(decision.result, JSON_HTML_ESCAPE, &x->json);
 		reply_json(x);
 	}
-	decision.input = ask.input;
+	decision.input = call.input;
 	event_log(x, &decision);
-	ask_fini(&ask);
+	ask_fini(&call);
 }
 
 void

@@ -1,5 +1,5 @@
-/* HTTP before the API: what comes in on the loop is answered there where that is quick,
- * and else by threads. */
+/* Connects the HTTP server to the OPA API. Cheap requests are handled on the
+ * event loop, all others by a worker pool. */
 #include <stdarg.h>
 
 #include "net/net.h"
@@ -7,7 +7,7 @@
 
 struct opa_server {
 	struct net_pool *pool;
-	atomic_bool stopping; /* cancels what is evaluated */
+	atomic_bool stopping; /* Cancels running evaluations. */
 	struct opa_owner owner;
 };
 
@@ -18,7 +18,7 @@ struct job {
 	struct arena *arena;
 	VEC(struct opa_header) headers;
 	struct opa_request request;
-	struct opa_answer answer;
+	struct opa_answer response;
 };
 
 static void
@@ -29,44 +29,44 @@ job_run(void *data)
 
 	if (job->opa == NULL)
 		job->opa = owner->pick(owner->owner, &job->request,
-		    &job->answer);
+		    &job->response);
 	if (job->opa != NULL)
 		opa_ask(job->opa, &job->request, &job->server->stopping,
-		    &job->answer);
+		    &job->response);
 }
 
 static void
-count(const struct opa_server *server, const struct http_answer *answer)
+count(const struct opa_server *server, const struct http_answer *response)
 {
 	if (server->owner.count != NULL)
-		server->owner.count(server->owner.owner, answer);
+		server->owner.count(server->owner.owner, response);
 }
 
 static void
 job_free(struct job *job)
 {
-	buf_fini(&job->answer.printed);
+	buf_fini(&job->response.printed);
 	arena_free(job->arena);
 	mem_free(job);
 }
 
-/* Hands over what was answered. */
+/* Moves the job's response to the HTTP server. */
 static void
-job_tell(struct job *job, struct http_answer *ret)
+job_respond(struct job *job, struct http_answer *ret)
 {
 	static const struct http_field vary[] = { { "Vary", "Accept-Encoding" },
 		{ NULL, NULL } };
 
-	*ret = (struct http_answer){ .status = job->answer.status,
-		.content_type = job->answer.content_type,
-		.encoding = job->answer.packed ? "gzip" : NULL,
-		.fields = job->answer.varies ? vary : NULL,
-		.body = job->answer.body };
-	if (job->answer.allow[0] != '\0')
-		http_allow(ret, job->answer.allow);
-	if (job->answer.printed.len > 0)
+	*ret = (struct http_answer){ .status = job->response.status,
+		.content_type = job->response.content_type,
+		.encoding = job->response.packed ? "gzip" : NULL,
+		.fields = job->response.varies ? vary : NULL,
+		.body = job->response.body };
+	if (job->response.allow[0] != '\0')
+		http_allow(ret, job->response.allow);
+	if (job->response.printed.len > 0)
 		log_info("print: " STR_FMT,
-		    STR_ARG(buf_str(&job->answer.printed)));
+		    STR_ARG(buf_str(&job->response.printed)));
 	count(job->server, ret);
 }
 
@@ -74,10 +74,10 @@ static void
 job_done(void *data)
 {
 	struct job *job = data;
-	struct http_answer answer;
+	struct http_answer response;
 
-	job_tell(job, &answer);
-	http_later_end(job->later, &answer);
+	job_respond(job, &response);
+	http_later_end(job->later, &response);
 	job_free(job);
 }
 
@@ -92,35 +92,35 @@ add_header(void *ctx, const char *name, const char *value)
 }
 
 static struct str
-keep(struct job *job, struct str text)
+job_copy(struct job *job, struct str text)
 {
 	return str_from(arena_strndup(job->arena, text.p, text.len), text.len);
 }
 
-/* What it borrows of the request is its own from now on. */
+/* Copies everything that the job borrows from the HTTP request. */
 static void
-job_keep(struct job *job, const struct http_request *request)
+job_copy_request(struct job *job, const struct http_request *request)
 {
 	struct opa_request *own = &job->request;
 	char from[HTTP_FROM_MAX];
 
 	http_from(request, from);
-	own->from = keep(job, str_from_c(from));
-	own->method = keep(job, own->method);
-	own->target = keep(job, own->target);
-	own->body = keep(job, own->body);
-	own->who = keep(job, own->who);
+	own->from = job_copy(job, str_from_c(from));
+	own->method = job_copy(job, own->method);
+	own->target = job_copy(job, own->target);
+	own->body = job_copy(job, own->body);
+	own->who = job_copy(job, own->who);
 	for (size_t i = 0; i < job->headers.n; i++) {
 		struct opa_header *header = &job->headers.items[i];
 
-		header->name = keep(job, header->name);
-		header->value = keep(job, header->value);
+		header->name = job_copy(job, header->name);
+		header->value = job_copy(job, header->value);
 	}
 }
 
 void
-opa_serve(struct opa_server *server, struct opa *opa, struct str who,
-    const struct http_request *request, struct http_answer *answer)
+opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
+    const struct http_request *request, struct http_answer *response)
 {
 	struct job *job = mem_zalloc(sizeof(*job));
 
@@ -134,39 +134,39 @@ opa_serve(struct opa_server *server, struct opa *opa, struct str who,
 		.headers = job->headers.items,
 		.n_headers = job->headers.n,
 		.body = request->body,
-		.who = who,
+		.who = principal,
 	};
-	if (opa != NULL && opa_ask_quickly(opa, &job->request, &job->answer)) {
-		job_tell(job, answer);
+	if (opa != NULL && opa_ask_quickly(opa, &job->request, &job->response)) {
+		job_respond(job, response);
 		job_free(job);
 		return;
 	}
-	job_keep(job, request);
+	job_copy_request(job, request);
 	if (net_pool_submit(server->pool, job_run, job_done, job) == OK) {
 		job->later = http_later(request);
 		return;
 	}
 	job_free(job);
-	http_fail(answer, 503, "too many requests wait for an answer");
-	answer->retry_after_s = 1;
-	count(server, answer);
+	http_fail(response, 503, "too many requests are queued");
+	response->retry_after_s = 1;
+	count(server, response);
 }
 
 void
-opa_serve_refusal(struct http_answer *answer, unsigned status, const char *code,
+opa_serve_refusal(struct http_answer *response, unsigned status, const char *code,
     const char *fmt, ...)
 {
-	struct opa_answer said = { 0 };
+	struct opa_answer error = { 0 };
 	struct buf text = { 0 };
 	va_list ap;
 
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	opa_refuse(&said, status, code, "%s", buf_cstr(&text));
-	answer->status = said.status;
-	buf_fini(&answer->body);
-	answer->body = said.body;
+	opa_refuse(&error, status, code, "%s", buf_cstr(&text));
+	response->status = error.status;
+	buf_fini(&response->body);
+	response->body = error.body;
 	buf_fini(&text);
 }
 

@@ -1,14 +1,15 @@
-/* Groups: what the kernel tells of them, as the cpu and memory of a target.
+/* Collects a target's CPU and memory utilization from a cgroup, a process or
+ * the whole machine.
  *
- * Of a total that grows the first look is only where it starts; so it is when
- * it went back or the group is another one. */
-#include "metrics/collect/proc.h"
+ * The first reading of a cumulative counter is only a baseline. So is a reading
+ * after the counter decreased or the process was replaced. */
+#include "metrics/collect/procfs.h"
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
 
 enum {
-	GROUP_INTERVAL_S = 5, /* default */
+	GROUP_INTERVAL_S = 5, /* Default. */
 	GROUP_INTERVAL_MAX_S = 60,
 };
 
@@ -30,13 +31,13 @@ static const char *const uses[] = {
 
 struct group {
 	enum group_kind kind;
-	const char *where; /* path, pid file, or "machine" */
+	const char *path; /* Path, PID file, or "machine". */
 	struct str target;
-	enum group_use cpu, memory; /* what they are made of */
-	double cpus, memory_max; /* as configured; 0 = as the kernel says */
+	enum group_use cpu, memory; /* The measure reported for each. */
+	double cpus, memory_max; /* Configured limits; 0 uses the kernel's. */
 	unsigned interval_s, wait_s;
-	int up; /* 1, 0, or -1 = not known yet */
-	bool known; /* `last` is */
+	int up; /* 1, 0, or -1 before the first poll. */
+	bool known; /* `last` is valid. */
 	struct group_seen last;
 	int64_t last_ns;
 };
@@ -52,28 +53,28 @@ group_read(const struct group *group, struct group_seen *ret, struct diag *diag)
 {
 	switch (group->kind) {
 	case GROUP_CGROUP:
-		return group_read_cgroup(group->where, ret, diag);
+		return group_read_cgroup(group->path, ret, diag);
 	case GROUP_PROCESS:
-		return group_read_process(group->where, ret, diag);
+		return group_read_process(group->path, ret, diag);
 	case GROUP_MACHINE:
 		break;
 	}
 	return group_read_machine(ret, diag);
 }
 
-/* Of what grows: how much since the last look; -1 = not known. */
+/* Returns a counter's increase since the last reading, or -1 if unknown. */
 static double
-grew(const struct group *group, double now, double last)
+increase(const struct group *group, double now, double last)
 {
 	return group->known && now >= 0 && last >= 0 && now >= last ?
 	    now - last : -1;
 }
 
 static double
-throttled_share(const struct group *group, const struct group_seen *seen)
+throttled_share(const struct group *group, const struct group_seen *usage)
 {
-	double periods = grew(group, seen->periods, group->last.periods);
-	double throttled = grew(group, seen->throttled, group->last.throttled);
+	double periods = increase(group, usage->periods, group->last.periods);
+	double throttled = increase(group, usage->throttled, group->last.throttled);
 
 	if (periods < 0 || throttled < 0)
 		return -1;
@@ -81,98 +82,99 @@ throttled_share(const struct group *group, const struct group_seen *seen)
 }
 
 static double
-cpu_share(const struct group *group, const struct group_seen *seen,
+cpu_share(const struct group *group, const struct group_seen *usage,
     double seconds)
 {
-	double cpus = group->cpus > 0 ? group->cpus : seen->cpus;
-	double used = grew(group, seen->cpu_s, group->last.cpu_s);
+	double cpus = group->cpus > 0 ? group->cpus : usage->cpus;
+	double used = increase(group, usage->cpu_s, group->last.cpu_s);
 
 	switch (group->cpu) {
 	case GROUP_THROTTLED:
-		return throttled_share(group, seen);
+		return throttled_share(group, usage);
 	case GROUP_PRESSURE:
-		return seen->cpu_pressure;
+		return usage->cpu_pressure;
 	case GROUP_NONE:
 		return -1;
 	case GROUP_USAGE:
 		break;
 	}
-	if (seen->cpu_share >= 0)
-		return seen->cpu_share;
+	if (usage->cpu_share >= 0)
+		return usage->cpu_share;
 	return used < 0 || cpus <= 0 || seconds <= 0 ? -1 :
 	    used / seconds / cpus;
 }
 
 static double
-memory_share(const struct group *group, const struct group_seen *seen)
+memory_share(const struct group *group, const struct group_seen *usage)
 {
-	double most = group->memory_max > 0 ? group->memory_max :
-	    seen->memory_max;
+	double limit = group->memory_max > 0 ? group->memory_max :
+	    usage->memory_max;
 
 	if (group->memory == GROUP_PRESSURE)
-		return seen->memory_pressure;
-	if (group->memory != GROUP_USAGE || seen->memory < 0 || most <= 0)
+		return usage->memory_pressure;
+	if (group->memory != GROUP_USAGE || usage->memory < 0 || limit <= 0)
 		return -1;
-	return seen->memory / most;
+	return usage->memory / limit;
 }
 
 static void
-tell(const struct groups *groups, const struct group *group, const char *what,
-    double share)
+report_metric(const struct groups *groups, const struct group *group,
+    const char *name, double share)
 {
 	if (share >= 0)
-		groups->owner->fact(groups->owner->arg, group->where, what,
+		groups->owner->fact(groups->owner->arg, group->path, name,
 		    share);
 }
 
 static void
-group_take(const struct groups *groups, struct group *group,
-    const struct group_seen *seen)
+group_emit(const struct groups *groups, struct group *group,
+    const struct group_seen *usage)
 {
-	struct source_take take = { .name = group->target };
+	struct source_take update = { .name = group->target };
 	double seconds = (double)(clock_mono_ns() - group->last_ns) /
 	    (double)NS_PER_S;
-	double cpu = cpu_share(group, seen, seconds);
-	double memory = memory_share(group, seen);
+	double cpu = cpu_share(group, usage, seconds);
+	double memory = memory_share(group, usage);
 
 	if (cpu >= 0 && cpu <= SIGNAL_GAUGE_MAX) {
-		take.sums.cpu_sum = cpu;
-		take.sums.cpu_n = 1;
+		update.sums.cpu_sum = cpu;
+		update.sums.cpu_n = 1;
 	}
 	if (memory >= 0 && memory <= SIGNAL_GAUGE_MAX) {
-		take.sums.memory_sum = memory;
-		take.sums.memory_n = 1;
+		update.sums.memory_sum = memory;
+		update.sums.memory_n = 1;
 	}
-	tell(groups, group, "throttled", throttled_share(group, seen));
-	tell(groups, group, "cpu_pressure", seen->cpu_pressure);
-	tell(groups, group, "memory_pressure", seen->memory_pressure);
-	if (take.sums.cpu_n + take.sums.memory_n != 0)
-		source_give(groups->owner, group->where, &take);
+	report_metric(groups, group, "throttled", throttled_share(group, usage));
+	report_metric(groups, group, "cpu_pressure", usage->cpu_pressure);
+	report_metric(groups, group, "memory_pressure", usage->memory_pressure);
+	if (update.sums.cpu_n + update.sums.memory_n != 0)
+		source_give(groups->owner, group->path, &update);
 }
 
 static void
 group_poll(const struct groups *groups, struct group *group)
 {
-	struct group_seen seen;
+	struct group_seen usage;
 	struct diag diag = { 0 };
-	bool up = group_read(group, &seen, &diag) == OK;
+	bool up = group_read(group, &usage, &diag) == OK;
 	char text[DIAG_TEXT_MAX];
 
 	if (!up && group->up != 0) {
 		diag_format(&diag, text, sizeof(text));
-		log_warn("%s %s: %s", kinds[group->kind], group->where, text);
+		log_warn("cannot read resource usage: type=%s path=%s error=%s",
+		    kinds[group->kind], group->path, text);
 	} else if (up && group->up == 0) {
-		log_info("%s %s: is there again", kinds[group->kind],
-		    group->where);
+		log_info("collector recovered: type=%s path=%s", kinds[group->kind],
+		    group->path);
 	}
 	group->up = up;
-	groups->owner->fact(groups->owner->arg, group->where, "up", up);
-	if (!up || seen.born != group->last.born)
+	groups->owner->fact(groups->owner->arg, group->path, "up", up);
+	if (!up || usage.born != group->last.born)
 		group->known = false;
 	if (!up)
 		return;
-	group_take(groups, group, &seen);
-	group->last = seen;
+	group_emit(groups, group, &usage);
+	group->last = usage;
 	group->last_ns = clock_mono_ns();
 	group->known = true;
 }
@@ -192,7 +194,7 @@ groups_poll(struct groups *groups)
 	}
 }
 
-/* -- their configuration -------------------------------------------------- */
+/* -- Configuration -- */
 
 WIRE_STRUCT(group_said, SOURCE_KEYS_GROUP)
 static const struct wire_spec group_fields[] = { SOURCE_KEYS_GROUP(WIRE_SPEC) };
@@ -209,16 +211,16 @@ parse_use(struct str text, const char *name, bool throttled,
 			*ret = (enum group_use)i;
 			return OK;
 		}
-	return err_set(diag, ERR_INVAL, "\"%s\": " STR_FMT " is none of "
+	return err_set(diag, ERR_INVAL, "\"%s\": " STR_FMT " is not one of "
 	    "usage,%s pressure, none", name, STR_ARG(text),
 	    throttled ? " throttled," : "");
 }
 
 static enum err
-parse_limits(const struct group_said *said, struct group *group,
+parse_limits(const struct group_said *parsed, struct group *group,
     struct diag *diag)
 {
-	struct value cpus = said->cpus;
+	struct value cpus = parsed->cpus;
 	uint64_t bytes = 0, interval = 0;
 	enum err e;
 
@@ -229,10 +231,10 @@ parse_limits(const struct group_said *said, struct group *group,
 			return err_set(diag, ERR_INVAL,
 			    "\"cpus\" is not a positive number");
 	}
-	e = source_get_number(said->memory_bytes, "memory_bytes", 0, 1,
+	e = source_get_number(parsed->memory_bytes, "memory_bytes", 0, 1,
 	    UINT64_C(1) << 60, &bytes, diag);
 	if (e == OK)
-		e = source_get_number(said->interval_s, "interval_s",
+		e = source_get_number(parsed->interval_s, "interval_s",
 		    GROUP_INTERVAL_S, 1, GROUP_INTERVAL_MAX_S, &interval, diag);
 	group->memory_max = (double)bytes;
 	group->interval_s = (unsigned)interval;
@@ -243,35 +245,35 @@ static enum err
 group_parse(struct arena *arena, struct value v, struct group *group,
     struct diag *diag)
 {
-	static const char *const places[] = {
+	static const char *const path_keys[] = {
 		[GROUP_CGROUP] = "path", [GROUP_PROCESS] = "pid_file",
 	};
-	struct group_said said;
-	struct str where = STR("machine");
+	struct group_said parsed;
+	struct str path_name = STR("machine");
 	enum err e = wire_check(v, group_fields, ARRAY_LEN(group_fields),
 	    kinds[group->kind], diag);
 
-	group_said_read(v, &said);
-	for (size_t i = 0; e == OK && i < ARRAY_LEN(places); i++) {
-		struct str place = i == GROUP_CGROUP ? said.path :
-		    said.pid_file;
+	group_said_read(v, &parsed);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(path_keys); i++) {
+		struct str path = i == GROUP_CGROUP ? parsed.path :
+		    parsed.pid_file;
 
-		if ((place.len != 0) != (i == group->kind))
+		if ((path.len != 0) != (i == group->kind))
 			return err_set(diag, ERR_INVAL, "\"%s\" is %s",
-			    places[i],
-			    place.len == 0 ? "missing" : "not for here");
-		if (place.len != 0)
-			where = place;
+			    path_keys[i],
+			    path.len == 0 ? "missing" : "not allowed here");
+		if (path.len != 0)
+			path_name = path;
 	}
 	if (e == OK)
-		e = parse_use(said.cpu, "cpu", group->kind == GROUP_CGROUP,
+		e = parse_use(parsed.cpu, "cpu", group->kind == GROUP_CGROUP,
 		    &group->cpu, diag);
 	if (e == OK)
-		e = parse_use(said.memory, "memory", false, &group->memory, diag);
+		e = parse_use(parsed.memory, "memory", false, &group->memory, diag);
 	if (e == OK)
-		e = parse_limits(&said, group, diag);
-	group->where = arena_strndup(arena, where.p, where.len);
-	group->target = said.target;
+		e = parse_limits(&parsed, group, diag);
+	group->path = arena_strndup(arena, path_name.p, path_name.len);
+	group->target = parsed.target;
 	group->up = -1;
 	return e;
 }

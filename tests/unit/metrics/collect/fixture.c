@@ -1,5 +1,5 @@
 /* An owner of sources that keeps what it is told. */
-#include "gather.h"
+#include "fixture.h"
 
 #include "rego/tool.h"
 

@@ -1,5 +1,5 @@
 /* All sources together, over real sockets. */
-#include "gather.h"
+#include "fixture.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -1,26 +1,27 @@
-/* Delta bundles: operations on data, in patch.json.
+/* Delta bundles: operations on data, listed in patch.json.
  *
- *	{"data": [{"op": "upsert", "path": "/a/b", "value": 1}, ...]}
+ *   {"data": [{"op": "upsert", "path": "/a/b", "value": 1}, ...]}
  *
- * `upsert` puts a value and makes what is missing above it, `replace` needs a
- * value there, `remove` takes one away. Values never change, so each operation
- * copies the collections on its way: how much that may be has a limit. */
+ * `upsert` sets a value and creates missing parents, `replace` requires an
+ * existing value, and `remove` deletes one. Values are immutable, so each
+ * operation copies the collections along its path. BUNDLE_PATCH_COPY_MAX limits
+ * the total. */
 #include "opa/bundle/files.h"
 
 #define PATCH "patch.json"
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Parsing -- */
 
 static MUST_CHECK enum err
-refuse(struct diag *diag, uint32_t i, const char *why)
+refuse(struct diag *diag, uint32_t i, const char *reason)
 {
 	return err_at(diag, ERR_REFUSED, PATCH, 0, 0, "operation %u: %s",
-	    (unsigned)i + 1, why);
+	    (unsigned)i + 1, reason);
 }
 
-/* The path without slashes at its ends. */
+/* Returns the operation's path without leading and trailing slashes. */
 static struct str
-path_of(struct value operation)
+operation_path(struct value operation)
 {
 	const struct value *path = value_object_get_c(operation, "path");
 	struct str s = value_str(*path);
@@ -55,7 +56,7 @@ check(struct arena *arena, const struct bundle *bundle, uint32_t i,
 		return refuse(diag, i, "op is not upsert, replace or remove");
 	if (path == NULL || path->tag != VALUE_STRING)
 		return refuse(diag, i, "there is no path");
-	s = path_of(operation);
+	s = operation_path(operation);
 	for (size_t k = 0; k < s.len; k++)
 		depth += s.p[k] == '/';
 	if (s.len == 0)
@@ -74,7 +75,7 @@ enum err
 bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
     struct diag *diag)
 {
-	/* Room for the documents around a value. */
+	/* Leave depth for the documents that will enclose a value. */
 	const struct json_limits limits = {
 		.bytes = BUNDLE_FILE_BYTES_MAX,
 		.depth = VALUE_DEPTH_MAX - BUNDLE_PATH_DEPTH_MAX,
@@ -93,7 +94,7 @@ bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
 			    inner.col, "%s", inner.text);
 	list = value_object_get_c(root.tag == VALUE_OBJECT ? root :
 	    value_object_from(NULL, 0), "data");
-	/* Without an operation it is like any other bundle. */
+	/* A bundle without operations is a snapshot bundle. */
 	if (list == NULL || list->tag != VALUE_ARRAY || list->len == 0)
 		return OK;
 	if (list->len > BUNDLE_PATCHES_MAX)
@@ -112,14 +113,14 @@ bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
 	return e;
 }
 
-/* -- applying ------------------------------------------------------------- */
+/* -- Applying -- */
 
 enum op { OP_UPSERT, OP_REPLACE, OP_REMOVE };
 
 struct patcher {
 	struct arena *arena;
 	enum op op;
-	struct str path; /* what is left of it */
+	struct str path; /* The remaining components. */
 	struct value value;
 	size_t copied;
 	struct diag *diag;
@@ -131,7 +132,7 @@ not_found(const struct patcher *p)
 	return err_set(p->diag, ERR_NOTFOUND, "document does not exist");
 }
 
-/* Takes the next component, with ~1 and ~0 for "/" and "~". */
+/* Consumes the next JSON Pointer component (RFC 6901), decoding ~1 and ~0. */
 static struct str
 next_token(struct patcher *p)
 {
@@ -201,9 +202,9 @@ apply_object(struct patcher *p, struct str token, struct value *v)
 	return OK;
 }
 
-/* An index of the array, or with "-" its end. */
+/* Parses an array index. For an upsert, "-" means the end. */
 static bool
-index_of(const struct patcher *p, struct str token, uint32_t len, uint32_t *ret)
+parse_index(const struct patcher *p, struct str token, uint32_t len, uint32_t *ret)
 {
 	bool add = p->op == OP_UPSERT && p->path.len == 0;
 	uint64_t i = 0;
@@ -233,7 +234,7 @@ apply_array(struct patcher *p, struct str token, struct value *v)
 	uint32_t at, n = 0;
 	enum err e;
 
-	if (!index_of(p, token, v->len, &at))
+	if (!parse_index(p, token, v->len, &at))
 		return not_found(p);
 	e = count(p, (v->len + 1) * sizeof(*items));
 	if (e != OK)
@@ -256,7 +257,8 @@ apply_array(struct patcher *p, struct str token, struct value *v)
 	return OK;
 }
 
-/* What is at the rest of the path in `v`. As deep as paths are. */
+/* Applies the operation at the remaining path within `v`. The path depth bounds
+ * the recursion. */
 static enum err
 apply(struct patcher *p, struct value *v)
 {
@@ -285,7 +287,7 @@ bundle_patch(struct arena *arena, struct value patch, struct value *data,
 		p.op = str_eq_c(value_str(*op), "upsert") ? OP_UPSERT :
 		    str_eq_c(value_str(*op), "remove") ? OP_REMOVE :
 		    OP_REPLACE;
-		p.path = path_of(operation);
+		p.path = operation_path(operation);
 		p.value = v == NULL ? VALUE_NIL : *v;
 		e = apply(&p, &result);
 	}

@@ -1,24 +1,24 @@
-/* ?rule_labels: what annotations say of the rules that held in an evaluation. Only a traced
- * one tells which these are, so the others pay nothing for it. */
+/* Implements ?rule_labels, which returns the annotation labels of the rules
+ * that succeeded. It uses tracing, so other requests pay nothing for it. */
 #include "opa/server/internal.h"
 
 static void
-note_rule(struct labels *labels, const struct ast_rule *rule)
+record_rule(struct labels *labels, const struct ast_rule *rule)
 {
-	struct value said;
+	struct value rule_labels;
 
 	if (map_get(&labels->seen,
 		str_from((const char *)&rule, sizeof(rule))) != NULL)
 		return;
 	IGNORE_RESULT(map_put(&labels->seen, str_from(arena_memdup(labels->arena, &rule,
 	    sizeof(rule)), sizeof(rule)), labels));
-	said = rego_query_labels(labels->query, rule, labels->arena);
-	if (!value_defined(said))
+	rule_labels = rego_query_labels(labels->query, rule, labels->arena);
+	if (!value_defined(rule_labels))
 		return;
 	for (size_t i = 0; i < labels->list.n; i++)
-		if (value_eq(labels->list.items[i], said))
+		if (value_eq(labels->list.items[i], rule_labels))
 			return;
-	avec_push(labels->arena, &labels->list, said);
+	avec_push(labels->arena, &labels->list, rule_labels);
 }
 
 static void
@@ -27,7 +27,7 @@ on_event(void *ctx, const struct trace_event *event)
 	struct labels *labels = ctx;
 
 	if (event->op == TRACE_EXIT && event->rule != NULL)
-		note_rule(labels, event->rule);
+		record_rule(labels, event->rule);
 	if (labels->next != NULL)
 		labels->next->event(labels->next->ctx, event);
 }

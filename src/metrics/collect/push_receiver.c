@@ -1,60 +1,61 @@
-/* Series that others send. */
-#include "metrics/collect/receiver.h"
+/* Converts pushed cumulative and delta series to per-second updates, with
+ * deduplication and counter reset detection. */
+#include "metrics/collect/push_receiver.h"
 
 #include <math.h>
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
 
-enum { DELTAS_KEPT = 8 }; /* of a series: they are known when they come again */
+enum { DELTAS_KEPT = 8 }; /* Delta timestamps remembered for deduplication. */
 
 struct series {
 	struct str key;
-	int64_t time_ms; /* of the last sample; 0 = there was none */
-	int64_t heard_ms; /* when that came */
-	int64_t deltas_ms[DELTAS_KEPT]; /* when the newest were taken, unsorted */
-	int64_t until_ms; /* its gauges stand until then */
-	double last; /* NAN: it was none that may be counted from */
-	/* Of a histogram, by their bounds; `time_ms` is when the last of them was
-	 * taken, and `n_now` are as new as that. */
+	int64_t time_ms; /* Timestamp of the last sample; 0 if none. */
+	int64_t received_ms; /* Arrival time of the last sample. */
+	int64_t deltas_ms[DELTAS_KEPT]; /* Newest delta timestamps, unsorted. */
+	int64_t until_ms; /* Gauges are repeated until then. */
+	double last; /* The baseline; NAN if unusable. */
+	/* Histogram buckets, sorted by bound. `n_now` of them have the newest
+	 * timestamp, `time_ms`. */
 	VEC(struct bucket) buckets;
 	size_t n_now;
-	int64_t whole_ms; /* when all were of one time; 0 = it starts here */
-	bool is_times; /* a histogram, which other rules want than a number */
-	size_t n_wishes;
-	struct wish wishes[];
+	int64_t complete_ms; /* Last complete set of buckets; 0 if none. */
+	bool is_histogram;
+	size_t n_matches;
+	struct wish matches[];
 };
 
 struct push {
 	struct source_rules rules;
 	const struct source_owner *owner;
 	const char *source;
-	int64_t began_ms; /* series that are younger are known from their start */
-	int64_t now_ms; /* of the request in hand */
-	size_t n; /* samples of it */
-	size_t n_refused; /* of these */
-	bool is_refused; /* the one in hand */
-	size_t key_bytes; /* that were looked for */
-	size_t n_read; /* buckets, of PUSH_BUCKETS_READ_MAX */
-	struct tally *tally;
+	int64_t began_ms; /* Series that start later count from zero. */
+	int64_t now_ms; /* Arrival time of the current request. */
+	size_t n; /* Samples in the current request. */
+	size_t n_rejected;
+	bool is_rejected; /* The current sample was rejected. */
+	size_t key_bytes; /* Key bytes looked up in this request. */
+	size_t n_read; /* Counts toward PUSH_BUCKETS_READ_MAX. */
+	struct tally *smoother;
 	struct map series;
-	size_t n_buckets; /* of all of them */
+	size_t n_buckets; /* Over all series. */
 	struct buf to;
-	struct source_draft draft;
+	struct source_draft builder;
 };
 
 static void
-refuse(struct push *push, enum source_fate fate)
+reject(struct push *push, enum source_fate outcome)
 {
-	source_count(push->owner, push->source, fate);
-	push->n_refused += !push->is_refused;
-	push->is_refused = true;
+	source_count(push->owner, push->source, outcome);
+	push->n_rejected += !push->is_rejected;
+	push->is_rejected = true;
 }
 
 void
 push_bad(struct push *push)
 {
-	refuse(push, SOURCE_BAD);
+	reject(push, SOURCE_BAD);
 }
 
 void
@@ -66,14 +67,14 @@ push_read(struct push *push, size_t n_buckets)
 size_t
 push_refused(const struct push *push)
 {
-	return push->n_refused;
+	return push->n_rejected;
 }
 
 static void
 series_free(struct push *push, struct series *series)
 {
 	push->n_buckets -= series->buckets.n;
-	wishes_fini(series->wishes, series->n_wishes);
+	wishes_fini(series->matches, series->n_matches);
 	vec_fini(&series->buckets);
 	mem_free((void *)(uintptr_t)series->key.p);
 	mem_free(series);
@@ -86,49 +87,49 @@ series_find(struct push *push, struct str key)
 	return map_get(&push->series, key);
 }
 
-/* NULL where no rule wants it, or there are too many, or it was a number and is a
- * histogram now, or the other way round. */
+/* Finds or creates a series. Returns NULL if no rule matches, at the limit, or
+ * if the series changed between number and histogram. */
 static struct series *
-series_of(struct push *push, const struct expose_sample *s)
+get_series(struct push *push, const struct expose_sample *s)
 {
 	struct series *series = series_find(push, s->series);
-	bool is_times = s->type == EXPOSE_TIMES;
-	struct wish wishes[WISHES_MAX];
+	bool is_histogram = s->type == EXPOSE_TIMES;
+	struct wish matches[WISHES_MAX];
 	size_t n;
 
-	if (series != NULL && series->is_times != is_times) {
+	if (series != NULL && series->is_histogram != is_histogram) {
 		push_bad(push);
 		return NULL;
 	}
 	if (series != NULL)
 		return series;
-	n = wishes_find(&push->rules, s, &push->to, wishes);
+	n = wishes_find(&push->rules, s, &push->to, matches);
 	if (n == 0 || push->series.n == PUSH_SERIES_MAX) {
-		wishes_fini(wishes, n);
+		wishes_fini(matches, n);
 		if (n == 0)
 			source_count(push->owner, push->source, SOURCE_UNUSED);
 		else
-			refuse(push, SOURCE_LIMIT);
+			reject(push, SOURCE_LIMIT);
 		return NULL;
 	}
-	series = mem_zalloc(sizeof(*series) + n * sizeof(*wishes));
+	series = mem_zalloc(sizeof(*series) + n * sizeof(*matches));
 	series->key = str_from(mem_memdup0(s->series.p, s->series.len),
 	    s->series.len);
-	series->heard_ms = push->now_ms;
-	series->is_times = is_times;
-	series->n_wishes = n;
-	memcpy(series->wishes, wishes, n * sizeof(*wishes));
+	series->received_ms = push->now_ms;
+	series->is_histogram = is_histogram;
+	series->n_matches = n;
+	memcpy(series->matches, matches, n * sizeof(*matches));
 	IGNORE_RESULT(map_put(&push->series, series->key, series));
 	return series;
 }
 
-/* Over how many seconds is given out what was counted since `since_ms`? As long
- * as it took to count it, or to hear of it. */
+/* Returns the seconds over which to spread an increase: the longer of the time
+ * between the samples and between their arrivals. */
 static unsigned
 spread_s(const struct push *push, const struct series *series, int64_t since_ms,
     int64_t time_ms)
 {
-	int64_t ms = MAX(time_ms - since_ms, push->now_ms - series->heard_ms);
+	int64_t ms = MAX(time_ms - since_ms, push->now_ms - series->received_ms);
 
 	return (unsigned)((MIN(ms, (int64_t)PUSH_GAP_MS) + 500) / 1000);
 }
@@ -142,41 +143,40 @@ is_late(struct push *push, int64_t time_ms)
 	return true;
 }
 
-/* -- numbers -------------------------------------------------------------- */
+/* -- Counters and gauges -- */
 
 static bool
-may_be_counted(double value)
+is_valid_count(double value)
 {
 	return value >= 0 && isfinite(value);
 }
 
-/* What a rule makes of a new sample; `elapsed_ms` 0 = nothing is known of what it
- * grew by. */
+/* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
-wish_take(struct push *push, const struct series *series, struct wish *wish,
+apply_match(struct push *push, const struct series *series, struct wish *match,
     const struct expose_sample *s, int64_t elapsed_ms, unsigned seconds)
 {
-	double grew = s->value < series->last ? s->value :
+	double increase = s->value < series->last ? s->value :
 	    s->value - series->last;
-	bool counts = expose_is_growth(wish->rule, s);
+	bool counts = expose_is_growth(match->rule, s);
 
-	wish->gauge = NAN;
-	if (counts && !may_be_counted(s->value)) {
+	match->gauge = NAN;
+	if (counts && !is_valid_count(s->value)) {
 		push_bad(push);
-	} else if (wish->rule->kind == SOURCE_KIND_GAUGE) {
+	} else if (match->rule->kind == SOURCE_KIND_GAUGE) {
 		if (!counts)
-			wish->gauge = s->value;
+			match->gauge = s->value;
 		else if (elapsed_ms != 0)
-			wish->gauge = grew * 1000 / (double)elapsed_ms;
+			match->gauge = increase * 1000 / (double)elapsed_ms;
 		source_count(push->owner, push->source, SOURCE_USED);
 	} else if (elapsed_ms != 0 &&
-	    source_draft_count(wish->rule, grew, wish->to, &push->draft)) {
-		tally_add(push->tally, &push->draft.take, seconds);
+	    source_draft_count(match->rule, increase, match->to, &push->builder)) {
+		tally_add(push->smoother, &push->builder.take, seconds);
 	}
 }
 
-/* Since when does the sample count, if the last one was of `last_ms`? 0 = nobody
- * knows. From `since_ms` on it is counted from zero. */
+/* Returns the start of the period that the sample's increase covers, or 0 if
+ * unknown. `last_ms` is the previous sample's timestamp. */
 static int64_t
 known_since(const struct push *push, int64_t last_ms, struct push_time at)
 {
@@ -187,9 +187,10 @@ known_since(const struct push *push, int64_t last_ms, struct push_time at)
 	    since_ms : 0;
 }
 
-/* Deltas of several processes may come in any order. */
+/* Returns true for a duplicate. Deltas from several processes may arrive in any
+ * order. */
 static bool
-came_before(const struct series *series, struct push_time at)
+is_duplicate(const struct series *series, struct push_time at)
 {
 	size_t i;
 
@@ -200,7 +201,7 @@ came_before(const struct series *series, struct push_time at)
 }
 
 static void
-time_keep(struct series *series, struct push_time at)
+record_timestamp(struct series *series, struct push_time at)
 {
 	int64_t *oldest = &series->deltas_ms[0];
 	size_t i;
@@ -217,12 +218,12 @@ void
 push_number(struct push *push, const struct expose_sample *s,
     struct push_time at)
 {
-	struct series *series = series_of(push, s);
+	struct series *series = get_series(push, s);
 	int64_t since_ms, elapsed_ms;
 	unsigned seconds;
 	size_t i;
 
-	if (series == NULL || came_before(series, at))
+	if (series == NULL || is_duplicate(series, at))
 		return;
 	since_ms = known_since(push, series->time_ms, at);
 	elapsed_ms = since_ms == 0 ? 0 : at.ms - since_ms;
@@ -230,19 +231,19 @@ push_number(struct push *push, const struct expose_sample *s,
 	if (at.is_delta)
 		series->last = 0;
 	if (!is_late(push, at.ms)) {
-		for (i = 0; i < series->n_wishes; i++)
-			wish_take(push, series, &series->wishes[i], s,
+		for (i = 0; i < series->n_matches; i++)
+			apply_match(push, series, &series->matches[i], s,
 			    elapsed_ms, seconds);
 		series->until_ms = push->now_ms + 2 * MAX(elapsed_ms != 0 ?
 		    elapsed_ms : PUSH_INTERVAL_MS,
 		    (int64_t)PUSH_INTERVAL_MIN_MS);
 	}
-	series->last = may_be_counted(s->value) ? s->value : NAN;
-	time_keep(series, at);
-	series->heard_ms = push->now_ms;
+	series->last = is_valid_count(s->value) ? s->value : NAN;
+	record_timestamp(series, at);
+	series->received_ms = push->now_ms;
 }
 
-/* Counters go on where they are when the series comes back. */
+/* Keeps the baseline, so that counters continue if the series returns. */
 void
 push_end(struct push *push, struct str key)
 {
@@ -252,22 +253,22 @@ push_end(struct push *push, struct str key)
 		series->until_ms = 0;
 }
 
-/* -- histograms ----------------------------------------------------------- */
+/* -- Histograms -- */
 
-/* Is there room for so many more buckets? */
+/* Returns true if `n` more buckets fit. Otherwise rejects the sample. */
 static bool
 buckets_fit(struct push *push, size_t n)
 {
 	if (push->n_buckets + n <= PUSH_BUCKETS_ALL)
 		return true;
-	refuse(push, SOURCE_LIMIT);
+	reject(push, SOURCE_LIMIT);
 	return false;
 }
 
-/* The bucket with that bound; a new one has the histogram start anew. NULL: there
- * are too many. */
+/* Finds or inserts the bucket with bound `le`. Inserting one resets the
+ * baseline. Returns NULL at the limit. */
 static struct bucket *
-bucket_of(struct push *push, struct series *series, double le)
+get_bucket(struct push *push, struct series *series, double le)
 {
 	size_t i, n = series->buckets.n;
 
@@ -282,37 +283,37 @@ bucket_of(struct push *push, struct series *series, double le)
 	memmove(series->buckets.items + i + 1, series->buckets.items + i,
 	    (n - i) * sizeof(struct bucket));
 	series->buckets.items[i] = (struct bucket){ .le = le };
-	series->whole_ms = 0;
+	series->complete_ms = 0;
 	return &series->buckets.items[i];
 }
 
-/* All buckets are of one time, and compared with those of `whole_ms`. */
+/* Emits the increase since `complete_ms`, once all buckets have the same timestamp. */
 static void
 histogram_end(struct push *push, struct series *series)
 {
-	bool known = series->whole_ms != 0 &&
-	    series->time_ms - series->whole_ms <= PUSH_GAP_MS;
-	unsigned seconds = spread_s(push, series, series->whole_ms,
+	bool known = series->complete_ms != 0 &&
+	    series->time_ms - series->complete_ms <= PUSH_GAP_MS;
+	unsigned seconds = spread_s(push, series, series->complete_ms,
 	    series->time_ms);
 	size_t i;
 
 	known = known && !is_late(push, series->time_ms);
-	for (i = 0; known && i < series->n_wishes; i++) {
+	for (i = 0; known && i < series->n_matches; i++) {
 		push_read(push, series->buckets.n);
 		if (buckets_draft(series->buckets.items, series->buckets.n,
-		    &series->wishes[i], &push->draft))
-			tally_add(push->tally, &push->draft.take, seconds);
+		    &series->matches[i], &push->builder))
+			tally_add(push->smoother, &push->builder.take, seconds);
 		else
 			push_bad(push);
 	}
 	buckets_keep(series->buckets.items, series->buckets.n);
-	series->whole_ms = series->time_ms;
-	series->heard_ms = push->now_ms;
+	series->complete_ms = series->time_ms;
+	series->received_ms = push->now_ms;
 }
 
-/* How many were not above `le`, as far as `*i`, which goes on from there. */
+/* Returns the baseline count up to `le`, advancing the cursor `*i`. */
 static double
-upto(const struct series *series, double le, size_t *i)
+baseline_up_to(const struct series *series, double le, size_t *i)
 {
 	while (*i < series->buckets.n && series->buckets.items[*i].le <= le)
 		++*i;
@@ -323,10 +324,10 @@ void
 push_times(struct push *push, const struct expose_sample *s,
     const struct bucket *buckets, size_t n, struct push_time at)
 {
-	struct series *series = series_of(push, s), old;
+	struct series *series = get_series(push, s), old;
 	size_t i, k = 0;
 
-	if (series == NULL || came_before(series, at) || !buckets_fit(push, n))
+	if (series == NULL || is_duplicate(series, at) || !buckets_fit(push, n))
 		return;
 	push->n_buckets += n - series->buckets.n;
 	old = *series;
@@ -335,12 +336,12 @@ push_times(struct push *push, const struct expose_sample *s,
 	for (i = 0; i < n; i++) {
 		struct bucket bucket = buckets[i];
 
-		bucket.last = at.is_delta ? 0 : upto(&old, bucket.le, &k);
+		bucket.last = at.is_delta ? 0 : baseline_up_to(&old, bucket.le, &k);
 		vec_push(&series->buckets, bucket);
 	}
 	vec_fini(&old.buckets);
-	series->whole_ms = known_since(push, series->time_ms, at);
-	time_keep(series, at);
+	series->complete_ms = known_since(push, series->time_ms, at);
+	record_timestamp(series, at);
 	histogram_end(push, series);
 }
 
@@ -348,18 +349,18 @@ void
 push_bucket(struct push *push, const struct expose_sample *s, double le,
     int64_t time_ms)
 {
-	struct series *series = series_of(push, s);
+	struct series *series = get_series(push, s);
 	struct bucket *bucket;
 
 	if (series == NULL)
 		return;
-	bucket = bucket_of(push, series, le);
-	if (bucket == NULL || !may_be_counted(s->value)) {
+	bucket = get_bucket(push, series, le);
+	if (bucket == NULL || !is_valid_count(s->value)) {
 		push_bad(push);
 		return;
 	}
 	if (time_ms <= bucket->time_ms)
-		return; /* it was sent again */
+		return; /* Duplicate sample. */
 	bucket->now = s->value;
 	bucket->time_ms = time_ms;
 	if (time_ms > series->time_ms) {
@@ -370,20 +371,21 @@ push_bucket(struct push *push, const struct expose_sample *s, double le,
 		histogram_end(push, series);
 }
 
-/* -- each second ---------------------------------------------------------- */
+/* -- Polling -- */
 
 static void
 gauges_repeat(struct push *push, const struct series *series)
 {
 	size_t i;
 
-	for (i = 0; i < series->n_wishes; i++) {
-		const struct wish *wish = &series->wishes[i];
+	for (i = 0; i < series->n_matches; i++) {
+		const struct wish *match = &series->matches[i];
 
-		if (wish->rule->kind == SOURCE_KIND_GAUGE &&
-		    !isnan(wish->gauge) && source_draft_gauge(wish->rule,
-		    wish->gauge, wish->to, &push->draft))
-			IGNORE_RESULT(!tally_put(push->tally, &push->draft.take, 1));
+		if (match->rule->kind == SOURCE_KIND_GAUGE &&
+		    !isnan(match->gauge) && source_draft_gauge(match->rule,
+		    match->gauge, match->to, &push->builder))
+			IGNORE_RESULT(!tally_put(push->smoother,
+			    &push->builder.take, 1));
 	}
 }
 
@@ -400,15 +402,15 @@ push_poll(struct push *push, int64_t now_ms)
 
 		if (now_ms < series->until_ms)
 			gauges_repeat(push, series);
-		if (now_ms - series->heard_ms <= PUSH_GAP_MS)
+		if (now_ms - series->received_ms <= PUSH_GAP_MS)
 			continue;
 		IGNORE_RESULT(map_delete(&push->series, e->key));
 		series_free(push, series);
 	}
-	tally_poll(push->tally);
+	tally_poll(push->smoother);
 }
 
-/* -- requests ------------------------------------------------------------- */
+/* -- Requests -- */
 
 void
 push_begin(struct push *push, int64_t now_ms)
@@ -416,19 +418,19 @@ push_begin(struct push *push, int64_t now_ms)
 	if (push->began_ms == 0)
 		push->began_ms = now_ms;
 	push->now_ms = now_ms;
-	push->n = push->key_bytes = push->n_refused = push->n_read = 0;
+	push->n = push->key_bytes = push->n_rejected = push->n_read = 0;
 }
 
 enum err
 push_more(struct push *push, struct diag *diag)
 {
-	push->is_refused = false;
+	push->is_rejected = false;
 	if (push->key_bytes > PUSH_KEYS_MAX)
 		return err_set(diag, ERR_LIMIT, "names and labels of %zu "
 		    "samples are more than %d bytes", push->n, PUSH_KEYS_MAX);
 	if (push->n_read > PUSH_BUCKETS_READ_MAX)
 		return err_set(diag, ERR_LIMIT, "the buckets of %zu histograms "
-		    "are too much for one request: send fewer at once",
+		    "exceed the limit for one request: send smaller batches",
 		    push->n);
 	return push->n++ < PUSH_SAMPLES_MAX ? OK : err_set(diag, ERR_LIMIT,
 	    "more than %d samples in one request", PUSH_SAMPLES_MAX);
@@ -442,22 +444,22 @@ push_open(struct arena *arena, struct value config,
     struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_PUSH(WIRE_SPEC) };
-	struct push_said said;
+	struct push_said parsed;
 	struct source_rules rules = { 0 };
 	struct push *push;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), source,
 	    diag);
 
-	push_said_read(config, &said);
+	push_said_read(config, &parsed);
 	if (e == OK)
-		e = source_rules_parse(arena, said.rules, 1e6, &rules, diag);
+		e = source_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
 	if (e != OK)
 		return e;
 	push = mem_zalloc(sizeof(*push));
 	push->rules = rules;
 	push->owner = owner;
 	push->source = source;
-	push->tally = tally_new(owner, source);
+	push->smoother = tally_new(owner, source);
 	*ret = push;
 	return OK;
 }
@@ -473,7 +475,7 @@ push_close(struct push *push)
 	while ((e = map_next(&push->series, &i)) != NULL)
 		series_free(push, e->data);
 	map_fini(&push->series);
-	tally_free(push->tally);
+	tally_free(push->smoother);
 	buf_fini(&push->to);
 	mem_free(push);
 }

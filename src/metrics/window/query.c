@@ -1,21 +1,21 @@
-/* Reading windows. What a window costs does not depend on its length: sums are
- * differences, and the histogram of a watched window is there, but for the few
- * tens between its end and now. */
+/* Sliding-window queries in time independent of the window's length. Sums are
+ * differences of prefix sums. Latencies come from the rolling histogram,
+ * corrected by the few intervals at its ends. */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-/* A window of at most SIGNAL_SECONDS is read from the seconds. A longer one
- * from whole tens and the seconds after the last of them, so that its far end
- * is exact to ten seconds and its near end to one. */
+/* A window up to WINDOW_EXACT_S is read from the per-second ring. A longer one
+ * is read from whole intervals plus the seconds after the last, so its start is
+ * exact to 10 seconds and its end to one. */
 struct span {
-	int64_t from, to; /* seconds: from <= s < to */
-	int64_t tens_from, tens_to; /* tens: empty for short windows */
+	int64_t from, to; /* Seconds [from, to). */
+	int64_t intervals_from, intervals_to; /* Empty for short windows. */
 };
 
 static struct span
-span_of(unsigned window_s, int64_t at_s)
+window_span(unsigned window_s, int64_t at_s)
 {
 	struct span span = { .from = MAX(at_s - (int64_t)window_s, 1),
 		.to = at_s };
@@ -24,21 +24,22 @@ span_of(unsigned window_s, int64_t at_s)
 	assert(window_s >= 1 && window_s <= SIGNAL_WINDOW_MAX_S);
 	if (window_s <= SIGNAL_SECONDS)
 		return span;
-	span.tens_from = span.from / SIGNAL_TEN_S;
-	span.tens_to = at_s / SIGNAL_TEN_S;
-	span.from = span.tens_to * SIGNAL_TEN_S;
+	span.intervals_from = span.from / SIGNAL_TEN_S;
+	span.intervals_to = at_s / SIGNAL_TEN_S;
+	span.from = span.intervals_to * SIGNAL_TEN_S;
 	return span;
 }
 
-/* The tens that a window touches. */
+/* Returns the range of intervals that overlap the window. */
 static void
-touched(unsigned window_s, int64_t at_s, int64_t *ret_from, int64_t *ret_to)
+overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from,
+    int64_t *ret_to)
 {
 	*ret_from = MAX(at_s - (int64_t)window_s, SIGNAL_TEN_S) / SIGNAL_TEN_S;
 	*ret_to = (at_s + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
 }
 
-/* -- latencies ------------------------------------------------------------- */
+/* -- Latencies -- */
 
 static const struct hist_cells *
 latency_at(const struct series *series, int64_t step)
@@ -59,8 +60,7 @@ find_rolling(const struct series *series, unsigned window_s)
 	return NULL;
 }
 
-/* The rolling histogram, less what it has outside of from <= step < to, and
- * with what it lacks. */
+/* Adds the rolling histogram to `hist`, adjusted to the intervals [from, to). */
 static void
 read_rolling(const struct series *series, const struct rolling *rolling,
     int64_t from, int64_t to, struct hist *hist)
@@ -86,8 +86,8 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s,
 	const struct rolling *rolling = find_rolling(series, window_s);
 	int64_t head = series->tens.head, from, to, step;
 
-	touched(window_s, at_s, &from, &to);
-	/* A key that was silent for most of the window has few tens left. */
+	overlapping_intervals(window_s, at_s, &from, &to);
+	/* Merging is cheaper if the key was idle for most of the window. */
 	if (rolling != NULL && head - from >= (int64_t)rolling->n / 2) {
 		read_rolling(series, rolling, from, to, hist);
 		return;
@@ -97,17 +97,17 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s,
 		hist_add_cells(hist, latency_at(series, step));
 }
 
-/* -- sums ------------------------------------------------------------------ */
+/* -- Sums -- */
 
 static struct sums
 read_sums(const struct series *series, unsigned window_s, int64_t at_s)
 {
-	struct span span = span_of(window_s, at_s);
+	struct span span = window_span(window_s, at_s);
 	struct sums sums = series_sums(&series->seconds, span.from, span.to);
-	struct sums tens = series_sums(&series->tens, span.tens_from,
-	    span.tens_to);
+	struct sums intervals = series_sums(&series->tens, span.intervals_from,
+	    span.intervals_to);
 
-	sums_add(&sums, &tens);
+	sums_add(&sums, &intervals);
 	return sums;
 }
 
@@ -132,39 +132,38 @@ read_coverage(const struct series *series, int64_t at_s,
 		ret->coverage = (double)ret->agents_now / ret->agents_seen;
 }
 
-/* -- nobody counts for more than all others -------------------------------- */
+/* -- Per-agent cap: no agent outweighs all others together -- */
 
-/* Where an agent's part of a window stands: of circuits the seconds are known by
- * agent, of targets only the tens that the window touches; latencies are those
- * of tens anyway. */
+/* The range from which per-agent counts are read. Circuits have them per
+ * second. Targets and latencies have them only per interval. */
 struct share_span {
-	bool seconds; /* else tens */
+	bool seconds; /* False for intervals. */
 	int64_t from, to;
 };
 
-/* What the agents of a window come to, and of each share the one with most of
- * it; NULL where nobody has any. */
+/* Per-metric totals over all agents, with the largest contributor (NULL if the
+ * total is 0). */
 struct weights {
 	struct share_span span;
-	bool twice; /* some saw the same calls */
+	bool has_duplicates; /* Several agents scrape one endpoint. */
 	uint64_t all[SHARE__COUNT];
-	uint32_t most[SHARE__COUNT];
+	uint32_t max[SHARE__COUNT];
 	const struct part *top[SHARE__COUNT];
 };
 
 static struct share_span
-share_span_of(const struct series *series, unsigned window_s, int64_t at_s,
+get_share_span(const struct series *series, unsigned window_s, int64_t at_s,
     bool latency)
 {
 	struct share_span ret = { .seconds = series->is_circuit &&
 	    window_s <= SIGNAL_SECONDS && !latency };
-	struct span span = span_of(window_s, at_s);
+	struct span span = window_span(window_s, at_s);
 
 	if (ret.seconds) {
 		ret.from = span.from;
 		ret.to = span.to;
 	} else {
-		touched(window_s, at_s, &ret.from, &ret.to);
+		overlapping_intervals(window_s, at_s, &ret.from, &ret.to);
 	}
 	return ret;
 }
@@ -176,40 +175,40 @@ span_shares(const struct part *part, const struct share_span *span)
 	    span->from, span->to);
 }
 
-/* Of two with the same the first by name, so that it is the same everywhere;
- * but neither of them has more than all others, unless both may have reached
- * the limit: only there it matters. */
+/* Ties matter only when both counts may have saturated. They are then broken by
+ * name, so that all members agree. */
 static void
 weigh_part(struct weights *weights, const struct part *part)
 {
 	struct shares shares = span_shares(part, &weights->span);
 
 	for (size_t i = 0; i < SHARE__COUNT; i++) {
-		uint32_t v = shares.v[i], most = weights->most[i];
+		uint32_t v = shares.v[i], max = weights->max[i];
 
 		weights->all[i] += v;
-		if (v < most || v == 0 || (v == most && (v < SHARE_STEP_MAX ||
+		if (v < max || v == 0 || (v == max && (v < SHARE_STEP_MAX ||
 		    strcmp(part->agent->name,
 		    weights->top[i]->agent->name) > 0)))
 			continue;
-		weights->most[i] = v;
+		weights->max[i] = v;
 		weights->top[i] = part;
 	}
 }
 
-/* Is the first more than the second? Two that tell the same have as much as each
- * other, but not to the call. */
+/* Returns true if `own` exceeds `others`. Allows 12.5% slack with duplicate
+ * scrapes, whose counts are close but not equal. */
 static bool
-is_more(const struct weights *weights, uint64_t own, uint64_t others)
+outweighs(const struct weights *weights, uint64_t own, uint64_t others)
 {
-	return own > others + (weights->twice ? others / 8 : 0);
+	return own > others + (weights->has_duplicates ? others / 8 : 0);
 }
 
 static struct weights
 weigh(const struct series *series, struct share_span span)
 {
-	struct weights weights = { .span = span, .twice = series->twice_s != 0 &&
-		series->twice_s >= series->last_s - SIGNAL_SEEN_S };
+	struct weights weights = { .span = span,
+		.has_duplicates = series->twice_s != 0 &&
+		    series->twice_s >= series->last_s - SIGNAL_SEEN_S };
 	struct map_entry *e;
 	size_t i = 0;
 
@@ -218,16 +217,16 @@ weigh(const struct series *series, struct share_span span)
 	return weights;
 }
 
-/* What an agent with `own` of a share has of a window's sum. A window that does
- * not begin with a ten has the same part of it as its tens; a share that may
- * have reached its limit is all that the others do not have. */
+/* Estimates an agent's part of a window's sum from its count `own`. An
+ * unaligned window is apportioned like its intervals. If `own` may have
+ * saturated, the agent gets all that the others do not account for. */
 static uint64_t
-own_of(const struct weights *weights, enum share share, uint64_t own,
-    uint64_t sum, uint64_t steps, bool whole)
+estimate_own(const struct weights *weights, enum share share, uint64_t own,
+    uint64_t sum, uint64_t steps, bool aligned)
 {
 	uint64_t all = weights->all[share];
 
-	if (!whole)
+	if (!aligned)
 		return all == 0 ? 0 : (uint64_t)((double)sum *
 		    ((double)own / (double)all));
 	if (own < SHARE_STEP_MAX)
@@ -236,7 +235,7 @@ own_of(const struct weights *weights, enum share share, uint64_t own,
 }
 
 static bool
-cap_calls(struct sums *sums, const struct weights *weights, bool whole)
+cap_calls(struct sums *sums, const struct weights *weights, bool aligned)
 {
 	static const struct {
 		enum sum sum;
@@ -246,20 +245,20 @@ cap_calls(struct sums *sums, const struct weights *weights, bool whole)
 		{ SUM_SLOW, SHARE_SLOW },
 		{ SUM_REJECTED, SHARE_REJECTED },
 	};
-	uint64_t own = own_of(weights, SHARE_REQUESTS,
-	    weights->most[SHARE_REQUESTS], sums->v[SUM_REQUESTS], 1, whole);
+	uint64_t own = estimate_own(weights, SHARE_REQUESTS,
+	    weights->max[SHARE_REQUESTS], sums->v[SUM_REQUESTS], 1, aligned);
 	uint64_t others = sums->v[SUM_REQUESTS] - own;
 	double keep = own == 0 ? 1 : (double)others / (double)own;
 	struct shares shares;
 	size_t i;
 
-	if (!is_more(weights, own, others))
+	if (!outweighs(weights, own, others))
 		return false;
 	shares = span_shares(weights->top[SHARE_REQUESTS], &weights->span);
 	for (i = 0; i < ARRAY_LEN(capped); i++) {
 		uint64_t *v = &sums->v[capped[i].sum];
-		uint64_t o = own_of(weights, capped[i].share,
-		    shares.v[capped[i].share], *v, 1, whole);
+		uint64_t o = estimate_own(weights, capped[i].share,
+		    shares.v[capped[i].share], *v, 1, aligned);
 
 		*v = *v - o + (uint64_t)((double)o * keep);
 	}
@@ -269,51 +268,50 @@ cap_calls(struct sums *sums, const struct weights *weights, bool whole)
 
 static bool
 cap_gauge(struct sums *sums, const struct weights *weights, enum sum sum,
-    enum share share, bool whole)
+    enum share share, bool aligned)
 {
-	uint64_t own = own_of(weights, share, weights->most[share],
-	    sums->v[sum], GAUGE_STEPS / SHARE_GAUGE_STEPS, whole);
+	uint64_t own = estimate_own(weights, share, weights->max[share],
+	    sums->v[sum], GAUGE_STEPS / SHARE_GAUGE_STEPS, aligned);
 	uint64_t others = sums->v[sum] - own;
-	/* Shares are coarser than the sums: a tie is none. */
-	uint64_t blur = (uint64_t)GAUGE_STEPS / SHARE_GAUGE_STEPS *
+	/* Allow for the coarser resolution of per-agent counts. */
+	uint64_t tolerance = (uint64_t)GAUGE_STEPS / SHARE_GAUGE_STEPS *
 	    sums->v[SUM_BUCKETS];
 
-	if (!is_more(weights, own, others + blur))
+	if (!outweighs(weights, own, others + tolerance))
 		return false;
 	sums->v[sum] = 2 * others;
 	return true;
 }
 
-/* One agent's share of the calls, and of a gauge's sum, is at most that of all
- * others. */
+/* Caps one agent's share of the calls and of each gauge at the total of all
+ * others. Returns the capped partition, or NULL. */
 static const struct part *
-cap_sums(const struct weights *weights, bool whole, struct sums *sums)
+cap_sums(const struct weights *weights, bool aligned, struct sums *sums)
 {
 	static const struct {
 		enum sum sum;
 		enum share share;
 	} gauges[] = { { SUM_CPU, SHARE_CPU }, { SUM_MEMORY, SHARE_MEMORY } };
-	const struct part *who = NULL;
+	const struct part *capped_part = NULL;
 
-	if (cap_calls(sums, weights, whole))
-		who = weights->top[SHARE_REQUESTS];
+	if (cap_calls(sums, weights, aligned))
+		capped_part = weights->top[SHARE_REQUESTS];
 	for (size_t i = 0; i < ARRAY_LEN(gauges); i++)
 		if (cap_gauge(sums, weights, gauges[i].sum, gauges[i].share,
-		    whole) && who == NULL)
-			who = weights->top[gauges[i].share];
-	return who;
+		    aligned) && capped_part == NULL)
+			capped_part = weights->top[gauges[i].share];
+	return capped_part;
 }
 
-/* What is known of an agent's own latencies in a window: those of the tens in
- * which it has most. Of the others only how many there are is known, and that
- * others have as many. */
+/* An agent's latencies in a window. Their distribution is known only for
+ * intervals that it dominates; for the others, only their number is. */
 struct own_latency {
-	struct hist known; /* folded */
-	uint64_t shares; /* how many the known ones are, as it was told */
+	struct hist known; /* Coarse. */
+	uint64_t shares; /* Reported number of the known samples. */
 	uint64_t unknown;
 };
 
-/* Adds a ten to it, or takes it away. */
+/* Adds or subtracts one interval. */
 static void
 own_step(const struct series *series, const struct part *part, int64_t step,
     bool add, struct own_latency *own)
@@ -346,7 +344,7 @@ own_steps(const struct series *series, const struct part *part, int64_t from,
 		own_step(series, part, from, add, own);
 }
 
-/* As read_latency() does it. */
+/* Reads the dominant agent's latencies over the same range as read_latency(). */
 static void
 read_own_latency(const struct series *series, const struct weights *weights,
     unsigned window_s, int64_t at_s, struct own_latency *own)
@@ -355,7 +353,7 @@ read_own_latency(const struct series *series, const struct weights *weights,
 	const struct part *part = weights->top[SHARE_LATENCY];
 	int64_t head = series->tens.head, from, to, begin, end;
 
-	touched(window_s, at_s, &from, &to);
+	overlapping_intervals(window_s, at_s, &from, &to);
 	if (rolling == NULL || rolling->top != part->agent ||
 	    head - from < (int64_t)rolling->n / 2) {
 		own_steps(series, part, from, to, true, own);
@@ -369,12 +367,12 @@ read_own_latency(const struct series *series, const struct weights *weights,
 		own_steps(series, part, from, MIN(begin, to), true, own);
 		own_steps(series, part, MAX(from, end), to, true, own);
 	}
-	own->unknown = weights->most[SHARE_LATENCY];
+	own->unknown = weights->max[SHARE_LATENCY];
 	own->unknown -= MIN(own->shares, own->unknown);
 }
 
-/* As many as all others have, as for the calls. What is known of its own alone
- * is made less; it is enough (top.c). */
+/* Reduces the dominant agent's samples to the number that all others have.
+ * Thinning only the known samples is sufficient, as agent_cap.c explains. */
 static bool
 thin_latency(const struct series *series, const struct weights *weights,
     unsigned window_s, int64_t at_s, struct hist *hist)
@@ -396,53 +394,53 @@ static const struct part *
 cap_latency(const struct series *series, const struct weights *weights,
     unsigned window_s, int64_t at_s, struct hist *hist)
 {
-	uint64_t top = weights->most[SHARE_LATENCY];
+	uint64_t top = weights->max[SHARE_LATENCY];
 
-	/* A share stops at its limit: then it may well be more. */
+	/* A saturated count may be larger than it appears. */
 	if (hist->total == 0 || top == 0 || (top < SHARE_STEP_MAX &&
-	    !is_more(weights, top, weights->all[SHARE_LATENCY] - top)) ||
+	    !outweighs(weights, top, weights->all[SHARE_LATENCY] - top)) ||
 	    !thin_latency(series, weights, window_s, at_s, hist))
 		return NULL;
 	return weights->top[SHARE_LATENCY];
 }
 
-/* Where several report, nobody counts for more than all others: who would have,
- * or NULL. */
+/* Applies the per-agent cap. Returns the capped agent's name, or NULL. */
 static const char *
 cap(const struct series *series, unsigned window_s, int64_t at_s,
     struct sums *sums, struct hist *hist)
 {
-	bool whole = (series->is_circuit && window_s <= SIGNAL_SECONDS) ||
+	bool aligned = (series->is_circuit && window_s <= SIGNAL_SECONDS) ||
 	    (at_s % SIGNAL_TEN_S == 0 && window_s % SIGNAL_TEN_S == 0);
 	struct weights weights = weigh(series,
-	    share_span_of(series, window_s, at_s, false));
-	const struct part *who = cap_sums(&weights, whole && !weights.twice,
-	    sums), *slow;
+	    get_share_span(series, window_s, at_s, false));
+	const struct part *capped_part = cap_sums(&weights,
+			      aligned && !weights.has_duplicates, sums),
+			  *slow;
 
 	if (weights.span.seconds && hist->total != 0)
 		weights = weigh(series,
-		    share_span_of(series, window_s, at_s, true));
+		    get_share_span(series, window_s, at_s, true));
 	slow = cap_latency(series, &weights, window_s, at_s, hist);
-	if (who == NULL)
-		who = slow;
-	return who == NULL ? NULL : who->agent->name;
+	if (capped_part == NULL)
+		capped_part = slow;
+	return capped_part == NULL ? NULL : capped_part->agent->name;
 }
 
-/* -- a window -------------------------------------------------------------- */
+/* -- Windows -- */
 
 void
-window_read(const struct fleet *fleet, struct str key, unsigned window_s,
+window_read(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_stats *ret)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
 
-	/* Clearing all buckets is much of what an idle target costs. */
+	/* Clearing the histogram would dominate the cost of an idle target. */
 	memset(ret, 0, offsetof(struct signal_stats, latency));
 	ret->latency.total = 0;
 	ret->coverage = 1;
 	ret->window_s = window_s;
-	ret->known_s = fleet_known_s(fleet, window_s, at_s);
+	ret->known_s = fleet_known_s(store, window_s, at_s);
 	if (series == NULL || series->last_s == 0)
 		return;
 	ret->known = true;
@@ -453,31 +451,31 @@ window_read(const struct fleet *fleet, struct str key, unsigned window_s,
 	if (ret->agents_now >= SIGNAL_CAP_AGENTS)
 		ret->capped = cap(series, window_s, at_s, &sums, &ret->latency);
 	ret->sums = sums_public(&sums);
-	ret->unheard = fill_read(fleet, series, ret, at_s);
+	ret->unheard = fill_read(store, series, ret, at_s);
 	gauges_read(series, window_s, at_s, ret);
 }
 
 static bool
-is_whole(unsigned known_s, unsigned window_s)
+is_complete(unsigned known_s, unsigned window_s)
 {
 	return (uint64_t)known_s * 100 >=
 	    (uint64_t)window_s * SIGNAL_WHOLE_PERCENT;
 }
 
 bool
-window_whole(const struct fleet *fleet, unsigned window_s, int64_t at_s)
+window_whole(const struct fleet *store, unsigned window_s, int64_t at_s)
 {
-	return is_whole(fleet_known_s(fleet, window_s, at_s), window_s);
+	return is_complete(fleet_known_s(store, window_s, at_s), window_s);
 }
 
 bool
-window_sums(const struct fleet *fleet, struct str key, unsigned window_s,
+window_sums(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_sums *ret)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
 
-	if (series == NULL || !window_whole(fleet, window_s, at_s))
+	if (series == NULL || !window_whole(store, window_s, at_s))
 		return false;
 	sums = read_sums(series, window_s, at_s);
 	*ret = sums_public(&sums);
@@ -487,10 +485,10 @@ window_sums(const struct fleet *fleet, struct str key, unsigned window_s,
 bool
 signal_whole(const struct signal_stats *stats)
 {
-	return is_whole(stats->known_s, stats->window_s);
+	return is_complete(stats->known_s, stats->window_s);
 }
 
-/* -- agents ---------------------------------------------------------------- */
+/* -- Per-agent queries -- */
 
 static int
 share_by_name(const void *a, const void *b)
@@ -502,11 +500,11 @@ share_by_name(const void *a, const void *b)
 static struct signal_share
 share_read(const struct part *part, struct str name, const struct span *span)
 {
-	struct shares tens = part_shares(&part->tens, span->tens_from,
-	    span->tens_to);
+	struct shares intervals = part_shares(&part->tens, span->intervals_from,
+	    span->intervals_to);
 	struct shares seconds = part_shares(&part->seconds, span->from,
 	    span->to);
-#define BOTH(i) ((uint64_t)tens.v[i] + seconds.v[i])
+#define BOTH(i) ((uint64_t)intervals.v[i] + seconds.v[i])
 	return (struct signal_share){ .agent = name,
 		.requests = BOTH(SHARE_REQUESTS), .errors = BOTH(SHARE_ERRORS),
 		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED) };
@@ -514,11 +512,11 @@ share_read(const struct part *part, struct str name, const struct span *span)
 }
 
 size_t
-window_shares(const struct fleet *fleet, struct str key, unsigned window_s,
+window_shares(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_share *shares, size_t max)
 {
-	const struct series *series = map_get(&fleet->keys, key);
-	struct span span = span_of(window_s, at_s);
+	const struct series *series = map_get(&store->keys, key);
+	struct span span = window_span(window_s, at_s);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
@@ -540,10 +538,10 @@ name_by_name(const void *a, const void *b)
 }
 
 size_t
-window_agents(const struct fleet *fleet, struct str key, int64_t at_s,
+window_agents(const struct fleet *store, struct str key, int64_t at_s,
     struct str *names, size_t max)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
@@ -568,10 +566,10 @@ probes_by_name(const void *a, const void *b)
 }
 
 size_t
-window_probes(const struct fleet *fleet, struct str key, uint64_t generation,
+window_probes(const struct fleet *store, struct str key, uint64_t generation,
     int64_t from_s, int64_t at_s, struct signal_probes *probes, size_t max)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 	int64_t s;

@@ -1,18 +1,19 @@
-/* The kernel's files: cgroup v2 and /proc. All of them are small, and reading
- * them waits for no disk; nor for a service that puts a FIFO in their place. */
+/* Parses cgroup v2 and /proc files. They are small and never wait for a disk,
+ * so they are read on the event loop. Only regular files are opened, so that a
+ * FIFO in their place cannot block it. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "metrics/collect/proc.h"
+#include "metrics/collect/procfs.h"
 
 enum {
 	PROC_FILE_MAX = 64 << 10,
 	PROC_PATH_MAX = 1024,
 };
 
-static const struct group_seen nothing = { -1, -1, -1, -1, -1, -1, -1, -1, -1,
+static const struct group_seen unknown_usage = { -1, -1, -1, -1, -1, -1, -1, -1, -1,
 	-1 };
 
 static enum err
@@ -27,7 +28,7 @@ read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
 	return file_read_regular(path, PROC_FILE_MAX, ret, diag);
 }
 
-/* A number at `text`, or -1. */
+/* Parses a non-negative number, or returns -1. */
 static double
 number_at(const char *text)
 {
@@ -37,15 +38,15 @@ number_at(const char *text)
 	return end != text && isfinite(d) && d >= 0 ? d : -1;
 }
 
-/* The number behind `word` at the beginning of a line, or -1. */
+/* Returns the number after `prefix` at the start of a line, or -1. */
 static double
-number_of(struct buf *text, const char *word)
+number_after(struct buf *text, const char *prefix)
 {
 	const char *line = buf_cstr(text);
-	size_t len = strlen(word);
+	size_t len = strlen(prefix);
 
 	while (line != NULL) {
-		if (strncmp(line, word, len) == 0)
+		if (strncmp(line, prefix, len) == 0)
 			return number_at(line + len);
 		line = strchr(line, '\n');
 		line = line == NULL ? NULL : line + 1;
@@ -53,12 +54,12 @@ number_of(struct buf *text, const char *word)
 	return -1;
 }
 
-/* "some avg10=1.23 ...": percent of ten seconds. */
+/* Reads pressure stall information ("some avg10=1.23 ...") as a fraction. */
 static double
 read_pressure(const char *dir, const char *name, struct buf *text)
 {
 	double percent = read_text(dir, name, text, NULL) == OK ?
-	    number_of(text, "some avg10=") : -1;
+	    number_after(text, "some avg10=") : -1;
 
 	return percent < 0 ? -1 : percent / 100;
 }
@@ -73,14 +74,14 @@ static double
 memory_total(struct buf *text)
 {
 	double kib = read_text("/proc", "meminfo", text, NULL) == OK ?
-	    number_of(text, "MemTotal:") : -1;
+	    number_after(text, "MemTotal:") : -1;
 
 	return kib < 0 ? -1 : kib * 1024;
 }
 
-/* -- cgroup v2 ------------------------------------------------------------ */
+/* -- cgroup v2 -- */
 
-/* "QUOTA PERIOD", or "max PERIOD". */
+/* Returns the CPU limit from cpu.max, which holds "QUOTA PERIOD" or "max PERIOD". */
 static double
 read_cpu_max(const char *dir, struct buf *text)
 {
@@ -96,57 +97,56 @@ read_cpu_max(const char *dir, struct buf *text)
 enum err
 group_read_cgroup(const char *path, struct group_seen *ret, struct diag *diag)
 {
-	struct group_seen seen = nothing;
+	struct group_seen usage = unknown_usage;
 	struct buf text = { 0 };
 	double us;
 	enum err e = read_text(path, "cpu.stat", &text, diag);
 
 	if (e != OK)
 		goto out;
-	us = number_of(&text, "usage_usec ");
+	us = number_after(&text, "usage_usec ");
 	if (us < 0) {
 		e = err_set(diag, ERR_SYNTAX, "%s/cpu.stat: no usage_usec",
 		    path);
 		goto out;
 	}
-	seen.cpu_s = us / 1e6;
-	seen.periods = number_of(&text, "nr_periods ");
-	seen.throttled = number_of(&text, "nr_throttled ");
-	seen.cpus = read_cpu_max(path, &text);
+	usage.cpu_s = us / 1e6;
+	usage.periods = number_after(&text, "nr_periods ");
+	usage.throttled = number_after(&text, "nr_throttled ");
+	usage.cpus = read_cpu_max(path, &text);
 	if (read_text(path, "memory.current", &text, NULL) == OK)
-		seen.memory = number_at(buf_cstr(&text));
+		usage.memory = number_at(buf_cstr(&text));
 	if (read_text(path, "memory.max", &text, NULL) == OK)
-		seen.memory_max = number_at(buf_cstr(&text)); /* "max": -1 */
-	if (seen.memory_max <= 0)
-		seen.memory_max = memory_total(&text);
-	seen.cpu_pressure = read_pressure(path, "cpu.pressure", &text);
-	seen.memory_pressure = read_pressure(path, "memory.pressure", &text);
-	*ret = seen;
+		usage.memory_max = number_at(buf_cstr(&text)); /* "max" yields -1. */
+	if (usage.memory_max <= 0)
+		usage.memory_max = memory_total(&text);
+	usage.cpu_pressure = read_pressure(path, "cpu.pressure", &text);
+	usage.memory_pressure = read_pressure(path, "memory.pressure", &text);
+	*ret = usage;
 out:
 	buf_fini(&text);
 	return e;
 }
 
-/* -- a process ------------------------------------------------------------ */
+/* -- Process -- */
 
-/* /proc/PID/stat from its third field on; the second, the program's name, may
- * hold anything. */
+/* Parses /proc/PID/stat from the last ')', because the program name before it
+ * may contain anything. */
 static enum err
-parse_stat(struct buf *text, struct group_seen *seen, struct diag *diag)
+parse_stat(struct buf *text, struct group_seen *usage, struct diag *diag)
 {
 	const char *p = strrchr(buf_cstr(text), ')');
 	double ticks = (double)sysconf(_SC_CLK_TCK);
-	unsigned long long user, kernel, born;
+	unsigned long long user, kernel, start_time;
 	long long pages;
 
 	if (p == NULL || sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u "
 	    "%*u %*u %llu %llu %*d %*d %*d %*d %*d %*d %llu %*u %lld", &user,
-	    &kernel, &born, &pages) != 4)
-		return err_set(diag, ERR_SYNTAX, "/proc/PID/stat: not as "
-		    "expected");
-	seen->cpu_s = ((double)user + (double)kernel) / ticks;
-	seen->memory = (double)pages * (double)sysconf(_SC_PAGESIZE);
-	seen->born = (double)born;
+	    &kernel, &start_time, &pages) != 4)
+		return err_set(diag, ERR_SYNTAX, "cannot parse /proc/PID/stat");
+	usage->cpu_s = ((double)user + (double)kernel) / ticks;
+	usage->memory = (double)pages * (double)sysconf(_SC_PAGESIZE);
+	usage->born = (double)start_time;
 	return OK;
 }
 
@@ -154,7 +154,7 @@ enum err
 group_read_process(const char *pid_file, struct group_seen *ret,
     struct diag *diag)
 {
-	struct group_seen seen = nothing;
+	struct group_seen usage = unknown_usage;
 	struct buf text = { 0 };
 	char dir[32];
 	long pid;
@@ -164,30 +164,30 @@ group_read_process(const char *pid_file, struct group_seen *ret,
 		goto out;
 	pid = strtol(buf_cstr(&text), NULL, 10);
 	if (pid <= 0) {
-		e = err_set(diag, ERR_SYNTAX, "%s: no process id in it",
+		e = err_set(diag, ERR_SYNTAX, "%s: no process id in the file",
 		    pid_file);
 		goto out;
 	}
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "/proc/%ld", pid));
 	e = read_text(dir, "stat", &text, diag);
 	if (e == OK)
-		e = parse_stat(&text, &seen, diag);
+		e = parse_stat(&text, &usage, diag);
 	if (e != OK)
 		goto out;
-	seen.cpus = cpus_online();
-	seen.memory_max = memory_total(&text);
-	*ret = seen;
+	usage.cpus = cpus_online();
+	usage.memory_max = memory_total(&text);
+	*ret = usage;
 out:
 	buf_fini(&text);
 	return e;
 }
 
-/* -- the machine ---------------------------------------------------------- */
+/* -- Machine -- */
 
 enum err
 group_read_machine(struct group_seen *ret, struct diag *diag)
 {
-	struct group_seen seen = nothing;
+	struct group_seen usage = unknown_usage;
 	struct buf text = { 0 };
 	double load, free_kib;
 	enum err e = read_text("/proc", "loadavg", &text, diag);
@@ -195,15 +195,15 @@ group_read_machine(struct group_seen *ret, struct diag *diag)
 	if (e != OK)
 		goto out;
 	load = number_at(buf_cstr(&text));
-	seen.cpus = cpus_online();
-	seen.cpu_share = load < 0 ? -1 : load / seen.cpus;
-	seen.memory_max = memory_total(&text);
-	free_kib = number_of(&text, "MemAvailable:");
-	if (seen.memory_max > 0 && free_kib >= 0)
-		seen.memory = seen.memory_max - free_kib * 1024;
-	seen.cpu_pressure = read_pressure("/proc/pressure", "cpu", &text);
-	seen.memory_pressure = read_pressure("/proc/pressure", "memory", &text);
-	*ret = seen;
+	usage.cpus = cpus_online();
+	usage.cpu_share = load < 0 ? -1 : load / usage.cpus;
+	usage.memory_max = memory_total(&text);
+	free_kib = number_after(&text, "MemAvailable:");
+	if (usage.memory_max > 0 && free_kib >= 0)
+		usage.memory = usage.memory_max - free_kib * 1024;
+	usage.cpu_pressure = read_pressure("/proc/pressure", "cpu", &text);
+	usage.memory_pressure = read_pressure("/proc/pressure", "memory", &text);
+	*ret = usage;
 out:
 	buf_fini(&text);
 	return e;

@@ -1,4 +1,5 @@
-/* All sources together: their configuration, and a tick each second. */
+/* Creates the configured metric collectors, polls them every second, and limits
+ * the event loop time spent on pushed metrics. */
 #include "net/net.h"
 #include "metrics/collect/internal.h"
 #include "metrics/collect/otlp.h"
@@ -8,21 +9,21 @@
 
 enum {
 	SOURCES_POLL_MS = 1000,
-	SENT_SHARE = 50, /* % of the loop's time for what others send */
-	SENT_MS_MAX = 500, /* of that at once */
+	PUSH_LOOP_PERCENT = 50, /* Percent of loop time for pushed metrics. */
+	PUSH_BURST_MS = 500, /* Burst allowance. */
 };
 
 struct sources {
 	struct source_owner owner;
-	struct arena *arena; /* of what the configuration says */
-	struct source_rules rules; /* of statsd */
+	struct arena *arena; /* Holds the parsed configuration. */
+	struct source_rules rules; /* The statsd rules. */
 	struct statsd *statsd;
 	struct listener *udp, *local;
 	struct scrapes *scrapes;
 	struct groups *groups;
 	struct remote *remote;
 	struct otlp *otlp;
-	int64_t spent_ns, spent_at_ns; /* on what others sent, and not made up for */
+	int64_t spent_ns, spent_at_ns; /* Leaky bucket of time spent on pushes. */
 	struct net_timer *timer;
 };
 
@@ -63,30 +64,30 @@ const char sources_example[] =
     "#  - {target: web, cpu: usage}   # the load average over the CPUs\n";
 
 const char *
-source_fate_text(enum source_fate fate)
+source_fate_text(enum source_fate outcome)
 {
 	static const char *const texts[SOURCE_FATE__COUNT] = {
 #define X(name, text) [SOURCE_##name] = text,
-#include "metrics/collect/fate.def"
+#include "metrics/collect/sample_outcomes.def"
 #undef X
 	};
 
-	return texts[fate];
+	return texts[outcome];
 }
 
 void
 source_give(const struct source_owner *owner, const char *source,
-    const struct source_take *take)
+    const struct source_take *update)
 {
 	source_count(owner, source,
-	    owner->take(owner->arg, take) ? SOURCE_USED : SOURCE_UNKNOWN);
+	    owner->take(owner->arg, update) ? SOURCE_USED : SOURCE_UNKNOWN);
 }
 
 enum err
-source_get_number(uint64_t said, const char *name, uint64_t fallback,
+source_get_number(uint64_t value, const char *name, uint64_t fallback,
     uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag)
 {
-	uint64_t n = said == UINT64_MAX ? fallback : said;
+	uint64_t n = value == UINT64_MAX ? fallback : value;
 
 	if (n != fallback && (n < min || n > max))
 		return err_set(diag, ERR_INVAL, "\"%s\" is not from %llu to "
@@ -111,18 +112,18 @@ open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_STATSD(WIRE_SPEC) };
-	struct statsd_said said;
+	struct statsd_said parsed;
 	struct str address, path;
 	enum err e = wire_check(v, fields, ARRAY_LEN(fields), "statsd", diag);
 
-	statsd_said_read(v, &said);
-	address = said.address;
-	path = said.socket;
+	statsd_said_read(v, &parsed);
+	address = parsed.address;
+	path = parsed.socket;
 	if (e == OK && address.len + path.len == 0)
 		e = err_set(diag, ERR_INVAL,
-		    "statsd: \"address\" or \"socket\" is due");
+		    "statsd: \"address\" or \"socket\" is required");
 	if (e == OK)
-		e = source_rules_parse(sources->arena, said.rules, 1e3,
+		e = source_rules_parse(sources->arena, parsed.rules, 1e3,
 		    &sources->rules, diag);
 	if (e != OK)
 		return e;
@@ -159,21 +160,21 @@ open_all(struct sources *sources, uv_loop_t *loop, struct value config,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_SOURCES(WIRE_SPEC) };
-	struct sources_said said;
+	struct sources_said parsed;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources",
 	    diag);
 
-	sources_said_read(config, &said);
-	if (e == OK && said.statsd.tag == VALUE_OBJECT)
-		e = open_statsd(sources, loop, said.statsd, insecure, diag);
-	if (e == OK && said.scrape.tag == VALUE_ARRAY)
-		e = scrapes_open(loop, sources->arena, said.scrape, insecure,
+	sources_said_read(config, &parsed);
+	if (e == OK && parsed.statsd.tag == VALUE_OBJECT)
+		e = open_statsd(sources, loop, parsed.statsd, insecure, diag);
+	if (e == OK && parsed.scrape.tag == VALUE_ARRAY)
+		e = scrapes_open(loop, sources->arena, parsed.scrape, insecure,
 		    &sources->owner, &sources->scrapes, diag);
-	if (e == OK && said.remote_write.tag == VALUE_OBJECT)
-		e = remote_open(sources->arena, said.remote_write,
+	if (e == OK && parsed.remote_write.tag == VALUE_OBJECT)
+		e = remote_open(sources->arena, parsed.remote_write,
 		    &sources->owner, &sources->remote, diag);
-	if (e == OK && said.otlp.tag == VALUE_OBJECT)
-		e = otlp_open(sources->arena, said.otlp, &sources->owner,
+	if (e == OK && parsed.otlp.tag == VALUE_OBJECT)
+		e = otlp_open(sources->arena, parsed.otlp, &sources->owner,
 		    &sources->otlp, diag);
 	if (e == OK)
 		e = groups_open(sources->arena, config, &sources->owner,
@@ -220,37 +221,37 @@ sources_close(struct sources *sources)
 	mem_free(sources);
 }
 
-/* What others send is read on the loop, which has more to do: who sends too much
- * must wait, and sends it again. */
+/* Admits a push request. Requests are decoded on the event loop, so a leaky
+ * bucket limits their share of its time. A rejected sender retries later. */
 static enum err
-sent_begin(struct sources *sources, bool is_wanted, const char *name,
+admit_push(struct sources *sources, bool is_configured, const char *name,
     int64_t now_ns, struct diag *diag)
 {
 	int64_t passed_ns = now_ns - sources->spent_at_ns;
 
-	if (!is_wanted)
-		return err_set(diag, ERR_NOTFOUND, "no rule says what of it is "
-		    "wanted: `%s` under `sources`", name);
+	if (!is_configured)
+		return err_set(diag, ERR_NOTFOUND, "receiver is not "
+		    "configured: add `%s` under `sources`", name);
 	sources->spent_ns = MAX(sources->spent_ns - passed_ns / 100 *
-	    SENT_SHARE, (int64_t)0);
+	    PUSH_LOOP_PERCENT, (int64_t)0);
 	sources->spent_at_ns = now_ns;
-	return sources->spent_ns <= SENT_MS_MAX * NS_PER_MS ? OK :
-	    err_set(diag, ERR_BUSY, "too much is sent: this may come again");
+	return sources->spent_ns <= PUSH_BURST_MS * NS_PER_MS ? OK :
+	    err_set(diag, ERR_BUSY, "too many pushed metrics: retry later");
 }
 
 enum err
 sources_metrics(struct sources *sources, const struct source_body *body,
-    struct buf *answer, struct diag *diag)
+    struct buf *response, struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
-	enum err e = sent_begin(sources, sources->otlp != NULL, "otlp", now_ns,
+	enum err e = admit_push(sources, sources->otlp != NULL, "otlp", now_ns,
 	    diag);
 
 	if (e != OK)
 		return e;
 	e = otlp_take(sources->otlp, body, clock_wall_ns() / NS_PER_MS, diag);
 	if (e == OK)
-		otlp_answer(sources->otlp, body->is_json, answer);
+		otlp_answer(sources->otlp, body->is_json, response);
 	sources->spent_ns += clock_mono_ns() - now_ns;
 	return e;
 }
@@ -259,7 +260,7 @@ enum err
 sources_write(struct sources *sources, struct str body, struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
-	enum err e = sent_begin(sources, sources->remote != NULL,
+	enum err e = admit_push(sources, sources->remote != NULL,
 	    "remote_write", now_ns, diag);
 
 	if (e != OK)

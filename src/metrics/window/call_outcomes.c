@@ -1,30 +1,31 @@
-/* What became of a circuit's calls, by the word under which they were let
- * through: per second the newest words one by one, and all others together, so
- * that it does not matter in which order reports come. */
+/* Per-second call outcomes of a circuit, grouped by the breaker generation that
+ * admitted the calls. The newest generations are kept separately and the rest
+ * together, so the order of reports does not matter. */
 #include "metrics/window/internal.h"
 
 static void
-word_add(struct flow_word *to, const uint32_t counts[FLOW_COUNTS])
+entry_add(struct flow_word *to, const uint32_t counts[FLOW_COUNTS])
 {
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		to->counts[i] += MIN(counts[i], UINT32_MAX - to->counts[i]);
 }
 
-/* The place of a word: a newer one drives the oldest to the others. */
+/* Returns the entry for a generation. Inserting a newer one merges the oldest
+ * into the catch-all entry. */
 static struct flow_word *
-word_of(struct flow_slot *slot, uint64_t generation)
+get_entry(struct flow_slot *slot, uint64_t generation)
 {
-	struct flow_word *others = &slot->words[FLOW_WORDS - 1], *word;
+	struct flow_word *others = &slot->words[FLOW_WORDS - 1], *entry;
 
-	for (word = slot->words; word < others; word++)
-		if (word->generation <= generation)
+	for (entry = slot->words; entry < others; entry++)
+		if (entry->generation <= generation)
 			break;
-	if (word == others || word->generation == generation)
-		return word;
-	word_add(others, others[-1].counts);
-	memmove(word + 1, word, (size_t)(others - word - 1) * sizeof(*word));
-	*word = (struct flow_word){ .generation = generation };
-	return word;
+	if (entry == others || entry->generation == generation)
+		return entry;
+	entry_add(others, others[-1].counts);
+	memmove(entry + 1, entry, (size_t)(others - entry - 1) * sizeof(*entry));
+	*entry = (struct flow_word){ .generation = generation };
+	return entry;
 }
 
 static void
@@ -38,14 +39,14 @@ slot_add(struct flow_slot *slot, uint64_t generation,
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		counts[i] = (uint32_t)MIN(from[i], (uint64_t)UINT32_MAX);
-	word_add(generation == 0 ? &slot->words[FLOW_WORDS - 1] :
-	    word_of(slot, generation), counts);
+	entry_add(generation == 0 ? &slot->words[FLOW_WORDS - 1] :
+	    get_entry(slot, generation), counts);
 }
 
-/* Of ended calls alone. Nobody knows which of the slow ones failed as well: as
- * many as can be. */
+/* Derives outcomes from completed calls only. The overlap of slow and failed
+ * calls is unknown and assumed to be maximal. */
 static struct signal_flow
-flow_of_sums(const struct signal_sums *sums)
+flow_from_sums(const struct signal_sums *sums)
 {
 	uint64_t bad = MAX(sums->errors, sums->slow);
 
@@ -77,7 +78,7 @@ flow_put(struct series *series, struct part *part,
 		slot_add(slot, bucket->words[i].generation,
 		    &bucket->words[i].flow);
 	if (bucket->n_words == 0) {
-		flow = flow_of_sums(&bucket->sums);
+		flow = flow_from_sums(&bucket->sums);
 		slot_add(slot, 0, &flow);
 		return;
 	}
@@ -87,22 +88,22 @@ flow_put(struct series *series, struct part *part,
 }
 
 static void
-flow_add(struct signal_flow *to, const struct flow_word *word)
+flow_add(struct signal_flow *to, const struct flow_word *entry)
 {
 	uint64_t *counts[FLOW_COUNTS] = { &to->let, &to->denied, &to->good,
 		&to->failed, &to->late, &to->answered, &to->ended };
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
-		*counts[i] += word->counts[i];
+		*counts[i] += entry->counts[i];
 }
 
 size_t
-window_flow(const struct fleet *fleet, struct str key, uint64_t generation,
+window_flow(const struct fleet *store, struct str key, uint64_t generation,
     int64_t from_s, int64_t at_s, struct signal_flow *ret)
 {
-	const struct series *series = map_get(&fleet->keys, key);
+	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
-	size_t i = 0, told = 0;
+	size_t i = 0, n_agents = 0;
 
 	from_s = MAX(MAX(from_s, at_s - SIGNAL_SECONDS), 0);
 	for (int64_t s = from_s; s < at_s; s++)
@@ -112,16 +113,16 @@ window_flow(const struct fleet *fleet, struct str key, uint64_t generation,
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		told += part->told_to_s >= from_s && part->told_to_s != 0 &&
+		n_agents += part->told_to_s >= from_s && part->told_to_s != 0 &&
 		    part->told_from_s < at_s;
 	}
 	for (int64_t s = from_s; s < at_s; s++) {
 		const struct flow_slot *slot = &series->flows[s % RING_SECONDS];
 
 		for (i = 0; slot->at == s && i < FLOW_WORDS; i++)
-			if (generation == 0 || told == 0 ||
+			if (generation == 0 || n_agents == 0 ||
 			    slot->words[i].generation == generation)
 				flow_add(&ret[s - from_s], &slot->words[i]);
 	}
-	return told;
+	return n_agents;
 }

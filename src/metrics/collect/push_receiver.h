@@ -1,0 +1,74 @@
+/* Series tracking for push protocols (remote write and OTLP), whose timestamped
+ * samples arrive in any number of requests. Not thread-safe.
+ *
+ * A counter's increase is spread over the time that it took. A gauge is
+ * repeated until its next sample is long overdue. Duplicate samples count once.
+ * Old samples are dropped, because a sender that reconnects after an hour
+ * replays that hour at once. */
+#pragma once
+
+#include "metrics/collect/mapping_match.h"
+
+enum {
+	PUSH_SERIES_MAX = 20000, /* Matched series per collector. */
+	PUSH_BUCKETS_MAX = 512, /* Per histogram. */
+	PUSH_BUCKETS_ALL = 1 << 20, /* Per collector. */
+	PUSH_LATE_MS = 60000, /* Older samples only set the baseline. */
+	PUSH_GAP_MS = 150000, /* A series expires after this idle time. */
+	PUSH_INTERVAL_MS = 60000, /* Assumed sample interval until it is known. */
+	PUSH_INTERVAL_MIN_MS = 10000,
+	PUSH_SAMPLES_MAX = 20000, /* Per request. */
+	PUSH_KEY_MAX = 16 << 10, /* Bytes of a series' name and labels. */
+	/* Total key bytes looked up per request. */
+	PUSH_KEYS_MAX = 64 << 20,
+	/* Buckets processed per request, counted once when read and once per
+	 * matching rule. This is about 0.1 s of event loop time. */
+	PUSH_BUCKETS_READ_MAX = 2 << 20,
+};
+
+struct push;
+
+/* Creates a receiver with the rules in `config`. `source` is its name in errors
+ * and metrics. Borrows all arguments. Returns ERR_INVAL or ERR_LIMIT for
+ * invalid configuration. */
+MUST_CHECK enum err push_open(struct arena *arena, struct value config,
+    const struct source_owner *owner, const char *source, struct push **ret,
+    struct diag *diag);
+
+/* Frees the receiver, which may be NULL. */
+void push_close(struct push *push);
+
+/* Starts a request received at `now_ms`. */
+void push_begin(struct push *push, int64_t now_ms);
+/* Starts the next sample. Returns ERR_LIMIT if the request has exceeded a budget. */
+MUST_CHECK enum err push_more(struct push *push, struct diag *diag);
+/* Charges `n_buckets` to the request's budget. */
+void push_read(struct push *push, size_t n_buckets);
+/* Counts the current sample as malformed. */
+void push_bad(struct push *push);
+/* Returns the number of samples in this request that were malformed or over a limit. */
+size_t push_refused(const struct push *push);
+
+struct push_time {
+	int64_t ms; /* The sample's timestamp. */
+	int64_t since_ms; /* Start of the counter; 0 if unknown. */
+	bool is_delta; /* Delta instead of cumulative temporality. */
+};
+
+/* Ingests a counter or gauge sample. `s->series` is any unique key of at most
+ * PUSH_KEY_MAX bytes. A series that started after this receiver counts from
+ * zero; otherwise its first sample is the baseline. */
+void push_number(struct push *push, const struct expose_sample *s,
+    struct push_time at);
+/* Ingests a complete histogram, with `le` and `now` set and bounds ascending.
+ * The bounds may differ from the previous sample's. */
+void push_times(struct push *push, const struct expose_sample *s,
+    const struct bucket *buckets, size_t n, struct push_time at);
+/* Ingests one cumulative bucket of a histogram. The sample has the histogram's
+ * name and no "le" label. */
+void push_bucket(struct push *push, const struct expose_sample *s, double le,
+    int64_t time_ms);
+/* Marks a series as stale, which stops repeating its gauges. */
+void push_end(struct push *push, struct str series);
+/* Emits smoothed counts and gauges, and expires idle series. Call it every second. */
+void push_poll(struct push *push, int64_t now_ms);

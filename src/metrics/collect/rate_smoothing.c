@@ -1,0 +1,260 @@
+/* Rate smoothing: spreads the counts of one scrape evenly over the seconds
+ * until the next. */
+#include "metrics/collect/internal.h"
+
+enum { STREAMS_MAX = 1000 }; /* Targets and circuits per collector. */
+
+static const size_t counters[] = {
+	offsetof(struct signal_sums, requests),
+	offsetof(struct signal_sums, errors),
+	offsetof(struct signal_sums, slow),
+	offsetof(struct signal_sums, rejected),
+	offsetof(struct signal_sums, health),
+};
+
+struct stream { /* Pending data for one target or circuit. */
+	char *id; /* "c NAME" or "t NAME". */
+	size_t id_len;
+	struct buf endpoint; /* Endpoint ID, cached for `generation`. */
+	unsigned generation;
+	unsigned left; /* Remaining seconds. */
+	struct signal_sums sums; /* Counts and gauges not yet emitted. */
+	bool has_replicas, has_ready;
+	uint64_t replicas, ready;
+	/* Custom gauges of the latest scrape. The names are borrowed from the rules. */
+	struct signal_gauge gauges[SIGNAL_GAUGES_MAX];
+	size_t n_gauges;
+	unsigned gauges_left; /* Seconds until the gauges expire. */
+	bool emitted;
+};
+
+struct tally {
+	const struct source_owner *owner;
+	const char *source;
+	const struct source_place *endpoint;
+	unsigned generation; /* Incremented when the endpoint changes. */
+	struct map streams;
+	struct buf id;
+};
+
+static uint64_t *
+counter_at(struct signal_sums *sums, size_t i)
+{
+	return (uint64_t *)(void *)((char *)sums + counters[i]);
+}
+
+static struct stream *
+get_stream(struct tally *smoother, const struct source_take *update)
+{
+	struct stream *stream;
+
+	buf_clear(&smoother->id);
+	buf_add_c(&smoother->id, update->object == ROW_CIRCUIT ? "c " : "t ");
+	buf_add_str(&smoother->id, update->name);
+	stream = map_get(&smoother->streams, buf_str(&smoother->id));
+	if (stream != NULL || smoother->streams.n >= STREAMS_MAX)
+		return stream;
+	stream = mem_zalloc(sizeof(*stream));
+	stream->id = mem_memdup0(smoother->id.data, smoother->id.len);
+	stream->id_len = smoother->id.len;
+	IGNORE_RESULT(map_put(&smoother->streams,
+	    str_from(stream->id, stream->id_len), stream));
+	return stream;
+}
+
+static enum row_object
+stream_object(const struct stream *stream)
+{
+	return stream->id[0] == 'c' ? ROW_CIRCUIT : ROW_TARGET;
+}
+
+/* Returns the stream's endpoint ID, recomputing it if the endpoint changed. */
+static struct str
+stream_endpoint(const struct tally *smoother, struct stream *stream)
+{
+	if (smoother->endpoint != NULL &&
+	    stream->generation != smoother->generation) {
+		source_endpoint(smoother->endpoint, stream_object(stream),
+		    str_from(stream->id + 2, stream->id_len - 2),
+		    &stream->endpoint);
+		stream->generation = smoother->generation;
+	}
+	return buf_str(&stream->endpoint);
+}
+
+/* Sums the samples of one gauge. If any is unknown (negative), so is the sum. */
+static double
+gauge_sum(double so_far, double part)
+{
+	return so_far < 0 || part < 0 ? MIN(so_far, part) : so_far + part;
+}
+
+static void
+gauges_add(struct stream *stream, const struct source_take *update,
+    unsigned seconds)
+{
+	if (update->n_gauges == 0)
+		return;
+	if (stream->emitted)
+		stream->n_gauges = 0;
+	stream->emitted = false;
+	stream->gauges_left = seconds;
+	for (size_t i = 0; i < update->n_gauges; i++) {
+		size_t k;
+
+		for (k = 0; k < stream->n_gauges; k++)
+			if (str_eq(stream->gauges[k].name,
+			    update->gauges[i].name))
+				break;
+		if (k == SIGNAL_GAUGES_MAX)
+			continue;
+		if (k == stream->n_gauges)
+			stream->gauges[stream->n_gauges++] =
+			    (struct signal_gauge){ update->gauges[i].name, 0 };
+		stream->gauges[k].value = gauge_sum(stream->gauges[k].value,
+		    update->gauges[i].value);
+	}
+}
+
+bool
+tally_put(struct tally *smoother, const struct source_take *update,
+    unsigned seconds)
+{
+	struct stream *stream = get_stream(smoother, update);
+	struct signal_sums sums = update->sums;
+	size_t i;
+
+	seconds = MAX(seconds, 1);
+	if (stream == NULL)
+		return false;
+	stream->left = MAX(stream->left, seconds);
+	for (i = 0; i < ARRAY_LEN(counters); i++)
+		*counter_at(&stream->sums, i) += *counter_at(&sums, i);
+	stream->sums.cpu_sum += sums.cpu_sum;
+	stream->sums.cpu_n += sums.cpu_n;
+	stream->sums.memory_sum += sums.memory_sum;
+	stream->sums.memory_n += sums.memory_n;
+	stream->has_replicas |= update->has_replicas;
+	stream->replicas += update->replicas;
+	stream->has_ready |= update->has_ready;
+	stream->ready += update->ready;
+	gauges_add(stream, update, seconds);
+	if (update->n_latency + update->neutral != 0) {
+		struct source_take now = *update;
+
+		now.sums = (struct signal_sums){ 0 };
+		now.has_replicas = now.has_ready = false;
+		now.n_gauges = 0;
+		now.endpoint = stream_endpoint(smoother, stream);
+		IGNORE_RESULT(!smoother->owner->take(smoother->owner->arg, &now));
+	}
+	return true;
+}
+
+void
+tally_add(struct tally *smoother, const struct source_take *update,
+    unsigned seconds)
+{
+	source_count(smoother->owner, smoother->source,
+	    tally_put(smoother, update, seconds) ? SOURCE_USED : SOURCE_LIMIT);
+}
+
+/* Takes this second's share. All counters get the same fraction, so errors
+ * never come to exceed requests. CPU, memory and replicas are emitted once,
+ * custom gauges every second. */
+static void
+stream_share(struct stream *stream, struct source_take *update)
+{
+	size_t i;
+
+	if (stream->gauges_left == 0)
+		stream->n_gauges = 0;
+	else
+		stream->gauges_left--;
+	update->sums = stream->sums;
+	update->has_replicas = stream->has_replicas;
+	update->replicas = stream->replicas;
+	update->has_ready = stream->has_ready;
+	update->ready = stream->ready;
+	update->gauges = stream->gauges;
+	update->n_gauges = stream->n_gauges;
+	stream->emitted = true;
+	for (i = 0; i < ARRAY_LEN(counters); i++) {
+		uint64_t *rest = counter_at(&stream->sums, i);
+		uint64_t n = (*rest + stream->left - 1) / stream->left;
+
+		*counter_at(&update->sums, i) = n;
+		*rest -= n;
+	}
+	stream->sums.cpu_n = stream->sums.memory_n = 0;
+	stream->sums.cpu_sum = stream->sums.memory_sum = 0;
+	stream->has_replicas = stream->has_ready = false;
+	stream->replicas = stream->ready = 0;
+	stream->left--;
+}
+
+static void
+stream_free(struct stream *stream)
+{
+	mem_free(stream->id);
+	buf_fini(&stream->endpoint);
+	mem_free(stream);
+}
+
+void
+tally_poll(struct tally *smoother)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	while ((e = map_next(&smoother->streams, &i)) != NULL) {
+		struct stream *stream = e->data;
+		struct source_take update = {
+			.object = stream_object(stream),
+			.name = str_from(stream->id + 2, stream->id_len - 2),
+			.endpoint = stream_endpoint(smoother, stream),
+		};
+
+		if (stream->left != 0) {
+			stream_share(stream, &update);
+			if (!smoother->owner->take(smoother->owner->arg, &update))
+				source_count(smoother->owner, smoother->source,
+				    SOURCE_UNKNOWN);
+			continue;
+		}
+		IGNORE_RESULT(map_delete(&smoother->streams, e->key));
+		stream_free(stream);
+	}
+}
+
+void
+tally_from(struct tally *smoother, const struct source_place *endpoint)
+{
+	smoother->endpoint = endpoint;
+	smoother->generation++;
+}
+
+struct tally *
+tally_new(const struct source_owner *owner, const char *source)
+{
+	struct tally *smoother = mem_zalloc(sizeof(*smoother));
+
+	smoother->owner = owner;
+	smoother->source = source;
+	return smoother;
+}
+
+void
+tally_free(struct tally *smoother)
+{
+	struct map_entry *e;
+	size_t i = 0;
+
+	if (smoother == NULL)
+		return;
+	while ((e = map_next(&smoother->streams, &i)) != NULL)
+		stream_free(e->data);
+	map_fini(&smoother->streams);
+	buf_fini(&smoother->id);
+	mem_free(smoother);
+}

@@ -1,0 +1,586 @@
+/* Record and replay of window queries. Every public query passes through this
+ * file.
+ *
+ *   recording  [names, entries]
+ *   entry      [query type, key, two arguments, result ...]
+ *
+ * Names are stored as indexes into `names`. One codec function handles both
+ * directions, so the read order always matches the write order. A repeated
+ * query is stored once. */
+#include <math.h>
+#include <stdio.h>
+
+#include "metrics/window/internal.h"
+
+enum query_type {
+	QUERY_READ,
+	QUERY_SUMS,
+	QUERY_RATES,
+	QUERY_SHARES,
+	QUERY_STREAK,
+	QUERY_STREAKS,
+	QUERY_AGENTS,
+	QUERY_PROBES,
+	QUERY_FLOW,
+	QUERY_ZONES,
+	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
+};
+
+struct tape {
+	struct arena *arena;
+	bool replaying; /* Replaying instead of recording. */
+	uint64_t worst; /* Extra slowest calls to record exactly. */
+	VEC(struct value) names, entries;
+	struct map name_index; /* Name to its index + 1. */
+	char first_miss[160];
+};
+
+/* One result being encoded or decoded. The codec_* functions append their
+ * argument when recording and set it when replaying. */
+struct codec {
+	struct tape *recording;
+	struct value query[QUERY_FIELDS];
+	VEC(struct value) items; /* The result. */
+	size_t at; /* Read position in `items`. */
+	bool known; /* The recording already has this query. */
+};
+
+/* -- Codecs -- */
+
+static struct value
+next_item(struct codec *t)
+{
+	return t->at < t->items.n ? t->items.items[t->at++] : VALUE_UNDEF;
+}
+
+static void
+codec_int(struct codec *t, int64_t *n)
+{
+	if (!t->recording->replaying)
+		avec_push(t->recording->arena, &t->items, value_int(*n));
+	else if (!value_to_int64(next_item(t), n))
+		*n = 0;
+}
+
+static void
+codec_count(struct codec *t, uint64_t *n)
+{
+	int64_t v = t->recording->replaying ? 0 : (int64_t)*n;
+
+	codec_int(t, &v);
+	*n = (uint64_t)v;
+}
+
+/* Clamps to `max`, since callers size allocations by the value. */
+static void
+codec_bounded(struct codec *t, unsigned *n, unsigned max)
+{
+	int64_t v = t->recording->replaying ? 0 : *n;
+
+	codec_int(t, &v);
+	*n = (unsigned)MIN(MAX(v, (int64_t)0), (int64_t)max);
+}
+
+static void
+codec_double(struct codec *t, double *d)
+{
+	if (!t->recording->replaying) {
+		avec_push(t->recording->arena, &t->items,
+		    value_number_from_double(t->recording->arena, *d));
+		return;
+	}
+	*d = value_to_double(next_item(t));
+	if (!isfinite(*d))
+		*d = 0;
+}
+
+/* Gauge sums are exact in fixed point. */
+static void
+codec_fixed_point(struct codec *t, double *d)
+{
+	int64_t steps = t->recording->replaying ? 0 : llrint(*d * GAUGE_STEPS);
+
+	codec_int(t, &steps);
+	*d = (double)steps / GAUGE_STEPS;
+}
+
+/* Encodes or decodes an element count, clamped to `max`. */
+static size_t
+codec_length(struct codec *t, size_t n, size_t max)
+{
+	int64_t v = (int64_t)n;
+
+	codec_int(t, &v);
+	return v < 0 ? 0 : MIN((size_t)v, max);
+}
+
+static int64_t
+intern_name(struct tape *recording, struct str name)
+{
+	size_t index = (size_t)(uintptr_t)map_get(&recording->name_index, name);
+
+	if (index != 0 || recording->replaying)
+		return (int64_t)index - 1;
+	name = str_from(arena_strndup(recording->arena, name.p, name.len),
+	    name.len);
+	avec_push(recording->arena, &recording->names, value_string(name));
+	IGNORE_RESULT(map_put(&recording->name_index, name,
+		    (void *)(uintptr_t)recording->names.n));
+	return (int64_t)recording->names.n - 1;
+}
+
+static void
+codec_name(struct codec *t, struct str *name)
+{
+	int64_t index = t->recording->replaying ?
+	    0 :
+	    intern_name(t->recording, *name);
+
+	codec_int(t, &index);
+	if (t->recording->replaying)
+		*name = index >= 0 && (uint64_t)index < t->recording->names.n ?
+		    value_str(t->recording->names.items[index]) :
+		    STR("");
+}
+
+/* Encodes or decodes a C string that may be NULL. */
+static void
+codec_name_c(struct codec *t, const char **name)
+{
+	struct str text = *name == NULL ? STR("") : str_from_c(*name);
+
+	codec_name(t, &text);
+	if (t->recording->replaying)
+		*name = text.len == 0 ?
+		    NULL :
+		    arena_strndup(t->recording->arena, text.p, text.len);
+}
+
+/* -- Entries -- */
+
+static bool
+entry_matches(const struct codec *t, struct value entry)
+{
+	for (uint32_t i = 0; i < QUERY_FIELDS; i++)
+		if (entry.len < QUERY_FIELDS ||
+		    !value_eq(entry.items[i], t->query[i]))
+			return false;
+	return true;
+}
+
+static struct codec
+entry_begin(const struct fleet *store, enum query_type type, struct str key,
+    int64_t x, int64_t y)
+{
+	struct tape *recording = store->tape;
+	struct codec t = { .recording = recording,
+		.query = { value_int(type),
+		    value_int(intern_name(recording, key)), value_int(x),
+		    value_int(y) } };
+
+	for (size_t i = 0; i < recording->entries.n && !t.known; i++) {
+		struct value entry = recording->entries.items[i];
+
+		t.known = entry_matches(&t, entry);
+		if (t.known && recording->replaying) {
+			t.items.items = (struct value *)(uintptr_t)entry.items;
+			t.items.n = entry.len;
+			t.at = QUERY_FIELDS;
+		}
+	}
+	if (recording->replaying && !t.known && recording->first_miss[0] == '\0')
+		IGNORE_RESULT(snprintf(recording->first_miss,
+		    sizeof(recording->first_miss),
+		    "query type %d for " STR_FMT " (%lld, %lld)", type,
+		    STR_ARG(key), (long long)x, (long long)y));
+	return t;
+}
+
+static void
+entry_end(struct codec *t)
+{
+	struct tape *recording = t->recording;
+	struct value *items;
+
+	if (recording->replaying || t->known)
+		return;
+	items = arena_array(recording->arena, QUERY_FIELDS + t->items.n,
+	    sizeof(*items));
+	memcpy(items, t->query, sizeof(t->query));
+	if (t->items.n != 0)
+		memcpy(items + QUERY_FIELDS, t->items.items,
+		    t->items.n * sizeof(*items));
+	avec_push(recording->arena, &recording->entries,
+	    value_array(items, QUERY_FIELDS + t->items.n));
+}
+
+static bool
+is_replaying(const struct fleet *store)
+{
+	return store->tape != NULL && store->tape->replaying;
+}
+
+/* -- Window queries -- */
+
+static void
+codec_sums(struct codec *t, struct signal_sums *sums)
+{
+	codec_count(t, &sums->requests);
+	codec_count(t, &sums->errors);
+	codec_count(t, &sums->slow);
+	codec_count(t, &sums->rejected);
+	codec_count(t, &sums->health);
+	codec_fixed_point(t, &sums->cpu_sum);
+	codec_fixed_point(t, &sums->memory_sum);
+	codec_count(t, &sums->cpu_n);
+	codec_count(t, &sums->memory_n);
+}
+
+/* Callers need only p99, possibly after discounting the worst calls. All faster
+ * calls are therefore merged into one bucket below the recorded ones. */
+static void
+codec_latency(struct codec *t, struct hist *hist)
+{
+	uint64_t exact = t->recording->worst + hist->total / 100 + 2;
+	uint64_t rest = hist->total, count;
+	unsigned bucket = HIST_BUCKETS;
+
+	while (!t->recording->replaying && bucket-- > 0 && rest != 0 &&
+	    hist->total - rest < exact) {
+		int64_t index = bucket;
+
+		count = hist->counts[bucket];
+		if (count == 0)
+			continue;
+		rest -= count;
+		codec_count(t, &count);
+		codec_int(t, &index);
+	}
+	count = 0; /* Terminates the list. */
+	if (!t->recording->replaying) {
+		codec_count(t, &count);
+		codec_count(t, &rest);
+		return;
+	}
+	*hist = (struct hist){ .total = 0 };
+	for (codec_count(t, &count); count != 0; codec_count(t, &count)) {
+		int64_t index = 0;
+
+		codec_int(t, &index);
+		bucket = (unsigned)MIN(MAX(index, (int64_t)0),
+		    (int64_t)HIST_BUCKETS - 1);
+		hist_add(hist, bucket, count);
+	}
+	codec_count(t, &rest);
+	hist_add(hist, bucket == 0 || bucket >= HIST_BUCKETS ? 0 : bucket - 1,
+	    rest);
+}
+
+static void
+codec_gauges(struct codec *t, struct signal_stats *stats)
+{
+	stats->n_gauges = codec_length(t, stats->n_gauges, SIGNAL_GAUGES_MAX);
+	for (size_t i = 0; i < stats->n_gauges; i++) {
+		codec_name_c(t, &stats->gauges[i].name);
+		if (stats->gauges[i].name == NULL)
+			stats->gauges[i].name = "";
+		codec_double(t, &stats->gauges[i].value);
+		codec_double(t, &stats->gauges[i].filled);
+	}
+	codec_count(t, &stats->gauge_samples);
+}
+
+void
+fleet_read(const struct fleet *store, struct str key, unsigned window_s,
+    int64_t at_s, struct signal_stats *ret)
+{
+	struct codec t;
+	int64_t known;
+
+	if (!is_replaying(store))
+		window_read(store, key, window_s, at_s, ret);
+	if (store->tape == NULL)
+		return;
+	t = entry_begin(store, QUERY_READ, key, window_s, at_s);
+	if (is_replaying(store))
+		*ret = (struct signal_stats){ .window_s = window_s };
+	known = ret->known;
+	codec_int(&t, &known);
+	ret->known = known != 0;
+	codec_bounded(&t, &ret->known_s, SIGNAL_WINDOW_MAX_S);
+	codec_bounded(&t, &ret->agents_now, SIGNAL_AGENTS_PER_KEY_MAX);
+	codec_bounded(&t, &ret->agents_seen, SIGNAL_AGENTS_PER_KEY_MAX);
+	codec_double(&t, &ret->coverage);
+	if (ret->known) {
+		codec_name_c(&t, &ret->capped);
+		codec_double(&t, &ret->unheard);
+		codec_sums(&t, &ret->sums);
+		codec_gauges(&t, ret);
+		codec_latency(&t, &ret->latency);
+	}
+	entry_end(&t);
+}
+
+bool
+fleet_sums(const struct fleet *store, struct str key, unsigned window_s,
+    int64_t at_s, struct signal_sums *ret)
+{
+	bool known = !is_replaying(store) &&
+	    window_sums(store, key, window_s, at_s, ret);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return known;
+	t = entry_begin(store, QUERY_SUMS, key, window_s, at_s);
+	known = codec_length(&t, known, 1) != 0;
+	if (known)
+		codec_sums(&t, ret);
+	entry_end(&t);
+	return known;
+}
+
+bool
+fleet_rates(const struct fleet *store, struct str key, int64_t at_s,
+    struct signal_rates *ret)
+{
+	bool known = !is_replaying(store) && window_rates(store, key, at_s, ret);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return known;
+	t = entry_begin(store, QUERY_RATES, key, 0, at_s);
+	known = codec_length(&t, known, 1) != 0;
+	if (known) {
+		codec_double(&t, &ret->now);
+		codec_double(&t, &ret->before);
+	}
+	entry_end(&t);
+	return known;
+}
+
+/* -- Per-agent queries -- */
+
+size_t
+fleet_shares(const struct fleet *store, struct str key, unsigned window_s,
+    int64_t at_s, struct signal_share *shares, size_t max)
+{
+	size_t n = is_replaying(store) ?
+	    0 :
+	    window_shares(store, key, window_s, at_s, shares, max);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n;
+	t = entry_begin(store, QUERY_SHARES, key, window_s, at_s);
+	n = codec_length(&t, n, max);
+	for (size_t i = 0; i < n; i++) {
+		codec_name(&t, &shares[i].agent);
+		codec_count(&t, &shares[i].requests);
+		codec_count(&t, &shares[i].errors);
+		codec_count(&t, &shares[i].slow);
+		codec_count(&t, &shares[i].rejected);
+	}
+	entry_end(&t);
+	return n;
+}
+
+uint64_t
+fleet_run(const struct fleet *store, struct str key, unsigned max_s,
+    int64_t at_s)
+{
+	uint64_t streak = is_replaying(store) ?
+	    0 :
+	    window_run(store, key, max_s, at_s);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return streak;
+	t = entry_begin(store, QUERY_STREAK, key, max_s, at_s);
+	codec_count(&t, &streak);
+	entry_end(&t);
+	return streak;
+}
+
+size_t
+fleet_runs(const struct fleet *store, struct str key, unsigned max_s,
+    int64_t at_s, struct signal_run *streaks, size_t max)
+{
+	size_t n = is_replaying(store) ?
+	    0 :
+	    window_runs(store, key, max_s, at_s, streaks, max);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n;
+	t = entry_begin(store, QUERY_STREAKS, key, max_s, at_s);
+	n = codec_length(&t, n, max);
+	for (size_t i = 0; i < n; i++) {
+		codec_name(&t, &streaks[i].agent);
+		codec_count(&t, &streaks[i].n);
+	}
+	entry_end(&t);
+	return n;
+}
+
+/* Encodes or decodes a list of names and finishes the entry. */
+static size_t
+codec_names(struct codec *t, struct str *names, size_t n, size_t max)
+{
+	n = codec_length(t, n, max);
+	for (size_t i = 0; i < n; i++)
+		codec_name(t, &names[i]);
+	entry_end(t);
+	return n;
+}
+
+size_t
+fleet_agents(const struct fleet *store, struct str key, int64_t at_s,
+    struct str *names, size_t max)
+{
+	size_t n = is_replaying(store) ? 0 :
+				  window_agents(store, key, at_s, names, max);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n;
+	t = entry_begin(store, QUERY_AGENTS, key, 0, at_s);
+	return codec_names(&t, names, n, max);
+}
+
+size_t
+fleet_zones(const struct fleet *store, struct str key,
+    struct str zones[SIGNAL_ZONES_MAX])
+{
+	size_t n = is_replaying(store) ? 0 : window_zones(store, key, zones);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n;
+	t = entry_begin(store, QUERY_ZONES, key, 0, 0);
+	return codec_names(&t, zones, n, SIGNAL_ZONES_MAX);
+}
+
+size_t
+fleet_probes(const struct fleet *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct signal_probes *probes, size_t max)
+{
+	size_t n = is_replaying(store) ?
+	    0 :
+	    window_probes(store, key, generation, from_s, at_s, probes, max);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n;
+	t = entry_begin(store, QUERY_PROBES, key, (int64_t)generation, from_s);
+	n = codec_length(&t, n, max);
+	for (size_t i = 0; i < n; i++) {
+		codec_name(&t, &probes[i].agent);
+		codec_count(&t, &probes[i].ok);
+		codec_count(&t, &probes[i].failed);
+	}
+	entry_end(&t);
+	return n;
+}
+
+/* A bitmask omits zero counts, which most seconds of most circuits have. */
+static void
+codec_flow(struct codec *t, struct signal_flow *flow)
+{
+	uint64_t *counts[] = { &flow->let, &flow->denied, &flow->good,
+		&flow->failed, &flow->late, &flow->answered, &flow->ended };
+	int64_t has = 0;
+
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+		has |= (int64_t)(*counts[i] != 0) << i;
+	codec_int(t, &has);
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+		if ((has >> i & 1) != 0)
+			codec_count(t, counts[i]);
+}
+
+size_t
+fleet_flow(const struct fleet *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct signal_flow *ret)
+{
+	int64_t first_s = MAX(MAX(from_s, at_s - SIGNAL_SECONDS), 0);
+	size_t n_agents = is_replaying(store) ?
+	    0 :
+	    window_flow(store, key, generation, from_s, at_s, ret);
+	struct codec t;
+
+	if (store->tape == NULL)
+		return n_agents;
+	t = entry_begin(store, QUERY_FLOW, key, (int64_t)generation, from_s);
+	n_agents = codec_length(&t, n_agents, SIGNAL_AGENTS_MAX);
+	for (int64_t s = first_s; s < at_s; s++) {
+		if (is_replaying(store))
+			ret[s - first_s] = (struct signal_flow){ 0 };
+		codec_flow(&t, &ret[s - first_s]);
+	}
+	entry_end(&t);
+	return n_agents;
+}
+
+/* -- Recordings -- */
+
+void
+fleet_tape_begin(struct fleet *store, struct arena *arena, uint64_t worst)
+{
+	store->tape = arena_zalloc(arena, sizeof(*store->tape));
+	store->tape->arena = arena;
+	store->tape->worst = worst;
+}
+
+struct value
+fleet_tape(struct fleet *store)
+{
+	struct tape *recording = store->tape;
+	struct value *parts = arena_array(recording->arena, 2, sizeof(*parts));
+
+	parts[0] = value_array(recording->names.items, recording->names.n);
+	parts[1] = value_array(recording->entries.items, recording->entries.n);
+	map_fini(&recording->name_index);
+	store->tape = NULL;
+	return value_array(parts, 2);
+}
+
+struct fleet *
+fleet_of_tape(struct arena *arena, struct value from)
+{
+	struct fleet *store = fleet_new();
+	struct tape *recording = arena_zalloc(arena, sizeof(*recording));
+	struct value names = value_get(from, value_int(0));
+	struct value entries = value_get(from, value_int(1));
+
+	recording->arena = arena;
+	recording->replaying = true;
+	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++) {
+		struct value name = names.items[i].tag == VALUE_STRING ?
+		    names.items[i] :
+		    value_string_c("");
+
+		avec_push(arena, &recording->names, name);
+		IGNORE_RESULT(map_put(&recording->name_index, value_str(name),
+			    (void *)(uintptr_t)recording->names.n));
+	}
+	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++)
+		if (entries.items[i].tag == VALUE_ARRAY)
+			avec_push(arena, &recording->entries, entries.items[i]);
+	store->tape = recording;
+	return store;
+}
+
+void
+tape_fini(struct tape *recording)
+{
+	if (recording != NULL)
+		map_fini(&recording->name_index);
+}
+
+const char *
+fleet_tape_lacks(const struct fleet *store)
+{
+	return store->tape == NULL || store->tape->first_miss[0] == '\0' ?
+	    NULL :
+	    store->tape->first_miss;
+}
