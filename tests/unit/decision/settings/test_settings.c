@@ -190,7 +190,7 @@ static const struct {
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"to\": \"24:01\"}]}",
 	    "schedule[0].to", "time of day" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"08:00\","
-	    " \"to\": \"08:00\"}]}", "schedule[0]", "ends" },
+	    " \"to\": \"08:00\"}]}", "schedule[0]", "must differ" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"days\": [\"monday\"]}]}",
 	    "schedule[0].days", "mon" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"zone\": \"Mars/Base\"}]}",
