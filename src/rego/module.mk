@@ -1,60 +1,60 @@
 noinst_LTLIBRARIES += src/rego/librego.la
 src_rego_librego_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
 src_rego_librego_la_SOURCES = \
-	src/rego/builtin/address.c \
-	src/rego/builtin/address.h \
+	src/rego/builtin/ip_address.c \
+	src/rego/builtin/ip_address.h \
 	src/rego/builtin/arith.c \
-	src/rego/builtin/aws.c \
+	src/rego/builtin/aws_sigv4.c \
 	src/rego/builtin/bits.c \
 	src/rego/builtin/builtin.c \
 	src/rego/builtin/builtin.def \
 	src/rego/builtin/builtin.h \
-	src/rego/builtin/cache.c \
-	src/rego/builtin/cache.h \
+	src/rego/builtin/eval_cache.c \
+	src/rego/builtin/eval_cache.h \
 	src/rego/builtin/cidr.c \
 	src/rego/builtin/collections.c \
 	src/rego/builtin/compare.c \
-	src/rego/builtin/crypto.c \
+	src/rego/builtin/crypto_hash.c \
 	src/rego/builtin/decimal.c \
 	src/rego/builtin/decimal.h \
 	src/rego/builtin/der.c \
 	src/rego/builtin/der.h \
 	src/rego/builtin/encoding.c \
 	src/rego/builtin/encoding.h \
-	src/rego/builtin/format.c \
-	src/rego/builtin/format.h \
-	src/rego/builtin/format_arg.c \
-	src/rego/builtin/format_float.c \
-	src/rego/builtin/format_json.c \
+	src/rego/builtin/sprintf.c \
+	src/rego/builtin/sprintf.h \
+	src/rego/builtin/sprintf_verbs.c \
+	src/rego/builtin/sprintf_float.c \
+	src/rego/builtin/sprintf_json.c \
 	src/rego/builtin/glob.c \
-	src/rego/builtin/globs.c \
-	src/rego/builtin/globs.h \
+	src/rego/builtin/glob_intersection.c \
+	src/rego/builtin/glob_matcher.h \
 	src/rego/builtin/graph.c \
-	src/rego/builtin/host.c \
-	src/rego/builtin/host.h \
-	src/rego/builtin/http.c \
+	src/rego/builtin/host_interface.c \
+	src/rego/builtin/host_interface.h \
+	src/rego/builtin/http_send.c \
 	src/rego/builtin/json.c \
-	src/rego/builtin/json_error.c \
+	src/rego/builtin/json_syntax_error.c \
 	src/rego/builtin/json_patch.c \
-	src/rego/builtin/json_path.c \
+	src/rego/builtin/json_filter.c \
 	src/rego/builtin/jwk.c \
 	src/rego/builtin/jwk.h \
 	src/rego/builtin/jwt.c \
 	src/rego/builtin/objects.c \
-	src/rego/builtin/pattern.h \
+	src/rego/builtin/regex_cache.h \
 	src/rego/builtin/pem.c \
 	src/rego/builtin/print.c \
-	src/rego/builtin/record.c \
-	src/rego/builtin/record.h \
+	src/rego/builtin/value_builder.c \
+	src/rego/builtin/value_builder.h \
 	src/rego/builtin/regex.c \
 	src/rego/builtin/semver.c \
 	src/rego/builtin/strings.c \
-	src/rego/builtin/strings_change.c \
-	src/rego/builtin/support.c \
-	src/rego/builtin/support.h \
+	src/rego/builtin/strings_transform.c \
+	src/rego/builtin/helpers.c \
+	src/rego/builtin/helpers.h \
 	src/rego/builtin/time.c \
 	src/rego/builtin/time.h \
-	src/rego/builtin/time_layout.c \
+	src/rego/builtin/time_format.c \
 	src/rego/builtin/units.c \
 	src/rego/builtin/uri.c \
 	src/rego/builtin/uri.h \
@@ -63,9 +63,9 @@ src_rego_librego_la_SOURCES = \
 	src/rego/builtin/x509.h \
 	src/rego/builtin/x509_certificate.c \
 	src/rego/builtin/x509_extension.c \
-	src/rego/builtin/x509_key.c \
+	src/rego/builtin/x509_private_key.c \
 	src/rego/builtin/x509_verify.c \
-	src/rego/builtin/yaml.c \
+	src/rego/builtin/yaml_marshal.c \
 	src/rego/bytecode/bytecode.h \
 	src/rego/bytecode/codegen.c \
 	src/rego/bytecode/index_conditions.c \
@@ -137,16 +137,16 @@ src_rego_librego_la_SOURCES = \
 	src/rego/explain/output.c \
 	src/rego/explain/subquery.c \
 	src/rego/explain/operands.c \
-	src/rego/format/check.c \
+	src/rego/format/version_check.c \
 	src/rego/format/collection.c \
 	src/rego/format/expr.c \
 	src/rego/format/format.h \
 	src/rego/format/imports.c \
-	src/rego/format/lines.c \
+	src/rego/format/writer.c \
 	src/rego/format/logic.c \
-	src/rego/format/meaning.c \
+	src/rego/format/equivalence_check.c \
 	src/rego/format/module.c \
-	src/rego/format/place.c \
+	src/rego/format/location.c \
 	src/rego/format/rule.c \
 	src/rego/format/term.c \
 	src/rego/format/writer.h \
@@ -163,14 +163,14 @@ src_rego_librego_la_SOURCES = \
 	src/rego/error_hints.c \
 	src/rego/error_hints.def \
 	src/rego/error_hints.h \
-	src/rego/host/cache.c \
-	src/rego/host/cache.h \
+	src/rego/host/http_cache.c \
+	src/rego/host/http_cache.h \
 	src/rego/host/host.c \
 	src/rego/host/host.h \
-	src/rego/host/request.c \
-	src/rego/host/request.h \
-	src/rego/host/send.c \
-	src/rego/host/send.h \
+	src/rego/host/http_request.c \
+	src/rego/host/http_request.h \
+	src/rego/host/http_client.c \
+	src/rego/host/http_client.h \
 	src/rego/ir_export/call.c \
 	src/rego/ir_export/document.c \
 	src/rego/ir_export/internal.h \
@@ -255,9 +255,9 @@ src_rego_librego_la_SOURCES = \
 	src/rego/syntax/features.h \
 	src/rego/syntax/lexer.c \
 	src/rego/syntax/lexer.h \
-	src/rego/syntax/metadata.c \
-	src/rego/syntax/order.c \
-	src/rego/syntax/order.h \
+	src/rego/syntax/metadata_parser.c \
+	src/rego/syntax/ast_compare.c \
+	src/rego/syntax/ast_compare.h \
 	src/rego/syntax/parse.h \
 	src/rego/syntax/parse_expr.c \
 	src/rego/syntax/parse_infix.c \
@@ -272,10 +272,10 @@ src_rego_librego_la_SOURCES = \
 	src/rego/syntax/parser.h \
 	src/rego/syntax/print.c \
 	src/rego/syntax/print.h \
-	src/rego/syntax/reflect.c \
-	src/rego/syntax/show.h \
-	src/rego/syntax/show_json.c \
-	src/rego/syntax/show_pretty.c \
+	src/rego/syntax/rego_builtins.c \
+	src/rego/syntax/ast_dump.h \
+	src/rego/syntax/ast_dump_json.c \
+	src/rego/syntax/ast_dump_tree.c \
 	src/rego/syntax/token.def \
 	src/rego/syntax/visit.c \
 	src/rego/syntax/visit.h \
@@ -329,10 +329,10 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool/timing_stats.h \
 	src/rego/tool/trace.c \
 	src/rego/tool/trace.h \
-	src/rego/types/decl.c \
+	src/rego/types/signature_parser.c \
 	src/rego/types/json.c \
-	src/rego/types/relate.c \
-	src/rego/types/text.c \
+	src/rego/types/unify.c \
+	src/rego/types/print.c \
 	src/rego/types/types.c \
 	src/rego/types/types.h \
 	src/rego/vm/batch_cache.c \

@@ -18,8 +18,8 @@
  *   tool                authoring tools (`format` needs only `syntax`) */
 #pragma once
 
-#include "rego/builtin/globs.h"
-#include "rego/builtin/host.h"
+#include "rego/builtin/glob_matcher.h"
+#include "rego/builtin/host_interface.h"
 #include "rego/compile/options.h"
 #include "rego/partial/partial.h"
 #include "rego/plan/trace.h"

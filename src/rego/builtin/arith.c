@@ -1,5 +1,6 @@
-/* Arithmetic, ranges, chance, and text to number. */
-#include "rego/builtin/support.h"
+/* Numeric builtins: arithmetic operators, rounding, numbers.range, rand.intn
+ * and to_number. */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 #include <ctype.h>
@@ -20,7 +21,7 @@ builtin_plus(struct builtin_ctx *ctx, const struct value *args,
 	return arith(ctx, VALUE_ADD, args, ret);
 }
 
-/* The one operator for two types: numbers and sets. */
+/* Subtracts numbers or sets. */
 enum builtin_status
 builtin_minus(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -74,12 +75,13 @@ ROUNDING(round, VALUE_ROUND)
 
 /* -- ranges ---------------------------------------------------------------- */
 
-/* How many numbers go from x to y in steps of `step` > 0; false = too many. */
+/* Counts the numbers from x to y with a positive `step`. Returns false if there
+ * are too many. */
 static bool
 range_count(struct builtin_ctx *ctx, struct value x, struct value y,
     struct value step, size_t *ret_n)
 {
-	struct value lo = x, hi = y, span, rest, turns;
+	struct value lo = x, hi = y, span, rest, steps;
 	int64_t n;
 
 	if (value_cmp(x, y) > 0) {
@@ -92,16 +94,16 @@ range_count(struct builtin_ctx *ctx, struct value x, struct value y,
 	    &ctx->diag) != OK ||
 	    value_arith(ctx->arena, VALUE_SUB, span, rest, &span,
 	    &ctx->diag) != OK ||
-	    value_arith(ctx->arena, VALUE_DIV, span, step, &turns,
+	    value_arith(ctx->arena, VALUE_DIV, span, step, &steps,
 	    &ctx->diag) != OK)
 		return false;
-	if (!value_to_int64(turns, &n) || n >= UINT32_MAX)
+	if (!value_to_int64(steps, &n) || n >= UINT32_MAX)
 		return false;
 	*ret_n = (size_t)n + 1;
 	return true;
 }
 
-/* The numbers from x to y, `n` of them; all are integers. */
+/* Builds the array of integers from x to y. */
 static enum builtin_status
 range(struct builtin_ctx *ctx, struct value x, struct value y,
     struct value step, struct value *ret)
@@ -117,7 +119,7 @@ range(struct builtin_ctx *ctx, struct value x, struct value y,
 	if (items == NULL)
 		return BUILTIN_HALT;
 	for (i = 0; i < n; i++) {
-		/* Adding nothing gives the first its plain spelling. */
+		/* Adding zero normalizes the first element's spelling. */
 		e = i == 0 ? value_arith(ctx->arena, VALUE_ADD, x,
 		    value_int(0), &items[0], &ctx->diag) :
 		    value_arith(ctx->arena, op, items[i - 1], step, &items[i],
@@ -135,7 +137,8 @@ range(struct builtin_ctx *ctx, struct value x, struct value y,
 	return BUILTIN_OK;
 }
 
-/* Are the first `n` operands integers by value? */
+/* Returns true if the first `n` operands have integer values. Otherwise records
+ * a type error. */
 static bool
 all_integral(struct builtin_ctx *ctx, const struct value *args, unsigned n)
 {
@@ -173,8 +176,8 @@ builtin_numbers_range_step(struct builtin_ctx *ctx, const struct value *args,
 	return range(ctx, args[0], args[1], args[2], ret);
 }
 
-/* Drawn from the seed and the operands alone, so that the same call gives the
- * same number everywhere in an evaluation. */
+/* The result depends only on the seed and the operands, so equal calls in one
+ * evaluation return equal numbers. */
 enum builtin_status
 builtin_rand_intn(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -196,17 +199,17 @@ builtin_rand_intn(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* -- text to number -------------------------------------------------------- */
+/* -- to_number -- */
 
 /* The parts of a decimal number in Go's syntax: [+-] digits [. digits]
  * [e [+-] digits], with at least one digit before the exponent. */
 struct decimal {
 	bool negative;
-	struct str whole, fraction, exponent; /* the last with its sign */
+	struct str whole, fraction, exponent; /* the exponent includes its sign */
 };
 
 static struct str
-take_digits(struct str s, size_t *i)
+scan_digits(struct str s, size_t *i)
 {
 	size_t from = *i;
 
@@ -222,10 +225,10 @@ decimal_parse(struct str s, struct decimal *ret)
 	size_t i = s.len > 0 && (s.p[0] == '-' || s.p[0] == '+') ? 1 : 0;
 	size_t from;
 
-	d.whole = take_digits(s, &i);
+	d.whole = scan_digits(s, &i);
 	if (i < s.len && s.p[i] == '.') {
 		i++;
-		d.fraction = take_digits(s, &i);
+		d.fraction = scan_digits(s, &i);
 	}
 	if (d.whole.len + d.fraction.len == 0)
 		return false;
@@ -233,7 +236,7 @@ decimal_parse(struct str s, struct decimal *ret)
 		from = ++i;
 		if (i < s.len && (s.p[i] == '-' || s.p[i] == '+'))
 			i++;
-		if (take_digits(s, &i).len == 0)
+		if (scan_digits(s, &i).len == 0)
 			return false;
 		d.exponent = str_from(s.p + from, i - from);
 	}
@@ -241,8 +244,8 @@ decimal_parse(struct str s, struct decimal *ret)
 	return i == s.len;
 }
 
-/* Writes it as JSON wants it: no plus sign, no leading zeros, a digit on both
- * sides of the point. */
+/* Appends the number in JSON syntax: no plus sign, no leading zeros, and digits
+ * on both sides of a point. */
 static void
 decimal_to_json(const struct decimal *d, struct buf *out)
 {
@@ -268,12 +271,12 @@ decimal_to_json(const struct decimal *d, struct buf *out)
 }
 
 static bool
-is_word(struct str s, const char *word)
+equals_ignore_case(struct str s, const char *word)
 {
 	return s.len == strlen(word) && strncasecmp(s.p, word, s.len) == 0;
 }
 
-/* Infinity and not-a-number, which are no numbers here. */
+/* Returns true for spellings of infinity and NaN, which Rego rejects. */
 static bool
 is_infinite_text(struct str s)
 {
@@ -281,22 +284,23 @@ is_infinite_text(struct str s)
 		s.p++;
 		s.len--;
 	}
-	return is_word(s, "inf") || is_word(s, "infinity") || is_word(s, "nan");
+	return equals_ignore_case(s, "inf") ||
+	    equals_ignore_case(s, "infinity") || equals_ignore_case(s, "nan");
 }
 
 static enum builtin_status
-bad_number(struct builtin_ctx *ctx, struct str s, const char *why)
+bad_number(struct builtin_ctx *ctx, struct str s, const char *reason)
 {
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(s), &quoted);
 	IGNORE_RESULT(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s",
-	    buf_cstr(&quoted), why));
+	    buf_cstr(&quoted), reason));
 	buf_fini(&quoted);
 	return BUILTIN_ERROR;
 }
 
-/* A hexadecimal float such as 0x1.8p-2, which Go's parser takes too. */
+/* Parses a hexadecimal float such as 0x1.8p-2, which Go accepts. */
 static enum builtin_status
 hex_to_number(struct builtin_ctx *ctx, struct str s, struct value *ret)
 {
@@ -330,7 +334,7 @@ text_to_number(struct builtin_ctx *ctx, struct str s, struct value *ret)
 		return bad_number(ctx, s, "invalid syntax");
 	if (value_number_parse(ctx->arena, s, ret, NULL) == OK &&
 	    isfinite(value_to_double(*ret)))
-		return BUILTIN_OK; /* its text is kept */
+		return BUILTIN_OK; /* keeps the original spelling */
 	decimal_to_json(&d, &json);
 	if (!isfinite(strtod(buf_cstr(&json), NULL))) {
 		buf_fini(&json);

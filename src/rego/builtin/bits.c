@@ -1,17 +1,18 @@
-/* Bitwise operations and bases on integers of any size, through GMP.
+/* The bits.* builtins and format_int on arbitrary-precision integers, using
+ * GMP.
  *
- * A number's digits are counted before GMP sees them (VALUE_DIGITS_MAX), and
- * a shift is limited, because GMP ends the process when it runs out. */
-#include "rego/builtin/support.h"
+ * GMP aborts when it runs out of memory, so operands are limited to
+ * VALUE_DIGITS_MAX digits and shifts to BITS_SHIFT_MAX bits. */
+#include "rego/builtin/helpers.h"
 
 #include <gmp.h>
 
-enum { BITS_SHIFT_MAX = 332192 }; /* bits of VALUE_DIGITS_MAX digits */
+enum { BITS_SHIFT_MAX = 332192 }; /* bits in VALUE_DIGITS_MAX digits */
 
-/* An integer operand as an mpz, which the caller clears; false with a type
- * error where it is no integer by value. */
+/* Initializes `out` from an integer operand; the caller clears it. Returns
+ * false and records a type error for a non-integer. */
 static bool
-integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
+read_integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 {
 	struct value plain;
 	char scratch[VALUE_NUMBER_TEXT];
@@ -23,7 +24,7 @@ integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 		    "number but got floating-point number", pos));
 		return false;
 	}
-	/* Adding nothing writes 1e3 or 2.0 as plain digits. */
+	/* Adding zero rewrites 1e3 or 2.0 as plain digits. */
 	if (value_arith(ctx->arena, VALUE_ADD, v, value_int(0), &plain,
 	    &ctx->diag) != OK)
 		return false;
@@ -32,7 +33,7 @@ integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 	return mpz_init_set_str(out, digits, 10) == 0;
 }
 
-/* The value of `z`, which is cleared. */
+/* Converts `z` to a value and clears it. */
 static enum builtin_status
 from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 {
@@ -59,9 +60,9 @@ bitwise(struct builtin_ctx *ctx, mpz_fn *fn, const struct value *args,
 {
 	mpz_t a, b;
 
-	if (!integer(ctx, 1, args[0], a))
+	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
-	if (!integer(ctx, 2, args[1], b)) {
+	if (!read_integer(ctx, 2, args[1], b)) {
 		mpz_clear(a);
 		return BUILTIN_TYPE_ERROR;
 	}
@@ -97,21 +98,21 @@ builtin_bits_negate(struct builtin_ctx *ctx, const struct value *args,
 {
 	mpz_t a;
 
-	if (!integer(ctx, 1, args[0], a))
+	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	mpz_com(a, a);
 	return from_mpz(ctx, a, ret);
 }
 
-/* The count of a shift; more than BITS_SHIFT_MAX is cut to one above it. OPA
- * looks at its lowest 64 bits only. */
+/* Reads a shift count and clamps it to BITS_SHIFT_MAX + 1. As in OPA, only its
+ * low 64 bits count. */
 static bool
 shift_count(struct builtin_ctx *ctx, struct value v, mp_bitcnt_t *ret)
 {
 	int64_t n = BITS_SHIFT_MAX + 1;
 	mpz_t b;
 
-	if (!integer(ctx, 2, v, b))
+	if (!read_integer(ctx, 2, v, b))
 		return false;
 	if (mpz_sgn(b) < 0) {
 		mpz_clear(b);
@@ -134,7 +135,7 @@ builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args,
 	mp_bitcnt_t n;
 	mpz_t a;
 
-	if (!integer(ctx, 1, args[0], a))
+	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	if (!shift_count(ctx, args[1], &n)) {
 		mpz_clear(a);
@@ -155,7 +156,7 @@ builtin_bits_rsh(struct builtin_ctx *ctx, const struct value *args,
 	mp_bitcnt_t n;
 	mpz_t a;
 
-	if (!integer(ctx, 1, args[0], a))
+	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	if (!shift_count(ctx, args[1], &n)) {
 		mpz_clear(a);
@@ -165,7 +166,7 @@ builtin_bits_rsh(struct builtin_ctx *ctx, const struct value *args,
 	return from_mpz(ctx, a, ret);
 }
 
-/* Is it spelt as an integer, so that all of its digits count? */
+/* Returns true if the number is written without a fraction or exponent. */
 static bool
 plain_digits(struct value v)
 {
@@ -198,7 +199,7 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args,
 	    value_cmp(v, value_int(0)) < 0 ? VALUE_CEIL : VALUE_FLOOR, v, &v,
 	    &ctx->diag) != OK)
 		return BUILTIN_ERROR;
-	if (!integer(ctx, 1, v, z))
+	if (!read_integer(ctx, 1, v, z))
 		return BUILTIN_TYPE_ERROR;
 	size = mpz_sizeinbase(z, (int)base) + 2;
 	if (!arena_room(ctx->arena, size)) {

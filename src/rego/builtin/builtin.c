@@ -1,15 +1,16 @@
-/* The table of builtins, and the check of operands before each call. */
+/* The builtin registry: the table generated from builtin.def, lookup by name,
+ * and operand type checks before each call. */
 #include "rego/builtin/builtin.h"
 
 #include <assert.h>
 #include <pthread.h>
 
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
-/* The letters of the table's operand column. */
+/* The type letters in the `operands` column of builtin.def. */
 static const struct {
 	const char *name;
-	unsigned tags; /* a bit for each */
+	unsigned tags; /* bit set of value tags */
 } kinds[] = {
 	['n'] = { "number", 1u << VALUE_INT | 1u << VALUE_NUM },
 	['i'] = { "integer", 1u << VALUE_INT | 1u << VALUE_NUM },
@@ -22,10 +23,11 @@ static const struct {
 	['*'] = { "any", ~0u },
 };
 
-/* The error for an operand that is none of the `n` kinds in `spec`. */
+/* Records the error for an operand that matches none of the `n` type letters in
+ * `spec`. */
 static void
-refuse(struct builtin_ctx *ctx, unsigned pos, const char *spec, size_t n,
-    struct value got)
+operand_type_error(struct builtin_ctx *ctx, unsigned pos, const char *spec,
+    size_t n, struct value got)
 {
 	struct buf want = { 0 };
 	size_t i;
@@ -43,9 +45,10 @@ refuse(struct builtin_ctx *ctx, unsigned pos, const char *spec, size_t n,
 	buf_fini(&want);
 }
 
-/* Are the operands what `spec` ("n,ta") asks for? */
+/* Checks the operands against a spec such as "n,ta". Returns false and records
+ * an error on a mismatch. */
 static bool
-operands_fit(struct builtin_ctx *ctx, const char *spec,
+check_operands(struct builtin_ctx *ctx, const char *spec,
     const struct value *args)
 {
 	for (unsigned i = 0; *spec != '\0'; i++) {
@@ -55,8 +58,8 @@ operands_fit(struct builtin_ctx *ctx, const char *spec,
 		for (; *spec != ',' && *spec != '\0'; spec++)
 			tags |= kinds[(unsigned char)*spec].tags;
 		if ((tags >> args[i].tag & 1) == 0) {
-			refuse(ctx, i + 1, first, (size_t)(spec - first),
-			    args[i]);
+			operand_type_error(ctx, i + 1, first,
+			    (size_t)(spec - first), args[i]);
 			return false;
 		}
 		spec += *spec == ',';
@@ -70,7 +73,7 @@ operands_fit(struct builtin_ctx *ctx, const char *spec,
 	    struct value *ret) \
 	{ \
 		ctx->diag.text[0] = '\0'; \
-		if (!operands_fit(ctx, operands, args)) \
+		if (!check_operands(ctx, operands, args)) \
 			return BUILTIN_TYPE_ERROR; \
 		return builtin_##fn(ctx, args, ret); \
 	}
@@ -111,19 +114,21 @@ builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v
 	return tags == 0 || (tags >> v.tag & 1) != 0;
 }
 
-/* The compiler asks for each call in several of its stages, and for each variable.
- * The table is ours, so that a plain hash does. */
+/* An open-addressing hash table by name, because several compiler stages look
+ * up every call and variable. The keys are fixed, so a simple hash function is
+ * safe. */
 enum { NAME_SLOTS = 1024 };
-_Static_assert(ARRAY_LEN(table) < NAME_SLOTS / 2, "slots stay free");
+_Static_assert(ARRAY_LEN(table) < NAME_SLOTS / 2, "the hash table must stay "
+    "less than half full");
 
 static struct slot {
-	const struct builtin *builtin; /* NULL = free */
-	size_t len; /* of its name */
+	const struct builtin *builtin; /* NULL = empty */
+	size_t len; /* length of the name */
 } by_name[NAME_SLOTS];
 
-/* The slot that has the name, or the free one where it would go. */
+/* Returns the slot that holds `name`, or the empty slot where it belongs. */
 static struct slot *
-slot_of(struct str name)
+find_slot(struct str name)
 {
 	size_t at = name.len;
 
@@ -146,7 +151,7 @@ fill_slots(void)
 	for (size_t i = 0; i < ARRAY_LEN(table); i++) {
 		struct str name = str_from_c(table[i].name);
 
-		*slot_of(name) = (struct slot){ &table[i], name.len };
+		*find_slot(name) = (struct slot){ &table[i], name.len };
 	}
 }
 
@@ -156,7 +161,7 @@ builtin_find(struct str name)
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
 	MUST(pthread_once(&once, fill_slots) == 0);
-	return slot_of(name)->builtin;
+	return find_slot(name)->builtin;
 }
 
 bool
@@ -165,7 +170,7 @@ builtin_is_steady(const struct builtin *builtin)
 	return builtin->fn != NULL && builtin->own == NULL &&
 	    (builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST | BUILTIN_VOID)) ==
 	    0 &&
-	    /* Certificates expire. */
+	    /* The result depends on the current time. */
 	    !str_starts_with(str_from_c(builtin->name), STR("crypto.x509."));
 }
 

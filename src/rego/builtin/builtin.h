@@ -1,7 +1,10 @@
-/* Builtins: one table that the parser, the compiler, the planner, the
- * evaluator, the help text and the documentation read.
+/* Rego's built-in functions. The parser, compiler, planner, evaluator and
+ * documentation all read one table.
  *
- * Adding one is a row in builtin.def and a function. */
+ * To add a builtin, add a row to builtin.def and define its function. A builtin
+ * allocates its result in the evaluation's arena, respects that arena's memory
+ * budget, and spends fuel in proportion to its work. Error messages match
+ * OPA's. The table is immutable and its lookups are thread-safe. */
 #pragma once
 
 #include <stdatomic.h>
@@ -12,27 +15,26 @@ struct rego_host;
 struct type;
 struct rego_builtin;
 
-/* What a call may use. One per evaluation; the evaluator owns it. */
+/* The context of a builtin call. The evaluator owns one per evaluation. */
 struct builtin_ctx {
-	struct arena *arena; /* results live here; it has the memory budget */
-	int64_t now_ns; /* the evaluation's time: constant within one */
-	uint64_t seed; /* rand.intn and uuid draw from it, by argument */
-	bool strict; /* the caller raises errors instead of being undefined */
-	/* Spends `n` units of fuel; false = exhausted or cancelled, and the
-	 * builtin returns BUILTIN_HALT at once. Long loops call it every
-	 * BUILTIN_FUEL_STRIDE steps. */
+	struct arena *arena; /* holds results and enforces the memory budget */
+	int64_t now_ns; /* constant during an evaluation */
+	uint64_t seed; /* seeds rand.intn and uuid.rfc4122 */
+	bool strict; /* builtin errors abort the evaluation */
+	/* Spends `n` units of fuel. Returns false if the fuel is exhausted or
+	 * the evaluation is canceled; the builtin must then return
+	 * BUILTIN_HALT. Long loops call it every BUILTIN_FUEL_STRIDE steps. */
 	bool (*spend)(struct builtin_ctx *ctx, uint64_t n);
-	struct buf *print; /* print() appends here; NULL = dropped */
-	const struct rego_host *host; /* NULL = there is none */
+	struct buf *print; /* output of print(); NULL discards it */
+	const struct rego_host *host; /* may be NULL */
 	const atomic_bool *cancel;
-	struct value data; /* where a builtin of the host is called */
-	const struct rego_builtin *own; /* where one of the caller's is */
-	void *cache; /* per-evaluation cache of the builtins, see cache.h */
-	/* Regular expressions by their text, a struct regex each, which
-	 * evaluations share; or NULL. */
+	struct value data; /* the data document, for host builtins */
+	const struct rego_builtin *own; /* the custom builtin being called */
+	void *cache; /* the per-evaluation struct builtin_cache */
+	/* Precompiled patterns (text -> struct regex) shared between
+	 * evaluations, or NULL. */
 	const struct map *patterns;
-	/* Filled by the builtin when it returns an error: OPA's message
-	 * without the leading "name: ". */
+	/* The error of a failed call: OPA's message without the leading "name: ". */
 	struct diag diag;
 };
 
@@ -43,51 +45,55 @@ enum builtin_status {
 	BUILTIN_UNDEFINED, /* no result and no error */
 	BUILTIN_TYPE_ERROR, /* eval_type_error: an operand of the wrong type */
 	BUILTIN_ERROR, /* eval_builtin_error */
-	BUILTIN_HALT, /* a limit or cancellation: ends the evaluation */
-	BUILTIN_ABSENT, /* not implemented: ends the evaluation */
+	BUILTIN_HALT, /* limit or cancellation; ends the evaluation */
+	BUILTIN_ABSENT, /* not implemented; ends the evaluation */
 };
 
 typedef enum builtin_status builtin_fn(struct builtin_ctx *ctx,
     const struct value *args, struct value *ret);
 
 enum builtin_flags {
-	BUILTIN_RELATION = 1, /* walk: *ret is an array of results, each one
-			       * unified with the output operand */
-	BUILTIN_NONDET = 2, /* constant per evaluation and argument; see
-			      * `nondet` in struct rego_eval */
+	/* walk: *ret is an array of results, each of which is unified with the
+	 * output operand */
+	BUILTIN_RELATION = 1,
+	/* non-deterministic, but constant per evaluation and arguments; see
+	 * `nondet` in struct rego_eval */
+	BUILTIN_NONDET = 2,
 	BUILTIN_DEPRECATED = 4, /* v0 only */
 	BUILTIN_INFIX = 8,
 	BUILTIN_VARIADIC = 16, /* print */
-	BUILTIN_VOID = 32, /* print, trace-like: no result */
+	BUILTIN_VOID = 32, /* has no result, like print */
 	BUILTIN_INTERNAL = 64, /* emitted by the compiler only */
-	BUILTIN_HOST = 128, /* the host's, where a policy may call it */
-	BUILTIN_ASKS = 256, /* asks other machines, see struct rego_net */
+	BUILTIN_HOST = 128, /* implemented by the host, if available */
+	BUILTIN_ASKS = 256, /* uses the network; see struct rego_net */
 };
 
 struct builtin {
 	const char *name; /* "plus", "object.get" */
 	const char *infix; /* "+" or NULL */
-	unsigned arity; /* operands without the output */
+	unsigned arity; /* number of operands, without the output */
 	unsigned flags;
-	builtin_fn *fn; /* NULL: known, not implemented: a call ends the
-			 * evaluation with an error that names it */
-	const char *type; /* OPA's declaration, e.g. "(number, number) number";
-			   * for help and, later, the type checker */
+	/* NULL if not implemented; a call then ends the evaluation with an error */
+	builtin_fn *fn;
+	const char *type; /* OPA's signature, such as "(number, number) number" */
 	const char *help; /* one sentence */
-	const struct type *decl; /* what stands for `type`, or NULL */
-	const struct rego_builtin *own; /* NULL = one of the language */
+	const struct type *decl; /* overrides `type` if not NULL */
+	const struct rego_builtin *own; /* NULL for a standard builtin */
 };
 
-/* False where that operand, from 0, is an error whatever the others are. */
+/* Returns false if `v` as the operand at this 0-based index is always a type error. */
 bool builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v);
-/* Does a call with the same operands come to the same at any time, and do nothing else? */
+/* Returns true if the builtin is pure: it has no side effects and its result
+ * depends only on its operands. */
 bool builtin_is_steady(const struct builtin *builtin);
-/* NULL where there is none. */
+/* Returns the builtin with this name, or NULL. */
 const struct builtin *builtin_find(struct str name);
-/* What a call of one of the caller's own does; the context names it. */
+/* Calls the application-defined builtin that the context names. */
 builtin_fn builtin_own;
+
+/* Returns the builtin for an infix operator such as "+", or NULL. */
 const struct builtin *builtin_find_infix(struct str infix);
-/* All of them, sorted by name; `*ret_n` of them. */
+/* Returns all builtins, sorted by name, and their number in `*ret_n`. */
 const struct builtin *builtin_all(size_t *ret_n);
-/* Frees what `ctx->cache` holds. */
+/* Frees a context's cache. Accepts NULL. */
 void builtin_cache_free(void *cache);

@@ -1,11 +1,12 @@
-/* net.cidr_*: networks that contain, cross, list and join each other. */
+/* The net.cidr_* builtins: containment, intersection, expansion and merging of
+ * IP networks. */
 #include <stdlib.h>
 
-#include "rego/builtin/address.h"
+#include "rego/builtin/ip_address.h"
 
 enum { CIDR_WORK = 64, HOST_BITS_MAX = 32 };
 
-/* OPA says operand 1 whichever it is. */
+/* Parses a CIDR operand. As in OPA, a type error always names operand 1. */
 static enum builtin_status
 read_network(struct builtin_ctx *ctx, struct value v, struct network *ret)
 {
@@ -17,7 +18,7 @@ read_network(struct builtin_ctx *ctx, struct value v, struct network *ret)
 	return BUILTIN_OK;
 }
 
-/* Is all of `b`, an address or a network, in the network `a`? */
+/* Tests whether network `a` contains `b`, which is an address or a network. */
 static enum builtin_status
 contains(struct builtin_ctx *ctx, struct value a, struct value b, bool *ret)
 {
@@ -88,10 +89,9 @@ builtin_net_cidr_is_valid(struct builtin_ctx *ctx, const struct value *args,
 	    network_parse(value_str(args[0]), &net), ret);
 }
 
-/* -- matches --------------------------------------------------------------- */
+/* -- net.cidr_contains_matches -- */
 
-/* One of the networks of an operand: its text, and what names it in the
- * result. */
+/* One network of an operand, and the key that identifies it in the result. */
 struct candidate {
 	struct value text, name;
 };
@@ -143,12 +143,12 @@ add_match(struct matches *m, struct candidate a, struct candidate b)
 {
 	struct value *pair;
 	enum builtin_status status;
-	bool yes = false;
+	bool contained = false;
 
 	if (!builtin_work(m->ctx, CIDR_WORK))
 		return BUILTIN_HALT;
-	status = contains(m->ctx, a.text, b.text, &yes);
-	if (status != BUILTIN_OK || !yes)
+	status = contains(m->ctx, a.text, b.text, &contained);
+	if (status != BUILTIN_OK || !contained)
 		return status;
 	if (!arena_room(m->ctx->arena, 2 * (m->pairs.cap + 8) * sizeof(*pair)))
 		return builtin_no_room(m->ctx);
@@ -184,7 +184,7 @@ builtin_net_cidr_contains_matches(struct builtin_ctx *ctx,
 	return BUILTIN_OK;
 }
 
-/* -- lists ----------------------------------------------------------------- */
+/* -- net.cidr_expand and net.cidr_merge -- */
 
 static struct value
 text_value(struct builtin_ctx *ctx, const char *text)
@@ -224,23 +224,23 @@ builtin_net_cidr_expand(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* A run of addresses; `net` while it is one network as it was written. */
-struct run {
+/* An address range. `net` is the original network, or NULL after a merge. */
+struct ip_range {
 	ip_number first, last;
 	const struct network *net;
 };
 
 static int
-compare_runs(const void *a, const void *b)
+compare_ranges(const void *a, const void *b)
 {
-	const struct run *x = a, *y = b;
+	const struct ip_range *x = a, *y = b;
 
 	if (x->last != y->last)
 		return x->last < y->last ? -1 : 1;
 	return x->first == y->first ? 0 : x->first < y->first ? -1 : 1;
 }
 
-/* The address before; there is none before the first of its family. */
+/* Returns the previous address, or `ip` itself if it is the first of its family. */
 static ip_number
 ip_before(ip_number ip)
 {
@@ -249,32 +249,32 @@ ip_before(ip_number ip)
 	return ip == 0 || (ip_is_v4(ip) && !ip_is_v4(before)) ? ip : before;
 }
 
-/* Joins runs that touch or cross, from the highest down; `*n` of them. */
+/* Merges adjacent and overlapping ranges in place, from the highest down, and
+ * updates `*n`. */
 static void
-join_runs(struct run *runs, size_t *n)
+merge_ranges(struct ip_range *ranges, size_t *n)
 {
 	size_t i, k, out;
 
 	if (*n == 0)
 		return;
-	qsort(runs, *n, sizeof(*runs), compare_runs);
+	qsort(ranges, *n, sizeof(*ranges), compare_ranges);
 	for (i = *n - 1; i > 0; i--) {
-		if (ip_before(runs[i].first) > runs[i - 1].last)
+		if (ip_before(ranges[i].first) > ranges[i - 1].last)
 			continue;
-		runs[i - 1].first = MIN(runs[i - 1].first, runs[i].first);
-		runs[i - 1].last = runs[i].last;
-		runs[i - 1].net = NULL;
-		runs[i].first = 1; /* an impossible run: it is gone */
-		runs[i].last = 0;
+		ranges[i - 1].first = MIN(ranges[i - 1].first, ranges[i].first);
+		ranges[i - 1].last = ranges[i].last;
+		ranges[i - 1].net = NULL;
+		ranges[i].first = 1; /* an empty range marks it as removed */
+		ranges[i].last = 0;
 	}
 	for (k = out = 0; k < *n; k++)
-		if (runs[k].first <= runs[k].last)
-			runs[out++] = runs[k];
+		if (ranges[k].first <= ranges[k].last)
+			ranges[out++] = ranges[k];
 	*n = out;
 }
 
-/* A network, or an address of IPv4, which is of the class that its first bits
- * say. */
+/* Parses a network. A bare IPv4 address gets its classful default prefix. */
 static enum builtin_status
 merge_element(struct builtin_ctx *ctx, struct value v, struct network *ret)
 {
@@ -293,13 +293,13 @@ merge_element(struct builtin_ctx *ctx, struct value v, struct network *ret)
 	return BUILTIN_OK;
 }
 
-struct merged {
+struct merge_result {
 	struct builtin_ctx *ctx;
 	VEC(struct value) texts;
 };
 
 static enum builtin_status
-add_network(struct merged *m, ip_number ip, unsigned bits)
+add_network(struct merge_result *m, ip_number ip, unsigned bits)
 {
 	char text[IP_TEXT_MAX], whole[IP_TEXT_MAX + 8];
 
@@ -315,27 +315,27 @@ add_network(struct merged *m, ip_number ip, unsigned bits)
 	return BUILTIN_OK;
 }
 
-/* The fewest networks that make the run: each time the biggest that begins
- * where the last one ended. */
+/* Covers a range with the fewest networks by repeatedly taking the largest
+ * aligned block. */
 static enum builtin_status
-add_run(struct merged *m, const struct run *run)
+add_range(struct merge_result *m, const struct ip_range *range)
 {
-	ip_number first = run->first, block;
+	ip_number first = range->first, block;
 	enum builtin_status status;
 	unsigned bits;
 
-	if (run->net != NULL)
-		return add_network(m, run->net->ip, run->net->bits);
+	if (range->net != NULL)
+		return add_network(m, range->net->ip, range->net->bits);
 	for (;;) {
 		bits = IP_BITS;
-		block = 0; /* the host bits of the network */
+		block = 0; /* host bits of the block */
 		while (bits > 0 && (first & (block << 1 | 1)) == 0 &&
-		    run->last - first >= (block << 1 | 1)) {
+		    range->last - first >= (block << 1 | 1)) {
 			block = block << 1 | 1;
 			bits--;
 		}
 		status = add_network(m, first, bits);
-		if (status != BUILTIN_OK || run->last - first == block)
+		if (status != BUILTIN_OK || range->last - first == block)
 			return status;
 		first += block + 1;
 	}
@@ -345,31 +345,31 @@ enum builtin_status
 builtin_net_cidr_merge(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	struct merged m = { .ctx = ctx };
+	struct merge_result m = { .ctx = ctx };
 	struct network *nets;
-	struct run *runs;
+	struct ip_range *ranges;
 	enum builtin_status status = BUILTIN_OK;
 	size_t n = args[0].len, i;
 
 	if (args[0].tag != VALUE_ARRAY && args[0].tag != VALUE_SET)
 		return builtin_fail(ctx, "operand must be an array");
-	if (!arena_room(ctx->arena, n * (sizeof(*nets) + sizeof(*runs))))
+	if (!arena_room(ctx->arena, n * (sizeof(*nets) + sizeof(*ranges))))
 		return builtin_no_room(ctx);
 	if (!builtin_work(ctx, (uint64_t)n * CIDR_WORK))
 		return BUILTIN_HALT;
 	nets = arena_array(ctx->arena, n, sizeof(*nets));
-	runs = arena_array(ctx->arena, n, sizeof(*runs));
+	ranges = arena_array(ctx->arena, n, sizeof(*ranges));
 	for (i = 0; i < n; i++) {
 		status = merge_element(ctx, args[0].items[i], &nets[i]);
 		if (status != BUILTIN_OK)
 			return status;
-		runs[i].net = &nets[i];
-		runs[i].first = nets[i].ip & ~network_host_mask(&nets[i]);
-		runs[i].last = nets[i].ip | network_host_mask(&nets[i]);
+		ranges[i].net = &nets[i];
+		ranges[i].first = nets[i].ip & ~network_host_mask(&nets[i]);
+		ranges[i].last = nets[i].ip | network_host_mask(&nets[i]);
 	}
-	join_runs(runs, &n);
+	merge_ranges(ranges, &n);
 	for (i = 0; i < n && status == BUILTIN_OK; i++)
-		status = add_run(&m, &runs[i]);
+		status = add_range(&m, &ranges[i]);
 	if (status == BUILTIN_OK)
 		*ret = value_set_from(m.texts.items, m.texts.n);
 	return status;

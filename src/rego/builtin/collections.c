@@ -1,5 +1,6 @@
-/* Aggregates, arrays and sets. */
-#include "rego/builtin/support.h"
+/* Aggregate builtins (count, sum, product, max, min, sort), array.* and set
+ * operations. */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -16,7 +17,7 @@ builtin_count(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* Combines all numbers, from `start` on. */
+/* Folds all numbers with `op`, starting from `start`. */
 static enum builtin_status
 fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
     struct value v, struct value *ret)
@@ -66,7 +67,8 @@ builtin_product(struct builtin_ctx *ctx, const struct value *args,
 	return fold(ctx, VALUE_MUL, value_int(1), args[0], ret);
 }
 
-/* The greatest (sign 1) or the least (-1) element; the last of equal ones. */
+/* Returns the maximum (sign 1) or minimum (sign -1). The last of equal elements
+ * wins. */
 static enum builtin_status
 extreme(struct builtin_ctx *ctx, int sign, struct value v, struct value *ret)
 {
@@ -153,7 +155,7 @@ builtin_any_true(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- arrays ---------------------------------------------------------------- */
 
-/* Appends the elements of an array or set behind the `n` there are. */
+/* Appends the elements of an array or set at index `n`. Returns the new count. */
 static size_t
 append(struct value *items, size_t n, struct value from)
 {
@@ -212,7 +214,7 @@ builtin_array_slice(struct builtin_ctx *ctx, const struct value *args,
 {
 	int64_t from, to = 0, len = args[0].len;
 
-	/* Behind the end OPA does not look at where it stops. */
+	/* OPA does not check the stop index if the start is past the end. */
 	if (!builtin_int(ctx, 2, args[1], &from) ||
 	    (from < len && !builtin_int(ctx, 3, args[2], &to)))
 		return BUILTIN_TYPE_ERROR;
@@ -241,12 +243,12 @@ builtin_array_reverse(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- sets ------------------------------------------------------------------ */
 
-/* Which elements a merge of two sorted sets keeps. */
+/* The elements that a merge of two sorted sets keeps. */
 enum keep { KEEP_LEFT = 1, KEEP_BOTH = 2, KEEP_RIGHT = 4 };
 
-/* Merges two sets in one pass. Of two equal elements the left one stays. */
+/* Merges two sorted sets in one pass. Of two equal elements it keeps the left one. */
 static enum builtin_status
-combine(struct builtin_ctx *ctx, struct value a, struct value b, unsigned keep,
+merge_sets(struct builtin_ctx *ctx, struct value a, struct value b, unsigned keep,
     struct value *ret)
 {
 	struct value *items = builtin_items(ctx, (size_t)a.len + b.len);
@@ -272,14 +274,14 @@ combine(struct builtin_ctx *ctx, struct value a, struct value b, unsigned keep,
 	return BUILTIN_OK;
 }
 
-/* Of equal numbers that are spelt otherwise the smaller set's stay, as in OPA. */
+/* As in OPA, equal numbers with different spellings are taken from the smaller set. */
 static enum builtin_status
 intersect(struct builtin_ctx *ctx, struct value a, struct value b,
     struct value *ret)
 {
 	if (b.len < a.len)
-		return combine(ctx, b, a, KEEP_BOTH, ret);
-	return combine(ctx, a, b, KEEP_BOTH, ret);
+		return merge_sets(ctx, b, a, KEEP_BOTH, ret);
+	return merge_sets(ctx, a, b, KEEP_BOTH, ret);
 }
 
 enum builtin_status
@@ -293,7 +295,7 @@ enum builtin_status
 builtin_set_or(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	return combine(ctx, args[0], args[1],
+	return merge_sets(ctx, args[0], args[1],
 	    KEEP_LEFT | KEEP_BOTH | KEEP_RIGHT, ret);
 }
 
@@ -301,10 +303,10 @@ enum builtin_status
 builtin_set_diff(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	return combine(ctx, args[0], args[1], KEEP_LEFT, ret);
+	return merge_sets(ctx, args[0], args[1], KEEP_LEFT, ret);
 }
 
-/* Checks that all elements of a set are sets; adds up their sizes. */
+/* Checks that all elements of a set are sets, and sums their sizes. */
 static bool
 all_sets(struct builtin_ctx *ctx, struct value sets, size_t *ret_n)
 {

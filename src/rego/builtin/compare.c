@@ -1,25 +1,27 @@
-/* Comparison, membership and the names of types. */
-#include "rego/builtin/support.h"
+/* Comparison operators, membership (`in`), type tests and the deprecated cast_*
+ * builtins. */
+#include "rego/builtin/helpers.h"
 
-enum { COMPARED_PER_STEP = 4096 }; /* values */
+enum { COMPARED_PER_STEP = 4096 }; /* values per step */
 
-/* Pays for what a comparison may walk. */
+/* Spends fuel for the values that a comparison may visit. */
 static bool
-compared(struct builtin_ctx *ctx, struct value a, struct value b)
+charge_comparison(struct builtin_ctx *ctx, struct value a, struct value b)
 {
-	uint64_t bulk = MIN(value_bulk(a), value_bulk(b));
+	uint64_t size = MIN(value_bulk(a), value_bulk(b));
 
-	return bulk < COMPARED_PER_STEP ||
-	    builtin_work(ctx, bulk / COMPARED_PER_STEP);
+	return size < COMPARED_PER_STEP ||
+	    builtin_work(ctx, size / COMPARED_PER_STEP);
 }
 
-/* None of these can fail: values of different types have an order too. */
+/* Comparisons have no type errors, because values of different types are
+ * ordered too. */
 #define COMPARISON(name, op) \
 	enum builtin_status \
 	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
-		if (!compared(ctx, args[0], args[1])) \
+		if (!charge_comparison(ctx, args[0], args[1])) \
 			return BUILTIN_HALT; \
 		return builtin_bool(value_cmp(args[0], args[1]) op 0, ret); \
 	}
@@ -59,7 +61,7 @@ builtin_type_name(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* The casts check the type in the table and change nothing. */
+/* These casts return their operand; the table has already checked its type. */
 #define CAST(name) \
 	enum builtin_status \
 	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
@@ -110,7 +112,7 @@ builtin_member_2(struct builtin_ctx *ctx, const struct value *args,
 	bool found = false;
 	size_t i;
 
-	if (!compared(ctx, in, args[0]))
+	if (!charge_comparison(ctx, in, args[0]))
 		return BUILTIN_HALT;
 	if (in.tag == VALUE_SET)
 		return builtin_bool(value_set_has(in, args[0]), ret);

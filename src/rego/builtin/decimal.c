@@ -1,9 +1,10 @@
-/* Numbers by their digits. */
+/* Converts numbers to exact decimal digits and formats them in fixed or
+ * exponent notation. */
 #include "rego/builtin/decimal.h"
 
 #include <stdlib.h>
 
-/* Behind the 'e'; its size was checked when the number was read. */
+/* Parses the text after the 'e'. Its size was checked when the number was parsed. */
 static int64_t
 read_exponent(struct str s)
 {
@@ -41,7 +42,7 @@ decimal_init(struct decimal *d, struct value v)
 	}
 }
 
-/* Takes the zeros off both ends. */
+/* Strips leading and trailing zeros and adjusts the exponent. */
 static struct str
 significant(struct decimal *d)
 {
@@ -59,7 +60,8 @@ significant(struct decimal *d)
 	return s;
 }
 
-/* Digits of which the first `point` stand before the point. */
+/* Appends the digits in fixed notation, with `point` digits before the decimal
+ * point. */
 static void
 add_fixed(struct buf *out, struct str digits, int64_t point)
 {

@@ -1,19 +1,19 @@
-/* Numbers by their digits: exact, and as Go writes them. */
+/* Exact decimal representation of numbers, and number formatting as in Go. */
 #pragma once
 
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 /* A number as an integer times a power of ten. */
 struct decimal {
-	struct buf digits; /* with a sign */
+	struct buf digits; /* includes the sign */
 	int64_t exponent;
 };
 
-/* Ends with buf_fini of its digits. */
+/* Initializes `d` from a number. The caller frees `d->digits` with buf_fini(). */
 void decimal_init(struct decimal *d, struct value v);
-/* The number, with an exponent of at least so many digits where that is below
- * `lo` or not below `hi`. In the arena. */
+/* Formats a number in the arena. Uses fixed notation if its decimal exponent is
+ * in [lo, hi), otherwise an exponent of at least `exponent_digits` digits. */
 struct str decimal_text(struct builtin_ctx *ctx, struct value v, int lo, int hi,
     int exponent_digits);
-/* As Go prints a big.Float. */
+/* Formats a number as Go prints a big.Float. */
 struct str decimal_float_text(struct builtin_ctx *ctx, struct value v);

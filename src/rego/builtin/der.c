@@ -1,15 +1,15 @@
-/* ASN.1 in DER. What may be written in two ways is refused, as by Go. */
+/* Strict ASN.1 DER decoder (X.690). Like Go, it rejects non-canonical encodings. */
 #include "rego/builtin/der.h"
 
 #include <openssl/bn.h>
 #include <openssl/crypto.h>
 
-/* Of integers: two bytes are fewer than five digits. */
+/* Two bytes hold fewer than five decimal digits. */
 enum { INTEGER_BYTES_MAX = VALUE_DIGITS_MAX / 5 * 2 };
 
 /* -- elements -------------------------------------------------------------- */
 
-/* The length behind the tag; *ret_head = bytes before the body. */
+/* Decodes the length after the tag. `*ret_head` is the size of the tag and length. */
 static bool
 read_length(struct der in, size_t *ret_len, size_t *ret_head)
 {
@@ -148,9 +148,9 @@ der_bits(struct builtin_ctx *ctx, struct der *in, struct der *ret)
 	return true;
 }
 
-/* Two digits. */
+/* Parses two decimal digits. */
 static unsigned
-two(const unsigned char *p)
+two_digits(const unsigned char *p)
 {
 	return (p[0] - '0') * 10u + (p[1] - '0');
 }
@@ -172,15 +172,16 @@ der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
 	for (i = 0; i < digits; i++)
 		if (body.p[i] < '0' || body.p[i] > '9')
 			return false;
-	/* Two digits of a year are those from 1950 to 2049. */
-	year = utc ? two(body.p) + (two(body.p) < 50 ? 2000u : 1900u) :
-	    two(body.p) * 100 + two(body.p + 2);
+	/* Two-digit years cover 1950 to 2049. */
+	year = utc ?
+	    two_digits(body.p) + (two_digits(body.p) < 50 ? 2000u : 1900u) :
+	    two_digits(body.p) * 100 + two_digits(body.p + 2);
 	i = utc ? 2 : 4;
-	month = two(body.p + i);
-	day = two(body.p + i + 2);
-	hour = two(body.p + i + 4);
-	minute = two(body.p + i + 6);
-	second = two(body.p + i + 8);
+	month = two_digits(body.p + i);
+	day = two_digits(body.p + i + 2);
+	hour = two_digits(body.p + i + 4);
+	minute = two_digits(body.p + i + 6);
+	second = two_digits(body.p + i + 8);
 	if (month < 1 || month > 12 || day < 1 || hour > 23 || minute > 59 ||
 	    second > 59 || day > days[month - 1] +
 	    (month == 2 && is_leap_year(year) ? 1u : 0u))
@@ -195,9 +196,9 @@ der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
 
 /* -- object identifiers ---------------------------------------------------- */
 
-/* The next number of an object identifier. */
+/* Decodes the next arc of an object identifier. */
 static bool
-take_arc(struct der *in, uint32_t *ret)
+read_arc(struct der *in, uint32_t *ret)
 {
 	uint32_t n = 0;
 
@@ -220,13 +221,13 @@ der_oid(struct builtin_ctx *ctx, struct der body, struct value *ret)
 	struct list arcs = { 0 };
 	uint32_t n, first;
 
-	if (!take_arc(&body, &n))
+	if (!read_arc(&body, &n))
 		return false;
 	first = n < 80 ? n / 40 : 2;
 	list_add(ctx, &arcs, value_int(first));
 	list_add(ctx, &arcs, value_int(n - 40 * first));
 	while (body.len > 0) {
-		if (!take_arc(&body, &n))
+		if (!read_arc(&body, &n))
 			return false;
 		list_add(ctx, &arcs, value_int(n));
 	}
@@ -248,9 +249,9 @@ der_dotted(struct builtin_ctx *ctx, struct value arcs)
 	return value_string_c(copy);
 }
 
-/* -- texts ----------------------------------------------------------------- */
+/* -- strings -- */
 
-/* More than the standard has: certificates have '*' and '&' in them. */
+/* Also allows '*' and '&', which are not standard but occur in real certificates. */
 static bool
 is_printable(unsigned char c)
 {
@@ -272,7 +273,7 @@ is_ascii(unsigned char c)
 }
 
 static bool
-all(struct der body, bool (*is)(unsigned char))
+all_bytes_match(struct der body, bool (*is)(unsigned char))
 {
 	for (size_t i = 0; i < body.len; i++)
 		if (!is(body.p[i]))
@@ -280,7 +281,7 @@ all(struct der body, bool (*is)(unsigned char))
 	return true;
 }
 
-/* Texts whose characters are of `width` bytes each. */
+/* Converts a string of `width`-byte characters to UTF-8. */
 static bool
 read_wide(struct builtin_ctx *ctx, struct der body, size_t width,
     struct value *ret)
@@ -292,7 +293,7 @@ read_wide(struct builtin_ctx *ctx, struct der body, size_t width,
 		return false;
 	if (width == 2 && body.len >= 2 && body.p[body.len - 1] == 0 &&
 	    body.p[body.len - 2] == 0)
-		body.len -= 2; /* it ends as texts of C do */
+		body.len -= 2; /* drop the NUL terminator */
 	for (size_t i = 0; i < body.len; i += width) {
 		uint32_t c = width == 1 ? body.p[i] :
 		    (uint32_t)body.p[i] << 8 | body.p[i + 1];
@@ -308,33 +309,33 @@ read_wide(struct builtin_ctx *ctx, struct der body, size_t width,
 
 bool
 der_text(struct builtin_ctx *ctx, unsigned tag, struct der body,
-    struct value *ret, const char **ret_why)
+    struct value *ret, const char **ret_error)
 {
 	bool ok;
 
 	switch (tag) {
-	case DER_T61: /* taken for Latin-1, as everywhere */
+	case DER_T61: /* treated as Latin-1, as is customary */
 	case DER_BMP:
-		*ret_why = "invalid BMPString";
+		*ret_error = "invalid BMPString";
 		return read_wide(ctx, body, tag == DER_BMP ? 2 : 1, ret);
 	case DER_PRINTABLE:
-		*ret_why = "invalid PrintableString";
-		ok = all(body, is_printable);
+		*ret_error = "invalid PrintableString";
+		ok = all_bytes_match(body, is_printable);
 		break;
 	case DER_UTF8:
-		*ret_why = "invalid UTF-8 string";
+		*ret_error = "invalid UTF-8 string";
 		ok = utf8_valid(str_from((const char *)body.p, body.len));
 		break;
 	case DER_IA5:
-		*ret_why = "invalid IA5String";
-		ok = all(body, is_ascii);
+		*ret_error = "invalid IA5String";
+		ok = all_bytes_match(body, is_ascii);
 		break;
 	case DER_NUMERIC:
-		*ret_why = "invalid NumericString";
-		ok = all(body, is_numeric);
+		*ret_error = "invalid NumericString";
+		ok = all_bytes_match(body, is_numeric);
 		break;
 	default:
-		*ret_why = arena_printf(ctx->arena,
+		*ret_error = arena_printf(ctx->arena,
 		    "unsupported string type: %u", tag);
 		return false;
 	}
@@ -351,7 +352,7 @@ der_number(struct builtin_ctx *ctx, struct der bytes)
 	BIGNUM *n;
 	char *text;
 
-	/* Each digit is a division of all that is left. */
+	/* Decimal conversion takes quadratic time. */
 	if (!builtin_work(ctx, bytes.len * bytes.len / 16))
 		return ret;
 	n = BN_bin2bn(bytes.p, (int)bytes.len, NULL);
@@ -366,11 +367,11 @@ der_number(struct builtin_ctx *ctx, struct der bytes)
 struct value
 der_base64(struct builtin_ctx *ctx, struct der bytes)
 {
-	struct value of = value_string(str_from((const char *)bytes.p,
+	struct value raw = value_string(str_from((const char *)bytes.p,
 	    bytes.len)), ret = value_string_c("");
 
-	/* Only the memory may end, of which the evaluation hears anyway. */
-	IGNORE_RESULT(builtin_base64_encode(ctx, &of, &ret));
+	/* This fails only at the memory limit, which the evaluation detects itself. */
+	IGNORE_RESULT(builtin_base64_encode(ctx, &raw, &ret));
 	return ret;
 }
 

@@ -1,10 +1,11 @@
-/* ASN.1 in DER, as Go reads it: certificates and keys. An inner header of this
- * folder. */
+/* ASN.1 DER decoding for certificates and keys, compatible with Go. Internal to
+ * this folder. The readers advance `in` past the element and return false for
+ * invalid input. */
 #pragma once
 
-#include "rego/builtin/record.h"
+#include "rego/builtin/value_builder.h"
 
-/* Bytes that are left to read. */
+/* The bytes that remain to be read. */
 struct der {
 	const unsigned char *p;
 	size_t len;
@@ -26,46 +27,57 @@ enum der_tag {
 	DER_BMP = 0x1e,
 	DER_SEQUENCE = 0x30,
 	DER_SET = 0x31,
-	DER_CONTEXT = 0x80, /* | number */
+	DER_CONTEXT = 0x80, /* ORed with the tag number */
 	DER_CONSTRUCTED = 0x20,
 };
 
-/* The next element: its tag, what is in it, and all of it (NULL = not wanted).
- * False where it is damaged; nothing is read then. */
+/* Reads any element and returns its tag, its contents and, unless `ret_whole`
+ * is NULL, its full encoding. Consumes nothing on failure. */
 bool der_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
     struct der *ret_whole);
-/* What is in the next element, if it has this tag. */
+/* Reads the contents of the next element if it has this tag. */
 bool der_take(struct der *in, unsigned tag, struct der *ret_body);
+
+/* Returns true if the next element has this tag. */
 bool der_next_is(struct der in, unsigned tag);
+
+/* Returns true if `a` equals the `len` bytes at `p`. */
 static inline bool
 der_is(struct der a, const void *p, size_t len)
 {
 	return a.len == len && memcmp(a.p, p, len) == 0;
 }
 
-/* Elements with one value: false where it is none, or none that fits. */
+/* Reads a BOOLEAN. */
 bool der_bool(struct der *in, bool *ret);
+
+/* Reads an integer with this tag that fits in 64 bits. */
 bool der_int(struct der *in, unsigned tag, int64_t *ret);
-/* Any integer that a value can be; the bytes of its absolute value. */
+/* Reads an INTEGER that is small enough for a Rego number. Returns its
+ * big-endian two's complement bytes and its sign. */
 bool der_integer(struct der *in, struct der *ret, bool *ret_negative);
-/* Bytes of a bit string, moved to the right where some bits are not used. */
+/* Reads a BIT STRING and shifts out its unused bits. */
 bool der_bits(struct builtin_ctx *ctx, struct der *in, struct der *ret);
-/* Seconds since 1970, and the time as JSON has it. */
+/* Reads a UTCTime or GeneralizedTime as Unix seconds and as an RFC 3339 string. */
 bool der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
     struct value *ret);
-/* An object identifier's numbers; false where it is none. */
+/* Decodes the contents of an OBJECT IDENTIFIER into an array of arcs. */
 bool der_oid(struct builtin_ctx *ctx, struct der body, struct value *ret);
-/* The numbers with dots between. */
+/* Returns the arcs in dotted notation. */
 struct value der_dotted(struct builtin_ctx *ctx, struct value arcs);
-/* A text of any of ASN.1's kinds; false with why. */
+/* Decodes any ASN.1 string type to UTF-8. Sets `*ret_error` on failure. */
 bool der_text(struct builtin_ctx *ctx, unsigned tag, struct der body,
-    struct value *ret, const char **ret_why);
+    struct value *ret, const char **ret_error);
 
-/* The error of Go's encoding/asn1 for what is no structure at all. */
+/* Records the error that Go's encoding/asn1 reports for a malformed structure. */
 enum builtin_status der_fail(struct builtin_ctx *ctx, struct der in);
 
-/* Bytes as values: a number, which is no longer than one of der_integer(), base64, and
- * a text (not UTF-8 is U+FFFD). */
+/* Converts unsigned big-endian bytes to a number. They must not be longer than
+ * der_integer() allows. */
 struct value der_number(struct builtin_ctx *ctx, struct der bytes);
+
+/* Returns the bytes as a base64 string. */
 struct value der_base64(struct builtin_ctx *ctx, struct der bytes);
+
+/* Returns the bytes as a string, with invalid UTF-8 replaced by U+FFFD. */
 struct value der_string(struct builtin_ctx *ctx, struct der bytes);

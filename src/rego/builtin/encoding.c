@@ -1,7 +1,8 @@
-/* Base64, hexadecimal, and the query part of URLs. Errors are Go's. */
+/* The base64.*, base64url.* (RFC 4648), hex.* and urlquery.* builtins, with
+ * Go's error messages. */
 #include "base/ascii.h"
 #include "rego/builtin/encoding.h"
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -53,9 +54,9 @@ skip_line_ends(struct str s, size_t i)
 	return i;
 }
 
-/* Reads one group of four characters from *i on, ignoring line ends. Returns
- * how many of them held bits (0 at the end, 4 in a full group), or -1 with the
- * offending offset in *i. */
+/* Reads a group of four characters at `*i`, skipping line breaks. Returns the
+ * number of data characters (0 at the end), or -1 with the offending offset in
+ * `*i`. */
 static int
 base64_group(const char *alphabet, struct str s, size_t *i,
     unsigned char bits[4])
@@ -69,7 +70,7 @@ base64_group(const char *alphabet, struct str s, size_t *i,
 		if (*i == s.len) {
 			if (k == 0)
 				return 0;
-			*i -= (size_t)k; /* as Go counts it */
+			*i -= (size_t)k; /* the offset that Go reports */
 			return -1;
 		}
 		c = s.p[(*i)++];
@@ -92,7 +93,7 @@ base64_group(const char *alphabet, struct str s, size_t *i,
 			}
 			*i = skip_line_ends(s, *i + 1);
 		}
-		return *i < s.len ? -1 : k; /* nothing may follow */
+		return *i < s.len ? -1 : k; /* nothing may follow the padding */
 	}
 	return k;
 }
@@ -145,9 +146,9 @@ base64url_read(struct builtin_ctx *ctx, struct str s, struct buf *out)
 	return ok ? BUILTIN_OK : bad_base64(ctx, bad);
 }
 
-/* For the bytes of a text this long. */
+/* Initializes a sink and marks it full if `len` bytes exceed the memory budget. */
 static void
-sink_for(struct sink *sink, struct builtin_ctx *ctx, size_t len)
+sink_init_sized(struct sink *sink, struct builtin_ctx *ctx, size_t len)
 {
 	sink_init(sink, ctx);
 	sink->full = !arena_room(ctx->arena, len);
@@ -181,7 +182,7 @@ builtin_base64_decode(struct builtin_ctx *ctx, const struct value *args,
 	struct sink sink;
 	size_t bad;
 
-	sink_for(&sink, ctx, args[0].len);
+	sink_init_sized(&sink, ctx, args[0].len);
 	if (sink.full ||
 	    base64_read(value_str(args[0]), false, &sink.buf, &bad))
 		return sink_end(&sink, ret);
@@ -211,7 +212,7 @@ builtin_base64url_decode(struct builtin_ctx *ctx, const struct value *args,
 	enum builtin_status status = BUILTIN_OK;
 	struct sink sink;
 
-	sink_for(&sink, ctx, args[0].len);
+	sink_init_sized(&sink, ctx, args[0].len);
 	if (!sink.full)
 		status = base64url_read(ctx, value_str(args[0]), &sink.buf);
 	if (status == BUILTIN_OK)
@@ -247,7 +248,7 @@ bad_hex(struct builtin_ctx *ctx, char c)
 
 	char text[UTF8_MAX + 1] = { c };
 
-	/* Go takes the byte for a letter of Latin-1. */
+	/* Go prints the byte as a Latin-1 character. */
 	if (byte >= 0xa0)
 		text[utf8_encode(byte, text)] = '\0';
 	if (byte >= ' ' && (byte < 0x7f || byte >= 0xa1) && byte != 0xad)
@@ -300,7 +301,7 @@ query_escape(struct sink *sink, struct str s)
 	}
 }
 
-/* The text behind the escapes; an error names the first bad one. */
+/* Decodes percent escapes and '+'. An error quotes the first invalid escape. */
 static enum builtin_status
 query_unescape(struct builtin_ctx *ctx, struct str s, struct value *ret)
 {
@@ -396,7 +397,7 @@ builtin_urlquery_encode_object(struct builtin_ctx *ctx,
 	return sink_end(&sink, ret);
 }
 
-/* One "key=value" of a query. */
+/* Parses one "key=value" of a query. */
 static enum builtin_status
 read_parameter(struct builtin_ctx *ctx, struct str s, struct value_pair *ret)
 {
@@ -424,7 +425,7 @@ compare_keys(const void *a, const void *b)
 	return c != 0 ? c : (*x > *y) - (*x < *y); /* stable */
 }
 
-/* The parameters by key, each with an array of its values in their order. */
+/* Groups the parameters into an object of arrays, preserving the order of values. */
 static enum builtin_status
 group_parameters(struct builtin_ctx *ctx, const struct value_pair *all,
     size_t n, struct value *ret)

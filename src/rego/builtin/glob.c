@@ -1,42 +1,44 @@
-/* glob.match and glob.quote_meta: a glob becomes a regular expression, which
- * takes time linear in the text.
+/* glob.match and glob.quote_meta. A glob is translated to a regular expression,
+ * so matching takes linear time. Short ASCII globs use a bit-parallel NFA
+ * simulation instead.
  *
- *	*	any runes that are no delimiters
- *	**	any runes
- *	?	one rune that is no delimiter
- *	[abc] [a-c] [!abc] [!a-c]	one of these, or none of them
- *	{a,b*}	one of these
- *	\x	x, whatever it is
+ *   *              any characters except delimiters
+ *   **             any characters
+ *   ?              one character except a delimiter
+ *   [abc] [a-c]    one of these characters
+ *   [!abc] [!a-c]  any other character
+ *   {a,b*}         one of the alternatives
+ *   \x             the character x
  *
- * Between brackets is either one range or a list in which '-' is a rune like
- * any other. A comma and a '}' outside of braces, and a ']', mean themselves. */
-#include "rego/builtin/globs.h"
-#include "rego/builtin/pattern.h"
-#include "rego/builtin/support.h"
+ * Brackets hold either one range or a list in which '-' is literal. ']' is
+ * literal, and so are ',' and '}' outside braces. */
+#include "rego/builtin/glob_matcher.h"
+#include "rego/builtin/regex_cache.h"
+#include "rego/builtin/helpers.h"
 
 enum {
-	PLAIN_MAX = 1000, /* bytes of a glob that is never too large */
-	SHORT_MAX = 63, /* bytes of one whose places are bits of a number */
+	PLAIN_MAX = 1000, /* bytes; a glob this short always compiles */
+	SHORT_MAX = 63, /* bytes; the NFA states fit in 64 bits */
 };
 
 struct translation {
 	struct builtin_ctx *ctx;
 	struct str glob;
 	size_t at;
-	unsigned depth; /* of open braces */
+	unsigned depth; /* number of open braces */
 	struct value delimiters; /* an array of strings */
 	struct sink out;
-	const char *error; /* why it is no glob; the place is `at` */
+	const char *error; /* syntax error at offset `at`, or NULL */
 };
 
 static bool
-ended(const struct translation *t)
+at_end(const struct translation *t)
 {
 	return t->at >= t->glob.len;
 }
 
 static uint32_t
-take(struct translation *t)
+next_rune(struct translation *t)
 {
 	uint32_t rune;
 
@@ -44,7 +46,7 @@ take(struct translation *t)
 	return rune;
 }
 
-/* A rune as itself, between brackets or not. */
+/* Appends a literal rune in a form that is valid inside and outside brackets. */
 static void
 add_rune(struct translation *t, uint32_t rune)
 {
@@ -54,7 +56,7 @@ add_rune(struct translation *t, uint32_t rune)
 	sink_c(&t->out, text);
 }
 
-/* One rune that is no delimiter. */
+/* Appends a pattern for one rune that is not a delimiter. */
 static void
 add_single(struct translation *t)
 {
@@ -82,7 +84,7 @@ fail(struct translation *t, const char *error)
 	return false;
 }
 
-/* The runes from `from` up to the closing bracket. */
+/* Translates a character list from `from` to the closing bracket. */
 static bool
 add_list(struct translation *t, bool negated, size_t from)
 {
@@ -91,8 +93,8 @@ add_list(struct translation *t, bool negated, size_t from)
 
 	t->at = from;
 	sink_c(&t->out, negated ? "[^" : "[");
-	while (!ended(t)) {
-		rune = take(t);
+	while (!at_end(t)) {
+		rune = next_rune(t);
 		if (!escaped && rune == ']') {
 			sink_byte(&t->out, ']');
 			return any || fail(t, "could not parse range");
@@ -108,19 +110,19 @@ add_list(struct translation *t, bool negated, size_t from)
 	return fail(t, "unexpected end of input");
 }
 
-/* Behind the '-' of a range. */
+/* Translates the rest of a range, starting at its '-'. */
 static bool
 add_range(struct translation *t, bool negated, uint32_t lo)
 {
 	uint32_t hi;
 
 	t->at++;
-	if (ended(t))
+	if (at_end(t))
 		return fail(t, "unexpected end of input");
-	hi = take(t);
-	if (ended(t))
+	hi = next_rune(t);
+	if (at_end(t))
 		return fail(t, "unexpected end of input");
-	if (take(t) != ']')
+	if (next_rune(t) != ']')
 		return fail(t, "expected close range character");
 	if (hi < lo)
 		return fail(t, "range hi character is less than lo");
@@ -132,20 +134,20 @@ add_range(struct translation *t, bool negated, uint32_t lo)
 	return true;
 }
 
-/* Behind a '['. */
+/* Translates a character class after its '['. */
 static bool
 add_class(struct translation *t)
 {
-	bool negated = !ended(t) && t->glob.p[t->at] == '!';
+	bool negated = !at_end(t) && t->glob.p[t->at] == '!';
 	size_t from;
 	uint32_t lo;
 
 	t->at += negated;
-	if (ended(t))
+	if (at_end(t))
 		return fail(t, "unexpected end of input");
 	from = t->at;
-	lo = take(t);
-	if (!ended(t) && t->glob.p[t->at] == '-')
+	lo = next_rune(t);
+	if (!at_end(t) && t->glob.p[t->at] == '-')
 		return add_range(t, negated, lo);
 	return add_list(t, negated, from);
 }
@@ -153,11 +155,11 @@ add_class(struct translation *t)
 static bool
 add_element(struct translation *t)
 {
-	uint32_t rune = take(t);
+	uint32_t rune = next_rune(t);
 
 	switch (rune) {
 	case '*':
-		if (!ended(t) && t->glob.p[t->at] == '*') {
+		if (!at_end(t) && t->glob.p[t->at] == '*') {
 			t->at++;
 			sink_c(&t->out, "(?s:.*)");
 		} else {
@@ -175,9 +177,9 @@ add_element(struct translation *t)
 		sink_c(&t->out, "(?:");
 		return true;
 	case '\\':
-		if (ended(t))
+		if (at_end(t))
 			return fail(t, "trailing backslash");
-		add_rune(t, take(t));
+		add_rune(t, next_rune(t));
 		return true;
 	default:
 		break;
@@ -193,7 +195,7 @@ add_element(struct translation *t)
 	return true;
 }
 
-/* The regular expression for the whole of a text. */
+/* Translates the glob to an anchored regular expression. */
 static enum builtin_status
 translate(struct translation *t, struct value *ret)
 {
@@ -202,7 +204,7 @@ translate(struct translation *t, struct value *ret)
 
 	sink_init(&t->out, ctx);
 	sink_c(&t->out, "\\A(?:");
-	while (t->error == NULL && !ended(t) && !t->out.full) {
+	while (t->error == NULL && !at_end(t) && !t->out.full) {
 		if (++n % BUILTIN_FUEL_STRIDE == 0 &&
 		    !builtin_work(ctx, BUILTIN_FUEL_STRIDE)) {
 			sink_drop(&t->out);
@@ -239,12 +241,12 @@ check_delimiters(struct builtin_ctx *ctx, struct value delimiters)
 	return BUILTIN_OK;
 }
 
-/* Does the text begin or end in another way than the glob? Of thousands of rules
- * with a glob each that says "no" for nearly all, and costs a hundredth of a
- * match. A glob with classes, braces or escapes may be none: nothing is said of
- * these. */
+/* Fast rejection: returns true if the text lacks the glob's literal prefix or
+ * suffix. With thousands of rules this rejects most globs at about 1% of the
+ * cost of a match. Globs with classes, braces or escapes are excluded, because
+ * they may be invalid. */
 static bool
-differs_at_once(struct str glob, struct str text)
+literal_affix_mismatch(struct str glob, struct str text)
 {
 	size_t begin = glob.len, end = 0;
 
@@ -264,9 +266,10 @@ differs_at_once(struct str glob, struct str text)
 	    !str_ends_with(text, str_from(glob.p + end, glob.len - end));
 }
 
-/* -- short globs -------------------------------------------------------------- */
+/* -- bit-parallel matching of short globs -- */
 
-/* Is it ASCII, and has only stars and question marks beside what means itself? */
+/* Returns true if all input is short ASCII and the glob has only literals, `*`
+ * and `?`. */
 static bool
 is_short(struct str glob, struct str text, struct value delimiters)
 {
@@ -286,55 +289,55 @@ is_short(struct str glob, struct str text, struct value delimiters)
 }
 
 static bool
-is_double(struct str glob, unsigned at)
+is_double_star(struct str glob, unsigned at)
 {
 	return at + 1 < glob.len && glob.p[at] == '*' && glob.p[at + 1] == '*';
 }
 
-/* Places of the glob as bits, with those that a star may leave at once. */
+/* Computes the epsilon closure of a state set: a star may match nothing. */
 static uint64_t
-with_stars(struct str glob, uint64_t places)
+epsilon_closure(struct str glob, uint64_t states)
 {
-	for (uint64_t rest = places; rest != 0;) {
+	for (uint64_t rest = states; rest != 0;) {
 		unsigned at = (unsigned)__builtin_ctzll(rest);
 
 		rest &= rest - 1;
 		if (at < glob.len && glob.p[at] == '*') {
-			rest |= UINT64_C(1) << (at + 1 + is_double(glob, at));
-			places |= rest;
+			rest |= UINT64_C(1) << (at + 1 + is_double_star(glob, at));
+			states |= rest;
 		}
 	}
-	return places;
+	return states;
 }
 
-/* Follows all ways through the glob at once, as the regular expression would. */
+/* Simulates the glob's NFA with one bit per state. */
 static bool
 match_short(struct str glob, struct str text, struct value delimiters)
 {
-	uint64_t places = with_stars(glob, 1);
+	uint64_t states = epsilon_closure(glob, 1);
 
-	for (size_t i = 0; i < text.len && places != 0; i++) {
+	for (size_t i = 0; i < text.len && states != 0; i++) {
 		uint64_t next = 0;
 		bool delimits = false;
 
 		for (uint32_t k = 0; k < delimiters.len; k++)
 			delimits |= delimiters.items[k].text[0] == text.p[i];
-		for (; places != 0; places &= places - 1) {
-			unsigned at = (unsigned)__builtin_ctzll(places);
+		for (; states != 0; states &= states - 1) {
+			unsigned at = (unsigned)__builtin_ctzll(states);
 
 			if (at == glob.len)
 				continue;
 			if (glob.p[at] == '*')
-				next |=
-				    (uint64_t)(!delimits || is_double(glob, at))
+				next |= (uint64_t)(!delimits ||
+					    is_double_star(glob, at))
 				    << at;
 			else if (glob.p[at] == '?' ? !delimits :
 						     glob.p[at] == text.p[i])
 				next |= UINT64_C(2) << at;
 		}
-		places = with_stars(glob, next);
+		states = epsilon_closure(glob, next);
 	}
-	return (places >> glob.len & 1) != 0;
+	return (states >> glob.len & 1) != 0;
 }
 
 enum builtin_status
@@ -353,9 +356,9 @@ builtin_glob_match(struct builtin_ctx *ctx, const struct value *args,
 			return status;
 		t.delimiters = args[1].len > 0 ? args[1] : value_array(&dot, 1);
 	}
-	if (args[2].tag != VALUE_STRING) /* OPA looks at delimiters first */
+	if (args[2].tag != VALUE_STRING) /* OPA checks the delimiters first */
 		return builtin_operand_fail(ctx, 3, "string", args[2]);
-	if (differs_at_once(t.glob, value_str(args[2]))) {
+	if (literal_affix_mismatch(t.glob, value_str(args[2]))) {
 		*ret = value_bool(false);
 		return BUILTIN_OK;
 	}
@@ -394,15 +397,15 @@ builtin_glob_quote_meta(struct builtin_ctx *ctx, const struct value *args,
 	return sink_end(&sink, ret);
 }
 
-/* -- for others ----------------------------------------------------------- */
+/* -- C interface -- */
 
 struct rego_globs {
-	struct builtin_ctx ctx; /* whose cache keeps the patterns */
+	struct builtin_ctx ctx; /* its cache holds the compiled patterns */
 	uint64_t left;
 };
 
 static bool
-spend_left(struct builtin_ctx *ctx, uint64_t n)
+spend_steps(struct builtin_ctx *ctx, uint64_t n)
 {
 	struct rego_globs *globs = (struct rego_globs *)ctx;
 
@@ -418,7 +421,7 @@ rego_globs_new(void)
 	struct rego_globs *globs = mem_calloc(1, sizeof(*globs));
 
 	globs->ctx.arena = arena_new();
-	globs->ctx.spend = spend_left;
+	globs->ctx.spend = spend_steps;
 	return globs;
 }
 
@@ -450,6 +453,7 @@ rego_globs_match(struct rego_globs *globs, struct str pattern, struct str text,
 		return OK;
 	}
 	if (status == BUILTIN_HALT)
-		return err_set(diag, ERR_LIMIT, "glob: too much work");
+		return err_set(diag, ERR_LIMIT, "glob: the match exceeds the "
+		    "step limit");
 	return err_set(diag, ERR_SYNTAX, "%s", globs->ctx.diag.text);
 }

@@ -1,36 +1,37 @@
-/* walk, and what can be reached in a graph. */
-#include "rego/builtin/support.h"
+/* The walk builtin, graph.reachable (breadth-first search) and
+ * graph.reachable_paths (depth-first search). */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 
 /* -- walk ------------------------------------------------------------------ */
 
 enum {
-	WALK_DEEP = 16, /* paths that have room for more keys */
-	WALK_FIRST = 1024, /* results for which there is room from the start, at most */
+	WALK_DEEP = 16, /* paths this long get spare capacity */
+	WALK_FIRST = 1024, /* maximum initial capacity for results */
 };
 
 struct walker {
 	struct builtin_ctx *ctx;
-	/* The keys that lead to where it is. Paths in the results share it: what
-	 * is behind the end of all of them may still be written. */
+	/* The keys of the current path. Result paths share this array; entries
+	 * past `written` are not yet in use. */
 	struct value *path;
-	size_t written, room;
+	size_t written, capacity;
 	VEC(struct value) results; /* pairs of path and value */
 };
 
 static bool walk(struct walker *w, struct value path, struct value v);
 
-/* The value under `key` of one that the keys `before` lead to. */
+/* Visits the child `v` at `key` below the path `before`. */
 static bool
 walk_into(struct walker *w, struct value before, struct value key, struct value v)
 {
 	size_t n = before.len;
 	struct value *path;
 
-	if (w->written != n || w->room == n) {
-		w->room = n < WALK_DEEP ? n + 1 : 2 * n;
-		path = builtin_items(w->ctx, w->room);
+	if (w->written != n || w->capacity == n) {
+		w->capacity = n < WALK_DEEP ? n + 1 : 2 * n;
+		path = builtin_items(w->ctx, w->capacity);
 		if (path == NULL)
 			return false;
 		if (n > 0)
@@ -42,12 +43,12 @@ walk_into(struct walker *w, struct value before, struct value key, struct value 
 	return walk(w, value_array_longer(before, w->path), v);
 }
 
-/* Adds [path, v], then what is in v. False = a limit was hit. */
+/* Adds [path, v] and then visits v's children. Returns false at a limit. */
 static bool
 walk(struct walker *w, struct value path, struct value v)
 {
 	struct value *items = builtin_items(w->ctx, 2);
-	bool go = true;
+	bool ok = true;
 	size_t i;
 
 	if (items == NULL)
@@ -55,13 +56,13 @@ walk(struct walker *w, struct value path, struct value v)
 	items[0] = path;
 	items[1] = v;
 	vec_push(&w->results, value_array(items, 2));
-	for (i = 0; go && v.tag == VALUE_ARRAY && i < v.len; i++)
-		go = walk_into(w, path, value_int((int64_t)i), v.items[i]);
-	for (i = 0; go && v.tag == VALUE_OBJECT && i < v.len; i++)
-		go = walk_into(w, path, v.pairs[i].key, v.pairs[i].val);
-	for (i = 0; go && v.tag == VALUE_SET && i < v.len; i++)
-		go = walk_into(w, path, v.items[i], v.items[i]);
-	return go;
+	for (i = 0; ok && v.tag == VALUE_ARRAY && i < v.len; i++)
+		ok = walk_into(w, path, value_int((int64_t)i), v.items[i]);
+	for (i = 0; ok && v.tag == VALUE_OBJECT && i < v.len; i++)
+		ok = walk_into(w, path, v.pairs[i].key, v.pairs[i].val);
+	for (i = 0; ok && v.tag == VALUE_SET && i < v.len; i++)
+		ok = walk_into(w, path, v.items[i], v.items[i]);
+	return ok;
 }
 
 enum builtin_status
@@ -89,7 +90,7 @@ builtin_walk(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- reachable ------------------------------------------------------------- */
 
-/* A node is the index of its pair in the graph, an object of edge lists. */
+/* Finds a node's index, which is the position of its key in the graph object. */
 static bool
 find_node(struct value graph, struct value key, size_t *ret)
 {
@@ -103,7 +104,7 @@ find_node(struct value graph, struct value key, size_t *ret)
 	return true;
 }
 
-/* Edges that are neither array nor set lead nowhere. */
+/* Returns the number of edges. Anything but an array or set has none. */
 static size_t
 edge_count(struct value edges)
 {
@@ -111,15 +112,15 @@ edge_count(struct value edges)
 	    edges.len : 0;
 }
 
-struct reach {
+struct bfs {
 	struct value graph;
 	bool *seen;
-	size_t *queue; /* each node once */
+	size_t *queue; /* holds each node once */
 	size_t n;
 };
 
 static void
-reach_all(struct reach *r, struct value nodes)
+enqueue_all(struct bfs *r, struct value nodes)
 {
 	size_t i, node;
 
@@ -136,7 +137,7 @@ enum builtin_status
 builtin_graph_reachable(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	struct reach r = { .graph = args[0] };
+	struct bfs r = { .graph = args[0] };
 	enum builtin_status status = BUILTIN_HALT;
 	struct value *items;
 	struct value edges;
@@ -146,12 +147,12 @@ builtin_graph_reachable(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_operand_fail(ctx, 2, "{array, set}", args[1]);
 	r.seen = mem_calloc(r.graph.len, sizeof(*r.seen));
 	r.queue = mem_calloc(r.graph.len, sizeof(*r.queue));
-	reach_all(&r, args[1]);
+	enqueue_all(&r, args[1]);
 	for (i = 0; i < r.n; i++) {
 		edges = r.graph.pairs[r.queue[i]].val;
 		if (!builtin_work(ctx, edge_count(edges)))
 			goto out;
-		reach_all(&r, edges);
+		enqueue_all(&r, edges);
 	}
 	items = builtin_items(ctx, r.n);
 	if (items == NULL)
@@ -168,15 +169,15 @@ out:
 
 /* -- reachable_paths ------------------------------------------------------- */
 
-/* A depth-first search with its own stack, as a path may be as long as the
- * graph is big. `path` holds the nodes on the way, `next[i]` the edge of the
- * i-th of them to follow next. */
+/* An iterative depth-first search, because a path may be as long as the graph.
+ * `path` holds the current nodes and `next[i]` the next edge to follow from the
+ * i-th. */
 struct path_search {
 	struct builtin_ctx *ctx;
 	struct value graph;
 	VEC(size_t) path;
 	VEC(size_t) next;
-	unsigned char *on_path; /* how often; twice only what begins it */
+	unsigned char *on_path; /* occurrences; only the start can have 2 */
 	VEC(struct value) found;
 };
 
@@ -210,8 +211,8 @@ commit_path(struct path_search *s)
 	return true;
 }
 
-/* All paths from `start`: each ends at a node without edges, before a node
- * that is not in the graph, or before one that it has met already. */
+/* Adds all paths from `start`. A path ends at a node without edges, or before a
+ * node that is missing or already on the path. */
 static bool
 paths_from(struct path_search *s, size_t start)
 {
@@ -228,7 +229,7 @@ paths_from(struct path_search *s, size_t start)
 			leave(s);
 			continue;
 		}
-		/* OPA sees a node's edge to itself only behind it. */
+		/* OPA follows a self-edge of the start node once. */
 		if (find_node(s->graph, edges.items[i], &node) &&
 		    (s->path.n == 1 || s->on_path[node] == 0))
 			enter(s, node);
@@ -246,15 +247,15 @@ builtin_graph_reachable_paths(struct builtin_ctx *ctx, const struct value *args,
 	enum builtin_status status = BUILTIN_HALT;
 	struct value *items;
 	size_t i, node;
-	bool go = true;
+	bool ok = true;
 
 	if (args[1].tag != VALUE_ARRAY && args[1].tag != VALUE_SET)
 		return builtin_operand_fail(ctx, 2, "{array, set}", args[1]);
 	s.on_path = mem_calloc(s.graph.len, sizeof(*s.on_path));
-	for (i = 0; go && i < args[1].len; i++)
+	for (i = 0; ok && i < args[1].len; i++)
 		if (find_node(s.graph, args[1].items[i], &node))
-			go = paths_from(&s, node);
-	items = go ? builtin_items(ctx, s.found.n) : NULL;
+			ok = paths_from(&s, node);
+	items = ok ? builtin_items(ctx, s.found.n) : NULL;
 	if (items != NULL) {
 		if (s.found.n > 0)
 			memcpy(items, s.found.items,

@@ -1,8 +1,9 @@
-/* JSON text in and out, and YAML text in. */
-#include "rego/builtin/support.h"
+/* json.marshal, json.marshal_with_options, json.unmarshal, yaml.unmarshal and
+ * the is_valid builtins of both formats. */
+#include "rego/builtin/helpers.h"
 #include "value/yaml/yaml.h"
 
-/* Compact, with <, > and & escaped as Go does. */
+/* Writes compact JSON and escapes <, > and & as Go does. */
 static void
 marshal(struct builtin_ctx *ctx, struct value v, struct buf *out)
 {
@@ -23,7 +24,7 @@ builtin_json_marshal(struct builtin_ctx *ctx, const struct value *args,
 	return sink_end(&sink, ret);
 }
 
-/* What json.marshal_with_options is told. */
+/* The options of json.marshal_with_options. */
 struct layout {
 	struct str prefix, indent;
 	bool pretty;
@@ -87,7 +88,7 @@ new_line(struct sink *sink, const struct layout *layout, size_t depth)
 		sink_str(sink, layout->indent);
 }
 
-/* Spreads compact JSON over lines; empty collections stay together. */
+/* Indents compact JSON. Empty collections stay on one line. */
 static void
 indent(struct sink *sink, const struct layout *layout, struct str json)
 {
@@ -147,9 +148,9 @@ builtin_json_marshal_with_options(struct builtin_ctx *ctx,
 	return sink_end(&sink, ret);
 }
 
-/* The budget allows for what a text of this size can become. */
+/* Checks the memory budget for the parsed form of `text` and spends fuel for it. */
 static bool
-json_room(struct builtin_ctx *ctx, struct value text)
+charge_parse(struct builtin_ctx *ctx, struct value text)
 {
 	return arena_room(ctx->arena, (size_t)text.len * 16) &&
 	    builtin_work(ctx, text.len);
@@ -170,12 +171,13 @@ enum builtin_status
 builtin_json_unmarshal(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	return json_room(ctx, args[0]) ?
+	return charge_parse(ctx, args[0]) ?
 	    builtin_read_json(ctx, value_str(args[0]), ret) :
 	    builtin_no_room(ctx);
 }
 
-/* Past a limit of ours nobody knows, and false would be a guess. */
+/* At a resource limit the validity is unknown, so the evaluation halts instead
+ * of returning false. */
 static enum builtin_status
 is_valid(enum err e, struct value *ret)
 {
@@ -191,7 +193,7 @@ builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args,
 
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
-	if (!json_room(ctx, args[0]))
+	if (!charge_parse(ctx, args[0]))
 		return builtin_no_room(ctx);
 	limits.any_number = true;
 	return is_valid(value_from_json(ctx->arena, value_str(args[0]),
@@ -204,7 +206,7 @@ builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args,
 {
 	enum err e;
 
-	if (!json_room(ctx, args[0]))
+	if (!charge_parse(ctx, args[0]))
 		return builtin_no_room(ctx);
 	e = yaml_to_data(ctx->arena, value_str(args[0]), ret, &ctx->diag);
 	return e == OK ? BUILTIN_OK : builtin_status_of(ctx, e);
@@ -218,7 +220,7 @@ builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args,
 
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
-	if (!json_room(ctx, args[0]))
+	if (!charge_parse(ctx, args[0]))
 		return builtin_no_room(ctx);
 	return is_valid(yaml_to_data(ctx->arena, value_str(args[0]), &ignored,
 	    &ctx->diag), ret);

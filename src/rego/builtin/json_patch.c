@@ -1,15 +1,16 @@
-/* json.patch: RFC 6902, on sets too, where a member is its own key.
+/* json.patch: JSON Patch (RFC 6902), extended to sets, where each member is its
+ * own key.
  *
- * Values never change, so each operation makes new copies of the collections
- * along its path and shares everything else. */
-#include "rego/builtin/support.h"
+ * Values are immutable, so each operation copies the collections along its path
+ * and shares the rest (path copying). */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 #include <inttypes.h>
 
 enum edit { EDIT_INSERT, EDIT_REMOVE };
 
-/* As Go calls the scalar's type in OPA. */
+/* Returns OPA's Go type name for a scalar. */
 static const char *
 scalar_type(struct value v)
 {
@@ -19,8 +20,8 @@ scalar_type(struct value v)
 				       "ast.Boolean";
 }
 
-/* The index that a segment, a number or its text, names in an array of `len`;
- * "-" is behind the end. False where it is none from 0 to `max`. */
+/* Converts a path segment to an index in [0, max], or returns false. "-" stands
+ * for `len`. */
 static bool
 array_index(struct value key, size_t len, size_t max, size_t *ret)
 {
@@ -68,9 +69,9 @@ index_number(struct str text, int64_t *ret)
 	return true;
 }
 
-/* Why a segment is no index at all, or NULL. */
+/* Returns the error message if a segment is not a valid array index, otherwise NULL. */
 static const char *
-index_fault(struct value key)
+index_error(struct value key)
 {
 	int64_t n;
 
@@ -88,7 +89,7 @@ index_fault(struct value key)
 	    "leading zeros are not allowed in JSON paths" : NULL;
 }
 
-/* What stands under one segment; undefined where nothing does. */
+/* Returns the child at one path segment, or undefined. */
 static struct value
 child(struct value v, struct value key)
 {
@@ -101,9 +102,9 @@ child(struct value v, struct value key)
 	return v.items[i];
 }
 
-/* An element's number: that of "-" is behind the last. */
+/* Returns a segment's numeric index. "-" stands for `len`. */
 static int64_t
-index_of(struct value key, size_t len)
+segment_index(struct value key, size_t len)
 {
 	int64_t index = (int64_t)len;
 
@@ -114,11 +115,11 @@ index_of(struct value key, size_t len)
 	return index;
 }
 
-/* Nothing stands under this segment of a path that goes on, or is read. */
+/* Reports that a segment to be traversed or read does not exist. */
 static enum builtin_status
 no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 {
-	const char *fault = v.tag == VALUE_ARRAY ? index_fault(key) : NULL;
+	const char *fault = v.tag == VALUE_ARRAY ? index_error(key) : NULL;
 	bool scalar = !value_is_collection(v);
 	struct buf text = { 0 };
 
@@ -129,7 +130,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 	buf_add_c(&text,
 	    scalar ? "expected composite type for path " : "path ");
 	if (v.tag == VALUE_ARRAY)
-		buf_printf(&text, "%" PRId64, index_of(key, v.len));
+		buf_printf(&text, "%" PRId64, segment_index(key, v.len));
 	else if (v.tag == VALUE_SET && key.tag == VALUE_STRING)
 		buf_add_str(&text, value_str(key));
 	else
@@ -147,7 +148,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 	return BUILTIN_ERROR;
 }
 
-/* What is to be removed is not there. */
+/* Reports that the key to remove does not exist. */
 static enum builtin_status
 no_such_child(struct builtin_ctx *ctx, struct value key)
 {
@@ -162,9 +163,9 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 	return BUILTIN_ERROR;
 }
 
-/* A scalar has nothing that could be edited. */
+/* Reports an attempt to edit a scalar. */
 static enum builtin_status
-no_collection(struct builtin_ctx *ctx, struct value v)
+not_a_collection(struct builtin_ctx *ctx, struct value v)
 {
 	struct buf text = { 0 };
 
@@ -192,7 +193,8 @@ at_path(struct builtin_ctx *ctx, struct value v, struct value path,
 	return BUILTIN_OK;
 }
 
-/* An array with room for one more item, `skip` left out, `gap` left open. */
+/* Copies the items with room for one more. Omits index `skip` and leaves index
+ * `gap` unset. */
 static struct value *
 copy_items(struct builtin_ctx *ctx, struct value v, size_t skip, size_t gap)
 {
@@ -218,8 +220,8 @@ edit_array(struct builtin_ctx *ctx, struct value v, enum edit edit,
 
 	if ((!insert && v.len == 0) || !array_index(key, v.len,
 	    insert ? v.len : v.len - 1, &at))
-		return builtin_fail(ctx, "%s", index_fault(key) != NULL ?
-		    index_fault(key) : insert ?
+		return builtin_fail(ctx, "%s", index_error(key) != NULL ?
+		    index_error(key) : insert ?
 		    "index for array insertion out of bounds" :
 		    "index for array delete out of bounds");
 	items = copy_items(ctx, v, insert ? none : at, insert ? at : none);
@@ -274,7 +276,7 @@ edit_object(struct builtin_ctx *ctx, struct value v, enum edit edit,
 	return BUILTIN_OK;
 }
 
-/* Edits what stands under the last segment. */
+/* Applies an edit at the last path segment. */
 static enum builtin_status
 edit_here(struct builtin_ctx *ctx, struct value v, enum edit edit,
     struct value key, struct value new, struct value *ret)
@@ -287,11 +289,11 @@ edit_here(struct builtin_ctx *ctx, struct value v, enum edit edit,
 	case VALUE_OBJECT:
 		return edit_object(ctx, v, edit, key, new, ret);
 	default:
-		return no_collection(ctx, v);
+		return not_a_collection(ctx, v);
 	}
 }
 
-/* `v` with its child under `key` replaced. */
+/* Returns `v` with the child at `key` replaced. */
 static enum builtin_status
 with_child(struct builtin_ctx *ctx, struct value v, struct value key,
     struct value new, struct value *ret)
@@ -322,9 +324,9 @@ no_such_member(struct builtin_ctx *ctx, struct value key, struct value new)
 	return BUILTIN_ERROR;
 }
 
-/* Nothing is left of the document that is edited, or read further down. */
+/* Reports an operation on a document that an earlier operation removed. */
 static enum builtin_status
-removed(struct builtin_ctx *ctx, enum edit edit, bool here)
+document_removed(struct builtin_ctx *ctx, enum edit edit, bool here)
 {
 	if (!here)
 		return builtin_fail(ctx, "nil value encountered where "
@@ -333,7 +335,7 @@ removed(struct builtin_ctx *ctx, enum edit edit, bool here)
 	    "operation", edit == EDIT_INSERT ? "insert" : "delete");
 }
 
-/* Edits below `v`, from segment `depth` of the path on. */
+/* Applies an edit below `v`, starting at segment `depth` of the path. */
 static enum builtin_status
 edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
     struct value path, size_t depth, struct value new, struct value *ret)
@@ -342,9 +344,9 @@ edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
 	struct value key, below;
 
 	if (!value_defined(v) && (path.len > 0 || edit == EDIT_REMOVE))
-		return removed(ctx, edit, path.len <= 1);
+		return document_removed(ctx, edit, path.len <= 1);
 	if (path.len == 0) {
-		*ret = new; /* the whole document; undefined = removed */
+		*ret = new; /* replaces the root; undefined = removed */
 		return BUILTIN_OK;
 	}
 	key = path.items[depth];
@@ -364,7 +366,8 @@ edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
 
 /* -- operations ------------------------------------------------------------ */
 
-/* An attribute of an operation. False with an error where it is missing. */
+/* Gets an operation's attribute. Returns false and records an error if it is
+ * missing. */
 static bool
 attribute(struct builtin_ctx *ctx, struct value op, const char *name,
     struct value *ret)
@@ -391,7 +394,7 @@ path_attribute(struct builtin_ctx *ctx, struct value op, const char *name,
 	return builtin_json_path(ctx, v, ret);
 }
 
-/* test: the value at the path must be the given one. */
+/* Implements the "test" operation. */
 static enum builtin_status
 test(struct builtin_ctx *ctx, struct value doc, struct value path,
     struct value want)
@@ -401,7 +404,7 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path,
 	struct value got;
 
 	if (!value_defined(doc))
-		return removed(ctx, EDIT_REMOVE, false);
+		return document_removed(ctx, EDIT_REMOVE, false);
 	status = at_path(ctx, doc, path, &got);
 	if (status != BUILTIN_OK || value_eq(got, want))
 		return status;
@@ -416,25 +419,25 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path,
 	return BUILTIN_ERROR;
 }
 
-/* move and copy: inserts what stands elsewhere. */
+/* Implements the "move" and "copy" operations. */
 static enum builtin_status
 transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path,
     struct value *doc)
 {
 	enum builtin_status status;
-	struct value from, what;
+	struct value from, source;
 
 	if (!value_defined(*doc))
-		return removed(ctx, EDIT_REMOVE, false);
+		return document_removed(ctx, EDIT_REMOVE, false);
 	status = path_attribute(ctx, op, "from", &from);
 	if (status == BUILTIN_OK)
-		status = at_path(ctx, *doc, from, &what);
+		status = at_path(ctx, *doc, from, &source);
 	if (status == BUILTIN_OK && move)
 		status = edit_at(ctx, *doc, EDIT_REMOVE, from, 0, VALUE_UNDEF,
 		    doc);
 	if (status != BUILTIN_OK)
 		return status;
-	return edit_at(ctx, *doc, EDIT_INSERT, path, 0, what, doc);
+	return edit_at(ctx, *doc, EDIT_INSERT, path, 0, source, doc);
 }
 
 static enum builtin_status

@@ -1,5 +1,6 @@
-/* JSON Web Keys (RFC 7517, 7518 §6, 8037), as OPA's library takes them: which
- * fields must be there, and of what. */
+/* Parses JSON Web Keys (JWK; RFC 7517, RFC 7518 section 6, RFC 8037) and PEM
+ * public keys for the JWT builtins, with the validation rules of OPA's JOSE
+ * library. */
 #include "rego/builtin/jwk.h"
 
 #include <assert.h>
@@ -10,21 +11,20 @@
 #include <openssl/param_build.h>
 #include <openssl/x509.h>
 
-#include "rego/builtin/cache.h"
+#include "rego/builtin/eval_cache.h"
 #include "rego/builtin/encoding.h"
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 #include "rego/builtin/x509.h"
 
 enum {
-	KEY_WORK = 1 << 14, /* steps that a key costs to read */
-	KEY_BYTES = 4096, /* about what one takes in memory */
+	KEY_WORK = 1 << 14, /* steps charged per key */
+	KEY_BYTES = 4096, /* approximate memory per key */
 	NUMBER_BYTES_MAX = JWS_KEY_BITS_MAX / 8,
 };
 
-/* The kinds of keys, with the fields that each must have; "d" where it is a
- * private one. */
+/* The key types and their required fields. "d" is required only for private keys. */
 static const struct kind {
-	const char *kty, *names[2]; /* of a public and a private one */
+	const char *kty, *names[2]; /* public and private type name */
 	const char *fields[4];
 } kinds[] = {
 	{ "RSA", { "rsaPublicKey", "rsaPrivateKey" }, { "d", "e", "n" } },
@@ -34,7 +34,7 @@ static const struct kind {
 	{ "oct", { "symmetricKey" }, { "k" } },
 };
 
-/* What "alg" may be beside the algorithms that sign for us. */
+/* Valid values of "alg" that Regent cannot sign or verify with. */
 static const char *const other_algs[] = { "A128CBC-HS256", "A128GCM",
 	"A128GCMKW", "A128KW", "A192CBC-HS384", "A192GCM", "A192GCMKW",
 	"A192KW", "A256CBC-HS512", "A256GCM", "A256GCMKW", "A256KW", "ECDH-ES",
@@ -43,7 +43,7 @@ static const char *const other_algs[] = { "A128CBC-HS256", "A128GCM",
 	"PBES2-HS512+A256KW", "RSA-OAEP", "RSA-OAEP-256", "RSA-OAEP-384",
 	"RSA-OAEP-512", "RSA1_5", "dir", "none" };
 
-/* The curves that tokens name, as OpenSSL calls them, and the bytes of each number. */
+/* JWK curve names, their OpenSSL names, and the size of a coordinate. */
 static const struct {
 	const char *crv, *group;
 	size_t bytes;
@@ -85,7 +85,7 @@ keys_new(size_t n)
 
 /* -- fields ---------------------------------------------------------------- */
 
-/* A field that is a text; null is "", as Go reads it. */
+/* Reads a string field. As in Go, null or a missing field yields "". */
 static enum builtin_status
 read_text(struct builtin_ctx *ctx, struct value jwk, const char *name,
     struct str *ret)
@@ -101,7 +101,7 @@ read_text(struct builtin_ctx *ctx, struct value jwk, const char *name,
 	    value_is_bool(*v) ? "bool" : value_type_name(*v));
 }
 
-/* A field that is base64, of either alphabet, padded or not. */
+/* Reads a base64 field in either alphabet, with or without padding. */
 static enum builtin_status
 read_bytes(struct builtin_ctx *ctx, struct value jwk, const char *name,
     struct str *ret)
@@ -130,7 +130,7 @@ read_bytes(struct builtin_ctx *ctx, struct value jwk, const char *name,
 	    "key %s: expected base64 encoded []byte (string)", name);
 }
 
-/* The number that the bytes are, without the zeros before it. */
+/* Strips the leading zero bytes of a big-endian number. */
 static struct str
 trim_zeros(struct str s)
 {
@@ -141,9 +141,9 @@ trim_zeros(struct str s)
 
 /* -- keys ------------------------------------------------------------------ */
 
-/* The key that the parameters describe, or NULL. */
+/* Builds a key from the parameters, or returns NULL. Frees `parts`. */
 static EVP_PKEY *
-build(const char *type, OSSL_PARAM_BLD *parts, bool private)
+build_pkey(const char *type, OSSL_PARAM_BLD *parts, bool private)
 {
 	EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new_from_name(NULL, type, NULL);
 	OSSL_PARAM *params = OSSL_PARAM_BLD_to_param(parts);
@@ -160,7 +160,7 @@ build(const char *type, OSSL_PARAM_BLD *parts, bool private)
 	return key;
 }
 
-/* Adds a number to the parameters; the caller frees it when they are used. */
+/* Adds a number to the parameters. The caller frees it after building the key. */
 static BIGNUM *
 push_number(OSSL_PARAM_BLD *parts, const char *name, struct str bytes)
 {
@@ -221,7 +221,7 @@ read_rsa(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	numbers[1] = push_number(parts, OSSL_PKEY_PARAM_RSA_E, e);
 	if (key->private)
 		numbers[2] = push_number(parts, OSSL_PKEY_PARAM_RSA_D, d);
-	key->key.pkey = build("RSA", parts, key->private);
+	key->key.pkey = build_pkey("RSA", parts, key->private);
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
 		BN_clear_free(numbers[i]);
 	return key->key.pkey != NULL ? BUILTIN_OK :
@@ -277,7 +277,7 @@ read_ecdsa(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	    point, 1 + x.len + y.len) == 1);
 	if (key->private)
 		secret = push_number(parts, OSSL_PKEY_PARAM_PRIV_KEY, d);
-	key->key.pkey = build("EC", parts, key->private);
+	key->key.pkey = build_pkey("EC", parts, key->private);
 	BN_clear_free(secret);
 	return key->key.pkey != NULL ? BUILTIN_OK : builtin_fail(ctx,
 	    "invalid ECDSA public key: point is not on the curve");
@@ -313,7 +313,7 @@ read_okp(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 		    signs ? "ed25519" : "x25519",
 		    x.len != BYTES ? "public" : "private");
 	if (!signs)
-		return BUILTIN_OK; /* for secrets that are agreed on */
+		return BUILTIN_OK; /* X25519 is only for key agreement */
 	if (!key->private) {
 		key->key.pkey = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519,
 		    NULL, (const unsigned char *)x.p, x.len);
@@ -344,7 +344,7 @@ read_secret(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 }
 
 static bool
-is_texts(struct value list)
+is_string_array(struct value list)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
 		if (list.items[i].tag != VALUE_STRING)
@@ -352,14 +352,14 @@ is_texts(struct value list)
 	return list.tag == VALUE_ARRAY;
 }
 
-/* The certificates that come with a key say nothing of it, but must be some. */
+/* Validates the "x5c" certificates, which are otherwise unused. */
 static enum builtin_status
 check_certificates(struct builtin_ctx *ctx, struct value jwk)
 {
 	const struct value *list = value_object_get_c(jwk, "x5c");
 	enum builtin_status status = BUILTIN_OK;
 
-	if (list != NULL && !is_texts(*list))
+	if (list != NULL && !is_string_array(*list))
 		return builtin_fail(ctx, "failed to decode value for key x5c: "
 		    "failed to unmarshal certificate chain");
 	for (uint32_t i = 0; list != NULL && i < list->len &&
@@ -385,7 +385,7 @@ check_certificates(struct builtin_ctx *ctx, struct value jwk)
 	return status;
 }
 
-/* The fields that a key of any kind may have. */
+/* Reads the fields common to all key types. */
 static enum builtin_status
 read_common(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 {
@@ -402,9 +402,9 @@ read_common(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 			buf_add_str(&key->kid, text);
 	}
 	if (status == BUILTIN_OK && uses != NULL && uses->tag != VALUE_NULL &&
-	    !is_texts(*uses))
+	    !is_string_array(*uses))
 		return builtin_fail(ctx, "failed to decode value for key "
-		    "key_ops: it is no list of texts");
+		    "key_ops: expected an array of strings");
 	if (status == BUILTIN_OK)
 		status = check_certificates(ctx, jwk);
 	if (status != BUILTIN_OK || value_object_get_c(jwk, "alg") == NULL)
@@ -431,12 +431,13 @@ read_key(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	struct str kty;
 	size_t kind = 0;
 
-	_Static_assert(ARRAY_LEN(readers) == ARRAY_LEN(kinds), "one for each");
+	_Static_assert(ARRAY_LEN(readers) == ARRAY_LEN(kinds), "each key type "
+	    "needs a reader");
 	if (!builtin_work(ctx, KEY_WORK))
 		return BUILTIN_HALT;
 	if (jwk.tag != VALUE_OBJECT)
 		return builtin_fail(ctx, "jwk.Parse: failed to probe data: "
-		    "probe: failed to unmarshal data: it is no object");
+		    "probe: failed to unmarshal data: expected an object");
 	status = read_text(ctx, jwk, "kty", &kty);
 	if (status != BUILTIN_OK)
 		return status;
@@ -461,16 +462,16 @@ read_key(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	return status == BUILTIN_OK ? readers[kind](ctx, jwk, key) : status;
 }
 
-/* -- texts ----------------------------------------------------------------- */
+/* -- key sets -- */
 
-/* Says before the error in the context what could not be done. */
+/* Prefixes the context's error message if `status` is BUILTIN_ERROR. */
 static enum builtin_status
-because(struct builtin_ctx *ctx, const char *what, enum builtin_status status)
+wrap_error(struct builtin_ctx *ctx, const char *prefix, enum builtin_status status)
 {
 	struct diag inner = ctx->diag;
 
 	return status != BUILTIN_ERROR ? status :
-	    builtin_fail(ctx, "%s: %s", what, inner.text);
+	    builtin_fail(ctx, "%s: %s", prefix, inner.text);
 }
 
 enum builtin_status
@@ -485,14 +486,14 @@ token_keys_read(struct builtin_ctx *ctx, struct str json,
 
 	status = builtin_read_json(ctx, json, &root);
 	if (status != BUILTIN_OK)
-		return because(ctx, "jwk.Parse: failed to parse sole key: "
+		return wrap_error(ctx, "jwk.Parse: failed to parse sole key: "
 		    "jwk.ParseKey: jwk.Parse: failed to probe data: probe: "
 		    "failed to unmarshal data", status);
 	list = root.tag == VALUE_OBJECT ? value_object_get_c(root, "keys") :
 	    NULL;
 	if (list != NULL && list->tag != VALUE_ARRAY)
 		return builtin_fail(ctx, "jwk.Parse: failed to unmarshal JWK "
-		    "set: failed to decode \"keys\": it is no array");
+		    "set: failed to decode \"keys\": expected an array");
 	if (list != NULL && list->len > TOKEN_KEYS_MAX)
 		return builtin_fail(ctx, "jwk.Parse: failed to unmarshal JWK "
 		    "set: too many keys in \"keys\" array: max %d",
@@ -506,13 +507,13 @@ token_keys_read(struct builtin_ctx *ctx, struct str json,
 		return BUILTIN_OK;
 	}
 	token_keys_free(keys);
-	return because(ctx, list == NULL ? "jwk.Parse: failed to parse sole "
+	return wrap_error(ctx, list == NULL ? "jwk.Parse: failed to parse sole "
 	    "key: jwk.ParseKey" : arena_printf(ctx->arena, "jwk.Parse: failed "
 	    "to unmarshal JWK set: failed to decode key #%zu in \"keys\": "
 	    "jwk.ParseKey", i - 1), status);
 }
 
-/* What is wrong with the certificate or the key, if anything is. */
+/* Validates a certificate or public key as Go does. */
 static enum builtin_status
 check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in,
     EVP_PKEY *key)
@@ -526,7 +527,7 @@ check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in,
 		status = certificate_read(ctx, &in, &cert);
 		if (status == BUILTIN_OK && in.len > 0)
 			status = builtin_fail(ctx, "x509: trailing data");
-		return because(ctx, "failed to parse a PEM certificate",
+		return wrap_error(ctx, "failed to parse a PEM certificate",
 		    status);
 	}
 	if (!der_next_is(in, DER_SEQUENCE))
@@ -537,10 +538,10 @@ check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in,
 	    EVP_PKEY_get_base_id(key) != EVP_PKEY_X25519)))
 		status = builtin_fail(ctx,
 		    "x509: unknown public key algorithm");
-	return because(ctx, "failed to parse a PEM public key", status);
+	return wrap_error(ctx, "failed to parse a PEM public key", status);
 }
 
-/* The key of a certificate, or one by itself, in the only block of a text. */
+/* Reads the key of a certificate or public key block, which must end the text. */
 static enum builtin_status
 read_pem(struct builtin_ctx *ctx, const struct pem *pem,
     struct token_keys **ret)
@@ -577,9 +578,10 @@ read_pem(struct builtin_ctx *ctx, const struct pem *pem,
 	return BUILTIN_OK;
 }
 
-/* Keys for what signs no tokens are passed over. */
+/* Fails for an unusable key, and drops keys whose algorithm is not a signature
+ * algorithm. */
 static enum builtin_status
-choose(struct builtin_ctx *ctx, struct token_keys *keys)
+select_signature_keys(struct builtin_ctx *ctx, struct token_keys *keys)
 {
 	size_t n = 0;
 
@@ -628,11 +630,11 @@ token_keys_find(struct builtin_ctx *ctx, struct str text,
 		status = read_pem(ctx, &pem, &keys);
 		buf_fini(&pem.bytes);
 	} else {
-		status = because(ctx, "failed to parse a JWK key (set): "
+		status = wrap_error(ctx, "failed to parse a JWK key (set): "
 		    "jwk.ParseString: failed to parse string",
 		    token_keys_read(ctx, text, &keys));
 		if (status == BUILTIN_OK)
-			status = choose(ctx, keys);
+			status = select_signature_keys(ctx, keys);
 	}
 	if (status == BUILTIN_OK) {
 		cache_add_pattern(ctx, buf_str(&name),

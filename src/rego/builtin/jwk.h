@@ -1,17 +1,17 @@
-/* Keys that policies verify and sign tokens with: PEM, and JSON Web Keys
- * (RFC 7517). An inner header of this folder. */
+/* Keys for signing and verifying JWTs, from PEM or JSON Web Keys (RFC 7517).
+ * Internal to this folder. */
 #pragma once
 
 #include "base/jws.h"
 #include "rego/builtin/builtin.h"
 
 struct token_key {
-	struct buf alg, kid; /* empty = it has none */
+	struct buf alg, kid; /* empty if absent */
 	struct buf secret;
 	struct jws_key key;
 	bool private;
-	const char *kind; /* "rsaPublicKey": what it is called in errors */
-	const char *flaw; /* why nothing can be done with it, or NULL */
+	const char *kind; /* type name in errors, such as "rsaPublicKey" */
+	const char *flaw; /* the reason that the key is unusable, or NULL */
 };
 
 struct token_keys {
@@ -19,13 +19,16 @@ struct token_keys {
 	size_t n;
 };
 
-enum { TOKEN_KEYS_MAX = 1000 }; /* of one set */
+enum { TOKEN_KEYS_MAX = 1000 }; /* per key set */
 
-/* The keys of a text, certificate, public key or JSON, to verify with. They live as
- * long as the evaluation, for the next token. */
+/* Returns the verification keys in a PEM certificate, PEM public key, JWK or
+ * JWK set. The evaluation's cache owns them. */
 enum builtin_status token_keys_find(struct builtin_ctx *ctx, struct str text,
     const struct token_keys **ret);
-/* Those of a JSON text, whatever they are for; the caller frees them. */
+/* Parses a JWK or JWK set, whatever the keys' purpose. The caller frees the
+ * result with token_keys_free(). */
 enum builtin_status token_keys_read(struct builtin_ctx *ctx, struct str json,
     struct token_keys **ret);
-void token_keys_free(struct token_keys *keys); /* NULL is fine */
+
+/* Frees a key set. Accepts NULL. */
+void token_keys_free(struct token_keys *keys);

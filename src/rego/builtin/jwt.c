@@ -1,32 +1,33 @@
-/* io.jwt.*: JSON Web Tokens (RFC 7519), read, verified and made as OPA does.
+/* The io.jwt.* builtins: decode, verify and sign JSON Web Tokens (JWT, RFC
+ * 7519) in JWS compact serialization (RFC 7515), as OPA does.
  *
- * A token that does not hold is no error: the answer says so. Errors are texts
- * that are no tokens, and keys and constraints that are none. */
+ * A token that fails verification is a result, not an error. Malformed tokens,
+ * keys and constraints are errors. */
 #include <openssl/evp.h>
 
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/jwk.h"
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 struct token {
-	struct str header, payload, signature; /* as they stand in the text */
-	struct value fields; /* the header's */
-	/* Of them: "" where they are absent. */
+	struct str header, payload, signature; /* still base64url-encoded */
+	struct value fields; /* the decoded header */
+	/* Header fields; empty if absent. */
 	struct str alg, kid, cty;
-	bool critical; /* a field must be understood that we do not know */
+	bool critical; /* "crit" lists an unsupported field */
 };
 
-/* Says before the error in the context where it was found. */
+/* Prefixes the context's error message if `status` is BUILTIN_ERROR. */
 static enum builtin_status
-where(struct builtin_ctx *ctx, const char *what, enum builtin_status status)
+wrap_error(struct builtin_ctx *ctx, const char *prefix, enum builtin_status status)
 {
 	struct diag inner = ctx->diag;
 
 	return status != BUILTIN_ERROR ? status :
-	    builtin_fail(ctx, "%s: %s", what, inner.text);
+	    builtin_fail(ctx, "%s: %s", prefix, inner.text);
 }
 
-/* -- the parts of a token -------------------------------------------------- */
+/* -- decoding -- */
 
 static enum builtin_status
 split(struct builtin_ctx *ctx, struct str text, struct token *ret)
@@ -55,7 +56,7 @@ split(struct builtin_ctx *ctx, struct str text, struct token *ret)
 	return BUILTIN_OK;
 }
 
-/* What a part stands for, in the evaluation's memory. */
+/* Decodes a base64url section into the evaluation's arena. */
 static enum builtin_status
 decode(struct builtin_ctx *ctx, struct str part, struct str *ret)
 {
@@ -79,7 +80,7 @@ read_object(struct builtin_ctx *ctx, struct str json, struct value *ret)
 {
 	enum builtin_status status;
 
-	status = where(ctx, "invalid JSON", builtin_read_json(ctx, json, ret));
+	status = wrap_error(ctx, "invalid JSON", builtin_read_json(ctx, json, ret));
 	if (status == BUILTIN_OK && ret->tag != VALUE_OBJECT)
 		return builtin_fail(ctx, "decoded JSON type was not an Object");
 	return status;
@@ -91,10 +92,10 @@ decode_header(struct builtin_ctx *ctx, struct token *token)
 	enum builtin_status status;
 	struct str json;
 
-	status = where(ctx, "JWT header had invalid encoding",
+	status = wrap_error(ctx, "JWT header had invalid encoding",
 	    decode(ctx, token->header, &json));
 	if (status == BUILTIN_OK)
-		status = where(ctx, "bad JWT header",
+		status = wrap_error(ctx, "bad JWT header",
 		    read_object(ctx, json, &token->fields));
 	if (status == BUILTIN_OK &&
 	    value_object_get_c(token->fields, "enc") != NULL)
@@ -107,12 +108,12 @@ static enum builtin_status
 decode_payload(struct builtin_ctx *ctx, const struct token *token,
     struct str *ret)
 {
-	return where(ctx, "JWT payload had invalid encoding",
+	return wrap_error(ctx, "JWT payload had invalid encoding",
 	    decode(ctx, token->payload, ret));
 }
 
-/* Does the token name the field among those that must be understood? Only the texts
- * before the first element that is none count. */
+/* Returns true if "crit" lists the field. The list ends at its first non-string
+ * element. */
 static bool
 is_critical(struct value crit, struct value field)
 {
@@ -125,7 +126,7 @@ is_critical(struct value crit, struct value field)
 	return false;
 }
 
-/* The fields that say how to verify, in the order in which OPA looks at them. */
+/* Reads the header fields that control verification, in OPA's order. */
 static enum builtin_status
 read_header(struct builtin_ctx *ctx, struct token *token)
 {
@@ -175,7 +176,7 @@ is_quote(char c)
 	return c == '"' || c == '\'';
 }
 
-/* A token in a token may be there as a text of JSON. */
+/* Strips the quotes of a nested token that is encoded as a JSON string. */
 static struct str
 trim_quotes(struct str s)
 {
@@ -186,7 +187,7 @@ trim_quotes(struct str s)
 	return s;
 }
 
-/* io.jwt.decode: of a token in a token, the inner one. */
+/* Implements io.jwt.decode. For nested tokens it returns the innermost. */
 enum builtin_status
 builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -217,7 +218,7 @@ builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
 	parts[0] = token.fields;
 	status = read_object(ctx, payload, &parts[1]);
 	if (status == BUILTIN_OK)
-		status = where(ctx, "JWT signature had invalid encoding",
+		status = wrap_error(ctx, "JWT signature had invalid encoding",
 		    decode(ctx, token.signature, &signature));
 	if (status != BUILTIN_OK)
 		return status;
@@ -230,7 +231,7 @@ builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- verifying ------------------------------------------------------------- */
 
-/* The header and the payload with the dot between: what is signed. */
+/* Returns the signing input: header, dot and payload. */
 static struct str
 signed_part(const struct token *token)
 {
@@ -238,13 +239,13 @@ signed_part(const struct token *token)
 	    (size_t)(token->payload.p - token->header.p) + token->payload.len);
 }
 
-/* Steps that a signature costs: about the square of the key's length to verify, its
- * cube to sign. */
+/* Spends fuel for a signature. Verifying is about quadratic in the key size,
+ * and signing cubic. */
 static bool
-pay(struct builtin_ctx *ctx, const struct jws_key *key, bool signs,
+charge_signature(struct builtin_ctx *ctx, const struct jws_key *key, bool signs,
     struct str input)
 {
-	enum { BITS_MIN = 2048 }; /* short keys are of slower kinds */
+	enum { BITS_MIN = 2048 }; /* shorter keys belong to slower algorithms */
 	uint64_t bits = key->pkey == NULL ? 0 :
 	    (uint64_t)MAX(EVP_PKEY_get_bits(key->pkey), BITS_MIN);
 
@@ -252,10 +253,11 @@ pay(struct builtin_ctx *ctx, const struct jws_key *key, bool signs,
 	    input.len + bits * bits / 64 * (signs ? bits / 512 : 1));
 }
 
-/* Does one of the keys verify the token? The one of the same name alone decides, if
- * there is one. `lax` are the builtins that name their algorithm. */
+/* Tests whether any key verifies the token. If a key has the token's "kid",
+ * only that key is tried. `lax` is set for the builtins that name their
+ * algorithm. */
 static enum builtin_status
-check(struct builtin_ctx *ctx, const struct token *token,
+verify_with_keys(struct builtin_ctx *ctx, const struct token *token,
     const struct token_keys *keys, const struct jws_alg *alg, bool lax,
     struct str signature, bool *ret)
 {
@@ -273,7 +275,7 @@ check(struct builtin_ctx *ctx, const struct token *token,
 		if (named != NULL ? key != named : key->alg.len > 0 &&
 		    !str_eq(buf_str(&key->alg), token->alg))
 			continue;
-		if (!pay(ctx, &key->key, false, input))
+		if (!charge_signature(ctx, &key->key, false, input))
 			return BUILTIN_HALT;
 		*ret = (!lax || !key->private) &&
 		    jws_verify_with(alg, &key->key, lax, input, signature);
@@ -301,12 +303,12 @@ verify(struct builtin_ctx *ctx, const char *alg, const struct value *args,
 	if (status == BUILTIN_OK)
 		status = read_header(ctx, &token);
 	if (status == BUILTIN_OK)
-		status = check(ctx, &token, keys, jws_alg_find(str_from_c(alg)),
-		    true, signature, &ok);
+		status = verify_with_keys(ctx, &token, keys,
+		    jws_alg_find(str_from_c(alg)), true, signature, &ok);
 	return status == BUILTIN_OK ? builtin_bool(ok, ret) : status;
 }
 
-/* By a secret: what the header says does not matter. */
+/* Verifies an HMAC signature and ignores the header's contents. */
 static enum builtin_status
 verify_secret(struct builtin_ctx *ctx, const char *alg,
     const struct value *args, struct value *ret)
@@ -322,18 +324,18 @@ verify_secret(struct builtin_ctx *ctx, const char *alg,
 		status = decode(ctx, token.signature, &signature);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!pay(ctx, &key, false, signed_part(&token)))
+	if (!charge_signature(ctx, &key, false, signed_part(&token)))
 		return BUILTIN_HALT;
 	return builtin_bool(jws_verify_with(jws_alg_find(str_from_c(alg)),
 	    &key, true, signed_part(&token), signature), ret);
 }
 
-#define VERIFY(name, how, alg) \
+#define VERIFY(name, impl, alg) \
 	enum builtin_status \
 	builtin_io_jwt_verify_##name(struct builtin_ctx *ctx, \
 	    const struct value *args, struct value *ret) \
 	{ \
-		return how(ctx, alg, args, ret); \
+		return impl(ctx, alg, args, ret); \
 	}
 VERIFY(eddsa, verify, "EdDSA")
 VERIFY(es256, verify, "ES256")
@@ -351,10 +353,10 @@ VERIFY(rs512, verify, "RS512")
 
 /* -- decode_verify --------------------------------------------------------- */
 
-/* What a token must be. */
+/* The constraints operand of io.jwt.decode_verify. */
 struct constraints {
-	const struct token_keys *keys; /* NULL = the secret */
-	struct str secret, alg, iss, aud; /* "" = whatever */
+	const struct token_keys *keys; /* NULL = use `secret` */
+	struct str secret, alg, iss, aud; /* empty = not specified */
 	double time_ns;
 };
 
@@ -426,7 +428,7 @@ read_constraints(struct builtin_ctx *ctx, struct value object,
 	return BUILTIN_OK;
 }
 
-/* Is the token signed as the constraints want it? */
+/* Verifies the signature and algorithm against the constraints. */
 static enum builtin_status
 check_signature(struct builtin_ctx *ctx, const struct token *token,
     const struct constraints *want, bool *ret)
@@ -445,9 +447,9 @@ check_signature(struct builtin_ctx *ctx, const struct token *token,
 	if (status != BUILTIN_OK || alg == NULL)
 		return status;
 	if (want->keys != NULL)
-		return check(ctx, token, want->keys, alg, false, signature,
-		    ret);
-	if (!pay(ctx, &secret, false, signed_part(token)))
+		return verify_with_keys(ctx, token, want->keys, alg, false,
+		    signature, ret);
+	if (!charge_signature(ctx, &secret, false, signed_part(token)))
 		return BUILTIN_HALT;
 	*ret = jws_verify_with(alg, &secret, false, signed_part(token),
 	    signature);
@@ -455,24 +457,25 @@ check_signature(struct builtin_ctx *ctx, const struct token *token,
 }
 
 static bool
-is_text(const struct value *v, struct str text)
+equals_string(const struct value *v, struct str text)
 {
 	return v->tag == VALUE_STRING && str_eq(value_str(*v), text);
 }
 
-/* A token for somebody is not for whoever names nobody. */
+/* Checks the "aud" claim. A token with an audience requires a matching
+ * constraint, and a token without one requires none. */
 static bool
-is_for(const struct value *aud, struct str who)
+audience_matches(const struct value *aud, struct str audience)
 {
 	if (aud == NULL)
-		return who.len == 0;
+		return audience.len == 0;
 	for (uint32_t i = 0; aud->tag == VALUE_ARRAY && i < aud->len; i++)
-		if (is_text(&aud->items[i], who))
+		if (equals_string(&aud->items[i], audience))
 			return true;
-	return is_text(aud, who);
+	return equals_string(aud, audience);
 }
 
-/* Do the claims hold, for whom they are and at this time? */
+/* Checks the "iss", "aud", "exp" and "nbf" claims. */
 static enum builtin_status
 check_claims(struct builtin_ctx *ctx, struct value claims,
     const struct constraints *want, bool *ret)
@@ -484,8 +487,9 @@ check_claims(struct builtin_ctx *ctx, struct value claims,
 	    want->time_ns / 1e9);
 
 	*ret = false;
-	if ((want->iss.len > 0 && (iss == NULL || !is_text(iss, want->iss))) ||
-	    !is_for(value_object_get_c(claims, "aud"), want->aud))
+	if ((want->iss.len > 0 &&
+		(iss == NULL || !equals_string(iss, want->iss))) ||
+	    !audience_matches(value_object_get_c(claims, "aud"), want->aud))
 		return BUILTIN_OK;
 	if (exp != NULL && !value_is_number(*exp))
 		return builtin_fail(ctx, "exp value must be a number");
@@ -497,9 +501,9 @@ check_claims(struct builtin_ctx *ctx, struct value claims,
 	return BUILTIN_OK;
 }
 
-/* The header and the claims of the innermost token, if each around it is signed. */
+/* Verifies each nested token and returns the header and claims of the innermost. */
 static enum builtin_status
-open_token(struct builtin_ctx *ctx, struct str text,
+verify_nested(struct builtin_ctx *ctx, struct str text,
     const struct constraints *want, struct value ret[2], bool *ret_ok)
 {
 	enum builtin_status status;
@@ -539,7 +543,7 @@ builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_HALT;
 	status = read_constraints(ctx, args[1], &want);
 	if (status == BUILTIN_OK)
-		status = open_token(ctx, value_str(args[0]), &want, parts + 1,
+		status = verify_nested(ctx, value_str(args[0]), &want, parts + 1,
 		    &ok);
 	if (status == BUILTIN_OK && ok)
 		status = check_claims(ctx, parts[2], &want, &ok);
@@ -552,10 +556,10 @@ builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* -- making tokens --------------------------------------------------------- */
+/* -- signing -- */
 
-/* The algorithm of the header; an error where the payload is not what the header
- * says. */
+/* Returns the header's algorithm. Fails if the type is JWT but the payload is
+ * not JSON. */
 static enum builtin_status
 read_alg(struct builtin_ctx *ctx, struct str header, struct str payload,
     const struct jws_alg **ret)
@@ -580,7 +584,8 @@ read_alg(struct builtin_ctx *ctx, struct str header, struct str payload,
 	if (*ret == NULL)
 		return builtin_fail(ctx, "unknown JWS algorithm: " STR_FMT,
 		    STR_ARG(value_str(*alg)));
-	if (typ != NULL && typ->tag == VALUE_STRING && !is_text(typ, STR("JWT")))
+	if (typ != NULL && typ->tag == VALUE_STRING &&
+	    !equals_string(typ, STR("JWT")))
 		return BUILTIN_OK;
 	if (value_from_json(ctx->arena, payload, NULL, &fields, &ignored) != OK)
 		return builtin_fail(ctx, "type is JWT but payload is not JSON");
@@ -601,7 +606,7 @@ sign(struct builtin_ctx *ctx, const struct jws_alg *alg,
 	jws_encode(header, &token.buf);
 	buf_add_byte(&token.buf, '.');
 	jws_encode(payload, &token.buf);
-	if (!pay(ctx, &key->key, true, buf_str(&token.buf))) {
+	if (!charge_signature(ctx, &key->key, true, buf_str(&token.buf))) {
 		sink_drop(&token);
 		return BUILTIN_HALT;
 	}

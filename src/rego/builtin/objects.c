@@ -1,5 +1,5 @@
-/* Builtins on objects: get, keys, filter, remove, union, subset. */
-#include "rego/builtin/support.h"
+/* The object.* builtins: get, keys, filter, remove, union (deep merge) and subset. */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -40,7 +40,7 @@ builtin_object_keys(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* The keys that an array, set or object names, as a set. */
+/* Returns the elements of an array or set, or the keys of an object, as a set. */
 static enum builtin_status
 key_set(struct builtin_ctx *ctx, struct value keys, struct value *ret)
 {
@@ -54,7 +54,7 @@ key_set(struct builtin_ctx *ctx, struct value keys, struct value *ret)
 	return builtin_cast_set(ctx, &keys, ret);
 }
 
-/* The pairs whose key is named (or is not). */
+/* Keeps the pairs whose key is in operand 2 if `named` is set, otherwise the others. */
 static enum builtin_status
 select_pairs(struct builtin_ctx *ctx, const struct value *args, bool named,
     struct value *ret)
@@ -92,7 +92,7 @@ builtin_object_remove(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- union ----------------------------------------------------------------- */
 
-/* A pair and which of the objects it came from. */
+/* A pair and the index of its source object. */
 struct origin {
 	struct value_pair pair;
 	size_t from;
@@ -107,13 +107,13 @@ compare_origins(const void *a, const void *b)
 	return c != 0 ? c : (x->from > y->from) - (x->from < y->from);
 }
 
-static enum builtin_status unite(struct builtin_ctx *ctx,
+static enum builtin_status merge_objects(struct builtin_ctx *ctx,
     const struct value *objects, size_t n, struct value *ret);
 
-/* The value of one key: the last one, merged with the objects right before it
- * if it is an object too. A value that is no object hides what came before. */
+/* Computes one key's value: the last value, merged with the objects directly
+ * before it if it is an object. A non-object hides all earlier values. */
 static enum builtin_status
-unite_group(struct builtin_ctx *ctx, const struct origin *group, size_t n,
+merge_group(struct builtin_ctx *ctx, const struct origin *group, size_t n,
     struct value *ret)
 {
 	size_t first = n - 1, i;
@@ -132,12 +132,12 @@ unite_group(struct builtin_ctx *ctx, const struct origin *group, size_t n,
 		return BUILTIN_HALT;
 	for (i = first; i < n; i++)
 		objects[i - first] = group[i].pair.val;
-	return unite(ctx, objects, n - first, ret);
+	return merge_objects(ctx, objects, n - first, ret);
 }
 
-/* Merges the groups of equal keys in the sorted `all`. */
+/* Merges each group of equal keys in the sorted array `all`. */
 static enum builtin_status
-unite_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
+merge_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
     struct value *ret)
 {
 	struct value_pair *pairs = builtin_pairs(ctx, n);
@@ -151,7 +151,7 @@ unite_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
 			if (!value_eq(all[i].pair.key, all[end].pair.key))
 				break;
 		pairs[n_pairs].key = all[i].pair.key;
-		status = unite_group(ctx, all + i, end - i,
+		status = merge_group(ctx, all + i, end - i,
 		    &pairs[n_pairs].val);
 		if (status != BUILTIN_OK)
 			return status;
@@ -161,10 +161,10 @@ unite_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
 	return BUILTIN_OK;
 }
 
-/* Unites from the first object to the last. All pairs are sorted together, so
- * that a long list of small objects costs no more than one big one. */
+/* Merges the objects from first to last. All pairs are sorted at once, so many
+ * small objects cost no more than one large one. */
 static enum builtin_status
-unite(struct builtin_ctx *ctx, const struct value *objects, size_t n,
+merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n,
     struct value *ret)
 {
 	enum builtin_status status;
@@ -184,7 +184,7 @@ unite(struct builtin_ctx *ctx, const struct value *objects, size_t n,
 			all[total++] = (struct origin){ objects[i].pairs[j],
 			    i };
 	qsort(all, total, sizeof(*all), compare_origins);
-	status = unite_sorted(ctx, all, total, ret);
+	status = merge_sorted(ctx, all, total, ret);
 	mem_free(all);
 	return status;
 }
@@ -197,7 +197,7 @@ builtin_object_union(struct builtin_ctx *ctx, const struct value *args,
 		*ret = args[0].len == 0 ? args[1] : args[0];
 		return BUILTIN_OK;
 	}
-	return unite(ctx, args, 2, ret);
+	return merge_objects(ctx, args, 2, ret);
 }
 
 enum builtin_status
@@ -211,7 +211,7 @@ builtin_object_union_n(struct builtin_ctx *ctx, const struct value *args,
 		if (v.items[i].tag != VALUE_OBJECT)
 			return builtin_element_fail(ctx, 1, "object", v,
 			    v.items[i]);
-	return unite(ctx, v.items, v.len, ret);
+	return merge_objects(ctx, v.items, v.len, ret);
 }
 
 /* -- subset ---------------------------------------------------------------- */
@@ -227,8 +227,7 @@ set_subset(struct value super, struct value sub)
 	return true;
 }
 
-/* Does `sub` appear in `super` as a run of neighbours? OPA's search goes on
- * behind a mismatch by moving the start by one, and so do we. */
+/* Returns true if `sub` occurs contiguously in `super`, using OPA's naive search. */
 static bool
 array_subset(struct value super, struct value sub)
 {
@@ -244,8 +243,8 @@ array_subset(struct value super, struct value sub)
 	return false;
 }
 
-/* As OPA has it: each element of the array that the set has counts, also one
- * that was there already; an empty set is in no empty array. */
+/* Follows OPA: duplicates in the array count as separate matches, and an empty
+ * array does not contain the empty set. */
 static bool
 array_has_set(struct value super, struct value sub)
 {

@@ -1,5 +1,5 @@
-/* Blocks of PEM in a text, found as Go's encoding/pem does: from the first line
- * that ends one back to the last that begins one. */
+/* PEM decoder (RFC 7468). Like Go's encoding/pem, it finds the first END line
+ * and then the last BEGIN line before it. */
 #include "rego/builtin/encoding.h"
 
 #define BEGIN "-----BEGIN "
@@ -13,17 +13,17 @@ tail(struct str s, size_t from)
 }
 
 static struct str
-trim_right(struct str s, const char *what)
+trim_right(struct str s, const char *cutset)
 {
 	while (s.len > 0 && s.p[s.len - 1] != '\0' &&
-	    strchr(what, s.p[s.len - 1]) != NULL)
+	    strchr(cutset, s.p[s.len - 1]) != NULL)
 		s.len--;
 	return s;
 }
 
-/* The first line, without the blanks at its end; `*rest` begins behind it. */
+/* Returns the first line without trailing blanks and advances `*rest` past it. */
 static struct str
-take_line(struct str *rest)
+next_line(struct str *rest)
 {
 	ptrdiff_t at = str_find(*rest, STR("\n"), 0);
 	struct str line = *rest;
@@ -39,7 +39,7 @@ take_line(struct str *rest)
 	return trim_right(line, " \t");
 }
 
-/* Where the last line that begins a block stands, or -1. */
+/* Returns the offset of the last BEGIN line, or -1. */
 static ptrdiff_t
 find_begin(struct str s)
 {
@@ -67,19 +67,19 @@ read_body(struct str body, struct buf *out)
 	return ok;
 }
 
-/* What begins with the type's line, and ends with the line at `end`. */
+/* Decodes a block that starts at its type name and whose END line is at `end`. */
 static bool
 read_block(struct str block, const char *end, struct pem *ret)
 {
-	struct str rest = block, line, next, type = take_line(&rest);
+	struct str rest = block, line, next, type = next_line(&rest);
 
 	if (!str_ends_with(type, STR(DASHES)))
 		return false;
 	type.len -= sizeof(DASHES) - 1;
-	/* Where there is no body, the end's line follows at once; but not behind
-	 * headers, which say nothing to us. */
+	/* Skip headers. The END line may directly follow the BEGIN line, but
+	 * not a header. */
 	for (next = rest; next.p <= end; rest = next) {
-		line = take_line(&next);
+		line = next_line(&next);
 		if (str_find(line, STR(":"), 0) < 0)
 			break;
 		if (next.p > end)
@@ -87,7 +87,7 @@ read_block(struct str block, const char *end, struct pem *ret)
 	}
 	next = str_from(end + sizeof(END) - 1,
 	    (size_t)(block.p + block.len - end) - (sizeof(END) - 1));
-	line = take_line(&next);
+	line = next_line(&next);
 	if (line.len != type.len + sizeof(DASHES) - 1 ||
 	    !str_starts_with(line, type) || !str_ends_with(line, STR(DASHES)))
 		return false;

@@ -1,7 +1,7 @@
-/* print, template strings, trace, and what the runtime says of itself. */
-#include "rego/builtin/support.h"
+/* The print, trace and opa.runtime builtins, and template string interpolation. */
+#include "rego/builtin/helpers.h"
 
-/* As OPA prints a value: a string without its quotes. */
+/* Appends a value as OPA prints it; a string has no quotes. */
 static void
 add_plain(struct buf *out, struct value v)
 {
@@ -11,8 +11,8 @@ add_plain(struct buf *out, struct value v)
 		value_to_rego(v, out);
 }
 
-/* One operand of print: a set of alternatives, none = undefined; or a plain
- * value. */
+/* Returns the number of alternatives of an operand. A set holds the
+ * alternatives, and an empty set means undefined. */
 static size_t
 choices(struct value operand)
 {
@@ -30,7 +30,7 @@ add_choice(struct buf *out, struct value operand, size_t i)
 		add_plain(out, operand.items[i]);
 }
 
-/* A line for each combination, the last operand changing fastest. */
+/* Prints one line per combination of alternatives, varying the last operand fastest. */
 enum builtin_status
 builtin_print(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -90,7 +90,7 @@ builtin_template_string(struct builtin_ctx *ctx, const struct value *args,
 	return sink_end(&sink, ret);
 }
 
-/* What it says is the tester's to know, which finds the cases by itself. */
+/* Does nothing, because the test runner finds the test cases itself. */
 enum builtin_status
 builtin_test_case(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)

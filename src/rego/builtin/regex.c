@@ -1,9 +1,10 @@
-/* regex.*: our engine of regular expressions behind OPA's builtins. */
+/* The regex.* builtins (match, find, split, replace, template_match), on top of
+ * the RE2-syntax engine in rego/regex. */
 #include <stdlib.h>
 
-#include "rego/builtin/cache.h"
-#include "rego/builtin/pattern.h"
-#include "rego/builtin/support.h"
+#include "rego/builtin/eval_cache.h"
+#include "rego/builtin/regex_cache.h"
+#include "rego/builtin/helpers.h"
 #include "rego/regex/regex.h"
 
 /* -- compiled patterns ----------------------------------------------------- */
@@ -28,7 +29,7 @@ pattern_budget(struct builtin_ctx *ctx)
 	return (struct regex_budget){ ctx, budget_spend, budget_room };
 }
 
-/* What ended a search or a compilation: the budget. */
+/* Returns the status for a search or compilation that exhausted its budget. */
 static enum builtin_status
 out_of_budget(struct builtin_ctx *ctx)
 {
@@ -83,19 +84,20 @@ pattern_match(struct builtin_ctx *ctx, struct regex *regex, struct str text,
 	return builtin_bool(found, ret);
 }
 
-/* -- all matches ----------------------------------------------------------- */
+/* -- match iteration -- */
 
-/* The matches of a pattern in a text, one after the other. */
+/* An iterator over the matches of a pattern in a text. */
 struct finder {
 	struct builtin_ctx *ctx;
 	struct regex_budget budget;
 	struct regex_walk walk;
-	uint32_t *places;
-	size_t n; /* of the places */
-	size_t left; /* matches that are still wanted */
+	uint32_t *offsets;
+	size_t n; /* number of offsets */
+	size_t left; /* matches still to return */
 };
 
-/* `groups` = all of them are wanted; `max` < 0 = all matches. */
+/* Initializes the iterator. `groups` enables capture groups. A negative `max`
+ * means all matches. */
 static enum builtin_status
 finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern,
     struct value text, bool groups, int64_t max)
@@ -111,9 +113,9 @@ finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern,
 		.text = value_str(text), .budget = &f->budget };
 	f->n = groups ? 2 * regex_n_groups(regex) : 2;
 	f->left = max < 0 ? SIZE_MAX : (size_t)max;
-	if (!arena_room(ctx->arena, f->n * sizeof(*f->places)))
+	if (!arena_room(ctx->arena, f->n * sizeof(*f->offsets)))
 		return builtin_no_room(ctx);
-	f->places = arena_array(ctx->arena, f->n, sizeof(*f->places));
+	f->offsets = arena_array(ctx->arena, f->n, sizeof(*f->offsets));
 	return BUILTIN_OK;
 }
 
@@ -125,23 +127,23 @@ finder_next(struct finder *f, bool *ret_found)
 		return BUILTIN_OK;
 	f->left--;
 	f->walk.budget = &f->budget;
-	if (regex_next(&f->walk, f->places, f->n, ret_found) != OK)
+	if (regex_next(&f->walk, f->offsets, f->n, ret_found) != OK)
 		return out_of_budget(f->ctx);
 	return BUILTIN_OK;
 }
 
-/* The text that group `i` matched; empty where it did not. */
+/* Returns the text of capture group `i`, or "" if it did not match. */
 static struct str
 finder_group(const struct finder *f, size_t i)
 {
-	uint32_t from = f->places[2 * i], to = f->places[2 * i + 1];
+	uint32_t from = f->offsets[2 * i], to = f->offsets[2 * i + 1];
 
 	if (from == REGEX_NONE || to == REGEX_NONE)
 		return STR("");
 	return str_from(f->walk.text.p + from, to - from);
 }
 
-/* A list of values that grows in the evaluation's arena. */
+/* A growable array in the evaluation's arena. */
 struct list {
 	struct builtin_ctx *ctx;
 	VEC(struct value) values;
@@ -163,7 +165,7 @@ list_end(const struct list *list)
 	return value_array(list->values.items, list->values.n);
 }
 
-/* -- the builtins ---------------------------------------------------------- */
+/* -- builtins -- */
 
 enum builtin_status
 builtin_regex_is_valid(struct builtin_ctx *ctx, const struct value *args,
@@ -224,7 +226,7 @@ builtin_regex_find_n(struct builtin_ctx *ctx, const struct value *args,
 	return status;
 }
 
-/* The groups of one match. */
+/* Returns the capture groups of the current match as an array. */
 static enum builtin_status
 match_groups(struct builtin_ctx *ctx, const struct finder *f, struct value *ret)
 {
@@ -266,7 +268,7 @@ builtin_regex_find_all(struct builtin_ctx *ctx, const struct value *args,
 	return status;
 }
 
-/* As Go's Split: a match that ends where the text begins makes no part. */
+/* As in Go's Split, a match that ends at offset 0 produces no part. */
 enum builtin_status
 builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -287,13 +289,13 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
 		return status;
 	}
 	while ((status = finder_next(&f, &found)) == BUILTIN_OK && found) {
-		end = f.places[0];
+		end = f.offsets[0];
 		IGNORE_RESULT(builtin_slice(text, begin, end - begin, &part));
-		if (f.places[1] != 0)
+		if (f.offsets[1] != 0)
 			status = list_add(&list, part);
 		if (status != BUILTIN_OK)
 			return status;
-		begin = f.places[1];
+		begin = f.offsets[1];
 	}
 	if (status == BUILTIN_OK && end != text.len) {
 		IGNORE_RESULT(builtin_slice(text, begin, text.len - begin, &part));
@@ -305,8 +307,8 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- replacement ----------------------------------------------------------- */
 
-/* Reads what follows a '$': 1, name, {1} or {name}. False where it is none of
- * them. */
+/* Parses a group reference after '$': 1, name, {1} or {name}. Returns false if
+ * there is none. */
 static bool
 read_reference(struct str *s, struct str *ret_name)
 {
@@ -331,7 +333,7 @@ read_reference(struct str *s, struct str *ret_name)
 
 enum { GROUP_NUMBER_MAX = 100000000 };
 
-/* The number that a reference is; -1 where it is a name. */
+/* Returns a reference's group number, or -1 if it is a name. */
 static int64_t
 reference_number(struct str name)
 {
@@ -348,7 +350,7 @@ reference_number(struct str name)
 	return n;
 }
 
-/* What a reference stands for in this match. */
+/* Returns the text of the referenced group in the current match. */
 static struct str
 dereference(const struct finder *f, struct str name)
 {
@@ -360,7 +362,7 @@ dereference(const struct finder *f, struct str name)
 					    STR("");
 	for (i = 0; i < n; i++)
 		if (str_eq(regex_group_name(f->walk.regex, i), name) &&
-		    f->places[2 * i] != REGEX_NONE)
+		    f->offsets[2 * i] != REGEX_NONE)
 			return finder_group(f, i);
 	return STR("");
 }
@@ -407,9 +409,9 @@ builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args,
 		return status;
 	sink_init(&sink, ctx);
 	while ((status = finder_next(&f, &found)) == BUILTIN_OK && found) {
-		sink_add(&sink, text.p + done, f.places[0] - done);
+		sink_add(&sink, text.p + done, f.offsets[0] - done);
 		expand(&f, template, &sink);
-		done = f.places[1];
+		done = f.offsets[1];
 		if (!builtin_work(ctx, template.len / 16 + 1))
 			status = BUILTIN_HALT;
 		if (status != BUILTIN_OK || sink.full)
@@ -450,7 +452,7 @@ unbalanced(struct builtin_ctx *ctx, struct str template)
 	return BUILTIN_ERROR;
 }
 
-/* One part between delimiters must be a pattern of its own. */
+/* Appends a delimited part, which must be a valid pattern by itself. */
 static enum builtin_status
 add_part(struct builtin_ctx *ctx, struct str part, struct sink *sink)
 {
@@ -467,7 +469,7 @@ add_part(struct builtin_ctx *ctx, struct str part, struct sink *sink)
 	return status;
 }
 
-/* The pattern that a template is: quoted outside of the delimiters. */
+/* Converts a template to a pattern, quoting the text outside the delimiters. */
 static enum builtin_status
 template_pattern(struct builtin_ctx *ctx, struct str s, char open, char close,
     struct sink *sink)
@@ -513,7 +515,7 @@ builtin_regex_template_match(struct builtin_ctx *ctx, const struct value *args,
 	if (args[2].len != 1)
 		return builtin_fail(ctx, "start delimiter has to be exactly "
 		    "one character long but is %u long", args[2].len);
-	if (args[3].len != 1) /* OPA tells the other's length */
+	if (args[3].len != 1) /* OPA reports the start delimiter's length */
 		return builtin_fail(ctx, "end delimiter has to be exactly "
 		    "one character long but is %u long", args[2].len);
 	sink_init(&sink, ctx);

@@ -1,9 +1,10 @@
-/* Semantic versions (semver.org, 2.0.0), with an optional v in front. */
-#include "rego/builtin/support.h"
+/* semver.compare and semver.is_valid: Semantic Versioning 2.0.0, with an
+ * optional leading "v". */
+#include "rego/builtin/helpers.h"
 
 struct semver {
 	int64_t parts[3]; /* major, minor, patch */
-	struct str pre; /* "rc.1"; empty where there is none */
+	struct str pre; /* pre-release such as "rc.1"; may be empty */
 };
 
 static bool
@@ -17,8 +18,8 @@ is_digits(struct str s)
 	return s.len > 0;
 }
 
-/* Cuts `s` at the first `c`: what stands before it; *rest is what follows.
- * False where there is none: then all of it stands before. */
+/* Splits `s` at the first `c`. Returns false if there is none; `*before` is
+ * then all of `s`. */
 static bool
 cut(struct str s, char c, struct str *before, struct str *rest)
 {
@@ -33,7 +34,7 @@ cut(struct str s, char c, struct str *before, struct str *rest)
 	return true;
 }
 
-/* A number without a sign and without leading zeros. */
+/* Parses an unsigned number without leading zeros. */
 static bool
 read_number(struct str s, int64_t *ret)
 {
@@ -50,7 +51,8 @@ read_number(struct str s, int64_t *ret)
 	return true;
 }
 
-/* Identifiers between dots; with `strict` numbers have no leading zeros. */
+/* Validates dot-separated identifiers. With `strict`, numeric ones must not
+ * have leading zeros. */
 static bool
 identifiers_ok(struct str s, bool strict)
 {
@@ -96,7 +98,7 @@ parse(struct str s, struct semver *ret)
 	return true;
 }
 
-/* Numbers below words, numbers by value, words by their bytes. */
+/* Numeric identifiers sort first and by value; the others sort bytewise. */
 static int
 compare_identifiers(struct str a, struct str b)
 {
@@ -116,7 +118,7 @@ compare_pre(struct str a, struct str b)
 	bool more_a = true, more_b = true;
 	int c;
 
-	if (a.len == 0 || b.len == 0) /* a release is above its candidates */
+	if (a.len == 0 || b.len == 0) /* a release follows its pre-releases */
 		return (a.len == 0) - (b.len == 0);
 	while (more_a && more_b) {
 		more_a = cut(a, '.', &x, &a);

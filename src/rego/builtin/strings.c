@@ -1,6 +1,6 @@
-/* Builtins that look into strings, cut them and join them. Positions are code
- * points for the policy and bytes in here. */
-#include "rego/builtin/support.h"
+/* String builtins that search, slice, split and join. Policies see positions in
+ * code points; this file works in bytes. */
+#include "rego/builtin/helpers.h"
 
 #include <assert.h>
 
@@ -31,8 +31,8 @@ builtin_endswith(struct builtin_ctx *ctx, const struct value *args,
 	    value_str(args[1])), ret);
 }
 
-/* Occurrences of `part` that do not overlap; of the empty one as Go counts
- * them: one more than there are code points. */
+/* Counts non-overlapping occurrences. As in Go, the empty string occurs once
+ * more than there are code points. */
 static size_t
 count_parts(struct str s, struct str part)
 {
@@ -76,7 +76,7 @@ builtin_indexof(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* The byte length of the code point at `i`. */
+/* Returns the byte length of the code point at `i`. */
 static size_t
 rune_len(struct str s, size_t i)
 {
@@ -85,7 +85,7 @@ rune_len(struct str s, size_t i)
 	return utf8_decode(s.p + i, s.len - i, &rune);
 }
 
-/* Overlapping occurrences count too. */
+/* Includes overlapping occurrences. */
 enum builtin_status
 builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -118,7 +118,7 @@ builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* Moves the byte offset `i` by up to `n` code points. */
+/* Advances the byte offset `i` by up to `n` code points. */
 static size_t
 skip_runes(struct str s, size_t i, int64_t n)
 {
@@ -151,7 +151,7 @@ builtin_substring(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- split and join -------------------------------------------------------- */
 
-/* Cuts at each `sep`, or between all code points where it is empty. */
+/* Splits at each `sep`, or into code points if it is empty. */
 static enum builtin_status
 split(struct builtin_ctx *ctx, struct value text, struct value sep,
     struct value *ret)
@@ -185,7 +185,7 @@ builtin_split(struct builtin_ctx *ctx, const struct value *args,
 	return split(ctx, args[0], args[1], ret);
 }
 
-/* The first n parts, or the last -n. */
+/* Returns the first n parts, or the last -n if n is negative. */
 enum builtin_status
 builtin_strings_split_n(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
@@ -233,7 +233,7 @@ builtin_concat(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- any prefix, any suffix ------------------------------------------------ */
 
-/* An operand that is a string or a collection of strings, as a collection. */
+/* Converts an operand that is a string or a collection of strings to a collection. */
 static enum builtin_status
 string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v,
     struct value *ret)
@@ -258,7 +258,7 @@ string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v,
 typedef bool affix_fn(struct str s, struct str affix);
 
 static enum builtin_status
-any_affix(struct builtin_ctx *ctx, affix_fn *fits, const struct value *args,
+any_affix(struct builtin_ctx *ctx, affix_fn *has_affix, const struct value *args,
     struct value *ret)
 {
 	struct value strings, affixes;
@@ -274,7 +274,7 @@ any_affix(struct builtin_ctx *ctx, affix_fn *fits, const struct value *args,
 		if (!builtin_work(ctx, affixes.len))
 			return BUILTIN_HALT;
 		for (j = 0; j < affixes.len; j++)
-			if (fits(value_str(strings.items[i]),
+			if (has_affix(value_str(strings.items[i]),
 			    value_str(affixes.items[j])))
 				return builtin_bool(true, ret);
 	}

@@ -1,10 +1,11 @@
-/* Time: now, clock, date, weekday, dates and durations added and subtracted. */
+/* The time.* builtins for calendar fields, date arithmetic and durations, with
+ * IANA time zones. */
 #include "rego/builtin/time.h"
 
 #include <assert.h>
 
 #include "base/ascii.h"
-#include "rego/builtin/cache.h"
+#include "rego/builtin/eval_cache.h"
 
 enum { DAY_S = 86400 };
 
@@ -22,7 +23,7 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 	struct builtin_cache *cache;
 	struct tz *tz;
 
-	/* The machine's own zone must not decide: "Local" is UTC. */
+	/* Results must not depend on the host's time zone, so "Local" is UTC. */
 	if (str_eq(name, STR("Local")))
 		name = STR("UTC");
 	*ret = tz_known(name);
@@ -43,9 +44,9 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 	return BUILTIN_OK;
 }
 
-/* -- breaking down and putting together ------------------------------------ */
+/* -- civil time conversion -- */
 
-/* Division that rounds down. */
+/* Divides and rounds toward negative infinity. */
 static int64_t
 floor_div(int64_t a, int64_t b)
 {
@@ -94,7 +95,7 @@ civil_to_ns(const struct civil *c, int64_t *ret)
 	return true;
 }
 
-/* -- the operand ----------------------------------------------------------- */
+/* -- time operands -- */
 
 static const char bad_time[] =
     "either number (ns) or [number (ns), string (tz)]";
@@ -142,7 +143,7 @@ time_break_down(const struct time_operand *t)
 }
 
 static enum builtin_status
-three(struct builtin_ctx *ctx, int64_t a, int64_t b, int64_t c,
+int_triple(struct builtin_ctx *ctx, int64_t a, int64_t b, int64_t c,
     struct value *ret)
 {
 	struct value *items = builtin_items(ctx, 3);
@@ -182,7 +183,7 @@ builtin_time_clock(struct builtin_ctx *ctx, const struct value *args,
 	if (status != BUILTIN_OK)
 		return status;
 	c = time_break_down(&t);
-	return three(ctx, c.hour, c.minute, c.second, ret);
+	return int_triple(ctx, c.hour, c.minute, c.second, ret);
 }
 
 enum builtin_status
@@ -196,7 +197,7 @@ builtin_time_date(struct builtin_ctx *ctx, const struct value *args,
 	if (status != BUILTIN_OK)
 		return status;
 	c = time_break_down(&t);
-	return three(ctx, c.year, c.month, c.day, ret);
+	return int_triple(ctx, c.year, c.month, c.day, ret);
 }
 
 enum builtin_status
@@ -214,9 +215,9 @@ builtin_time_weekday(struct builtin_ctx *ctx, const struct value *args,
 
 /* -- arithmetic ------------------------------------------------------------ */
 
-/* What an operand may add: enough for all times there are. */
+/* Reads a date offset. The allowed range covers every representable time. */
 static bool
-small_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int *ret,
+read_date_offset(struct builtin_ctx *ctx, unsigned pos, struct value v, int *ret,
     enum builtin_status *ret_status)
 {
 	int64_t n;
@@ -232,8 +233,8 @@ small_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int *ret,
 	return true;
 }
 
-/* The instant at which a zone's clocks show `c`, whose offset is not known
- * yet. Where they show it twice or never, Go's choice. */
+/* Converts local time `c` in a zone to an instant. An ambiguous or skipped
+ * local time is resolved as in Go. */
 static bool
 civil_in_zone(struct civil *c, const struct tz *tz, int64_t *ret)
 {
@@ -260,9 +261,9 @@ builtin_time_add_date(struct builtin_ctx *ctx, const struct value *args,
 
 	status = time_read(ctx, args[0], &t);
 	if (status != BUILTIN_OK ||
-	    !small_int(ctx, 2, args[1], &years, &status) ||
-	    !small_int(ctx, 3, args[2], &months, &status) ||
-	    !small_int(ctx, 4, args[3], &days, &status))
+	    !read_date_offset(ctx, 2, args[1], &years, &status) ||
+	    !read_date_offset(ctx, 3, args[2], &months, &status) ||
+	    !read_date_offset(ctx, 4, args[3], &days, &status))
 		return status;
 	c = time_break_down(&t);
 	c.year += years;
@@ -283,8 +284,8 @@ days_in_month(int64_t year, int month)
 	return (int)(next - days_from_date(year, (unsigned)month, 1));
 }
 
-/* From the earlier to the later: years, months, days, hours, minutes, seconds.
- * What would be negative borrows from the next bigger unit. */
+/* Computes b - a as years, months, days, hours, minutes and seconds. A negative
+ * field borrows from the next larger unit. */
 static void
 difference(const struct civil *a, const struct civil *b, int64_t out[6])
 {
@@ -371,7 +372,8 @@ unit_ns(struct str name)
 	return 0;
 }
 
-/* One part such as "1.5h" from *i on, added to *total. NULL, or why not. */
+/* Parses one component such as "1.5h" at `*i` and adds it to `*total`. Returns
+ * an error message or NULL. */
 static const char *
 duration_part(struct str s, size_t *i, __int128 *total, struct str *ret_unit)
 {
@@ -412,13 +414,13 @@ duration_part(struct str s, size_t *i, __int128 *total, struct str *ret_unit)
 }
 
 static enum builtin_status
-bad_duration(struct builtin_ctx *ctx, struct str s, const char *why,
+bad_duration(struct builtin_ctx *ctx, struct str s, const char *error,
     struct str unit)
 {
 	struct buf text = { 0 };
 
-	buf_printf(&text, "time: %s ", why);
-	if (strcmp(why, "unknown unit") == 0) {
+	buf_printf(&text, "time: %s ", error);
+	if (strcmp(error, "unknown unit") == 0) {
 		value_to_rego(value_string(unit), &text);
 		buf_add_c(&text, " in duration ");
 	}
@@ -435,7 +437,7 @@ builtin_time_parse_duration_ns(struct builtin_ctx *ctx,
 	struct str s = value_str(args[0]), unit = { NULL, 0 };
 	bool negative = s.len > 0 && s.p[0] == '-';
 	size_t i = s.len > 0 && (s.p[0] == '-' || s.p[0] == '+') ? 1 : 0;
-	const char *why = NULL;
+	const char *error = NULL;
 	__int128 total = 0;
 
 	if (s.len == i)
@@ -444,13 +446,13 @@ builtin_time_parse_duration_ns(struct builtin_ctx *ctx,
 		*ret = value_int(0);
 		return BUILTIN_OK;
 	}
-	while (i < s.len && why == NULL)
-		why = duration_part(s, &i, &total, &unit);
+	while (i < s.len && error == NULL)
+		error = duration_part(s, &i, &total, &unit);
 	total = negative ? -total : total;
-	if (why == NULL && total > INT64_MAX)
-		why = "invalid duration";
-	if (why != NULL)
-		return bad_duration(ctx, s, why, unit);
+	if (error == NULL && total > INT64_MAX)
+		error = "invalid duration";
+	if (error != NULL)
+		return bad_duration(ctx, s, error, unit);
 	*ret = value_int((int64_t)total);
 	return BUILTIN_OK;
 }

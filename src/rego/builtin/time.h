@@ -1,38 +1,41 @@
-/* Points in time, broken down: what the builtins of time share. */
+/* Civil (broken-down) time and operand parsing, shared by the time.* builtins. */
 #pragma once
 
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 struct civil {
 	int64_t year;
-	int month, day, hour, minute, second; /* month and day from 1 */
+	int month, day, hour, minute, second; /* month and day are 1-based */
 	int nanosecond;
 	int weekday; /* 0 is Sunday */
-	int year_day; /* from 1 */
+	int year_day; /* 1-based */
 	struct tz_offset offset;
 };
 
-/* What a clock with this offset shows. */
+/* Converts Unix nanoseconds to civil time at a UTC offset. */
 struct civil civil_from_ns(int64_t ns, struct tz_offset offset);
-/* Nanoseconds since 1970; days, hours etc. may be out of their range. False
- * where it does not fit an int64. */
+/* Converts civil time to Unix nanoseconds, normalizing out-of-range fields.
+ * Returns false if the result overflows int64. */
 bool civil_to_ns(const struct civil *civil, int64_t *ret);
 
-/* A time operand: nanoseconds, or an array of them, a zone, and a layout. */
+/* A time operand: nanoseconds, or [nanoseconds, zone, layout]. */
 struct time_operand {
 	int64_t ns;
 	const struct tz *tz;
-	struct str layout; /* empty = none given */
+	struct str layout; /* empty if not given */
 };
 
+/* Parses a time operand. Errors refer to operand 1. */
 enum builtin_status time_read(struct builtin_ctx *ctx, struct value v,
     struct time_operand *ret);
+
+/* Returns the operand's civil time in its zone. */
 struct civil time_break_down(const struct time_operand *t);
 
-/* "time outside of valid range". */
+/* Fails with "time outside of valid range". */
 enum builtin_status time_out_of_range(struct builtin_ctx *ctx);
 
-/* The zone with this name, from the evaluation's cache; the cache owns it. */
+/* Returns the named time zone, which is valid until the evaluation ends. */
 enum builtin_status time_zone(struct builtin_ctx *ctx, struct str name,
     const struct tz **ret);
 

@@ -1,6 +1,7 @@
-/* Quantities with units: 10Ki, 100m, 1.5GB. Exact, through GMP's rationals;
- * the exponent is limited before GMP sees it. */
-#include "rego/builtin/support.h"
+/* units.parse and units.parse_bytes: quantities with SI and binary suffixes,
+ * such as 100m, 10Ki and 1.5GB. They use exact GMP rationals; exponents are
+ * limited beforehand. */
+#include "rego/builtin/helpers.h"
 
 #include <ctype.h>
 #include <gmp.h>
@@ -8,16 +9,16 @@
 #include <stdlib.h>
 
 enum {
-	EXPONENT_DIGITS_MAX = 6, /* OPA's limits, with an error of their own */
+	EXPONENT_DIGITS_MAX = 6, /* OPA's limits, which have their own error */
 	EXPONENT_BITS_MAX = 100000,
-	FRACTION_DIGITS = 10, /* printed of what is no integer */
+	FRACTION_DIGITS = 10, /* decimals of a non-integer result */
 };
 
-/* Both kinds of quantity: the letter, and its power of 1000 and of 1024. */
+/* The unit letters in order of their power of 1000 or 1024. */
 static const char unit_letters[] = "kmgtpe";
 
-/* Is it as small as a number of Rego can be, or no number at all? It is asked
- * before anybody writes all of its digits. */
+/* Returns false if the number is too long or its exponent too large. The check
+ * runs before the digits are expanded. Invalid text passes. */
 static bool
 is_in_range(struct builtin_ctx *ctx, struct str s)
 {
@@ -34,10 +35,10 @@ is_in_range(struct builtin_ctx *ctx, struct str s)
 	return fits;
 }
 
-/* The number at the start of a text and the unit behind it. False where the
- * exponent is too large. */
+/* Splits a quantity into number and unit. Returns false if the exponent is too
+ * large. */
 static bool
-cut_unit(struct builtin_ctx *ctx, struct str s, struct str *num,
+split_unit(struct builtin_ctx *ctx, struct str s, struct str *num,
     struct str *unit)
 {
 	size_t i, digits;
@@ -67,7 +68,7 @@ cut_unit(struct builtin_ctx *ctx, struct str s, struct str *num,
 	return is_in_range(ctx, *num);
 }
 
-/* The exponent behind the 'e' at s.p[0]; false where it is none. */
+/* Parses the exponent after the 'e' at s.p[0]. Returns false if it is invalid. */
 static bool
 read_exponent(struct str s, long *ret)
 {
@@ -81,7 +82,7 @@ read_exponent(struct str s, long *ret)
 	return *end == '\0' && end != text;
 }
 
-/* digits * 10^exponent */
+/* Sets `out` to digits * 10^exponent. */
 static void
 set_decimal(mpq_t out, const char *digits, long exponent)
 {
@@ -105,8 +106,8 @@ is_zero(const char *digits)
 	return digits[strspn(digits, "-0")] == '\0';
 }
 
-/* A decimal number such as -1.5e3, exactly. BUILTIN_ERROR, without a text,
- * where it is none. */
+/* Parses a decimal such as -1.5e3 exactly. Returns BUILTIN_ERROR without a
+ * message if it is invalid. */
 static enum builtin_status
 read_rational(struct builtin_ctx *ctx, struct str s, mpq_t out)
 {
@@ -144,7 +145,7 @@ read_rational(struct builtin_ctx *ctx, struct str s, mpq_t out)
 	return BUILTIN_OK;
 }
 
-/* base^power */
+/* Sets `q` to base^power. */
 static void
 set_power(mpq_t q, unsigned long base, unsigned long power)
 {
@@ -152,7 +153,7 @@ set_power(mpq_t q, unsigned long base, unsigned long power)
 	mpz_ui_pow_ui(mpq_numref(q), base, power);
 }
 
-/* The power of a unit's letter: k 1, m 2, ..., e 6; 0 for none of them. */
+/* Returns a unit letter's power, from 1 for k to 6 for e, or 0. */
 static unsigned long
 letter_power(char c)
 {
@@ -176,7 +177,7 @@ integer_result(struct builtin_ctx *ctx, const mpz_t z, struct value *ret)
 	    value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag));
 }
 
-/* Ten digits behind the point, rounded half away from zero. */
+/* Converts to a number with ten decimals, rounded half away from zero. */
 static enum builtin_status
 fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 {
@@ -216,10 +217,10 @@ fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 	return status;
 }
 
-/* The text without quotation marks; false with an error where it has blanks,
- * no number, or too large an exponent. */
+/* Removes quotes and splits the quantity. Returns false and records an error if
+ * it has spaces, no number or too large an exponent. */
 static bool
-read_quantity(struct builtin_ctx *ctx, const char *name, const char *what,
+read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_name,
     struct value v, struct str *num, struct str *unit)
 {
 	char *text = arena_alloc(ctx->arena, (size_t)v.len + 1);
@@ -231,16 +232,18 @@ read_quantity(struct builtin_ctx *ctx, const char *name, const char *what,
 	if (memchr(text, ' ', n) != NULL)
 		IGNORE_RESULT(builtin_fail(ctx, "%s: spaces not allowed in resource "
 		    "strings", name));
-	else if (!cut_unit(ctx, str_from(text, n), num, unit))
+	else if (!split_unit(ctx, str_from(text, n), num, unit))
 		IGNORE_RESULT(builtin_fail(ctx, "%s: exponent too large", name));
 	else if (num->len == 0)
-		IGNORE_RESULT(builtin_fail(ctx, "%s: no %s provided", name, what));
+		IGNORE_RESULT(builtin_fail(ctx, "%s: no %s provided", name,
+		    quantity_name));
 	else
 		return true;
 	return false;
 }
 
-/* What a unit of units.parse stands for: of m and M the case matters. */
+/* Computes the factor of a units.parse suffix. Case matters only for m (milli)
+ * and M (mega). */
 static bool
 unit_factor(mpq_t q, struct str unit)
 {
@@ -290,7 +293,8 @@ builtin_units_parse(struct builtin_ctx *ctx, const struct value *args,
 	return status;
 }
 
-/* The same for units.parse_bytes, in lower case: kb, kib, k, ki. */
+/* Computes the factor of a lower-case units.parse_bytes suffix, such as kb,
+ * kib, k or ki. */
 static bool
 byte_factor(mpq_t q, struct str unit)
 {
@@ -337,7 +341,8 @@ builtin_units_parse_bytes(struct builtin_ctx *ctx, const struct value *args,
 		status = builtin_fail(ctx, "units.parse_bytes: could not "
 		    "parse byte amount to a number");
 	} else if (status == BUILTIN_OK) {
-		/* In OPA's floats a tenth of 10 may be less than 1. */
+		/* Reproduce OPA's binary floating point, in which 0.1 * 10 may be less
+		 * than 1. */
 		mpfr_init2(x, 64);
 		mpfr_set_q(x, q, MPFR_RNDN);
 		mpfr_mul_q(x, x, factor, MPFR_RNDN);

@@ -1,18 +1,18 @@
-/* uri.parse and uri.is_valid: what Go takes for a URL, and its parts. */
+/* uri.parse and uri.is_valid: a port of the URL parser in Go's net/url (RFC 3986). */
 #include "rego/builtin/uri.h"
 
 #include "base/ascii.h"
-#include "rego/builtin/address.h"
+#include "rego/builtin/ip_address.h"
 #include "rego/builtin/der.h"
 
 enum part { PART_HOST, PART_ZONE, PART_USER, PART_PATH, PART_FRAGMENT };
 
 struct uri {
 	struct builtin_ctx *ctx;
-	struct str whole; /* what an error names */
+	struct str whole; /* the text that errors quote */
 	struct buf scheme, host, path, fragment; /* unescaped */
 	struct str raw_path, raw_query; /* borrowed from `whole` */
-	struct str opaque, raw_fragment; /* the same */
+	struct str opaque, raw_fragment; /* also borrowed from `whole` */
 	bool has_user, has_authority;
 };
 
@@ -27,9 +27,9 @@ uri_fini(struct uri *u)
 
 /* -- errors ---------------------------------------------------------------- */
 
-/* `parse "<whole>": <what><quoted><rest>`; always false. */
+/* Records `parse "<url>": <message><quoted><rest>` and returns false. */
 static bool
-fail(struct uri *u, const char *what, const struct str *quoted,
+fail(struct uri *u, const char *message, const struct str *quoted,
     const char *rest)
 {
 	struct sink text;
@@ -38,7 +38,7 @@ fail(struct uri *u, const char *what, const struct str *quoted,
 	sink_c(&text, "parse ");
 	sink_quote(&text, u->whole);
 	sink_c(&text, ": ");
-	sink_c(&text, what);
+	sink_c(&text, message);
 	if (quoted != NULL)
 		sink_quote(&text, *quoted);
 	sink_c(&text, rest);
@@ -49,7 +49,7 @@ fail(struct uri *u, const char *what, const struct str *quoted,
 
 /* -- escapes --------------------------------------------------------------- */
 
-/* May this byte stand in a host as it is? */
+/* Returns true if the byte may appear unescaped in a host. */
 static bool
 host_byte(unsigned char c)
 {
@@ -59,7 +59,7 @@ host_byte(unsigned char c)
 }
 
 static bool
-escape_fits(enum part part, unsigned char byte)
+escape_is_allowed(enum part part, unsigned char byte)
 {
 	if (part == PART_HOST)
 		return byte >= 0x80 || byte == '%';
@@ -69,7 +69,7 @@ escape_fits(enum part part, unsigned char byte)
 	return true;
 }
 
-/* Replaces escapes by what they stand for. */
+/* Decodes percent escapes. */
 static bool
 unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 {
@@ -91,7 +91,7 @@ unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 		hi = shown.len < 3 ? -1 : ascii_hex(s.p[i + 1]);
 		lo = shown.len < 3 ? -1 : ascii_hex(s.p[i + 2]);
 		if (hi < 0 || lo < 0 ||
-		    !escape_fits(part, (unsigned char)(hi * 16 + lo)))
+		    !escape_is_allowed(part, (unsigned char)(hi * 16 + lo)))
 			return fail(u, "invalid URL escape ", &shown, "");
 		buf_add_byte(out, (char)(hi * 16 + lo));
 		i += 2;
@@ -99,7 +99,7 @@ unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 	return true;
 }
 
-/* May this byte stand in a path as it is, where Go writes one? */
+/* Returns true if Go leaves the byte unescaped in a path. */
 static bool
 path_byte(unsigned char c)
 {
@@ -108,7 +108,7 @@ path_byte(unsigned char c)
 	    (c != '\0' && strchr("-_.~$&+,/:;=@", c) != NULL);
 }
 
-/* Is it what Go would write for the path that it stands for? */
+/* Returns true if `raw` is Go's default encoding of its decoded path. */
 static bool
 is_plain_path(struct str raw)
 {
@@ -131,7 +131,7 @@ is_plain_path(struct str raw)
 	return true;
 }
 
-/* -- the parts ------------------------------------------------------------- */
+/* -- components -- */
 
 static ptrdiff_t
 last_byte(struct str s, char c)
@@ -150,7 +150,7 @@ first_byte(struct str s, char c)
 	return str_find(s, str_from(&c, 1), 0);
 }
 
-/* "" or ":<digits>". */
+/* Returns true for "" or ":<digits>". */
 static bool
 is_port(struct str s)
 {
@@ -177,7 +177,7 @@ is_ipv6(struct str s)
 	    !v4;
 }
 
-/* "[::1%25zone]:80" */
+/* Parses a bracketed host such as "[::1%25zone]:80". */
 static bool
 bracket_host(struct uri *u, struct str host)
 {
@@ -256,7 +256,7 @@ read_user(struct uri *u, struct str user)
 	return ok;
 }
 
-/* "user:password@host:80" */
+/* Parses an authority such as "user:password@host:80". */
 static bool
 read_authority(struct uri *u, struct str authority)
 {
@@ -268,7 +268,7 @@ read_authority(struct uri *u, struct str authority)
 	return at < 0 || read_user(u, str_from(authority.p, (size_t)at));
 }
 
-/* Takes the scheme off the front of *s. */
+/* Consumes the scheme at the start of `*s`, if there is one. */
 static bool
 read_scheme(struct uri *u, struct str *s)
 {
@@ -303,7 +303,7 @@ read_path(struct uri *u, struct str path)
 	return unescape(u, path, PART_PATH, &u->path);
 }
 
-/* What stands behind the scheme, without the fragment. */
+/* Parses the text between the scheme and the fragment. */
 static bool
 read_rest(struct uri *u, struct str rest)
 {
@@ -317,7 +317,7 @@ read_rest(struct uri *u, struct str rest)
 	if (!str_starts_with(rest, STR("/"))) {
 		u->opaque = scheme ? rest : STR("");
 		if (scheme)
-			return true; /* as in mailto:a@b */
+			return true; /* opaque, as in mailto:a@b */
 		slash = rest.len == 0 ? -1 : first_byte(rest, '/');
 		if (rest.len > 0 && first_byte(str_from(rest.p, slash < 0 ?
 		    rest.len : (size_t)slash), ':') >= 0)
@@ -378,24 +378,25 @@ uri_read(struct builtin_ctx *ctx, struct str s, bool *ret_scheme,
 	return ok;
 }
 
-/* How Go writes what it has read: of other spellings it keeps the first. */
+/* Returns Go's RawPath or RawFragment: `raw` if it differs from the default
+ * encoding, otherwise "". */
 static struct value
-spelling(struct builtin_ctx *ctx, struct str raw, const struct buf *read,
+raw_encoding(struct builtin_ctx *ctx, struct str raw, const struct buf *read,
     const char *plain)
 {
-	struct buf usual = { 0 };
+	struct buf canonical = { 0 };
 	bool same;
 
 	for (size_t i = 0; i < read->len; i++) {
 		unsigned char c = (unsigned char)read->data[i];
 
 		if (path_byte(c) || (c != '\0' && strchr(plain, c) != NULL))
-			buf_add_byte(&usual, (char)c);
+			buf_add_byte(&canonical, (char)c);
 		else
-			buf_printf(&usual, "%%%02X", c);
+			buf_printf(&canonical, "%%%02X", c);
 	}
-	same = str_eq(buf_str(&usual), raw);
-	buf_fini(&usual);
+	same = str_eq(buf_str(&canonical), raw);
+	buf_fini(&canonical);
 	return same ? value_string_c("") : value_string(str_from(
 	    arena_memdup(ctx->arena, raw.p, raw.len), raw.len));
 }
@@ -407,7 +408,7 @@ uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
 	struct uri u = { .ctx = ctx };
 	struct record record;
 	bool ok = read_uri(&u, s) && record_new(ctx, 11, &record);
-	bool asks = ok && u.raw_query.p != NULL && u.raw_query.len == 0;
+	bool force_query = ok && u.raw_query.p != NULL && u.raw_query.len == 0;
 	const struct {
 		const char *name;
 		struct str text;
@@ -423,10 +424,10 @@ uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
 		record_set(&record, "User",
 		    u.has_user ? value_object_from(NULL, 0) : VALUE_NIL);
 		record_set(&record, "RawPath",
-		    spelling(ctx, u.raw_path, &u.path, ""));
+		    raw_encoding(ctx, u.raw_path, &u.path, ""));
 		record_set(&record, "RawFragment",
-		    spelling(ctx, u.raw_fragment, &u.fragment, "?"));
-		record_set(&record, "ForceQuery", value_bool(asks));
+		    raw_encoding(ctx, u.raw_fragment, &u.fragment, "?"));
+		record_set(&record, "ForceQuery", value_bool(force_query));
 		record_set(&record, "OmitHost", value_bool(u.scheme.len > 0 &&
 		    !u.has_authority && u.path.len > 0));
 		*ret = record_value(&record);
@@ -436,7 +437,7 @@ uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
 	return ok;
 }
 
-/* May Go keep the path as it was written? */
+/* Returns true if Go keeps this encoding of a path. */
 static bool
 is_valid_path(struct str raw)
 {
@@ -447,7 +448,7 @@ is_valid_path(struct str raw)
 	return true;
 }
 
-/* The path with escapes; as it was written, if it may stay so. */
+/* Appends the escaped path, in its original encoding if that is valid. */
 static void
 add_path(const struct uri *u, struct buf *out)
 {
@@ -502,7 +503,7 @@ uri_text(struct builtin_ctx *ctx, struct str s, struct buf *out)
 	return true;
 }
 
-/* -- the builtins ---------------------------------------------------------- */
+/* -- builtins -- */
 
 struct fields {
 	struct builtin_ctx *ctx;
@@ -525,7 +526,7 @@ add_field(struct fields *f, const char *name, struct str s)
 	f->pairs[f->n++] = (struct value_pair){ value_string_c(name), v };
 }
 
-/* Splits a host from its port, and takes the brackets off. */
+/* Adds the hostname, without brackets, and the port. */
 static void
 add_host(struct fields *f, struct str host)
 {

@@ -1,9 +1,10 @@
-/* UUIDs: random ones, and the fields of given ones (RFC 4122). */
-#include "rego/builtin/support.h"
+/* uuid.rfc4122 and uuid.parse: generates version 4 UUIDs and decodes UUID
+ * fields (RFC 4122). */
+#include "rego/builtin/helpers.h"
 
 enum { UUID_SIZE = 16 };
 
-/* 100 ns steps from the start of the Gregorian calendar to 1970. */
+/* The number of 100 ns intervals from the start of the Gregorian calendar to 1970. */
 #define GREGORIAN_TO_UNIX INT64_C(122192928000000000)
 
 enum builtin_status
@@ -24,7 +25,7 @@ builtin_uuid_rfc4122(struct builtin_ctx *ctx, const struct value *args,
 		memcpy(b + 8 * i, &word, 8);
 	}
 	b[6] = (unsigned char)((b[6] & 0x0f) | 0x40); /* version 4 */
-	b[8] = (unsigned char)((b[8] & 0x3f) | 0x80); /* RFC 4122 */
+	b[8] = (unsigned char)((b[8] & 0x3f) | 0x80); /* RFC 4122 variant */
 	*ret = value_string_c(arena_printf(ctx->arena,
 	    "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-"
 	    "%02x%02x%02x%02x%02x%02x",
@@ -33,7 +34,7 @@ builtin_uuid_rfc4122(struct builtin_ctx *ctx, const struct value *args,
 	return BUILTIN_OK;
 }
 
-/* The 32 digits of a UUID: plain, with hyphens, in braces, or as a URN. */
+/* Parses a UUID: 32 digits, hyphenated, in braces, or as a URN. */
 static bool
 parse(struct str s, unsigned char out[UUID_SIZE])
 {
@@ -42,7 +43,7 @@ parse(struct str s, unsigned char out[UUID_SIZE])
 
 	if (s.len == 45 && strncasecmp(s.p, "urn:uuid:", 9) == 0)
 		s = str_from(s.p + 9, 36);
-	else if (s.len == 38) /* whatever the braces are, as in OPA */
+	else if (s.len == 38) /* OPA does not check the braces */
 		s = str_from(s.p + 1, 36);
 	if (s.len != 36 && s.len != 32)
 		return false;
@@ -68,7 +69,7 @@ variant(unsigned char byte)
 	return (byte & 0xe0) == 0xe0 ? "Future" : "Reserved";
 }
 
-/* What the address of the network card in it says about itself. */
+/* Describes the local and multicast bits of a MAC address. */
 static const char *
 mac_variables(unsigned char byte)
 {
@@ -90,12 +91,12 @@ big_endian(const unsigned char *p, size_t n)
 }
 
 static struct value_pair
-named(const char *key, struct value v)
+make_pair(const char *key, struct value v)
 {
 	return (struct value_pair){ value_string_c(key), v };
 }
 
-/* The fields that versions 1 and 2 have; returns how many. */
+/* Adds the fields of a version 1 or 2 UUID and returns their number. */
 static size_t
 time_fields(struct arena *arena, const unsigned char *b, bool dce,
     struct value_pair *pairs)
@@ -106,21 +107,21 @@ time_fields(struct arena *arena, const unsigned char *b, bool dce,
 	const char *domain;
 	size_t n = 0;
 
-	pairs[n++] = named("time", value_int(
+	pairs[n++] = make_pair("time", value_int(
 	    (int64_t)((uint64_t)(steps - GREGORIAN_TO_UNIX) * 100)));
-	pairs[n++] = named("nodeid", value_string_c(arena_printf(arena,
+	pairs[n++] = make_pair("nodeid", value_string_c(arena_printf(arena,
 	    "%02x-%02x-%02x-%02x-%02x-%02x", b[10], b[11], b[12], b[13],
 	    b[14], b[15])));
-	pairs[n++] = named("macvariables",
+	pairs[n++] = make_pair("macvariables",
 	    value_string_c(mac_variables(b[10])));
-	pairs[n++] = named("clocksequence",
+	pairs[n++] = make_pair("clocksequence",
 	    value_int((int64_t)(big_endian(b + 8, 2) & 0x3fff)));
 	if (!dce)
 		return n;
 	domain = b[9] < ARRAY_LEN(domains) ? domains[b[9]] :
 	    arena_printf(arena, "Domain%d", b[9]);
-	pairs[n++] = named("id", value_int((int64_t)big_endian(b, 4)));
-	pairs[n++] = named("domain", value_string_c(domain));
+	pairs[n++] = make_pair("id", value_int((int64_t)big_endian(b, 4)));
+	pairs[n++] = make_pair("domain", value_string_c(domain));
 	return n;
 }
 
@@ -139,8 +140,8 @@ builtin_uuid_parse(struct builtin_ctx *ctx, const struct value *args,
 	if (pairs == NULL)
 		return BUILTIN_HALT;
 	version = b[6] >> 4;
-	pairs[n++] = named("version", value_int(version));
-	pairs[n++] = named("variant", value_string_c(variant(b[8])));
+	pairs[n++] = make_pair("version", value_int(version));
+	pairs[n++] = make_pair("variant", value_string_c(variant(b[8])));
 	if (version == 1 || version == 2)
 		n += time_fields(ctx->arena, b, version == 2, pairs + n);
 	*ret = value_object_from(pairs, n);

@@ -1,12 +1,13 @@
-/* crypto.x509.*: certificates and requests for them. */
+/* The crypto.x509.* builtins that parse and verify certificates and parse
+ * certificate signing requests (CSR, PKCS #10). */
 #include "rego/builtin/x509.h"
 
 #include "rego/builtin/encoding.h"
 
-enum { REQUESTED_MAX = 1000 }; /* extensions of one request */
+enum { REQUESTED_MAX = 1000 }; /* extensions per request */
 
 static struct der
-der_of(struct str s)
+der_from_str(struct str s)
 {
 	return (struct der){ (const unsigned char *)s.p, s.len };
 }
@@ -14,7 +15,7 @@ der_of(struct str s)
 /* -- certificates ---------------------------------------------------------- */
 
 struct certificates {
-	struct buf bytes; /* what they are read from */
+	struct buf bytes; /* the DER that `items` point into */
 	struct certificate *items;
 	size_t n;
 };
@@ -26,7 +27,7 @@ certificates_fini(struct certificates *certs)
 	mem_free(certs->items);
 }
 
-/* The blocks of a text in PEM, one behind the other. */
+/* Concatenates the DER of all PEM blocks, which must be certificates. */
 static enum builtin_status
 join_blocks(struct builtin_ctx *ctx, struct str text, struct buf *out)
 {
@@ -46,7 +47,7 @@ join_blocks(struct builtin_ctx *ctx, struct str text, struct buf *out)
 	return status;
 }
 
-/* A text in PEM, or the base64 of one, or of the certificates themselves. */
+/* Decodes PEM, base64-encoded PEM or base64-encoded DER. */
 static enum builtin_status
 read_bytes(struct builtin_ctx *ctx, struct str text, struct buf *out)
 {
@@ -82,7 +83,7 @@ read_certificates(struct builtin_ctx *ctx, struct value text,
 
 	*ret = (struct certificates){ 0 };
 	status = read_bytes(ctx, value_str(text), &ret->bytes);
-	rest = der_of(buf_str(&ret->bytes));
+	rest = der_from_str(buf_str(&ret->bytes));
 	while (status == BUILTIN_OK && rest.len > 0) {
 		if (ret->n == X509_CERTIFICATES_MAX)
 			return builtin_fail(ctx, "more than %d certificates",
@@ -116,7 +117,8 @@ builtin_crypto_x509_parse_certificates(struct builtin_ctx *ctx,
 
 /* -- verifying ------------------------------------------------------------- */
 
-/* [valid, chain]; whatever is wrong with the certificates, they are not valid. */
+/* Returns [valid, chain]. A problem with the certificates yields false, not an
+ * error. */
 static enum builtin_status
 verify(struct builtin_ctx *ctx, struct certificates *certs,
     const struct verify_options *options, bool strings, struct value *ret)
@@ -174,7 +176,7 @@ unquote(struct value text)
 	return s;
 }
 
-/* In the order of Go's numbers. */
+/* In the order of Go's ExtKeyUsage constants. */
 static const char *const usages[] = { "KeyUsageAny", "KeyUsageServerAuth",
 	"KeyUsageClientAuth", "KeyUsageCodeSigning", "KeyUsageEmailProtection",
 	"KeyUsageIPSECEndSystem", "KeyUsageIPSECTunnel", "KeyUsageIPSECUser",
@@ -187,7 +189,7 @@ static const char *const usages[] = { "KeyUsageAny", "KeyUsageServerAuth",
 static enum builtin_status
 read_usages(struct builtin_ctx *ctx, struct value list, uint32_t *ret)
 {
-	struct buf wrong = { 0 };
+	struct buf invalid = { 0 };
 	enum builtin_status status = BUILTIN_OK;
 
 	if (list.tag != VALUE_ARRAY && list.tag != VALUE_SET)
@@ -206,14 +208,14 @@ read_usages(struct builtin_ctx *ctx, struct value list, uint32_t *ret)
 			*ret |= 1u << k;
 			continue;
 		}
-		if (wrong.len > 0)
-			buf_add_byte(&wrong, ' ');
-		buf_add_str(&wrong, name);
+		if (invalid.len > 0)
+			buf_add_byte(&invalid, ' ');
+		buf_add_str(&invalid, name);
 	}
-	if (wrong.len > 0)
+	if (invalid.len > 0)
 		status = builtin_fail(ctx, "invalid entries for 'KeyUsages' "
-		    "found: [%s]", buf_cstr(&wrong));
-	buf_fini(&wrong);
+		    "found: [%s]", buf_cstr(&invalid));
+	buf_fini(&invalid);
 	return status;
 }
 
@@ -234,7 +236,8 @@ read_option(struct builtin_ctx *ctx, struct str name, struct value v,
 		ret->host = unquote(v);
 		return BUILTIN_OK;
 	}
-	/* The last option limits nothing in Go any more; ours are paid for. */
+	/* Go no longer uses MaxConstraintComparisons. Here, fuel limits the
+	 * comparisons. */
 	if (!time && !str_eq_c(name, "MaxConstraintComparisons"))
 		return builtin_fail(ctx, "invalid key option");
 	if (!value_is_number(v))
@@ -280,9 +283,11 @@ builtin_crypto_x509_parse_and_verify_certificates_with_options(
 
 #define EXTENSION_REQUEST "\x2a\x86\x48\x86\xf7\x0d\x01\x09\x0e"
 
-/* An extension as an attribute's value: Go reads one thing behind its name. */
+/* Converts an extension to an attribute. As in Go, the value is the first
+ * element after the OID. */
 static enum builtin_status
-pair_of(struct builtin_ctx *ctx, struct value extension, struct value *ret)
+extension_to_attribute(struct builtin_ctx *ctx, struct value extension,
+    struct value *ret)
 {
 	bool critical = value_object_get_c(extension, "Critical")->tag ==
 	    VALUE_TRUE;
@@ -297,7 +302,8 @@ pair_of(struct builtin_ctx *ctx, struct value extension, struct value *ret)
 	return BUILTIN_OK;
 }
 
-/* Extensions that are asked for; names among them are fields of their own. */
+/* Parses the requested extensions. Subject alternative names also become
+ * separate fields. */
 static enum builtin_status
 read_extensions(struct builtin_ctx *ctx, struct der in, struct list *extensions,
     struct list *pairs, struct record *fields)
@@ -326,7 +332,7 @@ read_extensions(struct builtin_ctx *ctx, struct der in, struct list *extensions,
 		if (str_eq_c(value_str(der_dotted(ctx, id)), "2.5.29.17"))
 			status = alternative_names(ctx, value, fields, &uris);
 		if (status == BUILTIN_OK)
-			status = pair_of(ctx, extension, &pair);
+			status = extension_to_attribute(ctx, extension, &pair);
 		if (status == BUILTIN_OK)
 			list_add(ctx, pairs, pair);
 	}
@@ -366,7 +372,7 @@ read_attributes(struct builtin_ctx *ctx, struct der in, struct record *fields)
 	return status;
 }
 
-/* What is signed: who asks, and for which key. */
+/* Parses the CertificationRequestInfo: subject, public key and attributes. */
 static enum builtin_status
 read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 {
@@ -464,7 +470,7 @@ builtin_crypto_x509_parse_certificate_request(struct builtin_ctx *ctx,
 		status = builtin_fail(ctx,
 		    "invalid PEM-encoded certificate signing request");
 	if (status == BUILTIN_OK)
-		status = parse_request(ctx, der_of(buf_str(&bytes)), ret);
+		status = parse_request(ctx, der_from_str(buf_str(&bytes)), ret);
 	buf_fini(&bytes);
 	return status;
 }

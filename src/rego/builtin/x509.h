@@ -1,79 +1,82 @@
-/* Certificates as Go reads them (RFC 5280). An inner header of this folder. */
+/* X.509 certificates (RFC 5280), parsed and verified as in Go's crypto/x509.
+ * Internal to this folder. */
 #pragma once
 
 #include "rego/builtin/der.h"
 
 struct evp_pkey_st;
 
-enum { X509_CERTIFICATES_MAX = 1000 }; /* of one text */
+enum { X509_CERTIFICATES_MAX = 1000 }; /* per input */
 
-/* As Go numbers them. */
+/* The values of Go's SignatureAlgorithm. */
 enum x509_signature {
 	X509_SIGNATURE_UNKNOWN,
-	X509_SHA256_RSA = 4, /* what is before is not trusted any more */
-	X509_ECDSA_SHA1 = 9, /* nor are DSA, and this one */
+	X509_SHA256_RSA = 4, /* lower values are insecure */
+	X509_ECDSA_SHA1 = 9, /* insecure, like DSA */
 	X509_ED25519 = 16,
 };
 enum x509_key_kind { X509_KEY_UNKNOWN, X509_KEY_RSA, X509_KEY_DSA,
 	X509_KEY_ECDSA, X509_KEY_ED25519 };
-enum { X509_KEY_USAGE_SIGNS = 1 << 5 }; /* other certificates */
+enum { X509_KEY_USAGE_SIGNS = 1 << 5 }; /* keyCertSign */
 
-/* One certificate, whose bytes live as long as the text they were read from. */
+/* A parsed certificate. It borrows the DER that it was parsed from. */
 struct certificate {
 	struct der raw, key_info, subject, issuer;
-	struct der subject_id, issuer_id; /* of their keys; may be empty */
-	struct der names; /* of the subject beside its own; p is NULL without */
-	struct record fields; /* what it is as JSON */
-	int64_t version, key_usage, path_max; /* -1 = any */
+	struct der subject_id, issuer_id; /* key identifiers; may be empty */
+	struct der names; /* subject alternative names; p is NULL if absent */
+	struct record fields; /* the JSON form */
+	int64_t version, key_usage, path_max; /* path_max: -1 = unlimited */
 	int64_t from_s, until_s;
 	int64_t signature, key_kind;
 	bool has_constraints, is_authority;
-	bool unhandled; /* has a critical extension that we do not know */
+	bool unhandled; /* has an unknown critical extension */
 	bool limits_policies;
 };
 
-/* One certificate off the front of `in`. */
+/* Parses one certificate from the start of `in`. */
 enum builtin_status certificate_read(struct builtin_ctx *ctx, struct der *in,
     struct certificate *ret);
-/* What it is as JSON; the URIs of its names as texts, too, where they are asked
- * for. */
+/* Returns the certificate's JSON form, with the "URIStrings" field if `strings`
+ * is set. */
 struct value certificate_value(struct builtin_ctx *ctx,
     const struct certificate *cert, bool strings);
-/* x509_extension.c: those of a certificate, from what stands in their sequence. */
+/* Parses the contents of a certificate's Extensions sequence into `cert`. */
 enum builtin_status certificate_extensions(struct builtin_ctx *ctx,
     struct certificate *cert, struct der extensions);
-/* Reads {oid, critical, value} off the front. */
+/* Parses one extension (OID, critical flag and value) from the start of `in`. */
 enum builtin_status extension_read(struct builtin_ctx *ctx, struct der *in,
     struct value *ret, struct der *ret_value, bool *ret_critical);
-/* The names beside a subject's own, as fields of the record; URIs as texts, too. */
+/* Parses subject alternative names into `fields`. Also returns the URIs as strings. */
 enum builtin_status alternative_names(struct builtin_ctx *ctx, struct der body,
     struct record *fields, struct value *ret_uris);
-/* No blanks, no empty labels, no dot at the end; a constraint may begin with one. */
+/* Returns true if a domain has only printable ASCII, no spaces and no empty
+ * labels. A constraint may start with a dot. */
 bool domain_is_valid(struct str s, bool constraint);
 
-/* A name, as Go's pkix.Name.
- * With `any`, as in requests, what is none of the plain types of ASN.1 is null. */
+/* Parses a name into the JSON form of Go's pkix.Name. With `any`, as for
+ * requests, non-primitive attribute values become null. */
 enum builtin_status distinguished_name(struct builtin_ctx *ctx, struct der body,
     bool any, struct value *ret);
-/* Which algorithm the identifier names. */
+/* Maps an AlgorithmIdentifier to an enum x509_signature value. */
 enum builtin_status signature_kind(struct builtin_ctx *ctx, struct der body,
     int64_t *ret);
-/* A public key, with the algorithm before it: its kind, and what it is as JSON. */
+/* Parses a SubjectPublicKeyInfo and returns the key's type and JSON form. */
 enum builtin_status public_key(struct builtin_ctx *ctx, struct der body,
     int64_t *ret_kind, struct value *ret);
-/* The numbers of an ECDSA key's point, as fields of the record. */
+/* Sets the Curve, X and Y fields from an uncompressed ECDSA point. */
 void record_set_point(struct builtin_ctx *ctx, struct record *record,
     struct der point);
 
-/* x509_verify.c */
+/* Options for chain verification. */
 struct verify_options {
-	struct str host; /* "" = of any */
+	struct str host; /* empty = any host */
 	int64_t now_s;
-	int64_t now_ns; /* of that second */
-	uint32_t usages; /* a bit for each of Go's; 0 = of a server */
+	int64_t now_ns; /* nanoseconds within now_s */
+	uint32_t usages; /* bit set of Go's ExtKeyUsage; 0 = serverAuth */
 };
-/* From the last of the certificates up to the first, which is trusted; the others may
- * stand between. *ret is the chain, or has no items. */
+/* Builds a chain from the last certificate (the leaf) to the first (the trusted
+ * root), using the others as intermediates. `*ret` stays empty if there is no
+ * valid chain. */
 enum builtin_status certificates_verify(struct builtin_ctx *ctx,
     const struct certificate *certs, size_t n,
     const struct verify_options *options, bool strings, struct list *ret);

@@ -1,5 +1,5 @@
-/* Certificates and requests for them: what they say, field by field, as Go's
- * crypto/x509 has it in JSON. */
+/* Parses X.509 certificates, names and public keys (RFC 5280) into the JSON
+ * form of Go's crypto/x509 types. */
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/x509.h>
@@ -10,7 +10,7 @@ enum { FIELDS = 64, CERTIFICATE_WORK = 1 << 12 };
 
 /* -- names ----------------------------------------------------------------- */
 
-/* Of 2.5.4.N: the fields that are lists, and those that are one text. */
+/* The name attributes 2.5.4.N. Each is a single string or a list. */
 static const struct {
 	int arc;
 	const char *name;
@@ -102,7 +102,7 @@ distinguished_name(struct builtin_ctx *ctx, struct der body, bool any,
 
 #define OID(bytes) bytes, sizeof(bytes) - 1
 
-/* In the order of Go's numbers. */
+/* Signature algorithm OIDs and their values in Go. */
 static const struct {
 	const char *oid;
 	size_t len;
@@ -123,8 +123,8 @@ static const struct {
 	{ OID("\x2b\x65\x70"), X509_ED25519 },
 };
 
-/* The parameters of RSA-PSS that Go knows: the digest, the same for its mask, and a
- * salt as long as it. */
+/* Identifies the RSA-PSS parameters that Go supports: one hash for the message
+ * and the mask, and a salt of the hash's length. */
 static int64_t
 pss_kind(struct der params)
 {
@@ -158,7 +158,7 @@ pss_kind(struct der params)
 	    12 + (int64_t)which : X509_SIGNATURE_UNKNOWN;
 }
 
-/* An algorithm's identifier: its name, and all of its parameters. */
+/* Parses an AlgorithmIdentifier into its OID and raw parameters. */
 static enum builtin_status
 read_algorithm(struct builtin_ctx *ctx, struct der body, struct der *ret_oid,
     struct der *ret_params)
@@ -199,7 +199,7 @@ void
 record_set_point(struct builtin_ctx *ctx, struct record *record,
     struct der point)
 {
-	size_t half = point.len / 2; /* behind the byte that says how it is */
+	size_t half = point.len / 2; /* rounding down drops the format byte */
 
 	record_set(record, "Curve", value_object_from(NULL, 0));
 	record_set(record, "X",
@@ -235,7 +235,7 @@ rsa_key(struct builtin_ctx *ctx, struct der params, struct der bits,
 	return BUILTIN_OK;
 }
 
-/* OpenSSL knows whether the point is on its curve. */
+/* Parses an ECDSA key. OpenSSL checks that the point is on the curve. */
 static enum builtin_status
 ecdsa_key(struct builtin_ctx *ctx, struct der whole, struct der params,
     struct der bits, struct record *key)
@@ -340,7 +340,7 @@ public_key(struct builtin_ctx *ctx, struct der whole, int64_t *ret_kind,
 
 /* -- certificates ---------------------------------------------------------- */
 
-/* What the fields are that a certificate says nothing of. */
+/* Sets Go's zero values for the optional fields. */
 static void
 set_defaults(struct record *fields)
 {
@@ -357,7 +357,7 @@ set_defaults(struct record *fields)
 	static const char *const zeros[] = { "InhibitAnyPolicy",
 		"InhibitPolicyMapping", "KeyUsage", "MaxPathLen",
 		"RequireExplicitPolicy" };
-	static const char *const wrongs[] = { "BasicConstraintsValid",
+	static const char *const flags[] = { "BasicConstraintsValid",
 		"InhibitAnyPolicyZero", "InhibitPolicyMappingZero", "IsCA",
 		"MaxPathLenZero", "PermittedDNSDomainsCritical",
 		"RequireExplicitPolicyZero" };
@@ -366,8 +366,8 @@ set_defaults(struct record *fields)
 		record_set(fields, nulls[i], VALUE_NIL);
 	for (size_t i = 0; i < ARRAY_LEN(zeros); i++)
 		record_set(fields, zeros[i], value_int(0));
-	for (size_t i = 0; i < ARRAY_LEN(wrongs); i++)
-		record_set(fields, wrongs[i], value_bool(false));
+	for (size_t i = 0; i < ARRAY_LEN(flags); i++)
+		record_set(fields, flags[i], value_bool(false));
 }
 
 static enum builtin_status
@@ -403,7 +403,7 @@ read_time(struct builtin_ctx *ctx, struct der *in, const char *name,
 	return BUILTIN_OK;
 }
 
-/* The version, the serial number and the algorithm. */
+/* Parses the version, serial number and signature algorithm. */
 static enum builtin_status
 read_head(struct builtin_ctx *ctx, struct der *in, struct der algorithm,
     struct certificate *cert)
@@ -439,9 +439,9 @@ read_head(struct builtin_ctx *ctx, struct der *in, struct der algorithm,
 	return status;
 }
 
-/* From the issuer to the key. */
+/* Parses the issuer, validity, subject and public key. */
 static enum builtin_status
-read_owner(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
+read_identity(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 {
 	struct record *fields = &cert->fields;
 	struct der validity, body;
@@ -475,7 +475,7 @@ read_owner(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 	return status;
 }
 
-/* What stands behind the key. */
+/* Parses the unique IDs and the extensions. */
 static enum builtin_status
 read_rest(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 {
@@ -519,7 +519,7 @@ certificate_read(struct builtin_ctx *ctx, struct der *in,
 		    "x509: malformed algorithm identifier");
 	status = read_head(ctx, &body, algorithm, cert);
 	if (status == BUILTIN_OK)
-		status = read_owner(ctx, &body, cert);
+		status = read_identity(ctx, &body, cert);
 	if (status == BUILTIN_OK)
 		status = read_rest(ctx, &body, cert);
 	if (status != BUILTIN_OK)

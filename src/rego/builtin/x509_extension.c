@@ -1,6 +1,6 @@
-/* The extensions of certificates (RFC 5280, 4.2) that Go reads. Any other is one
- * that we do not know: where it is critical, the certificate verifies nothing. */
-#include "rego/builtin/address.h"
+/* Parses the X.509 extensions (RFC 5280, section 4.2) that Go supports. A
+ * certificate with any other critical extension fails verification. */
+#include "rego/builtin/ip_address.h"
 #include "rego/builtin/uri.h"
 #include "rego/builtin/x509.h"
 
@@ -8,9 +8,9 @@
 #define OUTER(n) (DER_CONTEXT | DER_CONSTRUCTED | (n))
 
 enum { NAME_EMAIL = 1, NAME_DNS = 2, NAME_URI = 6, NAME_IP = 7 };
-enum { ENTRIES_MAX = 1000 }; /* extensions or policies of a certificate */
+enum { ENTRIES_MAX = 1000 }; /* extensions or policies per certificate */
 
-/* One extension, while it is read. */
+/* The extension being parsed. */
 struct extension {
 	struct builtin_ctx *ctx;
 	struct certificate *cert;
@@ -20,7 +20,7 @@ struct extension {
 };
 
 static struct str
-text_of(struct der body)
+der_to_str(struct der body)
 {
 	return str_from((const char *)body.p, body.len);
 }
@@ -34,12 +34,12 @@ is_ascii(struct der body)
 	return true;
 }
 
-/* What is in the extension's one sequence. */
+/* Returns the contents of the extension's SEQUENCE. */
 static enum builtin_status
-open_sequence(struct extension *e, struct der *ret, const char *what)
+open_sequence(struct extension *e, struct der *ret, const char *name)
 {
 	return der_take(&e->value, DER_SEQUENCE, ret) ? BUILTIN_OK :
-	    builtin_fail(e->ctx, "x509: invalid %s", what);
+	    builtin_fail(e->ctx, "x509: invalid %s", name);
 }
 
 static void
@@ -49,7 +49,7 @@ set_number(struct extension *e, const char *name, const char *zero, int64_t n)
 	record_set(e->fields, zero, value_bool(n == 0));
 }
 
-/* -- what the key is for --------------------------------------------------- */
+/* -- key usage and identifiers -- */
 
 static enum builtin_status
 key_usage(struct extension *e)
@@ -89,7 +89,7 @@ basic_constraints(struct extension *e)
 	return BUILTIN_OK;
 }
 
-/* In the order of Go's numbers. */
+/* In the order of Go's ExtKeyUsage constants. */
 static const char *const usages[] = { "2.5.29.37.0", "1.3.6.1.5.5.7.3.1",
 	"1.3.6.1.5.5.7.3.2", "1.3.6.1.5.5.7.3.3", "1.3.6.1.5.5.7.3.4",
 	"1.3.6.1.5.5.7.3.5", "1.3.6.1.5.5.7.3.6", "1.3.6.1.5.5.7.3.7",
@@ -246,7 +246,7 @@ alternative_names(struct builtin_ctx *ctx, struct der body,
 		if (tag == TAGGED(NAME_DNS))
 			list_add(ctx, &dns, der_string(ctx, name));
 		if (tag == TAGGED(NAME_URI))
-			status = add_uri(ctx, text_of(name), &uris, &texts);
+			status = add_uri(ctx, der_to_str(name), &uris, &texts);
 		if (tag != TAGGED(NAME_IP))
 			continue;
 		if (name.len != 4 && name.len != 16)
@@ -283,17 +283,18 @@ subject_names(struct extension *e)
 	return status;
 }
 
-/* A network as Go's IPNet: the mask is bytes. */
+/* Adds an IP range in the JSON form of Go's IPNet, whose mask is base64. */
 static enum builtin_status
-add_network(struct extension *e, struct der both, struct list *list)
+add_network(struct extension *e, struct der ip_and_mask, struct list *list)
 {
-	struct der mask = { both.p + both.len / 2, both.len / 2 };
+	struct der mask = { ip_and_mask.p + ip_and_mask.len / 2,
+		ip_and_mask.len / 2 };
 	struct record network;
 	bool zero = false;
 
-	if (both.len != 8 && both.len != 32)
+	if (ip_and_mask.len != 8 && ip_and_mask.len != 32)
 		return builtin_fail(e->ctx, "x509: IP constraint contained "
-		    "value of length %zu", both.len);
+		    "value of length %zu", ip_and_mask.len);
 	for (size_t i = 0; i < mask.len; i++)
 		for (unsigned bit = 0x80; bit != 0; bit >>= 1) {
 			if ((mask.p[i] & bit) != 0 && zero)
@@ -304,15 +305,16 @@ add_network(struct extension *e, struct der both, struct list *list)
 	if (!record_new(e->ctx, 2, &network))
 		return BUILTIN_HALT;
 	record_set(&network, "IP",
-	    address_text(e->ctx, (struct der){ both.p, both.len / 2 }));
+	    address_text(e->ctx,
+		(struct der){ ip_and_mask.p, ip_and_mask.len / 2 }));
 	record_set(&network, "Mask", der_base64(e->ctx, mask));
 	list_add(e->ctx, list, record_value(&network));
 	return BUILTIN_OK;
 }
 
-/* The names that are allowed, or those that are not: by their kind. */
+/* Parses permitted or excluded subtrees into one list per name type. */
 static enum builtin_status
-name_trees(struct extension *e, struct der trees, const char *const names[4])
+read_subtrees(struct extension *e, struct der trees, const char *const names[4])
 {
 	static const unsigned tags[] = { TAGGED(NAME_DNS), TAGGED(NAME_EMAIL),
 		TAGGED(NAME_URI), TAGGED(NAME_IP) };
@@ -342,11 +344,11 @@ name_trees(struct extension *e, struct der trees, const char *const names[4])
 			return builtin_fail(e->ctx,
 			    "x509: invalid constraint value: \"" STR_FMT
 			    "\" cannot be encoded as an IA5String",
-			    STR_ARG(text_of(name)));
-		if (!domain_is_valid(text_of(name), true))
+			    STR_ARG(der_to_str(name)));
+		if (!domain_is_valid(der_to_str(name), true))
 			return builtin_fail(e->ctx, "x509: failed to parse %s "
 			    "constraint \"" STR_FMT "\"", kinds[i],
-			    STR_ARG(text_of(name)));
+			    STR_ARG(der_to_str(name)));
 		list_add(e->ctx, &lists[i], der_string(e->ctx, name));
 	}
 	for (i = 0; i < ARRAY_LEN(tags); i++)
@@ -363,21 +365,23 @@ name_constraints(struct extension *e)
 	static const char *const excluded[] = { "ExcludedDNSDomains",
 		"ExcludedEmailAddresses", "ExcludedURIDomains",
 		"ExcludedIPRanges" };
-	struct der body, yes = { 0 }, no = { 0 };
+	struct der body, permitted_trees = { 0 }, excluded_trees = { 0 };
 	enum builtin_status status;
 
 	if (!der_take(&e->value, DER_SEQUENCE, &body) || e->value.len > 0 ||
-	    (der_next_is(body, OUTER(0)) && !der_take(&body, OUTER(0), &yes)) ||
-	    (der_next_is(body, OUTER(1)) && !der_take(&body, OUTER(1), &no)) ||
+	    (der_next_is(body, OUTER(0)) &&
+		!der_take(&body, OUTER(0), &permitted_trees)) ||
+	    (der_next_is(body, OUTER(1)) &&
+		!der_take(&body, OUTER(1), &excluded_trees)) ||
 	    body.len > 0)
 		return builtin_fail(e->ctx,
 		    "x509: invalid NameConstraints extension");
-	if (yes.len == 0 && no.len == 0)
+	if (permitted_trees.len == 0 && excluded_trees.len == 0)
 		return builtin_fail(e->ctx,
 		    "x509: empty name constraints extension");
-	status = name_trees(e, yes, permitted);
+	status = read_subtrees(e, permitted_trees, permitted);
 	if (status == BUILTIN_OK)
-		status = name_trees(e, no, excluded);
+		status = read_subtrees(e, excluded_trees, excluded);
 	record_set(e->fields, "PermittedDNSDomainsCritical",
 	    value_bool(e->critical));
 	return status;
@@ -486,7 +490,7 @@ inhibit_any_policy(struct extension *e)
 	return BUILTIN_OK;
 }
 
-/* -- where more is told ---------------------------------------------------- */
+/* -- revocation and issuer information -- */
 
 static enum builtin_status
 revocation_lists(struct extension *e)
@@ -538,7 +542,7 @@ authority_information(struct extension *e)
 			return builtin_fail(e->ctx,
 			    "x509: invalid authority info access");
 		if (access.len > 0)
-			continue; /* it is told in another way */
+			continue; /* the location is not a URI */
 		if (der_is(method, "\x2b\x06\x01\x05\x05\x07\x30\x01", 8))
 			list_add(e->ctx, &ocsp, der_string(e->ctx, uri));
 		if (der_is(method, "\x2b\x06\x01\x05\x05\x07\x30\x02", 8))
@@ -549,7 +553,7 @@ authority_information(struct extension *e)
 	return status;
 }
 
-/* -- all of them ----------------------------------------------------------- */
+/* -- dispatch -- */
 
 static const struct {
 	const char *oid;
@@ -615,7 +619,7 @@ certificate_extensions(struct builtin_ctx *ctx, struct certificate *cert,
 	struct list all = { 0 }, unhandled = { 0 }, names = { 0 };
 	enum builtin_status status = BUILTIN_OK;
 
-	/* Go finds all of them before it looks into the first. */
+	/* Go parses the list of extensions before it interprets any of them. */
 	for (struct der rest = in; rest.len > 0;) {
 		struct value extension, name;
 		struct der value;

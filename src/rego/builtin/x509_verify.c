@@ -1,37 +1,38 @@
-/* Does a certificate lead up to the one that is trusted? As Go's Verify decides:
- * issuers are found by their names, each signature, time and constraint on the way
- * is checked, and the first way that holds is the answer. */
+/* X.509 certificate path building and validation (RFC 5280), like Go's
+ * Certificate.Verify. A depth-first search finds issuers by name, checks
+ * signatures, validity periods and constraints, and returns the first valid
+ * chain. */
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 
 #include "base/jws.h"
-#include "rego/builtin/address.h"
+#include "rego/builtin/ip_address.h"
 #include "rego/builtin/encoding.h"
 #include "rego/builtin/x509.h"
 
 enum {
-	SIGNATURES_MAX = 100, /* checked for one answer; so long is no chain */
-	SIGNATURE_WORK = 1 << 16, /* steps that one costs */
-	NAME_WORK = 64, /* of a name that is held against a constraint */
+	SIGNATURES_MAX = 100, /* per verification; also bounds the chain length */
+	SIGNATURE_WORK = 1 << 16, /* steps per signature */
+	NAME_WORK = 64, /* steps per name constraint comparison */
 	USAGE_ANY = 1 << 0, USAGE_SERVER = 1 << 1,
 };
 
 struct search {
 	struct builtin_ctx *ctx;
-	const struct certificate *certs; /* the first is trusted */
-	X509 **parsed; /* the same */
+	const struct certificate *certs; /* the first is the trusted root */
+	X509 **parsed; /* OpenSSL's form of `certs` */
 	size_t n;
 	const struct verify_options *options;
-	size_t chain[SIGNATURES_MAX + 2]; /* numbers of certificates */
+	size_t chain[SIGNATURES_MAX + 2]; /* indexes into `certs` */
 	size_t depth;
 	unsigned signatures;
 	enum builtin_status status;
 };
 
 static bool
-same(struct der a, struct der b)
+bytes_equal(struct der a, struct der b)
 {
 	return a.len == b.len && (a.len == 0 || memcmp(a.p, b.p, a.len) == 0);
 }
@@ -64,7 +65,7 @@ eq_lower(struct str a, struct str b)
 	return true;
 }
 
-/* Is it a host's name; a pattern may begin with "*."? */
+/* Returns true for a valid host name. A pattern may start with "*.". */
 static bool
 is_host(struct str s, bool pattern)
 {
@@ -127,10 +128,10 @@ is_for_host(const struct certificate *cert, struct str host)
 	return false;
 }
 
-/* -- what authorities may say of names --------------------------------------- */
+/* -- name constraints -- */
 
-/* Is the name in the domain, or below it? One with a dot before it has only what is
- * below. */
+/* Returns true if the name equals the domain or is below it. A domain with a
+ * leading dot matches only subdomains. */
 static bool
 in_domain(struct str name, struct str domain)
 {
@@ -145,9 +146,10 @@ in_domain(struct str name, struct str domain)
 	    (domain.p[0] == '.' || name.len == domain.len || end.p[-1] == '.');
 }
 
-/* Would "*.a.b" be a name of the domain "x.a.b", which is left out? */
+/* Returns true if a wildcard such as "*.a.b" could match the excluded domain
+ * "x.a.b". */
 static bool
-could_be_in(struct str name, struct str domain)
+wildcard_overlaps(struct str name, struct str domain)
 {
 	ptrdiff_t dot = str_find(domain, STR("."), 0);
 
@@ -174,7 +176,7 @@ in_network(struct str name, struct value network)
 	return ok;
 }
 
-/* The kinds of names, and what an authority says of them. */
+/* The name types and their constraint fields. */
 static const struct names {
 	const char *names, *permitted, *excluded;
 	char kind;
@@ -186,8 +188,8 @@ static const struct names {
 	{ "IPAddresses", "PermittedIPRanges", "ExcludedIPRanges", 'i' },
 };
 
-/* Is it a mail address whose parts are what they look like? Quotes and escapes can hide
- * where the domain begins, and write one name in many ways. */
+/* Returns true for an email address without quotes or escapes. These could hide
+ * where the domain starts, or spell one name in several ways. */
 static bool
 is_plain_mail(struct str s)
 {
@@ -219,7 +221,7 @@ in_tree(char kind, struct str name, struct value tree, bool excluded)
 	if (kind == 'e')
 		name = str_tail(name, (size_t)str_find(name, STR("@"), 0) + 1);
 	return in_domain(name, value_str(tree)) ||
-	    (excluded && could_be_in(name, value_str(tree)));
+	    (excluded && wildcard_overlaps(name, value_str(tree)));
 }
 
 static bool
@@ -231,9 +233,10 @@ in_trees(char kind, struct str name, struct value trees, bool excluded)
 	return false;
 }
 
-/* The host of a URI, as constraints mean it; none where it is an address. */
+/* Gets the host of the i-th URI for constraint checks. Returns false if it is
+ * missing or an IP address. */
 static bool
-host_of(const struct certificate *cert, uint32_t i, struct str *ret)
+uri_host(const struct certificate *cert, uint32_t i, struct str *ret)
 {
 	struct value uris = field(cert, "URIs");
 	struct str host = value_str(*value_object_get_c(uris.items[i], "Host"));
@@ -249,41 +252,42 @@ host_of(const struct certificate *cert, uint32_t i, struct str *ret)
 	return !ip_parse(host, &ip, &v4);
 }
 
-/* The part of a name that constraints mean; false: they cannot be held against it. */
+/* Gets the part of a name that constraints apply to. Returns false if the name
+ * cannot be checked. */
 static bool
-take_name(const struct certificate *cert, const struct names *of, uint32_t i,
-    struct str *ret)
+constrained_name(const struct certificate *cert, const struct names *type,
+    uint32_t i, struct str *ret)
 {
-	*ret = value_str(field(cert, of->names).items[i]);
-	if (of->kind == 'u' && !host_of(cert, i, ret))
+	*ret = value_str(field(cert, type->names).items[i]);
+	if (type->kind == 'u' && !uri_host(cert, i, ret))
 		return false;
-	return of->kind == 'i' || (of->kind == 'e' ? is_plain_mail(*ret) :
+	return type->kind == 'i' || (type->kind == 'e' ? is_plain_mail(*ret) :
 	    domain_is_valid(*ret, false));
 }
 
-/* May the authority speak for the certificate's names? */
+/* Returns true if the CA's name constraints permit all names of the certificate. */
 static bool
 allows_names(struct search *s, const struct certificate *authority,
     const struct certificate *cert)
 {
 	for (size_t k = 0; k < ARRAY_LEN(names); k++) {
 		struct value list = field(cert, names[k].names);
-		struct value yes = field(authority, names[k].permitted);
-		struct value no = field(authority, names[k].excluded);
+		struct value permitted = field(authority, names[k].permitted);
+		struct value excluded = field(authority, names[k].excluded);
 
 		for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len;
 		    i++) {
 			struct str name;
 
 			if (!builtin_work(s->ctx, NAME_WORK *
-			    (1 + (uint64_t)yes.len + no.len)))
+			    (1 + (uint64_t)permitted.len + excluded.len)))
 				s->status = BUILTIN_HALT;
 			if (s->status != BUILTIN_OK ||
-			    !take_name(cert, &names[k], i, &name) ||
-			    (yes.tag == VALUE_ARRAY &&
-			    !in_trees(names[k].kind, name, yes, false)) ||
-			    (no.tag == VALUE_ARRAY &&
-			    in_trees(names[k].kind, name, no, true)))
+			    !constrained_name(cert, &names[k], i, &name) ||
+			    (permitted.tag == VALUE_ARRAY &&
+			    !in_trees(names[k].kind, name, permitted, false)) ||
+			    (excluded.tag == VALUE_ARRAY &&
+			    in_trees(names[k].kind, name, excluded, true)))
 				return false;
 		}
 	}
@@ -301,7 +305,7 @@ has_name_constraints(const struct certificate *cert)
 }
 
 static bool
-names_hold(struct search *s)
+check_name_constraints(struct search *s)
 {
 	for (size_t i = 0; i < s->depth; i++) {
 		const struct certificate *authority = &s->certs[s->chain[i]];
@@ -315,11 +319,12 @@ names_hold(struct search *s)
 	return true;
 }
 
-/* -- a chain as a whole ---------------------------------------------------- */
+/* -- whole-chain checks -- */
 
-/* Who names what a key is for, limits all below it. */
+/* Checks extended key usages. A certificate that lists any restricts all
+ * certificates below it. */
 static bool
-usages_hold(const struct search *s)
+check_key_usages(const struct search *s)
 {
 	uint32_t left = s->options->usages;
 
@@ -347,9 +352,9 @@ usages_hold(const struct search *s)
 	return true;
 }
 
-/* Who limits policies must have left one; any will do. */
+/* Checks that at least one policy remains if the chain has policy constraints. */
 static bool
-policies_hold(const struct search *s)
+check_policies(const struct search *s)
 {
 	STACK_OF(ASN1_OBJECT) *any = sk_ASN1_OBJECT_new_null();
 	STACK_OF(X509) *chain = sk_X509_new_null();
@@ -371,10 +376,11 @@ policies_hold(const struct search *s)
 	return ok;
 }
 
-/* -- the search ------------------------------------------------------------ */
+/* -- path building -- */
 
 static bool
-holds(const struct search *s, const struct certificate *cert, bool between)
+certificate_is_valid(const struct search *s, const struct certificate *cert,
+    bool intermediate)
 {
 	const struct verify_options *o = s->options;
 
@@ -382,13 +388,13 @@ holds(const struct search *s, const struct certificate *cert, bool between)
 	    o->now_s > cert->until_s ||
 	    (o->now_s == cert->until_s && o->now_ns > 0))
 		return false;
-	if (between && (!cert->has_constraints || !cert->is_authority))
+	if (intermediate && (!cert->has_constraints || !cert->is_authority))
 		return false;
 	return !cert->has_constraints || cert->path_max < 0 ||
 	    (int64_t)s->depth - 1 <= cert->path_max;
 }
 
-/* Signatures by digests that are broken, and short keys, prove nothing. */
+/* Verifies a signature. Rejects broken hash algorithms and weak RSA keys. */
 static bool
 is_signed_by(const struct search *s, size_t child, size_t parent)
 {
@@ -411,7 +417,8 @@ is_signed_by(const struct search *s, size_t child, size_t parent)
 	return ok;
 }
 
-/* The same owner with the same key and names need not come twice. */
+/* Detects loops: returns true if the chain has a certificate with the same
+ * subject, key and alternative names. */
 static bool
 is_in_chain(const struct search *s, size_t at)
 {
@@ -420,31 +427,31 @@ is_in_chain(const struct search *s, size_t at)
 	for (size_t i = 0; i < s->depth; i++) {
 		const struct certificate *b = &s->certs[s->chain[i]];
 
-		if (!same(a->subject, b->subject) ||
-		    !same(a->key_info, b->key_info))
+		if (!bytes_equal(a->subject, b->subject) ||
+		    !bytes_equal(a->key_info, b->key_info))
 			continue;
 		if ((a->names.p == NULL) != (b->names.p == NULL))
 			return false;
-		if (a->names.p == NULL || same(a->names, b->names))
+		if (a->names.p == NULL || bytes_equal(a->names, b->names))
 			return true;
 	}
 	return false;
 }
 
-/* How likely the key is the one that signed: the likelier are tried first. */
+/* Ranks a candidate issuer by key identifier. Lower ranks are tried first. */
 static unsigned
-likelihood(const struct certificate *child, const struct certificate *parent)
+issuer_rank(const struct certificate *child, const struct certificate *parent)
 {
-	if (same(child->issuer_id, parent->subject_id))
+	if (bytes_equal(child->issuer_id, parent->subject_id))
 		return 0;
 	return child->issuer_id.len == 0 || parent->subject_id.len == 0 ? 1 : 2;
 }
 
-static bool extend(struct search *s);
+static bool extend_chain(struct search *s);
 
-/* Does a way lead over this one? */
+/* Returns true if the chain can be completed through certificate `at`. */
 static bool
-try(struct search *s, size_t at)
+try_issuer(struct search *s, size_t at)
 {
 	size_t child = s->chain[s->depth - 1];
 	bool root = at == 0, ok;
@@ -457,32 +464,34 @@ try(struct search *s, size_t at)
 		s->status = BUILTIN_HALT;
 		return false;
 	}
-	if (!is_signed_by(s, child, at) || !holds(s, &s->certs[at], !root))
+	if (!is_signed_by(s, child, at) ||
+	    !certificate_is_valid(s, &s->certs[at], !root))
 		return false;
 	s->chain[s->depth++] = at;
-	ok = root ? policies_hold(s) && usages_hold(s) && names_hold(s) :
-	    extend(s);
+	ok = root ? check_policies(s) && check_key_usages(s) &&
+		check_name_constraints(s) :
+		    extend_chain(s);
 	if (!ok)
 		s->depth--;
 	return ok;
 }
 
-/* Looks for who issued the last of the chain. It calls itself once for each
- * signature that holds, and these are counted. */
+/* Searches for the issuer of the chain's last certificate. Each recursion
+ * checks a signature, so SIGNATURES_MAX bounds the depth. */
 static bool
-extend(struct search *s)
+extend_chain(struct search *s)
 {
 	const struct certificate *last = &s->certs[s->chain[s->depth - 1]];
 
 	for (unsigned pass = 0; pass < 6; pass++) {
-		/* First the one that is trusted, then those between. */
+		/* Try the root first, then the intermediates. */
 		size_t from = pass < 3 ? 0 : 1, to = pass < 3 ? 1 : s->n - 1;
 
 		for (size_t i = from; i < to; i++)
-			if (same(last->issuer, s->certs[i].subject) &&
-			    likelihood(last, &s->certs[i]) == pass % 3 &&
+			if (bytes_equal(last->issuer, s->certs[i].subject) &&
+			    issuer_rank(last, &s->certs[i]) == pass % 3 &&
 			    s->signatures <= SIGNATURES_MAX &&
-			    s->status == BUILTIN_OK && try(s, i))
+			    s->status == BUILTIN_OK && try_issuer(s, i))
 				return true;
 	}
 	return false;
@@ -505,14 +514,14 @@ certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs,
 		ok = ok && s.parsed[i] != NULL;
 	}
 	ERR_clear_error();
-	ok = ok && holds(&s, &certs[n - 1], false) &&
+	ok = ok && certificate_is_valid(&s, &certs[n - 1], false) &&
 	    is_for_host(&certs[n - 1], options->host);
 	s.chain[0] = n - 1;
 	s.depth = 1;
-	if (ok && same(certs[0].raw, certs[n - 1].raw))
-		ok = policies_hold(&s) && usages_hold(&s);
+	if (ok && bytes_equal(certs[0].raw, certs[n - 1].raw))
+		ok = check_policies(&s) && check_key_usages(&s);
 	else
-		ok = ok && extend(&s);
+		ok = ok && extend_chain(&s);
 	for (size_t i = 0; ok && i < s.depth; i++)
 		list_add(ctx, ret,
 		    certificate_value(ctx, &certs[s.chain[i]], strings));

@@ -1,6 +1,6 @@
 /* Helpers that construct, compare and print AST nodes for the compiler stages. */
 #include "rego/compile/internal.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/print.h"
 
 static struct ast_term *

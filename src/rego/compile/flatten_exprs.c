@@ -3,7 +3,7 @@
  * heads, and finally those in operands. */
 #include "rego/compile/capabilities.h"
 #include "rego/compile/internal.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 
 /* Composite parts of head refs */
 

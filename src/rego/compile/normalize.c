@@ -1,7 +1,7 @@
 /* The first compiler stage: normalizes syntax variants, enforces the size
  * limits that later stages rely on, and sets each rule's HAS_* flags. */
 #include "rego/compile/internal.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 
 struct normalizer {
 	struct compiler *c;

@@ -1,7 +1,7 @@
 /* Options for compiling Rego modules and queries. */
 #pragma once
 
-#include "rego/builtin/host.h"
+#include "rego/builtin/host_interface.h"
 #include "value/value.h"
 
 /* The phases whose completion is reported to the caller, which can time them.

@@ -1,8 +1,8 @@
-/* Lists of terms: arrays, sets, objects, arguments; comprehensions; template
+/* Formats arrays, sets, objects, argument lists, comprehensions and template
  * strings.
  *
- * What stood on several lines is written with each of its lines on one, the
- * brackets on lines of their own and a comma behind the last entry. */
+ * A multi-line list keeps its line breaks. Its brackets go on separate lines
+ * and it gets a trailing comma. */
 #include <stdlib.h>
 
 #include "rego/format/writer.h"
@@ -24,10 +24,10 @@ entries_of(struct writer *w, const struct ast_list *list, size_t from,
 	return entries;
 }
 
-/* The place of a generated variable tells nothing; nor does, for OPA, that of
- * the operator in `-x`. */
+/* Detects terms without a meaningful location: generated variables and, as in
+ * OPA, the operator of `-x`. */
 static bool
-placeless_term(struct ast_visitor *visitor, struct ast_term *term)
+find_unlocated_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	bool *found = visitor->ctx;
 
@@ -40,12 +40,13 @@ placeless_term(struct ast_visitor *visitor, struct ast_term *term)
 	return *found;
 }
 
-/* OPA does not look for such in objects. */
+/* Returns true if an entry lacks a location. As in OPA, object entries are not
+ * checked. */
 static bool
-has_placeless(const struct entries *entries)
+has_unlocated(const struct entries *entries)
 {
 	bool found = false;
-	struct ast_visitor visitor = { .term = placeless_term, .ctx = &found };
+	struct ast_visitor visitor = { .term = find_unlocated_term, .ctx = &found };
 
 	for (size_t i = 0; i < entries->n && !found; i++)
 		if (entries->items[i].val == NULL)
@@ -53,31 +54,31 @@ has_placeless(const struct entries *entries)
 	return found;
 }
 
-struct placed {
+struct indexed_pair {
 	struct ast_pair pair;
 	size_t at;
 };
 
 static int
-placed_cmp(const void *a, const void *b)
+indexed_pair_cmp(const void *a, const void *b)
 {
-	const struct placed *x = a, *y = b;
+	const struct indexed_pair *x = a, *y = b;
 	int c = loc_cmp(x->pair.key->loc, y->pair.key->loc);
 
 	return c != 0 ? c : (x->at > y->at) - (x->at < y->at);
 }
 
-/* Back into the order of the source. */
+/* Restores the source order of the entries. */
 static void
-sort_by_place(struct writer *w, struct entries *entries)
+sort_by_location(struct writer *w, struct entries *entries)
 {
-	struct placed *items = arena_array(w->arena, entries->n,
+	struct indexed_pair *items = arena_array(w->arena, entries->n,
 	    sizeof(*items));
 
 	for (size_t i = 0; i < entries->n; i++)
-		items[i] = (struct placed){ entries->items[i], i };
+		items[i] = (struct indexed_pair){ entries->items[i], i };
 	if (entries->n > 1)
-		qsort(items, entries->n, sizeof(*items), placed_cmp);
+		qsort(items, entries->n, sizeof(*items), indexed_pair_cmp);
 	for (size_t i = 0; i < entries->n; i++)
 		entries->items[i] = items[i].pair;
 }
@@ -103,7 +104,7 @@ comment_between(const struct writer *w, unsigned above, unsigned below)
 	return false;
 }
 
-/* Does a newline stand before the first entry? */
+/* Returns true if a newline precedes the first entry. */
 static bool
 newline_first(const struct entries *entries, const struct ast_loc *loc)
 {
@@ -119,66 +120,67 @@ newline_first(const struct entries *entries, const struct ast_loc *loc)
 	return newline != NULL && newline > loc->text.p;
 }
 
-/* A union in a list would read as a comprehension. */
+/* Writes a list element. With `group`, parenthesizes a union, which would
+ * otherwise parse as a comprehension. */
 static enum written
 write_member(struct writer *w, const struct ast_term *term, bool group)
 {
-	enum written how;
+	enum written status;
 
 	group = group && is_union(term);
 	if (group)
 		write_c(w, "(");
-	how = write_term(w, term);
+	status = write_term(w, term);
 	if (group)
 		write_c(w, ")");
-	return how;
+	return status;
 }
 
 static enum written
 write_entry(struct writer *w, const struct entries *entries, size_t i)
 {
 	const struct ast_pair *pair = &entries->items[i];
-	enum written how;
+	enum written status;
 
 	if (pair->val == NULL)
 		return write_member(w, pair->key,
 		    entries->group_unions || loc_begins(pair->key->loc, '('));
-	how = write_member(w, pair->key, true);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_member(w, pair->key, true);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, ": ");
 	return write_member(w, pair->val, true);
 }
 
 static enum written
-write_all(struct writer *w, const struct entries *entries, bool placeless)
+write_all(struct writer *w, const struct entries *entries, bool unlocated)
 {
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
-	for (size_t i = 0; i < entries->n && how == WRITTEN; i++) {
-		if (!placeless && begins_line(entries, i)) {
+	for (size_t i = 0; i < entries->n && status == WRITTEN; i++) {
+		if (!unlocated && begins_line(entries, i)) {
 			write_c(w, ",");
 			line_end(w);
 			line_start(w);
 		} else if (i > 0) {
 			write_c(w, ", ");
 		}
-		how = write_entry(w, entries, i);
+		status = write_entry(w, entries, i);
 	}
-	return how;
+	return status;
 }
 
 enum written
 write_entries(struct writer *w, struct entries *entries,
     const struct ast_loc *loc, unsigned close_row)
 {
-	bool placeless = has_placeless(entries);
+	bool unlocated = has_unlocated(entries);
 	bool lines = false;
-	enum written how;
+	enum written status;
 
-	if (!placeless)
-		sort_by_place(w, entries);
-	for (size_t i = 0; i < entries->n && !placeless; i++)
+	if (!unlocated)
+		sort_by_location(w, entries);
+	for (size_t i = 0; i < entries->n && !unlocated; i++)
 		lines = lines || begins_line(entries, i);
 	if (!lines && comment_between(w, loc->row, close_row))
 		return WRITTEN_RAW;
@@ -189,31 +191,31 @@ write_entries(struct writer *w, struct entries *entries,
 		level_up(w);
 		line_start(w);
 	}
-	how = write_all(w, entries, placeless);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_all(w, entries, unlocated);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	if (!lines)
 		return WRITTEN;
 	write_c(w, ",");
 	line_end(w);
-	how = comments_to(w, close_row);
-	if (how == WRITTEN)
-		how = level_down(w);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = comments_to(w, close_row);
+	if (status == WRITTEN)
+		status = level_down(w);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	line_start(w);
 	return WRITTEN;
 }
 
 /* -- comprehensions ------------------------------------------------------- */
 
-/* Expressions on more than one line? */
+/* Returns true if the body's expressions start on more than one line. */
 static bool
-body_has_lines(const struct ast_body *body)
+body_is_multiline(const struct ast_body *body)
 {
-	bool placeless = false;
-	struct ast_visitor visitor = { .term = placeless_term,
-		.ctx = &placeless };
+	bool unlocated = false;
+	struct ast_visitor visitor = { .term = find_unlocated_term,
+		.ctx = &unlocated };
 	struct ast_body copy = *body;
 	size_t i = 1;
 
@@ -223,26 +225,26 @@ body_has_lines(const struct ast_body *body)
 	if (i >= body->n)
 		return false;
 	ast_walk_body(&visitor, &copy);
-	return !placeless;
+	return !unlocated;
 }
 
 static enum written
 write_closure_lines(struct writer *w, const struct ast_body *body,
     unsigned close_row)
 {
-	enum written how, down;
+	enum written status, down;
 
 	line_end(w);
 	level_up(w);
-	how = write_body(w, body);
-	if (how == WRITTEN) {
-		how = comments_to(w, close_row);
-		if (how != WRITTEN)
-			lose_comments(w, how);
+	status = write_body(w, body);
+	if (status == WRITTEN) {
+		status = comments_to(w, close_row);
+		if (status != WRITTEN)
+			lose_comments(w, status);
 	}
 	down = level_down(w);
 	line_start(w);
-	return how == WRITTEN ? down : how;
+	return status == WRITTEN ? down : status;
 }
 
 enum written
@@ -250,23 +252,23 @@ write_closure(struct writer *w, const struct ast_body *body,
     const char *brackets, unsigned head_row, const struct ast_loc *open)
 {
 	unsigned close_row = closing_row(open, NULL, brackets);
-	enum written how;
+	enum written status;
 
-	if (body->exprs[0]->loc->row > head_row || body_has_lines(body))
+	if (body->exprs[0]->loc->row > head_row || body_is_multiline(body))
 		return write_closure_lines(w, body, close_row);
 	write_c(w, " ");
 	for (size_t i = 0; i < body->n; i++) {
 		if (i > 0)
 			write_c(w, "; ");
-		how = write_expr(w, body->exprs[i]);
-		if (how != WRITTEN)
-			return how;
+		status = write_expr(w, body->exprs[i]);
+		if (status != WRITTEN)
+			return status;
 	}
-	how = comments_to(w, close_row);
-	return how == WRITTEN ? how : lose_comments(w, how);
+	status = comments_to(w, close_row);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
-/* From the element, or an object's value, on. */
+/* Writes a comprehension from its element or object value on. */
 static enum written
 write_comp_rest(struct writer *w, const struct ast_term *comp,
     unsigned head_row, const char *brackets)
@@ -274,15 +276,15 @@ write_comp_rest(struct writer *w, const struct ast_term *comp,
 	const struct ast_term *term = comp->comp->term;
 	bool group = term->kind == TERM_CALL &&
 	    (is_union(term) || loc_begins(term->loc, '('));
-	enum written how;
+	enum written status;
 
 	if (head_row > comp->loc->row) {
 		line_end(w);
 		line_start(w);
 	}
-	how = write_term_group(w, term, group);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_term_group(w, term, group);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " |");
 	return write_closure(w, &comp->comp->body, brackets, head_row,
 	    comp->loc);
@@ -293,18 +295,18 @@ write_comp(struct writer *w, const struct ast_term *comp)
 {
 	const char *brackets = comp->kind == TERM_ARRAY_COMP ? "[]" : "{}";
 	struct ast_term *term = comp->comp->term;
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	if (comp->comp->key != NULL) {
-		/* The value stays behind its key. */
+		/* Keep the value on the key's line. */
 		struct ast_loc *loc = arena_memdup(w->arena, term->loc,
 		    sizeof(*loc));
 
 		loc->row = comp->loc->row;
 		term->loc = loc;
-		how = write_member(w, comp->comp->key, true);
-		if (how != WRITTEN)
-			return lose_comments(w, how);
+		status = write_member(w, comp->comp->key, true);
+		if (status != WRITTEN)
+			return lose_comments(w, status);
 		write_c(w, ": ");
 	}
 	return write_comp_rest(w, comp, term->loc->row, brackets);
@@ -315,11 +317,11 @@ write_comp(struct writer *w, const struct ast_term *comp)
 static enum written
 write_empty_set(struct writer *w, const struct ast_term *term)
 {
-	enum written how;
+	enum written status;
 
 	write_c(w, "set()");
-	how = comments_to(w, closing_row(term->loc, NULL, "()"));
-	return how == WRITTEN ? how : lose_comments(w, how);
+	status = comments_to(w, closing_row(term->loc, NULL, "()"));
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 static enum written
@@ -341,22 +343,23 @@ write_collection(struct writer *w, const struct ast_term *term)
 {
 	bool array = term->kind == TERM_ARRAY || term->kind == TERM_ARRAY_COMP;
 	const char *brackets = array ? "[]" : "{}";
-	enum written how;
+	enum written status;
 
 	if (term->kind == TERM_SET && term->list.n == 0)
 		return write_empty_set(w, term);
 	write_c(w, array ? "[" : "{");
 	if (ast_is_comp(term))
-		how = write_comp(w, term);
+		status = write_comp(w, term);
 	else
-		how = write_list(w, term, brackets);
+		status = write_list(w, term, brackets);
 	write_c(w, array ? "]" : "}");
-	return how;
+	return status;
 }
 
 /* -- template strings ----------------------------------------------------- */
 
-/* Text in a template: the source's escapes are gone, `\{` is written anew. */
+/* Writes template text. The parser has decoded the escapes, so they are
+ * regenerated, including `\{`. */
 static void
 write_text(struct writer *w, const struct ast_term *term, bool raw)
 {
@@ -380,7 +383,7 @@ write_text(struct writer *w, const struct ast_term *term, bool raw)
 	buf_fini(&quoted);
 }
 
-/* Is a comment the last thing before the expression? */
+/* Returns true if a comment directly precedes the expression. */
 static bool
 comment_before(const struct writer *w, const struct ast_expr *expr)
 {
@@ -400,7 +403,8 @@ comment_before(const struct writer *w, const struct ast_expr *expr)
 	return p == expr->loc->text.p;
 }
 
-/* A constant becomes text, unless a comment would get lost. */
+/* Returns true if a template part can be written as literal text: it is a
+ * constant and no comment would be lost. */
 static bool
 is_text(const struct writer *w, const struct ast_term *term,
     const struct ast_expr *part)
@@ -415,7 +419,7 @@ write_template_expr(struct writer *w, const struct ast_expr *expr,
     const struct ast_expr *next)
 {
 	struct comments comments;
-	enum written how;
+	enum written status;
 
 	write_c(w, "{");
 	level_up(w);
@@ -430,9 +434,9 @@ write_template_expr(struct writer *w, const struct ast_expr *expr,
 			write_comments(w, &comments);
 		}
 	}
-	how = write_expr(w, expr);
-	if (how != WRITTEN)
-		return how;
+	status = write_expr(w, expr);
+	if (status != WRITTEN)
+		return status;
 	if (next != NULL) {
 		comments = take_above(w, next->loc->row);
 		if (comments.n > 0) {
@@ -450,20 +454,20 @@ write_template(struct writer *w, const struct ast_term *term)
 {
 	const struct ast_body *parts = &term->parts;
 	const char *quote = term->is_raw ? "`" : "\"";
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	write_c(w, "$");
 	write_c(w, quote);
-	for (size_t i = 0; i < parts->n && how == WRITTEN; i++) {
+	for (size_t i = 0; i < parts->n && status == WRITTEN; i++) {
 		const struct ast_expr *part = parts->exprs[i];
 
 		if (is_text(w, term, part))
 			write_text(w, part->term, term->is_raw);
 		else
-			how = write_template_expr(w, part,
+			status = write_template_expr(w, part,
 			    i + 1 < parts->n ? parts->exprs[i + 1] : NULL);
 	}
-	if (how == WRITTEN)
+	if (status == WRITTEN)
 		write_c(w, quote);
-	return how;
+	return status;
 }

@@ -1,4 +1,4 @@
-/* Expressions and bodies. */
+/* Formats expressions and bodies, including `some`, `every` and `with`. */
 #include "rego/format/writer.h"
 
 /* -- some and every ------------------------------------------------------- */
@@ -8,12 +8,12 @@ write_some(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_list *symbols = &expr->symbols;
 	unsigned row = expr->loc->row;
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	write_c(w, "some ");
 	if (symbols->items[0]->kind == TERM_CALL) {
-		how = write_in(w, &symbols->items[0]->list, false, expr->loc);
-		return how == WRITTEN ? how : lose_comments(w, how);
+		status = write_in(w, &symbols->items[0]->list, false, expr->loc);
+		return status == WRITTEN ? status : lose_comments(w, status);
 	}
 	for (size_t i = 0; i < symbols->n; i++) {
 		const struct ast_term *symbol = symbols->items[i];
@@ -26,39 +26,39 @@ write_some(struct writer *w, const struct ast_expr *expr)
 		} else if (i > 0) {
 			write_c(w, " ");
 		}
-		how = write_term(w, symbol);
-		if (how != WRITTEN)
-			return lose_comments(w, how);
+		status = write_term(w, symbol);
+		if (status != WRITTEN)
+			return lose_comments(w, status);
 		if (i + 1 < symbols->n)
 			write_c(w, ",");
 	}
-	return how;
+	return status;
 }
 
 static enum written
 write_every(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_every *every = expr->every;
-	enum written how;
+	enum written status;
 
 	write_c(w, "every ");
 	if (every->key != NULL) {
-		how = write_term(w, every->key);
-		if (how != WRITTEN)
-			return lose_comments(w, how);
+		status = write_term(w, every->key);
+		if (status != WRITTEN)
+			return lose_comments(w, status);
 		write_c(w, ", ");
 	}
-	how = write_term(w, every->value);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_term(w, every->value);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " in ");
-	how = write_term_before_brace(w, every->domain);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_term_before_brace(w, every->domain);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " {");
-	how = write_closure(w, &every->body, "{}", expr->loc->row, expr->loc);
-	if (how == WRITTEN_NOT)
-		return lose_comments(w, how);
+	status = write_closure(w, &every->body, "{}", expr->loc->row, expr->loc);
+	if (status == WRITTEN_NOT)
+		return lose_comments(w, status);
 	if (every->body.n == 1 &&
 	    every->body.exprs[0]->loc->row == expr->loc->row)
 		write_c(w, " ");
@@ -71,46 +71,46 @@ write_every(struct writer *w, const struct ast_expr *expr)
 static enum written
 write_with(struct writer *w, const struct ast_with *with, bool own_line)
 {
-	enum written how = comments_to(w, with->loc.row);
+	enum written status = comments_to(w, with->loc.row);
 
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, own_line ? "with " : " with ");
-	how = write_term(w, with->target);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_term(w, with->target);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " as ");
-	how = write_term(w, with->value);
-	/* A value written raw is written. */
-	return how == WRITTEN_RAW ? WRITTEN : how;
+	status = write_term(w, with->value);
+	/* A value that was written verbatim counts as success. */
+	return status == WRITTEN_RAW ? WRITTEN : status;
 }
 
-/* The first `with` stays behind the expression, the others on their lines,
- * one level deeper. */
+/* Writes the `with` modifiers. Those on the expression's last line stay there;
+ * the others keep their own lines, indented one level. */
 static enum written
 write_withs(struct writer *w, const struct ast_expr *expr)
 {
 	unsigned last = terms_end_row(expr);
-	bool deeper = false;
-	enum written how = WRITTEN;
+	bool indented = false;
+	enum written status = WRITTEN;
 
-	for (size_t i = 0; i < expr->n_with && how == WRITTEN; i++) {
+	for (size_t i = 0; i < expr->n_with && status == WRITTEN; i++) {
 		const struct ast_with *with = &expr->with[i];
 		bool own_line = with->loc.row > last;
 
 		if (own_line) {
-			if (!deeper)
+			if (!indented)
 				level_up(w);
-			deeper = true;
+			indented = true;
 			line_end(w);
 			line_start(w);
 			last = with->loc.row;
 		}
-		how = write_with(w, with, own_line);
+		status = write_with(w, with, own_line);
 	}
-	if (deeper && level_down(w) != WRITTEN)
+	if (indented && level_down(w) != WRITTEN)
 		return WRITTEN_NOT;
-	return how;
+	return status;
 }
 
 /* -- expressions ---------------------------------------------------------- */
@@ -118,7 +118,7 @@ write_withs(struct writer *w, const struct ast_expr *expr)
 static enum written
 write_kind(struct writer *w, const struct ast_expr *expr)
 {
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	switch (expr->kind) {
 	case EXPR_CALL:
@@ -126,20 +126,20 @@ write_kind(struct writer *w, const struct ast_expr *expr)
 	case EXPR_TERM:
 		return write_term(w, expr->term);
 	case EXPR_SOME:
-		how = write_some(w, expr);
+		status = write_some(w, expr);
 		break;
 	case EXPR_EVERY:
-		how = write_every(w, expr);
+		status = write_every(w, expr);
 		break;
 	case EXPR_NOT_BODY:
-		how = write_not_body(w, expr);
+		status = write_not_body(w, expr);
 		break;
 	case EXPR_AND:
 	case EXPR_OR:
-		how = write_logic(w, expr);
+		status = write_logic(w, expr);
 		break;
 	}
-	return how == WRITTEN ? how : lose_comments(w, how);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 enum written
@@ -148,13 +148,13 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	bool group = w->group_expr == expr;
 	bool negated_group = expr->negated &&
 	    (ast_is_logic(expr) || (w->style.v2 && expr_leads_brace(expr)));
-	enum written how;
+	enum written status;
 
 	if (group)
 		w->group_expr = NULL;
-	how = comments_to(w, expr->loc->row);
-	if (how != WRITTEN)
-		return how;
+	status = comments_to(w, expr->loc->row);
+	if (status != WRITTEN)
+		return status;
 	if (!w->in_line)
 		line_start(w);
 	if (expr->negated)
@@ -163,9 +163,9 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 		write_c(w, "(");
 	if (group)
 		write_c(w, "(");
-	how = write_kind(w, expr);
-	if (how != WRITTEN)
-		return how;
+	status = write_kind(w, expr);
+	if (status != WRITTEN)
+		return status;
 	if (group)
 		write_c(w, ")");
 	if (negated_group)
@@ -176,10 +176,10 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 enum written
 write_body(struct writer *w, const struct ast_body *body)
 {
-	enum written how = comments_to(w, body->exprs[0]->loc->row);
+	enum written status = comments_to(w, body->exprs[0]->loc->row);
 
-	if (how != WRITTEN)
-		return how;
+	if (status != WRITTEN)
+		return status;
 	for (size_t i = 0; i < body->n; i++) {
 		const struct ast_expr *expr = body->exprs[i];
 
@@ -189,10 +189,10 @@ write_body(struct writer *w, const struct ast_body *body)
 		line_start(w);
 		if (i > 0)
 			group_leading_minus(w, expr);
-		how = write_expr(w, expr);
+		status = write_expr(w, expr);
 		line_end(w);
-		if (how == WRITTEN_NOT)
-			return how;
+		if (status == WRITTEN_NOT)
+			return status;
 	}
 	return WRITTEN;
 }

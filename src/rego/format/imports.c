@@ -1,8 +1,9 @@
-/* Imports: which ones the result needs, in what order. */
+/* Formats imports: adds and removes keyword imports for the target Rego
+ * versions, and sorts each group. */
 #include <stdlib.h>
 
 #include "rego/format/writer.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 
 static struct str
 path_part(const struct ast_import *import, size_t i)
@@ -49,7 +50,7 @@ is_v1_or_v2(const struct ast_import *import)
 }
 
 static struct str
-future_word(const struct ast_import *import)
+future_keyword(const struct ast_import *import)
 {
 	if (import->path->list.n != 3 || !is_future(import) ||
 	    !str_eq_c(path_part(import, 1), "keywords"))
@@ -60,7 +61,7 @@ future_word(const struct ast_import *import)
 struct str
 import_keyword(const struct ast_import *import)
 {
-	return import->alias.len == 0 ? future_word(import) : STR("");
+	return import->alias.len == 0 ? future_keyword(import) : STR("");
 }
 
 /* -- adding and dropping -------------------------------------------------- */
@@ -98,8 +99,7 @@ new_part(struct writer *w, enum ast_term_kind kind, const char *name)
 	return term;
 }
 
-/* Adds an import of the parts (the last may be NULL), below the last import
- * of its kind. */
+/* Adds an import after the last future or rego.v1 import. `third` may be NULL. */
 static void
 add(struct writer *w, struct import_lines *lines, const char *root,
     const char *second, const char *third)
@@ -127,14 +127,15 @@ add(struct writer *w, struct import_lines *lines, const char *root,
 	    ((struct import_line){ .import = import, .is_new = true }));
 }
 
-/* `every` brings `in` along. */
+/* Adds a future keyword import unless an existing one covers it. `every`
+ * implies `in`. */
 static void
 ensure_keyword(struct writer *w, struct import_lines *lines,
     const char *keyword)
 {
 	for (size_t i = 0; i < lines->n; i++) {
 		const struct ast_import *import = lines->items[i].import;
-		struct str word = future_word(import);
+		struct str word = future_keyword(import);
 
 		if (import_is(import, "future", "keywords") ||
 		    str_eq_c(word, keyword) ||
@@ -147,8 +148,8 @@ ensure_keyword(struct writer *w, struct import_lines *lines,
 static const struct {
 	const char *word;
 	enum needs need;
-	bool in_v1; /* a keyword of v1 anyway */
-} needed_words[] = {
+	bool in_v1; /* already a keyword in v1 */
+} required_keywords[] = {
 	{ "and", NEEDS_AND, false },
 	{ "every", NEEDS_EVERY, true },
 	{ "in", NEEDS_IN, true },
@@ -157,18 +158,18 @@ static const struct {
 };
 
 static void
-ensure_needs(struct writer *w, struct import_lines *lines, unsigned needs,
+ensure_keywords(struct writer *w, struct import_lines *lines, unsigned needs,
     bool v1)
 {
-	for (size_t i = 0; i < ARRAY_LEN(needed_words); i++)
-		if ((needs & needed_words[i].need) != 0 &&
-		    !(v1 && needed_words[i].in_v1))
-			ensure_keyword(w, lines, needed_words[i].word);
+	for (size_t i = 0; i < ARRAY_LEN(required_keywords); i++)
+		if ((needs & required_keywords[i].need) != 0 &&
+		    !(v1 && required_keywords[i].in_v1))
+			ensure_keyword(w, lines, required_keywords[i].word);
 }
 
-/* The result is for v2, and for nothing older or for older versions too. */
+/* Adjusts the imports when the newest target version is v2. */
 static void
-settle_v2(struct writer *w, struct import_lines *lines,
+adjust_for_v2(struct writer *w, struct import_lines *lines,
     const struct format_options *options)
 {
 	if (options->oldest == REGO_V2) {
@@ -190,7 +191,7 @@ import_lines_settle(struct writer *w, struct import_lines *lines,
 	bool v2 = contains(lines, is_v2), v1;
 
 	if (options->newest == REGO_V2) {
-		settle_v2(w, lines, options);
+		adjust_for_v2(w, lines, options);
 		return;
 	}
 	if (v2 || (options->oldest == REGO_V1 && options->drop_imports))
@@ -199,13 +200,13 @@ import_lines_settle(struct writer *w, struct import_lines *lines,
 		add(w, lines, "rego", "v1", NULL);
 	v1 = v2 || contains(lines, is_v1);
 	if (options->newest == REGO_V0 && !v1) {
-		ensure_needs(w, lines, needs, false);
+		ensure_keywords(w, lines, needs, false);
 		return;
 	}
 	if (options->drop_imports || v1)
 		drop(lines, is_future);
 	if (!v2)
-		ensure_needs(w, lines, needs, true);
+		ensure_keywords(w, lines, needs, true);
 }
 
 /* -- writing -------------------------------------------------------------- */
@@ -216,7 +217,7 @@ write_import(struct writer *w, const struct ast_import *import)
 	bool quote = w->style.quote_keywords;
 	unsigned keywords = w->style.keywords;
 	struct comments left = w->left;
-	enum written how;
+	enum written status;
 
 	w->left.n = 0;
 	if (import_keyword(import).len != 0) {
@@ -224,7 +225,7 @@ write_import(struct writer *w, const struct ast_import *import)
 		w->style.keywords = 0;
 	}
 	write_c(w, "import ");
-	how = write_ref(w, &import->path->list);
+	status = write_ref(w, &import->path->list);
 	if (import->alias.len > 0) {
 		write_c(w, " as ");
 		write_str(w, import->alias);
@@ -232,19 +233,19 @@ write_import(struct writer *w, const struct ast_import *import)
 	w->style.quote_keywords = quote;
 	w->style.keywords = keywords;
 	w->left = left;
-	return how;
+	return status;
 }
 
-/* An import and the comment behind it, or NULL. */
-struct beside {
+/* An import and its trailing comment, or NULL. */
+struct commented_import {
 	const struct ast_import *import;
 	const struct ast_comment *comment;
 };
 
 static int
-beside_cmp(const void *a, const void *b)
+commented_import_cmp(const void *a, const void *b)
 {
-	const struct beside *x = a, *y = b;
+	const struct commented_import *x = a, *y = b;
 	int c = ast_term_cmp(x->import->path, y->import->path);
 
 	if (c == 0)
@@ -252,18 +253,18 @@ beside_cmp(const void *a, const void *b)
 	return c != 0 ? c : loc_cmp(&x->import->loc, &y->import->loc);
 }
 
-/* Takes the comments behind the imports from those left. Both are in the order
- * of their rows. */
-static struct beside *
-take_beside(struct writer *w, const struct import_line *lines, size_t n)
+/* Removes the imports' trailing comments from the pending comments and pairs
+ * them with the imports. Both lists are sorted by row. */
+static struct commented_import *
+pair_with_comments(struct writer *w, const struct import_line *lines, size_t n)
 {
-	struct beside *all = arena_array(w->arena, n, sizeof(*all));
+	struct commented_import *all = arena_array(w->arena, n, sizeof(*all));
 	struct comments left = { arena_array(w->arena, w->left.n,
 	    sizeof(*left.items)), 0 };
 	size_t k = 0;
 
 	for (size_t i = 0; i < n; i++)
-		all[i] = (struct beside){ lines[i].import, NULL };
+		all[i] = (struct commented_import){ lines[i].import, NULL };
 	for (size_t i = 0; i < w->left.n; i++) {
 		const struct ast_comment *comment = w->left.items[i];
 
@@ -279,18 +280,18 @@ take_beside(struct writer *w, const struct import_line *lines, size_t n)
 }
 
 static enum written
-write_group(struct writer *w, struct beside *group, size_t n)
+write_group(struct writer *w, struct commented_import *group, size_t n)
 {
-	enum written how = comments_to(w, group[0].import->loc.row);
+	enum written status = comments_to(w, group[0].import->loc.row);
 
-	if (how != WRITTEN)
-		return lose_comments(w, how);
-	qsort(group, n, sizeof(*group), beside_cmp);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
+	qsort(group, n, sizeof(*group), commented_import_cmp);
 	for (size_t i = 0; i < n; i++) {
 		line_start(w);
-		how = write_import(w, group[i].import);
-		if (how != WRITTEN)
-			return lose_comments(w, how);
+		status = write_import(w, group[i].import);
+		if (status != WRITTEN)
+			return lose_comments(w, status);
 		if (group[i].comment != NULL) {
 			write_c(w, " #");
 			write_str(w, group[i].comment->text);
@@ -304,15 +305,15 @@ write_group(struct writer *w, struct beside *group, size_t n)
 enum written
 write_imports(struct writer *w, const struct import_line *lines, size_t n)
 {
-	struct beside *all = take_beside(w, lines, n);
-	enum written how = WRITTEN;
+	struct commented_import *all = pair_with_comments(w, lines, n);
+	enum written status = WRITTEN;
 
-	for (size_t i = 0, end; i < n && how == WRITTEN; i = end) {
+	for (size_t i = 0, end; i < n && status == WRITTEN; i = end) {
 		end = i + 1;
 		while (end < n && all[end].import->loc.row <=
 		    all[end - 1].import->loc.row + 1)
 			end++;
-		how = write_group(w, all + i, end - i);
+		status = write_group(w, all + i, end - i);
 	}
-	return how;
+	return status;
 }

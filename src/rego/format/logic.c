@@ -1,28 +1,28 @@
-/* `and`, `or`, and `not` with a body. */
+/* Formats `and`, `or`, and `not` with a body. */
 #include "rego/format/writer.h"
 
-/* One more operand of a chain, behind its operator. */
+/* One operand of a flattened chain, with the operator before it. */
 struct link {
-	const char *word; /* "and", "or" */
+	const char *keyword; /* "and", "or" */
 	const struct ast_operand *operand;
-	const struct ast_expr *whole; /* what it is an operand of */
+	const struct ast_expr *parent; /* the expression that the operand belongs to */
 	bool group;
-	unsigned left_end_row; /* where all before the operator ends */
+	unsigned left_end_row; /* last row of the text before the operator */
 };
 
 struct chain {
-	struct link *items; /* the first one has no word */
+	struct link *items; /* the first has no operator */
 	size_t n, cap;
 };
 
 static const char *
-word_of(const struct ast_expr *expr)
+operator_keyword(const struct ast_expr *expr)
 {
 	return expr->kind == EXPR_AND ? "and" : "or";
 }
 
-/* Must an operand without braces stand in parentheses to be read back as it
- * is? `first` of the chain `in`, or behind its operator? */
+/* Returns true if an unbraced operand of `in` needs parentheses to parse back
+ * unchanged. `first` is set for the leftmost operand. */
 static bool
 needs_group(const struct ast_expr *expr, const struct ast_expr *in, bool first)
 {
@@ -55,9 +55,9 @@ leading_expr(const struct ast_expr *expr)
 	return expr;
 }
 
-/* The place of the brace that opens the operand. */
+/* Returns the location of the operand's opening brace. */
 static struct ast_loc
-brace_of(const struct ast_expr *whole, const struct ast_operand *operand)
+opening_brace_loc(const struct ast_expr *whole, const struct ast_operand *operand)
 {
 	struct ast_loc loc = *whole->loc;
 	size_t at = operand->body.exprs[0]->loc->offset;
@@ -74,7 +74,7 @@ brace_of(const struct ast_expr *whole, const struct ast_operand *operand)
 	return loc;
 }
 
-/* The row where the first `n` operands end. */
+/* Returns the row on which the first `n` operands end. */
 static unsigned
 left_end_row(const struct ast_expr *expr, size_t n)
 {
@@ -86,21 +86,21 @@ left_end_row(const struct ast_expr *expr, size_t n)
 		return expr->loc->row + count_lines(str_from(expr->loc->text.p,
 		    MIN(last->end - expr->loc->offset, expr->loc->text.len)));
 	if (is_braced(last)) {
-		loc = brace_of(expr, last);
+		loc = opening_brace_loc(expr, last);
 		row = closing_row(&loc, NULL, "{}");
 	}
 	return row > 0 ? row : body_end_row(&last->body);
 }
 
-/* Operands from the left, those of a chain in a chain too where it needs no
- * parentheses. */
+/* Collects the operands from left to right, flattening nested chains that need
+ * no parentheses. */
 static void
 flatten(struct writer *w, const struct ast_expr *expr, struct chain *chain)
 {
 	const struct ast_operand *operands = expr->logic.operands;
 	const struct ast_expr *first = operands[0].body.exprs[0];
 	bool group = !is_braced(&operands[0]) && needs_group(first, expr, true);
-	struct link link = { .operand = &operands[0], .whole = expr,
+	struct link link = { .operand = &operands[0], .parent = expr,
 		.group = group };
 
 	if (!is_braced(&operands[0]) && ast_is_logic(first) && !group)
@@ -108,7 +108,7 @@ flatten(struct writer *w, const struct ast_expr *expr, struct chain *chain)
 	else
 		avec_push(w->arena, chain, link);
 	for (size_t i = 1; i < expr->logic.n; i++) {
-		link = (struct link){ word_of(expr), &operands[i], expr,
+		link = (struct link){ operator_keyword(expr), &operands[i], expr,
 			!is_braced(&operands[i]) && needs_group(
 			operands[i].body.exprs[0], expr, false),
 			left_end_row(expr, i) };
@@ -122,23 +122,23 @@ breaks_line(const struct link *link)
 	unsigned row = link->operand->body.exprs[0]->loc->row;
 
 	if (is_braced(link->operand))
-		row = brace_of(link->whole, link->operand).row;
+		row = opening_brace_loc(link->parent, link->operand).row;
 	return row > link->left_end_row;
 }
 
-/* { body }, its brace at `open` */
+/* Writes `{ body }`. `open` is the location of the opening brace. */
 static enum written
 write_braces(struct writer *w, const struct ast_body *body,
     const struct ast_loc *open)
 {
-	enum written how;
+	enum written status;
 
 	if (is_union_expr(body->exprs[0]))
 		w->group_expr = body->exprs[0];
 	write_c(w, "{");
-	how = write_closure(w, body, "{}", open->row, open);
-	if (how == WRITTEN_NOT)
-		return how;
+	status = write_closure(w, body, "{}", open->row, open);
+	if (status == WRITTEN_NOT)
+		return status;
 	if (body->exprs[body->n - 1]->loc->row == open->row)
 		write_c(w, " ");
 	write_c(w, "}");
@@ -148,50 +148,50 @@ write_braces(struct writer *w, const struct ast_body *body,
 static enum written
 write_operand(struct writer *w, const struct link *link)
 {
-	enum written how;
+	enum written status;
 	struct ast_loc open;
 
 	if (is_braced(link->operand)) {
-		open = brace_of(link->whole, link->operand);
+		open = opening_brace_loc(link->parent, link->operand);
 		return write_braces(w, &link->operand->body, &open);
 	}
 	if (link->group)
 		write_c(w, "(");
-	how = write_expr(w, link->operand->body.exprs[0]);
+	status = write_expr(w, link->operand->body.exprs[0]);
 	if (link->group)
 		write_c(w, ")");
-	return how;
+	return status;
 }
 
 enum written
 write_logic(struct writer *w, const struct ast_expr *expr)
 {
 	struct chain chain = { 0 };
-	bool deeper = false;
-	enum written how = WRITTEN;
+	bool indented = false;
+	enum written status = WRITTEN;
 
 	flatten(w, expr, &chain);
-	for (size_t i = 0; i < chain.n && how != WRITTEN_NOT; i++) {
+	for (size_t i = 0; i < chain.n && status != WRITTEN_NOT; i++) {
 		const struct link *link = &chain.items[i];
 
-		if (link->word != NULL) {
+		if (link->keyword != NULL) {
 			write_c(w, " ");
-			write_c(w, link->word);
+			write_c(w, link->keyword);
 		}
-		if (link->word != NULL && breaks_line(link)) {
-			if (!deeper)
+		if (link->keyword != NULL && breaks_line(link)) {
+			if (!indented)
 				level_up(w);
-			deeper = true;
+			indented = true;
 			line_end(w);
 			line_start(w);
-		} else if (link->word != NULL) {
+		} else if (link->keyword != NULL) {
 			write_c(w, " ");
 		}
-		how = write_operand(w, link);
+		status = write_operand(w, link);
 	}
-	if (deeper && level_down(w) != WRITTEN)
+	if (indented && level_down(w) != WRITTEN)
 		return WRITTEN_NOT;
-	return how == WRITTEN_RAW ? WRITTEN : how;
+	return status == WRITTEN_RAW ? WRITTEN : status;
 }
 
 /* -- not ------------------------------------------------------------------ */
@@ -207,7 +207,7 @@ enum written
 write_not_body(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_expr *only = expr->body.exprs[0];
-	enum written how;
+	enum written status;
 	bool group;
 
 	write_c(w, "not ");
@@ -216,8 +216,8 @@ write_not_body(struct writer *w, const struct ast_expr *expr)
 	group = not_needs_group(only);
 	if (group)
 		write_c(w, "(");
-	how = write_expr(w, only);
+	status = write_expr(w, only);
 	if (group)
 		write_c(w, ")");
-	return how == WRITTEN_NOT ? how : WRITTEN;
+	return status == WRITTEN_NOT ? status : WRITTEN;
 }

@@ -1,4 +1,5 @@
-/* Modules: what they need, and their statements in order. */
+/* Formatter entry points. Analyzes a module, selects the output style, and
+ * writes the package, imports and rules in source order. */
 #include "rego/format/format.h"
 
 #include <assert.h>
@@ -6,49 +7,49 @@
 
 #include "rego/format/writer.h"
 #include "rego/regex/case.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 
-/* -- preparing ------------------------------------------------------------ */
+/* -- analysis -- */
 
-/* A walk before anything is written. */
-struct survey {
+/* State of the analysis pass that runs before any output. */
+struct analysis {
 	struct arena *arena;
 	unsigned needs; /* NEEDS_* */
-	/* For each wildcard the term that has it; those that occur again get
-	 * names. */
+	/* The term of each wildcard, by number. A wildcard that occurs twice
+	 * gets a name. */
 	VEC(struct ast_term *) wildcards;
 };
 
-/* `_` is a variable of its own each time it is written, but heads may have
- * been copied. */
+/* Names a wildcard that occurs twice. Each written `_` is a distinct variable,
+ * but the parser may have copied a head. */
 static void
-survey_wildcard(struct survey *survey, struct ast_term *term)
+analyze_wildcard(struct analysis *analysis, struct ast_term *term)
 {
 	struct ast_term *first;
 	size_t number = 0;
 
 	for (size_t i = 1; i < term->var.len; i++)
 		number = number * 10 + (size_t)(term->var.p[i] - '0');
-	while (survey->wildcards.n <= number)
-		avec_push(survey->arena, &survey->wildcards, NULL);
-	first = survey->wildcards.items[number];
-	survey->wildcards.items[number] = term;
+	while (analysis->wildcards.n <= number)
+		avec_push(analysis->arena, &analysis->wildcards, NULL);
+	first = analysis->wildcards.items[number];
+	analysis->wildcards.items[number] = term;
 	if (first == NULL || first == term)
 		return;
-	term->var = str_from_c(arena_printf(survey->arena, "_%zu", number));
+	term->var = str_from_c(arena_printf(analysis->arena, "_%zu", number));
 	first->var = term->var;
 }
 
 static bool
-survey_term(struct ast_visitor *visitor, struct ast_term *term)
+analyze_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct survey *survey = visitor->ctx;
+	struct analysis *analysis = visitor->ctx;
 
 	if (term->kind == TERM_VAR && str_starts_with(term->var, STR("$")))
-		survey_wildcard(survey, term);
+		analyze_wildcard(analysis, term);
 	ast_walk_inside(visitor, term);
-	ast_term_sort(survey->arena, term);
+	ast_term_sort(analysis->arena, term);
 	return true;
 }
 
@@ -61,42 +62,42 @@ is_member(const struct ast_list *call)
 }
 
 static bool
-survey_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+analyze_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
-	struct survey *survey = visitor->ctx;
+	struct analysis *analysis = visitor->ctx;
 
 	switch (expr->kind) {
 	case EXPR_CALL:
 		if (is_member(&expr->call))
-			survey->needs |= NEEDS_IN;
+			analysis->needs |= NEEDS_IN;
 		break;
 	case EXPR_EVERY:
-		survey->needs |= NEEDS_EVERY;
+		analysis->needs |= NEEDS_EVERY;
 		break;
 	case EXPR_NOT_BODY:
-		survey->needs |= NEEDS_NOT;
+		analysis->needs |= NEEDS_NOT;
 		break;
 	case EXPR_AND:
-		survey->needs |= NEEDS_AND;
+		analysis->needs |= NEEDS_AND;
 		break;
 	case EXPR_OR:
-		survey->needs |= NEEDS_OR;
+		analysis->needs |= NEEDS_OR;
 		break;
 	default:
 		break;
 	}
 	if (expr->negated && ast_is_logic(expr))
-		survey->needs |= NEEDS_NOT;
+		analysis->needs |= NEEDS_NOT;
 	return false;
 }
 
 static void
-survey_rule(struct survey *survey, struct ast_rule *rule)
+analyze_rule(struct analysis *analysis, struct ast_rule *rule)
 {
-	struct ast_visitor all = { .term = survey_term, .expr = survey_expr,
-		.ctx = survey };
-	struct survey ignored = { .arena = survey->arena };
-	struct ast_visitor ref = { .term = survey_term, .ctx = &ignored };
+	struct ast_visitor all = { .term = analyze_term, .expr = analyze_expr,
+		.ctx = analysis };
+	struct analysis ignored = { .arena = analysis->arena };
+	struct ast_visitor ref = { .term = analyze_term, .ctx = &ignored };
 	struct ast_head *head = &rule->head;
 
 	for (size_t i = 0; i < head->ref->list.n; i++)
@@ -112,17 +113,17 @@ survey_rule(struct survey *survey, struct ast_rule *rule)
 }
 
 static unsigned
-survey_module(struct arena *arena, struct ast_module *module)
+analyze_module(struct arena *arena, struct ast_module *module)
 {
-	struct survey survey = { .arena = arena };
+	struct analysis analysis = { .arena = arena };
 
 	for (size_t i = 0; i < module->n_rules; i++) {
 		struct ast_rule *rule = module->rules[i];
 
 		for (; rule != NULL; rule = rule->else_rule)
-			survey_rule(&survey, rule);
+			analyze_rule(&analysis, rule);
 	}
-	return survey.needs;
+	return analysis.needs;
 }
 
 /* -- style ---------------------------------------------------------------- */
@@ -165,7 +166,7 @@ head_is_long(const struct ast_head *head)
 }
 
 static struct style
-style_of(const struct ast_module *module, const struct format_options *options)
+select_style(const struct ast_module *module, const struct format_options *options)
 {
 	struct style style = { .quote_keywords = options->quote_keywords,
 		.v1 = options->newest != REGO_V0,
@@ -190,7 +191,7 @@ style_of(const struct ast_module *module, const struct format_options *options)
 /* -- comments ------------------------------------------------------------- */
 
 static struct str
-without_space_behind(struct str text)
+trim_trailing_space(struct str text)
 {
 	while (text.len > 0) {
 		size_t at = text.len - 1;
@@ -217,7 +218,7 @@ collect_comments(struct writer *w, struct ast_module *module)
 	for (size_t i = 0; i < all->n; i++) {
 		struct ast_comment *comment = &module->comments[i];
 
-		comment->text = without_space_behind(comment->text);
+		comment->text = trim_trailing_space(comment->text);
 		all->items[i] = comment;
 	}
 	w->left = *all;
@@ -229,13 +230,13 @@ static enum written
 write_package(struct writer *w, const struct ast_module *module)
 {
 	const struct ast_list *path = &module->package->list;
-	enum written how = comments_to(w, module->package_loc.row);
+	enum written status = comments_to(w, module->package_loc.row);
 	struct comments left = w->left;
 	struct ast_term name = { .kind = TERM_VAR, .loc = &ast_nowhere };
 	struct ast_list ref = { .n = path->n - 1 };
 
-	if (how != WRITTEN)
-		return how;
+	if (status != WRITTEN)
+		return status;
 	ref.items = arena_memdup(w->arena, path->items + 1,
 	    ref.n * sizeof(*ref.items));
 	name.var = value_str(path->items[1]->scalar);
@@ -243,10 +244,10 @@ write_package(struct writer *w, const struct ast_module *module)
 	w->left.n = 0;
 	line_start(w);
 	write_c(w, "package ");
-	how = write_ref(w, &ref);
+	status = write_ref(w, &ref);
 	w->left = left;
 	line_blank(w);
-	return how;
+	return status;
 }
 
 /* An import or a rule. */
@@ -272,7 +273,7 @@ statement_cmp(const void *a, const void *b)
 }
 
 static struct statements
-gather(struct writer *w, const struct ast_module *module,
+collect_statements(struct writer *w, const struct ast_module *module,
     const struct import_lines *lines)
 {
 	struct statements all = { 0 };
@@ -291,10 +292,10 @@ gather(struct writer *w, const struct ast_module *module,
 	return all;
 }
 
-/* An import behind a rule has no effect: where a new one would come so late,
- * all new ones are taken out, to be written first. */
+/* Imports after a rule have no effect. If an added import would land there,
+ * removes all added imports from `all` and returns them to be written first. */
 static struct import_lines
-take_late_imports(struct writer *w, struct statements *all)
+extract_late_imports(struct writer *w, struct statements *all)
 {
 	struct import_lines taken = { 0 };
 	unsigned first_rule = 0;
@@ -317,7 +318,8 @@ take_late_imports(struct writer *w, struct statements *all)
 	return taken;
 }
 
-/* Statements of one kind, from number `i` on; returns the number behind. */
+/* Writes a run of imports and then a run of rules, starting at index `i`.
+ * Returns the index after them. */
 static size_t
 write_run(struct writer *w, const struct statements *all, size_t i,
     enum written *ret)
@@ -339,14 +341,14 @@ static void
 write_module(struct writer *w, const struct ast_module *module,
     const struct import_lines *lines)
 {
-	struct statements all = gather(w, module, lines);
-	struct import_lines late = take_late_imports(w, &all);
-	enum written how = write_package(w, module);
+	struct statements all = collect_statements(w, module, lines);
+	struct import_lines late = extract_late_imports(w, &all);
+	enum written status = write_package(w, module);
 
-	if (how == WRITTEN && late.n > 0)
-		how = write_imports(w, late.items, late.n);
-	for (size_t i = 0; i < all.n && how == WRITTEN;)
-		i = write_run(w, &all, i, &how);
+	if (status == WRITTEN && late.n > 0)
+		status = write_imports(w, late.items, late.n);
+	for (size_t i = 0; i < all.n && status == WRITTEN;)
+		i = write_run(w, &all, i, &status);
 	for (size_t i = 0; i < w->left.n; i++) {
 		struct comments one = { w->left.items + i, 1 };
 
@@ -354,29 +356,29 @@ write_module(struct writer *w, const struct ast_module *module,
 	}
 }
 
-/* One newline at the end, not several. */
+/* Reduces trailing newlines to one. */
 static void
-squash_end(struct buf *out, size_t from)
+trim_trailing_newlines(struct buf *out, size_t from)
 {
 	while (out->len > from + 1 && out->data[out->len - 1] == '\n' &&
 	    out->data[out->len - 2] == '\n')
 		out->len--;
 }
 
-/* -- front door ----------------------------------------------------------- */
+/* -- entry points -- */
 
 enum err
 format_module(struct arena *arena, struct ast_module *module,
     const struct format_options *options, struct buf *out,
     struct rego_errors *errors)
 {
-	unsigned needs = survey_module(arena, module);
+	unsigned needs = analyze_module(arena, module);
 	struct writer w = { .arena = arena, .out = out, .errors = errors };
 	size_t n_errors = errors->list.n, from = out->len;
 	struct import_lines lines = { 0 };
 
 	assert(options->oldest <= options->newest);
-	w.style = style_of(module, options);
+	w.style = select_style(module, options);
 	collect_comments(&w, module);
 	for (size_t i = 0; i < module->n_imports; i++)
 		avec_push(arena, &lines,
@@ -387,7 +389,7 @@ format_module(struct arena *arena, struct ast_module *module,
 		out->len = from;
 		return ERR_INVAL;
 	}
-	squash_end(out, from);
+	trim_trailing_newlines(out, from);
 	if (format_check_meaning(arena, module, str_from(out->data + from,
 	    out->len - from), options, errors) == OK)
 		return OK;
@@ -402,9 +404,9 @@ format_source(struct arena *arena, const char *file, struct str text,
 {
 	size_t n_errors = errors->list.n;
 	struct ast_module *module;
-	const struct parse_how how = { .version = version,
+	const struct parse_how parse_opts = { .version = version,
 		.features = options->features };
-	enum err e = parse_source(arena, file, text, &how, &module, errors);
+	enum err e = parse_source(arena, file, text, &parse_opts, &module, errors);
 
 	if (e != OK)
 		return e;

@@ -1,4 +1,4 @@
-/* Rules, heads and else branches. */
+/* Formats rules: heads, bodies and else branches. */
 #include "rego/format/writer.h"
 
 #include "rego/syntax/print.h"
@@ -9,7 +9,7 @@ is_true(const struct ast_term *term)
 	return term->kind == TERM_SCALAR && term->scalar.tag == VALUE_TRUE;
 }
 
-/* `p { true }`, or no body at all: the head says it all. */
+/* Returns true if the rule has no else branch and its body is absent or `true`. */
 static bool
 is_constant(const struct ast_rule *rule)
 {
@@ -28,7 +28,7 @@ is_set(const struct ast_expr *expr)
 }
 
 static bool
-takes_if(const struct writer *w, const struct ast_rule *rule)
+uses_if(const struct writer *w, const struct ast_rule *rule)
 {
 	return (w->style.v1 || w->style.ifs) &&
 	    (w->style.contains || rule->head.value != NULL);
@@ -36,8 +36,8 @@ takes_if(const struct writer *w, const struct ast_rule *rule)
 
 /* -- heads ---------------------------------------------------------------- */
 
-/* Nobody wrote the value, and what was written means `true`: f(x), p.q.r. A
- * head that was read in front of a body has its value from there. */
+/* Returns true if the head's value is an implicit `true` that can be omitted,
+ * as in f(x) or p.q.r. This is detected from the value's location, as in OPA. */
 static bool
 value_implied(const struct ast_rule *rule)
 {
@@ -57,13 +57,13 @@ write_value(struct writer *w, const struct ast_rule *rule, bool is_else,
     bool constant)
 {
 	const struct ast_head *head = &rule->head;
-	bool must = w->style.v1 && constant && head->key == NULL &&
+	bool required = w->style.v1 && constant && head->key == NULL &&
 	    head->args.n == 0;
 
 	if (head->value == NULL || (head->key == NULL &&
 	    is_true(head->value) && !constant && !rule->is_default))
 		return WRITTEN;
-	if (!is_else && !must && value_implied(rule))
+	if (!is_else && !required && value_implied(rule))
 		return WRITTEN;
 	write_c(w, head->assign || w->style.v1 ? " := " : " = ");
 	return write_term(w, head->value);
@@ -72,34 +72,34 @@ write_value(struct writer *w, const struct ast_rule *rule, bool is_else,
 static enum written
 write_key(struct writer *w, const struct ast_head *head)
 {
-	enum written how;
+	enum written status;
 
 	if (head->key == NULL || head->value != NULL)
 		return WRITTEN;
 	write_c(w, w->style.contains ? " contains " : "[");
-	how = write_term(w, head->key);
-	if (how == WRITTEN && !w->style.contains)
+	status = write_term(w, head->key);
+	if (status == WRITTEN && !w->style.contains)
 		write_c(w, "]");
-	return how;
+	return status;
 }
 
 static enum written
 write_args(struct writer *w, const struct ast_head *head)
 {
 	struct entries entries;
-	enum written how;
+	enum written status;
 
 	if (head->args.n == 0)
 		return WRITTEN;
 	write_c(w, "(");
 	entries = entries_of(w, &head->args, 0, false);
-	how = write_entries(w, &entries, &head->loc,
+	status = write_entries(w, &entries, &head->loc,
 	    closing_row(&head->loc, NULL, "()"));
 	write_c(w, ")");
-	return how;
+	return status;
 }
 
-/* `p[x]`, as it was before heads had dots. */
+/* Writes a head as `p[x]`, the form that predates ref heads. */
 static void
 write_short_ref(struct writer *w, const struct ast_list *ref)
 {
@@ -115,24 +115,24 @@ write_head(struct writer *w, const struct ast_rule *rule, bool is_else,
 {
 	const struct ast_head *head = &rule->head;
 	const struct ast_list *ref = &head->ref->list;
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	if (w->style.long_heads || ref->n == 1) {
-		how = write_ref(w, ref);
-		if (how != WRITTEN)
-			return lose_comments(w, how);
+		status = write_ref(w, ref);
+		if (status != WRITTEN)
+			return lose_comments(w, status);
 	} else if (w->left.n > 0 &&
 	    ref->items[1]->loc->row == w->left.items[0]->loc.row) {
 		return write_raw(w, &head->loc);
 	} else {
 		write_short_ref(w, ref);
 	}
-	how = write_args(w, head);
-	if (how == WRITTEN)
-		how = write_key(w, head);
-	if (how == WRITTEN)
-		how = write_value(w, rule, is_else, constant);
-	return how;
+	status = write_args(w, head);
+	if (status == WRITTEN)
+		status = write_key(w, head);
+	if (status == WRITTEN)
+		status = write_value(w, rule, is_else, constant);
+	return status;
 }
 
 /* -- bodies --------------------------------------------------------------- */
@@ -147,7 +147,7 @@ rule_close_row(const struct ast_rule *rule)
 	return closing_row(&rule->loc, NULL, "{}");
 }
 
-/* Behind ` if`: one expression on the line where the head ends. */
+/* Returns true if the body is one expression that starts on the head's last line. */
 static bool
 fits_line(const struct ast_rule *rule)
 {
@@ -160,31 +160,31 @@ fits_line(const struct ast_rule *rule)
 static enum written
 write_braces(struct writer *w, const struct ast_rule *rule, bool is_else)
 {
-	enum written how;
+	enum written status;
 
-	/* A union that leads a body would read as a comprehension. */
-	if (takes_if(w, rule) && !is_else)
+	/* A union at the start of a body would parse as a comprehension. */
+	if (uses_if(w, rule) && !is_else)
 		group_leading_union(w, rule->body.exprs[0]);
 	level_up(w);
-	how = write_body(w, &rule->body);
-	if (how == WRITTEN_NOT)
-		return how;
-	how = comments_to(w, rule_close_row(rule));
-	if (how == WRITTEN)
-		how = level_down(w);
-	if (how != WRITTEN)
-		return how;
+	status = write_body(w, &rule->body);
+	if (status == WRITTEN_NOT)
+		return status;
+	status = comments_to(w, rule_close_row(rule));
+	if (status == WRITTEN)
+		status = level_down(w);
+	if (status != WRITTEN)
+		return status;
 	line_start(w);
 	write_c(w, "}");
 	return WRITTEN;
 }
 
-/* One rule or branch, without those that follow it. */
+/* Writes one rule or else branch, without the branches after it. */
 static enum written
 write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 {
 	bool constant = is_constant(rule);
-	enum written head, how;
+	enum written head, status;
 
 	if (!is_else)
 		line_start(w);
@@ -199,18 +199,18 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 		return WRITTEN;
 	}
 	w->raw_with_comment = true;
-	if (takes_if(w, rule))
+	if (uses_if(w, rule))
 		write_c(w, " if");
-	if (takes_if(w, rule) && fits_line(rule)) {
+	if (uses_if(w, rule) && fits_line(rule)) {
 		write_c(w, " ");
-		/* Behind `else`, a brace there begins a body. */
+		/* In an else branch, a leading brace would start a body. */
 		if (is_else && !rule->body.exprs[0]->negated &&
 		    expr_leads_brace(rule->body.exprs[0]))
 			w->group_expr = rule->body.exprs[0];
-		how = write_expr(w, rule->body.exprs[0]);
-		if (how != WRITTEN_NOT)
+		status = write_expr(w, rule->body.exprs[0]);
+		if (status != WRITTEN_NOT)
 			line_end(w);
-		return how == WRITTEN_NOT ? lose_comments(w, how) : WRITTEN;
+		return status == WRITTEN_NOT ? lose_comments(w, status) : WRITTEN;
 	}
 	if (head == WRITTEN_RAW && w->left.n > 0) {
 		write_c(w, " { ");
@@ -218,13 +218,13 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 		write_c(w, " {");
 		line_end(w);
 	}
-	how = write_braces(w, rule, is_else);
-	return how == WRITTEN ? how : lose_comments(w, how);
+	status = write_braces(w, rule, is_else);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 /* -- else ----------------------------------------------------------------- */
 
-/* Did the branch begin behind something else on its line? */
+/* Returns true if other text precedes the next `else` on its line. */
 static bool
 else_is_inline(const struct ast_rule *rule)
 {
@@ -246,7 +246,7 @@ else_is_inline(const struct ast_rule *rule)
 	return !str_starts_with(text, STR("else"));
 }
 
-/* From a branch's end to the begin of the next. */
+/* Writes the separator between a branch and the next `else`. */
 static enum written
 write_else_lead(struct writer *w, const struct ast_rule *rule)
 {
@@ -255,7 +255,7 @@ write_else_lead(struct writer *w, const struct ast_rule *rule)
 	bool comment_above = w->line_end != NULL ||
 	    (w->left.n > 0 && w->left.items[0]->loc.row < head->loc.row);
 	struct ast_term *name = ast_new_term(w->arena, TERM_VAR);
-	enum written how;
+	enum written status;
 
 	if (!comment_above && is_inline) {
 		write_c(w, " ");
@@ -270,9 +270,9 @@ write_else_lead(struct writer *w, const struct ast_rule *rule)
 	head->ref->list.items = arena_memdup(w->arena, &name, sizeof(name));
 	head->ref->list.n = 1;
 	head->args.n = 0;
-	how = comments_to(w, head->loc.row);
-	if (how != WRITTEN)
-		return how;
+	status = comments_to(w, head->loc.row);
+	if (status != WRITTEN)
+		return status;
 	if (comment_above && !is_inline)
 		line_start(w);
 	if (head->value != NULL)
@@ -283,26 +283,26 @@ write_else_lead(struct writer *w, const struct ast_rule *rule)
 static enum written
 write_rule(struct writer *w, const struct ast_rule *rule)
 {
-	enum written how = write_branch(w, rule, false);
+	enum written status = write_branch(w, rule, false);
 
-	while (how == WRITTEN && rule->else_rule != NULL) {
-		how = write_else_lead(w, rule);
+	while (status == WRITTEN && rule->else_rule != NULL) {
+		status = write_else_lead(w, rule);
 		rule = rule->else_rule;
-		if (how == WRITTEN)
-			how = write_branch(w, rule, true);
+		if (status == WRITTEN)
+			status = write_branch(w, rule, true);
 	}
-	return how == WRITTEN ? how : lose_comments(w, how);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 /* -- rules ---------------------------------------------------------------- */
 
-/* Rules of one line may follow each other without a blank line. */
+/* Returns true for a rule that needs no blank line next to another such rule. */
 static bool
 is_one_liner(const struct writer *w, const struct ast_rule *rule)
 {
 	return rule->body.n <= 1 && !rule->is_default &&
 	    rule->else_rule == NULL && !is_set(rule->body.exprs[0]) &&
-	    takes_if(w, rule);
+	    uses_if(w, rule);
 }
 
 enum written

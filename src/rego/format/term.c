@@ -1,4 +1,4 @@
-/* Terms: scalars, references, calls and infix operators. */
+/* Formats terms: scalars, refs, calls and infix operators with their parentheses. */
 #include "rego/format/writer.h"
 
 #include "rego/syntax/print.h"
@@ -48,8 +48,8 @@ is_union_expr(const struct ast_expr *expr)
 
 static bool leads_brace(const struct ast_term *term);
 
-/* The term that leads a call when it is written infix: its output where that
- * is an operand too, else the first one; NULL where it is not infix. */
+/* Returns the term that is written first in an infix call: the output operand
+ * if there is one, otherwise the left operand. Returns NULL for other calls. */
 static const struct ast_term *
 leading_operand(const struct ast_list *call)
 {
@@ -132,7 +132,7 @@ group_leading_minus(struct writer *w, const struct ast_expr *expr)
 		lead = leading_operand(&lead->list);
 	if (lead != NULL && lead->kind == TERM_SCALAR &&
 	    value_is_number(lead->scalar) &&
-	    value_number_text(lead->scalar, text).p[0] == '-') /* -0, too */
+	    value_number_text(lead->scalar, text).p[0] == '-') /* includes -0 */
 		w->group_term = lead;
 }
 
@@ -147,7 +147,7 @@ add_quoted(struct str text, struct buf *out)
 	for (size_t i = at; i < out->len; i++) {
 		if (out->data[i] != '\\')
 			continue;
-		/* Go's \x, \a, \v and \U are no escapes of Rego. */
+		/* Rego does not support Go's \x, \a, \v and \U escapes. */
 		if (strchr("xavU", out->data[++i]) != NULL) {
 			out->len = at;
 			value_to_json(value_string(text), 0, out);
@@ -156,7 +156,7 @@ add_quoted(struct str text, struct buf *out)
 	}
 }
 
-/* The first string in the text, with its quotes; empty where there is none. */
+/* Returns the first string literal in the text with its quotes, or an empty string. */
 static struct str
 first_literal(struct str text)
 {
@@ -181,9 +181,9 @@ is_literal_of(struct writer *w, struct str literal, struct value v)
 	    &read, NULL) == OK && value_eq(read, v);
 }
 
-/* The source text of a string is kept with its escapes, where its place still
- * tells it. The place may begin before the string, with `else := `, and end
- * behind it, with the operator whose first operand it is. */
+/* Writes a string with its original escapes if its location still contains the
+ * literal. The location may start earlier (`else := `) or extend over the
+ * operator whose first operand it is. */
 static void
 write_string(struct writer *w, const struct ast_term *term)
 {
@@ -210,7 +210,7 @@ write_scalar(struct writer *w, const struct ast_term *term)
 		return;
 	}
 	value_to_rego(term->scalar, &text);
-	/* A number without the 0 before its point stays as it is. */
+	/* A number written as .5 keeps that form. */
 	zero = term->is_raw ? memchr(text.data, '0', text.len) : NULL;
 	for (size_t i = 0; i < text.len; i++)
 		if (text.data + i != zero)
@@ -235,7 +235,7 @@ needs_brackets(const struct writer *w, const struct ast_term *part)
 static enum written
 write_part(struct writer *w, const struct ast_term *part)
 {
-	enum written how;
+	enum written status;
 
 	if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING &&
 	    !needs_brackets(w, part)) {
@@ -250,11 +250,11 @@ write_part(struct writer *w, const struct ast_term *part)
 	    part->scalar.tag == VALUE_STRING) {
 		add_quoted(value_str(part->scalar), w->out);
 	} else {
-		how = write_term(w, part);
-		if (how == WRITTEN_NOT)
-			return lose_comments(w, how);
-		/* Raw text may end with a comment. */
-		if (how == WRITTEN_RAW)
+		status = write_term(w, part);
+		if (status == WRITTEN_NOT)
+			return lose_comments(w, status);
+		/* Verbatim text may end with a comment. */
+		if (status == WRITTEN_RAW)
 			write_c(w, "\n");
 	}
 	write_c(w, "]");
@@ -265,24 +265,24 @@ enum written
 write_ref(struct writer *w, const struct ast_list *ref)
 {
 	const struct ast_term *head = ref->items[0];
-	enum written how = write_term_group(w, head,
+	enum written status = write_term_group(w, head,
 	    head->kind == TERM_CALL && loc_begins(head->loc, '('));
 
-	if (how != WRITTEN)
-		return lose_comments(w, how);
-	for (size_t i = 1; i < ref->n && how == WRITTEN; i++)
-		how = write_part(w, ref->items[i]);
-	return how;
+	if (status != WRITTEN)
+		return lose_comments(w, status);
+	for (size_t i = 1; i < ref->n && status == WRITTEN; i++)
+		status = write_part(w, ref->items[i]);
+	return status;
 }
 
-/* Where a comment has no place, the source text of the term. */
+/* Writes a term, or its original source text if a comment in it cannot be placed. */
 static enum written write_term_or_raw(struct writer *w,
     const struct ast_term *term, bool group);
 
 /* -- calls ---------------------------------------------------------------- */
 
-/* The operand types of an infix builtin, from "(x: number, y: any<number,
- * set[any]>) number": "number,any<number, set[any]>". */
+/* Appends the operand types of an infix builtin. The declaration "(x: number,
+ * y: any<number, set[any]>) number" yields "number,any<number, set[any]>". */
 static void
 add_operand_types(const char *type, struct buf *out)
 {
@@ -325,7 +325,7 @@ write_in(struct writer *w, const struct ast_list *list, bool group,
     const struct ast_loc *loc)
 {
 	const struct builtin *builtin = infix_builtin(list->items[0]);
-	enum written how;
+	enum written status;
 
 	if (list->n != builtin->arity + 1) {
 		arity_error(w, list, loc, builtin);
@@ -333,18 +333,18 @@ write_in(struct writer *w, const struct ast_list *list, bool group,
 	}
 	if (group)
 		write_c(w, "(");
-	how = write_term_group(w, list->items[1], true);
-	if (how == WRITTEN && list->n == 4) {
+	status = write_term_group(w, list->items[1], true);
+	if (status == WRITTEN && list->n == 4) {
 		write_c(w, ", ");
-		how = write_term_group(w, list->items[2], true);
+		status = write_term_group(w, list->items[2], true);
 	}
-	if (how == WRITTEN) {
+	if (status == WRITTEN) {
 		write_c(w, " in ");
-		how = write_term_group(w, list->items[list->n - 1], true);
+		status = write_term_group(w, list->items[list->n - 1], true);
 	}
 	if (group)
 		write_c(w, ")");
-	return how == WRITTEN ? how : lose_comments(w, how);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 static enum written
@@ -353,26 +353,27 @@ write_plain_call(struct writer *w, const struct ast_list *call)
 	const struct ast_term *operator= call->items[0];
 	struct comments left = w->left;
 	struct entries entries;
-	enum written how = WRITTEN;
+	enum written status = WRITTEN;
 
 	if (operator->kind == TERM_REF)
-		how = write_ref(w, &operator->list);
+		status = write_ref(w, &operator->list);
 	else
 		print_term(operator, w->out);
-	if (how != WRITTEN)
-		return how;
-	w->left = left; /* OPA keeps the comments inside for the arguments */
+	if (status != WRITTEN)
+		return status;
+	w->left = left; /* OPA restores the comments for the arguments */
 	write_c(w, "(");
 	entries = entries_of(w, call, 1, false);
-	how = write_entries(w, &entries, operator->loc,
+	status = write_entries(w, &entries, operator->loc,
 	    closing_row(operator->loc, NULL, "()"));
 	write_c(w, ")");
-	return how == WRITTEN ? how : lose_comments(w, how);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
-/* How closely an infix operator binds: 0 for comparisons, -1 for = and :=. */
+/* Returns an infix operator's precedence: 0 for comparisons, -1 for = and :=,
+ * and higher for tighter operators. */
 static int
-closeness(const char *infix)
+precedence(const char *infix)
 {
 	static const char *const levels[] = { "|", "&", "+-", "*/%" };
 
@@ -382,59 +383,59 @@ closeness(const char *infix)
 	return strcmp(infix, "=") == 0 || strcmp(infix, ":=") == 0 ? -1 : 0;
 }
 
-/* Does the operand need parentheses beside `sign`? Comparisons get them also
- * where they could do without, but for the value of an assignment. OPA loses
- * those of (a + b) * c, where the operator is all of an expression. */
+/* Returns true if an operand of `infix` needs parentheses. Comparisons always
+ * get them, except as the value of an assignment. OPA wrongly drops those of (a
+ * + b) * c when it is a whole expression; this function keeps them. */
 static bool
-needs_group(const struct ast_term *operand, const char *sign, bool right)
+needs_group(const struct ast_term *operand, const char *infix, bool right)
 {
 	const struct builtin *builtin = operand->kind == TERM_CALL ?
 	    infix_builtin(operand->list.items[0]) : NULL;
 
 	if (builtin == NULL)
 		return false;
-	if (is_in(builtin) || closeness(builtin->infix) == 0)
-		return strcmp(sign, ":=") != 0 &&
-		    !(right && strcmp(sign, "=") == 0);
-	return closeness(builtin->infix) - right < closeness(sign);
+	if (is_in(builtin) || precedence(builtin->infix) == 0)
+		return strcmp(infix, ":=") != 0 &&
+		    !(right && strcmp(infix, "=") == 0);
+	return precedence(builtin->infix) - right < precedence(infix);
 }
 
 static enum written
-write_side(struct writer *w, const struct ast_term *operand, const char *sign,
+write_side(struct writer *w, const struct ast_term *operand, const char *infix,
     bool right)
 {
-	return write_term_or_raw(w, operand, needs_group(operand, sign, right));
+	return write_term_or_raw(w, operand, needs_group(operand, infix, right));
 }
 
-/* left, sign, right */
+/* Writes `left infix right`. */
 static enum written
-write_sides(struct writer *w, const struct ast_term *left, const char *sign,
+write_sides(struct writer *w, const struct ast_term *left, const char *infix,
     const struct ast_term *right)
 {
-	enum written how = write_side(w, left, sign, false);
+	enum written status = write_side(w, left, infix, false);
 
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " ");
-	write_c(w, sign);
+	write_c(w, infix);
 	write_c(w, " ");
-	return write_side(w, right, sign, true);
+	return write_side(w, right, infix, true);
 }
 
-/* Both operands of an operator that is an operand, too: each in parentheses
- * where it is an operator. */
+/* Writes both operands of a nested operator, and parenthesizes each that is
+ * itself an operator. */
 static enum written
-write_operands(struct writer *w, const struct ast_list *call, const char *sign)
+write_operands(struct writer *w, const struct ast_list *call, const char *infix)
 {
-	enum written how = write_term_group(w, call->items[1], true);
+	enum written status = write_term_group(w, call->items[1], true);
 
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " ");
-	write_c(w, sign);
+	write_c(w, infix);
 	write_c(w, " ");
-	how = write_term_group(w, call->items[2], true);
-	return how == WRITTEN ? how : lose_comments(w, how);
+	status = write_term_group(w, call->items[2], true);
+	return status == WRITTEN ? status : lose_comments(w, status);
 }
 
 enum written
@@ -442,7 +443,7 @@ write_call(struct writer *w, const struct ast_list *call)
 {
 	const struct ast_term *operator= call->items[0];
 	const struct builtin *builtin = infix_builtin(operator);
-	enum written how;
+	enum written status;
 
 	if (builtin == NULL)
 		return write_plain_call(w, call);
@@ -455,21 +456,21 @@ write_call(struct writer *w, const struct ast_list *call)
 		arity_error(w, call, operator->loc, builtin);
 		return write_plain_call(w, call);
 	}
-	/* With its output as an operand: z = x + y */
-	how = write_term(w, call->items[3]);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	/* The call has an output operand: z = x + y. */
+	status = write_term(w, call->items[3]);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	write_c(w, " = ");
 	return write_operands(w, call, builtin->infix);
 }
 
-/* A call inside of another term. */
+/* Writes a call that is nested in another term. */
 static enum written
 write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 {
 	const struct ast_list *call = &term->list;
 	const struct builtin *builtin = infix_builtin(call->items[0]);
-	enum written how;
+	enum written status;
 
 	if (builtin == NULL)
 		return write_plain_call(w, call);
@@ -481,9 +482,9 @@ write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 		arity_error(w, call, term->loc, builtin);
 		return WRITTEN;
 	}
-	how = write_operands(w, call, builtin->infix);
-	if (how != WRITTEN)
-		return how;
+	status = write_operands(w, call, builtin->infix);
+	if (status != WRITTEN)
+		return status;
 	if (group)
 		write_c(w, ")");
 	return WRITTEN;
@@ -493,13 +494,13 @@ write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 
 static enum written
 write_kind(struct writer *w, const struct ast_term *term, bool group,
-    bool lonely)
+    bool parenthesize)
 {
 	switch (term->kind) {
 	case TERM_SCALAR:
-		write_c(w, lonely ? "(" : "");
+		write_c(w, parenthesize ? "(" : "");
 		write_scalar(w, term);
-		write_c(w, lonely ? ")" : "");
+		write_c(w, parenthesize ? ")" : "");
 		return WRITTEN;
 	case TERM_VAR:
 		print_term(term, w->out);
@@ -518,19 +519,19 @@ write_kind(struct writer *w, const struct ast_term *term, bool group,
 enum written
 write_term_group(struct writer *w, const struct ast_term *term, bool group)
 {
-	bool asked = w->group_term == term;
-	enum written how;
+	bool forced = w->group_term == term;
+	enum written status;
 
-	if (asked)
+	if (forced)
 		w->group_term = NULL;
-	how = comments_to(w, term->loc->row);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = comments_to(w, term->loc->row);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	if (!w->in_line)
 		line_start(w);
-	how = write_kind(w, term, group || asked, asked);
-	if (how != WRITTEN)
-		return lose_comments(w, how);
+	status = write_kind(w, term, group || forced, forced);
+	if (status != WRITTEN)
+		return lose_comments(w, status);
 	if (!w->in_line)
 		line_start(w);
 	return WRITTEN;
@@ -542,20 +543,20 @@ write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 	size_t len = w->out->len;
 	unsigned level = w->level;
 	struct comments left = w->left;
-	enum written how = write_term_group(w, term, group);
+	enum written status = write_term_group(w, term, group);
 
-	if (how != WRITTEN_RAW || left.n == 0)
-		return how;
+	if (status != WRITTEN_RAW || left.n == 0)
+		return status;
 	w->out->len = len;
 	w->level = level;
-	/* The raw text has it. */
+	/* The verbatim text already contains this comment. */
 	if (w->line_end != NULL && term->loc->text.len > 0 &&
 	    w->line_end->loc.row >= term->loc->row &&
 	    w->line_end->loc.row <= end_row(term->loc))
 		w->line_end = NULL;
 	w->left = left;
-	how = write_raw(w, term->loc);
-	return how == WRITTEN ? WRITTEN_RAW : lose_comments(w, how);
+	status = write_raw(w, term->loc);
+	return status == WRITTEN ? WRITTEN_RAW : lose_comments(w, status);
 }
 
 enum written

@@ -1,10 +1,11 @@
-/* What the formatter's files share: the writer, places, and the productions.
+/* Internal interface of the formatter: the writer, location helpers and the
+ * write functions for each node type.
  *
- * Comments are no part of the syntax tree. The writer has those not yet
- * written, in order; before each piece of syntax it writes the ones above its
- * row, and keeps the one of the same row for the end of the line. Where two
- * comments would have to end one line, or one would get lost because lines
- * are joined, the smallest term around is written as it was in the source. */
+ * Comments are not part of the AST. The writer keeps the pending comments in
+ * source order. Before each node it writes those above the node's row and holds
+ * the one on that row for the end of the line. If two comments would end one
+ * line, or joining lines would lose one, the smallest enclosing term is copied
+ * verbatim from the source. */
 #pragma once
 
 #include "rego/builtin/builtin.h"
@@ -12,27 +13,26 @@
 #include "rego/syntax/parser.h"
 #include "rego/syntax/visit.h"
 
-/* How writing a piece ended. */
+/* The result of writing a node. */
 enum written {
 	WRITTEN,
-	WRITTEN_RAW, /* a comment has no place: the term around it is written
-		      * as it was */
-	WRITTEN_NOT, /* an error, told */
+	WRITTEN_RAW, /* a comment cannot be placed; the enclosing term is copied verbatim */
+	WRITTEN_NOT, /* failed; the error is recorded */
 };
 
 struct comments {
-	const struct ast_comment **items; /* by row */
+	const struct ast_comment **items; /* sorted by row */
 	size_t n;
 };
 
-/* What the module's imports and the options make of the language. */
+/* The output syntax, derived from the module's imports and the options. */
 struct style {
 	bool contains; /* partial sets are written with `contains` */
 	bool ifs; /* bodies are written with `if` */
-	bool long_heads; /* one of the heads needs dots */
-	bool v1, v2; /* the result must be good for that version */
+	bool long_heads; /* some head needs the dotted ref form */
+	bool v1, v2; /* the output must be valid in this version */
 	bool quote_keywords;
-	unsigned keywords; /* LEX_*: words that are keywords */
+	unsigned keywords; /* LEX_* bits of the enabled keywords */
 };
 
 struct writer {
@@ -40,91 +40,127 @@ struct writer {
 	struct buf *out;
 	struct rego_errors *errors;
 	struct style style;
-	struct comments all, left; /* left: not yet written */
-	const struct ast_comment *line_end; /* ends the current line */
-	bool keep_line_end; /* ... not this one, the next */
-	bool in_line; /* the indentation is written */
-	bool raw_with_comment; /* raw text takes the comment behind it along */
-	unsigned level; /* of indentation */
-	const struct ast_expr *group_expr; /* gets parentheses when written */
+	struct comments all, left; /* `pending` holds those not yet written */
+	const struct ast_comment *line_end; /* comment to end the current line with */
+	bool keep_line_end; /* defer that comment to the next line */
+	bool in_line; /* the line's indentation has been written */
+	bool raw_with_comment; /* verbatim text includes its trailing comment */
+	unsigned level; /* indentation level */
+	const struct ast_expr *group_expr; /* this expression and term get parentheses */
 	const struct ast_term *group_term;
 };
 
 /* -- lines ---------------------------------------------------------------- */
 
+/* Appends a C string. */
 void write_c(struct writer *w, const char *text);
+
+/* Appends a string. */
 void write_str(struct writer *w, struct str text);
+
+/* Starts a line by writing its indentation. */
 void line_start(struct writer *w);
+
+/* Ends the line, after its trailing comment if there is one. */
 void line_end(struct writer *w);
-void line_blank(struct writer *w); /* ends the current line first */
+
+/* Ends the current line if one is open, and writes a blank line. */
+void line_blank(struct writer *w);
+
+/* Increases the indentation. */
 void level_up(struct writer *w);
+
+/* Decreases the indentation. Fails if it is already zero. */
 MUST_CHECK enum written level_down(struct writer *w);
-/* Forgets the comments left: what OPA does where a piece could not be written
- * around one. Returns `how`. */
-enum written lose_comments(struct writer *w, enum written how);
+/* Discards the pending comments, as OPA does when a node cannot be written
+ * around one. Returns `status`. */
+enum written lose_comments(struct writer *w, enum written status);
+
+/* Writes each comment on its own line and preserves gaps as single blank lines. */
 void write_comments(struct writer *w, const struct comments *comments);
-/* Those above `row`, taken from the ones left. */
+/* Removes and returns the pending comments above `row`. */
 struct comments take_above(struct writer *w, unsigned row);
-/* Writes the comments above `row`, and keeps that of the row. */
+/* Writes the pending comments above `row` and holds the one on `row` for the
+ * end of the line. Returns WRITE_VERBATIM if the line already has a trailing
+ * comment. */
 MUST_CHECK enum written comments_to(struct writer *w, unsigned row);
-/* The source text itself. */
+/* Copies the source text of `loc` and drops the pending comments inside it. */
 MUST_CHECK enum written write_raw(struct writer *w, const struct ast_loc *loc);
 
-/* -- places (place.c) ----------------------------------------------------- */
+/* -- locations -- */
 
-unsigned count_lines(struct str text); /* newlines in it */
+/* Returns the number of newlines in the text. */
+unsigned count_lines(struct str text);
+
+/* Returns the last row of a location. */
 unsigned end_row(const struct ast_loc *loc);
-/* The row where the first bracket `open` of the text is closed by `close`,
- * behind a pair of `skip` where that is not NULL ("()"); 0 = none. Any byte
- * counts, also in strings and comments: OPA looks no closer. */
+/* Returns the row of the bracket that closes the first `brackets[0]` in the
+ * location's text, or 0. If `skip` is not NULL, first skips one pair of those
+ * brackets. As in OPA, brackets in strings and comments count too. */
 unsigned closing_row(const struct ast_loc *loc, const char *skip,
     const char *brackets);
-/* The row where an expression ends, without its `with`s. */
+/* Returns the last row of an expression, excluding its `with` modifiers. */
 unsigned terms_end_row(const struct ast_expr *expr);
+
+/* Returns the last row of a body's last expression. */
 unsigned body_end_row(const struct ast_body *body);
-/* By row, then by column. */
+/* Compares locations by row, then by column. */
 int loc_cmp(const struct ast_loc *a, const struct ast_loc *b);
-/* The same piece of source text? */
+/* Returns true if both locations cover the same source range. */
 bool same_place(const struct ast_loc *a, const struct ast_loc *b);
-/* Does the source text begin with the character? */
+/* Returns true if the location's text starts with `c`. */
 bool loc_begins(const struct ast_loc *loc, char c);
 
-/* -- productions ----------------------------------------------------------- */
+/* -- nodes -- */
 
-/* The name that a reference of one part has, or a variable; else empty. */
+/* Returns the name of a variable or one-element ref, otherwise an empty string. */
 struct str term_name(const struct ast_term *term);
-/* The builtin that is written infix, or NULL. */
+/* Returns the operator's builtin if it has an infix form, otherwise NULL. */
 const struct builtin *infix_builtin(const struct ast_term *operator);
-bool is_union(const struct ast_term *term); /* a | b */
+
+/* Returns true if the term is a set union, `a | b`. */
+bool is_union(const struct ast_term *term);
+
+/* Returns true if the expression is a set union. */
 bool is_union_expr(const struct ast_expr *expr);
-/* Does it begin with a '{' when it is written? */
+/* Returns true if the formatted expression starts with '{'. */
 bool expr_leads_brace(const struct ast_expr *expr);
-/* The expression that begins one of `and` and `or`, where neither a brace nor a
- * parenthesis does. */
+/* Returns the leftmost operand of nested `and` and `or` expressions, or NULL if
+ * a brace or parenthesis comes first. */
 const struct ast_expr *leading_expr(const struct ast_expr *expr);
-/* Where a `{` before it would make a comprehension of a union that leads the
- * expression, the union gets parentheses. */
+/* Marks a union at the start of the expression for parentheses. After a `{` it
+ * would parse as a comprehension. */
 void group_leading_union(struct writer *w, const struct ast_expr *expr);
-/* On a line of its own a number that begins with a minus would be taken from
- * what the line before ends with: it gets parentheses. */
+/* Marks a negative number at the start of the expression for parentheses. It
+ * would parse as a subtraction from the previous line. */
 void group_leading_minus(struct writer *w, const struct ast_expr *expr);
 
-/* The text in quotes, with escapes that Rego reads. */
+/* Appends the text as a quoted Rego string literal. */
 void add_quoted(struct str text, struct buf *out);
+
+/* Writes a term, verbatim if a comment in it cannot be placed. */
 enum written write_term(struct writer *w, const struct ast_term *term);
-/* One behind `in` and before a brace: `a in b` gets parentheses there. */
+/* Writes the domain of `every`, where `a in b` needs parentheses. */
 enum written write_term_before_brace(struct writer *w,
     const struct ast_term *term);
-/* The same without falling back to raw text; with `group` in parentheses if
- * it is infix. */
+/* Writes a term without the verbatim fallback. With `group`, parenthesizes an
+ * infix call. */
 enum written write_term_group(struct writer *w, const struct ast_term *term,
     bool group);
+
+/* Writes a ref, with dots where possible. */
 enum written write_ref(struct writer *w, const struct ast_list *ref);
+
+/* Writes a template string. */
 enum written write_template(struct writer *w, const struct ast_term *term);
+
+/* Writes a call expression, in infix form if the operator has one. */
 enum written write_call(struct writer *w, const struct ast_list *call);
-/* Operands of `in`, the first of `list` being the operator. */
+/* Writes an `in` expression. `list` holds the operator and its operands. */
 enum written write_in(struct writer *w, const struct ast_list *list, bool group,
     const struct ast_loc *loc);
+
+/* Records OPA's "arity mismatch" error for a call of `builtin`. */
 void arity_error(struct writer *w, const struct ast_list *call,
     const struct ast_loc *loc, const struct builtin *builtin);
 
@@ -133,23 +169,40 @@ struct entries {
 	size_t n;
 	bool group_unions;
 };
+
+/* Returns the list's terms from index `from` on as entries in the writer's arena. */
 struct entries entries_of(struct writer *w, const struct ast_list *list,
     size_t from, bool group_unions);
+
+/* Writes comma-separated entries with their original line breaks. `close_row`
+ * is the row of the closing bracket. */
 enum written write_entries(struct writer *w, struct entries *entries,
     const struct ast_loc *loc, unsigned close_row);
+
+/* Writes an array, set, object or comprehension. */
 enum written write_collection(struct writer *w, const struct ast_term *term);
 
+/* Writes a body, one expression per line. */
 enum written write_body(struct writer *w, const struct ast_body *body);
-/* Between brackets that open at `open`, behind what stands at `head_row`. */
+/* Writes a nested body whose brackets open at `open`. It stays inline if all of
+ * it starts on `head_row`. */
 enum written write_closure(struct writer *w, const struct ast_body *body,
     const char *brackets, unsigned head_row, const struct ast_loc *open);
+
+/* Writes an expression with its negation and `with` modifiers. */
 enum written write_expr(struct writer *w, const struct ast_expr *expr);
+
+/* Writes an `and` or `or` chain. */
 enum written write_logic(struct writer *w, const struct ast_expr *expr);
+
+/* Writes an EXPR_NOT_BODY. */
 enum written write_not_body(struct writer *w, const struct ast_expr *expr);
+
+/* Writes consecutive rules and the blank lines between them. */
 enum written write_rules(struct writer *w, struct ast_rule *const *rules,
     size_t n);
 
-/* An import of the module, or one that the result needs. */
+/* An import from the source, or one that the formatter added. */
 struct import_line {
 	const struct ast_import *import;
 	bool is_new;
@@ -158,28 +211,34 @@ struct import_lines {
 	struct import_line *items;
 	size_t n, cap;
 };
-enum needs { /* keywords that the module's syntax needs */
+enum needs { /* keywords that the module uses */
 	NEEDS_IN = 1,
 	NEEDS_EVERY = 2,
 	NEEDS_NOT = 4,
 	NEEDS_AND = 8,
 	NEEDS_OR = 16,
 };
-/* What an import switches on. */
+/* Returns true if the import's path is exactly `root.name`. */
 bool import_is(const struct ast_import *import, const char *root,
     const char *name);
-/* The keyword of `import future.keywords.x`, else empty. */
+/* Returns x for `import future.keywords.x`, otherwise an empty string. */
 struct str import_keyword(const struct ast_import *import);
+
+/* Adds and removes keyword imports to suit the target versions and the NEEDS_*
+ * bits in `needs`. */
 void import_lines_settle(struct writer *w, struct import_lines *lines,
     const struct format_options *options, unsigned needs);
+
+/* Writes imports, sorting each group of adjacent lines. */
 enum written write_imports(struct writer *w, const struct import_line *lines,
     size_t n);
 
-/* Fails where the formatted text of the module has another meaning, which is
- * told; a text that cannot be parsed has none (meaning.c). Changes the module. */
+/* Returns ERR_INVAL and records an error if `formatted` parses to a different
+ * meaning than the module. Returns OK if it does not parse at all. Modifies the
+ * module. */
 MUST_CHECK enum err format_check_meaning(struct arena *arena,
     struct ast_module *module, struct str formatted,
     const struct format_options *options, struct rego_errors *errors);
-/* What the newest version refuses (check.c). */
+/* Records an error for each construct that the Rego version `newest` rejects. */
 void check_newest(struct arena *arena, const struct ast_module *module,
     enum rego_version newest, struct rego_errors *errors);

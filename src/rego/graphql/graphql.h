@@ -5,7 +5,7 @@
  * policy. One that a policy made has none. */
 #pragma once
 
-#include "rego/builtin/record.h"
+#include "rego/builtin/value_builder.h"
 
 enum {
 	GQL_DEPTH_MAX = 250, /* levels of selections, lists and types */

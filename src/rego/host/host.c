@@ -1,15 +1,16 @@
-/* What the engine calls for http.send and net.lookup_ip_addr. */
+/* Implements the engine's `struct rego_net` callbacks for http.send and
+ * net.lookup_ip_addr. */
 #include "rego/host/host.h"
 
 #include <netdb.h>
 
-#include "rego/host/cache.h"
+#include "rego/host/http_cache.h"
 
 enum { ADDRESS_MAX = 64, ADDRESSES_MAX = 1000 };
 
 struct fetch {
 	struct value hosts;
-	struct lines *lines;
+	struct lines *pool;
 	struct cache *cache;
 	struct rego_net net;
 };
@@ -20,7 +21,7 @@ fetch_send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
 {
 	const struct fetch *fetch = ctx;
 	struct request request;
-	const struct sending sending = { .lines = fetch->lines,
+	const struct sending send_ctx = { .lines = fetch->pool,
 		.call = call,
 		.hosts = fetch->hosts,
 		.request = &request };
@@ -29,11 +30,12 @@ fetch_send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
 	if (e != OK)
 		return e;
 	return request.cached ?
-	    cache_send(fetch->cache, call->args[1], &sending, ret, diag) :
-	    send_request(&sending, ret, diag);
+	    cache_send(fetch->cache, call->args[1], &send_ctx, ret, diag) :
+	    send_request(&send_ctx, ret, diag);
 }
 
-/* The system's resolver says when it gives up: a cancellation is seen after that. */
+/* Resolves a host name with getaddrinfo(). The call cannot be interrupted, so
+ * cancellation takes effect only after it returns. */
 static enum err
 fetch_addresses(void *ctx, const struct rego_host_call *call, struct value *ret,
     struct diag *diag)
@@ -80,7 +82,7 @@ fetch_new(struct value hosts)
 	struct fetch *fetch = mem_zalloc(sizeof(*fetch));
 
 	fetch->hosts = hosts;
-	fetch->lines = lines_new();
+	fetch->pool = lines_new();
 	fetch->cache = cache_new(FETCH_CACHE_MAX);
 	fetch->net = (struct rego_net){
 		.send = fetch_send, .addresses = fetch_addresses, .ctx = fetch
@@ -100,7 +102,7 @@ fetch_free(struct fetch *fetch)
 {
 	if (fetch == NULL)
 		return;
-	lines_free(fetch->lines);
+	lines_free(fetch->pool);
 	cache_free(fetch->cache);
 	mem_free(fetch);
 }

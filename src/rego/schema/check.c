@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "rego/builtin/decimal.h"
-#include "rego/builtin/pattern.h"
+#include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 
 /* Where in the document, from the inside out. */

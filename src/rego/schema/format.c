@@ -1,6 +1,6 @@
 /* The formats of texts that JSON Schema names, as far as OPA checks them. */
-#include "rego/builtin/address.h"
-#include "rego/builtin/pattern.h"
+#include "rego/builtin/ip_address.h"
+#include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 #include "rego/builtin/uri.h"
 

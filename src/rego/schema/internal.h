@@ -7,7 +7,7 @@
  * schema nor a metaschema is an error. */
 #pragma once
 
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 enum {
 	SCHEMA_DEPTH_MAX = 500, /* nesting of schemas, and of checks */

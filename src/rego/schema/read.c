@@ -1,6 +1,6 @@
 /* Schemas from values to trees, keyword by keyword. The order is that in which
  * errors are found. */
-#include "rego/builtin/pattern.h"
+#include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 
 #define VALID_SCHEMA "Valid Schema"

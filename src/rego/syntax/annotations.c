@@ -1,5 +1,5 @@
-/* Which comments are annotations, what they stand above, and what of them a
- * policy sees. */
+/* Finds METADATA blocks among a module's comments, attaches them to packages
+ * and rules, and converts them to Rego values. */
 #include "rego/syntax/annotations.h"
 
 #include <assert.h>
@@ -71,13 +71,13 @@ annotations_read(struct arena *arena, struct str source,
 	ret->n = list.n;
 }
 
-/* -- what they are about -------------------------------------------------- */
+/* -- attachment to statements -- */
 
-/* A package, an import or a rule, by row. */
+/* A package clause, import or rule, for lookup by row. */
 struct statement {
 	unsigned row;
 	size_t order;
-	struct ast_rule *rule; /* NULL and not `import`: the package */
+	struct ast_rule *rule; /* NULL for an import or the package */
 	bool import;
 };
 
@@ -111,7 +111,7 @@ list_statements(struct arena *arena, const struct ast_module *module,
 	return list;
 }
 
-/* The first statement below the row, or NULL. */
+/* Returns the first statement below `row`, or NULL. */
 static const struct statement *
 statement_below(const struct statement *list, size_t n, unsigned row)
 {
@@ -222,7 +222,7 @@ static bool
 attach(struct arena *arena, struct ast_module *module, struct ast_annotation *a,
     const struct statement *below, struct rego_errors *errors)
 {
-	bool good;
+	bool ok;
 
 	a->module = module;
 	if (below != NULL && !below->import) {
@@ -231,28 +231,28 @@ attach(struct arena *arena, struct ast_module *module, struct ast_annotation *a,
 		    annotation_rule_path(arena, a->rule);
 	}
 	default_scope(a, below);
-	good = check_scope(a, below, errors);
+	ok = check_scope(a, below, errors);
 	if (a->entrypoint && a->scope != SCOPE_DOCUMENT &&
 	    a->scope != SCOPE_PACKAGE) {
 		rego_error_add(errors, REGO_PARSE, &a->loc, "annotation "
 		    "entrypoint applied to non-document or package scope '"
 		    STR_FMT "'", STR_ARG(a->scope_word));
-		good = false;
+		ok = false;
 	}
-	return good;
+	return ok;
 }
 
-/* -- what rules have ------------------------------------------------------ */
+/* -- annotations of rules -- */
 
-/* The annotations of one path, in their order. */
+/* The annotations that share one path, in source order. */
 struct group {
 	VEC(struct ast_annotation *) documents;
 	VEC(struct ast_annotation *) rules;
-	size_t next; /* of rules: the first that is not above */
-	VEC(struct ast_annotation *) open; /* of rules, above, not taken */
+	size_t next; /* first entry of `rules` not yet passed */
+	VEC(struct ast_annotation *) unclaimed; /* passed but not yet claimed by a rule */
 };
 
-enum { DOCUMENTS_MAX = 100 }; /* of a path: two are an error later on */
+enum { DOCUMENTS_MAX = 100 }; /* per path; two already fail compilation */
 
 static struct str
 path_key(struct arena *arena, const struct ast_list *path)
@@ -267,33 +267,34 @@ path_key(struct arena *arena, const struct ast_list *path)
 	return key;
 }
 
-/* The rule has all of its path's with document scope, and those with rule
- * scope above it that no rule before has claimed; it claims the last. */
+/* Assigns a rule its annotations: all document-scoped ones of its path, and the
+ * rule-scoped ones above it that no earlier rule has claimed. The rule claims
+ * the last of these. */
 static void
-give_rule(struct arena *arena, struct group *group, struct ast_rule *rule)
+assign_to_rule(struct arena *arena, struct group *group, struct ast_rule *rule)
 {
 	VEC(struct ast_annotation *) list = { 0 };
 	size_t d = 0, r = 0;
 
 	while (group->next < group->rules.n &&
 	    group->rules.items[group->next]->loc.row < rule->loc.row)
-		avec_push(arena, &group->open,
+		avec_push(arena, &group->unclaimed,
 		    group->rules.items[group->next++]);
-	while (d < group->documents.n || r < group->open.n) {
-		if (r == group->open.n || (d < group->documents.n &&
+	while (d < group->documents.n || r < group->unclaimed.n) {
+		if (r == group->unclaimed.n || (d < group->documents.n &&
 		    group->documents.items[d]->loc.row <
-			group->open.items[r]->loc.row))
+			group->unclaimed.items[r]->loc.row))
 			avec_push(arena, &list, group->documents.items[d++]);
 		else
-			avec_push(arena, &list, group->open.items[r++]);
+			avec_push(arena, &list, group->unclaimed.items[r++]);
 	}
-	if (group->open.n > 0)
-		group->open.n--;
+	if (group->unclaimed.n > 0)
+		group->unclaimed.n--;
 	rule->annotations = (struct ast_annotations){ list.items, list.n };
 }
 
 static struct group *
-group_of(struct arena *arena, struct map *groups, const struct ast_list *path)
+get_group(struct arena *arena, struct map *groups, const struct ast_list *path)
 {
 	struct str key = path_key(arena, path);
 	struct group *group = map_get(groups, key);
@@ -306,7 +307,7 @@ group_of(struct arena *arena, struct map *groups, const struct ast_list *path)
 }
 
 static void
-give_rules(struct arena *arena, struct ast_module *module)
+assign_to_rules(struct arena *arena, struct ast_module *module)
 {
 	struct map groups = { 0 };
 
@@ -316,7 +317,7 @@ give_rules(struct arena *arena, struct ast_module *module)
 
 		if (a->scope != SCOPE_RULE && a->scope != SCOPE_DOCUMENT)
 			continue;
-		group = group_of(arena, &groups, &a->path);
+		group = get_group(arena, &groups, &a->path);
 		if (a->scope == SCOPE_RULE)
 			avec_push(arena, &group->rules, a);
 		else if (group->documents.n < DOCUMENTS_MAX)
@@ -326,21 +327,21 @@ give_rules(struct arena *arena, struct ast_module *module)
 		struct ast_list path = annotation_rule_path(arena,
 		    module->rules[i]);
 
-		give_rule(arena, group_of(arena, &groups, &path),
+		assign_to_rule(arena, get_group(arena, &groups, &path),
 		    module->rules[i]);
 	}
 	map_fini(&groups);
 }
 
 static void
-give_own(struct arena *arena, struct ast_annotation *a)
+add_own_annotation(struct arena *arena, struct ast_annotation *a)
 {
 	struct ast_annotations own;
 
 	if (a->scope != SCOPE_RULE)
 		return;
 	own = a->rule->own;
-	/* Few blocks stand above one rule; room doubles nevertheless. */
+	/* The capacity doubles at each power of two. */
 	if ((own.n & (own.n - 1)) == 0) {
 		struct ast_annotation **grown = arena_array(arena,
 		    own.n == 0 ? 1 : 2 * own.n, sizeof(*grown));
@@ -357,7 +358,7 @@ bool
 annotations_attach(struct arena *arena, struct ast_module *module,
     struct rego_errors *errors)
 {
-	bool good = true;
+	bool ok = true;
 	struct statement *list;
 	size_t n;
 
@@ -369,13 +370,13 @@ annotations_attach(struct arena *arena, struct ast_module *module,
 
 		if (!attach(arena, module, a, statement_below(list, n,
 		    a->loc.row), errors))
-			good = false;
+			ok = false;
 	}
-	if (good)
-		give_rules(arena, module);
-	for (size_t i = 0; good && i < module->annotations.n; i++)
-		give_own(arena, module->annotations.items[i]);
-	return good;
+	if (ok)
+		assign_to_rules(arena, module);
+	for (size_t i = 0; ok && i < module->annotations.n; i++)
+		add_own_annotation(arena, module->annotations.items[i]);
+	return ok;
 }
 
 bool
@@ -413,7 +414,7 @@ add_text(struct fields *f, const char *name, struct str s)
 }
 
 static struct value
-two_texts(struct arena *arena, const char *first, struct str a,
+string_pair_object(struct arena *arena, const char *first, struct str a,
     const char *second, struct str b)
 {
 	struct fields f = { arena_array(arena, 2, sizeof(*f.pairs)), 0 };
@@ -475,10 +476,10 @@ lists_value(struct arena *arena, const struct ast_annotation *a, bool authors)
 
 	for (size_t i = 0; i < n; i++)
 		items[i] = authors ?
-		    two_texts(arena, "name", a->authors[i].name, "email",
-			a->authors[i].email) :
-		    two_texts(arena, "ref", a->resources[i].ref, "description",
-			a->resources[i].description);
+		    string_pair_object(arena, "name", a->authors[i].name,
+			"email", a->authors[i].email) :
+		    string_pair_object(arena, "ref", a->resources[i].ref,
+			"description", a->resources[i].description);
 	return value_array(items, n);
 }
 

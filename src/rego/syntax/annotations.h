@@ -1,45 +1,47 @@
-/* Annotations: what `# METADATA` blocks say of packages and rules. */
+/* Metadata annotations: the YAML in `# METADATA` comment blocks above packages
+ * and rules. Everything that these functions return is allocated in the given
+ * arena. */
 #pragma once
 
 #include "rego/syntax/error.h"
 #include "rego/syntax/ast.h"
 
 enum ast_scope {
-	SCOPE_NONE, /* not written */
+	SCOPE_NONE, /* no scope was written */
 	SCOPE_RULE,
-	SCOPE_DOCUMENT, /* all rules of the same path */
+	SCOPE_DOCUMENT, /* all rules with this path */
 	SCOPE_PACKAGE,
-	SCOPE_SUBPACKAGES, /* the package, and those below it */
-	SCOPE_OTHER, /* a word that is no scope: an error once attached */
+	SCOPE_SUBPACKAGES, /* the package and its descendants */
+	SCOPE_OTHER, /* an invalid scope; reported when the annotation is attached */
 };
 
 struct ast_author {
-	struct str name, email; /* one of them may be empty */
+	struct str name, email; /* at most one is empty */
 };
 
 struct ast_resource {
 	struct str ref; /* a URL */
-	struct str description; /* maybe empty */
+	struct str description; /* may be empty */
 };
 
-/* A schema for the document at `path`: a name below `schema`, or the schema
- * itself. */
+/* The schema of the document at `path`: either a reference below `schema` or an
+ * inline definition. */
 struct ast_schema {
 	struct ast_term *path; /* TERM_REF that begins with input or data */
 	struct ast_term *schema; /* TERM_REF that begins with schema, or NULL */
-	struct value definition; /* an object where `schema` is NULL */
+	struct value definition; /* an object; used if `schema` is NULL */
 };
 
-/* Of the compile API: read and shown, not used. */
+/* Settings for OPA's compile API. They are parsed and printed but have no effect. */
 struct ast_compile {
-	struct ast_list unknowns; /* TERM_REFs; NULL = none that is a text */
+	struct ast_list unknowns; /* TERM_REFs; NULL for an element that is not a string */
 	bool has_unknowns;
 	struct ast_term *mask_rule; /* TERM_REF, or NULL */
 };
 
 struct ast_annotation {
-	struct ast_loc loc; /* of "# METADATA"; its text is the whole block */
-	struct ast_loc end_loc; /* of the block's last comment */
+	struct ast_loc loc; /* "# METADATA"; the text covers the whole block */
+	struct ast_loc end_loc; /* the block's last comment */
 	enum ast_scope scope;
 	struct str scope_word; /* as written */
 	bool entrypoint;
@@ -53,43 +55,47 @@ struct ast_annotation {
 	struct ast_schema *schemas;
 	size_t n_schemas;
 	struct ast_compile *compile; /* NULL = none */
-	struct value custom, labels; /* objects with members, or UNDEF */
-	/* What it stands above. Its path is data.<package>, for a rule with
-	 * the ref's constant parts behind it. */
+	struct value custom, labels; /* non-empty objects, or UNDEF */
+	/* The annotated package or rule. The path is data.<package>, followed
+	 * for a rule by the ground prefix of its ref. */
 	struct ast_module *module;
-	struct ast_rule *rule; /* NULL where it is the package */
+	struct ast_rule *rule; /* NULL for a package annotation */
 	struct ast_list path;
 };
 
-/* Reads one block: `first` is the METADATA line, `rest` the `n` comments
- * below it. ERR_SYNTAX with the text and the place of the error. */
+/* Parses one block. `first` is the METADATA line and `rest` the `n` comments
+ * below it. Returns ERR_SYNTAX and sets the error's message and location if the
+ * block is invalid. */
 MUST_CHECK enum err annotation_read(struct arena *arena,
     const struct ast_comment *first, const struct ast_comment *rest, size_t n,
     struct ast_annotation **ret, const char **ret_error,
     struct ast_loc *ret_loc);
 
-/* Reads the blocks among the comments, and makes their texts those of the
- * first lines' places, as OPA does. Errors are added with the line of
- * `source` they stand on; `ret` has the blocks without any. */
+/* Parses all METADATA blocks among the comments and returns the valid ones in
+ * `ret`. As in OPA, the location text of each block's first comment is extended
+ * to the whole block. Each error quotes its line of `source`, unless `source.p`
+ * is NULL. */
 void annotations_read(struct arena *arena, struct str source,
     struct ast_comment *comments, size_t n, struct ast_annotations *ret,
     struct rego_errors *errors);
-/* Finds what each of the module's annotations is about, and gives rules
- * theirs. False (and errors) where one cannot stand there. */
+/* Attaches each annotation of the module to its package or rules. Returns false
+ * and adds errors if an annotation is not allowed at its position. */
 MUST_CHECK bool annotations_attach(struct arena *arena,
     struct ast_module *module, struct rego_errors *errors);
-/* Both, for a module that was parsed without; nothing where it has them. */
+/* Parses and attaches the annotations of a module that was parsed without them.
+ * Does nothing if the module already has them. Returns false on errors. */
 MUST_CHECK bool ast_annotations(struct arena *arena, struct ast_module *module,
     struct rego_errors *errors);
 
-/* "rule", "document"... */
+/* Returns the scope's name, such as "rule" or "document". */
 const char *ast_scope_name(enum ast_scope scope);
-/* The fields as rego.metadata.rule() shows them. */
+/* Returns the annotation as the object that rego.metadata.rule() yields. */
 struct value annotation_value(struct arena *arena,
     const struct ast_annotation *annotation);
-/* A path without its head, as an array of its parts: ["pkg", "rule"]. */
+/* Returns the path's elements from index `from` on as an array, such as ["pkg",
+ * "rule"]. */
 struct value annotation_path(struct arena *arena, const struct ast_list *path,
     size_t from);
-/* The path of a rule: its package's, and the constant parts of its ref. */
+/* Returns a rule's path: its package path followed by the ground prefix of its ref. */
 struct ast_list annotation_rule_path(struct arena *arena,
     const struct ast_rule *rule);

@@ -1,28 +1,28 @@
-/* The syntax tree of Rego: what the parser makes, the compile stages rewrite
- * and the planner reads.
+/* The abstract syntax tree (AST) of Rego. The parser builds it, the compiler
+ * stages rewrite it and the planner reads it.
  *
- * The shapes are OPA's (ast.Module, ast.Rule, ast.Expr, ast.Term), so that
- * its stages can be followed step by step. All of it lives in one arena, the
- * compilation's; compile stages change it in place, nothing is shared between
- * two parents unless both may change together. After compilation it is
- * immutable and may be read by many threads. */
+ * The node types mirror OPA's (ast.Module, ast.Rule, ast.Expr, ast.Term), so
+ * that OPA's compiler stages can be followed step by step. All nodes live in
+ * the compilation's arena. Stages modify them in place, so two parents share a
+ * node only if they may change together. After compilation the tree is
+ * immutable and any number of threads may read it. */
 #pragma once
 
 #include "value/value.h"
 
 enum rego_version { REGO_V0, REGO_V1, REGO_V2 };
 
-/* Where something stands. `text` is the source text it was parsed from. */
+/* A source location. `text` is the source text that the node was parsed from. */
 struct ast_loc {
-	const char *file; /* NULL for generated nodes without a place */
-	unsigned row, col; /* 1-based; col counts bytes as OPA does */
+	const char *file; /* NULL for a generated node without a location */
+	unsigned row, col; /* 1-based, counted as OPA does */
 	size_t offset;
 	struct str text;
 };
 
 enum ast_term_kind {
 	TERM_SCALAR, /* null, boolean, number, string: `scalar` */
-	TERM_VAR, /* `var`; "_" becomes "$0", "$1"... as wildcards in OPA */
+	TERM_VAR, /* `var`; the wildcard "_" becomes "$0", "$1"... as in OPA */
 	TERM_REF, /* `list`: head (var or call or any term), then operands */
 	TERM_ARRAY, /* `list` */
 	TERM_SET, /* `list`, in source order, not deduplicated */
@@ -31,9 +31,10 @@ enum ast_term_kind {
 	TERM_SET_COMP, /* `comp`, key NULL */
 	TERM_OBJECT_COMP, /* `comp` */
 	TERM_CALL, /* `list`: operator (a TERM_REF), then arguments */
-	TERM_TEMPLATE, /* `parts` of $"...{x}...": texts and other constants are
-			* EXPR_TERMs of a scalar without `with`. A stage turns
-			* it into a call of internal.template_string. */
+	/* `parts` of $"...{x}...". Literal text and other constants are
+	 * EXPR_TERMs of a scalar without `with`. A compiler stage rewrites the
+	 * template to a call of internal.template_string. */
+	TERM_TEMPLATE,
 };
 
 struct ast_term;
@@ -48,7 +49,8 @@ struct ast_pair {
 	struct ast_term *key, *val;
 };
 
-/* A conjunction. Never empty after parsing (an empty one is `true`). */
+/* A conjunction of expressions. After parsing it is never empty: a missing body
+ * becomes `true`. */
 struct ast_body {
 	struct ast_expr **exprs;
 	size_t n;
@@ -56,20 +58,20 @@ struct ast_body {
 
 struct ast_comp {
 	struct ast_term *key; /* TERM_OBJECT_COMP only */
-	struct ast_term *term; /* the element, or the value of an object's */
+	struct ast_term *term; /* the element, or the value in an object */
 	struct ast_body body;
 };
 
-/* Of terms and expressions there are many, and each stage walks them all. So
- * they are small: where they stand, and what few have, is elsewhere. */
+/* Terms and expressions are numerous and every stage walks all of them, so they
+ * are kept small. Locations and rarely used fields are stored out of line. */
 struct ast_term {
 	enum ast_term_kind kind;
-	bool is_raw; /* a `raw` string or template, or a number without the 0
-		      * before its point */
-	bool is_constant; /* the compiler's: a collection of constants, in order,
-			   * which its stages need not look into */
-	const struct ast_loc *loc; /* may be that of other nodes, too */
-	union { /* the first is whole, so that an initialiser zeroes all */
+	bool is_raw; /* a `raw` string or template, or a number written as .5 */
+	/* set by the compiler: a sorted collection of constants, which stages
+	 * may skip */
+	bool is_constant;
+	const struct ast_loc *loc; /* may be shared with other nodes */
+	union { /* the first member is the largest, so an initializer zeroes all */
 		struct ast_list list;
 		struct value scalar;
 		struct str var;
@@ -78,7 +80,7 @@ struct ast_term {
 			size_t n;
 		} object;
 		struct ast_comp *comp;
-		struct ast_body parts; /* maybe none; no conjunction */
+		struct ast_body parts; /* may be empty; not a conjunction */
 	};
 };
 
@@ -91,8 +93,8 @@ enum ast_expr_kind {
 		    * TERM_CALL of internal.member_2 or _3 */
 	EXPR_EVERY,
 	EXPR_NOT_BODY, /* `not { ... }` of future.keywords.not: `body` */
-	EXPR_AND, /* of future.keywords.and: `logic`, which a stage turns */
-	EXPR_OR, /* into EXPR_NOT_BODYs */
+	EXPR_AND, /* future.keywords.and: `logic`; lowered to EXPR_NOT_BODYs */
+	EXPR_OR, /* future.keywords.or: `logic`; lowered to EXPR_NOT_BODYs */
 };
 
 struct ast_with {
@@ -102,38 +104,39 @@ struct ast_with {
 };
 
 struct ast_every {
-	struct ast_term *key; /* NULL when there is none */
+	struct ast_term *key; /* NULL if absent */
 	struct ast_term *value;
 	struct ast_term *domain;
 	struct ast_body body;
 };
 
-/* One side of `and` or `or`. */
+/* An operand of `and` or `or`. */
 struct ast_operand {
 	struct ast_body body;
-	bool braces; /* written; only then it may declare variables */
-	size_t end; /* where it ends in the source, its bracket included */
+	bool braces; /* only a braced operand may declare variables */
+	size_t end; /* source offset of its end, including a bracket */
 };
 
 struct ast_logic {
 	struct ast_operand *operands;
-	size_t n; /* 2 at least: `a or b or c` has 3 */
+	size_t n; /* at least 2; `a or b or c` has 3 */
 };
 
 struct ast_expr {
 	enum ast_expr_kind kind;
 	unsigned index; /* position in its body, as written */
-	const struct ast_loc *loc; /* as a term's */
+	const struct ast_loc *loc; /* may be shared with other nodes */
 	bool negated : 1;
-	bool generated : 1; /* made by a compile stage */
-	bool from_assignment : 1; /* was `:=` before the compiler made it `=` */
-	bool of_logic : 1; /* EXPR_NOT_BODY: made of `and` or `or`, its body has
-			    * just one for each operand */
-	bool commented : 1; /* a part of a template, with a comment beside it */
+	bool generated : 1; /* created by a compiler stage */
+	bool from_assignment : 1; /* `:=` that the compiler rewrote to `=` */
+	/* EXPR_NOT_BODY lowered from `and` or `or`; the body has one expression
+	 * per operand */
+	bool of_logic : 1;
+	bool commented : 1; /* a template part that contains a comment */
 	bool explicit_body; /* EXPR_NOT_BODY: written with braces */
 	unsigned n_with;
 	struct ast_with *with;
-	union { /* as a term's */
+	union { /* the first member is the largest */
 		struct ast_list call;
 		struct ast_term *term;
 		struct ast_list symbols;
@@ -144,37 +147,36 @@ struct ast_expr {
 };
 
 _Static_assert(sizeof(struct ast_term) <= 32 && sizeof(struct ast_expr) <= 48,
-    "most of a policy's memory is these");
+    "terms and expressions dominate a policy's memory use");
 
-/* A rule's head. The parser always fills `ref`; `name` is its first variable
- * where that is all of it.
+/* A rule head. The parser always fills `ref`. `name` is set only if the ref is
+ * a single variable.
  *
- *	p := 1			ref p, value 1
- *	p contains x		ref p, key x, value NULL
- *	p[x] { v0 }		ref p, key x, value NULL (partial set)
- *	p[x] := y		ref p[x], value y (partial object); v0's p[x] = y
- *				too: key x and value y as in OPA's Head
- *	p.q[x].r := 1		ref p.q[x].r, value 1
- *	f(a, b) := c		ref f, args, value c */
+ *   p := 1           ref p, value 1
+ *   p contains x     ref p, key x, value NULL
+ *   p[x] { ... }     ref p, key x, value NULL (v0 partial set)
+ *   p[x] := y        ref p[x], key x, value y (partial object)
+ *   p.q[x].r := 1    ref p.q[x].r, value 1
+ *   f(a, b) := c     ref f, args a and b, value c */
 struct ast_head {
 	struct ast_loc loc;
-	struct str name; /* empty where the ref has more than one part */
+	struct str name; /* empty if the ref has several parts */
 	struct ast_term *ref; /* TERM_REF, as written, without the package */
 	struct ast_list args;
-	struct ast_term *key; /* the member of a partial set, or see above */
-	struct ast_term *value; /* `true` where none is written */
-	bool has_args; /* f() has args but none of them */
-	bool assign; /* := */
-	bool shows_name; /* OPA's tree names it, though it has two parts */
-	bool generated_value; /* nobody wrote the value `true` */
+	struct ast_term *key; /* the partial set's member or partial object's key */
+	struct ast_term *value; /* `true` if no value is written */
+	bool has_args; /* also true for f(), whose list is empty */
+	bool assign; /* written with := */
+	bool shows_name; /* OPA's AST has a name although the ref has two parts */
+	bool generated_value; /* the value `true` is implicit */
 	bool contains; /* a partial set: `contains`, or v0's p[x] */
-	bool contains_word; /* `contains` is written (v1 checks need it) */
+	bool contains_word; /* the `contains` keyword is written (for v1 checks) */
 };
 
 struct ast_module;
 struct ast_annotation; /* annotations.h */
 
-/* Annotations in the order of their lines. */
+/* Annotations in source order. */
 struct ast_annotations {
 	struct ast_annotation **items;
 	size_t n;
@@ -185,40 +187,41 @@ enum { AST_EXTENT_MAX = 16 << 10 };
 struct ast_rule {
 	struct ast_loc loc;
 	bool is_default : 1;
-	bool has_if : 1; /* the `if` keyword was there (v1 checks need it) */
-	bool generated_body : 1; /* nobody wrote the body `true` */
-	bool added : 1; /* nobody wrote the rule: a tool needs it */
-	uint16_t extent; /* bytes from here on that are its nodes: ast_foresee() */
-	unsigned has; /* the compiler's: what its stages will find in it */
+	bool has_if : 1; /* the `if` keyword is written (for v1 checks) */
+	bool generated_body : 1; /* the body `true` is implicit */
+	bool added : 1; /* generated by a tool, not in the source */
+	uint16_t extent; /* bytes of nodes from this address on, for ast_prefetch_rule() */
+	unsigned has; /* set by the compiler: flags for the constructs in the rule */
 	struct ast_head head;
 	struct ast_body body;
-	struct ast_rule *else_rule; /* NULL = end of the chain; its head has
-				     * the ref and its own copy of the args */
+	/* next branch, or NULL; its head has the ref and its own copy of the args */
+	struct ast_rule *else_rule;
 	struct ast_module *module;
-	struct ast_list path; /* the compiler's: data.<package>.<head's ref> */
-	struct ast_annotations annotations; /* its document's, and its own */
-	struct ast_annotations own; /* of rule scope, right above it */
-	uint32_t number; /* the compiler's, in its graph of rules */
+	struct ast_list path; /* set by the compiler: data.<package>.<head's ref> */
+	struct ast_annotations annotations; /* document-scoped and rule-scoped */
+	struct ast_annotations own; /* rule-scoped, directly above the rule */
+	uint32_t number; /* set by the compiler: index in the rule graph */
 };
 
 struct ast_import {
 	struct ast_loc loc;
 	struct ast_term *path; /* TERM_REF */
-	struct str alias; /* empty = none */
+	struct str alias; /* empty if there is no alias */
 	struct ast_loc alias_loc;
 };
 
 struct ast_comment {
 	struct ast_loc loc;
-	struct str text; /* behind the '#' */
+	struct str text; /* the text after '#' */
 };
 
 struct ast_module {
 	const char *file;
-	enum rego_version version; /* as parsed; import rego.v1 makes it v1 at
-				    * least, import rego.v2 makes it v2 */
-	bool not_keyword; /* imports future.keywords.not: negation scopes all
-			   * that its expression expands to */
+	/* as parsed; importing rego.v1 or rego.v2 raises it to that version */
+	enum rego_version version;
+	/* future.keywords.not is imported: a negation covers everything that
+	 * its expression expands to */
+	bool not_keyword;
 	struct ast_loc package_loc;
 	struct ast_term *package; /* TERM_REF that begins with the var `data` */
 	struct ast_import *imports;
@@ -228,5 +231,5 @@ struct ast_module {
 	struct ast_comment *comments;
 	size_t n_comments;
 	struct ast_annotations annotations;
-	bool annotated; /* the comments were read for annotations */
+	bool annotated; /* the comments have been parsed for annotations */
 };

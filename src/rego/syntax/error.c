@@ -1,4 +1,4 @@
-/* Errors in OPA's form. */
+/* Collects Rego errors and formats them as OPA does. */
 #include "rego/syntax/error.h"
 
 #include <assert.h>
@@ -20,7 +20,7 @@ rego_code_text(enum rego_code code)
 }
 
 static size_t
-limit_of(const struct rego_errors *errors, enum rego_code code)
+error_limit(const struct rego_errors *errors, enum rego_code code)
 {
 	if (code == REGO_PARSE || code == REGO_OK)
 		return errors->parse_limit != 0 ? errors->parse_limit :
@@ -32,7 +32,7 @@ void
 rego_error_add(struct rego_errors *errors, enum rego_code code,
     const struct ast_loc *loc, const char *fmt, ...)
 {
-	size_t limit = limit_of(errors, code);
+	size_t limit = error_limit(errors, code);
 	struct rego_error error = { .code = code };
 	struct buf text = { 0 };
 	va_list ap;
@@ -105,7 +105,7 @@ rego_error_show(struct rego_errors *errors, struct str source, size_t offset)
 	vec_last(&errors->list).line_at = offset > begin ? offset - begin : 0;
 }
 
-/* The line without its leading tabs, and a mark below the byte. */
+/* Appends the source line without leading tabs, and a caret under the error. */
 static void
 format_line(const struct rego_error *error, struct buf *out)
 {
@@ -147,7 +147,8 @@ static void
 format_one(const struct rego_error *error, struct buf *out)
 {
 	if (error->loc.row > 0 || error->loc.file != NULL) {
-		/* OPA's evaluator names what it evaluates in a query. */
+		/* For a query, OPA's evaluator prints the expression instead of a
+		 * location. */
 		if (error->code >= REGO_EVAL_INTERNAL &&
 		    error->loc.file != NULL && error->loc.file[0] == '\0' &&
 		    error->loc.text.len > 0)

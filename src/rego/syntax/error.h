@@ -1,9 +1,9 @@
-/* Errors in OPA's form: a code, a place, a text; several at once. */
+/* Rego errors in OPA's format (code, location, message), and lists of them. */
 #pragma once
 
 #include "rego/syntax/ast.h"
 
-/* X(name, code): the compile-time and run-time codes of OPA. */
+/* X(name, code): OPA's compile-time and evaluation error codes. */
 #define REGO_CODES(X) \
 	X(PARSE, "rego_parse_error") \
 	X(COMPILE, "rego_compile_error") \
@@ -25,58 +25,62 @@ enum rego_code {
 	REGO_CODES(X)
 #undef X
 };
+
+/* Returns the code's name as a static string, such as "rego_parse_error". */
 const char *rego_code_text(enum rego_code code);
 
-/* A query that was being evaluated when an evaluation failed. */
+/* A stack frame: a query that was active when an evaluation failed. */
 struct rego_frame {
-	uint64_t query; /* its number in the evaluation, as traces have it */
-	struct ast_loc loc; /* of its expression; file NULL = none */
-	struct str text; /* that, with values of variables in their place */
+	uint64_t query; /* query ID, as in traces */
+	struct ast_loc loc; /* the current expression; file is NULL if unknown */
+	struct str text; /* the expression with variable values substituted */
 };
 
 struct rego_error {
-	enum rego_code code; /* REGO_OK: none, a file that cannot be read */
-	struct ast_loc loc; /* copied; file NULL where there is none */
-	const char *text; /* OPA's message, without code and place */
-	const char *details; /* lines that say more, or NULL */
-	const char *details_json; /* the same for programs, or NULL */
-	const char *hint; /* how to mend it, or NULL: ours, on a line of its own */
-	struct str line; /* of the source, where OPA shows it; p NULL = none */
-	size_t line_at; /* the byte of it that is wrong */
-	/* The innermost first; of evaluations of policies that are traced. */
+	enum rego_code code; /* REGO_OK for an unreadable file */
+	struct ast_loc loc; /* file is NULL if there is no location */
+	const char *text; /* OPA's message, without code and location */
+	const char *details; /* additional lines, or NULL */
+	const char *details_json; /* the details as JSON, or NULL */
+	const char *hint; /* Regent's suggested fix, printed on its own line, or NULL */
+	struct str line; /* the source line that OPA quotes; p is NULL if absent */
+	size_t line_at; /* offset of the error in `line` */
+	/* Innermost frame first. Set only for traced evaluations. */
 	const struct rego_frame *stack;
 	size_t n_stack;
 };
 
 enum {
 	REGO_ERRORS_MAX = 10, /* OPA's default limit on compile errors */
-	REGO_PARSE_ERRORS_MAX = 10000, /* OPA has no limit on these */
+	REGO_PARSE_ERRORS_MAX = 10000, /* OPA does not limit parse errors */
 };
 
-/* Errors of one compilation, in the order found. Lives in an arena. */
+/* The errors of one compilation in the order of detection. They are allocated
+ * in `arena`. */
 struct rego_errors {
 	struct arena *arena;
 	VEC(struct rego_error) list;
 	size_t limit; /* 0 = REGO_ERRORS_MAX */
-	size_t parse_limit; /* of REGO_PARSE and REGO_OK, that is of what
-			     * cannot be read; 0 = REGO_PARSE_ERRORS_MAX */
-	bool limit_reached; /* then a last "error limit reached" was added */
+	size_t parse_limit; /* for REGO_PARSE and REGO_OK errors; 0 = REGO_PARSE_ERRORS_MAX */
+	bool limit_reached; /* the last entry is "error limit reached" */
 };
 
-/* Adds one; the text is formatted into the arena. */
+/* Adds an error and formats its message into the arena. `loc` may be NULL. At
+ * the limit, adds "error limit reached" once and drops further errors. */
 void rego_error_add(struct rego_errors *errors, enum rego_code code,
     const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
-/* Sets the details (copied) of the error added last: lines without an end, and
- * a JSON object or NULL. */
+/* Sets the details of the last error. `details` has no trailing newline; `json`
+ * is a JSON object or NULL. Copies both. */
 void rego_error_details(struct rego_errors *errors, const char *details,
     const char *json);
-/* Sets the hint (copied) of the error added last. */
+/* Sets the hint of the last error. Copies `hint`. */
 void rego_error_hint(struct rego_errors *errors, const char *hint);
-/* Gives it the line of `source` (copied) that has the byte at `offset`. */
+/* Copies the line of `source` that contains byte `offset` into the last error. */
 void rego_error_show(struct rego_errors *errors, struct str source,
     size_t offset);
-/* Appends "file:row: text" of a query that failed. */
+/* Appends a stack frame as "file:row: text". */
 void rego_frame_format(const struct rego_frame *frame, struct buf *out);
-/* As OPA prints them: "file:row: code: text", below it the line in question
- * and the hint; "N errors occurred:\n" before several. */
+/* Appends the errors as OPA prints them: "file:row: code: message", followed by
+ * the source line and the hint. Several errors are preceded by "N errors
+ * occurred:". */
 void rego_errors_format(const struct rego_errors *errors, struct buf *out);

@@ -1,10 +1,10 @@
-/* Parts of the language that a text may use only where they are allowed: what a
- * file of OPA's capabilities says of them. */
+/* Optional language features, as listed in an OPA capabilities file. The parser
+ * rejects features that are not enabled. */
 #pragma once
 
 #include "base/base.h"
 
-/* X(name, text) in the order of their texts. */
+/* X(name, text), sorted by text. */
 #define FEATURES(X) \
 	X(KEYWORDS_IN_REFS, "keywords_in_refs") \
 	X(V1, "rego_v1") \
@@ -30,15 +30,16 @@ enum feature {
 
 struct features {
 	unsigned list; /* FEATURE_* */
-	/* Keywords that may be imported from `future`: LEX_*. Those of v1 need
-	 * not be named. */
+	/* LEX_* bits of the keywords that may be imported from `future`. The v1
+	 * keywords are implied. */
 	unsigned words;
-	const char *unknown; /* a keyword that there is none of, or NULL */
+	const char *unknown; /* an unknown keyword from the file, or NULL */
 };
 
-/* The bit of a keyword such as "every"; 0 = there is none. */
+/* Returns the LEX_* bits of a future keyword such as "every", or 0 if it is unknown. */
 unsigned feature_word(struct str name);
-/* Is it allowed? Version 2 brings some of them by itself. */
+/* Returns true if the feature `which` is enabled. NULL enables all features.
+ * Rego v2 implies keywords in refs and template strings. */
 static inline bool
 features_have(const struct features *features, unsigned which, bool v2)
 {

@@ -1,7 +1,8 @@
-/* From source text to tokens.
+/* Hand-written lexer for Rego.
  *
- * A token's end is found by its bytes alone. Rows, columns and what no text may hold
- * are looked at afterwards, by lexer_account(): for nearly all tokens that is a sum. */
+ * Scanning finds the end of a token from its bytes alone.
+ * lexer_update_position() then updates the row and column and checks for
+ * illegal characters. For ASCII tokens that is a single addition. */
 #include "rego/syntax/lexer.h"
 
 #include <endian.h>
@@ -9,7 +10,7 @@
 
 #include "base/ascii.h"
 
-/* What may stand behind a backslash. */
+/* The characters allowed after a backslash. */
 #define ESCAPES "\\\"/bfnrtu"
 
 static const char *const token_texts[TOKEN__COUNT] = {
@@ -24,24 +25,25 @@ token_text(enum token token)
 	return token_texts[token];
 }
 
-/* ASCII but for NUL: nothing is wrong with it, and it is a column. */
+/* Returns true for ASCII other than NUL, which is always legal and one column wide. */
 static inline bool
-is_plain(unsigned char c)
+is_plain_ascii(unsigned char c)
 {
 	return c != 0 && c < 0x80;
 }
 
-/* Looks at the code point that comes next: whatever token is under way is
- * illegal by it, as in OPA, whose scanner has read that far. */
+/* Validates the next code point. An illegal one makes the current token
+ * illegal, because OPA's scanner reads one character ahead. */
 static void
-lexer_judge(struct lexer *lexer)
+lexer_check_rune(struct lexer *lexer)
 {
 	const char *p = lexer->text.p + lexer->at;
 	size_t left = lexer->text.len - lexer->at;
 	uint32_t rune;
 	unsigned n;
 
-	if (left == 0 || lexer->at < lexer->judged || is_plain((unsigned char)*p))
+	if (left == 0 || lexer->at < lexer->judged ||
+	    is_plain_ascii((unsigned char)*p))
 		return;
 	n = utf8_decode(p, left, &rune);
 	lexer->judged = lexer->at + n;
@@ -60,10 +62,10 @@ lexer_init(struct lexer *lexer, struct str text, unsigned keywords)
 		.keywords = keywords };
 	if (str_starts_with(text, STR("\xef\xbb\xbf")))
 		lexer->at = 3;
-	lexer_judge(lexer);
+	lexer_check_rune(lexer);
 }
 
-/* The byte `ahead` of the current one, or 0 at the end. */
+/* Returns the byte `ahead` positions after the current one, or 0 past the end. */
 static unsigned char
 lexer_peek(const struct lexer *lexer, size_t ahead)
 {
@@ -84,9 +86,9 @@ lexer_advance(struct lexer *lexer)
 	lexer->at++;
 }
 
-/* Goes over the bytes from `from` on once more. Columns count code points, as OPA's do. */
+/* Slow path: rescans the bytes from `from` on. Columns count code points, as in OPA. */
 static void
-lexer_account_each(struct lexer *lexer, size_t from)
+lexer_update_position_slow(struct lexer *lexer, size_t from)
 {
 	size_t to = lexer->at;
 
@@ -94,8 +96,8 @@ lexer_account_each(struct lexer *lexer, size_t from)
 		unsigned char c = lexer_peek(lexer, 0), next = lexer_peek(lexer, 1);
 
 		lexer->at++;
-		if (!is_plain(next))
-			lexer_judge(lexer);
+		if (!is_plain_ascii(next))
+			lexer_check_rune(lexer);
 		if (c == '\n') {
 			lexer->row++;
 			lexer->col = 1;
@@ -105,9 +107,10 @@ lexer_account_each(struct lexer *lexer, size_t from)
 	}
 }
 
-/* Only a little beyond where it stands: the parser may go back, and ask again. */
+/* Extends the range that is known to be ASCII. It looks only a little ahead,
+ * because the parser may backtrack and repeat the work. */
 static void
-lexer_renew_plain(struct lexer *lexer, size_t from)
+lexer_extend_ascii(struct lexer *lexer, size_t from)
 {
 	enum { AHEAD = 256 };
 	const uint64_t ones = UINT64_MAX / 0xff;
@@ -119,58 +122,58 @@ lexer_renew_plain(struct lexer *lexer, size_t from)
 		if (((word | (word - ones)) & 0x80 * ones) != 0)
 			break;
 	}
-	while (at < end && is_plain((unsigned char)lexer->text.p[at]))
+	while (at < end && is_plain_ascii((unsigned char)lexer->text.p[at]))
 		at++;
 	lexer->plain = at;
 }
 
-/* Of the bytes that it has passed since `from`, of which none is a newline. */
+/* Updates the column for the bytes consumed since `from`, which contain no newline. */
 static inline void
-lexer_account(struct lexer *lexer, size_t from)
+lexer_update_position(struct lexer *lexer, size_t from)
 {
 	if (lexer->at >= lexer->plain)
-		lexer_renew_plain(lexer, from);
+		lexer_extend_ascii(lexer, from);
 	if (lexer->at < lexer->plain)
 		lexer->col += (unsigned)(lexer->at - from);
 	else
-		lexer_account_each(lexer, from);
+		lexer_update_position_slow(lexer, from);
 }
 
-/* The same where some may be. */
+/* Updates the row and column for consumed bytes that may contain newlines. */
 static void
-lexer_account_rows(struct lexer *lexer, size_t from)
+lexer_update_rows(struct lexer *lexer, size_t from)
 {
 	size_t to = lexer->at;
 	const char *newline;
 
 	while ((newline = memchr(lexer->text.p + from, '\n', to - from)) != NULL) {
 		lexer->at = (size_t)(newline - lexer->text.p);
-		lexer_account(lexer, from);
+		lexer_update_position(lexer, from);
 		from = ++lexer->at;
-		lexer_account_each(lexer, from - 1);
+		lexer_update_position_slow(lexer, from - 1);
 	}
 	lexer->at = to;
-	lexer_account(lexer, from);
+	lexer_update_position(lexer, from);
 }
 
-/* What runs of bytes are made of. None of them is a newline. */
+/* Character classes for scanning runs of bytes. No class contains the newline. */
 enum {
-	OF_STRING = 1, /* needs no thought between quotes of either kind */
-	OF_WORD = 2,
+	CLASS_STRING = 1, /* has no special meaning in either kind of string */
+	CLASS_WORD = 2,
 };
 
 #define IS_LETTER(c) ((((c) | 0x20) >= 'a' && ((c) | 0x20) <= 'z') || (c) == '_')
 #define RUNS_OF(c) \
 	((c) == '\n' || (c) == '"' || (c) == '\\' || (c) == '`' ? 0 : \
-	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? OF_STRING | OF_WORD : \
-							 OF_STRING)
+	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? CLASS_STRING | CLASS_WORD : \
+							 CLASS_STRING)
 #define RUNS_4(c) RUNS_OF(c), RUNS_OF(c + 1), RUNS_OF(c + 2), RUNS_OF(c + 3)
 #define RUNS_16(c) RUNS_4(c), RUNS_4(c + 4), RUNS_4(c + 8), RUNS_4(c + 12)
 #define RUNS_64(c) RUNS_16(c), RUNS_16(c + 16), RUNS_16(c + 32), RUNS_16(c + 48)
 
 static const unsigned char runs[UCHAR_MAX + 1] = { RUNS_64(0), RUNS_64(64) };
 
-/* Goes over the bytes of a run, OF_*. */
+/* Skips the bytes of the class `run` (CLASS_*). */
 static ALWAYS_INLINE void
 lexer_advance_over(struct lexer *lexer, unsigned run)
 {
@@ -223,7 +226,7 @@ scan_number(struct lexer *lexer, struct lex_token *token)
 	if (is_letter(lexer_peek(lexer, 0))) {
 		token->also[1] = token->error;
 		token->error = "illegal number format";
-		lexer_advance_over(lexer, OF_WORD);
+		lexer_advance_over(lexer, CLASS_WORD);
 	}
 	if (token->error != NULL)
 		token->kind = TOKEN_ILLEGAL;
@@ -236,7 +239,7 @@ scan_string(struct lexer *lexer, struct lex_token *token)
 	for (;;) {
 		unsigned char c;
 
-		lexer_advance_over(lexer, OF_STRING);
+		lexer_advance_over(lexer, CLASS_STRING);
 		c = lexer_peek(lexer, 0);
 		if (lexer_at_end(lexer) || c == '\n') {
 			token->kind = TOKEN_ILLEGAL;
@@ -265,7 +268,7 @@ scan_raw_string(struct lexer *lexer, struct lex_token *token)
 	for (;;) {
 		unsigned char c;
 
-		lexer_advance_over(lexer, OF_STRING);
+		lexer_advance_over(lexer, CLASS_STRING);
 		c = lexer_peek(lexer, 0);
 		if (lexer_at_end(lexer)) {
 			token->kind = TOKEN_ILLEGAL;
@@ -278,7 +281,7 @@ scan_raw_string(struct lexer *lexer, struct lex_token *token)
 	}
 }
 
-/* Text of a template string, up to its end or to the '{' of an expression. */
+/* Scans template string text up to the closing quote or the '{' of an expression. */
 static void
 scan_template(struct lexer *lexer, bool raw, struct lex_token *token)
 {
@@ -343,9 +346,10 @@ keyword_bit(enum token token)
 	}
 }
 
-/* With texts that are known here, a comparison is one of numbers. */
+/* The keywords are compile-time constants, so each comparison compiles to
+ * integer compares. */
 static enum token
-token_of_word(struct str word)
+keyword_token(struct str word)
 {
 #define X(id, text) \
 	if (token_is_word(TOKEN_##id) && str_eq(word, STR(text))) \
@@ -358,13 +362,14 @@ token_of_word(struct str word)
 enum token
 lexer_keyword(struct str word, unsigned keywords)
 {
-	enum token token = token_of_word(word);
+	enum token token = keyword_token(word);
 	unsigned bit = keyword_bit(token);
 
 	return bit == 0 || (bit & keywords) != 0 ? token : TOKEN_IDENT;
 }
 
-/* Of eight bytes the highest bit of each that is from `low` to `high`, all ASCII. */
+/* SWAR range check: sets the high bit of each of eight ASCII bytes that lies in
+ * [low, high]. */
 static inline uint64_t
 bytes_between(uint64_t word, unsigned char low, unsigned char high)
 {
@@ -374,10 +379,10 @@ bytes_between(uint64_t word, unsigned char low, unsigned char high)
 	    0x80 * ones;
 }
 
-/* Goes over most of a word, eight bytes at a time: where a loop over each ends, no
- * processor foresees. */
+/* Skips most of an identifier eight bytes at a time (SWAR). This avoids the
+ * branch misprediction at the end of a per-byte loop. */
 static inline void
-lexer_stride_over_word(struct lexer *lexer)
+skip_identifier_swar(struct lexer *lexer)
 {
 	const uint64_t ones = UINT64_MAX / 0xff;
 	uint64_t word, others = 0;
@@ -395,16 +400,16 @@ lexer_stride_over_word(struct lexer *lexer)
 static void
 scan_word(struct lexer *lexer, struct lex_token *token)
 {
-	lexer_stride_over_word(lexer);
-	lexer_advance_over(lexer, OF_WORD);
+	skip_identifier_swar(lexer);
+	lexer_advance_over(lexer, CLASS_WORD);
 	token->kind = lexer_keyword(str_from(lexer->text.p + token->offset,
 	    lexer->at - token->offset), lexer->keywords);
 }
 
-/* By a character: its token, and that of it with a `=` behind. */
+/* Operator tokens by first character: alone, and followed by `=`. */
 static const struct {
 	enum token alone, with_equals;
-} signs[UCHAR_MAX + 1] = {
+} operators[UCHAR_MAX + 1] = {
 	['['] = { TOKEN_LBRACK },
 	[']'] = { TOKEN_RBRACK },
 	['{'] = { TOKEN_LBRACE },
@@ -427,18 +432,19 @@ static const struct {
 	['>'] = { TOKEN_GT, TOKEN_GTE },
 	['!'] = { TOKEN_ILLEGAL, TOKEN_NEQ },
 };
-_Static_assert(TOKEN_ILLEGAL == 0, "what the table leaves out is illegal");
+_Static_assert(TOKEN_ILLEGAL == 0, "characters missing from the table must be "
+    "illegal");
 
 static void
-scan_sign(struct lexer *lexer, struct lex_token *token)
+scan_operator(struct lexer *lexer, struct lex_token *token)
 {
 	unsigned char c = lexer_peek(lexer, 0);
 
-	token->kind = signs[c].alone;
+	token->kind = operators[c].alone;
 	lexer_advance(lexer);
-	if (signs[c].with_equals != TOKEN_ILLEGAL &&
+	if (operators[c].with_equals != TOKEN_ILLEGAL &&
 	    lexer_peek(lexer, 0) == '=') {
-		token->kind = signs[c].with_equals;
+		token->kind = operators[c].with_equals;
 		lexer_advance(lexer);
 	}
 	if (token->kind != TOKEN_ILLEGAL)
@@ -460,7 +466,7 @@ lexer_begin(const struct lexer *lexer, struct lex_token *token)
 	token->col = lexer->col;
 }
 
-/* Ends a token, which is illegal where something bad was met in it. */
+/* Finishes a token. It becomes illegal if it contained an illegal character. */
 static inline void
 lexer_end(struct lexer *lexer, struct lex_token *token)
 {
@@ -486,7 +492,7 @@ skip_comment(struct lexer *lexer,
 
 	lexer->at = newline != NULL ? (size_t)(newline - lexer->text.p) :
 				      lexer->text.len;
-	lexer_account(lexer, comment.offset);
+	lexer_update_position(lexer, comment.offset);
 	comment.end = lexer->at;
 	comment.lit = str_from(lexer->text.p + comment.offset,
 	    comment.end - comment.offset);
@@ -500,7 +506,7 @@ is_blank(unsigned char c)
 	return c == ' ' || c == '\t' || c == '\r';
 }
 
-/* Goes over blanks and newlines, as far as there is nothing to judge behind them. */
+/* Skips white space within the range that is known to be ASCII. */
 static inline void
 skip_plain_space(struct lexer *lexer, struct lex_token *token)
 {
@@ -523,8 +529,8 @@ skip_plain_space(struct lexer *lexer, struct lex_token *token)
 	lexer->at = at;
 }
 
-/* Goes to where the next token begins. False where something bad stands behind
- * a blank or in a comment: then that is the token. */
+/* Advances to the next token. Returns false if an illegal character follows
+ * white space or occurs in a comment; it then becomes the token. */
 static bool
 skip_space(struct lexer *lexer, struct lex_token *token,
     void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
@@ -546,7 +552,7 @@ skip_space(struct lexer *lexer, struct lex_token *token,
 			skip_comment(lexer, on_comment, arg);
 		} else {
 			lexer_advance(lexer);
-			lexer_account_rows(lexer, token->offset);
+			lexer_update_rows(lexer, token->offset);
 		}
 	}
 	return true;
@@ -574,12 +580,12 @@ scan_token(struct lexer *lexer, struct lex_token *token)
 	    (lexer_peek(lexer, 1) == '"' || lexer_peek(lexer, 1) == '`')) {
 		scan_template_start(lexer, token);
 	} else {
-		scan_sign(lexer, token);
+		scan_operator(lexer, token);
 	}
 	if (c == '`' || c == '$')
-		lexer_account_rows(lexer, token->offset);
+		lexer_update_rows(lexer, token->offset);
 	else
-		lexer_account(lexer, token->offset);
+		lexer_update_position(lexer, token->offset);
 }
 
 void
@@ -598,6 +604,6 @@ lexer_next_template(struct lexer *lexer, bool raw, struct lex_token *ret)
 	*ret = (struct lex_token){ 0 };
 	lexer_begin(lexer, ret);
 	scan_template(lexer, raw, ret);
-	lexer_account_rows(lexer, ret->offset);
+	lexer_update_rows(lexer, ret->offset);
 	lexer_end(lexer, ret);
 }

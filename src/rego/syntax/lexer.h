@@ -1,8 +1,8 @@
-/* From source text to tokens, one at a time.
+/* The Rego lexer (scanner): produces one token at a time.
  *
- * The lexer is a small value: copying it is how the parser looks ahead and
- * goes back. White space is no token; each token knows whether some stood
- * before it, and whether a newline did. */
+ * The lexer is a small value, which the parser copies to look ahead and to
+ * backtrack. White space is not a token; each token records whether space or a
+ * newline precedes it. */
 #pragma once
 
 #include "base/base.h"
@@ -14,51 +14,56 @@ enum token {
 	TOKEN__COUNT
 };
 
-/* Keywords that are words like any other until they are switched on. */
+/* Keywords that are ordinary identifiers until they are enabled. */
 enum {
 	LEX_CONTAINS = 1,
 	LEX_EVERY = 2,
 	LEX_IF = 4,
 	LEX_IN = 8,
-	LEX_ALL = 15, /* what v1 has */
+	LEX_ALL = 15, /* the keywords of v1 */
 	LEX_AND = 16,
 	LEX_OR = 32,
-	LEX_NOT = 64, /* of a body: always a keyword for the lexer */
+	LEX_NOT = 64, /* `not { ... }`; the lexer always treats `not` as a keyword */
 };
 
 struct lex_token {
 	enum token kind;
 	size_t offset, end;
 	unsigned row, col;
-	struct str lit; /* the source text of it */
+	struct str lit; /* the token's source text */
 	bool space_before, newline_before;
-	bool after_comment; /* a comment ended just before it */
-	const char *error; /* TOKEN_ILLEGAL: what is wrong with it */
-	const char *also[2]; /* what is wrong with it too, told before; or NULL */
+	bool after_comment; /* a comment precedes the token */
+	const char *error; /* TOKEN_ILLEGAL: the error message */
+	const char *also[2]; /* further messages, reported before `error`, or NULL */
 };
 
 struct lexer {
 	struct str text;
 	size_t at;
 	unsigned row, col;
-	unsigned keywords; /* LEX_* bits that are on */
-	size_t plain; /* up to here all is ASCII but NUL, as far as it is known */
-	size_t judged; /* up to here it was looked for what is bad */
-	const char *bad; /* what no source text may hold was met, or NULL */
+	unsigned keywords; /* enabled LEX_* bits */
+	size_t plain; /* end of the range known to be ASCII without NUL */
+	size_t judged; /* end of the range checked for illegal characters */
+	const char *bad; /* pending error about an illegal character, or NULL */
 };
 
+/* Initializes the lexer with the LEX_* bits in `keywords` enabled. Borrows
+ * `text` and skips a leading byte-order mark. */
 void lexer_init(struct lexer *lexer, struct str text, unsigned keywords);
-/* The next token. Comments are skipped; each is told to `on_comment` (which
- * may be NULL). */
+/* Scans the next token. Skips comments and passes each to `on_comment`, which
+ * may be NULL. */
 void lexer_next(struct lexer *lexer, struct lex_token *ret,
     void (*on_comment)(void *arg, const struct lex_token *comment), void *arg);
-/* The token that goes on with a template string behind the '}' of an
- * expression in it. */
+/* Scans the token that continues a template string after the '}' of an embedded
+ * expression. */
 void lexer_next_template(struct lexer *lexer, bool raw, struct lex_token *ret);
-/* The token of a word, with LEX_* bits of the keywords that are on. */
+/* Returns the keyword token for `word`, or TOKEN_IDENT if it is not a keyword
+ * under the LEX_* bits in `keywords`. */
 enum token lexer_keyword(struct str word, unsigned keywords);
-/* How OPA names the token in errors. */
+/* Returns the token's name in OPA's error messages. */
 const char *token_text(enum token token);
+
+/* Returns true if the token is a keyword. */
 static inline bool
 token_is_word(enum token token)
 {

@@ -1,7 +1,9 @@
-/* The parser: from source text to the syntax tree.
+/* The Rego parser: recursive descent with backtracking, from source text to the
+ * AST.
  *
- * Grammar, precedence, places and messages are OPA's. Everything made lives in
- * the caller's arena and borrows the source text, which must live as long. */
+ * The grammar, precedence, locations and messages match OPA's. Results are
+ * allocated in the caller's arena and borrow the source text, which must
+ * outlive them. On failure the functions return ERR_SYNTAX and add to `errors`. */
 #pragma once
 
 #include "rego/syntax/error.h"
@@ -9,54 +11,55 @@
 #include "rego/syntax/features.h"
 
 enum {
-	PARSE_SOURCE_MAX = 16 << 20, /* bytes of one module */
-	/* Nested productions, about 10 a bracket: with the frames of a sanitizer
-	 * they need 5 MiB of stack, and 8 is what there is. */
+	PARSE_SOURCE_MAX = 16 << 20, /* bytes per module */
+	/* Maximum nesting of productions; each bracket uses about 10. With
+	 * sanitizer-sized frames this needs 5 MiB of the 8 MiB stack. */
 	PARSE_DEPTH_MAX = 2000,
-	/* Operators above each other, in a + b + c or a + (b + c): each makes
-	 * the tree one deeper, and later stages are recursive. */
+	/* Maximum height of an operator tree such as a + b + c. Each operator
+	 * adds a level, and later stages are recursive. */
 	PARSE_CHAINED_MAX = 20000,
-	/* A text is read more than once where only its end tells a
-	 * comprehension from a union: so many steps per byte are enough for
-	 * any sane text, and end a hostile one. */
+	/* Backtracking budget. Text is reparsed when only its end distinguishes
+	 * a comprehension from a union. The budget suffices for realistic input
+	 * and stops hostile input. */
 	PARSE_STEPS_PER_BYTE = 64,
 };
 
-/* How a text is read. */
+/* Parser options. */
 struct parse_how {
 	enum rego_version version;
-	bool also_v1; /* of version 0: has to be version 1, too */
-	bool annotated; /* reads the annotations in its comments, too
-			 * (annotations.h) */
-	bool not_keyword; /* of a query: `not` scopes all that is behind it */
-	bool one_statement; /* a query, not several parted by blanks */
-	const struct features *features; /* that are allowed; NULL = all */
+	bool also_v1; /* a v0 module must also be valid v1 */
+	bool annotated; /* also parse METADATA annotations */
+	bool not_keyword; /* queries only: as if future.keywords.not were imported */
+	bool one_statement; /* queries only: spaces do not separate expressions */
+	const struct features *features; /* enabled features; NULL = all */
 };
 
-/* ERR_SYNTAX with `errors` filled when it is not a module. */
+/* Parses a module with the given options. */
 MUST_CHECK enum err parse_source(struct arena *arena, const char *file,
-    struct str text, const struct parse_how *how, struct ast_module **ret,
+    struct str text, const struct parse_how *options, struct ast_module **ret,
     struct rego_errors *errors);
-/* The same where all features are allowed. */
+/* Parses a module with all features enabled. */
 MUST_CHECK enum err parse_module(struct arena *arena, const char *file,
     struct str text, enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors);
-/* The same, and reads the annotations in its comments (annotations.h). */
+/* Parses a module and its METADATA annotations, with all features enabled. */
 MUST_CHECK enum err parse_annotated(struct arena *arena, const char *file,
     struct str text, enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors);
-/* A query: expressions separated by ';' or newlines. */
+/* Parses a query: expressions separated by ';' or newlines. */
 MUST_CHECK enum err parse_query(struct arena *arena, const char *file,
     struct str text, enum rego_version version, bool not_keyword,
     struct ast_body *ret, struct rego_errors *errors);
+
+/* Parses a query with the given options. */
 MUST_CHECK enum err parse_query_how(struct arena *arena, const char *file,
-    struct str text, const struct parse_how *how, struct ast_body *ret,
+    struct str text, const struct parse_how *options, struct ast_body *ret,
     struct rego_errors *errors);
-/* One term. */
+/* Parses the whole text as one Rego v1 term. */
 MUST_CHECK enum err parse_term_text(struct arena *arena, struct str text,
     struct ast_term **ret, struct rego_errors *errors);
 
-/* The value of a term without variables, references or calls; ERR_SYNTAX
- * where it has some. */
+/* Converts a constant term to a value. Returns ERR_SYNTAX if it contains a
+ * variable, ref, call, comprehension or template. */
 MUST_CHECK enum err term_to_value(struct arena *arena,
     const struct ast_term *term, struct value *ret);

@@ -1,4 +1,4 @@
-/* Expressions and bodies: what stands between the braces of a rule. */
+/* Parses expressions and bodies, including `some`, `every`, `not` and `with`. */
 #include "rego/syntax/parser.h"
 
 /* -- with ----------------------------------------------------------------- */
@@ -31,7 +31,6 @@ parse_one_with(struct parser *p, struct ast_with *with)
 	return true;
 }
 
-/* Any number of `with target as value`. */
 bool
 parse_with(struct parser *p, struct ast_expr *expr)
 {
@@ -48,7 +47,8 @@ parse_with(struct parser *p, struct ast_expr *expr)
 	return true;
 }
 
-/* The number of operands when `term` calls internal.member_2 or _3, else 0. */
+/* Returns the operand count if `term` calls internal.member_2 or member_3,
+ * otherwise 0. */
 static size_t
 member_operands(const struct ast_term *term)
 {
@@ -64,9 +64,9 @@ member_operands(const struct ast_term *term)
 	return term->list.n - 1;
 }
 
-/* -- keywords that are not imported --------------------------------------- */
+/* -- hints about missing keyword imports -- */
 
-/* What an expression looks like that needs a keyword. */
+/* An example expression for each keyword. */
 static const struct {
 	const char *word, *like;
 } hint_words[] = {
@@ -83,28 +83,28 @@ hint_import(struct parser *p, const char *word, const char *like)
 }
 
 static void
-all_keywords(struct parser *p)
+enable_all_keywords(struct parser *p)
 {
 	p->lexer.keywords = LEX_ALL | LEX_AND | LEX_OR;
 }
 
-/* Would what comes next be `x in xs`, if `in` were a keyword? The current
- * token is passed over. */
+/* Returns true if the text after the current token would parse as `x in xs`
+ * with `in` enabled. Consumes nothing. */
 static bool
 would_be_in(struct parser *p)
 {
 	struct parser_mark mark = parser_mark(p);
 	struct ast_term *term;
 
-	all_keywords(p);
+	enable_all_keywords(p);
 	parser_scan(p);
 	term = parse_infix(p);
 	parser_back(p, &mark);
 	return term != NULL && member_operands(term) > 0;
 }
 
-/* What stands behind an expression and cannot: is it a keyword that was not
- * imported? */
+/* Sets an import hint if the unexpected token after an expression is a keyword
+ * that was not imported. */
 static void
 hint_missing_keyword(struct parser *p)
 {
@@ -120,22 +120,23 @@ hint_missing_keyword(struct parser *p)
 
 static struct ast_expr *parse_every(struct parser *p);
 
-/* `every` read as a variable, from `mark` on: would it be an expression? */
+/* Sets an import hint if `every` was parsed as a variable although the text
+ * from `mark` on is a valid `every` expression. */
 static void
 hint_every(struct parser *p, const struct ast_expr *expr,
     const struct parser_mark *mark)
 {
 	struct parser_mark here = parser_mark(p);
-	bool yes;
+	bool matches;
 
 	if (p->version != REGO_V0 || expr->kind != EXPR_TERM ||
 	    expr->term->kind != TERM_VAR || !str_eq_c(expr->term->var, "every"))
 		return;
 	parser_back(p, mark);
-	all_keywords(p);
-	yes = parse_every(p) != NULL;
+	enable_all_keywords(p);
+	matches = parse_every(p) != NULL;
 	parser_back(p, &here);
-	if (yes)
+	if (matches)
 		hint_import(p, "every", "every x in xs { ... }");
 }
 
@@ -157,7 +158,7 @@ parse_some_in(struct parser *p, struct ast_term *call)
 	return parse_with(p, expr) ? expr : NULL;
 }
 
-/* The caller gives it its place. */
+/* Parses `some`. The caller sets the location. */
 static struct ast_expr *
 parse_some(struct parser *p)
 {
@@ -230,7 +231,7 @@ parse_every(struct parser *p)
 
 /* -- plain expressions ---------------------------------------------------- */
 
-/* An expression that stands where the term does. */
+/* Creates an expression with the term's location. */
 static struct ast_expr *
 expr_at(struct parser *p, enum ast_expr_kind kind, const struct ast_term *term)
 {
@@ -274,8 +275,8 @@ parse_assignment(struct parser *p, struct ast_term *lhs)
 	return expr;
 }
 
-/* With future.keywords.not a negated expression is a body of its own, and its
- * `with` belongs to the negation. */
+/* Negates an expression. With future.keywords.not, the expression becomes a
+ * body of its own and its `with` modifiers move to the negation. */
 static struct ast_expr *
 negate(struct parser *p, struct ast_expr *inner)
 {
@@ -319,7 +320,7 @@ parse_plain(struct parser *p, bool negated)
 	return negated ? negate(p, expr) : expr;
 }
 
-/* Everything behind an optional `not`. */
+/* Parses the part of a literal after an optional `not`. */
 static struct ast_expr *
 parse_literal_rest(struct parser *p, bool negated, struct ast_loc loc)
 {
@@ -347,7 +348,7 @@ parse_literal_rest(struct parser *p, bool negated, struct ast_loc loc)
 }
 
 static struct ast_expr *
-parse_unjoined(struct parser *p)
+parse_simple_literal(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
 	size_t offset = p->tok.offset;
@@ -378,7 +379,7 @@ parse_literal(struct parser *p)
 	if (parser_has_logic(p))
 		expr = parse_logic_first(p, &found);
 	if (!found) {
-		expr = parse_unjoined(p);
+		expr = parse_simple_literal(p);
 		if (expr != NULL && parser_at_logic(p) &&
 		    expr->kind != EXPR_SOME && expr->kind != EXPR_EVERY)
 			expr = parse_logic(p, expr);
@@ -389,8 +390,6 @@ parse_literal(struct parser *p)
 
 /* -- bodies --------------------------------------------------------------- */
 
-/* Expressions up to `end` (which stays current), or only to the end of the
- * first one without a ';' behind it when `single`. */
 bool
 parse_exprs(struct parser *p, bool single, enum token end, struct ast_body *ret)
 {

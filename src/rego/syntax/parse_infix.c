@@ -1,13 +1,13 @@
-/* Infix operators, by precedence climbing, and `in`. */
+/* Parses infix operators by precedence climbing, and the membership operator `in`. */
 #include <limits.h>
 
 #include "rego/syntax/parser.h"
 
-/* Infix operators, loosest first. `in` is looser still, and special. */
+/* Precedence levels, lowest first. `in` is lower still and is handled separately. */
 enum { PREC_RELATION, PREC_OR, PREC_AND, PREC_ARITH, PREC_FACTOR, PREC_TERM };
 
 static const unsigned char precedence[TOKEN__COUNT] = {
-	/* one more than the level, so that 0 means "no operator" */
+	/* Each entry is the level plus one, so that 0 means "not an operator". */
 	[TOKEN_EQUAL] = PREC_RELATION + 1,
 	[TOKEN_NEQ] = PREC_RELATION + 1,
 	[TOKEN_LT] = PREC_RELATION + 1,
@@ -49,8 +49,8 @@ call_term(struct parser *p, struct ast_loc loc, size_t offset,
 	return call;
 }
 
-/* Goes on from `lhs` (NULL: reads it first) while operators of at least the
- * level `min` follow. */
+/* Parses operators of level `min` or higher, starting with `lhs`. Parses the
+ * left operand first if `lhs` is NULL. */
 static struct ast_term *
 parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
     size_t offset)
@@ -72,7 +72,7 @@ parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
 		rhs_offset = p->tok.offset;
 		rhs = parse_binary(p, NULL, level, rhs_offset);
 		if (rhs == NULL)
-			below = level; /* looser ones may have more to tell */
+			below = level; /* lower levels may report more errors */
 		else
 			lhs = !parser_chain(p) ? NULL :
 			    call_term(p, *lhs->loc, offset,
@@ -82,7 +82,7 @@ parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
 	return lhs;
 }
 
-/* `k, v in xs`: NULL, with the parser where it was, if it is none. */
+/* Parses `k, v in xs`. Backtracks and returns NULL if the text does not match. */
 static struct ast_term *
 parse_key_value_in(struct parser *p, struct ast_term *key, size_t offset)
 {
@@ -103,11 +103,10 @@ parse_key_value_in(struct parser *p, struct ast_term *key, size_t offset)
 	return NULL;
 }
 
-/* All infix operators, `in` included, going on from `lhs`. */
 struct ast_term *
 parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 {
-	bool goes_on = true;
+	bool more = true;
 
 	if (!parser_enter(p))
 		return NULL;
@@ -115,11 +114,11 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 	if (lhs != NULL && key_value && p->tok.kind == TOKEN_COMMA) {
 		struct ast_term *call = parse_key_value_in(p, lhs, offset);
 
-		goes_on = call != NULL && p->tok.kind == TOKEN_IN;
+		more = call != NULL && p->tok.kind == TOKEN_IN;
 		if (call != NULL)
 			lhs = call;
 	}
-	while (lhs != NULL && goes_on) {
+	while (lhs != NULL && more) {
 		struct ast_term *op, *rhs;
 
 		IGNORE_RESULT(parse_word_as_ref(p));
@@ -129,14 +128,14 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 		parser_scan(p);
 		rhs = parse_binary(p, NULL, PREC_RELATION, p->tok.offset);
 		if (rhs == NULL)
-			break; /* the error is told already */
+			break; /* the error is already recorded */
 		if (!parser_chain(p)) {
 			lhs = NULL;
 			break;
 		}
 		lhs = call_term(p, *lhs->loc, offset,
 		    (struct ast_term *[]){ op, lhs, rhs }, 3);
-		goes_on = p->tok.kind == TOKEN_IN;
+		more = p->tok.kind == TOKEN_IN;
 	}
 	parser_leave(p);
 	return lhs;

@@ -1,12 +1,12 @@
-/* `and` and `or` (future.keywords.and, future.keywords.or), and what stands
- * in braces or in a group behind `not`.
+/* Parses the logical operators `and` and `or` (future.keywords.and,
+ * future.keywords.or), and braces or parentheses after `not`.
  *
- * An operand is one expression, a group in parentheses, or a body in braces,
- * which alone may declare variables. `not` binds tighter than `and`, `and`
- * tighter than `or`, and `with` belongs to the whole.
+ * An operand is one expression, a parenthesized group, or a braced body; only a
+ * braced body may declare variables. `not` binds tighter than `and`, which
+ * binds tighter than `or`. A `with` applies to the whole expression.
  *
- * A brace or parenthesis that begins an operand may also begin a term. So it
- * is read as an operand first, and read again where it turns out to be none. */
+ * A brace or parenthesis can start either an operand or a term. The parser
+ * tries an operand first and backtracks if that fails. */
 #include "rego/builtin/builtin.h"
 #include "rego/syntax/parser.h"
 #include "rego/syntax/visit.h"
@@ -24,7 +24,7 @@ parser_at_logic(const struct parser *p)
 	    p->tok.kind == TOKEN_LOGICAL_OR;
 }
 
-/* An operand's place is behind its `not`. */
+/* Moves the start of an operand's location past its `not`. */
 static void
 skip_not(struct parser *p, struct ast_expr *expr)
 {
@@ -43,7 +43,7 @@ skip_not(struct parser *p, struct ast_expr *expr)
 }
 
 static struct logic_operand
-operand_of(struct parser *p, struct ast_expr *expr)
+make_operand(struct parser *p, struct ast_expr *expr)
 {
 	struct logic_operand operand = { .loc = *expr->loc };
 
@@ -53,7 +53,7 @@ operand_of(struct parser *p, struct ast_expr *expr)
 }
 
 static struct ast_expr *
-not_of(struct parser *p, const struct ast_operand *part, struct ast_loc loc)
+make_negation(struct parser *p, const struct ast_operand *part, struct ast_loc loc)
 {
 	struct ast_expr *expr = expr_new(p, EXPR_NOT_BODY,
 	    parser_span(p, loc, loc.offset, p->last_end));
@@ -66,7 +66,7 @@ not_of(struct parser *p, const struct ast_operand *part, struct ast_loc loc)
 /* -- errors --------------------------------------------------------------- */
 
 static void
-with_on_operand(struct parser *p, const struct ast_loc *loc)
+error_with_on_operand(struct parser *p, const struct ast_loc *loc)
 {
 	const char *operator= token_text(p->tok.kind);
 
@@ -77,7 +77,7 @@ with_on_operand(struct parser *p, const struct ast_loc *loc)
 }
 
 static void
-value_in_braces(struct parser *p, const struct ast_loc *loc, struct str text,
+error_value_in_braces(struct parser *p, const struct ast_loc *loc, struct str text,
     const char *operator)
 {
 	parser_error(p, loc, "operand of `%s` cannot begin with `{` unless "
@@ -86,7 +86,7 @@ value_in_braces(struct parser *p, const struct ast_loc *loc, struct str text,
 	    operator, STR_ARG(text), operator);
 }
 
-/* The name of the value that the braces at the begin of `term` hold. */
+/* Returns the type name of the braced value that `term` starts with. */
 static const char *
 value_name(const struct ast_term *term)
 {
@@ -96,7 +96,8 @@ value_name(const struct ast_term *term)
 	return term_kind_name(term);
 }
 
-/* A body that calls nothing but print() says nothing. */
+/* Rejects an operand that only calls void builtins such as print(), because it
+ * can never fail. */
 static void
 check_not_void(struct parser *p, const struct ast_body *body,
     enum token operator)
@@ -126,8 +127,8 @@ check_not_void(struct parser *p, const struct ast_body *body,
 	    token_text(operator), name, name);
 }
 
-/* `{a | b}`: a union in a body, but who writes it may mean a comprehension.
- * Parentheses or the function's name make it clear. */
+/* Returns true for `{a | b}`, which parses as a body with a union but may be
+ * meant as a comprehension. Parentheses or a call by name remove the ambiguity. */
 static bool
 is_ambiguous(const struct ast_body *body)
 {
@@ -139,14 +140,14 @@ is_ambiguous(const struct ast_body *body)
 }
 
 static void
-ambiguous(struct parser *p, const struct ast_loc *loc,
+error_ambiguous(struct parser *p, const struct ast_loc *loc,
     const struct ast_body *body, const char *prefix)
 {
 	const char *from = p->text.p + loc->offset;
 	struct str braces = str_from(from, p->last_end - loc->offset);
 	struct str each = body->exprs[0]->loc->text;
 	struct str before = str_from(from, (size_t)(each.p - from));
-	struct str behind = str_from(each.p + each.len,
+	struct str after = str_from(each.p + each.len,
 	    braces.len - before.len - each.len);
 
 	parser_error(p, loc, "ambiguous `{ ... | ... }` operand: read as a "
@@ -154,15 +155,15 @@ ambiguous(struct parser *p, const struct ast_loc *loc,
 	    "(hint: write `%s(" STR_FMT ")` for the comprehension, or `%s"
 	    STR_FMT "(" STR_FMT ")" STR_FMT "` for the set union)", prefix,
 	    STR_ARG(braces), prefix, STR_ARG(before), STR_ARG(each),
-	    STR_ARG(behind));
+	    STR_ARG(after));
 }
 
 /* -- braces --------------------------------------------------------------- */
 
-/* The braces at `mark` hold no body. Tells so where they hold a value, else
- * leaves the errors that there are. */
+/* Handles braces at `mark` that failed to parse as a body. Reports a specific
+ * error if they hold a value, and otherwise keeps the original errors. */
 static void
-not_a_body(struct parser *p, const struct parser_mark *mark,
+error_not_a_body(struct parser *p, const struct parser_mark *mark,
     enum token operator, bool negated)
 {
 	struct parser_mark failed = parser_mark(p);
@@ -196,18 +197,19 @@ not_a_body(struct parser *p, const struct parser_mark *mark,
 		    "}` for a body holding it)",
 		    value_name(term), STR_ARG(text), STR_ARG(text));
 	else
-		value_in_braces(p, &loc, text, token_text(operator));
+		error_value_in_braces(p, &loc, text, token_text(operator));
 }
 
-/* Does a part of a reference follow? */
+/* Returns true if a ref operand (`.` or `[`) follows. */
 static bool
-parser_at_part(const struct parser *p)
+parser_at_ref_operand(const struct parser *p)
 {
 	return p->tok.kind == TOKEN_LBRACK || p->tok.kind == TOKEN_DOT;
 }
 
-/* { body }, an operand of `operator`, or of `not`. With EOF as operator there
- * is no talk of values: the caller tries one next. */
+/* Parses `{ body }` as an operand of `operator` or `not`. With TOKEN_EOF as the
+ * operator it reports no error about values, because the caller tries a value
+ * next. */
 static bool
 parse_braces(struct parser *p, enum token operator, bool negated,
     struct logic_operand *ret)
@@ -221,15 +223,15 @@ parse_braces(struct parser *p, enum token operator, bool negated,
 	empty = p->tok.kind == TOKEN_RBRACE;
 	if (!parse_body(p, TOKEN_RBRACE, &ret->part.body)) {
 		if (!empty && (negated || operator!= TOKEN_EOF))
-			not_a_body(p, &mark, operator, negated);
+			error_not_a_body(p, &mark, operator, negated);
 		return false;
 	}
 	parser_scan(p);
-	if (negated && parser_at_part(p))
-		return true; /* no body, says the caller */
+	if (negated && parser_at_ref_operand(p))
+		return true; /* the caller reparses it as a ref */
 	if (!is_ambiguous(&ret->part.body))
 		return true;
-	ambiguous(p, &ret->loc, &ret->part.body, negated ? "not " : "");
+	error_ambiguous(p, &ret->loc, &ret->part.body, negated ? "not " : "");
 	return !negated;
 }
 
@@ -242,13 +244,13 @@ parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found)
 	*found = GROUP_BROKEN;
 	if (!parse_braces(p, TOKEN_NOT, true, &operand))
 		return NULL;
-	if (parser_at_part(p)) {
+	if (parser_at_ref_operand(p)) {
 		parser_back(p, &mark);
 		*found = GROUP_NOT;
 		return NULL;
 	}
 	*found = GROUP_IS;
-	return not_of(p, &operand.part, loc);
+	return make_negation(p, &operand.part, loc);
 }
 
 /* -- chains of operands --------------------------------------------------- */
@@ -256,7 +258,7 @@ parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found)
 static bool parse_operand(struct parser *p, enum token operator,
     struct logic_operand * ret);
 
-/* Joins `io` with the operands that follow it behind `operator`s. */
+/* Joins `io` with all following operands that are separated by `operator`. */
 static bool
 parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 {
@@ -283,7 +285,7 @@ parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 	expr = expr_new(p, operator== TOKEN_LOGICAL_OR ? EXPR_OR : EXPR_AND,
 	    parser_span(p, io->loc, io->loc.offset, p->last_end));
 	expr->logic = (struct ast_logic){ parts.items, parts.n };
-	*io = operand_of(p, expr);
+	*io = make_operand(p, expr);
 	return true;
 }
 
@@ -297,7 +299,7 @@ parse_chain(struct parser *p, struct logic_operand *io)
 	    parse_joined(p, TOKEN_LOGICAL_OR, io);
 }
 
-/* The whole expression that begins with this operand, at `loc`. */
+/* Parses the rest of the expression that starts with `operand` at `loc`. */
 static struct ast_expr *
 parse_whole(struct parser *p, struct ast_loc loc, struct logic_operand *operand)
 {
@@ -327,9 +329,9 @@ parse_logic(struct parser *p, struct ast_expr *first)
 	bool negated = first->negated;
 
 	skip_not(p, first);
-	operand = operand_of(p, first);
+	operand = make_operand(p, first);
 	if (first->n_with > 0) {
-		with_on_operand(p, &first->with[0].loc);
+		error_with_on_operand(p, &first->with[0].loc);
 		return NULL;
 	}
 	if (negated || first->loc->text.p[0] != '{')
@@ -337,7 +339,7 @@ parse_logic(struct parser *p, struct ast_expr *first)
 	if (is_empty_object(first))
 		parser_error(p, first->loc, "found empty body");
 	else
-		value_in_braces(p, first->loc, first->loc->text,
+		error_value_in_braces(p, first->loc, first->loc->text,
 		    token_text(p->tok.kind));
 	return NULL;
 }
@@ -358,7 +360,7 @@ close_group(struct parser *p)
 	return GROUP_IS;
 }
 
-/* ({ ... }) must be a term. `mark` is at the parenthesis. */
+/* Handles `({ ... })`, which must be a term. `mark` is at the opening parenthesis. */
 static enum logic_group
 parens_around_braces(struct parser *p, const struct parser_mark *mark,
     const char *prefix, const struct logic_operand *operand)
@@ -381,7 +383,7 @@ parens_around_braces(struct parser *p, const struct parser_mark *mark,
 	return GROUP_BROKEN;
 }
 
-/* (operand with x as y) */
+/* Parses the rest of `(operand with x as y)`. */
 static enum logic_group
 parse_group_with(struct parser *p, bool is_operand, struct ast_expr *expr)
 {
@@ -390,7 +392,7 @@ parse_group_with(struct parser *p, bool is_operand, struct ast_expr *expr)
 	if (!parse_with(p, expr))
 		return GROUP_BROKEN;
 	if (parser_at_logic(p)) {
-		with_on_operand(p, &loc);
+		error_with_on_operand(p, &loc);
 		return GROUP_BROKEN;
 	}
 	if (close_group(p) == GROUP_BROKEN)
@@ -398,7 +400,7 @@ parse_group_with(struct parser *p, bool is_operand, struct ast_expr *expr)
 	return is_operand || parser_at_logic(p) ? GROUP_IS : GROUP_NOT;
 }
 
-/* What follows the first operand in parentheses. */
+/* Parses the rest of a group after its first operand. */
 static enum logic_group
 parse_group_rest(struct parser *p, bool is_operand, const char *prefix,
     const struct parser_mark *mark, struct logic_operand *io)
@@ -449,12 +451,12 @@ parse_not_group(struct parser *p, struct ast_loc loc, enum logic_group *found)
 	struct logic_operand group;
 
 	*found = parse_logic_group(p, true, "not ", &group);
-	return *found == GROUP_IS ? not_of(p, &group.part, loc) : NULL;
+	return *found == GROUP_IS ? make_negation(p, &group.part, loc) : NULL;
 }
 
 /* -- operands ------------------------------------------------------------- */
 
-/* What stands behind `not`, which is at `loc`. */
+/* Parses the operand of the `not` at `loc`. */
 static struct ast_expr *
 parse_negated(struct parser *p, struct ast_loc loc)
 {
@@ -472,8 +474,8 @@ parse_negated(struct parser *p, struct ast_loc loc)
 	if (expr == NULL)
 		return NULL;
 	if (p->not_keyword) {
-		operand = operand_of(p, expr);
-		return not_of(p, &operand.part, loc);
+		operand = make_operand(p, expr);
+		return make_negation(p, &operand.part, loc);
 	}
 	expr->negated = true;
 	expr->loc = loc_new(p, parser_span(p, loc, loc.offset, p->last_end));
@@ -508,7 +510,7 @@ parse_operand(struct parser *p, enum token operator, struct logic_operand * ret)
 	}
 	if (expr == NULL)
 		return false;
-	*ret = operand_of(p, expr);
+	*ret = make_operand(p, expr);
 	return true;
 }
 

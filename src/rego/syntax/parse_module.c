@@ -1,4 +1,5 @@
-/* Modules, queries and single terms. */
+/* Parser entry points for modules, queries and terms. Parses the package clause
+ * and imports, and applies the Rego v1 syntax checks. */
 #include <assert.h>
 
 #include "rego/syntax/annotations.h"
@@ -13,7 +14,7 @@ module_add_rule(struct parser *p, struct ast_module *module,
 
 	rule->extent = (uint16_t)MIN(arena_bytes_from(p->arena, rule),
 	    (size_t)AST_EXTENT_MAX);
-	/* Doubles at each power of two. */
+	/* The capacity doubles at each power of two. */
 	if ((n & (n - 1)) == 0) {
 		struct ast_rule **grown = arena_array(p->arena,
 		    n == 0 ? 1 : 2 * n, sizeof(*grown));
@@ -81,7 +82,7 @@ package_path(struct parser *p, struct ast_module *module, struct ast_term *term)
 	return true;
 }
 
-/* A word may stand where a package's or import's path begins. */
+/* Checks the first token of a package or import path, which may be a keyword. */
 static bool
 path_begins(struct parser *p)
 {
@@ -122,7 +123,7 @@ static const struct {
 } future_keywords[] = {
 	{ "and", LEX_AND },
 	{ "contains", LEX_CONTAINS },
-	{ "every", LEX_EVERY | LEX_IN }, /* `every` brings `in` with it */
+	{ "every", LEX_EVERY | LEX_IN }, /* `every` implies `in` */
 	{ "if", LEX_IF },
 	{ "in", LEX_IN },
 	{ "not", LEX_NOT },
@@ -153,9 +154,9 @@ ref_part(const struct ast_term *ref, size_t i)
 	return str_from("", 0);
 }
 
-/* The keywords that may be imported. */
+/* Returns the LEX_* bits of the keywords that may be imported. */
 static unsigned
-allowed_words(const struct parser *p)
+allowed_keywords(const struct parser *p)
 {
 	const struct features *features = p->features;
 
@@ -166,7 +167,7 @@ allowed_words(const struct parser *p)
 }
 
 static void
-switch_on(struct parser *p, struct ast_module *module, unsigned words)
+enable_keywords(struct parser *p, struct ast_module *module, unsigned words)
 {
 	p->lexer.keywords |= words & ~(unsigned)LEX_NOT;
 	if ((words & LEX_NOT) != 0)
@@ -194,7 +195,7 @@ import_future(struct parser *p, struct ast_module *module,
 {
 	const struct ast_term *path = import->path;
 	struct str keyword = ref_part(path, 2);
-	unsigned allowed = allowed_words(p);
+	unsigned allowed = allowed_keywords(p);
 
 	if (!str_eq_c(ref_part(path, 1), "keywords")) {
 		parser_error(p, path->loc,
@@ -206,13 +207,13 @@ import_future(struct parser *p, struct ast_module *module,
 		    "`future` imports cannot be aliased");
 		return;
 	}
-	if (path->list.n != 3) /* what is behind the keyword is ignored */
-		switch_on(p, module, allowed);
+	if (path->list.n != 3) /* a path of any other length enables all */
+		enable_keywords(p, module, allowed);
 	else if ((feature_word(keyword) & ~allowed) != 0 ||
 	    feature_word(keyword) == 0)
 		unexpected_keyword(p, path, allowed);
 	else
-		switch_on(p, module, feature_word(keyword));
+		enable_keywords(p, module, feature_word(keyword));
 }
 
 static void
@@ -251,7 +252,8 @@ import_rego(struct parser *p, struct ast_module *module,
 	module->version = MAX(module->version, v2 ? REGO_V2 : REGO_V1);
 }
 
-/* The token behind an import was read before its keywords were known. */
+/* Rescans the token after an import, which was scanned before the imported
+ * keywords were enabled. */
 static void
 reclassify(struct parser *p)
 {
@@ -266,7 +268,7 @@ reclassify(struct parser *p)
 }
 
 static void
-refuse_path(struct parser *p)
+error_expected_path(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
 
@@ -290,7 +292,7 @@ check_import_path(struct parser *p, struct ast_import *import)
 		import->path = path;
 	}
 	if (path->kind != TERM_REF) {
-		refuse_path(p);
+		error_expected_path(p);
 		return false;
 	}
 	for (i = 1; i < path->list.n; i++) {
@@ -345,8 +347,8 @@ parse_alias(struct parser *p, struct ast_import *import)
 	return false;
 }
 
-/* An import without alias is called like the end of its path. What is wrong
- * with it does not keep it from being an import. */
+/* Reports an error if an import without an alias ends in a keyword. The import
+ * is still recorded. */
 static void
 check_import_name(struct parser *p, const struct ast_import *import)
 {
@@ -374,14 +376,15 @@ parse_import(struct parser *p, struct ast_module *module)
 	parser_scan(p);
 	if (!path_begins(p))
 		return false;
-	/* `import future.keywords.if`, whatever words may stand in refs. */
+	/* Keywords are always allowed in an import path, as in `import
+	 * future.keywords.if`. */
 	p->lexer.keywords = 0;
 	p->features = NULL;
 	import.path = parse_term(p);
 	p->features = features;
 	p->lexer.keywords = keywords;
 	if (import.path == NULL) {
-		refuse_path(p);
+		error_expected_path(p);
 		return false;
 	}
 	if (!check_import_path(p, &import) || !parse_alias(p, &import))
@@ -404,26 +407,27 @@ parse_import(struct parser *p, struct ast_module *module)
 
 /* -- statements ----------------------------------------------------------- */
 
-/* Is `package` or `import` here the first word of a reference? */
+/* Returns true if the current token is the keyword `token` and starts a
+ * statement, not a ref such as `package.x`. */
 static bool
-is_statement_word(struct parser *p, enum token token)
+at_statement_keyword(struct parser *p, enum token token)
 {
 	struct parser_mark mark;
-	bool yes;
+	bool matches;
 
 	if (p->tok.kind != token)
 		return false;
 	mark = parser_mark(p);
 	parser_scan(p);
-	yes = p->tok.space_before ||
+	matches = p->tok.space_before ||
 	    (p->tok.kind != TOKEN_DOT && p->tok.kind != TOKEN_LBRACK);
 	parser_back(p, &mark);
-	return yes;
+	return matches;
 }
 
-/* A v0 module that uses `if` or `contains` without importing it falls apart
- * into statements such as `p` and `if { ... }`: where a statement is called so,
- * its own fault, or that of the one before it on the line, gets a hint. */
+/* Adds an import hint to a statement error if `name` is `if` or `contains`. A
+ * v0 rule that uses these without an import parses as separate statements, such
+ * as `p` and `if { ... }`. */
 static bool
 hint_keyword(struct parser *p, size_t fault, struct str name)
 {
@@ -442,8 +446,9 @@ hint_keyword(struct parser *p, size_t fault, struct str name)
 	return false;
 }
 
-/* What was read at `row` is called `name`; with `faulty` the last fault is its
- * own. */
+/* Adds keyword hints for the statement called `name` at `row`: to an earlier
+ * statement's error on that row, and, if `faulty` is set, to the statement's
+ * own error. */
 static void
 hint_statement(struct parser *p, struct str name, unsigned row, bool faulty)
 {
@@ -474,9 +479,9 @@ parse_body_statement(struct parser *p, struct ast_module *module)
 	return true;
 }
 
-/* False where reading cannot go on. It does go on behind imports that name
- * nothing, and behind heads whose value is missing; but what is no rule is read
- * as a body only as long as there is no error. */
+/* Parses one statement. Returns false if parsing cannot continue. Parsing
+ * continues after an invalid import or a head without a value. Text that is not
+ * a rule is reparsed as a body only if there is no error so far. */
 static bool
 parse_statement(struct parser *p, struct ast_module *module)
 {
@@ -485,9 +490,9 @@ parse_statement(struct parser *p, struct ast_module *module)
 
 	if (keyword_names_rule(p, false))
 		return false;
-	if (is_statement_word(p, TOKEN_PACKAGE))
+	if (at_statement_keyword(p, TOKEN_PACKAGE))
 		return parse_package(p, module);
-	if (is_statement_word(p, TOKEN_IMPORT))
+	if (at_statement_keyword(p, TOKEN_IMPORT))
 		return parse_import(p, module);
 	if (parse_rules(p, module)) {
 		hint_statement(p, module->rules[n_rules]->head.name,
@@ -500,21 +505,22 @@ parse_statement(struct parser *p, struct ast_module *module)
 	return parse_body_statement(p, module);
 }
 
-/* In the place of the package: it is read, and nothing else said of it. */
+/* Parses the statement found in place of the package clause and reports only
+ * "package expected". */
 static bool
 skip_statement(struct parser *p, struct ast_module *module)
 {
 	struct ast_loc loc = parser_loc(p);
-	bool goes_on = parse_statement(p, module);
+	bool more = parse_statement(p, module);
 
 	module->n_rules = 0;
 	p->faults.list.n = 0;
 	parser_fault(p, &loc, "package expected");
-	return goes_on;
+	return more;
 }
 
 static void
-hand_over(const struct rego_errors *from, struct rego_errors *to)
+copy_errors(const struct rego_errors *from, struct rego_errors *to)
 {
 	for (size_t i = 0; i < from->list.n; i++) {
 		const struct rego_error *error = &from->list.items[i];
@@ -533,30 +539,30 @@ finish(struct parser *p, struct rego_errors *errors)
 	vec_fini(&p->comments);
 	if (p->errors.list.n == 0 && p->faults.list.n == 0)
 		return OK;
-	hand_over(p->errors.list.n != 0 ? &p->errors : &p->faults, errors);
+	copy_errors(p->errors.list.n != 0 ? &p->errors : &p->faults, errors);
 	return ERR_SYNTAX;
 }
 
-/* -- what v1 demands ------------------------------------------------------ */
+/* -- Rego v1 checks -- */
 
 static void
 check_v1_rule(struct parser *p, const struct ast_rule *rule)
 {
-	const char *what = rule->head.args.n > 0 ? "function" : "rule";
+	const char *kind = rule->head.args.n > 0 ? "function" : "rule";
 	struct str name = rule->head.name;
 
 	if (lexer_keyword(name, LEX_ALL) != TOKEN_IDENT)
 		parser_fault(p, &rule->loc,
 		    STR_FMT " keyword cannot be used for rule name",
 		    STR_ARG(name));
-	/* OPA lets a function go without: f(x) is true for every x. */
+	/* OPA allows a function without value and body: f(x) is true for every x. */
 	if (rule->generated_body && rule->head.generated_value &&
 	    !rule->is_default && !rule->head.has_args)
 		parser_fault(p, &rule->loc, "rule must have value assignment "
 		    "and/or body declaration");
 	if (!rule->generated_body && !rule->has_if && !rule->is_default)
 		parser_fault(p, &rule->loc,
-		    "`if` keyword is required before %s body", what);
+		    "`if` keyword is required before %s body", kind);
 	if (rule->head.contains && !rule->head.contains_word)
 		parser_fault(p, &rule->loc, "`contains` keyword is required "
 		    "for partial set rules");
@@ -583,28 +589,28 @@ check_size(struct str text, const char *file, struct rego_errors *errors)
 	if (text.len <= PARSE_SOURCE_MAX)
 		return OK;
 	rego_error_add(errors, REGO_PARSE, &loc,
-	    "the text is larger than %d bytes", PARSE_SOURCE_MAX);
+	    "source text exceeds the limit of %d bytes", PARSE_SOURCE_MAX);
 	return ERR_SYNTAX;
 }
 
-/* Are the features enough for the version? */
+/* Checks that the enabled features support the requested Rego version. */
 static MUST_CHECK enum err
-check_features(const struct parse_how *how, struct rego_errors *errors)
+check_features(const struct parse_how *options, struct rego_errors *errors)
 {
 	static const char *const names[] = { "v0", "v1", "v2" };
-	enum rego_version version = how->version;
+	enum rego_version version = options->version;
 
-	if (how->features == NULL)
+	if (options->features == NULL)
 		return OK;
-	if (version != REGO_V0 && !features_have(how->features,
+	if (version != REGO_V0 && !features_have(options->features,
 	    version == REGO_V1 ? FEATURE_V1 : FEATURE_V2, false))
 		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
 		    "capabilities: rego_%s feature required for parsing %s "
 		    "Rego", names[version], names[version]);
-	else if (how->features->unknown != NULL)
+	else if (options->features->unknown != NULL)
 		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
 		    "capabilities: unknown keyword: %s",
-		    how->features->unknown);
+		    options->features->unknown);
 	else
 		return OK;
 	return ERR_SYNTAX;
@@ -612,43 +618,43 @@ check_features(const struct parse_how *how, struct rego_errors *errors)
 
 enum err
 parse_source(struct arena *arena, const char *file, struct str text,
-    const struct parse_how *how, struct ast_module **ret,
+    const struct parse_how *options, struct ast_module **ret,
     struct rego_errors *errors)
 {
 	struct ast_module *module = arena_zalloc(arena, sizeof(*module));
 	struct ast_loc start = { .file = file };
 	struct parser_depths depths;
 	struct parser p;
-	bool goes_on = true;
+	bool more = true;
 	enum err e = check_size(text, file, errors);
 
 	if (e == OK)
-		e = check_features(how, errors);
+		e = check_features(options, errors);
 	if (e != OK)
 		return e;
-	parser_init(&p, &depths, arena, file, text, how->version);
-	p.features = how->features;
-	p.also_v1 = how->also_v1;
+	parser_init(&p, &depths, arena, file, text, options->version);
+	p.features = options->features;
+	p.also_v1 = options->also_v1;
 	p.trials = arena_new();
 	module->file = file;
-	module->version = how->version;
-	module->not_keyword = how->version == REGO_V2;
+	module->version = options->version;
+	module->not_keyword = options->version == REGO_V2;
 	if (p.tok.kind == TOKEN_EOF)
 		parser_fault(&p, &start, "empty module");
-	else if (is_statement_word(&p, TOKEN_PACKAGE))
+	else if (at_statement_keyword(&p, TOKEN_PACKAGE))
 		module->package_loc = parser_loc(&p);
 	else
-		goes_on = skip_statement(&p, module);
-	while (goes_on && !p.exhausted && p.tok.kind != TOKEN_EOF)
-		goes_on = parse_statement(&p, module);
+		more = skip_statement(&p, module);
+	while (more && !p.exhausted && p.tok.kind != TOKEN_EOF)
+		more = parse_statement(&p, module);
 	arena_free(p.trials);
 	if (module->version != REGO_V0 || p.also_v1)
 		check_v1(&p, module);
 	module->comments = arena_memdup(arena, p.comments.items,
 	    p.comments.n * sizeof(*module->comments));
 	module->n_comments = p.comments.n;
-	module->annotated = how->annotated;
-	if (how->annotated)
+	module->annotated = options->annotated;
+	if (options->annotated)
 		annotations_read(arena, text, module->comments,
 		    module->n_comments, &module->annotations, &p.errors);
 	e = finish(&p, errors);
@@ -664,9 +670,9 @@ parse_module(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors)
 {
-	const struct parse_how how = { .version = version };
+	const struct parse_how options = { .version = version };
 
-	return parse_source(arena, file, text, &how, ret, errors);
+	return parse_source(arena, file, text, &options, ret, errors);
 }
 
 enum err
@@ -674,9 +680,9 @@ parse_annotated(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors)
 {
-	const struct parse_how how = { .version = version, .annotated = true };
+	const struct parse_how options = { .version = version, .annotated = true };
 
-	return parse_source(arena, file, text, &how, ret, errors);
+	return parse_source(arena, file, text, &options, ret, errors);
 }
 
 enum err
@@ -684,14 +690,14 @@ parse_query(struct arena *arena, const char *file, struct str text,
     enum rego_version version, bool not_keyword, struct ast_body *ret,
     struct rego_errors *errors)
 {
-	const struct parse_how how = { .version = version,
+	const struct parse_how options = { .version = version,
 		.not_keyword = not_keyword };
 
-	return parse_query_how(arena, file, text, &how, ret, errors);
+	return parse_query_how(arena, file, text, &options, ret, errors);
 }
 
-/* Queries are read as statements, so that blanks may part expressions: `1 2` are
- * two. */
+/* Parses a query as a series of statements, so spaces may separate expressions:
+ * `1 2` has two. */
 static bool
 parse_query_text(struct parser *p, bool one_statement, struct ast_body *ret)
 {
@@ -716,7 +722,7 @@ parse_query_text(struct parser *p, bool one_statement, struct ast_body *ret)
 
 enum err
 parse_query_how(struct arena *arena, const char *file, struct str text,
-    const struct parse_how *how, struct ast_body *ret,
+    const struct parse_how *options, struct ast_body *ret,
     struct rego_errors *errors)
 {
 	struct ast_body body = { 0 };
@@ -725,13 +731,13 @@ parse_query_how(struct arena *arena, const char *file, struct str text,
 	enum err e = check_size(text, file, errors);
 
 	if (e == OK)
-		e = check_features(how, errors);
+		e = check_features(options, errors);
 	if (e != OK)
 		return e;
-	parser_init(&p, &depths, arena, file, text, how->version);
-	p.features = how->features;
-	p.not_keyword = how->not_keyword || how->version == REGO_V2;
-	if (!parse_query_text(&p, how->one_statement, &body) &&
+	parser_init(&p, &depths, arena, file, text, options->version);
+	p.features = options->features;
+	p.not_keyword = options->not_keyword || options->version == REGO_V2;
+	if (!parse_query_text(&p, options->one_statement, &body) &&
 	    p.errors.list.n == 0)
 		parser_illegal_token(&p);
 	e = finish(&p, errors);

@@ -1,4 +1,4 @@
-/* References and calls. */
+/* Parses references (a.b[c]) and function calls. */
 #include "rego/syntax/parser.h"
 #include "rego/syntax/visit.h"
 
@@ -9,7 +9,7 @@ parser_at_ref_word(const struct parser *p)
 	    parser_may(p, FEATURE_KEYWORDS_IN_REFS);
 }
 
-/* A call's arguments, from its '(' on; the token behind ')' is current. */
+/* Parses a call's arguments, from '(' through ')'. */
 static struct ast_term *
 parse_call(struct parser *p, struct ast_term *operator, size_t offset)
 {
@@ -47,11 +47,11 @@ ref_term(struct parser *p, const struct term_vec *parts, size_t offset, size_t e
 	return ref;
 }
 
-/* What follows a dot must do so at once. White space does not, and nothing
- * behind it is read: it becomes the token. (A comment is passed over, up to
- * its newline.) */
+/* Scans the token after a dot, which must follow immediately. Otherwise the
+ * white space becomes the current token and the function returns false. A
+ * comment is skipped up to its newline. */
 static bool
-scan_behind_dot(struct parser *p)
+scan_after_dot(struct parser *p)
 {
 	struct lex_token dot = p->tok;
 	size_t at = dot.end;
@@ -72,14 +72,14 @@ scan_behind_dot(struct parser *p)
 	return false;
 }
 
-/* One more part of a reference: `.name` or `[term]`. */
+/* Parses one ref operand: `.name` or `[term]`. */
 static bool
 parse_ref_part(struct parser *p, struct term_vec *parts)
 {
 	struct ast_term *term;
 
 	if (p->tok.kind == TOKEN_DOT) {
-		if (!scan_behind_dot(p) ||
+		if (!scan_after_dot(p) ||
 		    (p->tok.kind != TOKEN_IDENT && !parser_at_ref_word(p))) {
 			parser_illegal(p, "expected identifier");
 			return false;
@@ -111,7 +111,7 @@ parse_ref(struct parser *p, struct ast_term *head, size_t offset)
 	if (head->kind == TERM_SCALAR || head->kind == TERM_TEMPLATE)
 		parser_error(p, head->loc, "illegal ref (head cannot be %s)",
 		    term_kind_name(head));
-	/* Most have two parts. */
+	/* Most refs have two parts. */
 	parts.cap = 2;
 	parts.items = arena_array(p->arena, parts.cap, sizeof(*parts.items));
 	parts.items[parts.n++] = head;

@@ -1,5 +1,5 @@
-/* Rules: heads, bodies, else chains, defaults; and statements without a body
- * that turn out to be rules. */
+/* Parses rules: heads, bodies, else chains and defaults. Also converts bodiless
+ * statements such as `p := 1` into rules. */
 #include <stdio.h>
 
 #include "rego/syntax/parser.h"
@@ -10,7 +10,7 @@
 
 /* -- heads ---------------------------------------------------------------- */
 
-/* Fills ref, name and arguments from what was read as the head's term. */
+/* Fills in the head's ref, name and arguments from the parsed head term. */
 static bool
 head_from_term(struct parser *p, struct ast_head *head, struct ast_term *term)
 {
@@ -38,8 +38,8 @@ head_from_term(struct parser *p, struct ast_head *head, struct ast_term *term)
 	return true;
 }
 
-/* The variable a head begins with, and what makes it a reference or a call;
- * there a space may stand before the bracket. */
+/* Parses a head's variable and any ref operands or arguments. Unlike in other
+ * terms, a space may precede the bracket. */
 static struct ast_term *
 parse_head_term(struct parser *p)
 {
@@ -101,7 +101,7 @@ parse_head_value(struct parser *p, struct ast_head *head, bool is_default)
 		    head->assign ? " :=" : "[<nil>] =");
 }
 
-/* A head without its key or value, which is an error, is a head. */
+/* Parses a head. A missing key or value records an error but still returns true. */
 static bool
 parse_head(struct parser *p, struct ast_head *head, bool is_default)
 {
@@ -135,7 +135,7 @@ parse_head(struct parser *p, struct ast_head *head, bool is_default)
 
 /* -- defaults ------------------------------------------------------------- */
 
-/* Adds an error for each reference, variable or call outside of closures. */
+/* Adds an error for each ref, variable or call outside a comprehension. */
 static bool
 check_default_value(struct parser *p, const struct ast_rule *rule,
     const struct ast_term *term)
@@ -258,7 +258,7 @@ parse_braced(struct parser *p, struct ast_body *ret)
 }
 
 static struct ast_body
-body_of(struct parser *p, struct ast_expr *expr)
+single_expr_body(struct parser *p, struct ast_expr *expr)
 {
 	struct ast_body body = { .n = 1 };
 
@@ -267,7 +267,7 @@ body_of(struct parser *p, struct ast_expr *expr)
 }
 
 static bool
-reads_no_set(struct parser *p)
+parses_as_non_set(struct parser *p)
 {
 	const struct ast_expr *expr = parse_literal(p);
 
@@ -275,8 +275,9 @@ reads_no_set(struct parser *p)
 	    !(expr->kind == EXPR_TERM && expr->term->kind == TERM_SET);
 }
 
-/* Most bodies begin as no term in braces can: `{ some x`, `{ x :=`. An operand of `and`
- * can, though. */
+/* Fast path: returns true for `{ some x` and `{ x :=`, which cannot start a
+ * braced term. It does not apply when `and` or `or` is enabled, since an
+ * operand can start that way. */
 static bool
 begins_a_body(const struct parser *p)
 {
@@ -291,23 +292,23 @@ begins_a_body(const struct parser *p)
 	    first.kind == TOKEN_SOME && second.kind == TOKEN_IDENT;
 }
 
-/* After `if`: one expression, or a body in braces. A set in braces can never
- * be false, so `if { x }` is a body. */
+/* Parses one expression or a braced body after `if`. A set literal is never
+ * false, so `if { x }` is a body. */
 static bool
 parse_if_body(struct parser *p, struct ast_body *ret)
 {
 	struct ast_expr *expr;
 
 	if (p->tok.kind == TOKEN_LBRACE &&
-	    (begins_a_body(p) || !parser_try(p, reads_no_set)))
+	    (begins_a_body(p) || !parser_try(p, parses_as_non_set)))
 		return parse_braced(p, ret);
 	expr = parse_literal(p);
 	if (expr != NULL)
-		*ret = body_of(p, expr);
+		*ret = single_expr_body(p, expr);
 	return expr != NULL;
 }
 
-/* A head like `head`, whose wildcards get names of their own. */
+/* Copies a head and gives its wildcard arguments fresh names. */
 static struct ast_head
 copy_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 {
@@ -375,13 +376,13 @@ parse_else_body(struct parser *p, struct ast_rule *rule)
 	if (expr == NULL)
 		return false;
 	expr->loc = loc_new(p, rule->loc);
-	rule->body = body_of(p, expr);
+	rule->body = single_expr_body(p, expr);
 	return true;
 }
 
-/* Gives all in the body the place `loc`. */
+/* Visitor callbacks that set every node's location. */
 static bool
-place_term(struct ast_visitor *visitor, struct ast_term *term)
+relocate_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	const struct ast_loc **loc = visitor->ctx;
 
@@ -390,7 +391,7 @@ place_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static bool
-place_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+relocate_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	const struct ast_loc **loc = visitor->ctx;
 
@@ -399,7 +400,7 @@ place_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 }
 
 static bool
-place_with(struct ast_visitor *visitor, struct ast_with *with)
+relocate_with(struct ast_visitor *visitor, struct ast_with *with)
 {
 	const struct ast_loc **loc = visitor->ctx;
 
@@ -408,16 +409,16 @@ place_with(struct ast_visitor *visitor, struct ast_with *with)
 }
 
 static struct ast_visitor
-placing(const struct ast_loc **loc)
+relocation_visitor(const struct ast_loc **loc)
 {
-	return (struct ast_visitor){ .term = place_term, .expr = place_expr,
-		.with = place_with, .ctx = loc };
+	return (struct ast_visitor){ .term = relocate_term, .expr = relocate_expr,
+		.with = relocate_with, .ctx = loc };
 }
 
-/* A branch's text goes to the end of the chain, and a body without braces has
- * the place of its branch, as in OPA. */
+/* Extends each branch's location to the end of the chain. As in OPA, a body
+ * without braces gets its branch's location. */
 static void
-place_else_chain(struct parser *p, struct ast_rule *rule)
+set_else_locations(struct parser *p, struct ast_rule *rule)
 {
 	struct ast_visitor visitor;
 	const struct ast_loc *loc;
@@ -426,13 +427,13 @@ place_else_chain(struct parser *p, struct ast_rule *rule)
 		rule->loc = parser_span(p, rule->loc, rule->loc.offset,
 		    p->last_end);
 		loc = loc_new(p, rule->loc);
-		visitor = placing(&loc);
+		visitor = relocation_visitor(&loc);
 		if (rule->body.exprs[0]->loc->offset == rule->loc.offset)
 			ast_walk_body(&visitor, &rule->body);
 	}
 }
 
-/* The chain of else branches, one turn each: no recursion over their number. */
+/* Parses else branches iteratively, so that a long chain cannot overflow the stack. */
 static bool
 parse_else_chain(struct parser *p, struct ast_rule *first)
 {
@@ -455,7 +456,7 @@ parse_else_chain(struct parser *p, struct ast_rule *first)
 		if (rule->generated_body)
 			break;
 	}
-	place_else_chain(p, first->else_rule);
+	set_else_locations(p, first->else_rule);
 	return true;
 }
 
@@ -479,10 +480,10 @@ check_else(struct parser *p, const struct ast_rule *rule)
 
 /* -- rules ---------------------------------------------------------------- */
 
-/* What `p[x]` means depends on what follows it: with `if` a value for each x,
- * without it (v0) a set of x. */
+/* Resolves the meaning of `p[x]`: a partial object if `if` follows, otherwise
+ * (v0) a partial set. */
 static void
-settle_head(struct parser *p, struct ast_rule *rule)
+resolve_head(struct parser *p, struct ast_rule *rule)
 {
 	struct ast_head *head = &rule->head;
 	struct ast_list *ref = &head->ref->list;
@@ -515,13 +516,13 @@ settle_head(struct parser *p, struct ast_rule *rule)
 	}
 }
 
-/* A copy whose arguments, key and value have the place `loc`. */
+/* Copies a head and sets the location of its arguments, key and value to `loc`. */
 static struct ast_head
 chained_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 {
 	struct ast_head copy = copy_head(p, head, loc);
 	const struct ast_loc *place = loc_new(p, loc);
-	struct ast_visitor visitor = placing(&place);
+	struct ast_visitor visitor = relocation_visitor(&place);
 
 	for (size_t i = 0; i < copy.args.n; i++)
 		copy.args.items[i] = ast_copy_term(p->arena,
@@ -538,7 +539,7 @@ chained_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 	return copy;
 }
 
-/* Further bodies in braces after a rule are rules with the same head (v0). */
+/* Parses further braced bodies after a rule as rules with the same head (v0). */
 static bool
 parse_chained(struct parser *p, struct ast_module *module,
     const struct ast_rule *first)
@@ -561,8 +562,7 @@ parse_chained(struct parser *p, struct ast_module *module,
 	return true;
 }
 
-/* Reads the body of a rule whose head is there. False without an error: it has
- * none. */
+/* Parses the body after a head. Returns false without an error if there is no body. */
 static bool
 parse_rule_body(struct parser *p, struct ast_rule *rule)
 {
@@ -581,12 +581,13 @@ parse_rule_body(struct parser *p, struct ast_rule *rule)
 	return false;
 }
 
-/* Which tokens after a keyword show that it is meant as a rule's name. A
- * negation may begin with `not (`, a path with any word. */
+/* The following tokens that show that a keyword is being used as a rule name.
+ * `not (` may start a negation, and a package or import path may start with any
+ * keyword. */
 static const struct {
 	enum token word;
 	bool takes_group, takes_word;
-} rule_words[] = {
+} rule_keywords[] = {
 	{ TOKEN_EVERY, true, true },
 	{ TOKEN_IF, true, true },
 	{ TOKEN_IN, true, true },
@@ -610,10 +611,10 @@ names_rule(struct parser *p, size_t i)
 	next = p->tok.kind;
 	parser_back(p, &mark);
 	if (next == TOKEN_ASSIGN || next == TOKEN_UNIFY)
-		return rule_words[i].word != TOKEN_CONTAINS;
+		return rule_keywords[i].word != TOKEN_CONTAINS;
 	if (next == TOKEN_LPAREN)
-		return rule_words[i].takes_group;
-	return rule_words[i].takes_word &&
+		return rule_keywords[i].takes_group;
+	return rule_keywords[i].takes_word &&
 	    (next == TOKEN_IF || next == TOKEN_CONTAINS);
 }
 
@@ -622,8 +623,8 @@ keyword_names_rule(struct parser *p, bool is_default)
 {
 	struct ast_loc loc = parser_loc(p);
 
-	for (size_t i = 0; i < ARRAY_LEN(rule_words); i++) {
-		if (p->tok.kind != rule_words[i].word ||
+	for (size_t i = 0; i < ARRAY_LEN(rule_keywords); i++) {
+		if (p->tok.kind != rule_keywords[i].word ||
 		    (!is_default && !names_rule(p, i)))
 			continue;
 		parser_error(p, &loc, "%s keyword cannot be used for rule name",
@@ -660,7 +661,7 @@ parse_rules(struct parser *p, struct ast_module *module)
 		module_add_rule(p, module, rule);
 		return true;
 	}
-	settle_head(p, rule);
+	resolve_head(p, rule);
 	if (!parse_rule_body(p, rule))
 		return false;
 	if (!rule->generated_body && p->tok.kind == TOKEN_ELSE &&
@@ -676,19 +677,19 @@ parse_rules(struct parser *p, struct ast_module *module)
 /* -- statements without a body -------------------------------------------- */
 
 static bool
-refuse_statement(struct parser *p, const struct ast_body *body, const char *fmt,
-    const char *what)
+reject_statement(struct parser *p, const struct ast_body *body, const char *fmt,
+    const char *subject)
 {
 	char text[160];
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%s%s", what, fmt));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%s%s", subject, fmt));
 	parser_fault(p, body->exprs[0]->loc, "%s", text);
 	return false;
 }
 
-/* A reference or call that does not begin with a name. */
+/* Reports a head whose ref or call does not start with a variable. */
 static bool
-refuse_head(struct parser *p, const struct ast_body *body,
+reject_head(struct parser *p, const struct ast_body *body,
     const struct ast_term *term)
 {
 	struct buf text = { 0 };
@@ -702,7 +703,8 @@ refuse_head(struct parser *p, const struct ast_body *body,
 	return false;
 }
 
-/* `p` alone is no rule; `p.q.r` is true; v0's `p[x]` is a set. */
+/* Converts a lone term to a rule. `p` is invalid, `p.q.r` has the value true,
+ * and v0's `p[x]` is a partial set. */
 static bool
 rule_from_term(struct parser *p, const struct ast_body *body,
     struct ast_rule *rule, struct ast_term *term)
@@ -710,14 +712,14 @@ rule_from_term(struct parser *p, const struct ast_body *body,
 	struct ast_list ref;
 
 	if (term->kind != TERM_REF)
-		return refuse_statement(p, body,
+		return reject_statement(p, body,
 		    " cannot be used for rule name", term_kind_name(term));
 	ref = term->list;
 	if (ref.n == 1)
-		return refuse_statement(p, body,
+		return reject_statement(p, body,
 		    "refs cannot be used for rule head", "");
 	if (!head_from_term(p, &rule->head, term))
-		return refuse_head(p, body, term);
+		return reject_head(p, body, term);
 	rule->loc = rule->head.loc = *term->loc;
 	rule->body = body_true(p, *term->loc);
 	if (ref.n > 2) {
@@ -740,12 +742,12 @@ rule_from_equation(struct parser *p, const struct ast_body *body,
 	struct ast_term *lhs;
 
 	if (call->n < 3)
-		return refuse_statement(p, body,
+		return reject_statement(p, body,
 		    "assignment requires two operands", "");
 	lhs = call->items[1];
 	if (!head_from_term(p, &rule->head, lhs))
-		return lhs->kind == TERM_REF ? refuse_head(p, body, lhs) :
-		    refuse_statement(p, body, " cannot be used for rule name",
+		return lhs->kind == TERM_REF ? reject_head(p, body, lhs) :
+		    reject_statement(p, body, " cannot be used for rule name",
 			term_kind_name(lhs));
 	rule->head.value = call->items[2];
 	rule->head.shows_name = lhs->kind == TERM_REF && lhs->list.n == 2;
@@ -772,34 +774,34 @@ rule_from_call(struct parser *p, const struct ast_body *body,
 	struct ast_expr *expr = body->exprs[0];
 	struct buf name = { 0 };
 	struct ast_term *term;
-	bool known;
+	bool is_builtin;
 
 	rule->head.assign = is_operator(&expr->call, "assign");
 	if (rule->head.assign || is_operator(&expr->call, "eq"))
 		return rule_from_equation(p, body, rule, &expr->call);
 	print_term(expr->call.items[0], &name);
-	known = builtin_find(buf_str(&name)) != NULL;
+	is_builtin = builtin_find(buf_str(&name)) != NULL;
 	buf_fini(&name);
-	if (known)
-		return refuse_statement(p, body,
+	if (is_builtin)
+		return reject_statement(p, body,
 		    "rule name conflicts with built-in function", "");
 	term = term_new(p, TERM_CALL, *expr->loc);
 	term->list = expr->call;
 	if (expr->call.n == 1)
-		return refuse_statement(p, body, "rule argument list must take "
+		return reject_statement(p, body, "rule argument list must take "
 		    "at least one argument", "");
 	if (!head_from_term(p, &rule->head, term))
-		return refuse_head(p, body, term);
-	/* As in OPA, the place of its head is its name. */
+		return reject_head(p, body, term);
+	/* As in OPA, the head's location is that of its name. */
 	rule->head.loc = *expr->call.items[0]->loc;
 	rule->head.value = term_true(p, rule->head.loc);
 	rule->body = body_true(p, rule->head.loc);
 	return true;
 }
 
-/* What kind of expression cannot be a rule, or NULL. */
+/* Returns the error message if the body cannot be a rule head, otherwise NULL. */
 static const char *
-not_a_head(const struct ast_body *body)
+invalid_head_reason(const struct ast_body *body)
 {
 	const struct ast_expr *expr = body->exprs[0];
 
@@ -823,7 +825,7 @@ rule_from_body(struct parser *p, struct ast_module *module,
 {
 	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
 	struct ast_expr *expr = body->exprs[0];
-	const char *fault = not_a_head(body);
+	const char *fault = invalid_head_reason(body);
 
 	rule->module = module;
 	rule->loc = *expr->loc;

@@ -1,4 +1,4 @@
-/* Numbers and strings. */
+/* Parses number and string literals, including escape sequences. */
 #include <stdlib.h>
 
 #include "rego/syntax/parser.h"
@@ -12,10 +12,10 @@ has_leading_zero(struct str lit)
 	    !(lit.len > 2 && (lit.p[1] == 'e' || lit.p[1] == 'E'));
 }
 
-/* Go reads no exponents of more than 32 bits; smaller ones may be too big as
- * well, which is another error. */
+/* Returns true if the exponent does not fit in 32 bits. Go reports this
+ * differently from a number that is merely too big. */
 static bool
-has_endless_exponent(const char *text)
+exponent_overflows(const char *text)
 {
 	const char *e = strpbrk(text, "eE");
 	long long exponent = e == NULL ? 0 : strtoll(e + 1, NULL, 10);
@@ -23,7 +23,6 @@ has_endless_exponent(const char *text)
 	return exponent > INT32_MAX || exponent < INT32_MIN;
 }
 
-/* A sign or a dot may stand before the token NUMBER. */
 struct ast_term *
 parse_number(struct parser *p)
 {
@@ -59,7 +58,7 @@ parse_number(struct parser *p)
 		e = value_number_parse(p->arena, all, &term->scalar, &diag);
 		loc = parser_loc(p);
 		if (e == ERR_LIMIT &&
-		    has_endless_exponent(arena_strndup(p->arena, all.p, all.len)))
+		    exponent_overflows(arena_strndup(p->arena, all.p, all.len)))
 			parser_illegal(p, "invalid float");
 		else if (e == ERR_LIMIT)
 			parser_error(p, &loc, "number too big");
@@ -92,8 +91,8 @@ hex4(const char *s)
 	return n;
 }
 
-/* The \u escape at s[at] (behind the 'u'), a surrogate pair included. Returns
- * the number of bytes read, or 0 where it is none. */
+/* Decodes the \u escape whose digits start at s[at], including a surrogate
+ * pair. Returns the number of bytes consumed, or 0 if it is invalid. */
 static size_t
 unescape_unicode(struct str s, size_t at, struct buf *out)
 {

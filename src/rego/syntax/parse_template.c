@@ -1,7 +1,8 @@
-/* Template strings: $"text {expression} text", and the same in backticks.
+/* Parses template strings (string interpolation): $"text {expression} text" and
+ * the backtick form.
  *
- * The lexer gives their text piece by piece; the parser reads an expression
- * behind each '{' and tells the lexer where to go on. */
+ * The lexer returns the text one segment at a time. After each '{' the parser
+ * reads an expression and then resumes the lexer in template mode. */
 #include "rego/syntax/parser.h"
 
 static bool
@@ -11,7 +12,7 @@ at_template_end(const struct parser *p)
 	    p->tok.kind == TOKEN_RAW_TEMPLATE_END;
 }
 
-/* `\{` is the only escape in backticks. */
+/* Unescapes `\{`, the only escape in a raw template. */
 static struct str
 unescape_braces(struct parser *p, struct str inner)
 {
@@ -27,7 +28,8 @@ unescape_braces(struct parser *p, struct str inner)
 	return parse_utf8(p, str_from(out, n));
 }
 
-/* The text of the current token; `open` bytes of it are the opening. */
+/* Extracts the text of the current token, whose first `open` bytes are the
+ * opening delimiter. */
 static bool
 template_text(struct parser *p, bool raw, size_t open, struct str *ret)
 {
@@ -41,16 +43,17 @@ template_text(struct parser *p, bool raw, size_t open, struct str *ret)
 	}
 	if (parse_escapes(p, inner, true, ret))
 		return true;
-	if (open > 0) /* the '$' is left out */
+	if (open > 0) /* omit the '$' */
 		lit = str_from(lit.p + 1, lit.len - 1);
 	parser_error(p, &loc, "illegal template-string part: " STR_FMT,
 	    STR_ARG(lit));
 	return false;
 }
 
-/* What cannot be the value of a part, by the name that errors give it. */
+/* Returns the error description of an expression that yields no value,
+ * otherwise NULL. */
 static const char *
-without_value(const struct ast_expr *expr)
+valueless_expr_name(const struct ast_expr *expr)
 {
 	const struct ast_term *operator;
 
@@ -72,13 +75,13 @@ without_value(const struct ast_expr *expr)
 	return NULL;
 }
 
-/* An expression in braces; its '}' is current afterwards. */
+/* Parses an embedded expression and leaves its '}' as the current token. */
 static struct ast_expr *
 template_expr(struct parser *p)
 {
 	struct ast_expr *expr;
 	struct ast_loc loc;
-	const char *what;
+	const char *invalid;
 	size_t n, n_errors;
 
 	n = p->comments.n;
@@ -97,10 +100,10 @@ template_expr(struct parser *p)
 			    "invalid template-string expression");
 		return NULL;
 	}
-	what = without_value(expr);
-	if (what != NULL) {
+	invalid = valueless_expr_name(expr);
+	if (invalid != NULL) {
 		parser_error(p, expr->loc,
-		    "unexpected %s in template-string expression", what);
+		    "unexpected %s in template-string expression", invalid);
 		return NULL;
 	}
 	if (p->tok.kind != TOKEN_RBRACE) {
@@ -138,7 +141,7 @@ parse_parts(struct parser *p)
 		if (!template_text(p, raw, open, &text))
 			return NULL;
 		if (text.len > 0) {
-			if (text.p[0] == '\n') /* OPA is behind it already */
+			if (text.p[0] == '\n') /* OPA's scanner is already past the newline */
 				loc.row++, loc.col = 0;
 			expr = expr_new(p, EXPR_TERM, loc);
 			expr->term = term_string(p, text, loc);

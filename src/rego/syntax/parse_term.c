@@ -1,8 +1,9 @@
-/* Collections, comprehensions and terms.
+/* Parses terms, collection literals and comprehensions.
  *
- * `{a | b}` may be a comprehension or a set that holds a union; comprehensions
- * win. So the first term of a collection is read alone, and only what follows
- * tells which it is; where it was neither, reading goes on from that term. */
+ * `{a | b}` could be a comprehension or a set that contains a union; the
+ * comprehension takes precedence. The parser therefore reads a collection's
+ * first term alone, decides from the next token, and otherwise continues the
+ * infix expression from that term. */
 #include "rego/syntax/parser.h"
 
 struct pair_vec {
@@ -64,7 +65,7 @@ parse_list_rest(struct parser *p, enum ast_term_kind kind, enum token end,
 	return list_term(p, kind, &terms);
 }
 
-/* The rest of a comprehension, from its '|' on. */
+/* Parses the rest of a comprehension, starting at its '|'. */
 static struct ast_term *
 parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end,
     struct ast_term *key, struct ast_term *head)
@@ -83,14 +84,14 @@ parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end,
 	return term;
 }
 
-/* An array or set whose first term `head` was read alone, from `mark` on. */
+/* Parses the rest of an array or set whose first term, `head`, starts at `mark`. */
 static struct ast_term *
 parse_list_from(struct parser *p, enum ast_term_kind kind, enum token end,
-    struct ast_term *head, bool may_comprehend, const struct parser_mark *mark)
+    struct ast_term *head, bool allow_comprehension, const struct parser_mark *mark)
 {
 	struct ast_term *term;
 
-	if (p->tok.kind == TOKEN_OR && may_comprehend) {
+	if (p->tok.kind == TOKEN_OR && allow_comprehension) {
 		term = parse_comprehension(p, kind == TERM_SET ?
 		    TERM_SET_COMP : TERM_ARRAY_COMP, end, NULL, head);
 		if (term != NULL || p->tok.kind != TOKEN_COMMA)
@@ -107,7 +108,7 @@ parse_list_from(struct parser *p, enum ast_term_kind kind, enum token end,
 static struct ast_term *
 parse_array(struct parser *p)
 {
-	bool may_comprehend = true;
+	bool allow_comprehension = true;
 	struct parser_mark mark;
 	struct ast_term *head;
 
@@ -115,7 +116,7 @@ parse_array(struct parser *p)
 	if (p->tok.kind == TOKEN_RBRACK)
 		return list_term(p, TERM_ARRAY, &(struct term_vec){ 0 });
 	if (p->tok.kind == TOKEN_COMMA) {
-		may_comprehend = false;
+		allow_comprehension = false;
 		parser_scan(p);
 	}
 	mark = parser_mark(p);
@@ -123,10 +124,10 @@ parse_array(struct parser *p)
 	if (head == NULL)
 		return NULL;
 	return parse_list_from(p, TERM_ARRAY, TOKEN_RBRACK, head,
-	    may_comprehend, &mark);
+	    allow_comprehension, &mark);
 }
 
-/* Pairs up to '}', after the first one and its comma. */
+/* Parses the pairs after the first comma, up to '}'. */
 static bool
 parse_pairs(struct parser *p, struct pair_vec *pairs)
 {
@@ -156,9 +157,9 @@ parse_pairs(struct parser *p, struct pair_vec *pairs)
 	return true;
 }
 
-/* An object, from the ':' behind its first key on. */
+/* Parses the rest of an object, starting at the ':' after its first key. */
 static struct ast_term *
-parse_object(struct parser *p, struct ast_term *key, bool may_comprehend)
+parse_object(struct parser *p, struct ast_term *key, bool allow_comprehension)
 {
 	struct ast_pair first = { .key = key };
 	struct pair_vec pairs = { 0 };
@@ -170,7 +171,7 @@ parse_object(struct parser *p, struct ast_term *key, bool may_comprehend)
 	first.val = parse_term(p);
 	if (first.val == NULL)
 		return NULL;
-	if (p->tok.kind == TOKEN_OR && may_comprehend) {
+	if (p->tok.kind == TOKEN_OR && allow_comprehension) {
 		object = parse_comprehension(p, TERM_OBJECT_COMP, TOKEN_RBRACE,
 		    key, first.val);
 		if (object != NULL || p->exhausted)
@@ -199,7 +200,7 @@ parse_object(struct parser *p, struct ast_term *key, bool may_comprehend)
 static struct ast_term *
 parse_set_or_object(struct parser *p)
 {
-	bool may_comprehend = true;
+	bool allow_comprehension = true;
 	struct parser_mark mark;
 	struct ast_term *head;
 
@@ -207,7 +208,7 @@ parse_set_or_object(struct parser *p)
 	if (p->tok.kind == TOKEN_RBRACE)
 		return ast_new_term(p->arena, TERM_OBJECT);
 	if (p->tok.kind == TOKEN_COMMA) {
-		may_comprehend = false;
+		allow_comprehension = false;
 		parser_scan(p);
 	}
 	mark = parser_mark(p);
@@ -215,15 +216,15 @@ parse_set_or_object(struct parser *p)
 	if (head == NULL)
 		return NULL;
 	if (p->tok.kind == TOKEN_COLON)
-		return parse_object(p, head, may_comprehend);
-	if (p->tok.kind == TOKEN_OR && may_comprehend)
+		return parse_object(p, head, allow_comprehension);
+	if (p->tok.kind == TOKEN_OR && allow_comprehension)
 		return parse_list_from(p, TERM_SET, TOKEN_RBRACE, head, true,
 		    &mark);
 	head = parse_in(p, head, false, mark.tok.offset);
 	if (head == NULL)
 		return NULL;
 	if (p->tok.kind == TOKEN_COLON)
-		return parse_object(p, head, may_comprehend);
+		return parse_object(p, head, allow_comprehension);
 	return parse_list_rest(p, TERM_SET, TOKEN_RBRACE, head);
 }
 
@@ -258,8 +259,8 @@ parse_group(struct parser *p)
 	return term;
 }
 
-/* The collection or group whose bracket is the current token; the closing
- * one is current afterwards. */
+/* Parses the collection or group at the current bracket and leaves the closing
+ * bracket as the current token. */
 static struct ast_term *
 parse_bracketed(struct parser *p)
 {
@@ -301,7 +302,7 @@ parse_primary(struct parser *p)
 		return parse_var(p);
 	case TOKEN_LOGICAL_AND:
 	case TOKEN_LOGICAL_OR:
-		/* The builtins of this name: sets' `&` and `|`. */
+		/* A call of the set builtin and() or or(), which implement `&` and `|`. */
 		if (p->tok.end < p->text.len && p->text.p[p->tok.end] == '(')
 			return parse_var(p);
 		parser_illegal_token(p);
@@ -316,7 +317,7 @@ parse_primary(struct parser *p)
 	}
 }
 
-/* What may follow a term without a space: a call, or parts of a reference. */
+/* Parses a call or ref operands that follow a term without a space. */
 static struct ast_term *
 parse_term_rest(struct parser *p, struct ast_term *head)
 {
@@ -337,7 +338,7 @@ parse_term_rest(struct parser *p, struct ast_term *head)
 	return ref;
 }
 
-/* `-x`, where x is no number: 0 - x. */
+/* Parses `-x`, where x is not a number literal, as 0 - x. */
 static struct ast_term *
 parse_unary_minus(struct parser *p)
 {
@@ -359,15 +360,15 @@ static bool
 at_unary_minus(struct parser *p)
 {
 	struct parser_mark mark;
-	bool yes;
+	bool matches;
 
 	if (p->tok.kind != TOKEN_SUB)
 		return false;
 	mark = parser_mark(p);
 	parser_scan(p);
-	yes = p->tok.kind == TOKEN_IDENT || p->tok.kind == TOKEN_CONTAINS;
+	matches = p->tok.kind == TOKEN_IDENT || p->tok.kind == TOKEN_CONTAINS;
 	parser_back(p, &mark);
-	return yes;
+	return matches;
 }
 
 struct ast_term *

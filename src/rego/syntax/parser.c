@@ -1,4 +1,5 @@
-/* The parser's state: scanning, going back, errors, and making nodes. */
+/* Parser core: token scanning, backtracking, resource limits, error reporting
+ * and node constructors. */
 #include "rego/syntax/parser.h"
 
 #include <assert.h>
@@ -35,7 +36,7 @@ parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena
 bool
 parser_may(const struct parser *p, enum feature feature)
 {
-	if (p->features == NULL) /* version 0 by itself has no templates */
+	if (p->features == NULL) /* v0 has no template strings by default */
 		return feature != FEATURE_TEMPLATES || p->version != REGO_V0;
 	return features_have(p->features, feature, p->version == REGO_V2);
 }
@@ -49,7 +50,7 @@ parser_on_comment(void *arg, const struct lex_token *token)
 		.text = token->lit } };
 	size_t n = p->comments.n;
 
-	/* Going back scans a comment again. */
+	/* After backtracking, the lexer reports a comment again. */
 	if (p->trying ||
 	    (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset))
 		return;
@@ -61,7 +62,7 @@ parser_on_comment(void *arg, const struct lex_token *token)
 }
 
 static void
-tell_illegal(struct parser *p)
+report_lexer_errors(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
 
@@ -71,14 +72,14 @@ tell_illegal(struct parser *p)
 	parser_error(p, &loc, "%s", p->tok.error);
 }
 
-/* Counts the token that has just become the current one. */
+/* Charges the new current token to the step budget and reports its lexer errors. */
 static void
-parser_took(struct parser *p)
+parser_on_token(struct parser *p)
 {
 	if (p->steps_left > 0)
 		p->steps_left--;
 	if (p->tok.kind == TOKEN_ILLEGAL && p->tok.error != NULL)
-		tell_illegal(p);
+		report_lexer_errors(p);
 }
 
 void
@@ -86,7 +87,7 @@ parser_scan(struct parser *p)
 {
 	p->last_end = p->tok.end;
 	lexer_next(&p->lexer, &p->tok, parser_on_comment, p);
-	parser_took(p);
+	parser_on_token(p);
 }
 
 void
@@ -94,7 +95,7 @@ parser_scan_template(struct parser *p, bool raw)
 {
 	p->last_end = p->tok.end;
 	lexer_next_template(&p->lexer, raw, &p->tok);
-	parser_took(p);
+	parser_on_token(p);
 }
 
 void
@@ -117,7 +118,7 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	const struct parser before = *p;
 	unsigned chained = p->chained[p->depth];
 	uint64_t steps_left;
-	bool yes;
+	bool matched;
 
 	assert(!p->trying);
 	p->trying = true;
@@ -125,13 +126,13 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	p->errors = (struct rego_errors){ .arena = p->trials,
 		.limit = SIZE_MAX, .parse_limit = SIZE_MAX };
 	p->last_loc = NULL;
-	yes = reads(p) || p->exhausted;
-	steps_left = yes ? before.steps_left : p->steps_left;
+	matched = reads(p) || p->exhausted;
+	steps_left = matched ? before.steps_left : p->steps_left;
 	*p = before;
 	p->steps_left = steps_left;
 	p->chained[p->depth] = chained;
 	arena_reset(p->trials);
-	return yes;
+	return matched;
 }
 
 void
@@ -144,8 +145,8 @@ parser_exhaust(struct parser *p)
 	if (p->depth >= PARSE_DEPTH_MAX)
 		parser_error(p, &loc, "max parsing recursion depth exceeded");
 	else
-		parser_error(p, &loc, "the text is ambiguous in too many "
-		    "places to be parsed: use parentheses around unions");
+		parser_error(p, &loc, "too many ambiguous expressions to "
+		    "parse: use parentheses around set unions");
 	p->exhausted = true;
 }
 
@@ -171,7 +172,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 		p->hint = NULL;
 	if (p->exhausted || p->template_failed)
 		return;
-	if (p->trying) { /* nobody will read it */
+	if (p->trying) { /* the message would be discarded */
 		avec_push(p->trials, &p->errors.list, (struct rego_error){ 0 });
 		p->hint = NULL;
 		return;
@@ -314,7 +315,7 @@ term_is_ground(const struct ast_term *term)
 	case TERM_ARRAY:
 	case TERM_SET:
 	case TERM_CALL:
-		/* The head variable of a reference does not count. */
+		/* The head variable of a ref does not count. */
 		for (i = term->kind == TERM_REF; i < term->list.n; i++)
 			if (!term_is_ground(term->list.items[i]))
 				return false;

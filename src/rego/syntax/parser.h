@@ -1,4 +1,4 @@
-/* What the parser's files share: its state, and the productions. */
+/* Internal interface of the recursive descent parser: its state and its productions. */
 #pragma once
 
 #include <assert.h>
@@ -13,39 +13,40 @@ struct parser {
 	const char *file;
 	struct str text;
 	enum rego_version version;
-	bool also_v1; /* see struct parse_how */
+	bool also_v1; /* a v0 module must also be valid v1 */
 	bool not_keyword; /* future.keywords.not */
 	const struct features *features; /* NULL = all */
 	struct lexer lexer;
 	struct lex_token tok; /* the current token */
-	size_t last_end; /* where the token before it ended */
-	unsigned wildcards; /* names given to `_` so far */
-	unsigned depth; /* of productions that are being read */
-	/* By depth: how many operators stand above each other at most in what
-	 * this production has read. */
+	size_t last_end; /* end offset of the previous token */
+	unsigned wildcards; /* number of `_` named so far */
+	unsigned depth; /* current nesting of productions */
+	/* For each depth, the height of the tallest operator tree parsed so far. */
 	unsigned *chained;
 	uint64_t steps_left;
-	bool exhausted; /* a limit ended it: no further errors */
-	bool trying; /* what is read now is thrown away: see parser_try */
-	struct arena *trials; /* for that; modules only */
-	const char *hint; /* told with the next error, or NULL */
-	bool template_failed; /* its error is told, and no consequence of it */
-	struct rego_errors errors; /* n goes back with parser_back */
-	struct rego_errors faults; /* of statements that can be read: told
-				    * where all of them can be */
-	unsigned faulty_row; /* where the statement before is that has the
-			      * last of these, or 0 */
-	VEC(struct ast_comment) comments; /* in order, each once; on the heap */
-	struct ast_loc *last_loc; /* that was made, or NULL */
-	struct ast_term *spare; /* one that nothing refers to any more, or NULL */
+	bool exhausted; /* a limit was hit; suppresses further errors */
+	bool trying; /* inside parser_try(); results are discarded */
+	struct arena *trials; /* scratch arena for parser_try(); modules only */
+	const char *hint; /* appended to the next error, or NULL */
+	bool template_failed; /* suppresses follow-up errors after a template error */
+	struct rego_errors errors; /* syntax errors; truncated on backtracking */
+	/* errors in parsable statements; reported only if `errors` is empty */
+	struct rego_errors faults;
+	/* row of the previous statement if it caused the last statement error, or 0 */
+	unsigned faulty_row;
+	VEC(struct ast_comment) comments; /* in source order, without duplicates; on the heap */
+	struct ast_loc *last_loc; /* the most recently allocated location, or NULL */
+	struct ast_term *spare; /* an unreferenced term for reuse, or NULL */
 };
 
-/* Room for `chained`, of which little is ever touched: it needs no zeros. */
+/* Storage for parser.chained. It is left uninitialized, because little of it is
+ * ever used. */
 struct parser_depths {
 	unsigned at[PARSE_DEPTH_MAX + 1];
 };
 
-/* Where the parser stood, to go back to. */
+/* A saved parser state for backtracking. */
+/* Saves the parser state for parser_backtrack(). */
 struct parser_mark {
 	struct lexer lexer;
 	struct lex_token tok;
@@ -57,15 +58,19 @@ struct parser_mark {
 	unsigned chained;
 };
 
-/* LEX_*: the keywords of the version. */
+/* Returns the LEX_* bits of the keywords that a Rego version enables. */
 unsigned parser_words(enum rego_version version);
+
+/* Initializes the parser and scans the first token. Borrows all arguments. */
 void parser_init(struct parser *p, struct parser_depths *chained,
     struct arena *arena, const char *file, struct str text,
     enum rego_version version);
-/* Is it allowed by the features? */
+/* Returns true if the language feature is enabled. */
 bool parser_may(const struct parser *p, enum feature feature);
+
+/* Advances to the next token and records any lexer error. */
 void parser_scan(struct parser *p);
-/* Behind the '}' of an expression in a template string. */
+/* Advances past the '}' of an expression in a template string. */
 void parser_scan_template(struct parser *p, bool raw);
 static inline struct parser_mark
 parser_mark(const struct parser *p)
@@ -75,14 +80,17 @@ parser_mark(const struct parser *p)
 		p->chained[p->depth] };
 }
 
+/* Restores a saved state and discards later errors, unless a limit was hit. */
 void parser_back(struct parser *p, const struct parser_mark *mark);
-/* What `reads` says of the text that comes next, or true if it meets a limit, which
- * the caller will meet again. Nothing is left of it but the steps of a vain try. */
+/* Runs `reads` speculatively and restores the parser. Returns its result, or
+ * true if it hit a limit, which the caller will hit again. Only an unsuccessful
+ * attempt consumes the step budget. */
 bool parser_try(struct parser *p, bool (*reads)(struct parser *p));
-/* Tells which limit has ended it. */
+/* Reports that the depth limit or the step budget is exhausted. */
 void parser_exhaust(struct parser *p);
 
-/* False (and an error) when nested too deeply or too much work. */
+/* Enters a production. Returns false and records an error if the depth limit or
+ * the step budget is exhausted. */
 static inline MUST_CHECK bool
 parser_enter(struct parser *p)
 {
@@ -94,6 +102,7 @@ parser_enter(struct parser *p)
 	return true;
 }
 
+/* Leaves a production after a successful parser_enter(). */
 static inline void
 parser_leave(struct parser *p)
 {
@@ -102,22 +111,23 @@ parser_leave(struct parser *p)
 	p->chained[p->depth] = MAX(p->chained[p->depth], inside);
 }
 
-/* What has been read becomes an operand, `a + b` in `a + b + c`. False (and an
- * error) where too many operators stand above each other. */
+/* Counts one more level of the operator tree, as when `a + b` becomes an
+ * operand in `a + b + c`. Returns false and records an error above
+ * PARSE_CHAINED_MAX. */
 MUST_CHECK bool parser_chain(struct parser *p);
 
-/* The current token's place. */
+/* Returns the current token's location. */
 static inline struct ast_loc
 parser_loc(const struct parser *p)
 {
-	/* The end of the text has the column of the byte before it. */
+	/* EOF has the column of the preceding byte. */
 	unsigned col = p->tok.col - (p->tok.kind == TOKEN_EOF);
 
 	return (struct ast_loc){ p->file, p->tok.row, col, p->tok.offset,
 		p->tok.lit };
 }
 
-/* `loc` with the text from its offset to where the last token ended. */
+/* Returns `loc` with its text set to the source range [from, to). */
 static inline struct ast_loc
 parser_span(const struct parser *p, struct ast_loc loc, size_t from, size_t to)
 {
@@ -126,14 +136,20 @@ parser_span(const struct parser *p, struct ast_loc loc, size_t from, size_t to)
 	return loc;
 }
 
+/* Records a syntax error, with the pending hint and the source line. */
 void parser_error(struct parser *p, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
+
+/* Records an error in a statement that parsed but is invalid. */
 void parser_fault(struct parser *p, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
-/* "unexpected X token: note" at the current token. */
+/* Records "unexpected X token: <message>" at the current token. */
 void parser_illegal(struct parser *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
+
+/* Records "unexpected X token" at the current token. */
 void parser_illegal_token(struct parser *p);
 
+/* Returns true if two locations in one file are identical. */
 static inline bool
 loc_eq(const struct ast_loc *a, const struct ast_loc *b)
 {
@@ -141,9 +157,9 @@ loc_eq(const struct ast_loc *a, const struct ast_loc *b)
 	    a->text.len == b->text.len && a->row == b->row && a->col == b->col;
 }
 
-/* The place of a node. Neighbours that have the same one share it. Inline, as are the next
- * ones: a place that is passed to a function is written in parts and read as a whole, for
- * which processors stall. */
+/* Allocates a node's location. Consecutive equal locations share one
+ * allocation. This and the following constructors are inlined, because passing
+ * a location by value causes a store-forwarding stall. */
 static ALWAYS_INLINE const struct ast_loc *
 loc_new(struct parser *p, struct ast_loc loc)
 {
@@ -154,6 +170,7 @@ loc_new(struct parser *p, struct ast_loc loc)
 	return p->last_loc;
 }
 
+/* Allocates a term, or reuses the spare one. */
 static ALWAYS_INLINE struct ast_term *
 term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
 {
@@ -165,6 +182,7 @@ term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
 	return term;
 }
 
+/* Creates a variable term. */
 static ALWAYS_INLINE struct ast_term *
 term_var(struct parser *p, struct str name, struct ast_loc loc)
 {
@@ -174,6 +192,7 @@ term_var(struct parser *p, struct str name, struct ast_loc loc)
 	return term;
 }
 
+/* Creates a string term that borrows `text`. */
 static ALWAYS_INLINE struct ast_term *
 term_string(struct parser *p, struct str text, struct ast_loc loc)
 {
@@ -183,8 +202,9 @@ term_string(struct parser *p, struct str text, struct ast_loc loc)
 	return term;
 }
 
+/* Creates the term `true`. */
 struct ast_term *term_true(struct parser *p, struct ast_loc loc);
-/* `_` becomes "$0", "$1"... */
+/* Creates a variable from the current token. `_` becomes "$0", "$1" and so on. */
 struct ast_term *parse_var(struct parser *p);
 
 struct term_vec {
@@ -192,65 +212,80 @@ struct term_vec {
 	size_t n, cap;
 };
 
+/* Returns the vector's terms as a list, without copying. */
 static inline struct ast_list
 term_vec_list(const struct term_vec *terms)
 {
 	return (struct ast_list){ terms->items, terms->n };
 }
 
-/* An array, set or call of the terms; it has no place yet. */
+/* Creates an array, set or call from the terms, without a location. */
 struct ast_term *list_term(struct parser *p, enum ast_term_kind kind,
     const struct term_vec *terms);
-/* The ref that an operator is: `plus`, or `internal.member_2`. */
+/* Creates the ref of an operator, such as `plus` or `internal.member_2`.
+ * `second` may be NULL. */
 struct ast_term *operator_term(struct parser *p, const char *name,
     const char *second);
-/* A call that ends where the last token did. */
+/* Creates a call that spans from `offset` to the end of the previous token. */
 struct ast_term *call_term(struct parser *p, struct ast_loc loc, size_t offset,
     struct ast_term *const *terms, size_t n);
-/* Is it the variable `input` or `data`? */
+/* Returns true for the variables `input` and `data`. */
 static inline bool
 term_is_root(const struct ast_term *term)
 {
 	return ast_is_var(term, "input") || ast_is_var(term, "data");
 }
 
-/* Productions: NULL (or an empty body) with an error on failure. */
+/* Parses a term without infix operators. Like all productions below, it returns
+ * NULL or false and records an error on failure. */
 struct ast_term *parse_term(struct parser *p);
-struct ast_term *parse_infix(struct parser *p); /* `k, v in xs` too */
+
+/* Parses a term with infix operators, including `k, v in xs`. */
+struct ast_term *parse_infix(struct parser *p);
+
+/* Parses a term with infix operators in a context where a comma ends the term. */
 struct ast_term *parse_infix_in_list(struct parser *p);
-/* The same, going on from `lhs` (NULL: reads it first). */
+/* Parses infix operators starting with `lhs`, or with a new term if `lhs` is
+ * NULL. `key_value` allows `k, v in xs`. */
 struct ast_term *parse_in(struct parser *p, struct ast_term *lhs,
     bool key_value, size_t offset);
+
+/* Parses a number with an optional leading sign or dot. */
 struct ast_term *parse_number(struct parser *p);
+
+/* Parses a quoted or raw string literal. */
 struct ast_term *parse_string(struct parser *p);
-/* The text inside of a string, without its escapes; with `braces` \{ is one
- * of them. False where one is wrong. */
+/* Decodes the escapes in a string's contents, including \{ if `braces` is set.
+ * Returns false for an invalid escape. */
 MUST_CHECK bool parse_escapes(struct parser *p, struct str inner, bool braces,
     struct str *ret);
-/* Bytes that are not UTF-8 become U+FFFD, as in Go's strings of JSON. */
+/* Replaces invalid UTF-8 with U+FFFD, as Go's JSON decoder does. */
 struct str parse_utf8(struct parser *p, struct str s);
-/* A template string; its last token is current afterwards. */
+/* Parses a template string and leaves its last token as the current token. */
 struct ast_term *parse_template(struct parser *p);
-/* Terms up to `end`, added to `terms`; a comma may stand before the end. */
+/* Appends comma-separated terms to `terms` until `end`. Allows a trailing comma. */
 MUST_CHECK bool parse_term_list(struct parser *p, enum token end,
     struct term_vec *terms);
-/* A reference or call that begins with `head`, where one follows. */
+/* Parses the ref operands or call arguments that follow `head`. */
 struct ast_term *parse_ref(struct parser *p, struct ast_term *head,
     size_t offset);
+
+/* Parses a literal: an expression with optional `not`, `with`, `and` and `or`. */
 struct ast_expr *parse_literal(struct parser *p);
-/* One expression without `not` and `with`. */
+/* Parses one expression without `not` and `with`. */
 struct ast_expr *parse_single(struct parser *p);
+
+/* Parses any number of `with target as value` modifiers into `expr`. */
 MUST_CHECK bool parse_with(struct parser *p, struct ast_expr *expr);
-/* Is one of `and`, `or` a keyword here? */
+/* Returns true if `and` or `or` is enabled as a keyword. */
 bool parser_has_logic(const struct parser *p);
-/* Is the current token one of them? */
+/* Returns true if the current token is `and` or `or`. */
 bool parser_at_logic(const struct parser *p);
-/* All of the expression that has `first` as its first operand, `and` or `or`
- * being the current token. */
+/* Parses the logical expression whose first operand is `first`. The current
+ * token must be `and` or `or`. */
 struct ast_expr *parse_logic(struct parser *p, struct ast_expr *first);
-/* A statement that begins with a body in braces or with a group. With
- * `*ret_found` false it is something else, and the parser stands where it
- * did. */
+/* Parses a logical expression that starts with a braced body or a group. For
+ * any other text, clears `*ret_found` and consumes nothing. */
 struct ast_expr *parse_logic_first(struct parser *p, bool *ret_found);
 
 struct logic_operand {
@@ -259,44 +294,57 @@ struct logic_operand {
 };
 
 enum logic_group {
-	GROUP_NOT, /* none: the parser stands where it did */
+	GROUP_NOT, /* not a group; nothing was consumed */
 	GROUP_IS,
-	GROUP_BROKEN, /* one with an error */
+	GROUP_BROKEN, /* a group with an error */
 };
 
-/* Conditions in parentheses. With `is_operand` they are one already; `prefix`
- * is what stands before them, for errors. */
+/* Parses a parenthesized group of conditions. `is_operand` is set if the group
+ * is known to be an operand. `prefix` is the preceding text, for error
+ * messages. */
 enum logic_group parse_logic_group(struct parser *p, bool is_operand,
     const char *prefix, struct logic_operand *ret);
-/* The same behind `not`, which is at `loc`, as a negation. */
+/* Parses a parenthesized group after the `not` at `loc` and returns its negation. */
 struct ast_expr *parse_not_group(struct parser *p, struct ast_loc loc,
     enum logic_group *found);
-/* `{ body }` behind `not`, which is at `loc`; or a term in braces of which
- * something is taken, as in `not {1}[x]`, which is no group. */
+/* Parses `{ body }` after the `not` at `loc`. Reports GROUP_ABSENT if the braces
+ * are the head of a ref, as in `not {1}[x]`. */
 struct ast_expr *parse_not_braces(struct parser *p, struct ast_loc loc,
     enum logic_group *found);
+
+/* Parses a non-empty body and leaves `end` as the current token. */
 bool parse_body(struct parser *p, enum token end, struct ast_body *ret);
+
+/* Parses expressions up to `end`, which is not consumed. If `single` is set,
+ * stops after the first expression that no ';' follows. */
 bool parse_exprs(struct parser *p, bool single, enum token end,
     struct ast_body *ret);
-/* Is the current token a keyword that may be a part of a reference? */
+/* Returns true if the current token is a keyword that is allowed in a ref. */
 bool parser_at_ref_word(const struct parser *p);
-/* Is a keyword here the first word of a reference, as in `input.x` or
- * `default.y`? Then the token becomes an identifier. */
+/* Turns the current keyword into an identifier if it starts a ref, as in
+ * `default.y`. Returns true if it did. */
 bool parse_word_as_ref(struct parser *p);
 
+/* Creates an expression at `loc`. */
 struct ast_expr *expr_new(struct parser *p, enum ast_expr_kind kind,
     struct ast_loc loc);
+
+/* Creates the implicit body `true`. */
 struct ast_body body_true(struct parser *p, struct ast_loc loc);
 
-/* Rules from a head on. False: there is an error; or it is none, and the caller
- * reads it as a body. */
+/* Parses a rule and its chained bodies into the module. Returns false on an
+ * error, or without one if the statement is not a rule; the caller then parses
+ * it as a body. */
 bool parse_rules(struct parser *p, struct ast_module *module);
-/* Does a keyword stand where a rule's name should? Then that is an error. */
+/* Records an error and returns true if a keyword is used as a rule name. */
 bool keyword_names_rule(struct parser *p, bool is_default);
-/* A statement without a body, such as `p := 1`, as a rule; else a fault. */
+/* Adds a bodiless statement such as `p := 1` to the module as a rule, or
+ * records a statement error. */
 void rule_from_body(struct parser *p, struct ast_module *module,
     const struct ast_body *body);
+
+/* Appends a completely parsed rule to the module. */
 void module_add_rule(struct parser *p, struct ast_module *module,
     struct ast_rule *rule);
-/* "var", "ref", "array"...: OPA's names of what a term is. */
+/* Returns OPA's name for the term's type, such as "var", "ref" or "array". */
 const char *term_kind_name(const struct ast_term *term);

@@ -1,10 +1,10 @@
-/* Syntax back to text. */
+/* Prints AST nodes as Rego text, like OPA's String() methods. */
 #include "rego/syntax/print.h"
 
 #include "rego/builtin/builtin.h"
 #include "rego/syntax/lexer.h"
 
-/* The items from number `from` on, with commas. */
+/* Appends the items from index `from` on, separated by commas. */
 static void
 print_list(const struct ast_list *list, size_t from, struct buf *out)
 {
@@ -43,7 +43,7 @@ print_ref(const struct ast_list *ref, struct buf *out)
 	}
 }
 
-/* Parts begin with bytes that UTF-8 does not have. */
+/* Each element starts with a byte that cannot occur in UTF-8. */
 void
 print_key(const struct ast_list *path, struct buf *out)
 {
@@ -104,7 +104,7 @@ print_set(const struct ast_term *term, struct buf *out)
 	buf_add_byte(out, '}');
 }
 
-/* Text of a template string: quoted, but without the quotes. */
+/* Appends template text, escaped but without the surrounding quotes. */
 static void
 print_text(struct value text, struct buf *out)
 {
@@ -180,9 +180,9 @@ print_term(const struct ast_term *term, struct buf *out)
 	}
 }
 
-/* The infix sign of a call with two operands, or NULL. */
+/* Returns the infix operator of a call with two operands, or NULL. */
 static const char *
-infix_sign(const struct ast_list *call)
+infix_operator(const struct ast_list *call)
 {
 	const struct ast_term *op = call->items[0];
 	struct buf name = { 0 };
@@ -199,11 +199,11 @@ infix_sign(const struct ast_list *call)
 static void
 print_call_expr(const struct ast_list *call, struct buf *out)
 {
-	const char *sign = infix_sign(call);
+	const char *infix = infix_operator(call);
 
-	if (sign != NULL) {
+	if (infix != NULL) {
 		print_term(call->items[1], out);
-		buf_printf(out, " %s ", sign);
+		buf_printf(out, " %s ", infix);
 		print_term(call->items[2], out);
 		return;
 	}
@@ -245,7 +245,7 @@ print_every(const struct ast_every *every, struct buf *out)
 	buf_add_c(out, " }");
 }
 
-/* Does its text begin with a brace? */
+/* Returns true if the term's text starts with a brace. */
 static bool
 is_braced(const struct ast_term *term)
 {
@@ -256,9 +256,9 @@ is_braced(const struct ast_term *term)
 	    (term->kind == TERM_SET && term->list.n > 0);
 }
 
-/* What would be read as something else without parentheses: what has a `with`
- * or begins with a brace, and if `joined` says that it stands among others,
- * what joins others. */
+/* Returns true if the expression needs parentheses to parse back unchanged: it
+ * has a `with`, starts with a brace, or is a logical expression inside another
+ * (`joined`). */
 static bool
 needs_group(const struct ast_expr *expr, bool joined)
 {
@@ -267,7 +267,7 @@ needs_group(const struct ast_expr *expr, bool joined)
 	    (expr->kind == EXPR_TERM && is_braced(expr->term));
 }
 
-/* `{ body }`, or one expression. */
+/* Appends `{ body }` or a single expression. */
 static void
 print_operand(const struct ast_operand *operand, bool joined, struct buf *out)
 {
@@ -359,18 +359,18 @@ print_body(const struct ast_body *body, struct buf *out)
 	}
 }
 
-/* ` if { body }`, where `a | b` needs parentheses: behind the brace it would be
- * read as a comprehension. */
+/* Appends ` if { body }`. A leading `a | b` is parenthesized, because it would
+ * parse as a comprehension. */
 static void
 print_condition(const struct ast_body *body, struct buf *out)
 {
 	const struct ast_expr *first = body->n > 0 ? body->exprs[0] : NULL;
-	const char *sign = first != NULL && first->kind == EXPR_CALL &&
-	    !first->negated ? infix_sign(&first->call) : NULL;
+	const char *infix = first != NULL && first->kind == EXPR_CALL &&
+	    !first->negated ? infix_operator(&first->call) : NULL;
 	struct ast_body rest = *body;
 
 	buf_add_c(out, " if { ");
-	if (sign != NULL && strcmp(sign, "|") == 0) {
+	if (infix != NULL && strcmp(infix, "|") == 0) {
 		buf_add_byte(out, '(');
 		print_call_expr(&first->call, out);
 		buf_add_byte(out, ')');
@@ -417,7 +417,7 @@ print_rule(const struct ast_rule *rule, struct buf *out)
 	}
 }
 
-/* `a.b["c d"]`: the package's path without `data`. */
+/* Appends the package path without `data`, such as `a.b["c d"]`. */
 static void
 print_package(const struct ast_list *path, struct buf *out)
 {
@@ -457,10 +457,10 @@ const char *
 print_term_kept(struct arena *arena, const struct ast_term *term)
 {
 	struct buf text = { 0 };
-	const char *kept;
+	const char *copy;
 
 	print_term(term, &text);
-	kept = arena_strndup(arena, text.data, text.len);
+	copy = arena_strndup(arena, text.data, text.len);
 	buf_fini(&text);
-	return kept;
+	return copy;
 }

@@ -1,6 +1,7 @@
+/* Implements the AST visitor, node constructors and deep copies. */
 #include "rego/syntax/visit.h"
 
-/* Most terms are leaves, and cost no more than the callback. */
+/* Inlined so that a leaf, the most common term, costs only the callback. */
 static inline void
 walk_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -187,20 +188,20 @@ ast_new_expr(struct arena *arena, enum ast_expr_kind kind)
 }
 
 struct str
-ast_numbered(struct arena *arena, struct str before, unsigned number,
-    struct str behind)
+ast_numbered(struct arena *arena, struct str prefix, unsigned number,
+    struct str suffix)
 {
 	size_t digits = 1, len;
 	char *name;
 
 	for (unsigned rest = number; rest >= 10; rest /= 10)
 		digits++;
-	len = before.len + digits + behind.len;
+	len = prefix.len + digits + suffix.len;
 	name = arena_alloc(arena, len + 1);
-	memcpy(name, before.p, before.len);
+	memcpy(name, prefix.p, prefix.len);
 	for (size_t i = digits; i > 0; i--, number /= 10)
-		name[before.len + i - 1] = (char)('0' + number % 10);
-	memcpy(name + before.len + digits, behind.p, behind.len);
+		name[prefix.len + i - 1] = (char)('0' + number % 10);
+	memcpy(name + prefix.len + digits, suffix.p, suffix.len);
 	name[len] = '\0';
 	return str_from(name, len);
 }

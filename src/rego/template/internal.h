@@ -6,7 +6,7 @@
  * Go's functions but call. */
 #pragma once
 
-#include "rego/builtin/support.h"
+#include "rego/builtin/helpers.h"
 
 enum { TEMPLATE_DEPTH_MAX = 100, TEMPLATE_WORK = 32 };
 

@@ -2,7 +2,7 @@
  * decodes them; only the template's own literals are numbers. */
 #include <stdarg.h>
 
-#include "rego/builtin/format.h"
+#include "rego/builtin/sprintf.h"
 #include "rego/template/internal.h"
 
 /* A value in a template; undefined = none. */

@@ -11,10 +11,10 @@
 
 #include "rego/compile/compile.h"
 #include "rego/compile/var_set.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 #include "rego/tool/report.h"
 #include "rego/tool/table.h"
 

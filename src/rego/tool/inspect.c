@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "rego/compile/annotations.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 #include "rego/syntax/visit.h"
 
 enum { TEXT_LINE_MAX = 80 }; /* bytes of a line in a list */

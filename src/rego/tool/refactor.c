@@ -4,7 +4,7 @@
 
 #include "rego/compile/compile.h"
 #include "rego/format/format.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"

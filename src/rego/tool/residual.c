@@ -4,10 +4,10 @@
 
 #include "rego/compile/compile.h"
 #include "rego/format/format.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 #include "rego/syntax/visit.h"
 #include "rego/tool/table.h"
 

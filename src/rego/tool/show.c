@@ -1,9 +1,9 @@
 /* Syntax trees for the command line. */
 #include "rego/tool/show.h"
 
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 #include "rego/tool/report.h"
 
 enum err

@@ -12,7 +12,7 @@
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 #include "rego/tool/path.h"
 
 static const char *const op_names[] = {

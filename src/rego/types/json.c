@@ -1,4 +1,5 @@
-/* Types as JSON, as OPA writes them. */
+/* Encodes and decodes Rego types in OPA's JSON format, as used in capabilities
+ * files and error details. */
 #include "rego/types/types.h"
 
 static void
@@ -197,12 +198,13 @@ static MUST_CHECK enum err read_type(struct json_reader *r, struct value v,
     const struct type **ret);
 
 static MUST_CHECK enum err
-refuse(const struct json_reader *r, const char *what)
+invalid_type(const struct json_reader *r, const char *reason)
 {
-	return err_set(r->diag, ERR_SYNTAX, "no type: %s", what);
+	return err_set(r->diag, ERR_SYNTAX, "invalid type declaration: %s", reason);
 }
 
-/* An absent one is left as it is. */
+/* Decodes the type in field `name`. Leaves `*ret` unchanged if the field is
+ * absent or null. */
 static MUST_CHECK enum err
 read_field(struct json_reader *r, struct value v, const char *name,
     const struct type **ret)
@@ -225,7 +227,7 @@ read_list(struct json_reader *r, struct value v, const char *name,
 	if (field == NULL || field->tag == VALUE_NULL)
 		return OK;
 	if (field->tag != VALUE_ARRAY)
-		return refuse(r, "its parts are no list");
+		return invalid_type(r, "expected an array of types");
 	items = arena_array(r->arena, field->len, sizeof(*items));
 	for (size_t i = 0; i < field->len && e == OK; i++)
 		e = read_type(r, field->items[i], &items[i]);
@@ -245,11 +247,11 @@ read_props(struct json_reader *r, struct value list, struct type_prop **ret)
 		    "key");
 
 		if (key == NULL)
-			return refuse(r, "a property has no key");
+			return invalid_type(r, "a property has no key");
 		props[i] = (struct type_prop){ *key, NULL };
 		e = read_field(r, list.items[i], "value", &props[i].type);
 		if (e == OK && props[i].type == NULL)
-			return refuse(r, "a property has no value");
+			return invalid_type(r, "a property has no value");
 	}
 	*ret = props;
 	return e;
@@ -274,7 +276,8 @@ read_object(struct json_reader *r, struct value v, const struct type **ret)
 	if (e == OK && rest != NULL)
 		e = read_field(r, *rest, "value", &val);
 	if (e == OK && (key == NULL) != (val == NULL))
-		e = refuse(r, "an object's keys or values are missing");
+		e = invalid_type(r,
+		    "\"dynamic\" needs both a key and a value type");
 	if (e == OK)
 		*ret = key == NULL ? type_object(r->arena, props, n) :
 		    type_object_open(r->arena, props, n, key, val);
@@ -348,7 +351,7 @@ read_named(struct json_reader *r, struct str name, struct value v,
 		return e;
 	}
 	if (!str_eq_c(name, "array"))
-		return refuse(r, "its name is none of a type");
+		return invalid_type(r, "unknown type name");
 	e = read_list(r, v, "static", &list);
 	if (e == OK)
 		e = read_field(r, v, "dynamic", &part);
@@ -357,7 +360,7 @@ read_named(struct json_reader *r, struct str name, struct value v,
 	return e;
 }
 
-/* Recursion is as deep as types may be. */
+/* TYPE_DEPTH_MAX bounds the recursion. */
 static MUST_CHECK enum err
 read_type(struct json_reader *r, struct value v, const struct type **ret)
 {
@@ -365,10 +368,10 @@ read_type(struct json_reader *r, struct value v, const struct type **ret)
 	enum err e;
 
 	if (name == NULL || name->tag != VALUE_STRING)
-		return refuse(r, "it has no name");
+		return invalid_type(r, "missing \"type\" field");
 	if (r->depth == TYPE_DEPTH_MAX)
-		return err_set(r->diag, ERR_LIMIT, "a type in more than %d "
-		    "others", TYPE_DEPTH_MAX);
+		return err_set(r->diag, ERR_LIMIT, "type is nested more than "
+		    "%d levels deep", TYPE_DEPTH_MAX);
 	r->depth++;
 	e = read_named(r, value_str(*name), v, ret);
 	r->depth--;

@@ -1,4 +1,4 @@
-/* Making types, their order and their unions. */
+/* Type constructors, the total order on types, unions and deep copies. */
 #include "rego/types/types.h"
 
 #include <stdlib.h>
@@ -21,7 +21,7 @@ type_new(struct arena *arena, enum type_kind kind)
 	return t;
 }
 
-/* Counts a part of `t`. */
+/* Accounts for a child type in the depth, size and `unknown` flag of `t`. */
 static void
 add_part(struct type *t, const struct type *part)
 {
@@ -33,7 +33,7 @@ add_part(struct type *t, const struct type *part)
 	t->unknown |= part->unknown && t->kind != TYPE_UNION;
 	t->depth = MAX(t->depth, part->depth + 1);
 	t->size += part->size;
-	/* Keeps the sum far from its end. */
+	/* Saturate to prevent overflow. */
 	t->size = MIN(t->size, (uint32_t)TYPE_SIZE_MAX * 2);
 }
 
@@ -67,11 +67,11 @@ prop_cmp(const void *a, const void *b)
 	const struct type_prop *y = *(const struct type_prop *const *)b;
 	int order = value_cmp(x->key, y->key);
 
-	/* Equal ones stay in order. */
+	/* Comparing addresses makes the sort stable. */
 	return order != 0 ? order : (x > y) - (x < y);
 }
 
-/* Sorts by key; of equal keys the last stays. The number that is left. */
+/* Sorts by key and keeps the last of duplicate keys. Returns the new count. */
 static size_t
 sort_props(struct arena *arena, struct type_prop *props, size_t n)
 {
@@ -177,7 +177,7 @@ type_of_value(struct arena *arena, struct value v)
 	case VALUE_STRING:
 		return &type_string;
 	case VALUE_ARRAY:
-	case VALUE_SET: /* JSON has arrays only */
+	case VALUE_SET: /* JSON has no sets */
 		items = arena_array(arena, v.len, sizeof(*items));
 		for (uint32_t i = 0; i < v.len; i++)
 			items[i] = type_of_value(arena, v.items[i]);
@@ -260,7 +260,8 @@ type_cmp(const struct type *a, const struct type *b)
 		return 0;
 	if (a == NULL || b == NULL)
 		return a == NULL ? -1 : 1;
-	/* Two recursive ones are not followed: that might never end. */
+	/* Compare two recursive types by name, because following them might not
+	 * terminate. */
 	if (a->kind == TYPE_RECURSIVE && b->kind == TYPE_RECURSIVE)
 		return str_cmp(a->recursive.name, b->recursive.name);
 	if (a->kind == TYPE_RECURSIVE || b->kind == TYPE_RECURSIVE)
@@ -340,7 +341,7 @@ object_without_empty(struct arena *arena, const struct type *t)
 	    type_without_empty(arena, t->object.val));
 }
 
-/* Types are no deeper than TYPE_DEPTH_MAX. */
+/* TYPE_DEPTH_MAX bounds the recursion. */
 const struct type *
 type_without_empty(struct arena *arena, const struct type *t)
 {
@@ -374,9 +375,9 @@ type_without_empty(struct arena *arena, const struct type *t)
 
 /* -- unions --------------------------------------------------------------- */
 
-/* Both as lists: a type that is no union is a list of itself. */
+/* Returns a union's members, or any other type as a list of one. */
 static struct type_list
-members_of(const struct type *const *t)
+union_members(const struct type *const *t)
 {
 	if ((*t)->kind == TYPE_UNION)
 		return (*t)->members;
@@ -397,9 +398,9 @@ type_union(struct arena *arena, const struct type *const *members, size_t n)
 }
 
 static const struct type *
-unite(struct arena *arena, const struct type *a, const struct type *b)
+merge_unions(struct arena *arena, const struct type *a, const struct type *b)
 {
-	struct type_list x = members_of(&a), y = members_of(&b);
+	struct type_list x = union_members(&a), y = union_members(&b);
 	const struct type **merged = arena_array(arena, x.n + y.n,
 	    sizeof(*merged));
 	size_t n = 0, i = 0, k = 0;
@@ -436,7 +437,7 @@ list_has(const struct type_list *list, const struct type *t)
 }
 
 static const struct type *
-unite_functions(struct arena *arena, const struct type *a, const struct type *b)
+join_functions(struct arena *arena, const struct type *a, const struct type *b)
 {
 	struct type_arg *args;
 
@@ -458,7 +459,7 @@ type_or(struct arena *arena, const struct type *a, const struct type *b)
 	if (a == NULL || b == NULL)
 		return a == NULL ? b : a;
 	if (a->kind == TYPE_FUNCTION && b->kind == TYPE_FUNCTION)
-		return unite_functions(arena, a, b);
+		return join_functions(arena, a, b);
 	if (a->kind == TYPE_FUNCTION || b->kind == TYPE_FUNCTION)
 		return NULL;
 	if (type_is_any(a) || type_is_any(b))
@@ -471,12 +472,12 @@ type_or(struct arena *arena, const struct type *a, const struct type *b)
 		return b;
 	if (type_cmp(a, b) == 0)
 		return a;
-	return unite(arena, a, b);
+	return merge_unions(arena, a, b);
 }
 
 /* -- copies --------------------------------------------------------------- */
 
-/* Smaller types are copied again sooner than they are looked for. */
+/* Up to this size, copying a type again is cheaper than looking it up. */
 enum { COPY_SHARED_FROM = 6 };
 
 static struct type_list
@@ -540,7 +541,7 @@ type_copy(struct arena *arena, struct map *copies, const struct type *t)
 	struct type *copy;
 	bool shared;
 
-	/* The one for all values is known by its address. */
+	/* type_any is identified by its address. */
 	if (t == NULL || t->kind <= TYPE_STRING || t == &type_any)
 		return t;
 	shared = t->size > COPY_SHARED_FROM || t->kind == TYPE_RECURSIVE;

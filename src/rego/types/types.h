@@ -1,27 +1,26 @@
-/* The types of Rego's values, as far as they are known before a policy runs.
+/* The static type system of Rego: structural types with unions, as in OPA's
+ * types package.
  *
- * A type is immutable and lives in the arena that the calls are given; types
- * share their parts. NULL is a type, too: nothing is known ("???" in texts),
- * other than type_any, which says that every value is possible.
+ * Types are immutable, live in the arena passed to their constructor, and share
+ * subtrees. NULL is the unknown type (printed as "???"). It differs from
+ * type_any, which allows every value. Invariants:
  *
- * 1. A union has its members sorted by type_cmp, none of them a union; those
- *    that type_or makes are two at least. With no members it is type_any
- *    itself.
+ * 1. A union's members are sorted by type_cmp() and are not unions. type_or()
+ *    never builds a union of one member. The union without members is type_any.
  * 2. An object's properties are sorted by key.
- * 3. Types are bounded: what would be deeper than TYPE_DEPTH_MAX, larger than
- *    TYPE_SIZE_MAX or have more than TYPE_UNION_MAX members becomes type_any,
- *    so that checks get less strict and never take long. */
+ * 3. A type that would exceed TYPE_DEPTH_MAX, TYPE_SIZE_MAX or TYPE_UNION_MAX
+ *    becomes type_any. Checks then get less strict but stay fast. */
 #pragma once
 
 #include "value/value.h"
 
 enum {
 	TYPE_DEPTH_MAX = 200,
-	TYPE_SIZE_MAX = 1 << 16, /* types in a type, counted as a tree */
+	TYPE_SIZE_MAX = 1 << 16, /* nodes, counted as a tree */
 	TYPE_UNION_MAX = 1024,
 };
 
-enum type_kind { /* in their order */
+enum type_kind { /* in sort order */
 	TYPE_NULL,
 	TYPE_BOOLEAN,
 	TYPE_NUMBER,
@@ -31,20 +30,20 @@ enum type_kind { /* in their order */
 	TYPE_SET,
 	TYPE_UNION,
 	TYPE_FUNCTION,
-	TYPE_RECURSIVE, /* stands for another one that contains it */
+	TYPE_RECURSIVE, /* back reference to an enclosing type */
 };
 
 struct type;
 
-/* A property that is known by its key, which is a JSON value. */
+/* A static object property. The key is a JSON value. */
 struct type_prop {
 	struct value key;
 	const struct type *type;
 };
 
-/* An operand of a function, or its result. */
+/* A function's argument or result. */
 struct type_arg {
-	struct str name; /* empty = none */
+	struct str name; /* may be empty */
 	const struct type *type;
 };
 
@@ -55,27 +54,27 @@ struct type_list {
 
 struct type {
 	enum type_kind kind;
-	bool unknown; /* a part of it is NULL: type_is_unknown */
+	bool unknown; /* some part is NULL; see type_is_unknown() */
 	unsigned depth;
 	uint32_t size;
 	union {
 		struct type_list members; /* UNION */
 		struct {
-			struct type_list list; /* the first elements */
-			const struct type *rest; /* of those behind; NULL =
-						  * there are none */
+			struct type_list list; /* the static leading elements */
+			/* further elements; NULL if none are allowed */
+			const struct type *rest;
 		} array;
 		struct {
 			const struct type_prop *props;
 			size_t n;
-			bool open; /* there may be others: */
+			bool open; /* has dynamic properties of the types below */
 			const struct type *key, *val;
 		} object;
 		const struct type *of; /* SET; NULL = the empty set */
 		struct {
 			const struct type_arg *args;
 			size_t n;
-			struct type_arg result; /* type NULL = none */
+			struct type_arg result; /* type is NULL for a void function */
 			const struct type *variadic; /* or NULL */
 		} function;
 		struct {
@@ -88,95 +87,112 @@ struct type {
 extern const struct type type_null, type_boolean, type_number, type_string,
     type_any;
 
-/* -- making them ---------------------------------------------------------- */
+/* -- constructors -- */
 
-/* Each borrows the array that it is given. */
+/* Returns an array type. Like all constructors here, it borrows the C array
+ * that it is given. */
 const struct type *type_array(struct arena *arena,
     const struct type *const *items, size_t n, const struct type *rest);
-/* Sorts `props`; of equal keys the last counts. Closed. */
+/* Returns a closed object type. Sorts `props` in place; the last of duplicate
+ * keys wins. */
 const struct type *type_object(struct arena *arena, struct type_prop *props,
     size_t n);
-/* The same, open for other keys. */
+/* Returns an object type like type_object(), with dynamic properties of type
+ * `key`: `val`. */
 const struct type *type_object_open(struct arena *arena,
     struct type_prop *props, size_t n, const struct type *key,
     const struct type *val);
+
+/* Returns a set type. `of` is NULL for the empty set. */
 const struct type *type_set(struct arena *arena, const struct type *of);
-/* Members that are sorted. */
+/* Returns the union of `members`, which must be sorted. */
 const struct type *type_union(struct arena *arena,
     const struct type *const *members, size_t n);
+
+/* Returns a function type. */
 const struct type *type_function(struct arena *arena,
     const struct type_arg *args, size_t n, struct type_arg result);
-/* The smallest type that has both; NULL adds nothing. Of two functions the
- * one whose operands and result have both; NULL for a function and something
- * else. */
+/* Returns the smallest type that includes both; a NULL operand is ignored. Two
+ * functions are joined argument by argument. Returns NULL if their arities
+ * differ or only one operand is a function. */
 const struct type *type_or(struct arena *arena, const struct type *a,
     const struct type *b);
-/* The same, but what is an empty collection may be anything. */
+/* Returns `t` with every empty collection type replaced by type_any. */
 const struct type *type_without_empty(struct arena *arena,
     const struct type *t);
+
+/* Returns the type of a value, or NULL if it is undefined. A set is typed as an
+ * array. Uses `arena` only for collections. */
 const struct type *type_of_value(struct arena *arena, struct value v);
-/* Reads a declaration of the table of builtins: "(x: number) y: number". */
+/* Parses a builtin signature such as "(x: number) y: number", which must be valid. */
 const struct type *type_of_decl(struct arena *arena, const char *decl);
-/* Is it one of a function with so many operands and a result? */
+/* Returns true if `decl` is a valid, non-variadic signature with `arity`
+ * arguments and a result. */
 bool type_decl_fits(const char *decl, unsigned arity);
 
-/* A copy that borrows nothing; `copies` remembers what is copied already, so
- * that large parts stay shared. It starts zeroed and ends with map_fini. */
+/* Returns a deep copy in `arena`. `copies` memoizes large subtrees so that they
+ * stay shared. The caller zeroes it first and frees it with map_fini(). */
 const struct type *type_copy(struct arena *arena, struct map *copies,
     const struct type *t);
 
-/* -- asking them ---------------------------------------------------------- */
+/* -- queries -- */
 
-/* A total order; names of operands do not count. */
+/* Compares types in a total order that ignores argument names. */
 int type_cmp(const struct type *a, const struct type *b);
-/* The type that a recursive one stands for; any other as it is. */
+/* Resolves a recursive type. Returns any other type unchanged. */
 static inline const struct type *
 type_unwrap(const struct type *t)
 {
 	return t != NULL && t->kind == TYPE_RECURSIVE ? t->recursive.type : t;
 }
 
+/* Returns true for the type that allows every value. */
 bool type_is_any(const struct type *t);
-/* NULL, or a part of it is. The members of unions are not looked at. */
+/* Returns true if the type or any part of it is NULL. Ignores the members of unions. */
 bool type_is_unknown(const struct type *t);
-/* An object, array or set that nothing can be in. */
+/* Returns true for an object, array or set type that allows no elements. */
 bool type_is_empty(const struct type *t);
-/* Can a value be of both? Never where a part of them is NULL. */
+/* Returns true if some value can have both types. The unknown type unifies with
+ * nothing. */
 bool type_unifies(const struct type *a, const struct type *b);
-/* Of t[key], NULL where there is no such thing. `key` is a JSON value. */
+/* Returns the type of t[key], or NULL if no such element can exist. `key` is a
+ * JSON value. */
 const struct type *type_select(struct arena *arena, const struct type *t,
     struct value key);
-/* The element at `i`, or NULL. */
+/* Returns the type of an array's element `i`, or NULL. */
 const struct type *type_element(const struct type *array, size_t i);
-/* Of the keys, and of what they lead to, when one goes through it; NULL for
- * what has none. */
+/* Returns the type of the keys when iterating over `t`, or NULL if it has none. */
 const struct type *type_keys(struct arena *arena, const struct type *t);
+
+/* Returns the type of the values when iterating over `t`, or NULL if it has none. */
 const struct type *type_values(struct arena *arena, const struct type *t);
 
-/* -- text, as OPA writes it ----------------------------------------------- */
+/* -- text in OPA's format -- */
 
-/* Each appends. */
+/* Appends the type, such as "array[string]". */
 void type_print(const struct type *t, struct buf *out);
-/* "left  : ..." and "right : ..." of a match error, with a hint where both
- * are collections of one kind; lines are separated by newlines. */
+/* Appends the "left  : ..." and "right : ..." lines of a match error, and a
+ * hint if both are collections of one kind. */
 void type_print_match(const struct type *left, const struct type *right,
     struct buf *out);
-/* "have: (...)" and "want: (...)" of a call. `function` says what is wanted;
- * its result counts where `with_result`. */
+/* Appends the "have: (...)" and "want: (...)" lines for a call of `function`.
+ * Includes the result if `with_result` is set. */
 void type_print_call(const struct type *const *have, size_t n,
     const struct type *function, bool with_result, struct buf *out);
 
-/* -- JSON, as OPA writes it ------------------------------------------------- */
+/* -- JSON in OPA's format -- */
 
-/* Reads it; names of operands are none of it. ERR_SYNTAX where it is no type;
- * ERR_LIMIT. */
+/* Decodes a type and ignores argument names. Returns ERR_SYNTAX if it is
+ * invalid and ERR_LIMIT if it is nested too deeply. */
 MUST_CHECK enum err type_of_json(struct arena *arena, struct value v,
     const struct type **ret, struct diag *diag);
-/* Each appends. */
+/* Appends the type as JSON. */
 void type_to_json(const struct type *t, struct buf *out);
-/* The details of the errors whose text the functions above write. Operands
- * have names, but not OPA's descriptions of them. */
+/* Appends the JSON details of a match error. */
 void type_match_to_json(const struct type *left, const struct type *right,
     struct buf *out);
+
+/* Appends the JSON details of an argument error. Arguments have names but not
+ * OPA's descriptions. */
 void type_call_to_json(const struct type *const *have, size_t n,
     const struct type *function, bool with_result, struct buf *out);

@@ -3,7 +3,7 @@
 
 #include <stdatomic.h>
 
-#include "rego/builtin/host.h"
+#include "rego/builtin/host_interface.h"
 #include "rego/plan/trace.h"
 #include "rego/syntax/error.h"
 #include "value/value.h"

@@ -8,9 +8,9 @@
 #include <cmocka.h>
 
 #include "rego/syntax/annotations.h"
-#include "rego/syntax/order.h"
+#include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
-#include "rego/syntax/show.h"
+#include "rego/syntax/ast_dump.h"
 
 static struct ast_module *
 parsed(struct arena *arena, const char *text, struct rego_errors *errors)

@@ -1,0 +1,180 @@
+/* The formatter's output primitives: line breaks, indentation and comment placement. */
+#include "rego/format/writer.h"
+
+void
+write_c(struct writer *w, const char *text)
+{
+	buf_add_c(w->out, text);
+}
+
+void
+write_str(struct writer *w, struct str text)
+{
+	buf_add_str(w->out, text);
+}
+
+void
+line_start(struct writer *w)
+{
+	w->in_line = true;
+	for (unsigned i = 0; i < w->level; i++)
+		write_c(w, "\t");
+}
+
+static void
+write_comment(struct writer *w, const struct ast_comment *comment)
+{
+	write_c(w, "#");
+	write_str(w, comment->text);
+}
+
+void
+line_end(struct writer *w)
+{
+	w->in_line = false;
+	if (w->line_end != NULL && !w->keep_line_end) {
+		write_c(w, " ");
+		write_comment(w, w->line_end);
+		w->line_end = NULL;
+	}
+	w->keep_line_end = false;
+	write_c(w, "\n");
+}
+
+void
+line_blank(struct writer *w)
+{
+	if (w->in_line)
+		line_end(w);
+	write_c(w, "\n");
+}
+
+void
+level_up(struct writer *w)
+{
+	w->level++;
+}
+
+enum written
+level_down(struct writer *w)
+{
+	static const struct ast_loc no_location;
+
+	if (w->level == 0) {
+		rego_error_add(w->errors, REGO_FORMAT, &no_location,
+		    "negative indentation level");
+		return WRITTEN_NOT;
+	}
+	w->level--;
+	return WRITTEN;
+}
+
+/* -- comments ------------------------------------------------------------- */
+
+enum written
+lose_comments(struct writer *w, enum written status)
+{
+	w->left.n = 0;
+	return status;
+}
+
+static bool
+is_metadata(const struct ast_comment *comment)
+{
+	size_t i = 0;
+
+	while (i < comment->text.len &&
+	    (comment->text.p[i] == ' ' || comment->text.p[i] == '\t'))
+		i++;
+	return comment->loc.col == 1 && str_starts_with(
+	    str_from(comment->text.p + i, comment->text.len - i),
+	    STR("METADATA"));
+}
+
+void
+write_comments(struct writer *w, const struct comments *comments)
+{
+	bool metadata = false;
+
+	for (size_t i = 0; i < comments->n; i++) {
+		const struct ast_comment *comment = comments->items[i];
+		unsigned gap = i == 0 ? 0 :
+		    comment->loc.row - comments->items[i - 1]->loc.row;
+
+		if (gap > 1) {
+			line_blank(w);
+			metadata = false;
+		} else if (gap == 1 && metadata && is_metadata(comment)) {
+			line_blank(w);
+		}
+		if (is_metadata(comment))
+			metadata = true;
+		if (!w->in_line)
+			line_start(w);
+		write_comment(w, comment);
+		line_end(w);
+	}
+}
+
+struct comments
+take_above(struct writer *w, unsigned row)
+{
+	struct comments above = { w->left.items, 0 };
+
+	while (above.n < w->left.n && above.items[above.n]->loc.row < row)
+		above.n++;
+	w->left.items += above.n;
+	w->left.n -= above.n;
+	return above;
+}
+
+enum written
+comments_to(struct writer *w, unsigned row)
+{
+	struct comments above = take_above(w, row);
+	const struct ast_comment *here = NULL;
+
+	if (w->left.n > 0 && w->left.items[0]->loc.row == row) {
+		here = *w->left.items++;
+		w->left.n--;
+	}
+	write_comments(w, &above);
+	if (above.n > 0 && row - above.items[above.n - 1]->loc.row > 1)
+		line_blank(w);
+	if (w->line_end == NULL) {
+		w->line_end = here;
+		return WRITTEN;
+	}
+	if (here == NULL)
+		return WRITTEN;
+	w->line_end = NULL;
+	return WRITTEN_RAW;
+}
+
+enum written
+write_raw(struct writer *w, const struct ast_loc *loc)
+{
+	static const struct ast_loc no_location;
+	unsigned last = end_row(loc);
+	struct comments left = { NULL, 0 };
+
+	if (loc->text.len == 0) {
+		rego_error_add(w->errors, REGO_FORMAT, &no_location,
+		    "original unformatted text is empty");
+		return lose_comments(w, WRITTEN_NOT);
+	}
+	write_str(w, loc->text);
+	left.items = arena_array(w->arena, w->left.n, sizeof(*left.items));
+	for (size_t i = 0; i < w->left.n; i++) {
+		const struct ast_comment *comment = w->left.items[i];
+
+		if (w->raw_with_comment && comment->loc.row == last) {
+			write_c(w, " ");
+			write_str(w, comment->loc.text);
+		} else if (comment->loc.row >= last) {
+			left.items[left.n++] = comment;
+		}
+	}
+	w->left = left;
+	return WRITTEN;
+}

@@ -1,0 +1,39 @@
+/* Dumps the AST as JSON or as an indented tree, in the formats of `opa parse`. */
+#pragma once
+
+#include "rego/syntax/ast.h"
+
+struct show_options {
+	bool locations; /* include each node's location and source text */
+	bool no_comments;
+	size_t max; /* output limit in bytes; 0 = unlimited */
+};
+
+/* Appends the module as compact JSON in OPA's key order. The module must be
+ * sorted with ast_sort_module(). Returns false if the output exceeds `max`. */
+bool show_json(const struct ast_module *module,
+    const struct show_options *options, struct buf *out);
+/* Appends one line per node, indented by one space per level. */
+void show_pretty(const struct ast_module *module,
+    const struct show_options *options, struct buf *out);
+
+/* Appends a location as JSON, with its base64-encoded source if `text` is set. */
+void show_json_location(const struct ast_loc *loc, bool text, struct buf *out);
+
+/* Appends an annotation as JSON. */
+void show_json_annotation(const struct ast_annotation *annotation,
+    bool locations, struct buf *out);
+
+/* Appends a ref as a JSON array of terms. */
+void show_json_ref(const struct ast_list *ref, bool locations, struct buf *out);
+
+/* Appends an expression as JSON, without locations. */
+void show_json_expr(const struct ast_expr *expr, struct buf *out);
+
+/* Appends a body as JSON, without locations. */
+void show_json_body(const struct ast_body *body, struct buf *out);
+
+/* Appends a rule as JSON, without locations. */
+void show_json_rule(const struct ast_rule *rule, struct buf *out);
+/* Appends a value as the JSON of the equivalent term. */
+void show_json_value(struct value v, struct buf *out);
