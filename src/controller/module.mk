@@ -58,8 +58,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/evaluator.h \
 	src/controller/evaluator/internal.h \
 	src/controller/evaluator/loop.c \
-	src/controller/evaluator/metrics.c \
-	src/controller/evaluator/metrics.h \
+	src/controller/evaluator/tick_metrics.c \
+	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
 	src/controller/evaluator/scheduler.c \
 	src/controller/evaluator/scheduler.h \
@@ -69,7 +69,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/backup.c \
 	src/controller/handlers/bundles.c \
 	src/controller/handlers/circuits.c \
-	src/controller/handlers/common.c \
+	src/controller/handlers/helpers.c \
 	src/controller/handlers/data.c \
 	src/controller/handlers/explain.c \
 	src/controller/handlers/handlers.c \
@@ -135,14 +135,14 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/backfill.c \
 	src/controller/windows/observed_replicas.c \
 	src/controller/windows/observed_replicas.h \
-	src/controller/windows/persist.c \
-	src/controller/windows/persist.h \
+	src/controller/windows/block_store.c \
+	src/controller/windows/block_store.h \
 	src/controller/windows/prometheus.c \
 	src/controller/windows/prometheus.h \
 	src/controller/windows/windows.c \
 	src/controller/windows/windows.h
 
-# The page is one document, packed, in page.c.
+# The dashboard UI is embedded in assets.c as one compressed document.
 dashboard_ui_files = \
 	src/controller/dashboard/ui/actions.js \
 	src/controller/dashboard/ui/api_client.js \

@@ -21,7 +21,7 @@ enum {
 	SEERS = 2, /* agents that see calls of one target */
 	DAY_MINUTES = 24 * 60,
 	FILE_S = 6 *
-	    3600, /* of one file of slots, as in src/controller/windows/persist.c */
+	    3600, /* of one file of slots, as in src/controller/windows/block_store.c */
 	CHANGE_MINUTES = 10,
 	WORK_MINUTES = 30, /* from one packing to the next */
 	TOLD_BYTES = 800, /* of what a decision was made of */

@@ -21,7 +21,7 @@ enum {
 struct agent_liveness {
 	char *agent;
 	int64_t last_ns; /* time of the last message */
-	bool left; /* the last message was a goodbye */
+	bool left; /* the agent has shut down cleanly */
 	uint64_t revision,
 	    refused; /* last applied and last rejected revision */
 	char reason[160]; /* reason for the rejection */
@@ -66,7 +66,7 @@ bool liveness_admit_report(struct agent_registry *registry, struct str agent,
 void liveness_mark_duplicate_id(struct agent_registry *registry,
     struct agent_liveness *liveness);
 
-/* Counts the agents that have not said goodbye, and those among them that sent
+/* Counts the agents that have not shut down cleanly, and those among them that sent
  * a message within `within_ms`. */
 void liveness_count(const struct agent_registry *registry, unsigned within_ms,
     size_t *ret_known, size_t *ret_reporting);

@@ -130,7 +130,7 @@ static bool
 is_shadowed(struct region_check *check, struct str region)
 {
 	const struct document *d = &check->submission->document;
-	struct row_document own;
+	struct row_document regional;
 	struct value row = VALUE_UNDEF;
 	const char *key = arena_printf(check->arena, STR_FMT "/" STR_FMT,
 	    STR_ARG(region), STR_ARG(d->path));
@@ -138,8 +138,8 @@ is_shadowed(struct region_check *check, struct str region)
 	if (str_eq(region, d->region) || state_get(check->view,
 	    STATE_TABLE_DATA, str_from_c(key), check->arena, &row, NULL) != OK)
 		return false;
-	row_document_read(row, &own);
-	return own.sha256.len != 0;
+	row_document_read(row, &regional);
+	return regional.sha256.len != 0;
 }
 
 static bool

@@ -137,20 +137,20 @@ evaluate_circuit(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
     struct value row, struct str key, struct arena *arena)
 {
 	struct breaker_settings settings;
-	struct pipeline_own own = { .key = key };
+	struct pipeline_own local = { .key = key };
 	struct row_circuit circuit;
 
 	UNUSED(ctx);
 	row_circuit_read(row, &circuit);
-	own.spec = circuit.spec.raw;
-	pipeline_breaker_settings(tick->active.policy, key, own.spec, &settings);
-	pipeline_own_read(tick, &own, &settings, arena);
-	pipeline_own_ask(tick, &own, arena);
-	return (struct eval_result){ own.failure,
-		own.failure != PIPELINE_GOOD ? own.text :
-		own.passes >= 1 ? "closed" : own.passes <= 0 ? "open" :
-		arena_printf(arena, "%.3g %% pass", 100 * own.passes),
-		own.passes };
+	local.spec = circuit.spec.raw;
+	pipeline_breaker_settings(tick->active.policy, key, local.spec, &settings);
+	pipeline_own_read(tick, &local, &settings, arena);
+	pipeline_own_ask(tick, &local, arena);
+	return (struct eval_result){ local.failure,
+		local.failure != PIPELINE_GOOD ? local.text :
+		local.passes >= 1 ? "closed" : local.passes <= 0 ? "open" :
+		arena_printf(arena, "%.3g %% pass", 100 * local.passes),
+		local.passes };
 }
 
 typedef struct eval_result evaluate_fn(const struct dry_run_ctx *ctx,

@@ -59,7 +59,7 @@ struct source {
 	bool fetched; /* `body` waits to be submitted */
 	struct buf body, etag;
 	struct verdict verdict; /* only for bundles */
-	bool seen; /* found by the current poll */
+	bool present; /* found by the current poll */
 	struct row_pull row; /* valid during the current poll */
 };
 
@@ -453,7 +453,7 @@ get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
 		source->n_failed = 0;
 		verdict_clear(&source->verdict);
 	}
-	source->seen = true;
+	source->present = true;
 	return source;
 }
 
@@ -471,7 +471,7 @@ next_due(struct source_poller *poller, int64_t now_ns)
 		if (source->next_ns - now_ns >
 		    MAX(every_ns(source), source->kind->backoff_max_ns))
 			source->next_ns = 0;
-		if (source->seen && !source->busy && source->next_ns <= now_ns &&
+		if (source->present && !source->busy && source->next_ns <= now_ns &&
 		    (due == NULL || source->next_ns < due->next_ns))
 			due = source;
 	}
@@ -487,8 +487,8 @@ remove_deleted(struct source_poller *poller)
 	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
 		struct source *source = entry->data;
 
-		if (source->seen || source->busy) {
-			source->seen = false;
+		if (source->present || source->busy) {
+			source->present = false;
 			continue;
 		}
 		IGNORE_RESULT(map_delete(&poller->sources, entry->key));

@@ -77,10 +77,10 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 
 /* Reads the signing keys of the region and those of "*". */
 static enum err
-push_keys(struct push *push, struct arena *arena, struct value *ret_own,
+push_keys(struct push *push, struct arena *arena, struct value *ret_regional,
     struct value *ret_all, struct diag *diag)
 {
-	const struct state_list_query own = {
+	const struct state_list_query regional = {
 		.region = push->request->routing.region };
 	const struct state_list_query all = { .region = STR("*") };
 	struct state_view *view;
@@ -88,7 +88,7 @@ push_keys(struct push *push, struct arena *arena, struct value *ret_own,
 
 	if (e != OK)
 		return e;
-	e = state_list(view, STATE_TABLE_KEY, &own, arena, ret_own, diag);
+	e = state_list(view, STATE_TABLE_KEY, &regional, arena, ret_regional, diag);
 	if (e == OK)
 		e = state_list(view, STATE_TABLE_KEY, &all, arena, ret_all,
 		    diag);
@@ -120,15 +120,15 @@ static enum err
 push_read(struct push *push, struct arena *arena, struct bundle *ret,
     struct diag *diag)
 {
-	struct value own, all;
+	struct value regional, all;
 	struct diag inner = { 0 };
-	enum err e = push_keys(push, arena, &own, &all, diag);
+	enum err e = push_keys(push, arena, &regional, &all, diag);
 
 	if (e != OK)
 		return e;
-	if (own.len == 0 && all.len == 0)
+	if (regional.len == 0 && all.len == 0)
 		return bundle_read_archive(arena, push->bytes, ret, diag);
-	if (read_signed(arena, push->bytes, own, ret, &inner) == OK ||
+	if (read_signed(arena, push->bytes, regional, ret, &inner) == OK ||
 	    read_signed(arena, push->bytes, all, ret, &inner) == OK)
 		return OK;
 	return err_set(diag, ERR_REFUSED, "the bundle is not signed by a key "
@@ -412,20 +412,14 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 		request_fail_diag(request, &diag);
 }
 
-#define DRY_RUN_ARGS(FIELD) \
-	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing")
-WIRE_STRUCT(dry_run_args, DRY_RUN_ARGS)
-
 /* Responds with the findings if the client requested a dry run. Returns true if
  * it did. */
 static bool
 finish_dry_run(const struct push *push)
 {
 	struct request *request = push->request;
-	struct dry_run_args args;
 
-	dry_run_args_read(request->args, &args);
-	if (!args.dry_run)
+	if (!push->args.dry_run)
 		return false;
 	request_done(request, with_findings(push, wire_object(request->arena,
 	    (struct wire_field[]){ { "valid", value_bool(true) },

@@ -27,15 +27,16 @@ void
 viewer_from_http(const struct dashboard *dashboard,
     const struct http_request *request, struct viewer *ret)
 {
-	struct http_who who;
+	struct http_who client;
 	struct rpc_principal principal;
 
-	http_who(request, &who);
+	http_who(request, &client);
 	*ret = (struct viewer){ .authenticated = principal_from_http(dashboard->rt,
-				    &who, &principal) };
+				    &client, &principal) };
 	ret->rbac_enforced = ret->authenticated && !principal.owner;
-	ret->can_read_policies = ret->authenticated || who.token >= HTTP_VIEWER ||
-	    (who.here && dashboard->rt->config->http_data);
+	ret->can_read_policies = ret->authenticated ||
+	    client.token >= HTTP_VIEWER ||
+	    (client.here && dashboard->rt->config->http_data);
 	memcpy(ret->name, ret->authenticated ? principal.name : "viewer",
 	    ret->authenticated ? sizeof(ret->name) : sizeof("viewer"));
 }
@@ -146,13 +147,13 @@ redact_policies(struct arena *arena, struct value result)
 		"proposed", "desired", "failure", "text", "trace", "state",
 		"why" };
 	struct value ret = wire_part(arena, result, parts, ARRAY_LEN(parts));
-	struct explanation shown, now;
+	struct explanation parsed, now;
 
-	explanation_read(result, &shown);
-	explanation_read(shown.now, &now);
-	if (value_defined(shown.now))
+	explanation_read(result, &parsed);
+	explanation_read(parsed.now, &now);
+	if (value_defined(parsed.now))
 		ret = value_object_with(arena, ret, value_string_c("now"),
-		    wire_part(arena, shown.now, now_parts,
+		    wire_part(arena, parsed.now, now_parts,
 			ARRAY_LEN(now_parts) - (now.why.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_why_not"),
 	    value_string_c("viewing rules requires a role, or "
@@ -239,11 +240,11 @@ call_start(struct dashboard *dashboard, const struct http_request *request,
     const struct api_call *init, struct http_answer *response)
 {
 	struct quota_holder *quota;
-	struct http_who who;
+	struct http_who client;
 	struct api_call *view;
 
-	http_who(request, &who);
-	quota = quota_acquire(&dashboard->request_quota, &who);
+	http_who(request, &client);
+	quota = quota_acquire(&dashboard->request_quota, &client);
 	if (quota == NULL) {
 		arena_free(init->arena);
 		http_fail(response, 503, "too many concurrent dashboard requests");

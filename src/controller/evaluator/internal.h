@@ -54,7 +54,7 @@ struct evaluator {
 	struct status_cache *status_cache;
 	struct net_timer *timer;
 	struct scheduler scheduler;
-	struct gauges *gauges;
+	struct tick_metrics *gauges;
 	struct checkpointer checkpointer;
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */

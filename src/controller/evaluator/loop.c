@@ -5,7 +5,7 @@
  * that it was computed from (optimistic concurrency), so the state machine
  * drops a decision that an operator's command has overtaken. */
 #include "controller/evaluator/internal.h"
-#include "controller/evaluator/metrics.h"
+#include "controller/evaluator/tick_metrics.h"
 #include "controller/evaluator/status_cache.h"
 
 enum { TICK_POLL_MS = 200 /* interval between checks for a due tick */ };
@@ -27,13 +27,13 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		    tick_names[job->kind],
 		    pipeline_failure_name(result->failure), 1);
 	if (job->kind == TICK_CIRCUITS) {
-		gauges_circuit(evaluator->gauges, outcome->key, job->number,
+		tick_metrics_circuit(evaluator->gauges, outcome->key, job->number,
 		    result);
 		status_cache_update_circuit(evaluator->status_cache,
 		    outcome->key, tick_s, result,
 		    outcome->summed ? &outcome->sums : NULL);
 	} else {
-		gauges_target(evaluator->gauges, outcome->key, job->number,
+		tick_metrics_target(evaluator->gauges, outcome->key, job->number,
 		    result, &outcome->observed);
 		status_cache_update_target(evaluator->status_cache,
 		    outcome->key, tick_s, result, &outcome->observed);
@@ -67,17 +67,17 @@ job_done(void *data)
 		for (i = 0; i < job->outcomes.n; i++)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
 		for (i = 0; i < job->skipped.n; i++) {
-			gauges_keep(evaluator->gauges, kind, job->skipped.items[i],
+			tick_metrics_keep(evaluator->gauges, kind, job->skipped.items[i],
 			    job->number);
 			status_cache_keep(evaluator->status_cache,
 			    job->skipped.items[i], job->tick_ns / NS_PER_S);
 		}
 		for (i = 0; i < job->usage.n; i++)
-			gauges_region(evaluator->gauges, kind,
+			tick_metrics_region(evaluator->gauges, kind,
 			    job->usage.items[i].region, job->number,
 			    job->usage.items[i].version,
 			    job->usage.items[i].ns);
-		gauges_sweep(evaluator->gauges, kind, job->number);
+		tick_metrics_sweep(evaluator->gauges, kind, job->number);
 		status_cache_sweep(evaluator->status_cache, kind,
 		    job->tick_ns / NS_PER_S);
 		tick_job_propose(job);
@@ -181,7 +181,7 @@ on_timer(void *data)
 		cluster_is_leader(replica_cluster(evaluator->replica)) ?
 		    cluster_term(replica_cluster(evaluator->replica)) :
 		    0)) {
-		gauges_clear(evaluator->gauges);
+		tick_metrics_clear(evaluator->gauges);
 		checkpointer_reset(&evaluator->checkpointer);
 		status_cache_clear(evaluator->status_cache);
 	}
@@ -212,7 +212,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 	    (int64_t)rt->config->circuit_ms * NS_PER_MS;
 	evaluator->scheduler.period_ns[TICK_TARGETS] =
 	    (int64_t)rt->config->scale_ms * NS_PER_MS;
-	evaluator->gauges = gauges_new(rt->metrics);
+	evaluator->gauges = tick_metrics_new(rt->metrics);
 	evaluator->status_cache = status_cache_new();
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
 	net_timer_start(evaluator->timer, TICK_POLL_MS, TICK_POLL_MS);

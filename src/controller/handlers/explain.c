@@ -295,12 +295,13 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    result->input);
 	struct row_input input;
 	bool ok = result->failure == PIPELINE_GOOD;
-	struct value why = VALUE_UNDEF;
+	struct value explanation = VALUE_UNDEF;
 
 	row_input_read(result->input, &input);
 	if (policy != NULL) {
 		eval.data = pipeline_policy_data(policy);
-		why = explain_rules(explain, &eval, pipeline_policy_rego(policy),
+		explanation = explain_rules(explain, &eval,
+		    pipeline_policy_rego(policy),
 		    pipeline_policy_scaling(policy));
 	}
 	return wire_object(arena, (struct wire_field[]){
@@ -314,7 +315,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) },
 	    { "trace", now_trace(result, arena) },
 	    { "input", result->input },
-	    { "why", why },
+	    { "why", explanation },
 	    { NULL, VALUE_UNDEF } });
 }
 

@@ -9,7 +9,7 @@
 
 #include "controller/handlers/internal.h"
 #include "controller/replica/history_writer.h"
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 enum {
 	BLOB_CHUNK_BYTES = 4 << 20,

@@ -15,7 +15,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/analysis.h"
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 #include "daemon/sandbox.h"
 #include "decision/backtest/backtest.h"
 

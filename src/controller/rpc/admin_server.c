@@ -171,7 +171,7 @@ evicts_before(const struct session *a, const struct session *b)
 
 /* Admits a session. Scripts leak sessions, so at the limit the least recently
  * used idle one is evicted, or else one that only watches. A user who has
- * reached LIMIT_PERSON_SHARE evicts only that user's own sessions. Local and
+ * reached LIMIT_CLIENT_SHARE evicts only that user's own sessions. Local and
  * remote sessions are counted separately, so remote clients cannot block the
  * Unix socket. Returns false if all sessions have pending requests. */
 static bool

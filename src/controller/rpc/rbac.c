@@ -41,15 +41,15 @@ principal_from_uid(const struct runtime *rt, uid_t uid,
 }
 
 bool
-principal_from_http(const struct runtime *rt, const struct http_who *who,
+principal_from_http(const struct runtime *rt, const struct http_who *client,
     struct rpc_principal *ret)
 {
 	*ret = (struct rpc_principal){ .owner = false };
-	if (who->local)
-		principal_from_uid(rt, who->uid, ret);
-	else if (who->certified && who->identity.kind == PKI_OPERATOR)
+	if (client->local)
+		principal_from_uid(rt, client->uid, ret);
+	else if (client->certified && client->identity.kind == PKI_OPERATOR)
 		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
-		    who->identity.name));
+		    client->identity.name));
 	return ret->name[0] != '\0';
 }
 

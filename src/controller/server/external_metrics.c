@@ -164,24 +164,24 @@ desired_args(struct arena *arena, const char *pattern)
 }
 
 const struct rpc_principal *
-desired_principal(const struct runtime *rt, const struct http_who *who,
+desired_principal(const struct runtime *rt, const struct http_who *client,
     struct rpc_principal *principal)
 {
-	return who->certified && who->token < HTTP_VIEWER &&
-	    principal_from_http(rt, who, principal) ? principal : NULL;
+	return client->certified && client->token < HTTP_VIEWER &&
+	    principal_from_http(rt, client, principal) ? principal : NULL;
 }
 
 static void
 query_target(struct api_server *server, const struct http_request *http,
     const char *pattern, http_bridge_done_fn *end)
 {
-	struct http_who who;
+	struct http_who client;
 	struct rpc_principal principal;
 	struct http_bridge *bridge;
 
-	http_who(http, &who);
+	http_who(http, &client);
 	bridge = http_bridge_new(server->rpc, http,
-	    desired_principal(server->rt, &who, &principal), end, NULL);
+	    desired_principal(server->rt, &client, &principal), end, NULL);
 	http_bridge_start(bridge, DESIRED_FIND,
 	    desired_args(http_bridge_arena(bridge), pattern), STR(""),
 	    DESIRED_TIMEOUT_MS);

@@ -212,10 +212,10 @@ static void
 stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 {
 	struct row_object_ref ref;
-	struct http_who who;
+	struct http_who client;
 
-	grpc_who(keda->call, &who);
-	keda->quota = quota_acquire(&keda->server->keda_streams, &who);
+	grpc_who(keda->call, &client);
+	keda->quota = quota_acquire(&keda->server->keda_streams, &client);
 	if (keda->quota == NULL) {
 		call_fail(keda, 429, "too many concurrent streams");
 		return;
@@ -265,7 +265,7 @@ find_target(struct grpc_call *call, struct str message,
 	struct wire_message command;
 	struct request *request;
 	struct rpc_principal principal;
-	struct http_who who;
+	struct http_who client;
 	struct state_key key;
 	struct diag diag = { 0 };
 
@@ -280,9 +280,9 @@ find_target(struct grpc_call *call, struct str message,
 	call->data = keda;
 	request->owner = keda;
 	request->respond = on_target_found;
-	grpc_who(call, &who);
+	grpc_who(call, &client);
 	request_set_principal(request,
-	    desired_principal(server->rt, &who, &principal));
+	    desired_principal(server->rt, &client, &principal));
 	command = request_build_message(request->arena, DESIRED_FIND, desired_args(
 	    request->arena, desired_pattern(request->arena, &key)),
 	    DESIRED_TIMEOUT_MS);

@@ -344,13 +344,13 @@ static bool
 authorize_read(struct opa_api *api, const struct http_request *request,
     struct rpc_principal *ret, struct http_answer *response)
 {
-	struct http_who who;
+	struct http_who client;
 	bool known;
 
-	http_who(request, &who);
-	known = principal_from_http(api->rt, &who, ret);
-	if (ret->owner || who.token >= HTTP_VIEWER ||
-	    (who.here && api->rt->config->http_data)) {
+	http_who(request, &client);
+	known = principal_from_http(api->rt, &client, ret);
+	if (ret->owner || client.token >= HTTP_VIEWER ||
+	    (client.here && api->rt->config->http_data)) {
 		ret->name[0] = '\0';
 		return true;
 	}

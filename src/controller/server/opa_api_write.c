@@ -57,7 +57,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 {
 	bool put = strcmp(request->method, "PUT") == 0;
 	const char *region = http_query(request, "region");
-	struct http_who who;
+	struct http_who client;
 	struct rpc_principal principal;
 	struct arena *arena;
 	struct http_bridge *bridge;
@@ -66,8 +66,8 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 	if ((!put && strcmp(request->method, "DELETE") != 0) ||
 	    strncmp(request->path, PREFIX, strlen(PREFIX)) != 0)
 		return false;
-	http_who(request, &who);
-	if (!principal_from_http(rt, &who, &principal)) {
+	http_who(request, &client);
+	if (!principal_from_http(rt, &client, &principal)) {
 		fail(response, ERR_DENIED, "writing documents requires an "
 		    "operator certificate; or use `regent data put`");
 		return true;

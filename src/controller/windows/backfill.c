@@ -7,7 +7,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 enum {
 	FETCH_AFTER_S = 15, /* by then the peers have closed the missed blocks */

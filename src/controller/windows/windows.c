@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 enum { EXPIRE_INTERVAL_S = 10 };
 

@@ -15,10 +15,10 @@ controller_tests = \
 	tests/unit/controller/evaluator/test_checkpoint \
 	tests/unit/controller/evaluator/test_cpu_budget \
 	tests/unit/controller/evaluator/test_loop \
-	tests/unit/controller/evaluator/test_metrics \
+	tests/unit/controller/evaluator/test_tick_metrics \
 	tests/unit/controller/evaluator/test_scheduler \
 	tests/unit/controller/evaluator/test_status_cache \
-	tests/unit/controller/handlers/test_commands \
+	tests/unit/controller/handlers/test_handlers \
 	tests/unit/controller/replica/test_history_writer \
 	tests/unit/controller/rollout/test_backtest \
 	tests/unit/controller/rollout/test_divergence \
@@ -30,7 +30,7 @@ controller_tests = \
 	tests/unit/controller/server/test_opa_api \
 	tests/unit/controller/runtime/test_credentials \
 	tests/unit/controller/windows/test_observed_replicas \
-	tests/unit/controller/windows/test_persist \
+	tests/unit/controller/windows/test_block_store \
 	tests/unit/controller/windows/test_prometheus
 check_PROGRAMS += $(controller_tests)
 TESTS += $(controller_tests)
@@ -62,11 +62,11 @@ tests_unit_controller_evaluator_test_cpu_budget_LDADD = $(CONTROLLER_LIBS) $(TES
 tests_unit_controller_evaluator_test_loop_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_evaluator_test_loop_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=clock_wall_ns,--wrap=clock_mono_ns
-tests_unit_controller_evaluator_test_metrics_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_evaluator_test_tick_metrics_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_evaluator_test_scheduler_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_evaluator_test_status_cache_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_handlers_test_commands_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_handlers_test_commands_LDFLAGS = $(AM_LDFLAGS) \
+tests_unit_controller_handlers_test_handlers_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_handlers_test_handlers_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=lease_service_count
 tests_unit_controller_replica_test_history_writer_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
@@ -84,6 +84,6 @@ tests_unit_controller_server_test_opa_api_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=pthread_mutex_lock,--wrap=pthread_mutex_unlock
 tests_unit_controller_runtime_test_credentials_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_observed_replicas_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_windows_test_persist_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_windows_test_persist_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns
+tests_unit_controller_windows_test_block_store_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_windows_test_block_store_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns
 tests_unit_controller_windows_test_prometheus_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

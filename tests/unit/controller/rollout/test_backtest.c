@@ -4,7 +4,7 @@
 
 #include "unit/controller/bundle_helpers.h"
 #include "controller/rollout/backtest.h"
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 #define WEB "eu/shop/deployment/web"
 enum { PAST_S = 600, WAIT_MS = 60000 };

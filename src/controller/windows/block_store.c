@@ -10,7 +10,7 @@
  * A torn record ends its file. `open` is rewritten as often as its size allows,
  * so a killed process loses only a second or two. One job at a time writes all
  * files. */
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
  * Most values rarely change, so only changes are written to the registry.
  * Series are removed when their object disappears or the leadership changes, so
  * two members never export the same object. */
-#include "controller/evaluator/metrics.h"
+#include "controller/evaluator/tick_metrics.h"
 
 #include <assert.h>
 #include <math.h>
@@ -24,7 +24,7 @@ struct gauge_region {
 	uint64_t last_tick[2]; /* last tick per object kind; 0 if it has no such objects */
 };
 
-struct gauges {
+struct tick_metrics {
 	struct metrics *metrics;
 	struct map regions;
 	struct map objects[2]; /* by kind, then by key */
@@ -50,10 +50,10 @@ static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
 static_assert(BREAKER_AUTO == 0 && BREAKER_HELD_OPEN == 1 &&
     BREAKER_HELD_CLOSED == 2 && BREAKER_SHADOW == 3, "order of mode names");
 
-struct gauges *
-gauges_new(struct metrics *metrics)
+struct tick_metrics *
+tick_metrics_new(struct metrics *metrics)
 {
-	struct gauges *gauges = mem_zalloc(sizeof(*gauges));
+	struct tick_metrics *gauges = mem_zalloc(sizeof(*gauges));
 
 	gauges->metrics = metrics;
 	return gauges;
@@ -62,7 +62,7 @@ gauges_new(struct metrics *metrics)
 /* Exporting */
 
 static struct gauge_object *
-get_object(struct gauges *gauges, enum row_object kind, struct str key,
+get_object(struct tick_metrics *gauges, enum row_object kind, struct str key,
     uint64_t tick)
 {
 	struct map *map = &gauges->objects[kind];
@@ -81,7 +81,7 @@ get_object(struct gauges *gauges, enum row_object kind, struct str key,
 }
 
 static void
-export_values(struct gauges *gauges, enum row_object kind,
+export_values(struct tick_metrics *gauges, enum row_object kind,
     struct gauge_object *object, const double *now)
 {
 	for (size_t i = 0; i < n_ids[kind]; i++) {
@@ -100,7 +100,7 @@ export_values(struct gauges *gauges, enum row_object kind,
 }
 
 static void
-export_guard(struct gauges *gauges, struct gauge_object *object, const char *guard)
+export_guard(struct tick_metrics *gauges, struct gauge_object *object, const char *guard)
 {
 	if (strcmp(guard, object->guard) == 0)
 		return;
@@ -114,7 +114,7 @@ export_guard(struct gauges *gauges, struct gauge_object *object, const char *gua
 }
 
 static void
-export_state_set(struct gauges *gauges, enum metric_id id,
+export_state_set(struct tick_metrics *gauges, enum metric_id id,
     const struct gauge_object *object, const char *const names[], int *last,
     int now)
 {
@@ -125,7 +125,7 @@ export_state_set(struct gauges *gauges, enum metric_id id,
 }
 
 static void
-export_state(struct gauges *gauges, struct gauge_object *object, int state,
+export_state(struct tick_metrics *gauges, struct gauge_object *object, int state,
     int machine, int mode)
 {
 	export_state_set(gauges, METRIC_CIRCUIT_STATE, object, states,
@@ -137,7 +137,7 @@ export_state(struct gauges *gauges, struct gauge_object *object, int state,
 }
 
 void
-gauges_target(struct gauges *gauges, struct str key, uint64_t tick,
+tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct pipeline_result *result,
     const struct pipeline_observed *observed)
 {
@@ -157,7 +157,7 @@ gauges_target(struct gauges *gauges, struct str key, uint64_t tick,
 }
 
 void
-gauges_circuit(struct gauges *gauges, struct str key, uint64_t tick,
+tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct pipeline_result *result)
 {
 	struct gauge_object *object = get_object(gauges, ROW_CIRCUIT, key, tick);
@@ -177,7 +177,7 @@ gauges_circuit(struct gauges *gauges, struct str key, uint64_t tick,
 }
 
 void
-gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
+tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const char *region,
     uint64_t tick, uint64_t version, int64_t spent_ns)
 {
 	struct gauge_region *it = map_get(&gauges->regions, str_from_c(region));
@@ -197,7 +197,7 @@ gauges_region(struct gauges *gauges, enum row_object kind, const char *region,
 /* Removing series */
 
 static void
-object_drop(struct gauges *gauges, enum row_object kind,
+object_drop(struct tick_metrics *gauges, enum row_object kind,
     struct gauge_object *object)
 {
 	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN,
@@ -216,7 +216,7 @@ object_drop(struct gauges *gauges, enum row_object kind,
 }
 
 void
-gauges_keep(struct gauges *gauges, enum row_object kind, struct str key,
+tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct str key,
     uint64_t tick)
 {
 	struct gauge_object *object = map_get(&gauges->objects[kind], key);
@@ -226,7 +226,7 @@ gauges_keep(struct gauges *gauges, enum row_object kind, struct str key,
 }
 
 static void
-regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
+regions_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 {
 	struct map_entry *entry;
 
@@ -246,7 +246,7 @@ regions_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 }
 
 void
-gauges_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
+tick_metrics_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 {
 	struct map_entry *entry;
 
@@ -261,8 +261,8 @@ gauges_sweep(struct gauges *gauges, enum row_object kind, uint64_t tick)
 }
 
 void
-gauges_clear(struct gauges *gauges)
+tick_metrics_clear(struct tick_metrics *gauges)
 {
-	gauges_sweep(gauges, ROW_TARGET, 0);
-	gauges_sweep(gauges, ROW_CIRCUIT, 0);
+	tick_metrics_sweep(gauges, ROW_TARGET, 0);
+	tick_metrics_sweep(gauges, ROW_CIRCUIT, 0);
 }

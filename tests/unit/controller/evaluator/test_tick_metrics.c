@@ -7,14 +7,14 @@
 
 #include <cmocka.h>
 
-#include "controller/evaluator/metrics.h"
+#include "controller/evaluator/tick_metrics.h"
 
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
 
 struct env {
 	struct metrics *metrics;
-	struct gauges *gauges;
+	struct tick_metrics *gauges;
 };
 
 static int
@@ -23,7 +23,7 @@ begin(void **state)
 	struct env *w = mem_zalloc(sizeof(*w));
 
 	w->metrics = metrics_new();
-	w->gauges = gauges_new(w->metrics);
+	w->gauges = tick_metrics_new(w->metrics);
 	*state = w;
 	return 0;
 }
@@ -32,13 +32,13 @@ static int
 end(void **state)
 {
 	/* Gauges are never freed, so keep them reachable. */
-	static struct gauges *kept[16];
+	static struct tick_metrics *kept[16];
 	static size_t n;
 	struct env *w = *state;
 
 	assert_true(n < ARRAY_LEN(kept));
 	kept[n++] = w->gauges;
-	gauges_clear(w->gauges);
+	tick_metrics_clear(w->gauges);
 	metrics_free(w->metrics);
 	mem_free(w);
 	return 0;
@@ -93,7 +93,7 @@ target(struct env *w, uint64_t tick, const char *guard,
 		.guard = guard, .stuck = tick % 2 == 1,
 		.evidence = { .coverage = 0.5 } };
 
-	gauges_target(w->gauges, STR(WEB), tick, &result, &observed);
+	tick_metrics_target(w->gauges, STR(WEB), tick, &result, &observed);
 }
 
 static void
@@ -154,7 +154,7 @@ anomaly_series_exists_only_while_active(void **state)
 	const struct pipeline_result anomalous = { .unusual = "4",
 		.contested = "5" };
 
-	gauges_target(w->gauges, STR(WEB), 1, &anomalous, &none);
+	tick_metrics_target(w->gauges, STR(WEB), 1, &anomalous, &none);
 	assert_true(gauge_value(w, METRIC_ANOMALY, WEB, NULL) == 1);
 	assert_true(gauge_value(w, METRIC_CANDIDATE_DIVERGENT, WEB, NULL) == 1);
 	target(w, 2, "", none);
@@ -171,7 +171,7 @@ circuit(struct env *w, uint64_t tick, enum row_state state,
 	const struct pipeline_result result = { .state = state, .mode = mode,
 		.permits = permits, .permits_used = permits / 2, .kept = "" };
 
-	gauges_circuit(w->gauges, STR(PAY), tick, &result);
+	tick_metrics_circuit(w->gauges, STR(PAY), tick, &result);
 }
 
 static void
@@ -225,18 +225,18 @@ sweep_removes_unvisited_objects(void **state)
 
 	target(w, 1, "max", none);
 	circuit(w, 2, ROW_OPEN, BREAKER_AUTO, 0);
-	gauges_sweep(w->gauges, ROW_TARGET, 1);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 1);
 	assert_true(has_series(w, METRIC_DESIRED, WEB));
 	/* The CPU budget skipped the target. */
-	gauges_keep(w->gauges, ROW_TARGET, STR(WEB), 2);
-	gauges_sweep(w->gauges, ROW_TARGET, 2);
+	tick_metrics_keep(w->gauges, ROW_TARGET, STR(WEB), 2);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 2);
 	assert_true(has_series(w, METRIC_DESIRED, WEB));
 	/* A scaling tick does not affect circuits. */
-	gauges_sweep(w->gauges, ROW_TARGET, 3);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 3);
 	assert_false(has_series(w, METRIC_DESIRED, WEB));
 	assert_false(has_series(w, METRIC_LIMITED, WEB));
 	assert_true(has_series(w, METRIC_CIRCUIT_STATE, PAY));
-	gauges_sweep(w->gauges, ROW_CIRCUIT, 4);
+	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 4);
 	assert_false(has_series(w, METRIC_CIRCUIT_STATE, PAY));
 	assert_false(has_series(w, METRIC_CIRCUIT_MODE, PAY));
 }
@@ -249,7 +249,7 @@ deposed_leader_exports_nothing(void **state)
 
 	target(w, 1, "max", (struct pipeline_observed){ .known = true });
 	circuit(w, 1, ROW_OPEN, BREAKER_AUTO, 0);
-	gauges_clear(w->gauges);
+	tick_metrics_clear(w->gauges);
 	assert_false(has_series(w, METRIC_DESIRED, WEB));
 	assert_false(has_series(w, METRIC_CIRCUIT_STATE, PAY));
 	target(w, 2, "max", (struct pipeline_observed){ .known = true });
@@ -262,18 +262,18 @@ region_series_last_while_it_has_objects(void **state)
 {
 	const struct env *w = *state;
 
-	gauges_region(w->gauges, ROW_TARGET, "eu", 1, 7, NS_PER_S / 2);
-	gauges_sweep(w->gauges, ROW_TARGET, 1);
-	gauges_region(w->gauges, ROW_CIRCUIT, "eu", 2, 8, NS_PER_S);
-	gauges_sweep(w->gauges, ROW_CIRCUIT, 2);
+	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 1, 7, NS_PER_S / 2);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 1);
+	tick_metrics_region(w->gauges, ROW_CIRCUIT, "eu", 2, 8, NS_PER_S);
+	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 2);
 	assert_true(gauge_value(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 8);
 	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 0.5);
-	gauges_region(w->gauges, ROW_TARGET, "eu", 3, 8, NS_PER_S);
-	gauges_sweep(w->gauges, ROW_TARGET, 3);
+	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 3, 8, NS_PER_S);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 3);
 	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
-	gauges_sweep(w->gauges, ROW_TARGET, 4);
+	tick_metrics_sweep(w->gauges, ROW_TARGET, 4);
 	assert_true(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
-	gauges_sweep(w->gauges, ROW_CIRCUIT, 5);
+	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 5);
 	assert_false(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
 	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
 }

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "controller/windows/persist.h"
+#include "controller/windows/block_store.h"
 
 #define WEB "eu/shop/circuit/web"
 
