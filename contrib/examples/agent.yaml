@@ -106,7 +106,7 @@
 #       signal: calls, slow_ms: 500}
 #  scrape:                       # Prometheus text or OpenMetrics
 #  - url: http://127.0.0.1:9100/metrics
-#    interval_s: 5
+#    interval_s: 5s
 #    rules:
 #    - {match: http_requests_total, target: web, signal: requests}
 #    - {match: http_requests_total, tags: {code: 5*}, target: web,

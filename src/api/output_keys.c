@@ -65,7 +65,9 @@ translate(struct arena *arena, struct str parent, struct value value,
 		    value_str(pair.key) : STR("");
 		const char *name = find_public_key(parent, key, in_user_data);
 
-		if (name != NULL && value_object_get_c(value, name) != NULL)
+		/* The keys of "regions" are region names. */
+		if (name != NULL && (str_eq_c(parent, "regions") ||
+		    value_object_get_c(value, name) != NULL))
 			name = NULL;
 		if (!in_user_data)
 			pair.val = translate(arena, key, pair.val, keep_old);

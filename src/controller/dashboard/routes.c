@@ -194,7 +194,8 @@ on_response(struct request *request, enum err code, const char *text,
 			result = redact_policies(request->arena, result);
 		if (!value_defined(result))
 			result = value_object_from(NULL, 0);
-		output_to_json("", result, JSON_COMPACT, &view->response.body);
+		output_to_json(strcmp(view->command, "board bundles") == 0 ?
+		    "regions" : "", result, JSON_COMPACT, &view->response.body);
 		buf_add_byte(&view->response.body, '\n');
 		next = path == NULL ? NULL : path->second;
 	} else if (path != NULL && path->fallback != NULL &&

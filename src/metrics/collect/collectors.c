@@ -40,7 +40,7 @@ const char sources_example[] =
     "#       signal: calls, slow_ms: 500}\n"
     "#  scrape:                       # Prometheus text or OpenMetrics\n"
     "#  - url: http://127.0.0.1:9100/metrics\n"
-    "#    interval_s: 5\n"
+    "#    interval_s: 5s\n"
     "#    rules:\n"
     "#    - {match: http_requests_total, target: web, signal: requests}\n"
     "#    - {match: http_requests_total, tags: {code: 5*}, target: web,\n"
@@ -95,6 +95,23 @@ source_get_number(uint64_t value, const char *name, uint64_t fallback,
 		    (unsigned long long)max);
 	*ret = n;
 	return OK;
+}
+
+enum err
+source_get_interval(struct value value, uint64_t fallback, uint64_t max,
+    uint64_t *ret_s, struct diag *diag)
+{
+	int64_t seconds = (int64_t)fallback;
+	bool valid = !value_defined(value) || value.tag == VALUE_NULL ||
+	    (value.tag == VALUE_STRING ?
+		clock_parse_duration_in(value_str(value), "s", &seconds) :
+		value_is_number(value) && value_to_int64(value, &seconds));
+
+	if (!valid || seconds < 0)
+		return err_set(diag, ERR_INVAL, "\"interval_s\" is not a whole "
+		    "number of seconds, such as 5s");
+	return source_get_number((uint64_t)seconds, "interval_s", fallback, 1,
+	    max, ret_s, diag);
 }
 
 static void

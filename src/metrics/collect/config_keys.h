@@ -36,7 +36,7 @@
 /* Keys of an entry of `scrape`. */
 #define SOURCE_KEYS_SCRAPE(FIELD) \
 	FIELD(url, STR, REQUIRED, "URL of the metrics endpoint") \
-	FIELD(interval_s, U64, UNSAID, "scrape interval in seconds, 1 to 60; " \
+	FIELD(interval_s, ANY, OPTIONAL, "scrape interval, 1s to 60s; " \
 	    "default 5") \
 	FIELD(timeout_ms, U64, UNSAID, "timeout for the whole response in " \
 	    "milliseconds; default 2000") \
@@ -65,7 +65,7 @@
 	    "value") \
 	FIELD(memory_bytes, U64, UNSAID, "memory limit in bytes; overrides the " \
 	    "kernel's value") \
-	FIELD(interval_s, U64, UNSAID, "polling interval in seconds, 1 to 60; " \
+	FIELD(interval_s, ANY, OPTIONAL, "polling interval, 1s to 60s; " \
 	    "default 5")
 
 /* Keys of an entry of `rules`. */

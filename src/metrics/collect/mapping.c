@@ -377,10 +377,15 @@ parse_unit(const struct rule_said *parsed, double unit_us,
 {
 	struct str unit = parsed->unit;
 	double slow_ms = 0;
+	int64_t slow_us;
 	size_t i;
 	enum err e = get_positive(parsed->scale, "scale", 1, &rule->scale, diag);
 
-	if (e == OK)
+	if (parsed->slow_ms.tag == VALUE_STRING &&
+	    clock_parse_duration_in(value_str(parsed->slow_ms), "us", &slow_us) &&
+	    slow_us > 0)
+		slow_ms = (double)slow_us / 1e3;
+	else if (e == OK)
 		e = get_positive(parsed->slow_ms, "slow_ms", 0, &slow_ms, diag);
 	if (e != OK)
 		return e;

@@ -234,8 +234,8 @@ parse_limits(const struct group_said *parsed, struct group *group,
 	e = source_get_number(parsed->memory_bytes, "memory_bytes", 0, 1,
 	    UINT64_C(1) << 60, &bytes, diag);
 	if (e == OK)
-		e = source_get_number(parsed->interval_s, "interval_s",
-		    GROUP_INTERVAL_S, 1, GROUP_INTERVAL_MAX_S, &interval, diag);
+		e = source_get_interval(parsed->interval_s,
+		    GROUP_INTERVAL_S, GROUP_INTERVAL_MAX_S, &interval, diag);
 	group->memory_max = (double)bytes;
 	group->interval_s = (unsigned)interval;
 	return e;

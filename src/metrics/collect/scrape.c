@@ -460,8 +460,8 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 
 	scrape_said_read(v, &parsed);
 	if (e == OK)
-		e = source_get_number(parsed.interval_s, "interval_s",
-		    SCRAPE_INTERVAL_S, 1, SCRAPE_INTERVAL_MAX_S, &interval,
+		e = source_get_interval(parsed.interval_s,
+		    SCRAPE_INTERVAL_S, SCRAPE_INTERVAL_MAX_S, &interval,
 		    diag);
 	if (e == OK)
 		e = source_get_number(parsed.timeout_ms, "timeout_ms",

@@ -130,7 +130,8 @@ struct peers {
 };
 
 /* peers.c */
-void peers_note(struct peers *peers, enum log_level level, const char *text);
+void peers_note(struct peers *peers, enum log_level level, const char *fmt,
+    ...) PRINTF_LIKE(3, 4);
 /* NULL = unknown */
 struct peer *peers_get(const struct peers *peers, uint64_t id);
 

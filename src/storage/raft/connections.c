@@ -35,8 +35,14 @@ stream_config(const struct peers *peers)
 }
 
 void
-peers_note(struct peers *peers, enum log_level level, const char *text)
+peers_note(struct peers *peers, enum log_level level, const char *fmt, ...)
 {
+	char text[2 * DIAG_TEXT_MAX];
+	va_list ap;
+
+	va_start(ap, fmt);
+	log_vformat(text, sizeof(text), fmt, ap);
+	va_end(ap);
 	peers->events.on_note(level, text, peers->data);
 }
 
@@ -120,7 +126,7 @@ note_refused(struct peers *peers, struct peer *peer, const char *text)
 			return;
 		snprintf(peer->refused, sizeof(peer->refused), "%s", text);
 	}
-	peers_note(peers, LOG_WARN, text);
+	peers_note(peers, LOG_WARN, "%s", text);
 }
 
 /* We refuse who is at the other end. With FLAG_LOST it begins anew: the cluster's
@@ -178,7 +184,7 @@ conn_ready(struct conn *conn)
 	peer->refused[0] = 0;
 	snprintf(text, sizeof(text), "connected to member %" PRIu64 " at %s",
 	    peer->address.id, peer->address.address);
-	peers_note(peers, LOG_INFO, text);
+	peers_note(peers, LOG_INFO, "%s", text);
 }
 
 /* Is there another connection to the member, on which it is heard? */
@@ -278,7 +284,7 @@ see_claim(struct conn *conn, const unsigned char *bytes, size_t len)
 	}
 	/* Remembered before it may count on being remembered. */
 	if (changed && member_save(peers->member, &diag) != OK) {
-		peers_note(peers, LOG_ERROR, diag.text);
+		peers_note(peers, LOG_ERROR, "%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -305,7 +311,7 @@ see_lost(struct peers *peers, const unsigned char cluster_id[CLUSTER_ID_SIZE],
 
 	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	if (member_save_group(member->dir, group, n, &diag) != OK)
-		peers_note(peers, LOG_ERROR, diag.text);
+		peers_note(peers, LOG_ERROR, "%s", diag.text);
 	peers->events.on_lost(text, peers->data);
 }
 
@@ -549,7 +555,7 @@ out_lost(struct conn *conn, enum err why, const struct diag *diag)
 		peer->is_back = true;
 		snprintf(text, sizeof(text), "lost member %" PRIu64 ": %s",
 		    peer->address.id, why == OK ? "closed" : diag->text);
-		peers_note(peers, LOG_INFO, text);
+		peers_note(peers, LOG_INFO, "%s", text);
 	} else {
 		if (why == ERR_DENIED)
 			note_refused(peers, peer, diag->text);
@@ -630,7 +636,7 @@ on_stranger(const struct diag *diag, void *data)
 		return;
 	snprintf(text, sizeof(text), "somebody was not let in, the %" PRIu64
 	    ". since this start: %s", peers->n_strangers, diag->text);
-	peers_note(peers, LOG_WARN, text);
+	peers_note(peers, LOG_WARN, "%s", text);
 	peers->stranger_at_ms = now + STRANGER_NOTE_MS;
 }
 
@@ -669,7 +675,7 @@ recheck(struct peers *peers)
 			continue;
 		snprintf(text, sizeof(text), "member %" PRIu64 " has to come "
 		    "again: %s", conn->peer->address.id, diag.text);
-		peers_note(peers, LOG_WARN, text);
+		peers_note(peers, LOG_WARN, "%s", text);
 		net_stream_close(conn->stream);
 	}
 }
@@ -788,7 +794,7 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
 		if (peer != NULL)
 			note_address(peer, members[i].address);
 		else if (add_peer(peers, &members[i], &diag) != OK)
-			peers_note(peers, LOG_ERROR, diag.text);
+			peers_note(peers, LOG_ERROR, "%s", diag.text);
 	}
 }
 

@@ -165,7 +165,7 @@ message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 		    "is damaged, or it lies", conn->peer->address.id);
 	}
 	if (e != OK) {
-		peers_note(peers, LOG_WARN, diag.text);
+		peers_note(peers, LOG_WARN, "%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}

@@ -58,7 +58,7 @@ world_new(const char *rules)
 	assert_int_equal(http_server_new(&world->loop, &config,
 	    &world->server, &diag), OK);
 	yaml = arena_printf(world->arena, "- url: http://127.0.0.1:%u/metrics\n"
-	    "  interval_s: 2\n  bytes_max: 4096\n  rules:\n%s",
+	    "  interval_s: 2s\n  bytes_max: 4096\n  rules:\n%s",
 	    http_server_port(world->server), rules);
 	if (scrapes_open(&world->loop, world->arena,
 	    gather_yaml(world->arena, yaml), false, &world->gather.owner,
