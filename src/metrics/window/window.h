@@ -159,7 +159,7 @@ struct fleet; /* All metric windows of one controller. */
 struct fleet *fleet_new(void);
 
 /* Frees the store, which may be NULL. */
-void fleet_free(struct fleet *fleet);
+void fleet_free(struct fleet *store);
 
 enum signal_taken {
 	SIGNAL_TAKEN, /* At least one bucket was counted. */
@@ -171,7 +171,7 @@ enum signal_taken {
 /* Ingests a report received at `now_s`. The agent's clock skew is estimated
  * from its reports of the last minute. If it exceeds WINDOW_SKEW_MAX_S, the
  * buckets are shifted to compensate. */
-enum signal_taken fleet_add(struct fleet *fleet,
+enum signal_taken fleet_add(struct fleet *store,
     const struct signal_report *report, int64_t now_s);
 /* An endpoint that two agents scrape. */
 struct signal_twice {
@@ -181,12 +181,12 @@ struct signal_twice {
 
 /* Returns true, once per endpoint, if two agents scrape the same endpoint for
  * `key`. The strings in `ret` are valid until the store changes. */
-bool fleet_twice(struct fleet *fleet, struct str key, struct signal_twice *ret);
+bool fleet_twice(struct fleet *store, struct str key, struct signal_twice *ret);
 /* Records that this epoch of the agent shut down cleanly, so that its reports
  * are no longer expected. */
-void fleet_goodbye(struct fleet *fleet, struct str agent, uint64_t epoch);
+void fleet_goodbye(struct fleet *store, struct str agent, uint64_t epoch);
 /* Removes keys and agents that had no report for WINDOW_EXPECTED_S. */
-void fleet_expire(struct fleet *fleet, int64_t now_s);
+void fleet_expire(struct fleet *store, int64_t now_s);
 /* Records that this controller is receiving reports. Call it every second.
  *
  * The time before the first call, and between calls more than a few seconds
@@ -194,7 +194,7 @@ void fleet_expire(struct fleet *fleet, int64_t now_s);
  * a gap becomes covered once at least half of the agents have reported it late.
  * If the clock moves back by more than WINDOW_PAST_MAX_S, all data is
  * discarded. */
-void fleet_listen(struct fleet *fleet, int64_t now_s);
+void fleet_listen(struct fleet *store, int64_t now_s);
 
 struct signal_counts {
 	uint64_t taken, repeated, late, ahead, unbound, full; /* Buckets. */
@@ -204,10 +204,10 @@ struct signal_counts {
 };
 
 /* Returns the store's ingestion counters and current size. */
-struct signal_counts fleet_counts(const struct fleet *fleet, int64_t now_s);
+struct signal_counts fleet_counts(const struct fleet *store, int64_t now_s);
 /* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
  * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. */
-int64_t fleet_skew(const struct fleet *fleet, struct str agent);
+int64_t fleet_skew(const struct fleet *store, struct str agent);
 
 /* -- Watches -- */
 
@@ -230,14 +230,14 @@ struct signal_watch {
 	bool by_instance; /* Also keep windows per instance. */
 };
 /* Starts a round that replaces all watches. */
-void fleet_watch_begin(struct fleet *fleet);
+void fleet_watch_begin(struct fleet *store);
 
 /* Adds a watch to the current round and copies its contents. Several watches of
  * one key combine their windows and agents. */
-void fleet_watch(struct fleet *fleet, const struct signal_watch *watch);
+void fleet_watch(struct fleet *store, const struct signal_watch *watch);
 
 /* Applies the round. Keys that it did not mention become unwatched. */
-void fleet_watch_end(struct fleet *fleet);
+void fleet_watch_end(struct fleet *store);
 
 /* -- Zones -- */
 
@@ -251,7 +251,7 @@ struct str signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
     struct str zone);
 /* Lists the key's zones or instances, sorted and without "", and returns their
  * number. The names are borrowed from the store. */
-size_t fleet_zones(const struct fleet *fleet, struct str key,
+size_t fleet_zones(const struct fleet *store, struct str key,
     struct str zones[SIGNAL_ZONES_MAX]);
 
 /* -- Queries -- */
@@ -292,7 +292,7 @@ void fleet_read(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_stats *ret);
 /* Reads only the window's sums, uncapped, which is much cheaper. Returns false
  * if the key is unknown or too few seconds are covered. */
-bool fleet_sums(const struct fleet *fleet, struct str key, unsigned window_s,
+bool fleet_sums(const struct fleet *store, struct str key, unsigned window_s,
     int64_t at_s, struct signal_sums *ret);
 /* Request rates, per second. */
 struct signal_rates {
@@ -301,7 +301,7 @@ struct signal_rates {
 };
 /* Reads the current and the previous request rate. Returns false if they are
  * unknown, or if all calls of the minute fall in its last 10 seconds. */
-bool fleet_rates(const struct fleet *fleet, struct str key, int64_t at_s,
+bool fleet_rates(const struct fleet *store, struct str key, int64_t at_s,
     struct signal_rates *ret);
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
 bool signal_whole(const struct signal_stats *stats);
@@ -314,13 +314,13 @@ struct signal_share {
 /* Lists up to `max` agents that completed or rejected calls of a circuit,
  * sorted by name, and returns their number. Returns 0 for a key without
  * "/circuit/". */
-size_t fleet_shares(const struct fleet *fleet, struct str key,
+size_t fleet_shares(const struct fleet *store, struct str key,
     unsigned window_s, int64_t at_s, struct signal_share *shares, size_t max);
 
 /* Returns the number of consecutive failures across all agents: the calls in
  * the last whole seconds before `at_s`, at most `max_s`, in which every call
  * failed. This is a lower bound, since the order within a second is unknown. */
-uint64_t fleet_run(const struct fleet *fleet, struct str key, unsigned max_s,
+uint64_t fleet_run(const struct fleet *store, struct str key, unsigned max_s,
     int64_t at_s);
 struct signal_run {
 	struct str agent;
@@ -328,12 +328,12 @@ struct signal_run {
 };
 /* Lists the consecutive failures of up to `max` agents that had calls in the
  * last `max_s` seconds, sorted by name, and returns their number. */
-size_t fleet_runs(const struct fleet *fleet, struct str key, unsigned max_s,
+size_t fleet_runs(const struct fleet *store, struct str key, unsigned max_s,
     int64_t at_s, struct signal_run *streaks, size_t max);
 
 /* Lists up to `max` agents that currently report the key, sorted by name, and
  * returns their number. The names are borrowed from the store. */
-size_t fleet_agents(const struct fleet *fleet, struct str key, int64_t at_s,
+size_t fleet_agents(const struct fleet *store, struct str key, int64_t at_s,
     struct str *names, size_t max);
 
 /* One agent's probe results for one generation. */
@@ -344,7 +344,7 @@ struct signal_probes {
 /* Lists up to `max` agents with probes of `generation` in [from_s, at_s),
  * sorted by name, and returns their number. The range is limited to the last
  * WINDOW_EXACT_S. */
-size_t fleet_probes(const struct fleet *fleet, struct str key,
+size_t fleet_probes(const struct fleet *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
     struct signal_probes *probes, size_t max);
 
@@ -355,7 +355,7 @@ size_t fleet_probes(const struct fleet *fleet, struct str key,
  * Returns the number of agents that reported admissions. Other agents report
  * only completed calls, which count as admitted under an unknown generation. If
  * there are only such agents, their calls are returned for every generation. */
-size_t fleet_flow(const struct fleet *fleet, struct str key,
+size_t fleet_flow(const struct fleet *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s, struct signal_flow *ret);
 
 /* Builds the metrics object of a policy's input in `arena`: cpu_avg,
@@ -382,16 +382,16 @@ struct value signal_rounded(struct arena *arena, double d);
 /* Starts recording queries in `arena`. For each window, the slowest 1% of the
  * calls plus `worst` more are recorded exactly. The caller needs exclusive
  * access to the store until window_store_record_end(). */
-void fleet_tape_begin(struct fleet *fleet, struct arena *arena, uint64_t worst);
+void fleet_tape_begin(struct fleet *store, struct arena *arena, uint64_t worst);
 
 /* Stops recording and returns the recording, which lives in the arena. */
-struct value fleet_tape(struct fleet *fleet);
+struct value fleet_tape(struct fleet *store);
 /* Creates a store that responds to queries from `recording`. It borrows the
  * recording and the arena. A malformed recording is safe to read. */
 struct fleet *fleet_of_tape(struct arena *arena, struct value recording);
 /* Describes the first query that was not found in the recording. Returns NULL
  * if all were found. */
-const char *fleet_tape_lacks(const struct fleet *fleet);
+const char *fleet_tape_lacks(const struct fleet *store);
 
 /* -- Persisted blocks -- */
 
@@ -413,7 +413,7 @@ struct slot_span {
  * WINDOW_KEEP_MIN_S, and returns the number of keys written. With `dirty_only`,
  * writes only keys that changed since the last such call, and nothing if there
  * are none. */
-size_t fleet_slot_write(struct fleet *fleet, const struct slot_span *span,
+size_t fleet_slot_write(struct fleet *store, const struct slot_span *span,
     bool dirty_only, struct buf *buf);
 /* Reads the size and span of the record at the start of `bytes`, which holds at
  * least BLOCK_HEADER_SIZE bytes. Returns ERR_CORRUPT for an invalid header. */
@@ -426,7 +426,7 @@ MUST_CHECK enum err slot_peek(struct str bytes, size_t *ret_size,
  *
  * A one-minute block is split evenly over its intervals, with all latencies in
  * the last one, so windows are accurate at the end of the minute. */
-MUST_CHECK enum err fleet_slot_read(struct fleet *fleet, struct str bytes,
+MUST_CHECK enum err fleet_slot_read(struct fleet *store, struct str bytes,
     struct diag *diag);
 /* Appends a copy of the record without other regions' keys and without the
  * names of agents that appear only in those. Returns ERR_CORRUPT if it is
@@ -435,10 +435,10 @@ MUST_CHECK enum err slot_of_region(struct str bytes, struct str region,
     struct buf *ret, struct diag *diag);
 /* Restricts later restores to watched keys, for callers that read few keys from
  * many blocks. */
-void fleet_slots_watched(struct fleet *fleet);
+void fleet_slots_watched(struct fleet *store);
 /* Finishes a restore by spreading intervals over seconds that have no data. */
-void fleet_slots_done(struct fleet *fleet);
+void fleet_slots_done(struct fleet *store);
 /* Returns the longest window that any key retains, in seconds. */
-unsigned fleet_keeps(const struct fleet *fleet);
+unsigned fleet_keeps(const struct fleet *store);
 /* Returns the number of covered seconds in the interval that starts at `start_s`. */
-unsigned fleet_heard_ten(const struct fleet *fleet, int64_t start_s);
+unsigned fleet_heard_ten(const struct fleet *store, int64_t start_s);

@@ -5,7 +5,7 @@
 /* Always reports healthy. Programs that wait for a bundle use
  * opa_serve_health() instead. */
 void
-about_health(struct exchange *x)
+health_get(struct exchange *x)
 {
 	reply_object(x);
 }
@@ -78,7 +78,7 @@ unhealthy(struct exchange *x, struct str query, const char *reason)
 }
 
 void
-about_health_rule(struct exchange *x)
+health_rule_get(struct exchange *x)
 {
 	struct buf path = { 0 };
 	struct ask call = { 0 };
@@ -108,7 +108,7 @@ out:
 }
 
 void
-about_config(struct exchange *x)
+opa_config_get(struct exchange *x)
 {
 	reply_member(x, "result");
 	buf_printf(&x->json, "{\"default_authorization_decision\":"
@@ -119,13 +119,13 @@ about_config(struct exchange *x)
 }
 
 void
-about_status(struct exchange *x)
+opa_status_get(struct exchange *x)
 {
 	reply_fail(x, 500, "internal_error", NULL, "status plugin not enabled");
 }
 
 void
-about_index(struct exchange *x)
+opa_index_get(struct exchange *x)
 {
 	x->answer->status = 200;
 	x->answer->content_type = "text/html; charset=utf-8";

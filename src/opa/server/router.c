@@ -32,12 +32,12 @@ static const struct route routes[] = {
 	{ "*", "/v1/query", true, false, false, NULL },
 	{ "*", "/v1/compile/", true, false, true, filter_post },
 	{ "POST", "/v1/compile", false, false, true, compile_post },
-	{ "GET", "/v1/config", false, false, false, about_config },
-	{ "GET", "/v1/status", false, false, false, about_status },
-	{ "GET", "/health", false, false, false, about_health },
-	{ "GET", "/health/", true, false, false, about_health_rule },
+	{ "GET", "/v1/config", false, false, false, opa_config_get },
+	{ "GET", "/v1/status", false, false, false, opa_status_get },
+	{ "GET", "/health", false, false, false, health_get },
+	{ "GET", "/health/", true, false, false, health_rule_get },
 	{ "POST", "/", false, false, false, data_default },
-	{ "GET", "/", false, false, false, about_index },
+	{ "GET", "/", false, false, false, opa_index_get },
 };
 
 /* Returns true if the route matches, and sets `*ret_rest` to the rest of the path. */
