@@ -1,14 +1,14 @@
-/* An example of libregent, and a tool for scripts: runs a command behind a
- * circuit.
+/* libregent example and scripting tool: runs a command behind a circuit
+ * breaker.
  *
- *	guarded [-d DIR] [-r REQUEST] [-s MILLISECONDS] CIRCUIT COMMAND...
+ *   circuit_exec [-d DIR] [-r REQUEST] [-s MILLISECONDS] CIRCUIT COMMAND...
  *
- * Asks whether CIRCUIT may be called; with -r a denial is put to the policy with
- * REQUEST, a JSON value. If it may, the command is run and its end is reported:
- * a status other than 0 is a failure, and one that took longer than -s is slow.
- * Exit status: the command's, or 75 (come again later) where the circuit denies.
+ * If CIRCUIT allows a call, runs the command and reports its outcome. A nonzero
+ * exit status is a failure, and a run longer than -s is slow. With -r, the
+ * policy can override a denial based on REQUEST, a JSON value. Exits with the
+ * command's status, or 75 (EX_TEMPFAIL) if the call is denied.
  *
- *	cc guarded.c $(pkg-config --cflags --libs regent) */
+ *   cc circuit_exec.c $(pkg-config --cflags --libs regent) */
 #include <errno.h>
 #include <regent/circuit.h>
 #include <stdio.h>
@@ -20,14 +20,14 @@
 
 enum {
 	STATUS_USAGE = 64,
-	STATUS_LATER = 75,
+	STATUS_DENIED = 75,
 	STATUS_NO_COMMAND = 127,
-	ASK_US = 2000, /* the policy has so long to allow the request */
+	POLICY_TIMEOUT_US = 2000,
 };
 
 struct options {
 	const char *dir, *request;
-	int64_t slow_ms; /* 0 = nothing is slow */
+	int64_t slow_ms; /* 0 disables the slow-call threshold. */
 };
 
 static int64_t
@@ -40,7 +40,7 @@ now_ns(void)
 	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 
-/* Runs the command; its exit status, as a shell has it. */
+/* Runs the command and returns its exit status as a shell would. */
 static int
 run(char **command)
 {
@@ -49,12 +49,12 @@ run(char **command)
 
 	if (pid == 0) {
 		execvp(command[0], command);
-		fprintf(stderr, "guarded: %s: %s\n", command[0],
+		fprintf(stderr, "circuit_exec: %s: %s\n", command[0],
 		    strerror(errno));
 		_exit(STATUS_NO_COMMAND);
 	}
 	if (pid < 0 || waitpid(pid, &status, 0) != pid) {
-		fprintf(stderr, "guarded: %s\n", strerror(errno));
+		fprintf(stderr, "circuit_exec: %s\n", strerror(errno));
 		return STATUS_NO_COMMAND;
 	}
 	return WIFEXITED(status) ? WEXITSTATUS(status) :
@@ -62,44 +62,44 @@ run(char **command)
 }
 
 static int
-guard(struct regent_circuit *circuit, const struct options *options,
+run_if_allowed(struct regent_circuit *circuit, const struct options *options,
     char **command)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_answer decision;
 	unsigned call = REGENT_CALL_OK;
-	int64_t begin_ns, took_ns;
+	int64_t begin_ns, elapsed_ns;
 	bool allowed;
 	int status;
 
 	if (options->request == NULL)
-		allowed = regent_circuit_check(circuit, &answer);
+		allowed = regent_circuit_check(circuit, &decision);
 	else
 		allowed = regent_circuit_ask(circuit, options->request,
-		    strlen(options->request), ASK_US, &answer);
+		    strlen(options->request), POLICY_TIMEOUT_US, &decision);
 	if (!allowed) {
-		fprintf(stderr, "guarded: %s", answer.reason);
-		if (answer.retry_after_ms != 0) /* else nobody knows */
-			fprintf(stderr, "; come again in %lld ms",
-			    (long long)answer.retry_after_ms);
+		fprintf(stderr, "circuit_exec: %s", decision.reason);
+		if (decision.retry_after_ms != 0) /* 0 means unknown. */
+			fprintf(stderr, "; retry in %lld ms",
+			    (long long)decision.retry_after_ms);
 		fputc('\n', stderr);
-		return STATUS_LATER;
+		return STATUS_DENIED;
 	}
 	begin_ns = now_ns();
 	status = run(command);
-	took_ns = now_ns() - begin_ns;
+	elapsed_ns = now_ns() - begin_ns;
 	if (status != 0)
 		call |= REGENT_CALL_FAILED;
-	if (options->slow_ms > 0 && took_ns > options->slow_ms * 1000000)
+	if (options->slow_ms > 0 && elapsed_ns > options->slow_ms * 1000000)
 		call |= REGENT_CALL_SLOW;
-	/* A report that is dropped is counted; the command ran all the same. */
-	(void)regent_circuit_report(circuit, &answer, call, took_ns);
+	/* The library counts dropped reports, so the result can be ignored. */
+	(void)regent_circuit_report(circuit, &decision, call, elapsed_ns);
 	return status;
 }
 
 static int
 usage(void)
 {
-	fputs("usage: guarded [-d DIR] [-r REQUEST] [-s MILLISECONDS] "
+	fputs("usage: circuit_exec [-d DIR] [-r REQUEST] [-s MILLISECONDS] "
 	    "CIRCUIT COMMAND...\n", stderr);
 	return STATUS_USAGE;
 }
@@ -130,11 +130,11 @@ main(int argc, char **argv)
 		return usage();
 	e = regent_circuit_open(options.dir, argv[optind], &circuit);
 	if (e != 0) {
-		fprintf(stderr, "guarded: %s: %s\n", argv[optind],
+		fprintf(stderr, "circuit_exec: %s: %s\n", argv[optind],
 		    strerror(e));
 		return STATUS_USAGE;
 	}
-	status = guard(circuit, &options, argv + optind + 1);
+	status = run_if_allowed(circuit, &options, argv + optind + 1);
 	regent_circuit_close(circuit);
 	return status;
 }

@@ -1,13 +1,13 @@
-/* An example of libregent: one compiled policy for all threads, a builtin of the
- * program's own, limits, and the end of an evaluation that takes too long.
+/* libregent example: one policy shared by many threads, with a custom builtin,
+ * input slots, limits and cancellation.
  *
- *	shared [THREADS [REQUESTS]]
+ *   eval_threads [THREADS [REQUESTS]]
  *
- * Each thread asks the policy about that many requests, given as values for slots,
- * so that nothing is parsed. A query that would take forever is cancelled by another
- * thread, and one that wants too much memory is ended by its limit.
+ * Each thread evaluates REQUESTS inputs, passed through slots to avoid parsing.
+ * Then another thread cancels an endless query, and the memory limit stops a
+ * greedy one.
  *
- *	cc shared.c $(pkg-config --cflags --libs regent) -lpthread */
+ *   cc eval_threads.c $(pkg-config --cflags --libs regent) -lpthread */
 #include <pthread.h>
 #include <regent/rego.h>
 #include <stdio.h>
@@ -24,8 +24,7 @@ static const char policy_text[] =
     " numbers.range(1, 10000)[_] > 0; numbers.range(1, 10000)[_] > 0])\n"
     "greedy := numbers.range(1, 100000000)\n";
 
-/* shop.quota(tenant): what a table of the program says; undefined for tenants
- * that it does not know. */
+/* Implements shop.quota(tenant), which is undefined for unknown tenants. */
 static enum regent_status
 quota(void *ctx, struct regent_builtin_call *call, const struct regent_value *args,
     struct regent_value *ret)
@@ -35,7 +34,7 @@ quota(void *ctx, struct regent_builtin_call *call, const struct regent_value *ar
 	const char *tenant = regent_value_text(args[0], &len);
 
 	if (tenant == NULL)
-		return regent_builtin_fail(call, "the tenant is a string");
+		return regent_builtin_fail(call, "the tenant must be a string");
 	if (len == 5 && memcmp(tenant, "small", 5) == 0)
 		*ret = regent_value_int(limits[0]);
 	else if (len == 5 && memcmp(tenant, "large", 5) == 0)
@@ -56,7 +55,7 @@ struct worker {
 };
 
 static bool
-ask(struct regent_eval *eval, struct regent_memory *memory,
+eval_request(struct regent_eval *eval, struct regent_memory *memory,
     struct worker *worker, long i)
 {
 	struct regent_value values[3];
@@ -83,7 +82,7 @@ work(void *data)
 	struct regent_memory *memory = regent_memory_new();
 
 	for (long i = 0; i < worker->requests; i++)
-		worker->failed += !ask(eval, memory, worker, i);
+		worker->failed += !eval_request(eval, memory, worker, i);
 	regent_memory_free(memory);
 	regent_eval_free(eval);
 	return NULL;
@@ -122,9 +121,9 @@ cancel(void *eval)
 	return NULL;
 }
 
-/* Runs the query, with a thread that cancels it or a limit that ends it. */
+/* Runs a query that is stopped by cancellation or by the memory limit. */
 static enum regent_status
-run_to_its_end(const struct regent_query *query, bool cancelled)
+run_until_stopped(const struct regent_query *query, bool cancelled)
 {
 	const struct regent_limits limits = { .size = sizeof(limits),
 		.memory = 16 << 20 };
@@ -158,8 +157,8 @@ run_all(struct regent_policy *policy, size_t n, long requests)
 		ok = regent_query_new(policy, texts[i], &queries[i], NULL) ==
 		    REGENT_OK;
 	ok = ok && run_threads(queries[0], slots, n, requests) == 0;
-	ok = ok && run_to_its_end(queries[1], true) == REGENT_CANCELLED;
-	ok = ok && run_to_its_end(queries[2], false) == REGENT_LIMIT;
+	ok = ok && run_until_stopped(queries[1], true) == REGENT_CANCELLED;
+	ok = ok && run_until_stopped(queries[2], false) == REGENT_LIMIT;
 	for (size_t i = 0; i < 3; i++)
 		regent_query_free(queries[i]);
 	regent_slots_free(slots);
@@ -185,7 +184,7 @@ main(int argc, char **argv)
 
 	if (n < 1 || n > THREADS_MAX || requests < 0 ||
 	    requests > REQUESTS_MAX) {
-		fprintf(stderr, "usage: shared [THREADS [REQUESTS]]\n");
+		fprintf(stderr, "usage: eval_threads [THREADS [REQUESTS]]\n");
 		return 64;
 	}
 	if (regent_policy_new(&module, 1, &options, &policy, &errors) !=

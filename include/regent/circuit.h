@@ -1,26 +1,26 @@
-/* Circuits for applications: may I call, and how did it end?
+/* Circuit breaker client for applications: check before a call, report after
+ * it.
  *
- * The agent of this machine keeps a table of circuits in shared memory, which
- * applications read, and for each user id a ring, into which they write how
- * calls ended. Nothing here waits: a check is a few loads, a report is one
- * compare-and-swap, neither makes a system call on its way, and neither can be
- * held up by a process that was stopped or killed, be it the agent.
+ * The local agent publishes a table of circuits in shared memory and reads
+ * outcomes from one ring buffer per user ID. A check is a few loads and a
+ * report is one compare-and-swap. Their fast paths make no system call, and a
+ * stopped or killed process, including the agent, cannot block them.
  *
- *	struct regent_circuit_answer answer;
+ *   struct regent_circuit_decision decision;
  *
- *	if (!regent_circuit_check(payments, &answer))
- *		return unavailable(answer.retry_after_ms);
- *	begin = now();
- *	failed = call();
- *	regent_circuit_report(payments, &answer,
- *	    failed ? REGENT_CALL_FAILED : REGENT_CALL_OK, now() - begin);
+ *   if (!regent_circuit_check(payments, &decision))
+ *           return unavailable(decision.retry_after_ms);
+ *   begin = now();
+ *   failed = call();
+ *   regent_circuit_report(payments, &decision,
+ *       failed ? REGENT_CALL_FAILED : REGENT_CALL_OK, now() - begin);
  *
- * Where there is no agent, or it does not know the circuit, calls are allowed.
- * An agent or a circuit that comes later, or comes back, is noticed about a
- * second after, without opening again.
+ * The client fails open: without an agent, or for an unknown circuit, calls are
+ * allowed. An agent or circuit that appears later is detected within about a
+ * second, without reopening.
  *
- * A circuit may be used by any number of threads at once, and after fork() by
- * parent and child. */
+ * All functions except regent_circuit_close() are thread-safe. After fork(),
+ * both parent and child may use a handle. */
 #pragma once
 
 #include <stdbool.h>
@@ -31,109 +31,112 @@
 extern "C" {
 #endif
 
-/* Where the agent keeps table and rings, unless it was told otherwise. */
+/* The agent's default directory for the table and rings. */
 #define REGENT_CIRCUIT_DIR "/run/regent-agent/circuits"
 
 enum {
-	REGENT_CIRCUIT_NAME_MAX = 255, /* bytes of a name */
-	REGENT_CIRCUIT_SETTINGS_MAX = 959, /* bytes of settings as JSON */
-	REGENT_CIRCUIT_REASON_MAX = 128, /* with the NUL; more is cut */
-	REGENT_CIRCUIT_REQUEST_MAX = 65536, /* bytes of a request as JSON */
+	REGENT_CIRCUIT_NAME_MAX = 255, /* Bytes of a name. */
+	REGENT_CIRCUIT_SETTINGS_MAX = 959, /* Bytes of settings JSON. */
+	REGENT_CIRCUIT_REASON_MAX = 128, /* Including the NUL. */
+	REGENT_CIRCUIT_REQUEST_MAX = 65536, /* Bytes of request JSON. */
 };
 
-struct regent_circuit; /* a circuit of one agent; opaque */
+struct regent_circuit; /* An opaque handle. */
 
 enum regent_circuit_state {
-	REGENT_CIRCUIT_UNKNOWN, /* no agent, or it does not know the name */
+	REGENT_CIRCUIT_UNKNOWN, /* No agent, or an unknown circuit. */
 	REGENT_CIRCUIT_CLOSED,
 	REGENT_CIRCUIT_OPEN,
-	REGENT_CIRCUIT_HALF_OPEN /* probes are let through, or a share */
+	REGENT_CIRCUIT_HALF_OPEN /* Probes or a fraction of calls pass. */
 };
 
 enum regent_circuit_mode {
 	REGENT_CIRCUIT_AUTO,
-	REGENT_CIRCUIT_FORCED_OPEN, /* by an operator */
+	REGENT_CIRCUIT_FORCED_OPEN, /* Overridden by an operator. */
 	REGENT_CIRCUIT_FORCED_CLOSED
 };
 
-/* How a call ended: 0, or several of the others. */
+/* The outcome of a call: REGENT_CALL_OK or a combination of the other flags. */
 enum regent_call {
 	REGENT_CALL_OK = 0,
 	REGENT_CALL_FAILED = 1,
-	REGENT_CALL_SLOW = 2, /* slower than the caller wanted */
-	REGENT_CALL_REJECTED = 4, /* turned away by the caller: not a failure */
-	REGENT_CALL_HEALTH = 8, /* a health check: counted apart */
-	/* The caller gave up, or never called: says nothing of the service. */
+	REGENT_CALL_SLOW = 2, /* Slower than the caller's threshold. */
+	REGENT_CALL_REJECTED = 4, /* Rejected by the caller; not a failure. */
+	REGENT_CALL_HEALTH = 8, /* A health check; counted separately. */
+	/* Canceled or never sent, so it is neither a success nor a failure. */
 	REGENT_CALL_NEUTRAL = 16
 };
 
 struct regent_circuit_answer {
 	bool allow;
-	bool probe; /* allowed to find out: its report decides */
-	uint16_t began; /* for the report */
+	bool probe; /* A half-open probe; its report tests recovery. */
+	uint16_t began; /* Private; used by the report. */
 	enum regent_circuit_state state;
 	enum regent_circuit_mode mode;
-	int64_t retry_after_ms; /* of a denial; 0 = not known */
-	uint32_t ticket; /* for the report */
-	char reason[REGENT_CIRCUIT_REASON_MAX]; /* of a denial; else "" */
+	int64_t retry_after_ms; /* For a denial; 0 if unknown. */
+	uint32_t ticket; /* Private; used by the report. */
+	char reason[REGENT_CIRCUIT_REASON_MAX]; /* For a denial; otherwise "". */
 };
 
-/* What the table says, for people. */
+/* A circuit's status, for display and diagnostics. */
 struct regent_circuit_status {
 	enum regent_circuit_state state;
 	enum regent_circuit_mode mode;
-	uint64_t generation; /* of probes */
-	uint32_t permits; /* probes that this agent may let through */
+	uint64_t generation; /* Identifies the current probe permits. */
+	uint32_t permits; /* Probes that this agent may admit. */
 	int64_t retry_after_ms;
-	bool agent_lives; /* it wrote within the last seconds */
-	char name[REGENT_CIRCUIT_NAME_MAX + 1]; /* the whole key */
-	/* What the policy hands to applications: JSON, or "". */
+	bool agent_lives; /* The agent's heartbeat is current. */
+	char name[REGENT_CIRCUIT_NAME_MAX + 1]; /* The full key. */
+	/* Settings that the policy passes to applications: JSON, or "". */
 	char settings[REGENT_CIRCUIT_SETTINGS_MAX + 1];
 };
 
-/* Opens a circuit by its key, or by the end of one behind a '/' where no other
- * ends so ("payments" for "eu/shop/circuit/payments"). `dir` is the agent's
- * --shm-dir, NULL for REGENT_CIRCUIT_DIR. 0, or an error number: EINVAL for
- * a name that is empty or too long, ENAMETOOLONG for the directory, ENOMEM. No
- * agent and no such circuit are not errors. */
+/* Opens a circuit by its key or by a unique suffix after a '/', such as
+ * "payments" for "eu/shop/circuit/payments". `dir` is the agent's --shm-dir, or
+ * NULL for REGENT_CIRCUIT_DIR.
+ *
+ * Returns 0, EINVAL for an empty or overlong name, ENAMETOOLONG for an overlong
+ * directory, or ENOMEM. A missing agent or circuit is not an error. */
 int regent_circuit_open(const char *dir, const char *name,
     struct regent_circuit **ret);
 
-/* Closes; nobody may use it any more. NULL is fine. */
+/* Closes the handle, which may be NULL. No other thread may be using it. */
 void regent_circuit_close(struct regent_circuit *circuit);
 
-/* May I call? Fills `answer` and returns its `allow`. A denial is reported as a
- * rejection by this function itself. A probe that is never reported comes back
- * at its deadline. */
+/* Checks whether a call is allowed. Fills `decision` and returns its `allow`. A
+ * denial is counted as a rejection automatically. The permit of a probe that is
+ * never reported is reclaimed at its deadline. */
 bool regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_answer *answer);
+    struct regent_circuit_answer *decision);
 
-/* The same of a call for `caller`, which is any `len` bytes: the key of a session,
- * a user, a request. Where the circuit lets a share of the calls through, all of
- * one caller pass or none do, and who passes still does when the share grows. */
+/* Like regent_circuit_check(), with sticky sampling. `caller` is any `len`
+ * bytes that identify a session, user or request. When the circuit admits a
+ * fraction of calls, all calls of one caller pass or none do, and an admitted
+ * caller stays admitted as the fraction grows. */
 bool regent_circuit_check_for(struct regent_circuit *circuit,
-    const char *caller, size_t len, struct regent_circuit_answer *answer);
+    const char *caller, size_t len, struct regent_circuit_answer *decision);
 
-/* How the call that `answer` allowed ended: `call` is one or more of enum
- * regent_call, `latency_ns` negative where it is not known. False where it was
- * dropped because the ring is full or the agent gave this user none; it is
- * counted, and there is nothing to do about it. */
+/* Reports the outcome of a call that `decision` allowed. `call` is a
+ * combination of enum regent_call flags, and `latency_ns` is negative if
+ * unknown. Returns false if the report was dropped because the circuit is
+ * unknown, the ring is full or this user has no ring. The caller need not
+ * handle that. */
 bool regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *answer, unsigned call,
+    const struct regent_circuit_answer *decision, unsigned call,
     int64_t latency_ns);
 
-/* As regent_circuit_check(); but where the table denies, the policy is asked
- * about this request (JSON, `len` bytes) over the agent's socket, and may allow
- * it. Without an answer within `timeout_us` the table's stands. This one makes
- * system calls and waits for as long. */
+/* Like regent_circuit_check(), but if the table denies the call, sends
+ * `request` (`len` bytes of JSON) to the agent, whose policy may allow it.
+ * Without a response within `timeout_us`, the denial applies. This function
+ * makes system calls and blocks for up to that long. */
 bool regent_circuit_ask(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_answer *answer);
+    size_t len, uint32_t timeout_us, struct regent_circuit_answer *decision);
 
-/* What the table says; takes no probe. */
+/* Reads the circuit's status without consuming a probe permit. */
 void regent_circuit_look(struct regent_circuit *circuit,
     struct regent_circuit_status *ret);
 
-/* Reports that were dropped, of this handle. */
+/* Returns the number of reports that this handle has dropped. */
 uint64_t regent_circuit_dropped(const struct regent_circuit *circuit);
 
 #ifdef __cplusplus

@@ -1,32 +1,32 @@
-/* Rego for applications: compile policies, prepare what is asked, evaluate.
+/* Embedded Rego engine: compile policies, prepare queries and evaluate them.
  *
- *	struct regent_module module = { "authz.rego", text, strlen(text) };
- *	struct regent_policy *policy;
- *	struct regent_query *query;
- *	struct regent_eval *eval;
- *	struct regent_errors *errors;
+ *   struct regent_module module = { "authz.rego", text, strlen(text) };
+ *   struct regent_policy *policy;
+ *   struct regent_query *query;
+ *   struct regent_eval *eval;
+ *   struct regent_errors *errors;
  *
- *	if (regent_policy_new(&module, 1, NULL, &policy, &errors) != 0)
- *		...regent_errors_text(errors)...
- *	if (regent_query_new(policy, "data.authz.allow", &query, &errors) != 0)
- *		...
- *	eval = regent_eval_new();
- *	regent_eval_set_input_json(eval, json, json_len);
- *	if (regent_eval_run(eval, query) == REGENT_OK &&
- *	    regent_value_is_true(regent_eval_result(eval)))
- *		...
+ *   if (regent_policy_new(&module, 1, NULL, &policy, &errors) != 0)
+ *           ...regent_errors_text(errors)...
+ *   if (regent_query_new(policy, "data.authz.allow", &query, &errors) != 0)
+ *           ...
+ *   eval = regent_eval_new();
+ *   regent_eval_set_input_json(eval, json, json_len);
+ *   if (regent_eval_run(eval, query) == REGENT_OK &&
+ *       regent_value_is_true(regent_eval_result(eval)))
+ *           ...
  *
- * Policies and queries never change once they are made: any number of threads
- * may use one at once. An evaluation (struct regent_eval) and a memory belong to
- * one thread at a time; regent_eval_cancel() alone may be called by any.
+ * Policies and queries are immutable, so any number of threads may share them.
+ * A regent_eval or regent_memory must be used by one thread at a time, except
+ * that any thread may call regent_eval_cancel().
  *
- * Nothing here waits, opens a file (regent_policy_open() does), or keeps state
- * between two evaluations (regent_eval_set_batch() lets it). What a policy may use
- * is limited: see struct regent_limits. Only where malloc() itself fails the
- * process is stopped. A thread that compiles or evaluates needs 8 MiB of stack,
- * which is the default on Linux with glibc.
+ * Only regent_policy_open() reads files, only regent_eval_set_net() enables
+ * network access, and only regent_eval_set_batch() keeps state between
+ * evaluations. struct regent_limits bounds a policy's resources. The process
+ * aborts only if malloc() fails. A thread that compiles or evaluates needs 8
+ * MiB of stack, the default on Linux with glibc.
  *
- * Strings that are given are copied. Sizes are in bytes, texts are UTF-8. */
+ * String arguments are copied. Sizes are in bytes, and text is UTF-8. */
 #pragma once
 
 #include <stdbool.h>
@@ -37,55 +37,60 @@
 extern "C" {
 #endif
 
-/* How a call ended. */
+/* The result of a function call. */
 enum regent_status {
 	REGENT_OK = 0,
-	REGENT_INVALID, /* an argument cannot be used: see the function */
-	REGENT_SYNTAX, /* a text does not parse or compile: see the errors */
-	REGENT_FAILED, /* the evaluation ended with an error of the policy */
-	REGENT_LIMIT, /* ...because it exceeded a limit */
-	REGENT_CANCELLED, /* ...because it was cancelled */
-	REGENT_IO /* a file cannot be read */
+	REGENT_INVALID, /* An argument is invalid. */
+	REGENT_SYNTAX, /* A parse or compile error. */
+	REGENT_FAILED, /* The evaluation failed. */
+	REGENT_LIMIT, /* The evaluation exceeded a limit. */
+	REGENT_CANCELLED, /* The evaluation was canceled. */
+	REGENT_IO /* A file cannot be read. */
 };
-/* "the evaluation exceeded a limit"; for a number that is none, "unknown". */
+/* Returns a static description of a status, or "unknown". */
 const char *regent_status_text(enum regent_status status);
 
-/* -- errors --------------------------------------------------------------- */
+/* -- Errors -- */
 
-/* What is wrong with a policy, a query, an input; or why an evaluation ended.
- * The strings live as long as the struct regent_errors. */
+/* An error in a policy, query, input or evaluation. The strings are owned by
+ * the struct regent_errors. */
 struct regent_error {
-	const char *code; /* "rego_parse_error"; "" where there is none */
-	const char *text; /* "var x is unsafe"; of some several lines */
-	const char *file; /* as named by the caller; "" where there is none */
-	unsigned row, col; /* from 1, col in bytes; 0 = not known */
-	const char *hint; /* how to mend it, or NULL */
+	const char *code; /* Such as "rego_parse_error", or "". */
+	const char *text; /* The message; may have several lines. */
+	const char *file; /* The caller's file name, or "". */
+	unsigned row, col; /* 1-based, col in bytes; 0 if unknown. */
+	const char *hint; /* A suggested fix, or NULL. */
 };
-struct regent_errors; /* one or more */
+struct regent_errors; /* A nonempty list of errors. */
 
+/* Returns the number of errors. */
 size_t regent_errors_count(const struct regent_errors *errors);
-/* The i-th; NULL past the last. */
+/* Returns the i-th error, or NULL if `i` is out of range. */
 const struct regent_error *regent_errors_get(const struct regent_errors *errors,
     size_t i);
-/* All of them as `regent` prints them, lines without a newline at the end. */
+/* Returns all errors as `regent` prints them, without a final newline. */
 const char *regent_errors_text(const struct regent_errors *errors);
-void regent_errors_free(struct regent_errors *errors); /* NULL is fine */
 
-/* -- values --------------------------------------------------------------- */
+/* Frees the errors. Accepts NULL. */
+void regent_errors_free(struct regent_errors *errors);
 
-/* Where values live: all that is made in it is freed with it. */
+/* -- Values -- */
+
+/* An arena that owns all values created in it. */
 struct regent_memory;
+
+/* Creates an empty arena. */
 struct regent_memory *regent_memory_new(void);
-/* Frees it and every value in it. NULL is fine. */
+/* Frees the arena and all its values. Accepts NULL. */
 void regent_memory_free(struct regent_memory *memory);
-/* Forgets every value in it, and keeps the room for new ones. */
+/* Discards all values in the arena but keeps its memory for reuse. */
 void regent_memory_reset(struct regent_memory *memory);
 
-/* A value of JSON or Rego: passed by copy, never changed; what it refers to
- * stands in a memory, which must outlive it. May be read by any number of
- * threads. Zeroed it is undefined, which is no value at all. */
+/* An immutable JSON or Rego value, passed by copy. Its contents live in a
+ * regent_memory, which must outlive it. Any number of threads may read it. A
+ * zeroed value is undefined. */
 struct regent_value {
-	uint64_t words[2]; /* the library's own */
+	uint64_t words[2]; /* Private. */
 };
 
 enum regent_type {
@@ -100,293 +105,314 @@ enum regent_type {
 };
 
 enum {
-	REGENT_VALUE_TEXT_MAX = 1 << 30, /* bytes of a string */
-	REGENT_VALUE_ITEMS_MAX = 1 << 27 /* of a collection */
+	REGENT_VALUE_TEXT_MAX = 1 << 30, /* Bytes of a string. */
+	REGENT_VALUE_ITEMS_MAX = 1 << 27 /* Elements of a collection. */
 };
 
+/* Returns the undefined value. */
 struct regent_value regent_value_undefined(void);
+
+/* Returns null. */
 struct regent_value regent_value_null(void);
+
+/* Returns a boolean value. */
 struct regent_value regent_value_bool(bool b);
+
+/* Returns an integer value. */
 struct regent_value regent_value_int(int64_t i);
-/* REGENT_INVALID where `d` is not finite. */
+/* Creates a number. Returns REGENT_INVALID if `d` is not finite. */
 enum regent_status regent_value_double(struct regent_memory *memory, double d,
     struct regent_value *ret);
-/* A number from its text as in JSON, of any size and precision.
- * REGENT_INVALID where it is none. */
+/* Creates an arbitrary-precision number from JSON text. Returns REGENT_INVALID
+ * if it is malformed. */
 enum regent_status regent_value_number(struct regent_memory *memory,
     const char *text, size_t len, struct regent_value *ret);
-/* Copies the text; a NUL in it is data. REGENT_INVALID where it is not UTF-8 or
- * too long. */
+/* Creates a string from a copy of the text, which may contain NUL. Returns
+ * REGENT_INVALID if it is too long or not UTF-8. */
 enum regent_status regent_value_string(struct regent_memory *memory,
     const char *text, size_t len, struct regent_value *ret);
-/* Collections of `n` values, which must live as long: REGENT_INVALID where one
- * is undefined, or there are too many. Sets drop what is there twice; of equal
- * keys of an object the last one counts. */
+/* Creates an array of `n` values, whose contents must outlive it. Returns
+ * REGENT_INVALID if one is undefined or there are too many. */
 enum regent_status regent_value_array(struct regent_memory *memory,
     const struct regent_value *items, size_t n, struct regent_value *ret);
+
+/* Like regent_value_array(), but creates a set and drops duplicates. */
 enum regent_status regent_value_set(struct regent_memory *memory,
     const struct regent_value *items, size_t n, struct regent_value *ret);
+
+/* Like regent_value_array(), but creates an object. The last duplicate key wins. */
 enum regent_status regent_value_object(struct regent_memory *memory,
     const struct regent_value *keys, const struct regent_value *values,
     size_t n, struct regent_value *ret);
-/* A copy that shares nothing with the memory of `value`. */
+/* Returns a deep copy of `value` in `memory`. */
 struct regent_value regent_value_copy(struct regent_memory *memory,
     struct regent_value value);
 
-/* One JSON text, as OPA reads it: numbers keep their digits, the last of equal
- * keys counts; at most 256 MiB, nested 1,000 deep. REGENT_SYNTAX, with `errors`
- * (unless NULL) for the caller to free. */
+/* Parses JSON as OPA does: numbers keep their digits, and the last duplicate
+ * key wins. The limits are 256 MiB and 1,000 levels. Returns REGENT_SYNTAX and
+ * sets `*errors` (optional), which the caller frees. */
 enum regent_status regent_value_from_json(struct regent_memory *memory,
     const char *text, size_t len, struct regent_value *ret,
     struct regent_errors **errors);
-/* One value of MessagePack: nil, bool, int, finite float, str, array, map; sets
- * are ext type 1 around an array, numbers that fit no int64 ext type 2 around
- * their text. As regent_value_from_json(). */
+/* Like regent_value_from_json(), for MessagePack: nil, bool, int, finite float,
+ * str, array and map. A set is ext type 1 around an array, and a number that
+ * does not fit int64 is ext type 2 around its text. */
 enum regent_status regent_value_from_msgpack(struct regent_memory *memory,
     const void *bytes, size_t len, struct regent_value *ret,
     struct regent_errors **errors);
-/* The value as compact JSON, with a NUL behind its `*ret_len` bytes (unless
- * NULL): sets are arrays, keys that are no strings their JSON text. NULL for
- * undefined. */
+/* Encodes a value as compact, NUL-terminated JSON in `memory`. `ret_len` is
+ * optional. Sets become arrays, and non-string keys become their JSON text.
+ * Returns NULL for undefined. */
 const char *regent_value_to_json(struct regent_memory *memory,
     struct regent_value value, size_t *ret_len);
-/* The same as MessagePack; equal values give equal bytes but for the spelling
- * of numbers. */
+/* Like regent_value_to_json(), for MessagePack. Equal values give equal bytes,
+ * except for numbers that are written differently. */
 const void *regent_value_to_msgpack(struct regent_memory *memory,
     struct regent_value value, size_t *ret_len);
 
+/* Returns the type of a value. */
 enum regent_type regent_value_type(struct regent_value value);
-/* Is it `true`? Anything else, undefined too, is not. */
+/* Returns true only for the boolean `true`. */
 bool regent_value_is_true(struct regent_value value);
-/* False, and *ret as it was, where it is no whole number (1.0 is one) or does
- * not fit. */
+/* Converts an integral number, such as 1 or 1.0. Returns false, leaving `*ret`
+ * unchanged, for other values or on overflow. */
 bool regent_value_to_int(struct regent_value value, int64_t *ret);
-/* The nearest double; infinite where it does not fit. False where it is no
- * number. */
+/* Converts a number to the nearest double, or infinity on overflow. Returns
+ * false for other types. */
 bool regent_value_to_double(struct regent_value value, double *ret);
-/* The bytes of a string, NULL of what is none. There is no NUL behind them. */
+/* Returns a string's bytes, which are not NUL-terminated, or NULL for other types. */
 const char *regent_value_text(struct regent_value value, size_t *ret_len);
-/* Elements of an array or set, pairs of an object; 0 of anything else. */
+/* Returns the number of elements or pairs in a collection, or 0 for other types. */
 size_t regent_value_count(struct regent_value value);
-/* The i-th element, of an object the i-th value; sets and objects are in Rego's
- * order. Undefined past the last. */
+/* Returns the i-th element, or an object's i-th value, or undefined if `i` is
+ * out of range. Sets and objects are in Rego's sort order. */
 struct regent_value regent_value_item(struct regent_value value, size_t i);
-/* The i-th key of an object; else undefined. */
+/* Returns an object's i-th key, or undefined. */
 struct regent_value regent_value_key(struct regent_value value, size_t i);
-/* What an object has under a key; undefined where it has nothing. */
+/* Returns an object's value for a string key, or undefined. */
 struct regent_value regent_value_get(struct regent_value value,
     const char *key);
-/* Rego's total order: negative, 0, positive. */
+/* Compares values in Rego's total order. Returns a negative number, 0 or a
+ * positive number. */
 int regent_value_compare(struct regent_value a, struct regent_value b);
 
-/* -- builtins of your own ------------------------------------------------- */
+/* -- Custom builtins -- */
 
-struct regent_builtin_call; /* a call of a builtin that is going on */
+struct regent_builtin_call; /* A builtin call in progress. */
 
-/* Results of the call are made here. */
+/* Returns the arena in which to create the call's result. */
 struct regent_memory *regent_builtin_memory(struct regent_builtin_call *call);
-/* Why the call fails; the text is copied, 1,000 bytes of it at most. Returns
- * REGENT_FAILED, so that one can write `return regent_builtin_fail(call, "...")`. */
+/* Sets the call's error message, copying up to 1,000 bytes. Returns
+ * REGENT_FAILED, for use in `return regent_builtin_fail(call, "...")`. */
 enum regent_status regent_builtin_fail(struct regent_builtin_call *call,
     const char *text);
-/* For long loops: spends `n` steps of the evaluation's fuel. False = stop and
- * return REGENT_LIMIT: the fuel is spent, or the evaluation was cancelled. */
+/* Charges `n` steps of fuel; call it in long loops. If it returns false, the
+ * fuel is exhausted or the evaluation was canceled, and the builtin should
+ * return REGENT_LIMIT. */
 bool regent_builtin_spend(struct regent_builtin_call *call, uint64_t n);
 
 enum {
 	REGENT_BUILTIN_ARGS_MAX = 8,
-	REGENT_BUILTINS_MAX = 256 /* of a policy */
+	REGENT_BUILTINS_MAX = 256 /* Per policy. */
 };
 
 struct regent_builtin {
-	const char *name; /* "acme.lookup": names and dots */
-	unsigned arity; /* operands that it takes */
-	const char *type; /* as OPA declares it: "(string) number"; NULL = any */
-	/* Puts the result into *ret, or leaves it undefined. REGENT_FAILED is an
-	 * error of the builtin: undefined, or the evaluation's end where builtin
-	 * errors are strict. Any other failure ends the evaluation. Any thread
-	 * that evaluates calls it, several at once; equal operands may be
-	 * answered without a call. */
+	const char *name; /* A dotted name, such as "acme.lookup". */
+	unsigned arity; /* Number of operands. */
+	const char *type; /* Such as "(string) number"; NULL accepts any. */
+	/* Stores the result in `*ret`, or leaves it undefined. REGENT_FAILED is
+	 * a builtin error, which yields undefined, or aborts the evaluation in
+	 * strict mode. Any other failure always aborts it. The function may be
+	 * called from several threads at once, and its results may be memoized. */
 	enum regent_status (*call)(void *ctx, struct regent_builtin_call *call,
 	    const struct regent_value *args, struct regent_value *ret);
-	void *ctx; /* handed to `call`; lives as long as the policy */
+	void *ctx; /* Passed to `call`; must outlive the policy. */
 };
 
-/* -- policies ------------------------------------------------------------- */
+/* -- Policies -- */
 
-struct regent_policy; /* compiled */
+struct regent_policy; /* A compiled set of modules. */
 
 struct regent_module {
-	const char *file; /* its name in errors */
+	const char *file; /* The name used in errors. */
 	const char *text;
 	size_t len;
 };
 
-/* Zeroed but for `size`, they are the defaults. */
+/* Zero-initialize and set `size` to get the defaults. */
 struct regent_policy_options {
-	size_t size; /* sizeof(struct regent_policy_options): it may grow */
-	bool v0; /* modules that do not say otherwise are Rego v0, not v1 */
-	bool strict; /* the compiler's strict mode */
-	bool print; /* keep print(); without it such calls are left out */
-	size_t errors_max; /* that are told; 0 = 10 */
-	struct regent_value data; /* base documents, an object; copied */
+	size_t size; /* sizeof(struct regent_policy_options). */
+	bool v0; /* Default to Rego v0 instead of v1. */
+	bool strict; /* Enable the compiler's strict mode. */
+	bool print; /* Keep print() calls instead of removing them. */
+	size_t errors_max; /* Errors to report; 0 means 10. */
+	struct regent_value data; /* Base documents, an object; copied. */
 	const struct regent_builtin *builtins;
 	size_t n_builtins;
 };
 
-/* Compiles modules together. `options` may be NULL. Any failure comes with
- * `errors` (unless NULL), which the caller frees: REGENT_SYNTAX, and REGENT_INVALID
- * for options that cannot be used: a builtin without a name, with one of the
- * language's, with too many operands or a type that does not fit them; data that is
- * no object; a wrong size. */
+/* Compiles modules into a policy. `options` may be NULL. On failure, sets
+ * `*errors` (optional), which the caller frees. Returns REGENT_SYNTAX for
+ * invalid modules. Returns REGENT_INVALID for a wrong `size`, data that is not
+ * an object, or a builtin with an invalid or reserved name, too many operands
+ * or a mismatched type. */
 enum regent_status regent_policy_new(const struct regent_module *modules,
     size_t n, const struct regent_policy_options *options,
     struct regent_policy **ret, struct regent_errors **errors);
-/* The same from a bundle in memory, a .tar.gz of `len` bytes; its data comes
- * beside that of the options, and wins. */
+/* Like regent_policy_new(), for a .tar.gz bundle in memory. Its data is merged
+ * with that of the options and takes precedence. */
 enum regent_status regent_policy_from_bundle(const void *bytes, size_t len,
     const struct regent_policy_options *options, struct regent_policy **ret,
     struct regent_errors **errors);
-/* The same from a bundle's directory or .tar.gz. REGENT_IO, with `errors`, where
- * it cannot be read. */
+/* Like regent_policy_from_bundle(), for a bundle directory or .tar.gz file.
+ * Returns REGENT_IO if it cannot be read. */
 enum regent_status regent_policy_open(const char *path,
     const struct regent_policy_options *options, struct regent_policy **ret,
     struct regent_errors **errors);
-/* One more owner; each calls regent_policy_free(). */
+/* Adds a reference and returns `policy`. */
 struct regent_policy *regent_policy_ref(struct regent_policy *policy);
-void regent_policy_free(struct regent_policy *policy); /* NULL is fine */
 
-/* -- queries -------------------------------------------------------------- */
+/* Drops a reference; the last one frees the policy. Accepts NULL. */
+void regent_policy_free(struct regent_policy *policy);
 
-struct regent_query; /* what is asked of a policy, prepared */
+/* -- Queries -- */
 
-/* Prepares a query such as "data.authz.allow" or "x := data.limits[_]; x > 3",
- * and keeps the policy alive. REGENT_SYNTAX with `errors` (unless NULL), which
- * the caller frees. */
+struct regent_query; /* A prepared query. */
+
+/* Prepares a query such as "data.authz.allow" or "x := data.limits[_]; x > 3".
+ * The query holds a reference to the policy. Returns REGENT_SYNTAX and sets
+ * `*errors` (optional), which the caller frees. */
 enum regent_status regent_query_new(struct regent_policy *policy,
     const char *text, struct regent_query **ret, struct regent_errors **errors);
-void regent_query_free(struct regent_query *query); /* NULL is fine */
 
-/* -- slots ---------------------------------------------------------------- */
+/* Frees the query. Accepts NULL. */
+void regent_query_free(struct regent_query *query);
 
-/* Where an input is always of the same shape, its paths are said once, and each
- * evaluation gets an array of values for them: no text is parsed and no key is
- * looked up. */
+/* -- Input slots -- */
+
+/* Slots speed up inputs of a fixed shape. The paths are declared once, and each
+ * evaluation supplies an array of values, without parsing or key lookups. */
 struct regent_slots;
 
 enum { REGENT_SLOTS_MAX = 1000 };
 
 struct regent_slot {
-	const char *path; /* "input.request.user": names and dots */
-	enum regent_type type; /* of its values; REGENT_UNDEFINED = any */
+	const char *path; /* A dotted path, such as "input.request.user". */
+	enum regent_type type; /* REGENT_UNDEFINED accepts any. */
 };
 
-/* Prepares slots, whose paths are copied. REGENT_INVALID for a path that is
- * none, or is another one or begins with it; without any slot, or with too many.
- * May be used by any number of threads. */
+/* Prepares slots, copying the paths. Any number of threads may share the
+ * result. Returns REGENT_INVALID if a path is malformed or overlaps another, or
+ * if `n` is 0 or above REGENT_SLOTS_MAX. */
 enum regent_status regent_slots_new(const struct regent_slot *slots, size_t n,
     struct regent_slots **ret);
-void regent_slots_free(struct regent_slots *slots); /* NULL is fine */
 
-/* -- evaluation ----------------------------------------------------------- */
+/* Frees the slots. Accepts NULL. */
+void regent_slots_free(struct regent_slots *slots);
 
-/* What one evaluation may use. 0 = the default. */
+/* -- Evaluation -- */
+
+/* Resource limits of one evaluation. 0 selects the default. */
 struct regent_limits {
-	size_t size; /* sizeof(struct regent_limits): it may grow */
-	uint64_t fuel; /* steps; 2e9 */
-	size_t memory; /* bytes, those of the input not counted; 1 GiB */
-	unsigned depth; /* rules and functions that call each other; 10000 */
+	size_t size; /* sizeof(struct regent_limits). */
+	uint64_t fuel; /* Steps; default 2e9. */
+	size_t memory; /* Bytes, excluding the input; default 1 GiB. */
+	unsigned depth; /* Call depth; default 10000. */
 };
 
-struct regent_eval; /* evaluations, one after the other */
+struct regent_eval; /* A reusable evaluation context. */
 
+/* Creates an evaluation context with default settings. */
 struct regent_eval *regent_eval_new(void);
-void regent_eval_free(struct regent_eval *eval); /* NULL is fine */
-/* As new: forgets input, results, settings and cancellation, keeps memory for
- * the next run. */
+
+/* Frees the context and its results. Accepts NULL. */
+void regent_eval_free(struct regent_eval *eval);
+/* Clears the input, results, settings and cancellation, but keeps memory for reuse. */
 void regent_eval_reset(struct regent_eval *eval);
 
-/* The input document, copied out of the text, in the place of the one before:
- * as regent_value_from_json() and _from_msgpack(). What is wrong with it is in
- * regent_eval_errors(). All of it is validated; but where an evaluation runs one
- * query again and again, values are made only of what that can read. */
+/* Parses JSON, as regent_value_from_json() does, and makes it the input. On
+ * REGENT_SYNTAX, see regent_eval_errors(). The whole text is validated, but if
+ * the context repeats one query, only the parts that it can read are decoded. */
 enum regent_status regent_eval_set_input_json(struct regent_eval *eval,
     const char *text, size_t len);
+
+/* Like regent_eval_set_input_json(), for MessagePack. */
 enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval,
     const void *bytes, size_t len);
-/* The same as a value, which is borrowed: nothing is read or copied. Undefined =
- * no input. */
+/* Sets the input to a borrowed value. Undefined means no input. */
 void regent_eval_set_input(struct regent_eval *eval, struct regent_value input);
-/* The same from `n` values, one for each slot in their order; the array is not
- * kept, but what the values refer to is borrowed, as are the slots. What is
- * undefined is no field of the input, and an object without fields is none either.
- * REGENT_INVALID, and the input as it was, for a value of another type than its
- * slot's or another number of them. */
+/* Sets the input from one value per slot. The slots and the values' contents
+ * are borrowed; the array is not. Undefined values, and objects left empty by
+ * them, are omitted. Returns REGENT_INVALID, leaving the input unchanged, for a
+ * wrong type or count. */
 enum regent_status regent_eval_set_input_slots(struct regent_eval *eval,
     const struct regent_slots *slots, const struct regent_value *values,
     size_t n);
-/* Base documents in the place of the policy's, borrowed; undefined = the
- * policy's again. REGENT_INVALID where they are no object. */
+/* Replaces the policy's base documents with borrowed `data`; undefined restores
+ * them. Returns REGENT_INVALID if it is not an object. */
 enum regent_status regent_eval_set_data(struct regent_eval *eval,
     struct regent_value data);
-/* REGENT_INVALID for a wrong size. */
+/* Sets the resource limits. Returns REGENT_INVALID for a wrong `size`. */
 enum regent_status regent_eval_set_limits(struct regent_eval *eval,
     const struct regent_limits *limits);
-/* Errors of builtins end an evaluation, instead of being undefined. */
+/* Makes builtin errors abort the evaluation instead of yielding undefined. */
 void regent_eval_set_strict(struct regent_eval *eval, bool strict);
-/* What time.now_ns() says, and what rand and uuid draw from: with both set an
- * evaluation repeats exactly. By default the clock says both. */
+/* Fixes the result of time.now_ns(), which defaults to the wall clock. */
 void regent_eval_set_time(struct regent_eval *eval, int64_t now_ns);
+
+/* Fixes the seed of the rand and uuid builtins, which defaults to the wall
+ * clock. With time and seed fixed, evaluations are reproducible. */
 void regent_eval_set_seed(struct regent_eval *eval, uint64_t seed);
 
-/* For many inputs, one after the other: rules that read no input, and call nothing that may
- * answer otherwise another time, are evaluated by the first run that needs them, and known
- * to the next ones, as long as these have the same policy, data and strictness. Indexes of
- * the data are kept likewise. What the inputs come to is the same; only the first run
- * spends steps and memory on such a rule. What is kept takes no more than the memory that
- * one run may. */
+/* Enables caching across runs. Deterministic rules that do not read the input
+ * are evaluated once, and indexes of the data are kept, while the policy, data
+ * and strictness stay unchanged. Results are not affected. Only the first run
+ * is charged for cached work, and the cache is bounded by the memory limit. */
 void regent_eval_set_batch(struct regent_eval *eval, bool batch);
 
-/* What lets policies ask other machines, by http.send and net.lookup_ip_addr: without one
- * such a call ends the evaluation. It keeps connections, and answers that servers or
- * policies allow to be kept; any number of evaluations may use one at once. */
+/* Network access for http.send and net.lookup_ip_addr. Without it, these
+ * builtins abort the evaluation. It pools connections and caches responses, and
+ * any number of evaluations may share it. */
 struct regent_net;
-/* `hosts` are all that may be asked, `n` names without ports, copied; NULL = any. */
+/* Creates network access that is limited to `n` host names without ports, which
+ * are copied. NULL allows all hosts. */
 struct regent_net *regent_net_new(const char *const *hosts, size_t n);
-/* When no evaluation uses it any more. NULL is fine. */
+/* Frees the object once no evaluation uses it. Accepts NULL. */
 void regent_net_free(struct regent_net *net);
-/* Borrows it until the reset; NULL = nobody may be asked. An evaluation waits for what it
- * asks, and regent_eval_cancel() ends that. */
+/* Borrows `net` until the next reset; NULL disables network access. An
+ * evaluation blocks on its requests until they finish or regent_eval_cancel()
+ * is called. */
 void regent_eval_set_net(struct regent_eval *eval,
     const struct regent_net *net);
 
-/* Evaluates. REGENT_FAILED, REGENT_LIMIT or REGENT_CANCELLED with
- * regent_eval_errors(). An undefined result is no failure. Results live until
- * the next run, reset or free. */
+/* Evaluates a query. Returns REGENT_FAILED, REGENT_LIMIT or REGENT_CANCELLED,
+ * with details in regent_eval_errors(). An undefined result is not a failure.
+ * Results are valid until the next run, reset or free. */
 enum regent_status regent_eval_run(struct regent_eval *eval,
     const struct regent_query *query);
-/* Makes a run that is going on end soon, and later ones at once, until the
- * reset. Any thread may call it. */
+/* Cancels the current run and all later ones until the next reset. Thread-safe. */
 void regent_eval_cancel(struct regent_eval *eval);
 
-/* The value that the query's first expression has in the first result;
- * undefined where there is none. */
+/* Returns the value of the first expression in the first result, or undefined. */
 struct regent_value regent_eval_result(const struct regent_eval *eval);
-/* How many results there are: ways to make all of the query true. */
+/* Returns the number of results, one per solution of the query. */
 size_t regent_eval_count(const struct regent_eval *eval);
-/* Of the i-th result: the value of expression `expr`, and its variables as an
- * object. Undefined past the last. */
+/* Returns the value of expression `expr` in the i-th result, or undefined if
+ * either is out of range. */
 struct regent_value regent_eval_value(const struct regent_eval *eval, size_t i,
     size_t expr);
+
+/* Returns the variables of the i-th result as an object, or undefined. */
 struct regent_value regent_eval_bindings(const struct regent_eval *eval,
     size_t i);
-/* Of the last call that failed; NULL where it did not. */
+/* Returns the errors of the last run or input, or NULL if it succeeded. The
+ * context owns them. */
 const struct regent_errors *regent_eval_errors(const struct regent_eval *eval);
-/* What print() wrote in the last run, lines; "" without any. */
+/* Returns the print() output of the last run, or "". */
 const char *regent_eval_printed(const struct regent_eval *eval);
-/* Steps that the last run has made. */
+/* Returns the number of steps that the last run used. */
 uint64_t regent_eval_fuel(const struct regent_eval *eval);
-/* Where its results live, for what shall live as long. */
+/* Returns the arena of the results, which the next run resets. */
 struct regent_memory *regent_eval_memory(struct regent_eval *eval);
 
 #ifdef __cplusplus

@@ -1,8 +1,8 @@
-/* Errors and statuses, as applications see them. */
+/* Converts the engine's errors and status codes to those of the public API. */
 #include "libregent/internal.h"
 
 struct regent_errors {
-	struct arena *arena; /* these errors live in it too */
+	struct arena *arena; /* Also holds this struct. */
 	struct regent_error *items;
 	size_t n;
 	const char *text;
@@ -13,7 +13,7 @@ regent_status_text(enum regent_status status)
 {
 	static const char *const texts[] = {
 		[REGENT_OK] = "ok",
-		[REGENT_INVALID] = "an argument cannot be used",
+		[REGENT_INVALID] = "invalid argument",
 		[REGENT_SYNTAX] = "the text does not parse or compile",
 		[REGENT_FAILED] = "the evaluation failed",
 		[REGENT_LIMIT] = "the evaluation exceeded a limit",

@@ -1,20 +1,20 @@
-/* Evaluations of applications: input, limits, results, one run after another. */
+/* The public evaluation API: inputs, limits, batches and results. */
 #include "rego/host/host.h"
 #include "libregent/internal.h"
 
 struct regent_eval {
 	struct input input;
-	struct arena *arena; /* the results */
+	struct arena *arena; /* Holds the results. */
 	struct regent_errors *errors;
-	struct rego_host host; /* of how */
-	struct rego_eval how; /* the data is the policy's where undefined */
+	struct rego_host host; /* Referenced by `params`. */
+	struct rego_eval params; /* Undefined data selects the policy's. */
 	struct rego_results results;
 	struct buf printed;
 	bool has_time, has_seed;
 	bool in_batch;
-	bool batch_over; /* the next run begins a new one */
-	struct rego_batch *batch; /* of the runs so far, or NULL */
-	struct regent_policy *batch_policy; /* whose it is: one reference */
+	bool batch_stale; /* The next run starts a new batch. */
+	struct rego_batch *batch; /* The current batch, or NULL. */
+	struct regent_policy *batch_policy; /* Holds a reference. */
 	uint64_t fuel;
 	atomic_bool cancel;
 };
@@ -37,7 +37,7 @@ end_batch(struct regent_eval *eval)
 	regent_policy_free(eval->batch_policy);
 	eval->batch = NULL;
 	eval->batch_policy = NULL;
-	eval->batch_over = false;
+	eval->batch_stale = false;
 }
 
 void
@@ -53,18 +53,18 @@ regent_eval_free(struct regent_eval *eval)
 	mem_free(eval);
 }
 
-/* What the last call left. */
+/* Clears the errors of the last call. */
 static void
-forget(struct regent_eval *eval)
+clear_errors(struct regent_eval *eval)
 {
 	regent_errors_free(eval->errors);
 	eval->errors = NULL;
 }
 
 static void
-forget_results(struct regent_eval *eval)
+clear_results(struct regent_eval *eval)
 {
-	forget(eval);
+	clear_errors(eval);
 	eval->results = (struct rego_results){ 0 };
 	eval->fuel = 0;
 	buf_clear(&eval->printed);
@@ -74,17 +74,17 @@ forget_results(struct regent_eval *eval)
 void
 regent_eval_reset(struct regent_eval *eval)
 {
-	forget_results(eval);
+	clear_results(eval);
 	end_batch(eval);
 	input_begin(&eval->input);
 	eval->host = (struct rego_host){ 0 };
-	eval->how = (struct rego_eval){ .cancel = &eval->cancel,
+	eval->params = (struct rego_eval){ .cancel = &eval->cancel,
 		.host = &eval->host };
 	eval->has_time = eval->has_seed = eval->in_batch = false;
 	atomic_store(&eval->cancel, false);
 }
 
-/* -- settings ----------------------------------------------------------------- */
+/* -- Settings -- */
 
 static enum regent_status
 read_input(struct regent_eval *eval, enum input_format format,
@@ -92,10 +92,10 @@ read_input(struct regent_eval *eval, enum input_format format,
 {
 	struct diag diag;
 
-	forget(eval);
-	eval->how.input = VALUE_UNDEF;
+	clear_errors(eval);
+	eval->params.input = VALUE_UNDEF;
 	if (input_read(&eval->input, format, str_from(bytes, len),
-		&eval->how.input, &diag) == OK)
+		&eval->params.input, &diag) == OK)
 		return REGENT_OK;
 	errors_give_diag(&diag, NULL, &eval->errors);
 	return REGENT_SYNTAX;
@@ -119,7 +119,7 @@ void
 regent_eval_set_input(struct regent_eval *eval, struct regent_value input)
 {
 	input_forget(&eval->input);
-	eval->how.input = value_in(input);
+	eval->params.input = value_in(input);
 }
 
 enum regent_status
@@ -130,7 +130,7 @@ regent_eval_set_input_slots(struct regent_eval *eval,
 	if (!slots_fit(slots, values, n))
 		return REGENT_INVALID;
 	input_begin(&eval->input);
-	eval->how.input = slots_value(eval->input.arena, slots, values);
+	eval->params.input = slots_value(eval->input.arena, slots, values);
 	return REGENT_OK;
 }
 
@@ -141,8 +141,8 @@ regent_eval_set_data(struct regent_eval *eval, struct regent_value data)
 
 	if (value_defined(v) && v.tag != VALUE_OBJECT)
 		return REGENT_INVALID;
-	eval->how.data = v;
-	eval->batch_over = true;
+	eval->params.data = v;
+	eval->batch_stale = true;
 	return REGENT_OK;
 }
 
@@ -152,7 +152,7 @@ regent_eval_set_limits(struct regent_eval *eval,
 {
 	if (limits->size != sizeof(*limits))
 		return REGENT_INVALID;
-	eval->how.limits = (struct rego_limits){ .fuel = limits->fuel,
+	eval->params.limits = (struct rego_limits){ .fuel = limits->fuel,
 		.memory = limits->memory, .depth = limits->depth };
 	return REGENT_OK;
 }
@@ -160,35 +160,35 @@ regent_eval_set_limits(struct regent_eval *eval,
 void
 regent_eval_set_strict(struct regent_eval *eval, bool strict)
 {
-	eval->how.strict_errors = strict;
-	eval->batch_over = true;
+	eval->params.strict_errors = strict;
+	eval->batch_stale = true;
 }
 
 void
 regent_eval_set_batch(struct regent_eval *eval, bool batch)
 {
 	eval->in_batch = batch;
-	eval->batch_over = true;
+	eval->batch_stale = true;
 }
 
 void
 regent_eval_set_time(struct regent_eval *eval, int64_t now_ns)
 {
-	eval->how.now_ns = now_ns;
+	eval->params.now_ns = now_ns;
 	eval->has_time = true;
 }
 
 void
 regent_eval_set_seed(struct regent_eval *eval, uint64_t seed)
 {
-	eval->how.seed = seed;
+	eval->params.seed = seed;
 	eval->has_seed = true;
 }
 
-/* -- other machines ----------------------------------------------------------- */
+/* -- Network access -- */
 
 struct regent_net {
-	struct arena *arena; /* of the hosts; this lives in it, too */
+	struct arena *arena; /* Holds the host list and this struct. */
 	struct fetch *fetch;
 };
 
@@ -222,13 +222,13 @@ regent_eval_set_net(struct regent_eval *eval, const struct regent_net *net)
 	eval->host.net = net == NULL ? NULL : fetch_net(net->fetch);
 }
 
-/* -- running ------------------------------------------------------------------ */
+/* -- Running -- */
 
-/* The batch that a run of this policy belongs to, or NULL. */
+/* Returns the batch for a run of this policy, or NULL outside batch mode. */
 static struct rego_batch *
 batch_for(struct regent_eval *eval, struct regent_policy *policy)
 {
-	if (eval->batch_over || eval->batch_policy != policy)
+	if (eval->batch_stale || eval->batch_policy != policy)
 		end_batch(eval);
 	if (eval->in_batch && eval->batch == NULL) {
 		eval->batch = rego_batch_new(policy->compiled);
@@ -241,24 +241,25 @@ enum regent_status
 regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 {
 	struct rego_errors errors = { .arena = eval->arena };
-	struct rego_eval how;
+	struct rego_eval params;
 	int64_t now = eval->has_time && eval->has_seed ? 0 : clock_wall_ns();
 	enum err e;
 
-	forget_results(eval);
-	input_renew(&eval->input, query->reads, &eval->how);
-	how = eval->how;
-	if (!value_defined(how.data))
-		how.data = query->policy->data;
+	clear_results(eval);
+	input_renew(&eval->input, query->reads, &eval->params);
+	params = eval->params;
+	if (!value_defined(params.data))
+		params.data = query->policy->data;
 	if (!eval->has_time)
-		how.now_ns = now;
+		params.now_ns = now;
 	if (!eval->has_seed)
-		how.seed = (uint64_t)now;
-	/* Who listens has each call of a function made as often as it stands there. */
-	how.print = query->policy->print ? &eval->printed : NULL;
-	how.fuel_used = &eval->fuel;
-	how.batch = batch_for(eval, query->policy);
-	e = rego_eval(query->prepared, &how, eval->arena, &eval->results,
+		params.seed = (uint64_t)now;
+	/* Capturing print() output prevents memoization of function calls, so
+	 * enable it only on request. */
+	params.print = query->policy->print ? &eval->printed : NULL;
+	params.fuel_used = &eval->fuel;
+	params.batch = batch_for(eval, query->policy);
+	e = rego_eval(query->prepared, &params, eval->arena, &eval->results,
 	    &errors);
 	if (e != OK)
 		errors_give(&errors, &eval->errors);
@@ -271,7 +272,7 @@ regent_eval_cancel(struct regent_eval *eval)
 	atomic_store_explicit(&eval->cancel, true, memory_order_relaxed);
 }
 
-/* -- results ------------------------------------------------------------------ */
+/* -- Results -- */
 
 struct regent_value
 regent_eval_result(const struct regent_eval *eval)

@@ -1,11 +1,13 @@
-/* Inputs in JSON and MessagePack, of which only what the query can read is made values.
+/* Input projection: decodes only the parts of a JSON or MessagePack input that
+ * the query can read.
  *
- * An input is set before its query is known, so the last one is taken for it, and the
- * bytes are kept: for another query they are read again, whole. Since that takes longer
- * than to read all at once, the next inputs are, until one query has had many in a row. */
+ * An input is set before its query is known, so the previous query is assumed
+ * and the bytes are kept. If a different query runs, they are decoded again in
+ * full. That is slower than one full decode, so projection then pauses for
+ * FULL_DECODE_INPUTS inputs. */
 #include "libregent/internal.h"
 
-enum { WARY_INPUTS = 32 };
+enum { FULL_DECODE_INPUTS = 32 };
 
 struct input_reads *
 input_reads_new(const struct rego_query *query)
@@ -75,14 +77,14 @@ enum err
 input_read(struct input *input, enum input_format format, struct str bytes,
     struct value *ret, struct diag *diag)
 {
-	bool some = input->reads != NULL && input->wary == 0;
+	bool project = input->reads != NULL && input->wary == 0;
 	enum err e;
 
 	input_begin(input);
 	input->wary -= input->wary > 0;
 	input->format = format;
-	e = decode(input, bytes, some ? input->reads->parts : NULL, ret, diag);
-	if (e == OK && some)
+	e = decode(input, bytes, project ? input->reads->parts : NULL, ret, diag);
+	if (e == OK && project)
 		input->bytes = str_from(arena_memdup(input->arena, bytes.p,
 					    bytes.len),
 		    bytes.len);
@@ -98,12 +100,12 @@ input_forget(struct input *input)
 static void
 change_query(struct input *input, struct input_reads *reads, struct value *v)
 {
-	/* They were found to be valid, and the arena has no budget. */
+	/* This cannot fail: the bytes were validated, and the arena has no limit. */
 	if (input->bytes.p != NULL)
 		MUST(decode(input, input->bytes, NULL, v, NULL) == OK);
 	input_forget(input);
 	if (input->reads != NULL)
-		input->wary = WARY_INPUTS;
+		input->wary = FULL_DECODE_INPUTS;
 	input_reads_unref(input->reads);
 	input->reads = reads;
 	if (reads == NULL)

@@ -1,28 +1,29 @@
-/* Slots: an input as an array of values, for paths that are fixed once.
+/* Input slots: builds an input document from an array of values for predeclared
+ * paths.
  *
- * The paths make a tree, whose leaves are slots. Nodes stand in one array, each
- * before those below it, siblings sorted by name: that is the order of an
- * object's keys, so that an input is built without sorting or looking up. */
+ * The paths form a trie whose leaves are the slots. Nodes are stored in one
+ * array, parents before children and siblings sorted by name. That is the key
+ * order of an object, so building an input needs no lookups. */
 #include <stdlib.h>
 
 #include "libregent/internal.h"
 
 enum {
-	SLOT_PATH_MAX = 1024, /* bytes */
-	SLOT_DEPTH_MAX = 32, /* names of a path */
+	SLOT_PATH_MAX = 1024, /* Bytes. */
+	SLOT_DEPTH_MAX = 32, /* Components per path. */
 };
 
 struct node {
 	struct str name;
-	size_t first, n; /* the nodes below; none: it is a slot */
+	size_t first, n; /* The children; a node without any is a slot. */
 	size_t slot;
 };
 
 struct regent_slots {
 	struct arena *arena;
-	size_t n; /* slots */
-	enum regent_type *types; /* that each takes; UNDEFINED = any */
-	struct node *nodes; /* the first is the input */
+	size_t n; /* Number of slots. */
+	enum regent_type *types; /* Per slot; REGENT_UNDEFINED accepts any. */
+	struct node *nodes; /* The first is the root. */
 	size_t n_nodes;
 };
 
@@ -32,7 +33,8 @@ struct path {
 	size_t slot;
 };
 
-/* "input.a.b" without its first name. */
+/* Splits "input.a.b" into the components after "input". Returns false if it is
+ * invalid. */
 static bool
 read_path(struct arena *arena, const char *text, struct path *ret)
 {
@@ -70,9 +72,10 @@ by_names(const void *a, const void *b)
 	return (x->n > y->n) - (x->n < y->n);
 }
 
-/* Sorted, what is at or below a path comes right behind it. */
+/* Returns true if a path equals or is a prefix of another. In sorted order they
+ * are adjacent. */
 static bool
-one_ends_another(const struct path *paths, size_t n)
+has_overlap(const struct path *paths, size_t n)
 {
 	for (size_t i = 1; i < n; i++) {
 		size_t k = 0;
@@ -86,7 +89,7 @@ one_ends_another(const struct path *paths, size_t n)
 	return false;
 }
 
-/* The paths that share their first `depth` names, as what is below `node`. */
+/* Adds the children of `node` from paths that share their first `depth` components. */
 static void
 add_nodes(struct regent_slots *slots, size_t node, const struct path *paths,
     size_t n, size_t depth)
@@ -114,28 +117,28 @@ add_nodes(struct regent_slots *slots, size_t node, const struct path *paths,
 }
 
 static bool
-fill_slots(struct regent_slots *made, const struct regent_slot *slots, size_t n)
+fill_slots(struct regent_slots *result, const struct regent_slot *slots, size_t n)
 {
-	struct path *paths = arena_zalloc(made->arena,
+	struct path *paths = arena_zalloc(result->arena,
 	    (n + 1) * sizeof(*paths));
 	size_t n_names = 1;
 
-	made->n = n;
-	made->types = arena_array(made->arena, n + 1, sizeof(*made->types));
+	result->n = n;
+	result->types = arena_array(result->arena, n + 1, sizeof(*result->types));
 	for (size_t i = 0; i < n; i++) {
 		if (slots[i].path == NULL || slots[i].type > REGENT_SET ||
-		    !read_path(made->arena, slots[i].path, &paths[i]))
+		    !read_path(result->arena, slots[i].path, &paths[i]))
 			return false;
 		paths[i].slot = i;
 		n_names += paths[i].n;
-		made->types[i] = slots[i].type;
+		result->types[i] = slots[i].type;
 	}
 	qsort(paths, n, sizeof(*paths), by_names);
-	if (one_ends_another(paths, n))
+	if (has_overlap(paths, n))
 		return false;
-	made->nodes = arena_zalloc(made->arena, n_names * sizeof(struct node));
-	made->n_nodes = 1;
-	add_nodes(made, 0, paths, n, 0);
+	result->nodes = arena_zalloc(result->arena, n_names * sizeof(struct node));
+	result->n_nodes = 1;
+	add_nodes(result, 0, paths, n, 0);
 	return true;
 }
 
@@ -143,17 +146,17 @@ enum regent_status
 regent_slots_new(const struct regent_slot *slots, size_t n,
     struct regent_slots **ret)
 {
-	struct regent_slots *made;
+	struct regent_slots *result;
 
 	if (n == 0 || n > REGENT_SLOTS_MAX)
 		return REGENT_INVALID;
-	made = mem_zalloc(sizeof(*made));
-	made->arena = arena_new();
-	if (!fill_slots(made, slots, n)) {
-		regent_slots_free(made);
+	result = mem_zalloc(sizeof(*result));
+	result->arena = arena_new();
+	if (!fill_slots(result, slots, n)) {
+		regent_slots_free(result);
 		return REGENT_INVALID;
 	}
-	*ret = made;
+	*ret = result;
 	return REGENT_OK;
 }
 
@@ -182,9 +185,9 @@ slots_fit(const struct regent_slots *slots, const struct regent_value *values,
 	return true;
 }
 
-/* Undefined where nothing below the node has a value. */
+/* Returns undefined if no slot below the node has a value. */
 static struct value
-value_of_node(struct arena *arena, const struct regent_slots *slots,
+build_node(struct arena *arena, const struct regent_slots *slots,
     const struct node *node, const struct regent_value *values)
 {
 	struct value_pair *pairs;
@@ -194,12 +197,12 @@ value_of_node(struct arena *arena, const struct regent_slots *slots,
 		return value_in(values[node->slot]);
 	pairs = arena_array(arena, node->n, sizeof(*pairs));
 	for (size_t i = 0; i < node->n; i++) {
-		const struct node *below = &slots->nodes[node->first + i];
-		struct value v = value_of_node(arena, slots, below, values);
+		const struct node *child = &slots->nodes[node->first + i];
+		struct value v = build_node(arena, slots, child, values);
 
 		if (value_defined(v))
 			pairs[n++] = (struct value_pair){
-				value_string(below->name), v };
+				value_string(child->name), v };
 	}
 	return n == 0 ? VALUE_UNDEF : value_object_from(pairs, n);
 }
@@ -208,7 +211,7 @@ struct value
 slots_value(struct arena *arena, const struct regent_slots *slots,
     const struct regent_value *values)
 {
-	struct value v = value_of_node(arena, slots, &slots->nodes[0], values);
+	struct value v = build_node(arena, slots, &slots->nodes[0], values);
 
 	return value_defined(v) ? v : value_object_from(NULL, 0);
 }

@@ -1,12 +1,13 @@
-/* What the files of the library's Rego share: how its types are the engine's. */
+/* Internals of libregent's Rego API: the mapping between public types and the
+ * engine's. */
 #pragma once
 
 #include <regent/rego.h>
 
 #include "rego/rego.h"
 
-/* A memory is an arena, and a value is a value: the public names hide what is in
- * them, and nothing is converted. */
+/* A regent_memory is an arena, and a regent_value is a struct value. The
+ * helpers below only reinterpret them. */
 _Static_assert(sizeof(struct regent_value) == sizeof(struct value),
     "a public value holds a value");
 _Static_assert(_Alignof(struct regent_value) == _Alignof(struct value),
@@ -44,75 +45,85 @@ value_out(struct value v)
 
 struct regent_policy {
 	atomic_uint refs;
-	struct arena *arena; /* this policy lives in it too, and its data */
+	struct arena *arena; /* Holds this struct and its data. */
 	struct rego_policy *compiled;
-	struct value data; /* an object */
-	bool print; /* its print() calls are there */
+	struct value data; /* An object. */
+	bool print; /* Compiled with print() calls. */
 };
 
-/* What a query reads of its inputs. Evaluations keep it for their next one, longer than
- * the query may live. */
+/* The parts of the input that a query can read. It is reference-counted because
+ * an evaluation keeps it after the query may be freed. */
 struct input_reads {
 	atomic_uint refs;
-	struct arena *arena; /* this lives in it too */
+	struct arena *arena; /* Also holds this struct. */
 	const struct value_parts *parts;
 	size_t n_slots;
 };
 
 struct regent_query {
-	struct regent_policy *policy; /* one reference */
+	struct regent_policy *policy; /* Holds a reference. */
 	struct rego_query *prepared;
-	struct input_reads *reads; /* one reference; NULL = all of them */
+	struct input_reads *reads; /* Holds a reference; NULL reads everything. */
 };
 
-/* -- errors.c ----------------------------------------------------------------- */
+/* -- Errors (errors.c) -- */
 
-/* Errors of the engine, or of a text that was read, as public ones: copied, on
- * the heap. `diag` is of the text named `file`. Both take NULL for `ret`. */
+/* Copies the engine's errors into a new `*ret`, which the caller frees. `ret`
+ * may be NULL. */
 void errors_give(const struct rego_errors *from, struct regent_errors **ret);
+
+/* Like errors_export(), for one diagnostic about the text named `file`. */
 void errors_give_diag(const struct diag *diag, const char *file,
     struct regent_errors **ret);
+
+/* Maps an internal error code to a public status. */
 enum regent_status status_of(enum err e);
 
-/* -- input.c ------------------------------------------------------------------ */
+/* -- Input projection (input.c) -- */
 
-/* NULL where it may read all. */
+/* Computes a query's projection. Returns NULL if it may read the whole input. */
 struct input_reads *input_reads_new(const struct rego_query *query);
-void input_reads_unref(struct input_reads *reads); /* NULL is fine */
+
+/* Drops a reference. Accepts NULL. Thread-safe. */
+void input_reads_unref(struct input_reads *reads);
 
 enum input_format { INPUT_JSON, INPUT_MSGPACK };
 
-/* The inputs of one evaluation, one after the other. */
+/* The successive inputs of one regent_eval. */
 struct input {
-	struct arena *arena; /* of the last one that was read or made */
-	struct arena *before; /* of the one that the last results may borrow from */
-	bool lent; /* that is the last one: it was evaluated */
-	struct input_reads *reads; /* of the last query: one reference, or NULL */
-	unsigned wary; /* inputs that are to be read whole first */
-	/* Of an input of which only those parts were read; else `bytes.p` is NULL. */
+	struct arena *arena; /* Holds the current input. */
+	struct arena *before; /* Holds the input that the results may borrow. */
+	bool lent; /* The current input has been evaluated. */
+	struct input_reads *reads; /* The last query's; holds a reference. */
+	unsigned wary; /* Inputs left to decode in full. */
+	/* The encoded input if it was projected; otherwise `bytes.p` is NULL. */
 	struct str bytes;
 	enum input_format format;
-	struct value slots[VALUE_SLOTS]; /* of such a one */
+	struct value slots[VALUE_SLOTS]; /* Filled by a projected decode. */
 };
 
+/* Initializes an empty input. */
 void input_init(struct input *input);
+
+/* Frees the input's memory. */
 void input_fini(struct input *input);
-/* Empties `arena` for the next one. */
+/* Resets `arena` for a new input, preserving memory that results may borrow. */
 void input_begin(struct input *input);
-/* Reads the next one, as much of it as the last query has needed. */
+/* Decodes a new input, projected for the last query if possible. */
 MUST_CHECK enum err input_read(struct input *input, enum input_format format,
     struct str bytes, struct value *ret, struct diag *diag);
-/* The next one comes from elsewhere. */
+/* Discards the encoded input, because the application supplies a value instead. */
 void input_forget(struct input *input);
-/* Makes that of `eval`, which is the last one, enough for a query, and gives it its slots. */
+/* Prepares `eval` for a query, decoding the input in full if it was projected
+ * for another one. */
 void input_renew(struct input *input, struct input_reads *reads,
     struct rego_eval *eval);
 
-/* -- slots.c ------------------------------------------------------------------ */
+/* -- Input slots (input_slots.c) -- */
 
-/* Is there a value, or undefined, for each slot, and of its type? */
+/* Returns true if there is one value per slot, each undefined or of the slot's type. */
 bool slots_fit(const struct regent_slots *slots,
     const struct regent_value *values, size_t n);
-/* The input that the values make; it borrows them and the slots' names. */
+/* Builds the input document. It borrows the values and the slots' names. */
 struct value slots_value(struct arena *arena, const struct regent_slots *slots,
     const struct regent_value *values);

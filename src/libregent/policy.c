@@ -1,9 +1,10 @@
-/* Policies and queries of applications, and builtins that they bring. */
+/* The public API for compiling policies, preparing queries and registering
+ * custom builtins. */
 
 #include "opa/bundle/bundle.h"
 #include "libregent/internal.h"
 
-/* -- builtins ----------------------------------------------------------------- */
+/* -- Custom builtins -- */
 
 struct regent_builtin_call {
 	const struct rego_host_call *host;
@@ -58,7 +59,7 @@ copy_text(struct arena *arena, const char *text)
 }
 
 static MUST_CHECK enum err
-refuse_builtin(const struct regent_builtin *builtin, struct diag *diag)
+invalid_builtin(const struct regent_builtin *builtin, struct diag *diag)
 {
 	return err_set(diag, ERR_INVAL, "builtin %s cannot be used: it needs a "
 	    "name of its own such as acme.lookup, a function, at most %d "
@@ -67,10 +68,9 @@ refuse_builtin(const struct regent_builtin *builtin, struct diag *diag)
 	    REGENT_BUILTIN_ARGS_MAX);
 }
 
-/* The engine's table of the application's builtins. The copies live in the arena,
- * which is the policy's. */
+/* Validates the application's builtins and copies them into the policy's arena. */
 static MUST_CHECK enum err
-take_builtins(struct arena *arena, const struct regent_policy_options *from,
+copy_builtins(struct arena *arena, const struct regent_policy_options *from,
     struct rego_options *to, struct diag *diag)
 {
 	size_t n = from->n_builtins;
@@ -89,34 +89,34 @@ take_builtins(struct arena *arena, const struct regent_policy_options *from,
 			copy_text(arena, copies[i].type), call_builtin,
 			&copies[i] };
 		if (copies[i].call == NULL || !rego_builtin_fits(&own[i]))
-			return refuse_builtin(&copies[i], diag);
+			return invalid_builtin(&copies[i], diag);
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(own[k].name, own[i].name) == 0)
-				return err_set(diag, ERR_INVAL, "there are two "
-				    "builtins %s", own[i].name);
+				return err_set(diag, ERR_INVAL, "duplicate "
+				    "builtin %s", own[i].name);
 	}
 	to->builtins = own;
 	to->n_builtins = n;
 	return OK;
 }
 
-/* -- policies ----------------------------------------------------------------- */
+/* -- Policies -- */
 
-/* A policy that is being made. */
-struct making {
-	struct arena *arena; /* of the policy */
+/* The state of a policy under construction. */
+struct policy_builder {
+	struct arena *arena; /* Becomes the policy's arena. */
 	struct regent_policy_options options;
-	struct rego_options how;
+	struct rego_options compile_options;
 	const struct rego_source *sources;
 	size_t n_sources;
 	struct value data;
-	const struct bundle *bundle; /* that it comes from, or NULL */
+	const struct bundle *bundle; /* The source bundle, or NULL. */
 	struct regent_errors **errors;
 };
 
 static MUST_CHECK enum err
-take_options(struct making *making, const struct regent_policy_options *options,
-    struct diag *diag)
+apply_options(struct policy_builder *builder,
+    const struct regent_policy_options *options, struct diag *diag)
 {
 	struct value data;
 	enum err e;
@@ -125,35 +125,37 @@ take_options(struct making *making, const struct regent_policy_options *options,
 		if (options->size != sizeof(*options))
 			return err_set(diag, ERR_INVAL, "the options' size must "
 			    "be sizeof(struct regent_policy_options)");
-		making->options = *options;
+		builder->options = *options;
 	}
-	data = value_in(making->options.data);
+	data = value_in(builder->options.data);
 	if (value_defined(data) && data.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
 		    "the options' data must be an object");
-	e = take_builtins(making->arena, &making->options, &making->how, diag);
+	e = copy_builtins(builder->arena, &builder->options,
+	    &builder->compile_options, diag);
 	if (e != OK)
 		return e;
-	making->data = value_defined(data) ?
-	    value_copy(making->arena, data) : value_object_from(NULL, 0);
-	making->how.strict = making->options.strict;
-	making->how.print = making->options.print;
-	making->how.errors_max = making->options.errors_max;
+	builder->data = value_defined(data) ?
+	    value_copy(builder->arena, data) : value_object_from(NULL, 0);
+	builder->compile_options.strict = builder->options.strict;
+	builder->compile_options.print = builder->options.print;
+	builder->compile_options.errors_max = builder->options.errors_max;
 	return OK;
 }
 
-/* REGENT_INVALID, and nothing to free, where the options cannot be used. */
+/* Returns REGENT_INVALID for invalid options, leaving nothing to free. */
 static enum regent_status
-making_init(struct making *making, const struct regent_policy_options *options,
-    struct regent_errors **errors)
+builder_init(struct policy_builder *builder,
+    const struct regent_policy_options *options, struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
 
-	*making = (struct making){ .arena = arena_new(), .errors = errors };
-	if (take_options(making, options, &diag) == OK)
+	*builder = (struct policy_builder){ .arena = arena_new(),
+		.errors = errors };
+	if (apply_options(builder, options, &diag) == OK)
 		return REGENT_OK;
 	errors_give_diag(&diag, NULL, errors);
-	arena_free(making->arena);
+	arena_free(builder->arena);
 	return REGENT_INVALID;
 }
 
@@ -172,41 +174,41 @@ check_roots(const struct bundle *bundle, const struct rego_policy *policy,
 }
 
 static enum regent_status
-making_fail(struct making *making, enum err e, const struct diag *diag,
+builder_fail(struct policy_builder *builder, enum err e, const struct diag *diag,
     const char *file)
 {
-	errors_give_diag(diag, file, making->errors);
-	arena_free(making->arena);
+	errors_give_diag(diag, file, builder->errors);
+	arena_free(builder->arena);
 	return e == ERR_IO || e == ERR_NOTFOUND ? REGENT_IO : REGENT_SYNTAX;
 }
 
-/* Compiles; gives the arena to the policy, or frees it. */
+/* Compiles the policy, which takes over the arena. Frees the arena on failure. */
 static enum regent_status
-making_end(struct making *making, struct regent_policy **ret)
+builder_finish(struct policy_builder *builder, struct regent_policy **ret)
 {
-	struct arena *arena = making->arena;
+	struct arena *arena = builder->arena;
 	struct rego_errors errors = { .arena = arena,
-		.limit = making->options.errors_max,
-		.parse_limit = making->options.errors_max != 0 ?
-		    making->options.errors_max : REGO_ERRORS_MAX };
+		.limit = builder->options.errors_max,
+		.parse_limit = builder->options.errors_max != 0 ?
+		    builder->options.errors_max : REGO_ERRORS_MAX };
 	struct regent_policy *policy = arena_zalloc(arena, sizeof(*policy));
 	enum err e;
 
-	making->how.data = making->data;
-	e = rego_compile(making->sources, making->n_sources, &making->how,
-	    &policy->compiled, &errors);
+	builder->compile_options.data = builder->data;
+	e = rego_compile(builder->sources, builder->n_sources,
+	    &builder->compile_options, &policy->compiled, &errors);
 	if (e == OK)
-		e = check_roots(making->bundle, policy->compiled, &errors);
+		e = check_roots(builder->bundle, policy->compiled, &errors);
 	if (e != OK) {
-		errors_give(&errors, making->errors);
+		errors_give(&errors, builder->errors);
 		rego_policy_unref(policy->compiled);
 		arena_free(arena);
 		return REGENT_SYNTAX;
 	}
 	atomic_init(&policy->refs, 1);
 	policy->arena = arena;
-	policy->data = making->data;
-	policy->print = making->options.print;
+	policy->data = builder->data;
+	policy->print = builder->options.print;
 	*ret = policy;
 	return REGENT_OK;
 }
@@ -217,37 +219,37 @@ regent_policy_new(const struct regent_module *modules, size_t n,
     struct regent_errors **errors)
 {
 	struct rego_source *sources;
-	struct making making;
+	struct policy_builder builder;
 
-	if (making_init(&making, options, errors) != REGENT_OK)
+	if (builder_init(&builder, options, errors) != REGENT_OK)
 		return REGENT_INVALID;
-	sources = arena_array(making.arena, n, sizeof(*sources));
+	sources = arena_array(builder.arena, n, sizeof(*sources));
 	for (size_t i = 0; i < n; i++)
 		sources[i] = (struct rego_source){
 			.file = modules[i].file,
 			.text = str_from(modules[i].text, modules[i].len),
-			.version = making.options.v0 ? REGO_V0 : REGO_V1,
+			.version = builder.options.v0 ? REGO_V0 : REGO_V1,
 		};
-	making.sources = sources;
-	making.n_sources = n;
-	return making_end(&making, ret);
+	builder.sources = sources;
+	builder.n_sources = n;
+	return builder_finish(&builder, ret);
 }
 
-/* What a bundle brings besides its tests. Its manifest may say the version of
- * its modules; the options say it only where that is silent. */
+/* Adds a bundle's policies and data, without its tests. A Rego version in the
+ * manifest overrides the options. */
 static void
-take_bundle(struct making *making, const struct bundle *bundle)
+add_bundle(struct policy_builder *builder, const struct bundle *bundle)
 {
-	struct rego_source *sources = arena_memdup(making->arena,
+	struct rego_source *sources = arena_memdup(builder->arena,
 	    bundle->sources, bundle->n_policies * sizeof(*sources));
 
 	for (size_t i = 0; i < bundle->n_policies; i++)
-		if (making->options.v0 && !bundle->version_stated[i])
+		if (builder->options.v0 && !bundle->version_stated[i])
 			sources[i].version = REGO_V0;
-	making->bundle = bundle;
-	making->sources = sources;
-	making->n_sources = bundle->n_policies;
-	making->data = value_merge(making->arena, bundle->data, making->data);
+	builder->bundle = bundle;
+	builder->sources = sources;
+	builder->n_sources = bundle->n_policies;
+	builder->data = value_merge(builder->arena, bundle->data, builder->data);
 }
 
 enum regent_status
@@ -256,18 +258,18 @@ regent_policy_from_bundle(const void *bytes, size_t len,
     struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
-	struct making making;
+	struct policy_builder builder;
 	struct bundle bundle;
 	enum err e;
 
-	if (making_init(&making, options, errors) != REGENT_OK)
+	if (builder_init(&builder, options, errors) != REGENT_OK)
 		return REGENT_INVALID;
-	e = bundle_read_archive(making.arena, str_from(bytes, len), &bundle,
+	e = bundle_read_archive(builder.arena, str_from(bytes, len), &bundle,
 	    &diag);
 	if (e != OK)
-		return making_fail(&making, e, &diag, NULL);
-	take_bundle(&making, &bundle);
-	return making_end(&making, ret);
+		return builder_fail(&builder, e, &diag, NULL);
+	add_bundle(&builder, &bundle);
+	return builder_finish(&builder, ret);
 }
 
 enum regent_status
@@ -276,17 +278,17 @@ regent_policy_open(const char *path,
     struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
-	struct making making;
+	struct policy_builder builder;
 	struct bundle bundle;
 	enum err e;
 
-	if (making_init(&making, options, errors) != REGENT_OK)
+	if (builder_init(&builder, options, errors) != REGENT_OK)
 		return REGENT_INVALID;
-	e = bundle_read_path(making.arena, path, &bundle, &diag);
+	e = bundle_read_path(builder.arena, path, &bundle, &diag);
 	if (e != OK)
-		return making_fail(&making, e, &diag, path);
-	take_bundle(&making, &bundle);
-	return making_end(&making, ret);
+		return builder_fail(&builder, e, &diag, path);
+	add_bundle(&builder, &bundle);
+	return builder_finish(&builder, ret);
 }
 
 struct regent_policy *
@@ -306,7 +308,7 @@ regent_policy_free(struct regent_policy *policy)
 	arena_free(policy->arena);
 }
 
-/* -- queries ------------------------------------------------------------------ */
+/* -- Queries -- */
 
 enum regent_status
 regent_query_new(struct regent_policy *policy, const char *text,

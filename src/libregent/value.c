@@ -1,9 +1,9 @@
-/* Values, as applications make and read them. */
+/* The public API for building, encoding and inspecting Rego values. */
 #include <math.h>
 
 #include "libregent/internal.h"
 
-/* -- memories ----------------------------------------------------------------- */
+/* -- Memory -- */
 
 struct regent_memory *
 regent_memory_new(void)
@@ -23,7 +23,7 @@ regent_memory_reset(struct regent_memory *memory)
 	arena_reset(arena_of(memory));
 }
 
-/* -- scalars ------------------------------------------------------------------ */
+/* -- Scalars -- */
 
 struct regent_value
 regent_value_undefined(void)
@@ -86,9 +86,10 @@ regent_value_string(struct regent_memory *memory, const char *text, size_t len,
 	return REGENT_OK;
 }
 
-/* -- collections -------------------------------------------------------------- */
+/* -- Collections -- */
 
-/* A copy of the list that may be sorted; NULL where it cannot be used. */
+/* Returns a mutable copy of the items, or NULL if there are too many or one is
+ * undefined. */
 static struct value *
 copy_items(struct arena *arena, const struct regent_value *items, size_t n)
 {
@@ -156,7 +157,7 @@ regent_value_copy(struct regent_memory *memory, struct regent_value value)
 	return value_out(value_copy(arena_of(memory), value_in(value)));
 }
 
-/* -- texts and bytes ---------------------------------------------------------- */
+/* -- JSON and MessagePack -- */
 
 enum regent_status
 regent_value_from_json(struct regent_memory *memory, const char *text,
@@ -190,9 +191,9 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 	return REGENT_OK;
 }
 
-/* The buffer's bytes in the memory, a NUL behind them. */
+/* Moves the buffer's contents into `memory`, with a terminating NUL. */
 static const char *
-keep(struct regent_memory *memory, struct buf *out, size_t *ret_len)
+move_to_memory(struct regent_memory *memory, struct buf *out, size_t *ret_len)
 {
 	const char *text = arena_strndup(arena_of(memory), out->data, out->len);
 
@@ -212,7 +213,7 @@ regent_value_to_json(struct regent_memory *memory, struct regent_value value,
 	if (!value_defined(v))
 		return NULL;
 	value_to_json(v, JSON_COMPACT, &out);
-	return keep(memory, &out, ret_len);
+	return move_to_memory(memory, &out, ret_len);
 }
 
 const void *
@@ -225,10 +226,10 @@ regent_value_to_msgpack(struct regent_memory *memory, struct regent_value value,
 	if (!value_defined(v))
 		return NULL;
 	value_to_msgpack(v, &out);
-	return keep(memory, &out, ret_len);
+	return move_to_memory(memory, &out, ret_len);
 }
 
-/* -- reading ------------------------------------------------------------------ */
+/* -- Accessors -- */
 
 enum regent_type
 regent_value_type(struct regent_value value)

@@ -1,8 +1,9 @@
-/* The applications' side: check and report.
+/* Lock-free circuit breaker client: checks calls against the agent's
+ * shared-memory table and reports outcomes to its ring.
  *
- * A check of a closed circuit is one load of the circuit's word. Everything else
- * is off that way: every CLIENT_CHECKS checks a thread looks at the clock,
- * whether it is time to look for new files. */
+ * The fast path for a closed circuit reads one table word. Every CLIENT_CHECKS
+ * checks, a thread takes the slow path and reads the clock to see whether a
+ * refresh is due. */
 #include <errno.h>
 #include <pthread.h>
 #include <sched.h>
@@ -14,13 +15,14 @@
 #include "libregent/circuit/client.h"
 
 enum {
-	CLIENT_CHECKS = 128, /* of a thread, between two looks at the clock */
-	READ_TRIES = 1000, /* of a slot that changes meanwhile */
-	CLAIM_TRIES = 1000, /* of a permit that others take meanwhile */
-	OWN_AFTER = 16, /* calls in a tick: then a thread takes its own word */
+	CLIENT_CHECKS = 128, /* Fast checks between clock reads, per thread. */
+	READ_TRIES = 1000, /* Retries while a slot is being written. */
+	CLAIM_TRIES = 1000, /* Retries when contending for a permit. */
+	OWN_AFTER = 16, /* Calls per tick before a thread claims a counter. */
 };
 
-/* The model makes it one instruction; libregent needs little of it. */
+/* The initial-exec TLS model makes an access one instruction. Static TLS space
+ * is scarce, so keep these variables small. */
 static __thread unsigned checks_left __attribute__((tls_model("initial-exec")));
 
 int64_t
@@ -32,15 +34,15 @@ client_now_ns(void)
 	return (int64_t)ts.tv_sec * NS_PER_S + ts.tv_nsec;
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* -- Reading the table -- */
 
 bool
 client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
     struct client_slot *ret, char *settings)
 {
-	uint64_t where = atomic_load_explicit(&circuit->where,
+	uint64_t location = atomic_load_explicit(&circuit->where,
 	    memory_order_relaxed);
-	const struct circuit_slot *slot = &circuit->table->slots[where >> 16];
+	const struct circuit_slot *slot = &circuit->table->slots[location >> 16];
 	uint64_t word = atomic_load_explicit(&slot->word,
 	    memory_order_acquire), again;
 	unsigned tries;
@@ -50,7 +52,7 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
 
 		ret->mark = mark_unpack(word);
 		if (!ret->mark.used ||
-		    ret->mark.incarnation != (where & 0xffff))
+		    ret->mark.incarnation != (location & 0xffff))
 			return false;
 		copy = &slot->copies[ret->mark.copy];
 		words_load(copy->numbers, CIRCUIT__NUMBERS, ret->numbers);
@@ -62,15 +64,15 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
 			break;
 		word = again;
 	}
-	/* So many changes at once: the state is right, its details are of no
-	 * state in particular. */
-	*ret_slot = (unsigned)(where >> 16);
+	/* If the retries ran out, the state is valid but its details may be torn. */
+	*ret_slot = (unsigned)(location >> 16);
 	return true;
 }
 
-/* Does a state hold that is not confirmed by anybody? */
+/* Returns true if the agent's heartbeat and the state have both expired. The
+ * circuit then fails open. */
 static bool
-has_lapsed(const struct regent_circuit *circuit, const struct client_slot *slot,
+has_expired(const struct regent_circuit *circuit, const struct client_slot *slot,
     int64_t now_ns)
 {
 	int64_t alive = (int64_t)atomic_load_explicit(
@@ -88,17 +90,17 @@ retry_ms(const struct client_slot *slot, int64_t now_ns)
 	return retry > now_ns ? (retry - now_ns - 1) / NS_PER_MS + 1 : 0;
 }
 
-/* -- writing ---------------------------------------------------------------- */
+/* -- Writing to the ring -- */
 
 static unsigned
-cpu_here(void)
+current_cpu(void)
 {
 	int cpu = sched_getcpu();
 
 	return cpu < 0 ? 0 : (unsigned)cpu;
 }
 
-/* Adds one to the word of this kind, or takes a free one. */
+/* Increments the counter for `key` or claims a free one, by linear probing. */
 static bool
 lane_add(struct circuit_lane *lane, uint64_t key)
 {
@@ -110,7 +112,7 @@ lane_add(struct circuit_lane *lane, uint64_t key)
 		bool mine = old == 0 || (old ^ key) >> RING_COUNT_BITS == 0;
 
 		if (mine && (old & RING_COUNT_MAX) != RING_COUNT_MAX) {
-			/* Where it fails `old` is what stands there now. */
+			/* A failed exchange reloads `old`. */
 			if (atomic_compare_exchange_strong_explicit(word, &old,
 			    (old == 0 ? key : old) + 1, memory_order_acq_rel,
 			    memory_order_relaxed))
@@ -132,8 +134,8 @@ client_push(struct regent_circuit *circuit, uint64_t key)
 	struct circuit_lane *lane;
 
 	if (lanes != 0) {
-		/* One that moves to another processor now still has one. */
-		lane = &circuit->ring->lanes[cpu_here() % lanes];
+		/* Migrating to another CPU here is harmless; any lane is correct. */
+		lane = &circuit->ring->lanes[current_cpu() % lanes];
 		if (lane_add(lane, key))
 			return true;
 		atomic_fetch_add_explicit(&lane->dropped, 1,
@@ -143,32 +145,31 @@ client_push(struct regent_circuit *circuit, uint64_t key)
 	return false;
 }
 
-/* The word that this thread has for calls that it lets through; its child after a
- * fork takes another one. */
+/* This thread's private counter of admitted calls. A forked child claims a new one. */
 static __thread struct {
 	const struct regent_circuit *circuit;
-	uint64_t value; /* as it was written last */
+	uint64_t value; /* The last value written. */
 	unsigned lane, word;
-	unsigned tick, n; /* calls that this thread let through in this tick */
+	unsigned tick, n; /* Calls admitted in this tick. */
 } own __attribute__((tls_model("initial-exec")));
 static pthread_once_t own_once = PTHREAD_ONCE_INIT;
 
 static void
-own_forget(void)
+own_reset(void)
 {
 	own.circuit = NULL;
 	own.n = 0;
 }
 
 static void
-own_watch(void)
+register_fork_handler(void)
 {
-	IGNORE_RESULT(pthread_atfork(NULL, NULL, own_forget));
+	IGNORE_RESULT(pthread_atfork(NULL, NULL, own_reset));
 }
 
-/* Takes a free word; false where none is near. */
+/* Claims a free private counter. Returns false if probing finds none. */
 static bool
-own_take(struct regent_circuit *circuit, unsigned lane, uint64_t key)
+own_claim(struct regent_circuit *circuit, unsigned lane, uint64_t key)
 {
 	unsigned at = report_place(key) & (RING_OWNS - 1), tries;
 
@@ -188,38 +189,39 @@ own_take(struct regent_circuit *circuit, unsigned lane, uint64_t key)
 	return false;
 }
 
-/* Where it is dropped only its end is known. */
+/* Counts an admission in the shared lane. If that fails, only the call's end is
+ * reported. */
 static __attribute__((noinline)) void
-let_slowly(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *answer)
+count_admitted_slow(struct regent_circuit *circuit,
+    const struct regent_circuit_answer *decision)
 {
 	unsigned lanes = atomic_load(&circuit->lanes), lane;
 
 	if (lanes == 0)
 		return;
-	if (own.tick != answer->began)
+	if (own.tick != decision->began)
 		own.n = 0;
-	own.tick = answer->began;
-	lane = cpu_here() % lanes;
-	if (++own.n == OWN_AFTER && own_take(circuit, lane, report_key(
-	    answer->ticket, answer->began, RING_BEGAN, 0)))
+	own.tick = decision->began;
+	lane = current_cpu() % lanes;
+	if (++own.n == OWN_AFTER && own_claim(circuit, lane, report_key(
+	    decision->ticket, decision->began, RING_BEGAN, 0)))
 		return;
 	IGNORE_RESULT(lane_add(&circuit->ring->lanes[lane],
-	    report_key(answer->ticket, answer->began, RING_BEGAN, 0)));
+	    report_key(decision->ticket, decision->began, RING_BEGAN, 0)));
 }
 
 static inline void
-let_through(struct regent_circuit *circuit,
-    struct regent_circuit_answer *answer)
+count_admitted(struct regent_circuit *circuit,
+    struct regent_circuit_answer *decision)
 {
 	uint64_t key;
 
-	answer->began = (uint16_t)(atomic_load_explicit(
+	decision->began = (uint16_t)(atomic_load_explicit(
 	    &circuit->table->head.alive_ns, memory_order_relaxed) >>
 	    CIRCUIT_TICK_SHIFT & (CIRCUIT_TICKS - 1));
-	key = report_key(answer->ticket, answer->began, RING_BEGAN, 0);
+	key = report_key(decision->ticket, decision->began, RING_BEGAN, 0);
 	if (own.circuit != circuit || (own.value ^ key) >= RING_COUNT_MAX) {
-		let_slowly(circuit, answer);
+		count_admitted_slow(circuit, decision);
 		return;
 	}
 	own.value++;
@@ -227,11 +229,11 @@ let_through(struct regent_circuit *circuit,
 	    own.value, memory_order_release);
 }
 
-/* -- may I call? ---------------------------------------------------------- */
+/* -- Checking -- */
 
-/* One of the permits that this user was given. */
+/* Claims one of this user's probe permits. */
 static bool
-claim(struct regent_circuit *circuit, unsigned at, unsigned stamp)
+claim_permit(struct regent_circuit *circuit, unsigned at, unsigned stamp)
 {
 	circuit_word *word = &circuit->ring->permits[at];
 	uint64_t old;
@@ -253,21 +255,21 @@ claim(struct regent_circuit *circuit, unsigned at, unsigned stamp)
 	return false;
 }
 
-/* Is this call one of the share that passes? */
+/* Returns true if the call is in the admitted fraction. */
 static bool
 is_in_share(struct regent_circuit *circuit, unsigned at,
     const struct client_slot *slot, struct str caller)
 {
-	uint64_t place = caller.len != 0 ?
+	uint64_t position = caller.len != 0 ?
 	    circuit_place_of(slot->numbers[CIRCUIT_SEED], caller) :
 	    circuit_place_at(atomic_fetch_add_explicit(
 	    &circuit->ring->turns[at], 1, memory_order_relaxed));
 
-	return place < slot->numbers[CIRCUIT_SHARE];
+	return position < slot->numbers[CIRCUIT_SHARE];
 }
 
 static enum regent_circuit_state
-state_of(const struct circuit_mark *mark)
+public_state(const struct circuit_mark *mark)
 {
 	switch (mark->state) {
 	case CIRCUIT_OPEN:
@@ -280,37 +282,38 @@ state_of(const struct circuit_mark *mark)
 }
 
 static void
-deny(struct regent_circuit_answer *answer, const char *reason)
+deny(struct regent_circuit_answer *decision, const char *reason)
 {
-	answer->allow = false;
-	IGNORE_RESULT(snprintf(answer->reason, sizeof(answer->reason), "%s", reason));
+	decision->allow = false;
+	IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s",
+	    reason));
 }
 
-/* One that is neither closed nor lapsed. */
+/* Decides a call for a circuit that is open or half-open. */
 static void
-check_denying(struct regent_circuit *circuit, unsigned at,
+check_not_closed(struct regent_circuit *circuit, unsigned at,
     const struct client_slot *slot, struct str caller,
-    struct regent_circuit_answer *answer)
+    struct regent_circuit_answer *decision)
 {
-	if (answer->mode == REGENT_CIRCUIT_FORCED_OPEN) {
-		deny(answer, "forced open");
+	if (decision->mode == REGENT_CIRCUIT_FORCED_OPEN) {
+		deny(decision, "forced open");
 	} else if (slot->numbers[CIRCUIT_SHARE] != 0) {
 		if (!is_in_share(circuit, at, slot, caller))
-			deny(answer, CIRCUIT_SHARE_REASON);
+			deny(decision, CIRCUIT_SHARE_REASON);
 	} else if (slot->numbers[CIRCUIT_PERMITS] != 0 &&
-	    claim(circuit, at, slot->mark.stamp)) {
-		answer->probe = true;
-		answer->ticket |= TICKET_PROBE;
+	    claim_permit(circuit, at, slot->mark.stamp)) {
+		decision->probe = true;
+		decision->ticket |= TICKET_PROBE;
 	} else {
-		deny(answer, answer->state == REGENT_CIRCUIT_OPEN ?
+		deny(decision, decision->state == REGENT_CIRCUIT_OPEN ?
 		    "the circuit is open" : "only probes are let through");
 	}
 }
 
-/* Of a circuit that is not simply closed, or where it is time to look. */
+/* The slow path, for a circuit that is not closed or when a refresh may be due. */
 bool
 client_check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *answer)
+    struct regent_circuit_answer *decision)
 {
 	int64_t now_ns = client_now_ns();
 	struct client_slot slot;
@@ -318,89 +321,89 @@ client_check(struct regent_circuit *circuit, struct str caller,
 
 	checks_left = CLIENT_CHECKS;
 	client_renew(circuit, now_ns);
-	*answer = (struct regent_circuit_answer){ .allow = true };
+	*decision = (struct regent_circuit_answer){ .allow = true };
 	if (!client_read_slot(circuit, &at, &slot, NULL))
 		return true;
-	answer->state = state_of(&slot.mark);
-	answer->mode = (enum regent_circuit_mode)slot.mark.mode;
-	answer->ticket = ticket_pack(at, slot.mark.stamp, false);
-	if (answer->state == REGENT_CIRCUIT_CLOSED)
+	decision->state = public_state(&slot.mark);
+	decision->mode = (enum regent_circuit_mode)slot.mark.mode;
+	decision->ticket = ticket_pack(at, slot.mark.stamp, false);
+	if (decision->state == REGENT_CIRCUIT_CLOSED)
 		return true;
-	if (has_lapsed(circuit, &slot, now_ns)) {
-		answer->state = REGENT_CIRCUIT_CLOSED;
+	if (has_expired(circuit, &slot, now_ns)) {
+		decision->state = REGENT_CIRCUIT_CLOSED;
 		return true;
 	}
-	check_denying(circuit, at, &slot, caller, answer);
-	if (!answer->allow)
-		answer->retry_after_ms = retry_ms(&slot, now_ns);
-	return answer->allow;
+	check_not_closed(circuit, at, &slot, caller, decision);
+	if (!decision->allow)
+		decision->retry_after_ms = retry_ms(&slot, now_ns);
+	return decision->allow;
 }
 
 void
 client_tell(struct regent_circuit *circuit,
-    struct regent_circuit_answer *answer)
+    struct regent_circuit_answer *decision)
 {
-	if ((answer->ticket & TICKET_VALID) == 0)
-		return; /* nobody knows the circuit */
-	if (answer->allow)
-		let_through(circuit, answer);
+	if ((decision->ticket & TICKET_VALID) == 0)
+		return; /* The circuit is unknown. */
+	if (decision->allow)
+		count_admitted(circuit, decision);
 	else
 		IGNORE_RESULT(client_push(circuit,
-		    report_key(answer->ticket, 0, RING_DENIED, 0)));
+		    report_key(decision->ticket, 0, RING_DENIED, 0)));
 }
 
 static __attribute__((noinline)) bool
-check_slowly(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *answer)
+check_slow(struct regent_circuit *circuit, struct str caller,
+    struct regent_circuit_answer *decision)
 {
-	IGNORE_RESULT(client_check(circuit, caller, answer));
-	client_tell(circuit, answer);
-	return answer->allow;
+	IGNORE_RESULT(client_check(circuit, caller, decision));
+	client_tell(circuit, decision);
+	return decision->allow;
 }
 
 static inline bool
 check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *answer)
+    struct regent_circuit_answer *decision)
 {
-	uint64_t where = atomic_load_explicit(&circuit->where,
+	uint64_t location = atomic_load_explicit(&circuit->where,
 	    memory_order_relaxed);
 	uint64_t word = atomic_load_explicit(
-	    &circuit->table->slots[where >> 16].word, memory_order_relaxed);
+	    &circuit->table->slots[location >> 16].word, memory_order_relaxed);
 
 	if (__builtin_expect((word & MARK_IS_MASK) !=
-	    MARK_IS_CLOSED(where & 0xffff) || checks_left == 0, 0))
-		return check_slowly(circuit, caller, answer);
+	    MARK_IS_CLOSED(location & 0xffff) || checks_left == 0, 0))
+		return check_slow(circuit, caller, decision);
 	checks_left--;
-	answer->allow = true;
-	answer->probe = false;
-	answer->state = REGENT_CIRCUIT_CLOSED;
-	answer->mode = (enum regent_circuit_mode)MARK_MODE(word);
-	answer->retry_after_ms = 0;
-	answer->ticket = ticket_pack((unsigned)(where >> 16), MARK_STAMP(word),
+	decision->allow = true;
+	decision->probe = false;
+	decision->state = REGENT_CIRCUIT_CLOSED;
+	decision->mode = (enum regent_circuit_mode)MARK_MODE(word);
+	decision->retry_after_ms = 0;
+	decision->ticket = ticket_pack((unsigned)(location >> 16), MARK_STAMP(word),
 	    false);
-	answer->reason[0] = '\0';
-	let_through(circuit, answer);
+	decision->reason[0] = '\0';
+	count_admitted(circuit, decision);
 	return true;
 }
 
 CLIENT_EXPORT bool
 regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_answer *answer)
+    struct regent_circuit_answer *decision)
 {
-	return check(circuit, str_from("", 0), answer);
+	return check(circuit, str_from("", 0), decision);
 }
 
 CLIENT_EXPORT bool
 regent_circuit_check_for(struct regent_circuit *circuit, const char *caller,
-    size_t len, struct regent_circuit_answer *answer)
+    size_t len, struct regent_circuit_answer *decision)
 {
-	return check(circuit, str_from(caller, len), answer);
+	return check(circuit, str_from(caller, len), decision);
 }
 
-/* -- how did it end? ------------------------------------------------------ */
+/* -- Reporting -- */
 
 static enum ring_kind
-kind_of(unsigned call)
+outcome_kind(unsigned call)
 {
 	if ((call & REGENT_CALL_NEUTRAL) != 0)
 		return RING_NEUTRAL;
@@ -413,19 +416,20 @@ kind_of(unsigned call)
 
 CLIENT_EXPORT bool
 regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *answer, unsigned call,
+    const struct regent_circuit_answer *decision, unsigned call,
     int64_t latency_ns)
 {
 	unsigned latency = latency_ns < 0 ? 0 :
 	    latency_bucket((uint64_t)latency_ns) + 1;
 
-	if ((answer->ticket & TICKET_VALID) == 0)
-		return false; /* nobody knows the circuit */
+	if ((decision->ticket & TICKET_VALID) == 0)
+		return false; /* The circuit is unknown. */
 	return client_push(circuit,
-	    report_key(answer->ticket, answer->began, kind_of(call), latency));
+	    report_key(decision->ticket, decision->began, outcome_kind(call),
+		latency));
 }
 
-/* -- the rest ------------------------------------------------------------- */
+/* -- Status and lifecycle -- */
 
 CLIENT_EXPORT void
 regent_circuit_look(struct regent_circuit *circuit,
@@ -440,7 +444,7 @@ regent_circuit_look(struct regent_circuit *circuit,
 	status.agent_lives = now_ns <=
 	    (int64_t)atomic_load(&circuit->table->head.alive_ns);
 	if (client_read_slot(circuit, &at, &slot, status.settings)) {
-		status.state = state_of(&slot.mark);
+		status.state = public_state(&slot.mark);
 		status.mode = (enum regent_circuit_mode)slot.mark.mode;
 		status.generation = slot.numbers[CIRCUIT_GENERATION];
 		status.permits = (uint32_t)slot.numbers[CIRCUIT_PERMITS];
@@ -448,7 +452,7 @@ regent_circuit_look(struct regent_circuit *circuit,
 		words_load(circuit->table->slots[at].name,
 		    CIRCUIT_NAME_SIZE / 8, status.name);
 		if (status.state != REGENT_CIRCUIT_CLOSED &&
-		    has_lapsed(circuit, &slot, now_ns))
+		    has_expired(circuit, &slot, now_ns))
 			status.state = REGENT_CIRCUIT_CLOSED;
 	}
 	status.name[REGENT_CIRCUIT_NAME_MAX] = '\0';
@@ -482,7 +486,7 @@ regent_circuit_open(const char *dir, const char *name,
 		mem_free(circuit);
 		return e;
 	}
-	IGNORE_RESULT(pthread_once(&own_once, own_watch));
+	IGNORE_RESULT(pthread_once(&own_once, register_fork_handler));
 	circuit->dir = mem_strdup(dir);
 	circuit->name = mem_memdup0(name, len);
 	client_renew(circuit, client_now_ns());

@@ -1,5 +1,6 @@
-/* What the files of the applications' side share. They use no more of base than
- * memory and strings, because they are linked into other people's programs. */
+/* Internals of the shared-memory circuit breaker client. It is linked into
+ * applications, so it uses only the memory and string helpers of base. All
+ * functions except client_map() and client_unmap() are thread-safe. */
 #pragma once
 
 #include <sys/types.h>
@@ -11,63 +12,65 @@
 #define CLIENT_EXPORT __attribute__((visibility("default")))
 
 enum {
-	CLIENT_RENEW_MS = 1000, /* from one look for new files to the next */
-	CLIENT_IDLE_MAX = 8, /* connections that wait for a question */
+	CLIENT_RENEW_MS = 1000, /* Interval between checks for new files. */
+	CLIENT_IDLE_MAX = 8, /* Pooled idle connections. */
 };
 
-struct client_file { /* which one is mapped; 0, 0 = none */
+struct client_file { /* The mapped file; zero if none. */
 	dev_t dev;
 	ino_t ino;
 };
 
 struct regent_circuit {
-	/* The addresses stay the same until the end: another file is mapped
-	 * over the one before, so that readers need no lock. Where there is no
-	 * file there are zeros. */
+	/* These addresses never change. A new file is mapped over the old one,
+	 * so readers need no lock. Without a file they hold zero pages. */
 	const struct circuit_table_map *table;
 	struct circuit_ring_map *ring;
-	circuit_word where; /* slot << 16 | incarnation; 0 = not found */
-	_Atomic unsigned lanes; /* of the ring; 0 = there is none */
-	char pad[64]; /* what is written has its own line */
+	circuit_word where; /* slot << 16 | incarnation; 0 if not found. */
+	_Atomic unsigned lanes; /* Ring lanes; 0 without a ring. */
+	char pad[64]; /* Prevents false sharing with the fields below. */
 	circuit_word dropped;
-	_Atomic int64_t renew_ns; /* monotonic: the next look */
-	_Atomic pid_t renewer; /* the process that looks, 0 = none does */
+	_Atomic int64_t renew_ns; /* Monotonic time of the next refresh. */
+	_Atomic pid_t renewer; /* The refreshing process, or 0. */
 	struct client_file table_file, ring_file;
 	char *dir, *name;
-	_Atomic int idle[CLIENT_IDLE_MAX]; /* descriptor + 1 */
-	_Atomic pid_t idle_owner; /* the process whose connections they are */
+	_Atomic int idle[CLIENT_IDLE_MAX]; /* Descriptor + 1; 0 if empty. */
+	_Atomic pid_t idle_owner; /* The process that owns the connections. */
 };
 
-/* Coarse: a few milliseconds late, and cheap. */
+/* Returns the coarse monotonic clock, which is cheap but a few milliseconds late. */
 int64_t client_now_ns(void);
 
-/* The files are there, and the name has its place in the table? If it is time to
- * look, and nobody does. */
+/* Remaps the table and ring and finds the circuit's slot, if a refresh is due
+ * and no other thread is doing one. Preserves errno. */
 void client_renew(struct regent_circuit *circuit, int64_t now_ns);
-/* Reserves the addresses: 0 or an error number. */
+/* Reserves the address ranges. Returns 0 or an errno value. */
 int client_map(struct regent_circuit *circuit);
+
+/* Releases the address ranges. */
 void client_unmap(struct regent_circuit *circuit);
 
-/* A slot, read whole. */
+/* A consistent copy of a table slot. */
 struct client_slot {
 	struct circuit_mark mark;
 	uint64_t numbers[CIRCUIT__NUMBERS];
 };
-/* False where the circuit is not in the table. `settings` may be NULL. */
+/* Reads the circuit's slot with a seqlock-style retry. Returns false if it is
+ * not in the table. `settings` may be NULL. */
 bool client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
     struct client_slot *ret, char *settings);
 
-/* Counts one outcome in the ring; false: dropped. */
+/* Counts one outcome in the ring. Returns false if it was dropped. */
 bool client_push(struct regent_circuit *circuit, uint64_t key);
 
-/* Tells the agent of an instance's circuit that is not in the table yet; does not
- * wait for an answer. */
+/* Requests a per-instance circuit that is not in the table yet, without waiting
+ * for the agent's response. */
 void client_announce(struct regent_circuit *circuit);
 
-/* Counts a call that `answer` lets through or denies. */
+/* Counts the admission or rejection in `decision`. */
 void client_tell(struct regent_circuit *circuit,
-    struct regent_circuit_answer *answer);
+    struct regent_circuit_answer *decision);
 
-/* The whole check, without that count. `caller` may be empty. */
+/* Performs a full check without counting it. `caller` may be empty. */
 bool client_check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *answer);
+    struct regent_circuit_answer *decision);

@@ -1,6 +1,6 @@
-/* Asking the policy about one request: one HTTP exchange on the agent's socket,
- * with a deadline. Connections are kept for the next question. Whatever goes
- * wrong is no answer, and the table's stands. */
+/* Per-request policy check: one HTTP exchange with a deadline over the agent's
+ * Unix socket, using a connection pool. On any failure the table's decision
+ * applies. */
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -19,16 +19,16 @@
 #include "libregent/circuit/response_parser.h"
 
 enum {
-	HEAD_MAX = 2048, /* bytes of a request's head */
-	ANSWER_MAX = 16384, /* bytes of an answer */
+	HEAD_MAX = 2048, /* Bytes of the request headers. */
+	RESPONSE_MAX = 16384, /* Bytes of a response. */
 	STATUS_OK = 200,
 };
 
-struct question {
+struct policy_request {
 	int64_t deadline_ns;
 	char head[HEAD_MAX];
 	size_t head_len;
-	struct str body; /* as the caller gave it */
+	struct str body; /* The caller's JSON. */
 };
 
 static int64_t
@@ -40,16 +40,16 @@ now_ns(void)
 	return (int64_t)ts.tv_sec * NS_PER_S + ts.tv_nsec;
 }
 
-/* -- connections ---------------------------------------------------------- */
+/* -- Connection pool -- */
 
 static int
-idle_take(struct regent_circuit *circuit)
+pool_acquire(struct regent_circuit *circuit)
 {
 	pid_t self = getpid(), owner = atomic_load(&circuit->idle_owner);
 	unsigned i;
 
-	/* What the parent of a fork opened is the parent's. The first one to
-	 * see it forgets them all. */
+	/* Connections inherited across fork() belong to the parent. The first
+	 * thread to notice closes them. */
 	if (owner != self &&
 	    atomic_compare_exchange_strong(&circuit->idle_owner, &owner, self))
 		for (i = 0; i < CLIENT_IDLE_MAX; i++) {
@@ -68,7 +68,7 @@ idle_take(struct regent_circuit *circuit)
 }
 
 static void
-idle_give(struct regent_circuit *circuit, int fd)
+pool_release(struct regent_circuit *circuit, int fd)
 {
 	unsigned i;
 
@@ -102,9 +102,9 @@ open_socket(const struct regent_circuit *circuit)
 	return fd;
 }
 
-/* -- one exchange --------------------------------------------------------- */
+/* -- HTTP exchange -- */
 
-/* Waits until the descriptor is ready; false at the deadline. */
+/* Waits until the descriptor is ready. Returns false at the deadline. */
 static bool
 wait_for(int fd, short events, int64_t deadline_ns)
 {
@@ -126,41 +126,41 @@ wait_for(int fd, short events, int64_t deadline_ns)
 }
 
 static struct iovec
-piece(const char *p, size_t len)
+chunk(const char *p, size_t len)
 {
 	return (struct iovec){ (void *)(uintptr_t)p, len };
 }
 
-/* In one piece where it fits, so that the agent wakes up once. */
+/* Sends all chunks, in one system call if possible, so that the agent wakes up once. */
 static bool
-send_all(int fd, struct iovec *pieces, size_t n, int64_t deadline_ns)
+send_all(int fd, struct iovec *chunks, size_t n, int64_t deadline_ns)
 {
 	while (n > 0) {
-		struct msghdr message = { .msg_iov = pieces, .msg_iovlen = n };
+		struct msghdr message = { .msg_iov = chunks, .msg_iovlen = n };
 		ssize_t sent = sendmsg(fd, &message, MSG_NOSIGNAL);
 
 		if (sent < 0 && errno != EINTR && errno != EAGAIN)
 			return false;
 		if (sent < 0 && !wait_for(fd, POLLOUT, deadline_ns))
 			return false;
-		for (; n > 0 && sent >= (ssize_t)pieces->iov_len; n--)
-			sent -= (ssize_t)(pieces++)->iov_len;
+		for (; n > 0 && sent >= (ssize_t)chunks->iov_len; n--)
+			sent -= (ssize_t)(chunks++)->iov_len;
 		if (n > 0 && sent > 0) {
-			pieces->iov_base = (char *)pieces->iov_base + sent;
-			pieces->iov_len -= (size_t)sent;
+			chunks->iov_base = (char *)chunks->iov_base + sent;
+			chunks->iov_len -= (size_t)sent;
 		}
 	}
 	return true;
 }
 
-struct answer_bytes {
-	char text[ANSWER_MAX + 1]; /* ends with a NUL */
+struct raw_response {
+	char text[RESPONSE_MAX + 1]; /* NUL-terminated. */
 	size_t len;
-	struct str body; /* in `text`, when it is whole */
-	bool keep; /* the connection may be used again */
+	struct str body; /* Points into `text`. */
+	bool keep; /* The connection can be reused. */
 };
 
-/* The value of a header line, or NULL; `head` ends with a NUL. */
+/* Returns a header's value, or NULL. `head` is NUL-terminated. */
 static const char *
 header(const char *head, const char *name)
 {
@@ -175,71 +175,72 @@ header(const char *head, const char *name)
 	return NULL;
 }
 
-/* Is the answer whole? Negative: it is not one that can be read. */
+/* Returns 1 if the response is complete, 0 if more is needed, and -1 if it is
+ * invalid. */
 static int
-answer_whole(struct answer_bytes *answer)
+response_is_complete(struct raw_response *response)
 {
-	char *end = strstr(answer->text, "\r\n\r\n");
+	char *end = strstr(response->text, "\r\n\r\n");
 	const char *length, *connection;
 	unsigned long len;
 
 	if (end == NULL)
-		return answer->len < ANSWER_MAX ? 0 : -1;
-	end[2] = '\0'; /* the head ends here */
-	length = header(answer->text, "Content-Length");
-	connection = header(answer->text, "Connection");
-	answer->keep = connection == NULL ||
+		return response->len < RESPONSE_MAX ? 0 : -1;
+	end[2] = '\0'; /* Terminate the headers temporarily. */
+	length = header(response->text, "Content-Length");
+	connection = header(response->text, "Connection");
+	response->keep = connection == NULL ||
 	    strncasecmp(connection, "close", 5) != 0;
-	len = length == NULL ? ANSWER_MAX : strtoul(length, NULL, 10);
+	len = length == NULL ? RESPONSE_MAX : strtoul(length, NULL, 10);
 	end[2] = '\r';
-	answer->body = str_from(end + 4,
-	    answer->len - (size_t)(end + 4 - answer->text));
-	if (len >= ANSWER_MAX || answer->body.len > len ||
-	    strncmp(answer->text, "HTTP/1.1 ", 9) != 0)
+	response->body = str_from(end + 4,
+	    response->len - (size_t)(end + 4 - response->text));
+	if (len >= RESPONSE_MAX || response->body.len > len ||
+	    strncmp(response->text, "HTTP/1.1 ", 9) != 0)
 		return -1;
-	return answer->body.len == len;
+	return response->body.len == len;
 }
 
-/* Sends and reads; false: no answer. `ret_retry`: the connection had been
- * closed before anything was answered. */
+/* Sends the request and reads the response. On failure, `*ret_retry` is true if
+ * the connection failed before any response bytes arrived. */
 static bool
-exchange(int fd, const struct question *question, struct answer_bytes *answer,
+exchange(int fd, const struct policy_request *query, struct raw_response *response,
     bool *ret_retry)
 {
-	struct iovec pieces[] = { piece(question->head, question->head_len),
-		piece(question->body.p, question->body.len), piece("}", 1) };
-	int whole = 0;
+	struct iovec chunks[] = { chunk(query->head, query->head_len),
+		chunk(query->body.p, query->body.len), chunk("}", 1) };
+	int complete = 0;
 
-	answer->len = 0;
+	response->len = 0;
 	*ret_retry = true;
-	if (!send_all(fd, pieces, ARRAY_LEN(pieces), question->deadline_ns))
+	if (!send_all(fd, chunks, ARRAY_LEN(chunks), query->deadline_ns))
 		return false;
-	while (whole == 0) {
+	while (complete == 0) {
 		ssize_t n;
 
-		if (!wait_for(fd, POLLIN, question->deadline_ns)) {
+		if (!wait_for(fd, POLLIN, query->deadline_ns)) {
 			*ret_retry = false;
 			return false;
 		}
-		n = recv(fd, answer->text + answer->len,
-		    ANSWER_MAX - answer->len, 0);
+		n = recv(fd, response->text + response->len,
+		    RESPONSE_MAX - response->len, 0);
 		if (n == 0 || (n < 0 && errno != EINTR && errno != EAGAIN))
 			return false;
 		if (n < 0)
 			continue;
 		*ret_retry = false;
-		answer->len += (size_t)n;
-		answer->text[answer->len] = '\0';
-		whole = answer_whole(answer);
+		response->len += (size_t)n;
+		response->text[response->len] = '\0';
+		complete = response_is_complete(response);
 	}
-	return whole > 0;
+	return complete > 0;
 }
 
 static bool
-ask_once(struct regent_circuit *circuit, const struct question *question,
-    bool fresh, struct answer_bytes *answer, bool *ret_retry)
+send_once(struct regent_circuit *circuit, const struct policy_request *query,
+    bool fresh, struct raw_response *response, bool *ret_retry)
 {
-	int fd = fresh ? -1 : idle_take(circuit);
+	int fd = fresh ? -1 : pool_acquire(circuit);
 	bool old = fd >= 0, ok;
 
 	if (!old)
@@ -247,18 +248,18 @@ ask_once(struct regent_circuit *circuit, const struct question *question,
 	*ret_retry = false;
 	if (fd < 0)
 		return false;
-	ok = exchange(fd, question, answer, ret_retry);
+	ok = exchange(fd, query, response, ret_retry);
 	*ret_retry = *ret_retry && old;
-	if (ok && answer->keep)
-		idle_give(circuit, fd);
+	if (ok && response->keep)
+		pool_release(circuit, fd);
 	else
 		IGNORE_RESULT(close(fd));
 	return ok;
 }
 
-/* -- question and answer -------------------------------------------------- */
+/* -- Requests and responses -- */
 
-/* A key as a part of a path. */
+/* Percent-encodes a key for a URL path and returns its length. */
 static size_t
 path_add(char *out, size_t size, const char *key)
 {
@@ -294,75 +295,77 @@ client_announce(struct regent_circuit *circuit)
 }
 
 static void
-question_init(struct question *question, const char *key, struct str request,
+request_init(struct policy_request *query, const char *key, struct str request,
     uint32_t timeout_us)
 {
-	/* What comes of it is told in the ring. */
+	/* "counted" indicates that the outcome is reported through the ring. */
 	static const char start[] = "{\"counted\":true,\"request\":";
 	char path[4 * CIRCUIT_NAME_SIZE];
 
-	question->deadline_ns = now_ns() + (int64_t)timeout_us * NS_PER_US;
-	question->body = request;
+	query->deadline_ns = now_ns() + (int64_t)timeout_us * NS_PER_US;
+	query->body = request;
 	IGNORE_RESULT(path_add(path, sizeof(path), key));
-	question->head_len = (size_t)snprintf(question->head, HEAD_MAX,
+	query->head_len = (size_t)snprintf(query->head, HEAD_MAX,
 	    "POST /v1/circuits/%s/check HTTP/1.1\r\nHost: regent\r\n"
 	    "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
 	    path, strlen(start) + request.len + 1, start);
 }
 
-/* {"allow": BOOL, "reason": TEXT, "retry_after_ms": N, ...} */
+/* Applies a response of the form {"allow": BOOL, "reason": TEXT,
+ * "retry_after_ms": N}. */
 static void
-answer_read(const struct answer_bytes *bytes,
-    struct regent_circuit_answer *answer)
+apply_response(const struct raw_response *bytes,
+    struct regent_circuit_answer *decision)
 {
-	struct scan_answer said;
+	struct scan_answer parsed;
 
 	if (strtoul(bytes->text + 9, NULL, 10) != STATUS_OK ||
-	    !scan_answer(bytes->body, &said))
+	    !scan_answer(bytes->body, &parsed))
 		return;
-	if (!said.allow) {
-		IGNORE_RESULT(snprintf(answer->reason, sizeof(answer->reason), "%s",
-		    said.reason));
-		if (said.retry_after_ms > 0)
-			answer->retry_after_ms = said.retry_after_ms;
+	if (!parsed.allow) {
+		IGNORE_RESULT(snprintf(decision->reason,
+		    sizeof(decision->reason), "%s", parsed.reason));
+		if (parsed.retry_after_ms > 0)
+			decision->retry_after_ms = parsed.retry_after_ms;
 		return;
 	}
-	answer->allow = true;
-	answer->retry_after_ms = 0;
-	answer->reason[0] = '\0';
-	/* It is not the policy that allows: one of the agent's permits does. */
-	if (strcmp(said.reason, CIRCUIT_PROBE_REASON) == 0) {
-		answer->probe = true;
-		answer->ticket |= TICKET_PROBE;
+	decision->allow = true;
+	decision->retry_after_ms = 0;
+	decision->reason[0] = '\0';
+	/* The call was allowed by one of the agent's probe permits, not by the
+	 * policy. */
+	if (strcmp(parsed.reason, CIRCUIT_PROBE_REASON) == 0) {
+		decision->probe = true;
+		decision->ticket |= TICKET_PROBE;
 	}
 }
 
 CLIENT_EXPORT bool
 regent_circuit_ask(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_answer *answer)
+    size_t len, uint32_t timeout_us, struct regent_circuit_answer *decision)
 {
 	struct regent_circuit_status status;
-	struct answer_bytes bytes;
-	struct question question;
+	struct raw_response bytes;
+	struct policy_request query;
 	int saved = errno;
 	bool retry;
 
-	if (client_check(circuit, str_from("", 0), answer)) {
-		client_tell(circuit, answer);
+	if (client_check(circuit, str_from("", 0), decision)) {
+		client_tell(circuit, decision);
 		return true;
 	}
 	if (len <= REGENT_CIRCUIT_REQUEST_MAX) {
 		regent_circuit_look(circuit, &status);
-		question_init(&question, status.name, str_from(request, len),
+		request_init(&query, status.name, str_from(request, len),
 		    timeout_us);
-		if (ask_once(circuit, &question, false, &bytes, &retry) ||
-		    (retry && now_ns() < question.deadline_ns &&
-		    ask_once(circuit, &question, true, &bytes, &retry)))
-			answer_read(&bytes, answer);
+		if (send_once(circuit, &query, false, &bytes, &retry) ||
+		    (retry && now_ns() < query.deadline_ns &&
+		    send_once(circuit, &query, true, &bytes, &retry)))
+			apply_response(&bytes, decision);
 	}
 	errno = saved;
-	client_tell(circuit, answer);
-	return answer->allow;
+	client_tell(circuit, decision);
+	return decision->allow;
 }
 
 CLIENT_EXPORT void

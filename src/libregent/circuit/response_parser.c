@@ -1,4 +1,5 @@
-/* The reader of answers. */
+/* Recursive descent parser that extracts three fields from the agent's JSON
+ * response. */
 #include "libregent/circuit/response_parser.h"
 
 struct scan {
@@ -6,7 +7,7 @@ struct scan {
 	bool bad;
 };
 
-enum { SCAN_NUMBER_MAX = 32 }; /* bytes of a number */
+enum { SCAN_NUMBER_MAX = 32 }; /* Bytes. */
 
 static char
 peek(struct scan *s)
@@ -18,7 +19,7 @@ peek(struct scan *s)
 }
 
 static bool
-take(struct scan *s, char c)
+accept_char(struct scan *s, char c)
 {
 	if (peek(s) != c || s->p == s->end)
 		return false;
@@ -27,7 +28,7 @@ take(struct scan *s, char c)
 }
 
 static bool
-take_word(struct scan *s, struct str word)
+accept_literal(struct scan *s, struct str word)
 {
 	if (!str_starts_with(str_from(s->p, (size_t)(s->end - s->p)), word))
 		return false;
@@ -35,9 +36,9 @@ take_word(struct scan *s, struct str word)
 	return true;
 }
 
-/* -- strings -------------------------------------------------------------- */
+/* -- Strings -- */
 
-struct out { /* where a string goes; what does not fit is left out */
+struct out { /* A truncating output buffer. */
 	char *p;
 	size_t len, size;
 };
@@ -47,7 +48,7 @@ out_add(struct out *out, const char *p, size_t len)
 {
 	if (out->size == 0)
 		return;
-	/* Behind what was left out nothing is added. */
+	/* After a truncation, accept nothing more. */
 	if (len >= out->size - out->len) {
 		out->size = out->len + 1;
 		return;
@@ -57,7 +58,7 @@ out_add(struct out *out, const char *p, size_t len)
 }
 
 static uint32_t
-take_hex(struct scan *s)
+parse_hex(struct scan *s)
 {
 	uint32_t rune = 0;
 	unsigned i;
@@ -77,7 +78,7 @@ take_hex(struct scan *s)
 }
 
 static void
-take_escape(struct scan *s, struct out *out)
+parse_escape(struct scan *s, struct out *out)
 {
 	static const char from[] = "\"\\/bfnrt", to[] = "\"\\/\b\f\n\r\t";
 	const char *at;
@@ -93,10 +94,10 @@ take_escape(struct scan *s, struct out *out)
 	if (at != NULL) {
 		out_add(out, &to[at - from], 1);
 	} else if (c == 'u') {
-		rune = take_hex(s);
+		rune = parse_hex(s);
 		if (rune >= 0xd800 && rune < 0xdc00 &&
-		    take_word(s, STR("\\u"))) {
-			low = take_hex(s);
+		    accept_literal(s, STR("\\u"))) {
+			low = parse_hex(s);
 			rune = low < 0xdc00 || low > 0xdfff ?
 			    UTF8_REPLACEMENT :
 			    0x10000 + ((rune - 0xd800) << 10) + (low - 0xdc00);
@@ -108,13 +109,13 @@ take_escape(struct scan *s, struct out *out)
 	}
 }
 
-/* `out` of size 0 keeps nothing. */
+/* Parses a string into `p`. A size of 0 discards it. */
 static void
-take_string(struct scan *s, char *p, size_t size)
+parse_string(struct scan *s, char *p, size_t size)
 {
 	struct out out = { p, 0, size };
 
-	s->bad |= !take(s, '"');
+	s->bad |= !accept_char(s, '"');
 	while (!s->bad && s->p < s->end && *s->p != '"') {
 		unsigned char c = (unsigned char)*s->p;
 
@@ -122,7 +123,7 @@ take_string(struct scan *s, char *p, size_t size)
 			s->bad = true;
 		} else if (c == '\\') {
 			s->p++;
-			take_escape(s, &out);
+			parse_escape(s, &out);
 		} else {
 			uint32_t rune;
 			unsigned len = utf8_decode(s->p,
@@ -135,16 +136,16 @@ take_string(struct scan *s, char *p, size_t size)
 	}
 	if (size != 0)
 		p[out.len] = '\0';
-	s->bad |= !take(s, '"');
+	s->bad |= !accept_char(s, '"');
 }
 
-/* -- other values --------------------------------------------------------- */
+/* -- Other values -- */
 
-/* Its whole part: the locale's idea of a point does not matter then. */
+/* Parses only a number's integer part, which avoids the locale's decimal point. */
 static double
-take_number(struct scan *s)
+parse_number(struct scan *s)
 {
-	bool negative = take(s, '-'), point = false;
+	bool negative = accept_char(s, '-'), point = false;
 	double number = 0;
 	unsigned n = 0;
 
@@ -166,44 +167,45 @@ skip_value(struct scan *s, unsigned depth)
 	if (depth > SCAN_DEPTH_MAX) {
 		s->bad = true;
 	} else if (c == '"') {
-		take_string(s, NULL, 0);
+		parse_string(s, NULL, 0);
 	} else if (c == '{' || c == '[') {
 		s->p++;
-		if (take(s, close))
+		if (accept_char(s, close))
 			return;
 		do {
 			if (c == '{') {
-				take_string(s, NULL, 0);
-				s->bad |= !take(s, ':');
+				parse_string(s, NULL, 0);
+				s->bad |= !accept_char(s, ':');
 			}
 			if (!s->bad)
 				skip_value(s, depth + 1);
-		} while (!s->bad && take(s, ','));
-		s->bad |= !take(s, close);
-	} else if (!take_word(s, STR("true")) && !take_word(s, STR("false")) &&
-	    !take_word(s, STR("null"))) {
-		IGNORE_RESULT(take_number(s));
+		} while (!s->bad && accept_char(s, ','));
+		s->bad |= !accept_char(s, close);
+	} else if (!accept_literal(s, STR("true")) &&
+	    !accept_literal(s, STR("false")) &&
+	    !accept_literal(s, STR("null"))) {
+		IGNORE_RESULT(parse_number(s));
 	}
 }
 
 static void
-take_member(struct scan *s, struct scan_answer *ret, bool *ret_allow)
+parse_member(struct scan *s, struct scan_answer *ret, bool *ret_allow)
 {
 	char key[16];
 
-	take_string(s, key, sizeof(key));
-	s->bad |= !take(s, ':');
+	parse_string(s, key, sizeof(key));
+	s->bad |= !accept_char(s, ':');
 	if (s->bad)
 		return;
 	if (strcmp(key, "allow") == 0) {
 		IGNORE_RESULT(peek(s) == '\0');
-		ret->allow = take_word(s, STR("true"));
-		s->bad |= !ret->allow && !take_word(s, STR("false"));
+		ret->allow = accept_literal(s, STR("true"));
+		s->bad |= !ret->allow && !accept_literal(s, STR("false"));
 		*ret_allow = true;
 	} else if (strcmp(key, "reason") == 0 && peek(s) == '"') {
-		take_string(s, ret->reason, sizeof(ret->reason));
+		parse_string(s, ret->reason, sizeof(ret->reason));
 	} else if (strcmp(key, "retry_after_ms") == 0 && peek(s) != 'n') {
-		double ms = take_number(s);
+		double ms = parse_number(s);
 
 		ret->retry_after_ms = ms > 0 && ms < 1e12 ? (int64_t)ms : 0;
 	} else {
@@ -215,17 +217,17 @@ bool
 scan_answer(struct str text, struct scan_answer *ret)
 {
 	struct scan s = { text.p, text.p + text.len, false };
-	struct scan_answer answer = { 0 };
+	struct scan_answer response = { 0 };
 	bool allow = false;
 
-	if (!take(&s, '{'))
+	if (!accept_char(&s, '{'))
 		return false;
 	do {
-		take_member(&s, &answer, &allow);
-	} while (!s.bad && take(&s, ','));
-	if (s.bad || !take(&s, '}') || peek(&s) != '\0' || s.p != s.end ||
+		parse_member(&s, &response, &allow);
+	} while (!s.bad && accept_char(&s, ','));
+	if (s.bad || !accept_char(&s, '}') || peek(&s) != '\0' || s.p != s.end ||
 	    !allow)
 		return false;
-	*ret = answer;
+	*ret = response;
 	return true;
 }

@@ -1,5 +1,4 @@
-/* A reader of the agent's answers: one flat JSON object, of which it wants three
- * members. It allocates nothing and fails on what it does not understand. */
+/* Minimal, allocation-free JSON parser for the agent's check response. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,9 +11,10 @@ enum { SCAN_DEPTH_MAX = 16 };
 
 struct scan_answer {
 	bool allow;
-	char reason[REGENT_CIRCUIT_REASON_MAX]; /* UTF-8; cut where longer */
-	int64_t retry_after_ms; /* 0 where it is none */
+	char reason[REGENT_CIRCUIT_REASON_MAX]; /* UTF-8, truncated if necessary. */
+	int64_t retry_after_ms; /* 0 if absent. */
 };
 
-/* False: it is not such an object, or does not say "allow". */
+/* Parses a response. Returns false if it is not a JSON object with a boolean
+ * "allow". Thread-safe. */
 bool scan_answer(struct str text, struct scan_answer *ret);

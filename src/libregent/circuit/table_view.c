@@ -1,5 +1,5 @@
-/* The files of an agent as an application sees them: which ones are there, and
- * where in the table a circuit stands. */
+/* Maps the agent's shared-memory table and ring into the application, and finds
+ * a circuit's slot. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -13,9 +13,9 @@
 #include "libregent/circuit/client.h"
 #include "regent/version.h"
 
-/* -- mapping -------------------------------------------------------------- */
+/* -- Mapping -- */
 
-/* Zeros, at any address or over what is there. */
+/* Maps zero pages at `at`, or anywhere if it is NULL. */
 static void *
 map_zeros(void *at, size_t size)
 {
@@ -56,7 +56,7 @@ is_mapped(const struct client_file *file, const struct stat *st)
 	return file->dev == st->st_dev && file->ino == st->st_ino;
 }
 
-/* Maps the first bytes of a file over what is there. */
+/* Maps the start of a file over the existing mapping. */
 static bool
 map_over(void *at, size_t size, int fd, int prot, const struct stat *st,
     struct client_file *file)
@@ -67,13 +67,13 @@ map_over(void *at, size_t size, int fd, int prot, const struct stat *st,
 	return true;
 }
 
-/* -- table and ring ------------------------------------------------------- */
+/* -- Table and ring -- */
 
-/* Is it a table that this library can read? */
+/* Returns true if the file is a table in a supported format. */
 static bool
 is_table(int fd, const struct stat *st)
 {
-	struct { /* the constant beginning of a circuit_head */
+	struct { /* The version-independent prefix of circuit_head. */
 		uint64_t magic;
 		uint32_t version, lanes;
 	} head;
@@ -85,7 +85,8 @@ is_table(int fd, const struct stat *st)
 	    head.version == REGENT_FORMAT_CIRCUIT;
 }
 
-/* A table that went away stays: what it says lapses by itself. */
+/* Maps the table if the file changed. A deleted table stays mapped, and its
+ * states expire. */
 static void
 find_table(struct regent_circuit *circuit)
 {
@@ -135,7 +136,7 @@ map_ring(struct regent_circuit *circuit)
 	return mapped || circuit->ring_file.ino != 0;
 }
 
-/* Of what format a ring is, and how many lanes it has, the table says. */
+/* Maps the ring. The table determines its format and number of lanes. */
 static void
 find_ring(struct regent_circuit *circuit)
 {
@@ -146,9 +147,9 @@ find_ring(struct regent_circuit *circuit)
 	atomic_store(&circuit->lanes, MIN(lanes, CIRCUIT_LANES_MAX));
 }
 
-/* -- the place of a name -------------------------------------------------- */
+/* -- Name lookup -- */
 
-/* The whole name: 2; its end, behind a '/': 1. */
+/* Returns 2 for an exact match, 1 for a suffix after a '/', and otherwise 0. */
 static int
 name_matches(const char *key, const char *name)
 {
@@ -160,7 +161,8 @@ name_matches(const char *key, const char *name)
 	    memcmp(key + key_len - len, name, len) == 0;
 }
 
-/* What stands in a slot, and whose it is: 0 where nothing is. */
+/* Copies a slot's name and returns its incarnation, or 0 if it is unused or
+ * changed meanwhile. */
 static unsigned
 slot_name(const struct circuit_slot *slot, char name[CIRCUIT_NAME_SIZE])
 {
@@ -174,15 +176,16 @@ slot_name(const struct circuit_slot *slot, char name[CIRCUIT_NAME_SIZE])
 	    before.incarnation == after.incarnation ? before.incarnation : 0;
 }
 
-/* Does it still stand where it was found? */
+/* Returns true if the cached slot still holds the circuit. */
 static bool
-is_in_place(const struct regent_circuit *circuit)
+location_is_valid(const struct regent_circuit *circuit)
 {
-	uint64_t where = atomic_load(&circuit->where);
+	uint64_t location = atomic_load(&circuit->where);
 	struct circuit_mark mark =
-	    mark_unpack(atomic_load(&circuit->table->slots[where >> 16].word));
+	    mark_unpack(atomic_load(&circuit->table->slots[location >> 16].word));
 
-	return where != 0 && mark.used && mark.incarnation == (where & 0xffff);
+	return location != 0 && mark.used &&
+	    mark.incarnation == (location & 0xffff);
 }
 
 static void
@@ -191,9 +194,9 @@ find_name(struct regent_circuit *circuit)
 	uint64_t n = atomic_load(&circuit->table->head.n_slots);
 	char name[CIRCUIT_NAME_SIZE];
 	uint64_t i, found = 0;
-	bool twice = false;
+	bool ambiguous = false;
 
-	if (is_in_place(circuit))
+	if (location_is_valid(circuit))
 		return;
 	for (i = 0; i < MIN(n, (uint64_t)CIRCUIT_SLOTS); i++) {
 		unsigned incarnation = slot_name(&circuit->table->slots[i],
@@ -203,32 +206,32 @@ find_name(struct regent_circuit *circuit)
 
 		if (match == 0)
 			continue;
-		twice = found != 0 && match == 1;
+		ambiguous = found != 0 && match == 1;
 		found = i << 16 | incarnation;
-		if (match == 2 || twice)
+		if (match == 2 || ambiguous)
 			break;
 	}
-	atomic_store(&circuit->where, twice ? 0 : found);
+	atomic_store(&circuit->where, ambiguous ? 0 : found);
 	if (found == 0 && strchr(circuit->name, '@') != NULL)
 		client_announce(circuit);
 }
 
-/* -- once a second -------------------------------------------------------- */
+/* -- Periodic refresh -- */
 
 void
 client_renew(struct regent_circuit *circuit, int64_t now_ns)
 {
-	pid_t self, renewer = atomic_load(&circuit->renewer);
+	pid_t self, refresher = atomic_load(&circuit->renewer);
 	int saved = errno, cancel;
 
 	if (now_ns <
 	    atomic_load_explicit(&circuit->renew_ns, memory_order_relaxed))
 		return;
-	/* A process that was forked while another thread looked has that
-	 * thread's mark, and not the thread. */
+	/* The lock holds a PID, because a forked child can inherit it without
+	 * the thread that held it. */
 	self = getpid();
-	if (renewer == self ||
-	    !atomic_compare_exchange_strong(&circuit->renewer, &renewer, self))
+	if (refresher == self ||
+	    !atomic_compare_exchange_strong(&circuit->renewer, &refresher, self))
 		return;
 	IGNORE_RESULT(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel));
 	find_table(circuit);
