@@ -10,14 +10,14 @@ dist_hooks_SCRIPTS = contrib/integrations/hooks/compose contrib/integrations/hoo
 	contrib/integrations/hooks/kubectl contrib/integrations/hooks/systemd
 
 # The tests build and run the examples, which keeps them up to date.
-check_PROGRAMS += contrib/examples/decide contrib/examples/guarded \
-	contrib/examples/shared
-contrib_examples_decide_SOURCES = contrib/examples/decide.c
-contrib_examples_decide_LIBTOOLFLAGS =
-contrib_examples_decide_LDADD = libregent.la
-contrib_examples_guarded_SOURCES = contrib/examples/guarded.c
-contrib_examples_guarded_LIBTOOLFLAGS =
-contrib_examples_guarded_LDADD = libregent.la
-contrib_examples_shared_SOURCES = contrib/examples/shared.c
-contrib_examples_shared_LIBTOOLFLAGS =
-contrib_examples_shared_LDADD = libregent.la -lpthread
+check_PROGRAMS += contrib/examples/eval_stdin contrib/examples/circuit_exec \
+	contrib/examples/eval_threads
+contrib_examples_eval_stdin_SOURCES = contrib/examples/eval_stdin.c
+contrib_examples_eval_stdin_LIBTOOLFLAGS =
+contrib_examples_eval_stdin_LDADD = libregent.la
+contrib_examples_circuit_exec_SOURCES = contrib/examples/circuit_exec.c
+contrib_examples_circuit_exec_LIBTOOLFLAGS =
+contrib_examples_circuit_exec_LDADD = libregent.la
+contrib_examples_eval_threads_SOURCES = contrib/examples/eval_threads.c
+contrib_examples_eval_threads_LIBTOOLFLAGS =
+contrib_examples_eval_threads_LDADD = libregent.la -lpthread

@@ -67,7 +67,7 @@ enum regent_call {
 	REGENT_CALL_NEUTRAL = 16
 };
 
-struct regent_circuit_answer {
+struct regent_circuit_decision {
 	bool allow;
 	bool probe; /* A half-open probe; its report tests recovery. */
 	uint16_t began; /* Private; used by the report. */
@@ -85,7 +85,7 @@ struct regent_circuit_status {
 	uint64_t generation; /* Identifies the current probe permits. */
 	uint32_t permits; /* Probes that this agent may admit. */
 	int64_t retry_after_ms;
-	bool agent_lives; /* The agent's heartbeat is current. */
+	bool agent_alive; /* The agent's heartbeat is current. */
 	char name[REGENT_CIRCUIT_NAME_MAX + 1]; /* The full key. */
 	/* Settings that the policy passes to applications: JSON, or "". */
 	char settings[REGENT_CIRCUIT_SETTINGS_MAX + 1];
@@ -107,14 +107,14 @@ void regent_circuit_close(struct regent_circuit *circuit);
  * denial is counted as a rejection automatically. The permit of a probe that is
  * never reported is reclaimed at its deadline. */
 bool regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_answer *decision);
+    struct regent_circuit_decision *decision);
 
 /* Like regent_circuit_check(), with sticky sampling. `caller` is any `len`
  * bytes that identify a session, user or request. When the circuit admits a
  * fraction of calls, all calls of one caller pass or none do, and an admitted
  * caller stays admitted as the fraction grows. */
 bool regent_circuit_check_for(struct regent_circuit *circuit,
-    const char *caller, size_t len, struct regent_circuit_answer *decision);
+    const char *caller, size_t len, struct regent_circuit_decision *decision);
 
 /* Reports the outcome of a call that `decision` allowed. `call` is a
  * combination of enum regent_call flags, and `latency_ns` is negative if
@@ -122,18 +122,18 @@ bool regent_circuit_check_for(struct regent_circuit *circuit,
  * unknown, the ring is full or this user has no ring. The caller need not
  * handle that. */
 bool regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *decision, unsigned call,
+    const struct regent_circuit_decision *decision, unsigned call,
     int64_t latency_ns);
 
 /* Like regent_circuit_check(), but if the table denies the call, sends
  * `request` (`len` bytes of JSON) to the agent, whose policy may allow it.
  * Without a response within `timeout_us`, the denial applies. This function
  * makes system calls and blocks for up to that long. */
-bool regent_circuit_ask(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_answer *decision);
+bool regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
+    size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision);
 
 /* Reads the circuit's status without consuming a probe permit. */
-void regent_circuit_look(struct regent_circuit *circuit,
+void regent_circuit_get_status(struct regent_circuit *circuit,
     struct regent_circuit_status *ret);
 
 /* Returns the number of reports that this handle has dropped. */

@@ -24,8 +24,8 @@ libregent_la_LIBADD = $(BUNDLE_LIBS)
 EXTRA_libregent_la_DEPENDENCIES = src/libregent/libregent.map
 EXTRA_DIST += src/libregent/libregent.map
 
-# Of the static library, too, programs see nothing but what has its prefix: their
-# own arena_new() would be defined twice.
+# Hide all symbols of the static library that lack the regent_ prefix, so that
+# they cannot clash with those of the application.
 install-exec-hook:
 	cd "$(DESTDIR)$(libdir)" && test ! -f libregent.a || { \
 		$(CC) -r -nostdlib -o libregent.o -Wl,--whole-archive libregent.a && \
@@ -36,12 +36,12 @@ install-exec-hook:
 pkgconfig_DATA = regent.pc
 EXTRA_DIST += src/libregent/regent.pc.in
 
-# One page for each header, under the name of each of its functions.
+# One manual page per header, linked under the name of each function.
 dist_man_MANS += src/libregent/regent_circuit.3 src/libregent/regent_rego.3
-circuit_links = regent_circuit_ask.3 regent_circuit_check.3 \
+circuit_links = regent_circuit_check_request.3 regent_circuit_check.3 \
 	regent_circuit_check_for.3 \
 	regent_circuit_close.3 regent_circuit_dropped.3 \
-	regent_circuit_look.3 regent_circuit_open.3 regent_circuit_report.3
+	regent_circuit_get_status.3 regent_circuit_open.3 regent_circuit_report.3
 rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.3 \
 	regent_errors_count.3 regent_errors_free.3 regent_errors_get.3 \
 	regent_errors_text.3 regent_eval_bindings.3 regent_eval_cancel.3 \

@@ -48,7 +48,7 @@ work(void *data)
 {
 	struct worker *w = data;
 	struct calibrate_partner *partner = calibrate_partner_new();
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	int64_t at = w->begin_ns;
 
 	for (; at < w->end_ns && w->n < w->most; at += w->step_ns) {
@@ -56,7 +56,7 @@ work(void *data)
 
 		sleep_until(at);
 		begin = clock_mono_ns();
-		w->allowed += regent_circuit_ask(w->circuit, w->request,
+		w->allowed += regent_circuit_check_request(w->circuit, w->request,
 		    strlen(w->request), TIMEOUT_US, &answer);
 		w->took_ns[w->n] = clock_mono_ns() - begin;
 		begin = clock_mono_ns();
@@ -70,7 +70,7 @@ work(void *data)
 static bool
 fail_until_open(struct regent_circuit *circuit)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	int64_t at = clock_mono_ns(), end = at + OPEN_S * NS_PER_S;
 
 	for (; at < end; at += OPEN_STEP_MS * NS_PER_MS) {

@@ -48,7 +48,7 @@ work(void *data)
 {
 	struct worker *worker = data;
 	const struct bench *b = worker->bench;
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct timespec cpu;
 	unsigned i;
 

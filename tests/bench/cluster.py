@@ -145,7 +145,7 @@ class Status(ctypes.Structure):  # struct regent_circuit_status
     _fields_ = [("state", ctypes.c_int), ("mode", ctypes.c_int),
                 ("generation", ctypes.c_uint64), ("permits", ctypes.c_uint32),
                 ("retry_after_ms", ctypes.c_int64),
-                ("agent_lives", ctypes.c_bool), ("name", ctypes.c_char * 256),
+                ("agent_alive", ctypes.c_bool), ("name", ctypes.c_char * 256),
                 ("settings", ctypes.c_char * 960)]
 
 
@@ -185,7 +185,7 @@ def obeyed():
             while left:
                 still = []
                 for circuit in left:
-                    library.regent_circuit_look(circuit, ctypes.byref(status))
+                    library.regent_circuit_get_status(circuit, ctypes.byref(status))
                     if status.state == wanted:
                         took.append((time.monotonic() - sent) * 1000)
                     else:

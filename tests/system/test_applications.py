@@ -1,4 +1,4 @@
-"""Applications and their agent: libregent through contrib/examples/guarded, which
+"""Applications and their agent: libregent through contrib/examples/circuit_exec, which
 runs a command behind a circuit. All that passes between the two is shared
 memory."""
 import concurrent.futures
@@ -44,7 +44,7 @@ def guarded(agent, *words, circuit="payments"):
     if circuit is not None:
         words = (circuit, *words)
     done = subprocess.run(
-        [program("contrib/examples/guarded"), "-d", agent.circuits, *words],
+        [program("contrib/examples/circuit_exec"), "-d", agent.circuits, *words],
         capture_output=True, text=True, timeout=30 * SLOW)
     assert "Sanitizer" not in done.stderr, done.stderr
     return done
@@ -127,7 +127,7 @@ def test_a_service_that_hangs_opens_its_circuit(fleet, agent):
     until(lambda: agent.circuit("hung"), 30, "the agent knows the circuit")
     for _ in range(30):
         assert guarded(agent, "true", circuit="hung").returncode == 0
-    words = [program("contrib/examples/guarded"), "-d", agent.circuits, "hung",
+    words = [program("contrib/examples/circuit_exec"), "-d", agent.circuits, "hung",
              "sleep", "100"]
     hanging = []
 

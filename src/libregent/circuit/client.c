@@ -193,7 +193,7 @@ own_claim(struct regent_circuit *circuit, unsigned lane, uint64_t key)
  * reported. */
 static __attribute__((noinline)) void
 count_admitted_slow(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *decision)
+    const struct regent_circuit_decision *decision)
 {
 	unsigned lanes = atomic_load(&circuit->lanes), lane;
 
@@ -212,7 +212,7 @@ count_admitted_slow(struct regent_circuit *circuit,
 
 static inline void
 count_admitted(struct regent_circuit *circuit,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	uint64_t key;
 
@@ -282,7 +282,7 @@ public_state(const struct circuit_mark *mark)
 }
 
 static void
-deny(struct regent_circuit_answer *decision, const char *reason)
+deny(struct regent_circuit_decision *decision, const char *reason)
 {
 	decision->allow = false;
 	IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s",
@@ -293,7 +293,7 @@ deny(struct regent_circuit_answer *decision, const char *reason)
 static void
 check_not_closed(struct regent_circuit *circuit, unsigned at,
     const struct client_slot *slot, struct str caller,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	if (decision->mode == REGENT_CIRCUIT_FORCED_OPEN) {
 		deny(decision, "forced open");
@@ -313,7 +313,7 @@ check_not_closed(struct regent_circuit *circuit, unsigned at,
 /* The slow path, for a circuit that is not closed or when a refresh may be due. */
 bool
 client_check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	int64_t now_ns = client_now_ns();
 	struct client_slot slot;
@@ -321,7 +321,7 @@ client_check(struct regent_circuit *circuit, struct str caller,
 
 	checks_left = CLIENT_CHECKS;
 	client_renew(circuit, now_ns);
-	*decision = (struct regent_circuit_answer){ .allow = true };
+	*decision = (struct regent_circuit_decision){ .allow = true };
 	if (!client_read_slot(circuit, &at, &slot, NULL))
 		return true;
 	decision->state = public_state(&slot.mark);
@@ -341,7 +341,7 @@ client_check(struct regent_circuit *circuit, struct str caller,
 
 void
 client_tell(struct regent_circuit *circuit,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	if ((decision->ticket & TICKET_VALID) == 0)
 		return; /* The circuit is unknown. */
@@ -354,7 +354,7 @@ client_tell(struct regent_circuit *circuit,
 
 static __attribute__((noinline)) bool
 check_slow(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	IGNORE_RESULT(client_check(circuit, caller, decision));
 	client_tell(circuit, decision);
@@ -363,7 +363,7 @@ check_slow(struct regent_circuit *circuit, struct str caller,
 
 static inline bool
 check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	uint64_t location = atomic_load_explicit(&circuit->where,
 	    memory_order_relaxed);
@@ -388,14 +388,14 @@ check(struct regent_circuit *circuit, struct str caller,
 
 CLIENT_EXPORT bool
 regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	return check(circuit, str_from("", 0), decision);
 }
 
 CLIENT_EXPORT bool
 regent_circuit_check_for(struct regent_circuit *circuit, const char *caller,
-    size_t len, struct regent_circuit_answer *decision)
+    size_t len, struct regent_circuit_decision *decision)
 {
 	return check(circuit, str_from(caller, len), decision);
 }
@@ -416,7 +416,7 @@ outcome_kind(unsigned call)
 
 CLIENT_EXPORT bool
 regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_answer *decision, unsigned call,
+    const struct regent_circuit_decision *decision, unsigned call,
     int64_t latency_ns)
 {
 	unsigned latency = latency_ns < 0 ? 0 :
@@ -432,7 +432,7 @@ regent_circuit_report(struct regent_circuit *circuit,
 /* -- Status and lifecycle -- */
 
 CLIENT_EXPORT void
-regent_circuit_look(struct regent_circuit *circuit,
+regent_circuit_get_status(struct regent_circuit *circuit,
     struct regent_circuit_status *ret)
 {
 	struct regent_circuit_status status = { 0 };
@@ -441,7 +441,7 @@ regent_circuit_look(struct regent_circuit *circuit,
 	unsigned at;
 
 	client_renew(circuit, now_ns);
-	status.agent_lives = now_ns <=
+	status.agent_alive = now_ns <=
 	    (int64_t)atomic_load(&circuit->table->head.alive_ns);
 	if (client_read_slot(circuit, &at, &slot, status.settings)) {
 		status.state = public_state(&slot.mark);

@@ -69,8 +69,8 @@ void client_announce(struct regent_circuit *circuit);
 
 /* Counts the admission or rejection in `decision`. */
 void client_tell(struct regent_circuit *circuit,
-    struct regent_circuit_answer *decision);
+    struct regent_circuit_decision *decision);
 
 /* Performs a full check without counting it. `caller` may be empty. */
 bool client_check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_answer *decision);
+    struct regent_circuit_decision *decision);

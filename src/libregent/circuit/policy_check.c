@@ -315,7 +315,7 @@ request_init(struct policy_request *query, const char *key, struct str request,
  * "retry_after_ms": N}. */
 static void
 apply_response(const struct raw_response *bytes,
-    struct regent_circuit_answer *decision)
+    struct regent_circuit_decision *decision)
 {
 	struct scan_answer parsed;
 
@@ -341,8 +341,8 @@ apply_response(const struct raw_response *bytes,
 }
 
 CLIENT_EXPORT bool
-regent_circuit_ask(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_answer *decision)
+regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
+    size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision)
 {
 	struct regent_circuit_status status;
 	struct raw_response bytes;
@@ -355,7 +355,7 @@ regent_circuit_ask(struct regent_circuit *circuit, const char *request,
 		return true;
 	}
 	if (len <= REGENT_CIRCUIT_REQUEST_MAX) {
-		regent_circuit_look(circuit, &status);
+		regent_circuit_get_status(circuit, &status);
 		request_init(&query, status.name, str_from(request, len),
 		    timeout_us);
 		if (send_once(circuit, &query, false, &bytes, &retry) ||

@@ -147,18 +147,18 @@ def static_library_leaves_names_to_the_program(prefix):
 def examples_build_and_run(prefix):
     compiler = variable("CC").replace("ccache ", "").split()
     program = prefix.build([*compiler, "-std=gnu11"],
-                           os.path.join(EXAMPLES, "decide.c"))
+                           os.path.join(EXAMPLES, "eval_stdin.c"))
     done = prefix.run(program, SHOP, "data.shop.allow",
                       input='{"user": "ada"}\n{"user": "eve"}\n')
     assert (done.stdout, done.returncode) == ("true\nfalse\n", 0), done
     done = prefix.run(program, os.path.join(SHOP, "shop.rego"),
                       "data.shop.nothing", input="{}\n{\n")
     assert (done.stdout, done.returncode) == ("\n", 1), done
-    assert "decide: " in done.stderr
+    assert "eval_stdin: " in done.stderr
     done = prefix.run(program, os.path.join(SHOP, "nowhere"), "x", input="")
     assert done.returncode == 1 and "nowhere" in done.stderr, done
     program = prefix.build([*compiler, "-std=gnu11"],
-                           os.path.join(EXAMPLES, "shared.c"))
+                           os.path.join(EXAMPLES, "eval_threads.c"))
     done = prefix.run(program, "3", "200")
     assert done.returncode == 0, done
     assert done.stdout == ("3 threads, 200 requests each: 366 allowed, "

@@ -58,17 +58,17 @@ end(struct application *app)
 	fixture_stop(&app->fixture);
 }
 
-static struct regent_circuit_answer
+static struct regent_circuit_decision
 check(struct application *app)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 
 	IGNORE_RESULT(regent_circuit_check(app->circuit, &answer));
 	return answer;
 }
 
 static void
-report(struct application *app, const struct regent_circuit_answer *answer,
+report(struct application *app, const struct regent_circuit_decision *answer,
     unsigned call)
 {
 	assert_true(regent_circuit_report(app->circuit, answer, call, 2000000));
@@ -112,7 +112,7 @@ sum(struct value buckets, const char *name)
 static void
 table_mirrors_admission_results(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit_status status;
 	struct application app;
 
@@ -126,7 +126,7 @@ table_mirrors_admission_results(void **state)
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
 	assert_in_range(answer.retry_after_ms, 1000, 101000);
-	regent_circuit_look(app.circuit, &status);
+	regent_circuit_get_status(app.circuit, &status);
 	assert_string_equal(status.settings, "{\"timeout_ms\":250}");
 	assert_string_equal(status.name, KEY);
 	assert_int_equal(status.generation, 3);
@@ -172,7 +172,7 @@ agent_without_state_keeps_old_table(void **state)
 static void
 ring_outcomes_are_counted(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app;
 
 	UNUSED(state);
@@ -201,7 +201,7 @@ ring_outcomes_are_counted(void **state)
 static void
 latencies_arrive_in_their_bucket(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct value buckets, pairs;
 	struct application app;
 	uint32_t n = 0;
@@ -229,7 +229,7 @@ latencies_arrive_in_their_bucket(void **state)
 static void
 reports_of_an_old_generation_are_stale(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app;
 
 	UNUSED(state);
@@ -247,7 +247,7 @@ reports_of_an_old_generation_are_stale(void **state)
 static void
 truncated_ring_is_recreated(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app;
 	unsigned i;
 
@@ -274,7 +274,7 @@ truncated_ring_is_recreated(void **state)
 static void
 removed_files_are_recreated(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app;
 
 	UNUSED(state);
@@ -302,14 +302,14 @@ removed_files_are_recreated(void **state)
 static void
 mark_ring_active(struct application *app)
 {
-	struct regent_circuit_answer answer = check(app);
+	struct regent_circuit_decision answer = check(app);
 
 	report(app, &answer, REGENT_CALL_OK);
 	shm_publisher_drain(app->fixture.breakers);
 }
 
 static unsigned
-probes(struct application *app, unsigned n, struct regent_circuit_answer *ret)
+probes(struct application *app, unsigned n, struct regent_circuit_decision *ret)
 {
 	unsigned i, allowed = 0;
 
@@ -325,7 +325,7 @@ probes(struct application *app, unsigned n, struct regent_circuit_answer *ret)
 static unsigned
 all_probes(struct application *app)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	unsigned i, allowed = 0;
 
 	for (i = 0; i < 10; i++)
@@ -359,7 +359,7 @@ idle_ring_gets_permits_on_demand(void **state)
 	begin(&app);
 	put(&app, 3, HALF_OPEN);
 	for (i = 0; i < 10; i++) {
-		struct regent_circuit_answer answer;
+		struct regent_circuit_decision answer;
 
 		allowed += probes(&app, 2, &answer);
 		shm_publisher_drain(app.fixture.breakers);
@@ -388,7 +388,7 @@ unused_reservations_are_reclaimed(void **state)
 static void
 probe_results_are_reported_separately(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct value buckets;
 	struct application app;
 
@@ -412,7 +412,7 @@ probe_results_are_reported_separately(void **state)
 static void
 rejected_probe_releases_permit(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app;
 
 	UNUSED(state);
@@ -498,7 +498,7 @@ unknown_user_is_named_in_error(void **state)
 static void
 saved_state_is_published_at_start(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct application app = { .circuit = NULL };
 	struct fixture *fixture = &app.fixture;
 

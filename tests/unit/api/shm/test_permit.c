@@ -31,7 +31,7 @@ taken(struct world *world, unsigned *ret_given)
 static unsigned
 probes(struct regent_circuit *circuit, unsigned n)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	unsigned i, allowed = 0;
 
 	for (i = 0; i < n; i++)
@@ -45,7 +45,7 @@ probes(struct regent_circuit *circuit, unsigned n)
 static void
 without_permits_a_half_open_circuit_denies(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -140,7 +140,7 @@ permits_of_another_generation_are_worth_nothing(void **state)
 static void
 a_probes_report_says_so(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -173,7 +173,7 @@ ask_on(void *data)
 {
 	struct crowd *crowd = data;
 	struct regent_circuit *circuit = world_open(&crowd->world, "payments");
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 
 	while (!atomic_load(&crowd->stop))
 		if (regent_circuit_check(circuit, &answer) && answer.probe)

@@ -39,7 +39,7 @@ unmap_ring(struct circuit_ring_map *map, int fd)
 static void
 report(struct regent_circuit *circuit, unsigned call, int64_t latency_ns)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 
 	assert_true(regent_circuit_check(circuit, &answer));
 	assert_true(regent_circuit_report(circuit, &answer, call, latency_ns));
@@ -79,7 +79,7 @@ what_is_reported_arrives(void **state)
 static void
 a_report_carries_the_stamp_of_its_check(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 	unsigned stamp;
@@ -129,7 +129,7 @@ static void *
 let_many(void *data)
 {
 	struct regent_circuit **circuits = data;
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 
 	for (unsigned i = 0; i < EACH; i++)
 		if (!regent_circuit_check(circuits[i % 100 == 0], &answer))
@@ -186,7 +186,7 @@ fill(const struct world *world, struct circuit_ring_map *map, unsigned n_free)
 static void
 a_full_ring_drops_and_counts(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
 	struct world world;
@@ -217,7 +217,7 @@ a_full_ring_drops_and_counts(void **state)
 static void
 the_ring_goes_round(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
 	struct world world;
@@ -353,7 +353,7 @@ static uint64_t
 report_many(const struct world *world, unsigned seed, unsigned n)
 {
 	struct regent_circuit *circuit = world_open(world, "payments");
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	uint64_t dropped;
 	struct rng rng;
 	unsigned i;
@@ -463,7 +463,7 @@ a_writer_that_is_killed_leaves_nothing_stuck(void **state)
 		if (pid == 0) {
 			struct regent_circuit *circuit = world_open(&world,
 			    "payments");
-			struct regent_circuit_answer answer;
+			struct regent_circuit_decision answer;
 
 			for (;;) {
 				IGNORE_RESULT(regent_circuit_check(circuit, &answer));

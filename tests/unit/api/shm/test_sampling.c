@@ -54,7 +54,7 @@ callers_have_other_places_at_other_circuits(void **state)
 static unsigned
 let(struct regent_circuit *circuit, unsigned n)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	unsigned sum = 0;
 
 	for (unsigned i = 0; i < n; i++) {
@@ -110,7 +110,7 @@ processes_let_a_share_through_together(void **state)
 static void
 a_caller_is_in_or_out(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 	unsigned in = 0;

@@ -13,10 +13,10 @@
 
 #define S(seconds) ((seconds)*NS_PER_S)
 
-static struct regent_circuit_answer
+static struct regent_circuit_decision
 check(struct regent_circuit *circuit)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	bool allow = regent_circuit_check(circuit, &answer);
 
 	assert_int_equal(allow, answer.allow);
@@ -26,7 +26,7 @@ check(struct regent_circuit *circuit)
 static void
 a_closed_circuit_allows(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -45,7 +45,7 @@ a_closed_circuit_allows(void **state)
 static void
 an_open_circuit_denies_and_says_when_to_come_again(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -107,7 +107,7 @@ put(struct world *world, const char *const names[], size_t n)
 static const char *
 name_of(struct regent_circuit *circuit, struct regent_circuit_status *status)
 {
-	regent_circuit_look(circuit, status);
+	regent_circuit_get_status(circuit, status);
 	return status->name;
 }
 
@@ -154,20 +154,20 @@ the_policys_settings_are_there_as_they_are(void **state)
 	world.entry.settings = STR("{\"timeout_ms\":250}");
 	world.entry.permits = 7;
 	world_tell(&world, CIRCUIT_CLOSED, 41);
-	regent_circuit_look(circuit, &status);
+	regent_circuit_get_status(circuit, &status);
 	assert_string_equal(status.settings, "{\"timeout_ms\":250}");
 	assert_int_equal(status.permits, 7);
 	assert_int_equal(status.generation, 41);
-	assert_true(status.agent_lives);
+	assert_true(status.agent_alive);
 	/* Too long: left out, and not cut. */
 	memset(text, 'x', sizeof(text));
 	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE);
 	world_tell(&world, CIRCUIT_CLOSED, 41);
-	regent_circuit_look(circuit, &status);
+	regent_circuit_get_status(circuit, &status);
 	assert_string_equal(status.settings, "");
 	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE - 1);
 	world_tell(&world, CIRCUIT_CLOSED, 41);
-	regent_circuit_look(circuit, &status);
+	regent_circuit_get_status(circuit, &status);
 	assert_int_equal(strlen(status.settings), CIRCUIT_SETTINGS_SIZE - 1);
 	regent_circuit_close(circuit);
 	world_end(&world);
@@ -201,7 +201,7 @@ open_lapses_when_its_time_is_over_and_no_agent_lives(void **state)
 static void
 without_an_agent_calls_are_allowed_and_reports_dropped(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 
 	UNUSED(state);
@@ -290,7 +290,7 @@ an_agent_that_restarts_is_followed_at_once(void **state)
 static void
 files_that_were_removed_and_made_again_are_found(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	char path[128];
 	struct world world;
@@ -501,7 +501,7 @@ read_on(void *data)
 	char due[64];
 
 	while (!atomic_load(&reader->stop)) {
-		regent_circuit_look(reader->circuit, &status);
+		regent_circuit_get_status(reader->circuit, &status);
 		IGNORE_RESULT(snprintf(due, sizeof(due), "{\"n\":%llu}",
 		    (unsigned long long)status.generation));
 		if (status.permits != status.generation * 7 ||
@@ -577,7 +577,7 @@ an_agent_that_was_killed_leaves_a_table_to_read(void **state)
 		usleep(1000 + 777 * round);
 		kill(pid, SIGKILL);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
-		regent_circuit_look(circuit, &status);
+		regent_circuit_get_status(circuit, &status);
 		assert_string_equal(status.name, KEY);
 		assert_int_equal((uint32_t)(status.generation * 7),
 		    status.permits);

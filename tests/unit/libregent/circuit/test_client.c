@@ -49,7 +49,7 @@ latencies_have_the_buckets_of_histograms(void **state)
 static void
 a_child_uses_what_its_parent_opened(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 	int status;
@@ -77,7 +77,7 @@ a_child_uses_what_its_parent_opened(void **state)
 static void
 errno_is_left_as_it_was(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	unsigned i;
 

@@ -117,12 +117,12 @@ end(struct fake *fake)
 	world_end(&fake->world);
 }
 
-static struct regent_circuit_answer
+static struct regent_circuit_decision
 ask(struct fake *fake, uint32_t timeout_us)
 {
 	static const char request[] = "{\"user\":\"root\"}";
-	struct regent_circuit_answer answer;
-	bool allow = regent_circuit_ask(fake->circuit, request, strlen(request),
+	struct regent_circuit_decision answer;
+	bool allow = regent_circuit_check_request(fake->circuit, request, strlen(request),
 	    timeout_us, &answer);
 
 	assert_int_equal(allow, answer.allow);
@@ -136,7 +136,7 @@ ask(struct fake *fake, uint32_t timeout_us)
 static void
 the_policy_may_allow_what_the_table_denies(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct fake fake;
 
 	UNUSED(state);
@@ -161,7 +161,7 @@ the_policy_may_allow_what_the_table_denies(void **state)
 static void
 a_denial_has_the_policys_reason(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct fake fake;
 
 	UNUSED(state);
@@ -180,7 +180,7 @@ a_denial_has_the_policys_reason(void **state)
 static void
 the_agent_may_let_a_probe_through(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct fake fake;
 
 	UNUSED(state);
@@ -256,9 +256,9 @@ a_child_has_its_own_connections(void **state)
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0) {
-		struct regent_circuit_answer answer;
+		struct regent_circuit_decision answer;
 
-		_exit(!regent_circuit_ask(fake.circuit, "{}", 2, LONG_US,
+		_exit(!regent_circuit_check_request(fake.circuit, "{}", 2, LONG_US,
 		    &answer));
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -272,18 +272,18 @@ static void
 a_long_request_arrives_whole(void **state)
 {
 	char request[REGENT_CIRCUIT_REQUEST_MAX + 1];
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct fake fake;
 
 	UNUSED(state);
 	begin(&fake, ALLOW);
 	memset(request, ' ', sizeof(request));
 	request[0] = '1';
-	assert_true(regent_circuit_ask(fake.circuit, request,
+	assert_true(regent_circuit_check_request(fake.circuit, request,
 	    REGENT_CIRCUIT_REQUEST_MAX, LONG_US, &answer));
 	assert_non_null(strstr(fake.request, "Content-Length: 65563\r\n"));
 	/* One that is too long is not put at all. */
-	assert_false(regent_circuit_ask(fake.circuit, request,
+	assert_false(regent_circuit_check_request(fake.circuit, request,
 	    REGENT_CIRCUIT_REQUEST_MAX + 1, LONG_US, &answer));
 	assert_int_equal(atomic_load(&fake.requests), 1);
 	end(&fake);
@@ -292,7 +292,7 @@ a_long_request_arrives_whole(void **state)
 static void
 without_an_answer_in_time_the_tables_stands(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct fake fake;
 	int64_t begin_ns;
 
@@ -337,7 +337,7 @@ what_is_no_answer_changes_nothing(void **state)
 static void
 without_a_socket_the_tables_answer_stands(void **state)
 {
-	struct regent_circuit_answer answer;
+	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -346,11 +346,11 @@ without_a_socket_the_tables_answer_stands(void **state)
 	world_tell(&world, OPEN, 1);
 	circuit = world_open(&world, "payments");
 	errno = EDOM;
-	assert_false(regent_circuit_ask(circuit, "{}", 2, LONG_US, &answer));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &answer));
 	assert_int_equal(errno, EDOM);
 	world_restart(&world, "/tmp/regent-no-such-socket");
 	world_tell(&world, OPEN, 1);
-	assert_false(regent_circuit_ask(circuit, "{}", 2, LONG_US, &answer));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &answer));
 	regent_circuit_close(circuit);
 	world_end(&world);
 }
