@@ -149,7 +149,7 @@ evaluate_circuit(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
 	return (struct eval_result){ local.failure,
 		local.failure != PIPELINE_GOOD ? local.text :
 		local.passes >= 1 ? "closed" : local.passes <= 0 ? "open" :
-		arena_printf(arena, "%.3g %% pass", 100 * local.passes),
+		arena_printf(arena, "%.3g%% admitted", 100 * local.passes),
 		local.passes };
 }
 

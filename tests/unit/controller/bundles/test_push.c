@@ -112,7 +112,7 @@ unknown_region_is_rejected(void **state)
 	UNUSED(state);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
 	send_command(PUSH, bundle_with_padding("3", 0));
-	expect_outcome(ERR_REFUSED, "did you mean us? --create-region begins it");
+	expect_outcome(ERR_REFUSED, "did you mean us? Use --create-region");
 	assert_int_equal(m.n_jobs, 0);
 	push_replicas("3", ",\"new_region\":true");
 	assert_int_equal(m.response.text.len, 0);
@@ -162,7 +162,7 @@ differences_are_reported_but_do_not_block(void **state)
 	push_replicas("3", ",\"change\":40");
 	expect_difference("6", "3");
 	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", "");
-	expect_difference("3", "desired_replicas is of type string, not a number");
+	expect_difference("3", "desired_replicas has type string; expected a number");
 	assert_int_equal(active(), before + 3);
 }
 
@@ -268,8 +268,8 @@ dry_run_treats_circuits_as_closed(void **state)
 		const char *rule, *now, *then;
 	} rows[] = {
 		{ "open := false", NULL, NULL },
-		{ "admit := 0.3", "closed", "30 % pass" },
-		{ "decision := \"deny\"", "30 % pass", "open" },
+		{ "admit := 0.3", "closed", "30% admitted" },
+		{ "decision := \"deny\"", "30% admitted", "open" },
 		{ "decision := \"dney\"", "open", "decision is \\\"dney\\\"" },
 		{ "open := false # again", NULL, NULL },
 	};

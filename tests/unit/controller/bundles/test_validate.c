@@ -170,7 +170,7 @@ a_rule_that_can_have_no_usable_type_is_refused(void **state)
 		    "package scaling\n\n%s\n", rules[i][0]));
 		assert_int_equal(validate(w), ERR_REFUSED);
 		expect_error(w, "scaling.rego:3");
-		expect_error(w, arena_printf(w->arena, "is never %s", rules[i][1]));
+		expect_error(w, arena_printf(w->arena, "can never be %s", rules[i][1]));
 	}
 }
 

@@ -215,7 +215,7 @@ every_route_responds(void **state)
 	expect_get("history/" WEB, 200, "\"steps\":[[");
 	expect_get("bundles", 200, "{}");
 	expect_get("cluster", 200,
-	    ",\"agents\":{\"by\":[],\"count\":0,\"odd\":[]}}");
+	    "\"count\":0,\"groups\":[]");
 	expect_get("whoami", 200,
 	    "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
 	expect_get("nothing", 404, "no such path");
@@ -264,7 +264,7 @@ overview_falls_back_without_a_leader(void **state)
 	leader_times_out = true;
 	response_cache_clear(m.dashboard);
 	expect_get("overview", 200, "controller 2, is unreachable");
-	expect_get("objects", 503, "no answer in time");
+	expect_get("objects", 503, "timed out");
 }
 
 static void

@@ -122,8 +122,8 @@ override_between_ticks_adds_a_step(void **state)
 	expect_json(w,
 	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
 		w->arena),
-	    "[[0,7,4,3,\"rates\"],[10,6,6,3,\"\"],[10,7,6,6,\"converging\"],"
-	    "[20,7,5,5,\"pin\"]]");
+	    "[[0,7,4,3,\"rates\"],[10,6,6,3,\"\"],[10,7,6,6,\"in_progress\"],"
+	    "[20,7,5,5,\"override\"]]");
 }
 
 static void
@@ -224,7 +224,7 @@ idle_target_has_no_coverage_alert(void **state)
 		if (i == 0)
 			assert_string_equal(status_cache_find(w->cache, STR(WEB))
 						->detail,
-			    "no agent reports");
+			    "no agent reports metrics");
 	}
 }
 

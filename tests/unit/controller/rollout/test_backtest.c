@@ -158,7 +158,7 @@ halving_version_is_stopped(void **state)
 	store_traffic(PAST_S);
 	stopped = backtest("input.metrics.request_rate / 2");
 	assert_int_equal(stopped.course, ROW_STOPPED);
-	assert_true(str_starts_with(stopped.reason, STR("it asks for ")));
+	assert_true(str_starts_with(stopped.reason, STR("the candidate ")));
 	assert_in_range(stopped.compared.seconds, PAST_S - 60, PAST_S);
 	assert_int_equal(stopped.compared.examples.len, 1);
 	assert_int_equal(active(), 1);
