@@ -372,7 +372,7 @@ wrong_scrapes_are_refused_with_their_field(void **state)
 		{ "- {url: 'http://127.0.0.1@example.org/', rules: [{match: m, "
 		    "target: t, signal: cpu}]}", "--insecure" },
 		{ "- {url: 'file:///etc/passwd', rules: [{match: m, target: t, "
-		    "signal: cpu}]}", "not http" },
+		    "signal: cpu}]}", "cannot scrape" },
 		{ "- {url: 'http://localhost/', rules: []}", "scrape[0]: rules" },
 		{ "- {url: 'http://localhost/', interval_s: 61, rules: []}",
 		    "\"interval_s\"" },
