@@ -150,16 +150,16 @@ src_rego_librego_la_SOURCES = \
 	src/rego/format/rule.c \
 	src/rego/format/term.c \
 	src/rego/format/writer.h \
-	src/rego/graphql/builtin.c \
-	src/rego/graphql/check.c \
-	src/rego/graphql/definition.c \
+	src/rego/graphql/builtins.c \
+	src/rego/graphql/validate_query.c \
+	src/rego/graphql/schema_parser.c \
 	src/rego/graphql/graphql.h \
 	src/rego/graphql/lexer.c \
-	src/rego/graphql/overlap.c \
+	src/rego/graphql/validate_field_merging.c \
 	src/rego/graphql/parser.c \
-	src/rego/graphql/schema.c \
-	src/rego/graphql/shape.c \
-	src/rego/graphql/value.c \
+	src/rego/graphql/validate_schema.c \
+	src/rego/graphql/normalize_ast.c \
+	src/rego/graphql/validate_values.c \
 	src/rego/error_hints.c \
 	src/rego/error_hints.def \
 	src/rego/error_hints.h \
@@ -220,16 +220,16 @@ src_rego_librego_la_SOURCES = \
 	src/rego/plan/trace.h \
 	src/rego/plan/unify.c \
 	src/rego/plan/with.c \
-	src/rego/regex/case.c \
+	src/rego/regex/case_mapping.c \
 	src/rego/regex/case.def \
-	src/rego/regex/case.h \
+	src/rego/regex/case_mapping.h \
 	src/rego/regex/category.def \
-	src/rego/regex/class.c \
+	src/rego/regex/char_class.c \
 	src/rego/regex/internal.h \
-	src/rego/regex/match.c \
-	src/rego/regex/orbit.def \
+	src/rego/regex/pike_vm.c \
+	src/rego/regex/case_orbit.def \
 	src/rego/regex/parse.c \
-	src/rego/regex/program.c \
+	src/rego/regex/compile.c \
 	src/rego/regex/regex.c \
 	src/rego/regex/regex.h \
 	src/rego/regex/script.def \
@@ -237,16 +237,16 @@ src_rego_librego_la_SOURCES = \
 	src/rego/regex/unicode.c \
 	src/rego/rego.c \
 	src/rego/rego.h \
-	src/rego/schema/check.c \
-	src/rego/schema/format.c \
+	src/rego/schema/validate.c \
+	src/rego/schema/string_formats.c \
 	src/rego/schema/internal.h \
 	src/rego/schema/metaschema.def \
 	src/rego/schema/number.c \
-	src/rego/schema/read.c \
-	src/rego/schema/ref.c \
+	src/rego/schema/parse.c \
+	src/rego/schema/resolve_ref.c \
 	src/rego/schema/schema.c \
 	src/rego/schema/schema.h \
-	src/rego/schema/type.c \
+	src/rego/schema/to_rego_type.c \
 	src/rego/syntax/annotations.c \
 	src/rego/syntax/annotations.h \
 	src/rego/syntax/ast.h \
@@ -281,7 +281,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/syntax/visit.h \
 	src/rego/template/internal.h \
 	src/rego/template/parse.c \
-	src/rego/template/run.c \
+	src/rego/template/execute.c \
 	src/rego/tool.h \
 	src/rego/tool/capabilities.c \
 	src/rego/tool/capabilities.h \

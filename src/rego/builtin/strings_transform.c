@@ -1,7 +1,7 @@
 /* String builtins that transform their operand: case conversion, trimming,
  * replacement and reversal. */
 #include "rego/builtin/helpers.h"
-#include "rego/regex/case.h"
+#include "rego/regex/case_mapping.h"
 
 /* -- case ------------------------------------------------------------------ */
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "rego/format/writer.h"
-#include "rego/regex/case.h"
+#include "rego/regex/case_mapping.h"
 #include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 

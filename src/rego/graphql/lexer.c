@@ -1,5 +1,5 @@
-/* The tokens of GraphQL. Columns count code points, and are where opa's library sees
- * them: of a string, behind its quotes. */
+/* GraphQL lexer. Columns count code points and match OPA's gqlparser, which
+ * places a string after its opening quotes. */
 #include "base/ascii.h"
 #include "rego/graphql/graphql.h"
 
@@ -19,7 +19,7 @@ byte_at(const struct gql_lexer *l, size_t at)
 	return at < l->in.len ? (unsigned char)l->in.p[at] : -1;
 }
 
-/* Goes on by one code point of `n` bytes. */
+/* Advances by one code point of `n` bytes. */
 static void
 step(struct gql_lexer *l, size_t n)
 {
@@ -123,8 +123,7 @@ read_number(struct gql_lexer *l)
 	return token(l, kind, str_from(l->in.p + from, l->at - from), runes);
 }
 
-/* The code point of "\uXXXX" or "\u{X...}" behind the "\u"; *ret_len = its bytes
- * there. */
+/* Decodes the text after "\u" in "\uXXXX" or "\u{X...}". `*ret_len` is its length. */
 static bool
 read_escape(struct str s, uint32_t *ret, size_t *ret_len)
 {
@@ -142,7 +141,7 @@ read_escape(struct str s, uint32_t *ret, size_t *ret_len)
 	return braces || i == max;
 }
 
-/* What stands behind a backslash. */
+/* Decodes the escape sequence at a backslash. */
 static bool
 add_escape(struct gql_lexer *l, struct buf *out)
 {
@@ -182,7 +181,7 @@ add_escape(struct gql_lexer *l, struct buf *out)
 }
 
 static struct str
-keep(struct gql_lexer *l, struct buf *text)
+move_to_arena(struct gql_lexer *l, struct buf *text)
 {
 	struct str ret = str_from(arena_memdup(l->ctx->arena,
 	    buf_str(text).p, text->len), text->len);
@@ -205,7 +204,7 @@ read_string(struct gql_lexer *l)
 
 		if (c == '"') {
 			step(l, 1);
-			return token(l, GQL_STRING, keep(l, &text), runes);
+			return token(l, GQL_STRING, move_to_arena(l, &text), runes);
 		}
 		if (c < ' ' && c != '\t')
 			break;
@@ -224,9 +223,9 @@ read_string(struct gql_lexer *l)
 	return invalid(l);
 }
 
-/* Blanks before a line; of one that has nothing else, SIZE_MAX. */
+/* Returns a line's indentation, or SIZE_MAX if it is blank. */
 static size_t
-indent_of(struct str line)
+line_indent(struct str line)
 {
 	for (size_t i = 0; i < line.len; i++)
 		if (line.p[i] != ' ' && line.p[i] != '\t')
@@ -235,7 +234,7 @@ indent_of(struct str line)
 }
 
 static bool
-take_line(struct str *rest, struct str *ret)
+next_line(struct str *rest, struct str *ret)
 {
 	ptrdiff_t end;
 
@@ -247,8 +246,8 @@ take_line(struct str *rest, struct str *ret)
 	return true;
 }
 
-/* Without the indentation that all lines have but the first, and without empty lines
- * before and behind. */
+/* Computes a block string's value: removes common indentation except from the
+ * first line, and leading and trailing blank lines. */
 static struct str
 trim_block(struct gql_lexer *l, struct buf *raw)
 {
@@ -257,10 +256,10 @@ trim_block(struct gql_lexer *l, struct buf *raw)
 	size_t indent = SIZE_MAX, end = 0;
 	bool first = true, begun = false;
 
-	while (take_line(&rest, &line))
-		indent = MIN(indent, indent_of(line));
-	for (rest = buf_str(raw); take_line(&rest, &line); first = false) {
-		bool blank = indent_of(line) == SIZE_MAX;
+	while (next_line(&rest, &line))
+		indent = MIN(indent, line_indent(line));
+	for (rest = buf_str(raw); next_line(&rest, &line); first = false) {
+		bool blank = line_indent(line) == SIZE_MAX;
 
 		if (!begun && blank)
 			continue;
@@ -275,7 +274,7 @@ trim_block(struct gql_lexer *l, struct buf *raw)
 	}
 	out.len = end;
 	buf_fini(raw);
-	return keep(l, &out);
+	return move_to_arena(l, &out);
 }
 
 static struct gql_token
@@ -329,9 +328,9 @@ is_name(int c)
 	    (c >= '0' && c <= '9');
 }
 
-/* Names and comments: one piece of the text. */
+/* Scans a name or a comment. */
 static struct gql_token
-read_piece(struct gql_lexer *l, enum gql_kind kind)
+read_name_or_comment(struct gql_lexer *l, enum gql_kind kind)
 {
 	size_t from = l->at;
 	unsigned runes = l->runes;
@@ -349,13 +348,13 @@ read_piece(struct gql_lexer *l, enum gql_kind kind)
 struct gql_token
 gql_read(struct gql_lexer *l)
 {
-	static const char signs[] = "!$&():=@[]{}|";
+	static const char punctuators[] = "!$&():=@[]{}|";
 	static const enum gql_kind kinds[] = { GQL_BANG, GQL_DOLLAR, GQL_AMP,
 		GQL_PAREN_L, GQL_PAREN_R, GQL_COLON, GQL_EQUALS, GQL_AT,
 		GQL_BRACKET_L, GQL_BRACKET_R, GQL_BRACE_L, GQL_BRACE_R,
 		GQL_PIPE };
 	struct gql_token ret;
-	const char *sign;
+	const char *punctuator;
 	struct str rest;
 	int c;
 
@@ -365,9 +364,9 @@ gql_read(struct gql_lexer *l)
 	ret = token(l, GQL_EOF, STR(""), l->runes);
 	if (c < 0)
 		return ret;
-	sign = c == 0 ? NULL : strchr(signs, c);
-	if (sign != NULL) {
-		ret.kind = kinds[sign - signs];
+	punctuator = c == 0 ? NULL : strchr(punctuators, c);
+	if (punctuator != NULL) {
+		ret.kind = kinds[punctuator - punctuators];
 		step(l, 1);
 		return ret;
 	}
@@ -380,7 +379,7 @@ gql_read(struct gql_lexer *l)
 	if (c == '-' || ascii_is_digit(c))
 		return read_number(l);
 	if (is_name(c) || c == '#')
-		return read_piece(l, c == '#' ? GQL_COMMENT : GQL_NAME);
+		return read_name_or_comment(l, c == '#' ? GQL_COMMENT : GQL_NAME);
 	if (c != '"')
 		return invalid(l);
 	return str_starts_with(rest, STR("\"\"\"")) ? read_block(l) :

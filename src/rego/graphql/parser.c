@@ -1,5 +1,6 @@
-/* Queries of GraphQL, and what they share with schemas: by recursive descent, as
- * deep as GQL_DEPTH_MAX. After the first error nothing is read any more. */
+/* Recursive descent parser for GraphQL queries and the syntax that they share
+ * with schemas. GQL_DEPTH_MAX limits nesting, and parsing stops at the first
+ * error. */
 #include "rego/graphql/graphql.h"
 
 enum { TOKEN_WORK = 64 };
@@ -82,9 +83,9 @@ gql_at_word(struct gql_parser *p, const char *word)
 	return token.kind == GQL_NAME && str_eq_c(token.text, word);
 }
 
-/* The token as errors show it: with its text, if it has one. */
+/* Describes a token for an error message, with its text if it has one. */
 static struct value
-show(struct gql_parser *p, struct gql_token token)
+describe_token(struct gql_parser *p, struct gql_token token)
 {
 	struct value ret = value_string_c(gql_kind_text(token.kind));
 	struct sink sink;
@@ -103,7 +104,7 @@ void
 gql_unexpected(struct gql_parser *p, struct gql_token token)
 {
 	fail(p, token, "Unexpected " STR_FMT,
-	    STR_ARG(value_str(show(p, token))));
+	    STR_ARG(value_str(describe_token(p, token))));
 }
 
 struct value
@@ -127,7 +128,7 @@ gql_expect_word(struct gql_parser *p, const char *word)
 
 	if (!gql_at_word(p, word))
 		fail(p, gql_peek(p), "Expected \"%s\", found " STR_FMT, word,
-		    STR_ARG(value_str(show(p, gql_peek(p)))));
+		    STR_ARG(value_str(describe_token(p, gql_peek(p)))));
 	comment = p->comment;
 	gql_next(p);
 	return comment;
@@ -158,7 +159,7 @@ gql_set(struct record *node, const char *name, struct value v)
 		record_set(node, name, v);
 }
 
-/* One level deeper; the caller leaves it again. */
+/* Enters a nesting level. The caller decrements p->depth. */
 static bool
 enter(struct gql_parser *p)
 {
@@ -225,7 +226,7 @@ gql_description(struct gql_parser *p)
 	return ret;
 }
 
-/* The comments before a description and behind it. */
+/* Joins the comments before and after a description. */
 static struct value
 join_comments(struct gql_parser *p, struct value before, struct value after)
 {
@@ -269,7 +270,7 @@ gql_type(struct gql_parser *p)
 	return record_value(&type);
 }
 
-/* The elements of a list, or the fields of an object. */
+/* Parses the elements of a list or the fields of an object. */
 static struct value
 read_children(struct gql_parser *p, bool constant)
 {
@@ -297,11 +298,11 @@ read_children(struct gql_parser *p, bool constant)
 	return list_value(&list);
 }
 
-/* Their numbers in opa: a variable is 0. */
+/* gqlparser's ValueKind numbers; a variable is 0. */
 enum { VALUE_ENUM = 7, VALUE_LIST, VALUE_OF_FIELDS };
 
 static int
-kind_of(struct gql_token token)
+value_kind(struct gql_token token)
 {
 	if (token.kind != GQL_NAME)
 		return token.kind == GQL_INT ? 1 : token.kind == GQL_FLOAT ? 2 :
@@ -329,7 +330,7 @@ gql_value(struct gql_parser *p, bool constant)
 		record_set(&value, "Raw", gql_name(p));
 	} else if (token.kind >= GQL_NAME && token.kind <= GQL_BLOCK) {
 		gql_next(p);
-		record_set(&value, "Kind", value_int(kind_of(token)));
+		record_set(&value, "Kind", value_int(value_kind(token)));
 	} else {
 		gql_unexpected(p, token);
 		return VALUE_NIL;
@@ -338,7 +339,7 @@ gql_value(struct gql_parser *p, bool constant)
 }
 
 static struct value
-read_argument_of(struct gql_parser *p, bool constant)
+read_any_argument(struct gql_parser *p, bool constant)
 {
 	struct record argument = gql_node(p, 3);
 
@@ -352,13 +353,13 @@ read_argument_of(struct gql_parser *p, bool constant)
 static struct value
 read_argument(struct gql_parser *p)
 {
-	return read_argument_of(p, false);
+	return read_any_argument(p, false);
 }
 
 static struct value
 read_constant(struct gql_parser *p)
 {
-	return read_argument_of(p, true);
+	return read_any_argument(p, true);
 }
 
 struct value
@@ -474,16 +475,16 @@ read_variable(struct gql_parser *p)
 static struct value
 read_operation(struct gql_parser *p, struct gql_description text)
 {
-	bool brief = gql_peek(p).kind == GQL_BRACE_L;
+	bool shorthand = gql_peek(p).kind == GQL_BRACE_L;
 	struct record node;
 
-	if (brief && text.present)
+	if (shorthand && text.present)
 		gql_unexpected(p, p->prev);
 	node = gql_node(p, 7);
 	record_set(&node, "Description", text.text);
 	record_set(&node, "Operation", value_string_c("query"));
 	record_set(&node, "Name", value_string_c(""));
-	if (!brief) {
+	if (!shorthand) {
 		gql_set(&node, "Comment",
 		    join_comments(p, text.comment, p->comment));
 		record_set(&node, "Operation", gql_operation_kind(p));

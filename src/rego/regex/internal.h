@@ -1,15 +1,16 @@
-/* What the files of the regular expressions share. */
+/* Internal types of the regex engine: character classes, the syntax tree, the
+ * parser and the compiled program. */
 #pragma once
 
 #include "rego/regex/regex.h"
 
 enum {
 	RUNE_MAX = 0x10ffff,
-	REGEX_HEIGHT_MAX = 1000, /* of the tree */
-	REGEX_COPIES_MAX = 1000, /* of one part, by nested repetition */
-	REGEX_SIZE_MAX = 3355443, /* instructions: Go's 128 MiB of 40 bytes */
-	BUDGET_STRIDE = 1024, /* steps between two looks at the budget */
-	REGEX_RUNES_MAX = 33554432, /* bounds of ranges of all classes */
+	REGEX_HEIGHT_MAX = 1000, /* height of the syntax tree */
+	REGEX_COPIES_MAX = 1000, /* copies of a node by nested repetition */
+	REGEX_SIZE_MAX = 3355443, /* instructions; Go's 128 MiB at 40 bytes each */
+	BUDGET_STRIDE = 1024, /* steps between budget checks */
+	REGEX_RUNES_MAX = 33554432, /* range bounds in all classes */
 };
 
 /* -- classes --------------------------------------------------------------- */
@@ -25,28 +26,39 @@ struct class {
 
 struct parser;
 
-/* All but class_add want and leave a sorted class of separate ranges, which
- * class_clean makes. False: the budget is spent. */
+/* Appends a range; class_normalize() restores the order. Like the other class
+ * functions, returns false if the budget is exhausted. */
 bool class_add(struct parser *p, struct class *class, uint32_t lo, uint32_t hi);
+
+/* Sorts a class and merges overlapping and adjacent ranges. */
 void class_clean(struct class *class);
+
+/* Complements a normalized class. */
 bool class_negate(struct parser *p, struct class *class);
-/* Adds what differs in case only. */
+/* Adds the case variants of all runes and normalizes the class. */
 bool class_fold(struct parser *p, struct class *class);
+
+/* Appends all ranges of `from`. */
 bool class_add_all(struct parser *p, struct class *class,
     const struct class *from);
-/* The runes that differ from this in case only, itself included. */
+/* Appends a rune and its case variants. */
 bool class_add_folded(struct parser *p, struct class *class, uint32_t rune);
 
-/* A group of Perl ("\\d") or POSIX ("[:alpha:]"), not negated, or of Unicode
- * by name ("Lu", "Greek", "letter"); *ret_known = false: there is none. */
+/* Appends the Perl class for a letter such as 'd'. Clears `*ret_known` if there
+ * is none. */
 bool class_add_perl(struct parser *p, struct class *class, char letter,
     bool *ret_known);
+
+/* Appends a POSIX class such as "alpha". Clears `*ret_known` if there is none. */
 bool class_add_posix(struct parser *p, struct class *class, struct str name,
     bool *ret_known);
+
+/* Appends a Unicode category or script such as "Lu" or "Greek". Clears
+ * `*ret_known` if there is none. */
 bool class_add_unicode(struct parser *p, struct class *class, struct str name,
     bool *ret_known);
 
-/* -- the tree -------------------------------------------------------------- */
+/* -- syntax tree -- */
 
 enum node_op {
 	NODE_EMPTY, /* matches "" */
@@ -60,12 +72,12 @@ enum node_op {
 	NODE_REPEAT, /* min to max times */
 	NODE_CONCAT,
 	NODE_ALTERNATE,
-	NODE__PSEUDO, /* what follows is on the parser's stack only */
+	NODE__PSEUDO, /* markers that occur only on the parser's stack */
 	NODE_PAREN = NODE__PSEUDO,
 	NODE_BAR,
 };
 
-/* What must hold between two runes, as bits. */
+/* Zero-width assertions, as bits. */
 enum assertion {
 	ASSERT_BEGIN_TEXT = 1,
 	ASSERT_END_TEXT = 2,
@@ -80,20 +92,19 @@ enum { REPEAT_UNBOUNDED = -1 };
 struct node {
 	uint8_t op; /* enum node_op */
 	bool greedy; /* REPEAT */
-	bool folded; /* RUNE: was spelt in any case, and is the class */
+	bool folded; /* a case-folded literal, stored as a class */
 	bool nullable; /* may match "" */
-	uint32_t arg; /* the rune, the assertion, the number of the group; the
-		       * parser's flags before a PAREN */
+	uint32_t arg; /* the rune, assertion or group number; for NODE_PAREN, the saved flags */
 	int min, max; /* REPEAT */
 	struct class class;
 	struct node **subs;
 	uint32_t n_subs;
 	uint32_t height, copies; /* for the limits */
-	uint64_t size; /* instructions at most */
+	uint64_t size; /* upper bound on instructions */
 };
 
 struct parser {
-	struct arena *arena; /* the tree's */
+	struct arena *arena; /* holds the tree */
 	const struct regex_budget *budget;
 	struct diag *diag;
 	struct str pattern;
@@ -101,18 +112,19 @@ struct parser {
 	unsigned flags; /* enum parse_flag */
 	size_t n_runes;
 	VEC(struct node *) stack;
-	VEC(struct str) names; /* of the groups, from 0 */
-	enum err failure; /* set together with a false result */
+	VEC(struct str) names; /* capture group names, by number */
+	enum err failure; /* set whenever a function returns false */
 };
 
-/* The tree of the whole pattern, in the parser's arena. False: p->failure. */
+/* Parses the whole pattern into a tree in the parser's arena. On failure
+ * returns false and sets p->failure. */
 bool parser_run(struct parser *p, struct node **ret);
-/* Records Go's error about a part of the pattern; always false. */
-bool parser_fail(struct parser *p, const char *what, struct str part);
-/* Records that the budget is spent; always false. */
+/* Records Go's syntax error for `part` of the pattern and returns false. */
+bool parser_fail(struct parser *p, const char *message, struct str part);
+/* Records that the budget is exhausted and returns false. */
 bool parser_stop(struct parser *p);
 
-/* Flags as Go has them in (?i) and the like. */
+/* The inline flags, as in (?i). */
 enum parse_flag {
 	PARSE_FOLD = 1, /* i */
 	PARSE_LINES = 2, /* m */
@@ -120,26 +132,26 @@ enum parse_flag {
 	PARSE_LAZY = 8, /* U */
 };
 
-/* At a backslash: an escaped rune. */
+/* Parses an escaped rune, starting at its backslash. */
 bool parser_escape(struct parser *p, uint32_t *ret);
-/* At a backslash: \d, \pL and the like become a class; *ret_is = false where
- * it is something else. */
-bool parser_class_escape(struct parser *p, struct class *class, bool *ret_is);
-/* At a '[': the class. */
+/* Parses a class escape such as \d or \pL into `class`. Clears `*ret_matched`
+ * if none starts here. */
+bool parser_class_escape(struct parser *p, struct class *class, bool *ret_matched);
+/* Parses a bracket expression, starting at its '['. */
 bool parser_class(struct parser *p, struct class *ret);
 
-/* -- the program ----------------------------------------------------------- */
+/* -- program -- */
 
 enum inst_op {
 	INST_MATCH,
 	INST_FAIL,
-	INST_RUNE, /* arg, then out */
+	INST_RUNE, /* matches arg, continues at out */
 	INST_ANY,
 	INST_ANY_NOT_NL,
 	INST_CLASS, /* arg: index of the class */
 	INST_ASSERT, /* arg: enum assertion */
-	INST_CAPTURE, /* arg: index of the place */
-	INST_SPLIT, /* out first, then arg */
+	INST_CAPTURE, /* arg: capture slot */
+	INST_SPLIT, /* tries out first, then arg */
 };
 
 struct inst {
@@ -149,15 +161,16 @@ struct inst {
 struct program_class {
 	const struct range *ranges;
 	uint32_t n;
-	uint64_t ascii[2]; /* a bit for each */
+	uint64_t ascii[2]; /* bitmap of the ASCII members */
 };
 
 struct thread {
 	uint32_t pc;
-	uint32_t *places; /* NULL: an instruction that was gone through */
+	uint32_t *places; /* capture slots; NULL for a non-consuming instruction */
 };
 
-/* Instructions in the order of their priority; each at most once. */
+/* A thread list in priority order, as a sparse set: each instruction occurs at
+ * most once. */
 struct queue {
 	struct thread *dense;
 	uint32_t *sparse;
@@ -165,25 +178,26 @@ struct queue {
 };
 
 struct regex {
-	struct arena *arena; /* all below */
+	struct arena *arena; /* holds everything below */
 	struct inst *insts;
 	uint32_t n_insts, start;
 	struct program_class *classes;
 	uint32_t n_classes;
 	struct str *names;
 	size_t n_groups;
-	struct str prefix; /* each match begins with it */
-	bool literal; /* and is no more than that */
-	bool anchored; /* at the begin of the text */
-	bool asserts; /* it has assertions */
+	struct str prefix; /* literal prefix of every match */
+	bool literal; /* the pattern is exactly that prefix */
+	bool anchored; /* matches only at the start of the text */
+	bool asserts; /* contains assertions */
 
-	/* The machine, made with the first search. */
+	/* The VM's working memory, allocated by the first search. */
 	struct queue now, next;
-	uint32_t *stack; /* three numbers an entry */
-	VEC(uint32_t *) spare; /* places that no thread has, in the arena */
-	size_t n_places; /* of each */
+	uint32_t *stack; /* three words per entry */
+	VEC(uint32_t *) spare; /* unused capture arrays, in the arena */
+	size_t n_places; /* slots per capture array */
 };
 
-/* Compiles the tree into `regex`, whose arena it uses. False: the budget. */
+/* Compiles the tree into `regex`, using its arena. Returns false if the budget
+ * is exhausted. */
 bool program_build(struct regex *regex, struct node *tree,
     const struct regex_budget *budget);

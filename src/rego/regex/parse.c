@@ -1,5 +1,6 @@
-/* Patterns to trees: a stack of operands, with marks where a group or an
- * alternation began, so that no pattern makes the parser recurse. */
+/* Parses RE2 syntax into a tree, like Go's regexp/syntax. It uses an explicit
+ * operand stack with markers for groups and alternations, so that no pattern
+ * causes recursion. */
 #include <assert.h>
 
 #include "rego/regex/internal.h"
@@ -7,10 +8,10 @@
 enum { INT_READ_MAX = 100000000 };
 
 bool
-parser_fail(struct parser *p, const char *what, struct str part)
+parser_fail(struct parser *p, const char *message, struct str part)
 {
 	p->failure = err_set(p->diag, ERR_SYNTAX,
-	    "error parsing regexp: %s: `" STR_FMT "`", what, STR_ARG(part));
+	    "error parsing regexp: %s: `" STR_FMT "`", message, STR_ARG(part));
 	return false;
 }
 
@@ -105,9 +106,10 @@ is_mark(const struct node *node)
 	return node == NULL || node->op >= NODE__PSEUDO;
 }
 
-/* Do these make a single text, which is one node to Go? */
+/* Returns true if the nodes form one literal string, which Go counts as a
+ * single node. */
 static bool
-is_text(struct node *const *subs, size_t n)
+is_literal_string(struct node *const *subs, size_t n)
 {
 	size_t i;
 
@@ -118,7 +120,7 @@ is_text(struct node *const *subs, size_t n)
 	return true;
 }
 
-/* Replaces what stands above the topmost mark by one node. */
+/* Replaces the nodes above the topmost marker with one node. */
 static bool
 collapse(struct parser *p, enum node_op op)
 {
@@ -151,12 +153,12 @@ collapse(struct parser *p, enum node_op op)
 		    node->nullable && subs[i]->nullable :
 		    node->nullable || subs[i]->nullable;
 	}
-	if (op == NODE_CONCAT && is_text(subs, n))
+	if (op == NODE_CONCAT && is_literal_string(subs, n))
 		node->height = 1;
 	return push(p, node);
 }
 
-/* Moves a finished branch below the mark of its alternation. */
+/* Moves a finished branch below its alternation's marker. */
 static bool
 swap_bar(struct parser *p)
 {
@@ -239,7 +241,7 @@ is_name(struct str name)
 	return name.len > 0;
 }
 
-/* At "(?P<" or "(?<", of `head` bytes. */
+/* Parses a named group whose prefix, "(?P<" or "(?<", is `head` bytes long. */
 static bool
 named_group(struct parser *p, size_t head)
 {
@@ -258,9 +260,9 @@ named_group(struct parser *p, size_t head)
 	return open_group(p, true, name);
 }
 
-/* Go's flags as letters; its own are the opposite of "m". */
+/* Returns the flag for a letter, or 0. */
 static unsigned
-flag_of(char c)
+flag_from_letter(char c)
 {
 	switch (c) {
 	case 'i': return PARSE_FOLD;
@@ -271,7 +273,7 @@ flag_of(char c)
 	}
 }
 
-/* At "(?": flags, a group without a number, or both. */
+/* Parses "(?flags)" or the start of a non-capturing group "(?flags:". */
 static bool
 flag_group(struct parser *p)
 {
@@ -283,7 +285,7 @@ flag_group(struct parser *p)
 	for (p->at += 2; p->at < p->pattern.len;) {
 		p->at += utf8_decode(p->pattern.p + p->at,
 		    p->pattern.len - p->at, &c);
-		flag = c < 0x80 ? flag_of((char)c) : 0;
+		flag = c < 0x80 ? flag_from_letter((char)c) : 0;
 		if (flag != 0) {
 			*(negative ? &clear : &set) |= flag;
 			seen = true;
@@ -322,7 +324,7 @@ begin_group(struct parser *p)
 
 /* -- repetition ------------------------------------------------------------ */
 
-/* The number of instructions of a repetition, at most. */
+/* Returns an upper bound on the instructions of a repetition. */
 static uint64_t
 repeat_size(const struct node *node, uint64_t sub)
 {
@@ -343,8 +345,8 @@ repeat_copies(const struct node *node, uint32_t sub)
 	    (uint64_t)REGEX_COPIES_MAX + 1);
 }
 
-/* The operator stood from `from` on, and the one right before it, if any,
- * from `last`. */
+/* Applies a repetition operator that starts at `from`. `last` is the offset of
+ * a directly preceding repetition operator, or SIZE_MAX. */
 static bool
 repeat(struct parser *p, int min, int max, size_t from, size_t last)
 {
@@ -380,7 +382,7 @@ repeat(struct parser *p, int min, int max, size_t from, size_t last)
 	return true;
 }
 
-/* A number without leading zeros; -1 where it is too big. */
+/* Parses a number without leading zeros. Yields -1 if it is too large. */
 static bool
 read_int(const struct parser *p, size_t *at, int *ret)
 {
@@ -399,7 +401,7 @@ read_int(const struct parser *p, size_t *at, int *ret)
 	return true;
 }
 
-/* At a '{': {n}, {n,} or {n,m}. False where it is none of them. */
+/* Parses {n}, {n,} or {n,m}. Returns false for anything else. */
 static bool
 read_counts(const struct parser *p, int *min, int *max, size_t *ret_end)
 {
@@ -421,14 +423,14 @@ read_counts(const struct parser *p, int *min, int *max, size_t *ret_end)
 	return at < p->pattern.len && p->pattern.p[at] == '}';
 }
 
-/* At '*', '+', '?' or '{'; *ret_is = false where the brace is a rune. */
+/* Parses '*', '+', '?' or '{'. Clears `*ret_matched` if the brace is a literal. */
 static bool
-repetition(struct parser *p, size_t last, bool *ret_is)
+parse_repetition(struct parser *p, size_t last, bool *ret_matched)
 {
 	size_t from = p->at, end;
 	int min, max;
 
-	*ret_is = true;
+	*ret_matched = true;
 	switch (p->pattern.p[from]) {
 	case '*':
 		p->at++;
@@ -442,8 +444,8 @@ repetition(struct parser *p, size_t last, bool *ret_is)
 	default:
 		break;
 	}
-	*ret_is = read_counts(p, &min, &max, &end);
-	if (!*ret_is) {
+	*ret_matched = read_counts(p, &min, &max, &end);
+	if (!*ret_matched) {
 		p->at++;
 		return push_rune(p, '{');
 	}
@@ -455,11 +457,11 @@ repetition(struct parser *p, size_t last, bool *ret_is)
 	return repeat(p, min, max, from, last);
 }
 
-/* -- the rest -------------------------------------------------------------- */
+/* -- escapes and dispatch -- */
 
-/* \Q: literal up to \E, or to the end. */
+/* Parses \Q: literal text up to \E or the end. */
 static bool
-quotation(struct parser *p)
+parse_quoted(struct parser *p)
 {
 	ptrdiff_t found = str_find(p->pattern, STR("\\E"), p->at + 2);
 	size_t end = found < 0 ? p->pattern.len : (size_t)found;
@@ -475,12 +477,12 @@ quotation(struct parser *p)
 }
 
 static bool
-backslash(struct parser *p)
+parse_backslash(struct parser *p)
 {
 	char c = p->at + 1 < p->pattern.len ? p->pattern.p[p->at + 1] : '\0';
 	struct class class = { 0 };
 	uint32_t assertion = 0, rune;
-	bool is;
+	bool matched;
 
 	switch (c) {
 	case 'A': assertion = ASSERT_BEGIN_TEXT; break;
@@ -489,16 +491,16 @@ backslash(struct parser *p)
 	case 'z': assertion = ASSERT_END_TEXT; break;
 	case 'C': return parser_fail(p, "invalid escape sequence",
 		    str_from(p->pattern.p + p->at, 2));
-	case 'Q': return quotation(p);
+	case 'Q': return parse_quoted(p);
 	default: break;
 	}
 	if (assertion != 0) {
 		p->at += 2;
 		return push_op(p, NODE_ASSERT, assertion);
 	}
-	if (!parser_class_escape(p, &class, &is))
+	if (!parser_class_escape(p, &class, &matched))
 		return false;
-	if (is) {
+	if (matched) {
 		class_clean(&class);
 		return push_class(p, class, false);
 	}
@@ -515,29 +517,29 @@ vertical_bar(struct parser *p)
 }
 
 static bool
-assertion(struct parser *p, uint32_t of_text, uint32_t of_line)
+assertion(struct parser *p, uint32_t text_assertion, uint32_t line_assertion)
 {
 	p->at++;
 	return push_op(p, NODE_ASSERT,
-	    (p->flags & PARSE_LINES) != 0 ? of_line : of_text);
+	    (p->flags & PARSE_LINES) != 0 ? line_assertion : text_assertion);
 }
 
 static bool
-brackets(struct parser *p)
+parse_brackets(struct parser *p)
 {
 	struct class class;
 
 	return parser_class(p, &class) && push_class(p, class, false);
 }
 
-/* One element of the pattern; `last` is where the repetition before it, if it
- * was one, began, and becomes so for the next. */
+/* Parses one element. `*last` is the offset of the previous element if that was
+ * a repetition operator, and is updated for the next call. */
 static bool
-element(struct parser *p, size_t *last)
+parse_element(struct parser *p, size_t *last)
 {
 	size_t from = p->at, before = *last;
 	uint32_t rune;
-	bool is = false, ok;
+	bool matched = false, ok;
 
 	*last = SIZE_MAX;
 	switch (p->pattern.p[from]) {
@@ -556,15 +558,15 @@ element(struct parser *p, size_t *last)
 		return push_op(p, (p->flags & PARSE_DOT_NL) != 0 ?
 		    NODE_ANY : NODE_ANY_NOT_NL, 0);
 	case '[':
-		return brackets(p);
+		return parse_brackets(p);
 	case '\\':
-		return backslash(p);
+		return parse_backslash(p);
 	case '*':
 	case '+':
 	case '?':
 	case '{':
-		ok = repetition(p, before, &is);
-		if (is)
+		ok = parse_repetition(p, before, &matched);
+		if (matched)
 			*last = from;
 		return ok;
 	default:
@@ -585,7 +587,7 @@ parser_run(struct parser *p, struct node **ret)
 		    (!p->budget->spend(p->budget->owner, BUDGET_STRIDE * 8) ||
 		    !p->budget->room(p->budget->owner, arena_bytes(p->arena))))
 			return parser_stop(p);
-		if (!element(p, &last))
+		if (!parse_element(p, &last))
 			return false;
 	}
 	if (!end_alternation(p))

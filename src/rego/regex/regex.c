@@ -1,4 +1,4 @@
-/* The whole of a regular expression: from its text to its program. */
+/* Regex life cycle: compiles a pattern, shares a compiled program and frees it. */
 #include "rego/regex/internal.h"
 
 #include <assert.h>
@@ -54,13 +54,13 @@ regex_free(struct regex *regex)
 }
 
 struct regex *
-regex_share(const struct regex *of)
+regex_share(const struct regex *original)
 {
 	struct regex *regex = mem_alloc(sizeof(*regex));
 
-	assert(of->stack == NULL);
-	*regex = *of;
-	regex->arena = arena_new(); /* for the machine */
+	assert(original->stack == NULL);
+	*regex = *original;
+	regex->arena = arena_new(); /* for the VM's memory */
 	return regex;
 }
 

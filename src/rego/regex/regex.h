@@ -1,66 +1,73 @@
-/* Regular expressions with Go's syntax and meaning, in time linear in the
- * text: no back references, the leftmost match, and of these the one that a
- * backtracking search would find first.
+/* A linear-time regular expression engine with RE2 syntax and the semantics of
+ * Go's regexp package: no backreferences, and leftmost-first matching as in
+ * Perl.
  *
- * A pattern is parsed to a tree (parse.c, class.c), compiled to a program
- * (program.c) and run by a machine that follows all ways through it at once
- * (match.c; R. Cox, "Regular Expression Matching: the Virtual Machine
- * Approach"). Limits on nesting, repetition and size are those of Go. */
+ * A pattern is parsed into a tree, compiled to an NFA program and run by a Pike
+ * VM (R. Cox, "Regular Expression Matching: the Virtual Machine Approach"). The
+ * limits on nesting, repetition and size are Go's. */
 #pragma once
 
 #include "value/value.h"
 
 struct regex;
 
-/* What a pattern and a search may use; the functions are asked before. */
+/* Callbacks that limit the work and memory of a compilation or search. */
 struct regex_budget {
 	void *owner;
-	/* Spends `n` steps; false = the search ends with ERR_LIMIT. */
+	/* Spends `n` steps. Returning false ends the operation with ERR_LIMIT. */
 	bool (*spend)(void *owner, uint64_t n);
-	/* May so many more bytes be held? */
+	/* Returns true if the engine may hold `bytes` bytes. */
 	bool (*room)(void *owner, size_t bytes);
 };
 
-enum { REGEX_NONE = UINT32_MAX }; /* the place of a group without a match */
+enum { REGEX_NONE = UINT32_MAX }; /* offset of a group that did not match */
 
-/* Borrows nothing of `pattern`. ERR_SYNTAX has Go's words in `diag`;
- * ERR_LIMIT: the budget. */
+/* Compiles a pattern, without borrowing it. Returns ERR_SYNTAX with Go's
+ * message, or ERR_LIMIT if the budget is exhausted. */
 MUST_CHECK enum err regex_compile(struct str pattern,
     const struct regex_budget *budget, struct regex **ret, struct diag *diag);
-void regex_free(struct regex *regex); /* NULL is fine */
-/* Another one of the same pattern, made at once. It borrows from `of`, which any
- * number of threads may share if nobody searches with it. */
-struct regex *regex_share(const struct regex *of);
-/* Bytes that it holds. */
+
+/* Frees a regex. Accepts NULL. */
+void regex_free(struct regex *regex);
+/* Returns a cheap copy that borrows the program of `original` and has its own
+ * search memory. Any number of threads may share `original`, provided that it
+ * is never searched with. */
+struct regex *regex_share(const struct regex *original);
+/* Returns the bytes of memory that the regex holds. */
 size_t regex_bytes(const struct regex *regex);
 
-/* Groups in it, the whole match included: at least 1. */
+/* Returns the number of capture groups, including group 0 for the whole match. */
 size_t regex_n_groups(const struct regex *regex);
-/* Empty for groups without a name. */
+/* Returns the name of group `i`, or an empty string. */
 struct str regex_group_name(const struct regex *regex, size_t i);
 
-/* Looks for a match in `text` at or after byte `from`, which must begin a
- * code point. places[2 * i] and [2 * i + 1] become where group i begins and
- * ends, or REGEX_NONE, for the first n / 2 groups; n = 0 asks only whether
- * there is a match. Not for two threads at once. ERR_LIMIT: the budget. */
+/* Searches `text` from byte `from`, which must start a code point. For the
+ * first n / 2 groups, stores the start and end of group i in captures[2 * i]
+ * and captures[2 * i + 1], or REGEX_NONE. With n = 0 it only tests for a match.
+ * Not thread-safe for one regex. Returns ERR_LIMIT if the budget is exhausted. */
 MUST_CHECK enum err regex_search(struct regex *regex, struct str text,
-    size_t from, const struct regex_budget *budget, uint32_t *places, size_t n,
+    size_t from, const struct regex_budget *budget, uint32_t *captures, size_t n,
     bool *ret_found);
 
-/* The same without a match that is empty and touches the one before: one after
- * the other, as Go finds "all" of them. Starts zeroed but for `regex`, `text`
- * and `budget`. */
+/* An iterator over successive matches. Like Go's FindAll, it skips an empty
+ * match that adjoins the previous one. Set `regex`, `text` and `budget`, and
+ * zero the rest. */
 struct regex_walk {
 	struct regex *regex;
 	struct str text;
 	const struct regex_budget *budget;
 	size_t at;
-	size_t end_before; /* 1 + where the last match ended */
+	size_t end_before; /* 1 + the end of the previous match */
 };
-MUST_CHECK enum err regex_next(struct regex_walk *walk, uint32_t *places,
+
+/* Finds the next match and reports it like regex_search(). `n` must be at least 2. */
+MUST_CHECK enum err regex_next(struct regex_walk *walk, uint32_t *captures,
     size_t n, bool *ret_found);
 
-/* -- what others need of Unicode ------------------------------------------- */
+/* -- Unicode categories -- */
 
+/* Returns true for a rune in Unicode category L. */
 bool regex_is_letter(uint32_t rune);
+
+/* Returns true for a rune in Unicode category Nd. */
 bool regex_is_digit(uint32_t rune);

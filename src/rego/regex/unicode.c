@@ -1,8 +1,9 @@
-/* Tables of Unicode: general categories, scripts, and case. */
+/* Unicode support for regular expressions: general categories, scripts and
+ * simple case folding. */
 #include <assert.h>
 #include <stdio.h>
 
-#include "rego/regex/case.h"
+#include "rego/regex/case_mapping.h"
 #include "rego/regex/internal.h"
 
 /* -- categories ------------------------------------------------------------ */
@@ -24,12 +25,12 @@ static const char category_names[][3] = {
 #undef X
 };
 
-/* Runes from `lo` up to the next entry. */
+/* The runes from `lo` up to the next entry. */
 struct run {
 	uint32_t lo : 24;
-	uint32_t what : 8; /* a category, or PAIRS; a script */
+	uint32_t property : 8; /* a category or PAIRS, or a script */
 };
-enum { PAIRS = 255 }; /* Lu and Ll in turn */
+enum { PAIRS = 255 }; /* alternating Lu and Ll */
 
 static const struct run category_runs[] = {
 #define RUN(lo, name) { lo, CATEGORY_##name },
@@ -39,8 +40,7 @@ static const struct run category_runs[] = {
 #undef PAIRS
 };
 
-/* Names of Unicode for categories and their groups, in lower case and without
- * what separates words. */
+/* Unicode's long names for categories, in lower case without separators. */
 static const struct {
 	const char *name, *category;
 } category_aliases[] = {
@@ -114,12 +114,12 @@ add_category(struct parser *p, struct class *class, const char *wanted)
 
 		hi = i + 1 < ARRAY_LEN(category_runs) ?
 		    category_runs[i + 1].lo - 1 : RUNE_MAX;
-		if (run->what == PAIRS && upper != lower) {
+		if (run->property == PAIRS && upper != lower) {
 			for (rune = run->lo + lower; rune <= hi; rune += 2)
 				if (!class_add(p, class, rune, rune))
 					return false;
-		} else if (run->what == PAIRS ? upper :
-		    in_category(run->what, wanted)) {
+		} else if (run->property == PAIRS ? upper :
+		    in_category(run->property, wanted)) {
 			if (!class_add(p, class, run->lo, hi))
 				return false;
 		}
@@ -140,26 +140,26 @@ find_run(const struct run *runs, size_t n, uint32_t rune)
 }
 
 static unsigned
-category_of(uint32_t rune)
+rune_category(uint32_t rune)
 {
 	const struct run *run = find_run(category_runs,
 	    ARRAY_LEN(category_runs), rune);
 
-	if (run->what == PAIRS)
+	if (run->property == PAIRS)
 		return (rune - run->lo) % 2 == 0 ? CATEGORY_Lu : CATEGORY_Ll;
-	return run->what;
+	return run->property;
 }
 
 bool
 regex_is_letter(uint32_t rune)
 {
-	return rune <= RUNE_MAX && in_category(category_of(rune), "L");
+	return rune <= RUNE_MAX && in_category(rune_category(rune), "L");
 }
 
 bool
 regex_is_digit(uint32_t rune)
 {
-	return rune <= RUNE_MAX && category_of(rune) == CATEGORY_Nd;
+	return rune <= RUNE_MAX && rune_category(rune) == CATEGORY_Nd;
 }
 
 /* -- scripts --------------------------------------------------------------- */
@@ -170,7 +170,7 @@ enum script {
 #undef SCRIPT
 	SCRIPT_None,
 };
-_Static_assert(SCRIPT_None < 256, "a script fits a run");
+_Static_assert(SCRIPT_None < 256, "a script number must fit in struct run");
 
 static const char *const script_names[] = {
 #define SCRIPT(name) #name,
@@ -193,7 +193,7 @@ add_script(struct parser *p, struct class *class, unsigned script)
 	for (i = 0; i < ARRAY_LEN(script_runs); i++) {
 		hi = i + 1 < ARRAY_LEN(script_runs) ?
 		    script_runs[i + 1].lo - 1 : RUNE_MAX;
-		if (script_runs[i].what == script &&
+		if (script_runs[i].property == script &&
 		    !class_add(p, class, script_runs[i].lo, hi))
 			return false;
 	}
@@ -204,10 +204,10 @@ add_script(struct parser *p, struct class *class, unsigned script)
 
 enum { NAME_MAX_BYTES = 64 };
 
-/* The name as Go compares it: a capital, then small letters, without what
- * separates words. False where it is too long to be one. */
+/* Canonicalizes a name as Go does: capitalized, without separators. Returns
+ * false if it is too long. */
 static bool
-canonical(struct str name, char out[NAME_MAX_BYTES])
+canonicalize(struct str name, char out[NAME_MAX_BYTES])
 {
 	size_t i, n = 0;
 
@@ -241,10 +241,10 @@ is_category(const char *name)
 	return false;
 }
 
-/* Go finds a script by its exact name once that is canonical, so the ones of
- * two words are known by none. */
+/* Finds a script by its canonical name. As in Go, scripts with two-word names
+ * therefore never match. */
 static int
-script_of(const char *name)
+find_script(const char *name)
 {
 	size_t i;
 
@@ -255,7 +255,7 @@ script_of(const char *name)
 }
 
 static const char *
-alias_of(const char *name)
+find_alias(const char *name)
 {
 	char lower[NAME_MAX_BYTES];
 	size_t i;
@@ -277,7 +277,7 @@ class_add_unicode(struct parser *p, struct class *class, struct str name,
 	const char *alias;
 	int script;
 
-	*ret_known = canonical(name, text);
+	*ret_known = canonicalize(name, text);
 	if (!*ret_known)
 		return true;
 	if (strcmp(text, "Any") == 0)
@@ -292,10 +292,10 @@ class_add_unicode(struct parser *p, struct class *class, struct str name,
 	}
 	if (is_category(text))
 		return add_category(p, class, text);
-	script = script_of(text);
+	script = find_script(text);
 	if (script >= 0)
 		return add_script(p, class, (unsigned)script);
-	alias = alias_of(text);
+	alias = find_alias(text);
 	*ret_known = alias != NULL;
 	return alias == NULL || add_category(p, class, alias);
 }
@@ -306,11 +306,11 @@ static const struct {
 	uint32_t rune, next;
 } orbits[] = {
 #define ORBIT(rune, next) { rune, next },
-#include "rego/regex/orbit.def"
+#include "rego/regex/case_orbit.def"
 #undef ORBIT
 };
 
-/* The next of the runes that differ in case only; they make a ring. */
+/* Returns the next rune in the cycle of case variants, like Go's unicode.SimpleFold. */
 static uint32_t
 next_in_orbit(uint32_t rune)
 {
@@ -339,7 +339,7 @@ class_add_folded(struct parser *p, struct class *class, uint32_t rune)
 	return true;
 }
 
-/* Adds the orbits of the runes of a range that the table maps. */
+/* Adds the case variants of the runes in `range` that the table maps. */
 static bool
 fold_range(struct parser *p, struct class *class, struct range range,
     const struct case_table *table)
@@ -361,7 +361,7 @@ fold_range(struct parser *p, struct class *class, struct range range,
 	return true;
 }
 
-/* A rune changes its case only if a table maps it or it has an orbit. */
+/* Only runes that are in a case table or in an orbit have case variants. */
 bool
 class_fold(struct parser *p, struct class *class)
 {

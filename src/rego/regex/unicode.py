@@ -1,26 +1,26 @@
 #!/usr/bin/env python3
-"""The tables of Unicode beside it, from the Unicode Character Database.
+"""Generates the .def tables here from the Unicode Character Database.
 
 usage: unicode.py [--write] [DIRECTORY]
 
-The directory has UnicodeData.txt, Scripts.txt and CaseFolding.txt, as the
-package unicode-data installs them. Without --write this is a test: a table that
-is not what would be written is an error, and it is skipped (status 77) where
-there is no database or it is of another version.
+DIRECTORY must contain UnicodeData.txt, Scripts.txt and CaseFolding.txt, as
+installed by the unicode-data package. Without --write, the script is a test
+that fails if a table is out of date. The test is skipped (status 77) if the
+database is missing or has another version.
 """
 import os
 import re
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PLACES = ("/usr/share/unicode", "/usr/share/unicode/ucd")
+SEARCH_DIRS = ("/usr/share/unicode", "/usr/share/unicode/ucd")
 RUNES = 0x110000
 WIDTH = 80
 SKIPPED = 77
 
 
 def rows(directory, name):
-    """The fields of each line, without comments."""
+    """Yields the fields of each line, without comments."""
     with open(os.path.join(directory, name), encoding="utf-8") as file:
         for line in file:
             line = line.partition("#")[0].strip()
@@ -28,14 +28,14 @@ def rows(directory, name):
                 yield [field.strip() for field in line.split(";")]
 
 
-def version_of(directory):
+def unicode_version(directory):
     with open(os.path.join(directory, "Scripts.txt"),
               encoding="utf-8") as file:
         return re.match(r"# Scripts-([0-9.]+)\.txt", file.readline())[1]
 
 
 def read_characters(directory):
-    """Of each rune its category; and the simple mappings of case."""
+    """Returns each rune's category and the simple case mappings."""
     categories, lower, upper = ["Cn"] * RUNES, {}, {}
     first = 0
     for row in rows(directory, "UnicodeData.txt"):
@@ -60,8 +60,8 @@ def read_scripts(directory):
     return scripts
 
 
-def filled(items):
-    """The items in lines as full as they may be."""
+def wrap_items(items):
+    """Wraps the items into lines of at most WIDTH columns."""
     text, line = "", ""
     for item in items:
         if line and len(line) + 1 + len(item) > WIDTH:
@@ -71,7 +71,7 @@ def filled(items):
 
 
 def runs(values):
-    """(first, value, length) of what follows each other with one value."""
+    """Yields (first, value, length) for each run of equal values."""
     start = 0
     for rune in range(1, RUNES + 1):
         if rune == RUNES or values[rune] != values[start]:
@@ -80,8 +80,7 @@ def runs(values):
 
 
 def category_items(categories):
-    """Capitals and small letters in turn are so many that they have an entry
-    of their own."""
+    """Yields the category entries. Alternating Lu and Ll get a PAIRS entry."""
     all_runs, i = list(runs(categories)), 0
     while i < len(all_runs):
         start, category, _ = all_runs[i]
@@ -99,7 +98,7 @@ def category_items(categories):
 
 
 def case_ranges(name, mapping):
-    """Neighbours, or every second rune, that change by the same."""
+    """Groups adjacent or alternate runes that have the same case delta."""
     ranges = []
     for rune, to in sorted(mapping.items()):
         last = ranges[-1] if ranges else None
@@ -114,7 +113,7 @@ def case_ranges(name, mapping):
 
 
 def orbit_items(directory, lower, upper):
-    """Runes that fold to one make a ring, in their order."""
+    """Yields the case-folding cycles that the simple mappings miss."""
     rings = {}
     for row in rows(directory, "CaseFolding.txt"):
         if row[1] in "CS":
@@ -130,29 +129,29 @@ def orbit_items(directory, lower, upper):
 
 
 def tables(directory):
-    version = version_of(directory)
+    version = unicode_version(directory)
     categories, lower, upper = read_characters(directory)
     scripts = read_scripts(directory)
     return {
         "category.def":
             f"/* General categories of Unicode {version}: RUN(first, category) "
-            "up to the\n * next entry; PAIRS(first, n) is n times an Lu and an "
-            "Ll. */\n" + filled(category_items(categories)),
+            "up to the\n * next entry; PAIRS(first, n) is n pairs of Lu and "
+            "Ll. */\n" + wrap_items(category_items(categories)),
         "script.def":
             f"/* Scripts of Unicode {version}: RUN(first, script) up to the "
-            "next entry. */\n" + filled(
+            "next entry. */\n" + wrap_items(
                 f"RUN({run[0]:#x}, {run[1]})" for run in runs(scripts)),
         "script_name.def":
-            "/* The scripts that \\\\p{...} knows. */\n" + filled(
+            "/* The script names for \\\\p{...}. */\n" + wrap_items(
                 f"SCRIPT({name})" for name in sorted({*scripts} - {"None"})),
         "case.def":
-            f"/* Simple case mappings of Unicode {version}: from, to, every "
-            "n-th, difference.\n * Sorted; LOWER first. Those of ASCII are in. "
+            f"/* Simple case mappings of Unicode {version}: first, last, "
+            "step, delta.\n * Sorted, with LOWER first. ASCII is included. "
             "*/\n" + case_ranges("LOWER", lower) + case_ranges("UPPER", upper),
         "orbit.def":
-            "/* ORBIT(rune, next): where the next rune that differs in case "
-            "only is not what\n * the simple case mappings say. Unicode "
-            f"{version}. */\n" + filled(orbit_items(directory, lower, upper)),
+            "/* ORBIT(rune, next): the next case variant of a rune, where that "
+            "differs from\n * the simple case mappings. Unicode "
+            f"{version}. */\n" + wrap_items(orbit_items(directory, lower, upper)),
     }
 
 
@@ -162,15 +161,15 @@ def read_table(name):
 
 
 def check(directory):
-    version = version_of(directory)
+    version = unicode_version(directory)
     if f"Unicode {version}:" not in read_table("category.def"):
-        print(f"skipped: the database is of Unicode {version}")
+        print(f"skipped: the database is for Unicode {version}")
         return SKIPPED
-    wrong = [name for name, text in tables(directory).items()
+    stale = [name for name, text in tables(directory).items()
              if read_table(name) != text]
-    for name in wrong:
-        print(f"{name} is not what --write makes of Unicode {version}")
-    return 1 if wrong else 0
+    for name in stale:
+        print(f"{name} is out of date for Unicode {version}; use --write")
+    return 1 if stale else 0
 
 
 def write(directory):
@@ -181,11 +180,11 @@ def write(directory):
 
 
 def main(args):
-    places = [arg for arg in args if arg != "--write"] or PLACES
-    for place in places:
-        if os.path.exists(os.path.join(place, "UnicodeData.txt")):
-            return write(place) if "--write" in args else check(place)
-    print("no UnicodeData.txt in " + " or ".join(places))
+    directories = [arg for arg in args if arg != "--write"] or SEARCH_DIRS
+    for directory in directories:
+        if os.path.exists(os.path.join(directory, "UnicodeData.txt")):
+            return write(directory) if "--write" in args else check(directory)
+    print("no UnicodeData.txt in " + " or ".join(directories))
     return 1 if "--write" in args else SKIPPED
 
 

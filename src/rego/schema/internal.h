@@ -1,17 +1,16 @@
-/* JSON Schema, drafts 4, 6 and 7: what the files of the validator share.
+/* Internal interface of the JSON Schema validator (drafts 4, 6 and 7).
  *
- * A schema is read into a tree (read.c) whose references were made
- * absolute before (ref.c); a document is checked against the tree
- * (check.c). Without a known "$schema" the drafts are mixed: what any
- * of them knows is known. No reference is ever loaded: what is neither in the
- * schema nor a metaschema is an error. */
+ * References are first made absolute, then the schema is parsed into a tree,
+ * and documents are validated against that tree. Without a known "$schema", the
+ * keywords of all three drafts are accepted. Remote references are never
+ * loaded: a reference must point into the schema or to a metaschema. */
 #pragma once
 
 #include "rego/builtin/helpers.h"
 
 enum {
-	SCHEMA_DEPTH_MAX = 500, /* nesting of schemas, and of checks */
-	SCHEMA_NODE_WORK = 64, /* what reading or checking one costs */
+	SCHEMA_DEPTH_MAX = 500, /* nesting of schemas and of validation */
+	SCHEMA_NODE_WORK = 64, /* steps to parse or check one schema */
 
 	DRAFT_4 = 4,
 	DRAFT_6 = 6,
@@ -31,10 +30,10 @@ enum schema_type {
 
 struct schema;
 
-/* A schema and the key it stands at. */
+/* A subschema and its key. */
 struct schema_child {
 	struct str key;
-	const struct schema *schema; /* NULL: `names` is a dependency's list */
+	const struct schema *schema; /* NULL if `names` lists dependent properties */
 	struct value names;
 };
 
@@ -42,14 +41,14 @@ struct schema_list {
 	VEC(struct schema_child) all;
 };
 
-/* Undefined values and NULL are absent. */
+/* A parsed schema. Absent keywords are undefined or NULL. */
 struct schema {
 	unsigned draft;
-	bool is_bool, pass; /* a schema that is true or false */
-	const struct schema *ref; /* stands for another one, */
-	struct str ref_name; /* by this reference */
+	bool is_bool, pass; /* the boolean schemas true and false */
+	const struct schema *ref; /* the target of "$ref" */
+	struct str ref_name; /* the text of "$ref" */
 	unsigned types; /* enum schema_type, as bits */
-	struct str types_text; /* as an error lists them */
+	struct str types_text; /* the types as listed in errors */
 
 	struct value multiple_of, minimum, maximum; /* numbers */
 	struct value exclusive_minimum, exclusive_maximum;
@@ -64,25 +63,24 @@ struct schema {
 	struct value required; /* an array of strings */
 	const struct schema *additional_properties, *property_names;
 	struct schema_list items;
-	bool items_are_one; /* one schema for all */
+	bool items_are_one; /* one schema applies to all items */
 	const struct schema *additional_items, *contains;
 
 	struct schema_list one_of, any_of, all_of;
 	const struct schema *negated, *condition, *then, *otherwise;
 };
 
-/* A document that references may name, and its draft (0: none is known). */
+/* A reference target and its draft (0 if unknown). */
 struct schema_document {
 	struct value value;
 	unsigned draft;
 };
 
-/* Reading a schema. The functions return false where it is refused: then
- * `status` says why, and the error's text is in ctx->diag. */
+/* Schema parser state. The functions below return false for an invalid schema
+ * or at a limit; they then set `status` and leave the message in ctx->diag. */
 struct schema_reader {
 	struct builtin_ctx *ctx;
-	/* Patterns do not matter: those of others (ECMA-262) may stand there,
-	 * which cannot be compiled. */
+	/* Do not compile "pattern", which may use ECMA-262 syntax that RE2 lacks. */
 	bool any_pattern;
 	enum builtin_status status;
 	unsigned depth;
@@ -91,42 +89,49 @@ struct schema_reader {
 	struct map read; /* absolute reference -> struct schema */
 };
 
+/* Records an error about the schema and returns false. */
 bool schema_refuse(struct schema_reader *r, const char *fmt, ...)
     PRINTF_LIKE(2, 3);
-/* BUILTIN_HALT: past SCHEMA_DEPTH_MAX. */
+/* Records that SCHEMA_DEPTH_MAX is exceeded and returns BUILTIN_HALT. */
 enum builtin_status schema_too_deep(struct builtin_ctx *ctx);
-/* Work for one more schema within the nesting; leave with r->depth--. */
+/* Enters a nested schema and charges for it. The caller leaves with r->depth--. */
 bool schema_enter(struct schema_reader *r);
 
-/* Draft of a document that says so, 0 where it does not. */
+/* Gets the draft that "$schema" names, or 0. */
 bool schema_draft(struct schema_reader *r, struct value document,
     unsigned *ret);
-/* Registers a document at `base` and what in it has an id, and makes its
+/* Registers a document at `base`, and every subschema with an id, and makes its
  * references absolute. */
 bool schema_register(struct schema_reader *r, struct value document,
     struct str base);
-/* The "$ref" of an object, absolute where it could be made so. */
+/* Returns the absolute form of an object's "$ref", or `ref` if none was registered. */
 struct str schema_reference(const struct schema_reader *r, struct value object,
     struct str ref);
-/* What an absolute reference names. */
+/* Finds the target of an absolute reference. */
 bool schema_resolve(struct schema_reader *r, struct str ref,
     struct schema_document *ret);
 
-/* Reads the schema; ends with schema_reader_fini either way. */
+/* Parses a schema into the context's arena. Call schema_reader_fini() afterward
+ * in any case. */
 bool schema_read(struct schema_reader *r, struct value document,
     const struct schema **ret);
+
+/* Frees the reader's maps. The parsed schema stays valid. */
 void schema_reader_fini(struct schema_reader *r);
 
-/* The text by which const, enum and uniqueItems compare: JSON whose numbers
- * are doubles. */
+/* Returns the canonical text that const, enum and uniqueItems compare: JSON
+ * with numbers rounded to doubles. */
 struct value schema_canonical(struct builtin_ctx *ctx, struct value v);
+
+/* Tests exactly whether `v` is a multiple of `divisor`. */
 enum builtin_status schema_is_multiple(struct builtin_ctx *ctx, struct value v,
-    struct value of, bool *ret);
-/* Is it a text of this format? Unknown formats fit all. */
+    struct value divisor, bool *ret);
+/* Tests whether a string has the given format. Unknown formats accept everything. */
 enum builtin_status schema_format(struct builtin_ctx *ctx, struct str format,
     struct str text, bool *ret);
 
-/* Checks a document; *ret_errors is an array of objects, empty if it fits. */
+/* Validates a document. `*ret_errors` is an array of error objects, which is
+ * empty if the document is valid. */
 enum builtin_status schema_check(struct builtin_ctx *ctx,
     const struct schema *schema, struct value document,
     struct value *ret_errors);

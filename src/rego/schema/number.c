@@ -1,16 +1,16 @@
-/* Numbers as JSON Schema has them: exact where they are compared, and the texts
- * by which values are equal and errors are written. */
+/* Numbers in JSON Schema: exact multipleOf tests, and the canonical text by
+ * which values are compared. */
 #include "rego/builtin/decimal.h"
 #include "rego/schema/internal.h"
 
-/* A number as Go writes the nearest double as JSON. */
+/* Rounds a number to the nearest double, spelled as Go's JSON encoder does. */
 static struct value
 as_double(struct builtin_ctx *ctx, struct value v)
 {
 	double d = value_to_double(v);
 	struct str text;
 
-	if (d - d != 0) /* too big for one */
+	if (d - d != 0) /* overflows a double */
 		return v;
 	text = decimal_text(ctx, value_number_from_double(ctx->arena, d), -6, 21,
 	    1);
@@ -19,7 +19,7 @@ as_double(struct builtin_ctx *ctx, struct value v)
 	    VALUE_UNDEF;
 }
 
-/* -- canonical texts ------------------------------------------------------- */
+/* -- canonical text -- */
 
 static struct value
 as_doubles(struct builtin_ctx *ctx, struct value v)
@@ -57,7 +57,7 @@ schema_canonical(struct builtin_ctx *ctx, struct value v)
 	value_to_json(as_doubles(ctx, v), JSON_HTML_ESCAPE, &out);
 	if (!arena_room(ctx->arena, out.len)) {
 		buf_fini(&out);
-		return value_string_c(""); /* the next check ends it */
+		return value_string_c(""); /* the next budget check halts */
 	}
 	text = value_string(str_from(arena_memdup(ctx->arena,
 	    buf_str(&out).p, out.len), out.len));
@@ -67,7 +67,7 @@ schema_canonical(struct builtin_ctx *ctx, struct value v)
 
 /* -- multiples ------------------------------------------------------------- */
 
-/* The integer that it is when counted in units of 10^exponent. */
+/* Converts a decimal to an integer count of 10^exponent. */
 static enum err
 decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent,
     struct value *ret)
@@ -89,7 +89,7 @@ decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent,
 }
 
 enum builtin_status
-schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value of,
+schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value divisor,
     bool *ret)
 {
 	struct decimal a, b;
@@ -98,7 +98,7 @@ schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value of,
 	enum err e;
 
 	decimal_init(&a, v);
-	decimal_init(&b, of);
+	decimal_init(&b, divisor);
 	exponent = MIN(a.exponent, b.exponent);
 	e = decimal_integer(ctx, &a, exponent, &x);
 	if (e == OK)

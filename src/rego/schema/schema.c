@@ -1,7 +1,7 @@
-/* json.verify_schema and json.match_schema. */
+/* The json.verify_schema and json.match_schema builtins. */
 #include "rego/schema/internal.h"
 
-/* A schema or a document: a string is JSON text. */
+/* Converts a schema or document operand. A string is parsed as JSON. */
 static enum builtin_status
 load(struct builtin_ctx *ctx, struct value v, struct value *ret)
 {
@@ -46,14 +46,15 @@ read_schema(struct builtin_ctx *ctx, struct value v, const struct schema **ret)
 }
 
 static enum builtin_status
-answer(struct builtin_ctx *ctx, bool ok, struct value what, struct value *ret)
+make_result(struct builtin_ctx *ctx, bool ok, struct value detail,
+    struct value *ret)
 {
 	struct value *items = builtin_items(ctx, 2);
 
 	if (items == NULL)
 		return BUILTIN_HALT;
 	items[0] = value_bool(ok);
-	items[1] = what;
+	items[1] = detail;
 	*ret = value_array(items, 2);
 	return BUILTIN_OK;
 }
@@ -67,10 +68,10 @@ builtin_json_verify_schema(struct builtin_ctx *ctx, const struct value *args,
 
 	status = read_schema(ctx, args[0], &schema);
 	if (status == BUILTIN_OK)
-		return answer(ctx, true, VALUE_NIL, ret);
+		return make_result(ctx, true, VALUE_NIL, ret);
 	if (status == BUILTIN_HALT)
 		return status;
-	return answer(ctx, false, value_string_c(arena_printf(ctx->arena,
+	return make_result(ctx, false, value_string_c(arena_printf(ctx->arena,
 	    "jsonschema: %s", ctx->diag.text)), ret);
 }
 
@@ -89,5 +90,5 @@ builtin_json_match_schema(struct builtin_ctx *ctx, const struct value *args,
 		status = schema_check(ctx, schema, document, &errors);
 	if (status != BUILTIN_OK)
 		return status;
-	return answer(ctx, errors.len == 0, errors, ret);
+	return make_result(ctx, errors.len == 0, errors, ret);
 }

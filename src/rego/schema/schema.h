@@ -1,10 +1,11 @@
-/* JSON Schema: the builtins that check by one, and for the type checker what a
- * schema says of types. The front door of this folder. */
+/* JSON Schema (drafts 4, 6 and 7). This folder implements the validation
+ * builtins and, through this header, converts schemas to Rego types for the
+ * type checker. */
 #pragma once
 
 #include "rego/types/types.h"
 
-/* The type of what fits a JSON Schema, as far as types can say it. ERR_SYNTAX
- * where it is none; ERR_LIMIT. The type lives in `arena`. */
+/* Converts a JSON Schema to the closest Rego type, allocated in `arena`.
+ * Returns ERR_SYNTAX for an invalid schema and ERR_LIMIT if it is too large. */
 MUST_CHECK enum err schema_to_type(struct arena *arena, struct value schema,
     const struct type **ret, struct diag *diag);

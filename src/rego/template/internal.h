@@ -1,9 +1,9 @@
-/* Go's text/template, as strings.render_template has it: what the parser and
- * the runner share. An inner header of this folder.
+/* Go's text/template for strings.render_template: the parse tree, parser and
+ * interpreter. Internal to this folder.
  *
- * Known are: text, comments and trimming; fields, variables and literals;
- * pipelines; if, with, range, break, continue, define and template; and all of
- * Go's functions but call. */
+ * It supports text, comments and trimming; fields, variables and literals;
+ * pipelines; if, with, range, break, continue, define, block and template; and
+ * all predefined functions except call. */
 #pragma once
 
 #include "rego/builtin/helpers.h"
@@ -23,7 +23,7 @@ struct pipe;
 
 struct operand {
 	enum operand_kind kind;
-	struct str name; /* of a variable or function */
+	struct str name; /* variable or function name */
 	struct value literal; /* numbers are Go's int and float64 */
 	const struct pipe *pipe;
 	VEC(struct str) fields;
@@ -35,9 +35,9 @@ struct command {
 };
 
 struct pipe {
-	struct str variables[2]; /* that it sets */
+	struct str variables[2]; /* the variables that it sets */
 	unsigned n_variables;
-	bool assigns; /* to ones that are there already */
+	bool assigns; /* assigns (=) instead of declaring (:=) */
 	VEC(struct command) commands;
 };
 
@@ -60,19 +60,24 @@ struct action_list {
 
 struct action {
 	enum action_kind kind;
-	struct str text; /* of TEXT; the name of a TEMPLATE */
-	const struct pipe *pipe; /* NULL: a TEMPLATE without data */
+	struct str text; /* the text, or the name for ACTION_TEMPLATE */
+	const struct pipe *pipe; /* NULL for ACTION_TEMPLATE without data */
 	struct action_list body, otherwise;
 };
 
 struct template {
 	struct action_list main;
-	struct map named; /* name -> struct action_list, by define */
+	struct map named; /* name -> struct action_list, from define */
 };
 
-/* Parses within the arena of `ctx`; template_fini either way. */
+/* Parses a template into the context's arena. Call template_fini() afterward in
+ * any case. */
 enum builtin_status template_parse(struct builtin_ctx *ctx, struct str text,
     struct template *template);
+
+/* Frees the map of named templates. */
 void template_fini(struct template *template);
+
+/* Executes a template on `data` and appends the output to `out`. */
 enum builtin_status template_run(struct builtin_ctx *ctx,
     const struct template *template, struct value data, struct sink *out);

@@ -1,4 +1,4 @@
-/* Templates from text to a tree. */
+/* Recursive descent parser for Go's text/template syntax. */
 #include <stdarg.h>
 
 #include "rego/template/internal.h"
@@ -8,13 +8,13 @@ struct parser {
 	struct template *template;
 	struct str text;
 	size_t at;
-	size_t end; /* of the action that is read, where its "}}" begins */
+	size_t end; /* end offset of the current action */
 	bool trim; /* the last action ended with " -}}" */
 	unsigned depth, loops;
 	enum builtin_status status;
 };
 
-/* How a list of actions ended. */
+/* The token that ended a list of actions. */
 enum ending { ENDING_NONE, ENDING_EOF, ENDING_END, ENDING_ELSE };
 
 static PRINTF_LIKE(2, 3) bool fail(struct parser *p, const char *fmt, ...)
@@ -74,18 +74,18 @@ skip_spaces(struct parser *p)
 }
 
 static bool
-take(struct parser *p, const char *what)
+consume(struct parser *p, const char *token)
 {
 	struct str rest = str_from(p->text.p + p->at, p->end - p->at);
 
-	if (!str_starts_with(rest, str_from_c(what)))
+	if (!str_starts_with(rest, str_from_c(token)))
 		return false;
-	p->at += strlen(what);
+	p->at += strlen(token);
 	return true;
 }
 
 static struct str
-take_name(struct parser *p)
+scan_name(struct parser *p)
 {
 	size_t from = p->at;
 
@@ -94,13 +94,13 @@ take_name(struct parser *p)
 	return str_from(p->text.p + from, p->at - from);
 }
 
-/* Takes a keyword, which no name goes on behind. */
+/* Consumes a keyword unless it is the prefix of a longer name. */
 static bool
-take_word(struct parser *p, const char *word)
+consume_keyword(struct parser *p, const char *word)
 {
 	size_t n = strlen(word), at = p->at;
 
-	if (!take(p, word))
+	if (!consume(p, word))
 		return false;
 	if (at + n < p->end && is_name_byte(p->text.p[at + n])) {
 		p->at = at;
@@ -168,10 +168,10 @@ read_string(struct parser *p, struct value *ret)
 	return ok;
 }
 
-/* An integer with a base, as Go spells it: 0x1f, 0b11, 0o17 or 017. False where
- * it is none. */
+/* Parses an integer with a base prefix: 0x1f, 0b11, 0o17 or 017. Returns false
+ * for anything else. */
 static bool
-read_based(struct str s, struct value *ret)
+read_prefixed_int(struct str s, struct value *ret)
 {
 	bool negative = s.len > 0 && s.p[0] == '-';
 	size_t i = negative ? 1 : 0;
@@ -198,7 +198,7 @@ read_based(struct str s, struct value *ret)
 	return true;
 }
 
-/* 'a' is the number of its code point. */
+/* Parses a character constant such as 'a' into its code point. */
 static bool
 read_char(struct parser *p, struct value *ret)
 {
@@ -235,7 +235,7 @@ read_number(struct parser *p, struct value *ret)
 	text = str_from(p->text.p + from, p->at - from);
 	if (text.len > 0 && text.p[0] == '+')
 		text = str_from(text.p + 1, text.len - 1);
-	if (!read_based(text, ret) &&
+	if (!read_prefixed_int(text, ret) &&
 	    value_number_parse(p->ctx->arena, text, ret, NULL) != OK)
 		return fail(p, "bad number syntax: \"" STR_FMT "\"",
 		    STR_ARG(text));
@@ -260,7 +260,7 @@ static bool
 read_word(struct parser *p, struct operand *o)
 {
 	o->kind = OPERAND_LITERAL;
-	o->name = take_name(p);
+	o->name = scan_name(p);
 	if (str_eq_c(o->name, "true") || str_eq_c(o->name, "false")) {
 		o->literal = value_bool(o->name.p[0] == 't');
 		return true;
@@ -274,7 +274,7 @@ read_word(struct parser *p, struct operand *o)
 
 static bool read_pipe(struct parser *p, bool inner, const struct pipe **ret);
 
-/* `.a.b` behind what was read. */
+/* Parses a field chain such as `.a.b`. */
 static bool
 read_fields(struct parser *p, struct operand *o)
 {
@@ -282,7 +282,7 @@ read_fields(struct parser *p, struct operand *o)
 
 	while (peek(p) == '.') {
 		p->at++;
-		name = take_name(p);
+		name = scan_name(p);
 		if (name.len == 0)
 			return fail(p, "unexpected <.> in operand");
 		avec_push(p->ctx->arena, &o->fields, name);
@@ -309,7 +309,7 @@ read_operand(struct parser *p, struct operand *ret)
 	} else if (c == '$') {
 		p->at++;
 		o.kind = OPERAND_VARIABLE;
-		o.name = take_name(p);
+		o.name = scan_name(p);
 		ok = read_fields(p, &o);
 	} else if (c == '(') {
 		p->at++;
@@ -332,7 +332,7 @@ read_operand(struct parser *p, struct operand *ret)
 	return ok;
 }
 
-/* Up to a '|', a ')' or the end of the action. */
+/* Parses a command up to '|', ')' or the end of the action. */
 static bool
 read_command(struct parser *p, struct command *command)
 {
@@ -352,22 +352,22 @@ read_command(struct parser *p, struct command *command)
 	return true;
 }
 
-/* `$x :=`, `$i, $x :=` or `$x =` before a pipeline. */
+/* Parses an optional `$x :=`, `$i, $x :=` or `$x =` before a pipeline. */
 static bool
 read_variables(struct parser *p, struct pipe *pipe)
 {
 	size_t from = p->at;
 
-	while (pipe->n_variables < 2 && take(p, "$")) {
-		pipe->variables[pipe->n_variables++] = take_name(p);
+	while (pipe->n_variables < 2 && consume(p, "$")) {
+		pipe->variables[pipe->n_variables++] = scan_name(p);
 		skip_spaces(p);
-		if (take(p, ":="))
+		if (consume(p, ":="))
 			return true;
-		if (pipe->n_variables == 1 && take(p, "=")) {
+		if (pipe->n_variables == 1 && consume(p, "=")) {
 			pipe->assigns = true;
 			return true;
 		}
-		if (!take(p, ","))
+		if (!consume(p, ","))
 			break;
 		skip_spaces(p);
 	}
@@ -390,8 +390,8 @@ read_pipe(struct parser *p, bool inner, const struct pipe **ret)
 		if (!read_command(p, &command))
 			return false;
 		avec_push(p->ctx->arena, &pipe->commands, command);
-	} while (take(p, "|"));
-	if (inner && !take(p, ")"))
+	} while (consume(p, "|"));
+	if (inner && !consume(p, ")"))
 		return fail(p, "unclosed left paren");
 	if (!inner && p->at < p->end)
 		return fail(p, "unexpected right paren");
@@ -401,7 +401,7 @@ read_pipe(struct parser *p, bool inner, const struct pipe **ret)
 
 /* -- actions --------------------------------------------------------------- */
 
-/* The first "}}" that stands in no string and no comment. */
+/* Finds the first "}}" outside quotes. */
 static bool
 find_end(struct parser *p)
 {
@@ -426,7 +426,7 @@ find_end(struct parser *p)
 	return fail(p, "unclosed action");
 }
 
-/* Steps over the "}}" of the action. */
+/* Advances past the action's "}}". */
 static void
 leave_action(struct parser *p)
 {
@@ -438,7 +438,7 @@ leave_action(struct parser *p)
 	}
 }
 
-/* A comment fills its action. */
+/* Skips a comment, which must fill its action. */
 static bool
 skip_comment(struct parser *p)
 {
@@ -448,16 +448,16 @@ skip_comment(struct parser *p)
 		return fail(p, "unclosed comment");
 	p->at = (size_t)close + 2;
 	p->end = p->text.len;
-	if (take(p, " -}}"))
+	if (consume(p, " -}}"))
 		p->trim = true;
-	else if (!take(p, "}}"))
+	else if (!consume(p, "}}"))
 		return fail(p, "comment ends before closing delimiter");
 	p->end = p->at - 2;
 	leave_action(p);
 	return true;
 }
 
-/* Behind "{{": finds the action's end and what is trimmed. */
+/* Finds the end of the action after "{{" and its trim marker. */
 static bool
 enter_action(struct parser *p)
 {
@@ -474,9 +474,9 @@ enter_action(struct parser *p)
 	return true;
 }
 
-/* The "}}" itself, behind what find_end() cut off. */
+/* Advances past the closing "}}", including the spaces and trim marker before it. */
 static void
-to_braces(struct parser *p)
+finish_action(struct parser *p)
 {
 	while (p->text.p[p->end] != '}')
 		p->end++;
@@ -486,8 +486,8 @@ to_braces(struct parser *p)
 static bool read_list(struct parser *p, struct action_list *list,
     enum ending *ret);
 
-/* The rest of an if, with or range: its pipeline, and what it has inside.
- * Behind `else if` is an action of its own, which ends with this one. */
+/* Parses the pipeline and body of if, with or range. `else if` starts a nested
+ * action that shares the {{end}}. */
 static bool
 read_block(struct parser *p, enum action_kind kind, struct action *ret)
 {
@@ -498,7 +498,7 @@ read_block(struct parser *p, enum action_kind kind, struct action *ret)
 	p->loops += kind == ACTION_RANGE;
 	ok = enter(p) && read_pipe(p, false, &action.pipe);
 	if (ok)
-		to_braces(p);
+		finish_action(p);
 	ok = ok && read_list(p, &action.body, &ending);
 	p->loops -= kind == ACTION_RANGE;
 	if (!ok)
@@ -506,18 +506,18 @@ read_block(struct parser *p, enum action_kind kind, struct action *ret)
 	if (ending == ENDING_ELSE) {
 		skip_spaces(p);
 		if (kind != ACTION_RANGE && p->at < p->end) {
-			kind = take_word(p, "if") ? ACTION_IF :
-			    take_word(p, "with") ? ACTION_WITH : ACTION_TEXT;
+			kind = consume_keyword(p, "if") ? ACTION_IF :
+			    consume_keyword(p, "with") ? ACTION_WITH : ACTION_TEXT;
 			if (kind == ACTION_TEXT)
-				return fail(p, "unexpected text behind else");
+				return fail(p, "unexpected text after else");
 			if (!read_block(p, kind, &inner))
 				return false;
 			avec_push(p->ctx->arena, &action.otherwise.all, inner);
 			ending = ENDING_END;
 		} else {
 			if (p->at < p->end)
-				return fail(p, "unexpected text behind else");
-			to_braces(p);
+				return fail(p, "unexpected text after else");
+			finish_action(p);
 			if (!read_list(p, &action.otherwise, &ending))
 				return false;
 		}
@@ -530,14 +530,14 @@ read_block(struct parser *p, enum action_kind kind, struct action *ret)
 	return true;
 }
 
-/* What stands up to the {{end}} is the template of that name. */
+/* Parses the actions up to {{end}} as the template `name`. */
 static bool
 read_named(struct parser *p, struct value name)
 {
 	struct action_list *list = arena_zalloc(p->ctx->arena, sizeof(*list));
 	enum ending ending;
 
-	to_braces(p);
+	finish_action(p);
 	if (!enter(p) || !read_list(p, list, &ending))
 		return false;
 	p->depth--;
@@ -559,7 +559,7 @@ read_define(struct parser *p)
 	return read_named(p, name);
 }
 
-/* The name behind the word of a clause. */
+/* Parses the quoted template name of a clause. */
 static bool
 read_name(struct parser *p, const char *unexpected, struct value *ret)
 {
@@ -569,7 +569,7 @@ read_name(struct parser *p, const char *unexpected, struct value *ret)
 	return read_string(p, ret);
 }
 
-/* {{block "x" PIPE}}...{{end}} is {{define "x"}}...{{end}} and, where it stands,
+/* Parses {{block "x" PIPE}}...{{end}}, which is {{define "x"}}...{{end}} plus
  * {{template "x" PIPE}}. */
 static bool
 read_named_block(struct parser *p, struct action *action)
@@ -596,7 +596,7 @@ read_template(struct parser *p, struct action *action)
 	skip_spaces(p);
 	if (p->at < p->end && !read_pipe(p, false, &action->pipe))
 		return false;
-	to_braces(p);
+	finish_action(p);
 	return true;
 }
 
@@ -607,54 +607,54 @@ read_jump(struct parser *p, enum action_kind kind, struct action *action)
 	if (p->loops == 0)
 		return fail(p, "{{%s}} outside {{range}}",
 		    kind == ACTION_BREAK ? "break" : "continue");
-	to_braces(p);
+	finish_action(p);
 	return true;
 }
 
-/* One action; *ret_ending = it ends the list that it stands in. */
+/* Parses one action. Sets `*ret_ending` if it ends the enclosing list. */
 static bool
 read_action(struct parser *p, struct action_list *list, enum ending *ret_ending)
 {
 	struct action action = { .kind = ACTION_PIPE };
 	bool ok;
 
-	if (take_word(p, "end")) {
+	if (consume_keyword(p, "end")) {
 		*ret_ending = ENDING_END;
-		to_braces(p);
+		finish_action(p);
 		return true;
 	}
-	if (take_word(p, "else")) {
+	if (consume_keyword(p, "else")) {
 		*ret_ending = ENDING_ELSE;
 		return true;
 	}
-	if (take_word(p, "define"))
+	if (consume_keyword(p, "define"))
 		return read_define(p);
-	if (take_word(p, "if")) {
+	if (consume_keyword(p, "if")) {
 		ok = read_block(p, ACTION_IF, &action);
-	} else if (take_word(p, "with")) {
+	} else if (consume_keyword(p, "with")) {
 		ok = read_block(p, ACTION_WITH, &action);
-	} else if (take_word(p, "range")) {
+	} else if (consume_keyword(p, "range")) {
 		ok = read_block(p, ACTION_RANGE, &action);
-	} else if (take_word(p, "block")) {
+	} else if (consume_keyword(p, "block")) {
 		ok = read_named_block(p, &action);
-	} else if (take_word(p, "template")) {
+	} else if (consume_keyword(p, "template")) {
 		ok = read_template(p, &action);
-	} else if (take_word(p, "break")) {
+	} else if (consume_keyword(p, "break")) {
 		ok = read_jump(p, ACTION_BREAK, &action);
-	} else if (take_word(p, "continue")) {
+	} else if (consume_keyword(p, "continue")) {
 		ok = read_jump(p, ACTION_CONTINUE, &action);
 	} else {
 		ok = read_pipe(p, false, &action.pipe);
 		if (ok)
-			to_braces(p);
+			finish_action(p);
 	}
 	if (ok)
 		avec_push(p->ctx->arena, &list->all, action);
 	return ok;
 }
 
-/* Text up to the next action, which may take the spaces at its end. False:
- * there is none. */
+/* Parses the text up to the next action and applies its trim marker. Returns
+ * false if no action follows. */
 static bool
 read_text(struct parser *p, struct action_list *list)
 {

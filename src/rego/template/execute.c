@@ -1,15 +1,16 @@
-/* Templates run over data. Numbers of the data are texts to a template, as Go
- * decodes them; only the template's own literals are numbers. */
+/* strings.render_template: a tree-walking interpreter for Go templates. Numbers
+ * in the data act as strings, like Go's json.Number; only literals in the
+ * template are numeric. */
 #include <stdarg.h>
 
 #include "rego/builtin/sprintf.h"
 #include "rego/template/internal.h"
 
-/* A value in a template; undefined = none. */
+/* A template value. Undefined means "no value". */
 struct variable {
 	struct str name;
 	struct value v;
-	bool number; /* it is one to the template */
+	bool number; /* numeric to the template */
 };
 
 struct runner {
@@ -21,8 +22,8 @@ struct runner {
 	enum builtin_status status;
 };
 
-/* What a list of actions ends with. */
-enum flow { FLOW_ON, FLOW_BREAK, FLOW_CONTINUE, FLOW_FAILED };
+/* The control flow after a list of actions. */
+enum flow { FLOW_NEXT, FLOW_BREAK, FLOW_CONTINUE, FLOW_FAILED };
 
 static PRINTF_LIKE(2, 3) bool fail(struct runner *r, const char *fmt, ...)
 {
@@ -38,7 +39,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct runner *r, const char *fmt, ...)
 }
 
 static bool
-work(struct runner *r)
+charge_step(struct runner *r)
 {
 	if (r->out->full)
 		r->status = builtin_no_room(r->ctx);
@@ -50,9 +51,9 @@ work(struct runner *r)
 /* -- values ---------------------------------------------------------------- */
 
 static struct variable
-plain(struct value v)
+from_data(struct value v)
 {
-	/* Null is no value at all to a template. */
+	/* Templates treat null as no value. */
 	return (struct variable){ .v = v.tag == VALUE_NULL ? VALUE_UNDEF : v };
 }
 
@@ -63,14 +64,14 @@ number(struct value v)
 }
 
 static struct variable
-truth(bool b)
+from_bool(bool b)
 {
 	return (struct variable){ .v = value_bool(b) };
 }
 
-/* A text, which a number of the data is too. */
+/* Returns true for a string or a number from the data. */
 static bool
-is_text(const struct variable *x)
+is_string(const struct variable *x)
 {
 	return x->v.tag == VALUE_STRING ||
 	    (value_is_number(x->v) && !x->number);
@@ -107,7 +108,7 @@ print_collection(struct sink *out, struct value v)
 	sink_byte(out, ']');
 }
 
-/* As Go's %v. */
+/* Prints a value like Go's %v. */
 static void
 print_value(struct sink *out, struct value v, bool inner)
 {
@@ -144,17 +145,17 @@ end_text(struct runner *r, struct sink *sink, struct variable *ret)
 
 	r->status = sink_end(sink, &v);
 	if (r->status == BUILTIN_OK)
-		*ret = plain(v);
+		*ret = from_data(v);
 	return r->status == BUILTIN_OK;
 }
 
 /* -- functions ------------------------------------------------------------- */
 
-/* Go compares values of like kinds only. */
+/* Returns a value's comparison class. Go compares only values of one class. */
 static int
-kind_of(const struct variable *x)
+comparison_class(const struct variable *x)
 {
-	if (is_text(x))
+	if (is_string(x))
 		return 1;
 	if (value_is_bool(x->v))
 		return 2;
@@ -168,7 +169,7 @@ compare(const struct variable *a, const struct variable *b)
 {
 	char scratch_a[VALUE_NUMBER_TEXT], scratch_b[VALUE_NUMBER_TEXT];
 
-	if (kind_of(a) != 1)
+	if (comparison_class(a) != 1)
 		return value_cmp(a->v, b->v);
 	return str_cmp(a->v.tag == VALUE_STRING ? value_str(a->v) :
 	    value_number_text(a->v, scratch_a),
@@ -184,7 +185,7 @@ equals(struct runner *r, const struct variable *a, const struct variable *b,
 		*ret = !value_defined(a->v) && !value_defined(b->v);
 		return true;
 	}
-	if (kind_of(a) == 0 || kind_of(a) != kind_of(b))
+	if (comparison_class(a) == 0 || comparison_class(a) != comparison_class(b))
 		return fail(r, "error calling eq: incompatible types for "
 		    "comparison");
 	*ret = compare(a, b) == 0;
@@ -195,7 +196,7 @@ static bool
 call_comparison(struct runner *r, struct str name, const struct variable *args,
     size_t n, struct variable *ret)
 {
-	bool yes = false, eq = str_eq_c(name, "eq"), ne = str_eq_c(name, "ne");
+	bool equal = false, eq = str_eq_c(name, "eq"), ne = str_eq_c(name, "ne");
 	size_t i;
 	int cmp;
 
@@ -203,18 +204,18 @@ call_comparison(struct runner *r, struct str name, const struct variable *args,
 		return fail(r, "wrong number of args for " STR_FMT,
 		    STR_ARG(name));
 	if (eq || ne) {
-		for (i = 1; i < n && !yes; i++)
-			if (!equals(r, &args[0], &args[i], &yes))
+		for (i = 1; i < n && !equal; i++)
+			if (!equals(r, &args[0], &args[i], &equal))
 				return false;
-		*ret = truth(yes != ne);
+		*ret = from_bool(equal != ne);
 		return true;
 	}
-	if (kind_of(&args[0]) != kind_of(&args[1]) || kind_of(&args[0]) == 0 ||
-	    kind_of(&args[0]) == 2)
+	if (comparison_class(&args[0]) != comparison_class(&args[1]) ||
+	    comparison_class(&args[0]) == 0 || comparison_class(&args[0]) == 2)
 		return fail(r, "error calling " STR_FMT ": incompatible types "
 		    "for comparison", STR_ARG(name));
 	cmp = compare(&args[0], &args[1]);
-	*ret = truth(name.p[0] == 'l' ? cmp < 0 + (name.p[1] == 'e') :
+	*ret = from_bool(name.p[0] == 'l' ? cmp < 0 + (name.p[1] == 'e') :
 					cmp > 0 - (name.p[1] == 'e'));
 	return true;
 }
@@ -229,7 +230,7 @@ call_len(struct runner *r, const struct variable *args, size_t n,
 		return fail(r, "wrong number of args for len");
 	if (args[0].v.tag >= VALUE_STRING)
 		*ret = number(value_int(args[0].v.len));
-	else if (is_text(&args[0]))
+	else if (is_string(&args[0]))
 		*ret = number(value_int((int64_t)value_number_text(args[0].v,
 		    scratch).len));
 	else
@@ -238,7 +239,7 @@ call_len(struct runner *r, const struct variable *args, size_t n,
 }
 
 static bool
-index_of(struct runner *r, const struct variable *x, size_t len, size_t *ret)
+to_index(struct runner *r, const struct variable *x, size_t len, size_t *ret)
 {
 	if (!x->number || x->v.tag != VALUE_INT)
 		return fail(r, "cannot index slice/array with that type");
@@ -260,15 +261,16 @@ call_index(struct runner *r, const struct variable *args, size_t n,
 		return fail(r, "wrong number of args for index");
 	at = args[0];
 	for (i = 1; i < n; i++) {
-		if (at.v.tag == VALUE_OBJECT && is_text(&args[i])) {
+		if (at.v.tag == VALUE_OBJECT && is_string(&args[i])) {
 			found = value_object_get(at.v, args[i].v);
-			at = found == NULL ? plain(VALUE_NIL) : plain(*found);
+			at = found == NULL ? from_data(VALUE_NIL) :
+					     from_data(*found);
 		} else if (at.v.tag == VALUE_ARRAY) {
-			if (!index_of(r, &args[i], at.v.len, &k))
+			if (!to_index(r, &args[i], at.v.len, &k))
 				return false;
-			at = plain(at.v.items[k]);
+			at = from_data(at.v.items[k]);
 		} else if (at.v.tag == VALUE_STRING) {
-			if (!index_of(r, &args[i], at.v.len, &k))
+			if (!to_index(r, &args[i], at.v.len, &k))
 				return false;
 			at = number(value_int((unsigned char)at.v.text[k]));
 		} else {
@@ -292,18 +294,19 @@ call_slice(struct runner *r, const struct variable *args, size_t n,
 	if (v.tag != VALUE_STRING && v.tag != VALUE_ARRAY)
 		return fail(r, "error calling slice: can't slice item");
 	to = v.len;
-	if ((n > 1 && !index_of(r, &args[1], (size_t)v.len + 1, &from)) ||
-	    (n > 2 && !index_of(r, &args[2], (size_t)v.len + 1, &to)))
+	if ((n > 1 && !to_index(r, &args[1], (size_t)v.len + 1, &from)) ||
+	    (n > 2 && !to_index(r, &args[2], (size_t)v.len + 1, &to)))
 		return false;
 	if (from > to)
 		return fail(r, "invalid slice index: %zu > %zu", from, to);
-	*ret = plain(v.tag == VALUE_ARRAY ?
+	*ret = from_data(v.tag == VALUE_ARRAY ?
 	    value_array(v.items + from, to - from) :
 	    value_string(str_from(v.text + from, to - from)));
 	return true;
 }
 
-/* print puts a space between two that are no texts, println between all. */
+/* Implements print, which adds a space between two non-strings, and println,
+ * which always adds one. */
 static bool
 call_print(struct runner *r, bool line, const struct variable *args, size_t n,
     struct variable *ret)
@@ -314,7 +317,7 @@ call_print(struct runner *r, bool line, const struct variable *args, size_t n,
 	sink_init(&sink, r->ctx);
 	for (i = 0; i < n; i++) {
 		if (i > 0 &&
-		    (line || (!is_text(&args[i - 1]) && !is_text(&args[i]))))
+		    (line || (!is_string(&args[i - 1]) && !is_string(&args[i]))))
 			sink_byte(&sink, ' ');
 		print_value(&sink, args[i].v, true);
 	}
@@ -343,13 +346,13 @@ call_printf(struct runner *r, const struct variable *args, size_t n,
 		    (struct format_arg){ .kind = FORMAT_JSON, .v = args[i].v };
 	r->status = format_text(r->ctx, value_str(args[0].v), operands, n - 1,
 	    &v);
-	*ret = plain(v);
+	*ret = from_data(v);
 	return r->status == BUILTIN_OK;
 }
 
-/* What stands for a byte in HTML or in JavaScript; NULL: itself. */
+/* Returns the HTML or JavaScript escape of a byte, or NULL if it needs none. */
 static const char *
-escape_of(char c, bool html, char scratch[8])
+escape_byte(char c, bool html, char scratch[8])
 {
 	static const char special[] = "\"'&<>";
 	static const char *const entities[] = { "&#34;", "&#39;", "&amp;",
@@ -387,17 +390,17 @@ call_escape(struct runner *r, struct str name, const struct variable *args,
 	shown = arena_array(r->ctx->arena, n, sizeof(*shown));
 	for (i = 0; i < n; i++)
 		shown[i] = value_defined(args[i].v) ? args[i] :
-		    plain(value_string_c("<no value>"));
+		    from_data(value_string_c("<no value>"));
 	if (!call_print(r, false, shown, n, &text))
 		return false;
 	if (name.p[0] == 'u') {
 		r->status = builtin_urlquery_encode(r->ctx, &text.v, &encoded);
-		*ret = plain(encoded);
+		*ret = from_data(encoded);
 		return r->status == BUILTIN_OK;
 	}
 	sink_init(&sink, r->ctx);
 	for (i = 0; i < text.v.len; i++) {
-		escape = escape_of(text.v.text[i], name.p[0] == 'h', scratch);
+		escape = escape_byte(text.v.text[i], name.p[0] == 'h', scratch);
 		if (escape != NULL)
 			sink_c(&sink, escape);
 		else
@@ -423,7 +426,7 @@ call(struct runner *r, struct str name, const struct variable *args, size_t n,
 	if (str_eq_c(name, "not")) {
 		if (n != 1)
 			return fail(r, "wrong number of args for not");
-		*ret = truth(!is_true(&args[0]));
+		*ret = from_bool(!is_true(&args[0]));
 		return true;
 	}
 	if (name.len == 2 && name.p[0] != 'j')
@@ -456,7 +459,7 @@ get_fields(struct runner *r, const struct operand *o, struct variable *v)
 		    i + 1 < o->fields.n)
 			return fail(r, "nil data; no entry for key \"" STR_FMT
 			    "\"", STR_ARG(o->fields.items[i + 1]));
-		*v = plain(found == NULL ? VALUE_UNDEF : *found);
+		*v = from_data(found == NULL ? VALUE_UNDEF : *found);
 	}
 	return true;
 }
@@ -491,10 +494,10 @@ get_operand(struct runner *r, const struct operand *o, struct variable dot,
 		break;
 	case OPERAND_LITERAL:
 		*ret = value_is_number(o->literal) ? number(o->literal) :
-						     plain(o->literal);
+						     from_data(o->literal);
 		break;
 	case OPERAND_NIL:
-		*ret = plain(VALUE_UNDEF);
+		*ret = from_data(VALUE_UNDEF);
 		break;
 	case OPERAND_PIPE:
 		if (!evaluate(r, o->pipe, dot, ret))
@@ -506,7 +509,7 @@ get_operand(struct runner *r, const struct operand *o, struct variable dot,
 	return get_fields(r, o, ret);
 }
 
-/* and and or stop at the argument that decides. */
+/* Implements `and` and `or` with short-circuit evaluation. */
 static bool
 call_lazily(struct runner *r, const struct command *command,
     struct variable dot, const struct variable *last, struct variable *ret)
@@ -528,7 +531,7 @@ call_lazily(struct runner *r, const struct command *command,
 	return true;
 }
 
-/* `last` is what the command before in the pipeline gave, or NULL. */
+/* Runs a command. `last` is the previous command's result in the pipeline, or NULL. */
 static bool
 run_command(struct runner *r, const struct command *command,
     struct variable dot, const struct variable *last, struct variable *ret)
@@ -574,7 +577,7 @@ evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
 	struct variable v = { 0 }, last, *target;
 	size_t i;
 
-	if (!work(r))
+	if (!charge_step(r))
 		return false;
 	for (i = 0; i < pipe->commands.n; i++) {
 		last = v;
@@ -605,9 +608,9 @@ evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
 static enum flow run_list(struct runner *r, const struct action_list *list,
     struct variable dot);
 
-/* One turn of a range, whose variables are set anew. */
+/* Runs one iteration of a range with fresh variables. */
 static enum flow
-run_turn(struct runner *r, const struct action *a, struct variable key,
+run_iteration(struct runner *r, const struct action *a, struct variable key,
     struct variable item)
 {
 	size_t mark = r->variables.n;
@@ -630,7 +633,7 @@ run_range(struct runner *r, const struct action *a, struct variable over,
     struct variable dot)
 {
 	bool count = over.number && over.v.tag == VALUE_INT;
-	enum flow flow = FLOW_ON;
+	enum flow flow = FLOW_NEXT;
 	struct variable key, item;
 	int64_t i, n;
 
@@ -644,16 +647,16 @@ run_range(struct runner *r, const struct action *a, struct variable over,
 		key = number(value_int(i));
 		item = key;
 		if (over.v.tag == VALUE_ARRAY)
-			item = plain(over.v.items[i]);
+			item = from_data(over.v.items[i]);
 		if (over.v.tag == VALUE_OBJECT) {
-			key = plain(over.v.pairs[i].key);
-			item = plain(over.v.pairs[i].val);
+			key = from_data(over.v.pairs[i].key);
+			item = from_data(over.v.pairs[i].val);
 		}
-		flow = run_turn(r, a, key, item);
+		flow = run_iteration(r, a, key, item);
 		if (flow == FLOW_FAILED)
 			return flow;
 	}
-	return n > 0 ? FLOW_ON : run_list(r, &a->otherwise, dot);
+	return n > 0 ? FLOW_NEXT : run_list(r, &a->otherwise, dot);
 }
 
 static enum flow
@@ -683,13 +686,13 @@ run_action(struct runner *r, const struct action *a, struct variable dot)
 {
 	struct variable v;
 	size_t mark = r->variables.n;
-	enum flow flow = FLOW_ON;
-	bool yes;
+	enum flow flow = FLOW_NEXT;
+	bool condition;
 
 	switch (a->kind) {
 	case ACTION_TEXT:
 		sink_str(r->out, a->text);
-		return FLOW_ON;
+		return FLOW_NEXT;
 	case ACTION_BREAK:
 		return FLOW_BREAK;
 	case ACTION_CONTINUE:
@@ -704,14 +707,14 @@ run_action(struct runner *r, const struct action *a, struct variable dot)
 	if (a->kind == ACTION_PIPE) {
 		if (a->pipe->n_variables == 0)
 			print_value(r->out, v.v, false);
-		return FLOW_ON;
+		return FLOW_NEXT;
 	}
 	if (a->kind == ACTION_RANGE) {
 		flow = run_range(r, a, v, dot);
 	} else {
-		yes = is_true(&v);
-		flow = run_list(r, yes ? &a->body : &a->otherwise,
-		    yes && a->kind == ACTION_WITH ? v : dot);
+		condition = is_true(&v);
+		flow = run_list(r, condition ? &a->body : &a->otherwise,
+		    condition && a->kind == ACTION_WITH ? v : dot);
 	}
 	r->variables.n = mark;
 	return flow;
@@ -720,7 +723,7 @@ run_action(struct runner *r, const struct action *a, struct variable dot)
 static enum flow
 run_list(struct runner *r, const struct action_list *list, struct variable dot)
 {
-	enum flow flow = FLOW_ON;
+	enum flow flow = FLOW_NEXT;
 	size_t i;
 
 	if (++r->depth > TEMPLATE_DEPTH_MAX) {
@@ -728,8 +731,8 @@ run_list(struct runner *r, const struct action_list *list, struct variable dot)
 		    TEMPLATE_DEPTH_MAX));
 		return FLOW_FAILED;
 	}
-	for (i = 0; i < list->all.n && flow == FLOW_ON; i++)
-		flow = work(r) ? run_action(r, &list->all.items[i], dot) :
+	for (i = 0; i < list->all.n && flow == FLOW_NEXT; i++)
+		flow = charge_step(r) ? run_action(r, &list->all.items[i], dot) :
 				 FLOW_FAILED;
 	r->depth--;
 	return flow;
@@ -741,13 +744,13 @@ template_run(struct builtin_ctx *ctx, const struct template *template,
 {
 	struct runner r = { .ctx = ctx, .template = template, .out = out };
 
-	set_variable(&r, STR(""), plain(data));
-	IGNORE_RESULT(run_list(&r, &template->main, plain(data)));
+	set_variable(&r, STR(""), from_data(data));
+	IGNORE_RESULT(run_list(&r, &template->main, from_data(data)));
 	return r.status;
 }
 
-/* OPA reads the variables' text as JSON: sets, keys that are no strings and
- * escapes that only Go knows are errors. */
+/* Converts the variables as OPA does, by parsing their Rego text as JSON. Sets,
+ * non-string keys and Go-only escapes are therefore errors. */
 static enum builtin_status
 read_variables(struct builtin_ctx *ctx, struct value vars, struct value *ret)
 {

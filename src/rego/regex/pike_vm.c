@@ -1,5 +1,5 @@
-/* The machine: goes through the text once and keeps all ways through the
- * program that are still possible, in the order of their priority. */
+/* The Pike VM: simulates the NFA in one pass over the text, keeping all live
+ * threads in priority order and tracking their capture groups. */
 #include <assert.h>
 
 #include "rego/regex/internal.h"
@@ -10,22 +10,22 @@ struct search {
 	struct regex *regex;
 	struct str text;
 	const struct regex_budget *budget;
-	size_t at; /* of the rune that is looked at */
-	uint32_t before; /* the rune before, or RUNE_NONE */
-	uint32_t rune; /* the rune there, or RUNE_NONE at the end */
-	unsigned holds; /* assertions that hold at `at`, as bits */
-	uint32_t *places; /* of the best match; borrowed */
-	size_t n_places;
+	size_t at; /* offset of the current rune */
+	uint32_t before; /* the previous rune, or RUNE_NONE */
+	uint32_t rune; /* the current rune, or RUNE_NONE at the end */
+	unsigned holds; /* bits of the assertions that hold at `at` */
+	uint32_t *captures; /* captures of the best match; borrowed */
+	size_t n_captures;
 	bool found;
-	bool failed; /* the budget */
+	bool failed; /* the budget is exhausted */
 };
 
 enum { RUNE_NONE = UINT32_MAX };
 
-/* -- the machine's memory -------------------------------------------------- */
+/* -- VM memory -- */
 
 static bool
-room(const struct search *s, size_t bytes)
+has_room(const struct search *s, size_t bytes)
 {
 	return s->budget->room(s->budget->owner,
 	    arena_bytes(s->regex->arena) + bytes);
@@ -40,37 +40,37 @@ queue_init(struct queue *q, struct arena *arena, size_t n)
 }
 
 static bool
-machine_ready(struct search *s)
+vm_prepare(struct search *s)
 {
 	struct regex *re = s->regex;
 	size_t n = re->n_insts, stack = (2 * n + 2) * STACK_ENTRY * 4;
 
 	if (re->stack == NULL) {
-		if (!room(s, stack + 2 * n *
+		if (!has_room(s, stack + 2 * n *
 		    (sizeof(struct thread) + sizeof(uint32_t))))
 			return false;
 		queue_init(&re->now, re->arena, n);
 		queue_init(&re->next, re->arena, n);
 		re->stack = arena_alloc(re->arena, stack);
 	}
-	/* Places of another size are of no use. */
-	if (re->n_places < s->n_places) {
+	/* Discard spare capture arrays that are too small. */
+	if (re->n_places < s->n_captures) {
 		re->spare.n = 0;
-		re->n_places = s->n_places;
+		re->n_places = s->n_captures;
 	}
 	re->now.n = re->next.n = 0;
 	return true;
 }
 
 static uint32_t *
-places_take(struct search *s)
+captures_alloc(struct search *s)
 {
 	struct regex *re = s->regex;
 	size_t size = re->n_places * sizeof(uint32_t);
 
 	if (re->spare.n > 0)
 		return vec_pop(&re->spare);
-	if (!room(s, size)) {
+	if (!has_room(s, size)) {
 		s->failed = true;
 		return NULL;
 	}
@@ -78,10 +78,10 @@ places_take(struct search *s)
 }
 
 static void
-places_give(struct regex *re, uint32_t *places)
+captures_release(struct regex *re, uint32_t *captures)
 {
-	if (places != NULL)
-		avec_push(re->arena, &re->spare, places);
+	if (captures != NULL)
+		avec_push(re->arena, &re->spare, captures);
 }
 
 static void
@@ -90,11 +90,11 @@ queue_clear(struct regex *re, struct queue *q)
 	uint32_t i;
 
 	for (i = 0; i < q->n; i++)
-		places_give(re, q->dense[i].places);
+		captures_release(re, q->dense[i].places);
 	q->n = 0;
 }
 
-/* -- one step -------------------------------------------------------------- */
+/* -- stepping -- */
 
 static bool
 is_word(uint32_t rune)
@@ -159,15 +159,15 @@ queue_has(const struct queue *q, uint32_t pc)
 }
 
 static bool
-waits(enum inst_op op)
+is_thread_state(enum inst_op op)
 {
 	return op <= INST_CLASS && op != INST_FAIL;
 }
 
-/* Adds a thread at `pc`, and all that it becomes without reading a rune.
- * `places` are those of the thread; they are as before afterwards. */
+/* Adds a thread at `pc` and its epsilon closure. `captures` is modified
+ * temporarily and restored before returning. */
 static void
-add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *places)
+add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *captures)
 {
 	struct regex *re = s->regex;
 	uint32_t *stack = re->stack, n = 0;
@@ -181,7 +181,7 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *places)
 		n -= STACK_ENTRY;
 		pc = stack[n];
 		if (pc == STACK_RESTORE) {
-			places[stack[n + 1]] = stack[n + 2];
+			captures[stack[n + 1]] = stack[n + 2];
 			continue;
 		}
 		if (queue_has(q, pc))
@@ -196,26 +196,27 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *places)
 			if ((s->holds & inst->arg) != 0)
 				PUSH(inst->out, 0, 0);
 		} else if (inst->op == INST_CAPTURE) {
-			if (inst->arg < s->n_places) {
+			if (inst->arg < s->n_captures) {
 				PUSH(STACK_RESTORE, inst->arg,
-				    places[inst->arg]);
-				places[inst->arg] = (uint32_t)s->at;
+				    captures[inst->arg]);
+				captures[inst->arg] = (uint32_t)s->at;
 			}
 			PUSH(inst->out, 0, 0);
-		} else if (waits(inst->op) && s->n_places > 0) {
-			uint32_t *copy = places_take(s);
+		} else if (is_thread_state(inst->op) && s->n_captures > 0) {
+			uint32_t *copy = captures_alloc(s);
 
 			if (copy != NULL)
-				memcpy(copy, places,
-				    s->n_places * sizeof(*copy));
+				memcpy(copy, captures,
+				    s->n_captures * sizeof(*copy));
 			q->dense[q->n - 1].places = copy;
 		}
 	}
 #undef PUSH
 }
 
-/* Moves the threads of `now` over the rune to `next`. A thread that is through
- * is the best match so far, and ends all of lower priority. */
+/* Advances the threads of `now` over the current rune into `next`. A thread
+ * that matches becomes the best match and cuts off all threads of lower
+ * priority. */
 static void
 step(struct search *s, size_t width)
 {
@@ -228,10 +229,10 @@ step(struct search *s, size_t width)
 		inst = &re->insts[now->dense[i].pc];
 		if (inst->op == INST_MATCH) {
 			s->found = true;
-			if (s->n_places > 0) {
-				memcpy(s->places, now->dense[i].places,
-				    s->n_places * sizeof(*s->places));
-				s->places[1] = (uint32_t)s->at;
+			if (s->n_captures > 0) {
+				memcpy(s->captures, now->dense[i].places,
+				    s->n_captures * sizeof(*s->captures));
+				s->captures[1] = (uint32_t)s->at;
 			}
 			break;
 		}
@@ -248,7 +249,7 @@ step(struct search *s, size_t width)
 	*next = done;
 }
 
-/* -- the search ------------------------------------------------------------ */
+/* -- search -- */
 
 static size_t
 rune_at(const struct search *s, size_t at, uint32_t *ret)
@@ -282,10 +283,10 @@ rune_before(struct str text, size_t at)
 	return rune;
 }
 
-/* No thread is left: jumps to where the next match may begin. False: there is
- * no such place. */
+/* With no live thread, skips to the next possible start of a match, using the
+ * literal prefix. Returns false if there is none. */
 static bool
-skip(struct search *s)
+skip_to_candidate(struct search *s)
 {
 	struct regex *re = s->regex;
 	const char *found;
@@ -315,13 +316,14 @@ run(struct search *s)
 	uint64_t work = 0;
 	size_t width;
 
-	s->failed = !machine_ready(s);
-	if (s->failed || (s->n_places > 0 && (initial = places_take(s)) == NULL))
+	s->failed = !vm_prepare(s);
+	if (s->failed ||
+	    (s->n_captures > 0 && (initial = captures_alloc(s)) == NULL))
 		return;
 	if (initial != NULL)
 		memset(initial, 0xff, re->n_places * sizeof(*initial));
 	while (!s->failed) {
-		if (re->now.n == 0 && !skip(s))
+		if (re->now.n == 0 && !skip_to_candidate(s))
 			break;
 		width = rune_at(s, s->at, &s->rune);
 		if (re->asserts)
@@ -342,31 +344,31 @@ run(struct search *s)
 			s->holds = assertions_between(s->rune, after);
 		}
 		step(s, width);
-		if (width == 0 || (s->found && s->n_places == 0))
+		if (width == 0 || (s->found && s->n_captures == 0))
 			break;
 		s->before = s->rune;
 		s->at += width;
 	}
-	places_give(re, initial);
+	captures_release(re, initial);
 	queue_clear(re, &re->now);
 	queue_clear(re, &re->next);
 }
 
 enum err
 regex_search(struct regex *regex, struct str text, size_t from,
-    const struct regex_budget *budget, uint32_t *places, size_t n,
+    const struct regex_budget *budget, uint32_t *captures, size_t n,
     bool *ret_found)
 {
 	struct search s = {
 		.regex = regex, .text = text, .budget = budget, .at = from,
-		.places = places, .n_places = n,
+		.captures = captures, .n_captures = n,
 	};
 
 	assert(from <= text.len);
 	assert(text.len < REGEX_NONE);
 	s.before = rune_before(text, from);
-	/* Most searches end before they need the machine. */
-	if (skip(&s)) {
+	/* Most searches are decided here, without the VM. */
+	if (skip_to_candidate(&s)) {
 		s.found = regex->literal && n == 0;
 		if (!s.found)
 			run(&s);
@@ -378,7 +380,7 @@ regex_search(struct regex *regex, struct str text, size_t from,
 }
 
 enum err
-regex_next(struct regex_walk *walk, uint32_t *places, size_t n, bool *ret_found)
+regex_next(struct regex_walk *walk, uint32_t *captures, size_t n, bool *ret_found)
 {
 	struct search s = { .text = walk->text };
 	size_t end_before, width;
@@ -389,19 +391,19 @@ regex_next(struct regex_walk *walk, uint32_t *places, size_t n, bool *ret_found)
 	assert(n >= 2);
 	while (walk->at <= walk->text.len) {
 		e = regex_search(walk->regex, walk->text, walk->at,
-		    walk->budget, places, n, &found);
+		    walk->budget, captures, n, &found);
 		if (e != OK)
 			return e;
 		if (!found)
 			break;
 		end_before = walk->end_before;
-		walk->end_before = (size_t)places[1] + 1;
-		if (places[1] > walk->at) {
-			walk->at = places[1];
-		} else { /* empty, and here */
+		walk->end_before = (size_t)captures[1] + 1;
+		if (captures[1] > walk->at) {
+			walk->at = captures[1];
+		} else { /* an empty match at this position */
 			width = rune_at(&s, walk->at, &rune);
 			walk->at += MAX(width, (size_t)1);
-			if ((size_t)places[0] + 1 == end_before)
+			if ((size_t)captures[0] + 1 == end_before)
 				continue;
 		}
 		*ret_found = true;

@@ -1,26 +1,37 @@
-/* Values in queries: of the types that the schema wants, and with variables that are
- * defined and fit. */
+/* Validates the values in a GraphQL query: literals must have the expected
+ * type, and variables must be defined and compatible. */
 #include "rego/graphql/graphql.h"
 
 #define NAME(v) STR_ARG(value_str(v))
 
-/* opa's numbers of what a value is. */
-enum { VARIABLE, INT, FLOAT, STRING, BLOCK, BOOLEAN, NOTHING, ENUM, LIST, OBJECT };
+/* gqlparser's ValueKind numbers. */
+enum {
+	VARIABLE,
+	INT,
+	FLOAT,
+	STRING,
+	BLOCK,
+	BOOLEAN,
+	NULL_VALUE,
+	ENUM,
+	LIST,
+	OBJECT
+};
 
 static int64_t
-kind_of(struct value v)
+value_kind(struct value v)
 {
 	struct value kind = gql_get(v, "Kind");
 
 	return kind.tag == VALUE_INT ? kind.i : -1;
 }
 
-/* The value as it could stand in a query; as deep as it is. */
+/* Appends a value in query syntax. */
 static void
-show(struct value v, struct buf *out)
+print_value(struct value v, struct buf *out)
 {
 	struct value raw = gql_get(v, "Raw"), children = gql_get(v, "Children");
-	int64_t kind = kind_of(v);
+	int64_t kind = value_kind(v);
 
 	if (kind == STRING || kind == BLOCK)
 		value_to_rego(raw, out);
@@ -37,18 +48,18 @@ show(struct value v, struct buf *out)
 		if (kind == OBJECT)
 			buf_printf(out, STR_FMT ":",
 			    NAME(gql_get(children.items[i], "Name")));
-		show(gql_get(children.items[i], "Value"), out);
+		print_value(gql_get(children.items[i], "Value"), out);
 	}
 	buf_add_byte(out, kind == LIST ? ']' : '}');
 }
 
 static const char *
-text_of(struct gql_check *c, struct value v)
+value_text(struct gql_check *c, struct value v)
 {
 	struct buf out = { 0 };
 	const char *text;
 
-	show(v, &out);
+	print_value(v, &out);
 	text = arena_strdup(c->ctx->arena, buf_cstr(&out));
 	buf_fini(&out);
 	return text;
@@ -56,7 +67,7 @@ text_of(struct gql_check *c, struct value v)
 
 /* -- variables ------------------------------------------------------------- */
 
-/* The number of the variable among those of the operation; -1 = there is none. */
+/* Returns the variable's index in the current operation, or -1. */
 static int64_t
 find_variable(const struct gql_check *c, struct value v)
 {
@@ -77,10 +88,10 @@ check_variable(struct gql_check *c, struct value v, struct gql_wanted wanted)
 	if (at < 0) {
 		if (gql_is(operation, ""))
 			gql_error(c, v, "Variable \"%s\" is not defined.",
-			    text_of(c, v));
+			    value_text(c, v));
 		else
 			gql_error(c, v, "Variable \"%s\" is not defined by "
-			    "operation \"" STR_FMT "\".", text_of(c, v),
+			    "operation \"" STR_FMT "\".", value_text(c, v),
 			    NAME(operation));
 		return;
 	}
@@ -91,14 +102,14 @@ check_variable(struct gql_check *c, struct value v, struct gql_wanted wanted)
 	    !gql_has_default(node) && !wanted.has_default))
 		gql_error(c, v, "Variable \"%s\" of type \"" STR_FMT "\" used "
 		    "in position expecting type \"" STR_FMT "\".",
-		    text_of(c, v), NAME(gql_type_text(c->ctx, type)),
+		    value_text(c, v), NAME(gql_type_text(c->ctx, type)),
 		    NAME(gql_type_text(c->ctx, wanted.type)));
 }
 
 /* -- types ----------------------------------------------------------------- */
 
 static void
-unexpected(struct gql_check *c, struct value v, struct gql_wanted wanted)
+report_type_mismatch(struct gql_check *c, struct value v, struct gql_wanted wanted)
 {
 	static const struct {
 		const char *type, *text;
@@ -115,48 +126,48 @@ unexpected(struct gql_check *c, struct value v, struct gql_wanted wanted)
 
 	for (size_t i = 0; i < ARRAY_LEN(known); i++)
 		if (!list && gql_is(wanted.of->name, known[i].type)) {
-			gql_error(c, v, "%s: %s", known[i].text, text_of(c, v));
+			gql_error(c, v, "%s: %s", known[i].text, value_text(c, v));
 			return;
 		}
 	if (gql_kind_in(wanted.of, "E"))
 		gql_error(c, v, "Enum \"" STR_FMT "\" cannot represent "
-		    "non-enum value: %s.", NAME(type), text_of(c, v));
+		    "non-enum value: %s.", NAME(type), value_text(c, v));
 	else
 		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found "
-		    "%s.", NAME(type), text_of(c, v));
+		    "%s.", NAME(type), value_text(c, v));
 }
 
-/* Of an input that wants exactly one of its fields. */
+/* Checks a @oneOf input object, which takes exactly one field. */
 static void
-check_one_of(struct gql_check *c, struct value v, const struct gql_type *of)
+check_one_of(struct gql_check *c, struct value v, const struct gql_type *named_type)
 {
 	struct value children = gql_get(v, "Children"), only, type;
 	int64_t at;
 
 	if (children.tag != VALUE_ARRAY || children.len != 1) {
 		gql_error(c, v, "OneOf Input Object \"" STR_FMT "\" must "
-		    "specify exactly one key.", NAME(of->name));
+		    "specify exactly one key.", NAME(named_type->name));
 		return;
 	}
 	only = gql_get(children.items[0], "Value");
-	if (kind_of(only) == NOTHING)
+	if (value_kind(only) == NULL_VALUE)
 		gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" must be "
-		    "non-null.", NAME(of->name),
-		    NAME(gql_get(of->fields.items[0], "Name")));
-	at = kind_of(only) == VARIABLE ? find_variable(c, only) : -1;
+		    "non-null.", NAME(named_type->name),
+		    NAME(gql_get(named_type->fields.items[0], "Name")));
+	at = value_kind(only) == VARIABLE ? find_variable(c, only) : -1;
 	type = at < 0 ? VALUE_NIL : gql_get(c->variables.items[at], "Type");
 	if (at >= 0 && !gql_is_required(type))
 		gql_error(c, only, "Variable \"%s\" is of type \"" STR_FMT
 		    "\" but must be non-nullable to be used for OneOf Input "
-		    "Object \"" STR_FMT "\".", text_of(c, only),
-		    NAME(gql_type_text(c->ctx, type)), NAME(of->name));
+		    "Object \"" STR_FMT "\".", value_text(c, only),
+		    NAME(gql_type_text(c->ctx, type)), NAME(named_type->name));
 }
 
 static void
-check_object(struct gql_check *c, struct value v, const struct gql_type *of)
+check_object(struct gql_check *c, struct value v, const struct gql_type *named_type)
 {
 	struct value children = gql_get(v, "Children");
-	struct value fields = list_value(&of->fields);
+	struct value fields = list_value(&named_type->fields);
 
 	for (uint32_t i = 0; fields.tag == VALUE_ARRAY && i < fields.len; i++) {
 		struct value type = gql_get(fields.items[i], "Type");
@@ -167,12 +178,12 @@ check_object(struct gql_check *c, struct value v, const struct gql_type *of)
 		    gql_get(fields.items[i], "DefaultValue").tag == VALUE_NULL)
 			gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" of "
 			    "required type \"" STR_FMT "\" was not provided.",
-			    NAME(of->name), NAME(name),
+			    NAME(named_type->name), NAME(name),
 			    NAME(gql_type_text(c->ctx, type)));
 	}
-	if (gql_named(c->ctx, list_value(&of->directives),
+	if (gql_named(c->ctx, list_value(&named_type->directives),
 	    value_string_c("oneOf")) != NULL)
-		check_one_of(c, v, of);
+		check_one_of(c, v, named_type);
 	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len;
 	    i++) {
 		struct value name = gql_get(children.items[i], "Name");
@@ -180,26 +191,26 @@ check_object(struct gql_check *c, struct value v, const struct gql_type *of)
 		if (gql_named(c->ctx, fields, name) == NULL)
 			gql_error(c, children.items[i], "Field \"" STR_FMT "\" "
 			    "is not defined by type \"" STR_FMT "\".",
-			    NAME(name), NAME(of->name));
+			    NAME(name), NAME(named_type->name));
 	}
 }
 
 static bool
-is_one_of(const struct gql_type *of, const char *a, const char *b,
+is_one_of(const struct gql_type *named_type, const char *a, const char *b,
     const char *c)
 {
-	return gql_is(of->name, a) || gql_is(of->name, b) ||
-	    gql_is(of->name, c);
+	return gql_is(named_type->name, a) || gql_is(named_type->name, b) ||
+	    gql_is(named_type->name, c);
 }
 
-/* Is it a whole number that opa can read? */
+/* Returns true for an integer that does not fit in 64 bits. */
 static bool
 is_too_long(struct gql_check *c, struct value v)
 {
 	struct value n;
 	int64_t ignored;
 
-	return kind_of(v) == INT && (value_number_parse(c->ctx->arena,
+	return value_kind(v) == INT && (value_number_parse(c->ctx->arena,
 	    value_str(gql_get(v, "Raw")), &n, NULL) != OK ||
 	    !value_to_int64(n, &ignored));
 }
@@ -207,34 +218,35 @@ is_too_long(struct gql_check *c, struct value v)
 static void
 check_type(struct gql_check *c, struct value v, struct gql_wanted wanted)
 {
-	const struct gql_type *of = wanted.of;
-	int64_t kind = kind_of(v);
+	const struct gql_type *named_type = wanted.of;
+	int64_t kind = value_kind(v);
 	struct value raw = gql_get(v, "Raw");
 	bool ok = true;
 
-	if (kind == NOTHING && gql_is_required(wanted.type))
+	if (kind == NULL_VALUE && gql_is_required(wanted.type))
 		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found "
 		    "%s.", NAME(gql_type_text(c->ctx, wanted.type)),
-		    text_of(c, v));
-	if (gql_kind_in(of, "S") && !is_one_of(of, "Int", "Float", "String") &&
-	    !is_one_of(of, "Boolean", "ID", "ID"))
-		return; /* whoever defines it knows what it may be */
+		    value_text(c, v));
+	if (gql_kind_in(named_type, "S") &&
+	    !is_one_of(named_type, "Int", "Float", "String") &&
+	    !is_one_of(named_type, "Boolean", "ID", "ID"))
+		return; /* a custom scalar accepts any literal */
 	if (is_too_long(c, v))
-		unexpected(c, v, wanted);
+		report_type_mismatch(c, v, wanted);
 	if (kind == LIST)
 		ok = gql_get(wanted.type, "Elem").tag == VALUE_OBJECT;
 	else if (kind == INT)
-		ok = is_one_of(of, "Int", "Float", "ID");
+		ok = is_one_of(named_type, "Int", "Float", "ID");
 	else if (kind == FLOAT)
-		ok = gql_is(of->name, "Float");
+		ok = gql_is(named_type->name, "Float");
 	else if (kind == STRING || kind == BLOCK)
-		ok = is_one_of(of, "String", "ID", "ID");
+		ok = is_one_of(named_type, "String", "ID", "ID");
 	else if (kind == BOOLEAN)
-		ok = gql_is(of->name, "Boolean");
+		ok = gql_is(named_type->name, "Boolean");
 	else if (kind == OBJECT)
-		check_object(c, v, of);
-	else if (kind == ENUM && gql_kind_in(of, "E")) {
-		if (gql_named(c->ctx, list_value(&of->values), raw) == NULL)
+		check_object(c, v, named_type);
+	else if (kind == ENUM && gql_kind_in(named_type, "E")) {
+		if (gql_named(c->ctx, list_value(&named_type->values), raw) == NULL)
 			gql_error(c, v, "Value \"" STR_FMT "\" does not exist "
 			    "in \"" STR_FMT "\" enum.", NAME(raw),
 			    NAME(gql_type_text(c->ctx, wanted.type)));
@@ -242,15 +254,15 @@ check_type(struct gql_check *c, struct value v, struct gql_wanted wanted)
 		ok = false;
 	}
 	if (!ok)
-		unexpected(c, v, wanted);
+		report_type_mismatch(c, v, wanted);
 }
 
-/* As deep as the value, which GQL_DEPTH_MAX limits. */
+/* GQL_DEPTH_MAX bounds the recursion. */
 void
 gql_check_value(struct gql_check *c, struct value v, struct gql_wanted wanted)
 {
 	struct value children = gql_get(v, "Children");
-	int64_t kind = kind_of(v), at = kind == VARIABLE && c->used != NULL ?
+	int64_t kind = value_kind(v), at = kind == VARIABLE && c->used != NULL ?
 	    find_variable(c, v) : -1;
 
 	if (at >= 0)

@@ -1,47 +1,47 @@
-/* graphql.*: queries and schemas, as texts or as the objects that they were read
- * into. */
+/* The graphql.* builtins. Queries and schemas may be source strings or AST objects. */
 #include "rego/graphql/graphql.h"
 
-/* What the builtins find out of their operands. */
+/* The parsed operands. */
 struct documents {
 	struct value query, schema;
 };
 
-/* A document of either form. `read` and `shape` are those of its kind. */
+/* Parses a string with `read`, or normalizes an AST object with `normalize`. */
 static enum builtin_status
-open_document(struct builtin_ctx *ctx, struct value v,
+load_document(struct builtin_ctx *ctx, struct value v,
     enum builtin_status (*read)(struct builtin_ctx *, struct str,
-    struct value *), bool (*shape)(struct builtin_ctx *, struct value,
+    struct value *), bool (*normalize)(struct builtin_ctx *, struct value,
     struct value *), struct value *ret)
 {
 	if (v.tag == VALUE_STRING)
 		return read(ctx, value_str(v), ret);
 	if (!builtin_whole(ctx, v))
 		return builtin_no_room(ctx);
-	return shape(ctx, value_to_json_value(ctx->arena, v), ret) ?
+	return normalize(ctx, value_to_json_value(ctx->arena, v), ret) ?
 	    BUILTIN_OK : BUILTIN_ERROR;
 }
 
-/* A schema alone, or a query, too: *ret is set where both are right. */
+/* Validates a schema and, unless `query` is NULL, a query against it. `*ret` is
+ * complete on success. */
 static enum builtin_status
 verify(struct builtin_ctx *ctx, const struct value *query, struct value schema,
     struct documents *ret)
 {
-	struct gql_schema made = { .ctx = ctx };
+	struct gql_schema built = { .ctx = ctx };
 	enum builtin_status status = BUILTIN_OK;
 
 	if (query != NULL)
-		status = open_document(ctx, *query, gql_parse_query,
+		status = load_document(ctx, *query, gql_parse_query,
 		    gql_shape_query, &ret->query);
 	if (status == BUILTIN_OK)
-		status = open_document(ctx, schema, gql_parse_schema,
+		status = load_document(ctx, schema, gql_parse_schema,
 		    gql_shape_schema, &ret->schema);
 	if (status == BUILTIN_OK)
-		status = gql_schema_make(&made, ret->schema);
+		status = gql_schema_make(&built, ret->schema);
 	if (status == BUILTIN_OK && query != NULL)
-		status = gql_check(&made, ret->query,
+		status = gql_check(&built, ret->query,
 		    query->tag == VALUE_STRING);
-	gql_schema_fini(&made);
+	gql_schema_fini(&built);
 	return status;
 }
 

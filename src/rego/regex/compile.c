@@ -1,5 +1,6 @@
-/* Trees to programs, from the end to the start: each node is compiled with the
- * place that follows it, so that nothing but loops is patched. */
+/* Compiles a regex tree to an NFA program (Thompson's construction). It works
+ * backward: each node is compiled with its successor known, so only loops need
+ * patching. */
 #include <assert.h>
 
 #include "rego/regex/internal.h"
@@ -9,7 +10,7 @@ struct builder {
 	const struct regex_budget *budget;
 	VEC(struct inst) insts;
 	VEC(struct program_class) classes;
-	const struct range *last_class; /* that was added */
+	const struct range *last_class; /* the class added last */
 	bool asserts;
 	bool failed;
 };
@@ -33,7 +34,7 @@ add_inst(struct builder *b, enum inst_op op, uint32_t out, uint32_t arg)
 	return (uint32_t)n;
 }
 
-/* The copies of a repeated class follow each other, and share one. */
+/* Adds a class. Consecutive copies from a repetition share one entry. */
 static uint32_t
 add_class(struct builder *b, const struct class *class)
 {
@@ -65,7 +66,7 @@ add_split(struct builder *b, bool greedy, uint32_t body, uint32_t next)
 static uint32_t build(struct builder *b, const struct node *node,
     uint32_t next);
 
-/* One or more times. *ret_split is where it is decided whether to go on. */
+/* Compiles x+. `*ret_split` is the instruction that decides whether to loop. */
 static uint32_t
 build_plus(struct builder *b, const struct node *sub, bool greedy,
     uint32_t next, uint32_t *ret_split)
@@ -80,8 +81,8 @@ build_plus(struct builder *b, const struct node *sub, bool greedy,
 	return body;
 }
 
-/* x* is a loop, unless x may match nothing: then it is (x+)?, which alone has
- * the priorities right. */
+/* Compiles x* as a loop, or as (x+)? if x can match the empty string, which
+ * keeps the priorities correct. */
 static uint32_t
 build_star(struct builder *b, const struct node *sub, bool greedy,
     uint32_t next)
@@ -91,7 +92,7 @@ build_star(struct builder *b, const struct node *sub, bool greedy,
 	return sub->nullable ? add_split(b, greedy, body, next) : split;
 }
 
-/* x{2,4} is xx(x(x)?)?, and x{3,} is xxx+. */
+/* Compiles x{2,4} as xx(x(x)?)? and x{3,} as xxx+. */
 static uint32_t
 build_repeat(struct builder *b, const struct node *node, uint32_t next)
 {
@@ -132,7 +133,7 @@ build_capture(struct builder *b, const struct node *node, uint32_t next)
 	return add_inst(b, INST_CAPTURE, at, 2 * node->arg);
 }
 
-/* Recurses at most as deep as the tree is high. */
+/* REGEX_HEIGHT_MAX bounds the recursion. */
 static uint32_t
 build(struct builder *b, const struct node *node, uint32_t next)
 {
@@ -171,11 +172,11 @@ build(struct builder *b, const struct node *node, uint32_t next)
 	case NODE_BAR:
 		break;
 	}
-	assert(!"a mark of the parser in the tree");
+	assert(!"parser marker in the tree");
 	return next;
 }
 
-/* What each match begins with. */
+/* Finds the literal prefix of every match, and whether the pattern is anchored. */
 static void
 find_prefix(struct regex *regex)
 {

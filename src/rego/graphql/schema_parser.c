@@ -1,14 +1,16 @@
-/* The definitions that schemas consist of. */
+/* Parses the GraphQL schema definition language (SDL): type, schema and
+ * directive definitions and their extensions. */
 #include "rego/graphql/graphql.h"
 
 /* -- parts of definitions -------------------------------------------------- */
 
-/* A description counts where it says something. */
+/* Parses a description. The comment before it is kept only if the description
+ * is not empty. */
 static void
-describe(struct gql_parser *p, struct record *node)
+read_description(struct gql_parser *p, struct record *node)
 {
 	struct gql_description text = gql_description(p);
-	struct gql_token token = gql_peek(p); /* its comment is behind */
+	struct gql_token token = gql_peek(p); /* also collects the comment after it */
 	struct value *position = arena_array(p->ctx->arena, 2,
 	    sizeof(*position));
 
@@ -21,13 +23,13 @@ describe(struct gql_parser *p, struct record *node)
 	record_set(node, "Position", value_array(position, 2));
 }
 
-/* An argument, or a field of an input: a name, a type, and perhaps a value. */
+/* Parses an argument or input field: a name, a type and an optional default. */
 static struct value
 read_input(struct gql_parser *p)
 {
 	struct record node = gql_node(p, 7);
 
-	describe(p, &node);
+	read_description(p, &node);
 	record_set(&node, "Name", gql_name(p));
 	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
 	gql_set(&node, "Type", gql_type(p));
@@ -48,7 +50,7 @@ read_field(struct gql_parser *p)
 {
 	struct record node = gql_node(p, 7);
 
-	describe(p, &node);
+	read_description(p, &node);
 	record_set(&node, "Name", gql_name(p));
 	gql_set(&node, "Arguments", read_arguments(p));
 	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
@@ -62,23 +64,23 @@ read_enum_value(struct gql_parser *p)
 {
 	struct record node = gql_node(p, 5);
 
-	describe(p, &node);
+	read_description(p, &node);
 	record_set(&node, "Name", gql_name(p));
 	gql_set(&node, "Directives", gql_directives(p, true));
 	return record_value(&node);
 }
 
-/* Names with a sign between, which may stand before the first, too. */
+/* Parses names separated by `separator`, which may also precede the first. */
 static struct value
-read_names(struct gql_parser *p, enum gql_kind sign,
+read_names(struct gql_parser *p, enum gql_kind separator,
     struct value (*read)(struct gql_parser *))
 {
 	struct list list = { 0 };
 
-	gql_skip(p, sign);
+	gql_skip(p, separator);
 	do
 		list_add(p->ctx, &list, read(p));
-	while (gql_skip(p, sign));
+	while (gql_skip(p, separator));
 	return list_value(&list);
 }
 
@@ -86,7 +88,7 @@ read_names(struct gql_parser *p, enum gql_kind sign,
 
 static const struct definition {
 	const char *word, *kind;
-	const char *body; /* what stands in braces */
+	const char *body; /* the AST field for the braced part */
 	struct value (*read)(struct gql_parser *);
 	bool implements;
 } definitions[] = {
@@ -107,15 +109,16 @@ find_definition(struct gql_parser *p)
 	return NULL;
 }
 
-/* One that extends another must say something. */
+/* Fails if an extension adds nothing. */
 static void
-must_have(struct gql_parser *p, const struct record *node, size_t before)
+require_additions(struct gql_parser *p, const struct record *node, size_t before)
 {
 	if (node->n == before)
 		gql_unexpected(p, gql_peek(p));
 }
 
-/* `extended` is the comment before "extend", or undefined. */
+/* Parses a type definition. `extended` is the comment before "extend", or
+ * undefined if it is not an extension. */
 static struct value
 read_definition(struct gql_parser *p, const struct definition *kind,
     struct gql_description text, struct value extended)
@@ -143,7 +146,7 @@ read_definition(struct gql_parser *p, const struct definition *kind,
 	else if (strcmp(kind->word, "union") == 0 && gql_skip(p, GQL_EQUALS))
 		gql_set(&node, "Types", read_names(p, GQL_PIPE, gql_name));
 	if (value_defined(extended))
-		must_have(p, &node, before);
+		require_additions(p, &node, before);
 	gql_set(&node, "EndOfDefinitionComment", end);
 	return record_value(&node);
 }
@@ -177,7 +180,7 @@ read_schema(struct gql_parser *p, struct gql_description text,
 	gql_set(&node, "OperationTypes",
 	    gql_some(p, GQL_BRACE_L, GQL_BRACE_R, read_root, &end));
 	if (value_defined(extended))
-		must_have(p, &node, before);
+		require_additions(p, &node, before);
 	gql_set(&node, "EndOfDefinitionComment", end);
 	return record_value(&node);
 }
@@ -223,7 +226,7 @@ read_directive(struct gql_parser *p, struct gql_description text,
 		gql_set(&node, "Arguments", read_arguments(p));
 	gql_set(&node, "Directives", gql_directives(p, true));
 	if (value_defined(extended)) {
-		must_have(p, &node, before);
+		require_additions(p, &node, before);
 		return record_value(&node);
 	}
 	if (gql_at_word(p, "repeatable")) {
@@ -237,7 +240,7 @@ read_directive(struct gql_parser *p, struct gql_description text,
 
 /* -- documents ------------------------------------------------------------- */
 
-/* Definitions and what extends them, by the names of their fields. */
+/* The document's fields for definitions and for extensions. */
 enum { TYPES, SCHEMAS, DIRECTIVES, LISTS };
 static const char *const lists[2][LISTS] = {
 	{ "Definitions", "Schema", "Directives" },
@@ -250,9 +253,9 @@ read_any(struct gql_parser *p, struct list all[2][LISTS])
 	struct gql_description text = gql_description(p);
 	struct value extended = VALUE_UNDEF;
 	const struct definition *kind;
-	bool more = gql_at_word(p, "extend");
+	bool is_extension = gql_at_word(p, "extend");
 
-	if (more) {
+	if (is_extension) {
 		if (text.text.len > 0)
 			gql_unexpected(p, p->prev);
 		extended = gql_expect_word(p, "extend");
@@ -261,13 +264,13 @@ read_any(struct gql_parser *p, struct list all[2][LISTS])
 	}
 	kind = find_definition(p);
 	if (kind != NULL)
-		list_add(p->ctx, &all[more][TYPES],
+		list_add(p->ctx, &all[is_extension][TYPES],
 		    read_definition(p, kind, text, extended));
 	else if (gql_at_word(p, "schema"))
-		list_add(p->ctx, &all[more][SCHEMAS],
+		list_add(p->ctx, &all[is_extension][SCHEMAS],
 		    read_schema(p, text, extended));
 	else if (gql_at_word(p, "directive"))
-		list_add(p->ctx, &all[more][DIRECTIVES],
+		list_add(p->ctx, &all[is_extension][DIRECTIVES],
 		    read_directive(p, text, extended));
 	else
 		gql_unexpected(p, gql_peek(p));

@@ -1,6 +1,8 @@
-/* Documents against schemas. Of several ways that all failed, the errors of
- * the one that came farthest are shown: each part that was checked counts one
- * point, each error takes two. */
+/* Validates a document against a JSON Schema, with the errors of OPA's
+ * gojsonschema.
+ *
+ * If all alternatives fail, the errors of the closest one are reported. Each
+ * checked part scores one point and each error costs two. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,10 +11,10 @@
 #include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 
-/* Where in the document, from the inside out. */
-struct place {
+/* A path into the document, linked from the innermost segment outward. */
+struct doc_path {
 	struct str head;
-	const struct place *outer;
+	const struct doc_path *outer;
 };
 
 struct result {
@@ -23,14 +25,14 @@ struct result {
 struct checker {
 	struct builtin_ctx *ctx;
 	unsigned depth;
-	enum builtin_status status; /* why it ended early, or BUILTIN_OK */
+	enum builtin_status status; /* BUILTIN_OK unless validation was aborted */
 };
 
 static void check(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result);
+    const struct doc_path *path, struct result *result);
 
 static bool
-stop(struct checker *c, enum builtin_status status)
+record_status(struct checker *c, enum builtin_status status)
 {
 	if (status != BUILTIN_OK && c->status == BUILTIN_OK)
 		c->status = status;
@@ -40,19 +42,19 @@ stop(struct checker *c, enum builtin_status status)
 /* -- errors ---------------------------------------------------------------- */
 
 static void
-add_place(struct sink *sink, const struct place *place)
+add_path(struct sink *sink, const struct doc_path *path)
 {
-	if (place->outer != NULL && place->outer->outer != NULL) {
-		add_place(sink, place->outer);
+	if (path->outer != NULL && path->outer->outer != NULL) {
+		add_path(sink, path->outer);
 		sink_byte(sink, '.');
 	}
-	sink_str(sink, place->head);
+	sink_str(sink, path->head);
 }
 
-/* A text of the parts, each a C string, a str (%S) or an int64 (%d); the place
- * is %p. */
+/* Formats a message. %s is a C string, %S a struct str, %d a long long and %p
+ * the path. */
 static void
-add_text(struct sink *sink, const struct place *place, const char *fmt,
+add_text(struct sink *sink, const struct doc_path *path, const char *fmt,
     va_list ap)
 {
 	char number[24];
@@ -75,14 +77,14 @@ add_text(struct sink *sink, const struct place *place, const char *fmt,
 			sink_c(sink, number);
 			break;
 		default:
-			add_place(sink, place);
+			add_path(sink, path);
 			break;
 		}
 	}
 }
 
 static void
-add_error(struct checker *c, struct result *result, const struct place *place,
+add_error(struct checker *c, struct result *result, const struct doc_path *path,
     const char *type, const char *fmt, ...)
 {
 	struct sink field, text, whole;
@@ -94,18 +96,18 @@ add_error(struct checker *c, struct result *result, const struct place *place,
 	sink_init(&field, c->ctx);
 	sink_init(&text, c->ctx);
 	sink_init(&whole, c->ctx);
-	add_place(&field, place);
+	add_path(&field, path);
 	va_start(ap, fmt);
-	add_text(&text, place, fmt, ap);
+	add_text(&text, path, fmt, ap);
 	va_end(ap);
 	sink_str(&whole, buf_str(&field.buf));
 	sink_c(&whole, ": ");
 	sink_str(&whole, buf_str(&text.buf));
-	IGNORE_RESULT(stop(c, sink_end(&field, &parts[0])));
-	IGNORE_RESULT(stop(c, sink_end(&text, &parts[1])));
-	IGNORE_RESULT(stop(c, sink_end(&whole, &parts[2])));
+	IGNORE_RESULT(record_status(c, sink_end(&field, &parts[0])));
+	IGNORE_RESULT(record_status(c, sink_end(&text, &parts[1])));
+	IGNORE_RESULT(record_status(c, sink_end(&whole, &parts[2])));
 	pairs = builtin_pairs(c->ctx, 4);
-	if (stop(c, pairs == NULL ? BUILTIN_HALT : BUILTIN_OK))
+	if (record_status(c, pairs == NULL ? BUILTIN_HALT : BUILTIN_OK))
 		return;
 	pairs[0] = (struct value_pair){ value_string_c("field"), parts[0] };
 	pairs[1] = (struct value_pair){ value_string_c("desc"), parts[1] };
@@ -123,7 +125,7 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	for (i = 0; i < from->errors.n; i++) {
 		if (!arena_room(c->ctx->arena, (result->errors.cap + 8) * 2 *
 		    sizeof(struct value))) {
-			IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
+			IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
 			return;
 		}
 		avec_push(c->ctx->arena, &result->errors,
@@ -132,7 +134,7 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	result->score += from->score;
 }
 
-/* The better of two failures; `best` NULL = there is none yet. */
+/* Returns the failure with the higher score. `best` may be NULL. */
 static const struct result *
 better(const struct result *best, const struct result *other)
 {
@@ -140,35 +142,36 @@ better(const struct result *best, const struct result *other)
 }
 
 static struct result *
-try(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place)
+validate(struct checker *c, const struct schema *s, struct value v,
+    const struct doc_path *path)
 {
 	struct result *result = arena_zalloc(c->ctx->arena, sizeof(*result));
 
-	check(c, s, v, place, result);
+	check(c, s, v, path, result);
 	return result;
 }
 
 static bool
-fits(const struct result *result)
+is_valid(const struct result *result)
 {
 	return result->errors.n == 0;
 }
 
-/* Does it fit? `*best` is the one of those that did not that came nearest. */
+/* Returns true if `v` is valid. Otherwise updates `*best`, the closest failure
+ * so far. */
 static bool
-tried(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, const struct result **best)
+try_alternative(struct checker *c, const struct schema *s, struct value v,
+    const struct doc_path *path, const struct result **best)
 {
-	const struct result *one = try(c, s, v, place);
+	const struct result *one = validate(c, s, v, path);
 
-	if (fits(one))
+	if (is_valid(one))
 		return true;
 	*best = better(*best, one);
 	return false;
 }
 
-/* NULL: there was none to try. */
+/* Merges the closest failure, if there is one. */
 static void
 merge_best(struct checker *c, struct result *result, const struct result *best)
 {
@@ -180,37 +183,37 @@ merge_best(struct checker *c, struct result *result, const struct result *best)
 
 static void
 check_number(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	bool multiple = true;
 
 	if (value_defined(s->multiple_of))
-		IGNORE_RESULT(stop(c,
+		IGNORE_RESULT(record_status(c,
 		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple)));
 	if (!multiple)
-		add_error(c, result, place, "multiple_of",
+		add_error(c, result, path, "multiple_of",
 		    "Must be a multiple of %S", decimal_float_text(c->ctx, s->multiple_of));
 	if (value_defined(s->maximum) && value_cmp(v, s->maximum) > 0)
-		add_error(c, result, place, "number_lte",
+		add_error(c, result, path, "number_lte",
 		    "Must be less than or equal to %S",
 		    decimal_float_text(c->ctx, s->maximum));
 	if (value_defined(s->exclusive_maximum) &&
 	    value_cmp(v, s->exclusive_maximum) >= 0)
-		add_error(c, result, place, "number_lt", "Must be less than %S",
+		add_error(c, result, path, "number_lt", "Must be less than %S",
 		    decimal_float_text(c->ctx, s->exclusive_maximum));
 	if (value_defined(s->minimum) && value_cmp(v, s->minimum) < 0)
-		add_error(c, result, place, "number_gte",
+		add_error(c, result, path, "number_gte",
 		    "Must be greater than or equal to %S",
 		    decimal_float_text(c->ctx, s->minimum));
 	if (value_defined(s->exclusive_minimum) &&
 	    value_cmp(v, s->exclusive_minimum) <= 0)
-		add_error(c, result, place, "number_gt",
+		add_error(c, result, path, "number_gt",
 		    "Must be greater than %S",
 		    decimal_float_text(c->ctx, s->exclusive_minimum));
 	result->score++;
 }
 
-/* -- strings and what all values have in common ---------------------------- */
+/* -- strings, const, enum and format -- */
 
 static bool
 below(size_t n, struct value bound)
@@ -224,7 +227,7 @@ above(size_t n, struct value bound)
 	return value_defined(bound) && (int64_t)n > bound.i;
 }
 
-/* Does the pattern match somewhere in the text? */
+/* Returns true if the pattern matches anywhere in the text. */
 static bool
 matches(struct checker *c, struct str pattern, struct str text)
 {
@@ -235,33 +238,33 @@ matches(struct checker *c, struct str pattern, struct str text)
 	status = pattern_regex(c->ctx, pattern, &regex);
 	if (status == BUILTIN_OK)
 		status = pattern_match(c->ctx, regex, text, &v);
-	IGNORE_RESULT(stop(c, status));
+	IGNORE_RESULT(record_status(c, status));
 	return v.tag == VALUE_TRUE;
 }
 
 static void
 check_string(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	size_t n = utf8_count(value_str(v));
 
 	if (below(n, s->min_length))
-		add_error(c, result, place, "string_gte", "String length must "
+		add_error(c, result, path, "string_gte", "String length must "
 		    "be greater than or equal to %d",
 		    (long long)s->min_length.i);
 	if (above(n, s->max_length))
-		add_error(c, result, place, "string_lte", "String length must "
+		add_error(c, result, path, "string_lte", "String length must "
 		    "be less than or equal to %d", (long long)s->max_length.i);
 	if (value_defined(s->pattern) &&
 	    !matches(c, value_str(s->pattern), value_str(v)))
-		add_error(c, result, place, "pattern",
+		add_error(c, result, path, "pattern",
 		    "Does not match pattern '%S'", value_str(s->pattern));
 	result->score++;
 }
 
 static void
 check_enum(struct checker *c, const struct schema *s, struct value text,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	struct buf all = { 0 };
 	size_t i;
@@ -273,14 +276,14 @@ check_enum(struct checker *c, const struct schema *s, struct value text,
 		buf_add_str(&all, value_str(s->options.items[i]));
 	}
 	if (i == s->options.len)
-		add_error(c, result, place, "enum",
+		add_error(c, result, path, "enum",
 		    "%p must be one of the following: %S", buf_str(&all));
 	buf_fini(&all);
 }
 
 static void
 check_common(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	struct value text;
 	bool ok;
@@ -288,16 +291,17 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 	if (value_defined(s->constant) || value_defined(s->options)) {
 		text = schema_canonical(c->ctx, v);
 		if (value_defined(s->constant) && !value_eq(text, s->constant))
-			add_error(c, result, place, "const",
+			add_error(c, result, path, "const",
 			    "%p does not match: %S", value_str(s->constant));
 		if (value_defined(s->options))
-			check_enum(c, s, text, place, result);
+			check_enum(c, s, text, path, result);
 	}
 	if (value_defined(s->format) && v.tag == VALUE_STRING) {
-		IGNORE_RESULT(stop(c, schema_format(c->ctx, value_str(s->format),
-		    value_str(v), &ok)));
+		IGNORE_RESULT(record_status(c,
+		    schema_format(c->ctx, value_str(s->format), value_str(v),
+			&ok)));
 		if (!ok)
-			add_error(c, result, place, "format",
+			add_error(c, result, path, "format",
 			    "Does not match format '%S'", value_str(s->format));
 	}
 	result->score++;
@@ -305,46 +309,46 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 
 /* -- arrays ---------------------------------------------------------------- */
 
-static struct place
-index_place(struct checker *c, size_t i, const struct place *outer)
+static struct doc_path
+index_path(struct checker *c, size_t i, const struct doc_path *outer)
 {
-	return (struct place){ str_from_c(arena_printf(c->ctx->arena, "%zu",
+	return (struct doc_path){ str_from_c(arena_printf(c->ctx->arena, "%zu",
 	    i)), outer };
 }
 
 static void
 check_item(struct checker *c, const struct schema *s, struct value v, size_t i,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	struct place inner = index_place(c, i, place);
+	struct doc_path inner = index_path(c, i, path);
 
-	merge(c, result, try(c, s, v.items[i], &inner));
+	merge(c, result, validate(c, s, v.items[i], &inner));
 }
 
 static void
 check_items(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	const struct schema *more = s->additional_items;
+	const struct schema *additional = s->additional_items;
 	size_t n = s->items.all.n, i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
 		if (s->items_are_one)
-			check_item(c, s->items.all.items[0].schema, v, i, place,
+			check_item(c, s->items.all.items[0].schema, v, i, path,
 			    result);
 		else if (i < n)
-			check_item(c, s->items.all.items[i].schema, v, i, place,
+			check_item(c, s->items.all.items[i].schema, v, i, path,
 			    result);
-		else if (n > 0 && more != NULL && !more->is_bool)
-			check_item(c, more, v, i, place, result);
+		else if (n > 0 && additional != NULL && !additional->is_bool)
+			check_item(c, additional, v, i, path, result);
 	}
-	if (!s->items_are_one && n > 0 && n < v.len && more != NULL &&
-	    more->is_bool && !more->pass)
-		add_error(c, result, place, "array_no_additional_items",
+	if (!s->items_are_one && n > 0 && n < v.len && additional != NULL &&
+	    additional->is_bool && !additional->pass)
+		add_error(c, result, path, "array_no_additional_items",
 		    "No additional items allowed on array");
 }
 
-/* An item and where it stood. */
+/* An array item's canonical text and index. */
 struct position {
 	struct value text;
 	size_t i;
@@ -360,14 +364,14 @@ compare_positions(const void *a, const void *b)
 }
 
 static void
-check_unique(struct checker *c, struct value v, const struct place *place,
+check_unique(struct checker *c, struct value v, const struct doc_path *path,
     struct result *result)
 {
 	struct position *all;
 	size_t i;
 
 	if (!arena_room(c->ctx->arena, v.len * sizeof(*all))) {
-		IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
 		return;
 	}
 	all = arena_array(c->ctx->arena, v.len, sizeof(*all));
@@ -377,46 +381,46 @@ check_unique(struct checker *c, struct value v, const struct place *place,
 	qsort(all, v.len, sizeof(*all), compare_positions);
 	for (i = 1; i < v.len; i++)
 		if (value_eq(all[i].text, all[i - 1].text))
-			add_error(c, result, place, "unique",
+			add_error(c, result, path, "unique",
 			    "array items[%d,%d] must be unique",
 			    (long long)all[i - 1].i, (long long)all[i].i);
 }
 
 static void
 check_contains(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct result *best = NULL;
-	struct place inner;
+	struct doc_path inner;
 	size_t i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
-		inner = index_place(c, i, place);
-		if (tried(c, s->contains, v.items[i], &inner, &best))
+		inner = index_path(c, i, path);
+		if (try_alternative(c, s->contains, v.items[i], &inner, &best))
 			return;
 	}
-	add_error(c, result, place, "contains",
+	add_error(c, result, path, "contains",
 	    "At least one of the items must match");
 	merge_best(c, result, best);
 }
 
 static void
 check_array(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	check_items(c, s, v, place, result);
+	check_items(c, s, v, path, result);
 	if (below(v.len, s->min_items))
-		add_error(c, result, place, "array_min_items",
+		add_error(c, result, path, "array_min_items",
 		    "Array must have at least %d items",
 		    (long long)s->min_items.i);
 	if (above(v.len, s->max_items))
-		add_error(c, result, place, "array_max_items",
+		add_error(c, result, path, "array_max_items",
 		    "Array must have at most %d items",
 		    (long long)s->max_items.i);
 	if (s->unique_items && v.len > 1)
-		check_unique(c, v, place, result);
+		check_unique(c, v, path, result);
 	if (s->contains != NULL)
-		check_contains(c, s, v, place, result);
+		check_contains(c, s, v, path, result);
 	result->score++;
 }
 
@@ -428,7 +432,7 @@ has_property(const struct schema *s, struct str key)
 	size_t lo = 0, hi = s->properties.all.n, mid;
 	int cmp;
 
-	while (lo < hi) { /* they are sorted, as the schema's object was */
+	while (lo < hi) { /* the properties are sorted by key */
 		mid = lo + (hi - lo) / 2;
 		cmp = str_cmp(s->properties.all.items[mid].key, key);
 		if (cmp == 0)
@@ -443,7 +447,7 @@ has_property(const struct schema *s, struct str key)
 
 static bool
 check_patterns(struct checker *c, const struct schema *s,
-    const struct value_pair *pair, const struct place *inner,
+    const struct value_pair *pair, const struct doc_path *inner,
     struct result *result)
 {
 	bool any = false;
@@ -456,7 +460,7 @@ check_patterns(struct checker *c, const struct schema *s,
 		if (!matches(c, p->key, value_str(pair->key)))
 			continue;
 		any = true;
-		merge(c, result, try(c, p->schema, pair->val, inner));
+		merge(c, result, validate(c, p->schema, pair->val, inner));
 	}
 	result->score += any;
 	return any;
@@ -464,22 +468,23 @@ check_patterns(struct checker *c, const struct schema *s,
 
 static void
 check_members(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	const struct schema *more = s->additional_properties;
+	const struct schema *additional = s->additional_properties;
 	size_t i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
 		const struct value_pair *pair = &v.pairs[i];
-		struct place inner = { value_str(pair->key), place };
+		struct doc_path inner = { value_str(pair->key), path };
 
 		if (check_patterns(c, s, pair, &inner, result) ||
-		    more == NULL || has_property(s, inner.head))
+		    additional == NULL || has_property(s, inner.head))
 			continue;
-		if (!more->is_bool)
-			merge(c, result, try(c, more, pair->val, &inner));
-		else if (!more->pass)
-			add_error(c, result, place,
+		if (!additional->is_bool)
+			merge(c, result,
+			    validate(c, additional, pair->val, &inner));
+		else if (!additional->pass)
+			add_error(c, result, path,
 			    "additional_property_not_allowed",
 			    "Additional property %S is not allowed",
 			    inner.head);
@@ -488,16 +493,16 @@ check_members(struct checker *c, const struct schema *s, struct value v,
 
 static void
 check_names(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct result *one;
 	size_t i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
-		one = try(c, s->property_names, v.pairs[i].key, place);
-		if (fits(one))
+		one = validate(c, s->property_names, v.pairs[i].key, path);
+		if (is_valid(one))
 			continue;
-		add_error(c, result, place, "invalid_property_name",
+		add_error(c, result, path, "invalid_property_name",
 		    "Property name of \"%S\" does not match",
 		    value_str(v.pairs[i].key));
 		merge(c, result, one);
@@ -506,41 +511,41 @@ check_names(struct checker *c, const struct schema *s, struct value v,
 
 static void
 check_object(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	size_t i;
 
 	if (below(v.len, s->min_properties))
-		add_error(c, result, place, "array_min_properties",
+		add_error(c, result, path, "array_min_properties",
 		    "Must have at least %d properties",
 		    (long long)s->min_properties.i);
 	if (above(v.len, s->max_properties))
-		add_error(c, result, place, "array_max_properties",
+		add_error(c, result, path, "array_max_properties",
 		    "Must have at most %d properties",
 		    (long long)s->max_properties.i);
 	for (i = 0; value_defined(s->required) && i < s->required.len; i++) {
 		if (value_object_get(v, s->required.items[i]) != NULL)
 			result->score++;
 		else
-			add_error(c, result, place, "required",
+			add_error(c, result, path, "required",
 			    "%S is required", value_str(s->required.items[i]));
 	}
-	check_members(c, s, v, place, result);
+	check_members(c, s, v, path, result);
 	if (s->property_names != NULL)
-		check_names(c, s, v, place, result);
+		check_names(c, s, v, path, result);
 	result->score++;
 }
 
 static void
 check_properties(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct value *member;
 	size_t i;
 
 	for (i = 0; i < s->properties.all.n && c->status == BUILTIN_OK; i++) {
 		const struct schema_child *p = &s->properties.all.items[i];
-		struct place inner = { p->key, place };
+		struct doc_path inner = { p->key, path };
 
 		member = value_object_get(v, value_string(p->key));
 		if (member != NULL)
@@ -548,40 +553,41 @@ check_properties(struct checker *c, const struct schema *s, struct value v,
 	}
 }
 
-/* -- choices --------------------------------------------------------------- */
+/* -- combinators -- */
 
 static void
 check_any_of(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct result *best = NULL;
 	size_t i;
 
 	for (i = 0; i < s->any_of.all.n && c->status == BUILTIN_OK; i++)
-		if (tried(c, s->any_of.all.items[i].schema, v, place, &best))
+		if (try_alternative(c, s->any_of.all.items[i].schema, v, path,
+			&best))
 			return;
-	add_error(c, result, place, "number_any_of",
+	add_error(c, result, path, "number_any_of",
 	    "Must validate at least one schema (anyOf)");
 	merge_best(c, result, best);
 }
 
 static void
 check_one_of(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct result *best = NULL, *one;
 	size_t i, n = 0;
 
 	for (i = 0; i < s->one_of.all.n && c->status == BUILTIN_OK; i++) {
-		one = try(c, s->one_of.all.items[i].schema, v, place);
-		if (fits(one))
+		one = validate(c, s->one_of.all.items[i].schema, v, path);
+		if (is_valid(one))
 			n++;
 		else if (n == 0)
 			best = better(best, one);
 	}
 	if (n == 1)
 		return;
-	add_error(c, result, place, "number_one_of",
+	add_error(c, result, path, "number_one_of",
 	    "Must validate one and only one schema (oneOf)");
 	if (n == 0 && best != NULL)
 		merge(c, result, best);
@@ -589,25 +595,25 @@ check_one_of(struct checker *c, const struct schema *s, struct value v,
 
 static void
 check_all_of(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	const struct result *one;
 	bool all = true;
 	size_t i;
 
 	for (i = 0; i < s->all_of.all.n && c->status == BUILTIN_OK; i++) {
-		one = try(c, s->all_of.all.items[i].schema, v, place);
-		all = all && fits(one);
+		one = validate(c, s->all_of.all.items[i].schema, v, path);
+		all = all && is_valid(one);
 		merge(c, result, one);
 	}
 	if (!all)
-		add_error(c, result, place, "number_all_of",
+		add_error(c, result, path, "number_all_of",
 		    "Must validate all the schemas (allOf)");
 }
 
 static void
 check_dependencies(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	size_t i, k;
 
@@ -617,12 +623,12 @@ check_dependencies(struct checker *c, const struct schema *s, struct value v,
 		if (value_object_get(v, value_string(d->key)) == NULL)
 			continue;
 		if (d->schema != NULL) {
-			check(c, d->schema, v, place, result);
+			check(c, d->schema, v, path, result);
 			continue;
 		}
 		for (k = 0; k < d->names.len; k++)
 			if (value_object_get(v, d->names.items[k]) == NULL)
-				add_error(c, result, place,
+				add_error(c, result, path,
 				    "missing_dependency",
 				    "Has a dependency on %S",
 				    value_str(d->names.items[k]));
@@ -631,50 +637,50 @@ check_dependencies(struct checker *c, const struct schema *s, struct value v,
 
 static void
 check_condition(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	bool yes = fits(try(c, s->condition, v, place));
-	const struct schema *then = yes ? s->then : s->otherwise;
+	bool condition_holds = is_valid(validate(c, s->condition, v, path));
+	const struct schema *then = condition_holds ? s->then : s->otherwise;
 	const struct result *one;
 
 	if (then == NULL)
 		return;
-	one = try(c, then, v, place);
-	if (fits(one))
+	one = validate(c, then, v, path);
+	if (is_valid(one))
 		return;
-	if (yes)
-		add_error(c, result, place, "condition_then",
+	if (condition_holds)
+		add_error(c, result, path, "condition_then",
 		    "Must validate \"then\" as \"if\" was valid");
 	else
-		add_error(c, result, place, "condition_else",
+		add_error(c, result, path, "condition_else",
 		    "Must validate \"else\" as \"if\" was not valid");
 	merge(c, result, one);
 }
 
 static void
-check_choices(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+check_combinators(struct checker *c, const struct schema *s, struct value v,
+    const struct doc_path *path, struct result *result)
 {
 	if (s->any_of.all.n > 0)
-		check_any_of(c, s, v, place, result);
+		check_any_of(c, s, v, path, result);
 	if (s->one_of.all.n > 0)
-		check_one_of(c, s, v, place, result);
+		check_one_of(c, s, v, path, result);
 	if (s->all_of.all.n > 0)
-		check_all_of(c, s, v, place, result);
-	if (s->negated != NULL && fits(try(c, s->negated, v, place)))
-		add_error(c, result, place, "number_not",
+		check_all_of(c, s, v, path, result);
+	if (s->negated != NULL && is_valid(validate(c, s->negated, v, path)))
+		add_error(c, result, path, "number_not",
 		    "Must not validate the schema (not)");
 	if (v.tag == VALUE_OBJECT)
-		check_dependencies(c, s, v, place, result);
+		check_dependencies(c, s, v, path, result);
 	if (s->condition != NULL)
-		check_condition(c, s, v, place, result);
+		check_condition(c, s, v, path, result);
 	result->score++;
 }
 
-/* -- a value --------------------------------------------------------------- */
+/* -- values -- */
 
 static unsigned
-types_of(struct value v)
+schema_types(struct value v)
 {
 	switch (v.tag) {
 	case VALUE_NULL: return SCHEMA_NULL;
@@ -690,59 +696,59 @@ types_of(struct value v)
 
 static void
 check_parts(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
-	unsigned types = types_of(v);
+	unsigned types = schema_types(v);
 
 	if (s->types != 0 && (s->types & types) == 0) {
-		add_error(c, result, place, "invalid_type",
+		add_error(c, result, path, "invalid_type",
 		    "Invalid type. Expected: %S, given: %s", s->types_text,
 		    (types & SCHEMA_INTEGER) != 0 ? "integer" :
 						  value_type_name(v));
 		return;
 	}
-	check_choices(c, s, v, place, result);
+	check_combinators(c, s, v, path, result);
 	if (v.tag == VALUE_OBJECT)
-		check_object(c, s, v, place, result);
+		check_object(c, s, v, path, result);
 	if (v.tag == VALUE_ARRAY)
-		check_array(c, s, v, place, result);
+		check_array(c, s, v, path, result);
 	if (value_is_number(v))
-		check_number(c, s, v, place, result);
-	check_common(c, s, v, place, result);
+		check_number(c, s, v, path, result);
+	check_common(c, s, v, path, result);
 	if (v.tag == VALUE_STRING)
-		check_string(c, s, v, place, result);
+		check_string(c, s, v, path, result);
 	if (v.tag == VALUE_OBJECT)
-		check_properties(c, s, v, place, result);
+		check_properties(c, s, v, path, result);
 	result->score++;
 }
 
 static void
 check(struct checker *c, const struct schema *s, struct value v,
-    const struct place *place, struct result *result)
+    const struct doc_path *path, struct result *result)
 {
 	if (c->status != BUILTIN_OK)
 		return;
 	if (c->depth >= SCHEMA_DEPTH_MAX) {
-		IGNORE_RESULT(stop(c, schema_too_deep(c->ctx)));
+		IGNORE_RESULT(record_status(c, schema_too_deep(c->ctx)));
 		return;
 	}
 	if (!arena_room(c->ctx->arena, sizeof(struct result))) {
-		IGNORE_RESULT(stop(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
 		return;
 	}
 	if (!builtin_work(c->ctx, SCHEMA_NODE_WORK)) {
-		IGNORE_RESULT(stop(c, BUILTIN_HALT));
+		IGNORE_RESULT(record_status(c, BUILTIN_HALT));
 		return;
 	}
 	c->depth++;
 	if (s->is_bool) {
 		if (!s->pass)
-			add_error(c, result, place, "false",
+			add_error(c, result, path, "false",
 			    "False always fails validation");
 	} else if (s->ref != NULL) {
-		check(c, s->ref, v, place, result);
+		check(c, s->ref, v, path, result);
 	} else {
-		check_parts(c, s, v, place, result);
+		check_parts(c, s, v, path, result);
 	}
 	c->depth--;
 }
@@ -752,7 +758,7 @@ schema_check(struct builtin_ctx *ctx, const struct schema *schema,
     struct value document, struct value *ret_errors)
 {
 	struct checker c = { .ctx = ctx };
-	struct place root = { STR("(Root)"), NULL };
+	struct doc_path root = { STR("(Root)"), NULL };
 	struct result result = { 0 };
 
 	check(&c, schema, document, &root, &result);

@@ -1,5 +1,5 @@
-/* A query held against a schema: the specification's section 5, in the order in which
- * opa's library finds what is wrong. */
+/* Validates a GraphQL query against a schema (section 5 of the specification),
+ * reporting errors in the order of OPA's gqlparser. */
 #include "rego/graphql/graphql.h"
 
 #define NAME(v) STR_ARG(value_str(v))
@@ -27,7 +27,7 @@ gql_error(struct gql_check *c, struct value node, const char *fmt, ...)
 	buf_add_byte(&c->errors, '\n');
 }
 
-/* The nodes of a list by what `key` names them: the first of each name. */
+/* Indexes a list's nodes by their `key` field. The first node of each name wins. */
 static void
 index_nodes(struct value list, const char *key, struct map *ret)
 {
@@ -51,7 +51,7 @@ gql_fragment(const struct gql_check *c, struct value name)
 enum gql_selection
 gql_selection(const struct gql_check *c, struct value node)
 {
-	/* opa takes whatever a policy selects for a field. */
+	/* OPA treats every selection in an AST object as a field. */
 	if (!c->parsed || gql_get(node, "Alias").tag == VALUE_STRING)
 		return GQL_FIELD;
 	return gql_get(node, "Name").tag == VALUE_STRING ? GQL_BY_NAME :
@@ -78,7 +78,7 @@ gql_field_of(const struct gql_check *c, const struct gql_type *type,
 }
 
 static const struct gql_type *
-type_of(const struct gql_check *c, const struct value *field)
+field_type(const struct gql_check *c, const struct value *field)
 {
 	return field == NULL ? NULL : gql_type_find(c->schema,
 	    gql_type_name(gql_get(*field, "Type")));
@@ -92,7 +92,8 @@ is_composite(const struct gql_type *type)
 
 /* -- arguments and directives ---------------------------------------------- */
 
-/* Those that `owner`, "field \"a\"", has but must not, or lacks. */
+/* Reports unknown and missing arguments. `on` and `owner` describe the field or
+ * directive in messages. */
 static void
 check_arguments(struct gql_check *c, struct value node,
     const struct value *definition, const char *on, const char *owner)
@@ -123,14 +124,14 @@ check_arguments(struct gql_check *c, struct value node,
 }
 
 static void
-check_unique(struct gql_check *c, struct value list, const char *what)
+check_unique(struct gql_check *c, struct value list, const char *noun)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct value name = gql_get(list.items[i], "Name");
 
 		if (gql_named(c->ctx, list, name) != &list.items[i])
 			gql_error(c, list.items[i], "There can be only one %s "
-			    "named \"" STR_FMT "\".", what, NAME(name));
+			    "named \"" STR_FMT "\".", noun, NAME(name));
 	}
 }
 
@@ -147,7 +148,7 @@ walk_arguments(struct gql_check *c, struct value node,
 
 		gql_check_value(c, gql_get(args.items[i], "Value"),
 		    (struct gql_wanted){ .type = arg == NULL ? VALUE_NIL :
-		    gql_get(*arg, "Type"), .of = type_of(c, arg),
+		    gql_get(*arg, "Type"), .of = field_type(c, arg),
 		    .has_default = arg != NULL && gql_has_default(*arg) });
 	}
 }
@@ -196,7 +197,7 @@ walk_directives(struct gql_check *c, struct value list, const char *location)
 static void walk_selections(struct gql_check *c, const struct gql_type *parent,
     struct value list);
 
-/* Lists of lists of what the schema says of itself grow fast. */
+/* Limits nested introspection lists, whose results grow exponentially. */
 static bool
 is_too_deep(const struct gql_check *c, struct value list, unsigned lists,
     unsigned depth)
@@ -225,17 +226,17 @@ is_too_deep(const struct gql_check *c, struct value list, unsigned lists,
 
 static void
 check_leaf(struct gql_check *c, struct value node, struct value type,
-    const struct gql_type *of)
+    const struct gql_type *named_type)
 {
 	struct value name = gql_get(node, "Name");
 	bool has = gql_get(node, "SelectionSet").tag == VALUE_ARRAY;
 
-	if (of == NULL || gql_kind_in(of, "ES") != has)
+	if (named_type == NULL || gql_kind_in(named_type, "ES") != has)
 		return;
 	if (has)
 		gql_error(c, node, "Field \"" STR_FMT "\" must not have a "
 		    "selection since type \"" STR_FMT "\" has no subfields.",
-		    NAME(name), NAME(of->name));
+		    NAME(name), NAME(named_type->name));
 	else
 		gql_error(c, node, "Field \"" STR_FMT "\" of type \"" STR_FMT
 		    "\" must have a selection of subfields. Did you mean \""
@@ -249,20 +250,20 @@ walk_field(struct gql_check *c, const struct gql_type *parent,
 {
 	struct value name = gql_get(node, "Name");
 	const struct value *definition = gql_field_of(c, parent, name);
-	const struct gql_type *of = type_of(c, definition);
+	const struct gql_type *named_type = field_type(c, definition);
 	struct value selections = gql_get(node, "SelectionSet");
 	const char *on, *owner;
 
 	walk_arguments(c, node, definition);
 	walk_directives(c, gql_get(node, "Directives"), "FIELD");
-	walk_selections(c, of, selections);
+	walk_selections(c, named_type, selections);
 	if (parent != NULL && definition == NULL)
 		gql_error(c, node, "Cannot query field \"" STR_FMT "\" on type "
 		    "\"" STR_FMT "\".", NAME(name), NAME(parent->name));
 	if ((gql_is(name, "__schema") || gql_is(name, "__type")) &&
 	    is_too_deep(c, selections, 0, GQL_WALK_MAX))
 		gql_error(c, node, "Maximum introspection depth exceeded");
-	gql_check_overlap(c, of, selections);
+	gql_check_overlap(c, named_type, selections);
 	if (definition != NULL && parent != NULL) {
 		on = arena_printf(c->ctx->arena, "field \"" STR_FMT "." STR_FMT
 		    "\"", NAME(parent->name), NAME(name));
@@ -271,13 +272,13 @@ walk_field(struct gql_check *c, const struct gql_type *parent,
 		check_arguments(c, node, definition, on, owner);
 	}
 	if (definition != NULL)
-		check_leaf(c, node, gql_get(*definition, "Type"), of);
+		check_leaf(c, node, gql_get(*definition, "Type"), named_type);
 	check_unique(c, gql_get(node, "Arguments"), "argument");
 }
 
-/* Can an object of the one type be one of the other? */
+/* Returns true if some object can have both types. */
 static bool
-can_be(const struct gql_check *c, const struct gql_type *parent,
+types_overlap(const struct gql_check *c, const struct gql_type *parent,
     const struct gql_type *type)
 {
 	if (parent == NULL || type == NULL || !is_composite(parent) ||
@@ -311,14 +312,14 @@ walk_inline(struct gql_check *c, const struct gql_type *parent,
 	if (!gql_is(name, "") && type == NULL)
 		gql_error(c, node, "Unknown type \"" STR_FMT "\".", NAME(name));
 	gql_check_overlap(c, type, gql_get(node, "SelectionSet"));
-	if (!gql_is(name, "") && !can_be(c, parent, type))
+	if (!gql_is(name, "") && !types_overlap(c, parent, type))
 		gql_error(c, node, "Fragment cannot be spread here as objects "
 		    "of type \"" STR_FMT "\" can never be of type \"" STR_FMT
 		    "\".", NAME(parent->name), NAME(name));
 }
 
 static void
-walk_by_name(struct gql_check *c, const struct gql_type *parent,
+walk_spread(struct gql_check *c, const struct gql_type *parent,
     struct value node)
 {
 	struct value name = gql_get(node, "Name"), on;
@@ -340,7 +341,7 @@ walk_by_name(struct gql_check *c, const struct gql_type *parent,
 		    "FRAGMENT_DEFINITION");
 		walk_selections(c, type, gql_get(*fragment, "SelectionSet"));
 	}
-	if (!can_be(c, parent, type))
+	if (!types_overlap(c, parent, type))
 		gql_error(c, node, "Fragment \"" STR_FMT "\" cannot be spread "
 		    "here as objects of type \"" STR_FMT "\" can never be of "
 		    "type \"" STR_FMT "\".",
@@ -354,7 +355,7 @@ walk_selections(struct gql_check *c, const struct gql_type *parent,
 	static void (*const walkers[])(struct gql_check *,
 	    const struct gql_type *, struct value) = { [GQL_FIELD] = walk_field,
 		[GQL_INLINE] = walk_inline,
-		[GQL_BY_NAME] = walk_by_name };
+		[GQL_BY_NAME] = walk_spread };
 
 	if (c->depth == GQL_WALK_MAX)
 		gql_error(c, VALUE_NIL, "more than %d levels of selections",
@@ -373,8 +374,7 @@ walk_selections(struct gql_check *c, const struct gql_type *parent,
 
 /* -- operations ------------------------------------------------------------ */
 
-/* Adds the names of the fields at the top to a list; false behind a fragment that is
- * not there. */
+/* Collects the top-level fields. Returns false at an unknown fragment. */
 static bool
 top_fields(struct gql_check *c, struct value list, unsigned depth,
     struct list *ret)
@@ -383,14 +383,14 @@ top_fields(struct gql_check *c, struct value list, unsigned depth,
 	    depth > 0; i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
 		enum gql_selection kind = gql_selection(c, node);
-		const struct value *of = kind == GQL_BY_NAME ?
+		const struct value *source = kind == GQL_BY_NAME ?
 		    gql_fragment(c, name) : &node;
 
-		if (of == NULL || !builtin_work(c->ctx, NODE_WORK))
+		if (source == NULL || !builtin_work(c->ctx, NODE_WORK))
 			return false;
 		if (kind != GQL_FIELD)
-			IGNORE_RESULT(top_fields(c, gql_get(*of, "SelectionSet"),
-			    depth - 1, ret));
+			IGNORE_RESULT(top_fields(c,
+			    gql_get(*source, "SelectionSet"), depth - 1, ret));
 		else if (gql_named(c->ctx, list_value(ret), name) == NULL)
 			list_add(c->ctx, ret, node);
 	}
@@ -402,20 +402,20 @@ check_subscription(struct gql_check *c, struct value node)
 {
 	struct value name = gql_get(node, "Name");
 	struct list fields = { 0 };
-	const char *who = gql_is(name, "") ? "Anonymous Subscription" :
+	const char *subject = gql_is(name, "") ? "Anonymous Subscription" :
 	    arena_printf(c->ctx->arena, "Subscription \"" STR_FMT "\"",
 	    NAME(name));
 
-	/* Fragments that hold themselves are an error elsewhere. */
+	/* Fragment cycles are reported separately. */
 	IGNORE_RESULT(top_fields(c, gql_get(node, "SelectionSet"), 32, &fields));
 	if (fields.n > 1)
 		gql_error(c, fields.items[1], "%s must select only one top "
-		    "level field.", who);
+		    "level field.", subject);
 	for (size_t i = 0; i < fields.n; i++)
 		if (str_starts_with(value_str(gql_get(fields.items[i],
 		    "Name")), STR("__")))
 			gql_error(c, fields.items[i], "%s must not select an "
-			    "introspection top level field.", who);
+			    "introspection top level field.", subject);
 }
 
 static void
@@ -429,7 +429,7 @@ check_variables(struct gql_check *c, bool used)
 		struct value node = list.items[i];
 		struct value variable = gql_get(node, "Variable");
 		struct value type = gql_get(node, "Type");
-		const struct gql_type *of = type_of(c, &node);
+		const struct gql_type *named_type = field_type(c, &node);
 
 		if (!used && !c->used[i])
 			gql_error(c, node, "Variable \"$" STR_FMT "\" is never "
@@ -438,7 +438,7 @@ check_variables(struct gql_check *c, bool used)
 		    &list.items[i])
 			gql_error(c, node, "There can be only one variable "
 			    "named \"$" STR_FMT "\".", NAME(variable));
-		if (used && of != NULL && !gql_kind_in(of, "SEI"))
+		if (used && named_type != NULL && !gql_kind_in(named_type, "SEI"))
 			gql_error(c, node, "Variable \"$" STR_FMT "\" cannot "
 			    "be non-input type \"" STR_FMT "\".",
 			    NAME(variable), NAME(gql_type_text(c->ctx, type)));
@@ -451,7 +451,7 @@ walk_variables(struct gql_check *c)
 	struct value list = c->variables;
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
-		if (type_of(c, &list.items[i]) == NULL)
+		if (field_type(c, &list.items[i]) == NULL)
 			gql_error(c, list.items[i], "Unknown type \"" STR_FMT
 			    "\".", NAME(gql_type_name(gql_get(list.items[i],
 			    "Type"))));
@@ -461,7 +461,7 @@ walk_variables(struct gql_check *c)
 
 		if (v.tag == VALUE_OBJECT)
 			gql_check_value(c, v, (struct gql_wanted){
-			    gql_get(node, "Type"), type_of(c, &node), false });
+			    gql_get(node, "Type"), field_type(c, &node), false });
 		walk_directives(c, gql_get(node, "Directives"),
 		    "VARIABLE_DEFINITION");
 	}
@@ -509,53 +509,53 @@ walk_operation(struct gql_check *c, uint32_t at)
 
 /* -- fragments ------------------------------------------------------------- */
 
-/* The fragments that lead from one to the next. */
-struct way {
+/* The current path of the depth-first search for fragment cycles. */
+struct spread_path {
 	struct str names[GQL_WALK_MAX + 1];
 	unsigned n;
-	struct map seen; /* on all ways so far */
+	struct map seen; /* fragments visited on any path */
 };
 
 static void find_cycles(struct gql_check *c, struct value list, unsigned depth,
-    struct way *way);
+    struct spread_path *path);
 
 static void
-report_cycle(struct gql_check *c, struct value spread, const struct way *way,
-    unsigned at)
+report_cycle(struct gql_check *c, struct value spread,
+    const struct spread_path *path, unsigned at)
 {
 	struct buf via = { 0 };
 
-	for (unsigned i = at + 1; i < way->n; i++)
+	for (unsigned i = at + 1; i < path->n; i++)
 		buf_printf(&via, "%s\"" STR_FMT "\"", i == at + 1 ? " via " :
-		    ", ", STR_ARG(way->names[i]));
+		    ", ", STR_ARG(path->names[i]));
 	gql_error(c, spread, "Cannot spread fragment \"" STR_FMT "\" within "
-	    "itself" STR_FMT ".", STR_ARG(way->names[at]),
+	    "itself" STR_FMT ".", STR_ARG(path->names[at]),
 	    STR_ARG(buf_str(&via)));
 	buf_fini(&via);
 }
 
 static void
-follow(struct gql_check *c, struct value spread, unsigned depth,
-    struct way *way)
+follow_spread(struct gql_check *c, struct value spread, unsigned depth,
+    struct spread_path *path)
 {
 	const struct value name = gql_get(spread, "Name");
 	const struct value *fragment = gql_fragment(c, name);
 
-	for (unsigned i = 0; i < way->n; i++)
-		if (str_eq(way->names[i], value_str(name))) {
-			report_cycle(c, spread, way, i);
+	for (unsigned i = 0; i < path->n; i++)
+		if (str_eq(path->names[i], value_str(name))) {
+			report_cycle(c, spread, path, i);
 			return;
 		}
-	if (fragment == NULL || map_put(&way->seen, value_str(name), c) != NULL)
+	if (fragment == NULL || map_put(&path->seen, value_str(name), c) != NULL)
 		return;
-	way->names[way->n++] = value_str(name);
-	find_cycles(c, gql_get(*fragment, "SelectionSet"), depth, way);
-	way->n--;
+	path->names[path->n++] = value_str(name);
+	find_cycles(c, gql_get(*fragment, "SelectionSet"), depth, path);
+	path->n--;
 }
 
 static void
 find_cycles(struct gql_check *c, struct value list, unsigned depth,
-    struct way *way)
+    struct spread_path *path)
 {
 	if (depth == GQL_WALK_MAX) {
 		gql_error(c, VALUE_NIL, "more than %d levels of selections",
@@ -566,27 +566,27 @@ find_cycles(struct gql_check *c, struct value list, unsigned depth,
 	    i < list.len; i++) {
 		struct value node = list.items[i];
 
-		c->halted = !builtin_work(c->ctx, NODE_WORK + way->n);
+		c->halted = !builtin_work(c->ctx, NODE_WORK + path->n);
 		if (c->halted)
 			return;
 		if (gql_selection(c, node) == GQL_BY_NAME)
-			follow(c, node, depth + 1, way);
+			follow_spread(c, node, depth + 1, path);
 		else
 			find_cycles(c, gql_get(node, "SelectionSet"), depth + 1,
-			    way);
+			    path);
 	}
 }
 
-/* Is there a fragment that holds itself? */
+/* Returns true if a fragment spreads itself, directly or indirectly. */
 static bool
 has_cycles(struct gql_check *c)
 {
-	struct way way = { .n = 0 };
+	struct spread_path path = { .n = 0 };
 
 	for (uint32_t i = 0; c->fragments.tag == VALUE_ARRAY &&
 	    i < c->fragments.len; i++)
-		follow(c, c->fragments.items[i], 0, &way);
-	map_fini(&way.seen);
+		follow_spread(c, c->fragments.items[i], 0, &path);
+	map_fini(&path.seen);
 	return c->errors.len > 0;
 }
 
@@ -616,11 +616,11 @@ walk_fragment(struct gql_check *c, uint32_t at)
 		    STR_FMT "\".", NAME(name));
 }
 
-/* -- the whole ------------------------------------------------------------- */
+/* -- documents -- */
 
-/* The errors as opa tells them, which has a place for the first of them only. */
+/* Reports the errors in OPA's format, which appends the first error's location. */
 static enum builtin_status
-tell(struct gql_check *c)
+report_errors(struct gql_check *c)
 {
 	struct str text = buf_str(&c->errors);
 
@@ -645,23 +645,23 @@ gql_check(const struct gql_schema *schema, struct value document, bool parsed)
 		.operations = gql_get(document, "Operations"),
 		.fragments = gql_get(document, "Fragments") };
 	enum builtin_status status;
-	bool ends;
+	bool acyclic;
 
 	index_nodes(c.fragments, "Name", &c.by_name);
-	ends = !has_cycles(&c); /* what follows relies on it */
-	for (uint32_t i = 0; ends && !c.halted &&
+	acyclic = !has_cycles(&c); /* later checks assume no cycles */
+	for (uint32_t i = 0; acyclic && !c.halted &&
 	    c.operations.tag == VALUE_ARRAY && i < c.operations.len; i++) {
 		walk_operation(&c, i);
 		map_fini(&c.visited);
 		c.visited = (struct map){ 0 };
 	}
-	for (uint32_t i = 0; ends && !c.halted &&
+	for (uint32_t i = 0; acyclic && !c.halted &&
 	    c.fragments.tag == VALUE_ARRAY && i < c.fragments.len; i++) {
 		walk_fragment(&c, i);
 		map_fini(&c.visited);
 		c.visited = (struct map){ 0 };
 	}
-	status = c.halted ? BUILTIN_HALT : tell(&c);
+	status = c.halted ? BUILTIN_HALT : report_errors(&c);
 	map_fini(&c.named);
 	map_fini(&c.by_name);
 	buf_fini(&c.errors);

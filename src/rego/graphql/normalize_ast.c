@@ -1,13 +1,14 @@
-/* Documents as objects: those that policies made get the fields that they lack, and
- * those that are given to policies lose their positions. */
+/* Converts GraphQL ASTs at the policy boundary: normalizes those from a policy
+ * by adding default fields, and strips positions from those returned to it. */
 #include "rego/graphql/graphql.h"
 
 enum node { QUERY, OPERATION, FRAGMENT, VARIABLE, FIELD, ARGUMENT, VALUE, CHILD,
 	TYPE, DIRECTIVE, SCHEMA, ROOTS, ROOT, DEFINITION, MEMBER, INPUT,
 	ENUM_VALUE, DIRECTIVE_DEFINITION, COMMENTS, COMMENT };
 
-/* What a field is: a text, a flag, a number, texts, a node, a list of nodes. What is
- * written in capitals is not read: it has its default. */
+/* An AST field. `kind` is t (string), f (flag), i (integer), s (strings), n
+ * (node) or l (list of nodes). T is a string that is always reset to its
+ * default. */
 struct field {
 	const char *name;
 	char kind;
@@ -87,11 +88,11 @@ static const struct field nodes[][FIELDS_MAX] = {
 	[COMMENT] = { { "Value", 't', 0 } },
 };
 
-static bool shape(struct builtin_ctx *ctx, enum node node, struct value v,
+static bool normalize(struct builtin_ctx *ctx, enum node node, struct value v,
     struct value *ret);
 
 static bool
-shape_list(struct builtin_ctx *ctx, const struct field *field, struct value v,
+normalize_list(struct builtin_ctx *ctx, const struct field *field, struct value v,
     struct value *ret)
 {
 	struct list list = { 0 };
@@ -100,7 +101,7 @@ shape_list(struct builtin_ctx *ctx, const struct field *field, struct value v,
 	for (uint32_t i = 0; v.tag == VALUE_ARRAY && i < v.len; i++) {
 		item = v.items[i];
 		if (field->kind == 's' ? item.tag != VALUE_STRING :
-		    !shape(ctx, field->node, item, &item))
+		    !normalize(ctx, field->node, item, &item))
 			return false;
 		list_add(ctx, &list, item);
 	}
@@ -109,7 +110,7 @@ shape_list(struct builtin_ctx *ctx, const struct field *field, struct value v,
 }
 
 static bool
-shape_field(struct builtin_ctx *ctx, const struct field *field, struct value v,
+normalize_field(struct builtin_ctx *ctx, const struct field *field, struct value v,
     struct value *ret)
 {
 	bool none = v.tag == VALUE_NULL;
@@ -130,15 +131,15 @@ shape_field(struct builtin_ctx *ctx, const struct field *field, struct value v,
 			*ret = value_int(0);
 		return ret->tag == VALUE_INT;
 	case 'n':
-		return none || shape(ctx, field->node, v, ret);
+		return none || normalize(ctx, field->node, v, ret);
 	default:
-		return shape_list(ctx, field, v, ret);
+		return normalize_list(ctx, field, v, ret);
 	}
 }
 
-/* As deep as the value, of which the callers know that it is not too deep. */
+/* The callers check the value's depth, which bounds the recursion. */
 static bool
-shape(struct builtin_ctx *ctx, enum node node, struct value v,
+normalize(struct builtin_ctx *ctx, enum node node, struct value v,
     struct value *ret)
 {
 	struct record record;
@@ -149,7 +150,7 @@ shape(struct builtin_ctx *ctx, enum node node, struct value v,
 		const struct field *field = &nodes[node][i];
 		struct value part;
 
-		if (!shape_field(ctx, field, gql_get(v, field->name), &part))
+		if (!normalize_field(ctx, field, gql_get(v, field->name), &part))
 			return false;
 		gql_set(&record, field->name, part);
 	}
@@ -158,29 +159,29 @@ shape(struct builtin_ctx *ctx, enum node node, struct value v,
 }
 
 static bool
-shape_document(struct builtin_ctx *ctx, enum node node, struct value v,
+normalize_document(struct builtin_ctx *ctx, enum node node, struct value v,
     struct value *ret)
 {
-	if (value_depth(v) <= 4 * GQL_DEPTH_MAX && shape(ctx, node, v, ret))
+	if (value_depth(v) <= 4 * GQL_DEPTH_MAX && normalize(ctx, node, v, ret))
 		return true;
-	IGNORE_RESULT(builtin_fail(ctx, "json: the object is no document of "
-	    "GraphQL"));
+	IGNORE_RESULT(builtin_fail(ctx, "json: the object is not a GraphQL "
+	    "document"));
 	return false;
 }
 
 bool
 gql_shape_query(struct builtin_ctx *ctx, struct value v, struct value *ret)
 {
-	return shape_document(ctx, QUERY, v, ret);
+	return normalize_document(ctx, QUERY, v, ret);
 }
 
 bool
 gql_shape_schema(struct builtin_ctx *ctx, struct value v, struct value *ret)
 {
-	return shape_document(ctx, SCHEMA, v, ret);
+	return normalize_document(ctx, SCHEMA, v, ret);
 }
 
-/* As deep as the document, which GQL_DEPTH_MAX limits. */
+/* GQL_DEPTH_MAX bounds the recursion. */
 struct value
 gql_plain(struct builtin_ctx *ctx, struct value v)
 {

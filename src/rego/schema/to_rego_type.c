@@ -1,31 +1,30 @@
-/* JSON Schemas as types, for the type checker.
+/* Converts JSON Schemas to Rego types for the type checker.
  *
- * Types say less than schemas: what keys an object has and of what types they
- * are, nothing of values. A schema that is reached again from inside of itself
- * becomes a recursive type. */
+ * A type keeps only the structure of a schema and drops constraints on values.
+ * A schema that refers to itself becomes a recursive type. */
 #include "rego/schema/internal.h"
 #include "rego/schema/schema.h"
 
-enum { SCHEMA_TYPE_FUEL = 1 << 20 }; /* schemas and bytes of one text */
+enum { SCHEMA_TYPE_FUEL = 1 << 20 }; /* fuel per schema document, in nodes */
 
-/* What a reference names. */
+/* The conversion state of a reference target. */
 struct definition {
-	const struct type *type; /* once it is known */
-	struct type *recursive; /* given out before that, or NULL */
-	bool open; /* it is being worked on */
+	const struct type *type; /* set when the conversion is complete */
+	struct type *recursive; /* placeholder for references in the meantime, or NULL */
+	bool open; /* conversion in progress */
 };
 
-struct typist {
+struct type_converter {
 	struct arena *arena;
 	struct map definitions; /* by reference */
-	const char *error; /* NULL = none */
+	const char *error; /* NULL if none */
 	unsigned depth;
 };
 
-static const struct type *type_of(struct typist *t, const struct schema *s);
+static const struct type *convert(struct type_converter *t, const struct schema *s);
 
 static const struct type *
-refuse(struct typist *t, const char *text)
+conversion_error(struct type_converter *t, const char *text)
 {
 	if (t->error == NULL)
 		t->error = text;
@@ -33,7 +32,7 @@ refuse(struct typist *t, const char *text)
 }
 
 static const struct type *
-type_of_ref(struct typist *t, const struct schema *s)
+convert_ref(struct type_converter *t, const struct schema *s)
 {
 	struct definition *def = map_get(&t->definitions, s->ref_name);
 	const struct type *type;
@@ -53,7 +52,7 @@ type_of_ref(struct typist *t, const struct schema *s)
 	def = arena_zalloc(t->arena, sizeof(*def));
 	def->open = true;
 	(void)map_put(&t->definitions, s->ref_name, def);
-	type = type_of(t, s->ref);
+	type = convert(t, s->ref);
 	def->open = false;
 	def->type = type;
 	if (def->recursive != NULL)
@@ -64,14 +63,14 @@ type_of_ref(struct typist *t, const struct schema *s)
 /* -- anyOf ---------------------------------------------------------------- */
 
 static const struct type *
-type_of_any(struct typist *t, const struct schema *s)
+convert_any_of(struct type_converter *t, const struct schema *s)
 {
 	const struct type *all = NULL, *type;
 	struct schema core = *s;
 
 	if (s->types != 0) {
 		core.any_of.all.n = 0;
-		type = type_of(t, &core);
+		type = convert(t, &core);
 		if (type == NULL)
 			return NULL;
 		if (type->kind == TYPE_OBJECT && type->object.n > 0 &&
@@ -79,7 +78,7 @@ type_of_any(struct typist *t, const struct schema *s)
 			all = type;
 	}
 	for (size_t i = 0; i < s->any_of.all.n; i++) {
-		type = type_of(t, s->any_of.all.items[i].schema);
+		type = convert(t, s->any_of.all.items[i].schema);
 		if (type == NULL)
 			return NULL;
 		all = type_or(t->arena, type, all);
@@ -90,7 +89,7 @@ type_of_any(struct typist *t, const struct schema *s)
 /* -- allOf ---------------------------------------------------------------- */
 
 static void
-add_schema_type(struct typist *t, struct schema *s, unsigned bit,
+add_schema_type(struct type_converter *t, struct schema *s, unsigned bit,
     const char *name)
 {
 	struct str text = s->types_text;
@@ -108,9 +107,9 @@ add_schema_type(struct typist *t, struct schema *s, unsigned bit,
 	s->types |= bit;
 }
 
-/* What has properties is an object, what has items an array. */
+/* Infers the type "object" from properties and "array" from items. */
 static void
-infer_type(struct typist *t, struct schema *s)
+infer_type(struct type_converter *t, struct schema *s)
 {
 	if (s->properties.all.n > 0)
 		add_schema_type(t, s, SCHEMA_OBJECT, "object");
@@ -125,12 +124,12 @@ types_text(const struct schema *s)
 }
 
 static void
-append(struct typist *t, struct schema_list *to, const struct schema_list *from,
-    size_t i)
+append(struct type_converter *t, struct schema_list *to,
+    const struct schema_list *from, size_t i)
 {
 	struct schema_list all = { 0 };
 
-	/* Never in place: lists are shared with the schema they are from. */
+	/* Copy the list, because it is shared with the original schema. */
 	for (size_t k = 0; k < to->all.n; k++)
 		avec_push(t->arena, &all.all, to->all.items[k]);
 	for (; i < from->all.n; i++)
@@ -139,7 +138,7 @@ append(struct typist *t, struct schema_list *to, const struct schema_list *from,
 }
 
 static bool
-merge_items(struct typist *t, struct schema *a, const struct schema *b)
+merge_items(struct type_converter *t, struct schema *a, const struct schema *b)
 {
 	size_t n = a->items.all.n;
 
@@ -147,7 +146,7 @@ merge_items(struct typist *t, struct schema *a, const struct schema *b)
 	for (size_t i = 0; i < b->items.all.n; i++) {
 		if (!str_eq(types_text(a->items.all.items[i].schema),
 			types_text(b->items.all.items[i].schema))) {
-			(void)refuse(t, "unable to merge these schemas");
+			(void)conversion_error(t, "unable to merge these schemas");
 			return false;
 		}
 	}
@@ -155,12 +154,12 @@ merge_items(struct typist *t, struct schema *a, const struct schema *b)
 }
 
 static bool
-merge(struct typist *t, struct schema *a, struct schema b)
+merge(struct type_converter *t, struct schema *a, struct schema b)
 {
 	infer_type(t, a);
 	infer_type(t, &b);
 	if (!str_eq(types_text(a), types_text(&b))) {
-		(void)refuse(t, arena_printf(t->arena,
+		(void)conversion_error(t, arena_printf(t->arena,
 		    "unable to merge these schemas: type mismatch: " STR_FMT
 		    " and " STR_FMT, STR_ARG(types_text(a)),
 		    STR_ARG(types_text(&b))));
@@ -175,7 +174,7 @@ merge(struct typist *t, struct schema *a, struct schema b)
 	return true;
 }
 
-/* A union by itself says nothing of the type. */
+/* Returns true for a schema that has only anyOf, which does not determine a type. */
 static bool
 is_only_any(const struct schema *s)
 {
@@ -184,7 +183,7 @@ is_only_any(const struct schema *s)
 }
 
 static const struct type *
-type_of_all(struct typist *t, const struct schema *s)
+convert_all_of(struct type_converter *t, const struct schema *s)
 {
 	struct schema all = { 0 };
 	bool any = false;
@@ -216,16 +215,16 @@ type_of_all(struct typist *t, const struct schema *s)
 			if (!merge(t, &all, own))
 				return NULL;
 		} else if (!str_eq(types_text(s), types_text(&all))) {
-			return refuse(t, "unable to merge these schemas");
+			return conversion_error(t, "unable to merge these schemas");
 		}
 	}
-	return type_of(t, &all);
+	return convert(t, &all);
 }
 
-/* -- the others ----------------------------------------------------------- */
+/* -- objects, arrays and scalars -- */
 
 static const struct type *
-type_of_object(struct typist *t, const struct schema *s)
+convert_object(struct type_converter *t, const struct schema *s)
 {
 	size_t n = s->properties.all.n;
 	struct type_prop *props = arena_array(t->arena, n, sizeof(*props));
@@ -237,7 +236,7 @@ type_of_object(struct typist *t, const struct schema *s)
 		const struct schema_child *child = &s->properties.all.items[i];
 
 		props[i].key = value_string(child->key);
-		props[i].type = type_of(t, child->schema);
+		props[i].type = convert(t, child->schema);
 		if (props[i].type == NULL)
 			return NULL;
 	}
@@ -245,7 +244,7 @@ type_of_object(struct typist *t, const struct schema *s)
 }
 
 static const struct type *
-type_of_array(struct typist *t, const struct schema *s)
+convert_array(struct type_converter *t, const struct schema *s)
 {
 	size_t n = s->items.all.n;
 	const struct type **items = arena_array(t->arena, n, sizeof(*items));
@@ -253,7 +252,7 @@ type_of_array(struct typist *t, const struct schema *s)
 	if (n == 0)
 		return type_array(t->arena, NULL, 0, &type_any);
 	for (size_t i = 0; i < n; i++) {
-		items[i] = type_of(t, s->items.all.items[i].schema);
+		items[i] = convert(t, s->items.all.items[i].schema);
 		if (items[i] == NULL)
 			return NULL;
 	}
@@ -262,7 +261,7 @@ type_of_array(struct typist *t, const struct schema *s)
 }
 
 static const struct type *
-type_of_kind(struct typist *t, const struct schema *s)
+convert_plain(struct type_converter *t, const struct schema *s)
 {
 	if ((s->types & SCHEMA_BOOLEAN) != 0)
 		return &type_boolean;
@@ -271,16 +270,16 @@ type_of_kind(struct typist *t, const struct schema *s)
 	if ((s->types & (SCHEMA_INTEGER | SCHEMA_NUMBER)) != 0)
 		return &type_number;
 	if ((s->types & SCHEMA_OBJECT) != 0)
-		return type_of_object(t, s);
+		return convert_object(t, s);
 	if ((s->types & SCHEMA_ARRAY) != 0)
-		return type_of_array(t, s);
+		return convert_array(t, s);
 	if (s->properties.all.n > 0)
-		return type_of_object(t, s);
-	return s->items.all.n > 0 ? type_of_array(t, s) : &type_any;
+		return convert_object(t, s);
+	return s->items.all.n > 0 ? convert_array(t, s) : &type_any;
 }
 
 static const struct type *
-type_of(struct typist *t, const struct schema *s)
+convert(struct type_converter *t, const struct schema *s)
 {
 	const struct type *type;
 
@@ -288,19 +287,19 @@ type_of(struct typist *t, const struct schema *s)
 		return &type_any;
 	t->depth++;
 	if (s->ref != NULL)
-		type = type_of_ref(t, s);
+		type = convert_ref(t, s);
 	else if (s->any_of.all.n > 0)
-		type = type_of_any(t, s);
+		type = convert_any_of(t, s);
 	else if (s->all_of.all.n > 0)
-		type = type_of_all(t, s);
+		type = convert_all_of(t, s);
 	else
-		type = type_of_kind(t, s);
+		type = convert_plain(t, s);
 	t->depth--;
 	return type;
 }
 
-/* The reader is a builtin's: it works in the context of an evaluation. */
-struct reading {
+/* A minimal builtin context, which the schema parser requires. */
+struct parse_context {
 	struct builtin_ctx ctx;
 	uint64_t fuel;
 };
@@ -308,11 +307,11 @@ struct reading {
 static bool
 spend(struct builtin_ctx *ctx, uint64_t n)
 {
-	struct reading *reading = (struct reading *)ctx;
+	struct parse_context *context = (struct parse_context *)ctx;
 
-	if (reading->fuel < n)
+	if (context->fuel < n)
 		return false;
-	reading->fuel -= n;
+	context->fuel -= n;
 	return true;
 }
 
@@ -320,30 +319,30 @@ enum err
 schema_to_type(struct arena *arena, struct value schema,
     const struct type **ret, struct diag *diag)
 {
-	struct reading reading = {
+	struct parse_context context = {
 		.ctx = { .arena = arena, .spend = spend },
 		.fuel = SCHEMA_TYPE_FUEL * (uint64_t)SCHEMA_NODE_WORK,
 	};
-	struct schema_reader reader = { .ctx = &reading.ctx,
+	struct schema_reader reader = { .ctx = &context.ctx,
 		.any_pattern = true };
-	struct typist typist = { .arena = arena };
+	struct type_converter converter = { .arena = arena };
 	const struct schema *read;
 	const struct type *type;
 	bool ok = schema_read(&reader, schema, &read);
 	bool halted = !ok && reader.status == BUILTIN_HALT;
 
 	schema_reader_fini(&reader);
-	builtin_cache_free(reading.ctx.cache);
+	builtin_cache_free(context.ctx.cache);
 	if (halted)
 		return err_set(diag, ERR_LIMIT, "schema is too large");
 	if (!ok)
 		return err_set(diag, ERR_SYNTAX,
-		    "unable to compile the schema: %s", reading.ctx.diag.text);
-	type = type_of(&typist, read);
-	map_fini(&typist.definitions);
+		    "unable to compile the schema: %s", context.ctx.diag.text);
+	type = convert(&converter, read);
+	map_fini(&converter.definitions);
 	if (type == NULL)
 		return err_set(diag, ERR_SYNTAX, "type checking: %s",
-		    typist.error != NULL ? typist.error : "unknown schema");
+		    converter.error != NULL ? converter.error : "unknown schema");
 	*ret = type;
 	return OK;
 }

@@ -1,8 +1,10 @@
-/* Fields can be merged (section 5.3.2): what has the same name in the answer must be
- * the same field with the same arguments, unless no object can have both; and of the
- * same shape. What is selected below is compared in the same way.
+/* The "overlapping fields can be merged" rule (GraphQL section 5.3.2). Fields
+ * with one response name must have compatible types. Unless their parent types
+ * are disjoint, they must also be the same field with the same arguments.
+ * Subselections are compared recursively.
  *
- * Fragments end: who calls has checked it. How much is compared, the fuel limits. */
+ * The caller has ruled out fragment cycles. Fuel limits the number of
+ * comparisons. */
 #include <stdlib.h>
 
 #include "rego/graphql/graphql.h"
@@ -12,37 +14,37 @@
 enum { PAIR_WORK = 32 };
 
 struct fields {
-	struct selected *items;
+	struct selected_field *items;
 	size_t n, max;
 };
 
-/* A field where it is selected. Many pairs are compared: what they need is found once. */
-struct selected {
-	struct value node, name; /* as the answer names it */
-	struct value field; /* as the type names it */
-	struct str arguments; /* as a text: the same if they are the same */
+/* A selected field, with the data for pairwise comparisons computed once. */
+struct selected_field {
+	struct value node, name; /* `name` is the response name (alias) */
+	struct value field; /* the field name in the schema */
+	struct str arguments; /* canonical text, for equality tests */
 	const struct gql_type *parent;
 	const struct value *definition; /* or NULL */
-	struct fields *below; /* NULL until it is asked for */
+	struct fields *below; /* subfields; computed on demand */
 };
 
 static void
-add(struct gql_check *c, struct fields *fields, struct selected field)
+add(struct gql_check *c, struct fields *fields, struct selected_field field)
 {
-	struct selected *more;
+	struct selected_field *grown;
 
 	if (fields->n == fields->max) {
 		fields->max = MAX(8, 2 * fields->max);
-		more = arena_array(c->ctx->arena, fields->max, sizeof(*more));
+		grown = arena_array(c->ctx->arena, fields->max, sizeof(*grown));
 		if (fields->n > 0)
-			memcpy(more, fields->items, fields->n * sizeof(*more));
-		fields->items = more;
+			memcpy(grown, fields->items, fields->n * sizeof(*grown));
+		fields->items = grown;
 	}
 	fields->items[fields->n++] = field;
 }
 
 static bool
-pay(struct gql_check *c)
+charge_step(struct gql_check *c)
 {
 	c->halted = c->halted || !builtin_work(c->ctx, PAIR_WORK) ||
 	    arena_over(c->ctx->arena);
@@ -50,7 +52,7 @@ pay(struct gql_check *c)
 }
 
 static struct str
-text_in(struct value node, const char *name)
+get_string(struct value node, const char *name)
 {
 	struct value v = gql_get(node, name);
 
@@ -60,27 +62,27 @@ text_in(struct value node, const char *name)
 static int
 by_name(const void *a, const void *b)
 {
-	return str_cmp(text_in(*(const struct value *)a, "Name"),
-	    text_in(*(const struct value *)b, "Name"));
+	return str_cmp(get_string(*(const struct value *)a, "Name"),
+	    get_string(*(const struct value *)b, "Name"));
 }
 
-/* Arguments, the fields of an object or the elements of a list, which have no names.
- * As deep as the values. */
+/* Appends a canonical text of arguments, object fields or list elements. The
+ * nesting of values bounds the recursion. */
 static void
 write_values(struct gql_check *c, struct value list, struct buf *ret)
 {
 	struct value *sorted;
 
-	if (list.tag != VALUE_ARRAY || list.len == 0 || !pay(c))
+	if (list.tag != VALUE_ARRAY || list.len == 0 || !charge_step(c))
 		return;
 	sorted = arena_array(c->ctx->arena, list.len, sizeof(*sorted));
 	memcpy(sorted, list.items, list.len * sizeof(*sorted));
-	if (text_in(sorted[0], "Name").len > 0)
+	if (get_string(sorted[0], "Name").len > 0)
 		qsort(sorted, list.len, sizeof(*sorted), by_name);
-	for (uint32_t i = 0; i < list.len && pay(c); i++) {
+	for (uint32_t i = 0; i < list.len && charge_step(c); i++) {
 		struct value v = gql_get(sorted[i], "Value");
-		struct str name = text_in(sorted[i], "Name");
-		struct str raw = text_in(v, "Raw");
+		struct str name = get_string(sorted[i], "Name");
+		struct str raw = get_string(v, "Raw");
 
 		buf_printf(ret, "%zu:%zu:%lld(", name.len, raw.len,
 		    (long long)gql_get(v, "Kind").i);
@@ -91,11 +93,11 @@ write_values(struct gql_check *c, struct value list, struct buf *ret)
 	}
 }
 
-static struct selected
+static struct selected_field
 select_field(struct gql_check *c, const struct gql_type *parent,
     struct value node)
 {
-	struct selected ret = { .node = node, .parent = parent,
+	struct selected_field ret = { .node = node, .parent = parent,
 		.name = gql_get(node, "Alias"),
 		.field = gql_get(node, "Name") };
 	struct buf text = { 0 };
@@ -110,36 +112,36 @@ select_field(struct gql_check *c, const struct gql_type *parent,
 	return ret;
 }
 
-/* All fields of the selections, those of fragments among them. `seen` has the fragments
- * that are there already. */
+/* Collects all fields of a selection set, expanding fragments. `seen` holds the
+ * fragments already expanded. */
 static void
 collect(struct gql_check *c, const struct gql_type *parent, struct value list,
     struct map *seen, unsigned depth, struct fields *ret)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len &&
-	    depth > 0 && pay(c); i++) {
+	    depth > 0 && charge_step(c); i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
 		enum gql_selection kind = gql_selection(c, node);
 		struct value on;
-		const struct value *of = &node;
+		const struct value *source = &node;
 
 		if (kind == GQL_FIELD) {
 			add(c, ret, select_field(c, parent, node));
 			continue;
 		}
 		if (kind == GQL_BY_NAME)
-			of = map_put(seen, value_str(name), c) != NULL ? NULL :
+			source = map_put(seen, value_str(name), c) != NULL ? NULL :
 			    gql_fragment(c, name);
-		if (of == NULL)
+		if (source == NULL)
 			continue;
-		on = gql_get(*of, "TypeCondition");
+		on = gql_get(*source, "TypeCondition");
 		collect(c, gql_is(on, "") ? parent : gql_type_find(c->schema,
-		    on), gql_get(*of, "SelectionSet"), seen, depth - 1, ret);
+		    on), gql_get(*source, "SelectionSet"), seen, depth - 1, ret);
 	}
 }
 
 static struct fields
-fields_of(struct gql_check *c, const struct gql_type *parent,
+collect_fields(struct gql_check *c, const struct gql_type *parent,
     struct value selections)
 {
 	struct fields ret = { 0 };
@@ -151,19 +153,19 @@ fields_of(struct gql_check *c, const struct gql_type *parent,
 }
 
 static struct fields *
-below(struct gql_check *c, struct selected *field)
+below(struct gql_check *c, struct selected_field *field)
 {
 	if (field->below == NULL) {
 		field->below = arena_array(c->ctx->arena, 1,
 		    sizeof(*field->below));
-		*field->below = fields_of(c, gql_type_find(c->schema,
+		*field->below = collect_fields(c, gql_type_find(c->schema,
 		    gql_type_name(gql_get(*field->definition, "Type"))),
 		    gql_get(field->node, "SelectionSet"));
 	}
 	return field->below;
 }
 
-/* Can no answer hold both? */
+/* Returns true if the two types have incompatible response shapes. */
 static bool
 types_conflict(const struct gql_check *c, struct value a, struct value b)
 {
@@ -187,25 +189,26 @@ types_conflict(const struct gql_check *c, struct value a, struct value b)
 	    (gql_kind_in(x, "ES") || gql_kind_in(y, "ES"));
 }
 
-/* Why two fields with one name cannot be merged, or NULL. `apart`: no object has
- * both. */
+/* Returns the reason that two fields with one response name cannot be merged,
+ * or NULL. `exclusive` is set if no object can have both. */
 static const char *
-conflict(struct gql_check *c, struct selected *a, struct selected *b,
-    bool apart, unsigned depth)
+find_conflict(struct gql_check *c, struct selected_field *a,
+    struct selected_field *b, bool exclusive, unsigned depth)
 {
 	const struct value *f = a->definition, *g = b->definition;
 	const struct fields *x, *y;
-	const char *why = NULL;
+	const char *reason = NULL;
 
-	if (a->parent == NULL || b->parent == NULL || depth == 0 || !pay(c))
+	if (a->parent == NULL || b->parent == NULL || depth == 0 || !charge_step(c))
 		return NULL;
-	apart = apart || (a->parent != b->parent && f != NULL && g != NULL &&
-	    gql_kind_in(a->parent, "O") && gql_kind_in(b->parent, "O"));
-	if (!apart && !value_eq(a->field, b->field))
+	exclusive = exclusive ||
+	    (a->parent != b->parent && f != NULL && g != NULL &&
+		gql_kind_in(a->parent, "O") && gql_kind_in(b->parent, "O"));
+	if (!exclusive && !value_eq(a->field, b->field))
 		return arena_printf(c->ctx->arena,
 		    "\"" STR_FMT "\" and \"" STR_FMT "\" are different fields",
 		    NAME(a->field), NAME(b->field));
-	if (!apart && !str_eq(a->arguments, b->arguments))
+	if (!exclusive && !str_eq(a->arguments, b->arguments))
 		return "they have differing arguments";
 	if (f == NULL || g == NULL)
 		return NULL;
@@ -218,14 +221,14 @@ conflict(struct gql_check *c, struct selected *a, struct selected *b,
 	x = below(c, a);
 	y = below(c, b);
 	for (size_t i = 0; i < x->n; i++)
-		for (size_t k = 0; k < y->n && pay(c); k++) {
+		for (size_t k = 0; k < y->n && charge_step(c); k++) {
 			if (value_eq(x->items[i].name, y->items[k].name))
-				why = conflict(c, &x->items[i], &y->items[k],
-				    apart, depth - 1);
-			if (why != NULL)
+				reason = find_conflict(c, &x->items[i],
+				    &y->items[k], exclusive, depth - 1);
+			if (reason != NULL)
 				return arena_printf(c->ctx->arena, "subfields "
 				    "\"" STR_FMT "\" conflict because %s",
-				    NAME(x->items[i].name), why);
+				    NAME(x->items[i].name), reason);
 		}
 	return NULL;
 }
@@ -234,20 +237,20 @@ void
 gql_check_overlap(struct gql_check *c, const struct gql_type *parent,
     struct value selections)
 {
-	struct fields fields = fields_of(c, parent, selections);
+	struct fields fields = collect_fields(c, parent, selections);
 
 	for (size_t i = 0; i < fields.n; i++)
-		for (size_t k = i + 1; k < fields.n && pay(c); k++) {
-			struct selected *a = &fields.items[i];
-			struct selected *b = &fields.items[k];
-			const char *why = !value_eq(a->name, b->name) ? NULL :
-			    conflict(c, a, b, false, GQL_DEPTH_MAX);
+		for (size_t k = i + 1; k < fields.n && charge_step(c); k++) {
+			struct selected_field *a = &fields.items[i];
+			struct selected_field *b = &fields.items[k];
+			const char *reason = !value_eq(a->name, b->name) ? NULL :
+			    find_conflict(c, a, b, false, GQL_DEPTH_MAX);
 
-			if (why != NULL)
+			if (reason != NULL)
 				gql_error(c, b->node, "Fields \"" STR_FMT
 				    "\" conflict because %s. Use different "
 				    "aliases on the fields to fetch both if "
 				    "this was intentional.",
-				    NAME(a->name), why);
+				    NAME(a->name), reason);
 		}
 }

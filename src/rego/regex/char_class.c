@@ -1,13 +1,13 @@
-/* Classes of runes: sorted ranges; the groups of Perl and POSIX; and their
- * syntax between brackets and behind a backslash. */
+/* Regex character classes: sorted rune ranges, the Perl and POSIX classes, and
+ * parsing of bracket expressions and escapes. */
 #include <stdlib.h>
 
 #include "rego/regex/internal.h"
 
-/* -- sets of ranges -------------------------------------------------------- */
+/* -- range sets -- */
 
 static bool
-class_room(struct parser *p, const struct class *class)
+class_has_room(struct parser *p, const struct class *class)
 {
 	if (class->n < class->cap)
 		return true;
@@ -28,7 +28,7 @@ class_add(struct parser *p, struct class *class, uint32_t lo, uint32_t hi)
 			return true;
 		}
 	}
-	if (!class_room(p, class))
+	if (!class_has_room(p, class))
 		return parser_stop(p);
 	avec_push(p->arena, class, ((struct range){ lo, hi }));
 	return true;
@@ -90,7 +90,7 @@ class_add_all(struct parser *p, struct class *class, const struct class *from)
 	return true;
 }
 
-/* -- groups ---------------------------------------------------------------- */
+/* -- named classes -- */
 
 enum { GROUP_RANGES_MAX = 4 };
 
@@ -113,7 +113,7 @@ static const struct group {
 	{ "upper", { { 'A', 'Z' } } },
 	{ "word", { { '0', '9' }, { 'A', 'Z' }, { '_', '_' }, { 'a', 'z' } } },
 	{ "xdigit", { { '0', '9' }, { 'A', 'F' }, { 'a', 'f' } } },
-	/* Those of Perl; its white space has no \v. */
+	/* The Perl classes. Perl's \s excludes \v. */
 	{ "d", { { '0', '9' } } },
 	{ "s", { { '\t', '\n' }, { '\f', '\r' }, { ' ', ' ' } } },
 	{ "w", { { '0', '9' }, { 'A', 'Z' }, { '_', '_' }, { 'a', 'z' } } },
@@ -164,9 +164,9 @@ class_add_posix(struct parser *p, struct class *class, struct str name,
 
 /* -- syntax ---------------------------------------------------------------- */
 
-/* The pattern from `from` up to where the parser is. */
+/* Returns the pattern text from `from` to the current position. */
 static struct str
-since(const struct parser *p, size_t from)
+text_since(const struct parser *p, size_t from)
 {
 	return str_from(p->pattern.p + from, p->at - from);
 }
@@ -184,9 +184,9 @@ peek(const struct parser *p, size_t ahead)
 						'\0';
 }
 
-/* The next rune; U+FFFD at the end, without moving. */
+/* Consumes the next rune. At the end, returns U+FFFD without advancing. */
 static uint32_t
-take(struct parser *p)
+next_rune(struct parser *p)
 {
 	uint32_t rune = UTF8_REPLACEMENT;
 
@@ -208,7 +208,8 @@ hex_digit(uint32_t c)
 	return -1;
 }
 
-/* Behind \x. False where it is not one; no error is recorded. */
+/* Parses the digits after \x. Returns false without recording an error if they
+ * are invalid. */
 static bool
 read_hex(struct parser *p, uint32_t *ret)
 {
@@ -218,15 +219,15 @@ read_hex(struct parser *p, uint32_t *ret)
 
 	if (at_end(p))
 		return false;
-	c = take(p);
+	c = next_rune(p);
 	if (c != '{') {
 		digit = hex_digit(c);
-		second = hex_digit(take(p));
+		second = hex_digit(next_rune(p));
 		*ret = (uint32_t)(digit * 16 + second);
 		return digit >= 0 && second >= 0;
 	}
 	for (n = 0; !at_end(p); n++) {
-		c = take(p);
+		c = next_rune(p);
 		if (c == '}') {
 			*ret = rune;
 			return n > 0;
@@ -248,7 +249,7 @@ read_octal(struct parser *p, uint32_t first)
 	int i;
 
 	for (i = 1; i < 3 && peek(p, 0) >= '0' && peek(p, 0) <= '7'; i++)
-		rune = rune * 8 + (take(p) - '0');
+		rune = rune * 8 + (next_rune(p) - '0');
 	return rune;
 }
 
@@ -263,7 +264,7 @@ parser_escape(struct parser *p, uint32_t *ret)
 	if (at_end(p))
 		return parser_fail(p, "trailing backslash at end of expression",
 		    STR(""));
-	c = take(p);
+	c = next_rune(p);
 	if (c == '0' ||
 	    (c >= '1' && c <= '7' && peek(p, 0) >= '0' && peek(p, 0) <= '7')) {
 		*ret = read_octal(p, c);
@@ -281,12 +282,12 @@ parser_escape(struct parser *p, uint32_t *ret)
 		*ret = c;
 		return true;
 	}
-	return parser_fail(p, "invalid escape sequence", since(p, from));
+	return parser_fail(p, "invalid escape sequence", text_since(p, from));
 }
 
-/* Adds what `group` has, folded where that is asked for, or all but that. */
+/* Adds `group` or its complement, after case folding if that is enabled. */
 static bool
-add_signed(struct parser *p, struct class *class, struct class *group,
+add_class_or_complement(struct parser *p, struct class *class, struct class *group,
     bool negated)
 {
 	class_clean(group);
@@ -297,7 +298,7 @@ add_signed(struct parser *p, struct class *class, struct class *group,
 	return class_add_all(p, class, group);
 }
 
-/* At \p or \P. */
+/* Parses a \p or \P class. */
 static bool
 unicode_class(struct parser *p, struct class *class)
 {
@@ -313,14 +314,14 @@ unicode_class(struct parser *p, struct class *class)
 		if (end < 0) {
 			p->at = p->pattern.len;
 			return parser_fail(p, "invalid character class range",
-			    since(p, from));
+			    text_since(p, from));
 		}
 		name = str_from(p->pattern.p + p->at + 1,
 		    (size_t)end - p->at - 1);
 		p->at = (size_t)end + 1;
 	} else {
-		IGNORE_RESULT(take(p));
-		name = since(p, from + 2);
+		IGNORE_RESULT(next_rune(p));
+		name = text_since(p, from + 2);
 	}
 	if (name.len > 0 && name.p[0] == '^') {
 		negated = !negated;
@@ -330,36 +331,36 @@ unicode_class(struct parser *p, struct class *class)
 		return false;
 	if (!known)
 		return parser_fail(p, "invalid character class range",
-		    since(p, from));
-	return add_signed(p, class, &group, negated);
+		    text_since(p, from));
+	return add_class_or_complement(p, class, &group, negated);
 }
 
 bool
-parser_class_escape(struct parser *p, struct class *class, bool *ret_is)
+parser_class_escape(struct parser *p, struct class *class, bool *ret_matched)
 {
 	struct class group = { 0 };
 	char c = peek(p, 1);
 	bool negated = c >= 'A' && c <= 'Z';
 
-	*ret_is = false;
+	*ret_matched = false;
 	if (peek(p, 0) != '\\' || p->at + 1 >= p->pattern.len)
 		return true;
 	if (c == 'p' || c == 'P') {
-		*ret_is = true;
+		*ret_matched = true;
 		return unicode_class(p, class);
 	}
 	if (!class_add_perl(p, &group, negated ? (char)(c - 'A' + 'a') : c,
-	    ret_is))
+	    ret_matched))
 		return false;
-	if (!*ret_is)
+	if (!*ret_matched)
 		return true;
 	p->at += 2;
-	return add_signed(p, class, &group, negated);
+	return add_class_or_complement(p, class, &group, negated);
 }
 
-/* At "[:" inside of brackets: [:alpha:]. */
+/* Parses a POSIX class such as [:alpha:] inside brackets, if one starts here. */
 static bool
-posix_class(struct parser *p, struct class *class, bool *ret_is)
+posix_class(struct parser *p, struct class *class, bool *ret_matched)
 {
 	struct class group = { 0 };
 	size_t from = p->at;
@@ -367,13 +368,13 @@ posix_class(struct parser *p, struct class *class, bool *ret_is)
 	struct str name;
 	ptrdiff_t end;
 
-	*ret_is = false;
+	*ret_matched = false;
 	if (peek(p, 0) != '[' || peek(p, 1) != ':')
 		return true;
 	end = str_find(p->pattern, STR(":]"), from + 2);
 	if (end < 0)
 		return true;
-	*ret_is = true;
+	*ret_matched = true;
 	p->at = (size_t)end + 2;
 	name = str_from(p->pattern.p + from + 2, (size_t)end - from - 2);
 	negated = name.len > 0 && name.p[0] == '^';
@@ -383,19 +384,19 @@ posix_class(struct parser *p, struct class *class, bool *ret_is)
 		return false;
 	if (!known)
 		return parser_fail(p, "invalid character class range",
-		    since(p, from));
-	return add_signed(p, class, &group, negated);
+		    text_since(p, from));
+	return add_class_or_complement(p, class, &group, negated);
 }
 
-/* A rune inside of brackets, which began at `open`. */
+/* Parses one rune inside the brackets that open at `open`. */
 static bool
 class_rune(struct parser *p, size_t open, uint32_t *ret)
 {
 	if (at_end(p))
-		return parser_fail(p, "missing closing ]", since(p, open));
+		return parser_fail(p, "missing closing ]", text_since(p, open));
 	if (peek(p, 0) == '\\')
 		return parser_escape(p, ret);
-	*ret = take(p);
+	*ret = next_rune(p);
 	return true;
 }
 
@@ -415,7 +416,7 @@ class_range(struct parser *p, struct class *class, size_t open)
 			return false;
 		if (hi < lo)
 			return parser_fail(p, "invalid character class range",
-			    since(p, from));
+			    text_since(p, from));
 	}
 	return class_add(p, class, lo, hi);
 }
@@ -425,15 +426,15 @@ parser_class(struct parser *p, struct class *ret)
 {
 	struct class class = { 0 };
 	size_t open = p->at++;
-	bool negated = peek(p, 0) == '^', first = true, is;
+	bool negated = peek(p, 0) == '^', first = true, matched;
 
 	p->at += negated;
 	for (; at_end(p) || peek(p, 0) != ']' || first; first = false) {
-		if (!posix_class(p, &class, &is))
+		if (!posix_class(p, &class, &matched))
 			return false;
-		if (!is && !parser_class_escape(p, &class, &is))
+		if (!matched && !parser_class_escape(p, &class, &matched))
 			return false;
-		if (!is && !class_range(p, &class, open))
+		if (!matched && !class_range(p, &class, open))
 			return false;
 	}
 	p->at++;

@@ -1,5 +1,5 @@
-/* Tables of case, which unicode.py makes. */
-#include "rego/regex/case.h"
+/* Unicode simple case mapping, from the tables that unicode.py generates. */
+#include "rego/regex/case_mapping.h"
 
 #include <stdlib.h>
 
@@ -36,7 +36,7 @@ case_map(const struct case_table *table, uint32_t rune)
 {
 	const struct case_range *range = table->ranges;
 
-	if (rune >= range[1].lo) /* no letter of ASCII, which are the first */
+	if (rune >= range[1].lo) /* the first range is ASCII */
 		range = bsearch(&rune, range, table->n, sizeof(*range),
 		    compare_range);
 	else if (rune < range->lo || rune > range->hi)

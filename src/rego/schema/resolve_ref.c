@@ -1,5 +1,5 @@
-/* References between schemas: URLs made absolute, the documents they name, and
- * JSON pointers into these (RFC 3986, 5.2; RFC 6901). */
+/* Resolves "$ref" in JSON Schema: URI reference resolution (RFC 3986, section
+ * 5.2) and JSON Pointer (RFC 6901). */
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -65,7 +65,7 @@ find_byte(struct str s, char c)
 	return at == NULL ? s.len : (size_t)(at - s.p);
 }
 
-/* Before and behind the first '#'. */
+/* Returns the URL before the first '#'. */
 static struct str
 without_fragment(struct str url)
 {
@@ -81,7 +81,7 @@ fragment(struct str url)
 	return at == url.len ? str_from(url.p, 0) : str_tail(url, at + 1);
 }
 
-/* Bytes of "scheme:", 0 where there is none. */
+/* Returns the length of "scheme:", or 0. */
 static size_t
 scheme_length(struct str url)
 {
@@ -100,7 +100,7 @@ scheme_length(struct str url)
 	return 0;
 }
 
-/* Bytes of "scheme://host". */
+/* Returns the length of "scheme://host". */
 static size_t
 authority_length(struct str url)
 {
@@ -112,7 +112,7 @@ authority_length(struct str url)
 	return scheme + 2 + find_byte(str_tail(rest, 2), '/');
 }
 
-/* Appends `path` without "." and "..". */
+/* Appends `path` with dot segments removed. */
 static void
 add_path(struct buf *out, struct str path)
 {
@@ -136,7 +136,7 @@ add_path(struct buf *out, struct str path)
 }
 
 static struct str
-keep(struct builtin_ctx *ctx, struct buf *buf)
+move_to_arena(struct builtin_ctx *ctx, struct buf *buf)
 {
 	struct str s = str_from(arena_memdup(ctx->arena, buf_str(buf).p,
 	    buf->len), buf->len);
@@ -145,11 +145,11 @@ keep(struct builtin_ctx *ctx, struct buf *buf)
 	return s;
 }
 
-/* The reference as seen from `base`; an empty fragment is none. */
+/* Resolves `ref` against `base` and drops an empty fragment. */
 static struct str
 absolute(struct builtin_ctx *ctx, struct str base, struct str ref)
 {
-	struct str target = without_fragment(ref), part = fragment(ref), path;
+	struct str target = without_fragment(ref), frag = fragment(ref), path;
 	struct buf out = { 0 };
 	size_t authority;
 
@@ -176,11 +176,11 @@ absolute(struct builtin_ctx *ctx, struct str base, struct str ref)
 		add_path(&out, buf_str(&joined));
 		buf_fini(&joined);
 	}
-	if (part.len > 0) {
+	if (frag.len > 0) {
 		buf_add_byte(&out, '#');
-		buf_add_str(&out, part);
+		buf_add_str(&out, frag);
 	}
-	return keep(ctx, &out);
+	return move_to_arena(ctx, &out);
 }
 
 /* -- documents ------------------------------------------------------------- */
@@ -221,7 +221,8 @@ put_document(struct schema_reader *r, struct str at, struct value v,
 	IGNORE_RESULT(map_put(&r->documents, at, d));
 }
 
-/* An object is known by where its pairs are: they are not copied. */
+/* Returns a map key for an object's identity: the address of its pairs, which
+ * are never copied. */
 static struct str
 identity(const struct value *object)
 {
@@ -283,7 +284,7 @@ walk_children(struct schema_reader *r, struct value v, struct str base,
 	return ok;
 }
 
-/* Registers what has an id, and makes "$ref" absolute, below `v`. */
+/* Registers the subschemas with an id below `v` and makes each "$ref" absolute. */
 static bool
 walk(struct schema_reader *r, struct value v, struct str base, unsigned draft)
 {
@@ -331,7 +332,7 @@ schema_register(struct schema_reader *r, struct value document, struct str base)
 
 /* -- pointers -------------------------------------------------------------- */
 
-/* A fragment without its escapes. */
+/* Decodes the percent escapes of a fragment. */
 static struct str
 unescaped(struct builtin_ctx *ctx, struct str s)
 {
@@ -348,10 +349,10 @@ unescaped(struct builtin_ctx *ctx, struct str s)
 			buf_add_byte(&out, s.p[i]);
 		}
 	}
-	return keep(ctx, &out);
+	return move_to_arena(ctx, &out);
 }
 
-/* A step of a pointer: ~1 is '/', and ~0 is '~'. */
+/* Decodes a pointer segment: ~1 is '/' and ~0 is '~'. */
 static struct value
 step_key(struct builtin_ctx *ctx, struct str step)
 {
@@ -368,7 +369,7 @@ step_key(struct builtin_ctx *ctx, struct str step)
 		}
 		buf_add_byte(&out, c);
 	}
-	return value_string(keep(ctx, &out));
+	return value_string(move_to_arena(ctx, &out));
 }
 
 static bool
@@ -405,9 +406,9 @@ step_into(struct schema_reader *r, struct value *v, struct str step)
 	return true;
 }
 
-/* Follows a fragment that is a pointer; any other names the whole. */
+/* Follows a JSON Pointer fragment. Any other fragment refers to the whole document. */
 static bool
-follow(struct schema_reader *r, struct value *v, struct str pointer)
+follow_pointer(struct schema_reader *r, struct value *v, struct str pointer)
 {
 	size_t n;
 
@@ -423,9 +424,9 @@ follow(struct schema_reader *r, struct value *v, struct str pointer)
 	return true;
 }
 
-/* Registers a metaschema if this is the URL of one. */
+/* Registers the metaschema at `url`. Fails for any other URL. */
 static bool
-load(struct schema_reader *r, struct str url, struct str ref)
+load_metaschema(struct schema_reader *r, struct str url, struct str ref)
 {
 	struct value v;
 	size_t i;
@@ -439,7 +440,7 @@ load(struct schema_reader *r, struct str url, struct str ref)
 			r->status = BUILTIN_ERROR;
 			return false;
 		}
-		/* Its own id is its URL, by which it gets registered. */
+		/* The walk registers it under its own id, which is this URL. */
 		return walk(r, v, url, metaschema_drafts[i]);
 	}
 	if (scheme_length(url) == 0 || authority_length(url) ==
@@ -460,13 +461,13 @@ schema_resolve(struct schema_reader *r, struct str ref,
 	if (found == NULL) {
 		found = map_get(&r->documents, url);
 		if (found == NULL) {
-			if (!load(r, url, ref))
+			if (!load_metaschema(r, url, ref))
 				return false;
 			found = map_get(&r->documents, url);
 			assert(found != NULL);
 		}
 		*ret = *found;
-		return follow(r, &ret->value, fragment(ref));
+		return follow_pointer(r, &ret->value, fragment(ref));
 	}
 	*ret = *found;
 	return true;

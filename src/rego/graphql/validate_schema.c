@@ -1,12 +1,12 @@
-/* What a schema defines, and whether it may: the specification's section 3, as opa's
- * library checks it. The first error ends it. */
+/* Builds and validates a GraphQL schema (section 3 of the specification) as
+ * OPA's gqlparser does. It stops at the first error. */
 #include "rego/graphql/graphql.h"
 
 #include <stdlib.h>
 
-enum { FIND_WORK = 16 }; /* steps that each element of a list costs */
+enum { FIND_WORK = 16 }; /* steps per list element searched */
 
-/* What GraphQL defines itself. */
+/* The built-in scalars, directives and introspection types. */
 static const char prelude[] =
     "scalar Int scalar Float scalar String scalar Boolean scalar ID "
     "directive @defer(if: Boolean = true, label: String) on FRAGMENT_SPREAD | "
@@ -46,7 +46,7 @@ static const char prelude[] =
     "FRAGMENT_DEFINITION FRAGMENT_SPREAD INLINE_FRAGMENT VARIABLE_DEFINITION "
     "SCHEMA SCALAR OBJECT FIELD_DEFINITION ARGUMENT_DEFINITION INTERFACE UNION "
     "ENUM ENUM_VALUE INPUT_OBJECT INPUT_FIELD_DEFINITION } "
-    /* The fields that every query has beside its own. */
+    /* The implicit fields of the query root. */
     "type __Query { __schema: __Schema! __type(name: String!): __Type }";
 
 /* -- nodes ----------------------------------------------------------------- */
@@ -61,9 +61,9 @@ gql_get(struct value node, const char *name)
 }
 
 bool
-gql_is(struct value text, const char *what)
+gql_is(struct value text, const char *expected)
 {
-	return text.tag == VALUE_STRING && str_eq_c(value_str(text), what);
+	return text.tag == VALUE_STRING && str_eq_c(value_str(text), expected);
 }
 
 const struct value *
@@ -90,7 +90,6 @@ gql_has(struct builtin_ctx *ctx, struct value list, struct value text)
 	return false;
 }
 
-/* `kinds` are the first letters: an Input object is 'I', an interface 'F'. */
 bool
 gql_kind_in(const struct gql_type *type, const char *kinds)
 {
@@ -226,14 +225,14 @@ fail(struct gql_schema *s, struct value position, const char *fmt, ...)
 static void
 add_type(struct gql_schema *s, struct gql_types *to, struct gql_type *type)
 {
-	struct gql_type **more;
+	struct gql_type **grown;
 
 	if (to->n == to->max) {
 		to->max = MAX(8, 2 * to->max);
-		more = arena_array(s->ctx->arena, to->max, sizeof(*more));
+		grown = arena_array(s->ctx->arena, to->max, sizeof(*grown));
 		if (to->n > 0)
-			memcpy(more, to->items, to->n * sizeof(*more));
-		to->items = more;
+			memcpy(grown, to->items, to->n * sizeof(*grown));
+		to->items = grown;
 	}
 	to->items[to->n++] = type;
 }
@@ -272,7 +271,7 @@ static void
 read_types(struct gql_schema *s, struct value document, bool builtin)
 {
 	struct value types = gql_get(document, "Definitions");
-	struct value more = gql_get(document, "Extensions");
+	struct value extensions = gql_get(document, "Extensions");
 
 	for (uint32_t i = 0; types.tag == VALUE_ARRAY && i < types.len; i++) {
 		struct value name = gql_get(types.items[i], "Name");
@@ -287,23 +286,24 @@ read_types(struct gql_schema *s, struct value document, bool builtin)
 		type->builtin = builtin;
 		extend_type(s, type, types.items[i]);
 	}
-	for (uint32_t i = 0; more.tag == VALUE_ARRAY && i < more.len; i++) {
-		struct value kind = gql_get(more.items[i], "Kind");
+	for (uint32_t i = 0;
+	     extensions.tag == VALUE_ARRAY && i < extensions.len; i++) {
+		struct value kind = gql_get(extensions.items[i], "Kind");
 		struct gql_type *type = gql_type_find(s,
-		    gql_get(more.items[i], "Name"));
+		    gql_get(extensions.items[i], "Name"));
 
 		if (type == NULL)
-			type = new_type(s, more.items[i]);
+			type = new_type(s, extensions.items[i]);
 		if (!value_eq(type->kind, kind))
-			fail(s, AT(more.items[i]), "Cannot extend type "
+			fail(s, AT(extensions.items[i]), "Cannot extend type "
 			    STR_FMT " because the base type is a " STR_FMT
 			    ", not " STR_FMT ".", NAME(type->name),
 			    NAME(type->kind), NAME(kind));
-		extend_type(s, type, more.items[i]);
+		extend_type(s, type, extensions.items[i]);
 	}
 }
 
-/* Which objects each type can be. */
+/* Computes the possible concrete types of each type. */
 static void
 find_possible(struct gql_schema *s)
 {
@@ -330,29 +330,30 @@ find_possible(struct gql_schema *s)
 static void
 read_directives(struct gql_schema *s, struct value document, bool builtin)
 {
-	static const char *const ours[] = { "defer", "deprecated", "include",
+	static const char *const predefined[] = { "defer", "deprecated", "include",
 		"oneOf", "skip", "specifiedBy" };
 	struct value list = gql_get(document, "Directives");
-	struct value more = gql_get(document, "DirectiveExtensions");
+	struct value extensions = gql_get(document, "DirectiveExtensions");
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct value name = gql_get(list.items[i], "Name");
-		bool again = gql_directive_find(s, name) != NULL && !builtin;
+		bool duplicate = gql_directive_find(s, name) != NULL && !builtin;
 
-		for (size_t k = 0; k < ARRAY_LEN(ours); k++)
-			again = again && !gql_is(name, ours[k]);
-		if (again)
+		for (size_t k = 0; k < ARRAY_LEN(predefined); k++)
+			duplicate = duplicate && !gql_is(name, predefined[k]);
+		if (duplicate)
 			fail(s, AT(list.items[i]), "Cannot redeclare directive "
 			    STR_FMT ".", NAME(name));
 		IGNORE_RESULT(map_put(&s->directives, value_str(name),
 		    (void *)(uintptr_t)&list.items[i]));
 	}
-	for (uint32_t i = 0; more.tag == VALUE_ARRAY && i < more.len; i++)
-		if (gql_directive_find(s, gql_get(more.items[i], "Name")) ==
+	for (uint32_t i = 0;
+	     extensions.tag == VALUE_ARRAY && i < extensions.len; i++)
+		if (gql_directive_find(s, gql_get(extensions.items[i], "Name")) ==
 		    NULL)
-			fail(s, AT(more.items[i]), "Cannot extend directive @"
+			fail(s, AT(extensions.items[i]), "Cannot extend directive @"
 			    STR_FMT " because it is not defined.",
-			    NAME(gql_get(more.items[i], "Name")));
+			    NAME(gql_get(extensions.items[i], "Name")));
 }
 
 /* -- checks ---------------------------------------------------------------- */
@@ -368,7 +369,7 @@ check_name(struct gql_schema *s, struct value node)
 		    NAME(name));
 }
 
-/* No field of an object twice; as deep as the value. */
+/* Rejects duplicate object fields. The nesting of values bounds the recursion. */
 static void
 check_value(struct gql_schema *s, struct value v)
 {
@@ -390,7 +391,7 @@ check_value(struct gql_schema *s, struct value v)
 }
 
 static void
-check_arguments_of(struct gql_schema *s, struct value use,
+check_directive_arguments(struct gql_schema *s, struct value use,
     struct value definition)
 {
 	struct value args = gql_get(use, "Arguments");
@@ -423,8 +424,9 @@ check_arguments_of(struct gql_schema *s, struct value use,
 		check_value(s, gql_get(args.items[i], "Value"));
 }
 
-/* Those of one definition. `self` is the directive that is defined, or null; only
- * types may have one again that is not repeatable. */
+/* Checks the directives applied to one definition. `self` is the directive
+ * being defined, or null. `once` rejects repeats of a non-repeatable directive;
+ * it is false only for types. */
 static void
 check_directives(struct gql_schema *s, struct value list, const char *location,
     struct value self, bool once)
@@ -451,12 +453,12 @@ check_directives(struct gql_schema *s, struct value list, const char *location,
 		    value_string_c(location)))
 			fail(s, AT(use), "Directive " STR_FMT " is not "
 			    "applicable on %s.", NAME(name), location);
-		check_arguments_of(s, use, *definition);
+		check_directive_arguments(s, use, *definition);
 	}
 }
 
 static void
-check_type_of(struct gql_schema *s, struct value node)
+check_type_reference(struct gql_schema *s, struct value node)
 {
 	struct value type = gql_get(node, "Type"), name = gql_type_name(type);
 
@@ -471,25 +473,25 @@ check_arguments(struct gql_schema *s, struct value args, struct value self)
 	for (uint32_t i = 0; args.tag == VALUE_ARRAY && i < args.len &&
 	    !s->failed; i++) {
 		struct value arg = args.items[i], type = gql_get(arg, "Type");
-		const struct gql_type *of = gql_type_find(s,
+		const struct gql_type *named_type = gql_type_find(s,
 		    gql_type_name(type));
 
 		check_name(s, arg);
-		check_type_of(s, arg);
+		check_type_reference(s, arg);
 		check_value(s, gql_get(arg, "DefaultValue"));
-		if (of != NULL && !gql_kind_in(of, "SEI"))
+		if (named_type != NULL && !gql_kind_in(named_type, "SEI"))
 			fail(s, AT(arg), "cannot use " STR_FMT " as argument "
 			    STR_FMT " because " STR_FMT " is not a valid input "
 			    "type", NAME(gql_type_text(s->ctx, type)),
-			    NAME(gql_get(arg, "Name")), NAME(of->kind));
+			    NAME(gql_get(arg, "Name")), NAME(named_type->kind));
 		check_directives(s, gql_get(arg, "Directives"),
 		    "ARGUMENT_DEFINITION", self, true);
 	}
 }
 
-/* An argument that is defined again, or NULL. */
+/* Returns the first node that repeats an earlier name, or NULL. */
 static const struct value *
-twice(const struct gql_schema *s, struct value list)
+find_duplicate(const struct gql_schema *s, struct value list)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
 		if (gql_named(s->ctx, list, gql_get(list.items[i], "Name")) !=
@@ -506,16 +508,16 @@ check_fields(struct gql_schema *s, const struct gql_type *type)
 	for (size_t i = 0; i < type->fields.n && !s->failed; i++) {
 		struct value field = type->fields.items[i];
 		struct value args = gql_get(field, "Arguments");
-		const struct value *again = twice(s, args);
+		const struct value *duplicate = find_duplicate(s, args);
 
 		check_name(s, field);
-		check_type_of(s, field);
+		check_type_reference(s, field);
 		check_value(s, gql_get(field, "DefaultValue"));
-		if (again != NULL)
-			fail(s, AT(*again), "Argument " STR_FMT "." STR_FMT "("
+		if (duplicate != NULL)
+			fail(s, AT(*duplicate), "Argument " STR_FMT "." STR_FMT "("
 			    STR_FMT ":) can only be defined once.",
 			    NAME(type->name), NAME(gql_get(field, "Name")),
-			    NAME(gql_get(*again, "Name")));
+			    NAME(gql_get(*duplicate, "Name")));
 		check_arguments(s, args, VALUE_NIL);
 		check_directives(s, gql_get(field, "Directives"),
 		    input ? "INPUT_FIELD_DEFINITION" : "FIELD_DEFINITION",
@@ -523,25 +525,29 @@ check_fields(struct gql_schema *s, const struct gql_type *type)
 	}
 }
 
-/* Is the field's type as narrow as the interface wants it? */
+/* Returns true if the field's type is a subtype of the type in the interface. */
 static bool
 is_covariant(const struct gql_schema *s, struct value wanted, struct value type)
 {
 	for (;;) {
 		struct value name = gql_get(wanted, "NamedType");
-		const struct gql_type *of = gql_type_find(s, name);
+		const struct gql_type *named_type = gql_type_find(s, name);
 
 		if (gql_is_required(wanted) && !gql_is_required(type))
 			return false;
 		if (!gql_is(name, "")) {
 			struct value own = gql_get(type, "NamedType");
 
-			if (of != NULL &&
-			    !builtin_work(s->ctx, FIND_WORK * of->possible.n))
+			if (named_type != NULL &&
+			    !builtin_work(s->ctx,
+				FIND_WORK * named_type->possible.n))
 				return false;
-			for (size_t i = 0; of != NULL && i < of->possible.n;
-			    i++)
-				if (value_eq(of->possible.items[i]->name, own))
+			for (size_t i = 0;
+			     named_type != NULL && i < named_type->possible.n;
+			     i++)
+				if (value_eq(named_type->possible.items[i]
+						 ->name,
+					own))
 					return true;
 			return value_eq(name, own);
 		}
@@ -552,10 +558,10 @@ is_covariant(const struct gql_schema *s, struct value wanted, struct value type)
 	}
 }
 
-/* The arguments of a field that an interface wants. */
+/* Checks a field's arguments against those in the interface. */
 static void
 check_signature(struct gql_schema *s, const struct gql_type *type,
-    const struct gql_type *of, struct value wanted, struct value found)
+    const struct gql_type *iface, struct value wanted, struct value found)
 {
 	struct value args = gql_get(wanted, "Arguments");
 	struct value own = gql_get(found, "Arguments");
@@ -570,14 +576,14 @@ check_signature(struct gql_schema *s, const struct gql_type *type,
 			fail(s, AT(found), "For " STR_FMT " to implement "
 			    STR_FMT " the field " STR_FMT " must have the same "
 			    "arguments but it is missing " STR_FMT ".",
-			    NAME(type->name), NAME(of->name), NAME(field),
+			    NAME(type->name), NAME(iface->name), NAME(field),
 			    NAME(name));
 		else if (!gql_types_fit(a, gql_get(*arg, "Type"),
 		    gql_is_required(gql_get(*arg, "Type"))))
 			fail(s, AT(*arg), "For " STR_FMT " to implement "
 			    STR_FMT " the field " STR_FMT " must have the same "
 			    "arguments but " STR_FMT " has the wrong type.",
-			    NAME(type->name), NAME(of->name), NAME(field),
+			    NAME(type->name), NAME(iface->name), NAME(field),
 			    NAME(name));
 	}
 	for (uint32_t i = 0; own.tag == VALUE_ARRAY && i < own.len; i++) {
@@ -590,35 +596,35 @@ check_signature(struct gql_schema *s, const struct gql_type *type,
 			    "implement " STR_FMT " any additional arguments on "
 			    STR_FMT " must be optional or have a default value "
 			    "but " STR_FMT " is required.", NAME(type->name),
-			    NAME(of->name), NAME(field), NAME(name));
+			    NAME(iface->name), NAME(field), NAME(name));
 	}
 }
 
 static void
 check_interface(struct gql_schema *s, const struct gql_type *type,
-    const struct gql_type *of)
+    const struct gql_type *iface)
 {
 	struct value own = list_value(&type->fields);
 
-	for (size_t i = 0; i < of->fields.n && !s->failed; i++) {
-		struct value wanted = of->fields.items[i];
+	for (size_t i = 0; i < iface->fields.n && !s->failed; i++) {
+		struct value wanted = iface->fields.items[i];
 		struct value name = gql_get(wanted, "Name");
 		const struct value *found = gql_named(s->ctx, own, name);
 
 		if (found == NULL) {
 			fail(s, type->position, "For " STR_FMT " to implement "
 			    STR_FMT " it must have a field called " STR_FMT
-			    ".", NAME(type->name), NAME(of->name), NAME(name));
+			    ".", NAME(type->name), NAME(iface->name), NAME(name));
 			return;
 		}
 		if (!is_covariant(s, gql_get(wanted, "Type"),
 		    gql_get(*found, "Type")))
 			fail(s, AT(*found), "For " STR_FMT " to implement "
 			    STR_FMT " the field " STR_FMT " must have type "
-			    STR_FMT ".", NAME(type->name), NAME(of->name),
+			    STR_FMT ".", NAME(type->name), NAME(iface->name),
 			    NAME(name), NAME(gql_type_text(s->ctx,
 			    gql_get(wanted, "Type"))));
-		check_signature(s, type, of, wanted, *found);
+		check_signature(s, type, iface, wanted, *found);
 	}
 }
 
@@ -627,29 +633,29 @@ check_interfaces(struct gql_schema *s, const struct gql_type *type)
 {
 	for (size_t i = 0; i < type->interfaces.n && !s->failed; i++) {
 		struct value name = type->interfaces.items[i];
-		const struct gql_type *of = gql_type_find(s, name);
+		const struct gql_type *iface = gql_type_find(s, name);
 
 		if (gql_has(s->ctx, value_array(type->interfaces.items,
 		    (uint32_t)i), name))
 			fail(s, type->position, "Type " STR_FMT " can only "
 			    "implement " STR_FMT " once.", NAME(type->name),
 			    NAME(name));
-		if (of == NULL) {
+		if (iface == NULL) {
 			fail(s, type->position,
 			    "Undefined type \"" STR_FMT "\".", NAME(name));
 			return;
 		}
-		if (!gql_kind_in(of, "F"))
+		if (!gql_kind_in(iface, "F"))
 			fail(s, type->position, "\"" STR_FMT "\" is a non "
 			    "interface type " STR_FMT ".", NAME(name),
-			    NAME(of->kind));
-		if (of == type)
+			    NAME(iface->kind));
+		if (iface == type)
 			fail(s, type->position, "Type " STR_FMT " cannot "
 			    "implement itself because it would create a "
 			    "circular reference.", NAME(name));
-		check_interface(s, type, of);
-		for (size_t k = 0; k < of->interfaces.n; k++) {
-			struct value above = of->interfaces.items[k];
+		check_interface(s, type, iface);
+		for (size_t k = 0; k < iface->interfaces.n; k++) {
+			struct value above = iface->interfaces.items[k];
 
 			if (gql_has(s->ctx, list_value(&type->interfaces),
 			    above))
@@ -667,7 +673,7 @@ check_interfaces(struct gql_schema *s, const struct gql_type *type)
 	}
 }
 
-/* Each kind has something, and of the right kind. */
+/* Checks that a type has members and that their kinds are valid. */
 static void
 check_content(struct gql_schema *s, const struct gql_type *type)
 {
@@ -685,12 +691,13 @@ check_content(struct gql_schema *s, const struct gql_type *type)
 		    wanted[i]);
 	for (size_t k = 0; i % 2 == 0 && k < type->fields.n; k++) {
 		struct value field = type->fields.items[k];
-		const struct gql_type *of = gql_type_find(s,
+		const struct gql_type *named_type = gql_type_find(s,
 		    gql_type_name(gql_get(field, "Type")));
 
-		if (of != NULL && !gql_kind_in(of, input ? "SEI" : "SOFUE"))
+		if (named_type != NULL &&
+		    !gql_kind_in(named_type, input ? "SEI" : "SOFUE"))
 			fail(s, AT(field), STR_FMT " " STR_FMT ": field must "
-			    "be one of %s.", NAME(input ? of->kind :
+			    "be one of %s.", NAME(input ? named_type->kind :
 			    type->kind), NAME(input ? gql_get(field, "Name") :
 			    type->name), input ? "SCALAR, ENUM, INPUT_OBJECT" :
 			    "SCALAR, OBJECT, INTERFACE, UNION, ENUM");
@@ -713,36 +720,36 @@ check_content(struct gql_schema *s, const struct gql_type *type)
 static void
 check_type(struct gql_schema *s, const struct gql_type *type)
 {
-	const struct value *again;
+	const struct value *duplicate;
 	char kind[32];
 
 	if (!builtin_work(s->ctx, 64))
 		s->failed = s->halted = true;
 	check_fields(s, type);
 	for (size_t i = 0; i < type->types.n && !s->failed; i++) {
-		const struct gql_type *of = gql_type_find(s,
+		const struct gql_type *named_type = gql_type_find(s,
 		    type->types.items[i]);
 
-		if (of == NULL)
+		if (named_type == NULL)
 			fail(s, type->position, "Undefined type \"" STR_FMT
 			    "\".", NAME(type->types.items[i]));
-		else if (!gql_kind_in(of, "O"))
+		else if (!gql_kind_in(named_type, "O"))
 			fail(s, type->position,
 			    STR_FMT " type \"" STR_FMT "\" must be OBJECT.",
 			    NAME(type->kind), NAME(type->types.items[i]));
 	}
 	check_interfaces(s, type);
 	check_content(s, type);
-	again = twice(s, list_value(&type->fields));
-	if (again != NULL)
-		fail(s, AT(*again), "Field " STR_FMT "." STR_FMT " can only be "
+	duplicate = find_duplicate(s, list_value(&type->fields));
+	if (duplicate != NULL)
+		fail(s, AT(*duplicate), "Field " STR_FMT "." STR_FMT " can only be "
 		    "defined once.", NAME(type->name),
-		    NAME(gql_get(*again, "Name")));
-	again = twice(s, list_value(&type->values));
-	if (again != NULL)
-		fail(s, AT(*again), "Enum value " STR_FMT "." STR_FMT " can "
+		    NAME(gql_get(*duplicate, "Name")));
+	duplicate = find_duplicate(s, list_value(&type->values));
+	if (duplicate != NULL)
+		fail(s, AT(*duplicate), "Enum value " STR_FMT "." STR_FMT " can "
 		    "only be defined once.", NAME(type->name),
-		    NAME(gql_get(*again, "Name")));
+		    NAME(gql_get(*duplicate, "Name")));
 	for (size_t i = 0; i < type->types.n; i++)
 		if (gql_has(s->ctx, value_array(type->types.items,
 		    (uint32_t)i), type->types.items[i]))
@@ -759,32 +766,32 @@ check_type(struct gql_schema *s, const struct gql_type *type)
 	    false);
 }
 
-/* Does the input end, as far as is known? Not with a required field of one that does
- * not. */
+/* Returns true if all required input object fields of the type are known to be
+ * finite. */
 static bool
-input_ends(const struct gql_schema *s, const struct gql_type *type)
+input_is_finite(const struct gql_schema *s, const struct gql_type *type)
 {
 	for (size_t i = 0; gql_kind_in(type, "I") && i < type->fields.n; i++) {
-		struct value of = gql_get(type->fields.items[i], "Type");
+		struct value named_type = gql_get(type->fields.items[i], "Type");
 		const struct gql_type *inner = gql_type_find(s,
-		    gql_get(of, "NamedType"));
+		    gql_get(named_type, "NamedType"));
 
-		if (gql_is_required(of) && inner != NULL && !inner->ends &&
+		if (gql_is_required(named_type) && inner != NULL && !inner->ends &&
 		    gql_kind_in(inner, "I"))
 			return false;
 	}
 	return true;
 }
 
-/* No input may need itself: in as many steps as there are types, one that only
- * required fields lead to must end. */
+/* Rejects cycles of required input fields, by computing the finite types as a
+ * fixed point. */
 static void
 check_inputs(struct gql_schema *s)
 {
-	bool more = true;
+	bool changed = true;
 
-	while (more && !s->failed) {
-		more = false;
+	while (changed && !s->failed) {
+		changed = false;
 		for (size_t i = 0; i < s->sorted.n && !s->failed; i++) {
 			struct gql_type *type = s->sorted.items[i];
 
@@ -793,8 +800,8 @@ check_inputs(struct gql_schema *s)
 			if (!builtin_work(s->ctx, FIND_WORK *
 			    (1 + type->fields.n)))
 				s->failed = s->halted = true;
-			type->ends = input_ends(s, type);
-			more |= type->ends;
+			type->ends = input_is_finite(s, type);
+			changed |= type->ends;
 		}
 	}
 	for (size_t i = 0; i < s->sorted.n; i++)
@@ -811,21 +818,21 @@ check_directive_definitions(struct gql_schema *s, struct value list)
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len &&
 	    !s->failed; i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
-		const struct value *again = twice(s,
+		const struct value *duplicate = find_duplicate(s,
 		    gql_get(node, "Arguments"));
 
 		check_name(s, node);
-		if (again != NULL)
-			fail(s, AT(*again), "Argument @" STR_FMT "(" STR_FMT
+		if (duplicate != NULL)
+			fail(s, AT(*duplicate), "Argument @" STR_FMT "(" STR_FMT
 			    ":) can only be defined once.", NAME(name),
-			    NAME(gql_get(*again, "Name")));
+			    NAME(gql_get(*duplicate, "Name")));
 		check_directives(s, gql_get(node, "Directives"),
 		    "DIRECTIVE_DEFINITION", name, true);
 		check_arguments(s, gql_get(node, "Arguments"), name);
 	}
 }
 
-/* -- where operations begin ------------------------------------------------ */
+/* -- root operation types -- */
 
 static void
 read_roots(struct gql_schema *s, struct value list, bool given[3])
@@ -879,7 +886,7 @@ check_roots(struct gql_schema *s)
 	IGNORE_RESULT(map_delete(&s->types, STR("__Query")));
 }
 
-/* -- the whole ------------------------------------------------------------- */
+/* -- entry points -- */
 
 static int
 by_name(const void *a, const void *b)

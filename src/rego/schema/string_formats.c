@@ -1,16 +1,16 @@
-/* The formats of texts that JSON Schema names, as far as OPA checks them. */
+/* The JSON Schema "format" keyword, for the string formats that OPA validates. */
 #include "rego/builtin/ip_address.h"
 #include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 #include "rego/builtin/uri.h"
 
-/* How a format is checked. */
+/* The validation method of a format. */
 enum check {
-	CHECK_PATTERN, /* by a regular expression */
-	CHECK_TIMES, /* by layouts of time, separated by '|' */
-	CHECK_URI, /* an absolute one */
+	CHECK_PATTERN, /* a regular expression */
+	CHECK_TIMES, /* time layouts, separated by '|' */
+	CHECK_URI, /* an absolute URI */
 	CHECK_URI_REFERENCE,
-	CHECK_URI_TEMPLATE, /* the path, by a regular expression */
+	CHECK_URI_TEMPLATE, /* a regular expression on the path */
 	CHECK_IPV4,
 	CHECK_IPV6,
 	CHECK_REGEX,
@@ -27,7 +27,7 @@ enum check {
 static const struct {
 	const char *name;
 	enum check check;
-	const char *how;
+	const char *spec;
 } formats[] = {
 	{ "date", CHECK_TIMES, "2006-01-02" },
 	{ "time", CHECK_TIMES, "15:04:05Z07:00|15:04:05" },
@@ -69,7 +69,8 @@ matches(struct builtin_ctx *ctx, const char *pattern, struct str text,
 	return status;
 }
 
-/* Times that int64 nanoseconds have no room for are times all the same. */
+/* Returns true if the text matches a layout, even if the time overflows int64
+ * nanoseconds. */
 static bool
 is_time(struct builtin_ctx *ctx, const char *layouts, struct str text)
 {
@@ -115,14 +116,14 @@ check_format(struct builtin_ctx *ctx, size_t i, struct str text, bool *ret)
 
 	switch (formats[i].check) {
 	case CHECK_PATTERN:
-		return matches(ctx, formats[i].how, text, ret);
+		return matches(ctx, formats[i].spec, text, ret);
 	case CHECK_TIMES:
-		*ret = is_time(ctx, formats[i].how, text);
+		*ret = is_time(ctx, formats[i].spec, text);
 		break;
 	case CHECK_URI:
 	case CHECK_URI_REFERENCE:
 	case CHECK_URI_TEMPLATE:
-		return check_uri(ctx, formats[i].check, formats[i].how, text,
+		return check_uri(ctx, formats[i].check, formats[i].spec, text,
 		    ret);
 	case CHECK_IPV4:
 		*ret = ip_parse(text, &ip, &v4) &&

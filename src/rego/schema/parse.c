@@ -1,5 +1,5 @@
-/* Schemas from values to trees, keyword by keyword. The order is that in which
- * errors are found. */
+/* Parses a JSON Schema into a tree, keyword by keyword. The keyword order
+ * determines which error is reported first. */
 #include "rego/builtin/regex_cache.h"
 #include "rego/schema/internal.h"
 
@@ -8,7 +8,7 @@
 static bool read_schema(struct schema_reader *r, struct value v, unsigned draft,
     struct schema *s);
 
-/* "Invalid type. Expected: <want>, given: <key>" */
+/* Fails with "Invalid type. Expected: <want>, given: <key>". */
 static bool
 wrong_type(struct schema_reader *r, const char *want, const char *key)
 {
@@ -30,24 +30,24 @@ is_schema(struct value v)
 	return v.tag == VALUE_OBJECT || value_is_bool(v);
 }
 
-/* Reads a schema below another one, whose draft it has. */
+/* Parses a subschema, which inherits its parent's draft. */
 static bool
-read_child(struct schema_reader *r, struct value v, const struct schema *of,
+read_child(struct schema_reader *r, struct value v, const struct schema *parent,
     const struct schema **ret)
 {
 	struct schema *child = arena_zalloc(r->ctx->arena, sizeof(*child));
 
 	*ret = child;
-	return read_schema(r, v, of->draft, child);
+	return read_schema(r, v, parent->draft, child);
 }
 
 static bool
 add_child(struct schema_reader *r, struct schema_list *list, struct str key,
-    struct value v, const struct schema *of)
+    struct value v, const struct schema *parent)
 {
 	struct schema_child child = { .key = key };
 
-	if (!read_child(r, v, of, &child.schema))
+	if (!read_child(r, v, parent, &child.schema))
 		return false;
 	avec_push(r->ctx->arena, &list->all, child);
 	return true;
@@ -55,7 +55,7 @@ add_child(struct schema_reader *r, struct schema_list *list, struct str key,
 
 /* -- simple keywords ------------------------------------------------------- */
 
-/* A string, if it is there. */
+/* Reads an optional string keyword. */
 static bool
 read_string(struct schema_reader *r, struct value v, const char *key,
     struct value *ret)
@@ -140,7 +140,7 @@ read_types(struct schema_reader *r, struct value v, struct schema *s)
 	return ok;
 }
 
-/* A count: an integer that is not negative. */
+/* Reads an optional non-negative integer keyword. */
 static bool
 read_count(struct schema_reader *r, struct value v, const char *key,
     struct value *ret)
@@ -165,7 +165,7 @@ in_order(struct value a, struct value b)
 }
 
 static bool
-read_text_keywords(struct schema_reader *r, struct value v, struct schema *s)
+read_string_keywords(struct schema_reader *r, struct value v, struct schema *s)
 {
 	struct regex *regex;
 
@@ -189,8 +189,8 @@ read_text_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	return read_string(r, v, "format", &s->format);
 }
 
-/* A bound, and the one that leaves itself out: a number of its own, or in
- * draft 4 a boolean about the first. */
+/* Reads a bound and its exclusive variant. The latter is a number, or in draft
+ * 4 a boolean that modifies the bound. */
 static bool
 read_bound(struct schema_reader *r, struct value v, unsigned draft,
     const char *key, const char *exclusive_key, struct value *bound,
@@ -260,7 +260,7 @@ read_properties(struct schema_reader *r, struct value v, struct schema *s)
 	return ok;
 }
 
-/* A schema, or a boolean in any draft. */
+/* Reads a keyword that takes a schema or, in every draft, a boolean. */
 static bool
 read_additional(struct schema_reader *r, struct value v, const char *key,
     const struct schema *s, const struct schema **ret)
@@ -355,7 +355,7 @@ read_object_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_pattern_properties(r, v, s))
 		return false;
 	if (value_defined(names) && s->draft >= DRAFT_6) {
-		if (!is_schema(names)) /* OPA names another keyword */
+		if (!is_schema(names)) /* OPA's message names the wrong keyword */
 			return wrong_type(r, VALID_SCHEMA, "patternProperties");
 		if (!read_child(r, names, s, &s->property_names))
 			return false;
@@ -435,10 +435,10 @@ read_array_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    read_child(r, contains, s, &s->contains);
 }
 
-/* -- choices --------------------------------------------------------------- */
+/* -- combinators -- */
 
 static bool
-read_options(struct schema_reader *r, struct value v, struct schema *s)
+read_const_and_enum(struct schema_reader *r, struct value v, struct schema *s)
 {
 	struct value constant = field(v, "const"), all, *texts, *sorted;
 	size_t i, n;
@@ -493,9 +493,9 @@ read_one(struct schema_reader *r, struct value v, const char *key,
 }
 
 static bool
-read_choices(struct schema_reader *r, struct value v, struct schema *s)
+read_combinators(struct schema_reader *r, struct value v, struct schema *s)
 {
-	return read_options(r, v, s) &&
+	return read_const_and_enum(r, v, s) &&
 	    read_list(r, v, "oneOf", s, &s->one_of) &&
 	    read_list(r, v, "anyOf", s, &s->any_of) &&
 	    read_list(r, v, "allOf", s, &s->all_of) &&
@@ -506,7 +506,7 @@ read_choices(struct schema_reader *r, struct value v, struct schema *s)
 	    read_one(r, v, "else", s, &s->otherwise)));
 }
 
-/* -- a schema -------------------------------------------------------------- */
+/* -- schemas -- */
 
 static bool
 read_definitions(struct schema_reader *r, struct value v,
@@ -529,7 +529,7 @@ read_definitions(struct schema_reader *r, struct value v,
 	return true;
 }
 
-/* *ret_done = the schema is another one, and what else it says is not read. */
+/* Reads "$ref". Sets `*ret_done` if the remaining keywords are to be skipped. */
 static bool
 read_reference(struct schema_reader *r, struct value v, struct schema *s,
     bool *ret_done)
@@ -581,9 +581,9 @@ read_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    read_object_keywords(r, v, s) && read_items(r, v, s) &&
 	    read_additional(r, v, "additionalItems", s,
 	    &s->additional_items) &&
-	    read_number_keywords(r, v, s) && read_text_keywords(r, v, s) &&
+	    read_number_keywords(r, v, s) && read_string_keywords(r, v, s) &&
 	    read_required(r, v, s) && read_array_keywords(r, v, s) &&
-	    read_choices(r, v, s));
+	    read_combinators(r, v, s));
 }
 
 static bool
