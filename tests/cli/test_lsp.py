@@ -192,7 +192,7 @@ def test_rename_updates_all_references(folder):
         editor.open("lib/times.rego")
         editor.change("lib/times.rego", "\n" + LIB + "x := ")
         error = editor.at("rename", "shop.rego", 6, 8, newName="closed")
-        assert "times.rego has this name, too" in error["message"]
+        assert "times.rego uses this symbol" in error["message"]
 
 
 def test_formatting_returns_canonical_text(folder):

@@ -42,7 +42,7 @@ def test_unsupported_construct_is_reported_with_its_location(tmp_path):
     folder = tmp_path
     (folder / "q.rego").write_text("package q\n\na if b with input[1] as 2\n\nb if input.x\n",
                                    encoding="utf-8")
-    for name, text in (("a", "q.rego:3: rego_compile_error: a plan cannot say this `with`"),
+    for name, text in (("a", "q.rego:3: rego_compile_error: cannot export plan: a `with` modifier"),
                        ("d", "entrypoint q/d does not refer to a rule")):
         done = run(folder, "build", "-t", "plan", "-e", f"q/{name}", "q.rego")
         assert done.returncode == 1 and text in done.stdout + done.stderr, done
@@ -70,9 +70,9 @@ def test_nested_with_does_not_grow_the_plan_exponentially(tmp_path):
 
 
 @pytest.mark.parametrize("rules, text", [
-    (["p if input " + "with input.a as 1 " * 100000], "this `with`"),
+    (["p if input " + "with input.a as 1 " * 100000], "a `with` modifier"),
     ([f"u.k{i} := {i}" for i in range(2000)] +
-     ["p := [%s]" % ", ".join(["data.q.u[input.x]"] * 500)], "so much")], ids=["with", "names"])
+     ["p := [%s]" % ", ".join(["data.q.u[input.x]"] * 500)], "the plan is too large")], ids=["with", "names"])
 def test_oversized_plan_is_rejected(tmp_path, rules, text):
     done = build_rules(tmp_path, rules)
-    assert done.returncode == 1 and f"a plan cannot say {text}" in done.stdout + done.stderr
+    assert done.returncode == 1 and f"cannot export plan: {text}" in done.stdout + done.stderr

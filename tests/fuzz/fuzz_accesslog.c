@@ -1,4 +1,5 @@
-/* What a proxy tells of a request that ended: no bytes may do harm. */
+/* Fuzzes the decoder for Envoy access log entries, and checks that decoded
+ * outcomes are in range. */
 #include <stdlib.h>
 
 #include "agent/envoy/access_log.h"
@@ -6,9 +7,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 

@@ -1,5 +1,5 @@
-/* Decisions of a history, as another program says it: whatever a row has, making the
- * decision again ends, and comes to the same each time. */
+/* Fuzzes the exact replay of recorded decisions. Replaying an untrusted history
+ * entry must terminate and be deterministic. */
 #include <stdlib.h>
 
 #include "decision/pipeline/pipeline.h"
@@ -18,9 +18,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 	"settings.timeout_ms := input.metrics.p99_latency_ms\n"
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -48,21 +48,21 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct pipeline_policy *policy;
 	struct arena *arena = arena_new();
-	struct pipeline_again once, again;
+	struct pipeline_again first, second;
 	struct diag diag = { 0 };
-	struct value past;
+	struct value entry;
 
 	if (policy == NULL)
 		policy = policy_new();
 	if (value_from_msgpack(arena, str_from((const char *)data, size),
-	    &msgpack_limits_default, &past, &diag) == OK) {
-		IGNORE_RESULT(pipeline_again(NULL, past, arena, &once, &diag));
-		if (pipeline_again(policy, past, arena, &once, &diag) == OK) {
-			must(pipeline_again(policy, past, arena, &again, &diag) ==
+	    &msgpack_limits_default, &entry, &diag) == OK) {
+		IGNORE_RESULT(pipeline_again(NULL, entry, arena, &first, &diag));
+		if (pipeline_again(policy, entry, arena, &first, &diag) == OK) {
+			must(pipeline_again(policy, entry, arena, &second, &diag) ==
 			    OK);
-			must((once.differs == NULL) == (again.differs == NULL));
-			must(once.differs == NULL ||
-			    strcmp(once.differs, again.differs) == 0);
+			must((first.differs == NULL) == (second.differs == NULL));
+			must(first.differs == NULL ||
+			    strcmp(first.differs, second.differs) == 0);
 		}
 	}
 	arena_free(arena);

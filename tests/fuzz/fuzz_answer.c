@@ -1,4 +1,5 @@
-/* The agent's answer to a question: no bytes may do harm to the application. */
+/* Fuzzes libregent's parser for the agent's policy check responses. A parsed
+ * reason must be terminated and valid UTF-8. */
 #include <stdlib.h>
 
 #include "libregent/circuit/response_parser.h"
@@ -8,12 +9,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct scan_answer answer;
+	struct scan_answer response;
 
-	if (scan_answer(str_from((const char *)data, size), &answer) &&
-	    (memchr(answer.reason, '\0', sizeof(answer.reason)) == NULL ||
-	    !utf8_valid(str_from_c(answer.reason)) ||
-	    answer.retry_after_ms < 0))
+	if (scan_answer(str_from((const char *)data, size), &response) &&
+	    (memchr(response.reason, '\0', sizeof(response.reason)) == NULL ||
+	    !utf8_valid(str_from_c(response.reason)) ||
+	    response.retry_after_ms < 0))
 		abort();
 	return 0;
 }

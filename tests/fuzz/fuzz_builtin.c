@@ -1,6 +1,7 @@
-/* A builtin's name, a line feed, and its operands as a JSON array in which
- * {"$set": [...]} is a set: whatever they are, there is a result or an error,
- * within the budget, and a result can be written and read. */
+/* Fuzzes all builtins. The input is a builtin's name, a newline, and a JSON
+ * array of operands in which {"$set": [...]} denotes a set. The call must
+ * return a result or an error within its budget, and a result must serialize to
+ * valid JSON. */
 #include <assert.h>
 
 #include "rego/builtin/builtin.h"
@@ -56,7 +57,7 @@ static void
 call(const struct builtin *b, struct arena *arena, struct value list)
 {
 	struct builtin_ctx ctx = { .arena = arena, .spend = spend };
-	struct value args[BUILTIN_ARGS_MAX], ret = VALUE_UNDEF, again;
+	struct value args[BUILTIN_ARGS_MAX], ret = VALUE_UNDEF, parsed;
 	struct arena *copy;
 	struct buf json = { 0 };
 	enum builtin_status status;
@@ -72,7 +73,7 @@ call(const struct builtin *b, struct arena *arena, struct value list)
 		copy = arena_new(); /* without a budget */
 		value_to_json(value_to_json_value(copy, ret), JSON_COMPACT,
 		    &json);
-		e = value_from_json(copy, buf_str(&json), NULL, &again,
+		e = value_from_json(copy, buf_str(&json), NULL, &parsed,
 		    &ctx.diag);
 		assert(e == OK);
 		arena_free(copy);

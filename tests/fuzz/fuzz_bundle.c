@@ -1,5 +1,5 @@
-/* Any bytes as a bundle archive: what is accepted keeps its promises. The same
- * bytes as .signatures.json and as patch.json of a bundle. */
+/* Fuzzes the bundle archive reader and checks the invariants of an accepted
+ * bundle. Also uses the input as a bundle's .signatures.json and patch.json. */
 #include <assert.h>
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
-/* Any bytes as a module: what compiles keeps what compile.h promises. The
- * first byte says with which options. */
+/* Fuzzes the Rego compiler and checks the postconditions that compile.h
+ * documents. The first byte selects the options. */
 #include <assert.h>
 
 #include "rego/compile/compile.h"

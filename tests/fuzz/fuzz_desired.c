@@ -1,5 +1,6 @@
-/* How the scalers of others say which target they mean, as labels and as KEDA's message:
- * what they say is a key's four parts or refused, and never more than it was. */
+/* Fuzzes the target selectors of external autoscalers: Kubernetes label
+ * selectors and KEDA messages. An input is either rejected with a message or
+ * parsed into a key whose pattern has a bounded length. */
 #include <stdlib.h>
 
 #include "controller/server/external_metrics.h"
@@ -8,23 +9,23 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
 static void
-check(enum err e, const struct state_key *said, const struct diag *diag)
+check(enum err e, const struct state_key *key, const struct diag *diag)
 {
 	struct arena *arena = arena_new();
 
 	must((e == OK) == (diag->text[0] == '\0'));
 	must(utf8_valid(str_from_c(diag->text)));
 	if (e == OK) {
-		must(said->name.len != 0);
-		must(strlen(desired_pattern(arena, said)) <= said->region.len +
-		    said->space.len + said->kind.len + said->name.len + 6);
+		must(key->name.len != 0);
+		must(strlen(desired_pattern(arena, key)) <= key->region.len +
+		    key->space.len + key->kind.len + key->name.len + 6);
 	}
 	arena_free(arena);
 }
@@ -33,11 +34,11 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str bytes = str_from((const char *)data, size);
-	struct state_key said = { .space = STR("shop") };
+	struct state_key key = { .space = STR("shop") };
 	struct diag diag = { 0 };
 
-	check(desired_selector(bytes, &said, &diag), &said, &diag);
+	check(desired_selector(bytes, &key, &diag), &key, &diag);
 	diag = (struct diag){ 0 };
-	check(keda_parse_ref(bytes, &said, &diag), &said, &diag);
+	check(keda_parse_ref(bytes, &key, &diag), &key, &diag);
 	return 0;
 }

@@ -1,4 +1,4 @@
-/* What a proxy asks by gRPC: no bytes may do harm. */
+/* Fuzzes the decoders for Envoy's ext_authz and RTDS gRPC requests. */
 #include <stdlib.h>
 
 #include "agent/envoy/ext_authz.h"
@@ -7,9 +7,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -18,7 +18,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str message = str_from((const char *)data, size);
 	struct arena *arena = arena_new();
-	struct opa_ruling ruling;
+	struct opa_ruling decision;
 	struct authz_request request;
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
@@ -38,10 +38,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		must(utf8_valid(buf_str(&out)));
 	}
 	buf_clear(&out);
-	/* As an answer it is what a policy made of the request. */
+	/* Also use the input as a policy result and encode a response from it. */
 	if (value_from_json(arena, message, NULL, &input, NULL) == OK &&
-	    opa_envoy_answer(arena, input, &ruling, &diag) == OK) {
-		ext_authz_encode_response(&ruling, &out);
+	    opa_envoy_answer(arena, input, &decision, &diag) == OK) {
+		ext_authz_encode_response(&decision, &out);
 		must(out.len != 0);
 	}
 	buf_fini(&out);

@@ -1,6 +1,6 @@
-/* Any bytes as a module: what compiles can be planned and evaluated, ends
- * within its limits, and says the same twice, and without byte code. The first
- * byte says with which options. */
+/* Fuzzes the Rego evaluator. A module that compiles must evaluate within its
+ * limits, deterministically, and identically with the bytecode and IR
+ * interpreters. The first byte selects the options. */
 #include <assert.h>
 
 #include "rego/rego.h"
@@ -58,7 +58,7 @@ evaluate(struct rego_policy *policy, const char *text, unsigned mode)
 	e = print_result(query, &eval, &first);
 	IGNORE_RESULT(print_result(query, &eval, &second));
 	assert(str_eq(buf_str(&first), buf_str(&second)));
-	/* The two reach limits at different steps. */
+	/* The two interpreters reach their limits at different steps. */
 	eval.plain = true;
 	if (print_result(query, &eval, &second) != ERR_LIMIT && e != ERR_LIMIT)
 		assert(str_eq(buf_str(&first), buf_str(&second)));
@@ -90,8 +90,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		rego_policy_unref(policy);
 	} else {
 		assert(errors.list.n > 0);
-		/* The compiler has refused all that has no value, but for
-		 * names that it takes for its own. */
+		/* The planner must never see an unbound variable. The compiler rejects
+		 * them all, except for user-written names that look generated. */
 		text = errors.list.items[0].text;
 		assert(errors.list.items[0].code == REGO_PARSE ||
 		    strstr(text, "no side of") == NULL);

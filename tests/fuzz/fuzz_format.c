@@ -1,8 +1,8 @@
-/* Any bytes as Rego source, formatted: it ends, and where no comments stand in
- * the way the result reads as the same module, which is formatted already.
+/* Fuzzes the Rego formatter. For source without comments, formatting must
+ * preserve the syntax tree and be idempotent.
  *
- * Comments may make OPA's layout fall back to raw text, which may come out
- * broken; `regent fmt` parses what it has made for that reason. */
+ * Comments can make OPA's layout algorithm fall back to raw text, which may not
+ * parse. For that reason `regent fmt` parses its own output. */
 #include <assert.h>
 
 #include "rego/format/format.h"
@@ -11,8 +11,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* What must stay: the rules, but for `=` that has become `:=`, and f() that
- * has become f. */
+/* Prints the rules in a form that ignores the formatter's rewrites of `=` to
+ * `:=` and of f() to f. */
 static void
 print_rules(struct ast_module *module, struct buf *out)
 {
@@ -26,8 +26,8 @@ print_rules(struct ast_module *module, struct buf *out)
 	print_module(module, out);
 }
 
-/* Constants in template strings become text of them, and (a and b) and c
- * loses its parentheses: then the trees differ. */
+/* Returns false if formatting may change the tree: constants in template
+ * strings become text, and (a and b) and c loses its parentheses. */
 static bool
 keeps_tree(struct str text)
 {
@@ -36,10 +36,10 @@ keeps_tree(struct str text)
 	    str_find(text, STR(" or "), 0) < 0;
 }
 
-/* `first` was formatted as `formatted`. */
+/* Checks that `formatted`, the output for `first`, is stable and has the same rules. */
 static void
-check_again(struct arena *arena, struct ast_module *first, struct str formatted,
-    const struct format_options *options)
+check_round_trip(struct arena *arena, struct ast_module *first,
+    struct str formatted, const struct format_options *options)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct buf again = { 0 }, before = { 0 }, after = { 0 };
@@ -83,7 +83,7 @@ check(struct str text, enum rego_version oldest, enum rego_version newest,
 		assert(format_module(arena, module, &options, &same,
 		    &errors) == OK);
 		assert(str_eq(buf_str(&same), buf_str(&out)));
-		check_again(arena, module, buf_str(&out), &options);
+		check_round_trip(arena, module, buf_str(&out), &options);
 	}
 	buf_fini(&out);
 	buf_fini(&same);

@@ -1,6 +1,6 @@
-/* A glob, a line feed, and a text: the glob matches or is refused within the
- * budget, and the text's own quotation matches it, with and without
- * delimiters. */
+/* Fuzzes glob.match. The input is a glob, a newline and a subject. Matching
+ * must finish within its budget, and the quoted subject must match itself, with
+ * and without delimiters. */
 #include <assert.h>
 
 #include "rego/builtin/builtin.h"

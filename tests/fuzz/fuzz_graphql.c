@@ -1,5 +1,5 @@
-/* GraphQL: a query, a line "---" and a schema. Whatever they are, both are read or refused
- * within the budget, and the builtins agree about them. */
+/* Fuzzes the GraphQL builtins. The input is a query, a line "---" and a schema.
+ * The builtins must finish within their budget and agree on validity. */
 #include <assert.h>
 
 #include "base/utf8.h"
@@ -21,7 +21,8 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 	return true;
 }
 
-/* Undefined where there is an error; `halted` stays set when a limit ended it. */
+/* Calls a builtin and returns undefined on error. Sets `*halted` if a limit was
+ * reached. */
 static struct value
 call(struct builtin_ctx *ctx, const char *name, const struct value *args,
     bool *halted)

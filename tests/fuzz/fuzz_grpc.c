@@ -1,20 +1,20 @@
-/* A connection's bytes, as they come from a client: first all at once, then the same in
- * small pieces, behind the greeting that HTTP/2 begins with. No bytes may do harm, and
- * whatever a method keeps is answered, or taken back. */
+/* Fuzzes the gRPC server's HTTP/2 session. The input follows a valid connection
+ * preface, first in one piece and then in small chunks. Every pending call must
+ * end in a response or a cancellation. */
 #include <stdlib.h>
 
 #include "net/grpc/session.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { KEPT_MAX = 64 };
+enum { PENDING_MAX = 64 };
 
-static struct grpc_call *kept[KEPT_MAX];
+static struct grpc_call *pending[PENDING_MAX];
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -25,7 +25,7 @@ echo(struct grpc_call *call, struct str message)
 }
 
 static void
-keep(struct grpc_call *call, struct str message)
+hold_call(struct grpc_call *call, struct str message)
 {
 	unsigned i = 0;
 
@@ -33,18 +33,18 @@ keep(struct grpc_call *call, struct str message)
 		IGNORE_RESULT(grpc_send(call, message));
 		return;
 	}
-	while (i < KEPT_MAX && kept[i] != NULL)
+	while (i < PENDING_MAX && pending[i] != NULL)
 		i++;
-	if (i == KEPT_MAX) {
-		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "no room");
+	if (i == PENDING_MAX) {
+		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "too many pending calls");
 		return;
 	}
-	kept[i] = call;
-	call->data = &kept[i];
+	pending[i] = call;
+	call->data = &pending[i];
 }
 
 static void
-gone(struct grpc_call *call)
+on_cancel(struct grpc_call *call)
 {
 	struct grpc_call **at = call->data;
 
@@ -54,8 +54,8 @@ gone(struct grpc_call *call)
 
 static const struct grpc_method methods[] = {
 	{ "/E", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/K", HTTP_CALLER, false, keep, NULL, gone, "" },
-	{ "/S", HTTP_CALLER, true, keep, NULL, gone, "" },
+	{ "/K", HTTP_CALLER, false, hold_call, NULL, on_cancel, "" },
+	{ "/S", HTTP_CALLER, true, hold_call, NULL, on_cancel, "" },
 };
 
 static void
@@ -65,7 +65,7 @@ wake(void *data)
 }
 
 static void
-who(void *data, struct str authorization, struct http_who *ret)
+identify(void *data, struct str authorization, struct http_who *ret)
 {
 	UNUSED(data);
 	UNUSED(authorization);
@@ -73,31 +73,31 @@ who(void *data, struct str authorization, struct http_who *ret)
 }
 
 static void
-play(const uint8_t *data, size_t size, size_t piece)
+run_session(const uint8_t *data, size_t size, size_t chunk_size)
 {
-	static const char greeting[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	    "\0\0\0\4\0\0\0\0";
 	const struct grpc_config config = { .methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
 	const struct http_door door = { .loopback = true };
 	struct client_quota calls = { .resource = "calls", .max = 4 };
 	const struct grpc_session_owner owner = { .config = &config, .door = &door,
-		.calls = &calls, .wake = wake, .who = who };
+		.calls = &calls, .wake = wake, .who = identify };
 	struct grpc_session *session = grpc_session_new(&owner);
 	struct buf out = { 0 };
-	bool good = grpc_session_read(session, greeting, sizeof(greeting));
+	bool ok = grpc_session_read(session, preface, sizeof(preface));
 	size_t at, n;
 
-	for (at = 0; good && at < size; at += n) {
-		n = MIN(piece, size - at);
-		good = grpc_session_read(session, data + at, n);
+	for (at = 0; ok && at < size; at += n) {
+		n = MIN(chunk_size, size - at);
+		ok = grpc_session_read(session, data + at, n);
 		grpc_session_write(session, &out);
 		buf_clear(&out);
 	}
-	if (kept[0] != NULL) {
-		struct grpc_call *call = kept[0];
+	if (pending[0] != NULL) {
+		struct grpc_call *call = pending[0];
 
-		kept[0] = NULL;
+		pending[0] = NULL;
 		grpc_answer(call, STR("later"));
 	}
 	IGNORE_RESULT(grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S));
@@ -105,14 +105,14 @@ play(const uint8_t *data, size_t size, size_t piece)
 	grpc_session_write(session, &out);
 	grpc_session_free(session);
 	buf_fini(&out);
-	for (unsigned i = 0; i < KEPT_MAX; i++)
-		must(kept[i] == NULL);
+	for (unsigned i = 0; i < PENDING_MAX; i++)
+		must(pending[i] == NULL);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	play(data, size, size + 1);
-	play(data, size, 7);
+	run_session(data, size, size + 1);
+	run_session(data, size, 7);
 	return 0;
 }

@@ -1,6 +1,6 @@
-/* Chapters of history, of a disk that is damaged: what the fuzzer says stands behind a
- * header that fits it, once as records that were written, once as the index of packed
- * ones. What is taken can be packed, and read back. */
+/* Fuzzes the readers for history segments, to simulate disk corruption. The
+ * input gets a valid header and is read as appended records and as a compressed
+ * segment. Accepted records must survive compression. */
 #include <stdlib.h>
 
 #include "storage/history/internal.h"
@@ -8,17 +8,17 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
 static void
-check_written(struct str bytes)
+check_uncompressed(struct str bytes)
 {
 	const struct history_query all = { .from_ns = INT64_MIN };
-	struct loaded loaded = { 0 }, back = { 0 };
+	struct loaded loaded = { 0 }, unpacked = { 0 };
 	struct chapter chapter = { 0 };
 	struct buf file = { 0 }, packed = { 0 };
 	struct diag diag = { 0 };
@@ -29,20 +29,20 @@ check_written(struct str bytes)
 		chapter_note(&chapter, &loaded.records.items[i]);
 	if (chapter.records != 0) {
 		chapter_pack(&chapter, &loaded, &packed);
-		must(chapter_unpack(buf_str(&packed), &all, &back, &diag) ==
+		must(chapter_unpack(buf_str(&packed), &all, &unpacked, &diag) ==
 		    OK);
-		must(back.records.n == loaded.records.n);
+		must(unpacked.records.n == loaded.records.n);
 	}
 	chapter_fini(&chapter);
 	loaded_fini(&loaded);
-	loaded_fini(&back);
+	loaded_fini(&unpacked);
 	buf_fini(&file);
 	buf_fini(&packed);
 }
 
-/* The first half is the index, the second one the frames. */
+/* Uses the first half of the input as the index and the second half as the frames. */
 static void
-check_packed(struct str bytes)
+check_compressed(struct str bytes)
 {
 	const struct history_query query = { .region = STR("eu") };
 	unsigned char digest[SHA256_SIZE];
@@ -65,7 +65,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str bytes = str_from(size == 0 ? "" : (const char *)data, size);
 
-	check_written(bytes);
-	check_packed(bytes);
+	check_uncompressed(bytes);
+	check_compressed(bytes);
 	return 0;
 }

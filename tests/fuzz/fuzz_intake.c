@@ -1,5 +1,5 @@
-/* What applications post: no bytes may do harm, and what is taken makes buckets
- * that the controller's reader accepts. */
+/* Fuzzes the agent's push API for outcomes and signals. Accepted input must
+ * produce buckets that the controller can parse. */
 #include <stdlib.h>
 
 #include "agent/ingest/push_api.h"
@@ -14,13 +14,13 @@ static const char rows[] = "["
     "{\"desired\":3,\"revision\":2,\"spec\":{\"service\":\"shop\"}}}]";
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
-/* The reader of the other side must take what was counted. */
+/* Checks that the controller's report parser accepts the buckets. */
 static void
 check_buckets(struct buckets *buckets, struct arena *arena)
 {

@@ -1,6 +1,6 @@
-/* Any bytes as JSON: what is accepted comes back equal from its own text, and
- * that text is a fixed point. It comes to the same while the shapes of its objects
- * are learnt, and when they are known. */
+/* Fuzzes the JSON parser. An accepted value must round-trip, and its
+ * serialization must be a fixed point. The result must not depend on the
+ * parser's cache of object shapes. */
 #include <assert.h>
 
 #include "value/value.h"
@@ -8,7 +8,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-read_again(struct arena *arena, struct str text, struct value v,
+check_reparse(struct arena *arena, struct str text, struct value v,
     const struct diag *diag)
 {
 	struct value w = VALUE_UNDEF;
@@ -32,8 +32,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	enum err e;
 
 	e = value_from_json(arena, text, NULL, &v, &diag);
-	read_again(arena, text, v, &diag);
-	read_again(arena, text, v, &diag);
+	check_reparse(arena, text, v, &diag);
+	check_reparse(arena, text, v, &diag);
 	if (e == OK) {
 		value_to_json(v, JSON_COMPACT, &first);
 		e = value_from_json(arena, buf_str(&first), NULL, &w, &diag);

@@ -1,5 +1,5 @@
-/* What an editor sends to the language server: the bytes as they are, and each line as a
- * message. Whatever comes, what is said has the protocol's form. */
+/* Fuzzes the language server. Each line of the input is sent as a message, and
+ * then the whole input as raw bytes. The output must be correctly framed JSON. */
 #include <stdlib.h>
 
 #include "rego/tool.h"
@@ -7,37 +7,37 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
-/* Messages with their lengths, and nothing behind them. */
+/* Checks that the output consists only of framed JSON messages. */
 static void
-check(struct str said)
+check(struct str output)
 {
 	struct arena *arena = arena_new();
 
-	while (said.len > 0) {
+	while (output.len > 0) {
 		struct diag diag = { 0 };
-		ptrdiff_t end = str_find(said, STR("\r\n\r\n"), 0);
+		ptrdiff_t end = str_find(output, STR("\r\n\r\n"), 0);
 		struct value v;
 		size_t len;
 
-		must(str_starts_with(said, STR("Content-Length: ")) && end > 0);
-		len = strtoul(said.p + strlen("Content-Length: "), NULL, 10);
+		must(str_starts_with(output, STR("Content-Length: ")) && end > 0);
+		len = strtoul(output.p + strlen("Content-Length: "), NULL, 10);
 		end += 4;
-		must(len <= said.len - (size_t)end);
-		must(value_from_json(arena, str_from(said.p + end, len),
+		must(len <= output.len - (size_t)end);
+		must(value_from_json(arena, str_from(output.p + end, len),
 			 &json_limits_default, &v, &diag) == OK);
-		said = str_from(said.p + end + len,
-		    said.len - (size_t)end - len);
+		output = str_from(output.p + end + len,
+		    output.len - (size_t)end - len);
 	}
 	arena_free(arena);
 }
 
-/* False at the end. */
+/* Sends one framed message. Returns false once the server has exited. */
 static bool
 send(struct lsp *lsp, struct str message, struct buf *out)
 {
@@ -54,13 +54,14 @@ send(struct lsp *lsp, struct str message, struct buf *out)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct rego_options how = { .print = true };
+	static const struct rego_options options = { .print = true };
 	struct str rest = str_from((const char *)data, size);
-	struct lsp *lsp = lsp_new(&how, REGO_V1);
+	struct lsp *lsp = lsp_new(&options, REGO_V1);
 	struct buf out = { 0 };
 	bool more = true;
 
-	/* A folder is opened by this message alone: here it has none. */
+	/* Initialize without a workspace first, so that the input cannot open a
+	 * directory. */
 	must(send(lsp,
 	    STR("{\"id\":0,\"method\":\"initialize\",\"params\":{}}"), &out));
 	while (more && rest.len > 0) {

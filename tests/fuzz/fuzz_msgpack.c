@@ -1,17 +1,18 @@
-/* Any bytes as MessagePack, by our reader and by msgpack-c's unpacker side by
- * side: they accept the same, and find the same value in it. The canonical
- * bytes of what is accepted are a fixed point. Only they reach the library that
- * msgpack-c comes as, since it trusts sizes: it packs them again as they are. */
+/* Differential fuzzer for MessagePack: Regent's reader and the unpacker based
+ * on msgpack-c must accept the same inputs and produce the same values. The
+ * canonical encoding must be a fixed point, and the msgpack-c library must
+ * repack it unchanged. The library trusts declared sizes, so it gets only
+ * canonical bytes. */
 #include <assert.h>
 #include <msgpack.h>
 
 #include "value/msgpack.h"
 
-enum { LIBRARY_DEPTH = 32 }; /* compiled into it; what is empty counts */
+enum { LIBRARY_DEPTH = 32 }; /* msgpack-c's compiled-in limit; empty containers count */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* With the same limits. */
+/* Runs both readers with the same limits and compares their results. */
 static void
 compare_readers(struct arena *arena, struct str bytes)
 {
@@ -41,7 +42,7 @@ append(void *out, const char *bytes, size_t len)
 }
 
 static void
-ask_library(struct str canonical)
+check_with_library(struct str canonical)
 {
 	msgpack_unpack_return found;
 	msgpack_unpacked unpacked;
@@ -79,7 +80,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		value_to_msgpack(w, &second);
 		assert(str_eq(buf_str(&first), buf_str(&second)));
 		if (value_depth(v) < LIBRARY_DEPTH)
-			ask_library(buf_str(&first));
+			check_with_library(buf_str(&first));
 	}
 	buf_fini(&first);
 	buf_fini(&second);

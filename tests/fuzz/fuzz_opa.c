@@ -1,6 +1,6 @@
-/* Requests to OPA's REST API: "METHOD TARGET", a line each header, an empty line and
- * the body. Whatever is asked has an answer with a status, and what is JSON by its type
- * is JSON. */
+/* Fuzzes the OPA-compatible REST API. The input is "METHOD TARGET", one line
+ * per header, an empty line and the body. Every request must get a valid
+ * status, and a JSON response must parse. */
 #include <stdlib.h>
 
 #include "opa/server/opa.h"
@@ -10,9 +10,9 @@ enum { HEADERS_MAX = 20 };
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -29,22 +29,22 @@ cut(struct str *rest, const char *at)
 }
 
 static void
-ask(struct opa *opa, const struct opa_request *request)
+send_request(struct opa *opa, const struct opa_request *request)
 {
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 	struct value v;
 
-	opa_ask(opa, request, NULL, &answer);
-	must(answer.status >= 200 && answer.status < 600);
-	must((answer.content_type == NULL) == (answer.body.len == 0));
-	if (answer.content_type != NULL && !answer.packed &&
-	    strcmp(answer.content_type, "application/json") == 0)
-		must(value_from_json(arena, buf_str(&answer.body),
+	opa_ask(opa, request, NULL, &response);
+	must(response.status >= 200 && response.status < 600);
+	must((response.content_type == NULL) == (response.body.len == 0));
+	if (response.content_type != NULL && !response.packed &&
+	    strcmp(response.content_type, "application/json") == 0)
+		must(value_from_json(arena, buf_str(&response.body),
 		    &json_limits_default, &v, &diag) != ERR_SYNTAX);
-	buf_fini(&answer.body);
-	buf_fini(&answer.printed);
+	buf_fini(&response.body);
+	buf_fini(&response.printed);
 	arena_free(arena);
 }
 
@@ -73,10 +73,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		headers[request.n_headers++].value = line;
 	}
 	request.body = rest;
-	ask(opa, &policy);
-	ask(opa, &document);
-	ask(opa, &request);
-	ask(opa, &request);
+	send_request(opa, &policy);
+	send_request(opa, &document);
+	send_request(opa, &request);
+	send_request(opa, &request);
 	opa_free(opa);
 	return 0;
 }

@@ -1,5 +1,5 @@
-/* OpenTelemetry's metrics: the same bytes as protocol buffers, twice, as JSON and as
- * gzip. No bytes may do harm, and what is handed over is plausible. */
+/* Fuzzes the OTLP metrics receiver. The input is sent as protobuf (twice), as
+ * JSON and as gzip. The emitted samples must be in range. */
 #include "owner.h"
 #include "rego/tool.h"
 #include "metrics/collect/otlp.h"
@@ -21,7 +21,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	static const struct source_body kinds[] = { { .encoding = "" },
 		{ .encoding = "" }, { .encoding = "", .is_json = true },
 		{ .encoding = "gzip" } };
-	const struct source_owner owner = { owner_take, owner_count, NULL,
+	const struct source_owner owner = { check_sample, check_count, NULL,
 		NULL };
 	struct arena *arena = arena_new();
 	struct otlp *otlp;

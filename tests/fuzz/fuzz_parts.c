@@ -1,5 +1,5 @@
-/* Any bytes as JSON and as MessagePack, of which only parts are wanted: the errors are
- * those of the readers of all, and so are these parts. */
+/* Fuzzes projected parsing of JSON and MessagePack. The errors and the selected
+ * parts must equal those of a full parse. */
 #include <assert.h>
 
 #include "unit/value/reference_projection.h"
@@ -8,9 +8,10 @@ enum { TREES = 5, SLOTS = 4 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Nothing; "a"; "a" below "a" and below the empty key; "a" of all; the last two. */
+/* Builds five projections: empty; "a"; "a" below "a" and below the empty key;
+ * "a" below every key; and a combination of the last two. */
 static void
-make_trees(struct arena *arena, const struct value_parts *ret[TREES])
+build_projections(struct arena *arena, const struct value_parts *ret[TREES])
 {
 	struct value_part members[2] = { { STR("a") }, { STR("") } };
 
@@ -31,7 +32,7 @@ static struct value
 read_parts(struct arena *arena, struct str bytes, bool json,
     const struct value_parts *parts, struct diag *diag)
 {
-	/* Some texts meet limits. */
+	/* Apply tight limits to some of the inputs. */
 	const struct json_limits shallow = { 1 << 20, 3 };
 	const struct msgpack_limits few = { 1 << 20, 3, 20 };
 	bool limited = bytes.len % 4 == 0;
@@ -56,11 +57,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct value_parts *trees[TREES];
 	struct diag all, some;
 
-	make_trees(arena, trees);
+	build_projections(arena, trees);
 	for (int json = 0; json < 2; json++) {
 		struct value whole = read_parts(arena, bytes, json, NULL, &all);
 
-		/* The second time, shapes are known. */
+		/* Parse JSON twice, so that the second pass uses cached object shapes. */
 		for (int i = 0; i < (json ? 2 : 1) * TREES; i++) {
 			const struct value_parts *parts = trees[i % TREES];
 			struct value v = read_parts(arena, bytes, json, parts,

@@ -1,5 +1,6 @@
-/* Any bytes as a message of a member: what is accepted is written as the same
- * bytes again. The first byte says how many of the others are a snapshot. */
+/* Fuzzes the Raft message codec. An accepted message must encode to the same
+ * bytes. The first byte gives the length of the snapshot at the end of the
+ * input. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -12,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct buf snapshot = { 0 }, again = { 0 };
+	struct buf snapshot = { 0 }, encoded = { 0 };
 	struct raft_message message;
 	size_t n;
 
@@ -23,15 +24,15 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_add(&snapshot, data + size - n, n);
 	size -= 1 + n;
 	if (codec_read(data + 1, size, &snapshot, &message, NULL) == OK) {
-		codec_write(&message, SIZE_MAX, &again);
-		assert(again.len == size);
-		/* Flags are read as zero or not. */
+		codec_write(&message, SIZE_MAX, &encoded);
+		assert(encoded.len == size);
+		/* Vote messages have flags that are normalized to 0 or 1. */
 		if (message.type != RAFT_IO_REQUEST_VOTE &&
 		    message.type != RAFT_IO_REQUEST_VOTE_RESULT)
-			assert(memcmp(again.data, data + 1, size) == 0);
+			assert(memcmp(encoded.data, data + 1, size) == 0);
 		codec_free(&message);
 	}
 	buf_fini(&snapshot);
-	buf_fini(&again);
+	buf_fini(&encoded);
 	return 0;
 }

@@ -1,5 +1,5 @@
-/* Any bytes as an identity, as certificates that somebody shows, and as what
- * comes on a new connection: no stranger's bytes prove anything. */
+/* Fuzzes identity parsing, peer certificate verification and the TLS handshake.
+ * No input may authenticate a peer. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* A member of a cluster that is made for this run. */
+/* Returns the credentials of a member of a temporary cluster. */
 static struct pki *
 member(void)
 {
@@ -34,23 +34,23 @@ static void
 try_identity(struct str text)
 {
 	struct pki_identity identity;
-	char again[PKI_URI_MAX];
+	char formatted[PKI_URI_MAX];
 
 	if (pki_identity_parse(text, &identity, NULL) != OK)
 		return;
-	pki_identity_write(&identity, again);
-	assert(str_eq_c(text, again));
+	pki_identity_write(&identity, formatted);
+	assert(str_eq_c(text, formatted));
 }
 
 static void
-try_session(bool dials, const uint8_t *data, size_t size)
+try_session(bool is_client, const uint8_t *data, size_t size)
 {
-	struct pki_session *session = pki_session_new(member(), dials);
+	struct pki_session *session = pki_session_new(member(), is_client);
 	struct buf plain = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
 	enum err e = OK;
 
-	if (dials)
+	if (is_client)
 		e = pki_session_read(session, NULL, 0, &plain, &out, &diag);
 	assert(e == OK);
 	IGNORE_RESULT(pki_session_read(session, data, size, &plain, &out, &diag));
@@ -71,7 +71,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_identity(text);
 	IGNORE_RESULT(pki_request_key(text, key, &diag));
 	if (pki_peer_new(member(), text, &peer, &diag) == OK)
-		abort(); /* who could have signed it? */
+		abort(); /* No input can carry this CA's signature. */
 	try_session(false, data, size);
 	try_session(true, data, size);
 	return 0;

@@ -1,6 +1,6 @@
-/* A pattern, a line feed, and a text: whatever they are, the pattern is
- * compiled or refused within the budget; a search with and without places
- * finds the same; and matches lie in the text, one behind the other. */
+/* Fuzzes the regular expression engine. The input is a pattern, a newline and a
+ * subject. Compilation must stay within its budget, searches with and without
+ * captures must agree, and matches must be ordered and in bounds. */
 #include <assert.h>
 
 #include "rego/regex/regex.h"
@@ -22,25 +22,26 @@ spend(void *owner, uint64_t n)
 }
 
 static bool
-room(void *owner, size_t bytes)
+allow_bytes(void *owner, size_t bytes)
 {
 	UNUSED(owner);
 	return bytes <= BUDGET;
 }
 
-static const struct regex_budget budget = { NULL, spend, room };
+static const struct regex_budget budget = { NULL, spend, allow_bytes };
 
 static void
-check_places(struct str text, const uint32_t *places, size_t n)
+check_captures(struct str text, const uint32_t *captures, size_t n)
 {
 	size_t i;
 
 	for (i = 0; i < n; i += 2) {
-		if (places[i] == REGEX_NONE || places[i + 1] == REGEX_NONE)
+		if (captures[i] == REGEX_NONE || captures[i + 1] == REGEX_NONE)
 			continue;
-		assert(places[i] <= places[i + 1]);
-		assert(places[i + 1] <= text.len);
-		assert(places[i] >= places[0] && places[i + 1] <= places[1]);
+		assert(captures[i] <= captures[i + 1]);
+		assert(captures[i + 1] <= text.len);
+		assert(captures[i] >= captures[0] &&
+		    captures[i + 1] <= captures[1]);
 	}
 }
 
@@ -50,20 +51,20 @@ search(struct regex *regex, struct str text)
 	struct regex_walk walk = { .regex = regex, .text = text,
 		.budget = &budget };
 	size_t n = 2 * regex_n_groups(regex), after = 0;
-	uint32_t *places = mem_calloc(n, sizeof(*places));
+	uint32_t *captures = mem_calloc(n, sizeof(*captures));
 	bool found, first = true, any;
 
 	if (regex_search(regex, text, 0, &budget, NULL, 0, &any) == OK)
-		while (regex_next(&walk, places, n, &found) == OK) {
+		while (regex_next(&walk, captures, n, &found) == OK) {
 			assert(!first || found == any);
 			if (!found)
 				break;
-			assert(places[0] >= after);
-			check_places(text, places, n);
-			after = places[1];
+			assert(captures[0] >= after);
+			check_captures(text, captures, n);
+			after = captures[1];
 			first = false;
 		}
-	mem_free(places);
+	mem_free(captures);
 }
 
 int

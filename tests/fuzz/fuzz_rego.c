@@ -1,5 +1,6 @@
-/* Any bytes as Rego source: a module that is printed and read again prints the
- * same; errors have a place and a text; queries and terms end, too. */
+/* Fuzzes the Rego parser with modules, queries and terms. A printed module must
+ * reparse to the same text, and every error must have a message and a valid
+ * position. */
 #include <assert.h>
 
 #include "rego/rego.h"
@@ -21,11 +22,11 @@ check_errors(const struct rego_errors *errors, enum err e)
 	}
 }
 
-/* Imports switch words to keywords; where there are none, what was printed
- * means the same again. (A word that begins a reference may be a keyword only
- * at some places, so that not all can be read again.) */
+/* Checks the print and parse round trip. Modules with imports are skipped,
+ * because imports can enable keywords. The printed text need not parse, because
+ * a word that starts a ref may be a keyword in some positions only. */
 static void
-check_again(struct arena *arena, const struct ast_module *module)
+check_round_trip(struct arena *arena, const struct ast_module *module)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct buf first = { 0 }, second = { 0 };
@@ -53,7 +54,7 @@ check_module(struct arena *arena, struct str text, enum rego_version version)
 
 	check_errors(&errors, e);
 	if (e == OK)
-		check_again(arena, module);
+		check_round_trip(arena, module);
 	else
 		rego_errors_format(&errors, &out);
 	buf_fini(&out);

@@ -1,5 +1,5 @@
-/* Remote write: the same bytes as a request, and as what is in a compressed one,
- * which comes twice. No bytes may do harm, and what is handed over is plausible. */
+/* Fuzzes the Prometheus remote write receiver. The input is sent raw, and then
+ * twice with Snappy compression. The emitted samples must be in range. */
 #include <snappy-c.h>
 
 #include "owner.h"
@@ -31,7 +31,7 @@ post(struct remote *remote, struct str body, int64_t now_ms)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { owner_take, owner_count, NULL, NULL };
+	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
 	size_t len = snappy_max_compressed_length(size);
 	char *body = mem_alloc(len);
 	struct arena *arena = arena_new();

@@ -1,5 +1,5 @@
-/* Reports of agents: whatever bytes come, the windows stay sane: nothing
- * crashes, no window has more errors than calls, or a number that is none. */
+/* Fuzzes the ingestion of agent reports into metric windows. No window may have
+ * more errors than requests, or a metric that is negative or not finite. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -10,9 +10,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 enum { NOW = 1000000 };
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -38,23 +38,24 @@ check_window(const struct fleet *fleet, struct str key, unsigned window_s)
 	arena_free(arena);
 }
 
-/* All words together are no less than one of them. */
+/* Checks that the total over all generations is at least that of one generation. */
 static void
 check_flow(const struct fleet *fleet, struct str key)
 {
 	struct signal_flow all[SIGNAL_SECONDS], one[SIGNAL_SECONDS];
-	size_t told = fleet_flow(fleet, key, 0, NOW - 50, NOW + 10, all);
+	size_t n_seconds = fleet_flow(fleet, key, 0, NOW - 50, NOW + 10, all);
 
-	must(fleet_flow(fleet, key, 3, NOW - 50, NOW + 10, one) == told);
+	must(fleet_flow(fleet, key, 3, NOW - 50, NOW + 10, one) == n_seconds);
 	for (size_t i = 0; i < SIGNAL_SECONDS; i++)
 		must(one[i].let <= all[i].let && one[i].ended <= all[i].ended);
 }
 
-/* The report again is a repeat; written and read back it is the same. */
+/* Checks that a repeated report is deduplicated, and that the windows can be
+ * written to a block and read back. */
 static void
 check_report(const struct signal_report *report)
 {
-	struct fleet *fleet = fleet_new(), *back = fleet_new();
+	struct fleet *fleet = fleet_new(), *restored = fleet_new();
 	struct slot_span span = { NOW, SIGNAL_TEN_S, SIGNAL_TEN_S };
 	struct signal_report other = *report;
 	struct buf disk = { 0 };
@@ -72,13 +73,13 @@ check_report(const struct signal_report *report)
 		check_flow(fleet, report->buckets[i].key);
 	}
 	IGNORE_RESULT(fleet_slot_write(fleet, &span, false, &disk));
-	must(fleet_slot_read(back, buf_str(&disk), &diag) == OK);
-	fleet_slots_done(back);
+	must(fleet_slot_read(restored, buf_str(&disk), &diag) == OK);
+	fleet_slots_done(restored);
 	fleet_expire(fleet, NOW + 2 * SIGNAL_SEEN_S);
 	must(fleet_counts(fleet, NOW).keys == 0);
 	buf_fini(&disk);
 	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(restored);
 }
 
 int

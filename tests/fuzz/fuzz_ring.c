@@ -1,5 +1,5 @@
-/* What an application may write into its ring: no words may do harm, and what
- * is taken out is within its ranges. */
+/* Fuzzes the shared-memory ring buffer, which an untrusted application can
+ * overwrite. Every drained record must be in range. */
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -9,9 +9,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -27,53 +27,55 @@ on_record(void *owner, const struct circuit_record *record)
 	++*n;
 }
 
-struct rig {
+struct fixture {
 	char dir[64];
 	struct circuit_ring *ring;
 	struct circuit_ring_map *map;
 };
 
-static struct rig rig = { .dir = "/tmp/regent-fuzz-XXXXXX" };
+static struct fixture fixture = { .dir = "/tmp/regent-fuzz-XXXXXX" };
 
-/* A ring whose file is gone is given up: it stays for as long as we run. */
+/* Removes the directory at exit. It must exist until then, because a ring
+ * without its file is abandoned. */
 static void
-rig_remove(void)
+fixture_remove(void)
 {
 	struct diag diag = { 0 };
 
-	must(file_remove_tree(rig.dir, &diag) == OK);
+	must(file_remove_tree(fixture.dir, &diag) == OK);
 }
 
-/* Once: files are slow to make. */
-static const struct rig *
-rig_get(void)
+/* Returns the fixture, which is created only once because creating files is slow. */
+static const struct fixture *
+fixture_get(void)
 {
 	struct circuit_file file;
 	char path[CIRCUIT_PATH_MAX];
 	struct diag diag = { 0 };
 
-	if (rig.ring != NULL)
-		return &rig;
-	must(mkdtemp(rig.dir) != NULL && atexit(rig_remove) == 0);
-	must(circuit_ring_open(rig.dir, geteuid(), 2, &rig.ring, &diag) == OK);
-	must(circuit_path(path, rig.dir, CIRCUIT_RING_FILE, geteuid()));
-	must(circuit_file_open(path, geteuid(), 0600, sizeof(*rig.map), 0,
+	if (fixture.ring != NULL)
+		return &fixture;
+	must(mkdtemp(fixture.dir) != NULL && atexit(fixture_remove) == 0);
+	must(circuit_ring_open(fixture.dir, geteuid(), 2, &fixture.ring,
+		 &diag) == OK);
+	must(circuit_path(path, fixture.dir, CIRCUIT_RING_FILE, geteuid()));
+	must(circuit_file_open(path, geteuid(), 0600, sizeof(*fixture.map), 0,
 	    &file, &diag) == OK);
-	rig.map = file.map;
-	return &rig;
+	fixture.map = file.map;
+	return &fixture;
 }
 
-/* Words of 8 bytes, and where each goes: 2 bytes. */
+/* The input is a sequence of writes, each a 2-byte position and an 8-byte word. */
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct rig *r = rig_get();
+	const struct fixture *r = fixture_get();
 	uint64_t dropped;
 	unsigned n = 0, taken, given;
 	size_t i;
 
 	circuit_ring_give(r->ring, 7, 1, 1);
-	circuit_ring_give(r->ring, 7, 2, 3); /* as if for the first time */
+	circuit_ring_give(r->ring, 7, 2, 3); /* Reset the permits left by the previous input. */
 	for (i = 0; i + 10 <= size; i += 10) {
 		uint16_t at;
 		uint64_t word;

@@ -1,22 +1,22 @@
-/* Scenarios of the closed loop: whatever bytes come, what is read can be played,
- * and what is refused says why. */
+/* Fuzzes the simulator's scenario parser. An accepted scenario must run, and a
+ * rejected one must have an error message. */
 #include <stdlib.h>
 
 #include "decision/sim/sim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { LENGTH_MAX_S = 20, LOAD_MAX = 500 }; /* of what is played */
+enum { LENGTH_MAX_S = 20, LOAD_MAX = 500 }; /* limits for the simulated run */
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
 static void
-play(struct loop_scenario scenario)
+simulate(struct loop_scenario scenario)
 {
 	struct loop_options options = { .rule = loop_rule_find("resilience4j"),
 		.scaler = loop_scaler_find("hpa"), .seed = 1 };
@@ -40,7 +40,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (loop_scenarios_read(arena, str_from((const char *)data, size),
 	    NULL, &all, &diag) == OK)
-		play(all.items[all.n - 1]);
+		simulate(all.items[all.n - 1]);
 	else
 		must(diag.text[0] != '\0');
 	arena_free(arena);

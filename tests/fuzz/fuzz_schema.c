@@ -1,6 +1,6 @@
-/* A schema and a document, a line feed between them: the schema is verified
- * and the document matched within the budget; a schema that verifies gives an
- * answer whose errors are empty exactly if it is true. */
+/* Fuzzes the JSON Schema builtins. The input is a schema, a newline and a
+ * document. Both builtins must stay within their budget, and a match must have
+ * errors if and only if it is false. */
 #include <assert.h>
 
 #include "rego/builtin/builtin.h"

@@ -1,6 +1,5 @@
-/* Exposed metrics: two answers of one endpoint, of which the second begins
- * behind a byte 0x1f. No bytes may do harm, and what is handed over is
- * plausible. */
+/* Fuzzes the Prometheus scraper. The input is two consecutive responses of one
+ * endpoint, separated by the byte 0x1f. The emitted samples must be in range. */
 #include "owner.h"
 #include "rego/tool.h"
 #include "metrics/collect/internal.h"
@@ -21,7 +20,7 @@ static const char yaml[] =
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { owner_take, owner_count, NULL, NULL };
+	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
 	struct str text = str_from((const char *)data, size);
 	ptrdiff_t second = str_find(text, STR("\x1f"), 0);
 	struct arena *arena = arena_new();

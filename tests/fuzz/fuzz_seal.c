@@ -1,5 +1,5 @@
-/* Any bytes as each message of the agents' protocol: nobody without a key of the
- * cluster is greeted, welcomed, heard or answered. */
+/* Fuzzes every message type of the agents' secure session protocol. No input
+ * may be accepted without a key of the cluster. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,9 +8,10 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct fixed { /* made for this run */
+static struct fixture { /* credentials of a temporary cluster */
 	struct pki *member, *agent;
-	struct seal *here, *there; /* the agent's side, the member's */
+	struct seal *agent_side,
+	    *member_side; /* the agent's and the member's side of the session */
 	struct seal_tuning tuning;
 } f;
 
@@ -47,12 +48,12 @@ prepare(void)
 	f.agent = issue(dir, "agent/eu/n1");
 	MUST(file_remove_tree(dir, &diag) == OK);
 	f.tuning.streams[0] = seal_stream(secret, STR("eu"));
-	/* Known to whoever writes an input: its tag gets past the first door. */
+	/* Use a predictable stream tag, so that inputs can get past the tag check. */
 	memset(f.tuning.streams[0].tag, 't', SEAL_TAG_SIZE);
-	f.here = seal_new(f.agent, &hello);
-	MUST(seal_greeted(f.member, buf_str(&hello), &f.there, &diag) == OK);
-	seal_welcome(f.there, f.member, &f.tuning, &welcome);
-	MUST(seal_welcomed(f.here, f.agent, buf_str(&welcome), &f.tuning,
+	f.agent_side = seal_new(f.agent, &hello);
+	MUST(seal_greeted(f.member, buf_str(&hello), &f.member_side, &diag) == OK);
+	seal_welcome(f.member_side, f.member, &f.tuning, &welcome);
+	MUST(seal_welcomed(f.agent_side, f.agent, buf_str(&welcome), &f.tuning,
 		 &diag) == OK);
 	buf_fini(&hello);
 	buf_fini(&welcome);
@@ -70,15 +71,15 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	prepare();
 	assert(seal_greeted(f.member, bytes, &seal, &diag) != OK);
-	if (seal_kind_of(bytes) == SEAL_WELCOME) { /* the key costs time */
+	if (seal_kind_of(bytes) == SEAL_WELCOME) { /* Key generation is slow. */
 		seal = seal_new(f.agent, &hello);
 		assert(seal_welcomed(seal, f.agent, bytes, &tuning, &diag) !=
 		    OK);
 		seal_free(seal);
 	}
-	assert(seal_asked(f.there, bytes, &number, &plain, &diag) != OK);
-	assert(seal_answered(f.here, 1, bytes, &plain, &diag) != OK);
-	assert(seal_heard(f.here, &f.tuning, bytes, false, &plain, &diag) !=
+	assert(seal_asked(f.member_side, bytes, &number, &plain, &diag) != OK);
+	assert(seal_answered(f.agent_side, 1, bytes, &plain, &diag) != OK);
+	assert(seal_heard(f.agent_side, &f.tuning, bytes, false, &plain, &diag) !=
 	    OK);
 	assert(plain.len == 0 && f.tuning.number == 0);
 	if (seal_kind_of(bytes) == SEAL_REFUSAL)

@@ -1,5 +1,6 @@
-/* What --set says: whatever bytes come, there is a document that JSON can hold and that
- * stays as it is when all is said again, or a reason. Each line is one --set. */
+/* Fuzzes the --set option for OPA configuration, with one option per input
+ * line. The result must be an error message or a valid JSON object, and
+ * applying the options twice must not change it. */
 #include "cli/rego/opa_config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

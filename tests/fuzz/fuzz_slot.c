@@ -1,6 +1,6 @@
-/* Closed slots, of a disk or of another member: the payload is what the fuzzer
- * says, behind a header that fits it, so that more than the checksum is read.
- * What is taken can be read, written, and read back. */
+/* Fuzzes the reader for persisted metric blocks, which come from disk or from
+ * another member. The input gets a valid header and checksum, so that the
+ * payload parser is reached. An accepted block must round-trip. */
 #include <stdlib.h>
 
 #include "metrics/window/window.h"
@@ -8,9 +8,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
@@ -32,8 +32,8 @@ static void
 check(struct fleet *fleet, const struct slot_span *span)
 {
 	static struct signal_stats stats;
-	struct fleet *back = fleet_new();
-	struct buf again = { 0 };
+	struct fleet *restored = fleet_new();
+	struct buf encoded = { 0 };
 	struct slot_span same;
 	struct diag diag = { 0 };
 	size_t size;
@@ -42,15 +42,15 @@ check(struct fleet *fleet, const struct slot_span *span)
 	fleet_read(fleet, STR("eu/a/circuit/c"), 60,
 	    span->start_s + SIGNAL_TEN_S, &stats);
 	fleet_listen(fleet, span->start_s + SIGNAL_TEN_S);
-	IGNORE_RESULT(fleet_slot_write(fleet, span, false, &again));
-	must(slot_peek(buf_str(&again), &size, &same, &diag) == OK);
-	must(size == again.len && same.start_s == span->start_s);
-	must(fleet_slot_read(back, buf_str(&again), &diag) == OK);
-	buf_fini(&again);
-	fleet_free(back);
+	IGNORE_RESULT(fleet_slot_write(fleet, span, false, &encoded));
+	must(slot_peek(buf_str(&encoded), &size, &same, &diag) == OK);
+	must(size == encoded.len && same.start_s == span->start_s);
+	must(fleet_slot_read(restored, buf_str(&encoded), &diag) == OK);
+	buf_fini(&encoded);
+	fleet_free(restored);
 }
 
-/* What may be read may be read of one region, and again. */
+/* Checks that one region can be extracted from an accepted block and loaded again. */
 static void
 check_part(struct fleet *fleet, struct str record)
 {

@@ -1,30 +1,30 @@
-/* The spool of decision logs: a segment holds what the fuzzer says, as it is, and behind
- * an event that is good. Whatever the damage, good events before and after it are found,
- * and the spool comes to its end. */
+/* Fuzzes the decision log spool with the input as a corrupt segment. A valid
+ * event that is added afterwards must still be read, and the spool must drain
+ * completely. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "opa/decision_log/spool.h"
 
-enum { SPOOL_MAX = 64 << 20, TAKEN_AT_ONCE = 100 };
+enum { SPOOL_MAX = 64 << 20, BATCH_SIZE = 100 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
-/* All that the spool has, with the last event in `ret`. */
+/* Drains the spool and leaves the last batch in `ret`. */
 static void
 read_all(struct spool *spool, struct buf *ret)
 {
 	do {
 		buf_clear(ret);
-		if (spool_peek(spool, TAKEN_AT_ONCE, ret) == 0)
+		if (spool_peek(spool, BATCH_SIZE, ret) == 0)
 			break;
 		must(ret->len > 0);
 		spool_take(spool);
@@ -47,7 +47,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	read_all(spool, &event);
 	must(str_ends_with(buf_str(&event), STR("{\"last\":1}")));
 	must(spool_bytes(spool) == 0);
-	must(spool_peek(spool, TAKEN_AT_ONCE, &event) == 0);
+	must(spool_peek(spool, BATCH_SIZE, &event) == 0);
 	spool_close(spool);
 	must(file_remove_tree(dir, &diag) == OK);
 	buf_fini(&path);

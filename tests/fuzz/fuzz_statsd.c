@@ -1,5 +1,4 @@
-/* statsd packets: no bytes may do harm, and whatever a source hands over is
- * plausible. */
+/* Fuzzes the statsd packet parser. The emitted samples must be in range. */
 #include <stdlib.h>
 
 #include "rego/tool.h"
@@ -17,14 +16,14 @@ static const char yaml[] =
     "- {match: 'n', target: '${c}', signal: replicas}\n";
 
 static void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
 static bool
-take(void *arg, const struct source_take *t)
+check_sample(void *arg, const struct source_take *t)
 {
 	size_t i;
 
@@ -42,17 +41,17 @@ take(void *arg, const struct source_take *t)
 }
 
 static void
-count(void *arg, const char *source, enum source_fate fate, uint64_t n)
+check_count(void *arg, const char *source, enum source_fate result, uint64_t n)
 {
 	UNUSED(arg);
 	UNUSED(source);
-	must(fate < SOURCE_FATE__COUNT && n != 0);
+	must(result < SOURCE_FATE__COUNT && n != 0);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { take, count, NULL, NULL };
+	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
 	struct arena *arena = arena_new();
 	struct source_rules rules;
 	struct statsd *statsd;

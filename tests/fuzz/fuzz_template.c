@@ -1,5 +1,6 @@
-/* An object in JSON, a line feed, and a template: it is rendered or refused
- * within the budget, and a text without actions is rendered as it is. */
+/* Fuzzes strings.render_template. The input is a JSON object, a newline and a
+ * template. Rendering must stay within its budget, and a template without
+ * actions must render unchanged. */
 #include <assert.h>
 
 #include "rego/builtin/builtin.h"
@@ -20,7 +21,8 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 	return true;
 }
 
-/* Variables with letters that Go quotes in its own way are refused, as in OPA. */
+/* Returns false for variables with characters that Go quotes differently from
+ * JSON. The builtin rejects those, as in OPA. */
 static bool
 is_readable(struct arena *arena, struct value data)
 {

@@ -1,5 +1,5 @@
-/* Any bytes as a message of any channel: what is accepted is written again as
- * the same message. */
+/* Fuzzes the wire protocol decoder on every channel. An accepted message must
+ * round-trip. */
 #include <assert.h>
 
 #include "api/wire/wire.h"

@@ -1,5 +1,5 @@
-/* Certificates, requests for them and private keys in DER: whatever the bytes are,
- * they are read or refused within the budget. */
+/* Fuzzes the builtins that parse DER certificates, certificate requests and
+ * keys. They must finish within their budget. */
 #include <assert.h>
 
 #include "rego/builtin/builtin.h"

@@ -1,4 +1,4 @@
-/* Any bytes as YAML: what is accepted reads back from its JSON, equal. */
+/* Fuzzes the YAML parser. An accepted value must round-trip through JSON. */
 #include <assert.h>
 
 #include "rego/tool.h"
@@ -21,7 +21,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		assert(e == OK);
 		assert(value_eq(v, w));
 	}
-	/* Data may stand for far more than they are. */
+	/* Aliases can expand a small input to a very large document. */
 	IGNORE_RESULT(yaml_to_data(arena, str_from((const char *)data, size), &v,
 	    &diag));
 	buf_fini(&json);

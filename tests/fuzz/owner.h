@@ -1,4 +1,5 @@
-/* Who is told by sources that a fuzzer feeds: what he hears must be plausible. */
+/* Callbacks for the metric collector fuzzers. They abort if a collector emits a
+ * sample that is out of range. */
 #pragma once
 
 #include <math.h>
@@ -7,14 +8,14 @@
 #include "metrics/collect/collect.h"
 
 static inline void
-must(bool holds)
+must(bool condition)
 {
-	if (!holds)
+	if (!condition)
 		abort();
 }
 
 static inline bool
-owner_take(void *arg, const struct source_take *t)
+check_sample(void *arg, const struct source_take *t)
 {
 	size_t i;
 
@@ -32,9 +33,9 @@ owner_take(void *arg, const struct source_take *t)
 }
 
 static inline void
-owner_count(void *arg, const char *source, enum source_fate fate, uint64_t n)
+check_count(void *arg, const char *source, enum source_fate result, uint64_t n)
 {
 	UNUSED(arg);
 	UNUSED(source);
-	must(fate < SOURCE_FATE__COUNT && n != 0);
+	must(result < SOURCE_FATE__COUNT && n != 0);
 }

@@ -1,6 +1,6 @@
-/* main() for a fuzz harness built without libFuzzer: runs each file named on
- * the command line, and those of each folder, or else each file of the harness's
- * corpus in the tree. */
+/* The main() of a fuzz harness that is built without libFuzzer. Replays the
+ * files and directories on the command line, or by default the harness's
+ * corpus. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,9 +56,9 @@ replay_dir(const char *path)
 static void
 replay_path(const char *path)
 {
-	struct stat is;
+	struct stat info;
 
-	if (stat(path, &is) == 0 && S_ISDIR(is.st_mode))
+	if (stat(path, &info) == 0 && S_ISDIR(info.st_mode))
 		replay_dir(path);
 	else
 		replay_file(path);

@@ -1,18 +1,18 @@
-"""Recorded requests to OPA's REST API: how they are read, sent and compared.
+"""Loads, sends and normalizes the recorded requests to OPA's REST API.
 
-cases/NAME.json is a table of requests, sent in their order to one server:
+cases/NAME.json is a table of requests, which are sent in order to one server:
 
     {"args": "run --server policies", "files": {"policies/a.rego": ["package a", ...]},
      "requests": [{"ask": "POST /v1/data/a", "body": {"input": 1}}, ...]}
 
-A "body" that is a text is sent as it is; "gzip" packs it. `record` adds what opa
-answered, "status" and "answer". "any_text" says that messages are the parser's own, so
-that only the code counts. "regent" stands where we differ on purpose: {"why": ..., and
-"status" or "answer"}.
+A string "body" is sent unchanged, and "gzip" compresses it. The `record` script adds OPA's
+response as "status" and "answer". With "any_text" only the error code is compared, because
+the message is specific to the parser. "regent" marks an intended difference, with a reason
+("why") and the expected "status" or "answer".
 
-A table with "events" runs a server with decision_logs.console: they are what that has
-logged, in their order. Both log a query by its own text, so that those here are written as
-opa prints them.
+A table with "events" runs the server with decision_logs.console and lists the logged events
+in order. OPA and Regent each log a query in their own formatting, so the queries in such a
+table are written as OPA prints them.
 """
 import gzip
 import http.client
@@ -30,14 +30,14 @@ START_MAX_S = 60
 
 
 def tables():
-    """The names of the tables, and each."""
+    """Yields the name and the contents of each table."""
     for name in sorted(os.listdir(CASES)):
         with open(os.path.join(CASES, name), encoding="utf-8") as file:
             yield name, json.load(file)
 
 
 class Connection(http.client.HTTPConnection):
-    """To a Unix socket."""
+    """An HTTP connection over a Unix socket."""
 
     def __init__(self, path):
         super().__init__("localhost", timeout=START_MAX_S)
@@ -49,13 +49,13 @@ class Connection(http.client.HTTPConnection):
         self.sock.connect(self.path)
 
 
-def normal(value, loose=False):
-    """Without what differs between two servers or runs."""
+def normalize(value, loose=False):
+    """Masks the values that differ between servers or runs."""
     if isinstance(value, list):
-        return [normal(item, loose) for item in value]
+        return [normalize(item, loose) for item in value]
     if not isinstance(value, dict):
         return value
-    value = {key: normal(item, loose) for key, item in value.items()}
+    value = {key: normalize(item, loose) for key, item in value.items()}
     for key in ("metrics", "provenance"):
         if isinstance(value.get(key), dict):
             value[key] = f"({key})"
@@ -63,22 +63,22 @@ def normal(value, loose=False):
         value["decision_id"] = "(id)"
     if {"id", "version"} == set(value):
         value = {"id": "(id)", "version": "(version)"}
-    if "locals" in value:  # those with a '$' are the compiler's own
+    if "locals" in value:  # names with '$' are generated
         value["locals"] = sorted(
             (one for one in value["locals"]
              if not one["key"]["value"].startswith("$")),
             key=lambda one: one["key"]["value"])
     if loose and "code" in value and "message" in value:
         value["message"] = "(text)"
-    if isinstance(value.get("errors"), list):  # of one place, in any order
+    if isinstance(value.get("errors"), list):  # order is unspecified
         value["errors"].sort(key=json.dumps)
-    if "ast" in value:  # opa tells how it was compiled
+    if "ast" in value:  # OPA returns its compiled AST
         value["ast"] = "(tree)"
     return value
 
 
-def in_order(answer):
-    """Policies are listed in any order."""
+def sort_policies(answer):
+    """Sorts a list of policies, whose order is unspecified."""
     result = answer.get("result") if isinstance(answer, dict) else None
     if isinstance(result, list) and result and \
             all(isinstance(item, dict) and "raw" in item for item in result):
@@ -86,8 +86,8 @@ def in_order(answer):
     return answer
 
 
-def ask(path, request):
-    """{"status", "answer"} to one request."""
+def send(path, request):
+    """Sends one request and returns {"status", "answer"}."""
     method, target = request["ask"].split(" ", 1)
     body, headers = request.get("body"), dict(request.get("headers", {}))
     if body is not None and not isinstance(body, str):
@@ -99,25 +99,25 @@ def ask(path, request):
     connection.request(method, target, body, headers)
     try:
         response = connection.getresponse()
-    except http.client.RemoteDisconnected:  # opa panicked
+    except http.client.RemoteDisconnected:  # OPA panicked
         return {"status": 0, "answer": ""}
     text = response.read()
     if response.getheader("Content-Encoding") == "gzip":
         text = gzip.decompress(text)
     connection.close()
     try:
-        answer = in_order(normal(json.loads(text), request.get("any_text")))
+        answer = sort_policies(normalize(json.loads(text), request.get("any_text")))
     except ValueError:
         answer = text.decode("utf-8", "replace")
         if answer.lstrip().startswith("<"):
             answer = "(page)"
-    if request.get("allow"):  # opa names HEAD, too, and refuses it
+    if request.get("allow"):  # OPA lists HEAD but rejects it
         answer = sorted(set(response.getheader("Allow").split(", ")) - {"HEAD"})
     return {"status": response.status, "answer": answer}
 
 
 def serve(program, table, folder):
-    """Starts it in the folder; the process, and the socket."""
+    """Starts the server in `folder`. Returns the process and its socket path."""
     for name, text in table["files"].items():
         path = os.path.join(folder, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
@@ -132,17 +132,17 @@ def serve(program, table, folder):
     end = time.monotonic() + START_MAX_S
     while time.monotonic() < end and process.poll() is None:
         try:
-            ask(path, {"ask": "GET /health"})
+            send(path, {"ask": "GET /health"})
             return process, path
         except OSError:
             time.sleep(0.02)
     process.kill()
     with open(f"{folder}/log", encoding="utf-8", errors="replace") as log:
-        raise AssertionError(f"{program} does not serve: {log.read()}")
+        raise AssertionError(f"{program} did not start: {log.read()}")
 
 
 def error_text(error):
-    """As opa prints it on a console, where our events have what collectors get."""
+    """Formats a structured error like OPA's console log. Regent logs the structured form."""
     if isinstance(error, str):
         return error
     if isinstance(error, list):
@@ -155,7 +155,7 @@ def error_text(error):
 
 
 def events(path):
-    """Of the decision log, without what differs between two servers or runs."""
+    """Returns the normalized decision log events in a log file."""
     with open(path, encoding="utf-8", errors="replace") as log:
         found = [json.loads(line) for line in log
                  if line.startswith("{") and '"Decision Log"' in line]
@@ -165,15 +165,15 @@ def events(path):
         event.pop("req_id", None)  # of opa's log of requests
         if "error" in event:
             event["error"] = error_text(event["error"])
-    return [normal(event) for event in found]
+    return [normalize(event) for event in found]
 
 
-def answers(program, table, logged=None):
-    """To all requests of the table. The list `logged` gets the events."""
+def run_table(program, table, logged=None):
+    """Returns the responses to all requests of the table. Appends the events to `logged`."""
     with tempfile.TemporaryDirectory() as folder:
         process, path = serve(program, table, folder)
         try:
-            return [ask(path, request) for request in table["requests"]]
+            return [send(path, request) for request in table["requests"]]
         finally:
             process.terminate()
             process.wait()

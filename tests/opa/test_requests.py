@@ -1,5 +1,6 @@
-"""regent run --server answers as opa does: as it was recorded, and beside the real one
-where there is one (OPA names it, or PATH has it)."""
+"""Compares the responses of `regent run --server` with OPA's: with the recordings, and with a
+live OPA if $OPA or PATH provides one.
+"""
 import json
 import os
 import shutil
@@ -7,7 +8,7 @@ import time
 
 import pytest
 
-from lines import START_MAX_S, Connection, answers, ask, serve, tables
+from lines import START_MAX_S, Connection, run_table, send, serve, tables
 
 REGENT = os.path.join(os.environ["builddir"], "regent")
 OPA = os.environ.get("OPA") or shutil.which("opa")
@@ -15,60 +16,60 @@ TABLES = list(tables())
 
 
 def differences(table, ours, theirs):
-    """A line for each request that is answered in another way."""
+    """Yields a description of each response that differs."""
     for request, our, their in zip(table["requests"], ours, theirs):
-        kept = request.get("regent", {})
-        due = {key: kept.get(key, their[key]) for key in ("status", "answer")}
-        if our != due:
+        override = request.get("regent", {})
+        expected = {key: override.get(key, their[key]) for key in ("status", "answer")}
+        if our != expected:
             yield f"{request['ask']} {request.get('body', '')}\n" \
-                  f"\tours {our}\n\tdue  {due}"
+                  f"\tgot      {our}\n\texpected {expected}"
 
 
 @pytest.mark.parametrize("name, table", TABLES, ids=[n for n, _ in TABLES])
-def test_as_recorded(name, table):
-    assert not "\n".join(differences(table, answers(REGENT, table),
+def test_responses_match_recording(name, table):
+    assert not "\n".join(differences(table, run_table(REGENT, table),
                                      table["requests"]))
 
 
-@pytest.mark.skipif(OPA is None, reason="no opa here, see tests/opa/lines.py")
+@pytest.mark.skipif(OPA is None, reason="opa is not installed; set OPA to its path")
 @pytest.mark.parametrize("name, table", TABLES, ids=[n for n, _ in TABLES])
-def test_beside_opa(name, table):
-    assert not "\n".join(differences(table, answers(REGENT, table),
-                                     answers(OPA, table)))
+def test_responses_match_live_opa(name, table):
+    assert not "\n".join(differences(table, run_table(REGENT, table),
+                                     run_table(OPA, table)))
 
 
 LOGGING = [(name, table) for name, table in TABLES if "events" in table]
 
 
-def check_events(table, due):
+def check_events(table, expected):
     ours = []
-    answers(REGENT, table, ours)
-    for our, their in zip(ours, due):
+    run_table(REGENT, table, ours)
+    for our, their in zip(ours, expected):
         assert our == their
-    assert len(ours) == len(due)
+    assert len(ours) == len(expected)
 
 
 @pytest.mark.parametrize("name, table", LOGGING, ids=[n for n, _ in LOGGING])
-def test_events_as_recorded(name, table):
+def test_decision_log_matches_recording(name, table):
     check_events(table, table["events"])
 
 
-@pytest.mark.skipif(OPA is None, reason="no opa here, see tests/opa/lines.py")
+@pytest.mark.skipif(OPA is None, reason="opa is not installed; set OPA to its path")
 @pytest.mark.parametrize("name, table", LOGGING, ids=[n for n, _ in LOGGING])
-def test_events_beside_opa(name, table):
+def test_decision_log_matches_live_opa(name, table):
     theirs = []
-    answers(OPA, table, theirs)
+    run_table(OPA, table, theirs)
     check_events(table, theirs)
 
 
-def test_instruments_count_what_was_done(tmp_path):
+def test_instrument_reports_operation_metrics(tmp_path):
     table = {"args": "run --server a.rego", "files": {"a.rego": [
         "package a", "p if { q; q; count(input.b) }", "q if upper(input.a)"]}}
     process, path = serve(REGENT, table, str(tmp_path))
     try:
-        link = Connection(path)
-        link.request("POST", "/v1/data/a/p?instrument", '{"input": {"a": "", "b": []}}')
-        metrics = json.load(link.getresponse())["metrics"]
+        connection = Connection(path)
+        connection.request("POST", "/v1/data/a/p?instrument", '{"input": {"a": "", "b": []}}')
+        metrics = json.load(connection.getresponse())["metrics"]
     finally:
         process.kill()
         process.wait()
@@ -82,15 +83,15 @@ def test_instruments_count_what_was_done(tmp_path):
             <= metrics["timer_rego_query_eval_ns"]
 
 
-def until_it_says(path, due):
-    """Asks for data.a.x again and again."""
+def wait_for_value(path, expected):
+    """Polls data.a.x until it has the expected value."""
     end = time.monotonic() + START_MAX_S
-    while ask(path, {"ask": "GET /v1/data/a/x"})["answer"] != due:
-        assert time.monotonic() < end, f"it never was {due}"
+    while send(path, {"ask": "GET /v1/data/a/x"})["answer"] != expected:
+        assert time.monotonic() < end, f"timed out waiting for {expected}"
         time.sleep(0.05)
 
 
-def test_files_that_change_are_read_again(tmp_path):
+def test_watch_reloads_changed_files(tmp_path):
     def put(name, value):
         os.makedirs(tmp_path / "p" / name, exist_ok=True)
         (tmp_path / "p" / name / "a.rego").write_text(f"package a\n\n{value}\n")
@@ -98,13 +99,13 @@ def test_files_that_change_are_read_again(tmp_path):
     process, path = serve(REGENT, table, str(tmp_path))
     try:
         put("new", "x := 1")
-        until_it_says(path, {"result": 1})
+        wait_for_value(path, {"result": 1})
         put("new", "x := ")
         while "cannot reload files" not in (tmp_path / "log").read_text():
             time.sleep(0.05)
-        until_it_says(path, {"result": 1})  # what there was stays
+        wait_for_value(path, {"result": 1})  # the previous policy stays active
         put("new", "x := 2")
-        until_it_says(path, {"result": 2})
+        wait_for_value(path, {"result": 2})
     finally:
         process.terminate()
         assert process.wait() == 0

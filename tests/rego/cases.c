@@ -1,24 +1,27 @@
-/* Runs OPA's conformance cases with our engine.
+/* Runs OPA's conformance test cases against Regent's engine.
  *
- *	cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] DIR...
+ *     cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] DIR...
  *
- * With --ways every case is run ten ways, which must agree: as byte code, with the
- * non-determinism cache; by the plain evaluator, at another time and with other random
- * numbers but for those of the first (the same to the byte); likewise as two of a batch;
- * with only the parts of the input that the query reads; instrumented, as for --explain,
- * profiles and coverage; as with --not-keyword; with its modules as `regent fmt` writes
- * them; as `regent build -O 1` and `-O 2` do, which evaluate what depends on the data only;
- * and by what partial evaluation leaves of its query (rest.h).
+ * DIR contains the directories v0 and v1, is one of them, or is a case
+ * directory below them. The nearest v0 or v1 in the path selects the Rego
+ * version. Without --all, directories that folders.def does not list are
+ * skipped.
  *
- * DIR holds the folders v0 and v1, or is one of them, or is one case folder
- * below them; the nearest component v0 or v1 of its path says the version of
- * the language. A folder that folders.def does not list is skipped unless
- * --all is given. The last line is "N passed, M failed, K skipped"; the exit
- * status is 1 if a case failed and 2 for wrong arguments or unreadable cases.
+ * With --ways, every case runs in these variants, which must all agree:
+ * - bytecode, recording the results of nondeterministic builtins
+ * - the IR interpreter, with another time and seed but those recorded results
+ * - twice in one batch, with precomputed rules, and with a projected input
+ * - traced, as for --explain, profiling and coverage
+ * - with --not-keyword
+ * - after `regent fmt`, `regent build -O 1` and `regent build -O 2`
+ * - through the residual of partial evaluation (tests/rego/rest.h)
  *
- * A case with want_errors is one of OPA's compile cases: it says what the
- * compiler finds. Any other compares as OPA's own runner does: results as a set of bindings after
- * conversion to JSON, an error's text as a substring. */
+ * A case with want_errors is a compiler test. Other cases are compared as in
+ * OPA's runner: results as a set of bindings converted to JSON, and error
+ * messages by substring.
+ *
+ * The last line of output is "N passed, M failed, K skipped". The exit status
+ * is 1 if a case failed, and 2 for invalid arguments or unreadable cases. */
 #include <dirent.h>
 #include <getopt.h>
 #include <limits.h>
@@ -34,9 +37,9 @@
 
 enum {
 	CASE_FILE_MAX = 16 << 20, /* bytes */
-	MODULES_MAX = 64, /* of one case */
-	SHOWN_MAX = 10, /* failures shown with want and got */
-	FUEL_MAX = 50 * 1000 * 1000, /* of one case */
+	MODULES_MAX = 64, /* per case */
+	SHOWN_MAX = 10, /* failures that are shown in detail */
+	FUEL_MAX = 50 * 1000 * 1000, /* per case */
 };
 
 static const char *const listed[] = {
@@ -46,21 +49,21 @@ static const char *const listed[] = {
 };
 
 struct options {
-	const char *folder; /* run only this one, or NULL */
-	bool all, list_failed, not_keyword, ways;
+	const char *folder; /* run only this directory, or NULL for all */
+	bool all, list_failed, not_keyword, all_variants;
 };
 
-enum way {
-	WAY_USUAL,
-	WAY_TRACED,
-	WAY_NOT_KEYWORD,
-	WAY_FORMATTED,
-	WAY_OPTIMIZED,
-	WAY_INLINED,
-	WAY_PARTIAL,
+enum variant {
+	VARIANT_DEFAULT,
+	VARIANT_TRACED,
+	VARIANT_NOT_KEYWORD,
+	VARIANT_FORMATTED,
+	VARIANT_OPTIMIZED,
+	VARIANT_INLINED,
+	VARIANT_PARTIAL,
 };
-static const char *const way_names[] = { "as it is", "instrumented",
-	"read with the keyword not", "formatted", "optimized", "inlined",
+static const char *const variant_names[] = { "unmodified", "instrumented",
+	"parsed with the not keyword", "formatted", "optimized", "inlined",
 	"partially evaluated" };
 
 struct tally {
@@ -72,27 +75,27 @@ struct run {
 	struct tally total;
 	unsigned shown;
 	bool broken; /* a file could not be read */
-	struct buf failures; /* what to print behind the table */
-	struct rego_host host; /* asks this machine's resolver */
+	struct buf failures; /* printed after the table */
+	struct rego_host host; /* provides DNS lookups */
 };
 
-/* One case and the room it is run in. */
-struct trial {
+/* The state of one running case. */
+struct case_run {
 	struct run *run;
 	struct arena *arena;
 	enum rego_version version;
 	struct value spec; /* the case's object */
-	enum way way;
-	const struct rego_source *sources; /* as they were compiled */
+	enum variant variant;
+	const struct rego_source *sources; /* as compiled */
 	size_t n_sources;
-	struct rego_errors errors; /* of compiling or evaluating */
-	struct buf why; /* why it failed */
+	struct rego_errors errors; /* from compilation or evaluation */
+	struct buf failure; /* description of the failure */
 };
 
-/* -- a case's fields -------------------------------------------------------- */
+/* -- case fields -- */
 
 static struct value
-field(const struct trial *t, const char *name)
+field(const struct case_run *t, const char *name)
 {
 	const struct value *v = value_object_get_c(t->spec, name);
 
@@ -100,13 +103,13 @@ field(const struct trial *t, const char *name)
 }
 
 static bool
-flag(const struct trial *t, const char *name)
+flag(const struct case_run *t, const char *name)
 {
 	return field(t, name).tag == VALUE_TRUE;
 }
 
 static struct str
-text(const struct trial *t, const char *name)
+text(const struct case_run *t, const char *name)
 {
 	struct value v = field(t, name);
 
@@ -114,11 +117,11 @@ text(const struct trial *t, const char *name)
 }
 
 static struct rego_options
-options_of(const struct trial *t)
+compile_options(const struct case_run *t)
 {
-	return (struct rego_options){ .trace = t->way == WAY_TRACED,
+	return (struct rego_options){ .trace = t->variant == VARIANT_TRACED,
 		.not_keyword = t->run->options.not_keyword ||
-		    t->way == WAY_NOT_KEYWORD };
+		    t->variant == VARIANT_NOT_KEYWORD };
 }
 
 /* -- comparing -------------------------------------------------------------- */
@@ -129,7 +132,7 @@ compare_values(const void *a, const void *b)
 	return value_cmp(*(const struct value *)a, *(const struct value *)b);
 }
 
-/* The array sorted, where the case says that the order does not matter. */
+/* Returns a sorted copy of an array, for cases in which order does not matter. */
 static struct value
 sorted(struct arena *arena, struct value v)
 {
@@ -142,9 +145,9 @@ sorted(struct arena *arena, struct value v)
 	return value_array(items, v.len);
 }
 
-/* One solution's bindings as the case has them. */
+/* Converts one solution's bindings to the form that cases use. */
 static struct value
-bindings_of(const struct trial *t, struct value bindings)
+normalize_bindings(const struct case_run *t, struct value bindings)
 {
 	struct value_pair *pairs = arena_array(t->arena, bindings.len,
 	    sizeof(*pairs));
@@ -164,18 +167,18 @@ bindings_of(const struct trial *t, struct value bindings)
 }
 
 static struct value
-solutions(const struct trial *t, const struct rego_results *results)
+solutions(const struct case_run *t, const struct rego_results *results)
 {
 	struct value *items = arena_array(t->arena, results->n, sizeof(*items));
 	size_t i;
 
 	for (i = 0; i < results->n; i++)
-		items[i] = bindings_of(t, results->list[i].bindings);
+		items[i] = normalize_bindings(t, results->list[i].bindings);
 	return value_set_from(items, results->n);
 }
 
 static bool
-check_results(struct trial *t, const struct rego_results *results)
+check_results(struct case_run *t, const struct rego_results *results)
 {
 	struct value want = field(t, "want_result"), got, set;
 	struct value *items;
@@ -184,7 +187,7 @@ check_results(struct trial *t, const struct rego_results *results)
 		if (value_is_bool(field(t, "want_defined")) &&
 		    flag(t, "want_defined") == (results->n > 0))
 			return true;
-		buf_add_c(&t->why, "  want an error\n  got  a result\n");
+		buf_add_c(&t->failure, "  want an error\n  got  a result\n");
 		return false;
 	}
 	items = arena_memdup(t->arena, want.items, want.len * sizeof(*items));
@@ -192,17 +195,17 @@ check_results(struct trial *t, const struct rego_results *results)
 	got = solutions(t, results);
 	if (value_eq(set, got))
 		return true;
-	buf_add_c(&t->why, "  want ");
-	value_to_rego(set, &t->why);
-	buf_add_c(&t->why, "\n  got  ");
-	value_to_rego(got, &t->why);
-	buf_add_byte(&t->why, '\n');
+	buf_add_c(&t->failure, "  want ");
+	value_to_rego(set, &t->failure);
+	buf_add_c(&t->failure, "\n  got  ");
+	value_to_rego(got, &t->failure);
+	buf_add_byte(&t->failure, '\n');
 	return false;
 }
 
-/* Is the error that came the one that the case wants? */
+/* Returns true if the error is the one that the case expects. */
 static bool
-check_error(struct trial *t)
+check_error(struct case_run *t)
 {
 	struct str want = text(t, "want_error");
 	struct str code = text(t, "want_error_code");
@@ -215,7 +218,7 @@ check_error(struct trial *t)
 	    (code.len == 0 || str_eq_c(code,
 	    rego_code_text(t->errors.list.items[0].code)));
 	if (!ok)
-		buf_printf(&t->why, "  want " STR_FMT " " STR_FMT "%s\n"
+		buf_printf(&t->failure, "  want " STR_FMT " " STR_FMT "%s\n"
 		    "  got  " STR_FMT "\n", STR_ARG(code), STR_ARG(want),
 		    want.len + code.len == 0 ? "no error" : "",
 		    STR_ARG(buf_str(&got)));
@@ -226,7 +229,7 @@ check_error(struct trial *t)
 /* -- running ---------------------------------------------------------------- */
 
 static enum err
-read_input(struct trial *t, struct value *ret)
+read_input(struct case_run *t, struct value *ret)
 {
 	struct str term = text(t, "input_term");
 
@@ -236,9 +239,9 @@ read_input(struct trial *t, struct value *ret)
 	return rego_parse_value(t->arena, term, ret, &t->errors);
 }
 
-/* All that an evaluation has to say. */
+/* Appends an evaluation's complete results or errors. */
 static void
-show_answer(enum err e, const struct rego_results *results,
+format_outcome(enum err e, const struct rego_results *results,
     const struct rego_errors *errors, struct buf *out)
 {
 	if (e != OK)
@@ -251,10 +254,10 @@ show_answer(enum err e, const struct rego_results *results,
 	}
 }
 
-/* Another evaluation says the same as the first. */
+/* Evaluates again and returns true if the output equals `first`. */
 static bool
-repeats(struct trial *t, const struct rego_query *query,
-    const struct rego_eval *eval, const char *who, struct str first)
+check_repeat(struct case_run *t, const struct rego_query *query,
+    const struct rego_eval *eval, const char *mode, struct str first)
 {
 	struct rego_errors errors = { .arena = t->arena };
 	struct arena *arena = arena_new();
@@ -264,19 +267,22 @@ repeats(struct trial *t, const struct rego_query *query,
 	bool ok;
 
 	e = rego_eval(query, eval, arena, &results, &errors);
-	show_answer(e, &results, &errors, &again);
+	format_outcome(e, &results, &errors, &again);
 	ok = str_eq(first, buf_str(&again));
 	if (!ok)
-		buf_printf(&t->why, "  %s says " STR_FMT ", was " STR_FMT "\n",
-		    who, STR_ARG(buf_str(&again)), STR_ARG(first));
+		buf_printf(&t->failure,
+		    "  %s returns " STR_FMT ", expected " STR_FMT "\n", mode,
+		    STR_ARG(buf_str(&again)), STR_ARG(first));
 	buf_fini(&again);
 	arena_free(arena);
 	return ok;
 }
 
-/* Leaves of it what the query needs. MessagePack has all that a value may be. */
+/* Projects the input to the parts that the query reads. Uses MessagePack, which
+ * can represent every value. */
 static void
-input_read(struct trial *t, const struct rego_query *query, struct rego_eval *eval)
+project_input(struct case_run *t, const struct rego_query *query,
+    struct rego_eval *eval)
 {
 	struct value *slots = arena_zalloc(t->arena,
 	    rego_query_n_slots(query) * sizeof(*slots));
@@ -291,13 +297,14 @@ input_read(struct trial *t, const struct rego_query *query, struct rego_eval *ev
 	buf_fini(&packed);
 }
 
-/* Others take from the first what is not determined by anything else. */
+/* Checks the other evaluation modes, which replay the nondeterministic results
+ * of the first evaluation. */
 static bool
-repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
+check_all_modes(struct case_run *t, const struct rego_policy *policy,
     const struct rego_query *query, struct rego_eval eval, struct value nondet,
     struct str first)
 {
-	struct rego_steady *steady;
+	struct rego_steady *precomputed;
 	bool ok;
 
 	eval.now_ns += 86400 * INT64_C(1000000000) + 1;
@@ -305,19 +312,26 @@ repeats_in_all_ways(struct trial *t, const struct rego_policy *policy,
 	eval.nondet = nondet;
 	eval.nondet_used = NULL;
 	eval.plain = true;
-	ok = repeats(t, query, &eval, "the plain evaluator", first);
+	ok = check_repeat(t, query, &eval, "the IR interpreter", first);
 	eval.plain = false;
 	eval.batch = rego_batch_new(policy);
-	ok = ok && repeats(t, query, &eval, "the first of a batch", first) &&
-	    repeats(t, query, &eval, "the second of a batch", first);
+	ok = ok &&
+	    check_repeat(t, query, &eval, "the first evaluation of a batch",
+		first) &&
+	    check_repeat(t, query, &eval, "the second evaluation of a batch",
+		first);
 	rego_batch_free(eval.batch);
 	eval.batch = NULL;
-	eval.steady = steady = rego_steady_new(policy, eval.data);
-	ok = ok && repeats(t, query, &eval, "one that knows what is steady", first);
-	rego_steady_free(steady);
+	eval.steady = precomputed = rego_steady_new(policy, eval.data);
+	ok = ok &&
+	    check_repeat(t, query, &eval, "evaluation with precomputed rules",
+		first);
+	rego_steady_free(precomputed);
 	eval.steady = NULL;
-	input_read(t, query, &eval);
-	return ok && repeats(t, query, &eval, "a part of the input", first);
+	project_input(t, query, &eval);
+	return ok &&
+	    check_repeat(t, query, &eval, "evaluation with a projected input",
+		first);
 }
 
 static void
@@ -328,7 +342,7 @@ count_event(void *ctx, const struct trace_event *event)
 }
 
 static bool
-evaluate(struct trial *t, const struct rego_policy *policy,
+evaluate(struct case_run *t, const struct rego_policy *policy,
     const struct rego_query *query)
 {
 	size_t n_events = 0;
@@ -341,47 +355,49 @@ evaluate(struct trial *t, const struct rego_policy *policy,
 		.strict_errors = flag(t, "strict_error"),
 		.limits = { .fuel = FUEL_MAX },
 		.host = &t->run->host,
-		.nondet_used = t->run->options.ways ? &nondet : NULL,
-		.trace = t->way == WAY_TRACED ? &trace : NULL,
+		.nondet_used = t->run->options.all_variants ? &nondet : NULL,
+		.trace = t->variant == VARIANT_TRACED ? &trace : NULL,
 	};
 	struct rego_results results = { 0 };
 	struct arena *eval_arena = arena_new();
-	struct buf answer = { 0 };
+	struct buf outcome = { 0 };
 	enum err e = read_input(t, &eval.input);
 	bool ok;
 
 	if (e == OK)
 		e = rego_eval(query, &eval, eval_arena, &results, &t->errors);
-	show_answer(e, &results, &t->errors, &answer);
+	format_outcome(e, &results, &t->errors, &outcome);
 	ok = e != OK ? check_error(t) : check_results(t, &results);
 	if (ok && e == OK && eval.trace != NULL && n_events == 0) {
-		buf_add_c(&t->why, "  nothing was traced\n");
+		buf_add_c(&t->failure, "  nothing was traced\n");
 		ok = false;
 	}
-	if (ok && t->run->options.ways && eval.trace == NULL)
-		ok = repeats_in_all_ways(t, policy, query, eval, nondet,
-		    buf_str(&answer));
-	buf_fini(&answer);
+	if (ok && t->run->options.all_variants && eval.trace == NULL)
+		ok = check_all_modes(t, policy, query, eval, nondet,
+		    buf_str(&outcome));
+	buf_fini(&outcome);
 	arena_free(eval_arena);
 	return ok;
 }
 
 static bool
-evaluate_in_parts(struct trial *t, struct rego_policy *policy)
+evaluate_partially(struct case_run *t, struct rego_policy *policy)
 {
-	struct rest_trial rest = { t->arena, t->sources, t->n_sources, options_of(t),
-		.eval = { .data = field(t, "data"), .now_ns = clock_wall_ns(),
-			.limits = { .fuel = FUEL_MAX } },
-		.why = &t->why };
+	struct residual_check check = { t->arena, t->sources, t->n_sources,
+		compile_options(t),
+		.eval = { .data = field(t, "data"),
+		    .now_ns = clock_wall_ns(),
+		    .limits = { .fuel = FUEL_MAX } },
+		.failure = &t->failure };
 
-	return read_input(t, &rest.eval.input) != OK ||
-	    rest_agrees(&rest, policy, text(t, "query"));
+	return read_input(t, &check.eval.input) != OK ||
+	    residual_agrees(&check, policy, text(t, "query"));
 }
 
-/* The source as `regent fmt` writes it, where it can be read. A text that would
- * mean something else is refused, and then the case fails. */
+/* Formats the source like `regent fmt`, unless it does not parse. Fails if the
+ * formatter detects that it would change the meaning. */
 static MUST_CHECK enum err
-format(struct trial *t, struct rego_source *source)
+format(struct case_run *t, struct rego_source *source)
 {
 	const struct format_options options = { .oldest = source->version,
 		.newest = source->version };
@@ -395,23 +411,23 @@ format(struct trial *t, struct rego_source *source)
 		    text.len), text.len);
 	else if (e == ERR_INVAL &&
 	    vec_last(&errors.list).code == REGO_FORMAT)
-		rego_errors_format(&errors, &t->why);
+		rego_errors_format(&errors, &t->failure);
 	else
 		e = OK;
 	buf_fini(&text);
 	return e;
 }
 
-/* As a bundle's whose entry points are all that there is; a text that the
- * formatter then refuses fails the case. */
+/* Optimizes the sources with every document as an entrypoint, and formats the
+ * result. */
 static MUST_CHECK enum err
-optimize(struct trial *t, struct rego_source *sources, size_t n,
+optimize(struct case_run *t, struct rego_source *sources, size_t n,
     const struct rego_options *options)
 {
 	static const char *const all = "";
 	const struct value root = value_string_c("");
-	const struct tool_optimize how = { .options = options,
-		.level = t->way == WAY_INLINED ? 2 : 1,
+	const struct tool_optimize optimize_options = { .options = options,
+		.level = t->variant == VARIANT_INLINED ? 2 : 1,
 		.data = field(t, "data"),
 		.roots = value_array(&root, 1),
 		.entries = &all,
@@ -419,16 +435,17 @@ optimize(struct trial *t, struct rego_source *sources, size_t n,
 	struct diag diag = { 0 };
 	enum err e;
 
-	e = tool_optimize(t->arena, sources, n, &how, &t->errors, &diag);
+	e = tool_optimize(t->arena, sources, n, &optimize_options, &t->errors,
+	    &diag);
 	for (size_t i = 0; i < n && e == OK; i++)
 		e = format(t, &sources[i]);
 	return e;
 }
 
 static enum err
-compile(struct trial *t, struct rego_policy **ret)
+compile(struct case_run *t, struct rego_policy **ret)
 {
-	struct rego_options options = options_of(t);
+	struct rego_options options = compile_options(t);
 	struct rego_source sources[MODULES_MAX] = { 0 };
 	struct value modules = field(t, "modules");
 	size_t n = modules.tag == VALUE_ARRAY ? modules.len : 0, i;
@@ -442,19 +459,21 @@ compile(struct trial *t, struct rego_policy **ret)
 		    value_str(modules.items[i]) : STR("");
 		sources[i].version = str_eq(text(t, "rego_version"),
 		    STR("v0")) ? REGO_V0 : t->version;
-		if (t->way == WAY_FORMATTED && format(t, &sources[i]) != OK)
+		if (t->variant == VARIANT_FORMATTED && format(t, &sources[i]) != OK)
 			return ERR_INVAL;
 	}
-	/* What is evaluated before ends no evaluation. */
-	if ((t->way == WAY_OPTIMIZED || t->way == WAY_INLINED) && n > 0 &&
-	    !flag(t, "strict_error") && optimize(t, sources, n, &options) != OK)
+	/* Skip strict cases, because constant folding drops builtin errors. */
+	if ((t->variant == VARIANT_OPTIMIZED ||
+		t->variant == VARIANT_INLINED) &&
+	    n > 0 && !flag(t, "strict_error") &&
+	    optimize(t, sources, n, &options) != OK)
 		return ERR_INVAL;
 	t->sources = arena_memdup(t->arena, sources, n * sizeof(*sources));
 	t->n_sources = n;
 	return rego_compile(sources, n, &options, ret, &t->errors);
 }
 
-/* -- cases of errors that the compiler finds -------------------------------- */
+/* -- compile error cases -- */
 
 static int64_t
 number(struct value of, const char *name)
@@ -477,9 +496,10 @@ is_wanted(const struct rego_error *error, struct value want)
 	    str_eq_c(value_str(*message), error->text);
 }
 
-/* Every wanted error is there, and where that is said no other. */
+/* Returns true if every expected error occurred and, in an exhaustive case, no
+ * other. */
 static bool
-check_errors(struct trial *t, struct value wanted)
+check_errors(struct case_run *t, struct value wanted)
 {
 	for (uint32_t i = 0; i < wanted.len; i++) {
 		bool found = false;
@@ -489,11 +509,11 @@ check_errors(struct trial *t, struct value wanted)
 			    wanted.items[i]);
 		if (!found ||
 		    (flag(t, "exhaustive") && t->errors.list.n != wanted.len)) {
-			buf_add_c(&t->why, "  want ");
-			value_to_json(wanted, JSON_COMPACT, &t->why);
-			buf_add_c(&t->why, "\n  got  ");
-			rego_errors_format(&t->errors, &t->why);
-			buf_add_byte(&t->why, '\n');
+			buf_add_c(&t->failure, "  want ");
+			value_to_json(wanted, JSON_COMPACT, &t->failure);
+			buf_add_c(&t->failure, "\n  got  ");
+			rego_errors_format(&t->errors, &t->failure);
+			buf_add_byte(&t->failure, '\n');
 			return false;
 		}
 	}
@@ -501,9 +521,9 @@ check_errors(struct trial *t, struct value wanted)
 }
 
 static bool
-run_way(struct trial *t)
+run_variant(struct case_run *t)
 {
-	struct rego_options options = options_of(t);
+	struct rego_options options = compile_options(t);
 	struct rego_policy *policy = NULL;
 	struct rego_query *query = NULL;
 	struct value wanted = field(t, "want_errors");
@@ -518,8 +538,8 @@ run_way(struct trial *t)
 	    rego_prepare(policy, text(t, "query"), &options, &query,
 	    &t->errors) != OK)
 		ok = check_error(t);
-	else if (t->way == WAY_PARTIAL)
-		ok = evaluate_in_parts(t, policy);
+	else if (t->variant == VARIANT_PARTIAL)
+		ok = evaluate_partially(t, policy);
 	else
 		ok = evaluate(t, policy, query);
 	rego_query_free(query);
@@ -528,17 +548,18 @@ run_way(struct trial *t)
 }
 
 static bool
-run_case(struct trial *t)
+run_case(struct case_run *t)
 {
-	size_t n = t->run->options.ways ? ARRAY_LEN(way_names) : 1;
+	size_t n = t->run->options.all_variants ? ARRAY_LEN(variant_names) : 1;
 
 	for (size_t i = 0; i < n; i++) {
-		t->way = (enum way)i;
+		t->variant = (enum variant)i;
 		t->errors = (struct rego_errors){ .arena = t->arena };
-		if (run_way(t))
+		if (run_variant(t))
 			continue;
 		if (i > 0)
-			buf_printf(&t->why, "  when it is %s\n", way_names[i]);
+			buf_printf(&t->failure, "  when it is %s\n",
+			    variant_names[i]);
 		return false;
 	}
 	return true;
@@ -558,7 +579,7 @@ is_listed(const char *folder)
 }
 
 static void
-note_failure(struct run *run, const char *where, const struct trial *t)
+record_failure(struct run *run, const char *where, const struct case_run *t)
 {
 	struct str note = text(t, "note");
 
@@ -569,14 +590,14 @@ note_failure(struct run *run, const char *where, const struct trial *t)
 	}
 	if (run->shown++ < SHOWN_MAX)
 		buf_printf(&run->failures, "%s: " STR_FMT "\n" STR_FMT, where,
-		    STR_ARG(note), STR_ARG(buf_str(&t->why)));
+		    STR_ARG(note), STR_ARG(buf_str(&t->failure)));
 }
 
 static void
 run_cases(struct run *run, const char *where, struct value cases,
     enum rego_version version, bool skip, struct tally *tally)
 {
-	struct trial t;
+	struct case_run t;
 	size_t i;
 
 	for (i = 0; i < cases.len; i++) {
@@ -584,15 +605,15 @@ run_cases(struct run *run, const char *where, struct value cases,
 			tally->skipped++;
 			continue;
 		}
-		t = (struct trial){ .run = run, .arena = arena_new(),
+		t = (struct case_run){ .run = run, .arena = arena_new(),
 		    .version = version, .spec = cases.items[i] };
 		if (run_case(&t)) {
 			tally->passed++;
 		} else {
 			tally->failed++;
-			note_failure(run, where, &t);
+			record_failure(run, where, &t);
 		}
-		buf_fini(&t.why);
+		buf_fini(&t.failure);
 		arena_free(t.arena);
 	}
 }
@@ -615,7 +636,7 @@ run_file(struct run *run, const char *path, const char *where,
 	if (cases == NULL || cases->tag != VALUE_ARRAY) {
 		diag_format(&diag, message, sizeof(message));
 		fprintf(stderr, "cases: %s: %s\n", path,
-		    diag.code == OK ? "it holds no list of cases" : message);
+		    diag.code == OK ? "the file has no list of cases" : message);
 		run->broken = true;
 	} else {
 		run_cases(run, where, *cases, version, skip, tally);
@@ -630,7 +651,7 @@ compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* The names in a directory that do not begin with a dot, sorted. */
+/* The sorted entries of a directory, without hidden files. */
 struct name_list {
 	char **items;
 	size_t n, cap;
@@ -673,7 +694,7 @@ is_directory(const char *path)
 	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* Those are all run: their folders are below one called compile. */
+/* Returns true for directories of compiler cases, which are never skipped. */
 static bool
 is_compile_case(const char *dir)
 {
@@ -717,7 +738,7 @@ run_folder(struct run *run, const char *dir, enum rego_version version)
 	buf_fini(&where);
 }
 
-/* All case folders in one that is named v0 or v1. */
+/* Runs all case directories in a directory named v0 or v1. */
 static void
 run_version(struct run *run, const char *dir, enum rego_version version)
 {
@@ -739,10 +760,10 @@ run_version(struct run *run, const char *dir, enum rego_version version)
 	buf_fini(&path);
 }
 
-/* The version that the nearest component v0 or v1 of `path` says; false where
- * there is none. *ret_last = it is the last component. */
+/* Finds the Rego version from the last v0 or v1 component of `path`. Returns
+ * false if there is none. Sets `*ret_last` if it is the final component. */
 static bool
-version_of(const char *path, enum rego_version *ret, bool *ret_last)
+version_from_path(const char *path, enum rego_version *ret, bool *ret_last)
 {
 	const char *end = path + strlen(path), *slash;
 
@@ -781,9 +802,9 @@ run_directory(struct run *run, const char *arg)
 	}
 	if (found)
 		return true;
-	if (!version_of(dir, &version, &last)) {
-		fprintf(stderr, "cases: %s: it neither holds v0 or v1 nor "
-		    "lies below one of them\n", arg);
+	if (!version_from_path(dir, &version, &last)) {
+		fprintf(stderr, "cases: %s: expected a directory that contains "
+		    "v0 or v1, or is below one of them\n", arg);
 		return false;
 	}
 	if (last)
@@ -820,7 +841,7 @@ parse_options(int argc, char **argv, struct options *ret)
 		case 'a': ret->all = true; break;
 		case 'l': ret->list_failed = true; break;
 		case 'n': ret->not_keyword = true; break;
-		case 'w': ret->ways = true; break;
+		case 'w': ret->all_variants = true; break;
 		default: return false;
 		}
 	}

@@ -1,10 +1,12 @@
-/* What our compiler says of modules: one JSON object a line in, one out.
+/* Driver that reports compile errors for differential testing against OPA.
+ * Reads one request per line:
  *
- *	{"modules": [TEXT, ...], "version": 0 | 1 | 2, "strict": BOOL}
+ *     {"modules": [TEXT, ...], "version": 0 | 1 | 2, "strict": BOOL}
  *
- * becomes the list of errors, each with code, file, row, col and text; the
- * modules are called 0.rego, 1.rego, ... contrib/lib/bench/opa_errors.go does
- * the same with the real opa, and mutate.py makes the modules and compares. */
+ * Writes one line with the list of errors, each with code, file, row, col and
+ * text. The modules are named 0.rego, 1.rego and so on.
+ * contrib/lib/bench/opa_errors.go is the counterpart for OPA, and
+ * tests/rego/mutate.py generates the requests and compares the results. */
 #include "rego/rego.h"
 #include "lines.h"
 
@@ -89,5 +91,5 @@ diagnose(struct arena *arena, struct value request, struct buf *out)
 int
 main(void)
 {
-	return answer_lines(LINE_MAX_BYTES, diagnose);
+	return serve_json_lines(LINE_MAX_BYTES, diagnose);
 }

@@ -1,26 +1,26 @@
 #!/usr/bin/env python3
-"""Compares evaluations with those of the real opa.
+"""Differential tester that compares Regent's evaluation with OPA's.
 
     differ.py [OPTION...] OURS THEIRS
 
-OURS is tests/rego/evaluate, THEIRS contrib/lib/bench/opa_evaluate.go, built; or
-"tests/rego/evaluate --plain", which tests the byte code.
-Makes modules, documents and queries in a seeded way, lets both evaluate them,
-and compares what they answer: values as they are printed, that nothing is
-defined, codes of errors, what was printed. Prints how often each builtin and
-construct was evaluated and how often the result was defined; then what differs,
-made small.
+OURS is tests/rego/evaluate. THEIRS is the binary built from
+contrib/lib/bench/opa_evaluate.go, or "tests/rego/evaluate --plain" to test the bytecode
+against the IR interpreter.
 
-    --seed N        the seed (1)
-    --count N       evaluations (10000)
-    --only WORD     only requests that use this builtin or construct
-    --show N        differences shown (10)
-    --family NAME   only calls, or only language; or straight, which is not among the usual
-    --capabilities FILE  of opa (default ../../../shared/opa/capabilities.json)
-    --rows          for contrib/bench: `NAME VALUE` lines alone
-    --least N       evaluations of each builtin and construct that are wanted
+Generates modules, documents and queries from a seed, evaluates them with both drivers, and
+compares the values, undefined results, error codes and printed output. Prints the minimized
+differences, and how often each builtin and language construct was evaluated and defined.
 
-The exit status is 1 if something differs or is rare.
+    --seed N        random seed (default 1)
+    --count N       number of evaluations (default 10000)
+    --only NAME     generate only requests that use this builtin or construct
+    --show N        number of differences to show (default 10)
+    --family NAME   use one generator: calls, language, or leaf (off by default)
+    --capabilities FILE  OPA's capabilities (default ../../../shared/opa/capabilities.json)
+    --rows          print only `NAME VALUE` lines, for contrib/bench
+    --least N       minimum evaluations of each builtin and construct
+
+The exit status is 1 if results differ or coverage is too low.
 """
 import argparse
 import collections
@@ -37,18 +37,18 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import differ_builtins  # noqa: E402
 import differ_calls  # noqa: E402
 import differ_language  # noqa: E402
-import differ_straight  # noqa: E402
+import differ_leaf  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-UNSTABLE_TRIES = 60  # to see whether opa answers the same each time
-MINIMISE_MAX = 40  # parts that are left out of one request
+UNSTABLE_TRIES = 60  # repetitions to detect that OPA is nondeterministic
+MINIMIZE_MAX = 40  # reduction steps per request
 BATCH = 500  # requests
-TIMEOUT = 60  # seconds of a request
-# What is not compared, and which differences are kept, stands in differ.md.
+TIMEOUT = 60  # seconds per request
+# differ.md lists the accepted differences and the behavior that is not compared.
 
 
-def line_of(request):
-    """A request as the drivers read it."""
+def encode_request(request):
+    """Serializes a request for the drivers."""
     evals = ["{%s\"query\":%s,\"strict\":%s}" % (
         "" if doc is None else '"input":%s,' % doc, json.dumps(query),
         "true" if strict else "false")
@@ -59,7 +59,7 @@ def line_of(request):
 
 
 class Driver:
-    """A program that is asked: started again where it dies or hangs."""
+    """An evaluator subprocess, which is restarted if it crashes or hangs."""
 
     def __init__(self, program):
         self.program = program
@@ -84,9 +84,9 @@ class Driver:
         except (BrokenPipeError, ValueError):
             pass
 
-    def ask(self, requests):
-        """A list of answers for each; None for those that killed it."""
-        lines = list(map(line_of, requests))
+    def evaluate(self, requests):
+        """Returns a list of results per request, or None if it killed the driver."""
+        lines = list(map(encode_request, requests))
         found = []
         while len(found) < len(lines):
             if self.process is None:
@@ -108,49 +108,49 @@ class Driver:
         return found
 
 
-def both(options, requests):
+def evaluate_both(options, requests):
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        return list(pool.map(lambda driver: driver.ask(requests),
+        return list(pool.map(lambda driver: driver.evaluate(requests),
                              options.drivers))
 
 
-def is_defined(answer):
-    return not answer.startswith(("undefined", "error", "panic"))
+def is_defined(result):
+    return not result.startswith(("undefined", "error", "panic"))
 
 
-# Go's strings may hold bytes that are no UTF-8; as JSON they are U+FFFD.
+# Go strings can hold invalid UTF-8, which becomes U+FFFD in JSON.
 BYTE = re.compile(r"\\x[89a-f][0-9a-f]")
 
 
-def plain(answer):
-    """The answer without what is not compared: how often a line is printed."""
-    head, _, printed = BYTE.sub("\ufffd", answer).partition("\n\n")
-    if answer.startswith(("error", "undefined")):
-        head, _, printed = answer.partition("\n")
-    if answer.startswith("error"):
+def normalize(result):
+    """Returns a result without the details that are not compared, such as repeated output."""
+    head, _, printed = BYTE.sub("\ufffd", result).partition("\n\n")
+    if result.startswith(("error", "undefined")):
+        head, _, printed = result.partition("\n")
+    if result.startswith("error"):
         printed = ""
     return head, sorted(set(printed.split("\n")))
 
 
 def agree(a, b, i):
-    """Are the answers to the i-th evaluation of a request there, and equal?"""
+    """Returns True if both drivers gave the same result for evaluation `i`."""
     return a is not None and b is not None and (
-        a[i] == b[i] or plain(a[i]) == plain(b[i]))
+        a[i] == b[i] or normalize(a[i]) == normalize(b[i]))
 
 
 def only_strict(options, request, i):
-    """Do they agree where errors of builtins are not strict?"""
+    """Returns True if the drivers agree without strict builtin errors."""
     query, doc, strict, uses = request["evals"][i]
     if not strict:
         return False
-    mild = dict(request, evals=[(query, doc, False, uses)])
-    a, b = both(options, [mild])
+    lenient = dict(request, evals=[(query, doc, False, uses)])
+    a, b = evaluate_both(options, [lenient])
     return agree(a[0], b[0], 0)
 
 
 def only_indexed(options, request, i):
-    """Do they agree where opa tries each rule?"""
-    a, b = both(options, [dict(request, evals=[request["evals"][i]], unindexed=True)])
+    """Returns True if the drivers agree with OPA's rule index disabled."""
+    a, b = evaluate_both(options, [dict(request, evals=[request["evals"][i]], unindexed=True)])
     return agree(a[0], b[0], 0)
 
 
@@ -158,53 +158,54 @@ NUMBER = re.compile(r"-?\d+(\.\d+)?([eE][-+]?\d+)?")
 
 
 def only_spelling(a, b, uses):
-    """Several results of a function are equal, and spelt otherwise: of these opa
-    gives the first, and the last where it is called again."""
+    """Returns True if the results differ only in the spelling of equal numbers. Of several
+    equal function results OPA returns the first, but the last on a repeated call.
+    """
     value = lambda found: repr(float(found.group()))
     return {"conflict", "function"} <= uses and \
         NUMBER.sub(value, a) == NUMBER.sub(value, b)
 
 
 def unstable(options, request, i):
-    """Does the real opa not know itself what it answers?"""
+    """Returns True if OPA's result varies between runs."""
     one = dict(request, evals=[request["evals"][i]])
-    found = {a[0] for a in options.drivers[1].ask([one] * UNSTABLE_TRIES) if a}
+    found = {a[0] for a in options.drivers[1].evaluate([one] * UNSTABLE_TRIES) if a}
     return len(found) > 1
 
 
-def why_kept(options, request, i, ours, theirs):
-    """The reason in differ.md why these two answers may differ, or None."""
+def known_difference(options, request, i, ours, theirs):
+    """Returns the entry of differ.md that explains the difference, or None."""
     if ours is None or theirs is None:
         return None
     if theirs.startswith("panic"):
-        return "opa panics"
-    (head, lines), (other, more) = plain(ours), plain(theirs)
+        return "OPA panics"
+    (head, lines), (other, more) = normalize(ours), normalize(theirs)
     if "--optimize" in options.ours and (head, other) == ("error rego_type_error", "undefined"):
-        return "keys that are known after -O"
+        return "keys known after -O"
     if "--optimize" in options.ours and other == "error eval_conflict_error" and \
             "grouping" in request["evals"][i][3]:
-        return "errors of bodies that cannot hold"
+        return "errors in bodies that cannot match"
     if head == other and (set(lines) <= set(more) or set(more) <= set(lines)):
-        return "early exits"
+        return "early exit"
     text = "\n".join(request["modules"]) + request["evals"][i][0]
     if "marshal" in text and "sign_req(data." in text:
-        return "requests out of data"
+        return "signed requests from data"
     if unstable(options, request, i):
-        return "opa's order of a map"
+        return "Go map order"
     if only_spelling(ours, theirs, request["evals"][i][3]):
         return "spelling of equal results"
     if only_strict(options, request, i):
-        return "first error of a strict evaluation"
+        return "first error in strict mode"
     if "conflict" in ours and only_indexed(options, request, i):
-        return "conflicts that opa's index hides"
+        return "conflicts hidden by OPA's index"
     return None
 
 
-# -- making a difference small -------------------------------------------------------
+# -- test case minimization --
 
 
-def smaller(request):
-    """Requests with a part less."""
+def reductions(request):
+    """Yields copies of the request with one rule, line, module or key removed."""
     for m, module in enumerate(request["modules"]):
         rules = module.split("\n\n")
         for i in range(1, len(rules)):
@@ -237,10 +238,10 @@ def change(request, m, text):
     return dict(request, modules=modules)
 
 
-def minimise(options, request):
-    for _ in range(MINIMISE_MAX):
-        tries = list(smaller(request))
-        ours, theirs = both(options, tries)
+def minimize(options, request):
+    for _ in range(MINIMIZE_MAX):
+        tries = list(reductions(request))
+        ours, theirs = evaluate_both(options, tries)
         found = [less for less, a, b in zip(tries, ours, theirs)
                  if not agree(a, b, 0)]
         if not found:
@@ -251,8 +252,8 @@ def minimise(options, request):
 
 def show(options, request, seed):
     if not options.raw:
-        request = minimise(options, request)
-    a, b = both(options, [request])
+        request = minimize(options, request)
+    a, b = evaluate_both(options, [request])
     query, doc, strict, uses = request["evals"][0]
     print("== seed %d, v%d%s: %s" % (seed, request["version"],
                                      ", strict" if strict else "", query))
@@ -264,11 +265,11 @@ def show(options, request, seed):
     print("-- opa   %s" % (b[0] and b[0][0]))
 
 
-# -- the run ---------------------------------------------------------------------------
+# -- main loop --
 
 
 def picker(rng, names):
-    """Says names in turn, shuffled anew each time round."""
+    """Returns a function that cycles through the names, reshuffling after each round."""
     left = []
 
     def pick():
@@ -279,7 +280,7 @@ def picker(rng, names):
     return pick
 
 
-def make_all(options):
+def generate(options):
     with open(options.capabilities, encoding="utf-8") as f:
         known = json.load(f)["builtins"]
     kinds = {b["name"]: b["decl"].get("result", {"type": "any"})["type"]
@@ -298,7 +299,7 @@ def make_all(options):
         calls = rng.random() < 0.72 if options.family is None else \
             options.family == "calls"
         request = differ_calls.make(one, pick, kinds, pick_old) if calls else \
-            (differ_straight if options.family == "straight" else differ_language).make(one)
+            (differ_leaf if options.family == "leaf" else differ_language).make(one)
         if options.only and not any(options.only in e[3]
                                     for e in request["evals"]):
             continue
@@ -309,7 +310,7 @@ def make_all(options):
 def wanted_names(options):
     with open(options.capabilities, encoding="utf-8") as f:
         known = [b["name"] for b in json.load(f)["builtins"]]
-    return [n for n in known if not n.startswith(differ_builtins.ASKS)] + \
+    return [n for n in known if not n.startswith(differ_builtins.NETWORK)] + \
         list(differ_language.CONSTRUCTS)
 
 
@@ -327,8 +328,8 @@ def batches(items, size):
 def run(options):
     total = collections.Counter()
     seen, defined = collections.Counter(), collections.Counter()
-    for batch in batches(make_all(options), BATCH):
-        ours, theirs = both(options, [request for _, request in batch])
+    for batch in batches(generate(options), BATCH):
+        ours, theirs = evaluate_both(options, [request for _, request in batch])
         for (seed, request), a, b in zip(batch, ours, theirs):
             for i, one in enumerate(request["evals"]):
                 y = b[i] if b else None
@@ -341,7 +342,7 @@ def run(options):
                     defined[name] += ok
                 if agree(a, b, i):
                     continue
-                reason = why_kept(options, request, i, a and a[i], y)
+                reason = known_difference(options, request, i, a and a[i], y)
                 if reason:
                     total["kept"] += 1
                     total["kept: " + reason] += 1
@@ -391,7 +392,7 @@ def main():
     parser.add_argument("--count", type=int, default=10000)
     parser.add_argument("--only")
     parser.add_argument("--show", type=int, default=10)
-    parser.add_argument("--family", choices=["calls", "language", "straight"])
+    parser.add_argument("--family", choices=["calls", "language", "leaf"])
     parser.add_argument("--capabilities", default=os.path.join(
         HERE, "../../../shared/opa/capabilities.json"))
     parser.add_argument("--rows", action="store_true")

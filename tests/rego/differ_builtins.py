@@ -1,15 +1,14 @@
-"""Arguments for every builtin: a function of a generator of random numbers for
-each operand list."""
+"""Random operand generators for every builtin, for differ.py."""
 import base64
 import hashlib
 import hmac
 
-from differ_values import (Num, Obj, Set, anything, dig, integer, number, obj,
+from differ_values import (Num, Obj, Set, anything, random_path, integer, number, obj,
                            plain, scalar, several, small, string, to_json)
 
-ARGS = {}  # name -> function(rng): the operands
-ASKS = ("http.send", "net.lookup_ip_addr")  # other machines
-# No calls in a text, or the compiler's own: differ_language.py has them.
+ARGS = {}  # name -> function(rng) that returns the operands
+NETWORK = ("http.send", "net.lookup_ip_addr")  # these need the network
+# These are not written as calls or are internal; differ_language.py covers them.
 LANGUAGE = {"assign", "eq", "internal.member_2", "internal.member_3",
             "internal.print", "internal.template_string", "internal.test_case",
             "print", "rego.metadata.chain", "rego.metadata.rule"}
@@ -77,7 +76,7 @@ args("bits.lsh bits.rsh", bit, one_of(0, 1, 2, 8, 63, 64, 100, -1, Num("2.0")))
 
 
 def span(rng):
-    """Two bounds that are not far apart: what lies between them is built."""
+    """Returns two close bounds, because the range between them is materialized."""
     low = rng.choice([0, 1, -3, 5, Num("2.0"), 2**63 - 2, Num("1.5"), -2**63,
                       10**20])
     high = rng.choice([0, 3, -5, 9, Num("4.0"), Num("2.5")])
@@ -104,7 +103,7 @@ args("equal neq", anything, anything)
 
 
 def near(name):
-    """The operands are often equal, or nearly."""
+    """Registers a generator whose operands are often equal or nearly equal."""
     def make(rng):
         a = anything(rng)
         if rng.random() < 0.4:
@@ -154,7 +153,7 @@ ARGS["object.filter"] = ARGS["object.remove"] = object_and_keys
 
 def object_get(rng):
     of = rng.choice([some_object(rng), plain_object(rng)])
-    path = dig(rng, of)
+    path = random_path(rng, of)
     if rng.random() < 0.4:
         path = path[0] if path else scalar(rng)
     return [of, path, anything(rng, 1)]
@@ -197,7 +196,7 @@ def json_paths(rng):
     of = plain_object(rng)
     paths = []
     for _ in range(rng.randrange(0, 4)):
-        path = dig(rng, of)
+        path = random_path(rng, of)
         paths.append(rng.choice([pointer(path), "/" + pointer(path), path,
                                  [str(p) for p in path]]))
     return [of, rng.choice([paths, Set(paths)])]
@@ -206,8 +205,8 @@ def json_paths(rng):
 ARGS["json.filter"] = ARGS["json.remove"] = json_paths
 
 
-def shifts(path):
-    """May it be an element of an array?"""
+def is_array_element(path):
+    """Returns True if the path may address an array element."""
     last = path.split("/")[-1] if isinstance(path, str) else \
         path[-1] if path else ""
     return isinstance(last, int) or last == "-" or \
@@ -218,7 +217,7 @@ def patch(rng):
     of = rng.choice([plain, plain_object, anything])(rng)
     ops = []
     for _ in range(rng.randrange(0, 4)):
-        path = dig(rng, of)
+        path = random_path(rng, of)
         if rng.random() < 0.2 and path:
             path[-1] = "-"
         spell = lambda p: "/" + pointer(p) if rng.random() < 0.7 else p
@@ -226,13 +225,13 @@ def patch(rng):
                          "test", "nothing"])
         pairs = [("op", op), ("path", spell(path))]
         if op in ("move", "copy"):
-            pairs.append(("from", spell(dig(rng, of))))
+            pairs.append(("from", spell(random_path(rng, of))))
         if op in ("add", "replace", "test") and rng.random() < 0.95:
             pairs.append(("value", anything(rng, 1)))
         ops.append(Obj(pairs))
-        # Later operations below an array that has changed find other elements
-        # in OPA, by where these were before.
-        if op != "test" and any(shifts(p) for name, p in pairs
+        # Stop after modifying an array: OPA resolves later operations against the
+        # elements' earlier positions.
+        if op != "test" and any(is_array_element(p) for name, p in pairs
                                 if name in ("path", "from")):
             break
     return [of, ops]
@@ -254,8 +253,8 @@ ARGS["graph.reachable"] = ARGS["graph.reachable_paths"] = graph
 # -- strings ---------------------------------------------------------------------
 
 
-def about(rng):
-    """A text and a part of it."""
+def string_and_substring(rng):
+    """Returns a string and, usually, a substring of it."""
     text = string(rng)
     at = rng.randrange(len(text) + 1)
     cut = text[at:at + rng.randrange(1, 4)]
@@ -265,10 +264,10 @@ def about(rng):
 for each in ("contains endswith startswith indexof indexof_n split "
              "strings.count trim trim_left trim_right trim_prefix "
              "trim_suffix").split():
-    ARGS[each] = about
-ARGS["strings.split_n"] = lambda rng: about(rng) + [rng.choice(
+    ARGS[each] = string_and_substring
+ARGS["strings.split_n"] = lambda rng: string_and_substring(rng) + [rng.choice(
     [0, 1, 2, -1, 3, 100])]
-ARGS["replace"] = lambda rng: about(rng) + [string(rng)]
+ARGS["replace"] = lambda rng: string_and_substring(rng) + [string(rng)]
 args("lower upper trim_space strings.reverse", string)
 args("concat", string, grouped(string))
 args("substring", string, one_of(0, 1, 2, 3, 5, -1), one_of(-1, 0, 1, 2, 50, -2))
@@ -333,7 +332,7 @@ YAML = ["a: 1", "- 1\n- two\n", "a: &x [1, 2]\nb: *x", "yes", "on: off", "~",
         "\tx: 1", "[1, 2", "null: 1", "- null\n- Null\n- NULL\n- ~",
         "1e3", "+1", "-0", "1.", ".5", "!!binary aGk=", "a: !!float 1",
         "x: {}\ny: []", "12e03", "-2E+05", "9223372036854775808", "a: '1'"]
-# Go's library reads each of these in its own way, alone and as a key.
+# Scalars that Go's YAML library treats specially, as values and as keys.
 YAML_SCALARS = [
     "0", "-1", "07", "08", "0x1F", "0b10", "0o7", "-0x10", "0x", "1_0", "+1",
     "1.5", "1.50", ".5", "5.", "1e3", "1E-7", "1e400", "1e20", "1e21", "1e-6",
@@ -497,22 +496,22 @@ LAYOUTS = ["2006-01-02T15:04:05Z07:00", "2006-01-02", "15:04:05.000", "RFC1123",
            "Stamp", "StampMilli", "StampNano", "DateTime", "DateOnly", "TimeOnly"]
 
 
-def moment(rng):
+def timestamp(rng):
     if rng.random() < 0.6:
         return int(rng.choice(TIMES))
     return rng.randrange(-10**18, 4 * 10**18)
 
 
-def moment_in(rng):
-    t = moment(rng)
+def timestamp_with_zone(rng):
+    t = timestamp(rng)
     return t if rng.random() < 0.4 else [t, rng.choice(ZONES)]
 
 
-args("time.clock time.date time.weekday", moment_in)
-args("time.diff", moment_in, moment_in)
-args("time.format", mix(moment_in, lambda r: [moment(r), r.choice(ZONES),
+args("time.clock time.date time.weekday", timestamp_with_zone)
+args("time.diff", timestamp_with_zone, timestamp_with_zone)
+args("time.format", mix(timestamp_with_zone, lambda r: [timestamp(r), r.choice(ZONES),
                                               r.choice(LAYOUTS)]))
-args("time.add_date", moment, one_of(0, 1, -1, 100, 2000, Num("1.5")),
+args("time.add_date", timestamp, one_of(0, 1, -1, 100, 2000, Num("1.5")),
      one_of(0, 1, -1, 13, -25), one_of(0, 1, -1, 31, 366, 100000))
 args("time.parse_duration_ns", mix(one_of(
     "1s", "1h30m", "1.5h", "-3m", "100ms", "5us", "7µs", "1d", "2w", "1y", "1",
@@ -641,7 +640,7 @@ MODULES = ["package a", "package a\n\np := 1", "package a.b\nimport data.x as y\
            "package a\np := {k: v | some k, v in input}\np := `raw`", "package a.b[\"c d\"]\np := 1e3"]
 args("rego.parse_module", one_of("m.rego", "", "x/y.rego"), one_of(*MODULES))
 
-# -- tokens, all of them signed with one of two secrets ----------------------------------
+# -- JWTs, each signed with one of two secrets --
 
 
 def b64(data):
@@ -714,14 +713,14 @@ V3nuwnQVVqj1GEzADiQuMfZsGm8bHhFtDw==
 """
 
 
-def damaged(text):
-    """Often as it is, or as base64; else with another byte."""
+def corrupted(text):
+    """Returns a generator of the PEM text, its bare base64, or a copy with one byte changed."""
     def make(rng):
-        how = rng.randrange(4)
-        if how == 0:
+        variant = rng.randrange(4)
+        if variant == 0:
             return text
         body = "".join(line for line in text.split("\n") if "-" not in line)
-        if how == 1:
+        if variant == 1:
             return body
         der = bytearray(base64.b64decode(body))
         der[rng.randrange(len(der))] = rng.choice([0, 1, 2, 3, 5, 48, 49, 128, 255])
@@ -734,16 +733,16 @@ def usages(rng):
                 ("CurrentTime", rng.choice([1600000000000000000, 1, "x"]))][:rng.randrange(3)])
 
 
-some_certificate = damaged(CERTIFICATE)
+some_certificate = corrupted(CERTIFICATE)
 args("crypto.x509.parse_certificates crypto.x509.parse_and_verify_certificates", some_certificate)
 args("crypto.x509.parse_and_verify_certificates_with_options",
      lambda rng: CERTIFICATE * rng.randrange(4), usages)
-args("crypto.x509.parse_certificate_request", damaged(REQUEST))
+args("crypto.x509.parse_certificate_request", corrupted(REQUEST))
 args("crypto.x509.parse_keypair", some_certificate, one_of(KEY, KEY, "", "x", CERTIFICATE))
 args("crypto.x509.parse_rsa_private_key crypto.parse_private_keys",
      one_of(KEY, KEY + KEY, CERTIFICATE, "", "x", "YWJj"))
 
-# -- requests that are signed --------------------------------------------------------------
+# -- AWS request signing --
 
 
 def request(rng):
@@ -776,7 +775,7 @@ input Like { word: String! most: Int = 3 }
 
 
 def selections(rng, depth=0):
-    """Mostly what the types have."""
+    """Returns a selection set that is usually valid for the schema."""
     fields = ["id", "kind", "x: id", "x: kind", "__typename", "count", "...f", "... on Book { isbn }",
               'sells(like: {word: "a"}) { __typename }', "sells(like: {most: 1}) { ...f }"]
     if depth == 0:
@@ -794,7 +793,7 @@ def query(rng):
 
 
 def broken(rng, text):
-    """Now and then without one of its characters, or with one more."""
+    """Sometimes deletes or replaces one character."""
     at = rng.randrange(len(text))
     return text if rng.random() < 0.7 else text[:at] + rng.choice(["", "!", "{", '"', "#"]) + text[at + 1:]
 
@@ -807,7 +806,7 @@ args("graphql.is_valid graphql.parse graphql.parse_and_verify", query, types)
 args("graphql.parse_query", query)
 args("graphql.parse_schema graphql.schema_is_valid", types)
 
-# -- what can be compared of values that are random -------------------------------------
+# -- deterministic properties of random results --
 
 SHAPES = {
     "rand.intn": "[is_number({0}), {0} == {0}, {0} >= 0]",

@@ -1,12 +1,12 @@
-"""Modules that call builtins in many ways."""
+"""Generates modules that call builtins in many syntactic forms, for differ.py."""
 import differ_builtins as builtins
 from differ_values import Obj, anything, is_json, to_json, to_rego
 
 INFIX = {"plus": "+", "minus": "-", "mul": "*", "div": "/", "rem": "%",
          "equal": "==", "neq": "!=", "lt": "<", "lte": "<=", "gt": ">",
          "gte": ">=", "and": "&", "or": "|"}
-# What takes the result of another call, by the type of that.
-AFTER = {
+# Calls that consume the result of another call, by result type.
+CHAINED = {
     "string": ["upper({})", "count({})", "base64.encode({})", "lower({})",
                "strings.reverse({})", "trim_space({})", "startswith({}, \"a\")",
                "crypto.md5({})", "urlquery.encode({})", "hex.encode({})"],
@@ -23,32 +23,33 @@ AFTER = {
             "is_string({})", "[{}]", "yaml.marshal({})", "{} == {}",
             "[x | walk({}, [x, _])]"],
 }
-# Their texts may be no UTF-8, which only Go can hold: nothing is made of them.
+# These can return invalid UTF-8, which only Go preserves, so their results are not
+# chained.
 BYTES = {"base64.decode", "base64url.decode", "hex.decode", "urlquery.decode",
          "replace", "strings.replace_n", "strings.render_template"}
-AFTER_USES = {"+": "plus", "*": "mul", "-": "minus", "|": "or", "&": "and",
+CHAINED_USES = {"+": "plus", "*": "mul", "-": "minus", "|": "or", "&": "and",
               "==": "equal"}
 
 
 class Rule:
-    """The text of a rule `p` under way, with the documents it reads."""
+    """A rule under construction, with the documents that it reads."""
 
     def __init__(self, rng, number):
         self.rng = rng
         self.name = "p%d" % number
-        self.input = []  # pairs
+        self.input = []  # (key, value) pairs
         self.data = []
         self.uses = set()
-        self.before = []  # statements of its body
-        self.helpers = []  # other rules
+        self.before = []  # statements that precede the result
+        self.helpers = []  # helper rules
         self.version = 1
 
     def helper(self, text):
         if text not in self.helpers:
             self.helpers.append(text)
 
-    def place(self, v):
-        """The text of an operand that has the value."""
+    def operand(self, v):
+        """Returns an operand with the value `v`: a literal, variable, call or ref."""
         rng, chance = self.rng, self.rng.random()
         if is_json(v) and chance < 0.45:
             key = "%s_%d" % (self.name, len(self.input))
@@ -82,22 +83,22 @@ class Rule:
 
 def operands(rng, name):
     values = builtins.ARGS[name](rng)
-    # A shift by any number can be longer than our numbers may be.
+    # An arbitrary shift count could exceed Regent's maximum number length.
     if values and rng.random() < 0.06 and name != "bits.lsh":
         values[rng.randrange(len(values))] = anything(rng, 1)
     return values
 
 
 def one_call(rule, name):
-    return rule.call(name, [rule.place(v) for v in operands(rule.rng, name)])
+    return rule.call(name, [rule.operand(v) for v in operands(rule.rng, name)])
 
 
-def after(rule, text, kind):
-    choices = AFTER["any"] + AFTER.get(kind, []) * 2
+def chain(rule, text, kind):
+    choices = CHAINED["any"] + CHAINED.get(kind, []) * 2
     outer = rule.rng.choice(choices)
-    for word in AFTER_USES:
+    for word in CHAINED_USES:
         if " %s " % word in outer:
-            rule.uses.add(AFTER_USES[word])
+            rule.uses.add(CHAINED_USES[word])
     head = outer.split("(")[0]
     if head in builtins.ARGS:
         rule.uses.add(head)
@@ -105,7 +106,7 @@ def after(rule, text, kind):
 
 
 def rows(rule, name):
-    """The builtin over a table of operands, some of which fail."""
+    """Calls the builtin on a table of operands, some of which fail."""
     rng = rule.rng
     table = [operands(rng, name) for _ in range(rng.randrange(2, 7))]
     if not all(map(is_json, table)):
@@ -113,7 +114,7 @@ def rows(rule, name):
         rule.helper("same(x) := x")
         text = "same(%s)" % text
     else:
-        text = rule.place(table)
+        text = rule.operand(table)
     n = len(table[0])
     call = rule.call(name, ["row[%d]" % i for i in range(n)])
     rule.uses |= {"some in", "comprehension of objects"}
@@ -121,8 +122,8 @@ def rows(rule, name):
 
 
 def wrapped(rule, name):
-    """Called from a function."""
-    values = [rule.place(v) for v in operands(rule.rng, name)]
+    """Calls the builtin from a function."""
+    values = [rule.operand(v) for v in operands(rule.rng, name)]
     params = ["a%d" % i for i in range(len(values))]
     rule.uses.add("function")
     rule.helper("%s_f(%s) := %s" % (rule.name, ", ".join(params) or "_",
@@ -131,7 +132,7 @@ def wrapped(rule, name):
 
 
 def output(rule, name):
-    """Its result as one more operand."""
+    """Calls the builtin with an output operand."""
     call = one_call(rule, name)
     if name in builtins.SHAPES or not call.startswith(name + "("):
         return call
@@ -146,34 +147,35 @@ def collected(rule, name):
     return "[x | x := %s]" % one_call(rule, name)
 
 
-def denied(rule, name):
+def negated(rule, name):
     rule.uses.add("not")
     rule.before.append("not %s" % one_call(rule, name))
     return "true"
 
 
 def equal_out(rule, name):
-    """Unified with a variable by `=`."""
+    """Unifies the builtin's result with a variable."""
     rule.uses.add("eq")
     rule.before.append("y = %s" % one_call(rule, name))
     return "y"
 
 
 def make_rule(rng, number, pick, kinds):
-    """A rule with one or two builtins. `pick` says which comes next, `kinds` the
-    types of results."""
+    """Generates a rule that calls one or two builtins. `pick` returns the next builtin, and
+    `kinds` maps builtins to their result types.
+    """
     rule = Rule(rng, number)
     name = pick()
     form = rng.choice([one_call] * 4 + [rows] * 2 + [wrapped, output, collected,
-                                                    denied, equal_out])
+                                                    negated, equal_out])
     if not builtins.ARGS[name](rng) and form in (rows, output):
         form = one_call
-    if name == "walk" and form in (one_call, denied):
+    if name == "walk" and form in (one_call, negated):
         form = collected
     text = form(rule, name)
     if form in (one_call, wrapped, output) and name not in BYTES and \
             rng.random() < 0.3:
-        text = after(rule, text, kinds.get(name, "any"))
+        text = chain(rule, text, kinds.get(name, "any"))
     if rng.random() < 0.75:
         other = pick()
         if other != "walk":
@@ -188,7 +190,7 @@ def make_rule(rng, number, pick, kinds):
 
 
 def make(rng, pick, kinds, deprecated):
-    """A request, its evaluations and what each of them uses."""
+    """Generates a request, with the builtins and constructs that each evaluation uses."""
     old = rng.random() < 0.12
     chosen = deprecated if old else pick
     rules = [make_rule(rng, i, chosen, kinds) for i in

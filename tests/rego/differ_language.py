@@ -1,8 +1,7 @@
-"""Modules of every construct of the language.
+"""Generates modules that use every construct of the language, for differ.py.
 
-A module is a list of rules, each made by one of RULES from expressions that fit
-the types that are known: most of them are defined for most inputs. What a module
-uses is noted by the name of the construct.
+Each function in RULES builds a rule from well-typed expressions, so most rules are defined
+for most inputs. A module records the names of the constructs that it uses.
 """
 from differ_values import Num, Obj, Set, plain, to_json, to_rego
 
@@ -22,12 +21,12 @@ CONSTRUCTS = [
     "closure", "multiple bodies", "query bindings", "whole package",
     "numbers in keys", "keywords in refs", "metadata", "undefined input",
     "raw string", "test rule", "wildcards", "output operand",
-    "rules that need their neighbours", "shadowing", "some in with",
+    "dependent sibling rules", "shadowing", "some in with",
     "sets of two rules", "grouping",
 ]
 
-# The builtins that are behind a construct.
-BEHIND = {
+# The builtins that implement a construct.
+IMPLEMENTED_BY = {
     "print": ["print", "internal.print"], "some in": ["internal.member_2"],
     "some key in": ["internal.member_3"], "infix": ["plus", "minus"],
     "template string": ["internal.template_string"],
@@ -69,8 +68,9 @@ class Module:
         self.rules += texts
 
 
-# -- expressions -------------------------------------------------------------------
-# Each takes the module and the variables that hold a number, and says a text.
+# -- expressions --
+# Each function takes the module and the numeric variables in scope, and returns source
+# text.
 
 
 def number(m, seen, depth=2):
@@ -170,8 +170,9 @@ def term(m, seen, depth=2):
 
 
 def loop(m, seen, inner=False):
-    """Statements that bind numbers, and what they bind. Inside of a comprehension
-    that may be a name from outside."""
+    """Returns statements that bind numbers, and the bound variables. Inside a comprehension a
+    variable may shadow an outer one.
+    """
     rng = m.rng
     x, i = m.name("x"), m.name("i")
     kinds = 7
@@ -182,15 +183,15 @@ def loop(m, seen, inner=False):
     over = rng.choice(["data.list", "input.list", "[1, 2, 3]", "{4, 5}", "data.grid[0]"])
     kind = rng.randrange(kinds)
     if kind < 2:
-        elsewhere = ""
+        modifiers = ""
         if rng.random() < 0.2 or x in seen:
             m.use("some in with")
-            elsewhere = " " + with_(m, [y for y in seen if y != x])
+            modifiers = " " + with_(m, [y for y in seen if y != x])
         if kind == 0:
             m.use("some in")
-            return "some %s in %s%s" % (x, over, elsewhere), [x]
+            return "some %s in %s%s" % (x, over, modifiers), [x]
         m.use("some key in")
-        return "some %s, %s in %s%s" % (i, x, over, elsewhere), [x, i]
+        return "some %s, %s in %s%s" % (i, x, over, modifiers), [x, i]
     if kind == 2:
         m.use("some", "iteration")
         return "some %s; %s := %s[%s]" % (i, x, rng.choice(
@@ -288,7 +289,7 @@ def condition(m, seen, depth=2):
 
 
 def with_(m, seen=()):
-    """With values from the body around, `seen`."""
+    """Returns `with` modifiers, whose values may use the variables in `seen`."""
     rng = m.rng
     count = rng.choice([1, 1, 2])
     texts = []
@@ -332,8 +333,8 @@ def body(m, seen, least=1):
     return "{\n\t%s\n}" % "\n\t".join(statements)
 
 
-# -- rules ------------------------------------------------------------------------
-# Each adds a rule to the module, and says how to ask for it.
+# -- rules --
+# Each function adds a rule to the module and returns a query for it.
 
 
 def head_if(m):
@@ -442,7 +443,7 @@ def nested_set(m):
 
 
 def extended_set(m):
-    """One rule gives a set, another adds to it, or to one beside it."""
+    """One rule defines a set, and another adds to it or to a sibling."""
     r = m.name()
     m.use("ref head", "deep ref head", "sets of two rules")
     m.add("%s[x].s := {1, %s} if some x in %s" % (
@@ -457,10 +458,10 @@ def extended_set(m):
                          "data.t.%s[x].s[y]"]) % r
 
 
-def neighbours(m):
-    """Rules behind a variable, each of which may ask for those that follow."""
+def siblings(m):
+    """Rules below a variable key, each of which may depend on the later ones."""
     r = m.name()
-    m.use("ref head", "deep ref head", "rules that need their neighbours")
+    m.use("ref head", "deep ref head", "dependent sibling rules")
     keys = m.rng.sample(["a", "b.c", "b.d", "e", 'f["g h"]', "f.i"], m.rng.randrange(2, 5))
     deep = "[y]" if m.rng.random() < 0.3 else ""
     heads = m.rng.choice([["%s", "%s := 1", "%s := x"], ["%s contains x", "%s contains 7"]])
@@ -579,8 +580,8 @@ def test_rule(m):
     return "data.t." + r
 
 
-# What finds rows that belong to a key from outside, and says `v` of them.
-FIND = [
+# Bodies that join rows on an outer key `k` and bind `v`.
+JOINS = [
     "some j; R[j].k == k; v := R[j].v", "some row in R; row.k == k; v := row.v",
     "row := R[_]; k == row.k; v := row.k", "row := R[_]; row.k == k; row.v > 1; v := row",
     "row := R[_]; row.v == 2; k = row.k; v := row.t", "some j; R[j].t[_] == k; v := j",
@@ -616,25 +617,25 @@ def grouping(m):
             m.add("%s := {%s}" % (name, ", ".join(rows)))
         else:
             m.add("%s := [%s]" % (name, ", ".join(rows)))
-    found = rng.choice(FIND).replace("R[", names[0] + "[").replace("S[", names[1] + "[")
+    found = rng.choice(JOINS).replace("R[", names[0] + "[").replace("S[", names[1] + "[")
     found = found.replace("in R;", "in %s;" % names[0]).replace("(R,", "(%s," % names[0])
     outer = rng.choice(["k := %s[_].k", "k := %s[_].t[_]", "some row0 in %s; k := row0.k",
                         "some k in [\"a\", 1, 7, \"A\", [1]]; %s"]) % rng.choice(names)
-    elsewhere = rng.choice(["", "", " with input.i as 1", " with upper as lower"])
+    modifiers = rng.choice(["", "", " with input.i as 1", " with upper as lower"])
     m.add(*rng.choice([
         ["%s := [vs | %s; vs := [v | %s]]" % (r, outer, found)],
         ["%s := {[k, vs] | %s; vs := {v | %s}}" % (r, outer, found)],
-        ["%s contains [k, vs] if {\n\t%s\n\tvs := {v | %s}%s\n}" % (r, outer, found, elsewhere)],
+        ["%s contains [k, vs] if {\n\t%s\n\tvs := {v | %s}%s\n}" % (r, outer, found, modifiers)],
         ["%s contains v if {\n\t%s\n\t%s\n}" % (r, outer, found)],
         ["%s(k) := [v | %s]" % (f, found), "%s := [%s(k) | %s]" % (r, f, outer)],
-        ["%s(k) if { %s }" % (f, found), "%s := [k | %s; %s(k)%s]" % (r, outer, f, elsewhere)],
+        ["%s(k) if { %s }" % (f, found), "%s := [k | %s; %s(k)%s]" % (r, outer, f, modifiers)],
         ["%s := [vs | %s; vs := {v: w | %s; w := k}]" % (r, outer, found)],
     ]))
     return "data.t." + r
 
 
 RULES = [complete, valued, several_bodies, clash, else_, partial_set, partial_object,
-         nested_object, nested_set, extended_set, ref_head, neighbours, function, function,
+         nested_object, nested_set, extended_set, ref_head, siblings, function, function,
          with_rule, with_rule,
          dynamic, packages, keys, metadata, test_rule, grouping]
 OLD_RULES = [complete, valued, several_bodies, clash, else_, partial_set, partial_object,
@@ -670,16 +671,16 @@ def native(v):
 def make(rng):
     version = rng.choice([1] * 6 + [0] + [2] * 3)
     m = Module(rng, version)
-    asked = [rng.choice(RULES if version else OLD_RULES)(m) for _ in
+    queries = [rng.choice(RULES if version else OLD_RULES)(m) for _ in
              range(rng.randrange(2, 6))]
     head = ["package t"]
     if version == 0:
         head.append("import future.keywords.in")
-    spoken = version
+    parser_version = version
     if version == 2 and rng.random() < 0.5:
         m.use("import rego.v2")
         head.append("import rego.v2")
-        spoken = 1
+        parser_version = 1
     if any("lib." in r for r in m.rules):
         head.append("import data.lib")
     helpers = ["helper(x) := x + 1", "mock(_) := 42"] if version else \
@@ -687,10 +688,10 @@ def make(rng):
     modules = ["\n\n".join(["\n".join(head)] + helpers + m.rules) + "\n"]
     modules.append(LIB[min(1, version)])
     evals = []
-    for query in asked:
+    for query in queries:
         uses = set(m.uses)
         for name in m.uses:
-            uses |= set(BEHIND.get(name, []))
+            uses |= set(IMPLEMENTED_BY.get(name, []))
         if rng.random() < 0.1:
             query = "x := %s; y = count([x])" % query if "x" not in query else query
             uses.add("query bindings")
@@ -706,5 +707,5 @@ def make(rng):
         if strict:
             uses.add("strict builtin errors")
         evals.append((query, doc, strict, uses))
-    return {"modules": modules, "version": spoken, "data": to_json(native(DATA)),
+    return {"modules": modules, "version": parser_version, "data": to_json(native(DATA)),
             "evals": evals}

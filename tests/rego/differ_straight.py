@@ -1,6 +1,8 @@
-"""Small policies without loops and calls, which src/rego/bytecode/leaf_rule.h is for, with inputs
-that have what they expect, or nothing there, or anything else. Numbers are few, and near to
-each other, so that bounds are met exactly."""
+"""Generates small policies without loops or calls, which exercise the leaf rule evaluator
+(src/rego/bytecode/leaf_rule.h). Input members have the expected type, have another type or
+are missing. The numbers are few and close together, so that comparisons hit their
+boundaries.
+"""
 
 NUMBERS = ["0", "1", "2", "3", "-1", "-3", "10", "0.5", "0.50", "0.49", "0.501", "-0.5", "-0.51",
            "2.0", "1.5", "0.1", "0.3"]
@@ -12,27 +14,27 @@ OTHERS = ["null", "true", "false", "[]", '["a", "prod", 1]', '{"n": 1}', "[[0.5]
           '"%s"' % ("prod" * 70), str(list(range(20)))]
 ORDERS = ["<", "<=", ">", ">=", "==", "!="]
 TYPES = ["is_number", "is_string", "is_boolean", "is_array", "is_object", "is_null"]
-# The members of an input, by what they mostly have; each level has all of them.
+# Input keys by their usual type. Every nesting level has all of them.
 KEYS = {"number": ["n", "cpu", "replicas"], "text": ["s", "cluster"], "flag": ["on"],
         "list": ["roles"]}
-INPUTS = 12  # of each policy
+INPUTS = 12  # per policy
 
 
 class Policy:
     def __init__(self, rng):
         self.rng = rng
-        self.rules = {kind: [] for kind in ("number", "text", "flag", "any")}  # by result
+        self.rules = {kind: [] for kind in ("number", "text", "flag", "any")}  # by result type
         self.lines = []
 
-    def pick(self, *ways):
-        return self.rng.choice(ways)()
+    def pick(self, *choices):
+        return self.rng.choice(choices)()
 
     def path(self, kind):
         return "input." + self.rng.choice(["", "", "", "in1.", "in1.in1."]) + \
             self.rng.choice(KEYS[kind])
 
     def known(self, kind):
-        """Of the input, or a rule that stands before."""
+        """Returns a ref into the input or to an earlier rule."""
         if self.rules[kind] and self.rng.random() < 0.3:
             return self.rng.choice(self.rules[kind])
         return self.path(kind)
@@ -88,11 +90,11 @@ class Policy:
         name = f"r{len(self.lines)}"
         value = {"flag": lambda: self.pick(lambda: "true", lambda: f"({self.flag()})")}.get(
             kind, getattr(self, kind))
-        ways = [f"{name} := {value()}", f"{name} := {value()} if {self.body()}"]
-        ways += [f"{ways[1]} else := {value()} if {self.body()} else := {value()}",
-                 f"{ways[1]}\n{name} := {value()} if {self.body()}",
-                 f"default {name} := {constant(self.rng, kind)}\n{ways[1]}"]
-        self.lines.append(self.rng.choice(ways))
+        choices = [f"{name} := {value()}", f"{name} := {value()} if {self.body()}"]
+        choices += [f"{choices[1]} else := {value()} if {self.body()} else := {value()}",
+                 f"{choices[1]}\n{name} := {value()} if {self.body()}",
+                 f"default {name} := {constant(self.rng, kind)}\n{choices[1]}"]
+        self.lines.append(self.rng.choice(choices))
         self.rules[kind].append(name)
         return name
 
@@ -105,16 +107,18 @@ def constant(rng, kind):
     return rng.choice({"text": TEXTS, "flag": ["true", "false"]}.get(kind, OTHERS))
 
 
-def document(rng, odd, depth=2):
-    """`odd`: how many members are missing, and how many of another kind."""
+def document(rng, noise, depth=2):
+    """Generates an input. `noise` is the probability of a missing member, and of a mistyped
+    one.
+    """
     members = [(key, constant(rng, kind)) for kind, keys in KEYS.items() for key in keys]
     if depth > 0:
-        members.append(("in1", document(rng, odd, depth - 1)))
+        members.append(("in1", document(rng, noise, depth - 1)))
     members.append(("unread", "1"))
     rng.shuffle(members)
     return "{%s}" % ", ".join(
-        f'"{key}": {rng.choice(OTHERS + TEXTS + NUMBERS) if rng.random() < odd else v}'
-        for key, v in members if rng.random() >= odd)
+        f'"{key}": {rng.choice(OTHERS + TEXTS + NUMBERS) if rng.random() < noise else v}'
+        for key, v in members if rng.random() >= noise)
 
 
 def make(rng):

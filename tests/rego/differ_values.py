@@ -1,13 +1,12 @@
-"""Values of Rego that are worth trying, and their texts.
+"""Generates random Rego values, including edge cases, and serializes them.
 
-A value is None, a bool, a str, an Int or text of a number (Num), a list, a Set
-of values or an Obj of pairs.
+A value is None, a bool, a str, an int, a Num, a list, a Set of values or an Obj of pairs.
 """
 import json
 
 
 class Num(str):
-    """A number as it is written."""
+    """A number, kept as its source text."""
 
 
 class Set(list):
@@ -15,7 +14,7 @@ class Set(list):
 
 
 class Obj(list):
-    """Pairs; keys may be of any type."""
+    """An object as a list of pairs. Keys may have any type."""
 
 
 def quote(text):
@@ -50,7 +49,7 @@ def is_json(v):
 
 
 def to_json(v):
-    """The same as JSON; only of what is_json."""
+    """Serializes a value as JSON. Requires is_json(v)."""
     if isinstance(v, Obj):
         last = dict(v)
         return "{%s}" % ", ".join("%s: %s" % (json.dumps(k), to_json(x))
@@ -64,7 +63,7 @@ def to_json(v):
 
 WORDS = ["a", "b", "foo", "bar", "x/y", "Hello, World", "abcabc", "aaa", "ABC",
          "one two  three", "key", "id"]
-ODD = ["", " ", "é", "日本語", "😀 smile", "e\u0301", "ß", "İ", "ǅ", "ﬀ", "tab\there",
+UNUSUAL = ["", " ", "é", "日本語", "😀 smile", "e\u0301", "ß", "İ", "ǅ", "ﬀ", "tab\there",
        "line\nbreak", 'quote"d', "back\\slash", "<a href='x'>&</a>", "\u2028",
        "\u0001", "a\u0000b", "null", "true", "1", "-1.5", "1e5", "0x10", "x٣",
        "%v %d %%", "{{.x}}", "${x}", "a,b;c", "../..", "~0/~1", "ſ", "Σίσυφος",
@@ -104,7 +103,7 @@ def string(rng):
     if chance < 0.5:
         return rng.choice(WORDS)
     if chance < 0.85:
-        return rng.choice(ODD)
+        return rng.choice(UNUSUAL)
     return "".join(rng.choice("abcABC 012.,-_/é日😀") for _ in
                    range(rng.randrange(12)))
 
@@ -133,7 +132,7 @@ def anything(rng, depth=3):
 
 
 def plain(rng, depth=3):
-    """Anything that JSON has."""
+    """Returns a random value that JSON can represent."""
     chance = rng.random()
     if depth == 0 or chance < 0.5:
         return scalar(rng)
@@ -155,8 +154,8 @@ def obj(rng, key, val, low=0, high=4):
                    range(rng.randrange(low, high + 1))])
 
 
-def dig(rng, v):
-    """A path to a part of the value, or nearly so."""
+def random_path(rng, v):
+    """Returns a path into the value, which sometimes ends in a missing key."""
     path = []
     while isinstance(v, list) and v and not isinstance(v, Set) and \
             rng.random() < 0.85:

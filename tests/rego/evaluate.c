@@ -1,21 +1,24 @@
-/* What our engine answers: one JSON object a line in, one array a line out.
+/* Evaluation driver for differential testing. Reads one request per line
+ * ("fuel" is optional):
  *
- *	{"modules": [TEXT, ...], "version": 0 | 1 | 2, "data": OBJECT,
- *	 "evals": [{"query": TEXT, "input": VALUE, "strict": BOOL}, ...],
- *	 "fuel": NUMBER, where there is less than usual}
+ *     {"modules": [TEXT, ...], "version": 0 | 1 | 2, "data": OBJECT,
+ *      "evals": [{"query": TEXT, "input": VALUE, "strict": BOOL}, ...],
+ *      "fuel": NUMBER}
  *
- * becomes one string for each of `evals`: the results as terms of Rego, behind
- * them what was printed; or the codes of the errors.
- * contrib/lib/bench/opa_evaluate.go is the same with the real opa, and differ.py
- * makes the requests and compares.
+ * Writes one JSON array per line, with a string for each of `evals`: the
+ * results as Rego terms followed by the printed output, or the error codes.
+ * contrib/lib/bench/opa_evaluate.go is the counterpart for OPA, and differ.py
+ * generates the requests and compares the results.
  *
- * With --plain the byte code is not used; with --batch the evaluations of a line are one, or
- * two where some are strict, and those of every other line know what is steady. With that, and
- * with --slots, they have only the parts of their inputs that they can read, and their slots.
- * With --partial an answer also says where what is left of its query says something else.
- * With --mild no evaluation is strict; with --optimize neither, and the modules are those
- * that `regent build -O` makes, by turns at level 1 and 2.
- * With --silent, print() is disabled. */
+ *     --plain     use the IR interpreter instead of bytecode
+ *     --slots     project each input to the parts that the query reads
+ *     --batch     like --slots, but evaluate each line in batches, and
+ *                 use precomputed rules on every other line
+ *     --partial   also report where the residual query disagrees
+ *     --lenient   disable strict builtin errors
+ *     --optimize  like --lenient, but apply `regent build -O`,
+ *                 alternating between levels 1 and 2
+ *     --silent    disable print() */
 #include <getopt.h>
 
 #include "rego/rego.h"
@@ -25,16 +28,16 @@
 enum {
 	LINE_MAX_BYTES = 64 << 20,
 	MODULES_MAX = 64,
-	FUEL_MAX = 200 * 1000 * 1000, /* of one evaluation */
+	FUEL_MAX = 200 * 1000 * 1000, /* per evaluation */
 };
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, slots, silent, partial, mild, optimize;
+	bool plain, batch, slots, silent, partial, lenient, optimize;
 	unsigned line;
-	struct rego_source sources[MODULES_MAX]; /* of that line */
+	struct rego_source sources[MODULES_MAX]; /* of the current request */
 	size_t n_sources;
-} how;
+} driver;
 
 static struct value
 field(struct value of, const char *name)
@@ -92,9 +95,10 @@ show_printed(struct str printed, struct buf *out)
 	buf_add(out, printed.p, printed.len - 1);
 }
 
-/* Leaves of it what the query needs. */
+/* Projects the input to the parts that the query reads. */
 static void
-input_read(const struct rego_query *query, struct rego_eval *eval, struct arena *arena)
+project_input(const struct rego_query *query, struct rego_eval *eval,
+    struct arena *arena)
 {
 	struct value *slots = arena_zalloc(arena, rego_query_n_slots(query) * sizeof(*slots));
 	struct buf json = { 0 };
@@ -106,79 +110,84 @@ input_read(const struct rego_query *query, struct rego_eval *eval, struct arena 
 	buf_fini(&json);
 }
 
-/* Of whether it holds, and of its value. */
+/* Checks partial evaluation of the query and of its value. Replaces `out` with
+ * a description of any mismatch. */
 static void
-show_rests(struct rego_policy *policy, struct str query, const struct rego_eval *eval,
-    struct arena *arena, struct buf *out)
+check_residuals(struct rego_policy *policy, struct str query,
+    const struct rego_eval *eval, struct arena *arena, struct buf *out)
 {
-	struct buf why = { 0 };
-	struct rest_trial t = { arena, how.sources, how.n_sources, .eval = *eval,
-		.why = &why };
+	struct buf mismatch = { 0 };
+	struct residual_check t = { arena, driver.sources, driver.n_sources,
+		.eval = *eval, .failure = &mismatch };
 
 	t.eval.print = NULL;
-	if (!rest_agrees(&t, policy, query) || !rest_agrees(&t, policy,
+	if (!residual_agrees(&t, policy, query) || !residual_agrees(&t, policy,
 	    str_from_c(arena_printf(arena, "value = " STR_FMT, STR_ARG(query))))) {
 		buf_clear(out);
-		buf_add_str(out, buf_str(&why));
+		buf_add_str(out, buf_str(&mismatch));
 	}
-	buf_fini(&why);
+	buf_fini(&mismatch);
 }
 
 static void
 evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
-    struct value request, struct value asked, struct buf *out)
+    struct value request, struct value spec, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	struct rego_options options = { .print = !how.silent };
+	struct rego_options options = { .print = !driver.silent };
 	struct value fuel = field(request, "fuel");
 	struct buf printed = { 0 };
 	struct rego_query *query = NULL;
-	struct rego_steady *steady = NULL;
+	struct rego_steady *precomputed = NULL;
 	struct rego_results results;
-	bool strict = field(asked, "strict").tag == VALUE_TRUE && !how.mild;
+	bool strict = field(spec, "strict").tag == VALUE_TRUE && !driver.lenient;
 	struct rego_eval eval = {
-		.input = field(asked, "input"),
+		.input = field(spec, "input"),
 		.data = field(request, "data"),
 		.now_ns = NOW_NS,
 		.strict_errors = strict,
 		.limits = { .fuel = fuel.tag == VALUE_INT ? (uint64_t)fuel.i :
 							    FUEL_MAX },
-		.print = how.silent ? NULL : &printed,
-		.plain = how.plain,
+		.print = driver.silent ? NULL : &printed,
+		.plain = driver.plain,
 		.batch = batches[strict],
 	};
-	enum err e = rego_prepare(policy, text(asked, "query"), &options,
+	enum err e = rego_prepare(policy, text(spec, "query"), &options,
 	    &query, &errors);
 
-	if (e == OK && how.batch && how.line % 2 == 0)
-		eval.steady = steady = rego_steady_new(policy, eval.data);
-	if (e == OK && how.slots && value_defined(eval.input))
-		input_read(query, &eval, arena);
+	if (e == OK && driver.batch && driver.line % 2 == 0)
+		eval.steady = precomputed = rego_steady_new(policy, eval.data);
+	if (e == OK && driver.slots && value_defined(eval.input))
+		project_input(query, &eval, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
 		show_errors(&errors, out);
 	else
 		show_results(&results, out);
 	show_printed(buf_str(&printed), out);
-	if (e == OK && how.partial && !strict)
-		show_rests(policy, text(asked, "query"), &eval, arena, out);
-	rego_steady_free(steady);
+	if (e == OK && driver.partial && !strict)
+		check_residuals(policy, text(spec, "query"), &eval, arena, out);
+	rego_steady_free(precomputed);
 	rego_query_free(query);
 	buf_fini(&printed);
 	arena_free(arena);
 }
 
-/* Modules that do not compile stay as they are. */
+/* Optimizes the request's modules. Modules that do not compile stay unchanged. */
 static void
 optimize(struct value data, const struct rego_options *options, struct arena *arena)
 {
 	static const char *const all = "";
 	const struct tool_optimize wanted = { .options = options,
-		.level = 1 + how.line % 2, .data = data, .entries = &all, .n_entries = 1 };
+		.level = 1 + driver.line % 2,
+		.data = data,
+		.entries = &all,
+		.n_entries = 1 };
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(tool_optimize(arena, how.sources, how.n_sources, &wanted, &errors, &diag));
+	IGNORE_RESULT(tool_optimize(arena, driver.sources, driver.n_sources,
+	    &wanted, &errors, &diag));
 }
 
 static enum err
@@ -187,8 +196,8 @@ compile(struct value request, struct rego_policy **ret,
 {
 	struct value modules = field(request, "modules");
 	struct value version = field(request, "version");
-	struct rego_options options = { .print = !how.silent };
-	struct rego_source *sources = how.sources;
+	struct rego_options options = { .print = !driver.silent };
+	struct rego_source *sources = driver.sources;
 	size_t n = 0;
 
 	if (modules.tag != VALUE_ARRAY || version.tag != VALUE_INT)
@@ -198,26 +207,26 @@ compile(struct value request, struct rego_policy **ret,
 		sources[n].text = value_str(modules.items[n]);
 		sources[n].version = (enum rego_version)version.i;
 	}
-	how.n_sources = n;
-	if (how.optimize)
+	driver.n_sources = n;
+	if (driver.optimize)
 		optimize(field(request, "data"), &options, errors->arena);
 	return rego_compile(sources, n, &options, ret, errors);
 }
 
-/* One line's answer, a JSON array of strings. */
+/* Handles one request and appends a JSON array of strings. */
 static void
-answer(struct arena *arena, struct value request, struct buf *out)
+handle_request(struct arena *arena, struct value request, struct buf *out)
 {
 	struct value evals = field(request, "evals");
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy = NULL;
-	struct rego_batch *batches[2] = { 0 }; /* the second one is strict */
+	struct rego_batch *batches[2] = { 0 }; /* the second is for strict evaluations */
 	struct buf one = { 0 };
 	enum err err = compile(request, &policy, &errors);
 
-	for (int i = 0; i < 2 && err == OK && how.batch; i++)
+	for (int i = 0; i < 2 && err == OK && driver.batch; i++)
 		batches[i] = rego_batch_new(policy);
-	how.line++;
+	driver.line++;
 	buf_add_byte(out, '[');
 	for (uint32_t i = 0; evals.tag == VALUE_ARRAY && i < evals.len; i++) {
 		buf_clear(&one);
@@ -246,7 +255,7 @@ main(int argc, char **argv)
 		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
 		{ "partial", no_argument, NULL, 'P' },
-		{ "mild", no_argument, NULL, 'm' },
+		{ "lenient", no_argument, NULL, 'm' },
 		{ "optimize", no_argument, NULL, 'O' },
 		{ 0 },
 	};
@@ -255,13 +264,13 @@ main(int argc, char **argv)
 	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
 		if (option == '?')
 			return 2;
-		how.plain |= option == 'p';
-		how.partial |= option == 'P';
-		how.optimize |= option == 'O';
-		how.mild |= option == 'O' || option == 'm';
-		how.batch |= option == 'b';
-		how.slots |= option == 'b' || option == 'l';
-		how.silent |= option == 's';
+		driver.plain |= option == 'p';
+		driver.partial |= option == 'P';
+		driver.optimize |= option == 'O';
+		driver.lenient |= option == 'O' || option == 'm';
+		driver.batch |= option == 'b';
+		driver.slots |= option == 'b' || option == 'l';
+		driver.silent |= option == 's';
 	}
-	return answer_lines(LINE_MAX_BYTES, answer);
+	return serve_json_lines(LINE_MAX_BYTES, handle_request);
 }

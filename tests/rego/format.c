@@ -1,17 +1,16 @@
-/* Formats OPA's cases for `opa fmt` with our formatter.
+/* Runs OPA's test cases for `opa fmt` against Regent's formatter.
  *
- *	format DIR...
+ *     format DIR...
  *
- * DIR holds folders named after versions (v0, v1, v2: parsed and written as
- * that version) or pairs of them (v0_to_v1: parsed as the first, written for
- * both). For each NAME.rego in them there stands beside it what must come out:
- * NAME.rego.formatted, NAME.rego.error (the exact text), or
- * NAME.rego.formatted_no_keywords_in_refs (without that feature). What came
- * out, formatted again, must come out again. An .error beside a .formatted is
- * a source of its own, which must be refused.
+ * DIR contains directories named after a Rego version (v0, v1, v2) or a pair of
+ * versions (v0_to_v1: parsed as the first and formatted for both). Each
+ * NAME.rego has its expected output in NAME.rego.formatted,
+ * NAME.rego.formatted_no_keywords_in_refs (with that feature off) or
+ * NAME.rego.error (the exact message). Formatting must be idempotent. An .error
+ * file next to a .formatted file is a separate source that must be rejected.
  *
- * The last line is "N passed, M failed"; the exit status is 1 if a case failed
- * and 2 where cases cannot be read. */
+ * The last line of output ends in "N passed, M failed". The exit status is 1 if
+ * a case failed, and 2 if the cases cannot be read. */
 #include <dirent.h>
 #include <limits.h>
 #include <stdio.h>
@@ -39,7 +38,7 @@ struct run {
 };
 
 static void
-judge(struct run *run, bool ok, const char *path, const char *want,
+record_result(struct run *run, bool ok, const char *path, const char *want,
     const struct buf *got)
 {
 	if (ok) {
@@ -51,7 +50,7 @@ judge(struct run *run, bool ok, const char *path, const char *want,
 	    STR_ARG(buf_str(got)));
 }
 
-/* Formats; on failure `out` has the errors. */
+/* Formats the text into `out`, or writes the errors there. */
 static enum err
 format_text(const char *file, struct str text, enum rego_version version,
     const struct format_options *options, struct buf *out)
@@ -83,9 +82,9 @@ is_stable(struct str text, const struct format_options *options)
 	return ok;
 }
 
-/* What stands beside the source under `suffix`; false where nothing does. */
+/* Reads the file `path` + `suffix`. Returns false if it cannot be read. */
 static bool
-read_beside(struct run *run, const char *path, const char *suffix,
+read_sibling(struct run *run, const char *path, const char *suffix,
     struct buf *ret)
 {
 	struct diag diag = { 0 };
@@ -101,17 +100,17 @@ read_beside(struct run *run, const char *path, const char *suffix,
 	return e == OK;
 }
 
-/* A source that cannot be parsed. */
+/* Checks that a truncated source is rejected. */
 static void
-run_refused(struct run *run, const char *path, struct str text)
+run_invalid(struct run *run, const char *path, struct str text)
 {
 	struct format_options options = { REGO_V1, REGO_V1, false, false };
 	struct buf got = { 0 };
 	enum err e = format_text(path, text, REGO_V1, &options, &got);
 
-	judge(run, e == ERR_SYNTAX && str_find(buf_str(&got),
+	record_result(run, e == ERR_SYNTAX && str_find(buf_str(&got),
 	    STR("rego_parse_error: unexpected eof token"), 0) >= 0,
-	    path, "an error at its end", &got);
+	    path, "an unexpected eof error", &got);
 	buf_fini(&got);
 }
 
@@ -123,13 +122,13 @@ run_formatted(struct run *run, const struct folder *folder, const char *path,
 		strcmp(suffix, ".formatted") != 0 };
 	struct buf want = { 0 }, got = { 0 };
 
-	if (read_beside(run, path, suffix, &want)) {
+	if (read_sibling(run, path, suffix, &want)) {
 		bool ok = format_text(path, source, folder->oldest, &options,
 		    &got) == OK && str_eq(buf_str(&want), buf_str(&got));
 
-		judge(run, ok, path, suffix, &got);
-		judge(run, is_stable(buf_str(&want), &options), path,
-		    "the same when formatted again", &got);
+		record_result(run, ok, path, suffix, &got);
+		record_result(run, is_stable(buf_str(&want), &options), path,
+		    "idempotent formatting", &got);
 	}
 	buf_fini(&want);
 	buf_fini(&got);
@@ -145,17 +144,17 @@ run_error(struct run *run, const struct folder *folder, const char *path,
 	char file[PATH_MAX];
 
 	snprintf(file, sizeof(file), "testfiles/%s/%s", folder->name, name);
-	if (!read_beside(run, path, ".error", &want)) {
+	if (!read_sibling(run, path, ".error", &want)) {
 		buf_fini(&want);
 		return;
 	}
-	if (read_beside(run, path, ".formatted", &other)) {
-		run_refused(run, path, buf_str(&want));
+	if (read_sibling(run, path, ".formatted", &other)) {
+		run_invalid(run, path, buf_str(&want));
 	} else {
 		bool refused = format_text(file, source, folder->oldest,
 		    &options, &got) != OK;
 
-		judge(run, refused && str_eq(buf_str(&want), buf_str(&got)),
+		record_result(run, refused && str_eq(buf_str(&want), buf_str(&got)),
 		    path, "the error", &got);
 	}
 	buf_fini(&want);
@@ -173,7 +172,7 @@ run_file(struct run *run, const struct folder *folder, const char *dir,
 	buf_printf(&joined, "%s/%s", dir, name);
 	path = buf_cstr(&joined);
 	if (str_ends_with(buf_str(&joined), STR(".rego")) &&
-	    read_beside(run, path, "", &source)) {
+	    read_sibling(run, path, "", &source)) {
 		run->seen++;
 		run_formatted(run, folder, path, buf_str(&source),
 		    ".formatted");

@@ -1,9 +1,10 @@
-/* What hostile policies and inputs come to: refused as OPA refuses them,
- * answered, or ended by a limit that is named. All within the default limits,
- * but for the fuel of those that only that can end.
+/* Tests the engine's resource limits with adversarial policies and inputs
+ * (denial of service). Each case must be rejected as OPA rejects it, produce a
+ * result, or stop at a limit. The limits are the defaults, except for a lower
+ * fuel limit in cases that only fuel can stop.
  *
- *	hostile		a line `NAME ok|wrong GOT` for each, then
- *			`N passed, M failed`; exit status 1 if one was wrong */
+ * Prints `NAME ok|wrong GOT` per case and then `N passed, M failed`. The exit
+ * status is 1 if a case failed. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -11,21 +12,21 @@
 
 enum {
 	NESTED = 100 * 1000,
-	LONG = 10 << 20, /* bytes of a string */
-	FUEL_FEW = 20 * 1000 * 1000,
+	LONG = 10 << 20, /* bytes in a long string */
+	FUEL_LOW = 20 * 1000 * 1000,
 };
 
-struct hostile {
+struct hostile_case {
 	const char *name;
-	const char *module; /* behind "package t"; %s is `repeat` often */
+	const char *module; /* follows "package t"; %s expands to `repeat`, `times` times */
 	const char *repeat;
-	const char *input; /* JSON; as the module */
+	const char *input; /* JSON, expanded like `module` */
 	unsigned times;
-	uint64_t fuel; /* 0 = the default */
-	const char *want; /* the value of data.t.p, or an error's code */
+	uint64_t fuel; /* 0 for the default */
+	const char *want; /* the value of data.t.p, or an error code */
 };
 
-static const struct hostile hostiles[] = {
+static const struct hostile_case cases[] = {
 	{ "nested_module", "p := %s", "[", NULL, NESTED, 0,
 	    "rego_parse_error" },
 	{ "nested_parentheses", "p := %s", "(", NULL, NESTED, 0,
@@ -92,12 +93,12 @@ static const struct hostile hostiles[] = {
 	    "some k in numbers.range(1, 20000)]))", "", NULL, 0, 0, "20000" },
 	{ "graph_of_everything", "p := count(graph.reachable_paths({x: n | "
 	    "n := numbers.range(1, 12); some x in n}, {1}))", "", NULL, 0,
-	    FUEL_FEW, "eval_cancel_error" },
+	    FUEL_LOW, "eval_cancel_error" },
 	{ "template_that_loops", "p := strings.render_template(concat(\"\", ["
 	    "\"{{range .a}}{{range $.a}}{{range $.a}}{{range $.a}}x\", "
 	    "\"{{end}}{{end}}{{end}}{{end}}\"]), "
 	    "{\"a\": numbers.range(1, 1000)})",
-	    "", NULL, 0, FUEL_FEW, "eval_cancel_error" },
+	    "", NULL, 0, FUEL_LOW, "eval_cancel_error" },
 	{ "huge_unit", "p := [x | x := units.parse_bytes(\"1e999999999Gi\")]",
 	    "", NULL, 0, 0, "[]" },
 	{ "huge_date", "p := [x | x := time.add_date(0, 1e15, 1e15, 1e15)]",
@@ -105,7 +106,7 @@ static const struct hostile hostiles[] = {
 	{ "huge_product", "p := count([y | some i in numbers.range(1, 30)\n"
 	    "\ty := f(i)])\n\nf(i) := y if y := product([x | "
 	    "some j in numbers.range(1, 100000); x := (j + i) * 1000003])",
-	    "", NULL, 0, FUEL_FEW, "eval_cancel_error" },
+	    "", NULL, 0, FUEL_LOW, "eval_cancel_error" },
 	{ "long_string", "p := [count(input), count(upper(input)), "
 	    "count(split(input, \"b\")), count(sprintf(\"%%v\", [input]))]",
 	    "ab", "\"%s\"", LONG / 2, 0,
@@ -128,7 +129,7 @@ static const struct hostile hostiles[] = {
 	    "10000000" },
 	{ "exponential_comprehension", "l := numbers.range(1, 100)\n\n"
 	    "p := count([1 | l[_]; l[_]; l[_]; l[_]; l[_]; l[_]])", "", NULL,
-	    0, FUEL_FEW, "eval_cancel_error" },
+	    0, FUEL_LOW, "eval_cancel_error" },
 	{ "long_text_of_long_texts", "p := count(q)\n\n"
 	    "q := concat(\"\", [b, b, b, b, b, b, b, b]) if "
 	    "b := concat(\"\", [input, input, input, input, input, input, "
@@ -146,7 +147,7 @@ static const struct hostile hostiles[] = {
 	    "eval_cancel_error" },
 	{ "long_set_to_trim", "p := count(trim_left(input, "
 	    "concat(\"\", [replace(input, \"a\", \"b\"), \"a\"])))", "a",
-	    "\"%s\"", NESTED, FUEL_FEW, "eval_cancel_error" },
+	    "\"%s\"", NESTED, FUEL_LOW, "eval_cancel_error" },
 	{ "long_number_in_a_text", "p := [x | x := json.unmarshal(input)]",
 	    "99", "\"%s\"", NESTED, 0, "eval_cancel_error" },
 	{ "long_quantity", "p := [x | x := units.parse(input)]", "99", "\"%s\"",
@@ -167,8 +168,8 @@ add_numbered(struct buf *out, const char *text, unsigned number)
 			buf_add_byte(out, *p);
 }
 
-/* The template with its one %s repeated, %% is a percent sign; in what is
- * repeated, # is the number of the repetition and @ the one before it. */
+/* Expands a template: %s becomes `times` copies of `repeat`, and %% a percent
+ * sign. In `repeat`, # is the number of the copy and @ the previous number. */
 static void
 expand(const char *template, const char *repeat, unsigned times,
     struct buf *out)
@@ -187,7 +188,7 @@ expand(const char *template, const char *repeat, unsigned times,
 }
 
 static void
-answer(const struct hostile *h, struct value input, struct str module,
+evaluate(const struct hostile_case *h, struct value input, struct str module,
     struct arena *arena, struct buf *out)
 {
 	struct rego_errors errors = { .arena = arena };
@@ -212,7 +213,7 @@ answer(const struct hostile *h, struct value input, struct str module,
 }
 
 static bool
-run(const struct hostile *h)
+run(const struct hostile_case *h)
 {
 	struct arena *arena = arena_new(), *inputs = arena_new();
 	struct buf module = { 0 }, text = { 0 }, got = { 0 };
@@ -227,7 +228,7 @@ run(const struct hostile *h)
 		&json_limits_default, &input, NULL) != OK)
 		buf_add_c(&got, "bad input");
 	else
-		answer(h, input, buf_str(&module), arena, &got);
+		evaluate(h, input, buf_str(&module), arena, &got);
 	ok = str_eq_c(buf_str(&got), h->want);
 	printf("%s %s " STR_FMT "\n", h->name, ok ? "ok" : "wrong",
 	    STR_ARG(buf_str(&got)));
@@ -244,9 +245,9 @@ main(void)
 {
 	size_t passed = 0;
 
-	for (size_t i = 0; i < ARRAY_LEN(hostiles); i++)
-		passed += run(&hostiles[i]);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		passed += run(&cases[i]);
 	printf("%zu passed, %zu failed\n", passed,
-	    ARRAY_LEN(hostiles) - passed);
-	return passed == ARRAY_LEN(hostiles) ? EXIT_SUCCESS : EXIT_FAILURE;
+	    ARRAY_LEN(cases) - passed);
+	return passed == ARRAY_LEN(cases) ? EXIT_SUCCESS : EXIT_FAILURE;
 }

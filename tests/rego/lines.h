@@ -1,4 +1,5 @@
-/* A program that answers requests: one JSON value a line in, one line out. */
+/* Main loop for test drivers that speak JSON Lines: one request and one
+ * response per line. */
 #pragma once
 
 #include <stdio.h>
@@ -6,21 +7,21 @@
 
 #include "value/value.h"
 
-/* Answers lines of at most `max` bytes until there are none: `answer` appends
- * its line to `out`. Returns the exit status: 2 after a line that is longer or
- * no JSON. */
+/* Calls `handle` for each line of standard input and prints the text that it
+ * appends to `out`. Returns the exit status: 2 if a line exceeds `max` bytes or
+ * is not JSON, otherwise 0. */
 static inline int
-answer_lines(ssize_t max,
-    void (*answer)(struct arena *arena, struct value request, struct buf *out))
+serve_json_lines(ssize_t max,
+    void (*handle)(struct arena *arena, struct value request, struct buf *out))
 {
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 	char *line = NULL;
-	size_t room = 0;
+	size_t capacity = 0;
 	ssize_t len;
 	int status = 0;
 
-	while ((len = getline(&line, &room, stdin)) > 0) {
+	while ((len = getline(&line, &capacity, stdin)) > 0) {
 		struct diag diag = { 0 };
 		struct value request;
 
@@ -32,7 +33,7 @@ answer_lines(ssize_t max,
 			status = 2;
 			break;
 		}
-		answer(arena, request, &out);
+		handle(arena, request, &out);
 		fwrite(out.data, 1, out.len, stdout);
 		fflush(stdout);
 	}

@@ -1,11 +1,10 @@
-# tests/rego: OPA's conformance cases, which are not part of the project.
+# tests/rego: runners for OPA's conformance cases, which are not in this repository.
 #
-#	make check-rego CASES=/abs/dir [FORMAT=/abs/dir] [ERRORS=/abs/dir]
+#     make check-rego CASES=/abs/dir [FORMAT=/abs/dir] [ERRORS=/abs/dir]
 #
-# All cases run all ways (see cases.c).
-# FORMAT has the cases of the formatter, ERRORS those of compile errors:
-# without them the folders `format` and `compile` beside CASES, where there are
-# some.
+# Every case runs in all evaluation variants. FORMAT has the formatter cases and ERRORS
+# the compile error cases. They default to the directories `format` and `compile` next
+# to CASES, if those exist.
 noinst_PROGRAMS += tests/rego/cases tests/rego/format
 tests_rego_cases_SOURCES = tests/rego/cases.c tests/rego/folders.def tests/rego/rest.h
 tests_rego_cases_LDADD = $(REGO_LIBS)
@@ -25,7 +24,7 @@ check-rego: tests/rego/cases tests/rego/format
 	    tests/rego/cases "$$compile"; fi
 .PHONY: check-rego
 
-# Our own cases, in the same format; the folder says the version of the language.
+# Regent's own cases, in the same format. The directory selects the Rego version.
 dist_check_SCRIPTS += tests/rego/own_cases
 TESTS += tests/rego/own_cases
 EXTRA_DIST += tests/rego/own
@@ -35,23 +34,23 @@ TESTS += tests/rego/policies
 tests_rego_policies_SOURCES = tests/rego/policies.c
 tests_rego_policies_LDADD = $(DECISION_LIBS)
 
-# What hostile policies and inputs come to.
+# Resource limits under adversarial policies and inputs.
 check_PROGRAMS += tests/rego/hostile
 TESTS += tests/rego/hostile
 tests_rego_hostile_SOURCES = tests/rego/hostile.c
 tests_rego_hostile_LDADD = $(REGO_LIBS)
 
-# The same tests by the real opa, where it is installed.
+# Runs the policy library's tests with OPA, if it is installed.
 dist_check_SCRIPTS += tests/rego/opa_agrees
 TESTS += tests/rego/opa_agrees
 
-# Broken modules, as we and as the real opa see them: see mutate.py.
+# Differential test of compile errors against OPA; see tests/rego/mutate.py.
 noinst_PROGRAMS += tests/rego/diagnose
 tests_rego_diagnose_SOURCES = tests/rego/diagnose.c tests/rego/lines.h
 tests_rego_diagnose_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/rego/mutate.py contrib/lib/bench/opa_errors.go
 
-# Evaluations, by us and by the real opa: see differ.py.
+# Differential test of evaluation against OPA; see differ.py.
 noinst_PROGRAMS += tests/rego/evaluate
 tests_rego_evaluate_SOURCES = tests/rego/evaluate.c tests/rego/lines.h tests/rego/rest.h
 tests_rego_evaluate_LDADD = $(REGO_LIBS)
@@ -59,7 +58,7 @@ EXTRA_DIST += tests/rego/differ.md tests/rego/differ.py tests/rego/differ_builti
 	tests/rego/differ_calls.py tests/rego/differ_language.py \
 	tests/rego/differ_straight.py tests/rego/differ_values.py contrib/lib/bench/opa_evaluate.go
 
-# Evaluations by the byte code, and without it.
+# Differential test of Regent's evaluation modes against each other.
 dist_check_SCRIPTS += tests/rego/plain_agrees
 TESTS += tests/rego/plain_agrees
 CLEANFILES += tests/rego/plain.json

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Breaks the modules of OPA's cases, and compares what is said of them.
+"""Mutation-based differential tester for compile errors: breaks the modules of OPA's
+conformance cases and compares Regent's errors with OPA's.
 
-    mutate.py make CASES SEED COUNT > requests     modules, broken in a seeded way
-    diagnose < requests > ours                     (tests/rego/diagnose)
-    opa_errors < requests > theirs                 (contrib/lib/bench/opa_errors.go)
-    mutate.py compare requests ours theirs [-v N]  how much of it is the same
+    tests/rego/mutate.py make CASES SEED COUNT > requests
+    tests/rego/diagnose < requests > ours
+    opa_errors < requests > theirs      (contrib/lib/bench/opa_errors.go)
+    tests/rego/mutate.py compare requests ours theirs [-v N]
 
-A line of `requests` is a JSON object: the modules, their version, and which
-kind of mutation was made. Codes and their order are compared first; only where
-these are the same, row and column and the texts of the errors.
+Each line of `requests` is a JSON object with the modules, their version and the kind of
+mutation. The error codes and their order are compared first. Locations and messages are
+compared only if the codes match.
 """
 import collections
 import json
@@ -19,13 +20,13 @@ import sys
 
 TOKEN = re.compile(r'#[^\n]*|\$?"(?:\\.|[^"\\\n])*"|\$?`[^`]*`|[A-Za-z_]\w*'
                    r'|\d+(?:\.\d+)?|:=|==|!=|<=|>=|[^\s\w]|\n|[ \t]+')
-WORDS = ["some", "in", "every", "not", "with", "as", "if", "contains", "else",
+KEYWORDS = ["some", "in", "every", "not", "with", "as", "if", "contains", "else",
          "default", "import", "package", "null", "true", "false", "and", "or"]
 VALUES = ['"text"', "1", "true", "null", "[1, 2]", '{"a": 1}', "{1, 2}",
           "set()", "[]", "{}", "1.5", "-1"]
 KINDS = {}
-# Those that mostly leave the syntax whole.
-QUIET = ["assign_to_equal", "copy_line", "copy_name", "name_to_wildcard",
+# Mutations that usually keep the syntax valid.
+SEMANTIC = ["assign_to_equal", "copy_line", "copy_name", "name_to_wildcard",
          "rename", "rename_short", "unify_to_assign"]
 
 
@@ -35,16 +36,16 @@ def kind(function):
 
 
 def is_name(token):
-    return re.fullmatch(r"[A-Za-z_]\w*", token) and token not in WORDS
+    return re.fullmatch(r"[A-Za-z_]\w*", token) and token not in KEYWORDS
 
 
-def spots(tokens, wanted):
+def positions(tokens, wanted):
     return [i for i, token in enumerate(tokens) if wanted(token)]
 
 
 def change(tokens, rng, wanted, make):
-    """One token that is wanted, replaced by what `make` says; None: no such."""
-    found = spots(tokens, wanted)
+    """Replaces one random matching token with make(token). Returns None if none matches."""
+    found = positions(tokens, wanted)
     if not found:
         return None
     at = rng.choice(found)
@@ -70,7 +71,7 @@ def is_number(token):
     return token[0].isdigit()
 
 
-def is_solid(token):
+def is_significant(token):
     return not token.isspace() and not token.startswith("#")
 
 
@@ -84,8 +85,8 @@ changer("drop_comma", exact(","), lambda token, rng: "")
 changer("drop_dot", exact("."), lambda token, rng: " ")
 changer("drop_assign", exact(":=", "=", "=="), lambda token, rng: " ")
 changer("drop_newline", exact("\n"), lambda token, rng: " ")
-changer("drop_token", is_solid, lambda token, rng: "")
-changer("double_token", is_solid, lambda token, rng: token + " " + token)
+changer("drop_token", is_significant, lambda token, rng: "")
+changer("double_token", is_significant, lambda token, rng: token + " " + token)
 changer("swap_bracket", exact("{", "}", "[", "]", "(", ")"),
         lambda token, rng: rng.choice("{}[]()"))
 changer("assign_to_equal", exact(":="), lambda token, rng: "==")
@@ -93,7 +94,7 @@ changer("assign_to_unify", exact(":="), lambda token, rng: "=")
 changer("unify_to_assign", exact("=", "=="), lambda token, rng: ":=")
 changer("rename", is_name, lambda token, rng: token + "_other")
 changer("rename_short", is_name, lambda token, rng: rng.choice("xyzpqf"))
-changer("name_to_keyword", is_name, lambda token, rng: rng.choice(WORDS))
+changer("name_to_keyword", is_name, lambda token, rng: rng.choice(KEYWORDS))
 changer("name_to_value", is_name, lambda token, rng: rng.choice(VALUES))
 changer("name_to_input", is_name,
         lambda token, rng: rng.choice(["input", "data"]))
@@ -113,13 +114,13 @@ changer("string_to_call", is_string,
 changer("operator", exact("+", "-", "*", "/", "%", "&", "|", "<", ">", "<=",
                           ">=", "!="),
         lambda token, rng: rng.choice(["+", "-", "*", "/", "&", "|", "=="]))
-changer("insert_keyword", is_solid,
-        lambda token, rng: token + " " + rng.choice(WORDS))
-changer("insert_value", is_solid,
+changer("insert_keyword", is_significant,
+        lambda token, rng: token + " " + rng.choice(KEYWORDS))
+changer("insert_value", is_significant,
         lambda token, rng: token + " " + rng.choice(VALUES))
-changer("insert_symbol", is_solid,
+changer("insert_symbol", is_significant,
         lambda token, rng: token + rng.choice("!@#$%^&*;:?\\~'`|."))
-changer("insert_comma", is_solid, lambda token, rng: token + ",")
+changer("insert_comma", is_significant, lambda token, rng: token + ",")
 changer("more_arguments", exact("("), lambda token, rng: "(1, ")
 
 
@@ -130,7 +131,7 @@ def cut_end(tokens, rng):
 
 @kind
 def swap_tokens(tokens, rng):
-    found = spots(tokens, is_solid)
+    found = positions(tokens, is_significant)
     if len(found) < 2:
         return None
     at = rng.randrange(len(found) - 1)
@@ -190,7 +191,7 @@ adder("add_shadow", "fresh if { input := 1 }", "fresh(data) := 1",
       "fresh if { x := 1; x := 2 }", "fresh if { some x; x := 1; y := x }")
 
 
-def modules_of(cases):
+def load_modules(cases):
     import yaml
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     found = []
@@ -204,7 +205,7 @@ def modules_of(cases):
                 for case in yaml.load(f, loader)["cases"]:
                     modules = case.get("modules") or []
                     if modules and all(len(m) < 4000 for m in modules):
-                        # Names that only a compiler may make.
+                        # Only the compiler may generate these names.
                         modules = [m.replace("__local", "local_")
                                    for m in modules[:16]]
                         found.append((modules, "/v0/" in path))
@@ -213,7 +214,7 @@ def modules_of(cases):
 
 def make(cases, seed, count):
     rng = random.Random(seed)
-    found = modules_of(cases)
+    found = load_modules(cases)
     names = sorted(KINDS)
     made = 0
     while made < count:
@@ -223,8 +224,8 @@ def make(cases, seed, count):
         tokens = KINDS[name](TOKEN.findall(modules[at]), rng)
         if tokens is None:
             continue
-        if rng.random() < 0.25:  # what is told besides the first error
-            more = KINDS[rng.choice(QUIET)](TOKEN.findall("".join(tokens)),
+        if rng.random() < 0.25:  # also test the errors after the first
+            more = KINDS[rng.choice(SEMANTIC)](TOKEN.findall("".join(tokens)),
                                             rng)
             tokens = more or tokens
         modules = list(modules)
@@ -267,19 +268,19 @@ def compare(requests, ours, theirs, shown):
                   "strict" if request["strict"] else "")
             for i, module in enumerate(request["modules"]):
                 print("-- %d.rego\n%s" % (i, module))
-            for who, errors in (("ours", a), ("opa", b)):
+            for engine, errors in (("ours", a), ("opa", b)):
                 for e in errors:
                     print("%5s %s:%d:%d %s: %s" % (
-                        who, e["file"], e["row"], e["col"], e["code"],
+                        engine, e["file"], e["row"], e["col"], e["code"],
                         e["text"]))
     print("%d modules of %d kinds, %d broken" % (
         count["modules"], len(broken), count["broken"]))
     print("codes differ in %d modules (%d more end opa)" % (
         count["codes"], count["panics"]))
-    for what in ("place", "text"):
+    for aspect in ("place", "text"):
         print("%s differs in %d of %d errors (%.2f %%)" % (
-            what, count[what], count["errors"],
-            100.0 * count[what] / max(1, count["errors"])))
+            aspect, count[aspect], count["errors"],
+            100.0 * count[aspect] / max(1, count["errors"])))
     return 1 if count["codes"] else 0
 
 

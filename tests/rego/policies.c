@@ -1,5 +1,5 @@
-/* Runs the tests of the policy library with our own engine: each rule whose
- * name begins with test_ must be true. */
+/* Runs the unit tests of the policy library with Regent's engine. Every rule
+ * whose name starts with test_ must be true. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -59,21 +59,25 @@ main(void)
 	struct pipeline_tester *tester = NULL;
 	struct rego_host host;
 	struct rego_policy *policy = NULL;
-	/* Those in there are of the regions' bundles; here all is one. */
+	/* The manifests belong to the regions' bundles. This test loads
+	 * everything as one bundle. */
 	const char *manifest = ".manifest";
-	const struct bundle_how how = { .unverified = true,
+	const struct bundle_how bundle_options = { .unverified = true,
 		.ignore = &manifest, .n_ignore = 1 };
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 	struct bundle bundle;
 	int status = 1;
 
-	if (bundle_read_how(arena, arena_printf(arena, "%s/policies",
-	    srcdir == NULL ? "." : srcdir), &how, &bundle, &diag) != OK) {
+	if (bundle_read_how(arena,
+		arena_printf(arena, "%s/policies",
+		    srcdir == NULL ? "." : srcdir),
+		&bundle_options, &bundle, &diag) != OK) {
 		printf("%s: %s\n", diag.file, diag.text);
 	} else if (rego_compile(bundle.sources, bundle.n_sources, &options,
-	    &policy, &errors) != OK || pipeline_tester_new(policy,
-	    bundle.scaling, bundle.circuit, &tester, &errors) != OK) {
+		       &policy, &errors) != OK ||
+	    pipeline_tester_new(policy, bundle.scaling, bundle.circuit, &tester,
+		&errors) != OK) {
 		rego_errors_format(&errors, &text);
 		printf("%s\n", buf_cstr(&text));
 	} else {

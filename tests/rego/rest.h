@@ -1,27 +1,29 @@
-/* Does what partial evaluation leaves of a query say what the query says?
+/* Checks that the residual of partial evaluation is equivalent to the original
+ * query.
  *
- * Parts of the input and of the data are made unknown, and then given to what is left,
- * which gets no other part of the input. */
+ * Parts of the input and data are marked as unknown. The residual is then
+ * evaluated with only the unknown parts of the input, and must give the same
+ * solutions. */
 #pragma once
 
 #include "rego/compile/var_set.h"
 #include "rego/tool.h"
 
-enum { REST_UNKNOWNS_MAX = 64 };
+enum { RESIDUAL_UNKNOWNS_MAX = 64 };
 
-struct rest_trial {
+struct residual_check {
 	struct arena *arena;
 	const struct rego_source *sources;
 	size_t n_sources;
 	struct rego_options options;
 	struct rego_eval eval;
-	struct buf *why;
+	struct buf *failure;
 	VEC(struct value) found; /* bindings */
 };
 
-/* Adds the bindings of each solution, as far as people wrote the variables. */
+/* Evaluates a query and collects the bindings of its user-written variables. */
 static inline enum err
-rest_solve(struct rest_trial *t, struct rego_policy *policy, struct str text,
+residual_solve(struct residual_check *t, struct rego_policy *policy, struct str text,
     struct rego_errors *errors)
 {
 	struct rego_query *query = NULL;
@@ -47,7 +49,7 @@ rest_solve(struct rest_trial *t, struct rego_policy *policy, struct str text,
 }
 
 static inline struct value
-rest_take_found(struct rest_trial *t)
+residual_pop_solutions(struct residual_check *t)
 {
 	struct value set = value_set_from(t->found.items, t->found.n);
 
@@ -56,13 +58,13 @@ rest_take_found(struct rest_trial *t)
 	return set;
 }
 
-/* Every `step`-th member of a document. */
+/* Marks every `step`-th member of a document as unknown. */
 static inline void
-rest_add_unknowns(struct rest_trial *t, const char *root, struct value document,
+residual_add_unknowns(struct residual_check *t, const char *root, struct value document,
     size_t step, const char **refs, size_t *n)
 {
 	for (size_t i = 0; document.tag == VALUE_OBJECT && i < document.len &&
-	    *n < REST_UNKNOWNS_MAX; i += step) {
+	    *n < RESIDUAL_UNKNOWNS_MAX; i += step) {
 		struct buf ref = { 0 };
 
 		buf_printf(&ref, "%s[", root);
@@ -74,9 +76,9 @@ rest_add_unknowns(struct rest_trial *t, const char *root, struct value document,
 	}
 }
 
-/* What of a document is unknown, with every second member. */
+/* Returns every second member of a document, which is the unknown half. */
 static inline struct value
-rest_half(struct rest_trial *t, struct value document)
+residual_unknown_half(struct residual_check *t, struct value document)
 {
 	struct value_pair *pairs = arena_array(t->arena, document.len, sizeof(*pairs));
 	size_t n = 0;
@@ -87,13 +89,13 @@ rest_half(struct rest_trial *t, struct value document)
 }
 
 static inline bool
-rest_says(struct rest_trial *t, const struct tool_rest *rest, bool half,
+residual_matches(struct residual_check *t, const struct tool_rest *residual, bool half,
     struct value want)
 {
 	struct value input = t->eval.input;
 	struct rego_errors errors = { .arena = t->arena };
 	struct rego_source *all = arena_array(t->arena,
-	    t->n_sources + rest->modules.list.n + 1, sizeof(*all));
+	    t->n_sources + residual->modules.list.n + 1, sizeof(*all));
 	struct rego_policy *policy = NULL;
 	struct value got;
 	size_t n = 0;
@@ -101,68 +103,71 @@ rest_says(struct rest_trial *t, const struct tool_rest *rest, bool half,
 
 	for (; n < t->n_sources; n++)
 		all[n] = t->sources[n];
-	for (size_t i = 0; i < rest->modules.list.n; i++)
+	for (size_t i = 0; i < residual->modules.list.n; i++)
 		all[n++] = (struct rego_source){ arena_printf(t->arena, "rest%zu.rego", i),
 			rest->modules.list.items[i].text, REGO_V1 };
-	/* Queries are read as version 1 where a module is. */
+	/* A Rego v1 module makes the queries parse as v1. */
 	all[n++] = (struct rego_source){ "rest.rego", STR("package partial"), REGO_V1 };
 	e = rego_compile(all, n, &t->options, &policy, &errors);
 	if (half)
-		t->eval.input = rest_half(t, input);
-	for (size_t i = 0; e == OK && i < rest->queries.list.n; i++)
-		e = rest_solve(t, policy, rest->queries.list.items[i].text, &errors);
+		t->eval.input = residual_unknown_half(t, input);
+	for (size_t i = 0; e == OK && i < residual->queries.list.n; i++)
+		e = residual_solve(t, policy, residual->queries.list.items[i].text, &errors);
 	t->eval.input = input;
-	got = rest_take_found(t);
+	got = residual_pop_solutions(t);
 	if (e != OK && strstr(errors.list.items[0].text, "deprecated") != NULL) {
-		e = OK; /* what is left of version 0 may be for that only */
+		e = OK; /* the residual of v0 code may be valid only in v0 */
 		got = want;
 	}
 	if (e != OK || !value_eq(got, want)) {
-		buf_add_c(t->why, "  what is left\n");
-		tool_rest_source(rest, t->why);
-		buf_add_c(t->why, "  says ");
-		rego_errors_format(&errors, t->why);
-		value_to_rego(got, t->why);
-		buf_add_c(t->why, "\n  not  ");
-		value_to_rego(want, t->why);
-		buf_add_byte(t->why, '\n');
+		buf_add_c(t->failure, "  residual:\n");
+		tool_rest_source(residual, t->failure);
+		buf_add_c(t->failure, "  got  ");
+		rego_errors_format(&errors, t->failure);
+		value_to_rego(got, t->failure);
+		buf_add_c(t->failure, "\n  want ");
+		value_to_rego(want, t->failure);
+		buf_add_byte(t->failure, '\n');
 	}
 	rego_policy_unref(policy);
 	return e == OK && value_eq(got, want);
 }
 
-/* True, too, where the query ends in an error: what is left need not. */
+/* Returns true if the residuals for several choices of unknowns agree with the
+ * query. Also returns true if the query fails, because the residual need not
+ * fail. */
 static inline bool
-rest_agrees(struct rest_trial *t, struct rego_policy *policy, struct str text)
+residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str text)
 {
-	enum { INPUT, ALL, HALF, SHALLOW, WAYS };
+	enum { INPUT, ALL, HALF, SHALLOW, VARIANTS };
 	struct rego_errors errors = { .arena = t->arena };
 	struct rego_query *query = NULL;
 	struct value want;
 	bool agrees = true;
 
 	t->options.partial_query = t->eval.plain = true; /* expressions must hold */
-	if (rest_solve(t, policy, text, &errors) != OK)
+	if (residual_solve(t, policy, text, &errors) != OK)
 		return true;
-	want = rest_take_found(t);
+	want = residual_pop_solutions(t);
 	MUST(rego_prepare(policy, text, &t->options, &query, &errors) == OK);
-	for (int way = 0; agrees && way < WAYS; way++) {
-		const char *refs[REST_UNKNOWNS_MAX] = { "input" };
-		struct tool_unknowns how = { .refs = refs, .n_refs = way != HALF,
-			.shallow = way == SHALLOW, .for_now = true };
-		struct tool_rest rest;
+	for (int variant = 0; agrees && variant < VARIANTS; variant++) {
+		const char *refs[RESIDUAL_UNKNOWNS_MAX] = { "input" };
+		struct tool_unknowns unknowns = { .refs = refs, .n_refs = variant != HALF,
+			.shallow = variant == SHALLOW, .for_now = true };
+		struct tool_rest residual;
 		enum err e;
 
-		if (way == HALF)
-			rest_add_unknowns(t, "input", t->eval.input, 2, refs, &how.n_refs);
-		if (way != INPUT)
-			rest_add_unknowns(t, "data", t->eval.data, way == HALF ? 2 : 1,
-			    refs, &how.n_refs);
-		e = tool_rest(query, &how, &t->eval, t->arena, &rest, &errors);
-		/* A way that is not gone with this input may end in one as well. */
-		agrees = e == OK ? rest_says(t, &rest, way == HALF, want) : e == ERR_EVAL;
+		if (variant == HALF)
+			residual_add_unknowns(t, "input", t->eval.input, 2, refs, &unknowns.n_refs);
+		if (variant != INPUT)
+			residual_add_unknowns(t, "data", t->eval.data, variant == HALF ? 2 : 1,
+			    refs, &unknowns.n_refs);
+		e = tool_rest(query, &unknowns, &t->eval, t->arena, &residual, &errors);
+		/* Partial evaluation may hit an error on a path that this input does not
+		 * take. */
+		agrees = e == OK ? residual_matches(t, &residual, variant == HALF, want) : e == ERR_EVAL;
 		if (e != OK && !agrees)
-			rego_errors_format(&errors, t->why);
+			rego_errors_format(&errors, t->failure);
 	}
 	rego_query_free(query);
 	return agrees;

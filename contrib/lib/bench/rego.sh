@@ -60,10 +60,10 @@ rego_differences() {
 		kept) row rego differ.kept "$value" evaluations ;;
 		esac
 	done < <(grep -E '^(evaluations|different|kept|defined|least) ' differ.log)
-	python3 "$top/tests/rego/differ.py" --rows --family straight --seed "$rego_seed" \
+	python3 "$top/tests/rego/differ.py" --rows --family leaf --seed "$rego_seed" \
 		--count "${REGO_EVALUATIONS:-100000}" --capabilities "$rego_capabilities" \
 		tests/rego/evaluate ./opa_evaluate >differ.log
-	row rego differ.straight "$(median differ.log different)" evaluations '<=' 0
+	row rego differ.leaf "$(median differ.log different)" evaluations '<=' 0
 }
 
 rego_mutated_modules() {

@@ -85,7 +85,7 @@ static const struct option run_table[] = {
 };
 #undef AT
 
-struct repl {
+struct shell {
 	const struct call *call;
 	struct watch *watch; /* NULL without --watch */
 	struct arena *loaded; /* holds the reloaded files; NULL before the first reload */
@@ -122,23 +122,23 @@ read_files(const struct call *call, struct arena *arena,
 
 /* Recreate the watch to include new directories. */
 static void
-rewatch(struct repl *repl)
+rewatch(struct shell *shell)
 {
-	const struct call *call = repl->call;
+	const struct call *call = shell->call;
 	struct diag diag = { 0 };
 	struct watch *watch;
 
 	if (watch_new(call->args, call->n_args, &watch, &diag) != OK)
 		return; /* keep the old watch */
-	watch_free(repl->watch);
-	repl->watch = watch;
+	watch_free(shell->watch);
+	shell->watch = watch;
 }
 
 /* Reloads the files if they changed since the last statement. */
 static void
-reload(struct repl *repl)
+reload(struct shell *shell)
 {
-	const struct run_options *options = repl->call->options;
+	const struct run_options *options = shell->call->options;
 	struct rego_errors errors = { .limit = options->max_errors };
 	struct buf out = { 0 };
 	struct arena *arena;
@@ -146,15 +146,15 @@ reload(struct repl *repl)
 	int64_t start;
 	enum err e;
 
-	if (repl->watch == NULL || !watch_has_changed(repl->watch))
+	if (shell->watch == NULL || !watch_has_changed(shell->watch))
 		return;
 	start = clock_mono_ns();
-	rewatch(repl);
+	rewatch(shell);
 	errors.arena = arena = arena_new();
 	load = arena_zalloc(arena, sizeof(*load));
-	e = read_files(repl->call, arena, NULL, load, &errors);
+	e = read_files(shell->call, arena, NULL, load, &errors);
 	if (e == OK)
-		e = session_load(repl->session, load, &errors);
+		e = session_load(shell->session, load, &errors);
 	buf_printf(&out, "# %s (took ",
 	    e == OK ? "reloaded files" : "reload error");
 	report_duration((uint64_t)(clock_mono_ns() - start), &out);
@@ -164,8 +164,8 @@ reload(struct repl *repl)
 	command_print(&out);
 	buf_fini(&out);
 	if (e == OK) {
-		arena_free(repl->loaded);
-		repl->loaded = arena;
+		arena_free(shell->loaded);
+		shell->loaded = arena;
 	} else {
 		arena_free(arena);
 	}
@@ -175,13 +175,13 @@ reload(struct repl *repl)
 
 /* Evaluates one line. Returns false if the REPL should exit. */
 static bool
-handle_line(struct repl *repl, struct str line, bool complete)
+handle_line(struct shell *shell, struct str line, bool complete)
 {
 	struct session_answer result = { 0 };
 	bool leave;
 
-	reload(repl);
-	session_line(repl->session, line, complete, &result);
+	reload(shell);
+	session_line(shell->session, line, complete, &result);
 	/* Output of print() calls precedes the result. */
 	command_print(&result.err);
 	command_print(&result.out);
@@ -205,7 +205,7 @@ print_banner(void)
 /* -- Non-interactive input ------------------------------------------------ */
 
 static enum exit_code
-run_plain(struct repl *repl)
+run_plain(struct shell *shell)
 {
 	struct buf line = { 0 };
 	bool running = true;
@@ -217,7 +217,7 @@ run_plain(struct repl *repl)
 		    line.len <= SESSION_LINE_MAX)
 			buf_add_byte(&line, (char)c);
 		if (c != EOF || line.len > 0)
-			running = handle_line(repl, buf_str(&line), false);
+			running = handle_line(shell, buf_str(&line), false);
 	}
 	buf_fini(&line);
 	return EXIT_OK;
@@ -245,10 +245,10 @@ new_line(void)
 static char *
 prompt(EditLine *editor)
 {
-	struct repl *repl;
+	struct shell *shell;
 
-	el_get(editor, EL_CLIENTDATA, &repl);
-	return (char *)(uintptr_t)repl->prompt;
+	el_get(editor, EL_CLIENTDATA, &shell);
+	return (char *)(uintptr_t)shell->prompt;
 }
 
 /* Returns the length of the candidates' longest common prefix. */
@@ -279,11 +279,11 @@ is_name_byte(char c)
 static unsigned char
 cancel_line(EditLine *editor, int key)
 {
-	struct repl *repl;
+	struct shell *shell;
 
 	UNUSED(key);
-	el_get(editor, EL_CLIENTDATA, &repl);
-	repl->canceled = true;
+	el_get(editor, EL_CLIENTDATA, &shell);
+	shell->canceled = true;
 	return CC_EOF;
 }
 
@@ -302,24 +302,24 @@ complete(EditLine *editor, int key)
 {
 	const LineInfo *line = el_line(editor);
 	const char *begin = line->cursor, *names[CANDIDATES_MAX];
-	struct repl *repl;
+	struct shell *shell;
 	struct str word;
 	size_t n, len;
 
 	UNUSED(key);
-	el_get(editor, EL_CLIENTDATA, &repl);
+	el_get(editor, EL_CLIENTDATA, &shell);
 	while (begin > line->buffer && is_name_byte(begin[-1]))
 		begin--;
 	word = str_from(begin, (size_t)(line->cursor - begin));
 	/* Pasted code is indented with tabs. */
 	if (word.len == 0)
 		return el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
-	arena_reset(repl->arena);
-	n = session_complete(repl->session, word, begin == line->buffer,
-	    repl->arena, names, ARRAY_LEN(names));
+	arena_reset(shell->arena);
+	n = session_complete(shell->session, word, begin == line->buffer,
+	    shell->arena, names, ARRAY_LEN(names));
 	len = n == 0 ? 0 : common_prefix_len(names, n);
 	if (len > word.len) {
-		const char *more = arena_strndup(repl->arena,
+		const char *more = arena_strndup(shell->arena,
 		    names[0] + word.len, len - word.len);
 
 		return el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
@@ -335,30 +335,30 @@ complete(EditLine *editor, int key)
 
 /* Reads one line. Returns NULL at the end of input or after Ctrl-C. */
 static const char *
-read_line(struct repl *repl, const char *prompt_text, int *ret_n)
+read_line(struct shell *shell, const char *prompt_text, int *ret_n)
 {
 	const char *line;
 
-	repl->prompt = prompt_text;
-	repl->canceled = false;
-	line = el_gets(repl->editor, ret_n);
-	if (repl->canceled)
+	shell->prompt = prompt_text;
+	shell->canceled = false;
+	line = el_gets(shell->editor, ret_n);
+	if (shell->canceled)
 		new_line();
-	return line != NULL && *ret_n > 0 && !repl->canceled ? line : NULL;
+	return line != NULL && *ret_n > 0 && !shell->canceled ? line : NULL;
 }
 
 /* Reads lines until the statement is complete or a line is empty. Returns false
  * at the end of input. */
 static bool
-read_statement(struct repl *repl, struct buf *text)
+read_statement(struct shell *shell, struct buf *text)
 {
 	buf_clear(text);
 	for (;;) {
 		int n;
-		const char *line = read_line(repl,
+		const char *line = read_line(shell,
 		    text->len == 0 ? "> " : "| ", &n);
 
-		if (repl->canceled) {
+		if (shell->canceled) {
 			buf_clear(text);
 			continue;
 		}
@@ -368,90 +368,90 @@ read_statement(struct repl *repl, struct buf *text)
 		if (text->len > 0 && text->data[text->len - 1] == '\n')
 			text->len--;
 		if (text->len > SESSION_LINE_MAX || n <= 1 ||
-		    session_is_complete(repl->session, buf_str(text)))
+		    session_is_complete(shell->session, buf_str(text)))
 			return true;
 		buf_add_byte(text, '\n');
 	}
 }
 
 static bool
-confirm_exit(struct repl *repl)
+confirm_exit(struct shell *shell)
 {
 	int n;
 	const char *line;
 
 	new_line();
-	line = read_line(repl, "Do you want to exit ([y]/n)? ", &n);
-	return !repl->canceled &&
+	line = read_line(shell, "Do you want to exit ([y]/n)? ", &n);
+	return !shell->canceled &&
 	    (line == NULL || (line[0] != 'n' && line[0] != 'N'));
 }
 
 static void
-add_to_history(struct repl *repl, const char *path, struct buf *text)
+add_to_history(struct shell *shell, const char *path, struct buf *text)
 {
 	HistEvent event;
 
 	if (text->len == 0 || strcmp(buf_cstr(text), "exit") == 0)
 		return;
-	history(repl->history, &event, H_ENTER, buf_cstr(text));
+	history(shell->history, &event, H_ENTER, buf_cstr(text));
 	if (path != NULL)
-		history(repl->history, &event, H_SAVE, path);
+		history(shell->history, &event, H_SAVE, path);
 }
 
 /* Installs the SIGINT handler and selects UTF-8, even if no locale is configured. */
 static void
-set_terminal(struct repl *repl)
+set_terminal(struct shell *shell)
 {
 	const struct sigaction action = { .sa_handler = on_interrupt };
 
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
 		IGNORE_RESULT(setlocale(LC_CTYPE, "C.UTF-8"));
 	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
-	session_set_cancel(repl->session, &interrupted);
+	session_set_cancel(shell->session, &interrupted);
 }
 
 static enum exit_code
-run_terminal(struct repl *repl, const char *path)
+run_terminal(struct shell *shell, const char *path)
 {
 	struct buf text = { 0 };
 	HistEvent event;
 	bool running = true;
 
-	set_terminal(repl);
-	repl->editor = el_init("regent", stdin, stdout, stderr);
-	repl->history = history_init();
-	if (repl->editor == NULL || repl->history == NULL)
+	set_terminal(shell);
+	shell->editor = el_init("regent", stdin, stdout, stderr);
+	shell->history = history_init();
+	if (shell->editor == NULL || shell->history == NULL)
 		abort();
-	history(repl->history, &event, H_SETSIZE, HISTORY_LINES);
-	history(repl->history, &event, H_SETUNIQUE, 1);
+	history(shell->history, &event, H_SETSIZE, HISTORY_LINES);
+	history(shell->history, &event, H_SETUNIQUE, 1);
 	if (path != NULL)
-		history(repl->history, &event, H_LOAD, path);
-	el_set(repl->editor, EL_CLIENTDATA, repl);
-	el_set(repl->editor, EL_PROMPT, prompt);
-	el_set(repl->editor, EL_EDITOR, "emacs");
-	el_set(repl->editor, EL_SIGNAL, 1);
-	el_set(repl->editor, EL_HIST, history, repl->history);
-	el_set(repl->editor, EL_ADDFN, "regent-complete", "Complete a name",
+		history(shell->history, &event, H_LOAD, path);
+	el_set(shell->editor, EL_CLIENTDATA, shell);
+	el_set(shell->editor, EL_PROMPT, prompt);
+	el_set(shell->editor, EL_EDITOR, "emacs");
+	el_set(shell->editor, EL_SIGNAL, 1);
+	el_set(shell->editor, EL_HIST, history, shell->history);
+	el_set(shell->editor, EL_ADDFN, "regent-complete", "Complete a name",
 	    complete);
-	el_set(repl->editor, EL_BIND, "^I", "regent-complete", NULL);
-	el_set(repl->editor, EL_ADDFN, "regent-drop", "Cancel the line",
+	el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
+	el_set(shell->editor, EL_ADDFN, "regent-drop", "Cancel the line",
 	    cancel_line);
-	el_set(repl->editor, EL_BIND, "^C", "regent-drop", NULL);
-	el_set(repl->editor, EL_ADDFN, "regent-stop", "Suspend the REPL", suspend);
-	el_set(repl->editor, EL_BIND, "^Z", "regent-stop", NULL);
-	el_set(repl->editor, EL_SETTY, "-d", "-isig", NULL);
-	el_source(repl->editor, NULL);
+	el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
+	el_set(shell->editor, EL_ADDFN, "regent-stop", "Suspend the REPL", suspend);
+	el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
+	el_set(shell->editor, EL_SETTY, "-d", "-isig", NULL);
+	el_source(shell->editor, NULL);
 	while (running) {
 		atomic_store(&interrupted, false);
-		if (!read_statement(repl, &text)) {
-			running = !confirm_exit(repl);
+		if (!read_statement(shell, &text)) {
+			running = !confirm_exit(shell);
 			continue;
 		}
-		add_to_history(repl, path, &text);
-		running = handle_line(repl, buf_str(&text), true);
+		add_to_history(shell, path, &text);
+		running = handle_line(shell, buf_str(&text), true);
 	}
-	history_end(repl->history);
-	el_end(repl->editor);
+	history_end(shell->history);
+	el_end(shell->editor);
 	buf_fini(&text);
 	return EXIT_OK;
 }
@@ -483,9 +483,9 @@ history_path(const struct call *call)
 }
 
 static enum exit_code
-run_repl(struct repl *repl)
+run_repl(struct shell *shell)
 {
-	const struct call *call = repl->call;
+	const struct call *call = shell->call;
 	const struct run_options *options = call->options;
 	struct rego_errors errors = { .arena = call->arena,
 		.limit = options->max_errors };
@@ -498,21 +498,21 @@ run_repl(struct repl *repl)
 		return print_errors(e == ERR_REFUSED ?
 		    "initialization error: " : "load error: ", &errors,
 		    options->bundle);
-	repl->session = session_new(&load,
+	shell->session = session_new(&load,
 	    compatible_version(options->policy.compatible));
-	session_set_json(repl->session, options->format == RUN_JSON);
-	session_set_net(repl->session, policy_host(NULL, 0)->net);
-	if (session_check(repl->session, &errors) != OK) {
-		session_free(repl->session);
+	session_set_json(shell->session, options->format == RUN_JSON);
+	session_set_net(shell->session, policy_host(NULL, 0)->net);
+	if (session_check(shell->session, &errors) != OK) {
+		session_free(shell->session);
 		return print_errors("initialization error: ", &errors, false);
 	}
-	repl->arena = arena_new();
+	shell->arena = arena_new();
 	print_banner();
 	code = isatty(STDIN_FILENO) ?
-	    run_terminal(repl, history_path(call)) : run_plain(repl);
-	arena_free(repl->arena);
-	session_free(repl->session);
-	arena_free(repl->loaded);
+	    run_terminal(shell, history_path(call)) : run_plain(shell);
+	arena_free(shell->arena);
+	session_free(shell->session);
+	arena_free(shell->loaded);
 	return code;
 }
 
@@ -520,17 +520,17 @@ static enum exit_code
 run_run(const struct call *call)
 {
 	const struct run_options *options = call->options;
-	struct repl repl = { .call = call };
+	struct shell shell = { .call = call };
 	struct diag diag = { 0 };
 	enum exit_code code;
 
 	if (options->watch &&
-	    watch_new(call->args, call->n_args, &repl.watch, &diag) != OK)
+	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
 		return command_usage(&command_run, "%s", diag.text);
 	code = options->serve.on ? serve_run(call, &options->serve,
 	    compatible_version(options->policy.compatible), read_files,
-	    &repl.watch) : run_repl(&repl);
-	watch_free(repl.watch);
+	    &shell.watch) : run_repl(&shell);
+	watch_free(shell.watch);
 	return code;
 }
 

@@ -1,14 +1,16 @@
-/* Calls in plans, and what `with` puts in the place of rules and functions.
+/* Exports calls to OPA's IR, including rules and functions that are mocked with
+ * `with`.
  *
- * OPA's statements replace only the input and base documents. So a function is written once
- * more for each setting in which it is called, and there it asks for the replacements: of a
- * rule the base document at its path, of a function the other one. A value that stands for a
- * function is known only when the plan runs, and is handed on as one more argument. */
+ * OPA's WithStmt can replace only the input and base documents. Each function
+ * is therefore specialized for every `with` context in which it is called. The
+ * specialized copy reads a replaced rule from the base document at its path,
+ * and calls the mock instead of a replaced function. A value that replaces a
+ * function is known only at run time, so it is passed as an extra argument. */
 #include "rego/ir_export/internal.h"
 
-enum { SETTINGS_MAX = 1024 }; /* of a plan: each may have all functions again */
+enum { CONTEXTS_MAX = 1024 }; /* per plan; each context may duplicate all functions */
 
-/* -- settings --------------------------------------------------------------- */
+/* -- `with` contexts -- */
 
 static bool
 has_value(const struct ir_with_target *target)
@@ -25,59 +27,61 @@ same_target(const struct ir_with_target *a, const struct ir_with_target *b)
 	    a->by_builtin == b->by_builtin;
 }
 
-/* Those who replace the same things share a setting, and so their functions. */
+/* Returns the context that adds `target` to `parent`. Contexts are interned, so
+ * that equal replacements share their specialized functions. */
 static const struct export_setting *
-setting_with(struct exporter *x, const struct export_setting *around,
+context_with(struct exporter *x, const struct export_setting *parent,
     const struct ir_with_target *target)
 {
-	struct export_setting *setting;
+	struct export_setting *context;
 
 	for (size_t i = 0; i < x->settings.n; i++)
-		if (x->settings.items[i]->around == around &&
+		if (x->settings.items[i]->around == parent &&
 		    same_target(x->settings.items[i]->target, target))
 			return x->settings.items[i];
-	if (x->settings.n == SETTINGS_MAX) {
-		export_refuse(x, "so many different `with`s");
-		return around;
+	if (x->settings.n == CONTEXTS_MAX) {
+		export_refuse(x, "too many distinct `with` modifiers");
+		return parent;
 	}
-	setting = arena_alloc(x->arena, sizeof(*setting));
-	*setting = (struct export_setting){ .around = around, .target = target,
+	context = arena_alloc(x->arena, sizeof(*context));
+	*context = (struct export_setting){ .around = parent, .target = target,
 		.number = (unsigned)x->settings.n + 1,
-		.n_values = export_n_values(around) + has_value(target) };
-	avec_push(x->arena, &x->settings, setting);
-	return setting;
+		.n_values = export_n_values(parent) + has_value(target) };
+	avec_push(x->arena, &x->settings, context);
+	return context;
 }
 
-/* Inside of a replacement no function is replaced, so that it may call what it stands for.
- * Recursion is as deep as there are settings. */
+/* Returns the context without its function mocks. Mocks run in that context, so
+ * that they can call the original. CONTEXTS_MAX bounds the recursion. */
 static const struct export_setting *
-setting_bare(struct exporter *x, const struct export_setting *setting)
+context_without_mocks(struct exporter *x, const struct export_setting *context)
 {
-	const struct export_setting *around;
+	const struct export_setting *parent;
 
-	if (setting == NULL)
+	if (context == NULL)
 		return NULL;
-	around = setting_bare(x, setting->around);
-	return setting->target->kind == IR_WITH_MOCK ?
-	    around :
-	    setting_with(x, around, setting->target);
+	parent = context_without_mocks(x, context->around);
+	return context->target->kind == IR_WITH_MOCK ?
+	    parent :
+	    context_with(x, parent, context->target);
 }
 
-/* The innermost that replaces the function or the builtin, of which one is NULL. */
+/* Returns the innermost context that mocks the function or the builtin, or
+ * NULL. One of the two arguments is NULL. */
 static const struct export_setting *
 find_mock(const struct exporter *x, const struct ir_func *func,
     const struct builtin *builtin)
 {
-	const struct export_setting *setting = x->setting;
+	const struct export_setting *context = x->setting;
 
-	while (setting != NULL && (setting->target->func != func ||
-	    setting->target->builtin != builtin))
-		setting = setting->around;
-	return setting;
+	while (context != NULL && (context->target->func != func ||
+	    context->target->builtin != builtin))
+		context = context->around;
+	return context;
 }
 
-/* What is replaced again in the same way makes no new setting: a chain of rules that each do
- * so would have one for each way through it. */
+/* Repeating a replacement does not create a new context. Otherwise a chain of
+ * rules that each repeat it would need one context per call path. */
 void
 export_replace(struct exporter *x, const struct ir_with_target *target)
 {
@@ -87,12 +91,12 @@ export_replace(struct exporter *x, const struct ir_with_target *target)
 
 	if (target->kind != IR_WITH_MOCK) {
 		if (target->node >= 0 && !export_is_replaced(x, target->node))
-			x->setting = setting_with(x, x->setting, target);
+			x->setting = context_with(x, x->setting, target);
 		return;
 	}
 	mock = find_mock(x, target->func, target->builtin);
 	if (mock == NULL || !same_target(mock->target, target))
-		mock = x->setting = setting_with(x, x->setting, target);
+		mock = x->setting = context_with(x, x->setting, target);
 	if (!has_value(target) || x->failed)
 		return;
 	values = arena_array(x->arena, n + 1, sizeof(*values));
@@ -135,24 +139,25 @@ add_argument(struct buf *args, const char *operand)
 	buf_printf(args, "%s%s", args->len > 0 ? "," : "", operand);
 }
 
-/* `s` has the arguments; NULL = there are none. */
+/* Emits a call and queues the function for export. `s` provides the arguments
+ * and is NULL if there are none. */
 static void
-call_func(struct exporter *x, struct export_func called, const struct ir_stmt *s,
+call_func(struct exporter *x, struct export_func callee, const struct ir_stmt *s,
     uint32_t result)
 {
 	struct buf args = { 0 };
 
-	called.name = arena_printf(x->arena, "g%u.%s",
-	    export_setting_number(called.setting), called.func->name);
-	if (export_number(x, &x->names, str_from_c(called.name)) == x->funcs.n)
-		avec_push(x->arena, &x->funcs, called);
+	callee.name = arena_printf(x->arena, "g%u.%s",
+	    export_setting_number(callee.setting), callee.func->name);
+	if (export_number(x, &x->names, str_from_c(callee.name)) == x->funcs.n)
+		avec_push(x->arena, &x->funcs, callee);
 	add_argument(&args, export_local(x, EXPORT_INPUT));
 	add_argument(&args, export_local(x, EXPORT_DATA));
 	for (uint32_t i = 0; s != NULL && i < s->n_args; i++)
 		add_argument(&args, export_operand(x, s->args[i]));
-	for (uint32_t i = 0; i < export_n_values(called.setting); i++)
+	for (uint32_t i = 0; i < export_n_values(callee.setting); i++)
 		add_argument(&args, export_local(x, x->values[i]));
-	write_call(x, called.name, &args, result);
+	write_call(x, callee.name, &args, result);
 	buf_fini(&args);
 }
 
@@ -161,11 +166,11 @@ call_builtin(struct exporter *x, const struct builtin *builtin,
     const struct ir_stmt *s, uint32_t result)
 {
 	struct buf args = { 0 };
-	size_t known = 0;
+	size_t index = 0;
 
-	while (known < x->builtins.n && x->builtins.items[known] != builtin)
-		known++;
-	if (known == x->builtins.n)
+	while (index < x->builtins.n && x->builtins.items[index] != builtin)
+		index++;
+	if (index == x->builtins.n)
 		avec_push(x->arena, &x->builtins, builtin);
 	for (uint32_t i = 0; i < s->n_args; i++)
 		add_argument(&args, export_operand(x, s->args[i]));
@@ -183,7 +188,7 @@ call_mock(struct exporter *x, const struct export_setting *mock,
 		call_builtin(x, target->by_builtin, s, result);
 	else if (target->by_func != NULL)
 		call_func(x, (struct export_func){ .func = target->by_func,
-		    .setting = setting_bare(x, x->setting) }, s, result);
+		    .setting = context_without_mocks(x, x->setting) }, s, result);
 	else
 		export_assign(x, x->values[mock->n_values - 1], result);
 }
@@ -198,7 +203,7 @@ export_rule(struct exporter *x, const struct ir_func *rule, uint32_t result)
 		    .setting = x->setting }, NULL, result);
 }
 
-/* What has one thing under a key is asked for all, and the key is looked up in that. */
+/* A keyed call evaluates the whole rule; the key is then looked up in its value. */
 void
 export_call(struct exporter *x, const struct ir_stmt *s)
 {

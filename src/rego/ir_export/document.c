@@ -1,9 +1,11 @@
-/* Documents in plans: base documents, the rules that stand among them, and trees.
+/* Exports references into data to OPA's IR: base documents, virtual documents,
+ * and the trees that rules with ref heads build.
  *
- * A cursor is two locals. The first has a base document, or what a rule has said; the second
- * the number of a package's node. Either may be undefined. Where a key is not known before
- * the plan runs, there is a block for each name that it could be: so a reference grows with
- * the rules that it may mean, and what follows it is written once. */
+ * A cursor consists of two locals, either of which may be undefined. The first
+ * holds a base document or a rule's value, and the second the number of a
+ * package node. A key that is unknown until run time gets one block per
+ * possible name. The code for a ref thus grows with the rules that it may
+ * select, and the code after it is emitted only once. */
 #include "rego/ir_export/internal.h"
 
 void
@@ -15,14 +17,14 @@ export_base(struct exporter *x, int32_t node, uint32_t target)
 		export_assign(x, EXPORT_DATA, target);
 		return;
 	}
-	export_base(x, at->parent, target); /* as deep as the rule tree */
+	export_base(x, at->parent, target); /* The rule tree bounds the recursion. */
 	export_dot(x, target, export_value(x, at->key), target);
 }
 
 /* -- extents ---------------------------------------------------------------- */
 
-/* The base document below a node, merged into what its rules say: where both have
- * a value, it wins. */
+/* Merges the base document at a node into the values of its rules. The base
+ * document wins a conflict. */
 static void
 add_base(struct exporter *x, int32_t node, uint32_t whole)
 {
@@ -37,7 +39,7 @@ add_base(struct exporter *x, int32_t node, uint32_t whole)
 	export_end_block(x, &block);
 }
 
-/* As deep as the rule tree. */
+/* The depth of the rule tree bounds the recursion. */
 uint32_t
 export_extent(struct exporter *x, int32_t node)
 {
@@ -74,7 +76,8 @@ new_cursor(struct exporter *x, int32_t pair)
 	return &x->cursors[pair];
 }
 
-/* Only who goes on from a cursor that is fixed needs its base document. */
+/* Loads the base document at a node, or leaves the local undefined. A fixed
+ * cursor does this only when it is stepped from. */
 static void
 find_base(struct exporter *x, int32_t node, uint32_t base)
 {
@@ -88,7 +91,8 @@ find_base(struct exporter *x, int32_t node, uint32_t base)
 	export_end_block(x, &block);
 }
 
-/* What the cursor's base document has under a key; undefined where that is nothing. */
+/* Looks up `key` in the cursor's base document. Leaves `target` undefined if it
+ * is missing. */
 static void
 find_member(struct exporter *x, const struct export_cursor *at, const char *key,
     uint32_t target)
@@ -102,7 +106,7 @@ find_member(struct exporter *x, const struct export_cursor *at, const char *key,
 	export_end_block(x, &block);
 }
 
-/* Begins a block that runs only where the cursor is at this node. */
+/* Begins a block that runs only if the cursor is at `node`. */
 static void
 begin_at(struct exporter *x, const struct export_cursor *at, int32_t node,
     struct export_aside *block)
@@ -115,9 +119,10 @@ begin_at(struct exporter *x, const struct export_cursor *at, int32_t node,
 	    export_value(x, value_int(node)));
 }
 
-/* A rule hides the base document of its own path, and a function has no value. */
+/* Moves the cursor to `node`. A rule hides the base document at its path, and a
+ * function has no value. */
 static void
-arrive(struct exporter *x, int32_t node, struct export_cursor *to)
+move_to(struct exporter *x, int32_t node, struct export_cursor *to)
 {
 	const struct ir_func *func = x->program->nodes[node].func;
 
@@ -131,7 +136,8 @@ arrive(struct exporter *x, int32_t node, struct export_cursor *to)
 		export_rule(x, func, to->base);
 }
 
-/* Moves to the child of `node` that has the key, unless `with` has replaced that. */
+/* Moves to the child of `node` with the given key, unless `with` has replaced
+ * that child. */
 static void
 step_from(struct exporter *x, int32_t node, ir_operand key,
     struct export_cursor *to)
@@ -150,7 +156,7 @@ step_from(struct exporter *x, int32_t node, ir_operand key,
 		if (!ir_is_constant(key))
 			export_equal(x, export_operand(x, key),
 			    export_value(x, name));
-		arrive(x, child, to);
+		move_to(x, child, to);
 		export_end_block(x, &block);
 	}
 }
@@ -188,7 +194,8 @@ export_cursor_step(struct exporter *x, int32_t from, ir_operand key, int32_t to)
 	}
 }
 
-/* Who goes through all of data does not see its base document `system`. */
+/* Appends the keys of the cursor's base document. Iteration over all of data
+ * skips `system`. */
 static void
 add_base_keys(struct exporter *x, const struct export_cursor *at, uint32_t keys)
 {
@@ -208,7 +215,8 @@ add_base_keys(struct exporter *x, const struct export_cursor *at, uint32_t keys)
 	export_end_block(x, &block);
 }
 
-/* Those that the base document has are there already. */
+/* Appends the names of the node's children, except those that the base document
+ * also has. */
 static void
 add_names(struct exporter *x, const struct export_cursor *at, int32_t node,
     uint32_t keys)
@@ -273,7 +281,7 @@ export_tree_begin(struct exporter *x, const struct ir_stmt *s)
 	x->branches = export_place_value(x, value_object_from(NULL, 0));
 }
 
-/* The path of a branch: the first `n` keys of the statement's. */
+/* Builds the path of a branch from the statement's first `n` keys. */
 static const char *
 branch_path(struct exporter *x, const struct ir_stmt *s, uint32_t n)
 {
@@ -284,9 +292,10 @@ branch_path(struct exporter *x, const struct ir_stmt *s, uint32_t n)
 	return export_local(x, path);
 }
 
-/* The object, or the set, that `parent` has under the key at `depth`; a new one where there
- * is none. Whatever else stands there, also an object that a rule has as its value, is a
- * conflict: a local is then given two values. */
+/* Returns the object or set that `parent` has under the key at `depth`, or a
+ * new one. Any other value there is a conflict, even an object that is a rule's
+ * value. The conflict is raised by assigning two different values with
+ * AssignVarOnceStmt. */
 static uint32_t
 open_branch(struct exporter *x, const struct ir_stmt *s, uint32_t depth,
     uint32_t parent)
@@ -295,45 +304,46 @@ open_branch(struct exporter *x, const struct ir_stmt *s, uint32_t depth,
 	const char *path = branch_path(x, s, depth + 1);
 	uint32_t kind = export_place_value(x,
 	    value_string_c(is_set ? "set" : "object"));
-	uint32_t branch = export_new(x), found = export_new(x), was;
-	struct export_aside there, known;
+	uint32_t branch = export_new(x), found = export_new(x), previous_kind;
+	struct export_aside exists, known;
 
 	export_stmt(x, is_set ? "MakeSetStmt" : "MakeObjectStmt", "\"target\":%u",
 	    branch);
-	export_begin(x, &there);
+	export_begin(x, &exists);
 	export_dot(x, parent, export_operand(x, s->args[depth]), found);
 	export_assign(x, found, branch);
-	was = export_place_value(x, value_string_c("value"));
+	previous_kind = export_place_value(x, value_string_c("value"));
 	export_begin(x, &known);
 	export_dot(x, x->branches, path, found);
-	export_assign(x, found, was);
+	export_assign(x, found, previous_kind);
 	export_end_block(x, &known);
 	export_stmt(x, "AssignVarOnceStmt", "\"source\":%s,\"target\":%u",
-	    export_local(x, kind), was);
-	export_end_block(x, &there);
+	    export_local(x, kind), previous_kind);
+	export_end_block(x, &exists);
 	export_insert(x, path, kind, x->branches);
 	return branch;
 }
 
-/* Engines may copy what they look up, so each branch is put back where it stands. */
+/* Engines may copy a value on lookup, so each branch is inserted into its
+ * parent again. */
 void
 export_tree_insert(struct exporter *x, const struct ir_stmt *s)
 {
 	uint32_t n = s->n_args - (s->op == IR_INSERT_PATH);
-	uint32_t *way = arena_array(x->arena, n + 1, sizeof(*way));
+	uint32_t *branches = arena_array(x->arena, n + 1, sizeof(*branches));
 	const char *value = export_operand(x, s->a);
 
-	way[0] = export_own(x, s->target);
+	branches[0] = export_own(x, s->target);
 	for (uint32_t i = 0; i < n; i++)
-		way[i + 1] = open_branch(x, s, i, way[i]);
+		branches[i + 1] = open_branch(x, s, i, branches[i]);
 	if (s->op == IR_INSERT_SET)
 		export_stmt(x, "SetAddStmt", "\"value\":%s,\"set\":%u", value,
-		    way[n]);
+		    branches[n]);
 	else
 		export_stmt(x, "ObjectInsertOnceStmt",
 		    "\"key\":%s,\"value\":%s,\"object\":%u",
-		    export_operand(x, s->args[n]), value, way[n]);
+		    export_operand(x, s->args[n]), value, branches[n]);
 	for (uint32_t i = n; i > 0; i--)
-		export_insert(x, export_operand(x, s->args[i - 1]), way[i],
-		    way[i - 1]);
+		export_insert(x, export_operand(x, s->args[i - 1]), branches[i],
+		    branches[i - 1]);
 }

@@ -1,27 +1,30 @@
-/* Inside of the exporter: what it writes, and with which constants. */
+/* Internal state and emitter functions of the exporter to OPA's IR. A "source
+ * local" belongs to Regent's IR; other locals belong to the exported plan. */
 #pragma once
 
 #include "rego/plan/plan.h"
 #include "rego/ir_export/plan.h"
 
 enum {
-	EXPORT_BYTES_MAX = 16 << 20, /* of its functions: a file of a bundle has no more */
-	EXPORT_MEMORY_MAX = 256 << 20, /* bytes: a block is copied for each around it */
+	/* total size of the functions; the limit for a file in a bundle */
+	EXPORT_BYTES_MAX = 16 << 20,
+	EXPORT_MEMORY_MAX = 256 << 20, /* bytes; a block is copied once per enclosing block */
 };
 
-#define EXPORT_TOO_MUCH "so much: it would be too large"
+#define EXPORT_TOO_MUCH "the plan is too large"
 
 struct export_text {
-	struct map places; /* number + 1 by text */
+	struct map places; /* text -> index + 1 */
 	VEC(struct str) list;
 };
 
-/* What `with` has replaced besides documents; NULL = nothing. See export_call.c. */
+/* The rules and functions that enclosing `with` modifiers replace. NULL stands
+ * for none. See call.c. */
 struct export_setting {
 	const struct export_setting *around;
-	const struct ir_with_target *target; /* what this one adds */
-	unsigned number; /* in the names of its functions */
-	uint32_t n_values; /* that stand for functions, here and around */
+	const struct ir_with_target *target; /* the replacement that this context adds */
+	unsigned number; /* appears in the names of its functions */
+	uint32_t n_values; /* values that replace functions, including those of parents */
 };
 
 /* A function of the plan. */
@@ -31,11 +34,11 @@ struct export_func {
 	const char *name; /* "g0.data.authz.allow" */
 };
 
-/* A place in data. See export_doc.c. */
+/* A position in data. See document.c. */
 struct export_cursor {
 	uint32_t base, node; /* locals */
-	VEC(int32_t) nodes; /* at which it may be */
-	bool fixed; /* it is at the only one, and its locals do not say so */
+	VEC(int32_t) nodes; /* the nodes that it may be at */
+	bool fixed; /* it is at its only node, and its locals are not set */
 };
 
 struct exporter {
@@ -47,118 +50,149 @@ struct exporter {
 	struct export_text strings, files, names;
 	VEC(const struct builtin *) builtins;
 	VEC(const struct export_setting *) settings;
-	VEC(struct export_func) funcs; /* that are called, as `names` has them */
-	/* Of the function that is written. */
+	VEC(struct export_func) funcs; /* the called functions, in the order of `names` */
+	/* State of the function that is being exported. */
 	const struct ir_func *func;
-	const struct ast_loc *loc; /* of the statement */
-	const struct export_setting *setting; /* the same */
-	const uint32_t *values; /* locals with those of the setting */
-	struct export_cursor *cursors; /* by our locals */
-	uint32_t branches; /* a local: by their paths, the kinds of those of its tree */
-	uint32_t first; /* the local that stands for our local 0 */
-	uint32_t n_locals; /* of all functions so far: no two share one */
-	struct buf *out; /* the statements of the block that is written */
+	const struct ast_loc *loc; /* of the current statement */
+	const struct export_setting *setting; /* of the current statement */
+	const uint32_t *values; /* locals that hold the context's values */
+	struct export_cursor *cursors; /* indexed by source local */
+	/* local that maps each branch path of the current tree to its kind */
+	uint32_t branches;
+	uint32_t first; /* the plan local for source local 0 */
+	uint32_t n_locals; /* over all functions so far; functions never share a local */
+	struct buf *out; /* statements of the current block */
 };
 
-/* Statements that are written aside, to stand in another one. */
+/* Captures emitted statements so that they can be nested in another statement. */
 struct export_aside {
 	struct buf text, *around;
 };
 
 enum { EXPORT_INPUT = 0, EXPORT_DATA = 1, EXPORT_FIRST = 2 };
 
-/* -- export_text.c ---------------------------------------------------------- */
+/* -- json.c -- */
 
-/* The number of a text among those. */
+/* Interns a string in the table and returns its index. */
 size_t export_number(struct exporter *x, struct export_text *texts,
     struct str text);
-/* Appends a statement; the format has its own fields: "\"target\":%u". */
+/* Emits a statement. The format gives its fields, such as "\"target\":%u". */
 void export_stmt(struct exporter *x, const char *type, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
+
+/* Allocates a plan local. */
 static inline uint32_t
 export_new(struct exporter *x)
 {
 	return x->n_locals++;
 }
-/* The local that stands for one of ours. */
+/* Returns the plan local for a source local. */
 static inline uint32_t
 export_own(const struct exporter *x, int32_t local)
 {
 	return x->first + (uint32_t)local;
 }
-/* An operand as JSON, in the arena; statements that make a constant come before. */
+/* Returns an operand as JSON in the arena, first emitting any statements that
+ * build a constant. */
 const char *export_operand(struct exporter *x, ir_operand operand);
-const char *export_value(struct exporter *x, struct value v);
-const char *export_local(struct exporter *x, uint32_t local);
-/* The same where only a local may stand. */
-uint32_t export_place(struct exporter *x, ir_operand operand);
-uint32_t export_place_value(struct exporter *x, struct value v);
-/* Says that there is no plan, and why. */
-void export_refuse(struct exporter *x, const char *why);
 
-/* What is written between these two is returned, in the arena; or it becomes a block, behind
- * which the plan goes on however that ends. */
-void export_begin(struct exporter *x, struct export_aside *aside);
-const char *export_end(struct exporter *x, struct export_aside *aside);
-void export_end_block(struct exporter *x, struct export_aside *aside);
+/* Returns a constant as a JSON operand, first emitting any statements that build it. */
+const char *export_value(struct exporter *x, struct value v);
+
+/* Returns a plan local as a JSON operand. */
+const char *export_local(struct exporter *x, uint32_t local);
+/* Returns a plan local that holds the operand, for fields that accept only locals. */
+uint32_t export_place(struct exporter *x, ir_operand operand);
+
+/* Builds a constant in a new plan local and returns the local. */
+uint32_t export_place_value(struct exporter *x, struct value v);
+/* Fails the export. Only the first failure adds an error. */
+void export_refuse(struct exporter *x, const char *reason);
+
+/* Starts capturing the emitted statements. */
+void export_begin(struct exporter *x, struct export_aside *capture);
+
+/* Stops capturing and returns the captured statements, allocated in the arena. */
+const char *export_end(struct exporter *x, struct export_aside *capture);
+
+/* Stops capturing and emits the captured statements as a block. */
+void export_end_block(struct exporter *x, struct export_aside *capture);
+
+/* Emits a BlockStmt, after which execution continues even if a statement inside
+ * fails. */
 void export_block(struct exporter *x, const char *stmts);
 
-/* Statements that are often needed: numbers are locals, texts are operands. */
+/* Each of these functions emits one common statement. Integer parameters are
+ * plan locals, and strings are JSON operands. */
 void export_reset(struct exporter *x, uint32_t local);
 void export_defined(struct exporter *x, uint32_t local);
 void export_undefined(struct exporter *x, uint32_t local);
 void export_equal(struct exporter *x, const char *a, const char *b);
 void export_assign(struct exporter *x, uint32_t from, uint32_t to);
-/* The same, also where there is no value. */
+/* Assigns like export_assign(), but leaves `to` undefined if `from` is undefined. */
 void export_copy(struct exporter *x, uint32_t from, uint32_t to);
+
+/* Emits target = source[key]. */
 void export_dot(struct exporter *x, uint32_t source, const char *key,
     uint32_t target);
+
+/* Appends a value to an array. */
 void export_append(struct exporter *x, const char *value, uint32_t array);
+
+/* Emits object[key] = value. */
 void export_insert(struct exporter *x, const char *key, uint32_t value,
     uint32_t object);
+
+/* Emits a loop that runs `stmts` for each key and value of `source`. */
 void export_scan(struct exporter *x, uint32_t source, uint32_t key,
     uint32_t value, const char *stmts);
 
-/* -- export_stmt.c ---------------------------------------------------------- */
+/* -- statement.c -- */
 
-/* Writes the body of x->func; *ret is the local that it returns. */
+/* Emits the body of x->func and sets `*ret` to the local that it returns. */
 void export_body(struct exporter *x, uint32_t *ret);
 
-/* -- export_call.c ---------------------------------------------------------- */
+/* -- call.c -- */
 
 static inline unsigned
-export_setting_number(const struct export_setting *setting)
+export_setting_number(const struct export_setting *context)
 {
-	return setting == NULL ? 0 : setting->number;
+	return context == NULL ? 0 : context->number;
 }
 static inline uint32_t
-export_n_values(const struct export_setting *setting)
+export_n_values(const struct export_setting *context)
 {
-	return setting == NULL ? 0 : setting->n_values;
+	return context == NULL ? 0 : context->n_values;
 }
-/* Adds a target of `with` to the setting, if it is a rule or a function. */
+/* Adds a `with` target to the current context if it replaces a rule or a function. */
 void export_replace(struct exporter *x, const struct ir_with_target *target);
-/* Has a base document taken the place of the rules at this node? */
+/* Returns true if `with` has replaced the rules at this node with a base document. */
 bool export_is_replaced(const struct exporter *x, int32_t node);
-/* Asks for a rule; it will be written, too. */
+/* Emits the evaluation of a rule into `result`, and queues the rule for export. */
 void export_rule(struct exporter *x, const struct ir_func *rule, uint32_t result);
-/* IR_CALL, IR_CALL_BUILTIN */
+/* Exports IR_CALL and IR_CALL_BUILTIN. */
 void export_call(struct exporter *x, const struct ir_stmt *s);
 
-/* -- export_doc.c ----------------------------------------------------------- */
+/* -- document.c -- */
 
-/* The base document at the path of a node of the rule tree; fails without one. */
+/* Loads the base document at the path of a rule tree node. The emitted code
+ * fails if there is none. */
 void export_base(struct exporter *x, int32_t node, uint32_t target);
-/* The full extent of a node, in a new local. */
+/* Builds the full extent of a node in a new local and returns the local. */
 uint32_t export_extent(struct exporter *x, int32_t node);
-/* IR_DOC, IR_DOC_VALUE */
+/* Exports IR_DOC. */
 void export_cursor_begin(struct exporter *x, const struct ir_stmt *s);
+
+/* Exports IR_DOC_VALUE. */
 void export_cursor_value(struct exporter *x, const struct ir_stmt *s);
-/* Cursors are named by the first of our two locals. */
+/* Sets cursor `to` to the child `key` of cursor `from`. A cursor is identified
+ * by the first of its two source locals. */
 void export_cursor_step(struct exporter *x, int32_t from, ir_operand key,
     int32_t to);
-/* An array of the keys below one, in a new local. */
+/* Builds an array of the keys below a cursor in a new local and returns the local. */
 uint32_t export_cursor_keys(struct exporter *x, int32_t cursor);
-/* IR_BEGIN_TREE; IR_INSERT_PATH, IR_INSERT_SET */
+/* Exports IR_BEGIN_TREE. */
 void export_tree_begin(struct exporter *x, const struct ir_stmt *s);
+
+/* Exports IR_INSERT_PATH and IR_INSERT_SET. */
 void export_tree_insert(struct exporter *x, const struct ir_stmt *s);

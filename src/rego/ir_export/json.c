@@ -1,4 +1,4 @@
-/* Constants, operands and statements as JSON. */
+/* Emits the constants, operands and statements of OPA's IR as JSON. */
 #include <stdarg.h>
 
 #include "rego/syntax/visit.h"
@@ -7,10 +7,10 @@
 size_t
 export_number(struct exporter *x, struct export_text *texts, struct str text)
 {
-	uintptr_t place = (uintptr_t)map_get(&texts->places, text);
+	uintptr_t entry = (uintptr_t)map_get(&texts->places, text);
 
-	if (place != 0)
-		return place - 1;
+	if (entry != 0)
+		return entry - 1;
 	text = str_from(arena_strndup(x->arena, text.p, text.len), text.len);
 	avec_push(x->arena, &texts->list, text);
 	(void)map_put(&texts->places, text, (void *)(uintptr_t)texts->list.n);
@@ -133,31 +133,31 @@ export_place(struct exporter *x, ir_operand operand)
 }
 
 void
-export_refuse(struct exporter *x, const char *why)
+export_refuse(struct exporter *x, const char *reason)
 {
 	if (!x->failed)
 		rego_error_add(x->errors, REGO_COMPILE,
 		    x->loc != NULL || x->func == NULL ? x->loc : x->func->loc,
-		    "a plan cannot say %s", why);
+		    "cannot export plan: %s", reason);
 	x->failed = true;
 }
 
 /* -- blocks ----------------------------------------------------------------- */
 
 void
-export_begin(struct exporter *x, struct export_aside *aside)
+export_begin(struct exporter *x, struct export_aside *capture)
 {
-	*aside = (struct export_aside){ .around = x->out };
-	x->out = &aside->text;
+	*capture = (struct export_aside){ .around = x->out };
+	x->out = &capture->text;
 }
 
 const char *
-export_end(struct exporter *x, struct export_aside *aside)
+export_end(struct exporter *x, struct export_aside *capture)
 {
-	const char *ret = arena_strdup(x->arena, buf_cstr(&aside->text));
+	const char *ret = arena_strdup(x->arena, buf_cstr(&capture->text));
 
-	buf_fini(&aside->text);
-	x->out = aside->around;
+	buf_fini(&capture->text);
+	x->out = capture->around;
 	return ret;
 }
 
@@ -169,12 +169,12 @@ export_block(struct exporter *x, const char *stmts)
 }
 
 void
-export_end_block(struct exporter *x, struct export_aside *aside)
+export_end_block(struct exporter *x, struct export_aside *capture)
 {
-	export_block(x, export_end(x, aside));
+	export_block(x, export_end(x, capture));
 }
 
-/* -- statements that are often needed ----------------------------------------- */
+/* -- common statements -- */
 
 void
 export_reset(struct exporter *x, uint32_t local)

@@ -1,9 +1,11 @@
-/* Plans: from entry points to the functions that they need. */
+/* Exports a plan in OPA's IR: one block per entrypoint, the functions reachable
+ * from them, and the static tables. */
 #include "rego/syntax/parse.h"
 #include "rego/tool/capabilities.h"
 #include "rego/ir_export/internal.h"
 
-/* Takes it off a path such as "a/b"; false behind the last. */
+/* Removes the next part from a path such as "a/b" and stores it in `ret`.
+ * Returns false at the end. */
 static bool
 next_part(struct str *path, struct str *ret)
 {
@@ -18,8 +20,8 @@ next_part(struct str *path, struct str *ret)
 	return len > 0;
 }
 
-/* The node of an entry point, or IR_NODE_NONE. Its path may go on below a rule: *ret_rest is
- * then what stands behind that. */
+/* Returns the node of an entrypoint, or IR_NODE_NONE. If the path continues
+ * below a rule, `*ret_rest` is the remainder. */
 static int32_t
 find_entry(const struct ir_program *program, struct str path, struct str *ret_rest)
 {
@@ -33,7 +35,8 @@ find_entry(const struct ir_program *program, struct str path, struct str *ret_re
 	return node;
 }
 
-/* {"name", "blocks"}: what the document has is the member `result` of the one result. */
+/* Writes the {"name", "blocks"} object of an entrypoint. Its single result has
+ * the document's value in the member `result`. */
 static void
 write_plan(struct exporter *x, const char *entry, struct buf *out)
 {
@@ -70,7 +73,8 @@ write_plan(struct exporter *x, const char *entry, struct buf *out)
 	buf_fini(&text);
 }
 
-/* ["g0","authz","allow"] */
+/* Writes a function's path, such as ["g0","authz","allow"], without the closing
+ * bracket. */
 static void
 write_path(const struct exporter *x, int32_t node, struct buf *out)
 {
@@ -84,10 +88,10 @@ write_path(const struct exporter *x, int32_t node, struct buf *out)
 }
 
 static void
-write_func(struct exporter *x, struct export_func called, struct buf *out)
+write_func(struct exporter *x, struct export_func callee, struct buf *out)
 {
-	const struct ir_func *func = called.func;
-	uint32_t n_values = export_n_values(called.setting), ret = 0;
+	const struct ir_func *func = callee.func;
+	uint32_t n_values = export_n_values(callee.setting), ret = 0;
 	uint32_t *values = arena_array(x->arena, n_values, sizeof(*values));
 	struct buf text = { 0 };
 
@@ -95,12 +99,12 @@ write_func(struct exporter *x, struct export_func called, struct buf *out)
 		values[i] = export_new(x);
 	x->func = func;
 	x->loc = func->loc;
-	x->setting = called.setting;
+	x->setting = callee.setting;
 	x->values = values;
 	x->out = &text;
 	export_body(x, &ret);
 	buf_add_c(out, "{\"name\":");
-	value_to_json(value_string_c(called.name), 0, out);
+	value_to_json(value_string_c(callee.name), 0, out);
 	buf_add_c(out, ",\"params\":[0,1");
 	for (uint32_t i = 0; i < func->n_args; i++)
 		buf_printf(out, ",%u", x->first + i);
@@ -160,7 +164,7 @@ export_all(struct exporter *x, const char *const *entries, size_t n,
 		buf_add_c(&plans, i > 0 ? "," : "");
 		write_plan(x, entries[i], &plans);
 	}
-	/* Each may call others, which come behind it. */
+	/* Exporting a function may queue further functions. */
 	for (size_t i = 0; i < x->funcs.n && !x->failed; i++) {
 		buf_add_c(&funcs, i > 0 ? "," : "");
 		write_func(x, x->funcs.items[i], &funcs);

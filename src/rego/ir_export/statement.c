@@ -1,41 +1,42 @@
-/* From our statements to OPA's.
+/* Lowers the statements of Regent's IR to OPA's IR.
  *
- * Most have a counterpart. Engines do not agree on all that OPA's statements mean, so a plan
- * keeps to what they do agree on:
- *
- * There is no BreakStmt: it must not leave a loop, and rego-cpp leaves too much by it. A
- * break sets a local, which everything behind it on the way out looks at.
- *
- * rego-cpp has one frame for all functions. So no two of them share a local, each resets
- * those that it takes for undefined, and a `with` replaces the input and the data in their
- * own locals. It also goes on behind a call without a result, so that is tested.
- *
- * What a rule has said is remembered within one WithStmt: the way back to the world around
- * is another one. */
+ * Most statements have a direct counterpart. Evaluators disagree on the meaning
+ * of some of OPA's statements, so the plan uses only the behavior that they
+ * share:
+ * - BreakStmt is not used, because it must not leave a loop and rego-cpp exits
+ *   too many blocks. A break sets a flag, which every enclosing block tests on
+ *   the way out.
+ * - rego-cpp has one frame for all functions. Functions therefore never share a
+ *   local, each resets the locals that it expects to be undefined, and `with`
+ *   replaces input and data in their own locals.
+ * - rego-cpp continues after a call without a result, so every result is
+ *   tested.
+ * - Rule values are cached per WithStmt, so returning to the enclosing scope
+ *   needs another WithStmt. */
 #include <assert.h>
 
 #include "rego/ir_export/internal.h"
 
-enum { LEVELS_MAX = IR_NEST_MAX + 1, WORLDS_MAX = 64, NO_LOCAL = 0 };
-enum { TARGETS_MAX = 256 }; /* of one `with` */
+enum { LEVELS_MAX = IR_NEST_MAX + 1, SCOPES_MAX = 64, NO_LOCAL = 0 };
+enum { TARGETS_MAX = 256 }; /* per `with` statement */
 
-/* How it is outside of a `with`. */
-struct around {
-	uint32_t input, data; /* locals with the documents */
+/* The state outside of a `with`. */
+struct outer_scope {
+	uint32_t input, data; /* locals that save the documents */
 	const struct export_setting *setting;
 	const uint32_t *values;
 };
 
 struct walk {
 	struct exporter *x;
-	uint32_t left[LEVELS_MAX]; /* set where a break leaves that block; or NO_LOCAL */
+	uint32_t break_flags[LEVELS_MAX]; /* per block: the flag that a break sets, or NO_LOCAL */
 	size_t n;
-	struct around worlds[WORLDS_MAX]; /* of each `with` */
-	size_t n_worlds;
-	uint32_t ret; /* what the function returns */
-	bool returned; /* before its end */
-	bool *asked; /* by our locals: it matters that there is no value yet */
-	uint8_t *builds; /* by our locals: what was begun there */
+	struct outer_scope scopes[SCOPES_MAX]; /* one per enclosing `with` */
+	size_t n_scopes;
+	uint32_t ret; /* the local that the function returns */
+	bool returned; /* the function has an early return */
+	bool *needs_reset; /* per source local: it must start out undefined */
+	uint8_t *builds; /* per source local: the IR_BEGIN_* operation that created it */
 };
 
 static void write_block(struct walk *w, const struct ir_block *block);
@@ -49,47 +50,47 @@ write_true(struct exporter *x, uint32_t local)
 	    export_value(x, value_bool(true)), local);
 }
 
-/* The block's statements. */
+/* Exports a nested block and returns its statements. */
 static const char *
-inner(struct walk *w, const struct ir_block *block)
+export_nested(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
 	const struct ast_loc *loc = x->loc;
-	struct export_aside aside;
+	struct export_aside capture;
 
 	if (w->n + 1 >= LEVELS_MAX) {
-		export_refuse(x, "so many blocks in blocks");
+		export_refuse(x, "blocks are nested too deeply");
 		return "";
 	}
-	w->left[w->n++] = NO_LOCAL;
-	export_begin(x, &aside);
+	w->break_flags[w->n++] = NO_LOCAL;
+	export_begin(x, &capture);
 	write_block(w, block);
 	w->n--;
 	x->loc = loc;
-	return export_end(x, &aside);
+	return export_end(x, &capture);
 }
 
 static void
-look_at(struct walk *w, size_t level)
+check_break_flag(struct walk *w, size_t level)
 {
-	export_undefined(w->x, w->left[level]);
+	export_undefined(w->x, w->break_flags[level]);
 }
 
-/* Before a block that may be left by a break: so far it is not. */
+/* Clears the break flag before a block. */
 static void
 begin_level(struct walk *w, size_t level)
 {
-	if (w->left[level] != NO_LOCAL)
-		export_reset(w->x, w->left[level]);
+	if (w->break_flags[level] != NO_LOCAL)
+		export_reset(w->x, w->break_flags[level]);
 }
 
-/* Behind a block: if one around it was left, this one is left as well. */
+/* Emits the tests that leave the current block if a break has left an enclosing one. */
 static void
 follow_breaks(struct walk *w)
 {
 	for (size_t i = 0; i < w->n; i++)
-		if (w->left[i] != NO_LOCAL)
-			look_at(w, i);
+		if (w->break_flags[i] != NO_LOCAL)
+			check_break_flag(w, i);
 }
 
 static void
@@ -97,38 +98,39 @@ write_break(struct walk *w, unsigned n)
 {
 	size_t last = w->n - 1, to = last - MIN(n, last);
 
-	if (w->left[to] == NO_LOCAL)
-		w->left[to] = export_new(w->x);
-	write_true(w->x, w->left[to]);
-	look_at(w, to);
+	if (w->break_flags[to] == NO_LOCAL)
+		w->break_flags[to] = export_new(w->x);
+	write_true(w->x, w->break_flags[to]);
+	check_break_flag(w, to);
 }
 
-/* What inner() has just written, or what stands around that. */
+/* Emits the statements from export_nested(), possibly wrapped, as a block with
+ * break handling. */
 static void
-write_inner(struct walk *w, const char *text)
+write_nested(struct walk *w, const char *text)
 {
 	begin_level(w, w->n);
 	export_block(w->x, text);
 	follow_breaks(w);
 }
 
-/* Each turn begins with the statements `first`. */
+/* Emits a loop. Each iteration starts with the statements `first`. */
 static void
 write_loop(struct walk *w, const struct ir_stmt *s, uint32_t source, uint32_t key,
     uint32_t value, const char *first)
 {
 	struct exporter *x = w->x;
-	const char *parts[] = { first, inner(w, s->block) };
-	struct export_aside turn;
+	const char *parts[] = { first, export_nested(w, s->block) };
+	struct export_aside iteration;
 
-	/* No element is looked at once the loop was left. */
-	export_begin(x, &turn);
+	/* Skip the remaining elements after a break. */
+	export_begin(x, &iteration);
 	begin_level(w, w->n);
 	follow_breaks(w);
 	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
 		buf_printf(x->out, "%s%s",
 		    x->out->len > 0 && parts[i][0] != '\0' ? "," : "", parts[i]);
-	export_scan(x, source, key, value, export_end(x, &turn));
+	export_scan(x, source, key, value, export_end(x, &iteration));
 	follow_breaks(w);
 }
 
@@ -154,7 +156,7 @@ write_cursor_scan(struct walk *w, const struct ir_stmt *s)
 	    export_end(x, &step));
 }
 
-/* -- worlds ----------------------------------------------------------------- */
+/* -- `with` scopes -- */
 
 static void
 write_replaced(struct exporter *x, uint32_t document, const char *path,
@@ -166,7 +168,7 @@ write_replaced(struct exporter *x, uint32_t document, const char *path,
 	    document, path, value, block);
 }
 
-/* The path of a target, as numbers of strings. */
+/* Returns a target's path as a list of string indexes. */
 static const char *
 target_path(struct exporter *x, const struct ir_with_target *t)
 {
@@ -179,94 +181,99 @@ target_path(struct exporter *x, const struct ir_with_target *t)
 	return export_end(x, &path);
 }
 
-/* The rest of the targets that are documents, and then the block in all of them. Recursion
- * ends at TARGETS_MAX. */
+/* Nests one WithStmt for each document target from index `i` on, with the block
+ * innermost. TARGETS_MAX bounds the recursion. */
 static const char *
 write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 {
 	struct exporter *x = w->x;
 	const struct ir_with_target *t = s->with->targets + i;
-	struct export_aside aside;
+	struct export_aside capture;
 	const char *block, *value;
 
 	if (i == s->with->n)
-		return inner(w, s->block);
+		return export_nested(w, s->block);
 	if (t->kind == IR_WITH_MOCK)
 		return write_targets(w, s, i + 1);
-	export_begin(x, &aside);
+	export_begin(x, &capture);
 	value = export_operand(x, t->value);
 	block = write_targets(w, s, i + 1);
 	write_replaced(x, t->kind == IR_WITH_INPUT ? EXPORT_INPUT : EXPORT_DATA,
 	    target_path(x, t), value, block);
-	return export_end(x, &aside);
+	return export_end(x, &capture);
 }
 
 static void
 write_with(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	struct around world = { .setting = x->setting, .values = x->values };
+	struct outer_scope scope = { .setting = x->setting, .values = x->values };
 	const char *text;
 
-	if (w->n_worlds == WORLDS_MAX || s->with->n > TARGETS_MAX || s->with->bad_path) {
-		export_refuse(x, "this `with`");
+	if (w->n_scopes == SCOPES_MAX || s->with->n > TARGETS_MAX ||
+	    s->with->bad_path) {
+		export_refuse(x, "a `with` modifier is nested too deeply, has "
+		    "too many targets or has an unsupported path");
 		return;
 	}
-	world.input = export_new(x);
-	world.data = export_new(x);
-	export_copy(x, EXPORT_INPUT, world.input);
-	export_copy(x, EXPORT_DATA, world.data);
+	scope.input = export_new(x);
+	scope.data = export_new(x);
+	export_copy(x, EXPORT_INPUT, scope.input);
+	export_copy(x, EXPORT_DATA, scope.data);
 	for (uint32_t i = 0; i < s->with->n; i++)
 		export_replace(x, &s->with->targets[i]);
-	w->worlds[w->n_worlds++] = world;
+	w->scopes[w->n_scopes++] = scope;
 	text = write_targets(w, s, 0);
-	w->n_worlds--;
-	x->setting = world.setting;
-	x->values = world.values;
-	write_inner(w, text);
+	w->n_scopes--;
+	x->setting = scope.setting;
+	x->values = scope.values;
+	write_nested(w, text);
 }
 
-/* The block's statements, in the setting around the last `with`. */
+/* Exports a block in the context outside of the innermost `with`. */
 static const char *
-inner_restored(struct walk *w, const struct ir_block *block)
+export_restored(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
-	const struct export_setting *setting = x->setting;
+	const struct export_setting *context = x->setting;
 	const uint32_t *values = x->values;
-	const struct around world = w->worlds[--w->n_worlds];
+	const struct outer_scope scope = w->scopes[--w->n_scopes];
 	const char *text;
 
-	x->setting = world.setting;
-	x->values = world.values;
-	text = inner(w, block);
-	x->setting = setting;
+	x->setting = scope.setting;
+	x->values = scope.values;
+	text = export_nested(w, block);
+	x->setting = context;
 	x->values = values;
-	w->worlds[w->n_worlds++] = world;
+	w->scopes[w->n_scopes++] = scope;
 	return text;
 }
 
-/* There may be no input, and a WithStmt needs a value: it gets any, and then the right one. */
+/* Runs a block with the enclosing input and data. A WithStmt needs a value but
+ * the input may be undefined, so the input is first set to a placeholder and
+ * then overwritten. */
 static void
 write_restore(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	const char *block = inner_restored(w, s->block);
-	const struct around *world = &w->worlds[w->n_worlds - 1];
-	struct export_aside aside;
+	const char *block = export_restored(w, s->block);
+	const struct outer_scope *scope = &w->scopes[w->n_scopes - 1];
+	struct export_aside capture;
 
-	export_begin(x, &aside);
-	export_copy(x, world->input, EXPORT_INPUT);
-	write_replaced(x, EXPORT_DATA, "", export_local(x, world->data), block);
-	block = export_end(x, &aside);
-	export_begin(x, &aside);
+	export_begin(x, &capture);
+	export_copy(x, scope->input, EXPORT_INPUT);
+	write_replaced(x, EXPORT_DATA, "", export_local(x, scope->data), block);
+	block = export_end(x, &capture);
+	export_begin(x, &capture);
 	write_replaced(x, EXPORT_INPUT, "", export_value(x, value_bool(true)),
 	    block);
-	write_inner(w, export_end(x, &aside));
+	write_nested(w, export_end(x, &capture));
 }
 
 /* -- documents -------------------------------------------------------------- */
 
-/* A document, or what it has under the operands. */
+/* Loads a root document, or the value at the path that the statement's
+ * arguments give. */
 static void
 write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 {
@@ -281,26 +288,26 @@ write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 		    export_operand(x, s->args[i]), target);
 }
 
-/* -- tests and collections ---------------------------------------------------- */
+/* -- type tests and collections -- */
 
-/* An array, an object or a set: three blocks, of which one must go on. */
+/* Tests for an array, object or set with three blocks, one of which must succeed. */
 static void
 write_is_collection(struct exporter *x, const char *source)
 {
 	static const char *const kinds[] = { "IsArrayStmt", "IsObjectStmt",
 		"IsSetStmt" };
-	uint32_t is = export_new(x);
+	uint32_t matched = export_new(x);
 
-	export_reset(x, is);
+	export_reset(x, matched);
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		struct export_aside block;
 
 		export_begin(x, &block);
 		export_stmt(x, kinds[i], "\"source\":%s", source);
-		write_true(x, is);
+		write_true(x, matched);
 		export_end_block(x, &block);
 	}
-	export_defined(x, is);
+	export_defined(x, matched);
 }
 
 static void
@@ -407,21 +414,23 @@ write_assignment(struct walk *w, const struct ir_stmt *s)
 	struct exporter *x = w->x;
 	uint32_t target = export_own(x, s->target);
 
-	/* A rule that has said enough goes on here: it will say nothing else. */
+	/* Execution continues after an early return, which is safe because the
+	 * rule cannot produce another value. */
 	if (s->op == IR_RETURN) {
 		target = w->ret;
 		w->returned = true;
 	}
 	if (s->op == IR_RETURN && !ir_is_constant(s->a) &&
 	    export_own(x, s->a) == target)
-		return; /* the end */
+		return; /* the final return */
 	export_stmt(x,
 	    s->op == IR_ASSIGN || s->op == IR_FINISH ? "AssignVarStmt" :
 						       "AssignVarOnceStmt",
 	    "\"source\":%s,\"target\":%u", export_operand(x, s->a), target);
 }
 
-/* Those that make a value, and those that nothing stands for. */
+/* Exports the statements that produce a value, and fails on those without a
+ * counterpart. */
 static void
 write_value(struct walk *w, const struct ir_stmt *s)
 {
@@ -468,19 +477,21 @@ write_value(struct walk *w, const struct ir_stmt *s)
 	case IR_DOC_VALUE:
 		export_cursor_value(x, s);
 		break;
-	default: /* of queries, indexes and traces, which have no plan */
-		export_refuse(x, ir_op_name((enum ir_op)s->op));
+	default: /* Statements for queries, indexes and traces cannot be exported. */
+		export_refuse(x,
+		    arena_printf(x->arena, "unsupported statement %s",
+			ir_op_name((enum ir_op)s->op)));
 	}
 }
 
 static void
-note_asked(struct walk *w, const struct ir_stmt *s)
+mark_needs_reset(struct walk *w, const struct ir_stmt *s)
 {
 	if (s->op == IR_ASSIGN_ONCE)
-		w->asked[s->target] = true;
+		w->needs_reset[s->target] = true;
 	if ((s->op == IR_IS_DEFINED || s->op == IR_IS_UNDEFINED) &&
 	    !ir_is_constant(s->a))
-		w->asked[s->a] = true;
+		w->needs_reset[s->a] = true;
 }
 
 static void
@@ -490,11 +501,11 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 
 	if (s->loc != NULL)
 		x->loc = s->loc;
-	note_asked(w, s);
+	mark_needs_reset(w, s);
 	switch ((enum ir_op)s->op) {
 	case IR_BLOCK:
 	case IR_NOT:
-		write_inner(w, inner(w, s->block));
+		write_nested(w, export_nested(w, s->block));
 		break;
 	case IR_BREAK:
 		write_break(w, s->n);
@@ -532,7 +543,7 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 		break;
 	case IR_IS_UNDEFINED:
 		export_undefined(x, export_place(x, s->a));
-		if (w->returned) /* an else, or what does not matter any more */
+		if (w->returned) /* Skip else branches and dead code after a return. */
 			export_undefined(x, w->ret);
 		break;
 	case IR_RESET:
@@ -553,7 +564,7 @@ write_block(struct walk *w, const struct ir_block *block)
 		write_stmt(w, &block->stmts[i]);
 }
 
-/* The last statement returns a local, or a constant where nothing came before. */
+/* The last statement returns a local, or a constant if the body is otherwise empty. */
 void
 export_body(struct exporter *x, uint32_t *ret)
 {
@@ -561,24 +572,24 @@ export_body(struct exporter *x, uint32_t *ret)
 	const struct ir_block *body = x->func->body;
 	const struct ir_stmt *last = &body->stmts[body->n - 1];
 	uint32_t n = x->func->n_locals + 1;
-	struct export_aside aside;
+	struct export_aside capture;
 	const char *text;
 
 	assert(last->op == IR_RETURN);
 	x->first = x->n_locals;
 	x->n_locals += x->func->n_locals;
-	w.asked = arena_zalloc(x->arena, n * sizeof(*w.asked));
+	w.needs_reset = arena_zalloc(x->arena, n * sizeof(*w.needs_reset));
 	w.builds = arena_zalloc(x->arena, n);
 	x->cursors = arena_array(x->arena, n, sizeof(*x->cursors));
 	w.ret = ir_is_constant(last->a) || (uint32_t)last->a < x->func->n_args ?
 	    export_new(x) :
 	    export_own(x, last->a);
-	export_begin(x, &aside);
+	export_begin(x, &capture);
 	write_block(&w, body);
-	text = export_end(x, &aside);
+	text = export_end(x, &capture);
 	export_reset(x, w.ret);
 	for (uint32_t i = x->func->n_args; i < n; i++)
-		if (w.asked[i] && x->first + i != w.ret)
+		if (w.needs_reset[i] && x->first + i != w.ret)
 			export_reset(x, x->first + i);
 	begin_level(&w, 0);
 	export_block(x, text);

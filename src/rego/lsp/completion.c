@@ -1,38 +1,41 @@
-/* What may be written next: by the names that there are, not by the types of values. */
+/* Code completion for Rego. Candidates come from the symbol index, the keywords
+ * and the builtins; types are not considered. */
 #include "rego/builtin/builtin.h"
 #include "rego/lsp/symbols.h"
 
-struct offering {
+struct completer {
 	const struct names *names;
-	const struct name_file *file; /* NULL = not read */
-	struct str word; /* what is there of the name, */
-	size_t end; /* and where it ends */
+	const struct name_file *file; /* NULL if the file is not indexed */
+	struct str prefix; /* the prefix typed so far */
+	size_t end; /* byte offset of the cursor */
 	struct name_offers *ret;
 	struct map seen;
 };
 
 static void
-offer(struct offering *o, struct str name, enum names_kind kind,
-    const char *about)
+suggest(struct completer *o, struct str name, enum names_kind kind,
+    const char *detail)
 {
-	struct name_offer one = { name, kind, about };
+	struct name_offer item = { name, kind, detail };
 
-	if (!str_starts_with(name, o->word) || map_has(&o->seen, name) ||
+	if (!str_starts_with(name, o->prefix) || map_has(&o->seen, name) ||
 	    o->ret->list.n >= NAMES_OFFERS_MAX)
 		return;
 	(void)map_put(&o->seen, name, o);
-	avec_push(o->names->arena, &o->ret->list, one);
+	avec_push(o->names->arena, &o->ret->list, item);
 }
 
-/* Is the name the one that is being written? That says nothing. */
+/* Returns true if this occurrence is the name being typed, which must not
+ * suggest itself. */
 static bool
-is_written(const struct offering *o, const struct name_place *place)
+is_at_cursor(const struct completer *o, const struct name_place *occurrence)
 {
-	return o->file != NULL && place->offset + place->len == o->end &&
-	    strcmp(place->file, o->file->file) == 0;
+	return o->file != NULL && occurrence->offset + occurrence->len == o->end &&
+	    strcmp(occurrence->file, o->file->file) == 0;
 }
 
-/* Of data.authz.allow below "data." it is "authz"; "" where it is not below. */
+/* Returns the part of `key` directly below `path`, such as "authz" for
+ * data.authz.allow and data. Returns "" if `key` is not below `path`. */
 static struct str
 part_below(struct str key, struct str path)
 {
@@ -47,26 +50,27 @@ part_below(struct str key, struct str path)
 }
 
 static void
-offer_below(struct offering *o, struct str path)
+suggest_children(struct completer *o, struct str path)
 {
 	for (size_t i = 0; i < o->names->list.n; i++) {
-		const struct name_place *place = &o->names->list.items[i];
+		const struct name_place *occurrence = &o->names->list.items[i];
 		struct str part = STR("");
 
-		if (place->kind == NAMES_PATH && !is_written(o, place))
-			part = part_below(place->key, path);
+		if (occurrence->kind == NAMES_PATH && !is_at_cursor(o, occurrence))
+			part = part_below(occurrence->key, path);
 		if (part.len > 0)
-			offer(o, part, NAMES_PATH,
-			    path.len + 1 + part.len < place->key.len ?
-				"holds others" :
-				place->defines ? "defined here" :
-						 "named elsewhere");
+			suggest(o, part, NAMES_PATH,
+			    path.len + 1 + part.len < occurrence->key.len ?
+				"namespace" :
+				occurrence->defines ? "defined in workspace" :
+						 "referenced in workspace");
 	}
 }
 
-/* Whole names, or what stands behind "object." of them. */
+/* Suggests the builtins whose names start with `before`, such as "object.",
+ * without that prefix. */
 static void
-offer_builtins(struct offering *o, struct str before)
+suggest_builtins(struct completer *o, struct str before)
 {
 	size_t n;
 	const struct builtin *all = builtin_all(&n);
@@ -77,16 +81,16 @@ offer_builtins(struct offering *o, struct str before)
 		if ((all[i].flags & (BUILTIN_INTERNAL | BUILTIN_DEPRECATED)) ==
 			0 &&
 		    all[i].infix == NULL && str_starts_with(name, before))
-			offer(o,
+			suggest(o,
 			    str_from(name.p + before.len,
 				name.len - before.len),
 			    NAMES_BUILTIN, all[i].type);
 	}
 }
 
-/* The variables of the rule that was the last to begin before this place. */
+/* Suggests the variables of the last rule that starts before the cursor. */
 static void
-offer_locals(struct offering *o)
+suggest_locals(struct completer *o)
 {
 	const char *rule = NULL;
 
@@ -94,38 +98,40 @@ offer_locals(struct offering *o)
 		return;
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < o->names->list.n; i++) {
-			const struct name_place *place =
+			const struct name_place *occurrence =
 			    &o->names->list.items[i];
-			struct str name = place->key;
+			struct str name = occurrence->key;
 
-			if (strcmp(place->file, o->file->file) != 0)
+			if (strcmp(occurrence->file, o->file->file) != 0)
 				continue;
-			if (pass == 0 && place->offset < o->end &&
-			    place->rule.p != NULL)
-				rule = place->rule.p;
-			if (pass == 0 || place->rule.p != rule ||
-			    place->kind != NAMES_LOCAL || is_written(o, place))
+			if (pass == 0 && occurrence->offset < o->end &&
+			    occurrence->rule.p != NULL)
+				rule = occurrence->rule.p;
+			if (pass == 0 || occurrence->rule.p != rule ||
+			    occurrence->kind != NAMES_LOCAL ||
+			    is_at_cursor(o, occurrence))
 				continue;
 			while (memchr(name.p, ':', name.len) != NULL)
 				name = str_from(name.p + 1, name.len - 1);
-			offer(o, name, NAMES_LOCAL, "a variable");
+			suggest(o, name, NAMES_LOCAL, "variable");
 		}
 }
 
 static void
-offer_words(struct offering *o)
+suggest_keywords(struct completer *o)
 {
-	static const char *const words[] = { "contains", "data", "default",
+	static const char *const keywords[] = { "contains", "data", "default",
 		"else", "every", "false", "if", "import", "in", "input", "not",
 		"null", "package", "some", "true", "with" };
 
-	for (size_t i = 0; i < ARRAY_LEN(words); i++)
-		offer(o, str_from_c(words[i]), NAMES_PATH, "a word of Rego");
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++)
+		suggest(o, str_from_c(keywords[i]), NAMES_PATH, "keyword");
 }
 
-/* What stands before the last dot, as a path of data or input; "" where it is none. */
+/* Resolves the text before the last dot to a path in data or input. Returns ""
+ * if it cannot be resolved. */
 static struct str
-resolve(struct offering *o, struct str before)
+resolve(struct completer *o, struct str before)
 {
 	const char *dot = memchr(before.p, '.', before.len);
 	struct str head = str_from(before.p,
@@ -156,9 +162,9 @@ is_word_byte(char c)
 
 void
 names_offer(const struct names *names, const char *file, struct str before,
-    struct name_offers *ret, size_t *ret_word)
+    struct name_offers *ret, size_t *ret_prefix_len)
 {
-	struct offering o = { .names = names, .ret = ret, .end = before.len };
+	struct completer o = { .names = names, .ret = ret, .end = before.len };
 	size_t word = before.len, path;
 
 	*ret = (struct name_offers){ 0 };
@@ -168,24 +174,24 @@ names_offer(const struct names *names, const char *file, struct str before,
 	while (path > 0 &&
 	    (is_word_byte(before.p[path - 1]) || before.p[path - 1] == '.'))
 		path--;
-	*ret_word = before.len - word;
-	o.word = str_from(before.p + word, before.len - word);
+	*ret_prefix_len = before.len - word;
+	o.prefix = str_from(before.p + word, before.len - word);
 	for (size_t i = 0; i < names->files.n; i++)
 		if (strcmp(names->files.items[i].file, file) == 0)
 			o.file = &names->files.items[i];
 	if (path < word) {
-		offer_below(&o,
+		suggest_children(&o,
 		    resolve(&o, str_from(before.p + path, word - path - 1)));
-		offer_builtins(&o, str_from(before.p + path, word - path));
+		suggest_builtins(&o, str_from(before.p + path, word - path));
 	} else {
-		offer_locals(&o);
+		suggest_locals(&o);
 		if (o.file != NULL)
-			offer_below(&o, o.file->package);
+			suggest_children(&o, o.file->package);
 		for (size_t i = 0; o.file != NULL && i < o.file->aliases.n; i++)
-			offer(&o, o.file->aliases.items[i].name, NAMES_ALIAS,
+			suggest(&o, o.file->aliases.items[i].name, NAMES_ALIAS,
 			    "imported");
-		offer_words(&o);
-		offer_builtins(&o, STR(""));
+		suggest_keywords(&o);
+		suggest_builtins(&o, STR(""));
 	}
 	map_fini(&o.seen);
 }

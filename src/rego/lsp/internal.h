@@ -1,39 +1,42 @@
-/* Inside of the language server: its files, and how places are told. */
+/* Internal state of the language server: open files, the workspace and position
+ * conversion. */
 #pragma once
 
 #include "rego/tool/load.h"
 #include "rego/lsp/server.h"
 #include "rego/lsp/symbols.h"
 
-/* A file that is open in the editor. All texts are on the heap. */
+/* A file that is open in the editor. It owns its strings and buffers. */
+/* Returns the open file with this path, or NULL. */
 struct lsp_file {
 	char *uri, *path;
 	struct buf text;
-	struct buf good; /* the last text that was a module */
+	struct buf good; /* the last text that parsed */
 };
 
 struct lsp {
 	const struct rego_options *how;
 	enum rego_version version;
-	struct buf in; /* the message that has begun */
-	struct arena *arena; /* of one message */
-	bool utf8; /* columns are bytes, not units of UTF-16 */
+	struct buf in; /* incomplete message */
+	struct arena *arena; /* reset for each message */
+	bool utf8; /* columns count bytes instead of UTF-16 code units */
 	bool ready, ending, ended;
-	bool changed; /* since lsp_check() */
+	bool changed; /* since the last lsp_check() */
 	VEC(struct lsp_file) files;
-	VEC(char *) told; /* paths of files with errors that the editor shows */
-	char *root; /* the folder; NULL = none */
-	struct arena *disk; /* of what was read of it */
+	VEC(char *) told; /* paths for which diagnostics have been published */
+	char *root; /* workspace directory; may be NULL */
+	struct arena *disk; /* holds the files loaded from `root` */
 	struct load load;
-	struct arena *names_arena; /* NULL = names are to be read again */
+	struct arena *names_arena; /* NULL if the symbol index must be rebuilt */
 	struct names names;
 };
 
-/* -- lsp_text.c ------------------------------------------------------------- */
+/* -- protocol.c -- */
 
+/* Returns an object with a copy of the pairs, allocated in `arena`. */
 struct value lsp_object(struct arena *arena, size_t n,
     const struct value_pair *pairs);
-/* LSP_OBJECT(arena, LSP_FIELD("line", v), ...) */
+/* Usage: LSP_OBJECT(arena, LSP_FIELD("line", v), ...) */
 #define LSP_FIELD(name, v) \
 	{ \
 		value_string_c(name), v \
@@ -44,36 +47,45 @@ struct value lsp_object(struct arena *arena, size_t n,
 		sizeof(struct value_pair), \
 	    (struct value_pair[]){ __VA_ARGS__ })
 
-/* The byte of the text at a position; its end where there is no such. */
+/* Converts an LSP position to a byte offset in `text`, clamped to the end of
+ * the line or text. */
 size_t lsp_offset(const struct lsp *lsp, struct str text,
     struct value position);
-/* `len` bytes of the text in line `row` (from 1), from byte `offset` of all of it on. */
+/* Returns the LSP range of `len` bytes at byte `offset` of `text`, clamped to
+ * the 1-based line `row`. */
 struct value lsp_range(const struct lsp *lsp, struct arena *arena,
     struct str text, unsigned row, size_t offset, size_t len);
+
+/* Returns the percent-encoded file: URI of a path. */
 const char *lsp_uri(struct arena *arena, const char *path);
 
-/* -- lsp_files.c ------------------------------------------------------------ */
+/* -- workspace.c -- */
 
 struct lsp_file *lsp_file(struct lsp *lsp, const char *path);
-/* Gives it another text. Names are looked up in the last that was a module. */
+/* Replaces the file's text. If the text parses, it also becomes the text for
+ * the symbol index. */
 void lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text);
+
+/* Frees the file's strings and buffers. */
 void lsp_file_fini(struct lsp_file *file);
-/* Reads the folder again. */
+/* Reloads the workspace directory from disk. */
 void lsp_read(struct lsp *lsp);
-/* All modules as they are, or as they last parsed. In the arena, as their texts are
- * where they are open. */
-struct rego_source *lsp_sources(struct lsp *lsp, struct arena *arena, bool good,
-    size_t *ret_n);
-/* The names in them, read again where something has changed. */
+/* Returns all modules in an array allocated in `arena`. Open files contribute
+ * their current text or, with `last_valid`, the last text that parsed. The
+ * texts are borrowed. */
+struct rego_source *lsp_sources(struct lsp *lsp, struct arena *arena,
+    bool last_valid, size_t *ret_n);
+/* Returns the symbol index, rebuilding it if a file has changed. */
 const struct names *lsp_names(struct lsp *lsp);
-/* A module's text, as `good` has it; "" where there is none. */
+/* Returns the current text of a module, or "" if the path is unknown. */
 struct str lsp_text(struct lsp *lsp, const char *path);
-/* As the editor knows it. */
+/* Returns the URI that the editor uses for the path, or derives one if the file
+ * is not open. */
 const char *lsp_uri_of(struct lsp *lsp, struct arena *arena, const char *path);
 
-/* -- lsp_ask.c -------------------------------------------------------------- */
+/* -- requests.c -- */
 
-/* An answer to a request; *error where there is none. */
+/* Handles a request and returns its result. Sets `*error` to a message on failure. */
 typedef struct value lsp_fn(struct lsp *lsp, struct value params,
     const char **error);
 lsp_fn lsp_complete, lsp_hover, lsp_define, lsp_refer, lsp_rename_range,

@@ -1,4 +1,5 @@
-/* Texts as the protocol has them: JSON, positions in units of UTF-16, URIs. */
+/* Encodes Language Server Protocol values: JSON objects, UTF-16 positions and
+ * file URIs. */
 #include "base/ascii.h"
 #include "rego/lsp/internal.h"
 
@@ -11,7 +12,8 @@ lsp_object(struct arena *arena, size_t n, const struct value_pair *pairs)
 
 /* -- positions -------------------------------------------------------------- */
 
-/* How many units the character at `p` counts for; *ret_len is its bytes. */
+/* Returns the number of column units of the character at `p`, and sets
+ * `*ret_len` to its length in bytes. */
 static unsigned
 units(const struct lsp *lsp, const char *p, size_t len, unsigned *ret_len)
 {

@@ -1,19 +1,21 @@
-/* What an editor asks about a place in a text. */
+/* LSP request handlers: completion, hover, go to definition, find references,
+ * rename and formatting. */
 #include "rego/builtin/builtin.h"
 #include "rego/format/format.h"
 #include "rego/syntax/print.h"
 #include "rego/lsp/internal.h"
 
 enum {
-	HOVER_LINES = 12, /* of a rule */
-	/* As the protocol numbers them. */
+	HOVER_LINES = 12, /* lines of a rule shown on hover */
+	/* Values of the protocol's CompletionItemKind. */
 	KIND_FUNCTION = 3,
 	KIND_VARIABLE = 6,
 	KIND_MODULE = 9,
 	KIND_PROPERTY = 10,
 };
 
-/* The open file that is asked about, and the byte of its text; NULL where there is none. */
+/* Returns the open file that the request refers to, or NULL, and sets
+ * `*ret_offset` to the position's byte offset. */
 static const struct lsp_file *
 find_file(struct lsp *lsp, struct value params, size_t *ret_offset)
 {
@@ -31,10 +33,10 @@ find_file(struct lsp *lsp, struct value params, size_t *ret_offset)
 	return file;
 }
 
-/* The name that is asked about. A text that is no module just now has none: its places
- * have moved. */
+/* Returns the symbol at the request's position, or NULL. A file that does not
+ * currently parse has no symbols, because the indexed offsets are stale. */
 static const struct name_place *
-find_place(struct lsp *lsp, struct value params)
+find_symbol(struct lsp *lsp, struct value params)
 {
 	size_t offset;
 	const struct lsp_file *file = find_file(lsp, params, &offset);
@@ -46,19 +48,19 @@ find_place(struct lsp *lsp, struct value params)
 }
 
 static struct value
-range_of(struct lsp *lsp, const struct name_place *place)
+symbol_range(struct lsp *lsp, const struct name_place *symbol)
 {
-	return lsp_range(lsp, lsp->arena, lsp_text(lsp, place->file),
-	    place->row, place->offset, place->len);
+	return lsp_range(lsp, lsp->arena, lsp_text(lsp, symbol->file),
+	    symbol->row, symbol->offset, symbol->len);
 }
 
 static struct value
-location(struct lsp *lsp, const struct name_place *place)
+location(struct lsp *lsp, const struct name_place *symbol)
 {
 	return LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("uri",
-		value_string_c(lsp_uri_of(lsp, lsp->arena, place->file))),
-	    LSP_FIELD("range", range_of(lsp, place)));
+		value_string_c(lsp_uri_of(lsp, lsp->arena, symbol->file))),
+	    LSP_FIELD("range", symbol_range(lsp, symbol)));
 }
 
 /* -- completion ------------------------------------------------------------- */
@@ -70,42 +72,43 @@ lsp_complete(struct lsp *lsp, struct value params, const char **error)
 		[NAMES_PATH] = KIND_PROPERTY,
 		[NAMES_ALIAS] = KIND_MODULE,
 		[NAMES_BUILTIN] = KIND_FUNCTION };
-	size_t offset, word;
+	size_t offset, prefix_len;
 	const struct lsp_file *file = find_file(lsp, params, &offset);
-	struct name_offers offers;
+	struct name_offers completions;
 	struct value *list;
 
 	UNUSED(error);
 	if (file == NULL)
 		return VALUE_NIL;
 	names_offer(lsp_names(lsp), file->path,
-	    str_from(buf_str(&file->text).p, offset), &offers, &word);
-	list = arena_array(lsp->arena, offers.list.n, sizeof(*list));
-	for (size_t i = 0; i < offers.list.n; i++) {
-		const struct name_offer *offer = &offers.list.items[i];
+	    str_from(buf_str(&file->text).p, offset), &completions, &prefix_len);
+	list = arena_array(lsp->arena, completions.list.n, sizeof(*list));
+	for (size_t i = 0; i < completions.list.n; i++) {
+		const struct name_offer *item = &completions.list.items[i];
 
 		list[i] = LSP_OBJECT(lsp->arena,
-		    LSP_FIELD("label", value_string(offer->name)),
-		    LSP_FIELD("kind", value_int(kinds[offer->kind])),
-		    LSP_FIELD("detail", value_string_c(offer->about)));
+		    LSP_FIELD("label", value_string(item->name)),
+		    LSP_FIELD("kind", value_int(kinds[item->kind])),
+		    LSP_FIELD("detail", value_string_c(item->about)));
 	}
-	return value_array(list, offers.list.n);
+	return value_array(list, completions.list.n);
 }
 
 /* -- hover ------------------------------------------------------------------ */
 
-/* The first lines of a rule; of a variable the line that gives it a value. */
+/* Appends a Markdown code block with the first lines of a rule, or with the
+ * line that declares a variable. */
 static void
-show_source(struct lsp *lsp, const struct name_place *place, struct buf *out)
+show_source(struct lsp *lsp, const struct name_place *symbol, struct buf *out)
 {
-	struct str text = place->rule;
+	struct str text = symbol->rule;
 	unsigned max = HOVER_LINES;
 
-	if (place->kind == NAMES_LOCAL || text.p == NULL) {
+	if (symbol->kind == NAMES_LOCAL || text.p == NULL) {
 		size_t from;
 
-		text = lsp_text(lsp, place->file);
-		from = MIN(place->offset, text.len);
+		text = lsp_text(lsp, symbol->file);
+		from = MIN(symbol->offset, text.len);
 		while (from > 0 && text.p[from - 1] != '\n')
 			from--;
 		text = str_from(text.p + from, text.len - from);
@@ -129,23 +132,23 @@ show_source(struct lsp *lsp, const struct name_place *place, struct buf *out)
 struct value
 lsp_hover(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_place(lsp, params);
+	const struct name_place *symbol = find_symbol(lsp, params);
 	const struct name_place *defined;
 	const struct builtin *builtin;
 	struct buf text = { 0 };
 	struct value ret;
 
 	UNUSED(error);
-	if (place == NULL)
+	if (symbol == NULL)
 		return VALUE_NIL;
-	defined = names_definition(&lsp->names, place);
-	builtin = place->kind == NAMES_BUILTIN ? builtin_find(place->key) :
+	defined = names_definition(&lsp->names, symbol);
+	builtin = symbol->kind == NAMES_BUILTIN ? builtin_find(symbol->key) :
 						 NULL;
 	if (builtin != NULL)
 		buf_printf(&text, "`%s`: `%s`\n\n%s\n", builtin->name,
 		    builtin->type, builtin->help);
-	else if (place->kind == NAMES_PATH)
-		buf_printf(&text, "`" STR_FMT "`\n\n", STR_ARG(place->key));
+	else if (symbol->kind == NAMES_PATH)
+		buf_printf(&text, "`" STR_FMT "`\n\n", STR_ARG(symbol->key));
 	if (defined != NULL)
 		show_source(lsp, defined, &text);
 	if (text.len == 0)
@@ -159,18 +162,18 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 		LSP_OBJECT(lsp->arena,
 		    LSP_FIELD("kind", value_string_c("markdown")),
 		    LSP_FIELD("value", ret))),
-	    LSP_FIELD("range", range_of(lsp, place)));
+	    LSP_FIELD("range", symbol_range(lsp, symbol)));
 }
 
-/* -- definitions, uses, other names ------------------------------------------ */
+/* -- definition, references and rename -- */
 
 struct value
 lsp_define(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_place(lsp, params);
-	const struct name_place *defined = place == NULL ?
+	const struct name_place *symbol = find_symbol(lsp, params);
+	const struct name_place *defined = symbol == NULL ?
 	    NULL :
-	    names_definition(&lsp->names, place);
+	    names_definition(&lsp->names, symbol);
 
 	UNUSED(error);
 	return defined == NULL ? VALUE_NIL : location(lsp, defined);
@@ -179,56 +182,57 @@ lsp_define(struct lsp *lsp, struct value params, const char **error)
 struct value
 lsp_refer(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_place(lsp, params);
+	const struct name_place *symbol = find_symbol(lsp, params);
 	const struct names *names = &lsp->names;
 	struct value *list;
 	size_t n = 0;
 
 	UNUSED(error);
-	if (place == NULL)
+	if (symbol == NULL)
 		return VALUE_NIL;
 	list = arena_array(lsp->arena, names->list.n, sizeof(*list));
 	for (size_t i = 0; i < names->list.n; i++)
-		if (str_eq(names->list.items[i].key, place->key))
+		if (str_eq(names->list.items[i].key, symbol->key))
 			list[n++] = location(lsp, &names->list.items[i]);
 	return value_array(list, n);
 }
 
-/* What others define, or nobody, keeps its name. */
+/* Returns the symbol to rename, or sets `*error`. Only symbols that the
+ * workspace defines can be renamed. */
 static const struct name_place *
-find_renamed(struct lsp *lsp, struct value params, const char **error)
+find_rename_target(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_place(lsp, params);
-	const struct name_place *defined = place == NULL ?
+	const struct name_place *symbol = find_symbol(lsp, params);
+	const struct name_place *defined = symbol == NULL ?
 	    NULL :
-	    names_definition(&lsp->names, place);
+	    names_definition(&lsp->names, symbol);
 
-	if (defined != NULL && str_eq(defined->key, place->key))
-		return place;
-	*error = place == NULL ? "there is no name here, or the text is no "
-				 "module" :
-				 "what no rule defines cannot be renamed";
+	if (defined != NULL && str_eq(defined->key, symbol->key))
+		return symbol;
+	*error = symbol == NULL ? "cannot rename: there is no symbol at this "
+	    "position, or the file has syntax errors" :
+				 "cannot rename a symbol that no rule defines";
 	return NULL;
 }
 
 struct value
 lsp_rename_range(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_renamed(lsp, params, error);
+	const struct name_place *symbol = find_rename_target(lsp, params, error);
 
-	return place == NULL ? VALUE_NIL : range_of(lsp, place);
+	return symbol == NULL ? VALUE_NIL : symbol_range(lsp, symbol);
 }
 
-/* As it stands at that place. */
+/* Returns the new name, quoted if this occurrence is quoted. */
 static struct str
-name_there(struct lsp *lsp, const struct name_place *at, struct str name)
+quote_like(struct lsp *lsp, const struct name_place *at, struct str name)
 {
 	return str_from_c(arena_printf(lsp->arena,
 	    at->quoted ? "\"" STR_FMT "\"" : STR_FMT, STR_ARG(name)));
 }
 
 static struct str
-renamed(struct lsp *lsp, const struct rego_source *source, struct str key,
+apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
     struct str name)
 {
 	struct buf text = { 0 };
@@ -242,7 +246,7 @@ renamed(struct lsp *lsp, const struct rego_source *source, struct str key,
 		    at->offset < from)
 			continue;
 		buf_add(&text, source->text.p + from, at->offset - from);
-		buf_add_str(&text, name_there(lsp, at, name));
+		buf_add_str(&text, quote_like(lsp, at, name));
 		from = at->offset + at->len;
 	}
 	buf_add(&text, source->text.p + from, source->text.len - from);
@@ -251,10 +255,11 @@ renamed(struct lsp *lsp, const struct rego_source *source, struct str key,
 	return ret;
 }
 
-/* Would it then be the name of something else, too, or hidden by one? The names are read
- * again: the same places as before must stand for it, and no others. */
+/* Returns true if the new name would collide with or be shadowed by another
+ * symbol. Applies the rename and rebuilds the index: exactly the same
+ * occurrences must refer to the symbol afterwards. */
 static bool
-is_taken(struct lsp *lsp, const struct name_place *place, struct str name)
+has_name_conflict(struct lsp *lsp, const struct name_place *symbol, struct str name)
 {
 	const struct name_place *before = lsp->names.list.items;
 	size_t n;
@@ -263,27 +268,27 @@ is_taken(struct lsp *lsp, const struct name_place *place, struct str name)
 	struct names after;
 
 	for (size_t i = 0; i < n; i++)
-		sources[i].text = renamed(lsp, &sources[i], place->key, name);
+		sources[i].text = apply_rename(lsp, &sources[i], symbol->key, name);
 	names_read(lsp->arena, sources, n, &after);
 	if (after.list.n != lsp->names.list.n)
 		return true;
-	now = &after.list.items[place - before];
+	now = &after.list.items[symbol - before];
 	for (size_t i = 0; i < after.list.n; i++)
 		if (after.list.items[i].kind != before[i].kind ||
 		    str_eq(after.list.items[i].key, now->key) !=
-		    str_eq(before[i].key, place->key))
+		    str_eq(before[i].key, symbol->key))
 			return true;
 	return false;
 }
 
-/* A file with the name in it that is no module just now: where the name is there has
- * moved. NULL where there is none. */
+/* Returns the path of a file that uses the symbol but does not currently parse,
+ * so that its offsets are stale. Returns NULL if there is none. */
 static const char *
-find_moved(struct lsp *lsp, const struct name_place *place)
+find_stale_file(struct lsp *lsp, const struct name_place *symbol)
 {
 	for (size_t i = 0; i < lsp->names.list.n; i++) {
 		const struct name_place *at = &lsp->names.list.items[i];
-		const struct lsp_file *file = str_eq(at->key, place->key) ?
+		const struct lsp_file *file = str_eq(at->key, symbol->key) ?
 		    lsp_file(lsp, at->file) :
 		    NULL;
 
@@ -297,40 +302,42 @@ find_moved(struct lsp *lsp, const struct name_place *place)
 struct value
 lsp_rename(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *place = find_renamed(lsp, params, error);
+	const struct name_place *symbol = find_rename_target(lsp, params, error);
 	const struct value *given = value_object_find(params, "newName");
 	const struct names *names = &lsp->names;
 	VEC(struct value_pair) files = { 0 };
 	VEC(struct value) edits = { 0 };
-	const char *moved;
+	const char *stale;
 	struct str name;
 
-	if (place == NULL)
+	if (symbol == NULL)
 		return VALUE_NIL;
-	moved = find_moved(lsp, place);
-	if (moved != NULL) {
+	stale = find_stale_file(lsp, symbol);
+	if (stale != NULL) {
 		*error = arena_printf(lsp->arena,
-		    "%s has this name, too, and is no module just now", moved);
+		    "cannot rename: %s uses this symbol and has syntax errors",
+		    stale);
 		return VALUE_NIL;
 	}
 	name = given != NULL && given->tag == VALUE_STRING ? value_str(*given) :
 							     STR("");
-	if (!print_is_name(name) || is_taken(lsp, place, name)) {
+	if (!print_is_name(name) || has_name_conflict(lsp, symbol, name)) {
 		*error = print_is_name(name) ?
-		    "something else has this name already" :
-		    "a name has letters, digits and _, and is no word of Rego";
+		    "cannot rename: the new name is already in use" :
+		    "cannot rename: a name consists of letters, digits and _, "
+		    "and must not be a keyword";
 		return VALUE_NIL;
 	}
 	for (size_t i = 0; i < names->list.n; i++) {
 		const struct name_place *at = &names->list.items[i];
 
-		if (str_eq(at->key, place->key))
+		if (str_eq(at->key, symbol->key))
 			avec_push(lsp->arena, &edits,
 			    LSP_OBJECT(lsp->arena,
-				LSP_FIELD("range", range_of(lsp, at)),
+				LSP_FIELD("range", symbol_range(lsp, at)),
 				LSP_FIELD("newText",
-				    value_string(name_there(lsp, at, name)))));
-		/* The last of its file? */
+				    value_string(quote_like(lsp, at, name)))));
+		/* Emit the edits after the last occurrence in each file. */
 		if (edits.n > 0 &&
 		    (i + 1 == names->list.n ||
 			strcmp(names->list.items[i + 1].file, at->file) != 0)) {
@@ -348,12 +355,12 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 	    LSP_FIELD("changes", value_object_from(files.items, files.n)));
 }
 
-/* -- layout ----------------------------------------------------------------- */
+/* -- formatting -- */
 
 struct value
 lsp_format(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct format_options how = { .oldest = lsp->version,
+	const struct format_options options = { .oldest = lsp->version,
 		.newest = lsp->version };
 	struct rego_errors errors = { .arena = lsp->arena };
 	size_t offset;
@@ -365,10 +372,10 @@ lsp_format(struct lsp *lsp, struct value params, const char **error)
 	if (file == NULL)
 		return VALUE_NIL;
 	text = buf_str(&file->text);
-	if (format_source(lsp->arena, file->path, text, lsp->version, &how,
+	if (format_source(lsp->arena, file->path, text, lsp->version, &options,
 		&out, &errors) != OK) {
 		buf_fini(&out);
-		*error = "the text cannot be laid out: see what is wrong in it";
+		*error = "cannot format the file: fix its errors first";
 		return VALUE_NIL;
 	}
 	edit = arena_alloc(lsp->arena, sizeof(*edit));

@@ -1,27 +1,27 @@
-/* Messages of the protocol: reading them, whom they are for, what is told without being
- * asked. */
+/* The language server's JSON-RPC layer: message framing, dispatch, lifecycle,
+ * document synchronization and diagnostics. */
 #include <stdlib.h>
 #include <strings.h>
 
 #include "regent/version.h"
 #include "rego/lsp/internal.h"
 
-enum { /* errors of JSON-RPC */
-	RPC_UNREAD = -32700,
-	RPC_UNKNOWN = -32601,
-	RPC_EARLY = -32002,
-	RPC_FAILED = -32803,
+enum { /* JSON-RPC and LSP error codes */
+	RPC_PARSE_ERROR = -32700,
+	RPC_METHOD_NOT_FOUND = -32601,
+	RPC_NOT_INITIALIZED = -32002,
+	RPC_REQUEST_FAILED = -32803,
 };
 
-#define HEAD_END "\r\n\r\n"
-#define HEAD_LENGTH "content-length:"
+#define HEADER_END "\r\n\r\n"
+#define HEADER_LENGTH "content-length:"
 
 struct lsp *
-lsp_new(const struct rego_options *how, enum rego_version version)
+lsp_new(const struct rego_options *options, enum rego_version version)
 {
 	struct lsp *lsp = mem_zalloc(sizeof(*lsp));
 
-	lsp->how = how;
+	lsp->how = options;
 	lsp->version = version;
 	lsp->arena = arena_new();
 	return lsp;
@@ -52,55 +52,61 @@ lsp_ended_well(const struct lsp *lsp)
 	return lsp->ended && lsp->ending;
 }
 
-/* -- what is said ----------------------------------------------------------- */
+/* -- outgoing messages -- */
 
 static void
-say(struct value message, struct buf *out)
+send_message(struct value message, struct buf *out)
 {
 	struct buf text = { 0 };
 
 	value_to_json(message, 0, &text);
-	buf_printf(out, "Content-Length: %zu" HEAD_END, text.len);
+	buf_printf(out, "Content-Length: %zu" HEADER_END, text.len);
 	buf_add_str(out, buf_str(&text));
 	buf_fini(&text);
 }
 
 static void
-answer(struct lsp *lsp, struct value id, struct value result, struct buf *out)
+send_result(struct lsp *lsp, struct value id, struct value result, struct buf *out)
 {
-	say(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
-		LSP_FIELD("id", id), LSP_FIELD("result", result)),
+	send_message(LSP_OBJECT(lsp->arena,
+			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
+			 LSP_FIELD("id", id), LSP_FIELD("result", result)),
 	    out);
 }
 
 static void
-refuse(struct lsp *lsp, struct value id, int code, const char *text,
+send_error(struct lsp *lsp, struct value id, int code, const char *text,
     struct buf *out)
 {
-	say(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
-		LSP_FIELD("id", id),
-		LSP_FIELD("error",
-		    LSP_OBJECT(lsp->arena, LSP_FIELD("code", value_int(code)),
-			LSP_FIELD("message", value_string_c(text))))),
+	send_message(LSP_OBJECT(lsp->arena,
+			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
+			 LSP_FIELD("id", id),
+			 LSP_FIELD("error",
+			     LSP_OBJECT(lsp->arena,
+				 LSP_FIELD("code", value_int(code)),
+				 LSP_FIELD("message", value_string_c(text))))),
 	    out);
 }
 
 static void
-tell(struct lsp *lsp, const char *path, const struct value *list, size_t n,
-    struct buf *out)
+publish_diagnostics(struct lsp *lsp, const char *path, const struct value *list,
+    size_t n, struct buf *out)
 {
-	say(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
-		LSP_FIELD("method",
-		    value_string_c("textDocument/publishDiagnostics")),
-		LSP_FIELD("params",
-		    LSP_OBJECT(lsp->arena,
-			LSP_FIELD("uri",
-			    value_string_c(lsp_uri_of(lsp, lsp->arena, path))),
-			LSP_FIELD("diagnostics", value_array(list, n))))),
+	send_message(LSP_OBJECT(lsp->arena,
+			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
+			 LSP_FIELD("method",
+			     value_string_c("textDocument/publishDiagnostics")),
+			 LSP_FIELD("params",
+			     LSP_OBJECT(lsp->arena,
+				 LSP_FIELD("uri",
+				     value_string_c(lsp_uri_of(lsp, lsp->arena,
+					 path))),
+				 LSP_FIELD("diagnostics",
+				     value_array(list, n))))),
 	    out);
 }
 
-/* -- what is wrong with modules ---------------------------------------------- */
+/* -- diagnostics -- */
 
 static struct value
 diagnostic(struct lsp *lsp, const struct rego_error *error)
@@ -126,9 +132,10 @@ diagnostic(struct lsp *lsp, const struct rego_error *error)
 		value_string(utf8_mended(lsp->arena, str_from_c(text)))));
 }
 
-/* All of a file at once, as the editor takes them. */
+/* Publishes all diagnostics of one file. Each notification replaces the
+ * previous one. */
 static void
-tell_file(struct lsp *lsp, const struct rego_errors *errors, const char *path,
+publish_file(struct lsp *lsp, const struct rego_errors *errors, const char *path,
     struct buf *out)
 {
 	struct value *list = arena_array(lsp->arena, errors->list.n,
@@ -139,13 +146,13 @@ tell_file(struct lsp *lsp, const struct rego_errors *errors, const char *path,
 		if (errors->list.items[i].loc.file != NULL &&
 		    strcmp(errors->list.items[i].loc.file, path) == 0)
 			list[n++] = diagnostic(lsp, &errors->list.items[i]);
-	tell(lsp, path, list, n, out);
+	publish_diagnostics(lsp, path, list, n, out);
 }
 
 void
 lsp_check(struct lsp *lsp, struct buf *out)
 {
-	struct rego_options how = *lsp->how;
+	struct rego_options options = *lsp->how;
 	struct rego_errors errors = { .limit = LSP_ERRORS_MAX,
 		.parse_limit = LSP_ERRORS_MAX };
 	struct rego_policy *policy = NULL;
@@ -157,11 +164,12 @@ lsp_check(struct lsp *lsp, struct buf *out)
 	lsp->changed = false;
 	arena_reset(lsp->arena);
 	errors.arena = lsp->arena;
-	how.errors_max = LSP_ERRORS_MAX;
+	options.errors_max = LSP_ERRORS_MAX;
 	sources = lsp_sources(lsp, lsp->arena, false, &n);
-	IGNORE_RESULT(rego_compile(sources, n, &how, &policy, &errors));
+	IGNORE_RESULT(rego_compile(sources, n, &options, &policy, &errors));
 	rego_policy_unref(policy);
-	/* Those that had errors are told again, as they may have none now. */
+	/* Also publish for files that had errors earlier, to clear their
+	 * diagnostics. */
 	for (size_t i = 0; i < errors.list.n; i++) {
 		const char *path = errors.list.items[i].loc.file;
 		size_t k = 0;
@@ -174,10 +182,10 @@ lsp_check(struct lsp *lsp, struct buf *out)
 			vec_push(&lsp->told, mem_memdup0(path, strlen(path)));
 	}
 	for (size_t i = 0; i < lsp->told.n; i++)
-		tell_file(lsp, &errors, lsp->told.items[i], out);
+		publish_file(lsp, &errors, lsp->told.items[i], out);
 }
 
-/* -- what an editor does ----------------------------------------------------- */
+/* -- lifecycle and document synchronization -- */
 
 static struct value
 initialize(struct lsp *lsp, struct value params, const char **error)
@@ -185,7 +193,7 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 	static const char *const encodings[] = { "capabilities", "general",
 		"positionEncodings", NULL };
 	static const char *const folders[] = { "workspaceFolders", NULL };
-	struct value known = value_path_c(params, encodings);
+	struct value offered = value_path_c(params, encodings);
 	struct value all = value_path_c(params, folders);
 	const struct value *root = value_object_find(params, "rootUri");
 	const char *path = NULL;
@@ -194,12 +202,12 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 		     *dot = arena_alloc(arena, sizeof(*dot));
 
 	if (lsp->ready) {
-		*error = "it is initialized already";
+		*error = "the server is already initialized";
 		return VALUE_NIL;
 	}
 	*dot = value_string_c(".");
-	for (size_t i = 0; known.tag == VALUE_ARRAY && i < known.len; i++)
-		lsp->utf8 |= value_eq(known.items[i], value_string_c("utf-8"));
+	for (size_t i = 0; offered.tag == VALUE_ARRAY && i < offered.len; i++)
+		lsp->utf8 |= value_eq(offered.items[i], value_string_c("utf-8"));
 	if (all.tag == VALUE_ARRAY && all.len > 0)
 		root = value_object_find(all.items[0], "uri");
 	if (root != NULL && root->tag == VALUE_STRING)
@@ -218,7 +226,7 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 		    LSP_FIELD("textDocumentSync",
 			LSP_OBJECT(arena, LSP_FIELD("openClose", yes),
 			    LSP_FIELD("change",
-				value_int(1)), /* all of the text */
+				value_int(1)), /* full text synchronization */
 			    LSP_FIELD("save", yes))),
 		    LSP_FIELD("completionProvider",
 			LSP_OBJECT(arena,
@@ -232,10 +240,10 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 		    LSP_FIELD("documentFormattingProvider", yes))));
 }
 
-/* The text of a file that was opened or changed; one that is no Rego, or too many, are
- * not looked at. */
+/* Stores the text of an opened or changed file. Ignores URIs that are not local
+ * files, and files beyond LSP_FILES_MAX. */
 static void
-take_text(struct lsp *lsp, struct value params, struct value text)
+update_text(struct lsp *lsp, struct value params, struct value text)
 {
 	static const char *const keys[] = { "textDocument", "uri", NULL };
 	struct value uri = value_path_c(params, keys);
@@ -263,7 +271,7 @@ did_open(struct lsp *lsp, struct value params, const char **error)
 	static const char *const keys[] = { "textDocument", "text", NULL };
 
 	UNUSED(error);
-	take_text(lsp, params, value_path_c(params, keys));
+	update_text(lsp, params, value_path_c(params, keys));
 	return VALUE_UNDEF;
 }
 
@@ -279,11 +287,11 @@ did_change(struct lsp *lsp, struct value params, const char **error)
 		return VALUE_UNDEF;
 	text = value_object_find(changes->items[changes->len - 1], "text");
 	if (text != NULL)
-		take_text(lsp, params, *text);
+		update_text(lsp, params, *text);
 	return VALUE_UNDEF;
 }
 
-/* Files on disk may have changed: all are read again. */
+/* Reloads the workspace, because files on disk may have changed. */
 static struct value
 did_save(struct lsp *lsp, struct value params, const char **error)
 {
@@ -312,7 +320,7 @@ did_close(struct lsp *lsp, struct value params, const char **error)
 }
 
 static struct value
-shut_down(struct lsp *lsp, struct value params, const char **error)
+on_shutdown(struct lsp *lsp, struct value params, const char **error)
 {
 	UNUSED(params);
 	UNUSED(error);
@@ -321,7 +329,7 @@ shut_down(struct lsp *lsp, struct value params, const char **error)
 }
 
 static struct value
-leave(struct lsp *lsp, struct value params, const char **error)
+on_exit_notification(struct lsp *lsp, struct value params, const char **error)
 {
 	UNUSED(params);
 	UNUSED(error);
@@ -329,16 +337,16 @@ leave(struct lsp *lsp, struct value params, const char **error)
 	return VALUE_UNDEF;
 }
 
-/* -- messages --------------------------------------------------------------- */
+/* -- dispatch -- */
 
 static const struct method {
 	const char *name;
 	lsp_fn *fn;
-	bool changes; /* texts, so that names are read again */
+	bool changes; /* invalidates the symbol index */
 } methods[] = {
 	{ "initialize", initialize, true },
-	{ "shutdown", shut_down, false },
-	{ "exit", leave, false },
+	{ "shutdown", on_shutdown, false },
+	{ "exit", on_exit_notification, false },
 	{ "textDocument/didOpen", did_open, true },
 	{ "textDocument/didChange", did_change, true },
 	{ "textDocument/didSave", did_save, true },
@@ -353,7 +361,7 @@ static const struct method {
 	{ "textDocument/formatting", lsp_format, false },
 };
 
-/* Notifications have no id, and no answer. */
+/* Dispatches one message. A notification has no ID and gets no response. */
 static void
 handle(struct lsp *lsp, struct value message, struct buf *out)
 {
@@ -365,17 +373,19 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 	struct value result;
 
 	if (name == NULL || name->tag != VALUE_STRING)
-		return; /* an answer, to what nobody asked */
+		return; /* A response; this server sends no requests. */
 	for (size_t i = 0; i < ARRAY_LEN(methods); i++)
 		if (str_eq_c(value_str(*name), methods[i].name))
 			method = &methods[i];
 	if (method == NULL ||
-	    (!lsp->ready && method->fn != initialize && method->fn != leave)) {
+	    (!lsp->ready && method->fn != initialize &&
+		method->fn != on_exit_notification)) {
 		if (id != NULL)
-			refuse(lsp, *id,
-			    method == NULL ? RPC_UNKNOWN : RPC_EARLY,
-			    method == NULL ? "no such method" :
-					     "initialize comes first",
+			send_error(lsp, *id,
+			    method == NULL ? RPC_METHOD_NOT_FOUND :
+					     RPC_NOT_INITIALIZED,
+			    method == NULL ? "method not found" :
+					     "the server is not initialized",
 			    out);
 		return;
 	}
@@ -387,13 +397,13 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 	result = method->fn(lsp, params == NULL ? VALUE_UNDEF : *params,
 	    &error);
 	if (id != NULL && error != NULL)
-		refuse(lsp, *id, RPC_FAILED, error, out);
+		send_error(lsp, *id, RPC_REQUEST_FAILED, error, out);
 	else if (id != NULL)
-		answer(lsp, *id, value_defined(result) ? result : VALUE_NIL,
+		send_result(lsp, *id, value_defined(result) ? result : VALUE_NIL,
 		    out);
 }
 
-/* The length of a message by its headers; -1 where they have none. */
+/* Returns the Content-Length of a message, or -1 if the header is missing. */
 static long long
 read_length(struct str head)
 {
@@ -402,19 +412,20 @@ read_length(struct str head)
 		size_t len = end == NULL ? head.len :
 					   (size_t)(end - head.p) + 1;
 
-		if (len > strlen(HEAD_LENGTH) &&
-		    strncasecmp(head.p, HEAD_LENGTH, strlen(HEAD_LENGTH)) == 0)
-			return strtoll(head.p + strlen(HEAD_LENGTH), NULL, 10);
+		if (len > strlen(HEADER_LENGTH) &&
+		    strncasecmp(head.p, HEADER_LENGTH, strlen(HEADER_LENGTH)) == 0)
+			return strtoll(head.p + strlen(HEADER_LENGTH), NULL, 10);
 		head = str_from(head.p + len, head.len - len);
 	}
 	return -1;
 }
 
-/* Takes one message off `in`, if it is there; false where that is none. */
+/* Handles the first message in `in` if it is complete, and advances `in`.
+ * Returns false on a framing error. */
 static bool
-take_one(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
+handle_next(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 {
-	ptrdiff_t end = str_find(*in, STR(HEAD_END), 0);
+	ptrdiff_t end = str_find(*in, STR(HEADER_END), 0);
 	struct value message;
 	struct diag diag;
 	long long length;
@@ -425,7 +436,7 @@ take_one(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 	length = read_length(str_from(in->p, (size_t)end + 2));
 	if (end > LSP_HEAD_MAX || length < 0 || length > LSP_MESSAGE_MAX)
 		return false;
-	end += (ptrdiff_t)strlen(HEAD_END);
+	end += (ptrdiff_t)strlen(HEADER_END);
 	if (in->len - (size_t)end < (size_t)length)
 		return true;
 	arena_reset(lsp->arena);
@@ -433,7 +444,10 @@ take_one(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 		&json_limits_default, &message, &diag) == OK)
 		handle(lsp, message, out);
 	else
-		refuse(lsp, VALUE_NIL, RPC_UNREAD, "this is no JSON", out);
+		send_error(lsp, VALUE_NIL, RPC_PARSE_ERROR,
+		    "the message is not valid "
+		    "JSON",
+		    out);
 	end += (ptrdiff_t)length;
 	*in = str_from(in->p + end, in->len - (size_t)end);
 	*ret_more = !lsp->ended;
@@ -444,17 +458,17 @@ bool
 lsp_take(struct lsp *lsp, struct str bytes, struct buf *out)
 {
 	struct str in;
-	bool good = true, more = true;
+	bool ok = true, more = true;
 	struct buf rest = { 0 };
 
 	buf_add_str(&lsp->in, bytes);
 	in = buf_str(&lsp->in);
-	while (good && more)
-		good = take_one(lsp, &in, &more, out);
+	while (ok && more)
+		ok = handle_next(lsp, &in, &more, out);
 	if (in.len < lsp->in.len) {
 		buf_add_str(&rest, in);
 		buf_fini(&lsp->in);
 		lsp->in = rest;
 	}
-	return good && !lsp->ended;
+	return ok && !lsp->ended;
 }

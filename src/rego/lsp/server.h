@@ -1,28 +1,33 @@
-/* A language server: what an editor wants to know of Rego while it is written.
+/* Language server for Rego, implementing the Language Server Protocol (LSP)
+ * 3.17.
  *
- * It speaks the Language Server Protocol 3.17, and does no I/O but reading the folder that
- * the editor has opened. What is in an editor counts instead of the file of that name. */
+ * The caller provides the transport. The server's only I/O is to read the
+ * workspace directory, and the text of an open file takes precedence over the
+ * file on disk. A server is not thread-safe. */
 #pragma once
 
 #include "rego/rego.h"
 
 enum {
-	LSP_MESSAGE_MAX = 32 << 20, /* bytes of one that a client sends */
-	LSP_HEAD_MAX = 4096, /* of what stands before it */
-	LSP_FILES_MAX = 1000, /* that are open */
-	LSP_ERRORS_MAX = 100, /* that are told at once */
+	LSP_MESSAGE_MAX = 32 << 20, /* bytes per message body */
+	LSP_HEAD_MAX = 4096, /* bytes per message header */
+	LSP_FILES_MAX = 1000, /* open files */
+	LSP_ERRORS_MAX = 100, /* diagnostics per check */
 };
 
 struct lsp;
 
-/* `how` is for compiling, and borrowed; `version` of modules that do not say. */
-struct lsp *lsp_new(const struct rego_options *how, enum rego_version version);
-void lsp_free(struct lsp *lsp); /* NULL is fine */
-/* Takes what a client has sent, whole messages or not, and appends what is said to it.
- * False at the end: it said so, or what it sends is no message. */
+/* Creates a server. Borrows the compiler `options`. `version` is the default
+ * Rego version of modules. */
+struct lsp *lsp_new(const struct rego_options *options, enum rego_version version);
+void lsp_free(struct lsp *lsp); /* Accepts NULL. */
+/* Consumes bytes from the client, which may end in a partial message, and
+ * appends the responses to `out`. Returns false after the exit notification or
+ * a framing error. */
 bool lsp_take(struct lsp *lsp, struct str bytes, struct buf *out);
-/* Says what is wrong with the modules, if one has changed: for when there is nothing left
- * to read, as one types faster than all of them compile. */
+/* Compiles the workspace and appends diagnostics if a module has changed. Call
+ * it when no input is pending, because edits can arrive faster than the
+ * workspace compiles. */
 void lsp_check(struct lsp *lsp, struct buf *out);
-/* Did it end as the protocol has it? */
+/* Returns true if the client sent both shutdown and exit. */
 bool lsp_ended_well(const struct lsp *lsp);

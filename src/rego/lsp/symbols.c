@@ -1,6 +1,6 @@
-/* Finding names: each module is read as it is written, and nothing of it is compiled, so
- * that a mistake in one costs only that one. A variable is taken for the same thing in
- * all of its rule, whatever closure it stands in. */
+/* Builds the symbol index from parsed modules. Nothing is compiled, so an error
+ * in one module does not affect the others. All variables with one name in a
+ * rule count as one symbol, even in different closures. */
 #include "rego/lsp/symbols.h"
 
 #include <stdlib.h>
@@ -10,21 +10,21 @@
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
 
-struct reader {
+struct indexer {
 	struct names *names;
 	struct arena *arena;
 	struct map
-	    rules; /* "data.authz.allow": there is a rule that begins so */
+	    rules; /* set of rule path prefixes, such as "data.authz.allow" */
 	const struct name_file *file;
-	const struct ast_rule *rule; /* NULL = outside of all */
+	const struct ast_rule *rule; /* NULL outside of rules */
 	struct map
-	    declared; /* variables of the rule, by the terms that do it */
-	uint32_t n; /* of the rule */
+	    declared; /* the rule's variables: name -> declaring term */
+	uint32_t n; /* sequence number of the current rule */
 };
 
 /* -- paths ------------------------------------------------------------------ */
 
-/* data.a and "b" as data.a.b. */
+/* Appends a part to a path: data.a and "b" give data.a.b. */
 static struct str
 path_with(struct arena *arena, struct str path, struct str part)
 {
@@ -51,9 +51,9 @@ is_name_part(const struct ast_term *term)
 	return term->kind == TERM_SCALAR && term->scalar.tag == VALUE_STRING;
 }
 
-/* A constant path from its first part on; "" where the head is no variable. */
+/* Formats the constant prefix of a ref. The head is omitted if it is not a variable. */
 static struct str
-whole_path(struct arena *arena, const struct ast_list *ref)
+constant_path(struct arena *arena, const struct ast_list *ref)
 {
 	struct str path = ref->items[0]->kind == TERM_VAR ? ref->items[0]->var :
 							    STR("");
@@ -63,13 +63,13 @@ whole_path(struct arena *arena, const struct ast_list *ref)
 	return path;
 }
 
-/* -- places ----------------------------------------------------------------- */
+/* -- occurrences -- */
 
 static void
-note(struct reader *r, const struct ast_loc *loc, enum names_kind kind,
+record(struct indexer *r, const struct ast_loc *loc, enum names_kind kind,
     struct str key, bool defines)
 {
-	struct name_place place = { .file = r->file->file,
+	struct name_place occurrence = { .file = r->file->file,
 		.offset = loc->offset,
 		.len = loc->text.len,
 		.row = loc->row,
@@ -79,30 +79,31 @@ note(struct reader *r, const struct ast_loc *loc, enum names_kind kind,
 		.key = key };
 
 	if (loc->row == 0 || loc->text.len == 0)
-		return; /* nobody wrote it */
+		return; /* The parser generated this term. */
 	if (loc->text.p[0] == '"' || loc->text.p[0] == '`')
-		place.quoted = true;
+		occurrence.quoted = true;
 	if (r->rule != NULL)
-		place.rule = r->rule->loc.text;
-	avec_push(r->arena, &r->names->list, place);
+		occurrence.rule = r->rule->loc.text;
+	avec_push(r->arena, &r->names->list, occurrence);
 }
 
 static void
-note_local(struct reader *r, const struct ast_term *var)
+record_local(struct indexer *r, const struct ast_term *var)
 {
 	struct str key;
 
 	if (var->var.len == 0 || var->var.p[0] == '$')
-		return; /* _ */
+		return; /* a wildcard */
 	key = str_from_c(arena_printf(r->arena, "%s:%u:" STR_FMT, r->file->file,
 	    r->n, STR_ARG(var->var)));
-	note(r, var->loc, NAMES_LOCAL, key,
+	record(r, var->loc, NAMES_LOCAL, key,
 	    map_get(&r->declared, var->var) == var);
 }
 
-/* What a name means where no variable has it; "" = it means nothing. */
+/* Resolves a name that is not a local variable to a path. Returns "" if it is
+ * unknown. */
 static struct str
-meaning(struct reader *r, struct str name, bool *ret_alias)
+resolve_name(struct indexer *r, struct str name, bool *ret_alias)
 {
 	struct str path;
 
@@ -118,9 +119,9 @@ meaning(struct reader *r, struct str name, bool *ret_alias)
 	return map_has(&r->rules, path) ? path : STR("");
 }
 
-/* Of `import data.a as b` the b is a name of its own. */
+/* Records the head of a ref. In `import data.a as b`, b is a separate symbol. */
 static void
-note_head(struct reader *r, const struct ast_term *var, struct str path,
+record_head(struct indexer *r, const struct ast_term *var, struct str path,
     bool alias)
 {
 	struct str end = str_from(path.p + path.len -
@@ -128,42 +129,43 @@ note_head(struct reader *r, const struct ast_term *var, struct str path,
 	    MIN(path.len, var->var.len));
 
 	if (alias && !str_eq(end, var->var))
-		note(r, var->loc, NAMES_ALIAS,
+		record(r, var->loc, NAMES_ALIAS,
 		    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
 			r->file->file, STR_ARG(var->var))),
 		    false);
 	else
-		note(r, var->loc, NAMES_PATH, path, false);
+		record(r, var->loc, NAMES_PATH, path, false);
 }
 
-/* A builtin by its name; `a == b` is none, for nobody wrote "equal". */
+/* Returns true if the ref names a builtin, and records it unless it was written
+ * as an operator, such as `==` for equal. */
 static bool
-note_builtin(struct reader *r, const struct ast_term *ref)
+record_builtin(struct indexer *r, const struct ast_term *ref)
 {
-	struct str name = whole_path(r->arena, &ref->list);
+	struct str name = constant_path(r->arena, &ref->list);
 
 	if (builtin_find(name) == NULL)
 		return false;
 	if (str_eq(name, ref->loc->text))
-		note(r, ref->loc, NAMES_BUILTIN, name, false);
+		record(r, ref->loc, NAMES_BUILTIN, name, false);
 	return true;
 }
 
 static void
-note_parts(struct reader *r, const struct ast_list *ref, struct str path,
+record_parts(struct indexer *r, const struct ast_list *ref, struct str path,
     bool defines)
 {
 	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++) {
 		path = path_with(r->arena, path,
 		    value_str(ref->items[i]->scalar));
-		note(r, ref->items[i]->loc, NAMES_PATH, path, defines);
+		record(r, ref->items[i]->loc, NAMES_PATH, path, defines);
 	}
 }
 
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct reader *r = visitor->ctx;
+	struct indexer *r = visitor->ctx;
 	struct ast_term *head = term;
 	struct str path = STR("");
 	bool alias = false;
@@ -173,32 +175,32 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (head->kind != TERM_VAR)
 		return false;
 	if (!map_has(&r->declared, head->var))
-		path = meaning(r, head->var, &alias);
-	/* A rule or an import hides a builtin of its name, but no operator. */
+		path = resolve_name(r, head->var, &alias);
+	/* A rule or import shadows a builtin of the same name, but not an operator. */
 	if (term->kind == TERM_REF && (path.len == 0 ||
-	    !str_eq(head->loc->text, head->var)) && note_builtin(r, term))
+	    !str_eq(head->loc->text, head->var)) && record_builtin(r, term))
 		return true;
 	if (path.len == 0)
-		note_local(r, head);
+		record_local(r, head);
 	else
-		note_head(r, head, path, alias);
+		record_head(r, head, path, alias);
 	if (term->kind == TERM_REF) {
 		struct ast_list rest = { term->list.items + 1,
 			term->list.n - 1 };
 
 		if (path.len > 0)
-			note_parts(r, &term->list, path, false);
+			record_parts(r, &term->list, path, false);
 		ast_walk_list(visitor, &rest);
 	}
 	return true;
 }
 
-/* -- variables that a rule declares ------------------------------------------ */
+/* -- variable declarations -- */
 
 static bool
 declare(struct ast_visitor *visitor, struct ast_term *term)
 {
-	struct reader *r = visitor->ctx;
+	struct indexer *r = visitor->ctx;
 
 	if (term->kind == TERM_VAR && !map_has(&r->declared, term->var))
 		(void)map_put(&r->declared, term->var, term);
@@ -236,7 +238,7 @@ find_declarations(struct ast_visitor *visitor, struct ast_expr *expr)
 }
 
 static void
-read_rule(struct reader *r, struct ast_rule *rule)
+read_rule(struct indexer *r, struct ast_rule *rule)
 {
 	struct ast_visitor declarations = { .expr = find_declarations,
 		.ctx = r };
@@ -252,8 +254,8 @@ read_rule(struct reader *r, struct ast_rule *rule)
 		ast_walk_rule(&declarations, at);
 	}
 	path = path_with(r->arena, r->file->package, ref->items[0]->var);
-	note(r, ref->items[0]->loc, NAMES_PATH, path, true);
-	note_parts(r, ref, path, true);
+	record(r, ref->items[0]->loc, NAMES_PATH, path, true);
+	record_parts(r, ref, path, true);
 	for (struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
 		for (size_t i = 1; i < at->head.ref->list.n; i++)
 			ast_walk_term(&uses, at->head.ref->list.items[i]);
@@ -272,16 +274,16 @@ read_rule(struct reader *r, struct ast_rule *rule)
 /* -- modules ---------------------------------------------------------------- */
 
 static void
-read_file(struct reader *r, const struct ast_module *module)
+read_file(struct indexer *r, const struct ast_module *module)
 {
 	struct name_file file = { .file = module->file,
-		.package = whole_path(r->arena, &module->package->list) };
+		.package = constant_path(r->arena, &module->package->list) };
 
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_import *import = &module->imports[i];
 		const struct ast_list *ref = &import->path->list;
 		struct name_alias alias = { import->alias,
-			whole_path(r->arena, ref) };
+			constant_path(r->arena, ref) };
 
 		if (!ast_is_var(ref->items[0], "data") &&
 		    !ast_is_var(ref->items[0], "input"))
@@ -304,7 +306,7 @@ read_file(struct reader *r, const struct ast_module *module)
 }
 
 static void
-read_module(struct reader *r, const struct ast_module *module)
+read_module(struct indexer *r, const struct ast_module *module)
 {
 	const struct ast_list *package = &module->package->list;
 	struct str path = STR("data");
@@ -312,7 +314,7 @@ read_module(struct reader *r, const struct ast_module *module)
 	for (size_t i = 1; i < package->n; i++) {
 		path = path_with(r->arena, path,
 		    value_str(package->items[i]->scalar));
-		note(r, package->items[i]->loc, NAMES_PATH, path,
+		record(r, package->items[i]->loc, NAMES_PATH, path,
 		    i + 1 == package->n);
 	}
 	for (size_t i = 0; i < module->n_imports; i++) {
@@ -322,9 +324,9 @@ read_module(struct reader *r, const struct ast_module *module)
 		if (!ast_is_var(ref->items[0], "data") &&
 		    !ast_is_var(ref->items[0], "input"))
 			continue;
-		note_parts(r, ref, ref->items[0]->var, false);
+		record_parts(r, ref, ref->items[0]->var, false);
 		if (import->alias.len > 0)
-			note(r, &import->alias_loc, NAMES_ALIAS,
+			record(r, &import->alias_loc, NAMES_ALIAS,
 			    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
 				module->file, STR_ARG(import->alias))),
 			    true);
@@ -334,7 +336,7 @@ read_module(struct reader *r, const struct ast_module *module)
 }
 
 static int
-place_cmp(const void *a, const void *b)
+occurrence_cmp(const void *a, const void *b)
 {
 	const struct name_place *x = a, *y = b;
 	int order = strcmp(x->file, y->file);
@@ -346,22 +348,23 @@ place_cmp(const void *a, const void *b)
 	return (int)y->defines - (int)x->defines;
 }
 
-/* Some terms of a head stand in it twice. */
+/* Sorts the occurrences and removes duplicates, which arise because some terms
+ * appear twice in a parsed head. */
 static void
-sort_places(struct names *names)
+sort_occurrences(struct names *names)
 {
 	size_t n = 0;
 
 	if (names->list.n > 1)
 		qsort(names->list.items, names->list.n,
-		    sizeof(*names->list.items), place_cmp);
+		    sizeof(*names->list.items), occurrence_cmp);
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *place = &names->list.items[i];
+		const struct name_place *occurrence = &names->list.items[i];
 
 		if (n == 0 ||
-		    names->list.items[n - 1].offset != place->offset ||
-		    strcmp(names->list.items[n - 1].file, place->file) != 0)
-			names->list.items[n++] = *place;
+		    names->list.items[n - 1].offset != occurrence->offset ||
+		    strcmp(names->list.items[n - 1].file, occurrence->file) != 0)
+			names->list.items[n++] = *occurrence;
 	}
 	names->list.n = n;
 }
@@ -370,7 +373,7 @@ void
 names_read(struct arena *arena, const struct rego_source *sources, size_t n,
     struct names *ret)
 {
-	struct reader r = { .names = ret, .arena = arena };
+	struct indexer r = { .names = ret, .arena = arena };
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	struct rego_errors errors = { .arena = arena };
 	size_t parsed = 0;
@@ -387,10 +390,10 @@ names_read(struct arena *arena, const struct rego_source *sources, size_t n,
 		read_module(&r, modules[i]);
 	}
 	map_fini(&r.rules);
-	sort_places(ret);
+	sort_occurrences(ret);
 }
 
-/* -- asking ----------------------------------------------------------------- */
+/* -- lookup -- */
 
 const struct name_place *
 names_at(const struct names *names, const char *file, size_t offset)
@@ -398,14 +401,15 @@ names_at(const struct names *names, const char *file, size_t offset)
 	const struct name_place *before = NULL;
 
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *place = &names->list.items[i];
+		const struct name_place *occurrence = &names->list.items[i];
 
-		if (strcmp(place->file, file) != 0 || place->offset > offset)
+		if (strcmp(occurrence->file, file) != 0 ||
+		    occurrence->offset > offset)
 			continue;
-		if (offset < place->offset + place->len)
-			return place;
-		if (offset == place->offset + place->len)
-			before = place;
+		if (offset < occurrence->offset + occurrence->len)
+			return occurrence;
+		if (offset == occurrence->offset + occurrence->len)
+			before = occurrence;
 	}
 	return before;
 }
@@ -421,14 +425,14 @@ find_key(const struct names *names, struct str key, bool defines)
 }
 
 const struct name_place *
-names_definition(const struct names *names, const struct name_place *place)
+names_definition(const struct names *names, const struct name_place *occurrence)
 {
-	const struct name_place *found = find_key(names, place->key, true);
-	struct str key = place->key;
+	const struct name_place *found = find_key(names, occurrence->key, true);
+	struct str key = occurrence->key;
 
-	if (found != NULL || place->kind == NAMES_BUILTIN)
+	if (found != NULL || occurrence->kind == NAMES_BUILTIN)
 		return found;
-	if (place->kind == NAMES_LOCAL)
+	if (occurrence->kind == NAMES_LOCAL)
 		return find_key(names, key, false);
 	while (found == NULL && key.len > 0) {
 		while (key.len > 0 && key.p[key.len - 1] != '.' &&

@@ -1,29 +1,29 @@
-/* Names in modules: what each stands for, where that is defined, and where else it is
- * named. For editors, and whoever asks where something comes from. */
+/* Symbol index for Rego modules: every occurrence of a name, the symbol that it
+ * refers to, and its definition. */
 #pragma once
 
 #include "rego/rego.h"
 
 enum names_kind {
 	NAMES_LOCAL, /* a variable of a rule */
-	NAMES_PATH, /* of data or input: "data.authz.allow" */
-	NAMES_ALIAS, /* that an import gives */
-	NAMES_BUILTIN, /* "object.get", all of it */
+	NAMES_PATH, /* a path in data or input: "data.authz.allow" */
+	NAMES_ALIAS, /* an import alias */
+	NAMES_BUILTIN, /* a complete builtin name: "object.get" */
 };
 
 struct name_place {
 	const char *file;
-	size_t offset, len; /* bytes of the source */
+	size_t offset, len; /* byte range in the source */
 	unsigned row, col;
 	enum names_kind kind;
 	bool defines;
 	bool quoted; /* a["b"] */
-	struct str key; /* names with equal keys stand for one thing */
-	/* The rule that it is in, in its source: p NULL = it is in none. */
+	struct str key; /* equal for all occurrences of one symbol */
+	/* Source text of the enclosing rule; the pointer is NULL outside of rules. */
 	struct str rule;
 };
 
-/* What a name alone means in a file. */
+/* An imported name and the path that it stands for. */
 struct name_alias {
 	struct str name, path; /* "e", "data.c.d" */
 };
@@ -35,31 +35,34 @@ struct name_file {
 
 struct names {
 	struct arena *arena;
-	VEC(struct name_place) list; /* by file and offset */
+	VEC(struct name_place) list; /* sorted by file and offset */
 	VEC(struct name_file) files;
 };
 
-/* Reads the modules; those that do not parse are left out. All of it lives in `arena`
- * and borrows the sources. */
+/* Builds the index, skipping modules that do not parse. The index is allocated
+ * in `arena` and borrows the sources. */
 void names_read(struct arena *arena, const struct rego_source *sources,
     size_t n, struct names *ret);
-/* The name at a byte of a file, or right before it; NULL where there is none. */
+/* Returns the occurrence that contains or ends at byte `offset` of a file, or NULL. */
 const struct name_place *names_at(const struct names *names, const char *file,
     size_t offset);
-/* Where it is defined, first; of what a rule holds that is the rule. NULL = nowhere. */
+/* Returns the symbol's first definition, or NULL. For a path inside a rule's
+ * value, returns that rule. */
 const struct name_place *names_definition(const struct names *names,
-    const struct name_place *place);
+    const struct name_place *occurrence);
 
-/* What may be written at the end of `before`, the text of a file up to there, in place of
- * its last word: *ret_word bytes. */
+/* A completion candidate. */
 struct name_offer {
 	struct str name;
 	enum names_kind kind;
-	const char *about; /* what it is, in a few words */
+	const char *about; /* short description */
 };
 struct name_offers {
-	VEC(struct name_offer) list; /* in the names' arena */
+	VEC(struct name_offer) list; /* in the index's arena */
 };
 enum { NAMES_OFFERS_MAX = 500 };
+
+/* Computes the completions at the end of `before`, which is the text of `file`
+ * up to the cursor. A completion replaces the last `*ret_prefix_len` bytes. */
 void names_offer(const struct names *names, const char *file, struct str before,
-    struct name_offers *ret, size_t *ret_word);
+    struct name_offers *ret, size_t *ret_prefix_len);

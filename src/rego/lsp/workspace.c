@@ -1,5 +1,5 @@
-/* The modules that a language server sees: those of the folder, and over them those that
- * are open. */
+/* The language server's workspace: the modules on disk, overlaid with the files
+ * that are open in the editor. */
 #include "rego/lsp/internal.h"
 
 struct lsp_file *
@@ -20,7 +20,7 @@ lsp_file_fini(struct lsp_file *file)
 	buf_fini(&file->good);
 }
 
-/* What cannot be read is left out. */
+/* Files that cannot be read are skipped. */
 void
 lsp_read(struct lsp *lsp)
 {
@@ -55,7 +55,7 @@ lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text)
 }
 
 struct rego_source *
-lsp_sources(struct lsp *lsp, struct arena *arena, bool good, size_t *ret_n)
+lsp_sources(struct lsp *lsp, struct arena *arena, bool last_valid, size_t *ret_n)
 {
 	size_t n = 0;
 	struct rego_source *all = arena_array(arena,
@@ -68,7 +68,7 @@ lsp_sources(struct lsp *lsp, struct arena *arena, bool good, size_t *ret_n)
 		const struct lsp_file *file = &lsp->files.items[i];
 
 		all[n++] = (struct rego_source){ .file = file->path,
-			.text = buf_str(good ? &file->good : &file->text),
+			.text = buf_str(last_valid ? &file->good : &file->text),
 			.version = lsp->version };
 	}
 	*ret_n = n;

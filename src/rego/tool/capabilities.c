@@ -1,7 +1,8 @@
-/* Capabilities: builtins with their declarations, keywords and features.
+/* Generates OPA capabilities documents: builtin declarations, future keywords
+ * and features.
  *
- * They are made as values first, of which the parts that have an order of keys
- * in OPA are written with it. */
+ * A document is first built as a value. It is then serialized with OPA's key
+ * order wherever OPA does not sort the keys. */
 #include "rego/tool/capabilities.h"
 
 #include <stdlib.h>
@@ -13,7 +14,7 @@
 #include "rego/tool/report.h"
 #include "rego/types/types.h"
 
-/* -- types ---------------------------------------------------------------- */
+/* -- type declarations -- */
 
 enum { FIELDS_MAX = 6 };
 
@@ -70,7 +71,7 @@ add_object(struct arena *arena, const struct type *t, struct fields *f)
 	}
 }
 
-/* With the name that a declaration gives it. */
+/* Returns the argument's type, including its declared name if `names` is set. */
 static struct value
 arg_value(struct arena *arena, const struct type_arg *arg, bool names)
 {
@@ -101,7 +102,8 @@ function_value(struct arena *arena, const struct type *t, bool names)
 	return object(arena, &f);
 }
 
-/* As deep as a type may be. */
+/* Converts a type to its JSON form. The nesting limit for types bounds the
+ * recursion. */
 static struct value
 type_value(struct arena *arena, const struct type *t)
 {
@@ -170,19 +172,19 @@ tool_builtin_decl(struct arena *arena, const struct builtin *builtin)
 	return function_value(arena, type_of_decl(arena, builtin->type), true);
 }
 
-/* -- writing -------------------------------------------------------------- */
+/* -- serialization -- */
 
 static void write_list(struct value list, const char *const *keys,
     struct buf *out);
 
-/* Of an object the keys that are listed, in their order; a value that is none
- * as it is. */
+/* Writes the listed keys of an object, in the order of the list. Any other
+ * value is written unchanged. */
 static void
 write_ordered(struct value v, const char *const *keys, struct buf *out)
 {
 	static const char *const abi_keys[] = { "version", "minor_version",
 		NULL };
-	bool some = false;
+	bool has_members = false;
 
 	if (v.tag != VALUE_OBJECT) {
 		value_to_json(v, JSON_HTML_ESCAPE, out);
@@ -194,13 +196,13 @@ write_ordered(struct value v, const char *const *keys, struct buf *out)
 
 		if (field == NULL || field->tag == VALUE_NULL)
 			continue;
-		buf_printf(out, "%s\"%s\":", some ? "," : "", *keys);
+		buf_printf(out, "%s\"%s\":", has_members ? "," : "", *keys);
 		if (strcmp(*keys, "wasm_abi_versions") == 0 &&
 		    field->tag == VALUE_ARRAY)
 			write_list(*field, abi_keys, out);
 		else
 			value_to_json(*field, JSON_HTML_ESCAPE, out);
-		some = true;
+		has_members = true;
 	}
 	buf_add_byte(out, '}');
 }
@@ -217,7 +219,7 @@ write_list(struct value list, const char *const *keys, struct buf *out)
 	buf_add_byte(out, ']');
 }
 
-/* `v` has all that there is to say. */
+/* Writes a complete capabilities document as compact JSON. */
 static void
 write_capabilities(struct value v, struct buf *out)
 {
@@ -227,24 +229,24 @@ write_capabilities(struct value v, struct buf *out)
 	static const char *const keys[] = { "future_keywords",
 		"wasm_abi_versions", "features", "allow_net", NULL };
 	const struct value *builtins = value_object_get_c(v, "builtins");
-	bool some = builtins != NULL && builtins->tag == VALUE_ARRAY &&
+	bool has_builtins = builtins != NULL && builtins->tag == VALUE_ARRAY &&
 	    builtins->len > 0;
 	struct buf rest = { 0 };
 
 	buf_add_byte(out, '{');
-	if (some) {
+	if (has_builtins) {
 		buf_add_c(out, "\"builtins\":");
 		write_list(*builtins, builtin_keys, out);
 	}
 	write_ordered(v, keys, &rest);
-	if (some && rest.len > 2)
+	if (has_builtins && rest.len > 2)
 		buf_add_byte(out, ',');
 	buf_add(out, rest.data + 1, rest.len - 1);
 	buf_fini(&rest);
 }
 
 static void
-write_lines(struct value v, struct buf *out)
+write_indented(struct value v, struct buf *out)
 {
 	struct buf json = { 0 };
 
@@ -255,7 +257,7 @@ write_lines(struct value v, struct buf *out)
 }
 
 static struct value
-texts(struct arena *arena, const char *const *list)
+string_array(struct arena *arena, const char *const *list)
 {
 	struct value *items;
 	size_t n = 0;
@@ -271,10 +273,10 @@ texts(struct arena *arena, const char *const *list)
 void
 tool_capabilities(enum rego_version version, struct buf *out)
 {
-	static const char *const old_words[] = { "and", "contains", "every",
+	static const char *const v0_keywords[] = { "and", "contains", "every",
 		"if", "in", "not", "or", NULL };
 	static const char *const words[] = { "and", "not", "or", NULL };
-	static const char *const old_features[] = { "keywords_in_refs",
+	static const char *const v0_features[] = { "keywords_in_refs",
 		"rego_v1", "rego_v1_import", "rego_v2", "rego_v2_import",
 		"rule_head_ref_string_prefixes", "rule_head_refs", NULL };
 	static const char *const features[] = { "keywords_in_refs", "rego_v1",
@@ -290,20 +292,20 @@ tool_capabilities(enum rego_version version, struct buf *out)
 		items[i] = builtin_value(arena, &all[i], true);
 	add(&f, "builtins", value_array(items, n));
 	add(&f, "future_keywords",
-	    texts(arena, version == REGO_V0 ? old_words : words));
+	    string_array(arena, version == REGO_V0 ? v0_keywords : words));
 	add(&f, "features",
-	    texts(arena, version == REGO_V0 ? old_features : features));
-	write_lines(object(arena, &f), out);
+	    string_array(arena, version == REGO_V0 ? v0_features : features));
+	write_indented(object(arena, &f), out);
 	arena_free(arena);
 }
 
-/* -- older versions --------------------------------------------------------- */
+/* -- older OPA releases -- */
 
-enum { OLDEST = 17, LAST_OF_0 = 70 }; /* 0.17 and 0.70, as version_number() has them */
+enum { OLDEST = 17, LAST_OF_0 = 70 }; /* 0.17 and 0.70, encoded by version_number() */
 
 #define VERSION_NUMBER(major, minor) ((major) * 1000 + (minor))
 
-/* "v1.12.3" as 1012; -1 where it is no version. */
+/* Encodes "v1.12.3" as 1012. Returns -1 if the text is not a version. */
 static long
 version_number(const char *text)
 {
@@ -334,7 +336,7 @@ tool_capabilities_versions(struct buf *out)
 }
 
 static bool
-is_there(const char *builtin, long version)
+builtin_exists_in(const char *builtin, long version)
 {
 	static const struct {
 		const char *name;
@@ -354,7 +356,7 @@ is_there(const char *builtin, long version)
 }
 
 static struct value
-words_of(struct arena *arena, const char *text)
+split_words(struct arena *arena, const char *text)
 {
 	VEC(struct value) list = { 0 };
 
@@ -383,7 +385,7 @@ tool_capabilities_of(const char *version, struct buf *out)
 	struct arena *arena;
 	struct fields f = { .n = 0 };
 	struct value *items;
-	size_t n, there = 0, language = 0;
+	size_t n, n_available = 0, language = 0;
 	const struct builtin *all = builtin_all(&n);
 
 	if (number < OLDEST || number > version_number(TOOL_CAPABILITIES_VERSION) ||
@@ -393,16 +395,16 @@ tool_capabilities_of(const char *version, struct buf *out)
 	items = arena_array(arena, n, sizeof(*items));
 	for (size_t i = 0; i < n; i++)
 		if ((all[i].flags & BUILTIN_HOST) == 0 &&
-		    is_there(all[i].name, number))
-			items[there++] = builtin_value(arena, &all[i], true);
+		    builtin_exists_in(all[i].name, number))
+			items[n_available++] = builtin_value(arena, &all[i], true);
 	while (language + 1 < ARRAY_LEN(languages) &&
 	    languages[language + 1].since <= number)
 		language++;
-	add(&f, "builtins", value_array(items, there));
+	add(&f, "builtins", value_array(items, n_available));
 	add(&f, "future_keywords",
-	    words_of(arena, languages[language].keywords));
-	add(&f, "features", words_of(arena, languages[language].features));
-	write_lines(object(arena, &f), out);
+	    split_words(arena, languages[language].keywords));
+	add(&f, "features", split_words(arena, languages[language].features));
+	write_indented(object(arena, &f), out);
 	arena_free(arena);
 	return true;
 }
@@ -418,32 +420,33 @@ tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
 	if (e != OK)
 		return e;
 	if (v.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_SYNTAX, "no capabilities: they are an "
-		    "object");
-	write_lines(v, out);
+		return err_set(diag, ERR_SYNTAX, "invalid capabilities: "
+		    "expected a JSON object");
+	write_indented(v, out);
 	return OK;
 }
 
-/* -- what policies ask for ------------------------------------------------ */
+/* -- capabilities that a policy requires -- */
 
-struct asked {
+struct requirements {
 	struct arena *arena;
-	bool *builtins; /* by their place in the table */
-	bool written; /* as written: only what compiling takes away */
+	bool *builtins; /* indexed like builtin_all() */
+	/* before compilation: collect only the calls that the compiler rewrites */
+	bool before_compile;
 };
 
 static void
-ask_builtin(struct asked *asked, const char *name)
+require_builtin(struct requirements *required, const char *name)
 {
 	const struct builtin *b = builtin_find(str_from_c(name));
 	size_t n;
 
 	if (b != NULL && b->own == NULL)
-		asked->builtins[b - builtin_all(&n)] = true;
+		required->builtins[b - builtin_all(&n)] = true;
 }
 
 static void
-ask_operator(struct asked *asked, const struct ast_term *op)
+require_operator(struct requirements *required, const struct ast_term *op)
 {
 	struct buf name = { 0 };
 
@@ -458,34 +461,34 @@ ask_operator(struct asked *asked, const struct ast_term *op)
 		    part->scalar.tag == VALUE_STRING)
 			buf_add_str(&name, value_str(part->scalar));
 	}
-	if (!asked->written || strcmp(buf_cstr(&name), "equal") == 0 ||
+	if (!required->before_compile || strcmp(buf_cstr(&name), "equal") == 0 ||
 	    strcmp(buf_cstr(&name), "assign") == 0 ||
 	    strcmp(buf_cstr(&name), "print") == 0)
-		ask_builtin(asked, buf_cstr(&name));
+		require_builtin(required, buf_cstr(&name));
 	buf_fini(&name);
 }
 
 static bool
-ask_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+scan_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	if (expr->kind == EXPR_CALL)
-		ask_operator(visitor->ctx, expr->call.items[0]);
+		require_operator(visitor->ctx, expr->call.items[0]);
 	return false;
 }
 
 static bool
-ask_term(struct ast_visitor *visitor, struct ast_term *term)
+scan_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	if (term->kind == TERM_CALL)
-		ask_operator(visitor->ctx, term->list.items[0]);
+		require_operator(visitor->ctx, term->list.items[0]);
 	return false;
 }
 
 static void
-ask_modules(struct asked *asked, struct ast_module **modules, size_t n)
+scan_modules(struct requirements *required, struct ast_module **modules, size_t n)
 {
-	struct ast_visitor visitor = { .expr = ask_expr, .term = ask_term,
-		.ctx = asked };
+	struct ast_visitor visitor = { .expr = scan_expr, .term = scan_term,
+		.ctx = required };
 
 	for (size_t m = 0; m < n; m++) {
 		for (size_t i = 0; i < modules[m]->n_rules; i++) {
@@ -497,10 +500,11 @@ ask_modules(struct asked *asked, struct ast_module **modules, size_t n)
 	}
 }
 
-/* "future.keywords.x" -> x, or all that version 0 has. */
+/* Marks the keywords that an import requires: x for "future.keywords.x", or all
+ * version 0 keywords for "future.keywords". */
 static void
-ask_keywords(const struct ast_import *import, enum rego_version version,
-    bool *ret_words)
+require_keywords(const struct ast_import *import, enum rego_version version,
+    bool *ret_keywords)
 {
 	static const char *const words[] = { "and", "contains", "every", "if",
 		"in", "not", "or" };
@@ -517,19 +521,19 @@ ask_keywords(const struct ast_import *import, enum rego_version version,
 			(!old || version == REGO_V0) &&
 			    str_eq_c(value_str(path->items[2]->scalar),
 				words[i]))
-			ret_words[i] = true;
+			ret_keywords[i] = true;
 	}
 }
 
-enum { FEATURES = 7, WORDS = 7 };
-static const char *const word_names[WORDS] = { "and", "contains", "every", "if",
-	"in", "not", "or" };
+enum { FEATURES = 7, KEYWORDS = 7 };
+static const char *const keyword_names[KEYWORDS] = { "and", "contains", "every",
+	"if", "in", "not", "or" };
 static const char *const feature_names[FEATURES] = { "rego_v1",
 	"rego_v1_import", "rego_v2", "rego_v2_import",
 	"rule_head_ref_string_prefixes", "rule_head_refs", "template_strings" };
 
 static void
-ask_heads(const struct ast_module *module, bool *features)
+require_head_features(const struct ast_module *module, bool *features)
 {
 	for (size_t i = 0; i < module->n_rules; i++) {
 		const struct ast_list *ref = &module->rules[i]->head.ref->list;
@@ -543,13 +547,13 @@ ask_heads(const struct ast_module *module, bool *features)
 }
 
 static void
-ask_versions(const struct ast_module *module, enum rego_version version,
-    bool *features, bool *ret_words)
+require_language_features(const struct ast_module *module,
+    enum rego_version version, bool *features, bool *ret_keywords)
 {
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_list *path = &module->imports[i].path->list;
 
-		ask_keywords(&module->imports[i], version, ret_words);
+		require_keywords(&module->imports[i], version, ret_keywords);
 		if (path->n != 2 || !str_eq_c(path->items[0]->var, "rego"))
 			continue;
 		if (str_eq_c(value_str(path->items[1]->scalar), "v1"))
@@ -562,11 +566,11 @@ ask_versions(const struct ast_module *module, enum rego_version version,
 	else if (version == REGO_V1)
 		features[0] = true;
 	else
-		ask_heads(module, features);
+		require_head_features(module, features);
 }
 
 static struct value
-chosen(struct arena *arena, const char *const *names, const bool *wanted,
+select_names(struct arena *arena, const char *const *names, const bool *wanted,
     size_t n)
 {
 	struct value *items = arena_array(arena, n, sizeof(*items));
@@ -579,7 +583,7 @@ chosen(struct arena *arena, const char *const *names, const bool *wanted,
 }
 
 static void
-write_required(struct asked *asked, bool *features, const bool *words,
+write_required(struct requirements *required, bool *features, const bool *words,
     struct buf *out)
 {
 	struct fields f = { .n = 0 };
@@ -587,22 +591,22 @@ write_required(struct asked *asked, bool *features, const bool *words,
 	size_t n, used = 0;
 	const struct builtin *all = builtin_all(&n);
 
-	items = arena_array(asked->arena, n, sizeof(*items));
+	items = arena_array(required->arena, n, sizeof(*items));
 	for (size_t i = 0; i < n; i++) {
-		if (!asked->builtins[i])
+		if (!required->builtins[i])
 			continue;
 		features[6] |= strcmp(all[i].name,
 		    "internal.template_string") == 0;
-		items[used++] = builtin_value(asked->arena, &all[i], false);
+		items[used++] = builtin_value(required->arena, &all[i], false);
 	}
 	add(&f, "builtins", value_array(items, used));
-	list = chosen(asked->arena, word_names, words, WORDS);
+	list = select_names(required->arena, keyword_names, words, KEYWORDS);
 	if (list.len > 0)
 		add(&f, "future_keywords", list);
-	list = chosen(asked->arena, feature_names, features, FEATURES);
+	list = select_names(required->arena, feature_names, features, FEATURES);
 	if (list.len > 0)
 		add(&f, "features", list);
-	write_capabilities(object(asked->arena, &f), out);
+	write_capabilities(object(required->arena, &f), out);
 }
 
 enum err
@@ -611,8 +615,9 @@ tool_required(const struct rego_source *sources, size_t n, struct buf *out,
 {
 	static const struct rego_options options = { .host = true,
 		.partial = true };
-	struct asked asked = { .arena = errors->arena, .written = true };
-	bool features[FEATURES] = { false }, words[WORDS] = { false };
+	struct requirements required = { .arena = errors->arena,
+		.before_compile = true };
+	bool features[FEATURES] = { false }, words[KEYWORDS] = { false };
 	struct ast_module **modules = arena_array(errors->arena, n,
 	    sizeof(*modules));
 	struct compiled *compiled;
@@ -620,25 +625,25 @@ tool_required(const struct rego_source *sources, size_t n, struct buf *out,
 	enum err e = OK;
 
 	IGNORE_RESULT(builtin_all(&n_builtins));
-	asked.builtins = arena_zalloc(errors->arena, n_builtins);
+	required.builtins = arena_zalloc(errors->arena, n_builtins);
 	for (size_t i = 0; i < n; i++) {
 		if (parse_annotated(errors->arena, sources[i].file,
 		    sources[i].text, sources[i].version, &modules[i],
 		    errors) != OK)
 			e = ERR_SYNTAX;
 		else
-			ask_versions(modules[i], sources[i].version, features,
-			    words);
+			require_language_features(modules[i],
+			    sources[i].version, features, words);
 	}
 	if (e != OK)
 		return e;
-	ask_modules(&asked, modules, n);
+	scan_modules(&required, modules, n);
 	e = compile_modules(errors->arena, modules, n, &options, &compiled,
 	    errors);
 	if (e != OK)
 		return e;
-	asked.written = false;
-	ask_modules(&asked, modules, n);
-	write_required(&asked, features, words, out);
+	required.before_compile = false;
+	scan_modules(&required, modules, n);
+	write_required(&required, features, words, out);
 	return OK;
 }

@@ -1,29 +1,34 @@
-/* What an engine can do, or a policy asks of it, as OPA's capabilities. */
+/* OPA capabilities documents: the builtins, future keywords and features that
+ * an engine supports or that a policy requires. */
 #pragma once
 
 #include "rego/rego.h"
 
 struct builtin;
 
-/* The OPA whose language this is. */
+/* The OPA release whose language this engine implements. */
 #define TOOL_CAPABILITIES_VERSION "v1.23.2"
 
-/* Appends the capabilities of this engine for the language's version, as JSON
- * with a newline behind it. */
+/* Appends this engine's capabilities for the given language version, as
+ * indented JSON followed by a newline. */
 void tool_capabilities(enum rego_version version, struct buf *out);
-/* Those of another version of OPA, "v0.45.0"; false where it is older than 0.17, or newer
- * than TOOL_CAPABILITIES_VERSION. */
+/* Appends the capabilities of another OPA release, such as "v0.45.0". Returns
+ * false if the release is unknown, older than 0.17 or newer than
+ * TOOL_CAPABILITIES_VERSION. */
 bool tool_capabilities_of(const char *version, struct buf *out);
-/* Appends these versions, a line each: the first release of each, and the newest. */
+/* Appends the known OPA releases, one per line: the first release of each minor
+ * version, and TOOL_CAPABILITIES_VERSION. */
 void tool_capabilities_versions(struct buf *out);
-/* A builtin's declaration, as they have it. */
+/* Returns a builtin's type declaration in the format of a capabilities
+ * document, allocated in `arena`. */
 struct value tool_builtin_decl(struct arena *arena,
     const struct builtin *builtin);
-/* Reads the text of a capabilities file, and appends it in the same form. */
+/* Parses a capabilities file and appends it in the format of
+ * tool_capabilities(). Fails if the text is not a JSON object. */
 MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text,
     struct buf *out, struct diag *diag);
 
-/* What the sources ask for, as compact JSON. They are compiled for it:
- * ERR_SYNTAX with `errors` filled. */
+/* Compiles the sources and appends the capabilities that they require, as
+ * compact JSON. Returns ERR_SYNTAX and fills `errors` if they do not compile. */
 MUST_CHECK enum err tool_required(const struct rego_source *sources, size_t n,
     struct buf *out, struct rego_errors *errors);

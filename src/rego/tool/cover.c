@@ -1,5 +1,5 @@
-/* Coverage, by ranges of source text; lines are counted by what touches
- * them. */
+/* Collects code coverage from trace events, as ranges of source text. A line
+ * counts as covered, or as not covered, if such a range touches it. */
 #include "rego/tool/cover.h"
 
 #include <stdio.h>
@@ -10,13 +10,13 @@
 
 struct range {
 	unsigned row, col, end_row, end_col;
-	unsigned kinds; /* bits of the passes that covered it */
+	unsigned kinds; /* bit set of the extra passes that covered the range */
 };
 
 struct cover_ranges {
 	const char *file;
 	VEC(struct range) list;
-	struct map seen; /* keys in the arena */
+	struct map seen; /* deduplicates the list; the keys are in the arena */
 };
 
 static const char *const kind_names[COVER__PASSES] = { "", "index_excluded",
@@ -25,7 +25,7 @@ static const char *const kind_names[COVER__PASSES] = { "", "index_excluded",
 /* -- ranges --------------------------------------------------------------- */
 
 static struct range
-range_of(const struct ast_loc *loc)
+range_from_loc(const struct ast_loc *loc)
 {
 	struct range range = { loc->row, loc->col, loc->row, loc->col, 0 };
 
@@ -87,7 +87,7 @@ add_range(struct arena *arena, struct cover_ranges *ranges,
 }
 
 static struct cover_ranges *
-ranges_of(struct cover *cover, struct map *files, const char *file)
+get_file_ranges(struct cover *cover, struct map *files, const char *file)
 {
 	struct cover_ranges *ranges = map_get(files, str_from_c(file));
 
@@ -99,7 +99,7 @@ ranges_of(struct cover *cover, struct map *files, const char *file)
 	return ranges;
 }
 
-/* -- what was evaluated --------------------------------------------------- */
+/* -- evaluated code -- */
 
 static void
 on_event(void *ctx, const struct trace_event *event)
@@ -114,9 +114,9 @@ on_event(void *ctx, const struct trace_event *event)
 		loc = event->loc;
 	if (loc == NULL || loc->file == NULL || loc->file[0] == '\0')
 		return;
-	range = range_of(loc);
+	range = range_from_loc(loc);
 	add_range(set->cover->arena,
-	    ranges_of(set->cover, &set->files, loc->file), &range);
+	    get_file_ranges(set->cover, &set->files, loc->file), &range);
 }
 
 void
@@ -153,7 +153,7 @@ cover_fini(struct cover *cover)
 }
 
 enum err
-cover_choose(struct cover *cover, const char *const *words, size_t n,
+cover_choose(struct cover *cover, const char *const *names, size_t n,
     struct diag *diag)
 {
 	bool wanted[COVER__PASSES] = { true };
@@ -162,19 +162,19 @@ cover_choose(struct cover *cover, const char *const *words, size_t n,
 		size_t k = 1;
 
 		while (k < COVER__PASSES &&
-		    strcmp(kind_names[k], words[i]) != 0)
+		    strcmp(kind_names[k], names[i]) != 0)
 			k++;
 		if (k == COVER__PASSES)
 			return err_set(diag, ERR_INVAL, "invalid "
 			    "--coverage-runs value \"%s\" (expected \"%s\" or "
-			    "\"%s\")", words[i], kind_names[1], kind_names[2]);
+			    "\"%s\")", names[i], kind_names[1], kind_names[2]);
 		wanted[k] = true;
 	}
 	memcpy(cover->wanted, wanted, sizeof(wanted));
 	return OK;
 }
 
-/* -- what was not --------------------------------------------------------- */
+/* -- code that was not evaluated -- */
 
 struct walk {
 	struct cover *cover;
@@ -189,7 +189,7 @@ add_missing(struct walk *walk, const struct ast_loc *loc)
 
 	if (loc->file == NULL || loc->row == 0)
 		return;
-	range = range_of(loc);
+	range = range_from_loc(loc);
 	if (is_covered(walk->covered, &range))
 		return;
 	for (size_t i = 1; i < COVER__PASSES; i++)
@@ -211,7 +211,7 @@ walk_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	return false;
 }
 
-/* Text between the expressions of a template string is none. */
+/* Skips the literal text of a template string, which is not an expression. */
 static bool
 walk_term(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -223,7 +223,8 @@ walk_term(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* Sorted ranges as JSON, and how many lines they touch. */
+/* Sorts the ranges and appends them as a JSON member. Returns the number of
+ * lines that they touch. */
 static size_t
 add_ranges(struct cover_ranges *ranges, const char *name, struct buf *out)
 {
@@ -257,7 +258,7 @@ add_ranges(struct cover_ranges *ranges, const char *name, struct buf *out)
 	return lines;
 }
 
-/* Lines that are missing, those next to each other together. */
+/* Appends the uncovered lines, merging adjacent lines into one range. */
 static void
 add_lines(const struct cover_ranges *missing, struct buf *out)
 {
@@ -325,7 +326,7 @@ report_file(struct cover *cover, const struct rego_source *source,
 {
 	struct map *files = &cover->sets[COVER_PLAIN].files;
 	struct walk walk = { .cover = cover,
-		.covered = ranges_of(cover, files, source->file),
+		.covered = get_file_ranges(cover, files, source->file),
 		.missing = arena_zalloc(cover->arena,
 		    sizeof(struct cover_ranges)) };
 	struct ast_visitor visitor = { .term = walk_term, .expr = walk_expr,
@@ -380,7 +381,7 @@ cover_report(struct cover *cover, const struct rego_source *sources, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		struct counts counts;
 
-		/* A file may come alone and in a bundle. */
+		/* A file can be loaded twice: directly and as part of a bundle. */
 		if (i > 0 && strcmp(sorted[i - 1]->file, sorted[i]->file) == 0)
 			continue;
 		if (i > 0)

@@ -1,4 +1,4 @@
-/* Coverage: which heads and expressions of policies were evaluated. */
+/* Code coverage for Rego: records which rule heads and expressions were evaluated. */
 #pragma once
 
 #include "rego/rego.h"
@@ -6,8 +6,8 @@
 
 enum cover_pass {
 	COVER_PLAIN,
-	COVER_NO_INDEX, /* "index_excluded" */
-	COVER_NO_EARLY_EXIT, /* "early_exit" */
+	COVER_NO_INDEX, /* rule indexing off; reported as "index_excluded" */
+	COVER_NO_EARLY_EXIT, /* early exit off; reported as "early_exit" */
 	COVER__PASSES,
 };
 
@@ -23,19 +23,23 @@ struct cover {
 	struct cover_set sets[COVER__PASSES];
 };
 
-/* All passes are wanted. In place: the sinks point to it. */
+/* Initializes the collector with all passes enabled. The struct must not move
+ * afterwards, because its trace sinks point into it. */
 void cover_init(struct cover *cover, struct arena *arena);
+
+/* Frees the collector's maps. Everything else belongs to the arena. */
 void cover_fini(struct cover *cover);
-/* Only these further passes: "index_excluded", "early_exit". ERR_INVAL with
- * the reason for other words. */
-MUST_CHECK enum err cover_choose(struct cover *cover, const char *const *words,
+/* Enables only the plain pass and the named extra passes ("index_excluded",
+ * "early_exit"). Returns ERR_INVAL for any other name. */
+MUST_CHECK enum err cover_choose(struct cover *cover, const char *const *names,
     size_t n, struct diag *diag);
 
 struct cover_report {
 	struct str json; /* {"files": ...} */
 	double percent;
-	struct str missing; /* "Lines not covered:" and a line each; or empty */
+	struct str missing; /* the uncovered lines, each as "\n\tfile:rows"; may be empty */
 };
-/* Reads the sources once more, for what was not evaluated. */
+/* Builds the coverage report in the collector's arena. Parses the sources again
+ * to find the code that was not evaluated. */
 struct cover_report cover_report(struct cover *cover,
     const struct rego_source *sources, size_t n);

@@ -1,10 +1,11 @@
-/* Dependencies as `opa deps` finds them: of a body all references into input
- * and data, with the variables that stand for one in its place.
+/* Dependency analysis with the algorithm of `opa deps`. It collects the refs
+ * into input and data in each body, after substituting variables that are bound
+ * to refs.
  *
- * A reference that only names what a longer one begins with is left out, but a
- * variable that is bound and used nowhere else still is a condition. Of what
- * is left the constant beginning counts: either rules make it, and then their
- * bodies are looked at, or it is a base document. */
+ * A variable that only aliases the prefix of a longer ref is omitted, but a
+ * bound variable that is otherwise unused is still a condition. Each remaining
+ * ref is truncated to its constant prefix. If rules define that prefix, their
+ * bodies are analyzed in turn; otherwise it is a base document. */
 #include "rego/tool/deps.h"
 
 #include <stdlib.h>
@@ -19,8 +20,8 @@
 #include "rego/tool/table.h"
 
 enum {
-	DEPS_REFS_MAX = 100000, /* of one body, variables replaced */
-	DEPS_PARTS_MAX = 200, /* of a ref: x = x.a would never end */
+	DEPS_REFS_MAX = 100000, /* refs per body, after substitution */
+	DEPS_PARTS_MAX = 200, /* parts per ref; stops the expansion of x = x.a */
 };
 
 struct refs {
@@ -28,21 +29,21 @@ struct refs {
 	size_t n, cap;
 };
 
-/* A variable of a body, and the refs that it may stand for. */
-struct stand {
+/* A variable of a body and the refs that it may be bound to. */
+struct binding {
 	struct str var;
-	struct refs direct; /* as equations have them */
-	struct refs joined; /* beginning with a root document */
+	struct refs direct; /* as written in unifications */
+	struct refs expanded; /* expanded to start at input or data */
 };
 
 struct body_deps {
 	struct arena *arena;
-	VEC(struct stand) stands;
-	struct refs *resolved; /* what is being collected */
-	struct var_set head_vars; /* what the rule gives */
-	struct var_set used; /* elsewhere than in an equation */
-	bool inner_only; /* of the next ref only what is in it */
-	size_t n_joined;
+	VEC(struct binding) bindings;
+	struct refs *resolved; /* the output list */
+	struct var_set head_vars; /* variables in the rule's head */
+	struct var_set used; /* variables used outside of a binding unification */
+	bool inner_only; /* skip the next ref itself, but visit the refs nested in it */
+	size_t n_expanded;
 };
 
 /* -- refs ----------------------------------------------------------------- */
@@ -73,9 +74,9 @@ ref_cmp(const void *a, const void *b)
 	return ast_list_cmp(a, b);
 }
 
-/* Sorts, and leaves out what is there twice. */
+/* Sorts the refs and removes duplicates. */
 static void
-settle(struct refs *refs)
+sort_unique(struct refs *refs)
 {
 	size_t n = 0;
 
@@ -94,20 +95,20 @@ is_root(const struct ast_term *term)
 	return term->kind == TERM_VAR && var_is_root(term->var);
 }
 
-static struct stand *
-stand_of(struct body_deps *d, const struct ast_term *head)
+static struct binding *
+find_binding(struct body_deps *d, const struct ast_term *head)
 {
 	if (head->kind != TERM_VAR)
 		return NULL;
-	for (size_t i = 0; i < d->stands.n; i++)
-		if (str_eq(d->stands.items[i].var, head->var))
-			return &d->stands.items[i];
+	for (size_t i = 0; i < d->bindings.n; i++)
+		if (str_eq(d->bindings.items[i].var, head->var))
+			return &d->bindings.items[i];
 	return NULL;
 }
 
-/* `by`, and behind it all but the head of `ref`. */
+/* Returns `ref` with its head replaced by `by`. */
 static struct ast_list
-joined(struct body_deps *d, const struct ast_list *by,
+replace_head(struct body_deps *d, const struct ast_list *by,
     const struct ast_list *ref)
 {
 	struct ast_list list = { .n = by->n + ref->n - 1 };
@@ -120,43 +121,44 @@ joined(struct body_deps *d, const struct ast_list *by,
 	return list;
 }
 
-/* Adds the ref, or what its variable stands for. */
+/* Adds the ref to `out`, or every expansion of it if its head is a bound variable. */
 static void
 expand(struct body_deps *d, const struct ast_list *ref, struct refs *out)
 {
-	const struct stand *stand;
+	const struct binding *binding;
 
 	if (is_root(ref->items[0])) {
 		avec_push(d->arena, out, *ref);
 		return;
 	}
-	stand = stand_of(d, ref->items[0]);
-	for (size_t i = 0; stand != NULL && i < stand->joined.n; i++)
+	binding = find_binding(d, ref->items[0]);
+	for (size_t i = 0; binding != NULL && i < binding->expanded.n; i++)
 		avec_push(d->arena, out,
-		    joined(d, &stand->joined.items[i], ref));
+		    replace_head(d, &binding->expanded.items[i], ref));
 }
 
-/* -- a body --------------------------------------------------------------- */
+/* -- analysis of one body -- */
 
 static void
-note_stands(struct body_deps *d, struct ast_body *body)
+init_bindings(struct body_deps *d, struct ast_body *body)
 {
 	struct var_set vars = { 0 };
 
 	vars_of_body(d->arena, &vars, 0, body);
 	VAR_SET_EACH(e, &vars) {
-		struct stand stand = { .var = e->var };
+		struct binding binding = { .var = e->var };
 
-		avec_push(d->arena, &d->stands, stand);
+		avec_push(d->arena, &d->bindings, binding);
 	}
 }
 
-/* `var = ref`, either way round: the variable stands for the ref. */
+/* Records a binding for `var = ref` or `ref = var`. Returns false for any other
+ * expression. */
 static bool
-note_equation(struct body_deps *d, const struct ast_expr *expr)
+record_binding(struct body_deps *d, const struct ast_expr *expr)
 {
 	const struct ast_list *call = &expr->call, *op;
-	struct stand *stand;
+	struct binding *binding;
 
 	if (expr->kind != EXPR_CALL || call->n != 3)
 		return false;
@@ -171,17 +173,18 @@ note_equation(struct body_deps *d, const struct ast_expr *expr)
 
 		if (var->kind != TERM_VAR || ref->kind != TERM_REF)
 			continue;
-		stand = stand_of(d, var);
-		if (stand == NULL)
+		binding = find_binding(d, var);
+		if (binding == NULL)
 			return false;
-		avec_push(d->arena, &stand->direct, ref->list);
+		avec_push(d->arena, &binding->direct, ref->list);
 		return true;
 	}
 	return false;
 }
 
 static bool
-join_one(struct body_deps *d, struct stand *stand, const struct ast_list *ref)
+expand_binding(struct body_deps *d, struct binding *binding,
+    const struct ast_list *ref)
 {
 	struct refs found = { 0 };
 	bool grown = false;
@@ -189,30 +192,31 @@ join_one(struct body_deps *d, struct stand *stand, const struct ast_list *ref)
 	expand(d, ref, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		if (found.items[i].n > DEPS_PARTS_MAX ||
-		    d->n_joined >= DEPS_REFS_MAX ||
-		    has_ref(&stand->joined, &found.items[i]))
+		    d->n_expanded >= DEPS_REFS_MAX ||
+		    has_ref(&binding->expanded, &found.items[i]))
 			continue;
-		avec_push(d->arena, &stand->joined, found.items[i]);
-		d->n_joined++;
+		avec_push(d->arena, &binding->expanded, found.items[i]);
+		d->n_expanded++;
 		grown = true;
 	}
 	return grown;
 }
 
-/* Until nothing is new. Each turn adds a ref, and these are limited. */
+/* Expands all bindings to a fixed point. The loop terminates because each
+ * iteration adds a ref and DEPS_REFS_MAX limits their number. */
 static void
-join_all(struct body_deps *d)
+expand_bindings(struct body_deps *d)
 {
 	bool grown = true;
 
 	while (grown) {
 		grown = false;
-		for (size_t i = 0; i < d->stands.n; i++) {
-			struct stand *stand = &d->stands.items[i];
+		for (size_t i = 0; i < d->bindings.n; i++) {
+			struct binding *binding = &d->bindings.items[i];
 
-			for (size_t k = 0; k < stand->direct.n; k++)
-				grown |= join_one(d, stand,
-				    &stand->direct.items[k]);
+			for (size_t k = 0; k < binding->direct.n; k++)
+				grown |= expand_binding(d, binding,
+				    &binding->direct.items[k]);
 		}
 	}
 }
@@ -230,7 +234,7 @@ resolve_ref(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* Resolves the ref (or with `inner_only` not it) and those in it. */
+/* Resolves the refs nested in `ref`, and `ref` itself unless `inner_only` is set. */
 static void
 resolve_list(struct body_deps *d, const struct ast_list *ref, bool inner_only)
 {
@@ -242,7 +246,7 @@ resolve_list(struct body_deps *d, const struct ast_list *ref, bool inner_only)
 }
 
 static bool
-note_positions(struct ast_visitor *visitor, struct ast_term *term)
+record_index_vars(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct body_deps *d = visitor->ctx;
 
@@ -253,9 +257,10 @@ note_positions(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* A ref that ends in a variable of the head, alone as an expression. */
+/* Returns true if the expression is a bare ref that ends in a variable of the
+ * rule's head. */
 static bool
-gives_head(struct body_deps *d, const struct ast_expr *expr)
+ends_in_head_var(struct body_deps *d, const struct ast_expr *expr)
 {
 	const struct ast_term *last;
 
@@ -295,56 +300,57 @@ resolve_others(struct body_deps *d, struct ast_body *others,
 	}
 }
 
-/* Does the variable merely name one ref, and is asked for nowhere? */
+/* Returns true if the variable is bound to exactly one ref and its value is not
+ * used. */
 static bool
-is_alias(struct body_deps *d, const struct stand *stand)
+is_alias(struct body_deps *d, const struct binding *binding)
 {
-	return stand->joined.n == 1 &&
-	    !var_set_has(&d->head_vars, stand->var) &&
-	    !var_set_has(&d->used, stand->var);
+	return binding->expanded.n == 1 &&
+	    !var_set_has(&d->head_vars, binding->var) &&
+	    !var_set_has(&d->used, binding->var);
 }
 
 static void
-resolve_stands(struct body_deps *d)
+resolve_bindings(struct body_deps *d)
 {
 	size_t n;
 
-	for (size_t i = 0; i < d->stands.n; i++) {
-		const struct stand *stand = &d->stands.items[i];
-		bool alias = is_alias(d, stand);
+	for (size_t i = 0; i < d->bindings.n; i++) {
+		const struct binding *binding = &d->bindings.items[i];
+		bool alias = is_alias(d, binding);
 
-		for (size_t k = 0; k < stand->joined.n; k++)
-			resolve_list(d, &stand->joined.items[k], alias);
+		for (size_t k = 0; k < binding->expanded.n; k++)
+			resolve_list(d, &binding->expanded.items[k], alias);
 	}
 	n = d->resolved->n;
-	for (size_t i = 0; i < d->stands.n; i++) {
-		const struct stand *stand = &d->stands.items[i];
+	for (size_t i = 0; i < d->bindings.n; i++) {
+		const struct binding *binding = &d->bindings.items[i];
 
-		if (is_alias(d, stand) && !any_begins_with(d->resolved, n,
-		    &stand->joined.items[0], true))
+		if (is_alias(d, binding) && !any_begins_with(d->resolved, n,
+		    &binding->expanded.items[0], true))
 			avec_push(d->arena, d->resolved,
-			    stand->joined.items[0]);
+			    binding->expanded.items[0]);
 	}
 }
 
-/* Adds to `out` what the body needs; `d->head_vars` are filled. */
+/* Adds the body's dependencies to `out`. The caller must have filled `d->head_vars`. */
 static void
 body_refs(struct body_deps *d, struct ast_body *body, struct refs *out)
 {
-	struct ast_visitor positions = { .term = note_positions, .ctx = d };
+	struct ast_visitor positions = { .term = record_index_vars, .ctx = d };
 	struct ast_body others = { .exprs = arena_array(d->arena, body->n,
 				       sizeof(*others.exprs)) };
 	struct refs heads = { 0 };
 	size_t n = 0;
 
 	d->resolved = out;
-	note_stands(d, body);
+	init_bindings(d, body);
 	for (size_t i = 0; i < body->n; i++)
-		if (!note_equation(d, body->exprs[i]))
+		if (!record_binding(d, body->exprs[i]))
 			others.exprs[others.n++] = body->exprs[i];
-	join_all(d);
+	expand_bindings(d);
 	for (size_t i = 0; i < others.n; i++) {
-		if (gives_head(d, others.exprs[i]))
+		if (ends_in_head_var(d, others.exprs[i]))
 			expand(d, &others.exprs[i]->term->list, &heads);
 		else
 			others.exprs[n++] = others.exprs[i];
@@ -352,7 +358,7 @@ body_refs(struct body_deps *d, struct ast_body *body, struct refs *out)
 	others.n = n;
 	resolve_others(d, &others, &heads);
 	ast_walk_body(&positions, body);
-	resolve_stands(d);
+	resolve_bindings(d);
 }
 
 /* -- rules ---------------------------------------------------------------- */
@@ -361,7 +367,7 @@ struct search {
 	struct arena *arena;
 	const struct compiled *compiled;
 	struct refs base, virtual;
-	struct map seen; /* rules, by their address */
+	struct map seen; /* set of rule addresses */
 	VEC(struct ast_rule *) todo;
 };
 
@@ -377,7 +383,8 @@ add_rule(struct search *s, struct ast_rule *rule)
 	avec_push(s->arena, &s->todo, rule);
 }
 
-/* All rules at and below the node. As deep as the longest path. */
+/* Queues all rules in the node's subtree and returns their number. The longest
+ * rule path bounds the recursion. */
 static size_t
 add_below(struct search *s, const struct rule_node *node)
 {
@@ -390,7 +397,8 @@ add_below(struct search *s, const struct rule_node *node)
 	return n;
 }
 
-/* The rules that the ref may be made by: those on its way, or below it. */
+/* Queues the rules that may define the ref, at a prefix of it or below it.
+ * Returns their number. */
 static size_t
 add_rules(struct search *s, const struct ast_list *ref)
 {
@@ -413,13 +421,14 @@ add_rules(struct search *s, const struct ast_list *ref)
 	return add_below(s, node);
 }
 
-/* What a body needs: rules to be looked at, and base documents. */
+/* Classifies a body's refs: queues the rules that they refer to, and records
+ * the others as base documents. */
 static void
 follow(struct search *s, struct refs *refs)
 {
 	size_t last = 0;
 
-	settle(refs);
+	sort_unique(refs);
 	for (size_t i = 0; i < refs->n; i++) {
 		struct ast_list ref = refs->items[i];
 		struct value part;
@@ -466,7 +475,7 @@ follow_query(struct search *s, struct ast_body *body)
 	struct var_set vars = { 0 };
 	struct refs refs = { 0 };
 
-	/* All its variables are part of its answer. */
+	/* Every named variable of a query is part of its result. */
 	vars_of_body(s->arena, &vars, 0, body);
 	VAR_SET_EACH(e, &vars)
 	if (!var_is_wildcard(e->var))
@@ -517,8 +526,8 @@ tool_deps(const struct rego_source *sources, size_t n, struct str query,
 	while (s.todo.n > 0)
 		follow_rule(&s, vec_pop(&s.todo));
 	map_fini(&s.seen);
-	settle(&s.base);
-	settle(&s.virtual);
+	sort_unique(&s.base);
+	sort_unique(&s.virtual);
 	*ret = (struct tool_deps){ s.base.items, s.base.n, s.virtual.items,
 		s.virtual.n };
 	return OK;

@@ -1,22 +1,25 @@
-/* Which documents a query depends on, and through which rules. */
+/* Dependency analysis (`opa deps`): finds the base and virtual documents that a
+ * query depends on. */
 #pragma once
 
 #include "rego/rego.h"
 
 struct tool_deps {
-	struct ast_list *base; /* paths of documents that no rule makes */
+	struct ast_list *base; /* paths of documents that no rule defines */
 	size_t n_base;
 	struct ast_list *virtual; /* paths of rules */
 	size_t n_virtual;
 };
 
-/* Compiles the sources and asks for what the query depends on: constant refs,
- * cut where they become variable, in order. ERR_SYNTAX with `errors` filled;
- * `*ret_loading` says that the sources cannot be read. The result lives in
- * `errors`' arena. */
+/* Compiles the sources and computes the query's dependencies as sorted refs,
+ * each truncated to its constant prefix. The result is allocated in the arena
+ * of `errors`. Returns ERR_SYNTAX and fills `errors` on failure; `*ret_loading`
+ * is set if a source failed to parse. */
 MUST_CHECK enum err tool_deps(const struct rego_source *sources, size_t n,
     struct str query, struct tool_deps *ret, bool *ret_loading,
     struct rego_errors *errors);
-/* As JSON and as a table; each appends. */
+/* Appends the dependencies as indented JSON. */
 void tool_deps_json(const struct tool_deps *deps, struct buf *out);
+
+/* Appends the dependencies as a table. */
 void tool_deps_table(const struct tool_deps *deps, struct buf *out);

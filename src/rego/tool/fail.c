@@ -1,11 +1,11 @@
-/* The line that failed, with what its variables stand for below it:
- *
- *	x == y[1]
- *	|    |
- *	|    2
- *	1
- *
- * Locations borrow the source, so the line's beginning stands before them. */
+/* Prints a failed expression with the values of its variables below it, in the
+ * style of a power assert (`opa test --var-values`):
+ *     x == y[1]
+ *     |    |
+ *     |    2
+ *     1
+ * Locations point into the module's source, so the start of the line can be
+ * read at negative offsets from them. */
 #include <stdlib.h>
 
 #include "rego/syntax/print.h"
@@ -13,13 +13,13 @@
 #include "rego/tool/trace.h"
 
 enum {
-	FAIL_VALUE_MAX = 64, /* bytes of a value */
+	FAIL_VALUE_MAX = 64, /* bytes printed per value */
 	FAIL_VARS_MAX = 200,
 };
 
 struct shown_var {
 	struct str title;
-	struct value value; /* undefined: it has none */
+	struct value value; /* undefined if the variable is unbound */
 	const struct ast_loc *loc;
 };
 
@@ -27,11 +27,11 @@ struct shown_vars {
 	const struct trace_item *item;
 	struct shown_var list[FAIL_VARS_MAX];
 	size_t n;
-	bool unknown; /* variables without a value are undefined */
+	bool include_unbound; /* also list unbound variables, as undefined */
 };
 
 static struct value
-value_of(const struct shown_vars *vars, struct str raw)
+lookup_var(const struct shown_vars *vars, struct str raw)
 {
 	for (size_t i = vars->item->event.n_vars; i > 0; i--)
 		if (str_eq(vars->item->vars[i - 1].raw, raw))
@@ -39,7 +39,7 @@ value_of(const struct shown_vars *vars, struct str raw)
 	return VALUE_UNDEF;
 }
 
-/* The value first found stays. */
+/* Adds a variable to the list. The first defined value for a name is kept. */
 static void
 add_var(struct shown_vars *vars, const struct ast_term *term,
     struct value value)
@@ -59,19 +59,19 @@ add_var(struct shown_vars *vars, const struct ast_term *term,
 		vars->list[vars->n++] = var;
 }
 
-/* What a ref into a variable selects. */
+/* Returns the value that a ref into a variable selects, or undefined. */
 static struct value
-selected(const struct shown_vars *vars, const struct ast_list *ref)
+select_value(const struct shown_vars *vars, const struct ast_list *ref)
 {
 	struct value v;
 
 	if (ref->n < 2 || ref->items[0]->kind != TERM_VAR)
 		return VALUE_UNDEF;
-	v = value_of(vars, ref->items[0]->var);
+	v = lookup_var(vars, ref->items[0]->var);
 	for (size_t i = 1; i < ref->n && value_defined(v); i++) {
 		const struct ast_term *part = ref->items[i];
 		struct value key = part->kind == TERM_SCALAR ? part->scalar :
-		    part->kind == TERM_VAR ? value_of(vars, part->var) :
+		    part->kind == TERM_VAR ? lookup_var(vars, part->var) :
 					     VALUE_UNDEF;
 
 		v = value_defined(key) ? value_get(v, key) : VALUE_UNDEF;
@@ -94,12 +94,12 @@ rule_value(const struct shown_vars *vars, const struct ast_term *ref)
 }
 
 static bool
-see_term(struct ast_visitor *visitor, struct ast_term *term)
+collect_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct shown_vars *vars = visitor->ctx;
 	struct value v;
 
-	/* What rules made is told by their last results. */
+	/* A comprehension's variables are out of scope here. */
 	if (ast_is_comp(term))
 		return true;
 	if (term->kind == TERM_CALL) {
@@ -109,23 +109,23 @@ see_term(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (term->kind == TERM_REF) {
 		v = str_eq_c(term->list.items[0]->var, "data") ?
-		    rule_value(vars, term) : selected(vars, &term->list);
+		    rule_value(vars, term) : select_value(vars, &term->list);
 		if (value_defined(v))
 			add_var(vars, term, v);
 		return false;
 	}
 	if (term->kind != TERM_VAR)
 		return false;
-	v = value_of(vars, term->var);
-	if (value_defined(v) || vars->unknown)
+	v = lookup_var(vars, term->var);
+	if (value_defined(v) || vars->include_unbound)
 		add_var(vars, term, v);
 	return false;
 }
 
 static void
-see_expr(struct shown_vars *vars, struct ast_expr *expr)
+collect_expr(struct shown_vars *vars, struct ast_expr *expr)
 {
-	struct ast_visitor visitor = { .term = see_term, .ctx = vars };
+	struct ast_visitor visitor = { .term = collect_term, .ctx = vars };
 
 	if (expr->kind == EXPR_CALL)
 		for (size_t i = 1; i < expr->call.n; i++)
@@ -143,9 +143,10 @@ is_inside(const struct ast_loc *at, const struct ast_loc *loc)
 	    at->offset + at->text.len <= loc->offset + loc->text.len;
 }
 
-/* Does its source hold that of the other? What its `with` needs is apart. */
+/* Returns true if the source text of `expr` contains `other`, not counting the
+ * values of its `with` modifiers. */
 static bool
-holds(const struct ast_expr *expr, const struct ast_expr *other)
+contains_expr(const struct ast_expr *expr, const struct ast_expr *other)
 {
 	for (size_t i = 0; i < expr->n_with; i++)
 		if (is_inside(other->loc, expr->with[i].value->loc))
@@ -153,18 +154,20 @@ holds(const struct ast_expr *expr, const struct ast_expr *other)
 	return is_inside(other->loc, expr->loc);
 }
 
-/* What was written: parts of it are expressions of their own. */
+/* Returns the user-written expression from which the compiler generated `expr`,
+ * or `expr` itself. */
 static const struct ast_expr *
-written(const struct ast_expr *expr, const struct ast_body *body)
+source_expr(const struct ast_expr *expr, const struct ast_body *body)
 {
 	for (size_t i = 0; expr->generated && body != NULL && i < body->n; i++)
-		if (!body->exprs[i]->generated && holds(body->exprs[i], expr))
+		if (!body->exprs[i]->generated &&
+		    contains_expr(body->exprs[i], expr))
 			return body->exprs[i];
 	return expr;
 }
 
 static int
-by_place(const void *a, const void *b)
+by_position(const void *a, const void *b)
 {
 	const struct shown_var *x = a, *y = b;
 
@@ -184,7 +187,8 @@ by_title(const void *a, const void *b)
 
 /* -- printing ------------------------------------------------------------- */
 
-/* The byte at a column of the line that `loc` is in. */
+/* Returns the byte at column `col` of the line of `loc`, or a space at or after
+ * `loc`. */
 static char
 column_byte(const struct ast_loc *loc, unsigned col)
 {
@@ -215,8 +219,8 @@ add_value(struct value v, struct buf *out)
 	buf_fini(&text);
 }
 
-/* A bar below each of the first `n` variables, but the last one's value where
- * `value` says so. Of several at one column the last stands for all. */
+/* Prints a bar below each of the first `n` variables. If `value` is set, the
+ * last one gets its value instead. Variables in the same column share one bar. */
 static void
 add_bars(const struct shown_vars *vars, size_t n, bool value, struct buf *out)
 {
@@ -242,7 +246,8 @@ add_bars(const struct shown_vars *vars, size_t n, bool value, struct buf *out)
 	}
 }
 
-/* Bars cannot point to variables of several lines where there are tabs. */
+/* Returns true if the variables must be printed as a list, because bars cannot
+ * be aligned across several lines that contain tabs. */
 static bool
 must_list(const struct shown_vars *vars)
 {
@@ -273,7 +278,7 @@ add_vars(struct shown_vars *vars, struct buf *out)
 		}
 		return;
 	}
-	qsort(vars->list, vars->n, sizeof(*vars->list), by_place);
+	qsort(vars->list, vars->n, sizeof(*vars->list), by_position);
 	buf_add_byte(out, '\n');
 	add_bars(vars, vars->n, false, out);
 	for (size_t i = vars->n; i > 0; i--) {
@@ -308,14 +313,14 @@ trace_print_fail(const struct trace_item *item, size_t indent, struct buf *out)
 	event = &item->event;
 	vars = mem_calloc(1, sizeof(*vars));
 	vars->item = item;
-	vars->unknown = !event->expr->negated;
-	see_expr(vars, (struct ast_expr *)event->expr);
-	vars->unknown = false;
-	whole = written(event->expr, event->body);
+	vars->include_unbound = !event->expr->negated;
+	collect_expr(vars, (struct ast_expr *)event->expr);
+	vars->include_unbound = false;
+	whole = source_expr(event->expr, event->body);
 	for (size_t i = 0; event->body != NULL && i < event->body->n; i++)
 		if (event->body->exprs[i] != event->expr &&
-		    holds(whole, event->body->exprs[i]))
-			see_expr(vars, event->body->exprs[i]);
+		    contains_expr(whole, event->body->exprs[i]))
+			collect_expr(vars, event->body->exprs[i]);
 	buf_printf(out, "%*s%s:%u:\n", (int)indent + 2, "", event->loc->file,
 	    event->loc->row);
 	pad(whole->loc, 1, whole->loc->col, &text);

@@ -1,4 +1,4 @@
-/* From expressions to UCAST. */
+/* Validates residual queries for data filtering and translates them to UCAST. */
 #include "rego/tool/filter.h"
 
 #include <assert.h>
@@ -8,20 +8,20 @@
 #include "rego/syntax/visit.h"
 
 const struct filter_kind filter_kinds[FILTER__COUNT] = {
-#define X(name, target, dialect, shown, abilities) \
-	[FILTER_##name] = { target, dialect, shown, \
+#define X(name, target, dialect, display_name, features) \
+	[FILTER_##name] = { target, dialect, display_name, \
 		"application/vnd.opa." target "." dialect "+json", \
-		abilities },
+		features },
 #include "rego/tool/filter.def"
 #undef X
 };
 
-/* Builtins that can be said: the first is the policy's, the second UCAST's. */
+/* The builtins that a filter can express, with their Rego and UCAST names. */
 static const struct operation {
-	const char *name, *says;
+	const char *name, *ucast_name;
 	const char
-	    *mirrored; /* with its operands exchanged; NULL = it may not be */
-	unsigned needs; /* ability */
+	    *mirrored; /* the operator for swapped operands; NULL if they cannot be swapped */
+	unsigned feature; /* the required FILTER_* feature */
 } operations[] = {
 	{ "equal", "eq", "eq", 0 },
 	{ "eq", "eq", "eq", 0 },
@@ -37,7 +37,7 @@ static const struct operation {
 };
 
 static const struct operation *
-operation_of(const struct ast_expr *expr)
+find_operation(const struct ast_expr *expr)
 {
 	struct buf name = { 0 };
 	const struct operation *ret = NULL;
@@ -57,16 +57,16 @@ is_input(const struct ast_term *term)
 	    ast_is_var(term->list.items[0], "input");
 }
 
-/* -- variables that are columns --------------------------------------------- */
+/* -- variables bound to columns -- */
 
 struct column {
 	struct str var;
 	struct ast_term *ref;
-	size_t n; /* its places */
+	size_t n; /* number of occurrences replaced */
 };
 
 static bool
-put_column(struct ast_visitor *visitor, struct ast_term *term)
+substitute_column(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct column *column = visitor->ctx;
 
@@ -77,7 +77,7 @@ put_column(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* `x = input.a.b` as a column; false where it says something else. */
+/* Returns true, and fills `ret`, if the expression has the form `x = input.a.b`. */
 static bool
 is_column(const struct ast_expr *expr, struct column *ret)
 {
@@ -88,8 +88,8 @@ is_column(const struct ast_expr *expr, struct column *ret)
 	if (expr->kind != EXPR_CALL || expr->negated || expr->n_with > 0 ||
 	    expr->call.n != 3)
 		return false;
-	operation = operation_of(expr);
-	if (operation == NULL || strcmp(operation->says, "eq") != 0)
+	operation = find_operation(expr);
+	if (operation == NULL || strcmp(operation->ucast_name, "eq") != 0)
 		return false;
 	for (size_t i = 0; i < 2; i++) {
 		if (sides[i]->kind != TERM_VAR || !is_input(sides[1 - i]))
@@ -100,14 +100,16 @@ is_column(const struct ast_expr *expr, struct column *ret)
 	return false;
 }
 
-/* `x = input.a.b; not x in [1]` says that there is a b: so does a condition for rows, of
- * which none holds for a column that is NULL. */
+/* Replaces variables with the columns that they are bound to, and drops the
+ * bindings. In `x = input.a.b; not x in [1]` the binding requires b to exist.
+ * The row filter keeps that meaning, because no condition holds for a NULL
+ * column. */
 static void
-put_columns(struct ast_body *body)
+substitute_columns(struct ast_body *body)
 {
 	for (size_t i = 0; i < body->n; i++) {
 		struct column column;
-		struct ast_visitor visitor = { .term = put_column,
+		struct ast_visitor visitor = { .term = substitute_column,
 			.ctx = &column };
 
 		if (!is_column(body->exprs[i], &column))
@@ -124,23 +126,23 @@ put_columns(struct ast_body *body)
 	}
 }
 
-/* -- can it be said? -------------------------------------------------------- */
+/* -- validation -- */
 
-struct checking {
+struct checker {
 	const enum filter_target *targets;
 	size_t n;
 	struct value mappings;
 	const struct tool_rest *rest;
 	struct rego_errors *errors;
-	const struct ast_expr *expr; /* that is looked at */
+	const struct ast_expr *expr; /* the expression being checked */
 };
 
-static void refuse_at(struct checking *c, const struct ast_loc *loc,
+static void reject_at(struct checker *c, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
-#define refuse(c, ...) refuse_at(c, (c)->expr->loc, __VA_ARGS__)
+#define reject(c, ...) reject_at(c, (c)->expr->loc, __VA_ARGS__)
 
 static void
-refuse_at(struct checking *c, const struct ast_loc *loc, const char *fmt, ...)
+reject_at(struct checker *c, const struct ast_loc *loc, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -152,14 +154,14 @@ refuse_at(struct checking *c, const struct ast_loc *loc, const char *fmt, ...)
 	buf_fini(&text);
 }
 
-/* What may mend the error that was added last. */
+/* Attaches a hint to the most recent error. */
 static void
-advise(struct checking *c, const char *before, const char *what,
-    const char *behind)
+add_hint(struct checker *c, const char *prefix, const char *subject,
+    const char *suffix)
 {
 	struct buf json = { 0 };
-	const char *text = arena_printf(c->errors->arena, "%s%s%s", before,
-	    what, behind);
+	const char *text = arena_printf(c->errors->arena, "%s%s%s", prefix,
+	    subject, suffix);
 
 	buf_add_c(&json, "{\"details\":");
 	value_to_json(value_string_c(text), 0, &json);
@@ -168,34 +170,35 @@ advise(struct checking *c, const char *before, const char *what,
 	buf_fini(&json);
 }
 
-/* Refuses it for each target that has not this ability: "WHAT: unsupported ...". */
+/* Returns true if every target has the feature. Otherwise adds the error
+ * "SUBJECT: unsupported ...". */
 static bool
-is_able(struct checking *c, const struct ast_loc *loc, unsigned ability,
-    const char *what, const char *feature)
+require_feature(struct checker *c, const struct ast_loc *loc, unsigned required,
+    const char *subject, const char *feature_name)
 {
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < c->n; i++) {
 		const struct filter_kind *kind = &filter_kinds[c->targets[i]];
 
-		if ((kind->abilities & ability) == ability)
+		if ((kind->abilities & required) == required)
 			continue;
 		buf_add_c(&text, text.len > 0 ? "\n" : "");
-		if (feature != NULL)
+		if (feature_name != NULL)
 			buf_printf(&text, "unsupported feature \"%s\" for %s",
-			    feature, kind->shown);
+			    feature_name, kind->shown);
 		else
 			buf_printf(&text, "unsupported for %s", kind->shown);
 	}
 	if (text.len == 0)
 		return true;
-	refuse_at(c, loc, "%s: %s", what, buf_cstr(&text));
+	reject_at(c, loc, "%s: %s", subject, buf_cstr(&text));
 	buf_fini(&text);
 	return false;
 }
 
 static const char *
-expr_text(struct checking *c, const struct ast_expr *expr)
+expr_text(struct checker *c, const struct ast_expr *expr)
 {
 	struct buf text = { 0 };
 	const char *ret;
@@ -206,17 +209,17 @@ expr_text(struct checking *c, const struct ast_expr *expr)
 	return ret;
 }
 
-/* Is `name` a column of a table that the mappings name? */
+/* Returns true if `name` is a column whose table the mappings specify with "$table". */
 static bool
-is_short(struct value mappings, const struct ast_term *name)
+is_short_column(struct value mappings, const struct ast_term *name)
 {
 	if (name->kind != TERM_SCALAR || mappings.tag != VALUE_OBJECT)
 		return false;
 	for (size_t i = 0; i < mappings.len; i++) {
-		struct value own = mappings.pairs[i].val;
-		const struct value *column = own.tag != VALUE_OBJECT ?
+		struct value mapped = mappings.pairs[i].val;
+		const struct value *column = mapped.tag != VALUE_OBJECT ?
 		    NULL :
-		    value_object_get(own, name->scalar);
+		    value_object_get(mapped, name->scalar);
 
 		if (column != NULL && column->tag == VALUE_OBJECT &&
 		    value_object_get_c(*column, "$table") != NULL)
@@ -225,10 +228,10 @@ is_short(struct value mappings, const struct ast_term *name)
 	return false;
 }
 
-/* Constant names behind `input`, of something unknown? What else is left of the input is
- * no column. */
+/* Returns true if the term is a constant path below an unknown part of the
+ * input. No other ref can be a column. */
 static bool
-is_path(const struct checking *c, const struct ast_term *term)
+is_path(const struct checker *c, const struct ast_term *term)
 {
 	bool unknown = false;
 
@@ -242,27 +245,27 @@ is_path(const struct checking *c, const struct ast_term *term)
 }
 
 static bool
-check_operand(struct checking *c, const char *name, const struct ast_term *term)
+check_operand(struct checker *c, const char *name, const struct ast_term *term)
 {
 	size_t n = term->list.n;
 
 	if (term->kind == TERM_CALL) {
-		refuse(c, "%s: nested call operand: %s", name,
+		reject(c, "%s: nested call operand: %s", name,
 		    print_term_kept(c->errors->arena, term));
 		return false;
 	}
 	if (term->kind != TERM_REF ||
 	    (is_path(c, term) &&
 		(n == 3 ||
-		    (n == 2 && is_short(c->mappings, term->list.items[1])))))
+		    (n == 2 && is_short_column(c->mappings, term->list.items[1])))))
 		return true;
-	refuse(c, "%s: invalid ref operand: %s", name,
+	reject(c, "%s: invalid ref operand: %s", name,
 	    print_term_kept(c->errors->arena, term));
 	return false;
 }
 
 static void
-check_operands(struct checking *c, const struct operation *operation,
+check_operands(struct checker *c, const struct operation *operation,
     const struct ast_term *left, const struct ast_term *right)
 {
 	bool both = is_input(left) && is_input(right);
@@ -271,77 +274,77 @@ check_operands(struct checking *c, const struct operation *operation,
 	if (!check_operand(c, operation->name, left) ||
 	    !check_operand(c, operation->name, right) ||
 	    (both &&
-		!is_able(c, c->expr->call.items[0]->loc, FILTER_FIELDS,
+		!require_feature(c, c->expr->call.items[0]->loc, FILTER_FIELDS,
 		    "reference to field", "field-ref")))
 		return;
 	if (operation->mirrored == NULL) {
 		if (!is_input(left) || right->kind == TERM_VAR)
-			refuse(c, "rhs of %s must be known", operation->name);
+			reject(c, "rhs of %s must be known", operation->name);
 	} else if (any &&
 	    (left->kind == TERM_SCALAR || right->kind == TERM_SCALAR || both)) {
 		return;
 	} else if ((left->kind == TERM_VAR || right->kind == TERM_VAR) &&
-	    strcmp(operation->says, "eq") == 0) {
-		if (is_able(c, NULL, FILTER_EXISTS, "existence of field",
+	    strcmp(operation->ucast_name, "eq") == 0) {
+		if (require_feature(c, NULL, FILTER_EXISTS, "existence of field",
 			"existence-ref") &&
 		    !any)
-			refuse(c, "both rhs and lhs non-scalar/non-ground");
+			reject(c, "both rhs and lhs non-scalar/non-ground");
 	} else {
-		refuse(c, "both rhs and lhs non-scalar/non-ground");
+		reject(c, "both rhs and lhs non-scalar/non-ground");
 	}
 }
 
 static void
-check_call(struct checking *c, const struct ast_expr *expr)
+check_call(struct checker *c, const struct ast_expr *expr)
 {
-	const struct operation *operation = operation_of(expr);
+	const struct operation *operation = find_operation(expr);
 	const struct ast_term *called = expr->call.items[0];
 	const char *name = print_term_kept(c->errors->arena, called);
 
 	if (operation != NULL && expr->call.n == 3) {
-		if (is_able(c, called->loc, operation->needs,
+		if (require_feature(c, called->loc, operation->feature,
 			arena_printf(c->errors->arena, "invalid builtin `%s`",
-			    operation->needs == FILTER_IN ? "in" : name),
+			    operation->feature == FILTER_IN ? "in" : name),
 			NULL))
 			check_operands(c, operation, expr->call.items[1],
 			    expr->call.items[2]);
 	} else if (strcmp(name, "internal.member_3") == 0) {
-		refuse_at(c, called->loc, "invalid use of \"... in ...\"");
+		reject_at(c, called->loc, "invalid use of \"... in ...\"");
 	} else if (called->kind == TERM_REF &&
 	    ast_is_var(called->list.items[0], "data")) {
-		refuse(c, "invalid data reference \"%s\"", expr_text(c, expr));
-		advise(c, "has function \"", name, "(...)\" an `else`?");
+		reject(c, "invalid data reference \"%s\"", expr_text(c, expr));
+		add_hint(c, "has function \"", name, "(...)\" an `else`?");
 	} else {
-		refuse_at(c, called->loc, "invalid builtin `%s`", name);
+		reject_at(c, called->loc, "invalid builtin `%s`", name);
 	}
 }
 
 static void
-check_expr(struct checking *c, const struct ast_expr *expr)
+check_expr(struct checker *c, const struct ast_expr *expr)
 {
 	const char *text;
 
 	c->expr = expr;
 	if (expr->negated && expr->kind != EXPR_CALL) {
-		refuse(c, "\"not\" not permitted");
+		reject(c, "\"not\" not permitted");
 	} else if (expr->n_with > 0) {
-		refuse(c, "\"with\" not permitted");
+		reject(c, "\"with\" not permitted");
 	} else if (expr->kind == EXPR_EVERY) {
-		refuse(c, "\"every\" not permitted");
+		reject(c, "\"every\" not permitted");
 	} else if (expr->kind == EXPR_CALL) {
 		if (expr->negated)
-			IGNORE_RESULT(is_able(c, expr->loc, FILTER_NOT,
+			IGNORE_RESULT(require_feature(c, expr->loc, FILTER_NOT,
 			    "\"not\" not permitted", "not"));
 		check_call(c, expr);
 	} else {
 		text = expr_text(c, expr);
 		if (expr->kind == EXPR_TERM && expr->term->kind == TERM_REF &&
 		    ast_is_var(expr->term->list.items[0], "data")) {
-			refuse(c, "invalid data reference \"%s\"", text);
-			advise(c, "has rule \"", text, "\" an `else`?");
+			reject(c, "invalid data reference \"%s\"", text);
+			add_hint(c, "has rule \"", text, "\" an `else`?");
 		} else {
-			refuse(c, "invalid statement \"%s\"", text);
-			advise(c, "try `", text, " != false`");
+			reject(c, "invalid statement \"%s\"", text);
+			add_hint(c, "try `", text, " != false`");
 		}
 	}
 }
@@ -350,37 +353,38 @@ enum err
 filter_check(struct tool_rest *rest, const enum filter_target *targets,
     size_t n, struct value mappings, struct rego_errors *errors)
 {
-	struct checking c = { targets, n, mappings, rest, errors, NULL };
+	struct checker c = { targets, n, mappings, rest, errors, NULL };
 	size_t before = errors->list.n;
 
 	for (size_t i = 0; i < rest->queries.list.n; i++) {
 		struct ast_body *body = &rest->queries.list.items[i].body;
 
-		put_columns(body);
+		substitute_columns(body);
 		for (size_t k = 0; k < body->n; k++)
 			check_expr(&c, body->exprs[k]);
 	}
 	if (errors->list.n > before && rest->crowded) {
 		errors->list.n = before;
 		errors->limit_reached = false;
-		refuse_at(&c, NULL, "more than %d conditions of which one must "
-		    "hold: say `column in list` where `some` runs through one",
+		reject_at(&c, NULL, "the filter has more than %d alternatives: "
+		    "use `column in list` instead of iterating over the list "
+		    "with `some`",
 		    PARTIAL_QUERIES_MAX);
 	}
 	return errors->list.n == before ? OK : ERR_INVAL;
 }
 
-/* -- names ------------------------------------------------------------------ */
+/* -- table and column names -- */
 
-struct writing {
+struct writer {
 	struct arena *arena;
-	struct value mappings; /* of this target */
+	struct value mappings; /* for the current target */
 	struct diag *diag;
 };
 
-/* A text that an object has, or what was there before. */
+/* Sets `*name` to the string that `object` has for `key`, if there is one. */
 static void
-take_name(const struct value *object, struct str key, struct str *name)
+apply_mapping(const struct value *object, struct str key, struct str *name)
 {
 	const struct value *v = object == NULL ?
 	    NULL :
@@ -391,43 +395,45 @@ take_name(const struct value *object, struct str key, struct str *name)
 }
 
 static const struct value *
-names_of(struct value mappings, struct str table)
+table_mappings(struct value mappings, struct str table)
 {
-	const struct value *own = mappings.tag != VALUE_OBJECT ?
+	const struct value *mapped = mappings.tag != VALUE_OBJECT ?
 	    NULL :
 	    value_object_get(mappings, value_string(table));
 
-	return own != NULL && own->tag == VALUE_OBJECT ? own : NULL;
+	return mapped != NULL && mapped->tag == VALUE_OBJECT ? mapped : NULL;
 }
 
-/* input.fruits.name as "fruits.name", or as the mappings have it. */
+/* Returns the column name for a ref after applying the mappings, for example
+ * "fruits.name" for input.fruits.name. */
 static struct value
-field_of(struct writing *w, const struct ast_term *ref)
+column_name(struct writer *w, const struct ast_term *ref)
 {
 	struct str table, column = STR("");
-	struct str own, name;
+	struct str mapped, name;
 
 	table = value_str(ref->list.items[1]->scalar);
 	if (ref->list.n == 3) {
 		column = value_str(ref->list.items[2]->scalar);
 	} else {
-		own = STR("");
-		take_name(names_of(w->mappings, table), STR("$table"), &own);
+		mapped = STR("");
+		apply_mapping(table_mappings(w->mappings, table), STR("$table"),
+		    &mapped);
 		column = table;
-		table = own;
+		table = mapped;
 	}
-	own = table;
+	mapped = table;
 	name = column;
-	take_name(names_of(w->mappings, table), STR("$self"), &own);
-	take_name(names_of(w->mappings, table), column, &name);
+	apply_mapping(table_mappings(w->mappings, table), STR("$self"), &mapped);
+	apply_mapping(table_mappings(w->mappings, table), column, &name);
 	return value_string_c(arena_printf(w->arena, STR_FMT "." STR_FMT,
-	    STR_ARG(own), STR_ARG(name)));
+	    STR_ARG(mapped), STR_ARG(name)));
 }
 
-/* -- trees ------------------------------------------------------------------ */
+/* -- UCAST nodes -- */
 
 static struct value
-node(struct writing *w, const char *type, const char *operator,
+node(struct writer *w, const char *type, const char *operator,
     struct value field, struct value value)
 {
 	struct value_pair *pairs = arena_array(w->arena, 4, sizeof(*pairs));
@@ -444,9 +450,9 @@ node(struct writing *w, const char *type, const char *operator,
 	return value_object_sorted(pairs, n);
 }
 
-/* A constant as JSON; another column as {"field": NAME}. */
+/* Converts an operand: a constant to JSON, a column to {"field": NAME}. */
 static MUST_CHECK enum err
-operand(struct writing *w, const struct ast_term *term, struct value *ret)
+operand(struct writer *w, const struct ast_term *term, struct value *ret)
 {
 	struct value_pair *pair;
 	struct value v;
@@ -454,47 +460,47 @@ operand(struct writing *w, const struct ast_term *term, struct value *ret)
 	if (is_input(term)) {
 		pair = arena_alloc(w->arena, sizeof(*pair));
 		*pair = (struct value_pair){ value_string_c("field"),
-			field_of(w, term) };
+			column_name(w, term) };
 		*ret = value_object_sorted(pair, 1);
 		return OK;
 	}
 	if (term_to_value(w->arena, term, &v) != OK)
 		return err_set(w->diag, ERR_UNSUPPORTED,
-		    "a value is no constant");
+		    "operand is not a constant");
 	*ret = value_to_json_value(w->arena, v);
 	return OK;
 }
 
 static MUST_CHECK enum err
-write_expr(struct writing *w, const struct ast_expr *expr, struct value *ret)
+write_expr(struct writer *w, const struct ast_expr *expr, struct value *ret)
 {
-	const struct operation *operation = operation_of(expr);
+	const struct operation *operation = find_operation(expr);
 	const struct ast_term *left = expr->call.items[1];
 	const struct ast_term *right = expr->call.items[2];
 	struct value *inner;
-	const char *says;
+	const char *ucast_name;
 	enum err e = OK;
 
-	assert(operation != NULL); /* filter_check has seen it */
-	says = operation->says;
+	assert(operation != NULL); /* ensured by filter_check() */
+	ucast_name = operation->ucast_name;
 	if (!is_input(left)) {
 		const struct ast_term *other = left;
 
 		left = right;
 		right = other;
-		says = operation->mirrored;
+		ucast_name = operation->mirrored;
 	}
 	inner = arena_alloc(w->arena, sizeof(*inner));
 	*inner = VALUE_NIL;
 	if (right->kind == TERM_VAR)
-		says = "ne"; /* than nothing: it is there */
+		ucast_name = "ne"; /* the column exists: it is not null */
 	else
 		e = operand(w, right, inner);
-	/* An object would be read as the name of a column. */
-	if (e == OK && operation->needs == FILTER_IN && inner->tag != VALUE_ARRAY)
+	/* An object operand would be mistaken for a column reference. */
+	if (e == OK && operation->feature == FILTER_IN && inner->tag != VALUE_ARRAY)
 		return err_set(w->diag, ERR_UNSUPPORTED,
 		    "field operator 'in' requires collection argument");
-	*inner = node(w, "field", says, field_of(w, left), *inner);
+	*inner = node(w, "field", ucast_name, column_name(w, left), *inner);
 	*ret = expr->negated ?
 	    node(w, "compound", "not", VALUE_UNDEF, value_array(inner, 1)) :
 	    *inner;
@@ -502,7 +508,7 @@ write_expr(struct writing *w, const struct ast_expr *expr, struct value *ret)
 }
 
 static MUST_CHECK enum err
-write_body(struct writing *w, const struct ast_body *body, struct value *ret)
+write_body(struct writer *w, const struct ast_body *body, struct value *ret)
 {
 	struct value *list = arena_array(w->arena, body->n, sizeof(*list));
 	enum err e = OK;
@@ -515,9 +521,9 @@ write_body(struct writing *w, const struct ast_body *body, struct value *ret)
 	return e;
 }
 
-/* {} where one of the queries always holds. */
+/* Builds the disjunction of all queries, or {} if one of them is always true. */
 static MUST_CHECK enum err
-write_all(struct writing *w, const struct rest_parts *queries,
+write_all(struct writer *w, const struct rest_parts *queries,
     struct value *ret)
 {
 	size_t n = queries->list.n;
@@ -536,19 +542,20 @@ write_all(struct writing *w, const struct rest_parts *queries,
 	return e;
 }
 
-/* -- the whole -------------------------------------------------------------- */
+/* -- mappings and entry point -- */
 
-/* Every name is a text; where it is an object it may be of another target. */
+/* Checks that every mapped name is a string. Objects are accepted too, because
+ * they may be the mappings of another target. */
 static MUST_CHECK enum err
 check_mappings(struct value mappings, struct diag *diag)
 {
 	for (size_t i = 0; i < mappings.len; i++) {
-		struct value own = mappings.pairs[i].val;
+		struct value mapped = mappings.pairs[i].val;
 
-		for (size_t k = 0; own.tag == VALUE_OBJECT && k < own.len;
+		for (size_t k = 0; mapped.tag == VALUE_OBJECT && k < mapped.len;
 		     k++) {
-			struct value key = own.pairs[k].key;
-			struct value name = own.pairs[k].val;
+			struct value key = mapped.pairs[k].key;
+			struct value name = mapped.pairs[k].val;
 
 			if (name.tag != VALUE_STRING &&
 			    (name.tag != VALUE_OBJECT ||
@@ -565,7 +572,8 @@ check_mappings(struct value mappings, struct diag *diag)
 	return OK;
 }
 
-/* The dialect's own, else the target's, else all. */
+/* Selects the mappings for the dialect, else those for the target, else the
+ * top-level ones. */
 static MUST_CHECK enum err
 find_mappings(struct value all, const struct filter_kind *kind,
     struct value *ret, struct diag *diag)
@@ -575,16 +583,16 @@ find_mappings(struct value all, const struct filter_kind *kind,
 	*ret = all;
 	for (size_t i = 0; all.tag == VALUE_OBJECT && i < ARRAY_LEN(names);
 	     i++) {
-		const struct value *own = value_object_get_c(all, names[i]);
+		const struct value *mapped = value_object_get_c(all, names[i]);
 
-		if (own == NULL || own->tag == VALUE_NULL)
+		if (mapped == NULL || mapped->tag == VALUE_NULL)
 			continue;
-		if (own->tag != VALUE_OBJECT)
+		if (mapped->tag != VALUE_OBJECT)
 			return err_set(diag, ERR_INVAL,
 			    "mappings: invalid "
 			    "mappings for %s %s",
 			    i == 0 ? "dialect" : "target", names[i]);
-		*ret = *own;
+		*ret = *mapped;
 		break;
 	}
 	return ret->tag == VALUE_OBJECT ? check_mappings(*ret, diag) : OK;
@@ -596,7 +604,7 @@ filter_write(const struct tool_rest *rest, enum filter_target target,
     struct diag *diag)
 {
 	const struct filter_kind *kind = &filter_kinds[target];
-	struct writing w = { .arena = arena, .diag = diag };
+	struct writer w = { .arena = arena, .diag = diag };
 	struct buf sql = { 0 };
 	struct value tree;
 	enum err e;

@@ -1,8 +1,9 @@
-/* Filters: what partial evaluation leaves of a query as a condition for rows, so that a
- * data base finds those that a policy allows. `input.TABLE.COLUMN` is a column.
+/* Data filtering: translates the residual of partial evaluation into a row
+ * filter, so that a database returns only the rows that a policy allows.
+ * `input.TABLE.COLUMN` denotes a column.
  *
- * First it is UCAST, a tree of conditions as JSON, which libraries for data bases take;
- * SQL is written from that. */
+ * The filter is first built as UCAST, a JSON condition tree that ORM libraries
+ * accept. SQL WHERE clauses are generated from that tree. */
 #pragma once
 
 #include "rego/tool/residual.h"
@@ -11,18 +12,18 @@ enum filter_ability {
 	FILTER_IN = 1, /* x in [...] */
 	FILTER_LIKE = 2, /* startswith, endswith, contains */
 	FILTER_NOT = 4,
-	FILTER_FIELDS = 8, /* two columns may be compared, */
-	FILTER_EXISTS = 16, /* and one be there at all */
+	FILTER_FIELDS = 8, /* comparison of two columns */
+	FILTER_EXISTS = 16, /* test that a column is not null */
 };
 
 enum filter_target {
-#define X(name, target, dialect, shown, abilities) FILTER_##name,
+#define X(name, target, dialect, display_name, features) FILTER_##name,
 #include "rego/tool/filter.def"
 #undef X
 };
 enum {
 	FILTER__COUNT = 0
-#define X(name, target, dialect, shown, abilities) +1
+#define X(name, target, dialect, display_name, features) +1
 #include "rego/tool/filter.def"
 #undef X
 };
@@ -30,27 +31,35 @@ enum {
 struct filter_kind {
 	const char *target, *dialect; /* "sql", "postgresql" */
 	const char *shown;
-	const char *accept; /* by which requests ask for it */
+	const char *accept; /* media type for the Accept header */
 	unsigned abilities;
 };
 extern const struct filter_kind filter_kinds[FILTER__COUNT];
 
-/* Can each of the `n` targets say all that is left? ERR_INVAL with `errors`, each with the
- * code pe_fragment_error. `mappings` as below. Comes before filter_write, for which it
- * puts columns in the place of variables. */
+/* Checks that each of the `n` targets can express the residual. Returns
+ * ERR_INVAL and adds errors with the code pe_fragment_error otherwise.
+ * `mappings` has the format that filter_write() describes. Must be called
+ * before filter_write(), because it replaces variables in the residual with the
+ * columns that they are bound to. */
 MUST_CHECK enum err filter_check(struct tool_rest *rest,
     const enum filter_target *targets, size_t n, struct value mappings,
     struct rego_errors *errors);
 
-/* The condition, in the arena: "WHERE ..." or "" for SQL, an object for UCAST; UNDEF where
- * it never holds. `mappings` (an object, or UNDEF) say how tables and columns are named:
- * {"TABLE": {"$self": "its name", "COLUMN": "its name"}}, or {"TABLE": {"$table": T}} for
- * an `input.COLUMN` of T; or each target or dialect has its own of these. ERR_INVAL for
- * such that are none, ERR_UNSUPPORTED for a value that cannot be said. */
+/* Builds the filter in `arena`: "WHERE ..." or "" for SQL, an object for UCAST,
+ * and UNDEF if the query can never be true.
+ *
+ * `mappings` is UNDEF or an object that renames tables and columns: {"TABLE":
+ * {"$self": "name", "COLUMN": "name"}}. {"COLUMN": {"$table": T}} assigns
+ * `input.COLUMN` to table T. Mappings may also be nested under a target or
+ * dialect name.
+ *
+ * Returns ERR_INVAL for malformed mappings and ERR_UNSUPPORTED for a value that
+ * the target cannot express. */
 MUST_CHECK enum err filter_write(const struct tool_rest *rest,
     enum filter_target target, struct value mappings, struct arena *arena,
     struct value *ret, struct diag *diag);
 
-/* filter_sql.c: a tree of UCAST as SQL. ERR_UNSUPPORTED as above. */
+/* Appends a UCAST tree as an SQL condition. Returns ERR_UNSUPPORTED for a value
+ * that SQL cannot express. */
 MUST_CHECK enum err filter_sql(struct value node, enum filter_target target,
     struct buf *out, struct diag *diag);

@@ -1,5 +1,7 @@
-/* From UCAST to SQL. Constants are always quoted, numbers too: a column says what they
- * are. Names come from policies and inputs, so they are quoted where they are no words. */
+/* Generates SQL WHERE conditions from UCAST, with escaping against SQL
+ * injection. Numbers are quoted like strings, because the column determines the
+ * type. Identifiers can come from policies and inputs, so they are quoted
+ * unless they are plain words. */
 #include "rego/tool/filter.h"
 
 struct sql {
@@ -8,12 +10,13 @@ struct sql {
 	struct diag *diag;
 };
 
-/* -- constants and names ---------------------------------------------------- */
+/* -- literals and identifiers -- */
 
-/* Data bases disagree about the backslash: it is a letter like any other in the standard,
- * which SQLite and SQL Server follow, and begins an escape in E'...' and MySQL. */
+/* Writes a string literal. A backslash is an ordinary character in standard
+ * SQL, which SQLite and SQL Server follow. It starts an escape in MySQL and in
+ * PostgreSQL's E'...' strings. */
 static void
-write_text(struct sql *sql, struct str text)
+write_string(struct sql *sql, struct str text)
 {
 	bool plain = sql->target == FILTER_SQLSERVER ||
 	    sql->target == FILTER_SQLITE;
@@ -58,20 +61,19 @@ write_constant(struct sql *sql, struct value v)
 	else if (value_is_bool(v))
 		buf_add_c(sql->out, v.tag == VALUE_TRUE ? "TRUE" : "FALSE");
 	else if (value_is_number(v))
-		write_text(sql, value_number_text(v, scratch));
+		write_string(sql, value_number_text(v, scratch));
 	else if (v.tag == VALUE_STRING)
-		write_text(sql, value_str(v));
+		write_string(sql, value_str(v));
 	else
 		return err_set(sql->diag, ERR_UNSUPPORTED,
-		    "SQL has no %s as a "
-		    "constant",
+		    "a value of type %s cannot be written as an SQL literal",
 		    value_type_name(v));
 	return OK;
 }
 
-/* "table.column", each part by itself. */
+/* Writes "table.column", quoting each part separately. */
 static void
-write_name(struct sql *sql, struct str name)
+write_identifier(struct sql *sql, struct str name)
 {
 	char quote = sql->target == FILTER_MYSQL ? '`' : '"';
 
@@ -101,7 +103,7 @@ write_name(struct sql *sql, struct str name)
 
 /* -- conditions ------------------------------------------------------------- */
 
-/* A pattern for LIKE: what stands for anything there stands for itself here. */
+/* Writes a LIKE condition, escaping the wildcard characters in the operand. */
 static MUST_CHECK enum err
 write_like(struct sql *sql, struct str operator, struct value v)
 {
@@ -121,7 +123,7 @@ write_like(struct sql *sql, struct str operator, struct value v)
 	if (!str_eq_c(operator, "endswith"))
 		buf_add_byte(&pattern, '%');
 	buf_add_c(sql->out, " LIKE ");
-	write_text(sql, buf_str(&pattern));
+	write_string(sql, buf_str(&pattern));
 	buf_fini(&pattern);
 	return OK;
 }
@@ -134,11 +136,11 @@ write_in(struct sql *sql, struct str field, struct value list)
 	if (list.tag != VALUE_ARRAY)
 		return err_set(sql->diag, ERR_UNSUPPORTED,
 		    "field operator 'in' requires collection argument");
-	if (list.len == 0) { /* which SQL cannot say */
+	if (list.len == 0) { /* SQL has no empty IN list. */
 		buf_add_c(sql->out, "0 = 1");
 		return OK;
 	}
-	write_name(sql, field);
+	write_identifier(sql, field);
 	buf_add_c(sql->out, " IN (");
 	for (size_t i = 0; i < list.len && e == OK; i++) {
 		buf_add_c(sql->out, i > 0 ? ", " : "");
@@ -158,7 +160,7 @@ write_field(struct sql *sql, struct str operator, struct str field,
 
 	if (str_eq_c(operator, "in"))
 		return write_in(sql, field, v);
-	write_name(sql, field);
+	write_identifier(sql, field);
 	for (size_t i = 0; i < ARRAY_LEN(signs); i++) {
 		if (!str_eq_c(operator, signs[i][0]))
 			continue;
@@ -174,13 +176,14 @@ write_field(struct sql *sql, struct str operator, struct str field,
 		buf_printf(sql->out, " %s ", signs[i][1]);
 		if (v.tag != VALUE_OBJECT)
 			return write_constant(sql, v);
-		write_name(sql, value_str(*value_object_get_c(v, "field")));
+		write_identifier(sql, value_str(*value_object_get_c(v, "field")));
 		return OK;
 	}
 	return write_like(sql, operator, v);
 }
 
-/* It is as deep as filter.c makes it: a few levels. */
+/* The recursion is bounded, because filter_write() builds trees of only a few
+ * levels. */
 enum err
 filter_sql(struct value node, enum filter_target target, struct buf *out,
     struct diag *diag)

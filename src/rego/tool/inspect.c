@@ -1,4 +1,4 @@
-/* Annotations of all modules as `opa inspect -a` lists them. */
+/* Formats the annotations of a set of modules like `opa inspect -a`. */
 #include "rego/tool/inspect.h"
 
 #include <stdlib.h>
@@ -10,13 +10,13 @@
 #include "rego/syntax/ast_dump.h"
 #include "rego/syntax/visit.h"
 
-enum { TEXT_LINE_MAX = 80 }; /* bytes of a line in a list */
+enum { TEXT_LINE_MAX = 80 }; /* bytes per line of a list */
 
 struct tool_modules {
 	struct ast_module **modules;
 	const char **packages;
 	size_t n;
-	struct ast_annotations annotations; /* of all, by path and place */
+	struct ast_annotations annotations; /* of all modules, sorted by path and location */
 };
 
 static int
@@ -34,7 +34,7 @@ annotation_cmp(const void *a, const void *b)
 }
 
 static void
-gather(struct arena *arena, struct tool_modules *m)
+collect_annotations(struct arena *arena, struct tool_modules *m)
 {
 	VEC(struct ast_annotation *) list = { 0 };
 
@@ -86,7 +86,7 @@ tool_modules_read(const struct rego_source *sources, size_t n,
 	annotation_set_build(arena, m->modules, n, &set, errors);
 	if (errors->list.n > before)
 		return ERR_SYNTAX;
-	gather(arena, m);
+	collect_annotations(arena, m);
 	*ret = m;
 	return OK;
 }
@@ -98,7 +98,7 @@ tool_modules_package(const struct tool_modules *modules, size_t i)
 }
 
 static struct ast_loc
-place_of(const struct ast_annotation *a)
+target_location(const struct ast_annotation *a)
 {
 	return a->rule != NULL ? a->rule->loc : a->module->package_loc;
 }
@@ -108,7 +108,7 @@ tool_annotations_json(const struct tool_modules *modules, struct buf *out)
 {
 	for (size_t i = 0; i < modules->annotations.n; i++) {
 		const struct ast_annotation *a = modules->annotations.items[i];
-		struct ast_loc loc = place_of(a);
+		struct ast_loc loc = target_location(a);
 
 		buf_add_c(out,
 		    i == 0 ? "[{\"annotations\":" : ",{\"annotations\":");
@@ -123,9 +123,9 @@ tool_annotations_json(const struct tool_modules *modules, struct buf *out)
 		buf_add_byte(out, ']');
 }
 
-/* -- for people ----------------------------------------------------------- */
+/* -- text output -- */
 
-/* A list: its keys stand below each other, and its values. */
+/* A list of keys and values that is printed in two aligned columns. */
 struct listing {
 	struct arena *arena;
 	VEC(struct str) keys;
@@ -161,7 +161,7 @@ list_json(struct listing *l, struct str key, struct value v)
 	buf_fini(&json);
 }
 
-/* Writes it below its title, and begins anew. */
+/* Prints the list below its title and then empties it. */
 static void
 list_print(struct listing *l, const char *title, const char *separator,
     struct buf *out)
@@ -242,7 +242,7 @@ print_lists(struct listing *l, const struct ast_annotation *a, struct buf *out)
 	list_print(l, "Custom", ": ", out);
 }
 
-/* A path without `data`. */
+/* Formats a path without its `data` prefix. */
 static const char *
 short_path(struct arena *arena, const struct ast_list *path)
 {
@@ -292,7 +292,7 @@ tool_annotations_text(const struct tool_modules *modules, struct buf *out)
 		buf_add_c(out, "ANNOTATIONS:\n");
 	for (size_t i = 0; i < modules->annotations.n; i++) {
 		const struct ast_annotation *a = modules->annotations.items[i];
-		struct ast_loc loc = place_of(a);
+		struct ast_loc loc = target_location(a);
 
 		print_title(arena, a, out);
 		if (a->description.len > 0)

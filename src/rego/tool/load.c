@@ -1,7 +1,7 @@
-/* Reading policy and data files.
+/* Recursive loader for policy and data files.
  *
- * A folder's entries are read in bytewise order of their names, so that
- * errors and rules come in the same order everywhere. */
+ * Directory entries are read in bytewise order, so that errors and rules have
+ * the same order on every system. */
 #include "rego/tool/load.h"
 
 #include <dirent.h>
@@ -14,21 +14,21 @@
 #include "rego/compile/var_set.h"
 #include "value/yaml/yaml.h"
 
-/* What all files of one path share. */
+/* The state for loading one command-line path. */
 struct loader {
 	struct arena *arena;
 	enum rego_version version;
 	struct load *load;
 	struct rego_errors *errors;
-	const char *place[LOAD_DEPTH_MAX + 1]; /* folders, the outermost first */
-	size_t n_place;
+	const char *dirs[LOAD_DEPTH_MAX + 1]; /* directory names, outermost first */
+	size_t n_dirs;
 	struct str prefix; /* "a.b" of "a.b:path" */
 };
 
 static bool
-has_ending(const char *path, const char *ending)
+has_suffix(const char *path, const char *suffix)
 {
-	return str_ends_with(str_from_c(path), str_from_c(ending));
+	return str_ends_with(str_from_c(path), str_from_c(suffix));
 }
 
 static void
@@ -44,10 +44,11 @@ add_diag(struct rego_errors *errors, const char *file, const struct diag *diag)
 
 /* -- data ----------------------------------------------------------------- */
 
-/* The path of the first key that both objects have, unless it is an object in
- * both. Recursion ends where values do: at JSON_DEPTH_MAX. */
+/* Returns true if the objects conflict: both have a key whose values are not
+ * both objects. Appends the first such key to `path`. JSON_DEPTH_MAX bounds the
+ * recursion. */
 static bool
-clash(struct value a, struct value b, struct buf *path)
+find_conflict(struct value a, struct value b, struct buf *path)
 {
 	size_t len = path->len;
 
@@ -59,7 +60,7 @@ clash(struct value a, struct value b, struct buf *path)
 			continue;
 		buf_printf(path, "." STR_FMT, STR_ARG(value_str(key)));
 		if (other->tag != VALUE_OBJECT || val.tag != VALUE_OBJECT ||
-		    clash(*other, val, path))
+		    find_conflict(*other, val, path))
 			return true;
 		path->len = len;
 	}
@@ -82,7 +83,7 @@ load_add_data(struct arena *arena, const char *file, struct value doc,
 	for (size_t i = 0; i < load->docs.n && e == OK; i++) {
 		buf_clear(&path);
 		buf_add_c(&path, "data");
-		if (!clash(load->docs.items[i].doc, doc, &path))
+		if (!find_conflict(load->docs.items[i].doc, doc, &path))
 			continue;
 		rego_error_add(errors, REGO_OK, NULL, "%s: merge error: "
 		    "conflicting values at %s, also defined in %s", file,
@@ -106,7 +107,7 @@ load_value(struct arena *arena, const char *file, struct str text,
 	struct diag inner = { 0 };
 	enum err e;
 
-	if (has_ending(file, ".yaml") || has_ending(file, ".yml")) {
+	if (has_suffix(file, ".yaml") || has_suffix(file, ".yml")) {
 		e = yaml_to_data(arena, text, ret, &inner);
 		return e == OK ? OK : err_set(diag, e, "error converting YAML "
 		    "to JSON: %s", inner.text);
@@ -124,7 +125,7 @@ load_input(struct arena *arena, struct str text, struct value *ret,
 
 	if (e == OK)
 		return OK;
-	/* What is JSON but too large would not do as YAML either. */
+	/* JSON that exceeds a limit would exceed it as YAML too. */
 	if (e == ERR_LIMIT)
 		return err_set(diag, e, "%s", json.text);
 	return yaml_to_data(arena, text, ret, diag);
@@ -149,14 +150,14 @@ wrap(struct arena *arena, struct str key, struct value doc)
 	return value_object_from(pair, 1);
 }
 
-/* The document at its place: below its folders, below the prefix. */
+/* Nests the document under the current directories and the prefix. */
 static struct value
-put_in_place(const struct loader *l, struct value doc)
+nest_document(const struct loader *l, struct value doc)
 {
 	struct str prefix = l->prefix;
 
-	for (size_t i = l->n_place; i > 0; i--)
-		doc = wrap(l->arena, str_from_c(l->place[i - 1]), doc);
+	for (size_t i = l->n_dirs; i > 0; i--)
+		doc = wrap(l->arena, str_from_c(l->dirs[i - 1]), doc);
 	while (prefix.len > 0) {
 		size_t from = prefix.len;
 
@@ -183,7 +184,7 @@ read_data(struct loader *l, const char *path, struct str text)
 	if (e != OK)
 		add_diag(l->errors, path, &diag);
 	else
-		IGNORE_RESULT(load_add_data(l->arena, path, put_in_place(l, doc),
+		IGNORE_RESULT(load_add_data(l->arena, path, nest_document(l, doc),
 		    l->load, l->errors));
 }
 
@@ -195,7 +196,7 @@ read_text(struct loader *l, const char *path)
 
 	if (file_read(path, LOAD_BYTES_MAX, &text, &diag) != OK) {
 		add_diag(l->errors, path, &diag);
-	} else if (has_ending(path, ".rego")) {
+	} else if (has_suffix(path, ".rego")) {
 		struct rego_source source = { path,
 			str_from(arena_strndup(l->arena, text.data, text.len),
 			    text.len), l->version };
@@ -208,10 +209,10 @@ read_text(struct loader *l, const char *path)
 }
 
 static bool
-is_known(const char *path)
+has_known_extension(const char *path)
 {
-	return has_ending(path, ".rego") || has_ending(path, ".json") ||
-	    has_ending(path, ".yaml") || has_ending(path, ".yml");
+	return has_suffix(path, ".rego") || has_suffix(path, ".json") ||
+	    has_suffix(path, ".yaml") || has_suffix(path, ".yml");
 }
 
 const char *
@@ -248,7 +249,8 @@ load_clean_path(struct arena *arena, const char *path)
 	return out;
 }
 
-/* The file, and for data where it is put: the same at two places is two. */
+/* Returns the deduplication key: the file name and, for a data file, its data
+ * path. One file can thus be loaded at two data paths. */
 static const char *
 file_key(const struct loader *l, const char *path)
 {
@@ -256,10 +258,10 @@ file_key(const struct loader *l, const char *path)
 	const char *copy;
 
 	buf_add_c(&key, load_clean_path(l->arena, path));
-	if (!has_ending(path, ".rego")) {
+	if (!has_suffix(path, ".rego")) {
 		buf_printf(&key, ":" STR_FMT, STR_ARG(l->prefix));
-		for (size_t i = 0; i < l->n_place; i++)
-			buf_printf(&key, "/%s", l->place[i]);
+		for (size_t i = 0; i < l->n_dirs; i++)
+			buf_printf(&key, "/%s", l->dirs[i]);
 	}
 	copy = arena_strdup(l->arena, buf_cstr(&key));
 	buf_fini(&key);
@@ -272,11 +274,11 @@ read_file(struct loader *l, const char *path, size_t depth)
 	struct load *load = l->load;
 	struct str key;
 
-	if (!is_known(path)) {
+	if (!has_known_extension(path)) {
 		if (depth == 0)
 			rego_error_add(l->errors, REGO_OK, NULL,
-			    "%s: unrecognized file: a policy ends in .rego, "
-			    "data in .json, .yaml or .yml", path);
+			    "%s: unrecognized file: expected a policy (.rego) "
+			    "or data (.json, .yaml or .yml)", path);
 		return;
 	}
 	key = str_from_c(file_key(l, path));
@@ -293,7 +295,7 @@ read_file(struct loader *l, const char *path, size_t depth)
 }
 
 static bool
-is_ignored(const struct loader *l, const char *path, bool folder, size_t depth)
+is_ignored(const struct loader *l, const char *path, bool is_dir, size_t depth)
 {
 	const char *slash = strrchr(path, '/');
 	const char *name = slash != NULL ? slash + 1 : path;
@@ -301,7 +303,7 @@ is_ignored(const struct loader *l, const char *path, bool folder, size_t depth)
 	for (size_t i = 0; i < l->load->n_ignore && depth > 0; i++)
 		if (fnmatch(l->load->ignore[i], name, FNM_PATHNAME) == 0)
 			return true;
-	return l->load->only_rego && !folder && !has_ending(name, ".rego");
+	return l->load->only_rego && !is_dir && !has_suffix(name, ".rego");
 }
 
 struct entry {
@@ -316,9 +318,10 @@ entry_cmp(const void *a, const void *b)
 	    ((const struct entry *)b)->name);
 }
 
-/* A folder's entries, sorted; NULL if it cannot be read. */
+/* Returns a directory's entries in sorted order. Adds an error and returns NULL
+ * if it cannot be read. */
 static const struct entry *
-entries(struct loader *l, const char *path, size_t *ret_n)
+list_directory(struct loader *l, const char *path, size_t *ret_n)
 {
 	VEC(struct entry) names = { 0 };
 	DIR *dir = opendir(path);
@@ -341,19 +344,20 @@ entries(struct loader *l, const char *path, size_t *ret_n)
 	return names.items;
 }
 
-/* Notes where the errors stand that were added last. */
+/* Records the position, among the sources, of the errors added since the last call. */
 static void
-place_errors(struct loader *l)
+record_error_positions(struct loader *l)
 {
 	while (l->load->faults.n < l->errors->list.n)
 		avec_push(l->arena, &l->load->faults, l->load->sources.n);
 }
 
-/* `type` is what its folder says it is, which mostly spares a question. */
+/* Loads a file or directory. `type` is the entry's d_type, which usually saves
+ * a stat() call. */
 static void
 read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 {
-	bool folder = type == DT_DIR;
+	bool is_dir = type == DT_DIR;
 	const struct entry *names;
 	struct stat info;
 	size_t n;
@@ -364,36 +368,37 @@ read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 			    path, load_errno_text(l->arena, errno));
 			return;
 		}
-		folder = S_ISDIR(info.st_mode);
+		is_dir = S_ISDIR(info.st_mode);
 	}
-	if (is_ignored(l, path, folder, depth))
+	if (is_ignored(l, path, is_dir, depth))
 		return;
-	if (!folder) {
+	if (!is_dir) {
 		read_file(l, path, depth);
-		place_errors(l);
+		record_error_positions(l);
 		return;
 	}
 	if (depth > LOAD_DEPTH_MAX) {
 		rego_error_add(l->errors, REGO_OK, NULL,
-		    "%s: more than %d folders deep", path, LOAD_DEPTH_MAX);
+		    "%s: directories are nested more than %d levels deep", path,
+		    LOAD_DEPTH_MAX);
 		return;
 	}
 	if (depth > 0)
-		l->place[l->n_place++] = strrchr(path, '/') != NULL ?
+		l->dirs[l->n_dirs++] = strrchr(path, '/') != NULL ?
 		    strrchr(path, '/') + 1 : path;
-	names = entries(l, path, &n);
+	names = list_directory(l, path, &n);
 	for (size_t i = 0; names != NULL && i < n; i++)
 		read_path(l, load_clean_path(l->arena, arena_printf(l->arena,
 		    "%s/%s", path, names[i].name)), names[i].type, depth + 1);
 	if (depth > 0)
-		l->n_place--;
+		l->n_dirs--;
 }
 
 void
-load_guard(const struct load *load, struct rego_options *how)
+load_guard(const struct load *load, struct rego_options *options)
 {
-	how->data = load->data;
-	how->data_last = load->bundles;
+	options->data = load->data;
+	options->data_last = load->bundles;
 }
 
 const char *
@@ -451,6 +456,6 @@ load_path(struct arena *arena, const char *path, enum rego_version version,
 	path = load_split(path, &l.prefix);
 	l.prefix.p = arena_strndup(arena, l.prefix.p, l.prefix.len);
 	read_path(&l, path, DT_UNKNOWN, 0);
-	place_errors(&l);
+	record_error_positions(&l);
 	return errors->list.n == n_errors ? OK : ERR_SYNTAX;
 }

@@ -1,71 +1,79 @@
-/* Policy and data files, as the command line names them. */
+/* Loads policy and data files from the paths given on the command line, like
+ * OPA's loader. */
 #pragma once
 
 #include "rego/rego.h"
 
 enum {
 	LOAD_FILES_MAX = 10000,
-	LOAD_DEPTH_MAX = 64, /* folders in folders */
-	LOAD_BYTES_MAX = 256 << 20, /* of a file */
+	LOAD_DEPTH_MAX = 64, /* directory nesting */
+	LOAD_BYTES_MAX = 256 << 20, /* per file */
 };
 
-/* One file that brought data, and where to. */
+/* The data that one file contributed. */
 struct load_data {
 	const char *file;
-	struct value doc; /* an object, its place in data around it */
+	struct value doc; /* an object, nested at the file's path in data */
 };
 
 struct var_set;
 
-/* What was read, in the order found. Starts zeroed but for what says how. */
+/* The files loaded so far, in load order. Zero-initialize it, and optionally
+ * set `ignore` and `only_rego`. */
 struct load {
-	/* Names of files and folders, below the paths given, that are left
-	 * out: patterns as of the shell, without folders. */
+	/* Shell patterns for the base names of files and directories to skip.
+	 * They apply only below the given paths. */
 	const char *const *ignore;
 	size_t n_ignore;
-	bool only_rego; /* leave data out */
+	bool only_rego; /* skip data files */
 
 	VEC(struct rego_source) sources;
 	VEC(struct load_data) docs;
-	struct var_set *files; /* their names, each with its place; NULL = none */
-	/* For each error: how many sources had been read before it. */
+	struct var_set *files; /* deduplicates by file name and data path; NULL if empty */
+	/* For each error, the number of sources loaded before it. */
 	VEC(size_t) faults;
-	struct value data; /* all docs merged, an object; UNDEF without any */
-	bool bundles; /* some of it came from such */
-	int64_t data_ns; /* what parsing the docs took; 0 = there are none */
+	struct value data; /* all docs merged into one object; UNDEF if there are none */
+	bool bundles; /* some data came from bundles */
+	int64_t data_ns; /* time spent parsing docs; 0 if there are none */
 };
 
-/* Reads a file, or the *.rego, *.json, *.yaml and *.yml files below a folder,
- * where a data file's place in data is its folder below `path`. "a.b:path"
- * puts data below data.a.b. A file is read once for each place in data.
- * All goes into `arena`; what cannot be read becomes an error without a code,
- * and the rest is read nevertheless. ERR_SYNTAX if there were errors. */
+/* Loads a file, or the *.rego, *.json, *.yaml and *.yml files below a
+ * directory, into `arena`. A data file is placed in data at its directory
+ * relative to `path`; "a.b:path" adds the prefix data.a.b. A file is loaded
+ * only once per data path.
+ *
+ * A file that cannot be loaded adds an error without a code, and loading
+ * continues. Returns ERR_SYNTAX if any error was added. */
 MUST_CHECK enum err load_path(struct arena *arena, const char *path,
     enum rego_version version, struct load *load, struct rego_errors *errors);
 
-/* Lets the compiler refuse rules that clash with what was loaded. */
-void load_guard(const struct load *load, struct rego_options *how);
+/* Sets the compiler options that reject rules whose paths conflict with the
+ * loaded data. */
+void load_guard(const struct load *load, struct rego_options *options);
 
-/* The path in "a.b:path" or "file://path"; `*ret_prefix` is "a.b", or nothing. */
+/* Returns the path part of "a.b:path" or "file://path". Sets `*ret_prefix` to
+ * "a.b" or to an empty string. */
 const char *load_split(const char *path, struct str *ret_prefix);
 
-/* Adds data from `file`; clashes are errors. */
+/* Merges `doc`, which came from `file`, into the loaded data. Returns
+ * ERR_SYNTAX if it is not an object or conflicts with earlier data. */
 MUST_CHECK enum err load_add_data(struct arena *arena, const char *file,
     struct value doc, struct load *load, struct rego_errors *errors);
 
-/* The shortest path that says the same: without ".", "a/.." and double
- * slashes. */
+/* Normalizes a path lexically, like Go's path.Clean: removes ".", "a/.." and
+ * repeated slashes. */
 const char *load_clean_path(struct arena *arena, const char *path);
 
-/* What the system said, as OPA has it: "no such file or directory". */
+/* Returns the errno message in Go's lowercase form, such as "no such file or
+ * directory". */
 const char *load_errno_text(struct arena *arena, int number);
 
-/* The path of a file: URL of this machine, without its escapes; else NULL. */
+/* Returns the percent-decoded path of a local file: URL, or NULL for any other URL. */
 const char *load_url_path(struct arena *arena, struct str uri);
 
-/* JSON, or else YAML. */
+/* Parses an input document as JSON, falling back to YAML. */
 MUST_CHECK enum err load_input(struct arena *arena, struct str text,
     struct value *ret, struct diag *diag);
-/* JSON or YAML text, by the name of its file. */
+/* Parses the text as YAML or JSON, depending on the extension of `file`. */
 MUST_CHECK enum err load_value(struct arena *arena, const char *file,
     struct str text, struct value *ret, struct diag *diag);

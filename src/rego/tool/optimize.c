@@ -1,13 +1,14 @@
-/* Edits are put into the sources, and these compiled once more. The type checker
- * sees constants where it saw documents of any type, and may refuse what could
- * never hold: such an edit is left out, and the rule stays as it is. */
+/* Applies the source edits from constant folding and compiles the result again.
+ * The type checker now sees constants where it saw documents of any type, so it
+ * may reject an expression that can never be true. Such an edit is dropped and
+ * its rule stays unchanged. */
 #include "rego/tool/optimize.h"
 
-/* An edit, and where its text is in the new source. */
-struct placed {
+/* An edit and the byte range of its text in the new source. */
+struct applied_edit {
 	const struct partial_edit *edit;
 	size_t start, end;
-	bool refused;
+	bool dropped;
 };
 
 struct optimizer {
@@ -15,27 +16,27 @@ struct optimizer {
 	const struct rego_source *before;
 	struct rego_source *after;
 	size_t n;
-	struct placed *placed;
-	size_t n_placed;
+	struct applied_edit *edits;
+	size_t n_edits;
 };
 
 static struct str
-apply(struct optimizer *o, const struct rego_source *source)
+apply_edits(struct optimizer *o, const struct rego_source *source)
 {
 	struct buf text = { 0 };
 	struct str ret;
 	size_t at = 0;
 
-	for (size_t i = 0; i < o->n_placed; i++) {
-		struct placed *placed = &o->placed[i];
-		const struct partial_edit *edit = placed->edit;
+	for (size_t i = 0; i < o->n_edits; i++) {
+		struct applied_edit *applied = &o->edits[i];
+		const struct partial_edit *edit = applied->edit;
 
-		if (placed->refused || strcmp(edit->file, source->file) != 0)
+		if (applied->dropped || strcmp(edit->file, source->file) != 0)
 			continue;
 		buf_add(&text, source->text.p + at, edit->start - at);
-		placed->start = text.len;
+		applied->start = text.len;
 		buf_add_str(&text, edit->text);
-		placed->end = text.len;
+		applied->end = text.len;
 		at = edit->end;
 	}
 	buf_add(&text, source->text.p + at, source->text.len - at);
@@ -44,59 +45,60 @@ apply(struct optimizer *o, const struct rego_source *source)
 	return ret;
 }
 
-/* Refuses the edit in which the error is; all of them where it is in none. */
+/* Drops the edit that contains the error, or all edits if none contains it. */
 static void
-refuse(struct optimizer *o, const struct ast_loc *loc)
+drop_edit_at(struct optimizer *o, const struct ast_loc *loc)
 {
 	bool found = false;
 
-	for (size_t i = 0; i < o->n_placed && loc->file != NULL; i++) {
-		struct placed *placed = &o->placed[i];
+	for (size_t i = 0; i < o->n_edits && loc->file != NULL; i++) {
+		struct applied_edit *applied = &o->edits[i];
 
-		if (placed->refused ||
-		    strcmp(placed->edit->file, loc->file) != 0 ||
-		    loc->offset < placed->start || loc->offset >= placed->end)
+		if (applied->dropped ||
+		    strcmp(applied->edit->file, loc->file) != 0 ||
+		    loc->offset < applied->start || loc->offset >= applied->end)
 			continue;
-		placed->refused = found = true;
+		applied->dropped = found = true;
 	}
-	for (size_t i = 0; i < o->n_placed && !found; i++)
-		o->placed[i].refused = true;
+	for (size_t i = 0; i < o->n_edits && !found; i++)
+		o->edits[i].dropped = true;
 }
 
-/* Puts the edits in. False where some were refused, and it has to be tried again. */
+/* Applies the edits and compiles. Returns false if edits were dropped and
+ * another attempt is needed. */
 static bool
-try(struct optimizer *o, const struct rego_options *options)
+try_compile(struct optimizer *o, const struct rego_options *options)
 {
 	struct rego_errors errors = { .arena = o->arena };
 	struct rego_policy *policy = NULL;
 	enum err e;
 
 	for (size_t i = 0; i < o->n; i++)
-		o->after[i].text = apply(o, &o->before[i]);
+		o->after[i].text = apply_edits(o, &o->before[i]);
 	e = rego_compile(o->after, o->n, options, &policy, &errors);
 	rego_policy_unref(policy);
 	for (size_t i = 0; e != OK && i < errors.list.n; i++)
-		refuse(o, &errors.list.items[i].loc);
+		drop_edit_at(o, &errors.list.items[i].loc);
 	return e == OK;
 }
 
 static MUST_CHECK enum err
 find_edits(struct optimizer *o, const struct rego_policy *policy,
-    const struct tool_optimize *how, struct partial_edits *ret,
+    const struct tool_optimize *options, struct partial_edits *ret,
     struct diag *diag)
 {
 	struct ast_term input = { .kind = TERM_VAR, .var = STR("input") };
 	struct ast_term *head = &input;
 	const struct ast_list unknown = { &head, 1 };
-	const struct partial_how known = { .unknowns = &unknown,
+	const struct partial_how partial = { .unknowns = &unknown,
 		.n_unknowns = 1,
-		.eval.data = how->data,
-		.inlines = how->level > 1,
-		.enumerates = how->level > 1,
-		.roots = how->roots };
+		.eval.data = options->data,
+		.inlines = options->level > 1,
+		.enumerates = options->level > 1,
+		.roots = options->roots };
 	const char *missing;
-	enum err e = rego_policy_fold(policy, &known, how->entries,
-	    how->n_entries, o->arena, ret, &missing);
+	enum err e = rego_policy_fold(policy, &partial, options->entries,
+	    options->n_entries, o->arena, ret, &missing);
 
 	if (e == ERR_NOTFOUND)
 		return err_set(diag, ERR_REFUSED, "undefined entrypoint %s",
@@ -109,26 +111,26 @@ find_edits(struct optimizer *o, const struct rego_policy *policy,
 
 enum err
 tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
-    const struct tool_optimize *how, struct rego_errors *errors,
+    const struct tool_optimize *options, struct rego_errors *errors,
     struct diag *diag)
 {
 	struct optimizer o = { .arena = arena, .before = sources, .n = n };
 	struct partial_edits edits;
 	struct rego_policy *policy;
 	bool done = false;
-	enum err e = rego_compile(sources, n, how->options, &policy, errors);
+	enum err e = rego_compile(sources, n, options->options, &policy, errors);
 
 	if (e != OK)
 		return e;
-	e = find_edits(&o, policy, how, &edits, diag);
+	e = find_edits(&o, policy, options, &edits, diag);
 	if (e == OK) {
 		o.after = arena_memdup(arena, sources, n * sizeof(*sources));
-		o.n_placed = edits.list.n;
-		o.placed = arena_zalloc(arena, o.n_placed * sizeof(*o.placed));
-		for (size_t i = 0; i < o.n_placed; i++)
-			o.placed[i].edit = &edits.list.items[i];
+		o.n_edits = edits.list.n;
+		o.edits = arena_zalloc(arena, o.n_edits * sizeof(*o.edits));
+		for (size_t i = 0; i < o.n_edits; i++)
+			o.edits[i].edit = &edits.list.items[i];
 		for (int i = 0; i < OPTIMIZE_TRIES_MAX && !done; i++)
-			done = try(&o, how->options);
+			done = try_compile(&o, options->options);
 	}
 	for (size_t i = 0; i < n && done; i++)
 		sources[i].text = o.after[i].text;

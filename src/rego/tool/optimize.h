@@ -1,24 +1,26 @@
-/* Policies that say the same in less: what depends on a bundle's data only stands
- * in them as values. See rego/partial/partial.h. */
+/* Bundle optimization (`build -O`): partial evaluation replaces the parts of a
+ * policy that depend only on the bundle's data with constants. See
+ * rego/partial/partial.h. */
 #pragma once
 
 #include "rego/rego.h"
 
-enum { OPTIMIZE_TRIES_MAX = 8 }; /* each leaves out what does not compile */
+enum { OPTIMIZE_TRIES_MAX = 8 }; /* each attempt drops the edits that do not compile */
 
 struct tool_optimize {
 	const struct rego_options *options;
-	/* From 2 on rules take in those that they name, and have a body for each member
-	 * of the data that something unknown may choose. */
+	/* Level 2 and above also inlines referenced rules, and generates one
+	 * body for each data element that an unknown key may select. */
 	unsigned level;
-	struct value data, roots; /* of the bundle, and its manifest */
-	const char *const *entries; /* "a/b"; annotations name others */
+	struct value data, roots; /* the bundle's data and the roots from its manifest */
+	/* entrypoints such as "a/b", in addition to annotated ones */
+	const char *const *entries;
 	size_t n_entries;
 };
 
-/* Gives sources new texts, which live in `arena`. ERR_SYNTAX where they do not
- * compile; ERR_REFUSED, with `diag`, without an entry point, or where one is not
- * there. */
+/* Replaces the texts of the sources with optimized ones, allocated in `arena`.
+ * Returns ERR_SYNTAX if the sources do not compile. Returns ERR_REFUSED and
+ * sets `diag` if there is no entrypoint or one is undefined. */
 MUST_CHECK enum err tool_optimize(struct arena *arena,
-    struct rego_source *sources, size_t n, const struct tool_optimize *how,
+    struct rego_source *sources, size_t n, const struct tool_optimize *options,
     struct rego_errors *errors, struct diag *diag);

@@ -1,51 +1,52 @@
-/* Shortening paths as OPA does. */
+/* Abbreviates file paths with OPA's longest common substring algorithm. */
 #include "rego/tool/path.h"
 
-enum { DOTS = 3 }; /* bytes of "..."; what is no longer stays */
+enum { DOTS = 3 }; /* length of "..."; a substring must be longer to be replaced */
 
-/* The folders behind the first, or the only one. */
+/* Returns the directory part of the path without its first directory, unless
+ * that is the only one. */
 static struct str
-inner_folders(const char *path)
+inner_dirs(const char *path)
 {
-	struct str folders = str_from_c(path);
+	struct str dirs = str_from_c(path);
 	ptrdiff_t slash;
 
-	while (folders.len > 0 && folders.p[folders.len - 1] != '/')
-		folders.len--;
-	while (folders.len > 0 && folders.p[folders.len - 1] == '/')
-		folders.len--;
-	if (folders.len > 0 && folders.p[0] == '/')
-		folders.p++, folders.len--;
-	slash = str_find(folders, STR("/"), 0);
+	while (dirs.len > 0 && dirs.p[dirs.len - 1] != '/')
+		dirs.len--;
+	while (dirs.len > 0 && dirs.p[dirs.len - 1] == '/')
+		dirs.len--;
+	if (dirs.len > 0 && dirs.p[0] == '/')
+		dirs.p++, dirs.len--;
+	slash = str_find(dirs, STR("/"), 0);
 	return slash <= 0 ?
-	    folders :
-	    str_from(folders.p + slash + 1, folders.len - (size_t)slash - 1);
+	    dirs :
+	    str_from(dirs.p + slash + 1, dirs.len - (size_t)slash - 1);
 }
 
 static bool
-all_have(const struct str *folders, size_t n, struct str part)
+all_contain(const struct str *dirs, size_t n, struct str part)
 {
 	for (size_t i = 0; i < n; i++)
-		if (str_find(folders[i], part, 0) < 0)
+		if (str_find(dirs[i], part, 0) < 0)
 			return false;
 	return true;
 }
 
-/* The longest text in all of them, the first of several by its bytes; empty
- * where it would be no longer than the dots. */
+/* Returns the longest common substring, choosing the bytewise smallest in a
+ * tie. Returns an empty string if it is not longer than "...". */
 static struct str
-longest_common(const struct str *folders, size_t n)
+longest_common(const struct str *dirs, size_t n)
 {
-	struct str shortest = folders[0], best = { "", 0 };
+	struct str shortest = dirs[0], best = { "", 0 };
 
 	for (size_t i = 1; i < n; i++)
-		if (folders[i].len < shortest.len)
-			shortest = folders[i];
+		if (dirs[i].len < shortest.len)
+			shortest = dirs[i];
 	for (size_t len = shortest.len; len > DOTS && best.len == 0; len--) {
 		for (size_t at = 0; at + len <= shortest.len; at++) {
 			struct str part = str_from(shortest.p + at, len);
 
-			if (all_have(folders, n, part) &&
+			if (all_contain(dirs, n, part) &&
 			    (best.len == 0 || str_cmp(part, best) < 0))
 				best = part;
 		}
@@ -57,14 +58,15 @@ void
 path_shorten(struct arena *arena, const char **paths, size_t n, size_t ideal,
     size_t widest)
 {
-	struct str *folders = arena_array(arena, n, sizeof(*folders)), common;
+	struct str *dirs = arena_array(arena, n, sizeof(*dirs)), common;
 
 	if (n == 0)
 		return;
 	for (size_t i = 0; i < n; i++)
-		folders[i] = inner_folders(paths[i]);
-	common = longest_common(folders, n);
-	/* What need not go stays: its end tells more than its begin. */
+		dirs[i] = inner_dirs(paths[i]);
+	common = longest_common(dirs, n);
+	/* Remove no more than necessary, and keep the end, which is more
+	 * informative. */
 	if (ideal + common.len > widest + DOTS) {
 		size_t spare = ideal + common.len - widest - DOTS;
 

@@ -1,4 +1,5 @@
-/* Profiles. Time is counted for an expression until the next event. */
+/* Expression profiler. The time from one Eval or Redo trace event to the next
+ * is charged to the line of the first. */
 #include "rego/tool/profile.h"
 
 #include <stdio.h>
@@ -7,11 +8,11 @@
 #include "rego/tool/timing_stats.h"
 
 struct profile_line {
-	const struct ast_loc *loc; /* of the expression seen first */
+	const struct ast_loc *loc; /* of the first expression evaluated on the line */
 	int64_t ns;
 	uint64_t n_eval, n_redo;
-	VEC(unsigned) indices; /* of its expressions */
-	VEC(int64_t) runs; /* what it took in the other runs */
+	VEC(unsigned) indices; /* distinct expression indexes on the line */
+	VEC(int64_t) runs; /* nanoseconds in each of the other runs */
 };
 
 static struct profile_line *
@@ -42,7 +43,7 @@ add_index(struct profile *profile, struct profile_line *line, unsigned index)
 }
 
 static void
-stop(struct profile *profile)
+charge_elapsed(struct profile *profile)
 {
 	int64_t now = clock_mono_ns();
 
@@ -60,7 +61,7 @@ on_event(void *ctx, const struct trace_event *event)
 	if ((event->op != TRACE_EVAL && event->op != TRACE_REDO) ||
 	    event->node != TRACE_NODE_EXPR || event->loc == NULL)
 		return;
-	stop(profile);
+	charge_elapsed(profile);
 	line = find_line(profile, event->loc);
 	line->n_eval += event->op == TRACE_EVAL;
 	line->n_redo += event->op == TRACE_REDO;
@@ -84,7 +85,7 @@ profile_fini(struct profile *profile)
 void
 profile_end(struct profile *profile)
 {
-	stop(profile);
+	charge_elapsed(profile);
 	profile->last = NULL;
 }
 
@@ -95,15 +96,15 @@ profile_add_run(struct profile *profile, const struct profile *run)
 
 	for (size_t i = 0; (e = map_next(&run->lines, &i)) != NULL;) {
 		struct profile_line *line = map_get(&profile->lines, e->key);
-		const struct profile_line *again = e->data;
+		const struct profile_line *other = e->data;
 
 		if (line != NULL)
-			avec_push(profile->arena, &line->runs, again->ns);
+			avec_push(profile->arena, &line->runs, other->ns);
 	}
 	profile->many = true;
 }
 
-/* -- order ---------------------------------------------------------------- */
+/* -- sorting -- */
 
 typedef const struct profile_line line_arg;
 
@@ -153,7 +154,7 @@ by_line(line_arg *a, line_arg *b)
 static const struct {
 	const char *name;
 	int (*compare)(line_arg *a, line_arg *b);
-	bool usual; /* sorts where nothing else is said */
+	bool is_default; /* part of the default sort order */
 } sort_keys[PROFILE_KEYS_MAX] = {
 	{ "total_time_ns", by_time, true },
 	{ "num_eval", by_eval, true },
@@ -164,29 +165,29 @@ static const struct {
 };
 
 static size_t
-find_key(const char *word)
+find_key(const char *name)
 {
 	size_t i = 0;
 
-	while (i < PROFILE_KEYS_MAX && strcmp(sort_keys[i].name, word) != 0)
+	while (i < PROFILE_KEYS_MAX && strcmp(sort_keys[i].name, name) != 0)
 		i++;
 	return i;
 }
 
 bool
-profile_is_key(const char *word)
+profile_is_key(const char *name)
 {
-	return find_key(word) < PROFILE_KEYS_MAX;
+	return find_key(name) < PROFILE_KEYS_MAX;
 }
 
-/* Which comparisons decide, in order. */
+/* The sort keys, most significant first. */
 struct order {
 	size_t keys[2 * PROFILE_KEYS_MAX];
 	size_t n;
 };
 
 static struct order
-order_of(const char *const *keys, size_t n)
+build_order(const char *const *keys, size_t n)
 {
 	struct order order = { 0 };
 
@@ -194,7 +195,7 @@ order_of(const char *const *keys, size_t n)
 		if (profile_is_key(keys[i]))
 			order.keys[order.n++] = find_key(keys[i]);
 	for (size_t i = 0; i < PROFILE_KEYS_MAX; i++)
-		if (sort_keys[i].usual)
+		if (sort_keys[i].is_default)
 			order.keys[order.n++] = i;
 	return order;
 }
@@ -213,9 +214,9 @@ compare(const void *a, const void *b, void *arg)
 
 /* -- report --------------------------------------------------------------- */
 
-/* How its times in all runs are distributed. */
+/* Computes the distribution of a line's times over all runs. */
 static struct times_figures
-figures_of(const struct profile_line *line)
+line_stats(const struct profile_line *line)
 {
 	struct times times = { 0 };
 
@@ -225,14 +226,14 @@ figures_of(const struct profile_line *line)
 	return times_figures(&times);
 }
 
-/* `figures` is NULL if there was one run. */
+/* Appends one line as JSON. `stats` is NULL after a single run. */
 static void
-add_json(const struct profile_line *line, const struct times_figures *figures,
+add_json(const struct profile_line *line, const struct times_figures *stats,
     struct arena *arena, struct buf *out)
 {
-	if (figures != NULL) {
+	if (stats != NULL) {
 		buf_add_c(out, "{\"total_time_ns_stats\":");
-		times_json(figures, arena, out);
+		times_json(stats, arena, out);
 	} else {
 		buf_printf(out, "{\"total_time_ns\":%lld", (long long)line->ns);
 	}
@@ -274,15 +275,15 @@ add_cell(const struct profile_line *line, size_t column, struct buf *out)
 
 static void
 add_table(struct arena *arena, struct profile_line *const *lines,
-    const struct times_figures *figures, size_t n, struct buf *out)
+    const struct times_figures *stats, size_t n, struct buf *out)
 {
 	static const char *const heads[] = { "Time", "Num Eval", "Num Redo",
 		"Num Gen Expr", "Location" };
 	struct table table = { .arena = arena };
 
-	if (figures != NULL)
-		times_columns(figures, n, true, &table);
-	for (size_t column = figures != NULL; column < ARRAY_LEN(heads);
+	if (stats != NULL)
+		times_columns(stats, n, true, &table);
+	for (size_t column = stats != NULL; column < ARRAY_LEN(heads);
 	    column++) {
 		table_column(&table, str_from_c(heads[column]));
 		for (size_t i = 0; i < n; i++) {
@@ -301,15 +302,15 @@ struct report_part
 profile_report(struct profile *profile, const char *const *keys, size_t n,
     size_t limit)
 {
-	struct order order = order_of(keys, n);
+	struct order order = build_order(keys, n);
 	struct profile_line **lines = arena_array(profile->arena,
 	    profile->lines.n, sizeof(struct profile_line *));
-	struct times_figures *figures = NULL;
+	struct times_figures *stats = NULL;
 	struct buf json = { 0 }, pretty = { 0 };
 	const struct map_entry *e;
 	size_t n_lines = 0;
 
-	stop(profile);
+	charge_elapsed(profile);
 	for (size_t i = 0; (e = map_next(&profile->lines, &i)) != NULL;)
 		lines[n_lines++] = e->data;
 	if (n_lines > 0)
@@ -318,20 +319,20 @@ profile_report(struct profile *profile, const char *const *keys, size_t n,
 	if (limit > 0)
 		n_lines = MIN(n_lines, limit);
 	if (profile->many)
-		figures = arena_array(profile->arena, n_lines,
-		    sizeof(*figures));
+		stats = arena_array(profile->arena, n_lines,
+		    sizeof(*stats));
 	buf_add_byte(&json, '[');
 	for (size_t i = 0; i < n_lines; i++) {
 		if (i > 0)
 			buf_add_byte(&json, ',');
-		if (figures != NULL)
-			figures[i] = figures_of(lines[i]);
-		add_json(lines[i], figures != NULL ? &figures[i] : NULL,
+		if (stats != NULL)
+			stats[i] = line_stats(lines[i]);
+		add_json(lines[i], stats != NULL ? &stats[i] : NULL,
 		    profile->arena, &json);
 	}
 	buf_add_byte(&json, ']');
 	if (n_lines > 0)
-		add_table(profile->arena, lines, figures, n_lines, &pretty);
+		add_table(profile->arena, lines, stats, n_lines, &pretty);
 	return report_part_new(profile->arena,
 	    profile->many ? "aggregated_profile" : "profile", &json, &pretty);
 }

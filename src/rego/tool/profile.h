@@ -1,4 +1,4 @@
-/* Profiles: how often the expressions of each line ran, and how long. */
+/* Expression profiler (`--profile`): evaluation counts and time per source line. */
 #pragma once
 
 #include "rego/rego.h"
@@ -6,27 +6,31 @@
 
 enum { PROFILE_KEYS_MAX = 6 };
 
-/* Starts zeroed but for its arena. */
+/* A profiler, fed by trace events through `sink`. */
 struct profile {
 	struct rego_trace sink;
 	struct arena *arena;
 	struct map lines; /* "file:row" -> struct profile_line */
-	struct profile_line *last; /* whose time runs */
+	struct profile_line *last; /* the line that is being timed */
 	int64_t since;
-	bool many; /* lines have the times of several runs */
+	bool many; /* the lines have times from several runs */
 };
 
-/* In place: the sink points to it. */
+/* Initializes the profiler. The struct must not move afterwards, because its
+ * trace sink points to it. */
 void profile_init(struct profile *profile, struct arena *arena);
+
+/* Frees the profiler's map. Everything else belongs to the arena. */
 void profile_fini(struct profile *profile);
-/* Is it a word that profile_report sorts by? */
-bool profile_is_key(const char *word);
-/* Ends a run: the last expression's time stops. */
+/* Returns true if `name` is a sort key of profile_report(). */
+bool profile_is_key(const char *name);
+/* Ends a run and stops the timer of the last expression. */
 void profile_end(struct profile *profile);
-/* Takes the times of another run, which did the same. Both have ended. */
+/* Adds the times of another run of the same query. Both runs must have ended. */
 void profile_add_run(struct profile *profile, const struct profile *run);
-/* "profile"; of several runs "aggregated_profile", how the times are
- * distributed, and the rest as the first run had it. The first `limit` lines,
- * all for 0, sorted by the `n` keys given, then by the others. */
+/* Builds the "profile" report part. After several runs it is
+ * "aggregated_profile", with the distribution of the times and the counts of
+ * the first run. Lists the first `limit` lines, or all if it is 0, sorted by
+ * the `n` given keys and then by the default keys. */
 struct report_part profile_report(struct profile *profile,
     const char *const *keys, size_t n, size_t limit);

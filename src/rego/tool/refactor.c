@@ -1,5 +1,5 @@
-/* Renaming: each module is read twice, as the compiler changes what it checks
- * and the formatter needs it as it was. */
+/* Renames packages and refs. Each module is parsed twice, because the compiler
+ * rewrites the tree that it checks and the formatter needs the original. */
 #include "rego/tool/refactor.h"
 
 #include "rego/compile/compile.h"
@@ -20,7 +20,7 @@ struct mover {
 /* -- mappings ------------------------------------------------------------- */
 
 static const struct ast_term *
-ref_of(struct arena *arena, struct ast_term *term)
+root_var_to_ref(struct arena *arena, struct ast_term *term)
 {
 	struct ast_term *ref;
 
@@ -56,8 +56,8 @@ tool_mapping_read(struct arena *arena, const char *text,
 	*ret_error = "expected mapping of the form <from>:<to> (2)";
 	if (term->kind != TERM_OBJECT || term->object.n != 1)
 		return ERR_INVAL;
-	ret->from = ref_of(arena, term->object.pairs[0].key);
-	ret->to = ref_of(arena, term->object.pairs[0].val);
+	ret->from = root_var_to_ref(arena, term->object.pairs[0].key);
+	ret->to = root_var_to_ref(arena, term->object.pairs[0].val);
 	return OK;
 }
 
@@ -73,7 +73,7 @@ begins_with(const struct ast_list *ref, const struct ast_list *prefix)
 	return true;
 }
 
-/* The parts up to the first that is not constant. */
+/* Returns the parts before the first one that is not constant. */
 static struct ast_list
 constant_prefix(const struct ast_list *ref)
 {
@@ -101,7 +101,7 @@ replace(struct mover *m, struct ast_list *ref, size_t n,
 }
 
 static void
-too_short(struct mover *m, const struct ast_term *ref,
+report_short_prefix(struct mover *m, const struct ast_term *ref,
     const struct ast_list *prefix)
 {
 	const struct ast_term short_ref = ast_ref_of(*prefix);
@@ -135,7 +135,7 @@ move_term(struct ast_visitor *visitor, struct ast_term *term)
 			return false;
 		}
 		if (begins_with(from, &prefix)) {
-			too_short(m, term, &prefix);
+			report_short_prefix(m, term, &prefix);
 			return true;
 		}
 	}

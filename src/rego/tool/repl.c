@@ -1,4 +1,5 @@
-/* Statements of a session: what they are, and what comes of them. */
+/* The Rego REPL: parses each statement as a query, rule, import or package
+ * declaration, and evaluates or stores it. */
 #include "rego/tool/repl.h"
 
 #include <stdlib.h>
@@ -8,85 +9,86 @@
 #include "rego/tool/report.h"
 #include "rego/tool/repl_internal.h"
 
-/* Modules of the session are known by this name, with the number of lines
- * before what the user wrote behind it. */
-#define SESSION_FILE "<session>:"
+/* File name prefix of the REPL's modules. It is followed by the number of
+ * generated header lines that precede the user's text. */
+#define REPL_FILE "<session>:"
 
 struct session *
 session_new(const struct load *load, enum rego_version version)
 {
-	struct session *session = mem_zalloc(sizeof(*session));
+	struct session *repl = mem_zalloc(sizeof(*repl));
 
-	session->arena = arena_new();
-	session->scratch = arena_new();
-	session->load = load;
-	session->limit = SESSION_LIMIT;
-	session->version = version;
-	return session;
+	repl->arena = arena_new();
+	repl->scratch = arena_new();
+	repl->load = load;
+	repl->limit = SESSION_LIMIT;
+	repl->version = version;
+	return repl;
 }
 
 void
-session_free(struct session *session)
+session_free(struct session *repl)
 {
-	if (session == NULL)
+	if (repl == NULL)
 		return;
-	buf_fini(&session->pending);
-	arena_free(session->scratch);
-	arena_free(session->arena);
-	mem_free(session);
+	buf_fini(&repl->pending);
+	arena_free(repl->scratch);
+	arena_free(repl->arena);
+	mem_free(repl);
 }
 
 void
-session_set_json(struct session *session, bool json)
+session_set_json(struct session *repl, bool json)
 {
-	session->json = json;
+	repl->json = json;
 }
 
 void
-session_set_cancel(struct session *session, const atomic_bool *cancel)
+session_set_cancel(struct session *repl, const atomic_bool *cancel)
 {
-	session->cancel = cancel;
+	repl->cancel = cancel;
 }
 
 void
-session_set_net(struct session *session, const struct rego_net *net)
+session_set_net(struct session *repl, const struct rego_net *net)
 {
-	session->host.net = net;
+	repl->host.net = net;
 }
 
 /* -- packages ------------------------------------------------------------- */
 
 struct session_package *
-session_package(struct session *session, const char *path)
+session_package(struct session *repl, const char *path)
 {
-	for (size_t i = 0; i < session->packages.n; i++)
-		if (strcmp(session->packages.items[i].path, path) == 0)
-			return &session->packages.items[i];
+	for (size_t i = 0; i < repl->packages.n; i++)
+		if (strcmp(repl->packages.items[i].path, path) == 0)
+			return &repl->packages.items[i];
 	return NULL;
 }
 
 static const char *
-current_path(const struct session *session)
+current_path(const struct session *repl)
 {
-	return session->current == NULL ? "repl" : session->current->path;
+	return repl->current == NULL ? "repl" : repl->current->path;
 }
 
 static void
-enter_package(struct session *session, const char *path)
+enter_package(struct session *repl, const char *path)
 {
 	struct session_package package = {
-		.path = arena_strdup(session->arena, path),
+		.path = arena_strdup(repl->arena, path),
 	};
 
-	if (session_package(session, path) == NULL) {
-		if (session->packages.n >= SESSION_PACKAGES_MAX) {
-			buf_printf(&session->answer->out,
-			    "more than %d packages\n", SESSION_PACKAGES_MAX);
+	if (session_package(repl, path) == NULL) {
+		if (repl->packages.n >= SESSION_PACKAGES_MAX) {
+			buf_printf(&repl->answer->out,
+			    "cannot create package: the limit is %d packages\n",
+			    SESSION_PACKAGES_MAX);
 			return;
 		}
-		avec_push(session->arena, &session->packages, package);
+		avec_push(repl->arena, &repl->packages, package);
 	}
-	session->current = session_package(session, path);
+	repl->current = session_package(repl, path);
 }
 
 void
@@ -100,22 +102,22 @@ session_header(const struct session_package *package, struct buf *out)
 /* -- compiling ------------------------------------------------------------ */
 
 static struct str
-keep(struct arena *arena, const struct buf *text)
+copy_text(struct arena *arena, const struct buf *text)
 {
 	return str_from(arena_strndup(arena, text->data, text->len), text->len);
 }
 
-/* Places are those of what the user wrote. */
+/* Makes error locations relative to the text that the user typed. */
 static void
-mend_places(struct rego_errors *errors)
+adjust_locations(struct rego_errors *errors)
 {
-	size_t len = strlen(SESSION_FILE);
+	size_t len = strlen(REPL_FILE);
 
 	for (size_t i = 0; i < errors->list.n; i++) {
 		struct ast_loc *loc = &errors->list.items[i].loc;
 
 		if (loc->file == NULL ||
-		    strncmp(loc->file, SESSION_FILE, len) != 0)
+		    strncmp(loc->file, REPL_FILE, len) != 0)
 			continue;
 		loc->row -= MIN(loc->row, (unsigned)atoi(loc->file + len));
 		loc->file = NULL;
@@ -123,66 +125,66 @@ mend_places(struct rego_errors *errors)
 }
 
 static bool
-is_traced(const struct session *session)
+is_traced(const struct session *repl)
 {
-	return session->explain != TRACE_OFF || session->profile ||
-	    session->traceback;
+	return repl->explain != TRACE_OFF || repl->profile ||
+	    repl->traceback;
 }
 
-/* Modules are parsed and compiled anew for each statement: one lap. */
+/* Records a compiler phase. Parsing and compiling the modules count as one lap. */
 static void
-session_lap(void *ctx, enum rego_phase phase)
+on_phase_done(void *ctx, enum rego_phase phase)
 {
-	struct session *session = ctx;
+	struct session *repl = ctx;
 
-	if (phase != REGO_MODULE_PARSE && session->watch.arena != NULL)
-		stopwatch_done(&session->watch, phase);
+	if (phase != REGO_MODULE_PARSE && repl->watch.arena != NULL)
+		stopwatch_done(&repl->watch, phase);
 }
 
 enum err
-session_compile(struct session *session, struct value data,
+session_compile(struct session *repl, struct value data,
     struct rego_policy **ret, struct rego_errors *errors)
 {
-	const struct rego_watch watch = { session_lap, session };
-	const struct rego_options how = { .print = true, .host = true,
-		.trace = is_traced(session), .watch = &watch, .data = data,
-		.data_last = session->load->bundles };
+	const struct rego_watch watch = { on_phase_done, repl };
+	const struct rego_options options = { .print = true, .host = true,
+		.trace = is_traced(repl), .watch = &watch, .data = data,
+		.data_last = repl->load->bundles };
 	VEC(struct rego_source) sources = { 0 };
 	struct buf text = { 0 };
 	enum err e;
 
-	for (size_t i = 0; i < session->load->sources.n; i++)
-		avec_push(session->scratch, &sources,
-		    session->load->sources.items[i]);
-	for (size_t i = 0; i < session->packages.n; i++) {
-		const struct session_package *p = &session->packages.items[i];
-		const char *file = arena_printf(session->scratch,
-		    SESSION_FILE "%zu", p->imports.n + 1);
+	for (size_t i = 0; i < repl->load->sources.n; i++)
+		avec_push(repl->scratch, &sources,
+		    repl->load->sources.items[i]);
+	for (size_t i = 0; i < repl->packages.n; i++) {
+		const struct session_package *p = &repl->packages.items[i];
+		const char *file = arena_printf(repl->scratch,
+		    REPL_FILE "%zu", p->imports.n + 1);
 
 		for (size_t k = 0; k < p->rules.n; k++) {
 			struct rego_source source = { .file = file,
-				.version = session->version };
+				.version = repl->version };
 
 			buf_clear(&text);
 			session_header(p, &text);
 			buf_add_str(&text, p->rules.items[k].text);
 			buf_add_byte(&text, '\n');
-			source.text = keep(session->scratch, &text);
-			avec_push(session->scratch, &sources, source);
+			source.text = copy_text(repl->scratch, &text);
+			avec_push(repl->scratch, &sources, source);
 		}
 	}
 	buf_fini(&text);
-	e = rego_compile(sources.items, sources.n, &how, ret, errors);
+	e = rego_compile(sources.items, sources.n, &options, ret, errors);
 	if (e != OK)
-		mend_places(errors);
+		adjust_locations(errors);
 	return e;
 }
 
 enum err
-session_check(struct session *session, struct rego_errors *errors)
+session_check(struct session *repl, struct rego_errors *errors)
 {
 	struct rego_policy *policy = NULL;
-	enum err e = session_compile(session, session->load->data, &policy,
+	enum err e = session_compile(repl, repl->load->data, &policy,
 	    errors);
 
 	rego_policy_unref(policy);
@@ -190,35 +192,35 @@ session_check(struct session *session, struct rego_errors *errors)
 }
 
 enum err
-session_load(struct session *session, const struct load *load,
+session_load(struct session *repl, const struct load *load,
     struct rego_errors *errors)
 {
-	const struct load *before = session->load;
+	const struct load *before = repl->load;
 	enum err e;
 
-	session->load = load;
-	e = session_check(session, errors);
+	repl->load = load;
+	e = session_check(repl, errors);
 	if (e != OK)
-		session->load = before;
+		repl->load = before;
 	return e;
 }
 
 void
-session_tell(struct session *session, const struct rego_errors *errors)
+session_tell(struct session *repl, const struct rego_errors *errors)
 {
-	report_errors(errors, false, &session->answer->out);
+	report_errors(errors, false, &repl->answer->out);
 }
 
-/* Does it all compile? Tells why not. */
+/* Checks that all rules compile, and prints the errors if they do not. */
 static MUST_CHECK enum err
-compiles(struct session *session)
+check_rules(struct session *repl)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
-	enum err e = session_compile(session, VALUE_UNDEF, &policy, &errors);
+	enum err e = session_compile(repl, VALUE_UNDEF, &policy, &errors);
 
 	if (e != OK)
-		session_tell(session, &errors);
+		session_tell(repl, &errors);
 	rego_policy_unref(policy);
 	return e;
 }
@@ -239,7 +241,7 @@ same_part(const struct ast_term *a, const struct ast_term *b)
 	return same;
 }
 
-/* Is one of them where the other begins? */
+/* Returns true if one path is a prefix of the other. */
 static bool
 overlap(const struct ast_list *a, const struct ast_list *b)
 {
@@ -250,10 +252,10 @@ overlap(const struct ast_list *a, const struct ast_list *b)
 }
 
 enum err
-session_unset(struct session *session, const struct ast_list *path,
+session_unset(struct session *repl, const struct ast_list *path,
     bool *ret_found)
 {
-	struct session_package *package = session->current, before;
+	struct session_package *package = repl->current, before;
 	enum err e;
 
 	*ret_found = false;
@@ -264,81 +266,82 @@ session_unset(struct session *session, const struct ast_list *path,
 	package->rules.n = package->rules.cap = 0;
 	for (size_t i = 0; i < before.rules.n; i++)
 		if (!overlap(&before.rules.items[i].path, path))
-			avec_push(session->arena, &package->rules,
+			avec_push(repl->arena, &package->rules,
 			    before.rules.items[i]);
 	if (package->rules.n == before.rules.n) {
 		package->rules = before.rules;
 		return OK;
 	}
-	e = compiles(session);
+	e = check_rules(repl);
 	if (e != OK) {
 		package->rules = before.rules;
 		return e;
 	}
-	session->n_rules -= before.rules.n - package->rules.n;
+	repl->n_rules -= before.rules.n - package->rules.n;
 	*ret_found = true;
 	return OK;
 }
 
-/* One rule, as text; `parsed` says what it is. */
+/* Adds one rule, given as source text and in parsed form. */
 static void
-add_rule(struct session *session, struct str text,
+add_rule(struct session *repl, struct str text,
     const struct ast_rule *parsed)
 {
 	struct session_rule rule = { 0 };
 	struct buf ref = { 0 };
-	bool again = false;
+	bool redefined = false;
 
-	if (session->n_rules >= SESSION_RULES_MAX) {
-		buf_printf(&session->answer->out, "more than %d rules\n",
+	if (repl->n_rules >= SESSION_RULES_MAX) {
+		buf_printf(&repl->answer->out, "cannot define rule: the "
+		    "limit is %d rules\n",
 		    SESSION_RULES_MAX);
 		return;
 	}
 	if (parsed->head.assign &&
-	    session_unset(session, &parsed->head.ref->list, &again) != OK)
+	    session_unset(repl, &parsed->head.ref->list, &redefined) != OK)
 		return;
-	if (session->current == NULL)
-		enter_package(session, current_path(session));
+	if (repl->current == NULL)
+		enter_package(repl, current_path(repl));
 	print_term(parsed->head.ref, &ref);
-	rule.text = str_from(arena_strndup(session->arena, text.p, text.len),
+	rule.text = str_from(arena_strndup(repl->arena, text.p, text.len),
 	    text.len);
-	rule.ref = arena_strdup(session->arena, buf_cstr(&ref));
+	rule.ref = arena_strdup(repl->arena, buf_cstr(&ref));
 	rule.path = parsed->head.ref->list;
 	buf_fini(&ref);
-	avec_push(session->arena, &session->current->rules, rule);
-	if (compiles(session) != OK) {
-		session->current->rules.n--;
+	avec_push(repl->arena, &repl->current->rules, rule);
+	if (check_rules(repl) != OK) {
+		repl->current->rules.n--;
 		return;
 	}
-	session->n_rules++;
-	if (!session->json)
-		buf_printf(&session->answer->out, "Rule '%s' %s in package "
+	repl->n_rules++;
+	if (!repl->json)
+		buf_printf(&repl->answer->out, "Rule '%s' %s in package "
 		    "%s. Type 'show' to see rules.\n", rule.ref,
-		    again ? "re-defined" : "defined",
-		    session->current->path);
+		    redefined ? "re-defined" : "defined",
+		    repl->current->path);
 }
 
 static void
-add_import(struct session *session, const struct ast_import *import)
+add_import(struct session *repl, const struct ast_import *import)
 {
 	struct buf text = { 0 };
 	bool known = false;
 
-	if (session->current == NULL)
-		enter_package(session, current_path(session));
+	if (repl->current == NULL)
+		enter_package(repl, current_path(repl));
 	print_term(import->path, &text);
 	if (import->alias.len > 0)
 		buf_printf(&text, " as " STR_FMT, STR_ARG(import->alias));
-	for (size_t i = 0; i < session->current->imports.n; i++)
+	for (size_t i = 0; i < repl->current->imports.n; i++)
 		known |= str_eq_c(buf_str(&text),
-		    session->current->imports.items[i]);
+		    repl->current->imports.items[i]);
 	if (!known)
-		avec_push(session->arena, &session->current->imports,
-		    arena_strdup(session->arena, buf_cstr(&text)));
+		avec_push(repl->arena, &repl->current->imports,
+		    arena_strdup(repl->arena, buf_cstr(&text)));
 	buf_fini(&text);
 }
 
-/* -- reading statements --------------------------------------------------- */
+/* -- parsing statements -- */
 
 enum statement { STATEMENT_NONE, STATEMENT_QUERY, STATEMENT_MODULE };
 
@@ -346,9 +349,9 @@ struct statements {
 	enum statement kind;
 	struct ast_body body;
 	struct ast_module *module;
-	struct str text; /* of the module: what stands before is ours */
-	size_t header; /* bytes of that */
-	bool own_package; /* the package was written, too */
+	struct str text; /* module source, including the generated header */
+	size_t header; /* bytes of generated header */
+	bool has_package; /* the user typed the package declaration */
 };
 
 static bool
@@ -374,31 +377,31 @@ begins_with_word(struct str text, struct str word)
 }
 
 static MUST_CHECK enum err
-read_module(struct session *session, struct str text, struct statements *ret,
+read_module(struct session *repl, struct str text, struct statements *ret,
     struct rego_errors *errors)
 {
 	struct session_package none = { .path = "repl" };
-	const struct session_package *package = session->current == NULL ?
-	    &none : session->current;
+	const struct session_package *package = repl->current == NULL ?
+	    &none : repl->current;
 	struct buf whole = { 0 };
 	enum err e;
 
-	ret->own_package = begins_with_word(text, STR("package"));
-	if (!ret->own_package)
+	ret->has_package = begins_with_word(text, STR("package"));
+	if (!ret->has_package)
 		session_header(package, &whole);
 	ret->header = whole.len;
 	buf_add_str(&whole, text);
-	ret->text = keep(session->arena, &whole);
+	ret->text = copy_text(repl->arena, &whole);
 	buf_fini(&whole);
-	e = parse_module(session->arena, arena_printf(session->scratch,
-	    SESSION_FILE "%zu", ret->own_package ? 0 :
-	    package->imports.n + 1), ret->text, session->version,
+	e = parse_module(repl->arena, arena_printf(repl->scratch,
+	    REPL_FILE "%zu", ret->has_package ? 0 :
+	    package->imports.n + 1), ret->text, repl->version,
 	    &ret->module, errors);
-	mend_places(errors);
+	adjust_locations(errors);
 	return e;
 }
 
-/* Is the first of these errors further on in the text? */
+/* Returns true if the first error of `a` comes later in the text than that of `b`. */
 static bool
 is_further(const struct rego_errors *a, const struct rego_errors *b)
 {
@@ -408,63 +411,64 @@ is_further(const struct rego_errors *a, const struct rego_errors *b)
 	return x->row != y->row ? x->row > y->row : x->col > y->col;
 }
 
-/* A query, or else rules. What is neither has the errors of what it looks
- * like: of the reading that came further. */
+/* Parses the text as a query, or else as a module. If both fail, reports the
+ * errors of the parse that got further. */
 static MUST_CHECK enum err
-read_statements(struct session *session, struct str text,
+read_statements(struct session *repl, struct str text,
     struct statements *ret, struct rego_errors *errors)
 {
-	struct rego_errors of_query = { .arena = errors->arena };
-	struct parse_how how = { .version = session->version,
+	struct rego_errors query_errors = { .arena = errors->arena };
+	struct parse_how options = { .version = repl->version,
 		.one_statement = true };
 	enum err e;
 
 	*ret = (struct statements){ 0 };
 	if (is_blank(text))
 		return OK;
-	for (size_t i = 0; session->current != NULL &&
-	    i < session->current->imports.n; i++)
-		how.not_keyword |= strcmp(session->current->imports.items[i],
+	for (size_t i = 0; repl->current != NULL &&
+	    i < repl->current->imports.n; i++)
+		options.not_keyword |= strcmp(repl->current->imports.items[i],
 		    "future.keywords.not") == 0;
 	ret->kind = STATEMENT_QUERY;
 	if (!begins_with_word(text, STR("package")) &&
 	    !begins_with_word(text, STR("import")) &&
-	    parse_query_how(session->scratch, "", text, &how, &ret->body,
-	    &of_query) == OK)
+	    parse_query_how(repl->scratch, "", text, &options, &ret->body,
+	    &query_errors) == OK)
 		return OK;
 	ret->kind = STATEMENT_MODULE;
-	e = read_module(session, text, ret, errors);
-	if (e != OK && of_query.list.n > 0 && is_further(&of_query, errors))
-		*errors = of_query;
+	e = read_module(repl, text, ret, errors);
+	if (e != OK && query_errors.list.n > 0 && is_further(&query_errors, errors))
+		*errors = query_errors;
 	return e;
 }
 
-/* -- answering ------------------------------------------------------------ */
+/* -- evaluation -- */
 
-/* What the package "repl.input" says. */
+/* Evaluates data.repl.input, which provides the input document. */
 static MUST_CHECK enum err
-find_input(struct session *session, struct rego_policy *policy,
+find_input(struct session *repl, struct rego_policy *policy,
     struct value *ret, struct rego_errors *errors)
 {
-	const struct rego_options how = { 0 };
-	const struct rego_eval eval = { .data = session->load->data,
+	const struct rego_options options = { 0 };
+	const struct rego_eval eval = { .data = repl->load->data,
 		.now_ns = clock_wall_ns(),
-		.cancel = session->cancel,
-		.host = &session->host };
+		.cancel = repl->cancel,
+		.host = &repl->host };
 	struct rego_query *query = NULL;
 	enum err e;
 
-	e = rego_prepare(policy, STR("data.repl.input"), &how, &query, errors);
+	e = rego_prepare(policy, STR("data.repl.input"), &options, &query, errors);
 	if (e == OK)
-		e = rego_eval_value(query, &eval, session->scratch, ret,
+		e = rego_eval_value(query, &eval, repl->scratch, ret,
 		    errors);
 	rego_query_free(query);
 	return e;
 }
 
-/* The engine asks for a term's value as `_`, which nobody wrote. */
+/* Removes the follow-up error about `_`, the variable to which the engine binds
+ * a term's value. The user did not write it. */
 static void
-forget_result(struct rego_errors *errors)
+drop_wildcard_errors(struct rego_errors *errors)
 {
 	size_t n = 0;
 
@@ -475,8 +479,8 @@ forget_result(struct rego_errors *errors)
 	errors->list.n = n;
 }
 
-/* Those who hear what an evaluation does. */
-struct listeners {
+/* The consumers of trace events for one query. */
+struct tracers {
 	struct session *session;
 	struct trace_log log;
 	struct profile profile;
@@ -485,7 +489,7 @@ struct listeners {
 static void
 on_trace(void *ctx, const struct trace_event *event)
 {
-	struct listeners *l = ctx;
+	struct tracers *l = ctx;
 
 	if (l->session->explain != TRACE_OFF)
 		l->log.sink.event(l->log.sink.ctx, event);
@@ -494,25 +498,25 @@ on_trace(void *ctx, const struct trace_event *event)
 }
 
 static void
-listeners_init(struct listeners *l)
+tracers_init(struct tracers *l)
 {
 	trace_log_init(&l->log, l->session->scratch, false);
 	profile_init(&l->profile, l->session->scratch);
 }
 
-/* In the order of the JSON. */
+/* Adds the report parts in the order of OPA's JSON output, and frees the tracers. */
 static void
-listeners_report(struct listeners *l, struct report *report)
+tracers_report(struct tracers *l, struct report *report)
 {
-	struct session *session = l->session;
-	struct arena *arena = session->scratch;
+	struct session *repl = l->session;
+	struct arena *arena = repl->scratch;
 
-	if (session->metrics)
+	if (repl->metrics)
 		report->parts[report->n_parts++] =
-		    stopwatch_report(&session->watch, arena);
-	if (session->explain != TRACE_OFF)
-		trace_report(&l->log, session->explain, false, report);
-	if (session->profile)
+		    stopwatch_report(&repl->watch, arena);
+	if (repl->explain != TRACE_OFF)
+		trace_report(&l->log, repl->explain, false, report);
+	if (repl->profile)
 		report->parts[report->n_parts++] = profile_report(&l->profile,
 		    NULL, 0, 0);
 	profile_fini(&l->profile);
@@ -520,72 +524,71 @@ listeners_report(struct listeners *l, struct report *report)
 }
 
 static void
-answer_query(struct session *session, struct rego_policy *policy,
+evaluate_query(struct session *repl, struct rego_policy *policy,
     struct value input, struct str text)
 {
-	const struct session_package *package = session->current;
+	const struct session_package *package = repl->current;
 	VEC(const char *) imports = { 0 };
-	const struct rego_watch watch = { session_lap, session };
-	struct rego_options how = { .print = true, .watch = &watch,
-		.trace = is_traced(session),
-		.package = current_path(session) };
-	struct rego_errors errors = { .arena = session->scratch };
+	const struct rego_watch watch = { on_phase_done, repl };
+	struct rego_options options = { .print = true, .watch = &watch,
+		.trace = is_traced(repl),
+		.package = current_path(repl) };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct report report = { .errors = &errors,
-		.arena = session->scratch, .limit = session->limit };
+		.arena = repl->scratch, .limit = repl->limit };
 	struct rego_query *query = NULL;
-	struct listeners listeners = { .session = session };
-	struct rego_errors collected = { .arena = session->scratch };
-	const struct rego_trace sink = { .event = on_trace, .ctx = &listeners };
+	struct tracers tracers = { .session = repl };
+	struct rego_errors collected = { .arena = repl->scratch };
+	const struct rego_trace sink = { .event = on_trace, .ctx = &tracers };
 	struct rego_eval eval = { .input = input,
-		.data = session->load->data,
+		.data = repl->load->data,
 		.now_ns = clock_wall_ns(),
 		.seed = rng_os_u64(),
-		.builtin_errors = session->strict_errors ? &collected : NULL,
-		.cancel = session->cancel,
-		.print = &session->answer->err,
-		.host = &session->host };
+		.builtin_errors = repl->strict_errors ? &collected : NULL,
+		.cancel = repl->cancel,
+		.print = &repl->answer->err,
+		.host = &repl->host };
 
 	for (size_t i = 0; package != NULL && i < package->imports.n; i++) {
 		const char *path = package->imports.items[i];
 
 		if (strncmp(path, "future.", 7) == 0)
-			how.not_keyword |= strcmp(path + 7, "keywords.not") ==
+			options.not_keyword |= strcmp(path + 7, "keywords.not") ==
 			    0;
 		else if (strncmp(path, "rego.", 5) != 0)
-			avec_push(session->scratch, &imports, path);
+			avec_push(repl->scratch, &imports, path);
 	}
-	how.imports = imports.items;
-	how.n_imports = imports.n;
-	if (rego_prepare(policy, text, &how, &query, &errors) != OK) {
-		forget_result(&errors);
-		session_tell(session, &errors);
+	options.imports = imports.items;
+	options.n_imports = imports.n;
+	if (rego_prepare(policy, text, &options, &query, &errors) != OK) {
+		drop_wildcard_errors(&errors);
+		session_tell(repl, &errors);
 		return;
 	}
 	report.query = query;
-	listeners_init(&listeners);
-	if (is_traced(session))
+	tracers_init(&tracers);
+	if (is_traced(repl))
 		eval.trace = &sink;
-	IGNORE_RESULT(rego_eval(query, &eval, session->scratch, &report.results,
+	IGNORE_RESULT(rego_eval(query, &eval, repl->scratch, &report.results,
 	    &errors));
-	if (collected.list.n > 0) { /* the first is fatal, but not at once */
+	if (collected.list.n > 0) { /* The first builtin error fails the query. */
 		errors.list.n = 0;
-		avec_push(session->scratch, &errors.list,
+		avec_push(repl->scratch, &errors.list,
 		    collected.list.items[0]);
 		report.results = (struct rego_results){ 0 };
 	}
-	if (errors.list.n > 0 && !session->traceback)
+	if (errors.list.n > 0 && !repl->traceback)
 		errors.list.items[0].n_stack = 0;
-	stopwatch_lap(&session->watch, "rego_query_eval");
-	listeners_report(&listeners, &report);
-	report_write(&report, session->json ? REPORT_JSON : REPORT_PRETTY,
-	    &session->answer->out, &session->answer->out);
+	stopwatch_lap(&repl->watch, "rego_query_eval");
+	tracers_report(&tracers, &report);
+	report_write(&report, repl->json ? REPORT_JSON : REPORT_PRETTY,
+	    &repl->answer->out, &repl->answer->out);
 	rego_query_free(query);
 }
 
-/* "a" of the expression `a = b` or `a := b` without more around it; NULL for
- * any other. */
+/* Returns the left side if the body is just `a = b` or `a := b`, otherwise NULL. */
 static const struct ast_term *
-defined_by(const struct ast_body *body, bool *ret_assign)
+assignment_target(const struct ast_body *body, bool *ret_assign)
 {
 	const struct ast_expr *expr = body->exprs[0];
 	const struct ast_term *op;
@@ -603,15 +606,15 @@ defined_by(const struct ast_body *body, bool *ret_assign)
 	return expr->call.items[1];
 }
 
-/* Is it the name of an import, or of something that has rules already? */
+/* Returns true if the term names an import or an existing rule. */
 static bool
-is_known(const struct session *session, const struct rego_policy *policy,
+is_known(const struct session *repl, const struct rego_policy *policy,
     const struct ast_term *term)
 {
 	struct buf path = { 0 };
 	bool known = false;
 
-	buf_printf(&path, "data.%s.", current_path(session));
+	buf_printf(&path, "data.%s.", current_path(repl));
 	print_term(term, &path);
 	for (size_t i = 0; i < rego_policy_n_rules(policy) && !known; i++) {
 		const char *rule = rego_policy_rule(policy, i).path;
@@ -623,9 +626,9 @@ is_known(const struct session *session, const struct rego_policy *policy,
 	}
 	buf_clear(&path);
 	print_term(term, &path);
-	for (size_t i = 0; session->current != NULL && !known &&
-	    i < session->current->imports.n; i++) {
-		const char *import = session->current->imports.items[i];
+	for (size_t i = 0; repl->current != NULL && !known &&
+	    i < repl->current->imports.n; i++) {
+		const char *import = repl->current->imports.items[i];
 		const char *as = strstr(import, " as ");
 		const char *dot = strrchr(import, '.');
 
@@ -636,73 +639,74 @@ is_known(const struct session *session, const struct rego_policy *policy,
 	return known;
 }
 
-/* `x := 1` and, where x is new, `x = 1` define rules. */
+/* Treats `x := 1`, and `x = 1` for a new x, as a rule definition. Returns false
+ * if the statement is a query. */
 static bool
-define(struct session *session, const struct rego_policy *policy,
+try_define_rule(struct session *repl, const struct rego_policy *policy,
     struct str text, const struct ast_body *body)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	const struct ast_term *term;
 	struct statements rule = { 0 };
 	bool assign = false;
 
-	term = defined_by(body, &assign);
-	if (term == NULL || (!assign && is_known(session, policy, term)))
+	term = assignment_target(body, &assign);
+	if (term == NULL || (!assign && is_known(repl, policy, term)))
 		return false;
 	if (term->kind == TERM_REF && term->list.n > 1 &&
 	    term->list.items[0]->kind == TERM_VAR &&
 	    (str_eq_c(term->list.items[0]->var, "data") ||
 	    str_eq_c(term->list.items[0]->var, "input")))
 		return false;
-	if (read_module(session, text, &rule, &errors) != OK) {
-		/* A head that is not finished in v1 is an error of its own. */
+	if (read_module(repl, text, &rule, &errors) != OK) {
+		/* A function head cannot be a query, so report its parse error. */
 		if (term->kind != TERM_CALL)
 			return false;
-		session_tell(session, &errors);
+		session_tell(repl, &errors);
 		return true;
 	}
 	if (rule.module->n_rules != 1)
 		return false;
-	add_rule(session, text, rule.module->rules[0]);
+	add_rule(repl, text, rule.module->rules[0]);
 	return true;
 }
 
 static void
-run_query(struct session *session, struct str text, const struct ast_body *body)
+run_query(struct session *repl, struct str text, const struct ast_body *body)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
 	struct value input = VALUE_UNDEF;
 
-	if (session_compile(session, VALUE_UNDEF, &policy, &errors) != OK ||
-	    find_input(session, policy, &input, &errors) != OK)
-		session_tell(session, &errors);
-	else if (!define(session, policy, text, body))
-		answer_query(session, policy, input, text);
+	if (session_compile(repl, VALUE_UNDEF, &policy, &errors) != OK ||
+	    find_input(repl, policy, &input, &errors) != OK)
+		session_tell(repl, &errors);
+	else if (!try_define_rule(repl, policy, text, body))
+		evaluate_query(repl, policy, input, text);
 	rego_policy_unref(policy);
 }
 
 static void
-run_module(struct session *session, const struct statements *s)
+run_module(struct session *repl, const struct statements *s)
 {
 	const struct ast_module *module = s->module;
-	size_t n_known = s->own_package || session->current == NULL ? 0 :
-	    session->current->imports.n;
+	size_t n_known = s->has_package || repl->current == NULL ? 0 :
+	    repl->current->imports.n;
 
-	if (s->own_package) {
+	if (s->has_package) {
 		struct buf path = { 0 };
 
 		print_term(module->package, &path);
-		enter_package(session, buf_cstr(&path) + strlen("data."));
+		enter_package(repl, buf_cstr(&path) + strlen("data."));
 		buf_fini(&path);
 	}
 	for (size_t i = n_known; i < module->n_imports; i++)
-		add_import(session, &module->imports[i]);
+		add_import(repl, &module->imports[i]);
 	for (size_t i = 0; i < module->n_rules; i++) {
 		const struct ast_rule *rule = module->rules[i];
 		size_t from = rule->loc.offset, to = s->text.len;
 
-		/* A head with several bodies is several rules. */
+		/* A head with several bodies parses as several rules at one offset. */
 		if (i > 0 && from == module->rules[i - 1]->loc.offset)
 			continue;
 		for (size_t k = i + 1; k < module->n_rules; k++)
@@ -710,66 +714,68 @@ run_module(struct session *session, const struct statements *s)
 				to = module->rules[k]->loc.offset;
 				break;
 			}
-		add_rule(session, str_from(s->text.p + from, to - from), rule);
+		add_rule(repl, str_from(s->text.p + from, to - from), rule);
 	}
 }
 
-/* Runs the pending text, or lets it wait. */
+/* Runs the pending text. Text that does not parse stays pending unless
+ * `complete` is set. */
 static void
-run_pending(struct session *session, bool complete)
+run_pending(struct session *repl, bool complete)
 {
-	struct rego_errors errors = { .arena = session->scratch };
-	struct str text = keep(session->scratch, &session->pending);
+	struct rego_errors errors = { .arena = repl->scratch };
+	struct str text = copy_text(repl->scratch, &repl->pending);
 	struct statements s;
 
-	if (read_statements(session, text, &s, &errors) != OK) {
+	if (read_statements(repl, text, &s, &errors) != OK) {
 		if (!complete)
 			return;
-		session_tell(session, &errors);
+		session_tell(repl, &errors);
 	} else if (s.kind == STATEMENT_QUERY) {
-		run_query(session, text, &s.body);
+		run_query(repl, text, &s.body);
 	} else if (s.kind == STATEMENT_MODULE) {
-		run_module(session, &s);
+		run_module(repl, &s);
 	}
-	buf_clear(&session->pending);
+	buf_clear(&repl->pending);
 }
 
 void
-session_line(struct session *session, struct str line, bool complete,
-    struct session_answer *answer)
+session_line(struct session *repl, struct str line, bool complete,
+    struct session_answer *output)
 {
-	bool first = session->pending.len == 0;
+	bool first = repl->pending.len == 0;
 
-	arena_reset(session->scratch);
-	session->answer = answer;
-	session->watch = (struct stopwatch){ .arena = session->scratch };
-	stopwatch_start(&session->watch);
-	if (session->pending.len + line.len > SESSION_LINE_MAX) {
-		buf_printf(&answer->out, "a statement of more than %d bytes\n",
+	arena_reset(repl->scratch);
+	repl->answer = output;
+	repl->watch = (struct stopwatch){ .arena = repl->scratch };
+	stopwatch_start(&repl->watch);
+	if (repl->pending.len + line.len > SESSION_LINE_MAX) {
+		buf_printf(&output->out, "statement is too long: the limit is "
+		    "%d bytes\n",
 		    SESSION_LINE_MAX);
-		buf_clear(&session->pending);
-	} else if (!first || !session_command(session, line)) {
+		buf_clear(&repl->pending);
+	} else if (!first || !session_command(repl, line)) {
 		if (!first)
-			buf_add_byte(&session->pending, '\n');
-		buf_add_str(&session->pending, line);
+			buf_add_byte(&repl->pending, '\n');
+		buf_add_str(&repl->pending, line);
 		if (first || complete || line.len == 0)
-			run_pending(session, complete || !first);
+			run_pending(repl, complete || !first);
 	}
-	session->answer = NULL;
-	session->watch.arena = NULL;
+	repl->answer = NULL;
+	repl->watch.arena = NULL;
 }
 
 bool
-session_is_complete(struct session *session, struct str text)
+session_is_complete(struct session *repl, struct str text)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct statements s;
 
-	arena_reset(session->scratch);
+	arena_reset(repl->scratch);
 	if (is_blank(text) || session_is_command(text) ||
 	    text.p[text.len - 1] == '\n')
 		return true;
-	return read_statements(session, text, &s, &errors) == OK;
+	return read_statements(repl, text, &s, &errors) == OK;
 }
 
 /* -- completion ----------------------------------------------------------- */
@@ -782,7 +788,7 @@ struct candidates {
 };
 
 static void
-offer(struct candidates *c, const char *name)
+add_candidate(struct candidates *c, const char *name)
 {
 	if (!str_starts_with(str_from_c(name), c->prefix) || c->n >= c->max)
 		return;
@@ -793,35 +799,35 @@ offer(struct candidates *c, const char *name)
 }
 
 size_t
-session_complete(struct session *session, struct str prefix, bool begins_line,
+session_complete(struct session *repl, struct str prefix, bool begins_line,
     struct arena *arena, const char **ret, size_t max)
 {
 	struct candidates c = { prefix, arena, ret, 0, max };
-	const struct session_package *package = session->current;
-	struct rego_errors errors = { .arena = session->scratch };
+	const struct session_package *package = repl->current;
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
 	const struct builtin *builtins;
 	size_t n;
 
-	arena_reset(session->scratch);
-	if (session_compile(session, VALUE_UNDEF, &policy, &errors) == OK)
+	arena_reset(repl->scratch);
+	if (session_compile(repl, VALUE_UNDEF, &policy, &errors) == OK)
 		for (size_t i = 0; i < rego_policy_n_rules(policy); i++)
-			offer(&c, rego_policy_rule(policy, i).path);
+			add_candidate(&c, rego_policy_rule(policy, i).path);
 	rego_policy_unref(policy);
 	for (size_t i = 0; package != NULL && i < package->rules.n; i++)
-		offer(&c, package->rules.items[i].ref);
+		add_candidate(&c, package->rules.items[i].ref);
 	for (size_t i = 0; package != NULL && i < package->imports.n; i++) {
 		const char *as = strstr(package->imports.items[i], " as ");
 
-		offer(&c, as != NULL ? as + 4 : package->imports.items[i]);
+		add_candidate(&c, as != NULL ? as + 4 : package->imports.items[i]);
 	}
 	builtins = builtin_all(&n);
 	for (size_t i = 0; i < n; i++)
-		offer(&c, builtins[i].name);
+		add_candidate(&c, builtins[i].name);
 	for (size_t i = 0; begins_line && session_command_name(i) != NULL; i++)
-		offer(&c, session_command_name(i));
-	offer(&c, "data");
-	offer(&c, "input");
+		add_candidate(&c, session_command_name(i));
+	add_candidate(&c, "data");
+	add_candidate(&c, "input");
 	if (c.n > 0)
 		qsort(ret, c.n, sizeof(*ret), str_sort_c);
 	return c.n;

@@ -1,54 +1,56 @@
-/* A session: statements one after the other, as the shell of `regent run`
- * reads them. Queries are answered, rules are kept.
+/* The Rego REPL (interactive shell) of `regent run`. It evaluates queries and
+ * remembers rule definitions.
  *
- * It reads and writes nothing itself: lines come in, text comes out. Rules
- * are kept as text, package by package, and compiled anew together with what
- * was loaded whenever a statement needs them. */
+ * The REPL does no terminal I/O: the caller passes in lines and prints the
+ * output. Rules are stored as text per package, and are recompiled with the
+ * loaded files for each statement. A REPL is not thread-safe. */
 #pragma once
 
 #include "rego/tool/load.h"
 
 enum {
-	SESSION_LINE_MAX = 1 << 20, /* bytes of a line */
-	SESSION_RULES_MAX = 10000, /* of all packages */
+	SESSION_LINE_MAX = 1 << 20, /* bytes per statement */
+	SESSION_RULES_MAX = 10000, /* over all packages */
 	SESSION_PACKAGES_MAX = 1000,
-	SESSION_LIMIT = 80, /* bytes of a value in a table, by default */
+	SESSION_LIMIT = 80, /* default limit on the bytes of a value in a table */
 };
 
 struct session;
 
-/* Borrows what was loaded. */
+/* Creates a REPL. Borrows `load`, which must outlive it. */
 struct session *session_new(const struct load *load, enum rego_version version);
-void session_free(struct session *session); /* NULL is fine */
+void session_free(struct session *repl); /* Accepts NULL. */
 
 struct session_answer {
 	struct buf out;
-	struct buf err; /* of print, and errors of evaluations */
-	bool leave; /* that was `exit` */
+	struct buf err; /* output of print() */
+	bool leave; /* the user entered `exit` */
 };
 
-/* Takes one line. A statement that is not finished waits for more lines, up to
- * an empty one; with `complete` it is what it is. Appends to the answer. */
-void session_line(struct session *session, struct str line, bool complete,
-    struct session_answer *answer);
-/* Would this text be a statement, or a command, or can nothing come of it by
- * more lines? */
-bool session_is_complete(struct session *session, struct str text);
-/* Answers in JSON, as after the command `json`. */
-void session_set_json(struct session *session, bool json);
-/* Stops an evaluation; NULL = nothing does. */
-void session_set_cancel(struct session *session, const atomic_bool *cancel);
-/* What statements may ask other machines with; NULL = nothing. */
-void session_set_net(struct session *session, const struct rego_net *net);
-/* Borrows this instead of what was loaded. ERR_SYNTAX with the errors where
- * they do not compile: then nothing changes. */
-MUST_CHECK enum err session_load(struct session *session,
+/* Processes one line and appends to `output`. An unfinished statement is
+ * buffered until an empty line arrives, unless `complete` is set. */
+void session_line(struct session *repl, struct str line, bool complete,
+    struct session_answer *output);
+/* Returns true if the text needs no further lines: it is blank, a command or a
+ * valid statement, or it ends in an empty line. */
+bool session_is_complete(struct session *repl, struct str text);
+/* Switches JSON output on or off, like the `json` and `pretty` commands. */
+void session_set_json(struct session *repl, bool json);
+/* Sets the flag that cancels a running evaluation. May be NULL. */
+void session_set_cancel(struct session *repl, const atomic_bool *cancel);
+/* Sets the network access for builtins such as http.send. NULL disables it. */
+void session_set_net(struct session *repl, const struct rego_net *net);
+/* Replaces the loaded files with `load`, which is borrowed. Returns ERR_SYNTAX,
+ * fills `errors` and keeps the old files if the result does not compile. */
+MUST_CHECK enum err session_load(struct session *repl,
     const struct load *load, struct rego_errors *errors);
-/* Is what was loaded sound? ERR_SYNTAX with the errors if not. */
-MUST_CHECK enum err session_check(struct session *session,
+/* Compiles the loaded files and the REPL's rules. Returns ERR_SYNTAX and fills
+ * `errors` on failure. */
+MUST_CHECK enum err session_check(struct session *repl,
     struct rego_errors *errors);
 
-/* Names that begin with `prefix`: rules, imports, builtins, and commands where
- * the line begins with it. In the arena, sorted; at most `max`. */
-size_t session_complete(struct session *session, struct str prefix,
+/* Stores up to `max` sorted tab completions of `prefix` in `ret` and returns
+ * their number. Candidates are rules, imports, builtins and, if `begins_line`
+ * is set, commands. The strings are allocated in `arena`. */
+size_t session_complete(struct session *repl, struct str prefix,
     bool begins_line, struct arena *arena, const char **ret, size_t max);

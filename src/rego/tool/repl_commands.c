@@ -1,4 +1,4 @@
-/* The commands of a session: a table, and what each does. */
+/* The REPL's commands (show, unset, trace, help and so on) and its help text. */
 #include <errno.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -8,37 +8,37 @@
 #include "rego/tool/report.h"
 #include "rego/tool/repl_internal.h"
 
-enum { ARGS_MAX = 2 }; /* that are looked at */
+enum { ARGS_MAX = 2 }; /* arguments that are stored */
 
-struct words {
+struct command_line {
 	struct str name, args[ARGS_MAX];
-	size_t n; /* of arguments, also those past ARGS_MAX */
+	size_t n; /* number of arguments, including those beyond ARGS_MAX */
 };
 
-struct session_command {
+struct repl_command {
 	const char *name, *args, *help;
-	void (*run)(struct session *session, const struct words *words);
+	void (*run)(struct session *repl, const struct command_line *cmd);
 };
 
 static void
-say(struct session *session, const char *text)
+print_line(struct session *repl, const char *text)
 {
-	buf_printf(&session->answer->out, "%s\n", text);
+	buf_printf(&repl->answer->out, "%s\n", text);
 }
 
-/* -- showing -------------------------------------------------------------- */
+/* -- show and dump -- */
 
 static void
-show_rules(struct session *session)
+show_rules(struct session *repl)
 {
-	const struct session_package *package = session->current;
-	struct rego_errors errors = { .arena = session->scratch };
-	const struct format_options how = { session->version, session->version,
+	const struct session_package *package = repl->current;
+	struct rego_errors errors = { .arena = repl->scratch };
+	const struct format_options options = { repl->version, repl->version,
 		false, false };
 	struct buf text = { 0 };
 
 	if (package == NULL) {
-		say(session, "no rules defined");
+		print_line(repl, "no rules defined");
 		return;
 	}
 	session_header(package, &text);
@@ -47,211 +47,211 @@ show_rules(struct session *session)
 		buf_add_str(&text, package->rules.items[i].text);
 		buf_add_byte(&text, '\n');
 	}
-	if (format_source(session->scratch, "", buf_str(&text),
-	    session->version, &how, &session->answer->out, &errors) != OK)
-		session_tell(session, &errors);
+	if (format_source(repl->scratch, "", buf_str(&text),
+	    repl->version, &options, &repl->answer->out, &errors) != OK)
+		session_tell(repl, &errors);
 	buf_fini(&text);
 }
 
-/* In the order of enum trace_mode. */
+/* Indexed by enum trace_mode. */
 static const char *const explain_modes[] = { "off", "notes", "fails", "full",
 	"debug" };
 
 static const char *
-truth(bool yes)
+bool_text(bool value)
 {
-	return yes ? "true" : "false";
+	return value ? "true" : "false";
 }
 
 static void
-show_debug(struct session *session)
+show_debug(struct session *repl)
 {
-	buf_printf(&session->answer->out, "{\n\t\"explain\": \"%s\","
+	buf_printf(&repl->answer->out, "{\n\t\"explain\": \"%s\","
 	    "\n\t\"metrics\": %s,\n\t\"instrument\": false,"
 	    "\n\t\"profile\": %s,\n\t\"strict-builtin-errors\": %s,"
-	    "\n\t\"traceback\": %s\n}\n", explain_modes[session->explain],
-	    truth(session->metrics), truth(session->profile),
-	    truth(session->strict_errors), truth(session->traceback));
+	    "\n\t\"traceback\": %s\n}\n", explain_modes[repl->explain],
+	    bool_text(repl->metrics), bool_text(repl->profile),
+	    bool_text(repl->strict_errors), bool_text(repl->traceback));
 }
 
 static void
-run_show(struct session *session, const struct words *words)
+run_show(struct session *repl, const struct command_line *cmd)
 {
-	if (words->n == 0) {
-		show_rules(session);
-	} else if (str_eq_c(words->args[0], "debug")) {
-		show_debug(session);
+	if (cmd->n == 0) {
+		show_rules(repl);
+	} else if (str_eq_c(cmd->args[0], "debug")) {
+		show_debug(repl);
 	} else {
-		buf_printf(&session->answer->out,
-		    "unknown option '" STR_FMT "'\n", STR_ARG(words->args[0]));
+		buf_printf(&repl->answer->out,
+		    "unknown option '" STR_FMT "'\n", STR_ARG(cmd->args[0]));
 	}
 }
 
 static void
-run_dump(struct session *session, const struct words *words)
+run_dump(struct session *repl, const struct command_line *cmd)
 {
-	struct value data = session->load->data;
+	struct value data = repl->load->data;
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 
 	value_to_json(value_defined(data) ? data : value_object_from(NULL, 0),
 	    JSON_HTML_ESCAPE, &text);
 	buf_add_byte(&text, '\n');
-	if (words->n == 0)
-		buf_add_str(&session->answer->out, buf_str(&text));
-	else if (file_write(arena_strndup(session->scratch,
-	    words->args[0].p, words->args[0].len), text.data, text.len,
+	if (cmd->n == 0)
+		buf_add_str(&repl->answer->out, buf_str(&text));
+	else if (file_write(arena_strndup(repl->scratch,
+	    cmd->args[0].p, cmd->args[0].len), text.data, text.len,
 	    &diag) != OK)
-		buf_printf(&session->answer->out, STR_FMT ": %s\n",
-		    STR_ARG(words->args[0]), diag.text);
+		buf_printf(&repl->answer->out, STR_FMT ": %s\n",
+		    STR_ARG(cmd->args[0]), diag.text);
 	buf_fini(&text);
 }
 
 /* -- settings ------------------------------------------------------------- */
 
 static void
-run_json(struct session *session, const struct words *words)
+run_json(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->json = true;
+	UNUSED(cmd);
+	repl->json = true;
 }
 
 static void
-run_pretty(struct session *session, const struct words *words)
+run_pretty(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->json = false;
+	UNUSED(cmd);
+	repl->json = false;
 }
 
 static void
-run_strict(struct session *session, const struct words *words)
+run_strict(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->strict_errors = !session->strict_errors;
+	UNUSED(cmd);
+	repl->strict_errors = !repl->strict_errors;
 }
 
 static void
-run_metrics(struct session *session, const struct words *words)
+run_metrics(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->metrics = !session->metrics;
+	UNUSED(cmd);
+	repl->metrics = !repl->metrics;
 }
 
 static void
-run_profile(struct session *session, const struct words *words)
+run_profile(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->profile = !session->profile;
+	UNUSED(cmd);
+	repl->profile = !repl->profile;
 }
 
 static void
-run_traceback(struct session *session, const struct words *words)
+run_traceback(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->traceback = !session->traceback;
+	UNUSED(cmd);
+	repl->traceback = !repl->traceback;
 }
 
 static void
-toggle_explain(struct session *session, enum trace_mode mode)
+toggle_explain(struct session *repl, enum trace_mode mode)
 {
-	session->explain = session->explain == mode ? TRACE_OFF : mode;
+	repl->explain = repl->explain == mode ? TRACE_OFF : mode;
 }
 
 static void
-run_notes(struct session *session, const struct words *words)
+run_notes(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	toggle_explain(session, TRACE_NOTES);
+	UNUSED(cmd);
+	toggle_explain(repl, TRACE_NOTES);
 }
 
 static void
-run_fails(struct session *session, const struct words *words)
+run_fails(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	toggle_explain(session, TRACE_FAILS);
+	UNUSED(cmd);
+	toggle_explain(repl, TRACE_FAILS);
 }
 
 static void
-run_trace(struct session *session, const struct words *words)
+run_trace(struct session *repl, const struct command_line *cmd)
 {
-	if (words->n != 1) {
-		toggle_explain(session, TRACE_FULL);
+	if (cmd->n != 1) {
+		toggle_explain(repl, TRACE_FULL);
 		return;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(explain_modes); i++) {
-		if (!str_eq_c(words->args[0], explain_modes[i]))
+		if (!str_eq_c(cmd->args[0], explain_modes[i]))
 			continue;
-		toggle_explain(session, (enum trace_mode)i);
+		toggle_explain(repl, (enum trace_mode)i);
 		return;
 	}
-	say(session, "invalid explain mode, expected one of: off, full, "
+	print_line(repl, "invalid explain mode, expected one of: off, full, "
 	    "notes, fails, debug");
 }
 
 static void
-run_limit(struct session *session, const struct words *words)
+run_limit(struct session *repl, const struct command_line *cmd)
 {
 	char *end;
 	const char *text;
 	long long limit;
 
-	if (words->n != 1) {
-		say(session, "usage: pretty-limit <n>");
+	if (cmd->n != 1) {
+		print_line(repl, "usage: pretty-limit <n>");
 		return;
 	}
-	text = arena_strndup(session->scratch, words->args[0].p,
-	    words->args[0].len);
+	text = arena_strndup(repl->scratch, cmd->args[0].p,
+	    cmd->args[0].len);
 	errno = 0;
 	limit = strtoll(text, &end, 10);
 	if (*end != '\0' || end == text || errno != 0)
-		buf_printf(&session->answer->out, "strconv.ParseInt: parsing "
+		buf_printf(&repl->answer->out, "strconv.ParseInt: parsing "
 		    "\"%s\": %s\n", text, errno != 0 ?
 		    "value out of range" : "invalid syntax");
 	else
-		session->limit = limit > 0 ? (size_t)limit : 0;
+		repl->limit = limit > 0 ? (size_t)limit : 0;
 }
 
 static void
-run_target(struct session *session, const struct words *words)
+run_target(struct session *repl, const struct command_line *cmd)
 {
-	struct str target = words->args[0];
+	struct str target = cmd->args[0];
 
-	if (words->n != 1)
-		buf_printf(&session->answer->out, "code bad arguments: target "
+	if (cmd->n != 1)
+		buf_printf(&repl->answer->out, "code bad arguments: target "
 		    "<mode>: expects exactly one argument, got %zu\n",
-		    words->n);
+		    cmd->n);
 	else if (str_eq_c(target, "wasm"))
-		say(session, "target wasm: not supported");
+		print_line(repl, "target wasm: not supported");
 	else if (!str_eq_c(target, "rego"))
-		buf_printf(&session->answer->out, "invalid target \"" STR_FMT
+		buf_printf(&repl->answer->out, "invalid target \"" STR_FMT
 		    "\":must be one of {rego,wasm}\n", STR_ARG(target));
 }
 
 static void
-run_exit(struct session *session, const struct words *words)
+run_exit(struct session *repl, const struct command_line *cmd)
 {
-	UNUSED(words);
-	session->answer->leave = true;
+	UNUSED(cmd);
+	repl->answer->leave = true;
 }
 
-/* -- taking away ---------------------------------------------------------- */
+/* -- unset -- */
 
 static void
-run_unset(struct session *session, const struct words *words)
+run_unset(struct session *repl, const struct command_line *cmd)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct ast_list path = { 0 };
 	struct ast_term *term;
 	bool found;
 
-	if (words->n != 1) {
-		say(session, "code bad arguments: unset <ref>: expects "
+	if (cmd->n != 1) {
+		print_line(repl, "code bad arguments: unset <ref>: expects "
 		    "exactly one argument");
 		return;
 	}
-	if (parse_term_text(session->scratch, words->args[0], &term, &errors)
+	if (parse_term_text(repl->scratch, cmd->args[0], &term, &errors)
 	    != OK) {
-		say(session, "code bad arguments: argument must identify a "
+		print_line(repl, "code bad arguments: argument must identify a "
 		    "rule");
 		return;
 	}
@@ -260,7 +260,7 @@ run_unset(struct session *session, const struct words *words)
 	else if (term->kind == TERM_REF &&
 	    term->list.items[0]->kind == TERM_VAR)
 		path = term->list;
-	/* Of a root document it is always all that is meant. */
+	/* A ref into input or data always unsets the whole root document. */
 	if (path.n > 1 && (str_eq_c(path.items[0]->var, "input") ||
 	    str_eq_c(path.items[0]->var, "data")))
 		path.n = 1;
@@ -270,105 +270,101 @@ run_unset(struct session *session, const struct words *words)
 			break;
 		}
 	if (path.n == 0)
-		say(session, "code bad arguments: arguments must identify a "
+		print_line(repl, "code bad arguments: arguments must identify a "
 		    "rule");
-	else if (session_unset(session, &path, &found) == OK && !found)
-		say(session, "warning: no matching rules in current module");
+	else if (session_unset(repl, &path, &found) == OK && !found)
+		print_line(repl, "warning: no matching rules in current module");
 }
 
 static void
-run_unset_package(struct session *session, const struct words *words)
+run_unset_package(struct session *repl, const struct command_line *cmd)
 {
-	struct rego_errors errors = { .arena = session->scratch };
+	struct rego_errors errors = { .arena = repl->scratch };
 	struct session_package *package, *last;
 	struct ast_module *module;
 	struct buf path = { 0 };
 	const char *current;
 
-	if (words->n != 1) {
-		say(session, "code bad arguments: unset-package <var>: "
+	if (cmd->n != 1) {
+		print_line(repl, "code bad arguments: unset-package <var>: "
 		    "expects exactly one argument");
 		return;
 	}
-	if (parse_module(session->scratch, "", value_str(value_string_c(
-	    arena_printf(session->scratch, "package " STR_FMT,
-	    STR_ARG(words->args[0])))), session->version, &module, &errors)
+	if (parse_module(repl->scratch, "", value_str(value_string_c(
+	    arena_printf(repl->scratch, "package " STR_FMT,
+	    STR_ARG(cmd->args[0])))), repl->version, &module, &errors)
 	    != OK) {
-		say(session, "code bad arguments: argument must identify a "
+		print_line(repl, "code bad arguments: argument must identify a "
 		    "package");
 		return;
 	}
 	print_term(module->package, &path);
-	package = session_package(session, buf_cstr(&path) + strlen("data."));
+	package = session_package(repl, buf_cstr(&path) + strlen("data."));
 	buf_fini(&path);
 	if (package == NULL) {
-		say(session, "warning: no matching package");
+		print_line(repl, "warning: no matching package");
 		return;
 	}
-	/* The last one takes its place. */
-	current = session->current == NULL || session->current == package ?
-	    NULL : session->current->path;
-	last = &session->packages.items[session->packages.n - 1];
-	session->n_rules -= package->rules.n;
+	/* Move the last package into the freed slot. */
+	current = repl->current == NULL || repl->current == package ?
+	    NULL : repl->current->path;
+	last = &repl->packages.items[repl->packages.n - 1];
+	repl->n_rules -= package->rules.n;
 	*package = *last;
-	session->packages.n--;
-	session->current = current == NULL ? NULL :
-	    session_package(session, current);
+	repl->packages.n--;
+	repl->current = current == NULL ? NULL :
+	    session_package(repl, current);
 }
 
 /* -- help ----------------------------------------------------------------- */
 
 static const char help_input[] =
-    "\nInput\n=====\n\n"
-    "What queries and rules see as `input` is what the package repl.input\n"
-    "says. Rules of that package make it:\n\n"
-    "\t> package repl.input\n"
-    "\t> params = {\"method\": \"POST\", \"path\": \"/some/path\"}\n"
-    "\t> package example\n"
-    "\t> import input.params\n"
-    "\t> is_post if params.method == \"POST\"\n"
-    "\t> is_post\n"
-    "\ttrue\n\n"
-    "So does a file, where the shell is started with it:\n\n"
-    "\tregent run repl.input:input.json\n\n";
+    "\nInput\n=====\n\nQueries and rules read `input` from the package "
+    "repl.input. To set\nthe input document, define rules in that "
+    "package:\n\n\t> package repl.input\n\t> params = {\"method\": \"POST\", "
+    "\"path\": \"/some/path\"}\n\t> package example\n\t> import "
+    "input.params\n\t> is_post if params.method == \"POST\"\n\t> "
+    "is_post\n\ttrue\n\nYou can also load it from a file when you start the "
+    "shell:\n\n\tregent run repl.input:input.json\n\n";
 
-static void run_help(struct session *session, const struct words *words);
+static void run_help(struct session *repl, const struct command_line *cmd);
 
 static void
-run_missing(struct session *session, const struct words *words)
+run_unsupported(struct session *repl, const struct command_line *cmd)
 {
-	buf_printf(&session->answer->out, STR_FMT ": not supported\n",
-	    STR_ARG(words->name));
+	buf_printf(&repl->answer->out, STR_FMT ": not supported\n",
+	    STR_ARG(cmd->name));
 }
 
-static const struct session_command commands[] = {
+static const struct repl_command commands[] = {
 	{ "show", "", "show active module definition", run_show },
-	{ "show debug", "", "show settings", NULL },
-	{ "unset", "<ref>", "take rules out of the active module", run_unset },
-	{ "unset-package", "<var>", "take a package away", run_unset_package },
-	{ "json", "", "answer in JSON", run_json },
-	{ "pretty", "", "answer for people", run_pretty },
+	{ "show debug", "", "show REPL settings", NULL },
+	{ "unset", "<ref>", "remove rules from the active module", run_unset },
+	{ "unset-package", "<var>", "remove a package", run_unset_package },
+	{ "json", "", "set output format to JSON", run_json },
+	{ "pretty", "", "set output format to pretty", run_pretty },
 	{ "strict-builtin-errors", "",
-	    "toggle whether an error of a builtin is one", run_strict },
-	{ "pretty-limit", "<n>", "cut values in tables at so many bytes",
+	    "toggle treating builtin errors as fatal", run_strict },
+	{ "pretty-limit", "<n>", "truncate values in tables to n bytes",
 	    run_limit },
-	{ "trace", "[mode]", "toggle: tell what evaluations do (full; off, "
-	    "notes, fails, debug)", run_trace },
-	{ "notes", "", "toggle: tell what trace() says", run_notes },
-	{ "fails", "", "toggle: tell what fails", run_fails },
-	{ "metrics", "", "toggle: tell how long it took", run_metrics },
-	{ "profile", "", "toggle: tell how often expressions ran, and how "
-	    "long", run_profile },
-	{ "traceback", "", "toggle: tell where errors come from",
-	    run_traceback },
-	{ "dump", "[path]", "write the data that was loaded", run_dump },
+	{ "trace", "[mode]",
+	    "toggle tracing (mode: full, off, notes, fails, "
+	    "debug)",
+	    run_trace },
+	{ "notes", "", "toggle tracing of notes from trace()", run_notes },
+	{ "fails", "", "toggle tracing of failed expressions", run_fails },
+	{ "metrics", "", "toggle timing metrics", run_metrics },
+	{ "profile", "", "toggle the expression profiler", run_profile },
+	{ "traceback", "", "toggle stack traces for errors", run_traceback },
+	{ "dump", "[path]", "print the loaded data, or write it to a file",
+	    run_dump },
 	{ "help", "[topic]", "print this text", run_help },
-	{ "exit", "", "leave (or ctrl+d)", run_exit },
-	/* Of opa's shell, and refused. */
+	{ "exit", "", "exit the shell (or ctrl+d)", run_exit },
+	/* Commands of OPA's shell that are recognized but not supported. */
 	{ "target", NULL, NULL, run_target },
-	{ "instrument", NULL, NULL, run_missing },
-	{ "types", NULL, NULL, run_missing },
-	{ "unknown", NULL, NULL, run_missing },
+	{ "instrument", NULL, NULL, run_unsupported },
+	{ "types", NULL, NULL, run_unsupported },
+	{ "unknown", NULL, NULL, run_unsupported },
 };
 
 static void
@@ -380,17 +376,17 @@ add_help(struct buf *out, const char *name, const char *args, const char *help)
 }
 
 static void
-run_help(struct session *session, const struct words *words)
+run_help(struct session *repl, const struct command_line *cmd)
 {
-	struct buf *out = &session->answer->out;
+	struct buf *out = &repl->answer->out;
 
-	if (words->n > 0 && str_eq_c(words->args[0], "input")) {
+	if (cmd->n > 0 && str_eq_c(cmd->args[0], "input")) {
 		buf_add_c(out, help_input);
 		return;
 	}
-	if (words->n > 0) {
+	if (cmd->n > 0) {
 		buf_printf(out, "unknown topic '" STR_FMT "'\n",
-		    STR_ARG(words->args[0]));
+		    STR_ARG(cmd->args[0]));
 		return;
 	}
 	buf_add_c(out, "\nExamples\n========\n\n"
@@ -410,12 +406,12 @@ run_help(struct session *session, const struct words *words)
 	buf_add_byte(out, '\n');
 }
 
-/* -- finding -------------------------------------------------------------- */
+/* -- dispatch -- */
 
-static struct words
-split(struct str line)
+static struct command_line
+split_line(struct str line)
 {
-	struct words words = { 0 };
+	struct command_line cmd = { 0 };
 	size_t n = 0;
 
 	for (size_t i = 0; i < line.len;) {
@@ -430,23 +426,23 @@ split(struct str line)
 		if (i == begin)
 			break;
 		if (n == 0)
-			words.name = str_from(line.p + begin, i - begin);
+			cmd.name = str_from(line.p + begin, i - begin);
 		else if (n <= ARGS_MAX)
-			words.args[n - 1] = str_from(line.p + begin, i - begin);
+			cmd.args[n - 1] = str_from(line.p + begin, i - begin);
 		n++;
 	}
-	words.n = n > 0 ? n - 1 : 0;
-	return words;
+	cmd.n = n > 0 ? n - 1 : 0;
+	return cmd;
 }
 
-static const struct session_command *
-find(const struct words *words)
+static const struct repl_command *
+find_command(const struct command_line *cmd)
 {
 	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
 		if (commands[i].run != NULL &&
-		    strlen(commands[i].name) == words->name.len &&
-		    strncasecmp(commands[i].name, words->name.p,
-		    words->name.len) == 0)
+		    strlen(commands[i].name) == cmd->name.len &&
+		    strncasecmp(commands[i].name, cmd->name.p,
+		    cmd->name.len) == 0)
 			return &commands[i];
 	return NULL;
 }
@@ -454,9 +450,9 @@ find(const struct words *words)
 bool
 session_is_command(struct str line)
 {
-	struct words words = split(line);
+	struct command_line cmd = split_line(line);
 
-	return find(&words) != NULL;
+	return find_command(&cmd) != NULL;
 }
 
 const char *
@@ -467,13 +463,13 @@ session_command_name(size_t i)
 }
 
 bool
-session_command(struct session *session, struct str line)
+session_command(struct session *repl, struct str line)
 {
-	struct words words = split(line);
-	const struct session_command *command = find(&words);
+	struct command_line cmd = split_line(line);
+	const struct repl_command *command = find_command(&cmd);
 
 	if (command == NULL)
 		return false;
-	command->run(session, &words);
+	command->run(repl, &cmd);
 	return true;
 }

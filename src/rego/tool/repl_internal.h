@@ -1,4 +1,4 @@
-/* Inside of a session: its packages, and the commands. */
+/* Internal state of the REPL, shared by statement evaluation and the commands. */
 #pragma once
 
 #include "rego/syntax/parse.h"
@@ -10,7 +10,7 @@
 struct session_rule {
 	struct str text;
 	const char *ref; /* "w[i]" */
-	struct ast_list path; /* of the ref */
+	struct ast_list path; /* the parts of `ref` */
 };
 
 struct session_package {
@@ -20,41 +20,45 @@ struct session_package {
 };
 
 struct session {
-	struct arena *arena; /* of what is kept */
-	struct arena *scratch; /* of one statement */
+	struct arena *arena; /* holds the packages and rules */
+	struct arena *scratch; /* reset for each statement */
 	const struct load *load;
 	enum rego_version version;
 	VEC(struct session_package) packages;
-	struct session_package *current; /* NULL = none yet: repl */
+	/* NULL until first used; the default package is repl */
+	struct session_package *current;
 	size_t n_rules;
-	struct buf pending; /* lines of a statement that is not finished */
+	struct buf pending; /* lines of an unfinished statement */
 	bool json, strict_errors, metrics, profile, traceback;
 	enum trace_mode explain;
-	size_t limit; /* of values in tables */
-	struct stopwatch watch; /* of one statement */
+	size_t limit; /* bytes per value in tables */
+	struct stopwatch watch; /* times the current statement */
 	const atomic_bool *cancel;
 	struct rego_host host;
-	struct session_answer *answer; /* while a line is taken */
+	struct session_answer *answer; /* set only while a line is being processed */
 };
 
-/* Compiles what was loaded and all packages; no rule may stand in `data`. */
-MUST_CHECK enum err session_compile(struct session *session, struct value data,
+/* Compiles the loaded files and all packages of the REPL. A rule whose path
+ * conflicts with `data` is an error. */
+MUST_CHECK enum err session_compile(struct session *repl, struct value data,
     struct rego_policy **ret, struct rego_errors *errors);
-/* Prints the errors as an answer. */
-void session_tell(struct session *session, const struct rego_errors *errors);
-/* The package with this path; NULL where there is none. */
-struct session_package *session_package(struct session *session,
+/* Appends the errors to the current output. */
+void session_tell(struct session *repl, const struct rego_errors *errors);
+/* Returns the package with this path, or NULL. */
+struct session_package *session_package(struct session *repl,
     const char *path);
-/* Takes away the current package's rules that overlap with the path.
- * `*ret_found` says whether there were some. ERR_SYNTAX (told) where the rest
- * does not compile: then nothing changes. */
-MUST_CHECK enum err session_unset(struct session *session,
+/* Removes the current package's rules that overlap `path`, and sets
+ * `*ret_found` if there were any. If the remaining rules do not compile, prints
+ * the errors, changes nothing and returns ERR_SYNTAX. */
+MUST_CHECK enum err session_unset(struct session *repl,
     const struct ast_list *path, bool *ret_found);
-/* Appends the header of the package as a module. */
+/* Appends the package declaration and its imports as Rego source. */
 void session_header(const struct session_package *package, struct buf *out);
 
-/* Runs a command; false if the line is none. */
-bool session_command(struct session *session, struct str line);
+/* Runs the line as a command. Returns false if it is not one. */
+bool session_command(struct session *repl, struct str line);
+
+/* Returns true if the line starts with the name of a command. */
 bool session_is_command(struct str line);
-/* The i-th command that there is; NULL past the last. */
+/* Returns the name of the i-th supported command, or NULL after the last. */
 const char *session_command_name(size_t i);

@@ -1,5 +1,5 @@
-/* Results and errors as text. What programs read is written as compact JSON
- * first, with its keys in OPA's order, and spread over lines after that. */
+/* Formats evaluation results and errors as JSON, tables or plain text. JSON is
+ * first written compactly, with OPA's key order, and then indented. */
 #include "rego/tool/report.h"
 
 #include <stdlib.h>
@@ -214,7 +214,7 @@ add_result_json(const struct rego_query *query,
 	buf_add_byte(out, '}');
 }
 
-/* A comma before all but the first member of an object. */
+/* Appends a comma unless the object is still empty. */
 static void
 add_comma(struct buf *out)
 {
@@ -255,7 +255,8 @@ report_json(const struct report *report, struct buf *out)
 	buf_fini(&json);
 }
 
-/* Here all keys are sorted, and only that there was a result is told. */
+/* Writes the discard format, which sorts all keys and shows only whether there
+ * was a result. */
 static void
 report_discard(const struct report *report, struct buf *out)
 {
@@ -298,7 +299,7 @@ results_raw(const struct rego_results *results, struct buf *out)
 	}
 }
 
-/* A value on lines of its own. */
+/* Appends a value as indented JSON with a trailing newline. */
 static void
 add_document(struct value v, struct buf *out)
 {
@@ -318,8 +319,9 @@ all_booleans(const struct rego_result *result)
 	return true;
 }
 
-/* A column for each expression with a value worth showing, and each variable.
- * The first result decides, as in OPA. */
+/* Writes a table with one column per expression and per variable. Boolean
+ * expressions are omitted if there are variables. As in OPA, the first result
+ * determines the columns. */
 static void
 results_table(const struct report *report, struct buf *out)
 {
@@ -419,7 +421,7 @@ report_write(const struct report *report, enum report_format format,
 }
 
 static struct str
-keep(struct arena *arena, struct buf *text)
+move_to_arena(struct arena *arena, struct buf *text)
 {
 	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
 	    text->len);
@@ -432,8 +434,9 @@ struct report_part
 report_part_new(struct arena *arena, const char *name, struct buf *json,
     struct buf *pretty)
 {
-	return (struct report_part){ .name = name, .json = keep(arena, json),
-		.pretty = keep(arena, pretty) };
+	return (struct report_part){ .name = name,
+		.json = move_to_arena(arena, json),
+		.pretty = move_to_arena(arena, pretty) };
 }
 
 /* -- durations ------------------------------------------------------------ */

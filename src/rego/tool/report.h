@@ -1,62 +1,65 @@
-/* Results and errors as people and programs read them, in OPA's forms. */
+/* Formats evaluation results and errors in OPA's output formats. Functions with
+ * an `out` parameter append to it. */
 #pragma once
 
 #include "rego/rego.h"
 
 enum report_format {
-	REPORT_JSON, /* {"result": [...]} with places and texts */
-	REPORT_PRETTY, /* one value as JSON, several as a table */
-	REPORT_RAW, /* values, strings without quotes */
-	REPORT_VALUES, /* a JSON array a result */
-	REPORT_BINDINGS, /* a JSON object a result */
+	REPORT_JSON, /* {"result": [...]} with expression texts and locations */
+	REPORT_PRETTY, /* a single value as JSON, several as a table */
+	REPORT_RAW, /* bare values; strings without quotes */
+	REPORT_VALUES, /* one JSON array per result */
+	REPORT_BINDINGS, /* one JSON object per result */
 	REPORT_DISCARD, /* JSON without the results themselves */
 };
 
-/* What is reported beside errors and results. */
+/* An additional section of the output, such as metrics or a profile. */
 struct report_part {
 	const char *name; /* "metrics" */
 	struct str json;
 	struct str pretty;
-	bool first; /* stands before the results for people */
+	bool first; /* precedes the results in pretty output */
 };
 
 enum { REPORT_PARTS_MAX = 4 };
 
 struct report {
 	const struct rego_errors *errors;
-	const struct rego_query *query; /* NULL where there are no results */
+	const struct rego_query *query; /* NULL if there are no results */
 	struct rego_results results;
-	struct report_part instead; /* of results, if it has a name */
-	struct report_part parts[REPORT_PARTS_MAX]; /* in order of the JSON */
+	struct report_part instead; /* replaces the results if it has a name */
+	struct report_part parts[REPORT_PARTS_MAX]; /* in JSON output order */
 	size_t n_parts;
-	size_t limit; /* bytes of a value in a table; 0 = all of it */
+	size_t limit; /* bytes per value in a table; 0 for no limit */
 	struct arena *arena;
 };
 
-/* A part with copies of both texts, which are emptied. */
+/* Creates a part from copies of both buffers in `arena`, and frees the buffers. */
 struct report_part report_part_new(struct arena *arena, const char *name,
     struct buf *json, struct buf *pretty);
 
-/* Each appends. Errors go to `err` where the format has no place for them. */
+/* Writes the report in the given format. Errors go to `err` unless the format
+ * is a JSON document that includes them. */
 void report_write(const struct report *report, enum report_format format,
     struct buf *out, struct buf *err);
-/* {"errors": [...]} with a newline behind it. */
+/* Writes {"errors": [...]} and a newline. */
 void report_errors_json(const struct rego_errors *errors, struct buf *out);
-/* "1 error occurred: ..." or "N errors occurred:" and a line each; with
- * "during loading" where they come from reading files. */
+/* Writes "1 error occurred: ..." or "N errors occurred:" followed by one line
+ * per error. `loading` adds "during loading". */
 void report_errors(const struct rego_errors *errors, bool loading,
     struct buf *out);
-/* One error: as it stands in a list of them, or by itself, where OPA has its
- * members in another order. */
+/* Writes one error as JSON. OPA orders the members differently for a standalone
+ * error (`alone`) than for an element of a list. */
 void report_error_json(const struct rego_error *error, bool alone,
     struct buf *out);
-/* Were these found while files were read and parsed? */
+/* Returns true if the errors arose while reading or parsing files. */
 bool report_is_loading(const struct rego_errors *errors);
 
-/* Compact JSON text spread over lines, two blanks a level, as Go does it. */
+/* Indents compact JSON by two spaces per level, like Go's json.Indent. */
 void report_indent(struct str json, struct buf *out);
-/* The same, if it takes no more than `max` bytes, else the text as it is: a line that
- * is 10,000 levels deep begins with 20,000 blanks. */
+/* Indents like report_indent(), but writes the compact text if the result would
+ * exceed `max` bytes. Indentation grows quadratically: a line at depth 10,000
+ * starts with 20,000 spaces. */
 void report_indent_within(struct str json, size_t max, struct buf *out);
-/* "1.5ms": a duration as Go prints it. */
+/* Writes a duration like Go's time.Duration, for example "1.5ms". */
 void report_duration(uint64_t ns, struct buf *out);

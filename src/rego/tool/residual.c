@@ -1,5 +1,6 @@
-/* Both forms are made of the source that partial evaluation writes: what is shown
- * can be read again. */
+/* Formats the residual of partial evaluation. Both the text and the JSON AST
+ * are derived from the source that the partial evaluator generates, which
+ * guarantees that the output parses. */
 #include "rego/tool/residual.h"
 
 #include "rego/compile/compile.h"
@@ -11,11 +12,11 @@
 #include "rego/syntax/visit.h"
 #include "rego/tool/table.h"
 
-/* A query is laid out, and read, as the body of a rule. */
+/* A query is wrapped in a rule for parsing and formatting. */
 #define BODY_BEGIN "package rest\n\nrest if {\n"
 
 static struct str
-keep(struct arena *arena, struct buf *text)
+move_to_arena(struct arena *arena, struct buf *text)
 {
 	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
 	    text->len);
@@ -25,23 +26,25 @@ keep(struct arena *arena, struct buf *text)
 }
 
 static MUST_CHECK enum err
-layout(struct arena *arena, struct str text, struct buf *out,
+parse_and_format(struct arena *arena, struct str text, struct buf *out,
     struct ast_module **ret_module, struct rego_errors *errors)
 {
-	const struct format_options how = { .oldest = REGO_V1,
+	const struct format_options options = { .oldest = REGO_V1,
 		.newest = REGO_V1 };
-	struct rego_errors unsaid = { .arena = arena };
+	struct rego_errors internal_errors = { .arena = arena };
 	enum err e = parse_module(arena, "rest.rego", text, REGO_V1, ret_module, errors);
 
-	/* Builtins that only version 0 has are left as they are. */
-	if (format_source(arena, "rest.rego", text, REGO_V1, &how, out, &unsaid) != OK)
+	/* The formatter rejects builtins that exist only in Rego v0. Keep such
+	 * text unformatted. */
+	if (format_source(arena, "rest.rego", text, REGO_V1, &options, out,
+		&internal_errors) != OK)
 		buf_add_str(out, text);
 	if (e == OK)
 		ast_sort_module(arena, *ret_module);
 	return e;
 }
 
-/* The lines of the body without what is around it. */
+/* Strips the wrapper rule and one level of indentation from a formatted query. */
 static struct str
 unwrap(struct arena *arena, struct str text)
 {
@@ -59,18 +62,19 @@ unwrap(struct arena *arena, struct str text)
 	}
 	if (out.len > 0)
 		out.len--;
-	return keep(arena, &out);
+	return move_to_arena(arena, &out);
 }
 
-/* Nobody has the text that was read: expressions and their operators are where they were
- * before it was written. */
+/* Restores the original locations of expressions and operators. The user never
+ * sees the generated text that was parsed. */
 static void
-put_back(struct ast_body *body, const struct ast_body *was)
+restore_locations(struct ast_body *body, const struct ast_body *original)
 {
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_expr *expr = body->exprs[i];
-		const struct ast_expr *old = was->n == body->n ? was->exprs[i] :
-								 NULL;
+		const struct ast_expr *old = original->n == body->n ?
+		    original->exprs[i] :
+		    NULL;
 
 		expr->loc = old != NULL ? old->loc : &ast_nowhere;
 		if (expr->kind == EXPR_CALL)
@@ -82,26 +86,27 @@ put_back(struct ast_body *body, const struct ast_body *was)
 }
 
 static MUST_CHECK enum err
-read_query(struct arena *arena, struct str query, const struct ast_body *was,
+read_query(struct arena *arena, struct str query, const struct ast_body *original,
     struct rest_parts *ret, struct rego_errors *errors)
 {
 	struct rest_part part = { .json = STR("[]") };
-	struct buf text = { 0 }, laid = { 0 }, json = { 0 };
+	struct buf text = { 0 }, formatted = { 0 }, json = { 0 };
 	struct ast_module *module;
 	enum err e = OK;
 
 	buf_printf(&text, BODY_BEGIN STR_FMT "}\n", STR_ARG(query));
 	if (query.len > 0)
-		e = layout(arena, keep(arena, &text), &laid, &module, errors);
+		e = parse_and_format(arena, move_to_arena(arena, &text),
+		    &formatted, &module, errors);
 	if (e == OK && query.len > 0) {
-		part.text = unwrap(arena, buf_str(&laid));
+		part.text = unwrap(arena, buf_str(&formatted));
 		part.body = module->rules[0]->body;
 		show_json_body(&part.body, &json);
-		part.json = keep(arena, &json);
-		put_back(&part.body, was);
+		part.json = move_to_arena(arena, &json);
+		restore_locations(&part.body, original);
 	}
 	buf_fini(&text);
-	buf_fini(&laid);
+	buf_fini(&formatted);
 	if (e == OK)
 		avec_push(arena, &ret->list, part);
 	return e;
@@ -113,17 +118,17 @@ read_module(struct arena *arena, struct str source, struct rest_parts *ret,
 {
 	const struct show_options plain = { .no_comments = true };
 	struct rest_part part;
-	struct buf laid = { 0 }, json = { 0 };
+	struct buf formatted = { 0 }, json = { 0 };
 	struct ast_module *module;
-	enum err e = layout(arena, source, &laid, &module, errors);
+	enum err e = parse_and_format(arena, source, &formatted, &module, errors);
 
 	if (e == OK) {
 		IGNORE_RESULT(show_json(module, &plain, &json));
-		part.text = keep(arena, &laid);
-		part.json = keep(arena, &json);
+		part.text = move_to_arena(arena, &formatted);
+		part.json = move_to_arena(arena, &json);
 		avec_push(arena, &ret->list, part);
 	}
-	buf_fini(&laid);
+	buf_fini(&formatted);
 	return e;
 }
 
@@ -152,7 +157,7 @@ read_refs(struct arena *arena, const char *const *texts, size_t n,
 			ast_is_var(refs[i].items[0], "data")))
 			continue;
 		rego_error_add(errors, REGO_PARSE, NULL,
-		    "%s is no path of input or data, such as input.user",
+		    "%s is not a ref into input or data, such as input.user",
 		    texts[i]);
 		return ERR_INVAL;
 	}
@@ -160,49 +165,55 @@ read_refs(struct arena *arena, const char *const *texts, size_t n,
 	return OK;
 }
 
-/* Queries come behind the modules, by their files' names. */
+/* Compiles the residual. The file names sort the queries after the support modules. */
 static MUST_CHECK enum err
-compile_answer(const struct partial_answer *answer, struct rego_errors *errors)
+compile_residual(const struct partial_answer *result, struct rego_errors *errors)
 {
-	static const struct rego_options how = { .partial = true };
+	static const struct rego_options options = { .partial = true };
 	struct arena *arena = errors->arena;
-	size_t n = answer->modules.n + 1;
+	size_t n = result->modules.n + 1;
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	struct compiled *compiled;
 	struct buf queries = { 0 };
 	enum err e = OK;
 
-	for (size_t i = 0; i < answer->modules.n && e == OK; i++)
-		e = parse_module(arena, arena_printf(arena, "module%09zu.rego", i),
-		    buf_str(&answer->modules.items[i].text), REGO_V1, &modules[i], errors);
+	for (size_t i = 0; i < result->modules.n && e == OK; i++)
+		e = parse_module(arena,
+		    arena_printf(arena, "module%09zu.rego", i),
+		    buf_str(&result->modules.items[i].text), REGO_V1,
+		    &modules[i], errors);
 	buf_add_c(&queries, "package rest\n");
-	for (size_t i = 0; i < answer->queries.n; i++)
-		if (answer->queries.items[i].len > 0)
+	for (size_t i = 0; i < result->queries.n; i++)
+		if (result->queries.items[i].len > 0)
 			buf_printf(&queries, "rest if {\n" STR_FMT "}\n",
-			    STR_ARG(answer->queries.items[i]));
+			    STR_ARG(result->queries.items[i]));
 	if (e == OK)
-		e = parse_module(arena, "queries.rego", keep(arena, &queries), REGO_V1,
-		    &modules[n - 1], errors);
+		e = parse_module(arena, "queries.rego",
+		    move_to_arena(arena, &queries), REGO_V1, &modules[n - 1],
+		    errors);
 	buf_fini(&queries);
-	return e == OK ? compile_modules(arena, modules, n, &how, &compiled, errors) : e;
+	return e == OK ?
+	    compile_modules(arena, modules, n, &options, &compiled, errors) :
+	    e;
 }
 
-/* Constants are where documents of any type were, and the type checker may refuse what can
- * never hold. Functions that it names need not be part of it. */
+/* Returns true if the residual passes the type checker. Constants have replaced
+ * documents of any type, so the checker may reject an expression that can never
+ * be true. Functions that the residual calls need not be defined in it. */
 static bool
-is_well_typed(const struct partial_answer *answer)
+is_well_typed(const struct partial_answer *result)
 {
 	struct rego_errors errors = { .arena = arena_new() };
-	enum err e = compile_answer(answer, &errors);
+	enum err e = compile_residual(result, &errors);
 
 	arena_free(errors.arena);
 	return e == OK;
 }
 
-/* A constant or a call C becomes object.get({"": C}, "", null), which may be anything for
- * the type checker. */
+/* Hides the type of a constant or call C from the type checker by rewriting it
+ * to object.get({"": C}, "", null). */
 static void
-loosen(struct arena *arena, struct ast_term *term)
+erase_type(struct arena *arena, struct ast_term *term)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct ast_term *call;
@@ -217,40 +228,42 @@ loosen(struct arena *arena, struct ast_term *term)
 }
 
 static void
-loosen_operands(struct ast_visitor *visitor, const struct ast_list *call)
+erase_operand_types(struct ast_visitor *visitor, const struct ast_list *call)
 {
 	for (size_t i = 1; i < call->n; i++) {
 		ast_walk_term(visitor, call->items[i]);
-		loosen(visitor->ctx, call->items[i]);
+		erase_type(visitor->ctx, call->items[i]);
 	}
 }
 
 static bool
-loosen_term(struct ast_visitor *visitor, struct ast_term *term)
+erase_term_types(struct ast_visitor *visitor, struct ast_term *term)
 {
 	if (term->kind == TERM_CALL) {
-		loosen_operands(visitor, &term->list);
+		erase_operand_types(visitor, &term->list);
 	} else if (term->kind == TERM_REF) {
 		ast_walk_inside(visitor, term);
-		loosen(visitor->ctx, term->list.items[0]);
+		erase_type(visitor->ctx, term->list.items[0]);
 	}
 	return term->kind == TERM_CALL || term->kind == TERM_REF;
 }
 
 static bool
-loosen_expr(struct ast_visitor *visitor, struct ast_expr *expr)
+erase_expr_types(struct ast_visitor *visitor, struct ast_expr *expr)
 {
 	if (expr->kind == EXPR_CALL)
-		loosen_operands(visitor, &expr->call);
+		erase_operand_types(visitor, &expr->call);
 	return expr->kind == EXPR_CALL;
 }
 
-/* NULL where it cannot be read. */
+/* Parses a module and erases the types of its operands and rule values. Returns
+ * NULL if it does not parse. */
 static struct ast_module *
-loosen_module(struct arena *arena, struct str text)
+erase_module_types(struct arena *arena, struct str text)
 {
-	struct ast_visitor visitor = { .term = loosen_term, .expr = loosen_expr,
-		.ctx = arena };
+	struct ast_visitor visitor = {
+		.term = erase_term_types, .expr = erase_expr_types, .ctx = arena
+	};
 	struct rego_errors errors = { .arena = arena };
 	struct ast_module *module;
 
@@ -259,98 +272,102 @@ loosen_module(struct arena *arena, struct str text)
 	for (size_t i = 0; i < module->n_rules; i++)
 		for (struct ast_rule *rule = module->rules[i];
 		    rule != NULL && !rule->is_default; rule = rule->else_rule) {
-			struct ast_term **given = rule->head.contains ?
+			struct ast_term **output = rule->head.contains ?
 			    &rule->head.key : &rule->head.value;
 
 			ast_walk_body(&visitor, &rule->body);
-			*given = ast_copy_term(arena, *given);
-			ast_walk_term(&visitor, *given);
-			loosen(arena, *given);
+			*output = ast_copy_term(arena, *output);
+			ast_walk_term(&visitor, *output);
+			erase_type(arena, *output);
 		}
 	return module;
 }
 
 static void
-loosen_answer(struct arena *arena, struct partial_answer *answer)
+erase_residual_types(struct arena *arena, struct partial_answer *result)
 {
 	struct ast_module *module;
 	struct buf text = { 0 };
 
-	for (size_t i = 0; i < answer->queries.n; i++) {
-		struct str *query = &answer->queries.items[i];
+	for (size_t i = 0; i < result->queries.n; i++) {
+		struct str *query = &result->queries.items[i];
 
-		module = query->len == 0 ? NULL : loosen_module(arena, str_from_c(
-		    arena_printf(arena, BODY_BEGIN STR_FMT "}\n", STR_ARG(*query))));
+		module = query->len == 0 ?
+		    NULL :
+		    erase_module_types(arena,
+			str_from_c(arena_printf(arena, BODY_BEGIN STR_FMT "}\n",
+			    STR_ARG(*query))));
 		if (module == NULL)
 			continue;
 		partial_write_body(&module->rules[0]->body, "", &text);
 		partial_mend_escapes(&text);
-		*query = keep(arena, &text);
+		*query = move_to_arena(arena, &text);
 	}
-	for (size_t i = 0; i < answer->modules.n; i++) {
-		struct buf *own = &answer->modules.items[i].text;
+	for (size_t i = 0; i < result->modules.n; i++) {
+		struct buf *source = &result->modules.items[i].text;
 
-		module = loosen_module(arena, keep(arena, own));
+		module = erase_module_types(arena, move_to_arena(arena, source));
 		if (module != NULL)
-			print_module(module, own);
-		partial_mend_escapes(own);
+			print_module(module, source);
+		partial_mend_escapes(source);
 	}
 }
 
 static MUST_CHECK enum err
-read_answer(struct arena *arena, const struct partial_answer *answer,
+read_residual(struct arena *arena, const struct partial_answer *result,
     struct tool_rest *ret, struct rego_errors *errors)
 {
 	enum err e = OK;
 
-	for (size_t i = 0; i < answer->queries.n && e == OK; i++)
-		e = read_query(arena, answer->queries.items[i],
-		    &answer->bodies.items[i], &ret->queries, errors);
-	for (size_t i = 0; i < answer->modules.n && e == OK; i++)
-		e = read_module(arena, buf_str(&answer->modules.items[i].text),
+	for (size_t i = 0; i < result->queries.n && e == OK; i++)
+		e = read_query(arena, result->queries.items[i],
+		    &result->bodies.items[i], &ret->queries, errors);
+	for (size_t i = 0; i < result->modules.n && e == OK; i++)
+		e = read_module(arena, buf_str(&result->modules.items[i].text),
 		    &ret->modules, errors);
 	return e;
 }
 
 enum err
 tool_rest(const struct rego_query *query,
-    const struct tool_unknowns *how, const struct rego_eval *eval,
+    const struct tool_unknowns *options, const struct rego_eval *eval,
     struct arena *arena, struct tool_rest *ret, struct rego_errors *errors)
 {
 	static const char *const input = "input";
-	struct partial_how known = { .eval = *eval,
-		.n_unknowns = how->refs != NULL ? how->n_refs : 1,
-		.n_whole = how->n_whole,
-		.for_now = how->for_now,
-		.bare = how->bare,
-		.inlines = !how->shallow,
+	struct partial_how partial = { .eval = *eval,
+		.n_unknowns = options->refs != NULL ? options->n_refs : 1,
+		.n_whole = options->n_whole,
+		.for_now = options->for_now,
+		.bare = options->bare,
+		.inlines = !options->shallow,
 		.enumerates = true };
-	struct rego_errors unsaid = { .arena = arena };
-	struct partial_answer answer;
-	enum err e = read_refs(arena, how->refs != NULL ? how->refs : &input,
-	    known.n_unknowns, &known.unknowns, errors);
+	struct rego_errors internal_errors = { .arena = arena };
+	struct partial_answer result;
+	enum err e = read_refs(arena,
+	    options->refs != NULL ? options->refs : &input, partial.n_unknowns,
+	    &partial.unknowns, errors);
 
 	if (e == OK)
-		e = read_refs(arena, how->whole, how->n_whole, &known.whole,
-		    errors);
+		e = read_refs(arena, options->whole, options->n_whole,
+		    &partial.whole, errors);
 	if (e == OK)
-		e = rego_query_rest(query, &known, arena, &answer, errors);
+		e = rego_query_rest(query, &partial, arena, &result, errors);
 	if (e != OK)
 		return e;
-	*ret = (struct tool_rest){ .unknowns = known.unknowns,
-		.n_unknowns = known.n_unknowns, .crowded = answer.crowded };
-	if (!how->bare && !is_well_typed(&answer))
-		loosen_answer(arena, &answer);
-	e = read_answer(arena, &answer, ret, &unsaid);
-	partial_answer_fini(&answer);
+	*ret = (struct tool_rest){ .unknowns = partial.unknowns,
+		.n_unknowns = partial.n_unknowns, .crowded = result.crowded };
+	if (!options->bare && !is_well_typed(&result))
+		erase_residual_types(arena, &result);
+	e = read_residual(arena, &result, ret, &internal_errors);
+	partial_answer_fini(&result);
 	if (e == OK)
 		return OK;
-	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "what is left of the query "
-	    "cannot be written: %s", unsaid.list.items[0].text);
+	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "cannot write the "
+	    "residual query: %s", internal_errors.list.items[0].text);
 	return ERR_UNSUPPORTED;
 }
 
-/* -- writing ---------------------------------------------------------------------- */
+/* -- output -- */
 
 static void
 write_parts(const struct rest_parts *parts, const char *name, struct buf *out)
@@ -367,28 +384,28 @@ write_parts(const struct rest_parts *parts, const char *name, struct buf *out)
 }
 
 void
-tool_rest_json(const struct tool_rest *rest, const char *modules,
+tool_rest_json(const struct tool_rest *residual, const char *modules,
     struct buf *out)
 {
 	buf_add_byte(out, '{');
-	write_parts(&rest->queries, "queries", out);
-	write_parts(&rest->modules, modules, out);
+	write_parts(&residual->queries, "queries", out);
+	write_parts(&residual->modules, modules, out);
 	buf_add_byte(out, '}');
 }
 
 void
-tool_rest_source(const struct tool_rest *rest, struct buf *out)
+tool_rest_source(const struct tool_rest *residual, struct buf *out)
 {
-	for (size_t i = 0; i < rest->queries.list.n; i++)
+	for (size_t i = 0; i < residual->queries.list.n; i++)
 		buf_printf(out, "# Query %zu\n" STR_FMT "%s\n", i + 1,
-		    STR_ARG(rest->queries.list.items[i].text),
-		    rest->queries.list.items[i].text.len > 0 ? "\n" : "");
-	for (size_t i = 0; i < rest->modules.list.n; i++)
+		    STR_ARG(residual->queries.list.items[i].text),
+		    residual->queries.list.items[i].text.len > 0 ? "\n" : "");
+	for (size_t i = 0; i < residual->modules.list.n; i++)
 		buf_printf(out, "# Module %zu\n" STR_FMT, i + 1,
-		    STR_ARG(rest->modules.list.items[i].text));
+		    STR_ARG(residual->modules.list.items[i].text));
 }
 
-/* A row for each line, with tabs as blanks. */
+/* Adds one table row per source line, expanding leading tabs. */
 static void
 add_rows(struct table *table, const char *kind, const struct rest_parts *parts)
 {
@@ -419,18 +436,18 @@ add_rows(struct table *table, const char *kind, const struct rest_parts *parts)
 }
 
 void
-tool_rest_table(const struct tool_rest *rest, struct arena *arena,
+tool_rest_table(const struct tool_rest *residual, struct arena *arena,
     struct buf *out)
 {
 	struct table table = { .arena = arena, .ruled = true };
 
-	if (rest->queries.list.n == 0) {
+	if (residual->queries.list.n == 0) {
 		buf_add_c(out, "undefined\n");
 		return;
 	}
 	table_column(&table, (struct str){ 0 });
 	table_column(&table, (struct str){ 0 });
-	add_rows(&table, "Query", &rest->queries);
-	add_rows(&table, "Support", &rest->modules);
+	add_rows(&table, "Query", &residual->queries);
+	add_rows(&table, "Support", &residual->modules);
 	table_print(&table, out);
 }

@@ -1,13 +1,14 @@
-/* What partial evaluation leaves of a query, as programs and people read it. */
+/* Runs partial evaluation and formats its residual queries and support modules
+ * (`eval --partial`, the Compile API). */
 #pragma once
 
 #include "rego/rego.h"
 
-/* A query, or a module that queries name: its source, and its syntax tree as OPA's
- * JSON. An empty query always holds. */
+/* A residual query or support module, as source text and as OPA's JSON AST. An
+ * empty query is always true. */
 struct rest_part {
 	struct str text, json;
-	struct ast_body body; /* of a query; expressions have their places in policies */
+	struct ast_body body; /* queries only; locations refer to the original policies */
 };
 struct rest_parts {
 	VEC(struct rest_part) list;
@@ -16,32 +17,36 @@ struct tool_rest {
 	struct rest_parts queries, modules;
 	const struct ast_list *unknowns; /* as refs */
 	size_t n_unknowns;
-	bool crowded; /* as a partial_answer */
+	bool crowded; /* the number of alternatives exceeded PARTIAL_QUERIES_MAX */
 };
 
 struct tool_unknowns {
-	const char *const *refs; /* "input.user"; NULL = the whole input */
+	const char *const *refs; /* such as "input.user"; NULL for the whole input */
 	size_t n_refs;
-	const char *const *whole; /* documents that stay named: "data.a.b" */
+	const char *const *whole; /* documents that are not inlined, such as "data.a.b" */
 	size_t n_whole;
-	bool shallow; /* so do all rules that read something unknown */
-	bool bare; /* as a partial_how */
-	bool for_now; /* the time, chance and other machines are known, too */
+	bool shallow; /* do not inline any rule that depends on an unknown */
+	bool bare; /* passed on to the partial evaluator; see rego/partial/partial.h */
+	bool for_now; /* also evaluate nondeterministic builtins (time, random, network) */
 };
 
-/* Asks for what is left of a query, which was prepared with `partial_query`. `eval` has
- * what is known. ERR_INVAL or ERR_SYNTAX with `errors` for a ref that is no path of input
- * or data; ERR_UNSUPPORTED where what is left cannot be written; else it fails as
- * rego_eval(). */
+/* Partially evaluates a query that was prepared with `partial_query`. `eval`
+ * provides the known input and data. The result is allocated in `arena`.
+ *
+ * Returns ERR_INVAL or ERR_SYNTAX if an unknown is not a ref into input or
+ * data, ERR_UNSUPPORTED if the residual cannot be written as Rego, or an error
+ * of rego_eval(). Fills `errors` in each case. */
 MUST_CHECK enum err tool_rest(const struct rego_query *query,
-    const struct tool_unknowns *how, const struct rego_eval *eval,
+    const struct tool_unknowns *options, const struct rego_eval *eval,
     struct arena *arena, struct tool_rest *ret, struct rego_errors *errors);
 
-/* {"queries": [...], "modules": [...]}, compact, without what is not there;
- * `modules` is their name. */
-void tool_rest_json(const struct tool_rest *rest, const char *modules,
+/* Appends {"queries": [...], "modules": [...]} as compact JSON, omitting empty
+ * lists. `modules` is the key for the second list. */
+void tool_rest_json(const struct tool_rest *residual, const char *modules,
     struct buf *out);
-/* "# Query 1", its source, and so on; and the same as a table. */
-void tool_rest_source(const struct tool_rest *rest, struct buf *out);
-void tool_rest_table(const struct tool_rest *rest, struct arena *arena,
+/* Appends the residual as Rego source, under headings such as "# Query 1". */
+void tool_rest_source(const struct tool_rest *residual, struct buf *out);
+
+/* Appends the residual as a table, or "undefined" if there are no queries. */
+void tool_rest_table(const struct tool_rest *residual, struct arena *arena,
     struct buf *out);

@@ -1,3 +1,4 @@
+/* Loads JSON Schemas from a file or, recursively, from a directory. */
 #include "rego/tool/schemas.h"
 
 #include <dirent.h>
@@ -9,27 +10,27 @@
 struct reader {
 	struct arena *arena;
 	struct rego_errors *errors;
-	struct schemas *to;
-	struct value place[SCHEMAS_DEPTH_MAX + 1]; /* names of the folders */
+	struct schemas *out;
+	struct value dirs[SCHEMAS_DEPTH_MAX + 1]; /* directory names, outermost first */
 	uint32_t depth;
 };
 
 static enum err
-refuse(struct reader *r, const char *path, const char *text)
+fail(struct reader *r, const char *path, const char *text)
 {
 	rego_error_add(r->errors, REGO_OK, NULL, "%s: %s", path, text);
 	return ERR_SYNTAX;
 }
 
 static enum err
-refuse_errno(struct reader *r, const char *what, const char *path)
+fail_errno(struct reader *r, const char *operation, const char *path)
 {
-	rego_error_add(r->errors, REGO_OK, NULL, "%s %s: %s", what, path,
+	rego_error_add(r->errors, REGO_OK, NULL, "%s %s: %s", operation, path,
 	    load_errno_text(r->arena, errno));
 	return ERR_SYNTAX;
 }
 
-/* The file's name without what is behind its last dot. */
+/* Returns the file's base name without its extension. */
 static struct value
 schema_name(struct arena *arena, const char *path)
 {
@@ -47,57 +48,57 @@ read_file(struct reader *r, const char *path, bool is_input)
 	struct rego_schema schema = { .path = value_array(NULL, 0) };
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
-	struct str kept;
+	struct str copy;
 	enum err e = file_read(path, SCHEMAS_BYTES_MAX, &text, &diag);
 
-	kept = str_from(arena_strndup(r->arena, buf_str(&text).p, text.len),
+	copy = str_from(arena_strndup(r->arena, buf_str(&text).p, text.len),
 	    text.len);
 	buf_fini(&text);
 	if (e == OK)
-		e = load_input(r->arena, kept, &schema.schema, &diag);
+		e = load_input(r->arena, copy, &schema.schema, &diag);
 	if (e != OK)
-		return refuse(r, path, diag.text);
-	if (r->to->list.n >= SCHEMAS_FILES_MAX)
-		return refuse(r, path, "too many schemas");
+		return fail(r, path, diag.text);
+	if (r->out->list.n >= SCHEMAS_FILES_MAX)
+		return fail(r, path, "too many schemas");
 	if (!is_input) {
-		r->place[r->depth] = schema_name(r->arena, path);
-		schema.path = value_array(arena_memdup(r->arena, r->place,
-		    (r->depth + 1) * sizeof(r->place[0])), r->depth + 1);
+		r->dirs[r->depth] = schema_name(r->arena, path);
+		schema.path = value_array(arena_memdup(r->arena, r->dirs,
+		    (r->depth + 1) * sizeof(r->dirs[0])), r->depth + 1);
 	}
-	avec_push(r->arena, &r->to->list, schema);
+	avec_push(r->arena, &r->out->list, schema);
 	return OK;
 }
 
-static enum err read_folder(struct reader *r, const char *path);
+static enum err read_directory(struct reader *r, const char *path);
 
 static enum err
-read_entry(struct reader *r, const char *folder, const char *name)
+read_entry(struct reader *r, const char *parent, const char *name)
 {
-	const char *path = arena_printf(r->arena, "%s/%s", folder, name);
+	const char *path = arena_printf(r->arena, "%s/%s", parent, name);
 	struct stat info;
 	enum err e;
 
 	if (lstat(path, &info) != 0)
-		return refuse_errno(r, "lstat", path);
+		return fail_errno(r, "lstat", path);
 	if (!S_ISDIR(info.st_mode))
 		return read_file(r, path, false);
 	if (r->depth >= SCHEMAS_DEPTH_MAX)
-		return refuse(r, path, "too many folders in folders");
-	r->place[r->depth++] = value_string_c(arena_strdup(r->arena, name));
-	e = read_folder(r, path);
+		return fail(r, path, "directories are nested too deeply");
+	r->dirs[r->depth++] = value_string_c(arena_strdup(r->arena, name));
+	e = read_directory(r, path);
 	r->depth--;
 	return e;
 }
 
 static enum err
-read_folder(struct reader *r, const char *path)
+read_directory(struct reader *r, const char *path)
 {
 	DIR *dir = opendir(path);
 	const struct dirent *entry;
 	enum err e = OK;
 
 	if (dir == NULL)
-		return refuse_errno(r, "open", path);
+		return fail_errno(r, "open", path);
 	while (e == OK && (entry = readdir(dir)) != NULL) {
 		if (strcmp(entry->d_name, ".") != 0 &&
 		    strcmp(entry->d_name, "..") != 0)
@@ -111,11 +112,11 @@ enum err
 schemas_read(struct arena *arena, const char *path, struct schemas *ret,
     struct rego_errors *errors)
 {
-	struct reader r = { .arena = arena, .errors = errors, .to = ret };
+	struct reader r = { .arena = arena, .errors = errors, .out = ret };
 	struct stat info;
 
 	if (stat(path, &info) != 0)
-		return refuse_errno(&r, "stat", path);
-	return S_ISDIR(info.st_mode) ? read_folder(&r, path) :
+		return fail_errno(&r, "stat", path);
+	return S_ISDIR(info.st_mode) ? read_directory(&r, path) :
 				       read_file(&r, path, true);
 }

@@ -1,20 +1,20 @@
-/* JSON Schemas from files: what `--schema` names. */
+/* Loads the JSON Schema files given with `--schema`, for type checking. */
 #pragma once
 
 #include "rego/rego.h"
 
 enum {
 	SCHEMAS_FILES_MAX = 10000,
-	SCHEMAS_DEPTH_MAX = 100, /* folders in folders */
-	SCHEMAS_BYTES_MAX = 64 << 20, /* of a file */
+	SCHEMAS_DEPTH_MAX = 100, /* directory nesting */
+	SCHEMAS_BYTES_MAX = 64 << 20, /* per file */
 };
 
 struct schemas {
 	VEC(struct rego_schema) list;
 };
 
-/* Reads a file: the schema of the input; or all the files below a folder: the
- * one at a/b.json is schema.a.b. JSON or YAML. All goes into `arena`; errors
- * become one without a code. ERR_SYNTAX. */
+/* Loads JSON or YAML schemas into `arena`. A single file is the schema of the
+ * input. In a directory, the file a/b.json becomes schema.a.b. Returns
+ * ERR_SYNTAX and adds an error without a code on failure. */
 MUST_CHECK enum err schemas_read(struct arena *arena, const char *path,
     struct schemas *ret, struct rego_errors *errors);

@@ -1,4 +1,4 @@
-/* Syntax trees for the command line. */
+/* Prints a module's abstract syntax tree as text or JSON, for `regent parse`. */
 #include "rego/tool/show.h"
 
 #include "rego/syntax/ast_compare.h"
@@ -7,11 +7,11 @@
 #include "rego/tool/report.h"
 
 enum err
-tool_show(const struct rego_source *source, const struct tool_show *how,
+tool_show(const struct rego_source *source, const struct tool_show *options,
     struct buf *out, struct rego_errors *errors)
 {
-	const struct show_options options = { .locations = how->locations,
-		.no_comments = how->no_comments };
+	const struct show_options show = { .locations = options->locations,
+		.no_comments = options->no_comments };
 	struct ast_module *module;
 	struct buf json = { 0 };
 	enum err e;
@@ -21,16 +21,16 @@ tool_show(const struct rego_source *source, const struct tool_show *how,
 	if (e != OK)
 		return e;
 	ast_sort_module(errors->arena, module);
-	if (how->json) {
-		IGNORE_RESULT(show_json(module, &options, &json));
-		if (how->compact) {
+	if (options->json) {
+		IGNORE_RESULT(show_json(module, &show, &json));
+		if (options->compact) {
 			buf_add_str(out, buf_str(&json));
 		} else {
 			report_indent(buf_str(&json), out);
 			buf_add_byte(out, '\n');
 		}
 	} else {
-		show_pretty(module, &options, out);
+		show_pretty(module, &show, out);
 	}
 	buf_fini(&json);
 	return OK;

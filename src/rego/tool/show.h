@@ -1,16 +1,16 @@
-/* A module's syntax tree as `opa parse` shows it. */
+/* Prints a module's abstract syntax tree (AST) like `opa parse`. */
 #pragma once
 
 #include "rego/rego.h"
 
 struct tool_show {
-	bool json; /* else lines for people */
-	bool compact; /* on one line, without its end, in JSON */
-	bool locations; /* of every node, in JSON */
+	bool json; /* otherwise an indented text tree */
+	bool compact; /* JSON on one line, without a newline */
+	bool locations; /* include every node's location in JSON */
 	bool no_comments;
 };
 
-/* Parses the source, annotations too, and appends its tree, with a newline
- * behind it. ERR_SYNTAX with `errors` filled. */
+/* Parses the source, including annotations, and appends its AST. Returns
+ * ERR_SYNTAX and fills `errors` on failure. */
 MUST_CHECK enum err tool_show(const struct rego_source *source,
-    const struct tool_show *how, struct buf *out, struct rego_errors *errors);
+    const struct tool_show *options, struct buf *out, struct rego_errors *errors);

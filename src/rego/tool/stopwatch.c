@@ -1,4 +1,5 @@
-/* How long the parts of a command's work took. */
+/* Collects evaluation timers, counters and histograms, and formats them like
+ * OPA's metrics. */
 #include "rego/tool/stopwatch.h"
 
 #include <stdlib.h>
@@ -11,16 +12,16 @@ struct instruments {
 	int64_t total_ns[REGO_OP__COUNT];
 };
 
-/* One line of a report. */
-struct figure {
+/* One metric of a report. */
+struct metric_row {
 	const char *name; /* "timer_rego_query_eval_ns" */
 	uint64_t n;
-	const struct times_figures *histogram; /* instead, or NULL */
+	const struct times_figures *histogram; /* replaces `n` if not NULL */
 };
 
-struct figures {
+struct metric_rows {
 	struct arena *arena;
-	VEC(struct figure) list;
+	VEC(struct metric_row) list;
 };
 
 /* -- measuring -------------------------------------------------------------- */
@@ -49,13 +50,13 @@ stopwatch_lap(struct stopwatch *watch, const char *name)
 void
 stopwatch_count(struct stopwatch *watch, const char *name, uint64_t n)
 {
-	struct stopwatch_tally tally = { name, n };
+	struct stopwatch_tally counter = { name, n };
 
-	avec_push(watch->arena, &watch->tallies, tally);
+	avec_push(watch->arena, &watch->tallies, counter);
 }
 
 static void
-took(struct rego_meter *meter, enum rego_op op, int64_t ns)
+on_operation(struct rego_meter *meter, enum rego_op op, int64_t ns)
 {
 	struct instruments *all = CONTAINER_OF(meter, struct instruments, meter);
 
@@ -69,7 +70,7 @@ stopwatch_instrument(struct stopwatch *watch, struct rego_eval *eval)
 	watch->instruments = arena_zalloc(watch->arena,
 	    sizeof(*watch->instruments));
 	watch->instruments->meter = (struct rego_meter){ .now_ns = clock_mono_ns,
-		.took = took };
+		.took = on_operation };
 	eval->meter = &watch->instruments->meter;
 	eval->plain = true;
 }
@@ -114,9 +115,10 @@ compare_laps(const void *a, const void *b)
 	    ((const struct lap *)b)->name);
 }
 
-/* Of the laps at `i` that have one name; `i` goes behind them. */
+/* Computes the distribution of the consecutive laps that share the name of lap
+ * `*i`, and advances `*i` past them. */
 static struct times_figures
-next_figures(const struct stopwatch *watch, size_t *i)
+next_stats(const struct stopwatch *watch, size_t *i)
 {
 	const struct lap *laps = watch->laps.items;
 	const char *name = laps[*i].name;
@@ -128,7 +130,7 @@ next_figures(const struct stopwatch *watch, size_t *i)
 }
 
 static struct report_part
-report_many(struct stopwatch *watch, struct arena *arena)
+report_aggregated(struct stopwatch *watch, struct arena *arena)
 {
 	VEC(struct times_figures) all = { 0 };
 	struct table table = { .arena = arena };
@@ -140,12 +142,12 @@ report_many(struct stopwatch *watch, struct arena *arena)
 	table_column(&table, STR("Metric"));
 	for (size_t i = 0; i < watch->laps.n;) {
 		const char *name = timer_name(watch->laps.items[i].name, arena);
-		struct times_figures figures = next_figures(watch, &i);
+		struct times_figures stats = next_stats(watch, &i);
 
 		table_cell(&table, str_from_c(name));
 		buf_printf(&json, "%s\"%s\":", all.n > 0 ? "," : "{", name);
-		times_json(&figures, arena, &json);
-		avec_push(arena, &all, figures);
+		times_json(&stats, arena, &json);
+		avec_push(arena, &all, stats);
 	}
 	buf_add_byte(&json, '}');
 	times_columns(all.items, all.n, false, &table);
@@ -156,38 +158,39 @@ report_many(struct stopwatch *watch, struct arena *arena)
 /* -- one run ---------------------------------------------------------------- */
 
 static void
-add_timer(struct figures *all, const char *name, int64_t ns)
+add_timer(struct metric_rows *all, const char *name, int64_t ns)
 {
-	struct figure timer = { .name = timer_name(name, all->arena),
+	struct metric_row timer = { .name = timer_name(name, all->arena),
 		.n = (uint64_t)ns };
 
 	avec_push(all->arena, &all->list, timer);
 }
 
 static void
-add_counter(struct figures *all, const char *name, uint64_t n)
+add_counter(struct metric_rows *all, const char *name, uint64_t n)
 {
-	struct figure counter = { .n = n,
+	struct metric_row counter = { .n = n,
 		.name = arena_printf(all->arena, "counter_%s", name) };
 
 	avec_push(all->arena, &all->list, counter);
 }
 
 static void
-add_histogram(struct figures *all, const char *name, struct times *times)
+add_histogram(struct metric_rows *all, const char *name, struct times *times)
 {
-	struct times_figures figures = times_figures(times);
-	struct figure histogram = {
+	struct times_figures stats = times_figures(times);
+	struct metric_row histogram = {
 		.name = arena_printf(all->arena, "histogram_%s", name),
-		.histogram = arena_memdup(all->arena, &figures, sizeof(figures)),
+		.histogram = arena_memdup(all->arena, &stats, sizeof(stats)),
 	};
 
 	avec_push(all->arena, &all->list, histogram);
 }
 
-/* As in OPA, what never happened is not named. */
+/* Adds the instrumentation metrics. As in OPA, operations that never occurred
+ * are omitted. */
 static void
-add_instruments(struct figures *all, struct instruments *instruments)
+add_instruments(struct metric_rows *all, struct instruments *instruments)
 {
 	static const char *const names[REGO_OP__COUNT] = {
 		[REGO_OP_BUILTIN_CALL] = "eval_op_builtin_call",
@@ -208,16 +211,16 @@ add_instruments(struct figures *all, struct instruments *instruments)
 }
 
 static int
-compare_figures(const void *a, const void *b)
+compare_rows(const void *a, const void *b)
 {
-	return strcmp(((const struct figure *)a)->name,
-	    ((const struct figure *)b)->name);
+	return strcmp(((const struct metric_row *)a)->name,
+	    ((const struct metric_row *)b)->name);
 }
 
-static struct figures
-all_figures(struct stopwatch *watch, struct arena *arena)
+static struct metric_rows
+collect_rows(struct stopwatch *watch, struct arena *arena)
 {
-	struct figures all = { .arena = arena };
+	struct metric_rows all = { .arena = arena };
 
 	for (size_t i = 0; i < watch->laps.n; i++)
 		add_timer(&all, watch->laps.items[i].name,
@@ -228,43 +231,43 @@ all_figures(struct stopwatch *watch, struct arena *arena)
 	if (watch->instruments != NULL)
 		add_instruments(&all, watch->instruments);
 	if (all.list.n > 0)
-		qsort(all.list.items, all.list.n, sizeof(struct figure),
-		    compare_figures);
+		qsort(all.list.items, all.list.n, sizeof(struct metric_row),
+		    compare_rows);
 	return all;
 }
 
 static void
-figures_json(const struct figures *all, struct buf *out)
+rows_json(const struct metric_rows *all, struct buf *out)
 {
 	buf_add_byte(out, '{');
 	for (size_t i = 0; i < all->list.n; i++) {
-		const struct figure *figure = &all->list.items[i];
+		const struct metric_row *row = &all->list.items[i];
 
-		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "", figure->name);
-		if (figure->histogram != NULL)
-			times_json(figure->histogram, all->arena, out);
+		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "", row->name);
+		if (row->histogram != NULL)
+			times_json(row->histogram, all->arena, out);
 		else
-			buf_printf(out, "%llu", (unsigned long long)figure->n);
+			buf_printf(out, "%llu", (unsigned long long)row->n);
 	}
 	buf_add_byte(out, '}');
 }
 
-/* The names, or the values. A histogram has a row for each of its figures. */
+/* Adds the column of names or of values. A histogram has one row per statistic. */
 static void
-figures_column(const struct figures *all, bool names, struct table *table)
+rows_column(const struct metric_rows *all, bool names, struct table *table)
 {
 	table_column(table, names ? STR("Metric") : STR("Value"));
 	for (size_t i = 0; i < all->list.n; i++) {
-		const struct figure *figure = &all->list.items[i];
-		const struct times_figures *histogram = figure->histogram;
+		const struct metric_row *row = &all->list.items[i];
+		const struct times_figures *histogram = row->histogram;
 
 		if (histogram == NULL)
-			table_cell(table, str_from_c(names ? figure->name :
+			table_cell(table, str_from_c(names ? row->name :
 			    arena_printf(all->arena, "%llu",
-				(unsigned long long)figure->n)));
+				(unsigned long long)row->n)));
 		for (size_t k = 0; histogram != NULL && k < TIMES__FIGURES; k++)
 			table_cell(table, str_from_c(names ?
-			    arena_printf(all->arena, "%s_%s", figure->name,
+			    arena_printf(all->arena, "%s_%s", row->name,
 				times_names[k]) :
 			    arena_printf(all->arena, "%.15g",
 				histogram->values[k])));
@@ -276,14 +279,14 @@ stopwatch_report(struct stopwatch *watch, struct arena *arena)
 {
 	struct table table = { .arena = arena };
 	struct buf json = { 0 }, pretty = { 0 };
-	struct figures all;
+	struct metric_rows all;
 
 	if (watch->many)
-		return report_many(watch, arena);
-	all = all_figures(watch, arena);
-	figures_json(&all, &json);
-	figures_column(&all, true, &table);
-	figures_column(&all, false, &table);
+		return report_aggregated(watch, arena);
+	all = collect_rows(watch, arena);
+	rows_json(&all, &json);
+	rows_column(&all, true, &table);
+	rows_column(&all, false, &table);
 	table_print(&table, &pretty);
 	return report_part_new(arena, "metrics", &json, &pretty);
 }

@@ -1,4 +1,5 @@
-/* How long the parts of a command's work took. */
+/* Timers, counters and histograms for the phases of an evaluation (`--metrics`,
+ * `--instrument`), with OPA's metric names. Names are borrowed. */
 #pragma once
 
 #include "rego/rego.h"
@@ -16,32 +17,33 @@ struct stopwatch_tally {
 
 struct instruments;
 
-/* Starts zeroed but for its arena. */
+/* Zero-initialize it and set `arena`. */
 struct stopwatch {
 	struct arena *arena;
 	VEC(struct lap) laps;
 	VEC(struct stopwatch_tally) tallies;
-	struct instruments *instruments; /* NULL = no operations are measured */
+	struct instruments *instruments; /* NULL unless operations are instrumented */
 	int64_t since;
-	bool only_query; /* there are no modules */
-	bool many; /* laps are of several runs */
+	bool only_query; /* omit the module phases, because there are no modules */
+	bool many; /* the laps come from several runs */
 };
 
+/* Starts the next lap now. */
 void stopwatch_start(struct stopwatch *watch);
-/* What was done since the last lap, or the start. */
+/* Records the time since the previous lap, or the start, under `name`. */
 void stopwatch_lap(struct stopwatch *watch, const char *name);
-/* What was done meanwhile, and is part of a lap. */
+/* Records a duration that the caller measured, without ending the current lap. */
 void stopwatch_part(struct stopwatch *watch, const char *name, int64_t ns);
-/* How often something happened. */
+/* Records a counter. */
 void stopwatch_count(struct stopwatch *watch, const char *name, uint64_t n);
-/* Lets the evaluation measure its operations, as far as they are those of OPA's
- * `instrument`. It is then done without byte code, and takes longer. */
+/* Makes `eval` time the operations that OPA's `instrument` option reports. The
+ * evaluation then uses the slower IR interpreter instead of bytecode. */
 void stopwatch_instrument(struct stopwatch *watch, struct rego_eval *eval);
-/* For struct rego_watch. */
+/* Records a compiler phase as a lap. This is the callback for struct rego_watch. */
 void stopwatch_done(void *watch, enum rego_phase phase);
-/* Takes the laps of another run, which did the same. */
+/* Adds the laps of another run of the same query. */
 void stopwatch_add_run(struct stopwatch *watch, const struct stopwatch *run);
-/* "metrics": a table and a JSON object, sorted; of several runs
- * "aggregated_metrics", how the times of the laps are distributed. */
+/* Builds the "metrics" report part, sorted by name. After several runs it is
+ * "aggregated_metrics", with the distribution of each timer. */
 struct report_part stopwatch_report(struct stopwatch *watch,
     struct arena *arena);

@@ -1,10 +1,10 @@
-/* Tables drawn with box characters. */
+/* Renders text tables with Unicode box-drawing characters. */
 #include "rego/tool/table.h"
 
 #include <assert.h>
 
-/* Columns of a terminal that the text fills: East Asian wide characters fill
- * two. */
+/* Returns the display width in terminal columns. East Asian wide characters
+ * take two. */
 static size_t
 text_width(struct str s)
 {
@@ -69,7 +69,7 @@ table_json(struct table *table, struct value value)
 }
 
 static void
-print_rule(const struct table *table, const char *left, const char *middle,
+print_border(const struct table *table, const char *left, const char *middle,
     const char *right, struct buf *out)
 {
 	buf_add_c(out, left);
@@ -83,7 +83,7 @@ print_rule(const struct table *table, const char *left, const char *middle,
 	buf_add_byte(out, '\n');
 }
 
-/* A cell with `left` blanks more before it, filled up to its column. */
+/* Prints a cell after `left` extra spaces, padded to `width`. */
 static void
 print_cell(struct str cell, size_t left, size_t width, struct buf *out)
 {
@@ -102,22 +102,22 @@ table_print(const struct table *table, struct buf *out)
 	if (n_columns == 0)
 		return;
 	heads = columns[0].head.p != NULL;
-	print_rule(table, "┌", "┬", "┐", out);
+	print_border(table, "┌", "┬", "┐", out);
 	for (size_t i = 0; i < n_columns && heads; i++)
 		print_cell(columns[i].head, (columns[i].width -
 		    text_width(columns[i].head)) / 2, columns[i].width, out);
 	if (heads) {
 		buf_add_c(out, "│\n");
-		print_rule(table, "├", "┼", "┤", out);
+		print_border(table, "├", "┼", "┤", out);
 	}
 	for (size_t row = 0; row < columns[0].cells.n; row++) {
 		if (table->ruled && row > 0 &&
 		    columns[0].cells.items[row].p != NULL)
-			print_rule(table, "├", "┼", "┤", out);
+			print_border(table, "├", "┼", "┤", out);
 		for (size_t i = 0; i < n_columns; i++)
 			print_cell(columns[i].cells.items[row], 0,
 			    columns[i].width, out);
 		buf_add_c(out, "│\n");
 	}
-	print_rule(table, "└", "┴", "┘", out);
+	print_border(table, "└", "┴", "┘", out);
 }

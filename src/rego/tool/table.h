@@ -1,4 +1,4 @@
-/* Tables for people, drawn with box characters as `opa eval -f pretty` does. */
+/* Text tables drawn with box characters, like those of `opa eval -f pretty`. */
 #pragma once
 
 #include "value/value.h"
@@ -9,25 +9,27 @@ struct table_column {
 	size_t width; /* in terminal columns */
 };
 
-/* Starts zeroed but for its arena. Filled column by column. */
+/* A table, filled column by column. Zero-initialize it and set `arena`. */
 struct table {
 	struct arena *arena;
-	size_t limit; /* bytes of a cell that is JSON; 0 = all of it */
-	/* A line between rows, but for those that go on: their first cell is
-	 * nothing (p NULL). */
+	size_t limit; /* bytes per JSON cell; 0 for no limit */
+	/* Draw a line between rows, except before a continuation row, whose
+	 * first cell has a NULL pointer. */
 	bool ruled;
 	VEC(struct table_column) columns;
 };
 
-/* Begins a column. Borrows `head`. A table has heads unless that of its first
- * column is nothing (p NULL). */
+/* Starts a column. Borrows `head`. The table has no header row if the first
+ * column's head has a NULL pointer. */
 void table_column(struct table *table, struct str head);
-/* One more cell of the last column. Borrows `cell`. */
+/* Appends a cell to the last column. Borrows `cell`. */
 void table_cell(struct table *table, struct str cell);
-/* The same of any column. */
+/* Appends a cell to the given column. Borrows `cell`. */
 void table_fill(struct table *table, struct table_column *column,
     struct str cell);
-/* A value as compact JSON; null where it is undefined. */
+/* Appends a value as compact JSON to the last column. An undefined value is
+ * shown as null. */
 void table_json(struct table *table, struct value value);
-/* Appends it. Every column must have the same number of cells. */
+/* Appends the rendered table to `out`. Every column must have the same number
+ * of cells. */
 void table_print(const struct table *table, struct buf *out);

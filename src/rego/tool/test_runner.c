@@ -1,4 +1,4 @@
-/* Finding and running policy tests. */
+/* Discovers and runs Rego unit tests, including parameterized (table-driven) ones. */
 #include "rego/tool/test_runner.h"
 
 #include "rego/regex/regex.h"
@@ -10,18 +10,18 @@ test_compile(const struct rego_source *sources, size_t n,
     struct rego_errors *errors)
 {
 	struct rego_options with_cases = *options;
-	struct rego_errors own = { .arena = errors->arena };
+	struct rego_errors first_errors = { .arena = errors->arena };
 
 	with_cases.tests = true;
-	if (rego_compile(sources, n, &with_cases, ret, &own) == OK)
+	if (rego_compile(sources, n, &with_cases, ret, &first_errors) == OK)
 		return OK;
-	/* The rules that are made for cases may be what is wrong. */
+	/* The generated rules that enumerate cases may have caused the error. */
 	return rego_compile(sources, n, options, ret, errors);
 }
 
-/* -- finding -------------------------------------------------------------- */
+/* -- discovery -- */
 
-/* The last part of "data.pkg.a.test_x" or `data.pkg["test_x#01"]`. */
+/* Returns the last part of "data.pkg.a.test_x" or `data.pkg["test_x#01"]`. */
 static struct str
 last_part(const char *path)
 {
@@ -35,8 +35,8 @@ last_part(const char *path)
 	return str_from(path + from, to - from);
 }
 
-/* The length of a path up to the part that names a test, which need not be the
- * last: data.a.test_x["one"]. 0 if none does. */
+/* Returns the length of the path up to and including the test's name, or 0 if
+ * it has none. Keys may follow the name, as in data.a.test_x["one"]. */
 static size_t
 test_length(const char *path, size_t from)
 {
@@ -54,9 +54,9 @@ test_length(const char *path, size_t from)
 	return 0;
 }
 
-/* Leaves out what follows the name of the test. */
+/* Removes the keys that follow the test's name from the rule's path and name. */
 static void
-cut_keys(struct arena *arena, struct rego_rule_info *rule)
+strip_keys(struct arena *arena, struct rego_rule_info *rule)
 {
 	size_t len = strlen(rule->path), name = strlen(rule->name);
 	size_t end = test_length(rule->path, strlen(rule->package));
@@ -78,7 +78,7 @@ test_find(struct arena *arena, const struct rego_policy *policy)
 			.number = i };
 		struct str name, path;
 
-		cut_keys(arena, &test.rule);
+		strip_keys(arena, &test.rule);
 		name = last_part(test.rule.path);
 		path = str_from_c(test.rule.path);
 		if (!cases_is_test(name) || map_put(&seen, path, arena) != NULL)
@@ -93,7 +93,7 @@ test_find(struct arena *arena, const struct rego_policy *policy)
 	return (struct test_cases){ tests.items, tests.n };
 }
 
-/* -- cases ---------------------------------------------------------------- */
+/* -- parameterized cases -- */
 
 size_t
 test_count(struct value cases, bool pass)
@@ -103,7 +103,7 @@ test_count(struct value cases, bool pass)
 	for (uint32_t i = 0; i < cases.len; i++) {
 		struct value val = cases.pairs[i].val;
 
-		/* As deep as test_x[a][b] has keys. */
+		/* TEST_CASES_DEPTH_MAX bounds the recursion. */
 		n += val.tag == VALUE_OBJECT ? test_count(val, pass) :
 		    (val.tag == VALUE_TRUE) == pass;
 	}
@@ -116,9 +116,10 @@ test_all_pass(struct value cases)
 	return test_count(cases, false) == 0;
 }
 
-/* What is not an object is a case that passes only where it is true. */
+/* Converts a test's value to a tree of booleans. Each leaf is a case, which
+ * passes only if it is true. */
 static struct value
-judge_cases(struct arena *arena, struct value v, unsigned depth)
+normalize_cases(struct arena *arena, struct value v, unsigned depth)
 {
 	struct value_pair *pairs;
 
@@ -127,12 +128,12 @@ judge_cases(struct arena *arena, struct value v, unsigned depth)
 	pairs = arena_array(arena, v.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < v.len; i++) {
 		pairs[i].key = v.pairs[i].key;
-		pairs[i].val = judge_cases(arena, v.pairs[i].val, depth + 1);
+		pairs[i].val = normalize_cases(arena, v.pairs[i].val, depth + 1);
 	}
 	return value_object_from(pairs, v.len);
 }
 
-/* {"a": {"b": false}} for the path ["a", "b"]. */
+/* Returns {"a": {"b": false}} for the path ["a", "b"]. */
 static struct value
 failed_case(struct arena *arena, struct value path)
 {
@@ -147,11 +148,12 @@ failed_case(struct arena *arena, struct value path)
 	return tree;
 }
 
-/* Those that passed, and the others as failed. */
+/* Merges the cases that produced a value with all other enumerated cases, which
+ * count as failed. */
 static struct value
 all_cases(struct arena *arena, struct value passed, struct value paths)
 {
-	struct value cases = judge_cases(arena, passed, 0);
+	struct value cases = normalize_cases(arena, passed, 0);
 
 	if (cases.tag != VALUE_OBJECT)
 		cases = value_object_from(NULL, 0);
@@ -163,7 +165,7 @@ all_cases(struct arena *arena, struct value passed, struct value paths)
 
 /* -- running -------------------------------------------------------------- */
 
-/* Of the test, or of what else has that path. */
+/* Evaluates `path`, which is the test's rule or another document. */
 static enum err
 value_at(struct arena *arena, struct rego_policy *policy,
     const struct test_case *test, const char *path, const struct rego_eval *eval,
@@ -183,7 +185,8 @@ value_at(struct arena *arena, struct rego_policy *policy,
 	return e;
 }
 
-/* data.pkg["cases#test_x"], where it was made. */
+/* Returns the path of the generated rule data.pkg["cases#test_x"], or NULL if
+ * there is none. */
 static const char *
 cases_path(struct arena *arena, struct rego_policy *policy,
     const struct test_case *test)
@@ -211,9 +214,9 @@ run_cases(struct arena *arena, struct rego_policy *policy,
 	enum err e;
 
 	if (path == NULL) {
-		rego_error_add(&result->errors, REGO_OK, NULL, "the cases of "
-		    "%s cannot be told: bind its keys first, in expressions "
-		    "that need nothing of what follows", test->name);
+		rego_error_add(&result->errors, REGO_OK, NULL, "cannot "
+		    "enumerate the cases of %s: bind its keys first, in "
+		    "expressions that do not depend on later ones", test->name);
 		return ERR_EVAL;
 	}
 	silent.print = NULL;
@@ -226,7 +229,7 @@ run_cases(struct arena *arena, struct rego_policy *policy,
 }
 
 static enum test_outcome
-judge(struct arena *arena, struct rego_policy *policy,
+evaluate_test(struct arena *arena, struct rego_policy *policy,
     const struct test_case *test, const struct rego_eval *eval,
     struct test_result *result)
 {
@@ -248,24 +251,24 @@ test_run(struct arena *arena, struct rego_policy *policy,
 {
 	struct test_result result = { .errors = { .arena = arena } };
 	struct rego_errors builtin = { .arena = arena, .limit = SIZE_MAX };
-	struct rego_eval own = *eval;
+	struct rego_eval test_eval = *eval;
 	struct buf output = { 0 };
 	struct arena *work;
 
-	/* The first error of a builtin is the test's, but ends nothing: what is
-	 * printed and traced is all of the evaluation. */
+	/* The first builtin error fails the test but does not stop it, so that
+	 * the output and the trace are complete. */
 	if (eval->strict_errors)
-		own.builtin_errors = &builtin;
-	own.strict_errors = false;
+		test_eval.builtin_errors = &builtin;
+	test_eval.strict_errors = false;
 	if (test->skip) {
 		result.outcome = TEST_SKIP;
 		return result;
 	}
-	own.print = &output;
-	/* Results may wait long to be told. What was evaluated for them is not kept,
-	 * unless a trace has seen it. */
+	test_eval.print = &output;
+	/* Results may be kept until the whole run ends. Free the evaluation's
+	 * memory now, unless a trace refers to it. */
 	work = eval->trace == NULL ? arena_new() : arena;
-	result.outcome = judge(work, policy, test, &own, &result);
+	result.outcome = evaluate_test(work, policy, test, &test_eval, &result);
 	result.cases = value_copy(arena, result.cases);
 	if (work != arena)
 		arena_free(work);
@@ -280,15 +283,15 @@ test_run(struct arena *arena, struct rego_policy *policy,
 	return result;
 }
 
-/* -- choosing them -------------------------------------------------------- */
+/* -- filtering -- */
 
-/* Paths are short, so a search has no limits of its own. */
+/* Test paths are short, so matching has no step limit. */
 struct test_filter {
 	struct regex *regex;
 };
 
 static bool
-spend(void *owner, uint64_t n)
+allow_steps(void *owner, uint64_t n)
 {
 	UNUSED(owner);
 	UNUSED(n);
@@ -296,14 +299,14 @@ spend(void *owner, uint64_t n)
 }
 
 static bool
-room(void *owner, size_t bytes)
+allow_bytes(void *owner, size_t bytes)
 {
 	UNUSED(owner);
 	return bytes <= TEST_FILTER_BYTES_MAX;
 }
 
-static const struct regex_budget filter_budget = { .spend = spend,
-	.room = room };
+static const struct regex_budget filter_budget = { .spend = allow_steps,
+	.room = allow_bytes };
 
 enum err
 test_filter_new(const char *pattern, struct test_filter **ret,

@@ -1,4 +1,5 @@
-/* Distributions of times, with the figures that Go's metrics have. */
+/* Reservoir sampling and percentiles of timings, matching the histograms of the
+ * go-metrics library that OPA uses. */
 #include "rego/tool/timing_stats.h"
 
 #include <math.h>
@@ -21,7 +22,8 @@ const char *const times_names[TIMES__FIGURES] = {
 	[TIMES_STDDEV] = "stddev",
 };
 
-/* Of the n-th time each place is as likely (Vitter's algorithm R). */
+/* Uses Vitter's Algorithm R, so that every duration is equally likely to be in
+ * the sample. */
 void
 times_add(struct times *times, uint64_t ns)
 {
@@ -44,7 +46,7 @@ compare(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-/* Between the two nearest of the sorted times. */
+/* Interpolates linearly between the two nearest of the sorted samples. */
 static double
 percentile(const struct times *times, double p)
 {
@@ -85,7 +87,7 @@ times_figures(struct times *times)
 	} };
 }
 
-/* -- telling -------------------------------------------------------------- */
+/* -- output -- */
 
 static void
 add_number(double x, struct arena *arena, struct buf *out)
@@ -94,31 +96,31 @@ add_number(double x, struct arena *arena, struct buf *out)
 }
 
 void
-times_json(const struct times_figures *figures, struct arena *arena,
+times_json(const struct times_figures *stats, struct arena *arena,
     struct buf *out)
 {
 	for (size_t i = 0; i < TIMES__FIGURES; i++) {
 		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "{", times_names[i]);
-		add_number(figures->values[i], arena, out);
+		add_number(stats->values[i], arena, out);
 	}
 	buf_add_byte(out, '}');
 }
 
 void
-times_columns(const struct times_figures *figures, size_t n, bool durations,
+times_columns(const struct times_figures *stats, size_t n, bool durations,
     struct table *table)
 {
 	static const struct {
 		const char *head;
 		enum times_figure figure;
-	} shown[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX },
+	} columns[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX },
 		{ "Mean", TIMES_MEAN }, { "90%", TIMES_90 },
 		{ "99%", TIMES_99 } };
 
-	for (size_t column = 0; column < ARRAY_LEN(shown); column++) {
-		table_column(table, str_from_c(shown[column].head));
+	for (size_t column = 0; column < ARRAY_LEN(columns); column++) {
+		table_column(table, str_from_c(columns[column].head));
 		for (size_t i = 0; i < n; i++) {
-			double ns = figures[i].values[shown[column].figure];
+			double ns = stats[i].values[columns[column].figure];
 			struct buf cell = { 0 };
 
 			if (durations)

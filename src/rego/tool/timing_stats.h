@@ -1,18 +1,19 @@
-/* How the times of something that was done many times are distributed. */
+/* Summary statistics (percentiles, mean, standard deviation) of repeated
+ * timings, computed from a reservoir sample. */
 #pragma once
 
 #include "rego/tool/table.h"
 
-enum { TIMES_KEPT_MAX = 1028 }; /* of all times, as many as opa keeps */
+enum { TIMES_KEPT_MAX = 1028 }; /* reservoir size, as in OPA */
 
-/* Starts zeroed. */
+/* A reservoir of durations in nanoseconds. Zero-initialize it. */
 struct times {
-	uint64_t n; /* that there were */
-	uint64_t kept[TIMES_KEPT_MAX]; /* any of them with the same chance */
+	uint64_t n; /* durations added */
+	uint64_t kept[TIMES_KEPT_MAX]; /* a uniform random sample */
 	size_t n_kept;
 };
 
-/* In the order of their names. */
+/* The statistics, sorted by their names in the output. */
 enum times_figure {
 	TIMES_75,
 	TIMES_90,
@@ -34,14 +35,16 @@ struct times_figures {
 	double values[TIMES__FIGURES];
 };
 
+/* Adds one duration to the reservoir. */
 void times_add(struct times *times, uint64_t ns);
-/* Of at least one time. */
+/* Computes the statistics, sorting the sample in place. The reservoir must not
+ * be empty. */
 struct times_figures times_figures(struct times *times);
 
-/* Appends them as a JSON object. */
-void times_json(const struct times_figures *figures, struct arena *arena,
+/* Appends the statistics as a JSON object. */
+void times_json(const struct times_figures *stats, struct arena *arena,
     struct buf *out);
-/* Adds a column for each figure that people are shown, with a row for each of
- * the `n` figures: as durations, or as plain nanoseconds. */
-void times_columns(const struct times_figures *figures, size_t n,
+/* Adds the columns Min, Max, Mean, 90% and 99%, each with `n` rows. Values are
+ * formatted as durations if `durations` is set, otherwise as nanoseconds. */
+void times_columns(const struct times_figures *stats, size_t n,
     bool durations, struct table *table);

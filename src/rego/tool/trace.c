@@ -1,8 +1,8 @@
-/* Explanations.
+/* Collects and prints evaluation traces in OPA's order and formats.
  *
- * The evaluator says which events come later than it tells them (see
- * rego/plan/trace.h): those go into a list of their own, which is put behind the
- * expression that it belongs to. */
+ * The evaluator emits some events earlier than OPA would and marks them as
+ * deferred (see rego/plan/trace.h). They are collected in separate lists, which
+ * are inserted after the expression that they belong to. */
 #include "rego/tool/trace.h"
 
 #include <ctype.h>
@@ -35,7 +35,7 @@ is_in_query(const struct ast_loc *loc)
 }
 
 static void
-note_value(struct trace_log *log, const struct trace_event *event)
+record_rule_value(struct trace_log *log, const struct trace_event *event)
 {
 	struct value *value;
 
@@ -45,7 +45,7 @@ note_value(struct trace_log *log, const struct trace_event *event)
 	IGNORE_RESULT(map_put(&log->values, event->text, value));
 }
 
-/* What a node speaks of. */
+/* Visitor state for collecting the variables and rules that a node mentions. */
 struct mention {
 	struct trace_log *log;
 	const struct trace_event *event;
@@ -53,7 +53,7 @@ struct mention {
 };
 
 static void
-show(const struct mention *m, struct trace_var var)
+add_mentioned(const struct mention *m, struct trace_var var)
 {
 	for (size_t i = 0; i < m->item->shown.n; i++)
 		if (str_eq(m->item->shown.items[i].raw, var.raw))
@@ -61,10 +61,11 @@ show(const struct mention *m, struct trace_var var)
 	avec_push(m->log->arena, &m->item->shown, var);
 }
 
-/* An expression knows what its rules are after it was evaluated, and where it
- * stands in another world only there. A function is none. */
+/* Returns true if the event can show the value of the rule `ref`. The value is
+ * known only after the expression was evaluated, and under `with` only inside
+ * that scope. A called function has no value. */
 static bool
-knows_rules(const struct trace_event *event, const struct ast_term *ref)
+has_rule_value(const struct trace_event *event, const struct ast_term *ref)
 {
 	const struct ast_expr *expr = event->expr;
 
@@ -74,7 +75,7 @@ knows_rules(const struct trace_event *event, const struct ast_term *ref)
 }
 
 static bool
-see_term(struct ast_visitor *visitor, struct ast_term *term)
+collect_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	const struct mention *m = visitor->ctx;
 	struct ast_term rule = *term;
@@ -85,11 +86,11 @@ see_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (term->kind == TERM_VAR)
 		for (size_t i = 0; i < m->event->n_vars; i++)
 			if (str_eq(m->event->vars[i].raw, term->var))
-				show(m, m->event->vars[i]);
-	if (term->kind != TERM_REF || !knows_rules(m->event, term) ||
+				add_mentioned(m, m->event->vars[i]);
+	if (term->kind != TERM_REF || !has_rule_value(m->event, term) ||
 	    !str_eq_c(term->list.items[0]->var, "data"))
 		return false;
-	/* Up to its first variable. */
+	/* Use the ref's constant prefix. */
 	rule.list.n = 1;
 	while (rule.list.n < term->list.n &&
 	    term->list.items[rule.list.n]->kind == TERM_SCALAR)
@@ -100,7 +101,7 @@ see_term(struct ast_visitor *visitor, struct ast_term *term)
 	    path.len);
 	buf_fini(&path);
 	if (value != NULL && value_defined(*value))
-		show(m, (struct trace_var){ name, name, *value });
+		add_mentioned(m, (struct trace_var){ name, name, *value });
 	return false;
 }
 
@@ -116,13 +117,14 @@ walk_head(struct ast_visitor *visitor, const struct ast_head *head)
 		ast_walk_term(visitor, head->ref->list.items[1]);
 }
 
-/* Of a rule only what stands in its head, when it has a value. */
+/* Collects the variables and rules that the event's node mentions. For a rule
+ * only the head counts, once the rule has a value. */
 static void
-note_mentioned(struct trace_log *log, const struct trace_event *event,
+collect_mentioned(struct trace_log *log, const struct trace_event *event,
     struct trace_item *item)
 {
 	struct mention mention = { log, event, item };
-	struct ast_visitor visitor = { .term = see_term, .ctx = &mention };
+	struct ast_visitor visitor = { .term = collect_term, .ctx = &mention };
 
 	if (event->rule != NULL && event->op != TRACE_ENTER)
 		walk_head(&visitor, &event->rule->head);
@@ -141,14 +143,14 @@ add(struct trace_log *log, const struct trace_event *event)
 	if (++log->n > TRACE_EVENTS_MAX)
 		return;
 	if (log->sink.vars)
-		note_mentioned(log, event, &item);
+		collect_mentioned(log, event, &item);
 	if (n > 0)
 		item.vars = arena_memdup(log->arena, event->vars,
 		    n * sizeof(*item.vars));
 	item.event.vars = item.vars;
 	item.event.text.p = arena_strndup(log->arena, event->text.p,
 	    event->text.len);
-	/* What stands in a query may not live as long as the log. */
+	/* The query's text and AST may be freed before the log. */
 	if (event->loc != NULL && is_in_query(event->loc)) {
 		struct ast_loc *loc = arena_memdup(log->arena, event->loc,
 		    sizeof(*loc));
@@ -163,7 +165,7 @@ add(struct trace_log *log, const struct trace_event *event)
 	avec_push(log->arena, &vec_last(&log->open)->list, item);
 }
 
-/* Was this expression of the list told before number `i`? */
+/* Returns true if the expression of event `i` occurs earlier in the list. */
 static bool
 is_repeated(const struct trace_items *items, size_t i)
 {
@@ -176,9 +178,10 @@ is_repeated(const struct trace_items *items, size_t i)
 	return false;
 }
 
-/* Where nobody asks for more, a rule only looks back at what it did. */
+/* Returns true if a deferred event is shown. After an early exit, only Exit
+ * events and the first Redo of each expression remain. */
 static bool
-is_left(const struct trace_items *items, size_t i, bool early)
+is_shown(const struct trace_items *items, size_t i, bool early)
 {
 	const struct trace_event *event = &items->list.items[i].event;
 
@@ -189,8 +192,8 @@ is_left(const struct trace_items *items, size_t i, bool early)
 		(event->op == TRACE_REDO && !is_repeated(items, i)));
 }
 
-/* Another rule of those that the query asked for: it is tried, whatever the
- * query needs, or it would not be there. */
+/* Returns true if the event enters another rule for the calling query. That
+ * rule was evaluated, so its events are shown even after an early exit. */
 static bool
 is_next_rule(const struct trace_items *items, size_t i)
 {
@@ -200,10 +203,10 @@ is_next_rule(const struct trace_items *items, size_t i)
 	    event->parent == items->caller;
 }
 
-/* Puts what was held since the expression began behind it: the newest first,
- * as it is nearest to it. */
+/* Appends the lists that were deferred since the expression began, newest
+ * first, because the newest is the innermost. */
 static void
-release(struct trace_log *log, bool early)
+flush_deferred(struct trace_log *log, bool early)
 {
 	while (log->held.n > 0) {
 		const struct trace_items *items =
@@ -217,7 +220,7 @@ release(struct trace_log *log, bool early)
 			struct trace_item item = items->list.items[i];
 
 			first = first && !is_next_rule(items, i);
-			if (!is_left(items, i, first))
+			if (!is_shown(items, i, first))
 				continue;
 			item.stays |= early && !first;
 			avec_push(log->arena, &to->list, item);
@@ -233,7 +236,7 @@ on_event(void *ctx, const struct trace_event *event)
 
 	switch (event->op) {
 	case TRACE_HOLD:
-		note_value(log, event);
+		record_rule_value(log, event);
 		items = arena_zalloc(log->arena, sizeof(*items));
 		items->caller = event->parent;
 		avec_push(log->arena, &log->open, items);
@@ -243,7 +246,7 @@ on_event(void *ctx, const struct trace_event *event)
 		avec_push(log->arena, &log->held, items);
 		break;
 	case TRACE_VALUE:
-		note_value(log, event);
+		record_rule_value(log, event);
 		break;
 	case TRACE_APART:
 		items = NULL;
@@ -251,7 +254,7 @@ on_event(void *ctx, const struct trace_event *event)
 		break;
 	case TRACE_RELEASE:
 	case TRACE_RELEASE_EARLY:
-		release(log, event->op == TRACE_RELEASE_EARLY);
+		flush_deferred(log, event->op == TRACE_RELEASE_EARLY);
 		break;
 	case TRACE_EVAL:
 		items = NULL;
@@ -301,7 +304,7 @@ is_wanted(enum trace_mode mode, enum trace_op op)
 	return true;
 }
 
-/* The last events that entered queries, by their numbers. */
+/* The most recent Enter or Redo event of each query, indexed by query ID. */
 struct entered {
 	const struct trace_item **by_query;
 	size_t n;
@@ -365,17 +368,17 @@ trace_log_select(const struct trace_log *log, enum trace_mode mode)
 
 enum { CASE_NAME_DEPTH = 4 }; /* test_x[case.input.user.name] */
 
-/* Does the value, or something in it, name the case? Keys are strings, whatever
- * they were made of. */
+/* Returns true if the value, or one nested in it, is the key of the test case.
+ * Keys are strings, so other values are compared as JSON. */
 static bool
-names_case(struct value v, struct value key, unsigned depth)
+matches_case(struct value v, struct value key, unsigned depth)
 {
 	struct buf text = { 0 };
 	bool equal;
 
 	if (v.tag == VALUE_OBJECT && depth < CASE_NAME_DEPTH)
 		for (uint32_t i = 0; i < v.len; i++)
-			if (names_case(v.pairs[i].val, key, depth + 1))
+			if (matches_case(v.pairs[i].val, key, depth + 1))
 				return true;
 	if (v.tag == VALUE_STRING)
 		return value_eq(v, key);
@@ -385,8 +388,9 @@ names_case(struct value v, struct value key, unsigned depth)
 	return equal;
 }
 
-/* Is the case the one that is looked for? The variable bound last that named it
- * says so, `*var`: those before may be of the list of cases. */
+/* Returns true if the event belongs to the test case `key`. `*var` remembers
+ * the last-bound variable that held the key, because earlier variables may hold
+ * the whole list of cases. */
 static bool
 is_in_case(const struct trace_item *item, struct value key, struct str *var)
 {
@@ -396,13 +400,13 @@ is_in_case(const struct trace_item *item, struct value key, struct str *var)
 	while (i < item->event.n_vars && !str_eq(item->vars[i].raw, *var))
 		i++;
 	if (i == item->event.n_vars)
-		i = 0; /* it is gone, or not known yet */
+		i = 0; /* The variable is out of scope or not yet known. */
 	for (; i < item->event.n_vars; i++) {
-		const struct trace_var *own = &item->vars[i];
+		const struct trace_var *candidate = &item->vars[i];
 
-		if (!names_case(own->value, key, 0))
+		if (!matches_case(candidate->value, key, 0))
 			continue;
-		*var = own->raw;
+		*var = candidate->raw;
 		inside = true;
 	}
 	return inside;
@@ -415,7 +419,7 @@ trace_last_fail(const struct trace_log *log, struct value key)
 	const struct trace_item *last = NULL;
 	struct str var = { "", 0 };
 	bool inside = !value_defined(key);
-	uint64_t test = 0; /* the query of the test's body */
+	uint64_t test = 0; /* query ID of the test's body */
 
 	for (size_t i = 0; i < all->list.n; i++) {
 		const struct trace_item *item = &all->list.items[i];
@@ -434,9 +438,9 @@ trace_last_fail(const struct trace_log *log, struct value key)
 
 /* -- printing ------------------------------------------------------------- */
 
-enum { LOCATION_WIDTH = 64 }; /* paths are cut where one is wider */
+enum { LOCATION_WIDTH = 64 }; /* paths are abbreviated if a location is wider */
 
-/* How files are called in the first column, by their paths. */
+/* Maps each file path to the name shown in the location column. */
 static void
 name_files(struct arena *arena, const struct trace_items *items,
     struct map *ret_names)
@@ -481,9 +485,10 @@ add_location(const struct ast_loc *loc, const struct map *names,
 		    str_from_c(loc->file)), loc->row);
 }
 
-/* A query is one deeper than the one around it. */
+/* Returns the nesting depth of the event's query, which is one more than its
+ * parent's. */
 static unsigned
-depth_of(unsigned *depths, const struct trace_event *event)
+query_depth(unsigned *depths, const struct trace_event *event)
 {
 	if (depths[event->query] == 0)
 		depths[event->query] = depths[event->parent] + 1;
@@ -547,7 +552,7 @@ struct row {
 };
 
 static struct str
-keep(struct arena *arena, struct buf *text)
+move_to_arena(struct arena *arena, struct buf *text)
 {
 	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
 	    text->len);
@@ -557,7 +562,7 @@ keep(struct arena *arena, struct buf *text)
 }
 
 static struct row *
-make_rows(struct arena *arena, const struct trace_items *items, bool vars)
+build_rows(struct arena *arena, const struct trace_items *items, bool vars)
 {
 	size_t n = items->list.n;
 	struct row *rows = arena_array(arena, n, sizeof(*rows));
@@ -571,12 +576,12 @@ make_rows(struct arena *arena, const struct trace_items *items, bool vars)
 		const struct trace_item *item = &items->list.items[i];
 
 		add_location(item->event.loc, &names, &text);
-		rows[i].cells[0] = keep(arena, &text);
-		add_event(&item->event, depth_of(depths, &item->event), &text);
-		rows[i].cells[1] = keep(arena, &text);
+		rows[i].cells[0] = move_to_arena(arena, &text);
+		add_event(&item->event, query_depth(depths, &item->event), &text);
+		rows[i].cells[1] = move_to_arena(arena, &text);
 		if (vars)
 			add_vars(item, &text);
-		rows[i].cells[2] = keep(arena, &text);
+		rows[i].cells[2] = move_to_arena(arena, &text);
 	}
 	buf_fini(&text);
 	map_fini(&names);
@@ -588,7 +593,7 @@ trace_print(const struct trace_items *items, bool vars, size_t indent,
     struct buf *out)
 {
 	struct arena *arena = arena_new();
-	struct row *rows = make_rows(arena, items, vars);
+	struct row *rows = build_rows(arena, items, vars);
 	size_t widths[2] = { 0 }, n = items->list.n;
 
 	for (size_t i = 0; i < n; i++)
@@ -606,7 +611,7 @@ trace_print(const struct trace_items *items, bool vars, size_t indent,
 			    (int)(widths[1] - cells[1].len + 5 + indent), "");
 			buf_add_str(out, cells[2]);
 		}
-		/* As opa's writer, which indents each cell and the end. */
+		/* OPA's writer indents every cell and the end of the line. */
 		buf_printf(out, "%*s\n", (int)indent, "");
 	}
 	arena_free(arena);
@@ -643,7 +648,7 @@ trace_json(const struct trace_items *items, struct buf *out)
 	buf_add_byte(out, ']');
 }
 
-/* OPA's name for the value of a query that is one term. */
+/* Renames a wildcard to OPA's name for the value of a single-term query. */
 static bool
 name_wildcard(struct ast_visitor *visitor, struct ast_term *term)
 {
@@ -653,7 +658,8 @@ name_wildcard(struct ast_visitor *visitor, struct ast_term *term)
 	return true;
 }
 
-/* What stands in no policy is known as text: it is read again. */
+/* Appends the AST of a node that is not part of a policy. Only its text was
+ * kept, so it is parsed again. */
 static void
 add_text_node(const struct trace_event *event, struct buf *out)
 {
@@ -689,8 +695,8 @@ add_node(const struct trace_event *event, struct buf *out)
 		add_text_node(event, out);
 }
 
-/* False where it would end behind `end`: values are shared by events, and the text has
- * each in full. */
+/* Appends the event's variables. Returns false if the output would grow beyond
+ * `end` bytes: events share values in memory, but the JSON repeats them. */
 static bool
 add_locals(const struct trace_item *item, size_t end, struct buf *out)
 {
@@ -716,8 +722,8 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 {
 	static const char *const types[] = { [TRACE_NODE_BODY] = "body",
 		[TRACE_NODE_RULE] = "rule", [TRACE_NODE_EXPR] = "expr" };
-	/* What was evaluated last, by query: rules are looked up for that. */
-	const struct trace_event **asked = mem_calloc(count_queries(items) + 1,
+	/* The last Eval event of each query. An Index event shows that event's node. */
+	const struct trace_event **last_eval = mem_calloc(count_queries(items) + 1,
 	    sizeof(const struct trace_event *));
 	size_t end = out->len + max;
 
@@ -725,7 +731,7 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 	for (size_t i = 0; i < items->list.n; i++) {
 		const struct trace_item *item = &items->list.items[i];
 		const struct trace_event *event = &item->event;
-		const struct trace_event *last = asked[event->query];
+		const struct trace_event *last = last_eval[event->query];
 		size_t before = out->len;
 
 		buf_printf(out, "%s{\"op\":\"%c%s\",\"query_id\":%llu,"
@@ -737,7 +743,7 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 		add_node(event->op == TRACE_INDEX && last != NULL ? last : event,
 		    out);
 		if (event->op == TRACE_EVAL)
-			asked[event->query] = event;
+			last_eval[event->query] = event;
 		if (!add_locals(item, end, out)) {
 			out->len = before;
 			break;
@@ -749,7 +755,7 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 		buf_add_byte(out, '}');
 	}
 	buf_add_byte(out, ']');
-	mem_free(asked);
+	mem_free(last_eval);
 }
 
 void
@@ -769,7 +775,7 @@ trace_report(const struct trace_log *log, enum trace_mode mode, bool vars,
 	report->parts[report->n_parts++] = part;
 }
 
-/* -- tracebacks ----------------------------------------------------------- */
+/* -- stack traces -- */
 
 void
 trace_take_stacks(struct rego_errors *errors, const struct rego_errors *from)
@@ -794,18 +800,19 @@ trace_add_stacks(struct rego_policy *traced, struct str query,
     struct rego_errors *errors, struct rego_errors *builtin_errors)
 {
 	struct arena *arena = arena_new();
-	struct rego_errors own = { .arena = errors->arena };
+	struct rego_errors traced_errors = { .arena = errors->arena };
 	struct rego_errors builtin = { .arena = errors->arena,
 		.limit = SIZE_MAX };
-	struct rego_eval again = *eval;
+	struct rego_eval traced_eval = *eval;
 	struct rego_query *prepared = NULL;
 	struct rego_results results;
 
-	again.print = NULL;
-	again.builtin_errors = builtin_errors != NULL ? &builtin : NULL;
-	if (rego_prepare(traced, query, options, &prepared, &own) == OK)
-		IGNORE_RESULT(rego_eval(prepared, &again, arena, &results, &own));
-	trace_take_stacks(errors, &own);
+	traced_eval.print = NULL;
+	traced_eval.builtin_errors = builtin_errors != NULL ? &builtin : NULL;
+	if (rego_prepare(traced, query, options, &prepared, &traced_errors) == OK)
+		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results,
+		    &traced_errors));
+	trace_take_stacks(errors, &traced_errors);
 	if (builtin_errors != NULL)
 		trace_take_stacks(builtin_errors, &builtin);
 	rego_query_free(prepared);

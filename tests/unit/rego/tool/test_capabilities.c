@@ -1,4 +1,5 @@
-/* Capabilities: how they are read, and what they leave to policies. */
+/* Tests parsing of capabilities files and the restrictions that they place on
+ * policies. */
 #include "rego/compile/capabilities.h"
 
 #include <setjmp.h>
@@ -22,7 +23,8 @@ read_text(struct arena *arena, const char *text)
 	return capabilities;
 }
 
-/* The errors of a module, or what the query is. */
+/* Compiles and evaluates the query, and compares its value or the errors with
+ * `want`. */
 static void
 check(const char *capabilities, const char *module, const char *query,
     const char *want)
@@ -60,7 +62,7 @@ check(const char *capabilities, const char *module, const char *query,
 	"{\"type\": \"any\"}") "}"
 
 static void
-only_what_is_listed_is_there(void **state)
+unlisted_builtins_and_features_are_rejected(void **state)
 {
 	const char *file = "{\"features\": [\"rego_v1\"], \"builtins\": [" EQ
 	    ", {\"name\": \"abs\", " DECL(NUMBER) "}]}";
@@ -80,7 +82,7 @@ only_what_is_listed_is_there(void **state)
 }
 
 static void
-what_the_engine_does_not_have_ends_the_evaluation(void **state)
+unimplemented_builtin_fails_evaluation(void **state)
 {
 	const char *file = "{\"features\": [\"rego_v1\"], \"builtins\": [" EQ
 	    ", {\"name\": \"acme.f\", " DECL(NUMBER) "}"
@@ -89,13 +91,13 @@ what_the_engine_does_not_have_ends_the_evaluation(void **state)
 	UNUSED(state);
 	check(file, "package t\np := acme.f(-1)\n", "data.t.p",
 	    "t.rego:2: eval_internal_error: unsupported built-in: acme.f");
-	/* Never called with another number of operands than it takes. */
+	/* A builtin is never called with the wrong number of operands. */
 	check(file, "package t\np := abs(1, 2)\n", "data.t.p",
 	    "t.rego:2: eval_internal_error: unsupported built-in: abs");
 }
 
 static void
-types_are_read_as_they_are_written(void **state)
+types_round_trip_through_json(void **state)
 {
 	static const char *const types[] = {
 		"{\"type\":\"null\"}",
@@ -131,7 +133,7 @@ types_are_read_as_they_are_written(void **state)
 }
 
 static void
-what_is_none_is_refused(void **state)
+malformed_capabilities_are_rejected(void **state)
 {
 	static const char *const texts[] = {
 		"", "[]", "{\"features\": 1}", "{\"features\": [1]}",
@@ -161,7 +163,7 @@ what_is_none_is_refused(void **state)
 }
 
 static void
-of_builtins_with_one_name_the_last_counts(void **state)
+last_duplicate_builtin_wins(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct rego_capabilities *capabilities = read_text(arena,
@@ -181,12 +183,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_what_is_listed_is_there),
+		cmocka_unit_test(unlisted_builtins_and_features_are_rejected),
 		cmocka_unit_test(
-		    what_the_engine_does_not_have_ends_the_evaluation),
-		cmocka_unit_test(types_are_read_as_they_are_written),
-		cmocka_unit_test(what_is_none_is_refused),
-		cmocka_unit_test(of_builtins_with_one_name_the_last_counts),
+		    unimplemented_builtin_fails_evaluation),
+		cmocka_unit_test(types_round_trip_through_json),
+		cmocka_unit_test(malformed_capabilities_are_rejected),
+		cmocka_unit_test(last_duplicate_builtin_wins),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Files loaded, results and errors reported, tests run. */
+/* Tests the file loader, output formatting and the Rego test runner. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@
 struct fixture {
 	struct arena *arena;
 	struct rego_errors errors;
-	char dir[64]; /* a folder of its own, removed afterwards */
+	char dir[64]; /* temporary directory, removed by tear_down() */
 	struct load load;
 };
 
@@ -44,12 +44,12 @@ tear_down(void **state)
 }
 
 static const char *
-path_of(struct fixture *f, const char *name)
+fixture_path(struct fixture *f, const char *name)
 {
 	return arena_printf(f->arena, "%s/%s", f->dir, name);
 }
 
-/* Puts a file, and the folders above it, into the fixture's folder. */
+/* Creates a file and its parent directories in the fixture's directory. */
 static void
 put(struct fixture *f, const char *name, const char *text)
 {
@@ -85,7 +85,7 @@ load(struct fixture *f, const char *path)
 /* -- loading -------------------------------------------------------------- */
 
 static void
-a_folder_gives_policies_and_data_at_their_places(void **state)
+directory_loads_policies_and_nested_data(void **state)
 {
 	struct fixture *f = *state;
 
@@ -98,21 +98,21 @@ a_folder_gives_policies_and_data_at_their_places(void **state)
 	assert_int_equal(load(f, f->dir), OK);
 	assert_int_equal(f->load.sources.n, 2);
 	assert_string_equal(f->load.sources.items[0].file,
-	    path_of(f, "a/z.rego"));
+	    fixture_path(f, "a/z.rego"));
 	assert_string_equal(f->load.sources.items[1].file,
-	    path_of(f, "b.rego"));
+	    fixture_path(f, "b.rego"));
 	assert_string_equal(json(f, f->load.data),
 	    "{\"a\":{\"v\":\"yes\",\"x\":{\"k\":[1,2.50]}},\"t\":1}");
 }
 
 static void
-a_prefix_says_where_data_goes(void **state)
+prefix_sets_the_data_path(void **state)
 {
 	struct fixture *f = *state;
 
 	put(f, "d.json", "{\"k\": 1}");
 	assert_int_equal(load(f, arena_printf(f->arena, "p.q:%s",
-	    path_of(f, "d.json"))), OK);
+	    fixture_path(f, "d.json"))), OK);
 	assert_string_equal(json(f, f->load.data),
 	    "{\"p\":{\"q\":{\"k\":1}}}");
 }
@@ -124,12 +124,12 @@ a_file_named_twice_is_read_once(void **state)
 
 	put(f, "d.json", "{\"k\": 1}");
 	assert_int_equal(load(f, f->dir), OK);
-	assert_int_equal(load(f, path_of(f, "d.json")), OK);
+	assert_int_equal(load(f, fixture_path(f, "d.json")), OK);
 	assert_int_equal(f->load.docs.n, 1);
 }
 
 static void
-data_that_clashes_is_refused_with_both_files(void **state)
+data_conflict_error_names_both_files(void **state)
 {
 	struct fixture *f = *state;
 
@@ -139,12 +139,12 @@ data_that_clashes_is_refused_with_both_files(void **state)
 	assert_int_equal(f->errors.list.n, 1);
 	assert_string_equal(f->errors.list.items[0].text,
 	    arena_printf(f->arena, "%s: merge error: conflicting values at "
-	    "data.x.y, also defined in %s", path_of(f, "b.json"),
-	    path_of(f, "a.json")));
+	    "data.x.y, also defined in %s", fixture_path(f, "b.json"),
+	    fixture_path(f, "a.json")));
 }
 
 static void
-all_files_that_cannot_be_read_are_told(void **state)
+every_unreadable_file_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	struct buf out = { 0 };
@@ -153,9 +153,9 @@ all_files_that_cannot_be_read_are_told(void **state)
 	put(f, "b.json", "{\n  1}");
 	put(f, "c.yaml", "a: 1\nb: *x\n");
 	assert_int_equal(load(f, f->dir), ERR_SYNTAX);
-	assert_int_equal(load(f, path_of(f, "none")), ERR_SYNTAX);
+	assert_int_equal(load(f, fixture_path(f, "none")), ERR_SYNTAX);
 	put(f, "t.txt", "x");
-	assert_int_equal(load(f, path_of(f, "t.txt")), ERR_SYNTAX);
+	assert_int_equal(load(f, fixture_path(f, "t.txt")), ERR_SYNTAX);
 	assert_int_equal(f->errors.list.n, 5);
 	report_errors(&f->errors, report_is_loading(&f->errors), &out);
 	assert_true(str_starts_with(buf_str(&out),
@@ -169,7 +169,7 @@ all_files_that_cannot_be_read_are_told(void **state)
 }
 
 static void
-folders_are_read_to_a_limited_depth(void **state)
+directory_depth_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	struct buf name = { 0 };
@@ -179,14 +179,14 @@ folders_are_read_to_a_limited_depth(void **state)
 	buf_add_c(&name, "x.json");
 	put(f, buf_cstr(&name), "{}");
 	assert_int_equal(load(f, f->dir), ERR_SYNTAX);
-	assert_non_null(strstr(f->errors.list.items[0].text, "folders deep"));
+	assert_non_null(strstr(f->errors.list.items[0].text, "levels deep"));
 	buf_fini(&name);
 }
 
 /* -- reporting ------------------------------------------------------------ */
 
 static void
-json_is_indented_as_go_does_it(void **state)
+json_indentation_matches_go(void **state)
 {
 	static const char *const cases[][2] = {
 		{ "[]", "[]" },
@@ -207,7 +207,7 @@ json_is_indented_as_go_does_it(void **state)
 }
 
 static void
-durations_are_written_as_go_does_it(void **state)
+duration_format_matches_go(void **state)
 {
 	static const struct {
 		uint64_t ns;
@@ -252,7 +252,7 @@ tables_fit_their_widest_cells(void **state)
 	buf_fini(&out);
 }
 
-/* -- tests ---------------------------------------------------------------- */
+/* -- test runner -- */
 
 static struct rego_policy *
 compiled(struct fixture *f, const char *text)
@@ -301,7 +301,7 @@ tests_pass_fail_err_or_are_skipped(void **state)
 	rego_policy_unref(policy);
 }
 
-/* The outcome and cases of the only test. */
+/* Runs the module's only test and returns its result. */
 static struct test_result
 only_test(struct fixture *f, const char *text)
 {
@@ -317,7 +317,7 @@ only_test(struct fixture *f, const char *text)
 }
 
 static void
-cases_that_fail_are_seen(void **state)
+failed_cases_are_reported(void **state)
 {
 	struct fixture *f = *state;
 	struct test_result result = only_test(f, "package t\n"
@@ -332,7 +332,7 @@ cases_that_fail_are_seen(void **state)
 }
 
 static void
-keys_of_cases_may_call_what_conditions_call(void **state)
+case_keys_may_share_calls_with_conditions(void **state)
 {
 	static const char *const keys[] = { "$\"{x}-{count([x])}\"",
 		"sprintf(\"%v-%v\", [x, count([x])])" };
@@ -350,7 +350,7 @@ keys_of_cases_may_call_what_conditions_call(void **state)
 }
 
 static void
-cases_whose_keys_come_late_are_an_error(void **state)
+late_bound_case_keys_are_an_error(void **state)
 {
 	struct fixture *f = *state;
 	struct test_result result = only_test(f, "package t\n"
@@ -361,7 +361,7 @@ cases_whose_keys_come_late_are_an_error(void **state)
 }
 
 static void
-tests_of_one_name_are_told_apart(void **state)
+tests_with_the_same_name_run_separately(void **state)
 {
 	struct fixture *f = *state;
 	struct rego_policy *policy = compiled(f, "package t\n"
@@ -392,20 +392,20 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_folder_gives_policies_and_data_at_their_places),
-		TEST(a_prefix_says_where_data_goes),
+		TEST(directory_loads_policies_and_nested_data),
+		TEST(prefix_sets_the_data_path),
 		TEST(a_file_named_twice_is_read_once),
-		TEST(data_that_clashes_is_refused_with_both_files),
-		TEST(all_files_that_cannot_be_read_are_told),
-		TEST(folders_are_read_to_a_limited_depth),
-		TEST(json_is_indented_as_go_does_it),
-		TEST(durations_are_written_as_go_does_it),
+		TEST(data_conflict_error_names_both_files),
+		TEST(every_unreadable_file_is_reported),
+		TEST(directory_depth_is_limited),
+		TEST(json_indentation_matches_go),
+		TEST(duration_format_matches_go),
 		TEST(tables_fit_their_widest_cells),
 		TEST(tests_pass_fail_err_or_are_skipped),
-		TEST(cases_that_fail_are_seen),
-		TEST(keys_of_cases_may_call_what_conditions_call),
-		TEST(cases_whose_keys_come_late_are_an_error),
-		TEST(tests_of_one_name_are_told_apart),
+		TEST(failed_cases_are_reported),
+		TEST(case_keys_may_share_calls_with_conditions),
+		TEST(late_bound_case_keys_are_an_error),
+		TEST(tests_with_the_same_name_run_separately),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

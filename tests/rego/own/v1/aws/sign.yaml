@@ -1,6 +1,6 @@
-# Requests that are signed for Amazon Web Services.
+# Signing of AWS requests (Signature Version 4).
 cases:
-  - note: aws/headers are signed, but those that others may change
+  - note: aws/headers are signed except those that proxies may change
     query: data.t.p = x
     modules:
       - |
@@ -47,7 +47,7 @@ cases:
           host: "sqs.eu-central-1.amazonaws.com"
           x-amz-date: "20231114T221320Z"
 
-  - note: aws/what is missing is an error
+  - note: aws/a missing field is an error
     query: data.t.p = x
     modules:
       - |

@@ -1,6 +1,6 @@
-# GraphQL as objects.
+# Parsing of GraphQL queries and schemas into objects.
 cases:
-  - note: graphql/a query becomes its operations and fragments
+  - note: graphql/a query parses into operations and fragments
     query: data.t.p = x
     modules:
       - |
@@ -38,7 +38,7 @@ cases:
               SelectionSet:
                 - {Alias: name, Name: name}
 
-  - note: graphql/a schema becomes its definitions
+  - note: graphql/a schema parses into definitions
     query: data.t.p = x
     modules:
       - |
@@ -64,7 +64,7 @@ cases:
                         NonNull: false
                         Elem: {NamedType: Int, NonNull: true}
 
-  - note: graphql/a query without its end is an error
+  - note: graphql/a truncated query is an error
     query: data.t.p = x
     modules:
       - |
@@ -75,7 +75,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse_query: Expected Name, found <EOF> in GraphQL string at location 1:4"
 
-  - note: graphql/a schema that cannot be read is an error
+  - note: graphql/a malformed schema is an error
     query: data.t.p = x
     modules:
       - |
@@ -86,7 +86,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse_schema: Expected Name, found } in GraphQL string at location 1:17"
 
-  - note: graphql/queries end at a limit of levels
+  - note: graphql/query depth is limited
     query: data.t.p = x
     modules:
       - |

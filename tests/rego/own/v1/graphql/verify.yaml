@@ -1,6 +1,6 @@
-# Queries held against their schemas.
+# Validation of GraphQL queries against schemas.
 cases:
-  - note: graphql/a query asks for what the schema has
+  - note: graphql/a valid query uses only fields of the schema
     query: data.t.p = x
     modules:
       - |
@@ -24,7 +24,7 @@ cases:
     want_result:
       - x: ["query q($id: ID!) { shop(id: $id) { __typename } }", "{ shop(id: 1) { name } }"]
 
-  - note: graphql/operands are texts or the objects that they were read into
+  - note: graphql/operands may be strings or parsed objects
     query: data.t.p = x
     modules:
       - |
@@ -40,7 +40,7 @@ cases:
     want_result:
       - x: [true, true, true, true, false, false]
 
-  - note: graphql/a schema has what it names
+  - note: graphql/a valid schema defines every type that it uses
     query: data.t.p = x
     modules:
       - |
@@ -59,7 +59,7 @@ cases:
     want_result:
       - x: [true, false, false, false, true, false, true]
 
-  - note: graphql/without an error parse_and_verify gives both
+  - note: graphql/parse_and_verify returns both trees on success
     query: data.t.p = x
     modules:
       - |
@@ -72,7 +72,7 @@ cases:
     want_result:
       - x: [[true, 1, 1], [false, 0, 0]]
 
-  - note: graphql/a field that the type has not is an error
+  - note: graphql/an unknown field is an error
     query: data.t.p = x
     modules:
       - |
@@ -83,7 +83,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Cannot query field \"count\" on type \"Query\" in GraphQL string at location 1:3"
 
-  - note: graphql/a type that the schema has not is an error
+  - note: graphql/an unknown type is an error
     query: data.t.p = x
     modules:
       - |
@@ -94,7 +94,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Error in gqlparser SchemaDocument to Schema conversion: input:1:20: Undefined type Shop."
 
-  - note: graphql/each error is told
+  - note: graphql/every error is reported
     query: data.t.p = x
     modules:
       - |
@@ -105,7 +105,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Int cannot represent non-integer value: \"x\"\ninput:1:16: Fields \"shop\" conflict because they have differing arguments. Use different aliases on the fields to fetch both if this was intentional in GraphQL string at location 1:12"
 
-  - note: graphql/a fragment that holds itself is an error
+  - note: graphql/a recursive fragment is an error
     query: data.t.p = x
     modules:
       - |
@@ -116,7 +116,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Cannot spread fragment \"f\" within itself via \"g\" in GraphQL string at location 1:73"
 
-  - note: graphql/a variable that is not used is an error
+  - note: graphql/an unused variable is an error
     query: data.t.p = x
     modules:
       - |
@@ -127,7 +127,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Variable \"$a\" is never used in operation \"q\" in GraphQL string at location 1:9"
 
-  - note: graphql/an argument that is missing is an error
+  - note: graphql/a missing argument is an error
     query: data.t.p = x
     modules:
       - |
@@ -138,7 +138,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "graphql.parse: Field \"shop\" argument \"a\" of type \"Int!\" is required, but it was not provided in GraphQL string at location 1:3"
 
-  - note: graphql/no input may need itself
+  - note: graphql/an input type must not require itself
     query: data.t.p = x
     modules:
       - |

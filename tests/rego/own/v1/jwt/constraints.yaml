@@ -1,6 +1,6 @@
-# For whom a token is, and when.
+# Audience, time and key constraints of io.jwt.decode_verify.
 cases:
-  - note: jwt/a token for somebody is for nobody else
+  - note: jwt/the audience must match
     query: data.t.p = x
     modules:
       - |
@@ -23,8 +23,8 @@ cases:
           both: ["ann", "bea"]
           number: []
 
-  # What is said of the time must be a number: "text" has no answer.
-  - note: jwt/a token ends at its last second, and holds from its first
+  # Time claims must be numbers, so the "text" case is undefined.
+  - note: jwt/exp is exclusive and nbf is inclusive
     query: data.t.p = x
     modules:
       - |
@@ -50,7 +50,7 @@ cases:
           begins: true
           later: false
 
-  - note: jwt/there must be a key
+  - note: jwt/a missing key is an error
     query: data.t.p = x
     modules:
       - |
@@ -61,7 +61,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.decode_verify: no key constraint"
 
-  - note: jwt/there must be one key
+  - note: jwt/more than one key is an error
     query: data.t.p = x
     modules:
       - |
@@ -72,7 +72,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.decode_verify: duplicate key constraints"
 
-  - note: jwt/what is wanted must be known
+  - note: jwt/an unknown constraint is an error
     query: data.t.p = x
     modules:
       - |

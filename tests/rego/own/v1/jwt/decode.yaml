@@ -1,4 +1,4 @@
-# What io.jwt.decode reads, without a look at the signature.
+# Decoding of JWTs by io.jwt.decode, which does not verify the signature.
 cases:
   - note: jwt/a token has three parts
     query: data.t.p = x
@@ -13,7 +13,7 @@ cases:
     want_result:
       - x: [{"alg": "HS256", "typ": "JWT"}, {"sub": "bea"}, "bd6265810d2434b6ea1aa7c40f16b717ab0e3fc2eec254a2018301792ff5326e"]
 
-  - note: jwt/of a token in a token the inner one is read
+  - note: jwt/a nested token decodes to the inner token
     query: data.t.p = x
     modules:
       - |
@@ -33,7 +33,7 @@ cases:
           bare: {"sub": "bea"}
           quoted: {"sub": "bea"}
 
-  - note: jwt/bytes that are no UTF-8 are replaced
+  - note: jwt/invalid UTF-8 is replaced
     query: data.t.p = x
     modules:
       - |
@@ -43,7 +43,7 @@ cases:
     want_result:
       - x: [{"a": "�"}, {"a": "�"}, "ff"]
 
-  - note: jwt/a text without a dot is an error
+  - note: jwt/a string without a dot is an error
     query: data.t.p = x
     modules:
       - |
@@ -65,7 +65,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.decode: encoded JWT must have 3 sections, found 4"
 
-  - note: jwt/a header that is no object is an error
+  - note: jwt/a header that is not an object is an error
     query: data.t.p = x
     modules:
       - |
@@ -76,7 +76,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.decode: bad JWT header: decoded JSON type was not an Object"
 
-  - note: jwt/a payload that is no object is an error
+  - note: jwt/a payload that is not an object is an error
     query: data.t.p = x
     modules:
       - |

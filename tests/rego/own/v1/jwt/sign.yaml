@@ -1,6 +1,6 @@
-# Tokens that policies make.
+# Signing of JWTs.
 cases:
-  - note: jwt/a signature without chance is the same each time
+  - note: jwt/deterministic algorithms give a fixed signature
     query: data.t.p = x
     modules:
       - |
@@ -37,7 +37,7 @@ cases:
           RS256: "eyJhbGciOiJSUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJiZWEifQ.yOhPSrI2LEURzUp6saFcw3mdK0fyojKvqP1t4WtWKKj_ne7QfumpSDd1RL5ojRARu8TfS95E3ASL0_sB2hBc7PxNItwbUvRIFVreLBRyCFz_0jKl0IQbDnM72i8s0z9JAPAeQg2SgEHyL9A_cvyAOqbMtD97nyukemWQcZGTK6M"
           EdDSA: "eyJhbGciOiJFZERTQSIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJiZWEifQ.fVL7EcZ-hbf25FIGdScc2Bf9jaoToaeF3urcTFU1CZq2BTzPBzSnXMvQa3br7fAUiAHyk0bdaQPTMVCpLEN1Ag"
 
-  - note: jwt/what is signed verifies
+  - note: jwt/a signed token verifies
     query: data.t.p = x
     modules:
       - |
@@ -72,7 +72,7 @@ cases:
           ES384: true
           PS256: true
 
-  - note: jwt/texts are signed as they are
+  - note: jwt/raw strings are signed unchanged
     query: data.t.p = x
     modules:
       - |
@@ -82,7 +82,7 @@ cases:
     want_result:
       - x: "eyAiYWxnIjogIkhTMjU2IiwgInR5cCI6ICJ0ZXh0IiB9.bm8gSlNPTg.d6p23HWeXSKLBXmQQxKrzuRXhkdEv2rCuCcEgAufbU4"
 
-  - note: jwt/a public key signs nothing
+  - note: jwt/a public key cannot sign
     query: data.t.p = x
     modules:
       - |
@@ -99,7 +99,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.encode_sign: jwsbb.Sign: invalid key type *jwk.rsaPublicKey"
 
-  - note: jwt/a payload is JSON where the header says so
+  - note: jwt/the payload must be JSON if the header requires it
     query: data.t.p = x
     modules:
       - |

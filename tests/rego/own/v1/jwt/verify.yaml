@@ -1,6 +1,6 @@
-# Which key verifies which token.
+# JWT signature verification with each algorithm and key type.
 cases:
-  - note: jwt/each algorithm has keys of its kind
+  - note: jwt/each algorithm requires its own key type
     query: data.t.p = x
     modules:
       - |
@@ -53,7 +53,7 @@ cases:
           ES256: ["ec"]
           EdDSA: ["ed"]
 
-  - note: jwt/the header says how a key is used
+  - note: jwt/the header selects the algorithm
     query: data.t.p = x
     modules:
       - |
@@ -98,9 +98,9 @@ cases:
           ES256: ["ec"]
           EdDSA: ["ed"]
 
-  # Who knows the public key signs with it as if it were a secret, and hopes that the
-  # header is believed.
-  - note: jwt/a public key is no secret
+  # Algorithm confusion: an attacker signs with the public key as an HMAC secret and
+  # relies on the verifier trusting the header.
+  - note: jwt/a public key is not accepted as an HMAC secret
     query: data.t.p = x
     modules:
       - |
@@ -125,7 +125,7 @@ cases:
           "public key": [false, {}, {}]
           nothing: [false, {}, {}]
 
-  - note: jwt/a token without a signature verifies nowhere
+  - note: jwt/an unsigned token never verifies
     query: data.t.p = x
     modules:
       - |
@@ -144,7 +144,7 @@ cases:
     want_result:
       - x: [false, false]
 
-  - note: jwt/the key that the token names decides alone
+  - note: jwt/only the key named by kid is tried
     query: data.t.p = x
     modules:
       - |
@@ -200,7 +200,7 @@ cases:
           "no name": true
           "wrong name": false
 
-  - note: jwt/a signature may have a salt of any length where the policy names the algorithm
+  - note: jwt/any PSS salt length is accepted if the policy names the algorithm
     query: data.t.p = x
     modules:
       - |
@@ -221,7 +221,7 @@ cases:
     want_result:
       - x: [true, false]
 
-  - note: jwt/RSA keys of 512 bits prove nothing
+  - note: jwt/512-bit RSA keys are rejected
     query: data.t.p = x
     modules:
       - |
@@ -239,7 +239,7 @@ cases:
     want_result:
       - x: false
 
-  - note: jwt/a field that must be understood
+  - note: jwt/critical header fields must be understood
     query: data.t.p = x
     modules:
       - |
@@ -260,7 +260,7 @@ cases:
           unknown: false
           absent: true
 
-  - note: jwt/a key that is none is an error
+  - note: jwt/a malformed key is an error
     query: data.t.p = x
     modules:
       - |
@@ -271,7 +271,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.verify_rs256: failed to parse a JWK key (set): "
 
-  - note: jwt/a private key verifies nothing
+  - note: jwt/a private key cannot verify
     query: data.t.p = x
     modules:
       - |
@@ -299,7 +299,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "io.jwt.verify_rs256: failed to extract a Key from the PEM certificate"
 
-  - note: jwt/with an exponent of one a signature proves nothing
+  - note: jwt/an RSA key with exponent 1 is rejected
     query: data.t.p = x
     modules:
       - |

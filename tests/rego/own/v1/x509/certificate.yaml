@@ -1,6 +1,6 @@
-# What policies read in certificates.
+# Parsing of X.509 certificates.
 cases:
-  - note: x509/a certificate says who and until when
+  - note: x509/a certificate has a subject and a validity period
     query: data.t.p = x
     modules:
       - |
@@ -51,7 +51,7 @@ cases:
           UnknownExtKeyUsage: [[1, 2, 3]]
           Version: 3
 
-  - note: x509/names have parts
+  - note: x509/distinguished names are split into attributes
     query: data.t.p = x
     modules:
       - |
@@ -78,7 +78,7 @@ cases:
     want_result:
       - x: ["shop", ["Müller & Co"], ["DE"], 3]
 
-  - note: x509/a URI has parts
+  - note: x509/a URI is split into components
     query: data.t.p = x
     modules:
       - |
@@ -105,7 +105,7 @@ cases:
     want_result:
       - x: ["spiffe", "eu", "/shop", "a"]
 
-  - note: x509/a text that is no base64 is an error
+  - note: x509/invalid base64 is an error
     query: data.t.p = x
     modules:
       - |
@@ -118,7 +118,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "crypto.x509.parse_certificates: illegal base64 data at input byte 0"
 
-  - note: x509/bytes that are no certificate are an error
+  - note: x509/a malformed certificate is an error
     query: data.t.p = x
     modules:
       - |
@@ -131,7 +131,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "crypto.x509.parse_certificates: x509: malformed certificate"
 
-  - note: x509/other blocks of PEM are an error
+  - note: x509/other PEM block types are an error
     query: data.t.p = x
     modules:
       - |
@@ -147,7 +147,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "crypto.x509.parse_certificates: PEM block type is 'PRIVATE KEY', expected CERTIFICATE"
 
-  - note: x509/a serial number that is no number of ours is an error
+  - note: x509/an oversized serial number is an error
     query: data.t.p = x
     modules:
       - |

@@ -1,6 +1,6 @@
-# Private keys, and requests for certificates.
+# Parsing of private keys and certificate signing requests.
 cases:
-  - note: x509/a private key is a JSON Web Key
+  - note: x509/a private key converts to a JSON Web Key
     query: data.t.p = x
     modules:
       - |
@@ -22,7 +22,7 @@ cases:
           y: "INOyaFZcuVd57sJ0FVao9RhMwA4kLjH2bBpvGx4RbQ8"
           d: "HKQIvSPgPQA-TpDsq159E8Od9oo-hKVKbV7N7tJ1UmM"
 
-  - note: x509/a text may have many keys
+  - note: x509/one string may contain several keys
     query: data.t.p = x
     modules:
       - |
@@ -118,7 +118,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "crypto.x509.parse_keypair: tls: private key does not match public key"
 
-  - note: x509/a request says who asks
+  - note: x509/a signing request has a subject
     query: data.t.p = x
     modules:
       - |
@@ -145,7 +145,7 @@ cases:
     want_result:
       - x: ["a.b", ["a.b"], "h.i"]
 
-  - note: x509/a secret that is too long for its curve is an error
+  - note: x509/a private scalar that is too long for its curve is an error
     query: data.t.p = x
     modules:
       - |
@@ -162,7 +162,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "crypto.parse_private_keys: x509: invalid elliptic curve private key value"
 
-  - note: x509/a secret is neither zero nor the order of its curve
+  - note: x509/a private scalar must not be zero or the curve order
     query: data.t.p = x
     modules:
       - |
@@ -196,7 +196,7 @@ cases:
     strict_error: true
     want_error_code: eval_builtin_error
     want_error: "crypto.parse_private_keys: x509: the private key is longer than 65536 bytes"
-  - note: x509/a name of a request may have what is no text
+  - note: x509/a request's subject may have non-string attributes
     query: data.t.p = x
     modules:
       - |

@@ -1,6 +1,6 @@
-# Certificates that lead up to one that is trusted, which stands first.
+# Verification of certificate chains. The trusted root comes first.
 cases:
-  - note: x509/a chain holds as a whole
+  - note: x509/every link of a chain must verify
     query: data.t.p = x
     modules:
       - |
@@ -194,7 +194,7 @@ cases:
           over: false
           "no authority between": false
 
-  - note: x509/the answer begins with the certificate
+  - note: x509/the result starts with the leaf certificate
     query: data.t.p = x
     modules:
       - |
@@ -231,7 +231,7 @@ cases:
     want_result:
       - x: ["leaf", "between", "root"]
 
-  - note: x509/a certificate is for a host
+  - note: x509/the DNS name must match
     query: data.t.p = x
     modules:
       - |
@@ -273,7 +273,7 @@ cases:
           any: true
           another: false
 
-  - note: x509/a certificate is for some uses
+  - note: x509/the key usage must match
     query: data.t.p = x
     modules:
       - |
@@ -320,7 +320,7 @@ cases:
           client: true
           either: true
 
-  - note: x509/what is no certificate is not valid
+  - note: x509/a malformed certificate is not valid
     query: data.t.p = x
     modules:
       - |
@@ -330,7 +330,7 @@ cases:
     want_result:
       - x: [false, []]
 
-  - note: x509/an option that is not known is an error
+  - note: x509/an unknown option is an error
     query: data.t.p = x
     modules:
       - |
@@ -352,7 +352,7 @@ cases:
     want_error_code: eval_builtin_error
     want_error: "invalid key option"
 
-  - note: x509/no way of writing a name evades what is excluded
+  - note: x509/alternative spellings do not evade name constraints
     query: data.t.p = x
     modules:
       - |
@@ -442,7 +442,7 @@ cases:
     want_result:
       - x: ["plain host", "plain mail"]
 
-  - note: x509/with an exponent of one an authority proves nothing
+  - note: x509/a CA key with exponent 1 is rejected
     query: data.t.p = x
     modules:
       - |
