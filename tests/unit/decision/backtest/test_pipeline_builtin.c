@@ -330,7 +330,7 @@ only_tests_may_call_it(void **state)
 	assert_non_null(strstr(evaluate(&w, "package scaling\n"
 	    "desired_replicas := count(regent.pipeline({}, []))",
 	    "regent.pipeline({\"desired\": 2}, [{\"time\": 5, \"input\": {}}])",
-	    true), "not within each other"));
+	    true), "cannot be nested"));
 	fixture_fini(&w);
 }
 

@@ -176,7 +176,7 @@ the_limits_of_a_test_hold(void **state)
 	if (strstr(got, "more than 200000 steps") == NULL)
 		fail_msg("%s", got);
 	got = evaluate(arena, BROKEN, "regent.simulate({}).good", 0);
-	if (strstr(got, "not within each other") == NULL)
+	if (strstr(got, "cannot be nested") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
 }
