@@ -2,7 +2,7 @@ noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
 	src/api/output_keys.c \
 	src/api/output_keys.h \
-	src/api/row/active.def \
+	src/api/row/active_bundle.def \
 	src/api/row/actuator.def \
 	src/api/row/agent.def \
 	src/api/row/audit.def \
@@ -10,26 +10,26 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/blob.def \
 	src/api/row/breaker_state.def \
 	src/api/row/bundle_settings.def \
-	src/api/row/change.def \
+	src/api/row/last_change.def \
 	src/api/row/change_event.def \
 	src/api/row/checkpoint.def \
 	src/api/row/circuit.def \
 	src/api/row/circuit_spec.def \
-	src/api/row/data.def \
+	src/api/row/bundle_data.def \
 	src/api/row/decision.def \
-	src/api/row/decisions.def \
+	src/api/row/decide_result.def \
 	src/api/row/dedup_result.def \
 	src/api/row/divergence.def \
 	src/api/row/document.def \
 	src/api/row/dropped_decision.def \
-	src/api/row/each.def \
+	src/api/row/all_kinds.def \
 	src/api/row/failure.def \
-	src/api/row/feed.def \
-	src/api/row/finder.h \
-	src/api/row/grant.def \
+	src/api/row/change_feed_entry.def \
+	src/api/row/field_index.h \
+	src/api/row/role_binding.def \
 	src/api/row/history_entry.def \
 	src/api/row/input.def \
-	src/api/row/key.def \
+	src/api/row/signing_key.def \
 	src/api/row/last_actuation.def \
 	src/api/row/last_decision.def \
 	src/api/row/lease.def \
@@ -40,9 +40,9 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/override.def \
 	src/api/row/permits.def \
 	src/api/row/proposed_decision.def \
-	src/api/row/pull.def \
-	src/api/row/read.c \
-	src/api/row/result.def \
+	src/api/row/polled_source.def \
+	src/api/row/decode.c \
+	src/api/row/command_result.def \
 	src/api/row/rollout.def \
 	src/api/row/rollout_comparison.def \
 	src/api/row/rollout_rules.def \
@@ -50,27 +50,27 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/row.h \
 	src/api/row/status.def \
 	src/api/row/sub_breakers.def \
-	src/api/row/table.c \
-	src/api/row/tape.def \
+	src/api/row/descriptors.c \
+	src/api/row/recorded_inputs.def \
 	src/api/row/target.def \
 	src/api/row/target_spec.def \
 	src/api/row/test_scenario.def \
 	src/api/row/test_step.def \
-	src/api/row/token.def \
-	src/api/row/version.def \
+	src/api/row/join_token.def \
+	src/api/row/bundle_version.def \
 	src/api/row/window.def \
-	src/api/row/write.c \
+	src/api/row/encode.c \
 	src/api/shm/internal.h \
 	src/api/shm/layout.c \
 	src/api/shm/layout.h \
 	src/api/shm/mapping.c \
-	src/api/shm/ring.c \
+	src/api/shm/report_ring.c \
 	src/api/shm/sampling.c \
 	src/api/shm/shm.h \
-	src/api/shm/table.c \
-	src/api/wire/backup.c \
+	src/api/shm/circuit_table.c \
+	src/api/wire/backup_format.c \
 	src/api/wire/field.c \
-	src/api/wire/item.def \
+	src/api/wire/nested_map.def \
 	src/api/wire/message.def \
 	src/api/wire/wire.c \
 	src/api/wire/wire.h

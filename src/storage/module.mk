@@ -63,7 +63,7 @@ src_storage_libstorage_la_SOURCES = \
 	src/storage/raft/truncate.h \
 	src/storage/raft/vote_file.c \
 	src/storage/raft/vote_file.h \
-	src/storage/state/about.def \
+	src/storage/state/common_args.def \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
 	src/storage/state/audit_dedup.c \
@@ -83,7 +83,7 @@ src_storage_libstorage_la_SOURCES = \
 	src/storage/state/internal.h \
 	src/storage/state/join_tokens.c \
 	src/storage/state/lease.c \
-	src/storage/state/machine.def \
+	src/storage/state/breaker_args.def \
 	src/storage/state/object.c \
 	src/storage/state/precondition.c \
 	src/storage/state/query.c \
@@ -91,7 +91,7 @@ src_storage_libstorage_la_SOURCES = \
 	src/storage/state/roles.c \
 	src/storage/state/rollout.c \
 	src/storage/state/row.c \
-	src/storage/state/row.def \
+	src/storage/state/decision_args.def \
 	src/storage/state/signing_keys.c \
 	src/storage/state/spec.def \
 	src/storage/state/spec_validate.c \

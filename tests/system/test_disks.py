@@ -103,7 +103,7 @@ def test_a_lost_disk_is_made_again_by_init(make_fleet):
     shutil.rmtree(third.folder)
     third.init()
     third.start(wait=False)
-    until(lambda: "has everything again" in third.text(), 60, "it is told all")
+    until(lambda: "has caught up" in third.text(), 60, "it is told all")
     one.kill()  # its vote counts again
     until(lambda: healthy(third) and shows(third), 30, "two go on")
 

@@ -64,7 +64,7 @@ def test_a_token_makes_one_agent(fleet, tmp_path):
     in_sync(agent.start())
     # Another machine comes too late, and with another name even earlier.
     refused(start(fleet, "n1", "--join-token", secret, folder=str(tmp_path / "b")),
-            "the token was used before")
+            "the token was already used")
     refused(start(fleet, "n2", "--join-token", secret), "unknown join token")
     refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
             "invalid token")

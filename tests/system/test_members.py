@@ -85,7 +85,7 @@ def test_members_come_and_go_while_the_cluster_works(make_fleet):
     assert {"member", "member-added", "member-removed"} <= set(events), events
 
     # The others are lost: the last one goes on, and they come back to it.
-    assert "leads: nothing is lost" in two.regent("cluster", "recover").err
+    assert "needs no recovery" in two.regent("cluster", "recover").err
     four.kill()
     until(lambda: two.regent("cluster", "recover").code == OK, 30,
           "nobody is heard any more")
@@ -93,7 +93,7 @@ def test_members_come_and_go_while_the_cluster_works(make_fleet):
     two.ask_json("target", "put", KEY + "2", "-", stdin=SPEC)
     four.words += ["--peers", f"2=127.0.0.1:{two.peer}"]
     four.start(wait=False)
-    until(lambda: four.runs() and "has everything again" in four.text(), 60,
+    until(lambda: four.runs() and "has caught up" in four.text(), 60,
           "it has everything, without the third one")
     two.ask_json("cluster", "remove", "3")
     until(lambda: is_whole(two, 2, 4), 60, "two members vote")

@@ -78,7 +78,7 @@ def test_strangers_hear_nothing(secure):
     with socket.create_connection(("127.0.0.1", port), 20 * SLOW) as sock:
         sock.sendall(wire.peer_frame(1, b""))  # as members do in the clear
         assert sock.recv(1000)[:1] in (b"", b"\x15")  # an alert of TLS
-    assert "was not let in" in secure.any().text()
+    assert "rejected a peer connection" in secure.any().text()
 
 
 def test_who_is_no_member_is_not_served_as_one(secure):

@@ -1,59 +1,60 @@
-/* The front door of row: the rows of the state, and what they are made of, as
- * structs.
+/* Schema of stored records (rows), with X-macro-generated structs, decoders and
+ * encoders.
  *
- * A row travels as a value (an object), from the store to controllers, agents
- * and people. Whoever needs its fields reads it once, into the struct of its
- * kind, and uses members, which the compiler knows, and so does who writes one: no
- * name of a field is written anywhere but in KIND.def, which also tells names to
- * documents and help.
- * So are documents read that policies see, and the arguments of their tests.
+ * A row travels as an object value from the store to controllers, agents and
+ * clients. Code decodes it once into the struct of its kind and then uses
+ * struct members, so the compiler checks every field name. Field names appear
+ * only in KIND.def, which also feeds the manual. Policy input documents and
+ * test scenarios are decoded in this way too.
  *
- * Each file KIND.def lists the fields of one kind:
- *	TEXT(name, what)		struct str; "" where absent
- *	COUNT(name, fallback, what)	uint64_t
- *	NUMBER(name, fallback, what)	int64_t
- *	FLAG(name, what)		bool
- *	WORD(name, words, what)		enum row_WORDS, the first where absent
- *	PART(name, kind, what)		struct row_KIND
- *	ANY(name, what)			struct value; undefined where absent
- *	HOLD(key, what)			struct row_override `hold`; `key` in rows
- *	ANY_AS(name, key, what)		the same, where the key can be no name
+ * Each KIND.def lists the fields of one kind:
  *
- * Rows were checked when they came in (storage/state/command.def, api/wire/message.def), so
- * reading cannot fail: what is absent, null or of another type reads as the
- * fallback. Each struct begins with `known`, whether the row or the part was
- * there at all, and `raw`, the value that it was read from: who changes a row
- * changes that, and so keeps what a later version wrote. */
+ *   TEXT(name, help)              struct str; "" if absent
+ *   COUNT(name, fallback, help)   uint64_t
+ *   NUMBER(name, fallback, help)  int64_t
+ *   FLAG(name, help)              bool
+ *   WORD(name, list, help)        enum row_LIST; its first value if absent
+ *   PART(name, kind, help)        nested struct row_KIND
+ *   ANY(name, help)               struct value; undefined if absent
+ *   HOLD(key, help)               struct row_override, stored under `key`
+ *   ANY_AS(name, key, help)       like ANY, stored under `key`
+ *
+ * Rows are validated on entry (storage/state/command.def,
+ * api/wire/message.def), so decoding cannot fail: an absent, null or mistyped
+ * field reads as its fallback. Each struct starts with `known`, which is true
+ * if the row was present, and `raw`, the source value. Updates are applied to
+ * `raw`, which preserves fields written by newer versions. All functions are
+ * thread-safe. */
 #pragma once
 
 #include "value/value.h"
 
-/* -- words ---------------------------------------------------------------- */
+/* Enumerations */
 
-/* X(ident, text): each list, in the order of its enum. */
-#define ROW_OBJECTS(X) /* what is decided */ \
+/* Each list calls X(ident, text) for the values of one enum, in order. */
+#define ROW_OBJECTS(X) /* object kinds */ \
 	X(TARGET, "target") X(CIRCUIT, "circuit")
-#define ROW_STATES(X) /* what a circuit's machine says */ \
+#define ROW_STATES(X) /* breaker states */ \
 	X(CLOSED, "closed") X(OPEN, "open") X(HALF_OPEN, "half_open")
-#define ROW_MODES(X) /* and what an operator says */ \
+#define ROW_MODES(X) /* override modes */ \
 	X(AUTO, "auto") X(HELD_OPEN, "forced_open") \
 	X(HELD_CLOSED, "forced_closed")
-#define ROW_SCOPES(X) /* for whom a circuit opens */ \
+#define ROW_SCOPES(X) /* breaker scopes */ \
 	X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
-#define ROW_DUTIES(X) /* is what is decided also done? */ \
+#define ROW_DUTIES(X) /* enforcement modes */ \
 	X(ENFORCE, "enforce") X(OBSERVE, "observe") X(SHADOW, "shadow")
-#define ROW_HOLDS(X) /* how an operator holds a target */ \
+#define ROW_HOLDS(X) /* kinds of target override */ \
 	X(AS_IS, "pause") X(AT_SIZE, "set")
-#define ROW_ROLES(X) /* what a person may do; each also what those before may */ \
+#define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
 	X(ADMIN, "admin")
-#define ROW_STEPS(X) /* of a version: over the past, beside, for some, all */ \
+#define ROW_STEPS(X) /* rollout steps */ \
 	X(STEP_REPLAY, "replay") \
 	X(STEP_SHADOW, "shadow") X(STEP_CANARY, "canary") X(STEP_ALL, "all")
-#define ROW_COURSES(X) /* how a rollout stands */ \
+#define ROW_COURSES(X) /* rollout phases */ \
 	X(GOING, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 
-/* W(words, LIST): all of them. */
+/* Calls W(name, LIST) for every enumeration. */
 #define ROW_WORDS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(duty, ROW_DUTIES) W(held, ROW_HOLDS) W(role, ROW_ROLES) \
@@ -70,94 +71,97 @@ enum row_words {
 	ROW_WORDS(ROW_LIST)
 #undef ROW_LIST
 };
-/* The word's text, as it stands in rows. */
+/* Returns the stored name of an enum value as a static string. */
 const char *row_word(enum row_words words, int word);
+
+/* Returns the stored name of an enum value as a string value. */
 static inline struct value
 row_word_value(enum row_words words, int word)
 {
 	return value_string_c(row_word(words, word));
 }
-/* A text as it stands in rows: an empty one does not. */
+/* Returns `text` as a string value, or undefined if it is empty, so that rows
+ * omit it. */
 static inline struct value
 row_text(struct str text)
 {
 	return text.len == 0 ? VALUE_UNDEF : value_string(text);
 }
-/* False where there is no such word. */
+/* Parses the stored name of an enum value. Returns false if the name is unknown. */
 bool row_word_read(enum row_words words, struct str text, int *ret);
 
-/* -- kinds ---------------------------------------------------------------- */
+/* Row kinds */
 
-/* K(kind, what), parts before the rows that hold them. */
+/* Calls K(kind, description) for every row kind, nested kinds first. */
 #define ROW_KINDS(K) \
-	K(change, "who changed an object last") \
-	K(last_decision, "the last decision about an object") \
-	K(override, "what an operator holds for a time") \
-	K(actuator, "who sets a target") \
-	K(lease, "the agent that may set a target") \
-	K(last_actuation, "what was done of a target last") \
-	K(permits, "calls that a half-open circuit lets through") \
-	K(breaker_state, "a circuit's machine, or that of one of its zones") \
-	K(target_spec, "what an operator says of a target") \
-	K(circuit_spec, "what an operator says of a circuit") \
-	K(object_common, "what targets and circuits both have") \
+	K(change, "latest change by a user") \
+	K(last_decision, "latest decision about an object") \
+	K(override, "operator override") \
+	K(actuator, "selector of the agent that scales a target") \
+	K(lease, "actuation lease of a target") \
+	K(last_actuation, "latest scaling action") \
+	K(permits, "probe permits of a half-open circuit") \
+	K(breaker_state, "circuit breaker state") \
+	K(target_spec, "target spec") \
+	K(circuit_spec, "circuit spec") \
+	K(object_common, "fields common to targets and circuits") \
 	K(target, "a target") \
 	K(circuit, "a circuit") \
-	K(status, "what was seen of an object") \
+	K(status, "observed status of an object") \
 	K(agent, "an agent") \
-	K(sub_breakers, "machines of a circuit's zones and instances") \
+	K(sub_breakers, "breakers of a circuit's zones and instances") \
 	K(data, "the data of a bundle") \
-	K(manifest, "of a bundle") \
+	K(manifest, "bundle manifest") \
 	K(bundle_settings, "data.regent of a bundle") \
-	K(window, "what an input's metrics rest on") \
-	K(metrics, "of an input") \
-	K(input, "what policies see of an object") \
-	K(test_scenario, "what regent.pipeline plays") \
-	K(test_step, "one tick of that") \
-	K(version, "a version of a region's bundle") \
-	K(rollout_rules, "how a region's bundles go out") \
-	K(divergence, "an object for which a version on its way decided otherwise") \
-	K(rollout_comparison, "a version on its way, beside the one that decides") \
-	K(rollout_step, "a step that such a version has behind it") \
-	K(rollout, "a version on its way") \
-	K(active, "the bundle that decides in a region") \
-	K(pull, "where a document comes from") \
-	K(failure, "what went wrong") \
-	K(document, "a document that policies see") \
-	K(grant, "what a person may do in a region") \
-	K(key, "a key that signs bundles") \
-	K(token, "by which an agent gets its certificate") \
-	K(audit, "what was asked of the cluster, and by whom") \
-	K(blob, "the pieces of a bundle or a document") \
-	K(decision, "a decision that was kept") \
-	K(proposed_decision, "a row that a tick made") \
-	K(dropped_decision, "a decision that was dropped") \
-	K(decisions, "what a decide command came to") \
-	K(tape, "what a decision was made of, beside the object's row") \
-	K(history_entry, "a decision in this member's history") \
-	K(checkpoint, "what stood in a region, in its history") \
-	K(result, "what a command gives who sent it") \
-	K(dedup_result, "what a command came to") \
-	K(object_ref, "what a row is about") \
-	K(change_event, "an object that changed") \
-	K(feed, "what one revision changed")
+	K(window, "metric window of a policy input") \
+	K(metrics, "metrics of a policy input") \
+	K(input, "policy input") \
+	K(test_scenario, "scenario for regent.pipeline") \
+	K(test_step, "one tick of a scenario") \
+	K(version, "bundle version") \
+	K(rollout_rules, "rollout rules of a region") \
+	K(divergence, "object on which a candidate diverged") \
+	K(rollout_comparison, "comparison of candidate and active version") \
+	K(rollout_step, "completed rollout step") \
+	K(rollout, "bundle rollout") \
+	K(active, "active bundle of a region") \
+	K(pull, "polled source") \
+	K(failure, "latest error") \
+	K(document, "external data document") \
+	K(grant, "role binding") \
+	K(key, "bundle signing key") \
+	K(token, "join token") \
+	K(audit, "audit log entry") \
+	K(blob, "blob metadata") \
+	K(decision, "committed decision") \
+	K(proposed_decision, "proposed decision") \
+	K(dropped_decision, "dropped decision") \
+	K(decisions, "result of a decide command") \
+	K(tape, "recorded inputs of a decision") \
+	K(history_entry, "decision history entry") \
+	K(checkpoint, "per-minute checkpoint of a region") \
+	K(result, "result of a command") \
+	K(dedup_result, "cached result for deduplication") \
+	K(object_ref, "subject of a row") \
+	K(change_event, "changed object") \
+	K(feed, "change feed entry")
 
-#define TEXT(name, what) struct str name;
-#define COUNT(name, fallback, what) uint64_t name;
-#define NUMBER(name, fallback, what) int64_t name;
-#define FLAG(name, what) bool name;
-#define WORD(name, words, what) enum row_##words name;
-#define PART(name, kind, what) struct row_##kind name;
-#define ANY(name, what) struct value name;
-#define HOLD(key, what) struct row_override hold;
-#define ANY_AS(name, key, what) struct value name;
+#define TEXT(name, help) struct str name;
+#define COUNT(name, fallback, help) uint64_t name;
+#define NUMBER(name, fallback, help) int64_t name;
+#define FLAG(name, help) bool name;
+#define WORD(name, words, help) enum row_##words name;
+#define PART(name, kind, help) struct row_##kind name;
+#define ANY(name, help) struct value name;
+#define HOLD(key, help) struct row_override hold;
+#define ANY_AS(name, key, help) struct value name;
 
 #define ROW_BEGIN(kind) \
 	struct row_##kind { \
 		bool known; \
 		struct value raw;
 #define ROW_END };
-#include "api/row/each.def"
+#include "api/row/all_kinds.def"
 #undef ROW_BEGIN
 #undef ROW_END
 
@@ -171,20 +175,20 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #undef HOLD
 #undef ANY_AS
 
-/* struct row_KIND_values: what such a row is written of. */
-#define TEXT(name, what) struct value name;
-#define COUNT(name, fallback, what) struct value name;
-#define NUMBER(name, fallback, what) struct value name;
-#define FLAG(name, what) struct value name;
-#define WORD(name, words, what) struct value name;
-#define PART(name, kind, what) struct value name;
-#define ANY(name, what) struct value name;
-#define HOLD(key, what) struct value hold;
-#define ANY_AS(name, key, what) struct value name;
+/* Defines struct row_KIND_values, the input of row_write(). */
+#define TEXT(name, help) struct value name;
+#define COUNT(name, fallback, help) struct value name;
+#define NUMBER(name, fallback, help) struct value name;
+#define FLAG(name, help) struct value name;
+#define WORD(name, words, help) struct value name;
+#define PART(name, kind, help) struct value name;
+#define ANY(name, help) struct value name;
+#define HOLD(key, help) struct value hold;
+#define ANY_AS(name, key, help) struct value name;
 
 #define ROW_BEGIN(kind) struct row_##kind##_values {
 #define ROW_END };
-#include "api/row/each.def"
+#include "api/row/all_kinds.def"
 #undef ROW_BEGIN
 #undef ROW_END
 
@@ -198,7 +202,7 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #undef HOLD
 #undef ANY_AS
 
-/* -- fields --------------------------------------------------------------- */
+/* Field descriptors */
 
 enum row_type {
 	ROW_TEXT,
@@ -212,11 +216,11 @@ enum row_type {
 struct row_table;
 struct row_field {
 	const char *name, *what;
-	size_t len; /* of the name */
+	size_t len; /* length of `name` */
 	enum row_type type;
-	size_t offset; /* in the struct */
+	size_t offset; /* offset in the row struct */
 	union {
-		uint64_t count; /* that stands for an absent one */
+		uint64_t count; /* default value */
 		int64_t number;
 		int words; /* enum row_words */
 		const struct row_table *part;
@@ -224,21 +228,21 @@ struct row_field {
 };
 struct row_table {
 	const char *name, *what;
-	size_t size; /* of the struct */
-	const struct row_field *fields; /* by name */
+	size_t size; /* size of the row struct */
+	const struct row_field *fields; /* in table order */
 	size_t n_fields;
 	struct row_finder *finder;
 };
-#define K(kind, what) extern const struct row_table row_##kind##_table;
+#define K(kind, description) extern const struct row_table row_##kind##_table;
 ROW_KINDS(K)
 #undef K
 
-/* Reads the fields of `row` into the struct `ret` of the table's kind; borrows
- * from the row. What is no object reads as an empty one. */
+/* Decodes `row` into `ret`, a struct of the table's kind, which borrows from
+ * `row`. A value that is not an object decodes as an empty row. */
 void row_read(const struct row_table *table, struct value row, void *ret);
 
-/* row_target_read(row, &target). */
-#define K(kind, what) \
+/* Defines a typed decoder for each kind, such as row_target_read(row, &target). */
+#define K(kind, description) \
 	static inline void \
 	row_##kind##_read(struct value row, struct row_##kind *ret) \
 	{ \
@@ -247,17 +251,19 @@ void row_read(const struct row_table *table, struct value row, void *ret);
 ROW_KINDS(K)
 #undef K
 
-/* -- writing -------------------------------------------------------------- */
+/* Encoding */
 
-/* A row of the table's kind, of its struct row_KIND_values: what is undefined there
- * is left out. */
+/* Builds a row in `arena` from a struct row_KIND_values. Undefined members are
+ * omitted. */
 struct value row_write(const struct row_table *table, struct arena *arena,
     const void *values);
-/* `row` with these values, and without those that are null. */
+/* Returns a copy of `row` in `arena`, updated with the defined members of
+ * `values`. Null removes a field. */
 struct value row_rewrite(const struct row_table *table, struct arena *arena,
     struct value row, const void *values);
 
-/* ROW_WRITE(arena, target, .desired = value_int(3), .reason = ...). */
+/* Builds a row from named members: ROW_WRITE(arena, target, .desired =
+ * value_int(3)). */
 #define ROW_WRITE(arena, kind, ...) \
 	row_write(&row_##kind##_table, arena, \
 	    &(const struct row_##kind##_values){ __VA_ARGS__ })

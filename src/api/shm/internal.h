@@ -1,47 +1,52 @@
-/* What the agent's side of circuit shares: files that are mapped. */
+/* Memory-mapped files and SIGBUS protection, shared by the agent's circuit
+ * table and rings. */
 #pragma once
 
 #include "base/base.h"
 #include "api/shm/layout.h"
 
-/* Writes "DIR/NAME" with `%u` of the name replaced; false where it does not
- * fit CIRCUIT_PATH_MAX. `name` is one of layout.h. */
+/* Formats "DIR/NAME", replacing `%u` in `name` (a constant from layout.h) with
+ * `number`. Returns false if the path exceeds CIRCUIT_PATH_MAX. */
 bool circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
     unsigned number);
 
-/* Makes the directory where it is missing, for all to enter. ERR_DENIED where
- * others than this user and root could put files into it. */
+/* Creates `dir` and its parents with mode 0755 if they are missing. Returns
+ * ERR_DENIED if a user other than the current one or root can write to it. */
 MUST_CHECK enum err circuit_dir_make(const char *dir, struct diag *diag);
 
 struct circuit_file {
 	int fd;
-	void *map; /* of `size` bytes, to read and to write */
+	void *map; /* read-write mapping of `size` bytes */
 	size_t size;
-	bool fresh; /* it is new, and zero */
+	bool fresh; /* newly created and zero-filled */
 };
-/* Opens the file if it is exactly what would be made: regular, of this owner,
- * mode and size; or else puts a new one in its place. Its first `reserved` bytes
- * have room on their disk. */
+/* Maps the file at `path` if it is a regular file with this owner, mode and
+ * size, and otherwise replaces it with a new one. Preallocates the first
+ * `reserved` bytes. */
 MUST_CHECK enum err circuit_file_open(const char *path, unsigned uid,
     unsigned mode, size_t size, size_t reserved, struct circuit_file *ret,
     struct diag *diag);
-/* Room for the first `size` bytes: memory without room is no memory, and who
- * touches it is killed. */
+/* Preallocates the first `size` bytes. Touching an unallocated page on a full
+ * file system would raise SIGBUS. */
 MUST_CHECK enum err circuit_file_reserve(const struct circuit_file *file,
     size_t size, struct diag *diag);
-/* Is it still what whoever opens it finds? A removed one is not, nor is one that
- * was truncated. */
+/* Returns false if the file has been unlinked or resized. */
 bool circuit_file_is_whole(const struct circuit_file *file);
-void circuit_file_close(struct circuit_file *file); /* closed is fine */
 
-/* A mapped file that its owner truncates is a trap: who touches what was there
- * gets SIGBUS. Guarded memory is replaced by zeros instead. */
+/* Unmaps and closes the file. Accepts a closed file. */
+void circuit_file_close(struct circuit_file *file);
+
+/* A process that touches a mapping after its file was truncated gets SIGBUS.
+ * For guarded mappings, a signal handler substitutes zero pages instead. */
 
 enum { GUARDS_MAX = 32 };
 
-/* ERR_LIMIT: too many. */
+/* Guards a mapping against SIGBUS. Returns ERR_LIMIT if GUARDS_MAX mappings are
+ * guarded already. */
 MUST_CHECK enum err guard_open(void *map, size_t size, unsigned *ret_guard,
     struct diag *diag);
-/* Was it replaced? */
+/* Returns true if the handler has replaced the mapping with zero pages. */
 bool guard_was_hit(unsigned guard);
+
+/* Stops guarding the mapping. */
 void guard_close(unsigned guard);

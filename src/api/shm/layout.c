@@ -1,22 +1,26 @@
-/* What both sides of the shared memory compute. */
+/* Shared-memory helpers for both the agent and applications: latency buckets
+ * and atomic word copies. */
 #include "api/shm/layout.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* The layout is an interface between processes. */
+/* The layout is an ABI between processes. */
 static_assert(sizeof(struct circuit_head) == 256, "head");
-static_assert(offsetof(struct circuit_head, n_slots) == 192, "a line");
-static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots begin lines");
-static_assert(sizeof(struct circuit_lane) % 64 == 0, "lanes begin lines");
+static_assert(offsetof(struct circuit_head, n_slots) == 192, "n_slots starts a "
+    "cache line");
+static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots are cache-line "
+    "aligned");
+static_assert(sizeof(struct circuit_lane) % 64 == 0, "lanes are cache-line "
+    "aligned");
 static_assert(sizeof(circuit_word) == 8 && ATOMIC_LLONG_LOCK_FREE == 2,
-    "words: a lock inside of one would be no other process's");
+    "atomic words must be lock-free to work across processes");
 static_assert(CIRCUIT_SLOTS == 1 << 12 && RING_WORDS == 1 << 12 &&
     CIRCUIT_STAMPS == 1 << 8 && CIRCUIT_TICKS == 1 << TICK_BITS &&
     RING__KINDS <= 1 << KIND_BITS && RING_LATENCIES < 1 << 11 &&
     11 + KIND_BITS + TICK_BITS + TICKET_BITS + RING_COUNT_BITS == 64, "bits");
 
-/* 2^63 * 2^(i/32). */
+/* octave[i] is 2^63 * 2^(i/32). */
 static const uint64_t octave[32] = {
 	UINT64_C(0x8000000000000000), UINT64_C(0x82cd8698ac2ba1d7),
 	UINT64_C(0x85aac367cc487b14), UINT64_C(0x88980e8092da8527),
@@ -35,24 +39,24 @@ static const uint64_t octave[32] = {
 	UINT64_C(0xeac0c6e7dd24392e), UINT64_C(0xefe4b99bdcdaf5cb),
 	UINT64_C(0xf5257d152486cc2c), UINT64_C(0xfa83b2db722a033a),
 };
-/* How many of these are less than 2^63 * (1 + i/32). */
-static const unsigned char less[32] = { 0, 2, 3, 5, 6, 7, 8, 10, 11, 12, 13, 14,
-	15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 26, 27, 28, 29, 30, 30,
-	31, 32 };
+/* Entry i is the number of octave[] values below 2^63 * (1 + i/32). */
+static const unsigned char octave_start[32] = { 0, 2, 3, 5, 6, 7, 8, 10, 11, 12,
+	13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 26, 27, 28, 29,
+	30, 30, 31, 32 };
 
 unsigned
 latency_bucket(uint64_t ns)
 {
-	const uint64_t most = UINT64_C(1) << 42; /* past the last bucket */
-	/* Microseconds with 20 bits behind the point. */
-	uint64_t us = ((ns < most ? ns : most) << 20) / 1000, m;
+	const uint64_t max_ns = UINT64_C(1) << 42; /* past the last bucket */
+	/* Microseconds in fixed point with 20 fractional bits. */
+	uint64_t us = ((ns < max_ns ? ns : max_ns) << 20) / 1000, m;
 	unsigned shift, i, bucket;
 
 	if (us <= UINT64_C(1) << 20)
 		return 0;
 	shift = (unsigned)__builtin_clzll(us);
 	m = us << shift;
-	i = less[(m >> 58) & 31];
+	i = octave_start[(m >> 58) & 31];
 	while (i < 32 && octave[i] < m)
 		i++;
 	bucket = (63 - shift - 20) * 32 + i - 1;

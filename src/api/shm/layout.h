@@ -1,50 +1,49 @@
-/* The bytes that agent and applications share: a table that applications read,
- * and a ring of each user id that both write.
+/* Layout of the lock-free shared memory between the agent and applications: one
+ * circuit table that applications read, and one report ring per user id that
+ * both sides write.
  *
- * Everything that one side may change while the other looks at it is an atomic
- * word of 64 bits, so that a process which is killed between two instructions
- * leaves either the old word or the new one.
+ * All concurrently modified data is in 64-bit atomic words, so a process that
+ * is killed at any instruction leaves either the old or the new word.
  *
- * The table has a slot for each circuit. Its word holds all that a check of a
- * closed circuit needs; the rest stands in two copies, of which the word names
- * the good one. The agent fills the other copy and then changes the word:
+ * The table has one slot per circuit. The slot's status word is enough to check
+ * a closed circuit. The remaining data is double-buffered and read like a
+ * seqlock: the agent fills the inactive copy, then switches the word.
  *
- *	word   | used | state | mode | copy | version | stamp | incarnation |
+ *   word   | used | state | mode | copy | version | stamp | incarnation |
  *
- * `incarnation` tells whose slot it is, and changes when another circuit gets
- * it; `stamp` changes with the circuit's generation, so that what belongs to an
- * older one is known by its stamp; `version` changes with each change.
+ * `incarnation` changes when the slot is reused for another circuit. `stamp`
+ * changes with the circuit's generation and identifies outdated reports and
+ * permits. `version` changes with every update.
  *
- * A ring is no queue. A queue needs a place reserved before it is filled: a
- * writer that is killed in between stops it, and its reader must take calls as
- * fast as they are made. Here each processor has a lane, a circle of words, and
- * a word counts outcomes that are all alike:
+ * A ring is a set of counters, not a queue. A queue would stall if a writer
+ * were killed between reserving and filling an entry, and its reader would have
+ * to keep up with the call rate. Instead each CPU has a lane, an
+ * open-addressing hash table in which one word counts identical outcomes:
  *
- *	word   | latency | kind | tick | probe | stamp | slot | count |
+ *   word   | latency | kind | tick | probe | stamp | slot | count |
  *
- * A call is counted when it is let through, and when it ended; both times with
- * the tick in which it began, a quarter of a second or so that the table's head
- * tells. So the agent knows how many are under way, and since when, though their
- * process does nothing but wait.
+ * A call is counted when it is admitted and again when it ends, both times
+ * under the tick (about 268 ms) in which it began. The agent can therefore
+ * compute the number and age of in-flight calls, even if the application is
+ * blocked.
  *
- * A report goes to the word where its hash points, or to one of the next
- * RING_TRIES; it adds one to the word of its kind, or takes a free one, by one
- * compare-and-swap. The agent takes words away by exchanging them for 0. Full is
- * a lane not when many calls were made but when very many different ones were.
+ * A report probes up to RING_TRIES words from its hash position, and increments
+ * a matching word or claims a free one with a single compare-and-swap. The
+ * agent drains words by exchanging them with 0. A lane fills up with many
+ * distinct outcomes, not with many calls.
  *
- * A thread that makes many calls takes a word of its own for those that it lets
- * through in a tick, and adds to it without any compare-and-swap. Such a word only
- * grows, and the agent only reads it until its tick is long over. These words stand
- * apart: a thread that was stopped for long may write to one that is no longer its
- * own, and must not wipe out how calls ended.
+ * A busy thread claims a private word for the calls that it admits in one tick,
+ * and increments it without compare-and-swap. The agent only reads such a word
+ * until its tick is well in the past. Private words are in a separate array,
+ * because a long-suspended thread may write to a word that it no longer owns
+ * and must not overwrite outcomes.
  *
- * Before the lanes stand permits, one word a slot, given by the agent and
- * taken by applications:
+ * The lanes are preceded by one permit word per slot. The agent grants permits
+ * and applications consume them:
  *
- *	word   | 0 | given | taken | stamp |
+ *   word   | 0 | given | taken | stamp |
  *
- * The agent trusts nothing that it reads from a ring, applications trust the
- * table. */
+ * The agent treats ring contents as untrusted. Applications trust the table. */
 #pragma once
 
 #include <stdatomic.h>
@@ -57,34 +56,34 @@ enum {
 	CIRCUIT_NAME_SIZE = 256, /* bytes of a name, NUL included */
 	CIRCUIT_SETTINGS_SIZE = 960, /* bytes of settings, NUL included */
 	CIRCUIT_SOCKET_SIZE = 128, /* bytes of the socket's path, NUL included */
-	CIRCUIT_LANES_MAX = 64, /* processors beyond share them */
-	RING_WORDS = 4096, /* of a lane */
-	RING_TRIES = 16, /* words that one report looks at */
-	RING_OWNS = 256, /* of a lane: words that one thread has for itself */
+	CIRCUIT_LANES_MAX = 64, /* additional CPUs share lanes */
+	RING_WORDS = 4096, /* shared words per lane */
+	RING_TRIES = 16, /* maximum probe length of a report */
+	RING_OWNS = 256, /* thread-private words per lane */
 	RING_COUNT_BITS = 19,
 	RING_COUNT_MAX = (1 << RING_COUNT_BITS) - 1,
 	RING_LATENCIES = 1024, /* the buckets of metrics/window/hist.h */
-	CIRCUIT_LEASE_MS = 3000, /* an agent silent for longer is gone */
+	CIRCUIT_LEASE_MS = 3000, /* heartbeat timeout of the agent */
 	CIRCUIT_PATH_MAX = 512,
-	CIRCUIT_STAMPS = 256, /* after so many changes the first is back */
-	CIRCUIT_TICKS = 512, /* after so many the first is back */
-	CIRCUIT_TICK_SHIFT = 28, /* of nanoseconds: 268 ms */
+	CIRCUIT_STAMPS = 256, /* stamps wrap around at this value */
+	CIRCUIT_TICKS = 512, /* ticks wrap around at this value */
+	CIRCUIT_TICK_SHIFT = 28, /* a tick is 2^28 ns, or 268 ms */
 };
 
 #define CIRCUIT_TABLE_MAGIC UINT64_C(0x31454c4254474552) /* "REGTBLE1" */
 #define CIRCUIT_TABLE_FILE "table"
-#define CIRCUIT_RING_FILE "ring.%u" /* of a user id */
+#define CIRCUIT_RING_FILE "ring.%u" /* %u is the user id */
 
 typedef _Atomic uint64_t circuit_word;
 
-/* -- the table ------------------------------------------------------------ */
+/* Circuit table */
 
 enum circuit_state { CIRCUIT_CLOSED, CIRCUIT_OPEN, CIRCUIT_HALF_OPEN };
 
-/* What a slot's word says. */
+/* Unpacked status word of a slot. */
 struct circuit_mark {
 	bool used;
-	unsigned state, mode; /* enum circuit_state; as regent/circuit.h */
+	unsigned state, mode; /* enum circuit_state; mode as in regent/circuit.h */
 	unsigned copy; /* 0 or 1 */
 	unsigned version; /* 10 bits */
 	unsigned stamp; /* below CIRCUIT_STAMPS */
@@ -95,6 +94,7 @@ struct circuit_mark {
 #define MARK_STAMP(word) ((unsigned)((word) >> 32) & (CIRCUIT_STAMPS - 1))
 #define MARK_MODE(word) ((unsigned)((word) >> 3) & 3)
 
+/* Packs the fields into a status word. */
 static inline uint64_t
 mark_pack(const struct circuit_mark *m)
 {
@@ -105,6 +105,7 @@ mark_pack(const struct circuit_mark *m)
 	    (uint64_t)(m->incarnation & 0xffff) << 48;
 }
 
+/* Unpacks a status word. */
 static inline struct circuit_mark
 mark_unpack(uint64_t word)
 {
@@ -116,18 +117,20 @@ mark_unpack(uint64_t word)
 		.incarnation = MARK_INCARNATION(word) };
 }
 
-/* What is compared to know that a circuit is closed, and still the same. */
+/* Fast path: a slot is closed and has not been reused if its masked word equals
+ * MARK_IS_CLOSED(incarnation). */
 #define MARK_IS_MASK (UINT64_C(0xffff) << 48 | 7)
 #define MARK_IS_CLOSED(incarnation) ((uint64_t)(incarnation) << 48 | 1)
 
 enum circuit_number {
 	CIRCUIT_GENERATION,
-	CIRCUIT_PERMITS, /* of this agent */
-	CIRCUIT_UNTIL_NS, /* monotonic: from then on it holds only with an
-			   * agent; INT64_MAX: without one, too */
-	CIRCUIT_RETRY_NS, /* monotonic; 0 = not known */
-	CIRCUIT_SHARE, /* of the calls that pass: circuit.h; 0 = only probes */
-	CIRCUIT_SEED, /* of the places of its callers */
+	CIRCUIT_PERMITS, /* probe permits of this agent */
+	/* Monotonic time after which the state is valid only while the agent is
+	 * alive. INT64_MAX means that it never expires. */
+	CIRCUIT_UNTIL_NS,
+	CIRCUIT_RETRY_NS, /* monotonic time; 0 = unknown */
+	CIRCUIT_SHARE, /* admitted fraction of CIRCUIT_ALL; 0 = probes only */
+	CIRCUIT_SEED, /* hash seed for caller sampling */
 	CIRCUIT__NUMBERS,
 };
 
@@ -138,21 +141,21 @@ struct circuit_copy {
 
 struct circuit_slot {
 	circuit_word word;
-	uint64_t pad[7]; /* what is read often has its line */
-	circuit_word name[CIRCUIT_NAME_SIZE / 8]; /* while used: constant */
+	uint64_t pad[7]; /* gives the hot word its own cache line */
+	circuit_word name[CIRCUIT_NAME_SIZE / 8]; /* constant while the slot is in use */
 	struct circuit_copy copies[2];
-	uint64_t pad2[4]; /* slots begin a line */
+	uint64_t pad2[4]; /* aligns slots to cache lines */
 };
 
 struct circuit_head {
-	uint64_t magic; /* constant, as `version` */
+	uint64_t magic; /* constant, like `version` */
 	uint32_t version; /* REGENT_FORMAT_CIRCUIT */
-	_Atomic uint32_t lanes; /* of rings, 1 to CIRCUIT_LANES_MAX */
+	_Atomic uint32_t lanes; /* lanes per ring, 1 to CIRCUIT_LANES_MAX */
 	char socket[CIRCUIT_SOCKET_SIZE]; /* "" = none */
 	uint64_t pad[6];
-	circuit_word n_slots; /* those behind were never used */
-	circuit_word alive_ns; /* monotonic: the agent lives until then */
-	uint64_t pad2[6]; /* slots begin a line */
+	circuit_word n_slots; /* high-water mark of used slots */
+	circuit_word alive_ns; /* monotonic expiry of the agent's heartbeat */
+	uint64_t pad2[6]; /* aligns slots to cache lines */
 };
 
 struct circuit_table_map {
@@ -160,7 +163,7 @@ struct circuit_table_map {
 	struct circuit_slot slots[CIRCUIT_SLOTS];
 };
 
-/* -- rings ---------------------------------------------------------------- */
+/* Report rings */
 
 struct circuit_lane {
 	circuit_word dropped;
@@ -169,36 +172,38 @@ struct circuit_lane {
 	circuit_word owns[RING_OWNS];
 };
 
-/* The file is always as long as this; what lies behind the table's number of
- * lanes is a hole. */
+/* The ring file always has this size. Lanes beyond the table's lane count are a
+ * sparse hole. */
 struct circuit_ring_map {
 	circuit_word permits[CIRCUIT_SLOTS];
-	/* Calls of callers that are not known, where a share of them passes. */
+	/* Per-slot sequence counters that sample calls without a caller key. */
 	circuit_word turns[CIRCUIT_SLOTS];
 	struct circuit_lane lanes[CIRCUIT_LANES_MAX];
 };
 
-/* What a word of a lane counts. */
+/* Kind of event that a lane word counts. */
 enum ring_kind {
 	RING_OK, /* bit 0: failed, bit 1: slow */
 	RING_FAILED,
 	RING_SLOW,
 	RING_FAILED_SLOW,
-	RING_DENIED, /* by a check */
-	RING_REJECTED, /* by the caller, after a check that allowed it */
+	RING_DENIED, /* denied by the circuit */
+	RING_REJECTED, /* admitted, then rejected by the caller */
 	RING_NEUTRAL,
 	RING_HEALTH,
-	RING_BEGAN, /* let through */
+	RING_BEGAN, /* admitted */
 	RING__KINDS
 };
 
-/* The low bits of a report's word above its count, and a ticket. */
+/* A ticket holds the slot, stamp and probe flag. It also forms the low bits of
+ * a report key. */
 #define TICKET_PROBE (UINT32_C(1) << 20)
 #define TICKET_VALID (UINT32_C(1) << 21)
 #define TICKET_BITS 21
 #define TICK_BITS 9
 #define KIND_BITS 4
 
+/* Builds a valid ticket. */
 static inline uint32_t
 ticket_pack(unsigned slot, unsigned stamp, bool probe)
 {
@@ -207,7 +212,8 @@ ticket_pack(unsigned slot, unsigned stamp, bool probe)
 	    (probe ? TICKET_PROBE : 0) | TICKET_VALID;
 }
 
-/* All but the count. `latency` is a bucket + 1, 0 = not known. */
+/* Builds a report word with a count of 0. `latency` is the bucket index + 1, or
+ * 0 if unknown. */
 static inline uint64_t
 report_key(uint32_t ticket, unsigned tick, enum ring_kind kind,
     unsigned latency)
@@ -219,7 +225,7 @@ report_key(uint32_t ticket, unsigned tick, enum ring_kind kind,
 	    RING_COUNT_BITS;
 }
 
-/* Where a report's word is looked for first. */
+/* Returns the first probe position of a report key (Fibonacci hashing). */
 static inline unsigned
 report_place(uint64_t key)
 {
@@ -230,6 +236,7 @@ struct circuit_permit {
 	unsigned given, taken, stamp;
 };
 
+/* Packs a permit word. */
 static inline uint64_t
 permit_pack(struct circuit_permit p)
 {
@@ -237,6 +244,7 @@ permit_pack(struct circuit_permit p)
 	    (uint64_t)(p.taken & 0xffff) << 16 | (p.stamp & 0xffff);
 }
 
+/* Unpacks a permit word. */
 static inline struct circuit_permit
 permit_unpack(uint64_t word)
 {
@@ -244,12 +252,14 @@ permit_unpack(uint64_t word)
 		(unsigned)(word >> 16) & 0xffff, (unsigned)word & 0xffff };
 }
 
-/* The bucket of a latency as metrics/window/hist.h has them: bucket i holds
- * (2^(i/32), 2^((i+1)/32)] microseconds. */
+/* Returns the histogram bucket of a latency, as in metrics/window/hist.h:
+ * bucket i covers (2^(i/32), 2^((i+1)/32)] microseconds. */
 unsigned latency_bucket(uint64_t ns);
 
-/* Copies between words and bytes, of which there are 8 * n. The orders are those
- * that the two copies of a slot need: nothing of the next change is seen before
- * this one, and nothing is read after the word was looked at again. */
+/* Copies 8 * n bytes into atomic words with release ordering, so that a reader
+ * that sees them also sees the preceding status word. */
 void words_store(circuit_word *words, size_t n, const void *bytes);
+
+/* Copies n atomic words to `bytes` with acquire ordering, so that the copy
+ * completes before the status word is rechecked. */
 void words_load(const circuit_word *words, size_t n, void *bytes);

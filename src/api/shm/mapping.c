@@ -1,4 +1,5 @@
-/* Files that are mapped, and what to do when one of them shrinks. */
+/* Memory-mapped shared files (mmap), and a SIGBUS handler that survives their
+ * truncation. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -16,14 +17,14 @@ bool
 circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
     unsigned number)
 {
-	const char *mark = strstr(name, "%u");
+	const char *placeholder = strstr(name, "%u");
 	int n;
 
-	if (mark == NULL)
+	if (placeholder == NULL)
 		n = snprintf(out, CIRCUIT_PATH_MAX, "%s/%s", dir, name);
 	else
 		n = snprintf(out, CIRCUIT_PATH_MAX, "%s/%.*s%u", dir,
-		    (int)(mark - name), name, number);
+		    (int)(placeholder - name), name, number);
 	return n > 0 && n < CIRCUIT_PATH_MAX;
 }
 
@@ -35,13 +36,13 @@ circuit_dir_make(const char *dir, struct diag *diag)
 	struct stat st;
 
 	if (len == 0 || len >= sizeof(part))
-		return err_set(diag, ERR_LIMIT, "%s: too long", dir);
+		return err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	for (i = 1; i <= len; i++) {
 		if (dir[i] != '/' && dir[i] != '\0')
 			continue;
 		memcpy(part, dir, i);
 		part[i] = '\0';
-		/* Whatever the umask: applications of others must get in. */
+		/* Override the umask, because applications of other users need access. */
 		if (mkdir(part, DIR_MODE) == 0 ? chmod(part, DIR_MODE) != 0 :
 		    errno != EEXIST)
 			return err_errno(diag, part);
@@ -50,17 +51,18 @@ circuit_dir_make(const char *dir, struct diag *diag)
 		return err_errno(diag, dir);
 	if ((st.st_uid != geteuid() && st.st_uid != 0) ||
 	    (st.st_mode & (S_IWGRP | S_IWOTH)) != 0)
-		return err_set(diag, ERR_DENIED, "%s: others may write into it",
+		return err_set(diag, ERR_DENIED, "%s: directory is writable by "
+		    "other users",
 		    dir);
 	return OK;
 }
 
-/* -- files ---------------------------------------------------------------- */
+/* Files */
 
-/* What is there, if it is as it should be; -1. Its owner may hold a lease on it,
- * which nobody waits for. */
+/* Opens an existing file if it has the expected attributes, or returns -1.
+ * O_NONBLOCK avoids waiting for a file lease that its owner may hold. */
 static int
-open_old(const char *path, unsigned uid, unsigned mode, size_t size)
+open_existing(const char *path, unsigned uid, unsigned mode, size_t size)
 {
 	struct stat st;
 	int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -75,7 +77,8 @@ open_old(const char *path, unsigned uid, unsigned mode, size_t size)
 	return -1;
 }
 
-/* Whole before anybody sees it. */
+/* Creates the file under a temporary name and renames it, so that it appears
+ * atomically. */
 static enum err
 open_new(const char *path, unsigned uid, unsigned mode, size_t size,
     int *ret_fd, struct diag *diag)
@@ -91,7 +94,7 @@ open_new(const char *path, unsigned uid, unsigned mode, size_t size,
 	    0600);
 	if (fd < 0)
 		return err_errno(diag, temp);
-	/* What it was given away as can no longer be changed. */
+	/* Change the owner last, because the file cannot be modified afterwards. */
 	if (ftruncate(fd, (off_t)size) == 0 && fchmod(fd, mode) == 0 &&
 	    (uid == geteuid() || fchown(fd, uid, (gid_t)-1) == 0) &&
 	    rename(temp, path) == 0) {
@@ -99,7 +102,7 @@ open_new(const char *path, unsigned uid, unsigned mode, size_t size,
 		return OK;
 	}
 	e = errno != EPERM ? err_errno(diag, path) : err_set(diag, ERR_DENIED,
-	    "%s: may not be given to user %u", path, uid);
+	    "%s: no permission to change the owner to user %u", path, uid);
 	IGNORE_RESULT(unlink(temp));
 	IGNORE_RESULT(close(fd));
 	return e;
@@ -112,7 +115,7 @@ circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
 	struct circuit_file file = { .size = size };
 	enum err e = OK;
 
-	file.fd = open_old(path, uid, mode, size);
+	file.fd = open_existing(path, uid, mode, size);
 	if (file.fd < 0) {
 		file.fresh = true;
 		e = open_new(path, uid, mode, size, &file.fd, diag);
@@ -142,7 +145,7 @@ circuit_file_reserve(const struct circuit_file *file, size_t size,
 	if (error == 0)
 		return OK;
 	errno = error;
-	return err_errno(diag, "no room for circuits");
+	return err_errno(diag, "cannot allocate shared memory for circuits");
 }
 
 bool
@@ -164,20 +167,20 @@ circuit_file_close(struct circuit_file *file)
 	*file = (struct circuit_file){ .fd = -1 };
 }
 
-/* -- SIGBUS --------------------------------------------------------------- */
+/* SIGBUS protection */
 
-/* Read by the handler at any time: `size` is set before `base`. */
+/* The signal handler may read these at any time, so `size` is set before `base`. */
 static struct guard {
 	_Atomic(char *) base;
 	_Atomic size_t size;
 	atomic_bool hit;
 } guards[GUARDS_MAX];
-static struct sigaction before;
+static struct sigaction previous_action;
 
-/* Goes on as if the memory had always been zeros. What is not guarded is left
- * to whoever came before: the instruction is run, and fails, again. */
+/* Replaces a guarded mapping with zero pages. For any other address it restores
+ * the previous handler, which runs when the instruction faults again. */
 static void
-on_bus(int number, siginfo_t *info, void *context)
+on_sigbus(int number, siginfo_t *info, void *context)
 {
 	char *at = info->si_addr;
 	int saved = errno;
@@ -196,20 +199,21 @@ on_bus(int number, siginfo_t *info, void *context)
 		errno = saved;
 		return;
 	}
-	IGNORE_RESULT(sigaction(number, &before, NULL));
+	IGNORE_RESULT(sigaction(number, &previous_action, NULL));
 	errno = saved;
 }
 
 enum err
 guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
 {
-	struct sigaction action = { .sa_sigaction = on_bus,
-		.sa_flags = SA_SIGINFO }, now;
+	struct sigaction action = { .sa_sigaction = on_sigbus,
+		.sa_flags = SA_SIGINFO }, current;
 	unsigned i;
 
-	MUST(sigaction(SIGBUS, &action, &now) == 0);
-	if ((now.sa_flags & SA_SIGINFO) == 0 || now.sa_sigaction != on_bus)
-		before = now;
+	MUST(sigaction(SIGBUS, &action, &current) == 0);
+	if ((current.sa_flags & SA_SIGINFO) == 0 ||
+	    current.sa_sigaction != on_sigbus)
+		previous_action = current;
 	for (i = 0; i < GUARDS_MAX; i++) {
 		if (atomic_load(&guards[i].base) != NULL)
 			continue;

@@ -1,6 +1,7 @@
-/* A share of the calls: places by the caller's key, or in the order of a sequence
- * that fills its range evenly from the first number on (multiples of the golden
- * ratio). Its neighbours are never both at the same end, whatever the step. */
+/* Deterministic sampling of calls for a partly open circuit. Calls with a
+ * caller key are placed by its hash. Other calls follow a low-discrepancy
+ * sequence (multiples of the golden ratio), which is evenly spread from its
+ * first element and for any stride. */
 #include "api/shm/shm.h"
 
 uint64_t
@@ -12,34 +13,35 @@ circuit_share(double percent)
 	    (uint64_t)(percent / 100 * (double)CIRCUIT_ALL);
 }
 
-/* Each bit of the word in each bit of the result. */
+/* SplitMix64 finalizer: every input bit affects every output bit. */
 static uint64_t
-mixed(uint64_t x)
+mix64(uint64_t x)
 {
 	x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
 	x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
 	return x ^ x >> 31;
 }
 
+/* Hashes `text` with FNV-1a, starting from `hash`. */
 static uint64_t
-hashed(uint64_t hash, struct str text)
+hash_text(uint64_t hash, struct str text)
 {
 	for (size_t i = 0; i < text.len; i++)
 		hash = (hash ^ (unsigned char)text.p[i]) *
 		    UINT64_C(0x100000001b3);
-	return mixed(hash);
+	return mix64(hash);
 }
 
 uint64_t
 circuit_seed(struct str circuit)
 {
-	return hashed(UINT64_C(0xcbf29ce484222325), circuit);
+	return hash_text(UINT64_C(0xcbf29ce484222325), circuit);
 }
 
 uint64_t
 circuit_place_of(uint64_t seed, struct str caller)
 {
-	return hashed(seed, caller) >> 32;
+	return hash_text(seed, caller) >> 32;
 }
 
 uint64_t

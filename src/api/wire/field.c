@@ -1,13 +1,14 @@
-/* Fields of objects: read by name and type, checked against a table. */
+/* Typed accessors for the fields of object values, and schema validation
+ * against a field table. */
 #include "api/wire/wire.h"
 
 #include "base/name_validation.h"
 
 static const char *const type_names[] = {
 	[WIRE_FIELD_STR] = "text",
-	[WIRE_FIELD_NAME] = "a name: letters, digits, '-', '_' and '.' only",
-	[WIRE_FIELD_U64] = "a whole number from 0",
-	[WIRE_FIELD_I64] = "a whole number",
+	[WIRE_FIELD_NAME] = "a valid name (letters, digits, '-', '_' and '.')",
+	[WIRE_FIELD_U64] = "a non-negative integer",
+	[WIRE_FIELD_I64] = "an integer",
 	[WIRE_FIELD_BOOL] = "true or false",
 	[WIRE_FIELD_LIST] = "a list",
 	[WIRE_FIELD_MAP] = "a map",
@@ -56,7 +57,7 @@ is_absent(struct value v)
 	return v.tag == VALUE_UNDEFINED || v.tag == VALUE_NULL;
 }
 
-/* -- against a table ------------------------------------------------------ */
+/* Validation */
 
 static const struct wire_spec *
 spec_find(const struct wire_spec specs[], size_t n, struct value key)
@@ -71,24 +72,24 @@ spec_find(const struct wire_spec specs[], size_t n, struct value key)
 
 enum err
 wire_check_types(struct value object, const struct wire_spec specs[],
-    size_t n_specs, const char *what, struct diag *diag)
+    size_t n_specs, const char *context, struct diag *diag)
 {
-	const char *colon = what == NULL ? "" : ": ";
+	const char *colon = context == NULL ? "" : ": ";
 
-	if (what == NULL)
-		what = "";
+	if (context == NULL)
+		context = "";
 	for (size_t i = 0; i < n_specs; i++) {
 		struct value v = wire_get(object, specs[i].name);
 
 		if (!is_absent(v) && !is_of_type(v, specs[i].type))
 			return err_set(diag, ERR_INVAL,
-			    "%s%sfield \"%s\" is not %s", what, colon,
+			    "%s%sfield \"%s\" is not %s", context, colon,
 			    specs[i].name, type_names[specs[i].type]);
 		if (specs[i].need == WIRE_FIELD_REQUIRED &&
 		    (v.tag == VALUE_UNDEFINED || (v.tag == VALUE_NULL &&
 		    specs[i].type != WIRE_FIELD_ANY)))
 			return err_set(diag, ERR_INVAL,
-			    "%s%sfield \"%s\" is missing", what, colon,
+			    "%s%sfield \"%s\" is missing", context, colon,
 			    specs[i].name);
 	}
 	return OK;
@@ -96,11 +97,11 @@ wire_check_types(struct value object, const struct wire_spec specs[],
 
 enum err
 wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
-    const char *what, struct diag *diag)
+    const char *context, struct diag *diag)
 {
 	if (object.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "%s: a map is due, not %s",
-		    what, value_type_name(object));
+		return err_set(diag, ERR_INVAL, "%s: expected a map, got %s",
+		    context, value_type_name(object));
 	for (uint32_t i = 0; i < object.len; i++) {
 		struct value key = object.pairs[i].key;
 
@@ -108,19 +109,19 @@ wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
 			continue;
 		if (key.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,
-			    "%s: the name of a field is %s, not text", what,
+			    "%s: field names must be strings, got %s", context,
 			    value_type_name(key));
 		return err_set(diag, ERR_INVAL, "%s: unknown field \"%.*s\"",
-		    what, (int)MIN(key.len, (uint32_t)WIRE_TEXT_MAX / 4),
+		    context, (int)MIN(key.len, (uint32_t)WIRE_TEXT_MAX / 4),
 		    key.text);
 	}
-	return wire_check_types(object, specs, n_specs, what, diag);
+	return wire_check_types(object, specs, n_specs, context, diag);
 }
 
-/* -- one by one ----------------------------------------------------------- */
+/* Accessors */
 
 static enum err
-get(struct value object, const char *name, enum wire_field_type type,
+get_typed(struct value object, const char *name, enum wire_field_type type,
     struct value *ret, struct diag *diag)
 {
 	struct value v = wire_get(object, name);
@@ -140,7 +141,7 @@ wire_get_str(struct value object, const char *name, struct str *ret,
     struct diag *diag)
 {
 	struct value v;
-	enum err e = get(object, name, WIRE_FIELD_STR, &v, diag);
+	enum err e = get_typed(object, name, WIRE_FIELD_STR, &v, diag);
 
 	if (e == OK)
 		*ret = value_str(v);
@@ -152,7 +153,7 @@ wire_get_u64(struct value object, const char *name, uint64_t *ret,
     struct diag *diag)
 {
 	struct value v;
-	enum err e = get(object, name, WIRE_FIELD_U64, &v, diag);
+	enum err e = get_typed(object, name, WIRE_FIELD_U64, &v, diag);
 
 	if (e == OK)
 		(void)value_to_u64(v, ret);
@@ -164,7 +165,7 @@ wire_get_i64(struct value object, const char *name, int64_t *ret,
     struct diag *diag)
 {
 	struct value v;
-	enum err e = get(object, name, WIRE_FIELD_I64, &v, diag);
+	enum err e = get_typed(object, name, WIRE_FIELD_I64, &v, diag);
 
 	if (e == OK)
 		*ret = v.i;
@@ -176,7 +177,7 @@ wire_get_bool(struct value object, const char *name, bool *ret,
     struct diag *diag)
 {
 	struct value v;
-	enum err e = get(object, name, WIRE_FIELD_BOOL, &v, diag);
+	enum err e = get_typed(object, name, WIRE_FIELD_BOOL, &v, diag);
 
 	if (e == OK)
 		*ret = v.tag == VALUE_TRUE;
@@ -215,18 +216,18 @@ wire_bool_or(struct value object, const char *name, bool fallback)
 	return value_is_bool(v) ? v.tag == VALUE_TRUE : fallback;
 }
 
-/* -- making them ---------------------------------------------------------- */
+/* Constructors */
 
 struct value
 wire_object(struct arena *arena, const struct wire_field fields[])
 {
 	struct value_pair *pairs;
-	size_t n = 0, all = 0;
+	size_t n = 0, n_fields = 0;
 
-	while (fields[all].name != NULL)
-		all++;
-	pairs = arena_array(arena, all, sizeof(*pairs));
-	for (size_t i = 0; i < all; i++)
+	while (fields[n_fields].name != NULL)
+		n_fields++;
+	pairs = arena_array(arena, n_fields, sizeof(*pairs));
+	for (size_t i = 0; i < n_fields; i++)
 		if (value_defined(fields[i].value))
 			pairs[n++] = (struct value_pair){
 			    value_string_c(fields[i].name), fields[i].value };

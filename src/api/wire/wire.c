@@ -1,10 +1,11 @@
-/* Messages as bytes, by the table message.def. */
+/* MessagePack encoding and decoding of the messages in message.def. */
 #include "api/wire/wire.h"
 
 #include <assert.h>
 #include <stdio.h>
 
-/* The fields of all messages in a row; one without a name begins a message. */
+/* The fields of all messages in one array. An entry without a name starts the
+ * next message. */
 static const struct wire_spec specs[] = {
 #define MESSAGE(ident, name, channel, what) { 0 },
 #define FIELD WIRE_SPEC
@@ -33,13 +34,13 @@ static const struct {
 #undef END
 };
 
-#define MESSAGE(ident, name, channel, what) \
+#define MESSAGE(ident, name, channel, context) \
 	const char *const wire_##name##_names[] = {
-#define ITEM(name, what) const char *const wire_##name##_names[] = {
-#define FIELD(name, type, need, what) #name,
-#define FIELD_AS(name, key, type, need, what) key,
+#define ITEM(name, context) const char *const wire_##name##_names[] = {
+#define FIELD(name, type, need, context) #name,
+#define FIELD_AS(name, key, type, need, context) key,
 #define END NULL };
-#include "api/wire/item.def"
+#include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
@@ -85,22 +86,22 @@ type_specs(enum wire_type type, size_t *ret_n)
 static enum err
 check_fields(enum wire_type type, struct value fields, struct diag *diag)
 {
-	const struct wire_spec *its;
-	char what[64];
+	const struct wire_spec *field_specs;
+	char context[64];
 	size_t n;
 
-	its = type_specs(type, &n);
-	snprintf(what, sizeof(what), "message %s", messages[type].name);
-	return wire_check(fields, its, n, what, diag);
+	field_specs = type_specs(type, &n);
+	snprintf(context, sizeof(context), "message %s", messages[type].name);
+	return wire_check(fields, field_specs, n, context, diag);
 }
 
-/* -- write ---------------------------------------------------------------- */
+/* Encoding */
 
 const struct wire_field *
 wire_fields(const char *const names[], const void *values,
     struct wire_field ret[WIRE_FIELDS_MAX + 1])
 {
-	const struct value *v = values; /* their struct has nothing else */
+	const struct value *v = values; /* the struct contains only values */
 	size_t n = 0;
 
 	for (; names[n] != NULL; n++) {
@@ -123,7 +124,7 @@ wire_encode(const struct wire_message *message, struct buf *out,
 	e = check_fields(message->type, message->fields, diag);
 	if (e != OK)
 		return e;
-	assert(n <= WIRE_FIELDS_MAX); /* the table has no more */
+	assert(n <= WIRE_FIELDS_MAX); /* guaranteed by the schema */
 	memcpy(pairs, message->fields.pairs, n * sizeof(pairs[0]));
 	pairs[n].key = value_string(STR("t"));
 	pairs[n].val = value_string_c(messages[message->type].name);
@@ -133,12 +134,12 @@ wire_encode(const struct wire_message *message, struct buf *out,
 	max = channel_max[messages[message->type].channel];
 	if (map_len > max || message->body.len > max ||
 	    WIRE_HEADER + map_len + message->body.len > max) {
-		size_t all = WIRE_HEADER + map_len + message->body.len;
+		size_t total = WIRE_HEADER + map_len + message->body.len;
 
 		out->len = begin;
 		return err_set(diag, ERR_LIMIT,
-		    "message %s has %zu bytes, %zu are allowed",
-		    messages[message->type].name, all, max);
+		    "message %s is too large: %zu bytes, limit %zu",
+		    messages[message->type].name, total, max);
 	}
 	for (unsigned i = 0; i < 4; i++)
 		out->data[begin + 1 + i] = (char)(map_len >> (8 * (3 - i)));
@@ -165,7 +166,7 @@ wire_encode_fields(enum wire_type type, const struct wire_field fields[],
 	return wire_encode(&message, out, diag);
 }
 
-/* -- read ----------------------------------------------------------------- */
+/* Decoding */
 
 static enum err
 find_type(struct str name, enum wire_channel channel, enum wire_type *ret,
@@ -176,7 +177,7 @@ find_type(struct str name, enum wire_channel channel, enum wire_type *ret,
 			continue;
 		if (messages[i].channel != channel)
 			return err_set(diag, ERR_INVAL,
-			    "message %s does not belong here",
+			    "message %s is not allowed on this channel",
 			    messages[i].name);
 		*ret = (enum wire_type)i;
 		return OK;
@@ -185,7 +186,7 @@ find_type(struct str name, enum wire_channel channel, enum wire_type *ret,
 	    (int)MIN(name.len, (size_t)WIRE_TEXT_MAX / 4), name.p);
 }
 
-/* The fields without "t". */
+/* Returns the map without its "t" field. */
 static struct value
 without_type(struct arena *arena, struct value map)
 {
@@ -198,7 +199,7 @@ without_type(struct arena *arena, struct value map)
 	return value_object_from(pairs, n);
 }
 
-/* Splits the bytes into map and body. */
+/* Checks the header and splits the message into map and body. */
 static enum err
 split(struct str bytes, enum wire_channel channel, struct str *ret_map,
     struct str *ret_body, struct diag *diag)
@@ -207,21 +208,21 @@ split(struct str bytes, enum wire_channel channel, struct str *ret_map,
 
 	if (bytes.len > channel_max[channel])
 		return err_set(diag, ERR_LIMIT,
-		    "a message has %zu bytes, %zu are allowed", bytes.len,
+		    "message is too large: %zu bytes, limit %zu", bytes.len,
 		    channel_max[channel]);
 	if (bytes.len == 0)
-		return err_set(diag, ERR_INVAL, "a message is empty");
+		return err_set(diag, ERR_INVAL, "message is empty");
 	if (bytes.p[0] != WIRE_FORMAT)
 		return err_set(diag, ERR_VERSION,
-		    "a message has format %u, known here is %d",
+		    "message has format %u, but this version supports %d",
 		    (unsigned char)bytes.p[0], WIRE_FORMAT);
 	if (bytes.len < WIRE_HEADER)
-		return err_set(diag, ERR_INVAL, "a message is cut short");
+		return err_set(diag, ERR_INVAL, "message is truncated");
 	for (unsigned i = 1; i < WIRE_HEADER; i++)
 		len = len << 8 | (unsigned char)bytes.p[i];
 	if (len > bytes.len - WIRE_HEADER)
 		return err_set(diag, ERR_INVAL,
-		    "a message of %zu bytes says that its map has %zu",
+		    "message of %zu bytes declares a map of %zu bytes",
 		    bytes.len, len);
 	*ret_map = str_from(bytes.p + WIRE_HEADER, len);
 	*ret_body = str_from(bytes.p + WIRE_HEADER + len,
@@ -247,7 +248,7 @@ wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
 	if (e != OK)
 		return e;
 	if (wire_get_str(map, "t", &name, NULL) != OK)
-		return err_set(diag, ERR_INVAL, "a message has no type");
+		return err_set(diag, ERR_INVAL, "message has no type");
 	e = find_type(name, channel, &message.type, diag);
 	if (e != OK)
 		return e;

@@ -209,7 +209,7 @@ struct pipeline_beside {
 };
 
 struct pipeline_result {
-	/* One row of a decide command (storage/state/row.def), or undefined if
+	/* One row of a decide command (storage/state/decision_args.def), or undefined if
 	 * nothing changed. A quiet row updates only guard state, status and
 	 * baseline. */
 	struct value row;

@@ -1,10 +1,9 @@
-/* One thread, one queue of jobs. The loop queues, the thread works, and each
- * job comes back to the loop through the mailbox, so that the loop sees the
- * ends in the order of the queue.
+/* Apply thread with one FIFO job queue. Completed jobs return to the loop
+ * through a mailbox, in queue order.
  *
- * Entries that wait together share one commit. On a follower they are let wait:
- * nobody's answer depends on it, and members that share a disk, or a leader that
- * shares one with others, have its time for what somebody does wait for. */
+ * Queued entries share one commit (group commit). A follower delays entries on
+ * purpose: no client waits for them, and this leaves a shared disk to the
+ * leader. */
 #include "storage/raft/applier.h"
 
 #include <assert.h>
@@ -14,10 +13,10 @@
 #include <stdio.h>
 
 enum {
-	GATHER_NS = 300 * 1000, /* after an entry: its clients ask again */
-	LEISURE_NS = 10 * NS_PER_MS, /* between commits, at leisure */
-	SETTLE_NS = 10 * NS_PER_MS, /* after it, and none came since */
-	SHARE_MAX = 64, /* entries of one commit */
+	IDLE_NS = 300 * 1000, /* quiet time before on_idle is reported */
+	LAZY_COMMIT_NS = 10 * NS_PER_MS, /* commit interval in lazy mode */
+	SYNC_DELAY_NS = 10 * NS_PER_MS, /* quiet time before a sync */
+	GROUP_COMMIT_MAX = 64, /* entries per commit */
 };
 
 enum job_kind { JOB_ENTRY, JOB_RESTORE, JOB_MARKER, JOB_VIEW, JOB_STOP };
@@ -27,7 +26,7 @@ struct job {
 	struct applier *applier;
 	enum job_kind kind;
 	uint64_t index, term;
-	unsigned char *bytes; /* raft_malloc for a restore, else ours */
+	unsigned char *bytes; /* from raft_malloc() for a restore */
 	size_t offset, len;
 	struct cluster_results *results;
 	struct applier_view *view;
@@ -45,9 +44,9 @@ struct applier {
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
 	struct job *first, **last;
-	size_t n_entries, n_pressing; /* in the queue; of other jobs */
-	bool at_leisure;
-	size_t backlog; /* on the loop, as the next two */
+	size_t n_entries, n_urgent; /* queued entries, and other queued jobs */
+	bool lazy;
+	size_t backlog; /* loop thread only, like the next two */
 	uint64_t n_queued, n_done;
 };
 
@@ -60,18 +59,18 @@ struct applier_view {
 };
 
 static void
-fail(struct applier *applier, const char *what, uint64_t index,
+fail(struct applier *applier, const char *action, uint64_t index,
     const struct diag *diag)
 {
-	char why[DIAG_TEXT_MAX + 128], text[DIAG_TEXT_MAX];
+	char message[DIAG_TEXT_MAX + 128], text[DIAG_TEXT_MAX];
 
 	diag_format(diag, text, sizeof(text));
-	snprintf(why, sizeof(why), "%s %" PRIu64 " failed: %s", what, index,
-	    text);
-	applier->ops->die(why, applier->owner);
+	snprintf(message, sizeof(message), "%s %" PRIu64 " failed: %s", action,
+	    index, text);
+	applier->ops->die(message, applier->owner);
 }
 
-/* The work of a job, on the thread. */
+/* Runs a job on the apply thread. */
 static void
 job_run(struct applier *applier, struct job *job)
 {
@@ -109,7 +108,7 @@ job_run(struct applier *applier, struct job *job)
 	}
 }
 
-/* The end of a job, on the loop. */
+/* Completes a job on the loop. */
 static void
 job_done(void *data)
 {
@@ -145,17 +144,17 @@ job_done(void *data)
 	mem_free(job);
 }
 
-/* -- the thread ----------------------------------------------------------- */
+/* Apply thread */
 
-/* What the thread knows of the last entry it applied. */
-struct rest {
-	bool unsettled, told;
+/* State of the apply thread since its last commit. */
+struct idle_state {
+	bool needs_sync, idle_reported;
 	uint64_t index;
 	int64_t applied_ns; /* monotonic */
 };
 
 static void
-rested(void *data)
+report_idle(void *data)
 {
 	struct applier *applier = data;
 
@@ -163,40 +162,42 @@ rested(void *data)
 }
 
 static void
-settle(struct applier *applier, struct rest *rest)
+sync_store(struct applier *applier, struct idle_state *idle)
 {
 	struct diag diag = { 0 };
 
-	if (rest->unsettled && applier->ops->settle != NULL &&
+	if (idle->needs_sync && applier->ops->settle != NULL &&
 	    applier->ops->settle(&diag, applier->owner) != OK)
-		fail(applier, "settling entry", rest->index, &diag);
-	rest->unsettled = false;
+		fail(applier, "syncing entry", idle->index, &diag);
+	idle->needs_sync = false;
 }
 
-/* When the next job, or a step of the rest, is due; monotonic. */
+/* Returns the monotonic time of the next job or idle action. */
 static int64_t
-next_ns(const struct applier *applier, const struct rest *rest)
+next_ns(const struct applier *applier, const struct idle_state *idle)
 {
-	if (applier->n_pressing > 0 || applier->n_entries >= SHARE_MAX ||
-	    (applier->n_entries > 0 && !applier->at_leisure))
+	if (applier->n_urgent > 0 || applier->n_entries >= GROUP_COMMIT_MAX ||
+	    (applier->n_entries > 0 && !applier->lazy))
 		return 0;
 	if (applier->n_entries > 0)
-		return rest->applied_ns + LEISURE_NS;
-	if (rest->unsettled)
-		return rest->applied_ns + (rest->told ? SETTLE_NS : GATHER_NS);
+		return idle->applied_ns + LAZY_COMMIT_NS;
+	if (idle->needs_sync)
+		return idle->applied_ns +
+		    (idle->idle_reported ? SYNC_DELAY_NS : IDLE_NS);
 	return INT64_MAX;
 }
 
-/* Waits for a job; false when it is time for the rest instead. */
+/* Waits for a job. Returns false if an idle action is due instead. */
 static bool
-job_wait(struct applier *applier, const struct rest *rest)
+job_wait(struct applier *applier, const struct idle_state *idle)
 {
-	int64_t due;
+	int64_t deadline;
 
-	while ((due = next_ns(applier, rest)) > clock_mono_ns()) {
-		struct timespec until = { due / NS_PER_S, due % NS_PER_S };
+	while ((deadline = next_ns(applier, idle)) > clock_mono_ns()) {
+		struct timespec until = { deadline / NS_PER_S,
+			deadline % NS_PER_S };
 
-		if (due == INT64_MAX)
+		if (deadline == INT64_MAX)
 			pthread_cond_wait(&applier->wake, &applier->lock);
 		else
 			pthread_cond_timedwait(&applier->wake, &applier->lock,
@@ -206,7 +207,7 @@ job_wait(struct applier *applier, const struct rest *rest)
 }
 
 static struct job *
-job_take(struct applier *applier)
+job_dequeue(struct applier *applier)
 {
 	struct job *job = applier->first;
 
@@ -215,33 +216,33 @@ job_take(struct applier *applier)
 		applier->last = &applier->first;
 	job->next = NULL;
 	*(job->kind == JOB_ENTRY ? &applier->n_entries :
-	    &applier->n_pressing) -= 1;
+	    &applier->n_urgent) -= 1;
 	return job;
 }
 
-/* The next job. An entry's commit settles the entry before it, too: only when
- * none comes for a while is that done by itself. */
+/* Waits for the next job. Each commit also syncs the previous one, so an
+ * explicit sync is needed only when idle. */
 static struct job *
-job_next(struct applier *applier, struct rest *rest)
+job_next(struct applier *applier, struct idle_state *idle)
 {
 	struct job *job;
 
 	pthread_mutex_lock(&applier->lock);
-	while (!job_wait(applier, rest)) {
+	while (!job_wait(applier, idle)) {
 		pthread_mutex_unlock(&applier->lock);
-		if (rest->told)
-			settle(applier, rest);
+		if (idle->idle_reported)
+			sync_store(applier, idle);
 		else
-			net_mailbox_post(applier->mailbox, rested, applier);
-		rest->told = true;
+			net_mailbox_post(applier->mailbox, report_idle, applier);
+		idle->idle_reported = true;
 		pthread_mutex_lock(&applier->lock);
 	}
-	job = job_take(applier);
+	job = job_dequeue(applier);
 	pthread_mutex_unlock(&applier->lock);
 	return job;
 }
 
-/* The next entry, when one waits. */
+/* Dequeues the next job if it is an entry. */
 static struct job *
 entry_next(struct applier *applier)
 {
@@ -249,15 +250,15 @@ entry_next(struct applier *applier)
 
 	pthread_mutex_lock(&applier->lock);
 	if (applier->first != NULL && applier->first->kind == JOB_ENTRY)
-		job = job_take(applier);
+		job = job_dequeue(applier);
 	pthread_mutex_unlock(&applier->lock);
 	return job;
 }
 
-/* Applies the entry and those that wait behind it, which become its list, and
- * commits them. */
+/* Applies `job` and the entries queued after it, which are chained to it, and
+ * commits them together. */
 static void
-entries_run(struct applier *applier, struct job *job, struct rest *rest)
+entries_run(struct applier *applier, struct job *job, struct idle_state *idle)
 {
 	struct diag diag = { 0 };
 	struct job *last = job;
@@ -266,11 +267,11 @@ entries_run(struct applier *applier, struct job *job, struct rest *rest)
 		job_run(applier, job);
 		if (last != job)
 			last = last->next = job;
-		job = n < SHARE_MAX ? entry_next(applier) : NULL;
+		job = n < GROUP_COMMIT_MAX ? entry_next(applier) : NULL;
 	}
 	if (applier->ops->commit(&diag, applier->owner) != OK)
 		fail(applier, "committing entry", last->index, &diag);
-	*rest = (struct rest){ .unsettled = true, .index = last->index,
+	*idle = (struct idle_state){ .needs_sync = true, .index = last->index,
 		.applied_ns = clock_mono_ns() };
 }
 
@@ -278,17 +279,17 @@ static void *
 thread_main(void *data)
 {
 	struct applier *applier = data;
-	struct rest rest = { .unsettled = false };
+	struct idle_state idle = { .needs_sync = false };
 	bool stop = false;
 
 	while (!stop) {
-		struct job *job = job_next(applier, &rest);
+		struct job *job = job_next(applier, &idle);
 
 		stop = job->kind == JOB_STOP;
 		if (stop || job->kind == JOB_RESTORE)
-			settle(applier, &rest);
+			sync_store(applier, &idle);
 		if (job->kind == JOB_ENTRY)
-			entries_run(applier, job, &rest);
+			entries_run(applier, job, &idle);
 		else
 			job_run(applier, job);
 		while (job != NULL) {
@@ -321,18 +322,18 @@ job_queue(struct job *job)
 	*applier->last = job;
 	applier->last = &job->next;
 	*(job->kind == JOB_ENTRY ? &applier->n_entries :
-	    &applier->n_pressing) += 1;
+	    &applier->n_urgent) += 1;
 	pthread_cond_signal(&applier->wake);
 	pthread_mutex_unlock(&applier->lock);
 }
 
 void
-applier_pace(struct applier *applier, bool at_leisure)
+applier_pace(struct applier *applier, bool lazy)
 {
-	if (applier->at_leisure == at_leisure)
-		return; /* only the loop sets it */
+	if (applier->lazy == lazy)
+		return; /* only the loop writes this field */
 	pthread_mutex_lock(&applier->lock);
-	applier->at_leisure = at_leisure;
+	applier->lazy = lazy;
 	pthread_cond_signal(&applier->wake);
 	pthread_mutex_unlock(&applier->lock);
 }
@@ -370,7 +371,7 @@ applier_entry(struct applier *applier, uint64_t index, uint64_t term,
 
 	job->index = index;
 	job->term = term;
-	/* The core may drop the entry from its log before it is applied. */
+	/* libraft may compact the entry before it is applied. */
 	job->bytes = (unsigned char *)mem_memdup0(bytes, len);
 	job->len = len;
 	applier->backlog += len;

@@ -1,5 +1,6 @@
-/* The store thread: applies committed entries in order, commits those that wait
- * together, and tells the loop. */
+/* The apply thread: applies committed Raft entries in order with group commit,
+ * and reports completions to the event loop. Call these functions on the loop
+ * thread unless noted. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,48 +8,50 @@
 #include "storage/raft/node.h"
 
 struct applier;
-struct applier_view; /* what was applied at one index, for a snapshot */
+struct applier_view; /* state at one index, for a snapshot */
 
 struct applier_events {
-	/* On the loop, in order. The results are given away. */
+	/* Called on the loop, in log order. The callee owns `results`. */
 	void (*on_applied)(uint64_t index, uint64_t term,
 	    struct cluster_results *results, void *data);
 	void (*on_restored)(uint64_t index, void *data);
-	/* The last entry was applied a moment ago, and none came since. */
+	/* Called when no entry has followed the last one for a short time. */
 	void (*on_rested)(void *data);
 };
 
-/* `ops` and `owner` are those of cluster_start. */
+/* Starts the thread. `ops` and `owner` are the arguments of cluster_start(). */
 struct applier *applier_new(uv_loop_t *loop, const struct cluster_ops *ops,
     void *owner, const struct applier_events *events, void *data);
 
-/* All of these queue, on the loop's thread. */
-
-/* Takes a copy of the bytes. */
+/* Queues an entry, copying its bytes. */
 void applier_entry(struct applier *applier, uint64_t index, uint64_t term,
     const void *bytes, size_t len);
-/* A follower's pace: entries wait a few milliseconds for others. */
-void applier_pace(struct applier *applier, bool at_leisure);
-/* Replaces the state by the dump at `bytes + offset`; `bytes` come from
- * raft_malloc and are taken. */
+/* Enables or disables lazy mode, in which a follower delays entries for a few
+ * milliseconds to batch commits. */
+void applier_pace(struct applier *applier, bool lazy);
+/* Queues a restore from the snapshot at `bytes + offset`. Takes ownership of
+ * `bytes`, which come from raft_malloc(). */
 void applier_restore(struct applier *applier, uint64_t index, void *bytes,
     size_t offset, size_t len);
-/* Calls `fn(data)` on the loop when all that was queued before is done. */
+/* Calls `fn(data)` on the loop after all previously queued jobs are done. */
 void applier_marker(struct applier *applier, net_fn *fn, void *data);
-/* A view of what is applied when all that was queued before is done. */
+/* Returns a view that opens after all previously queued jobs are done. */
 struct applier_view *applier_view(struct applier *applier);
 
-/* Any thread: waits for the view, and appends its dump. Once for each view. */
+/* Waits for the view to open and appends its dump. Call once per view, on any
+ * thread. */
 MUST_CHECK enum err applier_dump(struct applier_view *view, struct buf *bytes,
     struct diag *diag);
-/* Closes it if it was not dumped. NULL is fine. */
+/* Frees the view, closing it if it was not dumped. Accepts NULL. */
 void applier_view_free(struct applier_view *view);
 
-/* Bytes of entries that wait. */
+/* Returns the bytes of the queued entries. */
 size_t applier_backlog(const struct applier *applier);
-/* Jobs that were queued, and those of them that were reported. */
+/* Returns the total number of jobs queued. */
 uint64_t applier_queued(const struct applier *applier);
+
+/* Returns the total number of jobs whose completion the loop has seen. */
 uint64_t applier_done(const struct applier *applier);
-/* Ends the thread when the queue is empty, calls `quiet` on the loop, and is
- * gone after that call. Nothing may be queued any more. */
+/* Stops the thread once its queue is empty, calls `quiet` on the loop and frees
+ * the applier. No more jobs may be queued. */
 void applier_stop(struct applier *applier, net_fn *quiet, void *data);

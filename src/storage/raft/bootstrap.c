@@ -1,7 +1,8 @@
-/* What `regentd init` does, once for each member.
+/* Data directory setup: bootstrapping a cluster (`regentd init`), joining one,
+ * wiping a member for a rejoin, and forced recovery after quorum loss.
  *
- * The Raft directory comes first and the member's file last: a directory
- * without that file was never initialised, whatever a crash left in it. */
+ * The member file is written last, so a directory without it counts as
+ * uninitialized after any crash. */
 #include <errno.h>
 #include <inttypes.h>
 #include <raft.h>
@@ -41,7 +42,7 @@ check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
 			return e;
 		if (peers[i].id == 0)
 			return err_set(diag, ERR_INVAL,
-			    "a member's id is a number above 0");
+			    "a member id must be above 0");
 		if (i != 0 && peers[i].id == peers[i - 1].id)
 			return err_set(diag, ERR_INVAL,
 			    "member %" PRIu64 " is named twice", peers[i].id);
@@ -57,7 +58,8 @@ check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
 	return OK;
 }
 
-/* The same name and members give the same id at each of them. */
+/* Derives the cluster id from the name and members, so that all members compute
+ * the same one. */
 static void
 make_cluster_id(const char *name, const struct cluster_peer peers[],
     size_t n_peers, unsigned char out[CLUSTER_ID_SIZE])
@@ -75,9 +77,9 @@ make_cluster_id(const char *name, const struct cluster_peer peers[],
 }
 
 static enum err
-raft_failed(const char *what, int status, const char *detail, struct diag *diag)
+raft_failed(const char *context, int status, const char *detail, struct diag *diag)
 {
-	return err_set(diag, ERR_IO, "%s: %s: %s", what, raft_strerror(status),
+	return err_set(diag, ERR_IO, "%s: %s: %s", context, raft_strerror(status),
 	    detail);
 }
 
@@ -87,8 +89,7 @@ on_closed(struct raft *raft)
 	UNUSED(raft);
 }
 
-/* Writes the first configuration into an empty directory, and the term that
- * it begins with. */
+/* Writes the initial configuration and term into an empty directory. */
 static enum err
 bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
     size_t n_peers, struct diag *diag)
@@ -136,9 +137,9 @@ cluster_is_initialised(const char *dir)
 	return member_exists(dir);
 }
 
-/* A new log, and a new life in `phase`. */
+/* Creates a new log and a new incarnation in `phase`. */
 static enum err
-make_member(const char *dir, uint64_t id,
+create_member(const char *dir, uint64_t id,
     const unsigned char cluster_id[CLUSTER_ID_SIZE],
     const struct cluster_peer peers[], size_t n_peers, enum member_phase phase,
     struct diag *diag)
@@ -149,7 +150,7 @@ make_member(const char *dir, uint64_t id,
 
 	guard_heap_install();
 	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
-	e = file_remove_tree(raft_dir, diag); /* of an init that was cut off */
+	e = file_remove_tree(raft_dir, diag); /* left by an interrupted init */
 	if (e == OK)
 		e = file_make_dirs(raft_dir, diag);
 	if (e == OK)
@@ -163,7 +164,7 @@ make_member(const char *dir, uint64_t id,
 	return member_save(&member, diag);
 }
 
-/* Checks the members, and brings them in order. */
+/* Validates the members and sorts them by id. */
 static enum err
 sort_peers(uint64_t id, const char *name, const struct cluster_peer peers[],
     size_t n_peers, struct cluster_peer sorted[CLUSTER_MEMBERS_MAX],
@@ -188,23 +189,23 @@ cluster_init(const char *dir, uint64_t id, const char *name,
 	enum err e;
 
 	if (cluster_is_initialised(dir))
-		return err_set(diag, ERR_EXISTS, "%s was initialised before",
+		return err_set(diag, ERR_EXISTS, "%s is already initialized",
 		    dir);
 	e = sort_peers(id, name, peers, n_peers, sorted, diag);
 	if (e != OK)
 		return e;
 	make_cluster_id(name, sorted, n_peers, cluster_id);
-	return make_member(dir, id, cluster_id, sorted, n_peers, MEMBER_WHOLE,
+	return create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_WHOLE,
 	    diag);
 }
 
-/* -- beginning anew ------------------------------------------------------- */
+/* Rejoining */
 
-enum { DIR_BYTES_MAX = 511 }; /* as the members of struct member are */
+enum { DIR_BYTES_MAX = 511 }; /* size of member.dir, without the NUL */
 
-/* There from before the first file is put aside until the last one is made anew: who
- * was cut off in between goes on with that. */
-#define RENEWS "renews"
+/* Marker file that exists while a rejoin replaces the files, so that an
+ * interrupted rejoin is resumed. */
+#define REJOIN_MARKER "renews"
 
 static bool
 exists(const char *dir, const char *name)
@@ -215,10 +216,9 @@ exists(const char *dir, const char *name)
 	return access(path, F_OK) == 0;
 }
 
-/* Moves what there is of `name` to `dir`/before; or removes it, where something
- * is there already. */
+/* Moves `name` to `dir`/before, or deletes it if a copy is already there. */
 static enum err
-put_aside(const char *dir, const char *name, struct diag *diag)
+move_to_backup(const char *dir, const char *name, struct diag *diag)
 {
 	char from[600], to[600];
 
@@ -242,23 +242,24 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 	struct cluster_peer known[CLUSTER_MEMBERS_MAX];
 	struct member member = { .lock_fd = -1 };
 	size_t n_known = member_load_group(dir, known);
-	char before[600], renews[600];
+	char backup_dir[600], marker[600];
 	enum err e;
 
-	/* Members came and went since this one was configured. */
+	/* Prefer the last known membership, which may differ from the
+	 * configured one. */
 	if (n_known != 0) {
 		peers = known;
 		n_peers = n_known;
 	}
 	e = sort_peers(id, name, peers, n_peers, sorted, diag);
 
-	/* A path that was cut off would name another folder. */
+	/* A truncated path would name another directory. */
 	if (e == OK && strlen(dir) > DIR_BYTES_MAX)
 		e = err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed",
 		    dir, DIR_BYTES_MAX);
 	if (e == OK && n_peers == 1)
 		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
-		    "one: there are no others that it could begin anew from",
+		    "one: it has no peers to resynchronize from",
 		    id);
 	if (e != OK)
 		return e;
@@ -266,25 +267,25 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 	if (member_load(&member, dir, NULL) == OK)
 		memcpy(cluster_id, member.cluster_id, CLUSTER_ID_SIZE);
 	snprintf(member.dir, sizeof(member.dir), "%s", dir);
-	snprintf(before, sizeof(before), "%s/before", dir);
-	snprintf(renews, sizeof(renews), "%s/" RENEWS, dir);
+	snprintf(backup_dir, sizeof(backup_dir), "%s/before", dir);
+	snprintf(marker, sizeof(marker), "%s/" REJOIN_MARKER, dir);
 	e = member_lock(&member, diag);
-	/* What was put aside by a time that was cut off stays there, and so it
-	 * does where the member had not learned everything again since. */
+	/* Keep the previous copy if the last rejoin was interrupted or had not
+	 * caught up. */
 	if (e == OK && exists(dir, "raft") && exists(dir, "member") &&
 	    member.phase != MEMBER_LOST_AGAIN && member.phase != MEMBER_REJOINS)
-		e = file_remove_tree(before, diag);
+		e = file_remove_tree(backup_dir, diag);
 	if (e == OK)
-		e = file_make_dirs(before, diag);
+		e = file_make_dirs(backup_dir, diag);
 	if (e == OK)
-		e = file_write_atomic(renews, "", 0, diag);
+		e = file_write_atomic(marker, "", 0, diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
-		e = put_aside(dir, names[i], diag);
+		e = move_to_backup(dir, names[i], diag);
 	if (e == OK)
-		e = make_member(dir, id, cluster_id, sorted, n_peers,
+		e = create_member(dir, id, cluster_id, sorted, n_peers,
 		    MEMBER_REJOINS, diag);
-	if (e == OK && unlink(renews) != 0)
-		e = err_errno(diag, renews);
+	if (e == OK && unlink(marker) != 0)
+		e = err_errno(diag, marker);
 	member_fini(&member);
 	return e;
 }
@@ -294,9 +295,10 @@ cluster_must_renew(const char *dir)
 {
 	struct member member;
 
-	return exists(dir, RENEWS) || (member_load(&member, dir, NULL) == OK &&
-	    (member.phase == MEMBER_LOST ||
-		member.phase == MEMBER_LOST_AGAIN));
+	return exists(dir, REJOIN_MARKER) ||
+	    (member_load(&member, dir, NULL) == OK &&
+		(member.phase == MEMBER_LOST ||
+		    member.phase == MEMBER_LOST_AGAIN));
 }
 
 enum err
@@ -311,11 +313,11 @@ cluster_survive(const char *dir, struct diag *diag)
 	if (e != OK)
 		return e;
 	if (member.phase != MEMBER_WHOLE)
-		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " began anew, "
-		    "and has not everything itself", member.id);
+		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is "
+		    "resynchronizing and has an incomplete log", member.id);
 	else if (member_load_group(dir, known) == 1)
 		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
-		    "one: there is nobody to go on without", member.id);
+		    "one: there is no quorum loss to recover from", member.id);
 	if (e == OK) {
 		member_survive(&member);
 		e = member_save(&member, diag);
@@ -324,27 +326,28 @@ cluster_survive(const char *dir, struct diag *diag)
 	return e;
 }
 
-/* -- joining ---------------------------------------------------------------- */
+/* Joining */
 
-/* An empty log, and no cluster yet: the one that lets it in tells both. */
+/* Creates an empty log without a cluster id. Both come from the cluster that
+ * adds the member. */
 static enum err
-make_newcomer(const char *dir, uint64_t id, struct diag *diag)
+create_joining_member(const char *dir, uint64_t id, struct diag *diag)
 {
 	static const unsigned char no_cluster[CLUSTER_ID_SIZE];
 	struct vote vote = { .term = 1 };
 	struct member member;
 	char raft_dir[600];
-	bool mended;
+	bool repaired;
 	enum err e;
 
 	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
-	e = file_remove_tree(raft_dir, diag); /* of a join that was cut off */
+	e = file_remove_tree(raft_dir, diag); /* left by an interrupted join */
 	if (e == OK)
 		e = file_make_dirs(raft_dir, diag);
 	if (e == OK)
 		e = vote_save(raft_dir, &vote, diag);
 	if (e == OK)
-		e = vote_open(raft_dir, false, &vote, &mended, diag);
+		e = vote_open(raft_dir, false, &vote, &repaired, diag);
 	if (e != OK)
 		return e;
 	member_make(&member, dir, no_cluster, id);
@@ -356,30 +359,31 @@ cluster_join(const char *dir, uint64_t id, const char *state, struct diag *diag)
 {
 	const char *const names[] = { "member", "acked", "raft", state };
 	struct member member = { .lock_fd = -1 };
-	char before[600];
+	char backup_dir[600];
 	enum err e = OK;
 
 	if (strlen(dir) > DIR_BYTES_MAX)
 		return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are "
 		    "allowed", dir, DIR_BYTES_MAX);
 	if (!cluster_is_initialised(dir))
-		return make_newcomer(dir, id, diag);
+		return create_joining_member(dir, id, diag);
 	e = member_load(&member, dir, diag);
 	if (e == OK && member.phase != MEMBER_REMOVED)
-		e = err_set(diag, ERR_EXISTS, "%s is that of member %" PRIu64
+		e = err_set(diag, ERR_EXISTS, "%s belongs to member %" PRIu64
 		    ", which is in a cluster", dir, member.id);
 	if (e == OK)
 		e = member_lock(&member, diag);
-	snprintf(before, sizeof(before), "%s/before", dir);
+	snprintf(backup_dir, sizeof(backup_dir), "%s/before", dir);
 	if (e == OK)
-		e = file_remove_tree(before, diag);
+		e = file_remove_tree(backup_dir, diag);
 	if (e == OK)
-		e = file_make_dirs(before, diag);
-	/* The member's file goes last: until then it is one that was removed. */
+		e = file_make_dirs(backup_dir, diag);
+	/* Move the member file last, so that the directory counts as removed
+	 * until then. */
 	for (size_t i = ARRAY_LEN(names); e == OK && i-- > 0;)
-		e = put_aside(dir, names[i], diag);
+		e = move_to_backup(dir, names[i], diag);
 	if (e == OK)
-		e = make_newcomer(dir, id, diag);
+		e = create_joining_member(dir, id, diag);
 	member_fini(&member);
 	return e;
 }

@@ -1,4 +1,5 @@
-/* "sum HEX": the SHA-256 of all lines before it. */
+/* Checksummed text files. The last line is "sum HEX", the SHA-256 of all
+ * preceding lines. */
 #include "storage/raft/checksum_file.h"
 
 #include <string.h>

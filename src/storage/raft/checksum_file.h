@@ -1,5 +1,4 @@
-/* Small files of text whose last line is the sum of the others, so that no bit
- * of them changes without notice. */
+/* Small text files with a trailing SHA-256 checksum line, which detects corruption. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,9 +7,8 @@
 
 enum { LINES_FILE_MAX = 16 << 10 };
 
-/* Adds the sum's line, and writes all of it, durably: the old file or the new
- * one is there, whole. */
+/* Appends the checksum line to `lines` and replaces the file atomically and durably. */
 MUST_CHECK enum err lines_save(const char *path, struct buf *lines,
     struct diag *diag);
-/* Cuts the sum's line off; false where it is not that of the others. */
+/* Strips the checksum line from `lines`. Returns false if it does not match. */
 bool lines_check(struct buf *lines);

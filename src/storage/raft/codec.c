@@ -1,6 +1,6 @@
-/* Numbers are big-endian; a message is its type (one byte) and its fields in
- * the order of raft.h. The entries of AppendEntries are n * { term, type,
- * length } and then their bytes, so that they become one batch. */
+/* Binary encoding of Raft RPC messages: a type byte, then big-endian fields in
+ * the order of raft.h. AppendEntries has n * { term, type, length } followed by
+ * the entry data, which becomes one batch. */
 #include "storage/raft/codec.h"
 
 #include <stdint.h>
@@ -21,8 +21,7 @@ put_u16(struct buf *buf, unsigned value)
 	put_u8(buf, value & 0xff);
 }
 
-/* A cursor over received bytes; a read past the end marks it as bad and gives
- * zero. */
+/* Cursor over received bytes. Reading past the end sets `bad` and yields zero. */
 struct cursor {
 	const unsigned char *p;
 	size_t left;
@@ -30,7 +29,7 @@ struct cursor {
 };
 
 static const unsigned char *
-take(struct cursor *cursor, size_t len)
+consume(struct cursor *cursor, size_t len)
 {
 	const unsigned char *p = cursor->p;
 
@@ -46,7 +45,7 @@ take(struct cursor *cursor, size_t len)
 static uint64_t
 get(struct cursor *cursor, size_t len)
 {
-	const unsigned char *p = take(cursor, len);
+	const unsigned char *p = consume(cursor, len);
 	uint64_t value = 0;
 
 	if (p == NULL)
@@ -121,13 +120,13 @@ get_append_entries(struct cursor *cursor, struct raft_append_entries *append)
 		entry->buf.base = batch + size;
 		entry->batch = batch;
 		size += entry->buf.len;
-		/* The core would write these and could not read them. */
+		/* libraft would write such entries but could not read them back. */
 		if (entry->type < RAFT_COMMAND || entry->type > RAFT_CHANGE ||
 		    entry->buf.len == 0 || entry->buf.len % 8 != 0 ||
 		    entry->buf.len > CODEC_ENTRY_MAX || size > data.left)
 			cursor->bad = true;
 	}
-	IGNORE_RESULT(take(cursor, size));
+	IGNORE_RESULT(consume(cursor, size));
 }
 
 static void
@@ -156,7 +155,7 @@ get_server(struct cursor *cursor, struct raft_configuration *conf)
 	uint64_t id = get_u64(cursor);
 	int role = get_u8(cursor);
 	size_t len = get_u16(cursor);
-	const unsigned char *p = take(cursor, len);
+	const unsigned char *p = consume(cursor, len);
 	char address[CODEC_ADDRESS_MAX];
 
 	if (cursor->bad || len == 0 || len >= sizeof(address) ||
@@ -237,9 +236,9 @@ codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 	}
 }
 
-/* The messages of fixed length. */
+/* Decodes the fixed-length messages. */
 static void
-get_small(struct cursor *cursor, struct raft_message *message)
+get_fixed_length(struct cursor *cursor, struct raft_message *message)
 {
 	struct raft_append_entries_result *result =
 	    &message->append_entries_result;
@@ -294,7 +293,7 @@ codec_read(const unsigned char *bytes, size_t len, struct buf *data,
 	else if (message.type == RAFT_IO_INSTALL_SNAPSHOT)
 		get_install_snapshot(&cursor, data, &message.install_snapshot);
 	else
-		get_small(&cursor, &message);
+		get_fixed_length(&cursor, &message);
 	if (cursor.bad || cursor.left != 0) {
 		codec_free(&message);
 		return err_set(diag, ERR_INVAL,
@@ -302,32 +301,32 @@ codec_read(const unsigned char *bytes, size_t len, struct buf *data,
 		    message.type, len);
 	}
 	if (message.type == RAFT_IO_INSTALL_SNAPSHOT) {
-		/* The raft heap is ours: see guard_heap_install. */
+		/* The buffer can be handed over because libraft uses our allocator
+		 * (shim_heap_install()). */
 		message.install_snapshot.data.base = buf_take(data);
 	}
 	*ret_message = message;
 	return OK;
 }
 
-/* What a message claims: its sender's term, and the newest of what is in a
- * log. */
-struct claims {
+/* The sender's term, and the highest log term and index that a message mentions. */
+struct message_bounds {
 	uint64_t term, log_term, index;
 };
 
-static struct claims
-claims_of_entries(const struct raft_append_entries *append)
+static struct message_bounds
+append_entries_bounds(const struct raft_append_entries *append)
 {
-	struct claims claims = { append->term, append->prev_log_term,
+	struct message_bounds bounds = { append->term, append->prev_log_term,
 		MAX(append->prev_log_index, append->leader_commit) };
 
 	for (unsigned i = 0; i < append->n_entries; i++)
-		claims.log_term = MAX(claims.log_term, append->entries[i].term);
-	return claims;
+		bounds.log_term = MAX(bounds.log_term, append->entries[i].term);
+	return bounds;
 }
 
-static struct claims
-claims_of(const struct raft_message *message)
+static struct message_bounds
+get_bounds(const struct raft_message *message)
 {
 	const struct raft_append_entries_result *result =
 	    &message->append_entries_result;
@@ -338,21 +337,22 @@ claims_of(const struct raft_message *message)
 
 	switch (message->type) {
 	case RAFT_IO_APPEND_ENTRIES:
-		return claims_of_entries(&message->append_entries);
+		return append_entries_bounds(&message->append_entries);
 	case RAFT_IO_APPEND_ENTRIES_RESULT:
-		return (struct claims){ result->term, 0,
+		return (struct message_bounds){ result->term, 0,
 			MAX(result->rejected, result->last_log_index) };
 	case RAFT_IO_REQUEST_VOTE:
-		return (struct claims){ vote->term, vote->last_log_term,
+		return (struct message_bounds){ vote->term, vote->last_log_term,
 			vote->last_log_index };
 	case RAFT_IO_REQUEST_VOTE_RESULT:
-		return (struct claims){ message->request_vote_result.term, 0,
-			0 };
+		return (struct message_bounds){
+			message->request_vote_result.term, 0, 0
+		};
 	case RAFT_IO_INSTALL_SNAPSHOT:
-		return (struct claims){ install->term, install->last_term,
+		return (struct message_bounds){ install->term, install->last_term,
 			MAX(install->last_index, install->conf_index) };
 	default:
-		return (struct claims){ now->term, now->last_log_term,
+		return (struct message_bounds){ now->term, now->last_log_term,
 			now->last_log_index };
 	}
 }
@@ -360,12 +360,12 @@ claims_of(const struct raft_message *message)
 bool
 codec_is_likely(const struct raft_message *message, uint64_t term)
 {
-	struct claims claims = claims_of(message);
+	struct message_bounds bounds = get_bounds(message);
 
-	return (claims.term <= term ||
-		   claims.term - term <= CODEC_TERMS_AHEAD_MAX) &&
-	    claims.log_term <= claims.term &&
-	    claims.index >> CODEC_INDEX_BITS == 0;
+	return (bounds.term <= term ||
+		   bounds.term - term <= CODEC_TERMS_AHEAD_MAX) &&
+	    bounds.log_term <= bounds.term &&
+	    bounds.index >> CODEC_INDEX_BITS == 0;
 }
 
 void

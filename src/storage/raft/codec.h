@@ -1,4 +1,4 @@
-/* Raft's messages as bytes. */
+/* Serialization of Raft RPC messages, with validation of untrusted input. */
 #pragma once
 
 #include <raft.h>
@@ -14,20 +14,21 @@ enum {
 	CODEC_INDEX_BITS = 56, /* a million entries a second, for 2,000 years */
 };
 
-/* Appends the message. AppendEntries is cut to as many entries as stay within
- * `max` bytes, but at least one; InstallSnapshot is written without the
- * snapshot's data, which travel behind it. */
+/* Appends the encoded message. AppendEntries is truncated to the entries that
+ * fit in `max` bytes, but keeps at least one. InstallSnapshot omits the
+ * snapshot data, which is streamed separately. */
 void codec_write(const struct raft_message *message, size_t max,
     struct buf *buf);
 
-/* Reads a message; what it holds comes from raft_malloc, and is the reader's
- * (codec_free or the core). `data` is the snapshot's, taken over on success
- * where the message is InstallSnapshot. ERR_INVAL for anything malformed:
- * lengths that do not add up, entries that libraft could not store. */
+/* Decodes a message into memory from raft_malloc(), to be released by
+ * codec_free() or libraft. For InstallSnapshot, takes ownership of the snapshot
+ * in `data` on success. Returns ERR_INVAL if the message is malformed or has
+ * entries that libraft could not store. */
 MUST_CHECK enum err codec_read(const unsigned char *bytes, size_t len,
     struct buf *data, struct raft_message *ret_message, struct diag *diag);
-/* Could it be true for a member in `term`? Terms only grow, and are on disk: one
- * that jumps near the last there is would end elections for ever. */
+/* Returns true if the message's terms and indexes are plausible for a member in
+ * `term`. Terms are persistent and only increase, so accepting one near the
+ * maximum would prevent all future elections. */
 bool codec_is_likely(const struct raft_message *message, uint64_t term);
-/* Frees what codec_read made. */
+/* Frees the memory of a decoded message. */
 void codec_free(struct raft_message *message);

@@ -1,55 +1,56 @@
-/* What followers know of the commit index. */
+/* Sends the commit index to followers ahead of the next heartbeat. */
 #include "storage/raft/commit_notify.h"
 
 #include "storage/raft/io_shim.h"
 
-/* What is known of a member in this term; NULL where this one does not lead. */
+/* Returns a follower's progress in this term, or NULL if this member is not the
+ * leader. */
 static struct committed_other *
-other_of(struct committed *committed, const struct raft *raft, raft_id id)
+get_follower(struct committed *notifier, const struct raft *raft, raft_id id)
 {
 	if (raft->state != RAFT_LEADER)
 		return NULL;
-	if (committed->term != raft->current_term)
-		*committed = (struct committed){ .term = raft->current_term };
-	for (size_t i = 0; i < ARRAY_LEN(committed->others); i++) {
-		struct committed_other *other = &committed->others[i];
+	if (notifier->term != raft->current_term)
+		*notifier = (struct committed){ .term = raft->current_term };
+	for (size_t i = 0; i < ARRAY_LEN(notifier->others); i++) {
+		struct committed_other *follower = &notifier->others[i];
 
-		if (other->id == 0)
-			other->id = id;
-		if (other->id == id)
-			return other;
+		if (follower->id == 0)
+			follower->id = id;
+		if (follower->id == id)
+			return follower;
 	}
-	return NULL; /* members came and went: heartbeats do it */
+	return NULL; /* table full after membership changes; heartbeats suffice */
 }
 
 void
-committed_sent(struct committed *committed, const struct raft *raft,
+committed_sent(struct committed *notifier, const struct raft *raft,
     const struct raft_message *message)
 {
-	struct committed_other *other;
+	struct committed_other *follower;
 
 	if (message->type != RAFT_IO_APPEND_ENTRIES)
 		return;
-	other = other_of(committed, raft, message->server_id);
-	if (other != NULL)
-		other->told = MAX(other->told,
+	follower = get_follower(notifier, raft, message->server_id);
+	if (follower != NULL)
+		follower->told = MAX(follower->told,
 		    message->append_entries.leader_commit);
 }
 
 void
-committed_heard(struct committed *committed, const struct raft *raft,
+committed_heard(struct committed *notifier, const struct raft *raft,
     const struct raft_message *message)
 {
 	const struct raft_append_entries_result *result =
 	    &message->append_entries_result;
-	struct committed_other *other;
+	struct committed_other *follower;
 
 	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT ||
 	    result->rejected != 0 || result->term != raft->current_term)
 		return;
-	other = other_of(committed, raft, message->server_id);
-	if (other != NULL)
-		other->stored = MAX(other->stored, result->last_log_index);
+	follower = get_follower(notifier, raft, message->server_id);
+	if (follower != NULL)
+		follower->stored = MAX(follower->stored, result->last_log_index);
 }
 
 static void
@@ -60,7 +61,7 @@ on_sent(struct raft_io_send *req, int status)
 }
 
 static void
-tell(const struct raft *raft, const struct raft_server *server,
+send_commit_index(const struct raft *raft, const struct raft_server *server,
     struct raft_io *io)
 {
 	const struct raft_message message = {
@@ -78,11 +79,11 @@ tell(const struct raft *raft, const struct raft_server *server,
 	struct raft_io_send *req = raft_calloc(1, sizeof(*req));
 
 	if (io->send(io, req, &message, on_sent) != 0)
-		raft_free(req); /* the next heartbeat tells it */
+		raft_free(req); /* the next heartbeat carries the index */
 }
 
 void
-committed_tell(struct committed *committed, const struct raft *raft,
+committed_tell(struct committed *notifier, const struct raft *raft,
     struct raft_io *io)
 {
 	const struct raft_configuration *conf = &raft->configuration;
@@ -91,14 +92,14 @@ committed_tell(struct committed *committed, const struct raft *raft,
 	    guard_term_of(raft, raft->commit_index) == 0)
 		return;
 	for (unsigned i = 0; i < conf->n; i++) {
-		struct committed_other *other = conf->servers[i].id ==
-		    raft->id ? NULL : other_of(committed, raft,
+		struct committed_other *follower = conf->servers[i].id ==
+		    raft->id ? NULL : get_follower(notifier, raft,
 		    conf->servers[i].id);
 
-		if (other == NULL || other->told >= raft->commit_index ||
-		    other->stored < raft->commit_index)
+		if (follower == NULL || follower->told >= raft->commit_index ||
+		    follower->stored < raft->commit_index)
 			continue;
-		other->told = raft->commit_index;
-		tell(raft, &conf->servers[i], io);
+		follower->told = raft->commit_index;
+		send_commit_index(raft, &conf->servers[i], io);
 	}
 }

@@ -1,29 +1,30 @@
-/* Followers hear at once what is committed: the core would tell them with the next
- * entry or heartbeat, and what they do with it, such as telling agents, would be
- * late by that. The leader sends those a message without entries whom no other
- * message told, and who have all of it: so it never disturbs who is behind. */
+/* Eager propagation of the commit index. libraft would send it only with the
+ * next entry or heartbeat, which delays what followers publish to agents. The
+ * leader therefore sends an empty AppendEntries to each follower that has
+ * stored the committed entries but has not been notified. Lagging followers are
+ * left alone. */
 #pragma once
 
 #include <raft.h>
 
 #include "storage/raft/node.h"
 
-/* Starts zeroed. */
+/* Per-follower progress. Initialize it with zeros. */
 struct committed {
-	raft_term term; /* in which this member leads, and heard all below */
+	raft_term term; /* term of the leadership that `others` describes */
 	struct committed_other {
 		raft_id id;
-		raft_index stored; /* that it said it has */
-		raft_index told; /* to be committed */
+		raft_index stored; /* highest index that it acknowledged */
+		raft_index told; /* highest commit index sent to it */
 	} others[CLUSTER_MEMBERS_MAX];
 };
 
-/* The core sends a message. */
-void committed_sent(struct committed *committed, const struct raft *raft,
+/* Records a message that libraft sends. */
+void committed_sent(struct committed *notifier, const struct raft *raft,
     const struct raft_message *message);
-/* Another member answers. */
-void committed_heard(struct committed *committed, const struct raft *raft,
+/* Records a follower's AppendEntries result. */
+void committed_heard(struct committed *notifier, const struct raft *raft,
     const struct raft_message *message);
-/* Tells them through `io`, when the core is at rest. */
-void committed_tell(struct committed *committed, const struct raft *raft,
+/* Sends pending notifications through `io`. Must not be called from within libraft. */
+void committed_tell(struct committed *notifier, const struct raft *raft,
     struct raft_io *io);

@@ -1,6 +1,6 @@
-/* A configuration in the log is { 1, n, n * { id, address, role } }: numbers of
- * 8 bytes, little-endian, but for the first and the roles, which have one; an
- * address ends with a zero. */
+/* Raft configuration entries in libraft's encoding: { 1, n, n * { id, address,
+ * role } }. The version and roles are one byte, other numbers are 8 bytes
+ * little-endian, and addresses end with a NUL. */
 #include "storage/raft/config_codec.h"
 
 #include <string.h>
@@ -95,7 +95,7 @@ conf_keep(struct conf *conf, const struct raft_snapshot *snapshot)
 	raft_free(bytes.base);
 }
 
-/* The newest configuration in the log below `end`; 0 = none. */
+/* Returns the index of the latest configuration entry before `end`, or 0. */
 static raft_index
 newest_below(const struct raft *raft, raft_index end)
 {
@@ -110,9 +110,10 @@ newest_below(const struct raft *raft, raft_index end)
 	return 0;
 }
 
-/* Notes where the configuration in force stands: `at`, 0 = in the snapshot. */
+/* Sets libraft's configuration indexes for the configuration at index `at`, or
+ * in the snapshot if 0. */
 static void
-note_place(const struct conf *conf, struct raft *raft, raft_index at)
+set_config_index(const struct conf *conf, struct raft *raft, raft_index at)
 {
 	raft->configuration_uncommitted_index = 0;
 	if (at > raft->last_applied) {
@@ -128,7 +129,7 @@ conf_start(const struct conf *conf, struct raft *raft)
 	raft_index at = newest_below(raft, raft_last_index(raft) + 1);
 
 	if (at > conf->index)
-		note_place(conf, raft, at);
+		set_config_index(conf, raft, at);
 }
 
 raft_index
@@ -154,22 +155,22 @@ conf_cut(const struct raft *raft, const struct raft_append_entries *append)
 }
 
 void
-conf_go_back(const struct conf *conf, struct raft *raft, raft_index cut)
+conf_go_back(const struct conf *conf, struct raft *raft, raft_index truncate_at)
 {
 	struct str bytes = buf_str(&conf->snapshot);
-	raft_index at = newest_below(raft, cut);
-	struct raft_configuration before;
+	raft_index at = newest_below(raft, truncate_at);
+	struct raft_configuration previous;
 	const struct raft_entry *entry;
 
 	if (at != 0) {
 		entry = guard_entry_of(raft, at);
 		bytes = str_from(entry->buf.base, entry->buf.len);
 	}
-	if (!conf_decode(bytes.p, bytes.len, &before))
-		return; /* the core will end of it */
+	if (!conf_decode(bytes.p, bytes.len, &previous))
+		return; /* libraft will abort */
 	raft_configuration_close(&raft->configuration);
-	raft->configuration = before;
-	note_place(conf, raft, at);
+	raft->configuration = previous;
+	set_config_index(conf, raft, at);
 }
 
 bool

@@ -1,13 +1,13 @@
-/* The members as the core's log has them, and what is left of that when the log
- * is cut.
+/* Decoding of Raft configuration entries, and rollback of the membership when
+ * the log is truncated.
  *
- * libraft 0.15.0 takes the last configuration that it reads at its start for
- * one that is committed. Cut off later, it would stay in force; and where the
- * one before it was only in a snapshot, the core looks for it in its log and
- * ends. So the guard puts the right one in place before the core cuts.
+ * libraft 0.15.0 treats the last configuration that it loads as committed, so
+ * it stays in effect even if it is truncated later. If the previous
+ * configuration exists only in a snapshot, libraft fails to find it and aborts.
+ * The I/O shim therefore installs the right configuration before a truncation.
  *
- * And one that was not committed stays so, for the core, when a snapshot from the
- * leader passes it: whoever leads then waits for it for ever. */
+ * libraft also leaves a configuration uncommitted when an installed snapshot
+ * covers it, and a leader would then wait for it forever. */
 #pragma once
 
 #include <raft.h>
@@ -16,23 +16,25 @@
 #include "base/base.h"
 
 struct conf {
-	struct buf snapshot; /* that of the newest snapshot, as in a log */
-	raft_index index; /* where it stood; 0 = there is no snapshot */
+	struct buf snapshot; /* encoded configuration of the latest snapshot */
+	raft_index index; /* its index; 0 = no snapshot */
 };
 
+/* Frees the saved configuration. */
 void conf_fini(struct conf *conf);
-/* A snapshot was read, or is being written. NULL is fine. */
+/* Saves the configuration of a snapshot that is loaded or written. Accepts NULL. */
 void conf_keep(struct conf *conf, const struct raft_snapshot *snapshot);
-/* The core read its log: what it has not applied may not be committed. */
+/* Marks an unapplied configuration as uncommitted after libraft has loaded its log. */
 void conf_start(const struct conf *conf, struct raft *raft);
-/* Where the core will cut its log when it sees this, and a configuration with it;
- * 0 = it will not. */
+/* Returns the index at which `append` will truncate the log if that removes an
+ * uncommitted configuration, or 0. */
 raft_index conf_cut(const struct raft *raft,
     const struct raft_append_entries *append);
-/* Goes back to the members that are left then. */
-void conf_go_back(const struct conf *conf, struct raft *raft, raft_index cut);
-/* Does the core wait for a configuration although it applied what is behind? */
+/* Reinstates the latest configuration before `truncate_at`. */
+void conf_go_back(const struct conf *conf, struct raft *raft,
+    raft_index truncate_at);
+/* Returns true if libraft considers an already applied configuration uncommitted. */
 bool conf_is_passed(const struct raft *raft);
-/* Reads a configuration as libraft writes it; false where it is none. The
- * caller closes it. */
+/* Decodes a configuration entry, which the caller closes. Returns false if it
+ * is malformed. */
 bool conf_decode(const void *bytes, size_t len, struct raft_configuration *ret);

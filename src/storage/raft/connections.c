@@ -1,16 +1,18 @@
-/* Connections between members.
+/* Peer connection management: dialing with exponential backoff, handshake,
+ * pings and clock offset estimation.
  *
- * A frame is { version, kind, flags, 0 } and a payload. What is longer than a
- * frame travels as several of the same kind, all but the last with MORE; the
- * kinds are put together separately, so that heartbeats overtake a snapshot,
- * which is fed into the connection only as fast as the other side takes it.
+ * A frame is { version, kind, flags, 0 } and a payload. Longer messages are
+ * fragmented, with FLAG_MORE on all frames but the last. Each kind is
+ * reassembled separately, so heartbeats overtake a snapshot, which is sent
+ * under flow control.
  *
- * A connection carries nothing before both sides accepted the other's claim
- * (see member_check). Whoever is refused is told why, and asks again rarely.
+ * A connection carries no traffic until each side has accepted the other's
+ * hello (member_check()). A refused peer receives the reason and redials
+ * slowly.
  *
- * With credentials the certificate says which member is at the other end, and a
- * claim only what happened to its disk. In the clear, which stays within this
- * machine, a claim is believed. */
+ * With mutual TLS, the certificate identifies the peer and the hello only
+ * describes its disk. In plaintext, which is limited to one host, the hello is
+ * trusted. */
 #include "storage/raft/connections.h"
 
 #include <assert.h>
@@ -55,11 +57,11 @@ peers_get(const struct peers *peers, uint64_t id)
 	return NULL;
 }
 
-/* Where members are. */
+/* Addresses */
 
-/* In the clear only this machine counts. */
+/* Parses a peer's address. Without TLS it must be local. */
 static enum err
-find_place(const struct peers *peers, uint64_t id, const char *address,
+resolve_address(const struct peers *peers, uint64_t id, const char *address,
     struct net_address *ret_where, struct diag *diag)
 {
 	struct net_address where;
@@ -74,52 +76,52 @@ find_place(const struct peers *peers, uint64_t id, const char *address,
 	return e;
 }
 
-/* It moved, perhaps: dialed there once it is not found where it was. */
+/* Records an alternative address, which is dialed when the current one fails. */
 static void
-note_address(struct peer *peer, const char *address)
+set_alt_address(struct peer *peer, const char *address)
 {
 	if (strcmp(peer->address.address, address) != 0)
 		snprintf(peer->other, sizeof(peer->other), "%s", address);
 }
 
 static void
-take_other_address(const struct peers *peers, struct peer *peer)
+swap_address(const struct peers *peers, struct peer *peer)
 {
-	char was[NET_ADDRESS_TEXT_MAX];
+	char previous[NET_ADDRESS_TEXT_MAX];
 
-	if (peer->other[0] == 0 || find_place(peers, peer->address.id,
+	if (peer->other[0] == 0 || resolve_address(peers, peer->address.id,
 		peer->other, &peer->where, NULL) != OK)
 		return;
-	memcpy(was, peer->address.address, sizeof(was));
-	memcpy(peer->address.address, peer->other, sizeof(was));
-	memcpy(peer->other, was, sizeof(was));
+	memcpy(previous, peer->address.address, sizeof(previous));
+	memcpy(peer->address.address, peer->other, sizeof(previous));
+	memcpy(peer->other, previous, sizeof(previous));
 }
 
-/* Claims. */
+/* Handshake */
 
 static uint64_t
 conf_index(const struct peers *peers)
 {
-	struct peers_vitals vitals;
+	struct peers_vitals status;
 
-	peers->events.vitals(&vitals, peers->data);
-	return vitals.conf_index;
+	peers->events.vitals(&status, peers->data);
+	return status.conf_index;
 }
 
 static void
-claim_send(struct conn *conn, enum kind kind, uint64_t to)
+hello_send(struct conn *conn, enum kind kind, uint64_t to)
 {
-	unsigned char claim[CLAIM_SIZE];
+	unsigned char hello[CLAIM_SIZE];
 
-	claim_write(conn->peers, to, claim);
-	if (conn_send(conn, kind, 0, str_from((char *)claim, sizeof(claim)),
+	claim_write(conn->peers, to, hello);
+	if (conn_send(conn, kind, 0, str_from((char *)hello, sizeof(hello)),
 		str_from_c(conn->peers->member->address)) != OK)
 		net_stream_close(conn->stream);
 }
 
-/* Remembers why, and notes it once for each reason. */
+/* Records a refusal and logs it once per distinct reason. */
 static void
-note_refused(struct peers *peers, struct peer *peer, const char *text)
+record_refusal(struct peers *peers, struct peer *peer, const char *text)
 {
 	if (peer != NULL) {
 		if (strcmp(peer->refused, text) == 0)
@@ -129,40 +131,40 @@ note_refused(struct peers *peers, struct peer *peer, const char *text)
 	peers_note(peers, LOG_WARN, "%s", text);
 }
 
-/* We refuse who is at the other end. With FLAG_LOST it begins anew: the cluster's
- * id and members stand before the text. With FLAG_GONE that is the index of who
- * the members are. */
+/* Refuses the peer. The reason is preceded by the cluster id and member list
+ * for FLAG_LOST, and by the configuration index for FLAG_REMOVED. */
 static void
 refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 {
-	struct buf before = { 0 };
+	struct buf prefix = { 0 };
 	unsigned char index[8];
 
 	if (flags == FLAG_LOST) {
-		buf_add(&before, conn->peers->member->cluster_id,
+		buf_add(&prefix, conn->peers->member->cluster_id,
 		    CLUSTER_ID_SIZE);
-		group_write(conn->peers, &before);
+		group_write(conn->peers, &prefix);
 	} else if (flags == FLAG_GONE) {
 		bytes_put_u64(index, conf_index(conn->peers));
-		buf_add(&before, index, sizeof(index));
+		buf_add(&prefix, index, sizeof(index));
 	}
-	note_refused(conn->peers, peer, text);
-	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&before),
+	record_refusal(conn->peers, peer, text);
+	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix),
 	    str_from_c(text)));
-	buf_fini(&before);
+	buf_fini(&prefix);
 	net_stream_finish(conn->stream);
 }
 
-/* Does the certificate, if they have any, say that it is this member? */
+/* Checks that the peer's certificate, if TLS is used, identifies member `id`. */
 static enum err
 check_identity(const struct conn *conn, uint64_t id, struct diag *diag)
 {
-	const struct pki_identity *is = net_stream_identity(conn->stream);
+	const struct pki_identity *identity = net_stream_identity(conn->stream);
 	char uri[PKI_URI_MAX];
 
-	if (is == NULL || (is->kind == PKI_MEMBER && is->member == id))
+	if (identity == NULL ||
+	    (identity->kind == PKI_MEMBER && identity->member == id))
 		return OK;
-	pki_identity_write(is, uri);
+	pki_identity_write(identity, uri);
 	return err_set(diag, ERR_REFUSED, "at %s is %s, not member %" PRIu64,
 	    net_stream_peer(conn->stream), uri, id);
 }
@@ -187,7 +189,7 @@ conn_ready(struct conn *conn)
 	peers_note(peers, LOG_INFO, "%s", text);
 }
 
-/* Is there another connection to the member, on which it is heard? */
+/* Returns true if the peer has a ready connection other than `conn`. */
 static bool
 is_connected(const struct peer *peer, const struct conn *conn)
 {
@@ -198,112 +200,114 @@ is_connected(const struct peer *peer, const struct conn *conn)
 static enum err add_peer(struct peers *peers,
     const struct cluster_peer *address, struct diag *diag);
 
-/* Somebody whom this member does not know. Who knows of newer members than we do
- * may have come since: the leader, even, whom nobody else could tell us of. Who
- * does not is none, or no more. */
+/* Handles a hello from an unknown id. A sender with a newer configuration may
+ * have joined since, and may even be the leader, so it is accepted. Any other
+ * sender is not a member. */
 static struct peer *
-see_unknown(struct conn *conn, const struct member_claim *claim)
+handle_unknown_peer(struct conn *conn, const struct member_claim *hello)
 {
 	const struct member *member = conn->peers->member;
-	struct cluster_peer address = { .id = claim->from };
+	struct cluster_peer address = { .id = hello->from };
 	struct diag diag = { 0 };
 
-	memcpy(address.address, claim->address, sizeof(address.address));
-	if (claim->conf_index > conf_index(conn->peers) && (member_joins(member) ||
-		memcmp(member->cluster_id, claim->cluster_id,
+	memcpy(address.address, hello->address, sizeof(address.address));
+	if (hello->conf_index > conf_index(conn->peers) && (member_joins(member) ||
+		memcmp(member->cluster_id, hello->cluster_id,
 		    CLUSTER_ID_SIZE) == 0)) {
 		if (add_peer(conn->peers, &address, &diag) == OK)
-			return peers_get(conn->peers, claim->from);
+			return peers_get(conn->peers, hello->from);
 		refuse(conn, NULL, 0, diag.text);
 		return NULL;
 	}
-	if (claim->conf_index != 0)
+	if (hello->conf_index != 0)
 		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
-		    " is not in the cluster, or no more", claim->from));
+		    " is not in the cluster, or was removed", hello->from));
 	else
 		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
 		    " is not in the cluster yet: regent cluster add %" PRIu64
-		    " %s lets it in",
-		    claim->from, claim->from, claim->address));
+		    " %s adds it",
+		    hello->from, hello->from, hello->address));
 	refuse(conn, NULL, FLAG_GONE, diag.text);
 	return NULL;
 }
 
-/* Who comes, by its claim; NULL where it was refused. */
+/* Returns the peer that sent the hello, or NULL after refusing it. */
 static struct peer *
-claimant(struct conn *conn, const struct member_claim *claim)
+identify_peer(struct conn *conn, const struct member_claim *hello)
 {
-	struct peer *peer = peers_get(conn->peers, claim->from);
+	struct peer *peer = peers_get(conn->peers, hello->from);
 	struct diag diag = { 0 };
 
-	if (check_identity(conn, claim->from, &diag) == OK) {
+	if (check_identity(conn, hello->from, &diag) == OK) {
 		if (peer == NULL && conn->peer == NULL)
-			return see_unknown(conn, claim);
+			return handle_unknown_peer(conn, hello);
 		if (conn->peer == NULL || conn->peer == peer)
 			return peer;
 		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not whom we dialed", claim->from));
+		    "member %" PRIu64 " is not the member that was dialed",
+		    hello->from));
 	}
 	refuse(conn, conn->peer, 0, diag.text);
 	return NULL;
 }
 
-/* The other side's claim: welcome it or refuse it. */
+/* Accepts or refuses the peer's hello. */
 static void
-see_claim(struct conn *conn, const unsigned char *bytes, size_t len)
+handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 {
 	struct peers *peers = conn->peers;
-	struct member_claim claim;
+	struct member_claim hello;
 	struct diag diag = { 0 };
 	struct peer *peer;
 	bool changed = false;
 	enum err e;
 
-	if (!claim_read(bytes, len, &claim)) {
+	if (!claim_read(bytes, len, &hello)) {
 		net_stream_close(conn->stream);
 		return;
 	}
-	peer = claimant(conn, &claim);
+	peer = identify_peer(conn, &hello);
 	if (peer == NULL)
 		return;
-	claim.newer = claim.conf_index > conf_index(peers);
-	e = member_check(peers->member, &claim, is_connected(peer, conn),
+	hello.newer = hello.conf_index > conf_index(peers);
+	e = member_check(peers->member, &hello, is_connected(peer, conn),
 	    &changed, &diag);
-	if (claim.rejoins)
+	if (hello.rejoins)
 		peer->lost[0] = 0;
 	if (e == OK && peer->lost[0] != 0)
 		e = err_set(&diag, ERR_STALE, "%s", peer->lost);
 	if (e != OK) {
-		/* It judges us first: then it hears nothing more of one that has
-		 * an old disk, and need not begin anew. */
+		/* Let the peer check this member first. If the outdated disk is ours, the
+		 * peer disconnects and does not resynchronize needlessly. */
 		if (e == ERR_CONFLICT && conn->inbound)
-			claim_send(conn, KIND_WELCOME, claim.from);
+			hello_send(conn, KIND_WELCOME, hello.from);
 		refuse(conn, peer, e == ERR_STALE || e == ERR_CONFLICT ?
 			FLAG_LOST : 0, diag.text);
 		return;
 	}
-	/* Remembered before it may count on being remembered. */
+	/* Persist the peer's identity before accepting it. */
 	if (changed && member_save(peers->member, &diag) != OK) {
 		peers_note(peers, LOG_ERROR, "%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
 	conn->peer = peer;
-	peer->conf_index = MAX(peer->conf_index, claim.conf_index);
-	note_address(peer, claim.address);
+	peer->conf_index = MAX(peer->conf_index, hello.conf_index);
+	set_alt_address(peer, hello.address);
 	if (conn->inbound) {
 		if (peer->in != NULL && peer->in->stream != NULL)
 			net_stream_close(peer->in->stream);
 		peer->in = conn;
-		peer->dial_at_ms = 0; /* it may have refused us before */
-		claim_send(conn, KIND_WELCOME, claim.from);
+		peer->dial_at_ms = 0; /* redial now, even after a refusal */
+		hello_send(conn, KIND_WELCOME, hello.from);
 	}
 	conn_ready(conn);
 }
 
-/* The other side knows that we must begin anew. */
+/* Handles an order to resynchronize. */
 static void
-see_lost(struct peers *peers, const unsigned char cluster_id[CLUSTER_ID_SIZE],
+handle_resync_order(struct peers *peers,
+    const unsigned char cluster_id[CLUSTER_ID_SIZE],
     const struct cluster_peer group[], size_t n, const char *text)
 {
 	struct member *member = peers->member;
@@ -315,10 +319,10 @@ see_lost(struct peers *peers, const unsigned char cluster_id[CLUSTER_ID_SIZE],
 	peers->events.on_lost(text, peers->data);
 }
 
-/* Do we, or does anybody who talks to us, know the members of that entry, or newer
- * ones? Then whoever says that we are none of them is behind. */
+/* Returns true if this member or a peer knows the configuration at `index` or a
+ * later one, which makes a removal notice for that index outdated. */
 static bool
-knows_as_much(const struct peers *peers, uint64_t index)
+knows_config(const struct peers *peers, uint64_t index)
 {
 	for (size_t i = 0; i < peers->n; i++)
 		if (peers->peers[i]->conf_index >= index)
@@ -326,15 +330,15 @@ knows_as_much(const struct peers *peers, uint64_t index)
 	return conf_index(peers) >= index;
 }
 
-/* The other side refuses us. */
+/* Handles a refusal by the peer. */
 static void
-see_refused(struct conn *conn, unsigned flags, const unsigned char *bytes,
+handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
     size_t len)
 {
 	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
 	struct peers *peers = conn->peers;
 	uint64_t id = conn->peer == NULL ? 0 : conn->peer->address.id;
-	const unsigned char *before = bytes;
+	const unsigned char *prefix = bytes;
 	char text[DIAG_TEXT_MAX];
 	size_t n, skipped = 0;
 
@@ -347,103 +351,106 @@ see_refused(struct conn *conn, unsigned flags, const unsigned char *bytes,
 		skipped = sizeof(uint64_t);
 	bytes += skipped;
 	len -= skipped;
-	/* It comes over the network: one line, and only what prints. */
-	snprintf(text, sizeof(text), "member %" PRIu64 " refuses us: %.*s", id,
+	/* The text is untrusted, so restrict it to printable characters. */
+	snprintf(text, sizeof(text), "member %" PRIu64 " refused the "
+	    "connection: %.*s", id,
 	    (int)MIN(len, 512), (const char *)bytes);
 	for (char *p = text; *p != 0; p++)
 		if ((unsigned char)*p < ' ' || (unsigned char)*p > '~')
 			*p = '?';
-	note_refused(peers, conn->peer, text);
+	record_refusal(peers, conn->peer, text);
 	net_stream_close(conn->stream);
 	if (skipped == 0 || conn->peer == NULL)
 		return;
 	if (flags == FLAG_LOST)
-		see_lost(peers, before, group, n, text);
+		handle_resync_order(peers, prefix, group, n, text);
 	else if (conf_index(peers) != 0 &&
-	    !knows_as_much(peers, bytes_get_u64(before)))
+	    !knows_config(peers, bytes_get_u64(prefix)))
 		peers->events.on_removed(text, peers->data);
 }
 
-/* Pings. */
+/* Pings */
 
 static void
-vitals_send(struct conn *conn, enum kind kind)
+status_send(struct conn *conn, enum kind kind)
 {
 	struct peers *peers = conn->peers;
 	unsigned char bytes[VITALS_SIZE];
-	struct peers_vitals vitals;
+	struct peers_vitals status;
 
-	peers->events.vitals(&vitals, peers->data);
-	bytes[0] = (unsigned char)vitals.role;
-	bytes[1] = (unsigned char)((vitals.rejoins ? VITAL_REJOINS : 0) |
-	    (vitals.alone ? VITAL_ALONE : 0) |
-	    vitals.format << VITAL_FORMAT_SHIFT);
-	bytes_put_u64(bytes + 2, vitals.term);
-	bytes_put_u64(bytes + 10, vitals.applied_index);
-	bytes_put_u64(bytes + 18, vitals.digest);
-	bytes_put_u64(bytes + 26, vitals.last_index);
-	bytes_put_u64(bytes + 34, (uint64_t)vitals.clock_ns);
-	bytes_put_u64(bytes + 42, vitals.digest_index);
+	peers->events.vitals(&status, peers->data);
+	bytes[0] = (unsigned char)status.role;
+	bytes[1] = (unsigned char)((status.rejoins ? VITAL_REJOINS : 0) |
+	    (status.alone ? VITAL_ALONE : 0) |
+	    status.format << VITAL_FORMAT_SHIFT);
+	bytes_put_u64(bytes + 2, status.term);
+	bytes_put_u64(bytes + 10, status.applied_index);
+	bytes_put_u64(bytes + 18, status.digest);
+	bytes_put_u64(bytes + 26, status.last_index);
+	bytes_put_u64(bytes + 34, (uint64_t)status.clock_ns);
+	bytes_put_u64(bytes + 42, status.digest_index);
 	IGNORE_RESULT(conn_send(conn, kind, 0, (struct str){ NULL, 0 },
 	    str_from((char *)bytes, sizeof(bytes))));
 }
 
-/* The first word counts: what came later may rest on this member's help. */
+/* Keeps the peer's first status, because later ones may already depend on this
+ * member's acknowledgments. */
 static void
-note_heard(struct peer *peer, const struct peers_vitals *vitals)
+record_first_status(struct peer *peer, const struct peers_vitals *status)
 {
-	struct rejoin_other *heard = &peer->heard;
+	struct rejoin_other *first = &peer->heard;
 
-	if (heard->heard && heard->whole && (heard->alone || !vitals->alone))
+	if (first->heard && first->whole && (first->alone || !status->alone))
 		return;
-	*heard = (struct rejoin_other){ .id = peer->address.id, .heard = true,
-		.whole = !vitals->rejoins, .alone = vitals->alone,
-		.term = vitals->term, .last_index = vitals->last_index };
+	*first = (struct rejoin_other){ .id = peer->address.id, .heard = true,
+		.whole = !status->rejoins, .alone = status->alone,
+		.term = status->term, .last_index = status->last_index };
 }
 
-/* Only an answer that came soon tells what time it is there. */
+/* Estimates the peer's clock offset from a pong with a short round trip
+ * (Cristian's algorithm). */
 static void
-note_clock(struct peer *peer, enum kind kind, int64_t clock_ns)
+estimate_clock_offset(struct peer *peer, enum kind kind, int64_t clock_ns)
 {
-	int64_t way_ns = clock_mono_ns() - peer->pinged_ns;
+	int64_t rtt_ns = clock_mono_ns() - peer->pinged_ns;
 
 	peer->vitals.has_clock = kind == KIND_PONG &&
-	    way_ns < PEER_CLOCK_MS * NS_PER_MS;
-	peer->vitals.clock_ns = clock_ns + way_ns / 2 - clock_machine_ns();
+	    rtt_ns < PEER_CLOCK_MS * NS_PER_MS;
+	peer->vitals.clock_ns = clock_ns + rtt_ns / 2 - clock_machine_ns();
 }
 
 static void
-see_vitals(struct conn *conn, enum kind kind, const unsigned char *bytes,
+handle_status(struct conn *conn, enum kind kind, const unsigned char *bytes,
     size_t len)
 {
-	struct peers_vitals *vitals = &conn->peer->vitals;
+	struct peers_vitals *status = &conn->peer->vitals;
 	struct peers *peers = conn->peers;
 
 	if (len != VITALS_SIZE || bytes[0] > CLUSTER_LEADER) {
 		net_stream_close(conn->stream);
 		return;
 	}
-	vitals->role = (enum cluster_role)bytes[0];
-	vitals->rejoins = (bytes[1] & VITAL_REJOINS) != 0;
-	vitals->alone = (bytes[1] & VITAL_ALONE) != 0;
-	vitals->format = bytes[1] >> VITAL_FORMAT_SHIFT;
-	vitals->term = bytes_get_u64(bytes + 2);
-	vitals->applied_index = bytes_get_u64(bytes + 10);
-	vitals->digest = bytes_get_u64(bytes + 18);
-	vitals->last_index = bytes_get_u64(bytes + 26);
-	vitals->digest_index = bytes_get_u64(bytes + 42);
-	note_clock(conn->peer, kind, (int64_t)bytes_get_u64(bytes + 34));
-	note_heard(conn->peer, vitals);
+	status->role = (enum cluster_role)bytes[0];
+	status->rejoins = (bytes[1] & VITAL_REJOINS) != 0;
+	status->alone = (bytes[1] & VITAL_ALONE) != 0;
+	status->format = bytes[1] >> VITAL_FORMAT_SHIFT;
+	status->term = bytes_get_u64(bytes + 2);
+	status->applied_index = bytes_get_u64(bytes + 10);
+	status->digest = bytes_get_u64(bytes + 18);
+	status->last_index = bytes_get_u64(bytes + 26);
+	status->digest_index = bytes_get_u64(bytes + 42);
+	estimate_clock_offset(conn->peer, kind, (int64_t)bytes_get_u64(bytes + 34));
+	record_first_status(conn->peer, status);
 	if (kind == KIND_PING)
-		vitals_send(conn, KIND_PONG);
-	else /* it was somebody else who was refused by its name */
+		status_send(conn, KIND_PONG);
+	else /* the refusal concerned another process with this id */
 		conn->peer->refused[0] = 0;
-	peers->events.on_vitals(conn->peer->address.id, vitals, peers->data);
+	peers->events.on_vitals(conn->peer->address.id, status, peers->data);
 }
 
-/* Frames. */
+/* Frames */
 
-/* Which kinds may come: from whom dialed us, and from whom we dialed. */
+/* Returns true if the frame kind is valid for the connection's direction and state. */
 static bool
 is_expected(const struct conn *conn, unsigned kind)
 {
@@ -485,14 +492,14 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	switch ((enum kind)kind) {
 	case KIND_HELLO:
 	case KIND_WELCOME:
-		see_claim(conn, bytes, len);
+		handle_hello(conn, bytes, len);
 		break;
 	case KIND_REFUSED:
-		see_refused(conn, flags, bytes, len);
+		handle_refusal(conn, flags, bytes, len);
 		break;
 	case KIND_PING:
 	case KIND_PONG:
-		see_vitals(conn, (enum kind)kind, bytes, len);
+		handle_status(conn, (enum kind)kind, bytes, len);
 		break;
 	case KIND_SNAPSHOT:
 		conn_see_snapshot(conn, flags, bytes, len);
@@ -507,7 +514,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	}
 }
 
-/* Connections. */
+/* Connections */
 
 static struct conn *
 conn_new(struct peers *peers, struct peer *peer, bool inbound)
@@ -539,9 +546,9 @@ conn_free(struct conn *conn)
 	mem_free(conn);
 }
 
-/* The connection that we dialed is gone. */
+/* Cleans up after an outbound connection closes and schedules the next dial. */
 static void
-out_lost(struct conn *conn, enum err why, const struct diag *diag)
+on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 {
 	struct peers *peers = conn->peers;
 	struct peer *peer = conn->peer;
@@ -554,12 +561,12 @@ out_lost(struct conn *conn, enum err why, const struct diag *diag)
 	if (conn->ready) {
 		peer->is_back = true;
 		snprintf(text, sizeof(text), "lost member %" PRIu64 ": %s",
-		    peer->address.id, why == OK ? "closed" : diag->text);
+		    peer->address.id, reason == OK ? "closed" : diag->text);
 		peers_note(peers, LOG_INFO, "%s", text);
 	} else {
-		if (why == ERR_DENIED)
-			note_refused(peers, peer, diag->text);
-		take_other_address(peers, peer);
+		if (reason == ERR_DENIED)
+			record_refusal(peers, peer, diag->text);
+		swap_address(peers, peer);
 	}
 	peer->dial_at_ms = now +
 	    (peer->refused[0] != 0 ? REDIAL_REFUSED_MS : peer->dial_wait_ms);
@@ -567,7 +574,7 @@ out_lost(struct conn *conn, enum err why, const struct diag *diag)
 }
 
 static void
-on_close(struct net_stream *stream, enum err why, const struct diag *diag,
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
     void *data)
 {
 	struct conn *conn = data;
@@ -576,7 +583,7 @@ on_close(struct net_stream *stream, enum err why, const struct diag *diag,
 	UNUSED(stream);
 	conn->stream = NULL;
 	if (!conn->inbound)
-		out_lost(conn, why, diag);
+		on_outbound_closed(conn, reason, diag);
 	else if (peer != NULL && peer->in == conn)
 		peer->in = NULL;
 	conn_free(conn);
@@ -602,7 +609,7 @@ on_dialed(struct net_stream *stream, void *data)
 	if (check_identity(conn, conn->peer->address.id, &diag) != OK)
 		refuse(conn, conn->peer, 0, diag.text);
 	else
-		claim_send(conn, KIND_HELLO, conn->peer->address.id);
+		hello_send(conn, KIND_HELLO, conn->peer->address.id);
 }
 
 static const struct net_stream_ops dial_ops = {
@@ -612,7 +619,7 @@ static const struct net_stream_ops dial_ops = {
 	.on_close = on_close,
 };
 
-/* An accepted stream gets a connection of its own as data. */
+/* Creates the connection for an accepted stream. */
 static void
 on_accepted(struct net_stream *stream, void *data)
 {
@@ -622,10 +629,9 @@ on_accepted(struct net_stream *stream, void *data)
 	net_stream_set_data(stream, conn);
 }
 
-/* A member whose certificate is no good, or somebody who has none. One line now
- * and then says so. */
+/* Logs, with rate limiting, a client that failed TLS authentication. */
 static void
-on_stranger(const struct diag *diag, void *data)
+on_rejected(const struct diag *diag, void *data)
 {
 	struct peers *peers = data;
 	uint64_t now = uv_now(peers->loop);
@@ -634,8 +640,8 @@ on_stranger(const struct diag *diag, void *data)
 	peers->n_strangers++;
 	if (now < peers->stranger_at_ms)
 		return;
-	snprintf(text, sizeof(text), "somebody was not let in, the %" PRIu64
-	    ". since this start: %s", peers->n_strangers, diag->text);
+	snprintf(text, sizeof(text), "rejected a peer connection (%" PRIu64
+	    " since start): %s", peers->n_strangers, diag->text);
 	peers_note(peers, LOG_WARN, "%s", text);
 	peers->stranger_at_ms = now + STRANGER_NOTE_MS;
 }
@@ -644,7 +650,7 @@ static const struct net_stream_ops accept_ops = {
 	.on_open = on_accepted,
 	.on_frame = on_frame,
 	.on_close = on_close,
-	.on_stranger = on_stranger,
+	.on_stranger = on_rejected,
 };
 
 static void
@@ -657,13 +663,13 @@ dial(struct peers *peers, struct peer *peer)
 	peer->out = conn;
 	if (net_connect(peers->loop, &peer->where, &config, &dial_ops, conn,
 		&conn->stream, &diag) != OK) {
-		out_lost(conn, ERR_IO, &diag);
+		on_outbound_closed(conn, ERR_IO, &diag);
 		conn_free(conn);
 	}
 }
 
-/* Connections last for months, certificates for less: the next connection is made
- * with the ones that both sides have by then. */
+/* Closes connections whose certificates are no longer valid. Connections
+ * outlive certificates, and the reconnect uses the renewed ones. */
 static void
 recheck(struct peers *peers)
 {
@@ -673,16 +679,16 @@ recheck(struct peers *peers)
 
 		if (!conn->ready || net_stream_recheck(conn->stream, &diag) == OK)
 			continue;
-		snprintf(text, sizeof(text), "member %" PRIu64 " has to come "
-		    "again: %s", conn->peer->address.id, diag.text);
+		snprintf(text, sizeof(text), "member %" PRIu64 " must "
+		    "reconnect: %s", conn->peer->address.id, diag.text);
 		peers_note(peers, LOG_WARN, "%s", text);
 		net_stream_close(conn->stream);
 	}
 }
 
-/* Forgets who is no member, and whose connections are closed. */
+/* Frees removed peers whose connections have closed. */
 static void
-free_gone(struct peers *peers)
+free_removed(struct peers *peers)
 {
 	struct peer **at = &peers->gone;
 
@@ -707,7 +713,7 @@ on_poll(void *data)
 	struct peers *peers = data;
 	uint64_t now = uv_now(peers->loop);
 
-	free_gone(peers);
+	free_removed(peers);
 
 	if (peers->pki != NULL && now >= peers->recheck_at_ms) {
 		peers->recheck_at_ms = now + RECHECK_MS;
@@ -723,7 +729,7 @@ on_poll(void *data)
 		    now >= peer->ping_at_ms) {
 			peer->ping_at_ms = now + PING_MS;
 			peer->pinged_ns = clock_mono_ns();
-			vitals_send(peer->out, KIND_PING);
+			status_send(peer->out, KIND_PING);
 		}
 		peer_expire(peer, now);
 	}
@@ -735,7 +741,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 {
 	struct net_address where;
 	struct peer *peer;
-	enum err e = find_place(peers, address->id, address->address, &where,
+	enum err e = resolve_address(peers, address->id, address->address, &where,
 	    diag);
 
 	if (e != OK)
@@ -751,7 +757,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 	return OK;
 }
 
-/* It is no member any more: hears so, and is forgotten. */
+/* Notifies a peer of its removal and disconnects it. */
 static void
 drop_peer(struct peers *peers, size_t i)
 {
@@ -792,7 +798,7 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
 		struct peer *peer = peers_get(peers, members[i].id);
 
 		if (peer != NULL)
-			note_address(peer, members[i].address);
+			set_alt_address(peer, members[i].address);
 		else if (add_peer(peers, &members[i], &diag) != OK)
 			peers_note(peers, LOG_ERROR, "%s", diag.text);
 	}
@@ -807,7 +813,7 @@ peers_has(const struct peers *peers, uint64_t id)
 static void
 free_all(struct peers *peers)
 {
-	free_gone(peers);
+	free_removed(peers);
 	for (size_t i = 0; i < peers->n; i++)
 		mem_free(peers->peers[i]);
 	mem_free(peers);
@@ -881,17 +887,17 @@ peers_heard(const struct peers *peers,
 }
 
 void
-peers_lost(struct peers *peers, uint64_t id, const char *why)
+peers_lost(struct peers *peers, uint64_t id, const char *reason)
 {
 	struct peer *peer = peers_get(peers, id);
 
 	if (peer == NULL || peer->lost[0] != 0)
 		return;
-	snprintf(peer->lost, sizeof(peer->lost), "%s", why);
+	snprintf(peer->lost, sizeof(peer->lost), "%s", reason);
 	if (peer->in != NULL && peer->in->ready)
-		refuse(peer->in, peer, FLAG_LOST, why);
+		refuse(peer->in, peer, FLAG_LOST, reason);
 	if (peer->out != NULL && peer->out->ready)
-		refuse(peer->out, peer, FLAG_LOST, why);
+		refuse(peer->out, peer, FLAG_LOST, reason);
 }
 
 void

@@ -1,8 +1,9 @@
-/* The network between members: framed streams on which members greet each
- * other and carry Raft's messages, pings, and requests of their owners.
+/* Peer transport between Raft members: a full mesh of framed streams that carry
+ * handshakes, Raft messages, pings and application requests.
  *
- * Each member dials every other one and sends on the connection that it
- * dialed; only greetings, pongs and answers come back on it. */
+ * Each member dials every other one and sends on its outbound connection; only
+ * handshake replies, pongs and responses come back on it. All functions run on
+ * the loop thread. */
 #pragma once
 
 #include <raft.h>
@@ -13,76 +14,77 @@
 
 struct peers;
 
-/* What a member tells about itself with each ping. */
+/* Status that a member sends with each ping and pong. */
 struct peers_vitals {
 	enum cluster_role role;
 	uint64_t term, applied_index;
-	/* Of the state after an entry, which may be a later one that says
-	 * nothing; 0 = not known. */
+	/* State digest after entry `digest_index`, which may be a later no-op;
+	 * 0 = unknown. */
 	uint64_t digest, digest_index;
-	uint64_t last_index; /* of its log */
-	uint64_t conf_index; /* of the members that it knows of; in claims */
-	/* Its machine's wall clock; of others, how far that is from ours, where
-	 * `has_clock` says that it is known. */
+	uint64_t last_index; /* last log index */
+	uint64_t conf_index; /* configuration index; sent in hellos */
+	/* When sent, the host's wall clock. When received, its offset from
+	 * ours, valid if `has_clock` is set. */
 	int64_t clock_ns;
 	bool has_clock;
-	bool rejoins, alone; /* see member.h */
-	unsigned format; /* of entries; 0 = not told */
+	bool rejoins, alone; /* see struct member */
+	unsigned format; /* supported entry format; 0 = unknown */
 };
 
 struct peers_events {
-	/* A Raft message came; what it holds is the receiver's. */
+	/* Delivers a Raft message. The callee owns its memory. */
 	void (*on_message)(struct raft_message *message, void *data);
 	void (*on_request)(uint64_t from, const unsigned char *bytes,
 	    size_t len, struct cluster_reply *reply, void *data);
 	void (*on_note)(enum log_level level, const char *text, void *data);
-	void (*vitals)(struct peers_vitals *ret_vitals, void *data);
-	void (*on_vitals)(uint64_t from, const struct peers_vitals *vitals,
+	void (*vitals)(struct peers_vitals *ret_status, void *data);
+	void (*on_vitals)(uint64_t from, const struct peers_vitals *status,
 	    void *data);
-	/* Another member knows that our disk is not what it was. */
-	void (*on_lost)(const char *why, void *data);
-	/* It knows that we are no member any more. */
-	void (*on_removed)(const char *why, void *data);
+	/* A peer detected that this member lost data and must resynchronize. */
+	void (*on_lost)(const char *reason, void *data);
+	/* A peer reported that this member was removed. */
+	void (*on_removed)(const char *reason, void *data);
 };
 
-/* Listens and starts to dial. `member`, the events and the credentials are
- * borrowed; without these (NULL) all members must be on this machine.
- * `addresses` names the others. */
+/* Starts listening and dialing the peers in `addresses`. Borrows `member` and
+ * `pki`. If `pki` is NULL, all members must be on this host. */
 MUST_CHECK enum err peers_new(uv_loop_t *loop, struct member *member,
     const struct net_address *listen, struct pki *pki,
     const struct cluster_peer addresses[], size_t n_addresses,
     const struct peers_events *events, void *data, struct peers **ret_peers,
     struct diag *diag);
-/* These are the other members now, by the configuration at `conf_index`. Talks to
- * those that are new, and, if it is `settled`, ends with who is no member: but
- * not with somebody who knows of a newer one. A member that is not found at its
- * address is looked for where it said itself that it is, too. */
+/* Updates the peers to the configuration at `conf_index`. If `settled`
+ * (committed), disconnects removed members unless they know a newer
+ * configuration. A peer that is unreachable at its address is also tried at the
+ * one that it advertised. */
 void peers_set(struct peers *peers, const struct cluster_peer members[],
     size_t n, uint64_t conf_index, bool settled);
-/* Is it talked to, or will be? */
+/* Returns true if `id` is a current peer. */
 bool peers_has(const struct peers *peers, uint64_t id);
-/* Closes all connections for good; twice is fine. The rest stays: its members
- * are still asked for. */
+/* Closes the listener and all connections. It is idempotent, and status queries
+ * keep working. */
 void peers_close(struct peers *peers);
-/* Frees it once it was closed and the loop has closed the connections. */
-void peers_free(struct peers *peers); /* NULL is fine */
+/* Frees the transport after peers_close() and after the loop has closed all
+ * connections. Accepts NULL. */
+void peers_free(struct peers *peers);
 
-/* raft_io's send: copies what it needs and calls back later, from
- * peers_turn(). RAFT_NOCONNECTION where the peer is away or takes nothing. */
+/* Implements raft_io.send. The callback runs later, from peers_run_callbacks().
+ * Returns RAFT_NOCONNECTION if the peer is disconnected or its queue is full. */
 int peers_send(struct peers *peers, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb);
-/* Calls the callbacks that are due: when the core is at rest. */
+/* Runs the callbacks of completed sends. Must not be called from within libraft. */
 void peers_turn(struct peers *peers);
 
+/* Sends a request to a peer, as described for cluster_request(). */
 MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to,
     const void *bytes, size_t len, unsigned timeout_ms, cluster_answer_fn *done,
     void *data);
-/* What was heard of each other member in this process's life. */
+/* Gets the first status that each peer sent to this process, and returns their
+ * number. */
 size_t peers_heard(const struct peers *peers,
     struct rejoin_other others[CLUSTER_MEMBERS_MAX]);
-/* The member's state is not that of the others: it is refused until it began
- * anew. */
-void peers_lost(struct peers *peers, uint64_t id, const char *why);
-/* Fills what the network knows of the members (not of this one). */
+/* Refuses a peer whose state has diverged until it resynchronizes. */
+void peers_lost(struct peers *peers, uint64_t id, const char *reason);
+/* Gets the status of all peers, excluding this member. */
 void peers_status(const struct peers *peers, struct cluster_member members[],
     size_t *ret_n);

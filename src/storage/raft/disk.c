@@ -1,6 +1,6 @@
-/* raft_uv with a transport that connects nobody. Its own would trust whoever
- * connects, and read lengths from the network unchecked. Term and vote are
- * written by us, too, with a checksum. */
+/* Wraps raft_uv for write-ahead log storage only. Its own transport would trust
+ * any client and unchecked lengths, so a stub replaces it. Term and vote are
+ * also written to a checksummed file. */
 #include "storage/raft/disk.h"
 
 #include <stdio.h>
@@ -46,10 +46,10 @@ transport_close(struct raft_uv_transport *transport,
 	cb(transport);
 }
 
-/* -- term and vote -------------------------------------------------------- */
+/* Term and vote */
 
 static int
-status_of(struct disk *disk, enum err e, const struct diag *diag)
+to_raft_status(struct disk *disk, enum err e, const struct diag *diag)
 {
 	if (e == OK)
 		return 0;
@@ -64,7 +64,7 @@ write_vote(struct disk *disk, const struct vote *vote)
 	struct diag diag = { 0 };
 
 	disk->vote = *vote;
-	return status_of(disk, vote_save(disk->dir, vote, &diag), &diag);
+	return to_raft_status(disk, vote_save(disk->dir, vote, &diag), &diag);
 }
 
 static int
@@ -86,30 +86,30 @@ set_vote(struct raft_io *io, raft_id server_id)
 	return status != 0 ? status : disk->set_vote(io, server_id);
 }
 
-/* -- cuts ----------------------------------------------------------------- */
+/* Truncation */
 
-struct behind { /* the first that is written behind a cut */
+struct first_append { /* the first append after a truncation */
 	struct raft_io_append req;
 	struct disk *disk;
-	uint64_t cut;
-	struct raft_io_append *asked;
+	uint64_t truncation;
+	struct raft_io_append *core_req;
 	raft_io_append_cb cb;
 };
 
 static void
-on_behind(struct raft_io_append *req, int status)
+on_first_append(struct raft_io_append *req, int status)
 {
-	struct behind *behind = CONTAINER_OF(req, struct behind, req);
-	struct raft_io_append *asked = behind->asked;
-	raft_io_append_cb cb = behind->cb;
-	struct disk *disk = behind->disk;
+	struct first_append *first = CONTAINER_OF(req, struct first_append, req);
+	struct raft_io_append *core_req = first->core_req;
+	raft_io_append_cb cb = first->cb;
+	struct disk *disk = first->disk;
 	struct diag diag = { 0 };
 
-	/* Another cut may have been asked for meanwhile. */
-	if (status == 0 && disk->cuts == behind->cut)
-		status = status_of(disk, cut_end(disk->dir, &diag), &diag);
-	raft_free(behind);
-	cb(asked, status);
+	/* Another truncation may have started in the meantime. */
+	if (status == 0 && disk->cuts == first->truncation)
+		status = to_raft_status(disk, cut_end(disk->dir, &diag), &diag);
+	raft_free(first);
+	cb(core_req, status);
 }
 
 static int
@@ -117,19 +117,19 @@ append(struct raft_io *io, struct raft_io_append *req,
     const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
-	struct behind *behind;
+	struct first_append *first;
 	int status;
 
 	if (disk->cut_at == 0)
 		return disk->append(io, req, entries, n, cb);
-	behind = raft_malloc(sizeof(*behind));
-	*behind = (struct behind){ .disk = disk, .cut = disk->cuts,
-		.asked = req, .cb = cb };
-	status = disk->append(io, &behind->req, entries, n, on_behind);
+	first = raft_malloc(sizeof(*first));
+	*first = (struct first_append){ .disk = disk, .truncation = disk->cuts,
+		.core_req = req, .cb = cb };
+	status = disk->append(io, &first->req, entries, n, on_first_append);
 	if (status == 0)
 		disk->cut_at = 0;
 	else
-		raft_free(behind);
+		raft_free(first);
 	return status;
 }
 
@@ -142,7 +142,7 @@ truncate_log(struct raft_io *io, raft_index index)
 
 	disk->cuts++;
 	disk->cut_at = disk->cut_at == 0 ? index : MIN(disk->cut_at, index);
-	status = status_of(disk, cut_begin(disk->dir, disk->cut_at, &diag),
+	status = to_raft_status(disk, cut_begin(disk->dir, disk->cut_at, &diag),
 	    &diag);
 	return status != 0 ? status : disk->truncate(io, index);
 }
@@ -172,15 +172,16 @@ disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
 	disk->append = disk->io.append;
 	disk->io.truncate = truncate_log;
 	disk->io.append = append;
-	/* It says 1, but has async_work, which snapshots off the loop need. */
+	/* raft_uv reports version 1, but implements async_work, which
+	 * asynchronous snapshots need. */
 	disk->io.version = 2;
-	/* It would drop what it cannot read, and vote without it. */
+	/* Auto-recovery would discard unreadable entries and then vote without them. */
 	raft_uv_set_auto_recovery(&disk->io, false);
 	status = raft_uv_set_snapshot_compression(&disk->io, true);
 	if (status != 0)
 		return err_set(diag, ERR_UNSUPPORTED,
-		    "libraft cannot compress snapshots, whose checksum it "
-		    "keeps in the compressed form only");
+		    "libraft lacks snapshot compression, which snapshot "
+		    "checksums require");
 	return OK;
 }
 

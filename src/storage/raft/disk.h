@@ -1,4 +1,5 @@
-/* raft_uv for the disk alone: its network is never opened. */
+/* Raft log storage: libraft's raft_uv backend with its network disabled, plus
+ * checksummed votes and crash-safe truncation. */
 #pragma once
 
 #include <raft.h>
@@ -12,10 +13,9 @@ struct disk {
 	struct raft_uv_transport transport;
 	const char *dir;
 	struct vote vote;
-	uint64_t cuts; /* of the log, so far */
-	raft_index cut_at; /* of those behind which nothing was written yet, the
-			    * lowest; 0 = none */
-	/* raft_uv's own: ours write the vote first, and what is being cut. */
+	uint64_t cuts; /* number of truncations so far */
+	raft_index cut_at; /* lowest truncation index not yet followed by an append; 0 = none */
+	/* The original raft_uv methods, which the wrappers call. */
 	int (*set_term)(struct raft_io *io, raft_term term);
 	int (*set_vote)(struct raft_io *io, raft_id server_id);
 	int (*truncate)(struct raft_io *io, raft_index index);
@@ -24,8 +24,9 @@ struct disk {
 	    raft_io_append_cb cb);
 };
 
-/* `disk` must stay where it is, and `dir`; `vote` is what vote_open said. */
+/* Initializes the backend. `disk` and `dir` must stay at their addresses.
+ * `vote` comes from vote_open(). */
 MUST_CHECK enum err disk_init(struct disk *disk, uv_loop_t *loop,
     const char *dir, const struct vote *vote, struct diag *diag);
-/* After raft_close() only. */
+/* Closes the backend. Call it only after raft_close(). */
 void disk_fini(struct disk *disk);

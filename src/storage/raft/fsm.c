@@ -1,11 +1,11 @@
-/* The raft_fsm.
+/* raft_fsm callbacks: apply, asynchronous snapshot and restore.
  *
- * A snapshot is taken at the core's applied index, which the store thread may
- * not have reached: the view is opened by a job in its queue, in order, and
- * the dump is written on a thread of libuv's pool, which waits for the view.
+ * A snapshot is taken at libraft's applied index, which the apply thread may
+ * not have reached. A queued job therefore opens the view, and a libuv worker
+ * waits for it and writes the dump.
  *
- * A snapshot is an envelope { magic, index, term, length } and the owner's
- * dump, which carries its own hash. */
+ * A snapshot is a header { magic, index, term, length } and the owner's dump,
+ * which has its own hash. */
 #include "storage/raft/fsm.h"
 
 #include <inttypes.h>
@@ -20,23 +20,24 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
     void **result)
 {
 	struct fsm *fsm = raft_fsm->data;
-	/* libraft raises last_applied behind this call. */
+	/* libraft increments last_applied after this call. */
 	uint64_t index = raft_last_applied(fsm->raft) + 1;
 
 	*result = NULL;
 	fsm->log_bytes += buf->len;
-	/* Long entries fill the memory before they reach the count. */
+	/* Large entries would exhaust memory before the entry count triggers a
+	 * snapshot. */
 	raft_set_snapshot_threshold(fsm->raft,
 	    fsm->log_bytes >= fsm->snapshot_bytes ? 1 : fsm->snapshot_entries);
 	if (index <= fsm->applied)
-		return 0; /* replayed at the start */
+		return 0; /* replayed at startup */
 	fsm->queued = index;
 	applier_entry(fsm->applier, index, guard_term_of(fsm->raft, index),
 	    buf->base, buf->len);
 	return 0;
 }
 
-/* How many of the newest entries stay within half of the log's bytes. */
+/* Returns the number of trailing entries that fit in half of the log's byte limit. */
 static unsigned
 trailing_entries(const struct fsm *fsm)
 {
@@ -74,22 +75,22 @@ on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 	return 0;
 }
 
-/* On a thread of libuv's pool. */
+/* Serializes the snapshot on a libuv worker thread. */
 static int
 on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
     unsigned *n_bufs)
 {
 	struct fsm *fsm = raft_fsm->data;
-	char room[ENVELOPE_SIZE] = { 0 };
+	char header[ENVELOPE_SIZE] = { 0 };
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	unsigned char *p;
 
-	buf_add(&bytes, room, sizeof(room));
+	buf_add(&bytes, header, sizeof(header));
 	if (applier_dump(fsm->view, &bytes, &diag) != OK ||
 	    bytes.len > CLUSTER_SNAPSHOT_MAX) {
 		buf_fini(&bytes);
-		return RAFT_IOERR; /* the core lets this one go */
+		return RAFT_IOERR; /* libraft skips this snapshot */
 	}
 	p = (unsigned char *)bytes.data;
 	memcpy(p, envelope_magic, sizeof(envelope_magic));
@@ -123,15 +124,15 @@ on_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 {
 	struct fsm *fsm = raft_fsm->data;
 	const unsigned char *p = buf->base;
-	char why[128];
+	char message[128];
 	uint64_t index;
 
 	if (buf->len < ENVELOPE_SIZE ||
 	    memcmp(p, envelope_magic, sizeof(envelope_magic)) != 0 ||
 	    bytes_get_u64(p + 24) != buf->len - ENVELOPE_SIZE) {
-		snprintf(why, sizeof(why), "a snapshot of %zu bytes is not "
-		    "one of ours, or of another version", buf->len);
-		fsm->ops->die(why, fsm->owner);
+		snprintf(message, sizeof(message), "snapshot of %zu bytes has an "
+		    "unknown format", buf->len);
+		fsm->ops->die(message, fsm->owner);
 		return RAFT_CORRUPT;
 	}
 	index = bytes_get_u64(p + 8);

@@ -1,5 +1,5 @@
-/* What libraft's core calls a state machine: queues for the applier, and
- * decides when a snapshot is due. */
+/* Adapter for libraft's raft_fsm: queues committed entries for the apply thread
+ * and triggers snapshots for log compaction. */
 #pragma once
 
 #include <raft.h>
@@ -14,14 +14,14 @@ struct fsm {
 	struct applier *applier;
 	const struct cluster_ops *ops;
 	void *owner;
-	uint64_t applied; /* what the store held when the member started */
-	uint64_t queued; /* the last index that was handed to the applier */
+	uint64_t applied; /* the store's applied index at startup */
+	uint64_t queued; /* last index queued to the applier */
 	unsigned snapshot_entries, snapshot_trailing;
 	size_t snapshot_bytes, log_bytes; /* since the last snapshot */
-	struct applier_view *view; /* of the snapshot in the making */
+	struct applier_view *view; /* view of the snapshot in progress */
 	struct raft_buffer buffers[1];
 	uint64_t view_index, view_term;
 };
 
-/* The other fields are the caller's to set before raft_start(). */
+/* Initializes the callbacks. The caller sets the other fields before raft_start(). */
 void fsm_init(struct fsm *fsm);

@@ -1,5 +1,4 @@
-/* What members tell of themselves and of each other, as bytes: a claim, and who
- * is in the group. */
+/* Encoding of the peer handshake: the hello message and the member list. */
 #include <string.h>
 
 #include "storage/raft/conn.h"
@@ -9,10 +8,10 @@ claim_write(const struct peers *peers, uint64_t to,
     unsigned char out[CLAIM_SIZE])
 {
 	const struct member *member = peers->member;
-	struct peers_vitals vitals;
+	struct peers_vitals status;
 	unsigned char *p = out;
 
-	peers->events.vitals(&vitals, peers->data);
+	peers->events.vitals(&status, peers->data);
 	memcpy(p, member->cluster_id, CLUSTER_ID_SIZE);
 	p += CLUSTER_ID_SIZE;
 	bytes_put_u64(p, member->id);
@@ -22,13 +21,14 @@ claim_write(const struct peers *peers, uint64_t to,
 	memcpy(p + MEMBER_RANDOM_SIZE, member->run, MEMBER_RANDOM_SIZE);
 	p += 2 * MEMBER_RANDOM_SIZE;
 	bytes_put_u64(p, member->starts);
-	bytes_put_u64(p + 8, vitals.last_index);
-	p[16] = vitals.rejoins;
+	bytes_put_u64(p + 8, status.last_index);
+	p[16] = status.rejoins;
 	memcpy(p + 17, member->lives, sizeof(member->lives));
-	bytes_put_u64(p + 17 + sizeof(member->lives), vitals.conf_index);
+	bytes_put_u64(p + 17 + sizeof(member->lives), status.conf_index);
 }
 
-/* Addresses are shown to people, and stand in a file of words. */
+/* Accepts only printable text without spaces, because addresses are displayed
+ * and stored in a space-separated file. */
 static bool
 is_address(const char *text)
 {
@@ -40,34 +40,34 @@ is_address(const char *text)
 }
 
 bool
-claim_read(const unsigned char *in, size_t len, struct member_claim *claim)
+claim_read(const unsigned char *in, size_t len, struct member_claim *hello)
 {
 	const unsigned char *p = in;
 
-	if (len < CLAIM_SIZE || len - CLAIM_SIZE >= sizeof(claim->address))
+	if (len < CLAIM_SIZE || len - CLAIM_SIZE >= sizeof(hello->address))
 		return false;
-	memcpy(claim->address, in + CLAIM_SIZE, len - CLAIM_SIZE);
-	claim->address[len - CLAIM_SIZE] = 0;
-	if (!is_address(claim->address))
+	memcpy(hello->address, in + CLAIM_SIZE, len - CLAIM_SIZE);
+	hello->address[len - CLAIM_SIZE] = 0;
+	if (!is_address(hello->address))
 		return false;
 
-	memcpy(claim->cluster_id, p, CLUSTER_ID_SIZE);
+	memcpy(hello->cluster_id, p, CLUSTER_ID_SIZE);
 	p += CLUSTER_ID_SIZE;
-	claim->from = bytes_get_u64(p);
-	claim->to = bytes_get_u64(p + 8);
+	hello->from = bytes_get_u64(p);
+	hello->to = bytes_get_u64(p + 8);
 	p += 16;
-	memcpy(claim->incarnation, p, MEMBER_RANDOM_SIZE);
-	memcpy(claim->run, p + MEMBER_RANDOM_SIZE, MEMBER_RANDOM_SIZE);
+	memcpy(hello->incarnation, p, MEMBER_RANDOM_SIZE);
+	memcpy(hello->run, p + MEMBER_RANDOM_SIZE, MEMBER_RANDOM_SIZE);
 	p += 2 * MEMBER_RANDOM_SIZE;
-	claim->starts = bytes_get_u64(p);
-	claim->last_index = bytes_get_u64(p + 8);
-	claim->rejoins = p[16] != 0;
-	memcpy(claim->lives, p + 17, sizeof(claim->lives));
-	claim->conf_index = bytes_get_u64(p + 17 + sizeof(claim->lives));
+	hello->starts = bytes_get_u64(p);
+	hello->last_index = bytes_get_u64(p + 8);
+	hello->rejoins = p[16] != 0;
+	memcpy(hello->lives, p + 17, sizeof(hello->lives));
+	hello->conf_index = bytes_get_u64(p + 17 + sizeof(hello->lives));
 	return true;
 }
 
-/* Each id, and its address with a zero. */
+/* The list is a count, then each member's id and NUL-terminated address. */
 void
 group_write(const struct peers *peers, struct buf *out)
 {

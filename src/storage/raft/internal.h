@@ -1,5 +1,5 @@
-/* Inside of cluster/: a member, which cluster.c runs, and which others.c
- * compares with the others. */
+/* Internal state of a Raft node, shared by node.c, membership.c, read_index.c
+ * and peer_monitor.c. Loop thread only. */
 #pragma once
 
 #include "storage/raft/hash_check.h"
@@ -27,30 +27,30 @@ struct read {
 
 struct flight {
 	bool active;
-	bool committed; /* the core applied it; the store may not have */
+	bool committed; /* committed, but perhaps not yet applied to the store */
 	uint64_t index;
 	struct command *commands; /* NULL for a barrier */
 	size_t n_commands;
-	struct read *reads; /* that end with it */
+	struct read *reads; /* reads that complete with this entry */
 };
 
-/* Of the members, in the log: one at a time. */
+/* A membership change. Only one is in progress at a time. */
 struct change {
 	enum { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE, CHANGE_ASSIGN } kind;
-	bool begun; /* the core has it, */
-	raft_term term; /* since this one */
+	bool begun; /* submitted to libraft */
+	raft_term term; /* term of the submission */
 	struct cluster_peer peer;
 	int part; /* RAFT_VOTER, ... */
-	cluster_changed_fn *done; /* NULL = this member's own wish */
+	cluster_changed_fn *done; /* NULL for an automatic promotion */
 	void *data;
 };
 
-/* Leadership, on its way to somebody. */
+/* A leadership transfer. */
 struct transfer {
-	struct raft_transfer req; /* may outlive its answer */
+	struct raft_transfer req; /* may outlive the callback */
 	struct net_timer *timer;
 	unsigned ticks;
-	cluster_changed_fn *done; /* NULL = there is none */
+	cluster_changed_fn *done; /* NULL if none is in progress */
 	void *data;
 };
 
@@ -61,7 +61,7 @@ struct cluster {
 	struct cluster_options options;
 	struct member member;
 	char raft_dir[600];
-	struct vote vote; /* as the disk had it */
+	struct vote vote; /* as loaded from disk */
 	struct disk disk;
 	struct guard *guard;
 	struct rejoin rejoin;
@@ -71,36 +71,36 @@ struct cluster {
 	struct raft raft;
 	struct applier *applier;
 	struct peers *peers;
-	char address[NET_ADDRESS_TEXT_MAX]; /* of this member, for peers */
+	char address[NET_ADDRESS_TEXT_MAX]; /* advertised peer address */
 	uv_prepare_t prepare;
 	uv_check_t check;
 	struct net_timer *watch;
 	struct command *queue, **queue_last;
 	size_t n_queued, queued_bytes;
-	struct { /* reads that wait for the next question: see reads.c */
+	struct { /* reads waiting for the next ReadIndex round */
 		struct read *reads;
 		size_t n;
-		bool busy; /* one is on its way */
+		bool busy; /* a round is in progress */
 	} asks;
-	struct read *reads; /* that an entry decides */
+	struct read *reads; /* reads that fall back to a log entry */
 	struct flight flight;
-	size_t expected; /* commands, soon after the last flight's end */
-	bool busy; /* an entry was applied only a moment ago */
+	size_t expected; /* expected size of the next batch */
+	bool busy; /* an entry was just applied */
 	struct buf entry;
-	uint64_t applied; /* by the store thread, as the loop knows */
-	uint64_t ready_term; /* the term in which we may lead */
+	uint64_t applied; /* applied index, as seen by the loop */
+	uint64_t ready_term; /* term whose no-op has been applied */
 	uint64_t leader_heard_ms; /* 0 = never */
-	struct { /* how old the state is; times are the loop's */
-		/* What the leader had committed when it was heard then; `at_ms`
-		 * 0 = this member has reached that. */
+	struct { /* staleness tracking, in loop time */
+		/* The leader's commit index at time `at_ms`, which is 0 once this member
+		 * has applied it. */
 		uint64_t index, at_ms;
-		uint64_t whole_ms; /* all of then was here; 0 = never */
+		uint64_t whole_ms; /* the state was current at this time; 0 = never */
 	} age;
-	struct { /* as on_role was told last */
+	struct { /* last values passed to on_role */
 		enum cluster_role role;
 		uint64_t term, leader;
 	} told;
-	struct { /* what others acknowledged, as it is written */
+	struct { /* background write of the peers' acknowledged indexes */
 		uv_work_t work;
 		struct member copy;
 		enum err e;
@@ -108,68 +108,72 @@ struct cluster {
 		unsigned ticks;
 	} acked;
 	struct change change, next_change;
-	struct raft_change change_req; /* the core's */
+	struct raft_change change_req; /* libraft's request */
 	struct transfer transfer;
-	struct { /* of which roster_turn() knows */
+	struct { /* configuration indexes last processed */
 		raft_index committed, uncommitted;
 	} roster;
-	struct { /* an end that is planned */
+	struct { /* graceful shutdown */
 		net_fn *done;
 		void *data;
 	} hand_over;
 	unsigned stalled_ticks;
 	uint64_t stall_done, stall_stored;
 	bool started, quiescing;
-	net_fn *quiet; /* when the store thread has ended */
+	net_fn *quiet; /* called when the apply thread has stopped */
 	void *quiet_data;
 };
 
-/* Ends the process: `data` is the cluster. */
-void cluster_die(const char *why, void *data);
-/* This member's disk is not what it was, or its state not the others': notes
- * that it must begin anew, and ends the process. */
-void cluster_lost(const char *why, void *data);
+/* Ends the process. `data` is the cluster. */
+void cluster_die(const char *reason, void *data);
+/* Records that this member must resynchronize because it lost data or diverged,
+ * and ends the process. */
+void cluster_lost(const char *reason, void *data);
+
+/* Formats a log message and passes it to the owner. */
 void cluster_note(const struct cluster *cluster, enum log_level level,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 
-/* Where a member is reached: as configured, else as the others know it. */
+/* Gets a member's configured address, or `fallback` if it has none. */
 void cluster_find_address(const struct cluster *cluster, uint64_t id,
     const char *fallback, char out[NET_ADDRESS_TEXT_MAX]);
 
-/* -- roster.c: who the members are ------------------------------------------ */
+/* membership.c */
 
-/* When the core is at rest: talks to those who are members now, and goes on with
- * a change. */
+/* Advances a membership change and updates the peers. Must not be called from
+ * within libraft. */
 void roster_turn(struct cluster *cluster);
-/* Now and then: who has a part that is not the right one any more? */
+/* Starts the next automatic promotion, if one is due. */
 void roster_poll(struct cluster *cluster);
-/* Before the first turn of a member that takes over: it alone votes. */
+/* Makes this member the only voter, at startup after a forced recovery. */
 void roster_take_over(struct cluster *cluster);
-/* The part of each member; and leaves out who is none. */
+/* Fills in each member's suffrage and removes peers that are not in the
+ * configuration. */
 void roster_status(const struct cluster *cluster,
     struct cluster_status *status);
-/* peers_events.on_removed. */
-void roster_removed(const char *why, void *data);
+/* Implements peers_events.on_removed. */
+void roster_removed(const char *reason, void *data);
 
-/* -- reads.c -------------------------------------------------------------- */
+/* read_index.c */
 
+/* Completes and frees a list of reads. */
 void reads_end(struct read *read, enum err e);
-/* Asks for the reads that wait, at the leader when the core is at rest. */
+/* Starts a ReadIndex round for the waiting reads. Leader only. */
 void reads_ask(struct cluster *cluster);
-/* Answers where another leader asks; false: it is for the owner. */
+/* Responds to a ReadIndex request. Returns false if the request is for the owner. */
 bool reads_answer(struct cluster *cluster, const unsigned char *bytes,
     size_t len, struct cluster_reply *reply);
 
-/* -- others.c ------------------------------------------------------------- */
+/* peer_monitor.c */
 
-/* peers_events.vitals and on_vitals. */
-void others_vitals(struct peers_vitals *ret_vitals, void *data);
-void others_on_vitals(uint64_t from, const struct peers_vitals *vitals,
+/* Implement peers_events.get_status and on_status. */
+void others_vitals(struct peers_vitals *ret_status, void *data);
+void others_on_vitals(uint64_t from, const struct peers_vitals *status,
     void *data);
-/* Goes on with learning everything again, when the core is at rest. */
+/* Advances this member's rejoin. Must not be called from within libraft. */
 void others_rejoin(struct cluster *cluster);
-/* Each tick of the watch, and before anybody asks: since when may others have
- * what this member has not? */
+/* Updates the time at which this member's state was last known to be current. */
 void others_see_age(struct cluster *cluster);
-/* Each tick of the watch: writes now and then what others acknowledged. */
+/* Periodically persists the indexes that peers acknowledged. Called on each
+ * watchdog tick. */
 void others_note_acked(struct cluster *cluster);

@@ -1,12 +1,10 @@
-/* The guard: stands between libraft's core and its storage and network, and
- * closes the holes of libraft 0.15.0 from outside.
+/* I/O shim between libraft's core and its storage and network, which works
+ * around the safety bugs of libraft 0.15.0 without patching it.
  *
- * It is a `struct raft_io` of its own that forwards to the backend:
+ *   core  <-- shim_io() --  shim  -- backend's raft_io -->  disk, network
  *
- *	core  <-- guard_io() --  guard  -- backend's raft_io -->  disk, network
- *
- * The core gets guard_io() in raft_init(); the backend calls the guard where
- * it would call the core. The guard uses `backend->data` for itself. */
+ * The shim is a struct raft_io that forwards to the backend and takes over
+ * `backend->data`. All functions run on the loop thread. */
 #pragma once
 
 #include <raft.h>
@@ -31,79 +29,83 @@ enum {
 struct guard;
 
 struct guard_options {
-	bool off[GUARD__COUNT]; /* only the simulator sets one */
-	/* Ends the process (the simulator: the node). Where it returns, the
-	 * guard is dead: it passes nothing on any more, in either direction.
-	 * Never NULL. */
-	void (*die)(const char *why, void *data);
-	/* The same where this member's own state is not the group's: it has to
-	 * begin anew. NULL = as `die`. */
-	void (*lost)(const char *why, void *data);
-	/* The last entry that the store holds. NULL = not known. */
+	bool off[GUARD__COUNT]; /* disabled rules; for the simulator only */
+	/* Ends the process (or the simulated node). If it returns, the shim is
+	 * dead and forwards nothing. Required. */
+	void (*die)(const char *reason, void *data);
+	/* Like `die`, when this member has diverged and must resynchronize.
+	 * Defaults to `die`. */
+	void (*lost)(const char *reason, void *data);
+	/* Returns the store's applied index. May be NULL. */
 	raft_index (*applied)(void *data);
-	struct rejoin *rejoin; /* borrowed; NULL = the member is whole */
-	/* The no-op of this member's term was applied by the core (all entries
-	 * before it were handed to fsm->apply): from now on the member leads.
-	 * Called from within the core: queue, do not call raft. May be NULL. */
+	struct rejoin *rejoin; /* borrowed; NULL if not rejoining */
+	/* Called when the core has applied this leader's no-op and all earlier
+	 * entries. It runs inside the core and must not call libraft. May be
+	 * NULL. */
 	void (*on_noop)(raft_term term, raft_index index, void *data);
 	void *data;
 };
 
-/* How a proposal ended: OK when it was applied by the core, ERR_TIMEOUT when
- * leadership was lost (the outcome is unknown). Called from within the core. */
+/* Completes a proposal, inside the core: OK once applied, or ERR_TIMEOUT if
+ * leadership was lost and the outcome is unknown. */
 typedef void guard_proposed_fn(enum err e, raft_index index, void *data);
 
-/* Makes the raft heap zero what it gives out. Once, before any raft call. */
+/* Installs a zeroing allocator in libraft. Call it before any other libraft
+ * function. */
 void guard_heap_install(void);
 
-/* Borrows `backend`, whose functions must all be set; copies `options`. */
+/* Creates a shim. Borrows `backend`, all of whose methods must be set, and
+ * copies `options`. */
 struct guard *guard_new(struct raft_io *backend,
     const struct guard_options *options);
-/* After the core let go of it. NULL is fine. */
-void guard_free(struct guard *guard);
-/* What raft_init() gets. */
-struct raft_io *guard_io(struct guard *guard);
+/* Frees the shim after the core has closed. Accepts NULL. */
+void guard_free(struct guard *shim);
+/* Returns the raft_io to pass to raft_init(). */
+struct raft_io *guard_io(struct guard *shim);
 
-/* The only way to propose: appends one entry to the log. The bytes come from
- * raft_malloc; the call takes them, whatever it returns. ERR_NOTLEADER;
- * ERR_BUSY while a proposal or barrier is in flight or the term's no-op is not
- * applied; ERR_INVAL when `len` is not a positive multiple of 8. `cb` is called
- * exactly once after success, unless the member dies. */
-MUST_CHECK enum err guard_propose(struct guard *guard, void *bytes, size_t len,
+/* Proposes one entry, always taking ownership of `bytes` (from raft_malloc()).
+ * Returns ERR_NOTLEADER; ERR_BUSY while another proposal is in flight or the
+ * term's no-op is unapplied; or ERR_INVAL unless `len` is a positive multiple
+ * of 8. After OK, `cb` is called exactly once unless the member dies. */
+MUST_CHECK enum err guard_propose(struct guard *shim, void *bytes, size_t len,
     guard_proposed_fn *cb, void *data);
-/* The same with an entry that says nothing: when it is applied, all that was
- * committed before this call is. */
-MUST_CHECK enum err guard_barrier(struct guard *guard, guard_proposed_fn *cb,
+/* Proposes an empty barrier entry, like shim_propose(). Once it is applied, so
+ * is everything committed before the call. */
+MUST_CHECK enum err guard_barrier(struct guard *shim, guard_proposed_fn *cb,
     void *data);
-/* Would guard_propose() take one now? */
-bool guard_may_propose(const struct guard *guard);
-/* For fsm->snapshot: false = answer RAFT_BUSY. */
-bool guard_may_snapshot(struct guard *guard);
+/* Returns true if shim_propose() would accept an entry now. */
+bool guard_may_propose(const struct guard *shim);
+/* Returns false if fsm->snapshot must return RAFT_BUSY. */
+bool guard_may_snapshot(struct guard *shim);
 
-/* A member that rejoined has voted for the leader that it follows. 0, or what
- * the backend says, and then the guard is dead. */
-int guard_vote_for_leader(struct guard *guard);
+/* Persists a rejoined member's vote for its current leader. Returns 0 or the
+ * backend's error, which kills the shim. */
+int guard_vote_for_leader(struct guard *shim);
 
-/* Hands a message to the core, for a backend whose network is not its own. */
-void guard_receive(struct guard *guard, struct raft_message *message);
-/* Makes the guard dead without dying: nothing passes any more. */
-void guard_stop(struct guard *guard);
-bool guard_dead(const struct guard *guard);
-/* Appends that the disk has not confirmed. */
-unsigned guard_pending(const struct guard *guard);
-/* Is a snapshot from the leader being written? The core ignores entries then, but
- * not while it writes one of its own. */
+/* Delivers a message to the core, for a backend that has no network of its own. */
+void guard_receive(struct guard *shim, struct raft_message *message);
+/* Stops all forwarding without calling `die`. */
+void guard_stop(struct guard *shim);
+
+/* Returns true if the shim has stopped forwarding. */
+bool guard_dead(const struct guard *shim);
+/* Returns the number of appends that are not yet durable. */
+unsigned guard_pending(const struct guard *shim);
+/* Returns true while a snapshot from the leader is being installed, during
+ * which the core ignores entries. */
 bool guard_is_installing(const struct raft *raft);
-/* The term at `index` in the core's log or at its snapshot; 0 = not there. */
+/* Returns the term at `index` in the log or snapshot, or 0 if it is unknown. */
 raft_term guard_term_of(const struct raft *raft, raft_index index);
-/* The entry in the core's log; NULL = not there. */
+/* Returns the log entry at `index`, or NULL. */
 const struct raft_entry *guard_entry_of(const struct raft *raft,
     raft_index index);
 
-/* "NOOP", and what the rule says. */
+/* Returns a rule's name, such as "NOOP". */
 const char *guard_rule_name(enum guard_rule rule);
+
+/* Returns a rule's description. */
 const char *guard_rule_text(enum guard_rule rule);
-/* The rule of this name; false where there is none. */
+/* Looks up a rule by name. Returns false if it is unknown. */
 bool guard_rule_parse(const char *name, enum guard_rule *ret_rule);
-/* How often the rule held something back or changed it. */
-uint64_t guard_struck(const struct guard *guard, enum guard_rule rule);
+/* Returns how often a rule has intervened. */
+uint64_t guard_struck(const struct guard *shim, enum guard_rule rule);

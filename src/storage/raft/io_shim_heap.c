@@ -1,6 +1,6 @@
-/* The core's heap. Barrier entries carry memory that the core does not write,
- * and it would go to disk and peers. No memory stops the process, as elsewhere.
- */
+/* Zeroing allocator for libraft. Barrier entries contain uninitialized memory,
+ * which would otherwise leak to disk and peers. Allocation failure stops the
+ * process. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,7 +40,7 @@ heap_aligned_alloc(void *data, size_t alignment, size_t size)
 	void *p;
 
 	UNUSED(data);
-	/* raft_uv writes what it gets from here with O_DIRECT. */
+	/* raft_uv uses these buffers for O_DIRECT writes. */
 	p = aligned_alloc(alignment,
 	    (size + alignment - 1) / alignment * alignment);
 	if (p != NULL)
@@ -59,7 +59,7 @@ heap_aligned_free(void *data, size_t alignment, void *p)
 void
 guard_heap_install(void)
 {
-	/* The core keeps the pointer. */
+	/* libraft keeps this pointer. */
 	static struct raft_heap heap = {
 		.malloc = heap_malloc,
 		.free = heap_free,

@@ -1,4 +1,4 @@
-/* What the core's log holds, or is about to. */
+/* Read-only access to libraft's in-memory log and snapshot state. */
 #include "storage/raft/io_shim.h"
 
 const struct raft_entry *
@@ -33,7 +33,7 @@ guard_term_of(const struct raft *raft, raft_index index)
 bool
 guard_is_installing(const struct raft *raft)
 {
-	/* While the member takes one of its own, `pending.term` is set. */
+	/* `pending.term` is set only while the member takes its own snapshot. */
 	return raft->snapshot.put.data != NULL &&
 	    raft->snapshot.pending.term == 0;
 }

@@ -1,4 +1,4 @@
-/* The names of the guard's rules. */
+/* Names and descriptions of the I/O shim's rules. */
 #include "storage/raft/io_shim.h"
 
 #include <string.h>

@@ -1,18 +1,17 @@
-/* The scan of the log's segments.
+/* Distinguishes corruption from torn writes in the Raft write-ahead log.
  *
- * raft_uv takes a batch whose checksum is wrong for the unfinished write of a
- * crash, and forgets it and all that follows. A crash leaves nothing valid
- * behind the unfinished write; so a valid batch behind a bad one is damage,
- * and what would be forgotten was acknowledged. Such a member must not vote.
+ * raft_uv treats a batch with a bad checksum as a torn write and discards it
+ * and all that follows. A crash leaves nothing valid after a torn write, so a
+ * valid batch after a bad one proves that acknowledged data is corrupt. Such a
+ * member must not vote.
  *
- * A segment file is an 8-byte format (1) and batches:
+ * A segment is an 8-byte format (1) followed by little-endian batches:
  *
- *	u32 crc of the header, u32 crc of the data,
- *	header: u64 n, n * { u64 term, u8 type, 3 unused, u32 size },
- *	data
+ *   u32 header CRC, u32 data CRC,
+ *   header: u64 n, n * { u64 term, u8 type, 3 unused, u32 size }, data
  *
- * all little-endian. "FIRST-LAST" is closed, and complete by its name;
- * "open-N" is being written, and zero behind its last batch. */
+ * "FIRST-LAST" is a closed segment. "open-N" is being written and is zero after
+ * its last batch. */
 #include "storage/raft/log_verify.h"
 
 #include <dirent.h>
@@ -33,7 +32,7 @@ enum {
 	SEGMENT_FORMAT = 1,
 	BATCH_HEADER = 16,
 	ENTRY_HEADER = 16,
-	BATCH_ENTRIES_MAX = 262144, /* as raft_uv has it */
+	BATCH_ENTRIES_MAX = 262144, /* raft_uv's limit */
 	FILES_MAX = 65536,
 };
 
@@ -41,7 +40,7 @@ enum {
 static uint32_t
 crc32(const unsigned char *p, size_t len)
 {
-	static uint32_t table[256]; /* made once: on the loop's thread only */
+	static uint32_t table[256]; /* built on first use; loop thread only */
 	uint32_t crc = 0;
 
 	for (uint32_t byte = 0; table[255] == 0 && byte < 256; byte++) {
@@ -69,8 +68,8 @@ le64(const unsigned char *p)
 	return le32(p) | (uint64_t)le32(p + 4) << 32;
 }
 
-/* The length of the batch at `p` and its number of entries; 0 where there is
- * no valid batch. */
+/* Returns the length of the batch at `p` and stores its entry count, or returns
+ * 0 if it is invalid. */
 static size_t
 batch_at(const unsigned char *p, size_t len, uint64_t *ret_n)
 {
@@ -96,12 +95,12 @@ batch_at(const unsigned char *p, size_t len, uint64_t *ret_n)
 }
 
 static enum err
-damaged(const char *dir, const char *name, size_t offset, const char *what,
+damaged(const char *dir, const char *name, size_t offset, const char *problem,
     struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
 	    "the log is damaged: %s/%s, byte %zu: %s. " MEMBER_ANEW, dir, name,
-	    offset, what);
+	    offset, problem);
 }
 
 /* Checks that a closed segment holds the entries that its name promises. */
@@ -125,8 +124,8 @@ scan_closed(const char *dir, const struct scan_segment *segment,
 	return OK;
 }
 
-/* `*ret_bad` is where the valid batches of an open segment end in something
- * that is not zero, or 0; `*ret_n` how many batches there are before. */
+/* Checks an open segment. Stores the number of valid batches, and the offset of
+ * nonzero bytes after them (or 0) in `*ret_bad`. */
 static enum err
 scan_open(const char *dir, const struct scan_segment *segment,
     const unsigned char *p, size_t len, size_t *ret_bad, size_t *ret_n,
@@ -210,7 +209,8 @@ scan_list(const char *dir, struct scan_segments *segments, struct diag *diag)
 	return e;
 }
 
-/* `bad` names the open segment that ended in a bad batch, or is NULL. */
+/* Checks one segment. `*bad` tracks the open segment that ended in a bad batch,
+ * if any. */
 static enum err
 scan_segment(const char *dir, const struct scan_segment *segment,
     const struct scan_segment **bad, size_t *bad_at, struct diag *diag)
@@ -227,7 +227,7 @@ scan_segment(const char *dir, const struct scan_segment *segment,
 		goto out;
 	p = (const unsigned char *)buf.data;
 	if (buf.len < SEGMENT_HEADER || le64(p) != SEGMENT_FORMAT) {
-		/* An open file gets its header with its first batch. */
+		/* An open segment gets its header with its first batch. */
 		for (; at < buf.len && p[at] == 0; at++)
 			;
 		if (!segment->is_open || at != buf.len)
@@ -252,7 +252,7 @@ out:
 	return e;
 }
 
-/* -- snapshots ------------------------------------------------------------- */
+/* Snapshots */
 
 void
 scan_snapshot(const char *dir, char out[PATH_MAX])
@@ -280,7 +280,7 @@ scan_snapshot(const char *dir, char out[PATH_MAX])
 		closedir(handle);
 }
 
-/* Numbers of the LZ4 frame format (its version 1.6.4). */
+/* Constants of the LZ4 frame format, version 1.6.4. */
 enum {
 	FRAME_MAGIC = 0x184d2204,
 	FRAME_HEADER = 7, /* magic, flags, block size, header's checksum */
@@ -290,10 +290,10 @@ enum {
 	FRAME_BLOCK_SUMS = 1 << 4, /* 4 bytes behind each block */
 };
 
-/* Does the file end where the frame that it begins with does? One of another
- * format is left to the core. */
+/* Returns false if the file's LZ4 frame is truncated. Other formats are left to
+ * libraft. */
 static bool
-frame_is_whole(FILE *file, off_t size)
+frame_is_complete(FILE *file, off_t size)
 {
 	unsigned char bytes[FRAME_HEADER];
 	uint32_t block;
@@ -310,7 +310,7 @@ frame_is_whole(FILE *file, off_t size)
 		if (fseeko(file, at, SEEK_SET) != 0 ||
 		    fread(word, sizeof(word), 1, file) != 1)
 			return false;
-		block = le32(word) & 0x7fffffff; /* the first bit: as it is */
+		block = le32(word) & 0x7fffffff; /* the top bit marks an uncompressed block */
 		at += (off_t)sizeof(word) + (off_t)block;
 		if (block != 0 && (bytes[4] & FRAME_BLOCK_SUMS) != 0)
 			at += 4;
@@ -318,13 +318,13 @@ frame_is_whole(FILE *file, off_t size)
 	return at + ((bytes[4] & FRAME_SUM) != 0 ? 4 : 0) <= size;
 }
 
-/* The core reads on for ever in one that was cut off. */
+/* Checks the newest snapshot, because libraft loops forever on a truncated one. */
 static enum err
 scan_newest(const char *dir, struct diag *diag)
 {
 	char path[PATH_MAX];
 	struct stat st;
-	bool whole = true;
+	bool complete = true;
 	FILE *file;
 
 	scan_snapshot(dir, path);
@@ -332,9 +332,9 @@ scan_newest(const char *dir, struct diag *diag)
 	if (file == NULL)
 		return OK;
 	if (fstat(fileno(file), &st) == 0 && st.st_size != 0)
-		whole = frame_is_whole(file, st.st_size);
+		complete = frame_is_complete(file, st.st_size);
 	fclose(file);
-	return whole ? OK : err_set(diag, ERR_CORRUPT, "the log is damaged: "
+	return complete ? OK : err_set(diag, ERR_CORRUPT, "the log is damaged: "
 	    "the end of %s is missing. " MEMBER_ANEW, path);
 }
 

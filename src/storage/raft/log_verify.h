@@ -1,4 +1,5 @@
-/* A read-only look at raft_uv's segment files before the member may vote. */
+/* Read-only integrity check of raft_uv's log segments and snapshot, run before
+ * the member may vote. */
 #pragma once
 
 #include <limits.h>
@@ -11,7 +12,7 @@ enum { SCAN_FILE_MAX = 512 << 20 };
 struct scan_segment {
 	char name[NAME_MAX + 1];
 	bool is_open;
-	uint64_t first, last; /* of a closed one; `first` orders open ones */
+	uint64_t first, last; /* entry range if closed; `first` orders open ones */
 };
 
 struct scan_segments {
@@ -19,15 +20,14 @@ struct scan_segments {
 	size_t n, cap;
 };
 
-/* The closed ones by their first and last entry, then the open ones. The caller calls
- * vec_fini. */
+/* Lists the closed segments by entry range, then the open ones. The caller
+ * calls vec_fini(). */
 MUST_CHECK enum err scan_list(const char *dir, struct scan_segments *ret,
     struct diag *diag);
 
-/* ERR_CORRUPT where the log in `dir` is damaged in a way that raft_uv would
- * take for an unfinished write and cut off in silence; `diag` says where and
- * what to do. */
+/* Returns ERR_CORRUPT if the log in `dir` has damage that raft_uv would mistake
+ * for a torn write and silently truncate. */
 MUST_CHECK enum err scan_log(const char *dir, struct diag *diag);
-/* The path of the newest snapshot, which raft_uv should load, also where only half
- * of it is there: it has a second file, .meta. Empty where there is none. */
+/* Gets the path of the newest snapshot, even if its data or .meta file is
+ * missing, or "" if there is none. */
 void scan_snapshot(const char *dir, char out[PATH_MAX]);

@@ -1,23 +1,22 @@
-/* The member's file: lines of words, written whole and renamed.
+/* The member file, which is text and is replaced atomically:
  *
- *	regent-member 3
- *	cluster HEX
- *	id N
- *	incarnation HEX
- *	starts N
- *	lives HEX
- *	phase N ALONE
- *	peer ID INCARNATION STARTS RUN ACKED	(any number)
- *	sum HEX					(of all lines before)
+ *   regent-member 3
+ *   cluster HEX
+ *   id N
+ *   incarnation HEX
+ *   starts N
+ *   lives HEX
+ *   phase N SURVIVOR
+ *   peer ID INCARNATION STARTS RUN ACKED   (repeated)
+ *   sum HEX
  *
- * ALONE is 1 where an operator said that it is all that is left, and 2 where the
- * log does not say so yet. Format 2 knew neither that nor members that were
- * removed; format 1 had neither phase, run nor sum. What others acknowledged
- * grows all the time, and stands in a file of its own, `acked`:
+ * SURVIVOR is 1 after a forced recovery, and 2 until the log records it. Format
+ * 2 lacks that field and the removed phase; format 1 also lacks phase, run and
+ * sum. Acknowledged indexes change often, so they also have their own file,
+ * `acked`:
  *
- *	peer ID INCARNATION ACKED		(any number)
- *	sum HEX
- */
+ *   peer ID INCARNATION ACKED   (repeated)
+ *   sum HEX */
 #include "storage/raft/member_file.h"
 
 #include <assert.h>
@@ -34,12 +33,12 @@
 enum {
 	MEMBER_FORMAT = 3,
 	HEX_MAX = 2 * MEMBER_RANDOM_SIZE + 1,
-	LIVES_HEX = 2 * MEMBER_LIVES * MEMBER_LIFE_SIZE + 1,
+	RECENT_RUNS_HEX = 2 * MEMBER_LIVES * MEMBER_LIFE_SIZE + 1,
 };
 
-static_assert(LIVES_HEX == 128 + 1, "as it is read");
+static_assert(RECENT_RUNS_HEX == 128 + 1, "must match the sscanf width");
 
-static const unsigned char none[MEMBER_RANDOM_SIZE];
+static const unsigned char zero_id[MEMBER_RANDOM_SIZE];
 
 static void
 file_path(const char *dir, char *out, size_t size)
@@ -62,17 +61,17 @@ member_save(const struct member *member, struct diag *diag)
 {
 	struct buf buf = { 0 };
 	char path[600], cluster[HEX_MAX], incarnation[HEX_MAX], run[HEX_MAX];
-	char lives[LIVES_HEX];
+	char recent_runs[RECENT_RUNS_HEX];
 	enum err e;
 
 	file_path(member->dir, path, sizeof(path));
 	hex_encode(member->cluster_id, CLUSTER_ID_SIZE, cluster);
 	hex_encode(member->incarnation, MEMBER_RANDOM_SIZE, incarnation);
-	hex_encode(member->lives, sizeof(member->lives), lives);
+	hex_encode(member->lives, sizeof(member->lives), recent_runs);
 	buf_printf(&buf, "regent-member %d\ncluster %s\nid %" PRIu64 "\n"
 	    "incarnation %s\nstarts %" PRIu64 "\nlives %s\nphase %d %d\n",
 	    MEMBER_FORMAT, cluster, member->id, incarnation, member->starts,
-	    lives, member->phase, member->alone + member->takes_over);
+	    recent_runs, member->phase, member->alone + member->takes_over);
 	for (size_t i = 0; i < member->n_peers; i++) {
 		const struct member_peer *peer = &member->peers[i];
 
@@ -130,7 +129,7 @@ read_hex(const char *text, unsigned char out[MEMBER_RANDOM_SIZE])
 	return hex_decode(str_from_c(text), out, MEMBER_RANDOM_SIZE) == OK;
 }
 
-/* One line of a peer. */
+/* Parses one peer line. */
 static bool
 read_peer(const char **text, int format, struct member_peer *peer)
 {
@@ -151,7 +150,7 @@ read_peer(const char **text, int format, struct member_peer *peer)
 	    (format == 1 || read_hex(run, peer->run));
 }
 
-/* The lines behind the fixed ones. */
+/* Parses the peer lines. */
 static bool
 read_peers(struct member *member, int format, const char *text)
 {
@@ -167,8 +166,8 @@ read_peers(struct member *member, int format, const char *text)
 static bool
 read_all(struct member *member, struct buf *buf, int format)
 {
-	char cluster[HEX_MAX], incarnation[HEX_MAX], lives[LIVES_HEX];
-	int end = 0, phase = 0, alone = 0;
+	char cluster[HEX_MAX], incarnation[HEX_MAX], recent_runs[RECENT_RUNS_HEX];
+	int end = 0, phase = 0, survivor = 0;
 	const char *text;
 
 	if (format > 1 && !lines_check(buf))
@@ -183,19 +182,19 @@ read_all(struct member *member, struct buf *buf, int format)
 		return false;
 	text += end;
 	end = 0;
-	if (format > 1 && (sscanf(text, "lives %128s phase %d %d %n", lives,
-		&phase, &alone, &end) != 3 || hex_decode(str_from_c(lives),
+	if (format > 1 && (sscanf(text, "lives %128s phase %d %d %n", recent_runs,
+		&phase, &survivor, &end) != 3 || hex_decode(str_from_c(recent_runs),
 		member->lives, sizeof(member->lives)) != OK ||
 	    phase < MEMBER_WHOLE || phase > MEMBER_REMOVED))
 		return false;
 	member->old = format == 1;
 	member->phase = (enum member_phase)phase;
-	member->alone = alone != 0;
-	member->takes_over = alone > 1;
+	member->alone = survivor != 0;
+	member->takes_over = survivor > 1;
 	return read_peers(member, format, text + end);
 }
 
-/* What others acknowledged since the member's file was written. */
+/* Merges the newer acknowledged indexes from the file `acked`. */
 static enum err
 load_acked(struct member *member, struct diag *diag)
 {
@@ -213,7 +212,7 @@ load_acked(struct member *member, struct diag *diag)
 	e = file_read(path, LINES_FILE_MAX, &buf, diag);
 	if (e == OK && !lines_check(&buf))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged: remove it, and "
-		    "see that no other member's disk is an old one", path);
+		    "check that no other member runs from an old disk", path);
 	text = buf_cstr(&buf);
 	while (e == OK && sscanf(text, "peer %" SCNu64 " %32s %" SCNu64 " %n",
 	    &id, hex, &acked, &end) == 3 && read_hex(hex, incarnation)) {
@@ -228,20 +227,19 @@ load_acked(struct member *member, struct diag *diag)
 	return e;
 }
 
-/* A log without the file that says whose it is. */
+/* Reports a missing member file, with advice that depends on whether a log exists. */
 static enum err
-nothing_there(const char *dir, struct diag *diag)
+missing_file_error(const char *dir, struct diag *diag)
 {
 	char path[600];
 
 	snprintf(path, sizeof(path), "%s/raft", dir);
 	if (access(path, F_OK) != 0)
 		return err_set(diag, ERR_REFUSED,
-		    "%s was never initialised (regentd init): it may not "
-		    "vote", dir);
+		    "%s is not initialized: run `regentd init`", dir);
 	file_path(dir, path, sizeof(path));
-	return err_set(diag, ERR_REFUSED, "%s is gone, and there is a log: "
-	    "where `regentd init` was cut off, run it again. " MEMBER_ANEW,
+	return err_set(diag, ERR_REFUSED, "%s is missing, but a log exists. If "
+	    "`regentd init` was interrupted, run it again. " MEMBER_ANEW,
 	    path);
 }
 
@@ -255,7 +253,7 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 	enum err e;
 
 	if (!member_exists(dir))
-		return nothing_there(dir, diag);
+		return missing_file_error(dir, diag);
 	file_path(dir, path, sizeof(path));
 	e = file_read(path, LINES_FILE_MAX, &buf, diag);
 	if (e != OK)
@@ -293,7 +291,7 @@ member_save_group(const char *dir, const struct cluster_peer members[],
 	return e;
 }
 
-static_assert(NET_ADDRESS_TEXT_MAX == 128, "as it is read");
+static_assert(NET_ADDRESS_TEXT_MAX == 128, "must match the sscanf width");
 
 size_t
 member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX])
@@ -327,7 +325,7 @@ member_lock(struct member *member, struct diag *diag)
 		return err_errno(diag, path);
 	if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
 		close(fd);
-		return err_set(diag, ERR_BUSY, "another process works in %s",
+		return err_set(diag, ERR_BUSY, "%s is in use by another process",
 		    member->dir);
 	}
 	member->lock_fd = fd;
@@ -366,7 +364,7 @@ member_fini(struct member *member)
 bool
 member_joins(const struct member *member)
 {
-	return memcmp(member->cluster_id, none, CLUSTER_ID_SIZE) == 0;
+	return memcmp(member->cluster_id, zero_id, CLUSTER_ID_SIZE) == 0;
 }
 
 void
@@ -388,114 +386,120 @@ member_forget(struct member *member, uint64_t id)
 	return true;
 }
 
-/* Is the process that came last among those that the member knows of itself?
- * Where it started too often since, nobody can tell. */
+/* Returns true if the run that was last seen is not in the peer's own history.
+ * After too many restarts this cannot be determined. */
 static bool
-was_another(const struct member_peer *peer, const struct member_claim *claim)
+run_history_differs(const struct member_peer *peer,
+    const struct member_claim *hello)
 {
-	uint64_t since = claim->starts - peer->starts;
+	uint64_t since = hello->starts - peer->starts;
 
-	return memcmp(peer->run, none, MEMBER_RANDOM_SIZE) != 0 &&
+	return memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
 	    since < MEMBER_LIVES &&
-	    memcmp(claim->lives[since], none, MEMBER_LIFE_SIZE) != 0 &&
-	    memcmp(claim->lives[since], peer->run, MEMBER_LIFE_SIZE) != 0;
+	    memcmp(hello->lives[since], zero_id, MEMBER_LIFE_SIZE) != 0 &&
+	    memcmp(hello->lives[since], peer->run, MEMBER_LIFE_SIZE) != 0;
 }
 
-/* The rules for one that we have met before. */
+/* Validates the hello of a known peer. */
 static enum err
-check_known(const struct member_peer *peer, const struct member_claim *claim,
+check_known(const struct member_peer *peer, const struct member_claim *hello,
     bool connected, struct diag *diag)
 {
-	bool other_run = memcmp(peer->run, none, MEMBER_RANDOM_SIZE) != 0 &&
-	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0;
-	bool anew = memcmp(peer->incarnation, claim->incarnation,
+	bool other_run = memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
+	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0;
+	bool new_incarnation = memcmp(peer->incarnation, hello->incarnation,
 	    MEMBER_RANDOM_SIZE) != 0;
-	bool given_up = memcmp(peer->incarnation, none,
+	bool excluded = memcmp(peer->incarnation, zero_id,
 	    MEMBER_RANDOM_SIZE) == 0;
 
-	/* Neither of them can be told to let go of its disk. */
-	if (connected && other_run && (anew || claim->starts <= peer->starts))
+	/* Either process could be the legitimate one, so neither is ordered to
+	 * resynchronize. */
+	if (connected && other_run &&
+	    (new_incarnation || hello->starts <= peer->starts))
 		return err_set(diag, ERR_REFUSED, "two processes run as "
-		    "member %" PRIu64 ": end the one that should not",
-		    claim->from);
-	/* Its id may have left and come again while this member was away: who
-	 * knows of newer members than we do was let in by them. */
-	if (anew && !claim->rejoins && (given_up || !claim->newer))
-		return err_set(diag, given_up ? ERR_STALE : ERR_CONFLICT,
-		    "member %" PRIu64 " %s", claim->from, given_up ?
-			"was given up when the cluster was recovered" :
-			"was initialised again");
-	if (anew)
+		    "member %" PRIu64 ": stop the duplicate",
+		    hello->from);
+	/* The id may have been removed and added again while this member was
+	 * down, which a newer configuration index shows. */
+	if (new_incarnation && !hello->rejoins && (excluded || !hello->newer))
+		return err_set(diag, excluded ? ERR_STALE : ERR_CONFLICT,
+		    "member %" PRIu64 " %s", hello->from, excluded ?
+			"was excluded when the cluster was recovered" :
+			"was reinitialized");
+	if (new_incarnation)
 		return OK;
-	if (claim->starts < peer->starts)
+	if (hello->starts < peer->starts)
 		return err_set(diag, ERR_STALE, "member %" PRIu64
-		    " has started %" PRIu64 " times, but came before with %"
-		    PRIu64 ": its disk is an older copy", claim->from,
-		    claim->starts, peer->starts);
-	if ((claim->starts == peer->starts && other_run) ||
-	    was_another(peer, claim))
-		return err_set(diag, ERR_STALE, "member %" PRIu64 " came "
-		    "before with its start %" PRIu64 ", as another process: "
-		    "its disk is an older copy", claim->from, peer->starts);
-	/* What a process said first may come behind what it acknowledged since, on
-	 * the other connection. */
-	if (claim->last_index < peer->acked && !claim->rejoins &&
-	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0)
+		    " has started %" PRIu64 " times, but previously reported %"
+		    PRIu64 ": its disk is an older copy", hello->from,
+		    hello->starts, peer->starts);
+	if ((hello->starts == peer->starts && other_run) ||
+	    run_history_differs(peer, hello))
+		return err_set(diag, ERR_STALE,
+		    "member %" PRIu64 " reported "
+		    "start %" PRIu64 " earlier from another "
+		    "process: its disk is an older copy",
+		    hello->from, peer->starts);
+	/* Within one run, a hello may arrive after later acknowledgments on the
+	 * other connection. */
+	if (hello->last_index < peer->acked && !hello->rejoins &&
+	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0)
 		return err_set(diag, ERR_STALE,
 		    "the log of member %" PRIu64 " ends at %" PRIu64
 		    ", but it acknowledged %" PRIu64 ": its disk lost entries",
-		    claim->from, claim->last_index, peer->acked);
+		    hello->from, hello->last_index, peer->acked);
 	return OK;
 }
 
 enum err
-member_check(struct member *member, const struct member_claim *claim,
+member_check(struct member *member, const struct member_claim *hello,
     bool connected, bool *ret_changed, struct diag *diag)
 {
-	struct member_peer *peer = peer_get(member, claim->from);
-	bool other = memcmp(member->cluster_id, claim->cluster_id,
+	struct member_peer *peer = peer_get(member, hello->from);
+	bool other = memcmp(member->cluster_id, hello->cluster_id,
 	    CLUSTER_ID_SIZE) != 0;
 	bool joins = member_joins(member);
 	enum err e;
 
-	/* Who joins does not know yet which cluster that is. */
-	if (joins || (memcmp(claim->cluster_id, none, CLUSTER_ID_SIZE) == 0 &&
-	    (peer == NULL || memcmp(peer->incarnation, claim->incarnation,
+	/* A joining member does not know the cluster id yet. */
+	if (joins || (memcmp(hello->cluster_id, zero_id, CLUSTER_ID_SIZE) == 0 &&
+	    (peer == NULL || memcmp(peer->incarnation, hello->incarnation,
 		MEMBER_RANDOM_SIZE) == 0)))
 		other = false;
-	/* Initialised again, where the members' addresses are others now. */
-	if (peer != NULL && !connected && claim->last_index <= 1 && other &&
-	    claim->to == member->id)
+	/* The peer was reinitialized with different addresses, which changed
+	 * its cluster id. */
+	if (peer != NULL && !connected && hello->last_index <= 1 && other &&
+	    hello->to == member->id)
 		return err_set(diag, ERR_STALE,
-		    "member %" PRIu64 " was initialised again", claim->from);
+		    "member %" PRIu64 " was reinitialized", hello->from);
 	if (other)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64
-		    " belongs to another cluster", claim->from);
-	if (claim->to != member->id)
+		    " belongs to another cluster", hello->from);
+	if (hello->to != member->id)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " looks "
 		    "for member %" PRIu64 ", this is member %" PRIu64,
-		    claim->from, claim->to, member->id);
+		    hello->from, hello->to, member->id);
 	if (peer != NULL) {
-		e = check_known(peer, claim, connected, diag);
+		e = check_known(peer, hello, connected, diag);
 		if (e != OK)
 			return e;
 	} else if (member->n_peers == CLUSTER_MEMBERS_MAX) {
 		return err_set(diag, ERR_REFUSED,
-		    "no room for member %" PRIu64 ": %d others have been met",
-		    claim->from, CLUSTER_MEMBERS_MAX);
+		    "no room for member %" PRIu64 ": %d peers are already recorded",
+		    hello->from, CLUSTER_MEMBERS_MAX);
 	} else {
 		peer = &member->peers[member->n_peers++];
-		*peer = (struct member_peer){ .id = claim->from };
+		*peer = (struct member_peer){ .id = hello->from };
 	}
 	if (joins)
-		memcpy(member->cluster_id, claim->cluster_id, CLUSTER_ID_SIZE);
-	*ret_changed = joins || peer->starts != claim->starts ||
-	    memcmp(peer->run, claim->run, MEMBER_RANDOM_SIZE) != 0;
-	if (claim->rejoins)
+		memcpy(member->cluster_id, hello->cluster_id, CLUSTER_ID_SIZE);
+	*ret_changed = joins || peer->starts != hello->starts ||
+	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0;
+	if (hello->rejoins)
 		peer->acked = 0;
-	peer->starts = claim->starts;
-	memcpy(peer->run, claim->run, MEMBER_RANDOM_SIZE);
-	memcpy(peer->incarnation, claim->incarnation, MEMBER_RANDOM_SIZE);
+	peer->starts = hello->starts;
+	memcpy(peer->run, hello->run, MEMBER_RANDOM_SIZE);
+	memcpy(peer->incarnation, hello->incarnation, MEMBER_RANDOM_SIZE);
 	return OK;
 }
 

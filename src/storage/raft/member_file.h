@@ -1,4 +1,5 @@
-/* Who this member is, as its directory says, and whom it has met. */
+/* Persistent identity of a member and its record of each peer, which detect a
+ * wiped, restored or cloned data directory. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,91 +9,96 @@
 
 enum {
 	MEMBER_RANDOM_SIZE = 16,
-	MEMBER_LIVES = 8, /* processes that a member remembers of itself */
-	MEMBER_LIFE_SIZE = 8, /* bytes of each one's random id */
+	MEMBER_LIVES = 8, /* recent runs remembered */
+	MEMBER_LIFE_SIZE = 8, /* bytes of each run id kept */
 };
 
-/* What to do with a member whose files are damaged. */
+/* Advice appended to errors about damaged files. */
 #define MEMBER_ANEW \
-	"`regentd rejoin`, with the options of the start, lets this member " \
-	"begin anew from the others"
+	"Run `regentd rejoin` with the usual options to resynchronize this " \
+	"member from its peers"
 
-/* What is remembered of another member, so that one whose disk was emptied
- * or copied back is not taken for it. */
+/* Record of a peer, used to detect that its disk was wiped or rolled back. */
 struct member_peer {
 	uint64_t id;
 	unsigned char incarnation[MEMBER_RANDOM_SIZE];
-	uint64_t starts; /* how often it had started when it came last */
-	unsigned char run[MEMBER_RANDOM_SIZE]; /* its process then; 0 = none */
-	uint64_t acked; /* a committed index that its log held */
+	uint64_t starts; /* its start count at the last handshake */
+	unsigned char run[MEMBER_RANDOM_SIZE]; /* its run id then; 0 = none */
+	uint64_t acked; /* a committed index that it acknowledged */
 };
 
-/* What a member may do with its disk. */
+/* Validity of a member's data directory. */
 enum member_phase {
 	MEMBER_WHOLE,
-	MEMBER_LOST, /* it is not what it was: begins anew at the next start */
-	MEMBER_REJOINS, /* it learns everything again, see rejoin.h */
-	MEMBER_LOST_AGAIN, /* while it did: what was put aside stays there */
-	MEMBER_REMOVED, /* it is in no cluster any more */
+	MEMBER_LOST, /* lost data; resynchronizes at the next start */
+	MEMBER_REJOINS, /* resynchronizing (rejoin.h) */
+	MEMBER_LOST_AGAIN, /* lost data while rejoining; the backup copy is kept */
+	MEMBER_REMOVED, /* removed from the cluster */
 };
 
 struct member {
 	char dir[512];
-	unsigned char cluster_id[CLUSTER_ID_SIZE]; /* 0 = it joins one */
+	unsigned char cluster_id[CLUSTER_ID_SIZE]; /* zero while joining */
 	uint64_t id;
-	char address[NET_ADDRESS_TEXT_MAX]; /* for others; not in its file */
-	unsigned char incarnation[MEMBER_RANDOM_SIZE]; /* made by init */
-	uint64_t starts; /* this one included */
-	unsigned char run[MEMBER_RANDOM_SIZE]; /* of this process */
-	/* How the runs of the last starts began, this one first: a copy of the
-	 * disk that was started often has the right number, but other lives. */
+	char address[NET_ADDRESS_TEXT_MAX]; /* advertised address; not persisted */
+	unsigned char incarnation[MEMBER_RANDOM_SIZE]; /* random id of this data directory */
+	uint64_t starts; /* start count, including this run */
+	unsigned char run[MEMBER_RANDOM_SIZE]; /* random id of this process */
+	/* Prefixes of recent run ids, newest first. They expose a cloned disk
+	 * whose start count has caught up. */
 	unsigned char lives[MEMBER_LIVES][MEMBER_LIFE_SIZE];
-	bool old; /* its file is of a version that knew less */
+	bool old; /* loaded from a format 1 file */
 	enum member_phase phase;
-	bool alone; /* an operator said that it is all that is left, */
-	bool takes_over; /* and the log does not say so yet */
+	bool alone; /* sole survivor of a forced recovery */
+	bool takes_over; /* the recovery is not yet in the log */
 	struct member_peer peers[CLUSTER_MEMBERS_MAX];
 	size_t n_peers;
 	int lock_fd; /* -1 = not locked */
 };
 
-/* A new identity, in memory. */
+/* Initializes a new identity in memory. */
 void member_make(struct member *member, const char *dir,
     const unsigned char cluster_id[CLUSTER_ID_SIZE], uint64_t id);
-/* Writes it, durably. */
+/* Writes the member file durably. */
 MUST_CHECK enum err member_save(const struct member *member, struct diag *diag);
+
+/* Returns true if `dir` has a member file. */
 bool member_exists(const char *dir);
-/* Reads it. ERR_REFUSED where the directory was never initialised. */
+/* Reads the member file. Returns ERR_REFUSED if the directory is uninitialized,
+ * ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err member_load(struct member *member, const char *dir,
     struct diag *diag);
-/* Writes what the others acknowledged, beside. On any thread, but on one at a
- * time. */
+/* Writes the peers' acknowledged indexes to the file `acked`. Any thread may
+ * call it, one at a time. */
 MUST_CHECK enum err member_save_acked(const struct member *member,
     struct diag *diag);
-/* Who the members are, this one too, for the day when it begins anew: beside, as
- * the file `members`. */
+/* Writes the member list, including this member, to the file `members` for a
+ * future rejoin. */
 MUST_CHECK enum err member_save_group(const char *dir,
     const struct cluster_peer members[], size_t n, struct diag *diag);
-/* How many; 0 where nothing is known, or the file is damaged. */
+/* Reads the member list and returns its length, or 0 if the file is missing or
+ * corrupt. */
 size_t member_load_group(const char *dir,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX]);
-/* Locks the directory for this process. ERR_BUSY where another has it. */
+/* Locks the data directory. Returns ERR_BUSY if another process holds it. */
 MUST_CHECK enum err member_lock(struct member *member, struct diag *diag);
-/* A process begins: counts the start, and makes its random id. In memory. */
+/* Counts a start and generates a run id, in memory. */
 void member_begin(struct member *member);
-/* Locks the directory for this process, which begins, and writes that. ERR_BUSY
- * where another process has the lock. */
+/* Locks the directory, counts the start and saves the file. Returns ERR_BUSY if
+ * it is locked. */
 MUST_CHECK enum err member_start(struct member *member, struct diag *diag);
+
+/* Releases the directory lock. */
 void member_fini(struct member *member);
-/* Is it to learn yet which cluster it is in? */
+/* Returns true if the member has not yet learned its cluster id. */
 bool member_joins(const struct member *member);
-/* An operator said that it is all that is left. What it knew of the others does
- * not count any more: they begin anew. */
+/* Marks the member as sole survivor and invalidates its peers' incarnations, so
+ * that they must resynchronize. */
 void member_survive(struct member *member);
-/* That one is no member any more; true where this is news. */
+/* Removes a peer's record. Returns true if there was one. */
 bool member_forget(struct member *member, uint64_t id);
 
-/* What a member says of itself when it comes. */
+/* Contents of a peer's hello message. */
 struct member_claim {
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	uint64_t from, to;
@@ -100,22 +106,21 @@ struct member_claim {
 	unsigned char run[MEMBER_RANDOM_SIZE];
 	uint64_t starts;
 	unsigned char lives[MEMBER_LIVES][MEMBER_LIFE_SIZE];
-	uint64_t last_index; /* of its log */
-	bool rejoins; /* it knows that it lost what it had */
-	uint64_t conf_index; /* who the members are, it knows from there */
-	bool newer; /* that is more than we know; whoever reads it says so */
-	char address[NET_ADDRESS_TEXT_MAX]; /* where it is reached */
+	uint64_t last_index; /* last log index */
+	bool rejoins; /* it is resynchronizing */
+	uint64_t conf_index; /* its configuration index */
+	bool newer; /* set by the receiver if that index is above its own */
+	char address[NET_ADDRESS_TEXT_MAX]; /* its advertised address */
 };
 
-/* Decides whether to talk to who claims this; `connected` tells that the
- * process that was accepted last is still there, `ret_changed` that `member`
- * must be saved before this one is accepted. ERR_REFUSED with the reason;
- * ERR_STALE where its disk is not what it was: it must begin anew. ERR_CONFLICT
- * where either that is so, or `member` itself has an old disk, from before the
- * other one began anew: which can tell. */
+/* Validates a peer's hello. `connected` means that the previously accepted
+ * process is still connected. If `*ret_changed` is set, save `member` before
+ * accepting the peer. Returns ERR_REFUSED; ERR_STALE if the peer lost data and
+ * must resynchronize; or ERR_CONFLICT if either it did or this member's disk
+ * predates the peer's rejoin, which only the peer can determine. */
 MUST_CHECK enum err member_check(struct member *member,
-    const struct member_claim *claim, bool connected, bool *ret_changed,
+    const struct member_claim *hello, bool connected, bool *ret_changed,
     struct diag *diag);
-/* Notes that the log of `id` held a committed index; true where that is
- * news. */
+/* Records that peer `id` acknowledged a committed index. Returns true if the
+ * record advanced. */
 bool member_note_acked(struct member *member, uint64_t id, uint64_t index);

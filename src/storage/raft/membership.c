@@ -1,13 +1,13 @@
-/* Who the members are: follows the configuration in the log, and changes it.
+/* Raft membership changes (one server at a time), learner promotion, leadership
+ * transfer and forced recovery.
  *
  * Invariants:
- *
- * 1. What the log says counts. What a process was configured with is only where
- *    a member is reached, and where one that joins begins.
- * 2. One change at a time, and none while a command is in the log: it is tested
- *    at the newest entry whether a majority has it.
- * 3. Whether a change is done is looked at when the core is at rest. Its own
- *    callbacks come from the middle of it. */
+ * 1. The log defines the membership. Local configuration only supplies
+ *    addresses and the first peers of a joining member.
+ * 2. One change runs at a time, and never while a command is in flight, because
+ *    libraft tests the quorum only at the newest entry.
+ * 3. Completion is detected by polling between calls to libraft, since its
+ *    callbacks run in the middle of the core. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,11 +19,11 @@
 enum {
 	TRANSFER_CHECK_MS = 20,
 	TRANSFER_MS = 3000,
-	HEARD_MS = 5000, /* who was heard since may be there */
+	RECENT_CONTACT_MS = 5000, /* a peer seen this recently may be alive */
 };
 
 static const struct raft_server *
-server_of(const struct raft_configuration *conf, uint64_t id)
+find_server(const struct raft_configuration *conf, uint64_t id)
 {
 	for (unsigned i = 0; i < conf->n; i++)
 		if (conf->servers[i].id == id)
@@ -32,7 +32,7 @@ server_of(const struct raft_configuration *conf, uint64_t id)
 }
 
 static enum cluster_part
-part_of(int role)
+role_to_suffrage(int role)
 {
 	return role == RAFT_VOTER ? CLUSTER_VOTER :
 	    role == RAFT_STANDBY ? CLUSTER_LEARNER : CLUSTER_SPARE;
@@ -45,14 +45,14 @@ roster_status(const struct cluster *cluster, struct cluster_status *status)
 	const struct raft_server *server;
 	size_t n = 0;
 
-	/* Who joins knows of nobody yet. */
+	/* A joining member has no configuration yet. */
 	for (size_t i = 0; conf->n != 0 && i < status->n_members; i++) {
-		server = server_of(conf, status->members[i].id);
+		server = find_server(conf, status->members[i].id);
 		if (server == NULL && i != 0)
 			continue;
 		status->members[n] = status->members[i];
 		status->members[n++].part = server == NULL ? CLUSTER_SPARE :
-		    part_of(server->role);
+		    role_to_suffrage(server->role);
 	}
 	if (conf->n != 0)
 		status->n_members = n;
@@ -60,12 +60,13 @@ roster_status(const struct cluster *cluster, struct cluster_status *status)
 		status->members[0].part = CLUSTER_SPARE;
 }
 
-/* -- who they are ----------------------------------------------------------- */
+/* Following the configuration */
 
-/* Remembers who the members are. Whoever is none may come back as a new one; but
- * who is still talked to knows of a newer configuration, and may be in it. */
+/* Persists the member list and drops the records of removed members, whose ids
+ * may be reused. A peer that is still connected knows a newer configuration and
+ * is kept. */
 static void
-remember(struct cluster *cluster, struct cluster_peer others[], size_t n)
+persist_members(struct cluster *cluster, struct cluster_peer others[], size_t n)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	struct member *member = &cluster->member;
@@ -75,7 +76,7 @@ remember(struct cluster *cluster, struct cluster_peer others[], size_t n)
 	for (size_t i = member->n_peers; i-- > 0;) {
 		uint64_t id = member->peers[i].id;
 
-		if (server_of(conf, id) != NULL ||
+		if (find_server(conf, id) != NULL ||
 		    peers_has(cluster->peers, id))
 			continue;
 		agree_forget(&cluster->agree, id);
@@ -88,9 +89,9 @@ remember(struct cluster *cluster, struct cluster_peer others[], size_t n)
 		cluster_die(diag.text, cluster);
 }
 
-/* Talks to those who are members now. */
+/* Updates the peer connections after a configuration change. */
 static void
-renew(struct cluster *cluster)
+sync_peers(struct cluster *cluster)
 {
 	const struct raft *raft = &cluster->raft;
 	const struct raft_configuration *conf = &raft->configuration;
@@ -116,26 +117,26 @@ renew(struct cluster *cluster)
 		return;
 	peers_set(cluster->peers, others, n, raft->configuration_index,
 	    settled);
-	if (settled && server_of(conf, raft->id) != NULL)
-		remember(cluster, others, n);
+	if (settled && find_server(conf, raft->id) != NULL)
+		persist_members(cluster, others, n);
 }
 
 void
-roster_removed(const char *why, void *data)
+roster_removed(const char *reason, void *data)
 {
 	struct cluster *cluster = data;
 	struct diag diag = { 0 };
 
 	if (cluster->member.phase == MEMBER_REMOVED)
-		return; /* another one said so */
+		return; /* already reported by another peer */
 	cluster->member.phase = MEMBER_REMOVED;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
 	(cluster->ops->removed != NULL ? cluster->ops->removed :
-		cluster->ops->die)(why, cluster->data);
+		cluster->ops->die)(reason, cluster->data);
 }
 
-/* -- changes ---------------------------------------------------------------- */
+/* Membership changes */
 
 static void
 on_core_done(struct raft_change *req, int status)
@@ -144,18 +145,18 @@ on_core_done(struct raft_change *req, int status)
 	UNUSED(status);
 }
 
-/* Tells that a member has another part. */
+/* Logs and reports a member's new suffrage. */
 static void
-tell_part(struct cluster *cluster, const struct change *change)
+report_suffrage(struct cluster *cluster, const struct change *change)
 {
-	const char *what = change->part == RAFT_VOTER ?
-	    "votes now" : change->part == RAFT_STANDBY ?
-	    "is here, and learns everything" : "does not vote any more";
+	const char *description = change->part == RAFT_VOTER ?
+	    "is now a voter" : change->part == RAFT_STANDBY ?
+	    "is now a learner" : "is no longer a voter";
 
 	cluster_note(cluster, LOG_INFO, "member %" PRIu64 " %s",
-	    change->peer.id, what);
+	    change->peer.id, description);
 	if (cluster->ops->on_part != NULL)
-		cluster->ops->on_part(change->peer.id, what, cluster->data);
+		cluster->ops->on_part(change->peer.id, description, cluster->data);
 }
 
 static void
@@ -167,8 +168,8 @@ change_end(struct cluster *cluster, enum err e)
 	cluster->change = cluster->next_change;
 	cluster->next_change = (struct change){ .kind = CHANGE_NONE };
 	if (e == OK && change.kind == CHANGE_ASSIGN) {
-		tell_part(cluster, &change);
-		if (cluster->member.takes_over) { /* now its log says so */
+		report_suffrage(cluster, &change);
+		if (cluster->member.takes_over) { /* the log now records the recovery */
 			cluster->member.takes_over = false;
 			if (member_save(&cluster->member, &diag) != OK)
 				cluster_die(diag.text, cluster);
@@ -200,13 +201,13 @@ change_begin(struct cluster *cluster)
 		change_end(cluster, ERR_NOTLEADER);
 }
 
-/* Does the configuration say what the change was for? */
+/* Returns true if the configuration reflects the pending change. */
 static bool
 is_changed(const struct cluster *cluster)
 {
 	const struct change *change = &cluster->change;
 	const struct raft_server *server =
-	    server_of(&cluster->raft.configuration, change->peer.id);
+	    find_server(&cluster->raft.configuration, change->peer.id);
 
 	return change->kind == CHANGE_REMOVE ? server == NULL :
 	    server != NULL && (change->kind == CHANGE_ADD ||
@@ -214,7 +215,7 @@ is_changed(const struct cluster *cluster)
 }
 
 static bool
-may_begin(const struct cluster *cluster)
+can_begin(const struct cluster *cluster)
 {
 	const struct change *change = &cluster->change;
 	struct cluster_status status;
@@ -228,7 +229,7 @@ may_begin(const struct cluster *cluster)
 }
 
 static void
-change_turn(struct cluster *cluster)
+change_step(struct cluster *cluster)
 {
 	const struct change *change = &cluster->change;
 	const struct raft *raft = &cluster->raft;
@@ -244,7 +245,7 @@ change_turn(struct cluster *cluster)
 		    raft->leader_state.promotee_id == 0)
 			change_end(cluster,
 			    is_changed(cluster) ? OK : ERR_TIMEOUT);
-	} else if (may_begin(cluster)) {
+	} else if (can_begin(cluster)) {
 		change_begin(cluster);
 	}
 }
@@ -252,19 +253,20 @@ change_turn(struct cluster *cluster)
 void
 roster_turn(struct cluster *cluster)
 {
-	/* Who asked for a change hears of it before connections end. */
-	change_turn(cluster);
-	renew(cluster);
+	/* Complete the change first, so that its requester is notified before
+	 * connections close. */
+	change_step(cluster);
+	sync_peers(cluster);
 }
 
-/* A member that takes over has all others for learners, which its log does not
- * know before one of them gets another part. */
+/* Selects the next role assignment. After a forced recovery the peers are
+ * learners only in memory, and assigning any role writes that to the log. */
 static bool
-next_part(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
+next_assignment(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	struct cluster_status status;
-	enum cluster_part part;
+	enum cluster_part suffrage;
 	unsigned i;
 
 	for (i = 0; i < conf->n && conf->servers[i].role == RAFT_VOTER; i++)
@@ -278,9 +280,9 @@ next_part(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
 		return true;
 	}
 	cluster_status(cluster, &status);
-	if (!change_next(&status, ret_id, &part))
+	if (!change_next(&status, ret_id, &suffrage))
 		return false;
-	*ret_role = part == CLUSTER_VOTER ? RAFT_VOTER : RAFT_STANDBY;
+	*ret_role = suffrage == CLUSTER_VOTER ? RAFT_VOTER : RAFT_STANDBY;
 	return true;
 }
 
@@ -292,7 +294,7 @@ roster_poll(struct cluster *cluster)
 	int role;
 
 	if (change->kind != CHANGE_NONE || !cluster_is_leader(cluster) ||
-	    cluster->quiescing || !next_part(cluster, &id, &role))
+	    cluster->quiescing || !next_assignment(cluster, &id, &role))
 		return;
 	*change = (struct change){ .kind = CHANGE_ASSIGN, .part = role };
 	change->peer.id = id;
@@ -312,15 +314,15 @@ static enum err
 change_start(struct cluster *cluster, const struct change *change,
     struct diag *diag)
 {
-	/* Behind one that was this member's own wish there is a place. */
-	struct change *place = cluster->change.kind == CHANGE_NONE ?
+	/* One request may wait behind an automatic promotion. */
+	struct change *slot = cluster->change.kind == CHANGE_NONE ?
 	    &cluster->change : &cluster->next_change;
 
-	if (cluster->change.done != NULL || place->kind != CHANGE_NONE ||
+	if (cluster->change.done != NULL || slot->kind != CHANGE_NONE ||
 	    cluster->transfer.done != NULL)
-		return err_set(diag, ERR_BUSY, "another change of the members "
-		    "is on its way: try again in a moment");
-	*place = *change;
+		return err_set(diag, ERR_BUSY, "another membership change is "
+		    "in progress: try again in a moment");
+	*slot = *change;
 	return OK;
 }
 
@@ -359,12 +361,12 @@ cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 	    .data = data }, diag);
 }
 
-/* -- leadership ------------------------------------------------------------- */
+/* Leadership transfer */
 
 static void
 on_transferred(struct raft_transfer *req)
 {
-	UNUSED(req); /* transfer_check() sees who leads */
+	UNUSED(req); /* transfer_check() polls for the result */
 }
 
 static void
@@ -396,21 +398,21 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 		    err_text(ERR_NOTLEADER));
 	if (transfer->done != NULL || cluster->raft.transfer != NULL ||
 	    cluster->change.begun)
-		return err_set(diag, ERR_BUSY, "another change of the members "
-		    "is on its way: try again in a moment");
+		return err_set(diag, ERR_BUSY, "another membership change is "
+		    "in progress: try again in a moment");
 	cluster_status(cluster, &status);
 	if (id == 0)
 		id = change_heir(&status);
 	if (id == 0)
-		return err_set(diag, ERR_REFUSED, "nobody else is there who "
-		    "could lead");
+		return err_set(diag, ERR_REFUSED, "no other voter is available "
+		    "to become leader");
 	e = change_may_lead(&status, id, diag);
 	if (e != OK)
 		return e;
 	if (raft_transfer(&cluster->raft, &transfer->req, id, on_transferred) !=
 	    0)
 		return err_set(diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not reached", id);
+		    "member %" PRIu64 " is unreachable", id);
 	if (transfer->timer == NULL)
 		transfer->timer = net_timer_new(cluster->loop, transfer_check,
 		    cluster);
@@ -439,7 +441,7 @@ cluster_hand_over(struct cluster *cluster, net_fn *done, void *data)
 		done(data);
 }
 
-/* -- the last one ----------------------------------------------------------- */
+/* Forced recovery */
 
 enum err
 cluster_take_over(struct cluster *cluster, struct diag *diag)
@@ -448,23 +450,23 @@ cluster_take_over(struct cluster *cluster, struct diag *diag)
 
 	cluster_status(cluster, &status);
 	if (status.leader_id != 0)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " leads: "
-		    "nothing is lost", status.leader_id);
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the "
+		    "leader: the cluster needs no recovery", status.leader_id);
 	for (size_t i = 1; i < status.n_members; i++) {
 		const struct cluster_member *member = &status.members[i];
 
-		if (member->contact_ms >= 0 && member->contact_ms < HEARD_MS &&
-		    !member->rejoins)
+		if (member->contact_ms >= 0 &&
+		    member->contact_ms < RECENT_CONTACT_MS && !member->rejoins)
 			return err_set(diag, ERR_REFUSED, "member %" PRIu64
-			    " was heard %" PRId64 " ms ago: what it has would "
-			    "be lost. Stop it first, if that is meant",
+			    " was seen %" PRId64 " ms ago, and its data would "
+			    "be lost. Stop it first if you intend that",
 			    member->id, member->contact_ms);
 	}
 	if (status.n_members < 2 || cluster->member.phase != MEMBER_WHOLE)
 		return err_set(diag, ERR_REFUSED, "%s", status.n_members < 2 ?
-		    "this member is the only one: there is nobody to go on "
-		    "without" : "this member begins anew, and has not "
-		    "everything itself");
+		    "this member is the only one: there is no quorum loss to "
+		    "recover from" : "this member is resynchronizing and has an "
+		    "incomplete log");
 	member_survive(&cluster->member);
 	return member_save(&cluster->member, diag);
 }

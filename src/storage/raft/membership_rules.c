@@ -1,4 +1,5 @@
-/* See change.h. */
+/* Quorum checks for adding, removing and promoting members and for leadership
+ * transfer. */
 #include "storage/raft/membership_rules.h"
 
 #include <inttypes.h>
@@ -6,7 +7,7 @@
 #include <string.h>
 
 static const struct cluster_member *
-member_of(const struct cluster_status *status, uint64_t id)
+find_member(const struct cluster_status *status, uint64_t id)
 {
 	for (size_t i = 0; i < status->n_members; i++)
 		if (status->members[i].id == id)
@@ -14,26 +15,26 @@ member_of(const struct cluster_status *status, uint64_t id)
 	return NULL;
 }
 
-/* Can it be counted on? */
+/* Returns true if the member is connected and healthy. */
 static bool
-is_here(const struct cluster_member *member)
+is_available(const struct cluster_member *member)
 {
 	return member->connected && !member->rejoins &&
 	    member->refused[0] == 0 && member->differs_at == 0;
 }
 
 void
-change_count(const struct cluster_status *status, uint64_t but,
-    size_t *ret_voters, size_t *ret_here)
+change_count(const struct cluster_status *status, uint64_t except,
+    size_t *ret_voters, size_t *ret_available)
 {
-	*ret_voters = *ret_here = 0;
+	*ret_voters = *ret_available = 0;
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part != CLUSTER_VOTER || member->id == but)
+		if (member->part != CLUSTER_VOTER || member->id == except)
 			continue;
 		*ret_voters += 1;
-		*ret_here += is_here(member);
+		*ret_available += is_available(member);
 	}
 }
 
@@ -48,18 +49,18 @@ change_may_add(const struct cluster_status *status,
 		return e;
 	if (peer->id == 0)
 		return err_set(diag, ERR_INVAL,
-		    "a member's id is a number above 0");
+		    "a member id must be above 0");
 	if (net_address_is_unix(&address))
-		return err_set(diag, ERR_INVAL, "%s is no HOST:PORT",
+		return err_set(diag, ERR_INVAL, "%s is not HOST:PORT",
 		    peer->address);
 	if (local && !net_address_is_local(&address))
 		return err_set(diag, ERR_INVAL, "%s is another machine: allowed "
 		    "only where the members have certificates (--pki-dir FOLDER)",
 		    peer->address);
-	if (member_of(status, peer->id) != NULL)
+	if (find_member(status, peer->id) != NULL)
 		return err_set(diag, ERR_EXISTS,
 		    "member %" PRIu64 " is in the cluster already, at %s",
-		    peer->id, member_of(status, peer->id)->address);
+		    peer->id, find_member(status, peer->id)->address);
 	for (size_t i = 0; i < status->n_members; i++)
 		if (strcmp(status->members[i].address, peer->address) == 0)
 			return err_set(diag, ERR_EXISTS,
@@ -71,9 +72,9 @@ change_may_add(const struct cluster_status *status,
 	return OK;
 }
 
-/* Who of the voters is not there, for people: "2 and 3". */
+/* Formats the ids of the unavailable voters, such as "2 and 3". */
 static void
-name_away(const struct cluster_status *status, uint64_t but, char *out,
+format_unavailable(const struct cluster_status *status, uint64_t except, char *out,
     size_t size)
 {
 	size_t len = 0;
@@ -82,8 +83,8 @@ name_away(const struct cluster_status *status, uint64_t but, char *out,
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part == CLUSTER_VOTER && member->id != but &&
-		    !is_here(member) && len + 24 < size)
+		if (member->part == CLUSTER_VOTER && member->id != except &&
+		    !is_available(member) && len + 24 < size)
 			len += (size_t)snprintf(out + len, size - len,
 			    "%s%" PRIu64, len == 0 ? "" : " and ", member->id);
 	}
@@ -93,32 +94,34 @@ enum err
 change_may_remove(const struct cluster_status *status, uint64_t id,
     struct diag *diag)
 {
-	const struct cluster_member *member = member_of(status, id);
-	size_t voters, here;
-	char away[128];
+	const struct cluster_member *member = find_member(status, id);
+	size_t voters, available;
+	char unavailable[128];
 
 	if (member == NULL)
 		return err_set(diag, ERR_NOTFOUND,
 		    "member %" PRIu64 " is not in the cluster", id);
 	if (member->part != CLUSTER_VOTER)
 		return OK;
-	change_count(status, id, &voters, &here);
+	change_count(status, id, &voters, &available);
 	if (voters == 0)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the "
-		    "last one that votes: without it there is no cluster", id);
-	if (here > voters / 2)
+		    "last voter and cannot be removed", id);
+	if (available > voters / 2)
 		return OK;
-	name_away(status, id, away, sizeof(away));
-	return err_set(diag, ERR_REFUSED, "without member %" PRIu64 " only %zu "
-	    "of %zu would be there, and %zu are needed: first bring back, or "
-	    "remove, member %s", id, here, voters, voters / 2 + 1, away);
+	format_unavailable(status, id, unavailable, sizeof(unavailable));
+	return err_set(diag, ERR_REFUSED,
+	    "without member %" PRIu64 " only %zu "
+	    "of %zu voters would be available, and %zu are needed: first "
+	    "restore or remove member %s",
+	    id, available, voters, voters / 2 + 1, unavailable);
 }
 
 enum err
 change_may_lead(const struct cluster_status *status, uint64_t id,
     struct diag *diag)
 {
-	const struct cluster_member *member = member_of(status, id);
+	const struct cluster_member *member = find_member(status, id);
 
 	if (member == NULL)
 		return err_set(diag, ERR_NOTFOUND,
@@ -126,9 +129,9 @@ change_may_lead(const struct cluster_status *status, uint64_t id,
 	if (member->part != CLUSTER_VOTER)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64
 		    " does not vote yet, and cannot lead", id);
-	if (!is_here(member))
+	if (!is_available(member))
 		return err_set(diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not there, and cannot lead", id);
+		    "member %" PRIu64 " is unavailable and cannot lead", id);
 	return OK;
 }
 
@@ -141,7 +144,7 @@ change_heir(const struct cluster_status *status)
 		const struct cluster_member *member = &status->members[i];
 
 		if (member->id != status->id && member->part == CLUSTER_VOTER &&
-		    is_here(member) &&
+		    is_available(member) &&
 		    (best == NULL || member->last_index > best->last_index))
 			best = member;
 	}
@@ -150,11 +153,11 @@ change_heir(const struct cluster_status *status)
 
 bool
 change_next(const struct cluster_status *status, uint64_t *ret_id,
-    enum cluster_part *ret_part)
+    enum cluster_part *ret_suffrage)
 {
-	size_t voters, here;
+	size_t voters, available;
 
-	change_count(status, 0, &voters, &here);
+	change_count(status, 0, &voters, &available);
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
@@ -162,31 +165,31 @@ change_next(const struct cluster_status *status, uint64_t *ret_id,
 		    member->refused[0] != 0)
 			continue;
 		*ret_id = member->id;
-		*ret_part = CLUSTER_LEARNER;
+		*ret_suffrage = CLUSTER_LEARNER;
 		if (member->part == CLUSTER_SPARE)
 			return true;
-		*ret_part = CLUSTER_VOTER;
-		if (is_here(member) && member->last_index != 0 &&
+		*ret_suffrage = CLUSTER_VOTER;
+		if (is_available(member) && member->last_index != 0 &&
 		    member->last_index + CHANGE_NEAR >= status->commit_index &&
-		    here + 1 > (voters + 1) / 2)
+		    available + 1 > (voters + 1) / 2)
 			return true;
 	}
 	return false;
 }
 
 bool
-change_is_known(const struct cluster_status *status, uint64_t but,
+change_is_known(const struct cluster_status *status, uint64_t except,
     uint64_t conf_index)
 {
-	size_t voters = 0, know = 0;
+	size_t voters = 0, replicated = 0;
 
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part != CLUSTER_VOTER || member->id == but)
+		if (member->part != CLUSTER_VOTER || member->id == except)
 			continue;
 		voters++;
-		know += member->last_index >= conf_index;
+		replicated += member->last_index >= conf_index;
 	}
-	return know > voters / 2;
+	return replicated > voters / 2;
 }

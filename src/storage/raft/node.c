@@ -1,15 +1,13 @@
-/* A member of the Raft group: puts disk, guard, core, state machine and peers
- * together, and runs proposals and reads.
+/* Raft node: wires together storage, the I/O shim, libraft, the state machine
+ * and peers, and batches proposals.
  *
  * Invariants:
- *
- * 1. raft_* is called when the core is at rest: from turn(), which runs before
- *    and after the loop waits for events, and from the guard's entrances.
- * 2. One flight at a time: an entry with many commands, or a barrier. It ends
- *    when the store thread applied it (or leadership was lost), and only then
- *    are its commands answered and the next one taken.
- * 3. This member leads for its owner only once the store thread applied all
- *    entries of former leaders: behind the term's no-op. */
+ * 1. libraft is never reentered. It is called from step(), which runs before
+ *    and after the loop polls, and from the shim's entry points.
+ * 2. One proposal (a batch of commands or a barrier) is in flight at a time.
+ *    Its commands complete when it is applied or leadership is lost.
+ * 3. The owner sees this member as leader only after the term's no-op, and thus
+ *    every earlier entry, is applied. */
 #include "storage/raft/node.h"
 
 #include <assert.h>
@@ -29,24 +27,24 @@ enum {
 	SNAPSHOT_TRAILING = 1024,
 	SNAPSHOT_BYTES = 32 << 20,
 	INSTALL_TIMEOUT_MS = 30000,
-	BACKLOG_MAX = 64 << 20, /* bytes that the store is behind */
-	FLIGHT_COMMANDS_MAX = 1024, /* in one entry */
-	WATCH_MS = 100,
+	BACKLOG_MAX = 64 << 20, /* bytes of unapplied entries */
+	BATCH_COMMANDS_MAX = 1024, /* commands per entry */
+	WATCHDOG_MS = 100,
 	STALL_MS = 5000, /* or five election timeouts, if that is longer */
 };
 
 void
-cluster_die(const char *why, void *data)
+cluster_die(const char *reason, void *data)
 {
 	struct cluster *cluster = data;
 
-	cluster->ops->die(why, cluster->data);
+	cluster->ops->die(reason, cluster->data);
 }
 
-/* Roles. */
+/* Roles */
 
 static enum cluster_role
-role_of(const struct cluster *cluster)
+current_role(const struct cluster *cluster)
 {
 	switch (raft_state((struct raft *)&cluster->raft)) {
 	case RAFT_LEADER:
@@ -62,7 +60,7 @@ role_of(const struct cluster *cluster)
 bool
 cluster_is_leader(const struct cluster *cluster)
 {
-	return role_of(cluster) == CLUSTER_LEADER;
+	return current_role(cluster) == CLUSTER_LEADER;
 }
 
 uint64_t
@@ -102,9 +100,9 @@ cluster_age_ms(struct cluster *cluster)
 }
 
 static void
-tell_role(struct cluster *cluster)
+report_role(struct cluster *cluster)
 {
-	enum cluster_role role = role_of(cluster);
+	enum cluster_role role = current_role(cluster);
 	uint64_t term = cluster_term(cluster);
 	uint64_t leader = cluster_leader(cluster);
 
@@ -117,7 +115,7 @@ tell_role(struct cluster *cluster)
 	cluster->ops->on_role(role, term, leader, cluster->data);
 }
 
-struct ready { /* the way of the no-op through the store thread */
+struct ready { /* tracks the no-op through the apply queue */
 	struct cluster *cluster;
 	uint64_t term;
 };
@@ -142,7 +140,7 @@ on_noop(raft_term term, raft_index index, void *data)
 	applier_marker(cluster->applier, on_ready, ready);
 }
 
-/* Flights. */
+/* Proposals */
 
 static void
 commands_end(struct command *command, enum err e,
@@ -157,26 +155,27 @@ commands_end(struct command *command, enum err e,
 	}
 }
 
-/* Ends the flight; the callbacks may propose again, so it is empty before. */
+/* Completes the in-flight proposal. It is cleared first, because callbacks may
+ * propose again. */
 static void
-flight_end(struct cluster *cluster, enum err e, struct cluster_results *results)
+proposal_end(struct cluster *cluster, enum err e, struct cluster_results *results)
 {
-	struct flight flight = cluster->flight;
+	struct flight proposal = cluster->flight;
 
 	cluster->flight = (struct flight){ .active = false };
-	cluster->expected = flight.n_commands + cluster->n_queued;
-	commands_end(flight.commands, e, results);
-	/* A read has no outcome that could be unknown. */
-	reads_end(flight.reads, e == OK ? OK : ERR_NOTLEADER);
+	cluster->expected = proposal.n_commands + cluster->n_queued;
+	commands_end(proposal.commands, e, results);
+	/* A read has no side effects, so it is always safe to retry. */
+	reads_end(proposal.reads, e == OK ? OK : ERR_NOTLEADER);
 }
 
 static void
-on_flight_failed(void *data)
+on_proposal_failed(void *data)
 {
 	struct cluster *cluster = data;
 
 	if (cluster->flight.active && !cluster->flight.committed)
-		flight_end(cluster, ERR_TIMEOUT, NULL);
+		proposal_end(cluster, ERR_TIMEOUT, NULL);
 }
 
 static void
@@ -185,30 +184,30 @@ on_barrier_applied(void *data)
 	struct cluster *cluster = data;
 
 	if (cluster->flight.active && cluster->flight.commands == NULL)
-		flight_end(cluster, OK, NULL);
+		proposal_end(cluster, OK, NULL);
 }
 
-/* From within the core: only notes and queues. */
+/* Runs inside libraft, so it only records the result and queues work. */
 static void
 on_proposed(enum err e, raft_index index, void *data)
 {
 	struct cluster *cluster = data;
-	struct flight *flight = &cluster->flight;
+	struct flight *proposal = &cluster->flight;
 
-	assert(flight->active);
+	assert(proposal->active);
 	if (e != OK) {
-		/* What was committed before is applied first. */
-		applier_marker(cluster->applier, on_flight_failed, cluster);
+		/* Apply the entries committed earlier first. */
+		applier_marker(cluster->applier, on_proposal_failed, cluster);
 		return;
 	}
-	flight->committed = true;
-	flight->index = index;
-	if (flight->commands == NULL)
+	proposal->committed = true;
+	proposal->index = index;
+	if (proposal->commands == NULL)
 		applier_marker(cluster->applier, on_barrier_applied, cluster);
 }
 
 static void
-note_digest(struct cluster *cluster, uint64_t index,
+record_digest(struct cluster *cluster, uint64_t index,
     const struct cluster_results *results)
 {
 	uint64_t digest;
@@ -227,19 +226,19 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *results,
     void *data)
 {
 	struct cluster *cluster = data;
-	struct flight *flight = &cluster->flight;
+	struct flight *proposal = &cluster->flight;
 
 	cluster->applied = index;
 	cluster->busy = true;
-	note_digest(cluster, index, results);
-	if (flight->active && flight->committed && flight->commands != NULL &&
-	    flight->index == index)
-		flight_end(cluster, OK, results);
+	record_digest(cluster, index, results);
+	if (proposal->active && proposal->committed && proposal->commands != NULL &&
+	    proposal->index == index)
+		proposal_end(cluster, OK, results);
 	cluster->ops->on_applied(index, term, results, cluster->data);
 }
 
 static void
-on_rested(void *data)
+on_idle(void *data)
 {
 	struct cluster *cluster = data;
 
@@ -254,12 +253,12 @@ on_restored(uint64_t index, void *data)
 	cluster->applied = index;
 	if (cluster->ops->on_restored != NULL)
 		cluster->ops->on_restored(index, cluster->data);
-	note_digest(cluster, index, NULL);
+	record_digest(cluster, index, NULL);
 }
 
-/* Takes the first n commands out of the queue. */
+/* Dequeues the first `n` commands. */
 static struct command *
-queue_take(struct cluster *cluster, size_t n)
+dequeue_commands(struct cluster *cluster, size_t n)
 {
 	struct command *first = cluster->queue, **at = &cluster->queue;
 
@@ -275,15 +274,15 @@ queue_take(struct cluster *cluster, size_t n)
 	return first;
 }
 
-/* Encodes the next entry; returns how many commands it holds. */
+/* Encodes the next entry and returns its number of commands. */
 static size_t
 make_entry(struct cluster *cluster)
 {
-	struct cluster_command commands[FLIGHT_COMMANDS_MAX];
+	struct cluster_command commands[BATCH_COMMANDS_MAX];
 	const struct command *command = cluster->queue;
 	size_t n = 0, taken;
 
-	for (; command != NULL && n < FLIGHT_COMMANDS_MAX; n++) {
+	for (; command != NULL && n < BATCH_COMMANDS_MAX; n++) {
 		commands[n] = (struct cluster_command){ command->bytes,
 			command->len };
 		command = command->next;
@@ -300,99 +299,99 @@ make_entry(struct cluster *cluster)
 }
 
 static void
-take_off(struct cluster *cluster)
+propose_next(struct cluster *cluster)
 {
-	struct flight *flight = &cluster->flight;
+	struct flight *proposal = &cluster->flight;
 	void *bytes;
 	size_t n;
 	enum err e;
 
-	*flight = (struct flight){ .active = true, .reads = cluster->reads };
+	*proposal = (struct flight){ .active = true, .reads = cluster->reads };
 	cluster->reads = NULL;
 	if (cluster->queue == NULL) {
 		e = guard_barrier(cluster->guard, on_proposed, cluster);
 	} else {
 		n = make_entry(cluster);
-		flight->commands = queue_take(cluster, n);
-		flight->n_commands = n;
+		proposal->commands = dequeue_commands(cluster, n);
+		proposal->n_commands = n;
 		bytes = raft_malloc(cluster->entry.len);
 		memcpy(bytes, cluster->entry.data, cluster->entry.len);
 		e = guard_propose(cluster->guard, bytes, cluster->entry.len,
 		    on_proposed, cluster);
 	}
 	if (e != OK)
-		flight_end(cluster, ERR_NOTLEADER, NULL);
+		proposal_end(cluster, ERR_NOTLEADER, NULL);
 }
 
 static void
 fail_waiting(struct cluster *cluster)
 {
-	struct command *commands = queue_take(cluster, cluster->n_queued);
-	struct read *reads = cluster->reads, *asks = cluster->asks.reads;
+	struct command *commands = dequeue_commands(cluster, cluster->n_queued);
+	struct read *reads = cluster->reads, *index_reads = cluster->asks.reads;
 
 	cluster->reads = cluster->asks.reads = NULL;
 	cluster->asks.n = 0;
 	commands_end(commands, ERR_NOTLEADER, NULL);
 	reads_end(reads, ERR_NOTLEADER);
-	reads_end(asks, ERR_NOTLEADER);
+	reads_end(index_reads, ERR_NOTLEADER);
 }
 
-/* Who was just answered often asks again at once: an entry that leaves with the
- * first of them makes all others wait for two. So it waits a moment for as many
- * as there were. */
+/* Returns true if the next batch should be proposed. Clients often send again
+ * right after a response, so waiting briefly for the previous batch size saves
+ * most of them a round trip. */
 static bool
-is_gathered(const struct cluster *cluster)
+batch_is_ready(const struct cluster *cluster)
 {
 	return !cluster->busy || cluster->queue == NULL ||
 	    cluster->n_queued >= cluster->expected;
 }
 
-/* What is due when the core is at rest. */
+/* Does the pending work between calls into libraft. */
 static void
-turn(struct cluster *cluster)
+step(struct cluster *cluster)
 {
 	if (!cluster->started || guard_dead(cluster->guard))
 		return;
 	if (raft_state(&cluster->raft) == RAFT_UNAVAILABLE) {
 		cluster_die(raft_errmsg(&cluster->raft)[0] == 0 ?
-			"the Raft core gave up" : raft_errmsg(&cluster->raft),
+			"libraft became unavailable" : raft_errmsg(&cluster->raft),
 		    cluster);
 		return;
 	}
 	if (cluster->queue == NULL)
 		committed_tell(&cluster->committed, &cluster->raft,
-		    &cluster->disk.io); /* else the next entry does it */
+		    &cluster->disk.io); /* otherwise the next entry carries the index */
 	peers_turn(cluster->peers);
 	roster_turn(cluster);
 	if (raft_state(&cluster->raft) == RAFT_LEADER)
 		cluster->leader_heard_ms = uv_now(cluster->loop);
 	if (cluster->rejoin.phase != REJOIN_WHOLE)
 		others_rejoin(cluster);
-	/* One that stands for election may soon be waited for. */
+	/* A candidate may soon be the leader, so only followers apply lazily. */
 	applier_pace(cluster->applier,
 	    raft_state(&cluster->raft) == RAFT_FOLLOWER);
-	tell_role(cluster);
+	report_role(cluster);
 	if (cluster_is_leader(cluster))
 		reads_ask(cluster);
 	else
 		fail_waiting(cluster);
 	if ((cluster->queue != NULL || cluster->reads != NULL) &&
 	    !cluster->flight.active && !cluster->quiescing &&
-	    is_gathered(cluster) && guard_may_propose(cluster->guard))
-		take_off(cluster);
+	    batch_is_ready(cluster) && guard_may_propose(cluster->guard))
+		propose_next(cluster);
 	peers_turn(cluster->peers);
 }
 
 static void
 on_prepare(uv_prepare_t *prepare)
 {
-	turn(prepare->data);
+	step(prepare->data);
 }
 
 static void
 on_check(uv_check_t *check)
 {
-	turn(check->data);
+	step(check->data);
 }
 
 enum err
@@ -444,7 +443,7 @@ cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
 	    data);
 }
 
-/* The network's side. */
+/* Network callbacks */
 
 static int
 on_send(struct raft_io *io, struct raft_io_send *req,
@@ -458,12 +457,12 @@ on_send(struct raft_io *io, struct raft_io_send *req,
 }
 
 static void
-hear_leader(struct cluster *cluster, uint64_t committed)
+on_leader_contact(struct cluster *cluster, uint64_t committed)
 {
 	cluster->leader_heard_ms = uv_now(cluster->loop);
 	others_see_age(cluster);
 	if (cluster->age.at_ms != 0)
-		return; /* it has not reached what was committed before */
+		return; /* the previous commit index is not applied yet */
 	cluster->age.index = committed;
 	cluster->age.at_ms = cluster->leader_heard_ms;
 }
@@ -478,8 +477,8 @@ on_message(struct raft_message *message, void *data)
 
 	if (message->type == RAFT_IO_APPEND_ENTRIES) {
 		if (append->term >= cluster->raft.current_term)
-			hear_leader(cluster, append->leader_commit);
-		/* A store that falls behind must not fill the memory. */
+			on_leader_contact(cluster, append->leader_commit);
+		/* Apply backpressure, so that a slow store does not exhaust memory. */
 		if (append->n_entries != 0 &&
 		    applier_backlog(cluster->applier) > BACKLOG_MAX) {
 			codec_free(message);
@@ -490,7 +489,7 @@ on_message(struct raft_message *message, void *data)
 	    result->rejected == 0 &&
 	    raft_state(&cluster->raft) == RAFT_LEADER &&
 	    result->term == cluster->raft.current_term)
-		/* What is not committed, a member may rightly lose. */
+		/* A member may legitimately lose uncommitted entries. */
 		cluster->acked.news |= member_note_acked(&cluster->member,
 		    message->server_id,
 		    MIN(result->last_log_index, cluster->raft.commit_index));
@@ -510,18 +509,18 @@ on_request(uint64_t from, const unsigned char *bytes, size_t len,
 }
 
 static void
-on_note(enum log_level level, const char *text, void *data)
+on_log(enum log_level level, const char *text, void *data)
 {
 	struct cluster *cluster = data;
 
 	cluster->ops->on_note(level, text, cluster->data);
 }
 
-/* A leader whose disk or store stands still must leave: heartbeats go on
- * without them, and nobody else would take over. Time is counted in ticks, so
- * that a process that was stopped is not blamed for it. */
+/* Watchdog that stops a leader whose disk or store has stalled, since its
+ * heartbeats would prevent an election. It counts ticks rather than time, so
+ * that a suspended process is not mistaken for a stall. */
 static void
-on_watch(void *data)
+on_watchdog(void *data)
 {
 	struct cluster *cluster = data;
 	uint64_t done = applier_done(cluster->applier);
@@ -539,12 +538,12 @@ on_watch(void *data)
 		cluster->stalled_ticks = 0;
 	cluster->stall_done = done;
 	cluster->stall_stored = stored;
-	if (++cluster->stalled_ticks * WATCH_MS > limit_ms)
-		cluster_die("the disk stands still while this member leads",
+	if (++cluster->stalled_ticks * WATCHDOG_MS > limit_ms)
+		cluster_die("the disk has stalled while this member is the leader",
 		    cluster);
 }
 
-/* Starting. */
+/* Startup */
 
 static enum err
 check_identity(struct cluster *cluster, struct diag *diag)
@@ -552,7 +551,7 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	const struct cluster_options *options = &cluster->options;
 	const char *raft_dir = cluster->raft_dir;
 	struct member *member = &cluster->member;
-	bool mended = false;
+	bool repaired = false;
 	enum err e = member_load(member, options->dir, diag);
 
 	if (e != OK)
@@ -562,32 +561,33 @@ check_identity(struct cluster *cluster, struct diag *diag)
 		    "%s belongs to member %" PRIu64 ", not to member %" PRIu64,
 		    options->dir, member->id, options->id);
 	if (member->phase == MEMBER_REMOVED)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was removed "
-		    "from its cluster. `regentd join` makes a new one of it, "
-		    "and `regent cluster add` lets that in", member->id);
-	e = vote_open(raft_dir, member->old, &cluster->vote, &mended, diag);
-	if (e == OK && mended)
-		cluster_note(cluster, LOG_WARN, "%s/metadata1 and metadata2 "
-		    "did not say what this member wrote last, and were made "
-		    "again from %s/vote", raft_dir, raft_dir);
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was "
+		    "removed from its cluster. To add it again, run `regentd "
+		    "join` and `regent cluster add`", member->id);
+	e = vote_open(raft_dir, member->old, &cluster->vote, &repaired, diag);
+	if (e == OK && repaired)
+		cluster_note(cluster, LOG_WARN,
+		    "%s/metadata1 and metadata2 "
+		    "were outdated or damaged, and were rebuilt from %s/vote",
+		    raft_dir, raft_dir);
 	if (e == OK && member->takes_over) {
-		/* Nobody who is lost led in this term. */
+		/* Start a term that no lost member has led. */
 		cluster->vote = (struct vote){ cluster->vote.term + 1,
 			member->id };
 		e = vote_save(raft_dir, &cluster->vote, diag);
 		if (e == OK)
-			e = vote_open(raft_dir, false, &cluster->vote, &mended,
+			e = vote_open(raft_dir, false, &cluster->vote, &repaired,
 			    diag);
 	}
 	if (member->phase != MEMBER_WHOLE) {
 		cluster->rejoin.phase = REJOIN_DEAF;
-		cluster_note(cluster, LOG_WARN, "this member begins anew: it does not "
-		    "vote before the others gave it everything again");
+		cluster_note(cluster, LOG_WARN, "this member is "
+		    "resynchronizing and will not vote until it has caught up");
 	}
 	return e == OK ? member_start(member, diag) : e;
 }
 
-/* What the store holds, or soon will. */
+/* Returns the index that the store has applied or has queued. */
 static raft_index
 applied(void *data)
 {
@@ -596,33 +596,35 @@ applied(void *data)
 	return MAX(cluster->fsm.applied, cluster->fsm.queued);
 }
 
-/* The core names segments in its message, but no snapshot. One of which a file is
- * gone or empty it removes, and then misses entries behind the one before. */
+/* Explains a load failure. libraft's message names segments but not snapshots.
+ * It deletes a snapshot with a missing or empty file and then reports a gap
+ * after the previous one. */
 static enum err
-not_loaded(struct cluster *cluster, int status, struct diag *diag)
+load_error(struct cluster *cluster, int status, struct diag *diag)
 {
-	const char *why = raft_errmsg(&cluster->raft), *is = " or its .meta is damaged";
+	const char *reason = raft_errmsg(&cluster->raft),
+		   *diagnosis = " or its .meta is damaged";
 	char snapshot[PATH_MAX] = "";
 
-	if (strstr(why, "past last snapshot") != NULL)
-		is = " is the newest snapshot, and there was a newer one";
-	else if (strstr(why, "segment") != NULL ||
-	    strstr(why, "metadata") != NULL)
-		is = NULL;
-	if (is != NULL)
+	if (strstr(reason, "past last snapshot") != NULL)
+		diagnosis = " is the newest snapshot, and there was a newer one";
+	else if (strstr(reason, "segment") != NULL ||
+	    strstr(reason, "metadata") != NULL)
+		diagnosis = NULL;
+	if (diagnosis != NULL)
 		scan_snapshot(cluster->raft_dir, snapshot);
 	return err_set(diag, status == RAFT_CORRUPT ? ERR_CORRUPT : ERR_IO,
 	    "the log cannot be loaded: %s%s: %s. " MEMBER_ANEW,
 	    snapshot[0] != 0 ? snapshot : cluster->raft_dir,
-	    snapshot[0] != 0 ? is : "", why);
+	    snapshot[0] != 0 ? diagnosis : "", reason);
 }
 
-/* Loads the log; the core may vote only after this. */
+/* Loads the log and starts libraft. */
 static enum err
 start_raft(struct cluster *cluster, struct diag *diag)
 {
 	const struct cluster_options *options = &cluster->options;
-	struct guard_options guard_options = {
+	struct guard_options shim_options = {
 		.die = cluster_die, .lost = cluster_lost, .applied = applied,
 		.on_noop = on_noop, .rejoin = &cluster->rejoin,
 		.data = cluster,
@@ -636,7 +638,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	if (e != OK)
 		return e;
 	cluster->disk.io.send = on_send;
-	cluster->guard = guard_new(&cluster->disk.io, &guard_options);
+	cluster->guard = guard_new(&cluster->disk.io, &shim_options);
 	cluster->fsm.guard = cluster->guard;
 	status = raft_init(raft, guard_io(cluster->guard),
 	    &cluster->fsm.raft_fsm, options->id, cluster->address);
@@ -650,7 +652,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 		status = raft_start(raft);
 	}
 	if (status != 0)
-		return not_loaded(cluster, status, diag);
+		return load_error(cluster, status, diag);
 	if (raft_last_index(raft) < options->applied_index)
 		return err_set(diag, ERR_CORRUPT, "the log in %s ends at "
 		    "entry %llu, but entry %" PRIu64 " was applied: the disk "
@@ -669,8 +671,8 @@ cluster_find_address(const struct cluster *cluster, uint64_t id,
 	snprintf(out, NET_ADDRESS_TEXT_MAX, "%s", fallback);
 }
 
-/* The members that the log knows of; where there is none yet, those that the
- * owner does, to begin with. */
+/* Gets the members from the log, or from the options if the log has no
+ * configuration yet. */
 static enum err
 known_members(const struct cluster *cluster,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n,
@@ -698,7 +700,7 @@ start_peers(struct cluster *cluster, struct diag *diag)
 {
 	static const struct peers_events events = {
 		.on_message = on_message, .on_request = on_request,
-		.on_note = on_note, .vitals = others_vitals,
+		.on_note = on_log, .vitals = others_vitals,
 		.on_vitals = others_on_vitals, .on_lost = cluster_lost,
 		.on_removed = roster_removed,
 	};
@@ -769,7 +771,7 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
     struct diag *diag)
 {
 	static const struct applier_events events = {
-		.on_applied = on_applied, .on_rested = on_rested,
+		.on_applied = on_applied, .on_rested = on_idle,
 		.on_restored = on_restored,
 	};
 	struct cluster *cluster = mem_zalloc(sizeof(*cluster));
@@ -802,15 +804,15 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 	if (e == OK)
 		e = start_peers(cluster, diag);
 	if (e != OK)
-		return e; /* parts of libraft hold on to the cluster */
+		return e; /* libraft still references the cluster */
 	uv_prepare_init(loop, &cluster->prepare);
 	uv_check_init(loop, &cluster->check);
 	cluster->prepare.data = cluster->check.data = cluster;
 	uv_prepare_start(&cluster->prepare, on_prepare);
 	uv_check_start(&cluster->check, on_check);
-	cluster->watch = net_timer_new(loop, on_watch, cluster);
-	net_timer_start(cluster->watch, WATCH_MS, WATCH_MS);
-	note_digest(cluster, cluster->applied, NULL);
+	cluster->watch = net_timer_new(loop, on_watchdog, cluster);
+	net_timer_start(cluster->watch, WATCHDOG_MS, WATCHDOG_MS);
+	record_digest(cluster, cluster->applied, NULL);
 	cluster->started = true;
 	*ret_cluster = cluster;
 	return OK;
@@ -821,9 +823,9 @@ on_quiet(void *data)
 {
 	struct cluster *cluster = data;
 
-	/* In the log, perhaps, but not known to be committed. */
+	/* The entry may be in the log, but is not known to be committed. */
 	if (cluster->flight.active)
-		flight_end(cluster, ERR_TIMEOUT, NULL);
+		proposal_end(cluster, ERR_TIMEOUT, NULL);
 	cluster->quiet(cluster->quiet_data);
 }
 
@@ -835,8 +837,8 @@ cluster_quiesce(struct cluster *cluster, net_fn *quiet, void *data)
 	cluster->quiet = quiet;
 	cluster->quiet_data = data;
 	fail_waiting(cluster);
-	/* The guard holds back what comes from now on, so that nothing is
-	 * queued behind the end of the store thread. */
+	/* Stop the shim, so that nothing is queued after the apply thread's
+	 * stop job. */
 	guard_stop(cluster->guard);
 	net_timer_stop(cluster->watch);
 	peers_close(cluster->peers);
@@ -850,7 +852,7 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 	struct cluster_member *self = &status->members[0];
 
 	memset(status, 0, sizeof(*status));
-	status->role = role_of(cluster);
+	status->role = current_role(cluster);
 	status->id = cluster->raft.id;
 	status->leader_id = cluster_leader(cluster);
 	status->term = cluster_term(cluster);

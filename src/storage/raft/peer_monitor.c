@@ -1,17 +1,16 @@
-/* What a member knows by comparing itself with the others: whether its state is
- * theirs, what time it is, what they acknowledged, and, where it lost its disk,
- * when it has everything again. */
+/* Acts on the peers' status pings: state hash mismatches, clock skew,
+ * staleness, acknowledged indexes and rejoin progress. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "storage/raft/internal.h"
 
-/* From one note of what others hold to the next. */
+/* Watchdog ticks between writes of the acknowledged indexes. */
 enum { ACKED_TICKS = 10 };
 
 void
-cluster_lost(const char *why, void *data)
+cluster_lost(const char *reason, void *data)
 {
 	struct cluster *cluster = data;
 	struct diag diag = { 0 };
@@ -21,7 +20,7 @@ cluster_lost(const char *why, void *data)
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
 	(cluster->ops->lost != NULL ? cluster->ops->lost :
-		cluster->ops->die)(why, cluster->data);
+		cluster->ops->die)(reason, cluster->data);
 }
 
 void
@@ -50,11 +49,12 @@ others_rejoin(struct cluster *cluster)
 	cluster->member.phase = MEMBER_WHOLE;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	cluster_note(cluster, LOG_INFO, "this member has everything again, up to "
-	    "entry %" PRIu64 ", and votes", cluster->applied);
+	cluster_note(cluster, LOG_INFO,
+	    "this member has caught up to entry %" PRIu64 " and votes again",
+	    cluster->applied);
 }
 
-/* Everything that was committed is in the store once its thread rests. */
+/* Advances the hash check's complete index if the apply queue is empty. */
 static void
 check_complete(struct cluster *cluster)
 {
@@ -63,8 +63,8 @@ check_complete(struct cluster *cluster)
 		    raft_last_applied(&cluster->raft));
 }
 
-/* How long ago more than half of those who vote were heard, this member among them;
- * -1 = they never were. */
+/* Returns the milliseconds since a majority of voters, including this member,
+ * was last in contact, or -1 if never. */
 static int64_t
 majority_ms(const struct cluster *cluster)
 {
@@ -77,11 +77,12 @@ majority_ms(const struct cluster *cluster)
 		if (status.members[i].part == CLUSTER_VOTER)
 			contacts[n++] = status.members[i].contact_ms;
 	for (size_t i = 0; i < n; i++) {
-		size_t heard = 0;
+		size_t in_contact = 0;
 
 		for (size_t k = 0; k < n; k++)
-			heard += contacts[k] >= 0 && contacts[k] <= contacts[i];
-		if (contacts[i] >= 0 && heard > n / 2 &&
+			in_contact += contacts[k] >= 0 &&
+			    contacts[k] <= contacts[i];
+		if (contacts[i] >= 0 && in_contact > n / 2 &&
 		    (best < 0 || contacts[i] < best))
 			best = contacts[i];
 	}
@@ -110,12 +111,12 @@ others_see_age(struct cluster *cluster)
 }
 
 void
-others_vitals(struct peers_vitals *ret_vitals, void *data)
+others_vitals(struct peers_vitals *ret_status, void *data)
 {
 	struct cluster *cluster = data;
 
 	check_complete(cluster);
-	*ret_vitals = (struct peers_vitals){
+	*ret_status = (struct peers_vitals){
 		.role = cluster->told.role,
 		.term = cluster_term(cluster),
 		.applied_index = cluster->applied,
@@ -132,68 +133,69 @@ others_vitals(struct peers_vitals *ret_vitals, void *data)
 	};
 }
 
-/* Another one holds other rows after the same entry. Where a majority holds
- * ours, that one is wrong. */
+/* Handles a state hash mismatch. If a majority matches this member, the peer
+ * must resynchronize. */
 static void
-see_difference(struct cluster *cluster, struct agree_other *other)
+handle_mismatch(struct cluster *cluster, struct agree_other *other)
 {
 	bool majority = agree_is_majority(&cluster->agree,
 	    cluster->raft.configuration.n, other);
-	char why[DIAG_TEXT_MAX];
+	char reason[DIAG_TEXT_MAX];
 
-	snprintf(why, sizeof(why), "the state of member %" PRIu64 " differs "
+	snprintf(reason, sizeof(reason), "the state of member %" PRIu64 " differs "
 	    "since entry %" PRIu64 " from that of %s", other->id,
 	    other->differs_at, majority ? "a majority" : "this member");
 	if (!other->told)
-		cluster_note(cluster, LOG_ERROR, "%s%s", why, majority ?
-		    ": it begins anew" : "; which is right is not known "
-		    "before another member is there");
+		cluster_note(cluster, LOG_ERROR, "%s%s", reason,
+		    majority ? ": it must resynchronize" :
+			       "; a third member is needed to decide "
+			       "which is correct");
 	other->told = true;
 	if (majority)
-		peers_lost(cluster->peers, other->id, why);
+		peers_lost(cluster->peers, other->id, reason);
 }
 
-/* Whoever leads has all that was ever committed, unless a majority lost it: an old
- * disk was put back, and led again in a term that it had forgotten. While nobody
- * writes, no digest would tell. */
+/* Returns true if a peer has applied entries beyond this leader's log. That
+ * happens if an old disk was restored and reused a term; without new writes, no
+ * digest would reveal it. */
 static bool
-is_beyond(struct cluster *cluster, const struct peers_vitals *vitals)
+is_ahead_of_leader(struct cluster *cluster, const struct peers_vitals *status)
 {
 	return raft_state(&cluster->raft) == RAFT_LEADER &&
-	    vitals->term == cluster_term(cluster) && !vitals->rejoins &&
-	    vitals->applied_index > raft_last_index(&cluster->raft);
+	    status->term == cluster_term(cluster) && !status->rejoins &&
+	    status->applied_index > raft_last_index(&cluster->raft);
 }
 
 void
-others_on_vitals(uint64_t from, const struct peers_vitals *vitals, void *data)
+others_on_vitals(uint64_t from, const struct peers_vitals *status, void *data)
 {
 	struct cluster *cluster = data;
 	struct agree_other *other;
 
 	check_complete(cluster);
-	other = agree_heard(&cluster->agree, from, vitals->digest_index,
-	    vitals->rejoins ? 0 : vitals->digest);
-	if (vitals->rejoins) /* what it held is gone */
+	other = agree_heard(&cluster->agree, from, status->digest_index,
+	    status->rejoins ? 0 : status->digest);
+	if (status->rejoins) /* its previous state was discarded */
 		other->differs_at = other->equal_at = 0;
-	if (is_beyond(cluster, vitals))
+	if (is_ahead_of_leader(cluster, status))
 		agree_foreign(&cluster->agree, other);
-	/* What it applied is in its log, whoever led then. */
+	/* Applied entries are in its log, whichever member led at the time. */
 	cluster->acked.news |= member_note_acked(&cluster->member, from,
-	    vitals->applied_index);
-	if (vitals->has_clock) {
+	    status->applied_index);
+	if (status->has_clock) {
 		other->has_clock = true;
-		other->clock_ns = vitals->clock_ns;
+		other->clock_ns = status->clock_ns;
 		if (cluster->ops->on_clock != NULL)
 			cluster->ops->on_clock(agree_clock_ns(&cluster->agree),
 			    cluster->data);
 	}
 	if (other->differs_at != 0)
-		see_difference(cluster, other);
+		handle_mismatch(cluster, other);
 	else
 		other->told = false;
 }
 
-/* What others acknowledged, for the time after the next start. */
+/* Persistence of acknowledged indexes */
 static void
 acked_write(uv_work_t *work)
 {
@@ -210,13 +212,13 @@ acked_written(uv_work_t *work, int status)
 	UNUSED(status);
 	cluster->acked.busy = false;
 	if (cluster->acked.e != OK)
-		cluster_die("what others hold cannot be written", cluster);
+		cluster_die("cannot write the peers' acknowledged indexes",
+		    cluster);
 }
 
-/* An operator's word that this member is all that is left holds until others
- * have what it has. */
+/* Clears the sole survivor flag once a majority has caught up. */
 static void
-see_alone(struct cluster *cluster)
+check_recovery_done(struct cluster *cluster)
 {
 	struct cluster_status status;
 	struct diag diag = { 0 };
@@ -225,8 +227,7 @@ see_alone(struct cluster *cluster)
 	if (!cluster->member.alone || cluster->told.role != CLUSTER_LEADER)
 		return;
 	cluster_status(cluster, &status);
-	/* Who has just come has not said yet whether it begins anew: then it has no
-	 * term, either. */
+	/* A peer with term 0 has not sent a status yet and may be rejoining. */
 	for (size_t i = 0; i < status.n_members; i++)
 		n += status.members[i].connected && !status.members[i].rejoins &&
 		    status.members[i].term != 0;
@@ -235,13 +236,13 @@ see_alone(struct cluster *cluster)
 	cluster->member.alone = false;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	cluster_note(cluster, LOG_INFO, "a majority has everything again");
+	cluster_note(cluster, LOG_INFO, "a majority of the members has caught up");
 }
 
 void
 others_note_acked(struct cluster *cluster)
 {
-	see_alone(cluster);
+	check_recovery_done(cluster);
 	if (++cluster->acked.ticks < ACKED_TICKS || !cluster->acked.news ||
 	    cluster->acked.busy)
 		return;

@@ -1,29 +1,27 @@
-/* Reads: the leader asks the others whether they know of a newer term.
+/* Linearizable reads with ReadIndex (Raft dissertation, section 6.4), which
+ * needs no log entry and no disk write.
  *
- * Who says no has not voted for another leader before it was asked. Once more than
- * half of the members said so, nobody else can have acknowledged anything before the
- * question left, and all that anybody was told is committed here: a follower may
- * have applied it before this member has, which is waited for. That is the dissertation's
- * ReadIndex (6.4); it takes no entry of the log and no disk, so that readers do not
- * hold up who writes. One question is on its way at a time, for all that came before
- * it.
+ * The leader sends its term to the voters. If a majority knows no newer term,
+ * no other leader can have acknowledged a write before the round began, and the
+ * read only waits for committed entries to be applied. One round runs at a time
+ * and serves all reads queued before it.
  *
- * Who learns everything again has forgotten how it voted, and does not count. Where
- * no majority answers, as members of an older version do not, an entry of the log
- * decides: see take_off(). */
+ * A rejoining member has lost its votes and does not count. If no majority
+ * confirms, for example because peers run an older version, the reads fall back
+ * to a log entry (propose_next()). */
 #include "storage/raft/conn.h"
 #include "storage/raft/internal.h"
 
-/* The question is a NUL, with which nothing of the owner's begins, and the term; the
- * answer is one of these, or nothing that is known here. */
-enum { ASK_SIZE = 1 + 8, ANSWER_OLDER = 'n', ANSWER_NEWER = 'y' };
+/* A request is a NUL, which no request of the owner starts with, and the term.
+ * The response is one of these bytes. */
+enum { REQUEST_SIZE = 1 + 8, TERM_CONFIRMED = 'n', TERM_OUTDATED = 'y' };
 
 struct round {
 	struct cluster *cluster;
 	uint64_t term;
-	struct read *reads; /* NULL = it is decided */
-	size_t n_needed; /* that did not say so yet */
-	size_t n_left; /* who may answer still, and the one that asks */
+	struct read *reads; /* NULL once the round is decided */
+	size_t n_needed; /* confirmations still needed */
+	size_t n_left; /* outstanding responses, plus one while sending */
 };
 
 void
@@ -39,24 +37,24 @@ reads_end(struct read *read, enum err e)
 }
 
 static void
-on_settled(void *data)
+on_caught_up(void *data)
 {
 	reads_end(data, OK);
 }
 
-/* What is committed is applied, and then it is read. */
+/* Completes the reads once all committed entries are applied. */
 static void
-reads_settle(struct cluster *cluster, struct read *reads)
+reads_after_apply(struct cluster *cluster, struct read *reads)
 {
 	if (applier_queued(cluster->applier) == applier_done(cluster->applier))
 		reads_end(reads, OK);
 	else
-		applier_marker(cluster->applier, on_settled, reads);
+		applier_marker(cluster->applier, on_caught_up, reads);
 }
 
-/* Decides the round, where that is possible, and frees it behind its last answer. */
+/* Decides the round if possible, and frees it after its last response. */
 static void
-round_turn(struct round *round)
+round_step(struct round *round)
 {
 	struct cluster *cluster = round->cluster;
 	struct read *reads = round->reads, **last = &cluster->reads;
@@ -69,7 +67,7 @@ round_turn(struct round *round)
 		if (!leads) {
 			reads_end(reads, ERR_NOTLEADER);
 		} else if (round->n_needed == 0) {
-			reads_settle(cluster, reads);
+			reads_after_apply(cluster, reads);
 		} else {
 			while (*last != NULL)
 				last = &(*last)->next;
@@ -81,22 +79,22 @@ round_turn(struct round *round)
 }
 
 static void
-on_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
 	struct round *round = data;
 
 	round->n_left--;
-	if (e == OK && len == 1 && bytes[0] == ANSWER_OLDER &&
+	if (e == OK && len == 1 && bytes[0] == TERM_CONFIRMED &&
 	    round->n_needed > 0)
 		round->n_needed--;
-	round_turn(round);
+	round_step(round);
 }
 
 void
 reads_ask(struct cluster *cluster)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
-	unsigned char question[ASK_SIZE] = { 0 };
+	unsigned char request[REQUEST_SIZE] = { 0 };
 	struct round *round;
 	size_t n_voters = 0, n_needed = 1;
 
@@ -109,7 +107,7 @@ reads_ask(struct cluster *cluster)
 	cluster->asks.reads = NULL;
 	cluster->asks.n = 0;
 	cluster->asks.busy = true;
-	bytes_put_u64(question + 1, round->term);
+	bytes_put_u64(request + 1, round->term);
 	for (unsigned i = 0; i < conf->n; i++) {
 		const struct raft_server *server = &conf->servers[i];
 
@@ -117,28 +115,28 @@ reads_ask(struct cluster *cluster)
 			continue;
 		n_voters++;
 		if (server->id == cluster->raft.id)
-			n_needed = 0; /* it says so itself */
-		else if (peers_request(cluster->peers, server->id, question,
-		    sizeof(question), cluster->options.election_timeout_ms,
-		    on_answer, round) == OK)
+			n_needed = 0; /* the leader confirms itself */
+		else if (peers_request(cluster->peers, server->id, request,
+		    sizeof(request), cluster->options.election_timeout_ms,
+		    on_response, round) == OK)
 			round->n_left++;
 	}
 	round->n_needed = n_needed + n_voters / 2;
 	round->n_left--;
-	round_turn(round);
+	round_step(round);
 }
 
 bool
 reads_answer(struct cluster *cluster, const unsigned char *bytes, size_t len,
     struct cluster_reply *reply)
 {
-	unsigned char answer = ANSWER_OLDER;
+	unsigned char response = TERM_CONFIRMED;
 
-	if (len != ASK_SIZE || bytes[0] != 0)
+	if (len != REQUEST_SIZE || bytes[0] != 0)
 		return false;
 	if (cluster->member.phase != MEMBER_WHOLE ||
 	    cluster_term(cluster) > bytes_get_u64(bytes + 1))
-		answer = ANSWER_NEWER;
-	cluster_reply(reply, &answer, sizeof(answer));
+		response = TERM_OUTDATED;
+	cluster_reply(reply, &response, sizeof(response));
 	return true;
 }

@@ -1,4 +1,4 @@
-/* What a member that rejoins may hear, and when it is whole again. */
+/* Phase transitions and message filter for a member that rejoins after data loss. */
 #include "storage/raft/rejoin.h"
 
 #include "base/base.h"
@@ -11,11 +11,11 @@ rejoin_leader(const struct raft *raft)
 	    raft->follower_state.current_leader.id : 0;
 }
 
-/* Have enough others told their term? `n` others. */
+/* Returns true if enough of the `n` peers have reported their terms. */
 static bool
 knows_term(struct rejoin *rejoin, const struct rejoin_other others[], size_t n)
 {
-	size_t majority = (n + 1) / 2 + 1, n_whole = 0;
+	size_t majority = (n + 1) / 2 + 1, n_healthy = 0;
 
 	rejoin->term = 0;
 	rejoin->vote_for = 0;
@@ -25,16 +25,16 @@ knows_term(struct rejoin *rejoin, const struct rejoin_other others[], size_t n)
 		if (!other->heard)
 			continue;
 		rejoin->term = MAX(rejoin->term, other->term);
-		n_whole += other->whole;
+		n_healthy += other->whole;
 		if (other->whole && (other->alone || n == 1))
 			rejoin->vote_for = other->id;
 	}
-	return n_whole + majority > n + 1 || rejoin->vote_for != 0;
+	return n_healthy + majority > n + 1 || rejoin->vote_for != 0;
 }
 
-/* Does it vote, as its log says? Who does not may be whole before all others were
- * heard: votes that it gave before count nowhere. It votes again once its log has
- * an entry of the leader's term that lets it, and then no older log is voted for. */
+/* Returns true if the configuration makes this member a voter. A non-voter need
+ * not wait for all peers, because its lost votes do not count, and its
+ * promotion entry rules out candidates with older logs. */
 static bool
 is_voter(const struct raft *raft)
 {
@@ -48,7 +48,7 @@ is_voter(const struct raft *raft)
 }
 
 static bool
-is_whole(const struct raft *raft, const struct rejoin_other others[], size_t n)
+has_caught_up(const struct raft *raft, const struct rejoin_other others[], size_t n)
 {
 	raft_id leader = rejoin_leader(raft);
 	raft_index needed = 0;
@@ -77,7 +77,7 @@ rejoin_turn(struct rejoin *rejoin, const struct raft *raft,
 			rejoin->phase = REJOIN_LEARNS;
 		return false;
 	case REJOIN_LEARNS:
-		if (!is_whole(raft, others, n))
+		if (!has_caught_up(raft, others, n))
 			return false;
 		rejoin->phase = REJOIN_WHOLE;
 		return true;

@@ -1,52 +1,48 @@
-/* A member whose disk was lost, or is not what it was, and that learns
- * everything again from the others.
+/* Safe rejoin of a member that lost its persistent state (amnesia).
  *
- * In the life that it lost it voted, and acknowledged entries; it knows of
- * neither. To take it for an empty member that never was one would let a
- * majority go on without what it acknowledged, or elect two leaders in a term.
- * So it
+ * The member no longer knows its votes or acknowledgments. Treating it as new
+ * could lose committed entries or elect two leaders in one term. It therefore
+ * passes through three phases:
  *
- *  1. hears nothing of Raft until so many others told it their term that each
- *     majority it may have been part of has one of them. The leader of an
- *     earlier term than these is nobody's leader any more;
- *  2. follows, but votes for nobody and stands for nothing;
- *  3. is whole again, and votes, once its log holds what its leader had when
- *     the two met, committed in that leader's own term. It has then voted for
- *     that leader; and it has heard from everybody, so that no other candidate
- *     counts on a vote of the life before.
+ * 1. It ignores Raft until it has the terms of enough peers to intersect every
+ *    majority that it may have been part of. It then rejects leaders of earlier
+ *    terms.
+ * 2. It follows the leader, but neither votes nor campaigns.
+ * 3. It votes again once it has stored the leader's log as of their first
+ *    contact, committed in the leader's term, and has a status from every peer.
+ *    It records a vote for that leader, so no other candidate can rely on a
+ *    lost vote.
  *
- * With two members, of which the other can be elected only by this one, and
- * where an operator said that one member is all that is left, it votes for that
- * one: there is nothing newer. */
+ * With two members, or after a forced recovery, it may vote for the sole
+ * survivor, because no newer log exists. */
 #pragma once
 
 #include <raft.h>
 #include <stdbool.h>
 #include <stddef.h>
 
-/* What the rejoining member heard of another, in this life. */
+/* The first status that a peer sent to this process. */
 struct rejoin_other {
 	raft_id id;
 	bool heard;
-	bool whole; /* it was, when it was heard first */
-	bool alone; /* all that is left */
+	bool whole; /* it was not itself rejoining */
+	bool alone; /* it is a sole survivor */
 	raft_term term;
-	raft_index last_index; /* of its log then */
+	raft_index last_index; /* its last log index */
 };
 
 struct rejoin {
 	enum { REJOIN_WHOLE, REJOIN_DEAF, REJOIN_LEARNS } phase;
-	raft_term term; /* nothing older is heard */
-	raft_id vote_for; /* 0 = nobody */
+	raft_term term; /* messages of earlier terms are dropped */
+	raft_id vote_for; /* the only candidate allowed, or 0 */
 };
 
-/* Looks whether it goes on, when the core is at rest. `others` are all other
- * members. True when the member is whole again: the caller has the vote for
- * the leader (see rejoin_leader) written, and that it is whole. */
+/* Advances the rejoin, given all other members. Returns true on completion; the
+ * caller must then persist a vote for rejoin_leader() and the new phase. */
 bool rejoin_turn(struct rejoin *rejoin, const struct raft *raft,
     const struct rejoin_other others[], size_t n);
-/* Whom this follower follows; 0 = nobody. */
+/* Returns the leader that this follower follows, or 0. */
 raft_id rejoin_leader(const struct raft *raft);
-/* Must the core not see this message? */
+/* Returns true if the message must not reach libraft in the current phase. */
 bool rejoin_holds_back(const struct rejoin *rejoin,
     const struct raft_message *message);

@@ -1,12 +1,11 @@
-/* What travels on a connection: frames, Raft's messages, snapshots, requests
- * and answers. */
+/* Message transport on peer connections: fragmentation, Raft messages, snapshot
+ * streaming and request/response calls. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "storage/raft/codec.h"
 #include "storage/raft/conn.h"
 
-/* Sends one frame: the header, `head`, and `body`. */
 enum err
 conn_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
     struct str body)
@@ -18,8 +17,8 @@ conn_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
 	return net_stream_sendv(conn->stream, parts, ARRAY_LEN(parts));
 }
 
-/* Sends `bytes` in as many frames as they need, each with `head`. All of them
- * or none: the room is looked at before. */
+/* Sends `bytes` in as many frames as needed, each prefixed with `head`. Checks
+ * the queue's capacity first, so that all or none are sent. */
 static enum err
 frames_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
     struct str bytes)
@@ -41,10 +40,10 @@ frames_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
 	return conn_send(conn, kind, flags, head, bytes);
 }
 
-/* Raft's messages. */
+/* Raft messages */
 
 static void
-ended(struct peers *peers, struct raft_io_send *req, raft_io_send_cb cb,
+queue_completion(struct peers *peers, struct raft_io_send *req, raft_io_send_cb cb,
     int status)
 {
 	if (cb != NULL)
@@ -56,9 +55,9 @@ peers_turn(struct peers *peers)
 {
 	/* The callbacks may send again. */
 	for (size_t i = 0; i < peers->ended.n; i++) {
-		struct ended one = peers->ended.items[i];
+		struct ended completion = peers->ended.items[i];
 
-		one.cb(one.req, one.status);
+		completion.cb(completion.req, completion.status);
 	}
 	peers->ended.n = 0;
 }
@@ -68,11 +67,10 @@ peer_end_snapshot(struct peer *peer, struct peers *peers, int status)
 {
 	if (peer->snapshot.req == NULL)
 		return;
-	ended(peers, peer->snapshot.req, peer->snapshot.cb, status);
+	queue_completion(peers, peer->snapshot.req, peer->snapshot.cb, status);
 	peer->snapshot.req = NULL;
 }
 
-/* Feeds the snapshot as long as the stream is not full of it. */
 void
 conn_pump(struct conn *conn)
 {
@@ -128,11 +126,11 @@ peers_send(struct peers *peers, struct raft_io_send *req,
 	    !net_stream_is_open(conn->stream) ||
 	    net_stream_queued(conn->stream) > PEER_RAFT_QUEUED_MAX)
 		return RAFT_NOCONNECTION;
-	/* Who is back may have another log than before. The core looks where that
-	 * matches its own only behind a message that failed. */
+	/* A reconnected peer may have a different log. Failing one send makes
+	 * libraft probe for the match index again. */
 	if (peer->is_back && message->type == RAFT_IO_APPEND_ENTRIES) {
 		peer->is_back = false;
-		ended(peers, req, cb, RAFT_NOCONNECTION);
+		queue_completion(peers, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
 	if (message->type == RAFT_IO_INSTALL_SNAPSHOT)
@@ -142,7 +140,7 @@ peers_send(struct peers *peers, struct raft_io_send *req,
 	if (frames_send(conn, KIND_RAFT, 0, (struct str){ NULL, 0 },
 		buf_str(&peers->scratch)) != OK)
 		return RAFT_NOCONNECTION;
-	ended(peers, req, cb, 0);
+	queue_completion(peers, req, cb, 0);
 	return 0;
 }
 
@@ -150,19 +148,19 @@ static void
 message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 {
 	struct peers *peers = conn->peers;
-	struct peers_vitals vitals;
+	struct peers_vitals status;
 	struct raft_message message;
 	struct diag diag = { 0 };
 	enum err e;
 
-	peers->events.vitals(&vitals, peers->data);
+	peers->events.vitals(&status, peers->data);
 	e = codec_read((const unsigned char *)bytes.p, bytes.len, snapshot,
 	    &message, &diag);
-	if (e == OK && !codec_is_likely(&message, vitals.term)) {
+	if (e == OK && !codec_is_likely(&message, status.term)) {
 		codec_free(&message);
-		e = err_set(&diag, ERR_REFUSED, "member %" PRIu64 " speaks of "
-		    "terms or entries that nobody can have reached: its disk "
-		    "is damaged, or it lies", conn->peer->address.id);
+		e = err_set(&diag, ERR_REFUSED, "member %" PRIu64 " sent an "
+		    "implausible term or index: its disk is damaged, or it "
+		    "is malicious", conn->peer->address.id);
 	}
 	if (e != OK) {
 		peers_note(peers, LOG_WARN, "%s", diag.text);
@@ -198,10 +196,10 @@ conn_see_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes,
 	buf_fini(&conn->snapshot);
 }
 
-/* Requests and answers. */
+/* Requests and responses */
 
 static void
-answer_send(struct conn *conn, uint64_t number, unsigned flags,
+response_send(struct conn *conn, uint64_t number, unsigned flags,
     struct str bytes)
 {
 	unsigned char head[8];
@@ -210,7 +208,7 @@ answer_send(struct conn *conn, uint64_t number, unsigned flags,
 	if (frames_send(conn, KIND_ANSWER, flags,
 		str_from((char *)head, sizeof(head)), bytes) != OK &&
 	    net_stream_is_open(conn->stream))
-		net_stream_close(conn->stream); /* the asker would wait */
+		net_stream_close(conn->stream); /* otherwise the requester would wait */
 }
 
 void
@@ -225,7 +223,7 @@ cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len)
 			at = &(*at)->next;
 		*at = reply->next;
 		conn->n_replies--;
-		answer_send(conn, reply->number,
+		response_send(conn, reply->number,
 		    len > CLUSTER_REQUEST_MAX ? FLAG_FAILED : 0,
 		    str_from(bytes, len > CLUSTER_REQUEST_MAX ? 0 : len));
 	}
@@ -233,13 +231,13 @@ cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len)
 }
 
 static void
-see_request(struct conn *conn, uint64_t number, struct str bytes)
+handle_request(struct conn *conn, uint64_t number, struct str bytes)
 {
 	struct peers *peers = conn->peers;
 	struct cluster_reply *reply;
 
 	if (conn->n_replies == CLUSTER_REQUESTS_MAX) {
-		answer_send(conn, number, FLAG_FAILED, (struct str){ NULL, 0 });
+		response_send(conn, number, FLAG_FAILED, (struct str){ NULL, 0 });
 		return;
 	}
 	reply = mem_alloc(sizeof(*reply));
@@ -250,9 +248,9 @@ see_request(struct conn *conn, uint64_t number, struct str bytes)
 	    (const unsigned char *)bytes.p, bytes.len, reply, peers->data);
 }
 
-/* Takes the request out of its peer's list; NULL where it timed out. */
+/* Removes a request from the peer's list. Returns NULL if it has timed out. */
 static struct request *
-request_take(struct peer *peer, uint64_t number)
+request_remove(struct peer *peer, uint64_t number)
 {
 	struct request **at = &peer->requests;
 	struct request *request;
@@ -268,9 +266,10 @@ request_take(struct peer *peer, uint64_t number)
 }
 
 static void
-see_answer(struct conn *conn, uint64_t number, unsigned flags, struct str bytes)
+handle_response(struct conn *conn, uint64_t number, unsigned flags,
+    struct str bytes)
 {
-	struct request *request = request_take(conn->peer, number);
+	struct request *request = request_remove(conn->peer, number);
 
 	if (request == NULL)
 		return;
@@ -309,7 +308,6 @@ peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
 	return OK;
 }
 
-/* Ends the requests whose time is over, or all of them. */
 void
 peer_expire(struct peer *peer, uint64_t now_ms)
 {
@@ -336,14 +334,13 @@ peer_expire(struct peer *peer, uint64_t now_ms)
 	}
 }
 
-/* Kinds that may come in parts. */
 void
 conn_see_parts(struct conn *conn, enum kind kind, unsigned flags,
     const unsigned char *bytes, size_t len)
 {
 	size_t max = kind == KIND_RAFT ? PEER_MESSAGE_MAX : CLUSTER_REQUEST_MAX;
 	struct buf *parts = &conn->parts[kind];
-	struct str whole = str_from((const char *)bytes, len);
+	struct str payload = str_from((const char *)bytes, len);
 	struct buf none = { 0 };
 	uint64_t number = 0;
 
@@ -353,24 +350,24 @@ conn_see_parts(struct conn *conn, enum kind kind, unsigned flags,
 			return;
 		}
 		number = bytes_get_u64(bytes);
-		whole = str_from(whole.p + 8, whole.len - 8);
+		payload = str_from(payload.p + 8, payload.len - 8);
 	}
-	if (parts->len + whole.len > max) {
+	if (parts->len + payload.len > max) {
 		net_stream_close(conn->stream);
 		return;
 	}
 	if (flags & FLAG_MORE || parts->len != 0)
-		buf_add_str(parts, whole);
+		buf_add_str(parts, payload);
 	if (flags & FLAG_MORE)
 		return;
 	if (parts->len != 0)
-		whole = buf_str(parts);
+		payload = buf_str(parts);
 	if (kind == KIND_RAFT)
-		message_read(conn, whole, &none);
+		message_read(conn, payload, &none);
 	else if (kind == KIND_REQUEST)
-		see_request(conn, number, whole);
+		handle_request(conn, number, payload);
 	else
-		see_answer(conn, number, flags, whole);
+		handle_response(conn, number, flags, payload);
 	if (parts->len != 0)
 		buf_fini(parts);
 }

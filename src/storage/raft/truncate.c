@@ -1,3 +1,4 @@
+/* Intent file and crash recovery for Raft log truncation. */
 #include "storage/raft/truncate.h"
 
 #include <errno.h>
@@ -47,9 +48,9 @@ cut_end(const char *dir, struct diag *diag)
 	return e == OK ? file_sync_dir(dir, diag) : e;
 }
 
-/* 0 where nothing is being cut. */
+/* Returns the index of the recorded truncation, or 0. */
 static uint64_t
-cut_at(const char *dir)
+pending_truncation(const char *dir)
 {
 	struct buf lines = { 0 };
 	char path[PATH_MAX];
@@ -64,26 +65,26 @@ cut_at(const char *dir)
 	return index;
 }
 
-/* Of two files that begin with one entry the shorter is the new one, perhaps not
- * whole; then the other is still there, and so is all behind it. Where that is gone
- * already, nothing behind the gap counts. */
+/* Of two segments with one first index, the shorter is the new one and may be
+ * incomplete, so it is deleted. If the original is already gone, segments after
+ * the gap are deleted. */
 static enum err
-mend_segments(const char *dir, const struct scan_segments *all, uint64_t index,
+repair_segments(const char *dir, const struct scan_segments *all, uint64_t index,
     struct diag *diag)
 {
-	uint64_t next = 0; /* behind the last file that stays; 0 = none yet */
+	uint64_t next = 0; /* index after the last kept segment; 0 = none */
 	bool gap = false;
 	enum err e = OK;
 
 	for (size_t i = 0; e == OK && i < all->n; i++) {
 		const struct scan_segment *s = &all->items[i];
-		bool twice = i + 1 < all->n && !all->items[i + 1].is_open &&
+		bool duplicate = i + 1 < all->n && !all->items[i + 1].is_open &&
 		    all->items[i + 1].first == s->first;
 
 		if (s->is_open)
 			break;
 		gap = gap || (s->first > index && s->first != next);
-		if (gap || twice)
+		if (gap || duplicate)
 			e = remove_file(dir, s->name, diag);
 		else
 			next = s->last + 1;
@@ -95,14 +96,14 @@ enum err
 cut_mend(const char *dir, struct diag *diag)
 {
 	struct scan_segments all = { 0 };
-	uint64_t index = cut_at(dir);
+	uint64_t index = pending_truncation(dir);
 	enum err e;
 
 	if (index == 0)
 		return OK;
 	e = scan_list(dir, &all, diag);
 	if (e == OK)
-		e = mend_segments(dir, &all, index, diag);
+		e = repair_segments(dir, &all, index, diag);
 	vec_fini(&all);
 	return e == OK ? cut_end(dir, diag) : e;
 }

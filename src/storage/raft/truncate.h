@@ -1,18 +1,18 @@
-/* Cuts of the log that a crash may interrupt.
+/* Crash-safe truncation of the Raft log with an intent file.
  *
- * raft_uv makes a log shorter in steps: it writes the file that is left beside the
- * one that was, removes that one, and then those behind it. It does not start with
- * what is there in between. So a file of ours says what is being cut, from before
- * the first step until something was written behind the last. */
+ * raft_uv truncates in several steps: it writes a shorter segment, deletes the
+ * original and then deletes later ones. It cannot start from the intermediate
+ * states. The file `cut` therefore records the truncation from before the first
+ * step until the next append. */
 #pragma once
 
 #include "base/base.h"
 
-/* The log in `dir` is about to be cut at entry `index`, which goes. Durable. */
+/* Durably records that the log in `dir` will be truncated from `index`, inclusive. */
 MUST_CHECK enum err cut_begin(const char *dir, uint64_t index,
     struct diag *diag);
-/* It was cut. Durable: what is written from now on must not be taken for a rest. */
+/* Durably removes the record, so that new segments are not mistaken for leftovers. */
 MUST_CHECK enum err cut_end(const char *dir, struct diag *diag);
-/* Before raft_uv looks at it: was a cut interrupted, the log is again as before the
- * cut, but for what was removed already. */
+/* Repairs the segments after an interrupted truncation. Call it before raft_uv
+ * opens the log. */
 MUST_CHECK enum err cut_mend(const char *dir, struct diag *diag);

@@ -1,10 +1,9 @@
-/* "term N", "vote N" and their sum, in the file `vote`.
+/* The file `vote`: "term N", "vote N" and a checksum.
  *
- * raft_uv keeps `metadata1` and `metadata2`, written in turns: four numbers of
- * 8 bytes, little-endian: its format (1), a version that grows (odd in the
- * first file), term, vote. A bit that flips there drags everybody into a term
- * that nobody was elected in, or lets a member vote twice. So what we wrote
- * counts, and theirs is made from it. */
+ * raft_uv alternates between `metadata1` and `metadata2`, each with four
+ * little-endian 64-bit numbers: format (1), version (odd in the first file),
+ * term and vote. A bit flip there could disrupt the cluster's term or allow a
+ * double vote, so `vote` is authoritative and those files are rebuilt from it. */
 #include "storage/raft/vote_file.h"
 
 #include <errno.h>
@@ -39,13 +38,13 @@ vote_save(const char *dir, const struct vote *vote, struct diag *diag)
 	return e;
 }
 
-/* -- raft_uv's files ------------------------------------------------------ */
+/* raft_uv's metadata files */
 
 struct metadata {
 	uint64_t numbers[NUMBERS]; /* format, version, term, vote */
 };
 
-/* All zero where there is no such file, or not of its format. */
+/* Reads a metadata file. The result is zero if it is missing or has another format. */
 static void
 metadata_read(const char *dir, const char *name, struct metadata *ret)
 {
@@ -78,15 +77,15 @@ metadata_write(const char *dir, const struct vote *vote, struct diag *diag)
 	e = file_write_atomic(path, bytes, sizeof(bytes), diag);
 	if (e != OK)
 		return e;
-	/* After a crash here it would be the newer one, and all of this is
-	 * done again. */
+	/* After a crash here, metadata2 is still the newer file and the repair
+	 * is repeated. */
 	file_path(dir, "metadata2", path);
 	if (unlink(path) != 0 && errno != ENOENT)
 		return err_errno(diag, path);
 	return file_sync_dir(dir, diag);
 }
 
-/* What raft_uv would go on with; false where it would not find anything. */
+/* Gets the vote that raft_uv would load. Returns false if there is none. */
 static bool
 metadata_newest(const char *dir, struct vote *ret)
 {
@@ -100,7 +99,7 @@ metadata_newest(const char *dir, struct vote *ret)
 	return a.numbers[1] != 0;
 }
 
-/* -- both ----------------------------------------------------------------- */
+/* Reconciliation */
 
 static enum err
 vote_read(const char *dir, struct vote *ret, struct diag *diag)
@@ -114,31 +113,31 @@ vote_read(const char *dir, struct vote *ret, struct diag *diag)
 	if (e != OK || !lines_check(&lines) || sscanf(buf_cstr(&lines),
 		"term %" SCNu64 " vote %" SCNu64, &ret->term,
 		&ret->voted_for) != 2)
-		e = err_set(diag, ERR_CORRUPT, "%s is %s, and with it this "
-		    "member's last vote. " MEMBER_ANEW, path,
+		e = err_set(diag, ERR_CORRUPT, "%s is %s, so this member's "
+		    "last vote is unknown. " MEMBER_ANEW, path,
 		    e == OK ? "damaged" : "gone");
 	buf_fini(&lines);
 	return e;
 }
 
 enum err
-vote_open(const char *dir, bool old, struct vote *ret_vote, bool *ret_mended,
+vote_open(const char *dir, bool legacy, struct vote *ret_vote, bool *ret_repaired,
     struct diag *diag)
 {
-	struct vote vote = { 0 }, theirs;
-	bool there = metadata_newest(dir, &theirs);
+	struct vote vote = { 0 }, uv_vote;
+	bool found = metadata_newest(dir, &uv_vote);
 	char path[600];
 	enum err e = OK;
 
 	file_path(dir, "vote", path);
-	if (old && there && access(path, F_OK) != 0)
-		e = vote_save(dir, &theirs, diag);
+	if (legacy && found && access(path, F_OK) != 0)
+		e = vote_save(dir, &uv_vote, diag);
 	if (e == OK)
 		e = vote_read(dir, &vote, diag);
 	if (e != OK)
 		return e;
-	*ret_mended = !there || theirs.term != vote.term ||
-	    theirs.voted_for != vote.voted_for;
+	*ret_repaired = !found || uv_vote.term != vote.term ||
+	    uv_vote.voted_for != vote.voted_for;
 	*ret_vote = vote;
-	return *ret_mended ? metadata_write(dir, &vote, diag) : OK;
+	return *ret_repaired ? metadata_write(dir, &vote, diag) : OK;
 }

@@ -1,4 +1,5 @@
-/* Term and vote, beside those of raft_uv, which has no checksum for them. */
+/* Checksummed copy of Raft's persistent term and vote (hard state), which
+ * raft_uv stores without a checksum. */
 #pragma once
 
 #include "base/base.h"
@@ -7,12 +8,12 @@ struct vote {
 	uint64_t term, voted_for;
 };
 
-/* Writes it to the directory `dir` of the log, durably. Before raft_uv does. */
+/* Writes the vote durably to the log directory `dir`. Call it before raft_uv
+ * writes its own. */
 MUST_CHECK enum err vote_save(const char *dir, const struct vote *vote,
     struct diag *diag);
-/* Reads it, and has raft_uv's files say the same: a crash between the two
- * writes, or damage, may have left something else there, which `*ret_mended`
- * tells. `old`: a directory of a version that had no such file gets one.
- * ERR_CORRUPT where this file is damaged, or gone. */
-MUST_CHECK enum err vote_open(const char *dir, bool old, struct vote *ret_vote,
-    bool *ret_mended, struct diag *diag);
+/* Reads the vote and rewrites raft_uv's metadata if it differs, setting
+ * `*ret_repaired`. With `legacy`, a missing file is created from that metadata.
+ * Returns ERR_CORRUPT if the file is damaged or missing. */
+MUST_CHECK enum err vote_open(const char *dir, bool legacy, struct vote *ret_vote,
+    bool *ret_repaired, struct diag *diag);

@@ -1,5 +1,5 @@
-/* One committed entry: its commands in order, what they leave behind, and one
- * commit. */
+/* Applies committed Raft log entries to the state machine: command dispatch,
+ * quota enforcement and transaction batching. */
 #include <assert.h>
 
 #include "storage/state/internal.h"
@@ -9,11 +9,11 @@ apply_audit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	UNUSED(c);
 	UNUSED(ret);
-	a->changed = true; /* the row itself is written for every command */
+	a->changed = true; /* run_command() writes the audit entry */
 	return OK;
 }
 
-static command_fn *const functions[STATE__COMMAND_COUNT] = {
+static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_PUT_CHUNK] = apply_put_chunk,
 	[STATE_PUT_BUNDLE] = apply_put_bundle,
 	[STATE_ACTIVATE] = apply_activate,
@@ -54,11 +54,10 @@ static command_fn *const functions[STATE__COMMAND_COUNT] = {
 	[STATE_RESTORE] = apply_restore,
 };
 
-/* The quota is half of the map at most. Behind it there are no new objects;
- * what is still done then (forcing, decisions) leaves its rows in the place of
- * the oldest ones, from a quarter more on; and from a half more on only what
- * frees room is done at all. The last quarter of the map is for the pages that
- * a commit writes beside those that it replaces. */
+/* The quota is at most half of the LMDB map. At 100% of the quota, new objects
+ * are refused. From 125%, overrides and decisions evict the oldest history
+ * rows. From 150%, only commands that free space run. The last quarter of the
+ * map is reserved for copy-on-write pages. */
 bool
 apply_is_short(const struct apply *a)
 {
@@ -66,7 +65,7 @@ apply_is_short(const struct apply *a)
 }
 
 static bool
-may_run(struct apply *a, enum state_command_kind kind)
+quota_allows(struct apply *a, enum state_command_kind kind)
 {
 	return store_stamp(a->txn)->bytes < a->quota + a->quota / 2 ||
 	    command_frees(kind);
@@ -80,15 +79,15 @@ apply_room(struct apply *a)
 	if (stamp->bytes < a->quota)
 		return OK;
 	return err_set(a->diag, ERR_LIMIT,
-	    "the state takes %llu KiB, which is all that it may (%llu KiB): "
-	    "delete what is not needed, or give all controllers a larger "
-	    "--db-max-size", (unsigned long long)stamp->bytes >> 10,
+	    "database space exceeded (%llu KiB used, quota %llu KiB): delete "
+	    "unused objects or raise --db-max-size on all controllers",
+	    (unsigned long long)stamp->bytes >> 10,
 	    (unsigned long long)a->quota >> 10);
 }
 
-/* Runs one command that was decoded and is not a repetition. */
+/* Runs a decoded command that is not a duplicate. */
 static enum err
-run(struct apply *a, const struct state_command *c, struct str bytes,
+run_command(struct apply *a, const struct state_command *c, struct str bytes,
     struct state_result *result)
 {
 	bool changed_before = a->changed, changed;
@@ -96,9 +95,9 @@ run(struct apply *a, const struct state_command *c, struct str bytes,
 
 	a->by = c->principal;
 	a->changed = false;
-	e = may_run(a, c->kind) ? revision_check(a, c) : apply_room(a);
+	e = quota_allows(a, c->kind) ? revision_check(a, c) : apply_room(a);
 	if (e == OK)
-		e = functions[c->kind](a, c, &result->value);
+		e = handlers[c->kind](a, c, &result->value);
 	changed = a->changed;
 	a->changed = changed || changed_before;
 	if (err_is_fatal(e))
@@ -115,9 +114,9 @@ run(struct apply *a, const struct state_command *c, struct str bytes,
 	    audit_put(a, c, bytes) : OK;
 }
 
-/* One command of the entry. Only fatal errors are returned. */
+/* Decodes, deduplicates and runs one command. Returns only fatal errors. */
 static enum err
-one(struct apply *a, struct str bytes, struct state_result *result)
+apply_command(struct apply *a, struct str bytes, struct state_result *result)
 {
 	struct state_command c;
 	enum err e;
@@ -131,16 +130,16 @@ one(struct apply *a, struct str bytes, struct state_result *result)
 		return OK;
 	}
 	if (c.client.len == 0 || c.seq == 0)
-		return run(a, &c, bytes, result);
+		return run_command(a, &c, bytes, result);
 	e = dedup_get(a, &c, result);
 	if (e != ERR_NOTFOUND)
 		return e;
-	e = run(a, &c, bytes, result);
+	e = run_command(a, &c, bytes, result);
 	return e == OK ? dedup_put(a, &c, result) : e;
 }
 
 static enum err
-all(struct apply *a, struct entry *entry, struct state_results *results)
+apply_commands(struct apply *a, struct entry *entry, struct state_results *results)
 {
 	struct state_result *items;
 	enum err e = OK;
@@ -151,11 +150,11 @@ all(struct apply *a, struct entry *entry, struct state_results *results)
 
 		e = entry_next(entry, &bytes, a->diag);
 		if (e == OK)
-			e = one(a, bytes, &items[i]);
+			e = apply_command(a, bytes, &items[i]);
 	}
 	if (e == OK && entry->rest.len > 0)
 		e = err_set(a->diag, ERR_CORRUPT,
-		    "a committed entry holds more than its commands");
+		    "committed entry has trailing data");
 	if (e == OK)
 		e = feed_write(a, &results->streams, &results->n_streams);
 	results->items = items;
@@ -163,7 +162,7 @@ all(struct apply *a, struct entry *entry, struct state_results *results)
 	return e;
 }
 
-/* Applies the entry within the transaction. */
+/* Applies an entry within the open transaction. */
 static enum err
 apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 {
@@ -174,16 +173,16 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 		e = counters_read(a->txn, &a->counters, a->diag);
 	if (e != OK)
 		return e;
-	/* The first entry of all: agents know the cluster that was there before
-	 * by a smaller number, and follow this one. Scripts make one anew within
-	 * a second. */
+	/* The first entry sets the timeline from the clock, so that agents
+	 * prefer this cluster to an earlier one. Milliseconds are used because
+	 * scripts can recreate a cluster within a second. */
 	if (a->counters.n[COUNTER_TIME] == 0)
 		a->counters.n[COUNTER_TIMELINE] = (uint64_t)MAX(
 		    entry.now / NS_PER_MS, (int64_t)1);
 	a->revision = a->counters.n[COUNTER_REVISION] + 1;
 	a->time = MAX((int64_t)a->counters.n[COUNTER_TIME] + 1, entry.now);
 	a->quota = entry.quota;
-	e = all(a, &entry, results);
+	e = apply_commands(a, &entry, results);
 	if (e != OK)
 		return e;
 	if (a->changed)
@@ -200,7 +199,8 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	return e;
 }
 
-/* The transaction that the next entry goes into. */
+/* Opens a write transaction for the next entry, or reuses the current one if
+ * the map has room. */
 static enum err
 open_txn(struct state *state, struct diag *diag)
 {
@@ -230,9 +230,9 @@ enum err
 state_apply(struct state *state, uint64_t index, uint64_t term,
     struct str entry, struct state_results **ret_results, struct diag *diag)
 {
-	struct diag own = { 0 };
+	struct diag local_diag = { 0 };
 	struct apply a = { .arena = arena_new(), .index = index,
-		.term = term, .diag = diag == NULL ? &own : diag };
+		.term = term, .diag = diag == NULL ? &local_diag : diag };
 	struct state_results *results;
 	enum err e;
 
@@ -267,7 +267,7 @@ state_commit(struct state *state, struct diag *diag)
 	if (txn == NULL)
 		return OK;
 	if (state->index == store_stamp(txn)->index) {
-		drop_txn(state); /* all were skipped */
+		drop_txn(state); /* every entry was skipped */
 		return OK;
 	}
 	state->txn = NULL;

@@ -1,38 +1,37 @@
-/* The arguments of commands as structs, made of command.def:
+/* Typed structs for command arguments, generated from command.def:
  *
- *	struct args_pin_target args;
- *	args_pin_target_read(c->args, &args);
+ *   struct args_pin_target args;
+ *   args_pin_target_read(c->args, &args);
  *
- * and so a decided row (row.def), what that says of a circuit (machine.def), and
- * what any command may be about (about.def).
- * Who asks for one writes them by the same members:
+ * decision_args.def, breaker_args.def and common_args.def have structs too.
+ * Proposers build arguments from compiler-checked member names:
  *
- *	command.args = wire_object(arena, ARGS_FIELDS(pin_target, .key = ...));
+ *   command.args = wire_object(arena, ARGS_FIELDS(pin_target, .key = ...));
  *
- * They were checked when the command came in, so reading cannot fail. An absent
- * text is { NULL, 0 }; what an absent number is, command.def says. */
+ * Arguments are validated on entry, so decoding cannot fail. An absent string
+ * is { NULL, 0 }; command.def describes absent numbers. */
 #pragma once
 
 #include "storage/state/state.h"
 
-#define COMMAND(ident, name, audited, what) struct args_##name {
+#define COMMAND(ident, name, audited, help) struct args_##name {
 #define ARG WIRE_MEMBER
 #define END };
 #include "storage/state/command.def"
 struct args_row {
-#include "storage/state/row.def"
+#include "storage/state/decision_args.def"
 };
 struct args_machine {
-#include "storage/state/machine.def"
+#include "storage/state/breaker_args.def"
 };
 struct args_about {
-#include "storage/state/about.def"
+#include "storage/state/common_args.def"
 };
 #undef COMMAND
 #undef ARG
 #undef END
 
-#define COMMAND(ident, name, audited, what) \
+#define COMMAND(ident, name, audited, help) \
 	static inline void \
 	args_##name##_read(struct value from, struct args_##name *ret) \
 	{
@@ -42,26 +41,26 @@ struct args_about {
 static inline void
 args_row_read(struct value from, struct args_row *ret)
 {
-#include "storage/state/row.def"
+#include "storage/state/decision_args.def"
 }
 static inline void
 args_machine_read(struct value from, struct args_machine *ret)
 {
-#include "storage/state/machine.def"
+#include "storage/state/breaker_args.def"
 }
 static inline void
 args_about_read(struct value from, struct args_about *ret)
 {
-#include "storage/state/about.def"
+#include "storage/state/common_args.def"
 }
 #undef COMMAND
 #undef ARG
 #undef END
 
-#define COMMAND(ident, name, audited, what) \
+#define COMMAND(ident, name, audited, help) \
 	extern const char *const args_##name##_names[]; \
 	struct args_##name##_values {
-#define ARG(name, type, need, what) struct value name;
+#define ARG(name, type, need, help) struct value name;
 #define END };
 #include "storage/state/command.def"
 #undef COMMAND

@@ -1,31 +1,29 @@
-/* What an entry leaves beside its effect: answers, so that a command that is
- * sent twice is done once, and the audit, each row hashed with the one before,
- * so that none can be changed or left out without notice. */
+/* Client request deduplication (exactly-once semantics, Raft dissertation
+ * section 6.3) and the hash-chained, tamper-evident audit log. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* Is a history of so many rows too long? */
+/* Returns true if a history table with `n_rows` rows must be trimmed. */
 static bool
-is_long(const struct apply *a, uint64_t n_rows, uint64_t max)
+needs_trim(const struct apply *a, uint64_t n_rows, uint64_t max)
 {
 	return n_rows > max ||
 	    (n_rows > STATE_HISTORY_MIN && apply_is_short(a));
 }
 
-/* -- answers --------------------------------------------------------------
+/* Deduplication. Results are cached by client id and sequence number and
+ * evicted in FIFO order. An evicted result leaves a per-client watermark, the
+ * highest evicted sequence number, so that a very late retry is refused instead
+ * of being applied twice.
  *
- * An answer gives way to newer ones. What stays longer is a mark: up to which
- * number the client's answers are gone. So a command that comes once more, very
- * late, is refused and not done again.
- *
- * Most clients come once (each call of `regent` is one), and leave a mark each.
- * Answers and marks stand in queues of their own, then, and each of them gives way
- * to its like only: otherwise marks would soon take the place of young answers. */
+ * Most clients send one command (each CLI call is a new client) and leave one
+ * watermark. Results and watermarks therefore have separate eviction queues;
+ * otherwise watermarks would displace recent results. */
 
-enum { MARK = 0 }; /* as a number: clients count from 1 */
+enum { WATERMARK_SEQ = 0 }; /* clients number their commands from 1 */
 
-/* Both queues are of one table: the numbers of marks begin here. */
-#define MARKS (UINT64_C(1) << 63)
+/* Both queues share one table. Watermark positions start here. */
+#define WATERMARK_QUEUE_BASE (UINT64_C(1) << 63)
 
 static struct store_key
 dedup_key(struct str client, uint64_t seq)
@@ -37,15 +35,15 @@ dedup_key(struct str client, uint64_t seq)
 }
 
 static struct store_key
-place_key(uint64_t place)
+queue_key(uint64_t position)
 {
 	struct store_key key = { 0 };
 
-	store_key_add_u64(&key, place);
+	store_key_add_u64(&key, position);
 	return key;
 }
 
-/* What must be there. */
+/* Reads a row that must exist. Returns ERR_CORRUPT if it does not. */
 static enum err
 must_get(struct apply *a, enum store_table table, const struct store_key *key,
     struct str *ret)
@@ -55,11 +53,11 @@ must_get(struct apply *a, enum store_table table, const struct store_key *key,
 	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
 }
 
-/* The number up to which the client's answers are gone; 0 = none is. */
+/* Gets the client's highest evicted sequence number, or 0. */
 static enum err
-mark_get(struct apply *a, struct str client, uint64_t *ret)
+watermark_get(struct apply *a, struct str client, uint64_t *ret)
 {
-	struct store_key key = dedup_key(client, MARK);
+	struct store_key key = dedup_key(client, WATERMARK_SEQ);
 	struct str bytes;
 	enum err e = store_get(a->txn, STORE_DEDUP, &key, &bytes, a->diag);
 
@@ -69,26 +67,27 @@ mark_get(struct apply *a, struct str client, uint64_t *ret)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Queues a mark behind all others; it was moved at `time`. */
+/* Appends a watermark, last updated at `time`, to the eviction queue. */
 static enum err
-mark_queue(struct apply *a, const struct store_key *mark, int64_t time)
+watermark_enqueue(struct apply *a, const struct store_key *watermark, int64_t time)
 {
-	struct store_key place, row = { 0 };
+	struct store_key position, row = { 0 };
 
-	place = place_key(MARKS + a->counters.n[COUNTER_MARK_NEXT]++);
+	position = queue_key(WATERMARK_QUEUE_BASE +
+	    a->counters.n[COUNTER_MARK_NEXT]++);
 	store_key_add_u64(&row, (uint64_t)time);
-	store_key_add_bytes(&row, mark->bytes, mark->len);
-	return store_put(a->txn, STORE_DEDUP_AGE, &place,
+	store_key_add_bytes(&row, watermark->bytes, watermark->len);
+	return store_put(a->txn, STORE_DEDUP_AGE, &position,
 	    str_from((const char *)row.bytes, row.len), a->diag);
 }
 
-/* The client's answers up to `seq` are gone, as of now. */
+/* Raises the client's watermark to `seq`. */
 static enum err
-mark_put(struct apply *a, struct str client, uint64_t seq)
+watermark_put(struct apply *a, struct str client, uint64_t seq)
 {
-	struct store_key key = dedup_key(client, MARK), row = { 0 };
+	struct store_key key = dedup_key(client, WATERMARK_SEQ), row = { 0 };
 	uint64_t before;
-	enum err e = mark_get(a, client, &before);
+	enum err e = watermark_get(a, client, &before);
 
 	if (e != OK)
 		return e;
@@ -96,75 +95,75 @@ mark_put(struct apply *a, struct str client, uint64_t seq)
 	store_key_add_u64(&row, (uint64_t)a->time);
 	e = store_put(a->txn, STORE_DEDUP, &key,
 	    str_from((const char *)row.bytes, row.len), a->diag);
-	return e == OK && before == 0 ? mark_queue(a, &key, a->time) : e;
+	return e == OK && before == 0 ? watermark_enqueue(a, &key, a->time) : e;
 }
 
-/* May its client come back still? */
+/* Returns true if `time` is recent enough for the client to retry. */
 static bool
-is_young(const struct apply *a, uint64_t time)
+is_recent(const struct apply *a, uint64_t time)
 {
 	return a->time - (int64_t)time < STATE_DEDUP_S * NS_PER_S;
 }
 
 static bool
-marks_are_long(const struct apply *a)
+watermarks_need_trim(const struct apply *a)
 {
 	const uint64_t *n = a->counters.n;
 
-	return is_long(a, n[COUNTER_MARK_NEXT] - n[COUNTER_MARK_FIRST],
+	return needs_trim(a, n[COUNTER_MARK_NEXT] - n[COUNTER_MARK_FIRST],
 	    STATE_DEDUP_MARKS_MAX);
 }
 
-/* Forgets the first mark of the queue, unless it and so all others are young and
- * there are not too many. One that was moved since it came there stands behind
- * again. */
+/* Evicts the oldest watermark if it has expired or there are too many. A
+ * watermark that was updated after being queued is requeued instead. */
 static enum err
-mark_drop(struct apply *a, bool *ret_more)
+watermark_evict(struct apply *a, bool *ret_more)
 {
 	uint64_t *n = a->counters.n;
-	bool many = marks_are_long(a);
-	struct store_key place = place_key(MARKS + n[COUNTER_MARK_FIRST]);
-	struct store_key mark = { 0 };
-	uint64_t queued, seq, moved;
+	bool over_limit = watermarks_need_trim(a);
+	struct store_key position = queue_key(WATERMARK_QUEUE_BASE +
+	    n[COUNTER_MARK_FIRST]);
+	struct store_key watermark = { 0 };
+	uint64_t queued, seq, updated;
 	struct str bytes;
 	enum err e;
 
 	*ret_more = n[COUNTER_MARK_FIRST] < n[COUNTER_MARK_NEXT];
 	if (!*ret_more)
 		return OK;
-	e = must_get(a, STORE_DEDUP_AGE, &place, &bytes);
+	e = must_get(a, STORE_DEDUP_AGE, &position, &bytes);
 	if (e != OK || !store_key_take_u64(&bytes, &queued))
 		return e == OK ? ERR_CORRUPT : e;
-	*ret_more = many || !is_young(a, queued);
+	*ret_more = over_limit || !is_recent(a, queued);
 	if (!*ret_more)
 		return OK;
-	store_key_add_bytes(&mark, bytes.p, bytes.len);
+	store_key_add_bytes(&watermark, bytes.p, bytes.len);
 	n[COUNTER_MARK_FIRST]++;
-	e = store_delete(a->txn, STORE_DEDUP_AGE, &place, a->diag);
+	e = store_delete(a->txn, STORE_DEDUP_AGE, &position, a->diag);
 	if (e == OK)
-		e = must_get(a, STORE_DEDUP, &mark, &bytes);
+		e = must_get(a, STORE_DEDUP, &watermark, &bytes);
 	if (e != OK)
 		return e;
 	if (!store_key_take_u64(&bytes, &seq) ||
-	    !store_key_take_u64(&bytes, &moved))
+	    !store_key_take_u64(&bytes, &updated))
 		return ERR_CORRUPT;
-	if (!many && is_young(a, moved))
-		return mark_queue(a, &mark, (int64_t)moved);
-	return store_delete(a->txn, STORE_DEDUP, &mark, a->diag);
+	if (!over_limit && is_recent(a, updated))
+		return watermark_enqueue(a, &watermark, (int64_t)updated);
+	return store_delete(a->txn, STORE_DEDUP, &watermark, a->diag);
 }
 
 static enum err
-dedup_gone(struct apply *a, const struct state_command *c,
+dedup_check_evicted(struct apply *a, const struct state_command *c,
     struct state_result *ret)
 {
-	uint64_t mark;
-	enum err e = mark_get(a, c->client, &mark);
+	uint64_t watermark;
+	enum err e = watermark_get(a, c->client, &watermark);
 
-	if (e != OK || c->seq == MARK || c->seq > mark)
+	if (e != OK || c->seq == WATERMARK_SEQ || c->seq > watermark)
 		return e == OK ? ERR_NOTFOUND : e;
 	ret->code = ERR_REFUSED;
-	ret->text = "it comes too late: others were done since, and whether "
-		    "this one was is no longer known";
+	ret->text = "the retry comes too late: the result of the original "
+	    "command is no longer known";
 	ret->repeated = true;
 	return OK;
 }
@@ -174,72 +173,72 @@ dedup_get(struct apply *a, const struct state_command *c,
     struct state_result *ret)
 {
 	struct store_key key = dedup_key(c->client, c->seq);
-	struct row_dedup_result answer;
+	struct row_dedup_result cached;
 	struct value row;
 	enum err e = row_get(a->txn, STORE_DEDUP, &key, a->arena, &row,
 	    a->diag);
 
 	if (e == ERR_NOTFOUND)
-		return dedup_gone(a, c, ret);
+		return dedup_check_evicted(a, c, ret);
 	if (e != OK)
 		return e;
-	row_dedup_result_read(row, &answer);
-	ret->code = str_eq_c(answer.code, "OK") ? OK :
-	    err_from_name(arena_strndup(a->arena, answer.code.p,
-	    answer.code.len));
-	ret->text = arena_strndup(a->arena, answer.text.p, answer.text.len);
-	ret->revision = answer.revision;
-	ret->value = answer.value;
+	row_dedup_result_read(row, &cached);
+	ret->code = str_eq_c(cached.code, "OK") ? OK :
+	    err_from_name(arena_strndup(a->arena, cached.code.p,
+	    cached.code.len));
+	ret->text = arena_strndup(a->arena, cached.text.p, cached.text.len);
+	ret->revision = cached.revision;
+	ret->value = cached.value;
 	ret->repeated = true;
 	return OK;
 }
 
-/* Forgets the oldest answer. */
+/* Evicts the oldest cached result. */
 static enum err
-dedup_drop_one(struct apply *a)
+dedup_evict_oldest(struct apply *a)
 {
-	struct store_key place, old = { 0 };
+	struct store_key position, old = { 0 };
 	struct str bytes, client;
 	uint64_t seq;
 	enum err e;
 
-	place = place_key(a->counters.n[COUNTER_DEDUP_FIRST]++);
-	e = must_get(a, STORE_DEDUP_AGE, &place, &bytes);
+	position = queue_key(a->counters.n[COUNTER_DEDUP_FIRST]++);
+	e = must_get(a, STORE_DEDUP_AGE, &position, &bytes);
 	if (e != OK)
 		return e;
 	store_key_add_bytes(&old, bytes.p, bytes.len);
-	e = store_delete(a->txn, STORE_DEDUP_AGE, &place, a->diag);
+	e = store_delete(a->txn, STORE_DEDUP_AGE, &position, a->diag);
 	bytes = str_from((const char *)old.bytes, old.len);
 	if (e == OK && (!store_key_take_str(&bytes, &client) ||
 	    !store_key_take_u64(&bytes, &seq)))
 		e = ERR_CORRUPT;
-	if (e == OK && seq == MARK) /* before format 12 it stood here */
-		return mark_queue(a, &old, a->time);
+	if (e == OK && seq == WATERMARK_SEQ) /* before format 12, watermarks were in this queue */
+		return watermark_enqueue(a, &old, a->time);
 	if (e == OK)
 		e = store_delete(a->txn, STORE_DEDUP, &old, a->diag);
 	if (e == OK)
-		e = mark_put(a, client, seq);
+		e = watermark_put(a, client, seq);
 	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
 }
 
-/* Makes room when there is none: for many, since a commit writes each page that
- * it touches, and the oldest rows lie far from the newest. Each answer leaves one
- * mark at most, so that those get fewer where twice as many may go. */
+/* Evicts in batches, because each commit rewrites every page it touches and the
+ * oldest rows are far from the newest. A result leaves at most one watermark,
+ * so evicting twice as many watermarks shrinks their queue. */
 static enum err
-dedup_drop(struct apply *a)
+dedup_evict(struct apply *a)
 {
 	const uint64_t *n = a->counters.n;
-	bool more = marks_are_long(a);
+	bool more = watermarks_need_trim(a);
 	enum err e = OK;
 
-	if (is_long(a, n[COUNTER_DEDUP_NEXT] - n[COUNTER_DEDUP_FIRST],
+	if (needs_trim(a, n[COUNTER_DEDUP_NEXT] - n[COUNTER_DEDUP_FIRST],
 	    STATE_DEDUP_MAX)) {
 		more = true;
 		for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++)
-			e = dedup_drop_one(a);
+			e = dedup_evict_oldest(a);
 	}
 	for (int i = 0; e == OK && more && i < 2 * STATE_DROP_ROWS; i++)
-		e = mark_drop(a, &more);
+		e = watermark_evict(a, &more);
 	return e;
 }
 
@@ -247,7 +246,7 @@ enum err
 dedup_put(struct apply *a, const struct state_command *c,
     const struct state_result *result)
 {
-	struct store_key key = dedup_key(c->client, c->seq), place;
+	struct store_key key = dedup_key(c->client, c->seq), position;
 	struct value row;
 	enum err e;
 
@@ -257,18 +256,18 @@ dedup_put(struct apply *a, const struct state_command *c,
 	    .revision = wire_u64(a->arena, result->revision),
 	    .value = result->value);
 	e = row_put(a->txn, STORE_DEDUP, &key, row, a->diag);
-	if (e == ERR_LIMIT) /* the code is what a repetition must not lose */
+	if (e == ERR_LIMIT) /* keep at least the error code */
 		e = row_put(a->txn, STORE_DEDUP, &key, ROW_REWRITE(a->arena,
 		    row, dedup_result, .value = VALUE_NIL), a->diag);
 	if (e != OK)
 		return e;
-	place = place_key(a->counters.n[COUNTER_DEDUP_NEXT]++);
-	e = store_put(a->txn, STORE_DEDUP_AGE, &place,
+	position = queue_key(a->counters.n[COUNTER_DEDUP_NEXT]++);
+	e = store_put(a->txn, STORE_DEDUP_AGE, &position,
 	    str_from((const char *)key.bytes, key.len), a->diag);
-	return e == OK ? dedup_drop(a) : e;
+	return e == OK ? dedup_evict(a) : e;
 }
 
-/* -- audit ---------------------------------------------------------------- */
+/* Audit log */
 
 static struct value
 hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
@@ -279,26 +278,27 @@ hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
 	return value_string_c(hex);
 }
 
-/* What the command is about: its key, what it names in a region, or the region. */
+/* Returns the subject of a command: its object key, user, region-qualified name
+ * or region. */
 static struct value
-subject(struct apply *a, const struct args_about *about)
+audit_subject(struct apply *a, const struct args_about *common)
 {
-	const struct str parts[] = { about->path, about->name, about->agent };
+	const struct str parts[] = { common->path, common->name, common->agent };
 
-	for (size_t i = 0; about->region.p != NULL && i < ARRAY_LEN(parts); i++)
+	for (size_t i = 0; common->region.p != NULL && i < ARRAY_LEN(parts); i++)
 		if (parts[i].p != NULL)
 			return value_string_c(arena_printf(a->arena,
-			    STR_FMT "/" STR_FMT, STR_ARG(about->region),
+			    STR_FMT "/" STR_FMT, STR_ARG(common->region),
 			    STR_ARG(parts[i])));
-	if (about->who.p != NULL)
-		return value_string(about->who);
-	return wire_text(about->key.p != NULL ? about->key : about->region);
+	if (common->who.p != NULL)
+		return value_string(common->who);
+	return wire_text(common->key.p != NULL ? common->key : common->region);
 }
 
-enum { ASKED_MAX = 512 }; /* bytes of a specification that are kept */
+enum { AUDIT_SPEC_MAX = 512 }; /* largest spec copied into the audit log, in bytes */
 
 static bool
-is_short(struct value spec)
+spec_fits(struct value spec)
 {
 	struct buf bytes = { 0 };
 	bool fits;
@@ -306,40 +306,41 @@ is_short(struct value spec)
 	if (!value_defined(spec))
 		return false;
 	value_to_msgpack(spec, &bytes);
-	fits = bytes.len <= ASKED_MAX;
+	fits = bytes.len <= AUDIT_SPEC_MAX;
 	buf_fini(&bytes);
 	return fits;
 }
 
-/* What was asked for, as far as it is short; the digest is of all of it. */
+/* Returns the arguments to record, omitting a large spec. The entry's digest
+ * covers all of them. */
 static struct value
-asked(struct apply *a, const struct state_command *c,
-    const struct args_about *about)
+audit_args(struct apply *a, const struct state_command *c,
+    const struct args_about *common)
 {
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
 		"spec" };
 	static const char *const granted[] = { "region", "role" };
-	struct args_put_target args; /* a circuit's stands there, too */
+	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;
 
-	if (about->who.p != NULL)
+	if (common->who.p != NULL)
 		return wire_part(a->arena, c->args, granted,
 		    ARRAY_LEN(granted));
 	args_put_target_read(c->args, &args);
 	ret = wire_part(a->arena, c->args, names,
-	    ARRAY_LEN(names) - (is_short(args.spec) ? 0 : 1));
+	    ARRAY_LEN(names) - (spec_fits(args.spec) ? 0 : 1));
 	return ret.len == 0 ? VALUE_UNDEF : ret;
 }
 
-/* Makes room when there is none, as for answers. */
+/* Trims the audit log in batches, like dedup_evict(). */
 static enum err
-audit_drop(struct apply *a)
+audit_trim(struct apply *a)
 {
 	uint64_t *n = a->counters.n;
 	enum err e = OK;
 
-	if (!is_long(a, n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST],
+	if (!needs_trim(a, n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST],
 	    STATE_AUDIT_MAX))
 		return OK;
 	for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++) {
@@ -357,20 +358,20 @@ audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 	unsigned char digest[SHA256_SIZE];
 	struct store_key key = { 0 };
 	struct buf canonical = { 0 };
-	struct args_about about;
+	struct args_about common;
 	struct value row;
 	enum err e;
 
-	args_about_read(c->args, &about);
+	args_about_read(c->args, &common);
 	sha256_bytes(bytes.p, bytes.len, digest);
 	row = ROW_WRITE(a->arena, audit,
 	    .number = wire_u64(a->arena, a->counters.n[COUNTER_AUDIT_NEXT]),
 	    .revision = wire_u64(a->arena, a->revision),
 	    .time = value_int(a->time), .by = value_string(a->by),
 	    .command = value_string_c(state_command_name(c->kind)),
-	    .key = subject(a, &about), .asked = asked(a, c, &about),
-	    .note = wire_text(about.note), .event = wire_text(about.event),
-	    .text = wire_text(about.text), .args_sha256 = hex_value(a, digest),
+	    .key = audit_subject(a, &common), .asked = audit_args(a, c, &common),
+	    .note = wire_text(common.note), .event = wire_text(common.event),
+	    .text = wire_text(common.text), .args_sha256 = hex_value(a, digest),
 	    .previous = hex_value(a, a->counters.audit_hash));
 	value_to_msgpack(row, &canonical);
 	sha256_bytes(canonical.data, canonical.len, a->counters.audit_hash);
@@ -379,5 +380,5 @@ audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 	    .hash = hex_value(a, a->counters.audit_hash));
 	store_key_add_u64(&key, a->counters.n[COUNTER_AUDIT_NEXT]++);
 	e = row_put(a->txn, STORE_AUDIT, &key, row, a->diag);
-	return e == OK ? audit_drop(a) : e;
+	return e == OK ? audit_trim(a) : e;
 }

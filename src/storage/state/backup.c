@@ -1,16 +1,16 @@
-/* Backups: what people wrote, and how it stood, as one file that restore.c takes
- * back. Its rows are those of the tables here, in that order and by key:
+/* Writes a logical backup of the state, which restore.c loads. Rows are ordered
+ * by backup_tables and then by key:
  *
- *	table (1) | length of key (2) | length of value (4) | key | value
+ *   table (1) | key length (2) | value length (4) | key | value
  *
- * Histories (decisions, audit, the feed) are not in it: they tell what happened to
- * this state, which no other one may claim. Nor are secrets: the state has none. */
+ * Decisions, the audit log and the change feed are omitted, because they
+ * describe this cluster's own history. The state contains no secrets. */
 #include "storage/state/internal.h"
 
-enum { PIECE = 1 << 20 }; /* bytes that the sink gets at least */
+enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 
-/* Streams come first, so that what is of a region finds it, and pieces before
- * what needs them. */
+/* Streams precede the rows of their regions, and blobs precede the rows that
+ * reference them. */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
@@ -22,8 +22,8 @@ struct writer {
 	state_sink_fn *sink;
 	void *data;
 	struct sha256 *sha;
-	struct buf bytes; /* that the sink did not get yet */
-	struct state_backup made;
+	struct buf bytes; /* not yet passed to the sink */
+	struct state_backup summary;
 	struct diag *diag;
 };
 
@@ -33,7 +33,7 @@ flush(struct writer *w)
 	enum err e;
 
 	sha256_add(w->sha, w->bytes.data, w->bytes.len);
-	w->made.bytes += w->bytes.len;
+	w->summary.bytes += w->bytes.len;
 	e = w->sink(w->bytes.data, w->bytes.len, w->data, w->diag);
 	buf_clear(&w->bytes);
 	return e;
@@ -44,19 +44,19 @@ write_row(struct writer *w, enum store_table table, struct str key,
     struct str value)
 {
 	struct store_key head = { 0 };
-	const unsigned char place[] = { (unsigned char)table,
+	const unsigned char lengths[] = { (unsigned char)table,
 		(unsigned char)(key.len >> 8), (unsigned char)key.len };
 
-	store_key_add_bytes(&head, place, sizeof(place));
+	store_key_add_bytes(&head, lengths, sizeof(lengths));
 	store_key_add_u32(&head, (uint32_t)value.len);
 	buf_add(&w->bytes, head.bytes, head.len);
 	buf_add_str(&w->bytes, key);
 	buf_add_str(&w->bytes, value);
-	w->made.rows++;
-	return w->bytes.len >= PIECE ? flush(w) : OK;
+	w->summary.rows++;
+	return w->bytes.len >= FLUSH_BYTES ? flush(w) : OK;
 }
 
-/* Those whose keys begin with `prefix`; NULL = all. */
+/* Writes the rows whose keys start with `prefix`, or all rows if it is NULL. */
 static enum err
 write_rows(struct writer *w, enum store_table table,
     const struct store_key *prefix)
@@ -77,7 +77,7 @@ write_rows(struct writer *w, enum store_table table,
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* The pieces that something needs. What is being uploaded now is left out. */
+/* Writes the chunks of referenced blobs. Uploads in progress are skipped. */
 static enum err
 write_blobs(struct writer *w, struct arena *arena)
 {
@@ -111,22 +111,22 @@ write_blobs(struct writer *w, struct arena *arena)
 }
 
 static enum err
-write_head(struct writer *w, struct state_view *view, struct str cluster,
+write_header(struct writer *w, struct state_view *view, struct str cluster,
     struct arena *arena)
 {
 	const uint64_t *n = view->counters.n;
-	struct wire_backup about = { .cluster = cluster,
+	struct wire_backup header = { .cluster = cluster,
 		.program = STR("regentd " REGENT_VERSION),
 		.timeline = n[COUNTER_TIMELINE],
 		.revision = n[COUNTER_REVISION],
 		.time = (int64_t)n[COUNTER_TIME] };
-	enum err e = state_was(view, arena, &about.was, w->diag);
+	enum err e = state_was(view, arena, &header.was, w->diag);
 
 	if (e != OK)
 		return e;
-	w->made.revision = about.revision;
-	w->made.time = about.time;
-	wire_backup_begin(&about, &w->bytes);
+	w->summary.revision = header.revision;
+	w->summary.time = header.time;
+	wire_backup_begin(&header, &w->bytes);
 	return OK;
 }
 
@@ -138,7 +138,7 @@ state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
 		.sha = sha256_new(), .diag = diag };
 	struct arena *arena = arena_new();
 	unsigned char digest[SHA256_SIZE];
-	enum err e = write_head(&w, view, cluster, arena);
+	enum err e = write_header(&w, view, cluster, arena);
 
 	for (size_t i = 0; e == OK && i < BACKUP_TABLES; i++)
 		e = backup_tables[i] == STORE_BLOB ? write_blobs(&w, arena) :
@@ -148,9 +148,9 @@ state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
 	sha256_finish(w.sha, digest);
 	if (e == OK)
 		e = sink(digest, sizeof(digest), data, diag);
-	w.made.bytes += sizeof(digest);
+	w.summary.bytes += sizeof(digest);
 	if (e == OK)
-		*ret = w.made;
+		*ret = w.summary;
 	buf_fini(&w.bytes);
 	arena_free(arena);
 	return e;

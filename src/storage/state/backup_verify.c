@@ -1,27 +1,26 @@
-/* Is a file a backup that can be restored as a whole? Restoring changes a state in
- * one entry, at all members: what is found wrong in the middle of it would end them
- * all. So everything that it relies on is looked at before, here, with nothing
- * but the file's bytes: the order of rows, their keys, what they name, and their
- * number. */
+/* Validates a backup file before a restore. A restore is one log entry that
+ * every member applies, so an error in the middle of it would stop the whole
+ * cluster. This file checks everything that the restore relies on, using only
+ * the file's bytes: row order, keys, references and counts. */
 #include "storage/state/internal.h"
 
-struct blob_seen {
+struct blob_info {
 	unsigned char digest[SHA256_SIZE];
 	uint64_t size;
 };
 
-struct judge {
-	struct arena *arena; /* of all that is noted */
-	struct arena *row_arena; /* of the row in hand */
+struct verifier {
+	struct arena *arena; /* lives for the whole verification */
+	struct arena *row_arena; /* reset after each row */
 	struct diag *diag;
 	struct backup_row row;
 	VEC(struct str) regions;
-	VEC(struct blob_seen) blobs; /* by digest */
-	struct sha256 *sha; /* of the last of them, until it is whole */
+	VEC(struct blob_info) blobs; /* sorted by digest */
+	struct sha256 *sha; /* running hash of the last blob */
 	uint64_t n[STORE__COUNT];
 };
 
-/* -- reading -------------------------------------------------------------- */
+/* Parsing */
 
 bool
 backup_next(struct str *rows, struct backup_row *ret)
@@ -46,69 +45,69 @@ backup_next(struct str *rows, struct backup_row *ret)
 	return true;
 }
 
-/* -- blobs ---------------------------------------------------------------- */
+/* Blobs */
 
-/* The last blob has no more pieces. */
+/* Verifies the digest of the last blob once all its chunks are read. */
 static enum err
-blob_end(struct judge *j)
+blob_end(struct verifier *v)
 {
 	unsigned char digest[SHA256_SIZE];
 
-	if (j->sha == NULL)
+	if (v->sha == NULL)
 		return OK;
-	sha256_finish(j->sha, digest);
-	j->sha = NULL;
-	if (memcmp(digest, vec_last(&j->blobs).digest, SHA256_SIZE) == 0)
+	sha256_finish(v->sha, digest);
+	v->sha = NULL;
+	if (memcmp(digest, vec_last(&v->blobs).digest, SHA256_SIZE) == 0)
 		return OK;
-	return err_set(j->diag, ERR_INVAL,
-	    "its pieces are not those of a bundle or document");
+	return err_set(v->diag, ERR_INVAL,
+	    "blob chunks do not match their digest");
 }
 
 static enum err
-judge_piece(struct judge *j)
+verify_chunk(struct verifier *v)
 {
-	struct str rest = j->row.key, piece = j->row.value;
-	struct blob_seen next = { .size = 0 }, *last;
+	struct str rest = v->row.key, data = v->row.value;
+	struct blob_info next = { .size = 0 }, *last;
 	uint32_t chunk;
 	enum err e = OK;
 
-	if (rest.len != SHA256_SIZE + 4 || piece.len == 0 ||
-	    piece.len > STATE_CHUNK_SIZE)
-		return err_set(j->diag, ERR_INVAL, "a piece has no name");
+	if (rest.len != SHA256_SIZE + 4 || data.len == 0 ||
+	    data.len > STATE_CHUNK_SIZE)
+		return err_set(v->diag, ERR_INVAL, "invalid blob chunk");
 	memcpy(next.digest, rest.p, SHA256_SIZE);
 	rest = str_from(rest.p + SHA256_SIZE, 4);
 	(void)store_key_take_u32(&rest, &chunk);
 	if (chunk == 0) {
-		e = blob_end(j);
+		e = blob_end(v);
 		if (e != OK)
 			return e;
-		avec_push(j->arena, &j->blobs, next);
-		j->sha = sha256_new();
+		avec_push(v->arena, &v->blobs, next);
+		v->sha = sha256_new();
 	}
-	last = j->blobs.n == 0 ? NULL : &vec_last(&j->blobs);
-	if (last == NULL || j->sha == NULL ||
+	last = v->blobs.n == 0 ? NULL : &vec_last(&v->blobs);
+	if (last == NULL || v->sha == NULL ||
 	    memcmp(last->digest, next.digest, SHA256_SIZE) != 0 ||
 	    last->size != (uint64_t)chunk * STATE_CHUNK_SIZE)
-		return err_set(j->diag, ERR_INVAL, "a piece is missing");
-	last->size += piece.len;
-	sha256_add(j->sha, piece.p, piece.len);
+		return err_set(v->diag, ERR_INVAL, "a blob chunk is missing");
+	last->size += data.len;
+	sha256_add(v->sha, data.p, data.len);
 	return OK;
 }
 
 static enum err
-need_blob(struct judge *j, struct str sha256, uint64_t size)
+require_blob(struct verifier *v, struct str sha256, uint64_t size)
 {
 	unsigned char digest[SHA256_SIZE] = { 0 };
-	size_t from = 0, to = j->blobs.n;
+	size_t from = 0, to = v->blobs.n;
 	char name[SHA256_HEX_SIZE];
 
 	IGNORE_RESULT(hex_decode(sha256, digest, sizeof(digest)));
 	hex_encode(digest, sizeof(digest), name);
 	if (!str_eq_c(sha256, name))
-		return err_set(j->diag, ERR_INVAL, "a digest is none");
+		return err_set(v->diag, ERR_INVAL, "invalid digest");
 	while (from < to) {
 		size_t middle = from + (to - from) / 2;
-		const struct blob_seen *blob = &j->blobs.items[middle];
+		const struct blob_info *blob = &v->blobs.items[middle];
 		int c = memcmp(blob->digest, digest, SHA256_SIZE);
 
 		if (c == 0 && blob->size == size && size <= STATE_BUNDLE_MAX)
@@ -118,229 +117,232 @@ need_blob(struct judge *j, struct str sha256, uint64_t size)
 		else
 			to = middle;
 	}
-	return err_set(j->diag, ERR_INVAL,
-	    "the bytes of " STR_FMT " are missing", STR_ARG(sha256));
+	return err_set(v->diag, ERR_INVAL,
+	    "the contents of blob " STR_FMT " are missing", STR_ARG(sha256));
 }
 
-/* -- rows ----------------------------------------------------------------- */
+/* Rows */
 
 static enum err
-judge_region(struct judge *j)
+verify_region(struct verifier *v)
 {
-	struct str key = j->row.key, region = STR("");
-	size_t len = j->row.value.len;
+	struct str key = v->row.key, region = STR("");
+	size_t len = v->row.value.len;
 
 	if (!store_key_take_str(&key, &region) || key.len != 0 ||
-	    (len != 9 && len != 17) || j->row.value.p[0] != STATE_ROW_FORMAT)
-		return err_set(j->diag, ERR_INVAL, "it has no name");
-	avec_push(j->arena, &j->regions, region);
-	return state_name_check(region, "region", true, j->diag);
+	    (len != 9 && len != 17) || v->row.value.p[0] != STATE_ROW_FORMAT)
+		return err_set(v->diag, ERR_INVAL, "invalid region row");
+	avec_push(v->arena, &v->regions, region);
+	return state_name_check(region, "region", true, v->diag);
 }
 
 static enum err
-need_region(struct judge *j, struct str region)
+require_region(struct verifier *v, struct str region)
 {
-	for (size_t i = 0; i < j->regions.n; i++)
-		if (str_eq(j->regions.items[i], region))
+	for (size_t i = 0; i < v->regions.n; i++)
+		if (str_eq(v->regions.items[i], region))
 			return OK;
-	return err_set(j->diag, ERR_INVAL, "its region is not there");
+	return err_set(v->diag, ERR_INVAL, "its region is missing");
 }
 
 static enum err
-judge_version(struct judge *j, struct value value, struct store_key *ret)
+verify_version(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_version row;
 	enum err e;
 
 	row_version_read(value, &row);
 	*ret = key_of_version(row.region, row.version);
-	e = need_region(j, row.region);
-	return e == OK ? need_blob(j, row.sha256, row.size) : e;
+	e = require_region(v, row.region);
+	return e == OK ? require_blob(v, row.sha256, row.size) : e;
 }
 
 static enum err
-judge_active(struct judge *j, struct value value, struct store_key *ret)
+verify_active(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_active row;
 	enum err e;
 
 	row_active_read(value, &row);
 	*ret = key_of_text(row.region);
-	e = need_region(j, row.region);
-	return e == OK ? need_blob(j, row.sha256, row.size) : e;
+	e = require_region(v, row.region);
+	return e == OK ? require_blob(v, row.sha256, row.size) : e;
 }
 
 static enum err
-judge_document(struct judge *j, struct value value, struct store_key *ret)
+verify_document(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_document row;
 	enum err e;
 
 	row_document_read(value, &row);
 	*ret = key_of_data(row.region, row.path);
-	e = state_name_check(row.region, "region", true, j->diag);
+	e = state_name_check(row.region, "region", true, v->diag);
 	if (e == OK)
-		e = state_path_check(row.path, j->diag);
+		e = state_path_check(row.path, v->diag);
 	return e != OK || row.sha256.len == 0 ? e :
-	    need_blob(j, row.sha256, row.size);
+	    require_blob(v, row.sha256, row.size);
 }
 
 static enum err
-judge_grant(struct judge *j, struct value value, struct store_key *ret)
+verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_grant row;
 
 	row_grant_read(value, &row);
 	*ret = key_of_data(row.who, row.region);
-	return state_who_check(row.who, j->diag);
+	return state_who_check(row.who, v->diag);
 }
 
 static enum err
-judge_key(struct judge *j, struct value value, struct store_key *ret)
+verify_key(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_key row;
 
 	row_key_read(value, &row);
 	*ret = key_of_data(row.region, row.name);
-	return state_name_check(row.region, "region", true, j->diag);
+	return state_name_check(row.region, "region", true, v->diag);
 }
 
 static enum err
-judge_pull(struct judge *j, struct value value, struct store_key *ret)
+verify_source(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_document row;
 
 	row_document_read(value, &row);
 	*ret = key_of_text(row.region);
-	return state_name_check(row.region, "region", true, j->diag);
+	return state_name_check(row.region, "region", true, v->diag);
 }
 
 static enum err
-judge_agent(struct judge *j, struct value value, struct store_key *ret)
+verify_agent(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_agent row;
 
 	row_agent_read(value, &row);
 	*ret = key_of_text(row.agent);
-	return state_name_check(row.agent, "agent's id", false, j->diag);
+	return state_name_check(row.agent, "agent id", false, v->diag);
 }
 
-/* What is put together with the row that there may be now must fit a row. */
+/* Checks that the row still fits after it is merged with an existing object. */
 static enum err
-judge_size(struct judge *j, struct value spec, const struct row_override *hold,
-    const struct row_change *changed)
+verify_size(struct verifier *v, struct value spec,
+    const struct row_override *override, const struct row_change *changed)
 {
-	enum { HOLD_MAX = 2048 };
+	enum { OVERRIDE_BYTES_MAX = 2048 };
 	struct buf bytes = { 0 };
 	size_t spec_len, len;
 
 	value_to_msgpack(spec, &bytes);
 	spec_len = bytes.len;
-	if (hold->known)
-		value_to_msgpack(hold->raw, &bytes);
+	if (override->known)
+		value_to_msgpack(override->raw, &bytes);
 	if (changed->known)
 		value_to_msgpack(changed->raw, &bytes);
 	len = bytes.len - spec_len;
 	buf_fini(&bytes);
-	if (spec_len <= STATE_ARGS_MAX && len <= HOLD_MAX &&
-	    j->row.value.len <= STATE_ROW_MAX - HOLD_MAX)
+	if (spec_len <= STATE_ARGS_MAX && len <= OVERRIDE_BYTES_MAX &&
+	    v->row.value.len <= STATE_ROW_MAX - OVERRIDE_BYTES_MAX)
 		return OK;
-	return err_set(j->diag, ERR_INVAL, "it is too long");
+	return err_set(v->diag, ERR_INVAL, "the row is too large");
 }
 
 static enum err
-judge_target(struct judge *j, struct value value, struct store_key *ret)
+verify_target(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_target row;
 	struct state_key key;
 	enum err e;
 
 	row_target_read(value, &row);
-	e = state_object_key(row.key, ROW_TARGET, &key, j->diag);
+	e = state_object_key(row.key, ROW_TARGET, &key, v->diag);
 	if (e == OK)
-		e = need_region(j, key.region);
+		e = require_region(v, key.region);
 	if (e == OK)
-		e = state_check_target(row.spec.raw, j->diag);
+		e = state_check_target(row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
 	*ret = key_of_object(&key);
-	return judge_size(j, row.spec.raw, &row.hold, &row.changed);
+	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
 }
 
 static enum err
-judge_circuit(struct judge *j, struct value value, struct store_key *ret)
+verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_circuit row;
 	struct state_key key;
 	enum err e;
 
 	row_circuit_read(value, &row);
-	e = state_object_key(row.key, ROW_CIRCUIT, &key, j->diag);
+	e = state_object_key(row.key, ROW_CIRCUIT, &key, v->diag);
 	if (e == OK)
-		e = need_region(j, key.region);
+		e = require_region(v, key.region);
 	if (e == OK)
-		e = state_check_circuit(row.spec.raw, j->diag);
+		e = state_check_circuit(row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
 	*ret = key_of_object(&key);
-	return judge_size(j, row.spec.raw, &row.hold, &row.changed);
+	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
 }
 
-/* -- all ------------------------------------------------------------------ */
+/* Whole file */
 
 static const struct {
 	uint64_t max;
-	const char *what;
-	/* Gives the key that the row must have; NULL where that is no value. */
-	enum err (*row)(struct judge *j, struct value value,
+	const char *label;
+	/* Validates a decoded row and returns its expected key. NULL for tables
+	 * of raw bytes. */
+	enum err (*row)(struct verifier *v, struct value value,
 	    struct store_key *ret);
-	enum err (*bytes)(struct judge *j);
+	enum err (*bytes)(struct verifier *v);
 } tables[STORE__COUNT] = {
-	[STORE_STREAM] = { STATE_REGIONS_MAX, "region", NULL, judge_region },
-	[STORE_BLOB] = { UINT32_MAX, "bundle", NULL, judge_piece },
-	[STORE_VERSION] = { UINT32_MAX, "version", judge_version, NULL },
-	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", judge_active,
+	[STORE_STREAM] = { STATE_REGIONS_MAX, "region", NULL, verify_region },
+	[STORE_BLOB] = { UINT32_MAX, "bundle", NULL, verify_chunk },
+	[STORE_VERSION] = { UINT32_MAX, "version", verify_version, NULL },
+	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active,
 	    NULL },
-	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", judge_document,
+	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document,
 	    NULL },
-	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", judge_grant, NULL },
-	[STORE_KEY] = { STATE_KEYS_MAX, "key", judge_key, NULL },
-	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", judge_agent, NULL },
-	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", judge_target, NULL },
-	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", judge_circuit,
+	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", verify_grant, NULL },
+	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL },
+	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", verify_agent, NULL },
+	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", verify_target, NULL },
+	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit,
 	    NULL },
-	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", judge_pull, NULL },
+	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
 };
 
-enum { ROW_GROWS = 64 }; /* bytes, when it is restored: another revision */
+enum { ROW_GROWTH_MAX = 64 }; /* bytes by which a restore may grow a row */
 
 static enum err
-judge_row(struct judge *j)
+verify_row(struct verifier *v)
 {
-	enum store_table table = j->row.table;
+	enum store_table table = v->row.table;
 	struct store_key key = { 0 };
 	struct value value;
 	enum err e;
 
-	if (++j->n[table] > tables[table].max)
-		return err_set(j->diag, ERR_INVAL, "there are more than %llu",
+	if (++v->n[table] > tables[table].max)
+		return err_set(v->diag, ERR_INVAL, "more than %llu rows in the "
+		    "table",
 		    (unsigned long long)tables[table].max);
 	if (tables[table].bytes != NULL)
-		return tables[table].bytes(j);
-	e = blob_end(j);
-	if (e == OK && j->row.value.len > STATE_ROW_MAX - ROW_GROWS)
-		e = err_set(j->diag, ERR_INVAL, "it is too long");
+		return tables[table].bytes(v);
+	e = blob_end(v);
+	if (e == OK && v->row.value.len > STATE_ROW_MAX - ROW_GROWTH_MAX)
+		e = err_set(v->diag, ERR_INVAL, "the row is too large");
 	if (e == OK)
-		e = row_decode(j->row_arena, j->row.value, &value, j->diag);
+		e = row_decode(v->row_arena, v->row.value, &value, v->diag);
 	if (e == OK)
-		e = tables[table].row(j, value, &key);
-	if (e == OK && (key.bad || !str_eq(j->row.key,
+		e = tables[table].row(v, value, &key);
+	if (e == OK && (key.bad || !str_eq(v->row.key,
 	    str_from((const char *)key.bytes, key.len))))
-		e = err_set(j->diag, ERR_INVAL, "it has another name");
+		e = err_set(v->diag, ERR_INVAL, "the key does not match the row");
 	return e;
 }
 
-/* Where the table stands in a backup; BACKUP_TABLES where it does not. */
+/* Returns the table's position in backup_tables, or BACKUP_TABLES if it is not
+ * backed up. */
 static size_t
 rank(enum store_table table)
 {
@@ -352,7 +354,7 @@ rank(enum store_table table)
 }
 
 static enum err
-judge_rows(struct judge *j, struct backup *backup)
+verify_rows(struct verifier *v, struct backup *backup)
 {
 	struct str rest = backup->rows, last = { NULL, 0 };
 	size_t at = 0, next;
@@ -360,53 +362,53 @@ judge_rows(struct judge *j, struct backup *backup)
 
 	while (e == OK && rest.len != 0) {
 		backup->n_rows++;
-		if (!backup_next(&rest, &j->row))
-			return err_set(j->diag, ERR_INVAL, "it ends early");
-		next = rank(j->row.table);
+		if (!backup_next(&rest, &v->row))
+			return err_set(v->diag, ERR_INVAL, "the file ends early");
+		next = rank(v->row.table);
 		if (next == BACKUP_TABLES || next < at ||
-		    (next == at && str_cmp(last, j->row.key) >= 0))
-			return err_set(j->diag, ERR_INVAL,
+		    (next == at && str_cmp(last, v->row.key) >= 0))
+			return err_set(v->diag, ERR_INVAL,
 			    "its rows are not in order");
-		e = judge_row(j);
+		e = verify_row(v);
 		at = next;
-		last = j->row.key;
-		backup->room += store_room(last.len, j->row.value.len);
-		arena_reset(j->row_arena);
+		last = v->row.key;
+		backup->room += store_room(last.len, v->row.value.len);
+		arena_reset(v->row_arena);
 	}
-	return e == OK ? blob_end(j) : e;
+	return e == OK ? blob_end(v) : e;
 }
 
-/* This state's own numbers grow from there: none is near the last there is. */
+/* Rejects counters so large that they could overflow after the restore. */
 static bool
-is_likely(const struct wire_backup *about)
+is_plausible(const struct wire_backup *header)
 {
 	const uint64_t max = UINT64_C(1) << 56;
 
-	return about->revision < max && about->timeline < max &&
-	    about->time >= 0 && about->time < INT64_MAX / 2;
+	return header->revision < max && header->timeline < max &&
+	    header->time >= 0 && header->time < INT64_MAX / 2;
 }
 
 enum err
 backup_judge(struct arena *arena, struct str file, struct backup *ret,
     struct diag *diag)
 {
-	struct diag why = { 0 };
-	struct judge j = { .arena = arena, .row_arena = arena_new(),
-		.diag = &why };
+	struct diag cause = { 0 };
+	struct verifier v = { .arena = arena, .row_arena = arena_new(),
+		.diag = &cause };
 	struct backup backup = { .n_rows = 0 };
 	enum err e = wire_backup_open(arena, file, &backup.about, &backup.rows,
 	    diag);
 
-	if (e == OK && !is_likely(&backup.about))
-		e = err_set(diag, ERR_INVAL, "the backup has numbers that no "
-		    "state comes to");
-	if (e == OK && judge_rows(&j, &backup) != OK)
-		e = err_set(diag, ERR_INVAL, "the backup cannot be restored, at "
-		    "its row %llu (%s): %s", (unsigned long long)
-		    backup.n_rows, rank(j.row.table) == BACKUP_TABLES ?
-		    "unknown" : tables[j.row.table].what, why.text);
-	sha256_free(j.sha);
-	arena_free(j.row_arena);
+	if (e == OK && !is_plausible(&backup.about))
+		e = err_set(diag, ERR_INVAL, "the backup has an implausible "
+		    "revision, timeline or time");
+	if (e == OK && verify_rows(&v, &backup) != OK)
+		e = err_set(diag, ERR_INVAL, "cannot restore the backup: row "
+		    "%llu (%s): %s", (unsigned long long)
+		    backup.n_rows, rank(v.row.table) == BACKUP_TABLES ?
+		    "unknown" : tables[v.row.table].label, cause.text);
+	sha256_free(v.sha);
+	arena_free(v.row_arena);
 	if (e == OK)
 		*ret = backup;
 	return e;

@@ -1,34 +1,34 @@
-/* Blobs: the bytes of bundles and of documents, in pieces.
+/* Content-addressed, reference-counted blob storage for bundles and documents.
  *
- * A blob is named by its SHA-256, and counted: how many rows need it. Pieces
- * that no row needs yet are uploads, and those are few and dropped when they
- * are old. */
+ * A blob is named by its SHA-256 and stored in chunks. A blob without
+ * references is an upload in progress; uploads are limited in number and
+ * expire. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* Removes all pieces of a blob, and what is known of it. */
+/* Deletes a blob's chunks and metadata. */
 static enum err
 blob_drop(struct apply *a, struct str sha256)
 {
 	struct store_key key = key_of_text(sha256), prefix = { 0 };
-	struct store_key piece = key_of_chunk(sha256, 0);
+	struct store_key chunk_key = key_of_chunk(sha256, 0);
 	enum err e = store_delete(a->txn, STORE_UPLOAD, &key, a->diag);
 	size_t n;
 
-	store_key_add_bytes(&prefix, piece.bytes, SHA256_SIZE);
+	store_key_add_bytes(&prefix, chunk_key.bytes, SHA256_SIZE);
 	return e != OK && e != ERR_NOTFOUND ? e :
 	    rows_delete(a, STORE_BLOB, &prefix, NULL, NULL, &n);
 }
 
-/* Drops uploads that nobody finished: the oldest when there are too many, and
- * those that are too old. Walks the table, whose rows are bounded by regions
- * and versions, and only when a new upload begins. */
+/* Garbage-collects expired uploads, and the oldest one if there are too many.
+ * The table scan is bounded by regions and versions, and runs only when an
+ * upload starts. */
 static enum err
-uploads_drop(struct apply *a)
+uploads_gc(struct apply *a)
 {
-	struct row_blob waits[STATE_UPLOADS_MAX + 1];
+	struct row_blob uploads[STATE_UPLOADS_MAX + 1];
 	size_t n = 0, oldest = 0;
 	struct store_cursor *cursor;
 	struct str key, bytes;
@@ -39,15 +39,15 @@ uploads_drop(struct apply *a)
 	    a->diag);
 	if (e != OK)
 		return e;
-	while (n < ARRAY_LEN(waits) &&
+	while (n < ARRAY_LEN(uploads) &&
 	    (e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
 		e = row_decode(a->arena, bytes, &row, a->diag);
 		if (e != OK)
 			break;
-		row_blob_read(row, &waits[n]);
-		if (waits[n].refs > 0)
+		row_blob_read(row, &uploads[n]);
+		if (uploads[n].refs > 0)
 			continue;
-		if (waits[n].time < waits[oldest].time)
+		if (uploads[n].time < uploads[oldest].time)
 			oldest = n;
 		n++;
 	}
@@ -57,8 +57,8 @@ uploads_drop(struct apply *a)
 	e = OK;
 	for (size_t i = 0; e == OK && i < n; i++)
 		if ((n >= STATE_UPLOADS_MAX && i == oldest) ||
-		    waits[i].time < a->time - STATE_UPLOAD_S * NS_PER_S)
-			e = blob_drop(a, waits[i].sha256);
+		    uploads[i].time < a->time - STATE_UPLOAD_S * NS_PER_S)
+			e = blob_drop(a, uploads[i].sha256);
 	return e;
 }
 
@@ -90,7 +90,7 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_put_chunk args;
-	struct store_key piece;
+	struct store_key chunk_key;
 	struct row_blob blob;
 	struct str old;
 	enum err e;
@@ -101,20 +101,20 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (blob.refs > 0)
-		return OK; /* it is whole, and somebody needs it */
-	piece = key_of_chunk(args.sha256, (uint32_t)args.chunk);
-	e = store_get(a->txn, STORE_BLOB, &piece, &old, a->diag);
+		return OK; /* already complete and referenced */
+	chunk_key = key_of_chunk(args.sha256, (uint32_t)args.chunk);
+	e = store_get(a->txn, STORE_BLOB, &chunk_key, &old, a->diag);
 	if (e == OK && str_eq(old, c->body))
 		return OK;
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	e = apply_room(a);
 	if (e == OK && !blob.known)
-		e = uploads_drop(a);
+		e = uploads_gc(a);
 	if (e == OK)
 		e = upload_put(a, args.sha256, 0, 0);
 	if (e == OK)
-		e = store_put(a->txn, STORE_BLOB, &piece, c->body, a->diag);
+		e = store_put(a->txn, STORE_BLOB, &chunk_key, c->body, a->diag);
 	if (e == OK)
 		a->changed = true;
 	return e;
@@ -132,26 +132,27 @@ blob_check(struct apply *a, struct str sha256, uint64_t size)
 
 	for (uint32_t i = 0; e == OK && i < n; i++) {
 		struct store_key key = key_of_chunk(sha256, i);
-		uint64_t due = MIN(size - (uint64_t)i * STATE_CHUNK_SIZE,
+		uint64_t expected = MIN(size - (uint64_t)i * STATE_CHUNK_SIZE,
 		    (uint64_t)STATE_CHUNK_SIZE);
-		struct str piece;
+		struct str data;
 
-		e = store_get(a->txn, STORE_BLOB, &key, &piece, a->diag);
+		e = store_get(a->txn, STORE_BLOB, &key, &data, a->diag);
 		if (e == ERR_NOTFOUND)
 			e = err_set(a->diag, ERR_NOTFOUND,
-			    "piece %u of %u is missing", (unsigned)i,
+			    "chunk %u of %u is missing", (unsigned)i,
 			    (unsigned)n);
-		else if (e == OK && piece.len != due)
+		else if (e == OK && data.len != expected)
 			e = err_set(a->diag, ERR_INVAL,
-			    "piece %u has %zu bytes, not %llu", (unsigned)i,
-			    piece.len, (unsigned long long)due);
+			    "chunk %u has %zu bytes, not %llu", (unsigned)i,
+			    data.len, (unsigned long long)expected);
 		else if (e == OK)
-			sha256_add(sha, piece.p, piece.len);
+			sha256_add(sha, data.p, data.len);
 	}
 	sha256_finish(sha, digest);
 	hex_encode(digest, sizeof(digest), hex);
 	if (e == OK && !str_eq_c(sha256, hex))
-		e = err_set(a->diag, ERR_INVAL, "the pieces have SHA-256 %s",
+		e = err_set(a->diag, ERR_INVAL, "checksum mismatch: the "
+		    "uploaded chunks have SHA-256 %s",
 		    hex);
 	return e;
 }
@@ -163,7 +164,7 @@ blob_ref(struct apply *a, struct str sha256, uint64_t size)
 
 	if (blob_get(a, sha256, &blob) != OK)
 		return err_set(a->diag, ERR_CORRUPT,
-		    "a blob is needed of which nothing is known");
+		    "cannot reference a blob that does not exist");
 	return upload_put(a, sha256, blob.refs + 1, size);
 }
 
@@ -174,14 +175,14 @@ blob_unref(struct apply *a, struct str sha256)
 
 	if (blob_get(a, sha256, &blob) != OK)
 		return err_set(a->diag, ERR_CORRUPT,
-		    "a row names a blob that is not there");
+		    "a row references a missing blob");
 	if (blob.refs <= 1)
 		return blob_drop(a, sha256);
 	return upload_put(a, sha256, blob.refs - 1, blob.size);
 }
 
 enum err
-blob_restore(struct apply *a, struct str key, struct str piece)
+blob_restore(struct apply *a, struct str key, struct str data)
 {
 	char *hex = arena_alloc(a->arena, SHA256_HEX_SIZE);
 	struct str number = str_from(key.p + SHA256_SIZE, 4);
@@ -197,12 +198,12 @@ blob_restore(struct apply *a, struct str key, struct str piece)
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (blob.refs > 0)
-		return OK; /* it is whole: equal names, equal bytes */
-	/* An upload that was not finished may have left anything. */
+		return OK; /* already present with identical content */
+	/* Discard the remains of an unfinished upload. */
 	e = chunk == 0 ? blob_drop(a, str_from_c(hex)) : OK;
 	if (e == OK && chunk == 0)
 		e = upload_put(a, str_from_c(hex), 0, 0);
-	return e == OK ? store_put(a->txn, STORE_BLOB, &row, piece, a->diag) :
+	return e == OK ? store_put(a->txn, STORE_BLOB, &row, data, a->diag) :
 	    e;
 }
 

@@ -1,17 +1,17 @@
-/* Commands on bundles: their versions, and what is active.
+/* Bundle commands: storing versions, activation and rollback.
  *
- * The active row remembers which versions decided before it, in that order: that
- * is the way back. An activation puts the version that it replaces at its end; a
- * rollback takes one from there, and what is rolled back from is forgotten. So no
- * rollback goes to a version that never decided, and none undoes another. */
+ * The active row holds a rollback stack of previously active versions. An
+ * activation pushes the version that it replaces. A rollback pops one and
+ * discards the version that it leaves. A default rollback therefore never
+ * selects a version that was never active, and never undoes another rollback. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-enum { KEPT_NEWEST = 2 }; /* versions of a region that are never dropped */
+enum { KEPT_NEWEST = 2 }; /* newest versions that are never pruned */
 
-/* -- what is active ------------------------------------------------------- */
+/* Active bundle */
 
 enum err
 active_get(struct store_txn *txn, struct str region, struct arena *arena,
@@ -42,16 +42,16 @@ own_active(struct apply *a, struct str region, struct row_active *ret)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* -- the way back --------------------------------------------------------- */
+/* Rollback stack */
 
 static uint32_t
-way_length(const struct row_active *active)
+stack_length(const struct row_active *active)
 {
 	return active->way.tag == VALUE_ARRAY ? active->way.len : 0;
 }
 
 static uint64_t
-way_at(const struct row_active *active, uint32_t i)
+stack_at(const struct row_active *active, uint32_t i)
 {
 	struct value version = active->way.items[i];
 	int64_t n;
@@ -60,58 +60,60 @@ way_at(const struct row_active *active, uint32_t i)
 	    (uint64_t)n : 0;
 }
 
-/* Where the version stands among them; their number if it does not. */
+/* Returns the position of `version` in the stack, or the stack's length if it
+ * is absent. */
 static uint32_t
-way_find(const struct row_active *active, uint64_t version)
+stack_find(const struct row_active *active, uint64_t version)
 {
 	uint32_t i = 0;
 
-	while (i < way_length(active) && way_at(active, i) != version)
+	while (i < stack_length(active) && stack_at(active, i) != version)
 		i++;
 	return i;
 }
 
-/* Of a way back so many steps are kept: versions that are not there any more are
- * named, too, and a row has an end. */
-enum { WAY_MAX = 4 * STATE_VERSIONS_MAX };
+/* Maximum depth of the stack. It may name deleted versions, and the row's size
+ * is limited. */
+enum { STACK_MAX = 4 * STATE_VERSIONS_MAX };
 
-/* The way back from `version` when it replaces what `old` says. */
+/* Returns the stack after `version` replaces `old`. */
 static struct value
-way_forward(struct arena *arena, const struct row_active *old, uint64_t version)
+stack_after_activate(struct arena *arena, const struct row_active *old,
+    uint64_t version)
 {
-	uint32_t len = way_length(old);
+	uint32_t len = stack_length(old);
 	struct value *items = arena_array(arena, len + 1, sizeof(*items));
 	size_t n = 0;
 
-	for (uint32_t i = len - MIN(len, (uint32_t)WAY_MAX); i < len; i++)
-		if (way_at(old, i) != version)
+	for (uint32_t i = len - MIN(len, (uint32_t)STACK_MAX); i < len; i++)
+		if (stack_at(old, i) != version)
 			items[n++] = old->way.items[i];
 	if (old->known)
 		items[n++] = wire_u64(arena, old->version);
 	return value_array(items, n);
 }
 
-/* The same when it is rolled back to: what decided before it did; of one that
- * never did, which somebody named, the versions before it. */
+/* Returns the stack after a rollback to `version`: the entries below it, or the
+ * lower version numbers if it was never active. */
 static struct value
-way_backward(struct arena *arena, const struct row_active *old,
+stack_after_rollback(struct arena *arena, const struct row_active *old,
     uint64_t version)
 {
-	uint32_t end = way_find(old, version);
+	uint32_t end = stack_find(old, version);
 	struct value *items = arena_array(arena, end + 1, sizeof(*items));
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < end; i++)
-		if (end < way_length(old) || way_at(old, i) < version)
+		if (end < stack_length(old) || stack_at(old, i) < version)
 			items[n++] = old->way.items[i];
 	return value_array(items, n);
 }
 
-/* -- activation ----------------------------------------------------------- */
+/* Activation */
 
 enum err
 make_active(struct apply *a, const struct row_version *version,
-    const struct row_active *old, bool back, struct str note, struct value *ret)
+    const struct row_active *old, bool rollback, struct str note, struct value *ret)
 {
 	struct value number = wire_u64(a->arena, version->version);
 	struct str region = version->region;
@@ -119,17 +121,15 @@ make_active(struct apply *a, const struct row_version *version,
 	struct value revision = wire_u64(a->arena, a->revision), row;
 	enum err e;
 
-	row = ROW_WRITE(a->arena, active,
-	    .region = value_string(region),
-	    .version = number,
-	    .sha256 = value_string(version->sha256),
-	    .size = wire_u64(a->arena, version->size),
-	    .activation = revision, .revision = revision,
-	    .time = value_int(a->time), .by = value_string(a->by),
-	    .note = wire_text(note),
-	    .kind = value_string_c(back ? "rollback" : "activate"),
-	    .way = back ? way_backward(a->arena, old, version->version) :
-			  way_forward(a->arena, old, version->version),
+	row = ROW_WRITE(a->arena, active, .region = value_string(region),
+	    .version = number, .sha256 = value_string(version->sha256),
+	    .size = wire_u64(a->arena, version->size), .activation = revision,
+	    .revision = revision, .time = value_int(a->time),
+	    .by = value_string(a->by), .note = wire_text(note),
+	    .kind = value_string_c(rollback ? "rollback" : "activate"),
+	    .way = rollback ?
+		stack_after_rollback(a->arena, old, version->version) :
+		stack_after_activate(a->arena, old, version->version),
 	    .previous = wire_u64(a->arena, old->version));
 	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
 	if (e != OK)
@@ -182,7 +182,7 @@ apply_activate(struct apply *a, const struct state_command *c,
 	return make_active(a, &version, &old, false, args.note, ret);
 }
 
-/* The newest version below `below`. ERR_NOTFOUND. */
+/* Gets the newest version below `below`, or returns ERR_NOTFOUND. */
 static enum err
 version_before(struct apply *a, struct str region, uint64_t below,
     struct row_version *ret)
@@ -206,30 +206,30 @@ version_before(struct apply *a, struct str region, uint64_t below,
 	return e;
 }
 
-/* The last on the way back that is still kept. ERR_NOTFOUND. */
+/* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. */
 static enum err
-version_decided(struct apply *a, struct str region,
+default_rollback_version(struct apply *a, struct str region,
     const struct row_active *active, struct row_version *ret)
 {
-	for (uint32_t i = way_length(active); i > 0; i--) {
-		enum err e = version_get(a, region, way_at(active, i - 1), ret);
+	for (uint32_t i = stack_length(active); i > 0; i--) {
+		enum err e = version_get(a, region, stack_at(active, i - 1), ret);
 
 		if (e != ERR_NOTFOUND)
 			return e;
 	}
-	return err_set(a->diag, ERR_NOTFOUND, "no other version decided in "
-	    "region " STR_FMT " before version %llu: name one with --version",
+	return err_set(a->diag, ERR_NOTFOUND, "no other version was active in "
+	    "region " STR_FMT " before version %llu: specify one with --version",
 	    STR_ARG(region), (unsigned long long)active->version);
 }
 
-/* Which one somebody names may also have decided never, or after this one was
- * left, but then it is not later. */
+/* Gets an explicit rollback target, which must be on the stack or older than
+ * the active version. */
 static enum err
-version_named(struct apply *a, struct str region,
+explicit_rollback_version(struct apply *a, struct str region,
     const struct row_active *active, uint64_t wanted, struct row_version *ret)
 {
 	if (wanted >= active->version &&
-	    way_find(active, wanted) == way_length(active))
+	    stack_find(active, wanted) == stack_length(active))
 		return err_set(a->diag, ERR_INVAL, "version %llu is not "
 		    "earlier than %llu, which is active",
 		    (unsigned long long)wanted,
@@ -254,46 +254,48 @@ apply_rollback(struct apply *a, const struct state_command *c,
 		return err_set(a->diag, ERR_NOTFOUND,
 		    "no bundle is active in region " STR_FMT,
 		    STR_ARG(args.region));
-	/* What came last is taken back: here that did not replace anything yet. */
+	/* Undo the latest action, which here is a rollout that has not replaced
+	 * anything yet. */
 	if (args.version == 0 && state_rollout_is_on(&old.rollout))
 		return stop_rollout(a, &old, args.note, ret);
 	e = args.version == 0 ?
-	    version_decided(a, args.region, &old, &version) :
-	    version_named(a, args.region, &old, args.version, &version);
+	    default_rollback_version(a, args.region, &old, &version) :
+	    explicit_rollback_version(a, args.region, &old, args.version, &version);
 	if (e != OK)
 		return e;
 	return make_active(a, &version, &old, true, args.note, ret);
 }
 
-/* -- versions ------------------------------------------------------------- */
+/* Versions */
 
-enum version_need {
-	NEED_NONE,
-	NEED_SOME, /* it is on the way back */
-	NEED_KEPT,
+enum retention {
+	RETAIN_NO,
+	RETAIN_PREFERRED, /* on the rollback stack */
+	RETAIN_ALWAYS,
 };
 
-static enum version_need
-version_need(const struct row_active *active, uint64_t version, uint64_t newest)
+static enum retention
+version_retention(const struct row_active *active, uint64_t version,
+    uint64_t newest)
 {
-	uint32_t len = way_length(active), at = way_find(active, version);
+	uint32_t len = stack_length(active), at = stack_find(active, version);
 
 	if (version + KEPT_NEWEST > newest || version == active->version ||
 	    at + 1 == len || (state_rollout_is_on(&active->rollout) &&
 	    version == active->rollout.version))
-		return NEED_KEPT;
-	return at < len ? NEED_SOME : NEED_NONE;
+		return RETAIN_ALWAYS;
+	return at < len ? RETAIN_PREFERRED : RETAIN_NO;
 }
 
-/* Drops the oldest version of a region beyond those that are kept, and first one
- * that never decided: never the active one, the one that a rollback goes to, or
- * the newest. */
+/* Prunes one version if the region has too many, preferring the oldest that was
+ * never active. The active version, the rollback target, a rollout's candidate
+ * and the newest versions are always kept. */
 static enum err
-versions_drop(struct apply *a, struct str region, uint64_t newest)
+versions_prune(struct apply *a, struct str region, uint64_t newest)
 {
 	struct store_key prefix = key_of_text(region);
 	struct store_cursor *cursor;
-	struct row_version row, drop = { 0 }, spare = { 0 };
+	struct row_version row, drop = { 0 }, unused = { 0 };
 	struct row_active active;
 	struct str key, bytes;
 	struct value value;
@@ -307,29 +309,29 @@ versions_drop(struct apply *a, struct str region, uint64_t newest)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
 		n++;
-		if (spare.known)
+		if (unused.known)
 			continue;
 		e = row_decode(a->arena, bytes, &value, a->diag);
 		if (e != OK)
 			break;
 		row_version_read(value, &row);
-		switch (version_need(&active, row.version, newest)) {
-		case NEED_NONE:
-			spare = row;
+		switch (version_retention(&active, row.version, newest)) {
+		case RETAIN_NO:
+			unused = row;
 			break;
-		case NEED_SOME:
+		case RETAIN_PREFERRED:
 			if (!drop.known)
 				drop = row;
 			break;
-		case NEED_KEPT:
+		case RETAIN_ALWAYS:
 			break;
 		}
 	}
 	store_cursor_close(cursor);
 	if (e != ERR_NOTFOUND)
 		return e;
-	if (spare.known)
-		drop = spare;
+	if (unused.known)
+		drop = unused;
 	if (n <= STATE_VERSIONS_MAX || !drop.known)
 		return OK;
 	prefix = key_of_version(region, drop.version);
@@ -400,6 +402,6 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	else if (e == OK && args.activate)
 		e = make_active(a, &version, &old, false, args.note, ret);
 	if (e == OK)
-		e = versions_drop(a, args.region, version.version);
+		e = versions_prune(a, args.region, version.version);
 	return e;
 }

@@ -1,22 +1,22 @@
-/* Bundles that are pulled: the leader fetches what a region's URL has again and
- * again, and pushes what is new as an operator would.
+/* Commands for polled bundle sources. The leader polls a region's URL and
+ * pushes each new bundle as an operator would.
  *
- * A row remembers which bundle was taken last. So what an operator lets decide
- * meanwhile, by a push, an activation or a rollback, decides until there is another
- * bundle at the URL, whoever leads by then. */
+ * The source row records the digest of the last bundle fetched. A manual push,
+ * activation or rollback therefore stays in effect until the URL serves a
+ * different bundle, even across leader changes. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 static enum err
-not_pulled(struct apply *a, struct str region)
+no_source_error(struct apply *a, struct str region)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "no bundle is pulled in region "
+	return err_set(a->diag, ERR_NOTFOUND, "no bundle source is set for region "
 	    STR_FMT, STR_ARG(region));
 }
 
-/* ERR_NOTFOUND, without a word. */
+/* Gets a region's source. Returns ERR_NOTFOUND without a message. */
 static enum err
-pull_find(struct apply *a, struct str region, struct row_document *ret)
+source_find(struct apply *a, struct str region, struct row_document *ret)
 {
 	struct store_key key = key_of_text(region);
 	struct value row = VALUE_UNDEF;
@@ -27,7 +27,7 @@ pull_find(struct apply *a, struct str region, struct row_document *ret)
 }
 
 static enum err
-pull_put(struct apply *a, struct str region, struct value row)
+source_put(struct apply *a, struct str region, struct value row)
 {
 	struct store_key key = key_of_text(region);
 
@@ -41,19 +41,19 @@ enum err
 pull_get(struct apply *a, struct str region, uint64_t revision,
     struct row_document *ret)
 {
-	enum err e = pull_find(a, region, ret);
+	enum err e = source_find(a, region, ret);
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	return e == OK && ret->pull.revision == revision ? OK :
-	    err_set(a->diag, ERR_CONFLICT, "the region's bundle is no longer "
-	    "pulled, or from elsewhere");
+	    err_set(a->diag, ERR_CONFLICT, "the region's bundle source was "
+	    "changed or removed");
 }
 
 enum err
 pull_taken(struct apply *a, const struct row_document *pull, struct str sha256)
 {
-	return pull_put(a, pull->region, ROW_REWRITE(a->arena, pull->raw,
+	return source_put(a, pull->region, ROW_REWRITE(a->arena, pull->raw,
 	    document, .sha256 = value_string(sha256), .error = VALUE_NIL));
 }
 
@@ -66,22 +66,22 @@ pull_delete(struct apply *a, struct str region)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* What decides there already is not taken once more. */
+/* Records the active bundle's digest, so that the first poll does not push it again. */
 enum err
 apply_pull_bundle(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_pull_bundle args;
-	struct row_document was;
+	struct row_document existing;
 	struct row_active active;
 	struct value pull;
 	enum err e;
 
 	args_pull_bundle_read(c->args, &args);
-	e = pull_find(a, args.region, &was);
+	e = source_find(a, args.region, &existing);
 	if (e == ERR_NOTFOUND)
 		e = apply_room_for_one(a, STORE_PULL, STATE_REGIONS_MAX,
-		    "bundles that are pulled");
+		    "bundle sources");
 	if (e == OK)
 		e = own_active(a, args.region, &active);
 	if (e != OK)
@@ -93,7 +93,7 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 	    .note = wire_text(args.note));
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
-	return pull_put(a, args.region, ROW_WRITE(a->arena, document,
+	return source_put(a, args.region, ROW_WRITE(a->arena, document,
 	    .sha256 = row_text(active.sha256), .pull = pull));
 }
 
@@ -102,13 +102,13 @@ apply_stop_bundle(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_stop_bundle args;
-	struct row_document was;
+	struct row_document existing;
 	enum err e;
 
 	args_stop_bundle_read(c->args, &args);
-	e = pull_find(a, args.region, &was);
+	e = source_find(a, args.region, &existing);
 	if (e != OK)
-		return e == ERR_NOTFOUND ? not_pulled(a, args.region) : e;
+		return e == ERR_NOTFOUND ? no_source_error(a, args.region) : e;
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
@@ -121,18 +121,18 @@ apply_note_bundle(struct apply *a, const struct state_command *c,
 {
 	struct args_note_bundle args;
 	struct value error = VALUE_NIL;
-	struct row_document was;
+	struct row_document existing;
 	enum err e;
 
 	UNUSED(ret);
 	args_note_bundle_read(c->args, &args);
-	e = pull_get(a, args.region, args.pull, &was);
+	e = pull_get(a, args.region, args.pull, &existing);
 	if (e != OK)
 		return e;
 	if (args.error.p != NULL)
 		error = ROW_WRITE(a->arena, failure,
 		    .text = value_string(args.error),
 		    .time = value_int(a->time));
-	return pull_put(a, args.region,
-	    ROW_REWRITE(a->arena, was.raw, document, .error = error));
+	return source_put(a, args.region,
+	    ROW_REWRITE(a->arena, existing.raw, document, .error = error));
 }

@@ -1,21 +1,22 @@
-/* The change feed: each region's stream is a chain of revisions, each naming
- * the one before and what it changed. A change of bundle in "*" is a change in
- * every region that has no bundle of its own, one of a document in every region.
+/* Change feed from which agents synchronize. Each region's stream is a chain of
+ * revisions, each listing its predecessor and the objects that it changed. A
+ * bundle change in "*" appears in every region without its own bundle, and a
+ * document change in every region.
  *
- * Whoever has revision r of a stream is brought up to date by walking the
- * chain back to r and taking the newest state of what it names; when the chain
- * no longer reaches r, by the whole state. Values come from the rows as they
- * are now, never from the past: a change twice is sent once. */
+ * A subscriber at revision r catches up through a delta: the chain is walked
+ * back to r and the current value of each listed object is sent once. If
+ * compaction has broken the chain, a full snapshot is sent instead. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "storage/state/internal.h"
 
 enum {
-	FEED_DROP_MAX = 256, /* old rows dropped per entry: more than made */
-	FEED_NAMES_MAX = 40000, /* of a difference; else everything is sent */
+	FEED_COMPACT_MAX = 256, /* rows compacted per entry; more than an entry adds */
+	FEED_NAMES_MAX = 40000, /* larger deltas are sent as a snapshot */
 };
-static_assert((int)FEED_DROP_MAX > (int)STATE_REGIONS_MAX, "of one revision");
+static_assert((int)FEED_COMPACT_MAX > (int)STATE_REGIONS_MAX, "one revision's "
+    "rows must fit a batch");
 
 void
 apply_change(struct apply *a, struct str region, const char *kind,
@@ -30,10 +31,10 @@ apply_change(struct apply *a, struct str region, const char *kind,
 	a->changed = true;
 }
 
-/* -- streams -------------------------------------------------------------- */
+/* Streams */
 
-/* Its newest revision; and the newest number that a version of a bundle had which
- * was removed since, so that none is given twice. */
+/* A stream's latest revision, and its highest deleted bundle version, which
+ * prevents version numbers from being reused. */
 struct stream {
 	uint64_t revision, version;
 };
@@ -51,7 +52,7 @@ stream_read(struct store_txn *txn, struct str region, struct stream *ret,
 	if ((bytes.len != 9 && bytes.len != 17) ||
 	    bytes.p[0] != STATE_ROW_FORMAT)
 		return err_set(diag, ERR_CORRUPT,
-		    "the row of a stream is not of this format");
+		    "stream row has an unknown format");
 	bytes = str_from(bytes.p + 1, bytes.len - 1);
 	*ret = (struct stream){ 0 };
 	(void)store_key_take_u64(&bytes, &ret->revision);
@@ -102,9 +103,9 @@ apply_stream(struct apply *a, struct str region)
 	if (e != OK)
 		return e;
 	if (n >= STATE_REGIONS_MAX)
-		return err_set(a->diag, ERR_LIMIT, "there are %d regions "
-		    "already: `regent region list` names them, `regent region "
-		    "delete` removes one", STATE_REGIONS_MAX);
+		return err_set(a->diag, ERR_LIMIT, "limit of %d regions "
+		    "reached: see `regent region list` and remove one with "
+		    "`regent region delete`", STATE_REGIONS_MAX);
 	stream = (struct stream){ 0 };
 	e = stream_get(a->txn, region, &stream.revision, a->diag);
 	return e == OK ? stream_write(a->txn, region, &stream, a->diag) : e;
@@ -159,11 +160,11 @@ stream_delete(struct apply *a, struct str region)
 	return store_delete(a->txn, STORE_STREAM, &key, a->diag);
 }
 
-/* -- values --------------------------------------------------------------- */
+/* Values */
 
-/* What agents get of an object: nothing that a quiet row moves, because that
- * is not published. Who changed it last is not theirs to know; when that was
- * tells them that the number that stands was asked for anew. */
+/* Returns the view of an object that agents receive. Fields that change without
+ * publication are removed, as is the author of the last change. Its revision
+ * stays, so that agents notice when a user sets an unchanged count again. */
 static struct value
 public_value(struct arena *arena, struct value row)
 {
@@ -179,8 +180,9 @@ public_value(struct arena *arena, struct value row)
 		    .revision = wire_u64(arena, object.changed.revision)));
 }
 
-/* [kind, key, value]; null where the object is gone. `region` is the stream's,
- * which matters for a bundle. */
+/* Builds a change event with the object's current value, or null if it was
+ * deleted. `region` is the stream's region, which selects the bundle or
+ * document. */
 static enum err
 change_value(struct store_txn *txn, struct str region,
     const struct change *change, struct arena *arena, struct value *ret,
@@ -192,7 +194,7 @@ change_value(struct store_txn *txn, struct str region,
 	enum err e;
 
 	if (str_eq_c(str_from_c(change->kind), "bundle")) {
-		/* What is on its way is not for agents, and moves quietly. */
+		/* Agents do not need the rollout, which changes without publication. */
 		e = active_get(txn, region, arena, &row, diag);
 		if (e == OK)
 			row = ROW_REWRITE(arena, row, active,
@@ -204,7 +206,7 @@ change_value(struct store_txn *txn, struct str region,
 		e = state_key_parse(change->key, &parts, diag);
 		if (e != OK)
 			return err_set(diag, ERR_CORRUPT,
-			    "the feed names no object");
+			    "change feed has an invalid object key");
 		k = key_of_object(&parts);
 		e = row_get(txn, str_eq_c(parts.kind, "circuit") ?
 		    STORE_CIRCUIT : STORE_TARGET, &k, arena, &row, diag);
@@ -219,13 +221,13 @@ change_value(struct store_txn *txn, struct str region,
 	return OK;
 }
 
-/* -- write ---------------------------------------------------------------- */
+/* Writing */
 
 struct names {
 	VEC(struct str) v;
 };
 
-/* All regions that have a stream. */
+/* Lists the regions that have a stream. */
 static enum err
 stream_names(struct store_txn *txn, struct arena *arena, struct names *names,
     struct diag *diag)
@@ -246,9 +248,9 @@ stream_names(struct store_txn *txn, struct arena *arena, struct names *names,
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Is the change one in this region's stream? */
+/* Determines whether a change belongs in a region's stream. */
 static enum err
-concerns(struct apply *a, const struct change *change, struct str region,
+affects_region(struct apply *a, const struct change *change, struct str region,
     bool *ret)
 {
 	struct store_key key = key_of_text(region);
@@ -267,8 +269,8 @@ concerns(struct apply *a, const struct change *change, struct str region,
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* A row of the feed names at most what one entry changed, so its length is
- * bounded by the entry's and not by STATE_ROW_MAX. */
+/* Writes a feed row. Its size is bounded by the entry's size rather than by
+ * STATE_ROW_MAX. */
 static enum err
 feed_put(struct apply *a, struct str region, struct value row)
 {
@@ -284,7 +286,7 @@ feed_put(struct apply *a, struct str region, struct value row)
 	return e;
 }
 
-/* Writes one region's row of the feed, if something concerns it. */
+/* Appends the entry's relevant changes, if any, to one region's stream. */
 static enum err
 feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
     bool *ret_changed)
@@ -300,15 +302,15 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 	values = arena_array(a->arena, a->changes.n, sizeof(*values));
 	for (size_t i = 0; i < a->changes.n; i++) {
 		struct change *change = &a->changes.items[i];
-		bool does;
+		bool affects;
 
-		e = concerns(a, change, region, &does);
-		if (e == OK && does)
+		e = affects_region(a, change, region, &affects);
+		if (e == OK && affects)
 			e = change_value(a->txn, region, change, a->arena,
 			    &values[n], a->diag);
 		if (e != OK)
 			return e;
-		if (!does)
+		if (!affects)
 			continue;
 		rows[n] = ROW_REWRITE(a->arena, values[n], change_event,
 		    .value = VALUE_NIL);
@@ -344,8 +346,8 @@ change_cmp(const void *a, const void *b)
 	return c != 0 ? c : str_cmp(x->region, y->region);
 }
 
-/* Each object once: an entry may change one many times. Documents of two regions
- * may have one name. */
+/* Removes duplicate changes. The region is part of the identity, because
+ * documents in different regions may share a path. */
 static void
 changes_dedupe(struct apply *a)
 {
@@ -359,21 +361,20 @@ changes_dedupe(struct apply *a)
 	a->changes.n = n;
 }
 
-/* Drops rows of revisions that are older than is kept: of many at one time, as
- * audit and answers do. */
+/* Compacts the feed by deleting the rows of old revisions in batches. */
 static enum err
-feed_drop(struct apply *a)
+feed_compact(struct apply *a)
 {
-	struct store_key keys[FEED_DROP_MAX];
-	bool is_short = apply_is_short(a);
-	uint64_t oldest; /* that stays, or may */
+	struct store_key keys[FEED_COMPACT_MAX];
+	bool low_on_space = apply_is_short(a);
+	uint64_t oldest; /* oldest revision to retain */
 	struct store_cursor *cursor;
 	struct str key, value, rest;
 	uint64_t revision;
 	size_t n = 0;
 	enum err e;
 
-	oldest = is_short ? STATE_HISTORY_MIN : STATE_FEED_REVISIONS_MAX;
+	oldest = low_on_space ? STATE_HISTORY_MIN : STATE_FEED_REVISIONS_MAX;
 	if (a->revision <= oldest)
 		return OK;
 	oldest = a->revision - oldest + 1;
@@ -381,7 +382,7 @@ feed_drop(struct apply *a)
 	    a->diag);
 	if (e != OK)
 		return e;
-	while (n < FEED_DROP_MAX &&
+	while (n < FEED_COMPACT_MAX &&
 	    (e = store_cursor_next(cursor, &key, &value, a->diag)) == OK) {
 		rest = key;
 		if (!store_key_take_u64(&rest, &revision) ||
@@ -423,13 +424,13 @@ feed_write(struct apply *a, const struct state_stream_change **ret_streams,
 		n += changed;
 	}
 	if (e == OK)
-		e = feed_drop(a);
+		e = feed_compact(a);
 	*ret_streams = streams;
 	*ret_n = n;
 	return e;
 }
 
-/* -- read ----------------------------------------------------------------- */
+/* Reading */
 
 enum err
 state_stream_revision(struct state_view *view, struct str region,
@@ -457,44 +458,45 @@ state_regions(struct state_view *view, struct arena *arena, struct value *ret,
 	return OK;
 }
 
-/* -- catching up ---------------------------------------------------------- */
+/* Catch-up */
 
-/* One part of an answer. Each is of a view of its own, so a part may have what
- * the parts before it do not: when a *round* is over, another one brings what
- * changed since it began, until one is of a single moment. */
-struct part {
+/* One page of a catch-up response. Each page is read from its own view, so the
+ * state may change between pages. After a pass over the objects, another pass
+ * sends what changed since it began, until a pass completes within one view. */
+struct feed_page {
 	struct state_view *view;
 	struct str region;
-	uint64_t revision; /* of the stream, in this view */
+	uint64_t revision; /* stream revision in this view */
 	struct arena *arena;
-	size_t room; /* bytes that may come yet; 0 = it is full */
-	struct wire_place place; /* behind what is in it */
-	struct buf bytes; /* of one change */
+	size_t bytes_left; /* remaining bytes; 0 = full */
+	struct wire_place cursor; /* position after the last change added */
+	struct buf bytes; /* scratch buffer for one change */
 	VEC(struct value) changes;
 	struct diag *diag;
 };
 
 static void
-part_add(struct part *part, struct value change)
+page_add(struct feed_page *page, struct value change)
 {
-	struct row_change_event news;
+	struct row_change_event event;
 
-	buf_clear(&part->bytes);
-	value_to_msgpack(change, &part->bytes);
-	part->room -= MIN(part->room, part->bytes.len);
-	row_change_event_read(change, &news);
-	part->place.kind = news.kind;
-	part->place.key = news.key;
-	avec_push(part->arena, &part->changes, change);
+	buf_clear(&page->bytes);
+	value_to_msgpack(change, &page->bytes);
+	page->bytes_left -= MIN(page->bytes_left, page->bytes.len);
+	row_change_event_read(change, &event);
+	page->cursor.kind = event.kind;
+	page->cursor.key = event.key;
+	avec_push(page->arena, &page->changes, change);
 }
 
-/* Walks the chain from the newest revision back to `since` and collects what
- * changed, each object once. ERR_NOTFOUND where the chain is no longer whole. */
+/* Collects the distinct objects changed after `since` by walking the chain
+ * backwards. Returns ERR_NOTFOUND if the chain was compacted or the delta is
+ * too large. */
 static enum err
-walk(struct part *part, uint64_t since, struct value *ret)
+collect_changed(struct feed_page *page, uint64_t since, struct value *ret)
 {
-	VEC(struct value) seen = { 0 }; /* the changes' rows, as a set */
-	uint64_t from = part->revision;
+	VEC(struct value) seen = { 0 }; /* deduplicated as a set below */
+	uint64_t from = page->revision;
 	struct value set;
 
 	for (unsigned i = 0; from > since; i++) {
@@ -506,17 +508,17 @@ walk(struct part *part, uint64_t since, struct value *ret)
 		if (i >= STATE_FEED_REVISIONS_MAX || seen.n > FEED_NAMES_MAX)
 			return ERR_NOTFOUND;
 		store_key_add_u64(&key, from);
-		store_key_add_str(&key, part->region);
-		e = row_get(part->view->txn, STORE_FEED, &key, part->arena,
-		    &row, part->diag);
+		store_key_add_str(&key, page->region);
+		e = row_get(page->view->txn, STORE_FEED, &key, page->arena,
+		    &row, page->diag);
 		if (e != OK)
 			return e;
 		row_feed_read(row, &feed);
 		if (feed.previous >= from || feed.changes.tag != VALUE_ARRAY)
-			return err_set(part->diag, ERR_CORRUPT,
-			    "the feed of a region is damaged");
+			return err_set(page->diag, ERR_CORRUPT,
+			    "change feed of a region is corrupt");
 		for (uint32_t k = 0; k < feed.changes.len; k++)
-			avec_push(part->arena, &seen, feed.changes.items[k]);
+			avec_push(page->arena, &seen, feed.changes.items[k]);
 		from = feed.previous;
 	}
 	set = value_set_from(seen.items, seen.n);
@@ -524,125 +526,125 @@ walk(struct part *part, uint64_t since, struct value *ret)
 	return OK;
 }
 
-/* The newest values of the objects that changed since the round's revision, in
- * the order of their names. */
+/* Adds the current values of the objects that changed since the pass's base
+ * revision, in key order. */
 static enum err
-difference(struct part *part, bool *ret_over)
+add_delta(struct feed_page *page, bool *ret_done)
 {
-	const struct value last = part->place.kind.len == 0 ? VALUE_UNDEF :
-	    ROW_WRITE(part->arena, change_event,
-	    .kind = value_string(part->place.kind),
-	    .key = value_string(part->place.key));
-	struct value named;
-	enum err e = walk(part, part->place.since, &named);
+	const struct value last = page->cursor.kind.len == 0 ? VALUE_UNDEF :
+	    ROW_WRITE(page->arena, change_event,
+	    .kind = value_string(page->cursor.kind),
+	    .key = value_string(page->cursor.key));
+	struct value refs;
+	enum err e = collect_changed(page, page->cursor.since, &refs);
 
-	for (uint32_t i = 0; e == OK && i < named.len; i++) {
-		struct row_change_event news;
+	for (uint32_t i = 0; e == OK && i < refs.len; i++) {
+		struct row_change_event event;
 		struct change change;
 		struct value value;
 
-		if (value_defined(last) && value_cmp(named.items[i], last) <= 0)
+		if (value_defined(last) && value_cmp(refs.items[i], last) <= 0)
 			continue;
-		if (part->room == 0)
+		if (page->bytes_left == 0)
 			return OK;
-		row_change_event_read(named.items[i], &news);
-		change = (struct change){ .key = news.key,
-			.kind = arena_strndup(part->arena, news.kind.p,
-			    news.kind.len) };
-		e = change_value(part->view->txn, part->region, &change,
-		    part->arena, &value, part->diag);
+		row_change_event_read(refs.items[i], &event);
+		change = (struct change){ .key = event.key,
+			.kind = arena_strndup(page->arena, event.kind.p,
+			    event.kind.len) };
+		e = change_value(page->view->txn, page->region, &change,
+		    page->arena, &value, page->diag);
 		if (e == OK)
-			part_add(part, value);
+			page_add(page, value);
 	}
-	*ret_over = e == OK;
+	*ret_done = e == OK;
 	return e;
 }
 
-/* The rest of a table, of its objects in the region. */
+/* Adds the region's remaining objects from one table. */
 static enum err
-whole_table(struct part *part, enum store_table table, const char *kind,
-    bool *ret_over)
+snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
+    bool *ret_done)
 {
-	struct store_key prefix = key_of_text(part->region), from = { 0 };
+	struct store_key prefix = key_of_text(page->region), from = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	struct state_key last;
 	enum err e = OK;
 
-	if (part->place.key.len > 0) {
-		e = state_key_parse(part->place.key, &last, part->diag);
+	if (page->cursor.key.len > 0) {
+		e = state_key_parse(page->cursor.key, &last, page->diag);
 		if (e != OK)
 			return e;
 		from = key_of_object(&last);
-		store_key_add_bytes(&from, "", 1); /* behind it */
+		store_key_add_bytes(&from, "", 1); /* smallest greater key */
 	}
-	e = store_cursor_open(part->view->txn, table, &prefix,
-	    from.len > 0 ? &from : NULL, false, &cursor, part->diag);
+	e = store_cursor_open(page->view->txn, table, &prefix,
+	    from.len > 0 ? &from : NULL, false, &cursor, page->diag);
 	if (e != OK)
 		return e;
-	while (part->room > 0 &&
-	    (e = store_cursor_next(cursor, &key, &bytes, part->diag)) == OK) {
-		struct row_object_ref named;
+	while (page->bytes_left > 0 &&
+	    (e = store_cursor_next(cursor, &key, &bytes, page->diag)) == OK) {
+		struct row_object_ref refs;
 		struct value row;
 
-		e = row_decode(part->arena, bytes, &row, part->diag);
+		e = row_decode(page->arena, bytes, &row, page->diag);
 		if (e != OK)
 			break;
-		row_object_ref_read(row, &named);
-		part_add(part, ROW_WRITE(part->arena, change_event,
+		row_object_ref_read(row, &refs);
+		page_add(page, ROW_WRITE(page->arena, change_event,
 		    .kind = value_string_c(kind),
-		    .key = value_string(named.key),
-		    .value = public_value(part->arena, row)));
+		    .key = value_string(refs.key),
+		    .value = public_value(page->arena, row)));
 	}
 	store_cursor_close(cursor);
-	*ret_over = e == ERR_NOTFOUND;
-	return *ret_over ? OK : e;
+	*ret_done = e == ERR_NOTFOUND;
+	return *ret_done ? OK : e;
 }
 
 static bool
-is_gone(struct value change)
+is_deleted(struct value change)
 {
-	struct row_change_event news;
+	struct row_change_event event;
 
-	row_change_event_read(change, &news);
-	return !value_defined(news.value);
+	row_change_event_read(change, &event);
+	return !value_defined(event.value);
 }
 
 static enum err
-whole_one(struct part *part, const struct change *change)
+snapshot_object(struct feed_page *page, const struct change *change)
 {
 	struct value value;
-	enum err e = change_value(part->view->txn, part->region, change,
-	    part->arena, &value, part->diag);
+	enum err e = change_value(page->view->txn, page->region, change,
+	    page->arena, &value, page->diag);
 
-	if (e == OK && !is_gone(value))
-		part_add(part, value);
+	if (e == OK && !is_deleted(value))
+		page_add(page, value);
 	return e;
 }
 
-/* The documents at the paths of `from`, as the region sees them. */
+/* Adds the documents stored under region `from`, as this page's region sees them. */
 static enum err
-whole_data(struct part *part, struct str from)
+snapshot_documents(struct feed_page *page, struct str from)
 {
 	struct store_key prefix = key_of_text(from);
 	struct store_cursor *cursor;
 	struct str key, bytes, at, path;
 	enum err e;
 
-	e = store_cursor_open(part->view->txn, STORE_DATA, &prefix, NULL, false,
-	    &cursor, part->diag);
+	e = store_cursor_open(page->view->txn, STORE_DATA, &prefix, NULL, false,
+	    &cursor, page->diag);
 	if (e != OK)
 		return e;
-	while ((e = store_cursor_next(cursor, &key, &bytes, part->diag)) ==
+	while ((e = store_cursor_next(cursor, &key, &bytes, page->diag)) ==
 	    OK) {
 		struct change change = { .kind = "data" };
 
 		if (!store_key_take_str(&key, &at) ||
 		    !store_key_take_str(&key, &path))
 			continue;
-		change.key = str_from(arena_strndup(part->arena, path.p,
+		change.key = str_from(arena_strndup(page->arena, path.p,
 		    path.len), path.len);
-		e = whole_one(part, &change);
+		e = snapshot_object(page, &change);
 		if (e != OK)
 			break;
 	}
@@ -650,118 +652,119 @@ whole_data(struct part *part, struct str from)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Bundle and documents, which are few and small: always in one part. A document
- * twice does no harm. */
+/* Adds the bundle and documents, which are few and always fit in one page.
+ * Duplicate documents are harmless. */
 static enum err
-whole_policy(struct part *part)
+snapshot_policy(struct feed_page *page)
 {
-	const struct change bundle = { .kind = "bundle", .key = part->region };
-	enum err e = whole_one(part, &bundle);
+	const struct change bundle = { .kind = "bundle", .key = page->region };
+	enum err e = snapshot_object(page, &bundle);
 
 	if (e == OK)
-		e = whole_data(part, STR("*"));
-	if (e == OK && !str_eq_c(part->region, "*"))
-		e = whole_data(part, part->region);
+		e = snapshot_documents(page, STR("*"));
+	if (e == OK && !str_eq_c(page->region, "*"))
+		e = snapshot_documents(page, page->region);
 	return e;
 }
 
-/* Everything there is in a region: its policy, then table by table. */
+/* Adds a snapshot of the region: bundle and documents first, then each table. */
 static enum err
-whole(struct part *part, bool *ret_over)
+snapshot(struct feed_page *page, bool *ret_done)
 {
 	static const struct {
 		enum store_table table;
 		const char *kind;
 	} tables[] = { { STORE_CIRCUIT, "circuit" },
 		{ STORE_TARGET, "target" } };
-	bool over = true;
+	bool done = true;
 	enum err e = OK;
 	size_t i = 0;
 
-	if (part->place.kind.len == 0) {
-		e = whole_policy(part);
-		part->place.kind = str_from_c(tables[0].kind);
-		part->place.key = STR("");
+	if (page->cursor.kind.len == 0) {
+		e = snapshot_policy(page);
+		page->cursor.kind = str_from_c(tables[0].kind);
+		page->cursor.key = STR("");
 	}
 	while (i < ARRAY_LEN(tables) &&
-	    !str_eq_c(part->place.kind, tables[i].kind))
+	    !str_eq_c(page->cursor.kind, tables[i].kind))
 		i++;
-	for (; e == OK && over && i < ARRAY_LEN(tables); i++) {
-		if (!str_eq_c(part->place.kind, tables[i].kind))
-			part->place.key = STR("");
-		part->place.kind = str_from_c(tables[i].kind);
-		e = whole_table(part, tables[i].table, tables[i].kind, &over);
+	for (; e == OK && done && i < ARRAY_LEN(tables); i++) {
+		if (!str_eq_c(page->cursor.kind, tables[i].kind))
+			page->cursor.key = STR("");
+		page->cursor.kind = str_from_c(tables[i].kind);
+		e = snapshot_table(page, tables[i].table, tables[i].kind, &done);
 	}
-	*ret_over = e == OK && over;
+	*ret_done = e == OK && done;
 	return e;
 }
 
-/* Goes on where the part before ended. What another member gave may be newer than
- * what there is here. */
+/* Resumes from the previous page's cursor, which another member with a newer
+ * state may have issued. */
 static enum err
-part_resume(struct part *part, const struct state_feed_query *query,
+page_resume(struct feed_page *page, const struct state_feed_query *query,
     uint64_t timeline)
 {
-	wire_place_read(query->place, &part->place);
-	if (part->place.timeline == timeline &&
-	    part->place.at <= part->revision)
+	wire_place_read(query->place, &page->cursor);
+	if (page->cursor.timeline == timeline &&
+	    page->cursor.at <= page->revision)
 		return OK;
-	return err_set(part->diag, ERR_CONFLICT, "the first parts of the "
-	    "answer are of another state: begin again");
+	return err_set(page->diag, ERR_CONFLICT, "the earlier pages came from "
+	    "a different state: begin again");
 }
 
-/* A difference, unless one has nothing that is known here. */
+/* Starts with a delta, or with a snapshot if the subscriber's revision is
+ * unknown here. */
 static void
-part_begin(struct part *part, const struct state_feed_query *query,
+page_begin(struct feed_page *page, const struct state_feed_query *query,
     uint64_t timeline)
 {
-	bool whole = timeline != query->timeline || query->revision == 0 ||
-	    query->revision > part->revision;
+	bool snapshot = timeline != query->timeline || query->revision == 0 ||
+	    query->revision > page->revision;
 
-	part->place = (struct wire_place){ .timeline = timeline,
-		.at = part->revision, .whole = whole,
-		.since = whole ? 0 : query->revision };
+	page->cursor = (struct wire_place){ .timeline = timeline,
+		.at = page->revision, .whole = snapshot,
+		.since = snapshot ? 0 : query->revision };
 }
 
-/* Adds rounds until the part is full, or the last one is of its own view. */
+/* Runs passes until the page is full or a pass completes within this view. */
 static enum err
-part_fill(struct part *part, bool first, bool *ret_last)
+page_fill(struct feed_page *page, bool first, bool *ret_last)
 {
-	struct wire_place *place = &part->place;
+	struct wire_place *position = &page->cursor;
 	enum err e = OK;
 
-	while (e == OK && part->room > 0) {
-		bool over = false;
+	while (e == OK && page->bytes_left > 0) {
+		bool done = false;
 
-		e = place->since == 0 ? whole(part, &over) :
-		    difference(part, &over);
+		e = position->since == 0 ? snapshot(page, &done) :
+		    add_delta(page, &done);
 		if (e == ERR_NOTFOUND && first) {
-			place->whole = true;
-			place->since = 0;
+			position->whole = true;
+			position->since = 0;
 			e = OK;
 			continue;
 		}
-		*ret_last = over && place->at == part->revision;
-		if (e != OK || !over || *ret_last)
+		*ret_last = done && position->at == page->revision;
+		if (e != OK || !done || *ret_last)
 			break;
-		place->since = place->at;
-		place->at = part->revision;
-		place->kind = place->key = STR("");
+		position->since = position->at;
+		position->at = page->revision;
+		position->kind = position->key = STR("");
 	}
-	return e != ERR_NOTFOUND ? e : err_set(part->diag, ERR_CONFLICT,
-	    "too much changed since the first part: begin again");
+	return e != ERR_NOTFOUND ? e : err_set(page->diag, ERR_CONFLICT,
+	    "too much changed since the first page: begin again");
 }
 
 static struct value
-place_value(struct arena *arena, const struct wire_place *place)
+cursor_value(struct arena *arena, const struct wire_place *position)
 {
 	return wire_object(arena, WIRE_FIELDS(place,
-	    .timeline = wire_u64(arena, place->timeline),
-	    .at = wire_u64(arena, place->at),
-	    .since = wire_u64(arena, place->since),
-	    .whole = value_bool(place->whole),
-	    .kind = value_string(place->kind),
-	    .key = value_string(place->key)));
+	    .timeline = wire_u64(arena, position->timeline),
+	    .at = wire_u64(arena, position->at),
+	    .since = wire_u64(arena, position->since),
+	    .whole = value_bool(position->whole),
+	    .kind = value_string(position->kind),
+	    .key = value_string(position->key)));
 }
 
 enum err
@@ -769,26 +772,26 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
     struct arena *arena, struct state_feed *ret, struct diag *diag)
 {
 	uint64_t timeline = view->counters.n[COUNTER_TIMELINE];
-	struct part part = { .view = view, .region = query->region,
-		.arena = arena, .room = query->bytes, .diag = diag };
+	struct feed_page page = { .view = view, .region = query->region,
+		.arena = arena, .bytes_left = query->bytes, .diag = diag };
 	bool first = !value_defined(query->place), last = false;
 	enum err e;
 
 	assert(query->bytes > 0);
-	e = stream_get(view->txn, query->region, &part.revision, diag);
+	e = stream_get(view->txn, query->region, &page.revision, diag);
 	if (e == OK && first)
-		part_begin(&part, query, timeline);
+		page_begin(&page, query, timeline);
 	else if (e == OK)
-		e = part_resume(&part, query, timeline);
+		e = page_resume(&page, query, timeline);
 	if (e == OK)
-		e = part_fill(&part, first, &last);
+		e = page_fill(&page, first, &last);
 	if (e == OK)
 		*ret = (struct state_feed){ .timeline = timeline,
-			.revision = part.revision, .whole = part.place.whole,
+			.revision = page.revision, .whole = page.cursor.whole,
 			.place = last ? VALUE_UNDEF :
-			    place_value(arena, &part.place),
-			.changes = value_array(part.changes.items,
-			    part.changes.n) };
-	buf_fini(&part.bytes);
+			    cursor_value(arena, &page.cursor),
+			.changes = value_array(page.changes.items,
+			    page.changes.n) };
+	buf_fini(&page.bytes);
 	return e;
 }

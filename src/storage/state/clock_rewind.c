@@ -1,15 +1,15 @@
-/* The rewind command: the clock that decisions came from was ahead of the one
- * that leads now. What was decided then lies in the future: no tick would be
- * newer, no open circuit would be tried, until the clock gets there. So all
- * times behind now are moved back by as much as it was ahead, and the committed
- * time with them, which otherwise only grows. */
+/* Recovery from clock skew: the rewind command. If a previous leader's clock
+ * ran ahead, stored times lie in the future, so no tick is accepted and no open
+ * circuit is probed until the clock catches up. This command shifts all future
+ * times back by the skew, including the commit time, which is otherwise
+ * monotonic. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* Times are nanoseconds since 1970; nothing else in a row is a number as large
- * as now. */
+/* Shifts every future time in `v`. Times are Unix nanoseconds, and no other
+ * number in a row is that large. */
 static struct value
-moved(struct apply *a, const struct args_rewind *r, struct value v)
+shift_times(struct apply *a, const struct args_rewind *r, struct value v)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -21,12 +21,12 @@ moved(struct apply *a, const struct args_rewind *r, struct value v)
 		pairs = arena_array(a->arena, v.len, sizeof(*pairs));
 		for (i = 0; i < v.len; i++)
 			pairs[i] = (struct value_pair){ v.pairs[i].key,
-				moved(a, r, v.pairs[i].val) };
+				shift_times(a, r, v.pairs[i].val) };
 		return value_object_from(pairs, v.len);
 	case VALUE_ARRAY:
 		items = arena_array(a->arena, v.len, sizeof(*items));
 		for (i = 0; i < v.len; i++)
-			items[i] = moved(a, r, v.items[i]);
+			items[i] = shift_times(a, r, v.items[i]);
 		return value_array(items, v.len);
 	default:
 		return value_is_number(v) && value_to_int64(v, &at) &&
@@ -34,82 +34,84 @@ moved(struct apply *a, const struct args_rewind *r, struct value v)
 	}
 }
 
-/* An operator's hold that was set before keeps its end. */
+/* Shifts an override only if it was set while the clock was ahead. */
 static struct value
-hold_moved(struct apply *a, const struct args_rewind *r,
-    const struct row_override *hold)
+shift_override(struct apply *a, const struct args_rewind *r,
+    const struct row_override *override)
 {
-	return hold->time > r->to ? moved(a, r, hold->raw) : VALUE_UNDEF;
+	return override->time > r->to ? shift_times(a, r, override->raw) :
+					VALUE_UNDEF;
 }
 
-/* Undefined, which leaves it as it is, for one that is not behind now. */
+/* Returns the shifted time, or undefined (no change) if it is not in the future. */
 static struct value
-time_moved(const struct args_rewind *r, int64_t at)
+shift_time(const struct args_rewind *r, int64_t at)
 {
 	return at > r->to ? value_int(at - r->by_ns) : VALUE_UNDEF;
 }
 
 static struct value
-target_moved(struct apply *a, const struct args_rewind *r, struct value row)
+shift_target(struct apply *a, const struct args_rewind *r, struct value row)
 {
 	struct row_target target;
 
 	row_target_read(row, &target);
 	return ROW_REWRITE(a->arena, row, target,
-	    .tick = time_moved(r, target.tick),
-	    .memory = moved(a, r, target.memory),
-	    .status = moved(a, r, target.status),
-	    .hold = hold_moved(a, r, &target.hold));
+	    .tick = shift_time(r, target.tick),
+	    .memory = shift_times(a, r, target.memory),
+	    .status = shift_times(a, r, target.status),
+	    .hold = shift_override(a, r, &target.hold));
 }
 
 static struct value
-circuit_moved(struct apply *a, const struct args_rewind *r, struct value row)
+shift_circuit(struct apply *a, const struct args_rewind *r, struct value row)
 {
 	struct row_circuit circuit;
 
 	row_circuit_read(row, &circuit);
 	return ROW_REWRITE(a->arena, row, circuit,
-	    .tick = time_moved(r, circuit.tick),
-	    .memory = moved(a, r, circuit.memory),
-	    .status = moved(a, r, circuit.status),
-	    .since = time_moved(r, circuit.since),
-	    .open_until = time_moved(r, circuit.open_until),
-	    .permits = moved(a, r, circuit.permits.raw),
-	    .zones = moved(a, r, circuit.zones),
-	    .instances = moved(a, r, circuit.instances),
-	    .hold = hold_moved(a, r, &circuit.hold));
+	    .tick = shift_time(r, circuit.tick),
+	    .memory = shift_times(a, r, circuit.memory),
+	    .status = shift_times(a, r, circuit.status),
+	    .since = shift_time(r, circuit.since),
+	    .open_until = shift_time(r, circuit.open_until),
+	    .permits = shift_times(a, r, circuit.permits.raw),
+	    .zones = shift_times(a, r, circuit.zones),
+	    .instances = shift_times(a, r, circuit.instances),
+	    .hold = shift_override(a, r, &circuit.hold));
 }
 
-struct kept {
+struct row_update {
 	struct store_key key;
 	struct value row;
 };
 
-/* Writes the row. Agents act by a circuit's times, and by no target's. */
+/* Writes a shifted row. Only circuits are published, because agents use no
+ * times of targets. */
 static enum err
-kept_put(struct apply *a, enum store_table table, const struct kept *kept)
+update_put(struct apply *a, enum store_table table, const struct row_update *update)
 {
-	struct value row = kept->row;
-	struct row_object_ref named;
+	struct value row = update->row;
+	struct row_object_ref ref;
 	struct state_key parts;
 	enum err e;
 
-	row_object_ref_read(row, &named);
-	e = state_key_parse(named.key, &parts, a->diag);
+	row_object_ref_read(row, &ref);
+	e = state_key_parse(ref.key, &parts, a->diag);
 	if (e != OK)
 		return ERR_CORRUPT;
 	if (table == STORE_CIRCUIT) {
 		row = ROW_REWRITE(a->arena, row, circuit,
 		    .revision = wire_u64(a->arena, a->revision));
-		apply_change(a, parts.region, "circuit", named.key);
+		apply_change(a, parts.region, "circuit", ref.key);
 	}
-	return row_put(a->txn, table, &kept->key, row, a->diag);
+	return row_put(a->txn, table, &update->key, row, a->diag);
 }
 
 static enum err
 table_rewind(struct apply *a, enum store_table table, const struct args_rewind *r)
 {
-	VEC(struct kept) rows = { 0 };
+	VEC(struct row_update) rows = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	enum err e = store_cursor_open(a->txn, table, NULL, NULL, false,
@@ -118,24 +120,24 @@ table_rewind(struct apply *a, enum store_table table, const struct args_rewind *
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
-		struct kept kept = { .row = VALUE_UNDEF };
+		struct row_update update = { .row = VALUE_UNDEF };
 		struct value row;
 
 		e = row_decode(a->arena, bytes, &row, a->diag);
 		if (e != OK)
 			break;
-		kept.row = table == STORE_CIRCUIT ? circuit_moved(a, r, row) :
-		    target_moved(a, r, row);
-		store_key_add_bytes(&kept.key, key.p, key.len);
-		if (!value_eq(kept.row, row))
-			avec_push(a->arena, &rows, kept);
+		update.row = table == STORE_CIRCUIT ? shift_circuit(a, r, row) :
+		    shift_target(a, r, row);
+		store_key_add_bytes(&update.key, key.p, key.len);
+		if (!value_eq(update.row, row))
+			avec_push(a->arena, &rows, update);
 	}
 	store_cursor_close(cursor);
 	if (e != ERR_NOTFOUND)
 		return e;
 	e = OK;
 	for (size_t i = 0; e == OK && i < rows.n; i++)
-		e = kept_put(a, table, &rows.items[i]);
+		e = update_put(a, table, &rows.items[i]);
 	return e;
 }
 

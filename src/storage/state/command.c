@@ -1,16 +1,14 @@
-/* Commands and entries as bytes.
+/* Encoding and validation of state machine commands and Raft log entries.
  *
- *	command: since (1) | length of map (4) | map | body
- *	entry:   format (1) | length without padding (4) | leader's clock (8) |
- *	         quota (8) | commands (4) | (length (4) | command)... | zeros
+ *   command: format (1) | map length (4) | map | body
+ *   entry:   format (1) | unpadded length (4) | leader's clock (8) |
+ *            quota (8) | command count (4) | (length (4) | command)... | zeros
  *
- * Numbers are big-endian, maps canonical MessagePack. An entry is padded to a
- * multiple of eight bytes, which is what the log can keep; it says its own
- * length, because the padding is not part of it.
+ * Numbers are big-endian and maps are canonical MessagePack. An entry is padded
+ * to a multiple of eight bytes, as the log requires.
  *
- * An entry has the lowest format that says all that is in it, so that members of an
- * older version apply it, too, until somebody asks for what only a newer one
- * knows. */
+ * Each entry uses the lowest format that can express its commands, so that
+ * older members can apply it during a rolling upgrade. */
 #include <assert.h>
 #include <stdio.h>
 
@@ -25,7 +23,8 @@ enum {
 	PRINCIPAL_MAX = 128,
 };
 
-/* The arguments of all commands; one without a name begins a command. */
+/* The arguments of all commands in one array. An entry without a name starts
+ * the next command. */
 static const struct wire_spec args_specs[] = {
 #define COMMAND(ident, id, audited, what) { 0 },
 #define ARG WIRE_SPEC
@@ -47,7 +46,7 @@ static const struct wire_spec args_specs[] = {
 
 static const struct wire_spec row_specs[] = {
 #define ARG WIRE_SPEC
-#include "storage/state/row.def"
+#include "storage/state/decision_args.def"
 #undef ARG
 };
 
@@ -67,8 +66,8 @@ static const struct {
 #undef END
 };
 
-/* The format of entries that brought a command, and so its first byte. */
-static const unsigned char since[STATE__COMMAND_COUNT] = {
+/* The entry format that introduced each command. */
+static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_RESTORE] = STATE_ENTRY_RESTORE,
 	[STATE_PUT_TOKEN] = STATE_ENTRY_TOKEN,
 	[STATE_USE_TOKEN] = STATE_ENTRY_TOKEN,
@@ -80,10 +79,10 @@ static const unsigned char since[STATE__COMMAND_COUNT] = {
 	[STATE_NOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT,
 };
 
-enum { CHUNKS_BEFORE = 256 }; /* pieces of a blob, before there were backups */
+enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
 
 static bool
-has_usual(const struct args_decide *decide)
+has_baseline(const struct args_decide *decide)
 {
 	struct args_row row;
 
@@ -96,7 +95,7 @@ has_usual(const struct args_decide *decide)
 }
 
 static unsigned char
-command_since(const struct state_command *c)
+command_format(const struct state_command *c)
 {
 	struct args_put_chunk chunk;
 	struct args_put_bundle bundle;
@@ -104,7 +103,7 @@ command_since(const struct state_command *c)
 
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
-		if (has_usual(&decide))
+		if (has_baseline(&decide))
 			return STATE_ENTRY_USUAL;
 		if (value_defined(decide.tapes) ||
 		    value_defined(decide.minutes))
@@ -112,7 +111,7 @@ command_since(const struct state_command *c)
 	}
 	if (c->kind == STATE_PUT_CHUNK) {
 		args_put_chunk_read(c->args, &chunk);
-		if (chunk.chunk >= CHUNKS_BEFORE)
+		if (chunk.chunk >= LEGACY_CHUNKS_MAX)
 			return STATE_ENTRY_RESTORE;
 	}
 	if (c->kind == STATE_PUT_BUNDLE) {
@@ -128,7 +127,7 @@ command_since(const struct state_command *c)
 unsigned
 state_command_since(enum state_command_kind kind)
 {
-	return MAX(since[kind], (unsigned char)SINCE_FIRST);
+	return MAX(introduced_in[kind], (unsigned char)SINCE_FIRST);
 }
 
 const char *
@@ -162,27 +161,27 @@ state_command_from_name(struct str name, enum state_command_kind *ret)
 	return false;
 }
 
-/* -- check ---------------------------------------------------------------- */
+/* Validation */
 
 static enum err
 check_args(enum state_command_kind kind, struct value args, struct diag *diag)
 {
 	size_t first = 0, n = 0, left = (size_t)kind;
-	char what[64];
+	char context[64];
 
 	while (args_specs[first].name != NULL || left-- > 0)
 		first++;
 	for (first++; first + n < ARRAY_LEN(args_specs) &&
 	    args_specs[first + n].name != NULL; n++)
 		;
-	snprintf(what, sizeof(what), "command %s", commands[kind].name);
-	return wire_check(args, &args_specs[first], n, what, diag);
+	snprintf(context, sizeof(context), "command %s", commands[kind].name);
+	return wire_check(args, &args_specs[first], n, context, diag);
 }
 
-/* There are thousands of decided rows: only what is checked is read. */
+/* A command has thousands of decisions, so only the checked fields are decoded. */
 #define CHECKED(FIELD) \
 	FIELD(kind, STR, REQUIRED, "target or circuit") \
-	FIELD(key, STR, REQUIRED, "of the object")
+	FIELD(key, STR, REQUIRED, "object key")
 WIRE_STRUCT(checked, CHECKED)
 
 static enum err
@@ -195,11 +194,11 @@ check_rows(struct value value, struct diag *diag)
 	rows = args.rows;
 	if (rows.len > STATE_ROWS_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "a command decides %u rows, %d are allowed",
+		    "too many decisions in one command: %u, limit %d",
 		    (unsigned)rows.len, STATE_ROWS_MAX);
 	if (value_defined(args.tapes) && args.tapes.len != rows.len)
 		return err_set(diag, ERR_INVAL,
-		    "a command has tapes of other rows");
+		    "the number of recorded inputs does not match the decisions");
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct checked row;
 		struct state_key key;
@@ -207,13 +206,13 @@ check_rows(struct value value, struct diag *diag)
 		enum err e;
 
 		e = wire_check(rows.items[i], row_specs, ARRAY_LEN(row_specs),
-		    "a decided row", diag);
+		    "decision", diag);
 		if (e != OK)
 			return e;
 		checked_read(rows.items[i], &row);
 		if (!row_word_read(ROW_WORDS_object, row.kind, &kind))
 			return err_set(diag, ERR_INVAL,
-			    "a decided row is of kind target or circuit");
+			    "the kind of a decision must be target or circuit");
 		e = state_object_key(row.key, (enum row_object)kind, &key,
 		    diag);
 		if (e != OK)
@@ -229,17 +228,17 @@ check_sha256(struct str hex, struct diag *diag)
 
 	if (hex_decode(hex, digest, sizeof(digest)) != OK)
 		return err_set(diag, ERR_INVAL,
-		    "sha256: 64 hexadecimal digits are due");
+		    "sha256: expected 64 hexadecimal digits");
 	for (size_t i = 0; i < hex.len; i++)
 		if (hex.p[i] >= 'A' && hex.p[i] <= 'F')
 			return err_set(diag, ERR_INVAL,
-			    "sha256: lower-case digits are due");
+			    "sha256: expected lower-case digits");
 	return OK;
 }
 
-/* Where a document stands. */
+/* Checks the region and path of a document. */
 static enum err
-check_place(struct str region, struct str path, struct diag *diag)
+check_document_path(struct str region, struct str path, struct diag *diag)
 {
 	enum err e = state_name_check(region, "region", true, diag);
 
@@ -252,16 +251,17 @@ check_source(struct str url, uint64_t ns, struct diag *diag)
 	if (ns < (uint64_t)STATE_PULL_MIN_S * NS_PER_S ||
 	    ns > (uint64_t)STATE_PULL_MAX_S * NS_PER_S)
 		return err_set(diag, ERR_INVAL,
-		    "every: from %d s to %d days are allowed",
+		    "every: must be between %d s and %d days",
 		    STATE_PULL_MIN_S, STATE_PULL_MAX_S / (24 * 3600));
 	if (url.len > STATE_URL_MAX || (!str_starts_with(url,
 	    STR("http://")) && !str_starts_with(url, STR("https://"))))
-		return err_set(diag, ERR_INVAL, "url: http://... or "
-		    "https://... is due, of at most %d bytes", STATE_URL_MAX);
+		return err_set(diag, ERR_INVAL, "url: expected http://... or "
+		    "https://... of at most %d bytes", STATE_URL_MAX);
 	for (size_t i = 0; i < url.len; i++)
 		if ((unsigned char)url.p[i] <= ' ' || url.p[i] == 0x7f)
 			return err_set(diag, ERR_INVAL,
-			    "url: spaces and control characters are encoded");
+			    "url: spaces and control characters must be "
+			    "percent-encoded");
 	return OK;
 }
 
@@ -280,7 +280,9 @@ check_pull(const struct state_command *c, struct diag *diag)
 	}
 	args_pull_data_read(c->args, &document);
 	e = check_source(document.url, document.every_ns, diag);
-	return e == OK ? check_place(document.region, document.path, diag) : e;
+	return e == OK ?
+	    check_document_path(document.region, document.path, diag) :
+	    e;
 }
 
 static enum err
@@ -290,11 +292,12 @@ check_document(struct value value, struct diag *diag)
 
 	args_put_data_read(value, &args);
 	if (args.size == 0 || args.size > STATE_DATA_MAX)
-		return err_set(diag, ERR_LIMIT, "a document has 1 to %d bytes",
+		return err_set(diag, ERR_LIMIT, "a document must have 1 to %d "
+		    "bytes",
 		    STATE_DATA_MAX);
 	if (check_sha256(args.sha256, diag) != OK)
 		return ERR_INVAL;
-	return check_place(args.region, args.path, diag);
+	return check_document_path(args.region, args.path, diag);
 }
 
 static enum err
@@ -304,7 +307,7 @@ check_bundle(struct value value, struct diag *diag)
 
 	args_put_bundle_read(value, &args);
 	if (args.size == 0 || args.size > STATE_BUNDLE_MAX)
-		return err_set(diag, ERR_LIMIT, "a bundle has 1 to %d bytes",
+		return err_set(diag, ERR_LIMIT, "a bundle must have 1 to %d bytes",
 		    STATE_BUNDLE_MAX);
 	if (check_sha256(args.sha256, diag) != OK)
 		return ERR_INVAL;
@@ -319,37 +322,38 @@ check_chunk(const struct state_command *c, struct diag *diag)
 	args_put_chunk_read(c->args, &args);
 	if (c->body.len == 0 || c->body.len > STATE_CHUNK_SIZE)
 		return err_set(diag, ERR_INVAL,
-		    "a piece of a bundle has 1 to %d bytes, not %zu",
+		    "a chunk must have 1 to %d bytes, not %zu",
 		    STATE_CHUNK_SIZE, c->body.len);
 	if (args.chunk >= CHUNKS_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "a bundle or backup has at most %d pieces", CHUNKS_MAX);
+		    "a bundle or backup may have at most %d chunks", CHUNKS_MAX);
 	return check_sha256(args.sha256, diag);
 }
 
-/* Numbers of which what stands for an absent one is refused where it is said. */
-#define SAID(FIELD) \
-	FIELD(for_ns, ANY, OPTIONAL, "how long something is held") \
-	FIELD(replicas, ANY, OPTIONAL, "of a pin")
-WIRE_STRUCT(said, SAID)
+/* Raw values of optional numbers, to reject an explicit value that equals the
+ * marker for absent. */
+#define RAW_NUMBERS(FIELD) \
+	FIELD(for_ns, ANY, OPTIONAL, "duration of the override") \
+	FIELD(replicas, ANY, OPTIONAL, "replica count of the override")
+WIRE_STRUCT(raw_numbers, RAW_NUMBERS)
 
 static bool
-is_said(struct value v)
+is_present(struct value v)
 {
 	return value_defined(v) && v.tag != VALUE_NULL;
 }
 
 static enum err
-check_hold(struct value args, uint64_t ns, struct diag *diag)
+check_override_duration(struct value args, uint64_t ns, struct diag *diag)
 {
-	struct said said;
+	struct raw_numbers raw;
 
-	said_read(args, &said);
-	if (!is_said(said.for_ns) ||
+	raw_numbers_read(args, &raw);
+	if (!is_present(raw.for_ns) ||
 	    (ns >= (uint64_t)STATE_HOLD_MIN_S * NS_PER_S &&
 	    ns <= (uint64_t)STATE_HOLD_MAX_S * NS_PER_S))
 		return OK;
-	return err_set(diag, ERR_INVAL, "for: from %d s to %d days are allowed",
+	return err_set(diag, ERR_INVAL, "for: must be between %d s and %d days",
 	    STATE_HOLD_MIN_S, STATE_HOLD_MAX_S / (24 * 3600));
 }
 
@@ -357,14 +361,14 @@ static enum err
 check_pin(struct value value, struct diag *diag)
 {
 	struct args_pin_target args;
-	struct said said;
+	struct raw_numbers raw;
 
 	args_pin_target_read(value, &args);
-	said_read(value, &said);
-	if (is_said(said.replicas) && args.replicas > UINT32_MAX)
+	raw_numbers_read(value, &raw);
+	if (is_present(raw.replicas) && args.replicas > UINT32_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "replicas: that is more than there can be");
-	return check_hold(value, args.for_ns, diag);
+		    "replicas: value is too large");
+	return check_override_duration(value, args.for_ns, diag);
 }
 
 static enum err
@@ -375,8 +379,8 @@ check_force(struct value value, struct diag *diag)
 	args_force_circuit_read(value, &args);
 	if (!str_eq_c(args.state, "open") && !str_eq_c(args.state, "closed"))
 		return err_set(diag, ERR_INVAL,
-		    "a circuit is forced open or closed");
-	return check_hold(value, args.for_ns, diag);
+		    "a circuit can only be forced open or closed");
+	return check_override_duration(value, args.for_ns, diag);
 }
 
 static enum err
@@ -388,7 +392,7 @@ check_lease(struct value value, struct diag *diag)
 	if (args.hold_ms > STATE_LEASE_MS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "hold_ms: at most %d are allowed", STATE_LEASE_MS_MAX);
-	return state_name_check(args.agent, "agent's id", false, diag);
+	return state_name_check(args.agent, "agent id", false, diag);
 }
 
 static enum err
@@ -399,7 +403,7 @@ check_rewind(struct value value, struct diag *diag)
 	args_rewind_read(value, &args);
 	if (args.to > 0 && args.by_ns > 0)
 		return OK;
-	return err_set(diag, ERR_INVAL, "rewind: both times are above 0");
+	return err_set(diag, ERR_INVAL, "rewind: both times must be above 0");
 }
 
 static enum err
@@ -409,31 +413,31 @@ check_restore(struct value value, struct diag *diag)
 
 	args_restore_read(value, &args);
 	if (args.size == 0 || args.size > STATE_BACKUP_MAX)
-		return err_set(diag, ERR_LIMIT, "a backup has 1 to %d bytes",
+		return err_set(diag, ERR_LIMIT, "a backup must have 1 to %d bytes",
 		    STATE_BACKUP_MAX);
 	return check_sha256(args.sha256, diag);
 }
 
 static enum err
-check_grant(const struct state_command *c, const struct args_about *about,
+check_grant(const struct state_command *c, const struct args_about *common,
     struct diag *diag)
 {
 	struct args_grant args;
-	enum err e = state_who_check(about->who, diag);
+	enum err e = state_who_check(common->who, diag);
 	int known;
 
 	args_grant_read(c->args, &args);
-	if (e == OK && about->region.p != NULL)
-		e = state_name_check(about->region, "region", true, diag);
+	if (e == OK && common->region.p != NULL)
+		e = state_name_check(common->region, "region", true, diag);
 	if (e != OK || c->kind == STATE_REVOKE ||
 	    row_word_read(ROW_WORDS_role, args.role, &known))
 		return e;
-	return err_set(diag, ERR_INVAL, "role: viewer, operator, author or "
-	    "admin is due, not %.*s", (int)MIN(args.role.len, (size_t)64),
+	return err_set(diag, ERR_INVAL, "role: expected viewer, operator, "
+	    "author or admin, got %.*s", (int)MIN(args.role.len, (size_t)64),
 	    args.role.p);
 }
 
-/* Everybody's state holds it, and who reads there: so no secrets. */
+/* Accepts only public keys, because the state is replicated and readable by users. */
 static enum err
 check_key(struct value value, struct diag *diag)
 {
@@ -446,22 +450,22 @@ check_key(struct value value, struct diag *diag)
 	for (size_t i = 0; i < ARRAY_LEN(algs); i++)
 		known |= str_eq_c(args.alg, algs[i]);
 	if (!known)
-		return err_set(diag, ERR_INVAL, "alg: RS256, ES256, EdDSA or "
-		    "another one with a public key is due");
+		return err_set(diag, ERR_INVAL, "alg: expected a public-key "
+		    "algorithm such as RS256, ES256 or EdDSA");
 	if (args.pem.len > STATE_PEM_MAX ||
 	    str_find(args.pem, STR("-----BEGIN PUBLIC KEY-----"), 0) < 0 ||
 	    str_find(args.pem, STR("PRIVATE"), 0) >= 0)
-		return err_set(diag, ERR_INVAL, "pem: a public key is due "
-		    "(BEGIN PUBLIC KEY), of at most %d bytes", STATE_PEM_MAX);
+		return err_set(diag, ERR_INVAL, "pem: expected a public key "
+		    "(BEGIN PUBLIC KEY) of at most %d bytes", STATE_PEM_MAX);
 	return OK;
 }
 
 static enum err
-check_key_name(const struct args_about *about, struct diag *diag)
+check_key_name(const struct args_about *common, struct diag *diag)
 {
-	enum err e = state_name_check(about->region, "region", true, diag);
+	enum err e = state_name_check(common->region, "region", true, diag);
 
-	return e == OK ? state_name_check(about->name, "key's name", false,
+	return e == OK ? state_name_check(common->name, "key name", false,
 	    diag) : e;
 }
 
@@ -473,17 +477,17 @@ is_digest(struct str text)
 	return hex_decode(text, digest, sizeof(digest)) == OK;
 }
 
-/* A proof is as long as a digest. */
+/* A token verifier has the length of a SHA-256 digest. */
 static enum err
-check_token(const struct state_command *c, const struct args_about *about,
+check_token(const struct state_command *c, const struct args_about *common,
     struct diag *diag)
 {
 	struct args_put_token put = { .for_ns = 1 };
 	struct args_use_token use;
-	enum err e = state_name_check(about->agent, "agent's id", false, diag);
+	enum err e = state_name_check(common->agent, "agent id", false, diag);
 
 	if (e == OK)
-		e = state_name_check(about->region, "region", false, diag);
+		e = state_name_check(common->region, "region", false, diag);
 	if (e != OK)
 		return e;
 	args_use_token_read(c->args, &use);
@@ -491,18 +495,18 @@ check_token(const struct state_command *c, const struct args_about *about,
 		args_put_token_read(c->args, &put);
 	if (!is_digest(use.proof) ||
 	    (c->kind == STATE_USE_TOKEN && !is_digest(use.used)))
-		return err_set(diag, ERR_INVAL, "proof and used have %d "
+		return err_set(diag, ERR_INVAL, "proof and used must have %d "
 		    "hexadecimal digits", DIGEST_HEX);
 	if (put.for_ns == 0 || put.for_ns > STATE_TOKEN_MAX_S *
 	    (uint64_t)NS_PER_S)
-		return err_set(diag, ERR_INVAL, "a token holds for 30 days at "
-		    "most");
+		return err_set(diag, ERR_INVAL, "a token must expire within 30 "
+		    "days");
 	return OK;
 }
 
-/* What the table of arguments cannot say. */
+/* Checks the constraints that command.def cannot express. */
 static enum err
-check_meaning(const struct state_command *c, const struct args_about *about,
+check_semantics(const struct state_command *c, const struct args_about *common,
     struct diag *diag)
 {
 	struct state_key key;
@@ -516,12 +520,12 @@ check_meaning(const struct state_command *c, const struct args_about *about,
 	case STATE_ACTIVATE: case STATE_ROLLBACK: case STATE_DELETE_BUNDLE:
 	case STATE_STOP_BUNDLE: case STATE_NOTE_BUNDLE:
 	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
-		return state_name_check(about->region, "region", true, diag);
+		return state_name_check(common->region, "region", true, diag);
 	case STATE_DELETE_REGION:
-	case STATE_START_ROLLOUT: /* each region compares for itself */
-		return state_name_check(about->region, "region", false, diag);
+	case STATE_START_ROLLOUT: /* rollouts are per region */
+		return state_name_check(common->region, "region", false, diag);
 	case STATE_DELETE_AGENT:
-		return state_name_check(about->agent, "agent's id", false, diag);
+		return state_name_check(common->agent, "agent id", false, diag);
 	case STATE_PIN_TARGET:
 	case STATE_LEASE_TARGET:
 	case STATE_PUT_TARGET:
@@ -532,7 +536,7 @@ check_meaning(const struct state_command *c, const struct args_about *about,
 			e = check_pin(c->args, diag);
 		if (c->kind == STATE_LEASE_TARGET)
 			e = check_lease(c->args, diag);
-		return e == OK ? state_object_key(about->key, ROW_TARGET, &key,
+		return e == OK ? state_object_key(common->key, ROW_TARGET, &key,
 		    diag) : e;
 	case STATE_FORCE_CIRCUIT:
 	case STATE_PUT_CIRCUIT:
@@ -540,7 +544,7 @@ check_meaning(const struct state_command *c, const struct args_about *about,
 	case STATE_RELEASE_CIRCUIT:
 		if (c->kind == STATE_FORCE_CIRCUIT)
 			e = check_force(c->args, diag);
-		return e == OK ? state_object_key(about->key, ROW_CIRCUIT, &key,
+		return e == OK ? state_object_key(common->key, ROW_CIRCUIT, &key,
 		    diag) : e;
 	case STATE_PUT_DATA:
 		return check_document(c->args, diag);
@@ -549,26 +553,26 @@ check_meaning(const struct state_command *c, const struct args_about *about,
 		return check_pull(c, diag);
 	case STATE_DELETE_DATA:
 	case STATE_NOTE_PULL:
-		return check_place(about->region, about->path, diag);
+		return check_document_path(common->region, common->path, diag);
 	case STATE_DECIDE:
 		return check_rows(c->args, diag);
 	case STATE_REGISTER_AGENT:
-		e = state_name_check(about->agent, "agent's id", false, diag);
-		return e == OK ? state_name_check(about->region, "region",
+		e = state_name_check(common->agent, "agent id", false, diag);
+		return e == OK ? state_name_check(common->region, "region",
 		    false, diag) : e;
 	case STATE_PUT_KEY:
 	case STATE_DELETE_KEY:
 		if (c->kind == STATE_PUT_KEY)
 			e = check_key(c->args, diag);
-		return e == OK ? check_key_name(about, diag) : e;
+		return e == OK ? check_key_name(common, diag) : e;
 	case STATE_PUT_TOKEN:
 	case STATE_USE_TOKEN:
-		return check_token(c, about, diag);
+		return check_token(c, common, diag);
 	case STATE_GRANT:
 	case STATE_REVOKE:
-		return check_grant(c, about, diag);
+		return check_grant(c, common, diag);
 	case STATE_AUDIT:
-		return state_name_check(about->event, "event", false, diag);
+		return state_name_check(common->event, "event", false, diag);
 	case STATE_REWIND:
 		return check_rewind(c->args, diag);
 	case STATE_RESTORE:
@@ -577,16 +581,16 @@ check_meaning(const struct state_command *c, const struct args_about *about,
 	return OK;
 }
 
-/* Texts for people, wherever they stand. */
+/* Checks the length of free-text arguments. */
 static enum err
-check_texts(const struct args_about *about, struct diag *diag)
+check_texts(const struct args_about *common, struct diag *diag)
 {
 	const struct {
 		const char *name;
 		struct str text;
-	} texts[] = { { "note", about->note }, { "text", about->text },
-		{ "from", about->from }, { "program", about->program },
-		{ "error", about->error } };
+	} texts[] = { { "note", common->note }, { "text", common->text },
+		{ "from", common->from }, { "program", common->program },
+		{ "error", common->error } };
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		if (texts[i].text.len > STATE_NOTE_MAX)
@@ -599,35 +603,36 @@ check_texts(const struct args_about *about, struct diag *diag)
 static enum err
 check_command(const struct state_command *c, struct diag *diag)
 {
-	struct args_about about;
+	struct args_about common;
 	enum err e;
 
 	if (c->body.len > 0 && c->kind != STATE_PUT_CHUNK)
-		return err_set(diag, ERR_INVAL, "command %s has no body",
+		return err_set(diag, ERR_INVAL, "command %s takes no body",
 		    commands[c->kind].name);
 	if (c->principal.len > PRINCIPAL_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "a principal of %zu bytes is too long", c->principal.len);
 	if (c->client.len > 0) {
-		e = state_name_check(c->client, "client's id", false, diag);
+		e = state_name_check(c->client, "client id", false, diag);
 		if (e != OK)
 			return e;
 	}
 	e = check_args(c->kind, c->args, diag);
 	if (e != OK)
 		return e;
-	args_about_read(c->args, &about);
-	e = check_texts(&about, diag);
-	return e == OK ? check_meaning(c, &about, diag) : e;
+	args_about_read(c->args, &common);
+	e = check_texts(&common, diag);
+	return e == OK ? check_semantics(c, &common, diag) : e;
 }
 
-/* Rows made of arguments must fit whatever else is in the row, so that only a
- * decision can be too long, and finds out before it writes. */
+/* Returns the size limit of a command's arguments. It guarantees that rows
+ * built from them fit; only decisions can be too large, and they are checked
+ * before writing. */
 static size_t
 args_max(enum state_command_kind kind)
 {
 	if (kind == STATE_REGISTER_AGENT)
-		return LIMIT_ENROLLMENT_BYTES; /* anybody may say that */
+		return LIMIT_ENROLLMENT_BYTES; /* any agent can send it */
 	return kind == STATE_DECIDE ? STATE_COMMAND_MAX : STATE_ARGS_MAX;
 }
 
@@ -639,15 +644,15 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 	    commands[kind].name, len, args_max(kind));
 }
 
-/* -- commands as bytes ---------------------------------------------------- */
+/* Command encoding */
 
-/* The map of a command: its keys are short, for each is in the log. */
+/* The encoded map of a command. Keys are short to keep the log small. */
 #define PACKED(FIELD) \
-	FIELD(c, STR, REQUIRED, "its name") \
-	FIELD(a, ANY, REQUIRED, "its arguments") \
-	FIELD(by, STR, OPTIONAL, "its principal") \
-	FIELD(id, STR, OPTIONAL, "the client's") \
-	FIELD(n, U64, OPTIONAL, "its number at that client")
+	FIELD(c, STR, REQUIRED, "command name") \
+	FIELD(a, ANY, REQUIRED, "arguments") \
+	FIELD(by, STR, OPTIONAL, "principal") \
+	FIELD(id, STR, OPTIONAL, "client id") \
+	FIELD(n, U64, OPTIONAL, "client sequence number")
 WIRE_STRUCT(packed, PACKED)
 
 enum err
@@ -675,7 +680,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n++].val = value_int((int64_t)(c->seq & INT64_MAX));
 	}
 	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
-	out->data[begin] = (char)command_since(c);
+	out->data[begin] = (char)command_format(c);
 	value_to_msgpack(value_object_from(pairs, n), out);
 	len = out->len - begin - COMMAND_HEADER;
 	if (len > args_max(c->kind)) {
@@ -712,15 +717,15 @@ state_command_decode(struct arena *arena, struct str bytes,
 	enum err e;
 
 	if (rest.len < COMMAND_HEADER)
-		return err_set(diag, ERR_INVAL, "a command is cut short");
+		return err_set(diag, ERR_INVAL, "command is truncated");
 	if ((unsigned char)rest.p[0] > STATE_ENTRY_FORMAT)
 		return err_set(diag, ERR_VERSION,
-		    "a command has format %u, known here is %d",
+		    "command has format %u, but this version supports up to %d",
 		    (unsigned char)rest.p[0], STATE_ENTRY_FORMAT);
 	rest = str_from(rest.p + 1, rest.len - 1);
 	(void)store_key_take_u32(&rest, &len);
 	if (len > rest.len)
-		return err_set(diag, ERR_INVAL, "a command is cut short");
+		return err_set(diag, ERR_INVAL, "command is truncated");
 	c.body = str_from(rest.p + len, rest.len - len);
 	e = value_from_msgpack(arena, str_from(rest.p, len), &limits, &map,
 	    diag);
@@ -742,7 +747,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 	return e;
 }
 
-/* -- entries -------------------------------------------------------------- */
+/* Entries */
 
 bool
 state_batch_add(struct state_batch *batch, struct str command)
@@ -791,10 +796,10 @@ state_batch_fini(struct state_batch *batch)
 }
 
 static enum err
-damaged(struct diag *diag)
+bad_length(struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
-	    "a committed entry is not as long as it says");
+	    "committed entry has an invalid length");
 }
 
 enum err
@@ -806,29 +811,30 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 	uint32_t len;
 
 	if (bytes.len == 0)
-		return damaged(diag);
+		return bad_length(diag);
 	if ((unsigned char)bytes.p[0] < STATE_ENTRY_OLDEST ||
 	    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT)
 		return err_set(diag, ERR_VERSION,
-		    "a committed entry has format %u, known here are %d to %d: "
-		    "%s version wrote it", (unsigned char)bytes.p[0],
-		    STATE_ENTRY_OLDEST, STATE_ENTRY_FORMAT,
-		    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT ?
-			"a newer" : "an old");
+		    "a committed entry has format %u, but this version "
+		    "supports %d to %d: %s version wrote it",
+		    (unsigned char)bytes.p[0], STATE_ENTRY_OLDEST,
+		    STATE_ENTRY_FORMAT,
+		    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT ? "a newer" :
+								     "an old");
 	rest = str_from(rest.p + 1, rest.len - 1);
 	if (!store_key_take_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
 	    len > bytes.len || bytes.len - len >= 8 ||
 	    bytes.len > STATE_ENTRY_MAX)
-		return damaged(diag);
+		return bad_length(diag);
 	for (size_t i = len; i < bytes.len; i++)
 		if (bytes.p[i] != 0)
-			return damaged(diag);
+			return bad_length(diag);
 	rest.len -= bytes.len - len;
 	if (!store_key_take_u64(&rest, &now) ||
 	    !store_key_take_u64(&rest, &entry.quota) ||
 	    !store_key_take_u32(&rest, &entry.n) ||
 	    entry.n > STATE_ENTRY_COMMANDS_MAX)
-		return damaged(diag);
+		return bad_length(diag);
 	entry.now = (int64_t)now;
 	entry.rest = rest;
 	*ret = entry;
@@ -841,7 +847,7 @@ entry_next(struct entry *entry, struct str *ret_command, struct diag *diag)
 	uint32_t len;
 
 	if (!store_key_take_u32(&entry->rest, &len) || len > entry->rest.len)
-		return damaged(diag);
+		return bad_length(diag);
 	*ret_command = str_from(entry->rest.p, len);
 	entry->rest = str_from(entry->rest.p + len, entry->rest.len - len);
 	return OK;

@@ -1,23 +1,23 @@
-/* Documents that policies see as data.external: slow data from elsewhere, such
- * as calendars and lists of degraded services.
+/* External data documents, which policies read as data.external: slowly
+ * changing data such as calendars or lists of degraded services.
  *
- * A document stands at a path, in one region or (region "*") in all; a
- * region's own goes over one of "*" at the same path. No document stands above
- * or below another that the same policies would see, so that what a policy
- * sees does not depend on an order. Its bytes are a blob, in JSON.
+ * A document is a JSON blob at a path, in one region or in all ("*"). A
+ * region's own document shadows the global one at that path. No path may be a
+ * prefix of another that the same policies see, so merging is independent of
+ * order.
  *
- * A document may be pulled: the leader fetches it again and again, and what it
- * gets is put as if an operator had. What a pull put names the pull, so that
- * nothing fetched for an older one is taken. */
+ * A document may have a source that the leader polls. Each fetched update
+ * carries the source's revision, so that results from a replaced source are
+ * rejected. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* What a command on a document works with. */
+/* The document that a command operates on. */
 struct document {
 	struct str region, path;
 	struct store_key key;
-	struct value row; /* undefined where there is none */
-	struct row_document was; /* the same, as it was read */
+	struct value row; /* undefined if it does not exist */
+	struct row_document current; /* `row`, decoded */
 };
 
 static enum err
@@ -30,7 +30,7 @@ document_get(struct apply *a, struct str region, struct str path,
 		.key = key_of_data(region, path), .row = VALUE_UNDEF };
 	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row,
 	    a->diag);
-	row_document_read(ret->row, &ret->was);
+	row_document_read(ret->row, &ret->current);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -41,22 +41,23 @@ no_document(struct apply *a, const struct document *d)
 	    " of region " STR_FMT, STR_ARG(d->path), STR_ARG(d->region));
 }
 
-/* Is `a` a part of the way to `b`? */
+/* Returns true if path `a` is a proper ancestor of path `b`. */
 static bool
-is_above(struct str a, struct str b)
+is_ancestor(struct str a, struct str b)
 {
 	return b.len > a.len && str_starts_with(b, a) && b.p[a.len] == '/';
 }
 
 static bool
-meet(struct str a, struct str b)
+regions_overlap(struct str a, struct str b)
 {
 	return str_eq(a, b) || str_eq_c(a, "*") || str_eq_c(b, "*");
 }
 
-/* Is there room for a document at the path? Walks the table, which is small. */
+/* Checks that a new document conflicts with no other path and is within limits.
+ * Scans the table, which is small. */
 static enum err
-data_room(struct apply *a, struct str region, struct str path)
+check_new_document(struct apply *a, struct str region, struct str path)
 {
 	struct store_cursor *cursor;
 	struct str key, bytes;
@@ -74,11 +75,11 @@ data_room(struct apply *a, struct str region, struct str path)
 		    !store_key_take_str(&key, &at))
 			break;
 		n++;
-		if (meet(region, other) && (is_above(path, at) ||
-		    is_above(at, path))) {
-			e = err_set(a->diag, ERR_CONFLICT, STR_FMT " cannot "
-			    "stand beside " STR_FMT " of region " STR_FMT
-			    ": one is a part of the other", STR_ARG(path),
+		if (regions_overlap(region, other) && (is_ancestor(path, at) ||
+		    is_ancestor(at, path))) {
+			e = err_set(a->diag, ERR_CONFLICT, STR_FMT " conflicts "
+			    "with " STR_FMT " of region " STR_FMT
+			    ": one path contains the other", STR_ARG(path),
 			    STR_ARG(at), STR_ARG(other));
 			break;
 		}
@@ -88,12 +89,12 @@ data_room(struct apply *a, struct str region, struct str path)
 		return e == OK ? ERR_CORRUPT : e;
 	if (n >= STATE_DATA_DOCS_MAX)
 		return err_set(a->diag, ERR_LIMIT,
-		    "there are %zu documents already", n);
+		    "limit of %zu documents reached", n);
 	return apply_room(a);
 }
 
 static struct value
-place_and_revision(struct apply *a, const struct document *d)
+document_result(struct apply *a, const struct document *d)
 {
 	return ROW_WRITE(a->arena, result, .region = value_string(d->region),
 	    .path = value_string(d->path),
@@ -112,12 +113,12 @@ document_put(struct apply *a, const struct document *d, struct value row,
 	e = row_put(a->txn, STORE_DATA, &d->key, row, a->diag);
 	if (e == OK) {
 		a->changed = true;
-		*ret = place_and_revision(a, d);
+		*ret = document_result(a, d);
 	}
 	return e;
 }
 
-/* Agents see another document at the path, or none. */
+/* Publishes a change of the document to agents. */
 static void
 document_changed(struct apply *a, const struct document *d)
 {
@@ -125,20 +126,20 @@ document_changed(struct apply *a, const struct document *d)
 }
 
 static enum err
-another_pull(struct apply *a)
+source_changed_error(struct apply *a)
 {
 	return err_set(a->diag, ERR_CONFLICT,
-	    "the document is no longer pulled, or from elsewhere");
+	    "the document's source was changed or removed");
 }
 
-/* What is absent is removed. */
+/* Returns null, which removes the field, for an absent string. */
 static struct value
 text_or_none(struct str text)
 {
 	return text.p == NULL ? VALUE_NIL : value_string(text);
 }
 
-/* What an operator puts is no longer pulled. */
+/* A manual put removes the document's source. */
 enum err
 apply_put_data(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -152,10 +153,10 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	args_put_data_read(c->args, &args);
 	pulled = args.pull != UINT64_MAX;
 	e = document_get(a, args.region, args.path, &d);
-	if (e == OK && pulled && args.pull != d.was.pull.revision)
-		return another_pull(a);
+	if (e == OK && pulled && args.pull != d.current.pull.revision)
+		return source_changed_error(a);
 	if (e == OK && !value_defined(d.row))
-		e = data_room(a, d.region, d.path);
+		e = check_new_document(a, d.region, d.path);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
@@ -170,7 +171,7 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	    .from = text_or_none(args.from),
 	    .pull = pulled ? VALUE_UNDEF : VALUE_NIL,
 	    .error = VALUE_NIL), ret);
-	old = d.was.sha256;
+	old = d.current.sha256;
 	if (e != OK || str_eq(old, args.sha256))
 		return e;
 	e = blob_ref(a, args.sha256, args.size);
@@ -196,18 +197,18 @@ apply_delete_data(struct apply *a, const struct state_command *c,
 	if (!value_defined(d.row))
 		return no_document(a, &d);
 	e = store_delete(a->txn, STORE_DATA, &d.key, a->diag);
-	if (e == OK && d.was.sha256.len != 0)
-		e = blob_unref(a, d.was.sha256);
+	if (e == OK && d.current.sha256.len != 0)
+		e = blob_unref(a, d.current.sha256);
 	if (e != OK)
 		return e;
-	if (d.was.sha256.len != 0)
+	if (d.current.sha256.len != 0)
 		document_changed(a, &d);
 	a->changed = true;
-	*ret = place_and_revision(a, &d);
+	*ret = document_result(a, &d);
 	return OK;
 }
 
-/* The document that there is stays until the first one comes. */
+/* An existing document stays until the first fetch succeeds. */
 enum err
 apply_pull_data(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -220,7 +221,7 @@ apply_pull_data(struct apply *a, const struct state_command *c,
 	args_pull_data_read(c->args, &args);
 	e = document_get(a, args.region, args.path, &d);
 	if (e == OK && !value_defined(d.row))
-		e = data_room(a, d.region, d.path);
+		e = check_new_document(a, d.region, d.path);
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, pull, .url = value_string(args.url),
@@ -247,8 +248,8 @@ apply_note_pull(struct apply *a, const struct state_command *c,
 		return e;
 	if (!value_defined(d.row))
 		return no_document(a, &d);
-	if (args.pull != d.was.pull.revision)
-		return another_pull(a);
+	if (args.pull != d.current.pull.revision)
+		return source_changed_error(a);
 	if (args.error.p != NULL)
 		error = ROW_WRITE(a->arena, failure,
 		    .text = value_string(args.error),
@@ -257,7 +258,7 @@ apply_note_pull(struct apply *a, const struct state_command *c,
 	    ROW_REWRITE(a->arena, d.row, document, .error = error), ret);
 }
 
-/* -- what agents get ------------------------------------------------------- */
+/* View for agents */
 
 enum err
 data_public(struct store_txn *txn, struct str region, struct str path,
@@ -284,7 +285,7 @@ data_public(struct store_txn *txn, struct str region, struct str path,
 	return OK;
 }
 
-/* -- reading -------------------------------------------------------------- */
+/* Queries */
 
 enum err
 state_data_read(struct state_view *view, struct value row, struct buf *out,
@@ -296,7 +297,7 @@ state_data_read(struct state_view *view, struct value row, struct buf *out,
 	row_document_read(row, &d);
 	if (d.sha256.len == 0)
 		return err_set(diag, ERR_NOTFOUND,
-		    "the document was not pulled yet");
+		    "the document has not been fetched yet");
 	return state_bundle_read(view, d.sha256, 0, STATE_DATA_MAX, out, &size,
 	    diag);
 }
@@ -324,30 +325,30 @@ struct documents {
 	uint32_t n;
 };
 
-/* Those that there is something of; but for those whose path is in `own`. */
+/* Appends the documents that have content and are not shadowed by one in `own`. */
 static void
 documents_add(struct documents *all, struct value rows,
     const struct documents *own)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document *d = &all->items[all->n];
-		bool seen;
+		bool visible;
 
 		row_document_read(rows.items[i], d);
-		seen = d->sha256.len != 0;
-		for (uint32_t k = 0; seen && k < own->n; k++)
-			seen = !str_eq(own->items[k].path, d->path);
-		all->n += seen;
+		visible = d->sha256.len != 0;
+		for (uint32_t k = 0; visible && k < own->n; k++)
+			visible = !str_eq(own->items[k].path, d->path);
+		all->n += visible;
 	}
 }
 
-/* The documents that the region's policies see: those of "*" that it has none
- * of its own of, and its own. */
+/* Collects the documents that a region's policies see: its own and the
+ * unshadowed global ones. */
 static enum err
 external_rows(struct state_view *view, struct str region, struct arena *arena,
     struct documents *ret, struct diag *diag)
 {
-	static const struct documents nothing = { NULL, 0 };
+	static const struct documents empty = { NULL, 0 };
 	struct state_list_query of_region = { .region = region };
 	struct state_list_query of_all = { .region = STR("*") };
 	struct value own = value_array(NULL, 0), all;
@@ -363,9 +364,9 @@ external_rows(struct state_view *view, struct str region, struct arena *arena,
 	ours.items = arena_array(arena, own.len, sizeof(*ours.items));
 	rows.items = arena_array(arena, (size_t)all.len + own.len,
 	    sizeof(*rows.items));
-	documents_add(&ours, own, &nothing);
+	documents_add(&ours, own, &empty);
 	documents_add(&rows, all, &ours);
-	documents_add(&rows, own, &nothing);
+	documents_add(&rows, own, &empty);
 	*ret = rows;
 	return OK;
 }

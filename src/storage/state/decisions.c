@@ -1,89 +1,90 @@
-/* The decide command: each row is checked against what is committed now, and
- * dropped when a command, an activation or a later decision came between.
+/* The decide command, with optimistic concurrency control: a decision is
+ * dropped as stale if a command, an activation or a later decision has
+ * intervened.
  *
- * A row that is not quiet leaves a decision. Decisions are kept by revision,
- * with an index by object, and the oldest go when there are too many or too
- * many bytes of them. */
+ * Each decision that is not quiet is logged by revision and indexed by object.
+ * The oldest are evicted when the log exceeds its count or byte limit. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-struct decided { /* one row in hand */
-	struct args_row row; /* of the command, and as it came */
-	struct value raw, tape;
+struct decision_ctx { /* the decision being applied */
+	struct args_row row; /* decoded from `raw` */
+	struct value raw, recorded_inputs;
 	enum row_object kind;
 	bool quiet, ended;
 	struct state_key parts;
 	struct store_key key;
-	struct value object; /* as it is now */
-	struct row_target target; /* the same as it was read; the other one */
-	struct row_circuit machine; /* is empty */
-	struct row_active active; /* of the region */
+	struct value object; /* the object's current row */
+	struct row_target target; /* `object`, decoded, if it is a target */
+	struct row_circuit circuit; /* `object`, decoded, if it is a circuit */
+	struct row_active active; /* the region's active bundle */
 };
 
 static const struct row_override *
-hold_of(const struct decided *d)
+get_override(const struct decision_ctx *d)
 {
-	return d->kind == ROW_CIRCUIT ? &d->machine.hold : &d->target.hold;
+	return d->kind == ROW_CIRCUIT ? &d->circuit.hold : &d->target.hold;
 }
 
-/* -- stale or not --------------------------------------------------------- */
+/* Staleness checks */
 
-/* An operator's hold ends by a row that says so, and by that alone; until then
- * nothing is decided against it. */
+/* An override ends only through a decision with `ended` set, and only after it
+ * has expired. */
 static const char *
-stale_hold(const struct decided *d, bool held)
+check_override(const struct decision_ctx *d, bool overridden)
 {
-	if (d->ended && held)
-		return "what an operator holds has not ended yet";
-	if (d->ended && !hold_of(d)->known)
-		return "no operator holds it";
+	if (d->ended && overridden)
+		return "the override has not expired yet";
+	if (d->ended && !get_override(d)->known)
+		return "there is no override";
 	return NULL;
 }
 
 static const char *
-stale_target(const struct decided *d, bool held)
+check_target(const struct decision_ctx *d, bool overridden)
 {
 	const struct row_target *target = &d->target;
 	uint64_t desired = d->row.desired == UINT64_MAX ? target->desired :
 	    d->row.desired;
 
-	if (held && desired != target->desired &&
+	if (overridden && desired != target->desired &&
 	    desired != target->hold.replicas)
-		return "an operator holds it at another size";
+		return "an override sets a different replica count";
 	if (desired < target->spec.min || desired > target->spec.max)
-		return "it is outside of the target's min and max";
+		return "the count is outside of the target's min and max";
 	if (value_defined(d->row.circuit))
-		return "it decides a circuit's state for a target";
+		return "a target's decision contains a circuit state";
 	return NULL;
 }
 
 static const char *
-bad_machine(struct value machine, bool zone, struct args_machine *ret)
+check_breaker(struct value breaker, bool zone, struct args_machine *ret)
 {
 	static const struct wire_spec fields[] = {
 #define ARG(name, type, need, what) \
 	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, what },
-#include "storage/state/machine.def"
+#include "storage/state/breaker_args.def"
 #undef ARG
 	};
 	int state;
 
-	/* Zones have no zones, and settings are of all. */
-	if (wire_check(machine, fields, ARRAY_LEN(fields) - (zone ? 3 : 0),
+	/* Zones and instances have no sub-breakers or settings, the last three
+	 * fields. */
+	if (wire_check(breaker, fields, ARRAY_LEN(fields) - (zone ? 3 : 0),
 	    "circuit", NULL) != OK)
-		return "its circuit has fields that are not known";
-	args_machine_read(machine, ret);
+		return "the circuit has unknown fields";
+	args_machine_read(breaker, ret);
 	if (ret->state.p != NULL &&
 	    !row_word_read(ROW_WORDS_state, ret->state, &state))
-		return "its circuit has a state that is not known";
+		return "the circuit has an unknown state";
 	return NULL;
 }
 
-/* Of each zone, or each instance. */
+/* Validates the breaker of each zone or instance. */
 static const char *
-bad_parts(struct value parts)
+check_sub_breakers(struct value parts)
 {
 	const char *reason = NULL;
 	struct args_machine args;
@@ -92,69 +93,71 @@ bad_parts(struct value parts)
 	    i < parts.len; i++)
 		reason = parts.pairs[i].key.tag != VALUE_STRING ?
 		    "a zone or an instance has no name" :
-		    bad_machine(parts.pairs[i].val, true, &args);
+		    check_breaker(parts.pairs[i].val, true, &args);
 	return reason;
 }
 
 static const char *
-stale_circuit(const struct decided *d, bool held)
+check_circuit(const struct decision_ctx *d, bool overridden)
 {
 	struct args_machine args;
 	const char *reason;
 
 	if (!value_defined(d->row.circuit))
 		return NULL;
-	reason = bad_machine(d->row.circuit, false, &args);
+	reason = check_breaker(d->row.circuit, false, &args);
 	if (reason == NULL)
-		reason = bad_parts(args.zones);
+		reason = check_sub_breakers(args.zones);
 	if (reason == NULL)
-		reason = bad_parts(args.instances);
-	if (reason == NULL && held && (value_defined(args.zones) ||
+		reason = check_sub_breakers(args.instances);
+	if (reason == NULL && overridden && (value_defined(args.zones) ||
 	    value_defined(args.instances) || args.state.p != NULL))
-		reason = "an operator holds it";
+		reason = "an override is in effect";
 	return reason;
 }
 
-/* Is this one decided by a version that is on its way? */
+/* Returns true if a rollout's candidate version controls this object. */
 static bool
-is_canary(const struct decided *d)
+is_canary(const struct decision_ctx *d)
 {
 	return state_rollout_has(&d->active.rollout, d->row.key, d->object);
 }
 
-/* Why the row must not be applied, or NULL. */
+/* Returns the reason why the decision must be dropped, or NULL. */
 static const char *
-stale_reason(const struct decided *d)
+stale_reason(const struct decision_ctx *d)
 {
 	const char *reason;
-	bool held;
+	bool overridden;
 
 	if (!value_defined(d->object))
 		return "the object was deleted";
 	if (d->row.revision !=
-	    (d->kind == ROW_CIRCUIT ? d->machine.revision : d->target.revision))
+	    (d->kind == ROW_CIRCUIT ? d->circuit.revision : d->target.revision))
 		return "the object changed in between";
 	if (d->row.activation !=
 	    (is_canary(d) ? d->active.rollout.activation :
 			    d->active.activation))
 		return "another bundle version was activated in between";
-	if (d->row.tick <= (d->kind == ROW_CIRCUIT ? d->machine.tick : d->target.tick))
+	if (d->row.tick <=
+	    (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
 		return "a later tick was decided already";
-	held = hold_is_on(hold_of(d), d->row.tick);
-	reason = stale_hold(d, held);
+	overridden = hold_is_on(get_override(d), d->row.tick);
+	reason = check_override(d, overridden);
 	if (reason != NULL)
 		return reason;
-	return d->kind == ROW_CIRCUIT ? stale_circuit(d, held) : stale_target(d, held);
+	return d->kind == ROW_CIRCUIT ? check_circuit(d, overridden) :
+					check_target(d, overridden);
 }
 
-/* -- the object ----------------------------------------------------------- */
+/* Object update */
 
-/* The object as it is after the decision. */
+/* Returns the object's row with the decision applied. */
 static struct value
-object_after(struct apply *a, const struct decided *d)
+object_after(struct apply *a, const struct decision_ctx *d)
 {
 	const struct args_row *row = &d->row;
-	struct value machine = row->circuit, object;
+	struct value breaker = row->circuit, object;
 	struct value revision = wire_u64(a->arena, a->revision);
 
 	object = ROW_REWRITE(a->arena, d->object, object_common,
@@ -164,10 +167,10 @@ object_after(struct apply *a, const struct decided *d)
 		object = hold_ended(a, object, d->kind);
 	if (d->quiet)
 		return object;
-	for (uint32_t i = 0; machine.tag == VALUE_OBJECT && i < machine.len;
+	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len;
 	    i++)
 		object = value_object_with(a->arena, object,
-		    machine.pairs[i].key, machine.pairs[i].val);
+		    breaker.pairs[i].key, breaker.pairs[i].val);
 	return ROW_REWRITE(a->arena, object, object_common,
 	    .desired = row->desired == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(a->arena, row->desired),
@@ -177,23 +180,24 @@ object_after(struct apply *a, const struct decided *d)
 		.time = value_int(a->time), .tick = value_int(row->tick)));
 }
 
-/* -- the decision --------------------------------------------------------- */
+/* Decision log */
 
-/* How many there were; of a circuit what callers met, where that was said. */
+/* Returns the previous value: a target's desired count or a circuit's effective
+ * state. */
 static struct value
-before(struct apply *a, const struct decided *d)
+previous_value(struct apply *a, const struct decision_ctx *d)
 {
 	struct row_status status;
 
 	if (d->kind == ROW_TARGET)
 		return wire_u64(a->arena, d->target.desired);
-	row_status_read(d->machine.status, &status);
+	row_status_read(d->circuit.status, &status);
 	return status.state.len != 0 ? value_string(status.state) :
-	    value_string_c(row_word(ROW_WORDS_state, (int)d->machine.state));
+	    value_string_c(row_word(ROW_WORDS_state, (int)d->circuit.state));
 }
 
 static struct value
-decision_row(struct apply *a, const struct decided *d)
+decision_row(struct apply *a, const struct decision_ctx *d)
 {
 	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 :
 					   d->active.sha256;
@@ -204,7 +208,7 @@ decision_row(struct apply *a, const struct decided *d)
 	    .from = wire_u64(a->arena, d->row.revision),
 	    .time = value_int(a->time),
 	    .sha256 = d->active.known ? value_string(sha256) : VALUE_UNDEF,
-	    .before = before(a, d));
+	    .before = previous_value(a, d));
 }
 
 static struct store_key
@@ -217,7 +221,7 @@ history_key(struct str object, struct str decision)
 }
 
 static enum err
-decision_put(struct apply *a, const struct decided *d, struct str bytes)
+decision_put(struct apply *a, const struct decision_ctx *d, struct str bytes)
 {
 	struct store_key key = { 0 }, index;
 	enum err e;
@@ -234,9 +238,9 @@ decision_put(struct apply *a, const struct decided *d, struct str bytes)
 	return e;
 }
 
-/* Drops the oldest decision. */
+/* Evicts the oldest decision. */
 static enum err
-decision_drop(struct apply *a)
+evict_oldest_decision(struct apply *a)
 {
 	struct store_key key = { 0 }, index;
 	struct store_cursor *cursor;
@@ -259,7 +263,7 @@ decision_drop(struct apply *a)
 	store_cursor_close(cursor);
 	if (e != OK)
 		return err_set(a->diag, ERR_CORRUPT,
-		    "decisions were counted that are not there");
+		    "the decision counter does not match the stored decisions");
 	args_row_read(row, &args);
 	index = history_key(args.key,
 	    str_from((const char *)key.bytes, key.len));
@@ -272,7 +276,7 @@ decision_drop(struct apply *a)
 }
 
 static enum err
-decisions_drop(struct apply *a)
+trim_decisions(struct apply *a)
 {
 	const uint64_t *n = a->counters.n;
 	uint64_t bytes_max = MIN((uint64_t)STATE_DECISION_BYTES_MAX,
@@ -282,22 +286,24 @@ decisions_drop(struct apply *a)
 	while (e == OK && (n[COUNTER_DECISIONS] > STATE_DECISIONS_MAX ||
 	    (n[COUNTER_DECISION_BYTES] > bytes_max &&
 	    n[COUNTER_DECISIONS] > 0)))
-		e = decision_drop(a);
+		e = evict_oldest_decision(a);
 	for (int i = 0; e == OK && i < STATE_DROP_ROWS && apply_is_short(a) &&
 	    n[COUNTER_DECISIONS] > STATE_HISTORY_MIN; i++)
-		e = decision_drop(a);
+		e = evict_oldest_decision(a);
 	return e;
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* Command handler */
 
 static enum err
-decided_get(struct apply *a, struct value row, struct value tape,
-    struct decided *ret)
+decision_load(struct apply *a, struct value row, struct value recorded_inputs,
+    struct decision_ctx *ret)
 {
-	struct decided d = { .raw = row,
+	struct decision_ctx d = { .raw = row,
 		.object = VALUE_UNDEF,
-		.tape = tape.tag == VALUE_NULL ? VALUE_UNDEF : tape };
+		.recorded_inputs = recorded_inputs.tag == VALUE_NULL ?
+		    VALUE_UNDEF :
+		    recorded_inputs };
 	struct value active = VALUE_UNDEF;
 	enum err e;
 
@@ -317,7 +323,7 @@ decided_get(struct apply *a, struct value row, struct value tape,
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (d.kind == ROW_CIRCUIT)
-		row_circuit_read(d.object, &d.machine);
+		row_circuit_read(d.object, &d.circuit);
 	else
 		row_target_read(d.object, &d.target);
 	row_active_read(active, &d.active);
@@ -325,15 +331,16 @@ decided_get(struct apply *a, struct value row, struct value tape,
 	return OK;
 }
 
-/* Applies a row that is not stale, unless its rows would be too long: then it
- * writes nothing and says why. */
+/* Applies a decision. If the resulting rows are too large, writes nothing and
+ * sets `ret_reason`. */
 static enum err
-decided_apply(struct apply *a, const struct decided *d, const char **ret_reason)
+decision_apply(struct apply *a, const struct decision_ctx *d,
+    const char **ret_reason)
 {
 	struct buf object = { 0 }, decision = { 0 };
-	struct state_decided kept = { .decision = VALUE_UNDEF,
+	struct state_decided committed = { .decision = VALUE_UNDEF,
 		.was = d->object,
-		.tape = d->tape,
+		.tape = d->recorded_inputs,
 		.key = d->row.key,
 		.place = a->n_decisions };
 	enum err e = OK;
@@ -341,18 +348,18 @@ decided_apply(struct apply *a, const struct decided *d, const char **ret_reason)
 	*ret_reason = NULL;
 	row_encode(object_after(a, d), &object);
 	if (!d->quiet) {
-		kept.decision = decision_row(a, d);
-		row_encode(kept.decision, &decision);
+		committed.decision = decision_row(a, d);
+		row_encode(committed.decision, &decision);
 	}
 	if (object.len > STATE_OBJECT_MAX || decision.len > STATE_ROW_MAX) {
-		*ret_reason = "it is too long";
+		*ret_reason = "the decision is too large";
 	} else {
 		e = store_put(a->txn, object_table(d->kind), &d->key, buf_str(&object), a->diag);
 		if (e == OK && d->ended)
 			e = hold_index(a, &d->key, false);
 		if (e == OK && !d->quiet) {
 			e = decision_put(a, d, buf_str(&decision));
-			avec_push(a->arena, &a->decided, kept);
+			avec_push(a->arena, &a->decided, committed);
 			apply_change(a, d->parts.region,
 			    row_word(ROW_WORDS_object, (int)d->kind), d->row.key);
 		}
@@ -376,23 +383,23 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 	     value_defined(args.minutes) && i < args.minutes.len; i++)
 		avec_push(a->arena, &a->minutes, args.minutes.items[i]);
 	for (uint32_t i = 0; e == OK && i < args.rows.len; i++) {
-		struct decided d;
+		struct decision_ctx d;
 		const char *reason = NULL;
 
-		e = decided_get(a, args.rows.items[i],
+		e = decision_load(a, args.rows.items[i],
 		    value_get(args.tapes, value_int(i)), &d);
 		if (e != OK)
 			break;
 		reason = stale_reason(&d);
 		if (reason == NULL)
-			e = decided_apply(a, &d, &reason);
+			e = decision_apply(a, &d, &reason);
 		if (reason != NULL)
 			stale[n++] = ROW_WRITE(a->arena, dropped_decision,
 			    .key = value_string(d.row.key),
 			    .reason = value_string_c(reason));
 	}
 	if (e == OK)
-		e = decisions_drop(a);
+		e = trim_decisions(a);
 	*ret = ROW_WRITE(a->arena, decisions,
 	    .applied = value_int((int64_t)(args.rows.len - n)),
 	    .stale = value_array(stale, n));

@@ -1,13 +1,12 @@
-/* Commands that remove what nobody needs any more: versions of bundles, regions,
- * agents. */
+/* Commands that delete bundle versions, agents and regions. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* -- bundles -------------------------------------------------------------- */
+/* Bundles */
 
-/* The region's versions; ERR_NOTFOUND where there are none. */
+/* Lists a region's versions, or returns ERR_NOTFOUND if it has none. */
 static enum err
-versions_of(struct apply *a, struct str region,
+list_versions(struct apply *a, struct str region,
     struct row_version versions[STATE_VERSIONS_MAX + 1], size_t *ret_n)
 {
 	struct store_key prefix = key_of_text(region);
@@ -35,9 +34,9 @@ versions_of(struct apply *a, struct str region,
 	    "region " STR_FMT " has no bundle of its own", STR_ARG(region));
 }
 
-/* Only the one that was asked for stays in the list; where none was, all do. */
+/* Narrows `versions` to the requested one, if the command names one. */
 static enum err
-choose(struct apply *a, const struct args_delete_bundle *args,
+select_versions(struct apply *a, const struct args_delete_bundle *args,
     struct row_version versions[], size_t *n)
 {
 	struct row_active active;
@@ -49,14 +48,17 @@ choose(struct apply *a, const struct args_delete_bundle *args,
 	if (e != OK)
 		return e;
 	if (active.version == args->version)
-		return err_set(a->diag, ERR_REFUSED, "version %llu decides in "
-		    "region " STR_FMT ": activate another one first, or leave "
-		    "--version out to remove all",
+		return err_set(a->diag, ERR_REFUSED, "version %llu is active "
+		    "in region " STR_FMT ": activate another version first, or "
+		    "omit --version to remove all",
 		    (unsigned long long)args->version, STR_ARG(args->region));
 	if (state_rollout_is_on(&active.rollout) &&
 	    active.rollout.version == args->version)
-		return err_set(a->diag, ERR_REFUSED, "version %llu is on its "
-		    "way in region " STR_FMT ": rollout abort stops it",
+		return err_set(a->diag, ERR_REFUSED,
+		    "version %llu is being "
+		    "rolled out in region " STR_FMT
+		    ": stop it with `regent rollout "
+		    "abort`",
 		    (unsigned long long)args->version, STR_ARG(args->region));
 	for (size_t i = 0; i < *n; i++) {
 		if (versions[i].version != args->version)
@@ -70,7 +72,7 @@ choose(struct apply *a, const struct args_delete_bundle *args,
 	    (unsigned long long)args->version);
 }
 
-/* Nothing of the region's own decides any more. */
+/* Deletes the region's active row, so that it falls back to the default bundle. */
 static enum err
 active_delete(struct apply *a, struct str region)
 {
@@ -92,9 +94,9 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_bundle_read(c->args, &args);
-	e = versions_of(a, args.region, versions, &n);
+	e = list_versions(a, args.region, versions, &n);
 	if (e == OK)
-		e = choose(a, &args, versions, &n);
+		e = select_versions(a, &args, versions, &n);
 	if (e != OK)
 		return e;
 	for (size_t i = 0; e == OK && i < n; i++) {
@@ -117,9 +119,9 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 	return e;
 }
 
-/* -- agents --------------------------------------------------------------- */
+/* Agents */
 
-/* Who comes back enrols anew. Its leases end by themselves. */
+/* A deleted agent that reconnects registers again. Its leases expire on their own. */
 enum err
 apply_delete_agent(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -135,34 +137,34 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
 	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no agent " STR_FMT
-		    ": `regent agent list` names them", STR_ARG(args.agent));
+		    ": see `regent agent list`", STR_ARG(args.agent));
 	if (e != OK)
 		return e;
 	row_agent_read(row, &agent);
 	if (args.last != 0 && args.last != agent.last)
-		return err_set(a->diag, ERR_CONFLICT, "the agent enrolled "
-		    "again meanwhile");
+		return err_set(a->diag, ERR_CONFLICT, "the agent has "
+		    "registered again in the meantime");
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .agent = value_string(args.agent));
 	return store_delete(a->txn, STORE_AGENT, &key, a->diag);
 }
 
-/* -- regions -------------------------------------------------------------- */
+/* Regions */
 
-/* Is anything of the region in one of these tables? */
+/* Returns ERR_REFUSED if the region still has any objects. */
 static enum err
-is_empty(struct apply *a, struct str region)
+check_region_empty(struct apply *a, struct str region)
 {
 	static const struct {
 		enum store_table table;
-		const char *what, *command;
+		const char *label, *command;
 	} tables[] = {
 		{ STORE_TARGET, "targets", "target delete" },
 		{ STORE_CIRCUIT, "circuits", "circuit delete" },
 		{ STORE_VERSION, "bundles", "bundle delete --region" },
 		{ STORE_DATA, "documents", "data delete" },
-		{ STORE_KEY, "keys", "key delete" },
-		{ STORE_PULL, "a bundle that is pulled",
+		{ STORE_KEY, "keys", "signing-key delete" },
+		{ STORE_PULL, "a bundle source",
 		    "bundle source set --stop --region" },
 	};
 	struct store_key prefix = key_of_text(region);
@@ -180,14 +182,14 @@ is_empty(struct apply *a, struct str region)
 		if (e == OK)
 			return err_set(a->diag, ERR_REFUSED, "region " STR_FMT
 			    " still has %s: `regent %s` removes them",
-			    STR_ARG(region), tables[i].what, tables[i].command);
+			    STR_ARG(region), tables[i].label, tables[i].command);
 		if (e != ERR_NOTFOUND)
 			return e;
 	}
 	return OK;
 }
 
-/* Its agents, if there are any, follow what all regions have. */
+/* Any agents left in the region follow the stream of "*". */
 enum err
 apply_delete_region(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -196,12 +198,12 @@ apply_delete_region(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_region_read(c->args, &args);
-	e = is_empty(a, args.region);
+	e = check_region_empty(a, args.region);
 	if (e == OK)
 		e = stream_delete(a, args.region);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no region " STR_FMT
-		    ": `regent region list` names them", STR_ARG(args.region));
+		    ": see `regent region list`", STR_ARG(args.region));
 	if (e != OK)
 		return e;
 	a->changed = true;

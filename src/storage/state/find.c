@@ -1,19 +1,20 @@
-/* Objects of which only a part of the key is known. Keys are looked at, not rows:
- * there may be thousands. */
+/* Looks up targets and circuits by wildcard key, with "did you mean"
+ * suggestions by edit distance. Only keys are scanned, because there may be
+ * thousands of rows. */
 #include "storage/state/internal.h"
 
 enum {
-	NAMESAKE_KEYS_MAX = 500,
-	NEAR_KEYS_MAX = 500, /* whose names are compared, which takes longer */
-	NEAR_MAX = 3, /* edits of a name that still suggest another */
+	SAME_NAME_SCAN_MAX = 500,
+	NEAR_KEYS_MAX = 500, /* keys compared by edit distance */
+	NEAR_MAX = 3, /* largest edit distance for a suggestion */
 };
 
 struct find {
 	struct store_cursor *cursor;
-	struct state_key at; /* borrowed, until the next one */
+	struct state_key at; /* valid until the next find_next() */
 };
 
-/* Over the objects of a region, of a namespace of it too; "*" = all. */
+/* Opens a scan over a region and namespace; "*" matches all. */
 static enum err
 find_open(struct find *find, struct state_view *view, enum state_table table,
     struct str region, struct str space, struct diag *diag)
@@ -41,7 +42,7 @@ find_next(struct find *find, struct diag *diag)
 	    !store_key_take_str(&key, &at->space) ||
 	    !store_key_take_str(&key, &at->kind) ||
 	    !store_key_take_str(&key, &at->name)))
-		return err_set(diag, ERR_CORRUPT, "the key of an object");
+		return err_set(diag, ERR_CORRUPT, "corrupt object key");
 	return e;
 }
 
@@ -68,7 +69,7 @@ state_namesake(struct state_view *view, enum state_table table, struct str text,
 	if (e != OK)
 		return e;
 	for (int n = 0; (e = find_next(&find, diag)) == OK; n++) {
-		if (n == NAMESAKE_KEYS_MAX) {
+		if (n == SAME_NAME_SCAN_MAX) {
 			e = ERR_NOTFOUND;
 			break;
 		}
@@ -83,10 +84,10 @@ state_namesake(struct state_view *view, enum state_table table, struct str text,
 	return e;
 }
 
-/* -- by a pattern ----------------------------------------------------------- */
+/* Pattern search */
 
 static bool
-is_meant(struct str part, struct str pattern)
+part_matches(struct str part, struct str pattern)
 {
 	return str_eq_c(pattern, "*") || str_eq(part, pattern);
 }
@@ -94,15 +95,15 @@ is_meant(struct str part, struct str pattern)
 static unsigned
 part_distance(struct str part, struct str pattern)
 {
-	return is_meant(part, pattern) ? 0 : str_distance(part, pattern);
+	return part_matches(part, pattern) ? 0 : str_distance(part, pattern);
 }
 
-/* Nothing has that key: names what was meant, among some of the region's. */
+/* Returns ERR_NOTFOUND with a message that suggests the closest key in the region. */
 static enum err
-find_near(struct state_view *view, enum state_table table, struct str text,
+suggest_closest(struct state_view *view, enum state_table table, struct str text,
     const struct state_key *pattern, struct arena *arena, struct diag *diag)
 {
-	const char *what = table == STATE_TABLE_CIRCUIT ? "circuit" : "target";
+	const char *kind_name = table == STATE_TABLE_CIRCUIT ? "circuit" : "target";
 	unsigned best = NEAR_MAX + 1;
 	struct str near = { 0 };
 	struct find find;
@@ -125,22 +126,22 @@ find_near(struct state_view *view, enum state_table table, struct str text,
 	store_cursor_close(find.cursor);
 	if (n == 0 && !str_eq_c(pattern->region, "*"))
 		return err_set(diag, ERR_NOTFOUND, "region " STR_FMT " has no "
-		    "%s", STR_ARG(pattern->region), what);
+		    "%s", STR_ARG(pattern->region), kind_name);
 	return err_set(diag, ERR_NOTFOUND, "there is no %s " STR_FMT "%s" STR_FMT
-	    "%s", what, STR_ARG(text), near.len == 0 ? "" : ": did you mean ",
+	    "%s", kind_name, STR_ARG(text), near.len == 0 ? "" : ": did you mean ",
 	    STR_ARG(near), near.len == 0 ? "" : "?");
 }
 
 struct search {
 	struct state_view *view;
 	enum state_table table;
-	struct str text; /* the pattern, as it was said, and read */
+	struct str text; /* the pattern before parsing */
 	struct state_key pattern;
 	struct arena *arena;
-	struct str found; /* "" = nothing yet */
+	struct str found; /* empty until a match is found */
 };
 
-/* Goes through one region, or all ("*"). */
+/* Searches one region, or all for "*". */
 static enum err
 search_region(struct search *search, struct str region, struct diag *diag)
 {
@@ -152,13 +153,13 @@ search_region(struct search *search, struct str region, struct diag *diag)
 	if (e != OK)
 		return e;
 	while ((e = find_next(&find, diag)) == OK) {
-		if (!is_meant(find.at.space, pattern->space) ||
-		    !is_meant(find.at.kind, pattern->kind) ||
+		if (!part_matches(find.at.space, pattern->space) ||
+		    !part_matches(find.at.kind, pattern->kind) ||
 		    !str_eq(find.at.name, pattern->name))
 			continue;
 		if (search->found.len != 0) {
-			e = err_set(diag, ERR_CONFLICT, STR_FMT " is both "
-			    STR_FMT " and " STR_FMT ": say more of the key",
+			e = err_set(diag, ERR_CONFLICT, STR_FMT " matches both "
+			    STR_FMT " and " STR_FMT ": specify more of the key",
 			    STR_ARG(search->text), STR_ARG(search->found),
 			    STR_ARG(find_text(&find, search->arena)));
 			break;
@@ -169,8 +170,8 @@ search_region(struct search *search, struct str region, struct diag *diag)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Autoscalers ask for each of their targets every few seconds, and say the namespace:
- * that is looked at in each region, and not all there is. */
+/* Autoscalers look up each target by namespace every few seconds. Scanning that
+ * namespace in each region avoids a full table scan. */
 enum err
 state_find(struct state_view *view, enum state_table table, struct str text,
     struct arena *arena, struct str *ret, struct diag *diag)
@@ -190,7 +191,8 @@ state_find(struct state_view *view, enum state_table table, struct str text,
 	for (uint32_t i = 0; e == OK && i < regions.len; i++)
 		e = search_region(&search, value_str(regions.items[i]), diag);
 	if (e == OK && search.found.len == 0)
-		e = find_near(view, table, text, &search.pattern, arena, diag);
+		e = suggest_closest(view, table, text, &search.pattern, arena,
+		    diag);
 	if (e == OK)
 		*ret = search.found;
 	return e;

@@ -1,202 +1,218 @@
-/* Inside of state/: what the commands share while one entry is applied. */
+/* Internal interfaces of the state machine, shared by the command handlers.
+ * Unless noted, functions run on the apply thread inside the entry's
+ * transaction, and may also return the fatal errors ERR_IO and ERR_CORRUPT. */
 #pragma once
 
 #include "storage/state/state.h"
 
 enum {
 	CHUNKS_MAX = STATE_BACKUP_MAX / STATE_CHUNK_SIZE,
-	DIGEST_HEX = SHA256_HEX_SIZE - 1, /* digits of a digest */
+	DIGEST_HEX = SHA256_HEX_SIZE - 1, /* hexadecimal digits of a SHA-256 digest */
 };
 
-/* -- names ---------------------------------------------------------------- */
+/* Names */
 
-/* As state_key_parse, but each part except the name may be "*". */
+/* Parses like state_key_parse(), but allows "*" for every part except the name. */
 MUST_CHECK enum err state_pattern_parse(struct str text,
     struct state_key *ret_key, struct diag *diag);
 
-/* -- entries -------------------------------------------------------------- */
+/* Entries */
 
-struct entry { /* one that is being read */
+struct entry { /* an entry being parsed */
 	int64_t now; /* the leader's clock */
 	uint64_t quota;
-	uint32_t n; /* commands */
-	struct str rest; /* the commands not read yet */
+	uint32_t n; /* number of commands */
+	struct str rest; /* unread commands */
 };
 
+/* Returns true if the command is recorded in the audit log. */
 bool command_is_audited(enum state_command_kind kind);
-/* Is it done where room is so short that nothing else is? */
+/* Returns true if the command frees space and may run when the database is full. */
 bool command_frees(enum state_command_kind kind);
-/* ERR_VERSION, ERR_CORRUPT. */
+/* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret,
     struct diag *diag);
+
+/* Returns the entry's next command, which borrows from the entry. */
 MUST_CHECK enum err entry_next(struct entry *entry, struct str *ret_command,
     struct diag *diag);
 
-/* -- counters ------------------------------------------------------------- */
+/* Counters */
 
-/* One row that every entry changes. New counters come last: a row that was
- * written before them has none, and they begin with 0. */
+/* Counters are stored in one row that every entry updates. Add new ones at the
+ * end; older rows read them as 0. */
 enum counter {
 	COUNTER_REVISION,
 	COUNTER_TIMELINE,
 	COUNTER_TIME,
-	COUNTER_AUDIT_FIRST, /* numbers of the rows there are: [first, next) */
+	COUNTER_AUDIT_FIRST, /* audit entries are numbered [first, next) */
 	COUNTER_AUDIT_NEXT,
 	COUNTER_DEDUP_FIRST,
 	COUNTER_DEDUP_NEXT,
 	COUNTER_DECISIONS,
 	COUNTER_DECISION_BYTES,
-	COUNTER_MARK_FIRST, /* of clients whose answers are gone: record.c */
+	COUNTER_MARK_FIRST, /* deduplication watermarks (audit_dedup.c) */
 	COUNTER_MARK_NEXT,
 	COUNTER__COUNT
 };
 
 struct counters {
 	uint64_t n[COUNTER__COUNT];
-	unsigned char audit_hash[SHA256_SIZE]; /* of the last audit row */
+	unsigned char audit_hash[SHA256_SIZE]; /* hash of the last audit entry */
 };
 
-/* Those of a state without any are the first ones. */
+/* Reads the counters, or their initial values in an empty state. */
 MUST_CHECK enum err counters_read(struct store_txn *txn, struct counters *ret,
     struct diag *diag);
+
+/* Writes the counters. */
 MUST_CHECK enum err counters_write(struct store_txn *txn,
     const struct counters *counters, struct diag *diag);
 
-/* -- rows ----------------------------------------------------------------- */
+/* Rows */
 
-/* Keys of tables. */
+/* Build the store keys of the tables. */
 struct store_key key_of_text(struct str text);
 struct store_key key_of_object(const struct state_key *key);
 struct store_key key_of_version(struct str region, uint64_t version);
 struct store_key key_of_data(struct str region, struct str path);
-/* `sha256` was checked to be hexadecimal. */
+/* Builds a chunk's key. `sha256` must be valid hexadecimal. */
 struct store_key key_of_chunk(struct str sha256, uint32_t chunk);
 
+/* Returns the table that stores objects of this kind. */
 static inline enum store_table
 object_table(enum row_object kind)
 {
 	return kind == ROW_CIRCUIT ? STORE_CIRCUIT : STORE_TARGET;
 }
 
-/* Reads a row of our format into `arena`. ERR_NOTFOUND; ERR_CORRUPT for one that
- * cannot be read. */
+/* Reads and decodes a row into `arena`. Returns ERR_NOTFOUND if it does not exist. */
 MUST_CHECK enum err row_get(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct arena *arena, struct value *ret,
     struct diag *diag);
+
+/* Decodes a row's bytes into `arena`. */
 MUST_CHECK enum err row_decode(struct arena *arena, struct str bytes,
     struct value *ret, struct diag *diag);
-/* Appends a row's bytes. */
+/* Appends the encoded row to `out`. */
 void row_encode(struct value row, struct buf *out);
-/* ERR_LIMIT above STATE_ROW_MAX; nothing is written then. */
+/* Encodes and stores a row. Returns ERR_LIMIT, writing nothing, above STATE_ROW_MAX. */
 MUST_CHECK enum err row_put(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct value row, struct diag *diag);
 
-/* The first 8 bytes of the state's hash. */
+/* Returns the first 8 bytes of the state hash, never 0. */
 uint64_t stamp_digest(const struct store_stamp *stamp);
 
-/* -- one entry ------------------------------------------------------------ */
+/* Applying an entry */
 
-struct change { /* one object in the feed */
+struct change { /* a changed object, for the change feed */
 	struct str region;
 	const char *kind; /* "bundle", "target", "circuit" */
 	struct str key;
 };
 
-/* What a command may use: everything it does is a function of this and its
- * arguments. A command checks first and writes then: when it returns an error
- * that is not fatal, it has written nothing. */
+/* Context of the entry being applied. A command must be a deterministic
+ * function of this and its arguments. It validates before it writes, so a
+ * non-fatal error leaves the state unchanged. */
 struct apply {
 	struct store_txn *txn;
-	struct arena *arena; /* of the results */
+	struct arena *arena; /* holds the results */
 	struct counters counters;
 	uint64_t index, term;
-	uint64_t revision; /* that this entry makes, if it changes something */
+	uint64_t revision; /* the entry's revision, if it changes anything */
 	int64_t time;
 	uint64_t quota;
 	bool changed;
-	struct str by; /* of the command in hand */
-	uint32_t n_decisions; /* in this entry */
-	VEC(struct change) changes; /* in the arena */
-	VEC(struct state_decided) decided; /* the same, as are these */
+	struct str by; /* principal of the current command */
+	uint32_t n_decisions; /* logged by this entry */
+	VEC(struct change) changes; /* allocated in `arena`, like the next two */
+	VEC(struct state_decided) decided;
 	VEC(struct value) minutes;
 	struct diag *diag;
 };
 
-/* Errors that end the process, not the command. */
+/* Returns true for errors that stop the process rather than fail the command. */
 static inline bool
 err_is_fatal(enum err e)
 {
 	return e == ERR_IO || e == ERR_CORRUPT;
 }
 
-/* Does the row go? */
+/* Sets `*ret_delete` to select a row for deletion. */
 typedef enum err row_judge_fn(void *data, struct str key, struct str bytes,
-    bool *ret_goes);
-/* Removes the rows whose keys begin with `prefix` (NULL = all) and that `judge`
- * (NULL = all) says go. */
+    bool *ret_delete);
+/* Deletes the rows that match `prefix` and `filter`, either of which may be
+ * NULL, and stores their number. */
 MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_judge_fn *judge, void *data,
+    const struct store_key *prefix, row_judge_fn *filter, void *data,
     size_t *ret_n);
 
-/* Notes a change of an object for the feed; the texts are copied. */
+/* Records a change for the change feed. Copies `region` and `key`. */
 void apply_change(struct apply *a, struct str region, const char *kind,
     struct str key);
-/* Gives a region its stream. ERR_LIMIT when there are too many regions. The
- * last of a command's checks. */
+/* Creates the region's stream if needed, or returns ERR_LIMIT. It writes, so it
+ * must be a command's last check. */
 MUST_CHECK enum err apply_stream(struct apply *a, struct str region);
-/* The newest number of a version in the region that was removed; 0 = none. */
+/* Gets the region's highest deleted bundle version, or 0. */
 MUST_CHECK enum err stream_version(struct apply *a, struct str region,
     uint64_t *ret);
+
+/* Raises the region's highest deleted bundle version. */
 MUST_CHECK enum err stream_set_version(struct apply *a, struct str region,
     uint64_t version);
+
+/* Deletes a region's stream, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err stream_delete(struct apply *a, struct str region);
-/* The same number, of a stream's row; and its row, of a backup. */
+/* Returns the highest deleted bundle version from an encoded stream row. */
 uint64_t stream_removed(struct str bytes);
+
+/* Recreates a region's stream at the entry's revision. */
 MUST_CHECK enum err stream_restore(struct apply *a, struct str region,
     uint64_t version);
-/* The region's own active row; an empty one where there is none. */
+/* Gets the region's own active row, which is empty if there is none. */
 MUST_CHECK enum err own_active(struct apply *a, struct str region,
     struct row_active *ret);
-/* Its list's row. ERR_NOTFOUND. */
+/* Gets a bundle version, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err version_get(struct apply *a, struct str region,
     uint64_t version, struct row_version *ret);
-/* Has the version decide in place of `old`, from now on, or again (`back`). */
+/* Activates `version` in place of `old`, as a rollback if `rollback` is set. */
 MUST_CHECK enum err make_active(struct apply *a,
-    const struct row_version *version, const struct row_active *old, bool back,
+    const struct row_version *version, const struct row_active *old, bool rollback,
     struct str note, struct value *ret);
-/* Has the version take the place of `old` in steps, by these rules. */
+/* Starts a rollout of `version` under the rules in `release`. */
 MUST_CHECK enum err make_rollout(struct apply *a,
     const struct row_version *version, const struct row_active *old,
     struct value release, struct str note, struct value *ret);
-/* Ends it: what is active decides for all. */
+/* Aborts the rollout, so that the active version controls all objects. */
 MUST_CHECK enum err stop_rollout(struct apply *a,
-    const struct row_active *active, struct str why, struct value *ret);
-/* The row of the pull that began at that revision. ERR_CONFLICT where there is none,
- * or another. */
+    const struct row_active *active, struct str reason, struct value *ret);
+/* Gets the region's bundle source. Returns ERR_CONFLICT unless it was set at
+ * `revision`. */
 MUST_CHECK enum err pull_get(struct apply *a, struct str region,
     uint64_t revision, struct row_document *ret);
-/* The bundle that it found is taken. */
+/* Records the digest of the bundle fetched from the source, and clears its error. */
 MUST_CHECK enum err pull_taken(struct apply *a, const struct row_document *pull,
     struct str sha256);
-/* Ends it, where there is one. */
+/* Deletes the region's bundle source, if any. */
 MUST_CHECK enum err pull_delete(struct apply *a, struct str region);
-/* The document {sha256, size} that the region sees at the path, or NULL. */
+/* Gets {sha256, size} of the document that a region sees at `path`, or null. */
 MUST_CHECK enum err data_public(struct store_txn *txn, struct str region,
     struct str path, struct arena *arena, struct value *ret, struct diag *diag);
-/* ERR_LIMIT when the state holds more than its quota. */
+/* Returns ERR_LIMIT if the state has reached its quota. */
 MUST_CHECK enum err apply_room(struct apply *a);
-/* The same, or when the table has `max` rows, which are called `what`. */
+/* Returns ERR_LIMIT if the quota is reached or `table` has `max` rows. `label`
+ * names the rows in the message. */
 MUST_CHECK enum err apply_room_for_one(struct apply *a, enum store_table table,
-    uint64_t max, const char *what);
-/* Is room so short that the oldest rows of histories go? */
+    uint64_t max, const char *label);
+/* Returns true if space is so low that history rows are evicted early. */
 bool apply_is_short(const struct apply *a);
 
-/* Is what the command changes at the revision that it names, if it does name one?
- * ERR_CONFLICT tells which it has. */
+/* Checks the command's if_revision precondition. Returns ERR_CONFLICT with the
+ * actual revision. */
 MUST_CHECK enum err revision_check(struct apply *a,
     const struct state_command *c);
 
-/* The commands: each sets `*ret` (undefined before) when it succeeds. */
+/* A command handler. It may set `*ret`, which is initially undefined, on success. */
 typedef enum err command_fn(struct apply *a, const struct state_command *c,
     struct value *ret);
 command_fn apply_put_chunk, apply_put_bundle, apply_activate, apply_rollback;
@@ -215,45 +231,47 @@ command_fn apply_rewind, apply_restore;
 command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
 command_fn apply_put_token, apply_use_token;
 
-/* Does an operator hold the object at `tick`? */
-bool hold_is_on(const struct row_override *hold, int64_t tick);
-/* `object` without what an operator held. */
+/* Returns true if the override is in effect at `tick`. */
+bool hold_is_on(const struct row_override *override, int64_t tick);
+/* Returns `object` without its override. */
 struct value hold_ended(struct apply *a, struct value object,
     enum row_object kind);
-/* Keeps the table of held objects. */
+/* Adds the object to the index of overrides, or removes it. */
 MUST_CHECK enum err hold_index(struct apply *a, const struct store_key *key,
-    bool held);
+    bool overridden);
 
-/* The active row of a region: its own, else that of "*". ERR_NOTFOUND. */
+/* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
     struct arena *arena, struct value *ret, struct diag *diag);
 
-/* -- the feed ------------------------------------------------------------- */
+/* Change feed */
 
-/* Writes what the entry changed to the streams and drops the oldest rows. */
+/* Appends the entry's changes to the affected streams and compacts the feed. */
 MUST_CHECK enum err feed_write(struct apply *a,
     const struct state_stream_change **ret_streams, size_t *ret_n);
-/* The stream's newest revision; that of "*" where it has none, else 0. */
+/* Gets the latest revision of a region's stream, falling back to "*" and then 0. */
 MUST_CHECK enum err stream_get(struct store_txn *txn, struct str region,
     uint64_t *ret, struct diag *diag);
 
-/* -- blobs ---------------------------------------------------------------- */
+/* Blobs */
 
-/* Are all pieces there, and do they have that SHA-256? ERR_NOTFOUND,
- * ERR_INVAL. */
+/* Verifies an uploaded blob. Returns ERR_NOTFOUND for a missing chunk and
+ * ERR_INVAL for a wrong size or digest. */
 MUST_CHECK enum err blob_check(struct apply *a, struct str sha256,
     uint64_t size);
-/* One row needs the blob (which was checked) more, or less. */
+/* Adds a reference to a verified blob. */
 MUST_CHECK enum err blob_ref(struct apply *a, struct str sha256, uint64_t size);
+
+/* Drops a reference, and deletes the blob with the last one. */
 MUST_CHECK enum err blob_unref(struct apply *a, struct str sha256);
 
-/* A piece of a backup, which nothing needs yet; they come in their order. */
+/* Stores a chunk from a backup without referencing it. Chunks must arrive in order. */
 MUST_CHECK enum err blob_restore(struct apply *a, struct str key,
-    struct str piece);
-/* Drops it, if nothing needs it. */
+    struct str data);
+/* Deletes the blob if it is unreferenced. */
 MUST_CHECK enum err blob_forget(struct apply *a, struct str sha256);
 
-/* -- backups -------------------------------------------------------------- */
+/* Backups */
 
 enum { BACKUP_TABLES = 11 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
@@ -262,38 +280,43 @@ struct backup_row {
 	enum store_table table;
 	struct str key, value;
 };
-struct backup { /* one that is read */
+struct backup { /* a parsed backup */
 	struct wire_backup about;
 	struct str rows;
-	uint64_t n_rows, room; /* that they take of the map */
+	uint64_t n_rows, room; /* row count, and estimated bytes in the LMDB map */
 };
 
-/* Reads the file, and whether all of it can be restored; the result borrows from
- * it and from the arena. ERR_INVAL, ERR_VERSION. */
+/* Parses a backup and verifies that it can be restored completely. The result
+ * borrows from `file` and `arena`. Returns ERR_INVAL or ERR_VERSION. */
 MUST_CHECK enum err backup_judge(struct arena *arena, struct str file,
     struct backup *ret, struct diag *diag);
-/* The next row; false at the end. */
+/* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
-/* The target or circuit, of a row of a backup, with the entry's revision. */
+/* Restores a target or circuit from its backup row, at the entry's revision. */
 MUST_CHECK enum err object_restore(struct apply *a, enum row_object kind,
-    struct value was);
+    struct value backup_row);
 
-/* -- answers and audit ---------------------------------------------------- */
+/* Deduplication and audit log */
 
-/* The recorded answer to (client, seq). ERR_NOTFOUND. */
+/* Gets the cached result for the command's client and sequence number, or
+ * returns ERR_NOTFOUND. */
 MUST_CHECK enum err dedup_get(struct apply *a, const struct state_command *c,
     struct state_result *ret);
+
+/* Caches a command's result and evicts old ones. */
 MUST_CHECK enum err dedup_put(struct apply *a, const struct state_command *c,
     const struct state_result *result);
+
+/* Appends an audit entry for the command, whose encoding is `bytes`. */
 MUST_CHECK enum err audit_put(struct apply *a, const struct state_command *c,
     struct str bytes);
 
 struct state {
 	struct store *store;
-	struct store_txn *txn; /* of entries that are not committed yet, or NULL */
-	uint64_t index, term; /* of the last of them */
+	struct store_txn *txn; /* holds applied but uncommitted entries, or NULL */
+	uint64_t index, term; /* last applied entry */
 };
-/* A view is a transaction of the store: it needs no more. */
+/* A view is a read transaction and the counters read in it. */
 struct state_view {
 	struct store_txn *txn;
 	struct counters counters;

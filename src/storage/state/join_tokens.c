@@ -1,14 +1,15 @@
-/* One-time tokens, by which agents get their first certificate.
+/* Commands for single-use join tokens, with which agents obtain their first
+ * certificate.
  *
- * A row has the half of the token that proves the other one, which only its owner
- * knows (net/pki/enrollment.c): whoever reads the state cannot use it. A token is used by one
- * key of an agent. That may come again with it while the token's time lasts, as it
- * does when the answer was lost; another key may not. */
+ * The state stores only a verifier of the token's secret
+ * (net/pki/enrollment.c), so reading the state does not allow using it. The
+ * first use binds the token to the agent's key. That key may retry until the
+ * token expires, in case the response was lost; other keys are denied. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 static enum err
-is_over(void *data, struct str key, struct str bytes, bool *ret_goes)
+is_expired(void *data, struct str key, struct str bytes, bool *ret_delete)
 {
 	const struct apply *a = data;
 	struct row_token token;
@@ -18,14 +19,14 @@ is_over(void *data, struct str key, struct str bytes, bool *ret_goes)
 	UNUSED(key);
 	if (e == OK) {
 		row_token_read(row, &token);
-		*ret_goes = token.until <= a->time;
+		*ret_delete = token.until <= a->time;
 	}
 	return e;
 }
 
-/* Those that are over make room when there is none. */
+/* Deletes expired tokens if the table is full. */
 static enum err
-make_room(struct apply *a)
+reserve_token(struct apply *a)
 {
 	enum err e = apply_room(a);
 	size_t n = 0;
@@ -35,16 +36,16 @@ make_room(struct apply *a)
 	e = apply_room_for_one(a, STORE_TOKEN, STATE_TOKENS_MAX, "tokens");
 	if (e != ERR_LIMIT)
 		return e;
-	e = rows_delete(a, STORE_TOKEN, NULL, is_over, a, &n);
+	e = rows_delete(a, STORE_TOKEN, NULL, is_expired, a, &n);
 	return e != OK || n != 0 ? e : err_set(a->diag, ERR_LIMIT,
-	    "there are %d tokens that hold already", STATE_TOKENS_MAX);
+	    "limit of %d unexpired tokens reached", STATE_TOKENS_MAX);
 }
 
-/* Agents' ids are those of the cluster: whoever may make tokens for one region makes
- * none for an agent of another. */
+/* Agent ids are cluster-wide, so permission for one region must not allow
+ * creating a token for an agent of another. */
 static enum err
 check_region(struct apply *a, const struct args_put_token *args,
-    const struct store_key *key, struct value waiting)
+    const struct store_key *key, struct value existing)
 {
 	struct row_token token;
 	struct row_agent agent;
@@ -54,7 +55,7 @@ check_region(struct apply *a, const struct args_put_token *args,
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	row_agent_read(e == OK ? row : VALUE_UNDEF, &agent);
-	row_token_read(waiting, &token);
+	row_token_read(existing, &token);
 	if ((agent.known && !str_eq(agent.region, args->region)) ||
 	    (token.known && token.until > a->time &&
 	    !str_eq(token.region, args->region)))
@@ -81,7 +82,7 @@ apply_put_token(struct apply *a, const struct state_command *c,
 	if (e == OK || is_new)
 		e = check_region(a, &args, &key, is_new ? VALUE_UNDEF : row);
 	if (e == OK && is_new)
-		e = make_room(a);
+		e = reserve_token(a);
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, token, .agent = value_string(args.agent),
@@ -118,12 +119,13 @@ apply_use_token(struct apply *a, const struct state_command *c,
 	if (!str_eq(token.proof, args.proof) ||
 	    !str_eq(token.region, args.region))
 		return err_set(a->diag, ERR_DENIED, "there is no such token");
-	/* Made while the clock was ahead, it would last until that comes again. */
+	/* A token created while the clock was ahead would otherwise outlive its
+	 * lifetime. */
 	if (token.until <= a->time || token.time > a->time)
-		return err_set(a->diag, ERR_DENIED, "the token's time is over");
+		return err_set(a->diag, ERR_DENIED, "the token has expired");
 	if (token.used.len != 0 && !str_eq(token.used, args.used))
-		return err_set(a->diag, ERR_DENIED, "the token was used "
-		    "before, by another key");
+		return err_set(a->diag, ERR_DENIED, "the token was already "
+		    "used by another key");
 	*ret = row;
 	if (token.used.len != 0)
 		return OK;

@@ -1,37 +1,35 @@
-/* Leases: of the agents whose labels match a target's actuator one may set the
- * target at a time, the holder of the lease in the target's row.
+/* Actuation leases with fencing tokens. Of the agents that match a target's
+ * label selector, only the lease holder may scale it. The target's row holds
+ * `lease` (holder and token) and `done` (the last action carried out).
  *
- *	lease{agent token since hold_ms}	who, and the fence
- *	done{revision desired agent token time}	what was done last, by whom
- *
- * The token is the revision of the state that granted it: it grows with each
- * grant, even over a target that was deleted and made again. A grant names the
- * token that it replaces, so of two that cross only one is applied.
+ * The token is the revision that granted the lease, so it increases with every
+ * grant, even if the target is recreated. A grant names the token that it
+ * replaces (compare-and-swap), so only one of two concurrent grants succeeds.
  *
  * Invariants (tests/unit/storage/state/test_lease.c):
- *  1. What a holder says of another token than the row's changes nothing.
- *  2. `done` only grows, and is never newer than the target.
- *  3. A revision of which nobody knows whether it was done is never handed on:
- *     the grant gives the same decision a new revision. So a holder that comes
- *     back late and its successor never run one revision both. Nor do they
- *     where the successor finds that something else undid what was done: that
- *     gets a new revision, too. */
+ * 1. A command with an outdated token changes nothing.
+ * 2. `done` only advances, and is never newer than the target.
+ * 3. A revision with an unknown outcome is never handed over: the grant
+ *    reissues the decision under a new revision. A delayed holder and its
+ *    successor therefore never both run one revision. An action that was undone
+ *    externally also gets a new revision. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-struct leased { /* a target in hand */
+struct leased_target { /* the target that a command operates on */
 	struct str text;
 	struct state_key parts;
 	struct store_key key;
 	struct value row;
-	struct row_target target; /* the same, as it was read */
+	struct row_target target; /* `row`, decoded */
 };
 
-/* `token` is the lease that the command knows. */
+/* Loads a target. Returns ERR_CONFLICT unless its lease has `token`. */
 static enum err
-leased_get(struct apply *a, struct str key, uint64_t token, struct leased *ret)
+leased_get(struct apply *a, struct str key, uint64_t token,
+    struct leased_target *ret)
 {
-	struct leased l = { .text = key };
+	struct leased_target l = { .text = key };
 	enum err e = state_object_key(l.text, ROW_TARGET, &l.parts, a->diag);
 
 	if (e != OK)
@@ -54,7 +52,7 @@ leased_get(struct apply *a, struct str key, uint64_t token, struct leased *ret)
 }
 
 static enum err
-leased_put(struct apply *a, const struct leased *l, struct value row,
+leased_put(struct apply *a, const struct leased_target *l, struct value row,
     struct value *ret)
 {
 	enum err e = row_put(a->txn, STORE_TARGET, &l->key, row, a->diag);
@@ -68,7 +66,7 @@ leased_put(struct apply *a, const struct leased *l, struct value row,
 }
 
 static bool
-says_it_actuates(struct value list, struct str key)
+can_actuate(struct value list, struct str key)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
 		if (list.items[i].tag == VALUE_STRING &&
@@ -88,7 +86,7 @@ state_may_lease(const struct row_agent *agent, struct str key,
 	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
 	    state_key_parse(key, &parts, NULL) != OK ||
 	    !str_eq(agent->region, parts.region) ||
-	    !says_it_actuates(agent->actuates, key))
+	    !can_actuate(agent->actuates, key))
 		return false;
 	for (uint32_t i = 0; i < want.len; i++) {
 		const struct value *label = value_object_get(have,
@@ -109,7 +107,7 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	struct row_agent agent;
 	struct store_key agent_key;
 	bool unknown;
-	struct leased l;
+	struct leased_target l;
 	enum err e;
 
 	args_lease_target_read(c->args, &args);
@@ -119,15 +117,17 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	agent_key = key_of_text(args.agent);
 	e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, e, "the agent has not enrolled");
+		return err_set(a->diag, e, "the agent is not registered");
 	if (e != OK)
 		return e;
 	row_agent_read(row, &agent);
 	if (!state_may_lease(&agent, l.text, &l.target.spec.actuator))
-		return err_set(a->diag, ERR_REFUSED, "the agent's region, "
-		    "labels or hook are not what " STR_FMT " asks for",
+		return err_set(a->diag, ERR_REFUSED,
+		    "the agent's region, "
+		    "labels or hook do not match the actuator of " STR_FMT
+		    " asks for",
 		    STR_ARG(l.text));
-	/* Somebody held it, and may have begun what the row asks for. */
+	/* The previous holder may have started the pending action. */
 	unknown = l.target.lease.known &&
 	    l.target.done.revision != l.target.revision;
 	revision = wire_u64(a->arena, a->revision);
@@ -140,17 +140,17 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	    .revision = unknown ? revision : VALUE_UNDEF), ret);
 }
 
-/* What another holder did is to be done again. */
+/* Reissues, under a new revision, a previous holder's action that was undone. */
 static enum err
-lost_target(struct apply *a, const struct leased *l, uint64_t revision,
-    struct value *ret)
+reissue_lost_action(struct apply *a, const struct leased_target *l,
+    uint64_t revision, struct value *ret)
 {
 	const struct row_target *target = &l->target;
 
 	if (revision != target->revision || revision != target->done.revision ||
 	    target->done.token == target->lease.token)
 		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
-		    " is not what another holder did last",
+		    " is not the last action of a previous holder",
 		    (unsigned long long)revision, STR_ARG(l->text));
 	return leased_put(a, l, ROW_REWRITE(a->arena, l->row, target,
 	    .revision = wire_u64(a->arena, a->revision)), ret);
@@ -162,7 +162,7 @@ apply_done_target(struct apply *a, const struct state_command *c,
 {
 	struct args_done_target args;
 	const struct row_lease *lease;
-	struct leased l;
+	struct leased_target l;
 	enum err e;
 
 	args_done_target_read(c->args, &args);
@@ -172,13 +172,13 @@ apply_done_target(struct apply *a, const struct state_command *c,
 	lease = &l.target.lease;
 	if (!lease->known)
 		return err_set(a->diag, ERR_REFUSED,
-		    "nobody holds the lease of " STR_FMT, STR_ARG(l.text));
+		    "no agent holds the lease of " STR_FMT, STR_ARG(l.text));
 	if (args.lost)
-		return lost_target(a, &l, args.revision, ret);
+		return reissue_lost_action(a, &l, args.revision, ret);
 	if (args.revision <= l.target.done.revision ||
 	    args.revision > l.target.revision)
 		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
-		    " is not one that could be done now",
+		    " is not pending",
 		    (unsigned long long)args.revision, STR_ARG(l.text));
 	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
 	    .done = ROW_WRITE(a->arena, last_actuation,

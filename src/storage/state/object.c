@@ -1,16 +1,17 @@
-/* Commands on targets, circuits and agents. */
+/* Commands that create, update, override and delete targets and circuits, and
+ * that register agents. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* What a command on an object works with. */
+/* The target or circuit that a command operates on. */
 struct object {
-	struct str text; /* its key */
+	struct str text; /* key as text */
 	struct state_key parts;
 	struct store_key key;
-	struct value row; /* undefined where there is none */
-	/* The row as it was read; the other one is empty. */
+	struct value row; /* undefined if it does not exist */
+	/* `row`, decoded into the member that matches its kind. */
 	struct row_target target;
 	struct row_circuit circuit;
 };
@@ -39,9 +40,9 @@ object_get(struct apply *a, struct str key, enum row_object kind,
 }
 
 static enum err
-no_object(struct apply *a, const struct object *o, const char *what)
+no_object(struct apply *a, const struct object *o, const char *label)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "there is no %s " STR_FMT, what,
+	return err_set(a->diag, ERR_NOTFOUND, "there is no %s " STR_FMT, label,
 	    STR_ARG(o->text));
 }
 
@@ -62,7 +63,7 @@ key_and_revision(struct apply *a, struct str key)
 
 enum err
 apply_room_for_one(struct apply *a, enum store_table table, uint64_t max,
-    const char *what)
+    const char *label)
 {
 	uint64_t n;
 	enum err e = apply_room(a);
@@ -70,27 +71,28 @@ apply_room_for_one(struct apply *a, enum store_table table, uint64_t max,
 	if (e == OK)
 		e = store_count(a->txn, table, &n, a->diag);
 	if (e == OK && n >= max)
-		return err_set(a->diag, ERR_LIMIT, "there are %llu %s already",
-		    (unsigned long long)n, what);
+		return err_set(a->diag, ERR_LIMIT, "limit reached: there are "
+		    "%llu %s already",
+		    (unsigned long long)n, label);
 	return e;
 }
 
 static bool
-is_held(struct value row, enum row_object kind)
+has_override(struct value row, enum row_object kind)
 {
-	struct row_circuit machine;
+	struct row_circuit breaker;
 	struct row_target target;
 
 	if (kind == ROW_TARGET) {
 		row_target_read(row, &target);
 		return target.hold.known;
 	}
-	row_circuit_read(row, &machine);
-	return machine.hold.known;
+	row_circuit_read(row, &breaker);
+	return breaker.hold.known;
 }
 
-/* Writes the object's row, with the entry's revision, and tells the feed. The
- * stream was made before: nothing but the row's own size can be refused. */
+/* Writes the object at the entry's revision and publishes it. The stream must
+ * exist, so that only the row's size can cause an error. */
 static enum err
 object_put(struct apply *a, struct object *o, enum row_object kind,
     struct value row)
@@ -101,7 +103,7 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
-		e = hold_index(a, &o->key, is_held(row, kind));
+		e = hold_index(a, &o->key, has_override(row, kind));
 	if (e == OK)
 		apply_change(a, o->parts.region,
 		    row_word(ROW_WORDS_object, kind), o->text);
@@ -130,11 +132,11 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 	return OK;
 }
 
-/* -- what operators hold for a time --------------------------------------- */
+/* Overrides */
 
-/* {by, time, note} and until, which is counted from the committed time. */
+/* Builds an override that expires `ns` after the commit time, or never if `ns` is 0. */
 static struct value
-hold_value(struct apply *a, uint64_t ns, struct str note)
+new_override(struct apply *a, uint64_t ns, struct str note)
 {
 	return ROW_WRITE(a->arena, override,
 	    .by = value_string(a->by), .time = value_int(a->time),
@@ -159,17 +161,17 @@ hold_ended(struct apply *a, struct value object, enum row_object kind)
 }
 
 enum err
-hold_index(struct apply *a, const struct store_key *key, bool held)
+hold_index(struct apply *a, const struct store_key *key, bool overridden)
 {
 	enum err e;
 
-	if (held)
+	if (overridden)
 		return store_put(a->txn, STORE_HELD, key, STR(""), a->diag);
 	e = store_delete(a->txn, STORE_HELD, key, a->diag);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* -- targets -------------------------------------------------------------- */
+/* Targets */
 
 static uint64_t
 clamp(uint64_t n, const struct row_target_spec *spec)
@@ -177,47 +179,49 @@ clamp(uint64_t n, const struct row_target_spec *spec)
 	return MAX(MIN(n, spec->max), spec->min);
 }
 
-/* Is the target no longer set by those who set it until now? Other labels leave
- * the lease: the leader sees to it that it moves in time. */
+/* Returns true if the new spec selects a different actuator. A change of labels
+ * does not count: the lease stays until the leader moves it safely. */
 static bool
-is_moved(const struct row_target *target, const struct row_target_spec *spec)
+actuator_changed(const struct row_target *target,
+    const struct row_target_spec *spec)
 {
-	const struct row_actuator *was = &target->spec.actuator;
-	const struct row_actuator *is = &spec->actuator;
+	const struct row_actuator *previous = &target->spec.actuator;
+	const struct row_actuator *next = &spec->actuator;
 
 	if (!target->known ||
-	    (value_defined(was->labels) && value_defined(is->labels)))
+	    (value_defined(previous->labels) && value_defined(next->labels)))
 		return false;
-	return was->known != is->known ||
-	    (is->known && !value_eq(was->raw, is->raw));
+	return previous->known != next->known ||
+	    (next->known && !value_eq(previous->raw, next->raw));
 }
 
-/* What a target begins with. */
+/* Returns the initial replica count of a target. */
 static uint64_t
-first_of(const struct row_target_spec *spec)
+initial_replicas(const struct row_target_spec *spec)
 {
 	return clamp(spec->replicas != UINT64_MAX ? spec->replicas :
 						    MAX(spec->min, UINT64_C(1)),
 	    spec);
 }
 
-/* Without a bundle there are decisions, too, but they leave the number alone. */
+/* Decisions are also made without a bundle, but those keep the initial count. */
 bool
 state_is_decided(const struct row_target *target)
 {
 	return target->hold.known ||
 	    (target->decided.known &&
 		(target->version != 0 ||
-		    target->desired != first_of(&target->spec)));
+		    target->desired != initial_replicas(&target->spec)));
 }
 
 static uint64_t
-desired_of(const struct row_target *target, const struct row_target_spec *spec)
+desired_for_spec(const struct row_target *target,
+    const struct row_target_spec *spec)
 {
-	bool begins = !target->known ||
+	bool is_initial = !target->known ||
 	    (spec->replicas != UINT64_MAX && !state_is_decided(target));
 
-	return begins ? first_of(spec) : clamp(target->desired, spec);
+	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
 }
 
 enum err
@@ -228,7 +232,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	struct row_target_spec spec;
 	struct value desired;
 	struct object o;
-	bool moved;
+	bool reassigned;
 	enum err e;
 
 	args_put_target_read(c->args, &args);
@@ -241,17 +245,19 @@ apply_put_target(struct apply *a, const struct state_command *c,
 		e = apply_stream(a, o.parts.region);
 	if (e != OK)
 		return e;
-	/* Whoever set it until now is out, and what it did counts no more. */
-	moved = is_moved(&o.target, &spec);
-	desired = wire_u64(a->arena, desired_of(&o.target, &spec));
+	/* A new actuator fences off the old one and discards its lease and last
+	 * action. */
+	reassigned = actuator_changed(&o.target, &spec);
+	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .spec = args.spec, .desired = desired,
-	    .lease = moved ? VALUE_NIL : VALUE_UNDEF,
-	    .done = moved ? VALUE_NIL : VALUE_UNDEF,
-	    .fence = moved ? wire_u64(a->arena, a->revision) :
+	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .done = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .fence = reassigned ? wire_u64(a->arena, a->revision) :
 		VALUE_UNDEF,
 	    .changed = changed_by(a)));
-	/* What a new target begins with, unless more runs there already. */
+	/* Return the initial count, so that the caller can compare it with the
+	 * running replicas. */
 	if (e == OK)
 		*ret = ROW_REWRITE(a->arena, key_and_revision(a, o.text),
 		    result, .desired = desired);
@@ -268,14 +274,14 @@ apply_delete_target(struct apply *a, const struct state_command *c,
 	return object_delete(a, args.key, ROW_TARGET, ret);
 }
 
-/* What is asked for holds at once, not only from the next tick on. */
+/* The override takes effect immediately rather than at the next tick. */
 enum err
 apply_pin_target(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_pin_target args;
 	const struct row_target_spec *spec;
-	uint64_t asked;
+	uint64_t replicas;
 	struct value hold;
 	struct object o;
 	bool set;
@@ -289,18 +295,18 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 		return no_object(a, &o, "target");
 	spec = &o.target.spec;
 	set = args.replicas != UINT64_MAX;
-	asked = set ? args.replicas : o.target.desired;
-	if (asked != clamp(asked, spec))
+	replicas = set ? args.replicas : o.target.desired;
+	if (replicas != clamp(replicas, spec))
 		return err_set(a->diag, ERR_REFUSED, "%llu is outside of the "
-		    "target's bounds, %llu to %llu", (unsigned long long)asked,
+		    "target's bounds, %llu to %llu", (unsigned long long)replicas,
 		    (unsigned long long)clamp(0, spec),
 		    (unsigned long long)clamp(UINT32_MAX, spec));
-	hold = ROW_REWRITE(a->arena, hold_value(a, args.for_ns, args.note),
-	    override, .replicas = wire_u64(a->arena, asked),
+	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note),
+	    override, .replicas = wire_u64(a->arena, replicas),
 	    .kind = row_word_value(ROW_WORDS_held,
 		set ? ROW_AT_SIZE : ROW_AS_IS));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .hold = hold, .desired = wire_u64(a->arena, asked),
+	    .hold = hold, .desired = wire_u64(a->arena, replicas),
 	    .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
@@ -331,7 +337,7 @@ apply_release_target(struct apply *a, const struct state_command *c,
 	return e;
 }
 
-/* -- circuits ------------------------------------------------------------- */
+/* Circuits */
 
 static struct value
 new_circuit(struct apply *a, uint64_t generation)
@@ -401,7 +407,7 @@ apply_force_circuit(struct apply *a, const struct state_command *c,
 	if (!value_defined(o.row))
 		return no_object(a, &o, "circuit");
 	mode = str_eq_c(args.state, "open") ? ROW_HELD_OPEN : ROW_HELD_CLOSED;
-	hold = hold_value(a, args.for_ns, args.note);
+	hold = new_override(a, args.for_ns, args.note);
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
 	    .mode = value_string_c(row_word(ROW_WORDS_mode, mode)),
 	    .hold = hold,
@@ -429,8 +435,9 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	if (o.circuit.mode == ROW_AUTO)
 		return err_set(a->diag, ERR_REFUSED, STR_FMT " is not forced",
 		    STR_ARG(o.text));
-	/* Calls went on while it was forced closed, and go on until the machine
-	 * has judged them: the state of before would deny them once more. */
+	/* Calls succeeded while the circuit was forced closed. Keep it closed
+	 * until the breaker has evaluated them, rather than returning to an
+	 * outdated open state. */
 	closed = o.circuit.mode == ROW_HELD_CLOSED;
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
@@ -441,84 +448,87 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	return e;
 }
 
-/* -- from a backup -------------------------------------------------------- */
+/* Restore from a backup */
 
-/* Who holds the lease now goes on, if the target is there and set by the same. Else
- * who held it then has as long to come as any holder. */
+/* An existing target keeps its lease if its actuator is unchanged. A recreated
+ * target gets the backup's lease with a fresh start time. */
 static enum err
-target_restore(struct apply *a, struct object *o, struct value was)
+target_restore(struct apply *a, struct object *o, struct value previous)
 {
 	struct value revision = wire_u64(a->arena, a->revision);
-	struct row_target then;
-	const struct row_target *now = &o->target;
-	bool moved, sized;
+	struct row_target saved;
+	const struct row_target *current = &o->target;
+	bool reassigned, keep_count;
 
-	row_target_read(was, &then);
-	moved = is_moved(now, &then.spec);
-	/* Where an operator held it, its size was none that the system found. */
-	sized = now->known && !now->hold.known && !then.hold.known;
-	if (!now->known) {
-		o->row = ROW_REWRITE(a->arena, was, target,
-		    .lease = then.lease.known ? ROW_REWRITE(a->arena, then.lease.raw, lease,
-			.since = value_int(a->time)) :
-			VALUE_UNDEF, .fence = revision);
+	row_target_read(previous, &saved);
+	reassigned = actuator_changed(current, &saved.spec);
+	/* Keep the current count unless either version has an override. */
+	keep_count = current->known && !current->hold.known && !saved.hold.known;
+	if (!current->known) {
+		o->row = ROW_REWRITE(a->arena, previous, target,
+		    .lease = saved.lease.known ?
+			ROW_REWRITE(a->arena, saved.lease.raw, lease,
+			    .since = value_int(a->time)) :
+			VALUE_UNDEF,
+		    .fence = revision);
 	}
 	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
-	    .spec = then.spec.raw,
-	    .desired = wire_u64(a->arena, clamp(sized ? now->desired :
-		then.desired, &then.spec)),
-	    .lease = moved ? VALUE_NIL : VALUE_UNDEF,
-	    .done = moved ? VALUE_NIL : VALUE_UNDEF,
-	    .fence = moved ? revision : VALUE_UNDEF,
-	    .hold = then.hold.known ? then.hold.raw : VALUE_NIL,
-	    .changed = then.changed.raw));
+	    .spec = saved.spec.raw,
+	    .desired = wire_u64(a->arena, clamp(keep_count ? current->desired :
+		saved.desired, &saved.spec)),
+	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .done = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .fence = reassigned ? revision : VALUE_UNDEF,
+	    .hold = saved.hold.known ? saved.hold.raw : VALUE_NIL,
+	    .changed = saved.changed.raw));
 }
 
 static enum err
-circuit_restore(struct apply *a, struct object *o, struct value was)
+circuit_restore(struct apply *a, struct object *o, struct value previous)
 {
-	struct row_circuit then;
+	struct row_circuit saved;
 	bool closed = o->circuit.mode == ROW_HELD_CLOSED;
 
-	row_circuit_read(was, &then);
-	/* It is judged anew. No generation of permits is below the revision. */
+	row_circuit_read(previous, &saved);
+	/* A recreated circuit starts closed. Using the revision as its permit
+	 * generation keeps generations increasing. */
 	if (!value_defined(o->row))
 		o->row = new_circuit(a, a->revision);
 	return object_put(a, o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o->row, circuit,
-	    .spec = then.spec.raw,
-	    .instances = then.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
-	    .zones = then.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
+	    .spec = saved.spec.raw,
+	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
+	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = row_word_value(ROW_WORDS_mode, (int)then.mode),
-	    .hold = then.hold.known ? then.hold.raw : VALUE_NIL,
-	    .changed = then.changed.raw));
+	    .mode = row_word_value(ROW_WORDS_mode, (int)saved.mode),
+	    .hold = saved.hold.known ? saved.hold.raw : VALUE_NIL,
+	    .changed = saved.changed.raw));
 }
 
 enum err
-object_restore(struct apply *a, enum row_object kind, struct value was)
+object_restore(struct apply *a, enum row_object kind, struct value previous)
 {
-	struct row_object_ref named;
+	struct row_object_ref ref;
 	struct object o;
 	enum err e;
 
-	row_object_ref_read(was, &named);
-	e = object_get(a, named.key, kind, &o);
+	row_object_ref_read(previous, &ref);
+	e = object_get(a, ref.key, kind, &o);
 	if (e != OK)
 		return e;
-	return kind == ROW_TARGET ? target_restore(a, &o, was) :
-	    circuit_restore(a, &o, was);
+	return kind == ROW_TARGET ? target_restore(a, &o, previous) :
+	    circuit_restore(a, &o, previous);
 }
 
-/* -- agents --------------------------------------------------------------- */
+/* Agents */
 
-/* An agent that enrols as it did before only moves its `last`. Its region needs no
- * stream: regions are made by operators, who put something there. */
+/* An unchanged registration updates only `last`. No stream is created, because
+ * only operators create regions. */
 enum err
 apply_register_agent(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_register_agent args;
-	struct value was = VALUE_UNDEF, revision, row;
+	struct value previous = VALUE_UNDEF, revision, row;
 	struct store_key key;
 	struct row_agent old;
 	bool same;
@@ -527,18 +537,18 @@ apply_register_agent(struct apply *a, const struct state_command *c,
 	UNUSED(ret);
 	args_register_agent_read(c->args, &args);
 	key = key_of_text(args.agent);
-	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &was, a->diag);
+	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = apply_room_for_one(a, STORE_AGENT, STATE_AGENTS_MAX, "agents");
 	if (e != OK)
 		return e;
-	row_agent_read(was, &old);
+	row_agent_read(previous, &old);
 	revision = old.known ? wire_u64(a->arena, old.revision) : VALUE_UNDEF;
 	row = ROW_REWRITE(a->arena, c->args, agent,
 	    .first = value_int(old.known ? old.first : a->time),
 	    .last = old.known ? value_int(old.last) : VALUE_UNDEF,
 	    .revision = revision);
-	same = old.known && value_eq(row, was);
+	same = old.known && value_eq(row, previous);
 	row = ROW_REWRITE(a->arena, row, agent, .last = value_int(a->time),
 	    .revision = same ? revision : wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_AGENT, &key, row, a->diag);

@@ -1,13 +1,12 @@
-/* "Only if it is at revision N": who changes an object as he saw it does not
- * overwrite what somebody else did meanwhile.
+/* Optimistic concurrency control (compare-and-swap) for --if-revision, which
+ * keeps one user from overwriting another's change.
  *
- * Each command that changes something may say so. What it changes is one row of a
- * table; of a region's bundles it is the row of what decides there, and a region
- * has the revision of its stream. */
+ * The precondition applies to the one row that a command changes. For bundle
+ * commands that is the region's active row, and for a region it is its stream. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* The row that a command changes, and how people call it. */
+/* The row that a command changes, and its name for messages. */
 struct subject {
 	enum store_table table;
 	struct store_key key;
@@ -15,7 +14,7 @@ struct subject {
 };
 
 static struct subject
-subject_of_two(struct apply *a, enum store_table table, struct str first,
+pair_subject(struct apply *a, enum store_table table, struct str first,
     struct str second)
 {
 	return (struct subject){ table, key_of_data(first, second),
@@ -24,12 +23,12 @@ subject_of_two(struct apply *a, enum store_table table, struct str first,
 }
 
 static struct subject
-subject_of_object(struct apply *a, enum row_object kind, struct str text)
+object_subject(struct apply *a, enum row_object kind, struct str text)
 {
 	struct subject subject = { .table = object_table(kind) };
 	struct state_key parts;
 
-	/* It was checked when the command came in. */
+	/* The key was validated when the command was decoded. */
 	if (state_object_key(text, kind, &parts, NULL) == OK)
 		subject.key = key_of_object(&parts);
 	subject.name = arena_strndup(a->arena, text.p, text.len);
@@ -37,47 +36,49 @@ subject_of_object(struct apply *a, enum row_object kind, struct str text)
 }
 
 static struct subject
-subject_of(struct apply *a, const struct state_command *c,
-    const struct args_about *about)
+command_subject(struct apply *a, const struct state_command *c,
+    const struct args_about *common)
 {
 	switch (c->kind) {
 	case STATE_PUT_TARGET:
 	case STATE_DELETE_TARGET:
 	case STATE_PIN_TARGET:
 	case STATE_RELEASE_TARGET:
-		return subject_of_object(a, ROW_TARGET, about->key);
+		return object_subject(a, ROW_TARGET, common->key);
 	case STATE_PUT_CIRCUIT:
 	case STATE_DELETE_CIRCUIT:
 	case STATE_FORCE_CIRCUIT:
 	case STATE_RELEASE_CIRCUIT:
-		return subject_of_object(a, ROW_CIRCUIT, about->key);
+		return object_subject(a, ROW_CIRCUIT, common->key);
 	case STATE_PUT_DATA:
 	case STATE_DELETE_DATA:
 	case STATE_PULL_DATA:
-		return subject_of_two(a, STORE_DATA, about->region,
-		    about->path);
+		return pair_subject(a, STORE_DATA, common->region,
+		    common->path);
 	case STATE_GRANT:
 	case STATE_REVOKE:
-		return subject_of_two(a, STORE_GRANT, about->who,
-		    about->region.p == NULL ? STR("*") : about->region);
+		return pair_subject(a, STORE_GRANT, common->who,
+		    common->region.p == NULL ? STR("*") : common->region);
 	case STATE_PUT_KEY:
 	case STATE_DELETE_KEY:
-		return subject_of_two(a, STORE_KEY, about->region, about->name);
+		return pair_subject(a, STORE_KEY, common->region, common->name);
 	case STATE_DELETE_AGENT:
-		return (struct subject){ STORE_AGENT, key_of_text(about->agent),
+		return (struct subject){ STORE_AGENT, key_of_text(common->agent),
 			arena_printf(a->arena, "agent " STR_FMT,
-			STR_ARG(about->agent)) };
+			STR_ARG(common->agent)) };
 	case STATE_PULL_BUNDLE:
 	case STATE_STOP_BUNDLE:
-		return (struct subject){ STORE_PULL, key_of_text(about->region),
-			arena_printf(a->arena, "the pull of region " STR_FMT,
-			STR_ARG(about->region)) };
+		return (struct subject){ STORE_PULL,
+			key_of_text(common->region),
+			arena_printf(a->arena,
+			    "the bundle source of region " STR_FMT,
+			    STR_ARG(common->region)) };
 	default: /* bundles, and regions */
 		return (struct subject){ STORE_ACTIVE,
-			key_of_text(about->region), arena_printf(a->arena,
+			key_of_text(common->region), arena_printf(a->arena,
 			"%s " STR_FMT, c->kind == STATE_DELETE_REGION ?
 			"region" : "the bundle of region",
-			STR_ARG(about->region)) };
+			STR_ARG(common->region)) };
 	}
 }
 
@@ -86,16 +87,16 @@ revision_check(struct apply *a, const struct state_command *c)
 {
 	struct row_object_ref row = { .revision = 0 };
 	struct value value = VALUE_UNDEF;
-	struct args_about about;
+	struct args_about common;
 	struct subject subject;
 	enum err e;
 
-	args_about_read(c->args, &about);
-	if (about.if_revision == UINT64_MAX)
+	args_about_read(c->args, &common);
+	if (common.if_revision == UINT64_MAX)
 		return OK;
-	subject = subject_of(a, c, &about);
+	subject = command_subject(a, c, &common);
 	if (c->kind == STATE_DELETE_REGION) {
-		e = stream_get(a->txn, about.region, &row.revision, a->diag);
+		e = stream_get(a->txn, common.region, &row.revision, a->diag);
 	} else {
 		e = row_get(a->txn, subject.table, &subject.key, a->arena,
 		    &value, a->diag);
@@ -103,25 +104,25 @@ revision_check(struct apply *a, const struct state_command *c)
 	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	if (row.revision == about.if_revision)
+	if (row.revision == common.if_revision)
 		return OK;
 	return err_set(a->diag, ERR_CONFLICT, "%s is at revision %llu, not "
 	    "%llu", subject.name, (unsigned long long)row.revision,
-	    (unsigned long long)about.if_revision);
+	    (unsigned long long)common.if_revision);
 }
 
 uint64_t
 state_command_subject(const struct state_command *command)
 {
 	uint64_t subject = 0;
-	struct args_about about;
+	struct args_about common;
 
-	args_about_read(command->args, &about);
-	if (about.key.len != 0)
-		return hash_bytes(about.key.p, about.key.len);
+	args_about_read(command->args, &common);
+	if (common.key.len != 0)
+		return hash_bytes(common.key.p, common.key.len);
 	for (size_t i = 0; i < 5; i++) {
-		struct str part = (struct str[]){ about.region, about.path,
-			about.name, about.who, about.agent }[i];
+		struct str part = (struct str[]){ common.region, common.path,
+			common.name, common.who, common.agent }[i];
 
 		if (part.len != 0)
 			subject = subject * 31 + hash_bytes(part.p, part.len) + i;

@@ -1,10 +1,11 @@
-/* Reading rows: one, a list, decisions, what is active, a bundle's bytes. */
+/* Read-only queries: single rows, paginated lists, decisions, active bundles
+ * and blob contents. */
 #include "storage/state/internal.h"
 
 static const struct {
 	enum store_table table;
-	const char *what;
-	bool by_region; /* its keys begin with the region */
+	const char *label;
+	bool by_region; /* keys start with the region */
 } tables[] = {
 	[STATE_TABLE_TARGET] = { STORE_TARGET, "target", true },
 	[STATE_TABLE_CIRCUIT] = { STORE_CIRCUIT, "circuit", true },
@@ -12,15 +13,15 @@ static const struct {
 	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
 	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
 	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
-	[STATE_TABLE_HELD] = { STORE_HELD, "held object", true },
+	[STATE_TABLE_HELD] = { STORE_HELD, "overridden object", true },
 	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
 	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
 	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
-	[STATE_TABLE_PULL] = { STORE_PULL, "bundle pulled in region", true },
+	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
 };
 
-/* The key of a row from its text. */
+/* Parses the text form of a row's key. */
 static enum err
 table_key(enum state_table table, struct str text, struct store_key *ret,
     struct diag *diag)
@@ -44,7 +45,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 		slash = str_find(text, STR("/"), 0);
 		if (slash < 0)
 			return err_set(diag, ERR_INVAL,
-			    "it is named by two parts, such as REGION/PATH");
+			    "the name must have two parts, such as REGION/PATH");
 		*ret = key_of_data(str_from(text.p, (size_t)slash),
 		    str_from(text.p + slash + 1, text.len - (size_t)slash - 1));
 		return OK;
@@ -92,14 +93,15 @@ state_get(struct state_view *view, enum state_table table, struct str text,
 		    diag);
 	if (e == ERR_NOTFOUND || e == ERR_LIMIT)
 		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s",
-		    tables[table].what,
+		    tables[table].label,
 		    (int)MIN(text.len, (size_t)STATE_KEY_TEXT_MAX), text.p);
 	return e;
 }
 
-/* -- lists ---------------------------------------------------------------- */
+/* Lists */
 
-/* The table of what is held is an index: its rows are those of the objects. */
+/* Decodes a listed row. The override table is an index, so its entries resolve
+ * to object rows. */
 static enum err
 list_row(struct state_view *view, enum state_table table, struct str key,
     struct str bytes, struct arena *arena, struct value *ret, struct diag *diag)
@@ -116,20 +118,20 @@ list_row(struct state_view *view, enum state_table table, struct str key,
 	e = row_get(view->txn, str_eq_c(part, "circuit") ? STORE_CIRCUIT :
 	    STORE_TARGET, &object, arena, ret, diag);
 	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
-	    "an object is held that is not there") : e;
+	    "the override index names a missing object") : e;
 }
 
-/* The rows of a page, while it grows. */
-struct rows {
+/* A page under construction. */
+struct page_builder {
 	VEC(struct value) v;
 	size_t limit, bytes_max, bytes;
-	struct store_key last; /* of the newest of them */
+	struct store_key last; /* key of the last row added */
 };
 
-/* Takes the row at `key`, whose bytes were `len`. False, and the cursor is made,
- * where the page has no room for it. */
+/* Adds a row of `len` encoded bytes. If the page is full, sets its cursor and
+ * returns false. */
 static bool
-rows_take(struct rows *rows, struct str key, struct value row, size_t len,
+page_add(struct page_builder *rows, struct str key, struct value row, size_t len,
     struct arena *arena, struct state_page *page)
 {
 	char *text;
@@ -148,7 +150,7 @@ rows_take(struct rows *rows, struct str key, struct value row, size_t len,
 	return true;
 }
 
-/* The key that rows_take() made a cursor of. */
+/* Decodes a cursor that page_add() produced. */
 static enum err
 cursor_read(struct str cursor, struct store_key *ret, struct diag *diag)
 {
@@ -156,14 +158,14 @@ cursor_read(struct str cursor, struct store_key *ret, struct diag *diag)
 
 	if (cursor.len / 2 > sizeof(key.bytes) ||
 	    hex_decode(cursor, key.bytes, key.len) != OK)
-		return err_set(diag, ERR_INVAL, "cursor: what the answer before "
-		    "called next is due");
+		return err_set(diag, ERR_INVAL, "cursor: expected the value of "
+		    "next from the previous response");
 	*ret = key;
 	return OK;
 }
 
-/* Where a list begins: behind the row `after`, whichever way it goes. A walk
- * begins at a key, so the smallest key behind it is made: one byte longer. */
+/* Computes the start key after the cursor or the row `after`. Appending a zero
+ * byte gives the smallest greater key. */
 static enum err
 list_from(enum state_table table, const struct state_list_query *query,
     struct store_key *ret, struct diag *diag)
@@ -198,7 +200,7 @@ state_list_page(struct state_view *view, enum state_table table,
     const struct state_list_query *q, struct arena *arena,
     struct state_page *ret, struct diag *diag)
 {
-	struct rows rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
+	struct page_builder rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
 	    STATE_LIST_MAX : MIN(q->limit, (size_t)STATE_LIST_MAX) };
 	struct state_page page = { .next = STR("") };
 	struct store_cursor *cursor;
@@ -208,17 +210,17 @@ state_list_page(struct state_view *view, enum state_table table,
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
-		struct row_object_ref named;
+		struct row_object_ref ref;
 		struct value row;
 
 		e = list_row(view, table, key, bytes, arena, &row, diag);
 		if (e != OK)
 			break;
-		row_object_ref_read(row, &named);
-		if (q->region.len > 0 && named.region.len > 0 &&
-		    !str_eq(q->region, named.region))
+		row_object_ref_read(row, &ref);
+		if (q->region.len > 0 && ref.region.len > 0 &&
+		    !str_eq(q->region, ref.region))
 			continue;
-		if (!rows_take(&rows, key, row, bytes.len, arena, &page))
+		if (!page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
 	}
 	store_cursor_close(cursor);
@@ -244,35 +246,34 @@ state_list(struct state_view *view, enum state_table table,
 	return e;
 }
 
-/* -- decisions ------------------------------------------------------------ */
+/* Decisions */
 
 static bool
 in_region(struct value row, struct str region)
 {
-	struct row_object_ref named;
+	struct row_object_ref ref;
 
-	row_object_ref_read(row, &named);
-	return region.len == 0 || str_is_below(named.key, region);
+	row_object_ref_read(row, &ref);
+	return region.len == 0 || str_is_below(ref.key, region);
 }
 
-/* A decision by its own key, or by what stands behind the object in the
- * history's. */
+/* Reads a decision by its primary key, which is also the suffix of its index key. */
 static enum err
-decision_read(struct state_view *view, struct str place, struct arena *arena,
+decision_read(struct state_view *view, struct str primary_key, struct arena *arena,
     struct value *ret, struct str *ret_bytes, struct diag *diag)
 {
 	struct store_key key = { 0 };
 	enum err e;
 
-	store_key_add_bytes(&key, place.p, place.len);
+	store_key_add_bytes(&key, primary_key.p, primary_key.len);
 	e = store_get(view->txn, STORE_DECISION, &key, ret_bytes, diag);
 	if (e == OK)
 		e = row_decode(arena, *ret_bytes, ret, diag);
 	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
-	    "the history names a decision that is not there") : e;
+	    "the decision index names a missing decision") : e;
 }
 
-enum { PLACE = 8 + 4 }; /* bytes of a decision's key: revision and number */
+enum { DECISION_KEY_SIZE = 8 + 4 }; /* revision and position in the entry */
 
 static enum err
 decisions_open(struct state_view *view, const struct state_decision_query *q,
@@ -303,29 +304,30 @@ state_decisions_page(struct state_view *view,
 {
 	enum { DEFAULT_LIMIT = 100 };
 	uint64_t below = q->before == 0 ? UINT64_MAX : q->before, revision;
-	struct rows rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
+	struct page_builder rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
 	    DEFAULT_LIMIT : MIN(q->limit, (size_t)STATE_LIST_MAX) };
 	struct state_page page = { .next = STR("") };
 	struct store_cursor *cursor;
-	struct str key, bytes, place, rest;
+	struct str key, bytes, primary_key, rest;
 	struct value row;
 	enum err e = decisions_open(view, q, below, &cursor, diag);
 
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
-		if (key.len < PLACE)
+		if (key.len < DECISION_KEY_SIZE)
 			break;
-		place = str_from(key.p + key.len - PLACE, PLACE);
-		rest = place;
+		primary_key = str_from(key.p + key.len - DECISION_KEY_SIZE,
+		    DECISION_KEY_SIZE);
+		rest = primary_key;
 		(void)store_key_take_u64(&rest, &revision);
 		if (revision <= q->after || revision >= below)
 			break;
-		e = decision_read(view, place, arena, &row, &bytes, diag);
+		e = decision_read(view, primary_key, arena, &row, &bytes, diag);
 		if (e != OK)
 			break;
 		if (in_region(row, q->region) &&
-		    !rows_take(&rows, key, row, bytes.len, arena, &page))
+		    !page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
 	}
 	store_cursor_close(cursor);
@@ -349,7 +351,7 @@ state_decisions(struct state_view *view,
 	return e;
 }
 
-/* -- bundles -------------------------------------------------------------- */
+/* Bundles */
 
 enum err
 state_active(struct state_view *view, struct str region, struct arena *arena,
@@ -372,7 +374,7 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 
 	if (hex_decode(sha256, digest, sizeof(digest)) != OK)
 		return err_set(diag, ERR_INVAL,
-		    "sha256: 64 hexadecimal digits are due");
+		    "sha256: expected 64 hexadecimal digits");
 	arena = arena_new();
 	e = row_get(view->txn, STORE_UPLOAD, &key, arena, &row, diag);
 	row_blob_read(row, &blob);
@@ -386,18 +388,18 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 		    STR_ARG(sha256), (unsigned long long)offset);
 	e = OK;
 	while (e == OK && max > 0 && offset < size) {
-		struct str piece;
+		struct str chunk;
 		size_t at = offset % STATE_CHUNK_SIZE, n;
 
 		key = key_of_chunk(sha256,
 		    (uint32_t)(offset / STATE_CHUNK_SIZE));
-		e = store_get(view->txn, STORE_BLOB, &key, &piece, diag);
-		if (e != OK || piece.len <= at)
+		e = store_get(view->txn, STORE_BLOB, &key, &chunk, diag);
+		if (e != OK || chunk.len <= at)
 			return err_set(diag, ERR_CORRUPT,
-			    "a piece of bundle " STR_FMT " is missing",
+			    "a chunk of bundle " STR_FMT " is missing",
 			    STR_ARG(sha256));
-		n = MIN(piece.len - at, max);
-		buf_add(out, piece.p + at, n);
+		n = MIN(chunk.len - at, max);
+		buf_add(out, chunk.p + at, n);
 		offset += n;
 		max -= n;
 	}

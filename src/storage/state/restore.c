@@ -1,37 +1,36 @@
-/* The restore command: what people wrote is again what it was when a backup was
- * made, in one entry: whoever applies it has the old state or the new one.
+/* The restore command, which atomically replaces the configuration with a
+ * backup in one log entry. The backup is uploaded beforehand as an unreferenced
+ * blob.
  *
- * The backup came before, as a blob that nothing needs. What is restored:
- *
- *  1. Bundles and what is active, documents, roles, keys, and the specifications
- *     and holds of targets and circuits: as in the backup, and nothing else.
- *  2. What the system finds out by itself stays as it is now, where the object is
- *     there now: sizes, leases, whether a circuit is open. An old size would
- *     stop what serves today's load.
- *  3. Agents are those of both. Histories are this state's own.
- *  4. Numbers only grow: revisions, the timeline, generations of permits, versions
- *     of bundles. With the new timeline agents ask for everything and follow. */
+ * 1. Bundles, activations, documents, roles, keys, specs and overrides become
+ *    exactly those of the backup.
+ * 2. Runtime state of objects that still exist (replica counts, leases, breaker
+ *    states) is kept. An old count could remove replicas that serve the current
+ *    load.
+ * 3. Agent registrations are merged. History tables are not restored.
+ * 4. Revisions, the timeline, permit generations and bundle versions only
+ *    increase. The new timeline makes agents fetch a snapshot. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-enum { WAS_MAX = 16 /* clusters that a state remembers */ };
+enum { ANCESTORS_MAX = 16 /* ancestor cluster ids kept */ };
 
-struct newest { /* version that a region had */
+struct newest { /* highest bundle version that a region had */
 	struct str region;
 	uint64_t version;
 };
 
 struct restore {
 	struct apply *a;
-	struct arena *arena; /* of all this */
+	struct arena *arena; /* lives for the whole restore */
 	struct backup backup;
-	uint64_t revision; /* of what is restored */
+	uint64_t revision; /* revision of the restored rows */
 	uint64_t n_agents;
 	VEC(struct newest) newest;
-	VEC(struct str) blobs; /* that rows needed which are gone */
+	VEC(struct str) blobs; /* referenced by deleted rows */
 };
 
-/* -- what goes ------------------------------------------------------------ */
+/* Deleting old rows */
 
 static void
 note_newest(struct restore *r, struct str region, uint64_t version)
@@ -60,18 +59,18 @@ note_blob(struct restore *r, struct str sha256)
 }
 
 static enum err
-old_region(void *data, struct str key, struct str bytes, bool *ret_goes)
+old_region(void *data, struct str key, struct str bytes, bool *ret_delete)
 {
 	struct restore *r = data;
 	struct str region = STR("");
 
-	*ret_goes = store_key_take_str(&key, &region);
+	*ret_delete = store_key_take_str(&key, &region);
 	note_newest(r, region, stream_removed(bytes));
 	return OK;
 }
 
 static enum err
-old_version(void *data, struct str key, struct str bytes, bool *ret_goes)
+old_version(void *data, struct str key, struct str bytes, bool *ret_delete)
 {
 	struct restore *r = data;
 	struct row_version row;
@@ -81,7 +80,7 @@ old_version(void *data, struct str key, struct str bytes, bool *ret_goes)
 	UNUSED(key);
 	if (e != OK)
 		return e;
-	*ret_goes = true;
+	*ret_delete = true;
 	row_version_read(value, &row);
 	note_newest(r, row.region, row.version);
 	note_blob(r, row.sha256);
@@ -89,7 +88,7 @@ old_version(void *data, struct str key, struct str bytes, bool *ret_goes)
 }
 
 static enum err
-old_document(void *data, struct str key, struct str bytes, bool *ret_goes)
+old_document(void *data, struct str key, struct str bytes, bool *ret_delete)
 {
 	struct restore *r = data;
 	struct row_document row;
@@ -99,32 +98,33 @@ old_document(void *data, struct str key, struct str bytes, bool *ret_goes)
 	UNUSED(key);
 	if (e != OK)
 		return e;
-	*ret_goes = true;
+	*ret_delete = true;
 	row_document_read(value, &row);
 	note_blob(r, row.sha256);
 	return OK;
 }
 
-/* Objects that the backup has are restored already. */
+/* Selects the objects that are not in the backup, which were not rewritten at
+ * the restore's revision. */
 static enum err
-old_object(void *data, struct str key, struct str bytes, bool *ret_goes)
+old_object(void *data, struct str key, struct str bytes, bool *ret_delete)
 {
 	struct restore *r = data;
 	struct arena *arena = arena_new();
-	struct row_target row; /* a circuit has a revision, too */
+	struct row_target row; /* also reads a circuit's revision */
 	struct value value;
 	enum err e = row_decode(arena, bytes, &value, r->a->diag);
 
 	UNUSED(key);
 	if (e == OK) {
 		row_target_read(value, &row);
-		*ret_goes = row.revision != r->revision;
+		*ret_delete = row.revision != r->revision;
 	}
 	arena_free(arena);
 	return e;
 }
 
-/* -- what comes ----------------------------------------------------------- */
+/* Inserting the backup's rows */
 
 static enum err
 copy_row(struct restore *r, const struct backup_row *row)
@@ -175,7 +175,7 @@ put_agent(struct restore *r, const struct backup_row *row)
 	return copy_row(r, row);
 }
 
-/* `value` is the row's, but for those that are not made of one. */
+/* Restores one row, whose decoded form is `value`. */
 static enum err
 put_row(struct restore *r, const struct backup_row *row, struct value value)
 {
@@ -207,7 +207,8 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	}
 }
 
-/* Each row with an arena of its own: there are tens of thousands. */
+/* Restores all rows, resetting the arena after each because there may be tens
+ * of thousands. */
 static enum err
 put_rows(struct restore *r)
 {
@@ -236,7 +237,7 @@ put_rows(struct restore *r)
 	return e;
 }
 
-/* -- the clusters whose state it was -------------------------------------- */
+/* Ancestor clusters */
 
 enum err
 state_was(struct state_view *view, struct arena *arena, struct value *ret,
@@ -251,47 +252,48 @@ state_was(struct state_view *view, struct arena *arena, struct value *ret,
 }
 
 static void
-was_add(struct value ids[WAS_MAX], size_t *n, struct value id)
+ancestor_add(struct value ids[ANCESTORS_MAX], size_t *n, struct value id)
 {
 	for (size_t i = 0; i < *n; i++)
 		if (value_eq(ids[i], id))
 			return;
 	if (id.tag != VALUE_STRING || id.len > STATE_NAME_MAX)
 		return;
-	if (*n == WAS_MAX)
+	if (*n == ANCESTORS_MAX)
 		memmove(ids, ids + 1, --*n * sizeof(*ids));
 	ids[(*n)++] = id;
 }
 
-/* Agents of the cluster that the backup is of know it by its id. */
+/* Records the backup's cluster id, by which its agents recognize this cluster
+ * as the successor. */
 static enum err
-put_was(struct restore *r)
+put_ancestors(struct restore *r)
 {
 	struct store_key key = key_of_text(STR("was"));
 	struct state_view view = { .txn = r->a->txn };
-	struct value before, ids[WAS_MAX], also = r->backup.about.was;
+	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.about.was;
 	size_t n = 0;
 	enum err e = state_was(&view, r->arena, &before, r->a->diag);
 
 	if (e != OK)
 		return e;
 	for (uint32_t i = 0; i < before.len; i++)
-		was_add(ids, &n, before.items[i]);
-	for (uint32_t i = 0; value_defined(also) && i < also.len; i++)
-		was_add(ids, &n, also.items[i]);
-	was_add(ids, &n, value_string(r->backup.about.cluster));
+		ancestor_add(ids, &n, before.items[i]);
+	for (uint32_t i = 0; value_defined(inherited) && i < inherited.len; i++)
+		ancestor_add(ids, &n, inherited.items[i]);
+	ancestor_add(ids, &n, value_string(r->backup.about.cluster));
 	return row_put(r->a->txn, STORE_COUNTER, &key, value_array(ids, n),
 	    r->a->diag);
 }
 
-/* -- the command ---------------------------------------------------------- */
+/* Command handler */
 
 static enum err
 replace(struct restore *r)
 {
 	static const struct {
 		enum store_table table;
-		row_judge_fn *judge;
+		row_judge_fn *filter;
 	} old[] = {
 		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
@@ -303,7 +305,7 @@ replace(struct restore *r)
 	enum err e = store_count(a->txn, STORE_AGENT, &r->n_agents, a->diag);
 
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(old); i++)
-		e = rows_delete(a, old[i].table, NULL, old[i].judge, r, &n);
+		e = rows_delete(a, old[i].table, NULL, old[i].filter, r, &n);
 	if (e == OK)
 		e = put_rows(r);
 	if (e == OK)
@@ -312,22 +314,21 @@ replace(struct restore *r)
 		e = rows_delete(a, STORE_CIRCUIT, NULL, old_object, r, &n);
 	for (size_t i = 0; e == OK && i < r->blobs.n; i++)
 		e = blob_unref(a, r->blobs.items[i]);
-	return e == OK ? put_was(r) : e;
+	return e == OK ? put_ancestors(r) : e;
 }
 
-/* A commit writes everything beside what there is: twice the quota is what a map
- * has room for. */
+/* Checks the space needed. A copy-on-write commit holds both old and new rows,
+ * and the map has room for twice the quota. */
 static enum err
-restore_room(struct restore *r)
+check_restore_space(struct restore *r)
 {
 	uint64_t now = store_stamp(r->a->txn)->bytes, more = r->backup.room;
 
 	if (more <= r->a->quota && now + more <= 2 * r->a->quota)
 		return OK;
-	return err_set(r->a->diag, ERR_LIMIT, "the backup takes %llu KiB beside "
-	    "the %llu KiB that are here, which is too much for the state: remove "
-	    "bundles that are not needed, or give all controllers a larger "
-	    "--db-max-size",
+	return err_set(r->a->diag, ERR_LIMIT, "not enough space to restore: "
+	    "the backup needs %llu KiB in addition to the %llu KiB in use; "
+	    "remove unused bundles or raise --db-max-size on all controllers",
 	    (unsigned long long)more >> 10, (unsigned long long)now >> 10);
 }
 
@@ -348,21 +349,21 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
 	}
 	if (e == OK)
 		e = backup_judge(r->arena, buf_str(file), &r->backup, a->diag);
-	return e == OK ? restore_room(r) : e;
+	return e == OK ? check_restore_space(r) : e;
 }
 
 static void
-numbers_grow(struct restore *r)
+advance_counters(struct restore *r)
 {
-	const struct wire_backup *about = &r->backup.about;
+	const struct wire_backup *header = &r->backup.about;
 	struct apply *a = r->a;
 	uint64_t *n = a->counters.n;
 
-	a->revision = MAX(a->revision, about->revision) + 1;
+	a->revision = MAX(a->revision, header->revision) + 1;
 	r->revision = a->revision;
-	a->time = MAX(a->time, about->time + 1);
-	n[COUNTER_TIMELINE] = MAX(n[COUNTER_TIMELINE], about->timeline) + 1;
-	/* What this entry changed before is gone. */
+	a->time = MAX(a->time, header->time + 1);
+	n[COUNTER_TIMELINE] = MAX(n[COUNTER_TIMELINE], header->timeline) + 1;
+	/* Earlier changes of this entry are superseded. */
 	memset(&a->changes, 0, sizeof(a->changes));
 }
 
@@ -378,11 +379,11 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 	e = restore_read(&r, args.sha256, args.size, &file);
 	if (e != OK)
 		goto out;
-	numbers_grow(&r);
+	advance_counters(&r);
 	e = replace(&r);
 	if (e == OK)
 		e = blob_forget(a, args.sha256);
-	if (e != OK) { /* there is no way back to what was */
+	if (e != OK) { /* a partial restore cannot be undone */
 		e = a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
 		goto out;
 	}
@@ -391,7 +392,7 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 	    .time = value_int(r.backup.about.time),
 	    .rows = wire_u64(a->arena, r.backup.n_rows),
 	    .timeline = wire_u64(a->arena, a->counters.n[COUNTER_TIMELINE]));
-	/* What follows in this entry changes what was restored. */
+	/* Later commands in this entry get a newer revision than the restored rows. */
 	a->revision++;
 	a->changed = true;
 out:

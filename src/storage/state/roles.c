@@ -1,29 +1,31 @@
-/* Who may do what: one row for each person and region, which has a role.
+/* RBAC role bindings: one role per user and region.
  *
- * Roles are a ladder: each may do what those below it may. What a person may do in a
- * region is the higher of what is granted there and for all regions ("*"). Members
- * look here before they do what somebody asks; applying a committed entry does
- * not. */
+ * Roles are hierarchical. A user's effective role in a region is the higher of
+ * the bindings for that region and for "*". Members authorize a request before
+ * proposing it; applying an entry performs no authorization. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 enum err
-state_who_check(struct str who, struct diag *diag)
+state_who_check(struct str principal, struct diag *diag)
 {
-	const char *at = who.len == 0 ? NULL : memchr(who.p, '@', who.len);
-	size_t user = at == NULL ? who.len : (size_t)(at - who.p);
-	bool good = name_is(NAME_ID, str_from(who.p, user));
+	const char *at = principal.len == 0 ?
+	    NULL :
+	    memchr(principal.p, '@', principal.len);
+	size_t user = at == NULL ? principal.len : (size_t)(at - principal.p);
+	bool valid = name_is(NAME_ID, str_from(principal.p, user));
 
 	if (at != NULL) {
-		good = good && user + 1 < who.len && who.len < STATE_WHO_MAX;
-		for (size_t i = user + 1; good && i < who.len; i++)
-			good = who.p[i] >= '0' && who.p[i] <= '9';
+		valid = valid && user + 1 < principal.len &&
+		    principal.len < STATE_WHO_MAX;
+		for (size_t i = user + 1; valid && i < principal.len; i++)
+			valid = principal.p[i] >= '0' && principal.p[i] <= '9';
 	}
-	return good ? OK : err_set(diag, ERR_INVAL, "a person is the name in a "
-	    "certificate (ann), or USER@MEMBER (root@1)");
+	return valid ? OK : err_set(diag, ERR_INVAL, "a user must be a "
+	    "certificate name (ann) or USER@MEMBER (root@1)");
 }
 
-/* -- commands -------------------------------------------------------------------- */
+/* Commands */
 
 enum err
 apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
@@ -54,7 +56,7 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	return e;
 }
 
-/* All that somebody has, or what there is in one region. */
+/* Revokes the user's role in one region, or in all if none is given. */
 enum err
 apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -72,27 +74,28 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 		return e;
 	if (n == 0)
 		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
-		    STR_ARG(args.who), args.region.p == NULL ? "" : " there");
+		    STR_ARG(args.who), args.region.p == NULL ? "" : " in that "
+		    "region");
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .who = value_string(args.who),
 	    .revoked = wire_u64(a->arena, n));
 	return OK;
 }
 
-/* -- asking ------------------------------------------------------------------------ */
+/* Queries */
 
 enum err
-state_may(struct state_view *view, struct str who, struct str region,
+state_may(struct state_view *view, struct str principal, struct str region,
     int *ret_role, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct store_key prefix = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
-	int most = STATE_NOTHING;
+	int highest = STATE_NOTHING;
 	enum err e;
 
-	store_key_add_str(&prefix, who);
+	store_key_add_str(&prefix, principal);
 	e = store_cursor_open(view->txn, STORE_GRANT, &prefix, NULL, false,
 	    &cursor, diag);
 	if (e != OK)
@@ -107,13 +110,13 @@ state_may(struct state_view *view, struct str who, struct str region,
 		row_grant_read(row, &grant);
 		if (region.len == 0 || str_eq_c(grant.region, "*") ||
 		    str_eq(grant.region, region))
-			most = MAX(most, (int)grant.role);
+			highest = MAX(highest, (int)grant.role);
 	}
 	store_cursor_close(cursor);
 	if (e == ERR_NOTFOUND)
 		e = OK;
 	if (e == OK)
-		*ret_role = most;
+		*ret_role = highest;
 out:
 	arena_free(arena);
 	return e;

@@ -1,16 +1,15 @@
-/* Versions that go out in steps: first a version is asked what it would have decided of
- * late (replay), then beside the one that decides, and acts on nothing (shadow), then it
- * decides for a few (canary), and at last for all, which is an activation like any other.
+/* State machine of progressive bundle rollouts: backtest (replay), shadow
+ * evaluation, canary, and finally a normal activation.
  *
- * It stands in the row of what is active, whose place it is to take: another activation
- * ends it, as does a rollback. The leader compares the two at each tick, and writes here
- * what it found and what follows from it, so that whoever leads next goes on from there.
- * It names the rollout and the step that it speaks of: what people said meanwhile counts.
- * A step that failed is followed by none, unless a person says why it is to be. */
+ * A rollout is stored in the region's active row, so another activation or a
+ * rollback ends it. The leader compares the two versions at each tick and
+ * commits its results and phase changes, so that a new leader can continue. Its
+ * commands name the rollout and step, so a concurrent user action wins. After a
+ * failed step, only a user who gives a note can advance the rollout. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
-/* -- for whom ------------------------------------------------------------- */
+/* Canary selection */
 
 uint64_t
 state_rollout_place(struct str key)
@@ -28,9 +27,10 @@ state_rollout_is_on(const struct row_rollout *rollout)
 	    (rollout->course == ROW_GOING || rollout->course == ROW_WAITING);
 }
 
-/* Is the object in the list? That has names within the region, and whole folders. */
+/* Returns true if `names` lists the object, by its key without the region or by
+ * a prefix that ends in a slash. */
 static bool
-is_named(struct value names, struct str key)
+is_listed(struct value names, struct str key)
 {
 	ptrdiff_t slash = str_find(key, STR("/"), 0);
 	struct str rest = str_from(key.p + slash + 1,
@@ -49,11 +49,12 @@ is_named(struct value names, struct str key)
 	return false;
 }
 
-/* Has the object these labels, or is it set by agents with them? No labels are nobody's. */
+/* Returns true if the object or its actuator selector has all of `labels`. An
+ * empty set matches nothing. */
 static bool
 has_labels(struct value labels, struct value object)
 {
-	struct row_target row; /* circuits have theirs at the same place */
+	struct row_target row; /* also reads a circuit's labels */
 
 	row_target_read(object, &row);
 	for (uint32_t i = 0; i < labels.len; i++) {
@@ -73,23 +74,23 @@ state_rollout_has(const struct row_rollout *rollout, struct str key,
     struct value row)
 {
 	const struct row_rollout_rules *release = &rollout->release;
-	uint64_t place;
+	uint64_t position;
 
 	if (!state_rollout_is_on(rollout) || rollout->step != ROW_STEP_CANARY)
 		return false;
 	if (release->canary.tag == VALUE_ARRAY &&
-	    is_named(release->canary, key))
+	    is_listed(release->canary, key))
 		return true;
 	if (release->canary_labels.tag == VALUE_OBJECT)
 		return has_labels(release->canary_labels, row);
 	if (release->canary.tag == VALUE_ARRAY)
 		return false;
-	place = state_rollout_place(key);
-	return place * 100 < release->canary_percent * STATE_PLACES ||
-	    place + 1 == rollout->compared.first;
+	position = state_rollout_place(key);
+	return position * 100 < release->canary_percent * STATE_PLACES ||
+	    position + 1 == rollout->compared.first;
 }
 
-/* -- its steps ------------------------------------------------------------ */
+/* Steps */
 
 static enum err
 rollout_put(struct apply *a, const struct row_active *active,
@@ -102,7 +103,7 @@ rollout_put(struct apply *a, const struct row_active *active,
 	    a->diag);
 }
 
-/* The first from this one on that the region's rules have. */
+/* Returns the first step at or after `step` that the rules enable. */
 static enum row_step
 step_from(const struct row_rollout_rules *release, enum row_step step)
 {
@@ -115,7 +116,7 @@ step_from(const struct row_rollout_rules *release, enum row_step step)
 	    step;
 }
 
-/* It decides for all, and the row that is active now remembers how it came to that. */
+/* Activates the candidate and keeps the finished rollout in the new active row. */
 static enum err
 finish(struct apply *a, const struct row_active *old, struct value rollout,
     struct value *ret)
@@ -138,49 +139,50 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 		    .course = row_word_value(ROW_WORDS_course, ROW_DONE)));
 }
 
-/* The steps behind it, and the one that ends now. */
+/* Returns the completed steps, with the current one appended. */
 static struct value
-passed(struct apply *a, const struct row_rollout *was, struct str note)
+completed_steps(struct apply *a, const struct row_rollout *current, struct str note)
 {
 	VEC(struct value) steps = { 0 };
 
 	for (uint32_t i = 0;
-	     was->passed.tag == VALUE_ARRAY && i < was->passed.len; i++)
-		avec_push(a->arena, &steps, was->passed.items[i]);
+	     current->passed.tag == VALUE_ARRAY && i < current->passed.len; i++)
+		avec_push(a->arena, &steps, current->passed.items[i]);
 	avec_push(a->arena, &steps,
 	    ROW_WRITE(a->arena, rollout_step,
-		.step = row_word_value(ROW_WORDS_step, (int)was->step),
-		.since = value_int(was->since), .until = value_int(a->time),
-		.compared = was->compared.raw, .reason = row_text(was->reason),
+		.step = row_word_value(ROW_WORDS_step, (int)current->step),
+		.since = value_int(current->since), .until = value_int(a->time),
+		.compared = current->compared.raw,
+		.reason = row_text(current->reason),
 		.by = note.len == 0 ? VALUE_UNDEF : value_string(a->by),
 		.note = row_text(note)));
 	return value_array(steps.items, steps.n);
 }
 
-/* A step begins; it has found nothing yet. */
+/* Starts a step with empty comparison results. */
 static enum err
-enter(struct apply *a, const struct row_active *active, struct value rollout,
+enter_step(struct apply *a, const struct row_active *active, struct value rollout,
     enum row_step step, struct value *ret)
 {
-	struct row_rollout was;
+	struct row_rollout current;
 	enum err e;
 
-	row_rollout_read(rollout, &was);
-	step = step_from(&was.release, step);
+	row_rollout_read(rollout, &current);
+	step = step_from(&current.release, step);
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
 	    .step = row_word_value(ROW_WORDS_step, (int)step),
 	    .course = row_word_value(ROW_WORDS_course, ROW_GOING),
 	    .reason = VALUE_NIL, .taken_back = VALUE_NIL,
 	    .since = value_int(a->time),
 	    .compared = ROW_WRITE(a->arena, rollout_comparison,
-		.first = wire_u64(a->arena, was.compared.first)));
+		.first = wire_u64(a->arena, current.compared.first)));
 	if (step == ROW_STEP_ALL)
 		return finish(a, active, rollout, ret);
 	e = rollout_put(a, active, rollout);
 	a->changed |= e == OK;
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
-	    .version = wire_u64(a->arena, was.version),
+	    .version = wire_u64(a->arena, current.version),
 	    .step = row_word_value(ROW_WORDS_step, (int)step));
 	return e;
 }
@@ -192,7 +194,7 @@ make_rollout(struct apply *a, const struct row_version *version,
 {
 	struct value revision = wire_u64(a->arena, a->revision);
 
-	return enter(a, old,
+	return enter_step(a, old,
 	    ROW_WRITE(a->arena, rollout,
 		.version = wire_u64(a->arena, version->version),
 		.sha256 = value_string(version->sha256),
@@ -203,7 +205,7 @@ make_rollout(struct apply *a, const struct row_version *version,
 	    ROW_STEP_REPLAY, ret);
 }
 
-/* -- the commands --------------------------------------------------------- */
+/* Command handlers */
 
 enum err
 apply_start_rollout(struct apply *a, const struct state_command *c,
@@ -222,26 +224,25 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 		return e;
 	if (!old.known)
 		return err_set(a->diag, ERR_REFUSED,
-		    "no bundle of region " STR_FMT
-		    " decides yet that version %llu could be compared with: "
-		    "bundle activate lets it decide at once",
+		    "region " STR_FMT
+		    " has no active bundle to compare version %llu with: use "
+		    "`regent bundle activate` instead",
 		    STR_ARG(args.region), (unsigned long long)args.version);
 	if (old.version == args.version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "version %llu decides in "
-		    "region " STR_FMT " already",
+		    "version %llu is active in region " STR_FMT " already",
 		    (unsigned long long)args.version, STR_ARG(args.region));
 	return make_rollout(a, &version, &old, args.release, args.note, ret);
 }
 
-/* What stands: a course is turned to, and `reason` says why. */
+/* Sets the rollout's phase and its reason. */
 static enum err
-turn(struct apply *a, const struct row_active *active, enum row_course to,
+set_phase(struct apply *a, const struct row_active *active, enum row_course to,
     struct str reason, struct value *ret)
 {
-	const struct row_rollout *was = &active->rollout;
+	const struct row_rollout *current = &active->rollout;
 	enum err e = rollout_put(a, active,
-	    ROW_REWRITE(a->arena, was->raw, rollout,
+	    ROW_REWRITE(a->arena, current->raw, rollout,
 		.course = row_word_value(ROW_WORDS_course, (int)to),
 		.turned = value_int(a->time),
 		.reason = reason.len == 0 ? VALUE_NIL : value_string(reason)));
@@ -249,64 +250,65 @@ turn(struct apply *a, const struct row_active *active, enum row_course to,
 	a->changed |= e == OK;
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
-	    .version = wire_u64(a->arena, was->version),
-	    .step = row_word_value(ROW_WORDS_step, (int)was->step));
+	    .version = wire_u64(a->arena, current->version),
+	    .step = row_word_value(ROW_WORDS_step, (int)current->step));
 	return e;
 }
 
-/* Of one that stopped by itself it stays known why. */
+/* Keeps the reason of an earlier automatic stop. The text is stored in the
+ * replicated state. */
 enum err
-stop_rollout(struct apply *a, const struct row_active *active, struct str why,
+stop_rollout(struct apply *a, const struct row_active *active, struct str note,
     struct value *ret)
 {
-	const struct row_rollout *was = &active->rollout;
+	const struct row_rollout *current = &active->rollout;
 	const char *reason = arena_printf(a->arena,
-	    STR_FMT "%s" STR_FMT " stopped it%s" STR_FMT, STR_ARG(was->reason),
-	    was->reason.len == 0 ? "" : "; ", STR_ARG(a->by),
-	    why.len == 0 ? "" : ": ", STR_ARG(why));
-	struct row_active taken = *active;
+	    STR_FMT "%s" STR_FMT " stopped it%s" STR_FMT, STR_ARG(current->reason),
+	    current->reason.len == 0 ? "" : "; ", STR_ARG(a->by),
+	    note.len == 0 ? "" : ": ", STR_ARG(note));
+	struct row_active aborted = *active;
 
-	taken.rollout.raw = ROW_REWRITE(a->arena, was->raw, rollout,
+	aborted.rollout.raw = ROW_REWRITE(a->arena, current->raw, rollout,
 	    .taken_back = value_bool(true));
-	return turn(a, &taken, ROW_STOPPED, str_from_c(reason), ret);
+	return set_phase(a, &aborted, ROW_STOPPED, str_from_c(reason), ret);
 }
 
-/* May what is on its way take this turn? */
+/* Checks that the phase transition is allowed. */
 static enum err
-check_turn(struct apply *a, const struct args_turn_rollout *args,
-    const struct row_rollout *was, enum row_course to)
+check_transition(struct apply *a, const struct args_turn_rollout *args,
+    const struct row_rollout *current, enum row_course to)
 {
 	bool leader = args->activation != UINT64_MAX;
 
 	if (leader &&
-	    (was->activation != args->activation ||
+	    (current->activation != args->activation ||
 		!str_eq_c(args->step,
-		    row_word(ROW_WORDS_step, (int)was->step)) ||
-		!state_rollout_is_on(was) ||
-		(args->next && was->course != ROW_GOING)))
+		    row_word(ROW_WORDS_step, (int)current->step)) ||
+		!state_rollout_is_on(current) ||
+		(args->next && current->course != ROW_GOING)))
 		return err_set(a->diag, ERR_CONFLICT,
-		    "the rollout went another way meanwhile");
-	if (!was->known || was->course == ROW_DONE)
+		    "the rollout has changed in the meantime");
+	if (!current->known || current->course == ROW_DONE)
 		return err_set(a->diag, ERR_NOTFOUND,
-		    "no version is on its way "
-		    "in region " STR_FMT,
+		    "no rollout is in progress in region " STR_FMT,
 		    STR_ARG(args->region));
 	if (args->next && !leader && args->note.len == 0)
 		return err_set(a->diag, ERR_INVAL,
-		    "a note is due: why is it to "
-		    "go on with the next step?");
-	if (args->next || (to != was->course && was->course != ROW_STOPPED) ||
-	    (to == ROW_STOPPED && !was->taken_back))
+		    "a note is required to advance to the next step");
+	if (args->next ||
+	    (to != current->course && current->course != ROW_STOPPED) ||
+	    (to == ROW_STOPPED && !current->taken_back))
 		return OK;
-	if (was->course == ROW_STOPPED)
+	if (current->course == ROW_STOPPED)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu stopped at %s: " STR_FMT
-		    "; rollout resume --force goes on with the next step",
-		    (unsigned long long)was->version,
-		    row_word(ROW_WORDS_step, (int)was->step),
-		    STR_ARG(was->reason));
+		    "; use `regent rollout resume --force` to continue with "
+		    "the next step",
+		    (unsigned long long)current->version,
+		    row_word(ROW_WORDS_step, (int)current->step),
+		    STR_ARG(current->reason));
 	return err_set(a->diag, ERR_REFUSED, "version %llu is %s already",
-	    (unsigned long long)was->version,
+	    (unsigned long long)current->version,
 	    row_word(ROW_WORDS_course, (int)to));
 }
 
@@ -325,22 +327,23 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 	    (!row_word_read(ROW_WORDS_course, args.to, &to) || to == ROW_DONE ||
 		(args.next && to != ROW_GOING)))
 		e = err_set(a->diag, ERR_INVAL,
-		    "a rollout is going, waiting or stopped");
+		    "the phase must be going, waiting or stopped");
 	if (e == OK)
-		e = check_turn(a, &args, &active.rollout, (enum row_course)to);
+		e = check_transition(a, &args, &active.rollout,
+		    (enum row_course)to);
 	if (e != OK)
 		return e;
 	if (args.next)
-		return enter(a, &active,
+		return enter_step(a, &active,
 		    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-			.passed = passed(a, &active.rollout, args.note)),
+			.passed = completed_steps(a, &active.rollout, args.note)),
 		    (enum row_step)(active.rollout.step + 1), ret);
 	if (to == ROW_STOPPED && args.text.len == 0)
 		return stop_rollout(a, &active, args.note, ret);
-	return turn(a, &active, (enum row_course)to, args.text, ret);
+	return set_phase(a, &active, (enum row_course)to, args.text, ret);
 }
 
-/* As with quiet decisions, nobody's revision moves. */
+/* Like a quiet decision, this changes no revision. */
 enum err
 apply_note_rollout(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -359,7 +362,7 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 	    !str_eq_c(args.step,
 		row_word(ROW_WORDS_step, (int)active.rollout.step)))
 		return err_set(a->diag, ERR_CONFLICT,
-		    "the rollout went another way meanwhile");
+		    "the rollout has changed in the meantime");
 	return rollout_put(a, &active,
 	    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
 		.compared = args.compared));

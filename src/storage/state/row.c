@@ -1,9 +1,9 @@
-/* Rows as values: their keys, their bytes, and the row of counters. */
+/* Storage encoding of the state's keys, rows (MessagePack) and counters. */
 #include <assert.h>
 
 #include "storage/state/internal.h"
 
-/* -- keys ----------------------------------------------------------------- */
+/* Keys */
 
 struct store_key
 key_of_text(struct str text)
@@ -57,7 +57,7 @@ key_of_chunk(struct str sha256, uint32_t chunk)
 	return key;
 }
 
-/* -- rows ----------------------------------------------------------------- */
+/* Rows */
 
 void
 row_encode(struct value row, struct buf *out)
@@ -80,7 +80,7 @@ row_decode(struct arena *arena, struct str bytes, struct value *ret,
 		return err_set(diag, ERR_CORRUPT, "a row is empty");
 	if (bytes.p[0] != STATE_ROW_FORMAT)
 		return err_set(diag, ERR_CORRUPT,
-		    "a row has format %u, known here is %d",
+		    "a row has format %u, but this version supports %d",
 		    (unsigned char)bytes.p[0], STATE_ROW_FORMAT);
 	e = value_from_msgpack(arena, str_from(bytes.p + 1, bytes.len - 1),
 	    &limits, ret, diag);
@@ -120,48 +120,48 @@ row_put(struct store_txn *txn, enum store_table table,
 
 enum err
 rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_judge_fn *judge, void *data,
+    const struct store_key *prefix, row_judge_fn *filter, void *data,
     size_t *ret_n)
 {
-	struct store_key here = { 0 };
+	struct store_key position = { 0 };
 	size_t n = 0;
 	enum err e;
 
 	do {
 		struct store_cursor *cursor;
 		struct str key, bytes;
-		bool goes = true;
+		bool selected = true;
 
 		e = store_cursor_open(a->txn, table, prefix,
-		    here.len == 0 ? NULL : &here, false, &cursor, a->diag);
+		    position.len == 0 ? NULL : &position, false, &cursor, a->diag);
 		if (e != OK)
 			return e;
 		e = store_cursor_next(cursor, &key, &bytes, a->diag);
 		if (e == OK) {
-			here = (struct store_key){ 0 };
-			store_key_add_bytes(&here, key.p, key.len);
-			if (judge != NULL)
-				e = judge(data, key, bytes, &goes);
+			position = (struct store_key){ 0 };
+			store_key_add_bytes(&position, key.p, key.len);
+			if (filter != NULL)
+				e = filter(data, key, bytes, &selected);
 		}
 		store_cursor_close(cursor);
-		if (e == OK && goes) {
-			e = store_delete(a->txn, table, &here, a->diag);
+		if (e == OK && selected) {
+			e = store_delete(a->txn, table, &position, a->diag);
 			n++;
 		}
-		store_key_add_bytes(&here, "", 1); /* behind it */
+		store_key_add_bytes(&position, "", 1); /* smallest greater key */
 	} while (e == OK);
 	*ret_n = n;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* -- counters ------------------------------------------------------------- */
+/* Counters */
 
 enum {
 	COUNTERS_SIZE = 1 + 8 * COUNTER__COUNT + SHA256_SIZE,
-	COUNTERS_FIRST = COUNTER_MARK_FIRST, /* that each such row has */
+	COUNTERS_FIRST = COUNTER_MARK_FIRST, /* counters in the oldest row format */
 };
 
-/* How many counters the row has; 0 = it is none of ours. */
+/* Returns the number of counters in the row, or 0 if it is malformed. */
 static int
 counters_n(struct str bytes)
 {
@@ -185,7 +185,7 @@ counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 		return e;
 	if (e == OK && n == 0)
 		return err_set(diag, ERR_CORRUPT,
-		    "the row of counters is not of this format");
+		    "the counters row has an unknown format");
 	if (e == OK) {
 		struct str rest = str_from(bytes.p + 1, bytes.len - 1);
 
@@ -202,7 +202,7 @@ counters_write(struct store_txn *txn, const struct counters *counters,
     struct diag *diag)
 {
 	struct store_key key = key_of_text(STR("state"));
-	struct store_key bytes = { 0 }; /* as good for numbers as any buffer */
+	struct store_key bytes = { 0 }; /* used as a big-endian buffer */
 	unsigned char format = STATE_ROW_FORMAT;
 
 	store_key_add_bytes(&bytes, &format, 1);

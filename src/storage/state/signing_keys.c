@@ -1,6 +1,6 @@
-/* Keys that sign bundles: where a region has some, its own or those of all regions,
- * no bundle is taken there that none of them has signed. Members look when a bundle
- * is pushed; what was taken before stays, and may be activated. */
+/* Commands for bundle signing keys. If a region or "*" has keys, a pushed
+ * bundle must be signed by one of them. Members verify at push time, so
+ * versions stored earlier can still be activated. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 

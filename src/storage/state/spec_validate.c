@@ -1,17 +1,18 @@
-/* Names of objects, and what an operator says of them. */
+/* Validation of object keys, document paths, and target and circuit specs
+ * (spec.def). */
 #include <stdio.h>
 
 #include "storage/state/internal.h"
 
-/* -- names ---------------------------------------------------------------- */
+/* Names */
 
 enum err
-state_name_check(struct str name, const char *what, bool star,
+state_name_check(struct str name, const char *label, bool star,
     struct diag *diag)
 {
 	if (star && str_eq_c(name, "*"))
 		return OK;
-	return name_check(NAME_ID, name, what, diag);
+	return name_check(NAME_ID, name, label, diag);
 }
 
 enum err
@@ -28,7 +29,7 @@ state_path_check(struct str path, struct diag *diag)
 		ptrdiff_t slash = str_find(rest, STR("/"), 0);
 		struct str part = slash < 0 ? rest :
 		    str_from(rest.p, (size_t)slash);
-		enum err e = state_name_check(part, "path's part", false,
+		enum err e = state_name_check(part, "path segment", false,
 		    diag);
 
 		if (e != OK)
@@ -44,12 +45,12 @@ state_path_check(struct str path, struct diag *diag)
 	}
 }
 
-/* Where `star`, each part but the name may be "*". */
+/* Parses a key. With `star`, every part except the name may be "*". */
 static enum err
 key_parse(struct str text, bool star, struct state_key *ret_key,
     struct diag *diag)
 {
-	static const char *const whats[4] = { "region", "namespace", "kind",
+	static const char *const labels[4] = { "region", "namespace", "kind",
 		"name" };
 	struct state_key key;
 	struct str *parts[4] = { &key.region, &key.space, &key.kind,
@@ -71,7 +72,7 @@ key_parse(struct str text, bool star, struct state_key *ret_key,
 			    "key has four parts, REGION/NAMESPACE/KIND/NAME",
 			    STR_ARG(whole));
 		*parts[i] = str_from(text.p, len);
-		e = state_name_check(*parts[i], whats[i], star && i < 3, diag);
+		e = state_name_check(*parts[i], labels[i], star && i < 3, diag);
 		if (e != OK)
 			return e;
 		if (slash != NULL)
@@ -113,7 +114,7 @@ state_object_key(struct str text, enum row_object kind,
 	return OK;
 }
 
-/* -- specs ---------------------------------------------------------------- */
+/* Specs */
 
 enum spec_kind { SPEC_TARGET, SPEC_CIRCUIT };
 enum spec_type {
@@ -135,20 +136,21 @@ static const struct spec_row {
 	const char *name;
 	enum spec_type type;
 	int64_t min, max;
-	const char *words; /* of a choice, with | between them */
+	const char *choices; /* allowed values, separated by | */
 } spec_rows[] = {
-#define SPEC(kind, name, type, min, max, what) \
+#define SPEC(kind, name, type, min, max, label) \
 	{ SPEC_##kind, name, SPEC_##type, min, max, NULL },
-#define CHOICE(kind, name, words, what) \
+#define CHOICE(kind, name, words, label) \
 	{ SPEC_##kind, name, SPEC_CHOICE, 0, 0, words },
 #include "storage/state/spec.def"
 };
 
 enum {
 	QUERY_MAX = 1024, /* bytes */
-	GAUGE_NAME_MAX = 64, /* as SIGNAL_GAUGE_NAME_MAX, which is not below */
+	/* must equal SIGNAL_GAUGE_NAME_MAX, which this layer cannot include */
+	GAUGE_NAME_MAX = 64,
 };
-enum { NEAR_MAX = 2 }; /* edits of a name that still suggest another */
+enum { NEAR_MAX = 2 }; /* largest edit distance for a suggestion */
 
 static const struct spec_row *
 spec_find(enum spec_kind kind, struct str name)
@@ -160,7 +162,8 @@ spec_find(enum spec_kind kind, struct str name)
 	return NULL;
 }
 
-/* Names it by a few edits, or by more than was meant: min_replicas. */
+/* Reports an unknown field and suggests a known one that is similar or a prefix
+ * of it, as in min_replicas. */
 static enum err
 unknown_field(enum spec_kind kind, struct str name, struct diag *diag)
 {
@@ -183,8 +186,8 @@ unknown_field(enum spec_kind kind, struct str name, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "unknown field \"" STR_FMT "\": did you mean \"%s\"?",
 		    STR_ARG(name), near);
-	return err_set(diag, ERR_INVAL, "unknown field \"" STR_FMT "\"; what "
-	    "guards and circuits are set to stands under \"settings\"",
+	return err_set(diag, ERR_INVAL, "unknown field \"" STR_FMT "\"; guard "
+	    "and breaker settings belong under \"settings\"",
 	    STR_ARG(name));
 }
 
@@ -192,7 +195,7 @@ static enum err
 check_texts(const struct spec_row *row, struct value v, struct diag *diag)
 {
 	if (v.tag != VALUE_ARRAY)
-		return err_set(diag, ERR_INVAL, "%s: a list of text is due",
+		return err_set(diag, ERR_INVAL, "%s: expected a list of strings",
 		    row->name);
 	if ((int64_t)v.len > row->max)
 		return err_set(diag, ERR_INVAL, "%s: at most %lld are allowed",
@@ -200,7 +203,7 @@ check_texts(const struct spec_row *row, struct value v, struct diag *diag)
 	for (uint32_t i = 0; i < v.len; i++)
 		if (v.items[i].tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,
-			    "%s: item %u is %s, text is due", row->name,
+			    "%s: item %u is %s, expected a string", row->name,
 			    (unsigned)i + 1, value_type_name(v.items[i]));
 	return OK;
 }
@@ -210,7 +213,7 @@ check_labels(const struct spec_row *row, struct value v, struct diag *diag)
 {
 	if (v.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "%s: a map from text to text is due", row->name);
+		    "%s: expected a map of strings", row->name);
 	if ((int64_t)v.len > row->max)
 		return err_set(diag, ERR_INVAL, "%s: at most %lld are allowed",
 		    row->name, (long long)row->max);
@@ -243,7 +246,7 @@ check_queries(const struct spec_row *row, struct value v, struct diag *diag)
 static enum err
 check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 {
-	static const char *const taken[] = {
+	static const char *const reserved[] = {
 #define METRIC(name) name,
 #include "storage/state/spec.def"
 	};
@@ -258,23 +261,23 @@ check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 			e = err_set(diag, ERR_INVAL,
 			    "%s: a name has at most %d bytes", row->name,
 			    GAUGE_NAME_MAX);
-		for (size_t k = 0; e == OK && k < ARRAY_LEN(taken); k++)
-			if (str_eq_c(name, taken[k]))
+		for (size_t k = 0; e == OK && k < ARRAY_LEN(reserved); k++)
+			if (str_eq_c(name, reserved[k]))
 				e = err_set(diag, ERR_INVAL, "%s: %s is a "
-				    "metric of another kind", row->name,
-				    taken[k]);
+				    "built-in metric", row->name,
+				    reserved[k]);
 		if (e == OK && !str_eq_c(merge, "sum") &&
 		    !str_eq_c(merge, "max") && !str_eq_c(merge, "last"))
 			e = err_set(diag, ERR_INVAL, "%s: " STR_FMT ": "
-			    "\"sum\", \"max\" or \"last\" is due",
+			    "expected \"sum\", \"max\" or \"last\"",
 			    row->name, STR_ARG(name));
 	}
 	return e;
 }
 
 #define ACTUATOR(FIELD) \
-	FIELD(agent, STR, OPTIONAL, "its id") \
-	FIELD(labels, MAP, OPTIONAL, "of some")
+	FIELD(agent, STR, OPTIONAL, "agent id") \
+	FIELD(labels, MAP, OPTIONAL, "label selector")
 WIRE_STRUCT(actuator, ACTUATOR)
 
 static enum err
@@ -291,9 +294,10 @@ check_actuator(const struct spec_row *row, struct value v, struct diag *diag)
 	labels = actuator.labels;
 	if ((actuator.agent.p != NULL) == value_defined(labels))
 		return err_set(diag, ERR_INVAL,
-		    "%s: either agent or labels is due", row->name);
+		    "%s: specify either agent or labels", row->name);
 	if (value_defined(labels) && labels.len == 0)
-		return err_set(diag, ERR_INVAL, "%s: at least one label is due",
+		return err_set(diag, ERR_INVAL, "%s: at least one label is "
+		    "required",
 		    row->name);
 	if (value_defined(labels))
 		return check_labels(row, labels, diag);
@@ -304,23 +308,23 @@ check_actuator(const struct spec_row *row, struct value v, struct diag *diag)
 static enum err
 check_choice(const struct spec_row *row, struct value v, struct diag *diag)
 {
-	struct buf due = { 0 };
+	struct buf expected = { 0 };
 	enum err e = OK;
 
-	for (const char *word = row->words; word != NULL;) {
-		size_t len = strcspn(word, "|");
-		bool last = word[len] == '\0';
+	for (const char *choice = row->choices; choice != NULL;) {
+		size_t len = strcspn(choice, "|");
+		bool last = choice[len] == '\0';
 
-		if (str_eq(value_str(v), str_from(word, len)))
+		if (str_eq(value_str(v), str_from(choice, len)))
 			goto out;
-		buf_printf(&due, "%s\"%.*s\"", due.len == 0 ? "" :
-		    last ? " or " : ", ", (int)len, word);
-		word = last ? NULL : word + len + 1;
+		buf_printf(&expected, "%s\"%.*s\"", expected.len == 0 ? "" :
+		    last ? " or " : ", ", (int)len, choice);
+		choice = last ? NULL : choice + len + 1;
 	}
-	e = err_set(diag, ERR_INVAL, "%s: %s is due", row->name,
-	    buf_cstr(&due));
+	e = err_set(diag, ERR_INVAL, "%s: expected %s", row->name,
+	    buf_cstr(&expected));
 out:
-	buf_fini(&due);
+	buf_fini(&expected);
 	return e;
 }
 
@@ -331,7 +335,7 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 	case SPEC_INT:
 		if (v.tag != VALUE_INT)
 			return err_set(diag, ERR_INVAL,
-			    "%s: a whole number is due, not %s", row->name,
+			    "%s: expected an integer, got %s", row->name,
 			    value_type_name(v));
 		if (v.i < row->min || v.i > row->max)
 			return err_set(diag, ERR_INVAL,
@@ -342,13 +346,13 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 	case SPEC_TEXT:
 	case SPEC_CHOICE:
 		if (v.tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL, "%s: text is due, not "
-			    "%s", row->name, value_type_name(v));
-		return row->words == NULL ? OK : check_choice(row, v, diag);
+			return err_set(diag, ERR_INVAL, "%s: expected a "
+			    "string, got %s", row->name, value_type_name(v));
+		return row->choices == NULL ? OK : check_choice(row, v, diag);
 	case SPEC_NAME:
 		return v.tag == VALUE_STRING ? state_name_check(value_str(v),
 		    row->name, false, diag) : err_set(diag, ERR_INVAL,
-		    "%s: text is due, not %s", row->name, value_type_name(v));
+		    "%s: expected a string, got %s", row->name, value_type_name(v));
 	case SPEC_TEXTS:
 	case SPEC_KEYS:
 		return check_texts(row, v, diag);
@@ -362,7 +366,7 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 		return check_actuator(row, v, diag);
 	case SPEC_MAP:
 		return v.tag == VALUE_OBJECT ? OK : err_set(diag, ERR_INVAL,
-		    "%s: a map is due, not %s", row->name, value_type_name(v));
+		    "%s: expected a map, got %s", row->name, value_type_name(v));
 	}
 	return OK;
 }
@@ -372,7 +376,7 @@ check_spec(enum spec_kind kind, struct value spec, struct diag *diag)
 {
 	if (spec.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "a map of fields is due, not %s", value_type_name(spec));
+		    "expected a map of fields, got %s", value_type_name(spec));
 	for (uint32_t i = 0; i < spec.len; i++) {
 		struct value name = spec.pairs[i].key;
 		const struct spec_row *row;
@@ -380,7 +384,7 @@ check_spec(enum spec_kind kind, struct value spec, struct diag *diag)
 
 		if (name.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,
-			    "the name of a field is %s, text is due",
+			    "field names must be strings, got %s",
 			    value_type_name(name));
 		row = spec_find(kind, value_str(name));
 		if (row == NULL)
@@ -392,32 +396,32 @@ check_spec(enum spec_kind kind, struct value spec, struct diag *diag)
 	return OK;
 }
 
-/* What must fit together. */
-#define TARGET_SAID(FIELD) \
-	FIELD(min, I64, REQUIRED, "fewest replicas") \
-	FIELD(max, I64, REQUIRED, "most replicas") \
+/* Fields that are validated against each other. */
+#define TARGET_FIELDS(FIELD) \
+	FIELD(min, I64, REQUIRED, "minimum replicas") \
+	FIELD(max, I64, REQUIRED, "maximum replicas") \
 	FIELD(replicas, ANY, OPTIONAL, "before the first decision") \
 	FIELD(depends_on, LIST, OPTIONAL, "keys of circuits")
-WIRE_STRUCT(target_said, TARGET_SAID)
-#define CIRCUIT_SAID(FIELD) \
-	FIELD(service, STR, REQUIRED, "what it protects") \
+WIRE_STRUCT(target_fields, TARGET_FIELDS)
+#define CIRCUIT_FIELDS(FIELD) \
+	FIELD(service, STR, REQUIRED, "protected service") \
 	FIELD(scope, STR, OPTIONAL, "fleet, zone or agent") \
 	FIELD(each, STR, OPTIONAL, "instance") \
-	FIELD(open_ms, I64, OPTIONAL, "first time it stays open") \
-	FIELD(max_open_ms, I64, OPTIONAL, "longest time; 0 = not said")
-WIRE_STRUCT(circuit_said, CIRCUIT_SAID)
+	FIELD(open_ms, I64, OPTIONAL, "initial open duration") \
+	FIELD(max_open_ms, I64, OPTIONAL, "maximum open duration; 0 = unset")
+WIRE_STRUCT(circuit_fields, CIRCUIT_FIELDS)
 
 static enum err
 check_depends(struct value keys, struct diag *diag)
 {
 	for (uint32_t i = 0; value_defined(keys) && i < keys.len; i++) {
-		struct diag why = { 0 };
+		struct diag cause = { 0 };
 		struct state_key key;
 		enum err e = state_object_key(value_str(keys.items[i]),
-		    ROW_CIRCUIT, &key, &why);
+		    ROW_CIRCUIT, &key, &cause);
 
 		if (e != OK)
-			return err_set(diag, e, "depends_on: %s", why.text);
+			return err_set(diag, e, "depends_on: %s", cause.text);
 	}
 	return OK;
 }
@@ -425,48 +429,49 @@ check_depends(struct value keys, struct diag *diag)
 enum err
 state_check_target(struct value spec, struct diag *diag)
 {
-	static const struct wire_spec fields[] = { TARGET_SAID(WIRE_SPEC) };
-	struct target_said said;
+	static const struct wire_spec fields[] = { TARGET_FIELDS(WIRE_SPEC) };
+	struct target_fields parsed;
 	int64_t replicas;
 	enum err e = check_spec(SPEC_TARGET, spec, diag);
 
 	if (e == OK)
 		e = wire_check_types(spec, fields, ARRAY_LEN(fields), NULL,
 		    diag);
-	target_said_read(spec, &said);
+	target_fields_read(spec, &parsed);
 	if (e != OK)
 		return e;
-	if (said.min > said.max)
+	if (parsed.min > parsed.max)
 		return err_set(diag, ERR_INVAL,
-		    "min (%lld) is above max (%lld)", (long long)said.min,
-		    (long long)said.max);
-	replicas = said.replicas.tag == VALUE_INT ? said.replicas.i : said.min;
-	if (replicas < said.min || replicas > said.max)
+		    "min (%lld) is above max (%lld)", (long long)parsed.min,
+		    (long long)parsed.max);
+	replicas = parsed.replicas.tag == VALUE_INT ? parsed.replicas.i :
+						      parsed.min;
+	if (replicas < parsed.min || replicas > parsed.max)
 		return err_set(diag, ERR_INVAL,
 		    "replicas: %lld is not between min (%lld) and max (%lld)",
-		    (long long)replicas, (long long)said.min,
-		    (long long)said.max);
-	return check_depends(said.depends_on, diag);
+		    (long long)replicas, (long long)parsed.min,
+		    (long long)parsed.max);
+	return check_depends(parsed.depends_on, diag);
 }
 
 enum err
 state_check_circuit(struct value spec, struct diag *diag)
 {
-	static const struct wire_spec fields[] = { CIRCUIT_SAID(WIRE_SPEC) };
-	struct circuit_said said;
+	static const struct wire_spec fields[] = { CIRCUIT_FIELDS(WIRE_SPEC) };
+	struct circuit_fields parsed;
 	enum err e = check_spec(SPEC_CIRCUIT, spec, diag);
 
 	if (e == OK)
 		e = wire_check_types(spec, fields, ARRAY_LEN(fields), NULL,
 		    diag);
-	circuit_said_read(spec, &said);
-	if (e == OK && said.each.p != NULL && said.scope.p != NULL &&
-	    !str_eq_c(said.scope, "fleet"))
+	circuit_fields_read(spec, &parsed);
+	if (e == OK && parsed.each.p != NULL && parsed.scope.p != NULL &&
+	    !str_eq_c(parsed.scope, "fleet"))
 		e = err_set(diag, ERR_INVAL,
-		    "each: only the fleet's circuits have some for instances");
+		    "each: per-instance breakers require scope fleet");
 	if (e != OK)
 		return e;
-	if (said.max_open_ms != 0 && said.max_open_ms < said.open_ms)
+	if (parsed.max_open_ms != 0 && parsed.max_open_ms < parsed.open_ms)
 		return err_set(diag, ERR_INVAL, "max_open_ms is below open_ms");
 	return OK;
 }

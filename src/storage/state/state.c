@@ -1,10 +1,10 @@
-/* The state as a whole, and queries of its rows. */
+/* Lifecycle of the state machine: opening, read views, snapshots and status. */
 #include <assert.h>
 #include <stdio.h>
 
 #include "storage/state/internal.h"
 
-enum { COMMIT_ROOM = 2 << 20 };
+enum { COMMIT_RESERVE = 2 << 20 };
 
 enum err
 state_open(const char *dir, const struct store_options *options,
@@ -30,15 +30,15 @@ state_close(struct state *state)
 	mem_free(state);
 }
 
-/* Less than half of the map: a commit writes what it changes beside, and what is
- * done when the state is full needs room, too (see apply.c). */
+/* The quota is under half of the map, which leaves room for copy-on-write pages
+ * and for the commands that still run above it (apply.c). */
 uint64_t
 state_quota(struct state *state)
 {
 	uint64_t used, map;
 
 	store_usage(state->store, &used, &map);
-	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_ROOM),
+	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE),
 	    (uint64_t)STATE_QUOTA_MAX);
 }
 
@@ -49,7 +49,7 @@ state_restore(struct state *state, struct str dump, struct diag *diag)
 	return store_restore(state->store, dump, diag);
 }
 
-/* -- views ---------------------------------------------------------------- */
+/* Views */
 
 enum err
 state_view_open(struct state *state, struct state_view **ret_view,
@@ -104,7 +104,7 @@ stamp_digest(const struct store_stamp *stamp)
 
 	for (size_t i = 0; i < sizeof(digest); i++)
 		digest = digest << 8 | stamp->hash[i];
-	return digest == 0 ? 1 : digest; /* an empty state has one, too */
+	return digest == 0 ? 1 : digest; /* 0 is reserved for "no digest" */
 }
 
 enum err

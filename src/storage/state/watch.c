@@ -1,17 +1,17 @@
-/* What changed since a revision, for people and programs that follow the state.
+/* Watch API: lists the changes since a revision for clients that follow the
+ * state.
  *
- * The feed keeps the newest revisions, and of each only what it changed: values
- * come from the rows as they are now. So an object that changed several times is
- * told once, with its newest revision; what has no row that tells that revision, a
- * document or what was removed, once in each answer.
+ * The change feed stores only keys, so values are read from the current rows.
+ * An object that changed several times is reported once, at its latest
+ * revision. Documents and deletions carry no revision and are reported once per
+ * response.
  *
- * Each row of the feed names the one before it in its region. Where that one is
- * neither here nor as old as what the caller has, something is missing: old
- * revisions are dropped. */
+ * Each feed row names its predecessor in the region. If that predecessor is
+ * newer than the client's revision but missing, the range has been compacted. */
 #include "storage/state/internal.h"
 
-/* One row of the feed. */
-struct told {
+/* A decoded row of the change feed. */
+struct feed_row {
 	uint64_t revision;
 	struct str region;
 	struct row_feed feed;
@@ -32,28 +32,29 @@ has_feed(struct store_txn *txn, uint64_t revision, struct str region, bool *ret,
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* A region's stream was at `revision`: is that behind `after`, or still kept? A
- * region that is new begins where that of all was. */
+/* Checks that a stream's `revision` is at most `after` or still retained. A new
+ * region's stream continues that of "*". */
 static enum err
-check_kept(struct store_txn *txn, struct str region, uint64_t revision,
+check_retained(struct store_txn *txn, struct str region, uint64_t revision,
     uint64_t after, struct diag *diag)
 {
-	bool has = revision <= after;
+	bool found = revision <= after;
 	enum err e = OK;
 
-	if (!has)
-		e = has_feed(txn, revision, region, &has, diag);
-	if (e == OK && !has)
-		e = has_feed(txn, revision, STR("*"), &has, diag);
-	if (e != OK || has)
+	if (!found)
+		e = has_feed(txn, revision, region, &found, diag);
+	if (e == OK && !found)
+		e = has_feed(txn, revision, STR("*"), &found, diag);
+	if (e != OK || found)
 		return e;
-	return err_set(diag, ERR_NOTFOUND, "what changed since revision %llu is "
-	    "no longer kept: read what there is now, and go on from the "
-	    "revision that `regent status` tells",
+	return err_set(diag, ERR_NOTFOUND, "the changes since revision %llu "
+	    "have been compacted: read the current state, then resume from "
+	    "the revision that `regent status` shows",
 	    (unsigned long long)after);
 }
 
-/* The newest change of each region must be there, or nothing tells of it. */
+/* Checks that each region's latest change is retained, since no later row would
+ * reveal its loss. */
 static enum err
 check_streams(struct state_view *view, const struct state_change_query *q,
     struct arena *arena, struct diag *diag)
@@ -69,16 +70,16 @@ check_streams(struct state_view *view, const struct state_change_query *q,
 			continue;
 		e = stream_get(view->txn, name, &revision, diag);
 		if (e == OK)
-			e = check_kept(view->txn, name, revision, q->after,
+			e = check_retained(view->txn, name, revision, q->after,
 			    diag);
 	}
 	return e;
 }
 
-/* The object's row as it is now; null where it is gone. */
+/* Gets an object's current row, or null if it was deleted. */
 static enum err
-value_now(struct state_view *view, const struct told *told,
-    const struct row_change_event *news, struct arena *arena, struct value *ret,
+current_value(struct state_view *view, const struct feed_row *feed_row,
+    const struct row_change_event *event, struct arena *arena, struct value *ret,
     struct diag *diag)
 {
 	struct state_key parts;
@@ -86,18 +87,18 @@ value_now(struct state_view *view, const struct told *told,
 	enum err e;
 
 	*ret = VALUE_NIL;
-	if (str_eq_c(news->kind, "data"))
-		return data_public(view->txn, told->region, news->key, arena,
+	if (str_eq_c(event->kind, "data"))
+		return data_public(view->txn, feed_row->region, event->key, arena,
 		    ret, diag);
-	if (str_eq_c(news->kind, "bundle")) {
-		e = active_get(view->txn, told->region, arena, ret, diag);
+	if (str_eq_c(event->kind, "bundle")) {
+		e = active_get(view->txn, feed_row->region, arena, ret, diag);
 	} else {
-		e = state_key_parse(news->key, &parts, diag);
+		e = state_key_parse(event->key, &parts, diag);
 		if (e != OK)
 			return err_set(diag, ERR_CORRUPT,
-			    "the feed names no object");
+			    "change feed has an invalid object key");
 		key = key_of_object(&parts);
-		e = row_get(view->txn, str_eq_c(news->kind, "circuit") ?
+		e = row_get(view->txn, str_eq_c(event->kind, "circuit") ?
 		    STORE_CIRCUIT : STORE_TARGET, &key, arena, ret, diag);
 	}
 	if (e == ERR_NOTFOUND)
@@ -106,35 +107,36 @@ value_now(struct state_view *view, const struct told *told,
 }
 
 struct changes {
-	VEC(struct value) v; /* undefined where a later one tells it */
-	struct map last; /* what changed -> its place there */
+	VEC(struct value) v; /* undefined if superseded */
+	struct map last; /* object name to its index in `v` */
 };
 
 static void
 changes_push(struct changes *changes, struct arena *arena,
-    const struct told *told, const struct row_change_event *news, struct value now)
+    const struct feed_row *feed_row, const struct row_change_event *event,
+    struct value current)
 {
 	struct str name = str_from_c(arena_printf(arena,
-	    STR_FMT " " STR_FMT " " STR_FMT, STR_ARG(told->region),
-	    STR_ARG(news->kind), STR_ARG(news->key)));
-	size_t *place = map_get(&changes->last, name);
+	    STR_FMT " " STR_FMT " " STR_FMT, STR_ARG(feed_row->region),
+	    STR_ARG(event->kind), STR_ARG(event->key)));
+	size_t *index = map_get(&changes->last, name);
 
-	if (place != NULL) {
-		changes->v.items[*place] = VALUE_UNDEF;
+	if (index != NULL) {
+		changes->v.items[*index] = VALUE_UNDEF;
 	} else {
-		place = arena_alloc(arena, sizeof(*place));
-		IGNORE_RESULT(map_put(&changes->last, name, place));
+		index = arena_alloc(arena, sizeof(*index));
+		IGNORE_RESULT(map_put(&changes->last, name, index));
 	}
-	*place = changes->v.n;
+	*index = changes->v.n;
 	avec_push(arena, &changes->v, ROW_WRITE(arena, change_event,
-	    .revision = wire_u64(arena, told->revision),
-	    .region = value_string(told->region),
-	    .kind = value_string(news->kind),
-	    .key = value_string(news->key),
-	    .value = now));
+	    .revision = wire_u64(arena, feed_row->revision),
+	    .region = value_string(feed_row->region),
+	    .kind = value_string(event->kind),
+	    .key = value_string(event->key),
+	    .value = current));
 }
 
-/* All that are told, and ends. */
+/* Returns the changes that were not superseded and frees the index. */
 static struct value
 changes_end(struct changes *changes)
 {
@@ -148,32 +150,32 @@ changes_end(struct changes *changes)
 }
 
 static enum err
-changes_add(struct state_view *view, const struct told *told,
+changes_add(struct state_view *view, const struct feed_row *feed_row,
     struct arena *arena, struct changes *changes, struct diag *diag)
 {
-	struct value list = told->feed.changes;
+	struct value list = feed_row->feed.changes;
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct row_object_ref row;
-		struct row_change_event news;
-		struct value now;
+		struct row_change_event event;
+		struct value current;
 		enum err e;
 
-		row_change_event_read(list.items[i], &news);
-		e = value_now(view, told, &news, arena, &now, diag);
+		row_change_event_read(list.items[i], &event);
+		e = current_value(view, feed_row, &event, arena, &current, diag);
 		if (e != OK)
 			return e;
-		row_object_ref_read(now, &row);
-		if (row.revision > told->revision)
-			continue; /* a later row of the feed tells it */
-		changes_push(changes, arena, told, &news, now);
+		row_object_ref_read(current, &row);
+		if (row.revision > feed_row->revision)
+			continue; /* a later feed row reports it */
+		changes_push(changes, arena, feed_row, &event, current);
 	}
 	return OK;
 }
 
 static enum err
-told_read(struct arena *arena, struct str key, struct str bytes,
-    struct told *ret, struct diag *diag)
+feed_row_read(struct arena *arena, struct str key, struct str bytes,
+    struct feed_row *ret, struct diag *diag)
 {
 	struct str region = STR("");
 	struct value row;
@@ -183,15 +185,14 @@ told_read(struct arena *arena, struct str key, struct str bytes,
 		return e;
 	if (!store_key_take_u64(&key, &ret->revision) ||
 	    !store_key_take_str(&key, &region))
-		return err_set(diag, ERR_CORRUPT, "the feed is damaged");
+		return err_set(diag, ERR_CORRUPT, "change feed is corrupt");
 	ret->region = str_from(arena_strndup(arena, region.p, region.len),
 	    region.len);
 	row_feed_read(row, &ret->feed);
 	return OK;
 }
 
-/* Rows of the feed from `after` on, until there are enough changes: a revision is
- * told as a whole. */
+/* Reads feed rows until the limit is reached, never splitting a revision. */
 static enum err
 changes_read(struct state_view *view, const struct state_change_query *q,
     struct store_cursor *cursor, struct arena *arena, struct changes *changes,
@@ -202,22 +203,22 @@ changes_read(struct state_view *view, const struct state_change_query *q,
 	enum err e;
 
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
-		struct told told;
+		struct feed_row feed_row;
 
-		e = told_read(arena, key, bytes, &told, diag);
+		e = feed_row_read(arena, key, bytes, &feed_row, diag);
 		if (e != OK)
 			return e;
-		if (told.revision != last && changes->v.n >= q->limit) {
+		if (feed_row.revision != last && changes->v.n >= q->limit) {
 			*ret_revision = last;
 			return OK;
 		}
-		last = told.revision;
-		if (q->region.len != 0 && !str_eq(q->region, told.region))
+		last = feed_row.revision;
+		if (q->region.len != 0 && !str_eq(q->region, feed_row.region))
 			continue;
-		e = check_kept(view->txn, told.region, told.feed.previous,
-		    q->after, diag);
+		e = check_retained(view->txn, feed_row.region,
+		    feed_row.feed.previous, q->after, diag);
 		if (e == OK)
-			e = changes_add(view, &told, arena, changes, diag);
+			e = changes_add(view, &feed_row, arena, changes, diag);
 		if (e != OK)
 			return e;
 	}

@@ -135,19 +135,19 @@ fields_that_do_not_fit_are_named(void **state)
 	refused(WIRE_HELLO, "{\"protocol\":1}",
 	    "message hello: field \"program\" is missing");
 	refused(WIRE_HELLO, "{\"protocol\":-1,\"program\":\"x\"}",
-	    "message hello: field \"protocol\" is not a whole number from 0");
+	    "message hello: field \"protocol\" is not a non-negative integer");
 	refused(WIRE_HELLO, "{\"protocol\":1.0,\"program\":\"x\"}",
-	    "message hello: field \"protocol\" is not a whole number from 0");
+	    "message hello: field \"protocol\" is not a non-negative integer");
 	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
 	    "message hello: field \"program\" is missing");
 	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":\"x\",\"colour\":1}",
 	    "message hello: unknown field \"colour\"");
-	refused(WIRE_HELLO, "[]", "message hello: a map is due, not array");
+	refused(WIRE_HELLO, "[]", "message hello: expected a map, got array");
 	refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",
-	    "message bye: field \"epoch\" is not a whole number from 0");
+	    "message bye: field \"epoch\" is not a non-negative integer");
 	refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
-	    "message bye: field \"agent\" is not a name: letters, digits, "
-	    "'-', '_' and '.' only");
+	    "message bye: field \"agent\" is not a valid name (letters, digits, "
+	    "'-', '_' and '.')");
 }
 
 static void
@@ -173,12 +173,12 @@ bytes_that_are_no_message_are_refused(void **state)
 	decode_fails(STR(""), WIRE_CHANNEL_ADMIN, ERR_INVAL, "empty");
 	decode_fails(STR("\2\0\0\0\0"), WIRE_CHANNEL_ADMIN, ERR_VERSION,
 	    "format 2");
-	decode_fails(STR("\1\0\0"), WIRE_CHANNEL_ADMIN, ERR_INVAL, "cut short");
+	decode_fails(STR("\1\0\0"), WIRE_CHANNEL_ADMIN, ERR_INVAL, "truncated");
 	decode_fails(STR("\1\x40\0\0\0\x80"), WIRE_CHANNEL_ADMIN, ERR_INVAL,
 	    "1073741824");
 	encode(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":1}", STR(""), &out);
 	decode_fails(buf_str(&out), WIRE_CHANNEL_ADMIN, ERR_INVAL,
-	    "bye does not belong here");
+	    "bye is not allowed");
 	for (size_t len = 0; len < out.len; len++) {
 		struct wire_message message;
 
@@ -196,7 +196,7 @@ bytes_that_are_no_message_are_refused(void **state)
 	big = mem_zalloc(WIRE_AGENT_MAX + 1);
 	big[0] = 1;
 	decode_fails(str_from(big, WIRE_AGENT_MAX + 1), WIRE_CHANNEL_AGENT,
-	    ERR_LIMIT, "are allowed");
+	    ERR_LIMIT, "too large");
 	decode_fails(str_from(big, WIRE_AGENT_MAX), WIRE_CHANNEL_AGENT,
 	    ERR_SYNTAX, "");
 	mem_free(big);
@@ -240,7 +240,7 @@ fields_are_read_by_name_and_type(void **state)
 	assert_true(b);
 	assert_int_equal(wire_get_u64(v, "n", &u, &diag), ERR_INVAL);
 	assert_string_equal(diag.text,
-	    "field \"n\" is not a whole number from 0");
+	    "field \"n\" is not a non-negative integer");
 	assert_int_equal(wire_get_str(v, "z", &text, &diag), ERR_INVAL);
 	assert_string_equal(diag.text, "field \"z\" is missing");
 	assert_int_equal(wire_u64_or(v, "q", 9), 9);

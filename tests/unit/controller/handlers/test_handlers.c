@@ -111,7 +111,7 @@ list_returns_a_cursor(void **state)
 	assert_string_equal(keys(), C " ");
 	assert_int_equal(m.response.next.len, 0);
 	run_command("target list", "\"cursor\":\"eu\"");
-	expect_outcome(ERR_INVAL, "what the answer before called next");
+	expect_outcome(ERR_INVAL, "the value of next");
 }
 
 static void
@@ -138,7 +138,7 @@ argument_errors_name_the_field(void **state)
 	run_command("bundle show", " ");
 	expect_outcome(ERR_INVAL, "field \"region\" is missing");
 	run_command("target list", "\"limit\":-1");
-	expect_outcome(ERR_INVAL, "field \"limit\" is not a whole number");
+	expect_outcome(ERR_INVAL, "field \"limit\" is not a non-negative integer");
 	run_command("target put", "\"key\":\"" A "\"");
 	expect_outcome(ERR_INVAL, "field \"spec\" is missing");
 	run_command("target put", "\"key\":\"" A "\",\"spec\":[]");
@@ -633,7 +633,7 @@ membership_changes_are_audited(void **state)
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.n_log, 2);
 	run_command("cluster recover", " ");
-	expect_outcome(ERR_REFUSED, "was heard");
+	expect_outcome(ERR_REFUSED, "was seen");
 }
 
 int

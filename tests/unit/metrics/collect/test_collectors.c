@@ -155,7 +155,7 @@ wrong_sources_are_refused(void **state)
 		{ "statsd: [1]", "\"statsd\" is not a map" },
 		{ "statsf: {}", "unknown field \"statsf\"" },
 		{ "scrape: [1]", "scrape[0]" },
-		{ "[]", "a map is due" },
+		{ "[]", "expected a map" },
 	};
 	struct world *world = world_new();
 	size_t i;

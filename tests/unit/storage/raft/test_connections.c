@@ -495,7 +495,7 @@ another_cluster_is_told_that_it_is_refused(void **state)
 	start(&sides[1]);
 	start(&sides[2]);
 	RUN_UNTIL(strstr(sides[1].notes, "belongs to another cluster") != NULL);
-	RUN_UNTIL(strstr(sides[2].notes, "refuses us") != NULL);
+	RUN_UNTIL(strstr(sides[2].notes, "refused the connection") != NULL);
 	assert_false(look(1).connected);
 	assert_true(look(1).refused[0] != 0);
 }
@@ -614,7 +614,7 @@ a_new_address_in_the_configuration_is_dialed(void **state)
 	sides[2].address = is;
 	start_with(&sides[2], 0);
 	peers_set(sides[1].peers, &is, 1, 9, true);
-	RUN_UNTIL(strstr(sides[1].notes, "refuses us") != NULL);
+	RUN_UNTIL(strstr(sides[1].notes, "refused the connection") != NULL);
 }
 
 static void
@@ -633,7 +633,7 @@ who_is_no_member_any_more_hears_it(void **state)
 	stop(&sides[2]);
 	start(&sides[2]);
 	RUN_UNTIL(sides[2].removed);
-	assert_non_null(strstr(sides[2].notes, "or no more"));
+	assert_non_null(strstr(sides[2].notes, "or was removed"));
 }
 
 static void

@@ -229,7 +229,7 @@ a_directory_without_init_is_no_member(void **state)
 
 	UNUSED(state);
 	assert_int_equal(member_load(&loaded, dir, &diag), ERR_REFUSED);
-	assert_non_null(strstr(diag.text, "never initialised"));
+	assert_non_null(strstr(diag.text, "not initialized"));
 	snprintf(path, sizeof(path), "%s/raft", dir);
 	assert_int_equal(file_make_dirs(path, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, &diag), ERR_REFUSED);
@@ -320,7 +320,7 @@ a_known_member_with_an_empty_log_of_another_cluster_begins_anew(void **state)
 	claim.cluster_id[0] ^= 1;
 	expect_refused("another cluster");
 	claim.last_index = 1;
-	expect_lost("initialised again");
+	expect_lost("reinitialized");
 }
 
 static void
@@ -346,7 +346,7 @@ an_emptied_disk_begins_anew(void **state)
 	meet();
 	claim.incarnation[0] ^= 1;
 	claim.starts = 1;
-	expect(ERR_CONFLICT, "initialised again"); /* or we are old */
+	expect(ERR_CONFLICT, "reinitialized"); /* or we are old */
 	claim.rejoins = true;
 	meet();
 	claim.rejoins = false; /* it has everything again */
@@ -364,7 +364,7 @@ who_was_let_in_by_newer_members_is_taken(void **state)
 	meet();
 	memset(claim.incarnation, 9, sizeof(claim.incarnation));
 	claim.starts = 1;
-	expect(ERR_CONFLICT, "initialised again");
+	expect(ERR_CONFLICT, "reinitialized");
 	claim.newer = true;
 	assert_int_equal(check(&changed, NULL), OK);
 	assert_true(changed);

@@ -82,7 +82,7 @@ nobody_is_removed_whom_the_others_need(void **state)
 	assert_int_equal(change_may_remove(&group, 4, &diag), OK);
 	group.n_members = 1;
 	assert_int_equal(change_may_remove(&group, 1, &diag), ERR_REFUSED);
-	assert_non_null(strstr(diag.text, "the last one"));
+	assert_non_null(strstr(diag.text, "the last voter"));
 }
 
 static void

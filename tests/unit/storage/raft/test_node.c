@@ -406,7 +406,7 @@ a_leader_whose_disk_hangs_makes_room_for_another(void **state)
 	pids[old] = 0;
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), CLUSTER_EXIT_STATUS);
-	assert_true(has_note(old + 1, "the disk stands still"));
+	assert_true(has_note(old + 1, "the disk has stalled"));
 	wait_for_progress(20);
 	assert_int_equal(unlink(hang), 0);
 	start_node(old);
@@ -426,7 +426,7 @@ begins_anew(unsigned i, const char *why)
 	assert_int_equal(WEXITSTATUS(status), NODE_LOST_STATUS);
 	assert_true(has_note(i + 1, why));
 	start_node(i);
-	WAIT_FOR(has_note(i + 1, "has everything again"));
+	WAIT_FOR(has_note(i + 1, "has caught up"));
 }
 
 static void
@@ -443,7 +443,7 @@ a_member_with_an_emptied_disk_gets_everything_again(void **state)
 	assert_int_equal(file_remove_tree(dir, NULL), OK);
 	init_node(3);
 	start_node(2);
-	begins_anew(2, "member 3 was initialised again");
+	begins_anew(2, "member 3 was reinitialized");
 	/* It counts: with it, and without another, the group goes on. */
 	kill_node(0);
 	wait_for_progress(50);
@@ -527,7 +527,7 @@ a_member_with_an_older_copy_of_its_disk_begins_anew(void **state)
 	start_node(2);
 	/* It counts up to the start that was seen, but not above it; and its
 	 * log ends before what it acknowledged. */
-	begins_anew(2, "refuses us");
+	begins_anew(2, "refused the connection");
 	check_all();
 }
 

@@ -153,7 +153,7 @@ a_stale_decision_is_dropped_with_the_reason(void **state)
 	    "the object was deleted");
 	put_target(f, CHECKOUT, 1, 10);
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 11)),
-	    "it is outside of the target's min and max");
+	    "the count is outside of the target's min and max");
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "");
 	/* Computed before the decision that was just made. */
 	assert_string_equal(decide(f, decision(f, 1, 0, 20, 8)),
@@ -295,10 +295,10 @@ a_forced_circuit_is_not_opened_by_an_older_decision(void **state)
 	    json(f, "{\"key\":\"" PAYMENTS "\"}"))->code, ERR_REFUSED);
 	assert_string_equal(decide(f, circuit_row(f, 4, 3,
 	    "{\"state\":\"ajar\"}")),
-	    "its circuit has a state that is not known");
+	    "the circuit has an unknown state");
 	assert_string_equal(decide(f, circuit_row(f, 4, 3,
 	    "{\"mode\":\"auto\"}")),
-	    "its circuit has fields that are not known");
+	    "the circuit has unknown fields");
 }
 
 /* Each zone of a circuit is a machine; all of them are put at once. */
@@ -309,17 +309,17 @@ a_circuits_zones_are_machines_of_their_own(void **state)
 		const char *zones, *reason;
 	} bad[] = {
 		{ "{\"a\":{\"state\":\"ajar\"}}",
-		    "its circuit has a state that is not known" },
+		    "the circuit has an unknown state" },
 		{ "{\"a\":{\"state\":\"open\"},\"b\":{\"state\":1}}",
-		    "its circuit has fields that are not known" },
+		    "the circuit has unknown fields" },
 		{ "{\"a\":{\"mode\":\"auto\"}}",
-		    "its circuit has fields that are not known" },
+		    "the circuit has unknown fields" },
 		{ "{\"a\":{\"zones\":{}}}", /* zones have none */
-		    "its circuit has fields that are not known" },
+		    "the circuit has unknown fields" },
 		{ "{\"a\":{\"settings\":{}}}", /* those are of all */
-		    "its circuit has fields that are not known" },
-		{ "{\"a\":7}", "its circuit has fields that are not known" },
-		{ "[]", "its circuit has fields that are not known" },
+		    "the circuit has unknown fields" },
+		{ "{\"a\":7}", "the circuit has unknown fields" },
+		{ "[]", "the circuit has unknown fields" },
 	};
 	struct fixture *f = *state;
 	struct value row, zones;
@@ -359,7 +359,7 @@ a_circuits_zones_are_machines_of_their_own(void **state)
 	revision = wire_u64_or(row, "revision", 0);
 	assert_string_equal(decide(f, circuit_row(f, revision, 3,
 	    "{\"zones\":{\"a\":{\"state\":\"open\"}}}")),
-	    "an operator holds it");
+	    "an override is in effect");
 	assert_string_equal(decide(f, circuit_row(f, revision, 3,
 	    "{\"settings\":{\"timeout_ms\":5}}")), "");
 }
@@ -688,7 +688,7 @@ a_row_that_would_be_too_long_is_dropped(void **state)
 	assert_string_equal(decide(f, json(f, "{\"rows\":[{\"kind\":"
 	    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
 	    "\"activation\":0,\"version\":0,\"tick\":1,\"desired\":3,"
-	    "\"memory\":\"%s\"}]}", long_text)), "it is too long");
+	    "\"memory\":\"%s\"}]}", long_text)), "the decision is too large");
 	assert_int_equal(desired_of(f), 1);
 	assert_int_equal(status_of(f).revision, 1);
 }

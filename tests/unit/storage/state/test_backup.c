@@ -245,8 +245,8 @@ agents_get_all_and_then_what_changes(void **state)
 static void
 what_is_no_backup_is_refused(void **state)
 {
-	static const char *const why[] = { "no backup that regent made",
-		"cut short or damaged", "a newer version made it" };
+	static const char *const why[] = { "not a Regent backup",
+		"truncated or damaged", "with a newer version" };
 	struct fixture *f = *state;
 	struct state_backup made;
 	struct state_status before, after;

@@ -52,7 +52,7 @@ pieces_that_are_missing_or_wrong_make_no_version(void **state)
 	    2 * STATE_CHUNK_SIZE + 1));
 	assert_int_equal(r->code, ERR_NOTFOUND);
 	assert_string_equal(r->text,
-	    "piece 2 of 3 is missing");
+	    "chunk 2 of 3 is missing");
 	r = apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":%d}", sha256,
 	    2 * STATE_CHUNK_SIZE - 1));

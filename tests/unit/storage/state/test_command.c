@@ -52,19 +52,19 @@ arguments_that_do_not_fit_are_named(void **state)
 	    "24576 are allowed");
 	refused(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"ajar\"}"), ERR_INVAL,
-	    "a circuit is forced open or closed");
+	    "a circuit can only be forced open or closed");
 	refused(f, STATE_ACTIVATE, json(f, "{\"region\":\"e u\","
 	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" must contain "
 	    "only letters, digits, '-', '_' and '.'");
 	refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%064d\",\"size\":99999999}", 1), ERR_LIMIT,
-	    "a bundle has 1 to 16777216 bytes");
+	    "a bundle must have 1 to 16777216 bytes");
 	refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"AB\",\"size\":9}"), ERR_INVAL,
-	    "sha256: 64 hexadecimal digits are due");
+	    "sha256: expected 64 hexadecimal digits");
 	refused(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\","
 	    "\"chunk\":0}", 1), ERR_INVAL,
-	    "a piece of a bundle has 1 to 65536 bytes, not 0");
+	    "a chunk must have 1 to 65536 bytes, not 0");
 	refused(f, STATE_AUDIT, json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}",
 	    STATE_NOTE_MAX + 1, long_text), ERR_LIMIT,
 	    "text: at most 1024 bytes are allowed");

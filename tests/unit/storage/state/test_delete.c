@@ -37,7 +37,7 @@ one_version_goes_unless_it_decides(void **state)
 	r = apply(f, STATE_DELETE_BUNDLE,
 	    json(f, "{\"region\":\"eu\",\"version\":2}"));
 	assert_int_equal(r->code, ERR_REFUSED);
-	assert_non_null(strstr(r->text, "activate another one first"));
+	assert_non_null(strstr(r->text, "activate another version first"));
 	assert_int_equal(apply(f, STATE_DELETE_BUNDLE, json(f,
 	    "{\"region\":\"eu\",\"version\":9}"))->code, ERR_NOTFOUND);
 	does(f, STATE_DELETE_BUNDLE, json(f,

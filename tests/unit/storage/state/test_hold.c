@@ -113,7 +113,7 @@ nothing_is_decided_against_a_pin(void **state)
 	assert_string_equal(decide(f, before, 10, ",\"desired\":3"),
 	    "the object changed in between");
 	assert_string_equal(decide(f, target(f), 10, ",\"desired\":3"),
-	    "an operator holds it at another size");
+	    "an override sets a different replica count");
 	assert_int_equal(desired(f), 6);
 	assert_string_equal(decide(f, target(f), 11, ",\"desired\":6"), "");
 	assert_true(value_defined(wire_get(target(f), "pin")));
@@ -131,7 +131,7 @@ a_pause_keeps_the_size_that_there_was(void **state)
 	assert_int_equal(wire_u64_or(wire_get(target(f), "pin"), "replicas", 0),
 	    4);
 	assert_string_equal(decide(f, target(f), 11, ",\"desired\":5"),
-	    "an operator holds it at another size");
+	    "an override sets a different replica count");
 	assert_int_equal(desired(f), 4);
 }
 
@@ -143,13 +143,13 @@ a_pin_ends_with_a_decision_behind_its_time(void **state)
 
 	put_target(f, CHECKOUT, 1, 10);
 	assert_string_equal(decide(f, target(f), 1, ",\"ended\":true"),
-	    "no operator holds it");
+	    "there is no override");
 	pin(f, ",\"for_ns\":100000000000");
 	until = wire_i64_or(wire_get(target(f), "pin"), "until", 0);
 	assert_int_equal(until, f->results->time + SOON_S * NS_PER_S);
 	assert_string_equal(decide(f, target(f), until - 1,
 	    ",\"desired\":5,\"ended\":true"),
-	    "what an operator holds has not ended yet");
+	    "the override has not expired yet");
 	assert_int_equal(desired(f), 1);
 	assert_string_equal(decide(f, target(f), until,
 	    ",\"desired\":5,\"ended\":true"), "");
@@ -189,7 +189,7 @@ a_force_for_a_time_ends_likewise(void **state)
 	until = wire_i64_or(wire_get(row, "forced"), "until", 0);
 	assert_int_equal(n_held(f), 1);
 	assert_string_equal(decide(f, row, 10,
-	    ",\"circuit\":{\"state\":\"open\"}"), "an operator holds it");
+	    ",\"circuit\":{\"state\":\"open\"}"), "an override is in effect");
 	assert_string_equal(decide(f, row, 11, ""), "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_string_equal(decide(f, row, until, ",\"ended\":true"), "");

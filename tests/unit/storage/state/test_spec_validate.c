@@ -52,7 +52,7 @@ a_wrong_target_is_refused_with_the_field(void **state)
 	    "\"observe\",\"actuator\":{\"agent\":\"a1\"},\"labels\":"
 	    "{\"a\":\"b\"},\"depends_on\":[\"" PAYMENTS "\"],"
 	    "\"settings\":{\"x\":1}}", NULL);
-	target_says(f, "[]", "a map of fields is due, not array");
+	target_says(f, "[]", "expected a map of fields, got array");
 	target_says(f, "{\"min\":1}", "field \"max\" is missing");
 	target_says(f, "{\"min\":5,\"max\":3}", "min (5) is above max (3)");
 	target_says(f, "{\"min\":1,\"mx\":3}",
@@ -62,29 +62,29 @@ a_wrong_target_is_refused_with_the_field(void **state)
 	target_says(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
 	    "unknown field \"maxReplicas\": did you mean \"max\"?");
 	target_says(f, "{\"min\":1,\"max\":3,\"window_s\":30}",
-	    "unknown field \"window_s\"; what guards and circuits are set to "
-	    "stands under \"settings\"");
+	    "unknown field \"window_s\"; guard and breaker settings "
+	    "belong under \"settings\"");
 	target_says(f, "{\"min\":-1,\"max\":3}",
 	    "min: -1 is not between 0 and 100000");
 	target_says(f, "{\"min\":1.5,\"max\":3}",
-	    "min: a whole number is due, not number");
+	    "min: expected an integer, got number");
 	target_says(f, "{\"min\":1,\"max\":3,\"replicas\":9}",
 	    "replicas: 9 is not between min (1) and max (3)");
 	target_says(f, "{\"min\":1,\"max\":3,\"mode\":\"on\"}",
-	    "mode: \"enforce\" or \"observe\" is due");
+	    "mode: expected \"enforce\" or \"observe\"");
 	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
 	    "actuator: unknown field \"agnt\"");
 	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
-	    "actuator: either agent or labels is due");
+	    "actuator: specify either agent or labels");
 	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
 	    "\"a\",\"labels\":{\"a\":\"b\"}}}",
-	    "actuator: either agent or labels is due");
+	    "actuator: specify either agent or labels");
 	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":{}}}",
-	    "actuator: at least one label is due");
+	    "actuator: at least one label is required");
 	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
 	    "{\"a\":1}}}", "actuator: names and values must be text");
 	target_says(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
-	    "depends_on: item 1 is number, text is due");
+	    "depends_on: item 1 is number, expected a string");
 	target_says(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
 	    "\"]}", "depends_on: \"" CHECKOUT "\": the key of a circuit is "
 	    "REGION/NAMESPACE/circuit/NAME");
@@ -110,7 +110,7 @@ a_wrong_circuit_is_refused_with_the_field(void **state)
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
 	    "\"mode\":\"observe\"}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
-	    "mode: \"enforce\" or \"shadow\" is due");
+	    "mode: expected \"enforce\" or \"shadow\"");
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
 	    "\"open_ms\":9000,\"max_open_ms\":1000}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text, "max_open_ms is below open_ms");

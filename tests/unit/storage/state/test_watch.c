@@ -115,8 +115,8 @@ what_is_no_longer_kept_is_said(void **state)
 		query.region = i == 0 ? STR("us") : STR("eu");
 		assert_int_equal(state_changes(view, &query, f->arena, &list,
 		    &revision, &f->diag), ERR_NOTFOUND);
-		assert_non_null(strstr(f->diag.text, "since revision 0 is no "
-		    "longer kept"));
+		assert_non_null(strstr(f->diag.text, "since revision 0 have been "
+	    "compacted"));
 	}
 	query.region = STR("us");
 	query.after = 1;

@@ -1,5 +1,6 @@
-/* The agent's side of the table. It never reads what it wrote, but for once:
- * when it goes on with the table of an agent before it. */
+/* Agent side of the shared-memory circuit table: slot allocation and
+ * double-buffered updates. The agent keeps a private copy and reads the mapping
+ * only when it adopts the table of a previous agent. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -12,62 +13,62 @@
 #include "regent/version.h"
 
 enum {
-	NEAR_MS = 20, /* times that differ by less are the same */
+	TIME_TOLERANCE_MS = 20, /* smaller time differences are not republished */
 	TABLE_MODE = 0644,
-	ROOM_SLOTS = 64, /* that there is room for at first, and then more */
-	BEFORE = 8, /* generations that are remembered by their stamps */
+	RESERVE_SLOTS = 64, /* slots preallocated at a time */
+	GENERATIONS_KEPT = 8, /* past generations kept per slot */
 };
 
-/* What stands in a slot, on this side. */
+/* The agent's private copy of a slot. */
 struct entry {
 	char *name; /* NULL = free */
-	struct circuit_mark mark;
-	struct circuit_entry told;
+	struct circuit_mark status;
+	struct circuit_entry published;
 	char settings[CIRCUIT_SETTINGS_SIZE];
-	uint64_t before[BEFORE]; /* generations, by stamp % BEFORE */
-	unsigned n_before;
-	bool seen; /* since begin */
+	uint64_t generations[GENERATIONS_KEPT]; /* generations, by stamp % BEFORE */
+	unsigned n_generations;
+	bool seen; /* put during the current update */
 };
 
 struct circuit_table {
 	struct circuit_file file;
 	struct circuit_table_map *map;
-	unsigned guard; /* of `map`, while that is there */
+	unsigned guard; /* SIGBUS guard of `map` */
 	char dir[CIRCUIT_PATH_MAX], socket[CIRCUIT_SOCKET_SIZE];
 	int lock;
 	unsigned lanes;
 	struct entry entries[CIRCUIT_SLOTS];
-	unsigned n_slots; /* that were ever used */
+	unsigned n_slots; /* high-water mark */
 	struct map by_name;
 };
 
 static_assert((int)CIRCUIT_SLOTS_MAX == (int)CIRCUIT_SLOTS, "slots");
 
-/* -- one slot ------------------------------------------------------------- */
+/* Single slots */
 
 static void
 store_word(struct circuit_table *table, const struct entry *entry)
 {
 	atomic_store_explicit(&table->map->slots[entry - table->entries].word,
-	    mark_pack(&entry->mark), memory_order_release);
+	    mark_pack(&entry->status), memory_order_release);
 }
 
-/* Whose slot it is changes before its name does. */
+/* Assigns a slot to a circuit. The incarnation changes before the name does. */
 static void
-slot_begin(struct circuit_table *table, struct entry *entry, struct str name)
+slot_assign(struct circuit_table *table, struct entry *entry, struct str name)
 {
 	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
 	char bytes[CIRCUIT_NAME_SIZE] = { 0 };
 
 	memcpy(bytes, name.p, name.len);
 	entry->name = mem_memdup0(name.p, name.len);
-	entry->mark.used = false;
-	entry->mark.incarnation = (entry->mark.incarnation + 1) & 0xffff;
-	if (entry->mark.incarnation == 0)
-		entry->mark.incarnation = 1;
-	entry->mark.stamp++;
-	entry->n_before = 0;
-	entry->mark.version++;
+	entry->status.used = false;
+	entry->status.incarnation = (entry->status.incarnation + 1) & 0xffff;
+	if (entry->status.incarnation == 0)
+		entry->status.incarnation = 1;
+	entry->status.stamp++;
+	entry->n_generations = 0;
+	entry->status.version++;
 	store_word(table, entry);
 	words_store(slot->name, CIRCUIT_NAME_SIZE / 8, bytes);
 	IGNORE_RESULT(map_put(&table->by_name, str_from(entry->name, name.len),
@@ -75,18 +76,18 @@ slot_begin(struct circuit_table *table, struct entry *entry, struct str name)
 }
 
 static void
-slot_end(struct circuit_table *table, struct entry *entry)
+slot_release(struct circuit_table *table, struct entry *entry)
 {
 	IGNORE_RESULT(map_delete(&table->by_name, str_from_c(entry->name)));
 	mem_free(entry->name);
 	entry->name = NULL;
-	entry->mark.used = false;
-	entry->mark.version++;
+	entry->status.used = false;
+	entry->status.version++;
 	store_word(table, entry);
 }
 
 static void
-slot_tell(struct circuit_table *table, struct entry *entry,
+slot_publish(struct circuit_table *table, struct entry *entry,
     const struct circuit_entry *e)
 {
 	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
@@ -100,22 +101,24 @@ slot_tell(struct circuit_table *table, struct entry *entry,
 	};
 	struct circuit_copy *copy;
 
-	if (!entry->mark.used || entry->told.generation != e->generation) {
-		entry->mark.stamp++;
-		entry->before[entry->mark.stamp % BEFORE] = e->generation;
-		entry->n_before = MIN(entry->n_before + 1, (unsigned)BEFORE);
+	if (!entry->status.used || entry->published.generation != e->generation) {
+		entry->status.stamp++;
+		entry->generations[entry->status.stamp % GENERATIONS_KEPT] =
+		    e->generation;
+		entry->n_generations = MIN(entry->n_generations + 1,
+		    (unsigned)GENERATIONS_KEPT);
 	}
-	entry->told = *e;
+	entry->published = *e;
 	memset(entry->settings, 0, sizeof(entry->settings));
 	if (e->settings.len != 0 && e->settings.len < CIRCUIT_SETTINGS_SIZE)
 		memcpy(entry->settings, e->settings.p, e->settings.len);
-	entry->told.settings = str_from_c(entry->settings);
-	entry->mark.used = true;
-	entry->mark.state = e->state;
-	entry->mark.mode = e->mode;
-	entry->mark.copy ^= 1;
-	entry->mark.version++;
-	copy = &slot->copies[entry->mark.copy];
+	entry->published.settings = str_from_c(entry->settings);
+	entry->status.used = true;
+	entry->status.state = e->state;
+	entry->status.mode = e->mode;
+	entry->status.copy ^= 1;
+	entry->status.version++;
+	copy = &slot->copies[entry->status.copy];
 	words_store(copy->numbers, CIRCUIT__NUMBERS, numbers);
 	words_store(copy->settings, CIRCUIT_SETTINGS_SIZE / 8, entry->settings);
 	store_word(table, entry);
@@ -124,29 +127,29 @@ slot_tell(struct circuit_table *table, struct entry *entry,
 static bool
 is_near(int64_t a, int64_t b)
 {
-	int64_t most = NEAR_MS * NS_PER_MS;
+	int64_t tolerance = TIME_TOLERANCE_MS * NS_PER_MS;
 
-	return a == b || (a != 0 && b != 0 && (a < b ? b - a : a - b) < most);
+	return a == b || (a != 0 && b != 0 && (a < b ? b - a : a - b) < tolerance);
 }
 
 static bool
-is_told(const struct entry *entry, const struct circuit_entry *e)
+is_published(const struct entry *entry, const struct circuit_entry *e)
 {
-	const struct circuit_entry *told = &entry->told;
+	const struct circuit_entry *published = &entry->published;
 	struct str settings = e->settings.len < CIRCUIT_SETTINGS_SIZE ?
 	    e->settings : STR("");
 
-	return entry->mark.used && told->state == e->state &&
-	    told->mode == e->mode && told->generation == e->generation &&
-	    told->permits == e->permits && told->share == e->share &&
-	    is_near(told->until_ns, e->until_ns) &&
-	    is_near(told->retry_ns, e->retry_ns) &&
-	    str_eq(told->settings, settings);
+	return entry->status.used && published->state == e->state &&
+	    published->mode == e->mode && published->generation == e->generation &&
+	    published->permits == e->permits && published->share == e->share &&
+	    is_near(published->until_ns, e->until_ns) &&
+	    is_near(published->retry_ns, e->retry_ns) &&
+	    str_eq(published->settings, settings);
 }
 
-/* -- all slots ------------------------------------------------------------ */
+/* Table updates */
 
-/* The bytes of a table of so many slots. */
+/* Returns the size in bytes of a table with `n_slots` slots. */
 static size_t
 table_bytes(unsigned n_slots)
 {
@@ -154,10 +157,10 @@ table_bytes(unsigned n_slots)
 	    n_slots * sizeof(struct circuit_slot);
 }
 
-/* A free one; those that were never used last, so that the table stays short.
- * NULL: it is full, or there is no room for more. */
+/* Returns a free slot, preferring previously used ones to keep the table short.
+ * Returns NULL if the table or the file system is full. */
 static struct entry *
-free_entry(struct circuit_table *table)
+find_free_entry(struct circuit_table *table)
 {
 	unsigned i;
 
@@ -166,9 +169,9 @@ free_entry(struct circuit_table *table)
 	for (i = 0; i < table->n_slots; i++)
 		if (table->entries[i].name == NULL)
 			return &table->entries[i];
-	if (table->n_slots % ROOM_SLOTS == 0 &&
+	if (table->n_slots % RESERVE_SLOTS == 0 &&
 	    circuit_file_reserve(&table->file, table_bytes(table->n_slots +
-	    ROOM_SLOTS), NULL) != OK)
+	    RESERVE_SLOTS), NULL) != OK)
 		return NULL;
 	return &table->entries[table->n_slots++];
 }
@@ -192,14 +195,14 @@ circuit_table_put(struct circuit_table *table, struct str name,
 		if (name.len == 0 || name.len >= CIRCUIT_NAME_SIZE ||
 		    memchr(name.p, '\0', name.len) != NULL)
 			return false;
-		entry = free_entry(table);
+		entry = find_free_entry(table);
 		if (entry == NULL)
 			return false;
-		slot_begin(table, entry, name);
+		slot_assign(table, entry, name);
 	}
 	entry->seen = true;
-	if (!is_told(entry, e))
-		slot_tell(table, entry, e);
+	if (!is_published(entry, e))
+		slot_publish(table, entry, e);
 	atomic_store_explicit(&table->map->head.n_slots, table->n_slots,
 	    memory_order_release);
 	return true;
@@ -214,27 +217,27 @@ circuit_table_end(struct circuit_table *table)
 		struct entry *entry = &table->entries[i];
 
 		if (entry->name != NULL && !entry->seen)
-			slot_end(table, entry);
+			slot_release(table, entry);
 	}
 }
 
 static void
-place_of(const struct circuit_table *table, const struct entry *entry,
+get_slot_info(const struct circuit_table *table, const struct entry *entry,
     struct circuit_place *ret)
 {
 	*ret = (struct circuit_place){ .name = str_from_c(entry->name),
 		.slot = (unsigned)(entry - table->entries),
-		.stamp = entry->mark.stamp & (CIRCUIT_STAMPS - 1),
-		.generation = entry->told.generation };
+		.stamp = entry->status.stamp & (CIRCUIT_STAMPS - 1),
+		.generation = entry->published.generation };
 }
 
 bool
 circuit_table_at(const struct circuit_table *table, unsigned slot,
     struct circuit_place *ret)
 {
-	if (slot >= table->n_slots || !table->entries[slot].mark.used)
+	if (slot >= table->n_slots || !table->entries[slot].status.used)
 		return false;
-	place_of(table, &table->entries[slot], ret);
+	get_slot_info(table, &table->entries[slot], ret);
 	return true;
 }
 
@@ -244,10 +247,10 @@ circuit_table_before(const struct circuit_table *table, unsigned slot,
 {
 	const struct entry *entry = &table->entries[slot];
 
-	if (slot >= table->n_slots || ((entry->mark.stamp - stamp) &
-	    (CIRCUIT_STAMPS - 1)) >= entry->n_before)
+	if (slot >= table->n_slots || ((entry->status.stamp - stamp) &
+	    (CIRCUIT_STAMPS - 1)) >= entry->n_generations)
 		return false;
-	*ret_generation = entry->before[stamp % BEFORE];
+	*ret_generation = entry->generations[stamp % GENERATIONS_KEPT];
 	return true;
 }
 
@@ -257,9 +260,9 @@ circuit_table_find(const struct circuit_table *table, struct str name,
 {
 	const struct entry *entry = map_get(&table->by_name, name);
 
-	if (entry == NULL || !entry->mark.used)
+	if (entry == NULL || !entry->status.used)
 		return false;
-	place_of(table, entry, ret);
+	get_slot_info(table, entry, ret);
 	return true;
 }
 
@@ -277,10 +280,10 @@ circuit_table_lanes(const struct circuit_table *table)
 	return table->lanes;
 }
 
-/* -- the file ------------------------------------------------------------- */
+/* Table file */
 
-/* Goes on with a table that is there. Its stamps are changed, so that what was
- * given before is no longer worth anything. */
+/* Adopts an existing table. Each slot gets a new stamp at its next update,
+ * which invalidates earlier permits. */
 static void
 adopt(struct circuit_table *table)
 {
@@ -293,62 +296,64 @@ adopt(struct circuit_table *table)
 		struct circuit_slot *slot = &table->map->slots[i];
 		char name[CIRCUIT_NAME_SIZE];
 
-		entry->mark = mark_unpack(atomic_load(&slot->word));
+		entry->status = mark_unpack(atomic_load(&slot->word));
 		words_load(slot->name, CIRCUIT_NAME_SIZE / 8, name);
 		name[CIRCUIT_NAME_SIZE - 1] = '\0';
-		if (!entry->mark.used || name[0] == '\0' ||
+		if (!entry->status.used || name[0] == '\0' ||
 		    map_has(&table->by_name, str_from_c(name))) {
-			entry->mark.used = false;
+			entry->status.used = false;
 			store_word(table, entry);
 			continue;
 		}
 		entry->name = mem_strdup(name);
 		IGNORE_RESULT(map_put(&table->by_name, str_from_c(entry->name),
 		    entry));
-		entry->told.generation = UINT64_MAX; /* none that is put */
+		entry->published.generation = UINT64_MAX; /* differs from every real generation */
 	}
 }
 
-/* Is it a table that this program could have written? */
+/* Returns true if the header has this program's magic number and format version. */
 static bool
-is_ours(const struct circuit_head *head)
+is_compatible(const struct circuit_head *head)
 {
 	return head->magic == CIRCUIT_TABLE_MAGIC &&
 	    head->version == REGENT_FORMAT_CIRCUIT;
 }
 
 static void
-head_init(struct circuit_table *table)
+header_init(struct circuit_table *table)
 {
 	const char *socket = table->socket;
 	struct circuit_head *head = &table->map->head;
 	uint64_t first = rng_os_u64();
 	unsigned i;
 
-	/* An application that reads it meanwhile asks in vain, once. */
+	/* An application that reads the path concurrently fails one request at
+	 * worst. */
 	if (strncmp(head->socket, socket, sizeof(head->socket)) != 0)
 		IGNORE_RESULT(snprintf(head->socket, sizeof(head->socket), "%s",
 		    socket));
 	atomic_store(&head->lanes, table->lanes);
 	if (!table->file.fresh)
 		return;
-	/* An application may still know slots of a file that was here. */
+	/* Start from random values, because applications may have cached slots
+	 * of a previous file. */
 	for (i = 0; i < CIRCUIT_SLOTS; i++) {
-		table->entries[i].mark.incarnation = (unsigned)(first & 0xffff);
-		table->entries[i].mark.stamp = (unsigned)(first >> 16) & 0xffff;
+		table->entries[i].status.incarnation = (unsigned)(first & 0xffff);
+		table->entries[i].status.stamp = (unsigned)(first >> 16) & 0xffff;
 	}
 	head->version = REGENT_FORMAT_CIRCUIT;
 	head->magic = CIRCUIT_TABLE_MAGIC;
 }
 
 static enum err
-take_lock(struct circuit_table *table, struct diag *diag)
+acquire_lock(struct circuit_table *table, struct diag *diag)
 {
 	const char *dir = table->dir;
 	char path[CIRCUIT_PATH_MAX];
 
 	if (!circuit_path(path, dir, "lock", 0))
-		return err_set(diag, ERR_LIMIT, "%s: too long", dir);
+		return err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	table->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
 	    0600);
 	if (table->lock < 0)
@@ -356,12 +361,12 @@ take_lock(struct circuit_table *table, struct diag *diag)
 	if (flock(table->lock, LOCK_EX | LOCK_NB) == 0)
 		return OK;
 	if (errno == EWOULDBLOCK)
-		return err_set(diag, ERR_BUSY, "%s: another agent has it", dir);
+		return err_set(diag, ERR_BUSY, "%s: in use by another agent", dir);
 	return err_errno(diag, path);
 }
 
-/* The mapped file; one of another version is left to the applications that
- * have it, and a new one takes its place. */
+/* Maps the table file. A file with another format version is unlinked and
+ * replaced; applications that mapped it keep it. */
 static enum err
 open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
 {
@@ -371,14 +376,14 @@ open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
 	enum err e = OK;
 
 	if (!circuit_path(path, dir, CIRCUIT_TABLE_FILE, 0))
-		return err_set(diag, ERR_LIMIT, "%s: too long", dir);
+		return err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	for (tries = 0; tries < 2; tries++) {
 		e = circuit_file_open(path, geteuid(), TABLE_MODE,
 		    sizeof(struct circuit_table_map), table_bytes(0), &file,
 		    diag);
 		if (e != OK)
 			return e;
-		if (file.fresh || is_ours(file.map)) {
+		if (file.fresh || is_compatible(file.map)) {
 			*ret = file;
 			return OK;
 		}
@@ -386,7 +391,8 @@ open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
 		if (unlink(path) != 0)
 			return err_errno(diag, path);
 	}
-	return err_set(diag, ERR_BUSY, "%s: somebody else makes it", path);
+	return err_set(diag, ERR_BUSY, "%s: another process keeps recreating "
+	    "the file", path);
 }
 
 static void
@@ -399,9 +405,9 @@ entries_free(struct circuit_table *table)
 	map_fini(&table->by_name);
 }
 
-/* Opens the file, and takes it in the place of the one that there was. */
+/* Maps the table file and replaces the current mapping with it. */
 static enum err
-table_begin(struct circuit_table *table, struct diag *diag)
+table_remap(struct circuit_table *table, struct diag *diag)
 {
 	struct circuit_file file = { .fd = -1 };
 	unsigned guard;
@@ -424,7 +430,7 @@ table_begin(struct circuit_table *table, struct diag *diag)
 	table->guard = guard;
 	if (!file.fresh)
 		adopt(table);
-	head_init(table);
+	header_init(table);
 	return OK;
 }
 
@@ -434,7 +440,7 @@ circuit_table_mend(struct circuit_table *table, struct diag *diag)
 	return (guard_was_hit(table->guard) ||
 	    !circuit_file_is_whole(&table->file)) &&
 	    circuit_dir_make(table->dir, diag) == OK &&
-	    table_begin(table, diag) == OK;
+	    table_remap(table, diag) == OK;
 }
 
 enum err
@@ -449,16 +455,16 @@ circuit_table_open(const char *dir, const char *socket,
 	table->lanes = (unsigned)MIN(MAX(processors, 1),
 	    (long)CIRCUIT_LANES_MAX);
 	if (strlen(socket) >= CIRCUIT_SOCKET_SIZE)
-		e = err_set(diag, ERR_LIMIT, "%s: too long", socket);
+		e = err_set(diag, ERR_LIMIT, "%s: path is too long", socket);
 	else
 		e = circuit_dir_make(dir, diag);
-	if (e == OK) { /* both fit */
+	if (e == OK) { /* both lengths were checked */
 		memcpy(table->dir, dir, strlen(dir) + 1);
 		memcpy(table->socket, socket, strlen(socket) + 1);
-		e = take_lock(table, diag);
+		e = acquire_lock(table, diag);
 	}
 	if (e == OK)
-		e = table_begin(table, diag);
+		e = table_remap(table, diag);
 	if (e != OK) {
 		circuit_table_close(table);
 		return e;

@@ -1,11 +1,11 @@
-/* Rows of values, by their tables. */
+/* Table-driven encoding of row structs into object values. */
 #include <assert.h>
 
 #include "api/row/row.h"
 
-/* Does the field's reader take such a value? */
+/* Returns true if `v` has the field's type. */
 static bool
-is_fit(const struct row_field *f, struct value v)
+has_field_type(const struct row_field *f, struct value v)
 {
 	switch (f->type) {
 	case ROW_TEXT:
@@ -25,14 +25,14 @@ is_fit(const struct row_field *f, struct value v)
 }
 
 static struct value_pair
-pair_of(const struct row_field *f, struct value v)
+field_pair(const struct row_field *f, struct value v)
 {
-	assert(v.tag == VALUE_NULL || is_fit(f, v));
+	assert(v.tag == VALUE_NULL || has_field_type(f, v));
 	return (struct value_pair){ value_string(str_from(f->name, f->len)),
 		v };
 }
 
-/* `values` is a struct that has one for each field. */
+/* `values` points to a struct with one struct value per field. */
 struct value
 row_write(const struct row_table *table, struct arena *arena,
     const void *values)
@@ -44,12 +44,11 @@ row_write(const struct row_table *table, struct arena *arena,
 
 	for (size_t i = 0; i < table->n_fields; i++)
 		if (value_defined(v[i]))
-			pairs[n++] = pair_of(&table->fields[i], v[i]);
+			pairs[n++] = field_pair(&table->fields[i], v[i]);
 	return value_object_from(pairs, n);
 }
 
-/* Most fields are there already, and keep their places: what is in order need not
- * be sorted. */
+/* Existing fields keep their positions, so the result is usually sorted already. */
 struct value
 row_rewrite(const struct row_table *table, struct arena *arena,
     struct value row, const void *values)
@@ -62,15 +61,15 @@ row_rewrite(const struct row_table *table, struct arena *arena,
 	for (size_t i = 0; i < row.len; i++)
 		pairs[i] = row.pairs[i];
 	for (size_t i = 0; i < table->n_fields; i++) {
-		const struct value *was;
+		const struct value *existing;
 		struct value_pair pair;
 		size_t at;
 
 		if (!value_defined(v[i]))
 			continue;
-		pair = pair_of(&table->fields[i], v[i]);
-		was = value_object_get(row, pair.key);
-		at = was == NULL ? n++ : (size_t)(CONTAINER_OF(was,
+		pair = field_pair(&table->fields[i], v[i]);
+		existing = value_object_get(row, pair.key);
+		at = existing == NULL ? n++ : (size_t)(CONTAINER_OF(existing,
 		    const struct value_pair, val) - row.pairs);
 		pairs[at] = pair;
 	}

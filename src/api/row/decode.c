@@ -1,10 +1,10 @@
-/* Rows from values, by their tables. */
+/* Table-driven decoding of row values into structs. */
 #include <assert.h>
 #include <pthread.h>
 
-#include "api/row/finder.h"
+#include "api/row/field_index.h"
 
-/* What every struct of a row begins with. */
+/* Common prefix of every row struct. */
 struct row_head {
 	bool known;
 	struct value raw;
@@ -13,9 +13,10 @@ struct row_head {
 static void read_row(const struct row_table *table, struct value row,
     void *ret);
 
-/* Counters never come near 2^63: a larger one is no count. */
+/* Converts a value to a count. Counts never approach 2^63, so larger numbers
+ * are rejected. */
 static bool
-count_of(struct value v, uint64_t *ret)
+parse_count(struct value v, uint64_t *ret)
 {
 	int64_t i;
 
@@ -26,17 +27,17 @@ count_of(struct value v, uint64_t *ret)
 }
 
 static void
-word_read(const struct row_field *f, struct value v, void *at)
+enum_read(const struct row_field *f, struct value v, void *at)
 {
-	int word = 0;
+	int index = 0;
 
 	if (v.tag == VALUE_STRING)
 		IGNORE_RESULT(row_word_read((enum row_words)f->words, value_str(v),
-		    &word));
-	*(int *)at = word;
+		    &index));
+	*(int *)at = index;
 }
 
-/* One field from what stands there, or undefined. */
+/* Decodes one field. `v` is undefined if the field is absent. */
 static void
 field_read(const struct row_field *f, struct value v, void *at)
 {
@@ -46,7 +47,7 @@ field_read(const struct row_field *f, struct value v, void *at)
 		    STR("");
 		break;
 	case ROW_COUNT:
-		if (!count_of(v, at))
+		if (!parse_count(v, at))
 			*(uint64_t *)at = f->count;
 		break;
 	case ROW_NUMBER:
@@ -57,7 +58,7 @@ field_read(const struct row_field *f, struct value v, void *at)
 		*(bool *)at = v.tag == VALUE_TRUE;
 		break;
 	case ROW_WORD:
-		word_read(f, v, at);
+		enum_read(f, v, at);
 		break;
 	case ROW_PART:
 		read_row(f->part, v, at);
@@ -68,44 +69,45 @@ field_read(const struct row_field *f, struct value v, void *at)
 	}
 }
 
-/* Few names share a place: rows are read by the thousand in each tick. */
+/* Hashes a field name. The hash is deliberately cheap, because each tick
+ * decodes thousands of rows. */
 static unsigned
-place_of(const char *name, size_t len)
+name_hash(const char *name, size_t len)
 {
 	return (unsigned)(len * 7 + (unsigned char)name[0]) % FINDER_PLACES;
 }
 
 static void
-finder_fill(const struct row_table *table)
+index_build(const struct row_table *table)
 {
-	struct row_finder *finder = table->finder;
+	struct row_finder *index_table = table->finder;
 
 	assert(table->n_fields < UINT8_MAX);
 	for (size_t i = 0; i < table->n_fields; i++) {
 		const struct row_field *f = &table->fields[i];
-		uint8_t *first = &finder->first[place_of(f->name, f->len)];
+		uint8_t *first = &index_table->first[name_hash(f->name, f->len)];
 
-		finder->next[i] = *first;
+		index_table->next[i] = *first;
 		*first = (uint8_t)(i + 1);
-		field_read(f, VALUE_UNDEF, (char *)finder->absent + f->offset);
+		field_read(f, VALUE_UNDEF, (char *)index_table->absent + f->offset);
 	}
 }
 
 static void
-finders_fill(void)
+index_build_all(void)
 {
 	for (const struct row_table *const *table = row_tables; *table != NULL;
 	     table++)
-		finder_fill(*table);
+		index_build(*table);
 }
 
 static void
 read_row(const struct row_table *table, struct value row, void *ret)
 {
-	const struct row_finder *finder = table->finder;
+	const struct row_finder *index_table = table->finder;
 	struct row_head *head = ret;
 
-	memcpy(ret, finder->absent, table->size);
+	memcpy(ret, index_table->absent, table->size);
 	if (row.tag != VALUE_OBJECT)
 		return;
 	head->known = true;
@@ -115,8 +117,8 @@ read_row(const struct row_table *table, struct value row, void *ret)
 		unsigned at = 0;
 
 		if (key.tag == VALUE_STRING && key.len != 0)
-			at = finder->first[place_of(key.text, key.len)];
-		for (; at != 0; at = finder->next[at - 1]) {
+			at = index_table->first[name_hash(key.text, key.len)];
+		for (; at != 0; at = index_table->next[at - 1]) {
 			const struct row_field *f = &table->fields[at - 1];
 
 			if (f->len == key.len &&
@@ -132,6 +134,6 @@ row_read(const struct row_table *table, struct value row, void *ret)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-	MUST(pthread_once(&once, finders_fill) == 0);
+	MUST(pthread_once(&once, index_build_all) == 0);
 	read_row(table, row, ret);
 }

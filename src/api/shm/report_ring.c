@@ -1,6 +1,6 @@
-/* The agent's side of a ring. An application may write anything at any time:
- * each word is read once, by the exchange that takes it away, and what it says
- * is believed only as far as it cannot do harm. */
+/* Agent side of a report ring: drains call counters and grants probe permits.
+ * An application can write anything at any time, so each word is read once,
+ * atomically, and range-checked. */
 #include <assert.h>
 #include <sys/mman.h>
 
@@ -9,11 +9,11 @@
 
 enum {
 	RING_MODE = 0600,
-	OWN_TICKS = 2, /* and the thread has gone on to another word */
-	/* What an application may say at once that it dropped. */
+	PRIVATE_WORD_TICKS = 2, /* ticks after which a thread has abandoned its private word */
+	/* Cap on the dropped count accepted from one lane per drain. */
 	DROPPED_MAX = 1000000000,
-	/* An application that takes one meanwhile makes us try again; one that
-	 * does nothing else harms itself alone, and only for so long. */
+	/* Bound on compare-and-swap retries. An application that keeps
+	 * modifying the word only loses its own permits. */
 	PERMIT_TRIES = 1000,
 };
 
@@ -21,15 +21,15 @@ struct circuit_ring {
 	struct circuit_file file;
 	struct circuit_ring_map *map;
 	unsigned lanes, guard;
-	/* Words that one thread adds to, as they were last. */
-	uint64_t own[CIRCUIT_LANES_MAX][RING_OWNS];
-	/* What was given, and the stamp that it was given with. */
-	struct circuit_permit given[CIRCUIT_SLOTS];
+	/* Last value read from each thread-private word. */
+	uint64_t private_last[CIRCUIT_LANES_MAX][RING_OWNS];
+	/* The agent's trusted copy of the permits granted per slot. */
+	struct circuit_permit granted[CIRCUIT_SLOTS];
 };
 
-/* -- what was reported ---------------------------------------------------- */
+/* Reports */
 
-/* False for what no library wrote. */
+/* Decodes a report word. Returns false if the client library cannot have written it. */
 static bool
 record_read(uint64_t word, struct circuit_record *ret)
 {
@@ -58,38 +58,40 @@ record_read(uint64_t word, struct circuit_record *ret)
 	    kind < RING__KINDS;
 }
 
-/* What was added since the last time. A thread that was stopped between reading
- * the tick and writing may write to a word that was taken away, and that may be
- * another's by now, who writes there again: what it wrote is too old to count. */
+/* Returns a private word with its count replaced by the increase since the last
+ * read. A thread that was suspended between reading the tick and writing may
+ * write to a word that has since been reclaimed; such writes are too old and
+ * are ignored. */
 static uint64_t
-own_read(circuit_word *word, uint64_t *last, int64_t now_ns)
+private_word_read(circuit_word *word, uint64_t *last, int64_t now_ns)
 {
 	uint64_t now = atomic_load(word), added;
 	unsigned tick = (unsigned)(now >> (RING_COUNT_BITS + TICKET_BITS)) &
 	    (CIRCUIT_TICKS - 1);
-	bool over = circuit_ticks_since(tick, now_ns) > OWN_TICKS, known;
+	bool expired = circuit_ticks_since(tick, now_ns) > PRIVATE_WORD_TICKS,
+	     same_key;
 
-	if (over)
+	if (expired)
 		now = atomic_exchange(word, 0);
-	known = (now ^ *last) >> RING_COUNT_BITS == 0;
-	if (known)
+	same_key = (now ^ *last) >> RING_COUNT_BITS == 0;
+	if (same_key)
 		added = now > *last ? now - *last : 0;
 	else
-		added = over ? 0 : now & RING_COUNT_MAX;
-	if (known || !over)
-		*last = over ? 0 : now;
+		added = expired ? 0 : now & RING_COUNT_MAX;
+	if (same_key || !expired)
+		*last = expired ? 0 : now;
 	return (now & ~(uint64_t)RING_COUNT_MAX) | added;
 }
 
 static void
-lane_drain(struct circuit_lane *lane, uint64_t own[RING_OWNS],
+lane_drain(struct circuit_lane *lane, uint64_t private_last[RING_OWNS],
     circuit_record_fn *fn, void *owner)
 {
 	int64_t now_ns = clock_mono_ns();
 	struct circuit_record record;
 	unsigned i;
 
-	/* Most are free: a look costs less than an exchange. */
+	/* Most words are zero, and a load is cheaper than an exchange. */
 	for (i = 0; i < RING_WORDS; i++)
 		if (atomic_load_explicit(&lane->words[i],
 		    memory_order_relaxed) != 0 && record_read(
@@ -98,8 +100,10 @@ lane_drain(struct circuit_lane *lane, uint64_t own[RING_OWNS],
 			fn(owner, &record);
 	for (i = 0; i < RING_OWNS; i++)
 		if (atomic_load_explicit(&lane->owns[i],
-		    memory_order_relaxed) != 0 && record_read(
-		    own_read(&lane->owns[i], &own[i], now_ns), &record))
+			memory_order_relaxed) != 0 &&
+		    record_read(private_word_read(&lane->owns[i],
+				    &private_last[i], now_ns),
+			&record))
 			fn(owner, &record);
 }
 
@@ -114,7 +118,7 @@ circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn,
 		struct circuit_lane *lane = &ring->map->lanes[i];
 		uint64_t n;
 
-		lane_drain(lane, ring->own[i], fn, owner);
+		lane_drain(lane, ring->private_last[i], fn, owner);
 		n = atomic_exchange(&lane->dropped, 0);
 		dropped += MIN(n, (uint64_t)DROPPED_MAX);
 	}
@@ -138,27 +142,27 @@ circuit_ticks_since(unsigned tick, int64_t now_ns)
 	return since <= CIRCUIT_TICKS_MAX ? since : 0;
 }
 
-/* -- permits -------------------------------------------------------------- */
+/* Permits */
 
 void
 circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
     unsigned n)
 {
-	struct circuit_permit *given = &ring->given[slot];
+	struct circuit_permit *granted = &ring->granted[slot];
 	circuit_word *word = &ring->map->permits[slot];
 	uint64_t old = atomic_load(word), new;
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS && n <= CIRCUIT_SLOTS);
-	if (given->stamp != stamp || given->given == 0)
-		*given = (struct circuit_permit){ .stamp = stamp };
-	given->given += n;
+	if (granted->stamp != stamp || granted->given == 0)
+		*granted = (struct circuit_permit){ .stamp = stamp };
+	granted->given += n;
 	for (unsigned i = 0; i < PERMIT_TRIES; i++) {
 		now = permit_unpack(old);
-		if (given->given == n || now.stamp != stamp)
+		if (granted->given == n || now.stamp != stamp)
 			now.taken = 0;
 		now.stamp = stamp;
-		now.given = given->given;
+		now.given = granted->given;
 		new = permit_pack(now);
 		if (atomic_compare_exchange_strong(word, &old, new))
 			return;
@@ -168,24 +172,24 @@ circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
 bool
 circuit_ring_recall(struct circuit_ring *ring, unsigned slot, unsigned stamp)
 {
-	struct circuit_permit *given = &ring->given[slot];
+	struct circuit_permit *granted = &ring->granted[slot];
 	circuit_word *word = &ring->map->permits[slot];
 	uint64_t old = atomic_load(word);
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS);
-	if (given->stamp != stamp || given->given <= given->taken)
+	if (granted->stamp != stamp || granted->given <= granted->taken)
 		return false;
 	for (unsigned i = 0; i < PERMIT_TRIES; i++) {
 		now = permit_unpack(old);
-		/* Not what we wrote: then all of them may be taken. */
-		if (now.stamp != stamp || now.given != given->given ||
+		/* The word was tampered with, so assume that all permits are taken. */
+		if (now.stamp != stamp || now.given != granted->given ||
 		    now.taken >= now.given)
 			return false;
 		now.given--;
 		if (atomic_compare_exchange_strong(word, &old,
 		    permit_pack(now))) {
-			given->given--;
+			granted->given--;
 			return true;
 		}
 	}
@@ -196,24 +200,24 @@ unsigned
 circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp,
     unsigned *ret_given)
 {
-	struct circuit_permit *given = &ring->given[slot];
+	struct circuit_permit *granted = &ring->granted[slot];
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS);
-	if (given->stamp != stamp || given->given == 0) {
+	if (granted->stamp != stamp || granted->given == 0) {
 		*ret_given = 0;
 		return 0;
 	}
 	now = permit_unpack(atomic_load(&ring->map->permits[slot]));
-	/* What is not ours says nothing about how many were taken: all. */
-	if (now.stamp != stamp || now.given != given->given)
-		now.taken = given->given;
-	given->taken = MAX(given->taken, MIN(now.taken, given->given));
-	*ret_given = given->given;
-	return given->taken;
+	/* The word was tampered with, so count all permits as taken. */
+	if (now.stamp != stamp || now.given != granted->given)
+		now.taken = granted->given;
+	granted->taken = MAX(granted->taken, MIN(now.taken, granted->given));
+	*ret_given = granted->given;
+	return granted->taken;
 }
 
-/* -- the file ------------------------------------------------------------- */
+/* Ring file */
 
 enum err
 circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
@@ -228,7 +232,7 @@ circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
 
 	assert(lanes >= 1 && lanes <= CIRCUIT_LANES_MAX);
 	if (!circuit_path(path, dir, CIRCUIT_RING_FILE, uid))
-		e = err_set(diag, ERR_LIMIT, "%s: too long", dir);
+		e = err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	else
 		e = circuit_file_open(path, uid, RING_MODE, size,
 		    offsetof(struct circuit_ring_map, lanes) +
@@ -242,8 +246,9 @@ circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
 	}
 	ring->map = ring->file.map;
 	ring->lanes = lanes;
-	/* What an agent before this one gave is no longer worth anything. And
-	 * the first calls of many machines are not all turned away. */
+	/* Invalidate permits granted by a previous agent. Randomize the
+	 * sampling counters, so that the first calls on many hosts are not all
+	 * denied. */
 	for (i = 0; i < CIRCUIT_SLOTS; i++) {
 		atomic_store(&ring->map->permits[i], 0);
 		atomic_store(&ring->map->turns[i], rng_mix(first + i));

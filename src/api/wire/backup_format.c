@@ -1,10 +1,10 @@
-/* The file of a backup, as far as whoever carries it must know it:
+/* Envelope of a backup file:
  *
- *	"RGNTBACK" | format (4) | length of head (4) | head | rows | SHA-256
+ *   "RGNTBACK" | format (4) | header length (4) | header | rows | SHA-256
  *
- * Numbers are big-endian, the head is a map in MessagePack, and the digest is of
- * all before it: a file that was cut or damaged is found before anybody takes
- * anything from it. What the rows are, only the state knows. */
+ * Numbers are big-endian and the header is a MessagePack map. The digest covers
+ * all preceding bytes, so truncation or corruption is detected before any
+ * content is used. Only storage/state interprets the rows. */
 #include "api/wire/wire.h"
 
 #define BACKUP_MAGIC STR("RGNTBACK")
@@ -12,18 +12,18 @@
 enum { BACKUP_START = 8 + 4 + 4, BACKUP_HEAD_MAX = 64 << 10 };
 
 void
-wire_backup_begin(const struct wire_backup *about, struct buf *out)
+wire_backup_begin(const struct wire_backup *header, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 
 	value_to_msgpack(wire_object(arena, (const struct wire_field[]){
-	    { "cluster", value_string(about->cluster) },
-	    { "was", about->was },
-	    { "program", value_string(about->program) },
-	    { "generation", wire_u64(arena, about->timeline) },
-	    { "revision", wire_u64(arena, about->revision) },
-	    { "time", value_int(about->time) }, { NULL } }), &bytes);
+	    { "cluster", value_string(header->cluster) },
+	    { "was", header->was },
+	    { "program", value_string(header->program) },
+	    { "generation", wire_u64(arena, header->timeline) },
+	    { "revision", wire_u64(arena, header->revision) },
+	    { "time", value_int(header->time) }, { NULL } }), &bytes);
 	arena_free(arena);
 	buf_add_str(out, BACKUP_MAGIC);
 	buf_add_u32(out, REGENT_FORMAT_BACKUP);
@@ -33,10 +33,10 @@ wire_backup_begin(const struct wire_backup *about, struct buf *out)
 }
 
 static enum err
-damaged(struct diag *diag)
+checksum_error(struct diag *diag)
 {
-	return err_set(diag, ERR_INVAL, "the backup was cut short or damaged: "
-	    "its bytes do not match their digest");
+	return err_set(diag, ERR_INVAL, "the backup is truncated or damaged: "
+	    "checksum mismatch");
 }
 
 enum err
@@ -55,21 +55,22 @@ wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
 
 	if (!str_starts_with(file, BACKUP_MAGIC))
 		return err_set(diag, ERR_INVAL,
-		    "this is no backup that regent made");
+		    "the file is not a Regent backup");
 	if (file.len < BACKUP_START + SHA256_SIZE)
-		return damaged(diag);
+		return checksum_error(diag);
 	start = (const unsigned char *)file.p + BACKUP_MAGIC.len;
 	format = bytes_get_u32(start);
 	if (format > REGENT_FORMAT_BACKUP)
 		return err_set(diag, ERR_VERSION, "the backup has format %zu, "
-		    "known here is %d: a newer version made it, and restores it",
+		    "but this version supports up to %d; restore it with a "
+		    "newer version",
 		    format, REGENT_FORMAT_BACKUP);
 	file.len -= SHA256_SIZE;
 	sha256_bytes(file.p, file.len, digest);
 	len = bytes_get_u32(start + 4);
 	if (memcmp(digest, file.p + file.len, SHA256_SIZE) != 0 ||
 	    len > file.len - BACKUP_START)
-		return damaged(diag);
+		return checksum_error(diag);
 	e = value_from_msgpack(arena, str_from(file.p + BACKUP_START, len),
 	    &limits, &head, diag);
 	if (e == OK)

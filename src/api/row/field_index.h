@@ -1,0 +1,16 @@
+/* Hash index from keys to the fields of a row kind, with the kind's default
+ * values. The indexes are built once, before the first row is read. */
+#pragma once
+
+#include "api/row/row.h"
+
+enum { FINDER_PLACES = 64 };
+
+struct row_finder {
+	void *absent; /* struct with every field at its default */
+	uint8_t first[FINDER_PLACES]; /* by bucket: field index + 1; 0 = empty */
+	uint8_t *next; /* by field: next field in the bucket + 1 */
+};
+
+/* All row kinds, nested kinds first, terminated by NULL. */
+extern const struct row_table *const row_tables[];
