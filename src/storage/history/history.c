@@ -1,7 +1,8 @@
-/* The chapters of this member: they are written one after the other, packed, and removed.
+/* Opens the decision history, appends records to its segments and stores the
+ * blobs that they reference.
  *
- * A chapter that is packed is there twice for a moment; after a crash the packed one
- * counts, which was synced before the other one was removed. */
+ * A segment briefly exists in both forms while it is compressed. After a crash
+ * the compressed file wins, because it was synced before the other was deleted. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -13,18 +14,18 @@
 #include "storage/history/internal.h"
 
 enum {
-	CHAPTERS_MAX = 100000,
-	HEAD_BYTES = 64 << 10, /* of a packed one that are read at a time */
+	SEGMENTS_MAX = 100000,
+	HEAD_BYTES = 64 << 10, /* read size for a compressed segment's index */
 };
 
-/* -- files ------------------------------------------------------------------------ */
+/* Files */
 
 void
-history_path(const struct history *history, uint64_t number, bool packed,
+history_path(const struct history *history, uint64_t number, bool compressed,
     char path[HISTORY_PATH_MAX])
 {
 	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
-	    (unsigned long long)number, packed ? ".pack" : ""));
+	    (unsigned long long)number, compressed ? ".pack" : ""));
 }
 
 void
@@ -36,38 +37,38 @@ history_named_path(const struct history *history, const char *digest,
 }
 
 static void
-chapter_free(struct chapter *chapter)
+segment_free(struct chapter *segment)
 {
-	chapter_fini(chapter);
-	mem_free(chapter);
+	chapter_fini(segment);
+	mem_free(segment);
 }
 
-/* -- opening ------------------------------------------------------------------------ */
+/* Opening */
 
-/* A chapter as it was written: what was cut off at its end goes, for the next records
- * must not stand behind it. */
+/* Loads an uncompressed segment and truncates a torn tail, which would hide
+ * later records. */
 static enum err
-open_written(const char *path, struct chapter *ret, struct diag *diag)
+open_uncompressed(const char *path, struct chapter *ret, struct diag *diag)
 {
 	struct loaded loaded = { 0 };
-	size_t whole;
+	size_t valid_len;
 	enum err e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
 
 	if (e != OK)
 		return e;
-	whole = chapter_scan(buf_str(&loaded.bytes), &loaded);
+	valid_len = chapter_scan(buf_str(&loaded.bytes), &loaded);
 	for (size_t i = 0; i < loaded.records.n; i++)
 		chapter_note(ret, &loaded.records.items[i]);
-	ret->bytes = whole;
-	if (whole != loaded.bytes.len && truncate(path, (off_t)whole) != 0)
+	ret->bytes = valid_len;
+	if (valid_len != loaded.bytes.len && truncate(path, (off_t)valid_len) != 0)
 		e = err_errno(diag, path);
 	loaded_fini(&loaded);
 	return e;
 }
 
-/* Its index is enough: there may be a gigabyte behind all of them. */
+/* Loads only the index of a compressed segment, since the history may be a gigabyte. */
 static enum err
-open_packed(const char *path, struct chapter *ret, struct diag *diag)
+open_compressed(const char *path, struct chapter *ret, struct diag *diag)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct buf head = { 0 };
@@ -94,23 +95,23 @@ open_packed(const char *path, struct chapter *ret, struct diag *diag)
 }
 
 static void
-open_chapter(struct history *history, uint64_t number, bool packed)
+open_segment(struct history *history, uint64_t number, bool compressed)
 {
-	struct chapter *chapter = mem_zalloc(sizeof(*chapter));
+	struct chapter *segment = mem_zalloc(sizeof(*segment));
 	char path[HISTORY_PATH_MAX];
 	struct diag diag = { 0 };
 	enum err e;
 
-	history_path(history, number, packed, path);
-	e = packed ? open_packed(path, chapter, &diag) :
-		     open_written(path, chapter, &diag);
-	if (e == OK && chapter->first.number == number) {
-		vec_push(&history->chapters, chapter);
+	history_path(history, number, compressed, path);
+	e = compressed ? open_compressed(path, segment, &diag) :
+		     open_uncompressed(path, segment, &diag);
+	if (e == OK && segment->first.number == number) {
+		vec_push(&history->chapters, segment);
 		return;
 	}
-	history->damaged += e != OK || chapter->records != 0;
+	history->damaged += e != OK || segment->records != 0;
 	IGNORE_RESULT(unlink(path));
-	chapter_free(chapter);
+	segment_free(segment);
 }
 
 static int
@@ -124,7 +125,7 @@ by_first(const void *a, const void *b)
 }
 
 static bool
-name_parse(const char *name, uint64_t *ret_number, bool *ret_packed)
+name_parse(const char *name, uint64_t *ret_number, bool *ret_compressed)
 {
 	unsigned long long number = 0;
 	int end = 0;
@@ -132,26 +133,26 @@ name_parse(const char *name, uint64_t *ret_number, bool *ret_packed)
 	if (sscanf(name, "%llu%n", &number, &end) != 1)
 		return false;
 	*ret_number = number;
-	*ret_packed = strcmp(name + end, ".pack") == 0;
-	return *ret_packed || name[end] == '\0';
+	*ret_compressed = strcmp(name + end, ".pack") == 0;
+	return *ret_compressed || name[end] == '\0';
 }
 
 static void
-open_chapters(struct history *history)
+open_segments(struct history *history)
 {
 	DIR *dir = opendir(history->dir);
 	const struct dirent *entry;
 	char path[HISTORY_PATH_MAX];
 	uint64_t number;
-	bool packed;
+	bool compressed;
 
-	while (dir != NULL && history->chapters.n < CHAPTERS_MAX &&
+	while (dir != NULL && history->chapters.n < SEGMENTS_MAX &&
 	    (entry = readdir(dir)) != NULL) {
-		if (!name_parse(entry->d_name, &number, &packed))
+		if (!name_parse(entry->d_name, &number, &compressed))
 			continue;
 		history_path(history, number, true, path);
-		if (packed || access(path, F_OK) != 0) {
-			open_chapter(history, number, packed);
+		if (compressed || access(path, F_OK) != 0) {
+			open_segment(history, number, compressed);
 			continue;
 		}
 		history_path(history, number, false, path);
@@ -165,23 +166,23 @@ open_chapters(struct history *history)
 }
 
 static void
-named_put(struct history *history, const char *digest, uint64_t bytes)
+blob_register(struct history *history, const char *digest, uint64_t bytes)
 {
-	struct named *named = map_get(&history->named, str_from_c(digest));
+	struct named *blob = map_get(&history->named, str_from_c(digest));
 
-	if (named == NULL) {
-		named = mem_zalloc(sizeof(*named));
-		IGNORE_RESULT(snprintf(named->digest, sizeof(named->digest), "%s",
+	if (blob == NULL) {
+		blob = mem_zalloc(sizeof(*blob));
+		IGNORE_RESULT(snprintf(blob->digest, sizeof(blob->digest), "%s",
 		    digest));
-		IGNORE_RESULT(map_put(&history->named, str_from_c(named->digest),
-			    named));
+		IGNORE_RESULT(map_put(&history->named, str_from_c(blob->digest),
+			    blob));
 	}
-	named->bytes = bytes;
-	named->fresh = true;
+	blob->bytes = bytes;
+	blob->fresh = true;
 }
 
 static void
-open_named(struct history *history)
+open_blobs(struct history *history)
 {
 	char path[HISTORY_PATH_MAX];
 	const struct dirent *entry;
@@ -197,7 +198,7 @@ open_named(struct history *history)
 		if (hex_decode(str_from_c(entry->d_name), digest,
 			sizeof(digest)) == OK &&
 		    stat(path, &st) == 0)
-			named_put(history, entry->d_name, (uint64_t)st.st_size);
+			blob_register(history, entry->d_name, (uint64_t)st.st_size);
 	}
 	if (dir != NULL)
 		closedir(dir);
@@ -223,8 +224,8 @@ history_open(const char *dir, const struct history_options *options,
 		history_close(history);
 		return e;
 	}
-	open_chapters(history);
-	open_named(history);
+	open_segments(history);
+	open_blobs(history);
 	if (history->chapters.n != 0)
 		history->last = vec_last(&history->chapters)->last;
 	*ret = history;
@@ -242,7 +243,7 @@ history_close(struct history *history)
 	if (history->fd >= 0)
 		close(history->fd);
 	for (size_t i = 0; i < history->chapters.n; i++)
-		chapter_free(history->chapters.items[i]);
+		segment_free(history->chapters.items[i]);
 	vec_fini(&history->chapters);
 	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
 		mem_free(e->data);
@@ -255,12 +256,12 @@ history_close(struct history *history)
 	mem_free(history);
 }
 
-/* -- adding -------------------------------------------------------------------------- */
+/* Appending */
 
-/* Entries are applied again where the state was not as far as we. A state that went on
- * from an earlier one has other entries of the same revisions, but later ones. */
+/* Returns true for a record of a replayed entry. A state that was rolled back
+ * reuses revisions, but with later times. */
 static bool
-is_known(const struct history_record *last, const struct history_record *record)
+is_duplicate(const struct history_record *last, const struct history_record *record)
 {
 	if (last->number == 0 || record->timeline != last->timeline ||
 	    record->revision > last->revision ||
@@ -273,14 +274,14 @@ is_known(const struct history_record *last, const struct history_record *record)
 void
 history_add(struct history *history, const struct history_record *record)
 {
-	struct history_record own = *record;
+	struct history_record copy = *record;
 
-	if (is_known(&history->last, record) || own.key.len > HISTORY_KEY_MAX ||
-	    own.body.len > HISTORY_BODY_MAX)
+	if (is_duplicate(&history->last, record) ||
+	    copy.key.len > HISTORY_KEY_MAX || copy.body.len > HISTORY_BODY_MAX)
 		return;
-	own.number = history->last.number + 1;
-	record_put(&own, &history->waiting);
-	chapter_note(&history->written, &own);
+	copy.number = history->last.number + 1;
+	record_put(&copy, &history->waiting);
+	chapter_note(&history->written, &copy);
 	history->last = history->written.last;
 	if (history->waiting.len >= BATCH_BYTES)
 		IGNORE_RESULT(history_write(history, NULL));
@@ -292,9 +293,9 @@ history_last(const struct history *history)
 	return history->last;
 }
 
-/* The chapter that the next records go into, or NULL: another one begins. */
+/* Returns the segment to append to, or NULL if a new one must start. */
 static struct chapter *
-open_one(const struct history *history)
+active_segment(const struct history *history)
 {
 	struct chapter *last = history->chapters.n == 0 ?
 	    NULL :
@@ -308,29 +309,29 @@ open_one(const struct history *history)
 }
 
 static enum err
-write_batch(struct history *history, struct chapter *chapter, struct str batch,
+write_batch(struct history *history, struct chapter *segment, struct str batch,
     struct diag *diag)
 {
 	char path[HISTORY_PATH_MAX];
 	enum err e = OK;
 
-	history_path(history, chapter->first.number, false, path);
+	history_path(history, segment->first.number, false, path);
 	if (history->fd < 0)
 		history->fd = open(path,
 		    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (history->fd < 0)
 		return err_errno(diag, path);
 	e = file_write_all(history->fd, batch.p, batch.len, diag);
-	/* What stands behind a piece of a batch would not be read. */
+	/* Remove a partial batch, which would hide later ones. */
 	if (e != OK)
-		IGNORE_RESULT(ftruncate(history->fd, (off_t)chapter->bytes));
+		IGNORE_RESULT(ftruncate(history->fd, (off_t)segment->bytes));
 	return e;
 }
 
 enum err
 history_write(struct history *history, struct diag *diag)
 {
-	struct chapter *chapter;
+	struct chapter *segment;
 	struct buf batch = { 0 };
 	enum err e;
 
@@ -339,21 +340,21 @@ history_write(struct history *history, struct diag *diag)
 	batch_put(buf_str(&history->waiting), &batch);
 	buf_clear(&history->waiting);
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	chapter = open_one(history);
-	if (chapter == NULL) {
+	segment = active_segment(history);
+	if (segment == NULL) {
 		if (history->fd >= 0)
 			close(history->fd);
 		history->fd = -1;
-		chapter = mem_zalloc(sizeof(*chapter));
-		chapter->first = history->written.first;
-		vec_push(&history->chapters, chapter);
+		segment = mem_zalloc(sizeof(*segment));
+		segment->first = history->written.first;
+		vec_push(&history->chapters, segment);
 	}
-	e = write_batch(history, chapter, buf_str(&batch), diag);
+	e = write_batch(history, segment, buf_str(&batch), diag);
 	if (e == OK) {
-		chapter_join(chapter, &history->written);
-		chapter->bytes += batch.len;
-	} else if (chapter->records == 0) {
-		chapter_free(vec_pop(&history->chapters));
+		chapter_join(segment, &history->written);
+		segment->bytes += batch.len;
+	} else if (segment->records == 0) {
+		segment_free(vec_pop(&history->chapters));
 	}
 	chapter_fini(&history->written);
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
@@ -361,7 +362,7 @@ history_write(struct history *history, struct diag *diag)
 	return e;
 }
 
-/* -- what records name ---------------------------------------------------------------- */
+/* Blobs */
 
 bool
 history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
@@ -389,14 +390,14 @@ history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
 bool
 history_has(struct history *history, const char *digest)
 {
-	struct named *named;
+	struct named *blob;
 	bool has;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	named = map_get(&history->named, str_from_c(digest));
-	has = named != NULL && named->bytes != 0;
+	blob = map_get(&history->named, str_from_c(digest));
+	has = blob != NULL && blob->bytes != 0;
 	if (has)
-		named->fresh = true;
+		blob->fresh = true;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	return has;
 }
@@ -418,7 +419,7 @@ history_keep(struct history *history, const char *digest, struct str bytes,
 	}
 	if (e == OK) {
 		MUST(pthread_mutex_lock(&history->lock) == 0);
-		named_put(history, digest, file.len);
+		blob_register(history, digest, file.len);
 		MUST(pthread_mutex_unlock(&history->lock) == 0);
 	}
 	MUST(pthread_mutex_unlock(&history->keeping) == 0);
@@ -433,22 +434,22 @@ history_named(struct history *history, struct str digest, struct buf *ret,
 	unsigned char bytes[SHA256_SIZE];
 	char name[SHA256_HEX_SIZE], path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
-	struct piece piece;
+	struct piece reader;
 	size_t size;
 	enum err e;
 
 	if (hex_decode(digest, bytes, sizeof(bytes)) != OK)
-		return err_set(diag, ERR_INVAL, "no digest: " STR_FMT,
+		return err_set(diag, ERR_INVAL, "invalid digest: " STR_FMT,
 		    (int)MIN(digest.len, (size_t)SHA256_HEX_SIZE), digest.p);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	history_named_path(history, name, path);
 	e = file_read(path, HISTORY_NAMED_MAX, &file, diag);
-	piece = piece_of(buf_str(&file));
-	size = piece_u32(&piece);
-	if (e == OK && (piece.bad || size > HISTORY_NAMED_MAX))
+	reader = piece_of(buf_str(&file));
+	size = piece_u32(&reader);
+	if (e == OK && (reader.bad || size > HISTORY_NAMED_MAX))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged", path);
 	if (e == OK)
-		e = pack_undo(str_from(piece.p, (size_t)(piece.end - piece.p)),
+		e = pack_undo(str_from(reader.p, (size_t)(reader.end - reader.p)),
 		    size, ret, diag);
 	buf_fini(&file);
 	return e;
@@ -463,12 +464,12 @@ history_counts(struct history *history)
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	counts.damaged = history->damaged;
 	for (size_t i = 0; i < history->chapters.n; i++) {
-		const struct chapter *chapter = history->chapters.items[i];
+		const struct chapter *segment = history->chapters.items[i];
 
 		if (i == 0)
-			counts.from_ns = chapter->first.time_ns;
-		counts.records += chapter->records;
-		counts.bytes += chapter->bytes;
+			counts.from_ns = segment->first.time_ns;
+		counts.records += segment->records;
+		counts.bytes += segment->bytes;
 	}
 	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
 		counts.named_bytes += ((const struct named *)e->data)->bytes;

@@ -1,147 +1,148 @@
-/* The front door of history: what was decided, and of what it was made, as each member
- * keeps it for itself.
+/* Local decision history: an append-only, segmented log of decisions and their
+ * inputs, with compression and retention by age and size.
  *
- * The state has the newest decisions, and only those. Here are all of the last days, in
- * files that this member alone writes: records are appended as entries are applied, and
- * packed together once there are many. The oldest go first, by age and where there is no
- * more room. Nothing is synced before it is packed: what the machine itself loses are
- * some seconds, and a record that was cut off ends its file.
+ * The replicated state keeps only recent decisions. Each member appends all of
+ * them here as it applies entries. Segments are synced only when they are
+ * compressed, so a power failure can lose the most recent records, and a torn
+ * record ends its file.
  *
- *	DIRECTORY/NUMBER	a chapter of history, as it is written; the number is that
- *				of its first record
- *	DIRECTORY/NUMBER.pack	the same, packed
- *	DIRECTORY/named/DIGEST	a bundle, or documents, that records name: it stays as long
- *				as they do
+ *   DIRECTORY/NUMBER         uncompressed segment, named by its first record
+ *   DIRECTORY/NUMBER.pack    compressed segment
+ *   DIRECTORY/named/DIGEST   blob (bundle or documents) that records reference
  *
- * To read what was decided in a region since yesterday, in order:
+ * To read a region's decisions since yesterday:
  *
- *	const struct history_query query = { .region = STR("eu"), .from_ns = yesterday };
- *	struct history_reader *reader = history_read(history, &query);
- *	struct history_record record;
+ *   const struct history_query query = { .region = STR("eu"),
+ *           .from_ns = yesterday };
+ *   struct history_reader *reader = history_read(history, &query);
+ *   struct history_record record;
  *
- *	while (history_next(reader, &record))
- *		...
- *	history_reader_free(reader);
+ *   while (history_next(reader, &record))
+ *           ...
+ *   history_reader_free(reader);
  *
- * and what a record names with history_named(). A body is a row of src/row, see
- * HISTORY_KINDS; the signals of the same days are closed slots (src/signal). Other
- * programs get all of it by the controller's commands `history` (with whole and
- * minutes), `history named` and `history signals`.
- *
- * One thread adds and writes, one packs; any may read. */
+ * One thread appends, one thread compacts, and any thread may read. */
 #pragma once
 
 #include "base/base.h"
 
-/* X(ident, word, what): the body, an object in MessagePack. */
+/* Record kinds, as X(ident, name, description). A body is a MessagePack row
+ * from api/row. */
 #define HISTORY_KINDS(X) \
-	X(DECISION, "decision", "of an object: a row of the kind past") \
+	X(DECISION, "decision", "a history_entry row, keyed by object") \
 	X(GAP, "gap", \
-	    "of the key *: this member was away, and may lack some of what was " \
-	    "decided since the record before this one") \
-	X(MINUTE, "minute", "of the key REGION/*: a row of the kind minute")
+	    "key *: this member may have missed decisions since the previous " \
+	    "record") \
+	X(MINUTE, "minute", "a checkpoint row, with key REGION/*")
 
 enum history_kind {
-#define X(ident, word, what) HISTORY_##ident,
+#define X(ident, name, description) HISTORY_##ident,
 	HISTORY_KINDS(X)
 #undef X
 };
 enum {
 	HISTORY__COUNT = 0
-#define X(ident, word, what) +1
+#define X(ident, name, description) +1
 	HISTORY_KINDS(X)
 #undef X
 };
 
 enum {
 	HISTORY_KEY_MAX = 1024, /* bytes */
-	HISTORY_BODY_MAX = 1 << 20, /* the same; longer ones are not kept */
-	HISTORY_NAMES = 2, /* of one record: its bundle, and its documents */
-	HISTORY_NAMED_MAX = 64 << 20, /* bytes of a bundle, or of documents */
+	HISTORY_BODY_MAX = 1 << 20, /* bytes; larger records are dropped */
+	HISTORY_NAMES = 2, /* blobs per record: bundle and documents */
+	HISTORY_NAMED_MAX = 64 << 20, /* bytes of a blob */
 };
 
 struct history_record {
 	enum history_kind kind;
-	uint64_t number; /* from 1, as this member added them */
-	/* Of the state, where all members have the same: the third of several that
-	 * one entry made. */
+	uint64_t number; /* local sequence number, from 1 */
+	/* Cluster-wide identity: timeline, revision and position within the entry. */
 	uint64_t timeline, revision;
 	uint32_t place;
-	int64_t time_ns; /* committed */
-	struct str key; /* of the object; "*" = of none */
-	struct str names[HISTORY_NAMES]; /* digests; "" = none */
+	int64_t time_ns; /* commit time */
+	struct str key; /* object key; "*" = none */
+	struct str names[HISTORY_NAMES]; /* digests of referenced blobs; "" = none */
 	struct str body;
 };
 
 struct history;
 
 struct history_options {
-	uint64_t max_bytes; /* of all files; at least 1 MiB */
-	int64_t keep_ns; /* how long */
+	uint64_t max_bytes; /* total size limit; at least 1 MiB */
+	int64_t keep_ns; /* retention period */
 };
 
-/* Takes over what is in the directory, which is made where there is none. */
+/* Opens the history in `dir`, creating it if needed. Unreadable segments are
+ * deleted. */
 MUST_CHECK enum err history_open(const char *dir,
     const struct history_options *options, struct history **ret,
     struct diag *diag);
-/* No reader may be left. NULL is fine. */
+/* Flushes and closes the history, which must have no readers. Accepts NULL. */
 void history_close(struct history *history);
 
-/* -- writing ----------------------------------------------------------------- */
+/* Writing */
 
-/* Puts a record behind the others, with the next number. One that is there already, for
- * an entry is applied again, is passed over. */
+/* Buffers a record under the next number. A duplicate from a replayed entry is
+ * ignored. */
 void history_add(struct history *history, const struct history_record *record);
-/* Writes what was added. Where that cannot be done it is lost, and the next records are
- * tried again. */
+/* Writes the buffered records. On failure they are lost, and later records are
+ * unaffected. */
 MUST_CHECK enum err history_write(struct history *history, struct diag *diag);
-/* The newest record that was added, without texts; number 0 = there is none. */
+/* Returns the latest record without its strings. Its number is 0 if there is none. */
 struct history_record history_last(const struct history *history);
 
-/* -- on a worker ------------------------------------------------------------- */
+/* Maintenance, on a worker thread */
 
-/* Packs what is to be packed, and removes what is too old or has no room. */
+/* Compresses finished segments and enforces the retention limits. */
 MUST_CHECK enum err history_work(struct history *history, int64_t now_ns,
     struct diag *diag);
-/* Something that records name and that is not here yet; false where there is nothing. */
+/* Finds a blob that records reference but that is not stored. Returns false if
+ * there is none. */
 bool history_lacks(struct history *history, char ret[SHA256_HEX_SIZE]);
-/* Is it here? Then it stays as if it were kept now. */
+/* Returns true if the blob is stored, and protects it from the next garbage
+ * collection. */
 bool history_has(struct history *history, const char *digest);
-/* Keeps it; empty bytes = nobody has it any more, and it is not asked for again. What no
- * record names yet outlasts one history_work(), also behind history_open(). */
+/* Stores a blob. Empty `bytes` mark it as unavailable, so that it is not
+ * requested again. An unreferenced blob survives one history_compact(), as do
+ * all blobs after history_open(). */
 MUST_CHECK enum err history_keep(struct history *history, const char *digest,
     struct str bytes, struct diag *diag);
 
-/* -- reading ----------------------------------------------------------------- */
+/* Reading */
 
 struct history_query {
-	struct str key; /* only of this object; "" = of all */
-	struct str region; /* only of its objects; "" = of all */
-	struct str named; /* only those that name this digest; "" = all */
-	unsigned kinds; /* only of these, 1 << HISTORY_GAP ...; 0 = all */
-	int64_t from_ns, to_ns; /* from <= time < to; to 0 = until now */
-	uint64_t after; /* only behind this number */
-	bool newest_first; /* then only before it, where it is not 0 */
+	struct str key; /* object key; "" = all */
+	struct str region; /* region; "" = all */
+	struct str named; /* digest of a referenced blob; "" = all */
+	unsigned kinds; /* mask of 1 << kind; 0 = all */
+	int64_t from_ns, to_ns; /* from <= time < to; to 0 = no limit */
+	uint64_t after; /* only records after this number */
+	bool newest_first; /* reverses the order and `after`, unless that is 0 */
 };
 
 struct history_reader;
 
-/* The query is copied. */
+/* Opens a reader. Copies the query. */
 struct history_reader *history_read(struct history *history,
     const struct history_query *query);
-/* The next record, which lives until the next call; false at the end. Chapters that are
- * damaged, or were removed meanwhile, are passed over. */
+/* Gets the next record, which is valid until the next call. Returns false at
+ * the end. Corrupt or deleted segments are skipped. */
 bool history_next(struct history_reader *reader, struct history_record *ret);
-void history_reader_free(struct history_reader *reader); /* NULL is fine */
 
-/* Appends a bundle's archive, or documents as JSON. ERR_NOTFOUND where they are not here. */
+/* Frees the reader. Accepts NULL. */
+void history_reader_free(struct history_reader *reader);
+
+/* Appends a blob (a bundle archive or JSON documents) to `ret`. Returns
+ * ERR_NOTFOUND if it is not stored. */
 MUST_CHECK enum err history_named(struct history *history, struct str digest,
     struct buf *ret, struct diag *diag);
 
+/* Returns statistics of the history. */
 struct history_counts {
 	uint64_t records, bytes;
-	uint64_t named_bytes; /* of these, what records name */
-	int64_t from_ns; /* of the oldest record; 0 = there is none */
-	uint64_t damaged; /* files that could not be read when it was opened */
+	uint64_t named_bytes; /* part of `bytes` that is blobs */
+	int64_t from_ns; /* time of the oldest record; 0 = none */
+	uint64_t damaged; /* unreadable segments found at startup */
 };
 struct history_counts history_counts(struct history *history);

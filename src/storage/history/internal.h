@@ -1,4 +1,5 @@
-/* Inside of history: records as bytes, chapters, and what packs them. */
+/* Internal interfaces of the decision history: record encoding, compression and
+ * segments. */
 #pragma once
 
 #include <pthread.h>
@@ -8,109 +9,128 @@
 enum {
 	BATCH_HEADER = 16,
 	BATCH_BYTES =
-	    1 << 20, /* of records; what is more goes into the next one */
-	CHAPTER_BYTES = 8 << 20, /* then the next one begins */
-	CHAPTER_S = 6 * 3600, /* the same */
+	    1 << 20, /* buffered bytes that trigger a write */
+	CHAPTER_BYTES = 8 << 20, /* size at which a segment is rotated */
+	CHAPTER_S = 6 * 3600, /* age at which a segment is rotated */
 	CHAPTER_MAX = CHAPTER_BYTES + 2 * (BATCH_BYTES + HISTORY_BODY_MAX),
-	CHAPTER_NAMES_MAX = 4096, /* digests that one remembers */
-	FRAME_BYTES = 512 << 10, /* that are packed together */
+	CHAPTER_NAMES_MAX = 4096, /* blob references tracked per segment */
+	FRAME_BYTES = 512 << 10, /* uncompressed bytes per zstd frame */
 	HISTORY_PATH_MAX = 4200,
 };
 
-/* -- bytes (record.c) --------------------------------------------------------- */
+/* Encoding (record.c) */
 
-/* What is left of some bytes. Behind the first piece that is not there all others are
- * empty, and `bad` is set. */
+/* Reader of big-endian data. After a read past the end, `bad` is set and all
+ * reads return zero or empty. */
 struct piece {
 	const char *p, *end;
 	bool bad;
 };
+
+/* Returns a reader over `bytes`. */
 struct piece piece_of(struct str bytes);
-uint32_t piece_u32(struct piece *piece);
-uint64_t piece_u64(struct piece *piece);
-struct str piece_bytes(struct piece *piece, size_t n);
-/* With its length before it. */
-struct str piece_text(struct piece *piece, size_t max);
+
+/* Read a number or `n` raw bytes. */
+uint32_t piece_u32(struct piece *reader);
+uint64_t piece_u64(struct piece *reader);
+struct str piece_bytes(struct piece *reader, size_t n);
+/* Reads a length-prefixed string of at most `max` bytes. */
+struct str piece_text(struct piece *reader, size_t max);
+
+/* Appends a length-prefixed string. */
 void text_put(struct str text, struct buf *out);
 
+/* Appends an encoded record. */
 void record_put(const struct history_record *record, struct buf *out);
-/* Takes the next one off; false at the end, and where there is none. */
+/* Decodes the next record and advances `bytes`. Returns false at the end or if
+ * it is malformed. */
 bool record_take(struct str *bytes, struct history_record *ret);
 
-/* Records as they are appended to a file: with a header that tells whether all of them
- * are there. */
+/* Appends encoded records as one checksummed batch. */
 void batch_put(struct str records, struct buf *out);
-/* Takes the next one off; false where it is not whole. */
+/* Verifies the next batch and advances `bytes`. Returns false if it is
+ * incomplete or corrupt. */
 bool batch_take(struct str *bytes, struct str *ret_records);
 
-/* -- packing (pack.c) ---------------------------------------------------------- */
+/* Compression (compress.c) */
 
+/* Appends `bytes` as one zstd frame. */
 void pack_add(struct str bytes, struct buf *out);
-/* Appends exactly `size` bytes. ERR_CORRUPT. */
-MUST_CHECK enum err pack_undo(struct str packed, size_t size, struct buf *out,
+/* Decompresses a frame, appending exactly `size` bytes. Returns ERR_CORRUPT on
+ * failure. */
+MUST_CHECK enum err pack_undo(struct str compressed, size_t size, struct buf *out,
     struct diag *diag);
 
-/* -- chapters (chapter.c) ------------------------------------------------------ */
+/* Segments (segment.c) */
 
 struct chapter {
-	struct history_record first, last; /* without texts */
+	struct history_record first, last; /* without their strings */
 	uint64_t records;
-	unsigned kinds; /* that there are: 1 << kind */
-	uint64_t bytes; /* of the file */
+	unsigned kinds; /* mask of the kinds present */
+	uint64_t bytes; /* file size */
 	bool packed;
-	struct map names; /* digests of its records; the keys are its own */
+	struct map names; /* digests of referenced blobs; owns its keys */
 };
 
-/* Records in memory. */
+/* The records of a segment, loaded into memory. */
 struct loaded {
 	struct buf bytes;
-	VEC(struct history_record) records; /* they borrow from it */
+	VEC(struct history_record) records; /* borrowed from `bytes` */
 };
+
+/* Frees the records and their bytes. */
 void loaded_fini(struct loaded *loaded);
 
-/* Counts a record that is written to it. */
-void chapter_note(struct chapter *chapter, const struct history_record *record);
-/* Moves what the second one counts, which follows it, to the first. */
-void chapter_join(struct chapter *chapter, struct chapter *more);
-void chapter_fini(struct chapter *chapter);
+/* Adds a record to the segment's summary. */
+void chapter_note(struct chapter *segment, const struct history_record *record);
+/* Merges the summary `more`, which covers later records, into `segment`, and
+ * empties it. */
+void chapter_join(struct chapter *segment, struct chapter *more);
 
-/* Reads the records of a file as it is appended to, as far as they are whole; the bytes
- * are the caller's. Returns how many bytes that are. */
+/* Frees and resets a summary. */
+void chapter_fini(struct chapter *segment);
+
+/* Parses the valid batches of an uncompressed segment and returns their length.
+ * The records borrow from `file`. */
 size_t chapter_scan(struct str file, struct loaded *ret);
-/* The packed file of such records, which end up in another order. */
-void chapter_pack(const struct chapter *chapter, struct loaded *loaded,
+/* Builds a compressed segment file. Sorts the loaded records by key. */
+void chapter_pack(const struct chapter *segment, struct loaded *loaded,
     struct buf *ret_file);
-/* What a packed file says of itself. ERR_CORRUPT. */
+/* Reads the summary of a compressed segment. Returns ERR_CORRUPT on failure. */
 MUST_CHECK enum err chapter_peek(struct str file, struct chapter *ret,
     struct diag *diag);
-/* Those of its records that the query may want, in their order. ERR_CORRUPT. */
+/* Decompresses the frames that may match `query` and sorts their records by
+ * number. Returns ERR_CORRUPT on failure. */
 MUST_CHECK enum err chapter_unpack(struct str file,
     const struct history_query *query, struct loaded *ret, struct diag *diag);
 
-/* -- all of it (history.c) ------------------------------------------------------ */
+/* History (history.c) */
 
 struct named {
-	uint64_t bytes; /* of the file; 0 = nobody has it any more */
-	bool fresh; /* the record that names it may be on its way */
+	uint64_t bytes; /* file size; 0 = unavailable */
+	bool fresh; /* its first reference may not be written yet */
 	char digest[SHA256_HEX_SIZE];
 };
 
 struct history {
 	char *dir;
 	struct history_options options;
-	/* Of the thread that adds: */
+	/* Used only by the appending thread. */
 	struct history_record last;
 	struct buf waiting;
-	struct chapter written; /* what waits */
-	int fd; /* the chapter that is written; -1 = none */
-	pthread_mutex_t keeping; /* two must not write one file; taken before `lock` */
-	pthread_mutex_t lock; /* of what follows */
-	VEC(struct chapter *) chapters; /* the oldest first */
-	struct map named; /* digest -> struct named */
+	struct chapter written; /* summary of the buffered records */
+	int fd; /* active segment; -1 = none */
+	pthread_mutex_t keeping; /* serializes blob writes; acquired before `lock` */
+	pthread_mutex_t lock; /* protects the fields below */
+	VEC(struct chapter *) chapters; /* oldest first */
+	struct map named; /* digest to struct history_blob */
 	uint64_t damaged;
 };
 
-void history_path(const struct history *history, uint64_t number, bool packed,
+/* Formats the path of a segment. */
+void history_path(const struct history *history, uint64_t number, bool compressed,
     char path[HISTORY_PATH_MAX]);
+
+/* Formats the path of a blob. */
 void history_named_path(const struct history *history, const char *digest,
     char path[HISTORY_PATH_MAX]);

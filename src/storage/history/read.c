@@ -1,33 +1,33 @@
-/* Reading in order, a chapter at a time. */
+/* Iterator over the decision history, which loads one segment at a time. */
 #include "storage/history/internal.h"
 
 struct history_reader {
 	struct history *history;
-	struct history_query query; /* its texts are its own */
+	struct history_query query; /* owns its strings */
 	VEC(uint64_t)
-	chapters; /* that may have something, in the order of reading */
-	size_t next_chapter;
+	segments; /* candidate segments, in reading order */
+	size_t next_segment;
 	struct loaded loaded;
-	size_t n_read; /* of the records in memory */
+	size_t n_read; /* records consumed from `loaded` */
 };
 
-/* -- which chapters ---------------------------------------------------------------- */
+/* Segment selection */
 
 static bool
-is_wanted(const struct chapter *chapter, const struct history_query *query)
+may_match(const struct chapter *segment, const struct history_query *query)
 {
-	if (chapter->last.time_ns < query->from_ns ||
-	    chapter->first.time_ns >= query->to_ns ||
-	    (query->kinds != 0 && (chapter->kinds & query->kinds) == 0) ||
-	    (query->named.len != 0 && !map_has(&chapter->names, query->named)))
+	if (segment->last.time_ns < query->from_ns ||
+	    segment->first.time_ns >= query->to_ns ||
+	    (query->kinds != 0 && (segment->kinds & query->kinds) == 0) ||
+	    (query->named.len != 0 && !map_has(&segment->names, query->named)))
 		return false;
 	return query->newest_first ?
-	    query->after == 0 || chapter->first.number < query->after :
-	    chapter->last.number > query->after;
+	    query->after == 0 || segment->first.number < query->after :
+	    segment->last.number > query->after;
 }
 
 static struct str
-own_copy(struct str text)
+copy_str(struct str text)
 {
 	return str_from(mem_memdup0(text.p, text.len), text.len);
 }
@@ -40,20 +40,20 @@ history_read(struct history *history, const struct history_query *query)
 
 	reader->history = history;
 	reader->query = *query;
-	reader->query.key = own_copy(query->key);
-	reader->query.region = own_copy(query->region);
-	reader->query.named = own_copy(query->named);
+	reader->query.key = copy_str(query->key);
+	reader->query.region = copy_str(query->region);
+	reader->query.named = copy_str(query->named);
 	if (query->to_ns == 0)
 		reader->query.to_ns = INT64_MAX;
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	n = history->chapters.n;
 	for (size_t i = 0; i < n; i++) {
-		const struct chapter *chapter =
+		const struct chapter *segment =
 		    history->chapters
 			.items[query->newest_first ? n - 1 - i : i];
 
-		if (is_wanted(chapter, &reader->query))
-			vec_push(&reader->chapters, chapter->first.number);
+		if (may_match(segment, &reader->query))
+			vec_push(&reader->segments, segment->first.number);
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	return reader;
@@ -67,14 +67,15 @@ history_reader_free(struct history_reader *reader)
 	mem_free((char *)(uintptr_t)reader->query.key.p);
 	mem_free((char *)(uintptr_t)reader->query.region.p);
 	mem_free((char *)(uintptr_t)reader->query.named.p);
-	vec_fini(&reader->chapters);
+	vec_fini(&reader->segments);
 	loaded_fini(&reader->loaded);
 	mem_free(reader);
 }
 
-/* -- records ------------------------------------------------------------------------- */
+/* Records */
 
-/* It may be packed while we look for it: then the packed one is there. */
+/* Loads a segment. It may be compressed concurrently, so the compressed file is
+ * tried again last. */
 static void
 load(struct history_reader *reader, uint64_t number)
 {
@@ -85,12 +86,12 @@ load(struct history_reader *reader, uint64_t number)
 	reader->n_read = 0;
 	for (int i = 0; i < 3; i++) {
 		char path[HISTORY_PATH_MAX];
-		bool packed = i != 1;
+		bool compressed = i != 1;
 
-		history_path(reader->history, number, packed, path);
+		history_path(reader->history, number, compressed, path);
 		if (file_read(path, CHAPTER_MAX, &file, &diag) != OK)
 			continue;
-		if (!packed) {
+		if (!compressed) {
 			reader->loaded.bytes = file;
 			IGNORE_RESULT(chapter_scan(buf_str(&file), &reader->loaded));
 			return;
@@ -137,8 +138,8 @@ history_next(struct history_reader *reader, struct history_record *ret)
 			if (matches(&reader->query, ret))
 				return true;
 		}
-		if (reader->next_chapter == reader->chapters.n)
+		if (reader->next_segment == reader->segments.n)
 			return false;
-		load(reader, reader->chapters.items[reader->next_chapter++]);
+		load(reader, reader->segments.items[reader->next_segment++]);
 	}
 }

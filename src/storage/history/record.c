@@ -1,17 +1,16 @@
-/* Records as bytes.
+/* Binary encoding of history records and checksummed batches. Numbers are
+ * big-endian.
  *
- *	batch	"RGHB" | bytes of records (4) | the first of their SHA-256 (8) | records
- *	record	bytes of the rest (4) | kind (1) | number, timeline, revision, time (8 each)
- *		| place (4) | key | names | body
- *	text	bytes (4) | they
- *
- * Numbers are big-endian. */
+ *   batch:  "RGHB" | length (4) | SHA-256 prefix (8) | records
+ *   record: length (4) | kind (1) | number, timeline, revision, time (8 each) |
+ *           position (4) | key | blob digests | body
+ *   string: length (4) | bytes */
 #include "storage/history/internal.h"
 
-enum { SUM = 8 };
+enum { CHECKSUM_SIZE = 8 };
 static const char batch_magic[4] = { 'R', 'G', 'H', 'B' };
 
-/* -- pieces -------------------------------------------------------------------- */
+/* Decoder */
 
 struct piece
 piece_of(struct str bytes)
@@ -20,41 +19,41 @@ piece_of(struct str bytes)
 }
 
 struct str
-piece_bytes(struct piece *piece, size_t n)
+piece_bytes(struct piece *reader, size_t n)
 {
-	struct str bytes = str_from(piece->p, n);
+	struct str bytes = str_from(reader->p, n);
 
-	if (piece->bad || n > (size_t)(piece->end - piece->p)) {
-		piece->bad = true;
+	if (reader->bad || n > (size_t)(reader->end - reader->p)) {
+		reader->bad = true;
 		return STR("");
 	}
-	piece->p += n;
+	reader->p += n;
 	return bytes;
 }
 
 uint32_t
-piece_u32(struct piece *piece)
+piece_u32(struct piece *reader)
 {
-	struct str bytes = piece_bytes(piece, 4);
+	struct str bytes = piece_bytes(reader, 4);
 
-	return piece->bad ? 0 : bytes_get_u32((const unsigned char *)bytes.p);
+	return reader->bad ? 0 : bytes_get_u32((const unsigned char *)bytes.p);
 }
 
 uint64_t
-piece_u64(struct piece *piece)
+piece_u64(struct piece *reader)
 {
-	struct str bytes = piece_bytes(piece, 8);
+	struct str bytes = piece_bytes(reader, 8);
 
-	return piece->bad ? 0 : bytes_get_u64((const unsigned char *)bytes.p);
+	return reader->bad ? 0 : bytes_get_u64((const unsigned char *)bytes.p);
 }
 
 struct str
-piece_text(struct piece *piece, size_t max)
+piece_text(struct piece *reader, size_t max)
 {
-	size_t len = piece_u32(piece);
+	size_t len = piece_u32(reader);
 
-	piece->bad |= len > max;
-	return piece_bytes(piece, len);
+	reader->bad |= len > max;
+	return piece_bytes(reader, len);
 }
 
 void
@@ -64,7 +63,7 @@ text_put(struct str text, struct buf *out)
 	buf_add_str(out, text);
 }
 
-/* -- records ------------------------------------------------------------------- */
+/* Records */
 
 void
 record_put(const struct history_record *record, struct buf *out)
@@ -112,7 +111,7 @@ record_take(struct str *bytes, struct history_record *ret)
 	return true;
 }
 
-/* -- batches ------------------------------------------------------------------- */
+/* Batches */
 
 void
 batch_put(struct str records, struct buf *out)
@@ -122,7 +121,7 @@ batch_put(struct str records, struct buf *out)
 	sha256_bytes(records.p, records.len, digest);
 	buf_add(out, batch_magic, sizeof(batch_magic));
 	buf_add_u32(out, (uint32_t)records.len);
-	buf_add(out, digest, SUM);
+	buf_add(out, digest, CHECKSUM_SIZE);
 	buf_add_str(out, records);
 }
 
@@ -135,12 +134,12 @@ batch_take(struct str *bytes, struct str *ret_records)
 	size_t size = piece_u32(&rest);
 	unsigned char digest[SHA256_SIZE];
 
-	sum = piece_bytes(&rest, SUM);
+	sum = piece_bytes(&rest, CHECKSUM_SIZE);
 	records = piece_bytes(&rest, size);
 	if (rest.bad || memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0)
 		return false;
 	sha256_bytes(records.p, records.len, digest);
-	if (memcmp(sum.p, digest, SUM) != 0)
+	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0)
 		return false;
 	*ret_records = records;
 	*bytes = str_from(rest.p, (size_t)(rest.end - rest.p));

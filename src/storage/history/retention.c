@@ -1,14 +1,15 @@
-/* What a worker does from time to time: chapters are packed, and make room. */
+/* Compaction and retention of the decision history: compresses finished
+ * segments, deletes old ones and garbage-collects blobs. */
 #include <stdio.h>
 #include <unistd.h>
 
 #include "storage/history/internal.h"
 
-/* -- packing ---------------------------------------------------------------------- */
+/* Compression */
 
-/* The oldest chapter that is written to no more, and not packed yet; 0 = none. */
+/* Returns the number of the oldest finished but uncompressed segment, or 0. */
 static uint64_t
-find_written(struct history *history)
+find_uncompressed(struct history *history)
 {
 	uint64_t number = 0;
 
@@ -21,32 +22,32 @@ find_written(struct history *history)
 }
 
 static enum err
-pack_chapter(struct history *history, uint64_t number, struct diag *diag)
+compress_segment(struct history *history, uint64_t number, struct diag *diag)
 {
 	struct loaded loaded = { 0 };
 	struct chapter all = { 0 };
-	char path[HISTORY_PATH_MAX], packed[HISTORY_PATH_MAX];
+	char path[HISTORY_PATH_MAX], compressed_path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
 	enum err e;
 
 	history_path(history, number, false, path);
-	history_path(history, number, true, packed);
+	history_path(history, number, true, compressed_path);
 	e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
 	if (e == OK) {
 		IGNORE_RESULT(chapter_scan(buf_str(&loaded.bytes), &loaded));
 		for (size_t i = 0; i < loaded.records.n; i++)
 			chapter_note(&all, &loaded.records.items[i]);
 		chapter_pack(&all, &loaded, &file);
-		e = file_write_atomic(packed, file.data, file.len, diag);
+		e = file_write_atomic(compressed_path, file.data, file.len, diag);
 	}
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	for (size_t i = 0; e == OK && i < history->chapters.n; i++) {
-		struct chapter *chapter = history->chapters.items[i];
+		struct chapter *segment = history->chapters.items[i];
 
-		if (chapter->first.number != number)
+		if (segment->first.number != number)
 			continue;
-		chapter->packed = true;
-		chapter->bytes = file.len;
+		segment->packed = true;
+		segment->bytes = file.len;
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	if (e == OK)
@@ -57,26 +58,27 @@ pack_chapter(struct history *history, uint64_t number, struct diag *diag)
 	return e;
 }
 
-/* -- room -------------------------------------------------------------------------- */
+/* Retention */
 
 static void
 drop_oldest(struct history *history)
 {
-	struct chapter *chapter = history->chapters.items[0];
+	struct chapter *segment = history->chapters.items[0];
 	char path[HISTORY_PATH_MAX];
 
-	history_path(history, chapter->first.number, chapter->packed, path);
+	history_path(history, segment->first.number, segment->packed, path);
 	IGNORE_RESULT(unlink(path));
-	chapter_fini(chapter);
-	mem_free(chapter);
+	chapter_fini(segment);
+	mem_free(segment);
 	history->chapters.n--;
 	memmove(history->chapters.items, history->chapters.items + 1,
 	    history->chapters.n * sizeof(*history->chapters.items));
 }
 
-/* The newest chapter that names it, from 1; 0 = none does. */
+/* Returns the position, from 1, of the newest segment that references the blob,
+ * or 0. */
 static size_t
-named_by(const struct history *history, struct str digest)
+last_reference(const struct history *history, struct str digest)
 {
 	size_t i = history->chapters.n;
 
@@ -87,38 +89,38 @@ named_by(const struct history *history, struct str digest)
 }
 
 static void
-drop_named(struct history *history, struct named *named)
+delete_blob(struct history *history, struct named *blob)
 {
 	char path[HISTORY_PATH_MAX];
 
-	history_named_path(history, named->digest, path);
-	if (named->bytes != 0)
+	history_named_path(history, blob->digest, path);
+	if (blob->bytes != 0)
 		IGNORE_RESULT(unlink(path));
-	named->bytes = 0;
+	blob->bytes = 0;
 }
 
-/* What no record names goes, and where all of it is too much, what was named longest
- * ago. */
+/* Deletes unreferenced blobs, then the least recently referenced ones until
+ * `max_bytes` is met. Returns the remaining size. */
 static uint64_t
-sweep_named(struct history *history, uint64_t max_bytes)
+gc_blobs(struct history *history, uint64_t max_bytes)
 {
 	struct map_entry *e;
 	uint64_t bytes = 0;
 
 	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;) {
-		struct named *named = e->data;
-		bool fresh = named->fresh;
+		struct named *blob = e->data;
+		bool fresh = blob->fresh;
 
-		named->fresh = false;
-		if (named_by(history, e->key) == 0) {
+		blob->fresh = false;
+		if (last_reference(history, e->key) == 0) {
 			if (fresh)
 				continue;
-			drop_named(history, named);
+			delete_blob(history, blob);
 			IGNORE_RESULT(map_delete(&history->named, e->key));
-			mem_free(named);
+			mem_free(blob);
 			continue;
 		}
-		bytes += named->bytes;
+		bytes += blob->bytes;
 	}
 	while (bytes > max_bytes) {
 		struct named *oldest = NULL;
@@ -126,31 +128,31 @@ sweep_named(struct history *history, uint64_t max_bytes)
 
 		for (size_t i = 0;
 		     (e = map_next(&history->named, &i)) != NULL;) {
-			struct named *named = e->data;
-			size_t by = named->bytes == 0 ?
+			struct named *blob = e->data;
+			size_t by = blob->bytes == 0 ?
 			    0 :
-			    named_by(history, e->key);
+			    last_reference(history, e->key);
 
 			if (by == 0 || (oldest != NULL && by >= least))
 				continue;
-			oldest = named;
+			oldest = blob;
 			least = by;
 		}
 		if (oldest == NULL)
 			break;
 		bytes -= oldest->bytes;
-		drop_named(history, oldest);
+		delete_blob(history, oldest);
 	}
 	return bytes;
 }
 
 static void
-make_room(struct history *history, int64_t now_ns)
+enforce_retention(struct history *history, int64_t now_ns)
 {
 	uint64_t max = history->options.max_bytes, bytes;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	bytes = sweep_named(history, max / 2);
+	bytes = gc_blobs(history, max / 2);
 	for (size_t i = 0; i < history->chapters.n; i++)
 		bytes += history->chapters.items[i]->bytes;
 	while (history->chapters.n > 1 &&
@@ -169,8 +171,8 @@ history_work(struct history *history, int64_t now_ns, struct diag *diag)
 	uint64_t number;
 	enum err e = OK;
 
-	while (e == OK && (number = find_written(history)) != 0)
-		e = pack_chapter(history, number, diag);
-	make_room(history, now_ns);
+	while (e == OK && (number = find_uncompressed(history)) != 0)
+		e = compress_segment(history, number, diag);
+	enforce_retention(history, now_ns);
 	return e;
 }

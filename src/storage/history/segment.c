@@ -1,22 +1,24 @@
-/* Chapters: some megabytes of records in one file.
+/* File format of history segments.
  *
- * As it is written it has batches (record.c), in their order. A packed one has them by
- * object, for those of one are like each other, and who asks for one need not read all:
+ * An uncompressed segment is a sequence of batches (record.c). A compressed
+ * segment sorts its records by object, which compresses better and lets a query
+ * skip frames:
  *
- *	"RGHP" | bytes of the index (4) | the first of their SHA-256 (8) | index | frames
- *	index	records (8) | kinds (4) | marks of the first and the last record | names | frames
- *	mark	number, timeline, revision, time (8 each) | place (4)
- *	names	how many (4) | texts
- *	frames	how many (4) | of each: packed bytes (4), bytes (4), its first key */
+ *   file:   "RGHP" | index length (4) | SHA-256 prefix (8) | index | frames
+ *   index:  record count (8) | kinds (4) | first and last record's id |
+ *           blobs | frame list
+ *   id:     number, timeline, revision, time (8 each) | position (4)
+ *   blobs:  count (4) | digests
+ *   frame list: count (4) | (compressed size (4) | size (4) | first key)... */
 #include <stdlib.h>
 
 #include "storage/history/internal.h"
 
 enum {
-	SUM = 8,
+	CHECKSUM_SIZE = 8,
 	INDEX_MAX = 4 << 20,
 	FRAMES_MAX = 4096,
-	/* One begins as long as the last one has less than FRAME_BYTES. */
+	/* A record is added to a frame whenever the frame is below FRAME_BYTES. */
 	FRAME_MAX = FRAME_BYTES + HISTORY_BODY_MAX + 2 * HISTORY_KEY_MAX,
 };
 static const char pack_magic[4] = { 'R', 'G', 'H', 'P' };
@@ -28,10 +30,10 @@ loaded_fini(struct loaded *loaded)
 	vec_fini(&loaded->records);
 }
 
-/* -- what a chapter counts ------------------------------------------------------ */
+/* Summaries */
 
 static struct history_record
-mark_of(const struct history_record *record)
+record_id(const struct history_record *record)
 {
 	return (struct history_record){ .number = record->number,
 		.timeline = record->timeline,
@@ -41,55 +43,55 @@ mark_of(const struct history_record *record)
 }
 
 static void
-name_add(struct chapter *chapter, struct str name)
+add_blob_ref(struct chapter *segment, struct str name)
 {
-	if (name.len == 0 || chapter->names.n >= CHAPTER_NAMES_MAX ||
-	    map_has(&chapter->names, name))
+	if (name.len == 0 || segment->names.n >= CHAPTER_NAMES_MAX ||
+	    map_has(&segment->names, name))
 		return;
 	name = str_from(mem_memdup0(name.p, name.len), name.len);
-	IGNORE_RESULT(map_put(&chapter->names, name, chapter));
+	IGNORE_RESULT(map_put(&segment->names, name, segment));
 }
 
 void
-chapter_note(struct chapter *chapter, const struct history_record *record)
+chapter_note(struct chapter *segment, const struct history_record *record)
 {
-	if (chapter->records++ == 0)
-		chapter->first = mark_of(record);
-	chapter->last = mark_of(record);
-	chapter->kinds |= 1u << record->kind;
+	if (segment->records++ == 0)
+		segment->first = record_id(record);
+	segment->last = record_id(record);
+	segment->kinds |= 1u << record->kind;
 	for (size_t i = 0; i < HISTORY_NAMES; i++)
-		name_add(chapter, record->names[i]);
+		add_blob_ref(segment, record->names[i]);
 }
 
 void
-chapter_join(struct chapter *chapter, struct chapter *more)
+chapter_join(struct chapter *segment, struct chapter *more)
 {
 	struct map_entry *e;
 
 	if (more->records == 0)
 		return;
-	if (chapter->records == 0)
-		chapter->first = more->first;
-	chapter->last = more->last;
-	chapter->records += more->records;
-	chapter->kinds |= more->kinds;
+	if (segment->records == 0)
+		segment->first = more->first;
+	segment->last = more->last;
+	segment->records += more->records;
+	segment->kinds |= more->kinds;
 	for (size_t i = 0; (e = map_next(&more->names, &i)) != NULL;)
-		name_add(chapter, e->key);
+		add_blob_ref(segment, e->key);
 	chapter_fini(more);
 }
 
 void
-chapter_fini(struct chapter *chapter)
+chapter_fini(struct chapter *segment)
 {
 	struct map_entry *e;
 
-	for (size_t i = 0; (e = map_next(&chapter->names, &i)) != NULL;)
+	for (size_t i = 0; (e = map_next(&segment->names, &i)) != NULL;)
 		mem_free((char *)(uintptr_t)e->key.p);
-	map_fini(&chapter->names);
-	*chapter = (struct chapter){ .bytes = 0 };
+	map_fini(&segment->names);
+	*segment = (struct chapter){ .bytes = 0 };
 }
 
-/* -- as it is written ------------------------------------------------------------ */
+/* Uncompressed segments */
 
 size_t
 chapter_scan(struct str file, struct loaded *ret)
@@ -103,7 +105,7 @@ chapter_scan(struct str file, struct loaded *ret)
 	return file.len - rest.len;
 }
 
-/* -- packed ------------------------------------------------------------------------ */
+/* Compression */
 
 static int
 by_key(const void *a, const void *b)
@@ -124,29 +126,29 @@ by_number(const void *a, const void *b)
 }
 
 static void
-put_mark(const struct history_record *mark, struct buf *out)
+put_record_id(const struct history_record *id, struct buf *out)
 {
-	buf_add_u64(out, mark->number);
-	buf_add_u64(out, mark->timeline);
-	buf_add_u64(out, mark->revision);
-	buf_add_u64(out, (uint64_t)mark->time_ns);
-	buf_add_u32(out, mark->place);
+	buf_add_u64(out, id->number);
+	buf_add_u64(out, id->timeline);
+	buf_add_u64(out, id->revision);
+	buf_add_u64(out, (uint64_t)id->time_ns);
+	buf_add_u32(out, id->place);
 }
 
 static struct history_record
-take_mark(struct piece *piece)
+read_record_id(struct piece *reader)
 {
-	struct history_record mark = { .number = piece_u64(piece) };
+	struct history_record id = { .number = piece_u64(reader) };
 
-	mark.timeline = piece_u64(piece);
-	mark.revision = piece_u64(piece);
-	mark.time_ns = (int64_t)piece_u64(piece);
-	mark.place = piece_u32(piece);
-	return mark;
+	id.timeline = piece_u64(reader);
+	id.revision = piece_u64(reader);
+	id.time_ns = (int64_t)piece_u64(reader);
+	id.place = piece_u32(reader);
+	return id;
 }
 
-/* Packs the records from `i` on that go into one frame, and returns where the next one
- * begins. */
+/* Compresses one frame of records starting at `i`, and returns the index of the
+ * next record. */
 static size_t
 put_frame(const struct loaded *loaded, size_t i, struct buf *index,
     struct buf *frames)
@@ -166,7 +168,7 @@ put_frame(const struct loaded *loaded, size_t i, struct buf *index,
 }
 
 void
-chapter_pack(const struct chapter *chapter, struct loaded *loaded,
+chapter_pack(const struct chapter *segment, struct loaded *loaded,
     struct buf *ret_file)
 {
 	struct buf index = { 0 }, list = { 0 }, frames = { 0 };
@@ -178,19 +180,19 @@ chapter_pack(const struct chapter *chapter, struct loaded *loaded,
 	    sizeof(*loaded->records.items), by_key);
 	for (size_t i = 0; i < loaded->records.n; n++)
 		i = put_frame(loaded, i, &list, &frames);
-	buf_add_u64(&index, chapter->records);
-	buf_add_u32(&index, chapter->kinds);
-	put_mark(&chapter->first, &index);
-	put_mark(&chapter->last, &index);
-	buf_add_u32(&index, (uint32_t)chapter->names.n);
-	for (size_t i = 0; (e = map_next(&chapter->names, &i)) != NULL;)
+	buf_add_u64(&index, segment->records);
+	buf_add_u32(&index, segment->kinds);
+	put_record_id(&segment->first, &index);
+	put_record_id(&segment->last, &index);
+	buf_add_u32(&index, (uint32_t)segment->names.n);
+	for (size_t i = 0; (e = map_next(&segment->names, &i)) != NULL;)
 		text_put(e->key, &index);
 	buf_add_u32(&index, n);
 	buf_add_str(&index, buf_str(&list));
 	sha256_bytes(index.data, index.len, digest);
 	buf_add(ret_file, pack_magic, sizeof(pack_magic));
 	buf_add_u32(ret_file, (uint32_t)index.len);
-	buf_add(ret_file, digest, SUM);
+	buf_add(ret_file, digest, CHECKSUM_SIZE);
 	buf_add_str(ret_file, buf_str(&index));
 	buf_add_str(ret_file, buf_str(&frames));
 	buf_fini(&index);
@@ -198,17 +200,17 @@ chapter_pack(const struct chapter *chapter, struct loaded *loaded,
 	buf_fini(&frames);
 }
 
-/* -- and back ------------------------------------------------------------------------ */
+/* Decompression */
 
 static enum err
 damaged(struct diag *diag)
 {
-	return err_set(diag, ERR_CORRUPT, "a chapter of history is damaged");
+	return err_set(diag, ERR_CORRUPT, "a history segment is damaged");
 }
 
-/* The index, and where the frames begin. */
+/* Verifies the file's header, and returns readers for its index and frames. */
 static enum err
-take_index(struct str file, struct piece *ret_index, struct piece *ret_frames,
+read_index(struct str file, struct piece *ret_index, struct piece *ret_frames,
     struct diag *diag)
 {
 	struct piece all = piece_of(file);
@@ -216,34 +218,34 @@ take_index(struct str file, struct piece *ret_index, struct piece *ret_frames,
 	size_t size = piece_u32(&all);
 	unsigned char digest[SHA256_SIZE];
 
-	sum = piece_bytes(&all, SUM);
+	sum = piece_bytes(&all, CHECKSUM_SIZE);
 	index = piece_bytes(&all, MIN(size, (size_t)INDEX_MAX));
 	if (all.bad || memcmp(magic.p, pack_magic, sizeof(pack_magic)) != 0)
 		return damaged(diag);
 	sha256_bytes(index.p, index.len, digest);
-	if (memcmp(sum.p, digest, SUM) != 0)
+	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0)
 		return damaged(diag);
 	*ret_index = piece_of(index);
 	*ret_frames = all;
 	return OK;
 }
 
-/* What the index begins with. */
+/* Reads the summary at the start of the index. */
 static enum err
-take_chapter(struct piece *index, struct chapter *ret, struct diag *diag)
+read_summary(struct piece *index, struct chapter *ret, struct diag *diag)
 {
-	struct chapter chapter = { .packed = true,
+	struct chapter segment = { .packed = true,
 		.records = piece_u64(index) };
 	uint32_t n;
 
-	chapter.kinds = piece_u32(index);
-	chapter.first = take_mark(index);
-	chapter.last = take_mark(index);
+	segment.kinds = piece_u32(index);
+	segment.first = read_record_id(index);
+	segment.last = read_record_id(index);
 	n = piece_u32(index);
 	for (uint32_t i = 0; i < n && !index->bad; i++)
-		name_add(&chapter, piece_text(index, SHA256_HEX_SIZE - 1));
-	*ret = chapter;
-	if (!index->bad && chapter.records != 0)
+		add_blob_ref(&segment, piece_text(index, SHA256_HEX_SIZE - 1));
+	*ret = segment;
+	if (!index->bad && segment.records != 0)
 		return OK;
 	chapter_fini(ret);
 	return damaged(diag);
@@ -253,18 +255,18 @@ enum err
 chapter_peek(struct str file, struct chapter *ret, struct diag *diag)
 {
 	struct piece index, frames;
-	enum err e = take_index(file, &index, &frames, diag);
+	enum err e = read_index(file, &index, &frames, diag);
 
-	return e == OK ? take_chapter(&index, ret, diag) : e;
+	return e == OK ? read_summary(&index, ret, diag) : e;
 }
 
 struct frame {
-	struct str packed, first; /* key */
+	struct str packed, first; /* data, and first key */
 	size_t size;
 };
 
 static bool
-take_frame(struct piece *index, struct piece *frames, struct frame *ret)
+read_frame(struct piece *index, struct piece *frames, struct frame *ret)
 {
 	size_t packed = piece_u32(index);
 
@@ -274,9 +276,10 @@ take_frame(struct piece *index, struct piece *frames, struct frame *ret)
 	return !index->bad && !frames->bad && ret->size <= FRAME_MAX;
 }
 
-/* Where the key is: before those that are asked for (< 0), among them, or behind. */
+/* Compares a key with the query's key range: negative if before, 0 if inside,
+ * positive if after. */
 static int
-where_is(struct str key, const struct history_query *query)
+compare_to_range(struct str key, const struct history_query *query)
 {
 	struct str region = query->region;
 	int order;
@@ -291,25 +294,25 @@ where_is(struct str key, const struct history_query *query)
 	return (unsigned char)key.p[region.len] - '/';
 }
 
-/* Unpacks the frames that may have what is asked for: each ends where the next one
- * begins. */
+/* Decompresses the frames that may match. A frame's key range ends at the next
+ * frame's first key. */
 static enum err
-unpack_frames(struct piece *index, struct piece *frames,
+decompress_frames(struct piece *index, struct piece *frames,
     const struct history_query *query, struct buf *ret, struct diag *diag)
 {
 	uint32_t n = piece_u32(index);
 	struct frame frame = { .size = 0 }, next = { .size = 0 };
 	enum err e = OK;
 
-	if (n > FRAMES_MAX || (n != 0 && !take_frame(index, frames, &frame)))
+	if (n > FRAMES_MAX || (n != 0 && !read_frame(index, frames, &frame)))
 		return damaged(diag);
 	for (uint32_t i = 0; e == OK && i < n; i++, frame = next) {
 		bool last = i + 1 == n;
 
-		if (!last && !take_frame(index, frames, &next))
+		if (!last && !read_frame(index, frames, &next))
 			return damaged(diag);
-		if (where_is(frame.first, query) > 0 ||
-		    (!last && where_is(next.first, query) < 0))
+		if (compare_to_range(frame.first, query) > 0 ||
+		    (!last && compare_to_range(next.first, query) < 0))
 			continue;
 		if (ret->len + frame.size > CHAPTER_MAX)
 			return damaged(diag);
@@ -323,17 +326,17 @@ chapter_unpack(struct str file, const struct history_query *query,
     struct loaded *ret, struct diag *diag)
 {
 	struct piece index, frames;
-	struct chapter chapter;
+	struct chapter segment;
 	struct history_record record;
 	struct str rest;
-	enum err e = take_index(file, &index, &frames, diag);
+	enum err e = read_index(file, &index, &frames, diag);
 
 	if (e == OK)
-		e = take_chapter(&index, &chapter, diag);
+		e = read_summary(&index, &segment, diag);
 	if (e != OK)
 		return e;
-	chapter_fini(&chapter);
-	e = unpack_frames(&index, &frames, query, &ret->bytes, diag);
+	chapter_fini(&segment);
+	e = decompress_frames(&index, &frames, query, &ret->bytes, diag);
 	rest = buf_str(&ret->bytes);
 	while (e == OK && rest.len != 0) {
 		if (!record_take(&rest, &record))

@@ -1,9 +1,10 @@
-/* The stamp: what the store knows of itself, and the set hash in it.
+/* The store's metadata record (stamp) and its incremental multiset hash of all
+ * rows.
  *
- * The set hash is a sum, modulo 2^256, of one SHA-256 per row. Taking a row
- * out subtracts its digest, so a write costs as much as the row is long and
- * not as the table is. (Sums of digests can be forged by somebody who chooses
- * very many rows; this hash finds divergence, it does not prove authorship.) */
+ * The hash is the sum, modulo 2^256, of one SHA-256 per row. Removing a row
+ * subtracts its digest, so a write costs time proportional to the row, not the
+ * table. An attacker who chooses many rows could forge the sum: it detects
+ * divergence but does not authenticate. */
 #include <assert.h>
 
 #include "storage/kv/internal.h"
@@ -33,10 +34,10 @@ stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 
 	if (bytes.len < 4)
 		return err_set(diag, ERR_CORRUPT,
-		    "the state has no stamp of its format");
+		    "the database has no valid metadata record");
 	if (bytes_get_u32(p) < SCHEMA_OLDEST || bytes_get_u32(p) > STORE_SCHEMA)
 		return err_set(diag, ERR_VERSION,
-		    "the state has format %u, known here is %d",
+		    "the state has format %u, but this version supports up to %d",
 		    (unsigned)bytes_get_u32(p), STORE_SCHEMA);
 	if (bytes.len != STAMP_SIZE)
 		return err_set(diag, ERR_CORRUPT,
@@ -77,19 +78,19 @@ row_digest(enum store_table table, struct str key, struct str value,
 	sha256_bytes(scratch->data, scratch->len, out);
 }
 
-/* The same on every machine: a value that does not fit twice into a page lies in
- * pages of its own, and pages of others are two thirds full. */
+/* The estimate is identical on every host. It assumes that large values use
+ * overflow pages and that other pages are two-thirds full. */
 uint64_t
 store_room(size_t key_len, size_t value_len)
 {
 	enum { PAGE = 4096, PAGE_HEAD = 16, NODE_HEAD = 10, NODE_MAX = 2040 };
-	uint64_t own = 0, node = NODE_HEAD + key_len;
+	uint64_t overflow = 0, node = NODE_HEAD + key_len;
 
 	if (node + value_len > NODE_MAX)
-		own = (PAGE_HEAD + value_len + PAGE - 1) / PAGE * PAGE;
+		overflow = (PAGE_HEAD + value_len + PAGE - 1) / PAGE * PAGE;
 	else
 		node += value_len;
-	return own + MIN(node * 3 / 2, (uint64_t)NODE_MAX);
+	return overflow + MIN(node * 3 / 2, (uint64_t)NODE_MAX);
 }
 
 void
@@ -118,10 +119,10 @@ stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key,
 
 	row_digest(table, key, value, scratch, digest);
 	for (unsigned i = 0; i < SHA256_SIZE; i++) {
-		unsigned take = digest[i] + borrow;
+		unsigned subtrahend = digest[i] + borrow;
 
-		borrow = stamp->hash[i] < take;
-		stamp->hash[i] = (unsigned char)(stamp->hash[i] - take);
+		borrow = stamp->hash[i] < subtrahend;
+		stamp->hash[i] = (unsigned char)(stamp->hash[i] - subtrahend);
 	}
 	assert(stamp->rows > 0);
 	stamp->rows--;

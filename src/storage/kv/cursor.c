@@ -1,17 +1,18 @@
-/* Ordered walks over the rows of a table. */
+/* Forward and backward prefix scans over a table with LMDB cursors. */
 #include "storage/kv/internal.h"
 
 struct store_cursor {
 	MDB_cursor *cursor;
 	struct store_key prefix;
 	MDB_cursor_op step; /* MDB_NEXT or MDB_PREV */
-	bool started; /* the cursor stands on a row that is not given yet */
+	bool started; /* positioned on a row that was not returned yet */
 	bool ended;
 };
 
-/* The first key behind all that begin with `prefix`; false where none is. */
+/* Computes the smallest key above all keys with `prefix`. Returns false if
+ * there is none. */
 static bool
-key_behind(const struct store_key *prefix, struct store_key *ret_key)
+prefix_upper_bound(const struct store_key *prefix, struct store_key *ret_key)
 {
 	struct store_key key = *prefix;
 
@@ -24,17 +25,17 @@ key_behind(const struct store_key *prefix, struct store_key *ret_key)
 	return true;
 }
 
-/* Puts the cursor on the first row to give. */
+/* Positions the cursor on the first row to return. */
 static int
-place(struct store_cursor *cursor, const struct store_key *from, bool backward)
+seek_first(struct store_cursor *cursor, const struct store_key *from, bool backward)
 {
 	const struct store_key *start = from;
-	struct store_key behind;
+	struct store_key upper;
 	MDB_val k, v;
 	int rc;
 
 	if (start == NULL && backward)
-		start = key_behind(&cursor->prefix, &behind) ? &behind : NULL;
+		start = prefix_upper_bound(&cursor->prefix, &upper) ? &upper : NULL;
 	else if (start == NULL && cursor->prefix.len > 0)
 		start = &cursor->prefix;
 	if (start == NULL)
@@ -68,13 +69,13 @@ store_cursor_open(struct store_txn *txn, enum store_table table,
 	rc = mdb_cursor_open(txn->txn, txn->store->env.tables[table],
 	    &cursor->cursor);
 	if (rc == 0) {
-		rc = place(cursor, from, backward);
+		rc = seek_first(cursor, from, backward);
 		cursor->started = rc == 0;
 		cursor->ended = rc == MDB_NOTFOUND;
 	}
 	if (rc != 0 && rc != MDB_NOTFOUND) {
 		store_cursor_close(cursor);
-		return store_failed(diag, "walk", rc);
+		return store_failed(diag, "scan", rc);
 	}
 	*ret_cursor = cursor;
 	return OK;
@@ -99,7 +100,7 @@ store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
 		return err_set(diag, ERR_NOTFOUND, "no more rows");
 	}
 	if (rc != 0)
-		return store_failed(diag, "walk", rc);
+		return store_failed(diag, "scan", rc);
 	*ret_key = str_from(k.mv_data, k.mv_size);
 	*ret_value = str_from(v.mv_data, v.mv_size);
 	return OK;

@@ -1,14 +1,13 @@
-/* Whole states as bytes: verify, dump, restore.
+/* Logical dump, verification and atomic restore of the store, used for Raft
+ * snapshots.
  *
- * A dump:
+ *   dump:  "RGNTDUMP" | stamp | table count (4) | table... | SHA-256
+ *   table: name length (1) | name | row count (8) | row...
+ *   row:   key length (2) | value length (4) | key | value
  *
- *	"RGNTDUMP" | stamp | tables (4) | table... | SHA-256 of all before
- *	table: name length (1), name | rows (8) | row...
- *	row: key length (2) | value length (4) | key | value
- *
- * Numbers are big-endian; `meta` is not in it, because the stamp is. The pages
- * of LMDB are not in it either: a dump of equal rows is equal, whatever the
- * history of the file, and leaves free pages behind. */
+ * Numbers are big-endian. The stamp replaces the table `meta`. A dump contains
+ * no LMDB pages, so equal rows give equal bytes and a restore defragments the
+ * file. */
 #include <assert.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -20,10 +19,10 @@
 enum {
 	DUMP_HEADER = 8 + STAMP_SIZE + 4,
 	DUMP_TABLES = STORE__COUNT - 1, /* without meta */
-	DUMP_TABLES_OLDEST = 17, /* new ones come last: who has none is older */
+	DUMP_TABLES_OLDEST = 17, /* older dumps lack the last tables */
 };
 
-/* -- verify --------------------------------------------------------------- */
+/* Verification */
 
 enum err
 store_verify(struct store_txn *txn, struct diag *diag)
@@ -65,7 +64,7 @@ store_verify(struct store_txn *txn, struct diag *diag)
 	return OK;
 }
 
-/* -- dump ----------------------------------------------------------------- */
+/* Dump */
 
 static enum err
 dump_table(struct store_txn *txn, enum store_table table, struct buf *out,
@@ -131,19 +130,19 @@ store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
 	    ret_stamp, diag);
 }
 
-/* -- restore -------------------------------------------------------------- */
+/* Restore */
 
 struct loader {
-	struct str rest; /* of the dump, without the digest */
+	struct str rest; /* unread bytes, excluding the digest */
 	MDB_txn *txn;
 	const struct store_env *env;
 	struct store_stamp stamp; /* of the rows loaded so far */
 	struct buf scratch;
-	int n_tables; /* that the dump has */
-	bool is_old; /* the dump's stamp counts bytes in another way */
+	int n_tables; /* tables in the dump */
+	bool is_old; /* the stamp uses the old size accounting */
 };
 
-/* For a dump whose stamp was read. */
+/* Initializes the loader for a dump whose stamp has been validated. */
 static enum err
 loader_init(struct loader *loader, struct str dump, struct diag *diag)
 {
@@ -151,8 +150,8 @@ loader_init(struct loader *loader, struct str dump, struct diag *diag)
 	uint32_t n = bytes_get_u32(head + DUMP_HEADER - 4);
 
 	if (n < DUMP_TABLES_OLDEST || n > DUMP_TABLES)
-		return err_set(diag, ERR_VERSION, "a dump holds %u tables, "
-		    "known here are %d to %d: another version wrote it",
+		return err_set(diag, ERR_VERSION, "a dump has %u tables, but "
+		    "this version supports %d to %d: another version wrote it",
 		    (unsigned)n, DUMP_TABLES_OLDEST, DUMP_TABLES);
 	*loader = (struct loader){
 		.rest = str_from(dump.p + DUMP_HEADER,
@@ -165,14 +164,14 @@ loader_init(struct loader *loader, struct str dump, struct diag *diag)
 }
 
 static enum err
-cut_short(struct diag *diag)
+truncated_error(struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
 	    "a dump of a state ends in the middle of a table");
 }
 
 static bool
-take(struct str *rest, size_t len, struct str *ret)
+consume(struct str *rest, size_t len, struct str *ret)
 {
 	if (rest->len < len)
 		return false;
@@ -189,12 +188,12 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	MDB_val k, v;
 	int rc;
 
-	if (!take(&loader->rest, 6, &head))
-		return cut_short(diag);
+	if (!consume(&loader->rest, 6, &head))
+		return truncated_error(diag);
 	p = (const unsigned char *)head.p;
-	if (!take(&loader->rest, (size_t)(p[0] << 8 | p[1]), &key) ||
-	    !take(&loader->rest, bytes_get_u32(p + 2), &value))
-		return cut_short(diag);
+	if (!consume(&loader->rest, (size_t)(p[0] << 8 | p[1]), &key) ||
+	    !consume(&loader->rest, bytes_get_u32(p + 2), &value))
+		return truncated_error(diag);
 	if (key.len == 0 || key.len > STORE_KEY_MAX ||
 	    value.len > STORE_VALUE_MAX)
 		return err_set(diag, ERR_CORRUPT,
@@ -202,7 +201,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 		    store_table_name(table));
 	stamp_add(&loader->stamp, table, key, value, &loader->scratch);
 	if (loader->txn == NULL)
-		return OK; /* it is only checked */
+		return OK; /* verify only */
 	k = (MDB_val){ key.len, (void *)(uintptr_t)key.p };
 	v = (MDB_val){ value.len, (void *)(uintptr_t)value.p };
 	rc = mdb_put(loader->txn, loader->env->tables[table], &k, &v,
@@ -221,13 +220,13 @@ load_table(struct loader *loader, enum store_table table, struct diag *diag)
 	uint64_t rows;
 	enum err e = OK;
 
-	if (!take(&loader->rest, 1, &head) ||
-	    !take(&loader->rest, (unsigned char)head.p[0], &name) ||
-	    !take(&loader->rest, 8, &count))
-		return cut_short(diag);
+	if (!consume(&loader->rest, 1, &head) ||
+	    !consume(&loader->rest, (unsigned char)head.p[0], &name) ||
+	    !consume(&loader->rest, 8, &count))
+		return truncated_error(diag);
 	if (!str_eq_c(name, store_table_name(table)))
 		return err_set(diag, ERR_VERSION,
-		    "a dump holds table \"" STR_FMT "\" where \"%s\" is due",
+		    "a dump holds table \"" STR_FMT "\" instead of \"%s\"",
 		    STR_ARG(name), store_table_name(table));
 	rows = bytes_get_u64((const unsigned char *)count.p);
 	for (uint64_t i = 0; e == OK && i < rows; i++)
@@ -258,10 +257,9 @@ load_rows(struct loader *loader, const struct store_stamp *stamp,
 	return stamp_write(loader->txn, loader->env, &loader->stamp, diag);
 }
 
-/* Builds the dump's state in a new environment beside the old one, on disk when it
- * returns. */
+/* Loads the dump into a new LMDB environment beside the current one and syncs it. */
 static enum err
-build(struct store *store, struct loader *loader,
+build_new_env(struct store *store, struct loader *loader,
     const struct store_stamp *stamp, struct diag *diag)
 {
 	struct store_env env = { 0 };
@@ -293,7 +291,7 @@ out:
 	return e == OK ? file_sync_dir(store->next, diag) : e;
 }
 
-/* One rename of one file is what makes the new state the state. */
+/* Switches to the new environment with one atomic rename. */
 static enum err
 swap_files(struct store *store, struct diag *diag)
 {
@@ -352,7 +350,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 		return e;
 	e = file_remove_tree(store->next, diag);
 	if (e == OK)
-		e = build(store, &loader, &stamp, diag);
+		e = build_new_env(store, &loader, &stamp, diag);
 	if (e != OK) {
 		IGNORE_RESULT(file_remove_tree(store->next, NULL));
 		return e;

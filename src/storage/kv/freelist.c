@@ -1,28 +1,25 @@
-/* Free pages that lie together.
+/* Defragments LMDB's free list, so that commits write contiguous pages.
  *
- * A commit writes every page that it touched to a new place. LMDB takes those
- * places from the oldest record of its free list, so that after a while they
- * lie all over the file, and a disk that writes one place after another needs
- * as many turns as there are pages. LMDB joins and sorts the records only when
- * a value needs many pages that lie together. So now and then we put such a
- * value and delete it in the same transaction: nothing of it is written, the
- * list is in order, and the next commits write most of their pages in a few
- * pieces.
+ * LMDB is copy-on-write and reuses pages from its oldest free-list record, so
+ * over time each commit scatters its writes across the file. It merges and
+ * sorts those records only when a value needs many contiguous pages. This file
+ * therefore periodically reserves such a value and deletes it in the same
+ * transaction, which sorts the list without writing the value.
  *
- * Where no such run is free the file grows by one. That is welcome while the
- * file is small beside its map; later we ask for less each time that it grew,
- * and never beyond half of the map, where ordinary writes have precedence. */
+ * If no free run is long enough, the file grows. Once it exceeds a quarter of
+ * the map, each growth halves the request, and nothing is requested beyond half
+ * of the map. */
 #include "storage/kv/internal.h"
 
 enum {
-	GATHER_COMMITS = 256, /* from one time to the next */
-	RUN_MAX = 1024, /* pages asked for */
+	DEFRAG_COMMITS = 256, /* commits between defragmentations */
+	RUN_MAX = 1024, /* largest run requested, in pages */
 	RUN_MIN = 16,
-	RUN_FOUND = 16, /* times found before more is asked for */
-	PAGE_HEAD = 16, /* bytes of a page that are not the value's */
+	RUN_FOUND = 16, /* successes before the request doubles */
+	PAGE_HEAD = 16, /* LMDB page header, in bytes */
 };
 
-/* How many pages to ask for now, 0 for none. */
+/* Returns the number of pages to request, or 0 to skip this round. */
 static unsigned
 run_next(struct store_pages *pages, size_t n_used, size_t n_map)
 {
@@ -50,7 +47,7 @@ gather_pages(struct store_txn *txn, struct diag *diag)
 	unsigned run;
 	int rc;
 
-	if (++store->pages.n_commits < GATHER_COMMITS)
+	if (++store->pages.n_commits < DEFRAG_COMMITS)
 		return OK;
 	store->pages.n_commits = 0;
 	mdb_env_info(store->env.env, &info);
@@ -63,5 +60,5 @@ gather_pages(struct store_txn *txn, struct diag *diag)
 	rc = mdb_put(txn->txn, table, &key, &value, MDB_RESERVE);
 	if (rc == 0)
 		rc = mdb_del(txn->txn, table, &key, NULL);
-	return rc == 0 ? OK : store_failed(diag, "gather free pages", rc);
+	return rc == 0 ? OK : store_failed(diag, "defragment the free list", rc);
 }

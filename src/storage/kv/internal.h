@@ -1,4 +1,4 @@
-/* Inside of store/: what the store, its cursors and its dumps share. */
+/* Internal types of the LMDB store, shared by its source files. */
 #pragma once
 
 #include <lmdb.h>
@@ -8,21 +8,21 @@
 
 enum {
 	STAMP_SIZE = 4 + 4 * 8 + SHA256_SIZE, /* bytes of the stamp's row */
-	SCHEMA_OLDEST = 1, /* that is read; it counted bytes, not pages */
+	SCHEMA_OLDEST = 1, /* oldest readable schema, which counted raw bytes */
 };
 
-/* An open environment and its tables. */
+/* An open LMDB environment and its tables. */
 struct store_env {
 	MDB_env *env; /* NULL = closed */
 	MDB_dbi tables[STORE__COUNT];
 };
 
-/* What gather_pages knows. */
+/* State of the free-list defragmentation. */
 struct store_pages {
-	unsigned n_commits; /* since the last time */
-	unsigned run; /* pages to ask for */
-	unsigned n_found; /* times in a row that the file did not grow */
-	size_t n_used; /* pages of the file, the last time */
+	unsigned n_commits; /* since the last run */
+	unsigned run; /* pages to request */
+	unsigned n_found; /* consecutive runs without file growth */
+	size_t n_used; /* file size in pages at the last run */
 };
 
 struct store {
@@ -30,12 +30,12 @@ struct store {
 	struct store_options options;
 	char *dir, *db, *next; /* dir, dir/db, dir/db.new */
 	int lock_fd;
-	struct store_pages pages; /* of the thread that writes */
+	struct store_pages pages; /* writer thread only */
 
-	pthread_mutex_t mutex; /* over what follows */
+	pthread_mutex_t mutex; /* protects the fields below */
 	pthread_cond_t changed;
 	unsigned n_views;
-	bool stopped; /* no new view may begin */
+	bool stopped; /* new views must wait */
 };
 
 struct store_txn {
@@ -43,39 +43,46 @@ struct store_txn {
 	MDB_txn *txn;
 	bool write;
 	struct store_stamp stamp;
-	struct buf scratch; /* a row as it is hashed */
+	struct buf scratch; /* buffer for hashing a row */
 };
 
-/* ERR_IO with LMDB's own words. */
-enum err store_failed(struct diag *diag, const char *what, int rc);
+/* Reports an LMDB error as ERR_CORRUPT or ERR_IO. */
+enum err store_failed(struct diag *diag, const char *action, int rc);
 
-/* Opens an environment in `path`, creates what tables are missing. */
+/* Opens the environment at `path` and creates any missing tables. */
 MUST_CHECK enum err env_open(const char *path,
     const struct store_options *options, struct store_env *ret_env,
     struct diag *diag);
+
+/* Closes the environment if it is open. */
 void env_close(struct store_env *env);
 
-/* Waits until no view is open; new ones wait until they may go on. */
+/* Blocks new views and waits for the open ones to close. */
 void views_stop(struct store *store);
+
+/* Allows new views again. */
 void views_go_on(struct store *store);
 
 
+/* Appends the encoded stamp to `out`. */
 void stamp_encode(const struct store_stamp *stamp, struct buf *out);
-/* Was it written when `bytes` were not what rows take of the map? */
+/* Returns true if an encoded stamp has an older schema, whose `bytes` must be
+ * recomputed. */
 bool stamp_is_old(struct str bytes);
-/* ERR_VERSION or ERR_CORRUPT. */
+/* Decodes a stamp. Returns ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err stamp_decode(struct str bytes,
     struct store_stamp *ret_stamp, struct diag *diag);
-/* Writes the stamp's row. */
+/* Stores the stamp in the table `meta`. */
 MUST_CHECK enum err stamp_write(MDB_txn *txn, const struct store_env *env,
     const struct store_stamp *stamp, struct diag *diag);
 
-/* Now and then, within a transaction that is about to commit: has LMDB take its
- * next pages from where many free ones lie together. */
+/* Periodically defragments the free list. Call it just before a commit. */
 MUST_CHECK enum err gather_pages(struct store_txn *txn, struct diag *diag);
 
-/* Adds a row to (or takes it from) hash, rows and bytes. */
+/* Adds a row to the stamp's hash, row count and size. */
 void stamp_add(struct store_stamp *stamp, enum store_table table,
     struct str key, struct str value, struct buf *scratch);
+
+/* Subtracts a row from the stamp's hash, row count and size. */
 void stamp_remove(struct store_stamp *stamp, enum store_table table,
     struct str key, struct str value, struct buf *scratch);

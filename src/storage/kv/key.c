@@ -1,5 +1,5 @@
-/* Composite keys. A text part ends with a NUL, so that "a" sorts before "a b"
- * and no part can run into the next one. */
+/* Order-preserving encoding of composite keys. Numbers are big-endian. Strings
+ * end with a NUL, so "a" sorts before "a b" and parts cannot run together. */
 #include "storage/kv/store.h"
 
 void
@@ -59,7 +59,7 @@ store_key_take_str(struct str *key, struct str *ret_part)
 }
 
 static bool
-take_number(struct str *key, unsigned size, uint64_t *ret_part)
+read_number(struct str *key, unsigned size, uint64_t *ret_part)
 {
 	uint64_t part = 0;
 
@@ -75,7 +75,7 @@ take_number(struct str *key, unsigned size, uint64_t *ret_part)
 bool
 store_key_take_u64(struct str *key, uint64_t *ret_part)
 {
-	return take_number(key, 8, ret_part);
+	return read_number(key, 8, ret_part);
 }
 
 bool
@@ -83,7 +83,7 @@ store_key_take_u32(struct str *key, uint32_t *ret_part)
 {
 	uint64_t part;
 
-	if (!take_number(key, 4, &part))
+	if (!read_number(key, 4, &part))
 		return false;
 	*ret_part = (uint32_t)part;
 	return true;

@@ -1,15 +1,14 @@
-/* The store: environment, transactions, rows and cursors.
+/* LMDB environment, transactions and row operations.
  *
- * Files: DIR/lock keeps a second process out; DIR/db is LMDB's environment;
- * DIR/db.new exists only while a restore builds, and after a crash in it.
+ * DIR/lock excludes other processes, DIR/db is the environment, and DIR/db.new
+ * exists only during a restore.
  *
- * LMDB runs with full sync, without DUPSORT and WRITEMAP: the least used parts
- * of 0.9 are those with bugs. A commit syncs its pages and then writes the page
- * that names them, whose own sync is a step of its own (store_settle): whoever
- * has the entry in a log besides can answer before it. Until then a crash of
- * the machine may take back the last commit, never tear it. The map is
- * allocated on disk when it is opened, so that a full disk is found then and
- * not in the middle of a commit. */
+ * DUPSORT and WRITEMAP are avoided, because the bugs of LMDB 0.9 are in its
+ * less used features. A commit syncs its data pages but not its meta page
+ * (MDB_NOMETASYNC); store_sync() does that later, since the Raft log already
+ * holds the entry. A power failure can undo the last commit but never tear it.
+ * The map is preallocated, so a full disk is detected at startup rather than in
+ * a commit. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -20,7 +19,7 @@
 #include "storage/kv/internal.h"
 
 static const char *const table_names[STORE__COUNT] = {
-#define X(ident, name, key, what) [STORE_##ident] = name,
+#define X(ident, name, key, action) [STORE_##ident] = name,
 #include "storage/kv/table.def"
 #undef X
 };
@@ -33,18 +32,18 @@ store_table_name(enum store_table table)
 }
 
 enum err
-store_failed(struct diag *diag, const char *what, int rc)
+store_failed(struct diag *diag, const char *action, int rc)
 {
 	bool damaged = rc == MDB_INVALID || rc == MDB_CORRUPTED ||
 	    rc == MDB_PAGE_NOTFOUND;
 
 	return err_set(diag, damaged ? ERR_CORRUPT : ERR_IO,
-	    "store: cannot %s: %s", what, mdb_strerror(rc));
+	    "store: cannot %s: %s", action, mdb_strerror(rc));
 }
 
-/* -- environment ---------------------------------------------------------- */
+/* Environment */
 
-/* Counts the bytes of a state whose stamp has them in another way. */
+/* Recomputes the size of a state whose stamp uses the old accounting. */
 static enum err
 recount(MDB_txn *txn, const struct store_env *env, struct store_stamp *stamp,
     struct diag *diag)
@@ -110,7 +109,7 @@ env_tables(struct store_env *env, struct diag *diag)
 	return rc == 0 ? OK : store_failed(diag, "create the tables", rc);
 }
 
-/* Allocates the whole map: writing into it can no longer fail for space. */
+/* Preallocates the whole map, so that writes cannot run out of disk space. */
 static enum err
 env_allocate(MDB_env *env, uint64_t map_bytes, struct diag *diag)
 {
@@ -173,7 +172,7 @@ env_close(struct store_env *env)
 	env->env = NULL;
 }
 
-/* -- the store ------------------------------------------------------------ */
+/* Store */
 
 static char *
 path_join(const char *dir, const char *name)
@@ -184,10 +183,10 @@ path_join(const char *dir, const char *name)
 	return buf_take(&path);
 }
 
-/* The lock is of the open file, so it also keeps this process from opening the
- * environment twice, which LMDB could not bear. */
+/* Locks the directory. flock() also stops this process from opening the
+ * environment twice, which LMDB does not support. */
 static enum err
-take_lock(struct store *store, struct diag *diag)
+acquire_lock(struct store *store, struct diag *diag)
 {
 	char *path = path_join(store->dir, "lock");
 	enum err e = OK;
@@ -224,8 +223,8 @@ store_open(const char *dir, const struct store_options *options,
 
 	e = file_make_dirs(dir, diag);
 	if (e == OK)
-		e = take_lock(store, diag);
-	/* What is there was never renamed: it is not known to be whole. */
+		e = acquire_lock(store, diag);
+	/* A leftover restore was never renamed and may be incomplete. */
 	if (e == OK)
 		e = file_remove_tree(store->next, diag);
 	if (e == OK)
@@ -259,7 +258,7 @@ store_close(struct store *store)
 	mem_free(store);
 }
 
-/* -- transactions --------------------------------------------------------- */
+/* Transactions */
 
 static enum err
 txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
@@ -328,9 +327,8 @@ store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag)
 
 	if (!store_is_tight(store))
 		return txn_begin(store, true, ret_txn, diag);
-	/* Pages that a view may still read are not used again, nor are those
-	 * that the last commit let go, before there was another one: a commit
-	 * that says nothing is that, and views begin behind it. */
+	/* LMDB cannot reuse pages that a view may read, nor those freed by the
+	 * latest commit. An empty commit with no views open releases both. */
 	views_stop(store);
 	e = txn_begin(store, true, ret_txn, diag);
 	if (e == OK)
@@ -381,7 +379,7 @@ store_settle(struct store *store, struct diag *diag)
 }
 
 static void
-view_gone(struct store *store)
+view_release(struct store *store)
 {
 	pthread_mutex_lock(&store->mutex);
 	store->n_views--;
@@ -407,7 +405,7 @@ store_view(struct store *store, struct store_txn **ret_view, struct diag *diag)
 		    "store: more than %d views at one time", STORE_VIEWS_MAX);
 	e = txn_begin(store, false, ret_view, diag);
 	if (e != OK)
-		view_gone(store);
+		view_release(store);
 	return e;
 }
 
@@ -418,7 +416,7 @@ store_abort(struct store_txn *txn)
 		return;
 	mdb_txn_abort(txn->txn);
 	if (!txn->write)
-		view_gone(txn->store);
+		view_release(txn->store);
 	txn_free(txn);
 }
 
@@ -440,7 +438,7 @@ store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map)
 	*ret_map = info.me_mapsize;
 }
 
-/* -- rows ----------------------------------------------------------------- */
+/* Rows */
 
 static enum err
 bad_key(enum store_table table, struct diag *diag)

@@ -1,19 +1,17 @@
-/* The front door of store: tables of rows in LMDB, one transaction at a time.
+/* Transactional key-value store on LMDB, with a single writer and MVCC read
+ * views.
  *
- * The only code that includes <lmdb.h>. Besides rows it keeps a stamp: the
- * index and term of the last applied Raft entry, moved in the same transaction
- * as the rows, and the *set hash*: the sum, modulo 2^256, of the SHA-256 of
- * each row. The hash does not depend on the order of writes, costs two digests
- * per write, and is equal on two members exactly when their rows are.
+ * Only this folder includes <lmdb.h>. Each commit also updates the stamp: the
+ * index and term of the last applied Raft entry, and an order-independent hash
+ * of all rows (checksum.c) that members compare.
  *
- * One thread writes. Any thread may read through a view, and a view may move
- * between threads, but is used by one at a time. A view sees one committed
- * state; while it lives, pages that change are not reused: close it soon. Where
- * half of the map was used once, the next write waits for all views to end, and
- * new ones for that write to begin.
+ * One thread writes. Views may be used on any thread, by one thread at a time.
+ * A view sees one committed state and prevents page reuse, so close it
+ * promptly. Once half of the map has been used, each write first waits for all
+ * views to close.
  *
- * Anything but OK, ERR_NOTFOUND and ERR_LIMIT from here means that the disk or
- * the map failed (ERR_IO, ERR_CORRUPT): a server ends its process then. */
+ * ERR_IO and ERR_CORRUPT mean that the disk or the map failed, and a server
+ * must exit. */
 #pragma once
 
 #include <stdbool.h>
@@ -23,165 +21,168 @@
 #include "regent/version.h"
 
 enum store_table {
-#define X(ident, name, key, what) STORE_##ident,
+#define X(ident, name, key, description) STORE_##ident,
 #include "storage/kv/table.def"
 #undef X
 };
 enum {
 	STORE__COUNT = 0
-#define X(ident, name, key, what) +1
+#define X(ident, name, key, description) +1
 #include "storage/kv/table.def"
 #undef X
 };
 
 enum {
-	STORE_SCHEMA = REGENT_FORMAT_SNAPSHOT, /* of tables and dump */
+	STORE_SCHEMA = REGENT_FORMAT_SNAPSHOT, /* version of the tables and dumps */
 	STORE_KEY_MAX = 511,
 	STORE_VALUE_MAX = 1 << 20,
-	STORE_VIEWS_MAX = 120, /* views at one time */
+	STORE_VIEWS_MAX = 120, /* concurrent views */
 	STORE_MAP_DEFAULT = 1 << 30,
 	STORE_MAP_SMALL = 64 << 20, /* for development and tests */
 	STORE_MAP_MIN = 1 << 20,
 };
 
+/* Returns a table's name as a static string. */
 const char *store_table_name(enum store_table table);
 
-/* -- keys ----------------------------------------------------------------- */
+/* Keys */
 
-/* Composite keys that sort by their parts. A part that does not fit, or a text
- * that holds a NUL, makes the key bad; reading and writing with a bad key is
- * ERR_LIMIT. Starts zeroed. */
+/* A composite key that sorts by its parts. Initialize it with zeros. A part
+ * that overflows, or a string with a NUL, sets `bad`, and operations on a bad
+ * key return ERR_LIMIT. */
 struct store_key {
 	unsigned char bytes[STORE_KEY_MAX];
 	uint16_t len;
 	bool bad;
 };
 
+/* Append one part to a key. */
 void store_key_add_str(struct store_key *key, struct str part);
 void store_key_add_u64(struct store_key *key, uint64_t part);
 void store_key_add_u32(struct store_key *key, uint32_t part);
 void store_key_add_bytes(struct store_key *key, const void *p, size_t len);
 
-/* Takes a key apart, in the same order; false where it does not have that
- * part. The slice borrows from the key's bytes. */
+/* Consume the next part of an encoded key, returning false if it is missing.
+ * String parts borrow from the key. */
 bool store_key_take_str(struct str *key, struct str *ret_part);
 bool store_key_take_u64(struct str *key, uint64_t *ret_part);
 bool store_key_take_u32(struct str *key, uint32_t *ret_part);
 
-/* -- the store ------------------------------------------------------------ */
+/* Store */
 
 struct store;
 struct store_txn;
 
 struct store_options {
 	uint64_t map_bytes; /* 0 = STORE_MAP_DEFAULT; never shrinks a file */
-	bool sparse; /* do not allocate the map on disk (simulations only) */
-	bool no_sync; /* do not wait for the disk (simulations only) */
+	bool sparse; /* skip preallocation (simulations only) */
+	bool no_sync; /* skip fsync (simulations only) */
 };
 
-/* Opens or creates the tables in the directory `dir`/db. What a crash left of
- * a restore is removed. ERR_EXISTS when another process or this one has them
- * open, ERR_VERSION for another schema, ERR_IO when the disk is too small. */
+/* Opens or creates the database in `dir`/db and removes the remains of an
+ * interrupted restore. Returns ERR_EXISTS if it is already open in any process,
+ * ERR_VERSION for an unsupported schema, and ERR_IO if the map cannot be
+ * allocated. */
 MUST_CHECK enum err store_open(const char *dir,
     const struct store_options *options, struct store **ret_store,
     struct diag *diag);
-/* No view and no transaction may be open. NULL is fine. */
+/* Closes the store, which must have no open views or transactions. Accepts NULL. */
 void store_close(struct store *store);
 
 struct store_stamp {
 	uint64_t index, term; /* of the last applied entry; 0, 0 = none */
-	uint64_t bytes; /* of the map that rows take: the same on every member */
+	uint64_t bytes; /* sum of store_row_size(); equal on all members */
 	uint64_t rows;
 	unsigned char hash[SHA256_SIZE];
 };
 
-/* Bytes of the map up to the last page ever used, free ones among them (see
- * pages.c), and the map's size. */
+/* Gets the map's high-water mark, including free pages, and its total size, in
+ * bytes. */
 void store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map);
 
-/* Was more than half of the map used once? Then transactions should be short:
- * until they end they take as much again as they change. */
+/* Returns true if the high-water mark exceeds half of the map. Transactions
+ * should then be short, because they hold both old and new pages. */
 bool store_is_tight(struct store *store);
 
-/* What a row takes of the map; the stamp's `bytes` are the sum of it. */
+/* Returns the estimated bytes that a row occupies in the map. */
 uint64_t store_room(size_t key_len, size_t value_len);
 
-/* -- transactions --------------------------------------------------------- */
+/* Transactions */
 
-/* A write transaction; the thread that begins it ends it. */
+/* Begins a write transaction, which this thread must also end. */
 MUST_CHECK enum err store_begin(struct store *store, struct store_txn **ret_txn,
     struct diag *diag);
-/* Commits the writes, together with `index` and `term`, and frees the
- * transaction, also when it fails. Views see them then. What the machine's crash
- * may take back is the last commit as a whole, until it is settled. */
+/* Commits the writes with `index` and `term`, and frees the transaction even on
+ * failure. New views see the commit at once, but a power failure can undo it as
+ * a whole until store_sync() or the next commit. */
 MUST_CHECK enum err store_commit(struct store_txn *txn, uint64_t index,
     uint64_t term, struct diag *diag);
-/* Makes the last commit durable. On the thread that writes, between
- * transactions. */
+/* Makes the last commit durable. Call it on the writer thread, between transactions. */
 MUST_CHECK enum err store_settle(struct store *store, struct diag *diag);
-/* A view. ERR_BUSY when too many are open. Waits while a restore swaps files. */
+/* Opens a read view, waiting during a restore. Returns ERR_BUSY if
+ * STORE_VIEWS_MAX are open. */
 MUST_CHECK enum err store_view(struct store *store, struct store_txn **ret_view,
     struct diag *diag);
-/* Ends a write transaction without its writes, or a view. NULL is fine. */
+/* Aborts a write transaction or closes a view. Accepts NULL. */
 void store_abort(struct store_txn *txn);
 
-/* The stamp as this transaction sees it, its own writes included. */
+/* Returns the stamp, including this transaction's own writes. */
 const struct store_stamp *store_stamp(const struct store_txn *txn);
 
-/* The value lives until the next write or the end of the transaction. */
+/* Gets a value, which is valid until the next write or the end of the
+ * transaction. Returns ERR_NOTFOUND if it is absent. */
 MUST_CHECK enum err store_get(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct str *ret_value, struct diag *diag);
-/* Inserts or replaces. Not for STORE_META. */
+/* Inserts or replaces a row in any table except STORE_META. */
 MUST_CHECK enum err store_put(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct str value, struct diag *diag);
-/* ERR_NOTFOUND where there is no such row. */
+/* Deletes a row, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err store_delete(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct diag *diag);
-/* Rows of a table. */
+/* Gets the number of rows in a table. */
 MUST_CHECK enum err store_count(struct store_txn *txn, enum store_table table,
     uint64_t *ret_rows, struct diag *diag);
 
-/* -- cursors -------------------------------------------------------------- */
+/* Cursors */
 
 struct store_cursor;
 
-/* Over the rows whose keys begin with `prefix` (NULL = all), forward from the
- * first one >= `from`, or backward from the last one < `from` (NULL = the
- * respective end). Close it before the transaction ends and before writing. */
+/* Opens a scan of the keys with `prefix` (NULL = all): forward from the first
+ * key >= `from`, or backward from the last key < `from` (NULL = from the end).
+ * Close it before writing or ending the transaction. */
 MUST_CHECK enum err store_cursor_open(struct store_txn *txn,
     enum store_table table, const struct store_key *prefix,
     const struct store_key *from, bool backward,
     struct store_cursor **ret_cursor, struct diag *diag);
-/* The next row; ERR_NOTFOUND at the end. */
+/* Gets the next row, or returns ERR_NOTFOUND at the end. */
 MUST_CHECK enum err store_cursor_next(struct store_cursor *cursor,
     struct str *ret_key, struct str *ret_value, struct diag *diag);
-void store_cursor_close(struct store_cursor *cursor); /* NULL is fine */
 
-/* -- whole states --------------------------------------------------------- */
+/* Closes the cursor. Accepts NULL. */
+void store_cursor_close(struct store_cursor *cursor);
 
-/* Computes the set hash from all rows and compares it with the stamp's:
- * ERR_CORRUPT when they differ, or when bytes or rows do. */
+/* Dump and restore */
+
+/* Recomputes the hash, row count and size from all rows. Returns ERR_CORRUPT if
+ * they differ from the stamp. */
 MUST_CHECK enum err store_verify(struct store_txn *txn, struct diag *diag);
 
-/* Appends a logical dump of all tables: header, tables in order, rows in key
- * order, SHA-256 of it all. Equal states give equal bytes. */
+/* Appends a logical dump of all tables to `out`. Equal states give identical bytes. */
 MUST_CHECK enum err store_dump(struct store_txn *txn, struct buf *out,
     struct diag *diag);
 
-/* Computes the set hash from the dump's rows and compares it, as store_verify
- * does, but nobody waits for it: no view is open. */
+/* Verifies a dump's rows against its stamp, like store_verify() but without
+ * holding a view. */
 MUST_CHECK enum err store_dump_check(struct str dump, struct diag *diag);
 
-/* What a dump says of itself, without checking its digest. ERR_CORRUPT,
+/* Reads a dump's stamp without verifying the dump. Returns ERR_CORRUPT or
  * ERR_VERSION. */
 MUST_CHECK enum err store_dump_stamp(struct str dump,
     struct store_stamp *ret_stamp, struct diag *diag);
 
-/* Replaces all rows by those of the dump: checks the digest, builds a second
- * environment beside, checks its set hash, syncs, renames it over the old one.
- * After a crash at any point there is the old state or the new one, whole.
- * While it builds, the disk must have room for a second map.
- * Waits until no view is open; no transaction may be. ERR_CORRUPT or
- * ERR_VERSION leave the old state in use. */
+/* Atomically replaces all rows with a verified dump, by building a second
+ * environment and renaming it. The disk needs room for a second map. Waits for
+ * views to close; no write transaction may be open. On ERR_CORRUPT or
+ * ERR_VERSION the old state stays in use. */
 MUST_CHECK enum err store_restore(struct store *store, struct str dump,
     struct diag *diag);
