@@ -65,7 +65,7 @@ static int
 run_if_allowed(struct regent_circuit *circuit, const struct options *options,
     char **command)
 {
-	struct regent_circuit_answer decision;
+	struct regent_circuit_decision decision;
 	unsigned call = REGENT_CALL_OK;
 	int64_t begin_ns, elapsed_ns;
 	bool allowed;
@@ -74,7 +74,7 @@ run_if_allowed(struct regent_circuit *circuit, const struct options *options,
 	if (options->request == NULL)
 		allowed = regent_circuit_check(circuit, &decision);
 	else
-		allowed = regent_circuit_ask(circuit, options->request,
+		allowed = regent_circuit_check_request(circuit, options->request,
 		    strlen(options->request), POLICY_TIMEOUT_US, &decision);
 	if (!allowed) {
 		fprintf(stderr, "circuit_exec: %s", decision.reason);
