@@ -174,7 +174,7 @@ def test_opentelemetry_is_answered_by_grpc(make_fleet, tmp_path):
     for tag in b"\x12\x12\x0a":
         metric = bytes([tag, len(metric)]) + metric
     answer = ask(ports[0], metric)
-    assert b"\x08\x01\x12" in answer and b"cannot be read" in answer
+    assert b"\x08\x01\x12" in answer and b"were malformed" in answer
     assert b"grpc-status: 0" in answer
     answer = ask(ports[0], b"")
     assert b"\r\n\r\n\0\0\0\0\0" in answer and b"grpc-status: 0" in answer

@@ -91,7 +91,7 @@ MUST_CHECK enum err sources_write(struct sources *sources, struct str body,
     struct diag *diag);
 
 /* Ingests an OTLP metrics request, with the errors of
- * collectors_remote_write(). Appends the response, which reports rejected
+ * collector_set_remote_write(). Appends the response, which reports rejected
  * points, in the body's encoding. */
 MUST_CHECK enum err sources_metrics(struct sources *sources,
     const struct source_body *body, struct buf *response, struct diag *diag);

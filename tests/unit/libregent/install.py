@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""libregent as it is installed: a clean prefix, pkg-config, C and C++.
+"""Tests the installed libregent: a clean prefix, pkg-config, C and C++.
 
-Installs the library, its headers and its .pc file from the build in $builddir
-into a folder of its own, builds programs against nothing but that, and runs them.
+Installs the library, headers and .pc file from $builddir into a temporary prefix, then
+builds and runs programs against only that prefix.
 """
 import os
 import re
@@ -51,51 +51,51 @@ int main(void)
 """
 
 
-def run(*words, **more):
-    done = subprocess.run(words, capture_output=True, text=True,
-                          timeout=TIME_MAX_S, **more)
+def run(*args, **kwargs):
+    done = subprocess.run(args, capture_output=True, text=True,
+                          timeout=TIME_MAX_S, **kwargs)
     assert "Sanitizer" not in done.stderr, done.stderr
     return done
 
 
-def must(*words, **more):
-    done = run(*words, **more)
-    assert done.returncode == 0, (words, done.stdout, done.stderr)
+def run_ok(*args, **kwargs):
+    done = run(*args, **kwargs)
+    assert done.returncode == 0, (args, done.stdout, done.stderr)
     return done.stdout
 
 
 def variable(name):
-    """What the build's Makefile says."""
+    """Return the value of a variable in the build's Makefile."""
     with open(os.path.join(BUILD, "Makefile"), encoding="utf-8") as file:
         return re.search(rf"^{name} = *(.*)$", file.read(), re.M).group(1)
 
 
 class Prefix:
-    """A folder in which nothing but libregent is installed."""
+    """An installation prefix that contains only libregent."""
 
     def __init__(self, path):
         self.path = path
         env = {k: v for k, v in os.environ.items()
                if k not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
-        must("make", "-s", "-C", BUILD, f"prefix={path}", *PARTS, env=env)
+        run_ok("make", "-s", "-C", BUILD, f"prefix={path}", *PARTS, env=env)
         pc = os.path.join(path, "lib", "pkgconfig")
         config = ["pkg-config", f"--define-variable=prefix={path}"]
         env = {**os.environ, "PKG_CONFIG_PATH": pc}
-        self.cflags = must(*config, "--cflags", "regent", env=env).split()
-        self.libs = must(*config, "--libs", "regent", env=env).split()
+        self.cflags = run_ok(*config, "--cflags", "regent", env=env).split()
+        self.libs = run_ok(*config, "--libs", "regent", env=env).split()
 
-    def build(self, compiler, *words):
+    def build(self, compiler, *args):
         out = os.path.join(self.path, "program")
-        must(*compiler, "-Wall", "-Wextra", "-Werror", "-pedantic",
+        run_ok(*compiler, "-Wall", "-Wextra", "-Werror", "-pedantic",
              *variable("DEV_CFLAGS").replace("-fsanitize=fuzzer-no-link",
                                              "").split(),
-             *words, *self.cflags, "-o", out, *self.libs, "-lpthread")
+             *args, *self.cflags, "-o", out, *self.libs, "-lpthread")
         return out
 
-    def run(self, program, *words, **more):
+    def run(self, program, *args, **kwargs):
         lib = os.path.join(self.path, "lib")
-        return run(program, *words, env={**os.environ,
-                                         "LD_LIBRARY_PATH": lib}, **more)
+        return run(program, *args, env={**os.environ,
+                                         "LD_LIBRARY_PATH": lib}, **kwargs)
 
 
 def compilers():
@@ -117,7 +117,7 @@ def header_is_enough_for_c_and_cplusplus(prefix):
         assert (done.stdout, done.returncode) == ("42\n", 0), done
 
 
-def installed_headers_are_ours_alone(prefix):
+def installed_headers_are_self_contained(prefix):
     folder = os.path.join(prefix.path, "include", "regent")
     assert sorted(os.listdir(folder)) == ["circuit.h", "rego.h", "version.h"]
     for name in os.listdir(folder):
@@ -127,12 +127,12 @@ def installed_headers_are_ours_alone(prefix):
                     (name, what)
 
 
-def static_library_leaves_names_to_the_program(prefix):
+def static_library_hides_internal_symbols(prefix):
     source = os.path.join(prefix.path, "program.c")
     with open(source, "w", encoding="utf-8") as file:
         file.write("void *arena_new(void);\nvoid *arena_new(void) "
                    "{ return 0; }\n" + PROGRAM)
-    libs = must("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl",
+    libs = run_ok("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl",
                 "yaml-0.1").split()
     shared, prefix.libs = prefix.libs, [
         os.path.join(prefix.path, "lib", "libregent.a"), *libs, "-lmpfr",
@@ -166,29 +166,30 @@ def examples_build_and_run(prefix):
                            "the evaluation exceeded a limit\n"), done
 
 
-def programs_that_run_can_load_it(prefix):
-    """Python, Java and servers with plugins do. They have little room left then for
-    thread-local variables: some hundred bytes for all that they load."""
+def library_can_be_loaded_with_dlopen(prefix):
+    """Python, Java and plugin hosts use dlopen(), which leaves only a few hundred bytes of
+    static TLS for all loaded libraries.
+    """
     library = os.path.join(prefix.path, "lib", "libregent.so")
-    headers = must("readelf", "-lW", library)
+    headers = run_ok("readelf", "-lW", library)
     size = int(re.search(r"^ *TLS(?: +0x\w+){4} +0x(\w+)", headers, re.M)[1], 16)
     assert size <= TLS_MAX, f"{size} bytes of thread-local variables"
     if "-fsanitize" not in variable("DEV_CFLAGS"):
-        must(sys.executable, "-c",
+        run_ok(sys.executable, "-c",
              "import ctypes, sys; ctypes.CDLL(sys.argv[1])", library)
 
 
 def symbols_are_those_of_the_headers(prefix):
-    promised = set()
+    declared = set()
     for name in ("circuit.h", "rego.h"):
         path = os.path.join(prefix.path, "include", "regent", name)
         with open(path, encoding="utf-8") as file:
             text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
-        promised |= set(re.findall(r"\b(regent_\w+)\(", text))
-    shown = must("nm", "-D", "--defined-only",
+        declared |= set(re.findall(r"\b(regent_\w+)\(", text))
+    shown = run_ok("nm", "-D", "--defined-only",
                  os.path.join(prefix.path, "lib", "libregent.so"))
     names = {line.split()[-1] for line in shown.splitlines()}
-    assert {f"{name}@@REGENT_0.1" for name in promised} == \
+    assert {f"{name}@@REGENT_0.1" for name in declared} == \
         {name for name in names if "@@" in name}
     # Some linkers show the version itself, others do not.
     assert {name for name in names if "@@" not in name} <= {"REGENT_0.1"}
@@ -210,10 +211,10 @@ def manual_names_every_function(_prefix):
 
 
 TESTS = [header_is_enough_for_c_and_cplusplus,
-         installed_headers_are_ours_alone,
-         static_library_leaves_names_to_the_program,
+         installed_headers_are_self_contained,
+         static_library_hides_internal_symbols,
          examples_build_and_run,
-         programs_that_run_can_load_it,
+         library_can_be_loaded_with_dlopen,
          symbols_are_those_of_the_headers,
          manual_names_every_function]
 

@@ -1,4 +1,4 @@
-/* One policy and many inputs: as one by one, with less work. */
+/* Tests that batch mode gives the results of single runs with less work. */
 #include <regent/rego.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-/* Rules of each kind that read the input, or do not, or only through others. */
+/* Rules that read the input directly, indirectly or not at all. */
 static const char policy_text[] =
     "package p\n"
     "teams := {name: t.id | some t in data.teams; some name in t.people}\n"
@@ -42,7 +42,7 @@ static const char *const inputs[] = { "{\"user\": \"ada\", \"n\": 1}",
 	"{", "{\"user\": \"eve\", \"n\": 4}", "{\"user\": \"ada\", \"n\": 1}" };
 enum { INPUTS = sizeof(inputs) / sizeof(*inputs), CLASH = 2, BROKEN = 4 };
 
-/* It may answer otherwise another time, as all builtins of an application may. */
+/* A nondeterministic builtin, which every custom builtin is assumed to be. */
 static enum regent_status
 next_number(void *ctx, struct regent_builtin_call *call,
     const struct regent_value *args, struct regent_value *ret)
@@ -65,7 +65,7 @@ read_json(struct regent_memory *memory, const char *text)
 }
 
 static struct regent_query *
-ask(const char *text, const char *query, int *calls)
+prepare(const char *text, const char *query, int *calls)
 {
 	const struct regent_module module = { "p.rego", text, strlen(text) };
 	const struct regent_builtin next = { "acme.next", 0, NULL, next_number,
@@ -89,11 +89,11 @@ ask(const char *text, const char *query, int *calls)
 	return prepared;
 }
 
-enum { ANSWER_MAX = 4096 };
+enum { RESULT_MAX = 4096 };
 
-/* What the i-th input comes to: a result or an error. */
+/* Formats the result or error for the i-th input. */
 static void
-answer(struct regent_eval *eval, const struct regent_query *query, int i,
+run_input(struct regent_eval *eval, const struct regent_query *query, int i,
     char *ret)
 {
 	enum regent_status status;
@@ -107,28 +107,28 @@ answer(struct regent_eval *eval, const struct regent_query *query, int i,
 	    i == BROKEN	   ? REGENT_SYNTAX :
 		i == CLASH ? REGENT_FAILED :
 			     REGENT_OK);
-	snprintf(ret, ANSWER_MAX, "%s",
+	snprintf(ret, RESULT_MAX, "%s",
 	    status != REGENT_OK ? regent_errors_text(regent_eval_errors(eval)) :
 				  regent_value_to_json(regent_eval_memory(eval),
 				      regent_eval_result(eval), NULL));
 }
 
 static void
-a_batch_says_what_single_runs_say(void **state)
+batch_results_equal_single_runs(void **state)
 {
 	int one_calls = 0, batch_calls = 0;
-	struct regent_query *one = ask(policy_text, "data.p", &one_calls);
-	struct regent_query *many = ask(policy_text, "data.p", &batch_calls);
+	struct regent_query *one = prepare(policy_text, "data.p", &one_calls);
+	struct regent_query *many = prepare(policy_text, "data.p", &batch_calls);
 	struct regent_eval *batch = regent_eval_new();
 
 	(void)state;
 	regent_eval_set_batch(batch, true);
 	for (int i = 0; i < INPUTS; i++) {
 		struct regent_eval *single = regent_eval_new();
-		char want[ANSWER_MAX], got[ANSWER_MAX];
+		char want[RESULT_MAX], got[RESULT_MAX];
 
-		answer(single, one, i, want);
-		answer(batch, many, i, got);
+		run_input(single, one, i, want);
+		run_input(batch, many, i, got);
 		assert_string_equal(got, want);
 		regent_eval_free(single);
 	}
@@ -138,7 +138,7 @@ a_batch_says_what_single_runs_say(void **state)
 	regent_query_free(many);
 }
 
-/* -- what is kept ------------------------------------------------------------- */
+/* -- Caching -- */
 
 static const char squares[] =
     "package p\n"
@@ -159,11 +159,11 @@ run(struct regent_eval *eval, const struct regent_query *query, int want)
 }
 
 static void
-what_reads_no_input_is_evaluated_once(void **state)
+input_independent_rule_is_evaluated_once(void **state)
 {
 	int calls = 0;
-	struct regent_query *query = ask(squares, "data.p.y", &calls);
-	struct regent_query *other = ask(squares, "data.p.y", &calls);
+	struct regent_query *query = prepare(squares, "data.p.y", &calls);
+	struct regent_query *other = prepare(squares, "data.p.y", &calls);
 	struct regent_eval *eval = regent_eval_new();
 	uint64_t all = run(eval, query, 11);
 
@@ -173,7 +173,7 @@ what_reads_no_input_is_evaluated_once(void **state)
 	regent_eval_set_batch(eval, true);
 	assert_int_equal(run(eval, query, 11), all);
 	assert_true(run(eval, query, 11) < 2000);
-	/* Another policy, and other settings, begin again. */
+	/* Another policy or other settings start a new batch. */
 	assert_int_equal(run(eval, other, 11), all);
 	assert_true(run(eval, other, 11) < 2000);
 	regent_eval_set_strict(eval, true);
@@ -187,11 +187,11 @@ what_reads_no_input_is_evaluated_once(void **state)
 }
 
 static void
-other_data_is_seen(void **state)
+new_data_invalidates_the_cache(void **state)
 {
 	int calls = 0;
 	struct regent_query *query =
-	    ask("package p\nn := count(data.teams)\n"
+	    prepare("package p\nn := count(data.teams)\n"
 		"names := [t.id | some t in data.teams]\n"
 		"y := [names, input.x, n]",
 		"data.p.y", &calls);
@@ -209,7 +209,7 @@ other_data_is_seen(void **state)
 			     read_json(memory,
 				 "{\"teams\": [{\"id\": \"c\"}]}")),
 	    REGENT_OK);
-	/* Results live until the next run, whatever is set. */
+	/* Results stay valid until the next run, even if settings change. */
 	assert_string_equal(regent_value_to_json(memory, before, NULL),
 	    "[[\"a\",\"b\"],0,2]");
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
@@ -222,7 +222,7 @@ other_data_is_seen(void **state)
 }
 
 static void
-the_data_is_searched_once(void **state)
+data_is_indexed_once(void **state)
 {
 	enum { NUMBERS = 5000, RUNS = 5 };
 	static const char text[] =
@@ -233,7 +233,7 @@ the_data_is_searched_once(void **state)
 	    "	z := place(input.x) with data.numbers as near\n"
 	    "}";
 	int calls = 0;
-	struct regent_query *query = ask(text, "data.p.y", &calls);
+	struct regent_query *query = prepare(text, "data.p.y", &calls);
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value numbers[NUMBERS], data = read_json(memory, "{}");
 	struct regent_value key = read_json(memory, "\"numbers\""), list;
@@ -260,7 +260,7 @@ the_data_is_searched_once(void **state)
 		assert_string_equal(regent_value_to_json(memory,
 					regent_eval_result(eval), NULL),
 		    want);
-		/* The second run makes an index. */
+		/* The second run builds an index. */
 		assert_true(i == 1 ||
 		    (regent_eval_fuel(eval) > NUMBERS) == (i == 0));
 	}
@@ -269,9 +269,10 @@ the_data_is_searched_once(void **state)
 	regent_query_free(query);
 }
 
-/* One query may stand in memory where another one did: what is kept is of neither. */
+/* A new query may reuse the address of a freed one, so the cache must not be
+ * keyed on it. */
 static void
-queries_come_and_go_in_a_batch(void **state)
+queries_can_be_freed_during_a_batch(void **state)
 {
 	static const char *const queries[][2] = {
 		{ "some r in data.rows; r.a = input.x; n := r.a", "5" },
@@ -315,10 +316,10 @@ queries_come_and_go_in_a_batch(void **state)
 }
 
 static void
-limits_hold_for_each_and_cancelling_for_all(void **state)
+limits_are_per_run_and_cancel_is_sticky(void **state)
 {
 	int calls = 0;
-	struct regent_query *query = ask(squares, "data.p.y", &calls);
+	struct regent_query *query = prepare(squares, "data.p.y", &calls);
 	struct regent_limits limits = { .size = sizeof(limits), .fuel = 5000 };
 	struct regent_eval *eval = regent_eval_new();
 
@@ -350,21 +351,21 @@ expect_int(struct regent_eval *eval, const struct regent_query *query,
 	assert_int_equal(i, expected);
 }
 
-/* After some inputs only what the first query reads is made values. */
+/* After several inputs, only the parts that the first query reads are decoded. */
 static void
 another_query_sees_all_of_the_input(void **state)
 {
 	static const char json[] = "{\"a\": 1, \"\\u0062\": [2, 3]}";
 	static const char packed[] = "\x82\xa1\x61\x01\xa1\x62\x92\x02\x03";
 	struct regent_eval *eval = regent_eval_new();
-	struct regent_query *b = ask("package p", "input.b[1]", NULL);
+	struct regent_query *b = prepare("package p", "input.b[1]", NULL);
 
 	(void)state;
 	for (int turn = 0; turn < 4; turn++) {
-		struct regent_query *a = ask("package p", "input.a", NULL);
+		struct regent_query *a = prepare("package p", "input.a", NULL);
 
 		for (int i = 0; i < 100; i++) {
-			char text[1024]; /* JSON that is short is read whole */
+			char text[1024]; /* Short JSON is always decoded in full. */
 			enum regent_status status;
 
 			memset(text, ' ', sizeof(text));
@@ -385,7 +386,7 @@ another_query_sees_all_of_the_input(void **state)
 			expect_int(eval, b, 3);
 			continue;
 		}
-		/* What was set in its place is not replaced by it. */
+		/* A value set afterward is not overwritten by the saved bytes. */
 		regent_eval_set_input(eval, regent_value_null());
 		assert_int_equal(regent_eval_run(eval, b), REGENT_OK);
 		assert_int_equal(regent_eval_count(eval), 0);
@@ -398,13 +399,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_batch_says_what_single_runs_say),
-		cmocka_unit_test(what_reads_no_input_is_evaluated_once),
-		cmocka_unit_test(other_data_is_seen),
-		cmocka_unit_test(the_data_is_searched_once),
-		cmocka_unit_test(queries_come_and_go_in_a_batch),
+		cmocka_unit_test(batch_results_equal_single_runs),
+		cmocka_unit_test(input_independent_rule_is_evaluated_once),
+		cmocka_unit_test(new_data_invalidates_the_cache),
+		cmocka_unit_test(data_is_indexed_once),
+		cmocka_unit_test(queries_can_be_freed_during_a_batch),
 		cmocka_unit_test(another_query_sees_all_of_the_input),
-		cmocka_unit_test(limits_hold_for_each_and_cancelling_for_all),
+		cmocka_unit_test(limits_are_per_run_and_cancel_is_sticky),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* libregent's Rego, through what it installs and nothing else. */
+/* Tests of libregent's Rego API, using only the public headers. */
 #include <math.h>
 #include <pthread.h>
 #include <regent/rego.h>
@@ -23,9 +23,9 @@ compile_with(const char *text, const struct regent_policy_options *options)
 	return policy;
 }
 
-/* A query of a policy that it alone keeps. */
+/* Prepares a query that holds the only reference to its policy. */
 static struct regent_query *
-ask_with(const char *text, const char *query,
+prepare_with(const char *text, const char *query,
     const struct regent_policy_options *options)
 {
 	struct regent_policy *policy = compile_with(text, options);
@@ -39,9 +39,9 @@ ask_with(const char *text, const char *query,
 }
 
 static struct regent_query *
-ask(const char *text, const char *query)
+prepare(const char *text, const char *query)
 {
-	return ask_with(text, query, NULL);
+	return prepare_with(text, query, NULL);
 }
 
 static void
@@ -57,17 +57,17 @@ assert_json(struct regent_value value, const char *want)
 	regent_memory_free(memory);
 }
 
-/* -- policies ----------------------------------------------------------------- */
+/* -- Policies -- */
 
 static void
-one_eval_answers_many_inputs(void **state)
+one_eval_handles_many_inputs(void **state)
 {
 	static const char *const inputs[][2] = {
 		{ "{\"x\": 1}", "{\"y\":2}" },
 		{ "{\"x\": 20.5}", "{\"y\":21.5}" },
 		{ "{}", "{}" },
 	};
-	struct regent_query *query = ask("package p\ny := input.x + 1",
+	struct regent_query *query = prepare("package p\ny := input.x + 1",
 	    "data.p");
 	struct regent_eval *eval = regent_eval_new();
 
@@ -87,7 +87,7 @@ one_eval_answers_many_inputs(void **state)
 static void
 results_have_values_and_bindings(void **state)
 {
-	struct regent_query *query = ask("package p\nxs := [1, 2]",
+	struct regent_query *query = prepare("package p\nxs := [1, 2]",
 	    "x := data.p.xs[_]; x > 0");
 	struct regent_eval *eval = regent_eval_new();
 
@@ -104,7 +104,7 @@ results_have_values_and_bindings(void **state)
 }
 
 static void
-errors_have_place_code_and_hint(void **state)
+errors_have_location_code_and_hint(void **state)
 {
 	static const char text[] = "package p\n\nallow {\n\tinput.x\n}\n";
 	const struct regent_module module = { "old.rego", text,
@@ -128,13 +128,13 @@ errors_have_place_code_and_hint(void **state)
 	assert_null(regent_errors_get(errors, regent_errors_count(errors)));
 	assert_non_null(strstr(regent_errors_text(errors), "old.rego:3: "));
 	regent_errors_free(errors);
-	/* Who does not want to know need not. */
+	/* The errors argument is optional. */
 	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, NULL),
 	    REGENT_SYNTAX);
 }
 
 static void
-a_query_that_does_not_compile_says_why(void **state)
+invalid_query_returns_errors(void **state)
 {
 	struct regent_policy *policy = compile_with("package p", NULL);
 	struct regent_query *query = NULL;
@@ -150,9 +150,9 @@ a_query_that_does_not_compile_says_why(void **state)
 	regent_policy_free(policy);
 }
 
-/* Every failure says why, so that callers need not tell them apart. */
+/* Every failure sets `errors`, so callers need only one error path. */
 static void
-assert_refused(const struct regent_policy_options *options, const char *why)
+assert_refused(const struct regent_policy_options *options, const char *expected)
 {
 	const struct regent_module module = { "p.rego", "package p", 9 };
 	struct regent_policy *policy;
@@ -161,7 +161,7 @@ assert_refused(const struct regent_policy_options *options, const char *why)
 	assert_int_equal(regent_policy_new(&module, 1, options, &policy,
 	    &errors), REGENT_INVALID);
 	assert_non_null(errors);
-	assert_non_null(strstr(regent_errors_text(errors), why));
+	assert_non_null(strstr(regent_errors_text(errors), expected));
 	regent_errors_free(errors);
 }
 
@@ -178,7 +178,7 @@ options_that_cannot_be_used_are_refused(void **state)
 }
 
 static enum regent_status
-answer_nothing(void *ctx, struct regent_builtin_call *call,
+return_undefined(void *ctx, struct regent_builtin_call *call,
     const struct regent_value *args, struct regent_value *ret)
 {
 	(void)ctx;
@@ -196,7 +196,7 @@ a_type_that_does_not_fit_a_builtin_is_refused(void **state)
 		"(string) number ", "(string...) number", "(set[string) number",
 		"(object[any: ]) any", "(string) any<number" };
 	struct regent_builtin builtin = { .name = "acme.f", .arity = 1,
-		.call = answer_nothing };
+		.call = return_undefined };
 	struct regent_policy_options options = { .size = sizeof(options),
 		.builtins = &builtin, .n_builtins = 1 };
 	char deep[2000] = "(";
@@ -224,7 +224,7 @@ data_belongs_to_the_policy_and_can_be_replaced(void **state)
 	(void)state;
 	assert_int_equal(regent_value_from_json(memory, "{\"n\": 1}", 8,
 	    &options.data, NULL), REGENT_OK);
-	query = ask_with("package p\nx := data.n", "data.p.x", &options);
+	query = prepare_with("package p\nx := data.n", "data.p.x", &options);
 	regent_memory_reset(memory);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "1");
@@ -262,7 +262,7 @@ a_rule_and_data_of_one_path_do_not_compile(void **state)
 }
 
 static void
-a_file_that_is_not_there_is_named(void **state)
+missing_bundle_error_names_the_file(void **state)
 {
 	struct regent_policy *policy;
 	struct regent_errors *errors;
@@ -322,7 +322,7 @@ rego_v0_is_an_option(void **state)
 {
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .v0 = true };
-	struct regent_query *query = ask_with("package p\na { true }",
+	struct regent_query *query = prepare_with("package p\na { true }",
 	    "data.p.a", &options);
 	struct regent_eval *eval = regent_eval_new();
 
@@ -334,11 +334,11 @@ rego_v0_is_an_option(void **state)
 }
 
 static void
-print_is_kept_for_those_who_want_it(void **state)
+print_option_captures_output(void **state)
 {
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .print = true };
-	struct regent_query *query = ask_with(
+	struct regent_query *query = prepare_with(
 	    "package p\na if print(\"x is\", 1)", "data.p.a", &options);
 	struct regent_eval *eval = regent_eval_new();
 
@@ -350,7 +350,7 @@ print_is_kept_for_those_who_want_it(void **state)
 	regent_query_free(query);
 }
 
-/* -- values ------------------------------------------------------------------- */
+/* -- Values -- */
 
 static struct regent_value
 text(struct regent_memory *memory, const char *s)
@@ -406,7 +406,7 @@ values_are_made_and_read_back(void **state)
 }
 
 static void
-what_is_no_value_is_refused(void **state)
+invalid_values_are_refused(void **state)
 {
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value none = regent_value_undefined(), v = none;
@@ -433,9 +433,9 @@ what_is_no_value_is_refused(void **state)
 }
 
 static void
-messagepack_goes_in_and_comes_out(void **state)
+messagepack_round_trips(void **state)
 {
-	struct regent_query *query = ask("package p\n"
+	struct regent_query *query = prepare("package p\n"
 	    "s := {x | some x in input.xs}", "data.p.s");
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_memory *memory = regent_memory_new();
@@ -462,7 +462,7 @@ static void
 a_result_outlives_its_input(void **state)
 {
 	static const char *const inputs[] = { "{\"a\": \"one\"}", "{\"a\": \"two\"}" };
-	struct regent_query *query = ask("package p\nx := input.a", "data.p.x");
+	struct regent_query *query = prepare("package p\nx := input.a", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 
 	(void)state;
@@ -480,9 +480,9 @@ a_result_outlives_its_input(void **state)
 }
 
 static void
-an_input_that_does_not_parse_is_no_input(void **state)
+parse_error_clears_the_input(void **state)
 {
-	struct regent_query *query = ask("package p\nx := input", "data.p.x");
+	struct regent_query *query = prepare("package p\nx := input", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 
 	(void)state;
@@ -497,7 +497,7 @@ an_input_that_does_not_parse_is_no_input(void **state)
 	regent_query_free(query);
 }
 
-/* -- limits, errors, cancellation --------------------------------------------- */
+/* -- Slots, limits, errors and cancellation -- */
 
 static void
 slots_make_the_input_from_values(void **state)
@@ -509,7 +509,7 @@ slots_make_the_input_from_values(void **state)
 		{ "input.a.b.c", REGENT_BOOLEAN },
 		{ "input.user-agent", REGENT_STRING },
 	};
-	struct regent_query *query = ask("package p\nq := input\n"
+	struct regent_query *query = prepare("package p\nq := input\n"
 	    "hot if { input.cpu > 0.5; input.user.role == \"admin\" }",
 	    "x := data.p.q; y := data.p.hot");
 	struct regent_memory *memory = regent_memory_new();
@@ -534,7 +534,7 @@ slots_make_the_input_from_values(void **state)
 		    "{\"x\":{\"a\":{\"b\":{\"c\":false}},\"cpu\":0.75,\"user\":"
 		    "{\"role\":\"admin\"}},\"y\":true}");
 	}
-	/* What is undefined is not there; a wrong type changes nothing. */
+	/* A wrong type is rejected, and undefined values are omitted. */
 	values[3] = regent_value_int(1);
 	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5),
 	    REGENT_INVALID);
@@ -546,7 +546,7 @@ slots_make_the_input_from_values(void **state)
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_int_equal(regent_eval_count(eval), 0);
 	regent_query_free(query);
-	query = ask("package p\nq := input", "data.p.q");
+	query = prepare("package p\nq := input", "data.p.q");
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "{\"cpu\":0.75}");
 	values[1] = regent_value_undefined();
@@ -561,7 +561,7 @@ slots_make_the_input_from_values(void **state)
 }
 
 static void
-slots_that_cannot_be_are_refused(void **state)
+invalid_slots_are_refused(void **state)
 {
 	static const struct regent_slot cases[][2] = {
 		{ { "input", 0 }, { "input.b", 0 } },
@@ -588,9 +588,9 @@ slots_that_cannot_be_are_refused(void **state)
 }
 
 static void
-limits_end_an_evaluation_by_name(void **state)
+limit_error_names_the_limit(void **state)
 {
-	struct regent_query *query = ask("package p\n"
+	struct regent_query *query = prepare("package p\n"
 	    "greedy := numbers.range(1, 10000000)\n"
 	    "busy := count([1 | numbers.range(1, 2000)[_];"
 	    " numbers.range(1, 2000)[_]])", "data.p[input]");
@@ -620,9 +620,9 @@ limits_end_an_evaluation_by_name(void **state)
 }
 
 static void
-a_conflict_is_a_failure_with_its_place(void **state)
+conflict_error_has_a_location(void **state)
 {
-	struct regent_query *query = ask("package p\nx := 1\nx := 2",
+	struct regent_query *query = prepare("package p\nx := 1\nx := 2",
 	    "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	const struct regent_error *error;
@@ -647,10 +647,10 @@ cancel(void *eval)
 static void
 another_thread_can_cancel(void **state)
 {
-	struct regent_query *forever = ask("package p\nx := count([1 |"
+	struct regent_query *forever = prepare("package p\nx := count([1 |"
 	    " numbers.range(1, 10000)[_]; numbers.range(1, 10000)[_];"
 	    " numbers.range(1, 10000)[_]])", "data.p.x");
-	struct regent_query *quick = ask("package p\nx := 1", "data.p.x");
+	struct regent_query *quick = prepare("package p\nx := 1", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	pthread_t thread;
 
@@ -658,7 +658,7 @@ another_thread_can_cancel(void **state)
 	assert_int_equal(pthread_create(&thread, NULL, cancel, eval), 0);
 	assert_int_equal(regent_eval_run(eval, forever), REGENT_CANCELLED);
 	assert_int_equal(pthread_join(thread, NULL), 0);
-	/* It stays so: no cancellation is lost between two runs. */
+	/* Cancellation is sticky, so it cannot be lost between runs. */
 	assert_int_equal(regent_eval_run(eval, quick), REGENT_CANCELLED);
 	regent_eval_reset(eval);
 	assert_int_equal(regent_eval_run(eval, quick), REGENT_OK);
@@ -671,7 +671,7 @@ another_thread_can_cancel(void **state)
 static void
 time_and_seed_make_evaluations_repeat(void **state)
 {
-	struct regent_query *query = ask("package p\n"
+	struct regent_query *query = prepare("package p\n"
 	    "x := [time.now_ns(), rand.intn(\"a\", 1000000)]", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_memory *memory = regent_memory_new();
@@ -691,10 +691,10 @@ time_and_seed_make_evaluations_repeat(void **state)
 	regent_query_free(query);
 }
 
-/* -- builtins ----------------------------------------------------------------- */
+/* -- Custom builtins -- */
 
-/* acme.double(n): twice a whole number; null is undefined, "stop" ends the
- * evaluation, "spend" spends more than there is. */
+/* acme.double(n) doubles an integer. null yields undefined, "stop" aborts the
+ * evaluation, and "spend" exhausts the fuel. */
 static enum regent_status
 acme_double(void *ctx, struct regent_builtin_call *call,
     const struct regent_value *args, struct regent_value *ret)
@@ -724,7 +724,7 @@ builtins_of_the_application_are_called(void **state)
 		const char *input;
 		bool strict;
 		enum regent_status status;
-		const char *want; /* the result, or part of the error */
+		const char *want; /* The result, or part of the error. */
 	} cases[] = {
 		{ "21", false, REGENT_OK, "{\"d\":42}" },
 		{ "null", false, REGENT_OK, "{}" },
@@ -740,7 +740,7 @@ builtins_of_the_application_are_called(void **state)
 		.size = sizeof(options), .builtins = &builtin, .n_builtins = 1
 	};
 	struct regent_query *query =
-	    ask_with("package p\nd := acme.double(input)", "data.p", &options);
+	    prepare_with("package p\nd := acme.double(input)", "data.p", &options);
 	struct regent_eval *eval = regent_eval_new();
 
 	(void)state;
@@ -771,7 +771,7 @@ builtins_of_the_application_can_be_mocked_and_are_checked(void **state)
 	};
 	const struct regent_module module = { "p.rego",
 		"package p\nx := acme.double(1, 2, 3)", 34 };
-	struct regent_query *query = ask_with("package p\n"
+	struct regent_query *query = prepare_with("package p\n"
 	    "x := y if y := acme.double(1) with acme.double as 5", "data.p.x",
 	    &options);
 	struct regent_eval *eval = regent_eval_new();
@@ -788,7 +788,7 @@ builtins_of_the_application_can_be_mocked_and_are_checked(void **state)
 }
 
 static void
-builtins_that_cannot_be_are_refused(void **state)
+invalid_builtins_are_refused(void **state)
 {
 	static const struct regent_builtin refused[] = {
 		{ "count", 1, NULL, acme_double, NULL },
@@ -813,12 +813,12 @@ builtins_that_cannot_be_are_refused(void **state)
 	}
 }
 
-/* -- threads ------------------------------------------------------------------ */
+/* -- Threads -- */
 
 enum { THREADS = 4, TURNS = 300 };
 
 static void *
-turns(void *data)
+eval_loop(void *data)
 {
 	const struct regent_query *query = data;
 	struct regent_eval *eval = regent_eval_new();
@@ -840,7 +840,7 @@ turns(void *data)
 static void
 one_policy_serves_many_threads(void **state)
 {
-	struct regent_query *query = ask("package p\n"
+	struct regent_query *query = prepare("package p\n"
 	    "f(x) := x * x\n"
 	    "y := f(input) + sum([x | some x in numbers.range(1, 9)])",
 	    "data.p.y");
@@ -848,7 +848,7 @@ one_policy_serves_many_threads(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < THREADS; i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, turns,
+		assert_int_equal(pthread_create(&threads[i], NULL, eval_loop,
 		    query), 0);
 	for (size_t i = 0; i < THREADS; i++) {
 		void *wrong;
@@ -863,34 +863,34 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_eval_answers_many_inputs),
+		cmocka_unit_test(one_eval_handles_many_inputs),
 		cmocka_unit_test(results_have_values_and_bindings),
-		cmocka_unit_test(errors_have_place_code_and_hint),
-		cmocka_unit_test(a_query_that_does_not_compile_says_why),
+		cmocka_unit_test(errors_have_location_code_and_hint),
+		cmocka_unit_test(invalid_query_returns_errors),
 		cmocka_unit_test(options_that_cannot_be_used_are_refused),
 		cmocka_unit_test(a_type_that_does_not_fit_a_builtin_is_refused),
 		cmocka_unit_test(
 		    data_belongs_to_the_policy_and_can_be_replaced),
 		cmocka_unit_test(a_rule_and_data_of_one_path_do_not_compile),
-		cmocka_unit_test(a_file_that_is_not_there_is_named),
+		cmocka_unit_test(missing_bundle_error_names_the_file),
 		cmocka_unit_test(a_policy_outside_of_its_bundle_s_roots_is_refused),
 		cmocka_unit_test(rego_v0_is_an_option),
-		cmocka_unit_test(print_is_kept_for_those_who_want_it),
+		cmocka_unit_test(print_option_captures_output),
 		cmocka_unit_test(values_are_made_and_read_back),
-		cmocka_unit_test(what_is_no_value_is_refused),
-		cmocka_unit_test(messagepack_goes_in_and_comes_out),
+		cmocka_unit_test(invalid_values_are_refused),
+		cmocka_unit_test(messagepack_round_trips),
 		cmocka_unit_test(a_result_outlives_its_input),
-		cmocka_unit_test(an_input_that_does_not_parse_is_no_input),
+		cmocka_unit_test(parse_error_clears_the_input),
 		cmocka_unit_test(slots_make_the_input_from_values),
-		cmocka_unit_test(slots_that_cannot_be_are_refused),
-		cmocka_unit_test(limits_end_an_evaluation_by_name),
-		cmocka_unit_test(a_conflict_is_a_failure_with_its_place),
+		cmocka_unit_test(invalid_slots_are_refused),
+		cmocka_unit_test(limit_error_names_the_limit),
+		cmocka_unit_test(conflict_error_has_a_location),
 		cmocka_unit_test(another_thread_can_cancel),
 		cmocka_unit_test(time_and_seed_make_evaluations_repeat),
 		cmocka_unit_test(builtins_of_the_application_are_called),
 		cmocka_unit_test(
 		    builtins_of_the_application_can_be_mocked_and_are_checked),
-		cmocka_unit_test(builtins_that_cannot_be_are_refused),
+		cmocka_unit_test(invalid_builtins_are_refused),
 		cmocka_unit_test(one_policy_serves_many_threads),
 	};
 

@@ -1,4 +1,5 @@
-/* The applications' side: what it computes, and what it leaves alone. */
+/* Tests of the circuit client: latency buckets, fork safety, errno and response
+ * parsing. */
 #include "unit/api/shm/fixture.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 #include "api/shm/layout.h"
 #include "libregent/circuit/response_parser.h"
 
-/* The buckets that metrics/window/hist.h defines, computed as it says. */
+/* Reference implementation of the buckets in metrics/window/hist.h. */
 static unsigned
 bucket_of(double us)
 {
@@ -33,7 +34,7 @@ latencies_have_the_buckets_of_histograms(void **state)
 
 		if (got == bucket_of(ns / 1000))
 			continue;
-		/* On the border, as far as a millionth can tell. */
+		/* Allow a mismatch within 2 ppm of a bucket boundary. */
 		near++;
 		assert_true(got == bucket_of(ns / 1000 * (1 - 2e-6)) ||
 		    got == bucket_of(ns / 1000 * (1 + 2e-6)));
@@ -41,15 +42,15 @@ latencies_have_the_buckets_of_histograms(void **state)
 	assert_true(near < 100);
 	assert_int_equal(latency_bucket(0), 0);
 	assert_int_equal(latency_bucket(1000), 0);
-	assert_int_equal(latency_bucket(2000), 31); /* upper ends belong */
+	assert_int_equal(latency_bucket(2000), 31); /* Upper bounds are inclusive. */
 	assert_int_equal(latency_bucket(2001), 32);
 	assert_int_equal(latency_bucket(UINT64_MAX), RING_LATENCIES - 1);
 }
 
 static void
-a_child_uses_what_its_parent_opened(void **state)
+handle_works_after_fork(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision result;
 	struct regent_circuit *circuit;
 	struct world world;
 	int status;
@@ -62,10 +63,10 @@ a_child_uses_what_its_parent_opened(void **state)
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0)
-		_exit(!regent_circuit_check(circuit, &answer) ||
-		    !regent_circuit_report(circuit, &answer, 0, 1));
-	assert_true(regent_circuit_check(circuit, &answer));
-	assert_true(regent_circuit_report(circuit, &answer, 0, 1));
+		_exit(!regent_circuit_check(circuit, &result) ||
+		    !regent_circuit_report(circuit, &result, 0, 1));
+	assert_true(regent_circuit_check(circuit, &result));
+	assert_true(regent_circuit_report(circuit, &result, 0, 1));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
 	assert_true(world_drain(&world));
@@ -75,9 +76,9 @@ a_child_uses_what_its_parent_opened(void **state)
 }
 
 static void
-errno_is_left_as_it_was(void **state)
+errno_is_preserved(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision result;
 	struct regent_circuit *circuit;
 	unsigned i;
 
@@ -86,10 +87,10 @@ errno_is_left_as_it_was(void **state)
 	    &circuit), 0);
 	errno = EDOM;
 	for (i = 0; i < 1000; i++)
-		assert_true(regent_circuit_check(circuit, &answer));
-	usleep(1100000); /* it looks again */
+		assert_true(regent_circuit_check(circuit, &result));
+	usleep(1100000); /* Wait until a refresh is due. */
 	errno = EDOM;
-	assert_true(regent_circuit_check(circuit, &answer));
+	assert_true(regent_circuit_check(circuit, &result));
 	assert_int_equal(errno, EDOM);
 	regent_circuit_close(circuit);
 }
@@ -113,14 +114,14 @@ names_and_directories_have_limits(void **state)
 	    ENAMETOOLONG);
 }
 
-/* -- the agent's answers -------------------------------------------------- */
+/* -- Response parsing -- */
 
 static const struct {
 	const char *text;
 	bool ok, allow;
 	const char *reason;
 	int64_t retry_after_ms;
-} answers[] = {
+} responses[] = {
 	{ "{\"allow\":true}", true, true, "", 0 },
 	{ " { \"allow\" : false , \"reason\" : \"no\\u00e9\\\"\\n\", "
 	  "\"retry_after_ms\" : 1500.75e0 } ",
@@ -146,21 +147,21 @@ static const struct {
 };
 
 static void
-answers_are_read_strictly(void **state)
+responses_are_parsed_strictly(void **state)
 {
 	size_t i;
 
 	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(answers); i++) {
-		struct scan_answer answer = { 0 };
+	for (i = 0; i < ARRAY_LEN(responses); i++) {
+		struct scan_answer result = { 0 };
 
-		if (scan_answer(str_from_c(answers[i].text), &answer) !=
-		    answers[i].ok)
-			fail_msg("%s", answers[i].text);
-		assert_int_equal(answer.allow, answers[i].allow);
-		assert_string_equal(answer.reason, answers[i].reason);
-		assert_int_equal(answer.retry_after_ms,
-		    answers[i].retry_after_ms);
+		if (scan_answer(str_from_c(responses[i].text), &result) !=
+		    responses[i].ok)
+			fail_msg("%s", responses[i].text);
+		assert_int_equal(result.allow, responses[i].allow);
+		assert_string_equal(result.reason, responses[i].reason);
+		assert_int_equal(result.retry_after_ms,
+		    responses[i].retry_after_ms);
 	}
 }
 
@@ -168,7 +169,7 @@ static void
 a_long_reason_is_cut_between_characters(void **state)
 {
 	struct buf text = { 0 };
-	struct scan_answer answer;
+	struct scan_answer result;
 	unsigned i;
 
 	UNUSED(state);
@@ -176,9 +177,9 @@ a_long_reason_is_cut_between_characters(void **state)
 	for (i = 0; i < 100; i++)
 		buf_add_c(&text, "\303\251");
 	buf_add_c(&text, "y\"}");
-	assert_true(scan_answer(buf_str(&text), &answer));
-	assert_int_equal(strlen(answer.reason), 127);
-	assert_true(utf8_valid(str_from_c(answer.reason)));
+	assert_true(scan_answer(buf_str(&text), &result));
+	assert_int_equal(strlen(result.reason), 127);
+	assert_true(utf8_valid(str_from_c(result.reason)));
 	buf_fini(&text);
 }
 
@@ -187,10 +188,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(latencies_have_the_buckets_of_histograms),
-		cmocka_unit_test(a_child_uses_what_its_parent_opened),
-		cmocka_unit_test(errno_is_left_as_it_was),
+		cmocka_unit_test(handle_works_after_fork),
+		cmocka_unit_test(errno_is_preserved),
 		cmocka_unit_test(names_and_directories_have_limits),
-		cmocka_unit_test(answers_are_read_strictly),
+		cmocka_unit_test(responses_are_parsed_strictly),
 		cmocka_unit_test(a_long_reason_is_cut_between_characters),
 	};
 

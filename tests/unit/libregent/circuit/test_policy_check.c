@@ -1,4 +1,4 @@
-/* Questions over the agent's socket, to an agent that says what the test wants. */
+/* Tests of per-request policy checks against a fake agent on a Unix socket. */
 #include "unit/api/shm/fixture.h"
 
 #include <errno.h>
@@ -19,24 +19,24 @@ struct fake {
 	char path[128];
 	int listener;
 	pthread_t thread;
-	const char *answer; /* of each request; NULL = none, ever */
-	bool hang_up; /* after each */
+	const char *response; /* NULL never responds. */
+	bool hang_up; /* Close after each response. */
 	atomic_bool stop;
 	atomic_uint connections, requests;
-	char request[4096]; /* the last one */
+	char request[4096]; /* The last request. */
 	struct regent_circuit *circuit;
 };
 
-/* Reads one request and answers it; false at the end of the connection. */
+/* Serves one request. Returns false if the connection should close. */
 static bool
 fake_serve(struct fake *fake, int fd)
 {
 	static char text[128 << 10];
 	const char *body = NULL, *length;
-	size_t len = 0, due = 0;
+	size_t len = 0, expected = 0;
 
 	text[0] = '\0';
-	while (body == NULL || strlen(body) < due) {
+	while (body == NULL || strlen(body) < expected) {
 		ssize_t n = read(fd, text + len,
 		    MIN(sizeof(text) - 1 - len, (size_t)4096));
 
@@ -48,18 +48,18 @@ fake_serve(struct fake *fake, int fd)
 		length = strstr(text, "Content-Length: ");
 		if (body != NULL && length != NULL) {
 			body += 4;
-			due = strtoul(length + 16, NULL, 10);
+			expected = strtoul(length + 16, NULL, 10);
 		}
 	}
 	memcpy(fake->request, text, sizeof(fake->request) - 1);
 	atomic_fetch_add(&fake->requests, 1);
-	if (fake->answer != NULL)
-		IGNORE_RESULT(file_write_all(fd, fake->answer, strlen(fake->answer),
-		    NULL));
+	if (fake->response != NULL)
+		IGNORE_RESULT(file_write_all(fd, fake->response,
+		    strlen(fake->response), NULL));
 	return !fake->hang_up;
 }
 
-/* One connection after the other. */
+/* Serves one connection at a time. */
 static void *
 fake_run(void *data)
 {
@@ -86,11 +86,11 @@ fake_run(void *data)
 }
 
 static void
-begin(struct fake *fake, const char *answer)
+begin(struct fake *fake, const char *response)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 
-	*fake = (struct fake){ .answer = answer };
+	*fake = (struct fake){ .response = response };
 	world_begin(&fake->world, "");
 	IGNORE_RESULT(snprintf(fake->path, sizeof(fake->path), "%s/http",
 	    fake->world.dir));
@@ -118,15 +118,15 @@ end(struct fake *fake)
 }
 
 static struct regent_circuit_decision
-ask(struct fake *fake, uint32_t timeout_us)
+check_request(struct fake *fake, uint32_t timeout_us)
 {
 	static const char request[] = "{\"user\":\"root\"}";
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	bool allow = regent_circuit_check_request(fake->circuit, request, strlen(request),
-	    timeout_us, &answer);
+	    timeout_us, &decision);
 
-	assert_int_equal(allow, answer.allow);
-	return answer;
+	assert_int_equal(allow, decision.allow);
+	return decision;
 }
 
 #define HTTP(length, body) "HTTP/1.1 200 OK\r\nContent-Type: " \
@@ -136,22 +136,22 @@ ask(struct fake *fake, uint32_t timeout_us)
 static void
 the_policy_may_allow_what_the_table_denies(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct fake fake;
 
 	UNUSED(state);
 	begin(&fake, ALLOW);
-	answer = ask(&fake, LONG_US);
-	assert_true(answer.allow);
-	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
-	assert_string_equal(answer.reason, "");
+	decision = check_request(&fake, LONG_US);
+	assert_true(decision.allow);
+	assert_int_equal(decision.state, REGENT_CIRCUIT_OPEN);
+	assert_string_equal(decision.reason, "");
 	assert_non_null(strstr(fake.request, "POST /v1/circuits/"
 	    "eu/shop/circuit/payments/check HTTP/1.1\r\n"));
 	assert_non_null(strstr(fake.request, "Content-Length: 42\r\n"));
 	assert_non_null(strstr(fake.request,
 	    "\r\n\r\n{\"counted\":true,\"request\":{\"user\":\"root\"}}"));
-	/* It counts as a call, and not as a rejection. */
-	assert_true(regent_circuit_report(fake.circuit, &answer, 0, 5));
+	/* The call counts as completed, not as rejected. */
+	assert_true(regent_circuit_report(fake.circuit, &decision, 0, 5));
 	assert_true(world_drain(&fake.world));
 	assert_int_equal(fake.world.calls, 1);
 	assert_int_equal(fake.world.by_call[0], 1);
@@ -161,58 +161,58 @@ the_policy_may_allow_what_the_table_denies(void **state)
 static void
 a_denial_has_the_policys_reason(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct fake fake;
 
 	UNUSED(state);
 	begin(&fake, HTTP("62", "{\"allow\":false,\"reason\":"
 	    "\"for admins only\",\"retry_after_ms\":77}"));
-	answer = ask(&fake, LONG_US);
-	assert_false(answer.allow);
-	assert_string_equal(answer.reason, "for admins only");
-	assert_int_equal(answer.retry_after_ms, 77);
+	decision = check_request(&fake, LONG_US);
+	assert_false(decision.allow);
+	assert_string_equal(decision.reason, "for admins only");
+	assert_int_equal(decision.retry_after_ms, 77);
 	assert_true(world_drain(&fake.world));
 	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
 	end(&fake);
 }
 
-/* The agent has permits that are not set aside for this user. */
+/* The agent has permits that are not assigned to this user. */
 static void
 the_agent_may_let_a_probe_through(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct fake fake;
 
 	UNUSED(state);
 	begin(&fake, HTTP("33", "{\"allow\":true,\"reason\":\"a probe\"}"));
 	world_tell(&fake.world, HALF_OPEN, 2);
-	answer = ask(&fake, LONG_US);
-	assert_true(answer.allow && answer.probe);
-	assert_true(regent_circuit_report(fake.circuit, &answer, 0, 5));
+	decision = check_request(&fake, LONG_US);
+	assert_true(decision.allow && decision.probe);
+	assert_true(regent_circuit_report(fake.circuit, &decision, 0, 5));
 	assert_true(world_drain(&fake.world));
 	assert_int_equal(fake.world.probes, 1);
-	/* Whom the policy lets through is none. */
-	fake.answer = ALLOW;
-	answer = ask(&fake, LONG_US);
-	assert_true(answer.allow && !answer.probe);
+	/* A call that the policy allows is not a probe. */
+	fake.response = ALLOW;
+	decision = check_request(&fake, LONG_US);
+	assert_true(decision.allow && !decision.probe);
 	end(&fake);
 }
 
 static void
-a_closed_circuit_is_not_asked_about(void **state)
+closed_circuit_sends_no_request(void **state)
 {
 	struct fake fake;
 
 	UNUSED(state);
 	begin(&fake, ALLOW);
 	world_tell(&fake.world, 0, 1);
-	assert_true(ask(&fake, LONG_US).allow);
+	assert_true(check_request(&fake, LONG_US).allow);
 	assert_int_equal(atomic_load(&fake.connections), 0);
 	end(&fake);
 }
 
 static void
-connections_are_used_again(void **state)
+connections_are_reused(void **state)
 {
 	struct fake fake;
 	unsigned i;
@@ -220,13 +220,13 @@ connections_are_used_again(void **state)
 	UNUSED(state);
 	begin(&fake, ALLOW);
 	for (i = 0; i < 50; i++)
-		assert_true(ask(&fake, LONG_US).allow);
+		assert_true(check_request(&fake, LONG_US).allow);
 	assert_int_equal(atomic_load(&fake.requests), 50);
 	assert_int_equal(atomic_load(&fake.connections), 1);
 	end(&fake);
 }
 
-/* The agent closes idle connections, and restarts. */
+/* The agent may close idle connections or restart. */
 static void
 a_connection_that_was_closed_is_opened_again(void **state)
 {
@@ -237,7 +237,7 @@ a_connection_that_was_closed_is_opened_again(void **state)
 	begin(&fake, ALLOW);
 	fake.hang_up = true;
 	for (i = 0; i < 20; i++)
-		assert_true(ask(&fake, LONG_US).allow);
+		assert_true(check_request(&fake, LONG_US).allow);
 	assert_int_equal(atomic_load(&fake.requests), 20);
 	end(&fake);
 }
@@ -251,15 +251,15 @@ a_child_has_its_own_connections(void **state)
 
 	UNUSED(state);
 	begin(&fake, ALLOW);
-	assert_true(ask(&fake, LONG_US).allow);
+	assert_true(check_request(&fake, LONG_US).allow);
 	fflush(stdout);
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0) {
-		struct regent_circuit_decision answer;
+		struct regent_circuit_decision decision;
 
 		_exit(!regent_circuit_check_request(fake.circuit, "{}", 2, LONG_US,
-		    &answer));
+		    &decision));
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
@@ -267,12 +267,12 @@ a_child_has_its_own_connections(void **state)
 	end(&fake);
 }
 
-/* More than a socket takes at once, to an agent that reads slowly. */
+/* Sends the maximum request size to an agent that reads in small chunks. */
 static void
 a_long_request_arrives_whole(void **state)
 {
 	char request[REGENT_CIRCUIT_REQUEST_MAX + 1];
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct fake fake;
 
 	UNUSED(state);
@@ -280,35 +280,35 @@ a_long_request_arrives_whole(void **state)
 	memset(request, ' ', sizeof(request));
 	request[0] = '1';
 	assert_true(regent_circuit_check_request(fake.circuit, request,
-	    REGENT_CIRCUIT_REQUEST_MAX, LONG_US, &answer));
+	    REGENT_CIRCUIT_REQUEST_MAX, LONG_US, &decision));
 	assert_non_null(strstr(fake.request, "Content-Length: 65563\r\n"));
-	/* One that is too long is not put at all. */
+	/* An oversized request is not sent. */
 	assert_false(regent_circuit_check_request(fake.circuit, request,
-	    REGENT_CIRCUIT_REQUEST_MAX + 1, LONG_US, &answer));
+	    REGENT_CIRCUIT_REQUEST_MAX + 1, LONG_US, &decision));
 	assert_int_equal(atomic_load(&fake.requests), 1);
 	end(&fake);
 }
 
 static void
-without_an_answer_in_time_the_tables_stands(void **state)
+timeout_keeps_the_denial(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct fake fake;
 	int64_t begin_ns;
 
 	UNUSED(state);
 	begin(&fake, NULL);
 	begin_ns = clock_mono_ns();
-	answer = ask(&fake, 2000);
+	decision = check_request(&fake, 2000);
 	assert_true(clock_mono_ns() - begin_ns >= 2 * NS_PER_MS);
-	assert_false(answer.allow);
-	assert_string_equal(answer.reason, "the circuit is open");
+	assert_false(decision.allow);
+	assert_string_equal(decision.reason, "the circuit is open");
 	assert_true(world_drain(&fake.world));
 	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
 	end(&fake);
 }
 
-static const char *const useless[] = {
+static const char *const invalid_responses[] = {
 	"HTTP/1.1 500 Oops\r\nContent-Length: 14\r\n\r\n{\"allow\":true}",
 	"HTTP/1.1 200 OK\r\nContent-Length: 14\r\n\r\n{\"allow\":true}more",
 	"HTTP/1.1 200 OK\r\nContent-Length: 99999999\r\n\r\n{\"allow\":true}",
@@ -319,7 +319,7 @@ static const char *const useless[] = {
 };
 
 static void
-what_is_no_answer_changes_nothing(void **state)
+invalid_response_keeps_the_denial(void **state)
 {
 	struct fake fake;
 	size_t i;
@@ -327,17 +327,17 @@ what_is_no_answer_changes_nothing(void **state)
 	UNUSED(state);
 	begin(&fake, "");
 	fake.hang_up = true;
-	for (i = 0; i < ARRAY_LEN(useless); i++) {
-		fake.answer = useless[i];
-		assert_false(ask(&fake, LONG_US).allow);
+	for (i = 0; i < ARRAY_LEN(invalid_responses); i++) {
+		fake.response = invalid_responses[i];
+		assert_false(check_request(&fake, LONG_US).allow);
 	}
 	end(&fake);
 }
 
 static void
-without_a_socket_the_tables_answer_stands(void **state)
+missing_socket_keeps_the_denial(void **state)
 {
-	struct regent_circuit_decision answer;
+	struct regent_circuit_decision decision;
 	struct regent_circuit *circuit;
 	struct world world;
 
@@ -346,11 +346,13 @@ without_a_socket_the_tables_answer_stands(void **state)
 	world_tell(&world, OPEN, 1);
 	circuit = world_open(&world, "payments");
 	errno = EDOM;
-	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &answer));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
+	    &decision));
 	assert_int_equal(errno, EDOM);
 	world_restart(&world, "/tmp/regent-no-such-socket");
 	world_tell(&world, OPEN, 1);
-	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &answer));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
+	    &decision));
 	regent_circuit_close(circuit);
 	world_end(&world);
 }
@@ -362,14 +364,14 @@ main(void)
 		cmocka_unit_test(the_policy_may_allow_what_the_table_denies),
 		cmocka_unit_test(a_denial_has_the_policys_reason),
 		cmocka_unit_test(the_agent_may_let_a_probe_through),
-		cmocka_unit_test(a_closed_circuit_is_not_asked_about),
-		cmocka_unit_test(connections_are_used_again),
+		cmocka_unit_test(closed_circuit_sends_no_request),
+		cmocka_unit_test(connections_are_reused),
 		cmocka_unit_test(a_connection_that_was_closed_is_opened_again),
 		cmocka_unit_test(a_child_has_its_own_connections),
 		cmocka_unit_test(a_long_request_arrives_whole),
-		cmocka_unit_test(without_an_answer_in_time_the_tables_stands),
-		cmocka_unit_test(what_is_no_answer_changes_nothing),
-		cmocka_unit_test(without_a_socket_the_tables_answer_stands),
+		cmocka_unit_test(timeout_keeps_the_denial),
+		cmocka_unit_test(invalid_response_keeps_the_denial),
+		cmocka_unit_test(missing_socket_keeps_the_denial),
 	};
 
 	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));

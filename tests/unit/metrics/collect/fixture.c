@@ -1,20 +1,20 @@
-/* An owner of sources that keeps what it is told. */
+/* Test fixture: a collector sink that records everything it receives. */
 #include "fixture.h"
 
 #include "rego/tool.h"
 
 static struct gather_name *
-name_of(struct gather *gather, struct str name)
+get_totals(struct gather *recorder, struct str name)
 {
 	struct gather_name *n;
 	size_t i;
 
-	for (i = 0; i < gather->n_names; i++)
-		if (str_eq_c(name, gather->names[i].name))
-			return &gather->names[i];
-	assert_true(gather->n_names < GATHER_NAMES_MAX &&
+	for (i = 0; i < recorder->n_names; i++)
+		if (str_eq_c(name, recorder->names[i].name))
+			return &recorder->names[i];
+	assert_true(recorder->n_names < GATHER_NAMES_MAX &&
 	    name.len <= SOURCE_NAME_MAX);
-	n = &gather->names[gather->n_names++];
+	n = &recorder->names[recorder->n_names++];
 	memcpy(n->name, name.p, name.len);
 	return n;
 }
@@ -34,90 +34,90 @@ add_sums(struct signal_sums *to, const struct signal_sums *from)
 }
 
 static bool
-gather_take(void *arg, const struct source_take *take)
+on_update(void *arg, const struct source_take *update)
 {
-	struct gather *gather = arg;
+	struct gather *recorder = arg;
 	struct gather_name *n;
 	size_t i;
 
-	if (gather->unknown != NULL && str_eq_c(take->name, gather->unknown))
+	if (recorder->unknown != NULL && str_eq_c(update->name, recorder->unknown))
 		return false;
-	n = name_of(gather, take->name);
-	n->circuit = take->object == ROW_CIRCUIT;
+	n = get_totals(recorder, update->name);
+	n->circuit = update->object == ROW_CIRCUIT;
 	n->takes++;
-	add_sums(&n->sums, &take->sums);
-	for (i = 0; i < take->n_latency; i++) {
+	add_sums(&n->sums, &update->sums);
+	for (i = 0; i < update->n_latency; i++) {
 		assert_true(i == 0 ||
-		    take->latency[i - 1].index < take->latency[i].index);
-		assert_true(take->latency[i].count != 0);
-		hist_add(&n->latency, take->latency[i].index,
-		    take->latency[i].count);
+		    update->latency[i - 1].index < update->latency[i].index);
+		assert_true(update->latency[i].count != 0);
+		hist_add(&n->latency, update->latency[i].index,
+		    update->latency[i].count);
 	}
-	for (i = 0; i < take->n_gauges; i++) {
-		assert_true(str_eq_c(take->gauges[i].name, "depth"));
-		n->gauge = take->gauges[i].value;
+	for (i = 0; i < update->n_gauges; i++) {
+		assert_true(str_eq_c(update->gauges[i].name, "depth"));
+		n->gauge = update->gauges[i].value;
 		n->n_gauges++;
 	}
-	if (take->has_replicas)
-		n->replicas = take->replicas;
-	if (take->has_ready)
-		n->ready = take->ready;
+	if (update->has_replicas)
+		n->replicas = update->replicas;
+	if (update->has_ready)
+		n->ready = update->ready;
 	return true;
 }
 
 static void
-gather_count(void *arg, const char *source, enum source_fate fate, uint64_t n)
+on_count(void *arg, const char *source, enum source_fate outcome, uint64_t n)
 {
-	struct gather *gather = arg;
+	struct gather *recorder = arg;
 
 	assert_true(source != NULL && source[0] != '\0');
-	gather->fates[fate] += n;
+	recorder->fates[outcome] += n;
 }
 
 static void
-gather_told(void *arg, const char *source, const char *what, double value)
+on_metric(void *arg, const char *source, const char *what, double value)
 {
-	struct gather *gather = arg;
+	struct gather *recorder = arg;
 	size_t i;
 
 	UNUSED(source);
-	for (i = 0; i < gather->n_facts; i++)
-		if (strcmp(gather->facts[i].what, what) == 0)
+	for (i = 0; i < recorder->n_facts; i++)
+		if (strcmp(recorder->facts[i].what, what) == 0)
 			break;
 	assert_true(i < GATHER_FACTS_MAX);
-	gather->n_facts = MAX(gather->n_facts, i + 1);
-	IGNORE_RESULT(snprintf(gather->facts[i].what, sizeof(gather->facts[i].what),
-	    "%s", what));
-	gather->facts[i].value = value;
+	recorder->n_facts = MAX(recorder->n_facts, i + 1);
+	IGNORE_RESULT(snprintf(recorder->facts[i].what,
+	    sizeof(recorder->facts[i].what), "%s", what));
+	recorder->facts[i].value = value;
 }
 
 void
-gather_init(struct gather *gather)
+gather_init(struct gather *recorder)
 {
-	*gather = (struct gather){ .owner = { gather_take, gather_count,
-	    gather_told, gather } };
+	*recorder = (struct gather){ .owner = { on_update, on_count,
+	    on_metric, recorder } };
 }
 
 const struct gather_name *
-gather_get(const struct gather *gather, const char *name)
+gather_get(const struct gather *recorder, const char *name)
 {
 	static const struct gather_name none;
 	size_t i;
 
-	for (i = 0; i < gather->n_names; i++)
-		if (strcmp(gather->names[i].name, name) == 0)
-			return &gather->names[i];
+	for (i = 0; i < recorder->n_names; i++)
+		if (strcmp(recorder->names[i].name, name) == 0)
+			return &recorder->names[i];
 	return &none;
 }
 
 double
-gather_fact(const struct gather *gather, const char *what)
+gather_fact(const struct gather *recorder, const char *what)
 {
 	size_t i;
 
-	for (i = 0; i < gather->n_facts; i++)
-		if (strcmp(gather->facts[i].what, what) == 0)
-			return gather->facts[i].value;
+	for (i = 0; i < recorder->n_facts; i++)
+		if (strcmp(recorder->facts[i].what, what) == 0)
+			return recorder->facts[i].value;
 	return -1;
 }
 

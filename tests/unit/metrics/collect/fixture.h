@@ -1,4 +1,4 @@
-/* An owner of sources that keeps what it is told. */
+/* Test fixture: a collector sink that records all updates, outcomes and metrics. */
 #pragma once
 
 #include <setjmp.h>
@@ -16,10 +16,10 @@ enum { GATHER_NAMES_MAX = 32, GATHER_FACTS_MAX = 64 };
 struct gather_name {
 	char name[SOURCE_NAME_MAX + 1];
 	bool circuit;
-	struct signal_sums sums; /* all together */
+	struct signal_sums sums; /* Totals over all updates. */
 	struct hist latency;
 	uint64_t replicas, ready;
-	double gauge; /* by name, the last; and how often it was told */
+	double gauge; /* The last custom gauge value. */
 	size_t n_gauges;
 	size_t takes;
 };
@@ -28,22 +28,25 @@ struct gather {
 	struct source_owner owner;
 	struct gather_name names[GATHER_NAMES_MAX];
 	size_t n_names;
-	const char *unknown; /* a name that nobody knows */
+	const char *unknown; /* A name that the sink rejects. */
 	uint64_t fates[SOURCE_FATE__COUNT];
 	struct {
 		char what[32];
 		double value;
-	} facts[GATHER_FACTS_MAX]; /* the last of each */
+	} facts[GATHER_FACTS_MAX]; /* The last value of each. */
 	size_t n_facts;
 };
 
-void gather_init(struct gather *gather);
-/* All zero where nothing was said of it. */
-const struct gather_name *gather_get(const struct gather *gather,
+/* Initializes an empty recorder. */
+void gather_init(struct gather *recorder);
+/* Returns the totals of a target or circuit; all zero if it had no update. */
+const struct gather_name *gather_get(const struct gather *recorder,
     const char *name);
-/* -1 where it was never told. */
-double gather_fact(const struct gather *gather, const char *what);
-/* Rules of YAML text; fails the test where they are refused. */
+/* Returns the last value of a collector's own metric, or -1. */
+double gather_fact(const struct gather *recorder, const char *name);
+/* Parses mapping rules from YAML, failing the test on error. */
 struct source_rules gather_rules(struct arena *arena, const char *yaml,
     double unit_us);
+
+/* Parses YAML, failing the test on error. */
 struct value gather_yaml(struct arena *arena, const char *yaml);

@@ -1,4 +1,4 @@
-/* Writes fields of protocol buffers, for tests of those who read them. */
+/* Helpers that build Protocol Buffers messages for decoder tests. */
 #pragma once
 
 #include "base/base.h"
@@ -27,7 +27,7 @@ put_double(struct buf *out, unsigned field, double d)
 	put_fixed(out, field, bits);
 }
 
-/* Frees what it adds. */
+/* Appends `message` as a field and frees it. */
 static inline void
 put_message(struct buf *out, unsigned field, struct buf *message)
 {

@@ -1,25 +1,25 @@
-/* Exposed text, as Prometheus and OpenMetrics write it. */
+/* Tests of the Prometheus and OpenMetrics text parser. */
 #include "fixture.h"
 
 #include <math.h>
 
 #include "metrics/collect/exposition_parser.h"
 
-/* All samples of a text, one a line: "TYPE FAMILY NAME{LABEL=VALUE,...} VALUE",
- * and "bad". */
+/* Formats each sample as "TYPE FAMILY NAME{LABEL=VALUE,...} VALUE", or "bad"
+ * for a malformed line. */
 static const char *
 read_all(struct arena *arena, struct str text)
 {
 	static const char *const types[] = { "untyped", "counter", "gauge",
 		"histogram", "other" };
-	struct expose *expose = expose_new(text);
+	struct expose *parser = expose_new(text);
 	struct expose_sample s;
 	enum expose_step step;
 	struct buf out = { 0 };
 	const char *result;
 	size_t i;
 
-	while ((step = expose_next(expose, &s)) != EXPOSE_END) {
+	while ((step = expose_next(parser, &s)) != EXPOSE_END) {
 		if (step == EXPOSE_BAD) {
 			buf_add_c(&out, "bad\n");
 			continue;
@@ -32,7 +32,7 @@ read_all(struct arena *arena, struct str text)
 			    STR_ARG(s.sample.labels[i].value));
 		buf_printf(&out, "} %g\n", s.value);
 	}
-	expose_free(expose);
+	expose_free(parser);
 	result = arena_strdup(arena, buf_cstr(&out));
 	buf_fini(&out);
 	return result;
@@ -72,7 +72,7 @@ the_text_format_is_read(void **state)
 }
 
 static void
-a_family_takes_its_suffixes(void **state)
+suffixed_samples_belong_to_their_family(void **state)
 {
 	UNUSED(state);
 	check("# TYPE d histogram\nd_bucket{le=\"0.5\"} 1\nd_bucket{le=\"+Inf\"}"
@@ -86,7 +86,7 @@ a_family_takes_its_suffixes(void **state)
 }
 
 static void
-escapes_of_labels_are_undone(void **state)
+label_values_are_unescaped(void **state)
 {
 	UNUSED(state);
 	check("m{path=\"C:\\\\DIR\\\\FILE.TXT\",e=\"a \\\"b\\\"\\n,}\"} 1\n",
@@ -94,7 +94,7 @@ escapes_of_labels_are_undone(void **state)
 }
 
 static void
-a_line_that_is_not_one_is_passed_over(void **state)
+malformed_line_is_skipped(void **state)
 {
 	static const char *const bad[] = { "m", "m{", "m{a", "m{a=", "m{a=b} 1",
 		"m{a=\"b} 1", "m{a=\"b\" c=\"d\"} 1", "m{=\"b\"} 1", "m x",
@@ -116,16 +116,16 @@ a_line_that_is_not_one_is_passed_over(void **state)
 static void
 the_series_is_the_name_and_labels_as_written(void **state)
 {
-	struct expose *expose = expose_new(STR("m{a=\"b\"} 1\nn 2 3\n"));
+	struct expose *parser = expose_new(STR("m{a=\"b\"} 1\nn 2 3\n"));
 	struct expose_sample s;
 
 	UNUSED(state);
-	assert_int_equal(expose_next(expose, &s), EXPOSE_SAMPLE);
+	assert_int_equal(expose_next(parser, &s), EXPOSE_SAMPLE);
 	assert_true(str_eq_c(s.series, "m{a=\"b\"}"));
-	assert_int_equal(expose_next(expose, &s), EXPOSE_SAMPLE);
+	assert_int_equal(expose_next(parser, &s), EXPOSE_SAMPLE);
 	assert_true(str_starts_with(s.series, STR("n")));
-	assert_int_equal(expose_next(expose, &s), EXPOSE_END);
-	expose_free(expose);
+	assert_int_equal(expose_next(parser, &s), EXPOSE_END);
+	expose_free(parser);
 }
 
 static void
@@ -150,7 +150,7 @@ labels_and_lines_have_limits(void **state)
 }
 
 static void
-a_text_that_was_cut_off_is_not_whole(void **state)
+text_without_eof_is_incomplete(void **state)
 {
 	UNUSED(state);
 	assert_true(expose_is_whole(STR("a 1\n# EOF\n")));
@@ -167,12 +167,12 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_text_format_is_read),
-		cmocka_unit_test(a_family_takes_its_suffixes),
-		cmocka_unit_test(escapes_of_labels_are_undone),
-		cmocka_unit_test(a_line_that_is_not_one_is_passed_over),
+		cmocka_unit_test(suffixed_samples_belong_to_their_family),
+		cmocka_unit_test(label_values_are_unescaped),
+		cmocka_unit_test(malformed_line_is_skipped),
 		cmocka_unit_test(the_series_is_the_name_and_labels_as_written),
 		cmocka_unit_test(labels_and_lines_have_limits),
-		cmocka_unit_test(a_text_that_was_cut_off_is_not_whole),
+		cmocka_unit_test(text_without_eof_is_incomplete),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

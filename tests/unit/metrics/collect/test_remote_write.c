@@ -1,4 +1,4 @@
-/* Prometheus' remote write, with requests made here. */
+/* Tests of the Prometheus remote write receiver. */
 #include "fixture.h"
 
 #include <math.h>
@@ -8,47 +8,47 @@
 #include "metrics/collect/push_receiver.h"
 #include "metrics/collect/remote_write.h"
 
-#define T0 INT64_C(1700000000000) /* ms */
+#define T0 INT64_C(1700000000000) /* Milliseconds. */
 
-struct world {
+struct fixture {
 	struct arena *arena;
-	struct gather gather;
+	struct gather recorder;
 	struct remote *remote;
 	struct buf request;
 	int64_t now_ms;
 };
 
-static struct world *
-world_new(const char *rules)
+static struct fixture *
+fixture_new(const char *rules)
 {
-	struct world *world = mem_zalloc(sizeof(*world));
+	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct diag diag = { 0 };
 
-	world->arena = arena_new();
-	world->now_ms = T0;
-	gather_init(&world->gather);
-	if (remote_open(world->arena, gather_yaml(world->arena, arena_printf(
-	    world->arena, "rules:\n%s", rules)), &world->gather.owner,
-	    &world->remote, &diag) != OK)
+	f->arena = arena_new();
+	f->now_ms = T0;
+	gather_init(&f->recorder);
+	if (remote_open(f->arena, gather_yaml(f->arena, arena_printf(
+	    f->arena, "rules:\n%s", rules)), &f->recorder.owner,
+	    &f->remote, &diag) != OK)
 		fail_msg("%s", diag.text);
-	return world;
+	return f;
 }
 
 static void
-world_free(struct world *world)
+fixture_free(struct fixture *f)
 {
-	remote_close(world->remote);
-	buf_fini(&world->request);
-	arena_free(world->arena);
-	mem_free(world);
+	remote_close(f->remote);
+	buf_fini(&f->request);
+	arena_free(f->arena);
+	mem_free(f);
 }
 
 /* Adds a series with one sample; `labels` is "name=value,...". */
 static void
-add(struct world *world, const char *labels, double value, int64_t time_ms)
+add(struct fixture *f, const char *labels, double value, int64_t time_ms)
 {
 	struct buf series = { 0 }, part = { 0 };
-	char *text = arena_strdup(world->arena, labels), *rest = text, *label;
+	char *text = arena_strdup(f->arena, labels), *rest = text, *label;
 
 	while ((label = strsep(&rest, ",")) != NULL) {
 		char *name = strsep(&label, "=");
@@ -60,202 +60,202 @@ add(struct world *world, const char *labels, double value, int64_t time_ms)
 	put_double(&part, 1, value);
 	put_number(&part, 2, (uint64_t)time_ms);
 	put_message(&series, 2, &part);
-	put_message(&world->request, 1, &series);
+	put_message(&f->request, 1, &series);
 }
 
 static enum err
-post(struct world *world)
+post(struct fixture *f)
 {
-	size_t len = snappy_max_compressed_length(world->request.len);
+	size_t len = snappy_max_compressed_length(f->request.len);
 	char *body = mem_alloc(len);
 	struct diag diag = { 0 };
 	enum err e;
 
-	assert_int_equal(snappy_compress(buf_cstr(&world->request),
-	    world->request.len, body, &len), SNAPPY_OK);
-	e = remote_take(world->remote, str_from(body, len), world->now_ms,
+	assert_int_equal(snappy_compress(buf_cstr(&f->request),
+	    f->request.len, body, &len), SNAPPY_OK);
+	e = remote_take(f->remote, str_from(body, len), f->now_ms,
 	    &diag);
 	mem_free(body);
 	return e;
 }
 
 static void
-flush(struct world *world)
+flush(struct fixture *f)
 {
-	assert_int_equal(post(world), OK);
-	buf_clear(&world->request);
+	assert_int_equal(post(f), OK);
+	buf_clear(&f->request);
 }
 
 static void
-pass(struct world *world, unsigned seconds)
+advance(struct fixture *f, unsigned seconds)
 {
 	while (seconds-- > 0) {
-		world->now_ms += 1000;
-		remote_poll(world->remote, world->now_ms);
+		f->now_ms += 1000;
+		remote_poll(f->remote, f->now_ms);
 	}
 }
 
-/* One sample of now. */
+/* Sends one sample with the current time. */
 static void
-say(struct world *world, const char *labels, double value)
+send_sample(struct fixture *f, const char *labels, double value)
 {
-	add(world, labels, value, world->now_ms);
-	flush(world);
+	add(f, labels, value, f->now_ms);
+	flush(f);
 }
 
 static const char *const counting =
     "- {match: r_total, target: '${job}', signal: requests}\n";
 
 static void
-a_counter_counts_what_it_grew_by_over_as_long(void **state)
+counter_increase_is_spread_over_its_interval(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	const struct signal_sums *a;
 
 	UNUSED(state);
-	say(world, "__name__=r_total,job=a,pod=1", 1000);
-	say(world, "__name__=r_total,job=a,pod=2", 10);
-	pass(world, 15);
-	say(world, "__name__=r_total,job=a,pod=1", 1015);
-	say(world, "__name__=r_total,job=a,pod=2", 25);
-	pass(world, 5);
-	a = &gather_get(&world->gather, "a")->sums;
+	send_sample(f, "__name__=r_total,job=a,pod=1", 1000);
+	send_sample(f, "__name__=r_total,job=a,pod=2", 10);
+	advance(f, 15);
+	send_sample(f, "__name__=r_total,job=a,pod=1", 1015);
+	send_sample(f, "__name__=r_total,job=a,pod=2", 25);
+	advance(f, 5);
+	a = &gather_get(&f->recorder, "a")->sums;
 	assert_int_equal(a->requests, 10);
-	pass(world, 20);
+	advance(f, 20);
 	assert_int_equal(a->requests, 30);
-	/* It was reset. */
-	say(world, "__name__=r_total,job=a,pod=1", 4);
-	pass(world, 30);
+	/* Counter reset. */
+	send_sample(f, "__name__=r_total,job=a,pod=1", 4);
+	advance(f, 30);
 	assert_int_equal(a->requests, 34);
-	world_free(world);
+	fixture_free(f);
 }
 
 static void
-a_counter_starts_anew_after_what_is_no_number(void **state)
+invalid_value_resets_the_baseline(void **state)
 {
 	const double wrong[] = { INFINITY, NAN, -1 };
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	size_t i;
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
-		say(world, "__name__=r_total,job=a", wrong[i]);
-		pass(world, 15);
-		say(world, "__name__=r_total,job=a", 1000);
-		pass(world, 15);
-		say(world, "__name__=r_total,job=a", 1010);
-		pass(world, 15);
+		send_sample(f, "__name__=r_total,job=a", wrong[i]);
+		advance(f, 15);
+		send_sample(f, "__name__=r_total,job=a", 1000);
+		advance(f, 15);
+		send_sample(f, "__name__=r_total,job=a", 1010);
+		advance(f, 15);
 	}
-	assert_int_equal(gather_get(&world->gather, "a")->sums.requests, 30);
-	assert_int_equal(world->gather.fates[SOURCE_BAD], 3);
-	world_free(world);
+	assert_int_equal(gather_get(&f->recorder, "a")->sums.requests, 30);
+	assert_int_equal(f->recorder.fates[SOURCE_BAD], 3);
+	fixture_free(f);
 }
 
 static void
-what_is_sent_again_counts_once(void **state)
+duplicate_samples_count_once(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 
 	UNUSED(state);
-	say(world, "__name__=r_total,job=a", 1);
-	pass(world, 15);
-	add(world, "__name__=r_total,job=a", 8, world->now_ms);
-	assert_int_equal(post(world), OK);
-	assert_int_equal(post(world), OK);
-	pass(world, 1);
-	assert_int_equal(post(world), OK);
-	pass(world, 30);
-	assert_int_equal(gather_get(&world->gather, "a")->sums.requests, 7);
-	world_free(world);
+	send_sample(f, "__name__=r_total,job=a", 1);
+	advance(f, 15);
+	add(f, "__name__=r_total,job=a", 8, f->now_ms);
+	assert_int_equal(post(f), OK);
+	assert_int_equal(post(f), OK);
+	advance(f, 1);
+	assert_int_equal(post(f), OK);
+	advance(f, 30);
+	assert_int_equal(gather_get(&f->recorder, "a")->sums.requests, 7);
+	fixture_free(f);
 }
 
 static void
-what_waited_for_an_hour_is_not_counted_in_a_moment(void **state)
+old_backlog_is_dropped(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	int64_t time_ms;
 
 	UNUSED(state);
-	say(world, "__name__=r_total,job=a", 0);
-	world->now_ms += 3600 * 1000;
-	for (time_ms = T0; time_ms <= world->now_ms; time_ms += 15000)
-		add(world, "__name__=r_total,job=a",
+	send_sample(f, "__name__=r_total,job=a", 0);
+	f->now_ms += 3600 * 1000;
+	for (time_ms = T0; time_ms <= f->now_ms; time_ms += 15000)
+		add(f, "__name__=r_total,job=a",
 		    (double)(time_ms - T0) / 1000, time_ms);
-	flush(world);
-	pass(world, 200);
-	assert_in_range(gather_get(&world->gather, "a")->sums.requests, 15, 75);
-	assert_in_range(world->gather.fates[SOURCE_LATE], 230, 240);
-	world_free(world);
+	flush(f);
+	advance(f, 200);
+	assert_in_range(gather_get(&f->recorder, "a")->sums.requests, 15, 75);
+	assert_in_range(f->recorder.fates[SOURCE_LATE], 230, 240);
+	fixture_free(f);
 }
 
 static void
-buckets_may_come_in_any_order_and_apart(void **state)
+buckets_may_arrive_in_separate_requests(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "- {match: lat, target: a, signal: calls, slow_ms: 100}\n");
 	const struct gather_name *a;
 	double round;
 
 	UNUSED(state);
 	for (round = 1; round <= 3; round++) {
-		int64_t time_ms = world->now_ms;
+		int64_t time_ms = f->now_ms;
 
-		add(world, "__name__=lat_bucket,le=+Inf", 10 * round, time_ms);
-		add(world, "__name__=lat_bucket,le=0.1", 6 * round, time_ms);
-		flush(world);
-		pass(world, 2);
-		add(world, "__name__=lat_bucket,le=1", 9 * round, time_ms);
-		add(world, "__name__=lat_sum", 1, time_ms);
-		flush(world);
-		pass(world, 13);
+		add(f, "__name__=lat_bucket,le=+Inf", 10 * round, time_ms);
+		add(f, "__name__=lat_bucket,le=0.1", 6 * round, time_ms);
+		flush(f);
+		advance(f, 2);
+		add(f, "__name__=lat_bucket,le=1", 9 * round, time_ms);
+		add(f, "__name__=lat_sum", 1, time_ms);
+		flush(f);
+		advance(f, 13);
 	}
-	pass(world, 15);
-	a = gather_get(&world->gather, "a");
+	advance(f, 15);
+	a = gather_get(&f->recorder, "a");
 	assert_int_equal(a->sums.requests, 20);
 	assert_int_equal(a->sums.slow, 8);
 	assert_int_equal(a->latency.total, 20);
-	assert_int_equal(world->gather.fates[SOURCE_UNUSED], 3);
-	assert_int_equal(world->gather.fates[SOURCE_BAD], 0);
-	world_free(world);
+	assert_int_equal(f->recorder.fates[SOURCE_UNUSED], 3);
+	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	fixture_free(f);
 }
 
 static void
-gauges_are_one_sum_whenever_their_parts_come(void **state)
+gauge_series_are_summed_across_requests(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "- {match: depth, target: a, signal: gauge, name: depth}\n"
 	    "- {match: cpu_total, target: a, signal: cpu}\n");
 	const struct gather_name *a;
 	uint64_t stale = UINT64_C(0x7ff0000000000002);
-	size_t told;
+	size_t n_emitted;
 
 	UNUSED(state);
-	say(world, "__name__=depth,pod=1", 3);
-	say(world, "__name__=cpu_total", 100);
-	pass(world, 7);
-	say(world, "__name__=depth,pod=2", 4);
-	pass(world, 3);
-	a = gather_get(&world->gather, "a");
+	send_sample(f, "__name__=depth,pod=1", 3);
+	send_sample(f, "__name__=cpu_total", 100);
+	advance(f, 7);
+	send_sample(f, "__name__=depth,pod=2", 4);
+	advance(f, 3);
+	a = gather_get(&f->recorder, "a");
 	assert_true(a->gauge == 7);
-	say(world, "__name__=cpu_total", 105);
-	pass(world, 5);
+	send_sample(f, "__name__=cpu_total", 105);
+	advance(f, 5);
 	assert_true(a->gauge == 7);
 	assert_int_equal(a->sums.cpu_n, 5);
 	assert_true(fabs(a->sums.cpu_sum - 2.5) < 1e-9);
-	say(world, "__name__=depth,pod=1", proto_as_double(stale));
-	pass(world, 1);
+	send_sample(f, "__name__=depth,pod=1", proto_as_double(stale));
+	advance(f, 1);
 	assert_true(a->gauge == 4);
-	/* Nobody says it any more. */
-	pass(world, 200);
-	told = a->n_gauges;
-	pass(world, 5);
-	assert_int_equal(a->n_gauges, told);
-	world_free(world);
+	/* The gauge expires without new samples. */
+	advance(f, 200);
+	n_emitted = a->n_gauges;
+	advance(f, 5);
+	assert_int_equal(a->n_gauges, n_emitted);
+	fixture_free(f);
 }
 
-/* "x_bucket" without a bound is called as the whole histogram is. */
+/* "x_bucket" without an "le" label has the same key as the histogram. */
 static void
-a_series_is_a_histogram_or_a_number_and_stays_that(void **state)
+series_cannot_change_its_type(void **state)
 {
 	static const char *const labels[] = { "__name__=x_bucket,le=1",
 		"__name__=x_bucket" };
@@ -263,21 +263,21 @@ a_series_is_a_histogram_or_a_number_and_stays_that(void **state)
 
 	UNUSED(state);
 	for (first = 0; first < ARRAY_LEN(labels); first++) {
-		struct world *world = world_new(
+		struct fixture *f = fixture_new(
 		    "- {match: x, target: a, signal: calls}\n"
 		    "- {match: x_bucket, target: a, signal: requests}\n");
 
 		for (i = 1; i <= 3; i++) {
-			say(world, labels[first], 10 * (double)i);
-			pass(world, 1);
-			say(world, labels[1 - first], 100 * (double)i);
-			pass(world, 14);
+			send_sample(f, labels[first], 10 * (double)i);
+			advance(f, 1);
+			send_sample(f, labels[1 - first], 100 * (double)i);
+			advance(f, 14);
 		}
-		pass(world, 15);
-		assert_int_equal(gather_get(&world->gather, "a")->sums.requests,
+		advance(f, 15);
+		assert_int_equal(gather_get(&f->recorder, "a")->sums.requests,
 		    20);
-		assert_int_equal(world->gather.fates[SOURCE_BAD], 3);
-		world_free(world);
+		assert_int_equal(f->recorder.fates[SOURCE_BAD], 3);
+		fixture_free(f);
 	}
 }
 
@@ -285,30 +285,30 @@ static void
 names_and_labels_have_a_limit(void **state)
 {
 	static char long_name[PUSH_KEY_MAX + 1];
-	struct world *world = world_new("- {match: r_total, tags: {job: '*'}, "
+	struct fixture *f = fixture_new("- {match: r_total, tags: {job: '*'}, "
 	    "target: a, signal: requests}\n");
 	const char *labels;
 
 	UNUSED(state);
 	memset(long_name, 'x', sizeof(long_name) - 1);
-	labels = arena_printf(world->arena, "__name__=r_total,job=%s",
+	labels = arena_printf(f->arena, "__name__=r_total,job=%s",
 	    long_name);
-	say(world, labels, 1);
-	pass(world, 15);
-	say(world, labels, 16);
-	pass(world, 15);
-	assert_int_equal(world->gather.n_names, 0);
-	assert_int_equal(world->gather.fates[SOURCE_BAD], 2);
-	world_free(world);
+	send_sample(f, labels, 1);
+	advance(f, 15);
+	send_sample(f, labels, 16);
+	advance(f, 15);
+	assert_int_equal(f->recorder.n_names, 0);
+	assert_int_equal(f->recorder.fates[SOURCE_BAD], 2);
+	fixture_free(f);
 }
 
-/* Each sample looks for its series. */
+/* Every sample charges its series key to the request's budget. */
 static void
-long_names_leave_room_for_fewer_samples(void **state)
+long_keys_exhaust_the_request_budget(void **state)
 {
 	enum { LABEL = PUSH_KEY_MAX - 100 };
 	static char value[LABEL + 1];
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	struct buf series = { 0 }, part = { 0 };
 	size_t i;
 
@@ -321,49 +321,49 @@ long_names_leave_room_for_fewer_samples(void **state)
 		put_number(&part, 2, (uint64_t)T0 + i);
 		put_message(&series, 2, &part);
 	}
-	put_message(&world->request, 1, &series);
-	assert_int_equal(post(world), ERR_LIMIT);
-	buf_clear(&world->request);
-	say(world, "__name__=r_total,job=a", 1);
-	world_free(world);
+	put_message(&f->request, 1, &series);
+	assert_int_equal(post(f), ERR_LIMIT);
+	buf_clear(&f->request);
+	send_sample(f, "__name__=r_total,job=a", 1);
+	fixture_free(f);
 }
 
 static void
-wrong_requests_are_refused(void **state)
+invalid_requests_are_rejected(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	struct diag diag = { 0 };
 	size_t i;
 
 	UNUSED(state);
-	assert_int_equal(remote_take(world->remote, STR("{\"a\": 1}"), T0,
+	assert_int_equal(remote_take(f->remote, STR("{\"a\": 1}"), T0,
 	    &diag), ERR_SYNTAX);
-	buf_add_c(&world->request, "\x0a\x05zz");
-	assert_int_equal(post(world), ERR_SYNTAX);
-	buf_clear(&world->request);
-	flush(world); /* that with what metrics are has no series */
+	buf_add_c(&f->request, "\x0a\x05zz");
+	assert_int_equal(post(f), ERR_SYNTAX);
+	buf_clear(&f->request);
+	flush(f); /* A metadata request has no series. */
 	for (i = 0; i <= PUSH_SAMPLES_MAX; i++)
-		add(world, "__name__=x", 1, T0);
-	assert_int_equal(post(world), ERR_LIMIT);
-	world_free(world);
+		add(f, "__name__=x", 1, T0);
+	assert_int_equal(post(f), ERR_LIMIT);
+	fixture_free(f);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_counter_counts_what_it_grew_by_over_as_long),
-		cmocka_unit_test(a_counter_starts_anew_after_what_is_no_number),
-		cmocka_unit_test(what_is_sent_again_counts_once),
+		cmocka_unit_test(counter_increase_is_spread_over_its_interval),
+		cmocka_unit_test(invalid_value_resets_the_baseline),
+		cmocka_unit_test(duplicate_samples_count_once),
 		cmocka_unit_test(
-		    what_waited_for_an_hour_is_not_counted_in_a_moment),
-		cmocka_unit_test(buckets_may_come_in_any_order_and_apart),
-		cmocka_unit_test(gauges_are_one_sum_whenever_their_parts_come),
+		    old_backlog_is_dropped),
+		cmocka_unit_test(buckets_may_arrive_in_separate_requests),
+		cmocka_unit_test(gauge_series_are_summed_across_requests),
 		cmocka_unit_test(
-		    a_series_is_a_histogram_or_a_number_and_stays_that),
+		    series_cannot_change_its_type),
 		cmocka_unit_test(names_and_labels_have_a_limit),
-		cmocka_unit_test(long_names_leave_room_for_fewer_samples),
-		cmocka_unit_test(wrong_requests_are_refused),
+		cmocka_unit_test(long_keys_exhaust_the_request_budget),
+		cmocka_unit_test(invalid_requests_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* What the kernel tells: files as it writes them, and its own where they are. */
+/* Tests of the cgroup, process and machine collectors, with fake and real
+ * kernel files. */
 #include "fixture.h"
 
 #include <math.h>
@@ -7,230 +8,230 @@
 
 #include "metrics/collect/procfs.h"
 
-struct scene {
+struct fixture {
 	struct arena *arena;
-	struct gather gather;
+	struct gather recorder;
 	struct groups *groups;
 	char dir[32];
 };
 
 static void
-put(struct scene *scene, const char *name, const char *text)
+put(struct fixture *f, const char *name, const char *text)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(file_write_atomic(arena_printf(scene->arena, "%s/%s",
-	    scene->dir, name), text, strlen(text), &diag), OK);
+	assert_int_equal(file_write_atomic(arena_printf(f->arena, "%s/%s",
+	    f->dir, name), text, strlen(text), &diag), OK);
 }
 
-static struct scene *
-scene_new(void)
+static struct fixture *
+fixture_new(void)
 {
-	struct scene *scene = mem_zalloc(sizeof(*scene));
+	struct fixture *f = mem_zalloc(sizeof(*f));
 
-	scene->arena = arena_new();
-	gather_init(&scene->gather);
+	f->arena = arena_new();
+	gather_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
-	memcpy(scene->dir, "/tmp/regent-group-XXXXXX", 25);
-	assert_non_null(mkdtemp(scene->dir));
-	return scene;
+	memcpy(f->dir, "/tmp/regent-group-XXXXXX", 25);
+	assert_non_null(mkdtemp(f->dir));
+	return f;
 }
 
 static void
-scene_free(struct scene *scene)
+fixture_free(struct fixture *f)
 {
 	struct diag diag = { 0 };
 
-	groups_close(scene->groups);
-	assert_int_equal(file_remove_tree(scene->dir, &diag), OK);
-	arena_free(scene->arena);
-	mem_free(scene);
+	groups_close(f->groups);
+	assert_int_equal(file_remove_tree(f->dir, &diag), OK);
+	arena_free(f->arena);
+	mem_free(f);
 }
 
-/* `yaml` may have one %s: the scene's directory. */
+/* Opens one collector of kind `key`, with the extra YAML fields `rest`. */
 static void
-open_groups(struct scene *scene, const char *key, const char *rest)
+open_groups(struct fixture *f, const char *key, const char *rest)
 {
 	struct diag diag = { 0 };
-	const char *yaml = arena_printf(scene->arena, "%s: [{interval_s: 1, "
+	const char *yaml = arena_printf(f->arena, "%s: [{interval_s: 1, "
 	    "target: a, %s}]", key, rest);
 
-	if (groups_open(scene->arena, gather_yaml(scene->arena, yaml),
-	    &scene->gather.owner, &scene->groups, &diag) != OK)
+	if (groups_open(f->arena, gather_yaml(f->arena, yaml),
+	    &f->recorder.owner, &f->groups, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
 
 static const struct signal_sums *
-sums(const struct scene *scene)
+sums(const struct fixture *f)
 {
-	return &gather_get(&scene->gather, "a")->sums;
+	return &gather_get(&f->recorder, "a")->sums;
 }
 
 static void
-put_cgroup(struct scene *scene, const char *cpu_stat)
+put_cgroup(struct fixture *f, const char *cpu_stat)
 {
-	put(scene, "cpu.stat", cpu_stat);
-	put(scene, "cpu.max", "150000 100000\n");
-	put(scene, "memory.current", "268435456\n");
-	put(scene, "memory.max", "1073741824\n");
-	put(scene, "cpu.pressure", "some avg10=12.50 avg60=0.00 avg300=0.00 "
+	put(f, "cpu.stat", cpu_stat);
+	put(f, "cpu.max", "150000 100000\n");
+	put(f, "memory.current", "268435456\n");
+	put(f, "memory.max", "1073741824\n");
+	put(f, "cpu.pressure", "some avg10=12.50 avg60=0.00 avg300=0.00 "
 	    "total=1\nfull avg10=0.00 avg60=0.00 avg300=0.00 total=0\n");
-	put(scene, "memory.pressure", "some avg10=0.10 avg60=0.00 "
+	put(f, "memory.pressure", "some avg10=0.10 avg60=0.00 "
 	    "avg300=0.00 total=0\n");
 }
 
 static void
-a_cgroup_is_read(void **state)
+cgroup_files_are_parsed(void **state)
 {
-	struct scene *scene = scene_new();
-	struct group_seen seen;
+	struct fixture *f = fixture_new();
+	struct group_seen usage;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	put_cgroup(scene, "usage_usec 2500000\nuser_usec 1\nsystem_usec 1\n"
+	put_cgroup(f, "usage_usec 2500000\nuser_usec 1\nsystem_usec 1\n"
 	    "nr_periods 10\nnr_throttled 4\nthrottled_usec 100\n");
-	assert_int_equal(group_read_cgroup(scene->dir, &seen, &diag), OK);
-	assert_true(seen.cpu_s == 2.5 && seen.cpus == 1.5);
-	assert_true(seen.memory == 268435456 && seen.memory_max == 1073741824);
-	assert_true(seen.periods == 10 && seen.throttled == 4);
-	assert_true(seen.cpu_pressure == 0.125 &&
-	    seen.memory_pressure == 0.001);
-	put(scene, "cpu.max", "max 100000\n");
-	put(scene, "memory.max", "max\n");
-	assert_int_equal(group_read_cgroup(scene->dir, &seen, &diag), OK);
-	assert_true(seen.cpus >= 1 && seen.memory_max > 0);
-	put(scene, "cpu.stat", "nonsense\n");
-	assert_int_equal(group_read_cgroup(scene->dir, &seen, &diag),
+	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), OK);
+	assert_true(usage.cpu_s == 2.5 && usage.cpus == 1.5);
+	assert_true(usage.memory == 268435456 && usage.memory_max == 1073741824);
+	assert_true(usage.periods == 10 && usage.throttled == 4);
+	assert_true(usage.cpu_pressure == 0.125 &&
+	    usage.memory_pressure == 0.001);
+	put(f, "cpu.max", "max 100000\n");
+	put(f, "memory.max", "max\n");
+	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), OK);
+	assert_true(usage.cpus >= 1 && usage.memory_max > 0);
+	put(f, "cpu.stat", "nonsense\n");
+	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag),
 	    ERR_SYNTAX);
-	scene_free(scene);
+	fixture_free(f);
 }
 
 static void
-usage_is_a_share_of_what_it_may_use(void **state)
+usage_is_a_fraction_of_the_limit(void **state)
 {
-	struct scene *scene = scene_new();
+	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	put_cgroup(scene, "usage_usec 1000000\nnr_periods 10\n"
+	put_cgroup(f, "usage_usec 1000000\nnr_periods 10\n"
 	    "nr_throttled 0\n");
-	open_groups(scene, "cgroup", arena_printf(scene->arena,
-	    "path: %s, memory_bytes: 536870912", scene->dir));
-	groups_poll(scene->groups);
-	assert_int_equal(sums(scene)->cpu_n, 0); /* where it starts */
-	assert_true(sums(scene)->memory_sum == 0.5);
+	open_groups(f, "cgroup", arena_printf(f->arena,
+	    "path: %s, memory_bytes: 536870912", f->dir));
+	groups_poll(f->groups);
+	assert_int_equal(sums(f)->cpu_n, 0); /* The first reading is the baseline. */
+	assert_true(sums(f)->memory_sum == 0.5);
 	usleep(20000);
-	put_cgroup(scene, "usage_usec 1001000\nnr_periods 20\n"
+	put_cgroup(f, "usage_usec 1001000\nnr_periods 20\n"
 	    "nr_throttled 5\n");
-	groups_poll(scene->groups);
-	assert_int_equal(sums(scene)->cpu_n, 1);
-	assert_true(sums(scene)->cpu_sum > 0 && sums(scene)->cpu_sum < 0.034);
-	assert_true(gather_fact(&scene->gather, "throttled") == 0.5);
-	assert_true(gather_fact(&scene->gather, "cpu_pressure") == 0.125);
-	scene_free(scene);
+	groups_poll(f->groups);
+	assert_int_equal(sums(f)->cpu_n, 1);
+	assert_true(sums(f)->cpu_sum > 0 && sums(f)->cpu_sum < 0.034);
+	assert_true(gather_fact(&f->recorder, "throttled") == 0.5);
+	assert_true(gather_fact(&f->recorder, "cpu_pressure") == 0.125);
+	fixture_free(f);
 }
 
 static void
-a_share_may_be_throttling_or_pressure(void **state)
+throttling_and_pressure_can_be_selected(void **state)
 {
-	struct scene *scene = scene_new();
+	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	put_cgroup(scene, "usage_usec 1\nnr_periods 10\nnr_throttled 0\n");
-	open_groups(scene, "cgroup", arena_printf(scene->arena,
-	    "path: %s, cpu: throttled, memory: pressure", scene->dir));
-	groups_poll(scene->groups);
-	put_cgroup(scene, "usage_usec 2\nnr_periods 14\nnr_throttled 1\n");
-	groups_poll(scene->groups);
-	assert_true(sums(scene)->cpu_sum == 0.25);
-	assert_int_equal(sums(scene)->memory_n, 2);
-	assert_true(fabs(sums(scene)->memory_sum - 0.002) < 1e-12);
-	scene_free(scene);
+	put_cgroup(f, "usage_usec 1\nnr_periods 10\nnr_throttled 0\n");
+	open_groups(f, "cgroup", arena_printf(f->arena,
+	    "path: %s, cpu: throttled, memory: pressure", f->dir));
+	groups_poll(f->groups);
+	put_cgroup(f, "usage_usec 2\nnr_periods 14\nnr_throttled 1\n");
+	groups_poll(f->groups);
+	assert_true(sums(f)->cpu_sum == 0.25);
+	assert_int_equal(sums(f)->memory_n, 2);
+	assert_true(fabs(sums(f)->memory_sum - 0.002) < 1e-12);
+	fixture_free(f);
 }
 
 static void
-a_total_that_went_back_starts_anew(void **state)
+counter_decrease_resets_the_baseline(void **state)
 {
-	struct scene *scene = scene_new();
+	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	put_cgroup(scene, "usage_usec 5000000\n");
-	open_groups(scene, "cgroup",
-	    arena_printf(scene->arena, "path: %s", scene->dir));
-	groups_poll(scene->groups);
-	put_cgroup(scene, "usage_usec 1000\n");
-	groups_poll(scene->groups);
-	assert_int_equal(sums(scene)->cpu_n, 0);
-	scene_free(scene);
+	put_cgroup(f, "usage_usec 5000000\n");
+	open_groups(f, "cgroup",
+	    arena_printf(f->arena, "path: %s", f->dir));
+	groups_poll(f->groups);
+	put_cgroup(f, "usage_usec 1000\n");
+	groups_poll(f->groups);
+	assert_int_equal(sums(f)->cpu_n, 0);
+	fixture_free(f);
 }
 
 static void
-what_is_gone_says_nothing_and_may_come_back(void **state)
+missing_cgroup_is_down_until_it_appears(void **state)
 {
-	struct scene *scene = scene_new();
+	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	open_groups(scene, "cgroup",
-	    arena_printf(scene->arena, "path: %s/late", scene->dir));
-	groups_poll(scene->groups);
-	assert_true(gather_fact(&scene->gather, "up") == 0);
-	assert_int_equal(gather_get(&scene->gather, "a")->takes, 0);
-	assert_int_equal(file_make_dirs(arena_printf(scene->arena, "%s/late",
-	    scene->dir), NULL), OK);
-	put(scene, "late/cpu.stat", "usage_usec 1\n");
-	groups_poll(scene->groups);
-	assert_true(gather_fact(&scene->gather, "up") == 1);
-	scene_free(scene);
+	open_groups(f, "cgroup",
+	    arena_printf(f->arena, "path: %s/late", f->dir));
+	groups_poll(f->groups);
+	assert_true(gather_fact(&f->recorder, "up") == 0);
+	assert_int_equal(gather_get(&f->recorder, "a")->takes, 0);
+	assert_int_equal(file_make_dirs(arena_printf(f->arena, "%s/late",
+	    f->dir), NULL), OK);
+	put(f, "late/cpu.stat", "usage_usec 1\n");
+	groups_poll(f->groups);
+	assert_true(gather_fact(&f->recorder, "up") == 1);
+	fixture_free(f);
 }
 
 static void
 a_process_is_found_by_its_pid_file(void **state)
 {
-	struct scene *scene = scene_new();
-	struct group_seen seen;
+	struct fixture *f = fixture_new();
+	struct group_seen usage;
 	struct diag diag = { 0 };
-	const char *path = arena_printf(scene->arena, "%s/pid", scene->dir);
+	const char *path = arena_printf(f->arena, "%s/pid", f->dir);
 	volatile double x = 1;
 	int i;
 
 	UNUSED(state);
-	put(scene, "pid", arena_printf(scene->arena, "%d\n", (int)getpid()));
+	put(f, "pid", arena_printf(f->arena, "%d\n", (int)getpid()));
 	for (i = 0; i < 20000000; i++)
 		x = x * 1.0000001;
-	assert_int_equal(group_read_process(path, &seen, &diag), OK);
-	assert_true(seen.cpu_s >= 0 && seen.born > 0 && seen.cpus >= 1);
-	assert_true(seen.memory > 100000 && seen.memory < seen.memory_max);
-	open_groups(scene, "process",
-	    arena_printf(scene->arena, "pid_file: %s", path));
-	groups_poll(scene->groups);
-	groups_poll(scene->groups);
-	assert_int_equal(sums(scene)->memory_n, 2);
-	assert_int_equal(sums(scene)->cpu_n, 1);
-	put(scene, "pid", "0\n");
-	assert_int_equal(group_read_process(path, &seen, &diag), ERR_SYNTAX);
-	put(scene, "pid", "4194999\n"); /* beyond the kernel's largest */
-	assert_int_equal(group_read_process(path, &seen, &diag), ERR_NOTFOUND);
-	scene_free(scene);
+	assert_int_equal(group_read_process(path, &usage, &diag), OK);
+	assert_true(usage.cpu_s >= 0 && usage.born > 0 && usage.cpus >= 1);
+	assert_true(usage.memory > 100000 && usage.memory < usage.memory_max);
+	open_groups(f, "process",
+	    arena_printf(f->arena, "pid_file: %s", path));
+	groups_poll(f->groups);
+	groups_poll(f->groups);
+	assert_int_equal(sums(f)->memory_n, 2);
+	assert_int_equal(sums(f)->cpu_n, 1);
+	put(f, "pid", "0\n");
+	assert_int_equal(group_read_process(path, &usage, &diag), ERR_SYNTAX);
+	put(f, "pid", "4194999\n"); /* Above the kernel's maximum PID. */
+	assert_int_equal(group_read_process(path, &usage, &diag), ERR_NOTFOUND);
+	fixture_free(f);
 }
 
 static void
-the_machine_tells_its_load(void **state)
+machine_reports_load_and_memory(void **state)
 {
-	struct scene *scene = scene_new();
+	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	open_groups(scene, "machine", "cpu: usage");
-	groups_poll(scene->groups);
-	assert_int_equal(sums(scene)->cpu_n, 1);
-	assert_int_equal(sums(scene)->memory_n, 1);
-	assert_true(sums(scene)->memory_sum > 0 && sums(scene)->memory_sum < 1);
-	scene_free(scene);
+	open_groups(f, "machine", "cpu: usage");
+	groups_poll(f->groups);
+	assert_int_equal(sums(f)->cpu_n, 1);
+	assert_int_equal(sums(f)->memory_n, 1);
+	assert_true(sums(f)->memory_sum > 0 && sums(f)->memory_sum < 1);
+	fixture_free(f);
 }
 
-/* The real thing, where this machine has it. */
+/* Reads the real cgroup v2 root, if it is mounted. */
 static void
 a_real_cgroup_is_read(void **state)
 {
-	struct group_seen seen;
+	struct group_seen usage;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
@@ -238,38 +239,38 @@ a_real_cgroup_is_read(void **state)
 		print_message("skipped: cgroup v2 is not mounted\n");
 		skip();
 	}
-	assert_int_equal(group_read_cgroup("/sys/fs/cgroup", &seen, &diag), OK);
-	assert_true(seen.cpu_s > 0);
+	assert_int_equal(group_read_cgroup("/sys/fs/cgroup", &usage, &diag), OK);
+	assert_true(usage.cpu_s > 0);
 }
 
 static void
-wrong_groups_are_refused_with_their_field(void **state)
+invalid_config_error_names_the_field(void **state)
 {
 	static const struct {
 		const char *yaml, *text;
 	} cases[] = {
 		{ "cgroup: [{target: a}]", "\"path\" is missing" },
 		{ "cgroup: [{path: /x, pid_file: /y, target: a}]",
-		    "\"pid_file\" is not for here" },
+		    "\"pid_file\" is not allowed here" },
 		{ "process: [{pid_file: /x}]", "\"target\" is missing" },
 		{ "process: [{pid_file: /x, target: a, cpu: throttled}]",
-		    "throttled is none of" },
+		    "throttled is not one of" },
 		{ "machine: [{target: a, cpus: 0}]", "\"cpus\"" },
 		{ "machine: [{target: a}, {target: a, interval_s: 0}]",
 		    "machine[1]: \"interval_s\"" },
 	};
 	struct arena *arena = arena_new();
-	struct gather gather;
+	struct gather recorder;
 	size_t i;
 
 	UNUSED(state);
-	gather_init(&gather);
+	gather_init(&recorder);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct groups *groups;
 		struct diag diag = { 0 };
 
 		assert_int_not_equal(groups_open(arena, gather_yaml(arena,
-		    cases[i].yaml), &gather.owner, &groups, &diag), OK);
+		    cases[i].yaml), &recorder.owner, &groups, &diag), OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}
@@ -280,15 +281,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_cgroup_is_read),
-		cmocka_unit_test(usage_is_a_share_of_what_it_may_use),
-		cmocka_unit_test(a_share_may_be_throttling_or_pressure),
-		cmocka_unit_test(a_total_that_went_back_starts_anew),
-		cmocka_unit_test(what_is_gone_says_nothing_and_may_come_back),
+		cmocka_unit_test(cgroup_files_are_parsed),
+		cmocka_unit_test(usage_is_a_fraction_of_the_limit),
+		cmocka_unit_test(throttling_and_pressure_can_be_selected),
+		cmocka_unit_test(counter_decrease_resets_the_baseline),
+		cmocka_unit_test(missing_cgroup_is_down_until_it_appears),
 		cmocka_unit_test(a_process_is_found_by_its_pid_file),
-		cmocka_unit_test(the_machine_tells_its_load),
+		cmocka_unit_test(machine_reports_load_and_memory),
 		cmocka_unit_test(a_real_cgroup_is_read),
-		cmocka_unit_test(wrong_groups_are_refused_with_their_field),
+		cmocka_unit_test(invalid_config_error_names_the_field),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

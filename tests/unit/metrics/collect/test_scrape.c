@@ -1,4 +1,4 @@
-/* Scrapes, against a real HTTP server on the same loop. */
+/* Tests of the scraper against a real HTTP server on the same event loop. */
 #include "fixture.h"
 
 #include <math.h>
@@ -7,109 +7,109 @@
 
 enum { WAIT_MS = 20000, STEP_MS = 20 };
 
-struct world {
+struct fixture {
 	uv_loop_t loop;
 	struct arena *arena;
-	struct gather gather;
+	struct gather recorder;
 	struct http_server *server;
 	struct scrapes *scrapes;
-	const char *text; /* what the endpoint says */
+	const char *text; /* The response body. */
 	const char *type;
-	unsigned status, asked;
+	unsigned status, n_requests;
 	bool answers_late;
 	uv_timer_t step;
-	uint64_t good; /* answers that are waited for */
+	uint64_t good; /* Successful scrapes to wait for. */
 	int64_t deadline_ns;
 };
 
 static void
 serve(void *owner, const struct http_request *request,
-    struct http_answer *answer)
+    struct http_answer *response)
 {
-	struct world *world = owner;
+	struct fixture *f = owner;
 
 	UNUSED(request);
-	world->asked++;
-	answer->status = world->status;
-	answer->content_type = world->type;
-	buf_add_c(&answer->body, world->text);
+	f->n_requests++;
+	response->status = f->status;
+	response->content_type = f->type;
+	buf_add_c(&response->body, f->text);
 }
 
 static const struct http_route routes[] = {
 	{ "GET", "/metrics", HTTP_ANYBODY, serve, "" },
 };
 
-static struct world *
-world_new(const char *rules)
+static struct fixture *
+fixture_new(const char *rules)
 {
-	struct world *world = mem_zalloc(sizeof(*world));
+	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct http_config config = { .door.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = world };
+		.door.owner = f };
 	struct diag diag = { 0 };
 	const char *yaml;
 
-	world->arena = arena_new();
-	world->status = 200;
-	world->type = "text/plain; version=0.0.4";
-	gather_init(&world->gather);
+	f->arena = arena_new();
+	f->status = 200;
+	f->type = "text/plain; version=0.0.4";
+	gather_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
-	assert_int_equal(uv_loop_init(&world->loop), 0);
-	assert_int_equal(http_server_new(&world->loop, &config,
-	    &world->server, &diag), OK);
-	yaml = arena_printf(world->arena, "- url: http://127.0.0.1:%u/metrics\n"
+	assert_int_equal(uv_loop_init(&f->loop), 0);
+	assert_int_equal(http_server_new(&f->loop, &config,
+	    &f->server, &diag), OK);
+	yaml = arena_printf(f->arena, "- url: http://127.0.0.1:%u/metrics\n"
 	    "  interval_s: 2s\n  bytes_max: 4096\n  rules:\n%s",
-	    http_server_port(world->server), rules);
-	if (scrapes_open(&world->loop, world->arena,
-	    gather_yaml(world->arena, yaml), false, &world->gather.owner,
-	    &world->scrapes, &diag) != OK)
+	    http_server_port(f->server), rules);
+	if (scrapes_open(&f->loop, f->arena,
+	    gather_yaml(f->arena, yaml), false, &f->recorder.owner,
+	    &f->scrapes, &diag) != OK)
 		fail_msg("%s", diag.text);
-	assert_int_equal(uv_timer_init(&world->loop, &world->step), 0);
-	world->step.data = world;
-	return world;
+	assert_int_equal(uv_timer_init(&f->loop, &f->step), 0);
+	f->step.data = f;
+	return f;
 }
 
 static void
-world_free(struct world *world)
+fixture_free(struct fixture *f)
 {
-	scrapes_close(world->scrapes);
-	http_server_free(world->server);
-	uv_close((uv_handle_t *)&world->step, NULL);
-	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
-	assert_int_equal(uv_loop_close(&world->loop), 0);
-	arena_free(world->arena);
-	mem_free(world);
+	scrapes_close(f->scrapes);
+	http_server_free(f->server);
+	uv_close((uv_handle_t *)&f->step, NULL);
+	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	assert_int_equal(uv_loop_close(&f->loop), 0);
+	arena_free(f->arena);
+	mem_free(f);
 }
 
-/* "up" is told when an answer was taken, so it is unset before. */
+/* Stops the loop once "up" is set, which happens after each response. */
 static void
-world_step(uv_timer_t *timer)
+on_step(uv_timer_t *timer)
 {
-	struct world *world = timer->data;
+	struct fixture *f = timer->data;
 
-	assert_true(clock_mono_ns() < world->deadline_ns);
-	if (gather_fact(&world->gather, "up") >= 0)
-		uv_stop(&world->loop);
+	assert_true(clock_mono_ns() < f->deadline_ns);
+	if (gather_fact(&f->recorder, "up") >= 0)
+		uv_stop(&f->loop);
 }
 
-/* One scrape with this text, and the seconds until the next one. */
+/* Serves `text` for one scrape, then advances one second. */
 static void
-scrape(struct world *world, const char *text)
+scrape(struct fixture *f, const char *text)
 {
-	world->text = text;
-	world->gather.n_facts = 0;
-	scrapes_poll(world->scrapes); /* asks */
-	world->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
-	uv_timer_start(&world->step, world_step, STEP_MS, STEP_MS);
-	IGNORE_RESULT(uv_run(&world->loop, UV_RUN_DEFAULT));
-	uv_timer_stop(&world->step);
-	scrapes_poll(world->scrapes);
+	f->text = text;
+	f->recorder.n_facts = 0;
+	scrapes_poll(f->scrapes); /* Starts the request. */
+	f->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
+	uv_timer_start(&f->step, on_step, STEP_MS, STEP_MS);
+	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	uv_timer_stop(&f->step);
+	scrapes_poll(f->scrapes);
 }
 
 static const struct signal_sums *
-sums(const struct world *world, const char *name)
+sums(const struct fixture *f, const char *name)
 {
-	return &gather_get(&world->gather, name)->sums;
+	return &gather_get(&f->recorder, name)->sums;
 }
 
 static const char *const counting =
@@ -117,156 +117,156 @@ static const char *const counting =
     "  - {match: r_total, tags: {code: '5*'}, target: a, signal: errors}\n";
 
 static void
-a_counter_counts_from_its_first_value_on(void **state)
+first_counter_value_is_the_baseline(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 
 	UNUSED(state);
-	scrape(world, "r_total{code=\"200\"} 1000\nr_total{code=\"503\"} 50\n");
-	assert_int_equal(sums(world, "a")->requests, 0);
-	scrape(world, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
-	scrape(world, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
-	assert_int_equal(sums(world, "a")->requests, 14);
-	assert_int_equal(sums(world, "a")->errors, 4);
-	assert_true(gather_fact(&world->gather, "up") == 1);
-	world_free(world);
+	scrape(f, "r_total{code=\"200\"} 1000\nr_total{code=\"503\"} 50\n");
+	assert_int_equal(sums(f, "a")->requests, 0);
+	scrape(f, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
+	scrape(f, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
+	assert_int_equal(sums(f, "a")->requests, 14);
+	assert_int_equal(sums(f, "a")->errors, 4);
+	assert_true(gather_fact(&f->recorder, "up") == 1);
+	fixture_free(f);
 }
 
 static void
 counts_are_spread_over_the_seconds(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 
 	UNUSED(state);
-	scrape(world, "r_total{code=\"500\"} 0\n");
-	scrape(world, "r_total{code=\"500\"} 7\n");
-	/* One of its two seconds is over. */
-	assert_int_equal(sums(world, "a")->requests, 4);
-	assert_int_equal(sums(world, "a")->errors, 4);
-	scrapes_poll(world->scrapes);
-	assert_int_equal(sums(world, "a")->requests, 7);
-	world_free(world);
+	scrape(f, "r_total{code=\"500\"} 0\n");
+	scrape(f, "r_total{code=\"500\"} 7\n");
+	/* One second of the two-second interval has passed. */
+	assert_int_equal(sums(f, "a")->requests, 4);
+	assert_int_equal(sums(f, "a")->errors, 4);
+	scrapes_poll(f->scrapes);
+	assert_int_equal(sums(f, "a")->requests, 7);
+	fixture_free(f);
 }
 
 static void
 a_counter_that_was_reset_counts_from_zero(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 
 	UNUSED(state);
-	scrape(world, "r_total{code=\"200\"} 1000\n");
-	scrape(world, "r_total{code=\"200\"} 5\n");
-	scrape(world, "r_total{code=\"200\"} 5\n");
-	assert_int_equal(sums(world, "a")->requests, 5);
-	world_free(world);
+	scrape(f, "r_total{code=\"200\"} 1000\n");
+	scrape(f, "r_total{code=\"200\"} 5\n");
+	scrape(f, "r_total{code=\"200\"} 5\n");
+	assert_int_equal(sums(f, "a")->requests, 5);
+	fixture_free(f);
 }
 
 static void
-a_new_series_starts_where_it_is_seen(void **state)
+new_series_gets_its_own_baseline(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 
 	UNUSED(state);
-	scrape(world, "r_total{code=\"200\"} 1\n");
-	scrape(world, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 900\n");
-	scrape(world, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 901\n");
-	scrape(world, "");
-	assert_int_equal(sums(world, "a")->requests, 1);
-	assert_int_equal(sums(world, "a")->errors, 1);
-	world_free(world);
+	scrape(f, "r_total{code=\"200\"} 1\n");
+	scrape(f, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 900\n");
+	scrape(f, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 901\n");
+	scrape(f, "");
+	assert_int_equal(sums(f, "a")->requests, 1);
+	assert_int_equal(sums(f, "a")->errors, 1);
+	fixture_free(f);
 }
 
 static void
 gauges_are_averaged_and_replicas_summed(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "  - {match: cpu, target: a, signal: cpu, scale: 0.01}\n"
 	    "  - {match: up, target: a, signal: replicas}\n"
 	    "  - {match: ready, target: a, signal: ready}\n");
 	const struct gather_name *a;
 
 	UNUSED(state);
-	scrape(world, "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
+	scrape(f, "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
 	    "up{pod=\"1\"} 1\nup{pod=\"2\"} 1\ncpu{pod=\"3\"} NaN\n"
 	    "ready{pod=\"1\"} 1\nready{pod=\"2\"} 0\n");
-	a = gather_get(&world->gather, "a");
+	a = gather_get(&f->recorder, "a");
 	assert_int_equal(a->sums.cpu_n, 2);
 	assert_true(fabs(a->sums.cpu_sum - 0.8) < 1e-9);
 	assert_int_equal(a->replicas, 2);
 	assert_int_equal(a->ready, 1);
-	world_free(world);
+	fixture_free(f);
 }
 
 static void
-a_gauge_by_name_is_summed_and_told_each_second(void **state)
+custom_gauge_is_summed_and_repeated(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "  - {match: waiting, target: a, signal: gauge, name: depth,\n"
 	    "     scale: 2}\n");
 	const struct gather_name *a;
 
 	UNUSED(state);
-	scrape(world, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
+	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
 	    "waiting{queue=\"2\"} 60\nwaiting{queue=\"3\"} NaN\n");
-	a = gather_get(&world->gather, "a");
+	a = gather_get(&f->recorder, "a");
 	assert_true(a->gauge == 160);
 	assert_true(a->n_gauges >= 1);
-	scrape(world, "# TYPE waiting gauge\nwaiting{queue=\"1\"} -3\n");
-	assert_true(gather_get(&world->gather, "a")->gauge == -6);
-	/* With a part that is not known the whole is not. */
-	scrape(world, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 50\n"
+	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} -3\n");
+	assert_true(gather_get(&f->recorder, "a")->gauge == -6);
+	/* One unknown series makes the sum unknown. */
+	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 50\n"
 	    "waiting{queue=\"2\"} -1\nwaiting{queue=\"3\"} 50\n");
-	assert_true(gather_get(&world->gather, "a")->gauge == -2);
-	/* Not there, not known. */
-	scrape(world, "");
-	scrape(world, "");
-	a = gather_get(&world->gather, "a");
-	scrape(world, "");
-	assert_int_equal(gather_get(&world->gather, "a")->n_gauges,
+	assert_true(gather_get(&f->recorder, "a")->gauge == -2);
+	/* An absent gauge is no longer emitted. */
+	scrape(f, "");
+	scrape(f, "");
+	a = gather_get(&f->recorder, "a");
+	scrape(f, "");
+	assert_int_equal(gather_get(&f->recorder, "a")->n_gauges,
 	    a->n_gauges);
-	world_free(world);
+	fixture_free(f);
 }
 
 static void
-a_gauge_that_is_gone_is_not_told_beside_a_counter(void **state)
+absent_gauge_expires_while_counters_continue(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "  - {match: waiting, target: a, signal: gauge, name: depth}\n"
 	    "  - {match: r_total, target: a, signal: requests}\n");
 	size_t n;
 
 	UNUSED(state);
-	scrape(world, "r_total 1\nwaiting 5\n");
-	scrape(world, "r_total 2\nwaiting 5\n");
-	scrape(world, "r_total 3\n");
-	n = gather_get(&world->gather, "a")->n_gauges;
-	scrape(world, "r_total 4\n");
-	scrape(world, "r_total 5\n");
-	assert_int_equal(gather_get(&world->gather, "a")->n_gauges, n);
-	assert_true(gather_get(&world->gather, "a")->sums.requests >= 3);
-	world_free(world);
+	scrape(f, "r_total 1\nwaiting 5\n");
+	scrape(f, "r_total 2\nwaiting 5\n");
+	scrape(f, "r_total 3\n");
+	n = gather_get(&f->recorder, "a")->n_gauges;
+	scrape(f, "r_total 4\n");
+	scrape(f, "r_total 5\n");
+	assert_int_equal(gather_get(&f->recorder, "a")->n_gauges, n);
+	assert_true(gather_get(&f->recorder, "a")->sums.requests >= 3);
+	fixture_free(f);
 }
 
 static void
-a_gauge_may_be_how_fast_a_counter_grows(void **state)
+gauge_can_be_the_rate_of_a_counter(void **state)
 {
-	struct world *world = world_new(
+	struct fixture *f = fixture_new(
 	    "  - {match: cpu_seconds_total, target: a, signal: cpu}\n"
 	    "  - {match: raw, target: b, signal: cpu, counter: true}\n");
 	const struct gather_name *a;
 
 	UNUSED(state);
-	scrape(world, "# TYPE cpu_seconds_total counter\n"
+	scrape(f, "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 100\nraw 5\n");
-	assert_int_equal(sums(world, "a")->cpu_n, 0);
-	scrape(world, "# TYPE cpu_seconds_total counter\n"
+	assert_int_equal(sums(f, "a")->cpu_n, 0);
+	scrape(f, "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 101\nraw 5\n");
-	a = gather_get(&world->gather, "a");
+	a = gather_get(&f->recorder, "a");
 	assert_int_equal(a->sums.cpu_n, 1);
 	assert_true(a->sums.cpu_sum > 0 && isfinite(a->sums.cpu_sum));
-	assert_true(sums(world, "b")->cpu_n == 1 &&
-	    sums(world, "b")->cpu_sum == 0);
-	world_free(world);
+	assert_true(sums(f, "b")->cpu_n == 1 &&
+	    sums(f, "b")->cpu_sum == 0);
+	fixture_free(f);
 }
 
 static const char *const timing =
@@ -281,88 +281,88 @@ static const char *const timing =
 	"d_sum{job=\"x\"} 12\nd_count{job=\"x\"} " #c "\n"
 
 static void
-a_histogram_becomes_ours(void **state)
+classic_histogram_is_converted(void **state)
 {
-	struct world *world = world_new(timing);
+	struct fixture *f = fixture_new(timing);
 	const struct gather_name *x;
 
 	UNUSED(state);
-	scrape(world, HISTOGRAM(100, 100, 100));
-	assert_int_equal(gather_get(&world->gather, "x")->latency.total, 0);
-	scrape(world, HISTOGRAM(150, 190, 200));
-	scrape(world, HISTOGRAM(150, 190, 200));
-	x = gather_get(&world->gather, "x");
+	scrape(f, HISTOGRAM(100, 100, 100));
+	assert_int_equal(gather_get(&f->recorder, "x")->latency.total, 0);
+	scrape(f, HISTOGRAM(150, 190, 200));
+	scrape(f, HISTOGRAM(150, 190, 200));
+	x = gather_get(&f->recorder, "x");
 	assert_int_equal(x->latency.total, 100);
 	assert_int_equal(x->sums.requests, 100);
-	/* Of the forty between 0.1 s and 1 s those above 0.5 s, and the ten
-	 * beyond. */
+	/* The slow calls are the 40 in (0.1 s, 1 s] that exceed 0.5 s, and the
+	 * 10 above 1 s. */
 	assert_int_equal(x->sums.slow, 40 - 18 + 10);
 	assert_true(hist_quantile(&x->latency, 0.25) < 60e3);
-	/* What is beyond the last bound is taken for that. */
+	/* Samples above the last finite bound count at that bound. */
 	assert_true(fabs(hist_quantile(&x->latency, 0.999) / 1e6 - 1) < 0.02);
-	assert_int_equal(sums(world, "n")->requests, 100);
-	world_free(world);
+	assert_int_equal(sums(f, "n")->requests, 100);
+	fixture_free(f);
 }
 
 static void
 a_histogram_that_was_reset_counts_from_zero(void **state)
 {
-	struct world *world = world_new(timing);
+	struct fixture *f = fixture_new(timing);
 
 	UNUSED(state);
-	scrape(world, HISTOGRAM(100, 100, 100));
-	scrape(world, HISTOGRAM(3, 200, 210)); /* one went back: all did */
-	scrape(world, HISTOGRAM(3, 200, 210));
-	assert_int_equal(sums(world, "x")->requests, 210);
-	world_free(world);
+	scrape(f, HISTOGRAM(100, 100, 100));
+	scrape(f, HISTOGRAM(3, 200, 210)); /* One decrease resets all buckets. */
+	scrape(f, HISTOGRAM(3, 200, 210));
+	assert_int_equal(sums(f, "x")->requests, 210);
+	fixture_free(f);
 }
 
 static void
-a_histogram_that_makes_no_sense_is_bad(void **state)
+inconsistent_histogram_is_rejected(void **state)
 {
-	struct world *world = world_new(timing);
+	struct fixture *f = fixture_new(timing);
 
 	UNUSED(state);
-	scrape(world, HISTOGRAM(1, 1, 1));
-	scrape(world, HISTOGRAM(9, 5, 10)); /* not cumulative */
-	assert_int_equal(world->gather.fates[SOURCE_BAD], 1);
-	scrape(world, "# TYPE d histogram\nd_bucket{job=\"x\",le=\"7\"} 99\n");
-	scrape(world, "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
+	scrape(f, HISTOGRAM(1, 1, 1));
+	scrape(f, HISTOGRAM(9, 5, 10)); /* Not cumulative. */
+	assert_int_equal(f->recorder.fates[SOURCE_BAD], 1);
+	scrape(f, "# TYPE d histogram\nd_bucket{job=\"x\",le=\"7\"} 99\n");
+	scrape(f, "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
 	    "d_bucket{job=\"x\",le=\"NaN\"} 9\n");
-	assert_int_equal(gather_get(&world->gather, "x")->latency.total, 0);
-	world_free(world);
+	assert_int_equal(gather_get(&f->recorder, "x")->latency.total, 0);
+	fixture_free(f);
 }
 
 static void
-a_failing_endpoint_is_down_and_says_nothing(void **state)
+failing_endpoint_is_down_and_emits_nothing(void **state)
 {
-	struct world *world = world_new(counting);
+	struct fixture *f = fixture_new(counting);
 	char *large = mem_alloc(8192);
 
 	UNUSED(state);
-	scrape(world, "r_total{code=\"200\"} 10\n");
-	world->status = 500;
-	scrape(world, "r_total{code=\"200\"} 20\n");
-	assert_true(gather_fact(&world->gather, "up") == 0);
-	world->status = 200;
-	world->type = "application/openmetrics-text; version=1.0.0";
-	scrape(world, "r_total{code=\"200\"} 30\n"); /* no EOF: cut off */
-	assert_true(gather_fact(&world->gather, "up") == 0);
+	scrape(f, "r_total{code=\"200\"} 10\n");
+	f->status = 500;
+	scrape(f, "r_total{code=\"200\"} 20\n");
+	assert_true(gather_fact(&f->recorder, "up") == 0);
+	f->status = 200;
+	f->type = "application/openmetrics-text; version=1.0.0";
+	scrape(f, "r_total{code=\"200\"} 30\n"); /* Truncated: no "# EOF". */
+	assert_true(gather_fact(&f->recorder, "up") == 0);
 	memset(large, '\n', 8191);
 	large[8191] = '\0';
-	scrape(world, large);
-	assert_true(gather_fact(&world->gather, "up") == 0);
-	assert_int_equal(sums(world, "a")->requests, 0);
-	scrape(world, "r_total{code=\"200\"} 40\n# EOF\n");
-	assert_true(gather_fact(&world->gather, "up") == 1);
-	scrape(world, "# EOF\n");
-	assert_int_equal(sums(world, "a")->requests, 30);
+	scrape(f, large);
+	assert_true(gather_fact(&f->recorder, "up") == 0);
+	assert_int_equal(sums(f, "a")->requests, 0);
+	scrape(f, "r_total{code=\"200\"} 40\n# EOF\n");
+	assert_true(gather_fact(&f->recorder, "up") == 1);
+	scrape(f, "# EOF\n");
+	assert_int_equal(sums(f, "a")->requests, 30);
 	mem_free(large);
-	world_free(world);
+	fixture_free(f);
 }
 
 static void
-wrong_scrapes_are_refused_with_their_field(void **state)
+invalid_config_error_names_the_field(void **state)
 {
 	static const struct {
 		const char *yaml, *text;
@@ -379,19 +379,19 @@ wrong_scrapes_are_refused_with_their_field(void **state)
 		{ "- {rules: []}", "\"url\" is missing" },
 	};
 	struct arena *arena = arena_new();
-	struct gather gather;
+	struct gather recorder;
 	uv_loop_t loop;
 	size_t i;
 
 	UNUSED(state);
-	gather_init(&gather);
+	gather_init(&recorder);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct scrapes *scrapes;
 		struct diag diag = { 0 };
 
 		assert_int_not_equal(scrapes_open(&loop, arena,
-		    gather_yaml(arena, cases[i].yaml), false, &gather.owner,
+		    gather_yaml(arena, cases[i].yaml), false, &recorder.owner,
 		    &scrapes, &diag), OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
@@ -400,52 +400,54 @@ wrong_scrapes_are_refused_with_their_field(void **state)
 	arena_free(arena);
 }
 
-/* The name of the endpoint that speaks of target b, in the arena. */
+/* Returns the endpoint ID for target b, allocated in the arena. */
 static const char *
-named(struct arena *arena, const char *url, const char *rules, double started)
+endpoint_id(struct arena *arena, const char *url, const char *rules, double started)
 {
-	struct source_place place = { .url = url, .started = started,
+	struct source_place endpoint = { .url = url, .started = started,
 		.list = gather_yaml(arena, rules) };
 	struct buf name = { 0 };
 	const char *text;
 
-	assert_int_equal(source_rules_parse(arena, place.list, 1, &place.rules,
-	    NULL), OK);
-	source_endpoint(&place, ROW_TARGET, STR("b"), &name);
+	assert_int_equal(source_rules_parse(arena, endpoint.list, 1,
+			     &endpoint.rules, NULL),
+	    OK);
+	source_endpoint(&endpoint, ROW_TARGET, STR("b"), &name);
 	text = arena_strdup(arena, buf_cstr(&name));
 	buf_fini(&name);
 	return text;
 }
 
 static void
-an_endpoint_has_one_name_wherever_it_is_scraped(void **state)
+endpoint_id_is_stable_across_agents(void **state)
 {
 	static const char rules[] = "[{match: a, target: b, signal: requests}]";
 	struct arena *arena = arena_new();
-	const char *here = named(arena, "http://127.0.0.1:91/m", rules, 0);
+	const char *id = endpoint_id(arena, "http://127.0.0.1:91/m", rules, 0);
 
 	UNUSED(state);
-	assert_memory_equal(here, "http://127.0.0.1:91/m #", 23);
-	assert_string_equal(named(arena, "http://me:secret@localhost:91/m",
-	    rules, 7), here);
-	assert_string_not_equal(named(arena, "http://127.0.0.1:91/m?x=1",
-	    rules, 0), here);
-	/* What is read for others is of no matter, but what may be for it. */
-	assert_string_equal(named(arena, "http://127.0.0.1:91/m",
+	assert_memory_equal(id, "http://127.0.0.1:91/m #", 23);
+	assert_string_equal(endpoint_id(arena, "http://me:secret@localhost:91/m",
+	    rules, 7), id);
+	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m?x=1",
+	    rules, 0), id);
+	/* Only the rules that can apply to the target affect the ID. */
+	assert_string_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
 	    "[{match: x, target: c, signal: errors}, {match: y, circuit: b, "
 	    "signal: errors}, {match: a, target: b, signal: requests}]", 0),
-	    here);
-	assert_string_not_equal(named(arena, "http://127.0.0.1:91/m",
-	    "[{match: a, target: b, signal: errors}]", 0), here);
-	assert_string_not_equal(named(arena, "http://127.0.0.1:91/m",
+	    id);
+	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
+	    "[{match: a, target: b, signal: errors}]", 0), id);
+	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
 	    "[{match: a, target: b, signal: requests}, {match: 'x.*', "
-	    "target: $1, signal: errors}]", 0), here);
-	/* Every machine may have an `app`: its process tells them apart. */
-	here = named(arena, "http://app/m", rules, 7.5);
-	assert_memory_equal(here, "http://app:80/m #", 17);
-	assert_string_equal(named(arena, "http://app:80/m", rules, 7.5), here);
-	assert_string_not_equal(named(arena, "http://app/m", rules, 8), here);
-	assert_int_equal(named(arena, "http://app/m", rules, 0)[0],
+	    "target: $1, signal: errors}]", 0), id);
+	/* Every host may have its own `app`, so the process start time
+	 * distinguishes them. */
+	id = endpoint_id(arena, "http://app/m", rules, 7.5);
+	assert_memory_equal(id, "http://app:80/m #", 17);
+	assert_string_equal(endpoint_id(arena, "http://app:80/m", rules, 7.5), id);
+	assert_string_not_equal(endpoint_id(arena, "http://app/m", rules, 8), id);
+	assert_int_equal(endpoint_id(arena, "http://app/m", rules, 0)[0],
 	    SIGNAL_UNSURE);
 	arena_free(arena);
 }
@@ -454,22 +456,22 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_counter_counts_from_its_first_value_on),
+		cmocka_unit_test(first_counter_value_is_the_baseline),
 		cmocka_unit_test(counts_are_spread_over_the_seconds),
 		cmocka_unit_test(a_counter_that_was_reset_counts_from_zero),
-		cmocka_unit_test(a_new_series_starts_where_it_is_seen),
+		cmocka_unit_test(new_series_gets_its_own_baseline),
 		cmocka_unit_test(gauges_are_averaged_and_replicas_summed),
 		cmocka_unit_test(
-		    a_gauge_by_name_is_summed_and_told_each_second),
+		    custom_gauge_is_summed_and_repeated),
 		cmocka_unit_test(
-		    a_gauge_that_is_gone_is_not_told_beside_a_counter),
-		cmocka_unit_test(a_gauge_may_be_how_fast_a_counter_grows),
-		cmocka_unit_test(a_histogram_becomes_ours),
+		    absent_gauge_expires_while_counters_continue),
+		cmocka_unit_test(gauge_can_be_the_rate_of_a_counter),
+		cmocka_unit_test(classic_histogram_is_converted),
 		cmocka_unit_test(a_histogram_that_was_reset_counts_from_zero),
-		cmocka_unit_test(a_histogram_that_makes_no_sense_is_bad),
-		cmocka_unit_test(a_failing_endpoint_is_down_and_says_nothing),
-		cmocka_unit_test(wrong_scrapes_are_refused_with_their_field),
-		cmocka_unit_test(an_endpoint_has_one_name_wherever_it_is_scraped),
+		cmocka_unit_test(inconsistent_histogram_is_rejected),
+		cmocka_unit_test(failing_endpoint_is_down_and_emits_nothing),
+		cmocka_unit_test(invalid_config_error_names_the_field),
+		cmocka_unit_test(endpoint_id_is_stable_across_agents),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

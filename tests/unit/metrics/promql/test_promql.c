@@ -1,4 +1,4 @@
-/* Instant queries of a Prometheus server: URLs and answers. */
+/* Tests of PromQL query URLs and response parsing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,7 +29,7 @@ a_query_is_encoded_with_the_time_of_the_tick(void **state)
 #define SERIES(value) "{\"metric\":{},\"value\":[1700000010,\"" value "\"]}"
 
 static void
-an_answer_is_a_number_or_says_why_not(void **state)
+response_yields_a_number_or_a_reason(void **state)
 {
 	static const struct {
 		unsigned status;
@@ -44,30 +44,32 @@ an_answer_is_a_number_or_says_why_not(void **state)
 		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
 		    "\"scalar\",\"result\":[1,\"3\"]}}", PROMQL_NUMBER, 3,
 		    "" },
-		/* No data is never 0. */
+		/* Missing data is never 0. */
 		{ 200, VECTOR(""), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("NaN")), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("+Inf")), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("1") "," SERIES("2")), PROMQL_MANY, 0,
-		    "the query gives 2 series: aggregate them, as with sum()"
+		    "the query returned 2 series: aggregate them, for example "
+		    "with sum()"
 		    },
 		{ 400, "{\"status\":\"error\",\"errorType\":\"bad_data\","
 		    "\"error\":\"parse error\"}", PROMQL_FAILED, 0,
 		    "parse error" },
 		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
 		    "\"matrix\",\"result\":[]}}", PROMQL_FAILED, 0,
-		    "the query gives neither a vector nor a scalar" },
+		    "the query returned neither a vector nor a scalar" },
 		{ 200, VECTOR(SERIES("many")), PROMQL_FAILED, 0,
-		    "a sample is no number" },
+		    "the sample value is not a number" },
 		{ 200, VECTOR(SERIES("")), PROMQL_FAILED, 0,
-		    "a sample is no number" },
-		{ 200, VECTOR("7"), PROMQL_FAILED, 0, "a sample is no number" },
+		    "the sample value is not a number" },
+		{ 200, VECTOR("7"), PROMQL_FAILED, 0, "the sample value is not "
+		    "a number" },
 		{ 502, "<html>", PROMQL_FAILED, 0,
-		    "no answer of a Prometheus server, but status 502" },
+		    "not a Prometheus response: HTTP status 502" },
 		{ 200, "", PROMQL_FAILED, 0,
-		    "no answer of a Prometheus server, but status 200" },
+		    "not a Prometheus response: HTTP status 200" },
 		{ 200, "[]", PROMQL_FAILED, 0,
-		    "no answer of a Prometheus server, but status 200" },
+		    "not a Prometheus response: HTTP status 200" },
 	};
 	char why[PROMQL_WHY_MAX];
 
@@ -88,7 +90,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_query_is_encoded_with_the_time_of_the_tick),
-		cmocka_unit_test(an_answer_is_a_number_or_says_why_not),
+		cmocka_unit_test(response_yields_a_number_or_a_reason),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

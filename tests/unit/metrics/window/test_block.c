@@ -1,4 +1,4 @@
-/* Closed slots: written and read back they are the same windows. */
+/* Tests that metric blocks restore the windows that they were written from. */
 #include "fixture.h"
 
 enum { START = 1000000, SPAN = 250 };
@@ -7,21 +7,21 @@ static const char *const agents[] = { "n0", "n1", "n2", "n3", "n4" };
 static const unsigned windows[] = { 60, 200 };
 
 static void
-watch(struct fleet *fleet)
+watch(struct fleet *store)
 {
 	const struct str keys[] = { CIRCUIT, TARGET };
 	size_t i;
 
-	fleet_watch_begin(fleet);
+	fleet_watch_begin(store);
 	for (i = 0; i < ARRAY_LEN(keys); i++)
-		fleet_watch(fleet, &(struct signal_watch){ .key = keys[i],
+		fleet_watch(store, &(struct signal_watch){ .key = keys[i],
 		    .windows_s = { windows[0], windows[1] },
 		    .n_windows = 2 });
-	fleet_watch_end(fleet);
+	fleet_watch_end(store);
 }
 
 static void
-report_second(struct fleet *fleet, int64_t s)
+report_second(struct fleet *store, int64_t s)
 {
 	size_t a, k;
 
@@ -31,10 +31,10 @@ report_second(struct fleet *fleet, int64_t s)
 			struct hist_pair pair = {
 				(uint16_t)(mixed % HIST_BUCKETS), 1 +
 				(uint32_t)(mixed % 999) };
-			/* One that has most of it, but not always. */
-			bool much = a == 3 && s / 20 % 3 != 0;
+			/* One agent dominates most intervals. */
+			bool dominant = a == 3 && s / 20 % 3 != 0;
 
-			struct sent sent = { .agent = agents[a], .epoch = 1,
+			struct sent spec = { .agent = agents[a], .epoch = 1,
 				.seq = (uint64_t)(2 * s) + k, .bucket = {
 				.key = k == 0 ? CIRCUIT : TARGET,
 				.start_s = s, .latency = &pair,
@@ -45,35 +45,35 @@ report_second(struct fleet *fleet, int64_t s)
 				.cpu_sum = (double)(mixed % 100) / 64,
 				.cpu_n = 1 } } };
 
-			if (much)
+			if (dominant)
 				pair.count *= 100;
-			assert_int_equal(world_send(fleet, &sent, s + 1),
+			assert_int_equal(world_send(store, &spec, s + 1),
 			    SIGNAL_TAKEN);
 		}
 }
 
-/* A fleet that listened to SPAN seconds; what it would have on disk. */
+/* Returns a store with SPAN seconds of reports, and writes its blocks to `disk`. */
 static struct fleet *
 recorded(struct buf *disk)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	int64_t s;
 
-	watch(fleet);
+	watch(store);
 	for (s = START; s < START + SPAN; s++) {
-		report_second(fleet, s);
-		fleet_listen(fleet, s + 1);
+		report_second(store, s);
+		fleet_listen(store, s + 1);
 		if ((s + 1) % SIGNAL_TEN_S != 0)
 			continue;
-		assert_int_equal(fleet_slot_write(fleet, &(struct slot_span){
-		    s - 9, SIGNAL_TEN_S, fleet_heard_ten(fleet, s - 9) },
+		assert_int_equal(fleet_slot_write(store, &(struct slot_span){
+		    s - 9, SIGNAL_TEN_S, fleet_heard_ten(store, s - 9) },
 		    true, disk), 2);
 	}
-	return fleet;
+	return store;
 }
 
 static enum err
-read_all(struct fleet *fleet, struct str disk, struct diag *diag)
+read_all(struct fleet *store, struct str disk, struct diag *diag)
 {
 	struct slot_span span;
 	size_t size;
@@ -87,7 +87,7 @@ read_all(struct fleet *fleet, struct str disk, struct diag *diag)
 		if (e == OK && size > disk.len)
 			return ERR_CORRUPT;
 		if (e == OK)
-			e = fleet_slot_read(fleet, str_from(disk.p, size),
+			e = fleet_slot_read(store, str_from(disk.p, size),
 			    diag);
 	}
 	return e;
@@ -113,74 +113,74 @@ assert_same(struct fleet *a, struct fleet *b, struct str key, unsigned window_s)
 }
 
 static void
-what_was_written_is_read_back(void **state)
+blocks_round_trip(void **state)
 {
 	struct signal_share before[5], after[5];
 	struct buf disk = { 0 };
-	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct fleet *store = recorded(&disk), *restored = fleet_new();
 	struct diag diag = { 0 };
 	size_t i, round;
 
 	UNUSED(state);
-	/* Twice: the same slots replace each other. */
+	/* Restoring a block twice replaces it. */
 	for (round = 0; round < 2; round++) {
-		assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
-		fleet_slots_done(back);
-		fleet_listen(back, START + SPAN);
+		assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
+		fleet_slots_done(restored);
+		fleet_listen(restored, START + SPAN);
 		for (i = 0; i < ARRAY_LEN(windows); i++) {
-			assert_same(fleet, back, TARGET, windows[i]);
-			assert_same(fleet, back, CIRCUIT, windows[i]);
+			assert_same(store, restored, TARGET, windows[i]);
+			assert_same(store, restored, CIRCUIT, windows[i]);
 		}
-		watch(back);
+		watch(restored);
 	}
-	assert_int_equal(fleet_shares(fleet, CIRCUIT, 60, START + SPAN,
+	assert_int_equal(fleet_shares(store, CIRCUIT, 60, START + SPAN,
 	    before, 5), 5);
-	assert_int_equal(fleet_shares(back, CIRCUIT, 60, START + SPAN, after,
+	assert_int_equal(fleet_shares(restored, CIRCUIT, 60, START + SPAN, after,
 	    5), 5);
 	for (i = 0; i < 5; i++) {
 		assert_int_equal(before[i].requests, after[i].requests);
 		assert_int_equal(before[i].errors, after[i].errors);
 	}
-	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 }
 
-/* Who wants one key does not pay for the others, and hears the same. */
+/* A restore of one watched key skips the others and gives the same result. */
 static void
-only_what_is_watched_can_be_read_back(void **state)
+restore_can_skip_unwatched_keys(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct fleet *store = recorded(&disk), *restored = fleet_new();
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	fleet_watch_begin(back);
-	fleet_watch(back,
+	fleet_watch_begin(restored);
+	fleet_watch(restored,
 	    &(struct signal_watch){ .key = TARGET,
 		.windows_s = { windows[0], windows[1] },
 		.n_windows = 2 });
-	fleet_watch_end(back);
-	fleet_slots_watched(back);
-	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
-	fleet_slots_done(back);
-	fleet_listen(back, START + SPAN);
+	fleet_watch_end(restored);
+	fleet_slots_watched(restored);
+	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
+	fleet_slots_done(restored);
+	fleet_listen(restored, START + SPAN);
 	for (size_t i = 0; i < ARRAY_LEN(windows); i++)
-		assert_same(fleet, back, TARGET, windows[i]);
-	assert_false(world_read(back, CIRCUIT, 60, START + SPAN)->known);
-	assert_int_equal(fleet_counts(back, START + SPAN).agents,
+		assert_same(store, restored, TARGET, windows[i]);
+	assert_false(world_read(restored, CIRCUIT, 60, START + SPAN)->known);
+	assert_int_equal(fleet_counts(restored, START + SPAN).agents,
 	    ARRAY_LEN(agents));
-	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 }
 
-/* Only what changed is written again, and supersedes. */
+/* Only changed keys are rewritten, and the new record replaces the old one. */
 static void
-what_came_late_is_written_again(void **state)
+late_report_rewrites_its_block(void **state)
 {
 	struct buf disk = { 0 }, more = { 0 };
-	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct fleet *store = recorded(&disk), *restored = fleet_new();
 	struct slot_span span = { START + SPAN - 20, SIGNAL_TEN_S, 10 };
 	struct sent late = { .agent = "n0", .epoch = 9, .bucket = {
 		.key = TARGET, .start_s = START + SPAN - 15,
@@ -188,28 +188,28 @@ what_came_late_is_written_again(void **state)
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(fleet_slot_write(fleet, &span, true, &more), 0);
+	assert_int_equal(fleet_slot_write(store, &span, true, &more), 0);
 	assert_int_equal(more.len, 0);
-	assert_int_equal(world_send(fleet, &late, START + SPAN), SIGNAL_TAKEN);
-	assert_int_equal(fleet_slot_write(fleet, &span, true, &more), 1);
+	assert_int_equal(world_send(store, &late, START + SPAN), SIGNAL_TAKEN);
+	assert_int_equal(fleet_slot_write(store, &span, true, &more), 1);
 	buf_add_str(&disk, buf_str(&more));
-	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
-	fleet_slots_done(back);
-	fleet_listen(back, START + SPAN);
-	assert_same(fleet, back, TARGET, 200);
-	assert_same(fleet, back, TARGET, 60);
-	fleet_free(fleet);
-	fleet_free(back);
+	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
+	fleet_slots_done(restored);
+	fleet_listen(restored, START + SPAN);
+	assert_same(store, restored, TARGET, 200);
+	assert_same(store, restored, TARGET, 60);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 	buf_fini(&more);
 }
 
-/* A controller that was killed within a ten, and listens again. */
+/* Simulates a controller that is killed in the middle of an interval and restarts. */
 static void
-an_open_ten_goes_on_after_a_restart(void **state)
+open_interval_continues_after_restart(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct fleet *store = recorded(&disk), *restored = fleet_new();
 	struct slot_span span = { START + SPAN, SIGNAL_TEN_S, 0 };
 	struct signal_stats *stats;
 	uint64_t before;
@@ -218,37 +218,37 @@ an_open_ten_goes_on_after_a_restart(void **state)
 
 	UNUSED(state);
 	for (s = START + SPAN; s < START + SPAN + 4; s++) {
-		report_second(fleet, s);
-		fleet_listen(fleet, s + 1);
+		report_second(store, s);
+		fleet_listen(store, s + 1);
 	}
-	span.known_s = fleet_heard_ten(fleet, span.start_s);
+	span.known_s = fleet_heard_ten(store, span.start_s);
 	assert_int_equal(span.known_s, 4);
-	assert_int_equal(fleet_slot_write(fleet, &span, false, &disk), 2);
-	/* Seconds are not kept apart: from the beginning of a ten. */
-	before = world_read(fleet, TARGET, 54, START + SPAN + 4)->sums.requests;
-	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
-	fleet_slots_done(back);
-	fleet_listen(back, START + SPAN + 7); /* three seconds are missing */
-	stats = world_read(back, TARGET, 54, START + SPAN + 4);
+	assert_int_equal(fleet_slot_write(store, &span, false, &disk), 2);
+	/* Blocks have no per-second data, so start at an interval boundary. */
+	before = world_read(store, TARGET, 54, START + SPAN + 4)->sums.requests;
+	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
+	fleet_slots_done(restored);
+	fleet_listen(restored, START + SPAN + 7); /* Three seconds are missing. */
+	stats = world_read(restored, TARGET, 54, START + SPAN + 4);
 	assert_int_equal(stats->sums.requests, before);
 	assert_int_equal(stats->known_s, 54);
 	for (s = START + SPAN + 7; s < START + SPAN + 10; s++) {
-		report_second(back, s);
-		fleet_listen(back, s + 1);
+		report_second(restored, s);
+		fleet_listen(restored, s + 1);
 	}
-	stats = world_read(back, TARGET, 200, START + SPAN + 10);
+	stats = world_read(restored, TARGET, 200, START + SPAN + 10);
 	assert_int_equal(stats->known_s, 200 - 2);
 	assert_true(signal_whole(stats));
-	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 }
 
 static void
-damage_is_found_and_nothing_of_it_counts(void **state)
+corrupt_record_leaves_the_store_unchanged(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *fleet = recorded(&disk), *back = fleet_new();
+	struct fleet *store = recorded(&disk), *restored = fleet_new();
 	struct slot_span span;
 	size_t size, i;
 	struct diag diag = { 0 };
@@ -259,29 +259,29 @@ damage_is_found_and_nothing_of_it_counts(void **state)
 	assert_int_equal(span.width_s, SIGNAL_TEN_S);
 	for (i = 0; i < size; i++) {
 		disk.data[i] = (char)(disk.data[i] ^ 0x41);
-		assert_int_equal(fleet_slot_read(back, str_from(disk.data,
+		assert_int_equal(fleet_slot_read(restored, str_from(disk.data,
 		    size), &diag), ERR_CORRUPT);
-		assert_int_equal(fleet_slot_read(back, str_from(disk.data,
+		assert_int_equal(fleet_slot_read(restored, str_from(disk.data,
 		    i), &diag), ERR_CORRUPT);
 		disk.data[i] = (char)(disk.data[i] ^ 0x41);
 	}
-	assert_int_equal(fleet_counts(back, START).keys, 0);
-	assert_int_equal(fleet_counts(back, START).agents, 0);
-	assert_int_equal(fleet_slot_read(back, str_from(disk.data, size),
+	assert_int_equal(fleet_counts(restored, START).keys, 0);
+	assert_int_equal(fleet_counts(restored, START).agents, 0);
+	assert_int_equal(fleet_slot_read(restored, str_from(disk.data, size),
 	    &diag), OK);
-	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 }
 
 static void
-a_minute_is_six_tens(void **state)
+minute_block_restores_six_intervals(void **state)
 {
 	static struct signal_stats is;
-	struct fleet *back = fleet_new();
+	struct fleet *restored = fleet_new();
 	uint64_t requests = 0;
 	struct buf disk = { 0 };
-	struct fleet *fleet = recorded(&disk);
+	struct fleet *store = recorded(&disk);
 	struct slot_span span = { 0 }, minute = { START + 140, SLOT_MINUTE_S,
 		60 };
 	struct diag diag = { 0 };
@@ -290,24 +290,24 @@ a_minute_is_six_tens(void **state)
 	UNUSED(state);
 	buf_clear(&disk);
 	assert_int_equal(minute.start_s % SLOT_MINUTE_S, 0);
-	assert_int_equal(fleet_slot_write(fleet, &minute, false, &disk), 2);
+	assert_int_equal(fleet_slot_write(store, &minute, false, &disk), 2);
 	assert_int_equal(slot_peek(buf_str(&disk), &size, &span, &diag), OK);
 	assert_int_equal(size, disk.len);
 	assert_int_equal(span.width_s, SLOT_MINUTE_S);
-	/* Windows are made of tens: at its end they have all of it. */
+	/* At the end of the minute, the window contains all of it. */
 	for (int64_t s = minute.start_s; s < minute.start_s + 60; s++)
 		for (uint64_t a = 0; a < ARRAY_LEN(agents); a++)
 			requests += 1000 + rng_mix((uint64_t)s * 10 + a) % 50;
-	assert_int_equal(fleet_slot_read(back, buf_str(&disk), &diag), OK);
-	fleet_slots_done(back);
-	fleet_read(back, CIRCUIT, 60, minute.start_s + 60, &is);
+	assert_int_equal(fleet_slot_read(restored, buf_str(&disk), &diag), OK);
+	fleet_slots_done(restored);
+	fleet_read(restored, CIRCUIT, 60, minute.start_s + 60, &is);
 	assert_int_equal(is.sums.requests, requests);
 	assert_int_equal(is.agents_now, ARRAY_LEN(agents));
 	assert_true(is.latency.total != 0);
-	fleet_read(back, CIRCUIT, 10, minute.start_s + 60, &is);
+	fleet_read(restored, CIRCUIT, 10, minute.start_s + 60, &is);
 	assert_int_equal(is.sums.requests, requests / 6);
-	fleet_free(back);
-	fleet_free(fleet);
+	fleet_free(restored);
+	fleet_free(store);
 	buf_fini(&disk);
 }
 
@@ -315,7 +315,7 @@ static void
 many_keys_take_several_records(void **state)
 {
 	enum { KEYS = 3000 };
-	struct fleet *fleet = fleet_new(), *back = fleet_new();
+	struct fleet *store = fleet_new(), *restored = fleet_new();
 	struct hist_pair pairs[HIST_BUCKETS];
 	struct buf disk = { 0 };
 	struct diag diag = { 0 };
@@ -326,34 +326,34 @@ many_keys_take_several_records(void **state)
 	for (i = 0; i < HIST_BUCKETS; i++)
 		pairs[i] = (struct hist_pair){ (uint16_t)i, 1 };
 	for (i = 0; i < KEYS; i++) {
-		struct sent sent = { .agent = agents[i % 5], .epoch = i,
+		struct sent spec = { .agent = agents[i % 5], .epoch = i,
 			.bucket = { .start_s = START, .latency = pairs,
 			.n_latency = ARRAY_LEN(pairs),
 			.sums.requests = ARRAY_LEN(pairs) } };
 
 		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
-		sent.bucket.key = str_from_c(key);
-		IGNORE_RESULT(world_send(fleet, &sent, START));
+		spec.bucket.key = str_from_c(key);
+		IGNORE_RESULT(world_send(store, &spec, START));
 	}
-	assert_int_equal(fleet_slot_write(fleet, &(struct slot_span){ START,
-	    SIGNAL_TEN_S, 10 }, true, &disk), fleet_counts(fleet, START).keys);
+	assert_int_equal(fleet_slot_write(store, &(struct slot_span){ START,
+	    SIGNAL_TEN_S, 10 }, true, &disk), fleet_counts(store, START).keys);
 	assert_true(disk.len > 2 << 20);
-	assert_int_equal(read_all(back, buf_str(&disk), &diag), OK);
-	assert_int_equal(fleet_counts(back, START).keys,
-	    fleet_counts(fleet, START).keys);
-	fleet_free(fleet);
-	fleet_free(back);
+	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
+	assert_int_equal(fleet_counts(restored, START).keys,
+	    fleet_counts(store, START).keys);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 }
 
-/* Who may see one region learns nothing of another one. */
+/* A filtered block reveals nothing about other regions. */
 static void
-a_part_has_one_region_and_its_agents(void **state)
+region_filter_hides_other_keys_and_agents(void **state)
 {
 	static const char *const keys[] = { "eu/a/b/c", "us/a/b/c",
 		"eu/a/b/d" };
 	const struct slot_span span = { START, SIGNAL_TEN_S, 10 };
-	struct fleet *fleet = fleet_new(), *back = fleet_new();
+	struct fleet *store = fleet_new(), *restored = fleet_new();
 	struct buf disk = { 0 }, part = { 0 };
 	struct diag diag = { 0 };
 
@@ -373,33 +373,33 @@ a_part_has_one_region_and_its_agents(void **state)
 				.n_buckets = 1
 			};
 
-			assert_int_equal(fleet_add(fleet, &report, START + 1),
+			assert_int_equal(fleet_add(store, &report, START + 1),
 			    SIGNAL_TAKEN);
 		}
-	assert_int_equal(fleet_slot_write(fleet, &span, false, &disk), 3);
+	assert_int_equal(fleet_slot_write(store, &span, false, &disk), 3);
 	assert_int_equal(slot_of_region(buf_str(&disk), STR("us"), &part,
 			     &diag),
 	    OK);
 	assert_true(str_find(buf_str(&part), STR("eu/"), 0) < 0);
 	assert_true(str_find(buf_str(&part), STR("n0"), 0) < 0);
 	assert_true(str_find(buf_str(&part), STR("n3"), 0) < 0);
-	assert_int_equal(fleet_slot_read(back, buf_str(&part), &diag), OK);
-	fleet_slots_done(back);
-	assert_int_equal(fleet_counts(back, START + 10).keys, 1);
-	assert_int_equal(fleet_counts(back, START + 10).agents, 2);
-	assert_int_equal(world_read(back, str_from_c(keys[1]), 10, START + 10)
+	assert_int_equal(fleet_slot_read(restored, buf_str(&part), &diag), OK);
+	fleet_slots_done(restored);
+	assert_int_equal(fleet_counts(restored, START + 10).keys, 1);
+	assert_int_equal(fleet_counts(restored, START + 10).agents, 2);
+	assert_int_equal(world_read(restored, str_from_c(keys[1]), 10, START + 10)
 			     ->sums.requests,
 	    40);
-	/* That nothing was reported is known as well. */
+	/* A region without data still yields a valid record. */
 	buf_clear(&part);
 	assert_int_equal(slot_of_region(buf_str(&disk), STR("e"), &part, &diag),
 	    OK);
-	assert_int_equal(fleet_slot_read(back, buf_str(&part), &diag), OK);
+	assert_int_equal(fleet_slot_read(restored, buf_str(&part), &diag), OK);
 	assert_int_equal(slot_of_region(str_from(disk.data, disk.len - 1),
 			     STR("us"), &part, &diag),
 	    ERR_CORRUPT);
-	fleet_free(fleet);
-	fleet_free(back);
+	fleet_free(store);
+	fleet_free(restored);
 	buf_fini(&disk);
 	buf_fini(&part);
 }
@@ -408,14 +408,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_was_written_is_read_back),
-		cmocka_unit_test(only_what_is_watched_can_be_read_back),
-		cmocka_unit_test(what_came_late_is_written_again),
-		cmocka_unit_test(an_open_ten_goes_on_after_a_restart),
-		cmocka_unit_test(damage_is_found_and_nothing_of_it_counts),
-		cmocka_unit_test(a_minute_is_six_tens),
+		cmocka_unit_test(blocks_round_trip),
+		cmocka_unit_test(restore_can_skip_unwatched_keys),
+		cmocka_unit_test(late_report_rewrites_its_block),
+		cmocka_unit_test(open_interval_continues_after_restart),
+		cmocka_unit_test(corrupt_record_leaves_the_store_unchanged),
+		cmocka_unit_test(minute_block_restores_six_intervals),
 		cmocka_unit_test(many_keys_take_several_records),
-		cmocka_unit_test(a_part_has_one_region_and_its_agents),
+		cmocka_unit_test(region_filter_hides_other_keys_and_agents),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What became of calls: by word and second, whatever the order of reports. */
+/* Tests of per-second call outcomes by circuit generation. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,94 +12,95 @@ enum { NOW = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")
 
 static void
-send(struct fleet *fleet, const char *agent, uint64_t seq,
+send(struct fleet *store, const char *agent, uint64_t seq,
     const struct signal_bucket *bucket)
 {
 	struct signal_report report = { .agent = str_from_c(agent), .epoch = 1,
 		.seq = seq, .buckets = bucket, .n_buckets = 1 };
 
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
 }
 
-/* `n` calls let through under a word, in the last second but `ago`. */
+/* Reports `n` calls admitted under `generation`, `ago` seconds before the last
+ * second. */
 static void
-let(struct fleet *fleet, const char *agent, uint64_t seq, uint64_t generation,
+admit(struct fleet *store, const char *agent, uint64_t seq, uint64_t generation,
     uint64_t n, int64_t ago)
 {
-	struct signal_word word = { generation, { .let = n, .good = n / 2,
+	struct signal_word entry = { generation, { .let = n, .good = n / 2,
 		.failed = n / 4, .answered = n / 2, .ended = n } };
 	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1 - ago,
-		.words = &word, .n_words = 1 };
+		.words = &entry, .n_words = 1 };
 
-	send(fleet, agent, seq, &bucket);
+	send(store, agent, seq, &bucket);
 }
 
 static uint64_t
-let_under(const struct fleet *fleet, uint64_t generation, size_t told)
+admitted_under(const struct fleet *store, uint64_t generation, size_t n_agents)
 {
 	struct signal_flow flow[10];
 	uint64_t sum = 0;
 
-	assert_int_equal(fleet_flow(fleet, KEY, generation, NOW - 10, NOW,
-	    flow), told);
+	assert_int_equal(fleet_flow(store, KEY, generation, NOW - 10, NOW,
+	    flow), n_agents);
 	for (size_t i = 0; i < 10; i++)
 		sum += flow[i].let;
 	return sum;
 }
 
 static void
-calls_are_counted_under_their_word(void **state)
+calls_are_counted_by_generation(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	struct signal_flow flow[2];
 
 	UNUSED(state);
-	let(fleet, "a", 1, 7, 100, 0);
-	let(fleet, "b", 1, 7, 20, 0);
-	let(fleet, "b", 2, 6, 8, 1);
-	assert_int_equal(fleet_flow(fleet, KEY, 7, NOW - 2, NOW, flow), 2);
+	admit(store, "a", 1, 7, 100, 0);
+	admit(store, "b", 1, 7, 20, 0);
+	admit(store, "b", 2, 6, 8, 1);
+	assert_int_equal(fleet_flow(store, KEY, 7, NOW - 2, NOW, flow), 2);
 	assert_int_equal(flow[0].let, 0);
 	assert_int_equal(flow[1].let, 120);
 	assert_int_equal(flow[1].good, 60);
 	assert_int_equal(flow[1].failed, 30);
-	assert_int_equal(let_under(fleet, 6, 2), 8);
-	assert_int_equal(let_under(fleet, 0, 2), 128);
-	fleet_free(fleet);
+	assert_int_equal(admitted_under(store, 6, 2), 8);
+	assert_int_equal(admitted_under(store, 0, 2), 128);
+	fleet_free(store);
 }
 
-/* Only the newest words of a second are kept apart. */
+/* Only the newest generations of a second are kept separately. */
 static void
-the_order_of_words_does_not_matter(void **state)
+generation_order_does_not_matter(void **state)
 {
 	static const uint64_t orders[][5] = { { 1, 2, 3, 4, 5 },
 		{ 5, 4, 3, 2, 1 }, { 3, 5, 1, 4, 2 }, { 4, 1, 5, 2, 3 } };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
-		struct fleet *fleet = fleet_new();
+		struct fleet *store = fleet_new();
 
 		for (size_t k = 0; k < 5; k++)
-			let(fleet, "a", k, orders[i][k], 10 * orders[i][k], 0);
-		assert_int_equal(let_under(fleet, 5, 1), 50);
-		assert_int_equal(let_under(fleet, 4, 1), 40);
-		assert_int_equal(let_under(fleet, 3, 1), 0);
-		assert_int_equal(let_under(fleet, 0, 1), 150);
-		fleet_free(fleet);
+			admit(store, "a", k, orders[i][k], 10 * orders[i][k], 0);
+		assert_int_equal(admitted_under(store, 5, 1), 50);
+		assert_int_equal(admitted_under(store, 4, 1), 40);
+		assert_int_equal(admitted_under(store, 3, 1), 0);
+		assert_int_equal(admitted_under(store, 0, 1), 150);
+		fleet_free(store);
 	}
 }
 
 static void
-counters_alone_stand_for_every_word(void **state)
+plain_counters_match_every_generation(void **state)
 {
 	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1,
 		.sums = { .requests = 10, .errors = 3, .slow = 5,
 			.rejected = 2 } };
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	struct signal_flow flow;
 
 	UNUSED(state);
-	send(fleet, "a", 1, &bucket);
-	assert_int_equal(fleet_flow(fleet, KEY, 9, NOW - 1, NOW, &flow), 0);
+	send(store, "a", 1, &bucket);
+	assert_int_equal(fleet_flow(store, KEY, 9, NOW - 1, NOW, &flow), 0);
 	assert_int_equal(flow.let, 10);
 	assert_int_equal(flow.denied, 2);
 	assert_int_equal(flow.good, 5);
@@ -107,46 +108,47 @@ counters_alone_stand_for_every_word(void **state)
 	assert_int_equal(flow.late, 2);
 	assert_int_equal(flow.answered, 7);
 	assert_int_equal(flow.ended, 10);
-	/* Once somebody says under which word, only that is it. */
-	let(fleet, "b", 1, 9, 4, 0);
-	assert_int_equal(let_under(fleet, 9, 1), 4);
-	assert_int_equal(let_under(fleet, 0, 1), 14);
-	fleet_free(fleet);
+	/* Once an agent reports generations, a query for one generation
+	 * excludes the other agents. */
+	admit(store, "b", 1, 9, 4, 0);
+	assert_int_equal(admitted_under(store, 9, 1), 4);
+	assert_int_equal(admitted_under(store, 0, 1), 14);
+	fleet_free(store);
 }
 
-/* Calls of one instance count for it and for the service; only the one of the two
- * knows the words of its circuit. */
+/* An instance's calls also count for the service, but without the instance
+ * circuit's generation. */
 static void
-calls_of_an_instance_have_words_of_their_own(void **state)
+instance_has_its_own_generations(void **state)
 {
 	const struct signal_watch watch = { .key = KEY, .by_instance = true };
-	struct signal_word word = { SIGNAL_INSTANCE + 2, { .let = 7 } };
+	struct signal_word entry = { SIGNAL_INSTANCE + 2, { .let = 7 } };
 	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1,
-		.instance = STR("i-7"), .words = &word, .n_words = 1,
+		.instance = STR("i-7"), .words = &entry, .n_words = 1,
 		.sums = { .requests = 5 } };
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	struct str names[SIGNAL_ZONES_MAX];
 	char buffer[SIGNAL_ZONE_KEY_MAX];
 	struct signal_flow flow;
 	struct str key;
 
 	UNUSED(state);
-	fleet_watch_begin(fleet);
-	fleet_watch(fleet, &watch);
-	fleet_watch_end(fleet);
-	send(fleet, "a", 1, &bucket);
+	fleet_watch_begin(store);
+	fleet_watch(store, &watch);
+	fleet_watch_end(store);
+	send(store, "a", 1, &bucket);
 	bucket.instance = STR("");
 	bucket.n_words = 0;
-	send(fleet, "a", 2, &bucket);
-	assert_int_equal(fleet_zones(fleet, KEY, names), 1);
+	send(store, "a", 2, &bucket);
+	assert_int_equal(fleet_zones(store, KEY, names), 1);
 	assert_true(str_eq_c(names[0], "i-7"));
 	key = signal_zone_key(buffer, KEY, names[0]);
-	assert_int_equal(fleet_flow(fleet, key, SIGNAL_INSTANCE + 2, NOW - 1,
+	assert_int_equal(fleet_flow(store, key, SIGNAL_INSTANCE + 2, NOW - 1,
 	    NOW, &flow), 1);
 	assert_int_equal(flow.let, 7);
-	assert_int_equal(let_under(fleet, 0, 1), 7 + 5);
-	assert_int_equal(let_under(fleet, SIGNAL_INSTANCE + 2, 1), 0);
-	fleet_free(fleet);
+	assert_int_equal(admitted_under(store, 0, 1), 7 + 5);
+	assert_int_equal(admitted_under(store, SIGNAL_INSTANCE + 2, 1), 0);
+	fleet_free(store);
 }
 
 static enum err
@@ -164,7 +166,7 @@ parse(struct arena *arena, struct value bucket, struct signal_report *ret)
 }
 
 static void
-words_are_read_back(void **state)
+flows_round_trip(void **state)
 {
 	struct signal_word words[] = { { UINT64_MAX, { 8, 7, 1, 2, 3, 4, 6 } },
 		{ 2, { .denied = SIGNAL_COUNT_MAX } } };
@@ -178,7 +180,7 @@ words_are_read_back(void **state)
 	    &report), OK);
 	assert_int_equal(report.buckets[0].n_words, 2);
 	assert_memory_equal(report.buckets[0].words, words, sizeof(words));
-	/* More went well than ended: nobody counted so. */
+	/* More calls succeeded or failed than ended. */
 	words[0].flow.answered = 5;
 	assert_int_equal(parse(arena, signal_bucket_value(arena, &bucket),
 	    &report), ERR_INVAL);
@@ -189,11 +191,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(calls_are_counted_under_their_word),
-		cmocka_unit_test(the_order_of_words_does_not_matter),
-		cmocka_unit_test(counters_alone_stand_for_every_word),
-		cmocka_unit_test(calls_of_an_instance_have_words_of_their_own),
-		cmocka_unit_test(words_are_read_back),
+		cmocka_unit_test(calls_are_counted_by_generation),
+		cmocka_unit_test(generation_order_does_not_matter),
+		cmocka_unit_test(plain_counters_match_every_generation),
+		cmocka_unit_test(instance_has_its_own_generations),
+		cmocka_unit_test(flows_round_trip),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,38 +1,38 @@
-/* Gauges by name: what several agents' values come to. */
+/* Tests of the aggregation of custom gauges across agents. */
 #include "fixture.h"
 
 enum { NOW = 1000000 };
 #define DEPTH STR("queue_depth")
 
 static void
-watch_gauge(struct fleet *fleet, enum signal_merge merge)
+watch_gauge(struct fleet *store, enum signal_merge merge)
 {
 	struct signal_watch watch = { .key = TARGET, .windows_s = { 60, 10 },
 		.n_windows = 2, .gauges = { { DEPTH, merge } },
 		.n_gauges = 1 };
 
-	fleet_watch_begin(fleet);
-	fleet_watch(fleet, &watch);
-	fleet_watch_end(fleet);
+	fleet_watch_begin(store);
+	fleet_watch(store, &watch);
+	fleet_watch_end(store);
 }
 
 static void
-say(struct fleet *fleet, const char *agent, struct str name, int64_t at_s,
+send_gauge(struct fleet *store, const char *agent, struct str name, int64_t at_s,
     double value)
 {
 	const struct signal_gauge gauge = { name, value };
-	struct sent sent = { .agent = agent, .epoch = 1,
+	struct sent spec = { .agent = agent, .epoch = 1,
 		.seq = (uint64_t)at_s, .bucket = { .key = TARGET,
 		.start_s = at_s, .gauges = &gauge, .n_gauges = 1 } };
 
-	assert_int_equal(world_send(fleet, &sent, at_s + 1), SIGNAL_TAKEN);
+	assert_int_equal(world_send(store, &spec, at_s + 1), SIGNAL_TAKEN);
 }
 
-/* The gauge, or -1 where it is not known. */
+/* Returns the gauge, or -1 if it is unknown. */
 static double
-depth(struct fleet *fleet, unsigned window_s, int64_t at_s)
+depth(struct fleet *store, unsigned window_s, int64_t at_s)
 {
-	struct signal_stats *stats = world_read(fleet, TARGET, window_s, at_s);
+	struct signal_stats *stats = world_read(store, TARGET, window_s, at_s);
 
 	if (stats->n_gauges == 0)
 		return -1;
@@ -42,7 +42,7 @@ depth(struct fleet *fleet, unsigned window_s, int64_t at_s)
 }
 
 static void
-agents_values_become_one_by_the_rule(void **state)
+values_are_combined_by_the_merge_function(void **state)
 {
 	static const struct {
 		enum signal_merge merge;
@@ -53,100 +53,100 @@ agents_values_become_one_by_the_rule(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-		struct fleet *fleet = fleet_new();
+		struct fleet *store = fleet_new();
 
-		watch_gauge(fleet, rules[i].merge);
-		say(fleet, "b", DEPTH, NOW + 4, 9);
-		say(fleet, "a", DEPTH, NOW + 1, 20);
-		say(fleet, "a", DEPTH, NOW + 2, 40);
-		say(fleet, "b", DEPTH, NOW + 3, 5);
-		assert_true(depth(fleet, 60, NOW + 5) == rules[i].value);
-		/* What comes after the window's end is none of it. */
-		assert_true(depth(fleet, 10, NOW + 2) == 20);
-		fleet_free(fleet);
+		watch_gauge(store, rules[i].merge);
+		send_gauge(store, "b", DEPTH, NOW + 4, 9);
+		send_gauge(store, "a", DEPTH, NOW + 1, 20);
+		send_gauge(store, "a", DEPTH, NOW + 2, 40);
+		send_gauge(store, "b", DEPTH, NOW + 3, 5);
+		assert_true(depth(store, 60, NOW + 5) == rules[i].value);
+		/* Values after the window's end are excluded. */
+		assert_true(depth(store, 10, NOW + 2) == 20);
+		fleet_free(store);
 	}
 }
 
 static void
-what_was_said_last_stands_for_a_while(void **state)
+last_value_expires_after_a_minute(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
 	UNUSED(state);
-	watch_gauge(fleet, SIGNAL_SUM);
-	say(fleet, "a", DEPTH, NOW, 20);
-	assert_true(depth(fleet, 10, NOW + 30) == 20);
-	assert_true(depth(fleet, 10, NOW + 61) == -1); /* and is no 0 then */
-	say(fleet, "a", DEPTH, NOW + 70, 0);
-	assert_true(depth(fleet, 10, NOW + 71) == 0);
-	fleet_free(fleet);
+	watch_gauge(store, SIGNAL_SUM);
+	send_gauge(store, "a", DEPTH, NOW, 20);
+	assert_true(depth(store, 10, NOW + 30) == 20);
+	assert_true(depth(store, 10, NOW + 61) == -1); /* Expired, not 0. */
+	send_gauge(store, "a", DEPTH, NOW + 70, 0);
+	assert_true(depth(store, 10, NOW + 71) == 0);
+	fleet_free(store);
 }
 
-/* An exporter that lost its connection says -1. */
+/* An exporter that lost its connection reports -1. */
 static void
-below_zero_is_not_known(void **state)
+negative_value_is_ignored(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
 	UNUSED(state);
-	watch_gauge(fleet, SIGNAL_SUM);
-	say(fleet, "a", DEPTH, NOW, -1);
-	assert_true(depth(fleet, 10, NOW + 1) == -1);
-	say(fleet, "a", DEPTH, NOW + 1, 20);
-	say(fleet, "a", DEPTH, NOW + 2, -1);
-	assert_true(depth(fleet, 10, NOW + 3) == 20);
-	fleet_free(fleet);
-}
-
-static void
-names_that_nobody_asked_for_are_not_kept(void **state)
-{
-	struct fleet *fleet = fleet_new();
-
-	UNUSED(state);
-	watch_gauge(fleet, SIGNAL_SUM);
-	say(fleet, "a", STR("other"), NOW, 20);
-	assert_true(depth(fleet, 10, NOW + 1) == -1);
-	say(fleet, "a", DEPTH, NOW + 1, 3);
-	watch_gauge(fleet, SIGNAL_MAX); /* another rule, the same numbers */
-	assert_true(depth(fleet, 10, NOW + 2) == 3);
-	fleet_watch_begin(fleet);
-	fleet_watch_end(fleet);
-	assert_true(depth(fleet, 10, NOW + 2) == -1);
-	fleet_free(fleet);
+	watch_gauge(store, SIGNAL_SUM);
+	send_gauge(store, "a", DEPTH, NOW, -1);
+	assert_true(depth(store, 10, NOW + 1) == -1);
+	send_gauge(store, "a", DEPTH, NOW + 1, 20);
+	send_gauge(store, "a", DEPTH, NOW + 2, -1);
+	assert_true(depth(store, 10, NOW + 3) == 20);
+	fleet_free(store);
 }
 
 static void
-an_agent_that_said_goodbye_has_no_queue(void **state)
+unwatched_gauges_are_dropped(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
 	UNUSED(state);
-	watch_gauge(fleet, SIGNAL_SUM);
-	say(fleet, "a", DEPTH, NOW, 20);
-	say(fleet, "b", DEPTH, NOW, 5);
-	fleet_goodbye(fleet, STR("a"), 1);
-	assert_true(depth(fleet, 10, NOW + 2) == 5);
-	fleet_free(fleet);
+	watch_gauge(store, SIGNAL_SUM);
+	send_gauge(store, "a", STR("other"), NOW, 20);
+	assert_true(depth(store, 10, NOW + 1) == -1);
+	send_gauge(store, "a", DEPTH, NOW + 1, 3);
+	watch_gauge(store, SIGNAL_MAX); /* Changing the merge function keeps the values. */
+	assert_true(depth(store, 10, NOW + 2) == 3);
+	fleet_watch_begin(store);
+	fleet_watch_end(store);
+	assert_true(depth(store, 10, NOW + 2) == -1);
+	fleet_free(store);
 }
 
 static void
-one_agent_of_many_counts_for_no_more_than_the_others(void **state)
+departed_agent_is_excluded(void **state)
+{
+	struct fleet *store = fleet_new();
+
+	UNUSED(state);
+	watch_gauge(store, SIGNAL_SUM);
+	send_gauge(store, "a", DEPTH, NOW, 20);
+	send_gauge(store, "b", DEPTH, NOW, 5);
+	fleet_goodbye(store, STR("a"), 1);
+	assert_true(depth(store, 10, NOW + 2) == 5);
+	fleet_free(store);
+}
+
+static void
+outlier_agent_is_capped(void **state)
 {
 	static const char *const names[] = { "a", "b", "c", "d" };
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
 	UNUSED(state);
-	watch_gauge(fleet, SIGNAL_SUM);
+	watch_gauge(store, SIGNAL_SUM);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		say(fleet, names[i], DEPTH, NOW, i == 2 ? 1e15 : 10);
-	assert_true(depth(fleet, 60, NOW + 1) == 60);
-	assert_string_equal(world_read(fleet, TARGET, 60, NOW + 1)->capped,
+		send_gauge(store, names[i], DEPTH, NOW, i == 2 ? 1e15 : 10);
+	assert_true(depth(store, 60, NOW + 1) == 60);
+	assert_string_equal(world_read(store, TARGET, 60, NOW + 1)->capped,
 	    "c");
-	fleet_free(fleet);
+	fleet_free(store);
 }
 
-/* The same reports in any order, and some of them twice. */
+/* Shuffles the reports and sends each twice. */
 static void
 order_does_not_matter(void **state)
 {
@@ -159,10 +159,10 @@ order_does_not_matter(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 7);
 	for (int round = 0; round < 10; round++) {
-		struct fleet *fleet = fleet_new();
+		struct fleet *store = fleet_new();
 		unsigned order[AGENTS * SECONDS];
 
-		watch_gauge(fleet, SIGNAL_SUM);
+		watch_gauge(store, SIGNAL_SUM);
 		for (unsigned i = 0; i < ARRAY_LEN(order); i++)
 			order[i] = i;
 		for (unsigned i = ARRAY_LEN(order) - 1; i > 0; i--) {
@@ -176,21 +176,21 @@ order_does_not_matter(void **state)
 			int64_t at = NOW + order[i] % SECONDS;
 			struct signal_gauge gauge = { DEPTH,
 				(double)(order[i] * 7919 % 1000) / 7 };
-			struct sent sent = { .agent = names[order[i] /
+			struct sent spec = { .agent = names[order[i] /
 				SECONDS], .epoch = 1, .seq = (uint64_t)at,
 				.bucket = { .key = TARGET, .start_s = at,
 				.gauges = &gauge, .n_gauges = 1 } };
 
-			assert_int_equal(world_send(fleet, &sent,
+			assert_int_equal(world_send(store, &spec,
 			    NOW + SECONDS), SIGNAL_TAKEN);
-			assert_int_equal(world_send(fleet, &sent,
+			assert_int_equal(world_send(store, &spec,
 			    NOW + SECONDS), SIGNAL_REPEATED);
 		}
 		if (round == 0)
-			first = depth(fleet, 30, NOW + SECONDS);
-		assert_true(depth(fleet, 30, NOW + SECONDS) == first);
+			first = depth(store, 30, NOW + SECONDS);
+		assert_true(depth(store, 30, NOW + SECONDS) == first);
 		assert_true(first > 0);
-		fleet_free(fleet);
+		fleet_free(store);
 	}
 }
 
@@ -198,13 +198,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(agents_values_become_one_by_the_rule),
-		cmocka_unit_test(what_was_said_last_stands_for_a_while),
-		cmocka_unit_test(below_zero_is_not_known),
-		cmocka_unit_test(names_that_nobody_asked_for_are_not_kept),
-		cmocka_unit_test(an_agent_that_said_goodbye_has_no_queue),
+		cmocka_unit_test(values_are_combined_by_the_merge_function),
+		cmocka_unit_test(last_value_expires_after_a_minute),
+		cmocka_unit_test(negative_value_is_ignored),
+		cmocka_unit_test(unwatched_gauges_are_dropped),
+		cmocka_unit_test(departed_agent_is_excluded),
 		cmocka_unit_test(
-		    one_agent_of_many_counts_for_no_more_than_the_others),
+		    outlier_agent_is_capped),
 		cmocka_unit_test(order_does_not_matter),
 	};
 

@@ -1,4 +1,4 @@
-/* Histograms: how far off a quantile may be, and that merging is exact. */
+/* Tests of histogram quantile error, thinning and exact merging. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@ by_size(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Log-uniform from 1 us to an hour. */
+/* Returns a log-uniform latency between 1 us and an hour. */
 static double
 latency(struct rng *rng)
 {
@@ -51,10 +51,9 @@ every_quantile_is_within_its_bound(void **state)
 	mem_free(all);
 }
 
-/* Of any histogram that is part of another, so much is left, of every length
- * about the same share. */
+/* Thinning removes the requested number of samples, in proportion from every bucket. */
 static void
-what_is_thinned_keeps_its_shape(void **state)
+thinning_preserves_the_distribution(void **state)
 {
 	static struct hist hist, own, before;
 	struct hist_cells *cells = NULL;
@@ -81,14 +80,14 @@ what_is_thinned_keeps_its_shape(void **state)
 		hist_thin(&hist, &own, keep);
 		assert_int_equal(before.total - hist.total, own.total - keep);
 		for (i = 0; i < HIST_BUCKETS / HIST_FOLD; i++) {
-			double less = 0, due = (double)own.counts[i] *
+			double removed = 0, expected = (double)own.counts[i] *
 			    (1 - (double)keep / (double)own.total);
 			unsigned k;
 
 			for (k = i * HIST_FOLD; k < (i + 1) * HIST_FOLD; k++)
-				less += (double)(before.counts[k] -
+				removed += (double)(before.counts[k] -
 				    hist.counts[k]);
-			assert_true(fabs(less - due) <= 1);
+			assert_true(fabs(removed - expected) <= 1);
 		}
 		mem_free(cells);
 		cells = NULL;
@@ -96,7 +95,7 @@ what_is_thinned_keeps_its_shape(void **state)
 }
 
 static void
-odd_latencies_have_a_bucket(void **state)
+out_of_range_latencies_are_clamped(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(hist_index(0), 0);
@@ -139,7 +138,7 @@ merging_is_exact_in_any_order(void **state)
 	}
 	hist_add_cells(&back, cells);
 	assert_memory_equal(&dense, &back, offsetof(struct hist, from));
-	/* Taken away and put back in another order. */
+	/* Subtract and merge again in another order. */
 	hist_subtract_cells(&back, half);
 	hist_cells_subtract(cells, half);
 	hist_cells_merge(&half, cells);
@@ -155,8 +154,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_quantile_is_within_its_bound),
-		cmocka_unit_test(what_is_thinned_keeps_its_shape),
-		cmocka_unit_test(odd_latencies_have_a_bucket),
+		cmocka_unit_test(thinning_preserves_the_distribution),
+		cmocka_unit_test(out_of_range_latencies_are_clamped),
 		cmocka_unit_test(merging_is_exact_in_any_order),
 	};
 

@@ -1,4 +1,4 @@
-/* Running sums: any span equals the sum of what was added, as far as kept. */
+/* Tests the prefix sum ring against brute-force sums. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ add(struct prefix *ring, int64_t step, uint32_t n)
 		*(uint32_t *)prefix_at(ring, step) += n;
 }
 
-/* Steps go on by leaps, late ones come, sums pass 2^32, the ring is resized. */
+/* Covers jumps, late steps, 32-bit wraparound and resizing. */
 static void
 spans_equal_brute_force(void **state)
 {
@@ -49,7 +49,7 @@ spans_equal_brute_force(void **state)
 
 			if (rng_below(&rng, 3) == 0)
 				step = head += (int64_t)rng_below(&rng, 90);
-			/* The first step that anything was put in counts. */
+			/* Only steps within the ring are counted. */
 			if (step > head - (int64_t)ring.cap)
 				all[step] += n;
 			add(&ring, step, n);
@@ -71,7 +71,7 @@ spans_equal_brute_force(void **state)
 }
 
 static void
-an_empty_ring_has_nothing(void **state)
+empty_ring_sums_to_zero(void **state)
 {
 	struct prefix ring;
 
@@ -87,7 +87,7 @@ an_empty_ring_has_nothing(void **state)
 	assert_int_equal(span(&ring, 6, 1000), 0);
 	assert_int_equal(span(&ring, 1, 1000), 2);
 	prefix_fini(&ring);
-	prefix_fini(&ring); /* it is zeroed now */
+	prefix_fini(&ring); /* A second call is harmless. */
 }
 
 int
@@ -95,7 +95,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(spans_equal_brute_force),
-		cmocka_unit_test(an_empty_ring_has_nothing),
+		cmocka_unit_test(empty_ring_sums_to_zero),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

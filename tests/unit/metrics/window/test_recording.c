@@ -1,28 +1,28 @@
-/* What was read of a fleet is read again from its tape. */
+/* Tests of recording and replaying window queries. */
 #include "fixture.h"
 
 enum { NOW = 1700000060 };
 
 static struct fleet *
-busy_fleet(void)
+busy_store(void)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
 	for (int64_t s = NOW - 30; s < NOW; s++) {
-		world_calls(fleet, "a", CIRCUIT, s, 10, 1);
-		world_calls(fleet, "b", CIRCUIT, s, 5, 5);
+		world_calls(store, "a", CIRCUIT, s, 10, 1);
+		world_calls(store, "b", CIRCUIT, s, 5, 5);
 	}
-	return fleet;
+	return store;
 }
 
-/* As it went through a log. */
+/* Round-trips a recording through MessagePack, as the log does. */
 static struct value
-sent(struct arena *arena, struct value tape)
+round_trip(struct arena *arena, struct value recording)
 {
 	struct buf bytes = { 0 };
 	struct value back;
 
-	value_to_msgpack(tape, &bytes);
+	value_to_msgpack(recording, &bytes);
 	assert_int_equal(value_from_msgpack(arena, buf_str(&bytes),
 	    &msgpack_limits_default, &back, NULL), OK);
 	buf_fini(&bytes);
@@ -30,90 +30,91 @@ sent(struct arena *arena, struct value tape)
 }
 
 static void
-a_tape_answers_as_the_fleet_did(void **state)
+replay_returns_the_recorded_results(void **state)
 {
 	struct arena *arena = arena_new();
-	struct fleet *fleets[2] = { busy_fleet() };
+	struct fleet *stores[2] = { busy_store() };
 	struct signal_share shares[2][4];
 	struct signal_flow flows[2][SIGNAL_SECONDS];
 	struct signal_sums sums[2];
 	struct str names[2][4];
-	struct signal_run runs[2][4];
+	struct signal_run streaks[2][4];
 
 	UNUSED(state);
-	fleet_tape_begin(fleets[0], arena, 0);
+	fleet_tape_begin(stores[0], arena, 0);
 	for (size_t i = 0; i < 2; i++) {
-		struct signal_stats *stats = world_read(fleets[i], CIRCUIT, 30, NOW);
+		struct signal_stats *stats = world_read(stores[i], CIRCUIT, 30,
+		    NOW);
 
 		assert_int_equal(stats->sums.requests, 450);
 		assert_int_equal(stats->agents_now, 2);
 		assert_true(stats->coverage == 1);
-		assert_true(fleet_sums(fleets[i], CIRCUIT, 10, NOW, &sums[i]));
-		assert_int_equal(fleet_shares(fleets[i], CIRCUIT, 10, NOW,
+		assert_true(fleet_sums(stores[i], CIRCUIT, 10, NOW, &sums[i]));
+		assert_int_equal(fleet_shares(stores[i], CIRCUIT, 10, NOW,
 		    shares[i], 4), 2);
-		assert_int_equal(fleet_agents(fleets[i], CIRCUIT, NOW, names[i], 4),
+		assert_int_equal(fleet_agents(stores[i], CIRCUIT, NOW, names[i], 4),
 		    2);
-		assert_int_equal(fleet_run(fleets[i], CIRCUIT, 10, NOW), 0);
-		assert_int_equal(fleet_runs(fleets[i], CIRCUIT, 10, NOW, runs[i],
+		assert_int_equal(fleet_run(stores[i], CIRCUIT, 10, NOW), 0);
+		assert_int_equal(fleet_runs(stores[i], CIRCUIT, 10, NOW, streaks[i],
 		    4), 2);
-		IGNORE_RESULT(fleet_flow(fleets[i], CIRCUIT, 0, NOW - SIGNAL_SECONDS, NOW,
-		    flows[i]));
+		IGNORE_RESULT(fleet_flow(stores[i], CIRCUIT, 0,
+		    NOW - SIGNAL_SECONDS, NOW, flows[i]));
 		if (i == 0)
-			fleets[1] = fleet_of_tape(arena, sent(arena,
-			    fleet_tape(fleets[0])));
+			stores[1] = fleet_of_tape(arena, round_trip(arena,
+			    fleet_tape(stores[0])));
 	}
-	assert_null(fleet_tape_lacks(fleets[1]));
+	assert_null(fleet_tape_lacks(stores[1]));
 	assert_int_equal(sums[1].errors, sums[0].errors);
 	assert_true(str_eq(shares[1][1].agent, STR("b")));
 	assert_int_equal(shares[1][1].errors, 50);
 	assert_true(str_eq(names[1][0], STR("a")));
-	assert_int_equal(runs[1][1].n, 50);
+	assert_int_equal(streaks[1][1].n, 50);
 	assert_memory_equal(flows[0], flows[1], sizeof(flows[0]));
-	fleet_free(fleets[0]);
-	fleet_free(fleets[1]);
+	fleet_free(stores[0]);
+	fleet_free(stores[1]);
 	arena_free(arena);
 }
 
 static void
-what_was_not_asked_then_is_named(void **state)
+unrecorded_query_is_reported(void **state)
 {
 	struct arena *arena = arena_new();
-	struct fleet *fleet = busy_fleet(), *again;
+	struct fleet *store = busy_store(), *replay;
 
 	UNUSED(state);
-	fleet_tape_begin(fleet, arena, 0);
-	IGNORE_RESULT(world_read(fleet, CIRCUIT, 30, NOW));
-	again = fleet_of_tape(arena, fleet_tape(fleet));
-	assert_false(world_read(again, TARGET, 30, NOW)->known);
-	assert_non_null(strstr(fleet_tape_lacks(again), "deployment/web"));
-	fleet_free(again);
-	/* Off the tape it is a fleet like any other. */
-	assert_int_equal(world_read(fleet, CIRCUIT, 10, NOW)->sums.requests, 150);
-	fleet_free(fleet);
+	fleet_tape_begin(store, arena, 0);
+	IGNORE_RESULT(world_read(store, CIRCUIT, 30, NOW));
+	replay = fleet_of_tape(arena, fleet_tape(store));
+	assert_false(world_read(replay, TARGET, 30, NOW)->known);
+	assert_non_null(strstr(fleet_tape_lacks(replay), "deployment/web"));
+	fleet_free(replay);
+	/* After recording ends, the store works normally. */
+	assert_int_equal(world_read(store, CIRCUIT, 10, NOW)->sums.requests, 150);
+	fleet_free(store);
 	arena_free(arena);
 }
 
-/* A percentile, and what it is without the worst calls, is the same to the bucket. */
+/* The replayed p99 is identical, also after discounting the worst calls. */
 static void
-the_slowest_calls_are_told_exactly(void **state)
+slowest_calls_are_recorded_exactly(void **state)
 {
 	enum { WORST = 3 };
 	static struct signal_stats stats[2];
 	const struct hist_pair latency[] = { { 100, 900 }, { 200, 95 }, { 300, 2 },
 		{ 400, 3 } };
 	struct arena *arena = arena_new();
-	struct fleet *fleet = fleet_new(), *again;
+	struct fleet *store = fleet_new(), *replay;
 	const struct sent calls = { .agent = "a", .epoch = 1, .seq = 1,
 		.bucket = { .key = TARGET, .start_s = NOW - 5,
 		.sums = { .requests = 1000 }, .latency = latency,
 		.n_latency = ARRAY_LEN(latency) } };
 
 	UNUSED(state);
-	assert_int_equal(world_send(fleet, &calls, NOW - 4), SIGNAL_TAKEN);
-	fleet_tape_begin(fleet, arena, WORST);
-	fleet_read(fleet, TARGET, 60, NOW, &stats[0]);
-	again = fleet_of_tape(arena, fleet_tape(fleet));
-	fleet_read(again, TARGET, 60, NOW, &stats[1]);
+	assert_int_equal(world_send(store, &calls, NOW - 4), SIGNAL_TAKEN);
+	fleet_tape_begin(store, arena, WORST);
+	fleet_read(store, TARGET, 60, NOW, &stats[0]);
+	replay = fleet_of_tape(arena, fleet_tape(store));
+	fleet_read(replay, TARGET, 60, NOW, &stats[1]);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(stats[0].latency.total, stats[1].latency.total);
 		assert_true(hist_quantile(&stats[0].latency, 0.99) ==
@@ -121,8 +122,8 @@ the_slowest_calls_are_told_exactly(void **state)
 		signal_forgive(&stats[0], WORST);
 		signal_forgive(&stats[1], WORST);
 	}
-	fleet_free(fleet);
-	fleet_free(again);
+	fleet_free(store);
+	fleet_free(replay);
 	arena_free(arena);
 }
 
@@ -130,9 +131,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_tape_answers_as_the_fleet_did),
-		cmocka_unit_test(what_was_not_asked_then_is_named),
-		cmocka_unit_test(the_slowest_calls_are_told_exactly),
+		cmocka_unit_test(replay_returns_the_recorded_results),
+		cmocka_unit_test(unrecorded_query_is_reported),
+		cmocka_unit_test(slowest_calls_are_recorded_exactly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

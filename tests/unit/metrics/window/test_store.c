@@ -1,4 +1,4 @@
-/* Windows: against sums made by brute force, in any order of arrival. */
+/* Tests the window store against brute-force sums, with reports in any order. */
 #include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,15 +11,15 @@
 #include "metrics/window/window.h"
 
 enum {
-	NOW = 1000000, /* a whole ten */
+	NOW = 1000000, /* A multiple of the interval. */
 	AGENTS = 5,
-	SPAN = 700, /* seconds of history */
+	SPAN = 700, /* Seconds of history. */
 };
 #define KEY STR("eu/shop/circuit/pay")
 
 static char names[AGENTS][8];
 
-/* What agent `a` saw in second `s`: a fixed function of both. */
+/* Returns a deterministic bucket for agent `a` and second `s`. */
 static struct signal_bucket
 bucket_at(unsigned a, int64_t s)
 {
@@ -50,32 +50,32 @@ agent_name(unsigned a)
 }
 
 static enum signal_taken
-send(struct fleet *fleet, unsigned a, int64_t s, int64_t now)
+send(struct fleet *store, unsigned a, int64_t s, int64_t now)
 {
 	struct signal_bucket bucket = bucket_at(a, s);
 	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
 		.seq = (uint64_t)(s - (NOW - SPAN)), .buckets = &bucket,
 		.n_buckets = 1 };
 
-	return fleet_add(fleet, &report, now);
+	return fleet_add(store, &report, now);
 }
 
-/* The same windows, watched and not. */
+/* Replaces the watched windows of KEY. */
 static void
-watch(struct fleet *fleet, const unsigned windows_s[], size_t n)
+watch(struct fleet *store, const unsigned windows_s[], size_t n)
 {
 	struct signal_watch watch = { .key = KEY, .n_windows = n };
 
 	memcpy(watch.windows_s, windows_s, n * sizeof(*windows_s));
-	fleet_watch_begin(fleet);
-	fleet_watch(fleet, &watch);
-	fleet_watch_end(fleet);
+	fleet_watch_begin(store);
+	fleet_watch(store, &watch);
+	fleet_watch_end(store);
 }
 
-/* All of the history; within each minute in an order that the seed chooses,
- * every report sent twice. */
+/* Sends the whole history, shuffled in chunks of 50 seconds, with every report
+ * twice. */
 static void
-fill(struct fleet *fleet, uint64_t seed)
+fill(struct fleet *store, uint64_t seed)
 {
 	struct rng rng;
 	int64_t minute;
@@ -98,9 +98,9 @@ fill(struct fleet *fleet, uint64_t seed)
 			unsigned a = (unsigned)(order[i] % AGENTS);
 			int64_t s = minute + order[i] / AGENTS;
 
-			assert_int_equal(send(fleet, a, s, minute + 50),
+			assert_int_equal(send(store, a, s, minute + 50),
 			    SIGNAL_TAKEN);
-			assert_int_equal(send(fleet, a, s, minute + 50),
+			assert_int_equal(send(store, a, s, minute + 50),
 			    SIGNAL_REPEATED);
 		}
 	}
@@ -109,23 +109,23 @@ fill(struct fleet *fleet, uint64_t seed)
 static struct fleet *
 filled(uint64_t seed)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 
-	fill(fleet, seed);
-	return fleet;
+	fill(store, seed);
+	return store;
 }
 
 static uint64_t
-requests_of(struct fleet *fleet, unsigned window_s)
+requests_of(struct fleet *store, unsigned window_s)
 {
 	static struct signal_stats stats;
 
-	fleet_read(fleet, KEY, window_s, NOW, &stats);
+	fleet_read(store, KEY, window_s, NOW, &stats);
 	return stats.sums.requests;
 }
 
 static void
-windows_equal_brute_force_until(struct fleet *fleet)
+windows_equal_brute_force_until(struct fleet *store)
 {
 	static const unsigned windows[] = { 1, 10, 30, 60, 120, 300, 590, 600 };
 	size_t i;
@@ -151,7 +151,7 @@ windows_equal_brute_force_until(struct fleet *fleet)
 				hist_add(&latency,
 				    bucket_at(a, s).latency->index,
 				    bucket_at(a, s).latency->count);
-		fleet_read(fleet, KEY, windows[i], NOW, &stats);
+		fleet_read(store, KEY, windows[i], NOW, &stats);
 		assert_int_equal(stats.sums.requests, requests);
 		assert_int_equal(stats.sums.errors, errors);
 		assert_true(stats.known);
@@ -165,54 +165,54 @@ static void
 windows_equal_brute_force(void **state)
 {
 	static const unsigned some[] = { 120, 300 }, more[] = { 590, 60, 600 };
-	struct fleet *fleet = filled(0);
+	struct fleet *store = filled(0);
 
 	UNUSED(state);
-	windows_equal_brute_force_until(fleet);
-	watch(fleet, more, ARRAY_LEN(more));
-	windows_equal_brute_force_until(fleet);
-	fleet_free(fleet);
-	fleet = fleet_new();
-	watch(fleet, more, ARRAY_LEN(more));
-	fill(fleet, 4);
-	windows_equal_brute_force_until(fleet);
-	/* What nobody watches any more is not kept, and does not come back. */
-	watch(fleet, some, ARRAY_LEN(some));
-	watch(fleet, more, ARRAY_LEN(more));
-	assert_true(requests_of(fleet, 300) > 0);
-	assert_int_equal(requests_of(fleet, 600), requests_of(fleet, 400));
-	fleet_free(fleet);
+	windows_equal_brute_force_until(store);
+	watch(store, more, ARRAY_LEN(more));
+	windows_equal_brute_force_until(store);
+	fleet_free(store);
+	store = fleet_new();
+	watch(store, more, ARRAY_LEN(more));
+	fill(store, 4);
+	windows_equal_brute_force_until(store);
+	/* Data dropped by a shorter watch does not return. */
+	watch(store, some, ARRAY_LEN(some));
+	watch(store, more, ARRAY_LEN(more));
+	assert_true(requests_of(store, 300) > 0);
+	assert_int_equal(requests_of(store, 600), requests_of(store, 400));
+	fleet_free(store);
 }
 
-/* Ticks that were missed are read later, from the same windows. */
+/* A missed tick can be evaluated later with the same result. */
 static void
-a_window_of_the_past_is_as_it_was(void **state)
+past_window_is_unchanged_by_new_reports(void **state)
 {
 	static const unsigned windows[] = { 60, 300, 600 };
 	static struct signal_stats then[3], later;
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	int64_t s;
 	unsigned a;
 	size_t i;
 
 	UNUSED(state);
-	watch(fleet, windows, ARRAY_LEN(windows));
-	fill(fleet, 0);
+	watch(store, windows, ARRAY_LEN(windows));
+	fill(store, 0);
 	for (i = 0; i < ARRAY_LEN(windows); i++)
-		fleet_read(fleet, KEY, windows[i], NOW, &then[i]);
+		fleet_read(store, KEY, windows[i], NOW, &then[i]);
 	for (s = NOW; s < NOW + 30; s++)
 		for (a = 0; a < AGENTS; a++)
-			assert_int_equal(send(fleet, a, s, s + 1),
+			assert_int_equal(send(store, a, s, s + 1),
 			    SIGNAL_TAKEN);
 	for (i = 0; i < ARRAY_LEN(windows); i++) {
-		fleet_read(fleet, KEY, windows[i], NOW, &later);
+		fleet_read(store, KEY, windows[i], NOW, &later);
 		assert_memory_equal(&then[i].sums, &later.sums,
 		    sizeof(later.sums));
 		assert_memory_equal(&then[i].latency, &later.latency,
 		    offsetof(struct hist, from));
 		assert_int_equal(then[i].agents_now, later.agents_now);
 	}
-	fleet_free(fleet);
+	fleet_free(store);
 }
 
 static void
@@ -237,88 +237,88 @@ the_order_of_arrival_does_not_matter(void **state)
 static void
 shares_add_up_to_the_window(void **state)
 {
-	struct fleet *fleet = filled(2);
+	struct fleet *store = filled(2);
 	struct signal_share shares[AGENTS];
 	static struct signal_stats stats;
 	uint64_t requests = 0;
 	size_t i;
 
 	UNUSED(state);
-	fleet_read(fleet, KEY, 30, NOW, &stats);
-	assert_int_equal(fleet_shares(fleet, KEY, 30, NOW, shares, AGENTS),
+	fleet_read(store, KEY, 30, NOW, &stats);
+	assert_int_equal(fleet_shares(store, KEY, 30, NOW, shares, AGENTS),
 	    AGENTS);
 	for (i = 0; i < AGENTS; i++) {
 		requests += shares[i].requests;
 		assert_true(str_eq(shares[i].agent, agent_name((unsigned)i)));
 	}
 	assert_int_equal(requests, stats.sums.requests);
-	fleet_free(fleet);
+	fleet_free(store);
 }
 
 static void
-what_is_late_or_ahead_is_counted(void **state)
+late_and_future_buckets_are_counted(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	static struct signal_stats stats;
 
 	UNUSED(state);
-	assert_int_equal(send(fleet, 0, NOW - 60, NOW), SIGNAL_TOO_LATE);
-	assert_int_equal(send(fleet, 0, NOW + 3, NOW), SIGNAL_TAKEN);
-	fleet_read(fleet, KEY, 1, NOW + 1, &stats);
+	assert_int_equal(send(store, 0, NOW - 60, NOW), SIGNAL_TOO_LATE);
+	assert_int_equal(send(store, 0, NOW + 3, NOW), SIGNAL_TAKEN);
+	fleet_read(store, KEY, 1, NOW + 1, &stats);
 	assert_int_equal(stats.sums.requests,
 	    bucket_at(0, NOW + 3).sums.requests);
-	assert_int_equal(fleet_counts(fleet, NOW).late, 1);
-	assert_int_equal(fleet_counts(fleet, NOW).ahead, 1);
-	fleet_free(fleet);
+	assert_int_equal(fleet_counts(store, NOW).late, 1);
+	assert_int_equal(fleet_counts(store, NOW).ahead, 1);
+	fleet_free(store);
 }
 
 static void
-coverage_is_who_reports_over_who_should(void **state)
+coverage_is_active_over_expected_agents(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	static struct signal_stats stats;
 	unsigned a;
 
 	UNUSED(state);
-	fleet_read(fleet, KEY, 10, NOW, &stats);
+	fleet_read(store, KEY, 10, NOW, &stats);
 	assert_false(stats.known);
 	for (a = 0; a < 4; a++)
-		IGNORE_RESULT(send(fleet, a, NOW - 20, NOW - 20));
-	IGNORE_RESULT(send(fleet, 0, NOW - 1, NOW));
-	fleet_read(fleet, KEY, 10, NOW, &stats);
+		IGNORE_RESULT(send(store, a, NOW - 20, NOW - 20));
+	IGNORE_RESULT(send(store, 0, NOW - 1, NOW));
+	fleet_read(store, KEY, 10, NOW, &stats);
 	assert_int_equal(stats.agents_seen, 4);
 	assert_int_equal(stats.agents_now, 1);
 	assert_true(stats.coverage == 0.25);
-	fleet_goodbye(fleet, agent_name(3), 1);
-	fleet_goodbye(fleet, agent_name(2), 1);
-	fleet_read(fleet, KEY, 10, NOW, &stats);
+	fleet_goodbye(store, agent_name(3), 1);
+	fleet_goodbye(store, agent_name(2), 1);
+	fleet_read(store, KEY, 10, NOW, &stats);
 	assert_true(stats.coverage == 0.5);
-	fleet_expire(fleet, NOW + SIGNAL_SEEN_S);
-	assert_int_equal(fleet_counts(fleet, NOW).agents, 0);
-	assert_int_equal(fleet_counts(fleet, NOW).keys, 0);
-	fleet_free(fleet);
+	fleet_expire(store, NOW + SIGNAL_SEEN_S);
+	assert_int_equal(fleet_counts(store, NOW).agents, 0);
+	assert_int_equal(fleet_counts(store, NOW).keys, 0);
+	fleet_free(store);
 }
 
 static void
-a_restarted_agent_counts_anew(void **state)
+each_epoch_has_its_own_sequence(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	struct signal_bucket bucket = bucket_at(0, NOW);
 	struct signal_report report = { .agent = agent_name(0), .epoch = 7,
 		.seq = 500, .buckets = &bucket, .n_buckets = 1 };
 
 	UNUSED(state);
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
 	report.epoch = 8;
 	report.seq = 0;
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
 	report.epoch = 7;
 	report.seq = 499;
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_REPEATED);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_REPEATED);
 	report.seq = 500 - SIGNAL_SEQ_BITS;
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_REPEATED);
-	fleet_free(fleet);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_REPEATED);
+	fleet_free(store);
 }
 
 static void
@@ -390,7 +390,7 @@ implausible_reports_are_refused(void **state)
 	arena_free(arena);
 }
 
-/* Two of them that differ behind the NUL would be one where they are kept. */
+/* Names that differ only after a NUL would collide as C strings. */
 static void
 names_with_a_nul_are_refused(void **state)
 {
@@ -424,7 +424,7 @@ names_with_a_nul_are_refused(void **state)
 }
 
 static void
-what_is_not_known_is_no_metric(void **state)
+unknown_metrics_are_absent(void **state)
 {
 	struct arena *arena = arena_new();
 	static struct signal_stats stats;
@@ -433,7 +433,7 @@ what_is_not_known_is_no_metric(void **state)
 	UNUSED(state);
 	stats = (struct signal_stats){ .window_s = 10, .known_s = 10 };
 	assert_int_equal(signal_metrics(arena, &stats).len, 0);
-	/* It was reported once, and nobody does now: no rate of 0. */
+	/* Without an active agent, the rate is unknown instead of 0. */
 	stats.known = true;
 	assert_int_equal(signal_metrics(arena, &stats).len, 0);
 	stats.agents_now = 1;
@@ -448,7 +448,7 @@ what_is_not_known_is_no_metric(void **state)
 }
 
 static void
-send_probes(struct fleet *fleet, unsigned a, uint64_t seq, int64_t s,
+send_probes(struct fleet *store, unsigned a, uint64_t seq, int64_t s,
     uint64_t generation, uint64_t ok, uint64_t failed)
 {
 	struct signal_bucket bucket = { .key = KEY, .start_s = s,
@@ -458,35 +458,35 @@ send_probes(struct fleet *fleet, unsigned a, uint64_t seq, int64_t s,
 	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
 		.seq = seq, .buckets = &bucket, .n_buckets = 1 };
 
-	assert_int_equal(fleet_add(fleet, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
 }
 
 static void
 probes_of_another_generation_do_not_count(void **state)
 {
-	struct fleet *fleet = fleet_new();
+	struct fleet *store = fleet_new();
 	struct signal_probes probes[AGENTS];
 	struct str names_now[AGENTS];
 
 	UNUSED(state);
-	send_probes(fleet, 1, 1, NOW - 3, 7, 2, 1);
-	send_probes(fleet, 1, 2, NOW - 2, 7, 1, 0);
-	send_probes(fleet, 1, 3, NOW - 1, 6, 0, 9);
-	send_probes(fleet, 0, 1, NOW - 30, 7, 4, 0);
-	send_probes(fleet, 2, 1, NOW - 1, 6, 5, 5);
-	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 10, NOW, probes,
+	send_probes(store, 1, 1, NOW - 3, 7, 2, 1);
+	send_probes(store, 1, 2, NOW - 2, 7, 1, 0);
+	send_probes(store, 1, 3, NOW - 1, 6, 0, 9);
+	send_probes(store, 0, 1, NOW - 30, 7, 4, 0);
+	send_probes(store, 2, 1, NOW - 1, 6, 5, 5);
+	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 10, NOW, probes,
 	    AGENTS), 1);
 	assert_true(str_eq_c(probes[0].agent, "n1"));
 	assert_int_equal(probes[0].ok, 3);
 	assert_int_equal(probes[0].failed, 1);
-	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 40, NOW, probes,
+	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 40, NOW, probes,
 	    AGENTS), 2);
-	assert_int_equal(fleet_probes(fleet, KEY, 7, NOW - 40, NOW - 3, probes,
+	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 40, NOW - 3, probes,
 	    AGENTS), 1);
-	assert_int_equal(fleet_agents(fleet, KEY, NOW, names_now, AGENTS), 2);
+	assert_int_equal(fleet_agents(store, KEY, NOW, names_now, AGENTS), 2);
 	assert_true(str_eq_c(names_now[0], "n1"));
 	assert_true(str_eq_c(names_now[1], "n2"));
-	fleet_free(fleet);
+	fleet_free(store);
 }
 
 static void
@@ -560,16 +560,16 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(numbers_are_rounded_to_six_digits),
 		cmocka_unit_test(windows_equal_brute_force),
-		cmocka_unit_test(a_window_of_the_past_is_as_it_was),
+		cmocka_unit_test(past_window_is_unchanged_by_new_reports),
 		cmocka_unit_test(the_order_of_arrival_does_not_matter),
 		cmocka_unit_test(shares_add_up_to_the_window),
-		cmocka_unit_test(what_is_late_or_ahead_is_counted),
-		cmocka_unit_test(coverage_is_who_reports_over_who_should),
-		cmocka_unit_test(a_restarted_agent_counts_anew),
+		cmocka_unit_test(late_and_future_buckets_are_counted),
+		cmocka_unit_test(coverage_is_active_over_expected_agents),
+		cmocka_unit_test(each_epoch_has_its_own_sequence),
 		cmocka_unit_test(reports_are_read_back),
 		cmocka_unit_test(implausible_reports_are_refused),
 		cmocka_unit_test(names_with_a_nul_are_refused),
-		cmocka_unit_test(what_is_not_known_is_no_metric),
+		cmocka_unit_test(unknown_metrics_are_absent),
 		cmocka_unit_test(probes_of_another_generation_do_not_count),
 		cmocka_unit_test(probes_are_read_back),
 	};

@@ -1,4 +1,4 @@
-/* Bundles: from directories and archives, and all that is refused. */
+/* Tests of reading and packing bundles, including malformed and malicious ones. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -17,7 +17,7 @@
 struct fixture {
 	struct arena *arena;
 	char dir[64];
-	struct buf tar; /* an archive by hand, not compressed */
+	struct buf tar; /* A hand-built, uncompressed archive. */
 	struct bundle bundle;
 	struct diag diag;
 };
@@ -162,15 +162,15 @@ static void
 packing_gives_the_same_bytes_and_the_same_bundle(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how how = { .unverified = true };
+	const struct bundle_how options = { .unverified = true };
 	struct buf out[2] = { { 0 }, { 0 } };
 
 	put_a_bundle(f);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(bundle_pack_path(f->dir, &how, &out[i],
+		assert_int_equal(bundle_pack_path(f->dir, &options, &out[i],
 		    &f->diag), OK);
 		put(f, "README.md", "changed");
-		put(f, "a.rego", "package a\n"); /* a new mtime and inode */
+		put(f, "a.rego", "package a\n"); /* Changes the mtime and inode. */
 	}
 	assert_true(str_eq(buf_str(&out[0]), buf_str(&out[1])));
 	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out[0]),
@@ -188,7 +188,7 @@ packing_gives_the_same_bytes_and_the_same_bundle(void **state)
 static void
 the_folder_with_the_manifest_is_the_root(void **state)
 {
-	const struct bundle_how how = { 0 };
+	const struct bundle_how options = { 0 };
 	struct fixture *f = *state;
 	const char *root, *const *above;
 
@@ -205,13 +205,13 @@ the_folder_with_the_manifest_is_the_root(void **state)
 	assert_int_equal(f->bundle.n_sources, 1);
 	assert_string_equal(f->bundle.sources[0].file, "p.rego");
 	expect_data(&f->bundle, "{\"c\":2,\"top\":1}");
-	assert_int_equal(bundle_list_above(f->arena, f->dir, &how, &root,
+	assert_int_equal(bundle_list_above(f->arena, f->dir, &options, &root,
 	    &above), 3);
 	assert_true(str_ends_with(str_from_c(root), STR("/a/b")));
 	assert_true(str_ends_with(str_from_c(above[0]), STR("/data.json")));
 	assert_true(str_ends_with(str_from_c(above[2]), STR("/z/y.rego")));
 
-	/* Which of two would be the bundle? */
+	/* Two manifests make the root ambiguous. */
 	put(f, "z/.manifest", "{}");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
 	assert_non_null(strstr(f->diag.text, "in multiple directories"));
@@ -235,34 +235,35 @@ the_manifest_of_an_archive_is_at_its_top(void **state)
 	}
 }
 
-/* Go's gzip reads on behind the end of a stream, and finds no other one. */
+/* Go's gzip reader would parse trailing padding as another stream and fail. */
 static void
-an_archive_ends_with_its_stream(void **state)
+archive_has_no_trailing_padding(void **state)
 {
-	const struct bundle_how how = { .unverified = true };
+	const struct bundle_how options = { .unverified = true };
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
 	put(f, "p.rego", "package p\n");
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag), OK);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
 	assert_in_range(out.len, 50, 500);
-	/* The last four bytes are the length of what is packed, in blocks. */
+	/* The last four bytes are the uncompressed size, a multiple of the tar
+	 * block size. */
 	assert_int_equal(out.data[out.len - 4] & 0xff, 0);
 	assert_int_not_equal(out.data[out.len - 3], 0);
 	buf_fini(&out);
 }
 
-/* Readers that stop at the end of the first would not see the second. */
+/* A reader that stops after the first archive would miss the second. */
 static void
-an_archive_behind_another_one_counts(void **state)
+concatenated_archives_are_read(void **state)
 {
-	const struct bundle_how how = { .unverified = true };
+	const struct bundle_how options = { .unverified = true };
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
 	put(f, "p.rego", "package p\n");
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag), OK);
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag), OK);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
 	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
 	    &f->bundle, &f->diag), ERR_REFUSED);
 	assert_string_equal(f->diag.text, "the path is in the bundle twice");
@@ -276,7 +277,7 @@ paths_of_other_tools_are_understood(void **state)
 
 	tar_add(f, "./", '5', "", 0);
 	tar_add_c(f, "./a.rego", "package a");
-	tar_add_c(f, "/b.rego", "package b"); /* as `opa build` writes */
+	tar_add_c(f, "/b.rego", "package b"); /* As `opa build` writes it. */
 	assert_int_equal(read_tar(f), OK);
 	assert_int_equal(f->bundle.n_sources, 2);
 	assert_string_equal(f->bundle.sources[0].file, "a.rego");
@@ -331,18 +332,18 @@ links_and_devices_are_refused(void **state)
 }
 
 static void
-links_are_followed_to_files_only_where_that_is_wanted(void **state)
+file_links_are_followed_only_on_request(void **state)
 {
-	const struct bundle_how how = { .unverified = true, .links = true };
+	const struct bundle_how options = { .unverified = true, .links = true };
 	struct fixture *f = *state;
 
 	put(f, "x.rego", "package x");
 	link_to(f, "x.rego", "y.rego");
-	assert_int_equal(bundle_read_how(f->arena, f->dir, &how, &f->bundle,
+	assert_int_equal(bundle_read_how(f->arena, f->dir, &options, &f->bundle,
 	    &f->diag), OK);
 	assert_int_equal(f->bundle.n_sources, 2);
 	link_to(f, ".", "more");
-	assert_int_equal(bundle_read_how(f->arena, f->dir, &how, &f->bundle,
+	assert_int_equal(bundle_read_how(f->arena, f->dir, &options, &f->bundle,
 	    &f->diag), ERR_REFUSED);
 	assert_string_equal(f->diag.file, "more");
 }
@@ -359,7 +360,7 @@ a_link_to_a_folder_is_refused(void **state)
 }
 
 static void
-a_path_is_there_once(void **state)
+duplicate_path_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -389,7 +390,7 @@ a_hundred_thousand_files_are_too_many(void **state)
 }
 
 static void
-a_bomb_is_noticed_while_it_unfolds(void **state)
+decompression_bomb_hits_the_limit(void **state)
 {
 	struct fixture *f = *state;
 	struct bundle_files files = { .arena = f->arena };
@@ -418,7 +419,7 @@ a_bomb_is_noticed_while_it_unfolds(void **state)
 }
 
 static void
-what_is_no_archive_is_refused(void **state)
+invalid_archive_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -430,7 +431,7 @@ what_is_no_archive_is_refused(void **state)
 	assert_int_equal(read_tar(f), ERR_REFUSED);
 }
 
-/* An archive with one file, packed so many times. */
+/* Reads a one-file archive that is gzipped `times` times. */
 static enum err
 read_packed(struct fixture *f, unsigned times)
 {
@@ -457,7 +458,7 @@ read_packed(struct fixture *f, unsigned times)
 }
 
 static void
-an_archive_is_packed_once_at_most(void **state)
+nested_gzip_is_refused(void **state)
 {
 	assert_int_equal(read_packed(*state, 0), OK);
 	assert_int_equal(read_packed(*state, 1), OK);
@@ -465,7 +466,7 @@ an_archive_is_packed_once_at_most(void **state)
 }
 
 static void
-errors_in_data_name_file_and_place(void **state)
+data_errors_name_file_and_position(void **state)
 {
 	struct fixture *f = *state;
 
@@ -482,7 +483,7 @@ errors_in_data_name_file_and_place(void **state)
 }
 
 static void
-data_must_not_clash(void **state)
+conflicting_data_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -496,7 +497,7 @@ data_must_not_clash(void **state)
 }
 
 static void
-data_lies_under_the_roots(void **state)
+data_outside_the_roots_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -568,10 +569,10 @@ entry_points_and_versions_come_from_the_manifest(void **state)
 	assert_int_equal(f->bundle.sources[2].version, REGO_V0);
 }
 
-/* As of opa: of the sorted patterns the first that matches, and `*` stands for
- * slashes, too. */
+/* As in OPA, the first matching pattern in sorted order wins, and `*` also
+ * matches slashes. */
 static void
-patterns_say_the_versions_of_files(void **state)
+patterns_select_rego_versions(void **state)
 {
 	static const struct {
 		const char *manifest;
@@ -622,24 +623,24 @@ main(void)
 		TEST(packing_gives_the_same_bytes_and_the_same_bundle),
 		TEST(the_folder_with_the_manifest_is_the_root),
 		TEST(the_manifest_of_an_archive_is_at_its_top),
-		TEST(an_archive_ends_with_its_stream),
-		TEST(an_archive_behind_another_one_counts),
+		TEST(archive_has_no_trailing_padding),
+		TEST(concatenated_archives_are_read),
 		TEST(paths_of_other_tools_are_understood),
 		TEST(paths_that_leave_the_bundle_are_refused),
 		TEST(links_and_devices_are_refused),
-		TEST(links_are_followed_to_files_only_where_that_is_wanted),
+		TEST(file_links_are_followed_only_on_request),
 		TEST(a_link_to_a_folder_is_refused),
-		TEST(a_path_is_there_once),
+		TEST(duplicate_path_is_refused),
 		TEST(a_hundred_thousand_files_are_too_many),
-		TEST(a_bomb_is_noticed_while_it_unfolds),
-		TEST(what_is_no_archive_is_refused),
-		TEST(an_archive_is_packed_once_at_most),
-		TEST(errors_in_data_name_file_and_place),
-		TEST(data_must_not_clash),
-		TEST(data_lies_under_the_roots),
+		TEST(decompression_bomb_hits_the_limit),
+		TEST(invalid_archive_is_refused),
+		TEST(nested_gzip_is_refused),
+		TEST(data_errors_name_file_and_position),
+		TEST(conflicting_data_is_refused),
+		TEST(data_outside_the_roots_is_refused),
 		TEST(the_manifest_is_checked),
 		TEST(entry_points_and_versions_come_from_the_manifest),
-		TEST(patterns_say_the_versions_of_files),
+		TEST(patterns_select_rego_versions),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

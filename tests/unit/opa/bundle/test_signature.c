@@ -1,4 +1,4 @@
-/* Signatures of bundles, and the operations of delta bundles. */
+/* Tests of bundle signatures and delta bundles. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -13,10 +13,10 @@
 #include "opa/bundle/bundle.h"
 #include "base/jws.h"
 
-/* -- tokens --------------------------------------------------------------- */
+/* -- JWS -- */
 
 static void
-base64_survives_both_ways(void **state)
+base64url_round_trips(void **state)
 {
 	struct buf text = { 0 }, back = { 0 };
 	char bytes[64];
@@ -41,7 +41,7 @@ base64_survives_both_ways(void **state)
 }
 
 static void
-an_hmac_is_the_one_of_rfc_7515(void **state)
+hmac_matches_rfc_7515(void **state)
 {
 	/* Appendix A.1, with the key as bytes. */
 	static const char input[] =
@@ -67,7 +67,7 @@ an_hmac_is_the_one_of_rfc_7515(void **state)
 static void
 a_key_of_another_kind_is_refused(void **state)
 {
-	/* Of RFC 8410: an Ed25519 key, for this test only. */
+	/* The Ed25519 example key from RFC 8410. */
 	static const char ed25519[] = "-----BEGIN PRIVATE KEY-----\n"
 	    "MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n"
 	    "-----END PRIVATE KEY-----\n";
@@ -96,7 +96,7 @@ a_key_of_another_kind_is_refused(void **state)
 	buf_fini(&sig);
 }
 
-/* -- bundles -------------------------------------------------------------- */
+/* -- Signed bundles -- */
 
 struct fixture {
 	struct arena *arena;
@@ -160,14 +160,14 @@ sign(struct fixture *f)
 static enum err
 read_as(struct fixture *f, const struct bundle_verifier *v)
 {
-	const struct bundle_how how = { .verifier = v };
+	const struct bundle_how options = { .verifier = v };
 	struct bundle bundle;
 
-	return bundle_read_how(f->arena, f->dir, &how, &bundle, &f->diag);
+	return bundle_read_how(f->arena, f->dir, &options, &bundle, &f->diag);
 }
 
 static void
-what_was_signed_is_read_and_what_was_changed_is_not(void **state)
+tampered_bundle_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -181,7 +181,7 @@ what_was_signed_is_read_and_what_was_changed_is_not(void **state)
 	assert_int_equal(read_as(f, NULL), ERR_REFUSED);
 	assert_string_equal(f->diag.text, "verification key not provided");
 
-	/* A document says the same in another layout. */
+	/* Reformatting a document does not change its digest. */
 	put(f, "data.json", STR("{\"a\":{},\n\"b\":[1.0,\"\\u003c\"]}\n"));
 	assert_int_equal(read_as(f, &verifier), OK);
 	put(f, "data.json", STR("{\"a\":{},\"b\":[1,\"<\"]}"));
@@ -198,7 +198,7 @@ what_was_signed_is_read_and_what_was_changed_is_not(void **state)
 }
 
 static void
-keys_scopes_and_algorithms_are_held_against_the_signature(void **state)
+wrong_key_scope_or_algorithm_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	const struct bundle_verifier wrong[] = {
@@ -233,46 +233,46 @@ files_may_be_excluded_from_verification(void **state)
 	assert_int_equal(read_as(f, &some), OK);
 }
 
-/* Where a bundle lies is nothing that its signature could know. */
+/* A signature does not depend on the bundle's location. */
 static void
 a_signed_folder_may_be_moved(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how how = { .verifier = &verifier };
+	const struct bundle_how options = { .verifier = &verifier };
 	struct bundle bundle;
 
 	assert_int_equal(mkdir(at(f, "a"), 0755), 0);
 	assert_int_equal(mkdir(at(f, "a/sub"), 0755), 0);
 	put(f, "a/sub/p.rego", STR("package p\n"));
 	put(f, "a/.manifest", STR("{}"));
-	sign(f); /* of the folder below, but it lies above */
+	sign(f); /* Signs the bundle rooted at a/. */
 	assert_int_equal(rename(at(f, ".signatures.json"),
 	    at(f, "a/.signatures.json")), 0);
 	assert_int_equal(read_as(f, &verifier), OK);
 	assert_int_equal(rename(at(f, "a"), at(f, "b")), 0);
-	assert_int_equal(bundle_read_how(f->arena, at(f, "b"), &how, &bundle,
+	assert_int_equal(bundle_read_how(f->arena, at(f, "b"), &options, &bundle,
 	    &f->diag), OK);
 	put(f, "b/sub/p.rego", STR("package q\n"));
 	assert_int_equal(read_as(f, &verifier), ERR_REFUSED);
 }
 
-/* What is packed is what was verified, without what is only signed beside it. */
+/* Packing drops the files that are signed but not part of the bundle. */
 static void
-packing_takes_what_was_verified(void **state)
+packing_uses_the_verified_files(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how how = { .verifier = &verifier };
+	const struct bundle_how options = { .verifier = &verifier };
 	struct buf out = { 0 };
 	struct bundle bundle;
 
 	put(f, "p.rego", STR("package p\n"));
 	put(f, ".hidden.rego", STR("package hidden\n"));
 	put(f, "note.txt", STR("anything"));
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag),
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag),
 	    ERR_REFUSED);
 	assert_int_equal(out.len, 0);
 	sign(f);
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag), OK);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
 	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &bundle,
 	    &f->diag), OK);
 	assert_int_equal(bundle.n_sources, 1);
@@ -280,7 +280,7 @@ packing_takes_what_was_verified(void **state)
 	assert_false(value_defined(bundle.signatures));
 	put(f, "more.rego", STR("package p\n"));
 	buf_clear(&out);
-	assert_int_equal(bundle_pack_path(f->dir, &how, &out, &f->diag),
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag),
 	    ERR_REFUSED);
 	buf_fini(&out);
 }
@@ -294,28 +294,28 @@ several_bundles_are_placed_below_their_paths(void **state)
 		{ "./a//b/", "a/b" }, { "/tmp/a", "/tmp/a" }, { ".", "." },
 	};
 	struct fixture *f = *state;
-	struct bundle_places places = { 0 };
+	struct bundle_places prefixes = { 0 };
 	const char *place;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(bundle_place(f->arena, &places, cases[i].path,
+		assert_int_equal(bundle_place(f->arena, &prefixes, cases[i].path,
 		    &place, &f->diag), OK);
 		assert_string_equal(place, cases[i].place);
 	}
 	assert_string_equal(bundle_path_in(f->arena, "/tmp/a", "p.rego"),
 	    "tmp/a/p.rego");
-	assert_int_equal(bundle_place(f->arena, &places, "a/b", &place,
+	assert_int_equal(bundle_place(f->arena, &prefixes, "a/b", &place,
 	    &f->diag), ERR_REFUSED);
 	assert_string_equal(f->diag.text, "bundles \"./a//b/\" and \"a/b\" "
 	    "would both be placed under \"a/b\"");
-	assert_int_equal(bundle_place(f->arena, &places, "../x", &place,
+	assert_int_equal(bundle_place(f->arena, &prefixes, "../x", &place,
 	    &f->diag), OK);
 	assert_null(strstr(place, ".."));
 	assert_true(str_ends_with(str_from_c(place), STR("/x")));
 }
 
 static void
-what_is_no_signature_is_refused(void **state)
+malformed_signature_is_refused(void **state)
 {
 	static const char *const texts[] = {
 		"", "[]", "{}", "{\"signatures\": []}",
@@ -347,7 +347,7 @@ a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
 		.n_sources = ARRAY_LEN(sources),
 		.data = value_object_from(NULL, 0),
 		.manifest = value_object_from(NULL, 0), .signer = &signer };
-	const struct bundle_how how = { .verifier = &verifier };
+	const struct bundle_how options = { .verifier = &verifier };
 	struct buf one = { 0 }, two = { 0 };
 	struct bundle bundle;
 
@@ -355,7 +355,7 @@ a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
 	assert_int_equal(bundle_write(&parts, &two, &f->diag), OK);
 	assert_true(str_eq(buf_str(&one), buf_str(&two)));
 	put(f, "x.tar.gz", buf_str(&one));
-	assert_int_equal(bundle_read_how(f->arena, at(f, "x.tar.gz"), &how,
+	assert_int_equal(bundle_read_how(f->arena, at(f, "x.tar.gz"), &options,
 	    &bundle, &f->diag), OK);
 	assert_int_equal(bundle.n_sources, 2);
 	assert_string_equal(bundle.sources[0].file, "a/p.rego");
@@ -363,7 +363,7 @@ a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
 	buf_fini(&two);
 }
 
-/* -- patches -------------------------------------------------------------- */
+/* -- Delta bundles -- */
 
 static struct value
 json(struct fixture *f, const char *text)
@@ -379,14 +379,14 @@ static enum err
 patch(struct fixture *f, const char *before, const char *operations,
     struct buf *out)
 {
-	const struct bundle_how how = { .unverified = true, .delta = true };
+	const struct bundle_how options = { .unverified = true, .delta = true };
 	struct value data = json(f, before);
 	struct bundle bundle;
 	enum err e;
 
 	put(f, "patch.json",
 	    str_from_c(arena_printf(f->arena, "{\"data\": [%s]}", operations)));
-	e = bundle_read_how(f->arena, f->dir, &how, &bundle, &f->diag);
+	e = bundle_read_how(f->arena, f->dir, &options, &bundle, &f->diag);
 	if (e == OK)
 		e = bundle_patch(f->arena, bundle.patch, &data, &f->diag);
 	buf_clear(out);
@@ -395,7 +395,7 @@ patch(struct fixture *f, const char *before, const char *operations,
 }
 
 static void
-operations_change_data_one_after_the_other(void **state)
+operations_apply_in_order(void **state)
 {
 	static const struct {
 		const char *before, *operations, *after;
@@ -429,7 +429,7 @@ operations_change_data_one_after_the_other(void **state)
 }
 
 static void
-an_operation_without_a_place_changes_nothing(void **state)
+missing_path_leaves_data_unchanged(void **state)
 {
 	static const char *const operations[] = {
 		"{\"op\":\"remove\",\"path\":\"/x\"}",
@@ -453,7 +453,7 @@ an_operation_without_a_place_changes_nothing(void **state)
 }
 
 static void
-a_patch_is_checked_before_it_is_done(void **state)
+invalid_patch_is_refused(void **state)
 {
 	static const char *const operations[] = {
 		"1", "{}", "{\"op\":\"move\",\"path\":\"/a\"}",
@@ -471,7 +471,7 @@ a_patch_is_checked_before_it_is_done(void **state)
 		    &out), ERR_REFUSED);
 	assert_int_equal(patch(f, "{\"a\":{\"b\":1}}",
 	    "{\"op\":\"remove\",\"path\":\"/a/b\"}", &out), OK);
-	/* Whoever wants a whole bundle does not get a delta. */
+	/* A caller that expects a snapshot bundle rejects a delta. */
 	assert_int_equal(bundle_read_dir(f->arena, f->dir, &bundle, &f->diag),
 	    ERR_REFUSED);
 	put(f, "p.rego", STR("package a\n"));
@@ -486,20 +486,20 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(base64_survives_both_ways),
-		cmocka_unit_test(an_hmac_is_the_one_of_rfc_7515),
+		cmocka_unit_test(base64url_round_trips),
+		cmocka_unit_test(hmac_matches_rfc_7515),
 		cmocka_unit_test(a_key_of_another_kind_is_refused),
-		TEST(what_was_signed_is_read_and_what_was_changed_is_not),
-		TEST(keys_scopes_and_algorithms_are_held_against_the_signature),
+		TEST(tampered_bundle_is_refused),
+		TEST(wrong_key_scope_or_algorithm_is_refused),
 		TEST(files_may_be_excluded_from_verification),
 		TEST(a_signed_folder_may_be_moved),
-		TEST(packing_takes_what_was_verified),
+		TEST(packing_uses_the_verified_files),
 		TEST(several_bundles_are_placed_below_their_paths),
-		TEST(what_is_no_signature_is_refused),
+		TEST(malformed_signature_is_refused),
 		TEST(a_bundle_that_is_written_twice_has_the_same_bytes),
-		TEST(operations_change_data_one_after_the_other),
-		TEST(an_operation_without_a_place_changes_nothing),
-		TEST(a_patch_is_checked_before_it_is_done),
+		TEST(operations_apply_in_order),
+		TEST(missing_path_leaves_data_unchanged),
+		TEST(invalid_patch_is_refused),
 	};
 #undef TEST
 

@@ -1,4 +1,4 @@
-/* Events on disk, until somebody takes them. */
+/* Tests of the decision log's on-disk queue. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,9 +12,9 @@
 
 #include "opa/decision_log/spool.h"
 
-enum { ROOM = 64 << 10, ALL = 1 << 20 };
+enum { SPOOL_BYTES = 64 << 10, ALL = 1 << 20 };
 
-struct place {
+struct fixture {
 	char dir[64];
 	struct spool *spool;
 };
@@ -22,151 +22,151 @@ struct place {
 static int
 setup(void **state)
 {
-	struct place *place = mem_zalloc(sizeof(*place));
+	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct diag diag = { 0 };
 
-	strcpy(place->dir, "/tmp/regent-spool-XXXXXX");
-	assert_non_null(mkdtemp(place->dir));
-	assert_int_equal(spool_open(place->dir, ROOM, &place->spool, &diag),
+	strcpy(f->dir, "/tmp/regent-spool-XXXXXX");
+	assert_non_null(mkdtemp(f->dir));
+	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag),
 	    OK);
-	*state = place;
+	*state = f;
 	return 0;
 }
 
 static int
 teardown(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	struct diag diag = { 0 };
 
-	spool_close(place->spool);
-	assert_int_equal(file_remove_tree(place->dir, &diag), OK);
-	mem_free(place);
+	spool_close(f->spool);
+	assert_int_equal(file_remove_tree(f->dir, &diag), OK);
+	mem_free(f);
 	return 0;
 }
 
 static void
-again(struct place *place)
+reopen(struct fixture *f)
 {
 	struct diag diag = { 0 };
 
-	spool_close(place->spool);
-	assert_int_equal(spool_open(place->dir, ROOM, &place->spool, &diag),
+	spool_close(f->spool);
+	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag),
 	    OK);
 }
 
 static void
-add(struct place *place, const char *events)
+add(struct fixture *f, const char *events)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(spool_add(place->spool, str_from_c(events), &diag),
+	assert_int_equal(spool_add(f->spool, str_from_c(events), &diag),
 	    OK);
 }
 
 static void
-expect(struct place *place, size_t max, const char *due)
+expect(struct fixture *f, size_t max, const char *expected)
 {
 	struct buf found = { 0 };
 
-	IGNORE_RESULT(spool_peek(place->spool, max, &found));
-	assert_string_equal(buf_cstr(&found), due);
+	IGNORE_RESULT(spool_peek(f->spool, max, &found));
+	assert_string_equal(buf_cstr(&found), expected);
 	buf_fini(&found);
 }
 
-/* The name of the oldest segment. */
+/* Writes the path of the oldest segment. */
 static void
-oldest(const struct place *place, char ret[128])
+oldest(const struct fixture *f, char ret[128])
 {
-	DIR *dir = opendir(place->dir);
+	DIR *dir = opendir(f->dir);
 	const struct dirent *entry;
 
 	ret[0] = '\0';
 	while ((entry = readdir(dir)) != NULL)
 		if (entry->d_name[0] != '.' &&
 		    (ret[0] == '\0' || strcmp(entry->d_name, ret +
-		    strlen(place->dir) + 1) < 0))
-			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", place->dir,
+		    strlen(f->dir) + 1) < 0))
+			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", f->dir,
 			    entry->d_name));
 	closedir(dir);
 }
 
 static void
-events_come_in_order_until_they_are_taken(void **state)
+events_are_returned_in_order_until_acked(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 
-	add(place, "{1}\n{2}\n");
-	add(place, "{3}\n");
-	expect(place, 7, "{1},{2}");
-	expect(place, 7, "{1},{2}");
-	spool_take(place->spool);
-	expect(place, 1, "{3}"); /* one in any case */
-	spool_take(place->spool);
-	expect(place, ALL, "");
-	assert_int_equal(spool_bytes(place->spool), 0);
-	add(place, "{4}\n");
-	expect(place, ALL, "{4}");
-	assert_int_equal(spool_lost(place->spool), 0);
+	add(f, "{1}\n{2}\n");
+	add(f, "{3}\n");
+	expect(f, 7, "{1},{2}");
+	expect(f, 7, "{1},{2}");
+	spool_take(f->spool);
+	expect(f, 1, "{3}"); /* At least one event is returned. */
+	spool_take(f->spool);
+	expect(f, ALL, "");
+	assert_int_equal(spool_bytes(f->spool), 0);
+	add(f, "{4}\n");
+	expect(f, ALL, "{4}");
+	assert_int_equal(spool_lost(f->spool), 0);
 }
 
 static void
-a_restart_goes_on_where_it_was(void **state)
+restart_resumes_at_the_acked_offset(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 
-	add(place, "{1}\n{2}\n{3}\n");
-	expect(place, 1, "{1}");
-	spool_take(place->spool);
-	expect(place, 1, "{2}"); /* given, but not taken */
-	again(place);
-	expect(place, ALL, "{2},{3}");
-	add(place, "{4}\n");
-	expect(place, ALL, "{2},{3},{4}");
-	assert_int_equal(spool_lost(place->spool), 0);
+	add(f, "{1}\n{2}\n{3}\n");
+	expect(f, 1, "{1}");
+	spool_take(f->spool);
+	expect(f, 1, "{2}"); /* Peeked but not acknowledged. */
+	reopen(f);
+	expect(f, ALL, "{2},{3}");
+	add(f, "{4}\n");
+	expect(f, ALL, "{2},{3},{4}");
+	assert_int_equal(spool_lost(f->spool), 0);
 }
 
 static void
-a_line_that_was_cut_off_takes_no_other_with_it(void **state)
+torn_line_does_not_affect_others(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	char path[128];
 
-	add(place, "{1}\n{2}\n");
-	oldest(place, path);
+	add(f, "{1}\n{2}\n");
+	oldest(f, path);
 	assert_int_equal(truncate(path, 2 * (SPOOL_SUM + 5) - 3), 0);
-	again(place);
-	add(place, "{3}\n");
-	expect(place, ALL, "{1},{3}");
-	spool_take(place->spool);
-	assert_int_equal(spool_lost(place->spool), 1);
-	expect(place, ALL, "");
+	reopen(f);
+	add(f, "{3}\n");
+	expect(f, ALL, "{1},{3}");
+	spool_take(f->spool);
+	assert_int_equal(spool_lost(f->spool), 1);
+	expect(f, ALL, "");
 }
 
 static void
-a_damaged_line_is_passed_over_and_counted(void **state)
+corrupt_line_is_skipped_and_counted(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	char path[128];
 	FILE *file;
 
-	add(place, "{1}\n{2}\n{3}\n");
-	oldest(place, path);
+	add(f, "{1}\n{2}\n{3}\n");
+	oldest(f, path);
 	file = fopen(path, "r+");
 	assert_non_null(file);
 	assert_int_equal(fseek(file, SPOOL_SUM + 5 + SPOOL_SUM + 2, SEEK_SET),
 	    0);
 	assert_int_equal(fputc('x', file), 'x');
 	assert_int_equal(fclose(file), 0);
-	expect(place, ALL, "{1},{3}");
-	spool_take(place->spool);
-	assert_int_equal(spool_lost(place->spool), 1);
+	expect(f, ALL, "{1},{3}");
+	spool_take(f->spool);
+	assert_int_equal(spool_lost(f->spool), 1);
 }
 
 static void
-without_room_the_oldest_are_lost_and_counted(void **state)
+full_spool_evicts_the_oldest_events(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	struct buf found = { 0 };
 	char event[1024];
 	uint64_t kept = 0;
@@ -174,62 +174,62 @@ without_room_the_oldest_are_lost_and_counted(void **state)
 
 	for (unsigned i = 0; i < 200; i++) {
 		IGNORE_RESULT(snprintf(event, sizeof(event), "{%03u%0900u}\n", i, 0u));
-		add(place, event);
-		assert_true(spool_bytes(place->spool) <= ROOM);
+		add(f, event);
+		assert_true(spool_bytes(f->spool) <= SPOOL_BYTES);
 	}
-	while ((n = spool_peek(place->spool, ALL, &found)) > 0) {
+	while ((n = spool_peek(f->spool, ALL, &found)) > 0) {
 		kept += n;
-		spool_take(place->spool);
+		spool_take(f->spool);
 	}
-	assert_int_equal(kept + spool_lost(place->spool), 200);
-	assert_true(kept > 200 * ROOM / (200 * 1000) / 2);
+	assert_int_equal(kept + spool_lost(f->spool), 200);
+	assert_true(kept > 200 * SPOOL_BYTES / (200 * 1000) / 2);
 	assert_int_equal(memcmp(found.data + found.len - 905 + 0, "{199", 4),
 	    0);
 	buf_fini(&found);
 }
 
-/* The collector has them, and says so when they are gone for want of room. */
+/* An acknowledgment for an evicted segment must not remove newer events. */
 static void
-what_was_given_may_be_lost_meanwhile(void **state)
+ack_after_eviction_is_ignored(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	char event[1024];
 
-	add(place, "{first}\n");
-	expect(place, ALL, "{first}");
+	add(f, "{first}\n");
+	expect(f, ALL, "{first}");
 	IGNORE_RESULT(snprintf(event, sizeof(event), "{%0900u}\n", 0u));
 	for (unsigned i = 0; i < 200; i++)
-		add(place, event);
-	spool_take(place->spool);
+		add(f, event);
+	spool_take(f->spool);
 	event[strlen(event) - 1] = '\0';
-	expect(place, 1, event);
+	expect(f, 1, event);
 }
 
 static void
-more_than_there_is_room_for_is_refused(void **state)
+batch_larger_than_the_spool_is_refused(void **state)
 {
-	struct place *place = *state;
-	char *event = mem_alloc(ROOM + 1);
+	struct fixture *f = *state;
+	char *event = mem_alloc(SPOOL_BYTES + 1);
 	struct diag diag = { 0 };
 
-	add(place, "{1}\n");
-	memset(event, 'x', ROOM);
-	event[ROOM] = '\n';
-	assert_int_equal(spool_add(place->spool, str_from(event, ROOM + 1),
+	add(f, "{1}\n");
+	memset(event, 'x', SPOOL_BYTES);
+	event[SPOOL_BYTES] = '\n';
+	assert_int_equal(spool_add(f->spool, str_from(event, SPOOL_BYTES + 1),
 	    &diag), ERR_LIMIT);
-	assert_int_equal(spool_lost(place->spool), 1);
-	expect(place, ALL, "{1}");
+	assert_int_equal(spool_lost(f->spool), 1);
+	expect(f, ALL, "{1}");
 	mem_free(event);
 }
 
 static void
-one_process_has_the_folder(void **state)
+second_open_fails_on_the_lock(void **state)
 {
-	struct place *place = *state;
+	struct fixture *f = *state;
 	struct spool *other = NULL;
 	struct diag diag = { 0 };
 
-	assert_int_equal(spool_open(place->dir, ROOM, &other, &diag), ERR_BUSY);
+	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &other, &diag), ERR_BUSY);
 	assert_null(other);
 }
 
@@ -238,14 +238,14 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
-		TEST(events_come_in_order_until_they_are_taken),
-		TEST(a_restart_goes_on_where_it_was),
-		TEST(a_line_that_was_cut_off_takes_no_other_with_it),
-		TEST(a_damaged_line_is_passed_over_and_counted),
-		TEST(without_room_the_oldest_are_lost_and_counted),
-		TEST(what_was_given_may_be_lost_meanwhile),
-		TEST(more_than_there_is_room_for_is_refused),
-		TEST(one_process_has_the_folder),
+		TEST(events_are_returned_in_order_until_acked),
+		TEST(restart_resumes_at_the_acked_offset),
+		TEST(torn_line_does_not_affect_others),
+		TEST(corrupt_line_is_skipped_and_counted),
+		TEST(full_spool_evicts_the_oldest_events),
+		TEST(ack_after_eviction_is_ignored),
+		TEST(batch_larger_than_the_spool_is_refused),
+		TEST(second_open_fails_on_the_lock),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The input and the answers of policies that were written for OPA's plugin for Envoy. */
+/* Tests of the OPA-Envoy plugin's input and result formats. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,10 +19,10 @@ json(struct arena *arena, const char *text)
 }
 
 static void
-a_request_is_seen_with_its_path_query_and_body(void **state)
+input_has_parsed_path_query_and_body(void **state)
 {
 	static const struct {
-		const char *http, *input; /* NULL: it is none */
+		const char *http, *input; /* A NULL input expects an error. */
 	} rows[] = {
 		{ "\"path\":\"/a/b%2Fc?x=1&x=2&y\"", "\"parsed_body\":null,"
 		    "\"parsed_path\":[\"a\",\"b\",\"c\"],\"parsed_query\":"
@@ -87,27 +87,27 @@ a_decision_is_a_boolean_or_an_object(void **state)
 		"{\"allowed\":true,\"request_headers_to_remove\":{\"a\":\"b\"}}",
 		"{\"allowed\":true,\"dynamic_metadata\":[]}" };
 	struct arena *arena = arena_new();
-	struct opa_ruling ruling;
+	struct opa_ruling result;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(opa_envoy_answer(arena, value_bool(true), &ruling,
+	assert_int_equal(opa_envoy_answer(arena, value_bool(true), &result,
 	    &diag), OK);
-	assert_false(ruling.denied);
-	assert_int_equal(opa_envoy_answer(arena, value_bool(false), &ruling,
+	assert_false(result.denied);
+	assert_int_equal(opa_envoy_answer(arena, value_bool(false), &result,
 	    &diag), OK);
-	assert_true(ruling.denied);
-	assert_int_equal(ruling.status, 403);
+	assert_true(result.denied);
+	assert_int_equal(result.status, 403);
 	assert_int_equal(opa_envoy_answer(arena, json(arena, "{\"allowed\":false,"
 	    "\"http_status\":401,\"body\":\"no\",\"headers\":[{\"a\":\"b\"},"
-	    "{\"c\":[\"d\",\"e\"]}]}"), &ruling, &diag), OK);
-	assert_int_equal(ruling.status, 401);
-	assert_true(str_eq_c(ruling.body, "no"));
-	assert_int_equal(ruling.lists[OPA_HEADERS].n, 3);
-	assert_string_equal(ruling.lists[OPA_HEADERS].items[2].value, "e");
+	    "{\"c\":[\"d\",\"e\"]}]}"), &result, &diag), OK);
+	assert_int_equal(result.status, 401);
+	assert_true(str_eq_c(result.body, "no"));
+	assert_int_equal(result.lists[OPA_HEADERS].n, 3);
+	assert_string_equal(result.lists[OPA_HEADERS].items[2].value, "e");
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
 		assert_int_equal(opa_envoy_answer(arena, json(arena, wrong[i]),
-		    &ruling, &diag), ERR_INVAL);
+		    &result, &diag), ERR_INVAL);
 	arena_free(arena);
 }
 
@@ -115,7 +115,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_request_is_seen_with_its_path_query_and_body),
+		cmocka_unit_test(input_has_parsed_path_query_and_body),
 		cmocka_unit_test(a_decision_is_a_boolean_or_an_object),
 	};
 

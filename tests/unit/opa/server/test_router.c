@@ -1,5 +1,5 @@
-/* Requests and their answers, without HTTP. What opa says to each kind of request
- * stands in tests/opa; here is what a recording cannot show. */
+/* Tests of the OPA REST API without HTTP. They cover what the recorded OPA
+ * responses in tests/opa cannot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,21 +15,21 @@
 	"numbers.range(1, 1000000)[_] == -1 }\n\nsay if print(\"hello\")\n\n" \
 	"long if { print(\"on its way\"); numbers.range(1, 2000)[_] == -1 }\n"
 
-/* The status; the body is appended to `out`. */
+/* Handles a request, stores the body in `out` and returns the status. */
 static unsigned
-ask(struct opa *opa, const char *method, const char *target, const char *body,
+call_api(struct opa *opa, const char *method, const char *target, const char *body,
     struct buf *out)
 {
 	const struct opa_request request = { .method = str_from_c(method),
 		.target = str_from_c(target), .body = str_from_c(body) };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 
-	opa_ask(opa, &request, NULL, &answer);
+	opa_ask(opa, &request, NULL, &response);
 	buf_clear(out);
-	buf_add_str(out, buf_str(&answer.body));
-	buf_fini(&answer.body);
-	buf_fini(&answer.printed);
-	return answer.status;
+	buf_add_str(out, buf_str(&response.body));
+	buf_fini(&response.body);
+	buf_fini(&response.printed);
+	return response.status;
 }
 
 static void
@@ -37,38 +37,38 @@ put_policy(struct opa *opa)
 {
 	struct buf out = { 0 };
 
-	assert_int_equal(ask(opa, "PUT", "/v1/policies/p", POLICY, &out), 200);
+	assert_int_equal(call_api(opa, "PUT", "/v1/policies/p", POLICY, &out), 200);
 	buf_fini(&out);
 }
 
 static void
-a_write_leaves_what_it_does_not_name(void **state)
+write_preserves_other_documents(void **state)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct buf out = { 0 }, target = { 0 };
 
 	UNUSED(state);
 	put_policy(opa);
-	/* More of them than worlds that borrow from each other. */
+	/* Enough writes to compact the snapshot chain. */
 	for (unsigned i = 0; i < 500; i++) {
 		buf_clear(&target);
 		buf_printf(&target, "/v1/data/many/k%u", i);
-		assert_int_equal(ask(opa, "PUT", buf_cstr(&target), "[1]",
+		assert_int_equal(call_api(opa, "PUT", buf_cstr(&target), "[1]",
 		    &out), 204);
 	}
-	assert_int_equal(ask(opa, "PUT", "/v1/data/n", "7", &out), 204);
-	assert_int_equal(ask(opa, "GET", "/v1/data/many/k0", "", &out), 200);
+	assert_int_equal(call_api(opa, "PUT", "/v1/data/n", "7", &out), 204);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/many/k0", "", &out), 200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":[1]}\n");
-	assert_int_equal(ask(opa, "GET", "/v1/data/p/x", "", &out), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/p/x", "", &out), 200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":7}\n");
-	assert_int_equal(ask(opa, "GET", "/v1/policies/p", "", &out), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/policies/p", "", &out), 200);
 	buf_fini(&target);
 	buf_fini(&out);
 	opa_free(opa);
 }
 
 static void
-an_evaluation_without_end_is_ended(void **state)
+fuel_limit_stops_an_evaluation(void **state)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .fuel = 10000 } };
@@ -77,85 +77,85 @@ an_evaluation_without_end_is_ended(void **state)
 
 	UNUSED(state);
 	put_policy(opa);
-	assert_int_equal(ask(opa, "GET", "/v1/data/p/slow", "", &out), 500);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/p/slow", "", &out), 500);
 	assert_non_null(strstr(buf_cstr(&out), "\"internal_error\""));
 	buf_fini(&out);
 	opa_free(opa);
 }
 
 static void
-what_is_cancelled_says_so(void **state)
+canceled_evaluation_returns_an_error(void **state)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data/p/slow") };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 	atomic_bool cancel = true;
 
 	UNUSED(state);
 	put_policy(opa);
-	opa_ask(opa, &request, &cancel, &answer);
-	assert_int_equal(answer.status, 500);
-	assert_non_null(strstr(buf_cstr(&answer.body), "eval_cancel_error"));
-	buf_fini(&answer.body);
-	buf_fini(&answer.printed);
+	opa_ask(opa, &request, &cancel, &response);
+	assert_int_equal(response.status, 500);
+	assert_non_null(strstr(buf_cstr(&response.body), "eval_cancel_error"));
+	buf_fini(&response.body);
+	buf_fini(&response.printed);
 	opa_free(opa);
 }
 
 static void
-what_policies_print_is_handed_on(void **state)
+print_output_is_returned(void **state)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data/p/say") };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 
 	UNUSED(state);
 	put_policy(opa);
-	opa_ask(opa, &request, NULL, &answer);
-	assert_string_equal(buf_cstr(&answer.printed), "hello\n");
-	buf_fini(&answer.body);
-	buf_fini(&answer.printed);
+	opa_ask(opa, &request, NULL, &response);
+	assert_string_equal(buf_cstr(&response.printed), "hello\n");
+	buf_fini(&response.body);
+	buf_fini(&response.printed);
 	opa_free(opa);
 }
 
-/* An event loop asks so: what it is not told at once others find out. */
+/* The event loop uses the fast path and defers everything else to workers. */
 static void
-only_what_takes_no_time_is_answered_quickly(void **state)
+fast_path_handles_only_cheap_queries(void **state)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct opa_request request = { .method = STR("POST"),
 		.target = STR("/v1/data/p/x"),
 		.body = STR("{\"input\": 1}") };
-	struct opa_answer answer = { 0 };
+	struct opa_answer response = { 0 };
 	struct buf out = { 0 };
 
 	UNUSED(state);
 	put_policy(opa);
-	assert_int_equal(ask(opa, "PUT", "/v1/data/n", "7", &out), 204);
-	assert_false(opa_ask_quickly(opa, &request, &answer)); /* to compile */
-	assert_int_equal(ask(opa, "POST", "/v1/data/p/x", "{}", &out), 200);
-	assert_int_equal(ask(opa, "POST", "/v1/data/p/long", "{}", &out), 200);
-	assert_true(opa_ask_quickly(opa, &request, &answer));
-	assert_int_equal(answer.status, 200);
-	assert_string_equal(buf_cstr(&answer.body), "{\"result\":7}\n");
-	buf_fini(&answer.body);
-	answer = (struct opa_answer){ 0 };
+	assert_int_equal(call_api(opa, "PUT", "/v1/data/n", "7", &out), 204);
+	assert_false(opa_ask_quickly(opa, &request, &response)); /* Not compiled yet. */
+	assert_int_equal(call_api(opa, "POST", "/v1/data/p/x", "{}", &out), 200);
+	assert_int_equal(call_api(opa, "POST", "/v1/data/p/long", "{}", &out), 200);
+	assert_true(opa_ask_quickly(opa, &request, &response));
+	assert_int_equal(response.status, 200);
+	assert_string_equal(buf_cstr(&response.body), "{\"result\":7}\n");
+	buf_fini(&response.body);
+	response = (struct opa_answer){ 0 };
 	request.target = STR("/v1/data/p/long");
-	assert_false(opa_ask_quickly(opa, &request, &answer));
-	assert_int_equal(answer.status + answer.body.len + answer.printed.len,
+	assert_false(opa_ask_quickly(opa, &request, &response));
+	assert_int_equal(response.status + response.body.len + response.printed.len,
 	    0);
 	request.target = STR("/v1/data/p/x");
 	for (unsigned i = 0; i < OPA_QUICK_SKIPS; i++)
-		assert_false(opa_ask_quickly(opa, &request, &answer));
-	assert_true(opa_ask_quickly(opa, &request, &answer));
-	buf_fini(&answer.body);
-	buf_fini(&answer.printed);
+		assert_false(opa_ask_quickly(opa, &request, &response));
+	assert_true(opa_ask_quickly(opa, &request, &response));
+	buf_fini(&response.body);
+	buf_fini(&response.printed);
 	buf_fini(&out);
 	opa_free(opa);
 }
 
-/* To compile one takes much longer than it is. */
+/* Compile time grows much faster than the query's length. */
 static void
 a_long_query_is_refused(void **state)
 {
@@ -171,17 +171,17 @@ a_long_query_is_refused(void **state)
 		{ "POST", "/v1/compile", "{\"query\":\"x=1000\"}", 400 },
 	};
 	struct opa *opa = opa_new(&config);
-	struct buf answer = { 0 };
+	struct buf response = { 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		buf_clear(&answer);
-		assert_int_equal(ask(opa, rows[i].method, rows[i].target,
-		    rows[i].body, &answer), rows[i].status);
-		assert_int_equal(strstr(buf_cstr(&answer), "more than 5 bytes") !=
+		buf_clear(&response);
+		assert_int_equal(call_api(opa, rows[i].method, rows[i].target,
+		    rows[i].body, &response), rows[i].status);
+		assert_int_equal(strstr(buf_cstr(&response), "more than 5 bytes") !=
 		    NULL, rows[i].status == 400);
 	}
-	buf_fini(&answer);
+	buf_fini(&response);
 	opa_free(opa);
 }
 
@@ -194,8 +194,8 @@ decisions_have_ids_of_their_own(void **state)
 	struct buf one = { 0 }, other = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(ask(opa, "GET", "/v1/data/n", "", &one), 200);
-	assert_int_equal(ask(opa, "GET", "/v1/data/n", "", &other), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/n", "", &one), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/n", "", &other), 200);
 	assert_int_equal(one.len, strlen("{\"decision_id\":\"\"}\n") + 36);
 	assert_string_not_equal(buf_cstr(&one), buf_cstr(&other));
 	buf_fini(&one);
@@ -204,7 +204,7 @@ decisions_have_ids_of_their_own(void **state)
 }
 
 static void
-who_may_ask_is_judged_by_the_path_that_is_answered(void **state)
+authz_sees_the_normalized_path(void **state)
 {
 	static const char *const secrets[] = { "/v1/data/secret",
 		"/v1/data/secret/", "/v1/data//secret", "/v1/data///secret//",
@@ -222,10 +222,10 @@ who_may_ask_is_judged_by_the_path_that_is_answered(void **state)
 
 	UNUSED(state);
 	assert_int_equal(opa_load(opa, &parts, &errors), OK);
-	assert_int_equal(ask(opa, "GET", "/v1/data/open", "", &out), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/open", "", &out), 200);
 	for (size_t i = 0; i < ARRAY_LEN(secrets); i++)
-		assert_int_equal(ask(opa, "GET", secrets[i], "", &out), 401);
-	assert_int_equal(ask(opa, "GET", "/", "", &out), 401);
+		assert_int_equal(call_api(opa, "GET", secrets[i], "", &out), 401);
+	assert_int_equal(call_api(opa, "GET", "/", "", &out), 401);
 	arena_free(errors.arena);
 	buf_fini(&out);
 	opa_free(opa);
@@ -237,27 +237,27 @@ count_up(void *opa)
 	struct buf out = { 0 };
 
 	for (unsigned i = 0; i < 100; i++)
-		assert_int_equal(ask(opa, "PATCH", "/v1/data/list",
+		assert_int_equal(call_api(opa, "PATCH", "/v1/data/list",
 		    "[{\"op\":\"add\",\"path\":\"-\",\"value\":1}]", &out), 204);
 	buf_fini(&out);
 	return NULL;
 }
 
 static void
-no_write_is_lost_beside_another(void **state)
+concurrent_writes_are_not_lost(void **state)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct buf out = { 0 };
 	pthread_t threads[4];
 
 	UNUSED(state);
-	assert_int_equal(ask(opa, "PUT", "/v1/data/list", "[]", &out), 204);
+	assert_int_equal(call_api(opa, "PUT", "/v1/data/list", "[]", &out), 204);
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, count_up,
 		    opa), 0);
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
-	assert_int_equal(ask(opa, "POST", "/v1/query",
+	assert_int_equal(call_api(opa, "POST", "/v1/query",
 	    "{\"query\":\"n = count(data.list)\"}", &out), 200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":[{\"n\":400}]}\n");
 	buf_fini(&out);
@@ -265,7 +265,7 @@ no_write_is_lost_beside_another(void **state)
 }
 
 static void
-no_answer_is_larger_than_an_evaluation(void **state)
+response_size_is_bounded_by_memory_limit(void **state)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .memory = 8 << 20 } };
@@ -275,25 +275,25 @@ no_answer_is_larger_than_an_evaluation(void **state)
 	UNUSED(state);
 	buf_printf(&body, "{\"input\":\"%0100000d\",\"query\":", 0);
 	buf_add_c(&body, "\"some i in numbers.range(1, 200); x := input\"}");
-	assert_int_equal(ask(opa, "POST", "/v1/query", buf_cstr(&body), &out),
+	assert_int_equal(call_api(opa, "POST", "/v1/query", buf_cstr(&body), &out),
 	    500);
-	assert_non_null(strstr(buf_cstr(&out), "ask for a part of it"));
-	/* The result is small, but not what led to it. */
+	assert_non_null(strstr(buf_cstr(&out), "query a part of it"));
+	/* The result is small, but its explanation is large. */
 	buf_clear(&body);
 	buf_printf(&body, "{\"input\":\"%0100000d\",\"query\":", 0);
 	buf_add_c(&body, "\"n = count([i | x := input; some i in "
 	    "numbers.range(1, 200); x != i])\"}");
-	assert_int_equal(ask(opa, "POST", "/v1/query?explain=full",
+	assert_int_equal(call_api(opa, "POST", "/v1/query?explain=full",
 	    buf_cstr(&body), &out), 200);
 	assert_in_range(out.len, 4 << 20, 9 << 20);
 	assert_non_null(strstr(buf_cstr(&out), "\"result\":[{\"n\":200}]"));
-	/* What is pretty as well: each line of it would begin with more blanks. */
+	/* Pretty-printing is limited too, since indentation grows with depth. */
 	buf_clear(&body);
 	buf_add_c(&body, "{\"query\":\"x := input\",\"input\":");
 	for (unsigned i = 0; i < 18000; i++)
 		buf_add_byte(&body, i < 9000 ? '[' : ']');
 	buf_add_byte(&body, '}');
-	assert_int_equal(ask(opa, "POST", "/v1/query?pretty", buf_cstr(&body),
+	assert_int_equal(call_api(opa, "POST", "/v1/query?pretty", buf_cstr(&body),
 	    &out), 200);
 	assert_in_range(out.len, 18000, 9 << 20);
 	buf_fini(&body);
@@ -301,9 +301,9 @@ no_answer_is_larger_than_an_evaluation(void **state)
 	opa_free(opa);
 }
 
-/* Before the first bundle nobody knows what is to be kept secret. */
+/* Before the first bundle, the mask rules are unknown. */
 static void
-what_no_policy_has_masked_is_not_logged(void **state)
+nothing_is_logged_before_the_first_bundle(void **state)
 {
 	uv_loop_t loop;
 	struct metrics *metrics = metrics_new();
@@ -321,7 +321,7 @@ what_no_policy_has_masked_is_not_logged(void **state)
 	opa = opa_new(&config);
 	for (unsigned i = 0; i < 2; i++) {
 		assert_int_equal(opa_load(opa, &parts, &errors), OK);
-		assert_int_equal(ask(opa, "POST", "/v1/data/p/x",
+		assert_int_equal(call_api(opa, "POST", "/v1/data/p/x",
 		    "{\"input\":{\"password\":\"x\"}}", &out), 200);
 		parts.waits = false;
 	}
@@ -343,18 +343,18 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_write_leaves_what_it_does_not_name),
-		cmocka_unit_test(an_evaluation_without_end_is_ended),
-		cmocka_unit_test(what_is_cancelled_says_so),
-		cmocka_unit_test(what_policies_print_is_handed_on),
-		cmocka_unit_test(only_what_takes_no_time_is_answered_quickly),
+		cmocka_unit_test(write_preserves_other_documents),
+		cmocka_unit_test(fuel_limit_stops_an_evaluation),
+		cmocka_unit_test(canceled_evaluation_returns_an_error),
+		cmocka_unit_test(print_output_is_returned),
+		cmocka_unit_test(fast_path_handles_only_cheap_queries),
 		cmocka_unit_test(a_long_query_is_refused),
 		cmocka_unit_test(decisions_have_ids_of_their_own),
 		cmocka_unit_test(
-		    who_may_ask_is_judged_by_the_path_that_is_answered),
-		cmocka_unit_test(no_write_is_lost_beside_another),
-		cmocka_unit_test(no_answer_is_larger_than_an_evaluation),
-		cmocka_unit_test(what_no_policy_has_masked_is_not_logged),
+		    authz_sees_the_normalized_path),
+		cmocka_unit_test(concurrent_writes_are_not_lost),
+		cmocka_unit_test(response_size_is_bounded_by_memory_limit),
+		cmocka_unit_test(nothing_is_logged_before_the_first_bundle),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
