@@ -27,7 +27,7 @@ static enum builtin_status
 read_attribute(struct builtin_ctx *ctx, struct der *set, bool any,
     struct record *ret)
 {
-	const char *why = NULL;
+	const char *error = NULL;
 	struct der pair, oid, text;
 	struct value type, value;
 	unsigned tag;
@@ -43,9 +43,9 @@ read_attribute(struct builtin_ctx *ctx, struct der *set, bool any,
 		    "x509: invalid RDNSequence: invalid attribute value");
 	if (any && tag >= DER_CONSTRUCTED)
 		value = VALUE_NIL;
-	else if (!der_text(ctx, tag, text, &value, &why))
+	else if (!der_text(ctx, tag, text, &value, &error))
 		return builtin_fail(ctx, "x509: invalid RDNSequence: invalid "
-		    "attribute value: %s", why);
+		    "attribute value: %s", error);
 	if (!record_new(ctx, 2, ret))
 		return BUILTIN_HALT;
 	record_set(ret, "Type", type);

@@ -148,7 +148,7 @@ def tables(directory):
             f"/* Simple case mappings of Unicode {version}: first, last, "
             "step, delta.\n * Sorted, with LOWER first. ASCII is included. "
             "*/\n" + case_ranges("LOWER", lower) + case_ranges("UPPER", upper),
-        "orbit.def":
+        "case_orbit.def":
             "/* ORBIT(rune, next): the next case variant of a rune, where that "
             "differs from\n * the simple case mappings. Unicode "
             f"{version}. */\n" + wrap_items(orbit_items(directory, lower, upper)),

@@ -6,7 +6,7 @@ rego_tests = \
 	tests/unit/rego/compile/test_annotations \
 	tests/unit/rego/compile/test_compile \
 	tests/unit/rego/format/test_format \
-	tests/unit/rego/host/test_http_send \
+	tests/unit/rego/builtin/test_http_send \
 	tests/unit/rego/partial/test_partial \
 	tests/unit/rego/bytecode/test_rule_index \
 	tests/unit/rego/plan/test_hash_join \
@@ -38,7 +38,7 @@ tests_unit_rego_plan_test_input_projection_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_annotations_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_compile_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_format_test_format_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_host_test_http_send_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_builtin_test_http_send_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_partial_test_partial_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_bytecode_test_rule_index_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_plan_test_hash_join_LDADD = $(REGO_LIBS) $(TEST_LIBS)

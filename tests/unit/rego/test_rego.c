@@ -484,15 +484,15 @@ network_builtin_without_host_is_fatal(void **state)
 {
 	static const char *const calls[][2] = {
 		{ "not http.send({\"method\": \"get\", \"url\": \"x\"})",
-		    "eval_builtin_error: http.send: other machines cannot be "
-		    "asked from here" },
+		    "eval_builtin_error: http.send: network access is not "
+		    "available in this evaluation" },
 		{ "not http.send({\"method\": \"get\", \"url\": \"x\", "
 		  "\"raise_error\": false})",
-		    "eval_builtin_error: http.send: other machines cannot be "
-		    "asked from here" },
+		    "eval_builtin_error: http.send: network access is not "
+		    "available in this evaluation" },
 		{ "not net.lookup_ip_addr(\"x\")",
-		    "eval_builtin_error: net.lookup_ip_addr: other machines "
-		    "cannot be asked from here" },
+		    "eval_builtin_error: net.lookup_ip_addr: network access "
+		    "is not available in this evaluation" },
 	};
 	struct buf out = { 0 };
 

@@ -1,4 +1,5 @@
-/* Builtins called directly, compared with what OPA 1.23.2 answers. */
+/* Calls builtins directly and compares their results with those of OPA 1.23.2.
+ * Also tests fuel and memory accounting. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -20,7 +21,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 	return true;
 }
 
-/* JSON with {"$set": [...]} for sets, to values. */
+/* Replaces each {"$set": [...]} in a JSON value with a set. */
 static struct value
 with_sets(struct arena *arena, struct value v)
 {
@@ -91,11 +92,11 @@ call(struct arena *arena, const char *name, const char *args, struct buf *out)
 	builtin_cache_free(ctx.cache);
 }
 
-struct one_case {
+struct builtin_case {
 	const char *name, *args, *want;
 };
 
-static const struct one_case cases[] = {
+static const struct builtin_case cases[] = {
 #define C(name, args, want) { name, args, want },
 #include "builtin_cases.def"
 #include "document_cases.def"
@@ -107,7 +108,7 @@ static const struct one_case cases[] = {
 };
 
 static void
-builtins_answer_as_opa_does(void **state)
+builtin_results_match_opa(void **state)
 {
 	struct arena *arena = arena_new();
 	struct buf got = { 0 };
@@ -132,7 +133,7 @@ builtins_answer_as_opa_does(void **state)
 }
 
 static void
-the_table_is_sorted_and_complete(void **state)
+table_is_sorted_and_complete(void **state)
 {
 	const struct builtin *all;
 	size_t i, n;
@@ -154,9 +155,9 @@ the_table_is_sorted_and_complete(void **state)
 }
 
 static void
-big_results_end_at_the_memory_limit(void **state)
+large_results_halt_at_memory_limit(void **state)
 {
-	static const struct one_case big[] = {
+	static const struct builtin_case big[] = {
 		{ "numbers.range", "[1, 1000000000000]", NULL },
 		{ "numbers.range", "[1, 1e300]", NULL },
 		{ "bits.lsh", "[1, 4000000000]", NULL },
@@ -181,7 +182,7 @@ big_results_end_at_the_memory_limit(void **state)
 }
 
 static void
-long_loops_end_when_the_fuel_is_spent(void **state)
+long_loops_halt_when_fuel_is_exhausted(void **state)
 {
 	struct arena *arena = arena_new();
 	struct buf got = { 0 };
@@ -194,7 +195,7 @@ long_loops_end_when_the_fuel_is_spent(void **state)
 	arena_free(arena);
 }
 
-/* What a call costs whose argument has `n` times the part in it. */
+/* Returns the fuel that a call spends when its arguments repeat `part` `n` times. */
 static uint64_t
 cost(const char *name, const char *head, const char *part, unsigned n,
     const char *tail)
@@ -214,9 +215,9 @@ cost(const char *name, const char *head, const char *part, unsigned n,
 	return UINT64_MAX - fuel_left;
 }
 
-/* A certificate's serial number of 1,000 and of 10,000 bytes. */
+/* Uses certificate serial numbers of 1,000 and 10,000 bytes. */
 static void
-long_numbers_are_paid_for_by_the_square(void **state)
+big_serial_numbers_cost_quadratic_fuel(void **state)
 {
 	const char *name = "crypto.x509.parse_certificates";
 
@@ -227,9 +228,9 @@ long_numbers_are_paid_for_by_the_square(void **state)
 	    300000, 1000000);
 }
 
-/* An authority excludes 40 domains; whom it signed has 2,000 names. */
+/* The CA excludes 40 domains and the leaf certificate has 2,000 names. */
 static void
-names_are_paid_for_with_each_constraint(void **state)
+name_constraints_cost_fuel_per_pair(void **state)
 {
 	static const char head[] =
 	    "[\"MIIBuDCCAWqgAwIBAgIBBTAFBgMrZXAwDDEKMAgGA1UEAwwBcjAeFw02MDAxMDEwMD"
@@ -254,25 +255,25 @@ names_are_paid_for_with_each_constraint(void **state)
 	    "ggFh", 2000, tail), 2000 * 40, 1000000);
 }
 
-/* 1,000 of each: every one is looked for among all. */
+/* Each of 1,000 names is searched for among all of them. */
 static void
-names_of_GraphQL_are_paid_for_by_the_square(void **state)
+graphql_name_lookups_cost_quadratic_fuel(void **state)
 {
-	const uint64_t least = 1000 * 1000, most = 10 * least;
+	const uint64_t min_cost = 1000 * 1000, max_cost = 10 * min_cost;
 
 	UNUSED(state);
 	assert_in_range(cost("graphql.is_valid", "[\"{ a(", "x: 1 ", 1000,
-	    ") }\", \"type Query { a(x: Int): Int }\"]"), least, most);
+	    ") }\", \"type Query { a(x: Int): Int }\"]"), min_cost, max_cost);
 	assert_in_range(cost("graphql.is_valid", "[\"", "query q { a } ", 1000,
-	    "\", \"type Query { a: Int }\"]"), least, most);
+	    "\", \"type Query { a: Int }\"]"), min_cost, max_cost);
 	assert_in_range(cost("graphql.schema_is_valid", "[\"directive @d(x: Int)"
 	    " on FIELD_DEFINITION type Query { a: Int @d(", "x: 1 ", 1000,
-	    ") }\"]"), least, most);
+	    ") }\"]"), min_cost, max_cost);
 }
 
-/* Braces around a glob change nothing but the way in which it is matched. */
+/* Braces around a glob keep its meaning but bypass the bit-parallel fast path. */
 static void
-short_globs_match_as_others_do(void **state)
+glob_fast_path_agrees_with_regex(void **state)
 {
 	static const char glob_runes[] = "ab/.**?a", text_runes[] = "aabb./";
 	struct arena *arena = arena_new();
@@ -315,7 +316,7 @@ short_globs_match_as_others_do(void **state)
 }
 
 static void
-chance_depends_on_the_seed_and_the_name_only(void **state)
+rand_intn_depends_only_on_seed_and_key(void **state)
 {
 	struct arena *arena = arena_new();
 	struct buf a = { 0 }, b = { 0 }, c = { 0 };
@@ -337,15 +338,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_table_is_sorted_and_complete),
-		cmocka_unit_test(builtins_answer_as_opa_does),
-		cmocka_unit_test(big_results_end_at_the_memory_limit),
-		cmocka_unit_test(long_loops_end_when_the_fuel_is_spent),
-		cmocka_unit_test(long_numbers_are_paid_for_by_the_square),
-		cmocka_unit_test(names_are_paid_for_with_each_constraint),
-		cmocka_unit_test(names_of_GraphQL_are_paid_for_by_the_square),
-		cmocka_unit_test(short_globs_match_as_others_do),
-		cmocka_unit_test(chance_depends_on_the_seed_and_the_name_only),
+		cmocka_unit_test(table_is_sorted_and_complete),
+		cmocka_unit_test(builtin_results_match_opa),
+		cmocka_unit_test(large_results_halt_at_memory_limit),
+		cmocka_unit_test(long_loops_halt_when_fuel_is_exhausted),
+		cmocka_unit_test(big_serial_numbers_cost_quadratic_fuel),
+		cmocka_unit_test(name_constraints_cost_fuel_per_pair),
+		cmocka_unit_test(graphql_name_lookups_cost_quadratic_fuel),
+		cmocka_unit_test(glob_fast_path_agrees_with_regex),
+		cmocka_unit_test(rand_intn_depends_only_on_seed_and_key),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

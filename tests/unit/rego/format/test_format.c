@@ -1,5 +1,5 @@
-/* The formatter: its layout by examples, its limits, its errors. OPA's own
- * cases are run by tests/rego/format. */
+/* Tests the formatter's layout, limits and errors, and that it preserves
+ * meaning. tests/rego/format runs OPA's own cases. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "rego/format/writer.h"
 #include "rego/syntax/parse.h"
 
-/* The formatted text, or the errors; lives in the arena. */
+/* Returns the formatted text or the errors, allocated in the arena. */
 static struct str
 formatted(struct arena *arena, const char *text, enum rego_version oldest,
     enum rego_version newest, bool drop)
@@ -35,27 +35,26 @@ static const struct {
 	bool drop;
 	const char *text, *want;
 } cases[] = {
-	/* blanks, brackets, quotes and operators have one form */
+	/* Spacing, brackets, quotes and operators are normalized. */
 	{ REGO_V1, REGO_V1, false, "package  t\np:=a[\"b\"]+( 1*2 )",
 	    "package t\n\np := a.b + (1 * 2)\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np := {\"b\":1,\"a\":`x`, }",
 	    "package t\n\np := {\"b\": 1, \"a\": `x`}\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np := .5\nq := -x",
 	    "package t\n\np := .5\nq := 0 - x\n" },
-	/* parentheses stay where there would be other operands without them,
-	 * which opa fmt does not see to */
+	/* Necessary parentheses are kept, although opa fmt drops them. */
 	{ REGO_V1, REGO_V1, false, "package t\np if (a+b)*c\n"
 	    "q if a-(b-c)\nr if (a*b)+c==d",
 	    "package t\n\np if (a + b) * c\nq if a - (b - c)\n"
 	    "r if (a * b) + c == d\n" },
-	/* a comparison within a comparison keeps them, and a value does not */
+	/* A nested comparison keeps its parentheses; an assigned value does not. */
 	{ REGO_V1, REGO_V1, false, "package t\np if (a==b)==(c in d)\n"
 	    "q := (a==b)\nr if x = (a in b)\ns if (a in b) == false",
 	    "package t\n\np if (a == b) == (c in d)\nq := a == b\n"
 	    "r if x = a in b\ns if (a in b) == false\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np if mul(a+b, c, x)",
 	    "package t\n\np if x = (a + b) * c\n" },
-	/* lines stay lines */
+	/* Line breaks are preserved. */
 	{ REGO_V1, REGO_V1, false, "package t\np := [1,\n2, 3]",
 	    "package t\n\np := [\n\t1,\n\t2, 3,\n]\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np if { a }\nq if {\na; b }",
@@ -63,19 +62,19 @@ static const struct {
 	{ REGO_V1, REGO_V1, false, "package t\np if a else := 2 if b\n"
 	    "else := 3", "package t\n\np if a\n\nelse := 2 if b\n\n"
 	    "else := 3\n" },
-	/* comments stay where they were */
+	/* Comments keep their position. */
 	{ REGO_V1, REGO_V1, false, "# one\n\npackage t # two\np if { # three\n"
 	    "a\n# four\n} # five\n# six",
 	    "# one\n\npackage t # two\n\np if { # three\n\ta\n\t# four\n"
 	    "} # five\n\n# six\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np := [1, # a\n2] # b",
 	    "package t\n\np := [\n\t1, # a\n\t2, # b\n]\n" },
-	/* imports are sorted within their groups */
+	/* Imports are sorted within each group. */
 	{ REGO_V1, REGO_V1, false, "package t\nimport data.b\nimport data.a\n"
 	    "\nimport data.d # d\nimport data.c",
 	    "package t\n\nimport data.a\nimport data.b\n\nimport data.c\n"
 	    "import data.d # d\n" },
-	/* what is said means the same in both versions */
+	/* The output has the same meaning in the oldest and newest version. */
 	{ REGO_V0, REGO_V1, false, "package t\np[x] { x = 1 }\nq = 2",
 	    "package t\n\nimport rego.v1\n\np contains x if x = 1\n"
 	    "q := 2\n" },
@@ -85,7 +84,7 @@ static const struct {
 	    "package t\n\np := 1\n" },
 	{ REGO_V1, REGO_V2, false, "package t\nimport future.keywords.or\n"
 	    "p if a or b", "package t\n\nimport rego.v2\n\np if a or b\n" },
-	/* errors */
+	/* Errors. */
 	{ REGO_V0, REGO_V1, false, "package t\nimport data.a\nimport input.a\n"
 	    "data = 1\np { any([input]) }",
 	    "3 errors occurred:\n"
@@ -104,7 +103,7 @@ static const struct {
 };
 
 static void
-source_is_laid_out_in_one_way(void **state)
+examples_format_as_expected(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -118,7 +117,7 @@ source_is_laid_out_in_one_way(void **state)
 }
 
 static void
-formatting_twice_changes_nothing(void **state)
+formatting_is_idempotent(void **state)
 {
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -133,7 +132,7 @@ formatting_twice_changes_nothing(void **state)
 	}
 }
 
-/* A thousand operands, elses and comments: neither stack nor time runs out. */
+/* A thousand operands, else branches and comments exhaust neither stack nor time. */
 static void
 long_sources_are_formatted(void **state)
 {
@@ -158,7 +157,7 @@ long_sources_are_formatted(void **state)
 	arena_free(arena);
 }
 
-/* -- the meaning ----------------------------------------------------------- */
+/* -- semantic equivalence -- */
 
 static void
 add_random_term(struct rng *rng, unsigned depth, struct buf *out)
@@ -166,7 +165,7 @@ add_random_term(struct rng *rng, unsigned depth, struct buf *out)
 	static const char *const plain[] = { "a", "1", "-2", "\"s\"", "input.x",
 		"{1, a}", "{\"k\": a}", "[a]", "set()", "f(a)", "count(b)",
 		"a[b]", "{x | x := a}", "$\"{a} {1}\"" };
-	static const char *const signs[] = { "+", "-", "*", "/", "%", "&", "|",
+	static const char *const operators[] = { "+", "-", "*", "/", "%", "&", "|",
 		"==", "!=", "<", "<=", ">", ">=", "in" };
 
 	if (depth == 0 || rng_below(rng, 4) == 0) {
@@ -181,14 +180,14 @@ add_random_term(struct rng *rng, unsigned depth, struct buf *out)
 		buf_add_c(out, " in ");
 	} else {
 		buf_printf(out, " %s ",
-		    signs[rng_below(rng, ARRAY_LEN(signs))]);
+		    operators[rng_below(rng, ARRAY_LEN(operators))]);
 	}
 	add_random_term(rng, depth - 1, out);
 	buf_add_byte(out, ')');
 }
 
-/* Where parentheses may matter: @ is a term of its own each time. */
-static const char *const frames[] = {
+/* Contexts in which parentheses may matter. Each @ becomes a random term. */
+static const char *const contexts[] = {
 	"p := @", "p if @", "p if not @", "p if @ == @", "p if @ in @",
 	"p if @ + @", "p if @ | @", "p if { x = @; @ = x }", "p if x := @",
 	"p if @ with input as @", "p if some x in @", "p if some k, v in @",
@@ -200,12 +199,12 @@ static const char *const frames[] = {
 	"p if not {@; @}", "p if not (@ and @)", "p if @[@]",
 };
 
-/* format_source compares what it has written with what it has read; so there
- * must be no error, and nothing to change the second time. */
+/* format_source() compares its output with its input, so formatting must
+ * succeed and be idempotent. */
 static void
-no_parentheses_are_lost_that_mean_something(void **state)
+random_terms_keep_necessary_parentheses(void **state)
 {
-	size_t refused = 0; /* what is no Rego, such as {"k": 1} or x */
+	size_t invalid = 0; /* invalid Rego, such as {"k": 1} or x */
 	struct rng rng;
 
 	UNUSED(state);
@@ -216,7 +215,7 @@ no_parentheses_are_lost_that_mean_something(void **state)
 		struct str once, twice;
 
 		buf_add_c(&text, "package t\n\nimport rego.v2\n\n");
-		for (const char *c = frames[i % ARRAY_LEN(frames)]; *c != '\0';
+		for (const char *c = contexts[i % ARRAY_LEN(contexts)]; *c != '\0';
 		     c++)
 			if (*c == '@')
 				add_random_term(&rng, 3, &text);
@@ -229,7 +228,7 @@ no_parentheses_are_lost_that_mean_something(void **state)
 			assert_true(str_find(once, STR("rego_parse_error"),
 			    0) >= 0);
 			twice = once;
-			refused++;
+			invalid++;
 		}
 		if (str_find(once, STR("rego_format_error"), 0) >= 0 ||
 		    !str_eq(once, twice))
@@ -238,13 +237,13 @@ no_parentheses_are_lost_that_mean_something(void **state)
 		buf_fini(&text);
 		arena_free(arena);
 	}
-	assert_true(refused < 2000);
+	assert_true(invalid < 2000);
 }
 
 static const struct {
 	const char *source, *formatted;
 	bool same;
-} meanings[] = {
+} equivalence_cases[] = {
 	{ "p if (a in b) == false", "p if (a in b) == false", true },
 	{ "p if (a in b) == false", "p if a in b == false", false },
 	{ "p if (a == b) == c", "p if a == (b == c)", false },
@@ -258,26 +257,27 @@ static const struct {
 };
 
 static void
-a_text_that_means_something_else_is_noticed(void **state)
+changed_meaning_is_detected(void **state)
 {
 	const struct format_options options = { REGO_V1, REGO_V1, false, false,
 		NULL };
 
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(meanings); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(equivalence_cases); i++) {
 		struct arena *arena = arena_new();
 		struct rego_errors errors = { .arena = arena };
 		const char *text = arena_printf(arena, "package t\n%s\n",
-		    meanings[i].source);
+		    equivalence_cases[i].source);
 		struct ast_module *module;
 
 		assert_int_equal(parse_module(arena, "t.rego",
 		    str_from_c(text), REGO_V1, &module, &errors), OK);
 		text = arena_printf(arena, "package t\n%s\n",
-		    meanings[i].formatted);
+		    equivalence_cases[i].formatted);
 		if (format_check_meaning(arena, module, str_from_c(text),
-		    &options, &errors) != (meanings[i].same ? OK : ERR_INVAL))
-			fail_msg("%s", meanings[i].formatted);
+			&options, &errors) !=
+		    (equivalence_cases[i].same ? OK : ERR_INVAL))
+			fail_msg("%s", equivalence_cases[i].formatted);
 		arena_free(arena);
 	}
 }
@@ -286,11 +286,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(source_is_laid_out_in_one_way),
-		cmocka_unit_test(formatting_twice_changes_nothing),
+		cmocka_unit_test(examples_format_as_expected),
+		cmocka_unit_test(formatting_is_idempotent),
 		cmocka_unit_test(long_sources_are_formatted),
-		cmocka_unit_test(no_parentheses_are_lost_that_mean_something),
-		cmocka_unit_test(a_text_that_means_something_else_is_noticed),
+		cmocka_unit_test(random_terms_keep_necessary_parentheses),
+		cmocka_unit_test(changed_meaning_is_detected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* The engine of regular expressions below the builtins: places, limits, and
- * that a search takes time linear in the text. */
+/* Tests the regex engine directly: capture offsets, budgets, limits and linear
+ * running time. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -32,7 +32,7 @@ static struct owner owner;
 static const struct regex_budget budget = { &owner, spend, room };
 
 static int
-rich(void **state)
+setup_unlimited_budget(void **state)
 {
 	UNUSED(state);
 	owner = (struct owner){ .fuel = UINT64_MAX, .bytes = SIZE_MAX };
@@ -51,75 +51,75 @@ compiled(const char *pattern)
 }
 
 static bool
-search(struct regex *regex, const char *text, size_t from, uint32_t *places,
+search(struct regex *regex, const char *text, size_t from, uint32_t *captures,
     size_t n)
 {
 	bool found;
 
 	assert_int_equal(regex_search(regex, str_from_c(text), from, &budget,
-	    places, n, &found), OK);
+	    captures, n, &found), OK);
 	return found;
 }
 
 static void
-groups_have_places_and_names(void **state)
+groups_report_offsets_and_names(void **state)
 {
 	struct regex *regex = compiled("(?P<y>\\d+)-(?<m>\\d+)|(x)");
-	uint32_t places[8];
+	uint32_t captures[8];
 
 	UNUSED(state);
 	assert_int_equal(regex_n_groups(regex), 4);
 	assert_true(str_eq_c(regex_group_name(regex, 1), "y"));
 	assert_true(str_eq_c(regex_group_name(regex, 2), "m"));
 	assert_int_equal(regex_group_name(regex, 3).len, 0);
-	assert_true(search(regex, "in 1999-12", 0, places, 8));
-	assert_int_equal(places[0], 3);
-	assert_int_equal(places[1], 10);
-	assert_int_equal(places[4], 8);
-	assert_int_equal(places[6], (uint32_t)REGEX_NONE);
-	assert_false(search(regex, "in 1999-12", 9, places, 8));
+	assert_true(search(regex, "in 1999-12", 0, captures, 8));
+	assert_int_equal(captures[0], 3);
+	assert_int_equal(captures[1], 10);
+	assert_int_equal(captures[4], 8);
+	assert_int_equal(captures[6], (uint32_t)REGEX_NONE);
+	assert_false(search(regex, "in 1999-12", 9, captures, 8));
 	regex_free(regex);
 }
 
 static void
-what_stands_before_the_start_counts(void **state)
+assertions_see_text_before_start_offset(void **state)
 {
 	struct regex *begin = compiled("^b"), *word = compiled("\\bb");
-	uint32_t places[2];
+	uint32_t captures[2];
 
 	UNUSED(state);
-	assert_false(search(begin, "ab", 1, places, 2));
-	assert_false(search(word, "ab", 1, places, 2));
-	assert_true(search(word, "a b", 1, places, 2));
-	assert_int_equal(places[0], 2);
+	assert_false(search(begin, "ab", 1, captures, 2));
+	assert_false(search(word, "ab", 1, captures, 2));
+	assert_true(search(word, "a b", 1, captures, 2));
+	assert_int_equal(captures[0], 2);
 	regex_free(begin);
 	regex_free(word);
 }
 
 static void
-all_matches_leave_out_empty_ones_that_touch(void **state)
+iterator_skips_adjacent_empty_matches(void **state)
 {
 	struct regex *regex = compiled("a*");
 	struct regex_walk walk = { .regex = regex, .text = STR("baac"),
 		.budget = &budget };
 	static const uint32_t want[][2] = { { 0, 0 }, { 1, 3 }, { 4, 4 } };
-	uint32_t places[2];
+	uint32_t captures[2];
 	bool found;
 	size_t i;
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(want); i++) {
-		assert_int_equal(regex_next(&walk, places, 2, &found), OK);
+		assert_int_equal(regex_next(&walk, captures, 2, &found), OK);
 		assert_true(found);
-		assert_int_equal(places[0], want[i][0]);
-		assert_int_equal(places[1], want[i][1]);
+		assert_int_equal(captures[0], want[i][0]);
+		assert_int_equal(captures[1], want[i][1]);
 	}
-	assert_int_equal(regex_next(&walk, places, 2, &found), OK);
+	assert_int_equal(regex_next(&walk, captures, 2, &found), OK);
 	assert_false(found);
 	regex_free(regex);
 }
 
-/* Steps that a search in `n` times "x" takes. */
+/* Returns the steps that a search in a string of `n` x characters takes. */
 static uint64_t
 steps(struct regex *regex, size_t n)
 {
@@ -136,7 +136,7 @@ steps(struct regex *regex, size_t n)
 }
 
 static void
-the_work_grows_with_the_text_only(void **state)
+search_time_is_linear(void **state)
 {
 	static const char *const patterns[] = { "(x+x+)+y", "(x|x|x)*y",
 		"(?:x*)*y", "(x?){50}x{50}y" };
@@ -154,7 +154,7 @@ the_work_grows_with_the_text_only(void **state)
 }
 
 static void
-a_spent_budget_ends_a_search(void **state)
+exhausted_budget_stops_search(void **state)
 {
 	struct regex *regex = compiled("(a|b)*c");
 	char text[20000];
@@ -169,7 +169,7 @@ a_spent_budget_ends_a_search(void **state)
 }
 
 static void
-a_spent_budget_ends_a_compilation(void **state)
+exhausted_budget_stops_compilation(void **state)
 {
 	static const char pattern[] = "(?:\\pL\\pN){500}";
 	struct regex *regex;
@@ -185,10 +185,11 @@ a_spent_budget_ends_a_compilation(void **state)
 	    &diag), ERR_LIMIT);
 }
 
-/* What Go refuses because of its size, with Go's words. */
+/* Compiles a generated pattern and expects Go's error `error`, or success if
+ * that is NULL. */
 static void
-refused(const char *head, const char *part, size_t n, const char *tail,
-    const char *why)
+check_limit(const char *head, const char *part, size_t n, const char *tail,
+    const char *error)
 {
 	struct buf pattern = { 0 };
 	struct diag diag = { 0 };
@@ -200,42 +201,42 @@ refused(const char *head, const char *part, size_t n, const char *tail,
 	buf_add_c(&pattern, part);
 	for (i = 0; i < n; i++)
 		buf_add_c(&pattern, tail);
-	if (why == NULL) {
+	if (error == NULL) {
 		regex_free(compiled(buf_cstr(&pattern)));
 	} else {
 		assert_int_equal(regex_compile(buf_str(&pattern), &budget,
 		    &regex, &diag), ERR_SYNTAX);
-		assert_non_null(strstr(diag.text, why));
+		assert_non_null(strstr(diag.text, error));
 	}
 	buf_fini(&pattern);
 }
 
 static void
-the_limits_are_those_of_go(void **state)
+size_limits_match_go(void **state)
 {
 	UNUSED(state);
-	refused("(", "a", 999, ")", NULL);
-	refused("(", "a", 1000, ")", "expression nests too deeply");
-	refused("(?:", "ab", 999, ")*", NULL);
-	refused("(?:", "ab", 1000, ")*", "expression nests too deeply");
-	refused("(xx){1000}", "", 800, "", NULL);
-	refused("(xx){1000}", "", 900, "", "expression too large");
-	refused("", "(?:(?:x{10}){10}){10}", 1, "", NULL);
-	refused("", "(?:(?:x{10}){10}){11}", 1, "", "invalid repeat count");
+	check_limit("(", "a", 999, ")", NULL);
+	check_limit("(", "a", 1000, ")", "expression nests too deeply");
+	check_limit("(?:", "ab", 999, ")*", NULL);
+	check_limit("(?:", "ab", 1000, ")*", "expression nests too deeply");
+	check_limit("(xx){1000}", "", 800, "", NULL);
+	check_limit("(xx){1000}", "", 900, "", "expression too large");
+	check_limit("", "(?:(?:x{10}){10}){10}", 1, "", NULL);
+	check_limit("", "(?:(?:x{10}){10}){11}", 1, "", "invalid repeat count");
 }
 
 int
 main(void)
 {
-#define TEST(name) cmocka_unit_test_setup(name, rich)
+#define TEST(name) cmocka_unit_test_setup(name, setup_unlimited_budget)
 	const struct CMUnitTest tests[] = {
-		TEST(groups_have_places_and_names),
-		TEST(what_stands_before_the_start_counts),
-		TEST(all_matches_leave_out_empty_ones_that_touch),
-		TEST(the_work_grows_with_the_text_only),
-		TEST(a_spent_budget_ends_a_search),
-		TEST(a_spent_budget_ends_a_compilation),
-		TEST(the_limits_are_those_of_go),
+		TEST(groups_report_offsets_and_names),
+		TEST(assertions_see_text_before_start_offset),
+		TEST(iterator_skips_adjacent_empty_matches),
+		TEST(search_time_is_linear),
+		TEST(exhausted_budget_stops_search),
+		TEST(exhausted_budget_stops_compilation),
+		TEST(size_limits_match_go),
 	};
 #undef TEST
 

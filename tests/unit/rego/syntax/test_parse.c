@@ -1,4 +1,5 @@
-/* The parser: what it reads, and what it says of what it cannot read. */
+/* Tests the Rego parser: accepted modules, syntax error messages and resource
+ * limits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,9 +10,9 @@
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 
-/* The module printed, or its errors, in memory of `arena`. */
+/* Parses a module and returns its printed form or its errors, allocated in `arena`. */
 static const char *
-parsed(struct arena *arena, const char *text, enum rego_version version)
+parse_and_print(struct arena *arena, const char *text, enum rego_version version)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct ast_module *module;
@@ -68,7 +69,8 @@ static const struct {
 	    "package t\np = true if { {_} == {x | x := _} }\n" },
 	{ REGO_V2, "package t\np if { x := 1; x } and b",
 	    "package t\np = true if { { x := 1; x } and b }\n" },
-	/* Words end at the neighbours of their letters, wherever in eight bytes. */
+	/* Identifier scanning stops at the ASCII neighbors of its character
+	 * ranges, at any offset in an eight-byte word. */
 	{ REGO_V1, "package t\np := [AZ_az09[a], azAZ_09z/b, {azAZ_09zz:c}]\nq := 12345678",
 	    "package t\np := [AZ_az09[a], div(azAZ_09z, b), {azAZ_09zz: c}] if { true }\n"
 	    "q := 12345678 if { true }\n" },
@@ -90,14 +92,14 @@ static const struct {
 };
 
 static void
-modules_are_read_and_printed(void **state)
+valid_modules_parse_and_print(void **state)
 {
 	size_t i;
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(modules); i++) {
 		struct arena *arena = arena_new();
-		const char *got = parsed(arena, modules[i].text,
+		const char *got = parse_and_print(arena, modules[i].text,
 		    modules[i].version);
 
 		assert_string_equal(got, modules[i].printed);
@@ -108,7 +110,7 @@ modules_are_read_and_printed(void **state)
 static const struct {
 	enum rego_version version;
 	const char *text, *error;
-} broken[] = {
+} invalid_modules[] = {
 	{ REGO_V1, "", "rego_parse_error: empty module" },
 	{ REGO_V1, "p := 1", "rego_parse_error: package expected" },
 	{ REGO_V1, "package t\np { true }", "t.rego:2: rego_parse_error: "
@@ -229,7 +231,8 @@ static const struct {
 	{ REGO_V1, "package t\np if x y", "var cannot be used for rule name" },
 	{ REGO_V1, "package t\np if { x y }", "unexpected identifier token: "
 	    "expected \\n or ; or }" },
-	/* Reading goes on behind these, until what stands there is no rule. */
+	/* Parsing continues after these errors, up to a statement that is not a
+	 * rule. */
 	{ REGO_V1, "package t\nimport future.foo\np := := 1\nq",
 	    "3 errors occurred:\n"
 	    "t.rego:2: rego_parse_error: invalid import, must be "
@@ -271,38 +274,41 @@ static const struct {
 	    "unexpected else keyword: missing body" },
 };
 
-static const char *const whole[] = {
+static const char *const unusual_modules[] = {
 	"package t\nimport future.keywords.foo.and\np if { a and b }\n",
 	"package t\nimport future.keywords.and\np if { not {1: 2}[1] and a }",
 	"package t\nimport data.a as b\np := b\n",
 };
 
 static void
-modules_that_look_broken_are_read(void **state)
+unusual_valid_modules_parse(void **state)
 {
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(whole); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(unusual_modules); i++) {
 		struct arena *arena = arena_new();
 
-		if (strstr(parsed(arena, whole[i], REGO_V1), "error") != NULL)
-			fail_msg("%s", parsed(arena, whole[i], REGO_V1));
+		if (strstr(parse_and_print(arena, unusual_modules[i], REGO_V1),
+			"error") != NULL)
+			fail_msg("%s",
+			    parse_and_print(arena, unusual_modules[i],
+				REGO_V1));
 		arena_free(arena);
 	}
 }
 
 static void
-broken_modules_are_refused_with_their_place(void **state)
+invalid_modules_report_error_and_location(void **state)
 {
 	size_t i;
 
 	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(broken); i++) {
+	for (i = 0; i < ARRAY_LEN(invalid_modules); i++) {
 		struct arena *arena = arena_new();
-		const char *got = parsed(arena, broken[i].text,
-		    broken[i].version);
+		const char *got = parse_and_print(arena, invalid_modules[i].text,
+		    invalid_modules[i].version);
 
-		if (strstr(got, broken[i].error) == NULL)
-			fail_msg("%s: got %s", broken[i].text, got);
+		if (strstr(got, invalid_modules[i].error) == NULL)
+			fail_msg("%s: got %s", invalid_modules[i].text, got);
 		arena_free(arena);
 	}
 }
@@ -322,7 +328,8 @@ nesting_is_limited(void **state)
 		buf_add_c(&text, "package t\np := ");
 		for (k = 0; k < 100000; k++)
 			buf_add_c(&text, open[i]);
-		assert_non_null(strstr(parsed(arena, buf_cstr(&text), REGO_V1),
+		assert_non_null(strstr(parse_and_print(arena, buf_cstr(&text),
+					   REGO_V1),
 		    "rego_parse_error"));
 		buf_fini(&text);
 	}
@@ -330,42 +337,45 @@ nesting_is_limited(void **state)
 }
 
 static void
-repeat(struct buf *text, const char *before, const char *what, size_t n,
-    const char *behind)
+repeat(struct buf *text, const char *prefix, const char *part, size_t n,
+    const char *suffix)
 {
 	buf_clear(text);
-	buf_add_c(text, before);
+	buf_add_c(text, prefix);
 	while (n-- > 0)
-		buf_add_c(text, what);
-	buf_add_c(text, behind);
+		buf_add_c(text, part);
+	buf_add_c(text, suffix);
 }
 
-/* What counts is how many operators stand above each other, not how many
- * there are. */
+/* The limit applies to the height of the operator tree, not to the number of
+ * operators. */
 static void
-chains_of_operators_may_be_long(void **state)
+operator_limit_applies_to_tree_height(void **state)
 {
 	struct arena *arena = arena_new();
 	struct buf text = { 0 };
 
 	UNUSED(state);
 	repeat(&text, "package t\np := 1", " + 1", PARSE_CHAINED_MAX - 1, "");
-	assert_null(strstr(parsed(arena, buf_cstr(&text), REGO_V1), "error"));
+	assert_null(strstr(parse_and_print(arena, buf_cstr(&text), REGO_V1),
+	    "error"));
 	repeat(&text, "package t\np := 1", " + 1", PARSE_CHAINED_MAX + 1, "");
-	assert_non_null(strstr(parsed(arena, buf_cstr(&text), REGO_V1),
+	assert_non_null(strstr(parse_and_print(arena, buf_cstr(&text), REGO_V1),
 	    "max parsing recursion depth exceeded"));
 	repeat(&text, "package t\np if { true", "; 1 + 1 == 2",
 	    PARSE_CHAINED_MAX, "}");
-	assert_null(strstr(parsed(arena, buf_cstr(&text), REGO_V1), "error"));
+	assert_null(strstr(parse_and_print(arena, buf_cstr(&text), REGO_V1),
+	    "error"));
 	repeat(&text, "package t\np := [1", " - 1, 1", PARSE_CHAINED_MAX + 1,
 	    "]");
-	assert_null(strstr(parsed(arena, buf_cstr(&text), REGO_V1), "error"));
+	assert_null(strstr(parse_and_print(arena, buf_cstr(&text), REGO_V1),
+	    "error"));
 	buf_fini(&text);
 	arena_free(arena);
 }
 
 static void
-ground_terms_are_values(void **state)
+ground_terms_convert_to_values(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -391,12 +401,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(modules_are_read_and_printed),
-		cmocka_unit_test(modules_that_look_broken_are_read),
-		cmocka_unit_test(broken_modules_are_refused_with_their_place),
+		cmocka_unit_test(valid_modules_parse_and_print),
+		cmocka_unit_test(unusual_valid_modules_parse),
+		cmocka_unit_test(invalid_modules_report_error_and_location),
 		cmocka_unit_test(nesting_is_limited),
-		cmocka_unit_test(chains_of_operators_may_be_long),
-		cmocka_unit_test(ground_terms_are_values),
+		cmocka_unit_test(operator_limit_applies_to_tree_height),
+		cmocka_unit_test(ground_terms_convert_to_values),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Types, and the errors that the type checker finds. */
+/* Tests the type system and the type checker's error messages. */
 #include "rego/types/types.h"
 
 #include <setjmp.h>
@@ -14,13 +14,13 @@ struct example {
 	const char *module, *errors;
 };
 
-static const struct example mistakes[] = {
+static const struct example type_errors[] = {
 #define X(...) { __VA_ARGS__ },
 #include "unit/rego/compile/type_errors.def"
 #undef X
 };
 
-/* As OPA tells them: without our own hints. */
+/* Formats errors as OPA does, without Regent's hints. */
 static void
 format(struct rego_errors *errors, struct buf *text)
 {
@@ -52,11 +52,11 @@ check(const struct example *example)
 }
 
 static void
-mistakes_are_told_as_opa_tells_them(void **state)
+type_errors_match_opa(void **state)
 {
 	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++)
-		check(&mistakes[i]);
+	for (size_t i = 0; i < ARRAY_LEN(type_errors); i++)
+		check(&type_errors[i]);
 }
 
 static void
@@ -88,7 +88,7 @@ json(struct arena *arena, const char *text)
 }
 
 static void
-schemas_say_what_documents_are(void **state)
+schemas_determine_document_types(void **state)
 {
 	struct arena *arena = arena_new();
 	struct rego_schema schemas[2] = {
@@ -145,7 +145,7 @@ read_type(struct arena *arena, const char *text)
 }
 
 static void
-every_declaration_of_the_table_is_read(void **state)
+all_builtin_signatures_parse(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct builtin *all;
@@ -167,7 +167,7 @@ every_declaration_of_the_table_is_read(void **state)
 }
 
 static void
-texts_read_back_as_the_same_type(void **state)
+type_text_round_trips(void **state)
 {
 	static const char *const texts[] = { "any", "null", "set[any]", "set",
 		"any<boolean, number>", "array<string, number>[any]",
@@ -182,7 +182,7 @@ texts_read_back_as_the_same_type(void **state)
 }
 
 static void
-a_union_is_sorted_and_holds_each_type_once(void **state)
+union_is_sorted_and_deduplicated(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct type *t = NULL;
@@ -199,7 +199,7 @@ a_union_is_sorted_and_holds_each_type_once(void **state)
 }
 
 static void
-what_is_found_in_a_type(void **state)
+select_keys_and_values_return_element_types(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct type *object = read_type(arena,
@@ -221,7 +221,7 @@ what_is_found_in_a_type(void **state)
 }
 
 static void
-types_unify_where_a_value_is_of_both(void **state)
+types_unify_if_they_share_a_value(void **state)
 {
 	static const struct {
 		const char *a, *b;
@@ -252,7 +252,7 @@ types_unify_where_a_value_is_of_both(void **state)
 }
 
 static void
-types_do_not_grow_without_end(void **state)
+type_depth_and_size_are_bounded(void **state)
 {
 	struct arena *arena = arena_new();
 	const struct type *wide = &type_number, *deep = &type_number;
@@ -275,14 +275,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(mistakes_are_told_as_opa_tells_them),
-		cmocka_unit_test(schemas_say_what_documents_are),
-		cmocka_unit_test(every_declaration_of_the_table_is_read),
-		cmocka_unit_test(texts_read_back_as_the_same_type),
-		cmocka_unit_test(a_union_is_sorted_and_holds_each_type_once),
-		cmocka_unit_test(what_is_found_in_a_type),
-		cmocka_unit_test(types_unify_where_a_value_is_of_both),
-		cmocka_unit_test(types_do_not_grow_without_end),
+		cmocka_unit_test(type_errors_match_opa),
+		cmocka_unit_test(schemas_determine_document_types),
+		cmocka_unit_test(all_builtin_signatures_parse),
+		cmocka_unit_test(type_text_round_trips),
+		cmocka_unit_test(union_is_sorted_and_deduplicated),
+		cmocka_unit_test(select_keys_and_values_return_element_types),
+		cmocka_unit_test(types_unify_if_they_share_a_value),
+		cmocka_unit_test(type_depth_and_size_are_bounded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
