@@ -174,7 +174,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/ir_export/call.c \
 	src/rego/ir_export/document.c \
 	src/rego/ir_export/internal.h \
-	src/rego/ir_export/json.c \
+	src/rego/ir_export/emit.c \
 	src/rego/ir_export/plan.c \
 	src/rego/ir_export/plan.h \
 	src/rego/ir_export/statement.c \
@@ -285,44 +285,44 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool.h \
 	src/rego/tool/capabilities.c \
 	src/rego/tool/capabilities.h \
-	src/rego/tool/cover.c \
-	src/rego/tool/cover.h \
-	src/rego/tool/deps.c \
-	src/rego/tool/deps.h \
-	src/rego/tool/fail.c \
-	src/rego/tool/filter.c \
-	src/rego/tool/filter.def \
-	src/rego/tool/filter.h \
-	src/rego/tool/filter_sql.c \
-	src/rego/tool/inspect.c \
-	src/rego/tool/inspect.h \
-	src/rego/tool/load.c \
-	src/rego/tool/load.h \
-	src/rego/tool/optimize.c \
-	src/rego/tool/optimize.h \
-	src/rego/tool/path.c \
-	src/rego/tool/path.h \
-	src/rego/tool/profile.c \
-	src/rego/tool/profile.h \
+	src/rego/tool/coverage.c \
+	src/rego/tool/coverage.h \
+	src/rego/tool/dependencies.c \
+	src/rego/tool/dependencies.h \
+	src/rego/tool/trace_failed_expr.c \
+	src/rego/tool/data_filter.c \
+	src/rego/tool/data_filter_targets.def \
+	src/rego/tool/data_filter.h \
+	src/rego/tool/data_filter_sql.c \
+	src/rego/tool/inspect_annotations.c \
+	src/rego/tool/inspect_annotations.h \
+	src/rego/tool/file_loader.c \
+	src/rego/tool/file_loader.h \
+	src/rego/tool/bundle_optimizer.c \
+	src/rego/tool/bundle_optimizer.h \
+	src/rego/tool/path_abbrev.c \
+	src/rego/tool/path_abbrev.h \
+	src/rego/tool/profiler.c \
+	src/rego/tool/profiler.h \
 	src/rego/tool/refactor.c \
 	src/rego/tool/refactor.h \
 	src/rego/tool/repl.c \
 	src/rego/tool/repl.h \
 	src/rego/tool/repl_commands.c \
 	src/rego/tool/repl_internal.h \
-	src/rego/tool/report.c \
-	src/rego/tool/report.h \
-	src/rego/tool/residual.c \
-	src/rego/tool/residual.h \
-	src/rego/tool/schemas.c \
-	src/rego/tool/schemas.h \
-	src/rego/tool/show.c \
-	src/rego/tool/show.h \
-	src/rego/tool/since.def \
-	src/rego/tool/stopwatch.c \
-	src/rego/tool/stopwatch.h \
-	src/rego/tool/table.c \
-	src/rego/tool/table.h \
+	src/rego/tool/result_format.c \
+	src/rego/tool/result_format.h \
+	src/rego/tool/partial_residual.c \
+	src/rego/tool/partial_residual.h \
+	src/rego/tool/schema_loader.c \
+	src/rego/tool/schema_loader.h \
+	src/rego/tool/ast_dump.c \
+	src/rego/tool/ast_dump.h \
+	src/rego/tool/opa_releases.def \
+	src/rego/tool/eval_metrics.c \
+	src/rego/tool/eval_metrics.h \
+	src/rego/tool/text_table.c \
+	src/rego/tool/text_table.h \
 	src/rego/tool/test_runner.c \
 	src/rego/tool/test_runner.h \
 	src/rego/tool/timing_stats.c \

@@ -1,6 +1,6 @@
 /* Fuzzes the OTLP metrics receiver. The input is sent as protobuf (twice), as
  * JSON and as gzip. The emitted samples must be in range. */
-#include "owner.h"
+#include "collector_checks.h"
 #include "rego/tool.h"
 #include "metrics/collect/otlp.h"
 

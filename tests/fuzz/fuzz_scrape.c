@@ -1,6 +1,6 @@
 /* Fuzzes the Prometheus scraper. The input is two consecutive responses of one
  * endpoint, separated by the byte 0x1f. The emitted samples must be in range. */
-#include "owner.h"
+#include "collector_checks.h"
 #include "rego/tool.h"
 #include "metrics/collect/internal.h"
 

@@ -1,16 +1,15 @@
 # With libFuzzer, FUZZ_MAIN is empty and libFuzzer supplies main(). Without it, each
 # harness replays its corpus in tests/fuzz/corpus/NAME.
-EXTRA_DIST += tests/fuzz/owner.h tests/fuzz/replay.c tests/fuzz/corpus
+EXTRA_DIST += tests/fuzz/collector_checks.h tests/fuzz/replay.c tests/fuzz/corpus
 
 fuzzers = \
-	tests/fuzz/fuzz_accesslog \
-	tests/fuzz/fuzz_again \
-	tests/fuzz/fuzz_answer \
+	tests/fuzz/fuzz_access_log \
+	tests/fuzz/fuzz_agent_report \
 	tests/fuzz/fuzz_backup \
 	tests/fuzz/fuzz_builtin \
 	tests/fuzz/fuzz_bundle \
 	tests/fuzz/fuzz_compile \
-	tests/fuzz/fuzz_desired \
+	tests/fuzz/fuzz_decision_replay \
 	tests/fuzz/fuzz_envoy \
 	tests/fuzz/fuzz_eval \
 	tests/fuzz/fuzz_format \
@@ -18,46 +17,44 @@ fuzzers = \
 	tests/fuzz/fuzz_graphql \
 	tests/fuzz/fuzz_grpc \
 	tests/fuzz/fuzz_history \
-	tests/fuzz/fuzz_intake \
 	tests/fuzz/fuzz_json \
+	tests/fuzz/fuzz_json_schema \
+	tests/fuzz/fuzz_kubernetes_scale \
 	tests/fuzz/fuzz_lsp \
+	tests/fuzz/fuzz_metric_block \
 	tests/fuzz/fuzz_msgpack \
-	tests/fuzz/fuzz_opa \
+	tests/fuzz/fuzz_opa_api \
+	tests/fuzz/fuzz_opa_config_set \
 	tests/fuzz/fuzz_otlp \
-	tests/fuzz/fuzz_parts \
-	tests/fuzz/fuzz_peer \
 	tests/fuzz/fuzz_pki \
+	tests/fuzz/fuzz_policy_response \
+	tests/fuzz/fuzz_projection \
 	tests/fuzz/fuzz_promql \
+	tests/fuzz/fuzz_push_api \
+	tests/fuzz/fuzz_raft_codec \
 	tests/fuzz/fuzz_regex \
-	tests/fuzz/fuzz_rego \
-	tests/fuzz/fuzz_remote \
-	tests/fuzz/fuzz_report \
-	tests/fuzz/fuzz_ring \
+	tests/fuzz/fuzz_rego_parser \
+	tests/fuzz/fuzz_remote_write \
 	tests/fuzz/fuzz_scenario \
-	tests/fuzz/fuzz_schema \
 	tests/fuzz/fuzz_scrape \
-	tests/fuzz/fuzz_seal \
-	tests/fuzz/fuzz_set \
-	tests/fuzz/fuzz_slot \
+	tests/fuzz/fuzz_secure_session \
+	tests/fuzz/fuzz_shm_ring \
 	tests/fuzz/fuzz_spool \
 	tests/fuzz/fuzz_statsd \
+	tests/fuzz/fuzz_target_selector \
 	tests/fuzz/fuzz_template \
 	tests/fuzz/fuzz_wire \
-	tests/fuzz/fuzz_workload \
 	tests/fuzz/fuzz_x509 \
 	tests/fuzz/fuzz_yaml
 check_PROGRAMS += $(fuzzers)
 TESTS += $(fuzzers)
 
-tests_fuzz_fuzz_accesslog_SOURCES = tests/fuzz/fuzz_accesslog.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_accesslog_LDADD = $(AGENT_LIBS)
-tests_fuzz_fuzz_accesslog_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_again_SOURCES = tests/fuzz/fuzz_again.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_again_LDADD = $(DECISION_LIBS)
-tests_fuzz_fuzz_again_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_answer_SOURCES = tests/fuzz/fuzz_answer.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_answer_LDADD = $(CIRCUIT_LIBS)
-tests_fuzz_fuzz_answer_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_access_log_SOURCES = tests/fuzz/fuzz_access_log.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_access_log_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_access_log_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_agent_report_SOURCES = tests/fuzz/fuzz_agent_report.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_agent_report_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
+tests_fuzz_fuzz_agent_report_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_backup_LDADD = $(STORAGE_LIBS)
 tests_fuzz_fuzz_backup_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
@@ -70,9 +67,9 @@ tests_fuzz_fuzz_bundle_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_compile_SOURCES = tests/fuzz/fuzz_compile.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_compile_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_compile_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_desired_SOURCES = tests/fuzz/fuzz_desired.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_desired_LDADD = $(CONTROLLER_LIBS)
-tests_fuzz_fuzz_desired_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_decision_replay_SOURCES = tests/fuzz/fuzz_decision_replay.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_decision_replay_LDADD = $(DECISION_LIBS)
+tests_fuzz_fuzz_decision_replay_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_envoy_SOURCES = tests/fuzz/fuzz_envoy.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_envoy_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_envoy_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
@@ -94,84 +91,87 @@ tests_fuzz_fuzz_grpc_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_history_SOURCES = tests/fuzz/fuzz_history.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_history_LDADD = $(STORAGE_LIBS)
 tests_fuzz_fuzz_history_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_intake_SOURCES = tests/fuzz/fuzz_intake.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_intake_LDADD = $(AGENT_LIBS)
-tests_fuzz_fuzz_intake_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDADD = $(VALUE_LIBS)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_json_schema_SOURCES = tests/fuzz/fuzz_json_schema.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_json_schema_LDADD = $(REGO_LIBS)
+tests_fuzz_fuzz_json_schema_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_kubernetes_scale_SOURCES = tests/fuzz/fuzz_kubernetes_scale.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_kubernetes_scale_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_kubernetes_scale_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_lsp_SOURCES = tests/fuzz/fuzz_lsp.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_lsp_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_lsp_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_metric_block_SOURCES = tests/fuzz/fuzz_metric_block.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_metric_block_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
+tests_fuzz_fuzz_metric_block_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_msgpack_SOURCES = tests/fuzz/fuzz_msgpack.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_msgpack_LDADD = $(VALUE_LIBS)
 tests_fuzz_fuzz_msgpack_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_opa_SOURCES = tests/fuzz/fuzz_opa.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_opa_LDADD = $(OPA_LIBS)
-tests_fuzz_fuzz_opa_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_opa_api_SOURCES = tests/fuzz/fuzz_opa_api.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_opa_api_LDADD = $(OPA_LIBS)
+tests_fuzz_fuzz_opa_api_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_opa_config_set_SOURCES = tests/fuzz/fuzz_opa_config_set.c src/cli/rego/opa_config.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_opa_config_set_LDADD = $(CLI_LIBS)
+tests_fuzz_fuzz_opa_config_set_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_otlp_SOURCES = tests/fuzz/fuzz_otlp.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_otlp_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_otlp_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_parts_SOURCES = tests/fuzz/fuzz_parts.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_parts_LDADD = $(VALUE_LIBS)
-tests_fuzz_fuzz_parts_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_peer_LDADD = $(STORAGE_LIBS)
-tests_fuzz_fuzz_peer_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_pki_SOURCES = tests/fuzz/fuzz_pki.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_pki_LDADD = $(NET_LIBS)
 tests_fuzz_fuzz_pki_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_policy_response_SOURCES = tests/fuzz/fuzz_policy_response.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_policy_response_LDADD = $(CIRCUIT_LIBS)
+tests_fuzz_fuzz_policy_response_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_projection_SOURCES = tests/fuzz/fuzz_projection.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_projection_LDADD = $(VALUE_LIBS)
+tests_fuzz_fuzz_projection_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_promql_SOURCES = tests/fuzz/fuzz_promql.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_promql_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_promql_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_push_api_SOURCES = tests/fuzz/fuzz_push_api.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_push_api_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_push_api_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_raft_codec_SOURCES = tests/fuzz/fuzz_raft_codec.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_raft_codec_LDADD = $(STORAGE_LIBS)
+tests_fuzz_fuzz_raft_codec_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_regex_SOURCES = tests/fuzz/fuzz_regex.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_regex_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_regex_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_rego_SOURCES = tests/fuzz/fuzz_rego.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_rego_LDADD = $(REGO_LIBS)
-tests_fuzz_fuzz_rego_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_remote_SOURCES = tests/fuzz/fuzz_remote.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_remote_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
-tests_fuzz_fuzz_remote_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_report_SOURCES = tests/fuzz/fuzz_report.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_report_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
-tests_fuzz_fuzz_report_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_ring_SOURCES = tests/fuzz/fuzz_ring.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_ring_LDADD = $(CIRCUIT_LIBS)
-tests_fuzz_fuzz_ring_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_rego_parser_SOURCES = tests/fuzz/fuzz_rego_parser.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_rego_parser_LDADD = $(REGO_LIBS)
+tests_fuzz_fuzz_rego_parser_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_remote_write_SOURCES = tests/fuzz/fuzz_remote_write.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_remote_write_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
+tests_fuzz_fuzz_remote_write_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_scenario_SOURCES = tests/fuzz/fuzz_scenario.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_scenario_LDADD = $(DECISION_LIBS)
 tests_fuzz_fuzz_scenario_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_schema_SOURCES = tests/fuzz/fuzz_schema.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_schema_LDADD = $(REGO_LIBS)
-tests_fuzz_fuzz_schema_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_scrape_SOURCES = tests/fuzz/fuzz_scrape.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_scrape_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_scrape_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_seal_SOURCES = tests/fuzz/fuzz_seal.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_seal_LDADD = $(NET_LIBS)
-tests_fuzz_fuzz_seal_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_set_SOURCES = tests/fuzz/fuzz_set.c src/cli/rego/opa_config.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_set_LDADD = $(CLI_LIBS)
-tests_fuzz_fuzz_set_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_slot_SOURCES = tests/fuzz/fuzz_slot.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_slot_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
-tests_fuzz_fuzz_slot_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_secure_session_SOURCES = tests/fuzz/fuzz_secure_session.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_secure_session_LDADD = $(NET_LIBS)
+tests_fuzz_fuzz_secure_session_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_shm_ring_SOURCES = tests/fuzz/fuzz_shm_ring.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_shm_ring_LDADD = $(CIRCUIT_LIBS)
+tests_fuzz_fuzz_shm_ring_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_spool_SOURCES = tests/fuzz/fuzz_spool.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_spool_LDADD = $(OPA_LIBS)
 tests_fuzz_fuzz_spool_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_statsd_SOURCES = tests/fuzz/fuzz_statsd.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_statsd_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_statsd_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_target_selector_SOURCES = tests/fuzz/fuzz_target_selector.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_target_selector_LDADD = $(CONTROLLER_LIBS)
+tests_fuzz_fuzz_target_selector_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_template_SOURCES = tests/fuzz/fuzz_template.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_template_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_template_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_wire_SOURCES = tests/fuzz/fuzz_wire.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_wire_LDADD = $(API_LIBS)
 tests_fuzz_fuzz_wire_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_workload_SOURCES = tests/fuzz/fuzz_workload.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_workload_LDADD = $(AGENT_LIBS)
-tests_fuzz_fuzz_workload_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_x509_SOURCES = tests/fuzz/fuzz_x509.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_x509_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_x509_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

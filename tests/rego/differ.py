@@ -3,8 +3,8 @@
 
     differ.py [OPTION...] OURS THEIRS
 
-OURS is tests/rego/evaluate. THEIRS is the binary built from
-contrib/lib/bench/opa_evaluate.go, or "tests/rego/evaluate --plain" to test the bytecode
+OURS is tests/rego/eval_driver. THEIRS is the binary built from
+contrib/lib/bench/opa_evaluate.go, or "tests/rego/eval_driver --plain" to test the bytecode
 against the IR interpreter.
 
 Generates modules, documents and queries from a seed, evaluates them with both drivers, and

@@ -5,7 +5,7 @@
 //	 "evals": [{"query": TEXT, "input": VALUE, "strict": BOOL}, ...]}
 //
 // Each output line is an array with one string per evaluation: the results as Rego
-// terms followed by the printed output, or the error codes. tests/rego/evaluate.c is
+// terms followed by the printed output, or the error codes. tests/rego/eval_driver.c is
 // the counterpart for Regent's engine, and tests/rego/differ.py generates the
 // requests. The program is built against the OPA release that Regent is compatible
 // with.
@@ -33,7 +33,7 @@ import (
 
 const (
 	evalTimeout = 20 * time.Second
-	nowNS       = 1700000000123456789 // as in evaluate.c
+	nowNS       = 1700000000123456789 // as in eval_driver.c
 )
 
 type eval struct {

@@ -151,9 +151,9 @@ def run_tests(build, tests=None, jobs=4 * CPUS, arguments=(), env=None):
 
 def run_rego_cases(build, *flags):
     cases = os.environ.get("REGO_CASES") or f"{TOP}/../shared/opa/cases"
-    suites = [("conformance", ["cases", *flags], cases),
-              ("compile-errors", ["cases"], f"{cases}/../compile"),
-              ("formatter", ["format"],
+    suites = [("conformance", ["conformance", *flags], cases),
+              ("compile-errors", ["conformance"], f"{cases}/../compile"),
+              ("formatter", ["format_conformance"],
                os.environ.get("REGO_FORMAT") or f"{cases}/../format")]
     for name, (runner, *arguments), folder in suites:
         if not os.path.isdir(folder):

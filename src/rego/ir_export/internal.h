@@ -71,7 +71,7 @@ struct export_aside {
 
 enum { EXPORT_INPUT = 0, EXPORT_DATA = 1, EXPORT_FIRST = 2 };
 
-/* -- json.c -- */
+/* -- emit.c -- */
 
 /* Interns a string in the table and returns its index. */
 size_t export_number(struct exporter *x, struct export_text *texts,

@@ -2,7 +2,7 @@
  * conversion. */
 #pragma once
 
-#include "rego/tool/load.h"
+#include "rego/tool/file_loader.h"
 #include "rego/lsp/server.h"
 #include "rego/lsp/symbols.h"
 

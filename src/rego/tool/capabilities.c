@@ -11,7 +11,7 @@
 #include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/visit.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 #include "rego/types/types.h"
 
 /* -- type declarations -- */
@@ -344,7 +344,7 @@ builtin_exists_in(const char *builtin, long version)
 	} all[] = {
 #define BUILTIN(name, major, minor) { name, VERSION_NUMBER(major, minor) },
 #define LANGUAGE(major, minor, keywords, features)
-#include "rego/tool/since.def"
+#include "rego/tool/opa_releases.def"
 #undef BUILTIN
 #undef LANGUAGE
 	};
@@ -377,7 +377,7 @@ tool_capabilities_of(const char *version, struct buf *out)
 #define BUILTIN(name, major, minor)
 #define LANGUAGE(major, minor, keywords, features) \
 	{ VERSION_NUMBER(major, minor), keywords, features },
-#include "rego/tool/since.def"
+#include "rego/tool/opa_releases.def"
 #undef BUILTIN
 #undef LANGUAGE
 	};

@@ -6,7 +6,7 @@
 
 #include "rego/builtin/builtin.h"
 #include "rego/syntax/print.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 #include "rego/tool/repl_internal.h"
 
 /* File name prefix of the REPL's modules. It is followed by the number of

@@ -6,7 +6,7 @@
  * loaded files for each statement. A REPL is not thread-safe. */
 #pragma once
 
-#include "rego/tool/load.h"
+#include "rego/tool/file_loader.h"
 
 enum {
 	SESSION_LINE_MAX = 1 << 20, /* bytes per statement */

@@ -5,7 +5,7 @@
 
 #include "rego/format/format.h"
 #include "rego/syntax/print.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 #include "rego/tool/repl_internal.h"
 
 enum { ARGS_MAX = 2 }; /* arguments that are stored */

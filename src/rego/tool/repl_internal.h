@@ -2,9 +2,9 @@
 #pragma once
 
 #include "rego/syntax/parse.h"
-#include "rego/tool/profile.h"
+#include "rego/tool/profiler.h"
 #include "rego/tool/repl.h"
-#include "rego/tool/stopwatch.h"
+#include "rego/tool/eval_metrics.h"
 #include "rego/tool/trace.h"
 
 struct session_rule {

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 const char *const times_names[TIMES__FIGURES] = {
 	[TIMES_75] = "75%",

@@ -2,7 +2,7 @@
  * timings, computed from a reservoir sample. */
 #pragma once
 
-#include "rego/tool/table.h"
+#include "rego/tool/text_table.h"
 
 enum { TIMES_KEPT_MAX = 1028 }; /* reservoir size, as in OPA */
 

@@ -13,7 +13,7 @@
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
 #include "rego/syntax/ast_dump.h"
-#include "rego/tool/path.h"
+#include "rego/tool/path_abbrev.h"
 
 static const char *const op_names[] = {
 	[TRACE_ENTER] = "Enter",

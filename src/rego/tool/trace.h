@@ -3,7 +3,7 @@
 #pragma once
 
 #include "rego/rego.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 enum {
 	TRACE_EVENTS_MAX = 2000000, /* later events are dropped */

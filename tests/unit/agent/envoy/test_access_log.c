@@ -210,7 +210,7 @@ recorded_envoy_entries_decode(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct buf path = { 0 }, message = { 0 };
 
-		buf_printf(&path, "%s/tests/fuzz/corpus/accesslog/%s",
+		buf_printf(&path, "%s/tests/fuzz/corpus/access_log/%s",
 		    top == NULL ? "." : top, names[i]);
 		assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message,
 		    NULL), OK);

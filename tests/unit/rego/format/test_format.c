@@ -1,5 +1,5 @@
 /* Tests the formatter's layout, limits and errors, and that it preserves
- * meaning. tests/rego/format runs OPA's own cases. */
+ * meaning. tests/rego/format_conformance runs OPA's own cases. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -6,7 +6,7 @@
  * accept. SQL WHERE clauses are generated from that tree. */
 #pragma once
 
-#include "rego/tool/residual.h"
+#include "rego/tool/partial_residual.h"
 
 enum filter_ability {
 	FILTER_IN = 1, /* x in [...] */
@@ -18,13 +18,13 @@ enum filter_ability {
 
 enum filter_target {
 #define X(name, target, dialect, display_name, features) FILTER_##name,
-#include "rego/tool/filter.def"
+#include "rego/tool/data_filter_targets.def"
 #undef X
 };
 enum {
 	FILTER__COUNT = 0
 #define X(name, target, dialect, display_name, features) +1
-#include "rego/tool/filter.def"
+#include "rego/tool/data_filter_targets.def"
 #undef X
 };
 

@@ -1,5 +1,5 @@
 /* Abbreviates file paths with OPA's longest common substring algorithm. */
-#include "rego/tool/path.h"
+#include "rego/tool/path_abbrev.h"
 
 enum { DOTS = 3 }; /* length of "..."; a substring must be longer to be replaced */
 

@@ -2,7 +2,7 @@
  *
  * Directory entries are read in bytewise order, so that errors and rules have
  * the same order on every system. */
-#include "rego/tool/load.h"
+#include "rego/tool/file_loader.h"
 
 #include <dirent.h>
 #include <errno.h>

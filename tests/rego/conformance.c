@@ -1,10 +1,11 @@
 /* Runs OPA's conformance test cases against Regent's engine.
  *
- *     cases [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] DIR...
+ *     conformance [--folder NAME] [--all] [--list-failed]
+ *         [--not-keyword] [--ways] DIR...
  *
  * DIR contains the directories v0 and v1, is one of them, or is a case
  * directory below them. The nearest v0 or v1 in the path selects the Rego
- * version. Without --all, directories that folders.def does not list are
+ * version. Without --all, directories not in conformance_folders.def are
  * skipped.
  *
  * With --ways, every case runs in these variants, which must all agree:
@@ -14,7 +15,7 @@
  * - traced, as for --explain, profiling and coverage
  * - with --not-keyword
  * - after `regent fmt`, `regent build -O 1` and `regent build -O 2`
- * - through the residual of partial evaluation (tests/rego/rest.h)
+ * - through the residual of partial evaluation (tests/rego/residual_check.h)
  *
  * A case with want_errors is a compiler test. Other cases are compared as in
  * OPA's runner: results as a set of bindings converted to JSON, and error
@@ -33,7 +34,7 @@
 #include "rego/format/format.h"
 #include "rego/rego.h"
 #include "rego/tool.h"
-#include "rest.h"
+#include "residual_check.h"
 
 enum {
 	CASE_FILE_MAX = 16 << 20, /* bytes */
@@ -44,7 +45,7 @@ enum {
 
 static const char *const listed[] = {
 #define X(name) name,
-#include "folders.def"
+#include "conformance_folders.def"
 #undef X
 };
 
@@ -635,7 +636,7 @@ run_file(struct run *run, const char *path, const char *where,
 		cases = value_object_get_c(v, "cases");
 	if (cases == NULL || cases->tag != VALUE_ARRAY) {
 		diag_format(&diag, message, sizeof(message));
-		fprintf(stderr, "cases: %s: %s\n", path,
+		fprintf(stderr, "conformance: %s: %s\n", path,
 		    diag.code == OK ? "the file has no list of cases" : message);
 		run->broken = true;
 	} else {
@@ -803,7 +804,7 @@ run_directory(struct run *run, const char *arg)
 	if (found)
 		return true;
 	if (!version_from_path(dir, &version, &last)) {
-		fprintf(stderr, "cases: %s: expected a directory that contains "
+		fprintf(stderr, "conformance: %s: expected a directory that contains "
 		    "v0 or v1, or is below one of them\n", arg);
 		return false;
 	}
@@ -817,7 +818,7 @@ run_directory(struct run *run, const char *arg)
 static int
 usage(void)
 {
-	fputs("usage: cases [--folder NAME] [--all] [--list-failed] "
+	fputs("usage: conformance [--folder NAME] [--all] [--list-failed] "
 	    "[--not-keyword] [--ways] DIR...\n", stderr);
 	return 2;
 }

@@ -1,10 +1,10 @@
 /* Prints a module's abstract syntax tree as text or JSON, for `regent parse`. */
-#include "rego/tool/show.h"
+#include "rego/tool/ast_dump.h"
 
 #include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/ast_dump.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 enum err
 tool_show(const struct rego_source *source, const struct tool_show *options,

@@ -1,10 +1,10 @@
 /* Formats evaluation results and errors as JSON, tables or plain text. JSON is
  * first written compactly, with OPA's key order, and then indented. */
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 #include <stdlib.h>
 
-#include "rego/tool/table.h"
+#include "rego/tool/text_table.h"
 
 /* -- JSON ----------------------------------------------------------------- */
 

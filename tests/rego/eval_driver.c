@@ -22,8 +22,8 @@
 #include <getopt.h>
 
 #include "rego/rego.h"
-#include "lines.h"
-#include "rest.h"
+#include "json_lines.h"
+#include "residual_check.h"
 
 enum {
 	LINE_MAX_BYTES = 64 << 20,

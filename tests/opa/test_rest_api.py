@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from lines import START_MAX_S, Connection, run_table, send, serve, tables
+from recordings import START_MAX_S, Connection, run_table, send, serve, tables
 
 REGENT = os.path.join(os.environ["builddir"], "regent")
 OPA = os.environ.get("OPA") or shutil.which("opa")

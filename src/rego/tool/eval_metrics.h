@@ -3,7 +3,7 @@
 #pragma once
 
 #include "rego/rego.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 struct lap {
 	const char *name; /* "rego_query_eval" */

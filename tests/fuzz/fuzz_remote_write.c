@@ -2,7 +2,7 @@
  * twice with Snappy compression. The emitted samples must be in range. */
 #include <snappy-c.h>
 
-#include "owner.h"
+#include "collector_checks.h"
 #include "rego/tool.h"
 #include "metrics/collect/remote_write.h"
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "rego/rego.h"
-#include "rego/tool/report.h"
+#include "rego/tool/result_format.h"
 
 enum cover_pass {
 	COVER_PLAIN,

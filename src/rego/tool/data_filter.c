@@ -1,5 +1,5 @@
 /* Validates residual queries for data filtering and translates them to UCAST. */
-#include "rego/tool/filter.h"
+#include "rego/tool/data_filter.h"
 
 #include <assert.h>
 
@@ -12,7 +12,7 @@ const struct filter_kind filter_kinds[FILTER__COUNT] = {
 	[FILTER_##name] = { target, dialect, display_name, \
 		"application/vnd.opa." target "." dialect "+json", \
 		features },
-#include "rego/tool/filter.def"
+#include "rego/tool/data_filter_targets.def"
 #undef X
 };
 

@@ -1,11 +1,11 @@
 /* Loads JSON Schemas from a file or, recursively, from a directory. */
-#include "rego/tool/schemas.h"
+#include "rego/tool/schema_loader.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "rego/tool/load.h"
+#include "rego/tool/file_loader.h"
 
 struct reader {
 	struct arena *arena;

@@ -2,10 +2,10 @@
 """Mutation-based differential tester for compile errors: breaks the modules of OPA's
 conformance cases and compares Regent's errors with OPA's.
 
-    tests/rego/mutate.py make CASES SEED COUNT > requests
-    tests/rego/diagnose < requests > ours
+    tests/rego/differ_compile_errors.py make CASES SEED COUNT > requests
+    tests/rego/compile_driver < requests > ours
     opa_errors < requests > theirs      (contrib/lib/bench/opa_errors.go)
-    tests/rego/mutate.py compare requests ours theirs [-v N]
+    tests/rego/differ_compile_errors.py compare requests ours theirs [-v N]
 
 Each line of `requests` is a JSON object with the modules, their version and the kind of
 mutation. The error codes and their order are compared first. Locations and messages are

@@ -1,6 +1,6 @@
 /* Runs OPA's test cases for `opa fmt` against Regent's formatter.
  *
- *     format DIR...
+ *     format_conformance DIR...
  *
  * DIR contains directories named after a Rego version (v0, v1, v2) or a pair of
  * versions (v0_to_v1: parsed as the first and formatted for both). Each
@@ -94,7 +94,7 @@ read_sibling(struct run *run, const char *path, const char *suffix,
 	snprintf(name, sizeof(name), "%s%s", path, suffix);
 	e = file_read(name, CASE_FILE_MAX, ret, &diag);
 	if (e != OK && e != ERR_NOTFOUND) {
-		fprintf(stderr, "format: %s: %s\n", name, diag.text);
+		fprintf(stderr, "format_conformance: %s: %s\n", name, diag.text);
 		run->broken = true;
 	}
 	return e == OK;
@@ -209,7 +209,7 @@ main(int argc, char **argv)
 	struct run run = { 0 };
 
 	if (argc < 2) {
-		fputs("usage: format DIR...\n", stderr);
+		fputs("usage: format_conformance DIR...\n", stderr);
 		return 2;
 	}
 	for (int i = 1; i < argc; i++)

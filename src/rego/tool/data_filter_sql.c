@@ -2,7 +2,7 @@
  * injection. Numbers are quoted like strings, because the column determines the
  * type. Identifiers can come from policies and inputs, so they are quoted
  * unless they are plain words. */
-#include "rego/tool/filter.h"
+#include "rego/tool/data_filter.h"
 
 struct sql {
 	enum filter_target target;

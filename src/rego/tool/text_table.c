@@ -1,5 +1,5 @@
 /* Renders text tables with Unicode box-drawing characters. */
-#include "rego/tool/table.h"
+#include "rego/tool/text_table.h"
 
 #include <assert.h>
 

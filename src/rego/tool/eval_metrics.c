@@ -1,6 +1,6 @@
 /* Collects evaluation timers, counters and histograms, and formats them like
  * OPA's metrics. */
-#include "rego/tool/stopwatch.h"
+#include "rego/tool/eval_metrics.h"
 
 #include <stdlib.h>
 

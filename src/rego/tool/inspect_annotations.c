@@ -1,5 +1,5 @@
 /* Formats the annotations of a set of modules like `opa inspect -a`. */
-#include "rego/tool/inspect.h"
+#include "rego/tool/inspect_annotations.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Formats the residual of partial evaluation. Both the text and the JSON AST
  * are derived from the source that the partial evaluator generates, which
  * guarantees that the output parses. */
-#include "rego/tool/residual.h"
+#include "rego/tool/partial_residual.h"
 
 #include "rego/compile/compile.h"
 #include "rego/format/format.h"
@@ -10,7 +10,7 @@
 #include "rego/syntax/print.h"
 #include "rego/syntax/ast_dump.h"
 #include "rego/syntax/visit.h"
-#include "rego/tool/table.h"
+#include "rego/tool/text_table.h"
 
 /* A query is wrapped in a rule for parsing and formatting. */
 #define BODY_BEGIN "package rest\n\nrest if {\n"

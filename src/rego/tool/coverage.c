@@ -1,6 +1,6 @@
 /* Collects code coverage from trace events, as ranges of source text. A line
  * counts as covered, or as not covered, if such a range touches it. */
-#include "rego/tool/cover.h"
+#include "rego/tool/coverage.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * The type checker now sees constants where it saw documents of any type, so it
  * may reject an expression that can never be true. Such an edit is dropped and
  * its rule stays unchanged. */
-#include "rego/tool/optimize.h"
+#include "rego/tool/bundle_optimizer.h"
 
 /* An edit and the byte range of its text in the new source. */
 struct applied_edit {

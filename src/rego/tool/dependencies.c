@@ -6,7 +6,7 @@
  * bound variable that is otherwise unused is still a condition. Each remaining
  * ref is truncated to its constant prefix. If rules define that prefix, their
  * bodies are analyzed in turn; otherwise it is a base document. */
-#include "rego/tool/deps.h"
+#include "rego/tool/dependencies.h"
 
 #include <stdlib.h>
 
@@ -16,8 +16,8 @@
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/ast_dump.h"
-#include "rego/tool/report.h"
-#include "rego/tool/table.h"
+#include "rego/tool/result_format.h"
+#include "rego/tool/text_table.h"
 
 enum {
 	DEPS_REFS_MAX = 100000, /* refs per body, after substitution */

@@ -1,6 +1,6 @@
 /* Expression profiler. The time from one Eval or Redo trace event to the next
  * is charged to the line of the first. */
-#include "rego/tool/profile.h"
+#include "rego/tool/profiler.h"
 
 #include <stdio.h>
 #include <stdlib.h>
