@@ -15,7 +15,9 @@ rego_tests = \
 	tests/unit/rego/test_error_hints \
 	tests/unit/rego/test_rego \
 	tests/unit/rego/tool/test_capabilities \
-	tests/unit/rego/tool/test_load_format_run \
+	tests/unit/rego/tool/test_file_loader \
+	tests/unit/rego/tool/test_result_format \
+	tests/unit/rego/tool/test_test_runner \
 	tests/unit/rego/types/test_types \
 	tests/unit/rego/vm/test_vm
 check_PROGRAMS += $(rego_tests)
@@ -47,6 +49,8 @@ tests_unit_rego_syntax_test_parse_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_test_error_hints_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_test_rego_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_tool_test_capabilities_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_tool_test_load_format_run_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_tool_test_file_loader_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_tool_test_result_format_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_rego_tool_test_test_runner_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_types_test_types_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_vm_test_vm_LDADD = $(REGO_LIBS) $(TEST_LIBS)
