@@ -504,6 +504,15 @@ check_token(const struct state_command *c, const struct args_about *common,
 	return OK;
 }
 
+static enum err
+check_agent(const struct args_about *common, struct diag *diag)
+{
+	enum err e = state_name_check(common->agent, "agent id", false, diag);
+
+	return e == OK ?
+	    state_name_check(common->region, "region", false, diag) : e;
+}
+
 /* Checks the constraints that command.def cannot express. */
 static enum err
 check_semantics(const struct state_command *c, const struct args_about *common,
@@ -557,9 +566,7 @@ check_semantics(const struct state_command *c, const struct args_about *common,
 	case STATE_DECIDE:
 		return check_rows(c->args, diag);
 	case STATE_REGISTER_AGENT:
-		e = state_name_check(common->agent, "agent id", false, diag);
-		return e == OK ? state_name_check(common->region, "region",
-		    false, diag) : e;
+		return check_agent(common, diag);
 	case STATE_PUT_KEY:
 	case STATE_DELETE_KEY:
 		if (c->kind == STATE_PUT_KEY)

@@ -26,12 +26,12 @@ storage_tests = \
 	tests/unit/storage/state/test_data \
 	tests/unit/storage/state/test_delete \
 	tests/unit/storage/state/test_find \
-	tests/unit/storage/state/test_hold \
+	tests/unit/storage/state/test_override \
 	tests/unit/storage/state/test_join_tokens \
 	tests/unit/storage/state/test_lease \
 	tests/unit/storage/state/test_precondition \
 	tests/unit/storage/state/test_query \
-	tests/unit/storage/state/test_random \
+	tests/unit/storage/state/test_determinism \
 	tests/unit/storage/state/test_rollout \
 	tests/unit/storage/state/test_spec_validate \
 	tests/unit/storage/state/test_watch
@@ -72,12 +72,12 @@ tests_unit_storage_state_test_command_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_data_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_delete_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_find_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_state_test_hold_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_override_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_join_tokens_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_lease_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_precondition_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_query_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_state_test_random_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_determinism_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_rollout_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_spec_validate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_watch_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

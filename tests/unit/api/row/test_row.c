@@ -1,4 +1,4 @@
-/* Rows as structs, and back. */
+/* Tests the table-driven decoding and encoding of rows. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -36,7 +36,7 @@ json(const char *text)
 }
 
 static void
-fields_and_parts_are_read_by_their_tables(void **state)
+fields_and_nested_rows_are_decoded(void **state)
 {
 	struct row_circuit c;
 
@@ -58,7 +58,7 @@ fields_and_parts_are_read_by_their_tables(void **state)
 }
 
 static void
-what_is_absent_or_of_another_type_reads_as_its_fallback(void **state)
+absent_or_mistyped_field_reads_as_fallback(void **state)
 {
 	static const char odd[] = "{\"tick\": \"x\", \"desired\": -1,"
 	    "\"pin\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
@@ -94,7 +94,7 @@ assert_json(struct value v, const char *text)
 }
 
 static void
-what_is_written_has_the_names_by_which_it_is_read(void **state)
+encoded_row_uses_decoder_keys(void **state)
 {
 	struct value row = ROW_WRITE(arena, circuit,
 	    .state = row_word_value(ROW_WORDS_state, ROW_OPEN),
@@ -111,7 +111,7 @@ what_is_written_has_the_names_by_which_it_is_read(void **state)
 }
 
 static void
-a_row_that_is_rewritten_keeps_what_nobody_knows(void **state)
+rewrite_preserves_unknown_fields(void **state)
 {
 	struct value was = json("{\"desired\": 3, \"later\": [1],"
 	    "\"pin\": {}, \"reason\": \"x\"}");
@@ -125,7 +125,7 @@ a_row_that_is_rewritten_keeps_what_nobody_knows(void **state)
 }
 
 static void
-every_word_reads_as_itself(void **state)
+enum_names_round_trip(void **state)
 {
 	int word = -1;
 
@@ -148,14 +148,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fields_and_parts_are_read_by_their_tables),
+		cmocka_unit_test(fields_and_nested_rows_are_decoded),
 		cmocka_unit_test(
-		    what_is_absent_or_of_another_type_reads_as_its_fallback),
+		    absent_or_mistyped_field_reads_as_fallback),
 		cmocka_unit_test(
-		    what_is_written_has_the_names_by_which_it_is_read),
+		    encoded_row_uses_decoder_keys),
 		cmocka_unit_test(
-		    a_row_that_is_rewritten_keeps_what_nobody_knows),
-		cmocka_unit_test(every_word_reads_as_itself),
+		    rewrite_preserves_unknown_fields),
+		cmocka_unit_test(enum_names_round_trip),
 	};
 
 	return cmocka_run_group_tests(tests, begin, end);

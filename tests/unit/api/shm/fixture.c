@@ -1,4 +1,4 @@
-/* The agent's side, for tests. */
+/* Test fixture that plays the agent's side of the shared memory. */
 #include "fixture.h"
 
 #include <stdlib.h>
@@ -69,7 +69,7 @@ world_place(const struct world *world)
 }
 
 static void
-take(void *owner, const struct circuit_record *record)
+on_record(void *owner, const struct circuit_record *record)
 {
 	struct world *world = owner;
 
@@ -99,7 +99,7 @@ bool
 world_drain(struct world *world)
 {
 	uint64_t dropped;
-	bool whole = circuit_ring_drain(world->ring, take, world, &dropped);
+	bool whole = circuit_ring_drain(world->ring, on_record, world, &dropped);
 
 	world->dropped += dropped;
 	return whole;

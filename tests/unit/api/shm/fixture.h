@@ -1,4 +1,4 @@
-/* A directory with a table and this user's ring, and one circuit in it. */
+/* Test fixture: a directory with a circuit table, this user's ring and one circuit. */
 #pragma once
 
 #include <setjmp.h>
@@ -20,11 +20,11 @@ struct world {
 	char dir[64];
 	struct circuit_table *table;
 	struct circuit_ring *ring;
-	struct circuit_entry entry; /* of KEY */
-	/* What was taken out of the ring. */
+	struct circuit_entry entry; /* published state of KEY */
+	/* Totals of the records drained from the ring. */
 	uint64_t calls, probes, bad, dropped;
-	uint64_t began; /* calls that were let through, */
-	unsigned tick; /* the last ones then */
+	uint64_t began; /* admitted calls */
+	unsigned tick; /* tick of the last admitted calls */
 	uint64_t by_call[WORLD_CALLS]; /* the bits of enum regent_call */
 	uint64_t by_latency[WORLD_BUCKETS]; /* bucket + 1 */
 	unsigned slot, stamp; /* of the last record */
@@ -32,12 +32,12 @@ struct world {
 
 void world_begin(struct world *world, const char *socket);
 void world_end(struct world *world);
-/* The agent ends, without a word, and another one starts. */
+/* Simulates an abrupt restart of the agent. */
 void world_restart(struct world *world, const char *socket);
-/* Tells the circuit's state; other members of `entry` as they are. */
+/* Publishes the circuit's state, keeping the other members of `entry`. */
 void world_tell(struct world *world, unsigned state, uint64_t generation);
-/* Where KEY stands. */
+/* Returns the slot of KEY. */
 struct circuit_place world_place(const struct world *world);
-/* True where the ring's file was left whole. */
+/* Drains the ring. Returns true if its file is intact. */
 bool world_drain(struct world *world);
 struct regent_circuit *world_open(const struct world *world, const char *name);

@@ -1,4 +1,4 @@
-/* The table: what applications read, across changes and restarts. */
+/* Tests the shared-memory circuit table across updates and agent restarts. */
 #include "fixture.h"
 
 #include <errno.h>
@@ -24,7 +24,7 @@ check(struct regent_circuit *circuit)
 }
 
 static void
-a_closed_circuit_allows(void **state)
+closed_circuit_allows_calls(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -43,7 +43,7 @@ a_closed_circuit_allows(void **state)
 }
 
 static void
-an_open_circuit_denies_and_says_when_to_come_again(void **state)
+open_circuit_denies_with_retry_time(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -74,7 +74,7 @@ an_open_circuit_denies_and_says_when_to_come_again(void **state)
 }
 
 static void
-a_denial_is_counted_as_a_rejection(void **state)
+denial_is_counted(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -112,7 +112,7 @@ name_of(struct regent_circuit *circuit, struct regent_circuit_status *status)
 }
 
 static void
-a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
+circuit_is_found_by_key_or_suffix(void **state)
 {
 	static const char *const names[] = { "eu/shop/circuit/payments",
 		"eu/shop/circuit/mail", "eu/bank/circuit/mail" };
@@ -129,7 +129,7 @@ a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
 	circuit = world_open(&world, "bank/circuit/mail");
 	assert_string_equal(name_of(circuit, &status), names[2]);
 	regent_circuit_close(circuit);
-	circuit = world_open(&world, "mail"); /* two end so */
+	circuit = world_open(&world, "mail"); /* ambiguous suffix */
 	assert_string_equal(name_of(circuit, &status), "");
 	assert_true(check(circuit).allow);
 	regent_circuit_close(circuit);
@@ -141,7 +141,7 @@ a_circuit_is_found_by_its_key_or_the_end_of_one(void **state)
 }
 
 static void
-the_policys_settings_are_there_as_they_are(void **state)
+settings_are_passed_unchanged(void **state)
 {
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
@@ -159,7 +159,7 @@ the_policys_settings_are_there_as_they_are(void **state)
 	assert_int_equal(status.permits, 7);
 	assert_int_equal(status.generation, 41);
 	assert_true(status.agent_alive);
-	/* Too long: left out, and not cut. */
+	/* Oversized settings are omitted, not truncated. */
 	memset(text, 'x', sizeof(text));
 	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE);
 	world_tell(&world, CIRCUIT_CLOSED, 41);
@@ -176,7 +176,7 @@ the_policys_settings_are_there_as_they_are(void **state)
 /* -- without an agent ----------------------------------------------------- */
 
 static void
-open_lapses_when_its_time_is_over_and_no_agent_lives(void **state)
+open_state_expires_without_agent(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -186,12 +186,12 @@ open_lapses_when_its_time_is_over_and_no_agent_lives(void **state)
 	circuit = world_open(&world, KEY);
 	world.entry.until_ns = clock_mono_ns() - S(1);
 	world_tell(&world, CIRCUIT_OPEN, 1);
-	/* An agent that lives knows why it is still open. */
+	/* The circuit stays open while the agent is alive. */
 	assert_false(check(circuit).allow);
 	circuit_table_beat(world.table, clock_mono_ns() - S(10));
 	assert_true(check(circuit).allow);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
-	world.entry.until_ns = INT64_MAX; /* an operator's */
+	world.entry.until_ns = INT64_MAX; /* an override */
 	world_tell(&world, CIRCUIT_OPEN, 1);
 	assert_false(check(circuit).allow);
 	regent_circuit_close(circuit);
@@ -199,7 +199,7 @@ open_lapses_when_its_time_is_over_and_no_agent_lives(void **state)
 }
 
 static void
-without_an_agent_calls_are_allowed_and_reports_dropped(void **state)
+no_agent_allows_calls_and_drops_reports(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -227,7 +227,7 @@ wait_for_state(struct regent_circuit *circuit, enum regent_circuit_state due)
 }
 
 static void
-an_agent_that_comes_later_is_noticed(void **state)
+late_agent_is_detected(void **state)
 {
 	struct circuit_table *table;
 	struct regent_circuit *circuit;
@@ -248,7 +248,7 @@ an_agent_that_comes_later_is_noticed(void **state)
 }
 
 static void
-a_circuit_that_comes_later_is_noticed(void **state)
+late_circuit_is_detected(void **state)
 {
 	struct regent_circuit *circuit, *other;
 	struct world world;
@@ -260,7 +260,7 @@ a_circuit_that_comes_later_is_noticed(void **state)
 	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
 	put(&world, (const char *const[]){ KEY, "eu/shop/circuit/other" }, 2);
 	assert_true(wait_for_state(other, REGENT_CIRCUIT_CLOSED));
-	/* And so is one that goes. */
+	/* A removed circuit is detected too. */
 	world_tell(&world, CIRCUIT_CLOSED, 1);
 	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
@@ -270,7 +270,7 @@ a_circuit_that_comes_later_is_noticed(void **state)
 }
 
 static void
-an_agent_that_restarts_is_followed_at_once(void **state)
+agent_restart_is_detected_immediately(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -288,7 +288,7 @@ an_agent_that_restarts_is_followed_at_once(void **state)
 }
 
 static void
-files_that_were_removed_and_made_again_are_found(void **state)
+recreated_files_are_reopened(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -306,7 +306,7 @@ files_that_were_removed_and_made_again_are_found(void **state)
 	assert_int_equal(unlink(path), 0);
 	world_restart(&world, "");
 	world_tell(&world, CIRCUIT_CLOSED, 1);
-	/* A thread looks at the clock every so many checks. */
+	/* A thread reads the clock only once per several checks. */
 	for (i = 0; i < 2000 && world.calls == 0; i++) {
 		unsigned k;
 
@@ -323,9 +323,9 @@ files_that_were_removed_and_made_again_are_found(void **state)
 	world_end(&world);
 }
 
-/* By anybody who may: the agent neither dies of it nor goes on without. */
+/* The agent survives external damage to the file and repairs it. */
 static void
-a_table_that_is_damaged_or_gone_is_made_again(void **state)
+damaged_or_deleted_table_is_recreated(void **state)
 {
 	struct regent_circuit *circuit;
 	struct diag diag = { 0 };
@@ -353,14 +353,14 @@ a_table_that_is_damaged_or_gone_is_made_again(void **state)
 	assert_int_equal(chmod(world.dir, 0777), 0);
 	assert_false(circuit_table_mend(world.table, &diag));
 	assert_int_equal(diag.code, ERR_DENIED);
-	world_tell(&world, CIRCUIT_CLOSED, 2); /* to nobody */
+	world_tell(&world, CIRCUIT_CLOSED, 2); /* truncated to nothing */
 	world_end(&world);
 }
 
 /* -- the directory -------------------------------------------------------- */
 
 static void
-one_directory_has_one_agent(void **state)
+second_agent_is_refused(void **state)
 {
 	struct circuit_table *second;
 	struct diag diag = { 0 };
@@ -386,7 +386,7 @@ mode_of(const struct world *world, const char *name)
 }
 
 static void
-all_may_read_the_table_and_nobody_else_the_ring(void **state)
+table_is_public_and_ring_is_private(void **state)
 {
 	char ring[32];
 	struct world world;
@@ -401,7 +401,7 @@ all_may_read_the_table_and_nobody_else_the_ring(void **state)
 }
 
 static void
-a_new_directory_is_for_all_to_enter(void **state)
+new_directory_is_world_accessible(void **state)
 {
 	struct circuit_table *table;
 	mode_t before = umask(077);
@@ -421,7 +421,7 @@ a_new_directory_is_for_all_to_enter(void **state)
 }
 
 static void
-a_directory_where_others_may_write_is_refused(void **state)
+world_writable_directory_is_refused(void **state)
 {
 	struct circuit_table *table;
 	struct diag diag = { 0 };
@@ -436,7 +436,7 @@ a_directory_where_others_may_write_is_refused(void **state)
 }
 
 static void
-a_damaged_table_is_replaced(void **state)
+damaged_table_is_replaced(void **state)
 {
 	char path[128];
 	struct world world;
@@ -450,7 +450,7 @@ a_damaged_table_is_replaced(void **state)
 	    OK);
 	world_tell(&world, CIRCUIT_CLOSED, 1);
 	circuit_table_close(world.table);
-	/* Of another version, too. */
+	/* A table of another version is replaced too. */
 	assert_int_equal(truncate(path, 0), 0);
 	assert_int_equal(truncate(path, sizeof(struct circuit_table_map)), 0);
 	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
@@ -460,7 +460,7 @@ a_damaged_table_is_replaced(void **state)
 }
 
 static void
-a_full_table_says_so_and_makes_room_again(void **state)
+full_table_refuses_and_reuses_slots(void **state)
 {
 	char name[64];
 	struct world world;
@@ -476,7 +476,7 @@ a_full_table_says_so_and_makes_room_again(void **state)
 	}
 	assert_false(circuit_table_put(world.table, STR("eu/a/circuit/more"),
 	    &world.entry));
-	circuit_table_end(world.table); /* KEY was not told: it goes */
+	circuit_table_end(world.table); /* KEY was not put, so it is removed */
 	circuit_table_begin(world.table);
 	assert_true(circuit_table_put(world.table, STR("eu/a/circuit/more"),
 	    &world.entry));
@@ -491,10 +491,10 @@ struct reader {
 	atomic_bool stop, torn;
 };
 
-/* Generation, permits and settings are told together: 7 times the generation,
- * and its digits. */
+/* Permits and settings are derived from the generation, so that a torn read is
+ * detected. */
 static void *
-read_on(void *data)
+reader_main(void *data)
 {
 	struct reader *reader = data;
 	struct regent_circuit_status status;
@@ -512,7 +512,7 @@ read_on(void *data)
 }
 
 static void
-a_circuit_is_read_before_a_change_or_after_it(void **state)
+concurrent_reads_are_consistent(void **state)
 {
 	struct reader reader = { 0 };
 	struct world world;
@@ -530,7 +530,7 @@ a_circuit_is_read_before_a_change_or_after_it(void **state)
 		world.entry.settings = str_from_c(text);
 		world_tell(&world, (unsigned)i % 3, i);
 		if (i == 1)
-			assert_int_equal(pthread_create(&thread, NULL, read_on,
+			assert_int_equal(pthread_create(&thread, NULL, reader_main,
 			    &reader), 0);
 	}
 	atomic_store(&reader.stop, true);
@@ -541,7 +541,7 @@ a_circuit_is_read_before_a_change_or_after_it(void **state)
 }
 
 static NORETURN void
-tell_for_ever(struct world *world)
+publish_forever(struct world *world)
 {
 	uint64_t i;
 
@@ -551,9 +551,10 @@ tell_for_ever(struct world *world)
 	}
 }
 
-/* An agent that tells as fast as it can is killed, and the next one goes on. */
+/* An agent that publishes continuously is killed, and its successor adopts the
+ * table. */
 static void
-an_agent_that_was_killed_leaves_a_table_to_read(void **state)
+table_is_readable_after_agent_is_killed(void **state)
 {
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
@@ -563,7 +564,7 @@ an_agent_that_was_killed_leaves_a_table_to_read(void **state)
 	UNUSED(state);
 	world_begin(&world, "");
 	circuit = world_open(&world, KEY);
-	/* One that is killed before it tells anything leaves this. */
+	/* An agent that is killed before publishing leaves this state. */
 	world.entry.permits = 7;
 	world_tell(&world, CIRCUIT_OPEN, 1);
 	for (round = 1; round <= 20; round++) {
@@ -573,7 +574,7 @@ an_agent_that_was_killed_leaves_a_table_to_read(void **state)
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0)
-			tell_for_ever(&world);
+			publish_forever(&world);
 		usleep(1000 + 777 * round);
 		kill(pid, SIGKILL);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
@@ -594,33 +595,33 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_closed_circuit_allows),
+		cmocka_unit_test(closed_circuit_allows_calls),
 		cmocka_unit_test(
-		    an_open_circuit_denies_and_says_when_to_come_again),
-		cmocka_unit_test(a_denial_is_counted_as_a_rejection),
+		    open_circuit_denies_with_retry_time),
+		cmocka_unit_test(denial_is_counted),
 		cmocka_unit_test(
-		    a_circuit_is_found_by_its_key_or_the_end_of_one),
-		cmocka_unit_test(the_policys_settings_are_there_as_they_are),
+		    circuit_is_found_by_key_or_suffix),
+		cmocka_unit_test(settings_are_passed_unchanged),
 		cmocka_unit_test(
-		    open_lapses_when_its_time_is_over_and_no_agent_lives),
+		    open_state_expires_without_agent),
 		cmocka_unit_test(
-		    without_an_agent_calls_are_allowed_and_reports_dropped),
-		cmocka_unit_test(an_agent_that_comes_later_is_noticed),
-		cmocka_unit_test(a_circuit_that_comes_later_is_noticed),
-		cmocka_unit_test(an_agent_that_restarts_is_followed_at_once),
+		    no_agent_allows_calls_and_drops_reports),
+		cmocka_unit_test(late_agent_is_detected),
+		cmocka_unit_test(late_circuit_is_detected),
+		cmocka_unit_test(agent_restart_is_detected_immediately),
 		cmocka_unit_test(
-		    files_that_were_removed_and_made_again_are_found),
-		cmocka_unit_test(a_table_that_is_damaged_or_gone_is_made_again),
-		cmocka_unit_test(one_directory_has_one_agent),
+		    recreated_files_are_reopened),
+		cmocka_unit_test(damaged_or_deleted_table_is_recreated),
+		cmocka_unit_test(second_agent_is_refused),
 		cmocka_unit_test(
-		    all_may_read_the_table_and_nobody_else_the_ring),
-		cmocka_unit_test(a_new_directory_is_for_all_to_enter),
-		cmocka_unit_test(a_directory_where_others_may_write_is_refused),
-		cmocka_unit_test(a_damaged_table_is_replaced),
-		cmocka_unit_test(a_full_table_says_so_and_makes_room_again),
-		cmocka_unit_test(a_circuit_is_read_before_a_change_or_after_it),
+		    table_is_public_and_ring_is_private),
+		cmocka_unit_test(new_directory_is_world_accessible),
+		cmocka_unit_test(world_writable_directory_is_refused),
+		cmocka_unit_test(damaged_table_is_replaced),
+		cmocka_unit_test(full_table_refuses_and_reuses_slots),
+		cmocka_unit_test(concurrent_reads_are_consistent),
 		cmocka_unit_test(
-		    an_agent_that_was_killed_leaves_a_table_to_read),
+		    table_is_readable_after_agent_is_killed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Permits: never more than given, for threads and processes at once. */
+/* Tests that concurrent threads and processes never take more probe permits
+ * than were granted. */
 #include "fixture.h"
 
 #include <pthread.h>
@@ -12,7 +13,7 @@
 enum { CROWD = 4, HALF_OPEN = 2, ROUNDS = 50 };
 
 static void
-give(struct world *world, unsigned n)
+grant(struct world *world, unsigned n)
 {
 	struct circuit_place place = world_place(world);
 
@@ -43,7 +44,7 @@ probes(struct regent_circuit *circuit, unsigned n)
 }
 
 static void
-without_permits_a_half_open_circuit_denies(void **state)
+half_open_without_permits_denies(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -61,7 +62,7 @@ without_permits_a_half_open_circuit_denies(void **state)
 }
 
 static void
-as_many_probes_are_let_through_as_permits_were_given(void **state)
+probes_match_granted_permits(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -71,12 +72,12 @@ as_many_probes_are_let_through_as_permits_were_given(void **state)
 	world_begin(&world, "");
 	circuit = world_open(&world, "payments");
 	world_tell(&world, HALF_OPEN, 2);
-	give(&world, 3);
+	grant(&world, 3);
 	assert_int_equal(probes(circuit, 2), 2);
 	assert_int_equal(taken(&world, &given), 2);
 	assert_int_equal(given, 3);
 	assert_int_equal(probes(circuit, 10), 1);
-	give(&world, 2);
+	grant(&world, 2);
 	assert_int_equal(probes(circuit, 10), 2);
 	assert_int_equal(taken(&world, &given), 5);
 	regent_circuit_close(circuit);
@@ -84,7 +85,7 @@ as_many_probes_are_let_through_as_permits_were_given(void **state)
 }
 
 static void
-a_permit_that_was_not_taken_can_be_recalled(void **state)
+unused_permit_can_be_revoked(void **state)
 {
 	struct circuit_place place;
 	struct regent_circuit *circuit;
@@ -96,7 +97,7 @@ a_permit_that_was_not_taken_can_be_recalled(void **state)
 	circuit = world_open(&world, "payments");
 	world_tell(&world, HALF_OPEN, 2);
 	place = world_place(&world);
-	give(&world, 3);
+	grant(&world, 3);
 	assert_int_equal(probes(circuit, 1), 1);
 	assert_true(circuit_ring_recall(world.ring, place.slot, place.stamp));
 	assert_int_equal(probes(circuit, 10), 1);
@@ -108,7 +109,7 @@ a_permit_that_was_not_taken_can_be_recalled(void **state)
 }
 
 static void
-permits_of_another_generation_are_worth_nothing(void **state)
+old_generation_permits_are_invalid(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -118,17 +119,17 @@ permits_of_another_generation_are_worth_nothing(void **state)
 	world_begin(&world, "");
 	circuit = world_open(&world, "payments");
 	world_tell(&world, HALF_OPEN, 2);
-	give(&world, 5);
+	grant(&world, 5);
 	assert_int_equal(probes(circuit, 1), 1);
 	world_tell(&world, HALF_OPEN, 3);
 	assert_int_equal(probes(circuit, 10), 0);
 	assert_int_equal(taken(&world, &given), 0);
 	assert_int_equal(given, 0);
-	give(&world, 2);
+	grant(&world, 2);
 	assert_int_equal(probes(circuit, 10), 2);
-	/* Nor are those of the agent before. */
+	/* A previous agent's permits are invalid too. */
 	world_tell(&world, HALF_OPEN, 4);
-	give(&world, 2);
+	grant(&world, 2);
 	world_restart(&world, "");
 	assert_int_equal(probes(circuit, 10), 0);
 	world_tell(&world, HALF_OPEN, 4);
@@ -138,7 +139,7 @@ permits_of_another_generation_are_worth_nothing(void **state)
 }
 
 static void
-a_probes_report_says_so(void **state)
+probe_report_is_flagged(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -148,7 +149,7 @@ a_probes_report_says_so(void **state)
 	world_begin(&world, "");
 	circuit = world_open(&world, "payments");
 	world_tell(&world, HALF_OPEN, 2);
-	give(&world, 1);
+	grant(&world, 1);
 	assert_true(regent_circuit_check(circuit, &answer));
 	assert_true(regent_circuit_report(circuit, &answer, 0, 1));
 	assert_false(regent_circuit_check(circuit, &answer));
@@ -169,7 +170,7 @@ struct crowd {
 };
 
 static void *
-ask_on(void *data)
+prober_main(void *data)
 {
 	struct crowd *crowd = data;
 	struct regent_circuit *circuit = world_open(&crowd->world, "payments");
@@ -177,7 +178,7 @@ ask_on(void *data)
 
 	while (!atomic_load(&crowd->stop))
 		if (regent_circuit_check(circuit, &answer) && answer.probe)
-			/* Its ticket says of which generation it is. */
+			/* The ticket identifies the generation. */
 			atomic_fetch_add(&crowd->allowed[
 			    ((answer.ticket >> 12) - crowd->world.stamp) &
 			    (CIRCUIT_STAMPS - 1)], 1);
@@ -186,7 +187,7 @@ ask_on(void *data)
 }
 
 static void
-ask_in_processes(struct crowd *crowd)
+spawn_probers(struct crowd *crowd)
 {
 	unsigned i, k;
 
@@ -199,7 +200,7 @@ ask_in_processes(struct crowd *crowd)
 		if (pid != 0)
 			continue;
 		for (k = 0; k < CROWD; k++)
-			if (pthread_create(&threads[k], NULL, ask_on, crowd) !=
+			if (pthread_create(&threads[k], NULL, prober_main, crowd) !=
 			    0)
 				_exit(1);
 		for (k = 0; k < CROWD; k++)
@@ -208,10 +209,10 @@ ask_in_processes(struct crowd *crowd)
 	}
 }
 
-/* Four processes of four threads want probes all the time, while generation
- * follows generation and permits are given and recalled. */
+/* Four processes of four threads request probes continuously while generations
+ * change and permits are granted and revoked. */
 static void
-permits_are_exact_for_threads_and_processes_at_once(void **state)
+permits_are_exact_under_concurrency(void **state)
 {
 	struct crowd *crowd = mmap(NULL, sizeof(*crowd), PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -223,7 +224,7 @@ permits_are_exact_for_threads_and_processes_at_once(void **state)
 	UNUSED(state);
 	world_begin(world, "");
 	world->stamp = world_place(world).stamp + 1;
-	ask_in_processes(crowd);
+	spawn_probers(crowd);
 	for (round = 0; round < ROUNDS; round++) {
 		world_tell(world, HALF_OPEN, 2 + round);
 		place = world_place(world);
@@ -262,15 +263,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(without_permits_a_half_open_circuit_denies),
+		cmocka_unit_test(half_open_without_permits_denies),
 		cmocka_unit_test(
-		    as_many_probes_are_let_through_as_permits_were_given),
-		cmocka_unit_test(a_permit_that_was_not_taken_can_be_recalled),
+		    probes_match_granted_permits),
+		cmocka_unit_test(unused_permit_can_be_revoked),
 		cmocka_unit_test(
-		    permits_of_another_generation_are_worth_nothing),
-		cmocka_unit_test(a_probes_report_says_so),
+		    old_generation_permits_are_invalid),
+		cmocka_unit_test(probe_report_is_flagged),
 		cmocka_unit_test(
-		    permits_are_exact_for_threads_and_processes_at_once),
+		    permits_are_exact_under_concurrency),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The ring: what applications report arrives, whatever happens to them. */
+/* Tests the report ring under overload, crashes and hostile applications. */
 #include "fixture.h"
 
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 
 #include "api/shm/layout.h"
 
-/* The ring as its owner may have it. */
+/* Maps the ring as an application would. */
 static struct circuit_ring_map *
 map_ring(const struct world *world, int *ret_fd)
 {
@@ -46,7 +46,7 @@ report(struct regent_circuit *circuit, unsigned call, int64_t latency_ns)
 }
 
 static void
-what_is_reported_arrives(void **state)
+reports_are_drained(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -69,7 +69,7 @@ what_is_reported_arrives(void **state)
 	assert_int_equal(world.by_latency[1], 1);
 	assert_int_equal(world.slot, world_place(&world).slot);
 	assert_int_equal(world.stamp, world_place(&world).stamp);
-	assert_true(world_drain(&world)); /* and only once */
+	assert_true(world_drain(&world)); /* drained only once */
 	assert_int_equal(world.calls, 4);
 	assert_int_equal(world.bad + world.dropped, 0);
 	regent_circuit_close(circuit);
@@ -77,7 +77,7 @@ what_is_reported_arrives(void **state)
 }
 
 static void
-a_report_carries_the_stamp_of_its_check(void **state)
+report_carries_stamp_of_its_check(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -94,7 +94,7 @@ a_report_carries_the_stamp_of_its_check(void **state)
 	assert_true(regent_circuit_report(circuit, &answer, 0, -1));
 	assert_true(world_drain(&world));
 	assert_int_equal(world.stamp, stamp);
-	/* Not even one of the agent before. */
+	/* The stamp also differs from the previous agent's. */
 	world_restart(&world, "");
 	world_tell(&world, CIRCUIT_CLOSED, 2);
 	assert_int_not_equal(world_place(&world).stamp, stamp);
@@ -102,13 +102,13 @@ a_report_carries_the_stamp_of_its_check(void **state)
 	world_end(&world);
 }
 
-/* Calls that are alike need one word, however many they are. */
+/* Any number of identical calls needs only one word. */
 static void
-many_equal_calls_fit_between_two_looks(void **state)
+identical_calls_share_a_word(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
-	const unsigned n = 3000000; /* more than one word counts */
+	const unsigned n = 3000000; /* exceeds one word's counter */
 	unsigned i;
 
 	UNUSED(state);
@@ -126,7 +126,7 @@ many_equal_calls_fit_between_two_looks(void **state)
 enum { LETTERS = 4, EACH = 200000 };
 
 static void *
-let_many(void *data)
+admit_many(void *data)
 {
 	struct regent_circuit **circuits = data;
 	struct regent_circuit_decision answer;
@@ -137,9 +137,9 @@ let_many(void *data)
 	return NULL;
 }
 
-/* Whether a thread has a word of its own or not, and while the agent looks. */
+/* This holds with and without a thread-private word, and during drains. */
 static void
-each_call_that_is_let_through_is_told_once(void **state)
+admitted_call_is_reported_once(void **state)
 {
 	struct regent_circuit *circuits[2];
 	pthread_t threads[LETTERS];
@@ -150,7 +150,7 @@ each_call_that_is_let_through_is_told_once(void **state)
 	for (unsigned i = 0; i < 2; i++)
 		circuits[i] = world_open(&world, "payments");
 	for (unsigned i = 0; i < LETTERS; i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, let_many,
+		assert_int_equal(pthread_create(&threads[i], NULL, admit_many,
 		    circuits), 0);
 	for (unsigned i = 0; i < 100; i++) {
 		circuit_table_beat(world.table, clock_mono_ns());
@@ -161,7 +161,7 @@ each_call_that_is_let_through_is_told_once(void **state)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
 	assert_true(world_drain(&world));
 	assert_int_equal(world.began, LETTERS * EACH);
-	usleep(1000000); /* their words are taken back */
+	usleep(1000000); /* the private words are reclaimed */
 	assert_true(world_drain(&world));
 	assert_int_equal(world.began, LETTERS * EACH);
 	for (unsigned i = 0; i < 2; i++)
@@ -169,7 +169,7 @@ each_call_that_is_let_through_is_told_once(void **state)
 	world_end(&world);
 }
 
-/* Takes all words of all lanes but the first `n_free` of each. */
+/* Occupies all but the first `n_free` words of every lane. */
 static void
 fill(const struct world *world, struct circuit_ring_map *map, unsigned n_free)
 {
@@ -184,7 +184,7 @@ fill(const struct world *world, struct circuit_ring_map *map, unsigned n_free)
 }
 
 static void
-a_full_ring_drops_and_counts(void **state)
+full_ring_drops_and_counts(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -204,7 +204,7 @@ a_full_ring_drops_and_counts(void **state)
 	assert_int_equal(regent_circuit_dropped(circuit), 10);
 	assert_true(world_drain(&world));
 	assert_int_equal(world.dropped, 10);
-	/* And it goes on when there is room again. */
+	/* Reporting resumes when there is room again. */
 	assert_true(regent_circuit_report(circuit, &answer, 0, 7));
 	assert_true(world_drain(&world));
 	assert_int_equal(world.dropped, 10);
@@ -213,9 +213,9 @@ a_full_ring_drops_and_counts(void **state)
 	world_end(&world);
 }
 
-/* What belongs behind the last word stands in the first ones. */
+/* A probe sequence continues from the last word to the first. */
 static void
-the_ring_goes_round(void **state)
+probing_wraps_around(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -251,10 +251,10 @@ the_ring_goes_round(void **state)
 	world_end(&world);
 }
 
-/* -- hostile applications ------------------------------------------------- */
+/* Hostile applications */
 
 static void
-garbage_does_no_harm(void **state)
+garbage_is_harmless(void **state)
 {
 	uint64_t seed;
 
@@ -277,7 +277,7 @@ garbage_does_no_harm(void **state)
 			words[i] = rng_u64(&rng);
 		assert_true(world_drain(&world));
 		assert_int_equal(world.bad, 0);
-		/* Nobody knows how many were taken: all. */
+		/* The count is untrustworthy, so all permits count as taken. */
 		assert_int_equal(circuit_ring_taken(world.ring, 3, 9, &given),
 		    4);
 		assert_int_equal(given, 4);
@@ -288,7 +288,7 @@ garbage_does_no_harm(void **state)
 }
 
 static void
-a_ring_that_is_truncated_is_noticed_and_made_again(void **state)
+truncated_ring_is_recreated(void **state)
 {
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
@@ -314,9 +314,9 @@ a_ring_that_is_truncated_is_noticed_and_made_again(void **state)
 	world_end(&world);
 }
 
-/* Opening a file under a lease waits for its holder: 45 s. */
+/* A blocking open of a leased file would wait 45 s for the holder. */
 static void
-a_lease_on_a_ring_holds_nobody_up(void **state)
+file_lease_does_not_block_agent(void **state)
 {
 	struct world world;
 	struct stat before, after;
@@ -337,14 +337,14 @@ a_lease_on_a_ring_holds_nobody_up(void **state)
 	}
 	assert_int_equal(circuit_ring_open(world.dir, geteuid(), 1,
 	    &world.ring, NULL), OK);
-	/* It left that one to its holder. */
+	/* The agent replaced the leased file. */
 	assert_int_equal(stat(path, &after), 0);
 	assert_int_not_equal(before.st_ino, after.st_ino);
 	assert_int_equal(close(fd), 0);
 	world_end(&world);
 }
 
-/* -- many at once --------------------------------------------------------- */
+/* Concurrency */
 
 enum { CROWD = 4, CROWD_CALLS = 50000 };
 
@@ -386,12 +386,11 @@ work(void *data)
 	return NULL;
 }
 
-/* Processes of threads, and an agent that takes out meanwhile: everything that
- * was not dropped arrives once. The table's tick is long over, as it is for a thread
- * that was stopped: words that threads have for themselves are taken from them, and
- * they go on writing there. */
+/* Multithreaded processes report while the agent drains, and each report that
+ * is not dropped arrives once. The table's tick is outdated, as for a suspended
+ * thread, so threads keep writing to reclaimed private words. */
 static void
-nothing_is_lost_or_counted_twice(void **state)
+concurrent_reports_are_counted_once(void **state)
 {
 	uint64_t *dropped = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -443,10 +442,9 @@ nothing_is_lost_or_counted_twice(void **state)
 	world_end(&world);
 }
 
-/* Killed between any two instructions: what was counted stays, and nothing is
- * stuck. */
+/* A writer that is killed at any instruction loses no counted call. */
 static void
-a_writer_that_is_killed_leaves_nothing_stuck(void **state)
+killed_writer_blocks_nothing(void **state)
 {
 	uint64_t *made = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -476,7 +474,7 @@ a_writer_that_is_killed_leaves_nothing_stuck(void **state)
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
 		assert_true(world_drain(&world));
-		/* The last one may be counted here and not there. */
+		/* The last call may be counted on only one side. */
 		assert_in_range(world.calls, *made, *made + round + 1);
 	}
 	assert_int_equal(report_many(&world, 1, 1000), 0);
@@ -485,9 +483,9 @@ a_writer_that_is_killed_leaves_nothing_stuck(void **state)
 	world_end(&world);
 }
 
-/* The agent, too. What it had in its hands is lost, and no more than that. */
+/* A killed agent loses only the records that it was draining. */
 static void
-an_agent_that_is_killed_leaves_nothing_stuck(void **state)
+killed_agent_blocks_nothing(void **state)
 {
 	struct world world;
 	unsigned round;
@@ -520,19 +518,19 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_reported_arrives),
-		cmocka_unit_test(a_report_carries_the_stamp_of_its_check),
-		cmocka_unit_test(many_equal_calls_fit_between_two_looks),
-		cmocka_unit_test(each_call_that_is_let_through_is_told_once),
-		cmocka_unit_test(a_full_ring_drops_and_counts),
-		cmocka_unit_test(the_ring_goes_round),
-		cmocka_unit_test(garbage_does_no_harm),
+		cmocka_unit_test(reports_are_drained),
+		cmocka_unit_test(report_carries_stamp_of_its_check),
+		cmocka_unit_test(identical_calls_share_a_word),
+		cmocka_unit_test(admitted_call_is_reported_once),
+		cmocka_unit_test(full_ring_drops_and_counts),
+		cmocka_unit_test(probing_wraps_around),
+		cmocka_unit_test(garbage_is_harmless),
 		cmocka_unit_test(
-		    a_ring_that_is_truncated_is_noticed_and_made_again),
-		cmocka_unit_test(a_lease_on_a_ring_holds_nobody_up),
-		cmocka_unit_test(nothing_is_lost_or_counted_twice),
-		cmocka_unit_test(a_writer_that_is_killed_leaves_nothing_stuck),
-		cmocka_unit_test(an_agent_that_is_killed_leaves_nothing_stuck),
+		    truncated_ring_is_recreated),
+		cmocka_unit_test(file_lease_does_not_block_agent),
+		cmocka_unit_test(concurrent_reports_are_counted_once),
+		cmocka_unit_test(killed_writer_blocks_nothing),
+		cmocka_unit_test(killed_agent_blocks_nothing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

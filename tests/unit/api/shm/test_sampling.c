@@ -1,4 +1,4 @@
-/* A share of the calls: as many as it says, evenly, and always the same. */
+/* Tests that call sampling is proportional, even and deterministic. */
 #include "fixture.h"
 
 #include <math.h>
@@ -9,20 +9,20 @@
 enum { HALF_OPEN = 2 };
 
 static void
-a_share_is_even_over_any_calls(void **state)
+share_is_even_for_any_stride(void **state)
 {
 	UNUSED(state);
 	for (unsigned percent = 1; percent <= 100; percent++) {
 		uint64_t share = circuit_share(percent);
 
-		/* Of all calls, every second, every third ... */
+		/* Sample every call, every second call, and so on. */
 		for (uint64_t step = 1; step <= 3; step++) {
-			int64_t let = 0;
+			int64_t admit = 0;
 
 			for (int64_t i = 0; i < 2000; i++) {
-				let += circuit_place_at((uint64_t)i * step) <
+				admit += circuit_place_at((uint64_t)i * step) <
 				    share;
-				assert_true(llabs(let * 100 - (i + 1) *
+				assert_true(llabs(admit * 100 - (i + 1) *
 				    percent) <= 600);
 			}
 		}
@@ -34,7 +34,7 @@ a_share_is_even_over_any_calls(void **state)
 }
 
 static void
-callers_have_other_places_at_other_circuits(void **state)
+caller_positions_differ_between_circuits(void **state)
 {
 	uint64_t a = circuit_seed(STR("eu/a/circuit/x"));
 	uint64_t b = circuit_seed(STR("eu/b/circuit/x"));
@@ -52,7 +52,7 @@ callers_have_other_places_at_other_circuits(void **state)
 }
 
 static unsigned
-let(struct regent_circuit *circuit, unsigned n)
+admit(struct regent_circuit *circuit, unsigned n)
 {
 	struct regent_circuit_decision answer;
 	unsigned sum = 0;
@@ -69,9 +69,9 @@ let(struct regent_circuit *circuit, unsigned n)
 	return sum;
 }
 
-/* A process for each call, as some servers work: they share one sequence. */
+/* Some servers fork a process per call, and all must share one sequence. */
 static void
-processes_let_a_share_through_together(void **state)
+processes_share_one_sequence(void **state)
 {
 	struct regent_circuit *circuit;
 	struct world world;
@@ -83,8 +83,8 @@ processes_let_a_share_through_together(void **state)
 	world.entry.share = circuit_share(25);
 	world_tell(&world, HALF_OPEN, 2);
 	circuit = world_open(&world, "payments");
-	assert_in_range(let(circuit, 1000), 245, 255);
-	/* As the agent does: a thread's own word is read while it is young. */
+	assert_in_range(admit(circuit, 1000), 245, 255);
+	/* Drain as the agent does, before the thread-private word expires. */
 	assert_true(world_drain(&world));
 	fflush(stdout);
 	for (unsigned i = 0; i < 100; i++) {
@@ -94,7 +94,7 @@ processes_let_a_share_through_together(void **state)
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0)
-			_exit((int)let(circuit, 1));
+			_exit((int)admit(circuit, 1));
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		sum += (unsigned)WEXITSTATUS(status);
 	}
@@ -108,7 +108,7 @@ processes_let_a_share_through_together(void **state)
 }
 
 static void
-a_caller_is_in_or_out(void **state)
+caller_is_consistently_admitted_or_denied(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -125,7 +125,7 @@ a_caller_is_in_or_out(void **state)
 		bool allow = regent_circuit_check_for(circuit, caller,
 		    sizeof(i), &answer);
 
-		/* The agent, asked over HTTP, says the same. */
+		/* The agent's HTTP API gives the same result. */
 		assert_int_equal(allow, circuit_place_of(circuit_seed(
 		    STR(KEY)), str_from(caller, sizeof(i))) <
 		    circuit_share(30));
@@ -142,10 +142,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_share_is_even_over_any_calls),
-		cmocka_unit_test(callers_have_other_places_at_other_circuits),
-		cmocka_unit_test(processes_let_a_share_through_together),
-		cmocka_unit_test(a_caller_is_in_or_out),
+		cmocka_unit_test(share_is_even_for_any_stride),
+		cmocka_unit_test(caller_positions_differ_between_circuits),
+		cmocka_unit_test(processes_share_one_sequence),
+		cmocka_unit_test(caller_is_consistently_admitted_or_denied),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Messages: written, read, refused by name. */
+/* Tests the encoding, decoding and validation of wire messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +33,7 @@ encode(enum wire_type type, const char *fields, struct str body,
 }
 
 static void
-a_message_reads_back_as_it_was_written(void **state)
+message_round_trips(void **state)
 {
 	struct wire_message message;
 	struct buf out = { 0 };
@@ -55,9 +55,9 @@ a_message_reads_back_as_it_was_written(void **state)
 	buf_fini(&out);
 }
 
-/* Programs of older versions read them, and know some members by other names. */
+/* Older versions know some fields by other keys. */
 static void
-members_are_written_by_the_names_that_messages_have(void **state)
+fields_use_their_wire_keys(void **state)
 {
 	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
 	    .agent = value_string(STR("a1")), .timeline = value_int(4),
@@ -79,9 +79,9 @@ members_are_written_by_the_names_that_messages_have(void **state)
 }
 
 static void
-every_message_can_be_made_from_its_table(void **state)
+every_message_type_encodes(void **state)
 {
-	/* Each type in turn, with what its table asks for. */
+	/* Build each message type with its required fields. */
 	UNUSED(state);
 	for (int type = 0; type < WIRE__COUNT; type++) {
 		struct wire_message message = { .type = (enum wire_type)type,
@@ -117,7 +117,7 @@ every_message_can_be_made_from_its_table(void **state)
 }
 
 static void
-refused(enum wire_type type, const char *fields, const char *text)
+expect_refused(enum wire_type type, const char *fields, const char *text)
 {
 	struct wire_message message = { type, json(fields), STR("") };
 	struct buf out = { 0 };
@@ -129,23 +129,25 @@ refused(enum wire_type type, const char *fields, const char *text)
 }
 
 static void
-fields_that_do_not_fit_are_named(void **state)
+invalid_field_is_named_in_error(void **state)
 {
 	UNUSED(state);
-	refused(WIRE_HELLO, "{\"protocol\":1}",
+	expect_refused(WIRE_HELLO, "{\"protocol\":1}",
 	    "message hello: field \"program\" is missing");
-	refused(WIRE_HELLO, "{\"protocol\":-1,\"program\":\"x\"}",
+	expect_refused(WIRE_HELLO, "{\"protocol\":-1,\"program\":\"x\"}",
 	    "message hello: field \"protocol\" is not a non-negative integer");
-	refused(WIRE_HELLO, "{\"protocol\":1.0,\"program\":\"x\"}",
+	expect_refused(WIRE_HELLO, "{\"protocol\":1.0,\"program\":\"x\"}",
 	    "message hello: field \"protocol\" is not a non-negative integer");
-	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
+	expect_refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
 	    "message hello: field \"program\" is missing");
-	refused(WIRE_HELLO, "{\"protocol\":1,\"program\":\"x\",\"colour\":1}",
+	expect_refused(WIRE_HELLO,
+	    "{\"protocol\":1,\"program\":\"x\",\"colour\":1}",
 	    "message hello: unknown field \"colour\"");
-	refused(WIRE_HELLO, "[]", "message hello: expected a map, got array");
-	refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",
+	expect_refused(WIRE_HELLO, "[]",
+	    "message hello: expected a map, got array");
+	expect_refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",
 	    "message bye: field \"epoch\" is not a non-negative integer");
-	refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
+	expect_refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
 	    "message bye: field \"agent\" is not a valid name (letters, digits, "
 	    "'-', '_' and '.')");
 }
@@ -164,7 +166,7 @@ decode_fails(struct str bytes, enum wire_channel channel, enum err want,
 }
 
 static void
-bytes_that_are_no_message_are_refused(void **state)
+malformed_bytes_are_refused(void **state)
 {
 	struct buf out = { 0 }, map = { 0 };
 	char *big;
@@ -205,7 +207,7 @@ bytes_that_are_no_message_are_refused(void **state)
 }
 
 static void
-a_message_too_long_for_its_channel_is_not_written(void **state)
+oversized_message_is_not_encoded(void **state)
 {
 	char *big = mem_zalloc(WIRE_AGENT_MAX);
 	struct wire_message message = { WIRE_BYE,
@@ -224,7 +226,7 @@ a_message_too_long_for_its_channel_is_not_written(void **state)
 }
 
 static void
-fields_are_read_by_name_and_type(void **state)
+accessors_check_name_and_type(void **state)
 {
 	struct value v = json("{\"s\":\"x\",\"n\":-3,\"b\":true,\"z\":null}");
 	struct str text;
@@ -269,15 +271,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_message_reads_back_as_it_was_written),
+		cmocka_unit_test(message_round_trips),
 		cmocka_unit_test(
-		    members_are_written_by_the_names_that_messages_have),
-		cmocka_unit_test(every_message_can_be_made_from_its_table),
-		cmocka_unit_test(fields_that_do_not_fit_are_named),
-		cmocka_unit_test(bytes_that_are_no_message_are_refused),
+		    fields_use_their_wire_keys),
+		cmocka_unit_test(every_message_type_encodes),
+		cmocka_unit_test(invalid_field_is_named_in_error),
+		cmocka_unit_test(malformed_bytes_are_refused),
 		cmocka_unit_test(
-		    a_message_too_long_for_its_channel_is_not_written),
-		cmocka_unit_test(fields_are_read_by_name_and_type),
+		    oversized_message_is_not_encoded),
+		cmocka_unit_test(accessors_check_name_and_type),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

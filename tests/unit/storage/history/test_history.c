@@ -1,4 +1,4 @@
-/* What was decided is written, packed, found again, and goes when it is old. */
+/* Tests appending, compression, queries and retention of the decision history. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ struct place {
 };
 
 static struct history *
-opened(const struct place *place, const struct history_options *options)
+open_history(const struct place *place, const struct history_options *options)
 {
 	struct history *history = NULL;
 	struct diag diag = { 0 };
@@ -38,7 +38,7 @@ setup(void **state)
 
 	strcpy(place->dir, "/tmp/regent-history-XXXXXX");
 	assert_non_null(mkdtemp(place->dir));
-	place->history = opened(place, &roomy);
+	place->history = open_history(place, &roomy);
 	*state = place;
 	return 0;
 }
@@ -56,15 +56,15 @@ teardown(void **state)
 }
 
 static void
-again(struct place *place, const struct history_options *options)
+reopen(struct place *place, const struct history_options *options)
 {
 	history_close(place->history);
-	place->history = opened(place, options);
+	place->history = open_history(place, options);
 }
 
-/* A decision of its own entry, one second behind the last. */
+/* Returns a decision in a new entry, one second after the previous one. */
 static struct history_record
-decided(struct place *place, const char *key, struct str body)
+new_decision(struct place *place, const char *key, struct str body)
 {
 	uint64_t revision = ++place->revision;
 
@@ -80,14 +80,14 @@ decided(struct place *place, const char *key, struct str body)
 static void
 add(struct place *place, const char *key, const char *body)
 {
-	struct history_record record = decided(place, key, str_from_c(body));
+	struct history_record record = new_decision(place, key, str_from_c(body));
 	struct diag diag = { 0 };
 
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
 }
 
-/* So much that another chapter begins; nothing of it packs well. */
+/* Adds enough incompressible records to start a new segment. */
 static void
 fill(struct place *place, const char *key)
 {
@@ -98,7 +98,7 @@ fill(struct place *place, const char *key)
 
 	rng_seed(&rng, 7);
 	for (size_t all = 0; all <= CHAPTER_BYTES; all += PIECE) {
-		struct history_record record = decided(place, key,
+		struct history_record record = new_decision(place, key,
 		    str_from((const char *)noise, PIECE));
 
 		for (size_t i = 0; i < PIECE / sizeof(uint64_t); i++)
@@ -110,7 +110,7 @@ fill(struct place *place, const char *key)
 }
 
 static void
-work(struct place *place, int64_t now_s)
+compact(struct place *place, int64_t now_s)
 {
 	struct diag diag = { 0 };
 
@@ -118,7 +118,7 @@ work(struct place *place, int64_t now_s)
 	    OK);
 }
 
-/* The bodies that are found, "a b c"; long ones are left out. */
+/* Checks the bodies that a query finds, as "a b c". Long bodies are omitted. */
 static void
 expect(struct place *place, const struct history_query *query, const char *due)
 {
@@ -149,7 +149,7 @@ files(const struct place *place, const char *end)
 }
 
 static void
-what_was_added_is_found_in_its_order(void **state)
+records_are_read_in_order(void **state)
 {
 	struct place *place = *state;
 
@@ -175,14 +175,14 @@ what_was_added_is_found_in_its_order(void **state)
 }
 
 static void
-only_kinds_that_are_asked_for_are_read(void **state)
+query_filters_by_kind(void **state)
 {
 	struct place *place = *state;
 	struct history_record record;
 	struct diag diag = { 0 };
 
 	add(place, "eu/a/deployment/web", "1");
-	record = decided(place, "*", STR("gap"));
+	record = new_decision(place, "*", STR("gap"));
 	record.kind = HISTORY_GAP;
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
@@ -195,13 +195,13 @@ only_kinds_that_are_asked_for_are_read(void **state)
 		    .kinds = 1u << HISTORY_DECISION }, "1 2");
 		expect(place, &(struct history_query){
 		    .kinds = 1u << HISTORY_MINUTE }, "");
-		work(place, 100);
-		again(place, &roomy);
+		compact(place, 100);
+		reopen(place, &roomy);
 	}
 }
 
 static void
-packed_chapters_are_read_like_others(void **state)
+compressed_segments_are_readable(void **state)
 {
 	struct place *place = *state;
 
@@ -210,7 +210,7 @@ packed_chapters_are_read_like_others(void **state)
 	add(place, "us/a/deployment/web", "3");
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "4");
-	work(place, 100);
+	compact(place, 100);
 	assert_int_equal(files(place, ".pack"), 1);
 	for (int i = 0; i < 2; i++) {
 		expect(place, &(struct history_query){ .from_ns = 0 },
@@ -224,14 +224,14 @@ packed_chapters_are_read_like_others(void **state)
 		    &(struct history_query){
 			.key = STR("us/a/deployment/web") },
 		    "3");
-		again(place, &roomy);
+		reopen(place, &roomy);
 	}
 	assert_int_equal(history_counts(place->history).from_ns, NS_PER_S);
 	assert_int_equal(history_counts(place->history).damaged, 0);
 }
 
 static void
-a_record_that_was_cut_off_ends_its_file(void **state)
+torn_record_ends_its_segment(void **state)
 {
 	struct place *place = *state;
 	char path[128];
@@ -244,30 +244,30 @@ a_record_that_was_cut_off_ends_its_file(void **state)
 	assert_int_equal(file_read(path, 1 << 20, &file, &diag), OK);
 	assert_int_equal(truncate(path, (off_t)file.len - 1), 0);
 	buf_fini(&file);
-	again(place, &roomy);
+	reopen(place, &roomy);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1");
 	add(place, "eu/a/deployment/web", "3");
-	again(place, &roomy);
+	reopen(place, &roomy);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 3");
 }
 
 static void
-an_entry_that_is_applied_again_is_there_once(void **state)
+replayed_entry_is_stored_once(void **state)
 {
 	struct place *place = *state;
 	struct history_record record;
 
 	add(place, "eu/a/deployment/web", "1");
 	add(place, "eu/a/deployment/web", "2");
-	again(place, &roomy);
+	reopen(place, &roomy);
 	place->revision = 0;
 	add(place, "eu/a/deployment/web", "1");
 	add(place, "eu/a/deployment/web", "2");
 	add(place, "eu/a/deployment/web", "3");
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
-	/* A state that went on from an earlier one has other entries then. */
+	/* A state that was rolled back reuses revisions for other entries. */
 	place->revision = 1;
-	record = decided(place, "eu/a/deployment/web", STR("4"));
+	record = new_decision(place, "eu/a/deployment/web", STR("4"));
 	record.time_ns = 10 * NS_PER_S;
 	history_add(place->history, &record);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
@@ -276,7 +276,7 @@ an_entry_that_is_applied_again_is_there_once(void **state)
 }
 
 static void
-the_oldest_goes_by_age_and_by_room(void **state)
+retention_deletes_by_age_and_size(void **state)
 {
 	struct place *place = *state;
 	const struct history_options narrow = { 12 << 20, 3600 * NS_PER_S };
@@ -284,27 +284,27 @@ the_oldest_goes_by_age_and_by_room(void **state)
 	add(place, "eu/a/deployment/web", "1");
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
-	work(place, 100);
+	compact(place, 100);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2");
-	work(place, 5000);
+	compact(place, 5000);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "3");
-	again(place, &narrow);
-	work(place, 100);
+	reopen(place, &narrow);
+	compact(place, 100);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2 3");
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "4");
-	work(place, 100);
+	compact(place, 100);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "3 4");
 }
 
 static void
-what_records_name_stays_as_long_as_they_do(void **state)
+blob_lives_as_long_as_its_records(void **state)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
-	struct history_record record = decided(place, "eu/a/deployment/web",
+	struct history_record record = new_decision(place, "eu/a/deployment/web",
 	    STR("1"));
 	struct buf found = { 0 };
 	struct diag diag = { 0 };
@@ -322,14 +322,14 @@ what_records_name_stays_as_long_as_they_do(void **state)
 	assert_false(history_lacks(place->history, lacks));
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
-	work(place, 100);
-	again(place, &roomy);
+	compact(place, 100);
+	reopen(place, &roomy);
 	assert_int_equal(history_named(place->history, str_from_c(digest),
 			     &found, &diag),
 	    OK);
 	assert_string_equal(buf_cstr(&found), "bundle");
-	work(place, 5000); /* the record goes, */
-	work(place, 5000); /* and then what it named */
+	compact(place, 5000); /* deletes the record */
+	compact(place, 5000); /* deletes its blob */
 	assert_int_equal(history_named(place->history, str_from_c(digest),
 			     &found, &diag),
 	    ERR_NOTFOUND);
@@ -340,7 +340,7 @@ what_records_name_stays_as_long_as_they_do(void **state)
 }
 
 static void
-what_is_kept_before_its_record_waits_for_it(void **state)
+blob_survives_until_its_record_arrives(void **state)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE];
@@ -350,23 +350,23 @@ what_is_kept_before_its_record_waits_for_it(void **state)
 	assert_false(history_has(place->history, digest));
 	assert_int_equal(history_keep(place->history, digest, STR("early"), &diag),
 	    OK);
-	work(place, 1);
-	again(place, &roomy);
-	work(place, 2);
+	compact(place, 1);
+	reopen(place, &roomy);
+	compact(place, 2);
 	assert_true(history_has(place->history, digest));
-	work(place, 3);
+	compact(place, 3);
 	assert_true(history_has(place->history, digest));
-	work(place, 4);
-	work(place, 5);
+	compact(place, 4);
+	compact(place, 5);
 	assert_false(history_has(place->history, digest));
 }
 
 static void
-what_nobody_has_is_not_asked_for_again(void **state)
+unavailable_blob_is_not_requested_again(void **state)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
-	struct history_record record = decided(place, "eu/a/deployment/web",
+	struct history_record record = new_decision(place, "eu/a/deployment/web",
 	    STR("1"));
 	struct diag diag = { 0 };
 
@@ -381,7 +381,7 @@ what_nobody_has_is_not_asked_for_again(void **state)
 }
 
 static void
-a_damaged_chapter_is_left_out(void **state)
+corrupt_segment_is_skipped(void **state)
 {
 	struct place *place = *state;
 	char path[128];
@@ -390,12 +390,12 @@ a_damaged_chapter_is_left_out(void **state)
 	add(place, "eu/a/deployment/web", "1");
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
-	work(place, 100);
+	compact(place, 100);
 	snprintf(path, sizeof(path), "%s/1.pack", place->dir);
 	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag),
 	    OK);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
-	again(place, &roomy);
+	reopen(place, &roomy);
 	assert_int_equal(history_counts(place->history).damaged, 1);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
 }
@@ -405,16 +405,16 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(what_was_added_is_found_in_its_order),
-		T(only_kinds_that_are_asked_for_are_read),
-		T(packed_chapters_are_read_like_others),
-		T(a_record_that_was_cut_off_ends_its_file),
-		T(an_entry_that_is_applied_again_is_there_once),
-		T(the_oldest_goes_by_age_and_by_room),
-		T(what_records_name_stays_as_long_as_they_do),
-		T(what_is_kept_before_its_record_waits_for_it),
-		T(what_nobody_has_is_not_asked_for_again),
-		T(a_damaged_chapter_is_left_out),
+		T(records_are_read_in_order),
+		T(query_filters_by_kind),
+		T(compressed_segments_are_readable),
+		T(torn_record_ends_its_segment),
+		T(replayed_entry_is_stored_once),
+		T(retention_deletes_by_age_and_size),
+		T(blob_lives_as_long_as_its_records),
+		T(blob_survives_until_its_record_arrives),
+		T(unavailable_blob_is_not_requested_again),
+		T(corrupt_segment_is_skipped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

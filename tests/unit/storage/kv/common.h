@@ -1,4 +1,4 @@
-/* Stores in temporary directories, for tests. */
+/* Test fixture: stores in temporary directories. */
 #pragma once
 
 #include <setjmp.h>
@@ -64,7 +64,7 @@ put(struct store_txn *txn, enum store_table table, const char *key,
 	    OK);
 }
 
-/* One entry that puts one row. */
+/* Commits one row in its own transaction. */
 static inline void
 put_one(struct store *store, uint64_t index, const char *key, const char *value)
 {

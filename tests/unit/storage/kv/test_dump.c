@@ -1,4 +1,4 @@
-/* Dumps of whole states, and what a crash leaves of a restore. */
+/* Tests dump and restore of the store, including crashes during a restore. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -36,7 +36,7 @@ fill(struct store *store, uint64_t index, int rows, char c)
 }
 
 static void
-a_restored_state_is_the_dumped_one(void **state)
+restore_reproduces_the_dump(void **state)
 {
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
@@ -56,7 +56,7 @@ a_restored_state_is_the_dumped_one(void **state)
 	assert_memory_equal(&a, &b, sizeof(a));
 	dump_of(two, &second);
 	assert_true(str_eq(buf_str(&first), buf_str(&second)));
-	/* It is on disk, and can be written to. */
+	/* The restored state is durable and writable. */
 	store_close(two);
 	two = open_store(dirs[1]);
 	b = stamp_of(two);
@@ -72,7 +72,7 @@ a_restored_state_is_the_dumped_one(void **state)
 }
 
 static void
-a_damaged_dump_leaves_the_state_in_use(void **state)
+corrupt_dump_keeps_old_state(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -114,15 +114,15 @@ put_number(struct buf *out, size_t at, unsigned size, uint64_t number)
 }
 
 static void
-seal_again(struct buf *dump)
+update_digest(struct buf *dump)
 {
 	sha256_bytes(dump->data, dump->len - SHA256_SIZE,
 	    (unsigned char *)dump->data + dump->len - SHA256_SIZE);
 }
 
-/* Before it had roles and keys of bundles, and counted bytes otherwise. */
+/* The old format had fewer tables and different size accounting. */
 static void
-a_dump_of_an_older_version_is_read(void **state)
+old_format_dump_is_restored(void **state)
 {
 	enum { STAMP = 8, BYTES = STAMP + 20, TABLES = BYTES + 16 + 32 };
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
@@ -140,14 +140,14 @@ a_dump_of_an_older_version_is_read(void **state)
 	put_number(&dump, STAMP, 4, 1);
 	put_number(&dump, BYTES, 8, 12345);
 	put_number(&dump, TABLES, 4, STORE_DATA);
-	seal_again(&dump);
+	update_digest(&dump);
 	assert_int_equal(store_dump_check(buf_str(&dump), NULL), OK);
 	assert_int_equal(store_restore(two, buf_str(&dump), NULL), OK);
 	a = stamp_of(one);
 	b = stamp_of(two);
 	assert_memory_equal(&a, &b, sizeof(a));
 	put_number(&dump, TABLES, 4, STORE__COUNT);
-	seal_again(&dump);
+	update_digest(&dump);
 	assert_int_equal(store_restore(two, buf_str(&dump), &diag),
 	    ERR_VERSION);
 	assert_non_null(strstr(diag.text, "another version wrote it"));
@@ -158,9 +158,9 @@ a_dump_of_an_older_version_is_read(void **state)
 	remove_dir(dirs[1]);
 }
 
-/* The digest is right, the content is not: made by somebody who lies. */
+/* The digest is valid, but the rows do not match the stamp. */
 static void
-a_dump_that_lies_about_its_rows_is_refused(void **state)
+forged_dump_is_refused(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -181,7 +181,7 @@ a_dump_that_lies_about_its_rows_is_refused(void **state)
 		enum err e;
 
 		dump.data[at] = (char)(was ^ (1 << rng_below(&rng, 8)));
-		seal_again(&dump);
+		update_digest(&dump);
 		e = store_restore(store, buf_str(&dump), NULL);
 		assert_true(e == ERR_CORRUPT || e == ERR_VERSION);
 		refused++;
@@ -193,10 +193,10 @@ a_dump_that_lies_about_its_rows_is_refused(void **state)
 	remove_dir(dir);
 }
 
-/* A process that restores two states in turn is killed at random instants:
- * what is found is one of the two, whole. */
+/* A process that alternates between two restores is killed at random times. One
+ * of the two states must remain intact. */
 static void
-a_killed_restore_leaves_the_old_state_or_the_new(void **state)
+killed_restore_is_atomic(void **state)
 {
 	char *dir = temporary_dir(), *other = temporary_dir();
 	struct store *store = open_store(other);
@@ -227,8 +227,7 @@ a_killed_restore_leaves_the_old_state_or_the_new(void **state)
 				    buf_str(&dumps[i % 2]), NULL) != OK)
 					_exit(1);
 		}
-		/* On a slow disk a restore takes longer than the first ones
-		 * are given. */
+		/* Increase the delay, because a restore takes longer on a slow disk. */
 		usleep((useconds_t)(3000 +
 		    rng_below(&rng, 60000 * (1 + (uint64_t)round / 10))));
 		kill(pid, SIGKILL);
@@ -248,7 +247,7 @@ a_killed_restore_leaves_the_old_state_or_the_new(void **state)
 }
 
 static void
-what_a_crash_left_is_removed_when_opened(void **state)
+restore_leftovers_are_removed_on_open(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -273,11 +272,11 @@ what_a_crash_left_is_removed_when_opened(void **state)
 
 struct late_view {
 	struct store_txn *view;
-	uint64_t index; /* what it saw, just before it ended */
+	uint64_t index; /* read just before the view closed */
 };
 
 static void *
-end_late(void *data)
+close_view_later(void *data)
 {
 	struct late_view *late = data;
 
@@ -288,7 +287,7 @@ end_late(void *data)
 }
 
 static void
-a_restore_waits_for_views_that_are_open(void **state)
+restore_waits_for_open_views(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -301,7 +300,7 @@ a_restore_waits_for_views_that_are_open(void **state)
 	dump_of(store, &dump);
 	fill(store, 2, 10, 'b');
 	assert_int_equal(store_view(store, &late.view, NULL), OK);
-	assert_int_equal(pthread_create(&thread, NULL, end_late, &late), 0);
+	assert_int_equal(pthread_create(&thread, NULL, close_view_later, &late), 0);
 	assert_int_equal(store_restore(store, buf_str(&dump), NULL), OK);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_int_equal(late.index, 2);
@@ -311,7 +310,7 @@ a_restore_waits_for_views_that_are_open(void **state)
 	remove_dir(dir);
 }
 
-/* -- threads -------------------------------------------------------------- */
+/* Threads */
 
 enum { READERS = 3 };
 
@@ -328,7 +327,7 @@ struct reader {
 };
 
 static void *
-read_on(void *data)
+reader_main(void *data)
 {
 	struct reader *reader = data;
 
@@ -351,9 +350,9 @@ read_on(void *data)
 	return NULL;
 }
 
-/* Whoever reads while another thread writes and restores sees whole states. */
+/* Readers see consistent states while another thread writes and restores. */
 static void
-views_on_other_threads_see_whole_states(void **state)
+concurrent_views_are_consistent(void **state)
 {
 	char *dir = temporary_dir();
 	struct reading reading = { .store = open_store(dir) };
@@ -366,7 +365,7 @@ views_on_other_threads_see_whole_states(void **state)
 	dump_of(reading.store, &dump);
 	for (unsigned i = 0; i < READERS; i++) {
 		readers[i] = (struct reader){ &reading, i, OK };
-		assert_int_equal(pthread_create(&threads[i], NULL, read_on,
+		assert_int_equal(pthread_create(&threads[i], NULL, reader_main,
 		    &readers[i]), 0);
 	}
 	for (uint64_t i = 2; i < 40; i++) {
@@ -390,15 +389,15 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_restored_state_is_the_dumped_one),
-		cmocka_unit_test(a_damaged_dump_leaves_the_state_in_use),
-		cmocka_unit_test(a_dump_of_an_older_version_is_read),
-		cmocka_unit_test(a_dump_that_lies_about_its_rows_is_refused),
+		cmocka_unit_test(restore_reproduces_the_dump),
+		cmocka_unit_test(corrupt_dump_keeps_old_state),
+		cmocka_unit_test(old_format_dump_is_restored),
+		cmocka_unit_test(forged_dump_is_refused),
 		cmocka_unit_test(
-		    a_killed_restore_leaves_the_old_state_or_the_new),
-		cmocka_unit_test(what_a_crash_left_is_removed_when_opened),
-		cmocka_unit_test(a_restore_waits_for_views_that_are_open),
-		cmocka_unit_test(views_on_other_threads_see_whole_states),
+		    killed_restore_is_atomic),
+		cmocka_unit_test(restore_leftovers_are_removed_on_open),
+		cmocka_unit_test(restore_waits_for_open_views),
+		cmocka_unit_test(concurrent_views_are_consistent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Rows, keys, transactions and cursors of the store. */
+/* Tests the rows, keys, transactions and cursors of the LMDB store. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -10,7 +10,7 @@
 #include "storage/kv/internal.h"
 
 static void
-rows_outlive_the_process_that_wrote_them(void **state)
+rows_persist_across_reopen(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -33,7 +33,7 @@ rows_outlive_the_process_that_wrote_them(void **state)
 }
 
 static void
-an_aborted_transaction_leaves_no_trace(void **state)
+abort_discards_writes(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -54,7 +54,7 @@ an_aborted_transaction_leaves_no_trace(void **state)
 }
 
 static void
-the_hash_depends_on_the_rows_and_not_on_their_history(void **state)
+hash_is_independent_of_write_order(void **state)
 {
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
@@ -81,7 +81,7 @@ the_hash_depends_on_the_rows_and_not_on_their_history(void **state)
 	b = stamp_of(two);
 	assert_memory_equal(a.hash, b.hash, SHA256_SIZE);
 	assert_int_equal(a.bytes, b.bytes);
-	/* The same row in another table is another row. */
+	/* The table is part of a row's hash. */
 	assert_int_equal(store_begin(one, &txn, NULL), OK);
 	put(txn, STORE_CIRCUIT, "c", "3");
 	assert_int_equal(store_commit(txn, 3, 1, NULL), OK);
@@ -96,7 +96,7 @@ the_hash_depends_on_the_rows_and_not_on_their_history(void **state)
 }
 
 static void
-random_writes_keep_the_hash_equal_to_a_full_scan(void **state)
+incremental_hash_matches_full_scan(void **state)
 {
 	char *dir = temporary_dir(), name[16], value[64];
 	struct store *store = open_store(dir);
@@ -125,14 +125,14 @@ random_writes_keep_the_hash_equal_to_a_full_scan(void **state)
 			store_abort(txn);
 		else
 			assert_int_equal(store_commit(txn, index, 1, NULL), OK);
-		(void)stamp_of(store); /* verifies */
+		(void)stamp_of(store); /* also verifies the hash */
 	}
 	store_close(store);
 	remove_dir(dir);
 }
 
 static void
-a_view_sees_one_state(void **state)
+view_is_a_snapshot(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -175,7 +175,7 @@ collect(struct store *store, const struct store_key *prefix,
 }
 
 static void
-cursors_walk_a_prefix_in_both_directions(void **state)
+cursor_scans_prefix_in_both_directions(void **state)
 {
 	static const char *const parts[][2] = { { "a", "1" }, { "b", "2" },
 		{ "b", "3" }, { "bb", "4" }, { "b", "5" } };
@@ -217,7 +217,7 @@ cursors_walk_a_prefix_in_both_directions(void **state)
 }
 
 static void
-keys_sort_by_their_parts_and_come_apart_again(void **state)
+composite_keys_sort_and_decode(void **state)
 {
 	struct store_key a = { 0 }, b = { 0 };
 	struct str rest, text;
@@ -243,7 +243,7 @@ keys_sort_by_their_parts_and_come_apart_again(void **state)
 }
 
 static void
-limits_are_errors_and_change_nothing(void **state)
+exceeded_limit_changes_nothing(void **state)
 {
 	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX + 1);
 	struct store *store = open_store(dir);
@@ -277,7 +277,7 @@ limits_are_errors_and_change_nothing(void **state)
 }
 
 static void
-a_second_opening_is_refused(void **state)
+second_open_is_refused(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir), *second;
@@ -293,7 +293,7 @@ a_second_opening_is_refused(void **state)
 }
 
 static void
-the_map_is_allocated_on_disk(void **state)
+map_is_preallocated(void **state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -311,7 +311,7 @@ the_map_is_allocated_on_disk(void **state)
 }
 
 static void
-a_full_map_is_an_error_of_the_disk(void **state)
+full_map_is_an_io_error(void **state)
 {
 	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX);
 	struct store *store = open_store(dir);
@@ -335,10 +335,10 @@ a_full_map_is_an_error_of_the_disk(void **state)
 	remove_dir(dir);
 }
 
-/* A writer is killed at a random instant, many times: what is found is always
- * a state that was committed whole. */
+/* A writer is repeatedly killed at random times. A fully committed state must
+ * remain. */
 static void
-a_killed_writer_leaves_a_committed_state(void **state)
+killed_writer_leaves_committed_state(void **state)
 {
 	char *dir = temporary_dir();
 	uint64_t index = 0;
@@ -402,10 +402,10 @@ a_killed_writer_leaves_a_committed_state(void **state)
 	remove_dir(dir);
 }
 
-/* The file of a store that is written for long stays within its half of the
- * map, beside rows that are there all the time, and loses none. */
+/* Under sustained writes the file stays within half of the map and keeps its
+ * static rows. */
 static void
-pages_are_gathered_within_half_of_the_map(void **state)
+defragmentation_stays_within_half_of_map(void **state)
 {
 	enum { COMMITS = 6000, ROWS = 200 };
 	static const struct store_options quick = { .map_bytes = 16 << 20,
@@ -428,12 +428,12 @@ pages_are_gathered_within_half_of_the_map(void **state)
 		put_one(store, i, key, value);
 		store_usage(store, &used, &map);
 		assert_true(used <= map / 2);
-		if (i > 300) { /* gathered once at least */
+		if (i > 300) { /* at least one defragmentation */
 			least = MIN(least, used);
 			most = MAX(most, used);
 		}
 	}
-	/* It did ask for pages, and found them later on. */
+	/* Defragmentation requested pages and later found them free. */
 	assert_true(least > map / 4 && most < map / 2);
 	assert_int_equal(store_view(store, &view, NULL), OK);
 	assert_int_equal(store_verify(view, NULL), OK);
@@ -449,12 +449,12 @@ pages_are_gathered_within_half_of_the_map(void **state)
 struct looking {
 	struct store *store;
 	atomic_bool stop;
-	atomic_size_t writing; /* LMDB's number of the open write; 0 = none */
+	atomic_size_t writing; /* id of the open write transaction; 0 = none */
 	unsigned n_seen, n_old;
 };
 
 static void *
-look_on(void *data)
+reader_main(void *data)
 {
 	struct looking *looking = data;
 
@@ -474,9 +474,9 @@ look_on(void *data)
 	return NULL;
 }
 
-/* Such a view would keep the pages that the last commit let go. */
+/* An older view would pin the pages that the last commit freed. */
 static void
-where_room_is_short_no_view_is_older_than_the_last_commit(void **state)
+low_space_write_waits_for_old_views(void **state)
 {
 	static const struct store_options quick = { .map_bytes = 8 << 20,
 		.sparse = true, .no_sync = true };
@@ -497,7 +497,7 @@ where_room_is_short_no_view_is_older_than_the_last_commit(void **state)
 	}
 	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
 	assert_true(store_is_tight(looking.store));
-	assert_int_equal(pthread_create(&thread, NULL, look_on, &looking), 0);
+	assert_int_equal(pthread_create(&thread, NULL, reader_main, &looking), 0);
 	for (uint64_t i = 2; i < 300; i++) {
 		assert_int_equal(store_begin(looking.store, &txn, NULL), OK);
 		atomic_store(&looking.writing, mdb_txn_id(txn->txn));
@@ -519,23 +519,23 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(pages_are_gathered_within_half_of_the_map),
+		cmocka_unit_test(defragmentation_stays_within_half_of_map),
 		cmocka_unit_test(
-		    where_room_is_short_no_view_is_older_than_the_last_commit),
-		cmocka_unit_test(rows_outlive_the_process_that_wrote_them),
-		cmocka_unit_test(an_aborted_transaction_leaves_no_trace),
+		    low_space_write_waits_for_old_views),
+		cmocka_unit_test(rows_persist_across_reopen),
+		cmocka_unit_test(abort_discards_writes),
 		cmocka_unit_test(
-		    the_hash_depends_on_the_rows_and_not_on_their_history),
+		    hash_is_independent_of_write_order),
 		cmocka_unit_test(
-		    random_writes_keep_the_hash_equal_to_a_full_scan),
-		cmocka_unit_test(a_view_sees_one_state),
-		cmocka_unit_test(cursors_walk_a_prefix_in_both_directions),
-		cmocka_unit_test(keys_sort_by_their_parts_and_come_apart_again),
-		cmocka_unit_test(limits_are_errors_and_change_nothing),
-		cmocka_unit_test(a_second_opening_is_refused),
-		cmocka_unit_test(the_map_is_allocated_on_disk),
-		cmocka_unit_test(a_full_map_is_an_error_of_the_disk),
-		cmocka_unit_test(a_killed_writer_leaves_a_committed_state),
+		    incremental_hash_matches_full_scan),
+		cmocka_unit_test(view_is_a_snapshot),
+		cmocka_unit_test(cursor_scans_prefix_in_both_directions),
+		cmocka_unit_test(composite_keys_sort_and_decode),
+		cmocka_unit_test(exceeded_limit_changes_nothing),
+		cmocka_unit_test(second_open_is_refused),
+		cmocka_unit_test(map_is_preallocated),
+		cmocka_unit_test(full_map_is_an_io_error),
+		cmocka_unit_test(killed_writer_leaves_committed_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The member's process. */
+/* Test fixture: a Raft member that runs in its own process under load. */
 #include "node.h"
 
 #include <assert.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 enum {
-	OUTSTANDING_MAX = 8, /* commands of one node */
+	OUTSTANDING_MAX = 8, /* commands per node */
 	COMMAND_MAX = 64,
 };
 
@@ -21,24 +21,23 @@ struct cluster_peer node_peers[NODES_MAX];
 unsigned node_count;
 struct node_load node_load;
 
-/* What a node's process is made of: the owner of a cluster, with a store that
- * is the concatenation of all entries in a file. */
+/* Owner of the Raft node. Its store is a file with all applied entries. */
 static struct node {
 	uint64_t id;
 	char dir[256];
 	uv_loop_t loop;
 	struct cluster *cluster;
 	int state_fd, acks_fd, notes_fd;
-	struct buf state; /* the store thread's */
-	size_t written_len, settled_len; /* of the state: STORE THREAD */
-	uint64_t applied; /* the loop's */
+	struct buf state; /* apply thread only */
+	size_t written_len, settled_len; /* of the state; apply thread only */
+	uint64_t applied; /* loop thread only */
 	unsigned outstanding, n_reads;
 	uint64_t sequence;
 } node;
 
 struct cluster_results {
 	uint64_t index;
-	size_t len; /* of the state then */
+	size_t len; /* digest of the state at that index */
 };
 
 static _Atomic size_t first_len; /* when it was loaded or restored */
@@ -81,7 +80,7 @@ on_die(const char *why, void *data)
 	_exit(CLUSTER_EXIT_STATUS);
 }
 
-/* The store: records { index, length, bytes }. */
+/* The store is a sequence of { index, length, bytes } records. */
 
 static uint64_t
 last_record(size_t *ret_end)
@@ -140,7 +139,7 @@ apply(uint64_t index, uint64_t term, const unsigned char *bytes, size_t len,
 	return OK;
 }
 
-/* Follows an entry, or several. */
+/* Checks that a commit follows at least one entry. */
 static enum err
 commit(struct diag *diag, void *data)
 {
@@ -153,9 +152,9 @@ commit(struct diag *diag, void *data)
 	    node.state.len - before, diag);
 }
 
-/* Follows a commit, and never another settling. */
+/* Checks that a sync follows a commit, never another sync. */
 static enum err
-settle(struct diag *diag, void *data)
+sync_store(struct diag *diag, void *data)
 {
 	UNUSED(diag);
 	UNUSED(data);
@@ -208,7 +207,7 @@ restore(const unsigned char *bytes, size_t len, struct diag *diag, void *data)
 	return e;
 }
 
-/* A file that the test reads, replaced whole. */
+/* Atomically replaces a file that the test reads. */
 static void
 publish(const char *name, const char *text)
 {
@@ -276,14 +275,14 @@ on_role(enum cluster_role role, uint64_t term, uint64_t leader, void *data)
 }
 
 static void
-on_note(enum log_level level, const char *text, void *data)
+on_log(enum log_level level, const char *text, void *data)
 {
 	UNUSED(level);
 	UNUSED(data);
 	write_line(node.notes_fd, text);
 }
 
-/* A follower's command: proposed here, answered when it is applied. */
+/* Completes a command that a follower forwarded. */
 static void
 on_forwarded(enum err e, struct cluster_results *results, size_t i, void *data)
 {
@@ -305,7 +304,7 @@ on_request(uint64_t from, const unsigned char *bytes, size_t len,
 		cluster_reply(reply, err_name(e), strlen(err_name(e)));
 }
 
-/* The load: numbered commands, and a line for each one acknowledged. */
+/* Load generator: sends numbered commands and logs each acknowledgment. */
 
 static void
 acknowledged(char *command)
@@ -324,7 +323,7 @@ on_done(enum err e, struct cluster_results *results, size_t i, void *data)
 }
 
 static void
-on_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
 	node.outstanding--;
 	if (e == OK && str_eq_c(str_from((const char *)bytes, len), "OK"))
@@ -359,7 +358,7 @@ issue(void)
 		    on_done, copy);
 	else
 		e = cluster_request(node.cluster, leader, bytes.data, bytes.len,
-		    2000, on_answer, copy);
+		    2000, on_response, copy);
 	buf_fini(&bytes);
 	if (e == OK)
 		node.outstanding++;
@@ -388,7 +387,7 @@ on_load(void *data)
 	publish_status();
 }
 
-/* The state only grows, and so does its length. */
+/* The state is append-only, so its length serves as the digest. */
 static uint64_t
 digest(const struct cluster_results *results, uint64_t *index, void *data)
 {
@@ -413,7 +412,7 @@ static const struct cluster_ops ops = {
 	.make_entry = make_entry,
 	.apply = apply,
 	.commit = commit,
-	.settle = settle,
+	.settle = sync_store,
 	.on_applied = on_applied,
 	.digest = digest,
 	.snapshot_open = snapshot_open,
@@ -422,7 +421,7 @@ static const struct cluster_ops ops = {
 	.on_restored = on_restored,
 	.on_role = on_role,
 	.on_request = on_request,
-	.on_note = on_note,
+	.on_note = on_log,
 	.die = on_die,
 	.lost = on_lost,
 };
@@ -465,7 +464,7 @@ node_main(uint64_t id)
 	struct diag diag = { 0 };
 	uv_signal_t signal;
 
-	prctl(PR_SET_PDEATHSIG, SIGKILL); /* no orphans of a killed test */
+	prctl(PR_SET_PDEATHSIG, SIGKILL); /* die with the test process */
 	node.id = id;
 	node_path(id, "", node.dir);
 	uv_loop_init(&node.loop);

@@ -1,4 +1,4 @@
-/* What `regentd init` makes and refuses. */
+/* Tests cluster bootstrap (`regentd init`), rejoin and forced recovery. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -59,7 +59,7 @@ init(uint64_t id, const char *name, const struct cluster_peer list[], size_t n,
 }
 
 static void
-all_members_get_the_same_cluster_and_their_own_incarnation(void **state)
+members_share_cluster_id_but_not_incarnation(void **state)
 {
 	struct cluster_peer turned[N] = { peers[2], peers[0], peers[1] };
 	struct member first, second, other;
@@ -78,7 +78,7 @@ all_members_get_the_same_cluster_and_their_own_incarnation(void **state)
 }
 
 static void
-a_directory_is_initialised_once(void **state)
+second_init_is_refused(void **state)
 {
 	struct diag diag = { 0 };
 	char dir[128];
@@ -91,7 +91,7 @@ a_directory_is_initialised_once(void **state)
 }
 
 static void
-an_init_that_was_cut_off_is_done_again(void **state)
+interrupted_init_can_be_repeated(void **state)
 {
 	char path[128];
 
@@ -103,7 +103,7 @@ an_init_that_was_cut_off_is_done_again(void **state)
 }
 
 static void
-nobody_goes_on_without_others_where_there_are_none(void **state)
+single_member_recovery_is_refused(void **state)
 {
 	struct diag diag = { 0 };
 	char dir[128];
@@ -119,7 +119,7 @@ nobody_goes_on_without_others_where_there_are_none(void **state)
 }
 
 static void
-a_rejoin_that_was_cut_off_is_done_again(void **state)
+interrupted_rejoin_is_resumed(void **state)
 {
 	char dir[128], path[160];
 	struct member member;
@@ -131,7 +131,8 @@ a_rejoin_that_was_cut_off_is_done_again(void **state)
 	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
 	    OK);
 	assert_false(cluster_must_renew(dir));
-	/* That this file is gone may have other reasons: people look first. */
+	/* A missing member file alone does not trigger a rejoin; an operator
+	 * must decide. */
 	snprintf(path, sizeof(path), "%s/member", dir);
 	assert_int_equal(unlink(path), 0);
 	assert_false(cluster_must_renew(dir));
@@ -146,7 +147,7 @@ a_rejoin_that_was_cut_off_is_done_again(void **state)
 }
 
 static void
-wrong_members_are_refused(void **state)
+invalid_member_list_is_refused(void **state)
 {
 	struct cluster_peer wrong[N];
 	struct cluster_peer many[CLUSTER_MEMBERS_MAX + 1] = { 0 };
@@ -178,12 +179,12 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(all_members_get_the_same_cluster_and_their_own_incarnation),
-		TEST(a_directory_is_initialised_once),
-		TEST(an_init_that_was_cut_off_is_done_again),
-		TEST(nobody_goes_on_without_others_where_there_are_none),
-		TEST(a_rejoin_that_was_cut_off_is_done_again),
-		TEST(wrong_members_are_refused),
+		TEST(members_share_cluster_id_but_not_incarnation),
+		TEST(second_init_is_refused),
+		TEST(interrupted_init_can_be_repeated),
+		TEST(single_member_recovery_is_refused),
+		TEST(interrupted_rejoin_is_resumed),
+		TEST(invalid_member_list_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Raft's messages as bytes and back. */
+/* Tests the serialization of Raft messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,11 +15,11 @@ static int
 setup(void **state)
 {
 	UNUSED(state);
-	guard_heap_install(); /* snapshots change hands between the heaps */
+	guard_heap_install(); /* snapshot buffers move between allocators */
 	return 0;
 }
 
-/* Writes, reads, and checks that every shorter text is refused. */
+/* Encodes and decodes a message, and checks that every truncation is refused. */
 static struct raft_message
 round_trip(const struct raft_message *message, const char *snapshot)
 {
@@ -46,7 +46,7 @@ round_trip(const struct raft_message *message, const char *snapshot)
 }
 
 static void
-small_messages_come_back(void **state)
+fixed_length_messages_round_trip(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE };
 	struct raft_message read;
@@ -75,7 +75,7 @@ small_messages_come_back(void **state)
 }
 
 static void
-entries_come_back_as_one_batch(void **state)
+entries_decode_as_one_batch(void **state)
 {
 	char first[] = "first---", second[] = "second----------";
 	struct raft_entry entries[] = {
@@ -102,7 +102,7 @@ entries_come_back_as_one_batch(void **state)
 }
 
 static void
-append_entries_is_cut_to_a_prefix_that_fits(void **state)
+append_entries_is_truncated_to_fit(void **state)
 {
 	static char bytes[1024];
 	struct raft_entry entries[100];
@@ -123,7 +123,7 @@ append_entries_is_cut_to_a_prefix_that_fits(void **state)
 	assert_int_equal(read.append_entries.n_entries, 9);
 	codec_free(&read);
 	buf_clear(&buf);
-	codec_write(&message, 10, &buf); /* never none: it would stand still */
+	codec_write(&message, 10, &buf); /* at least one, to guarantee progress */
 	assert_int_equal(codec_read((unsigned char *)buf.data, buf.len, &data,
 	    &read, NULL), OK);
 	assert_int_equal(read.append_entries.n_entries, 1);
@@ -132,7 +132,7 @@ append_entries_is_cut_to_a_prefix_that_fits(void **state)
 }
 
 static void
-snapshots_come_back_with_their_configuration(void **state)
+snapshot_round_trips_with_configuration(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT };
 	struct raft_install_snapshot *install = &message.install_snapshot;
@@ -162,7 +162,7 @@ snapshots_come_back_with_their_configuration(void **state)
 }
 
 static void
-entries_that_could_not_be_stored_are_refused(void **state)
+unstorable_entries_are_refused(void **state)
 {
 	static const struct {
 		unsigned short type;
@@ -191,7 +191,7 @@ entries_that_could_not_be_stored_are_refused(void **state)
 }
 
 static void
-random_bytes_are_refused_or_read_without_harm(void **state)
+random_bytes_are_harmless(void **state)
 {
 	struct rng rng;
 
@@ -215,7 +215,7 @@ random_bytes_are_refused_or_read_without_harm(void **state)
 }
 
 static void
-what_nobody_can_have_reached_is_unlikely(void **state)
+huge_term_or_index_is_implausible(void **state)
 {
 	const uint64_t far = CODEC_TERMS_AHEAD_MAX, last = UINT64_MAX;
 	struct raft_entry entry = { .term = 9 };
@@ -226,7 +226,7 @@ what_nobody_can_have_reached_is_unlikely(void **state)
 		false };
 	assert_true(codec_is_likely(&m, 8));
 	assert_false(codec_is_likely(&m, 7));
-	assert_true(codec_is_likely(&m, last)); /* who is behind is no liar */
+	assert_true(codec_is_likely(&m, last)); /* an old term is plausible */
 	m.request_vote.last_log_index = UINT64_C(1) << 62;
 	assert_false(codec_is_likely(&m, 8));
 	m.request_vote = (struct raft_request_vote){ 8, 2, 5, 9, false, false };
@@ -259,13 +259,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(small_messages_come_back),
-		cmocka_unit_test(entries_come_back_as_one_batch),
-		cmocka_unit_test(append_entries_is_cut_to_a_prefix_that_fits),
-		cmocka_unit_test(snapshots_come_back_with_their_configuration),
-		cmocka_unit_test(entries_that_could_not_be_stored_are_refused),
-		cmocka_unit_test(what_nobody_can_have_reached_is_unlikely),
-		cmocka_unit_test(random_bytes_are_refused_or_read_without_harm),
+		cmocka_unit_test(fixed_length_messages_round_trip),
+		cmocka_unit_test(entries_decode_as_one_batch),
+		cmocka_unit_test(append_entries_is_truncated_to_fit),
+		cmocka_unit_test(snapshot_round_trips_with_configuration),
+		cmocka_unit_test(unstorable_entries_are_refused),
+		cmocka_unit_test(huge_term_or_index_is_implausible),
+		cmocka_unit_test(random_bytes_are_harmless),
 	};
 
 	return cmocka_run_group_tests(tests, setup, NULL);

@@ -1,5 +1,4 @@
-/* The leader tells followers at once what is committed, and only those who have
- * it. */
+/* Tests that the leader eagerly sends the commit index to up-to-date followers only. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +17,7 @@ static struct {
 	struct raft_server servers[3];
 	struct raft_message sent[4];
 	unsigned n_sent;
-	int status; /* of sending */
+	int status; /* result of the next send */
 } w;
 
 static int
@@ -33,7 +32,7 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 	return w.status;
 }
 
-/* Member 1 leads two others, and has committed up to `index`. */
+/* Makes member 1 the leader of two followers, with commit index `index`. */
 static void
 commit(raft_index index)
 {
@@ -58,7 +57,7 @@ setup(void **state)
 }
 
 static void
-stores(raft_id id, raft_term term, raft_index index)
+acknowledge(raft_id id, raft_term term, raft_index index)
 {
 	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES_RESULT,
 		.server_id = id };
@@ -77,14 +76,14 @@ told(void)
 }
 
 static void
-who_has_it_is_told_once(void **state)
+up_to_date_follower_is_notified_once(void **state)
 {
 	const struct raft_append_entries *append = &w.sent[0].append_entries;
 
 	UNUSED(state);
-	assert_int_equal(told(), 0); /* nobody said yet what he has */
-	stores(2, TERM, 10);
-	stores(3, TERM, 9);
+	assert_int_equal(told(), 0); /* no follower has acknowledged yet */
+	acknowledge(2, TERM, 10);
+	acknowledge(3, TERM, 9);
 	assert_int_equal(told(), 1);
 	assert_int_equal(w.sent[0].server_id, 2);
 	assert_int_equal(append->term, TERM);
@@ -93,7 +92,7 @@ who_has_it_is_told_once(void **state)
 	assert_int_equal(append->prev_log_term, TERM);
 	assert_int_equal(append->leader_commit, 10);
 	assert_int_equal(told(), 0);
-	stores(3, TERM, 10);
+	acknowledge(3, TERM, 10);
 	assert_int_equal(told(), 1);
 	assert_int_equal(w.sent[0].server_id, 3);
 	commit(11);
@@ -101,7 +100,7 @@ who_has_it_is_told_once(void **state)
 }
 
 static void
-an_entry_that_says_so_is_enough(void **state)
+append_entries_replaces_notification(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
 		.server_id = 2 };
@@ -109,19 +108,19 @@ an_entry_that_says_so_is_enough(void **state)
 	UNUSED(state);
 	message.append_entries.leader_commit = 10;
 	committed_sent(&w.committed, &w.raft, &message);
-	stores(2, TERM, 11);
+	acknowledge(2, TERM, 11);
 	assert_int_equal(told(), 0);
 	commit(11);
 	assert_int_equal(told(), 1);
 }
 
 static void
-only_a_leader_tells_and_forgets_other_terms(void **state)
+only_current_leader_notifies(void **state)
 {
 	UNUSED(state);
-	stores(2, TERM - 1, 10); /* an answer to somebody else */
+	acknowledge(2, TERM - 1, 10); /* a result from another term */
 	assert_int_equal(told(), 0);
-	stores(2, TERM, 10);
+	acknowledge(2, TERM, 10);
 	w.raft.state = RAFT_FOLLOWER;
 	assert_int_equal(told(), 0);
 	w.raft.state = RAFT_LEADER;
@@ -129,13 +128,13 @@ only_a_leader_tells_and_forgets_other_terms(void **state)
 	assert_int_equal(told(), 0);
 }
 
-/* The next heartbeat does it. */
+/* The next heartbeat carries the index. */
 static void
-what_cannot_be_sent_is_not_tried_again(void **state)
+failed_notification_is_not_retried(void **state)
 {
 	UNUSED(state);
 	w.status = RAFT_NOCONNECTION;
-	stores(2, TERM, 10);
+	acknowledge(2, TERM, 10);
 	assert_int_equal(told(), 1);
 	assert_int_equal(told(), 0);
 }
@@ -144,11 +143,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(who_has_it_is_told_once, setup),
-		cmocka_unit_test_setup(an_entry_that_says_so_is_enough, setup),
+		cmocka_unit_test_setup(up_to_date_follower_is_notified_once, setup),
+		cmocka_unit_test_setup(append_entries_replaces_notification, setup),
 		cmocka_unit_test_setup(
-		    only_a_leader_tells_and_forgets_other_terms, setup),
-		cmocka_unit_test_setup(what_cannot_be_sent_is_not_tried_again,
+		    only_current_leader_notifies, setup),
+		cmocka_unit_test_setup(failed_notification_is_not_retried,
 		    setup),
 	};
 

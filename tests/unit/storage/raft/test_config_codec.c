@@ -1,4 +1,4 @@
-/* What is left of the members when a log is cut. */
+/* Tests the rollback of the Raft configuration when the log is truncated. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static struct raft raft;
 static struct raft_entry entries[ENTRIES];
 static struct conf conf;
 
-/* The configuration of members 1 to n, which all vote but for the last. */
+/* Builds a configuration of members 1 to `n`, all voters except the last. */
 static struct raft_configuration
 members(unsigned n)
 {
@@ -42,7 +42,7 @@ change_at(raft_index index, unsigned n)
 	raft_configuration_close(&to);
 }
 
-/* Ten entries of term 2; the last configuration is that of `n`. */
+/* Builds a log of ten entries of term 2. */
 static int
 setup(void **state)
 {
@@ -73,9 +73,9 @@ teardown(void **state)
 	return 0;
 }
 
-/* A leader of term 3 has something else from `index` on. */
+/* Simulates a leader of term 3 whose log differs from `index` on. */
 static void
-hear(raft_index index)
+receive_conflict(raft_index index)
 {
 	struct raft_entry entry = { .term = 3, .type = RAFT_COMMAND };
 	struct raft_append_entries append = { .term = 3,
@@ -89,7 +89,7 @@ hear(raft_index index)
 }
 
 static void
-what_libraft_writes_is_read(void **state)
+libraft_configuration_is_decoded(void **state)
 {
 	struct raft_configuration before = members(3), after;
 	struct raft_buffer bytes;
@@ -112,27 +112,27 @@ what_libraft_writes_is_read(void **state)
 }
 
 static void
-after_a_start_the_newest_one_may_not_be_committed(void **state)
+loaded_configuration_may_be_uncommitted(void **state)
 {
 	UNUSED(state);
 	change_at(1, 2);
 	change_at(7, 3);
 	raft.configuration = members(3);
-	raft.configuration_index = 7; /* as the core has it */
+	raft.configuration_index = 7; /* as libraft loads it */
 	raft.last_applied = raft.commit_index = 1;
 	conf_start(&conf, &raft);
 	assert_int_equal(raft.configuration_index, 1);
 	assert_int_equal(raft.configuration_uncommitted_index, 7);
-	hear(8);
+	receive_conflict(8);
 	assert_int_equal(raft.configuration.n, 3);
-	hear(6);
+	receive_conflict(6);
 	assert_int_equal(raft.configuration.n, 2);
 	assert_int_equal(raft.configuration_index, 1);
 	assert_int_equal(raft.configuration_uncommitted_index, 0);
 }
 
 static void
-of_two_that_are_cut_the_one_before_counts(void **state)
+truncating_two_configurations_restores_previous(void **state)
 {
 	UNUSED(state);
 	change_at(1, 2);
@@ -142,14 +142,14 @@ of_two_that_are_cut_the_one_before_counts(void **state)
 	raft.last_applied = raft.commit_index = 1;
 	raft.configuration_index = 1;
 	raft.configuration_uncommitted_index = 7;
-	hear(7);
+	receive_conflict(7);
 	assert_int_equal(raft.configuration.n, 3);
 	assert_int_equal(raft.configuration_index, 1);
 	assert_int_equal(raft.configuration_uncommitted_index, 5);
 }
 
 static void
-one_that_only_a_snapshot_has_is_found(void **state)
+rollback_falls_back_to_snapshot(void **state)
 {
 	struct raft_snapshot snapshot = { .index = 4, .term = 2,
 		.configuration_index = 2 };
@@ -161,22 +161,22 @@ one_that_only_a_snapshot_has_is_found(void **state)
 	raft.log.offset = 4; /* entries 5 to 14 */
 	raft.log.snapshot.last_index = 4;
 	raft.log.snapshot.last_term = 2;
-	change_at(4, 3); /* stands at 8 */
+	change_at(4, 3); /* at index 8 */
 	raft.configuration = members(3);
 	raft.configuration_index = 8;
 	raft.last_applied = raft.commit_index = 4;
 	conf_start(&conf, &raft);
 	assert_int_equal(raft.configuration_index, 2);
 	assert_int_equal(raft.configuration_uncommitted_index, 8);
-	hear(5);
+	receive_conflict(5);
 	assert_int_equal(raft.configuration.n, 2);
 	assert_int_equal(raft.configuration_index, 2);
 	assert_int_equal(raft.configuration_uncommitted_index, 0);
 }
 
-/* The core ignores entries only while one of the leader's is written. */
+/* libraft ignores entries only while it installs a leader's snapshot. */
 static void
-it_is_cut_while_the_member_takes_a_snapshot(void **state)
+rollback_works_during_local_snapshot(void **state)
 {
 	UNUSED(state);
 	change_at(1, 2);
@@ -185,15 +185,15 @@ it_is_cut_while_the_member_takes_a_snapshot(void **state)
 	raft.configuration_index = raft.last_applied = raft.commit_index = 1;
 	raft.configuration_uncommitted_index = 7;
 	raft.snapshot.put.data = &raft;
-	hear(6);
+	receive_conflict(6);
 	assert_int_equal(raft.configuration.n, 3);
 	raft.snapshot.pending.term = 1;
-	hear(6);
+	receive_conflict(6);
 	assert_int_equal(raft.configuration.n, 2);
 }
 
 static void
-one_that_a_snapshot_passed_is_not_waited_for(void **state)
+configuration_covered_by_snapshot_is_stuck(void **state)
 {
 	UNUSED(state);
 	raft.configuration_uncommitted_index = 7;
@@ -210,12 +210,12 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-		TEST(what_libraft_writes_is_read),
-		TEST(after_a_start_the_newest_one_may_not_be_committed),
-		TEST(of_two_that_are_cut_the_one_before_counts),
-		TEST(one_that_only_a_snapshot_has_is_found),
-		TEST(it_is_cut_while_the_member_takes_a_snapshot),
-		TEST(one_that_a_snapshot_passed_is_not_waited_for),
+		TEST(libraft_configuration_is_decoded),
+		TEST(loaded_configuration_may_be_uncommitted),
+		TEST(truncating_two_configurations_restores_previous),
+		TEST(rollback_falls_back_to_snapshot),
+		TEST(rollback_works_during_local_snapshot),
+		TEST(configuration_covered_by_snapshot_is_stuck),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

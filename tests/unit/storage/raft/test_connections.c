@@ -1,4 +1,5 @@
-/* Two ends of the members' network in one process, and strangers. */
+/* Tests the peer transport with two endpoints in one process, and with invalid
+ * clients. */
 #include "unit/net/pki/fixture.h"
 
 #include <arpa/inet.h>
@@ -25,18 +26,18 @@ static struct side {
 	struct cluster_peer address;
 	struct member member;
 	struct peers *peers;
-	struct pki *pki; /* NULL = in the clear */
+	struct pki *pki; /* NULL = plaintext */
 	uint64_t last_index, conf_index;
-	/* what came */
+	/* received events */
 	unsigned n_messages, n_requests, n_sent;
 	int sent_status;
 	struct raft_message message;
-	struct cluster_reply *reply; /* kept, when `keep` is set */
+	struct cluster_reply *reply; /* saved if `keep` is set */
 	bool keep, lost, removed;
-	int64_t clock_ns; /* ahead */
+	int64_t clock_ns; /* clock offset */
 	struct peers_vitals heard;
 	char notes[4096];
-} sides[3]; /* by id; 0 is not used */
+} sides[3]; /* indexed by id; 0 is unused */
 
 static struct {
 	unsigned n;
@@ -65,7 +66,7 @@ on_message(struct raft_message *message, void *data)
 	side->message = *message;
 }
 
-/* Answers with what came, at once or when the test does. */
+/* Echoes the request, immediately or when the test says so. */
 static void
 on_request(uint64_t from, const unsigned char *bytes, size_t len,
     struct cluster_reply *reply, void *data)
@@ -81,7 +82,7 @@ on_request(uint64_t from, const unsigned char *bytes, size_t len,
 }
 
 static void
-on_note(enum log_level level, const char *text, void *data)
+on_log(enum log_level level, const char *text, void *data)
 {
 	struct side *side = data;
 	size_t len = strlen(side->notes);
@@ -104,7 +105,7 @@ vitals(struct peers_vitals *ret_vitals, void *data)
 }
 
 static void
-on_vitals(uint64_t from, const struct peers_vitals *vitals, void *data)
+on_status(uint64_t from, const struct peers_vitals *vitals, void *data)
 {
 	struct side *side = data;
 
@@ -116,23 +117,23 @@ on_vitals(uint64_t from, const struct peers_vitals *vitals, void *data)
 static void
 on_lost(const char *why, void *data)
 {
-	on_note(LOG_ERROR, why, data);
+	on_log(LOG_ERROR, why, data);
 	((struct side *)data)->lost = true;
 }
 
 static void
 on_removed(const char *why, void *data)
 {
-	on_note(LOG_ERROR, why, data);
+	on_log(LOG_ERROR, why, data);
 	((struct side *)data)->removed = true;
 }
 
 static const struct peers_events events = {
 	.on_message = on_message,
 	.on_request = on_request,
-	.on_note = on_note,
+	.on_note = on_log,
 	.vitals = vitals,
-	.on_vitals = on_vitals,
+	.on_vitals = on_status,
 	.on_lost = on_lost,
 	.on_removed = on_removed,
 };
@@ -151,7 +152,7 @@ free_port(void)
 	return ntohs(in.sin_port);
 }
 
-/* It knows the other one, if `n` is 1. */
+/* Starts an endpoint, which knows its peer if `n` is 1. */
 static void
 start_with(struct side *side, size_t n)
 {
@@ -173,7 +174,7 @@ start(struct side *side)
 	start_with(side, 1);
 }
 
-/* Closes, lets the loop see it, and forgets. */
+/* Closes an endpoint, runs the loop and frees it. */
 static void
 stop(struct side *side)
 {
@@ -240,7 +241,7 @@ teardown(void **state)
 	} while (0)
 
 static struct cluster_member
-look(uint64_t id)
+get_peer_status(uint64_t id)
 {
 	struct cluster_member members[CLUSTER_MEMBERS_MAX];
 	size_t n;
@@ -255,7 +256,7 @@ connect_both(void)
 {
 	start(&sides[1]);
 	start(&sides[2]);
-	RUN_UNTIL(look(1).connected && look(2).connected);
+	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 }
 
 static void
@@ -268,7 +269,7 @@ on_sent(struct raft_io_send *req, int status)
 }
 
 static void
-on_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
+on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 {
 	UNUSED(data);
 	answer.n++;
@@ -278,14 +279,14 @@ on_answer(enum err e, const unsigned char *bytes, size_t len, void *data)
 }
 
 static void
-members_greet_and_ping(void **state)
+peers_handshake_and_ping(void **state)
 {
 	struct cluster_member member;
 
 	UNUSED(state);
 	connect_both();
-	RUN_UNTIL(look(1).term == 7);
-	member = look(1);
+	RUN_UNTIL(get_peer_status(1).term == 7);
+	member = get_peer_status(1);
 	assert_int_equal(member.id, 2);
 	assert_int_equal(member.role, CLUSTER_LEADER);
 	assert_int_equal(member.applied_index, 10);
@@ -293,9 +294,9 @@ members_greet_and_ping(void **state)
 	assert_string_equal(member.refused, "");
 }
 
-/* As when an old copy of the member was started elsewhere. */
+/* Simulates an old copy of the member running elsewhere. */
 static void
-who_answers_is_not_who_was_refused_by_that_name(void **state)
+pong_clears_refusal_of_duplicate(void **state)
 {
 	struct peer *peer;
 
@@ -303,11 +304,11 @@ who_answers_is_not_who_was_refused_by_that_name(void **state)
 	connect_both();
 	peer = peers_get(sides[1].peers, 2);
 	snprintf(peer->refused, sizeof(peer->refused), "another process");
-	RUN_UNTIL(look(1).refused[0] == 0);
+	RUN_UNTIL(get_peer_status(1).refused[0] == 0);
 }
 
 static void
-messages_arrive_with_their_sender(void **state)
+messages_arrive_with_sender_id(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE,
 		.server_id = 2 };
@@ -322,15 +323,15 @@ messages_arrive_with_their_sender(void **state)
 	message.request_vote.term = 42;
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    0);
-	assert_int_equal(sides[1].n_sent, 0); /* never from within */
+	assert_int_equal(sides[1].n_sent, 0); /* never called synchronously */
 	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
 	assert_int_equal(sides[2].message.server_id, 1);
 	assert_int_equal(sides[2].message.request_vote.term, 42);
 }
 
-/* Else the core would go on where it was with the log that is gone. */
+/* Otherwise libraft would keep its match index for a log that may be gone. */
 static void
-the_first_entries_for_one_that_is_back_fail(void **state)
+first_append_after_reconnect_fails(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
 		.server_id = 2 };
@@ -343,9 +344,9 @@ the_first_entries_for_one_that_is_back_fail(void **state)
 	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
 	assert_int_equal(sides[1].sent_status, 0);
 	stop(&sides[2]);
-	RUN_UNTIL(!look(1).connected);
+	RUN_UNTIL(!get_peer_status(1).connected);
 	start(&sides[2]);
-	RUN_UNTIL(look(1).connected);
+	RUN_UNTIL(get_peer_status(1).connected);
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    0);
 	RUN_UNTIL(sides[1].n_sent == 2);
@@ -357,7 +358,7 @@ the_first_entries_for_one_that_is_back_fail(void **state)
 }
 
 static void
-a_snapshot_of_many_frames_lets_other_messages_pass(void **state)
+messages_overtake_large_snapshot(void **state)
 {
 	static unsigned char bytes[5 << 20];
 	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
@@ -381,7 +382,7 @@ a_snapshot_of_many_frames_lets_other_messages_pass(void **state)
 	    RAFT_VOTER), 0);
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    0);
-	/* One at a time; what is sent meanwhile overtakes it. */
+	/* Only one snapshot is sent at a time, and other messages overtake it. */
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    RAFT_NOCONNECTION);
 	assert_int_equal(peers_send(sides[1].peers, &vote_req, &vote, on_sent),
@@ -400,7 +401,7 @@ a_snapshot_of_many_frames_lets_other_messages_pass(void **state)
 }
 
 static void
-a_lost_connection_ends_a_snapshot_being_sent(void **state)
+disconnect_ends_snapshot_transfer(void **state)
 {
 	static unsigned char bytes[64 << 20];
 	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
@@ -424,7 +425,7 @@ a_lost_connection_ends_a_snapshot_being_sent(void **state)
 }
 
 static void
-requests_of_every_size_are_answered(void **state)
+requests_of_any_size_get_responses(void **state)
 {
 	static unsigned char bytes[CLUSTER_REQUEST_MAX + 1];
 	const size_t sizes[] = { 0, 1, 1 << 20, (1 << 20) - 12, 3 << 20,
@@ -437,58 +438,58 @@ requests_of_every_size_are_answered(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		answer.n = 0;
 		assert_int_equal(peers_request(sides[1].peers, 2, bytes,
-		    sizes[i], 10000, on_answer, NULL), OK);
+		    sizes[i], 10000, on_response, NULL), OK);
 		RUN_UNTIL(answer.n == 1);
 		assert_int_equal(answer.e, OK);
 		assert_int_equal(answer.len, sizes[i]);
 		assert_true(answer.sum == sum_of(bytes, sizes[i]));
 	}
 	assert_int_equal(peers_request(sides[1].peers, 2, bytes,
-	    sizeof(bytes), 1000, on_answer, NULL), ERR_LIMIT);
+	    sizeof(bytes), 1000, on_response, NULL), ERR_LIMIT);
 	assert_int_equal(peers_request(sides[1].peers, 9, bytes, 1, 1000,
-	    on_answer, NULL), ERR_NOTFOUND);
+	    on_response, NULL), ERR_NOTFOUND);
 }
 
 static void
-a_request_without_an_answer_times_out(void **state)
+unanswered_request_times_out(void **state)
 {
 	UNUSED(state);
 	connect_both();
 	sides[2].keep = true;
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 50,
-	    on_answer, NULL), OK);
+	    on_response, NULL), OK);
 	RUN_UNTIL(answer.n == 1);
 	assert_int_equal(answer.e, ERR_TIMEOUT);
-	/* A late answer finds nobody. */
+	/* A late response is ignored. */
 	RUN_UNTIL(sides[2].reply != NULL);
 	cluster_reply(sides[2].reply, "late", 4);
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 5000,
-	    on_answer, NULL), OK);
+	    on_response, NULL), OK);
 	sides[2].keep = false;
 	RUN_UNTIL(answer.n == 2);
 	assert_int_equal(answer.e, OK);
 }
 
 static void
-a_lost_connection_ends_requests_and_keeps_replies_harmless(void **state)
+disconnect_fails_requests_and_ignores_replies(void **state)
 {
 	UNUSED(state);
 	connect_both();
 	sides[2].keep = true;
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 20000,
-	    on_answer, NULL), OK);
+	    on_response, NULL), OK);
 	RUN_UNTIL(sides[2].reply != NULL);
 	peers_close(sides[1].peers);
 	RUN_UNTIL(answer.n == 1);
 	assert_int_equal(answer.e, ERR_TIMEOUT);
-	RUN_UNTIL(!look(2).connected);
+	RUN_UNTIL(!get_peer_status(2).connected);
 	for (int i = 0; i < 10; i++)
 		uv_run(&loop, UV_RUN_NOWAIT);
 	cluster_reply(sides[2].reply, "late", 4);
 }
 
 static void
-another_cluster_is_told_that_it_is_refused(void **state)
+other_cluster_is_refused_with_reason(void **state)
 {
 	UNUSED(state);
 	sides[2].member.cluster_id[0] ^= 1;
@@ -496,12 +497,12 @@ another_cluster_is_told_that_it_is_refused(void **state)
 	start(&sides[2]);
 	RUN_UNTIL(strstr(sides[1].notes, "belongs to another cluster") != NULL);
 	RUN_UNTIL(strstr(sides[2].notes, "refused the connection") != NULL);
-	assert_false(look(1).connected);
-	assert_true(look(1).refused[0] != 0);
+	assert_false(get_peer_status(1).connected);
+	assert_true(get_peer_status(1).refused[0] != 0);
 }
 
 static void
-a_log_that_became_shorter_is_lost(void **state)
+shortened_log_requires_resync(void **state)
 {
 	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
 
@@ -512,19 +513,19 @@ a_log_that_became_shorter_is_lost(void **state)
 	sides[2].last_index = 9;
 	start(&sides[2]);
 	RUN_UNTIL(strstr(sides[1].notes, "it acknowledged 10") != NULL);
-	assert_false(look(1).connected);
+	assert_false(get_peer_status(1).connected);
 	RUN_UNTIL(sides[2].lost);
-	/* It knows from whom it can begin anew. */
+	/* The member has saved the peers to resynchronize from. */
 	assert_int_equal(member_load_group(sides[2].dir, group), 2);
 	assert_int_equal(group[0].id, 1);
 	assert_string_equal(group[0].address, sides[1].address.address);
 	assert_string_equal(group[1].address, sides[2].address.address);
 }
 
-/* The first one's disk is from before the second one began anew: it would have it
- * do so again, and nobody would be left who has everything. */
+/* Member 1's disk predates member 2's rejoin. Ordering member 2 to
+ * resynchronize would leave no complete log. */
 static void
-an_old_disk_has_nobody_begin_anew(void **state)
+old_disk_cannot_order_resync(void **state)
 {
 	struct side *old = &sides[1], *other = &sides[2];
 	char right[NET_ADDRESS_TEXT_MAX];
@@ -542,7 +543,7 @@ an_old_disk_has_nobody_begin_anew(void **state)
 	stop(other);
 	other->member.phase = MEMBER_WHOLE;
 	old->member = copy;
-	/* Only the second one dials: the first one judges before it. */
+	/* Only member 2 dials, so member 1 validates first. */
 	strcpy(right, other->address.address);
 	snprintf(other->address.address, sizeof(right), "127.0.0.1:%u",
 	    free_port());
@@ -555,18 +556,18 @@ an_old_disk_has_nobody_begin_anew(void **state)
 	assert_false(other->lost);
 }
 
-/* The second one knows of members that came since, itself for instance. */
+/* Member 2 knows a newer configuration, which includes itself. */
 static void
-who_knows_newer_members_is_let_in(void **state)
+peer_with_newer_configuration_is_accepted(void **state)
 {
 	UNUSED(state);
 	sides[1].conf_index = 5;
 	sides[2].conf_index = 9;
 	start_with(&sides[1], 0);
 	start(&sides[2]);
-	RUN_UNTIL(look(2).connected);
-	RUN_UNTIL(look(1).connected);
-	/* One from in between does not name it yet. */
+	RUN_UNTIL(get_peer_status(2).connected);
+	RUN_UNTIL(get_peer_status(1).connected);
+	/* An intermediate configuration does not include it yet. */
 	sides[1].conf_index = 7;
 	peers_set(sides[1].peers, NULL, 0, 7, true);
 	assert_true(peers_has(sides[1].peers, 2));
@@ -574,9 +575,9 @@ who_knows_newer_members_is_let_in(void **state)
 	assert_false(peers_has(sides[1].peers, 2));
 }
 
-/* It is not where the first one was told; only it knows. */
+/* Member 2 is not at its configured address, and only it knows the new one. */
 static void
-a_member_that_moved_is_found(void **state)
+moved_peer_is_found(void **state)
 {
 	char before[NET_ADDRESS_TEXT_MAX];
 
@@ -584,26 +585,26 @@ a_member_that_moved_is_found(void **state)
 	connect_both();
 	strcpy(before, sides[2].address.address);
 	stop(&sides[2]);
-	RUN_UNTIL(!look(1).connected);
+	RUN_UNTIL(!get_peer_status(1).connected);
 	snprintf(sides[2].address.address, sizeof(before), "127.0.0.1:%u",
 	    free_port());
 	start(&sides[2]);
-	RUN_UNTIL(look(1).connected && look(2).connected);
-	assert_string_equal(look(1).address, sides[2].address.address);
-	/* What the configuration says does not count for more. */
+	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
+	assert_string_equal(get_peer_status(1).address, sides[2].address.address);
+	/* The configured address does not override the working one. */
 	strcpy(sides[2].address.address, before);
 	peers_set(sides[1].peers, &sides[2].address, 1, 9, true);
-	assert_true(look(1).connected);
-	/* But there it is looked for again. */
+	assert_true(get_peer_status(1).connected);
+	/* The configured address is still tried later. */
 	stop(&sides[2]);
 	start(&sides[2]);
-	RUN_UNTIL(look(1).connected && look(2).connected);
-	assert_string_equal(look(1).address, before);
+	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
+	assert_string_equal(get_peer_status(1).address, before);
 }
 
-/* The first one hears of it only from the cluster. */
+/* Member 1 learns the address only from the configuration. */
 static void
-a_new_address_in_the_configuration_is_dialed(void **state)
+new_configured_address_is_dialed(void **state)
 {
 	struct cluster_peer is = sides[2].address;
 
@@ -618,17 +619,17 @@ a_new_address_in_the_configuration_is_dialed(void **state)
 }
 
 static void
-who_is_no_member_any_more_hears_it(void **state)
+removed_member_is_notified(void **state)
 {
 	UNUSED(state);
 	sides[1].conf_index = sides[2].conf_index = 5;
 	connect_both();
 	sides[1].conf_index = 9;
-	peers_set(sides[1].peers, NULL, 0, 9, false); /* not sure yet */
-	assert_true(look(1).connected);
+	peers_set(sides[1].peers, NULL, 0, 9, false); /* not committed yet */
+	assert_true(get_peer_status(1).connected);
 	peers_set(sides[1].peers, NULL, 0, 9, true);
 	RUN_UNTIL(sides[2].removed);
-	/* And again, if it comes back. */
+	/* It is notified again when it reconnects. */
 	sides[2].removed = false;
 	stop(&sides[2]);
 	start(&sides[2]);
@@ -637,7 +638,7 @@ who_is_no_member_any_more_hears_it(void **state)
 }
 
 static void
-who_joins_learns_which_cluster_it_is(void **state)
+joining_member_learns_cluster_id(void **state)
 {
 	struct member loaded;
 
@@ -651,7 +652,7 @@ who_joins_learns_which_cluster_it_is(void **state)
 	    NULL);
 	assert_false(sides[2].removed);
 	peers_set(sides[1].peers, &sides[2].address, 1, 9, false);
-	RUN_UNTIL(look(2).connected && look(1).connected);
+	RUN_UNTIL(get_peer_status(2).connected && get_peer_status(1).connected);
 	assert_memory_equal(sides[2].member.cluster_id, cluster_id,
 	    CLUSTER_ID_SIZE);
 	assert_int_equal(member_load(&loaded, sides[2].dir, NULL), OK);
@@ -659,7 +660,7 @@ who_joins_learns_which_cluster_it_is(void **state)
 }
 
 static void
-members_tell_what_time_it_is(void **state)
+clock_offset_is_estimated(void **state)
 {
 	UNUSED(state);
 	sides[2].clock_ns = 3600 * NS_PER_S;
@@ -671,7 +672,7 @@ members_tell_what_time_it_is(void **state)
 	assert_int_equal(sides[1].heard.digest, 99);
 }
 
-/* What a stranger sends; the side must close and live. */
+/* Sends invalid bytes, and checks that the endpoint disconnects and survives. */
 static void
 expect_closed(const void *bytes, size_t len)
 {
@@ -699,7 +700,7 @@ expect_closed(const void *bytes, size_t len)
 }
 
 static void
-strangers_are_closed(void **state)
+invalid_clients_are_disconnected(void **state)
 {
 	static const struct {
 		const char *bytes;
@@ -709,8 +710,8 @@ strangers_are_closed(void **state)
 		TEXT("GET / HTTP/1.0\r\n\r\n"), /* a length of 1.2 GiB */
 		TEXT("\0\0\0\0"),
 		TEXT("\0\0\0\4\4\1\0\0"), /* another version */
-		TEXT("\0\0\0\4\3\1\0\0"), /* a hello without a claim */
-		TEXT("\0\0\0\4\3\2\0\0"), /* a welcome that nobody asked for */
+		TEXT("\0\0\0\4\3\1\0\0"), /* an empty hello */
+		TEXT("\0\0\0\4\3\2\0\0"), /* an unsolicited welcome */
 		TEXT("\0\0\0\4\3\6\0\0"), /* a Raft message before a hello */
 		TEXT("\0\0\0\4\3\377\0\0"),
 	};
@@ -720,13 +721,13 @@ strangers_are_closed(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		expect_closed(texts[i].bytes, texts[i].len);
 	assert_non_null(strstr(sides[1].notes, "version 4 of the protocol"));
-	/* And members still get through. */
+	/* Members can still connect. */
 	start(&sides[2]);
-	RUN_UNTIL(look(1).connected && look(2).connected);
+	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 }
 
 static void
-other_machines_are_not_dialed_in_the_clear(void **state)
+remote_host_requires_tls(void **state)
 {
 	struct cluster_peer far = { .id = 2, .address = "10.0.0.1:1" };
 	struct net_address listen;
@@ -740,7 +741,7 @@ other_machines_are_not_dialed_in_the_clear(void **state)
 	assert_non_null(strstr(diag.text, "--pki-dir"));
 }
 
-/* Both with certificates, of which the second one's says `name`. */
+/* Starts both with TLS. The second certificate has the identity `name`. */
 static void
 start_as(struct made *made, const char *name)
 {
@@ -753,7 +754,7 @@ start_as(struct made *made, const char *name)
 }
 
 static void
-forget_credentials(void **state)
+free_credentials(void **state)
 {
 	for (int id = 1; id <= 2; id++) {
 		stop(&sides[id]);
@@ -765,21 +766,21 @@ forget_credentials(void **state)
 }
 
 static void
-members_with_certificates_know_each_other(void **state)
+peers_authenticate_with_certificates(void **state)
 {
 	made_setup(state);
 	start_as(*state, "member/2");
-	RUN_UNTIL(look(1).connected && look(2).connected);
+	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 10000,
-	    on_answer, NULL), OK);
+	    on_response, NULL), OK);
 	RUN_UNTIL(answer.n == 1);
 	assert_int_equal(answer.e, OK);
-	forget_credentials(state);
+	free_credentials(state);
 }
 
-/* Whatever he claims: it is his certificate that counts. */
+/* The certificate, not the hello, determines the identity. */
 static void
-whose_certificate_is_anothers_is_refused(void **state)
+wrong_certificate_is_refused(void **state)
 {
 	static const char *const names[] = { "member/3", "agent/eu/n2",
 		"operator/ann" };
@@ -788,12 +789,14 @@ whose_certificate_is_anothers_is_refused(void **state)
 		made_setup(state);
 		start_as(*state, names[i]);
 		RUN_UNTIL(strstr(sides[1].notes, names[i]) != NULL);
-		RUN_UNTIL(look(1).refused[0] != 0 && look(2).refused[0] != 0);
+		RUN_UNTIL(get_peer_status(1).refused[0] != 0 &&
+		    get_peer_status(2).refused[0] != 0);
 		for (int k = 0; k < 50; k++)
 			uv_run(&loop, UV_RUN_ONCE);
-		assert_false(look(1).connected || look(2).connected);
+		assert_false(get_peer_status(1).connected ||
+		    get_peer_status(2).connected);
 		assert_int_equal(sides[1].member.n_peers, 0);
-		forget_credentials(state);
+		free_credentials(state);
 		sides[1].notes[0] = sides[2].notes[0] = 0;
 	}
 }
@@ -803,28 +806,28 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(members_greet_and_ping),
-		TEST(who_answers_is_not_who_was_refused_by_that_name),
-		TEST(messages_arrive_with_their_sender),
-		TEST(the_first_entries_for_one_that_is_back_fail),
-		TEST(a_snapshot_of_many_frames_lets_other_messages_pass),
-		TEST(a_lost_connection_ends_a_snapshot_being_sent),
-		TEST(requests_of_every_size_are_answered),
-		TEST(a_request_without_an_answer_times_out),
-		TEST(a_lost_connection_ends_requests_and_keeps_replies_harmless),
-		TEST(another_cluster_is_told_that_it_is_refused),
-		TEST(a_log_that_became_shorter_is_lost),
-		TEST(an_old_disk_has_nobody_begin_anew),
-		TEST(who_knows_newer_members_is_let_in),
-		TEST(a_member_that_moved_is_found),
-		TEST(a_new_address_in_the_configuration_is_dialed),
-		TEST(who_is_no_member_any_more_hears_it),
-		TEST(who_joins_learns_which_cluster_it_is),
-		TEST(members_tell_what_time_it_is),
-		TEST(strangers_are_closed),
-		TEST(other_machines_are_not_dialed_in_the_clear),
-		TEST(members_with_certificates_know_each_other),
-		TEST(whose_certificate_is_anothers_is_refused),
+		TEST(peers_handshake_and_ping),
+		TEST(pong_clears_refusal_of_duplicate),
+		TEST(messages_arrive_with_sender_id),
+		TEST(first_append_after_reconnect_fails),
+		TEST(messages_overtake_large_snapshot),
+		TEST(disconnect_ends_snapshot_transfer),
+		TEST(requests_of_any_size_get_responses),
+		TEST(unanswered_request_times_out),
+		TEST(disconnect_fails_requests_and_ignores_replies),
+		TEST(other_cluster_is_refused_with_reason),
+		TEST(shortened_log_requires_resync),
+		TEST(old_disk_cannot_order_resync),
+		TEST(peer_with_newer_configuration_is_accepted),
+		TEST(moved_peer_is_found),
+		TEST(new_configured_address_is_dialed),
+		TEST(removed_member_is_notified),
+		TEST(joining_member_learns_cluster_id),
+		TEST(clock_offset_is_estimated),
+		TEST(invalid_clients_are_disconnected),
+		TEST(remote_host_requires_tls),
+		TEST(peers_authenticate_with_certificates),
+		TEST(wrong_certificate_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

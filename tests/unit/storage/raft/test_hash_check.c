@@ -1,4 +1,4 @@
-/* Members compare what they hold, and what time it is. */
+/* Tests state hash comparison and clock skew detection between members. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ setup(void **state)
 }
 
 static void
-equal_states_are_found_equal(void **state)
+equal_digests_match(void **state)
 {
 	const struct agree_other *other = agree_heard(&agree, 2, 90, 1090);
 
@@ -31,25 +31,25 @@ equal_states_are_found_equal(void **state)
 }
 
 static void
-a_difference_is_found_and_who_is_alone_with_it(void **state)
+mismatch_is_attributed_by_majority(void **state)
 {
 	const struct agree_other *wrong = agree_heard(&agree, 2, 90, 5);
 
 	UNUSED(state);
 	assert_int_equal(wrong->differs_at, 90);
-	/* With two of three it is not known who is wrong; nor with a third that
-	 * was equal before. */
+	/* Two of three members cannot decide which is wrong, nor can a third
+	 * that matched only earlier. */
 	assert_false(agree_is_majority(&agree, 3, wrong));
 	assert_int_equal(agree_heard(&agree, 3, 80, 1080)->differs_at, 0);
 	assert_false(agree_is_majority(&agree, 3, wrong));
 	assert_int_equal(agree_heard(&agree, 3, 91, 1091)->differs_at, 0);
 	assert_true(agree_is_majority(&agree, 3, wrong));
-	/* It began anew. */
+	/* The peer has resynchronized. */
 	assert_int_equal(agree_heard(&agree, 2, 100, 1100)->differs_at, 0);
 }
 
 static void
-who_applied_what_the_leader_never_had_differs(void **state)
+peer_ahead_of_leader_is_diverged(void **state)
 {
 	struct agree_other *wrong = agree_heard(&agree, 2, 103, 5);
 
@@ -60,12 +60,12 @@ who_applied_what_the_leader_never_had_differs(void **state)
 	assert_false(agree_is_majority(&agree, 3, wrong));
 	assert_int_equal(agree_heard(&agree, 3, 100, 1100)->differs_at, 0);
 	assert_true(agree_is_majority(&agree, 3, wrong));
-	/* It says the same again: that is no news, and no excuse. */
+	/* Repeating the old digest does not clear the mismatch. */
 	assert_int_equal(agree_heard(&agree, 2, 103, 5)->differs_at, 100);
 }
 
 static void
-who_is_ahead_is_compared_once_we_are_there(void **state)
+peer_ahead_is_compared_after_catching_up(void **state)
 {
 	struct agree_other *other = agree_heard(&agree, 2, 103, 5);
 
@@ -73,13 +73,13 @@ who_is_ahead_is_compared_once_we_are_there(void **state)
 	assert_int_equal(other->differs_at, 0);
 	for (uint64_t i = 101; i <= 110; i++)
 		agree_applied(&agree, i, 1000 + i);
-	/* What it says next is ahead again; what it said is not forgotten. */
+	/* The next report is ahead again, and the pending one is kept. */
 	IGNORE_RESULT(agree_heard(&agree, 2, 120, 6));
 	assert_int_equal(other->differs_at, 103);
 }
 
 static void
-what_is_not_known_is_not_compared(void **state)
+unknown_digest_is_not_compared(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(agree_heard(&agree, 2, 90, 0)->equal_at, 0);
@@ -88,10 +88,10 @@ what_is_not_known_is_not_compared(void **state)
 	assert_int_equal(agree_heard(&agree, 2, 90, 5)->differs_at, 0);
 }
 
-/* Two leaders of one term, of whom one had a command where the other has
- * nothing, give entries that Raft takes for the same. */
+/* Two leaders of one term wrote a command and a no-op at one index, which Raft
+ * treats as equal. */
 static void
-what_only_one_of_them_did_is_found(void **state)
+command_on_one_member_only_is_detected(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(agree_heard(&agree, 2, 104, 1104)->differs_at, 0);
@@ -100,15 +100,15 @@ what_only_one_of_them_did_is_found(void **state)
 	assert_int_equal(agree_heard(&agree, 3, 103, 1100)->equal_at, 103);
 }
 
-/* What a snapshot left out was never seen here. */
+/* This member never had the digests that the snapshot skipped. */
 static void
-behind_a_restored_state_nothing_is_known(void **state)
+digests_before_restore_are_unknown(void **state)
 {
 	UNUSED(state);
 	agree_restored(&agree, 200, 1200);
 	assert_int_equal(agree_digest(&agree, 150), 0);
 	assert_int_equal(agree_digest(&agree, 200), 1200);
-	agree_applied(&agree, 199, 7); /* the restored state has it */
+	agree_applied(&agree, 199, 7); /* covered by the restored state */
 	assert_int_equal(agree_digest(&agree, 200), 1200);
 	assert_int_equal(agree_digest(&agree, 199), 0);
 	agree_applied(&agree, 201, 1201);
@@ -125,25 +125,25 @@ set_clock(uint64_t id, int64_t ms)
 }
 
 static void
-the_clock_in_the_middle_counts(void **state)
+median_clock_is_used(void **state)
 {
 	enum { HOURS_3 = 3 * 3600 * 1000 };
 
 	UNUSED(state);
 	assert_int_equal(agree_clock_ns(&agree), 0);
-	/* Another one is ahead, then behind: ours is right. */
+	/* One peer is ahead and one is behind, so the local clock is the median. */
 	set_clock(2, HOURS_3);
 	set_clock(3, 20);
 	assert_int_equal(agree_clock_ns(&agree), 0);
 	set_clock(2, -HOURS_3);
 	assert_int_equal(agree_clock_ns(&agree), 0);
-	/* Both say that it is earlier. */
+	/* Both peers report an earlier time. */
 	set_clock(3, -HOURS_3 + 50);
 	assert_int_equal(agree_clock_ns(&agree), (-HOURS_3 + 50) * NS_PER_MS);
 }
 
 static void
-of_two_clocks_the_earlier_one_counts(void **state)
+earlier_of_two_clocks_is_used(void **state)
 {
 	UNUSED(state);
 	set_clock(2, -60000);
@@ -157,15 +157,15 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup(name, setup)
 	const struct CMUnitTest tests[] = {
-		TEST(equal_states_are_found_equal),
-		TEST(a_difference_is_found_and_who_is_alone_with_it),
-		TEST(who_applied_what_the_leader_never_had_differs),
-		TEST(who_is_ahead_is_compared_once_we_are_there),
-		TEST(what_is_not_known_is_not_compared),
-		TEST(what_only_one_of_them_did_is_found),
-		TEST(behind_a_restored_state_nothing_is_known),
-		TEST(the_clock_in_the_middle_counts),
-		TEST(of_two_clocks_the_earlier_one_counts),
+		TEST(equal_digests_match),
+		TEST(mismatch_is_attributed_by_majority),
+		TEST(peer_ahead_of_leader_is_diverged),
+		TEST(peer_ahead_is_compared_after_catching_up),
+		TEST(unknown_digest_is_not_compared),
+		TEST(command_on_one_member_only_is_detected),
+		TEST(digests_before_restore_are_unknown),
+		TEST(median_clock_is_used),
+		TEST(earlier_of_two_clocks_is_used),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* The guard's rules, one by one: a real core of three voters over a disk and
- * a network that the test moves by hand. */
+/* Tests each rule of the I/O shim with a real libraft core and a scripted disk
+ * and network. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,11 +22,11 @@ static struct node {
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
 	raft_time now;
-	/* what raft_start() finds on the disk */
+	/* initial disk contents */
 	raft_term disk_term;
-	raft_term log[LOG_MAX]; /* terms of entries behind the first */
+	raft_term log[LOG_MAX]; /* terms of the entries after the first */
 	unsigned n_log;
-	/* what happens */
+	/* recorded events */
 	struct raft_message sent[SENT_MAX];
 	unsigned n_sent;
 	struct raft_io_send *sends[SENT_MAX]; /* not called back yet */
@@ -147,7 +147,7 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 	return 0;
 }
 
-/* The core uses a request after send() returned: it ends later. */
+/* Completes sends later, because libraft uses a request after send() returns. */
 static void
 end_sends(void)
 {
@@ -270,7 +270,7 @@ on_noop(raft_term term, raft_index index, void *data)
 	node.n_noops++;
 }
 
-/* Starts member 1 of 3; `off` is a rule to switch off, or GUARD__COUNT. */
+/* Starts member 1 of 3. `off` is a rule to disable, or GUARD__COUNT. */
 static void
 start(unsigned off)
 {
@@ -315,7 +315,7 @@ tick(void)
 	end_sends();
 }
 
-/* The disk finishes the oldest append. */
+/* Completes the oldest append. */
 static void
 append_done(int status)
 {
@@ -359,7 +359,7 @@ win_election(void)
 	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
 }
 
-/* Follower `from` says that it stored everything up to `index`. */
+/* Delivers an acknowledgment of `index` from follower `from`. */
 static void
 acknowledge(raft_id from, raft_index index)
 {
@@ -370,7 +370,7 @@ acknowledge(raft_id from, raft_index index)
 	receive(&message, from);
 }
 
-/* The leader `from` of `term` sends n entries behind (prev, prev_term). */
+/* Delivers `n` entries after (prev, prev_term) from leader `from`. */
 static void
 send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
     unsigned n)
@@ -433,8 +433,8 @@ count_sent(unsigned short type)
 	return n;
 }
 
-/* The core's heap. A node that died keeps what the guard did not hand back;
- * the process would end then, here the heap does. */
+/* Tracking allocator for libraft. It frees what a dead node leaks, as process
+ * exit would. */
 
 struct block {
 	struct block *next, **at;
@@ -466,7 +466,7 @@ heap_free(void *data, void *p)
 		return;
 	while (block != NULL && (char *)block + BLOCK_SIZE != p)
 		block = block->next;
-	assert_non_null(block); /* nothing is freed twice */
+	assert_non_null(block); /* detects a double free */
 	*block->at = block->next;
 	if (block->next != NULL)
 		block->next->at = block->at;
@@ -530,7 +530,7 @@ teardown(void **state)
 	return 0;
 }
 
-/* Proposals. */
+/* Proposals */
 
 static struct {
 	unsigned n;
@@ -558,7 +558,7 @@ propose(size_t len)
 }
 
 static void
-a_new_leader_writes_a_no_op_and_hears_nobody_before_it_is_stored(void **state)
+new_leader_drops_acks_until_noop_is_stored(void **state)
 {
 	UNUSED(state);
 	node.log[0] = 1; /* an entry of an earlier term, not committed */
@@ -578,7 +578,7 @@ a_new_leader_writes_a_no_op_and_hears_nobody_before_it_is_stored(void **state)
 }
 
 static void
-without_the_rule_an_old_entry_is_committed_by_counting(void **state)
+without_noop_rule_old_entry_commits(void **state)
 {
 	UNUSED(state);
 	node.log[0] = 1;
@@ -591,7 +591,7 @@ without_the_rule_an_old_entry_is_committed_by_counting(void **state)
 }
 
 static void
-a_follower_acknowledges_only_what_was_proven(void **state)
+follower_acks_only_matched_entries(void **state)
 {
 	const struct raft_message *result;
 
@@ -613,7 +613,7 @@ a_follower_acknowledges_only_what_was_proven(void **state)
 }
 
 static void
-without_the_rule_a_stale_tail_is_acknowledged(void **state)
+without_clamp_rule_stale_tail_is_acked(void **state)
 {
 	UNUSED(state);
 	node.log[0] = node.log[1] = 2;
@@ -626,7 +626,7 @@ without_the_rule_a_stale_tail_is_acknowledged(void **state)
 }
 
 static void
-what_matches_is_acknowledged_in_full(void **state)
+matching_log_is_acked_in_full(void **state)
 {
 	const struct raft_message *result;
 
@@ -641,7 +641,7 @@ what_matches_is_acknowledged_in_full(void **state)
 }
 
 static void
-one_proposal_is_in_flight(void **state)
+second_proposal_is_busy(void **state)
 {
 	UNUSED(state);
 	memset(&proposed, 0, sizeof(proposed));
@@ -670,7 +670,7 @@ one_proposal_is_in_flight(void **state)
 }
 
 static void
-lost_leadership_leaves_a_proposal_open(void **state)
+lost_leadership_gives_unknown_outcome(void **state)
 {
 	UNUSED(state);
 	memset(&proposed, 0, sizeof(proposed));
@@ -688,7 +688,7 @@ lost_leadership_leaves_a_proposal_open(void **state)
 }
 
 static void
-a_failed_write_ends_the_node_before_the_core_hears_of_it(void **state)
+failed_write_stops_node(void **state)
 {
 	UNUSED(state);
 	start(GUARD__COUNT);
@@ -697,7 +697,7 @@ a_failed_write_ends_the_node_before_the_core_hears_of_it(void **state)
 	assert_true(guard_dead(node.guard));
 	assert_non_null(strstr(node.died, "writing the log failed"));
 	assert_int_equal(guard_struck(node.guard, GUARD_STORAGE), 1);
-	/* Nothing comes out any more. */
+	/* The node sends nothing more. */
 	node.n_sent = 0;
 	node.now += 5000;
 	tick();
@@ -706,7 +706,7 @@ a_failed_write_ends_the_node_before_the_core_hears_of_it(void **state)
 }
 
 static void
-a_write_that_cannot_start_ends_the_node(void **state)
+unstartable_write_stops_node(void **state)
 {
 	UNUSED(state);
 	start(GUARD__COUNT);
@@ -716,7 +716,7 @@ a_write_that_cannot_start_ends_the_node(void **state)
 }
 
 static void
-a_term_that_cannot_be_written_ends_the_node(void **state)
+failed_term_write_stops_node(void **state)
 {
 	UNUSED(state);
 	start(GUARD__COUNT);
@@ -728,7 +728,7 @@ a_term_that_cannot_be_written_ends_the_node(void **state)
 }
 
 static void
-a_candidate_offers_only_what_its_disk_holds(void **state)
+candidate_advertises_only_durable_log(void **state)
 {
 	const struct raft_message *vote;
 
@@ -740,7 +740,7 @@ a_candidate_offers_only_what_its_disk_holds(void **state)
 	assert_int_equal(vote->request_vote.last_log_index, 1);
 	assert_int_equal(vote->request_vote.last_log_term, 1);
 	assert_true(guard_struck(node.guard, GUARD_STORED_VOTE) > 0);
-	/* And is not elected before they are written. */
+	/* It is not elected until they are written. */
 	vote_from(3);
 	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
 	assert_int_equal(guard_struck(node.guard, GUARD_PENDING), 1);
@@ -750,7 +750,7 @@ a_candidate_offers_only_what_its_disk_holds(void **state)
 }
 
 static void
-no_transfer_while_writes_are_pending(void **state)
+transfer_waits_for_pending_writes(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_TIMEOUT_NOW };
 
@@ -775,7 +775,7 @@ on_transferred(struct raft_transfer *transfer)
 }
 
 static void
-a_transfer_gets_no_second_vote_of_a_term(void **state)
+transfer_gets_no_second_vote(void **state)
 {
 	static struct raft_transfer transfer;
 	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE };
@@ -789,7 +789,7 @@ a_transfer_gets_no_second_vote_of_a_term(void **state)
 	assert_int_equal(raft_transfer(&node.raft, &transfer, 2,
 	    on_transferred), 0);
 	node.n_sent = 0;
-	/* In our own term, in which we voted for ourselves. */
+	/* The request is for the term in which this member voted for itself. */
 	message.request_vote.term = node.raft.current_term;
 	message.request_vote.candidate_id = 2;
 	message.request_vote.last_log_index = 100;
@@ -803,7 +803,7 @@ a_transfer_gets_no_second_vote_of_a_term(void **state)
 }
 
 static void
-nobody_votes_or_runs_while_a_snapshot_is_installed(void **state)
+no_election_during_snapshot_install(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE };
 
@@ -831,7 +831,7 @@ nobody_votes_or_runs_while_a_snapshot_is_installed(void **state)
 }
 
 static void
-a_result_of_an_older_term_is_not_sent_to_a_new_leader(void **state)
+stale_result_is_not_sent_to_new_leader(void **state)
 {
 	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE };
 
@@ -862,7 +862,7 @@ count_blocks(void)
 }
 
 static void
-a_refused_result_frees_what_it_answers_once(void **state)
+dropped_result_frees_entries_once(void **state)
 {
 	unsigned n_blocks;
 
@@ -871,7 +871,7 @@ a_refused_result_frees_what_it_answers_once(void **state)
 	send_entries(2, 2, 1, 1, 0); /* the first message of a leader */
 	n_blocks = count_blocks();
 	node.send_status = RAFT_NOCONNECTION;
-	send_entries(2, 2, 7, 2, 2); /* does not fit: the core says so */
+	send_entries(2, 2, 7, 2, 2); /* mismatch, which libraft rejects */
 	assert_int_equal(count_blocks(), n_blocks);
 	send_entries(2, 2, 1, 1, 0);
 	assert_int_equal(count_blocks(), n_blocks);
@@ -879,7 +879,7 @@ a_refused_result_frees_what_it_answers_once(void **state)
 }
 
 static void
-a_snapshot_older_than_a_conflicting_entry_ends_the_node(void **state)
+conflicting_old_snapshot_stops_node(void **state)
 {
 	UNUSED(state);
 	node.log[0] = 3; /* never committed; index 2 was committed in term 2 */
@@ -892,7 +892,7 @@ a_snapshot_older_than_a_conflicting_entry_ends_the_node(void **state)
 	assert_int_equal(count_sent(RAFT_IO_APPEND_ENTRIES_RESULT), 0);
 }
 
-/* A member that knows nothing but a snapshot of entry 10 (of term 2). */
+/* Starts a member that has only a snapshot at index 10, term 2. */
 static void
 start_with_snapshot(void)
 {
@@ -909,7 +909,7 @@ start_with_snapshot(void)
 }
 
 static void
-entries_that_a_snapshot_holds_are_skipped(void **state)
+entries_covered_by_snapshot_are_skipped(void **state)
 {
 	const struct raft_message *result;
 	unsigned n_blocks;
@@ -923,7 +923,7 @@ entries_that_a_snapshot_holds_are_skipped(void **state)
 	assert_int_equal(result->append_entries_result.rejected, 0);
 	assert_int_equal(result->append_entries_result.last_log_index, 12);
 	n_blocks = count_blocks();
-	send_entries(2, 2, 0, 0, 3); /* from the beginning, all of it known */
+	send_entries(2, 2, 0, 0, 3); /* all covered by the snapshot */
 	assert_int_equal(count_blocks(), n_blocks);
 	assert_int_equal(node.n_appends, 0);
 	assert_int_equal(raft_last_index(&node.raft), 12);
@@ -931,7 +931,7 @@ entries_that_a_snapshot_holds_are_skipped(void **state)
 }
 
 static void
-a_leader_that_differs_from_a_snapshot_ends_the_node(void **state)
+leader_conflicting_with_snapshot_stops_node(void **state)
 {
 	UNUSED(state);
 	start_with_snapshot();
@@ -941,7 +941,7 @@ a_leader_that_differs_from_a_snapshot_ends_the_node(void **state)
 }
 
 static void
-no_snapshot_while_a_configuration_is_open(void **state)
+no_snapshot_during_config_change(void **state)
 {
 	UNUSED(state);
 	start(GUARD__COUNT);
@@ -952,7 +952,7 @@ no_snapshot_while_a_configuration_is_open(void **state)
 }
 
 static void
-rules_have_names(void **state)
+rule_names_round_trip(void **state)
 {
 	enum guard_rule rule;
 
@@ -972,27 +972,27 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(a_new_leader_writes_a_no_op_and_hears_nobody_before_it_is_stored),
-		TEST(without_the_rule_an_old_entry_is_committed_by_counting),
-		TEST(a_follower_acknowledges_only_what_was_proven),
-		TEST(without_the_rule_a_stale_tail_is_acknowledged),
-		TEST(what_matches_is_acknowledged_in_full),
-		TEST(one_proposal_is_in_flight),
-		TEST(lost_leadership_leaves_a_proposal_open),
-		TEST(a_failed_write_ends_the_node_before_the_core_hears_of_it),
-		TEST(a_write_that_cannot_start_ends_the_node),
-		TEST(a_term_that_cannot_be_written_ends_the_node),
-		TEST(a_candidate_offers_only_what_its_disk_holds),
-		TEST(no_transfer_while_writes_are_pending),
-		TEST(a_transfer_gets_no_second_vote_of_a_term),
-		TEST(nobody_votes_or_runs_while_a_snapshot_is_installed),
-		TEST(a_result_of_an_older_term_is_not_sent_to_a_new_leader),
-		TEST(a_refused_result_frees_what_it_answers_once),
-		TEST(a_snapshot_older_than_a_conflicting_entry_ends_the_node),
-		TEST(entries_that_a_snapshot_holds_are_skipped),
-		TEST(a_leader_that_differs_from_a_snapshot_ends_the_node),
-		TEST(no_snapshot_while_a_configuration_is_open),
-		TEST(rules_have_names),
+		TEST(new_leader_drops_acks_until_noop_is_stored),
+		TEST(without_noop_rule_old_entry_commits),
+		TEST(follower_acks_only_matched_entries),
+		TEST(without_clamp_rule_stale_tail_is_acked),
+		TEST(matching_log_is_acked_in_full),
+		TEST(second_proposal_is_busy),
+		TEST(lost_leadership_gives_unknown_outcome),
+		TEST(failed_write_stops_node),
+		TEST(unstartable_write_stops_node),
+		TEST(failed_term_write_stops_node),
+		TEST(candidate_advertises_only_durable_log),
+		TEST(transfer_waits_for_pending_writes),
+		TEST(transfer_gets_no_second_vote),
+		TEST(no_election_during_snapshot_install),
+		TEST(stale_result_is_not_sent_to_new_leader),
+		TEST(dropped_result_frees_entries_once),
+		TEST(conflicting_old_snapshot_stops_node),
+		TEST(entries_covered_by_snapshot_are_skipped),
+		TEST(leader_conflicting_with_snapshot_stops_node),
+		TEST(no_snapshot_during_config_change),
+		TEST(rule_names_round_trip),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Damage in the log, on files as raft_uv writes them. */
+/* Tests corruption detection on log files in raft_uv's format. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,7 +50,8 @@ write_file(const char *name, const void *p, size_t len)
 	assert_int_equal(file_write_atomic(path, p, len, NULL), OK);
 }
 
-/* An open segment of n batches; `bad` is a byte to flip, or 0. */
+/* Writes an open segment of `n` batches. `bad` is the offset of a byte to flip,
+ * or 0. */
 static void
 write_open(const char *name, unsigned n, size_t bad)
 {
@@ -78,7 +79,7 @@ expect_damage(const char *file, const char *what)
 }
 
 static void
-an_empty_directory_and_whole_segments_pass(void **state)
+empty_and_intact_logs_pass(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(scan_log(dir, NULL), OK);
@@ -91,7 +92,7 @@ an_empty_directory_and_whole_segments_pass(void **state)
 }
 
 static void
-an_unfinished_last_write_passes(void **state)
+torn_last_write_passes(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 3, 8 + 2 * BATCH + 50);
@@ -100,7 +101,7 @@ an_unfinished_last_write_passes(void **state)
 }
 
 static void
-a_valid_batch_behind_a_bad_one_is_damage(void **state)
+valid_batch_after_bad_one_is_corrupt(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 3, 8 + 1 * BATCH + 50);
@@ -108,7 +109,7 @@ a_valid_batch_behind_a_bad_one_is_damage(void **state)
 }
 
 static void
-a_damaged_header_hides_nothing(void **state)
+corrupt_header_is_detected(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 3, 8 + 8); /* the number of entries */
@@ -116,7 +117,7 @@ a_damaged_header_hides_nothing(void **state)
 }
 
 static void
-a_valid_batch_in_the_next_file_is_damage(void **state)
+valid_batch_in_next_file_is_corrupt(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 2, 8 + 1 * BATCH + 50);
@@ -125,7 +126,7 @@ a_valid_batch_in_the_next_file_is_damage(void **state)
 }
 
 static void
-a_closed_segment_must_be_whole(void **state)
+incomplete_closed_segment_is_corrupt(void **state)
 {
 	unsigned char bytes[sizeof(first_segment)];
 
@@ -142,7 +143,7 @@ a_closed_segment_must_be_whole(void **state)
 }
 
 static void
-a_file_of_another_format_is_damage(void **state)
+unknown_format_is_corrupt(void **state)
 {
 	unsigned char bytes[sizeof(first_segment)];
 
@@ -164,7 +165,7 @@ newest_is(const char *name)
 }
 
 static void
-the_newest_snapshot_is_found_by_half_of_it(void **state)
+newest_snapshot_is_found_by_either_file(void **state)
 {
 	char path[PATH_MAX];
 
@@ -181,9 +182,9 @@ the_newest_snapshot_is_found_by_half_of_it(void **state)
 	newest_is("/snapshot-2-600-11");
 }
 
-/* A frame of LZ4 with two blocks and a checksum behind them. */
+/* An LZ4 frame with two blocks and a trailing checksum. */
 static void
-a_snapshot_that_was_cut_off_is_damage(void **state)
+truncated_snapshot_is_corrupt(void **state)
 {
 	static const unsigned char frame[] = { 0x04, 0x22, 0x4d, 0x18, 0x64,
 		0x40, 0xa7, 3, 0, 0, 0x80, 'a', 'b', 'c', 2, 0, 0, 0x80, 'd',
@@ -205,15 +206,15 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(an_empty_directory_and_whole_segments_pass),
-		TEST(an_unfinished_last_write_passes),
-		TEST(a_valid_batch_behind_a_bad_one_is_damage),
-		TEST(a_damaged_header_hides_nothing),
-		TEST(a_valid_batch_in_the_next_file_is_damage),
-		TEST(a_closed_segment_must_be_whole),
-		TEST(a_file_of_another_format_is_damage),
-		TEST(the_newest_snapshot_is_found_by_half_of_it),
-		TEST(a_snapshot_that_was_cut_off_is_damage),
+		TEST(empty_and_intact_logs_pass),
+		TEST(torn_last_write_passes),
+		TEST(valid_batch_after_bad_one_is_corrupt),
+		TEST(corrupt_header_is_detected),
+		TEST(valid_batch_in_next_file_is_corrupt),
+		TEST(incomplete_closed_segment_is_corrupt),
+		TEST(unknown_format_is_corrupt),
+		TEST(newest_snapshot_is_found_by_either_file),
+		TEST(truncated_snapshot_is_corrupt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* A member's identity, and whom it refuses. */
+/* Tests the member file and the validation of peers' hellos. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -73,7 +73,7 @@ expect_refused(const char *why)
 	expect(ERR_REFUSED, why);
 }
 
-/* It is told to begin anew. */
+/* Expects the peer to be ordered to resynchronize. */
 static void
 expect_lost(const char *why)
 {
@@ -81,7 +81,7 @@ expect_lost(const char *why)
 }
 
 static void
-what_is_saved_is_loaded(void **state)
+member_file_round_trips(void **state)
 {
 	struct member loaded;
 
@@ -104,7 +104,7 @@ what_is_saved_is_loaded(void **state)
 }
 
 static void
-what_others_acknowledged_is_kept_beside(void **state)
+acked_indexes_are_saved_separately(void **state)
 {
 	struct member loaded;
 
@@ -115,7 +115,7 @@ what_others_acknowledged_is_kept_beside(void **state)
 	assert_int_equal(member_save_acked(&member, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
 	assert_int_equal(loaded.peers[0].acked, 77);
-	/* Of another life it says nothing. */
+	/* An index of another incarnation is ignored. */
 	member.peers[0].incarnation[0] ^= 1;
 	member.peers[0].acked = 0;
 	assert_int_equal(member_save(&member, NULL), OK);
@@ -124,7 +124,7 @@ what_others_acknowledged_is_kept_beside(void **state)
 }
 
 static void
-a_file_of_the_version_before_is_read(void **state)
+old_format_is_loaded(void **state)
 {
 	static const char text[] = "regent-member 1\n"
 	    "cluster 00112233445566778899aabbccddeeff\nid 3\n"
@@ -141,7 +141,7 @@ a_file_of_the_version_before_is_read(void **state)
 	assert_int_equal(loaded.phase, MEMBER_WHOLE);
 	assert_int_equal(loaded.peers[0].acked, 77);
 	assert_int_equal(loaded.peers[0].starts, 5);
-	/* What its process was is not known: it is welcome. */
+	/* The peer's previous run is unknown, so it is accepted. */
 	member = loaded;
 	memcpy(claim.cluster_id, loaded.cluster_id, CLUSTER_ID_SIZE);
 	claim.to = 3;
@@ -149,7 +149,7 @@ a_file_of_the_version_before_is_read(void **state)
 }
 
 static void
-one_that_takes_over_knows_nobody_any_more(void **state)
+forced_recovery_invalidates_peers(void **state)
 {
 	struct member loaded;
 	struct diag diag = { 0 };
@@ -160,7 +160,7 @@ one_that_takes_over_knows_nobody_any_more(void **state)
 	assert_int_equal(member_save(&member, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
 	assert_true(loaded.alone && loaded.takes_over);
-	/* Who comes back as if nothing had been must begin anew. */
+	/* A peer that returns with its old disk must resynchronize. */
 	assert_int_equal(check(&(bool){ false }, &diag), ERR_STALE);
 	assert_non_null(strstr(diag.text, "recovered"));
 	claim.rejoins = true;
@@ -168,7 +168,7 @@ one_that_takes_over_knows_nobody_any_more(void **state)
 }
 
 static void
-an_id_may_come_back_once_it_is_forgotten(void **state)
+removed_id_can_be_reused(void **state)
 {
 	UNUSED(state);
 	meet();
@@ -180,7 +180,7 @@ an_id_may_come_back_once_it_is_forgotten(void **state)
 }
 
 static void
-who_the_members_are_is_kept_for_a_new_beginning(void **state)
+member_list_round_trips(void **state)
 {
 	const struct cluster_peer group[] = { { 1, "a:1" }, { 7, "[::1]:2" } };
 	struct cluster_peer loaded[CLUSTER_MEMBERS_MAX];
@@ -199,7 +199,7 @@ who_the_members_are_is_kept_for_a_new_beginning(void **state)
 }
 
 static void
-a_flipped_bit_is_told(void **state)
+bit_flip_is_detected(void **state)
 {
 	struct buf bytes = { 0 };
 	struct member loaded;
@@ -221,7 +221,7 @@ a_flipped_bit_is_told(void **state)
 }
 
 static void
-a_directory_without_init_is_no_member(void **state)
+uninitialized_directory_is_refused(void **state)
 {
 	struct member loaded;
 	struct diag diag = { 0 };
@@ -238,7 +238,7 @@ a_directory_without_init_is_no_member(void **state)
 }
 
 static void
-a_damaged_file_is_told(void **state)
+damaged_file_is_reported(void **state)
 {
 	static const char *const texts[] = {
 		"", "regent-member 1\n", "regent-member 1\ncluster x\nid 1\n",
@@ -265,7 +265,7 @@ a_damaged_file_is_told(void **state)
 }
 
 static void
-each_start_is_counted_and_only_one_process_works(void **state)
+starts_are_counted_and_directory_is_locked(void **state)
 {
 	struct member second;
 
@@ -281,7 +281,7 @@ each_start_is_counted_and_only_one_process_works(void **state)
 }
 
 static void
-a_member_that_restarted_is_welcome(void **state)
+restarted_peer_is_accepted(void **state)
 {
 	bool changed;
 
@@ -295,10 +295,10 @@ a_member_that_restarted_is_welcome(void **state)
 	assert_true(changed);
 }
 
-/* A copy of the disk that was started again and again has a number that nobody
- * saw, but not the process that the others met. */
+/* A clone that restarted often has a new start count, but lacks the run that
+ * peers saw. */
 static void
-a_copy_that_was_started_often_begins_anew(void **state)
+often_started_clone_must_resync(void **state)
 {
 	UNUSED(state);
 	memcpy(claim.lives[0], claim.run, MEMBER_LIFE_SIZE);
@@ -311,9 +311,9 @@ a_copy_that_was_started_often_begins_anew(void **state)
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
-/* Its machine was replaced, and has another address. */
+/* The peer's host was replaced and has another address. */
 static void
-a_known_member_with_an_empty_log_of_another_cluster_begins_anew(void **state)
+empty_log_with_other_cluster_id_must_resync(void **state)
 {
 	UNUSED(state);
 	meet();
@@ -324,7 +324,7 @@ a_known_member_with_an_empty_log_of_another_cluster_begins_anew(void **state)
 }
 
 static void
-another_cluster_is_refused(void **state)
+other_cluster_is_refused(void **state)
 {
 	UNUSED(state);
 	claim.cluster_id[0] ^= 1;
@@ -332,7 +332,7 @@ another_cluster_is_refused(void **state)
 }
 
 static void
-who_looks_for_somebody_else_is_refused(void **state)
+wrong_destination_id_is_refused(void **state)
 {
 	UNUSED(state);
 	claim.to = 3;
@@ -340,23 +340,23 @@ who_looks_for_somebody_else_is_refused(void **state)
 }
 
 static void
-an_emptied_disk_begins_anew(void **state)
+wiped_disk_must_resync(void **state)
 {
 	UNUSED(state);
 	meet();
 	claim.incarnation[0] ^= 1;
 	claim.starts = 1;
-	expect(ERR_CONFLICT, "reinitialized"); /* or we are old */
+	expect(ERR_CONFLICT, "reinitialized"); /* or the local disk is old */
 	claim.rejoins = true;
 	meet();
-	claim.rejoins = false; /* it has everything again */
+	claim.rejoins = false; /* it has caught up */
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
-/* While this member was away the others removed that one, and let a new machine in
+/* While this member was down, the peer was removed and a new host was added
  * under its id. */
 static void
-who_was_let_in_by_newer_members_is_taken(void **state)
+peer_added_by_newer_configuration_is_accepted(void **state)
 {
 	bool changed;
 
@@ -368,13 +368,13 @@ who_was_let_in_by_newer_members_is_taken(void **state)
 	claim.newer = true;
 	assert_int_equal(check(&changed, NULL), OK);
 	assert_true(changed);
-	/* It is the one that we know now. */
+	/* The new incarnation is now the recorded one. */
 	claim.newer = false;
 	assert_int_equal(check(&changed, NULL), OK);
 }
 
 static void
-a_disk_that_was_copied_back_begins_anew(void **state)
+restored_disk_must_resync(void **state)
 {
 	UNUSED(state);
 	meet();
@@ -383,26 +383,26 @@ a_disk_that_was_copied_back_begins_anew(void **state)
 }
 
 static void
-a_second_process_on_a_copy_is_refused(void **state)
+duplicate_process_is_refused(void **state)
 {
 	UNUSED(state);
 	meet();
 	memset(claim.run, 9, sizeof(claim.run));
 	connected = true;
 	expect_refused("two processes");
-	/* A copy of the disk comes back with a number that was used. */
+	/* A clone returns with a start count that was already used. */
 	connected = false;
 	expect_lost("older copy");
 }
 
 static void
-a_log_shorter_than_acknowledged_begins_anew(void **state)
+log_shorter_than_acked_must_resync(void **state)
 {
 	UNUSED(state);
 	meet();
 	member_note_acked(&member, 2, 100);
 	claim.last_index = 99;
-	/* It said so before it acknowledged that. */
+	/* The hello was sent before the acknowledgment. */
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 	claim.starts++;
 	memset(claim.run, 9, sizeof(claim.run));
@@ -417,26 +417,26 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_saved_is_loaded),
-		TEST(what_others_acknowledged_is_kept_beside),
-		TEST(a_file_of_the_version_before_is_read),
-		TEST(one_that_takes_over_knows_nobody_any_more),
-		TEST(an_id_may_come_back_once_it_is_forgotten),
-		TEST(who_the_members_are_is_kept_for_a_new_beginning),
-		TEST(a_flipped_bit_is_told),
-		TEST(a_directory_without_init_is_no_member),
-		TEST(a_damaged_file_is_told),
-		TEST(each_start_is_counted_and_only_one_process_works),
-		TEST(a_member_that_restarted_is_welcome),
-		TEST(another_cluster_is_refused),
-		TEST(who_was_let_in_by_newer_members_is_taken),
-		TEST(a_copy_that_was_started_often_begins_anew),
-		TEST(a_known_member_with_an_empty_log_of_another_cluster_begins_anew),
-		TEST(who_looks_for_somebody_else_is_refused),
-		TEST(an_emptied_disk_begins_anew),
-		TEST(a_disk_that_was_copied_back_begins_anew),
-		TEST(a_second_process_on_a_copy_is_refused),
-		TEST(a_log_shorter_than_acknowledged_begins_anew),
+		TEST(member_file_round_trips),
+		TEST(acked_indexes_are_saved_separately),
+		TEST(old_format_is_loaded),
+		TEST(forced_recovery_invalidates_peers),
+		TEST(removed_id_can_be_reused),
+		TEST(member_list_round_trips),
+		TEST(bit_flip_is_detected),
+		TEST(uninitialized_directory_is_refused),
+		TEST(damaged_file_is_reported),
+		TEST(starts_are_counted_and_directory_is_locked),
+		TEST(restarted_peer_is_accepted),
+		TEST(other_cluster_is_refused),
+		TEST(peer_added_by_newer_configuration_is_accepted),
+		TEST(often_started_clone_must_resync),
+		TEST(empty_log_with_other_cluster_id_must_resync),
+		TEST(wrong_destination_id_is_refused),
+		TEST(wiped_disk_must_resync),
+		TEST(restored_disk_must_resync),
+		TEST(duplicate_process_is_refused),
+		TEST(log_shorter_than_acked_must_resync),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Which changes of the members are safe, and which one comes next. */
+/* Tests the safety checks for membership changes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@
 static struct cluster_status group;
 static struct diag diag;
 
-/* Three members, all of them there; this one, 1, leads. */
+/* Creates three connected members, led by member 1. */
 static int
 setup(void **state)
 {
@@ -49,7 +49,7 @@ add(uint64_t id, const char *address, bool local)
 }
 
 static void
-a_member_has_an_id_and_a_place_of_its_own(void **state)
+id_and_address_must_be_unique(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(add(4, "127.0.0.1:7004", true), OK);
@@ -66,7 +66,7 @@ a_member_has_an_id_and_a_place_of_its_own(void **state)
 }
 
 static void
-nobody_is_removed_whom_the_others_need(void **state)
+removal_that_breaks_quorum_is_refused(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(change_may_remove(&group, 3, &diag), OK);
@@ -75,9 +75,9 @@ nobody_is_removed_whom_the_others_need(void **state)
 	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
 	assert_non_null(strstr(diag.text, "only 1 of 2"));
 	assert_non_null(strstr(diag.text, "member 2"));
-	/* The one that is away may go. */
+	/* The unavailable member can be removed. */
 	assert_int_equal(change_may_remove(&group, 2, &diag), OK);
-	/* Whoever does not vote may always go. */
+	/* A non-voter can always be removed. */
 	newcomer(CLUSTER_LEARNER, 0);
 	assert_int_equal(change_may_remove(&group, 4, &diag), OK);
 	group.n_members = 1;
@@ -86,7 +86,7 @@ nobody_is_removed_whom_the_others_need(void **state)
 }
 
 static void
-one_that_differs_or_begins_anew_is_not_counted_on(void **state)
+diverged_or_rejoining_member_is_unavailable(void **state)
 {
 	UNUSED(state);
 	group.members[1].rejoins = true;
@@ -99,7 +99,7 @@ one_that_differs_or_begins_anew_is_not_counted_on(void **state)
 }
 
 static void
-who_is_there_and_has_most_takes_over(void **state)
+successor_has_longest_log(void **state)
 {
 	UNUSED(state);
 	group.members[1].last_index = 8000;
@@ -115,7 +115,7 @@ who_is_there_and_has_most_takes_over(void **state)
 }
 
 static void
-a_newcomer_learns_and_then_votes(void **state)
+new_member_becomes_learner_then_voter(void **state)
 {
 	enum cluster_part part;
 	uint64_t id;
@@ -139,7 +139,7 @@ a_newcomer_learns_and_then_votes(void **state)
 }
 
 static void
-nobody_votes_where_that_would_leave_too_few(void **state)
+promotion_that_breaks_quorum_is_refused(void **state)
 {
 	enum cluster_part part;
 	uint64_t id;
@@ -152,9 +152,10 @@ nobody_votes_where_that_would_leave_too_few(void **state)
 	assert_false(change_next(&group, &id, &part)); /* 2 of 4 */
 }
 
-/* The second one was let vote by the others, and then the third one is to go. */
+/* Member 2 was promoted without its own acknowledgment, and member 3 is to be
+ * removed. */
 static void
-the_next_change_waits_for_those_who_do_not_know_that_they_vote(void **state)
+change_waits_for_configuration_to_replicate(void **state)
 {
 	UNUSED(state);
 	group.members[1].last_index = 8999;
@@ -169,13 +170,13 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup(name, setup)
-		TEST(a_member_has_an_id_and_a_place_of_its_own),
-		TEST(nobody_is_removed_whom_the_others_need),
-		TEST(one_that_differs_or_begins_anew_is_not_counted_on),
-		TEST(who_is_there_and_has_most_takes_over),
-		TEST(a_newcomer_learns_and_then_votes),
-		TEST(nobody_votes_where_that_would_leave_too_few),
-		TEST(the_next_change_waits_for_those_who_do_not_know_that_they_vote),
+		TEST(id_and_address_must_be_unique),
+		TEST(removal_that_breaks_quorum_is_refused),
+		TEST(diverged_or_rejoining_member_is_unavailable),
+		TEST(successor_has_longest_log),
+		TEST(new_member_becomes_learner_then_voter),
+		TEST(promotion_that_breaks_quorum_is_refused),
+		TEST(change_waits_for_configuration_to_replicate),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

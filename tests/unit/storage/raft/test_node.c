@@ -1,5 +1,5 @@
-/* Whole members in processes of their own, on loopback: under load, killed,
- * restarted, left behind, and with disks that lie. */
+/* Multi-process Raft tests on loopback, under load, with crashes, restarts,
+ * lagging followers and damaged disks. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,12 +24,12 @@
 
 enum {
 	N = NODES_MAX,
-	WAIT_MS = 30000, /* for anything, on a busy machine */
+	WAIT_MS = 30000, /* generous, for busy machines */
 };
 
 static pid_t pids[N];
 
-/* The test's side. */
+/* Test driver */
 
 static unsigned
 free_port(void)
@@ -73,7 +73,7 @@ kill_node(unsigned i)
 	pid_t pid = pids[i];
 
 	pids[i] = 0;
-	/* Whoever ended by itself did so for a reason. */
+	/* A node must not have exited on its own. */
 	if (waitpid(pid, &status, WNOHANG) == pid)
 		fail_msg("member %u ended with status %#x", i + 1, status);
 	kill(pid, SIGKILL);
@@ -91,7 +91,7 @@ read_file(uint64_t id, const char *name, struct buf *buf)
 }
 
 static bool
-has_note(uint64_t id, const char *text)
+has_log_line(uint64_t id, const char *text)
 {
 	struct buf buf = { 0 };
 	bool found;
@@ -109,7 +109,7 @@ struct seen {
 };
 
 static struct seen
-look(uint64_t id)
+read_status(uint64_t id)
 {
 	struct seen seen = { 0 };
 	struct buf buf = { 0 };
@@ -121,12 +121,12 @@ look(uint64_t id)
 	return seen;
 }
 
-/* The running leader, or -1. */
+/* Returns the running leader, or -1. */
 static int
 leader(void)
 {
 	for (unsigned i = 0; i < node_count; i++)
-		if (pids[i] != 0 && look(i + 1).role == CLUSTER_LEADER)
+		if (pids[i] != 0 && read_status(i + 1).role == CLUSTER_LEADER)
 			return (int)i;
 	return -1;
 }
@@ -149,7 +149,7 @@ max_applied(void)
 
 	for (unsigned i = 0; i < node_count; i++)
 		if (pids[i] != 0)
-			max = MAX(max, look(i + 1).applied);
+			max = MAX(max, read_status(i + 1).applied);
 	return max;
 }
 
@@ -179,14 +179,14 @@ all_equal(void)
 	uint64_t max = max_applied();
 
 	for (unsigned i = 0; i < node_count; i++)
-		if (pids[i] != 0 && look(i + 1).applied != max)
+		if (pids[i] != 0 && read_status(i + 1).applied != max)
 			return false;
 	return true;
 }
 
-/* Do all nodes have the same in their files? `first` is what. */
+/* Returns true if all nodes have identical state files, and stores one in `first`. */
 static bool
-all_hold_the_same(struct buf *first)
+states_are_equal(struct buf *first)
 {
 	struct buf state = { 0 };
 	bool same = all_equal();
@@ -200,8 +200,8 @@ all_hold_the_same(struct buf *first)
 	return same;
 }
 
-/* Stops the load and checks that all nodes come to hold the same, and in it all
- * that was acknowledged. */
+/* Stops the load and checks that all nodes converge on a state with every
+ * acknowledged command. */
 static void
 check_all(void)
 {
@@ -211,7 +211,7 @@ check_all(void)
 	pause_load(true);
 	for (unsigned i = 0; i < node_count; i++)
 		read_file(i + 1, "acks", &acks[i]);
-	WAIT_FOR(all_hold_the_same(&first));
+	WAIT_FOR(states_are_equal(&first));
 	for (unsigned i = 0; i < node_count; i++) {
 		char *line, *rest = NULL;
 		const char *from = first.data;
@@ -221,7 +221,8 @@ check_all(void)
 			const char *at = memmem(from, first.len -
 			    (size_t)(from - first.data), line, strlen(line));
 
-			/* Mostly in order; a retry from the start if not. */
+			/* Commands are mostly in order; otherwise search again from the
+			 * start. */
 			if (at == NULL)
 				at = memmem(first.data, first.len, line,
 				    strlen(line));
@@ -281,7 +282,7 @@ teardown(void **state)
 }
 
 static void
-no_acknowledged_command_is_lost_when_leaders_are_killed(void **state)
+leader_crashes_lose_no_acked_command(void **state)
 {
 	unsigned n_reads = 0;
 
@@ -296,7 +297,7 @@ no_acknowledged_command_is_lost_when_leaders_are_killed(void **state)
 		i = leader();
 		if (i < 0)
 			continue;
-		n_reads += look((uint64_t)i + 1).n_reads;
+		n_reads += read_status((uint64_t)i + 1).n_reads;
 		kill_node((unsigned)i);
 		wait_for_progress(50);
 		start_node((unsigned)i);
@@ -306,9 +307,9 @@ no_acknowledged_command_is_lost_when_leaders_are_killed(void **state)
 	assert_true(n_reads > 0);
 }
 
-/* Another one may lead by then, and have acknowledged something. */
+/* Another member may be the leader by then and have acknowledged writes. */
 static void
-a_leader_that_hears_nobody_answers_no_read(void **state)
+isolated_leader_serves_no_read(void **state)
 {
 	unsigned before, cut_off;
 
@@ -317,23 +318,23 @@ a_leader_that_hears_nobody_answers_no_read(void **state)
 		start_node(i);
 	WAIT_FOR(leader() >= 0);
 	cut_off = (unsigned)leader();
-	WAIT_FOR(look(cut_off + 1).n_reads > 5);
+	WAIT_FOR(read_status(cut_off + 1).n_reads > 5);
 	for (unsigned i = 0; i < node_count; i++)
 		if (i != cut_off)
 			kill(pids[i], SIGSTOP);
-	usleep(300000); /* what was asked before is answered */
-	before = look(cut_off + 1).n_reads;
+	usleep(300000); /* let earlier reads finish */
+	before = read_status(cut_off + 1).n_reads;
 	usleep(700000);
-	assert_int_equal(look(cut_off + 1).n_reads, before);
+	assert_int_equal(read_status(cut_off + 1).n_reads, before);
 	for (unsigned i = 0; i < node_count; i++)
 		kill(pids[i], SIGCONT);
 	wait_for_progress(20);
 	WAIT_FOR(leader() >= 0 &&
-	    look((uint64_t)leader() + 1).n_reads > before);
+	    read_status((uint64_t)leader() + 1).n_reads > before);
 }
 
 static void
-a_follower_left_behind_comes_back_by_a_snapshot(void **state)
+lagging_follower_gets_snapshot(void **state)
 {
 	unsigned away = 0;
 
@@ -349,13 +350,13 @@ a_follower_left_behind_comes_back_by_a_snapshot(void **state)
 	kill_node(away);
 	wait_for_progress(300);
 	start_node(away);
-	WAIT_FOR(has_note(away + 1, "restored"));
+	WAIT_FOR(has_log_line(away + 1, "restored"));
 	wait_for_progress(20);
 	check_all();
 }
 
 static void
-all_killed_at_once_come_back_with_everything(void **state)
+full_cluster_crash_loses_nothing(void **state)
 {
 	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
@@ -370,7 +371,7 @@ all_killed_at_once_come_back_with_everything(void **state)
 }
 
 static void
-a_member_ends_in_order_when_asked(void **state)
+member_shuts_down_gracefully(void **state)
 {
 	int status;
 
@@ -388,7 +389,7 @@ a_member_ends_in_order_when_asked(void **state)
 }
 
 static void
-a_leader_whose_disk_hangs_makes_room_for_another(void **state)
+stalled_leader_is_replaced(void **state)
 {
 	char hang[256];
 	unsigned old;
@@ -406,7 +407,7 @@ a_leader_whose_disk_hangs_makes_room_for_another(void **state)
 	pids[old] = 0;
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), CLUSTER_EXIT_STATUS);
-	assert_true(has_note(old + 1, "the disk has stalled"));
+	assert_true(has_log_line(old + 1, "the disk has stalled"));
 	wait_for_progress(20);
 	assert_int_equal(unlink(hang), 0);
 	start_node(old);
@@ -414,9 +415,9 @@ a_leader_whose_disk_hangs_makes_room_for_another(void **state)
 	check_all();
 }
 
-/* The member finds that it must begin anew, and ends; then it does. */
+/* Waits for the member to exit for a resync, and restarts it. */
 static void
-begins_anew(unsigned i, const char *why)
+expect_resync(unsigned i, const char *why)
 {
 	int status;
 
@@ -424,13 +425,13 @@ begins_anew(unsigned i, const char *why)
 	pids[i] = 0;
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), NODE_LOST_STATUS);
-	assert_true(has_note(i + 1, why));
+	assert_true(has_log_line(i + 1, why));
 	start_node(i);
-	WAIT_FOR(has_note(i + 1, "has caught up"));
+	WAIT_FOR(has_log_line(i + 1, "has caught up"));
 }
 
 static void
-a_member_with_an_emptied_disk_gets_everything_again(void **state)
+wiped_member_resynchronizes(void **state)
 {
 	char dir[256];
 
@@ -443,8 +444,8 @@ a_member_with_an_emptied_disk_gets_everything_again(void **state)
 	assert_int_equal(file_remove_tree(dir, NULL), OK);
 	init_node(3);
 	start_node(2);
-	begins_anew(2, "member 3 was reinitialized");
-	/* It counts: with it, and without another, the group goes on. */
+	expect_resync(2, "member 3 was reinitialized");
+	/* The member votes again: the cluster survives the loss of another one. */
 	kill_node(0);
 	wait_for_progress(50);
 	start_node(0);
@@ -452,7 +453,7 @@ a_member_with_an_emptied_disk_gets_everything_again(void **state)
 }
 
 static void
-a_member_whose_state_differs_begins_anew(void **state)
+diverged_member_resynchronizes(void **state)
 {
 	char twist[256];
 
@@ -462,9 +463,9 @@ a_member_whose_state_differs_begins_anew(void **state)
 	wait_for_progress(50);
 	node_path(2, "twist", twist);
 	close(open(twist, O_CREAT | O_WRONLY, 0600));
-	WAIT_FOR(has_note(2, "the state of member 2 differs"));
+	WAIT_FOR(has_log_line(2, "the state of member 2 differs"));
 	assert_int_equal(unlink(twist), 0);
-	begins_anew(1, "from that of a majority");
+	expect_resync(1, "from that of a majority");
 	check_all();
 }
 
@@ -504,7 +505,7 @@ copy_node(uint64_t id, const char *sub, bool back)
 }
 
 static void
-a_member_with_an_older_copy_of_its_disk_begins_anew(void **state)
+restored_disk_resynchronizes(void **state)
 {
 	char dir[256];
 	uint64_t applied;
@@ -518,21 +519,21 @@ a_member_with_an_older_copy_of_its_disk_begins_anew(void **state)
 	copy_node(3, "raft", false);
 	applied = max_applied() + 20;
 	start_node(2);
-	WAIT_FOR(look(3).applied >= applied);
+	WAIT_FOR(read_status(3).applied >= applied);
 	kill_node(2);
 	node_path(3, "", dir);
 	assert_int_equal(file_remove_tree(dir, NULL), OK);
 	copy_node(3, "", true);
 	copy_node(3, "raft", true);
 	start_node(2);
-	/* It counts up to the start that was seen, but not above it; and its
-	 * log ends before what it acknowledged. */
-	begins_anew(2, "refused the connection");
+	/* Its start count does not exceed the recorded one, and its log ends
+	 * before its acknowledged index. */
+	expect_resync(2, "refused the connection");
 	check_all();
 }
 
 static void
-a_single_member_leads_alone(void **state)
+single_member_becomes_leader(void **state)
 {
 	UNUSED(state);
 	start_node(0);
@@ -572,7 +573,7 @@ damage_open_segment(uint64_t id)
 }
 
 static void
-a_damaged_log_does_not_start(void **state)
+corrupt_log_refuses_to_start(void **state)
 {
 	UNUSED(state);
 	start_node(0);
@@ -580,14 +581,14 @@ a_damaged_log_does_not_start(void **state)
 	kill_node(0);
 	damage_open_segment(1);
 	start_node(0);
-	WAIT_FOR(has_note(1, "the log is damaged"));
-	assert_true(has_note(1, "regentd rejoin"));
+	WAIT_FOR(has_log_line(1, "the log is damaged"));
+	assert_true(has_log_line(1, "regentd rejoin"));
 	assert_int_equal(waitpid(pids[0], &(int){ 0 }, 0), pids[0]);
 	pids[0] = 0;
 }
 
-/* Starts a member in a process of its own, which ends at once: libraft keeps
- * parts of a member that could not start. */
+/* Starts a member in a short-lived process, because libraft leaks a member that
+ * failed to start. */
 static enum err
 try_start(uint64_t id, const char *sub, uint64_t applied)
 {
@@ -603,7 +604,7 @@ try_start(uint64_t id, const char *sub, uint64_t applied)
 }
 
 static void
-a_log_that_lost_what_was_applied_does_not_start(void **state)
+log_behind_applied_index_refuses_to_start(void **state)
 {
 	struct buf told = { 0 };
 
@@ -616,7 +617,7 @@ a_log_that_lost_what_was_applied_does_not_start(void **state)
 }
 
 static void
-a_wrong_directory_does_not_start(void **state)
+wrong_directory_refuses_to_start(void **state)
 {
 	UNUSED(state);
 	assert_int_equal(try_start(1, "nowhere", 0), ERR_REFUSED);
@@ -630,19 +631,19 @@ main(int argc, char **argv)
 #define TEST_ONE(name) \
 	cmocka_unit_test_setup_teardown(name, setup_one, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(no_acknowledged_command_is_lost_when_leaders_are_killed),
-		TEST(a_leader_that_hears_nobody_answers_no_read),
-		TEST(a_follower_left_behind_comes_back_by_a_snapshot),
-		TEST(all_killed_at_once_come_back_with_everything),
-		TEST(a_member_ends_in_order_when_asked),
-		TEST(a_leader_whose_disk_hangs_makes_room_for_another),
-		TEST(a_member_with_an_emptied_disk_gets_everything_again),
-		TEST(a_member_whose_state_differs_begins_anew),
-		TEST(a_member_with_an_older_copy_of_its_disk_begins_anew),
-		TEST_ONE(a_single_member_leads_alone),
-		TEST_ONE(a_damaged_log_does_not_start),
-		TEST(a_log_that_lost_what_was_applied_does_not_start),
-		TEST(a_wrong_directory_does_not_start),
+		TEST(leader_crashes_lose_no_acked_command),
+		TEST(isolated_leader_serves_no_read),
+		TEST(lagging_follower_gets_snapshot),
+		TEST(full_cluster_crash_loses_nothing),
+		TEST(member_shuts_down_gracefully),
+		TEST(stalled_leader_is_replaced),
+		TEST(wiped_member_resynchronizes),
+		TEST(diverged_member_resynchronizes),
+		TEST(restored_disk_resynchronizes),
+		TEST_ONE(single_member_becomes_leader),
+		TEST_ONE(corrupt_log_refuses_to_start),
+		TEST(log_behind_applied_index_refuses_to_start),
+		TEST(wrong_directory_refuses_to_start),
 	};
 
 	if (argc > 1)

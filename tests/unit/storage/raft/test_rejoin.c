@@ -1,4 +1,4 @@
-/* When a member that lost its disk may hear, follow, and vote again. */
+/* Tests when a member that lost its disk may follow and vote again. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ setup(void **state)
 	memset(&raft, 0, sizeof(raft));
 	memset(others, 0, sizeof(others));
 	rejoin = (struct rejoin){ .phase = REJOIN_DEAF };
-	/* A follower in term 7 whose log has 10 entries, the last of term 7. */
+	/* Creates a follower in term 7 with 10 entries, the last of term 7. */
 	raft.state = RAFT_FOLLOWER;
 	raft.current_term = 7;
 	raft.log.entries = entries;
@@ -39,7 +39,7 @@ setup(void **state)
 }
 
 static void
-hear(unsigned i, bool whole, raft_term term, raft_index last_index)
+receive_status(unsigned i, bool whole, raft_term term, raft_index last_index)
 {
 	others[i].heard = true;
 	others[i].whole = whole;
@@ -48,7 +48,7 @@ hear(unsigned i, bool whole, raft_term term, raft_index last_index)
 }
 
 static bool
-held_back(unsigned short type, raft_term term, raft_id candidate)
+is_blocked(unsigned short type, raft_term term, raft_id candidate)
 {
 	struct raft_message message = { .type = type };
 
@@ -62,33 +62,33 @@ held_back(unsigned short type, raft_term term, raft_id candidate)
 }
 
 static void
-nothing_is_heard_before_enough_others_told_their_term(void **state)
+messages_are_dropped_until_terms_are_known(void **state)
 {
 	UNUSED(state);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_true(held_back(RAFT_IO_APPEND_ENTRIES, 9, 0));
-	hear(0, true, 6, 9);
+	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 9, 0));
+	receive_status(0, true, 6, 9);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_DEAF);
-	/* Another one that lost its disk knows as little. */
-	hear(1, false, 7, 1);
+	/* Another rejoining member's term does not count. */
+	receive_status(1, false, 7, 1);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_DEAF);
-	hear(1, true, 7, 10);
+	receive_status(1, true, 7, 10);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
-	/* The leader of term 6 is nobody's any more. */
-	assert_true(held_back(RAFT_IO_APPEND_ENTRIES, 6, 0));
-	assert_false(held_back(RAFT_IO_APPEND_ENTRIES, 7, 0));
-	assert_true(held_back(RAFT_IO_REQUEST_VOTE, 8, 1));
+	/* The leader of term 6 is outdated. */
+	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 6, 0));
+	assert_false(is_blocked(RAFT_IO_APPEND_ENTRIES, 7, 0));
+	assert_true(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 }
 
 static void
-it_votes_once_it_has_what_its_leader_had(void **state)
+votes_after_catching_up(void **state)
 {
 	UNUSED(state);
-	hear(0, true, 7, 10);
-	hear(1, true, 7, 4);
+	receive_status(0, true, 7, 10);
+	receive_status(1, true, 7, 4);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	raft.commit_index = 8; /* of an earlier term */
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
@@ -99,29 +99,29 @@ it_votes_once_it_has_what_its_leader_had(void **state)
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	raft.last_stored = 10;
 	assert_true(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_false(held_back(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 }
 
 static void
-of_five_three_are_enough_to_follow_and_all_are_needed_to_vote(void **state)
+of_five_needs_three_to_follow_and_all_to_vote(void **state)
 {
 	UNUSED(state);
 	raft.commit_index = 10;
-	hear(0, true, 7, 10);
-	hear(1, true, 7, 10);
+	receive_status(0, true, 7, 10);
+	receive_status(1, true, 7, 10);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
 	assert_int_equal(rejoin.phase, REJOIN_DEAF);
-	hear(2, true, 7, 10);
+	receive_status(2, true, 7, 10);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
 	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
-	hear(3, false, 1, 1);
+	receive_status(3, false, 1, 1);
 	assert_true(rejoin_turn(&rejoin, &raft, others, 4));
 }
 
-/* One that is gone for good would keep it from that for ever. */
+/* A permanently lost peer would otherwise block the rejoin forever. */
 static void
-who_does_not_count_need_not_hear_all(void **state)
+non_voter_need_not_wait_for_all_peers(void **state)
 {
 	struct raft_server self = { .id = 9, .role = RAFT_STANDBY };
 
@@ -129,8 +129,8 @@ who_does_not_count_need_not_hear_all(void **state)
 	raft.id = 9;
 	raft.configuration = (struct raft_configuration){ &self, 1 };
 	raft.commit_index = 10;
-	hear(0, true, 7, 10);
-	hear(1, true, 7, 10);
+	receive_status(0, true, 7, 10);
+	receive_status(1, true, 7, 10);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 3));
 	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
 	self.role = RAFT_VOTER;
@@ -143,26 +143,26 @@ who_does_not_count_need_not_hear_all(void **state)
 }
 
 static void
-the_only_other_one_gets_the_vote(void **state)
+only_peer_gets_the_vote(void **state)
 {
 	UNUSED(state);
-	hear(0, true, 7, 10);
+	receive_status(0, true, 7, 10);
 	assert_false(rejoin_turn(&rejoin, &raft, others, 1));
 	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
-	assert_false(held_back(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 }
 
 static void
-who_is_all_that_is_left_gets_the_vote(void **state)
+sole_survivor_gets_the_vote(void **state)
 {
 	UNUSED(state);
-	hear(0, true, 7, 10);
-	hear(1, false, 1, 1);
+	receive_status(0, true, 7, 10);
+	receive_status(1, false, 1, 1);
 	others[0].alone = true;
 	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
-	assert_false(held_back(RAFT_IO_REQUEST_VOTE, 8, 1));
-	assert_true(held_back(RAFT_IO_REQUEST_VOTE, 8, 2));
+	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_true(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 2));
 }
 
 int
@@ -170,12 +170,12 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup(name, setup)
 	const struct CMUnitTest tests[] = {
-		TEST(nothing_is_heard_before_enough_others_told_their_term),
-		TEST(it_votes_once_it_has_what_its_leader_had),
-		TEST(of_five_three_are_enough_to_follow_and_all_are_needed_to_vote),
-		TEST(who_does_not_count_need_not_hear_all),
-		TEST(the_only_other_one_gets_the_vote),
-		TEST(who_is_all_that_is_left_gets_the_vote),
+		TEST(messages_are_dropped_until_terms_are_known),
+		TEST(votes_after_catching_up),
+		TEST(of_five_needs_three_to_follow_and_all_to_vote),
+		TEST(non_voter_need_not_wait_for_all_peers),
+		TEST(only_peer_gets_the_vote),
+		TEST(sole_survivor_gets_the_vote),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,4 @@
-/* Cuts of the log that were interrupted, on files with the names that raft_uv gives
- * them; and one that was not, with raft_uv itself. */
+/* Tests recovery from interrupted log truncations, and a complete one with raft_uv. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,7 +33,7 @@ teardown(void **state)
 }
 
 static bool
-is_there(const char *name)
+file_is_present(const char *name)
 {
 	char path[128];
 
@@ -57,7 +56,7 @@ put_files(const unsigned ranges[][2], size_t n)
 	assert_int_equal(file_write_atomic(path, "x", 1, NULL), OK);
 }
 
-/* The last entries of the files that are left, in order. */
+/* Checks the last indexes of the remaining segments, in order. */
 static void
 expect_lasts(const unsigned lasts[], size_t n)
 {
@@ -69,7 +68,7 @@ expect_lasts(const unsigned lasts[], size_t n)
 		assert_int_equal(all.items[i].last, lasts[i]);
 	assert_true(all.items[n].is_open);
 	vec_fini(&all);
-	assert_false(is_there("cut"));
+	assert_false(file_is_present("cut"));
 }
 
 #define PUT(...) \
@@ -80,7 +79,7 @@ expect_lasts(const unsigned lasts[], size_t n)
 	    ARRAY_LEN(((const unsigned[]){ __VA_ARGS__ })))
 
 static void
-what_is_new_goes_while_the_old_one_is_there(void **state)
+new_segment_is_deleted_if_original_exists(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 21, 30 });
@@ -90,7 +89,7 @@ what_is_new_goes_while_the_old_one_is_there(void **state)
 }
 
 static void
-what_is_behind_a_gap_goes(void **state)
+segments_after_gap_are_deleted(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 21, 30 }, { 31, 40 });
@@ -100,7 +99,7 @@ what_is_behind_a_gap_goes(void **state)
 }
 
 static void
-a_cut_between_two_files_leaves_no_rest(void **state)
+truncation_at_segment_boundary_is_clean(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 21, 30 });
@@ -110,7 +109,7 @@ a_cut_between_two_files_leaves_no_rest(void **state)
 }
 
 static void
-what_was_written_behind_a_cut_stays(void **state)
+appends_after_truncation_are_kept(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 15, 30 }, { 31, 40 });
@@ -119,9 +118,9 @@ what_was_written_behind_a_cut_stays(void **state)
 	EXPECT(10, 14, 30, 40);
 }
 
-/* A file that is missing is damage, which others tell. */
+/* A missing segment is corruption, which other checks report. */
 static void
-nothing_goes_where_nothing_was_cut(void **state)
+nothing_is_deleted_without_intent_file(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 31, 40 });
@@ -129,7 +128,7 @@ nothing_goes_where_nothing_was_cut(void **state)
 	EXPECT(10, 14, 20, 40);
 }
 
-/* -- raft_uv ---------------------------------------------------------------- */
+/* With raft_uv */
 
 static bool written;
 
@@ -169,7 +168,7 @@ on_closed(struct raft_io *io)
 }
 
 static void
-a_cut_is_noted_until_something_is_behind_it(void **state)
+intent_file_lasts_until_next_append(void **state)
 {
 	const struct vote vote = { .term = 1 };
 	struct raft_snapshot *snapshot;
@@ -188,11 +187,11 @@ a_cut_is_noted_until_something_is_behind_it(void **state)
 	assert_int_equal(disk.io.load(&disk.io, &term, &voted_for, &snapshot,
 	    &start, &entries, &n), 0);
 	write_entries(&disk, &loop, 5);
-	assert_false(is_there("cut"));
+	assert_false(file_is_present("cut"));
 	assert_int_equal(disk.io.truncate(&disk.io, 3), 0);
-	assert_true(is_there("cut"));
+	assert_true(file_is_present("cut"));
 	write_entries(&disk, &loop, 2);
-	assert_false(is_there("cut"));
+	assert_false(file_is_present("cut"));
 	disk.io.close(&disk.io, on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	disk_fini(&disk);
@@ -204,12 +203,12 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_new_goes_while_the_old_one_is_there),
-		TEST(what_is_behind_a_gap_goes),
-		TEST(a_cut_between_two_files_leaves_no_rest),
-		TEST(what_was_written_behind_a_cut_stays),
-		TEST(nothing_goes_where_nothing_was_cut),
-		TEST(a_cut_is_noted_until_something_is_behind_it),
+		TEST(new_segment_is_deleted_if_original_exists),
+		TEST(segments_after_gap_are_deleted),
+		TEST(truncation_at_segment_boundary_is_clean),
+		TEST(appends_after_truncation_are_kept),
+		TEST(nothing_is_deleted_without_intent_file),
+		TEST(intent_file_lasts_until_next_append),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Term and vote outlast damage of the files that raft_uv keeps them in. */
+/* Tests that term and vote survive damage to raft_uv's metadata files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +30,7 @@ teardown(void **state)
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
 
-/* As raft_uv writes it. */
+/* Writes a metadata file in raft_uv's format. */
 static void
 write_metadata(int file, unsigned char version, unsigned char term,
     unsigned char vote)
@@ -58,7 +58,7 @@ expect(uint64_t term, uint64_t voted_for, bool mended)
 }
 
 static void
-what_was_written_last_counts(void **state)
+vote_file_overrides_metadata(void **state)
 {
 	const struct vote vote = { 9, 2 };
 
@@ -67,8 +67,8 @@ what_was_written_last_counts(void **state)
 	write_metadata(1, 5, 9, 2);
 	write_metadata(2, 4, 9, 0);
 	expect(9, 2, false);
-	/* A bit of the term flips; then one of the version, so that an old
-	 * vote seems to be the newer one; then both are gone. */
+	/* Flip a bit of the term; then one of the version, so that the older
+	 * vote appears newer; then delete both files. */
 	write_metadata(1, 5, 73, 2);
 	expect(9, 2, true);
 	expect(9, 2, false);
@@ -78,7 +78,7 @@ what_was_written_last_counts(void **state)
 }
 
 static void
-a_damaged_vote_is_told(void **state)
+damaged_vote_file_is_reported(void **state)
 {
 	const struct vote vote = { 9, 2 };
 	struct buf bytes = { 0 };
@@ -106,7 +106,7 @@ a_damaged_vote_is_told(void **state)
 }
 
 static void
-a_directory_of_the_version_before_goes_on(void **state)
+legacy_directory_is_upgraded(void **state)
 {
 	struct vote vote;
 	bool mended;
@@ -125,9 +125,9 @@ main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(what_was_written_last_counts),
-		TEST(a_damaged_vote_is_told),
-		TEST(a_directory_of_the_version_before_goes_on),
+		TEST(vote_file_overrides_metadata),
+		TEST(damaged_vote_file_is_reported),
+		TEST(legacy_directory_is_upgraded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

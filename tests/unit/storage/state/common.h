@@ -1,4 +1,5 @@
-/* A state in a temporary directory, and commands written as JSON. */
+/* Test fixture: a state machine in a temporary directory, with commands written
+ * as JSON. */
 #pragma once
 
 #include <setjmp.h>
@@ -21,7 +22,7 @@ enum { TEST_QUOTA = 8 << 20 };
 struct fixture {
 	char *dir;
 	struct state *state;
-	struct arena *arena; /* of everything the test reads */
+	struct arena *arena; /* holds everything that the test reads */
 	uint64_t index;
 	int64_t now; /* the leader's clock */
 	struct state_results *results; /* of the last entry */
@@ -95,7 +96,7 @@ json(struct fixture *f, const char *fmt, ...)
 	return v;
 }
 
-/* The bytes of a command, in the fixture's arena. */
+/* Encodes a command in the fixture's arena. */
 static inline struct str
 command(struct fixture *f, enum state_command_kind kind, struct value args,
     struct str body, const char *client, uint64_t seq)
@@ -114,7 +115,7 @@ command(struct fixture *f, enum state_command_kind kind, struct value args,
 	return copy;
 }
 
-/* The bytes of an entry with these commands. */
+/* Encodes an entry with these commands. */
 static inline struct str
 entry(struct fixture *f, const struct str commands[], size_t n)
 {
@@ -133,7 +134,7 @@ entry(struct fixture *f, const struct str commands[], size_t n)
 	return copy;
 }
 
-/* One entry in a transaction of its own. */
+/* Applies and commits one entry. */
 static inline enum err
 apply_and_commit(struct state *state, uint64_t index, uint64_t term,
     struct str bytes, struct state_results **ret_results, struct diag *diag)
@@ -155,7 +156,7 @@ apply_entry(struct fixture *f, struct str bytes)
 	assert_false(f->results->skipped);
 }
 
-/* Applies one command as an entry of its own; the result is the last one. */
+/* Applies one command in its own entry and returns its result. */
 static inline const struct state_result *
 apply_body(struct fixture *f, enum state_command_kind kind, struct value args,
     struct str body)
@@ -173,7 +174,7 @@ apply(struct fixture *f, enum state_command_kind kind, struct value args)
 	return apply_body(f, kind, args, STR(""));
 }
 
-/* The same, and it must be done. */
+/* Applies a command that must succeed. */
 static inline void
 does(struct fixture *f, enum state_command_kind kind, struct value args)
 {
@@ -216,7 +217,7 @@ assert_same_status(const struct state_status *a, const struct state_status *b)
 	assert_string_equal(a->hash, b->hash);
 }
 
-/* A row; undefined where there is none. */
+/* Returns a row, or undefined if it does not exist. */
 static inline struct value
 row_of(struct fixture *f, enum state_table table, const char *key)
 {
@@ -264,7 +265,7 @@ put_circuit(struct fixture *f, const char *key)
 	    "{\"key\":\"%s\",\"spec\":{\"service\":\"payments\"}}", key));
 }
 
-/* Uploads `size` bytes made of `c` and gives their SHA-256. */
+/* Uploads `size` bytes of `c` and returns their SHA-256. */
 static inline const char *
 upload(struct fixture *f, char c, size_t size)
 {
@@ -292,7 +293,7 @@ push(struct fixture *f, const char *region, char c, bool activate)
 	    upload(f, c, 1000), activate ? "true" : "false", c));
 }
 
-/* Uploads `json` and puts it; the result of the put. */
+/* Uploads `json` as a document and returns the result. */
 static inline const struct state_result *
 put_document(struct fixture *f, const char *region, const char *path,
     const char *text, const char *more)
@@ -319,7 +320,7 @@ puts_document(struct fixture *f, const char *region, const char *path,
 		fail_msg("%s %s: %s", region, path, r->text);
 }
 
-/* The state as a file. */
+/* Collects a backup in memory. */
 static inline enum err
 backup_sink(const void *p, size_t len, void *data, struct diag *diag)
 {

@@ -1,4 +1,4 @@
-/* Random entries over few objects, so that commands meet each other often. */
+/* Generator of random entries over few objects, so that commands often conflict. */
 #pragma once
 
 #include "common.h"
@@ -14,8 +14,7 @@ random_key(struct fixture *f, struct rng *rng, bool circuit)
 	    (char)('a' + rng_below(rng, 3)));
 }
 
-/* A row that is computed from what is there now, or sometimes from what is
- * not. */
+/* Returns a decision that is usually current and sometimes stale. */
 static inline struct value
 random_row(struct fixture *f, struct rng *rng)
 {
@@ -64,7 +63,7 @@ random_decide(struct fixture *f, struct rng *rng)
 	    { NULL } }), STR(""), "", 0);
 }
 
-/* A bundle of few bytes; there are six of them. */
+/* Uses one of six small bundles. */
 static inline void
 random_bundle(struct rng *rng, char bytes[10], char hex[SHA256_HEX_SIZE])
 {
@@ -166,7 +165,7 @@ random_agent(struct fixture *f, struct rng *rng)
 	    (int)rng_below(rng, 4), random_regions[rng_below(rng, 2)]);
 }
 
-/* The row's token, or sometimes another. */
+/* Uses the target's lease token, or sometimes a wrong one. */
 static inline struct value
 random_lease(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *target)
@@ -202,7 +201,7 @@ random_sign_key(struct fixture *f, struct rng *rng,
 	    "\"ES256\",\"pem\":\"-----BEGIN PUBLIC KEY-----\"" : "");
 }
 
-/* A role for one of two, or all that one has is taken away. */
+/* Grants a role to one of two users, or revokes all of a user's roles. */
 static inline struct value
 random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *region)
@@ -236,7 +235,7 @@ random_removal(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 	    STATE_DELETE_BUNDLE && rng_below(rng, 2) ? ",\"version\":2" : "");
 }
 
-/* Tokens of few agents, each used by its own key or by another. */
+/* Creates or uses join tokens, sometimes with the wrong key. */
 static inline struct value
 random_token(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 {
@@ -255,7 +254,7 @@ random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 {
 	if (kind == STATE_AUDIT)
 		return json(f, "{\"event\":\"e\"}");
-	if (kind == STATE_RESTORE) /* of nothing; see random_entry */
+	if (kind == STATE_RESTORE) /* placeholder; random_entry() handles restores */
 		return json(f, "{\"sha256\":\"%064d\",\"size\":9}", 7);
 	if (kind == STATE_GRANT || kind == STATE_REVOKE)
 		return random_role(f, rng, kind, region);
@@ -349,7 +348,7 @@ random_command(struct fixture *f, struct rng *rng)
 	return command(f, kind, args, body, client, rng_below(rng, 20));
 }
 
-/* Puts the state back to what it is now, among other commands. */
+/* Adds a restore of the current state to an entry. */
 static inline void
 random_restore(struct fixture *f, struct str commands[2])
 {
@@ -366,7 +365,7 @@ random_restore(struct fixture *f, struct str commands[2])
 	    "", 0);
 }
 
-/* An entry of 1 to 5 commands for the fixture's next index. */
+/* Builds an entry of 1 to 5 commands for the fixture's next index. */
 static inline struct str
 random_entry(struct fixture *f, struct rng *rng)
 {

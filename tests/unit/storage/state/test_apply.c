@@ -1,7 +1,8 @@
-/* What commands do to objects, and when they do nothing. */
+/* Tests how commands and decisions change the state, and its deduplication,
+ * audit log and quota. */
 #include "common.h"
 
-/* A decision on CHECKOUT, computed from what is committed now. */
+/* Builds a decision on CHECKOUT from the current state. */
 static struct value
 decision(struct fixture *f, uint64_t revision, uint64_t activation,
     int64_t tick, int desired)
@@ -27,7 +28,7 @@ desired_of(struct fixture *f)
 	return number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired");
 }
 
-/* Applies it and gives why it was dropped, "" if it was not. */
+/* Applies a decision and returns the reason why it was dropped, or "". */
 static const char *
 decide(struct fixture *f, struct value args)
 {
@@ -45,7 +46,7 @@ decide(struct fixture *f, struct value args)
 }
 
 static void
-a_target_keeps_what_is_desired_within_its_bounds(void **state)
+desired_is_clamped_to_bounds(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -71,7 +72,7 @@ a_target_keeps_what_is_desired_within_its_bounds(void **state)
 }
 
 static void
-replicas_count_until_the_first_decision(void **state)
+spec_replicas_apply_until_first_decision(void **state)
 {
 	struct fixture *f = *state;
 	struct value later = json(f,
@@ -82,7 +83,7 @@ replicas_count_until_the_first_decision(void **state)
 	assert_int_equal(desired_of(f), 1);
 	does(f, STATE_PUT_TARGET, later);
 	assert_int_equal(desired_of(f), 6);
-	/* No bundle is there, and that is all that is said. */
+	/* A decision without a bundle does not count. */
 	assert_string_equal(decide(f,
 				json(f,
 				    "{\"rows\":[{\"kind\":\"target\","
@@ -103,7 +104,7 @@ replicas_count_until_the_first_decision(void **state)
 }
 
 static void
-a_put_for_another_revision_is_a_conflict(void **state)
+put_with_wrong_revision_conflicts(void **state)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -118,7 +119,7 @@ a_put_for_another_revision_is_a_conflict(void **state)
 }
 
 static void
-a_decision_changes_its_target_and_leaves_a_row(void **state)
+decision_updates_target_and_is_logged(void **state)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct fixture *f = *state;
@@ -145,7 +146,7 @@ a_decision_changes_its_target_and_leaves_a_row(void **state)
 }
 
 static void
-a_stale_decision_is_dropped_with_the_reason(void **state)
+stale_decision_is_dropped_with_reason(void **state)
 {
 	struct fixture *f = *state;
 
@@ -155,7 +156,7 @@ a_stale_decision_is_dropped_with_the_reason(void **state)
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 11)),
 	    "the count is outside of the target's min and max");
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "");
-	/* Computed before the decision that was just made. */
+	/* This decision was computed before the previous one. */
 	assert_string_equal(decide(f, decision(f, 1, 0, 20, 8)),
 	    "the object changed in between");
 	assert_string_equal(decide(f, decision(f, 2, 0, 10, 8)),
@@ -169,9 +170,9 @@ a_stale_decision_is_dropped_with_the_reason(void **state)
 	assert_int_equal(desired_of(f), 7);
 }
 
-/* An operator's command in the same entry, before the decision, wins too. */
+/* An earlier command in the same entry also makes the decision stale. */
 static void
-a_rollback_wins_over_a_decision_in_flight(void **state)
+rollback_invalidates_pending_decision(void **state)
 {
 	struct fixture *f = *state;
 	struct str two[2];
@@ -191,14 +192,14 @@ a_rollback_wins_over_a_decision_in_flight(void **state)
 	stale = wire_get(f->results->items[1].value, "stale");
 	assert_int_equal(stale.len, 1);
 	assert_int_equal(desired_of(f), 1);
-	/* A decision of the version that is active now goes through. */
+	/* A decision of the active version is applied. */
 	activation = number_of(f, STATE_TABLE_ACTIVE, "*", "activation");
 	assert_string_equal(decide(f, decision(f, revision_of(f), activation,
 	    10, 8)), "");
 }
 
 static void
-a_quiet_row_only_moves_the_memory(void **state)
+quiet_decision_updates_only_memory(void **state)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct fixture *f = *state;
@@ -228,7 +229,7 @@ a_quiet_row_only_moves_the_memory(void **state)
 }
 
 static void
-what_a_target_had_by_the_hour_stays_until_it_is_new(void **state)
+baseline_is_kept_until_replaced(void **state)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct value usual = value_string_c("472221 (("), args, row, rows;
@@ -245,7 +246,7 @@ what_a_target_had_by_the_hour_stays_until_it_is_new(void **state)
 	assert_string_equal(decide(f, decision(f, 2, 0, 20, 8)), "");
 	row = row_of(f, STATE_TABLE_TARGET, CHECKOUT);
 	assert_true(value_eq(wire_get(row, "usual"), usual));
-	/* It is long, and of no decision. */
+	/* The baseline is large and is not copied into the decision log. */
 	view = view_of(f);
 	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
 	    OK);
@@ -265,7 +266,7 @@ circuit_row(struct fixture *f, uint64_t revision, int tick, const char *machine)
 }
 
 static void
-a_forced_circuit_is_not_opened_by_an_older_decision(void **state)
+override_invalidates_older_circuit_decision(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -301,9 +302,9 @@ a_forced_circuit_is_not_opened_by_an_older_decision(void **state)
 	    "the circuit has unknown fields");
 }
 
-/* Each zone of a circuit is a machine; all of them are put at once. */
+/* Each zone has a breaker, and a decision replaces all of them. */
 static void
-a_circuits_zones_are_machines_of_their_own(void **state)
+zones_have_separate_breakers(void **state)
 {
 	static const struct {
 		const char *zones, *reason;
@@ -314,9 +315,9 @@ a_circuits_zones_are_machines_of_their_own(void **state)
 		    "the circuit has unknown fields" },
 		{ "{\"a\":{\"mode\":\"auto\"}}",
 		    "the circuit has unknown fields" },
-		{ "{\"a\":{\"zones\":{}}}", /* zones have none */
+		{ "{\"a\":{\"zones\":{}}}", /* zones cannot be nested */
 		    "the circuit has unknown fields" },
-		{ "{\"a\":{\"settings\":{}}}", /* those are of all */
+		{ "{\"a\":{\"settings\":{}}}", /* settings are per circuit */
 		    "the circuit has unknown fields" },
 		{ "{\"a\":7}", "the circuit has unknown fields" },
 		{ "[]", "the circuit has unknown fields" },
@@ -340,19 +341,19 @@ a_circuits_zones_are_machines_of_their_own(void **state)
 	    "\"permits\":{\"b1\":2}}}}")), "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	zones = wire_get(row, "zones");
-	assert_text(row, "state", "closed"); /* that of the fleet */
+	assert_text(row, "state", "closed"); /* the fleet's breaker */
 	assert_int_equal(zones.len, 3);
 	assert_text(wire_get(zones, "a"), "state", "open");
 	assert_int_equal(wire_u64_or(wire_get(zones, "a"), "open_until", 0),
 	    99);
 	assert_int_equal(wire_u64_or(wire_get(wire_get(zones, "b"),
 	    "permits"), "b1", 0), 2);
-	/* A zone that is not said is gone. */
+	/* An omitted zone is removed. */
 	assert_string_equal(decide(f, circuit_row(f, 2, 2, "{\"zones\":{"
 	    "\"a\":{\"state\":\"closed\"}}}")), "");
 	zones = wire_get(row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS), "zones");
 	assert_int_equal(zones.len, 1);
-	/* Nothing is decided against an operator, for no zone either. */
+	/* An override also blocks decisions for zones. */
 	does(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"closed\"}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
@@ -365,7 +366,7 @@ a_circuits_zones_are_machines_of_their_own(void **state)
 }
 
 static void
-a_command_that_is_sent_twice_is_done_once(void **state)
+duplicate_command_is_applied_once(void **state)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
@@ -394,7 +395,7 @@ a_command_that_is_sent_twice_is_done_once(void **state)
 }
 
 static void
-an_index_that_was_applied_changes_nothing(void **state)
+replayed_index_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
 	struct state_results *results;
@@ -421,7 +422,7 @@ an_index_that_was_applied_changes_nothing(void **state)
 }
 
 static void
-committed_time_never_goes_back(void **state)
+commit_time_is_monotonic(void **state)
 {
 	struct fixture *f = *state;
 	int64_t first;
@@ -435,7 +436,7 @@ committed_time_never_goes_back(void **state)
 }
 
 static void
-changes_are_audited_in_a_chain(void **state)
+audit_log_is_hash_chained(void **state)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -478,7 +479,7 @@ changes_are_audited_in_a_chain(void **state)
 }
 
 static void
-an_agent_that_comes_again_changes_only_its_time(void **state)
+repeated_registration_updates_only_time(void **state)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"agent\":\"a1\",\"region\":\"eu\","
@@ -503,7 +504,7 @@ an_agent_that_comes_again_changes_only_its_time(void **state)
 }
 
 static void
-a_full_state_refuses_more_but_lets_operators_act(void **state)
+full_state_refuses_objects_but_allows_overrides(void **state)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\""
@@ -528,7 +529,7 @@ a_full_state_refuses_more_but_lets_operators_act(void **state)
 	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
 	assert_int_equal(f->results->items[1].code, OK);
 	assert_int_equal(f->results->items[2].code, OK);
-	/* Far beyond it only what frees room is done. */
+	/* Far above the quota, only commands that free space run. */
 	buf_clear(&bytes);
 	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
 	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"),
@@ -543,8 +544,7 @@ a_full_state_refuses_more_but_lets_operators_act(void **state)
 	buf_fini(&bytes);
 }
 
-/* So many commands of `make` in one entry, with what the map allows; the first
- * code that is not OK. */
+/* Applies many commands from `make` in one entry and returns the first error. */
 static enum err
 apply_many(struct fixture *f, int first, int n,
     struct str (*make)(struct fixture *f, int i))
@@ -564,7 +564,7 @@ apply_many(struct fixture *f, int first, int n,
 	return e;
 }
 
-/* A little more than 2 KB: it needs a page of its own. */
+/* At just over 2 KB, the row needs an overflow page. */
 static struct str
 large_target(struct fixture *f, int i)
 {
@@ -582,9 +582,9 @@ small_change(struct fixture *f, int i)
 	    "closed", i), STR(""), "d", (uint64_t)i + 1);
 }
 
-/* Nor do many commands in one entry, each of which leaves its rows. */
+/* Many commands in one entry do not fill the map either. */
 static void
-a_full_state_never_fills_the_map(void **state)
+full_state_never_fills_the_map(void **state)
 {
 	struct fixture *f = *state;
 	int n = 0;
@@ -600,7 +600,7 @@ a_full_state_never_fills_the_map(void **state)
 }
 
 static void
-decisions_are_listed_by_object_region_and_revision(void **state)
+decisions_are_filtered_by_object_region_and_revision(void **state)
 {
 	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b",
 		"us/p/d/a" };
@@ -639,9 +639,10 @@ decisions_are_listed_by_object_region_and_revision(void **state)
 	state_view_close(view);
 }
 
-/* Decisions have a budget of bytes, answers one of rows: the oldest go. */
+/* Decisions are limited by bytes and cached results by count. The oldest are
+ * evicted. */
 static void
-history_keeps_its_budgets(void **state)
+history_tables_stay_within_limits(void **state)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT),
 		.limit = STATE_LIST_MAX };
@@ -661,7 +662,7 @@ history_keeps_its_budgets(void **state)
 		    "\"activation\":0,\"version\":0,\"tick\":%d,"
 		    "\"desired\":%d,\"input\":\"%s\"}]}", i, i, i,
 		    long_text)), "");
-	/* Each lies in 8 pages of its own. */
+	/* Each decision takes 8 overflow pages. */
 	bytes = (uint64_t)TEST_QUOTA / 4 / 30300 * (8 * 4096);
 	assert_in_range(status_of(f).bytes, bytes, bytes + 100000);
 	view = view_of(f);
@@ -677,7 +678,7 @@ history_keeps_its_budgets(void **state)
 }
 
 static void
-a_row_that_would_be_too_long_is_dropped(void **state)
+oversized_decision_is_dropped(void **state)
 {
 	struct fixture *f = *state;
 	char *long_text = arena_alloc(f->arena, 40001);
@@ -693,9 +694,9 @@ a_row_that_would_be_too_long_is_dropped(void **state)
 	assert_int_equal(status_of(f).revision, 1);
 }
 
-/* Nobody sees one of them without the others. */
+/* A view sees all of the entries or none. */
 static void
-entries_that_share_a_transaction_are_seen_together(void **state)
+shared_transaction_is_atomic(void **state)
 {
 	struct fixture *f = *state, *other = fixture_new();
 	struct state_status before, after, apart;
@@ -730,10 +731,10 @@ entries_that_share_a_transaction_are_seen_together(void **state)
 	fixture_free(other);
 }
 
-/* A bad entry takes those with it that share its transaction: the process ends
- * and applies them again. */
+/* A bad entry also discards those in its transaction, which are replayed after
+ * the restart. */
 static void
-an_entry_that_fails_leaves_nothing_of_its_transaction(void **state)
+failed_entry_aborts_its_transaction(void **state)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
@@ -754,7 +755,7 @@ an_entry_that_fails_leaves_nothing_of_its_transaction(void **state)
 }
 
 static void
-answers_are_remembered_up_to_a_number(void **state)
+late_retry_is_refused(void **state)
 {
 	enum { SENT = STATE_DEDUP_MAX + 100 };
 	struct fixture *f = *state;
@@ -778,16 +779,16 @@ answers_are_remembered_up_to_a_number(void **state)
 	commands[2] = command(f, STATE_DELETE_TARGET, args, STR(""), "c",
 	    SENT - 1);
 	apply_entry(f, entry(f, commands, 3));
-	/* Whether it was done is not known: so it is not done again. */
+	/* The outcome is unknown, so the command is not applied again. */
 	assert_int_equal(f->results->items[0].code, ERR_REFUSED);
 	assert_true(f->results->items[0].repeated);
 	assert_true(f->results->items[1].repeated);
 	assert_true(f->results->items[2].repeated);
 }
 
-/* So many commands, each of a client of its own, as calls of `regent` are. */
+/* Applies commands that each have their own client, like CLI calls. */
 static void
-apply_strangers(struct fixture *f, unsigned first, unsigned n)
+apply_one_shot_clients(struct fixture *f, unsigned first, unsigned n)
 {
 	struct value args = json(f, "{\"key\":\"eu/a/b/c\"}");
 	struct str commands[100];
@@ -801,9 +802,9 @@ apply_strangers(struct fixture *f, unsigned first, unsigned n)
 	}
 }
 
-/* What the client is told when its command comes once more. */
+/* Retries a command and returns the result. */
 static enum err
-again(struct fixture *f, unsigned client)
+retry(struct fixture *f, unsigned client)
 {
 	struct str c = command(f, STATE_DELETE_TARGET,
 	    json(f, "{\"key\":\"eu/a/b/c\"}"), STR(""),
@@ -815,30 +816,30 @@ again(struct fixture *f, unsigned client)
 }
 
 static void
-clients_that_come_once_push_out_no_young_answer(void **state)
+one_shot_clients_do_not_evict_recent_results(void **state)
 {
 	enum { OLD = 2000, SENT = STATE_DEDUP_MAX + OLD };
 	struct fixture *f = *state;
 	uint64_t rows;
 
-	apply_strangers(f, 0, SENT);
-	/* Answers and marks, and each once more by its age. */
+	apply_one_shot_clients(f, 0, SENT);
+	/* Results and watermarks each also have a queue row. */
 	rows = status_of(f).rows;
 	assert_in_range(rows, 2 * (SENT - STATE_DROP_ROWS), 2 * SENT + 10);
-	assert_int_equal(again(f, SENT - 1), ERR_NOTFOUND);
-	assert_int_equal(again(f, OLD + STATE_DROP_ROWS), ERR_NOTFOUND);
-	assert_int_equal(again(f, OLD - STATE_DROP_ROWS), ERR_REFUSED);
-	assert_int_equal(again(f, 0), ERR_REFUSED);
-	/* Nobody asks again after so long. */
+	assert_int_equal(retry(f, SENT - 1), ERR_NOTFOUND);
+	assert_int_equal(retry(f, OLD + STATE_DROP_ROWS), ERR_NOTFOUND);
+	assert_int_equal(retry(f, OLD - STATE_DROP_ROWS), ERR_REFUSED);
+	assert_int_equal(retry(f, 0), ERR_REFUSED);
+	/* After this time no client retries. */
 	f->now += (STATE_DEDUP_S + 1) * NS_PER_S;
-	apply_strangers(f, SENT, OLD);
+	apply_one_shot_clients(f, SENT, OLD);
 	assert_in_range(status_of(f).rows, 2 * (SENT - 2 * STATE_DROP_ROWS),
 	    2 * SENT + 10);
-	assert_int_equal(again(f, OLD + OLD / 2), ERR_REFUSED);
+	assert_int_equal(retry(f, OLD + OLD / 2), ERR_REFUSED);
 }
 
 static void
-lists_go_on_behind_a_key(void **state)
+list_continues_after_key(void **state)
 {
 	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b", "eu/q/d/a",
 		"us/p/d/a" };
@@ -876,31 +877,31 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(a_target_keeps_what_is_desired_within_its_bounds),
-		T(replicas_count_until_the_first_decision),
-		T(a_put_for_another_revision_is_a_conflict),
-		T(a_decision_changes_its_target_and_leaves_a_row),
-		T(a_stale_decision_is_dropped_with_the_reason),
-		T(a_rollback_wins_over_a_decision_in_flight),
-		T(a_quiet_row_only_moves_the_memory),
-		T(what_a_target_had_by_the_hour_stays_until_it_is_new),
-		T(a_forced_circuit_is_not_opened_by_an_older_decision),
-		T(a_circuits_zones_are_machines_of_their_own),
-		T(a_command_that_is_sent_twice_is_done_once),
-		T(an_index_that_was_applied_changes_nothing),
-		T(committed_time_never_goes_back),
-		T(changes_are_audited_in_a_chain),
-		T(an_agent_that_comes_again_changes_only_its_time),
-		T(a_full_state_refuses_more_but_lets_operators_act),
-		T(a_full_state_never_fills_the_map),
-		T(decisions_are_listed_by_object_region_and_revision),
-		T(history_keeps_its_budgets),
-		T(a_row_that_would_be_too_long_is_dropped),
-		T(entries_that_share_a_transaction_are_seen_together),
-		T(an_entry_that_fails_leaves_nothing_of_its_transaction),
-		T(answers_are_remembered_up_to_a_number),
-		T(clients_that_come_once_push_out_no_young_answer),
-		T(lists_go_on_behind_a_key),
+		T(desired_is_clamped_to_bounds),
+		T(spec_replicas_apply_until_first_decision),
+		T(put_with_wrong_revision_conflicts),
+		T(decision_updates_target_and_is_logged),
+		T(stale_decision_is_dropped_with_reason),
+		T(rollback_invalidates_pending_decision),
+		T(quiet_decision_updates_only_memory),
+		T(baseline_is_kept_until_replaced),
+		T(override_invalidates_older_circuit_decision),
+		T(zones_have_separate_breakers),
+		T(duplicate_command_is_applied_once),
+		T(replayed_index_changes_nothing),
+		T(commit_time_is_monotonic),
+		T(audit_log_is_hash_chained),
+		T(repeated_registration_updates_only_time),
+		T(full_state_refuses_objects_but_allows_overrides),
+		T(full_state_never_fills_the_map),
+		T(decisions_are_filtered_by_object_region_and_revision),
+		T(history_tables_stay_within_limits),
+		T(oversized_decision_is_dropped),
+		T(shared_transaction_is_atomic),
+		T(failed_entry_aborts_its_transaction),
+		T(late_retry_is_refused),
+		T(one_shot_clients_do_not_evict_recent_results),
+		T(list_continues_after_key),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

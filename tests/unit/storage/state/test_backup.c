@@ -1,4 +1,4 @@
-/* Backups: into a new state, into the one they are of, and damaged ones. */
+/* Tests backup and restore, including damaged and forged files. */
 #include "common.h"
 
 static const struct state_result *
@@ -17,7 +17,7 @@ restore(struct fixture *f, struct str file)
 }
 
 static void
-restores(struct fixture *f, struct str file)
+must_restore(struct fixture *f, struct str file)
 {
 	const struct state_result *r = restore(f, file);
 	struct state_view *view;
@@ -67,7 +67,7 @@ fill(struct fixture *f)
 }
 
 static void
-a_new_state_has_all_that_people_wrote(void **state)
+restore_into_empty_state_has_all_configuration(void **state)
 {
 	static const enum state_table same[] = { STATE_TABLE_VERSION,
 		STATE_TABLE_DATA, STATE_TABLE_GRANT, STATE_TABLE_KEY,
@@ -82,7 +82,7 @@ a_new_state_has_all_that_people_wrote(void **state)
 
 	fill(old);
 	file = backup_of(old, &made);
-	restores(new, file);
+	must_restore(new, file);
 	for (size_t i = 0; i < ARRAY_LEN(same); i++)
 		assert_true(value_eq(list_of(old, same[i]),
 		    list_of(new, same[i])));
@@ -108,10 +108,10 @@ a_new_state_has_all_that_people_wrote(void **state)
 	fixture_free(new);
 }
 
-/* Nobody looks at pieces before all are there: what an upload that was not finished has
- * under the name of a bundle may be anything. */
+/* Chunks are verified only when complete, so an unfinished upload may hold
+ * arbitrary bytes under a bundle's digest. */
 static void
-an_unfinished_upload_spoils_no_bundle(void **state)
+unfinished_upload_does_not_corrupt_bundle(void **state)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -129,7 +129,7 @@ an_unfinished_upload_spoils_no_bundle(void **state)
 		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
 		    "{\"sha256\":\"" STR_FMT "\",\"chunk\":%d}",
 		    STR_ARG(sha256), i), STR("other"))->code, OK);
-	restores(f, file);
+	must_restore(f, file);
 	view = view_of(f);
 	assert_int_equal(state_bundle_read(view, sha256, 0, 2000, &bundle,
 	    &size, &f->diag), OK);
@@ -141,7 +141,7 @@ an_unfinished_upload_spoils_no_bundle(void **state)
 }
 
 static void
-what_was_written_since_is_gone_and_numbers_grow(void **state)
+restore_reverts_changes_and_advances_counters(void **state)
 {
 	struct fixture *f = *state;
 	struct state_status before, after;
@@ -157,7 +157,7 @@ what_was_written_since_is_gone_and_numbers_grow(void **state)
 	puts_document(f, "eu", "calendar/days", "[3]");
 	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\"}"));
 	before = status_of(f);
-	restores(f, file);
+	must_restore(f, file);
 	after = status_of(f);
 	assert_true(after.revision > before.revision);
 	assert_true(after.timeline > before.timeline);
@@ -168,15 +168,15 @@ what_was_written_since_is_gone_and_numbers_grow(void **state)
 	assert_true(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "revision") >
 	    before.revision);
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 2);
-	push(f, "eu", 'd', true); /* 3 was another one */
+	push(f, "eu", 'd', true); /* version 3 was used already */
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 4);
-	/* What is kept counts: all goes where nothing needs it. */
+	/* Reference counts are correct: deleting everything frees all blobs. */
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"*\"}"));
 }
 
 static void
-sizes_and_leases_are_those_of_now(void **state)
+restore_keeps_current_replicas_and_leases(void **state)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -191,10 +191,10 @@ sizes_and_leases_are_those_of_now(void **state)
 	does(f, STATE_PIN_TARGET,
 	    json(f, "{\"key\":\"us/a/b/c\",\"replicas\":3}"));
 	lease = wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease");
-	restores(f, file);
+	must_restore(f, file);
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"),
 	    8);
-	/* Somebody held it: that is what people wrote. */
+	/* With an override, the backup's count is restored. */
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, "us/a/b/c",
 	    "desired"), 7);
 	assert_true(value_defined(lease));
@@ -217,7 +217,7 @@ feed_since(struct fixture *f, uint64_t timeline, uint64_t revision)
 }
 
 static void
-agents_get_all_and_then_what_changes(void **state)
+agents_get_snapshot_after_restore(void **state)
 {
 	struct fixture *f = *state;
 	struct state_status before;
@@ -229,7 +229,7 @@ agents_get_all_and_then_what_changes(void **state)
 	fill(f);
 	file = backup_of(f, &made);
 	before = status_of(f);
-	restores(f, file);
+	must_restore(f, file);
 	feed = feed_since(f, before.timeline, before.revision);
 	assert_true(feed.whole);
 	assert_int_equal(feed.changes.len, 4);
@@ -243,7 +243,7 @@ agents_get_all_and_then_what_changes(void **state)
 }
 
 static void
-what_is_no_backup_is_refused(void **state)
+invalid_backup_is_refused(void **state)
 {
 	static const char *const why[] = { "not a Regent backup",
 		"truncated or damaged", "with a newer version" };
@@ -270,10 +270,9 @@ what_is_no_backup_is_refused(void **state)
 	assert_int_equal(list_of(f, STATE_TABLE_TARGET).len, 2);
 }
 
-/* Whoever changes bytes and makes the digest anew is refused, or has a state that
- * works: no member ever ends for it. */
+/* A modified backup with a valid digest is either refused or gives a working state. */
 static void
-bytes_that_somebody_changed_end_nobody(void **state)
+forged_backup_never_stops_a_member(void **state)
 {
 	enum { ROUNDS = 1000 };
 	struct fixture *f = *state;
@@ -297,13 +296,13 @@ bytes_that_somebody_changed_end_nobody(void **state)
 		if (state_judge_backup(str_from(copy, file.len), &f->diag) !=
 		    OK)
 			continue;
-		restores(f, str_from(copy, file.len));
+		must_restore(f, str_from(copy, file.len));
 		taken++;
 	}
 	assert_true(taken > 0 && taken < ROUNDS);
 }
 
-/* The same file, whose first row of `table` has a member more, of 70,000 bytes. */
+/* Returns the file with a 70,000-byte field added to the first row of `table`. */
 static struct str
 with_long_row(struct fixture *f, struct str file, enum store_table table)
 {
@@ -330,7 +329,7 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 	for (int shift = 24; shift >= 0; shift -= 8)
 		buf_add_byte(&out, (char)((value + 3 + text.len) >> shift));
 	buf_add(&out, p + HEAD, key + value);
-	/* A format, and then a short map. */
+	/* The row is a format byte and a short map. */
 	assert_in_range((unsigned char)out.data[out.len - value + 1], 0x80, 0x8e);
 	out.data[out.len - value + 1]++;
 	buf_add_str(&out, STR("\xa2zz"));
@@ -348,10 +347,9 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 	return copy;
 }
 
-/* No row may be longer than the state can write: it would be refused when all
- * members have the entry. */
+/* An oversized row must be refused before the restore starts writing. */
 static void
-a_row_that_is_too_long_is_refused(void **state)
+oversized_row_is_refused(void **state)
 {
 	static const enum store_table tables[] = { STORE_ACTIVE, STORE_GRANT,
 		STORE_TARGET };
@@ -373,14 +371,14 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-		T(a_new_state_has_all_that_people_wrote),
-		T(an_unfinished_upload_spoils_no_bundle),
-		T(what_was_written_since_is_gone_and_numbers_grow),
-		T(sizes_and_leases_are_those_of_now),
-		T(agents_get_all_and_then_what_changes),
-		T(what_is_no_backup_is_refused),
-		T(bytes_that_somebody_changed_end_nobody),
-		T(a_row_that_is_too_long_is_refused),
+		T(restore_into_empty_state_has_all_configuration),
+		T(unfinished_upload_does_not_corrupt_bundle),
+		T(restore_reverts_changes_and_advances_counters),
+		T(restore_keeps_current_replicas_and_leases),
+		T(agents_get_snapshot_after_restore),
+		T(invalid_backup_is_refused),
+		T(forged_backup_never_stops_a_member),
+		T(oversized_row_is_refused),
 #undef T
 	};
 

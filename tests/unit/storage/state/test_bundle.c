@@ -1,8 +1,8 @@
-/* Bundles: their pieces, versions, activation and rollback. */
+/* Tests bundle upload, versions, activation, rollback and pruning. */
 #include "common.h"
 
 static void
-a_bundle_is_read_back_as_it_was_pushed(void **state)
+pushed_bundle_is_read_back(void **state)
 {
 	enum { SIZE = 3 * STATE_CHUNK_SIZE + 17 };
 	struct fixture *f = *state;
@@ -41,7 +41,7 @@ a_bundle_is_read_back_as_it_was_pushed(void **state)
 }
 
 static void
-pieces_that_are_missing_or_wrong_make_no_version(void **state)
+missing_or_wrong_chunks_are_refused(void **state)
 {
 	struct fixture *f = *state;
 	const char *sha256 = upload(f, 'x', 2 * STATE_CHUNK_SIZE);
@@ -68,7 +68,7 @@ pieces_that_are_missing_or_wrong_make_no_version(void **state)
 }
 
 static void
-rollback_goes_to_earlier_versions_as_a_new_commit(void **state)
+rollback_creates_new_activation(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -89,7 +89,7 @@ rollback_goes_to_earlier_versions_as_a_new_commit(void **state)
 	assert_int_equal(wire_u64_or(row, "previous", 0), 3);
 	assert_true(wire_u64_or(row, "activation", 0) > before);
 	assert_text(row, "kind", "rollback");
-	/* Nothing is earlier than 1, though 3 was active before. */
+	/* Version 1 has no predecessor, although 3 was active before. */
 	assert_int_equal(apply(f, STATE_ROLLBACK,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 	assert_int_equal(apply(f, STATE_ROLLBACK,
@@ -105,8 +105,8 @@ rollback_goes_to_earlier_versions_as_a_new_commit(void **state)
 	    ERR_NOTFOUND);
 }
 
-/* One step: + a version that decides, - one that is only kept, a3 activates
- * version 3, r rolls back, r2 to version 2. */
+/* Runs one step: + pushes and activates, - only pushes, a3 activates version 3,
+ * r rolls back, r2 rolls back to version 2. */
 static enum err
 step(struct fixture *f, const char *region, const char *what)
 {
@@ -128,7 +128,7 @@ step(struct fixture *f, const char *region, const char *what)
 
 /* A pipeline may push every five minutes for years. */
 static void
-the_way_back_has_an_end(void **state)
+rollback_stack_is_bounded(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -143,32 +143,33 @@ the_way_back_has_an_end(void **state)
 }
 
 static void
-each_rollback_goes_further_back_in_what_decided(void **state)
+rollbacks_follow_activation_history(void **state)
 {
-	/* What decides after each step; 0 = the step is refused. */
+	/* Each case lists the active version after each step; 0 means refused. */
 	static const struct {
 		const char *steps[10];
 		unsigned decides[10];
 	} cases[] = {
 		{ { "+", "-", "+", "+", "r", "r", "r" },
 		    { 1, 1, 3, 4, 3, 1, 0 } },
-		/* What was left is not gone back to, unless it decided again. */
+		/* A version that was rolled back is skipped unless it was activated
+		 * again. */
 		{ { "+", "+", "+", "r", "+", "r", "r", "r" },
 		    { 1, 2, 3, 2, 4, 2, 1, 0 } },
 		{ { "+", "+", "r", "a2", "r", "r" }, { 1, 2, 1, 2, 1, 0 } },
-		/* An older version that somebody activates is a step forward. */
+		/* Activating an older version pushes onto the stack. */
 		{ { "+", "+", "+", "a1", "r", "r", "r" },
 		    { 1, 2, 3, 1, 3, 2, 0 } },
 		{ { "+", "+", "a1", "a2", "a1", "r", "r" },
 		    { 1, 2, 1, 2, 1, 2, 0 } },
-		/* Versions that are named. */
+		/* Rollbacks to explicit versions. */
 		{ { "+", "-", "+", "+", "r2", "r", "r" },
 		    { 1, 1, 3, 4, 2, 1, 0 } },
 		{ { "+", "+", "+", "+", "r2", "r", "r" },
 		    { 1, 2, 3, 4, 2, 1, 0 } },
 		{ { "+", "+", "a1", "r2", "r9", "r2", "r" },
 		    { 1, 2, 1, 2, 0, 0, 0 } },
-		/* What fails changes nothing. */
+		/* A failed rollback changes nothing. */
 		{ { "+", "+", "a7", "r", "r", "a2", "r" },
 		    { 1, 2, 0, 1, 0, 2, 1 } },
 	};
@@ -191,9 +192,9 @@ each_rollback_goes_further_back_in_what_decided(void **state)
 	}
 }
 
-/* Many versions that are only kept do not take the way back. */
+/* Many inactive versions do not displace the rollback targets. */
 static void
-versions_that_decided_are_kept_longer(void **state)
+activated_versions_are_pruned_last(void **state)
 {
 	struct fixture *f = *state;
 
@@ -209,7 +210,7 @@ versions_that_decided_are_kept_longer(void **state)
 }
 
 static void
-activating_what_is_active_changes_nothing(void **state)
+activating_active_version_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t revision;
@@ -223,7 +224,7 @@ activating_what_is_active_changes_nothing(void **state)
 }
 
 static void
-a_region_without_a_bundle_uses_that_of_all(void **state)
+region_without_bundle_uses_default(void **state)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -255,20 +256,20 @@ has_blob(struct fixture *f, const char *sha256)
 	return e == OK;
 }
 
-/* The oldest versions go, but not the active one, the one before it, the
- * newest, or bytes that another region needs. */
+/* Pruning spares the active version, its predecessor, the newest ones and blobs
+ * that other regions use. */
 static void
-old_versions_are_dropped_and_needed_ones_stay(void **state)
+pruning_keeps_needed_versions(void **state)
 {
 	struct fixture *f = *state;
 	const char *first = upload(f, 'a', 1000);
 	const char *second = upload(f, 'b', 1000);
 	const char *third = upload(f, 'c', 1000);
 
-	push(f, "eu", 'a', true); /* 1: the one before */
+	push(f, "eu", 'a', true); /* 1: rollback target */
 	push(f, "eu", 'b', true); /* 2: active */
 	push(f, "eu", 'c', false); /* 3: needed in another region */
-	push(f, "eu", 'd', false); /* 4: needed by nobody */
+	push(f, "eu", 'd', false); /* 4: unused */
 	push(f, "us", 'c', false);
 	for (int i = 0; i < STATE_VERSIONS_MAX; i++)
 		push(f, "eu", (char)('0' + i), false);
@@ -285,7 +286,7 @@ old_versions_are_dropped_and_needed_ones_stay(void **state)
 }
 
 static void
-uploads_that_nobody_finishes_are_dropped(void **state)
+abandoned_uploads_are_deleted(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t rows;
@@ -310,16 +311,16 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(a_bundle_is_read_back_as_it_was_pushed),
-		T(pieces_that_are_missing_or_wrong_make_no_version),
-		T(rollback_goes_to_earlier_versions_as_a_new_commit),
-		T(the_way_back_has_an_end),
-		T(each_rollback_goes_further_back_in_what_decided),
-		T(versions_that_decided_are_kept_longer),
-		T(activating_what_is_active_changes_nothing),
-		T(a_region_without_a_bundle_uses_that_of_all),
-		T(old_versions_are_dropped_and_needed_ones_stay),
-		T(uploads_that_nobody_finishes_are_dropped),
+		T(pushed_bundle_is_read_back),
+		T(missing_or_wrong_chunks_are_refused),
+		T(rollback_creates_new_activation),
+		T(rollback_stack_is_bounded),
+		T(rollbacks_follow_activation_history),
+		T(activated_versions_are_pruned_last),
+		T(activating_active_version_changes_nothing),
+		T(region_without_bundle_uses_default),
+		T(pruning_keeps_needed_versions),
+		T(abandoned_uploads_are_deleted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Bundles that are pulled: which one was taken, and what an operator says beside. */
+/* Tests polled bundle sources and their interaction with manual changes. */
 #include "common.h"
 
 static uint64_t
@@ -15,9 +15,9 @@ row(struct fixture *f)
 	return row_of(f, STATE_TABLE_PULL, "eu");
 }
 
-/* The bundle made of `c` comes by the pull. */
+/* Pushes a bundle of bytes `c` as fetched from the source. */
 static enum err
-comes(struct fixture *f, char c, uint64_t revision)
+push_fetched(struct fixture *f, char c, uint64_t revision)
 {
 	return apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"pull\":%llu}",
@@ -25,49 +25,49 @@ comes(struct fixture *f, char c, uint64_t revision)
 }
 
 static void
-the_row_knows_what_was_taken(void **state)
+source_records_last_fetched_digest(void **state)
 {
 	struct fixture *f = *state;
 	const char *a = upload(f, 'a', 1000), *b = upload(f, 'b', 1000);
 	uint64_t revision;
 
 	push(f, "eu", 'a', true);
-	/* It decides already: the same is not taken once more. */
+	/* The active bundle is not fetched again. */
 	revision = pull(f, "http://x/");
 	assert_text(row(f), "sha256", a);
 	does(f, STATE_NOTE_BUNDLE, json(f, "{\"region\":\"eu\",\"pull\":%llu,"
 	    "\"error\":\"404\"}", (unsigned long long)revision));
 	assert_text(wire_get(row(f), "error"), "text", "404");
-	assert_int_equal(comes(f, 'b', revision), OK);
+	assert_int_equal(push_fetched(f, 'b', revision), OK);
 	assert_text(row(f), "sha256", b);
 	assert_false(value_defined(wire_get(row(f), "error")));
-	/* The way back is the operator's, and the row stays as it is. */
+	/* A manual rollback leaves the source's row unchanged. */
 	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
 	assert_text(row(f), "sha256", b);
 	assert_text(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256", a);
 }
 
 static void
-what_another_pull_fetched_comes_too_late(void **state)
+fetch_from_replaced_source_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t first = pull(f, "http://x/"), second = pull(f, "http://y/");
 
-	assert_int_equal(comes(f, 'a', first), ERR_CONFLICT);
-	assert_int_equal(comes(f, 'a', second), OK);
+	assert_int_equal(push_fetched(f, 'a', first), ERR_CONFLICT);
+	assert_int_equal(push_fetched(f, 'a', second), OK);
 	does(f, STATE_STOP_BUNDLE, json(f, "{\"region\":\"eu\"}"));
-	assert_int_equal(comes(f, 'b', second), ERR_CONFLICT);
+	assert_int_equal(push_fetched(f, 'b', second), ERR_CONFLICT);
 	assert_int_equal(apply(f, STATE_STOP_BUNDLE,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 }
 
 static void
-it_ends_with_the_region_s_bundles(void **state)
+source_is_deleted_with_bundles(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(comes(f, 'a', pull(f, "http://x/")), OK);
+	assert_int_equal(push_fetched(f, 'a', pull(f, "http://x/")), OK);
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_false(value_defined(row(f)));
 	pull(f, "http://x/");
@@ -76,7 +76,7 @@ it_ends_with_the_region_s_bundles(void **state)
 }
 
 static void
-a_backup_has_it(void **state)
+backup_includes_source(void **state)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -101,10 +101,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(the_row_knows_what_was_taken),
-		T(what_another_pull_fetched_comes_too_late),
-		T(it_ends_with_the_region_s_bundles),
-		T(a_backup_has_it),
+		T(source_records_last_fetched_digest),
+		T(fetch_from_replaced_source_is_refused),
+		T(source_is_deleted_with_bundles),
+		T(backup_includes_source),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

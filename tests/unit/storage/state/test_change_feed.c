@@ -1,7 +1,7 @@
-/* The change feed: whoever follows it, with gaps, has what is committed. */
+/* Tests that change feed subscribers converge on the committed state despite gaps. */
 #include "random.h"
 
-/* Somebody who follows a region's stream, as an agent does. */
+/* A subscriber to a region's stream, like an agent. */
 struct follower {
 	const char *region;
 	uint64_t timeline, revision;
@@ -10,7 +10,7 @@ struct follower {
 };
 
 static void
-take(struct fixture *f, struct follower *follower, struct value changes)
+apply_changes(struct fixture *f, struct follower *follower, struct value changes)
 {
 	for (uint32_t i = 0; i < changes.len; i++) {
 		struct value change = changes.items[i];
@@ -26,9 +26,9 @@ take(struct fixture *f, struct follower *follower, struct value changes)
 	}
 }
 
-/* One part of an answer; undefined = it was the last one. */
+/* Applies one page and returns the next cursor, or undefined after the last. */
 static struct value
-take_part(struct fixture *f, struct follower *follower, struct value place,
+apply_page(struct fixture *f, struct follower *follower, struct value place,
     size_t bytes)
 {
 	const struct state_feed_query query = {
@@ -48,7 +48,7 @@ take_part(struct fixture *f, struct follower *follower, struct value place,
 		follower->all = value_object_from(NULL, 0);
 		follower->wholes++;
 	}
-	take(f, follower, feed.changes);
+	apply_changes(f, follower, feed.changes);
 	if (!value_defined(feed.place)) {
 		follower->timeline = feed.timeline;
 		follower->revision = feed.revision;
@@ -59,11 +59,11 @@ take_part(struct fixture *f, struct follower *follower, struct value place,
 static void
 catch_up(struct fixture *f, struct follower *follower)
 {
-	assert_false(value_defined(take_part(f, follower, VALUE_UNDEF,
+	assert_false(value_defined(apply_page(f, follower, VALUE_UNDEF,
 	    1 << 20)));
 }
 
-/* Without what is gone. */
+/* Returns the subscriber's objects without the deleted ones. */
 static struct value
 present(struct fixture *f, struct value all)
 {
@@ -107,13 +107,14 @@ follow(struct fixture *f, struct follower *follower, struct rng *rng)
 			catch_up(f, follower);
 			return;
 		}
-		take(f, follower, value_copy(f->arena, r->streams[i].changes));
+		apply_changes(f, follower,
+		    value_copy(f->arena, r->streams[i].changes));
 		follower->revision = r->revision;
 	}
 }
 
 static void
-a_follower_with_gaps_has_what_is_committed(void **state)
+subscriber_with_gaps_converges(void **state)
 {
 	struct fixture *f = *state;
 	struct follower followers[2] = { { .region = "eu" },
@@ -133,13 +134,12 @@ a_follower_with_gaps_has_what_is_committed(void **state)
 	}
 	for (size_t k = 0; k < ARRAY_LEN(followers); k++) {
 		assert_true(followers[k].gaps > 10);
-		/* Only at the start was everything sent, and when a backup was
-		 * restored. */
+		/* Snapshots were sent only at the start and after restores. */
 		assert_true(followers[k].wholes <= 12 + status_of(f).timeline);
 	}
 }
 
-/* A target that comes, changes or goes. */
+/* Creates, changes or deletes a target. */
 static void
 write_one(struct fixture *f, struct rng *rng)
 {
@@ -159,10 +159,10 @@ write_one(struct fixture *f, struct rng *rng)
 	buf_fini(&bytes);
 }
 
-/* Each part is of another moment: what was written between them is in the last
- * ones, and nothing is begun again. */
+/* Each page comes from a later state. Concurrent writes arrive in the last
+ * pages, without a restart. */
 static void
-what_is_written_between_the_parts_comes_at_the_end(void **state)
+writes_between_pages_arrive_last(void **state)
 {
 	enum { WRITES = 40 };
 	struct fixture *f = *state;
@@ -179,13 +179,13 @@ what_is_written_between_the_parts_comes_at_the_end(void **state)
 		for (int k = 0; k < 10; k++)
 			apply_entry(f, random_entry(f, &rng));
 		do {
-			place = take_part(f, follower, place,
+			place = apply_page(f, follower, place,
 			    1 + rng_below(&rng, 3) * 500);
 			if (++parts < WRITES)
 				write_one(f, &rng);
 			assert_true(parts < 1000);
 		} while (value_defined(place));
-		if (parts < WRITES) /* something came after the last part */
+		if (parts < WRITES) /* a write followed the last page */
 			catch_up(f, follower);
 		assert_up_to_date(f, follower);
 		assert_true(follower == &old || fresh.wholes == 1);
@@ -193,7 +193,7 @@ what_is_written_between_the_parts_comes_at_the_end(void **state)
 }
 
 static enum err
-ask_behind(struct fixture *f, const char *region, unsigned long long timeline,
+query_after(struct fixture *f, const char *region, unsigned long long timeline,
     int at, const char *key, struct state_feed *ret)
 {
 	const struct state_feed_query query = { .bytes = 1,
@@ -207,9 +207,9 @@ ask_behind(struct fixture *f, const char *region, unsigned long long timeline,
 	return e;
 }
 
-/* One member gave the first parts, another that is behind is asked for more. */
+/* The first pages came from one member, and a lagging member gets the cursor. */
 static void
-parts_of_a_newer_state_are_not_continued(void **state)
+cursor_from_newer_state_conflicts(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t timeline;
@@ -217,22 +217,22 @@ parts_of_a_newer_state_are_not_continued(void **state)
 
 	put_target(f, CHECKOUT, 1, 9);
 	timeline = f->results->timeline;
-	assert_int_equal(ask_behind(f, "eu", timeline, 2, "", &feed),
+	assert_int_equal(query_after(f, "eu", timeline, 2, "", &feed),
 	    ERR_CONFLICT);
-	assert_int_equal(ask_behind(f, "eu", timeline + 1, 1, "", &feed),
+	assert_int_equal(query_after(f, "eu", timeline + 1, 1, "", &feed),
 	    ERR_CONFLICT);
-	assert_int_equal(ask_behind(f, "eu", timeline, 1, "", &feed), OK);
+	assert_int_equal(query_after(f, "eu", timeline, 1, "", &feed), OK);
 	assert_int_equal(feed.changes.len, 1);
-	/* Another region's object is none to go on behind. */
-	assert_int_equal(ask_behind(f, "us", timeline, 0, "eu/a/deployment/a",
+	/* A cursor at another region's object is invalid. */
+	assert_int_equal(query_after(f, "us", timeline, 0, "eu/a/deployment/a",
 	    &feed), OK);
 	assert_int_equal(feed.changes.len, 0);
-	assert_int_equal(ask_behind(f, "eu", timeline, 1, "/", &feed),
+	assert_int_equal(query_after(f, "eu", timeline, 1, "/", &feed),
 	    ERR_INVAL);
 }
 
 static void
-another_regions_changes_are_not_in_the_stream(void **state)
+stream_excludes_other_regions(void **state)
 {
 	struct fixture *f = *state;
 	struct follower us = { .region = "us" };
@@ -253,7 +253,7 @@ another_regions_changes_are_not_in_the_stream(void **state)
 }
 
 static void
-a_bundle_for_all_is_in_each_stream_that_has_none(void **state)
+default_bundle_appears_in_regions_without_one(void **state)
 {
 	struct fixture *f = *state;
 	struct follower us = { .region = "us" }, eu = { .region = "eu" };
@@ -272,7 +272,7 @@ a_bundle_for_all_is_in_each_stream_that_has_none(void **state)
 	assert_text(wire_get(us.all, "bundle us"), "region", "*");
 	catch_up(f, &eu);
 	assert_text(wire_get(eu.all, "bundle eu"), "region", "eu");
-	/* A region nobody knows yet follows that of all. */
+	/* An unknown region follows the stream of "*". */
 	catch_up(f, &xx);
 	assert_int_equal(xx.revision, f->results->revision);
 	does(f, STATE_REGISTER_AGENT,
@@ -293,9 +293,9 @@ sha_of(struct fixture *f, const struct follower *follower)
 	return arena_strndup(f->arena, sha256.p, sha256.len);
 }
 
-/* Agents get the digests, and fetch what they lack. */
+/* Agents get digests and fetch the content separately. */
 static void
-documents_are_in_each_stream_that_sees_them(void **state)
+documents_appear_in_streams_that_see_them(void **state)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" }, us = { .region = "us" };
@@ -310,7 +310,7 @@ documents_are_in_each_stream_that_sees_them(void **state)
 	of_all = sha_of(f, &us);
 	assert_int_equal(strlen(of_all), 64);
 	assert_string_equal(sha_of(f, &eu), of_all);
-	/* Its own goes over that of all. */
+	/* A region's own document shadows the global one. */
 	puts_document(f, "eu", "days/off", "[1,2]");
 	assert_int_equal(f->results->n_streams, 1);
 	catch_up(f, &eu);
@@ -324,7 +324,7 @@ documents_are_in_each_stream_that_sees_them(void **state)
 	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"),
 	    "size", 0), 5);
 	assert_up_to_date(f, &eu);
-	/* That one is seen again where there is no other. */
+	/* The global document reappears when the regional one is deleted. */
 	does(f, STATE_DELETE_DATA,
 	    json(f, "{\"region\":\"eu\",\"path\":\"days/off\"}"));
 	catch_up(f, &eu);
@@ -339,9 +339,9 @@ documents_are_in_each_stream_that_sees_them(void **state)
 	assert_up_to_date(f, &us);
 }
 
-/* Two people change them at the same time: that is one entry. */
+/* Two users change the documents in one entry. */
 static void
-documents_of_two_regions_may_have_one_name(void **state)
+regions_may_share_document_path(void **state)
 {
 	static const char *const regions[] = { "eu", "us" };
 	struct fixture *f = *state;
@@ -361,7 +361,7 @@ documents_of_two_regions_may_have_one_name(void **state)
 }
 
 static void
-what_agents_get_has_no_memory(void **state)
+feed_omits_guard_memory(void **state)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -386,10 +386,10 @@ what_agents_get_has_no_memory(void **state)
 	assert_true(value_defined(wire_get(target, "spec")));
 }
 
-/* An agent obeys who asks for the number that stands, once: the row says when
- * it was asked for, and not by whom. */
+/* An agent must apply an unchanged count again when a user sets it, so the feed
+ * has the change's revision but not its author. */
 static void
-what_agents_get_says_when_a_person_asked(void **state)
+feed_has_revision_of_user_change(void **state)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -408,7 +408,7 @@ what_agents_get_says_when_a_person_asked(void **state)
 }
 
 static void
-another_generation_or_a_future_revision_gets_everything(void **state)
+unknown_position_gets_snapshot(void **state)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -428,9 +428,9 @@ another_generation_or_a_future_revision_gets_everything(void **state)
 	assert_up_to_date(f, &eu);
 }
 
-/* The chain is bounded: who was away for longer gets everything. */
+/* The feed is bounded, so a subscriber that was away too long gets a snapshot. */
 static void
-old_revisions_leave_the_feed(void **state)
+old_revisions_are_compacted(void **state)
 {
 	enum { BATCHES = STATE_FEED_REVISIONS_MAX + 200 };
 	struct fixture *f = *state;
@@ -468,17 +468,17 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(a_follower_with_gaps_has_what_is_committed),
-		T(what_is_written_between_the_parts_comes_at_the_end),
-		T(parts_of_a_newer_state_are_not_continued),
-		T(another_regions_changes_are_not_in_the_stream),
-		T(a_bundle_for_all_is_in_each_stream_that_has_none),
-		T(documents_are_in_each_stream_that_sees_them),
-		T(documents_of_two_regions_may_have_one_name),
-		T(what_agents_get_has_no_memory),
-		T(what_agents_get_says_when_a_person_asked),
-		T(another_generation_or_a_future_revision_gets_everything),
-		T(old_revisions_leave_the_feed),
+		T(subscriber_with_gaps_converges),
+		T(writes_between_pages_arrive_last),
+		T(cursor_from_newer_state_conflicts),
+		T(stream_excludes_other_regions),
+		T(default_bundle_appears_in_regions_without_one),
+		T(documents_appear_in_streams_that_see_them),
+		T(regions_may_share_document_path),
+		T(feed_omits_guard_memory),
+		T(feed_has_revision_of_user_change),
+		T(unknown_position_gets_snapshot),
+		T(old_revisions_are_compacted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The clock that decisions came from was ahead: they go on by the right one. */
+/* Tests recovery after the leader's clock ran ahead. */
 #include "common.h"
 
 #define SEARCH "eu/production/deployment/search"
@@ -40,7 +40,7 @@ time_in(struct value object, const char *field)
 }
 
 static void
-decisions_go_on_by_the_right_clock(void **state)
+decisions_resume_after_rewind(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -61,12 +61,12 @@ decisions_go_on_by_the_right_clock(void **state)
 	assert_true(value_eq(row, json(f, "[1700000000000000007,3]")));
 	assert_string_equal(decide(f, STATE_TABLE_TARGET, CHECKOUT,
 	    f->now + 10 * NS_PER_S, ",\"desired\":5"), "");
-	/* Committed time, too, is that of the clock again. */
+	/* The commit time follows the correct clock again. */
 	assert_in_range(f->results->time, NOW, NOW + 9 * NS_PER_S);
 }
 
 static void
-an_open_circuit_is_tried_when_its_time_is_over(void **state)
+open_circuit_expiry_is_shifted(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -82,13 +82,13 @@ an_open_circuit_is_tried_when_its_time_is_over(void **state)
 	rewind_by(f, HOUR);
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_int_equal(time_in(row, "open_until"), NOW + 30 * NS_PER_S);
-	/* Agents are told. */
+	/* The change is published to agents. */
 	assert_true(wire_u64_or(row, "revision", 0) > before);
 	assert_int_equal(f->results->n_streams, 1);
 }
 
 static void
-what_an_operator_held_before_keeps_its_end(void **state)
+earlier_override_keeps_its_expiry(void **state)
 {
 	struct fixture *f = *state;
 	int64_t until, later;
@@ -117,9 +117,9 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(decisions_go_on_by_the_right_clock),
-		T(an_open_circuit_is_tried_when_its_time_is_over),
-		T(what_an_operator_held_before_keeps_its_end),
+		T(decisions_resume_after_rewind),
+		T(open_circuit_expiry_is_shifted),
+		T(earlier_override_keeps_its_expiry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,8 @@
-/* Commands and entries as bytes: what is refused, and by which name. */
+/* Tests the encoding and validation of commands and entries. */
 #include "common.h"
 
 static void
-a_command_reads_back_as_it_was_written(void **state)
+command_round_trips(void **state)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"sha256\":\"%064d\",\"chunk\":3}", 7);
@@ -20,7 +20,7 @@ a_command_reads_back_as_it_was_written(void **state)
 }
 
 static void
-refused(struct fixture *f, enum state_command_kind kind, struct value args,
+expect_refused(struct fixture *f, enum state_command_kind kind, struct value args,
     enum err want, const char *text)
 {
 	struct state_command c = { .kind = kind, .args = args,
@@ -34,46 +34,48 @@ refused(struct fixture *f, enum state_command_kind kind, struct value args,
 }
 
 static void
-arguments_that_do_not_fit_are_named(void **state)
+invalid_argument_is_named_in_error(void **state)
 {
 	struct fixture *f = *state;
 	char *long_text = arena_alloc(f->arena, STATE_ARGS_MAX + 1);
 
 	memset(long_text, 'x', STATE_ARGS_MAX);
 	long_text[STATE_ARGS_MAX] = '\0';
-	refused(f, STATE_PUT_TARGET, json(f, "{\"spec\":{}}"), ERR_INVAL,
+	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"spec\":{}}"), ERR_INVAL,
 	    "command put_target: field \"key\" is missing");
-	refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" PAYMENTS "\","
+	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"spec\":{}}"), ERR_INVAL,
 	    "\"" PAYMENTS "\": a target cannot be of kind circuit");
-	refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
+	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
 	    "\"spec\":{\"x\":\"%s\"}}", long_text), ERR_LIMIT,
 	    "command put_target has 24643 bytes of arguments, "
 	    "24576 are allowed");
-	refused(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
+	expect_refused(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"ajar\"}"), ERR_INVAL,
 	    "a circuit can only be forced open or closed");
-	refused(f, STATE_ACTIVATE, json(f, "{\"region\":\"e u\","
+	expect_refused(f, STATE_ACTIVATE, json(f, "{\"region\":\"e u\","
 	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" must contain "
 	    "only letters, digits, '-', '_' and '.'");
-	refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	expect_refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%064d\",\"size\":99999999}", 1), ERR_LIMIT,
 	    "a bundle must have 1 to 16777216 bytes");
-	refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	expect_refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"AB\",\"size\":9}"), ERR_INVAL,
 	    "sha256: expected 64 hexadecimal digits");
-	refused(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\","
+	expect_refused(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\","
 	    "\"chunk\":0}", 1), ERR_INVAL,
 	    "a chunk must have 1 to 65536 bytes, not 0");
-	refused(f, STATE_AUDIT, json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}",
-	    STATE_NOTE_MAX + 1, long_text), ERR_LIMIT,
-	    "text: at most 1024 bytes are allowed");
-	refused(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"target\"}]}"),
-	    ERR_INVAL, "a decided row: field \"key\" is missing");
+	expect_refused(f, STATE_AUDIT,
+	    json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}", STATE_NOTE_MAX + 1,
+		long_text),
+	    ERR_LIMIT, "text: at most 1024 bytes are allowed");
+	expect_refused(f, STATE_DECIDE,
+	    json(f, "{\"rows\":[{\"kind\":\"target\"}]}"), ERR_INVAL,
+	    "a decided row: field \"key\" is missing");
 }
 
 static void
-an_unknown_command_is_refused_by_name(void **state)
+unknown_command_is_named_in_error(void **state)
 {
 	struct fixture *f = *state;
 	struct state_command c;
@@ -91,9 +93,9 @@ an_unknown_command_is_refused_by_name(void **state)
 	buf_fini(&bytes);
 }
 
-/* A command that is no command is a result; the others of its entry go on. */
+/* A malformed command gets an error result, and the rest of the entry is applied. */
 static void
-a_damaged_command_does_not_stop_its_entry(void **state)
+malformed_command_does_not_stop_entry(void **state)
 {
 	struct fixture *f = *state;
 	struct str commands[2];
@@ -106,9 +108,9 @@ a_damaged_command_does_not_stop_its_entry(void **state)
 	assert_int_equal(f->results->items[1].code, OK);
 }
 
-/* So members of the version before go on until somebody needs more. */
+/* Older members can apply entries until a newer feature is used. */
 static void
-an_entry_has_the_lowest_format_that_says_it(void **state)
+entry_uses_lowest_possible_format(void **state)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"sha256\":\"%064d\",\"size\":1}", 7);
@@ -128,10 +130,9 @@ an_entry_has_the_lowest_format_that_says_it(void **state)
 	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_COMMON);
 }
 
-/* An entry that is damaged, or that a newer version wrote, ends the process
- * (the caller sees the error), and leaves the state as it was. */
+/* A corrupt or too new entry returns a fatal error and leaves the state unchanged. */
 static void
-a_damaged_entry_is_an_error_and_changes_nothing(void **state)
+corrupt_entry_is_fatal_and_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
 	struct state_results *results;
@@ -158,7 +159,7 @@ a_damaged_entry_is_an_error_and_changes_nothing(void **state)
 	state_results_free(results);
 	after = status_of(f);
 	assert_same_status(&before, &after);
-	/* Any byte may be wrong: there is a result or an error, no crash. */
+	/* Corrupting any byte gives a result or an error, never a crash. */
 	rng_seed(&rng, 5);
 	for (uint64_t i = 0; i < 3000; i++) {
 		size_t at = rng_below(&rng, bytes.len);
@@ -172,7 +173,7 @@ a_damaged_entry_is_an_error_and_changes_nothing(void **state)
 }
 
 static void
-a_batch_takes_what_fits_in_an_entry(void **state)
+batch_respects_entry_size(void **state)
 {
 	struct fixture *f = *state;
 	struct state_batch batch = { 0 };
@@ -204,7 +205,7 @@ subject(struct fixture *f, enum state_command_kind kind, const char *args)
 }
 
 static void
-commands_for_one_object_are_told_by_their_subject(void **state)
+commands_on_one_object_share_a_subject(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t put = subject(f, STATE_PUT_TARGET,
@@ -231,14 +232,14 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(a_command_reads_back_as_it_was_written),
-		T(arguments_that_do_not_fit_are_named),
-		T(an_unknown_command_is_refused_by_name),
-		T(a_damaged_command_does_not_stop_its_entry),
-		T(an_entry_has_the_lowest_format_that_says_it),
-		T(a_damaged_entry_is_an_error_and_changes_nothing),
-		T(a_batch_takes_what_fits_in_an_entry),
-		T(commands_for_one_object_are_told_by_their_subject),
+		T(command_round_trips),
+		T(invalid_argument_is_named_in_error),
+		T(unknown_command_is_named_in_error),
+		T(malformed_command_does_not_stop_entry),
+		T(entry_uses_lowest_possible_format),
+		T(corrupt_entry_is_fatal_and_changes_nothing),
+		T(batch_respects_entry_size),
+		T(commands_on_one_object_share_a_subject),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

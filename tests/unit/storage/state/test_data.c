@@ -1,4 +1,4 @@
-/* Documents that policies see: kept by hash, merged, pulled. */
+/* Tests external data documents: storage, merging and polled sources. */
 #include "common.h"
 
 static const char *
@@ -28,7 +28,7 @@ document(struct fixture *f, const char *key)
 }
 
 static void
-a_region_sees_its_own_documents_over_those_of_all(void **state)
+regional_document_shadows_global_one(void **state)
 {
 	struct fixture *f = *state;
 	const char *none, *first, *second;
@@ -52,7 +52,7 @@ a_region_sees_its_own_documents_over_those_of_all(void **state)
 }
 
 static void
-a_document_is_replaced_and_its_bytes_go(void **state)
+replaced_document_frees_its_blob(void **state)
 {
 	struct fixture *f = *state;
 	struct state_status before, after;
@@ -63,12 +63,12 @@ a_document_is_replaced_and_its_bytes_go(void **state)
 	puts_document(f, "*", "a", "2");
 	puts_document(f, "*", "a", "1");
 	after = status_of(f);
-	/* Two rows of the audit, and two of the feed. */
+	/* Two audit entries and two feed rows remain. */
 	assert_int_equal(after.rows, before.rows + 4);
 	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
 	row = document(f, "*/a");
 	assert_text(row, "by", "1000@1");
-	/* The same again needs its bytes once. */
+	/* Identical content is stored once. */
 	puts_document(f, "eu", "a", "1");
 	does(f, STATE_DELETE_DATA,
 	    json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
@@ -80,7 +80,7 @@ a_document_is_replaced_and_its_bytes_go(void **state)
 }
 
 static void
-no_document_stands_in_another(void **state)
+nested_paths_conflict(void **state)
 {
 	static const struct {
 		const char *region, *path;
@@ -101,7 +101,7 @@ no_document_stands_in_another(void **state)
 }
 
 static void
-what_is_wrong_is_refused_before_it_is_proposed(void **state)
+invalid_document_is_refused_before_proposal(void **state)
 {
 	static const char *const bad[] = { "", "/a", "a/", "a//b", "a b",
 		"a/../\xc3\xa9", "1/2/3/4/5/6/7/8/9" };
@@ -112,7 +112,7 @@ what_is_wrong_is_refused_before_it_is_proposed(void **state)
 		assert_int_equal(state_path_check(str_from_c(bad[i]), &diag),
 		    ERR_INVAL);
 	assert_int_equal(state_path_check(STR("a/b-c/d.e_f"), &diag), OK);
-	/* Bytes that did not come. */
+	/* The content was never uploaded. */
 	assert_int_equal(apply(f, STATE_PUT_DATA, json(f, "{\"region\":\"*\","
 	    "\"path\":\"a\",\"sha256\":\"%064d\",\"size\":3}", 7))->code,
 	    ERR_NOTFOUND);
@@ -120,7 +120,7 @@ what_is_wrong_is_refused_before_it_is_proposed(void **state)
 }
 
 static void
-a_pull_takes_only_what_it_fetched(void **state)
+fetch_from_replaced_source_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	unsigned long long pull;
@@ -144,11 +144,11 @@ a_pull_takes_only_what_it_fetched(void **state)
 	row = document(f, "*/a");
 	assert_false(value_defined(wire_get(row, "error")));
 	assert_true(value_defined(wire_get(row, "pull")));
-	/* From elsewhere now: what the first one fetched comes too late. */
+	/* The source has changed, so the old source's fetch is refused. */
 	does(f, STATE_PULL_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\","
 	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
 	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
-	/* And what an operator puts is the operator's. */
+	/* A manual put removes the source. */
 	puts_document(f, "*", "a", "4");
 	assert_false(value_defined(wire_get(document(f, "*/a"), "pull")));
 	assert_int_equal(apply(f, STATE_NOTE_PULL, json(f, "{\"region\":\"*\","
@@ -156,7 +156,7 @@ a_pull_takes_only_what_it_fetched(void **state)
 }
 
 static void
-there_are_only_so_many_documents(void **state)
+document_count_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	char path[16];
@@ -174,12 +174,12 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(a_region_sees_its_own_documents_over_those_of_all),
-		T(a_document_is_replaced_and_its_bytes_go),
-		T(no_document_stands_in_another),
-		T(what_is_wrong_is_refused_before_it_is_proposed),
-		T(a_pull_takes_only_what_it_fetched),
-		T(there_are_only_so_many_documents),
+		T(regional_document_shadows_global_one),
+		T(replaced_document_frees_its_blob),
+		T(nested_paths_conflict),
+		T(invalid_document_is_refused_before_proposal),
+		T(fetch_from_replaced_source_is_refused),
+		T(document_count_is_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,8 @@
-/* What is removed: bundles, regions, agents. */
+/* Tests the deletion of bundles, regions and agents. */
 #include "common.h"
 
 static void
-all_bundles_of_a_region_go_and_that_of_all_decides(void **state)
+deleting_all_bundles_falls_back_to_default(void **state)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -26,7 +26,7 @@ all_bundles_of_a_region_go_and_that_of_all_decides(void **state)
 }
 
 static void
-one_version_goes_unless_it_decides(void **state)
+active_version_cannot_be_deleted(void **state)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -44,7 +44,7 @@ one_version_goes_unless_it_decides(void **state)
 	    "{\"region\":\"eu\",\"version\":3}"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/3")));
 	assert_true(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/1")));
-	/* Its number is not given again: decisions name it. */
+	/* The version number is not reused, because decisions refer to it. */
 	push(f, "eu", 'd', false);
 	assert_true(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/4")));
 	put_target(f, "eu/shop/deployment/web", 1, 2);
@@ -53,7 +53,7 @@ one_version_goes_unless_it_decides(void **state)
 }
 
 static void
-a_region_goes_when_nothing_is_left_in_it(void **state)
+only_empty_region_can_be_deleted(void **state)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -71,11 +71,11 @@ a_region_goes_when_nothing_is_left_in_it(void **state)
 	does(f, STATE_DELETE_REGION, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(apply(f, STATE_DELETE_REGION,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
-	put_target(f, "eu/shop/deployment/web", 1, 2); /* and comes back */
+	put_target(f, "eu/shop/deployment/web", 1, 2); /* the region can be recreated */
 }
 
 static void
-regions_are_made_by_operators_alone(void **state)
+agents_do_not_create_regions(void **state)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -92,7 +92,7 @@ regions_are_made_by_operators_alone(void **state)
 }
 
 static void
-an_agent_is_forgotten_unless_it_enrolled_again(void **state)
+reregistered_agent_is_not_deleted(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t last;
@@ -112,7 +112,7 @@ an_agent_is_forgotten_unless_it_enrolled_again(void **state)
 }
 
 static void
-an_enrolment_leaves_little(void **state)
+registration_size_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	struct buf name = { 0 }, bytes = { 0 };
@@ -128,9 +128,9 @@ an_enrolment_leaves_little(void **state)
 	buf_fini(&bytes);
 }
 
-/* Where room is so short that nothing else is done. */
+/* The state is so full that all other commands are refused. */
 static void
-what_removes_something_is_done_in_a_full_state(void **state)
+deletes_run_in_full_state(void **state)
 {
 	static const struct {
 		enum state_command_kind kind;
@@ -176,13 +176,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(all_bundles_of_a_region_go_and_that_of_all_decides),
-		T(one_version_goes_unless_it_decides),
-		T(a_region_goes_when_nothing_is_left_in_it),
-		T(regions_are_made_by_operators_alone),
-		T(an_agent_is_forgotten_unless_it_enrolled_again),
-		T(an_enrolment_leaves_little),
-		T(what_removes_something_is_done_in_a_full_state),
+		T(deleting_all_bundles_falls_back_to_default),
+		T(active_version_cannot_be_deleted),
+		T(only_empty_region_can_be_deleted),
+		T(agents_do_not_create_regions),
+		T(reregistered_agent_is_not_deleted),
+		T(registration_size_is_limited),
+		T(deletes_run_in_full_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

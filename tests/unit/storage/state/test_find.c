@@ -1,4 +1,4 @@
-/* Objects of which a part of the key is known. */
+/* Tests the lookup of objects by partial key. */
 #include "common.h"
 
 static enum err
@@ -15,7 +15,7 @@ find(struct fixture *f, const char *pattern, struct str *ret)
 }
 
 static void
-finds(struct fixture *f, const char *pattern, const char *key)
+expect_found(struct fixture *f, const char *pattern, const char *key)
 {
 	struct str found = { 0 };
 
@@ -25,7 +25,8 @@ finds(struct fixture *f, const char *pattern, const char *key)
 }
 
 static void
-fails(struct fixture *f, const char *pattern, enum err code, const char *text)
+expect_error(struct fixture *f, const char *pattern, enum err code,
+    const char *text)
 {
 	struct str found;
 
@@ -43,16 +44,18 @@ fill(struct fixture *f)
 }
 
 static void
-a_part_is_enough_where_one_has_it(void **state)
+unique_partial_key_matches(void **state)
 {
 	struct fixture *f = *state;
 
 	fill(f);
-	finds(f, "eu/shop/deployment/checkout", "eu/shop/deployment/checkout");
-	finds(f, "eu/*/*/checkout", "eu/shop/deployment/checkout");
-	finds(f, "eu/shop/*/cart", "eu/shop/statefulset/cart");
-	finds(f, "*/*/statefulset/cart", "eu/shop/statefulset/cart");
-	fails(f, "*/shop/*/checkout", ERR_CONFLICT, "*/shop/*/checkout is both "
+	expect_found(f, "eu/shop/deployment/checkout",
+	    "eu/shop/deployment/checkout");
+	expect_found(f, "eu/*/*/checkout", "eu/shop/deployment/checkout");
+	expect_found(f, "eu/shop/*/cart", "eu/shop/statefulset/cart");
+	expect_found(f, "*/*/statefulset/cart", "eu/shop/statefulset/cart");
+	expect_error(f, "*/shop/*/checkout", ERR_CONFLICT,
+	    "*/shop/*/checkout is both "
 	    "eu/shop/deployment/checkout and us/shop/deployment/checkout: say "
 	    "more of the key");
 	assert_int_equal(find(f, "eu/*/*/*", NULL), ERR_INVAL);
@@ -60,16 +63,17 @@ a_part_is_enough_where_one_has_it(void **state)
 }
 
 static void
-what_is_misspelt_is_told(void **state)
+misspelled_key_gets_suggestion(void **state)
 {
 	struct fixture *f = *state;
 
 	fill(f);
-	fails(f, "eu/shop/*/chekout", ERR_NOTFOUND, "there is no target "
+	expect_error(f, "eu/shop/*/chekout", ERR_NOTFOUND, "there is no target "
 	    "eu/shop/*/chekout: did you mean eu/shop/deployment/checkout?");
-	fails(f, "eu/shop/*/search", ERR_NOTFOUND,
+	expect_error(f, "eu/shop/*/search", ERR_NOTFOUND,
 	    "there is no target eu/shop/*/search");
-	fails(f, "ue/shop/*/checkout", ERR_NOTFOUND, "region ue has no target");
+	expect_error(f, "ue/shop/*/checkout", ERR_NOTFOUND,
+	    "region ue has no target");
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -78,8 +82,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(a_part_is_enough_where_one_has_it),
-		T(what_is_misspelt_is_told),
+		T(unique_partial_key_matches),
+		T(misspelled_key_gets_suggestion),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* One-time tokens: each is used by one key, in time. */
+/* Tests single-use join tokens. */
 #include "common.h"
 
 #define PROOF "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
@@ -21,7 +21,7 @@ use(struct fixture *f, const char *region, const char *proof, const char *key)
 }
 
 static void
-a_token_is_for_one_key(void **state)
+token_is_bound_to_one_key(void **state)
 {
 	struct fixture *f = *state;
 
@@ -30,16 +30,16 @@ a_token_is_for_one_key(void **state)
 	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
 	assert_int_equal(use(f, "eu", OTHER, PROOF), ERR_DENIED);
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
-	assert_int_equal(use(f, "eu", PROOF, PROOF), OK); /* it was lost */
+	assert_int_equal(use(f, "eu", PROOF, PROOF), OK); /* retry after a lost response */
 	assert_int_equal(use(f, "eu", PROOF, OTHER), ERR_DENIED);
-	put(f, "n1", OTHER, 60); /* in the place of the first */
+	put(f, "n1", OTHER, 60); /* replaces the first token */
 	assert_int_equal(use(f, "eu", PROOF, PROOF), ERR_DENIED);
 	assert_int_equal(use(f, "eu", OTHER, OTHER), OK);
 }
 
-/* Ids are those of the whole cluster. */
+/* Agent ids are cluster-wide. */
 static void
-a_token_takes_no_agent_from_another_region(void **state)
+token_cannot_claim_agent_of_other_region(void **state)
 {
 	struct fixture *f = *state;
 
@@ -54,9 +54,9 @@ a_token_takes_no_agent_from_another_region(void **state)
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
 }
 
-/* By the name that `regent agent token` takes. */
+/* The subject has the form that `regent agent token` accepts. */
 static void
-the_audit_says_whose_token_it_was(void **state)
+audit_log_names_the_agent(void **state)
 {
 	static const char *const commands[] = { "put_token", "use_token" };
 	struct fixture *f = *state;
@@ -76,9 +76,9 @@ the_audit_says_whose_token_it_was(void **state)
 	}
 }
 
-/* A member that does not know tokens stops there, and differs from nobody. */
+/* A member without token support stops at the entry instead of diverging. */
 static void
-entries_with_tokens_are_of_their_format(void **state)
+token_entries_use_token_format(void **state)
 {
 	struct fixture *f = *state;
 	struct str put_token = command(f, STATE_PUT_TOKEN, json(f, "{\"agent\":"
@@ -89,7 +89,7 @@ entries_with_tokens_are_of_their_format(void **state)
 }
 
 static void
-a_token_ends(void **state)
+token_expires(void **state)
 {
 	struct fixture *f = *state;
 
@@ -99,7 +99,7 @@ a_token_ends(void **state)
 }
 
 static void
-old_tokens_make_room_for_new_ones(void **state)
+expired_tokens_are_evicted(void **state)
 {
 	struct fixture *f = *state;
 	char name[16];
@@ -121,17 +121,17 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_token_is_for_one_key, setup,
+		cmocka_unit_test_setup_teardown(token_is_bound_to_one_key, setup,
 		    teardown),
 		cmocka_unit_test_setup_teardown(
-		    a_token_takes_no_agent_from_another_region, setup, teardown),
+		    token_cannot_claim_agent_of_other_region, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-		    the_audit_says_whose_token_it_was, setup, teardown),
+		    audit_log_names_the_agent, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-		    entries_with_tokens_are_of_their_format, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_token_ends, setup, teardown),
+		    token_entries_use_token_format, setup, teardown),
+		cmocka_unit_test_setup_teardown(token_expires, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-		    old_tokens_make_room_for_new_ones, setup, teardown),
+		    expired_tokens_are_evicted, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Leases in the state: who may set a target, and what was done last. */
+/* Tests actuation leases and fencing tokens in the state machine. */
 #include "common.h"
 
 static void
@@ -9,7 +9,7 @@ put(struct fixture *f, const char *actuator)
 }
 
 static void
-enrol(struct fixture *f, const char *agent, const char *more)
+register_agent(struct fixture *f, const char *agent, const char *more)
 {
 	does(f, STATE_REGISTER_AGENT,
 	    json(f, "{\"agent\":\"%s\"%s}", agent, more));
@@ -56,23 +56,25 @@ done(struct fixture *f, uint64_t with, uint64_t of)
 static void
 begin(struct fixture *f)
 {
-	enrol(f, "a1", SCALER);
-	enrol(f, "a2", SCALER);
+	register_agent(f, "a1", SCALER);
+	register_agent(f, "a2", SCALER);
 	put(f, BY_LABELS);
 }
 
 static void
-only_agents_with_the_labels_and_a_hook_get_a_lease(void **state)
+lease_requires_matching_labels_and_hook(void **state)
 {
 	struct fixture *f = *state;
 
 	begin(f);
-	enrol(f, "plain", ",\"region\":\"eu\"");
-	enrol(f, "other", ",\"region\":\"eu\",\"labels\":{\"role\":\"db\"},"
+	register_agent(f, "plain", ",\"region\":\"eu\"");
+	register_agent(f, "other",
+	    ",\"region\":\"eu\",\"labels\":{\"role\":\"db\"},"
 	    "\"actuates\":[\"*\"]");
-	enrol(f, "far", ",\"region\":\"us\",\"labels\":{\"role\":\"scaler\"},"
+	register_agent(f, "far",
+	    ",\"region\":\"us\",\"labels\":{\"role\":\"scaler\"},"
 	    "\"actuates\":[\"*\"]");
-	enrol(f, "idle", ",\"region\":\"eu\",\"labels\":{\"role\":"
+	register_agent(f, "idle", ",\"region\":\"eu\",\"labels\":{\"role\":"
 	    "\"scaler\"},\"actuates\":[1,\"eu/x/y/z\"]");
 	assert_int_equal(lease(f, "plain", 0), ERR_REFUSED);
 	assert_int_equal(lease(f, "other", 0), ERR_REFUSED);
@@ -82,13 +84,13 @@ only_agents_with_the_labels_and_a_hook_get_a_lease(void **state)
 	assert_false(value_defined(wire_get(target(f), "lease")));
 	assert_int_equal(lease(f, "a1", 0), OK);
 	assert_text(wire_get(target(f), "lease"), "agent", "a1");
-	/* A named actuator has none. */
+	/* An actuator selected by id has no lease. */
 	put(f, "{\"agent\":\"a2\"}");
 	assert_int_equal(lease(f, "a2", 0), ERR_REFUSED);
 }
 
 static void
-a_grant_names_the_token_that_it_ends_and_tokens_grow(void **state)
+grant_checks_old_token_and_tokens_increase(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t first, second;
@@ -103,7 +105,7 @@ a_grant_names_the_token_that_it_ends_and_tokens_grow(void **state)
 	assert_true(second > first);
 	assert_int_equal(lease(f, "a1", first), ERR_CONFLICT);
 	assert_text(wire_get(target(f), "lease"), "agent", "a2");
-	/* It grows over a target that is made anew. */
+	/* The token increases even if the target is recreated. */
 	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 	put(f, BY_LABELS);
 	assert_int_equal(token(f), 0);
@@ -112,7 +114,7 @@ a_grant_names_the_token_that_it_ends_and_tokens_grow(void **state)
 }
 
 static void
-what_is_not_known_to_be_done_is_handed_on_as_new(void **state)
+unknown_outcome_gets_new_revision(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before;
@@ -120,12 +122,12 @@ what_is_not_known_to_be_done_is_handed_on_as_new(void **state)
 	begin(f);
 	before = revision(f);
 	assert_int_equal(lease(f, "a1", 0), OK);
-	assert_int_equal(revision(f), before); /* nobody had it before */
+	assert_int_equal(revision(f), before); /* no previous holder */
 	assert_int_equal(lease(f, "a2", token(f)), OK);
 	assert_int_equal(revision(f), token(f));
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"),
 	    1);
-	/* What is known to be done stays as it is, and is not done again. */
+	/* An action that is known to be done is not repeated. */
 	before = revision(f);
 	assert_int_equal(done(f, token(f), before), OK);
 	assert_int_equal(lease(f, "a1", token(f)), OK);
@@ -135,7 +137,7 @@ what_is_not_known_to_be_done_is_handed_on_as_new(void **state)
 }
 
 static void
-only_the_holder_says_what_was_done_and_only_forward(void **state)
+only_holder_advances_last_action(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t old, now;
@@ -169,7 +171,7 @@ lost(struct fixture *f, uint64_t with, uint64_t of)
 }
 
 static void
-what_another_did_and_is_lost_is_done_again_as_new(void **state)
+undone_action_gets_new_revision(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t was;
@@ -179,7 +181,7 @@ what_another_did_and_is_lost_is_done_again_as_new(void **state)
 	assert_int_equal(lease(f, "a1", 0), OK);
 	assert_int_equal(lost(f, token(f), was), ERR_REFUSED); /* not done */
 	assert_int_equal(done(f, token(f), was), OK);
-	/* Who did it does it again under the same number. */
+	/* The agent that did the action repeats it under the same revision. */
 	assert_int_equal(lost(f, token(f), was), ERR_REFUSED);
 	assert_int_equal(lease(f, "a2", token(f)), OK);
 	assert_int_equal(revision(f), was);
@@ -190,7 +192,7 @@ what_another_did_and_is_lost_is_done_again_as_new(void **state)
 }
 
 static void
-a_decision_and_a_new_spec_keep_the_lease(void **state)
+decision_and_spec_update_keep_lease(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t held;
@@ -207,16 +209,16 @@ a_decision_and_a_new_spec_keep_the_lease(void **state)
 	put(f, BY_LABELS);
 	assert_int_equal(token(f), held);
 	assert_false(value_defined(wire_get(target(f), "fence")));
-	/* Other labels keep it, until the leader gives it to another: what
-	 * its holder may have begun is handed on as new. */
+	/* New labels keep the lease until the leader moves it, which reissues
+	 * the pending action. */
 	put(f, "{\"labels\":{\"zone\":\"b\"}}");
 	assert_int_equal(token(f), held);
 	assert_int_equal(lease(f, "a2", held), ERR_REFUSED);
-	enrol(f, "b1", ",\"region\":\"eu\",\"labels\":{\"zone\":\"b\"},"
+	register_agent(f, "b1", ",\"region\":\"eu\",\"labels\":{\"zone\":\"b\"},"
 	    "\"actuates\":[\"" CHECKOUT "\"]");
 	assert_int_equal(lease(f, "b1", held), OK);
 	assert_int_equal(revision(f), token(f));
-	/* An agent that is named ends it at once. */
+	/* Selecting an agent by id ends the lease immediately. */
 	put(f, "{\"agent\":\"a2\"}");
 	assert_false(value_defined(wire_get(target(f), "lease")));
 	assert_int_equal(wire_u64_or(target(f), "fence", 0), revision(f));
@@ -228,12 +230,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(only_agents_with_the_labels_and_a_hook_get_a_lease),
-		T(a_grant_names_the_token_that_it_ends_and_tokens_grow),
-		T(what_is_not_known_to_be_done_is_handed_on_as_new),
-		T(only_the_holder_says_what_was_done_and_only_forward),
-		T(what_another_did_and_is_lost_is_done_again_as_new),
-		T(a_decision_and_a_new_spec_keep_the_lease),
+		T(lease_requires_matching_labels_and_hook),
+		T(grant_checks_old_token_and_tokens_increase),
+		T(unknown_outcome_gets_new_revision),
+		T(only_holder_advances_last_action),
+		T(undone_action_gets_new_revision),
+		T(decision_and_spec_update_keep_lease),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
-/* "Only if it is at revision N" holds for every command that changes something. */
+/* Tests the if_revision precondition on every mutating command. */
 #include "common.h"
 
 #define A "eu/p/d/a"
 #define C "eu/p/circuit/c"
 #define KEY "\"pem\":\"-----BEGIN PUBLIC KEY-----\",\"alg\":\"ES256\""
 
-/* One of each kind, all at revisions that are above 0. */
+/* Creates one object of each kind, all at nonzero revisions. */
 static void
 make_all(struct fixture *f)
 {
@@ -30,9 +30,9 @@ at(struct fixture *f, enum state_table table, const char *key)
 	return number_of(f, table, key, "revision");
 }
 
-/* Each is refused for the revision before, and done for the one that there is. */
+/* Each command is refused for an older revision and accepted for the current one. */
 static void
-every_command_keeps_to_it(void **state)
+every_command_checks_revision(void **state)
 {
 	static const struct {
 		enum state_command_kind kind;
@@ -103,9 +103,9 @@ every_command_keeps_to_it(void **state)
 	}
 }
 
-/* What was not there yet is at 0, also for what comes in pieces. */
+/* A missing object is at revision 0, also for chunked uploads. */
 static void
-zero_is_what_does_not_exist(void **state)
+revision_zero_means_absent(void **state)
 {
 	struct fixture *f = *state;
 	const char *bundle = upload(f, 'a', 1000);
@@ -128,8 +128,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(every_command_keeps_to_it),
-		T(zero_is_what_does_not_exist),
+		T(every_command_checks_revision),
+		T(revision_zero_means_absent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

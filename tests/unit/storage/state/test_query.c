@@ -1,9 +1,9 @@
-/* Lists come in pages, and miss nothing. */
+/* Tests the pagination of list queries. */
 #include "common.h"
 
 enum { MANY = STATE_TARGETS_MAX, AT_ONCE = 500 };
 
-/* A state that has room for them. */
+/* Opens a state that is large enough for the maximum number of objects. */
 static void
 open_large(struct fixture *f)
 {
@@ -35,7 +35,7 @@ put_many(struct fixture *f)
 }
 
 static void
-as_many_as_there_may_be_are_all_listed(void **state)
+maximum_number_of_objects_is_listed(void **state)
 {
 	struct state_list_query query = { .limit = 1000, .bytes = 50000 };
 	struct fixture *f = *state;
@@ -65,12 +65,12 @@ as_many_as_there_may_be_are_all_listed(void **state)
 	} while (page.next.len != 0);
 	state_view_close(view);
 	assert_int_equal(n, MANY);
-	assert_true(pages > MANY / 1000); /* bytes count, too */
+	assert_true(pages > MANY / 1000); /* the byte limit also applies */
 }
 
-/* Neither the last page nor an empty list promises another one. */
+/* Neither the last page nor an empty list has a cursor. */
 static void
-a_page_that_ends_with_the_last_row_is_the_last(void **state)
+last_page_has_no_cursor(void **state)
 {
 	struct state_list_query query = { .limit = 2 };
 	struct fixture *f = *state;
@@ -110,9 +110,9 @@ decide(struct fixture *f, int tick)
 	    "revision"), tick, tick));
 }
 
-/* Backward and forward, of all and of one object. */
+/* Page in both directions, over all objects and over one. */
 static void
-histories_go_on_where_a_page_ended(void **state)
+decision_pages_continue_from_cursor(void **state)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -150,9 +150,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(as_many_as_there_may_be_are_all_listed),
-		T(a_page_that_ends_with_the_last_row_is_the_last),
-		T(histories_go_on_where_a_page_ended),
+		T(maximum_number_of_objects_is_listed),
+		T(last_page_has_no_cursor),
+		T(decision_pages_continue_from_cursor),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Versions that go out in steps: which one decides for whom, and what may follow. */
+/* Tests the steps, phase transitions and canary selection of rollouts. */
 #include "common.h"
 
 #define WEB "eu/shop/deployment/web"
@@ -15,7 +15,7 @@ active(struct fixture *f)
 }
 
 static void
-starts_again(struct fixture *f, const char *release)
+restart_rollout(struct fixture *f, const char *release)
 {
 	does(f, STATE_START_ROLLOUT,
 	    json(f,
@@ -24,27 +24,27 @@ starts_again(struct fixture *f, const char *release)
 		release));
 }
 
-/* Version 1 decides, and 2 is on its way, by these rules. */
+/* Activates version 1 and starts a rollout of version 2 with these rules. */
 static void
-starts(struct fixture *f, const char *release)
+begin_test_rollout(struct fixture *f, const char *release)
 {
 	push(f, "eu", 'a', true);
 	push(f, "eu", 'b', false);
-	starts_again(f, release);
+	restart_rollout(f, release);
 }
 
 static const struct state_result *
-turns(struct fixture *f, const char *more)
+set_phase(struct fixture *f, const char *more)
 {
 	return apply(f, STATE_TURN_ROLLOUT,
 	    json(f, "{\"region\":\"eu\",%s}", more));
 }
 
-/* The leader says so, of what is on its way at this step. */
+/* Changes the phase as the leader, naming the expected step. */
 static enum err
-leader_turns(struct fixture *f, const char *step, const char *more)
+leader_set_phase(struct fixture *f, const char *step, const char *more)
 {
-	return turns(f,
+	return set_phase(f,
 	    arena_printf(f->arena,
 		"\"activation\":%llu,"
 		"\"step\":\"%s\",%s",
@@ -53,7 +53,7 @@ leader_turns(struct fixture *f, const char *step, const char *more)
 }
 
 static void
-stands(struct fixture *f, uint64_t version, enum row_step step,
+expect_phase(struct fixture *f, uint64_t version, enum row_step step,
     enum row_course course)
 {
 	struct row_active row = active(f);
@@ -64,9 +64,10 @@ stands(struct fixture *f, uint64_t version, enum row_step step,
 	assert_int_equal(row.rollout.course, course);
 }
 
-/* Does apply take a decision about the object from who decides by this activation? */
+/* Returns true if a decision on the object with this activation is applied. */
 static bool
-takes(struct fixture *f, const char *key, uint64_t version, uint64_t activation)
+decision_applies(struct fixture *f, const char *key, uint64_t version,
+    uint64_t activation)
 {
 	const struct state_result *r;
 
@@ -86,81 +87,82 @@ takes(struct fixture *f, const char *key, uint64_t version, uint64_t activation)
 }
 
 static void
-a_version_goes_from_step_to_step(void **state)
+rollout_advances_through_steps(void **state)
 {
 	struct fixture *f = *state;
 
-	starts(f, "{}");
-	stands(f, 1, ROW_STEP_REPLAY, ROW_GOING);
-	assert_int_equal(leader_turns(f, "replay",
+	begin_test_rollout(f, "{}");
+	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_GOING);
+	assert_int_equal(leader_set_phase(f, "replay",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	stands(f, 1, ROW_STEP_SHADOW, ROW_GOING);
-	assert_int_equal(leader_turns(f, "shadow",
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	stands(f, 1, ROW_STEP_CANARY, ROW_GOING);
-	/* What the leader found in the step before comes too late. */
-	assert_int_equal(leader_turns(f, "shadow",
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	/* Results for the previous step are rejected. */
+	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"stopped\","
 			     "\"text\":\"t\""),
 	    ERR_CONFLICT);
-	assert_int_equal(leader_turns(f, "canary",
+	assert_int_equal(leader_set_phase(f, "canary",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	stands(f, 2, ROW_STEP_ALL, ROW_DONE);
-	assert_int_equal(turns(f, "\"to\":\"stopped\"")->code, ERR_NOTFOUND);
+	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
+	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_NOTFOUND);
 	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(active(f).version, 1);
 }
 
 static void
-steps_without_time_are_left_out(void **state)
+zero_duration_steps_are_skipped(void **state)
 {
 	struct fixture *f = *state;
 
-	starts(f, "{" NO_REPLAY "}");
-	stands(f, 1, ROW_STEP_SHADOW, ROW_GOING);
-	starts_again(f, "{" NO_REPLAY ",\"shadow_s\":0}");
-	stands(f, 1, ROW_STEP_CANARY, ROW_GOING);
-	starts_again(f, "{" NO_REPLAY ",\"shadow_s\":0,\"canary_s\":0}");
-	stands(f, 2, ROW_STEP_ALL, ROW_DONE);
+	begin_test_rollout(f, "{" NO_REPLAY "}");
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0}");
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0,\"canary_s\":0}");
+	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
 }
 
 static void
-who_is_in_the_canary_obeys_the_new_version_and_no_other_does(void **state)
+candidate_controls_only_the_canary(void **state)
 {
 	struct fixture *f = *state;
 	struct row_active row;
 
 	put_target(f, WEB, 1, 9);
 	put_target(f, API, 1, 9);
-	starts(f, "{" NO_REPLAY ",\"canary\":[\"shop/deployment/web\"]}");
+	begin_test_rollout(f,
+	    "{" NO_REPLAY ",\"canary\":[\"shop/deployment/web\"]}");
 	row = active(f);
-	assert_false(takes(f, WEB, 2, row.rollout.activation));
-	assert_true(takes(f, WEB, 1, row.activation));
-	assert_int_equal(turns(f,
+	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
+	assert_true(decision_applies(f, WEB, 1, row.activation));
+	assert_int_equal(set_phase(f,
 			     "\"to\":\"going\",\"next\":true,"
 			     "\"note\":\"n\"")
 			     ->code,
 	    OK);
-	assert_false(takes(f, WEB, 1, row.activation));
-	assert_true(takes(f, WEB, 2, row.rollout.activation));
-	assert_false(takes(f, API, 2, row.rollout.activation));
-	assert_true(takes(f, API, 1, row.activation));
-	/* A rollback takes the new one back, and leaves what decided before. */
+	assert_false(decision_applies(f, WEB, 1, row.activation));
+	assert_true(decision_applies(f, WEB, 2, row.rollout.activation));
+	assert_false(decision_applies(f, API, 2, row.rollout.activation));
+	assert_true(decision_applies(f, API, 1, row.activation));
+	/* A rollback aborts the rollout and keeps the active version. */
 	does(f, STATE_ROLLBACK,
 	    json(f, "{\"region\":\"eu\",\"note\":\"bad\"}"));
-	stands(f, 1, ROW_STEP_CANARY, ROW_STOPPED);
-	assert_false(takes(f, WEB, 2, row.rollout.activation));
-	assert_true(takes(f, WEB, 1, row.activation));
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_STOPPED);
+	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
+	assert_true(decision_applies(f, WEB, 1, row.activation));
 }
 
 static void
-a_share_is_always_the_same_and_never_nobody(void **state)
+canary_is_stable_and_never_empty(void **state)
 {
 	struct row_rollout rollout = { .known = true,
 		.step = ROW_STEP_CANARY,
@@ -183,7 +185,7 @@ a_share_is_always_the_same_and_never_nobody(void **state)
 }
 
 static void
-a_zone_can_be_the_canary(void **state)
+canary_can_be_selected_by_zone(void **state)
 {
 	struct fixture *f = *state;
 	static const struct {
@@ -197,7 +199,7 @@ a_zone_can_be_the_canary(void **state)
 	};
 	struct row_rollout rollout;
 
-	starts(f,
+	begin_test_rollout(f,
 	    "{" NO_REPLAY
 	    ",\"shadow_s\":0,\"canary\":[\"shop/deployment/api\"],"
 	    "\"canary_labels\":{\"zone\":\"a\"}}");
@@ -212,30 +214,30 @@ a_zone_can_be_the_canary(void **state)
 }
 
 static void
-a_step_that_failed_is_followed_by_none_unless_somebody_says_why(void **state)
+failed_step_needs_note_to_advance(void **state)
 {
 	struct fixture *f = *state;
 	struct row_rollout_step passed;
 
-	starts(f, "{" NO_REPLAY "}");
-	assert_int_equal(leader_turns(f, "shadow",
+	begin_test_rollout(f, "{" NO_REPLAY "}");
+	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"stopped\","
 			     "\"text\":\"it halves all\""),
 	    OK);
-	stands(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
-	assert_non_null(strstr(turns(f, "\"to\":\"going\"")->text,
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
+	assert_non_null(strstr(set_phase(f, "\"to\":\"going\"")->text,
 	    "it halves all"));
 	assert_false(active(f).rollout.taken_back);
-	assert_int_equal(turns(f, "\"to\":\"going\",\"next\":true")->code,
+	assert_int_equal(set_phase(f, "\"to\":\"going\",\"next\":true")->code,
 	    ERR_INVAL);
-	assert_int_equal(turns(f,
+	assert_int_equal(set_phase(f,
 			     "\"to\":\"going\",\"next\":true,"
 			     "\"note\":\"it is meant\"")
 			     ->code,
 	    OK);
-	stands(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
 	assert_int_equal(active(f).rollout.reason.len, 0);
-	/* Who reads of it later sees that. */
+	/* The completed step records the user and note. */
 	assert_int_equal(active(f).rollout.passed.len, 1);
 	row_rollout_step_read(active(f).rollout.passed.items[0], &passed);
 	assert_int_equal(passed.step, ROW_STEP_SHADOW);
@@ -244,15 +246,15 @@ a_step_that_failed_is_followed_by_none_unless_somebody_says_why(void **state)
 }
 
 static void
-who_takes_a_stopped_one_back_leaves_why_it_stopped(void **state)
+abort_keeps_stop_reason(void **state)
 {
 	struct fixture *f = *state;
 
-	starts(f, "{}");
-	assert_int_equal(leader_turns(f, "replay",
+	begin_test_rollout(f, "{}");
+	assert_int_equal(leader_set_phase(f, "replay",
 			     "\"to\":\"stopped\",\"text\":\"it halves all\""),
 	    OK);
-	assert_int_equal(turns(f, "\"to\":\"stopped\",\"note\":\"so it does\"")
+	assert_int_equal(set_phase(f, "\"to\":\"stopped\",\"note\":\"so it does\"")
 			     ->code,
 	    OK);
 	assert_true(active(f).rollout.taken_back);
@@ -260,34 +262,34 @@ who_takes_a_stopped_one_back_leaves_why_it_stopped(void **state)
 	    STR("it halves all; ")));
 	assert_true(str_ends_with(active(f).rollout.reason,
 	    STR(" stopped it: so it does")));
-	assert_int_equal(turns(f, "\"to\":\"stopped\"")->code, ERR_REFUSED);
+	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_REFUSED);
 }
 
 static void
-a_pause_keeps_the_step(void **state)
+pause_keeps_step(void **state)
 {
 	struct fixture *f = *state;
 
-	starts(f, "{" NO_REPLAY "}");
-	assert_int_equal(turns(f, "\"to\":\"waiting\"")->code, OK);
-	assert_int_equal(leader_turns(f, "shadow",
+	begin_test_rollout(f, "{" NO_REPLAY "}");
+	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, OK);
+	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    ERR_CONFLICT);
-	stands(f, 1, ROW_STEP_SHADOW, ROW_WAITING);
-	assert_int_equal(turns(f, "\"to\":\"waiting\"")->code, ERR_REFUSED);
-	assert_int_equal(turns(f, "\"to\":\"going\"")->code, OK);
-	stands(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_WAITING);
+	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, ERR_REFUSED);
+	assert_int_equal(set_phase(f, "\"to\":\"going\"")->code, OK);
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
 }
 
 static void
-what_was_found_is_kept_with_the_step_that_found_it(void **state)
+comparison_is_saved_with_its_step(void **state)
 {
 	struct fixture *f = *state;
 	struct value found;
 	uint64_t revision;
 
-	starts(f, "{" NO_REPLAY "}");
+	begin_test_rollout(f, "{" NO_REPLAY "}");
 	revision = status_of(f).revision;
 	found = json(f,
 	    "{\"region\":\"eu\",\"activation\":%llu,\"step\":"
@@ -296,7 +298,7 @@ what_was_found_is_kept_with_the_step_that_found_it(void **state)
 	does(f, STATE_NOTE_ROLLOUT, found);
 	assert_int_equal(active(f).rollout.compared.seconds, 10);
 	assert_int_equal(status_of(f).revision, revision);
-	assert_int_equal(leader_turns(f, "shadow",
+	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
@@ -317,20 +319,20 @@ push_by_rules(struct fixture *f, char c)
 }
 
 static void
-a_push_by_rules_begins_with_the_first_step(void **state)
+push_with_rules_starts_rollout(void **state)
 {
 	struct fixture *f = *state;
 
-	/* There is nothing yet that it could be compared with. */
+	/* There is no active version to compare with yet. */
 	push_by_rules(f, 'a');
 	assert_int_equal(active(f).version, 1);
 	push_by_rules(f, 'b');
-	stands(f, 1, ROW_STEP_REPLAY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_GOING);
 	assert_int_equal(apply(f, STATE_DELETE_BUNDLE,
 			     json(f, "{\"region\":\"eu\",\"version\":2}"))
 			     ->code,
 	    ERR_REFUSED);
-	/* Whatever is activated ends it. */
+	/* Any activation ends the rollout. */
 	push(f, "eu", 'c', true);
 	assert_int_equal(active(f).version, 3);
 	assert_false(active(f).rollout.known);
@@ -341,16 +343,16 @@ main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(a_version_goes_from_step_to_step),
-		T(steps_without_time_are_left_out),
-		T(who_is_in_the_canary_obeys_the_new_version_and_no_other_does),
-		T(a_share_is_always_the_same_and_never_nobody),
-		T(a_zone_can_be_the_canary),
-		T(a_step_that_failed_is_followed_by_none_unless_somebody_says_why),
-		T(who_takes_a_stopped_one_back_leaves_why_it_stopped),
-		T(a_pause_keeps_the_step),
-		T(what_was_found_is_kept_with_the_step_that_found_it),
-		T(a_push_by_rules_begins_with_the_first_step),
+		T(rollout_advances_through_steps),
+		T(zero_duration_steps_are_skipped),
+		T(candidate_controls_only_the_canary),
+		T(canary_is_stable_and_never_empty),
+		T(canary_can_be_selected_by_zone),
+		T(failed_step_needs_note_to_advance),
+		T(abort_keeps_stop_reason),
+		T(pause_keeps_step),
+		T(comparison_is_saved_with_its_step),
+		T(push_with_rules_starts_rollout),
 	};
 #undef T
 

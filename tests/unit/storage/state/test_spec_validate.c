@@ -1,8 +1,8 @@
-/* Names of objects, and what an operator may say of them. */
+/* Tests the validation of object keys and specs. */
 #include "common.h"
 
 static void
-a_key_has_four_parts(void **state)
+key_needs_four_parts(void **state)
 {
 	struct fixture *f = *state;
 	struct state_key key;
@@ -34,7 +34,7 @@ a_key_has_four_parts(void **state)
 }
 
 static void
-target_says(struct fixture *f, const char *spec, const char *text)
+expect_target_error(struct fixture *f, const char *spec, const char *text)
 {
 	enum err e = state_check_target(json(f, "%s", spec), &f->diag);
 
@@ -44,56 +44,57 @@ target_says(struct fixture *f, const char *spec, const char *text)
 }
 
 static void
-a_wrong_target_is_refused_with_the_field(void **state)
+invalid_target_error_names_field(void **state)
 {
 	struct fixture *f = *state;
 
-	target_says(f, "{\"min\":1,\"max\":10,\"replicas\":2,\"mode\":"
+	expect_target_error(f, "{\"min\":1,\"max\":10,\"replicas\":2,\"mode\":"
 	    "\"observe\",\"actuator\":{\"agent\":\"a1\"},\"labels\":"
 	    "{\"a\":\"b\"},\"depends_on\":[\"" PAYMENTS "\"],"
 	    "\"settings\":{\"x\":1}}", NULL);
-	target_says(f, "[]", "expected a map of fields, got array");
-	target_says(f, "{\"min\":1}", "field \"max\" is missing");
-	target_says(f, "{\"min\":5,\"max\":3}", "min (5) is above max (3)");
-	target_says(f, "{\"min\":1,\"mx\":3}",
+	expect_target_error(f, "[]", "expected a map of fields, got array");
+	expect_target_error(f, "{\"min\":1}", "field \"max\" is missing");
+	expect_target_error(f, "{\"min\":5,\"max\":3}", "min (5) is above max (3)");
+	expect_target_error(f, "{\"min\":1,\"mx\":3}",
 	    "unknown field \"mx\": did you mean \"max\"?");
-	target_says(f, "{\"min\":1,\"max\":3,\"replica\":2}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"replica\":2}",
 	    "unknown field \"replica\": did you mean \"replicas\"?");
-	target_says(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
 	    "unknown field \"maxReplicas\": did you mean \"max\"?");
-	target_says(f, "{\"min\":1,\"max\":3,\"window_s\":30}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"window_s\":30}",
 	    "unknown field \"window_s\"; guard and breaker settings "
 	    "belong under \"settings\"");
-	target_says(f, "{\"min\":-1,\"max\":3}",
+	expect_target_error(f, "{\"min\":-1,\"max\":3}",
 	    "min: -1 is not between 0 and 100000");
-	target_says(f, "{\"min\":1.5,\"max\":3}",
+	expect_target_error(f, "{\"min\":1.5,\"max\":3}",
 	    "min: expected an integer, got number");
-	target_says(f, "{\"min\":1,\"max\":3,\"replicas\":9}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"replicas\":9}",
 	    "replicas: 9 is not between min (1) and max (3)");
-	target_says(f, "{\"min\":1,\"max\":3,\"mode\":\"on\"}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"mode\":\"on\"}",
 	    "mode: expected \"enforce\" or \"observe\"");
-	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
+	expect_target_error(f,
+	    "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
 	    "actuator: unknown field \"agnt\"");
-	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
 	    "actuator: specify either agent or labels");
-	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
 	    "\"a\",\"labels\":{\"a\":\"b\"}}}",
 	    "actuator: specify either agent or labels");
-	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":{}}}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":{}}}",
 	    "actuator: at least one label is required");
-	target_says(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
 	    "{\"a\":1}}}", "actuator: names and values must be text");
-	target_says(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on: item 1 is number, expected a string");
-	target_says(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
 	    "\"]}", "depends_on: \"" CHECKOUT "\": the key of a circuit is "
 	    "REGION/NAMESPACE/circuit/NAME");
-	target_says(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
 	    "labels: names and values must be text");
 }
 
 static void
-a_wrong_circuit_is_refused_with_the_field(void **state)
+invalid_circuit_error_names_field(void **state)
 {
 	struct fixture *f = *state;
 
@@ -120,12 +121,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_key_has_four_parts, setup,
+		cmocka_unit_test_setup_teardown(key_needs_four_parts, setup,
 		    teardown),
 		cmocka_unit_test_setup_teardown(
-		    a_wrong_target_is_refused_with_the_field, setup, teardown),
+		    invalid_target_error_names_field, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-		    a_wrong_circuit_is_refused_with_the_field, setup, teardown),
+		    invalid_circuit_error_names_field, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,9 @@
-/* What changed since a revision is told whole, or it is said that it is not. */
+/* Tests that a watch reports all changes since a revision, or fails if they
+ * were compacted. */
 #include "common.h"
 
-/* All of it, as "revision region kind key" with "!" where the object is gone, up to
- * the newest revision; asked for in steps of `limit`. */
+/* Formats all changes as "revision region kind key", with "!" for deletions,
+ * fetching `limit` at a time. */
 static const char *
 changes(struct fixture *f, const char *region, uint64_t since, size_t limit)
 {
@@ -34,7 +35,7 @@ changes(struct fixture *f, const char *region, uint64_t since, size_t limit)
 }
 
 static void
-each_object_is_told_once_with_its_newest_revision(void **state)
+object_is_reported_once_at_latest_revision(void **state)
 {
 	struct fixture *f = *state;
 
@@ -54,9 +55,9 @@ each_object_is_told_once_with_its_newest_revision(void **state)
 	assert_string_equal(changes(f, "", 4, 9), "5 us/p/d/b!, ");
 }
 
-/* These have no row that says which change of them was the last. */
+/* Deletions and documents have no row with the revision of their last change. */
 static void
-what_is_removed_is_told_once_and_a_document_as_well(void **state)
+deletions_and_documents_are_reported_once(void **state)
 {
 	struct fixture *f = *state;
 
@@ -65,7 +66,7 @@ what_is_removed_is_told_once_and_a_document_as_well(void **state)
 		does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"eu/p/d/a\"}"));
 	}
 	put_target(f, "us/p/d/a", 1, 2);
-	puts_document(f, "eu", "x", "{}"); /* its bytes are a change, too */
+	puts_document(f, "eu", "x", "{}"); /* the upload also takes a revision */
 	puts_document(f, "eu", "x", "[]");
 	assert_string_equal(changes(f, "", 0, 99),
 	    "4 eu/p/d/a!, 5 us/p/d/a, 9 x, ");
@@ -73,7 +74,7 @@ what_is_removed_is_told_once_and_a_document_as_well(void **state)
 }
 
 static void
-bundles_and_documents_are_told_in_their_regions(void **state)
+bundles_and_documents_are_reported_by_region(void **state)
 {
 	struct fixture *f = *state;
 
@@ -82,9 +83,9 @@ bundles_and_documents_are_told_in_their_regions(void **state)
 	assert_string_equal(changes(f, "eu", 0, 9), "2 eu, 4 x/y, ");
 }
 
-/* A region that is new began where that of all was: nothing is missing. */
+/* A new region's stream continues that of "*", so there is no gap. */
 static void
-a_new_region_misses_nothing(void **state)
+new_region_has_no_gap(void **state)
 {
 	struct fixture *f = *state;
 
@@ -95,10 +96,9 @@ a_new_region_misses_nothing(void **state)
 	assert_string_equal(changes(f, "eu", 1, 9), "5 eu/p/d/a, ");
 }
 
-/* Old revisions are dropped: of what one region changed last, and of what changed
- * before something else. */
+/* Compaction is detected both for a region's latest change and for an earlier one. */
 static void
-what_is_no_longer_kept_is_said(void **state)
+compacted_revision_is_an_error(void **state)
 {
 	struct state_change_query query = { .limit = 9 };
 	struct fixture *f = *state;
@@ -132,11 +132,11 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(each_object_is_told_once_with_its_newest_revision),
-		T(what_is_removed_is_told_once_and_a_document_as_well),
-		T(bundles_and_documents_are_told_in_their_regions),
-		T(a_new_region_misses_nothing),
-		T(what_is_no_longer_kept_is_said),
+		T(object_is_reported_once_at_latest_revision),
+		T(deletions_and_documents_are_reported_once),
+		T(bundles_and_documents_are_reported_by_region),
+		T(new_region_has_no_gap),
+		T(compacted_revision_is_an_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

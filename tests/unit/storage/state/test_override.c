@@ -1,4 +1,4 @@
-/* What operators hold for a time: no decision undoes it, and it ends. */
+/* Tests that operator overrides take precedence over decisions and expire. */
 #include "common.h"
 
 enum { SOON_S = 100 };
@@ -23,7 +23,7 @@ pin(struct fixture *f, const char *more)
 }
 
 static size_t
-n_held(struct fixture *f)
+n_overridden(struct fixture *f)
 {
 	struct state_view *view = view_of(f);
 	struct value rows;
@@ -34,7 +34,7 @@ n_held(struct fixture *f)
 	return rows.len;
 }
 
-/* A decision of `row`'s object as of now; why it was dropped, or "". */
+/* Applies a current decision and returns the reason why it was dropped, or "". */
 static const char *
 decide(struct fixture *f, struct value object, int64_t tick, const char *more)
 {
@@ -56,7 +56,7 @@ decide(struct fixture *f, struct value object, int64_t tick, const char *more)
 }
 
 static void
-a_set_target_has_its_size_at_once(void **state)
+override_takes_effect_immediately(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -69,17 +69,17 @@ a_set_target_has_its_size_at_once(void **state)
 	assert_text(wire_get(row, "pin"), "by", "1000@1");
 	assert_text(wire_get(row, "pin"), "note", "load test");
 	assert_false(value_defined(wire_get(wire_get(row, "pin"), "until")));
-	assert_int_equal(n_held(f), 1);
+	assert_int_equal(n_overridden(f), 1);
 	does(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 	assert_false(value_defined(wire_get(target(f), "pin")));
 	assert_int_equal(desired(f), 7);
-	assert_int_equal(n_held(f), 0);
+	assert_int_equal(n_overridden(f), 0);
 	assert_int_equal(apply(f, STATE_RELEASE_TARGET, json(f,
 	    "{\"key\":\"" CHECKOUT "\"}"))->code, ERR_REFUSED);
 }
 
 static void
-a_size_outside_of_the_bounds_is_refused(void **state)
+override_outside_bounds_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -93,7 +93,7 @@ a_size_outside_of_the_bounds_is_refused(void **state)
 	assert_string_equal(r->text,
 	    "11 is outside of the target's bounds, 2 to 10");
 	assert_int_equal(desired(f), 2);
-	/* New bounds hold for what is pinned as well. */
+	/* New bounds also apply to an overridden target. */
 	pin(f, ",\"replicas\":9");
 	put_target(f, CHECKOUT, 2, 5);
 	assert_int_equal(desired(f), 5);
@@ -101,7 +101,7 @@ a_size_outside_of_the_bounds_is_refused(void **state)
 }
 
 static void
-nothing_is_decided_against_a_pin(void **state)
+decision_cannot_contradict_override(void **state)
 {
 	struct fixture *f = *state;
 	struct value before;
@@ -109,7 +109,8 @@ nothing_is_decided_against_a_pin(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	before = target(f);
 	pin(f, ",\"replicas\":6,\"for_ns\":100000000000");
-	/* Computed before the command, and after it by one that is wrong. */
+	/* Try a decision computed before the override, and a wrong one computed
+	 * after it. */
 	assert_string_equal(decide(f, before, 10, ",\"desired\":3"),
 	    "the object changed in between");
 	assert_string_equal(decide(f, target(f), 10, ",\"desired\":3"),
@@ -120,7 +121,7 @@ nothing_is_decided_against_a_pin(void **state)
 }
 
 static void
-a_pause_keeps_the_size_that_there_was(void **state)
+pause_keeps_current_replicas(void **state)
 {
 	struct fixture *f = *state;
 
@@ -136,7 +137,7 @@ a_pause_keeps_the_size_that_there_was(void **state)
 }
 
 static void
-a_pin_ends_with_a_decision_behind_its_time(void **state)
+override_ends_by_decision_after_expiry(void **state)
 {
 	struct fixture *f = *state;
 	int64_t until;
@@ -155,11 +156,11 @@ a_pin_ends_with_a_decision_behind_its_time(void **state)
 	    ",\"desired\":5,\"ended\":true"), "");
 	assert_int_equal(desired(f), 5);
 	assert_false(value_defined(wire_get(target(f), "pin")));
-	assert_int_equal(n_held(f), 0);
+	assert_int_equal(n_overridden(f), 0);
 }
 
 static void
-an_older_end_does_not_end_a_newer_pin(void **state)
+old_expiry_does_not_end_new_override(void **state)
 {
 	struct fixture *f = *state;
 	struct value before;
@@ -176,7 +177,7 @@ an_older_end_does_not_end_a_newer_pin(void **state)
 }
 
 static void
-a_force_for_a_time_ends_likewise(void **state)
+circuit_override_expires(void **state)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -187,7 +188,7 @@ a_force_for_a_time_ends_likewise(void **state)
 	    "\"state\":\"open\",\"for_ns\":100000000000}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	until = wire_i64_or(wire_get(row, "forced"), "until", 0);
-	assert_int_equal(n_held(f), 1);
+	assert_int_equal(n_overridden(f), 1);
 	assert_string_equal(decide(f, row, 10,
 	    ",\"circuit\":{\"state\":\"open\"}"), "an override is in effect");
 	assert_string_equal(decide(f, row, 11, ""), "");
@@ -196,23 +197,23 @@ a_force_for_a_time_ends_likewise(void **state)
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "mode", "auto");
 	assert_false(value_defined(wire_get(row, "forced")));
-	assert_int_equal(n_held(f), 0);
+	assert_int_equal(n_overridden(f), 0);
 }
 
 static void
-what_is_deleted_is_not_held(void **state)
+deleted_object_leaves_override_index(void **state)
 {
 	struct fixture *f = *state;
 
 	put_target(f, CHECKOUT, 1, 10);
 	pin(f, "");
-	assert_int_equal(n_held(f), 1);
+	assert_int_equal(n_overridden(f), 1);
 	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
-	assert_int_equal(n_held(f), 0);
+	assert_int_equal(n_overridden(f), 0);
 }
 
 static void
-a_time_is_from_a_second_to_thirty_days(void **state)
+duration_is_one_second_to_thirty_days(void **state)
 {
 	static const struct {
 		const char *ns;
@@ -241,15 +242,15 @@ main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(a_set_target_has_its_size_at_once),
-		T(a_size_outside_of_the_bounds_is_refused),
-		T(nothing_is_decided_against_a_pin),
-		T(a_pause_keeps_the_size_that_there_was),
-		T(a_pin_ends_with_a_decision_behind_its_time),
-		T(an_older_end_does_not_end_a_newer_pin),
-		T(a_force_for_a_time_ends_likewise),
-		T(what_is_deleted_is_not_held),
-		T(a_time_is_from_a_second_to_thirty_days),
+		T(override_takes_effect_immediately),
+		T(override_outside_bounds_is_refused),
+		T(decision_cannot_contradict_override),
+		T(pause_keeps_current_replicas),
+		T(override_ends_by_decision_after_expiry),
+		T(old_expiry_does_not_end_new_override),
+		T(circuit_override_expires),
+		T(deleted_object_leaves_override_index),
+		T(duration_is_one_second_to_thirty_days),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Seeded histories: the same entries give the same state everywhere, however
- * often a member stops, is killed, repeats entries, or restores a dump. */
+/* Randomized determinism tests: the same entries give the same state despite
+ * restarts, crashes, replays and snapshot restores. */
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -12,7 +12,7 @@ struct history {
 	struct state_status after[ENTRIES + 1];
 };
 
-/* Makes a history on `f`. */
+/* Generates a random history on `f`. */
 static struct history *
 make_history(struct fixture *f, struct rng *rng)
 {
@@ -37,7 +37,7 @@ dump_of(struct fixture *f, struct buf *out)
 	state_view_close(view);
 }
 
-/* Applies entries from..to on a member, the first ones again. */
+/* Applies entries `from` to `to` on a member, repeating the first ones. */
 static void
 replay(struct fixture *member, const struct history *history, uint64_t from,
     uint64_t to)
@@ -60,7 +60,7 @@ replay(struct fixture *member, const struct history *history, uint64_t from,
 }
 
 static void
-members_that_stop_repeat_and_restore_agree(void **state)
+replicas_converge_despite_restarts_and_restores(void **state)
 {
 	struct fixture *f = *state, *member = fixture_new();
 	struct history *history;
@@ -69,7 +69,7 @@ members_that_stop_repeat_and_restore_agree(void **state)
 
 	rng_seed(&rng, 2025);
 	history = make_history(f, &rng);
-	/* Some of them restored a backup. */
+	/* Some of the histories must include a backup restore. */
 	assert_true(history->after[ENTRIES].timeline >
 	    history->after[1].timeline);
 	for (uint64_t i = 1; i <= ENTRIES;) {
@@ -103,10 +103,10 @@ members_that_stop_repeat_and_restore_agree(void **state)
 	fixture_free(member);
 }
 
-/* A member is killed while it applies: what it has is the state after one of
- * the entries, and it goes on from there. */
+/* A member that is killed while applying has the state after some entry, and
+ * continues from it. */
 static void
-a_killed_member_has_applied_whole_entries(void **state)
+killed_member_has_only_complete_entries(void **state)
 {
 	struct fixture *f = *state, *member = fixture_new();
 	struct history *history;
@@ -134,7 +134,7 @@ a_killed_member_has_applied_whole_entries(void **state)
 			}
 			_exit(0);
 		}
-		/* More and more time, for slow disks. */
+		/* Increase the delay, for slow disks. */
 		usleep((useconds_t)(2000 +
 		    rng_below(&rng, 15000 * (1 + (uint64_t)round / 20))));
 		kill(pid, SIGKILL);
@@ -152,7 +152,7 @@ a_killed_member_has_applied_whole_entries(void **state)
 	fixture_free(member);
 }
 
-/* What a target must be, kept by simple rules beside the state. */
+/* Reference model of a target. */
 struct model {
 	bool exists;
 	uint64_t min, max, desired, revision;
@@ -172,7 +172,7 @@ model_decide(struct model *m, uint64_t revision, int64_t tick, uint64_t desired,
 }
 
 static void
-a_target_follows_a_simple_model(void **state)
+target_matches_reference_model(void **state)
 {
 	struct fixture *f = *state;
 	struct model m = { .tick = INT64_MIN };
@@ -235,9 +235,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(members_that_stop_repeat_and_restore_agree),
-		T(a_killed_member_has_applied_whole_entries),
-		T(a_target_follows_a_simple_model),
+		T(replicas_converge_despite_restarts_and_restores),
+		T(killed_member_has_only_complete_entries),
+		T(target_matches_reference_model),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
