@@ -270,7 +270,8 @@ dry_run_treats_circuits_as_closed(void **state)
 		{ "open := false", NULL, NULL },
 		{ "admit := 0.3", "closed", "30% admitted" },
 		{ "decision := \"deny\"", "30% admitted", "open" },
-		{ "decision := \"dney\"", "open", "decision is \\\"dney\\\"" },
+		{ "decision := \"dney\"", "open",
+		    "decision has the unsupported value \\\"dney\\\"" },
 		{ "open := false # again", NULL, NULL },
 	};
 
