@@ -1,6 +1,7 @@
-/* Clients: they propose at whoever says to lead, note what was acknowledged,
- * and repeat what ended without an answer, under the same client and sequence,
- * so that the state must recognise it. */
+/* Simulated clients. They propose random commands to any node that considers
+ * itself leader and record the acknowledgments. A command with an unknown
+ * outcome is retried with the same client ID and sequence number, which tests
+ * the state machine's deduplication. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,19 +10,20 @@
 
 enum { QUOTA = 8 << 20, REGIONS = 2, NAMES = 4 };
 
-/* The wall's clock when a history begins. */
+/* The wall-clock time at the start of a run. */
 #define BEGIN_NS (INT64_C(1000000000) * NS_PER_S)
 
-/* -- commands ------------------------------------------------------------- */
+/* Commands */
 
 static void
-command_text(struct sim *sim, struct buf *text, enum state_command_kind *kind)
+random_command_json(struct sim *sim, struct buf *text,
+    enum state_command_kind *kind)
 {
 	static const char *const regions[REGIONS] = { "eu", "us" };
-	const char *region = regions[sim_below(sim, REGIONS)];
-	unsigned name = sim_below(sim, NAMES), min = sim_below(sim, 5);
+	const char *region = regions[sim_rand_below(sim, REGIONS)];
+	unsigned name = sim_rand_below(sim, NAMES), min = sim_rand_below(sim, 5);
 
-	switch (sim_below(sim, 6)) {
+	switch (sim_rand_below(sim, 6)) {
 	case 0:
 		*kind = STATE_PUT_CIRCUIT;
 		buf_printf(text, "{\"key\":\"%s/p/circuit/c%u\","
@@ -51,19 +53,19 @@ command_text(struct sim *sim, struct buf *text, enum state_command_kind *kind)
 	}
 }
 
-/* A new command; returns its number. */
+/* Creates a random command and returns its index in clients.commands. */
 static size_t
 command_new(struct sim *sim)
 {
 	struct clients *clients = &sim->clients;
-	struct command command = { .state = COMMAND_OPEN };
+	struct command command = { .state = COMMAND_PENDING };
 	struct state_command encode = { .principal = STR("1000@1"),
 		.client = STR("sim"), .seq = clients->commands.n + 1 };
 	struct buf text = { 0 }, bytes = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
 
-	command_text(sim, &text, &encode.kind);
+	random_command_json(sim, &text, &encode.kind);
 	e = value_from_json(clients->arena, buf_str(&text), NULL, &encode.args,
 	    &diag);
 	if (e == OK)
@@ -85,24 +87,24 @@ command_choose(struct sim *sim)
 
 	if (clients->unknown.n == 0 || !sim_chance(sim, 400))
 		return command_new(sim);
-	i = sim_below(sim, (unsigned)clients->unknown.n);
+	i = sim_rand_below(sim, (unsigned)clients->unknown.n);
 	number = clients->unknown.items[i];
 	clients->unknown.items[i] = vec_pop(&clients->unknown);
 	return number;
 }
 
-/* -- proposals ------------------------------------------------------------ */
+/* Proposals */
 
 static size_t
 proposal_new(const struct node *node)
 {
 	struct sim *sim = node->sim;
 	struct clients *clients = &sim->clients;
-	struct proposal proposal = { .n = sim_between(sim, 1,
+	struct proposal proposal = { .n = sim_rand_range(sim, 1,
 	    PROPOSAL_COMMANDS_MAX) };
 	struct state_batch batch = { 0 };
 	struct buf bytes = { 0 };
-	int64_t now_ns = BEGIN_NS + node->ahead_ms * NS_PER_MS +
+	int64_t now_ns = BEGIN_NS + node->clock_offset_ms * NS_PER_MS +
 	    (int64_t)(sim->now * 1000 + clients->proposals.n % 1000);
 
 	for (size_t i = 0; i < proposal.n; i++) {
@@ -110,11 +112,11 @@ proposal_new(const struct node *node)
 		struct command *command = &clients->commands.items[number];
 
 		proposal.commands[i] = number;
-		command->state = COMMAND_FLYING;
+		command->state = COMMAND_IN_FLIGHT;
 		if (!state_batch_add(&batch, str_from(
 			(const char *)command->blob->bytes,
 			command->blob->len)))
-			sim_fail(sim, "an entry has no room for %zu commands",
+			sim_fail(sim, "%zu commands do not fit into one entry",
 			    proposal.n);
 	}
 	state_batch_finish(&batch, now_ns, QUOTA, &bytes);
@@ -128,9 +130,9 @@ proposal_new(const struct node *node)
 	return clients->proposals.n - 1;
 }
 
-/* The outcome is not known: the clients will ask again. */
+/* Queues the proposal's commands for retry, because their outcome is unknown. */
 static void
-proposal_lost(struct sim *sim, size_t number)
+proposal_retry(struct sim *sim, size_t number)
 {
 	struct clients *clients = &sim->clients;
 	const struct proposal *proposal = &clients->proposals.items[number];
@@ -139,37 +141,37 @@ proposal_lost(struct sim *sim, size_t number)
 		struct command *command =
 		    &clients->commands.items[proposal->commands[i]];
 
-		if (command->state != COMMAND_FLYING)
+		if (command->state != COMMAND_IN_FLIGHT)
 			continue;
-		command->state = COMMAND_OPEN;
+		command->state = COMMAND_PENDING;
 		vec_push(&clients->unknown, proposal->commands[i]);
 		sim_count(sim, SIM_UNKNOWN);
 	}
 }
 
 static void
-flight_remove(struct flight *flight)
+inflight_remove(struct inflight_proposal *inflight)
 {
-	struct flight **at = &flight->node->flights;
+	struct inflight_proposal **at = &inflight->node->inflight;
 
-	while (*at != flight)
+	while (*at != inflight)
 		at = &(*at)->next;
-	*at = flight->next;
-	mem_free(flight);
+	*at = inflight->next;
+	mem_free(inflight);
 }
 
 static void
 on_proposed(enum err e, raft_index index, void *data)
 {
-	struct flight *flight = data;
+	struct inflight_proposal *inflight = data;
 
 	if (e == OK) {
-		flight->committed = true;
-		flight->index = index;
+		inflight->committed = true;
+		inflight->index = index;
 		return;
 	}
-	proposal_lost(flight->node->sim, flight->proposal);
-	flight_remove(flight);
+	proposal_retry(inflight->node->sim, inflight->proposal);
+	inflight_remove(inflight);
 }
 
 static void
@@ -184,7 +186,7 @@ static void
 propose(struct node *node, void *data)
 {
 	struct sim *sim = node->sim;
-	struct flight *flight;
+	struct inflight_proposal *inflight;
 	const struct blob *blob;
 	void *bytes;
 
@@ -193,19 +195,19 @@ propose(struct node *node, void *data)
 		IGNORE_RESULT(guard_barrier(node->guard, on_barrier, NULL));
 		return;
 	}
-	flight = mem_zalloc(sizeof(*flight));
-	flight->node = node;
-	flight->proposal = proposal_new(node);
-	flight->next = node->flights;
-	node->flights = flight;
-	blob = sim->clients.proposals.items[flight->proposal].blob;
+	inflight = mem_zalloc(sizeof(*inflight));
+	inflight->node = node;
+	inflight->proposal = proposal_new(node);
+	inflight->next = node->inflight;
+	node->inflight = inflight;
+	blob = sim->clients.proposals.items[inflight->proposal].blob;
 	bytes = raft_malloc(blob->len);
 	memcpy(bytes, blob->bytes, blob->len);
 	sim_count(sim, SIM_PROPOSED);
-	if (guard_propose(node->guard, bytes, blob->len, on_proposed, flight) !=
+	if (guard_propose(node->guard, bytes, blob->len, on_proposed, inflight) !=
 	    OK) {
-		proposal_lost(sim, flight->proposal);
-		flight_remove(flight);
+		proposal_retry(sim, inflight->proposal);
+		inflight_remove(inflight);
 	}
 	fault_on_proposal(node);
 }
@@ -218,35 +220,36 @@ client_event(struct sim *sim)
 
 	if (sim->clients.stopped)
 		return;
-	sim_after(sim, sim->clients.interval_us / 2 +
-	    sim_below(sim, sim->clients.interval_us), EVENT_CLIENT, NULL,
+	sim_schedule(sim, sim->clients.interval_us / 2 +
+	    sim_rand_below(sim, sim->clients.interval_us), EVENT_CLIENT, NULL,
 	    NULL);
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *node = &sim->nodes[i];
 
-		if (node_leads(node) && node->paused_until <= sim->now &&
+		if (node_is_leader(node) && node->paused_until <= sim->now &&
 		    guard_may_propose(node->guard))
 			ready[n++] = node;
 	}
 	if (n > 0)
-		node_enter(ready[sim_below(sim, n)], propose, NULL);
+		node_enter(ready[sim_rand_below(sim, n)], propose, NULL);
 }
 
-/* -- answers -------------------------------------------------------------- */
+/* Acknowledgments */
 
 static void
-acknowledge(struct node *node, struct flight *flight)
+acknowledge(struct node *node, struct inflight_proposal *inflight)
 {
 	struct sim *sim = node->sim;
 	struct clients *clients = &sim->clients;
 	const struct proposal *proposal =
-	    &clients->proposals.items[flight->proposal];
-	const struct committed *entry = &sim->checks.log.items[flight->index];
+	    &clients->proposals.items[inflight->proposal];
+	const struct reference_entry *entry =
+	    &sim->checks.log.items[inflight->index];
 
-	if (entry->bytes != blob_hash(proposal->blob)) {
+	if (entry->entry_hash != blob_hash(proposal->blob)) {
 		sim_fail(sim, "member %llu acknowledged entry %" PRIu64
-		    ", where another one was applied", node->id,
-		    flight->index);
+		    ", but a different entry was applied at that index", node->id,
+		    inflight->index);
 		return;
 	}
 	for (size_t i = 0; i < proposal->n; i++) {
@@ -254,29 +257,29 @@ acknowledge(struct node *node, struct flight *flight)
 		    &clients->commands.items[proposal->commands[i]];
 
 		command->state = COMMAND_ACKED;
-		command->index = flight->index;
+		command->index = inflight->index;
 		clients->n_acked++;
 		sim_count(sim, SIM_ACKED);
 	}
-	clients->last_acked = MAX(clients->last_acked, flight->index);
+	clients->last_acked = MAX(clients->last_acked, inflight->index);
 }
 
 void
 client_applied(struct node *node, uint64_t index)
 {
-	bool answered = false;
+	bool acknowledged = false;
 
-	for (struct flight *flight = node->flights, *next; flight != NULL;
-	     flight = next) {
-		next = flight->next;
-		if (!flight->committed || flight->index != index)
+	for (struct inflight_proposal *inflight = node->inflight, *next;
+	     inflight != NULL; inflight = next) {
+		next = inflight->next;
+		if (!inflight->committed || inflight->index != index)
 			continue;
-		acknowledge(node, flight);
-		flight_remove(flight);
-		answered = true;
+		acknowledge(node, inflight);
+		inflight_remove(inflight);
+		acknowledged = true;
 	}
-	if (answered)
-		fault_on_answer(node);
+	if (acknowledged)
+		fault_on_ack(node);
 }
 
 void
@@ -289,7 +292,7 @@ client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
 	const struct proposal *proposal;
 
 	if (number == 0) {
-		sim_fail(sim, "nobody proposed what is entry %" PRIu64, index);
+		sim_fail(sim, "no client proposed entry %" PRIu64, index);
 		return;
 	}
 	proposal = &clients->proposals.items[number - 1];
@@ -300,9 +303,9 @@ client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
 
 		if (result->repeated)
 			sim_count(sim, SIM_REPEATED);
-		else if (result->code == OK && ++command->n_done > 1)
-			sim_fail(sim, "command %zu was done twice, at last "
-			    "by entry %" PRIu64, proposal->commands[i],
+		else if (result->code == OK && ++command->n_executions > 1)
+			sim_fail(sim, "command %zu was executed twice, the "
+			    "second time by entry %" PRIu64, proposal->commands[i],
 			    index);
 	}
 }
@@ -310,9 +313,9 @@ client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
 void
 client_node_crashed(struct node *node)
 {
-	while (node->flights != NULL) {
-		proposal_lost(node->sim, node->flights->proposal);
-		flight_remove(node->flights);
+	while (node->inflight != NULL) {
+		proposal_retry(node->sim, node->inflight->proposal);
+		inflight_remove(node->inflight);
 	}
 }
 
@@ -320,7 +323,7 @@ void
 client_init(struct sim *sim)
 {
 	sim->clients.arena = arena_new();
-	sim_after(sim, SIM_US_PER_MS, EVENT_CLIENT, NULL, NULL);
+	sim_schedule(sim, SIM_US_PER_MS, EVENT_CLIENT, NULL, NULL);
 }
 
 void
@@ -329,9 +332,9 @@ client_fini(struct sim *sim)
 	struct clients *clients = &sim->clients;
 
 	for (size_t i = 0; i < clients->commands.n; i++)
-		piece_unref(clients->commands.items[i].blob);
+		blob_release(clients->commands.items[i].blob);
 	for (size_t i = 0; i < clients->proposals.n; i++)
-		piece_unref(clients->proposals.items[i].blob);
+		blob_release(clients->proposals.items[i].blob);
 	vec_fini(&clients->commands);
 	vec_fini(&clients->unknown);
 	vec_fini(&clients->proposals);

@@ -1,22 +1,22 @@
-/* A simulated disk.
+/* Simulated disk with write errors, latency and torn writes.
  *
- * It behaves as raft_uv's: term and vote are written before the call returns;
- * appends, truncations and installed snapshots are done later and in order;
- * a snapshot of the node's own is written beside them. When one operation on
- * the log fails, those behind it fail too.
+ * It follows raft_uv. Term and vote are written synchronously. Appends,
+ * truncations and snapshot installations complete later, in order, while local
+ * snapshots are written in parallel. When a log operation fails, all queued
+ * after it fail too.
  *
- * A disk that hangs ends nothing, and the member stands still once it writes its
- * term or vote.
+ * A hung disk completes no operation, and blocks the member as soon as it
+ * writes its term or vote.
  *
- * A crash keeps what was durable, and of the operations on their way a prefix
- * that chance decides, down to single entries of an append: a write may have
- * reached the disk although nobody was told. */
+ * A crash keeps the durable data and a random prefix of the pending operations,
+ * which may end in the middle of an append. A write can therefore be durable
+ * although it never completed. */
 #include <assert.h>
 #include <string.h>
 
 #include "sim.h"
 
-/* -- bytes ---------------------------------------------------------------- */
+/* Shared buffers */
 
 struct blob *
 blob_new(const void *bytes, size_t len)
@@ -31,14 +31,14 @@ blob_new(const void *bytes, size_t len)
 }
 
 struct blob *
-piece_ref(struct blob *blob)
+blob_retain(struct blob *blob)
 {
 	blob->refs++;
 	return blob;
 }
 
 void
-piece_unref(struct blob *blob)
+blob_release(struct blob *blob)
 {
 	if (blob != NULL && --blob->refs == 0)
 		mem_free(blob);
@@ -50,11 +50,11 @@ blob_hash(const struct blob *blob)
 	uint64_t hash = rng_mix(blob->len);
 
 	for (size_t i = 0; i < blob->len; i += sizeof(uint64_t)) {
-		uint64_t word = 0;
+		uint64_t chunk = 0;
 
-		memcpy(&word, blob->bytes + i,
-		    MIN(sizeof(word), blob->len - i));
-		hash = rng_mix(hash ^ word);
+		memcpy(&chunk, blob->bytes + i,
+		    MIN(sizeof(chunk), blob->len - i));
+		hash = rng_mix(hash ^ chunk);
 	}
 	return hash;
 }
@@ -71,7 +71,7 @@ snapshot_unref(struct snapshot *snapshot)
 {
 	if (snapshot == NULL || --snapshot->refs != 0)
 		return;
-	piece_unref(snapshot->blob);
+	blob_release(snapshot->blob);
 	mem_free(snapshot);
 }
 
@@ -100,7 +100,7 @@ conf_to_raft(const struct conf *conf, struct raft_configuration *to)
 	}
 }
 
-/* -- what is durable ------------------------------------------------------ */
+/* Durable state */
 
 static void
 entries_drop(struct disk *disk, size_t from, size_t to)
@@ -108,7 +108,7 @@ entries_drop(struct disk *disk, size_t from, size_t to)
 	if (from == to)
 		return;
 	for (size_t i = from; i < to; i++)
-		piece_unref(disk->entries.items[i].blob);
+		blob_release(disk->entries.items[i].blob);
 	memmove(disk->entries.items + from, disk->entries.items + to,
 	    (disk->entries.n - to) * sizeof(disk->entries.items[0]));
 	disk->entries.n -= to - from;
@@ -156,7 +156,7 @@ disk_copy(struct disk *to, const struct disk *from)
 	if (from->snapshot != NULL)
 		to->snapshot = snapshot_ref(from->snapshot);
 	for (size_t i = 0; i < from->entries.n; i++) {
-		piece_ref(from->entries.items[i].blob);
+		blob_retain(from->entries.items[i].blob);
 		vec_push(&to->entries, from->entries.items[i]);
 	}
 }
@@ -177,7 +177,7 @@ disk_last(const struct disk *disk)
 }
 
 raft_term
-disk_term_of(const struct disk *disk, raft_index index)
+disk_term_at(const struct disk *disk, raft_index index)
 {
 	if (index >= disk->first && index <= disk_last(disk))
 		return disk->entries.items[index - disk->first].term;
@@ -186,13 +186,13 @@ disk_term_of(const struct disk *disk, raft_index index)
 	return 0;
 }
 
-/* -- operations ----------------------------------------------------------- */
+/* Pending operations */
 
 static void
 op_free(struct disk_op *op)
 {
 	for (unsigned i = 0; i < op->n; i++)
-		piece_unref(op->entries[i].blob);
+		blob_release(op->entries[i].blob);
 	mem_free(op->entries);
 	snapshot_unref(op->snapshot);
 	mem_free(op);
@@ -209,9 +209,9 @@ op_pop(struct disk_op **first, struct disk_op ***last)
 	return op;
 }
 
-/* Makes the snapshot durable, and lets go of the log behind it. */
+/* Makes the snapshot durable and compacts the log. */
 static void
-snapshot_effect(struct disk *disk, const struct disk_op *op)
+persist_snapshot(struct disk *disk, const struct disk_op *op)
 {
 	raft_index keep;
 
@@ -235,19 +235,19 @@ snapshot_effect(struct disk *disk, const struct disk_op *op)
 	disk->first += keep;
 }
 
-/* Makes an operation durable; of an append only the first n entries. */
+/* Makes an operation durable. For an append, only the first `n` entries are written. */
 static void
-op_effect(struct disk *disk, const struct disk_op *op, unsigned n)
+op_persist(struct disk *disk, const struct disk_op *op, unsigned n)
 {
 	switch (op->kind) {
 	case DISK_APPEND:
-		/* With the guard's rule off, a core may write over a hole. */
+		/* With the STORAGE rule disabled, libraft may append after a gap. */
 		if (op->index != disk_last(disk) + 1)
 			return;
 		for (unsigned i = 0; i < n; i++) {
 			struct log_entry entry = op->entries[i];
 
-			piece_ref(entry.blob);
+			blob_retain(entry.blob);
 			vec_push(&disk->entries, entry);
 		}
 		break;
@@ -258,15 +258,15 @@ op_effect(struct disk *disk, const struct disk_op *op, unsigned n)
 		break;
 	case DISK_INSTALL:
 	case DISK_SNAPSHOT:
-		snapshot_effect(disk, op);
+		persist_snapshot(disk, op);
 		break;
 	}
 }
 
-/* Frees an operation and tells the core how it ended, which may be the end of
- * the node: the last thing to do. */
+/* Frees an operation and runs its callback. Call it last, because the callback
+ * may terminate the node. */
 static void
-op_end(struct disk_op *op)
+op_complete(struct disk_op *op)
 {
 	struct disk_op copy = *op;
 
@@ -294,20 +294,20 @@ disk_crash(struct node *node)
 {
 	struct disk *disk = &node->disk;
 	struct sim *sim = node->sim;
-	bool reaches = true;
+	bool persisted = true;
 
 	while (disk->log_ops != NULL) {
 		struct disk_op *op = op_pop(&disk->log_ops, &disk->log_last);
 
-		reaches = reaches && op->status == 0 && sim_chance(sim, 500);
-		if (reaches && op->kind == DISK_APPEND) {
-			unsigned n = sim_between(sim, 0, op->n);
+		persisted = persisted && op->status == 0 && sim_chance(sim, 500);
+		if (persisted && op->kind == DISK_APPEND) {
+			unsigned n = sim_rand_range(sim, 0, op->n);
 
-			op_effect(disk, op, n);
-			reaches = n == op->n;
+			op_persist(disk, op, n);
+			persisted = n == op->n;
 			sim->counts[SIM_LOST] += op->n - n;
-		} else if (reaches) {
-			op_effect(disk, op, 0);
+		} else if (persisted) {
+			op_persist(disk, op, 0);
 		} else {
 			sim->counts[SIM_LOST] += op->n;
 		}
@@ -318,43 +318,46 @@ disk_crash(struct node *node)
 		    &disk->snapshot_last);
 
 		if (sim_chance(sim, 500))
-			op_effect(disk, op, 0);
+			op_persist(disk, op, 0);
 		op_free(op);
 	}
 	while (disk->reads != NULL)
 		IGNORE_RESULT(read_pop(disk).cb == NULL);
 	disk->next = disk_last(disk) + 1;
-	disk->log_due = 0;
+	disk->log_deadline = 0;
 }
 
-/* How long a write takes now. */
+/* Returns a random write latency in microseconds. */
 static uint64_t
-write_us(struct node *node)
+write_latency_us(struct node *node)
 {
 	struct sim *sim = node->sim;
 	unsigned us = sim->faults.disk_ms * SIM_US_PER_MS;
 
-	us = us / 2 + sim_below(sim, us);
+	us = us / 2 + sim_rand_below(sim, us);
 	if (node->disk.slow_until > sim->now)
-		us += sim_between(sim, 50, sim->faults.slow_disk_ms) *
+		us += sim_rand_range(sim, 50, sim->faults.slow_disk_ms) *
 		    SIM_US_PER_MS;
 	return us;
 }
 
-/* Snapshots are larger. */
+/* Returns a random latency for a snapshot write, in microseconds. */
 static uint64_t
-snapshot_us(struct node *node)
+snapshot_latency_us(struct node *node)
 {
-	return write_us(node) +
-	    sim_below(node->sim, node->sim->faults.snapshot_ms * SIM_US_PER_MS);
+	return write_latency_us(node) +
+	    sim_rand_below(node->sim,
+		node->sim->faults.snapshot_ms * SIM_US_PER_MS);
 }
 
 static void
 log_op_add(struct node *node, struct disk_op *op)
 {
 	struct disk *disk = &node->disk;
-	uint64_t due = MAX(node->sim->now + (op->kind == DISK_INSTALL ?
-	    snapshot_us(node) : write_us(node)), disk->log_due + 1);
+	uint64_t deadline = MAX(node->sim->now +
+		(op->kind == DISK_INSTALL ? snapshot_latency_us(node) :
+					    write_latency_us(node)),
+	    disk->log_deadline + 1);
 
 	if (disk->fail_log > 0) {
 		disk->fail_log--;
@@ -364,8 +367,9 @@ log_op_add(struct node *node, struct disk_op *op)
 	}
 	*disk->log_last = op;
 	disk->log_last = &op->next;
-	disk->log_due = due;
-	sim_after(node->sim, due - node->sim->now, EVENT_LOG_WRITE, node, NULL);
+	disk->log_deadline = deadline;
+	sim_schedule(node->sim, deadline - node->sim->now, EVENT_LOG_WRITE, node,
+	    NULL);
 	fault_on_write(node);
 }
 
@@ -376,7 +380,7 @@ disk_log_written(struct node *node)
 	struct disk_op *op = op_pop(&disk->log_ops, &disk->log_last);
 
 	if (op->status == 0) {
-		op_effect(disk, op, op->n);
+		op_persist(disk, op, op->n);
 		if (op->kind == DISK_INSTALL)
 			sim_count(node->sim, SIM_INSTALLED);
 	} else {
@@ -386,7 +390,7 @@ disk_log_written(struct node *node)
 		if (op->kind == DISK_APPEND)
 			disk->next = MIN(disk->next, op->index);
 	}
-	op_end(op);
+	op_complete(op);
 }
 
 void
@@ -396,25 +400,25 @@ disk_snapshot_written(struct node *node)
 	struct disk_op *op = op_pop(&disk->snapshot_ops, &disk->snapshot_last);
 
 	if (op->status == 0) {
-		op_effect(disk, op, 0);
+		op_persist(disk, op, 0);
 		sim_count(node->sim, SIM_SNAPSHOTS);
 	}
-	op_end(op);
+	op_complete(op);
 }
 
-/* -- the functions of raft_io --------------------------------------------- */
+/* raft_io implementation */
 
 static int
-write_number(struct node *node, bool *ret_reaches)
+write_metadata(struct node *node, bool *ret_persisted)
 {
 	struct disk *disk = &node->disk;
 
-	*ret_reaches = true;
+	*ret_persisted = true;
 	node->paused_until = MAX(node->paused_until, disk->hung_until);
 	if (disk->fail_vote == 0)
 		return 0;
 	disk->fail_vote--;
-	*ret_reaches = sim_chance(node->sim, 500);
+	*ret_persisted = sim_chance(node->sim, 500);
 	sim_count(node->sim, SIM_VOTE_ERRORS);
 	return RAFT_IOERR;
 }
@@ -422,10 +426,10 @@ write_number(struct node *node, bool *ret_reaches)
 int
 disk_set_term(struct node *node, raft_term term)
 {
-	bool reaches;
-	int status = write_number(node, &reaches);
+	bool persisted;
+	int status = write_metadata(node, &persisted);
 
-	if (reaches) {
+	if (persisted) {
 		node->disk.term = term;
 		node->disk.vote = 0;
 	}
@@ -435,10 +439,10 @@ disk_set_term(struct node *node, raft_term term)
 int
 disk_set_vote(struct node *node, raft_id vote)
 {
-	bool reaches;
-	int status = write_number(node, &reaches);
+	bool persisted;
+	int status = write_metadata(node, &persisted);
 
-	if (reaches)
+	if (persisted)
 		node->disk.vote = vote;
 	return status;
 }
@@ -521,12 +525,12 @@ disk_snapshot_put(struct node *node, unsigned trailing,
 	}
 	*disk->snapshot_last = op;
 	disk->snapshot_last = &op->next;
-	sim_after(node->sim, snapshot_us(node), EVENT_SNAPSHOT_WRITE, node,
-	    NULL);
+	sim_schedule(node->sim, snapshot_latency_us(node), EVENT_SNAPSHOT_WRITE,
+	    node, NULL);
 	return 0;
 }
 
-/* The disk's snapshot for the core, in its heap. */
+/* Copies the snapshot into libraft's heap. */
 static struct raft_snapshot *
 snapshot_to_raft(const struct snapshot *from)
 {
@@ -553,7 +557,8 @@ disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req,
 	*read = (struct disk_read){ NULL, req, cb };
 	*node->disk.reads_last = read;
 	node->disk.reads_last = &read->next;
-	sim_after(node->sim, write_us(node), EVENT_SNAPSHOT_READ, node, NULL);
+	sim_schedule(node->sim, write_latency_us(node), EVENT_SNAPSHOT_READ, node,
+	    NULL);
 	return 0;
 }
 
@@ -578,7 +583,7 @@ disk_load(struct node *node, raft_term *term, raft_id *vote,
 	size_t n, bytes = 0, at = 0;
 	unsigned char *batch;
 
-	/* A snapshot is written beside the log, and may be ahead of it. */
+	/* Snapshots are written in parallel with the log and may be ahead of it. */
 	if (disk->snapshot != NULL && disk_last(disk) < disk->snapshot->index) {
 		entries_drop(disk, 0, disk->entries.n);
 		disk->first = disk->snapshot->index + 1;

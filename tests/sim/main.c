@@ -1,5 +1,6 @@
-/* Plays seeds with all rules of the guard, or without some; or shows for each
- * rule that its fault is found without it. See usage(). */
+/* Command line of the deterministic Raft simulator. It runs seeds with all
+ * rules of the I/O shim enabled, or disables rules to show that the simulator
+ * detects the bug that each one prevents. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -8,76 +9,80 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "play.h"
+#include "seed_runner.h"
 
 enum { SEEDS = 100, SEEDS_MAX = 100000000 };
 
-struct request {
-	struct play play;
+struct arguments {
+	struct runner runner;
 	bool each_rule;
 };
 
-/* Rules without which the simulator finds nothing, and why. */
+/* Rules whose absence the simulator cannot detect, with the reason. */
 static const char *const unreachable[GUARD__COUNT] = {
-	[GUARD_STORED_VOTE] = "PENDING drops the votes that it would gain",
-	[GUARD_PENDING] = "strikes, but STORED_VOTE keeps such a candidate "
-			  "from winning with what may be lost",
-	[GUARD_SECOND_VOTE] = "no seed lets two candidates of a term meet a "
-			      "voter that hands over",
-	[GUARD_INSTALLING] = "strikes, but STORED_VOTE lets a member with half "
-			     "a snapshot offer nothing",
+	[GUARD_STORED_VOTE] = "PENDING drops the votes that the candidate "
+	    "would gain",
+	[GUARD_PENDING] = "it triggers, but STORED_VOTE keeps such a candidate "
+	    "from winning with entries that may be lost",
+	[GUARD_SECOND_VOTE] = "no seed has two candidates of one term reach a "
+	    "voter that is transferring leadership",
+	[GUARD_INSTALLING] = "it triggers, but STORED_VOTE makes a member with "
+	    "a partial snapshot advertise an empty log",
 	[GUARD_STALE_RESULT] = "CLAMP makes such a result acknowledge nothing",
-	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends right "
-				"at a conflicting entry",
-	[GUARD_SKIP_SNAPSHOT] = "strikes; that a group stands still without it "
-				"takes more seeds than a run has",
-	[GUARD_APPLIED] = "what it finds is lost already: the group went on "
-			  "without an entry that was acknowledged",
-	[GUARD_SNAPSHOT_CONF] = "strikes; of two that follow each other, each "
-				"majority is one of the other, too",
+	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
+	    "at a conflicting entry",
+	[GUARD_SKIP_SNAPSHOT] = "it triggers, but reproducing the stall "
+	    "without it takes more seeds than a test run has",
+	[GUARD_APPLIED] = "it only detects a loss: the cluster has already "
+	    "continued without an acknowledged entry",
+	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
+	    "consecutive configurations always overlap",
 };
 
-static const char *const count_texts[SIM__COUNTS] = {
-#define X(name, what) [SIM_##name] = what,
-#include "count.def"
+static const char *const counter_descriptions[SIM__COUNTS] = {
+#define X(name, description) [SIM_##name] = description,
+#include "counters.def"
 #undef X
 };
 
 static void
 usage(FILE *to)
 {
-	fputs("usage: sim [--seeds N] [--first SEED] [--without RULE]... "
-	      "[--verbose] [--jobs N]\n"
-	      "       sim --each-rule [--seeds N] [--first SEED] [--jobs N]\n"
-	      "\n"
-	      "Plays N histories (100) from SEED (1). The last line is `N "
-	      "passed, M failed`, of\nseeds; the exit status is 1 where a "
-	      "seed failed. --without switches a rule off,\nand stops at the "
-	      "first seed that finds its fault: the exit status is 1 where\n"
-	      "none does. --verbose tells what happens, one seed at a time. "
-	      "--each-rule does\n--without for each rule, and counts rules "
-	      "instead of seeds.\n\nRules:\n", to);
+	fputs(
+	    "usage: sim [--seeds N] [--first SEED] [--without RULE]... [--verbose] [--jobs N]\n"
+	    "       sim --each-rule [--seeds N] [--first SEED] [--jobs N]\n"
+	    "\n"
+	    "Simulate N seeds (default 100), starting at SEED (default 1). The last line is\n"
+	    "`N passed, M failed`. The exit status is 1 if a seed failed.\n"
+	    "\n"
+	    "--without disables a rule of the I/O shim and stops at the first failing seed;\n"
+	    "the exit status is 1 if none fails. --each-rule does so for every rule, and\n"
+	    "counts rules instead of seeds. --verbose traces events, one seed at a time.\n"
+	    "\n"
+	    "Rules:\n",
+	    to);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
 		fprintf(to, "  %-14s %s\n", guard_rule_name(i),
 		    guard_rule_text(i));
 }
 
 static uint64_t
-number(const char *text, uint64_t max)
+parse_number(const char *text, uint64_t max)
 {
 	char *end;
 	unsigned long long n = strtoull(text, &end, 10);
 
 	if (*text < '0' || *text > '9' || *end != 0 || n > max) {
-		fprintf(stderr, "sim: %s: a number up to %" PRIu64
-		    " is needed\n", text, max);
+		fprintf(stderr, "sim: invalid argument %s: expected a number "
+		    "up to %" PRIu64
+		    "\n", text, max);
 		exit(2);
 	}
 	return n;
 }
 
 static void
-read_arguments(struct request *request, int argc, char **argv)
+parse_arguments(struct arguments *args, int argc, char **argv)
 {
 	static const struct option options[] = {
 		{ "seeds", required_argument, NULL, 'n' },
@@ -89,88 +94,93 @@ read_arguments(struct request *request, int argc, char **argv)
 		{ "help", no_argument, NULL, 'h' },
 		{ 0 },
 	};
-	struct play *play = &request->play;
+	struct runner *runner = &args->runner;
 	enum guard_rule rule;
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
 		switch (c) {
-		case 'n': play->n = number(optarg, SEEDS_MAX); break;
-		case 'f': play->first = number(optarg, UINT64_MAX >> 1); break;
-		case 'j': play->jobs = number(optarg, 1000); break;
-		case 'e': request->each_rule = true; break;
-		case 'v': play->options.verbose = true; break;
+		case 'n': runner->n = parse_number(optarg, SEEDS_MAX); break;
+		case 'f':
+			runner->first = parse_number(optarg, UINT64_MAX >> 1);
+			break;
+		case 'j': runner->jobs = parse_number(optarg, 1000); break;
+		case 'e': args->each_rule = true; break;
+		case 'v': runner->options.verbose = true; break;
 		case 'h': usage(stdout); exit(0);
 		case 'w':
 			if (guard_rule_parse(optarg, &rule)) {
-				play->options.off[rule] = true;
-				play->until_found = true;
+				runner->options.off[rule] = true;
+				runner->stop_on_failure = true;
 				break;
 			}
-			fprintf(stderr, "sim: no rule %s\n", optarg);
+			fprintf(stderr, "sim: unknown rule %s\n", optarg);
 			/* fallthrough */
 		default: usage(stderr); exit(2);
 		}
 	}
-	if (optind != argc || (request->each_rule && play->until_found)) {
+	if (optind != argc || (args->each_rule && runner->stop_on_failure)) {
 		usage(stderr);
 		exit(2);
 	}
-	if (play->options.verbose)
-		play->jobs = 1;
+	if (runner->options.verbose)
+		runner->jobs = 1;
 }
 
-/* -- reports -------------------------------------------------------------- */
+/* Reports */
 
 static void
-report_counts(const struct play *play)
+report_counts(const struct runner *runner)
 {
 	for (unsigned i = 0; i < SIM__COUNTS; i++)
-		printf("%10" PRIu64 "  %s\n", play->counts[i], count_texts[i]);
+		printf("%10" PRIu64 "  %s\n", runner->counts[i],
+		    counter_descriptions[i]);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		printf("%10" PRIu64 "  strokes of %s: %s\n", play->struck[i],
-		    guard_rule_name(i), guard_rule_text(i));
+		printf("%10" PRIu64 "  times %s triggered: %s\n",
+		    runner->rule_triggers[i], guard_rule_name(i),
+		    guard_rule_text(i));
 }
 
 static int
-play_all(struct play *seeds)
+run_all(struct runner *seeds)
 {
 	bool found;
 
-	if (!play(seeds))
+	if (!runner_run(seeds))
 		return 2;
 	found = seeds->n_failed != 0;
 	report_counts(seeds);
-	if (seeds->until_found && found)
-		printf("seed %" PRIu64 " found: %s\n", seeds->found,
-		    seeds->why);
+	if (seeds->stop_on_failure && found)
+		printf("seed %" PRIu64 " found: %s\n", seeds->failed_seed,
+		    seeds->failure);
 	printf("%" PRIu64 " passed, %" PRIu64 " failed\n", seeds->n_passed,
 	    seeds->n_failed);
-	return found != seeds->until_found;
+	return found != seeds->stop_on_failure;
 }
 
-/* Plays without one rule. */
+/* Runs the seeds with `rule` disabled and sets *ret_found if one fails. Returns
+ * false on a system error. */
 static bool
-finds(const struct play *seeds, enum guard_rule rule, bool *ret_found)
+run_without_rule(const struct runner *seeds, enum guard_rule rule, bool *ret_found)
 {
-	struct play without = *seeds;
+	struct runner without = *seeds;
 
-	without.until_found = true;
+	without.stop_on_failure = true;
 	without.options.off[rule] = true;
-	if (!play(&without))
+	if (!runner_run(&without))
 		return false;
 	*ret_found = without.n_failed != 0;
 	if (*ret_found)
 		printf("ok without %s: seed %" PRIu64 " found: %s\n",
-		    guard_rule_name(rule), without.found, without.why);
+		    guard_rule_name(rule), without.failed_seed, without.failure);
 	else
-		printf("FAILED without %s: %" PRIu64 " seeds found nothing\n",
+		printf("FAILED without %s: none of %" PRIu64 " seeds failed\n",
 		    guard_rule_name(rule), without.n_passed);
 	return true;
 }
 
 static int
-play_each_rule(const struct play *seeds)
+run_each_rule(const struct runner *seeds)
 {
 	unsigned n_passed = 0, n_failed = 0;
 
@@ -182,7 +192,7 @@ play_each_rule(const struct play *seeds)
 			    unreachable[i]);
 			continue;
 		}
-		if (!finds(seeds, i, &found))
+		if (!run_without_rule(seeds, i, &found))
 			return 2;
 		n_passed += found;
 		n_failed += !found;
@@ -195,14 +205,14 @@ play_each_rule(const struct play *seeds)
 int
 main(int argc, char **argv)
 {
-	struct request request = { .play = { .first = 1, .n = SEEDS } };
-	struct sigaction action = { .sa_handler = play_stop };
+	struct arguments args = { .runner = { .first = 1, .n = SEEDS } };
+	struct sigaction action = { .sa_handler = runner_stop };
 	long n_cpus = sysconf(_SC_NPROCESSORS_ONLN);
 
-	request.play.jobs = n_cpus > 0 ? (unsigned)n_cpus : 1;
-	read_arguments(&request, argc, argv);
+	args.runner.jobs = n_cpus > 0 ? (unsigned)n_cpus : 1;
+	parse_arguments(&args, argc, argv);
 	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
 	IGNORE_RESULT(sigaction(SIGTERM, &action, NULL));
-	return request.each_rule ? play_each_rule(&request.play) :
-				   play_all(&request.play);
+	return args.each_rule ? run_each_rule(&args.runner) :
+				   run_all(&args.runner);
 }

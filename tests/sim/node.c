@@ -1,5 +1,5 @@
-/* A member: starts from what its disk and its store hold, lives by events,
- * and is taken away by a crash, of which it learns nothing. */
+/* Lifecycle of a simulated Raft member: start from its disk and store, event
+ * dispatch, and crash without cleanup. This file also provides its raft_io. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,18 +7,18 @@
 #include "storage/raft/membership_rules.h"
 #include "sim.h"
 
-struct async { /* work of the pool */
+struct async_work { /* a thread pool job */
 	struct raft_io_async_work *req;
 	raft_io_async_work_cb cb;
 };
 
 static struct node *
-node_of(struct raft_io *io)
+node_from_io(struct raft_io *io)
 {
 	return CONTAINER_OF(io, struct node, io);
 }
 
-/* -- raft_io -------------------------------------------------------------- */
+/* raft_io */
 
 static int
 io_init(struct raft_io *io, raft_id id, const char *address)
@@ -41,7 +41,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *vote,
     struct raft_snapshot **snapshot, raft_index *start_index,
     struct raft_entry *entries[], size_t *n_entries)
 {
-	return disk_load(node_of(io), term, vote, snapshot, start_index,
+	return disk_load(node_from_io(io), term, vote, snapshot, start_index,
 	    entries, n_entries);
 }
 
@@ -49,53 +49,53 @@ static int
 io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
     raft_io_recv_cb recv)
 {
-	struct node *node = node_of(io);
+	struct node *node = node_from_io(io);
 
 	node->tick = tick;
 	node->recv = recv;
-	sim_after(node->sim, sim_below(node->sim, msecs * SIM_US_PER_MS),
+	sim_schedule(node->sim, sim_rand_below(node->sim, msecs * SIM_US_PER_MS),
 	    EVENT_TICK, node, NULL);
 	return 0;
 }
 
 static int
-io_no_conf(struct raft_io *io, const struct raft_configuration *conf)
+io_reject_configuration(struct raft_io *io, const struct raft_configuration *conf)
 {
 	UNUSED(io);
 	UNUSED(conf);
-	return RAFT_INVALID; /* the disks begin with a configuration */
+	return RAFT_INVALID; /* Disks are created with a configuration. */
 }
 
 static int
 io_set_term(struct raft_io *io, raft_term term)
 {
-	return disk_set_term(node_of(io), term);
+	return disk_set_term(node_from_io(io), term);
 }
 
 static int
 io_set_vote(struct raft_io *io, raft_id vote)
 {
-	return disk_set_vote(node_of(io), vote);
+	return disk_set_vote(node_from_io(io), vote);
 }
 
 static int
 io_send(struct raft_io *io, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb)
 {
-	return net_send(node_of(io), req, message, cb);
+	return net_send(node_from_io(io), req, message, cb);
 }
 
 static int
 io_append(struct raft_io *io, struct raft_io_append *req,
     const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
-	return disk_append(node_of(io), req, entries, n, cb);
+	return disk_append(node_from_io(io), req, entries, n, cb);
 }
 
 static int
 io_truncate(struct raft_io *io, raft_index index)
 {
-	return disk_truncate(node_of(io), index);
+	return disk_truncate(node_from_io(io), index);
 }
 
 static int
@@ -103,76 +103,87 @@ io_snapshot_put(struct raft_io *io, unsigned trailing,
     struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
     raft_io_snapshot_put_cb cb)
 {
-	return disk_snapshot_put(node_of(io), trailing, req, snapshot, cb);
+	return disk_snapshot_put(node_from_io(io), trailing, req, snapshot, cb);
 }
 
 static int
 io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
     raft_io_snapshot_get_cb cb)
 {
-	return disk_snapshot_get(node_of(io), req, cb);
+	return disk_snapshot_get(node_from_io(io), req, cb);
 }
 
 static raft_time
 io_time(struct raft_io *io)
 {
-	const struct node *node = node_of(io);
+	const struct node *node = node_from_io(io);
 
-	return node->sim->now * node->pace / 1000 / SIM_US_PER_MS;
+	return node->sim->now * node->clock_rate / 1000 / SIM_US_PER_MS;
 }
 
 static int
 io_random(struct raft_io *io, int min, int max)
 {
-	struct node *node = node_of(io);
+	struct node *node = node_from_io(io);
 
-	return min + (int)sim_below(node->sim, (unsigned)(max - min));
+	return min + (int)sim_rand_below(node->sim, (unsigned)(max - min));
 }
 
 static int
 io_async_work(struct raft_io *io, struct raft_io_async_work *req,
     raft_io_async_work_cb cb)
 {
-	struct node *node = node_of(io);
-	struct async *async = mem_alloc(sizeof(*async));
+	struct node *node = node_from_io(io);
+	struct async_work *async = mem_alloc(sizeof(*async));
 
-	*async = (struct async){ req, cb };
-	sim_after(node->sim, sim_below(node->sim, 20 * SIM_US_PER_MS),
+	*async = (struct async_work){ req, cb };
+	sim_schedule(node->sim, sim_rand_below(node->sim, 20 * SIM_US_PER_MS),
 	    EVENT_ASYNC, node, async);
 	return 0;
 }
 
-static const struct raft_io functions = {
-	.version = 2, .init = io_init, .close = io_close, .load = io_load,
-	.start = io_start, .bootstrap = io_no_conf, .recover = io_no_conf,
-	.set_term = io_set_term, .set_vote = io_set_vote, .send = io_send,
-	.append = io_append, .truncate = io_truncate,
-	.snapshot_put = io_snapshot_put, .snapshot_get = io_snapshot_get,
-	.time = io_time, .random = io_random, .async_work = io_async_work,
+static const struct raft_io io_methods = {
+	.version = 2,
+	.init = io_init,
+	.close = io_close,
+	.load = io_load,
+	.start = io_start,
+	.bootstrap = io_reject_configuration,
+	.recover = io_reject_configuration,
+	.set_term = io_set_term,
+	.set_vote = io_set_vote,
+	.send = io_send,
+	.append = io_append,
+	.truncate = io_truncate,
+	.snapshot_put = io_snapshot_put,
+	.snapshot_get = io_snapshot_get,
+	.time = io_time,
+	.random = io_random,
+	.async_work = io_async_work,
 };
 
-/* -- lives ---------------------------------------------------------------- */
+/* Lifecycle */
 
 static void
-on_die(const char *why, void *data)
+on_die(const char *reason, void *data)
 {
 	struct node *node = data;
 
-	snprintf(node->died, sizeof(node->died), "%s", why);
-	longjmp(node->end, 1); /* as _exit(), it does not return */
+	snprintf(node->exit_reason, sizeof(node->exit_reason), "%s", reason);
+	longjmp(node->exit_point, 1); /* Like _exit(), this does not return. */
 }
 
 static void
-on_lost(const char *why, void *data)
+on_lost(const char *reason, void *data)
 {
 	struct node *node = data;
 
-	node->lost = true;
-	on_die(why, data);
+	node->disk_lost = true;
+	on_die(reason, data);
 }
 
 static raft_index
-applied(void *data)
+get_applied_index(void *data)
 {
 	const struct node *node = data;
 
@@ -193,15 +204,15 @@ on_transferred(struct raft_transfer *transfer)
 }
 
 bool
-node_leads(const struct node *node)
+node_is_leader(const struct node *node)
 {
 	return node->up && node->raft.state == RAFT_LEADER &&
 	    node->ready_term == node->raft.current_term;
 }
 
-/* An empty disk, with the first configuration. */
+/* Creates a disk that contains only the initial configuration. */
 static void
-make_disk(struct node *node)
+create_disk(struct node *node)
 {
 	struct conf conf = { .n = node->sim->n_nodes };
 
@@ -228,8 +239,8 @@ node_init(struct sim *sim, unsigned i)
 	snprintf(node->dir, sizeof(node->dir), "%s/%u", sim->options->dir,
 	    i + 1);
 	heap_init(&node->heap);
-	make_disk(node);
-	meet_init(node);
+	create_disk(node);
+	sim_peers_init(node);
 }
 
 void
@@ -237,19 +248,19 @@ node_crash(struct node *node)
 {
 	struct sim *sim = node->sim;
 
-	sim_say(sim, "member %llu crashes%s%s", node->id,
-	    node->died[0] == 0 ? "" : ": ", node->died);
+	sim_trace(sim, "member %llu crashes%s%s", node->id,
+	    node->exit_reason[0] == 0 ? "" : ": ", node->exit_reason);
 	client_node_crashed(node);
 	disk_crash(node);
 	store_crash(node);
 	heap_use(&node->heap);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		sim->struck[i] += guard_struck(node->guard, i);
+		sim->rule_triggers[i] += guard_struck(node->guard, i);
 	guard_free(node->guard);
 	node->guard = NULL;
 	heap_fini(&node->heap);
 	node->up = false;
-	node->life++;
+	node->epoch++;
 	node->ready_term = 0;
 	node->paused_until = 0;
 }
@@ -261,25 +272,25 @@ node_fini(struct node *node)
 		node_crash(node);
 	heap_fini(&node->heap);
 	disk_fini(&node->disk);
-	if (node->old.is_kept)
-		disk_fini(&node->old.disk);
-	vec_fini(&node->had);
+	if (node->image.is_saved)
+		disk_fini(&node->image.disk);
+	vec_fini(&node->lost_entries);
 }
 
-/* -- disks that are not what they were ------------------------------------ */
+/* Lost and stale disks */
 
-/* The disk goes, and all that the store had. */
+/* Destroys the disk and the store, and records which entries the disk had. */
 static void
-lose(struct node *node)
+destroy_disk(struct node *node)
 {
 	const struct disk *disk = &node->disk;
 
 	for (raft_index i = disk->first; i <= disk_last(disk); i++) {
-		vec_push(&node->had, i);
-		vec_push(&node->had, disk_term_of(disk, i));
+		vec_push(&node->lost_entries, i);
+		vec_push(&node->lost_entries, disk_term_at(disk, i));
 	}
 	if (disk->snapshot != NULL)
-		node->had_snapshot = MAX(node->had_snapshot,
+		node->lost_snapshot_index = MAX(node->lost_snapshot_index,
 		    disk->snapshot->index);
 	disk_fini(&node->disk);
 	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
@@ -287,64 +298,65 @@ lose(struct node *node)
 }
 
 static void
-begin_anew(struct node *node)
+reset_disk(struct node *node)
 {
-	sim_say(node->sim, "member %llu begins anew", node->id);
+	sim_trace(node->sim, "member %llu starts with an empty disk", node->id);
 	sim_count(node->sim, SIM_DISKS_LOST);
-	lose(node);
-	make_disk(node);
-	meet_init(node);
-	node->lost = node->old.runs = node->old.is_due = false;
-	node->rejoins = true;
+	destroy_disk(node);
+	create_disk(node);
+	sim_peers_init(node);
+	node->disk_lost = node->image.in_use = node->image.restore_pending = false;
+	node->rejoining = true;
 }
 
-/* Somebody copies the disk of a member that is down. */
+/* Saves an image of a stopped member's disk. */
 static void
-keep_disk(struct node *node)
+save_disk_image(struct node *node)
 {
-	struct old_disk *old = &node->old;
+	struct disk_image *image = &node->image;
 
-	disk_copy(&old->disk, &node->disk);
-	old->member = node->memory.durable;
-	old->is_kept = true;
+	disk_copy(&image->disk, &node->disk);
+	image->member = node->peers.durable;
+	image->is_saved = true;
 }
 
-/* And puts it back later. Its store is made again, from the log. */
+/* Restores the saved disk image. The store is rebuilt from its log. */
 static void
-put_back(struct node *node)
+restore_disk_image(struct node *node)
 {
-	struct old_disk *old = &node->old;
+	struct disk_image *image = &node->image;
 
-	sim_say(node->sim, "member %llu has an old disk", node->id);
+	sim_trace(node->sim, "member %llu starts with a stale disk", node->id);
 	sim_count(node->sim, SIM_OLD_DISKS);
-	lose(node);
-	disk_copy(&node->disk, &old->disk);
-	disk_fini(&old->disk);
-	node->memory.durable = old->member;
+	destroy_disk(node);
+	disk_copy(&node->disk, &image->disk);
+	disk_fini(&image->disk);
+	node->peers.durable = image->member;
 	node->seen_term = node->disk.term;
-	old->is_kept = old->is_due = false;
-	old->runs = true;
+	image->is_saved = image->restore_pending = false;
+	image->in_use = true;
 }
 
-/* Members tell each other how they are as soon as they are connected. */
+/* Collects the status of all reachable peers, which members exchange when they
+ * connect. */
 static void
-hear_others(struct node *node)
+collect_peer_status(struct node *node)
 {
 	struct sim *sim = node->sim;
 
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *other = &sim->nodes[i];
-		struct rejoin_other *heard = &node->heard[i];
+		struct rejoin_other *peer = &node->peer_status[i];
 
 		if (other == node || !other->up ||
-		    (heard->heard && heard->whole) ||
+		    (peer->heard && peer->whole) ||
 		    other->paused_until > sim->now ||
 		    sim->net.cut_until[i][node->i] > sim->now ||
 		    sim->net.cut_until[node->i][i] > sim->now ||
-		    !meet(node, other))
+		    !sim_peers_connect(node, other))
 			continue;
-		*heard = (struct rejoin_other){ .id = other->id,
-			.heard = true, .whole = !other->rejoins,
+		*peer = (struct rejoin_other){ .id = other->id,
+			.heard = true, .whole = !other->rejoining,
 			.term = other->raft.current_term, .last_index =
 			    raft_last_index((struct raft *)&other->raft) };
 	}
@@ -356,25 +368,25 @@ rejoin(struct node *node)
 	struct rejoin_other others[SIM_NODES_MAX];
 	size_t n = 0;
 
-	hear_others(node);
+	collect_peer_status(node);
 	for (unsigned i = 0; i < node->sim->n_nodes; i++)
 		if (i != node->i)
-			others[n++] = node->heard[i];
+			others[n++] = node->peer_status[i];
 	if (!rejoin_turn(&node->rejoin, &node->raft, others, n) ||
 	    guard_vote_for_leader(node->guard) != 0)
 		return;
-	node->rejoins = false;
-	node->had_snapshot = 0;
-	vec_fini(&node->had);
+	node->rejoining = false;
+	node->lost_snapshot_index = 0;
+	vec_fini(&node->lost_entries);
 	sim_count(node->sim, SIM_REJOINED);
-	sim_say(node->sim, "member %llu has everything again", node->id);
+	sim_trace(node->sim, "member %llu has resynchronized", node->id);
 }
 
 static void
 start(struct node *node, void *data)
 {
 	struct guard_options options = {
-		.die = on_die, .lost = on_lost, .applied = applied,
+		.die = on_die, .lost = on_lost, .applied = get_applied_index,
 		.on_noop = on_noop, .rejoin = &node->rejoin, .data = node,
 	};
 	struct sim *sim = node->sim;
@@ -382,21 +394,21 @@ start(struct node *node, void *data)
 	int status;
 
 	UNUSED(data);
-	if (node->lost)
-		begin_anew(node);
-	else if (node->old.is_due)
-		put_back(node);
-	meet_start(node);
-	node->pace = sim_between(sim, 1000 - sim->faults.pace_off,
-	    1000 + sim->faults.pace_off);
-	memset(node->heard, 0, sizeof(node->heard));
-	node->rejoin = (struct rejoin){ .phase = node->rejoins ?
+	if (node->disk_lost)
+		reset_disk(node);
+	else if (node->image.restore_pending)
+		restore_disk_image(node);
+	sim_peers_start(node);
+	node->clock_rate = sim_rand_range(sim, 1000 - sim->faults.clock_drift,
+	    1000 + sim->faults.clock_drift);
+	memset(node->peer_status, 0, sizeof(node->peer_status));
+	node->rejoin = (struct rejoin){ .phase = node->rejoining ?
 		REJOIN_DEAF : REJOIN_WHOLE };
 	store_start(node);
 	if (sim->failed)
 		return;
 	memcpy(options.off, sim->options->off, sizeof(options.off));
-	node->io = functions;
+	node->io = io_methods;
 	node->guard = guard_new(&node->io, &options);
 	store_fsm(node, &node->fsm);
 	memset(raft, 0, sizeof(*raft));
@@ -413,22 +425,22 @@ start(struct node *node, void *data)
 		status = raft_start(raft);
 	}
 	if (status != 0)
-		sim_fail(sim, "member %llu does not start: %s", node->id,
+		sim_fail(sim, "member %llu cannot start: %s", node->id,
 		    raft_errmsg(raft));
 	else
 		check_started(node);
 }
 
-/* -- events --------------------------------------------------------------- */
+/* Events */
 
 static void
 on_async(struct node *node, void *data)
 {
-	struct async async = *(struct async *)data;
+	struct async_work async = *(struct async_work *)data;
 	int status;
 
 	if (!store_dumped(node)) {
-		sim_after(node->sim, SIM_US_PER_MS, EVENT_ASYNC, node, data);
+		sim_schedule(node->sim, SIM_US_PER_MS, EVENT_ASYNC, node, data);
 		return;
 	}
 	mem_free(data);
@@ -441,27 +453,27 @@ transfer(struct node *node)
 {
 	struct sim *sim = node->sim;
 
-	if (!node_leads(node) || node->raft.transfer != NULL ||
+	if (!node_is_leader(node) || node->raft.transfer != NULL ||
 	    raft_transfer(&node->raft, &node->transfer, node->transfer_to,
 		on_transferred) != 0)
 		return;
 	sim_count(sim, SIM_TRANSFERS);
-	sim_say(sim, "member %llu hands over", node->id);
+	sim_trace(sim, "member %llu transfers leadership", node->id);
 }
 
 static void
-on_changed(struct raft_change *change, int status)
+on_changed(struct raft_change *req, int status)
 {
-	UNUSED(change);
+	UNUSED(req);
 	UNUSED(status);
 }
 
 bool
-node_all_vote(const struct node *node)
+node_has_only_voters(const struct node *node)
 {
 	const struct raft_configuration *conf = &node->raft.configuration;
 
-	/* The core of one that is down is gone. */
+	/* A stopped node has no libraft state. */
 	for (unsigned i = 0; node->up && i < conf->n; i++)
 		if (conf->servers[i].role != RAFT_VOTER)
 			return false;
@@ -471,8 +483,8 @@ node_all_vote(const struct node *node)
 bool
 node_is_damaged(const struct node *node)
 {
-	return node->lost || node->rejoins || node->old.is_due ||
-	    node->old.runs;
+	return node->disk_lost || node->rejoining || node->image.restore_pending ||
+	    node->image.in_use;
 }
 
 static bool
@@ -484,9 +496,10 @@ is_disk_lost(const struct sim *sim)
 	return false;
 }
 
-/* As the leader's roster has it. */
+/* Applies the production precondition for a membership change to the leader's
+ * configuration. */
 static bool
-is_known(const struct node *node, raft_id but)
+membership_change_is_safe(const struct node *node, raft_id except)
 {
 	const struct raft_configuration *conf = &node->raft.configuration;
 	struct cluster_status status = { .n_members = conf->n };
@@ -500,19 +513,20 @@ is_known(const struct node *node, raft_id but)
 			.last_index =
 			    disk_last(&node->sim->nodes[server->id - 1].disk) };
 	}
-	return change_is_known(&status, but, node->raft.configuration_index);
+	return change_is_known(&status, except, node->raft.configuration_index);
 }
 
-/* One member learns only, or votes again: never more than one, so that each
- * majority is one of all members, too. Not while a disk is lost: of two that
- * vote, neither could be elected without the other. */
+/* Demotes a member to learner, or promotes the learner again. There is at most
+ * one learner, so every majority of voters is also a majority of all members.
+ * Nothing changes while a disk is lost, because two voters cannot elect a
+ * leader without each other. */
 static void
-change(struct node *node)
+change_membership(struct node *node)
 {
 	struct sim *sim = node->sim;
 	const struct raft_configuration *conf = &node->raft.configuration;
 	raft_id id = 1 +
-	    (node->i + 1 + sim_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
+	    (node->i + 1 + sim_rand_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
 	int role = RAFT_STANDBY;
 
 	for (unsigned i = 0; i < conf->n; i++) {
@@ -521,15 +535,15 @@ change(struct node *node)
 		id = conf->servers[i].id;
 		role = RAFT_VOTER;
 	}
-	if (node_leads(node) && !guard_may_propose(node->guard))
-		sim_after(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
-	if (!node_leads(node) || !guard_may_propose(node->guard) ||
-	    is_disk_lost(sim) || !is_known(node, id) ||
+	if (node_is_leader(node) && !guard_may_propose(node->guard))
+		sim_schedule(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
+	if (!node_is_leader(node) || !guard_may_propose(node->guard) ||
+	    is_disk_lost(sim) || !membership_change_is_safe(node, id) ||
 	    raft_assign(&node->raft, &node->change, id, role, on_changed) != 0)
 		return;
 	sim_count(sim, SIM_CHANGES);
-	sim_say(sim, "member %llu is to %s, says member %llu", id,
-	    role == RAFT_VOTER ? "vote" : "learn only", node->id);
+	sim_trace(sim, "member %llu becomes a %s, proposed by member %llu", id,
+	    role == RAFT_VOTER ? "voter" : "learner", node->id);
 }
 
 static void
@@ -539,9 +553,9 @@ dispatch(struct node *node, void *data)
 
 	switch (event->kind) {
 	case EVENT_TICK:
-		sim_after(node->sim, SIM_HEARTBEAT_MS * SIM_US_PER_MS * 1000 /
-		    node->pace, EVENT_TICK, node, NULL);
-		meet_tick(node);
+		sim_schedule(node->sim, SIM_HEARTBEAT_MS * SIM_US_PER_MS * 1000 /
+		    node->clock_rate, EVENT_TICK, node, NULL);
+		sim_peers_tick(node);
 		node->tick(&node->io);
 		break;
 	case EVENT_LOG_WRITE:
@@ -557,93 +571,93 @@ dispatch(struct node *node, void *data)
 		on_async(node, event->data);
 		break;
 	case EVENT_MESSAGE:
-		net_arrive(node, event->data);
+		net_on_message(node, event->data);
 		break;
 	case EVENT_SENT:
-		net_sent(node, event->data);
+		net_on_sent(node, event->data);
 		break;
 	case EVENT_STORE:
-		store_done(node);
+		store_on_job(node);
 		break;
 	case EVENT_TRANSFER:
 		transfer(node);
 		break;
 	case EVENT_CHANGE:
-		change(node);
+		change_membership(node);
 		break;
 	case EVENT_CRASH:
 	case EVENT_START:
-	case EVENT_CUT_OFF:
+	case EVENT_PARTITION:
 	case EVENT_CLIENT:
 	case EVENT_FAULT:
 		break;
 	}
 }
 
-/* What follows when the core is at rest. */
+/* Checks the invariants and reacts to state changes after libraft has returned. */
 static void
-settle(struct node *node)
+after_event(struct node *node)
 {
 	struct sim *sim = node->sim;
 	struct raft *raft = &node->raft;
 
 	if (raft_state(raft) == RAFT_UNAVAILABLE) {
-		sim_fail(sim, "the core of member %llu gave up: %s", node->id,
+		sim_fail(sim, "libraft shut down on member %llu: %s", node->id,
 		    raft_errmsg(raft));
 		return;
 	}
 	check_node(node);
-	if (node->rejoins)
+	if (node->rejoining)
 		rejoin(node);
 	if (raft_state(raft) == RAFT_LEADER &&
-	    node->led_term != raft->current_term) {
-		node->led_term = raft->current_term;
+	    node->leader_term != raft->current_term) {
+		node->leader_term = raft->current_term;
 		sim_count(sim, SIM_ELECTED);
-		sim_say(sim, "member %llu leads in term %llu", node->id,
+		sim_trace(sim, "member %llu is leader in term %llu", node->id,
 		    raft->current_term);
 		fault_on_leader(node);
 	}
 }
 
 static void
-end_of_life(struct node *node)
+crash_and_schedule_restart(struct node *node)
 {
 	struct sim *sim = node->sim;
 
-	sim_count(sim, node->died[0] == 0 ? SIM_CRASHES : SIM_DIED);
+	sim_count(sim, node->exit_reason[0] == 0 ? SIM_CRASHES : SIM_DIED);
 	node_crash(node);
-	if (!node->old.is_kept && !node->rejoins && !node->old.runs &&
-	    sim_chance(sim, sim->faults.keep_disk))
-		keep_disk(node);
-	sim_after(sim, sim_between(sim, 50, 3000) * SIM_US_PER_MS, EVENT_START,
-	    node, NULL);
+	if (!node->image.is_saved && !node->rejoining && !node->image.in_use &&
+	    sim_chance(sim, sim->faults.save_disk))
+		save_disk_image(node);
+	sim_schedule(sim, sim_rand_range(sim, 50, 3000) * SIM_US_PER_MS,
+	    EVENT_START, node, NULL);
 }
 
 void
 node_enter(struct node *node, node_fn *fn, void *data)
 {
 	heap_use(&node->heap);
-	if (setjmp(node->end) != 0) {
-		end_of_life(node);
+	if (setjmp(node->exit_point) != 0) {
+		crash_and_schedule_restart(node);
 		return;
 	}
 	fn(node, data);
 	if (!node->sim->failed)
-		settle(node);
+		after_event(node);
 }
 
 void
 node_start(struct node *node)
 {
 	assert(!node->up);
-	node->died[0] = 0;
-	sim_say(node->sim, "member %llu starts", node->id);
+	node->exit_reason[0] = 0;
+	sim_trace(node->sim, "member %llu starts", node->id);
 	node_enter(node, start, NULL);
 }
 
-/* Until when nothing happens; 0 = it may. */
+/* Returns the time until which a pause or a hung disk blocks the event, or 0. */
 static uint64_t
-waits_until(const struct node *node, const struct event *event)
+blocked_until(const struct node *node, const struct event *event)
 {
 	bool disk = event->kind == EVENT_LOG_WRITE ||
 	    event->kind == EVENT_SNAPSHOT_WRITE ||
@@ -655,7 +669,7 @@ waits_until(const struct node *node, const struct event *event)
 }
 
 static void
-put_off(struct sim *sim, struct event *event, uint64_t until)
+defer_event(struct sim *sim, struct event *event, uint64_t until)
 {
 	event->at = until;
 	event_add(&sim->queue, *event);
@@ -665,28 +679,28 @@ void
 node_event(struct node *node, struct event *event)
 {
 	struct sim *sim = node->sim;
-	uint64_t until = waits_until(node, event);
+	uint64_t until = blocked_until(node, event);
 
 	if (event->kind == EVENT_START) {
-		if (node->up || event->life != node->life)
+		if (node->up || event->epoch != node->epoch)
 			return;
 		if (until != 0)
-			put_off(sim, event, until);
+			defer_event(sim, event, until);
 		else
 			node_start(node);
 		return;
 	}
 	if (!node->up ||
-	    (event->kind != EVENT_MESSAGE && event->life != node->life)) {
-		net_forget(event);
+	    (event->kind != EVENT_MESSAGE && event->epoch != node->epoch)) {
+		event_discard(event);
 		return;
 	}
 	if (event->kind == EVENT_CRASH) {
-		end_of_life(node);
+		crash_and_schedule_restart(node);
 		return;
 	}
 	if (until != 0)
-		put_off(sim, event, until);
+		defer_event(sim, event, until);
 	else
 		node_enter(node, dispatch, event);
 }

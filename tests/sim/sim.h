@@ -1,23 +1,26 @@
-/* A deterministic simulator of a whole group of members, in one process.
+/* Deterministic simulation testing of a Raft cluster, in one single-threaded
+ * process.
  *
- * Each member is libraft's real core under the real guard, with the real
- * apply over LMDB (on a memory file system). What the core reaches through
- * `struct raft_io` is simulated: disk, network, clock, chance. One seed is one
- * history: all that happens is an event in one queue, ordered by virtual time,
- * and every choice is drawn from one generator.
+ * Each node runs the real libraft, the real I/O shim and the real state machine
+ * on LMDB (on tmpfs). Everything behind `struct raft_io` is simulated: disk,
+ * network, clock and randomness. A seed determines the whole run, because all
+ * events are in one queue ordered by virtual time and all choices come from one
+ * generator.
  *
- *	run	the story: storms of faults, then calm, until long enough
- *	fault	what goes wrong in a storm
- *	client	commands, their answers, retries
- *	node	a member's life: start, crash; core, guard, its raft_io
- *	meet	members greet each other, and know an old disk
- *	store	the store thread: applies entries, makes snapshots
- *	disk	what is written, and what of it a crash leaves
- *	net	messages: delay, loss, reorder, duplicates, partitions
- *	check	what must hold after every event
- *	heap	the core's memory, which a crash takes away as a whole
- *	event	the queue
- */
+ *   simulation.c       alternates fault phases and recovery phases
+ *   fault_injection.c  chooses and injects faults
+ *   client.c           proposes and retries commands
+ *   node.c             starts and crashes members; raft_io
+ *   handshake.c        peer handshake, which detects stale disks
+ *   state_machine.c    applies entries and takes snapshots
+ *   disk.c             pending writes, and what survives a crash
+ *   network.c          delay, loss, reordering, duplication, partitions
+ *   invariants.c       safety checks after every event
+ *   raft_allocator.c   libraft's memory, which a crash frees
+ *   event_queue.c      the event queue
+ *
+ * A node's epoch is the number of times that it has crashed. Functions that
+ * detect a failure report it with sim_fail(). */
 #pragma once
 
 #include <raft.h>
@@ -32,10 +35,10 @@
 
 enum {
 	SIM_NODES_MAX = 5,
-	SIM_COMMITTED_MIN = 200, /* entries of a history */
-	SIM_TERMS_MIN = 5, /* with a leader that committed something */
-	SIM_EVENTS_MAX = 2000000, /* of a history: more is a livelock */
-	SIM_WHY_MAX = 256,
+	SIM_COMMITTED_MIN = 200, /* minimum of committed entries per run */
+	SIM_TERMS_MIN = 5, /* minimum of terms with a commit per run */
+	SIM_EVENTS_MAX = 2000000, /* more events per run indicate a livelock */
+	SIM_MESSAGE_MAX = 256,
 	SIM_US_PER_MS = 1000,
 	SIM_HEARTBEAT_MS = 100,
 	SIM_ELECTION_MS = 1000,
@@ -44,38 +47,42 @@ enum {
 struct sim;
 struct node;
 
-/* What struck and what happened, counted over all histories of a run. */
+/* Counters of faults and Raft activity. */
 enum sim_count {
-#define X(name, what) SIM_##name,
-#include "count.def"
+#define X(name, description) SIM_##name,
+#include "counters.def"
 #undef X
 };
 enum {
 	SIM__COUNTS = 0
-#define X(name, what) +1
-#include "count.def"
+#define X(name, description) +1
+#include "counters.def"
 #undef X
 };
 
-/* -- heap ----------------------------------------------------------------- */
+/* Allocator */
 
 struct heap_block {
 	struct heap_block *prev, *next;
 };
 
-/* All that one life of a core allocated. */
+/* All memory that libraft allocated for one node since its start. */
 struct heap {
 	struct heap_block head;
 };
 
-/* Makes raft_malloc() and its like allocate in the heap that is in use. */
+/* Makes raft_malloc() and its variants allocate from the current heap. */
 void heap_install(void);
+
+/* Initializes an empty heap. */
 void heap_init(struct heap *heap);
+
+/* Makes `heap` the current heap. */
 void heap_use(struct heap *heap);
-/* Frees whatever is still there. */
+/* Frees all remaining blocks. */
 void heap_fini(struct heap *heap);
 
-/* -- bytes that disks and messages share ---------------------------------- */
+/* Reference-counted data shared by disks and messages */
 
 struct blob {
 	unsigned refs;
@@ -83,9 +90,16 @@ struct blob {
 	unsigned char bytes[];
 };
 
+/* Returns a copy of the bytes, with one reference. */
 struct blob *blob_new(const void *bytes, size_t len);
-struct blob *piece_ref(struct blob *blob);
-void piece_unref(struct blob *blob); /* NULL is fine */
+
+/* Adds a reference and returns `blob`. */
+struct blob *blob_retain(struct blob *blob);
+
+/* Drops a reference and frees the blob with the last one. Accepts NULL. */
+void blob_release(struct blob *blob);
+
+/* Returns a non-cryptographic hash of the content. */
 uint64_t blob_hash(const struct blob *blob);
 
 struct log_entry {
@@ -102,8 +116,9 @@ struct conf {
 	} servers[SIM_NODES_MAX];
 };
 
+/* Copies the server IDs and roles of a libraft configuration. */
 void conf_from_raft(struct conf *conf, const struct raft_configuration *from);
-/* In the heap that is in use. */
+/* Builds a libraft configuration in the current heap. */
 void conf_to_raft(const struct conf *conf, struct raft_configuration *to);
 
 struct snapshot {
@@ -114,48 +129,52 @@ struct snapshot {
 	struct blob *blob;
 };
 
+/* Adds a reference and returns `snapshot`. */
 struct snapshot *snapshot_ref(struct snapshot *snapshot);
-void snapshot_unref(struct snapshot *snapshot); /* NULL is fine */
 
-/* -- events --------------------------------------------------------------- */
+/* Drops a reference and frees the snapshot with the last one. Accepts NULL. */
+void snapshot_unref(struct snapshot *snapshot);
+
+/* Events */
 
 enum event_kind {
 	EVENT_TICK,
-	EVENT_LOG_WRITE, /* the first of the disk's log operations is done */
-	EVENT_SNAPSHOT_WRITE, /* a snapshot of this node's own is written */
+	EVENT_LOG_WRITE, /* the oldest pending log operation completes */
+	EVENT_SNAPSHOT_WRITE, /* a local snapshot is written */
 	EVENT_SNAPSHOT_READ,
-	EVENT_ASYNC, /* work of the thread pool */
-	EVENT_MESSAGE, /* arrives */
-	EVENT_SENT, /* the sender may forget it */
-	EVENT_STORE, /* the store thread did its next job */
-	EVENT_START, /* a member that was down starts */
+	EVENT_ASYNC, /* a thread pool job runs */
+	EVENT_MESSAGE, /* a message arrives */
+	EVENT_SENT, /* a send completes */
+	EVENT_STORE, /* the state machine completes a job */
+	EVENT_START, /* a stopped member starts */
 	EVENT_CRASH,
-	EVENT_TRANSFER, /* the member is asked to hand over */
-	EVENT_CHANGE, /* the member changes who votes */
-	EVENT_CUT_OFF, /* the member is cut off from others */
-	EVENT_CLIENT, /* proposes something */
-	EVENT_FAULT, /* something goes wrong */
+	EVENT_TRANSFER, /* a leadership transfer starts */
+	EVENT_CHANGE, /* a membership change starts */
+	EVENT_PARTITION, /* the member is partitioned */
+	EVENT_CLIENT, /* a client proposes */
+	EVENT_FAULT, /* a fault is injected */
 };
 
 struct event {
-	uint64_t at, number; /* virtual microseconds, then order */
+	uint64_t at, seq; /* virtual microseconds; insertion order */
 	enum event_kind kind;
 	struct node *node; /* NULL for clients and faults */
-	unsigned life; /* the event is void in another life of the node */
+	unsigned epoch; /* the event is dropped if the node's epoch has changed */
 	void *data;
 };
 
 struct event_queue {
-	struct event *items; /* a heap: the earliest first */
+	struct event *items; /* binary min-heap */
 	size_t n, cap;
 	uint64_t n_added;
 };
 
+/* Schedules an event. Events with equal times run in insertion order. */
 void event_add(struct event_queue *queue, struct event event);
-/* False where there is none. */
-bool event_take(struct event_queue *queue, struct event *ret_event);
+/* Removes the earliest event. Returns false if the queue is empty. */
+bool event_pop(struct event_queue *queue, struct event *ret_event);
 
-/* -- disk ----------------------------------------------------------------- */
+/* Disk */
 
 enum disk_op_kind { DISK_APPEND, DISK_TRUNCATE, DISK_INSTALL, DISK_SNAPSHOT };
 
@@ -163,8 +182,8 @@ enum disk_op_kind { DISK_APPEND, DISK_TRUNCATE, DISK_INSTALL, DISK_SNAPSHOT };
 struct disk_op {
 	struct disk_op *next;
 	enum disk_op_kind kind;
-	int status; /* what it will end with */
-	raft_index index; /* of the first entry; where to cut */
+	int status; /* result that the callback will receive */
+	raft_index index; /* first index to append or truncate */
 	struct log_entry *entries;
 	unsigned n;
 	struct snapshot *snapshot;
@@ -175,41 +194,47 @@ struct disk_op {
 	raft_io_snapshot_put_cb put_cb;
 };
 
-struct disk_read { /* of the snapshot */
+struct disk_read { /* a pending snapshot read */
 	struct disk_read *next;
 	struct raft_io_snapshot_get *req;
 	raft_io_snapshot_get_cb cb;
 };
 
 struct disk {
-	/* What a crash leaves. */
+	/* Durable state, which survives a crash. */
 	raft_term term;
 	raft_id vote;
 	struct snapshot *snapshot;
 	raft_index first; /* index of entries.items[0] */
 	VEC(struct log_entry) entries;
-	/* What it may take: operations on the log, done in their order, and
-	 * snapshots of this node's own, which go beside. */
+	/* Pending operations. Log operations complete in order, and local
+	 * snapshots in parallel with them. */
 	struct disk_op *log_ops, **log_last;
 	struct disk_op *snapshot_ops, **snapshot_last;
 	struct disk_read *reads, **reads_last;
-	uint64_t log_due; /* when the last log operation will be done */
-	raft_index next; /* that the next append gets */
-	/* Faults. */
-	unsigned fail_log, fail_vote, fail_snapshot; /* the next ones fail */
+	uint64_t log_deadline; /* completion time of the last log operation */
+	raft_index next; /* index of the next appended entry */
+	/* Injected faults. */
+	unsigned fail_log, fail_vote, fail_snapshot; /* number of writes that will fail */
 	uint64_t slow_until, hung_until;
 };
 
+/* Creates a bootstrapped disk whose only log entry is `conf`. */
 void disk_init(struct disk *disk, const struct conf *conf);
+
+/* Frees the log and the snapshot. */
 void disk_fini(struct disk *disk);
-/* Of what is durable. */
+/* Initializes `to` with the durable state of `from`. */
 void disk_copy(struct disk *to, const struct disk *from);
+
+/* Returns the index of the last durable entry. */
 raft_index disk_last(const struct disk *disk);
-/* The durable term at an index; 0 = not there, or behind the snapshot. */
-raft_term disk_term_of(const struct disk *disk, raft_index index);
-/* Ends all operations: some took effect, a prefix of their order. */
+/* Returns the durable term at `index`, or 0 if the entry is missing or compacted. */
+raft_term disk_term_at(const struct disk *disk, raft_index index);
+/* Discards all pending operations, after making a random prefix of them durable. */
 void disk_crash(struct node *node);
-/* The functions of raft_io, and the ends of their operations. */
+/* The next seven functions implement the raft_io methods of the same names and
+ * return libraft status codes. */
 int disk_load(struct node *node, raft_term *term, raft_id *vote,
     struct raft_snapshot **snapshot, raft_index *start_index,
     struct raft_entry *entries[], size_t *n_entries);
@@ -223,69 +248,86 @@ int disk_snapshot_put(struct node *node, unsigned trailing,
     raft_io_snapshot_put_cb cb);
 int disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req,
     raft_io_snapshot_get_cb cb);
+
+/* Completes the oldest pending log operation. */
 void disk_log_written(struct node *node);
+
+/* Completes the oldest pending write of a local snapshot. */
 void disk_snapshot_written(struct node *node);
+
+/* Completes the oldest pending snapshot read. */
 void disk_snapshot_read(struct node *node);
 
-/* -- network -------------------------------------------------------------- */
+/* Network */
 
-struct weather { /* of the network, in parts of 1000 and milliseconds */
+struct net_conditions { /* probabilities are in parts per 1000 */
 	unsigned drop, duplicate, slow, refuse;
 	unsigned delay_ms, jitter_ms, slow_ms;
 	bool reorder;
 };
 
 struct net {
-	struct weather weather;
-	/* From one to another nothing passes before this time. */
+	struct net_conditions conditions;
+	/* Indexed by sender and receiver. A link drops all messages until this time. */
 	uint64_t cut_until[SIM_NODES_MAX][SIM_NODES_MAX];
 	uint64_t last_arrival[SIM_NODES_MAX][SIM_NODES_MAX];
-	/* The life of a member to which another one sent entries last; 0 = none. */
-	unsigned life[SIM_NODES_MAX][SIM_NODES_MAX];
-	/* Offers of leadership arrive this late. */
+	/* The receiver's epoch + 1 at the last AppendEntries, or 0 if none was sent. */
+	unsigned peer_epoch[SIM_NODES_MAX][SIM_NODES_MAX];
+	/* Additional delay of TimeoutNow messages. */
 	unsigned timeout_now_ms;
 };
 
+/* Implements raft_io's send. Copies the message, and returns 0 or RAFT_NOCONNECTION. */
 int net_send(struct node *node, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb);
-void net_arrive(struct node *node, void *data);
-void net_sent(struct node *node, void *data);
-/* Frees what an event that will not happen carries. */
-void net_forget(const struct event *event);
 
-/* -- who they are --------------------------------------------------------- */
+/* Handles EVENT_MESSAGE: delivers the message in `data` and releases it. */
+void net_on_message(struct node *node, void *data);
 
-/* What is remembered of the others, and by them. */
-struct memory {
+/* Handles EVENT_SENT: runs the send callback and frees `data`. */
+void net_on_sent(struct node *node, void *data);
+/* Frees the data of an event that is dropped. */
+void event_discard(const struct event *event);
+
+/* Peer handshake */
+
+/* The node's identity and its records of its peers, in memory and on disk. */
+struct peer_state {
 	struct member member, durable;
-	/* The lives of the others that this life accepted; 0 = none. */
-	unsigned met[SIM_NODES_MAX];
-	unsigned ticks; /* since it was written */
+	/* For each peer, the epoch + 1 accepted since this node started, or 0. */
+	unsigned accepted_epoch[SIM_NODES_MAX];
+	unsigned ticks; /* ticks since `durable` was written */
 };
 
-/* A disk as it was, which somebody may put back. */
-struct old_disk {
+/* A saved disk image that a fault may restore later. */
+struct disk_image {
 	struct disk disk;
 	struct member member;
-	bool is_kept, is_due; /* at the next start */
-	bool runs; /* nobody may take it for what it was */
+	bool is_saved, restore_pending; /* saved; to be restored at the next start */
+	bool in_use; /* the node runs on it, so every peer must reject it */
 };
 
-void meet_init(struct node *node);
-void meet_start(struct node *node);
-void meet_tick(struct node *node);
-/* True once the two, which are up, accepted each other. Whose disk is not what it
- * was will begin anew. */
-bool meet(struct node *a, struct node *b);
-/* May `node` hear what `from` sent in that life? */
-bool meet_hears(struct node *node, struct node *from, unsigned life);
-/* A leader hears what another one holds. */
-void meet_acked(struct node *node, const struct node *from, unsigned life,
-    const struct raft_append_entries_result *result);
-/* Would all others know that the kept disk is an old one, and it hear of it? */
-bool meet_all_know(const struct node *node);
+/* Gives the node a new identity. */
+void sim_peers_init(struct node *node);
 
-/* -- the store thread ----------------------------------------------------- */
+/* Loads the durable identity and records a new start. */
+void sim_peers_start(struct node *node);
+
+/* Connects to reachable peers, and persists the peer records once per second. */
+void sim_peers_tick(struct node *node);
+/* Performs the handshake between two running nodes if needed. Returns true if
+ * they accept each other. A node whose disk is stale is scheduled for a reset. */
+bool sim_peers_connect(struct node *a, struct node *b);
+/* Returns true if `node` accepts messages that `from` sent in `epoch`. */
+bool sim_peers_accepts(struct node *node, struct node *from, unsigned epoch);
+/* Records on a leader the index that `from` has acknowledged. */
+void sim_peers_record_ack(struct node *node, const struct node *from,
+    unsigned epoch, const struct raft_append_entries_result *result);
+/* Returns true if all peers would detect the node's saved image as stale, and
+ * the node would accept the verdict of at least one of them. */
+bool sim_peers_detect_stale_disk(const struct node *node);
+
+/* State machine thread */
 
 enum job_kind { JOB_ENTRY, JOB_RESTORE, JOB_READY, JOB_VIEW };
 
@@ -298,38 +340,48 @@ struct job {
 
 struct store {
 	struct state *state;
-	uint64_t applied; /* durable, with the rows */
-	uint64_t started; /* what it held when the node started */
-	uint64_t queued; /* the last index that was handed over */
+	uint64_t applied; /* last applied index, durable with the state */
+	uint64_t started; /* applied index when the node started */
+	uint64_t queued; /* last queued index */
 	struct job *jobs, **last;
-	bool busy; /* an event is on its way */
+	bool busy; /* an EVENT_STORE is scheduled */
 	uint64_t slow_until;
-	/* A snapshot in the making. */
+	/* The snapshot in progress. */
 	bool snapshotting, dumped;
 	uint64_t view_index, view_term;
 	struct buf dump;
 	struct raft_buffer buffers[1];
 };
 
-/* Opens the state, as the last crash left it. */
+/* Opens the state database as the last crash left it. */
 void store_start(struct node *node);
+
+/* Drops all queued jobs and closes the state database. */
 void store_crash(struct node *node);
+
+/* Fills in libraft's state machine callbacks. */
 void store_fsm(struct node *node, struct raft_fsm *fsm);
-/* Behind all that is queued, the node may lead in `term`. */
+/* Marks the node as ready to propose in `term`, once all queued jobs have run. */
 void store_ready(struct node *node, raft_term term);
-void store_work(struct node *node); /* on with the next job */
-void store_done(struct node *node);
+
+/* Schedules the next queued job, unless one is already scheduled. */
+void store_schedule(struct node *node);
+
+/* Handles EVENT_STORE: runs one job and schedules the next. */
+void store_on_job(struct node *node);
+
+/* Reads the applied index and state hash. Fails the run and returns false on error. */
 bool store_status(struct node *node, struct state_status *ret_status);
-/* False while a snapshot waits for its view. */
+/* Returns false while a snapshot is waiting for its dump. */
 bool store_dumped(const struct node *node);
 
-/* -- members -------------------------------------------------------------- */
+/* Nodes */
 
-struct flight { /* a proposal that is in the log of its leader */
-	struct flight *next;
+struct inflight_proposal { /* a proposal that is in its leader's log */
+	struct inflight_proposal *next;
 	struct node *node;
 	size_t proposal;
-	uint64_t index; /* when it is committed */
+	uint64_t index; /* set on commit */
 	bool committed;
 };
 
@@ -340,184 +392,228 @@ struct node {
 	char address[8];
 	char dir[96];
 	bool up;
-	unsigned life; /* grows with each crash */
+	unsigned epoch; /* incremented by each crash */
 	uint64_t paused_until;
-	/* Its machine's clocks: the wall's is that much ahead; the other one goes so
-	 * fast in this life, in parts of 1000. */
-	int ahead_ms;
-	unsigned pace;
-	/* The parts of a life. */
+	/* The offset of the wall clock, and the rate of the monotonic clock
+	 * (1000 is exact). */
+	int clock_offset_ms;
+	unsigned clock_rate;
+	/* State of the running process. */
 	struct heap heap;
 	struct raft_io io;
 	struct guard *guard;
 	struct raft raft;
 	struct raft_fsm fsm;
 	struct raft_transfer transfer;
-	raft_id transfer_to; /* 0 = the core chooses */
+	raft_id transfer_to; /* 0 lets libraft choose */
 	struct raft_change change;
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
-	jmp_buf end; /* where a life that the guard ends goes on */
-	char died[SIM_WHY_MAX]; /* the guard's reason; empty = alive */
-	bool lost; /* its disk: it begins anew at its next start */
-	bool rejoins; /* as its disk says */
-	/* What the disks that it lost since it was whole held: (index, term), and
-	 * all up to `had_snapshot`. It may have acknowledged that. */
-	VEC(uint64_t) had;
-	raft_index had_snapshot;
-	struct memory memory;
-	struct old_disk old;
+	jmp_buf exit_point; /* longjmp target for termination by the I/O shim */
+	char exit_reason[SIM_MESSAGE_MAX]; /* the I/O shim's reason, or empty */
+	bool disk_lost; /* the disk is wiped at the next start */
+	bool rejoining; /* durable flag: resynchronization is incomplete */
+	/* The entries on disks lost since the last resynchronization, which the
+	 * node may have acknowledged: (index, term) pairs, and all up to
+	 * `lost_snapshot_index`. */
+	VEC(uint64_t) lost_entries;
+	raft_index lost_snapshot_index;
+	struct peer_state peers;
+	struct disk_image image;
 	struct rejoin rejoin;
-	struct rejoin_other heard[SIM_NODES_MAX]; /* in this life */
-	raft_term ready_term; /* in which it may propose */
-	struct flight *flights;
+	struct rejoin_other peer_status[SIM_NODES_MAX]; /* received since the last start */
+	raft_term ready_term; /* term in which the node may propose */
+	struct inflight_proposal *inflight;
 	struct store store;
 	struct disk disk;
-	/* What the checks know. */
-	raft_term seen_term, led_term;
+	/* Last values observed by the invariant checks. */
+	raft_term seen_term, leader_term;
 	raft_index seen_commit;
 	uint64_t seen_applied;
 };
 
+/* Initializes node `i` with a bootstrapped disk. The node is not started. */
 void node_init(struct sim *sim, unsigned i);
+
+/* Stops the node if it is running and frees its resources. */
 void node_fini(struct node *node);
+
+/* Starts a stopped node from its disk and store. */
 void node_start(struct node *node);
+
+/* Stops the node and discards its volatile state. Does not schedule a restart. */
 void node_crash(struct node *node);
-/* Handles one event of the node, if it is alive and in the same life, and all
- * that follows of it. */
+/* Handles an event. Drops it if the node is stopped or its epoch has changed,
+ * and defers it if the node is paused. */
 void node_event(struct node *node, struct event *event);
-/* Calls `fn` where it may enter the core of the node, and handles all that
- * follows. The node may be down afterwards. */
 typedef void node_fn(struct node *node, void *data);
+
+/* Calls `fn`, which may call into libraft, and then checks the invariants. The
+ * node may be stopped afterwards. */
 void node_enter(struct node *node, node_fn *fn, void *data);
-bool node_all_vote(const struct node *node); /* as it knows, and it is up */
-bool node_leads(const struct node *node);
-/* Its disk is not what it was, or will not be. */
+
+/* Returns true if the node is running and its configuration has only voters. */
+bool node_has_only_voters(const struct node *node);
+
+/* Returns true if the node is a leader that is ready to propose. */
+bool node_is_leader(const struct node *node);
+/* Returns true if the node's disk is lost or stale, or is about to be. */
 bool node_is_damaged(const struct node *node);
 
-/* -- clients -------------------------------------------------------------- */
+/* Clients */
 
-enum command_state { COMMAND_OPEN, COMMAND_FLYING, COMMAND_ACKED };
+enum command_state { COMMAND_PENDING, COMMAND_IN_FLIGHT, COMMAND_ACKED };
 
 struct command {
 	enum command_state state;
 	struct blob *blob;
-	uint64_t index; /* where it was acknowledged */
-	unsigned n_done; /* applied otherwise than as a repetition */
+	uint64_t index; /* index at which it was acknowledged */
+	unsigned n_executions; /* executions, excluding deduplicated retries */
 };
 
 enum { PROPOSAL_COMMANDS_MAX = 3 };
 struct proposal {
-	struct blob *blob; /* the entry */
+	struct blob *blob; /* the encoded log entry */
 	size_t commands[PROPOSAL_COMMANDS_MAX];
 	size_t n;
 };
 
 struct clients {
 	VEC(struct command) commands;
-	VEC(size_t) unknown; /* commands to repeat */
+	VEC(size_t) unknown; /* commands to retry */
 	VEC(struct proposal) proposals;
-	struct map by_bytes; /* entry -> number of the proposal + 1 */
-	unsigned interval_us; /* between proposals */
+	struct map by_bytes; /* entry -> proposal index + 1 */
+	unsigned interval_us; /* mean time between proposals */
 	bool stopped;
-	uint64_t n_acked, last_acked; /* the highest index */
+	uint64_t n_acked, last_acked; /* count and highest index of acknowledgments */
 	struct arena *arena;
 };
 
+/* Schedules the first proposal. */
 void client_init(struct sim *sim);
+
+/* Frees all commands and proposals. */
 void client_fini(struct sim *sim);
+
+/* Handles EVENT_CLIENT: proposes to a random leader and schedules the next proposal. */
 void client_event(struct sim *sim);
-/* The node's store applied an entry. */
+/* Acknowledges the node's proposal at `index`, which the node has just applied. */
 void client_applied(struct node *node, uint64_t index);
-/* The first member applied this entry: are repetitions recognised? */
+/* Checks that no command executes twice. Called when the first node applies `entry`. */
 void client_first_applied(struct sim *sim, const struct blob *entry,
     uint64_t index, const struct state_results *results);
+
+/* Queues the node's in-flight commands for retry. */
 void client_node_crashed(struct node *node);
 
-/* -- faults --------------------------------------------------------------- */
+/* Fault injection */
 
 struct faults {
-	bool storm;
-	unsigned pace_ms; /* between two */
-	unsigned weights[20]; /* by kind; a seed's own mix */
-	/* In parts of 1000: a new leader is cut off, or crashes; one that
-	 * proposed is cut off; one that acknowledged crashes, and so does who
-	 * writes to its log, and tears that. */
-	unsigned cut_new, crash_new, cut_proposer, crash_acker, crash_writer;
-	unsigned keep_disk; /* of one that crashed a copy is made */
-	/* The story of Raft's figure 8, once it has begun. */
+	bool enabled;
+	unsigned interval_ms; /* mean time between faults */
+	unsigned weights[20]; /* relative frequency of each fault kind */
+	/* Probabilities of targeted faults, in parts per 1000: a partition or
+	 * crash after an election, a partition after a proposal, a crash after
+	 * an acknowledgment, and a crash during a log write. */
+	unsigned partition_new_leader, crash_new_leader, partition_proposer,
+	    crash_after_ack, crash_writer;
+	unsigned save_disk; /* probability of saving the disk after a crash */
+	/* Progress of the scenario of figure 8 in the Raft paper. */
 	enum { FIGURE_8_NONE, FIGURE_8_FIRST, FIGURE_8_SECOND,
-		FIGURE_8_BACK } figure_8;
-	struct node *first, *second; /* leaders whose entry nobody else got */
-	struct weather calm;
-	/* How long writes take: any, any where the disk is slow (at most),
-	 * and those of snapshots. */
+		FIGURE_8_RETURN } figure_8;
+	struct node *first, *second; /* leaders with an unreplicated entry */
+	struct net_conditions baseline;
+	/* Write latencies: the mean, and the maximum added for a slow disk and
+	 * for a snapshot. */
 	unsigned disk_ms, slow_disk_ms, snapshot_ms;
 	unsigned threshold, trailing;
-	unsigned pace_off; /* clocks are that much too fast or slow, at most */
+	unsigned clock_drift; /* maximum clock drift, in parts per 1000 */
 };
 
-/* Draws this seed's mix. */
+/* Draws the seed's fault mix and schedules the first fault. */
 void fault_init(struct sim *sim);
-void fault_begin_storm(struct sim *sim);
-void fault_begin_calm(struct sim *sim);
+
+/* Starts a phase in which faults are injected. */
+void fault_enable(struct sim *sim);
+
+/* Stops injecting faults, and heals partitions, write errors and slowdowns. */
+void fault_heal(struct sim *sim);
+
+/* Handles EVENT_FAULT: injects a random fault and schedules the next. */
 void fault_event(struct sim *sim);
-/* At the end: a disk is lost, where one may be. */
-bool fault_lose_last(struct sim *sim);
-void fault_cut_off_event(struct node *node);
+/* Destroys a random node's disk at the end of a run. Returns false if that
+ * would be unsafe. */
+bool fault_lose_final_disk(struct sim *sim);
+
+/* Handles EVENT_PARTITION. */
+void fault_partition_event(struct node *node);
+
+/* May partition or crash a node that was just elected. */
 void fault_on_leader(struct node *node);
+
+/* May partition a leader that has just proposed. */
 void fault_on_proposal(struct node *node);
-void fault_on_answer(struct node *node);
+
+/* May crash a leader that has just acknowledged a command. */
+void fault_on_ack(struct node *node);
+
+/* May crash a node that has just started a log write. */
 void fault_on_write(struct node *node);
 
-/* -- checks --------------------------------------------------------------- */
+/* Invariants */
 
-struct committed { /* what is known of an index */
-	raft_term term; /* of the entry; 0 = not known to be committed */
-	raft_term by; /* of the leader that committed it */
+struct reference_entry { /* the reference record of one log index */
+	raft_term term; /* the entry's term; 0 if not known to be committed */
+	raft_term commit_term; /* term in which it was committed */
 	bool applied;
-	uint64_t bytes; /* hash of the entry */
-	char state[SHA256_HEX_SIZE]; /* after it */
-	/* Entries that were written here: (term, hash). */
+	uint64_t entry_hash; /* hash of the entry */
+	char state_hash[SHA256_HEX_SIZE]; /* state hash after applying it */
+	/* (term, hash) pairs of all entries written at this index. */
 	VEC(uint64_t) written;
 };
 
 struct checks {
-	VEC(struct committed) log; /* [0] is index 0 */
+	VEC(struct reference_entry) log; /* indexed by log index */
 	raft_index last; /* the highest committed index */
-	VEC(unsigned) leaders; /* by term: node + 1 */
-	unsigned n_terms; /* with a commit */
+	VEC(unsigned) leaders; /* node index + 1, by term */
+	unsigned n_terms; /* terms with a commit */
 	raft_term last_term;
 };
 
+/* Frees the reference log. */
 void check_fini(struct sim *sim);
-/* After each event of the node. */
+/* Checks the election, commit and log invariants. Called after each event of
+ * the node. */
 void check_node(struct node *node);
+
+/* Checks that a restarted node has kept its applied index and the log up to it. */
 void check_started(struct node *node);
-/* An entry is handed to the disk. */
+/* Checks log matching for an entry that is about to be written. */
 void check_written(struct node *node, raft_index index, raft_term term,
     const struct blob *blob);
-/* The store applied an entry, or a snapshot (blob NULL). */
+/* Checks state machine safety after applying an entry, or a snapshot if `blob`
+ * is NULL. */
 void check_applied(struct node *node, uint64_t index, uint64_t term,
     const struct blob *blob, const struct state_results *results);
-/* The store held the entry already. A snapshot that was taken while a member
- * replayed its log holds more than its index says. */
+/* Checks that a skipped entry was already applied. A snapshot taken during log
+ * replay contains more than its index indicates. */
 void check_skipped(struct node *node, uint64_t index, uint64_t term,
     const struct blob *blob);
-/* The end: everybody is up and idle. True when all are equal. */
+/* Returns true if all nodes are running and idle and have applied all committed
+ * entries. */
 bool check_converged(struct sim *sim);
 
-/* -- a history ------------------------------------------------------------ */
+/* Simulation */
 
 struct sim_options {
 	bool off[GUARD__COUNT];
-	const char *dir; /* an empty directory, on a memory file system */
+	const char *dir; /* an empty directory on tmpfs */
 	bool verbose;
 };
 
 struct sim {
 	const struct sim_options *options;
-	uint64_t seed, now; /* microseconds */
+	uint64_t seed, now; /* virtual time in microseconds */
 	struct rng rng;
 	struct event_queue queue;
 	unsigned n_nodes;
@@ -527,33 +623,35 @@ struct sim {
 	struct faults faults;
 	struct checks checks;
 	uint64_t n_events;
-	uint64_t digest; /* of the whole history */
+	uint64_t digest; /* hash of all events, to verify determinism */
 	uint64_t *counts; /* [SIM__COUNTS] */
-	uint64_t *struck; /* [GUARD__COUNT] */
+	uint64_t *rule_triggers; /* [GUARD__COUNT] */
 	bool failed;
-	char why[SIM_WHY_MAX];
+	char failure[SIM_MESSAGE_MAX];
 };
 
 struct sim_result {
 	bool failed;
-	char why[SIM_WHY_MAX];
-	uint64_t digest, counts[SIM__COUNTS], struck[GUARD__COUNT];
+	char failure[SIM_MESSAGE_MAX];
+	uint64_t digest, counts[SIM__COUNTS], rule_triggers[GUARD__COUNT];
 };
 
-/* Plays the history of a seed. */
+/* Simulates one seed and stores the outcome in *ret_result. */
 void sim_run(uint64_t seed, const struct sim_options *options,
     struct sim_result *ret_result);
-/* Notes what went wrong first; the history ends. */
+/* Fails the run. Only the first message is kept. */
 void sim_fail(struct sim *sim, const char *fmt, ...) PRINTF_LIKE(2, 3);
-/* For --verbose. */
-void sim_say(const struct sim *sim, const char *fmt, ...) PRINTF_LIKE(2, 3);
-/* 0 <= result < n. */
-unsigned sim_below(struct sim *sim, unsigned n);
-/* low <= result <= high. */
-unsigned sim_between(struct sim *sim, unsigned low, unsigned high);
-/* True in `parts` of 1000 cases. */
-bool sim_chance(struct sim *sim, unsigned parts);
+/* Prints a line with the virtual time if --verbose is set. */
+void sim_trace(const struct sim *sim, const char *fmt, ...) PRINTF_LIKE(2, 3);
+/* Returns a random number in [0, n), or 0 if n is 0. */
+unsigned sim_rand_below(struct sim *sim, unsigned n);
+/* Returns a random number in [low, high]. */
+unsigned sim_rand_range(struct sim *sim, unsigned low, unsigned high);
+/* Returns true with a probability of `permille` / 1000. */
+bool sim_chance(struct sim *sim, unsigned permille);
+/* Increments a counter. */
 void sim_count(struct sim *sim, enum sim_count count);
-/* An event of the node, in this life; `node` may be NULL. */
-void sim_after(struct sim *sim, uint64_t us, enum event_kind kind,
+/* Schedules an event in `us` microseconds, for the node's current epoch. `node`
+ * may be NULL. */
+void sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind,
     struct node *node, void *data);

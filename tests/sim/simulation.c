@@ -1,6 +1,7 @@
-/* A history: storms and calms in turn, until it is long enough; then a last
- * calm without clients, in which all members become equal, also one that begins
- * anew. */
+/* Runs the simulation of one seed. Fault phases and recovery phases alternate
+ * until enough entries and terms are committed. In a final phase without
+ * clients all members must converge, and again after one of them loses its
+ * disk. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -9,29 +10,29 @@
 #include "sim.h"
 
 enum {
-	CALM_MAX_MS = 30000, /* in which there must be progress */
-	CALM_ACKED = 10, /* commands that are progress */
-	STORM_MIN_MS = 1000,
-	STORM_MAX_MS = 12000,
+	RECOVERY_MAX_MS = 30000, /* deadline for progress without faults */
+	PROGRESS_MIN_ACKS = 10, /* acknowledged commands that count as progress */
+	FAULT_PHASE_MIN_MS = 1000,
+	FAULT_PHASE_MAX_MS = 12000,
 	ROUNDS_MAX = 60,
 };
 
 unsigned
-sim_below(struct sim *sim, unsigned n)
+sim_rand_below(struct sim *sim, unsigned n)
 {
 	return n == 0 ? 0 : (unsigned)rng_below(&sim->rng, n);
 }
 
 unsigned
-sim_between(struct sim *sim, unsigned low, unsigned high)
+sim_rand_range(struct sim *sim, unsigned low, unsigned high)
 {
-	return low + sim_below(sim, high - low + 1);
+	return low + sim_rand_below(sim, high - low + 1);
 }
 
 bool
-sim_chance(struct sim *sim, unsigned parts)
+sim_chance(struct sim *sim, unsigned permille)
 {
-	return sim_below(sim, 1000) < parts;
+	return sim_rand_below(sim, 1000) < permille;
 }
 
 void
@@ -49,12 +50,12 @@ sim_fail(struct sim *sim, const char *fmt, ...)
 		return;
 	sim->failed = true;
 	va_start(ap, fmt);
-	vsnprintf(sim->why, sizeof(sim->why), fmt, ap);
+	vsnprintf(sim->failure, sizeof(sim->failure), fmt, ap);
 	va_end(ap);
 }
 
 void
-sim_say(const struct sim *sim, const char *fmt, ...)
+sim_trace(const struct sim *sim, const char *fmt, ...)
 {
 	va_list ap;
 
@@ -68,17 +69,17 @@ sim_say(const struct sim *sim, const char *fmt, ...)
 }
 
 void
-sim_after(struct sim *sim, uint64_t us, enum event_kind kind, struct node *node,
+sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind, struct node *node,
     void *data)
 {
 	struct event event = { .at = sim->now + us, .kind = kind,
-		.node = node, .life = node == NULL ? 0 : node->life,
+		.node = node, .epoch = node == NULL ? 0 : node->epoch,
 		.data = data };
 
 	event_add(&sim->queue, event);
 }
 
-/* -- the loop ------------------------------------------------------------- */
+/* Event loop */
 
 typedef bool done_fn(struct sim *sim, uint64_t data);
 
@@ -94,13 +95,14 @@ step(struct sim *sim, struct event *event)
 		client_event(sim);
 	else if (event->kind == EVENT_FAULT)
 		fault_event(sim);
-	else if (event->kind == EVENT_CUT_OFF)
-		fault_cut_off_event(event->node);
+	else if (event->kind == EVENT_PARTITION)
+		fault_partition_event(event->node);
 	else
 		node_event(event->node, event);
 }
 
-/* Until it is done, or the virtual time is over; false in the latter case. */
+/* Processes events until `done` returns true or `ms` of virtual time have
+ * passed. Returns false on timeout or failure. */
 static bool
 run_until(struct sim *sim, unsigned ms, done_fn *done, uint64_t data)
 {
@@ -111,10 +113,11 @@ run_until(struct sim *sim, unsigned ms, done_fn *done, uint64_t data)
 		if (done != NULL && done(sim, data))
 			return true;
 		if (sim->n_events > SIM_EVENTS_MAX) {
-			sim_fail(sim, "%d events and no end", SIM_EVENTS_MAX);
+			sim_fail(sim, "livelock: the run exceeded %d events",
+			    SIM_EVENTS_MAX);
 			break;
 		}
-		if (!event_take(&sim->queue, &event))
+		if (!event_pop(&sim->queue, &event))
 			break;
 		if (event.at > end) {
 			event_add(&sim->queue, event);
@@ -129,7 +132,7 @@ run_until(struct sim *sim, unsigned ms, done_fn *done, uint64_t data)
 static bool
 has_progress(struct sim *sim, uint64_t acked)
 {
-	return sim->clients.n_acked >= acked + CALM_ACKED;
+	return sim->clients.n_acked >= acked + PROGRESS_MIN_ACKS;
 }
 
 static bool
@@ -144,57 +147,61 @@ has_caught_up(struct sim *sim, uint64_t index)
 }
 
 static bool
-is_over(struct sim *sim, uint64_t data)
+has_converged(struct sim *sim, uint64_t data)
 {
 	UNUSED(data);
 	return check_converged(sim);
 }
 
 static void
-calm(struct sim *sim)
+run_recovery_phase(struct sim *sim)
 {
 	raft_index committed = sim->checks.last;
 
-	sim_say(sim, "calm; %llu entries are committed", committed);
-	fault_begin_calm(sim);
-	if (!run_until(sim, CALM_MAX_MS, has_progress, sim->clients.n_acked))
-		sim_fail(sim, "no progress in %d s although nothing is wrong "
-		    "any more", CALM_MAX_MS / 1000);
-	else if (!run_until(sim, CALM_MAX_MS, has_caught_up, committed))
-		sim_fail(sim, "not everybody has entry %llu after %d s without "
-		    "faults", committed, CALM_MAX_MS / 1000);
+	sim_trace(sim, "recovery phase; %llu entries are committed", committed);
+	fault_heal(sim);
+	if (!run_until(sim, RECOVERY_MAX_MS, has_progress, sim->clients.n_acked))
+		sim_fail(sim, "no progress within %d s after all faults were "
+		    "healed", RECOVERY_MAX_MS / 1000);
+	else if (!run_until(sim, RECOVERY_MAX_MS, has_caught_up, committed))
+		sim_fail(sim, "not all members applied entry %llu within %d s "
+		    "without faults", committed, RECOVERY_MAX_MS / 1000);
 }
 
 static void
-story(struct sim *sim)
+run_phases(struct sim *sim)
 {
 	for (unsigned i = 0; i < ROUNDS_MAX && !sim->failed; i++) {
-		calm(sim);
+		run_recovery_phase(sim);
 		if (sim->checks.last >= SIM_COMMITTED_MIN &&
 		    sim->checks.n_terms >= SIM_TERMS_MIN)
 			break;
-		sim_say(sim, "storm");
-		fault_begin_storm(sim);
+		sim_trace(sim, "fault phase");
+		fault_enable(sim);
 		IGNORE_RESULT(run_until(sim,
-		    sim_between(sim, STORM_MIN_MS, STORM_MAX_MS), NULL, 0));
+		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS),
+		    NULL, 0));
 	}
 	if (sim->failed)
 		return;
 	if (sim->checks.last < SIM_COMMITTED_MIN ||
 	    sim->checks.n_terms < SIM_TERMS_MIN) {
-		sim_fail(sim, "only %llu entries in %u terms after %d storms",
+		sim_fail(sim, "only %llu entries in %u terms were committed "
+		    "after %d fault phases",
 		    sim->checks.last, sim->checks.n_terms, ROUNDS_MAX);
 		return;
 	}
 	sim->clients.stopped = true;
-	fault_begin_calm(sim);
-	if (!run_until(sim, CALM_MAX_MS, is_over, 0))
-		sim_fail(sim, "the members are not equal after %d s without "
-		    "faults", CALM_MAX_MS / 1000);
-	else if (fault_lose_last(sim) &&
-	    !run_until(sim, CALM_MAX_MS, is_over, 0))
-		sim_fail(sim, "who began anew has not everything after %d s in "
-		    "which nobody wrote", CALM_MAX_MS / 1000);
+	fault_heal(sim);
+	if (!run_until(sim, RECOVERY_MAX_MS, has_converged, 0))
+		sim_fail(sim, "the members did not converge within %d s "
+		    "without faults", RECOVERY_MAX_MS / 1000);
+	else if (fault_lose_final_disk(sim) &&
+	    !run_until(sim, RECOVERY_MAX_MS, has_converged, 0))
+		sim_fail(sim,
+		    "the member that lost its disk did not "
+		    "resynchronize within %d s in an idle cluster",
+		    RECOVERY_MAX_MS / 1000);
 }
 
 static void
@@ -204,8 +211,8 @@ sim_fini(struct sim *sim)
 
 	for (unsigned i = 0; i < sim->n_nodes; i++)
 		node_fini(&sim->nodes[i]);
-	while (event_take(&sim->queue, &event))
-		net_forget(&event);
+	while (event_pop(&sim->queue, &event))
+		event_discard(&event);
 	vec_fini(&sim->queue);
 	client_fini(sim);
 	check_fini(sim);
@@ -222,7 +229,7 @@ sim_run(uint64_t seed, const struct sim_options *options,
 	sim->options = options;
 	sim->seed = sim->digest = seed;
 	sim->counts = ret_result->counts;
-	sim->struck = ret_result->struck;
+	sim->rule_triggers = ret_result->rule_triggers;
 	rng_seed(&sim->rng, seed);
 	heap_install();
 	sim->n_nodes = sim_chance(sim, 200) ? 5 : 3;
@@ -233,9 +240,9 @@ sim_run(uint64_t seed, const struct sim_options *options,
 	for (unsigned i = 0; i < sim->n_nodes && !sim->failed; i++)
 		node_start(&sim->nodes[i]);
 	if (!sim->failed)
-		story(sim);
+		run_phases(sim);
 	ret_result->failed = sim->failed;
-	memcpy(ret_result->why, sim->why, sizeof(ret_result->why));
+	memcpy(ret_result->failure, sim->failure, sizeof(ret_result->failure));
 	ret_result->digest = sim->digest;
 	sim->counts[SIM_EVENTS] = sim->n_events;
 	sim_fini(sim);

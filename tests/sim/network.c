@@ -1,25 +1,24 @@
-/* A simulated network: messages are copied, and arrive late, twice, out of
- * order, or not at all.
+/* Simulated network that delays, duplicates, reorders and drops messages.
  *
- * A cut link lets nothing pass in its direction, and the sender may learn of
- * it. Without `reorder` a link keeps the order of what it does not lose. */
+ * A cut link drops all messages in one direction, and the sender may get an
+ * error. Unless `reorder` is set, a link delivers in order. */
 #include <assert.h>
 #include <string.h>
 
 #include "sim.h"
 
 struct message {
-	unsigned refs; /* arrivals to come */
+	unsigned refs; /* pending deliveries */
 	struct node *from;
-	unsigned life; /* of the sender */
-	struct raft_message raft; /* without pointers */
+	unsigned epoch; /* of the sender */
+	struct raft_message raft; /* with its pointers cleared */
 	struct conf conf;
 	struct blob *data;
 	struct log_entry *entries;
 	unsigned n;
 };
 
-struct sent {
+struct send_completion {
 	struct raft_io_send *req;
 	raft_io_send_cb cb;
 	int status;
@@ -33,7 +32,7 @@ message_new(struct node *from, const struct raft_message *raft)
 	struct raft_install_snapshot *install = &message->raft.install_snapshot;
 
 	message->from = from;
-	message->life = from->life;
+	message->epoch = from->epoch;
 	message->raft = *raft;
 	if (raft->type == RAFT_IO_APPEND_ENTRIES) {
 		message->n = append->n_entries;
@@ -62,13 +61,13 @@ message_unref(struct message *message)
 	if (--message->refs != 0)
 		return;
 	for (unsigned i = 0; i < message->n; i++)
-		piece_unref(message->entries[i].blob);
+		blob_release(message->entries[i].blob);
 	mem_free(message->entries);
-	piece_unref(message->data);
+	blob_release(message->data);
 	mem_free(message);
 }
 
-/* One batch for all entries, in the heap of who receives them. */
+/* Copies the entries into one batch in the receiver's heap. */
 static void
 entries_to_raft(const struct message *message,
     struct raft_append_entries *append)
@@ -100,57 +99,64 @@ is_cut(const struct sim *sim, const struct node *from, const struct node *to)
 	return sim->net.cut_until[from->i][to->i] > sim->now;
 }
 
-/* For --verbose. */
+/* Traces a delivered message for --verbose. */
 static void
-say(const struct node *node, const struct message *message)
+trace_message(const struct node *node, const struct message *message)
 {
 	const struct raft_message *raft = &message->raft;
 	unsigned long long from = message->from->id, to = node->id;
 
 	switch (raft->type) {
 	case RAFT_IO_APPEND_ENTRIES:
-		sim_say(node->sim, "%llu -> %llu: term %llu, %u entries behind "
-		    "%llu (of term %llu), committed %llu", from, to,
-		    raft->append_entries.term, raft->append_entries.n_entries,
+		sim_trace(node->sim,
+		    "%llu -> %llu: AppendEntries term=%llu "
+		    "entries=%u prev_index=%llu prev_term=%llu commit=%llu",
+		    from, to, raft->append_entries.term,
+		    raft->append_entries.n_entries,
 		    raft->append_entries.prev_log_index,
 		    raft->append_entries.prev_log_term,
 		    raft->append_entries.leader_commit);
 		break;
 	case RAFT_IO_APPEND_ENTRIES_RESULT:
-		sim_say(node->sim, "%llu -> %llu: term %llu, rejected %llu, "
-		    "has %llu", from, to, raft->append_entries_result.term,
+		sim_trace(node->sim,
+		    "%llu -> %llu: AppendEntriesResult "
+		    "term=%llu rejected=%llu last_index=%llu",
+		    from, to, raft->append_entries_result.term,
 		    raft->append_entries_result.rejected,
 		    raft->append_entries_result.last_log_index);
 		break;
 	case RAFT_IO_REQUEST_VOTE:
-		sim_say(node->sim, "%llu -> %llu: term %llu, asks for a %svote "
-		    "with %llu (of term %llu)", from, to,
+		sim_trace(node->sim, "%llu -> %llu: RequestVote term=%llu "
+		    "kind=%svote last_index=%llu last_term=%llu", from, to,
 		    raft->request_vote.term,
 		    raft->request_vote.pre_vote ? "pre-" : "",
 		    raft->request_vote.last_log_index,
 		    raft->request_vote.last_log_term);
 		break;
 	case RAFT_IO_REQUEST_VOTE_RESULT:
-		sim_say(node->sim, "%llu -> %llu: term %llu, vote %s", from, to,
+		sim_trace(node->sim, "%llu -> %llu: RequestVoteResult term=%llu "
+		    "vote=%s", from, to,
 		    raft->request_vote_result.term,
 		    raft->request_vote_result.vote_granted ? "granted" :
 							     "refused");
 		break;
 	case RAFT_IO_INSTALL_SNAPSHOT:
-		sim_say(node->sim, "%llu -> %llu: term %llu, snapshot of %llu "
-		    "(of term %llu)", from, to, raft->install_snapshot.term,
+		sim_trace(node->sim,
+		    "%llu -> %llu: InstallSnapshot term=%llu "
+		    "last_index=%llu last_term=%llu",
+		    from, to, raft->install_snapshot.term,
 		    raft->install_snapshot.last_index,
 		    raft->install_snapshot.last_term);
 		break;
 	default:
-		sim_say(node->sim, "%llu -> %llu: term %llu, take over", from,
+		sim_trace(node->sim, "%llu -> %llu: TimeoutNow term=%llu", from,
 		    to, raft->timeout_now.term);
 		break;
 	}
 }
 
 void
-net_arrive(struct node *node, void *data)
+net_on_message(struct node *node, void *data)
 {
 	struct message *message = data;
 	struct sim *sim = node->sim;
@@ -161,17 +167,17 @@ net_arrive(struct node *node, void *data)
 		message_unref(message);
 		return;
 	}
-	if (!meet_hears(node, message->from, message->life)) {
+	if (!sim_peers_accepts(node, message->from, message->epoch)) {
 		message_unref(message);
 		return;
 	}
-	say(node, message);
+	trace_message(node, message);
 	raft.server_id = message->from->id;
 	raft.server_address = message->from->address;
 	if (raft.type == RAFT_IO_APPEND_ENTRIES && message->n != 0) {
 		entries_to_raft(message, &raft.append_entries);
 	} else if (raft.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-		meet_acked(node, message->from, message->life,
+		sim_peers_record_ack(node, message->from, message->epoch,
 		    &raft.append_entries_result);
 	} else if (raft.type == RAFT_IO_INSTALL_SNAPSHOT) {
 		struct raft_install_snapshot *install = &raft.install_snapshot;
@@ -186,18 +192,18 @@ net_arrive(struct node *node, void *data)
 }
 
 void
-net_sent(struct node *node, void *data)
+net_on_sent(struct node *node, void *data)
 {
-	struct sent sent = *(struct sent *)data;
+	struct send_completion completion = *(struct send_completion *)data;
 
 	UNUSED(node);
 	mem_free(data);
-	if (sent.cb != NULL)
-		sent.cb(sent.req, sent.status);
+	if (completion.cb != NULL)
+		completion.cb(completion.req, completion.status);
 }
 
 void
-net_forget(const struct event *event)
+event_discard(const struct event *event)
 {
 	if (event->kind == EVENT_MESSAGE)
 		message_unref(event->data);
@@ -205,24 +211,24 @@ net_forget(const struct event *event)
 		mem_free(event->data);
 }
 
-/* When a message that leaves now arrives. */
+/* Returns the delivery delay, in microseconds, of a message sent now. */
 static uint64_t
 delay_us(struct node *from, struct node *to, const struct message *message)
 {
 	struct sim *sim = from->sim;
-	const struct weather *weather = &sim->net.weather;
+	const struct net_conditions *conditions = &sim->net.conditions;
 	uint64_t *last = &sim->net.last_arrival[from->i][to->i];
-	uint64_t us = weather->delay_ms * SIM_US_PER_MS +
-	    sim_below(sim, weather->jitter_ms * SIM_US_PER_MS + 1);
+	uint64_t us = conditions->delay_ms * SIM_US_PER_MS +
+	    sim_rand_below(sim, conditions->jitter_ms * SIM_US_PER_MS + 1);
 
-	if (weather->slow != 0 && sim_chance(sim, weather->slow)) {
-		us += sim_below(sim, weather->slow_ms * SIM_US_PER_MS + 1);
+	if (conditions->slow != 0 && sim_chance(sim, conditions->slow)) {
+		us += sim_rand_below(sim, conditions->slow_ms * SIM_US_PER_MS + 1);
 		sim_count(sim, SIM_LATE);
 	}
 	if (message->raft.type == RAFT_IO_TIMEOUT_NOW)
 		us += sim->net.timeout_now_ms * SIM_US_PER_MS;
 	if (sim->now + us < *last) {
-		if (weather->reorder)
+		if (conditions->reorder)
 			sim_count(sim, SIM_OVERTAKEN);
 		else
 			us = *last - sim->now;
@@ -238,22 +244,24 @@ deliver(struct node *from, struct node *to, struct message *message)
 		.data = message };
 
 	message->refs++;
-	/* It finds whatever life the receiver is in then. */
+	/* The message is delivered even if the receiver restarts in the meantime. */
 	event.at = from->sim->now + delay_us(from, to, message);
 	event_add(&from->sim->queue, event);
 }
 
-/* As in peers_send(): what is sent first to one that is back fails. */
+/* Returns true for the first AppendEntries to a peer that has restarted. That
+ * send fails, as in the production transport. */
 static bool
-is_back(struct node *from, const struct node *to,
+peer_has_restarted(struct node *from, const struct node *to,
     const struct raft_message *message)
 {
-	unsigned *life = &from->sim->net.life[from->i][to->i], was = *life;
+	unsigned *epoch = &from->sim->net.peer_epoch[from->i][to->i],
+		 previous = *epoch;
 
 	if (message->type != RAFT_IO_APPEND_ENTRIES || !to->up)
 		return false;
-	*life = to->life + 1;
-	return was != 0 && was != *life;
+	*epoch = to->epoch + 1;
+	return previous != 0 && previous != *epoch;
 }
 
 int
@@ -261,37 +269,37 @@ net_send(struct node *node, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct sim *sim = node->sim;
-	const struct weather *weather = &sim->net.weather;
+	const struct net_conditions *conditions = &sim->net.conditions;
 	struct node *to = &sim->nodes[message->server_id - 1];
-	struct sent *sent;
+	struct send_completion *completion;
 	bool cut = is_cut(sim, node, to);
 
 	assert(message->server_id >= 1 && message->server_id <= sim->n_nodes);
 	if ((cut && sim_chance(sim, 300)) ||
-	    (weather->refuse != 0 && sim_chance(sim, weather->refuse))) {
+	    (conditions->refuse != 0 && sim_chance(sim, conditions->refuse))) {
 		sim_count(sim, SIM_REFUSED);
 		return RAFT_NOCONNECTION;
 	}
-	sent = mem_alloc(sizeof(*sent));
-	*sent = (struct sent){ req, cb, 0 };
-	if (is_back(node, to, message)) {
-		sent->status = RAFT_NOCONNECTION;
+	completion = mem_alloc(sizeof(*completion));
+	*completion = (struct send_completion){ req, cb, 0 };
+	if (peer_has_restarted(node, to, message)) {
+		completion->status = RAFT_NOCONNECTION;
 	} else if (cut) {
 		sim_count(sim, SIM_CUT);
-		sent->status = sim_chance(sim, 500) ? RAFT_NOCONNECTION : 0;
-	} else if (weather->drop != 0 && sim_chance(sim, weather->drop)) {
+		completion->status = sim_chance(sim, 500) ? RAFT_NOCONNECTION : 0;
+	} else if (conditions->drop != 0 && sim_chance(sim, conditions->drop)) {
 		sim_count(sim, SIM_DROPPED);
 	} else {
 		struct message *copy = message_new(node, message);
 
 		deliver(node, to, copy);
-		if (weather->duplicate != 0 &&
-		    sim_chance(sim, weather->duplicate)) {
+		if (conditions->duplicate != 0 &&
+		    sim_chance(sim, conditions->duplicate)) {
 			sim_count(sim, SIM_DUPLICATED);
 			deliver(node, to, copy);
 		}
 	}
-	sim_after(sim, sim_below(sim, 3 * SIM_US_PER_MS), EVENT_SENT, node,
-	    sent);
+	sim_schedule(sim, sim_rand_below(sim, 3 * SIM_US_PER_MS), EVENT_SENT, node,
+	    completion);
 	return 0;
 }

@@ -1,21 +1,21 @@
-/* The core's memory. Every block is in the list of the heap that was in use
- * when it was allocated, so that a crash frees what a dead core still held,
- * as the end of a process would. New memory is zero (see guard_heap_install).
- */
+/* Tracking allocator for libraft. Each block is linked into the heap that was
+ * current when it was allocated, so that a simulated crash can free all of a
+ * node's memory, as process exit would. New memory is zeroed, as with
+ * guard_heap_install(). */
 #include <stdlib.h>
 #include <string.h>
 
 #include "sim.h"
 
-enum { HEADER = 32 }; /* room for heap_block, and aligned like malloc */
+enum { HEADER = 32 }; /* holds a heap_block and keeps malloc's alignment */
 
-static struct heap *used;
+static struct heap *current_heap;
 
 static void *
 block_link(struct heap_block *block)
 {
-	block->prev = &used->head;
-	block->next = used->head.next;
+	block->prev = &current_heap->head;
+	block->next = current_heap->head.next;
 	block->prev->next = block;
 	block->next->prev = block;
 	return (char *)block + HEADER;
@@ -60,7 +60,7 @@ on_realloc(void *data, void *p, size_t size)
 	return block_link(mem_realloc(block_unlink(p), HEADER + size));
 }
 
-/* Only raft_uv asks for alignment. */
+/* Ignores the alignment, which only raft_uv needs. */
 static void *
 on_aligned_alloc(void *data, size_t alignment, size_t size)
 {
@@ -99,7 +99,7 @@ heap_init(struct heap *heap)
 void
 heap_use(struct heap *heap)
 {
-	used = heap;
+	current_heap = heap;
 }
 
 void

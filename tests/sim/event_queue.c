@@ -1,10 +1,11 @@
-/* The queue of events: a binary heap, by time and then by order of adding. */
+/* Event queue of the discrete-event simulation: a binary min-heap ordered by
+ * virtual time, then by insertion order. */
 #include "sim.h"
 
 static bool
 is_before(const struct event *a, const struct event *b)
 {
-	return a->at != b->at ? a->at < b->at : a->number < b->number;
+	return a->at != b->at ? a->at < b->at : a->seq < b->seq;
 }
 
 void
@@ -12,7 +13,7 @@ event_add(struct event_queue *queue, struct event event)
 {
 	size_t i = queue->n;
 
-	event.number = queue->n_added++;
+	event.seq = queue->n_added++;
 	vec_push(queue, event);
 	while (i > 0 && is_before(&event, &queue->items[(i - 1) / 2])) {
 		queue->items[i] = queue->items[(i - 1) / 2];
@@ -22,7 +23,7 @@ event_add(struct event_queue *queue, struct event event)
 }
 
 bool
-event_take(struct event_queue *queue, struct event *ret_event)
+event_pop(struct event_queue *queue, struct event *ret_event)
 {
 	struct event last;
 	size_t i = 0;

@@ -1,16 +1,16 @@
-/* The store thread, and what the core calls a state machine.
+/* Simulated state machine thread, and libraft's raft_fsm callbacks.
  *
- * As in src/cluster: apply only queues; one job at a time is done later, in
- * order, on the real state; a snapshot is the view that a job of that queue
- * opens, dumped on the pool. Between two jobs the state on disk is the last
- * committed transaction, and that is what a crash keeps. */
+ * As in src/storage/raft, the apply callback only queues a job. Jobs run later,
+ * in order, on the real state database. A snapshot is a read view that a job in
+ * the same queue opens. Each job commits its transaction, so a crash keeps the
+ * result of the last completed job. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "sim.h"
 
-enum { ENVELOPE_SIZE = 16 }; /* index, term */
+enum { ENVELOPE_SIZE = 16 }; /* snapshot header: index and term */
 
 static void
 job_add(struct node *node, enum job_kind kind, uint64_t index, uint64_t term,
@@ -22,7 +22,7 @@ job_add(struct node *node, enum job_kind kind, uint64_t index, uint64_t term,
 	*job = (struct job){ NULL, kind, index, term, blob };
 	*store->last = job;
 	store->last = &job->next;
-	store_work(node);
+	store_schedule(node);
 }
 
 static struct job *
@@ -39,7 +39,7 @@ job_pop(struct store *store)
 static void
 job_free(struct job *job)
 {
-	piece_unref(job->blob);
+	blob_release(job->blob);
 	mem_free(job);
 }
 
@@ -55,11 +55,13 @@ store_status(struct node *node, struct state_status *ret_status)
 		state_view_close(view);
 	}
 	if (e != OK)
-		sim_fail(node->sim, "member %llu: %s", node->id, diag.text);
+		sim_fail(node->sim, "member %llu cannot read its state: %s",
+		    node->id, diag.text);
 	return e == OK;
 }
 
-/* Dumps at once what the view of the real thread would hold. */
+/* Dumps the state immediately. The result equals that of the production
+ * thread's read view. */
 static void
 dump(struct node *node, struct diag *diag)
 {
@@ -67,15 +69,16 @@ dump(struct node *node, struct diag *diag)
 	struct state_view *view;
 
 	if (state_view_open(store->state, &view, diag) != OK) {
-		sim_fail(node->sim, "member %llu: %s", node->id, diag->text);
+		sim_fail(node->sim, "member %llu cannot open a read view: %s",
+		    node->id, diag->text);
 		return;
 	}
 	buf_clear(&store->dump);
 	buf_add(&store->dump, &store->view_index, 8);
 	buf_add(&store->dump, &store->view_term, 8);
 	if (state_dump(view, &store->dump, diag) != OK)
-		sim_fail(node->sim, "member %llu: dump: %s", node->id,
-		    diag->text);
+		sim_fail(node->sim, "member %llu cannot dump its state: %s",
+		    node->id, diag->text);
 	state_view_close(view);
 	store->dumped = true;
 }
@@ -118,14 +121,15 @@ restore(struct node *node, const struct job *job, struct diag *diag)
 		    diag->text);
 		return;
 	}
-	/* An entry that is no command leaves the store's index behind. */
+	/* The store's index may be lower than the snapshot's, because
+	 * non-command entries do not advance it. */
 	if (!store_status(node, &status))
 		return;
 	node->store.applied = status.index;
 	check_applied(node, status.index, status.term, NULL, NULL);
 }
 
-/* One job is done now. */
+/* Runs the oldest queued job. */
 static void
 job_run(struct node *node)
 {
@@ -151,26 +155,26 @@ job_run(struct node *node)
 }
 
 void
-store_work(struct node *node)
+store_schedule(struct node *node)
 {
 	struct store *store = &node->store;
 	struct sim *sim = node->sim;
-	uint64_t us = sim_below(sim, 2 * SIM_US_PER_MS);
+	uint64_t us = sim_rand_below(sim, 2 * SIM_US_PER_MS);
 
 	if (store->busy || store->jobs == NULL)
 		return;
 	if (store->slow_until > sim->now)
-		us += sim_between(sim, 5, 100) * SIM_US_PER_MS;
+		us += sim_rand_range(sim, 5, 100) * SIM_US_PER_MS;
 	store->busy = true;
-	sim_after(sim, us, EVENT_STORE, node, NULL);
+	sim_schedule(sim, us, EVENT_STORE, node, NULL);
 }
 
 void
-store_done(struct node *node)
+store_on_job(struct node *node)
 {
 	node->store.busy = false;
 	job_run(node);
-	store_work(node);
+	store_schedule(node);
 }
 
 void
@@ -179,18 +183,18 @@ store_ready(struct node *node, raft_term term)
 	job_add(node, JOB_READY, 0, term, NULL);
 }
 
-/* -- raft_fsm ------------------------------------------------------------- */
+/* raft_fsm */
 
 static int
 on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
 {
 	struct node *node = fsm->data;
-	/* The core raises last_applied behind this call. */
+	/* libraft increments last_applied after this call. */
 	uint64_t index = raft_last_applied(&node->raft) + 1;
 
 	*result = NULL;
 	if (index <= node->store.started)
-		return 0; /* replayed */
+		return 0; /* The entry was applied before the restart. */
 	node->store.queued = index;
 	job_add(node, JOB_ENTRY, index, guard_term_of(&node->raft, index),
 	    blob_new(buffer->base, buffer->len));
@@ -281,7 +285,7 @@ store_fsm(struct node *node, struct raft_fsm *fsm)
 	};
 }
 
-/* -- lives ---------------------------------------------------------------- */
+/* Lifecycle */
 
 void
 store_start(struct node *node)
