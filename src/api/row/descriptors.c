@@ -48,12 +48,12 @@ row_word_read(enum row_words words, struct str text, int *ret)
 #define NUMBER(name, fallback, help) \
 	FIELD(name, help, .type = ROW_NUMBER, .number = fallback)
 #define FLAG(name, help) FIELD(name, help, .type = ROW_FLAG)
-#define WORD(name, list, help) \
+#define ENUM(name, list, help) \
 	FIELD(name, help, .type = ROW_WORD, .words = ROW_WORDS_##list)
 #define PART(name, kind, help) \
 	FIELD(name, help, .type = ROW_PART, .part = &row_##kind##_table)
 #define ANY(name, help) FIELD(name, help, .type = ROW_ANY)
-#define HOLD(key, help) \
+#define OVERRIDE(key, help) \
 	FIELD_AS(hold, key, help, .type = ROW_PART, .part = &row_override_table)
 #define ANY_AS(name, key, help) FIELD_AS(name, key, help, .type = ROW_ANY)
 

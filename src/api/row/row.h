@@ -13,10 +13,10 @@
  *   COUNT(name, fallback, help)   uint64_t
  *   NUMBER(name, fallback, help)  int64_t
  *   FLAG(name, help)              bool
- *   WORD(name, list, help)        enum row_LIST; its first value if absent
+ *   ENUM(name, list, help)        enum row_LIST; its first value if absent
  *   PART(name, kind, help)        nested struct row_KIND
  *   ANY(name, help)               struct value; undefined if absent
- *   HOLD(key, help)               struct row_override, stored under `key`
+ *   OVERRIDE(key, help)           struct row_override, stored under `key`
  *   ANY_AS(name, key, help)       like ANY, stored under `key`
  *
  * Rows are validated on entry (storage/state/command.def,
@@ -150,10 +150,10 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #define COUNT(name, fallback, help) uint64_t name;
 #define NUMBER(name, fallback, help) int64_t name;
 #define FLAG(name, help) bool name;
-#define WORD(name, words, help) enum row_##words name;
+#define ENUM(name, words, help) enum row_##words name;
 #define PART(name, kind, help) struct row_##kind name;
 #define ANY(name, help) struct value name;
-#define HOLD(key, help) struct row_override hold;
+#define OVERRIDE(key, help) struct row_override hold;
 #define ANY_AS(name, key, help) struct value name;
 
 #define ROW_BEGIN(kind) \
@@ -169,10 +169,10 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #undef COUNT
 #undef NUMBER
 #undef FLAG
-#undef WORD
+#undef ENUM
 #undef PART
 #undef ANY
-#undef HOLD
+#undef OVERRIDE
 #undef ANY_AS
 
 /* Defines struct row_KIND_values, the input of row_write(). */
@@ -180,10 +180,10 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #define COUNT(name, fallback, help) struct value name;
 #define NUMBER(name, fallback, help) struct value name;
 #define FLAG(name, help) struct value name;
-#define WORD(name, words, help) struct value name;
+#define ENUM(name, words, help) struct value name;
 #define PART(name, kind, help) struct value name;
 #define ANY(name, help) struct value name;
-#define HOLD(key, help) struct value hold;
+#define OVERRIDE(key, help) struct value hold;
 #define ANY_AS(name, key, help) struct value name;
 
 #define ROW_BEGIN(kind) struct row_##kind##_values {
@@ -196,10 +196,10 @@ bool row_word_read(enum row_words words, struct str text, int *ret);
 #undef COUNT
 #undef NUMBER
 #undef FLAG
-#undef WORD
+#undef ENUM
 #undef PART
 #undef ANY
-#undef HOLD
+#undef OVERRIDE
 #undef ANY_AS
 
 /* Field descriptors */

@@ -473,7 +473,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	char text[128];
 
 	if (len < PEER_HEADER || bytes[0] != PEER_VERSION) {
-		snprintf(text, sizeof(text), "a peer speaks version %u of the "
+		snprintf(text, sizeof(text), "a peer uses version %u of the "
 		    "protocol, this is version %d", len == 0 ? 0 : bytes[0],
 		    PEER_VERSION);
 		refuse(conn, conn->peer, 0, text);

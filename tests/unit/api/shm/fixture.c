@@ -5,111 +5,111 @@
 #include <unistd.h>
 
 static void
-agent_begin(struct world *world, const char *socket)
+agent_begin(struct shm_env *env, const char *socket)
 {
 	struct diag diag = { 0 };
 
-	if (circuit_table_open(world->dir, socket, &world->table,
-	    &diag) != OK || circuit_ring_open(world->dir, geteuid(),
-	    circuit_table_lanes(world->table), &world->ring, &diag) != OK)
+	if (circuit_table_open(env->dir, socket, &env->table,
+	    &diag) != OK || circuit_ring_open(env->dir, geteuid(),
+	    circuit_table_lanes(env->table), &env->ring, &diag) != OK)
 		fail_msg("%s", diag.text);
-	circuit_table_beat(world->table, clock_mono_ns());
+	circuit_table_beat(env->table, clock_mono_ns());
 }
 
 static void
-agent_end(struct world *world)
+agent_end(struct shm_env *env)
 {
-	circuit_ring_close(world->ring);
-	circuit_table_close(world->table);
+	circuit_ring_close(env->ring);
+	circuit_table_close(env->table);
 }
 
 void
-world_begin(struct world *world, const char *socket)
+shm_env_init(struct shm_env *env, const char *socket)
 {
-	*world = (struct world){ .dir = "/tmp/regent-circuit-XXXXXX",
+	*env = (struct shm_env){ .dir = "/tmp/regent-circuit-XXXXXX",
 		.entry = { .permits = 1 } };
-	assert_non_null(mkdtemp(world->dir));
-	agent_begin(world, socket);
-	world_tell(world, 0, 1);
+	assert_non_null(mkdtemp(env->dir));
+	agent_begin(env, socket);
+	shm_env_publish(env, 0, 1);
 }
 
 void
-world_end(struct world *world)
+shm_env_fini(struct shm_env *env)
 {
 	struct diag diag = { 0 };
 
-	agent_end(world);
-	assert_int_equal(file_remove_tree(world->dir, &diag), OK);
+	agent_end(env);
+	assert_int_equal(file_remove_tree(env->dir, &diag), OK);
 }
 
 void
-world_restart(struct world *world, const char *socket)
+shm_env_restart(struct shm_env *env, const char *socket)
 {
-	agent_end(world);
-	agent_begin(world, socket);
+	agent_end(env);
+	agent_begin(env, socket);
 }
 
 void
-world_tell(struct world *world, unsigned state, uint64_t generation)
+shm_env_publish(struct shm_env *env, unsigned state, uint64_t generation)
 {
-	world->entry.state = state;
-	world->entry.generation = generation;
-	circuit_table_begin(world->table);
-	assert_true(circuit_table_put(world->table, STR(KEY), &world->entry));
-	circuit_table_end(world->table);
+	env->entry.state = state;
+	env->entry.generation = generation;
+	circuit_table_begin(env->table);
+	assert_true(circuit_table_put(env->table, STR(KEY), &env->entry));
+	circuit_table_end(env->table);
 }
 
 struct circuit_place
-world_place(const struct world *world)
+shm_env_slot(const struct shm_env *env)
 {
 	struct circuit_place place;
 
-	assert_true(circuit_table_find(world->table, STR(KEY), &place));
+	assert_true(circuit_table_find(env->table, STR(KEY), &place));
 	return place;
 }
 
 static void
 on_record(void *owner, const struct circuit_record *record)
 {
-	struct world *world = owner;
+	struct shm_env *env = owner;
 
 	if (record->slot >= CIRCUIT_SLOTS_MAX || record->latency < -1 ||
-	    record->latency >= WORLD_BUCKETS - 1 || record->count == 0) {
-		world->bad++;
+	    record->latency >= SHM_ENV_BUCKETS - 1 || record->count == 0) {
+		env->bad++;
 		return;
 	}
 	if (record->began) {
-		world->began += record->count;
-		world->tick = record->tick;
+		env->began += record->count;
+		env->tick = record->tick;
 		return;
 	}
-	world->calls += record->count;
-	world->probes += record->probe ? record->count : 0;
-	world->by_call[record->failed * REGENT_CALL_FAILED +
+	env->calls += record->count;
+	env->probes += record->probe ? record->count : 0;
+	env->by_call[record->failed * REGENT_CALL_FAILED +
 	    record->slow * REGENT_CALL_SLOW +
 	    (record->rejected || record->denied) * REGENT_CALL_REJECTED +
 	    record->health * REGENT_CALL_HEALTH +
 	    record->neutral * REGENT_CALL_NEUTRAL] += record->count;
-	world->by_latency[record->latency + 1] += record->count;
-	world->slot = record->slot;
-	world->stamp = record->stamp;
+	env->by_latency[record->latency + 1] += record->count;
+	env->slot = record->slot;
+	env->stamp = record->stamp;
 }
 
 bool
-world_drain(struct world *world)
+shm_env_drain(struct shm_env *env)
 {
 	uint64_t dropped;
-	bool whole = circuit_ring_drain(world->ring, on_record, world, &dropped);
+	bool whole = circuit_ring_drain(env->ring, on_record, env, &dropped);
 
-	world->dropped += dropped;
+	env->dropped += dropped;
 	return whole;
 }
 
 struct regent_circuit *
-world_open(const struct world *world, const char *name)
+shm_env_open(const struct shm_env *env, const char *name)
 {
 	struct regent_circuit *circuit;
 
-	assert_int_equal(regent_circuit_open(world->dir, name, &circuit), 0);
+	assert_int_equal(regent_circuit_open(env->dir, name, &circuit), 0);
 	return circuit;
 }

@@ -14,9 +14,9 @@
 
 #define KEY "eu/shop/circuit/payments"
 
-enum { WORLD_BUCKETS = 1025, WORLD_CALLS = 32 };
+enum { SHM_ENV_BUCKETS = 1025, SHM_ENV_CALLS = 32 };
 
-struct world {
+struct shm_env {
 	char dir[64];
 	struct circuit_table *table;
 	struct circuit_ring *ring;
@@ -25,19 +25,19 @@ struct world {
 	uint64_t calls, probes, bad, dropped;
 	uint64_t began; /* admitted calls */
 	unsigned tick; /* tick of the last admitted calls */
-	uint64_t by_call[WORLD_CALLS]; /* the bits of enum regent_call */
-	uint64_t by_latency[WORLD_BUCKETS]; /* bucket + 1 */
+	uint64_t by_call[SHM_ENV_CALLS]; /* the bits of enum regent_call */
+	uint64_t by_latency[SHM_ENV_BUCKETS]; /* bucket + 1 */
 	unsigned slot, stamp; /* of the last record */
 };
 
-void world_begin(struct world *world, const char *socket);
-void world_end(struct world *world);
+void shm_env_init(struct shm_env *env, const char *socket);
+void shm_env_fini(struct shm_env *env);
 /* Simulates an abrupt restart of the agent. */
-void world_restart(struct world *world, const char *socket);
+void shm_env_restart(struct shm_env *env, const char *socket);
 /* Publishes the circuit's state, keeping the other members of `entry`. */
-void world_tell(struct world *world, unsigned state, uint64_t generation);
+void shm_env_publish(struct shm_env *env, unsigned state, uint64_t generation);
 /* Returns the slot of KEY. */
-struct circuit_place world_place(const struct world *world);
+struct circuit_place shm_env_slot(const struct shm_env *env);
 /* Drains the ring. Returns true if its file is intact. */
-bool world_drain(struct world *world);
-struct regent_circuit *world_open(const struct world *world, const char *name);
+bool shm_env_drain(struct shm_env *env);
+struct regent_circuit *shm_env_open(const struct shm_env *env, const char *name);

@@ -28,18 +28,18 @@ closed_circuit_allows_calls(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
 	answer = check(circuit);
 	assert_true(answer.allow);
 	assert_false(answer.probe);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
 	assert_string_equal(answer.reason, "");
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -47,61 +47,61 @@ open_circuit_denies_with_retry_time(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	world.entry.retry_ns = clock_mono_ns() + S(50);
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	env.entry.retry_ns = clock_mono_ns() + S(50);
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	answer = check(circuit);
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
 	assert_string_equal(answer.reason, "the circuit is open");
 	assert_in_range(answer.retry_after_ms, 1, 51000);
-	world.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	env.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	answer = check(circuit);
 	assert_int_equal(answer.mode, REGENT_CIRCUIT_FORCED_OPEN);
 	assert_string_equal(answer.reason, "forced open");
-	world.entry.mode = REGENT_CIRCUIT_FORCED_CLOSED;
-	world_tell(&world, CIRCUIT_CLOSED, 1);
+	env.entry.mode = REGENT_CIRCUIT_FORCED_CLOSED;
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
 	answer = check(circuit);
 	assert_true(answer.allow);
 	assert_int_equal(answer.mode, REGENT_CIRCUIT_FORCED_CLOSED);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
 denial_is_counted(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	assert_false(check(circuit).allow);
 	assert_false(check(circuit).allow);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.by_call[REGENT_CALL_REJECTED], 2);
-	assert_int_equal(world.calls, 2);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.by_call[REGENT_CALL_REJECTED], 2);
+	assert_int_equal(env.calls, 2);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
-put(struct world *world, const char *const names[], size_t n)
+put(struct shm_env *env, const char *const names[], size_t n)
 {
 	size_t i;
 
-	circuit_table_begin(world->table);
+	circuit_table_begin(env->table);
 	for (i = 0; i < n; i++)
-		assert_true(circuit_table_put(world->table,
-		    str_from_c(names[i]), &world->entry));
-	circuit_table_end(world->table);
+		assert_true(circuit_table_put(env->table,
+		    str_from_c(names[i]), &env->entry));
+	circuit_table_end(env->table);
 }
 
 static const char *
@@ -118,26 +118,26 @@ circuit_is_found_by_key_or_suffix(void **state)
 		"eu/shop/circuit/mail", "eu/bank/circuit/mail" };
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	put(&world, names, 3);
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	put(&env, names, 3);
+	circuit = shm_env_open(&env, "payments");
 	assert_string_equal(name_of(circuit, &status), names[0]);
 	regent_circuit_close(circuit);
-	circuit = world_open(&world, "bank/circuit/mail");
+	circuit = shm_env_open(&env, "bank/circuit/mail");
 	assert_string_equal(name_of(circuit, &status), names[2]);
 	regent_circuit_close(circuit);
-	circuit = world_open(&world, "mail"); /* ambiguous suffix */
+	circuit = shm_env_open(&env, "mail"); /* ambiguous suffix */
 	assert_string_equal(name_of(circuit, &status), "");
 	assert_true(check(circuit).allow);
 	regent_circuit_close(circuit);
-	circuit = world_open(&world, "ayments");
+	circuit = shm_env_open(&env, "ayments");
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(check(circuit).ticket, 0);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -146,14 +146,14 @@ settings_are_passed_unchanged(void **state)
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
 	char text[2 * CIRCUIT_SETTINGS_SIZE];
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	world.entry.settings = STR("{\"timeout_ms\":250}");
-	world.entry.permits = 7;
-	world_tell(&world, CIRCUIT_CLOSED, 41);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	env.entry.settings = STR("{\"timeout_ms\":250}");
+	env.entry.permits = 7;
+	shm_env_publish(&env, CIRCUIT_CLOSED, 41);
 	regent_circuit_get_status(circuit, &status);
 	assert_string_equal(status.settings, "{\"timeout_ms\":250}");
 	assert_int_equal(status.permits, 7);
@@ -161,16 +161,16 @@ settings_are_passed_unchanged(void **state)
 	assert_true(status.agent_alive);
 	/* Oversized settings are omitted, not truncated. */
 	memset(text, 'x', sizeof(text));
-	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE);
-	world_tell(&world, CIRCUIT_CLOSED, 41);
+	env.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 41);
 	regent_circuit_get_status(circuit, &status);
 	assert_string_equal(status.settings, "");
-	world.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE - 1);
-	world_tell(&world, CIRCUIT_CLOSED, 41);
+	env.entry.settings = str_from(text, CIRCUIT_SETTINGS_SIZE - 1);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 41);
 	regent_circuit_get_status(circuit, &status);
 	assert_int_equal(strlen(status.settings), CIRCUIT_SETTINGS_SIZE - 1);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* -- without an agent ----------------------------------------------------- */
@@ -179,23 +179,23 @@ static void
 open_state_expires_without_agent(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	world.entry.until_ns = clock_mono_ns() - S(1);
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	env.entry.until_ns = clock_mono_ns() - S(1);
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	/* The circuit stays open while the agent is alive. */
 	assert_false(check(circuit).allow);
-	circuit_table_beat(world.table, clock_mono_ns() - S(10));
+	circuit_table_beat(env.table, clock_mono_ns() - S(10));
 	assert_true(check(circuit).allow);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
-	world.entry.until_ns = INT64_MAX; /* an override */
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	env.entry.until_ns = INT64_MAX; /* an override */
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	assert_false(check(circuit).allow);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -231,60 +231,60 @@ late_agent_is_detected(void **state)
 {
 	struct circuit_table *table;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	char dir[128];
 
 	UNUSED(state);
-	world_begin(&world, "");
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/later", world.dir));
+	shm_env_init(&env, "");
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/later", env.dir));
 	assert_int_equal(regent_circuit_open(dir, "payments", &circuit), 0);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
-	assert_true(circuit_table_put(table, STR(KEY), &world.entry));
+	assert_true(circuit_table_put(table, STR(KEY), &env.entry));
 	assert_true(wait_for_state(circuit, REGENT_CIRCUIT_CLOSED));
 	circuit_table_close(table);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
 late_circuit_is_detected(void **state)
 {
 	struct regent_circuit *circuit, *other;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	other = world_open(&world, "eu/shop/circuit/other");
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	other = shm_env_open(&env, "eu/shop/circuit/other");
 	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
-	put(&world, (const char *const[]){ KEY, "eu/shop/circuit/other" }, 2);
+	put(&env, (const char *const[]){ KEY, "eu/shop/circuit/other" }, 2);
 	assert_true(wait_for_state(other, REGENT_CIRCUIT_CLOSED));
 	/* A removed circuit is detected too. */
-	world_tell(&world, CIRCUIT_CLOSED, 1);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
 	assert_int_equal(check(other).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
 	regent_circuit_close(circuit);
 	regent_circuit_close(other);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
 agent_restart_is_detected_immediately(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
-	world_restart(&world, "");
+	shm_env_restart(&env, "");
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
-	world_tell(&world, CIRCUIT_OPEN, 2);
+	shm_env_publish(&env, CIRCUIT_OPEN, 2);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_OPEN);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -293,34 +293,34 @@ recreated_files_are_reopened(void **state)
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	char path[128];
-	struct world world;
+	struct shm_env env;
 	unsigned i;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	assert_int_equal(unlink(path), 0);
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir,
 	    geteuid()));
 	assert_int_equal(unlink(path), 0);
-	world_restart(&world, "");
-	world_tell(&world, CIRCUIT_CLOSED, 1);
+	shm_env_restart(&env, "");
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
 	/* A thread reads the clock only once per several checks. */
-	for (i = 0; i < 2000 && world.calls == 0; i++) {
+	for (i = 0; i < 2000 && env.calls == 0; i++) {
 		unsigned k;
 
 		usleep(10000);
 		for (k = 0; k < 200; k++)
 			answer = check(circuit);
 		IGNORE_RESULT(regent_circuit_report(circuit, &answer, 0, 1));
-		assert_true(world_drain(&world));
+		assert_true(shm_env_drain(&env));
 	}
-	assert_int_equal(world.calls, 1);
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	assert_int_equal(env.calls, 1);
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	assert_false(check(circuit).allow);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* The agent survives external damage to the file and repairs it. */
@@ -330,31 +330,31 @@ damaged_or_deleted_table_is_recreated(void **state)
 	struct regent_circuit *circuit;
 	struct diag diag = { 0 };
 	char path[128];
-	struct world world;
+	struct shm_env env;
 	int how;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
-	assert_false(circuit_table_mend(world.table, &diag));
+	shm_env_init(&env, "");
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
+	assert_false(circuit_table_mend(env.table, &diag));
 	for (how = 0; how < 2; how++) {
 		assert_int_equal(how == 0 ? truncate(path, 0) : unlink(path),
 		    0);
-		circuit_table_beat(world.table, clock_mono_ns());
-		assert_true(circuit_table_mend(world.table, &diag));
-		assert_false(circuit_table_mend(world.table, &diag));
-		circuit_table_beat(world.table, clock_mono_ns());
-		world_tell(&world, CIRCUIT_OPEN, 1);
-		circuit = world_open(&world, KEY);
+		circuit_table_beat(env.table, clock_mono_ns());
+		assert_true(circuit_table_mend(env.table, &diag));
+		assert_false(circuit_table_mend(env.table, &diag));
+		circuit_table_beat(env.table, clock_mono_ns());
+		shm_env_publish(&env, CIRCUIT_OPEN, 1);
+		circuit = shm_env_open(&env, KEY);
 		assert_false(check(circuit).allow);
 		regent_circuit_close(circuit);
 	}
 	assert_int_equal(unlink(path), 0);
-	assert_int_equal(chmod(world.dir, 0777), 0);
-	assert_false(circuit_table_mend(world.table, &diag));
+	assert_int_equal(chmod(env.dir, 0777), 0);
+	assert_false(circuit_table_mend(env.table, &diag));
 	assert_int_equal(diag.code, ERR_DENIED);
-	world_tell(&world, CIRCUIT_CLOSED, 2); /* truncated to nothing */
-	world_end(&world);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 2); /* truncated to nothing */
+	shm_env_fini(&env);
 }
 
 /* -- the directory -------------------------------------------------------- */
@@ -364,22 +364,22 @@ second_agent_is_refused(void **state)
 {
 	struct circuit_table *second;
 	struct diag diag = { 0 };
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	assert_int_equal(circuit_table_open(world.dir, "", &second, &diag),
+	shm_env_init(&env, "");
+	assert_int_equal(circuit_table_open(env.dir, "", &second, &diag),
 	    ERR_BUSY);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static unsigned
-mode_of(const struct world *world, const char *name)
+mode_of(const struct shm_env *env, const char *name)
 {
 	char path[128];
 	struct stat st;
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/%s", world->dir, name));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/%s", env->dir, name));
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_uid, geteuid());
 	return st.st_mode & 07777;
@@ -389,15 +389,15 @@ static void
 table_is_public_and_ring_is_private(void **state)
 {
 	char ring[32];
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
+	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(ring, sizeof(ring), "ring.%u", geteuid()));
-	assert_int_equal(mode_of(&world, "table"), 0644);
-	assert_int_equal(mode_of(&world, ring), 0600);
-	assert_int_equal(mode_of(&world, "lock"), 0600);
-	world_end(&world);
+	assert_int_equal(mode_of(&env, "table"), 0644);
+	assert_int_equal(mode_of(&env, ring), 0600);
+	assert_int_equal(mode_of(&env, "lock"), 0600);
+	shm_env_fini(&env);
 }
 
 static void
@@ -405,18 +405,18 @@ new_directory_is_world_accessible(void **state)
 {
 	struct circuit_table *table;
 	mode_t before = umask(077);
-	struct world world;
+	struct shm_env env;
 	char dir[128];
 
 	UNUSED(state);
-	world_begin(&world, "");
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/a/b", world.dir));
+	shm_env_init(&env, "");
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/a/b", env.dir));
 	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
-	assert_int_equal(mode_of(&world, "a"), 0755);
-	assert_int_equal(mode_of(&world, "a/b"), 0755);
-	assert_int_equal(mode_of(&world, "a/b/table"), 0644);
+	assert_int_equal(mode_of(&env, "a"), 0755);
+	assert_int_equal(mode_of(&env, "a/b"), 0755);
+	assert_int_equal(mode_of(&env, "a/b/table"), 0644);
 	circuit_table_close(table);
-	world_end(&world);
+	shm_env_fini(&env);
 	IGNORE_RESULT(umask(before));
 }
 
@@ -439,49 +439,49 @@ static void
 damaged_table_is_replaced(void **state)
 {
 	char path[128];
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", world.dir));
-	circuit_table_close(world.table);
+	shm_env_init(&env, "");
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
+	circuit_table_close(env.table);
 	assert_int_equal(truncate(path, 1000), 0);
-	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
+	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL),
 	    OK);
-	world_tell(&world, CIRCUIT_CLOSED, 1);
-	circuit_table_close(world.table);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	circuit_table_close(env.table);
 	/* A table of another version is replaced too. */
 	assert_int_equal(truncate(path, 0), 0);
 	assert_int_equal(truncate(path, sizeof(struct circuit_table_map)), 0);
-	assert_int_equal(circuit_table_open(world.dir, "", &world.table, NULL),
+	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL),
 	    OK);
-	world_tell(&world, CIRCUIT_CLOSED, 1);
-	world_end(&world);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	shm_env_fini(&env);
 }
 
 static void
 full_table_refuses_and_reuses_slots(void **state)
 {
 	char name[64];
-	struct world world;
+	struct shm_env env;
 	unsigned i;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit_table_begin(world.table);
+	shm_env_init(&env, "");
+	circuit_table_begin(env.table);
 	for (i = 0; i < CIRCUIT_SLOTS_MAX - 1; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "eu/a/circuit/%u", i));
-		assert_true(circuit_table_put(world.table, str_from_c(name),
-		    &world.entry));
+		assert_true(circuit_table_put(env.table, str_from_c(name),
+		    &env.entry));
 	}
-	assert_false(circuit_table_put(world.table, STR("eu/a/circuit/more"),
-	    &world.entry));
-	circuit_table_end(world.table); /* KEY was not put, so it is removed */
-	circuit_table_begin(world.table);
-	assert_true(circuit_table_put(world.table, STR("eu/a/circuit/more"),
-	    &world.entry));
-	assert_false(circuit_table_put(world.table, STR(""), &world.entry));
-	world_end(&world);
+	assert_false(circuit_table_put(env.table, STR("eu/a/circuit/more"),
+	    &env.entry));
+	circuit_table_end(env.table); /* KEY was not put, so it is removed */
+	circuit_table_begin(env.table);
+	assert_true(circuit_table_put(env.table, STR("eu/a/circuit/more"),
+	    &env.entry));
+	assert_false(circuit_table_put(env.table, STR(""), &env.entry));
+	shm_env_fini(&env);
 }
 
 /* -- at once -------------------------------------------------------------- */
@@ -515,20 +515,20 @@ static void
 concurrent_reads_are_consistent(void **state)
 {
 	struct reader reader = { 0 };
-	struct world world;
+	struct shm_env env;
 	pthread_t thread;
 	char text[64];
 	uint64_t i;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	reader.circuit = world_open(&world, KEY);
+	shm_env_init(&env, "");
+	reader.circuit = shm_env_open(&env, KEY);
 	for (i = 1; i <= 20000; i++) {
 		IGNORE_RESULT(snprintf(text, sizeof(text), "{\"n\":%llu}",
 		    (unsigned long long)i));
-		world.entry.permits = (uint32_t)(7 * i);
-		world.entry.settings = str_from_c(text);
-		world_tell(&world, (unsigned)i % 3, i);
+		env.entry.permits = (uint32_t)(7 * i);
+		env.entry.settings = str_from_c(text);
+		shm_env_publish(&env, (unsigned)i % 3, i);
 		if (i == 1)
 			assert_int_equal(pthread_create(&thread, NULL, reader_main,
 			    &reader), 0);
@@ -537,17 +537,17 @@ concurrent_reads_are_consistent(void **state)
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_false(atomic_load(&reader.torn));
 	regent_circuit_close(reader.circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static NORETURN void
-publish_forever(struct world *world)
+publish_forever(struct shm_env *env)
 {
 	uint64_t i;
 
 	for (i = 1;; i++) {
-		world->entry.permits = (uint32_t)(7 * i);
-		world_tell(world, (unsigned)i % 3, i);
+		env->entry.permits = (uint32_t)(7 * i);
+		shm_env_publish(env, (unsigned)i % 3, i);
 	}
 }
 
@@ -558,15 +558,15 @@ table_is_readable_after_agent_is_killed(void **state)
 {
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned round;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, KEY);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, KEY);
 	/* An agent that is killed before publishing leaves this state. */
-	world.entry.permits = 7;
-	world_tell(&world, CIRCUIT_OPEN, 1);
+	env.entry.permits = 7;
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	for (round = 1; round <= 20; round++) {
 		pid_t pid;
 
@@ -574,7 +574,7 @@ table_is_readable_after_agent_is_killed(void **state)
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0)
-			publish_forever(&world);
+			publish_forever(&env);
 		usleep(1000 + 777 * round);
 		kill(pid, SIGKILL);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
@@ -582,13 +582,13 @@ table_is_readable_after_agent_is_killed(void **state)
 		assert_string_equal(status.name, KEY);
 		assert_int_equal((uint32_t)(status.generation * 7),
 		    status.permits);
-		world_restart(&world, "");
-		world.entry.permits = 7;
-		world_tell(&world, CIRCUIT_OPEN, 1);
+		shm_env_restart(&env, "");
+		env.entry.permits = 7;
+		shm_env_publish(&env, CIRCUIT_OPEN, 1);
 		assert_int_equal(check(circuit).state, REGENT_CIRCUIT_OPEN);
 	}
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 int

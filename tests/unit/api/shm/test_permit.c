@@ -13,19 +13,19 @@
 enum { CROWD = 4, HALF_OPEN = 2, ROUNDS = 50 };
 
 static void
-grant(struct world *world, unsigned n)
+grant(struct shm_env *env, unsigned n)
 {
-	struct circuit_place place = world_place(world);
+	struct circuit_place place = shm_env_slot(env);
 
-	circuit_ring_give(world->ring, place.slot, place.stamp, n);
+	circuit_ring_give(env->ring, place.slot, place.stamp, n);
 }
 
 static unsigned
-taken(struct world *world, unsigned *ret_given)
+taken(struct shm_env *env, unsigned *ret_given)
 {
-	struct circuit_place place = world_place(world);
+	struct circuit_place place = shm_env_slot(env);
 
-	return circuit_ring_taken(world->ring, place.slot, place.stamp,
+	return circuit_ring_taken(env->ring, place.slot, place.stamp,
 	    ret_given);
 }
 
@@ -48,40 +48,40 @@ half_open_without_permits_denies(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	world_tell(&world, HALF_OPEN, 2);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	shm_env_publish(&env, HALF_OPEN, 2);
 	assert_false(regent_circuit_check(circuit, &answer));
 	assert_int_equal(answer.state, REGENT_CIRCUIT_HALF_OPEN);
 	assert_string_equal(answer.reason, "only probes are let through");
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
 probes_match_granted_permits(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned given;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	world_tell(&world, HALF_OPEN, 2);
-	grant(&world, 3);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	shm_env_publish(&env, HALF_OPEN, 2);
+	grant(&env, 3);
 	assert_int_equal(probes(circuit, 2), 2);
-	assert_int_equal(taken(&world, &given), 2);
+	assert_int_equal(taken(&env, &given), 2);
 	assert_int_equal(given, 3);
 	assert_int_equal(probes(circuit, 10), 1);
-	grant(&world, 2);
+	grant(&env, 2);
 	assert_int_equal(probes(circuit, 10), 2);
-	assert_int_equal(taken(&world, &given), 5);
+	assert_int_equal(taken(&env, &given), 5);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -89,53 +89,53 @@ unused_permit_can_be_revoked(void **state)
 {
 	struct circuit_place place;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned given;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	world_tell(&world, HALF_OPEN, 2);
-	place = world_place(&world);
-	grant(&world, 3);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	shm_env_publish(&env, HALF_OPEN, 2);
+	place = shm_env_slot(&env);
+	grant(&env, 3);
 	assert_int_equal(probes(circuit, 1), 1);
-	assert_true(circuit_ring_recall(world.ring, place.slot, place.stamp));
+	assert_true(circuit_ring_recall(env.ring, place.slot, place.stamp));
 	assert_int_equal(probes(circuit, 10), 1);
-	assert_false(circuit_ring_recall(world.ring, place.slot, place.stamp));
-	assert_int_equal(taken(&world, &given), 2);
+	assert_false(circuit_ring_recall(env.ring, place.slot, place.stamp));
+	assert_int_equal(taken(&env, &given), 2);
 	assert_int_equal(given, 2);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
 old_generation_permits_are_invalid(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned given;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	world_tell(&world, HALF_OPEN, 2);
-	grant(&world, 5);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	shm_env_publish(&env, HALF_OPEN, 2);
+	grant(&env, 5);
 	assert_int_equal(probes(circuit, 1), 1);
-	world_tell(&world, HALF_OPEN, 3);
+	shm_env_publish(&env, HALF_OPEN, 3);
 	assert_int_equal(probes(circuit, 10), 0);
-	assert_int_equal(taken(&world, &given), 0);
+	assert_int_equal(taken(&env, &given), 0);
 	assert_int_equal(given, 0);
-	grant(&world, 2);
+	grant(&env, 2);
 	assert_int_equal(probes(circuit, 10), 2);
 	/* A previous agent's permits are invalid too. */
-	world_tell(&world, HALF_OPEN, 4);
-	grant(&world, 2);
-	world_restart(&world, "");
+	shm_env_publish(&env, HALF_OPEN, 4);
+	grant(&env, 2);
+	shm_env_restart(&env, "");
 	assert_int_equal(probes(circuit, 10), 0);
-	world_tell(&world, HALF_OPEN, 4);
+	shm_env_publish(&env, HALF_OPEN, 4);
 	assert_int_equal(probes(circuit, 10), 0);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -143,28 +143,28 @@ probe_report_is_flagged(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	world_tell(&world, HALF_OPEN, 2);
-	grant(&world, 1);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	shm_env_publish(&env, HALF_OPEN, 2);
+	grant(&env, 1);
 	assert_true(regent_circuit_check(circuit, &answer));
 	assert_true(regent_circuit_report(circuit, &answer, 0, 1));
 	assert_false(regent_circuit_check(circuit, &answer));
-	assert_true(world_drain(&world));
-	assert_int_equal(world.probes, 1);
-	assert_int_equal(world.by_call[REGENT_CALL_REJECTED], 1);
-	assert_int_equal(world.calls, 2);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.probes, 1);
+	assert_int_equal(env.by_call[REGENT_CALL_REJECTED], 1);
+	assert_int_equal(env.calls, 2);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* -- at once -------------------------------------------------------------- */
 
 struct crowd {
-	struct world world;
+	struct shm_env env;
 	atomic_uint allowed[ROUNDS + 1]; /* by generation - 2 */
 	atomic_bool stop;
 };
@@ -173,14 +173,14 @@ static void *
 prober_main(void *data)
 {
 	struct crowd *crowd = data;
-	struct regent_circuit *circuit = world_open(&crowd->world, "payments");
+	struct regent_circuit *circuit = shm_env_open(&crowd->env, "payments");
 	struct regent_circuit_decision answer;
 
 	while (!atomic_load(&crowd->stop))
 		if (regent_circuit_check(circuit, &answer) && answer.probe)
 			/* The ticket identifies the generation. */
 			atomic_fetch_add(&crowd->allowed[
-			    ((answer.ticket >> 12) - crowd->world.stamp) &
+			    ((answer.ticket >> 12) - crowd->env.stamp) &
 			    (CIRCUIT_STAMPS - 1)], 1);
 	regent_circuit_close(circuit);
 	return NULL;
@@ -216,37 +216,37 @@ permits_are_exact_under_concurrency(void **state)
 {
 	struct crowd *crowd = mmap(NULL, sizeof(*crowd), PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	struct world *world = &crowd->world;
+	struct shm_env *env = &crowd->env;
 	struct circuit_place place;
 	unsigned round, i, given, out[ROUNDS];
 	int status;
 
 	UNUSED(state);
-	world_begin(world, "");
-	world->stamp = world_place(world).stamp + 1;
+	shm_env_init(env, "");
+	env->stamp = shm_env_slot(env).stamp + 1;
 	spawn_probers(crowd);
 	for (round = 0; round < ROUNDS; round++) {
-		world_tell(world, HALF_OPEN, 2 + round);
-		place = world_place(world);
+		shm_env_publish(env, HALF_OPEN, 2 + round);
+		place = shm_env_slot(env);
 		out[round] = 1 + round % 7;
-		circuit_ring_give(world->ring, place.slot, place.stamp,
+		circuit_ring_give(env->ring, place.slot, place.stamp,
 		    out[round]);
 		if (round % 3 == 0) {
-			circuit_ring_give(world->ring, place.slot, place.stamp,
+			circuit_ring_give(env->ring, place.slot, place.stamp,
 			    2);
 			out[round] += 2;
 		}
 		if (round % 2 == 0)
-			while (circuit_ring_recall(world->ring, place.slot,
+			while (circuit_ring_recall(env->ring, place.slot,
 			    place.stamp))
 				out[round]--;
-		for (i = 0; i < 30000 && circuit_ring_taken(world->ring,
+		for (i = 0; i < 30000 && circuit_ring_taken(env->ring,
 		    place.slot, place.stamp, &given) < out[round]; i++)
 			usleep(1000);
-		assert_int_equal(circuit_ring_taken(world->ring, place.slot,
+		assert_int_equal(circuit_ring_taken(env->ring, place.slot,
 		    place.stamp, &given), out[round]);
 	}
-	world_tell(world, 0, 2 + ROUNDS);
+	shm_env_publish(env, 0, 2 + ROUNDS);
 	atomic_store(&crowd->stop, true);
 	for (i = 0; i < CROWD; i++) {
 		assert_true(wait(&status) > 0);
@@ -255,7 +255,7 @@ permits_are_exact_under_concurrency(void **state)
 	for (round = 0; round < ROUNDS; round++)
 		assert_int_equal(atomic_load(&crowd->allowed[round]),
 		    out[round]);
-	world_end(world);
+	shm_env_fini(env);
 	assert_int_equal(munmap(crowd, sizeof(*crowd)), 0);
 }
 

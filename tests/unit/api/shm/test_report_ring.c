@@ -14,12 +14,12 @@
 
 /* Maps the ring as an application would. */
 static struct circuit_ring_map *
-map_ring(const struct world *world, int *ret_fd)
+map_ring(const struct shm_env *env, int *ret_fd)
 {
 	struct circuit_ring_map *map;
 	char path[128];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world->dir,
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env->dir,
 	    geteuid()));
 	*ret_fd = open(path, O_RDWR | O_CLOEXEC);
 	assert_true(*ret_fd >= 0);
@@ -49,31 +49,31 @@ static void
 reports_are_drained(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
 	report(circuit, REGENT_CALL_OK, 1000000); /* 1 ms: 2^9.97 us */
 	report(circuit, REGENT_CALL_OK, 1000000);
 	report(circuit, REGENT_CALL_FAILED | REGENT_CALL_SLOW, -1);
 	report(circuit, REGENT_CALL_HEALTH, 0);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.calls, 4);
-	assert_int_equal(world.by_call[REGENT_CALL_OK], 2);
-	assert_int_equal(world.by_call[REGENT_CALL_FAILED | REGENT_CALL_SLOW],
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.calls, 4);
+	assert_int_equal(env.by_call[REGENT_CALL_OK], 2);
+	assert_int_equal(env.by_call[REGENT_CALL_FAILED | REGENT_CALL_SLOW],
 	    1);
-	assert_int_equal(world.by_call[REGENT_CALL_HEALTH], 1);
-	assert_int_equal(world.by_latency[318 + 1], 2);
-	assert_int_equal(world.by_latency[0], 1);
-	assert_int_equal(world.by_latency[1], 1);
-	assert_int_equal(world.slot, world_place(&world).slot);
-	assert_int_equal(world.stamp, world_place(&world).stamp);
-	assert_true(world_drain(&world)); /* drained only once */
-	assert_int_equal(world.calls, 4);
-	assert_int_equal(world.bad + world.dropped, 0);
+	assert_int_equal(env.by_call[REGENT_CALL_HEALTH], 1);
+	assert_int_equal(env.by_latency[318 + 1], 2);
+	assert_int_equal(env.by_latency[0], 1);
+	assert_int_equal(env.by_latency[1], 1);
+	assert_int_equal(env.slot, shm_env_slot(&env).slot);
+	assert_int_equal(env.stamp, shm_env_slot(&env).stamp);
+	assert_true(shm_env_drain(&env)); /* drained only once */
+	assert_int_equal(env.calls, 4);
+	assert_int_equal(env.bad + env.dropped, 0);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -81,25 +81,25 @@ report_carries_stamp_of_its_check(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned stamp;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	stamp = world_place(&world).stamp;
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	stamp = shm_env_slot(&env).stamp;
 	assert_true(regent_circuit_check(circuit, &answer));
-	world_tell(&world, CIRCUIT_CLOSED, 2);
-	assert_int_not_equal(world_place(&world).stamp, stamp);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 2);
+	assert_int_not_equal(shm_env_slot(&env).stamp, stamp);
 	assert_true(regent_circuit_report(circuit, &answer, 0, -1));
-	assert_true(world_drain(&world));
-	assert_int_equal(world.stamp, stamp);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.stamp, stamp);
 	/* The stamp also differs from the previous agent's. */
-	world_restart(&world, "");
-	world_tell(&world, CIRCUIT_CLOSED, 2);
-	assert_int_not_equal(world_place(&world).stamp, stamp);
+	shm_env_restart(&env, "");
+	shm_env_publish(&env, CIRCUIT_CLOSED, 2);
+	assert_int_not_equal(shm_env_slot(&env).stamp, stamp);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* Any number of identical calls needs only one word. */
@@ -107,20 +107,20 @@ static void
 identical_calls_share_a_word(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	const unsigned n = 3000000; /* exceeds one word's counter */
 	unsigned i;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
 	for (i = 0; i < n; i++)
 		report(circuit, REGENT_CALL_OK, 250000);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.by_call[REGENT_CALL_OK], n);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.by_call[REGENT_CALL_OK], n);
 	assert_int_equal(regent_circuit_dropped(circuit), 0);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 enum { LETTERS = 4, EACH = 200000 };
@@ -143,41 +143,41 @@ admitted_call_is_reported_once(void **state)
 {
 	struct regent_circuit *circuits[2];
 	pthread_t threads[LETTERS];
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
+	shm_env_init(&env, "");
 	for (unsigned i = 0; i < 2; i++)
-		circuits[i] = world_open(&world, "payments");
+		circuits[i] = shm_env_open(&env, "payments");
 	for (unsigned i = 0; i < LETTERS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, admit_many,
 		    circuits), 0);
 	for (unsigned i = 0; i < 100; i++) {
-		circuit_table_beat(world.table, clock_mono_ns());
-		assert_true(world_drain(&world));
+		circuit_table_beat(env.table, clock_mono_ns());
+		assert_true(shm_env_drain(&env));
 		usleep(10000);
 	}
 	for (unsigned i = 0; i < LETTERS; i++)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.began, LETTERS * EACH);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.began, LETTERS * EACH);
 	usleep(1000000); /* the private words are reclaimed */
-	assert_true(world_drain(&world));
-	assert_int_equal(world.began, LETTERS * EACH);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.began, LETTERS * EACH);
 	for (unsigned i = 0; i < 2; i++)
 		regent_circuit_close(circuits[i]);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* Occupies all but the first `n_free` words of every lane. */
 static void
-fill(const struct world *world, struct circuit_ring_map *map, unsigned n_free)
+fill(const struct shm_env *env, struct circuit_ring_map *map, unsigned n_free)
 {
 	uint64_t other = report_key(ticket_pack(5, 6, false), 0, RING_OK, 0) |
 	    1;
 	unsigned i, k;
 
-	for (i = 0; i < circuit_table_lanes(world->table); i++)
+	for (i = 0; i < circuit_table_lanes(env->table); i++)
 		for (k = 0; k < RING_WORDS; k++)
 			atomic_store(&map->lanes[i].words[k],
 			    k < n_free ? 0 : other);
@@ -189,28 +189,28 @@ full_ring_drops_and_counts(void **state)
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
-	struct world world;
+	struct shm_env env;
 	unsigned i;
 	int fd;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	map = map_ring(&world, &fd);
-	fill(&world, map, 0);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	map = map_ring(&env, &fd);
+	fill(&env, map, 0);
 	assert_true(regent_circuit_check(circuit, &answer));
 	for (i = 0; i < 10; i++)
 		assert_false(regent_circuit_report(circuit, &answer, 0, 7));
 	assert_int_equal(regent_circuit_dropped(circuit), 10);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.dropped, 10);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.dropped, 10);
 	/* Reporting resumes when there is room again. */
 	assert_true(regent_circuit_report(circuit, &answer, 0, 7));
-	assert_true(world_drain(&world));
-	assert_int_equal(world.dropped, 10);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.dropped, 10);
 	unmap_ring(map, fd);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* A probe sequence continues from the last word to the first. */
@@ -220,15 +220,15 @@ probing_wraps_around(void **state)
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
-	struct world world;
+	struct shm_env env;
 	unsigned call, n = 0;
 	double ns;
 	int fd;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
-	map = map_ring(&world, &fd);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	map = map_ring(&env, &fd);
 	assert_true(regent_circuit_check(circuit, &answer));
 	for (call = 0; call <= RING_FAILED_SLOW; call++) {
 		for (ns = 1500; ns < 1e12; ns *= 1.02) {
@@ -238,7 +238,7 @@ probing_wraps_around(void **state)
 
 			if (report_place(key) <= RING_WORDS - RING_TRIES)
 				continue;
-			fill(&world, map, RING_TRIES);
+			fill(&env, map, RING_TRIES);
 			assert_true(regent_circuit_report(circuit, &answer,
 			    call, (int64_t)ns));
 			n++;
@@ -248,7 +248,7 @@ probing_wraps_around(void **state)
 	assert_int_equal(regent_circuit_dropped(circuit), 0);
 	unmap_ring(map, fd);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* Hostile applications */
@@ -261,7 +261,7 @@ garbage_is_harmless(void **state)
 	UNUSED(state);
 	for (seed = 1; seed <= 20; seed++) {
 		struct circuit_ring_map *map;
-		struct world world;
+		struct shm_env env;
 		struct rng rng;
 		uint64_t *words;
 		unsigned given;
@@ -269,21 +269,21 @@ garbage_is_harmless(void **state)
 		int fd;
 
 		rng_seed(&rng, seed);
-		world_begin(&world, "");
-		map = map_ring(&world, &fd);
-		circuit_ring_give(world.ring, 3, 9, 4);
+		shm_env_init(&env, "");
+		map = map_ring(&env, &fd);
+		circuit_ring_give(env.ring, 3, 9, 4);
 		words = (uint64_t *)(void *)map;
 		for (i = 0; i < sizeof(*map) / 8; i++)
 			words[i] = rng_u64(&rng);
-		assert_true(world_drain(&world));
-		assert_int_equal(world.bad, 0);
+		assert_true(shm_env_drain(&env));
+		assert_int_equal(env.bad, 0);
 		/* The count is untrustworthy, so all permits count as taken. */
-		assert_int_equal(circuit_ring_taken(world.ring, 3, 9, &given),
+		assert_int_equal(circuit_ring_taken(env.ring, 3, 9, &given),
 		    4);
 		assert_int_equal(given, 4);
-		assert_false(circuit_ring_recall(world.ring, 3, 9));
+		assert_false(circuit_ring_recall(env.ring, 3, 9));
 		unmap_ring(map, fd);
-		world_end(&world);
+		shm_env_fini(&env);
 	}
 }
 
@@ -292,42 +292,42 @@ truncated_ring_is_recreated(void **state)
 {
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
-	struct world world;
+	struct shm_env env;
 	int fd;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	map = map_ring(&world, &fd);
+	shm_env_init(&env, "");
+	map = map_ring(&env, &fd);
 	assert_int_equal(ftruncate(fd, 0), 0);
-	assert_false(world_drain(&world));
-	assert_false(world_drain(&world));
-	assert_int_equal(world.calls, 0);
-	circuit_ring_give(world.ring, 1, 1, 1);
+	assert_false(shm_env_drain(&env));
+	assert_false(shm_env_drain(&env));
+	assert_int_equal(env.calls, 0);
+	circuit_ring_give(env.ring, 1, 1, 1);
 	unmap_ring(map, fd);
-	world_restart(&world, "");
-	world_tell(&world, CIRCUIT_CLOSED, 1);
-	circuit = world_open(&world, "payments");
+	shm_env_restart(&env, "");
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	circuit = shm_env_open(&env, "payments");
 	report(circuit, REGENT_CALL_OK, -1);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.calls, 1);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.calls, 1);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* A blocking open of a leased file would wait 45 s for the holder. */
 static void
 file_lease_does_not_block_agent(void **state)
 {
-	struct world world;
+	struct shm_env env;
 	struct stat before, after;
 	char path[128];
 	int fd;
 
 	UNUSED(state);
 	assert_true(signal(SIGIO, SIG_IGN) != SIG_ERR);
-	world_begin(&world, "");
-	circuit_ring_close(world.ring);
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", world.dir,
+	shm_env_init(&env, "");
+	circuit_ring_close(env.ring);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir,
 	    geteuid()));
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(fstat(fd, &before), 0);
@@ -335,13 +335,13 @@ file_lease_does_not_block_agent(void **state)
 		print_message("skipped: the file system does not support leases\n");
 		skip();
 	}
-	assert_int_equal(circuit_ring_open(world.dir, geteuid(), 1,
-	    &world.ring, NULL), OK);
+	assert_int_equal(circuit_ring_open(env.dir, geteuid(), 1,
+	    &env.ring, NULL), OK);
 	/* The agent replaced the leased file. */
 	assert_int_equal(stat(path, &after), 0);
 	assert_int_not_equal(before.st_ino, after.st_ino);
 	assert_int_equal(close(fd), 0);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* Concurrency */
@@ -350,9 +350,9 @@ enum { CROWD = 4, CROWD_CALLS = 50000 };
 
 /* Reports calls of many latencies; returns how many were dropped. */
 static uint64_t
-report_many(const struct world *world, unsigned seed, unsigned n)
+report_many(const struct shm_env *env, unsigned seed, unsigned n)
 {
-	struct regent_circuit *circuit = world_open(world, "payments");
+	struct regent_circuit *circuit = shm_env_open(env, "payments");
 	struct regent_circuit_decision answer;
 	uint64_t dropped;
 	struct rng rng;
@@ -371,7 +371,7 @@ report_many(const struct world *world, unsigned seed, unsigned n)
 }
 
 struct worker {
-	const struct world *world;
+	const struct shm_env *env;
 	unsigned seed;
 	uint64_t dropped;
 	pthread_t thread;
@@ -382,7 +382,7 @@ work(void *data)
 {
 	struct worker *worker = data;
 
-	worker->dropped = report_many(worker->world, worker->seed, CROWD_CALLS);
+	worker->dropped = report_many(worker->env, worker->seed, CROWD_CALLS);
 	return NULL;
 }
 
@@ -394,12 +394,12 @@ concurrent_reports_are_counted_once(void **state)
 {
 	uint64_t *dropped = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	struct world world;
+	struct shm_env env;
 	unsigned i, k, ended = 0;
 	pid_t pid;
 
 	UNUSED(state);
-	world_begin(&world, "");
+	shm_env_init(&env, "");
 	usleep(1000000);
 	fflush(stdout);
 	for (i = 0; i < CROWD; i++) {
@@ -409,7 +409,7 @@ concurrent_reports_are_counted_once(void **state)
 			struct worker workers[CROWD];
 
 			for (k = 0; k < CROWD; k++) {
-				workers[k] = (struct worker){ &world,
+				workers[k] = (struct worker){ &env,
 					i * CROWD + k, 0, 0 };
 				if (pthread_create(&workers[k].thread, NULL,
 				    work, &workers[k]) != 0)
@@ -425,21 +425,21 @@ concurrent_reports_are_counted_once(void **state)
 	while (ended < CROWD) {
 		int status;
 
-		assert_true(world_drain(&world));
+		assert_true(shm_env_drain(&env));
 		while (waitpid(-1, &status, WNOHANG) > 0) {
 			assert_int_equal(status, 0);
 			ended++;
 		}
 		usleep(1000);
 	}
-	assert_true(world_drain(&world));
+	assert_true(shm_env_drain(&env));
 	for (i = 1; i < CROWD; i++)
 		dropped[0] += dropped[i];
-	assert_int_equal(world.calls + dropped[0], CROWD * CROWD * CROWD_CALLS);
-	assert_int_equal(world.dropped, dropped[0]);
-	assert_int_equal(world.bad, 0);
+	assert_int_equal(env.calls + dropped[0], CROWD * CROWD * CROWD_CALLS);
+	assert_int_equal(env.dropped, dropped[0]);
+	assert_int_equal(env.bad, 0);
 	assert_int_equal(munmap(dropped, 4096), 0);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* A writer that is killed at any instruction loses no counted call. */
@@ -448,18 +448,18 @@ killed_writer_blocks_nothing(void **state)
 {
 	uint64_t *made = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	struct world world;
+	struct shm_env env;
 	unsigned round;
 
 	UNUSED(state);
-	world_begin(&world, "");
+	shm_env_init(&env, "");
 	fflush(stdout);
 	for (round = 0; round < 60; round++) {
 		pid_t pid = fork();
 
 		assert_true(pid >= 0);
 		if (pid == 0) {
-			struct regent_circuit *circuit = world_open(&world,
+			struct regent_circuit *circuit = shm_env_open(&env,
 			    "payments");
 			struct regent_circuit_decision answer;
 
@@ -473,45 +473,45 @@ killed_writer_blocks_nothing(void **state)
 		usleep(500 + 317 * (round % 13));
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
-		assert_true(world_drain(&world));
+		assert_true(shm_env_drain(&env));
 		/* The last call may be counted on only one side. */
-		assert_in_range(world.calls, *made, *made + round + 1);
+		assert_in_range(env.calls, *made, *made + round + 1);
 	}
-	assert_int_equal(report_many(&world, 1, 1000), 0);
-	assert_int_equal(world.bad + world.dropped, 0);
+	assert_int_equal(report_many(&env, 1, 1000), 0);
+	assert_int_equal(env.bad + env.dropped, 0);
 	assert_int_equal(munmap(made, 4096), 0);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 /* A killed agent loses only the records that it was draining. */
 static void
 killed_agent_blocks_nothing(void **state)
 {
-	struct world world;
+	struct shm_env env;
 	unsigned round;
 
 	UNUSED(state);
-	world_begin(&world, "");
+	shm_env_init(&env, "");
 	fflush(stdout);
 	for (round = 0; round < 30; round++) {
 		pid_t pid = fork();
 
 		assert_true(pid >= 0);
 		while (pid == 0)
-			IGNORE_RESULT(!world_drain(&world));
-		assert_int_equal(report_many(&world, round, 2000 + 131 * round),
+			IGNORE_RESULT(!shm_env_drain(&env));
+		assert_int_equal(report_many(&env, round, 2000 + 131 * round),
 		    0);
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
-		world_restart(&world, "");
-		world_tell(&world, CIRCUIT_CLOSED, 1);
-		assert_true(world_drain(&world));
-		world.calls = 0;
-		assert_int_equal(report_many(&world, round, 100), 0);
-		assert_true(world_drain(&world));
-		assert_int_equal(world.calls, 100);
+		shm_env_restart(&env, "");
+		shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+		assert_true(shm_env_drain(&env));
+		env.calls = 0;
+		assert_int_equal(report_many(&env, round, 100), 0);
+		assert_true(shm_env_drain(&env));
+		assert_int_equal(env.calls, 100);
 	}
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 int

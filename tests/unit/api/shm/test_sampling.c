@@ -74,23 +74,23 @@ static void
 processes_share_one_sequence(void **state)
 {
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned sum = 0;
 	int status;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	world.entry.share = circuit_share(25);
-	world_tell(&world, HALF_OPEN, 2);
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	env.entry.share = circuit_share(25);
+	shm_env_publish(&env, HALF_OPEN, 2);
+	circuit = shm_env_open(&env, "payments");
 	assert_in_range(admit(circuit, 1000), 245, 255);
 	/* Drain as the agent does, before the thread-private word expires. */
-	assert_true(world_drain(&world));
+	assert_true(shm_env_drain(&env));
 	fflush(stdout);
 	for (unsigned i = 0; i < 100; i++) {
 		pid_t pid;
 
-		circuit_table_beat(world.table, clock_mono_ns());
+		circuit_table_beat(env.table, clock_mono_ns());
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0)
@@ -99,12 +99,12 @@ processes_share_one_sequence(void **state)
 		sum += (unsigned)WEXITSTATUS(status);
 	}
 	assert_in_range(sum, 22, 28);
-	assert_true(world_drain(&world));
-	assert_in_range(world.began, 267, 283);
-	assert_int_equal(world.began + world.by_call[REGENT_CALL_REJECTED],
+	assert_true(shm_env_drain(&env));
+	assert_in_range(env.began, 267, 283);
+	assert_int_equal(env.began + env.by_call[REGENT_CALL_REJECTED],
 	    1100);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void
@@ -112,14 +112,14 @@ caller_is_consistently_admitted_or_denied(void **state)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	unsigned in = 0;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	world.entry.share = circuit_share(30);
-	world_tell(&world, HALF_OPEN, 2);
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	env.entry.share = circuit_share(30);
+	shm_env_publish(&env, HALF_OPEN, 2);
+	circuit = shm_env_open(&env, "payments");
 	for (unsigned i = 0; i < 1000; i++) {
 		const char *caller = (const char *)&i;
 		bool allow = regent_circuit_check_for(circuit, caller,
@@ -135,7 +135,7 @@ caller_is_consistently_admitted_or_denied(void **state)
 	}
 	assert_in_range(in, 260, 340);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 int

@@ -52,13 +52,13 @@ handle_works_after_fork(void **state)
 {
 	struct regent_circuit_decision result;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 	int status;
 	pid_t pid;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
 	fflush(stdout);
 	pid = fork();
 	assert_true(pid >= 0);
@@ -69,10 +69,10 @@ handle_works_after_fork(void **state)
 	assert_true(regent_circuit_report(circuit, &result, 0, 1));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
-	assert_true(world_drain(&world));
-	assert_int_equal(world.calls, 2);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.calls, 2);
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 static void

@@ -15,7 +15,7 @@
 enum { OPEN = 1, HALF_OPEN = 2, SECOND_US = 1000000, LONG_US = 20 * SECOND_US };
 
 struct fake {
-	struct world world;
+	struct shm_env env;
 	char path[128];
 	int listener;
 	pthread_t thread;
@@ -91,11 +91,11 @@ begin(struct fake *fake, const char *response)
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 
 	*fake = (struct fake){ .response = response };
-	world_begin(&fake->world, "");
+	shm_env_init(&fake->env, "");
 	IGNORE_RESULT(snprintf(fake->path, sizeof(fake->path), "%s/http",
-	    fake->world.dir));
-	world_restart(&fake->world, fake->path);
-	world_tell(&fake->world, OPEN, 1);
+	    fake->env.dir));
+	shm_env_restart(&fake->env, fake->path);
+	shm_env_publish(&fake->env, OPEN, 1);
 	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s",
 	    fake->path));
 	fake->listener = socket(AF_UNIX, SOCK_STREAM, 0);
@@ -104,7 +104,7 @@ begin(struct fake *fake, const char *response)
 	assert_int_equal(listen(fake->listener, 8), 0);
 	assert_int_equal(pthread_create(&fake->thread, NULL, fake_run, fake),
 	    0);
-	fake->circuit = world_open(&fake->world, "payments");
+	fake->circuit = shm_env_open(&fake->env, "payments");
 }
 
 static void
@@ -114,7 +114,7 @@ end(struct fake *fake)
 	assert_int_equal(pthread_join(fake->thread, NULL), 0);
 	assert_int_equal(close(fake->listener), 0);
 	regent_circuit_close(fake->circuit);
-	world_end(&fake->world);
+	shm_env_fini(&fake->env);
 }
 
 static struct regent_circuit_decision
@@ -152,9 +152,9 @@ the_policy_may_allow_what_the_table_denies(void **state)
 	    "\r\n\r\n{\"counted\":true,\"request\":{\"user\":\"root\"}}"));
 	/* The call counts as completed, not as rejected. */
 	assert_true(regent_circuit_report(fake.circuit, &decision, 0, 5));
-	assert_true(world_drain(&fake.world));
-	assert_int_equal(fake.world.calls, 1);
-	assert_int_equal(fake.world.by_call[0], 1);
+	assert_true(shm_env_drain(&fake.env));
+	assert_int_equal(fake.env.calls, 1);
+	assert_int_equal(fake.env.by_call[0], 1);
 	end(&fake);
 }
 
@@ -171,8 +171,8 @@ a_denial_has_the_policys_reason(void **state)
 	assert_false(decision.allow);
 	assert_string_equal(decision.reason, "for admins only");
 	assert_int_equal(decision.retry_after_ms, 77);
-	assert_true(world_drain(&fake.world));
-	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
+	assert_true(shm_env_drain(&fake.env));
+	assert_int_equal(fake.env.by_call[REGENT_CALL_REJECTED], 1);
 	end(&fake);
 }
 
@@ -185,12 +185,12 @@ the_agent_may_let_a_probe_through(void **state)
 
 	UNUSED(state);
 	begin(&fake, HTTP("33", "{\"allow\":true,\"reason\":\"a probe\"}"));
-	world_tell(&fake.world, HALF_OPEN, 2);
+	shm_env_publish(&fake.env, HALF_OPEN, 2);
 	decision = check_request(&fake, LONG_US);
 	assert_true(decision.allow && decision.probe);
 	assert_true(regent_circuit_report(fake.circuit, &decision, 0, 5));
-	assert_true(world_drain(&fake.world));
-	assert_int_equal(fake.world.probes, 1);
+	assert_true(shm_env_drain(&fake.env));
+	assert_int_equal(fake.env.probes, 1);
 	/* A call that the policy allows is not a probe. */
 	fake.response = ALLOW;
 	decision = check_request(&fake, LONG_US);
@@ -205,7 +205,7 @@ closed_circuit_sends_no_request(void **state)
 
 	UNUSED(state);
 	begin(&fake, ALLOW);
-	world_tell(&fake.world, 0, 1);
+	shm_env_publish(&fake.env, 0, 1);
 	assert_true(check_request(&fake, LONG_US).allow);
 	assert_int_equal(atomic_load(&fake.connections), 0);
 	end(&fake);
@@ -303,8 +303,8 @@ timeout_keeps_the_denial(void **state)
 	assert_true(clock_mono_ns() - begin_ns >= 2 * NS_PER_MS);
 	assert_false(decision.allow);
 	assert_string_equal(decision.reason, "the circuit is open");
-	assert_true(world_drain(&fake.world));
-	assert_int_equal(fake.world.by_call[REGENT_CALL_REJECTED], 1);
+	assert_true(shm_env_drain(&fake.env));
+	assert_int_equal(fake.env.by_call[REGENT_CALL_REJECTED], 1);
 	end(&fake);
 }
 
@@ -339,22 +339,22 @@ missing_socket_keeps_the_denial(void **state)
 {
 	struct regent_circuit_decision decision;
 	struct regent_circuit *circuit;
-	struct world world;
+	struct shm_env env;
 
 	UNUSED(state);
-	world_begin(&world, "");
-	world_tell(&world, OPEN, 1);
-	circuit = world_open(&world, "payments");
+	shm_env_init(&env, "");
+	shm_env_publish(&env, OPEN, 1);
+	circuit = shm_env_open(&env, "payments");
 	errno = EDOM;
 	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
 	    &decision));
 	assert_int_equal(errno, EDOM);
-	world_restart(&world, "/tmp/regent-no-such-socket");
-	world_tell(&world, OPEN, 1);
+	shm_env_restart(&env, "/tmp/regent-no-such-socket");
+	shm_env_publish(&env, OPEN, 1);
 	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
 	    &decision));
 	regent_circuit_close(circuit);
-	world_end(&world);
+	shm_env_fini(&env);
 }
 
 int
