@@ -1,4 +1,4 @@
-"""Fleets as the tests of the system have them."""
+"""Reuses the fixtures of tests/system."""
 import importlib.util
 import os
 import sys

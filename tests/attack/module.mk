@@ -1,5 +1,5 @@
-# tests/attack: what one who reaches a port, or was taken over, can do to others.
-attack_tests = tests/attack/test_ports.py tests/attack/test_agent.py \
-	tests/attack/test_people.py
+# tests/attack: denial-of-service attacks by network peers and compromised clients.
+attack_tests = tests/attack/test_controller_dos.py tests/attack/test_agent_dos.py \
+	tests/attack/test_client_quotas.py
 TESTS += $(attack_tests)
-EXTRA_DIST += $(attack_tests) tests/attack/conftest.py tests/attack/stranger.py
+EXTRA_DIST += $(attack_tests) tests/attack/conftest.py tests/attack/sp_client.py

@@ -18,8 +18,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
                                 "..", "system"))
 
 import wire  # noqa: E402
-from fleet import Fleet, computed, free_port, program, until  # noqa: E402
-from flood import Handshakes  # noqa: E402
+from fleet import Fleet, cpu_seconds, free_port, program, wait_until  # noqa: E402
+from tls_flood import HandshakeFlood  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "50"))
 AGENTS = int(os.environ.get("AGENTS", "200"))
@@ -44,7 +44,7 @@ def percentile(values, percent):
 
 
 def fleet(members, *options):
-    return Fleet(members, "--db-max-size", "512", *options, valid="1d").start()
+    return Fleet(members, "--db-max-size", "512", *options, validity="1d").start()
 
 
 def heap(process):
@@ -93,7 +93,7 @@ class Writer(threading.Thread):
             try:
                 if c.id not in sessions:
                     sessions[c.id] = wire.Admin(c.socket, seconds=5)
-                answer = sessions[c.id].ask(
+                answer = sessions[c.id].request(
                     "target put", client=name, seq=number, timeout_ms=1000,
                     key=f"eu/writer/deployment/n{number % self.targets}",
                     spec=SPEC)
@@ -106,7 +106,7 @@ class Writer(threading.Thread):
                 session.socket.close()
         return False
 
-    def end(self):
+    def close(self):
         self.ends = True
         self.join()
         return self.acknowledged[:-1]  # the last may have been given up
@@ -121,24 +121,24 @@ def failover():
         writer.start()
         for _ in range(KILLS):
             leader = it.leader()
-            until(lambda: len(it.members()) == 3, 60, "all are there")
+            wait_until(lambda: len(it.members()) == 3, 60, "all are there")
             time.sleep(1)
             leader.kill()
             killed = time.monotonic()
-            gaps.append(until(lambda k=killed: next(
+            gaps.append(wait_until(lambda k=killed: next(
                 (known - k for _, sent, known in writer.acknowledged[-50:]
                  if sent > k), None), 60, "a write is acknowledged"))
             leader.start()
-        acknowledged = {number for number, _, _ in writer.end()}
-        it.wait_equal(60)
-        rows = it.ask_json("target", "list", "--limit", "1000000")
+        acknowledged = {number for number, _, _ in writer.close()}
+        it.wait_converged(60)
+        rows = it.regent_json("target", "list", "--limit", "1000000")
         there = {int(row["key"].rsplit("/n", 1)[1]) for row in rows}
         say("failover.p50", percentile(gaps, 50))
         say("failover.max", max(gaps))
         say("failover.writes", len(acknowledged))
         say("failover.lost", len(acknowledged - there))
     finally:
-        it.end()
+        it.close()
 
 
 class Status(ctypes.Structure):  # struct regent_circuit_status
@@ -155,7 +155,7 @@ def watched(library, it):
     for agent in it.agents.values():
         circuit = ctypes.c_void_p()
         assert library.regent_circuit_open(
-            agent.circuits.encode(), b"eu/shop/circuit/pay",
+            agent.shm_dir.encode(), b"eu/shop/circuit/pay",
             ctypes.byref(circuit)) == 0
         found.append(circuit)
     return found
@@ -173,8 +173,8 @@ def obeyed():
         admin.write("circuit put", key=key, spec={"service": "pay"})
         for i in range(AGENTS):
             it.agent(f"n{i}", "eu", "--observe-interval", "60000")
-        until(lambda: all(a.feed().get("in_sync")
-                          for a in it.agents.values()), PATIENCE_S, "in step")
+        wait_until(lambda: all(a.feed().get("in_sync")
+                               for a in it.agents.values()), PATIENCE_S, "in step")
         circuits = watched(library, it)
         for i in range(CHANGES):
             wanted = 1 + (i + 1) % 2  # closed, open
@@ -196,7 +196,7 @@ def obeyed():
         say("obeyed.p50", percentile(took, 50))
         say("obeyed.p99", percentile(took, 99))
     finally:
-        it.end()
+        it.close()
 
 
 class Crowd:
@@ -204,7 +204,7 @@ class Crowd:
 
     def __init__(self, it, count):
         for i in range(count):
-            folder = it.issue(f"agent/eu/n{i}", it.valid)
+            folder = it.issue(f"agent/eu/n{i}", it.validity)
         places = [",".join(c.urls) for c in it.controllers.values()]
         self.log = os.path.join(it.home, "crowd.log")
         with open(self.log, "wb") as log:
@@ -223,7 +223,7 @@ class Crowd:
         with open(self.log, encoding="utf-8") as log:
             assert said == "in step\n", log.read()[-2000:]
 
-    def end(self):
+    def close(self):
         self.process.kill()
         self.process.wait()
 
@@ -251,11 +251,11 @@ def reconnect():
         crowd.in_step(written(it))
         say("reconnect.all", time.monotonic() - begun)
         say("reconnect.command", max(known - sent
-                                     for _, sent, known in writer.end()[1:]))
+                                     for _, sent, known in writer.close()[1:]))
     finally:
         if crowd:
-            crowd.end()
-        it.end()
+            crowd.close()
+        it.close()
 
 
 def join():
@@ -264,18 +264,18 @@ def join():
     it = fleet(3)
     try:
         put_many(it.leader(), TARGETS, {"team": "shop", "tier": "web"})
-        it.wait_equal(60)
+        it.wait_converged(60)
         writer = Writer(it, 0.5)
         writer.start()
         time.sleep(2)
         begun = time.monotonic()
         agent = it.agent("new", "eu")
-        until(lambda: agent.feed().get("in_sync"), PATIENCE_S, "in step")
+        wait_until(lambda: agent.feed().get("in_sync"), PATIENCE_S, "in step")
         say("join.new", time.monotonic() - begun)
         say("join.command", max(known - sent
-                                for _, sent, known in writer.end()))
+                                for _, sent, known in writer.close()))
     finally:
-        it.end()
+        it.close()
 
 
 def memory():
@@ -284,7 +284,7 @@ def memory():
     it, labels = fleet(3), {f"l{i}": "x" * 60 for i in range(24)}
     try:
         put_many(it.leader(), HEAVY_TARGETS, labels)
-        it.wait_equal(60)
+        it.wait_converged(60)
         time.sleep(10)  # what is only kept for a while is gone
         say("memory.targets", max(map(heap, it.controllers.values())))
         leader, paused = it.leader(), it.followers()[0]
@@ -298,12 +298,12 @@ def memory():
             most = max(most, heap(leader))
         paused.send(18)
         say("memory.paused", most - before)
-        writer.end()
-        it.wait_equal(60)
+        writer.close()
+        it.wait_converged(60)
         time.sleep(10)
         say("memory.after", heap(leader) - before)
     finally:
-        it.end()
+        it.close()
 
 
 def handshakes():
@@ -312,18 +312,18 @@ def handshakes():
     port = free_port()
     it = fleet(1, "--http-address", f"0.0.0.0:{port}")
     try:
-        with Handshakes(port, STRANGERS):
-            before, begun = computed(it.any().process), time.monotonic()
+        with HandshakeFlood(port, STRANGERS):
+            before, begun = cpu_seconds(it.any().process), time.monotonic()
             writer = Writer(it, 0.05)
             writer.start()
             time.sleep(FLOOD_S)
-            took = [known - sent for _, sent, known in writer.end()[1:]]
-            say("handshakes.core", (computed(it.any().process) - before) /
+            took = [known - sent for _, sent, known in writer.close()[1:]]
+            say("handshakes.core", (cpu_seconds(it.any().process) - before) /
                 (time.monotonic() - begun))
         say("handshakes.p50", 1000 * percentile(took, 50))
         say("handshakes.p99", 1000 * percentile(took, 99))
     finally:
-        it.end()
+        it.close()
 
 
 PARTS = {f.__name__: f for f in (failover, obeyed, reconnect, join, memory,

@@ -24,7 +24,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
                                 "..", "system"))
 
-from fleet import OK, Fleet, make_bundle, program, run_regent, until  # noqa: E402
+from fleet import OK, Fleet, make_bundle, program, run_regent, wait_until  # noqa: E402
 
 HOUR, DAY, BEGIN = 3600, 86400, 18 * 3600
 REPORT_S = 2  # from one word of the applications to the next
@@ -114,7 +114,7 @@ class Applications:
         self.agent, self.random = agent, random.Random(agent.id)
         self.link = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=10)
 
-    def ask(self, path, body=None):
+    def request(self, path, body=None):
         try:
             self.link.request("POST" if body else "GET", path,
                               body and json.dumps(body).encode())
@@ -134,7 +134,7 @@ class Applications:
         for name, troubles in CIRCUITS.items():
             failing = sum(share for hour, minutes, share in troubles
                           if (now - hour * HOUR) % DAY < minutes * 60)
-            answer = self.ask(f"/v1/circuits/{name}")
+            answer = self.request(f"/v1/circuits/{name}")
             if not answer.get("allow"):
                 continue
             n = 20 if answer["state"] == "closed" or "share" in answer else 1
@@ -145,14 +145,14 @@ class Applications:
                            "generation": answer["generation"]}
 
     def report(self, now, seconds):
-        self.ask("/v1/outcomes",
-                 {"outcomes": [*self.served(now, seconds), *self.called(now)]})
+        self.request("/v1/outcomes",
+                     {"outcomes": [*self.served(now, seconds), *self.called(now)]})
 
     def observe(self):
-        for path in glob.glob(f"{self.agent.told}/eu/shop/deployment/*.json"):
+        for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
             with open(path, encoding="utf-8") as file:
-                self.ask("/v1/signals", {"target": os.path.basename(path)[:-len(".json")],
-                                         "replicas": json.load(file)["desired"]})
+                self.request("/v1/signals", {"target": os.path.basename(path)[:-len(".json")],
+                                             "replicas": json.load(file)["desired"]})
 
 
 class Day:
@@ -170,7 +170,7 @@ class Day:
         def obeyed():
             self.said = self.regent(self.fleet.any(), *words, stdin=stdin)
             return self.said.code == OK
-        until(obeyed, 60, lambda: f"{words}: {self.said}")
+        wait_until(obeyed, 60, lambda: f"{words}: {self.said}")
 
     def push(self, note, data):
         folder = make_bundle(tempfile.mkdtemp(dir=self.fleet.home),
@@ -195,7 +195,7 @@ class Day:
             "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
         for name in AGENTS:
             self.fleet.agent(name, "eu", *AGENT, "--scale-directory",
-                             os.path.join(self.fleet.home, name + ".told"),
+                             os.path.join(self.fleet.home, name + ".hook-log"),
                              hook=(), env=self.clock.env())
 
     def wait(self, when):
@@ -240,7 +240,7 @@ class Day:
         for other in others:
             other.result()
         for process in self.fleet.processes():
-            assert process.runs(), f"{process.name} {process.state()}"
+            assert process.is_running(), f"{process.name} {process.describe_state()}"
 
     def figures(self):
         """Of the member that is worst in each. Without agents soon nothing more is decided,
@@ -255,8 +255,8 @@ class Day:
         self.clock = Clock(1, self.clock.now())
         for controller in self.fleet.controllers.values():
             controller.env = self.clock.env()
-            controller.words[controller.words.index(CONTROLLER[0]) + 1] = "1000"
-        self.fleet.start().wait_equal()
+            controller.argv[controller.argv.index(CONTROLLER[0]) + 1] = "1000"
+        self.fleet.start().wait_converged()
         for controller in self.fleet.controllers.values():
             made = self.regent(controller, "replay", "--exact", "--since", "7d", "--json")
             told = self.regent(controller, "history", "target", target("search"),
@@ -268,7 +268,7 @@ class Day:
             found.append({"decisions": made["decisions"], "equal": equal,
                           "equal_percent": 100 * equal / made["decisions"],
                           "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,
-                          "snapshots": controller.text().count("installed snapshot")})
+                          "snapshots": controller.log_text().count("installed snapshot")})
         worst = {name: min(row[name] for row in found) for name in found[0]}
         return {**worst,
                 "missing": max(row["decisions"] for row in found) - worst["decisions"]}
@@ -283,7 +283,7 @@ def main(hours=24.5, speed=72):
         for name, value in day.figures().items():
             print(f"{name} {value:g}")
     finally:
-        fleet.end()
+        fleet.close()
 
 
 if __name__ == "__main__":

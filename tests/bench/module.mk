@@ -114,7 +114,7 @@ EXTRA_DIST += tests/bench/loop.json tests/bench/scenarios/circuits.yaml \
 tests_bench_bench_loop_SOURCES = tests/bench/bench_loop.c
 tests_bench_bench_loop_LDADD = $(DECISION_LIBS)
 
-# Clocks that run fast, for day.py. Without DEV_CFLAGS, as tests/chaos/disk.la is.
+# Clocks that run fast, for day.py. Without DEV_CFLAGS, as tests/chaos/disk_faults.la is.
 check_LTLIBRARIES += tests/bench/haste.la
 EXTRA_DIST += tests/bench/day.py
 tests_bench_haste_la_SOURCES = tests/bench/haste.c

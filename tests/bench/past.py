@@ -41,9 +41,9 @@ def main(days):
         bundle = make_bundle(tempfile.mkdtemp(dir=it.home))
         specs = {f"eu/past/deployment/t-{i}": {"min": 1, "max": 50}
                  for i in range(TARGETS)}
-        controller.ask_json("bundle", "push", bundle, "--region", "eu")
-        controller.ask_json("apply", "--create-region", "-f", "-",
-                            stdin=json.dumps({"targets": specs}))
+        controller.regent_json("bundle", "push", bundle, "--region", "eu")
+        controller.regent_json("apply", "--create-region", "-f", "-",
+                               stdin=json.dumps({"targets": specs}))
         controller.stop()
         subprocess.run([program("tests/bench/fill_past"), controller.folder, str(TARGETS),
                         str(days)], check=True)
@@ -56,7 +56,7 @@ def main(days):
         for name, value in ("seconds", wall), ("processor", own), ("memory", mib):
             print(f"{name} {value:.1f}")
     finally:
-        it.end()
+        it.close()
 
 
 if __name__ == "__main__":

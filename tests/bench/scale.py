@@ -13,8 +13,8 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", folder)
                 for folder in ("system", "peers")]
-from apiserver import ApiServer  # noqa: E402
-from fleet import Fleet, until, write  # noqa: E402
+from fake_apiserver import ApiServer  # noqa: E402
+from fleet import Fleet, wait_until, write  # noqa: E402
 
 KEY, WORKLOAD = "eu/shop/deployment/web", ("shop", "deployments", "web")
 
@@ -25,10 +25,10 @@ def measure(fleet, server, rounds):
     leader = fleet.leader()
     for size in [1 + i % 2 for i in range(rounds + 1)]:
         patched = []
-        server.meanwhile = lambda at=patched: at.append(time.time_ns())
-        leader.ask_json("target", "set", KEY, str(size))
-        until(lambda at=patched: at, 30, "it is patched")
-        row = leader.ask_json("target", "show", KEY)
+        server.before_patch = lambda at=patched: at.append(time.time_ns())
+        leader.regent_json("target", "set", KEY, str(size))
+        wait_until(lambda at=patched: at, 30, "it is patched")
+        row = leader.regent_json("target", "show", KEY)
         took.append((patched[0] - row["pin"]["time"]) / 1e6)
     return sorted(took[1:])  # the first one connects
 
@@ -43,7 +43,7 @@ def main():
                     "--kubernetes-token-file",
                     write(fleet.home, "token", "secret\n"),
                     "--kubernetes-ca-file", server.ca, hook=())
-        fleet.ask_json("target", "put", KEY, "-", stdin=json.dumps(
+        fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(
             {"min": 0, "max": 9, "replicas": 5, "actuator": {"agent": "n1"}}))
         took = measure(fleet, server, int(sys.argv[1]))
         for percent in (50, 99):
@@ -51,7 +51,7 @@ def main():
                   f"{took[(len(took) - 1) * percent // 100]:.3f}")
     finally:
         server.close()
-        fleet.end()
+        fleet.close()
 
 
 if __name__ == "__main__":

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Clients read and write while members die, links break and disks fail.
+"""Jepsen-style chaos test: clients read and write while members, links and disks fail.
 
-Real processes, with certificates. What the clients saw must be linearizable, and in
-the end all members must have the same state, with everything in it that was
-acknowledged. Nothing here judges how long something takes. A run is drawn from its
-seed: which faults, whom they strike, how long they last; what the processes make of
-it is their own.
+The members are real processes with certificates. The clients' history must be linearizable,
+and all members must converge on a state that contains every acknowledged write. Latency is
+not checked. The seed determines the faults, the affected members and the durations, but not
+the scheduling of the processes.
 """
 import argparse
 import glob
@@ -22,151 +21,152 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "system")]
 
-import linear  # noqa: E402
+import linearizability  # noqa: E402
 import wire  # noqa: E402
-from faults import FAULTS, HEAL_S  # noqa: E402
-from fleet import (OK, QUICK, SLOW, Fleet, forget_ports,  # noqa: E402
-                   is_sanitized, program, until)
-from linear import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op  # noqa: E402
+from faults import FAULTS, RECOVERY_TIMEOUT_S  # noqa: E402
+from fleet import (OK, FAST_ELECTION, SLOW, Fleet, release_ports,  # noqa: E402
+                   is_sanitized, program, wait_until)
+from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op  # noqa: E402
 
 CLIENTS, KEYS = 7, 4
-READERS = 2  # of them only read: they never wait for a leader that is not there
-ASK_S = 2  # for one answer; then another member is asked
-SURE_S = 20  # for how long a patient client asks what became of a write
-PAUSE_S = 0.03  # between two operations of a client, at most
-LASTS_S = 0.3, 4  # a fault
-NO_START = 1  # where its disk failed
-RESTART = 75  # "a storage error ends the process on purpose: have it restarted"
-NOT_DONE = "BUSY", "NOLEADER", "NOTLEADER"
-LIBRARY = program("tests/chaos/.libs/disk.so")
+READERS = 2  # Read-only clients, which never wait for a missing leader.
+REQUEST_TIMEOUT_S = 2  # Per request; the client then tries another member.
+RETRY_TIMEOUT_S = 20  # How long a retrying client tries to learn the outcome of a write.
+PAUSE_S = 0.03  # The maximum pause between two operations of a client.
+FAULT_DURATION_S = 0.3, 4  # The minimum and the maximum.
+EXIT_START_FAILED = 1  # Expected only after a disk fault.
+EXIT_RESTART = 75  # A storage error: the process exits and expects a restart.
+NOT_APPLIED = "BUSY", "NOLEADER", "NOTLEADER"
+LIBRARY = program("tests/chaos/.libs/disk_faults.so")
 
 
 class Violation(Exception):
-    """The cluster did what it must not do."""
+    """The cluster violated a safety property."""
 
 
 class Client:
-    """Does one thing after the other, and writes down what it saw."""
+    """Runs operations sequentially and records them in the history."""
 
     def __init__(self, run, number):
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.run, self.number = run, number
-        self.draw = random.Random(f"{run.seed} client {number}")
+        self.rng = random.Random(f"{run.seed} client {number}")
         self.name, self.sequence = os.urandom(8).hex(), 0
-        self.session, self.seen, self.failure = None, {}, None
+        self.session, self.last_read, self.failure = None, {}, None
 
     def work(self):
         try:
-            while not self.run.ended.is_set():
-                self.turn()
-                time.sleep(self.draw.random() * PAUSE_S)
-        except BaseException as e:  # told by the run's own thread
+            while not self.run.stopping.is_set():
+                self.step()
+                time.sleep(self.rng.random() * PAUSE_S)
+        except BaseException as e:  # The main thread raises it.
             self.failure = e
 
-    def turn(self):
-        if self.draw.random() < 0.05:
-            self.leave()  # and go to another member
-        key = self.run.key(self.draw.randrange(KEYS))
-        kind = self.draw.choice((READ, READ, WRITE, SWAP, SWAP))
+    def step(self):
+        if self.rng.random() < 0.05:
+            self.disconnect()  # The next request picks a member at random.
+        key = self.run.key(self.rng.randrange(KEYS))
+        kind = self.rng.choice((READ, READ, WRITE, SWAP, SWAP))
         if self.number < READERS:
             kind = READ
-        elif self.draw.random() < 0.1:  # one that nobody else writes
+        elif self.rng.random() < 0.1:  # Use a key that no other client writes.
             key, kind = self.run.key(f"{self.number}-{self.sequence}"), WRITE
         if kind == READ:
             self.read(key)
         else:
             self.write(key, kind)
 
-    def ask(self, cmd, **args):
-        """The answer, {} where nobody knows what happened."""
+    def request(self, cmd, **args):
+        """Returns the response, or {} if the outcome is unknown."""
         try:
             if self.session is None:
-                member = self.draw.choice(self.run.controllers())
-                self.session = wire.Admin(member.socket, seconds=ASK_S * SLOW)
-            answer = self.session.ask(cmd, timeout_ms=int(ASK_S * SLOW * 800),
-                                      **args)
+                member = self.rng.choice(self.run.controllers())
+                self.session = wire.Admin(member.socket, seconds=REQUEST_TIMEOUT_S * SLOW)
+            response = self.session.request(cmd, timeout_ms=int(REQUEST_TIMEOUT_S * SLOW * 800),
+                                            **args)
         except OSError:
-            answer = None
-        if answer is None or answer["code"] == "TIMEOUT":
-            self.leave()
-        return answer or {}
+            response = None
+        if response is None or response["code"] == "TIMEOUT":
+            self.disconnect()
+        return response or {}
 
-    def leave(self):
+    def disconnect(self):
         if self.session is not None:
             self.session.socket.close()
         self.session = None
 
-    def note(self, key, kind, begin, **seen):
+    def record(self, key, kind, begin, **fields):
         self.run.history.append(Op(
-            key=key, kind=kind, begin=begin, client=self.number, **seen))
+            key=key, kind=kind, begin=begin, client=self.number, **fields))
 
     def read(self, key):
         begin = time.monotonic_ns()
-        answer = self.ask("target show", key=key)
-        code, row = answer.get("code"), answer.get("result")
+        response = self.request("target show", key=key)
+        code, row = response.get("code"), response.get("result")
         if code not in ("OK", "NOTFOUND"):
             return
-        self.seen[key] = (row["spec"]["max"], row["revision"]) \
+        self.last_read[key] = (row["spec"]["max"], row["revision"]) \
             if code == "OK" else (None, 0)
-        self.note(key, READ, begin, end=time.monotonic_ns(),
-                  value=self.seen[key][0])
+        self.record(key, READ, begin, end=time.monotonic_ns(),
+                    value=self.last_read[key][0])
 
     def write(self, key, kind):
-        """Numbered, so that it is done once, however often it is asked for. Some
-        clients do not wait until they know."""
+        """Writes with a sequence number, so that retries are applied only once. Half of the
+        writes are not retried and may end with an unknown outcome.
+        """
         self.sequence += 1
         value = next(self.run.values)
         args = {"key": key, "spec": {"min": 0, "max": value},
                 "client": self.name, "seq": self.sequence}
-        expected, revision = self.seen.get(key, (None, 0))
+        expected, revision = self.last_read.get(key, (None, 0))
         if kind == SWAP:
             args["if_revision"] = revision
-        begin, unsure = time.monotonic_ns(), False
-        patience = self.draw.choice((0, SURE_S * SLOW)) * 10**9
+        begin, maybe_applied = time.monotonic_ns(), False
+        retry_ns = self.rng.choice((0, RETRY_TIMEOUT_S * SLOW)) * 10**9
         while True:
-            answer = self.ask("target put", **args)
-            code, end = answer.get("code"), time.monotonic_ns()
+            response = self.request("target put", **args)
+            code, end = response.get("code"), time.monotonic_ns()
             if code in ("OK", "CONFLICT"):
                 break
-            if code not in (None, "TIMEOUT", *NOT_DONE):
-                raise Violation(f"{args}: {answer}")
-            unsure |= code not in NOT_DONE
-            if end - begin > patience or self.run.ended.is_set():
-                if unsure:
-                    self.note(key, kind, begin, end=None, value=value,
-                              expected=expected, outcome=UNKNOWN)
+            if code not in (None, "TIMEOUT", *NOT_APPLIED):
+                raise Violation(f"{args}: {response}")
+            maybe_applied |= code not in NOT_APPLIED
+            if end - begin > retry_ns or self.run.stopping.is_set():
+                if maybe_applied:
+                    self.record(key, kind, begin, end=None, value=value,
+                                expected=expected, outcome=UNKNOWN)
                 return
-            self.leave()
-            time.sleep(self.draw.random() * PAUSE_S * 4)
-        made = answer["result"]["revision"] if code == "OK" else 0
-        self.note(key, kind, begin, end=end, value=value, expected=expected,
-                  outcome=DONE if code == "OK" else CONFLICT, revision=made)
-        self.seen.pop(key, None)
+            self.disconnect()
+            time.sleep(self.rng.random() * PAUSE_S * 4)
+        new_revision = response["result"]["revision"] if code == "OK" else 0
+        self.record(key, kind, begin, end=end, value=value, expected=expected,
+                    outcome=DONE if code == "OK" else CONFLICT, revision=new_revision)
+        self.last_read.pop(key, None)
         if code == "OK":
-            self.seen[key] = value, made
+            self.last_read[key] = value, new_revision
 
 
 class Run:
-    """One cluster, its clients, and what strikes it."""
+    """One chaos run: a cluster, its clients and a fault schedule."""
 
-    def __init__(self, seed, say):
-        self.seed, self.draw = seed, random.Random(f"{seed} faults")
-        self.tell, self.began = say, time.monotonic()
+    def __init__(self, seed, log):
+        self.seed, self.rng = seed, random.Random(f"{seed} faults")
+        self.output, self.started = log, time.monotonic()
         self.history, self.values = [], itertools.count(1)
-        self.ended, self.taken, self.broken = threading.Event(), set(), set()
-        self.newest, self.counts = 3, {}
-        self.library = not is_sanitized()
-        self.options = (*QUICK, "--snapshot-entries", "512",
+        self.stopping, self.affected, self.broken = threading.Event(), set(), set()
+        self.last_member_id, self.counts = 3, {}
+        self.preload = not is_sanitized()
+        self.options = (*FAST_ELECTION, "--snapshot-entries", "512",
                         "--scaling-interval", "600000")
-        self.fleet = Fleet(3, *self.options, cuts=True, valid="1d")
+        self.fleet = Fleet(3, *self.options, proxied=True, validity="1d")
         for member in self.controllers():
             self.prepare(member)
 
-    def say(self, text):
-        """With the time since the run began."""
-        self.tell(f"{time.monotonic() - self.began:7.1f} s  {text}")
+    def log(self, text):
+        """Logs `text` with the time since the start of the run."""
+        self.output(f"{time.monotonic() - self.started:7.1f} s  {text}")
 
-    # -- for faults --
+    # -- Interface for faults -------------------------------------------------
 
     @staticmethod
     def key(name):
@@ -176,13 +176,13 @@ class Run:
         return list(self.fleet.controllers.values())
 
     def prepare(self, member):
-        if self.library:
+        if self.preload:
             member.env = {"LD_PRELOAD": LIBRARY,
                           "CHAOS_DISK": member.folder + ".disk"}
         self.set_disk(member, "")
 
     def set_disk(self, member, mode):
-        """At once for the member: it never reads half of it."""
+        """Sets the member's disk fault mode with an atomic rename."""
         if mode:
             self.broken.add(member.id)
         path = member.folder + ".disk"
@@ -190,15 +190,15 @@ class Run:
             file.write(mode)
         os.rename(path + ".new", path)
 
-    def take(self):
-        free = [c for c in self.controllers() if c.id not in self.taken]
-        member = self.draw.choice(free)
-        self.taken.add(member.id)
-        self.say(f"  member {member.id}")
+    def pick_member(self):
+        free = [c for c in self.controllers() if c.id not in self.affected]
+        member = self.rng.choice(free)
+        self.affected.add(member.id)
+        self.log(f"  member {member.id}")
         return member
 
     def start(self, member):
-        if not member.runs():
+        if not member.is_running():
             member.start(wait=False)
 
     def add(self, member):
@@ -208,118 +208,119 @@ class Run:
 
     def remove(self, member):
         del self.fleet.controllers[member.id]
-        member.check()
+        member.assert_no_crash()
 
-    def ask(self, *words):
-        member = self.draw.choice([c for c in self.controllers() if c.runs()])
-        return member.regent(*words, timeout=f"{ASK_S * SLOW:.0f}s")
+    def request(self, *args):
+        member = self.rng.choice([c for c in self.controllers() if c.is_running()])
+        return member.regent(*args, timeout=f"{REQUEST_TIMEOUT_S * SLOW:.0f}s")
 
-    def wait_whole(self):
-        """All members are there, vote, and agree."""
-        def is_whole():
-            self.revive()
-            return self.ask("cluster", "status").code == OK
-        until(is_whole, HEAL_S, lambda: self.ask("cluster", "status"))
+    def wait_healthy(self):
+        """Waits until all members are up, voting and consistent."""
+        def is_cluster_healthy():
+            self.restart_exited()
+            return self.request("cluster", "status").code == OK
+        wait_until(is_cluster_healthy, RECOVERY_TIMEOUT_S,
+                   lambda: self.request("cluster", "status"))
 
-    def revive(self):
-        """As the service manager does it."""
+    def restart_exited(self):
+        """Restarts members that exited on a storage error, as a service manager would."""
         for member in self.controllers():
-            if member.runs() or member.process is None:
+            if member.is_running() or member.process is None:
                 continue
             status = member.process.returncode
-            if status != RESTART and \
-                    (status != NO_START or member.id not in self.broken):
-                raise Violation(f"{member.name} ended with {status}")
-            self.say(f"member {member.id} ended on purpose")
+            if status != EXIT_RESTART and \
+                    (status != EXIT_START_FAILED or member.id not in self.broken):
+                raise Violation(f"{member.name} exited with status {status}")
+            self.log(f"member {member.id} exited on a storage error")
             member.start(wait=False)
 
-    # -- the run --
+    # -- Execution ------------------------------------------------------------
 
-    def deal(self, faults):
-        """All of them in some order, again and again; two at a time if they can."""
+    def schedule(self, faults):
+        """Yields batches of one or two faults forever, in rounds of shuffled order."""
         while True:
-            deck = [fault for fault in self.draw.sample(faults, len(faults))
-                    if self.library or not fault.library]
-            while deck:
-                hand = [deck.pop()]
-                if deck and not hand[0].alone and not deck[-1].alone and \
-                        self.draw.random() < 0.4:
-                    hand.append(deck.pop())
-                yield hand
+            remaining = [fault for fault in self.rng.sample(faults, len(faults))
+                         if self.preload or not fault.preload]
+            while remaining:
+                batch = [remaining.pop()]
+                if remaining and not batch[0].exclusive and not remaining[-1].exclusive and \
+                        self.rng.random() < 0.4:
+                    batch.append(remaining.pop())
+                yield batch
 
-    def strike(self, hand):
-        self.taken = set()
-        if hand[0].alone:
-            self.wait_whole()
-        struck = []
-        for fault in hand:
-            self.say(fault.what)
-            self.counts[fault.what] = self.counts.get(fault.what, 0) + 1
-            struck.append(fault.strike(self))
-            next(struck[-1])
-        time.sleep(self.draw.uniform(*LASTS_S))
-        for fault in struck:
+    def inject(self, batch):
+        self.affected = set()
+        if batch[0].exclusive:
+            self.wait_healthy()
+        active = []
+        for fault in batch:
+            self.log(fault.description)
+            self.counts[fault.description] = self.counts.get(fault.description, 0) + 1
+            active.append(fault.inject(self))
+            next(active[-1])
+        time.sleep(self.rng.uniform(*FAULT_DURATION_S))
+        for fault in active:
             next(fault, None)
-        self.revive()
+        self.restart_exited()
         self.broken.clear()
-        time.sleep(self.draw.uniform(0, LASTS_S[0]))
+        time.sleep(self.rng.uniform(0, FAULT_DURATION_S[0]))
 
-    def play(self, seconds, faults):
+    def execute(self, seconds, faults):
         self.fleet.start()
         clients = [Client(self, number) for number in range(CLIENTS)]
         for client in clients:
             client.thread.start()
         end = time.monotonic() + seconds
-        for hand in self.deal(faults):
+        for batch in self.schedule(faults):
             if time.monotonic() > end:
                 break
-            self.strike(hand)
+            self.inject(batch)
             for client in clients:
                 if client.failure is not None:
                     raise client.failure
-        self.say("calm")
-        self.wait_whole()
-        self.ended.set()
+        self.log("fault injection finished")
+        self.wait_healthy()
+        self.stopping.set()
         for client in clients:
             client.thread.join()
-        self.fleet.wait_equal(HEAL_S)
-        self.look()
+        self.fleet.wait_converged(RECOVERY_TIMEOUT_S)
+        self.read_final_state()
 
     @staticmethod
     def rows(member):
-        """None while there is no leader, as may be where all is slow."""
-        answer = member.regent("target", "list", "--json")
-        return answer.json() if answer.code == OK else None
+        """Returns all targets, or None while there is no leader."""
+        result = member.regent("target", "list", "--json")
+        return result.json() if result.code == OK else None
 
-    def look(self):
-        """Each member shows all that there is: reads like others."""
+    def read_final_state(self):
+        """Reads all keys from every member and adds these reads to the history."""
         keys = {op.key for op in self.history}
         for member in self.controllers():
             begin = time.monotonic_ns()
-            rows = until(lambda member=member: self.rows(member), HEAL_S,
-                         f"{member.name} shows all")
+            rows = wait_until(lambda member=member: self.rows(member), RECOVERY_TIMEOUT_S,
+                              f"{member.name} lists all targets")
             end = time.monotonic_ns()
-            there = {row["key"]: row["spec"]["max"] for row in rows}
-            self.history += [Op(key, READ, begin, end, there.get(key))
+            actual = {row["key"]: row["spec"]["max"] for row in rows}
+            self.history += [Op(key, READ, begin, end, actual.get(key))
                              for key in keys]
 
     def check(self):
-        wrong = linear.check(self.history) or self.check_leaders()
-        if wrong:
-            raise Violation(wrong)
+        error = linearizability.check(self.history) or self.check_leaders()
+        if error:
+            raise Violation(error)
 
     def check_leaders(self):
-        """One in a term, as members say in their logs."""
-        led = {}
+        """Checks in the logs that each term had one leader. Returns an error text or ""."""
+        leaders = {}
         for path in glob.glob(os.path.join(self.fleet.home, "c*.log")):
             with open(path, encoding="utf-8", errors="replace") as log:
                 terms = re.findall(r"now leader in term (\d+)", log.read())
             for term in terms:
-                if led.setdefault(term, path) != path:
-                    return f"{led[term]} and {path} led in term {term}"
-        return "" if led else "no log says who led"
+                if leaders.setdefault(term, path) != path:
+                    return f"{leaders[term]} and {path} were both leader in term {term}"
+        return "" if leaders else "no log records a leader"
 
-    def figures(self):
+    def stats(self):
         writes = [op for op in self.history if op.kind != READ]
         return {"operations": len(self.history),
                 "acknowledged": sum(op.outcome == DONE for op in writes),
@@ -327,46 +328,47 @@ class Run:
                 "faults": sum(self.counts.values())}
 
 
-def keep(run, folder):
-    """What happened, for people."""
+def save_artifacts(run, folder):
+    """Saves the history and the logs for debugging."""
     os.makedirs(folder, exist_ok=True)
-    linear.save(run.history, os.path.join(folder, "history"))
+    linearizability.save(run.history, os.path.join(folder, "history"))
     for process in run.controllers():
         if os.path.exists(process.log):
             shutil.copy(process.log, folder)
 
 
-def play(seed, seconds, faults=None, kept=None, say=print):
-    """One run; its figures. What is wrong is raised. `kept`: a folder for history
-    and logs."""
-    say(f"seed {seed}")
-    run = Run(seed, say)
+def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print):
+    """Executes one run and returns its statistics, or raises on a violation. The history and
+    the logs are saved in `artifacts_dir`.
+    """
+    log(f"seed {seed}")
+    run = Run(seed, log)
     try:
-        run.play(seconds, faults or FAULTS)
+        run.execute(seconds, faults or FAULTS)
         run.check()
     finally:
-        run.ended.set()
-        if kept is not None:
-            keep(run, kept)
-        run.fleet.end()
-    say(str(run.figures()))
-    return run.figures()
+        run.stopping.set()
+        if artifacts_dir is not None:
+            save_artifacts(run, artifacts_dir)
+        run.fleet.close()
+    log(str(run.stats()))
+    return run.stats()
 
 
-def play_for(args, faults):
-    """Seed after seed until the time is over; how many failed."""
+def run_seeds(args, faults):
+    """Runs consecutive seeds for args.hours and returns the number of failures."""
     end, seed, failed, total = time.monotonic() + args.hours * 3600, \
         args.seed, 0, {}
     while time.monotonic() < end:
-        kept = os.path.join(args.keep, str(seed))
-        forget_ports()
+        artifacts_dir = os.path.join(args.keep, str(seed))
+        release_ports()
         try:
-            for what, n in play(seed, args.seconds, faults, kept).items():
-                total[what] = total.get(what, 0) + n
-            shutil.rmtree(kept)
+            for description, n in run_seed(seed, args.seconds, faults, artifacts_dir).items():
+                total[description] = total.get(description, 0) + n
+            shutil.rmtree(artifacts_dir)
         except Exception as e:
             failed += 1
-            print(f"FAILED: seed {seed}, see {kept}: {type(e).__name__}: {e}")
+            print(f"FAILED: seed {seed}, see {artifacts_dir}: {type(e).__name__}: {e}")
         seed += 1
         print(f"{seed - args.seed - failed} passed, {failed} failed: {total}",
               flush=True)
@@ -376,22 +378,22 @@ def play_for(args, faults):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--hours", type=float, default=0,
-                        help="run after run, each with the next seed")
-    parser.add_argument("--seed", type=int, default=1, help="of the first run")
+                        help="run consecutive seeds for this many hours")
+    parser.add_argument("--seed", type=int, default=1, help="seed of the first run")
     parser.add_argument("--seconds", type=float, default=120,
-                        help="of faults in one run (%(default)s)")
+                        help="duration of fault injection per run (%(default)s)")
     parser.add_argument("--fault", action="append", metavar="WORDS",
-                        help="only those of which this is said; see faults.py")
+                        help="inject only faults whose description contains WORDS")
     parser.add_argument("--keep", default="chaos", metavar="FOLDER",
-                        help="for histories and logs (%(default)s)")
+                        help="directory for histories and logs (%(default)s)")
     args = parser.parse_args()
-    # What was started is ended.
+    # Exit through the finally blocks, which stop the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     faults = [f for f in FAULTS if not args.fault or
-              any(words in f.what for words in args.fault)]
+              any(text in f.description for text in args.fault)]
     if args.hours:
-        return 1 if play_for(args, faults) else 0
-    play(args.seed, args.seconds, faults, args.keep)
+        return 1 if run_seeds(args, faults) else 0
+    run_seed(args.seed, args.seconds, faults, args.keep)
     return 0
 
 

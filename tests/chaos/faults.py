@@ -1,8 +1,8 @@
-"""What goes wrong: one entry of FAULTS each.
+"""The faults that the chaos test injects, listed in FAULTS.
 
-A fault is a generator over the run that it strikes. It does its harm, yields for as
-long as it shall last, and mends what can be mended. `run.take()` gives it a member
-that no other fault has; `run.draw` is the only chance that there is.
+A fault is a generator that takes the run. It injects the fault, yields for the fault's
+duration, and then repairs it. `run.pick_member()` returns a member that no concurrent fault
+affects. All randomness must come from `run.rng`.
 """
 import os
 import shutil
@@ -11,21 +11,21 @@ import subprocess
 import time
 from typing import Callable, NamedTuple
 
-from fleet import OK, Controller, until
-from proxy import BACK, THERE
+from fleet import OK, Controller, wait_until
+from tcp_proxy import DOWNSTREAM, UPSTREAM
 
-HEAL_S = 120  # a busy machine may need that long; only a failure does
+RECOVERY_TIMEOUT_S = 120  # Generous for busy machines; only a failing run waits this long.
 
 
 def killed(run):
-    member = run.take()
+    member = run.pick_member()
     member.kill()
     yield
     run.start(member)
 
 
 def all_killed(run):
-    members = [run.take() for _ in run.controllers()]
+    members = [run.pick_member() for _ in run.controllers()]
     for member in members:
         member.kill()
     yield
@@ -34,26 +34,25 @@ def all_killed(run):
 
 
 def stopped(run):
-    member = run.take()
+    member = run.pick_member()
     member.wait_up()
-    member.stop(HEAL_S)
+    member.stop(RECOVERY_TIMEOUT_S)
     yield
     run.start(member)
 
 
 def paused(run):
-    member = run.take()
+    member = run.pick_member()
     member.send(signal.SIGSTOP)
     yield
     member.send(signal.SIGCONT)
 
 
-# -- the network ----------------------------------------------------------------
+# -- Network faults -----------------------------------------------------------
 
 
 def links(run, member):
-    """What is between it and each other member: the connections that it made, and
-    those that the other made."""
+    """Returns the (outgoing, incoming) proxies between the member and each peer."""
     return [(member.proxies[other.id], other.proxies[member.id])
             for other in run.controllers()
             if other.id in member.proxies and member.id in other.proxies]
@@ -65,8 +64,8 @@ def heal(pairs):
             proxy.heal()
 
 
-def cut_off(run):
-    pairs = links(run, run.take())
+def disconnected(run):
+    pairs = links(run, run.pick_member())
     for pair in pairs:
         for proxy in pair:
             proxy.cut()
@@ -74,172 +73,172 @@ def cut_off(run):
     heal(pairs)
 
 
-def silent(run):
-    pairs = links(run, run.take())
+def blackholed(run):
+    pairs = links(run, run.pick_member())
     for pair in pairs:
         for proxy in pair:
-            proxy.silence()
+            proxy.blackhole()
     yield
     heal(pairs)
 
 
-def deaf(run):
-    """It is heard, and hears nobody."""
-    pairs = links(run, run.take())
-    for made, taken in pairs:
-        made.silence(BACK)
-        taken.silence(THERE)
+def inbound_dropped(run):
+    """The member can send but receives nothing."""
+    pairs = links(run, run.pick_member())
+    for outgoing, incoming in pairs:
+        outgoing.blackhole(DOWNSTREAM)
+        incoming.blackhole(UPSTREAM)
     yield
     heal(pairs)
 
 
-def mute(run):
-    """It hears everybody, and is not heard."""
-    pairs = links(run, run.take())
-    for made, taken in pairs:
-        made.silence(THERE)
-        taken.silence(BACK)
+def outbound_dropped(run):
+    """The member receives but cannot send."""
+    pairs = links(run, run.pick_member())
+    for outgoing, incoming in pairs:
+        outgoing.blackhole(UPSTREAM)
+        incoming.blackhole(DOWNSTREAM)
     yield
     heal(pairs)
 
 
-def bridge(run):
-    """Two do not reach each other, and both reach the others."""
-    pairs = links(run, run.take())[:1]
+def partial_partition(run):
+    """Two members cannot reach each other, but both reach the rest."""
+    pairs = links(run, run.pick_member())[:1]
     for proxy in pairs[0]:
-        proxy.silence()
+        proxy.blackhole()
     yield
     heal(pairs)
 
 
 def flapping(run):
-    pairs = links(run, run.take())
+    pairs = links(run, run.pick_member())
     for _ in range(6):
         for pair in pairs:
             for proxy in pair:
                 proxy.cut()
-        time.sleep(run.draw.uniform(0, 0.2))
+        time.sleep(run.rng.uniform(0, 0.2))
         heal(pairs)
-        time.sleep(run.draw.uniform(0, 0.4))
+        time.sleep(run.rng.uniform(0, 0.4))
     yield
 
 
-def far(run):
-    pairs = links(run, run.take())
+def high_latency(run):
+    pairs = links(run, run.pick_member())
     for pair in pairs:
         for proxy in pair:
-            proxy.delay_s = run.draw.choice((0.01, 0.05, 0.2))
+            proxy.delay_s = run.rng.choice((0.01, 0.05, 0.2))
     yield
     heal(pairs)
 
 
-# -- disks ----------------------------------------------------------------------
+# -- Disk faults --------------------------------------------------------------
 
 
 def disk(mode):
-    def strike(run):
-        member = run.take()
+    def inject(run):
+        member = run.pick_member()
         run.set_disk(member, mode)
         yield
         run.set_disk(member, "")
-    return strike
+    return inject
 
 
-def learns(run, member):
-    """It begins anew, and is killed perhaps while it does."""
+def resynchronize(run, member):
+    """Starts a member that must resynchronize, and may kill it while it does."""
     run.start(member)
-    for _ in range(run.draw.choice((0, 0, 1, 3))):
-        time.sleep(run.draw.uniform(0, 2.5))
+    for _ in range(run.rng.choice((0, 0, 1, 3))):
+        time.sleep(run.rng.uniform(0, 2.5))
         member.kill()
         run.start(member)
-    run.wait_whole()
+    run.wait_healthy()
 
 
 def old_disk(run):
-    """A copy of the disk that a member had is put back."""
-    member = run.take()
+    """Restores a stale copy of a member's data directory."""
+    member = run.pick_member()
     copy = member.folder + ".copy"
-    member.stop(HEAL_S)
+    member.stop(RECOVERY_TIMEOUT_S)
     shutil.copytree(member.folder, copy)
     run.start(member)
-    run.wait_whole()
+    run.wait_healthy()
     yield
     member.kill()
     shutil.rmtree(member.folder)
     os.rename(copy, member.folder)
-    learns(run, member)
+    resynchronize(run, member)
 
 
 def lost_disk(run):
-    member = run.take()
+    member = run.pick_member()
     member.kill()
     yield
     shutil.rmtree(member.folder)
     member.init()
-    learns(run, member)
+    resynchronize(run, member)
 
 
-# -- members ----------------------------------------------------------------------
+# -- Membership changes -------------------------------------------------------
 
 
-def asked(run, *words):
-    """Until a leader does it: there may be none at the moment."""
-    until(lambda: run.ask(*words).code == OK, HEAL_S, " ".join(words))
+def retry_command(run, *args):
+    """Retries a command until it succeeds, since there may be no leader at first."""
+    wait_until(lambda: run.request(*args).code == OK, RECOVERY_TIMEOUT_S, " ".join(args))
 
 
-def leads_another(run):
-    run.ask("cluster", "transfer-leader",
-            str(run.draw.choice(run.controllers()).id))
+def leadership_transfer(run):
+    run.request("cluster", "transfer-leader",
+                str(run.rng.choice(run.controllers()).id))
     yield
 
 
 def new_member(run):
-    """One more comes, leads perhaps, and goes."""
+    """Adds a member, may make it the leader, and removes it."""
     fleet = run.fleet
-    run.newest += 1
-    member = Controller(fleet.home, run.newest, [], (
-        *run.options, "--pki-dir", fleet.issue(f"member/{run.newest}")))
-    # The others say of themselves that they are where nobody finds them.
+    run.last_member_id += 1
+    member = Controller(fleet.home, run.last_member_id, [], (
+        *run.options, "--pki-dir", fleet.issue(f"member/{run.last_member_id}")))
+    # The other members advertise unused ports, so list their real addresses.
     member.join([member, *run.controllers()])
-    subprocess.run([member.words[0], "join", *member.words[1:]], check=True,
-                   capture_output=True, timeout=HEAL_S)
-    asked(run, "cluster", "add", str(member.id), f"127.0.0.1:{member.peer}")
+    subprocess.run([member.argv[0], "join", *member.argv[1:]], check=True,
+                   capture_output=True, timeout=RECOVERY_TIMEOUT_S)
+    retry_command(run, "cluster", "add", str(member.id), f"127.0.0.1:{member.peer_port}")
     run.add(member)
-    run.wait_whole()
-    if run.draw.random() < 0.5:
-        run.ask("cluster", "transfer-leader", str(member.id))
+    run.wait_healthy()
+    if run.rng.random() < 0.5:
+        run.request("cluster", "transfer-leader", str(member.id))
     yield
-    asked(run, "cluster", "remove", str(member.id))
-    until(lambda: not member.runs(), HEAL_S, "it ends")
+    retry_command(run, "cluster", "remove", str(member.id))
+    wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S, "the removed member exits")
     run.remove(member)
 
 
 class Fault(NamedTuple):
-    strike: Callable
-    what: str
-    alone: bool = False  # a majority must remember what was acknowledged
-    quick: bool = True  # takes no longer than it lasts
-    library: bool = False  # must be loaded into the members
+    inject: Callable
+    description: str
+    exclusive: bool = False  # Needs a healthy majority, so no other fault may overlap.
+    quick: bool = True  # Needs no long recovery; used by the short test.
+    preload: bool = False  # Needs the disk_faults library in LD_PRELOAD.
 
 
 FAULTS = [
     Fault(killed, "a member is killed"),
-    Fault(all_killed, "all are killed", alone=True),
-    Fault(stopped, "a member is stopped in order"),
-    Fault(paused, "a member stands still"),
-    Fault(cut_off, "a member's connections are closed"),
-    Fault(silent, "a member's connections are silent"),
-    Fault(deaf, "a member hears nobody"),
-    Fault(mute, "nobody hears a member"),
-    Fault(bridge, "two members do not reach each other"),
-    Fault(flapping, "a member's connections come and go"),
-    Fault(far, "a member is far away"),
-    Fault(leads_another, "another member shall lead"),
-    Fault(disk("slow 100"), "a disk is slow", library=True),
-    Fault(disk("hang"), "a disk hangs", library=True),
-    Fault(disk("fail"), "a disk fails", library=True),
-    Fault(disk("full"), "a disk is full", library=True),
-    Fault(old_disk, "an old disk is put back", alone=True, quick=False),
-    Fault(lost_disk, "a disk is lost", alone=True, quick=False),
-    Fault(new_member, "a member comes and goes", alone=True, quick=False),
+    Fault(all_killed, "all members are killed", exclusive=True),
+    Fault(stopped, "a member is stopped cleanly"),
+    Fault(paused, "a member is frozen"),
+    Fault(disconnected, "a member's connections are closed"),
+    Fault(blackholed, "a member's connections are blackholed"),
+    Fault(inbound_dropped, "a member's inbound traffic is dropped"),
+    Fault(outbound_dropped, "a member's outbound traffic is dropped"),
+    Fault(partial_partition, "two members are partitioned from each other"),
+    Fault(flapping, "a member's connections flap"),
+    Fault(high_latency, "a member has high latency"),
+    Fault(leadership_transfer, "leadership is transferred"),
+    Fault(disk("slow 100"), "a disk is slow", preload=True),
+    Fault(disk("hang"), "a disk hangs", preload=True),
+    Fault(disk("fail"), "a disk fails", preload=True),
+    Fault(disk("full"), "a disk is full", preload=True),
+    Fault(old_disk, "a stale disk is restored", exclusive=True, quick=False),
+    Fault(lost_disk, "a disk is lost", exclusive=True, quick=False),
+    Fault(new_member, "a member is added and removed", exclusive=True, quick=False),
 ]

@@ -1,14 +1,15 @@
-"""A short run of what contrib/chaos does for hours: CHAOS_SEED says which. It judges
-what is right, never how fast it is."""
+"""A short run of the chaos test that contrib/chaos runs for hours. CHAOS_SEED selects the
+seed. The test checks correctness, not latency.
+"""
 import os
 
 import chaos
 from faults import FAULTS
 from fleet import SLOW
 
-SECONDS = 18  # of faults; a third where everything is slow
+SECONDS = 18  # The duration of fault injection, divided by SLOW.
 
 
-def test_what_clients_saw_is_linearizable(tmp_path):
-    chaos.play(int(os.environ.get("CHAOS_SEED", "1")), SECONDS / SLOW,
-               [fault for fault in FAULTS if fault.quick], str(tmp_path))
+def test_history_under_faults_is_linearizable(tmp_path):
+    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), SECONDS / SLOW,
+                   [fault for fault in FAULTS if fault.quick], str(tmp_path))

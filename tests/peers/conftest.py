@@ -1,4 +1,4 @@
-"""Fleets as the tests of the system have them."""
+"""Reuses the fixtures of tests/system."""
 import importlib.util
 import os
 import sys
@@ -11,4 +11,4 @@ _spec = importlib.util.spec_from_file_location(
 _system = importlib.util.module_from_spec(_spec)
 _spec.loader.exec_module(_system)
 pytest_runtest_makereport = _system.pytest_runtest_makereport
-dev, make_fleet, running = _system.dev, _system.make_fleet, _system.running
+dev, make_fleet, running_fleet = _system.dev, _system.make_fleet, _system.running_fleet

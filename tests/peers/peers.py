@@ -1,4 +1,4 @@
-"""Programs of others that tests stand opposite, as contrib/peers got them."""
+"""Locates and runs the third-party programs (peers) that contrib/peers installs."""
 import contextlib
 import glob
 import json
@@ -8,27 +8,27 @@ import shutil
 import sys
 
 import pytest
-from fleet import Process, http_get, until, write
+from fleet import Process, http_get, wait_until, write
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 
 
 def find(name):
-    """The path of a program, or None."""
+    """Returns the path of a peer, or None if it is not installed."""
     folder = os.environ.get("PEERS") or os.path.join(TOP, "build", "peers")
-    found = sorted(glob.glob(os.path.join(folder, f"{name}-*")))
-    return os.path.abspath(found[-1]) if found else None
+    matches = sorted(glob.glob(os.path.join(folder, f"{name}-*")))
+    return os.path.abspath(matches[-1]) if matches else None
 
 
 def peer(name):
-    """The same; a test of it is skipped where it is not there."""
-    return find(name) or pytest.skip(f"no {name}: contrib/peers gets it")
+    """Returns the path of a peer, or skips the test."""
+    return find(name) or pytest.skip(f"{name} is not installed; run contrib/peers")
 
 
 def installed(name):
-    """The same of a program that is Debian's."""
+    """Returns the path of a program in PATH, or skips the test."""
     return shutil.which(name) or \
-        pytest.skip(f"no {name}: contrib/peers gets it")
+        pytest.skip(f"{name} is not installed; run contrib/peers")
 
 
 @contextlib.contextmanager
@@ -51,10 +51,11 @@ def python_packages(name):
 
 
 class Envoy(Process):
-    """With an example of contrib/, where `changes` are other ports and times, and with
-    what a test has beside that."""
+    """Envoy with an example configuration from contrib/integrations/envoy. `changes` maps
+    strings in the example to replacements; keyword arguments add top-level configuration.
+    """
 
-    def __init__(self, folder, example, changes, **more):
+    def __init__(self, folder, example, changes, **kwargs):
         super().__init__("envoy", [], os.path.join(folder, "envoy.log"))
         with open(os.path.join(TOP, "contrib", "integrations", "envoy", example),
                   encoding="utf-8") as file:
@@ -64,10 +65,10 @@ class Envoy(Process):
             text = text.replace(old, str(new))
         admin = {"address": {"socket_address": {
             "address": "127.0.0.1", "port_value": self.http}}}
-        self.words = [peer("envoy"), "--concurrency", "1",
-                      "--disable-hot-restart", "-l", "warn",
-                      "-c", write(folder, "envoy.yaml", text),
-                      "--config-yaml", json.dumps({"admin": admin, **more})]
+        self.argv = [peer("envoy"), "--concurrency", "1",
+                     "--disable-hot-restart", "-l", "warn",
+                     "-c", write(folder, "envoy.yaml", text),
+                     "--config-yaml", json.dumps({"admin": admin, **kwargs})]
 
     def wait(self):
-        until(lambda: http_get(self.http, "/ready")[0] == 200, 60, self.text)
+        wait_until(lambda: http_get(self.http, "/ready")[0] == 200, 60, self.log_text)

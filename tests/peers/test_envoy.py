@@ -1,14 +1,15 @@
-"""Envoy asks an agent before it lets a request pass: by gRPC on one port, by HTTP on
-another. It tells the agent how they ended, too; and so it does where Istio sets it up."""
+"""Tests the agent with a real Envoy: ext_authz over gRPC and HTTP, the access log service, and
+the configuration that Istio generates.
+"""
 import http.client
 import json
 import os
 
 import peers
 import pytest
-from conftest import running
+from conftest import running_fleet
 from fleet import (OK, SLOW, SOURCE, free_port, make_bundle, manual_example,
-                   run_regent, until, write)
+                   run_regent, wait_until, write)
 
 KEY = "eu/shop/circuit/payments"
 POLICIES = {"circuit_breaker/settings.rego": """package circuit_breaker
@@ -21,7 +22,7 @@ allow := {
 	"headers": {"x-user": http.method},
 	"response_headers_to_add": {"x-path": input.parsed_path[0]},
 } if input.parsed_path[0] != "admin"
-allow := {"allowed": false, "http_status": 401, "body": "who are you?"} if {
+allow := {"allowed": false, "http_status": 401, "body": "login required"} if {
 	input.parsed_path == ["admin", "a b"]
 	input.parsed_query.x == ["1"]
 }
@@ -43,15 +44,15 @@ def address(port):
     return {"socket_address": {"address": "127.0.0.1", "port_value": port}}
 
 
-def listener(port, filters, route, **more):
-    """Of HTTP, in Envoy's words."""
+def listener(port, filters, route, **kwargs):
+    """Returns the configuration of an Envoy HTTP listener."""
     def typed(name, **fields):
         return {"name": name, "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters." + name,
             **fields}}
     return {"address": address(port), "filter_chains": [{"filters": [typed(
         "network.http_connection_manager.v3.HttpConnectionManager",
-        stat_prefix=str(port), **more,
+        stat_prefix=str(port), **kwargs,
         http_filters=[*[typed(name, **fields) for name, fields in filters],
                       typed("http.router.v3.Router")],
         route_config={"virtual_hosts": [{
@@ -60,19 +61,20 @@ def listener(port, filters, route, **more):
 
 
 def istio(mesh, timeout):
-    """What Istio makes of our extensionProviders and policy.yaml: the gateway's filters,
-    its access log, and the name of the cluster that it asks."""
+    """Returns the gateway's filters, access log and cluster name, as Istio generates them from
+    our extensionProviders and policy.yaml.
+    """
     authz, log = (p.get("envoyExtAuthzGrpc") or p["envoyHttpAls"]
                   for p in mesh["extensionProviders"])
     cluster = f"outbound|{authz['port']}||{authz['service']}"
     service = {"envoy_grpc": {"cluster_name": cluster,
                               "authority": authz["service"]}}
-    everybody = {"permissions": [{"any": True}], "principals": [{"any": True}]}
+    match_all = {"permissions": [{"any": True}], "principals": [{"any": True}]}
     filters = [
         ("http.rbac.v3.RBAC", {
             "shadow_rules_stat_prefix": "istio_ext_authz_", "shadow_rules": {
                 "action": "DENY", "policies": {"istio-ext-authz-ns[istio-ingress]"
-                                               "-policy[regent]-rule[0]": everybody}}}),
+                                               "-policy[regent]-rule[0]": match_all}}}),
         ("http.ext_authz.v3.ExtAuthz", {
             "transport_api_version": "V3", "clear_route_cache": True,
             "failure_mode_allow": authz["failOpen"],
@@ -93,31 +95,32 @@ def istio(mesh, timeout):
 
 
 def read_mesh():
-    """deploy/istio/mesh.yaml, as Rego's own reader has it."""
+    """Returns meshConfig from deploy/istio/mesh.yaml, parsed with `regent eval`."""
     with open(os.path.join(SOURCE, "deploy/istio/mesh.yaml"),
               encoding="utf-8") as file:
-        answer = run_regent("eval", "--stdin-input", "--format", "raw",
+        result = run_regent("eval", "--stdin-input", "--format", "raw",
                             "yaml.unmarshal(input).spec.meshConfig",
                             stdin=json.dumps(file.read()))
-    assert answer.code == OK, answer
-    return answer.json()
+    assert result.code == OK, result
+    return result.json()
 
 
 class Envoy(peers.Envoy):
-    """As the example in the tree has it, and beside that one that asks by HTTP, and
-    the service: Envoy itself, which tells within which time it is to answer."""
+    """Envoy with the example configuration and three more listeners: HTTP ext_authz, Istio's
+    setup, and an upstream service that echoes the request timeout.
+    """
 
     def __init__(self, folder, grpc_port, http_port):
         self.by_grpc, self.by_http, self.by_istio, service = (
             free_port() for _ in range(4))
         filters, log, cluster = istio(read_mesh(), f"{10 * SLOW}s")
-        ask_by_http = {"http_service": {
+        http_authz = {"http_service": {
             "path_prefix": "/v1/authz", "server_uri": {
                 "uri": "http://regent", "cluster": "regent_http",
                 "timeout": f"{10 * SLOW}s"}}}
         listeners = [
             listener(self.by_http,
-                     [("http.ext_authz.v3.ExtAuthz", ask_by_http)],
+                     [("http.ext_authz.v3.ExtAuthz", http_authz)],
                      {"route": {"cluster": "payments"}}),
             listener(self.by_istio, filters,
                      {"route": {"cluster": "payments"}}, access_log=[log]),
@@ -131,11 +134,11 @@ class Envoy(peers.Envoy):
                 use_remote_address=True, internal_address_config={"cidr_ranges": [
                     {"address_prefix": "127.0.0.1", "prefix_len": 32}]})]
         clusters = [
-            {"name": name, **more, "load_assignment": {
+            {"name": name, **kwargs, "load_assignment": {
                 "cluster_name": name, "endpoints": [{"lb_endpoints": [
                     {"endpoint": {"address": address(port)}}]}]}}
-            for name, port, more in (("regent_http", http_port, {}),
-                                     (cluster, grpc_port, HTTP2))]
+            for name, port, kwargs in (("regent_http", http_port, {}),
+                                       (cluster, grpc_port, HTTP2))]
         super().__init__(
             folder, "envoy.yaml", {"10000": self.by_grpc, "8080": service,
                                    "7421": grpc_port, "0.2s": f"{10 * SLOW}s"},
@@ -144,91 +147,91 @@ class Envoy(peers.Envoy):
 
 @pytest.fixture(scope="module")
 def envoy(tmp_path_factory):
-    """In front of everything, with a fleet behind it."""
+    """Yields a running Envoy with a controller and an agent behind it."""
     folder, grpc_port = str(tmp_path_factory.mktemp("envoy")), free_port()
     peers.peer("envoy")
-    with running(0) as fleet:
+    with running_fleet(0) as fleet:
         bundle = make_bundle(folder + "/eu", POLICIES)
-        fleet.ask_json("bundle", "push", bundle, "--region", "eu")
-        fleet.ask_json("circuit", "put", KEY, "-", stdin="service: payments\n")
+        fleet.regent_json("bundle", "push", bundle, "--region", "eu")
+        fleet.regent_json("circuit", "put", KEY, "-", stdin="service: payments\n")
         example = manual_example("regent-agent", "PROXIES")
         agent = fleet.agent("n1", "eu", "--config", write(
             folder, "agent.yaml", example.replace("7421", str(grpc_port)).replace(
                 "=cart]", "=payments]")))
-        it = Envoy(folder, grpc_port, agent.http)
-        it.fleet, it.agent = fleet, agent
-        it.start()
+        proxy = Envoy(folder, grpc_port, agent.http)
+        proxy.fleet, proxy.agent = fleet, agent
+        proxy.start()
         try:
-            it.wait()
-            until(lambda: agent.look("payments").get("settings"), 60,
-                  "the policy's settings have come")
-            until(lambda: agent.get("/health")["policy"]["ready"], 60,
-                  "the agent has the policy")
-            yield it
+            proxy.wait()
+            wait_until(lambda: agent.peek("payments").get("settings"), 60,
+                       "the agent has the circuit's settings")
+            wait_until(lambda: agent.get("/health")["policy"]["ready"], 60,
+                       "the agent has the policy")
+            yield proxy
         finally:
-            it.kill()
+            proxy.kill()
 
 
-def ask(port, path):
-    """(status, headers, text), as a client of the shop."""
+def get(port, path):
+    """Sends a GET request through Envoy and returns (status, headers, text)."""
     connection = http.client.HTTPConnection("127.0.0.1", port,
                                             timeout=20 * SLOW)
     try:
         connection.request("GET", path, headers={"Host": "shop.example"})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, answer.read().decode()
+        response = connection.getresponse()
+        return response.status, response.headers, response.read().decode()
     finally:
         connection.close()
 
 
-def test_requests_pass_with_the_circuits_settings(envoy):
+def test_allowed_request_gets_circuit_settings(envoy):
     for path in ("/pay", "/cart/pay?x=1"):
-        status, headers, _ = ask(envoy.by_grpc, path)
+        status, headers, _ = get(envoy.by_grpc, path)
         assert (status, headers["x-within-ms"]) == (200, "250")
-    status, headers, _ = ask(envoy.by_grpc, "/other")
+    status, headers, _ = get(envoy.by_grpc, "/other")
     assert (status, headers["x-within-ms"]) == (200, "15000")
-    assert ask(envoy.by_http, "/cart")[0] == 200
+    assert get(envoy.by_http, "/cart")[0] == 200
 
 
-def test_an_open_circuit_denies_until_it_closes(envoy):
-    envoy.fleet.ask_json("circuit", "force", KEY, "open", "--for", "1h")
-    until(lambda: not envoy.agent.look("payments")["allow"], 20, "it is open")
+def test_open_circuit_denies_until_released(envoy):
+    envoy.fleet.regent_json("circuit", "force", KEY, "open", "--for", "1h")
+    wait_until(lambda: not envoy.agent.peek("payments")["allow"], 20, "the circuit is open")
     for port, path, denied in ((envoy.by_grpc, "/pay", 503),
                                (envoy.by_grpc, "/cart", 503),
                                (envoy.by_istio, "/cart", 503),
                                (envoy.by_http, "/cart", 429)):
-        status, headers, text = ask(port, path)
+        status, headers, text = get(port, path)
         assert status == denied, text
         assert 0 < int(headers["retry-after"]) <= 3600
         assert json.loads(text) == {"circuit": "payments", "state": "open",
                                     "reason": "forced open"}
-    assert ask(envoy.by_grpc, "/other")[0] == 200
-    envoy.fleet.ask_json("circuit", "release", KEY)
-    until(lambda: ask(envoy.by_grpc, "/pay")[0] == 200, 20, "it closed")
-    assert ask(envoy.by_http, "/cart")[0] == 200
+    assert get(envoy.by_grpc, "/other")[0] == 200
+    envoy.fleet.regent_json("circuit", "release", KEY)
+    wait_until(lambda: get(envoy.by_grpc, "/pay")[0] == 200, 20, "the circuit closes")
+    assert get(envoy.by_http, "/cart")[0] == 200
 
 
-def test_how_requests_ended_is_told(envoy):
-    """Each once: what the agent denied it knows already."""
-    def told(result="accepted"):
+def test_access_log_reports_outcomes(envoy):
+    """Each request counts once, because the agent has already counted its own denials."""
+    def outcome_count(result="accepted"):
         return envoy.agent.metric(
             f'regent_agent_outcomes_total{{result="{result}"}}')
     for port in (envoy.by_grpc, envoy.by_istio):
-        before = told()
-        assert ask(port, "/cart")[0] == 200
-        until(lambda: told() > before, 20, "the access log has come")
-    assert told("stale") == 0
+        before = outcome_count()
+        assert get(port, "/cart")[0] == 200
+        wait_until(lambda: outcome_count() > before, 20, "the access log entry arrives")
+    assert outcome_count("stale") == 0
 
 
-def test_policies_of_opas_plugin_judge_single_requests(envoy):
-    status, headers, _ = ask(envoy.by_grpc, "/other/x")
+def test_opa_envoy_plugin_policy_authorizes_requests(envoy):
+    status, headers, _ = get(envoy.by_grpc, "/other/x")
     assert (status, headers["x-user"], headers["x-path"]) == \
         (200, "GET", "other")
     for port in (envoy.by_grpc, envoy.by_http):
-        assert ask(port, "/admin")[0] == 403
-        status, _, text = ask(port, "/admin/a%20b?x=1")
-        assert (status, text) == (401, "who are you?")
-        # More than is done at once: a worker judges, and it comes to the same.
-        assert ask(port, "/admin/count")[0] == 418
+        assert get(port, "/admin")[0] == 403
+        status, _, text = get(port, "/admin/a%20b?x=1")
+        assert (status, text) == (401, "login required")
+        # This evaluation is too long for the event loop and runs on a worker thread.
+        assert get(port, "/admin/count")[0] == 418
     assert envoy.agent.metric(
         'regent_agent_request_checks_total{result="failed"}') == 0

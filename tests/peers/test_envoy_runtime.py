@@ -1,14 +1,15 @@
-"""Envoy in front of a service, and neither of them nor who calls asks an agent: it hears
-how requests ended, and tells Envoy which ones to turn away."""
+"""Tests circuit breaking without ext_authz. The agent receives outcomes from Envoy's access
+log and makes Envoy reject requests through the runtime discovery service (RTDS).
+"""
 import contextlib
 import json
 import os
 
 import peers
 import pytest
-from conftest import running
-from fleet import (QUICK, SLOW, HttpServer, free_port, http_get, make_bundle,
-                   until, write)
+from conftest import running_fleet
+from fleet import (FAST_ELECTION, SLOW, HttpServer, free_port, http_get, make_bundle,
+                   wait_until, write)
 
 KEY = "eu/shop/circuit/payments"
 SPEC = (f"service: payments\nwindow_s: {10 * SLOW:.0f}\nmin_volume: 20\n"
@@ -16,7 +17,7 @@ SPEC = (f"service: payments\nwindow_s: {10 * SLOW:.0f}\nmin_volume: 20\n"
 
 
 class Envoy(peers.Envoy):
-    """As the example in the tree has it, and a layer of its runtime is a file."""
+    """Envoy with the example configuration and an additional file-based runtime layer."""
 
     def __init__(self, folder, grpc_port, service):
         self.port, self.file = free_port(), write(folder, "layer/now", "")
@@ -31,8 +32,8 @@ class Envoy(peers.Envoy):
             layered_runtime={"layers": [{"name": "file",
                                          "rtds_layer": layer}]})
 
-    def ask(self, count=20):
-        """How many requests got which status."""
+    def status_counts(self, count=20):
+        """Sends `count` requests and returns {status: number of responses}."""
         got = [http_get(self.port, "/pay", seconds=20) for _ in range(count)]
         return {status: [s for s, _ in got].count(status) for status, _ in got}
 
@@ -42,35 +43,35 @@ def envoy(tmp_path_factory):
     folder, grpc_port = str(tmp_path_factory.mktemp("envoy")), free_port()
     peers.peer("envoy")
     with contextlib.closing(HttpServer()) as service, \
-            running(0, *QUICK) as fleet:
-        fleet.ask_json("bundle", "push", make_bundle(folder + "/eu"),
-                       "--region", "eu")
-        fleet.ask_json("circuit", "put", KEY, "-", stdin=SPEC)
+            running_fleet(0, *FAST_ELECTION) as fleet:
+        fleet.regent_json("bundle", "push", make_bundle(folder + "/eu"),
+                          "--region", "eu")
+        fleet.regent_json("circuit", "put", KEY, "-", stdin=SPEC)
         written = folder + "/written"
         agent = fleet.agent("n1", "eu", "--grpc-address",
                             f"127.0.0.1:{grpc_port}",
                             "--envoy-runtime-file", written)
-        it = Envoy(folder, grpc_port, service.port)
-        it.fleet, it.agent, it.service = fleet, agent, service
-        it.written = written
-        it.start()
+        proxy = Envoy(folder, grpc_port, service.port)
+        proxy.fleet, proxy.agent, proxy.service = fleet, agent, service
+        proxy.written = written
+        proxy.start()
         try:
-            it.wait()
-            until(lambda: agent.circuit("payments"), 60, "the agent knows it")
-            yield it
+            proxy.wait()
+            wait_until(lambda: agent.circuit("payments"), 60, "the agent knows the circuit")
+            yield proxy
         finally:
-            it.kill()
+            proxy.kill()
 
 
-def test_a_service_that_fails_is_left_alone_until_it_mends(envoy):
-    assert envoy.ask() == {200: 20}
+def test_failing_service_is_shed_until_it_recovers(envoy):
+    assert envoy.status_counts() == {200: 20}
     envoy.service.status = 500
-    until(lambda: envoy.ask().get(503), 60, "its circuit opened")
+    wait_until(lambda: envoy.status_counts().get(503), 60, "the circuit opens")
     status, text = http_get(envoy.port, "/pay")
     assert status == 500 or text == "maintenance mode"
     envoy.service.status = 200
-    until(lambda: envoy.ask() == {200: 20} and
-          envoy.agent.look("payments")["state"] == "closed", 60, "it closed")
+    wait_until(lambda: envoy.status_counts() == {200: 20} and
+               envoy.agent.peek("payments")["state"] == "closed", 60, "the circuit closes")
 
 
 def layer(path):
@@ -78,19 +79,21 @@ def layer(path):
         return json.load(file)["resources"][0]["layer"]
 
 
-def test_no_open_circuit_outlives_the_agent(envoy):
-    envoy.fleet.ask_json("circuit", "force", KEY, "open", "--for", "1h")
-    until(lambda: envoy.ask() == {503: 20}, 30, "it is open")
+def test_open_circuit_does_not_outlive_agent(envoy):
+    envoy.fleet.regent_json("circuit", "force", KEY, "open", "--for", "1h")
+    wait_until(lambda: envoy.status_counts() == {503: 20}, 30, "the circuit is open")
     assert layer(envoy.written) == {"upstream.maintenance_mode.payments": 100}
     with open(envoy.written, encoding="utf-8") as file:
         write(os.path.dirname(envoy.file), "next", file.read())
     envoy.agent.kill()
-    until(lambda: envoy.ask() == {200: 20}, 60, "Envoy forgot it")
-    # What the file said holds without an agent, so that it says goodbye there.
+    wait_until(lambda: envoy.status_counts() == {200: 20}, 60,
+               "Envoy drops the runtime layer")
+    # A runtime file stays in effect without the agent, so the agent clears it on
+    # shutdown.
     os.rename(os.path.join(os.path.dirname(envoy.file), "next"), envoy.file)
-    until(lambda: envoy.ask() == {503: 20}, 30, "Envoy takes the file")
+    wait_until(lambda: envoy.status_counts() == {503: 20}, 30, "Envoy loads the file")
     envoy.agent.start()
-    until(lambda: envoy.agent.feed().get("in_sync"), 30, "it is back")
+    wait_until(lambda: envoy.agent.feed().get("in_sync"), 30, "the agent is in sync again")
     assert layer(envoy.written) != {}
     envoy.agent.stop()
     assert layer(envoy.written) == {}

@@ -1,19 +1,21 @@
-"""The ready hooks and observers of contrib/integrations/hooks. curl and kubectl are the real ones. Docker
-and systemd run on few machines that test: their stand-ins take and print what Docker 20.10
-with Compose 1.29, and systemd 252, were seen to."""
+"""Tests the scale and observe hooks in contrib/integrations/hooks.
+
+curl and kubectl are real. Docker and systemd are rarely available, so scripts imitate the
+recorded behavior of Docker 20.10, Compose 1.29 and systemd 252.
+"""
 import json
 import os
 import shutil
 import subprocess
 
 import pytest
-from apiserver import ApiServer
-from fleet import HttpServer, until, write
+from fake_apiserver import ApiServer
+from fleet import HttpServer, wait_until, write
 from peers import TOP, installed
 
 KEY = "eu/shop/deployment/web"
 WEB = ("shop", "deployments", "web")
-# It looks like the fields before it.
+# A reason that imitates the other JSON fields, to catch naive parsing.
 REASON = '"desired":99, "target":"eu/shop/deployment/other"'
 
 DOCKER = """#!/bin/sh
@@ -46,91 +48,92 @@ esac
 """
 
 
-def run(hook, *words, desired=0, path=None):
-    """What it prints."""
+def run(hook, *args, desired=0, path=None):
+    """Runs a hook and returns its stdout."""
     line = {"target": KEY, "desired": desired, "revision": 7, "token": 0,
             "reason": REASON}
     env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}"}
     return subprocess.run(
-        [os.path.join(TOP, "contrib", "integrations", "hooks", hook), *words], env=env,
+        [os.path.join(TOP, "contrib", "integrations", "hooks", hook), *args], env=env,
         input=json.dumps(line, separators=(",", ":")) + "\n", text=True,
         stdout=subprocess.PIPE, check=True, timeout=60).stdout
 
 
-def stand_in(folder, name, text):
+def install_fake(folder, name, text):
     os.chmod(write(folder, name, text), 0o755)
 
 
-def scales(hook, *words, **more):
-    """Up, down, to nothing, and the same once more."""
+def assert_scales(hook, *args, **kwargs):
+    """Asserts that the hook scales out, in, to the same size, to zero and back."""
     for size in (3, 12, 2, 2, 0, 1):
-        run(hook, "scale", *words, desired=size, **more)
-        assert json.loads(run(hook, "observe", *words, **more)) == \
+        run(hook, "scale", *args, desired=size, **kwargs)
+        assert json.loads(run(hook, "observe", *args, **kwargs)) == \
             {"replicas": size, "ready": size}
 
 
-def fails(hook, **more):
-    """What is not known is no zero."""
+def assert_observe_fails(hook, **kwargs):
+    """Asserts that `observe` fails instead of reporting zero replicas."""
     with pytest.raises(subprocess.CalledProcessError):
-        run(hook, "observe", **more)
+        run(hook, "observe", **kwargs)
 
 
-def test_kubectl_scales(tmp_path):
+def test_kubectl_hook_scales_and_observes(tmp_path):
     installed("kubectl")
     server = ApiServer(str(tmp_path), "secret")
     server.sizes[WEB] = 4
-    words = [f"--server={server.url}", "--token=secret",
-             f"--certificate-authority={server.ca}",
-             f"--cache-dir={tmp_path}/cache"]
+    args = [f"--server={server.url}", "--token=secret",
+            f"--certificate-authority={server.ca}",
+            f"--cache-dir={tmp_path}/cache"]
     try:
-        scales("kubectl", *words)
+        assert_scales("kubectl", *args)
         del server.sizes[WEB]
         with pytest.raises(subprocess.CalledProcessError):
-            run("kubectl", "observe", *words)
+            run("kubectl", "observe", *args)
     finally:
         server.close()
 
 
-def test_compose_scales(tmp_path):
-    stand_in(tmp_path, "docker", DOCKER)
-    stand_in(tmp_path, "docker-compose", COMPOSE)
-    scales("compose", "--file", "compose.yaml", path=tmp_path)
+def test_compose_hook_scales_and_observes(tmp_path):
+    install_fake(tmp_path, "docker", DOCKER)
+    install_fake(tmp_path, "docker-compose", COMPOSE)
+    assert_scales("compose", "--file", "compose.yaml", path=tmp_path)
     write(tmp_path, "docker.there", "Up 2 hours (unhealthy)\nUp 1 second "
           "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n")
     assert json.loads(run("compose", "observe", path=tmp_path)) == \
         {"replicas": 4, "ready": 1}
     os.remove(tmp_path / "docker.there")
-    fails("compose", path=tmp_path)
+    assert_observe_fails("compose", path=tmp_path)
 
 
-def test_systemd_scales(tmp_path):
-    stand_in(tmp_path, "systemctl", SYSTEMCTL)
-    write(tmp_path, "systemctl.units/web@blue.service", "somebody else's")
-    scales("systemd", path=tmp_path)
+def test_systemd_hook_scales_and_observes(tmp_path):
+    install_fake(tmp_path, "systemctl", SYSTEMCTL)
+    write(tmp_path, "systemctl.units/web@blue.service", "not managed by the hook")
+    assert_scales("systemd", path=tmp_path)
     assert sorted(os.listdir(tmp_path / "systemctl.units")) == \
         ["web@1.service", "web@blue.service"]
     shutil.rmtree(tmp_path / "systemctl.units")
-    fails("systemd", path=tmp_path)
+    assert_observe_fails("systemd", path=tmp_path)
 
 
-def test_an_agent_scales_by_http(dev):
+def test_http_hook_scales_and_reports_errors(dev):
     server = HttpServer()
     server.body = b'{"replicas": 3}'
     hook = os.path.join(TOP, "contrib", "integrations", "hooks", "http")
     try:
         dev.agent("h1", "eu", "--scale-command", hook, server.url + "scale",
                   "--observe-command", hook, server.url + "count", hook=())
-        dev.ask_json("target", "put", KEY, "-", stdin=json.dumps(
+        dev.regent_json("target", "put", KEY, "-", stdin=json.dumps(
             {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
-        dev.ask_json("target", "set", KEY, "5")
-        until(lambda: any(json.loads(body)["desired"] == 5
-                          for _, body in list(server.posted)), 30, "5 are wanted")
-        until(lambda: dev.leader().metric(
+        dev.regent_json("target", "set", KEY, "5")
+        wait_until(lambda: any(json.loads(body)["desired"] == 5
+                               for _, body in list(server.posted)), 30, "the "
+                                   "hook requests 5 replicas")
+        wait_until(lambda: dev.leader().metric(
             f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
-            "3 are observed")
+            "3 replicas are observed")
         server.status, server.body = 500, b"there is no room"
-        dev.ask_json("target", "set", KEY, "6")
-        until(lambda: "there is no room" in
-              dev.regent("explain", "target", KEY).out, 30, "why it failed")
+        dev.regent_json("target", "set", KEY, "6")
+        wait_until(lambda: "there is no room" in
+                   dev.regent("explain", "target", KEY).out, 30, "explain shows the hook's error")
     finally:
         server.close()

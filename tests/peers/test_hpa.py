@@ -1,73 +1,76 @@
-"""Kubernetes' HorizontalPodAutoscaler follows a target. The stand-in sends what the
-controller and the API server of Kubernetes 1.37 were seen to send, and judges the answer
-as the controller does. `contrib/peers hpa` builds the real controller."""
+"""Tests the external metrics API for the Kubernetes HorizontalPodAutoscaler (HPA).
+
+Most tests replay requests recorded from Kubernetes 1.37 and interpret the response as the
+HPA controller does. `contrib/peers hpa` builds the real controller for the last test.
+"""
 import math
 import os
 import ssl
 import subprocess
 import urllib.parse
 
-from fleet import OK, free_port, run_regent, until
-from hpa_server import Server
+from fleet import OK, free_port, run_regent, wait_until
+from fake_hpa_apiserver import FakeHpaApiServer
 from peers import peer
-from scalers import KEY, decide, manifest, send
+from autoscaler_helpers import KEY, activate_policy, manifest, send
 
 HPA = manifest("hpa")
 METRIC = HPA["spec"]["metrics"][0]["external"]
-QUESTION = ("GET /apis/external.metrics.k8s.io/v1beta1/namespaces/{space}/{name}"
-            "?labelSelector={labels} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-            "User-Agent: horizontal-pod-autoscaler\r\n"
-            "Accept: application/json, */*\r\nAccept-Encoding: gzip\r\n{more}\r\n")
+REQUEST = ("GET /apis/external.metrics.k8s.io/v1beta1/namespaces/{space}/{name}"
+           "?labelSelector={labels} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+           "User-Agent: horizontal-pod-autoscaler\r\n"
+           "Accept: application/json, */*\r\nAccept-Encoding: gzip\r\n{more}\r\n")
 
 
-def question(more="", **labels):
-    """Labels are sorted by name, and joined with commas."""
+def metrics_request(more="", **labels):
+    """Returns the HPA's request, with the labels sorted by name."""
     all_labels = METRIC["metric"]["selector"]["matchLabels"] | labels
     text = ",".join(f"{k}={v}" for k, v in sorted(all_labels.items()))
-    return QUESTION.format(space=HPA["metadata"]["namespace"], more=more,
-                           name=METRIC["metric"]["name"],
-                           labels=urllib.parse.quote(text, safe=""))
+    return REQUEST.format(space=HPA["metadata"]["namespace"], more=more,
+                          name=METRIC["metric"]["name"],
+                          labels=urllib.parse.quote(text, safe=""))
 
 
-def judge(status, said):
-    """How many replicas the controller wants, or what `kubectl describe hpa` shows."""
+def interpret(status, body):
+    """Returns the replica count that the HPA computes, or the error that it would show."""
     if status != 200:
-        assert said["kind"] == "Status" and said["code"] == status
+        assert body["kind"] == "Status" and body["code"] == status
         return "unable to fetch metrics from external metrics API: " + \
-            said["message"]
-    assert said["kind"] == "ExternalMetricValueList" and said["items"]
-    total = sum(int(item["value"]) for item in said["items"])
+            body["message"]
+    assert body["kind"] == "ExternalMetricValueList" and body["items"]
+    total = sum(int(item["value"]) for item in body["items"])
     return math.ceil(total / int(METRIC["target"]["averageValue"]))
 
 
-def test_it_follows_what_is_decided(dev, tmp_path):
+def test_external_metric_follows_decision(dev, tmp_path):
     port = dev.any().http
 
-    def wanted(**labels):
-        return judge(*send(port, question(**labels)))
-    assert wanted().endswith("region eu has no target")
-    decide(dev, str(tmp_path), 12, lambda: send(port, question()))
-    assert wanted() == 12
-    assert wanted(target="chekout").endswith(f"did you mean {KEY}?")
-    dev.ask_json("target", "set", KEY, "0")
-    assert wanted() == 0
-    dev.ask_json("target", "resume", KEY)
-    dev.ask_json("target", "put", KEY, "-", stdin="mode: observe\nmin: 0\nmax: 100\n")
-    assert "is in mode observe" in wanted()
+    def desired(**labels):
+        return interpret(*send(port, metrics_request(**labels)))
+    assert desired().endswith("region eu has no target")
+    activate_policy(dev, str(tmp_path), 12, lambda: send(port, metrics_request()))
+    assert desired() == 12
+    assert desired(target="chekout").endswith(f"did you mean {KEY}?")
+    dev.regent_json("target", "set", KEY, "0")
+    assert desired() == 0
+    dev.regent_json("target", "resume", KEY)
+    dev.regent_json("target", "put", KEY, "-", stdin="mode: observe\nmin: 0\nmax: 100\n")
+    assert "is in mode observe" in desired()
 
 
-def test_every_member_knows_or_says_that_it_does_not(make_fleet):
+def test_member_serves_current_value_or_error(make_fleet):
     fleet = make_fleet(3)
-    fleet.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+    fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
     members = list(fleet.controllers.values())
     for size in (7, 8):
-        fleet.ask_json("target", "set", KEY, str(size))
+        fleet.regent_json("target", "set", KEY, str(size))
         for member in members:
-            assert judge(*send(member.http, question())) == size
+            assert interpret(*send(member.http, metrics_request())) == size
     for member in members[1:]:
         member.kill()
-    until(lambda: "controllers have no quorum" in str(
-        judge(*send(members[0].http, question()))), 30, "it does not know")
+    wait_until(lambda: "controllers have no quorum" in str(
+        interpret(*send(members[0].http, metrics_request()))), 30, "the member "
+            "reports the lost quorum")
 
 
 def tls_as(folder):
@@ -79,47 +82,47 @@ def tls_as(folder):
     return tls
 
 
-def test_the_api_server_asks_for_others(make_fleet, tmp_path):
-    """By a certificate of its own authority; headers prove nothing."""
-    port, theirs, front = free_port(), str(tmp_path / "ca"), \
+def test_front_proxy_authenticates_by_certificate(make_fleet, tmp_path):
+    """The front proxy authenticates with its certificate. Headers alone prove nothing."""
+    port, proxy_ca, front = free_port(), str(tmp_path / "ca"), \
         str(tmp_path / "front")
-    assert run_regent("pki", "init", theirs).code == OK
-    assert run_regent("pki", "issue", theirs, "operator/front", front).code == OK
+    assert run_regent("pki", "init", proxy_ca).code == OK
+    assert run_regent("pki", "issue", proxy_ca, "operator/front", front).code == OK
     fleet = make_fleet(
         1, "--http-address", f"0.0.0.0:{port}", "--front-proxy",
-        os.path.join(theirs, "ca.pem"), "--front-proxy-name", "operator/front",
-        valid="1d")
+        os.path.join(proxy_ca, "ca.pem"), "--front-proxy-name", "operator/front",
+        validity="1d")
     ann = fleet.issue("operator/ann")
-    fleet.ask_json("role", "grant", "ann", "viewer", "--region", "eu")
-    fleet.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-    fleet.ask_json("target", "set", KEY, "5")
-    text = question("X-Remote-User: admin\r\nX-Remote-Group: "
-                    "system:masters\r\n")
-    assert judge(*send(port, text, tls_as(front))) == 5
+    fleet.regent_json("role", "grant", "ann", "viewer", "--region", "eu")
+    fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+    fleet.regent_json("target", "set", KEY, "5")
+    text = metrics_request("X-Remote-User: admin\r\nX-Remote-Group: "
+                           "system:masters\r\n")
+    assert interpret(*send(port, text, tls_as(front))) == 5
     assert send(port, text, tls_as(None))[0] == 401
-    assert judge(*send(port, text, tls_as(ann))) == 5
-    status, said = send(port, question(region="us"), tls_as(ann))
+    assert interpret(*send(port, text, tls_as(ann))) == 5
+    status, body = send(port, metrics_request(region="us"), tls_as(ann))
     assert status == 403 and "needs the role viewer in region us" in \
-        said["message"]
-    spec = manifest("apiservice")["spec"]  # is it there? It asks again and again
-    status, said = send(port, f"GET /apis/{spec['group']}/{spec['version']} "
+        body["message"]
+    spec = manifest("apiservice")["spec"]  # The API server polls this path for availability.
+    status, body = send(port, f"GET /apis/{spec['group']}/{spec['version']} "
                         "HTTP/1.1\r\nHost: 10.1.2.3\r\n\r\n", tls_as(front))
-    assert said["groupVersion"] == f"{spec['group']}/{spec['version']}"
+    assert body["groupVersion"] == f"{spec['group']}/{spec['version']}"
 
 
-def test_the_real_one_follows_too(dev):
+def test_real_hpa_controller_follows_target(dev):
     program = peer("hpa")
-    dev.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-    dev.ask_json("target", "set", KEY, "12")
-    server = Server(HPA, dev.any().http)
+    dev.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+    dev.regent_json("target", "set", KEY, "12")
+    server = FakeHpaApiServer(HPA, dev.any().http)
     try:
         with subprocess.Popen([program, server.url],
                               stderr=subprocess.DEVNULL) as controller:
             try:
-                until(lambda: server.size == 12, 120, "12 replicas are there")
-                dev.ask_json("target", "delete", KEY)
-                until(lambda: b"region eu has no target" in server.status, 120,
-                      "it says what to mend")
+                wait_until(lambda: server.size == 12, 120, "the HPA scales to 12 replicas")
+                dev.regent_json("target", "delete", KEY)
+                wait_until(lambda: b"region eu has no target" in server.status, 120,
+                           "the HPA status shows the error")
                 assert b"FailedGetExternalMetric" in server.status
                 assert server.size == 12
             finally:

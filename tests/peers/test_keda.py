@@ -1,20 +1,23 @@
-"""KEDA follows a target. The stand-in sends what the scalers of KEDA 2.20 were seen to
-send, and judges the answer as they do. `contrib/peers keda` builds KEDA's own scalers."""
+"""Tests the endpoints for KEDA's metrics-api and external scalers.
+
+Most tests replay requests recorded from KEDA 2.20 and interpret the response as KEDA does.
+`contrib/peers keda` builds the real scalers for the last two tests.
+"""
 import json
 import struct
 import subprocess
 import urllib.parse
 
 import pytest
-from conftest import running
+from conftest import running_fleet
 from fleet import OK, SLOW, free_port, run_regent
 from peers import peer
-from scalers import KEY, decide, manifest, send
+from autoscaler_helpers import KEY, activate_policy, manifest, send
 
 TRIGGER = manifest("keda")["spec"]["triggers"][0]["metadata"]
 PATH = urllib.parse.urlsplit(TRIGGER["url"]).path
 
-# What KEDA says of a ScaledObject whose trigger has target: checkout and region: eu.
+# KEDA's ScaledObjectRef for a trigger with target: checkout and region: eu.
 REFERENCE = bytes.fromhex(
     "0a08636865636b6f7574120473686f701a120a067461726765741208636865636b6f75741a0c0a06"
     "726567696f6e120265751a200a0d7363616c657241646472657373120f3132372e302e302e313a32"
@@ -28,69 +31,70 @@ def port():
 
 @pytest.fixture(scope="module")
 def fleet(port):
-    with running(0, "--grpc-address", f"127.0.0.1:{port}") as it:
-        it.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-        yield it
+    with running_fleet(0, "--grpc-address", f"127.0.0.1:{port}") as instance:
+        instance.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+        yield instance
 
 
-def look(port, path=PATH):
-    """(status, what is said)"""
+def get_metric(port, path=PATH):
+    """Sends the request of the metrics-api scaler and returns (status, JSON body)."""
     return send(port, f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n"
                 "User-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n\r\n")
 
 
-def judge(status, said):
+def interpret(status, body):
     if status != 200:
         return f"api returned {status}"
-    value = said[TRIGGER["valueLocation"]]
+    value = body[TRIGGER["valueLocation"]]
     assert isinstance(value, int) and not isinstance(value, bool)
     return value
 
 
-def test_it_follows_what_is_decided(dev, tmp_path):
+def test_metrics_api_follows_decision(dev, tmp_path):
     port = dev.any().http
-    assert judge(*look(port)) == "api returned 404"
-    decide(dev, str(tmp_path), 12, lambda: look(port))
-    assert judge(*look(port)) == 12
-    assert judge(*look(port, "/v1/keda/checkout")) == 12
-    assert judge(*look(port, "/v1/keda/eu/*/*/checkout")) == 12
-    assert judge(*look(port, "/v1/keda/us/shop/deployment/checkout")) == \
+    assert interpret(*get_metric(port)) == "api returned 404"
+    activate_policy(dev, str(tmp_path), 12, lambda: get_metric(port))
+    assert interpret(*get_metric(port)) == 12
+    assert interpret(*get_metric(port, "/v1/keda/checkout")) == 12
+    assert interpret(*get_metric(port, "/v1/keda/eu/*/*/checkout")) == 12
+    assert interpret(*get_metric(port, "/v1/keda/us/shop/deployment/checkout")) == \
         "api returned 404"
-    dev.ask_json("target", "set", KEY, "0")
-    assert judge(*look(port)) == 0
-    dev.ask_json("target", "resume", KEY)
+    dev.regent_json("target", "set", KEY, "0")
+    assert interpret(*get_metric(port)) == 0
+    dev.regent_json("target", "resume", KEY)
 
 
 def call(port, method, message, seconds=20):
-    """By gRPC, as curl speaks it: (its answers, one behind the other, its headers and
-    trailers). A stream is read for so many seconds."""
-    done = subprocess.run(
+    """Calls a gRPC method with curl. Returns the response frames in hex, and the headers and
+    trailers. A stream is read for at most `seconds`.
+    """
+    completed = subprocess.run(
         ["curl", "-sN", "-D", "/dev/stderr", "--http2-prior-knowledge",
          "--max-time", str(seconds), "-H", "content-type: application/grpc",
          "-H", "te: trailers", "--data-binary", "@-",
          f"http://127.0.0.1:{port}/externalscaler.ExternalScaler/{method}"],
         input=struct.pack(">BI", 0, len(message)) + message,
         capture_output=True, check=False, timeout=60 * SLOW)
-    return done.stdout.hex(), done.stderr.decode()
+    return completed.stdout.hex(), completed.stderr.decode()
 
 
-def test_the_external_scaler_says_the_same(fleet, port):
+def test_external_scaler_follows_decision(fleet, port):
     metric = "0a0b0a0764657369726564"  # {1: {1: "desired", ...}}
-    asked = b"\x0a" + bytes([len(REFERENCE)]) + REFERENCE + b"\x12\x07desired"
+    request = b"\x0a" + bytes([len(REFERENCE)]) + REFERENCE + b"\x12\x07desired"
     assert call(port, "GetMetricSpec", REFERENCE)[0] == \
         "000000000d" + metric + "1001"
-    answer, ends = call(port, "GetMetrics", asked)
-    assert answer == "" and "grpc-status: 14" in ends  # nothing is decided yet
-    fleet.ask_json("target", "set", KEY, "12")
-    answer, ends = call(port, "GetMetrics", asked)
-    assert answer == "000000000d" + metric + "100c" and "grpc-status: 0" in ends
+    response, trailers = call(port, "GetMetrics", request)
+    assert response == "" and "grpc-status: 14" in trailers  # No decision exists yet.
+    fleet.regent_json("target", "set", KEY, "12")
+    response, trailers = call(port, "GetMetrics", request)
+    assert response == "000000000d" + metric + "100c" and "grpc-status: 0" in trailers
     assert call(port, "IsActive", REFERENCE)[0] == "00000000020801"
-    answer, ends = call(port, "IsActive", REFERENCE.replace(b"check", b"chekc"))
-    assert answer == "" and "grpc-status: 5" in ends and "did you mean" in ends
+    response, trailers = call(port, "IsActive", REFERENCE.replace(b"check", b"chekc"))
+    assert response == "" and "grpc-status: 5" in trailers and "did you mean" in trailers
 
 
-def test_who_streams_hears_when_it_changes(fleet, port):
-    fleet.ask_json("target", "set", KEY, "0")
+def test_stream_is_active_pushes_changes(fleet, port):
+    fleet.regent_json("target", "set", KEY, "0")
     message = struct.pack(">BI", 0, len(REFERENCE)) + REFERENCE
     with subprocess.Popen(
             ["curl", "-sN", "--http2-prior-knowledge", "-H",
@@ -101,60 +105,60 @@ def test_who_streams_hears_when_it_changes(fleet, port):
         curl.stdin.write(message)
         curl.stdin.close()
         assert curl.stdout.read(7).hex() == "00000000020800"
-        fleet.ask_json("target", "set", KEY, "3")
+        fleet.regent_json("target", "set", KEY, "3")
         assert curl.stdout.read(7).hex() == "00000000020801"
-        fleet.ask_json("target", "delete", KEY)
-        assert curl.stdout.read() == b""  # it ends
-    fleet.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+        fleet.regent_json("target", "delete", KEY)
+        assert curl.stdout.read() == b""  # The stream ends.
+    fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
 
 
-def scale(kind, **metadata):
-    """What KEDA's own code makes of it."""
-    done = subprocess.run(
+def run_scaler(kind, **metadata):
+    """Runs KEDA's own scaler and returns its results."""
+    completed = subprocess.run(
         [peer("keda"), kind, *(f"{k}={v}" for k, v in metadata.items())],
         check=True, capture_output=True, text=True, timeout=60 * SLOW)
-    return [json.loads(line) for line in done.stdout.splitlines()]
+    return [json.loads(line) for line in completed.stdout.splitlines()]
 
 
-def test_the_real_ones_follow_too(fleet, port):
+def test_real_scalers_follow_target(fleet, port):
     peer("keda")
     url = f"http://127.0.0.1:{fleet.any().http}{PATH}"
-    asked = {"valueLocation": TRIGGER["valueLocation"],
-             "targetValue": TRIGGER["targetValue"]}
-    fleet.ask_json("target", "set", KEY, "12")
+    request = {"valueLocation": TRIGGER["valueLocation"],
+               "targetValue": TRIGGER["targetValue"]}
+    fleet.regent_json("target", "set", KEY, "12")
     twelve = {"metric": "s0-metric-api-desired", "value": "12", "active": True}
-    assert scale("metrics-api", url=url, **asked) == [twelve]
-    assert "404" in scale("metrics-api", url=url + "x", **asked)[0]["error"]
+    assert run_scaler("metrics-api", url=url, **request) == [twelve]
+    assert "404" in run_scaler("metrics-api", url=url + "x", **request)[0]["error"]
     twelve["metric"] = "s0-desired"
-    place = {"scalerAddress": f"127.0.0.1:{port}", "region": "eu"}
-    assert scale("external", **place) == [twelve]
-    assert scale("external-push", **place) == \
+    address = {"scalerAddress": f"127.0.0.1:{port}", "region": "eu"}
+    assert run_scaler("external", **address) == [twelve]
+    assert run_scaler("external-push", **address) == \
         [twelve, {"metric": "pushed", "active": True}]
-    assert "did you mean" in scale("external", target="chekout",
-                                   **place)[0]["error"]
+    assert "did you mean" in run_scaler("external", target="chekout",
+                                        **address)[0]["error"]
 
 
-def test_the_real_ones_show_their_certificate(tmp_path):
-    """From a secret with the names that the manifest has."""
+def test_real_scalers_authenticate_with_certificate(tmp_path):
+    """The certificate comes from a secret with the key names of the manifest."""
     peer("keda")
-    issuer, ours, theirs = (str(tmp_path / name) for name in ("ca", "1", "keda"))
+    issuer, member_pki, keda_pki = (str(tmp_path / name) for name in ("ca", "1", "keda"))
     assert run_regent("pki", "init", issuer).code == OK
-    assert run_regent("pki", "issue", issuer, "member/1", ours, "--host",
+    assert run_regent("pki", "issue", issuer, "member/1", member_pki, "--host",
                       "localhost").code == OK
-    assert run_regent("pki", "issue", issuer, "operator/keda", theirs).code == OK
-    secret = {one["parameter"]: f"@{theirs}/{one['key']}" for one in
+    assert run_regent("pki", "issue", issuer, "operator/keda", keda_pki).code == OK
+    secret = {one["parameter"]: f"@{keda_pki}/{one['key']}" for one in
               manifest("keda-authentication")["spec"]["secretTargetRef"]}
     by_http, by_grpc = free_port(), free_port()
-    asked = {"metrics-api": {**TRIGGER, **secret,
-                             "url": f"https://localhost:{by_http}{PATH}"},
-             "external": {"scalerAddress": f"localhost:{by_grpc}", **secret,
-                          "enableTLS": "true", "region": "eu"}}
-    with running(0, "--pki-dir", ours, "--http-address", f"0.0.0.0:{by_http}",
-                 "--grpc-address", f"0.0.0.0:{by_grpc}") as fleet:
-        fleet.ask_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-        fleet.ask_json("target", "set", KEY, "12")
-        for kind, metadata in asked.items():
-            assert "error" in scale(kind, **metadata)[0]  # it has no role yet
-        fleet.ask_json("role", "grant", "keda", "viewer", "--region", "eu")
-        for kind, metadata in asked.items():
-            assert scale(kind, **metadata)[0].get("value") == "12"
+    request = {"metrics-api": {**TRIGGER, **secret,
+                               "url": f"https://localhost:{by_http}{PATH}"},
+               "external": {"scalerAddress": f"localhost:{by_grpc}", **secret,
+                            "enableTLS": "true", "region": "eu"}}
+    with running_fleet(0, "--pki-dir", member_pki, "--http-address", f"0.0.0.0:{by_http}",
+                       "--grpc-address", f"0.0.0.0:{by_grpc}") as fleet:
+        fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
+        fleet.regent_json("target", "set", KEY, "12")
+        for kind, metadata in request.items():
+            assert "error" in run_scaler(kind, **metadata)[0]  # KEDA has no role yet.
+        fleet.regent_json("role", "grant", "keda", "viewer", "--region", "eu")
+        for kind, metadata in request.items():
+            assert run_scaler(kind, **metadata)[0].get("value") == "12"

@@ -1,5 +1,7 @@
-"""deploy/kubernetes: the programs take what is in the manifests, and the role has the
-rules that the agent needs and no others. test_apiserver.py shows them to an API server."""
+"""Tests the manifests in deploy/kubernetes without a cluster: the daemons accept their
+configuration, and the role grants exactly what the agent needs. test_real_apiserver.py
+applies them to a real API server.
+"""
 import json
 import os
 import re
@@ -9,9 +11,9 @@ import urllib.error
 import urllib.request
 
 import pytest
-from apiserver import ApiServer
+from fake_apiserver import ApiServer
 from fleet import BUILD, OK, SLOW, SOURCE, free_port, program, run_regent, \
-    until, write
+    wait_until, write
 
 MANIFESTS = os.path.join(SOURCE, "deploy", "kubernetes")
 FOLDERS = ("controllers", "agent", "nodes")
@@ -23,17 +25,17 @@ def read(*names):
 
 
 def documents(*names):
-    """Of a YAML file, as Rego's own reader has them."""
-    answer = run_regent("eval", "--stdin-input", "--format", "raw",
+    """Returns the documents of a YAML file, parsed with `regent eval`."""
+    result = run_regent("eval", "--stdin-input", "--format", "raw",
                         "[yaml.unmarshal(text) | text := input[_]]",
                         stdin=json.dumps(read(*names).split("\n---\n")))
-    assert answer.code == OK, answer
-    return answer.json()
+    assert result.code == OK, result
+    return result.json()
 
 
 @pytest.fixture(scope="module")
 def credentials(tmp_path_factory):
-    """Made by the commands of README.md."""
+    """Creates certificates with the commands of README.md and returns their directory."""
     folder = str(tmp_path_factory.mktemp("pki"))
     commands = re.findall("^    (regent pki .*)$", read("README.md"), re.M)
     assert len(commands) == 6
@@ -44,32 +46,33 @@ def credentials(tmp_path_factory):
 
 
 def health(port, path):
-    """As a probe asks: nobody checks the certificate."""
+    """Returns the status of a probe. Like the kubelet, it does not verify the certificate."""
     try:
         with urllib.request.urlopen(
                 f"https://127.0.0.1:{port}{path}", timeout=5 * SLOW,
-                context=ssl._create_unverified_context()) as answer:
-            return answer.status
+                context=ssl._create_unverified_context()) as response:
+            return response.status
     except urllib.error.HTTPError as error:
         return error.code
     except OSError:
         return 0
 
 
-def alive_and_not_ready(words, port, log, env=None):
-    """Starts a program that is alone, and asks it what the probes of its manifest
-    ask."""
+def assert_live_but_not_ready(args, port, log, env=None):
+    """Starts a daemon without peers, and asserts that its liveness probe passes and its
+    readiness probe fails.
+    """
     with open(log, "wb") as file:
-        process = subprocess.Popen(words, stdout=file, stderr=file,
+        process = subprocess.Popen(args, stdout=file, stderr=file,
                                    env={**os.environ, **(env or {})})
 
-    def said():
+    def read_log():
         with open(log, encoding="utf-8") as file:
             return file.read()
     try:
-        until(lambda: process.poll() is not None or
-              health(port, "/health?live") == 200, 30, said)
-        assert process.poll() is None, said()
+        wait_until(lambda: process.poll() is not None or
+                   health(port, "/health?live") == 200, 30, read_log)
+        assert process.poll() is None, read_log()
         assert health(port, "/health") == 503
     finally:
         process.kill()
@@ -77,20 +80,20 @@ def alive_and_not_ready(words, port, log, env=None):
 
 
 @pytest.mark.parametrize("folder", FOLDERS)
-def test_each_file_is_used(folder):
-    said, = documents(folder, "kustomization.yaml")
-    used = [*said["resources"], *said["configMapGenerator"][0]["files"]]
+def test_kustomization_uses_every_file(folder):
+    kustomization, = documents(folder, "kustomization.yaml")
+    used = [*kustomization["resources"], *kustomization["configMapGenerator"][0]["files"]]
     assert sorted([*used, "kustomization.yaml"]) == \
         sorted(os.listdir(os.path.join(MANIFESTS, folder)))
-    made = {said["configMapGenerator"][0]["name"]}
-    for name in said["resources"]:
+    config_maps = {kustomization["configMapGenerator"][0]["name"]}
+    for name in kustomization["resources"]:
         for one in documents(folder, name):
             assert one["apiVersion"] and one["metadata"]["name"], name
             pod = one.get("spec", {}).get("template", {}).get("spec")
             if pod is None:
                 continue
             assert {v["configMap"]["name"] for v in pod["volumes"]
-                    if "configMap" in v} == made
+                    if "configMap" in v} == config_maps
             volumes = {v["name"] for v in pod["volumes"]} | {
                 claim["metadata"]["name"]
                 for claim in one["spec"].get("volumeClaimTemplates", [])}
@@ -101,8 +104,8 @@ def test_each_file_is_used(folder):
             assert container["readinessProbe"]["httpGet"]["path"] == "/health"
 
 
-def test_a_controller_starts_as_in_its_pod(credentials, tmp_path):
-    """By `start`, whose last step is noted here and done with free ports."""
+def test_controller_starts_with_pod_script(credentials, tmp_path):
+    """Runs the pod's `start` script, captures its final command and runs that on free ports."""
     home, log = str(tmp_path), str(tmp_path / "log")
     write(home, "bin/regentd", f'#!/bin/sh\n[ "$1" != init ] || exec '
           f'"{program("regentd")}" "$@"\nprintf "%s\\n" "$@"\n')
@@ -112,13 +115,13 @@ def test_a_controller_starts_as_in_its_pod(credentials, tmp_path):
         os.symlink(os.path.join(credentials, f"member-{number}"),
                    os.path.join(home, "pki", str(number)))
 
-    def here(name):
+    def localize(name):
         text = read("controllers", name)
         for path in ("/etc/regent", "/pki", "/var/lib/regentd", "/run/regentd"):
             text = text.replace(path + "/", f"{home}{path}/")
         return write(home, "etc/regent/" + name, text)
-    here("regentd.yaml")
-    script = here("start")
+    localize("regentd.yaml")
+    script = localize("start")
     os.makedirs(os.path.join(home, "run/regentd"))
     env = {**os.environ, "PATH": f"{home}/bin:{os.environ['PATH']}",
            "POD_NAME": "regentd-1",
@@ -129,11 +132,11 @@ def test_a_controller_starts_as_in_its_pod(credentials, tmp_path):
                               capture_output=True, text=True).stdout
     first = start().splitlines()
     assert first[0] == f"member 2 is ready in {home}/var/lib/regentd/state"
-    assert start().splitlines() == first[1:]  # a volume is made ready once
+    assert start().splitlines() == first[1:]  # The volume is initialized only once.
     port = free_port()
-    ports = [word for name in ("feed", "ask", "report") for word in
+    ports = [arg for name in ("feed", "ask", "report") for arg in
              (f"--{name}-address", f"tcp://127.0.0.1:{free_port()}")]
-    alive_and_not_ready(
+    assert_live_but_not_ready(
         [program("regentd"), *first[1:], *ports, "--http-address",
          f"0.0.0.0:{port}", "--peer-address", f"127.0.0.1:{free_port()}",
          "--admin-address", f"127.0.0.1:{free_port()}", "--db-max-size", "64"],
@@ -141,11 +144,11 @@ def test_a_controller_starts_as_in_its_pod(credentials, tmp_path):
 
 
 @pytest.mark.parametrize("folder", ("agent", "nodes"))
-def test_an_agent_takes_its_configuration(credentials, tmp_path, folder):
+def test_agent_accepts_manifest_config(credentials, tmp_path, folder):
     port, home = free_port(), str(tmp_path)
     tokens = write(home, "tokens", "caller 0123456789abcdef0123456789abcdef\n")
     os.chmod(tokens, 0o440)
-    alive_and_not_ready(
+    assert_live_but_not_ready(
         [program("regent-agent"), "--config",
          os.path.join(MANIFESTS, folder, "regent-agent.yaml"), "--id", "scaler",
          "--pki-dir", os.path.join(credentials, "scaler"), "--data-dir",
@@ -155,7 +158,7 @@ def test_an_agent_takes_its_configuration(credentials, tmp_path, folder):
         {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"})
 
 
-def test_the_role_has_what_the_agent_asks_for(dev, tmp_path):
+def test_role_grants_exactly_what_agent_uses(dev, tmp_path):
     role = documents("agent", "role.yaml")[0]
     rules = {(verb, resource) for rule in role["rules"]
              for verb in rule["verbs"] for resource in rule["resources"]}
@@ -170,12 +173,13 @@ def test_the_role_has_what_the_agent_asks_for(dev, tmp_path):
                   "--kubernetes-token-file", str(tmp_path / "token"),
                   "--kubernetes-ca-file", server.ca, hook=())
         for kind in kinds:
-            dev.ask_json("target", "put", f"m1/shop/{kind}/web", "-",
-                         stdin=json.dumps({
-                             "min": 0, "max": 9, "replicas": 3,
-                             "actuator": {"agent": "m1"}}))
-        until(lambda: set(server.sizes.values()) == {3}, 30, "all are set")
-        until(lambda: {ask[:2] for ask in server.asked} == rules, 30,
-              lambda: f"{rules} are asked for, and not {server.asked}")
+            dev.regent_json("target", "put", f"m1/shop/{kind}/web", "-",
+                            stdin=json.dumps({
+                                "min": 0, "max": 9, "replicas": 3,
+                                "actuator": {"agent": "m1"}}))
+        wait_until(lambda: set(server.sizes.values()) == {3}, 30,
+                   "all workloads are scaled")
+        wait_until(lambda: {request[:2] for request in server.requests} == rules, 30,
+                   lambda: f"{rules} to be used; got {server.requests}")
     finally:
         server.close()

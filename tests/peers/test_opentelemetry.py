@@ -1,5 +1,6 @@
-"""Applications whose metrics the real OpenTelemetry SDK sends to an agent, and Regent's own
-as OpenTelemetry reads them."""
+"""Tests OTLP in both directions: the real OpenTelemetry SDK sends application metrics to an
+agent, and OpenTelemetry's protobuf classes decode the metrics that the daemons export.
+"""
 import gzip
 import http.client
 import json
@@ -7,26 +8,26 @@ import threading
 
 import peers
 import pytest
-from fleet import (HttpServer, free_port, http_get, manual_example, until,
+from fleet import (HttpServer, free_port, http_get, manual_example, wait_until,
                    write)
 
 KEYS = "eu/shop/deployment/web", "eu/shop/deployment/api"
-WHOSE = {"target": "${service.name}"}
-RULES = [{"match": "calls_count", "signal": "requests", **WHOSE},
-         {"match": "exact", "signal": "latency", **WHOSE},
+TARGET_BY_SERVICE = {"target": "${service.name}"}
+RULES = [{"match": "calls_count", "signal": "requests", **TARGET_BY_SERVICE},
+         {"match": "exact", "signal": "latency", **TARGET_BY_SERVICE},
          {"match": "errors", "tags": {"status": "5*"}, "signal": "errors",
-          **WHOSE},
-         {"match": "waiting", "signal": "gauge", "name": "depth", **WHOSE}]
+          **TARGET_BY_SERVICE},
+         {"match": "waiting", "signal": "gauge", "name": "depth", **TARGET_BY_SERVICE}]
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _the_sdk():
+def _sdk_packages():
     with peers.python_packages("opentelemetry"):
         yield
 
 
 class Application:
-    """One that works, and whose metrics `exporter` sends each second."""
+    """A simulated application whose metrics `exporter` sends every second."""
 
     def __init__(self, service, temporality, exporter, **options):
         # pylint: disable=import-error,import-outside-toplevel
@@ -49,11 +50,11 @@ class Application:
                       meter.create_histogram("exact", "s")]
         meter.create_observable_gauge(
             "waiting", [lambda _: [api.Observation(42)]])
-        self.over = threading.Event()
+        self.stopping = threading.Event()
         threading.Thread(target=self.run).start()
 
     def run(self):
-        while not self.over.wait(0.1):
+        while not self.stopping.wait(0.1):
             for calls in self.calls * 4:
                 calls.record(0.25)
             self.errors.add(2, {"status": 503})
@@ -61,7 +62,7 @@ class Application:
 
 
 def applications(agent, grpc_port):
-    """One that sends by HTTP, and one by gRPC."""
+    """Starts one application that exports over HTTP and one that exports over gRPC."""
     # pylint: disable=import-error,import-outside-toplevel
     import grpc
     from opentelemetry.exporter.otlp.proto.grpc import metric_exporter as rpc
@@ -75,53 +76,53 @@ def applications(agent, grpc_port):
                         compression=grpc.Compression.Gzip)]
 
 
-def test_an_sdk_sends_what_a_target_is_scaled_by(make_fleet, tmp_path):
+def test_sdk_metrics_scale_target(make_fleet, tmp_path):
     fleet, port = make_fleet(0, "--scaling-interval", "1000"), free_port()
     write(str(tmp_path), "scaling.rego", "package scaling\n\n"
           "import rego.v1\n\ndefault desired_replicas := 1\n\n"
           "desired_replicas := input.metrics.depth / 6\n")
-    fleet.ask_json("bundle", "push", str(tmp_path), "--region", "eu")
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
     for key in KEYS:
-        fleet.ask_json("target", "put", key, "-", stdin=json.dumps({
+        fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
             "min": 1, "max": 20, "replicas": 1, "gauges": {"depth": "sum"}}))
     agent = fleet.agent("a1", "eu", "--grpc-address", f"127.0.0.1:{port}",
                         "--config", write(str(tmp_path), "agent.yaml",
                                           json.dumps({"sources": {"otlp": {
                                               "rules": RULES}}})))
-    until(lambda: http_get(agent.http, "/health")[0] != 0, 30, "it listens")
+    wait_until(lambda: http_get(agent.http, "/health")[0] != 0, 30, "the agent listens")
 
     def metrics(key):
-        return fleet.ask_json("explain", "target", key)["decision"]["input"][
+        return fleet.regent_json("explain", "target", key)["decision"]["input"][
             "metrics"]
 
     senders = applications(agent, port)
     try:
         for key in KEYS:
-            until(lambda k=key: fleet.ask_json("target", "show", k)[
-                "desired"] == 7, 60, "42 wait, six for each")
-            until(lambda k=key: 0.4 < metrics(k).get("error_rate", 0) < 0.6,
-                  60, "half of the calls fail")
-            until(lambda k=key: 240 < metrics(k)["p99_latency_ms"] < 260, 60,
-                  "they take a quarter of a second")
-        for fate in "bad", "limit", "late", "unknown":
+            wait_until(lambda k=key: fleet.regent_json("target", "show", k)[
+                "desired"] == 7, 60, "7 replicas for a depth of 42")
+            wait_until(lambda k=key: 0.4 < metrics(k).get("error_rate", 0) < 0.6,
+                       60, "the error rate is 50%")
+            wait_until(lambda k=key: 240 < metrics(k)["p99_latency_ms"] < 260, 60,
+                       "the p99 latency is 250 ms")
+        for outcome in "bad", "limit", "late", "unknown":
             assert agent.metric('regent_agent_source_samples_total{source='
-                                f'"otlp",result="{fate}"}}') == 0
+                                f'"otlp",result="{outcome}"}}') == 0
     finally:
         for sender in senders:
-            sender.over.set()
+            sender.stopping.set()
 
 
-def points_of(body):
-    """By service, instance and metric; what OpenTelemetry does not know is an error."""
+def decode_points(body):
+    """Returns the data points by (service, instance, metric). Fails on unknown fields."""
     # pylint: disable=import-error,import-outside-toplevel
     from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import \
         ExportMetricsServiceRequest
-    body, found = gzip.decompress(body), {}
+    body, points = gzip.decompress(body), {}
     request = ExportMetricsServiceRequest.FromString(body)
     request.DiscardUnknownFields()
     assert request.ByteSize() == len(body)
     for part in request.resource_metrics:
-        who = {a.key: a.value.string_value for a in part.resource.attributes}
+        attributes = {a.key: a.value.string_value for a in part.resource.attributes}
         for metric in part.scope_metrics[0].metrics:
             assert metric.description
             kind = getattr(metric, metric.WhichOneof("data"))
@@ -136,19 +137,19 @@ def points_of(body):
                         len(point.explicit_bounds) + 1
                     assert point.sum > 0
                 assert point.start_time_unix_nano <= point.time_unix_nano
-            found[who["service.name"], who["service.instance.id"],
-                  metric.name] = list(kind.data_points)
-    return found
+            points[attributes["service.name"], attributes["service.instance.id"],
+                   metric.name] = list(kind.data_points)
+    return points
 
 
 def example(url):
-    """Of the manual, with another place and another second."""
+    """Returns the man page's example, with `url` and an interval of one second."""
     text = manual_example("regent-agent", "OPENTELEMETRY EXPORT")
     assert "http://127.0.0.1:4318/" in text and "15000" in text
     return text.replace("http://127.0.0.1:4318/", url).replace("15000", "1000")
 
 
-def test_a_collector_gets_the_metrics_of_both_daemons(make_fleet, tmp_path):
+def test_both_daemons_export_valid_otlp(make_fleet, tmp_path):
     collector = HttpServer("application/x-protobuf")
     collector.status = 503
     secret = "--otlp-headers", write(str(tmp_path), "headers",
@@ -161,30 +162,30 @@ def test_a_collector_gets_the_metrics_of_both_daemons(make_fleet, tmp_path):
         agent = fleet.agent("a1", "eu", *secret, "--config", write(
             str(tmp_path), "agent.yaml", example(collector.url) +
             "sources: " + json.dumps(sources) + "\n"))
-        until(lambda: len(collector.posted) > 2, 60, "it is tried again")
+        wait_until(lambda: len(collector.posted) > 2, 60, "the export is retried")
         collector.status, seen = 200, {}
 
         def has_all():
             for headers, body in collector.posted:
                 assert headers["X-Key"] == "secret"
-                seen.update(points_of(body))
+                seen.update(decode_points(body))
             return {("regentd", "regent_ticks"),
                     ("regentd", "regent_tick_seconds"),
                     ("regent-agent", "regent_build_info")} <= \
                 {(service, name) for service, _, name in seen}
 
-        until(has_all, 60, "both tell all")
+        wait_until(has_all, 60, "both daemons export their metrics")
         assert ("regent-agent", "eu/a1", "regent_build_info") in seen
-        # An agent takes them as it takes those of others.
-        until(lambda: http_get(agent.http, "/health")[0] != 0, 30, "it listens")
+        # The agent's own OTLP receiver accepts the exported metrics.
+        wait_until(lambda: http_get(agent.http, "/health")[0] != 0, 30, "the agent listens")
         for _, body in collector.posted[-2:]:
             connection = http.client.HTTPConnection("127.0.0.1", agent.http,
                                                     timeout=30)
             connection.request("POST", "/v1/metrics", body, {
                 "Content-Type": "application/x-protobuf",
                 "Content-Encoding": "gzip"})
-            answer = connection.getresponse()
-            assert (answer.status, answer.read()) == (200, b"")
+            response = connection.getresponse()
+            assert (response.status, response.read()) == (200, b"")
             connection.close()
     finally:
         collector.close()

@@ -1,4 +1,4 @@
-"""Plans that `regent build -t plan` writes, run by rego-cpp: an engine of others."""
+"""Tests that rego-cpp, a third-party engine, runs the plans of `regent build -t plan`."""
 import json
 import os
 import sys
@@ -9,7 +9,7 @@ import pytest
 sys.path.insert(0, os.path.join(peers.TOP, "tests", "cli"))
 import plan_fixture  # noqa: E402  pylint: disable=wrong-import-position
 
-SETS = ("names", "pairs", "everything")  # rego-cpp has their members in any order
+SETS = ("names", "pairs", "everything")  # rego-cpp does not sort set members.
 
 
 @pytest.fixture(scope="module", name="regopy")
@@ -18,24 +18,25 @@ def _regopy():
         yield __import__("regopy")
 
 
-def ask(regopy, folder, given, names):
-    """By the names: a list of the value, which is empty where there is none."""
-    engine, found = regopy.Interpreter(), {}
+def evaluate(regopy, folder, input_doc, names):
+    """Returns {name: [value]} for each entry point, with an empty list if it is undefined."""
+    engine, results = regopy.Interpreter(), {}
     bundle = engine.load_bundle(str(folder / "b"))
     assert bundle.ok()
-    if given is not None:
-        engine.set_input_term(json.dumps(given))
+    if input_doc is not None:
+        engine.set_input_term(json.dumps(input_doc))
     for name in names:
-        answer = engine.query_bundle_entrypoint(bundle, f"p/{name}")
-        assert answer.ok(), name
-        found[name] = [] if str(answer) == "undefined" else json.loads(str(answer))["expressions"]
-    return found
+        response = engine.query_bundle_entrypoint(bundle, f"p/{name}")
+        assert response.ok(), name
+        results[name] = [] if str(response) == "undefined" else \
+            json.loads(str(response))["expressions"]
+    return results
 
 
-@pytest.mark.parametrize("given", plan_fixture.INPUTS)
-def test_rego_cpp_answers_by_a_plan_as_regent_does_by_the_policy(regopy, tmp_path, given):
+@pytest.mark.parametrize("input_doc", plan_fixture.INPUTS)
+def test_rego_cpp_plan_results_match_regent(regopy, tmp_path, input_doc):
     plan_fixture.build(tmp_path)
-    found = ask(regopy, tmp_path, given, plan_fixture.NAMES)
+    results = evaluate(regopy, tmp_path, input_doc, plan_fixture.NAMES)
     for name in SETS:
-        found[name][0].sort()
-    assert found == plan_fixture.answers(tmp_path, given)
+        results[name][0].sort()
+    assert results == plan_fixture.answers(tmp_path, input_doc)

@@ -1,4 +1,6 @@
-"""Fleets for tests: one --dev, one of three, or one that a test may break."""
+"""Pytest fixtures that start controllers: one with --dev, a cluster of three, or a private
+fleet that a test may break.
+"""
 import contextlib
 import os
 import sys
@@ -25,6 +27,7 @@ def pytest_make_parametrize_id(val):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
+    """Attaches the logs of every running fleet to the report of a failed test."""
     outcome = yield
     report = outcome.get_result()
     if report.failed:
@@ -33,38 +36,39 @@ def pytest_runtest_makereport(item, call):
 
 
 @contextlib.contextmanager
-def running(count, *options, **others):
-    fleet = fleet_module.Fleet(count, *options, **others)
+def running_fleet(count, *options, **kwargs):
+    """Yields a started Fleet and closes it afterwards."""
+    fleet = fleet_module.Fleet(count, *options, **kwargs)
     _fleets.append(fleet)
     try:
         try:
             fleet.start()
         except BaseException:
-            print(fleet.logs())  # it is gone when the report is made
+            print(fleet.logs())  # The fleet is closed before pytest builds the report.
             raise
         yield fleet
     finally:
         _fleets.remove(fleet)
-        fleet.end()
+        fleet.close()
 
 
 @pytest.fixture(scope="module")
 def dev():
-    """One controller, shared by the tests of a file: it must stay alive."""
-    with running(0) as fleet:
+    """Starts one --dev controller for the whole module. Tests must leave it running."""
+    with running_fleet(0) as fleet:
         yield fleet
 
 
 @pytest.fixture(scope="module")
-def three():
-    """Three controllers, shared by the tests of a file: they stay alive."""
-    with running(3) as fleet:
+def cluster():
+    """Starts three controllers for the whole module. Tests must leave them running."""
+    with running_fleet(3) as fleet:
         yield fleet
 
 
 @pytest.fixture
 def make_fleet():
-    """Fleets of a test's own: make_fleet(count, option...)."""
+    """Returns make_fleet(count, *options), which starts a fleet for this test only."""
     with contextlib.ExitStack() as stack:
-        yield lambda count, *options, **others: \
-            stack.enter_context(running(count, *options, **others))
+        yield lambda count, *options, **kwargs: \
+            stack.enter_context(running_fleet(count, *options, **kwargs))

@@ -1,8 +1,8 @@
-"""Real processes for the tests: controllers, agents, and `regent` to ask them.
+"""Test harness that runs real controllers and agents, and the `regent` CLI against them.
 
-Everything is on loopback and in a temporary folder. Each process started here
-is ended here, by its own handle; nothing waits without a bound, and nothing
-sleeps where it can wait for what it wants.
+All processes listen on loopback and keep their files in a temporary directory. The harness
+stops each process through its own handle. Every wait has a timeout and polls for a
+condition instead of sleeping.
 """
 import fcntl
 import http.client
@@ -12,26 +12,26 @@ import os
 import random
 import re
 import shutil
-import signal
 import socket
 import subprocess
 import tempfile
 import threading
 import time
 
-from proxy import Proxy
+from tcp_proxy import Proxy
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCE = os.path.abspath(os.path.join(HERE, "..", ".."))
 BUILD = os.path.abspath(os.environ.get("builddir", "."))
-# Sanitizers make everything slower: time-outs grow, counts shrink.
+# Slowdown factor for sanitizer builds: it multiplies timeouts and divides repetition
+# counts.
 SLOW = float(os.environ.get("SYSTEM_TEST_SLOW", "1"))
 POLICIES = os.path.join(SOURCE, "policies")
 
 OK, FAILED, USAGE, REFUSED, NOTFOUND = 0, 1, 64, 65, 66
 UNREACHABLE, NOLEADER, BUSY, UNKNOWN = 69, 70, 71, 75
 
-# What no process may ever print, whatever it is fed.
+# Output that indicates a crash. No input may cause a process to print it.
 CRASHED = re.compile(r"Sanitizer|runtime error:|Assertion|uv_.*: Assertion"
                      r"|[Ss]egmentation|core dumped")
 
@@ -41,7 +41,7 @@ def program(name):
 
 
 def manual_example(name, title):
-    """Of that section of a program's manual."""
+    """Returns the first example under `title` in the man page of a program."""
     text = subprocess.run([program(name), "--man"], check=True,
                           capture_output=True, text=True).stdout
     return re.search(title + r".*?\.nf\n(.*?)\.fi\n", text,
@@ -49,56 +49,58 @@ def manual_example(name, title):
 
 
 def is_sanitized():
-    """A sanitizer lets no library be loaded before its own."""
+    """Returns True for an ASan or TSan build, which does not allow LD_PRELOAD."""
     with open(program("regentd"), "rb") as file:
         return re.search(b"__[at]san_init", file.read()) is not None
 
 
-def few(count):
-    """`count`, or fewer where everything is slow."""
+def scaled_count(count):
+    """Returns `count` divided by the slowdown factor, but at least 2."""
     return max(2, int(count / SLOW))
 
 
-# Small, so that elections do not take the tests' time, and large enough for a
-# busy machine.
-QUICK = ("--election-timeout", str(int(400 * SLOW)))
+# An election timeout that keeps tests short and still tolerates a busy machine.
+FAST_ELECTION = ("--election-timeout", str(int(400 * SLOW)))
 
 
-def until(what, seconds, why):
-    """Waits until what() is true, and returns its value. `why` may be a
-    function: it is asked at the end of the time."""
+def wait_until(condition, seconds, description):
+    """Polls condition() until it returns a true value, and returns that value.
+
+    Raises AssertionError after `seconds`, scaled by SLOW. `description` names the awaited
+    condition; if it is a function, it is called at the timeout.
+    """
     end = time.monotonic() + seconds * SLOW
     while True:
-        value = what()
+        value = condition()
         if value:
             return value
         if time.monotonic() > end:
-            raise AssertionError(f"not within {seconds * SLOW:.0f} s: "
-                                 f"{why() if callable(why) else why}"
+            raise AssertionError(f"timed out after {seconds * SLOW:.0f} s waiting for: "
+                                 f"{description() if callable(description) else description}"
                                  f" (last: {value!r})")
         time.sleep(0.05)
 
 
-def always(what, seconds, why):
-    """Is what() true all the time?"""
+def assert_always(condition, seconds, description):
+    """Asserts that condition() stays true for `seconds`."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        assert what(), why
+        assert condition(), description
         time.sleep(0.05)
 
 
-_given = set()
-_range = None  # of this process: first port, lock
+_allocated_ports = set()
+_range = None  # This process's port range: (first port, lock file).
 PORT_RANGES, PORTS_PER_RANGE = 22, 1000
 
 
 def _claim_range():
-    """Several runs at once have ports of their own, as long as they live."""
+    """Locks a port range for the life of this process, so that parallel runs do not collide."""
     for n in range(PORT_RANGES):
         try:
             lock = open(os.path.join(tempfile.gettempdir(),
                                      f"regent-system-ports.{n}"), "a")
-        except PermissionError:  # another user's
+        except PermissionError:  # The lock file belongs to another user.
             continue
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -106,40 +108,42 @@ def _claim_range():
             lock.close()
             continue
         return 10000 + n * PORTS_PER_RANGE, lock
-    raise RuntimeError(f"{PORT_RANGES} runs of system tests at once")
+    raise RuntimeError(f"all {PORT_RANGES} port ranges are in use by other test runs")
 
 
 def free_port():
-    """Below the range that the kernel gives to those who only connect, so
-    that nobody gets it by chance while its owner is restarted."""
+    """Returns an unused loopback port below the kernel's ephemeral range.
+
+    An outgoing connection therefore cannot occupy the port while its owner restarts.
+    """
     global _range
     if _range is None:
         _range = _claim_range()
-    assert len(_given) < PORTS_PER_RANGE, "who has all these ports?"
+    assert len(_allocated_ports) < PORTS_PER_RANGE, "the port range of this run is exhausted"
     while True:
         port = _range[0] + random.randrange(PORTS_PER_RANGE)
-        if port in _given:
+        if port in _allocated_ports:
             continue
         with socket.socket() as sock:
             try:
                 sock.bind(("127.0.0.1", port))
             except OSError:
                 continue
-        _given.add(port)
+        _allocated_ports.add(port)
         return port
 
 
-def forget_ports():
-    """Nobody is there any more who was given one."""
-    _given.clear()
+def release_ports():
+    """Makes all ports available again. Their owners must have exited."""
+    _allocated_ports.clear()
 
 
-class Answer:
-    """How a run of `regent` ended."""
+class CommandResult:
+    """The exit code and the output of one `regent` command."""
 
-    def __init__(self, done):
+    def __init__(self, completed):
         self.code, self.out, self.err = \
-            done.returncode, done.stdout, done.stderr
+            completed.returncode, completed.stdout, completed.stderr
 
     def json(self):
         return json.loads(self.out)
@@ -151,49 +155,53 @@ class Answer:
         return f"<exit {self.code}: {self.out[:2000]}{self.err[:2000]}>"
 
 
-PUTS = {("bundle", "push"), ("bundle", "source"), ("target", "put"),
-        ("circuit", "put"), ("data", "put"), ("data", "source"),
-        ("signing-key", "add"), ("apply", "-f")}
+CREATING_COMMANDS = {("bundle", "push"), ("bundle", "source"), ("target", "put"),
+                     ("circuit", "put"), ("data", "put"), ("data", "source"),
+                     ("signing-key", "add"), ("apply", "-f")}
 
 
-def run_regent(*words, env=None, stdin=None, seconds=60):
-    """Runs `regent`; text is UTF-8, and what is not stays visible. Tests share
-    a cluster, and have regions of their own there."""
-    new = ["--create-region"] if words[:2] in PUTS and "list" not in words[:3] else []
-    done = subprocess.run(
-        [program("regent"), *words, *new], capture_output=True, timeout=seconds,
+def run_regent(*args, env=None, stdin=None, seconds=60):
+    """Runs `regent` and returns a CommandResult. Invalid UTF-8 in the output is escaped.
+
+    Commands that create objects get --create-region, because tests share a cluster and each
+    uses its own region.
+    """
+    creates = args[:2] in CREATING_COMMANDS and "list" not in args[:3]
+    extra_args = ["--create-region"] if creates else []
+    completed = subprocess.run(
+        [program("regent"), *args, *extra_args], capture_output=True, timeout=seconds,
         input=stdin.encode() if stdin is not None else b"",
         env={**os.environ, **(env or {})})
-    done.stdout = done.stdout.decode(errors="backslashreplace")
-    done.stderr = done.stderr.decode(errors="backslashreplace")
-    assert not CRASHED.search(done.stderr), done.stderr
-    return Answer(done)
+    completed.stdout = completed.stdout.decode(errors="backslashreplace")
+    completed.stderr = completed.stderr.decode(errors="backslashreplace")
+    assert not CRASHED.search(completed.stderr), completed.stderr
+    return CommandResult(completed)
 
 
 class Process:
-    """A daemon with a log and HTTP. Its end is known from its own handle."""
+    """A daemon with a log file and an HTTP port, controlled through its Popen handle."""
 
-    def __init__(self, name, words, log):
-        self.name, self.words, self.log = name, words, log
+    def __init__(self, name, args, log):
+        self.name, self.argv, self.log = name, args, log
         self.http, self.process = free_port(), None
-        self.env = {}  # beside the test's own
+        self.env = {}  # Added to the environment of the test.
 
     def start(self):
-        assert not self.runs()
+        assert not self.is_running()
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                self.words, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                self.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env={**os.environ, **self.env})
         return self
 
-    def runs(self):
+    def is_running(self):
         return self.process is not None and self.process.poll() is None
 
-    def state(self):
+    def describe_state(self):
         if self.process is None:
             return "not running"
         status = self.process.poll()
-        return "runs" if status is None else f"ended with {status}"
+        return "running" if status is None else f"exited with status {status}"
 
     def send(self, number):
         self.process.send_signal(number)
@@ -206,50 +214,50 @@ class Process:
         self.process = None
 
     def stop(self, seconds=5):
-        """SIGTERM; how long it took. More than `seconds` is a failure."""
-        begun = time.monotonic()
+        """Sends SIGTERM and returns the seconds until exit. Fails after `seconds`."""
+        started = time.monotonic()
         self.process.terminate()
         try:
             status = self.process.wait(seconds * SLOW)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise AssertionError(f"{self.name}: SIGTERM took more than "
+            raise AssertionError(f"{self.name} did not exit on SIGTERM within "
                                  f"{seconds} s") from None
         self.process = None
-        assert status == 0, f"{self.name} ended with {status}"
-        return time.monotonic() - begun
+        assert status == 0, f"{self.name} exited with status {status}"
+        return time.monotonic() - started
 
-    def text(self):
+    def log_text(self):
         with open(self.log, encoding="utf-8", errors="replace") as file:
             return file.read()
 
     def metric(self, line):
-        """The value of one sample of /metrics, 0 where there is none."""
+        """Returns the value of one sample in /metrics, or 0 if it is absent."""
         _, text = http_get(self.http, "/metrics")
-        found = re.search("^" + re.escape(line) + r" (\S+)$", text, re.M)
-        return float(found.group(1)) if found else 0.0
+        match = re.search("^" + re.escape(line) + r" (\S+)$", text, re.M)
+        return float(match.group(1)) if match else 0.0
 
-    def check(self):
-        """Nobody may have crashed, however the test ended."""
-        found = CRASHED.search(self.text())
-        assert not found, f"{self.name}: {self.text()[-6000:]}"
+    def assert_no_crash(self):
+        """Fails if the log shows a crash or a sanitizer report."""
+        match = CRASHED.search(self.log_text())
+        assert not match, f"{self.name}: {self.log_text()[-6000:]}"
 
 
-def computed(process):
-    """Seconds of processor time: they do not grow where others compute."""
+def cpu_seconds(process):
+    """Returns the CPU time of a process in seconds, which machine load does not inflate."""
     with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
         fields = file.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def http_get(port, path, method="GET", body=None, seconds=5):
-    """(status, text); status 0 where nobody answers."""
+    """Sends an HTTP request and returns (status, text). The status is 0 without a response."""
     connection = http.client.HTTPConnection("127.0.0.1", port,
                                             timeout=seconds * SLOW)
     try:
         connection.request(method, path, body)
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode()
+        response = connection.getresponse()
+        return response.status, response.read().decode()
     except (OSError, http.client.HTTPException):
         return 0, ""
     finally:
@@ -257,13 +265,12 @@ def http_get(port, path, method="GET", body=None, seconds=5):
 
 
 class HttpServer:
-    """A server of a test's own: it answers every GET as it is told, and
-    keeps what is posted."""
+    """A stub HTTP server that responds with `status` and `body`, and records POST requests."""
 
     def __init__(self, content_type="application/json"):
-        self.status, self.body, self.asked = 200, b"", 0
+        self.status, self.body, self.n_requests = 200, b"", 0
         self.posted = []  # (headers, body)
-        self.headers = {}  # of the last request
+        self.headers = {}  # The headers of the last request.
         outer = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -273,7 +280,7 @@ class HttpServer:
                 self.do_GET()
 
             def do_GET(self):
-                outer.asked, outer.headers = outer.asked + 1, self.headers
+                outer.n_requests, outer.headers = outer.n_requests + 1, self.headers
                 status, body = outer.status, outer.body
                 self.send_response(status)
                 self.send_header("Content-Type", content_type)
@@ -298,24 +305,25 @@ class HttpServer:
 
 
 class Controller(Process):
-    def __init__(self, home, ident, peers, options):
-        self.id = ident
-        self.folder = os.path.join(home, f"c{ident}")
-        self.socket = os.path.join(home, f"c{ident}.sock")
-        self.feed, self.ask, self.report, self.peer, self.operators = \
+    """One regentd process. With `peers` set to None it runs with --dev."""
+    def __init__(self, home, identifier, peers, options):
+        self.id = identifier
+        self.folder = os.path.join(home, f"c{identifier}")
+        self.socket = os.path.join(home, f"c{identifier}.sock")
+        self.feed_port, self.ask_port, self.report_port, self.peer_port, self.admin_port = \
             (free_port() for _ in range(5))
-        self.ports = (self.feed, self.ask, self.report)
+        self.ports = (self.feed_port, self.ask_port, self.report_port)
         self.urls = [f"tcp://127.0.0.1:{port}" for port in self.ports]
         self.options, self.proxies = options, {}
-        super().__init__(f"controller {ident}", [],
-                         os.path.join(home, f"c{ident}.log"))
+        super().__init__(f"controller {identifier}", [],
+                         os.path.join(home, f"c{identifier}.log"))
         if peers is None:
-            self.words = [program("regentd"), "--dev", "--peer-address",
-                          f"127.0.0.1:{self.peer}", *self.common()]
+            self.argv = [program("regentd"), "--dev", "--peer-address",
+                         f"127.0.0.1:{self.peer_port}", *self.common_args()]
 
-    def common(self):
-        """Operators on other machines are heard where there are certificates."""
-        remote = ["--admin-address", f"127.0.0.1:{self.operators}"]
+    def common_args(self):
+        """Returns the flags of every mode. The remote admin port requires certificates."""
+        remote = ["--admin-address", f"127.0.0.1:{self.admin_port}"]
         return [*(remote if "--pki-dir" in self.options else []),
                 "--admin-socket", self.socket,
                 "--feed-address", self.urls[0], "--ask-address", self.urls[1],
@@ -324,30 +332,30 @@ class Controller(Process):
                 "--db-max-size", "64", *self.options]
 
     def join(self, controllers):
-        self.words = [program("regentd"), "--id", str(self.id),
-                      "--data-dir", self.folder, *self.common()]
-        ports = {other.id: other.peer for other in controllers}
+        self.argv = [program("regentd"), "--id", str(self.id),
+                     "--data-dir", self.folder, *self.common_args()]
+        ports = {other.id: other.peer_port for other in controllers}
         if self.proxies:
-            # Others also go where it says that it is: there it is not.
+            # Advertise an unused port, or peers would dial it and bypass the proxies.
             ports[self.id] = free_port()
-            self.words += ["--peer-address", f"127.0.0.1:{self.peer}"]
+            self.argv += ["--peer-address", f"127.0.0.1:{self.peer_port}"]
         ports.update({i: proxy.port for i, proxy in self.proxies.items()})
-        for ident, port in ports.items():
-            self.words += ["--peers", f"{ident}=127.0.0.1:{port}"]
+        for identifier, port in ports.items():
+            self.argv += ["--peers", f"{identifier}=127.0.0.1:{port}"]
 
     def start(self, wait=True):
-        """Who asks it afterwards finds it: with `wait`, at once."""
+        """Starts the process. With `wait`, returns once the admin socket accepts connections."""
         super().start()
         if wait:
             self.wait_up()
         return self
 
     def wait_up(self):
-        until(self.is_up, 30, lambda: f"{self.name} {self.state()}, and its "
-              "socket takes connections")
+        wait_until(self.is_up, 30, lambda: f"{self.name} {self.describe_state()}, and its "
+                   "socket accepts connections")
 
     def is_up(self):
-        assert self.runs(), f"{self.name} {self.state()}"
+        assert self.is_running(), f"{self.name} {self.describe_state()}"
         with socket.socket(socket.AF_UNIX) as sock:
             try:
                 sock.connect(self.socket)
@@ -356,70 +364,72 @@ class Controller(Process):
         return True
 
     def init(self):
-        subprocess.run([self.words[0], "init", *self.words[1:]], check=True,
+        subprocess.run([self.argv[0], "init", *self.argv[1:]], check=True,
                        capture_output=True, timeout=60)
 
-    def regent(self, *words, stdin=None, timeout=None):
-        return run_regent(*words, "--socket", self.socket, "--timeout",
+    def regent(self, *args, stdin=None, timeout=None):
+        return run_regent(*args, "--socket", self.socket, "--timeout",
                           timeout or f"{10 * SLOW:.0f}s", stdin=stdin,
                           seconds=60 * SLOW)
 
-    def ask_json(self, *words, stdin=None):
-        """Asks, demands success, and parses the answer."""
-        answer = self.regent(*words, "--json", stdin=stdin)
-        assert answer.code == OK, answer
-        return answer.json()
+    def regent_json(self, *args, stdin=None):
+        """Runs `regent --json`, asserts success and returns the parsed output."""
+        result = self.regent(*args, "--json", stdin=stdin)
+        assert result.code == OK, result
+        return result.json()
 
     def status(self):
-        """What it says of itself, or {} when it does not answer."""
-        if not self.runs():
+        """Returns the output of `regent status --json`, or {} if the member does not respond."""
+        if not self.is_running():
             return {}
-        answer = self.regent("status", "--json", timeout=f"{2 * SLOW:.0f}s")
-        return answer.json() if answer.code in (OK, NOLEADER) else {}
+        result = self.regent("status", "--json", timeout=f"{2 * SLOW:.0f}s")
+        return result.json() if result.code in (OK, NOLEADER) else {}
 
 
 class Agent(Process):
-    """An agent and its pool: a file of what the hook was told, one line each,
-    whose last number of replicas is also what is observed, until a test
-    says otherwise with `observe`."""
+    """One regent-agent process with a fake workload.
 
-    def __init__(self, home, ident, region, places, options, hook=None):
-        self.id, self.region = ident, region
-        self.folder = os.path.join(home, ident)
-        self.circuits = os.path.join(self.folder, "circuits")
-        self.told = os.path.join(home, ident + ".told")
-        self.seen = os.path.join(home, ident + ".seen")
-        super().__init__(f"agent {ident}", [],
-                         os.path.join(home, ident + ".log"))
-        self.words = [
-            program("regent-agent"), "--id", ident, "--region", region,
-            "--data-dir", self.folder, "--shm-dir", self.circuits,
-            *[w for urls in places for w in ("--controllers", urls)],
+    The scale hook appends each request to `hook_log`. The observe command reports the last
+    requested replica count, until a test overrides it with observe().
+    """
+
+    def __init__(self, home, identifier, region, endpoints, options, hook=None):
+        self.id, self.region = identifier, region
+        self.folder = os.path.join(home, identifier)
+        self.shm_dir = os.path.join(self.folder, "circuits")
+        self.hook_log = os.path.join(home, identifier + ".hook-log")
+        self.observed_file = os.path.join(home, identifier + ".observed")
+        super().__init__(f"agent {identifier}", [],
+                         os.path.join(home, identifier + ".log"))
+        self.argv = [
+            program("regent-agent"), "--id", identifier, "--region", region,
+            "--data-dir", self.folder, "--shm-dir", self.shm_dir,
+            *[w for urls in endpoints for w in ("--controllers", urls)],
             "--http-address", f"127.0.0.1:{self.http}",
-            *([] if hook == () else self.programs(hook)),
+            *([] if hook == () else self.hook_args(hook)),
             "--observe-interval", "500", *options]
 
-    def programs(self, hook):
+    def hook_args(self, hook):
         return ["--scale-command", *(hook or
-                                ("/bin/sh", "-c", 'cat >>"$0"', self.told)),
+                                ("/bin/sh", "-c", 'cat >>"$0"', self.hook_log)),
                 "--observe-command", "/bin/sh", "-c",
                 'cat "$0" 2>/dev/null || sed -n '
                 '\'$s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/p\' "$1"',
-                self.seen, self.told]
+                self.observed_file, self.hook_log]
 
     def observe(self, replicas):
-        write(os.path.dirname(self.seen), os.path.basename(self.seen),
+        write(os.path.dirname(self.observed_file), os.path.basename(self.observed_file),
               json.dumps({"replicas": replicas}))
 
-    def hooks(self):
-        """What the hook was told, oldest first."""
-        if not os.path.exists(self.told):
+    def hook_calls(self):
+        """Returns the requests that the scale hook received, oldest first."""
+        if not os.path.exists(self.hook_log):
             return []
-        with open(self.told, encoding="utf-8") as file:
+        with open(self.hook_log, encoding="utf-8") as file:
             return [json.loads(line) for line in file if line[-1] == "\n"]
 
     def get(self, path):
-        """The answer, {} where there is none."""
+        """Returns the JSON response to a GET request, or {} if the request fails."""
         status, text = http_get(self.http, path)
         return json.loads(text) if status in (200, 503) else {}
 
@@ -427,11 +437,11 @@ class Agent(Process):
         return self.get("/health").get("feed", {})
 
     def circuit(self, name):
-        """May I call?"""
+        """Requests admission of one call through the circuit."""
         return self.get("/v1/circuits/" + name)
 
-    def look(self, name):
-        """The same of somebody who does not: it takes no probe from others."""
+    def peek(self, name):
+        """Returns the state of the circuit without consuming a half-open probe."""
         return self.get("/v1/circuits/" + name + "?look")
 
     def post(self, path, body):
@@ -442,172 +452,180 @@ class Agent(Process):
 
 
 class Fleet:
-    """Controllers and agents that belong together, in one folder. With `cuts`
-    controllers reach each other through proxies, see isolate(). `valid`: they
-    have certificates, for that time."""
+    """A cluster of controllers and its agents, in one temporary directory.
 
-    def __init__(self, controllers, *options, cuts=False, valid=None):
+    Zero `controllers` means one controller with --dev. With `proxied`, members connect
+    through TCP proxies, which isolate() needs. With `validity`, every process gets a
+    certificate that is valid for that duration.
+    """
+
+    def __init__(self, controllers, *options, proxied=False, validity=None):
         self.home = tempfile.mkdtemp(prefix="regent-system-")
-        self.agents, self.proxies, self.valid = {}, [], valid
+        self.agents, self.proxies, self.validity = {}, [], validity
 
-        def options_of(ident):
-            return options if valid is None else \
-                (*options, "--pki-dir", self.issue(f"member/{ident}", valid))
+        def member_options(identifier):
+            return options if validity is None else \
+                (*options, "--pki-dir", self.issue(f"member/{identifier}", validity))
         if controllers == 0:  # --dev
             self.controllers = {1: Controller(self.home, 1, None,
-                                              options_of(1))}
+                                              member_options(1))}
         else:
             ids = range(1, controllers + 1)
             self.controllers = {
-                i: Controller(self.home, i, ids, options_of(i)) for i in ids}
+                i: Controller(self.home, i, ids, member_options(i)) for i in ids}
             for c in self.controllers.values():
                 c.join(self.controllers.values())
                 c.init()
-        if cuts:
-            self.cuttable()
+        if proxied:
+            self.add_proxies()
 
-    def issue(self, name, valid="1d", authority="authority"):
-        """The folder with a certificate for `name`, issued or renewed by the
-        fleet's own authority, or by another one."""
+    def issue(self, name, validity="1d", authority="authority"):
+        """Issues or renews a certificate for `name` and returns its directory. Another
+        `authority` gives a certificate that the fleet does not trust.
+        """
         issuer = os.path.join(self.home, authority)
         folder = f"{issuer}-{name.replace('/', '-')}"
         if not os.path.exists(issuer):
             assert run_regent("pki", "init", issuer).code == OK
-        answer = run_regent("pki", "issue", issuer, name, folder, "--valid",
-                            valid)
-        assert answer.code == OK, answer
+        result = run_regent("pki", "issue", issuer, name, folder, "--valid",
+                            validity)
+        assert result.code == OK, result
         return folder
 
     def start(self):
-        """All that do not run; each knows a leader then."""
+        """Starts all stopped controllers and waits until each knows the leader."""
         for c in self.controllers.values():
-            if not c.runs():
+            if not c.is_running():
                 c.start(wait=False)
         for c in self.controllers.values():
             c.wait_up()
         self.leader()
         for c in self.controllers.values():
-            until(lambda c=c: c.status().get("leader"), 20,
-                  f"{c.name} knows a leader")
+            wait_until(lambda c=c: c.status().get("leader"), 20,
+                       f"{c.name} knows a leader")
         return self
 
     def proxy(self, port):
         self.proxies.append(Proxy(port))
         return self.proxies[-1]
 
-    def cuttable(self):
+    def add_proxies(self):
         controllers = self.controllers.values()
         for c in controllers:
-            c.proxies = {other.id: self.proxy(other.peer)
+            c.proxies = {other.id: self.proxy(other.peer_port)
                          for other in controllers if other is not c}
             c.join(controllers)
 
-    def isolate(self, c, how):
-        """silence, cut or heal: all that is between `c` and the others."""
+    def isolate(self, c, action):
+        """Applies "blackhole", "cut" or "heal" to every link between `c` and its peers."""
         for other in self.controllers.values():
             if other is not c:
-                getattr(c.proxies[other.id], how)()
-                getattr(other.proxies[c.id], how)()
+                getattr(c.proxies[other.id], action)()
+                getattr(other.proxies[c.id], action)()
 
-    def agent(self, ident, region, *options, cuts=False, hook=None, env=None):
-        """Makes and starts an agent; with `cuts` through proxies of its own,
-        one for each of a controller's three places, by controller. `hook`: a
-        program and its arguments, other than the pool's own; () for none."""
+    def agent(self, identifier, region, *options, proxied=False, hook=None, env=None):
+        """Creates and starts an agent.
+
+        With `proxied`, agent.proxies maps each controller ID to three proxies, for the
+        feed, ask and report ports. `hook` is a scale command that replaces the default one;
+        () disables the scale and observe commands.
+        """
         ports = {c.id: c.ports for c in self.controllers.values()}
         proxies = {}
-        if cuts:
+        if proxied:
             proxies = {i: [self.proxy(port) for port in ports[i]]
                        for i in ports}
             ports = {i: [p.port for p in proxies[i]] for i in ports}
-        places = [",".join(f"tcp://127.0.0.1:{port}" for port in three)
-                  for three in ports.values()]
-        if self.valid is not None and "--pki-dir" not in options:
+        endpoints = [",".join(f"tcp://127.0.0.1:{port}" for port in triple)
+                     for triple in ports.values()]
+        if self.validity is not None and "--pki-dir" not in options:
             options = (*options, "--pki-dir",
-                       self.issue(f"agent/{region}/{ident}", self.valid))
-        agent = Agent(self.home, ident, region, places, options, hook)
+                       self.issue(f"agent/{region}/{identifier}", self.validity))
+        agent = Agent(self.home, identifier, region, endpoints, options, hook)
         agent.proxies, agent.env = proxies, env or {}
-        self.agents[ident] = agent
+        self.agents[identifier] = agent
         return agent.start()
 
     def processes(self):
         return [*self.controllers.values(), *self.agents.values()]
 
-    def end(self):
+    def close(self):
         for process in self.processes():
             process.kill()
         for proxy in self.proxies:
-            proxy.end()
-        for made in self.made_by_dev():
-            shutil.rmtree(made, ignore_errors=True)
-        self.check()
+            proxy.close()
+        for folder in self.dev_data_dirs():
+            shutil.rmtree(folder, ignore_errors=True)
+        self.assert_no_crash()
         shutil.rmtree(self.home, ignore_errors=True)
 
-    def made_by_dev(self):
-        """--dev removes its folder when it is asked to stop, not when it is
-        killed."""
-        return {found for c in self.controllers.values()
+    def dev_data_dirs(self):
+        """Returns the data directories that --dev created. A killed controller leaves its
+        directory behind.
+        """
+        return {match for c in self.controllers.values()
                 if os.path.exists(c.log)
-                for found in re.findall(r"/tmp/regentd-dev-\w{6}", c.text())}
+                for match in re.findall(r"/tmp/regentd-dev-\w{6}", c.log_text())}
 
-    def check(self):
+    def assert_no_crash(self):
         for process in self.processes():
             if os.path.exists(process.log):
-                process.check()
+                process.assert_no_crash()
 
     def logs(self):
-        """For people who read why a test failed."""
+        """Returns the last log lines of each process, for a failure report."""
         return "\n".join(
-            f"-- {p.name}: {p.state()}\n" +
-            "\n".join(p.text().splitlines()[-40:])
+            f"-- {p.name}: {p.describe_state()}\n" +
+            "\n".join(p.log_text().splitlines()[-40:])
             for p in self.processes() if os.path.exists(p.log))
 
-    # -- controllers ---------------------------------------------------------
+    # -- Controllers ----------------------------------------------------------
 
     def find_leader(self):
-        """The one that leads in the newest term; it says so itself."""
+        """Returns the controller that claims leadership in the highest term, or None."""
         states = [(s.get("term", 0), c) for c in self.controllers.values()
                   if (s := c.status()).get("role") == "leader"]
         return max(states, key=lambda s: s[0])[1] if states else None
 
     def leader(self):
-        return until(self.find_leader, 30, "a controller leads")
+        return wait_until(self.find_leader, 30, "a leader is elected")
 
     def followers(self):
         leader = self.leader()
         return [c for c in self.controllers.values() if c is not leader]
 
     def any(self):
-        return next(c for c in self.controllers.values() if c.runs())
+        return next(c for c in self.controllers.values() if c.is_running())
 
-    def regent(self, *words, stdin=None):
-        return self.any().regent(*words, stdin=stdin)
+    def regent(self, *args, stdin=None):
+        return self.any().regent(*args, stdin=stdin)
 
-    def ask_json(self, *words, stdin=None):
-        return self.any().ask_json(*words, stdin=stdin)
+    def regent_json(self, *args, stdin=None):
+        return self.any().regent_json(*args, stdin=stdin)
 
     def members(self):
-        answer = self.any().regent("cluster", "status", "--json")
-        return answer.json()["members"] if answer.code == OK else []
+        result = self.any().regent("cluster", "status", "--json")
+        return result.json()["members"] if result.code == OK else []
 
-    def is_equal(self):
-        """All members there, at one index, with one hash."""
+    def is_converged(self):
+        """Returns True if all members report the same applied index and state hash."""
         rows = self.members()
         return len(rows) == len(self.controllers) and \
             all(row.get("hash") for row in rows) and \
             len({(row["applied"], row["hash"]) for row in rows}) == 1
 
-    def wait_equal(self, seconds=30):
-        until(self.is_equal, seconds, lambda: "equal hashes: "
-              + json.dumps(self.members(), indent=1))
+    def wait_converged(self, seconds=30):
+        wait_until(self.is_converged, seconds, lambda: "equal hashes: "
+                   + json.dumps(self.members(), indent=1))
 
-    def ticks(self, kind, count):
-        """Waits for so many more ticks, whoever leads."""
+    def wait_ticks(self, kind, count):
+        """Waits for `count` more evaluation ticks, on whichever member is the leader."""
         line = f'regent_ticks_total{{kind="{kind}"}}'
 
-        def all_ticks():
+        def total_ticks():
             return sum(c.metric(line) for c in self.controllers.values())
-        before = all_ticks()
-        until(lambda: all_ticks() >= before + count, 60, f"{kind} ticks")
+        before = total_ticks()
+        wait_until(lambda: total_ticks() >= before + count, 60, f"{kind} ticks")
 
 
 def write(folder, name, text):

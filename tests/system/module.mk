@@ -1,64 +1,64 @@
-# tests/system: tests with real processes, in Python; `run` starts pytest.
-# Those that take longest begin first.
+# tests/system: pytest suites that run real processes; `run` starts pytest. The slowest
+# files are listed first.
 system_tests = \
-	tests/system/test_decide.py \
+	tests/system/test_decisions.py \
 	tests/system/test_lease.py \
 	tests/system/test_agents.py \
 	tests/system/test_cluster.py \
-	tests/system/test_disks.py \
-	tests/system/test_members.py \
-	tests/system/test_senders.py \
-	tests/system/test_signals.py \
-	tests/system/test_board.py \
-	tests/system/test_bundles.py \
-	tests/system/test_data.py \
+	tests/system/test_disaster_recovery.py \
+	tests/system/test_membership.py \
+	tests/system/test_metric_receivers.py \
+	tests/system/test_metric_windows.py \
+	tests/system/test_grafana_dashboard.py \
+	tests/system/test_bundle_sources.py \
+	tests/system/test_data_documents.py \
 	tests/system/test_decision_log.py \
 	tests/system/test_ext_authz.py \
-	tests/system/test_pins.py \
+	tests/system/test_overrides.py \
 	tests/system/test_backup.py \
 	tests/system/test_formats.py \
 	tests/system/test_upgrade.py \
-	tests/system/test_pki.py \
-	tests/system/test_pki_agents.py \
-	tests/system/test_http.py \
+	tests/system/test_member_mtls.py \
+	tests/system/test_agent_mtls.py \
+	tests/system/test_https_auth.py \
 	tests/system/test_history.py \
 	tests/system/test_rollout.py \
-	tests/system/test_viewer.py \
-	tests/system/test_enrol.py \
-	tests/system/test_prometheus.py \
-	tests/system/test_applications.py \
-	tests/system/test_programs.py \
+	tests/system/test_dashboard_api.py \
+	tests/system/test_enrollment.py \
+	tests/system/test_promql_queries.py \
+	tests/system/test_libregent_circuits.py \
+	tests/system/test_program_basics.py \
 	tests/system/test_deprecated.py \
-	tests/system/test_refusal.py \
-	tests/system/test_garbage.py \
-	tests/system/test_alerts.py \
+	tests/system/test_bundle_validation.py \
+	tests/system/test_malformed_input.py \
+	tests/system/test_alert_rules.py \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
-	tests/system/test_people.py \
-	tests/system/test_operate.py
+	tests/system/test_rbac.py \
+	tests/system/test_admin_commands.py
 TESTS += $(system_tests)
 dist_check_SCRIPTS += tests/system/run
 EXTRA_DIST += tests/data/make tests/data/0.1.0.zip
 EXTRA_DIST += $(system_tests) \
 	tests/system/conftest.py \
 	tests/system/fleet.py \
-	tests/system/flood.py \
-	tests/system/proxy.py \
+	tests/system/tls_flood.py \
+	tests/system/tcp_proxy.py \
 	tests/system/wire.py
 
-check_PROGRAMS += tests/system/stranger
-tests_system_stranger_SOURCES = tests/system/stranger.c
-tests_system_stranger_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
-tests_system_stranger_LDADD = $(NET_LIBS)
+check_PROGRAMS += tests/system/raw_agent_client
+tests_system_raw_agent_client_SOURCES = tests/system/raw_agent_client.c
+tests_system_raw_agent_client_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
+tests_system_raw_agent_client_LDADD = $(NET_LIBS)
 
-# What failed the last time, for `run`.
+# pytest's cache of failed tests, which `run` uses for retries.
 clean-local:
 	rm -rf tests/cache
 
-# regentd of the next version, for upgrades: what is compiled anew takes the place of
-# what the libraries have.
+# regentd of a simulated next version, for the upgrade test. The recompiled objects
+# override those in the libraries.
 check_PROGRAMS += tests/system/regentd-next
-EXTRA_DIST += tests/system/next.h
+EXTRA_DIST += tests/system/next_version.h
 tests_system_regentd_next_SOURCES = src/controller/main.c \
 	src/controller/rpc/admin_server.c \
 	src/controller/handlers/status.c \
@@ -66,5 +66,5 @@ tests_system_regentd_next_SOURCES = src/controller/main.c \
 	src/controller/replica/replica.c \
 	src/storage/state/command.c
 tests_system_regentd_next_CFLAGS = $(AM_CFLAGS) \
-	-include $(srcdir)/tests/system/next.h
+	-include $(srcdir)/tests/system/next_version.h
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)

@@ -68,7 +68,7 @@ def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
             spec = {**bounds, "settings": {name: value}}
             result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
             assert result.code == OK, result
-        assert f"name={old} replacement={new}" in fleet.any().text()
+        assert f"name={old} replacement={new}" in fleet.any().log_text()
 
 
 def test_old_urls_respond_like_the_new_ones(make_fleet):
@@ -94,7 +94,7 @@ def test_json_has_both_keys_and_user_data_is_unchanged(make_fleet):
     fleet.regent("target", "put", key, "-",
                  stdin=json.dumps({"min": 1, "max": 5, "labels": labels}))
     fleet.regent("target", "set", key, "3")
-    target = fleet.ask_json("target", "show", key)
+    target = fleet.regent_json("target", "show", key)
     assert target["override"] == target["pin"]
     assert target["override"]["user"] == target["override"]["by"]
     assert target["spec"]["labels"] == labels

@@ -4,7 +4,7 @@ import gzip
 import socket
 import struct
 
-from fleet import free_port, http_get, make_bundle, until
+from fleet import free_port, http_get, make_bundle, wait_until
 
 POLICY = """package proxy
 
@@ -99,11 +99,11 @@ def grpc_status(port, target, content_type, body):
 def test_malformed_or_oversized_request_is_denied(make_fleet, tmp_path):
     fleet, port = make_fleet(0), free_port()
     bundle = make_bundle(str(tmp_path / "bundle"), {"proxy.rego": POLICY})
-    fleet.ask_json("bundle", "push", bundle, "--region", "eu")
+    fleet.regent_json("bundle", "push", bundle, "--region", "eu")
     agent = fleet.agent("node", "eu", "--authz-decision", "proxy/allow",
                         "--grpc-address", f"127.0.0.1:{port}")
-    until(lambda: http_get(agent.http, "/v1/authz/public")[0] == 200, 30,
-          "the policy is loaded")
+    wait_until(lambda: http_get(agent.http, "/v1/authz/public")[0] == 200, 30,
+               "the policy is loaded")
     for *request, status in REQUESTS:
         label = request[0], request[2][:20]
         assert http_status(agent.http, *request) == status, label

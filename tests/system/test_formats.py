@@ -1,12 +1,13 @@
-"""What a version left on disk is what later ones start from: tests/data has one
-data directory of each released version, made by tests/data/make."""
+"""Tests on-disk compatibility: the current version starts from the data directory of each
+release. tests/data/make creates the archives in tests/data.
+"""
 import glob
 import os
 import shutil
 import zipfile
 
 import pytest
-from fleet import OK, SOURCE, until, write
+from fleet import OK, SOURCE, wait_until, write
 
 STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "data", "*.zip")))
 
@@ -20,14 +21,14 @@ def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
     with zipfile.ZipFile(stored) as packed:
         packed.extractall(controller.folder)
     fleet.start()
-    target = fleet.ask_json("target", "show", "eu/shop/deployment/web")
+    target = fleet.regent_json("target", "show", "eu/shop/deployment/web")
     assert target["spec"]["max"] == 5 and target["desired"] == 2
-    circuit = fleet.ask_json("circuit", "show", "eu/shop/circuit/pay")
+    circuit = fleet.regent_json("circuit", "show", "eu/shop/circuit/pay")
     assert circuit["state"] == "open" and circuit["forced"]["note"] == "kept"
-    assert fleet.ask_json("data", "show", "calendar")["document"] == [1, 2]
-    assert fleet.ask_json("role", "list")[0]["who"] == "ann"
-    assert fleet.ask_json("bundle", "show", "--region", "eu")["version"] == 1
-    # It goes on from there.
+    assert fleet.regent_json("data", "show", "calendar")["document"] == [1, 2]
+    assert fleet.regent_json("role", "list")[0]["who"] == "ann"
+    assert fleet.regent_json("bundle", "show", "--region", "eu")["version"] == 1
+    # The restored state accepts writes.
     assert fleet.regent("target", "set", "eu/shop/deployment/web",
                         "4").code == OK
 
@@ -47,5 +48,5 @@ def test_who_reads_a_newer_format_is_named(make_fleet):
           text.replace("regent-member ", "regent-member 9", 1))
     write(controller.folder, "version", "9.8.7\n")
     controller.start(wait=False)
-    until(lambda: not controller.runs(), 20, "it does not start")
-    assert "use regentd 9.8.7" in controller.text()
+    wait_until(lambda: not controller.is_running(), 20, "the controller exits")
+    assert "use regentd 9.8.7" in controller.log_text()

@@ -1,10 +1,11 @@
-"""A cluster is upgraded one member after the other, and back: what the next version
-writes before all have it, this one reads. The next version is regentd-next."""
+"""Tests a rolling upgrade and downgrade. Until all members are upgraded, this version must be
+able to read what the next one writes. regentd-next simulates the next version.
+"""
 import os
 import shutil
 
 import pytest
-from fleet import OK, QUICK, REFUSED, make_bundle, program, until
+from fleet import OK, FAST_ELECTION, REFUSED, make_bundle, program, wait_until
 
 NEXT = os.path.join("tests", "system", "regentd-next")
 SPEC = "min: 1\nmax: 9\n"
@@ -13,34 +14,34 @@ PULL = ("bundle", "source", "set", "http://127.0.0.1:9/eu.tar.gz", "--region", "
 
 @pytest.fixture
 def fleet(make_fleet, tmp_path):
-    fleet = make_fleet(3, "--pull-allowlist", "127.0.0.0/8", *QUICK)
-    fleet.ask_json("bundle", "push", make_bundle(str(tmp_path)), "--region",
-                   "eu")
+    fleet = make_fleet(3, "--pull-allowlist", "127.0.0.0/8", *FAST_ELECTION)
+    fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region",
+                      "eu")
     return fleet
 
 
 def install(fleet, name, *members):
     for c in members:
         c.stop(10)
-        c.words[0] = program(name)
+        c.argv[0] = program(name)
         c.start()
         fleet.leader()
-        until(lambda c=c: c.status().get("leader"), 20, f"{c.name} follows")
+        wait_until(lambda c=c: c.status().get("leader"), 20, f"{c.name} follows")
 
 
 def lead(fleet, c):
     fleet.regent("cluster", "transfer-leader", str(c.id))
-    until(lambda: fleet.leader() is c, 20, f"{c.name} leads")
+    wait_until(lambda: fleet.leader() is c, 20, f"{c.name} leads")
 
 
 def work(fleet, name):
-    """What happens all the time, and that all members come to the same."""
+    """Runs ordinary writes and waits until all members converge."""
     key = f"eu/shop/deployment/{name}"
     assert fleet.regent("target", "put", key, "-", stdin=SPEC).code == OK
     assert fleet.regent("target", "set", key, "3", "--note", name).code == OK
-    until(lambda: fleet.ask_json("target", "show", key).get("desired") == 3, 30,
-          "it is decided")
-    fleet.wait_equal()
+    wait_until(lambda: fleet.regent_json("target", "show", key).get("desired") == 3, 30,
+               "the override is applied")
+    fleet.wait_converged()
 
 
 def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
@@ -49,14 +50,14 @@ def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
     assert one.status()["version"] != two.status()["version"]
     lead(fleet, one)
     work(fleet, "led-by-the-next")
-    # Who lost its disk gets all from the next version.
+    # A member that lost its disk resynchronizes from the next version.
     two.stop(10)
     shutil.rmtree(two.folder)
     two.init()
     two.start()
-    fleet.wait_equal()
-    answer = fleet.regent(*PULL)
-    assert answer.code == REFUSED and "runs an older version" in answer.err
+    fleet.wait_converged()
+    result = fleet.regent(*PULL)
+    assert result.code == REFUSED and "runs an older version" in result.err
     install(fleet, NEXT, two, three)
     work(fleet, "all-are-next")
     install(fleet, "regentd", one, two, three)
@@ -69,8 +70,8 @@ def test_who_was_away_when_something_new_was_asked_for_says_so(fleet):
     one.stop(10)
     assert fleet.any().regent(*PULL).code == OK
     one.start(wait=False)
-    until(lambda: not one.runs(), 20, "it does not go on")
-    assert "a newer version wrote it" in one.text()
-    one.words[0] = program(NEXT)
+    wait_until(lambda: not one.is_running(), 20, "the old member exits")
+    assert "a newer version wrote it" in one.log_text()
+    one.argv[0] = program(NEXT)
     one.start()
-    fleet.wait_equal()
+    fleet.wait_converged()

@@ -1,4 +1,4 @@
-"""The admin socket's frames, spoken by hand: what `regent` never sends."""
+"""Minimal client for the admin and peer protocols, to send frames that `regent` never sends."""
 import os
 import re
 import socket
@@ -8,7 +8,7 @@ FORMAT, PROTOCOL = 1, 1
 
 
 def peer_protocol():
-    """The version that members speak, from its source."""
+    """Returns the peer protocol version from include/regent/version.h."""
     path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..",
                         "include", "regent", "version.h")
     with open(path, encoding="utf-8") as file:
@@ -17,12 +17,12 @@ def peer_protocol():
 
 
 def peer_frame(kind, payload, version=None):
-    """As members send it, behind TLS if they have certificates."""
+    """Returns a frame of the peer protocol, without TLS."""
     return frame(bytes([version or peer_protocol(), kind, 0, 0]) + payload)
 
 
 def pack(value):
-    """MessagePack, the shortest form of each; maps sorted by key."""
+    """Encodes a value as MessagePack, in the shortest form and with sorted map keys."""
     if value is None:
         return b"\xc0"
     if isinstance(value, bool):
@@ -31,7 +31,7 @@ def pack(value):
         return _pack_int(value)
     if isinstance(value, str):
         return _pack_text(value.encode())
-    if isinstance(value, bytes):  # a string of these bytes, whatever they are
+    if isinstance(value, bytes):  # Encoded as a string, even if it is invalid UTF-8.
         return _pack_text(value)
     if isinstance(value, list):
         return _pack_head(len(value), 0x90, 15, b"\xdc", b"\xdd") + \
@@ -67,18 +67,18 @@ def _pack_int(n):
 
 
 class Reader:
-    """Reads what a controller sends: enough of MessagePack for that."""
+    """Decodes the subset of MessagePack that a controller sends."""
 
     def __init__(self, raw):
-        self.raw, self.at = raw, 0
+        self.raw, self.offset = raw, 0
 
-    def take(self, n):
-        assert self.at + n <= len(self.raw)
-        self.at += n
-        return self.raw[self.at - n:self.at]
+    def read_bytes(self, n):
+        assert self.offset + n <= len(self.raw)
+        self.offset += n
+        return self.raw[self.offset - n:self.offset]
 
     def number(self, form):
-        return struct.unpack(form, self.take(struct.calcsize(form)))[0]
+        return struct.unpack(form, self.read_bytes(struct.calcsize(form)))[0]
 
     def items(self, n):
         return [self.value() for _ in range(n)]
@@ -87,7 +87,7 @@ class Reader:
         return {self.value(): self.value() for _ in range(n)}
 
     def value(self):
-        head = self.take(1)[0]
+        head = self.read_bytes(1)[0]
         if head < 0x80:
             return head
         if head < 0x90:
@@ -95,7 +95,7 @@ class Reader:
         if head < 0xa0:
             return self.items(head & 15)
         if head < 0xc0:
-            return self.take(head & 31).decode()
+            return self.read_bytes(head & 31).decode()
         if head >= 0xe0:
             return head - 256
         numbers = {0xcb: ">d", 0xcc: ">B", 0xcd: ">H", 0xce: ">I",
@@ -108,10 +108,10 @@ class Reader:
             return simple[head]
         texts = {0xd9: ">B", 0xda: ">H", 0xdb: ">I"}
         if head in texts:
-            return self.take(self.number(texts[head])).decode()
-        if head == 0xc7:  # an extension: a number of more than 64 bits
+            return self.read_bytes(self.number(texts[head])).decode()
+        if head == 0xc7:  # An extension type: an integer wider than 64 bits.
             size, _ = self.number(">B"), self.number(">b")
-            return int(self.take(size))
+            return int(self.read_bytes(size))
         lists = {0xdc: (">H", self.items), 0xdd: (">I", self.items),
                  0xde: (">H", self.pairs), 0xdf: (">I", self.pairs)}
         form, read = lists[head]
@@ -119,7 +119,7 @@ class Reader:
 
 
 def message(kind, body=b"", form=FORMAT, **fields):
-    """The bytes of one message."""
+    """Encodes one message: format byte, header length, header map and body."""
     head = pack({"t": kind, **fields})
     return bytes([form]) + struct.pack(">I", len(head)) + head + body
 
@@ -129,7 +129,7 @@ def frame(raw):
 
 
 class Admin:
-    """A session with a controller's admin socket."""
+    """A session on a controller's admin socket."""
 
     def __init__(self, path, hello=True, seconds=30):
         self.socket = socket.socket(socket.AF_UNIX)
@@ -140,7 +140,7 @@ class Admin:
             self.send("hello", protocol=PROTOCOL, program="test")
             welcome = self.receive()
             if welcome is None:
-                raise ConnectionError("hung up before the welcome")
+                raise ConnectionError("connection closed before the welcome message")
             assert welcome["t"] == "welcome"
 
     def __enter__(self):
@@ -149,30 +149,30 @@ class Admin:
     def __exit__(self, *_):
         self.socket.close()
 
-    def raw(self, data):
-        """Sends; a controller that hangs up first is no error here."""
+    def send_raw(self, data):
+        """Sends bytes, and ignores a connection that the controller has closed."""
         try:
             self.socket.sendall(data)
         except (BrokenPipeError, ConnectionResetError):
             pass
 
     def send(self, kind, body=b"", **fields):
-        self.raw(frame(message(kind, body, **fields)))
+        self.send_raw(frame(message(kind, body, **fields)))
 
     def read(self, n):
         raw = b""
         while len(raw) < n:
             try:
-                more = self.socket.recv(n - len(raw))
+                chunk = self.socket.recv(n - len(raw))
             except ConnectionResetError:
-                more = b""
-            if not more:
+                chunk = b""
+            if not chunk:
                 return None
-            raw += more
+            raw += chunk
         return raw
 
     def receive(self):
-        """The next message's fields, None where the connection was closed."""
+        """Returns the fields of the next message, or None if the connection is closed."""
         head = self.read(4)
         if head is None:
             return None
@@ -181,8 +181,8 @@ class Admin:
         length = struct.unpack(">I", raw[1:5])[0]
         return Reader(raw[5:5 + length]).value()
 
-    def ask(self, cmd, body=b"", client=None, seq=None, timeout_ms=10000,
-            **args):
+    def request(self, cmd, body=b"", client=None, seq=None, timeout_ms=10000,
+                **args):
         self.number += 1
         fields = {"id": self.number, "cmd": cmd, "args": args,
                   "timeout_ms": timeout_ms}
@@ -192,9 +192,9 @@ class Admin:
         return self.receive()
 
     def send_write(self, cmd, **args):
-        """Asks under a number of its own, as `regent` does: what a leader
-        that is lost may have done is asked of the next one, and done once.
-        Regions are those of tests."""
+        """Sends a write with a client sequence number, as `regent` does, so that a retry after
+        a leader change is applied only once. A put creates its region.
+        """
         self.number += 1
         if cmd in ("target put", "circuit put"):
             args["new_region"] = True
@@ -204,6 +204,6 @@ class Admin:
 
     def write(self, cmd, **args):
         self.send_write(cmd, **args)
-        answer = self.receive()
-        assert answer and answer["code"] == "OK", answer
-        return answer["result"]
+        response = self.receive()
+        assert response and response["code"] == "OK", response
+        return response["result"]

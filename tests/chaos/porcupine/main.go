@@ -1,6 +1,6 @@
-// Asks Porcupine whether histories of tests/chaos are linearizable: a second opinion
-// on linear.py. Each file has one operation a line; for each file it prints `good` or
-// `bad`.
+// Checks histories of tests/chaos with Porcupine, as a cross-check of
+// linearizability.py. Each file has one operation per line. Prints `good` or `bad` for
+// each file.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// As linear.py writes it; null is -1.
+// op is an operation as linearizability.py writes it. The model represents null as -1.
 type op struct {
 	Key      string
 	Kind     string
@@ -43,12 +43,12 @@ func step(state, input, _ any) (bool, any) {
 	case now == number(o.Expected):
 		return true, number(o.Value)
 	}
-	// Who never heard of it cannot know that it was refused.
+	// A swap with an unknown outcome may have failed.
 	return o.End == nil, now
 }
 
-// Of each key alone. An operation that never ended may take effect after all others,
-// where nobody sees it any more.
+// partition splits the history by key. An operation that never returned may take effect
+// after all others, where no read observes it.
 func partition(history []porcupine.Operation) [][]porcupine.Operation {
 	keys := map[string][]porcupine.Operation{}
 	for _, o := range history {
@@ -99,10 +99,10 @@ func main() {
 			fmt.Fprintln(os.Stderr, path+":", err)
 			os.Exit(2)
 		}
-		word := "bad"
+		verdict := "bad"
 		if porcupine.CheckOperations(model, history) {
-			word = "good"
+			verdict = "good"
 		}
-		fmt.Println(word, path)
+		fmt.Println(verdict, path)
 	}
 }

@@ -1,10 +1,10 @@
-// KEDA's scalers, alone: they ask as KEDA's operator has them ask, and each answer is a
-// line of JSON. The arguments are the type of a trigger (metrics-api, external or
-// external-push) and its metadata, KEY=VALUE, or KEY=@FILE for what comes from a secret;
-// the target is shop/checkout.
+// Runs one of KEDA's scalers as KEDA's operator would, and prints each result as a line
+// of JSON. The arguments are the trigger type (metrics-api, external or external-push)
+// and its metadata as KEY=VALUE, or KEY=@FILE for a secret. The scaled object is
+// shop/checkout.
 //
-// The package scalers is KEDA's, without the other 80 scalers: contrib/peers puts it
-// beside this file.
+// The package scalers is KEDA's own, without the other 80 scalers. contrib/peers copies
+// it next to this file.
 package main
 
 import (
@@ -30,8 +30,8 @@ type line struct {
 	Error  string `json:"error,omitempty"`
 }
 
-func tell(said line) {
-	text, _ := json.Marshal(said)
+func printLine(result line) {
+	text, _ := json.Marshal(result)
 	fmt.Println(string(text))
 }
 
@@ -44,11 +44,11 @@ func open(kind string, config *scalersconfig.ScalerConfig) (scalers.Scaler, erro
 	case "external-push":
 		return scalers.NewExternalPushScaler(config)
 	}
-	return nil, fmt.Errorf("%s: no such type", kind)
+	return nil, fmt.Errorf("%s: unknown trigger type", kind)
 }
 
-// What the operator does in each round; first, what it writes into the autoscaler.
-func ask(ctx context.Context, scaler scalers.Scaler) line {
+// poll gets the metric spec and then the value, as the operator does in each round.
+func poll(ctx context.Context, scaler scalers.Scaler) line {
 	specs := scaler.GetMetricSpecForScaling(ctx)
 	if len(specs) == 0 {
 		return line{Error: "no metric"}
@@ -63,12 +63,12 @@ func ask(ctx context.Context, scaler scalers.Scaler) line {
 
 func main() {
 	metadata, secrets := map[string]string{}, map[string]string{}
-	for _, word := range os.Args[2:] {
-		key, value, _ := strings.Cut(word, "=")
+	for _, arg := range os.Args[2:] {
+		key, value, _ := strings.Cut(arg, "=")
 		if file, ok := strings.CutPrefix(value, "@"); ok {
 			text, err := os.ReadFile(file)
 			if err != nil {
-				tell(line{Error: err.Error()})
+				printLine(line{Error: err.Error()})
 				return
 			}
 			secrets[key] = string(text)
@@ -85,15 +85,15 @@ func main() {
 		AuthParams:              secrets,
 	})
 	if err != nil {
-		tell(line{Error: err.Error()})
+		printLine(line{Error: err.Error()})
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	tell(ask(ctx, scaler))
+	printLine(poll(ctx, scaler))
 	if push, ok := scaler.(scalers.PushScaler); ok {
-		told := make(chan bool)
-		go push.Run(ctx, told)
-		tell(line{Metric: "pushed", Active: <-told})
+		active := make(chan bool)
+		go push.Run(ctx, active)
+		printLine(line{Metric: "pushed", Active: <-told})
 	}
 }

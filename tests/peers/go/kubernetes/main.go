@@ -1,6 +1,6 @@
-// The HorizontalPodAutoscaler controller of Kubernetes, alone: made as
-// kube-controller-manager makes it, but with rounds of a second, so that a test need
-// not wait. Its argument is the URL of an API server, or of what stands in for one.
+// Runs only the HorizontalPodAutoscaler controller of Kubernetes. It is set up as in
+// kube-controller-manager, but with a sync period of one second. The argument is the URL
+// of a real or fake API server.
 package main
 
 import (
@@ -24,17 +24,17 @@ import (
 )
 
 const (
-	round     = time.Second
-	down      = 0 // scale down at once
-	tolerance = 0.1
-	workers   = 1
+	syncPeriod = time.Second
+	downWindow = 0 // no scale-down stabilization
+	tolerance  = 0.1
+	workers    = 1
 )
 
-func must[T any](made T, err error) T {
+func must[T any](value T, err error) T {
 	if err != nil {
 		klog.Fatal(err)
 	}
-	return made
+	return value
 }
 
 func main() {
@@ -47,16 +47,16 @@ func main() {
 	scales := must(scale.NewForConfig(config, mapper,
 		dynamic.LegacyAPIPathResolverFunc,
 		scale.NewDiscoveryScaleKindResolver(discovery)))
-	asked := metrics.NewRESTMetricsClient(
+	metricsClient := metrics.NewRESTMetricsClient(
 		must(resource.NewForConfig(config)),
 		custom_metrics.NewForConfig(config, mapper,
 			custom_metrics.NewAvailableAPIsGetter(discovery)),
 		must(external_metrics.NewForConfig(config)))
-	informed := informers.NewSharedInformerFactory(client, 0)
+	factory := informers.NewSharedInformerFactory(client, 0)
 	controller := podautoscaler.NewHorizontalController(ctx,
-		client.CoreV1(), scales, client.AutoscalingV2(), mapper, asked,
-		informed.Autoscaling().V2().HorizontalPodAutoscalers(),
-		informed.Core().V1().Pods(), round, down, tolerance, 0, 0)
-	informed.Start(ctx.Done())
+		client.CoreV1(), scales, client.AutoscalingV2(), mapper, metricsClient,
+		factory.Autoscaling().V2().HorizontalPodAutoscalers(),
+		factory.Core().V1().Pods(), syncPeriod, downWindow, tolerance, 0, 0)
+	factory.Start(ctx.Done())
 	controller.Run(ctx, workers)
 }

@@ -1,8 +1,8 @@
-// A client of OPA's REST API on Go's net/http. It is ours, and none of OPA's SDKs; but what it
-// sends is made of OPA's own types, and what it is answered must fit them to the last member.
+// Client for OPA's REST API on net/http. It is not an OPA SDK, but it encodes requests
+// with OPA's own types and decodes responses strictly into them.
 //
-// The argument is the server's URL. Each line of the input is a call, and each line of the
-// output the status and what the types made of the answer.
+// The argument is the server's URL. Each input line is a call. Each output line has the
+// status and the decoded response.
 package main
 
 import (
@@ -24,11 +24,11 @@ import (
 var client = http.Client{Timeout: time.Minute}
 
 type call struct {
-	Method   string // one of methods
-	Path     string // behind the method's
+	Method   string // a key of methods
+	Path     string // appended to the method's path
 	Params   map[string]string
 	Accept   string
-	Input    *any   // also what is written
+	Input    *any   // the input, or the data to write
 	Text     string // a query or a policy
 	Unknowns *[]string
 	Patch    []types.PatchV1
@@ -36,7 +36,7 @@ type call struct {
 
 type method struct {
 	verb, path string
-	body       func(call) any // nil = none
+	body       func(call) any // nil for no body
 	read       func([]byte) (any, error)
 }
 
@@ -76,10 +76,10 @@ func compileRequest(c call) any {
 func (m method) request(server string, c call) (*http.Request, error) {
 	var body []byte
 	if m.body != nil {
-		said := m.body(c)
+		decoded := m.body(c)
 		var isText bool
-		if body, isText = said.([]byte); !isText {
-			body, _ = json.Marshal(said) // it was JSON before
+		if body, isText = decoded.([]byte); !isText {
+			body, _ = json.Marshal(decoded) // cannot fail: it was decoded from JSON
 		}
 	}
 	params := url.Values{}
@@ -94,9 +94,9 @@ func (m method) request(server string, c call) (*http.Request, error) {
 	return request, err
 }
 
-// Answers.
+// Responses.
 
-func strictly[T any](text []byte) (T, error) {
+func decodeStrict[T any](text []byte) (T, error) {
 	var value T
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
@@ -105,77 +105,77 @@ func strictly[T any](text []byte) (T, error) {
 	return value, err
 }
 
-func read[T any](text []byte) (any, error) { return strictly[T](text) }
+func read[T any](text []byte) (any, error) { return decodeStrict[T](text) }
 
-// This type keeps the members that it does not know. An explanation becomes the way to
-// its notes.
+// readData rejects unknown fields, which DataResponseV1 collects in Metadata. It reduces
+// an explanation to its enter and note events.
 func readData(text []byte) (any, error) {
-	said, err := strictly[types.DataResponseV1](text)
-	if err == nil && len(said.Metadata) > 0 {
-		err = fmt.Errorf("unknown members: %v", said.Metadata)
+	decoded, err := decodeStrict[types.DataResponseV1](text)
+	if err == nil && len(decoded.Metadata) > 0 {
+		err = fmt.Errorf("unknown members: %v", decoded.Metadata)
 	}
-	if err != nil || said.Explanation == nil {
-		return said, err
+	if err != nil || decoded.Explanation == nil {
+		return decoded, err
 	}
-	events, err := strictly[types.TraceV1Raw](said.Explanation)
+	events, err := decodeStrict[types.TraceV1Raw](decoded.Explanation)
 	steps := []string{}
 	for _, event := range events {
 		if event.Op == "note" || event.Op == "enter" {
 			steps = append(steps, event.Op+" "+event.Type)
 		}
 	}
-	said.Explanation, _ = json.Marshal(steps)
-	return said, err
+	decoded.Explanation, _ = json.Marshal(steps)
+	return decoded, err
 }
 
-// What is left of a query, as OPA writes the trees that it has read.
+// readCompiled returns the residual queries and support packages as OPA prints them.
 func readCompiled(text []byte) (any, error) {
-	said, err := strictly[struct {
+	decoded, err := decodeStrict[struct {
 		types.CompileResponseV1
 		Result types.PartialEvaluationResultV1 `json:"result"`
 	}](text)
-	left := []string{}
-	for _, query := range said.Result.Queries {
-		left = append(left, query.String())
+	residual := []string{}
+	for _, query := range decoded.Result.Queries {
+		residual = append(residual, query.String())
 	}
-	for _, module := range said.Result.Support {
-		left = append(left, module.Package.String())
+	for _, module := range decoded.Result.Support {
+		residual = append(residual, module.Package.String())
 	}
-	return left, err
+	return residual, err
 }
 
-// The package of its tree, if that has the rules of its text. Their bodies are not compared:
-// OPA tells them as it has compiled them.
-func checked(policy types.PolicyV1) (string, error) {
+// checkPolicy verifies that the AST has the rules of the source, and returns its
+// package. Rule bodies are not compared, because OPA returns them compiled.
+func checkPolicy(policy types.PolicyV1) (string, error) {
 	parsed, err := ast.ParseModule(policy.ID, policy.Raw)
 	if err != nil {
 		return "", err
 	}
 	if policy.AST == nil || len(policy.AST.Rules) != len(parsed.Rules) {
-		return "", fmt.Errorf("%s: the tree has other rules than the text", policy.ID)
+		return "", fmt.Errorf("%s: the AST and the source have different rules", policy.ID)
 	}
 	for i, rule := range parsed.Rules {
-		if told := policy.AST.Rules[i].Head.Ref(); !told.Equal(rule.Head.Ref()) {
-			return "", fmt.Errorf("%s: %v is not %v", policy.ID, told, rule.Head.Ref())
+		if ref := policy.AST.Rules[i].Head.Ref(); !ref.Equal(rule.Head.Ref()) {
+			return "", fmt.Errorf("%s: %v is not %v", policy.ID, ref, rule.Head.Ref())
 		}
 	}
 	return policy.AST.Package.Path.String(), nil
 }
 
 func readPolicy(text []byte) (any, error) {
-	said, err := strictly[types.PolicyGetResponseV1](text)
+	decoded, err := decodeStrict[types.PolicyGetResponseV1](text)
 	if err != nil {
 		return nil, err
 	}
-	return checked(said.Result)
+	return checkPolicy(decoded.Result)
 }
 
-// Their ids, by their packages.
+// readPolicies returns the policy IDs by package.
 func readPolicies(text []byte) (any, error) {
-	said, err := strictly[types.PolicyListResponseV1](text)
+	decoded, err := decodeStrict[types.PolicyListResponseV1](text)
 	ids := map[string]string{}
-	for _, policy := range said.Result {
-		name, err := checked(policy)
+	for _, policy := range decoded.Result {
+		name, err := checkPolicy(policy)
 		if err != nil {
 			return nil, err
 		}
@@ -184,50 +184,50 @@ func readPolicies(text []byte) (any, error) {
 	return ids, err
 }
 
-// Its code, and the code and row of each cause. OPA's type has these as interfaces,
-// into which nothing can be decoded.
+// readError returns the error code, and the code and row of each cause. OPA's type
+// declares the causes as interfaces, which cannot be decoded.
 func readError(text []byte) (any, error) {
-	said, err := strictly[struct {
+	decoded, err := decodeStrict[struct {
 		types.ErrorV1
 		Errors []struct {
 			topdown.Error
-			Details any // of the compiler's
+			Details any // set by the compiler
 		} `json:"errors"`
 	}](text)
-	codes := []string{said.Code}
-	for _, cause := range said.Errors {
+	codes := []string{decoded.Code}
+	for _, cause := range decoded.Errors {
 		codes = append(codes, fmt.Sprint(cause.Code, ":", cause.Location.Row))
 	}
 	return codes, err
 }
 
-func ask(server string, c call) (int, any, error) {
+func send(server string, c call) (int, any, error) {
 	m := methods[c.Method]
 	request, err := m.request(server, c)
 	if err != nil {
 		return 0, nil, err
 	}
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return 0, nil, err
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
 	if err != nil || len(text) == 0 {
-		return answer.StatusCode, nil, err
+		return response.StatusCode, nil, err
 	}
-	if answer.StatusCode >= http.StatusBadRequest && c.Method != "Health" {
+	if response.StatusCode >= http.StatusBadRequest && c.Method != "Health" {
 		m.read = readError
 	}
-	said, err := m.read(text)
+	decoded, err := m.read(text)
 	if err != nil {
 		err = fmt.Errorf("%w, in %s", err, text)
 	}
-	return answer.StatusCode, said, err
+	return response.StatusCode, decoded, err
 }
 
 func main() {
-	calls, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	calls, results := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	calls.DisallowUnknownFields()
 	calls.UseNumber()
 	for calls.More() {
@@ -235,9 +235,9 @@ func main() {
 		if err := calls.Decode(&c); err != nil {
 			log.Fatal(err)
 		}
-		status, said, err := ask(os.Args[1], c)
+		status, decoded, err := send(os.Args[1], c)
 		if err == nil {
-			err = answers.Encode([]any{status, said})
+			err = results.Encode([]any{status, decoded})
 		}
 		if err != nil {
 			log.Fatalf("%s %s: %v", c.Method, c.Path, err)

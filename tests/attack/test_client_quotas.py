@@ -1,0 +1,118 @@
+"""Tests per-client quotas: one user or one address cannot use up a controller's streams,
+sessions or connections.
+"""
+import http.client
+import os
+import signal
+import socket
+import ssl
+
+import pytest
+import wire
+from fleet import OK, SLOW, free_port, wait_until
+
+STREAMS, SESSIONS = 16, 64  # HTTP_STREAMS_MAX, ADMIN_SESSIONS_MAX
+CONNECTIONS = 256  # HTTP_CONNECTIONS_MAX, GRPC_CONNECTIONS_MAX
+
+
+def connect(port):
+    return socket.create_connection(("127.0.0.1", port), 20 * SLOW)
+
+
+def tls_on(sock, pki):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    tls.load_cert_chain(os.path.join(pki, "cert.pem"),
+                        os.path.join(pki, "key.pem"))
+    return tls.wrap_socket(sock)
+
+
+def tls_to(port, pki):
+    return tls_on(connect(port), pki)
+
+
+class Session(wire.Admin):
+    """A remote admin session that follows the decision stream."""
+
+    def __init__(self, port, pki):
+        self.socket, self.number = tls_to(port, pki), 0
+        self.send("hello", protocol=wire.PROTOCOL, program="test")
+        assert self.receive()["t"] == "welcome"
+        self.send("request", id=1, cmd="decisions", args={"follow": True},
+                  timeout_ms=5000)
+        assert self.receive()["code"] == "OK"
+
+    def is_open(self):
+        """Returns True if the controller still responds on this session."""
+        self.send("cancel", id=1)
+        response = self.receive()
+        while response and response.get("more"):
+            response = self.receive()
+        return response is not None
+
+
+@pytest.fixture
+def fleet(make_fleet):
+    http_port, grpc = free_port(), free_port()
+    fleet = make_fleet(1, "--http-address", f"0.0.0.0:{http_port}",
+                       "--grpc-address", f"0.0.0.0:{grpc}", validity="1d")
+    fleet.http_port, fleet.grpc = http_port, grpc
+    for user in ("ann", "bob"):
+        assert fleet.regent("role", "grant", user, "viewer").code == OK
+    return fleet
+
+
+def open_event_stream(fleet, user):
+    """Opens the dashboard's event stream. Returns its socket, or None if it is rejected."""
+    sock = tls_to(fleet.http_port, fleet.issue(f"operator/{user}"))
+    sock.sendall(b"GET /v1/regent/events HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+    response = http.client.HTTPResponse(sock)
+    response.begin()
+    return sock if response.status == 200 else None
+
+
+def test_one_user_cannot_use_all_event_streams(fleet):
+    streams = [open_event_stream(fleet, "bob") for _ in range(STREAMS)]
+    assert len([s for s in streams if s]) == STREAMS // 2
+    assert open_event_stream(fleet, "ann")
+    wait_until(lambda: "quota exceeded" in fleet.any().log_text(), 10,
+               "the controller logs the exceeded quota")
+    streams.clear()
+
+
+def test_idle_connections_are_evicted_for_same_address(fleet):
+    """Many clients can share one address, for example behind NAT."""
+    ann = fleet.issue("operator/ann")
+    for port in (fleet.http_port, fleet.grpc):
+        idle = [connect(port) for _ in range(CONNECTIONS + 50)]
+        tls_to(port, ann).close()
+        for sock in idle:
+            sock.close()
+
+
+def test_idle_connections_are_evicted_during_burst(fleet):
+    """Eviction must keep up with a burst of new connections."""
+    ann, member = fleet.issue("operator/ann"), fleet.any()
+    for port in (fleet.http_port, fleet.grpc):
+        idle = [connect(port) for _ in range(CONNECTIONS // 2)]
+        tls_to(port, ann).close()  # All idle connections have been accepted.
+        member.send(signal.SIGSTOP)
+        try:
+            idle += [connect(port) for _ in range(100)]
+            last = connect(port)
+        finally:
+            member.send(signal.SIGCONT)
+        tls_on(last, ann).close()
+        for sock in idle:
+            sock.close()
+
+
+def test_one_user_cannot_evict_sessions_of_others(fleet):
+    port = fleet.any().admin_port
+    ann = Session(port, fleet.issue("operator/ann"))
+    bob = [Session(port, fleet.issue("operator/bob"))
+           for _ in range(SESSIONS + 5)]
+    assert ann.is_open()
+    assert "admin session limit reached" in fleet.any().log_text()
+    for session in [ann, *bob]:
+        session.socket.close()

@@ -1,0 +1,167 @@
+"""Denial-of-service tests for a controller's agent ports and admin socket."""
+import re
+import socket
+import struct
+import threading
+import time
+
+import pytest
+import wire
+from fleet import OK, SLOW, cpu_seconds, http_get, wait_until
+from sp_client import PUSH, REQ, SUB, SpClient, resident_mib
+
+CIRCUIT = "eu/shop/circuit/payments"
+
+
+@pytest.fixture(autouse=True)
+def check_controller_survives(dev):
+    pid = dev.any().process.pid
+    yield
+    assert dev.any().is_running() and dev.any().process.pid == pid
+    wait_until(lambda: dev.regent("status").code == OK, 20,
+               "the controller responds to status")
+
+
+@pytest.fixture
+def sockets_to_close():
+    """Yields a list of sockets that are closed after the test."""
+    sockets = []
+    yield sockets
+    for sock in sockets:
+        sock.close()
+
+
+def report_count(controller):
+    """Returns the number of received reports, accepted or not."""
+    _, text = http_get(controller.http, "/metrics")
+    return sum(float(n) for n in
+               re.findall(r"^regent_reports.* (\S+)$", text, re.M))
+
+
+def test_connection_flood_leaves_descriptors_for_admins(make_fleet, sockets_to_close):
+    fleet = make_fleet(0)
+    c = fleet.any()
+    c.stop()
+    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 256; exec "$@"', "sh"]
+    c.start()
+    for _ in range(120):
+        for port, protocol in ((c.report_port, PUSH), (c.feed_port, SUB), (c.ask_port, REQ)):
+            sockets_to_close.append(SpClient(port, protocol, 2))
+    wait_until(lambda: c.regent("status", timeout="5s").code == OK and
+               http_get(c.http, "/health")[0] == 200, 30, "the daemon responds")
+    assert c.is_running()
+
+
+def test_sessions_without_hello_are_evicted(dev, sockets_to_close):
+    for _ in range(70):
+        sockets_to_close.append(socket.socket(socket.AF_UNIX))
+        sockets_to_close[-1].connect(dev.any().socket)
+    assert dev.regent("status").code == OK
+
+
+def test_idle_sessions_are_evicted(dev, sockets_to_close):
+    for _ in range(70):
+        try:
+            sockets_to_close.append(wire.Admin(dev.any().socket, seconds=5).socket)
+        except (OSError, AssertionError):
+            pass
+    assert dev.regent("status").code == OK
+
+
+def test_following_sessions_are_evicted(dev, sockets_to_close):
+    for _ in range(70):
+        try:
+            session = wire.Admin(dev.any().socket, seconds=5)
+            sockets_to_close.append(session.socket)
+            session.send("request", id=1, cmd="decisions",
+                         args={"follow": True}, timeout_ms=5000)
+        except (OSError, AssertionError):
+            pass
+    assert dev.regent("status").code == OK
+
+
+def test_unfinished_messages_use_bounded_memory(dev, sockets_to_close):
+    before, n_sent = resident_mib(dev.any().process), 0
+    for _ in range(100):
+        sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
+        n_sent += sockets_to_close[-1].send_raw(struct.pack(">Q", 1 << 20)
+                                                + b"x" * ((1 << 20) - 100))
+    assert n_sent > 0
+    assert resident_mib(dev.any().process) - before < 60 * SLOW
+
+
+def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
+    dev.regent("circuit", "put", CIRCUIT, "-", stdin="service: payments\n")
+    sockets_to_close.append(SpClient(dev.any().ask_port, REQ, receive_buffer=2048))
+    for _ in range(1500):
+        sockets_to_close[0].send_request("catch_up", agent="x", region="eu", generation=0,
+                                         revision=0)
+    agent = dev.agent("n1", "eu")
+    wait_until(lambda: agent.peek("payments").get("state"), 20,
+               "the agent knows the circuit")
+
+
+def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
+    process, until_s = dev.any().process, time.monotonic() + 5
+    reports_before = report_count(dev.any())
+    now = int(time.time())
+    report = wire.message(
+        "report", agent="f", region="eu", epoch=1, seq=1,
+        time=time.time_ns(), buckets=[{
+            "key": f"eu/u/deployment/x{i}", "start": now, "requests": 5,
+            "hist": [10, 1, 20, 1, 30, 1]} for i in range(4900)])
+    sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
+
+    def flood():
+        while time.monotonic() < until_s and sockets_to_close[0].send_message(report):
+            pass
+
+    thread = threading.Thread(target=flood)
+    thread.start()
+    longest = 0
+    while time.monotonic() < until_s:
+        before = cpu_seconds(process)
+        assert dev.regent("status").code == OK
+        longest = max(longest, cpu_seconds(process) - before)
+    thread.join()
+    assert longest < 0.5 * SLOW
+    assert report_count(dev.any()) >= reports_before + 5
+
+
+def test_many_agents_and_keys_use_bounded_memory(dev, sockets_to_close):
+    before, reports_before = resident_mib(dev.any().process), report_count(dev.any())
+    sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
+    for name in range(40):
+        assert sockets_to_close[0].send_message(wire.message(
+            "report", agent=f"m{name}", region="eu", epoch=1, seq=1,
+            time=time.time_ns(), buckets=[{
+                "key": f"eu/u/circuit/x{i}", "start": int(time.time()) - 1,
+                "requests": 5, "probe_generation": 1, "probes_ok": 1,
+            } for i in range(500)]))
+    wait_until(lambda: report_count(dev.any()) >= reports_before + 40, 20,
+               "all reports arrive")
+    assert resident_mib(dev.any().process) - before < 60 * SLOW
+
+
+def test_agent_registration_creates_no_region(dev):
+    with wire.Admin(dev.any().socket) as session:
+        for i in range(70):
+            assert session.request("agent register", agent=f"x{i}",
+                                   region=f"r{i}")["code"] == "OK"
+    assert dev.regent("target", "put", "own/shop/deployment/web", "-",
+                      stdin="min: 1\nmax: 9\n").code == OK
+    assert not [r for r in dev.regent_json("region", "list")
+                if r["region"].startswith("r")]
+
+
+def test_slow_compiling_bundle_is_rejected(dev, tmp_path):
+    # Each variable depends on the next one, which makes compilation quadratic.
+    names = [f"a{i}" for i in range(12000)]
+    body = f"[{', '.join(names)}] = [{', '.join(names[1:])}, 1]"
+    (tmp_path / "x.rego").write_text("package zz\n\n" + "\n".join(
+        f"x{n} if {body}\n" for n in range(30)))
+    # `regent` also compiles the bundle, to find misspelled names, and has the same
+    # limit.
+    result = dev.any().regent("bundle", "push", str(tmp_path), "--region",
+                              "zz", timeout="100s")
+    assert result.code != OK and "to compile" in result.err, result

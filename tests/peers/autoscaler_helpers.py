@@ -1,0 +1,42 @@
+"""Helpers for the HPA and KEDA tests: the shipped manifests and raw HTTP requests."""
+import http.client
+import json
+import os
+import socket
+
+from fleet import SLOW, run_regent, wait_until, write
+from peers import TOP
+
+KEY = "eu/shop/deployment/checkout"
+
+
+def manifest(name):
+    """Returns a manifest from deploy/kubernetes-hpa, parsed with `regent eval`."""
+    path = os.path.join(TOP, "deploy", "kubernetes-hpa", name + ".yaml")
+    result = run_regent("eval", "--input", path, "input")
+    return result.json()["result"][0]["expressions"][0]["value"]
+
+
+def send(port, text, tls=None):
+    """Sends a raw HTTP request and returns (status, JSON body)."""
+    with socket.create_connection(("127.0.0.1", port), 20 * SLOW) as sock:
+        if tls is not None:
+            sock = tls.wrap_socket(sock)
+        with sock:
+            sock.sendall(text.encode())
+            response = http.client.HTTPResponse(sock)
+            response.begin()
+            return response.status, json.loads(response.read())
+
+
+def activate_policy(fleet, folder, replicas, query):
+    """Creates the target and activates a policy for it. query() returns (status, body); the
+    status must be 503 before the first decision and 200 after it.
+    """
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(
+        {"min": 0, "max": 100, "replicas": replicas}))
+    assert query()[0] == 503
+    write(folder, "p.rego", "package scaling\n\n"
+          f"desired_replicas := {replicas}\n")
+    fleet.regent_json("bundle", "push", folder, "--region", "eu")
+    wait_until(lambda: query()[0] == 200, 30, "the first decision")

@@ -1,0 +1,311 @@
+"""Fake dashboard API for the browser tests. It serves scenarios that a real controller cannot
+produce quickly: an incident at night, 10,000 targets, gaps in metrics and a broken event
+stream.
+"""
+import http.server
+import json
+import math
+import queue
+import threading
+import urllib.parse
+
+NOW = 1797822840  # 2026-12-21T03:14:00Z
+FROM, POINTS = NOW - 3 * 3600, 130
+CHECKOUT = "eu/shop/deployment/checkout"
+PAYMENTS = "eu/shop/circuit/payments"
+
+
+def clock(text):
+    hours, minutes = text.split(":")
+    return NOW - (3 * 60 + 14 - int(hours) * 60 - int(minutes)) * 60
+
+
+def alerts():
+    def alert(severity, status, key, since, title, text, cmd):
+        return {"severity": severity, "status": status, "since": clock(since),
+                "title": title, "text": text, "cmd": cmd,
+                **({"key": key} if key else {})}
+    return [
+        alert(0, "open", PAYMENTS, "02:41", "Calls to payments are cut off in eu",
+             "4 of 6 agents see 31 % of the calls fail.",
+             f"regent explain circuit {PAYMENTS}"),
+        alert(0, "stuck", CHECKOUT, "03:06",
+             "checkout has fewer replicas than decided",
+             "eu-scaler-2: its hook fails, exit status 1.",
+             f"regent explain target {CHECKOUT}"),
+        alert(0, "missing", None, "02:58", "Controller 3 is silent",
+             "Two of three go on. Without one more, nothing is decided.",
+             "regent cluster status"),
+        alert(1, "no metrics", "us/media/deployment/transcoder", "02:12",
+             "Only 41 % of the agents of transcoder report",
+             "50 % should: until then nothing is taken away.",
+             "regent agent list"),
+        alert(2, "override", "eu/shop/deployment/search", "01:22",
+             "search is set to 12 until 04:30", "By oncall: “until the fix is out”.",
+             "regent target resume eu/shop/deployment/search")]
+
+
+def annotations():
+    return [{"t": clock("01:22"), "kind": "operator", "user": "oncall",
+             "key": "eu/shop/deployment/search", "region": "eu",
+             "text": "set to 12", "short": "search set to 12"},
+            {"t": clock("02:34"), "kind": "bundle", "region": "eu", "user": "ci",
+             "text": "scale checkout on errors too", "short": "eu bundle 14"}]
+
+
+def wave(key, low, high, i):
+    return low + (high - low) * (1 + math.sin(i / 9 + sum(key.encode()))) / 2
+
+
+def target_steps(key):
+    if key == CHECKOUT:
+        return [[0, 5, 6, 6, "stabilization"], [1400, 5, 5, 5, ""],
+                [2900, 4, 5, 5, "consecutive_ticks"], [3300, 4, 4, 4, ""],
+                [5800, 3, 3, 3, ""], [8300, 4, 4, 3, ""], [8400, 5, 5, 4, ""],
+                [8800, 6, 6, 6, ""], [9250, 5, 6, 6, "stabilization"],
+                [9420, 5, 6, 6, "freeze"], [10100, 7, 7, 6, ""],
+                [10320, 8, 8, 7, ""]]
+    size = 2 + sum(key.encode()) % 9
+    return [[0, size, size, size, ""],
+            [3000 + size * 400, size + 1, size, size, "consecutive_ticks"],
+            [3060 + size * 400, size + 1, size + 1, size + 1, ""]]
+
+
+def history(key, points=POINTS):
+    incident_start = 8760 / 10800 * points
+    if "/circuit/" in key:
+        bad = key == PAYMENTS
+        rates = [wave(key, .28, .34, i) if bad and i > incident_start else
+                 wave(key, .001, .01, i) for i in range(points)]
+        steps = [[0, "closed"]] + ([[8780, "open"], [9300, "half_open"],
+                                    [9310, "open"]] if bad else [])
+        return {"from": FROM, "to": NOW, "known": FROM, "steps": steps,
+                "signals": {"error_rate": rates}}
+    slow = [wave(key, 200, 420, i) + (700 if key == CHECKOUT and i > incident_start else 0)
+            for i in range(points)]
+    slow[points // 4:points // 4 + points // 12] = [None] * (points // 12)
+    return {"from": FROM, "to": NOW, "known": FROM, "steps": target_steps(key),
+            "signals": {"p99_latency_ms": slow,
+                        "error_rate": [wave(key, .001, .02, i)
+                                       for i in range(points)]},
+            "limits": {"min": 1, "max": 10}}
+
+
+def object_row(key, alert=""):
+    series = history(key)
+    last = series["steps"][-1]
+    if "/circuit/" in key:
+        return {"key": key, "circuit": True, "alert": alert, "state": last[1],
+                "reason": "4 agents report failures" if alert else "", **series}
+    return {"key": key, "circuit": False, "alert": alert, "desired": last[2],
+            "observed": last[3], "reason": "p99 latency 1180 ms is above 800 ms",
+            "decided": [FROM + last[0], last[2] - 1, last[2]], **series}
+
+
+REGO = "package scaling\n\nimport data.lib.thresholds\n%s\noverloaded if high_latency\n"
+FILES = {15: {"scaling/scaling.rego": REGO % "\nhigh_errors if input.errors > 0.05\n"},
+         14: {"scaling/scaling.rego": REGO % "\nhigh_errors if input.errors > 0.03\n"},
+         13: {"scaling/scaling.rego": REGO % ""}}
+
+
+class FakeDashboardApi:
+    """`page` maps each static path to the (headers, body) that a real controller serves."""
+
+    def __init__(self, page):
+        self.page, self.n_generated, self.is_leader = page, 0, True
+        self.static_responses = {"whoami": {"name": "oncall", "can_write": True,
+                             "roles": {"*": "viewer"}}}  # Maps a path to its response.
+        self.posted, self.listeners, self.unavailable, self.token = [], [], False, None
+        self.alerts, self.annotations = alerts(), annotations()
+        outer = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_GET(self):
+                outer.get(self)
+
+            def do_POST(self):
+                size = int(self.headers["Content-Length"])
+                outer.posted.append((self.path, dict(self.headers),
+                                     json.loads(self.rfile.read(size))))
+                outer.send(self, {})
+
+            def log_message(self, *args):
+                pass
+
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server.daemon_threads = True
+        self.url = f"http://127.0.0.1:{self.server.server_port}/"
+        self.thread = threading.Thread(target=self.server.serve_forever)
+        self.thread.start()
+
+    def close(self):
+        self.close_streams()
+        self.server.shutdown()
+        self.thread.join()
+        self.server.server_close()
+
+    # -- Scenario data --------------------------------------------------------
+
+    def keys(self):
+        if self.n_generated:
+            return {f"{'eu us ap'.split()[i % 3]}/team-{i * 7 % 40 + 1:02}/"
+                    f"{'deployment' if i % 9 else 'circuit'}/api-{i}": ""
+                    for i in range(self.n_generated)}
+        selected = "frontend cart catalog".split()
+        return {**{n["key"]: n["status"] for n in self.alerts if "key" in n},
+                **{f"{region}/shop/deployment/{name}": ""
+                   for region in ("eu", "us") for name in selected},
+                "eu/shop/circuit/stock": "", "us/mail/circuit/smtp": "",
+                CHECKOUT: "stuck", PAYMENTS: "open"}
+
+    def overview(self):
+        groups = {}
+        for key, alert in self.keys().items():
+            name = "/".join(key.split("/")[:2])
+            group = groups.setdefault(name, {"name": name, "targets": 0,
+                                             "circuits": 0, "alerts": 0})
+            group["circuits" if "/circuit/" in key else "targets"] += 1
+            group["alerts"] += bool(alert)
+        return {"time": NOW, "leader": 2, "revision": 7, "agents": 212,
+                "reporting": 204, "healthy_since": NOW - 40000,
+                "alerts": self.alerts, "more": 0, "annotations": self.annotations,
+                "groups": list(groups.values())}
+
+    def objects(self, query):
+        terms, keys = query.get("filter", "").lower().split(), self.keys()
+        matches = sorted((not alert, key) for key, alert in keys.items()
+                         if key.startswith(query.get("group", "")) and all(
+                             w in f"{key} {'circuit' if '/circuit/' in key else 'target'}"
+                             f" {alert}" for w in terms))
+        matches = [key for _, key in matches]
+        at = matches.index(query["after"]) + 1 if "after" in query else 0
+        selected = matches[at:at + int(query["limit"])]
+        return {"from": FROM, "to": NOW,
+                "objects": [object_row(key, keys[key]) for key in selected],
+                **({"next": selected[-1]} if at + len(selected) < len(matches) else {})}
+
+    @staticmethod
+    def explain(key, query):
+        at = int(float(query.get("at", NOW)))
+        if "/circuit/" in key:
+            return {"decision": {"time": at * 10**9, "version": 14, "trace": [
+                "policy open (139 calls)", "quorum 4 of 6 agents agree"],
+                "reason": "4 agents report failures"}}
+        step = [s for s in target_steps(key) if FROM + s[0] <= max(at, FROM)][-1]
+        guard_lines = [f"{step[4]} {step[2]} (circuit payments is open)"] if step[4] else []
+        stored_input = {} if step[4] else {"input": {"metrics": {
+            "p99_latency_ms": 1180.2, "error_rate": .006, "request_rate": 139}}}
+        return {"decision": {
+            "time": (FROM + step[0]) * 10**9, "proposed": step[1], "desired": step[2],
+            "version": 14, "reason": "p99 latency 1180 ms is above 800 ms",
+            "trace": [f"raw {step[1]}", *guard_lines, f"final {step[2]}"], **stored_input},
+            **({"rules": {"overloaded": True, "limits": {"latency_ms": 800,
+                                                      "error_rate": .03}},
+                "reason": {"desired_replicas": "data.scaling.desired_replicas is 8\n"
+                        "  scaling/scaling.rego:61 holds and gives 8\n"}}
+               if stored_input else {})}
+
+    @staticmethod
+    def bundles():
+        def version(number, since, note):
+            return {"version": number, "time": since, "user": "ci", "note": note,
+                    "tests": 64}
+
+        def divergence(key, at, current, candidate, times):
+            return {"key": key, "first": clock(at), "last": clock(at), "at": clock(at),
+                    "current": current, "candidate": candidate, "times": times}
+        periods = [[clock("00:00") + i * 1800, clock("00:30") + i * 1800, 180, 360,
+                    *((300, 1800, 1260) if i in (2, 3, 4) else (0, 1800, 1800))]
+                   for i in range(6)]
+        divergences = [divergence(PAYMENTS, "02:41", 1, 0, 1),
+                       divergence(CHECKOUT, "01:20", 7, 4, 540)]
+        return {"eu": {"active": 14, "since": clock("02:34"),
+                       "rollout": {"version": 15, "step": "shadow", "phase": "going",
+                                   "release": {"shadow_s": 3600, "canary_s": 600},
+                                   "compared": {"periods": periods, "divergences": divergences}},
+                       "versions": [
+            version(15, clock("00:00"), "fewer replicas at night"),
+            version(14, clock("02:34"), "scale checkout on errors too"),
+            version(13, NOW - 3 * 86400, "latency limit from 1000 to 800 ms")]}}
+
+    @staticmethod
+    def cluster():
+        def member(number, role, **kwargs):
+            return {"id": number, "role": role, "applied": 918204, **kwargs}
+        return {"leader": 2, "term": 41, "members": [
+            member(1, "follower", hash="7c1e90ab12", contact_ms=14),
+            member(2, "leader", hash="7c1e90ab12", contact_ms=0),
+            member(3, "unreachable", contact_ms=920000)],
+            "agents": {"count": 212, "groups": [["1.4.0", "eu", 90], ["1.3.2", "eu", 28],
+                                            ["1.4.0", "us", 94]],
+                       "unhealthy": [{"agent": "eu-node-18",
+                                "reason": "its clock is off by -3.4 s"}]}}
+
+    # -- HTTP -----------------------------------------------------------------
+
+    def send(self, handler, value, status=200):
+        body = json.dumps(value).encode()
+        handler.send_response(status)
+        handler.send_header("Content-Type", "application/json")
+        handler.send_header("Content-Length", str(len(body)))
+        handler.end_headers()
+        handler.wfile.write(body)
+
+    def get(self, handler):
+        url = urllib.parse.urlsplit(handler.path)
+        query = dict(urllib.parse.parse_qsl(url.query))
+        path = urllib.parse.unquote(url.path).removeprefix("/v1/regent/")
+        first, _, rest = path.partition("/")
+        if url.path in self.page:
+            headers, body = self.page[url.path]
+            handler.send_response(200)
+            for name, value in headers:
+                handler.send_header(name, value)
+            handler.end_headers()
+            handler.wfile.write(body)
+        elif self.unavailable:
+            self.send(handler, {"error": "stopping"}, 503)
+        elif self.token and handler.headers["Authorization"] != self.token:
+            self.send(handler, {"error": "this takes a token"}, 401)
+        elif path in self.static_responses:
+            self.send(handler, self.static_responses[path])
+        elif path == "events":
+            self.events(handler)
+        elif path.startswith("bundles/"):
+            self.send(handler, FILES[int(path.split("/")[2])])
+        elif first == "history":
+            self.send(handler, history(rest, int(query["points"])))
+        elif first == "explain":
+            self.send(handler, self.explain(rest, query))
+        elif first == "objects":
+            self.send(handler, self.objects(query))
+        elif path in ("overview", "bundles", "cluster"):
+            self.send(handler, getattr(self, path)())
+        else:
+            self.send(handler, {"error": f"no such path: {path}"}, 404)
+
+    def events(self, handler):
+        stream = queue.Queue()
+        self.listeners.append(stream)
+        handler.send_response(200)
+        handler.send_header("Content-Type", "text/event-stream")
+        handler.send_header("Connection", "close")
+        handler.end_headers()
+        self.publish("now", self.overview(), [stream])
+        while (text := stream.get()) is not None:
+            try:
+                handler.wfile.write(text.encode())
+                handler.wfile.flush()
+            except OSError:
+                break
+        handler.close_connection = True
+
+    def publish(self, kind, value, streams=None):
+        for stream in streams or self.listeners:
+            stream.put(f"id: 7\nevent: {kind}\ndata: {json.dumps(value)}\n\n")
+
+    def close_streams(self):
+        while self.listeners:
+            self.listeners.pop().put(None)

@@ -1,0 +1,124 @@
+"""End-to-end scenario with Envoy and Kubernetes: a traffic spike, a service failure and the
+recovery.
+
+Neither the service nor its clients know about Regent. Envoy checks requests and reports
+outcomes, and the agent scales the deployment. The API server is the fake one unless the
+real one is built.
+"""
+import contextlib
+import json
+import os
+
+import pytest
+from conftest import running_fleet
+from fleet import (POLICIES, FAST_ELECTION, SLOW, HttpServer, free_port, http_get,
+                   is_sanitized, make_bundle, wait_until, write)
+from real_apiserver import ADMIN, api_server
+from peers import Envoy
+
+CIRCUIT, TARGET = "eu/shop/circuit/payments", "eu/shop/deployment/payments"
+WORKLOAD = ("shop", "deployments", "payments")
+MIN_REPLICAS, MAX_REPLICAS = 1, 4
+
+# The request rate per replica is so low that any machine can cause a spike. Short
+# windows and disabled scale-in guards let the scenario finish in seconds.
+TRACKED = {"tracked": {"*": {"request_rate": 2}}}
+MANIFEST = {"rego_version": 1, "metadata": {"regent": {"scaling": "tracking"}}}
+TARGET_SPEC = {
+    "min": MIN_REPLICAS, "max": MAX_REPLICAS, "actuator": {"agent": "n1"}, "settings": {
+        "window_s": 10, "short_window_s": 5, "windows": "off",
+        "up_replicas": MAX_REPLICAS, "up_period_s": 1, "scale_down_stabilization_s": 0,
+        "down_votes": 1, "down_ticks": 1, "cooldown_s": 0, "drop_s": 0, "freeze_s": 0,
+        "flap_period_s": 0, "scale_in_check": "off"}}
+CIRCUIT_SPEC = {
+    "service": "payments", "settings": {
+        "window_s": int(10 * SLOW), "min_volume": 20, "open_ms": 1000,
+        "permits": 3, "ramp_s": 0}}
+
+
+class Shop:
+    """The Envoy and the agent around the service."""
+
+    def __init__(self, fleet, folder, service, server):
+        self.fleet, self.server, self.port = fleet, server, free_port()
+        grpc_port = free_port()
+        self.envoy = Envoy(folder, "envoy.yaml", {
+            "10000": self.port, "8080": service.port, "7421": grpc_port,
+            "0.2s": f"{10 * SLOW}s"})
+        counted = {"match": "envoy_cluster_upstream_rq_total",
+                   "tags": {"envoy_cluster_name": "payments"},
+                   "target": "payments", "signal": "requests"}
+        config = write(folder, "agent.yaml", json.dumps({"sources": {"scrape": [{
+            "url": f"http://127.0.0.1:{self.envoy.http}/stats/prometheus",
+            "interval_s": 1, "rules": [counted]}]}}))
+        self.agent = fleet.agent(
+            "n1", "eu", "--config", config,
+            "--grpc-address", f"127.0.0.1:{grpc_port}",
+            "--kubernetes", "--kubernetes-url", server.url,
+            "--kubernetes-token-file", write(folder, "token", ADMIN),
+            "--kubernetes-ca-file", server.ca, hook=())
+
+    def call(self, count=20):
+        """Sends `count` requests through Envoy and returns their (status, text) pairs."""
+        return [http_get(self.port, "/pay", seconds=20) for _ in range(count)]
+
+    def explain(self):
+        return self.fleet.regent("explain", "target", TARGET).out
+
+    def replicas(self):
+        return self.server.reconcile(WORKLOAD)
+
+
+@pytest.fixture
+def service():
+    with contextlib.closing(HttpServer()) as setup:
+        yield setup
+
+
+@pytest.fixture
+def shop(tmp_path, service):
+    if is_sanitized():
+        pytest.skip("too slow under a sanitizer; each part has its own tests")
+    folder = str(tmp_path)
+    bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED,
+                         manifest=MANIFEST)
+    with open(os.path.join(POLICIES, "tracking", "tracking.rego"),
+              encoding="utf-8") as file:
+        write(bundle, "tracking/tracking.rego", file.read())
+    with contextlib.closing(api_server(folder)) as server, \
+            running_fleet(0, "--scaling-interval", "1000", *FAST_ELECTION) as fleet:
+        server.create_workload(WORKLOAD, MIN_REPLICAS)
+        fleet.regent_json("bundle", "push", bundle, "--region", "eu")
+        fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=json.dumps(CIRCUIT_SPEC))
+        fleet.regent_json("target", "put", TARGET, "-", stdin=json.dumps(TARGET_SPEC))
+        setup = Shop(fleet, folder, service, server)
+        try:
+            setup.envoy.start()
+            setup.envoy.wait()
+            wait_until(lambda: setup.agent.peek("payments"), 60,
+                       "the agent knows the circuit")
+            yield setup
+        finally:
+            setup.envoy.kill()
+
+
+def test_traffic_spike_scales_out_and_failure_opens_circuit(shop, service):
+    def denied():
+        return [text for status, text in shop.call()
+                if status == 503 and "circuit" in text]
+
+    def all_pass():
+        return {status for status, _ in shop.call()} == {200}
+    assert all_pass()
+    wait_until(lambda: all_pass() and shop.replicas() == MAX_REPLICAS, 60,
+               "the target scales to its maximum")
+
+    service.status = 500
+    response = wait_until(denied, 60, "Envoy denies requests")[0]
+    assert json.loads(response)["circuit"] == "payments"
+
+    service.status = 200
+    wait_until(lambda: all_pass() and
+               shop.agent.peek("payments")["state"] == "closed", 60, "the circuit closes")
+
+    wait_until(lambda: shop.replicas() == MIN_REPLICAS, 60, shop.explain)

@@ -1,0 +1,280 @@
+"""Tests the dashboard API and its server-sent events on real controllers, and the terminal
+views `regent plot` and `regent top`.
+"""
+import fcntl
+import http.client
+import json
+import os
+import select
+import signal
+import struct
+import subprocess
+import termios
+import time
+from xml.etree import ElementTree
+
+import pytest
+from conftest import running_fleet
+from fleet import SLOW, http_get, make_bundle, program, wait_until
+
+BASE = "/v1/regent/"
+WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay",
+                 "us/mail/deployment/far")
+
+
+def api_get(controller, path):
+    status, text = http_get(controller.http, BASE + path)
+    assert status == 200, (path, status, text)
+    return json.loads(text)
+
+
+class Events:
+    """An open stream of server-sent events."""
+
+    def __init__(self, controller, **headers):
+        self.connection = http.client.HTTPConnection(
+            "127.0.0.1", controller.http, timeout=30 * SLOW)
+        self.connection.request("GET", BASE + "events", headers={
+            name.replace("_", "-"): value for name, value in headers.items()})
+        self.response = self.connection.getresponse()
+        self.status = self.response.status
+
+    def next(self, name, predicate=lambda data: True):
+        """Returns (id, data) of the next event called `name` that satisfies `predicate`."""
+        fields = {}
+        while True:
+            line = self.response.readline().decode()
+            assert line, "the stream ended"
+            if line == "\n":
+                if fields.get("event") == name and \
+                        predicate(data := json.loads(fields["data"])):
+                    return fields["id"], data
+                fields = {}
+            elif not line.startswith(":"):
+                field, value = line.rstrip("\n").split(": ", 1)
+                fields[field] = value
+
+    def close(self):
+        self.response.close()
+        self.connection.close()
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory):
+    with running_fleet(3, "--anonymous-data-api", "--scaling-interval", "1000") as started:
+        bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")))
+        for region in ("eu", "us"):
+            started.regent_json("bundle", "push", bundle, "--region", region,
+                                "--note", "first")
+        for key in (WEB, FAR):
+            started.regent_json("target", "put", key, "-",
+                                stdin="min: 2\nmax: 9\n")
+        started.regent_json("circuit", "put", PAY, "-", stdin="service: pay\n")
+        wait_until(lambda: len(api_get(started.leader(), "objects")["objects"]) == 3,
+                   30, "all objects are evaluated")
+        yield started
+
+
+def test_plot_renders_text_and_svg(fleet):
+    result = fleet.any().regent("plot", "target", WEB, "--since", "5m")
+    assert "desired: 2\n" in result.out and "observed: " in result.out, result
+    assert "\x1b" not in result.out
+    assert max(map(len, result.out.splitlines())) == 80
+    result = fleet.any().regent("plot", "circuit", PAY, "-o", "svg")
+    assert ElementTree.fromstring(result.out).tag.endswith("svg"), result
+    assert "state: closed" in result.out
+
+
+def test_every_member_serves_dashboard_api(fleet):
+    leader = fleet.leader().id
+    for c in fleet.controllers.values():
+        overview = api_get(c, "overview")
+        assert overview["leader"] == leader
+        assert [group["name"] for group in overview["groups"]] == \
+            ["eu/shop", "us/mail"]
+        assert "us new bundle" in [annotation["short"] for annotation in overview["marks"]]
+        first = api_get(c, "objects?limit=1")
+        rest = api_get(c, "objects?after=" + first["next"])
+        assert len(first["objects"] + rest["objects"]) == 3
+        assert "next" not in rest
+        history = api_get(c, f"history/{WEB}?points=9")
+        assert history["steps"][-1][2] == 2 and history["limits"]["max"] == 9
+        assert api_get(c, "explain/" + WEB)["object"]["key"] == WEB
+        assert api_get(c, "bundles")["eu"]["versions"][0]["note"] == "first"
+        assert "package scaling" in \
+            api_get(c, "bundles/eu/1")["scaling/scaling.rego"]
+        cluster = api_get(c, "cluster")
+        assert len(cluster["members"]) == 3
+        assert cluster["agents"]["count"] == 0
+        assert api_get(c, "whoami") == {"acts": False, "can_write": False, "roles": {"*": "viewer"}}
+
+
+def test_explain_returns_decision_at_given_time(fleet):
+    leader = fleet.leader()
+    decided = api_get(leader, "explain/" + PAY)["decision"]["time"] // 10 ** 9
+    for at in decided, 2 ** 63 - 1:
+        expected = api_get(leader, f"explain/{PAY}?at={at}")
+        assert expected["decision"]["key"] == PAY and "now" not in expected
+    status, text = http_get(leader.http, f"{BASE}explain/{PAY}?at=9")
+    assert status == 404 and "no decision from that time" in text
+
+
+def test_action_without_csrf_header_is_rejected(fleet):
+    status, text = http_get(fleet.any().http, BASE + "actions/pause", "POST",
+                            json.dumps({"key": WEB, "note": "x"}))
+    assert status == 403 and "Regent-Act" in text
+
+
+def test_event_stream_resumes_from_last_event_id(fleet):
+    """Resuming with Last-Event-ID works on the leader and on a follower."""
+    for c in (fleet.leader(), fleet.followers()[0]):
+        events = Events(c)
+        event_id, overview = events.next("now")
+        assert overview["groups"]
+        c.regent_json("target", "pause", WEB, "--note", "for a test")
+        assert events.next("audit")[1]["text"] == "for a test"
+        events.next("now", lambda overview: "override" in
+                    [alert["word"] for alert in overview["needs"]])
+        events.close()
+        c.regent_json("target", "resume", WEB)
+        events = Events(c, Last_Event_ID=event_id)
+        events.next("now", lambda overview: "override" not in
+                    [alert["word"] for alert in overview["needs"]])
+        events.close()
+
+
+def test_event_streams_are_limited(fleet):
+    c = fleet.any()
+    events = [Events(c) for _ in range(16)]
+    assert all(stream.status == 200 for stream in events)
+    extra = Events(c)
+    assert extra.status == 503 and extra.response.headers["Retry-After"]
+    extra.close()
+    for stream in events:
+        assert stream.next("now")[1]["groups"]
+        stream.close()
+
+    def has_room():
+        again = Events(c)
+        again.close()
+        return again.status == 200
+    wait_until(has_room, 40, "closed streams free their slots")
+
+
+BUSY = """package scaling
+
+desired_replicas := floor(time.parse_rfc3339_ns(input.time) / 1000000000) - {}
+"""
+
+
+def test_sixteen_viewers_use_little_cpu(make_fleet, tmp_path):
+    """Each tick changes more targets than the event stream lists, and each viewer polls its
+    visible rows as the dashboard does. The viewers may add at most 5% of a core.
+    """
+    busy = make_fleet(0, "--scaling-interval", "1000")
+    c = busy.any()
+    (tmp_path / "busy.rego").write_text(BUSY.format(int(time.time()) - 9))
+    busy.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
+    assert c.regent("apply", "-f", "-", stdin=json.dumps({"targets": {
+        f"eu/shop/deployment/web{i}": {"min": 1, "max": 100000, "replicas": 1,
+                                       "settings": {"up_period_s": 1}}
+        for i in range(150)}})).code == 0
+
+    def cost(watch):
+        """Returns the fraction of a core that the controller uses over ten ticks."""
+        def used():
+            with open(f"/proc/{c.process.pid}/stat", encoding="ascii") as file:
+                fields = file.read().rsplit(")", 1)[1].split()
+            return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
+        started, before = time.monotonic(), used()
+        for _ in range(5):
+            busy.wait_ticks("scale", 2)
+            watch()
+        return (used() - before) / (time.monotonic() - started)
+
+    unwatched = cost(lambda: None)
+    pages = [Events(c) for _ in range(16)]
+    for page in pages:
+        page.next("decision")
+    watched = cost(lambda: [api_get(c, "objects?limit=100") for _ in pages])
+    for page in pages:
+        page.close()
+    assert watched - unwatched < .05 * SLOW, (unwatched, watched)
+
+
+# -- regent top ---------------------------------------------------------------
+
+
+class Screen:
+    """Runs `regent top` in an 80-column pseudo-terminal."""
+
+    def __init__(self, controller):
+        self.terminal, self.slave = os.openpty()
+        fcntl.ioctl(self.slave, termios.TIOCSWINSZ,
+                    struct.pack("4H", 24, 80, 0, 0))
+        self.before = termios.tcgetattr(self.slave)
+        self.output = ""
+        self.process = subprocess.Popen(
+            [program("regent"), "top", "--socket", controller.socket],
+            stdin=self.slave, stdout=self.slave, stderr=self.slave,
+            env={**os.environ, "TERM": "xterm", "NO_COLOR": "1"})
+
+    def wait_for(self, text):
+        """Reads up to `text` and returns the output that preceded it."""
+        while text not in self.output:
+            ready, _, _ = select.select([self.terminal], [], [], 30 * SLOW)
+            assert ready, f"no {text!r} in {self.output!r}"
+            self.output += os.read(self.terminal, 4096).decode("latin-1")
+        before, self.output = self.output.split(text, 1)
+        return before
+
+    def type(self, keys):
+        os.write(self.terminal, keys.encode())
+
+    def wait_exit(self):
+        """Asserts that the terminal is restored, and returns the exit code."""
+        self.wait_for("\x1b[?1049l")
+        code = self.process.wait(30 * SLOW)
+        assert termios.tcgetattr(self.slave) == self.before
+        os.close(self.slave)
+        os.close(self.terminal)
+        return code
+
+
+def test_top_shows_objects_and_overrides_circuit(fleet):
+    def mode():
+        return fleet.regent_json("circuit", "show", PAY)["mode"]
+
+    screen = Screen(fleet.any())
+    result = screen.wait_for(PAY)
+    assert "/3 members up" in result and "CUR/DES/MAX" in result
+    assert "\x1b[3" not in screen.wait_for("q quit")
+    screen.type("/")
+    screen.wait_for("Filter (")
+    screen.type("circuit\n")
+    screen.wait_for("filter: circuit")
+    screen.type("f")
+    screen.wait_for("open or closed")
+    screen.type("open\n")
+    screen.wait_for("Duration")
+    screen.type("\x1b")  # Escape cancels the override.
+    screen.wait_for("q quit")
+    assert mode() == "auto"
+    for key, prompt, keys, expected in (
+            ("f", "open or closed", "open\n30m\ndrill\n", "forced_open"),
+            ("r", "removing the override", "done\n", "auto")):
+        screen.type(key)
+        screen.wait_for(prompt)
+        screen.type(keys)
+        # curses redraws only the part of a prompt that differs from the previous one.
+        screen.wait_for("q quit")
+        wait_until(lambda: mode() == expected, 30, f"the mode is {expected}")
+    screen.type("q")
+    assert screen.wait_exit() == 0
+
+
+def test_top_restores_terminal_on_sigterm(fleet):
+    screen = Screen(fleet.any())
+    screen.wait_for("q quit")
+    screen.process.terminate()
+    assert screen.wait_exit() == -signal.SIGTERM

@@ -1,0 +1,254 @@
+"""Tests recovery from lost, stale and corrupt data directories, clock skew and lost members.
+No acknowledged write may be lost, and no member may diverge undetected.
+"""
+import glob
+import os
+import shutil
+import signal
+import subprocess
+
+import pytest
+from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, is_sanitized,
+                   wait_until)
+
+KEY = "eu/a/deployment/precious"
+SPEC = "min: 7\nmax: 9\n"
+
+
+def healthy(c):
+    return c.is_running() and http_get(c.http, "/health")[0] == 200
+
+
+def is_cluster_healthy(fleet):
+    """Returns True if `cluster status` succeeds: all members are up, admitted and consistent."""
+    return fleet.any().regent("cluster", "status").code == OK
+
+
+def has_target(c):
+    return c.regent("target", "show", KEY).code == OK
+
+
+def copy_data_dir(c):
+    to = c.folder + ".copy"
+    shutil.rmtree(to, ignore_errors=True)
+    shutil.copytree(c.folder, to)
+    return to
+
+
+def restore_data_dir(c, old):
+    shutil.rmtree(c.folder)
+    shutil.copytree(old, c.folder)
+
+
+def test_stale_data_dir_loses_no_write(make_fleet):
+    """Peers remember the member's last incarnation. The stale copy therefore cannot form a
+    quorum with one peer in place of the member that acknowledged later writes.
+    """
+    fleet = make_fleet(3)
+    one, two, third = fleet.controllers.values()
+    third.stop()
+    old = copy_data_dir(third)
+    third.start()
+    wait_until(lambda: is_cluster_healthy(fleet), 30, "all members are up")
+    two.kill()
+    fleet.leader()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    one.kill()
+    third.kill()
+    restore_data_dir(third, old)
+    two.start(wait=False)
+    third.start(wait=False)
+    wait_until(lambda: "resynchronizing" in third.log_text(), 30,
+               "the stale member resynchronizes")
+    assert not healthy(two), "a leader was elected without member 1"
+    one.start()
+    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
+        has_target, fleet.controllers.values())), 60, "all members have the target")
+    assert os.path.isdir(os.path.join(third.folder, "before", "state"))
+
+
+def test_live_copy_of_data_dir_causes_no_divergence(make_fleet):
+    """A copy of a running member cannot be detected as stale, so the write that only member 1
+    kept may be lost. The other two reuse a term, so the Raft logs do not reveal the
+    conflict; the members must still converge.
+    """
+    fleet = make_fleet(3)
+    one, two, third = fleet.controllers.values()
+    fleet.regent_json("cluster", "transfer-leader", str(two.id))
+    old = copy_data_dir(third)
+    two.kill()
+    fleet.leader()
+    one.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    one.kill()
+    third.kill()
+    restore_data_dir(third, old)
+    two.start(wait=False)
+    third.start(wait=False)
+    wait_until(lambda: healthy(two) and healthy(third), 30, "members 2 and 3 are healthy")
+    # Advance member 3 as far as member 1 may have seen it. Otherwise member 1 reports
+    # that member 3 lost entries too, and an operator must choose between them.
+    for n in range(3):
+        two.regent_json("target", "put", f"{KEY}{n}", "-", stdin=SPEC)
+    one.start()
+    wait_until(lambda: "resynchronizing" in one.log_text() or has_target(two), 60, 
+        "the divergence is detected")
+    wait_until(lambda: is_cluster_healthy(fleet) and
+               len({has_target(c) for c in fleet.controllers.values()}) == 1, 60,
+               "all members converge")
+
+
+def test_lost_data_dir_is_rebuilt_after_init(make_fleet):
+    fleet = make_fleet(3)
+    one, _, third = fleet.controllers.values()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    third.kill()
+    shutil.rmtree(third.folder)
+    third.init()
+    third.start(wait=False)
+    wait_until(lambda: "has caught up" in third.log_text(), 60, "the member catches up")
+    one.kill()  # Member 3 is now needed for a quorum.
+    wait_until(lambda: healthy(third) and has_target(third), 30,
+               "two members form a quorum")
+
+
+def test_majority_data_loss_logs_recovery_command(make_fleet):
+    fleet = make_fleet(3)
+    one, *others = fleet.controllers.values()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    wait_until(lambda: has_target(one), 10, "the member has the target")
+    for c in others:
+        c.kill()
+    for c in others:
+        shutil.rmtree(c.folder)
+        c.init()
+        c.start(wait=False)
+    wait_until(lambda: "`regent cluster recover` on a member" in one.log_text(), 30,
+               "the log suggests cluster recover")
+    assert one.regent("cluster", "recover").code == OK
+    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
+        has_target, fleet.controllers.values())), 60, "all members have the target")
+
+
+def test_offline_recover_rebuilds_cluster_from_last_member(make_fleet):
+    fleet = make_fleet(3)
+    one, *others = fleet.controllers.values()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    wait_until(lambda: has_target(one), 10, "the member has the target")
+    for c in others:
+        c.kill()
+        shutil.rmtree(c.folder)
+        c.init()
+    one.stop()
+    completed = subprocess.run([one.argv[0], "recover", *one.argv[1:]],
+                               capture_output=True, text=True, timeout=60)
+    assert completed.returncode == 0 and "rejoin" in completed.stdout, completed
+    fleet.start()
+    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
+        has_target, fleet.controllers.values())), 60, "all members have the target")
+
+
+def test_corrupt_vote_file_is_reported_and_fixed_by_rejoin(make_fleet):
+    fleet = make_fleet(3)
+    third = fleet.controllers[3]
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    third.stop()
+    path = os.path.join(third.folder, "raft", "vote")
+    with open(path, "r+b") as file:
+        file.seek(5)
+        file.write(b"7")
+    completed = subprocess.run(third.argv, capture_output=True, text=True,
+                               timeout=60)
+    assert completed.returncode == 1 and f"{path} is damaged" in completed.stderr, completed
+    assert "regentd rejoin" in completed.stderr, completed
+    subprocess.run([third.argv[0], "rejoin", *third.argv[1:]], check=True,
+                   timeout=60)
+    third.start(wait=False)
+    wait_until(lambda: is_cluster_healthy(fleet) and has_target(third), 60,
+               "the member is back")
+
+
+def test_rejoin_fails_for_single_member(make_fleet):
+    c = make_fleet(1).any()
+    c.stop()
+    completed = subprocess.run([c.argv[0], "rejoin", *c.argv[1:]],
+                               capture_output=True, text=True, timeout=60)
+    assert completed.returncode == 1 and "the only one" in completed.stderr, completed
+    c.start()
+
+
+def test_stopping_leader_transfers_leadership(make_fleet):
+    fleet = make_fleet(3, "--election-timeout", "15000")
+    leader = fleet.leader()
+    others = fleet.followers()
+    leader.send(signal.SIGTERM)
+    wait_until(lambda: any(c.status().get("role") == "leader" for c in others), 8,
+               "another member leads before the election timeout")
+
+
+def test_member_without_quorum_serves_only_stale_reads(make_fleet):
+    fleet = make_fleet(3)
+    one, *others = fleet.controllers.values()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    wait_until(lambda: has_target(one), 10, "the member has the target")
+    for c in others:
+        c.kill()
+    assert one.regent("status").code == NOLEADER  # Even if it has not stepped down yet.
+    wait_until(lambda: not healthy(one), 30, "the member reports itself unhealthy")
+    result = one.regent("target", "show", KEY)
+    assert result.code == NOLEADER and "--stale" in result.err, result
+    result = one.regent("target", "show", KEY, "--stale")
+    assert result.code == OK and " ago: " in result.err, result
+    [row] = one.regent_json("target", "list", "--stale")
+    assert row["key"] == KEY and 0 < row["stale_ms"] < 60000 * SLOW, row
+    wait_until(lambda: "reachable=1 voters=3 quorum=2" in one.log_text(), 30,
+               "the log reports the lost quorum")
+
+
+def test_agent_follows_reinitialized_cluster(make_fleet):
+    fleet = make_fleet(1)
+    c, key = fleet.any(), "eu/a/circuit/pay"
+    c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
+    for _ in range(5):
+        c.regent_json("circuit", "force", key, "closed")
+    agent = fleet.agent("n1", "eu")
+    wait_until(lambda: agent.circuit("pay").get("state") == "closed", 30, "the "
+        "agent knows the circuit")
+    c.stop()
+    shutil.rmtree(c.folder)
+    c.init()
+    fleet.start()
+    assert c.regent("circuit", "show", key).code == NOTFOUND
+    c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
+    c.regent_json("circuit", "force", key, "open")
+    wait_until(lambda: agent.circuit("pay").get("state") == "open", 30, "the "
+        "agent sees the override")
+
+
+def test_skewed_member_clock_does_not_expire_override(make_fleet):
+    library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not library:
+        pytest.skip("faketime is not installed")
+    if is_sanitized():
+        pytest.skip("a sanitizer build does not allow LD_PRELOAD")
+    fleet = make_fleet(3)
+    third, key = fleet.controllers[3], "eu/a/circuit/pay"
+    third.stop()
+    third.env = {"LD_PRELOAD": library[0], "FAKETIME": "+3h",
+                 "DONT_FAKE_MONOTONIC": "1",
+                 "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    third.start()
+    wait_until(lambda: "direction=ahead" in third.log_text(), 30,
+               "the member logs its clock skew")
+    fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
+    fleet.regent_json("circuit", "force", key, "open", "--for", "30m")
+    for _ in range(6):  # Try to make the skewed member the leader.
+        leader = fleet.leader()
+        if leader is third:
+            break
+        leader.stop()
+        wait_until(fleet.find_leader, 30, "another member becomes leader")
+        leader.start()
+    third.regent_json("circuit", "put", "eu/a/circuit/other", "-",
+                      stdin="service: other\n")
+    fleet.wait_ticks("circuit", 3)
+    assert fleet.regent_json("circuit", "show", key)["mode"] == "forced_open"

@@ -1,0 +1,101 @@
+"""Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
+import subprocess
+
+from fleet import OK, Agent, Controller, wait_until
+
+KEY = "eu/a/deployment/precious"
+SPEC = "min: 7\nmax: 9\n"
+
+
+def status(c):
+    """Returns (exit code, members by ID). The code is 0 only if all are up and consistent."""
+    result = c.regent("cluster", "status", "--json")
+    return result.code, {row["id"]: row for row in result.json()["members"]}
+
+
+def is_cluster_healthy(c, *ids):
+    code, rows = status(c)
+    return code == OK and sorted(rows) == sorted(ids) and \
+        not any("part" in row for row in rows.values())
+
+
+def has_target(c):
+    return c.regent("target", "show", KEY).code == OK
+
+
+def new_member(fleet, member_id):
+    """Initializes a joining member that knows only its own address."""
+    c = Controller(fleet.home, member_id, [], ())
+    c.join([c])
+    subprocess.run([c.argv[0], "join", *c.argv[1:]], check=True,
+                   capture_output=True, timeout=60)
+    return c
+
+
+def assert_agent_syncs(fleet, *controllers):
+    """Asserts that an agent synchronizes when it knows only these controllers."""
+    endpoints = [",".join(c.urls) for c in controllers]
+    fleet.agents["a"] = agent = Agent(fleet.home, "a", "eu", endpoints, ())
+    agent.start()
+    wait_until(lambda: agent.feed().get("fresh") and agent.feed().get("in_sync"),
+               30, agent.log_text)
+    agent.stop()
+
+
+def test_membership_changes_keep_cluster_available(make_fleet):
+    fleet = make_fleet(3)
+    one, two, three = fleet.controllers.values()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+
+    # An operator transfers leadership.
+    for c in (two, one):
+        assert three.regent_json("cluster", "transfer-leader", str(c.id)) == \
+            {"member": c.id}
+        assert fleet.leader() is c
+    assert "not in the cluster" in one.regent("cluster", "transfer-leader", "9").err
+
+    # A new member joins as a spare, catches up and becomes a voter.
+    four = new_member(fleet, 4)
+    address = f"127.0.0.1:{four.peer_port}"
+    two.regent_json("cluster", "add", "4", address, "--note", "more")
+    two.regent_json("cluster", "add", "4", address)  # Adding it again is idempotent.
+    _, rows = status(one)
+    assert rows[4]["part"] == "spare", rows
+    fleet.controllers[4] = four.start()
+    wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4), 60, "four members vote")
+    assert has_target(four)
+    assert_agent_syncs(fleet, one)
+    assert_agent_syncs(fleet, four)  # It has the same cluster ID.
+
+    # The leader removes itself: it transfers leadership and then exits.
+    one.regent_json("cluster", "remove", "1")
+    wait_until(lambda: not one.is_running(), 30, "the removed member exits")
+    assert "removed from the cluster" in one.log_text()
+    completed = subprocess.run(one.argv, capture_output=True, text=True,
+                               timeout=60)
+    assert completed.returncode == 3 and "was removed" in completed.stderr, completed
+    wait_until(lambda: is_cluster_healthy(two, 2, 3, 4), 30, "three members remain")
+
+    # A removal that would lose the quorum is rejected.
+    three.kill()
+    wait_until(lambda: status(two)[1][3]["role"] == "unreachable", 30,
+               "member 3 is unreachable")
+    result = two.regent("cluster", "remove", "4")
+    assert result.code != OK and "only 1 of 2" in result.err, result
+    events = [row.get("event") for row in two.regent_json("audit", "list")]
+    assert {"member", "member-added", "member-removed"} <= set(events), events
+
+    # After the quorum is lost, the last member recovers and another one rejoins it.
+    assert "needs no recovery" in two.regent("cluster", "recover").err
+    four.kill()
+    wait_until(lambda: two.regent("cluster", "recover").code == OK, 30,
+               "cluster recover is accepted")
+    wait_until(lambda: two.status().get("role") == "leader", 30, "member 2 leads alone")
+    two.regent_json("target", "put", KEY + "2", "-", stdin=SPEC)
+    four.argv += ["--peers", f"2=127.0.0.1:{two.peer_port}"]
+    four.start(wait=False)
+    wait_until(lambda: four.is_running() and "has caught up" in four.log_text(), 60,
+               "member 4 catches up without member 3")
+    two.regent_json("cluster", "remove", "3")
+    wait_until(lambda: is_cluster_healthy(two, 2, 4), 60, "two members vote")
+    del fleet.controllers[1], fleet.controllers[3]

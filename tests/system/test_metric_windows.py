@@ -1,0 +1,231 @@
+"""Tests metric windows: persistence, backfill from peers, clock skew and unauthorized
+reporters. The tests build agent reports themselves and push them over the SP protocol.
+"""
+import json
+import shutil
+import socket
+import struct
+import threading
+import time
+
+import wire
+from fleet import OK, SLOW, run_regent, wait_until, write
+
+FAST_OPTIONS = ("--scaling-interval", "1000", "--election-timeout", "500")
+KEY = "eu/shop/deployment/web"
+
+
+class Reporter:
+    """A fake agent that pushes one report per second to a controller. Like a real agent, it
+    queues the reports that it cannot deliver.
+    """
+
+    def __init__(self, controller, name="r1", region="eu", ahead_s=0,
+                 requests=10):
+        self.port, self.name, self.region = controller.report_port, name, region
+        self.ahead_s, self.requests = ahead_s, requests
+        self.socket, self.pending, self.seq = None, [], 0
+        self.key, self.sent = KEY, 0
+        self.stopping = threading.Event()
+        self.thread = threading.Thread(target=self.run)
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.thread.join(30)
+
+    def connect(self):
+        self.socket = socket.create_connection(("127.0.0.1", self.port), 2)
+        self.socket.sendall(b"\0SP\0\0\x50\0\0")  # The SP header of a PUSH socket.
+        raw = b""
+        while len(raw) < 8:
+            chunk = self.socket.recv(8 - len(raw))
+            if not chunk:
+                raise ConnectionResetError
+            raw += chunk
+
+    def close(self):
+        if self.socket:
+            self.socket.close()
+        self.socket = None
+
+    def send_all(self):
+        while self.pending:
+            raw, requests = self.pending[0]
+            try:
+                if self.socket is None:
+                    self.connect()
+                self.socket.sendall(struct.pack(">Q", len(raw)) + raw)
+            except OSError:
+                self.close()
+                return
+            self.pending.pop(0)
+            self.sent += requests
+
+    def enqueue_report(self, now_s):
+        clock = now_s + self.ahead_s
+        bucket = {"key": self.key, "start": clock - 1,
+                  "requests": self.requests, "errors": 0}
+        self.pending.append((wire.message(
+            "report", agent=self.name, region=self.region, epoch=1,
+            seq=self.seq, time=clock * 10**9, buckets=[bucket]),
+            self.requests))
+        self.seq += 1
+
+    def run(self):
+        last = int(time.time())
+        while not self.stopping.wait(0.05):
+            now_s = int(time.time())
+            for second in range(last + 1, now_s + 1):
+                self.enqueue_report(second)
+            last = now_s
+            self.send_all()
+        self.close()
+
+
+def window_status(controller):
+    return controller.status().get("signals", {})
+
+
+def has_coverage(controller, seconds):
+    return window_status(controller).get("known_s", 0) >= seconds
+
+
+def push_sized_by_samples(fleet, folder, samples):
+    """Pushes a policy that returns 7 replicas once the window has `samples` calls."""
+    write(folder, "scaling.rego", f"""package scaling
+
+import rego.v1
+
+default desired_replicas := 2
+
+desired_replicas := 7 if input.window.samples >= {samples}
+""")
+    result = fleet.regent("bundle", "push", folder, "--region", "eu")
+    assert result.code == OK, result
+
+
+def test_windows_survive_controller_kill(make_fleet, tmp_path):
+    fleet = make_fleet(1, *FAST_OPTIONS)
+    controller = fleet.controllers[1]
+    fleet.regent_json("target", "put", KEY, "-", stdin='{"min":1,"max":9}')
+    with Reporter(controller) as reporter:
+        wait_until(lambda: has_coverage(controller, 25) and window_status(controller)["agents"],
+                   60, "the window covers 25 s")
+        wait_until(lambda: reporter.sent >= 200, 60, "200 calls are reported")
+    # No more reports follow, so the data after the restart must come from disk.
+    wait_until(lambda: has_coverage(controller, 28), 30, "the reports are persisted")
+    before = window_status(controller)["known_s"]
+    controller.kill()
+    controller.start()
+    fleet.leader()
+    status = controller.status()
+    assert status["signals"]["known_s"] >= before - 5, status
+    assert status["uptime_s"] < before - 5 or SLOW > 1, status
+    assert status["signals"]["keys"] == 1
+    assert " keys=1" in controller.log_text()
+    push_sized_by_samples(fleet, str(tmp_path), 150)
+    wait_until(lambda: fleet.regent_json("target", "show", KEY)["desired"] == 7, 30,
+               "the window has the reports from before the kill")
+
+
+def test_member_without_metric_blocks_backfills_from_peer(make_fleet):
+    fleet = make_fleet(3, *FAST_OPTIONS)
+    follower = fleet.followers()[0]
+    others = [c for c in fleet.controllers.values() if c is not follower]
+    wait_until(lambda: all(has_coverage(c, 40) for c in others), 90,
+               "the windows cover 40 s")
+    follower.kill()
+    shutil.rmtree(follower.folder + "/slots")
+    follower.start()
+    wait_until(lambda: has_coverage(follower, 55), 60, "the window is backfilled")
+    assert "backfilled metric windows" in follower.log_text()
+    # The coverage exceeds the member's uptime.
+    status = follower.status()
+    assert status["signals"]["known_s"] > status["uptime_s"] + 10, status
+
+
+def test_agent_clock_skew_is_reported(dev):
+    controller = dev.any()
+    fleet_row = {}
+
+    def row():
+        rows = [r for r in dev.regent_json("agent", "list")
+                if r["agent"] == "slow-clock"]
+        fleet_row.update(rows[0] if rows else {})
+        return fleet_row.get("heard", {}).get("skew_s", 0) == 40
+
+    agent = dev.agent("slow-clock", "eu")
+    wait_until(lambda: any(r["agent"] == "slow-clock"
+                           for r in dev.regent_json("agent", "list")), 30,
+               "the agent is registered")
+    agent.kill()
+    with Reporter(controller, "slow-clock", ahead_s=40):
+        wait_until(row, 30, "agent list shows the clock skew")
+        wait_until(lambda: controller.metric("regent_agents_skewed") == 1, 30,
+                   "regent_agents_skewed is 1")
+        listed = run_regent("agent", "list", "--socket", controller.socket)
+        assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
+    assert "skew_s=40 direction=ahead" in controller.log_text()
+
+
+def test_report_from_unauthorized_agent_is_rejected(dev):
+    controller = dev.any()
+    key = "eu/shop/deployment/bound"
+    dev.regent_json("target", "put", key, "-",
+                    stdin='{"min":1,"max":9,"agents":["r7"]}')
+    metric = 'regent_report_buckets_total{result="unauthorized"}'
+    with Reporter(controller, "stranger") as unbound:
+        unbound.key = key
+        wait_until(lambda: controller.metric(metric) > 0, 30,
+                   "buckets of an unlisted agent are rejected")
+    before = controller.metric(metric)
+    with Reporter(controller, "r8", region="us") as other:
+        other.key = key
+        wait_until(lambda: controller.metric(metric) > before, 30,
+                   "buckets from another region are rejected")
+
+
+def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
+    """Follows statsd datagrams from two agents to the policy input and the target's size."""
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    key = "eu/shop/deployment/mailer"
+    write(str(tmp_path), "scaling.rego", "package scaling\n\n"
+          "import rego.v1\n\ndefault desired_replicas := 1\n\n"
+          "desired_replicas := ceil(input.metrics.depth / 10)\n")
+    result = fleet.regent("bundle", "push", str(tmp_path), "--region", "eu")
+    assert result.code == OK, result
+    fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
+        "min": 1, "max": 20, "replicas": 1, "gauges": {"depth": "sum"}}))
+    sizes = {}
+    for name, size in (("s1", 30), ("s2", 12)):
+        socket_path = str(tmp_path / (name + ".socket"))
+        config = write(str(tmp_path), name + ".yaml", json.dumps({"sources": {
+            "statsd": {"socket": socket_path, "rules": [
+                {"match": "mail.waiting", "target": "mailer",
+                 "signal": "gauge", "name": "depth"}]}}}))
+        fleet.agent(name, "eu", "--config", config)
+        sizes[socket_path] = size
+
+    def send_statsd(line):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as app:
+            for socket_path, size in sizes.items():
+                try:
+                    app.sendto(line.format(size).encode(), socket_path)
+                except OSError:
+                    pass  # The agent has not created its socket yet.
+
+    def scaled_out():
+        send_statsd("mail.waiting:{}|g|#queue:out")
+        return fleet.regent_json("target", "show", key)["desired"] == 5
+
+    wait_until(scaled_out, 60, "5 replicas for a depth of 42")
+    decision = fleet.regent_json("explain", "target", key)["decision"]
+    assert decision["input"]["metrics"]["depth"] == 42
+    assert decision["proposed"] == 5
+    for agent in fleet.agents.values():
+        assert agent.metric('regent_agent_source_samples_total{'
+                            'source="statsd",result="used"}') > 0

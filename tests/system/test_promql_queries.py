@@ -1,0 +1,181 @@
+"""Tests targets that scale on PromQL queries, against a real Prometheus."""
+import json
+import os
+import shutil
+import urllib.parse
+
+import pytest
+from fleet import (OK, REFUSED, HttpServer, Process, free_port, http_get,
+                   wait_until, write)
+
+pytestmark = pytest.mark.skipif(shutil.which("prometheus") is None,
+                                reason="prometheus is not installed")
+
+POLICY = """package scaling
+
+desired_replicas := ceil(input.metrics.queue_depth / 10)
+"""
+# Disable the scale-in delays, so that tests need not wait.
+DATA = {"regent": {"targets": {"*": {"scale_down_stabilization_s": 0, "cooldown_s": 0}}}}
+CONFIG = """global: {scrape_interval: 1s, scrape_timeout: 1s}
+scrape_configs:
+  - job_name: app
+    static_configs: [{targets: ["127.0.0.1:%d"]}]
+"""
+
+
+@pytest.fixture(scope="module")
+def exporter():
+    """Starts the HTTP endpoint that Prometheus scrapes."""
+    exporter = HttpServer("text/plain; version=0.0.4")
+    yield exporter
+    exporter.close()
+
+
+@pytest.fixture(scope="module")
+def prometheus(exporter, tmp_path_factory):
+    """Starts Prometheus and yields its port."""
+    home = str(tmp_path_factory.mktemp("prometheus"))
+    port = free_port()
+    config = write(home, "prometheus.yml", CONFIG % exporter.port)
+    process = Process("prometheus", [
+        "prometheus", "--config.file", config, "--storage.tsdb.path",
+        os.path.join(home, "data"), "--web.listen-address",
+        f"127.0.0.1:{port}"], os.path.join(home, "log")).start()
+    wait_until(lambda: http_get(port, "/-/ready")[0] == 200, 60, "Prometheus is ready")
+    yield port
+    process.kill()
+
+
+@pytest.fixture(scope="module")
+def fleet(prometheus, tmp_path_factory):
+    """Starts three controllers that query Prometheus and evaluate every second."""
+    from conftest import running_fleet
+    with running_fleet(3, "--scaling-interval", "1000", "--prometheus-url",
+                       f"http://127.0.0.1:{prometheus}") as fleet:
+        folder = str(tmp_path_factory.mktemp("bundle"))
+        write(folder, "scaling.rego", POLICY)
+        write(folder, "data.json", json.dumps(DATA))
+        result = fleet.regent("bundle", "push", folder, "--region", "*")
+        assert result.code == OK, result
+        yield fleet
+
+
+def put_target(fleet, key, **queries):
+    fleet.regent_json("target", "put", key, "-", stdin=json.dumps(
+        {"min": 1, "max": 20, "replicas": 2, "queries": queries}))
+    return key
+
+
+def show(fleet, key):
+    return fleet.regent_json("target", "show", key)
+
+
+def prometheus_query(port, query, time_ns):
+    """Returns the value of a query at `time_ns` directly from Prometheus, or None."""
+    path = "/api/v1/query?" + urllib.parse.urlencode(
+        {"query": query, "time": f"{time_ns / 1e9:.3f}"})
+    status, text = http_get(port, path)
+    assert status == 200, text
+    result = json.loads(text)["data"]["result"]
+    return float(result[0]["value"][1]) if result else None
+
+
+def latest_decision(fleet, key):
+    """Returns the latest decision that stored its input."""
+    return fleet.regent_json("explain", "target", key)["decision"]
+
+
+def assert_as_recorded(fleet, port, key):
+    decision = latest_decision(fleet, key)
+    assert decision["input"]["metrics"]["queue_depth"] == \
+        prometheus_query(port, "sum(queue_depth)", decision["tick"])
+
+
+def test_target_scales_on_query_result(fleet, prometheus, exporter):
+    exporter.body = b"queue_depth 45\n"
+    key = put_target(fleet, "q1/shop/deployment/worker",
+                     queue_depth="sum(queue_depth)")
+    wait_until(lambda: show(fleet, key)["desired"] == 5, 40, "ceil(45 / 10) replicas")
+    assert_as_recorded(fleet, prometheus, key)
+    exporter.body = b"queue_depth 31\n"
+    wait_until(lambda: show(fleet, key)["desired"] == 4, 40, "the target scales in")
+    assert_as_recorded(fleet, prometheus, key)
+    leader = fleet.leader()
+    assert leader.metric('regent_queries_total{result="number"}') > 0
+    # Followers run no queries, so they report that a current evaluation is unavailable.
+    for member in fleet.controllers.values():
+        explanation = member.regent_json("explain", "target", key)
+        assert ("now" in explanation) != ("now_why_not" in explanation), explanation
+        if member is not leader:
+            assert "only the leader" in explanation["now_why_not"]
+            assert "now: unavailable: " in member.regent("explain", "target",
+                                                       key).out
+    # The next leader also queries at the timestamp of each tick.
+    leader.kill()
+    exporter.body = b"queue_depth 88\n"
+    wait_until(lambda: show(fleet, key)["desired"] == 9, 60, "the new leader scales out")
+    assert_as_recorded(fleet, prometheus, key)
+    leader.start()
+    wait_until(lambda: leader.status().get("leader"), 30, "the member is back")
+
+
+def test_empty_result_is_not_treated_as_zero(fleet, exporter):
+    exporter.body = b"queue_depth 62\n"
+    key = put_target(fleet, "q2/shop/deployment/worker",
+                     queue_depth="sum(queue_depth)")
+    wait_until(lambda: show(fleet, key)["desired"] == 7, 40, "62 / 10")
+    exporter.body = b"other 1\n"
+    wait_until(lambda: fleet.leader().metric(
+        'regent_queries_total{result="nothing"}') > 0, 40, "a query returns an empty vector")
+    wait_until(lambda: "has no answer" in json.dumps(latest_trace(fleet, key)), 40,
+               "the policy result is undefined")
+    assert show(fleet, key)["desired"] == 7
+    exporter.body = b"queue_depth 71\n"
+    wait_until(lambda: show(fleet, key)["desired"] == 8, 40, "the target scales again")
+
+
+def latest_trace(fleet, key):
+    rows = fleet.regent("decisions", "--target", key, "--limit", "1",
+                        "--json").lines()
+    return rows[-1].get("trace") if rows else None
+
+
+def test_result_with_several_series_is_ignored(fleet, exporter):
+    exporter.body = b'queue_depth{q="a"} 50\nqueue_depth{q="b"} 60\n'
+    key = put_target(fleet, "q3/shop/deployment/worker",
+                     queue_depth='queue_depth{q=~"a|b"}')
+    wait_until(lambda: fleet.leader().metric(
+        'regent_queries_total{result="many"}') > 2, 40, "the multi-series results are counted")
+    assert show(fleet, key)["desired"] == 2
+    assert fleet.regent("target", "delete", key).code == OK
+
+
+def test_invalid_promql_is_counted_as_failed(fleet):
+    key = put_target(fleet, "q4/shop/deployment/worker",
+                     queue_depth="sum(queue_depth")
+    wait_until(lambda: fleet.leader().metric(
+        'regent_queries_total{result="failed"}') > 2, 40, "the failed queries are counted")
+    assert show(fleet, key)["desired"] == 2
+    assert fleet.regent("target", "delete", key).code == OK
+
+
+@pytest.mark.parametrize("queries", [
+    {"a b": "x"}, {"a": ""}, {"a": 3}, {"a": "x" * 1025}, [],
+    {f"q{i}": "x" for i in range(9)}])
+def test_invalid_queries_in_spec_are_rejected(fleet, queries):
+    result = fleet.regent("target", "put", "q5/shop/deployment/w", "-",
+                         stdin=json.dumps({"min": 1, "max": 2,
+                                           "queries": queries}))
+    assert result.code == REFUSED, result
+
+
+def test_unreachable_prometheus_does_not_block_ticks(make_fleet, tmp_path):
+    fleet = make_fleet(0, "--scaling-interval", "1000", "--prometheus-url",
+                       f"http://127.0.0.1:{free_port()}")
+    write(str(tmp_path), "scaling.rego",
+          "package scaling\n\ndesired_replicas := 6\n")
+    assert fleet.regent("bundle", "push", str(tmp_path), "--region",
+                        "*").code == OK
+    key = put_target(fleet, "q6/shop/deployment/worker", queue_depth="x")
+    wait_until(lambda: show(fleet, key)["desired"] == 6, 40, "the target is scaled")
