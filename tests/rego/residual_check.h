@@ -105,7 +105,7 @@ residual_matches(struct residual_check *t, const struct tool_rest *residual, boo
 		all[n] = t->sources[n];
 	for (size_t i = 0; i < residual->modules.list.n; i++)
 		all[n++] = (struct rego_source){ arena_printf(t->arena, "rest%zu.rego", i),
-			rest->modules.list.items[i].text, REGO_V1 };
+			residual->modules.list.items[i].text, REGO_V1 };
 	/* A Rego v1 module makes the queries parse as v1. */
 	all[n++] = (struct rego_source){ "rest.rego", STR("package partial"), REGO_V1 };
 	e = rego_compile(all, n, &t->options, &policy, &errors);
@@ -165,7 +165,9 @@ residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str
 		e = tool_rest(query, &unknowns, &t->eval, t->arena, &residual, &errors);
 		/* Partial evaluation may hit an error on a path that this input does not
 		 * take. */
-		agrees = e == OK ? residual_matches(t, &residual, variant == HALF, want) : e == ERR_EVAL;
+		agrees = e == OK ?
+		    residual_matches(t, &residual, variant == HALF, want) :
+		    e == ERR_EVAL;
 		if (e != OK && !agrees)
 			rego_errors_format(&errors, t->failure);
 	}
