@@ -94,14 +94,14 @@
 
 # Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources.
 #sources:
-#  statsd:                       # counters, gauges, timers; tags too
+#  statsd:                       # counters, gauges, timers, with tags
 #    address: 127.0.0.1:8125     # UDP
 #    socket: /run/regent-agent/statsd  # Unix datagrams
 #    rules:
 #    - {match: shop.*.ok, target: $1, signal: requests}
 #    - {match: shop.*.failed, target: $1, signal: failures}
 #    - {match: mail.waiting, target: mailer, signal: gauge,
-#       name: queue_depth}     # the target's `gauges` says: sum, max
+#       name: queue_depth}     # merged as set in the target's `gauges`
 #    - {match: shop.latency, tags: {to: payments*}, circuit: payments,
 #       signal: calls, slow_ms: 500}
 #  scrape:                       # Prometheus text or OpenMetrics
@@ -114,11 +114,11 @@
 #    - {match: http_request_duration_seconds, target: web,
 #       signal: latency}
 #    - {match: process_cpu_seconds_total, target: web, signal: cpu,
-#       scale: 0.5}            # it may use two CPUs
-#  remote_write:                 # of Prometheus, to /api/v1/write
+#       scale: 0.5}            # the limit is two CPUs
+#  remote_write:                 # from Prometheus, to /api/v1/write
 #    rules:
 #    - {match: http_requests_total, target: '${job}', signal: requests}
-#  otlp:                         # of OpenTelemetry, by HTTP or gRPC
+#  otlp:                         # OpenTelemetry, over HTTP or gRPC
 #    rules:
 #    - {match: http.server.request.duration, signal: calls,
 #       target: '${service.name}', slow_ms: 500}
@@ -127,7 +127,7 @@
 #  process:
 #  - {pid_file: /run/web.pid, target: web, cpus: 2}
 #  machine:
-#  - {target: web, cpu: usage}   # the load average over the CPUs
+#  - {target: web, cpu: usage}   # load average per CPU
 
 # Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-).
 #decision-log:

@@ -28,14 +28,14 @@ struct sources {
 };
 
 const char sources_example[] =
-    "#  statsd:                       # counters, gauges, timers; tags too\n"
+    "#  statsd:                       # counters, gauges, timers, with tags\n"
     "#    address: 127.0.0.1:8125     # UDP\n"
     "#    socket: /run/regent-agent/statsd  # Unix datagrams\n"
     "#    rules:\n"
     "#    - {match: shop.*.ok, target: $1, signal: requests}\n"
     "#    - {match: shop.*.failed, target: $1, signal: failures}\n"
     "#    - {match: mail.waiting, target: mailer, signal: gauge,\n"
-    "#       name: queue_depth}     # the target's `gauges` says: sum, max\n"
+    "#       name: queue_depth}     # merged as set in the target's `gauges`\n"
     "#    - {match: shop.latency, tags: {to: payments*}, circuit: payments,\n"
     "#       signal: calls, slow_ms: 500}\n"
     "#  scrape:                       # Prometheus text or OpenMetrics\n"
@@ -48,11 +48,11 @@ const char sources_example[] =
     "#    - {match: http_request_duration_seconds, target: web,\n"
     "#       signal: latency}\n"
     "#    - {match: process_cpu_seconds_total, target: web, signal: cpu,\n"
-    "#       scale: 0.5}            # it may use two CPUs\n"
-    "#  remote_write:                 # of Prometheus, to /api/v1/write\n"
+    "#       scale: 0.5}            # the limit is two CPUs\n"
+    "#  remote_write:                 # from Prometheus, to /api/v1/write\n"
     "#    rules:\n"
     "#    - {match: http_requests_total, target: '${job}', signal: requests}\n"
-    "#  otlp:                         # of OpenTelemetry, by HTTP or gRPC\n"
+    "#  otlp:                         # OpenTelemetry, over HTTP or gRPC\n"
     "#    rules:\n"
     "#    - {match: http.server.request.duration, signal: calls,\n"
     "#       target: '${service.name}', slow_ms: 500}\n"
@@ -61,7 +61,7 @@ const char sources_example[] =
     "#  process:\n"
     "#  - {pid_file: /run/web.pid, target: web, cpus: 2}\n"
     "#  machine:\n"
-    "#  - {target: web, cpu: usage}   # the load average over the CPUs\n";
+    "#  - {target: web, cpu: usage}   # load average per CPU\n";
 
 const char *
 source_fate_text(enum source_fate outcome)
@@ -122,18 +122,18 @@ on_packet(void *owner, struct str packet)
 	statsd_packet(sources->statsd, packet);
 }
 
-WIRE_STRUCT(statsd_said, SOURCE_KEYS_STATSD)
+WIRE_STRUCT(statsd_config, SOURCE_KEYS_STATSD)
 
 static enum err
 open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_STATSD(WIRE_SPEC) };
-	struct statsd_said parsed;
+	struct statsd_config parsed;
 	struct str address, path;
 	enum err e = wire_check(v, fields, ARRAY_LEN(fields), "statsd", diag);
 
-	statsd_said_read(v, &parsed);
+	statsd_config_read(v, &parsed);
 	address = parsed.address;
 	path = parsed.socket;
 	if (e == OK && address.len + path.len == 0)
@@ -170,18 +170,18 @@ sources_poll(void *data)
 		remote_poll(sources->remote, clock_wall_ns() / NS_PER_MS);
 }
 
-WIRE_STRUCT(sources_said, SOURCE_KEYS_SOURCES)
+WIRE_STRUCT(sources_config, SOURCE_KEYS_SOURCES)
 
 static enum err
 open_all(struct sources *sources, uv_loop_t *loop, struct value config,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_SOURCES(WIRE_SPEC) };
-	struct sources_said parsed;
+	struct sources_config parsed;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources",
 	    diag);
 
-	sources_said_read(config, &parsed);
+	sources_config_read(config, &parsed);
 	if (e == OK && parsed.statsd.tag == VALUE_OBJECT)
 		e = open_statsd(sources, loop, parsed.statsd, insecure, diag);
 	if (e == OK && parsed.scrape.tag == VALUE_ARRAY)

@@ -18,7 +18,7 @@ static const struct {
 	const char *name;
 	enum source_kind kind;
 } signals[SOURCE_SIGNAL__COUNT] = {
-#define X(ident, name, kind, what) \
+#define X(ident, name, kind, description) \
 	[SOURCE_SIGNAL_##ident] = { name, SOURCE_KIND_##kind },
 #include "metrics/collect/signal_types.def"
 #undef X
@@ -330,7 +330,7 @@ source_draft_gauge(const struct source_rule *rule, double value, struct str to,
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(rule_said, SOURCE_KEYS_RULE)
+WIRE_STRUCT(rule_config, SOURCE_KEYS_RULE)
 static const struct wire_spec rule_fields[] = { SOURCE_KEYS_RULE(WIRE_SPEC) };
 
 /* Reads a positive number, or `fallback` if the field is absent. */
@@ -362,7 +362,7 @@ parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
 	if (i == SOURCE_SIGNAL__COUNT)
 		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is "
 		    "not one of "
-#define X(ident, text, kind, what) text " "
+#define X(ident, text, kind, description) text " "
 #include "metrics/collect/signal_types.def"
 #undef X
 		    , STR_ARG(name));
@@ -372,7 +372,7 @@ parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
 }
 
 static enum err
-parse_unit(const struct rule_said *parsed, double unit_us,
+parse_unit(const struct rule_config *parsed, double unit_us,
     struct source_rule *rule, struct diag *diag)
 {
 	struct str unit = parsed->unit;
@@ -467,11 +467,11 @@ static enum err
 parse_rule(struct arena *arena, struct value v, double unit_us,
     struct source_rule *ret, struct diag *diag)
 {
-	struct rule_said parsed;
+	struct rule_config parsed;
 	enum err e = wire_check(v, rule_fields, ARRAY_LEN(rule_fields), "rule",
 	    diag);
 
-	rule_said_read(v, &parsed);
+	rule_config_read(v, &parsed);
 	*ret = (struct source_rule){ 0 };
 	if (e == OK)
 		e = parse_signal(parsed.signal, ret, diag);

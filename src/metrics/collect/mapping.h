@@ -6,7 +6,7 @@
 #include "metrics/collect/collect.h"
 
 enum source_signal {
-#define X(ident, name, kind, what) SOURCE_SIGNAL_##ident,
+#define X(ident, name, kind, description) SOURCE_SIGNAL_##ident,
 #include "metrics/collect/signal_types.def"
 #undef X
 	SOURCE_SIGNAL__COUNT

@@ -436,7 +436,7 @@ push_more(struct push *push, struct diag *diag)
 	    "more than %d samples in one request", PUSH_SAMPLES_MAX);
 }
 
-WIRE_STRUCT(push_said, SOURCE_KEYS_PUSH)
+WIRE_STRUCT(push_config, SOURCE_KEYS_PUSH)
 
 enum err
 push_open(struct arena *arena, struct value config,
@@ -444,13 +444,13 @@ push_open(struct arena *arena, struct value config,
     struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_PUSH(WIRE_SPEC) };
-	struct push_said parsed;
+	struct push_config parsed;
 	struct source_rules rules = { 0 };
 	struct push *push;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), source,
 	    diag);
 
-	push_said_read(config, &parsed);
+	push_config_read(config, &parsed);
 	if (e == OK)
 		e = source_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
 	if (e != OK)

@@ -196,7 +196,7 @@ groups_poll(struct groups *groups)
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(group_said, SOURCE_KEYS_GROUP)
+WIRE_STRUCT(group_config, SOURCE_KEYS_GROUP)
 static const struct wire_spec group_fields[] = { SOURCE_KEYS_GROUP(WIRE_SPEC) };
 
 static enum err
@@ -217,7 +217,7 @@ parse_use(struct str text, const char *name, bool throttled,
 }
 
 static enum err
-parse_limits(const struct group_said *parsed, struct group *group,
+parse_limits(const struct group_config *parsed, struct group *group,
     struct diag *diag)
 {
 	struct value cpus = parsed->cpus;
@@ -248,12 +248,12 @@ group_parse(struct arena *arena, struct value v, struct group *group,
 	static const char *const path_keys[] = {
 		[GROUP_CGROUP] = "path", [GROUP_PROCESS] = "pid_file",
 	};
-	struct group_said parsed;
+	struct group_config parsed;
 	struct str path_name = STR("machine");
 	enum err e = wire_check(v, group_fields, ARRAY_LEN(group_fields),
 	    kinds[group->kind], diag);
 
-	group_said_read(v, &parsed);
+	group_config_read(v, &parsed);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(path_keys); i++) {
 		struct str path = i == GROUP_CGROUP ? parsed.path :
 		    parsed.pid_file;

@@ -446,7 +446,7 @@ scrapes_poll(struct scrapes *scrapes)
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(scrape_said, SOURCE_KEYS_SCRAPE)
+WIRE_STRUCT(scrape_config, SOURCE_KEYS_SCRAPE)
 static const struct wire_spec scrape_fields[] = { SOURCE_KEYS_SCRAPE(WIRE_SPEC) };
 
 static enum err
@@ -454,11 +454,11 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
     struct scrape *scrape, struct diag *diag)
 {
 	uint64_t interval = 0, timeout = 0, bytes = 0;
-	struct scrape_said parsed;
+	struct scrape_config parsed;
 	enum err e = wire_check(v, scrape_fields, ARRAY_LEN(scrape_fields),
 	    "scrape", diag);
 
-	scrape_said_read(v, &parsed);
+	scrape_config_read(v, &parsed);
 	if (e == OK)
 		e = source_get_interval(parsed.interval_s,
 		    SCRAPE_INTERVAL_S, SCRAPE_INTERVAL_MAX_S, &interval,

@@ -426,7 +426,7 @@ unsigned
 fleet_known_s(const struct fleet *store, unsigned window_s, int64_t at_s)
 {
 	int64_t from = MAX(at_s - (int64_t)window_s, 1), known;
-	int64_t tens_to = at_s / SIGNAL_TEN_S;
+	int64_t intervals_to = at_s / SIGNAL_TEN_S;
 
 	if (store->listened_s == 0)
 		return window_s;
@@ -434,8 +434,8 @@ fleet_known_s(const struct fleet *store, unsigned window_s, int64_t at_s)
 		known = (int64_t)coverage_count(&store->heard_seconds, from, at_s);
 	else
 		known = (int64_t)(coverage_count(&store->heard_tens,
-		    from / SIGNAL_TEN_S, tens_to) +
-		    coverage_count(&store->heard_seconds, tens_to * SIGNAL_TEN_S,
+		    from / SIGNAL_TEN_S, intervals_to) +
+		    coverage_count(&store->heard_seconds, intervals_to * SIGNAL_TEN_S,
 		    at_s));
 	return (unsigned)MIN(known, (int64_t)window_s);
 }

@@ -9,7 +9,7 @@
  * latency histogram. The cost of a read does not depend on the window's length.
  *
  * Missing data is never treated as zero. Seconds in which this controller was
- * not receiving reports are gaps, and every result says how many of its seconds
+ * not receiving reports are gaps, and every result records how many of its seconds
  * are covered.
  *
  * The store does no I/O and reads no clock; times are Unix seconds. The same

@@ -401,7 +401,7 @@ static void
 add_manifest(struct value manifest, struct buf *out)
 {
 	static const char *const order[] = {
-#define KEY(name, type, what) #name,
+#define KEY(name, type, description) #name,
 #include "opa/bundle/manifest.def"
 	};
 
