@@ -55,7 +55,7 @@ const char *source_fate_text(enum source_fate outcome);
 
 struct source_owner {
 	/* Consumes an update. Returns false if the target or circuit is unknown. */
-	bool (*take)(void *arg, const struct source_take *take);
+	bool (*take)(void *arg, const struct source_take *update);
 	/* Counts `n` samples of a collector with this outcome. */
 	void (*count)(void *arg, const char *source, enum source_fate outcome,
 	    uint64_t n);

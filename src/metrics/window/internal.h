@@ -296,7 +296,7 @@ void series_fill_seconds(struct series *series, int64_t partial_step,
 struct ten *series_ten(const struct series *series, int64_t step);
 
 /* Frees an interval's histograms and zeroes it. */
-void ten_clear(struct ten *ten);
+void ten_clear(struct ten *interval);
 /* Adds a bucket's latencies to the agent's histogram. Call it before adding
  * them to the interval's histogram. */
 void top_add(struct series *series, struct part *part,
