@@ -56,8 +56,8 @@ CLI_LIBS = $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LI
 
 # Every unit test links cmocka and the test case filter. The program is never built;
 # it exists only to give automake a rule for the filter's object file.
-TEST_LIBS = tests/unit/case.$(OBJEXT) $(CMOCKA_LIBS)
-EXTRA_PROGRAMS = tests/unit/case
+TEST_LIBS = tests/unit/case_filter.$(OBJEXT) $(CMOCKA_LIBS)
+EXTRA_PROGRAMS = tests/unit/case_filter
 
 include src/base/module.mk
 include src/value/module.mk

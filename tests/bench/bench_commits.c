@@ -1,51 +1,53 @@
-/* How many commands a controller commits, and how long each takes.
+/* Measures the throughput and latency of replicated writes.
  *
- *	bench_commits SOCKET CLIENTS SECONDS
- *	bench_commits HOST:PORT CLIENTS SECONDS PKI
+ *   bench_commits SOCKET CLIENTS SECONDS
+ *   bench_commits HOST:PORT CLIENTS SECONDS PKI
  *
- * SOCKET is the admin socket of the leader, HOST:PORT where it hears operators over
- * TLS, PKI the folder with the certificate of one. Each client puts a target of its own
- * again and again, with a label of 256 bytes, and has one put outstanding; eight
- * share a connection. No put says that a repeat is to be done once: the peer has
- * no such thing. A put counts when its answer is here, which is after the LMDB
- * transaction. Three lines come out: rate PER_SECOND, p50 MS, and p99 MS. An
- * answer other than OK ends all. */
+ * SOCKET is the leader's admin socket, HOST:PORT its TLS admin address, and PKI
+ * a directory with an operator's certificate. Each client repeatedly puts its
+ * own target with a 256-byte label and has one request outstanding. Eight
+ * clients share a connection. Requests are not deduplicated, because etcd's are
+ * not either.
+ *
+ * A put counts when its response arrives, which is after the LMDB commit. The
+ * output is rate PER_SECOND, p50 MS and p99 MS. Any error response ends the
+ * run. */
 #include <poll.h>
 #include <stdlib.h>
 
-#include "admin.h"
+#include "admin_client.h"
 
 enum {
 	VALUE_BYTES = 256,
-	PER_CONN = 8, /* clients */
+	PER_CONN = 8, /* clients per connection */
 	CLIENTS_MAX = 512,
 	CONNS_MAX = CLIENTS_MAX / PER_CONN,
 	SECONDS_MAX = 600,
 	WARM_UP_MS = 500,
-	SILENCE_MS = 10000, /* of the controller, at most */
+	RESPONSE_TIMEOUT_MS = 10000, /* response timeout */
 };
 
 struct client {
-	int64_t sent_ns; /* the put that is not answered yet */
+	int64_t sent_ns; /* send time of the outstanding put */
 };
 
 struct conn {
-	struct bench_conn bytes;
-	size_t first, n_clients; /* which of the clients */
+	struct bench_conn admin;
+	size_t first, n_clients; /* range of clients on this connection */
 };
 
 struct bench {
 	struct conn conns[CONNS_MAX];
 	size_t n_conns;
-	struct client clients[CLIENTS_MAX]; /* a request's id is this + 1 */
+	struct client clients[CLIENTS_MAX]; /* the request ID is the index + 1 */
 	size_t n_clients;
 	struct rng rng;
-	struct arena *arena; /* for one frame */
-	int64_t begin_ns, end_ns; /* what was sent after, answered before */
+	struct arena *arena; /* reset for each frame */
+	int64_t begin_ns, end_ns; /* measurement interval */
 	VEC(int64_t) latencies;
 };
 
-/* -- commands --------------------------------------------------------------- */
+/* Requests */
 
 static bool
 put(struct bench *b, struct conn *conn, struct client *client)
@@ -69,27 +71,27 @@ put(struct bench *b, struct conn *conn, struct client *client)
 	    { "key", value_string_c(key) }, { "spec", spec },
 	    { NULL, VALUE_UNDEF } });
 	client->sent_ns = clock_mono_ns();
-	return bench_conn_add(&conn->bytes, WIRE_REQUEST, (struct wire_field[]){
+	return bench_conn_queue(&conn->admin, WIRE_REQUEST, (struct wire_field[]){
 	    { "id", value_int((int64_t)i + 1) },
 	    { "cmd", value_string_c("target put") },
 	    { "args", args },
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* Counts an answer and puts that client's next value. */
+/* Records the latency of a response and queues that client's next put. */
 static bool
-take_answer(struct bench *b, struct conn *conn, struct str frame, int64_t now)
+handle_response(struct bench *b, struct conn *conn, struct str frame, int64_t now)
 {
 	struct client *client;
 	uint64_t id;
 
 	arena_reset(b->arena);
-	if (!bench_answer(b->arena, frame, &id))
+	if (!bench_parse_response(b->arena, frame, &id))
 		return false;
 	if (id == 0)
 		return true;
 	if (id <= conn->first || id > conn->first + conn->n_clients)
-		return bench_complain("answer", "not to a request of ours");
+		return bench_fail("bad response", "unknown request ID");
 	client = &b->clients[id - 1];
 	if (client->sent_ns >= b->begin_ns && now < b->end_ns)
 		vec_push(&b->latencies, now - client->sent_ns);
@@ -97,35 +99,35 @@ take_answer(struct bench *b, struct conn *conn, struct str frame, int64_t now)
 }
 
 static bool
-take_answers(struct bench *b, struct conn *conn)
+read_responses(struct bench *b, struct conn *conn)
 {
 	int64_t now;
 	struct str frame;
 	size_t at = 0;
 
-	if (!bench_conn_read(&conn->bytes))
+	if (!bench_conn_read(&conn->admin))
 		return false;
 	now = clock_mono_ns();
-	while (bench_conn_frame(&conn->bytes, at, &frame)) {
-		if (!take_answer(b, conn, frame, now))
+	while (bench_conn_frame(&conn->admin, at, &frame)) {
+		if (!handle_response(b, conn, frame, now))
 			return false;
 		at += BENCH_HEADER + frame.len;
 	}
-	bench_conn_drop(&conn->bytes, at);
-	return bench_conn_flush(&conn->bytes);
+	bench_conn_consume(&conn->admin, at);
+	return bench_conn_flush(&conn->admin);
 }
 
-/* -- one run ---------------------------------------------------------------- */
+/* Benchmark run */
 
 static bool
-begin(struct bench *b, const char *where, struct pki *pki)
+start_clients(struct bench *b, const char *address, struct pki *pki)
 {
 	for (size_t i = 0; i < b->n_clients; i++) {
 		struct conn *conn = &b->conns[i / PER_CONN];
 
 		if (i % PER_CONN == 0) {
 			b->n_conns++;
-			if (!bench_conn_open(&conn->bytes, where, pki))
+			if (!bench_conn_open(&conn->admin, address, pki))
 				return false;
 			conn->first = i;
 		}
@@ -134,40 +136,41 @@ begin(struct bench *b, const char *where, struct pki *pki)
 			return false;
 	}
 	for (size_t i = 0; i < b->n_conns; i++)
-		if (!bench_conn_flush(&b->conns[i].bytes))
+		if (!bench_conn_flush(&b->conns[i].admin))
 			return false;
 	return true;
 }
 
 static bool
-drive(struct bench *b)
+run_loop(struct bench *b)
 {
 	struct pollfd fds[CONNS_MAX];
 
 	for (size_t i = 0; i < b->n_conns; i++)
-		fds[i] = (struct pollfd){ b->conns[i].bytes.link.fd, POLLIN, 0 };
+		fds[i] = (struct pollfd){ b->conns[i].admin.link.fd, POLLIN, 0 };
 	while (clock_mono_ns() < b->end_ns) {
-		int ready = poll(fds, b->n_conns, SILENCE_MS);
+		int ready = poll(fds, b->n_conns, RESPONSE_TIMEOUT_MS);
 
 		if (ready == 0)
-			return bench_complain("the controller", "does not answer");
+			return bench_fail("controller", "response "
+			    "timed out");
 		for (size_t i = 0; ready > 0 && i < b->n_conns; i++)
 			if (fds[i].revents != 0 &&
-			    !take_answers(b, &b->conns[i]))
+			    !read_responses(b, &b->conns[i]))
 				return false;
 	}
 	return true;
 }
 
 static bool
-show(struct bench *b, long seconds)
+print_results(struct bench *b, long seconds)
 {
 	size_t n = b->latencies.n;
 
 	if (n == 0)
-		return bench_complain("figures", "nothing was committed");
+		return bench_fail("no results", "no write was committed");
 	printf("rate %.0f\n", (double)n / (double)seconds);
-	bench_percentiles("", b->latencies.items, n);
+	bench_print_percentiles("", b->latencies.items, n);
 	return true;
 }
 
@@ -175,9 +178,9 @@ int
 main(int argc, char **argv)
 {
 	static struct bench b;
-	bool known = argc == 4 || argc == 5, ok;
-	long clients = known ? strtol(argv[2], NULL, 10) : 0;
-	long seconds = known ? strtol(argv[3], NULL, 10) : 0;
+	bool argc_ok = argc == 4 || argc == 5, ok;
+	long clients = argc_ok ? strtol(argv[2], NULL, 10) : 0;
+	long seconds = argc_ok ? strtol(argv[3], NULL, 10) : 0;
 	struct pki *pki = NULL;
 	struct diag diag = { 0 };
 
@@ -188,7 +191,7 @@ main(int argc, char **argv)
 		return 2;
 	}
 	if (argc == 5 && pki_open(argv[4], &pki, &diag) != OK) {
-		bench_complain(argv[4], diag.text);
+		bench_fail(argv[4], diag.text);
 		return 1;
 	}
 	b.n_clients = (size_t)clients;
@@ -196,9 +199,10 @@ main(int argc, char **argv)
 	rng_seed(&b.rng, rng_os_u64());
 	b.begin_ns = clock_mono_ns() + WARM_UP_MS * NS_PER_MS;
 	b.end_ns = b.begin_ns + seconds * NS_PER_S;
-	ok = begin(&b, argv[1], pki) && drive(&b) && show(&b, seconds);
+	ok = start_clients(&b, argv[1], pki) && run_loop(&b) &&
+	    print_results(&b, seconds);
 	for (size_t i = 0; i < b.n_conns; i++)
-		bench_conn_fini(&b.conns[i].bytes);
+		bench_conn_fini(&b.conns[i].admin);
 	pki_close(pki);
 	vec_fini(&b.latencies);
 	arena_free(b.arena);

@@ -1,25 +1,23 @@
-/* How long one evaluation takes.
+/* Measures the time of one Rego evaluation.
  *
- *	bench_eval --inputs		writes the inputs, one a line
- *	bench_eval POLICY.rego QUERY INPUTS [DATA]
- *					measures; three lines come out: decoded
- *					NS, tree NS, and json NS
- *	bench_eval --batch POLICY.rego QUERY INPUTS [DATA]
- *					the same, with all inputs as one batch
- *	bench_eval --results POLICY.rego QUERY INPUTS [DATA]
- *					writes the results, one a line
- *	bench_eval --threads POLICY.rego QUERY INPUTS [DATA]
- *					measures how many more decoded ones two
- *					threads on the same policy make than
- *					one: lines times RATIO, one for each try
- *	bench_eval --hand INPUTS	measures what proto.rego says, written in C by
- *					hand for a struct: one line, hand NS
+ *   bench_eval --inputs       prints the inputs, one per line
+ *   bench_eval --hand INPUTS  times reference_policy.rego handwritten in C
+ *   bench_eval [MODE] POLICY.rego QUERY INPUTS [DATA]
  *
- * Json is from JSON text to JSON text: all of it is validated, and what the query can read
- * is kept, with its slots. Decoded is from there to the result value, as hand is from a
- * struct. Tree is the same from all of the input as a value, without slots. The inputs
- * are all different, since a repeated one flatters; the best of several rounds
- * counts. Times are the processor's, but for threads, who could wait for each other. */
+ * Without MODE it prints three times, in nanoseconds:
+ *
+ *   json     from JSON text to JSON text; all input is validated, and the
+ *            parts that the query reads are decoded into slots
+ *   decoded  from those slots to the result value
+ *   tree     from the full input value, without slots, to the result value
+ *
+ * --batch evaluates all inputs as one batch. --results prints the results
+ * instead of timing them. --threads prints `times RATIO` lines with the speedup
+ * of two threads over one.
+ *
+ * All inputs differ, because a repeated input would favor caches. The best
+ * round counts. Times are CPU time, except with --threads, where lock
+ * contention must show. */
 #include <math.h>
 #include <pthread.h>
 #include <sched.h>
@@ -31,17 +29,17 @@
 
 enum {
 	INPUTS = 4096,
-	ROUNDS = 7, /* at least, */
-	MEASURE_NS = 50 * 1000 * 1000, /* and for so long */
+	ROUNDS = 7, /* minimum number of rounds */
+	MEASURE_NS = 50 * 1000 * 1000, /* minimum total duration */
 	THREADS = 2,
-	SLICES = 15, /* of two threads, and of each alone, */
-	/* each so long: a thread may need a millisecond to get a processor. */
+	SLICES = 15, /* repetitions of the thread comparison */
+	/* Length of a slice. Scheduling a thread can take a millisecond. */
 	SLICE_NS = 50 * 1000 * 1000,
 	FILE_MAX = 64 << 20,
 	INPUTS_MAX = 1 << 20,
 };
 
-/* -- inputs --------------------------------------------------------------- */
+/* Inputs */
 
 static void
 write_inputs(void)
@@ -71,7 +69,7 @@ write_inputs(void)
 		    40 + (int)rng_below(&rng, 40));
 }
 
-/* -- measuring ------------------------------------------------------------ */
+/* Measurement */
 
 struct decoded {
 	struct value input;
@@ -79,39 +77,39 @@ struct decoded {
 };
 
 struct bench {
-	struct arena *kept, *arena;
+	struct arena *setup_arena, *arena;
 	struct rego_query *query;
-	const struct value_parts *reads; /* of its inputs */
-	struct rego_eval eval; /* but for the input the same for all */
+	const struct value_parts *reads; /* the input paths that the query reads */
+	struct rego_eval eval; /* shared by all evaluations, except the input */
 	struct str *lines;
-	struct value *inputs; /* whole */
-	struct decoded *decoded; /* the same, as they are read for the query */
-	struct value *slots; /* of the one that is being read */
+	struct value *inputs; /* fully decoded */
+	struct decoded *decoded; /* projected for the query */
+	struct value *slots; /* scratch slots for the current input */
 	size_t n;
 	struct buf out;
 };
 
-/* What an evaluation begins with. */
-enum way { DECODED, TREE, JSON };
+/* The input form that an evaluation starts from. */
+enum input_form { DECODED, TREE, JSON };
 
 static ALWAYS_INLINE bool
-once(struct bench *b, size_t i, enum way way)
+eval_once(struct bench *b, size_t i, enum input_form form)
 {
 	struct rego_errors errors = { .arena = b->arena };
 	struct value v;
 
 	arena_reset(b->arena);
-	b->eval.input = way == TREE ? b->inputs[i] : b->decoded[i].input;
-	b->eval.slots = way == TREE ? NULL :
-	    way == JSON		    ? b->slots :
+	b->eval.input = form == TREE ? b->inputs[i] : b->decoded[i].input;
+	b->eval.slots = form == TREE ? NULL :
+	    form == JSON		    ? b->slots :
 				      b->decoded[i].slots;
-	if (way == JSON &&
+	if (form == JSON &&
 	    value_parts_from_json(b->arena, b->lines[i], &json_limits_default,
 		b->reads, &b->eval.input, b->slots, NULL) != OK)
 		return false;
 	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
 		return false;
-	if (way == JSON) {
+	if (form == JSON) {
 		buf_clear(&b->out);
 		if (value_defined(v))
 			value_to_json(v, JSON_COMPACT, &b->out);
@@ -129,23 +127,23 @@ cpu_ns(void)
 	return (double)t.tv_sec * 1e9 + (double)t.tv_nsec;
 }
 
-/* Is another round due? */
+/* Returns true if another round is needed. */
 static bool
-goes_on(int round, double begin_ns)
+needs_another_round(int round, double begin_ns)
 {
 	return round < ROUNDS || cpu_ns() - begin_ns < MEASURE_NS;
 }
 
 static ALWAYS_INLINE bool
-measure(struct bench *b, const char *name, enum way way)
+measure(struct bench *b, const char *name, enum input_form form)
 {
 	double best = 0, begin = cpu_ns();
 
-	for (int round = 0; goes_on(round, begin); round++) {
+	for (int round = 0; needs_another_round(round, begin); round++) {
 		double ns = cpu_ns();
 
 		for (size_t i = 0; i < b->n; i++)
-			if (!once(b, i, way))
+			if (!eval_once(b, i, form))
 				return false;
 		ns = (cpu_ns() - ns) / (double)b->n;
 		if (round == 0 || ns < best)
@@ -155,16 +153,16 @@ measure(struct bench *b, const char *name, enum way way)
 	return true;
 }
 
-/* -- threads -------------------------------------------------------------- */
+/* Thread scaling */
 
-/* A virtual processor may be half of a core, of which another guest takes the other half
- * now and then, for about a second. So two threads are compared with what each does alone
- * right afterwards, on the processor that it had. The best time of each would compare
- * the luck of having one whole core with that of having two. */
+/* A virtual CPU may share its core with another guest, for about a second at a
+ * time. Two threads are therefore compared with each thread running alone
+ * immediately afterwards, on the CPU that it last used. Comparing best times
+ * would measure the chance of getting whole cores. */
 struct runner {
-	struct bench own; /* has an arena of its own */
+	struct bench bench; /* a copy with its own arena */
 	pthread_t thread;
-	int processor; /* where it ran last */
+	int processor; /* CPU that it last ran on */
 	int64_t until_ns;
 	size_t done; /* evaluations */
 	bool ok;
@@ -174,13 +172,13 @@ static void *
 run_passes(void *arg)
 {
 	struct runner *r = arg;
-	struct bench own = r->own; /* the other runner's is beside it */
+	struct bench local = r->bench; /* A local copy avoids false sharing. */
 	size_t done = 0;
 	bool ok = true;
 
-	for (; ok && clock_mono_ns() < r->until_ns; done += own.n)
-		for (size_t i = 0; ok && i < own.n; i++)
-			ok = once(&own, i, DECODED);
+	for (; ok && clock_mono_ns() < r->until_ns; done += local.n)
+		for (size_t i = 0; ok && i < local.n; i++)
+			ok = eval_once(&local, i, DECODED);
 	r->processor = sched_getcpu();
 	r->done = done;
 	r->ok = ok;
@@ -188,13 +186,13 @@ run_passes(void *arg)
 }
 
 static void
-runner_start(struct runner *r, bool as_before)
+runner_start(struct runner *r, bool pin_to_last_cpu)
 {
 	pthread_attr_t attr;
 	cpu_set_t one;
 
 	MUST(pthread_attr_init(&attr) == 0);
-	if (as_before) {
+	if (pin_to_last_cpu) {
 		CPU_ZERO(&one);
 		CPU_SET((size_t)r->processor, &one);
 		MUST(pthread_attr_setaffinity_np(&attr, sizeof(one), &one) == 0);
@@ -203,9 +201,9 @@ runner_start(struct runner *r, bool as_before)
 	MUST(pthread_attr_destroy(&attr) == 0);
 }
 
-/* How many evaluations a second so many threads make; 0 if one failed. */
+/* Returns the evaluations per second of `n` threads, or 0 if one failed. */
 static double
-slice(struct runner *runners, size_t n)
+run_slice(struct runner *runners, size_t n)
 {
 	int64_t begin = clock_mono_ns();
 	size_t done = 0;
@@ -230,21 +228,21 @@ measure_threads(const struct bench *b)
 	bool ok = true;
 
 	for (size_t i = 0; i < THREADS; i++) {
-		runners[i].own = *b;
-		runners[i].own.arena = arena_new();
+		runners[i].bench = *b;
+		runners[i].bench.arena = arena_new();
 	}
 	for (int round = 0; ok && round < SLICES; round++) {
-		double together = slice(runners, THREADS), alone = 0;
+		double together = run_slice(runners, THREADS), alone = 0;
 
 		ok = together > 0;
 		for (size_t i = 0; ok && i < THREADS; i++)
-			alone += slice(&runners[i], 1) / THREADS;
+			alone += run_slice(&runners[i], 1) / THREADS;
 		if (ok)
 			printf("times %.3f\n", together / alone);
 	}
 	for (size_t i = 0; i < THREADS; i++) {
-		arena_free(runners[i].own.arena);
-		buf_fini(&runners[i].own.out);
+		arena_free(runners[i].bench.arena);
+		buf_fini(&runners[i].bench.out);
 	}
 	return ok;
 }
@@ -253,14 +251,14 @@ static bool
 write_results(struct bench *b)
 {
 	for (size_t i = 0; i < b->n; i++) {
-		if (!once(b, i, JSON))
+		if (!eval_once(b, i, JSON))
 			return false;
 		printf("%s\n", buf_cstr(&b->out));
 	}
 	return true;
 }
 
-/* -- by hand -------------------------------------------------------------- */
+/* Handwritten C baseline */
 
 struct hand_input {
 	struct str cluster, tier, state;
@@ -319,14 +317,15 @@ hand_read(struct value v)
 static void
 measure_hand(struct bench *b)
 {
-	struct hand_input *inputs = arena_array(b->kept, b->n, sizeof(*inputs));
+	struct hand_input *inputs = arena_array(b->setup_arena, b->n,
+	    sizeof(*inputs));
 	volatile int64_t sum = 0;
 	double best = 0, first;
 
 	for (size_t i = 0; i < b->n; i++)
 		inputs[i] = hand_read(b->inputs[i]);
 	first = cpu_ns();
-	for (int round = 0; goes_on(round, first); round++) {
+	for (int round = 0; needs_another_round(round, first); round++) {
 		int64_t begin = clock_mono_ns();
 		double ns;
 
@@ -343,20 +342,20 @@ measure_hand(struct bench *b)
 	printf("hand %.1f\n", best);
 }
 
-/* -- set-up --------------------------------------------------------------- */
+/* Setup */
 
 static bool
 read_inputs(struct bench *b, struct str text)
 {
-	b->lines = arena_array(b->kept, INPUTS_MAX, sizeof(*b->lines));
-	b->inputs = arena_array(b->kept, INPUTS_MAX, sizeof(*b->inputs));
+	b->lines = arena_array(b->setup_arena, INPUTS_MAX, sizeof(*b->lines));
+	b->inputs = arena_array(b->setup_arena, INPUTS_MAX, sizeof(*b->inputs));
 	for (size_t at = 0; at < text.len && b->n < INPUTS_MAX;) {
 		ptrdiff_t end = str_find(text, STR("\n"), at);
 		size_t len = (end < 0 ? text.len : (size_t)end) - at;
 
 		b->lines[b->n] = str_from(text.p + at, len);
 		if (len > 0) {
-			if (value_from_json(b->kept, b->lines[b->n],
+			if (value_from_json(b->setup_arena, b->lines[b->n],
 				&json_limits_default, &b->inputs[b->n],
 				NULL) != OK)
 				return false;
@@ -367,19 +366,21 @@ read_inputs(struct bench *b, struct str text)
 	return b->n > 0;
 }
 
-/* As the query has them decoded. */
+/* Decodes every input with the query's projection. */
 static bool
 decode_inputs(struct bench *b)
 {
 	size_t n = rego_query_n_slots(b->query);
-	struct value *slots = arena_zalloc(b->kept, (b->n + 1) * n * sizeof(*slots));
+	struct value *slots = arena_zalloc(b->setup_arena,
+	    (b->n + 1) * n * sizeof(*slots));
 
 	b->slots = slots + b->n * n;
-	b->decoded = arena_array(b->kept, b->n, sizeof(*b->decoded));
+	b->decoded = arena_array(b->setup_arena, b->n, sizeof(*b->decoded));
 	for (size_t i = 0; i < b->n; i++) {
 		b->decoded[i].slots = slots + i * n;
-		if (value_parts_from_json(b->kept, b->lines[i], &json_limits_default,
-		    b->reads, &b->decoded[i].input, b->decoded[i].slots, NULL) != OK)
+		if (value_parts_from_json(b->setup_arena, b->lines[i],
+			&json_limits_default, b->reads, &b->decoded[i].input,
+			b->decoded[i].slots, NULL) != OK)
 			return false;
 	}
 	return true;
@@ -390,7 +391,7 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
     bool batch)
 {
 	struct rego_source source = { file, module, REGO_V1 };
-	struct rego_errors errors = { .arena = b->kept };
+	struct rego_errors errors = { .arena = b->setup_arena };
 	struct rego_policy *policy = NULL;
 	struct buf text = { 0 };
 	enum err e;
@@ -400,7 +401,7 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 		e = rego_prepare(policy, str_from_c(query), NULL, &b->query,
 		    &errors);
 	if (e == OK)
-		b->reads = rego_query_reads(b->query, b->kept);
+		b->reads = rego_query_reads(b->query, b->setup_arena);
 	if (e == OK && batch)
 		b->eval.batch = rego_batch_new(policy);
 	rego_policy_unref(policy);
@@ -421,18 +422,19 @@ read_data(struct bench *b, const char *file)
 	if (file == NULL)
 		return true;
 	ok = file_read(file, FILE_MAX, &text, NULL) == OK &&
-	    value_from_json(b->kept,
-		str_from(arena_strndup(b->kept, text.data, text.len), text.len),
+	    value_from_json(b->setup_arena,
+		str_from(arena_strndup(b->setup_arena, text.data, text.len),
+		    text.len),
 		&json_limits_default, &b->eval.data, NULL) == OK;
 	buf_fini(&text);
 	return ok;
 }
 
-/* `what` is NULL, or one of the words that come first. */
+/* `mode` is NULL or the leading option. */
 static bool
-run(struct bench *b, char **args, const char *what)
+run(struct bench *b, char **args, const char *mode)
 {
-	bool batch = what != NULL && strcmp(what, "--batch") == 0;
+	bool batch = mode != NULL && strcmp(mode, "--batch") == 0;
 	struct buf module = { 0 }, inputs = { 0 };
 	bool ok;
 
@@ -441,15 +443,15 @@ run(struct bench *b, char **args, const char *what)
 	    read_inputs(b, buf_str(&inputs)) && read_data(b, args[3]) &&
 	    prepare(b, args[0], buf_str(&module), args[1], batch) &&
 	    decode_inputs(b);
-	if (ok && (what == NULL || batch))
+	if (ok && (mode == NULL || batch))
 		ok = measure(b, "decoded", DECODED) && measure(b, "tree", TREE) &&
 		    measure(b, "json", JSON);
-	else if (ok && strcmp(what, "--results") == 0)
+	else if (ok && strcmp(mode, "--results") == 0)
 		ok = write_results(b);
 	else
-		ok = ok && strcmp(what, "--threads") == 0 && measure_threads(b);
+		ok = ok && strcmp(mode, "--threads") == 0 && measure_threads(b);
 	if (!ok)
-		fprintf(stderr, "bench_eval: failed\n");
+		fprintf(stderr, "bench_eval: cannot load or evaluate the policy\n");
 	rego_batch_free(b->eval.batch);
 	rego_query_free(b->query);
 	buf_fini(&module);
@@ -461,23 +463,23 @@ run(struct bench *b, char **args, const char *what)
 int
 main(int argc, char **argv)
 {
-	struct bench b = { .kept = arena_new(), .arena = arena_new() };
-	const char *what = argc > 1 && argv[1][0] == '-' ? argv[1] : NULL;
-	char **args = argv + (what != NULL ? 2 : 1); /* ends with NULL */
+	struct bench b = { .setup_arena = arena_new(), .arena = arena_new() };
+	const char *mode = argc > 1 && argv[1][0] == '-' ? argv[1] : NULL;
+	char **args = argv + (mode != NULL ? 2 : 1); /* NULL-terminated */
 	struct buf inputs = { 0 };
 	bool ok = false;
 
 	argc -= (int)(args - argv);
-	if (what != NULL && strcmp(what, "--inputs") == 0) {
+	if (mode != NULL && strcmp(mode, "--inputs") == 0) {
 		write_inputs();
 		ok = true;
-	} else if (what != NULL && strcmp(what, "--hand") == 0 && argc == 1) {
+	} else if (mode != NULL && strcmp(mode, "--hand") == 0 && argc == 1) {
 		ok = file_read(args[0], FILE_MAX, &inputs, NULL) == OK &&
 		    read_inputs(&b, buf_str(&inputs));
 		if (ok)
 			measure_hand(&b);
 	} else if (argc == 3 || argc == 4) {
-		ok = run(&b, args, what);
+		ok = run(&b, args, mode);
 	} else {
 		fprintf(stderr,
 		    "usage: bench_eval --inputs | --hand INPUTS | [--batch | --results | "
@@ -485,7 +487,7 @@ main(int argc, char **argv)
 		    "[DATA]\n");
 	}
 	buf_fini(&inputs);
-	arena_free(b.kept);
+	arena_free(b.setup_arena);
 	arena_free(b.arena);
 	return ok ? 0 : 1;
 }

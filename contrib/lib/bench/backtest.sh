@@ -1,12 +1,12 @@
 # Benchmark groups `past` and `day`, which exercise the decision history.
 #
 # `past` backtests a policy over one day of history for 1,000 targets
-# (tests/bench/past.py). DAYS=7 covers a controller's full retention. The thresholds
+# (tests/bench/bench_backtest.py). DAYS=7 covers a controller's full retention. The thresholds
 # for seven days are 5 minutes, prorated per day, and 1 GiB.
 group_past() {
 	local days=${DAYS:-1}
-	prepare regent regentd tests/bench/fill_past
-	builddir=$build python3 "$top/tests/bench/past.py" "$days" >past.out ||
+	prepare regent regentd tests/bench/generate_history
+	builddir=$build python3 "$top/tests/bench/bench_backtest.py" "$days" >past.out ||
 		fail "a replay failed"
 	row past replay.seconds "$(median past.out seconds)" s '<=' \
 		"$(awk -v days="$days" 'BEGIN { printf "%.0f", 300 * days / 7 }')"
@@ -15,13 +15,13 @@ group_past() {
 }
 
 # `day` is a soak test: it checks that 24 hours of decisions replay exactly although
-# leaders were killed (tests/bench/day.py). The processes' clocks run SPEED times as
+# leaders were killed (tests/bench/soak_test.py). The processes' clocks run SPEED times as
 # fast (default: 72), so it takes 20 minutes. Their data is on tmpfs, because a disk
 # would appear slower by the same factor.
 group_day() {
 	local speed=${SPEED:-72}
-	prepare regent regentd regent-agent tests/bench/haste.la
-	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/day.py" 24.5 "$speed" \
+	prepare regent regentd regent-agent tests/bench/clock_speedup.la
+	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/soak_test.py" 24.5 "$speed" \
 		>day.out || fail "the soak test failed"
 	row day clock.accelerated "$speed" x
 	row day hours "$(median day.out hours)" h '>=' 24

@@ -12,8 +12,8 @@ prepare_java() {
 }
 
 group_peers() {
-	local file=$top/tests/bench/sequences.txt peer name key value
-	prepare tests/bench/bench_sequences
+	local file=$top/tests/bench/breaker_sequences.txt peer name key value
+	prepare tests/bench/bench_breaker_sequences
 	prepare_java
 	find_go
 	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
@@ -22,14 +22,14 @@ group_peers() {
 	log "gobreaker $(awk '$1 ~ /gobreaker/ { print $2 }' \
 		"$top/tests/bench/go/go.mod"), resilience4j $(
 		sed -n 's|.*circuitbreaker-\(.*\)\.jar|\1|p' < <(ls java/lib))"
-	tests/bench/bench_sequences "$top/policies" "$file" >sequences.regent ||
+	tests/bench/bench_breaker_sequences "$top/policies" "$file" >sequences.regent ||
 		fail "Regent's sequences failed"
 	SEQUENCES=$file ./peer_sequences >sequences.gobreaker ||
 		fail "gobreaker's sequences failed"
 	java -cp 'java:java/lib/*' Sequences "$file" >sequences.resilience4j ||
 		fail "resilience4j's sequences failed"
 	for name in $(awk '/^[a-z]/ { print $1 }' "$file"); do
-		for key in opened probes bad turned_away; do
+		for key in opened probes bad rejected; do
 			for peer in regent gobreaker resilience4j; do
 				value=$(awk -v n="$name" -v k="$key" '$1 == n {
 					for (i = 2; i < NF; i += 2)

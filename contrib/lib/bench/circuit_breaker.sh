@@ -3,19 +3,19 @@
 #
 # Runs 1,000 seeded scenarios and measures false opens and the time to open.
 decisions_circuits() {
-	prepare tests/bench/bench_circuits
-	tests/bench/bench_circuits "$top/policies" >circuits.out ||
+	prepare tests/bench/bench_breaker_accuracy
+	tests/bench/bench_breaker_accuracy "$top/policies" >circuits.out ||
 		fail "the scenarios failed"
 	log "$(head -n 1 circuits.out)"
 	row decisions circuits.opened "$(median circuits.out opened_percent)" % \
 		'>=' 95
-	row decisions circuits.thin_opened "$(median circuits.out thin_opened)" \
+	row decisions circuits.low_volume_opened "$(median circuits.out low_volume_opened)" \
 		scenarios '<=' 0
-	row decisions circuits.thin_silent \
-		"$(median circuits.out thin_without_saying_so)" scenarios '<=' 0
+	row decisions circuits.low_volume_unreported \
+		"$(median circuits.out low_volume_unreported)" scenarios '<=' 0
 	row decisions circuits.false_opens "$(median circuits.out false_opens)" \
 		opens '<=' 0
-	row decisions circuits.sick_opens "$(median circuits.out sick_opens)" \
+	row decisions circuits.outlier_opens "$(median circuits.out outlier_opens)" \
 		opens '<=' 0
 	row decisions circuits.timed_opened \
 		"$(median circuits.out timed_opened_percent)" % '>=' 100
@@ -53,7 +53,7 @@ decisions_histories() {
 }
 
 # Measures a tick without its policy, and an idle fleet, in time and in calibration
-# loops (tests/bench/calibrate.h). On a busy machine, target_guards stayed between
+# loops (tests/bench/calibration_loop.h). On a busy machine, target_guards stayed between
 # 0.7 and 1.1 loops while its time varied from 6 to 15 us; idle_10000 took 2,700 to
 # 4,200 loops.
 decisions_ticks() {

@@ -2,14 +2,14 @@
 # agent that ingests the outcomes) against sony/gobreaker's two-step breaker, and the
 # latency of a per-request policy check while the circuit is open.
 #
-# Thresholds are relative to the calibration loop (tests/bench/calibrate.h), or to a
+# Thresholds are relative to the calibration loop (tests/bench/calibration_loop.h), or to a
 # round trip to a thread that runs one loop, so that they hold on a busy machine. On
 # two cores shared with 20 programs, a check took 2.0 to 2.5 thousandths of a loop,
 # the p99 of a policy check was twice that of a round trip, and a non-terminating
 # policy overran the client's timeout by 0.8 to 1.4 times that p99.
 
 agent_circuits() {
-	tests/bench/bench_calls "$data/agent-1/circuits" payments 0.1
+	tests/bench/bench_circuit_check "$data/agent-1/circuits" payments 0.1
 }
 
 # agent_outcomes SAMPLE: waits for ingestion, then prints one of the agent's
@@ -28,7 +28,7 @@ calls_rows() {
 	local threads ours peer accepted lost
 	local accepted_sample='regent_agent_outcomes_total{result="accepted"}'
 	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_calls
+		tests/bench/bench_circuit_check
 	prepare_go gobreaker
 	start_regent
 	echo '{"service": "payments"}' | ./regent circuit put \
@@ -41,8 +41,8 @@ calls_rows() {
 	: >calls.regent
 	: >calls.gobreaker
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_calls "$data/agent-1/circuits" payments \
-			"$seconds" >>calls.regent || fail "bench_calls failed"
+		tests/bench/bench_circuit_check "$data/agent-1/circuits" payments \
+			"$seconds" >>calls.regent || fail "bench_circuit_check failed"
 		for threads in 1 2; do
 			./peer_gobreaker $threads "$seconds" |
 				sed "s/ /.$threads /" >>calls.gobreaker ||
@@ -79,9 +79,9 @@ calls_rows() {
 policy_check_rows() {
 	local name id flags=(--socket)
 	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_ask
+		tests/bench/bench_request_policy
 	start_regent
-	push_policy "$top/tests/bench/ask.rego"
+	push_policy "$top/tests/bench/request_policy.rego"
 	for name in quick endless; do
 		echo "{\"service\": \"$name\", \"window_s\": 10, \"open_ms\": 300000}" |
 			./regent circuit put "eu/shop/circuit/$name" - \
@@ -95,30 +95,30 @@ policy_check_rows() {
 	done
 	start_agent 1 "${flags[@]}"
 	until_ok 15 "the agent" agent_has_circuit endless
-	: >ask.quick
-	: >ask.endless
+	: >policy.quick
+	: >policy.endless
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_ask "$data/agent-1/circuits" quick \
-			'{"role": "admin"}' 5000 "$seconds" >>ask.quick &&
-			tests/bench/bench_ask "$data/agent-1/circuits" endless \
-				'{"number": -1}' 100 "$seconds" >>ask.endless ||
-			fail "bench_ask failed"
+		tests/bench/bench_request_policy "$data/agent-1/circuits" quick \
+			'{"role": "admin"}' 5000 "$seconds" >>policy.quick &&
+			tests/bench/bench_request_policy "$data/agent-1/circuits" endless \
+				'{"number": -1}' 100 "$seconds" >>policy.endless ||
+			fail "bench_request_policy failed"
 	done
 	for name in quick endless; do
-		row "$1" "ask.$name.bare.p99" "$(median ask.$name bare.p99)" ms
+		row "$1" "policy.$name.baseline.p99" "$(median policy.$name baseline.p99)" ms
 	done
-	row "$1" ask.rate "$(median ask.quick rate)" /s
-	row "$1" ask.p50 "$(median ask.quick p50)" ms
-	row "$1" ask.p99 "$(median ask.quick p99)" ms
-	row "$1" ask.p99.over_bare "$(ratio "$(median ask.quick p99)" \
-		"$(median ask.quick bare.p99)")" x '<=' 8
-	row "$1" ask.answered "$(median ask.quick allowed)" %
-	row "$1" ask.endless.p50 "$(median ask.endless p50)" ms
-	row "$1" ask.endless.p99 "$(median ask.endless p99)" ms
+	row "$1" policy.rate "$(median policy.quick rate)" /s
+	row "$1" policy.p50 "$(median policy.quick p50)" ms
+	row "$1" policy.p99 "$(median policy.quick p99)" ms
+	row "$1" policy.p99.over_baseline "$(ratio "$(median policy.quick p99)" \
+		"$(median policy.quick baseline.p99)")" x '<=' 8
+	row "$1" policy.answered "$(median policy.quick allowed)" %
+	row "$1" policy.endless.p50 "$(median policy.endless p50)" ms
+	row "$1" policy.endless.p99 "$(median policy.endless p99)" ms
 	# This is the overrun beyond the client's timeout of 1.5 ms.
-	row "$1" ask.endless.late.over_bare "$(awk -v p99="$(median ask.endless \
-		p99)" -v bare="$(median ask.endless bare.p99)" \
-		'BEGIN { printf "%.2f", (p99 - 1.5) / bare }')" x '<=' 5
+	row "$1" policy.endless.late.over_baseline "$(awk -v p99="$(median policy.endless \
+		p99)" -v baseline="$(median policy.endless baseline.p99)" \
+		'BEGIN { printf "%.2f", (p99 - 1.5) / baseline }')" x '<=' 5
 	stop_all
 }
 

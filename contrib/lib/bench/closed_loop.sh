@@ -30,19 +30,19 @@ loop_library() {
 	local name=$1 scenario
 	shift
 	: >"recorded.$name"
-	for scenario in melts-retries stays-down hangs; do
-		tests/bench/bench_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
+	for scenario in overload-retries retry-storm hangs; do
+		tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
 			--only $scenario --seeds 1 --rule "$name" --steps >loop.steps ||
 			fail "cannot record the calls of $name"
 		"$@" >>"recorded.$name" || fail "$name failed"
 	done
 	rm -f loop.steps
-	row decisions "loop.$name.asked" \
-		"$(awk '$1 == "asked" { n += $2 } END { print n }' "recorded.$name")" \
+	row decisions "loop.$name.checks" \
+		"$(awk '$1 == "checks" { n += $2 } END { print n }' "recorded.$name")" \
 		calls '>=' 500000
 	row decisions "loop.$name.differ" \
 		"$(awk '$1 == "differ" { n += $2 } END { print n }' "recorded.$name")" \
-		answers '<=' 0
+		decisions '<=' 0
 }
 
 loop_libraries() {
@@ -61,7 +61,7 @@ loop_libraries() {
 # Checks that the breaker never makes an outage worse.
 loop_circuits() {
 	local fault required fails
-	tests/bench/bench_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
+	tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
 		--seeds "$LOOP_SEEDS" --rule regent \
 		$(printf -- '--rule %s ' "${LOOP_PEERS[@]}") >loop.out ||
 		fail "the closed loop failed"
@@ -71,17 +71,17 @@ loop_circuits() {
 		loop_row "loop.$fails.good" $fails good 'of calls' '>=' \
 			"$required"
 	done
-	loop_row loop.melts.good melts good 'of capacity' '>=' 0.9
-	loop_row loop.melts.worst melts good.worst 'of capacity' '>=' 0.85
-	loop_row loop.melts-retries.good melts-retries good 'of capacity' \
+	loop_row loop.overload.good overload good 'of capacity' '>=' 0.9
+	loop_row loop.overload.worst overload good.worst 'of capacity' '>=' 0.85
+	loop_row loop.overload-retries.good overload-retries good 'of capacity' \
 		'>=' 0.85
-	loop_row loop.stays-down.good stays-down good 'of calls' '>=' 0.94
+	loop_row loop.retry-storm.good retry-storm good 'of calls' '>=' 0.94
 	for fault in refuses:10 hangs:12; do
 		loop_row "loop.${fault%:*}.sent" "${fault%:*}" sent \
 			'of calls' '<=' 0.05
 		loop_row "loop.${fault%:*}.from_the_sixth_second" \
 			"${fault%:*}" settled 'of calls' '<=' 0.005
-		loop_row "loop.${fault%:*}.well_again" "${fault%:*}" again_s s \
+		loop_row "loop.${fault%:*}.recovery" "${fault%:*}" recovery_s s \
 			'<=' "${fault#*:}"
 	done
 	# After the faulty instance is ejected, the others can serve all calls.
@@ -91,13 +91,13 @@ loop_circuits() {
 
 loop_scaling() {
 	local scaler
-	tests/bench/bench_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
-		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/loop.json" \
+	tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
+		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/closed_loop_data.json" \
 		--scaling data.tracking --scaler regent --scaler hpa >loop.out ||
 		fail "the closed loop failed"
 	row decisions loop.flash-crowd.short \
-		"$(loop_result flash-crowd none regent short_s)" s '<=' \
-		"$(loop_result flash-crowd none hpa short_s)"
+		"$(loop_result flash-crowd none regent overloaded_s)" s '<=' \
+		"$(loop_result flash-crowd none hpa overloaded_s)"
 	row decisions loop.flash-crowd.cost \
 		"$(loop_result flash-crowd none regent replica_hours)" replica-h '<=' \
 		"$(multiply "$(loop_result flash-crowd none hpa replica_hours)" 1.1)"
@@ -113,7 +113,7 @@ loop_scaling() {
 
 decisions_loop() {
 	local loop_scenarios=$top/tests/bench/scenarios
-	prepare tests/bench/bench_loop
+	prepare tests/bench/bench_closed_loop
 	loop_circuits
 	loop_scaling
 	loop_libraries

@@ -1,6 +1,6 @@
 # Benchmark group `cluster`: how a three-member cluster with TLS handles failover,
-# reconnect storms and load (tests/bench/cluster.py). Each part starts its own
-# cluster. KILLS (default: 50), AGENTS (200), CROWD (1,000) and TARGETS (19,900) set
+# reconnect storms and load (tests/bench/bench_cluster.py). Each part starts its own
+# cluster. KILLS (default: 50), AGENTS (200), LOAD_AGENTS (1,000) and TARGETS (19,900) set
 # the scale.
 
 # cluster_row NAME UNIT [MAXIMUM]
@@ -10,18 +10,18 @@ cluster_row() {
 
 group_cluster() {
 	local part
-	prepare regent regentd regent-agent libregent.la tests/bench/bench_agents
+	prepare regent regentd regent-agent libregent.la tests/bench/agent_load_generator
 	: >cluster.out
-	for part in failover obeyed reconnect join memory handshakes; do
+	for part in failover enforced reconnect join memory handshakes; do
 		log "cluster: $part"
-		builddir=$build python3 "$top/tests/bench/cluster.py" "$part" \
+		builddir=$build python3 "$top/tests/bench/bench_cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
 	done
 	cluster_row failover.p50 s
 	cluster_row failover.max s 3
 	cluster_row failover.lost writes 0
-	cluster_row obeyed.p50 ms
-	cluster_row obeyed.p99 ms 50
+	cluster_row enforced.p50 ms
+	cluster_row enforced.p99 ms 50
 	cluster_row reconnect.all s 120
 	cluster_row reconnect.command s 1
 	cluster_row join.new s 5

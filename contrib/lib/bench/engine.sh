@@ -1,7 +1,8 @@
 # Benchmark group `engine`: the Rego engine against OPA and regorus, on a dozen
 # policies, joins, rule indexing, threads, compilation and the test suites of public
 # policy libraries. It measures CPU time, after checking that the results agree.
-ENGINE_POLICIES=(scaling api keys firewall storage machine records sharing roles hours layers)
+ENGINE_POLICIES=(scaling api_access secret_access firewall storage_config vm_config
+	record_access resource_sharing role_check deploy_hours image_layers)
 
 prepare_rust() {
 	command -v cargo >/dev/null || install cargo
@@ -73,7 +74,7 @@ times_faster() {
 engine_decisions() {
 	local name kind peer threshold all ratio data
 	tests/bench/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
-	engine_policy proto "$top/tests/bench/proto.rego" data.proto.out proto.ndjson
+	engine_policy proto "$top/tests/bench/reference_policy.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
 		data=()
 		[ ! -e "engine/$name.json" ] || data=("engine/$name.json")
@@ -108,7 +109,7 @@ engine_decisions() {
 # Measures joins and grouping. OPA joins with nested loops, so it gets only 1,000
 # rows.
 engine_rows() {
-	local policy=$top/tests/bench/rows.rego query n opa_rows
+	local policy=$top/tests/bench/joins.rego query n opa_rows
 	for query in joined:1000 grouped:10000; do
 		opa_rows=${query#*:} query=${query%:*}
 		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
@@ -131,7 +132,7 @@ engine_rows() {
 # Checks that evaluation time does not grow with the number of indexed rules.
 engine_index() {
 	local kind n times sizes=(10 100 1000 10000)
-	local crowd=(engine/crowd.rego data.rules.decision engine/crowd.ndjson)
+	local multi_key=(engine/multi_key.rego data.rules.decision engine/multi_key.ndjson)
 	for kind in equality prefix glob range; do
 		times=()
 		assert_matches_opa "engine/$kind-100.rego" data.rules.decision "engine/$kind-100.ndjson"
@@ -149,15 +150,15 @@ engine_index() {
 			awk 'NR == 1 { first = $1 } END { printf "%.2f", $1 / first }')" \
 			x '<=' 1.5
 	done
-	assert_matches_opa "${crowd[@]}"
-	record_times crowd.regent tests/bench/bench_eval "${crowd[@]}"
-	record_times crowd.opa ./peer_opa "${crowd[@]}"
-	row engine index.crowd.opa "$(times_faster crowd decoded opa)" x
+	assert_matches_opa "${multi_key[@]}"
+	record_times multi_key.regent tests/bench/bench_eval "${multi_key[@]}"
+	record_times multi_key.opa ./peer_opa "${multi_key[@]}"
+	row engine index.multi_key.opa "$(times_faster multi_key decoded opa)" x
 }
 
 engine_threads() {
 	for _ in $(seq "$rounds"); do
-		record_times threads tests/bench/bench_eval --threads "$top/tests/bench/proto.rego" \
+		record_times threads tests/bench/bench_eval --threads "$top/tests/bench/reference_policy.rego" \
 			data.proto.out proto.ndjson
 	done
 	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
@@ -179,7 +180,7 @@ engine_compile() {
 
 # library NAME MODULE@VERSION PATH...: copies paths of a Go module to libraries/NAME.
 # Calls to the library's custom built-in functions are redirected to the stubs in
-# own.rego.
+# builtin_stubs.rego.
 library() {
 	local folder=libraries/$1 from
 	from=$("${GO[@]}" mod download -json "$2" | sed -n 's/^\t"Dir": "\(.*\)",\?$/\1/p')
@@ -187,11 +188,11 @@ library() {
 	rm -rf "$folder" && mkdir -p "$folder" &&
 		(cd "$from" && tar c "${@:3}") | tar x -C "$folder" &&
 		chmod -R u+w "$folder" || fail "cannot copy $2"
-	cp "$top/tests/bench/engine/own.rego" "$folder/"
-	find "$folder" -name '*.rego' ! -name own.rego -exec sed -i -E \
-		-e 's/\b(regal|result)\.(last|parse_module|is_formatted|new)\(/data.own.\2(/g' \
-		-e 's/\bcidr\.(is_public|count_addresses)\(/data.own.\1(/g' \
-		-e 's/\bisManaged\(/data.own.is_managed(/g' {} +
+	cp "$top/tests/bench/engine/builtin_stubs.rego" "$folder/"
+	find "$folder" -name '*.rego' ! -name builtin_stubs.rego -exec sed -i -E \
+		-e 's/\b(regal|result)\.(last|parse_module|is_formatted|new)\(/data.stubs.\2(/g' \
+		-e 's/\bcidr\.(is_public|count_addresses)\(/data.stubs.\1(/g' \
+		-e 's/\bisManaged\(/data.stubs.is_managed(/g' {} +
 }
 
 engine_tests() {
@@ -237,9 +238,9 @@ engine_tick() {
 }
 
 engine_json() {
-	prepare tests/bench/bench_value
+	prepare tests/bench/bench_value_codecs
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_value --rows || fail "bench_value failed"
+		tests/bench/bench_value_codecs --rows || fail "bench_value_codecs failed"
 	done >value.regent
 	row engine json_in "$(median value.regent json_in)" MB/s '>=' 1000
 }
@@ -252,8 +253,8 @@ group_engine() {
 	prepare_go opa
 	prepare_rust
 	mkdir -p engine && : >engine.out &&
-		python3 "$top/tests/bench/engine/inputs.py" engine &&
-		python3 "$top/tests/bench/engine/rules.py" engine || fail "cannot generate the inputs"
+		python3 "$top/tests/bench/engine/generate_inputs.py" engine &&
+		python3 "$top/tests/bench/engine/generate_rules.py" engine || fail "cannot generate the inputs"
 	engine_decisions
 	engine_rows
 	engine_index

@@ -5,12 +5,12 @@
 # cpu_ns PID: prints the CPU time of all threads of a process, in nanoseconds.
 cpu_ns() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f", n }'; }
 
-# load FILE NAME PID ARGUMENT...: runs bench_http and appends its results to FILE as
+# load FILE NAME PID ARGUMENT...: runs http_load_generator and appends its results to FILE as
 # NAME.KEY. NAME.cpu is the CPU time of PID per request, in microseconds.
 load() {
 	local file=$1 name=$2 pid=$3 before
 	before=$(cpu_ns "$pid")
-	tests/bench/bench_http "${@:4}" >load.out || fail "$name: the load failed"
+	tests/bench/http_load_generator "${@:4}" >load.out || fail "$name: the load failed"
 	awk -v name="$name" -v ns=$(($(cpu_ns "$pid") - before)) '
 		$1 == "requests" { printf "%s.cpu %.2f\n", name, ns / $2 / 1000; next }
 		{ print name "." $1, $2 }' load.out >>"$file"
@@ -65,7 +65,7 @@ start_envoy() {
 	envoy=$!
 	for i in "${!BACKENDS[@]}"; do
 		until_ok 60 "Envoy and ${BACKENDS[i]}" \
-			tests/bench/bench_http $((first_port + i)) /pay 1 10 1
+			tests/bench/http_load_generator $((first_port + i)) /pay 1 10 1
 	done
 }
 
@@ -76,7 +76,7 @@ integrations_authz() {
 	local i name pids ports before=()
 	start_regent
 	first_port=$(free_ports) || exit 2
-	push_policy "$top/tests/bench/authz.rego" \
+	push_policy "$top/tests/bench/envoy_authz.rego" \
 		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
@@ -87,20 +87,20 @@ integrations_authz() {
 		--authz-decision envoy/authz/allow
 	pids+=("$!")
 	start "$data/opa.log" ./peer_authz "127.0.0.1:$((first_port + 7))" \
-		"$top/tests/bench/authz.rego" data.envoy.authz.allow
+		"$top/tests/bench/envoy_authz.rego" data.envoy.authz.allow
 	pids+=("$!")
-	start "$data/floor.log" tests/bench/yes_grpc $((first_port + 8))
+	start "$data/floor.log" tests/bench/allow_all_authz_server $((first_port + 8))
 	pids+=("$!")
 	start_envoy
 	pids[0]=$envoy ports=$(seq -s , "$first_port" $((first_port + 4)))
 	for i in "${!BACKENDS[@]}"; do before[i]=$(cpu_ns "${pids[i]}"); done
-	tests/bench/bench_http "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
+	tests/bench/http_load_generator "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
 		fail "the load failed"
 	for i in "${!BACKENDS[@]}"; do
 		echo "${BACKENDS[i]}.cpu $(ratio $(($(cpu_ns "${pids[i]}") - before[i])) \
 			$((1000 * $(median load.out "$i.requests"))))"
 	done >authz.out
-	tests/bench/bench_http "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
+	tests/bench/http_load_generator "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
 		fail "the steady load failed"
 	for i in "${!BACKENDS[@]}"; do
 		sed -n "s/^$i\./${BACKENDS[i]}.steady./p" load.out
@@ -140,12 +140,12 @@ integrations_data() {
 	body+='"parsed_path": ["pay", "orders"]}}'
 	start_regent
 	first_port=$(free_ports) || exit 2
-	push_policy "$top/tests/bench/authz.rego" \
+	push_policy "$top/tests/bench/envoy_authz.rego" \
 		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
 	start "$data/opa.log" "$peers"/opa-* run -s --disable-telemetry \
-		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/authz.rego"
+		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/envoy_authz.rego"
 	pids+=("$!")
 	: >data.out
 	for name in 0 1; do
@@ -188,8 +188,8 @@ sys.exit(b"true" not in response)' "$@"
 }
 
 integrations_scale() {
-	builddir=$build python3 "$top/tests/bench/scale.py" 100 >scale.out ||
-		fail "scale.py failed"
+	builddir=$build python3 "$top/tests/bench/bench_scale_latency.py" 100 >scale.out ||
+		fail "bench_scale_latency.py failed"
 	row integrations scale.p50 "$(median scale.out scale.p50)" ms
 	row integrations scale.p99 "$(median scale.out scale.p99)" ms '<=' 200
 }
@@ -198,7 +198,7 @@ group_integrations() {
 	local first_port envoy peers=$build/peers
 	PEERS=$peers "$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
 	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_http tests/bench/yes_grpc
+		tests/bench/http_load_generator tests/bench/allow_all_authz_server
 	prepare_go authz
 	integrations_authz
 	integrations_data

@@ -1,16 +1,16 @@
 # Benchmark group `signal`: the cost of a controller's metric windows and of metric
-# ingestion, for the fleet that tests/bench/bench_signal.c describes. It measures CPU
+# ingestion, for the fleet that tests/bench/bench_metric_windows.c describes. It measures CPU
 # time, so other load on the machine does not count.
 
 decisions_signal() {
 	local name mode
-	prepare tests/bench/bench_signal tests/bench/bench_senders
+	prepare tests/bench/bench_metric_windows tests/bench/bench_metric_receivers
 	: >signal.regent
 	: >signal.senders
 	for mode in read ingest memory; do
 		for _ in $(seq "$rounds"); do
-			tests/bench/bench_signal $mode >>signal.regent ||
-				fail "bench_signal $mode failed"
+			tests/bench/bench_metric_windows $mode >>signal.regent ||
+				fail "bench_metric_windows $mode failed"
 			[ $mode != memory ] || break # Memory use is deterministic.
 		done
 	done
@@ -28,10 +28,10 @@ decisions_signal() {
 	row signal ingest_series.loops "$(median signal.regent ingest.loops)" \
 		loops '<=' 1.4
 	row signal ingest_bytes "$(median signal.regent ingest_bytes)" MB/s
-	row signal slot_write "$(median signal.regent slot_write)" ms
-	row signal slot_bytes "$(median signal.regent slot_bytes)" MiB
+	row signal block_write "$(median signal.regent block_write)" ms
+	row signal block_bytes "$(median signal.regent block_bytes)" MiB
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_senders >>signal.senders || fail "bench_senders failed"
+		tests/bench/bench_metric_receivers >>signal.senders || fail "bench_metric_receivers failed"
 	done
 	# The unit is percent of one core at 100,000 samples per second.
 	row signal remote_write "$(median signal.senders remote_write)" % '<=' 50

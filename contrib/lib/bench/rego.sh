@@ -102,8 +102,8 @@ rego_size() {
 	: >rules.10000
 	for _ in $(seq $((5 * rounds))); do # The runs are short, so there are more.
 		for n in 1000 10000; do
-			tests/bench/bench_rego $n >>rules.$n ||
-				fail "bench_rego failed"
+			tests/bench/bench_rego_compile $n >>rules.$n ||
+				fail "bench_rego_compile failed"
 		done
 	done
 	for n in 1000 10000; do
@@ -130,7 +130,7 @@ rego_hostile() {
 group_rego() {
 	rego_paths
 	prepare regent tests/rego/conformance tests/rego/format_conformance tests/rego/eval_driver \
-		tests/rego/compile_driver tests/rego/resource_limits tests/bench/bench_rego
+		tests/rego/compile_driver tests/rego/resource_limits tests/bench/bench_rego_compile
 	rego_cases_rows
 	rego_command_lines
 	rego_size

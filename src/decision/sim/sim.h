@@ -16,17 +16,19 @@
  * threads.
  *
  * To try a change to the breaker or its policy, run this in the build directory
- * (tests/bench/bench_loop.c lists all options):
+ * (tests/bench/bench_closed_loop.c lists all options):
  *
- *   make tests/bench/bench_loop && tests/bench/bench_loop ../../policies \
+ *   make tests/bench/bench_closed_loop
+ *   tests/bench/bench_closed_loop ../../policies \
  *       ../../tests/bench/scenarios/circuits.yaml --rule regent --seeds 5
  *
  * --only NAME selects one scenario, --rule google adds a baseline, and
  * --seconds prints each second of the first seed. For autoscaling:
  *
- *   tests/bench/bench_loop ../../policies \
+ *   tests/bench/bench_closed_loop ../../policies \
  *       ../../tests/bench/scenarios/scaling.yaml --scaling data.tracking \
- *       --data ../../tests/bench/loop.json --scaler regent --scaler hpa */
+ *       --data ../../tests/bench/closed_loop_data.json \
+ *       --scaler regent --scaler hpa */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"

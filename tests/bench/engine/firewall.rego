@@ -1,4 +1,5 @@
-# A rule of a firewall may open harmless ports to networks of our own.
+# Allows inbound firewall rules that open low-risk ports to private networks, and
+# outbound deny rules.
 package firewall
 
 default decision := false

@@ -1,5 +1,5 @@
-// What resilience4j answers where the rule of src/decision/sim/baseline_breakers.c was asked; see
-// tests/bench/go/sequences/recorded_test.go.
+// Validates the resilience4j model in src/decision/sim/baseline_breakers.c by replaying
+// the output of `bench_closed_loop --steps` against the real library.
 import io.github.resilience4j.circuitbreaker.CircuitBreaker;
 import io.github.resilience4j.circuitbreaker.CircuitBreakerConfig;
 import java.io.BufferedReader;
@@ -17,7 +17,7 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
 public final class Recorded {
-	static final class Hands extends Clock {
+	static final class FakeClock extends Clock {
 		long ms;
 
 		@Override
@@ -49,32 +49,32 @@ public final class Recorded {
 	}
 
 	public static void main(String[] args) throws Exception {
-		Hands hands = new Hands();
+		FakeClock clock = new FakeClock();
 		Map<Integer, CircuitBreaker> breakers = new HashMap<>();
 		Set<Integer> calls = new HashSet<>();
-		long asked = 0, differ = 0;
+		long checks = 0, differ = 0;
 		try (BufferedReader lines = Files.newBufferedReader(Path.of(args[0]))) {
 			for (String line; (line = lines.readLine()) != null;) {
-				String[] words = line.split(" ");
-				hands.ms = 1_700_000_040_000L + Long.parseLong(words[0]);
+				String[] fields = line.split(" ");
+				clock.ms = 1_700_000_040_000L + Long.parseLong(fields[0]);
 				CircuitBreaker breaker = breakers.computeIfAbsent(
-						Integer.valueOf(words[1]), agent -> breaker(hands));
-				Integer call = Integer.valueOf(words[2]);
-				long ms = Long.parseLong(words[4]);
-				if (words[3].equals("let") || words[3].equals("denied")) {
-					boolean let = breaker.tryAcquirePermission();
-					asked++;
-					differ += let == words[3].equals("let") ? 0 : 1;
-					if (let)
+						Integer.valueOf(fields[1]), agent -> breaker(clock));
+				Integer call = Integer.valueOf(fields[2]);
+				long ms = Long.parseLong(fields[4]);
+				if (fields[3].equals("admitted") || fields[3].equals("rejected")) {
+					boolean admitted = breaker.tryAcquirePermission();
+					checks++;
+					differ += admitted == fields[3].equals("admitted") ? 0 : 1;
+					if (admitted)
 						calls.add(call);
 				} else if (calls.remove(call)) {
-					if (words[3].equals("well"))
+					if (fields[3].equals("succeeded"))
 						breaker.onSuccess(ms, TimeUnit.MILLISECONDS);
 					else
 						breaker.onError(ms, TimeUnit.MILLISECONDS, new Exception("failed"));
 				}
 			}
 		}
-		System.out.printf("asked %d%ndiffer %d%n", asked, differ);
+		System.out.printf("checks %d%ndiffer %d%n", checks, differ);
 	}
 }

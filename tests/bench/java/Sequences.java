@@ -1,5 +1,5 @@
-// Ten clients with a resilience4j circuit breaker each, over scripted
-// sequences; see tests/bench/bench_sequences.c for what is read and printed.
+// Runs scripted failure sequences through ten clients with one resilience4j circuit
+// breaker each. tests/bench/bench_breaker_sequences.c describes the input and output.
 import io.github.resilience4j.circuitbreaker.CircuitBreaker;
 import io.github.resilience4j.circuitbreaker.CircuitBreakerConfig;
 import java.nio.file.Files;
@@ -16,17 +16,17 @@ import java.util.concurrent.TimeUnit;
 public final class Sequences {
 	static final int CLIENTS = 10;
 	static final double BAD_SHARE = 0.1;
-	// As Regent's defaults, for one of ten clients.
+	// These match Regent's defaults, scaled to one of ten clients.
 	static final int WINDOW_S = 30;
 	static final int OPEN_S = 5;
 	static final int MIN_CALLS = 10;
-	static final int PROBES = 5; // that must go well to close
+	static final int PROBES = 5; // successes needed to close
 	static final long SLOW_MS = 2000;
 	static final long FAST_MS = 10;
 	static final float FAILURES_PERCENT = 10;
 	static final float SLOW_PERCENT = 50;
 
-	static final class Hands extends Clock {
+	static final class FakeClock extends Clock {
 		long ms = 1_700_000_040_000L;
 
 		@Override
@@ -50,7 +50,7 @@ public final class Sequences {
 		}
 	}
 
-	record Segment(int seconds, double rate, double failing, double slow, double sick) {
+	record Segment(int seconds, double rate, double failing, double slow, double outlier) {
 		static Segment of(String word) {
 			String[] parts = (word + ":0").split(":");
 			return new Segment(Integer.parseInt(parts[0]), Double.parseDouble(parts[1]),
@@ -61,10 +61,10 @@ public final class Sequences {
 
 	static final class Client {
 		final CircuitBreaker breaker;
-		double owed, failing, slow;
+		double pending, failing, slow;
 
 		Client(int i, Clock clock) {
-			owed = (double) i / CLIENTS;
+			pending = (double) i / CLIENTS;
 			breaker = CircuitBreaker.of("client" + i, CircuitBreakerConfig.custom()
 					.clock(clock)
 					.currentTimestampFunction(Clock::millis, TimeUnit.MILLISECONDS)
@@ -81,20 +81,20 @@ public final class Sequences {
 	}
 
 	int opened = -1;
-	long probes, bad, turnedAway;
+	long probes, bad, rejected;
 
-	// Makes one second's calls, and says whether any was turned away.
+	// Makes one second's calls and returns true if any was rejected.
 	boolean second(Client c, Segment s, double failing) {
-		boolean turned = false;
-		for (c.owed += s.rate / CLIENTS; c.owed >= 1; c.owed--) {
+		boolean anyRejected = false;
+		for (c.pending += s.rate / CLIENTS; c.pending >= 1; c.owed--) {
 			c.failing += failing;
 			c.slow += s.slow;
 			boolean fails = c.failing >= 1, slow = c.slow >= 1;
 			c.failing -= fails ? 1 : 0;
 			c.slow -= slow ? 1 : 0;
 			if (!c.breaker.tryAcquirePermission()) {
-				turned = true;
-				turnedAway += fails || slow ? 0 : 1;
+				anyRejected = true;
+				rejected += fails || slow ? 0 : 1;
 				continue;
 			}
 			probes += c.breaker.getState() == CircuitBreaker.State.HALF_OPEN ? 1 : 0;
@@ -105,26 +105,26 @@ public final class Sequences {
 			else
 				c.breaker.onSuccess(ms, TimeUnit.MILLISECONDS);
 		}
-		return turned;
+		return anyRejected;
 	}
 
-	void play(List<Segment> segments) {
-		Hands hands = new Hands();
+	void simulate(List<Segment> segments) {
+		FakeClock clock = new FakeClock();
 		List<Client> clients = new ArrayList<>();
 		for (int i = 0; i < CLIENTS; i++)
-			clients.add(new Client(i, hands));
+			clients.add(new Client(i, clock));
 		int now = 0, badS = -1;
 		for (Segment s : segments) {
-			if (badS < 0 && Math.max(s.failing, Math.max(s.slow, s.sick)) > BAD_SHARE)
+			if (badS < 0 && Math.max(s.failing, Math.max(s.slow, s.outlier)) > BAD_SHARE)
 				badS = now;
 			for (int left = s.seconds; left > 0; left--, now++) {
-				int turning = 0;
+				int rejecting = 0;
 				for (int i = 0; i < CLIENTS; i++)
-					turning += second(clients.get(i), s,
-							i == 0 && s.sick > 0 ? s.sick : s.failing) ? 1 : 0;
-				if (opened < 0 && turning * 2 >= CLIENTS)
+					rejecting += second(clients.get(i), s,
+							i == 0 && s.outlier > 0 ? s.outlier : s.failing) ? 1 : 0;
+				if (opened < 0 && rejecting * 2 >= CLIENTS)
 					opened = now - Math.max(badS, 0);
-				hands.ms += 1000;
+				clock.ms += 1000;
 			}
 		}
 	}
@@ -138,9 +138,9 @@ public final class Sequences {
 			for (int i = 1; i < words.length; i++)
 				segments.add(Segment.of(words[i]));
 			Sequences s = new Sequences();
-			s.play(segments);
-			System.out.printf("%s opened %d probes %d bad %d turned_away %d%n", words[0],
-					s.opened, s.probes, s.bad, s.turnedAway);
+			s.simulate(segments);
+			System.out.printf("%s opened %d probes %d bad %d rejected %d%n", words[0],
+					s.opened, s.probes, s.bad, s.rejected);
 		}
 	}
 }

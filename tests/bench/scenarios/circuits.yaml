@@ -1,7 +1,7 @@
-# Troubles of a service, and which rule of admission helps. src/decision/sim/scenario.def
-# has the keys. A service for 350 calls a second in seven instances, ten agents
-# whose callers make 300 and wait for a second; ten minutes count, from the first
-# second of trouble on.
+# Failure scenarios for comparing circuit breakers; src/decision/sim/scenario.def lists
+# the keys. Seven instances can serve 350 calls per second. The clients of ten agents
+# make 300 per second, with a timeout of one second. Results cover the ten minutes from
+# the start of the fault.
 all:
   length_s: 720
   from_s: 60
@@ -16,37 +16,37 @@ all:
 
 scenarios:
   fails-15:
-    about: 15 % of the calls fail, whatever the load is
+    about: 15% of calls fail, regardless of load
     events: [{from_s: 60, fails: 0.15}]
   fails-60:
-    about: 60 % of the calls fail, whatever the load is
+    about: 60% of calls fail, regardless of load
     events: [{from_s: 60, fails: 0.6}]
-  melts:
-    about: three times as many calls are made as it can do
+  overload:
+    about: the load is three times the capacity
     possible: 350
     events: [{from_s: 60, load: 3.5}]
-  melts-retries:
-    about: the same, with callers that try three times
+  overload-retries:
+    about: threefold overload, with three attempts per call
     possible: 350
     tries: 3
     events: [{from_s: 60, load: 3.5}]
-  stays-down:
-    about: it does less for 20 s, and callers that try three times keep it down
+  retry-storm:
+    about: capacity drops for 20 s, and a retry storm sustains the overload
     tries: 3
     events: [{from_s: 60, to_s: 80, capacity: 0.3}]
   refuses:
-    about: it is down for two minutes, and refuses all calls
+    about: the service refuses all calls for two minutes
     to_s: 180
     events: [{from_s: 60, to_s: 180, refuses: true}]
   hangs:
-    about: it is down for two minutes, and answers no call
+    about: all calls hang for two minutes
     to_s: 180
     events: [{from_s: 60, to_s: 180, hangs: true}]
   one-of-seven:
-    about: all calls of one instance fail, and it has a circuit of its own
+    about: one instance fails all calls, with a circuit per instance
     load: 240
     circuit: {each: instance}
     events: [{from_s: 60, fails: 1, instance: 3}]
   slow:
-    about: all answers are late, and none fails
+    about: all responses are slow, but none fails
     events: [{from_s: 60, slower_s: 0.6}]

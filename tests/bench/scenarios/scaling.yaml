@@ -1,6 +1,6 @@
-# What scales a service: an instance carries 50 calls a second, and should carry
-# 35 (tests/bench/loop.json says it to the policy). src/decision/sim/scenario.def has the
-# keys.
+# Scenarios for comparing autoscalers; src/decision/sim/scenario.def lists the keys. An
+# instance can serve 50 calls per second, and tests/bench/closed_loop_data.json sets the
+# policy's target to 35.
 all:
   length_s: 1800
   from_s: 0
@@ -12,10 +12,10 @@ all:
 
 scenarios:
   flash-crowd:
-    about: ten times as many calls within 30 s, for 15 minutes
+    about: the load grows tenfold within 30 s and stays for 15 minutes
     events: [{from_s: 300, to_s: 1200, load: 10, over_s: 30}]
   rolling-update:
-    about: a quarter more instances while they are replaced, three times
+    about: three rolling updates, each with a surge of 25%
     instances: 8
     load: 260
     events:

@@ -1,10 +1,10 @@
-// May a request pass? What Envoy asks by gRPC (ext_authz) answered by OPA's library: the
-// peer of regent-agent.
+// Command authz is an Envoy ext_authz gRPC server built on OPA's library, for comparison
+// with regent-agent.
 //
 //	authz ADDRESS POLICY.rego QUERY
 //
-// The policy is prepared once, and has of the request what most policies look at. OPA's
-// own plugin for Envoy converts all of it, and logs: it does more than this.
+// The policy is prepared once and receives only the commonly used request fields. OPA's
+// Envoy plugin converts the whole request and also logs, so it does more work.
 package main
 
 import (

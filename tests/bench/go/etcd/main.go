@@ -1,12 +1,11 @@
-// How many puts etcd commits, and how long each takes: the peer of
+// Command etcd measures etcd's write throughput and latency, for comparison with
 // bench_commits.
 //
 //	etcd ENDPOINT,... CLIENTS SECONDS [PKI]
 //
-// PKI is a folder with ca.pem, cert.pem and key.pem, for mutual TLS.
-// Writes values of 256 bytes at the leader, each client its own key. It has one put
-// outstanding and eight share a connection. Three lines come out: rate PER_SECOND, p50 MS,
-// and p99 MS.
+// PKI is a directory with ca.pem, cert.pem and key.pem for mutual TLS. Each client
+// writes 256-byte values to its own key at the leader, with one put outstanding. Eight
+// clients share a connection. The output is rate PER_SECOND, p50 MS and p99 MS.
 package main
 
 import (
@@ -30,12 +29,12 @@ import (
 const (
 	valueBytes = 256
 	clientsMax = 512
-	perConn    = 8 // clients
+	perConn    = 8 // clients per connection
 	warmUp     = 500 * time.Millisecond
 	dialMax    = 5 * time.Second
 )
 
-var asWhom *tls.Config // nil: in the clear
+var tlsConfig *tls.Config // nil for plaintext
 
 func credentials(folder string) error {
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "cert.pem"),
@@ -47,20 +46,20 @@ func credentials(folder string) error {
 	if err != nil {
 		return err
 	}
-	asWhom = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
-	if !asWhom.RootCAs.AppendCertsFromPEM(authority) {
-		return fmt.Errorf("no authority in %s", folder)
+	tlsConfig = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
+	if !tlsConfig.RootCAs.AppendCertsFromPEM(authority) {
+		return fmt.Errorf("no CA certificate in %s", folder)
 	}
 	return nil
 }
 
 func dial(endpoints []string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{
-		Endpoints: endpoints, DialTimeout: dialMax, TLS: asWhom,
+		Endpoints: endpoints, DialTimeout: dialMax, TLS: tlsConfig,
 	})
 }
 
-// leader returns the endpoint of the member that leads.
+// leader returns the leader's endpoint.
 func leader(endpoints []string) (string, error) {
 	client, err := dial(endpoints)
 	if err != nil {
@@ -78,16 +77,15 @@ func leader(endpoints []string) (string, error) {
 	return "", fmt.Errorf("no leader among %v", endpoints)
 }
 
-type clerk struct {
+type writer struct {
 	kv        clientv3.KV
-	i, of     int
+	i         int
 	latencies []time.Duration
 	err       error
 }
 
-// run puts one value after the other; those answered between begin and end
-// count.
-func (c *clerk) run(begin, end time.Time) {
+// run puts values sequentially, and records the latency of those between begin and end.
+func (c *writer) run(begin, end time.Time) {
 	random := make([]byte, valueBytes/2)
 	key := fmt.Sprintf("bench/load/pool/client-%d", c.i)
 	for {
@@ -106,8 +104,8 @@ func (c *clerk) run(begin, end time.Time) {
 	}
 }
 
-func connect(endpoint string, clients int) ([]*clerk, error) {
-	var clerks []*clerk
+func connect(endpoint string, clients int) ([]*writer, error) {
+	var writers []*writer
 	var client *clientv3.Client
 	for i := range clients {
 		if i%perConn == 0 {
@@ -117,38 +115,38 @@ func connect(endpoint string, clients int) ([]*clerk, error) {
 				return nil, err
 			}
 		}
-		clerks = append(clerks, &clerk{kv: client, i: i})
+		writers = append(writers, &writer{kv: client, i: i})
 	}
-	return clerks, nil
+	return writers, nil
 }
 
-func measure(endpoints []string, clients int, took time.Duration) error {
+func measure(endpoints []string, clients int, duration time.Duration) error {
 	endpoint, err := leader(endpoints)
 	if err != nil {
 		return err
 	}
-	clerks, err := connect(endpoint, clients)
+	writers, err := connect(endpoint, clients)
 	if err != nil {
 		return err
 	}
 	var all sync.WaitGroup
 	begin := time.Now().Add(warmUp)
-	for _, c := range clerks {
-		all.Go(func() { c.run(begin, begin.Add(took)) })
+	for _, c := range writers {
+		all.Go(func() { c.run(begin, begin.Add(duration)) })
 	}
 	all.Wait()
 	var latencies []time.Duration
-	for _, c := range clerks {
+	for _, c := range writers {
 		if c.err != nil {
 			return c.err
 		}
 		latencies = append(latencies, c.latencies...)
 	}
 	if len(latencies) == 0 {
-		return fmt.Errorf("nothing was committed")
+		return fmt.Errorf("no write was committed")
 	}
 	slices.Sort(latencies)
-	fmt.Printf("rate %.0f\n", float64(len(latencies))/took.Seconds())
+	fmt.Printf("rate %.0f\n", float64(len(latencies))/duration.Seconds())
 	for _, percent := range []int{50, 99} {
 		at := latencies[(len(latencies)-1)*percent/100]
 		fmt.Printf("p%d %.3f\n", percent, float64(at.Nanoseconds())/1e6)

@@ -1,10 +1,10 @@
-// What a call costs behind sony/gobreaker: the peer of bench_calls.
+// Command gobreaker measures the per-call overhead of sony/gobreaker, for comparison
+// with bench_circuit_check.
 //
 //	gobreaker THREADS SECONDS
 //
-// Each thread asks one closed circuit breaker and tells it how the call ended, in a loop; one
-// call of a hundred and twenty-eight fails. One line comes out: check_report NS, the time that
-// one thread needs for both.
+// Each thread repeatedly checks one closed breaker and reports the outcome; one call in
+// 128 fails. The output is check_report NS, the time per call and thread.
 package main
 
 import (
@@ -21,13 +21,13 @@ import (
 
 const (
 	threadsMax = 64
-	batch      = 1024 // calls between two looks at the clock
+	batch      = 1024 // calls per clock read
 	failEach   = 128
 )
 
 var errCall = errors.New("the call failed")
 
-// calls makes calls until the end, and returns how many there were.
+// calls makes calls until end and returns their number.
 func calls(cb *gobreaker.TwoStepCircuitBreaker[any], end time.Time) (int, error) {
 	n := 0
 	for time.Now().Before(end) {
@@ -60,11 +60,11 @@ func run(threads int, seconds float64) error {
 		})
 	}
 	all.Wait()
-	took, total := time.Since(begin), 0
+	elapsed, total := time.Since(begin), 0
 	for _, n := range counts {
 		total += n
 	}
-	fmt.Printf("check_report %.2f\n", float64(took.Nanoseconds())*float64(threads)/float64(total))
+	fmt.Printf("check_report %.2f\n", float64(elapsed.Nanoseconds())*float64(threads)/float64(total))
 	return errors.Join(faults...)
 }
 
@@ -76,7 +76,7 @@ func main() {
 	threads, err := strconv.Atoi(os.Args[1])
 	seconds, secondsErr := strconv.ParseFloat(os.Args[2], 64)
 	if err = errors.Join(err, secondsErr); err == nil && (threads < 1 || threads > threadsMax) {
-		err = fmt.Errorf("1 to %d threads", threadsMax)
+		err = fmt.Errorf("THREADS must be between 1 and %d", threadsMax)
 	}
 	if err == nil {
 		err = run(threads, seconds)

@@ -1,14 +1,11 @@
-// How long OPA takes for one evaluation: the peer of bench_eval.
+// Command opa measures OPA's evaluation time, for comparison with bench_eval.
 //
-//	opa POLICY.rego QUERY INPUTS [DATA]	two lines come out: decoded NS
-//						and json NS
-//	opa --results POLICY.rego QUERY INPUTS [DATA]
-//						writes the results, one a line
+//	opa POLICY.rego QUERY INPUTS [DATA]            prints decoded NS and json NS
+//	opa --results POLICY.rego QUERY INPUTS [DATA]  prints one result per line
 //
-// Decoded is from input value to result value (both of OPA's own kind, nothing
-// is converted); json is from JSON text to JSON text. The best of several
-// rounds counts, as in bench_eval, and the processor's time, which is also that
-// of the collector of garbage.
+// decoded is the time from an AST input to an AST result, without conversion. json is
+// the time from JSON text to JSON text. The best round counts. Times are process CPU
+// time, which includes garbage collection.
 package main
 
 import (
@@ -32,13 +29,13 @@ const (
 )
 
 type bench struct {
-	raw    rego.PreparedEvalQuery // its results stay terms
+	raw    rego.PreparedEvalQuery // returns AST terms
 	query  rego.PreparedEvalQuery
 	lines  [][]byte
 	inputs []ast.Value
 }
 
-// prepare takes what main is given: a policy, a query, inputs, and maybe data.
+// prepare compiles the query. args holds the policy, query, inputs and optional data.
 func prepare(args []string) (b bench, err error) {
 	module, err := os.ReadFile(args[0])
 	if err != nil {
@@ -127,8 +124,8 @@ func (b *bench) write() error {
 	return out.Flush()
 }
 
-// spent is the processor's time, in nanoseconds.
-func spent() int64 {
+// cpuTime returns the process's CPU time in nanoseconds.
+func cpuTime() int64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		panic(err)
@@ -139,14 +136,14 @@ func spent() int64 {
 func (b *bench) measure(name string, once func(int) error) error {
 	best := int64(-1)
 	for range rounds {
-		begin := spent()
+		begin := cpuTime()
 		for i := range b.inputs {
 			if err := once(i); err != nil {
 				return fmt.Errorf("input %d: %w", i+1, err)
 			}
 		}
-		if took := spent() - begin; best < 0 || took < best {
-			best = took
+		if elapsed := cpuTime() - begin; best < 0 || elapsed < best {
+			best = elapsed
 		}
 	}
 	fmt.Printf("%s %.0f\n", name, float64(best)/float64(len(b.inputs)))

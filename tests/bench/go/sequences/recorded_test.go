@@ -1,5 +1,6 @@
-// What gobreaker answers where the rule of src/decision/sim/baseline_breakers.c was asked: a closed
-// loop would have gone the same way with the library in it, if all are the same.
+// Validates the gobreaker model in src/decision/sim/baseline_breakers.c by replaying its
+// recorded calls against the real library. If all decisions match, the library would
+// have produced the same simulation.
 package sequences
 
 import (
@@ -15,7 +16,7 @@ import (
 
 type step struct {
 	ms, agent, call int
-	did             string
+	kind            string
 }
 
 func newRecorded() *gobreaker.TwoStepCircuitBreaker[any] {
@@ -30,8 +31,8 @@ func newRecorded() *gobreaker.TwoStepCircuitBreaker[any] {
 	})
 }
 
-// replay returns how many questions there were, and how many answers differ.
-func replay(steps []step, agents int) (asked, differ int) {
+// replay returns the number of admission checks and of decisions that differ.
+func replay(steps []step, agents int) (checks, differ int) {
 	var breakers []*gobreaker.TwoStepCircuitBreaker[any]
 	for range agents {
 		breakers = append(breakers, newRecorded())
@@ -41,18 +42,18 @@ func replay(steps []step, agents int) (asked, differ int) {
 	for _, s := range steps {
 		time.Sleep(time.Duration(s.ms-now) * time.Millisecond)
 		now = s.ms
-		switch s.did {
-		case "let", "denied":
+		switch s.kind {
+		case "admitted", "rejected":
 			done, err := breakers[s.agent].Allow()
-			asked++
-			if (err == nil) != (s.did == "let") {
+			checks++
+			if (err == nil) != (s.kind == "admitted") {
 				differ++
 			}
 			if err == nil {
 				calls[s.call] = done
 			}
 		default:
-			if done := calls[s.call]; done != nil && s.did == "well" {
+			if done := calls[s.call]; done != nil && s.kind == "succeeded" {
 				done(nil)
 			} else if done != nil {
 				done(errCall)
@@ -60,10 +61,10 @@ func replay(steps []step, agents int) (asked, differ int) {
 			delete(calls, s.call)
 		}
 	}
-	return asked, differ
+	return checks, differ
 }
 
-// TestRecorded reads what `bench_loop --steps` wrote.
+// TestRecorded replays the output of `bench_closed_loop --steps`.
 func TestRecorded(t *testing.T) {
 	var steps []step
 	agents := 0
@@ -74,14 +75,14 @@ func TestRecorded(t *testing.T) {
 	defer file.Close()
 	for lines := bufio.NewScanner(file); lines.Scan(); {
 		var s step
-		if _, err := fmt.Sscan(lines.Text(), &s.ms, &s.agent, &s.call, &s.did); err != nil {
+		if _, err := fmt.Sscan(lines.Text(), &s.ms, &s.agent, &s.call, &s.kind); err != nil {
 			t.Fatal(err)
 		}
 		steps = append(steps, s)
 		agents = max(agents, s.agent+1)
 	}
 	synctest.Test(t, func(*testing.T) {
-		asked, differ := replay(steps, agents)
-		fmt.Printf("asked %d\ndiffer %d\n", asked, differ)
+		checks, differ := replay(steps, agents)
+		fmt.Printf("checks %d\ndiffer %d\n", checks, differ)
 	})
 }

@@ -1,6 +1,6 @@
-// Ten clients with a gobreaker each, over scripted sequences; see
-// tests/bench/bench_sequences.c for what is read and printed. Its clock is the
-// test's (testing/synctest), so that a sequence takes no time.
+// Runs scripted failure sequences through ten clients with one gobreaker each.
+// tests/bench/bench_breaker_sequences.c describes the input and output. Time is virtual
+// (testing/synctest).
 package sequences
 
 import (
@@ -20,31 +20,31 @@ import (
 const (
 	clients  = 10
 	badShare = 0.1
-	// As Regent's defaults, for one of ten clients.
+	// These match Regent's defaults, scaled to one of ten clients.
 	window   = 30 * time.Second
 	bucket   = time.Second
 	openTime = 5 * time.Second
 	minCalls = 10
-	probes   = 5 // that must go well to close
+	probes   = 5 // successes needed to close
 )
 
 var errCall = errors.New("failed")
 
 type segment struct {
-	seconds                   int
-	rate, failing, slow, sick float64
+	seconds                      int
+	rate, failing, slow, outlier float64
 }
 
 type client struct {
-	breaker             *gobreaker.TwoStepCircuitBreaker[any]
-	owed, failing, slow float64
+	breaker                *gobreaker.TwoStepCircuitBreaker[any]
+	pending, failing, slow float64
 }
 
-type figures struct{ opened, probes, bad, turnedAway int }
+type stats struct{ opened, probes, bad, rejected int }
 
 func newClient(i int) *client {
 	return &client{
-		owed: float64(i) / clients,
+		pending: float64(i) / clients,
 		breaker: gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 			MaxRequests:  probes,
 			Interval:     window,
@@ -58,26 +58,26 @@ func newClient(i int) *client {
 	}
 }
 
-func gone(owed *float64, share float64) bool {
-	*owed += share
-	if *owed < 1 {
+func accumulate(pending *float64, share float64) bool {
+	*pending += share
+	if *pending < 1 {
 		return false
 	}
 	*owed--
 	return true
 }
 
-// second makes one second's calls; it says whether any was turned away.
-func (c *client) second(s segment, failing float64, f *figures) bool {
-	turned := false
-	for c.owed += s.rate / clients; c.owed >= 1; c.owed-- {
-		fails, slow := gone(&c.failing, failing), gone(&c.slow, s.slow)
+// second makes one second's calls and reports whether any was rejected.
+func (c *client) second(s segment, failing float64, f *stats) bool {
+	anyRejected := false
+	for c.pending += s.rate / clients; c.pending >= 1; c.owed-- {
+		fails, slow := accumulate(&c.failing, failing), accumulate(&c.slow, s.slow)
 		half := c.breaker.State() == gobreaker.StateHalfOpen
 		done, err := c.breaker.Allow()
 		if err != nil {
-			turned = true
+			anyRejected = true
 			if !fails && !slow {
-				f.turnedAway++
+				f.rejected++
 			}
 			continue
 		}
@@ -93,11 +93,11 @@ func (c *client) second(s segment, failing float64, f *figures) bool {
 			done(nil)
 		}
 	}
-	return turned
+	return anyRejected
 }
 
-func play(segments []segment) figures {
-	f := figures{opened: -1}
+func simulate(segments []segment) stats {
+	f := stats{opened: -1}
 	var all []*client
 	for i := range clients {
 		all = append(all, newClient(i))
@@ -105,21 +105,21 @@ func play(segments []segment) figures {
 	now, bad := 0, -1
 	for _, s := range segments {
 		if bad < 0 && (s.failing > badShare || s.slow > badShare ||
-			s.sick > badShare) {
+			s.outlier > badShare) {
 			bad = now
 		}
 		for range s.seconds {
-			turning := 0
+			rejecting := 0
 			for i, c := range all {
 				failing := s.failing
-				if i == 0 && s.sick > 0 {
-					failing = s.sick
+				if i == 0 && s.outlier > 0 {
+					failing = s.outlier
 				}
 				if c.second(s, failing, &f) {
-					turning++
+					rejecting++
 				}
 			}
-			if f.opened < 0 && turning*2 >= clients {
+			if f.opened < 0 && rejecting*2 >= clients {
 				f.opened = now - max(bad, 0)
 			}
 			now++
@@ -159,9 +159,9 @@ func TestSequences(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Test(t, func(*testing.T) {
-			f := play(segments)
-			fmt.Printf("%s opened %d probes %d bad %d turned_away %d\n",
-				words[0], f.opened, f.probes, f.bad, f.turnedAway)
+			f := simulate(segments)
+			fmt.Printf("%s opened %d probes %d bad %d rejected %d\n",
+				words[0], f.opened, f.probes, f.bad, f.rejected)
 		})
 	}
 }

@@ -1,5 +1,5 @@
-// How long regorus takes for one evaluation, with its byte code: the peer of
-// bench_eval, with the same words.
+// Measures the evaluation time of regorus's bytecode VM, for comparison with bench_eval.
+// It takes the same arguments.
 //
 //	regorus POLICY.rego QUERY INPUTS [DATA]
 //	regorus --results POLICY.rego QUERY INPUTS [DATA]
@@ -10,7 +10,7 @@ use std::{env, error::Error, fs, hint::black_box, io::Write};
 
 const ROUNDS: usize = 7;
 
-type Done<T> = Result<T, Box<dyn Error>>;
+type Fallible<T> = Result<T, Box<dyn Error>>;
 
 struct Bench {
     vm: RegoVM,
@@ -18,14 +18,14 @@ struct Bench {
     inputs: Vec<Value>,
 }
 
-// Processor time, in nanoseconds.
+// Returns the process's CPU time in nanoseconds.
 fn now() -> f64 {
     let mut t = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     assert_eq!(0, unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &mut t) });
     t.tv_sec as f64 * 1e9 + t.tv_nsec as f64
 }
 
-fn prepare(args: &[String]) -> Done<Bench> {
+fn prepare(args: &[String]) -> Fallible<Bench> {
     let mut engine = Engine::new();
     engine.add_policy(args[0].clone(), fs::read_to_string(&args[0])?)?;
     let data = match args.get(3) {
@@ -43,18 +43,18 @@ fn prepare(args: &[String]) -> Done<Bench> {
 }
 
 impl Bench {
-    fn decoded(&mut self, i: usize) -> Done<Value> {
+    fn decoded(&mut self, i: usize) -> Fallible<Value> {
         self.vm.set_input(self.inputs[i].clone());
         Ok(self.vm.execute_entry_point_by_index(0)?)
     }
 
-    fn json(&mut self, i: usize) -> Done<String> {
+    fn json(&mut self, i: usize) -> Fallible<String> {
         self.vm.set_input(Value::from_json_str(&self.lines[i])?);
         Ok(self.vm.execute_entry_point_by_index(0)?.to_json_str_compact()?)
     }
 
-    // The best round counts, as in bench_eval.
-    fn measure<T>(&mut self, name: &str, once: fn(&mut Bench, usize) -> Done<T>) -> Done<()> {
+    // Prints the time per evaluation of the best round.
+    fn measure<T>(&mut self, name: &str, once: fn(&mut Bench, usize) -> Fallible<T>) -> Fallible<()> {
         let mut best = f64::INFINITY;
         for _ in 0..ROUNDS {
             let begin = now();
@@ -68,9 +68,9 @@ impl Bench {
     }
 }
 
-fn main() -> Done<()> {
+fn main() -> Fallible<()> {
     let mut args: Vec<String> = env::args().skip(1).collect();
-    let results = args.first().is_some_and(|word| word == "--results");
+    let results = args.first().is_some_and(|arg| arg == "--results");
     args.drain(..results as usize);
     if args.len() != 3 && args.len() != 4 {
         return Err("usage: regorus [--results] POLICY.rego QUERY INPUTS [DATA]".into());

@@ -63,8 +63,8 @@ unresponsive_address_leaves_time_for_the_next(void **state)
 	int fds[2] = { bind_address(0, true), bind_address(1, false) };
 	struct pki *pki;
 
-	made_issue(*state, "ours", "operator/ann", MADE_YEAR, "ann");
-	pki = made_open(*state, "ann");
+	certs_issue(*state, "ours", "operator/ann", CERT_YEAR_NS, "ann");
+	pki = certs_open(*state, "ann");
 	assert_int_equal(link_remote("two", pki, clock_mono_ns() + 300 *
 	    NS_PER_MS, &link, &diag), ERR_CLOSED);
 	assert_non_null(strstr(diag.text, "refused"));
@@ -79,7 +79,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 		    unresponsive_address_leaves_time_for_the_next,
-		    made_setup, made_teardown),
+		    certs_setup, certs_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,7 +7,7 @@
 enum { WAIT_MS = 10000, SECOND = 1000000000 };
 
 static struct env {
-	struct made *made;
+	struct pki_fixture *certs;
 	uv_loop_t loop;
 	struct runtime rt;
 	struct agent_server server;
@@ -73,11 +73,11 @@ round_trip(struct str bytes)
 static struct pki *
 issue(const char *name, int64_t valid_ns)
 {
-	const char *folder = arena_printf(w.made->arena, "f%u",
+	const char *folder = arena_printf(w.certs->arena, "f%u",
 	    (unsigned)rng_os_u64());
 
-	made_issue(w.made, "ours", name, valid_ns, folder);
-	return made_open(w.made, folder);
+	certs_issue(w.certs, "ours", name, valid_ns, folder);
+	return certs_open(w.certs, folder);
 }
 
 static struct bus *
@@ -99,18 +99,18 @@ static void
 start(bool secure)
 {
 	struct diag diag = { 0 };
-	void *made;
+	void *certs;
 	char url[64];
 
 	w = (struct env){ .arena = arena_new() };
-	assert_int_equal(made_setup(&made), 0);
-	w.made = made;
+	assert_int_equal(certs_setup(&certs), 0);
+	w.certs = certs;
 	w.server.rt = &w.rt;
 	assert_int_equal(uv_loop_init(&w.loop), 0);
 	assert_int_equal(uv_timer_init(&w.loop, &w.timer), 0);
 	if (secure) {
-		w.rt.pki = issue("member/1", MADE_YEAR / 2);
-		w.agent = issue("agent/eu/n1", MADE_YEAR / 2);
+		w.rt.pki = issue("member/1", CERT_YEAR_NS / 2);
+		w.agent = issue("agent/eu/n1", CERT_YEAR_NS / 2);
 	}
 	agent_sessions_open(&w.server);
 	w.server.rep = open_bus(BUS_REP, w.rt.pki);
@@ -140,7 +140,7 @@ setup_insecure(void **state)
 static int
 teardown(void **state)
 {
-	void *made = w.made;
+	void *certs = w.certs;
 
 	UNUSED(state);
 	agent_sessions_close(&w.server);
@@ -155,7 +155,7 @@ teardown(void **state)
 	pki_close(w.rt.pki);
 	pki_close(w.agent);
 	arena_free(w.arena);
-	return made_teardown(&made);
+	return certs_teardown(&certs);
 }
 
 /* The agent's side */
@@ -354,7 +354,7 @@ expect_rejection(const struct pki *pki, enum seal_why why)
 static void
 invalid_and_excess_handshakes_are_rejected(void **state)
 {
-	struct pki *member = issue("member/2", MADE_YEAR / 2);
+	struct pki *member = issue("member/2", CERT_YEAR_NS / 2);
 	struct pki *late = issue("agent/eu/n1", -NS_PER_S);
 	struct seal_tuning tuning;
 	struct buf hello = { 0 };

@@ -12,12 +12,12 @@ static struct controller_config config;
 static int
 setup(void **state)
 {
-	struct made *made;
+	struct pki_fixture *certs;
 
-	made_setup(state);
-	made = *state;
-	made_issue(made, "ours", "member/2", 100 * NS_PER_S, "two");
-	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
+	certs_setup(state);
+	certs = *state;
+	certs_issue(certs, "ours", "member/2", 100 * NS_PER_S, "two");
+	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
 	config = (struct controller_config){ .id = 2, .pki = "",
 		.front_proxy = "" };
 	rt = (struct runtime){ .config = &config, .loop = &loop };
@@ -34,7 +34,7 @@ teardown(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 	pki_close(rt.pki);
 	metrics_free(rt.metrics);
-	return made_teardown(state);
+	return certs_teardown(state);
 }
 
 static void
@@ -74,15 +74,15 @@ certificate_of_another_identity_is_rejected(void **state)
 {
 	struct diag diag = { 0 };
 
-	config.pki = made_path(*state, "n1");
+	config.pki = certs_path(*state, "n1");
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "agent/eu/n1, but this is member 2"));
 	assert_null(rt.pki);
-	config.pki = made_path(*state, "two");
+	config.pki = certs_path(*state, "two");
 	config.id = 3;
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "member/2, but this is member 3"));
-	config.pki = made_path(*state, "none");
+	config.pki = certs_path(*state, "none");
 	assert_int_equal(open_credentials(&diag), ERR_NOTFOUND);
 	assert_non_null(strstr(diag.file, "none/ca.pem"));
 }
@@ -95,13 +95,13 @@ rotated_certificate_is_reloaded(void **state)
 	struct value before, after;
 	double was;
 
-	config.pki = made_path(*state, "two");
+	config.pki = certs_path(*state, "two");
 	assert_int_equal(open_credentials(NULL), OK);
 	was = until_s();
 	before = credentials_expiry(&rt, arena);
 	assert_int_equal(before.tag, VALUE_STRING);
 	assert_in_range(was - (double)(clock_wall_ns() / NS_PER_S), 1, 101);
-	made_issue(*state, "ours", "member/2", MADE_YEAR / 2, "two");
+	certs_issue(*state, "ours", "member/2", CERT_YEAR_NS / 2, "two");
 	while (until_s() == was && clock_mono_ns() < end)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(until_s() > was + 86400);

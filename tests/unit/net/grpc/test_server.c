@@ -311,8 +311,8 @@ remote_clients_need_certificate_or_token(void **state)
 	static const char token[] = "caller 0123456789abcdef0123\n";
 	static const struct client_header auth_headers[] = {
 		{ "authorization", "Bearer 0123456789abcdef0123" }, { 0 } };
-	struct made *made = *state;
-	const char *tokens = made_path(made, "tokens");
+	struct pki_fixture *certs = *state;
+	const char *tokens = certs_path(certs, "tokens");
 	const struct {
 		const char *cert;
 		const struct client_header *headers;
@@ -320,19 +320,19 @@ remote_clients_need_certificate_or_token(void **state)
 	} rows[] = {
 		{ NULL, NULL, GRPC_UNAUTHENTICATED },
 		{ NULL, auth_headers, GRPC_OK },
-		{ made_path(made, "ann"), NULL, GRPC_OK },
-		{ made_path(made, "n1"), NULL, GRPC_UNAUTHENTICATED },
-		{ made_path(made, "stranger"), NULL, -1 },
+		{ certs_path(certs, "ann"), NULL, GRPC_OK },
+		{ certs_path(certs, "n1"), NULL, GRPC_UNAUTHENTICATED },
+		{ certs_path(certs, "stranger"), NULL, -1 },
 	};
 	struct pki *pki;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
-	made_issue(made, "ours", "operator/ann", MADE_YEAR, "ann");
-	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR, "n1");
-	made_issue(made, "theirs", "operator/ann", MADE_YEAR, "stranger");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
+	certs_issue(certs, "ours", "operator/ann", CERT_YEAR_NS, "ann");
+	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS, "n1");
+	certs_issue(certs, "theirs", "operator/ann", CERT_YEAR_NS, "stranger");
 	assert_int_equal(file_write_atomic(tokens, token, strlen(token), NULL),
 	    OK);
-	pki = made_open(made, "m1");
+	pki = certs_open(certs, "m1");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
 			.listener = { .pki = pki, .tokens = tokens,
@@ -349,12 +349,12 @@ remote_clients_need_certificate_or_token(void **state)
 static void
 unread_tls_output_closes_connection(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
 		.floods = true };
 
-	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
-	scenario.listener.pki = made_open(made, "m1");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
+	scenario.listener.pki = certs_open(certs, "m1");
 	IGNORE_RESULT(serve(&scenario));
 	assert_true(scenario.was_closed);
 	client_fini(&scenario.client);
@@ -365,11 +365,11 @@ unread_tls_output_closes_connection(void **state)
 static void
 slow_handshakes_are_throttled(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true };
 
-	made_issue(made, "ours", "member/1", MADE_YEAR, "m1");
-	scenario.listener.pki = made_open(made, "m1");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
+	scenario.listener.pki = certs_open(certs, "m1");
 	atomic_store(&is_slow, true);
 	client_expect(serve(&scenario), GRPC_UNAUTHENTICATED, "certificate", NULL);
 	atomic_store(&is_slow, false);
@@ -466,14 +466,14 @@ main(void)
 		cmocka_unit_test(local_clients_need_no_credentials),
 		cmocka_unit_test(idle_connections_are_evicted_for_new_client),
 		cmocka_unit_test_setup_teardown(
-		    remote_clients_need_certificate_or_token, made_setup,
-		    made_teardown),
+		    remote_clients_need_certificate_or_token, certs_setup,
+		    certs_teardown),
 		cmocka_unit_test_setup_teardown(
-		    unread_tls_output_closes_connection, made_setup,
-		    made_teardown),
+		    unread_tls_output_closes_connection, certs_setup,
+		    certs_teardown),
 		cmocka_unit_test_setup_teardown(
-		    slow_handshakes_are_throttled, made_setup,
-		    made_teardown),
+		    slow_handshakes_are_throttled, certs_setup,
+		    certs_teardown),
 		cmocka_unit_test(remote_address_requires_certificates),
 		cmocka_unit_test(send_does_not_free_its_own_call),
 	};

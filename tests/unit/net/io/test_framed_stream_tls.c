@@ -152,17 +152,17 @@ is_closed(int fd)
 static int
 setup(void **state)
 {
-	struct made *made;
+	struct pki_fixture *certs;
 
-	made_setup(state);
-	made = *state;
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
-	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "foreign");
+	certs_setup(state);
+	certs = *state;
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", "member/2", CERT_YEAR_NS / 2, "two");
+	certs_issue(certs, "theirs", "member/2", CERT_YEAR_NS / 2, "foreign");
 	memset(&w, 0, sizeof(w));
-	w.one = made_open(made, "one");
-	w.two = made_open(made, "two");
-	w.foreign = made_open(made, "foreign");
+	w.one = certs_open(certs, "one");
+	w.two = certs_open(certs, "two");
+	w.foreign = certs_open(certs, "foreign");
 	return uv_loop_init(&w.loop);
 }
 
@@ -179,7 +179,7 @@ teardown(void **state)
 	pki_close(w.one);
 	pki_close(w.two);
 	pki_close(w.foreign);
-	return made_teardown(state);
+	return certs_teardown(state);
 }
 
 static void
@@ -217,7 +217,7 @@ recheck_fails_after_ca_change(void **state)
 	dial(w.two);
 	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
-	made_issue(*state, "theirs", "member/2", MADE_YEAR / 2, "two");
+	certs_issue(*state, "theirs", "member/2", CERT_YEAR_NS / 2, "two");
 	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
 	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);

@@ -14,30 +14,30 @@ struct enrollment {
 
 /* Sets up a member with an issuer, and a signed CSR of agent eu/n1. */
 static void
-begin(struct made *made, struct enrollment *e, const char *region)
+begin(struct pki_fixture *certs, struct enrollment *e, const char *region)
 {
 	*e = (struct enrollment){ .member = NULL };
-	made_issue(made, "ours", "member/1", MADE_YEAR, "member");
-	e->member = made_open(made, "member");
-	assert_int_equal(pki_issuer_new(made_path(made, "ours"), region,
-			     MADE_YEAR, made_path(made, "member"), &e->diag),
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "member");
+	e->member = certs_open(certs, "member");
+	assert_int_equal(pki_issuer_new(certs_path(certs, "ours"), region,
+			     CERT_YEAR_NS, certs_path(certs, "member"), &e->diag),
 	    OK);
 	assert_true(pki_issues(e->member));
 	pki_token_new(&e->token, e->proof);
 	pki_authority_print(e->member, e->token.print);
-	assert_int_equal(pki_request(made_path(made, "n1"), &e->request,
+	assert_int_equal(pki_request(certs_path(certs, "n1"), &e->request,
 			     &e->diag), OK);
 	pki_token_sign(&e->token, "eu", "n1", buf_str(&e->request), e->signature);
 }
 
 static void
-end(struct made *made, struct enrollment *e)
+end(struct pki_fixture *certs, struct enrollment *e)
 {
 	pki_close(e->member);
 	buf_fini(&e->request);
 	buf_fini(&e->certificate);
-	assert_int_equal(file_remove_tree(made_path(made, "n1"), NULL), OK);
-	assert_int_equal(file_remove_tree(made_path(made, "member"), NULL), OK);
+	assert_int_equal(file_remove_tree(certs_path(certs, "n1"), NULL), OK);
+	assert_int_equal(file_remove_tree(certs_path(certs, "member"), NULL), OK);
 }
 
 static enum err
@@ -45,27 +45,27 @@ issue(struct enrollment *e, const char *region, const char *agent)
 {
 	buf_clear(&e->certificate);
 	return pki_issue_agent(e->member, region, agent, buf_str(&e->request),
-	    MADE_YEAR, &e->certificate, &e->diag);
+	    CERT_YEAR_NS, &e->certificate, &e->diag);
 }
 
 static enum err
-install(struct made *made, struct enrollment *e, const struct pki_token *token,
+install(struct pki_fixture *certs, struct enrollment *e, const struct pki_token *token,
     const char *authorities)
 {
-	return pki_answered(made_path(made, "n1"), "eu", "n1", token,
+	return pki_answered(certs_path(certs, "n1"), "eu", "n1", token,
 	    buf_str(&e->certificate), str_from_c(authorities), &e->diag);
 }
 
 static void
 token_signature_binds_agent_and_csr(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct pki_token token;
 	char text[PKI_TOKEN_HEX], other[PKI_PROOF_HEX], key[SHA256_HEX_SIZE];
 	struct enrollment e;
 	struct str request, proof, signature;
 
-	begin(made, &e, NULL);
+	begin(certs, &e, NULL);
 	request = buf_str(&e.request);
 	proof = str_from_c(e.proof);
 	signature = str_from_c(e.signature);
@@ -90,24 +90,24 @@ token_signature_binds_agent_and_csr(void **state)
 	assert_int_equal(pki_request_key(request, key, NULL), OK);
 	assert_int_equal(pki_request_key(STR("nonsense"), key, NULL),
 	    ERR_INVAL);
-	end(made, &e);
+	end(certs, &e);
 }
 
 static void
 installed_certificate_is_trusted(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	char first[SHA256_HEX_SIZE], again[SHA256_HEX_SIZE];
 	struct enrollment e;
 	struct pki_peer *peer;
 	struct pki *agent;
 
-	begin(made, &e, NULL);
-	assert_false(pki_is_there(made_path(made, "n1")));
+	begin(certs, &e, NULL);
+	assert_false(pki_is_there(certs_path(certs, "n1")));
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(install(made, &e, &e.token, pki_pem(e.member).ca),
+	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
 	    OK);
-	agent = made_open(made, "n1");
+	agent = certs_open(certs, "n1");
 	assert_string_equal(pki_self(agent)->name, "n1");
 	assert_true(pki_is_enrolled(agent));
 	assert_false(pki_is_enrolled(e.member));
@@ -121,59 +121,59 @@ installed_certificate_is_trusted(void **state)
 	/* A second CSR reuses the key. */
 	assert_int_equal(pki_request_key(buf_str(&e.request), first, NULL), OK);
 	buf_clear(&e.request);
-	assert_int_equal(pki_request(made_path(made, "n1"), &e.request, NULL),
+	assert_int_equal(pki_request(certs_path(certs, "n1"), &e.request, NULL),
 	    OK);
 	assert_int_equal(pki_request_key(buf_str(&e.request), again, NULL), OK);
 	assert_string_equal(first, again);
-	end(made, &e);
+	end(certs, &e);
 }
 
 static void
 foreign_certificate_is_not_installed(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct buf theirs = { 0 };
 	struct enrollment e;
 
-	begin(made, &e, NULL);
-	assert_int_equal(file_read(made_path(made, "theirs/ca.pem"),
+	begin(certs, &e, NULL);
+	assert_int_equal(file_read(certs_path(certs, "theirs/ca.pem"),
 			     PKI_FILE_MAX, &theirs, NULL), OK);
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(install(made, &e, &e.token, buf_cstr(&theirs)),
+	assert_int_equal(install(certs, &e, &e.token, buf_cstr(&theirs)),
 	    ERR_DENIED);
-	assert_int_equal(install(made, &e, NULL, buf_cstr(&theirs)),
+	assert_int_equal(install(certs, &e, NULL, buf_cstr(&theirs)),
 	    ERR_DENIED);
 	assert_int_equal(issue(&e, "eu", "n2"), OK);
-	assert_int_equal(install(made, &e, &e.token, pki_pem(e.member).ca),
+	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
 	    ERR_DENIED);
-	assert_false(pki_is_there(made_path(made, "n1")));
+	assert_false(pki_is_there(certs_path(certs, "n1")));
 	buf_fini(&theirs);
-	end(made, &e);
+	end(certs, &e);
 }
 
 static void
 regional_issuer_rejects_other_regions(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct enrollment e;
 
-	begin(made, &e, "eu");
+	begin(certs, &e, "eu");
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
 	assert_int_equal(issue(&e, "eu2", "n1"), ERR_DENIED);
 	assert_int_equal(issue(&e, "us", "n1"), ERR_DENIED);
-	end(made, &e);
+	end(certs, &e);
 }
 
 /* -- Compromised issuer ---------------------------------------------------- */
 
 static void *
-read_pem(struct made *made, const char *file, bool is_key)
+read_pem(struct pki_fixture *certs, const char *file, bool is_key)
 {
 	struct buf text = { 0 };
 	void *read;
 	BIO *bio;
 
-	assert_int_equal(file_read(made_path(made, file), PKI_FILE_MAX, &text,
+	assert_int_equal(file_read(certs_path(certs, file), PKI_FILE_MAX, &text,
 			     NULL), OK);
 	bio = BIO_new_mem_buf(text.data, (int)text.len);
 	read = is_key ? (void *)PEM_read_bio_PrivateKey(bio, NULL, NULL, NULL) :
@@ -186,13 +186,13 @@ read_pem(struct made *made, const char *file, bool is_key)
 
 /* Signs an arbitrary URI with the issuer's key and appends the DER chain. */
 static void
-forge(struct made *made, const char *uri, struct buf *chain)
+forge(struct pki_fixture *certs, const char *uri, struct buf *chain)
 {
-	X509 *issuer = read_pem(made, "member/issuer.pem", false);
-	EVP_PKEY *key = read_pem(made, "member/issuer-key.pem", true);
+	X509 *issuer = read_pem(certs, "member/issuer.pem", false);
+	EVP_PKEY *key = read_pem(certs, "member/issuer-key.pem", true);
 	X509 *cert = X509_new(), *both[2] = { cert, issuer };
 	X509_EXTENSION *name = X509V3_EXT_conf_nid(NULL, NULL,
-	    NID_subject_alt_name, arena_printf(made->arena, "URI:%s", uri));
+	    NID_subject_alt_name, arena_printf(certs->arena, "URI:%s", uri));
 
 	assert_non_null(name);
 	assert_int_equal(X509_set_version(cert, X509_VERSION_3), 1);
@@ -227,22 +227,22 @@ forged_member_or_operator_is_rejected(void **state)
 		{ "spiffe://shop/member/2", ERR_DENIED },
 		{ "spiffe://shop/operator/ann", ERR_DENIED },
 	};
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct enrollment e;
 
-	begin(made, &e, "eu");
+	begin(certs, &e, "eu");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct buf chain = { 0 };
 		struct pki_peer *peer = NULL;
 
-		forge(made, rows[i].uri, &chain);
+		forge(certs, rows[i].uri, &chain);
 		if (pki_peer_new(e.member, buf_str(&chain), &peer, &e.diag) !=
 		    rows[i].e)
 			fail_msg("%s: %s", rows[i].uri, e.diag.text);
 		pki_peer_free(peer);
 		buf_fini(&chain);
 	}
-	end(made, &e);
+	end(certs, &e);
 }
 
 int
@@ -257,5 +257,5 @@ main(void)
 		cmocka_unit_test(forged_member_or_operator_is_rejected),
 	};
 
-	return cmocka_run_group_tests(tests, made_setup, made_teardown);
+	return cmocka_run_group_tests(tests, certs_setup, certs_teardown);
 }

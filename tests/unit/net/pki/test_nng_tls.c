@@ -63,15 +63,15 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 static void
 nng_accepts_own_ca_and_rejects_others(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct pki *member, *agent, *stranger;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
-	made_issue(made, "theirs", "agent/eu/n1", MADE_YEAR / 2, "stranger");
-	member = made_open(made, "one");
-	agent = made_open(made, "n1");
-	stranger = made_open(made, "stranger");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
+	certs_issue(certs, "theirs", "agent/eu/n1", CERT_YEAR_NS / 2, "stranger");
+	member = certs_open(certs, "one");
+	agent = certs_open(certs, "n1");
+	stranger = certs_open(certs, "stranger");
 	assert_true(arrives(member, agent, 30000));
 	assert_false(arrives(member, stranger, 1000));
 	assert_false(arrives(stranger, agent, 1000));
@@ -85,8 +85,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-		    nng_accepts_own_ca_and_rejects_others, made_setup,
-		    made_teardown),
+		    nng_accepts_own_ca_and_rejects_others, certs_setup,
+		    certs_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

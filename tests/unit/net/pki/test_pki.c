@@ -9,38 +9,38 @@
 static void
 issued_credentials_load_with_identity(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	int64_t now = clock_wall_ns();
 	struct stat st;
 	struct pki *pki;
 
-	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "n1");
-	pki = made_open(made, "n1");
+	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
+	pki = certs_open(certs, "n1");
 	assert_int_equal(pki_self(pki)->kind, PKI_AGENT);
 	assert_string_equal(pki_self(pki)->region, "eu");
 	assert_string_equal(pki_self(pki)->name, "n1");
 	assert_string_equal(pki_self(pki)->cluster, "shop");
 	assert_true(pki_from_ns(pki) < now && pki_until_ns(pki) > now);
 	assert_false(pki_is_due(pki, now));
-	assert_true(pki_is_due(pki, now + MADE_YEAR * 9 / 20));
+	assert_true(pki_is_due(pki, now + CERT_YEAR_NS * 9 / 20));
 	assert_non_null(strstr(pki_pem(pki).key, "PRIVATE KEY"));
 	pki_close(pki);
-	assert_int_equal(stat(made_path(made, "n1/key.pem"), &st), 0);
+	assert_int_equal(stat(certs_path(certs, "n1/key.pem"), &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
-	assert_int_equal(stat(made_path(made, "ours/ca-key.pem"), &st), 0);
+	assert_int_equal(stat(certs_path(certs, "ours/ca-key.pem"), &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
 }
 
 /* Checks that loading `folder` fails with an error about `file` that contains
  * `text`. */
 static void
-assert_refused(struct made *made, const char *folder, const char *file,
+assert_refused(struct pki_fixture *certs, const char *folder, const char *file,
     const char *text)
 {
 	struct diag diag = { 0 };
 	struct pki *pki = NULL;
 
-	assert_int_not_equal(pki_open(made_path(made, folder), &pki, &diag),
+	assert_int_not_equal(pki_open(certs_path(certs, folder), &pki, &diag),
 	    OK);
 	assert_null(pki);
 	if (strstr(diag.file, file) == NULL || strstr(diag.text, text) == NULL)
@@ -49,13 +49,13 @@ assert_refused(struct made *made, const char *folder, const char *file,
 }
 
 static void
-copy(struct made *made, const char *from, const char *to)
+copy(struct pki_fixture *certs, const char *from, const char *to)
 {
 	struct buf text = { 0 };
 
-	assert_int_equal(file_read(made_path(made, from), PKI_FILE_MAX, &text,
+	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text,
 			     NULL), OK);
-	assert_int_equal(file_write_atomic(made_path(made, to), text.data,
+	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data,
 			     text.len, NULL), OK);
 	buf_fini(&text);
 }
@@ -63,106 +63,106 @@ copy(struct made *made, const char *from, const char *to)
 static void
 load_error_names_the_file(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 
-	assert_refused(made, "none", "none/ca.pem", "No such file");
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "theirs", "member/1", MADE_YEAR / 2, "other");
-	assert_int_equal(chmod(made_path(made, "one/key.pem"), 0644), 0);
-	assert_refused(made, "one", "one/key.pem", "chmod 600");
-	copy(made, "other/key.pem", "one/key.pem");
-	assert_refused(made, "one", "one/cert.pem", "does not match");
-	copy(made, "other/cert.pem", "one/cert.pem");
-	assert_refused(made, "one", "one/cert.pem", "certificate");
-	copy(made, "other/ca.pem", "one/ca.pem");
-	pki_close(made_open(made, "one"));
-	copy(made, "one/ca.pem", "one/key.pem");
-	assert_refused(made, "one", "one/key.pem", "PEM private key");
-	assert_int_equal(file_write(made_path(made, "one/ca.pem"), "x", 1,
+	assert_refused(certs, "none", "none/ca.pem", "No such file");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "theirs", "member/1", CERT_YEAR_NS / 2, "other");
+	assert_int_equal(chmod(certs_path(certs, "one/key.pem"), 0644), 0);
+	assert_refused(certs, "one", "one/key.pem", "chmod 600");
+	copy(certs, "other/key.pem", "one/key.pem");
+	assert_refused(certs, "one", "one/cert.pem", "does not match");
+	copy(certs, "other/cert.pem", "one/cert.pem");
+	assert_refused(certs, "one", "one/cert.pem", "certificate");
+	copy(certs, "other/ca.pem", "one/ca.pem");
+	pki_close(certs_open(certs, "one"));
+	copy(certs, "one/ca.pem", "one/key.pem");
+	assert_refused(certs, "one", "one/key.pem", "PEM private key");
+	assert_int_equal(file_write(certs_path(certs, "one/ca.pem"), "x", 1,
 			     NULL), OK);
-	assert_refused(made, "one", "one/ca.pem", "PEM certificates");
+	assert_refused(certs, "one", "one/ca.pem", "PEM certificates");
 	/* Reading a FIFO would block forever. */
-	assert_int_equal(unlink(made_path(made, "one/ca.pem")), 0);
-	assert_int_equal(mkfifo(made_path(made, "one/ca.pem"), 0600), 0);
-	assert_refused(made, "one", "one/ca.pem", "not a regular file");
+	assert_int_equal(unlink(certs_path(certs, "one/ca.pem")), 0);
+	assert_int_equal(mkfifo(certs_path(certs, "one/ca.pem"), 0600), 0);
+	assert_refused(certs, "one", "one/ca.pem", "not a regular file");
 	/* A CA certificate is not an identity. */
-	copy(made, "ours/ca.pem", "other/cert.pem");
-	copy(made, "ours/ca.pem", "other/ca.pem");
-	copy(made, "ours/ca-key.pem", "other/key.pem");
-	assert_refused(made, "other", "other/cert.pem", "CA certificate");
+	copy(certs, "ours/ca.pem", "other/cert.pem");
+	copy(certs, "ours/ca.pem", "other/ca.pem");
+	copy(certs, "ours/ca-key.pem", "other/key.pem");
+	assert_refused(certs, "other", "other/cert.pem", "CA certificate");
 }
 
 static void
 cert_manager_file_names_are_supported(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 
 	struct diag diag = { 0 };
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	assert_int_equal(mkdir(made_path(made, "secret"), 0700), 0);
-	copy(made, "one/ca.pem", "secret/ca.crt");
-	assert_false(pki_is_there(made_path(made, "secret")));
-	copy(made, "one/cert.pem", "secret/tls.crt");
-	assert_true(pki_is_there(made_path(made, "secret")));
-	assert_refused(made, "secret", "secret/tls.key", "No such file");
-	copy(made, "one/key.pem", "secret/tls.key");
-	pki_close(made_open(made, "secret"));
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	assert_int_equal(mkdir(certs_path(certs, "secret"), 0700), 0);
+	copy(certs, "one/ca.pem", "secret/ca.crt");
+	assert_false(pki_is_there(certs_path(certs, "secret")));
+	copy(certs, "one/cert.pem", "secret/tls.crt");
+	assert_true(pki_is_there(certs_path(certs, "secret")));
+	assert_refused(certs, "secret", "secret/tls.key", "No such file");
+	copy(certs, "one/key.pem", "secret/tls.key");
+	pki_close(certs_open(certs, "secret"));
 	/* The ownership check covers these file names too. */
-	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", NULL, 0,
-			     MADE_YEAR, made_path(made, "secret"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0,
+			     CERT_YEAR_NS, certs_path(certs, "secret"), &diag),
 	    ERR_EXISTS);
 }
 
 static void
 issuing_rejects_conflicts_and_bad_names(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
 	const char *const hosts[] = { "c1.example.org", "10.0.0.1", "::1" };
 	const char *const wrong[] = { "a b" };
 
-	assert_int_equal(pki_authority_new(made_path(made, "ours"), "x",
-			     MADE_YEAR, &diag), ERR_EXISTS);
-	assert_int_equal(pki_authority_new(made_path(made, "new"), "A/b",
-			     MADE_YEAR, &diag), ERR_INVAL);
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", NULL, 0,
-			     MADE_YEAR, made_path(made, "one"), &diag),
+	assert_int_equal(pki_authority_new(certs_path(certs, "ours"), "x",
+			     CERT_YEAR_NS, &diag), ERR_EXISTS);
+	assert_int_equal(pki_authority_new(certs_path(certs, "new"), "A/b",
+			     CERT_YEAR_NS, &diag), ERR_INVAL);
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0,
+			     CERT_YEAR_NS, certs_path(certs, "one"), &diag),
 	    ERR_EXISTS);
 	assert_non_null(strstr(diag.text, "spiffe://shop/member/1"));
-	assert_int_equal(pki_issue(made_path(made, "ours"), "member/x", NULL, 0,
-			     MADE_YEAR, made_path(made, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/x", NULL, 0,
+			     CERT_YEAR_NS, certs_path(certs, "two"), &diag),
 	    ERR_INVAL);
-	assert_int_equal(pki_issue(made_path(made, "none"), "member/2", NULL, 0,
-			     MADE_YEAR, made_path(made, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "none"), "member/2", NULL, 0,
+			     CERT_YEAR_NS, certs_path(certs, "two"), &diag),
 	    ERR_NOTFOUND);
-	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", wrong,
-			     1, MADE_YEAR, made_path(made, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", wrong,
+			     1, CERT_YEAR_NS, certs_path(certs, "two"), &diag),
 	    ERR_INVAL);
-	assert_int_equal(access(made_path(made, "two"), F_OK), -1);
-	assert_int_equal(pki_issue(made_path(made, "ours"), "member/2", hosts,
-			     3, MADE_YEAR * 9, made_path(made, "two"), &diag),
+	assert_int_equal(access(certs_path(certs, "two"), F_OK), -1);
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", hosts,
+			     3, CERT_YEAR_NS * 9, certs_path(certs, "two"), &diag),
 	    OK);
-	pki_close(made_open(made, "two"));
+	pki_close(certs_open(certs, "two"));
 }
 
 static void
 reload_waits_for_stable_valid_files(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
 	bool changed = true;
 	int64_t until;
 	struct pki *pki;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 4, "one");
-	pki = made_open(made, "one");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 4, "one");
+	pki = certs_open(certs, "one");
 	until = pki_until_ns(pki);
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
 	assert_false(changed);
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
 	assert_false(changed);
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
@@ -171,7 +171,7 @@ reload_waits_for_stable_valid_files(void **state)
 
 	/* An invalid update is reported once and changes nothing. */
 	until = pki_until_ns(pki);
-	assert_int_equal(unlink(made_path(made, "one/key.pem")), 0);
+	assert_int_equal(unlink(certs_path(certs, "one/key.pem")), 0);
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
 	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_NOTFOUND);
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
@@ -179,9 +179,9 @@ reload_waits_for_stable_valid_files(void **state)
 	assert_true(pki_until_ns(pki) == until);
 
 	/* A reload cannot change the identity. */
-	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
-	copy(made, "two/key.pem", "one/key.pem");
-	copy(made, "two/cert.pem", "one/cert.pem");
+	certs_issue(certs, "ours", "member/2", CERT_YEAR_NS / 2, "two");
+	copy(certs, "two/key.pem", "one/key.pem");
+	copy(certs, "two/cert.pem", "one/cert.pem");
 	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
 	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_CONFLICT);
 	assert_true(pki_self(pki)->member == 1);
@@ -193,17 +193,17 @@ reload_waits_for_stable_valid_files(void **state)
 static void
 a_signature_is_for_one_sender_purpose_and_message(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	unsigned char signature[PKI_SIGNATURE_MAX];
 	struct pki *one, *two;
 	struct pki_peer *peer, *other;
 	struct str signed_;
 	size_t len;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", "agent/eu/n1", MADE_YEAR / 2, "two");
-	one = made_open(made, "one");
-	two = made_open(made, "two");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "two");
+	one = certs_open(certs, "one");
+	two = certs_open(certs, "two");
 	assert_int_equal(pki_peer_new(two, pki_chain(one), &peer, NULL), OK);
 	assert_int_equal(pki_peer_new(two, pki_chain(two), &other, NULL), OK);
 	assert_true(pki_peer_identity(peer)->member == 1);
@@ -232,16 +232,16 @@ a_signature_is_for_one_sender_purpose_and_message(void **state)
 static void
 foreign_or_malformed_chain_is_denied(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
 	struct pki *ours, *theirs;
 	struct pki_peer *peer;
 	struct str chain;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "two");
-	ours = made_open(made, "one");
-	theirs = made_open(made, "two");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "theirs", "member/2", CERT_YEAR_NS / 2, "two");
+	ours = certs_open(certs, "one");
+	theirs = certs_open(certs, "two");
 	assert_int_equal(pki_peer_new(ours, pki_chain(theirs), &peer, &diag),
 	    ERR_DENIED);
 	assert_non_null(strstr(diag.text, "issuer"));
@@ -258,14 +258,14 @@ foreign_or_malformed_chain_is_denied(void **state)
 static void
 expired_certificate_is_denied(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
 	struct pki_peer *peer;
 	struct pki *pki;
 
 	/* The certificate has already expired. */
-	made_issue(made, "ours", "member/1", -NS_PER_S, "one");
-	pki = made_open(made, "one");
+	certs_issue(certs, "ours", "member/1", -NS_PER_S, "one");
+	pki = certs_open(certs, "one");
 	assert_true(pki_until_ns(pki) < clock_wall_ns());
 	assert_true(pki_is_due(pki, clock_wall_ns()));
 	assert_int_equal(pki_peer_new(pki, pki_chain(pki), &peer, &diag),
@@ -275,24 +275,24 @@ expired_certificate_is_denied(void **state)
 }
 
 static void
-append(struct made *made, const char *from, const char *to)
+append(struct pki_fixture *certs, const char *from, const char *to)
 {
 	struct buf text = { 0 };
 
-	assert_int_equal(file_read(made_path(made, to), PKI_FILE_MAX, &text,
+	assert_int_equal(file_read(certs_path(certs, to), PKI_FILE_MAX, &text,
 			     NULL), OK);
-	assert_int_equal(file_read(made_path(made, from), PKI_FILE_MAX, &text,
+	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text,
 			     NULL), OK);
-	assert_int_equal(file_write_atomic(made_path(made, to), text.data,
+	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data,
 			     text.len, NULL), OK);
 	buf_fini(&text);
 }
 
 /* Returns true if the two identities trust each other. */
 static bool
-trust_each_other(struct made *made, const char *a, const char *b)
+trust_each_other(struct pki_fixture *certs, const char *a, const char *b)
 {
-	struct pki *one = made_open(made, a), *two = made_open(made, b);
+	struct pki *one = certs_open(certs, a), *two = certs_open(certs, b);
 	struct pki_peer *x = NULL, *y = NULL;
 	bool ok = pki_peer_new(one, pki_chain(two), &x, NULL) == OK &&
 	    pki_peer_new(two, pki_chain(one), &y, NULL) == OK;
@@ -315,26 +315,26 @@ ca_rotation_keeps_peers_trusted(void **state)
 		{ "theirs", "ours/ca.pem", "theirs/ca.pem" },
 		{ "theirs", NULL, NULL },
 	};
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 
-	copy(made, "theirs/ca.pem", "only.pem");
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
+	copy(certs, "theirs/ca.pem", "only.pem");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", "member/2", CERT_YEAR_NS / 2, "two");
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
 		if (steps[i].append_from != NULL)
-			append(made, steps[i].append_from, steps[i].append_to);
+			append(certs, steps[i].append_from, steps[i].append_to);
 		else
-			copy(made, "only.pem", "theirs/ca.pem");
-		made_issue(made, steps[i].from, "member/1", MADE_YEAR / 2,
+			copy(certs, "only.pem", "theirs/ca.pem");
+		certs_issue(certs, steps[i].from, "member/1", CERT_YEAR_NS / 2,
 		    "one");
-		assert_true(trust_each_other(made, "one", "two"));
-		made_issue(made, steps[i].from, "member/2", MADE_YEAR / 2,
+		assert_true(trust_each_other(certs, "one", "two"));
+		certs_issue(certs, steps[i].from, "member/2", CERT_YEAR_NS / 2,
 		    "two");
-		assert_true(trust_each_other(made, "one", "two"));
+		assert_true(trust_each_other(certs, "one", "two"));
 	}
 	/* Certificates from the old CA are now rejected. */
-	made_issue(made, "ours", "member/3", MADE_YEAR / 2, "three");
-	assert_false(trust_each_other(made, "one", "three"));
+	certs_issue(certs, "ours", "member/3", CERT_YEAR_NS / 2, "three");
+	assert_false(trust_each_other(certs, "one", "three"));
 }
 
 /* -- TLS sessions ---------------------------------------------------------- */
@@ -390,15 +390,15 @@ static void
 handshake_authenticates_both_sides(void **state)
 {
 	static const size_t chunks[] = { 1, 100, 1 << 20 };
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct buf text = { 0 };
 	struct side a, b;
 	struct pki *one, *two;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", "member/2", MADE_YEAR / 2, "two");
-	one = made_open(made, "one");
-	two = made_open(made, "two");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", "member/2", CERT_YEAR_NS / 2, "two");
+	one = certs_open(certs, "one");
+	two = certs_open(certs, "two");
 	for (int i = 0; i < 100000; i++)
 		buf_printf(&text, "%d ", i);
 	for (size_t i = 0; i < ARRAY_LEN(chunks); i++) {
@@ -427,16 +427,16 @@ handshake_authenticates_both_sides(void **state)
 static void
 rejected_peer_receives_alert(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct side a, b;
 	struct pki *one, *foreign, *expired;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "theirs", "member/2", MADE_YEAR / 2, "stranger");
-	made_issue(made, "ours", "member/2", -NS_PER_S, "expired");
-	one = made_open(made, "one");
-	foreign = made_open(made, "stranger");
-	expired = made_open(made, "expired");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "theirs", "member/2", CERT_YEAR_NS / 2, "stranger");
+	certs_issue(certs, "ours", "member/2", -NS_PER_S, "expired");
+	one = certs_open(certs, "one");
+	foreign = certs_open(certs, "stranger");
+	expired = certs_open(certs, "expired");
 
 	/* The client rejects a server from another CA. */
 	side_init(&a, one, true);
@@ -477,12 +477,12 @@ rejected_peer_receives_alert(void **state)
 static void
 tampered_record_ends_session(void **state)
 {
-	struct made *made = *state;
+	struct pki_fixture *certs = *state;
 	struct side a, b;
 	struct pki *one;
 
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	one = made_open(made, "one");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	one = certs_open(certs, "one");
 	side_init(&a, one, true);
 	side_init(&b, one, false);
 	pump(&a, &b, 1000);
@@ -497,7 +497,7 @@ tampered_record_ends_session(void **state)
 }
 
 #define CASE(name) \
-	cmocka_unit_test_setup_teardown(name, made_setup, made_teardown)
+	cmocka_unit_test_setup_teardown(name, certs_setup, certs_teardown)
 
 int
 main(void)

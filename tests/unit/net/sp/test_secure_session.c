@@ -7,7 +7,7 @@ enum { SHARE_END = 34 /* offset of the certificate in a hello */ };
 
 /* A member and an agent of one cluster, with an established session. */
 struct fixture {
-	struct made *made;
+	struct pki_fixture *certs;
 	struct pki *member, *agent;
 	struct seal *client, *server; /* the agent's and the member's side */
 	struct buf hello, welcome;
@@ -17,14 +17,14 @@ struct fixture {
 };
 
 static struct pki *
-new_credentials(struct made *made, const char *authority, const char *name,
+new_credentials(struct pki_fixture *certs, const char *authority, const char *name,
     int64_t valid_ns)
 {
-	const char *folder = arena_printf(made->arena, "%s-%u", authority,
+	const char *folder = arena_printf(certs->arena, "%s-%u", authority,
 	    (unsigned)rng_os_u64());
 
-	made_issue(made, authority, name, valid_ns, folder);
-	return made_open(made, folder);
+	certs_issue(certs, authority, name, valid_ns, folder);
+	return certs_open(certs, folder);
 }
 
 static const unsigned char secret[SEAL_KEY_SIZE] = "only members know";
@@ -49,12 +49,12 @@ static int
 fixture_setup(void **state)
 {
 	struct fixture *w = mem_zalloc(sizeof(*w));
-	void *made;
+	void *certs;
 
-	assert_int_equal(made_setup(&made), 0);
-	w->made = made;
-	w->member = new_credentials(made, "ours", "member/1", MADE_YEAR / 2);
-	w->agent = new_credentials(made, "ours", "agent/eu/n1", MADE_YEAR / 2);
+	assert_int_equal(certs_setup(&certs), 0);
+	w->certs = certs;
+	w->member = new_credentials(certs, "ours", "member/1", CERT_YEAR_NS / 2);
+	w->agent = new_credentials(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2);
 	fixture_handshake(w);
 	*state = w;
 	return 0;
@@ -64,7 +64,7 @@ static int
 fixture_teardown(void **state)
 {
 	struct fixture *w = *state;
-	void *made = w->made;
+	void *certs = w->certs;
 
 	seal_free(w->client);
 	seal_free(w->server);
@@ -73,7 +73,7 @@ fixture_teardown(void **state)
 	pki_close(w->member);
 	pki_close(w->agent);
 	mem_free(w);
-	return made_teardown(&made);
+	return certs_teardown(&certs);
 }
 
 /* Checks that `accepts` rejects every modified or truncated copy of `bytes`. */
@@ -229,7 +229,7 @@ static void
 assert_hello_rejected(struct fixture *w, const char *authority, const char *name,
     int64_t valid_ns, const char *reason)
 {
-	struct pki *pki = new_credentials(w->made, authority, name, valid_ns);
+	struct pki *pki = new_credentials(w->certs, authority, name, valid_ns);
 	struct buf hello = { 0 };
 
 	seal_free(seal_new(pki, &hello));
@@ -245,9 +245,9 @@ hello_needs_valid_agent_certificate(void **state)
 {
 	struct fixture *w = *state;
 
-	assert_hello_rejected(w, "theirs", "agent/eu/n1", MADE_YEAR / 2,
+	assert_hello_rejected(w, "theirs", "agent/eu/n1", CERT_YEAR_NS / 2,
 	    "verification failed");
-	assert_hello_rejected(w, "ours", "member/2", MADE_YEAR / 2, "is no agent");
+	assert_hello_rejected(w, "ours", "member/2", CERT_YEAR_NS / 2, "is no agent");
 	assert_hello_rejected(w, "ours", "agent/eu/n1", -NS_PER_S, "expired");
 }
 
@@ -255,8 +255,8 @@ static void
 forged_or_replayed_welcome_is_rejected(void **state)
 {
 	struct fixture *w = *state;
-	struct pki *other = new_credentials(w->made, "ours", "agent/eu/n2",
-	    MADE_YEAR / 2);
+	struct pki *other = new_credentials(w->certs, "ours", "agent/eu/n2",
+	    CERT_YEAR_NS / 2);
 	struct buf hello = { 0 }, welcome = { 0 };
 	struct seal_tuning tuning = w->tuning;
 	struct seal *client = seal_new(w->agent, &hello), *server;
@@ -287,8 +287,8 @@ static void
 identity_misbinding_is_detected(void **state)
 {
 	struct fixture *w = *state;
-	struct pki *thief = new_credentials(w->made, "ours", "agent/eu/n2",
-	    MADE_YEAR / 2);
+	struct pki *thief = new_credentials(w->certs, "ours", "agent/eu/n2",
+	    CERT_YEAR_NS / 2);
 	struct buf hello = { 0 }, stolen = { 0 }, welcome = { 0 };
 	struct seal_tuning tuning = w->tuning;
 	struct seal *client = seal_new(w->agent, &hello), *server;
@@ -350,8 +350,8 @@ static void
 only_the_member_publishes(void **state)
 {
 	struct fixture *w = *state;
-	struct pki *agent = new_credentials(w->made, "ours", "agent/eu/n2",
-	    MADE_YEAR / 2);
+	struct pki *agent = new_credentials(w->certs, "ours", "agent/eu/n2",
+	    CERT_YEAR_NS / 2);
 
 	assert_true(publishes(w, w->member, STR("eu"), 7));
 	assert_true(publishes(w, w->member, STR("*"), 8));
@@ -367,8 +367,8 @@ static void
 authenticated_connection_skips_signature(void **state)
 {
 	struct fixture *w = *state;
-	struct pki *other = new_credentials(w->made, "ours", "member/2",
-	    MADE_YEAR / 2);
+	struct pki *other = new_credentials(w->certs, "ours", "member/2",
+	    CERT_YEAR_NS / 2);
 
 	assert_false(publishes(w, other, STR("eu"), 7));
 	w->proved = true;

@@ -743,12 +743,12 @@ remote_host_requires_tls(void **state)
 
 /* Starts both with TLS. The second certificate has the identity `name`. */
 static void
-start_as(struct made *made, const char *name)
+start_as(struct pki_fixture *certs, const char *name)
 {
-	made_issue(made, "ours", "member/1", MADE_YEAR / 2, "one");
-	made_issue(made, "ours", name, MADE_YEAR / 2, "two");
-	sides[1].pki = made_open(made, "one");
-	sides[2].pki = made_open(made, "two");
+	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
+	certs_issue(certs, "ours", name, CERT_YEAR_NS / 2, "two");
+	sides[1].pki = certs_open(certs, "one");
+	sides[2].pki = certs_open(certs, "two");
 	start(&sides[1]);
 	start(&sides[2]);
 }
@@ -762,13 +762,13 @@ free_credentials(void **state)
 		pki_close(sides[id].pki);
 		sides[id].pki = NULL;
 	}
-	made_teardown(state);
+	certs_teardown(state);
 }
 
 static void
 peers_authenticate_with_certificates(void **state)
 {
-	made_setup(state);
+	certs_setup(state);
 	start_as(*state, "member/2");
 	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 10000,
@@ -786,7 +786,7 @@ wrong_certificate_is_refused(void **state)
 		"operator/ann" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-		made_setup(state);
+		certs_setup(state);
 		start_as(*state, names[i]);
 		RUN_UNTIL(strstr(sides[1].notes, names[i]) != NULL);
 		RUN_UNTIL(get_peer_status(1).refused[0] != 0 &&

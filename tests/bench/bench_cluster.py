@@ -1,0 +1,345 @@
+#!/usr/bin/env python3
+"""Benchmarks a cluster with mutual TLS: failover, propagation, reconnect storms, memory use
+and handshake floods.
+
+    bench_cluster.py PART...
+
+The parts are the functions in PARTS. Each starts its own cluster from the programs in
+$builddir and prints `NAME VALUE` lines.
+"""
+import ctypes
+import os
+import re
+import subprocess
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
+                                "..", "system"))
+
+import wire  # noqa: E402
+from fleet import Fleet, cpu_seconds, free_port, program, wait_until  # noqa: E402
+from tls_flood import HandshakeFlood  # noqa: E402
+
+KILLS = int(os.environ.get("KILLS", "50"))
+AGENTS = int(os.environ.get("AGENTS", "200"))
+LOAD_AGENTS = int(os.environ.get("LOAD_AGENTS", "1000"))  # agents in the load generator
+CHANGES = 50  # circuit state changes
+ROUND_S = 0.3  # pause between changes
+TARGETS = int(os.environ.get("TARGETS", "19900"))  # the limit is 20,000
+OUTSTANDING = 50  # pipelined requests per session
+HEAVY_TARGETS = 12000  # targets of 2 KB each
+PAUSE_S = 60  # how long a follower is suspended
+FLOOD_CLIENTS, FLOOD_S = 100, 10  # concurrent handshakes; flood duration
+SPEC = {"min": 1, "max": 9}
+TIMEOUT_S = 300
+
+
+def report(name, value):
+    print(f"{name} {value:.3f}", flush=True)
+
+
+def percentile(values, percent):
+    return sorted(values)[(len(values) - 1) * percent // 100]
+
+
+def fleet(members, *options):
+    return Fleet(members, "--db-max-size", "512", *options, validity="1d").start()
+
+
+def anonymous_mib(process):
+    """Returns the anonymous resident memory of a process, in MiB."""
+    with open(f"/proc/{process.process.pid}/status",
+              encoding="ascii") as file:
+        return int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]) / 1024
+
+
+def put_many(controller, count, labels, key="eu/big/deployment/t{}"):
+    """Creates `count` targets with pipelined requests. This is setup and is not timed."""
+    spec = {**SPEC, "labels": labels}
+    with wire.Admin(controller.socket, seconds=TIMEOUT_S) as admin:
+        for first in range(0, count, OUTSTANDING):
+            last = min(first + OUTSTANDING, count)
+            for i in range(first, last):
+                admin.send_write("target put", key=key.format(i), spec=spec)
+            for i in range(first, last):
+                answer = admin.receive()
+                assert answer and answer["code"] == "OK", answer
+
+
+class Writer(threading.Thread):
+    """Writes targets one after another through any controller.
+
+    A write is retried with the same sequence number after a leader change, so it is applied
+    once. Keys repeat after `targets` writes.
+    """
+
+    def __init__(self, cluster, pause_s=0.0, targets=1 << 30):
+        super().__init__(daemon=True)
+        self.fleet, self.pause_s, self.targets = cluster, pause_s, targets
+        self.acknowledged = []  # (number, send time, acknowledgment time)
+        self.stopping = False
+
+    def run(self):
+        name, number, sessions = os.urandom(8).hex(), 0, {}
+        while not self.stopping:
+            number += 1
+            started = time.monotonic()
+            while not self.stopping and not self.put(name, number, sessions):
+                time.sleep(0.01)
+            self.acknowledged.append((number, started, time.monotonic()))
+            time.sleep(self.pause_s)
+
+    def put(self, name, number, sessions):
+        for c in list(self.fleet.controllers.values()):
+            try:
+                if c.id not in sessions:
+                    sessions[c.id] = wire.Admin(c.socket, seconds=5)
+                answer = sessions[c.id].request(
+                    "target put", client=name, seq=number, timeout_ms=1000,
+                    key=f"eu/writer/deployment/n{number % self.targets}",
+                    spec=SPEC)
+            except (OSError, AssertionError):
+                answer = None
+            if answer and answer["code"] == "OK":
+                return True
+            session = sessions.pop(c.id, None)
+            if session:
+                session.socket.close()
+        return False
+
+    def close(self):
+        self.stopping = True
+        self.join()
+        return self.acknowledged[:-1]  # The last write may have been abandoned.
+
+
+def failover():
+    """Kills the leader repeatedly. Measures the seconds until the next acknowledged write, and
+    counts acknowledged writes that were lost.
+    """
+    cluster, gaps = fleet(3), []
+    try:
+        writer = Writer(cluster, 0.005)
+        writer.start()
+        for _ in range(KILLS):
+            leader = cluster.leader()
+            wait_until(lambda: len(cluster.members()) == 3, 60, "all members are up")
+            time.sleep(1)
+            leader.kill()
+            killed = time.monotonic()
+            gaps.append(wait_until(lambda k=killed: next(
+                (acked - k for _, sent, acked in writer.acknowledged[-50:]
+                 if sent > k), None), 60, "a write is acknowledged"))
+            leader.start()
+        acknowledged = {number for number, _, _ in writer.close()}
+        cluster.wait_converged(60)
+        rows = cluster.regent_json("target", "list", "--limit", "1000000")
+        stored = {int(row["key"].rsplit("/n", 1)[1]) for row in rows}
+        report("failover.p50", percentile(gaps, 50))
+        report("failover.max", max(gaps))
+        report("failover.writes", len(acknowledged))
+        report("failover.lost", len(acknowledged - stored))
+    finally:
+        cluster.close()
+
+
+class Status(ctypes.Structure):  # struct regent_circuit_status
+    _fields_ = [("state", ctypes.c_int), ("mode", ctypes.c_int),
+                ("generation", ctypes.c_uint64), ("permits", ctypes.c_uint32),
+                ("retry_after_ms", ctypes.c_int64),
+                ("agent_alive", ctypes.c_bool), ("name", ctypes.c_char * 256),
+                ("settings", ctypes.c_char * 960)]
+
+
+def open_circuits(library, cluster):
+    """Opens the circuit through libregent at each agent."""
+    found = []
+    for agent in cluster.agents.values():
+        circuit = ctypes.c_void_p()
+        assert library.regent_circuit_open(
+            agent.shm_dir.encode(), b"eu/shop/circuit/pay",
+            ctypes.byref(circuit)) == 0
+        found.append(circuit)
+    return found
+
+
+def enforced():
+    """Measures the milliseconds from an operator's command until applications at each agent
+    see it.
+    """
+    library = ctypes.CDLL(os.path.join(os.environ["builddir"], ".libs",
+                                       "libregent.so"))
+    cluster, latencies, status = fleet(3), [], Status()
+    key = "eu/shop/circuit/pay"
+    try:
+        admin = wire.Admin(cluster.leader().socket)
+        admin.write("circuit put", key=key, spec={"service": "pay"})
+        for i in range(AGENTS):
+            cluster.agent(f"n{i}", "eu", "--observe-interval", "60000")
+        wait_until(lambda: all(a.feed().get("in_sync")
+                               for a in cluster.agents.values()), TIMEOUT_S, "the agents are in sync")
+        circuits = open_circuits(library, cluster)
+        for i in range(CHANGES):
+            expected = 1 + (i + 1) % 2  # closed, open
+            left = list(circuits)
+            sent = time.monotonic()
+            admin.write("circuit force", key=key,
+                        state=("closed", "open")[expected - 1])
+            while left:
+                remaining = []
+                for circuit in left:
+                    library.regent_circuit_get_status(circuit, ctypes.byref(status))
+                    if status.state == expected:
+                        latencies.append((time.monotonic() - sent) * 1000)
+                    else:
+                        remaining.append(circuit)
+                left = remaining
+                assert time.monotonic() - sent < TIMEOUT_S
+            time.sleep(ROUND_S)
+        report("enforced.p50", percentile(latencies, 50))
+        report("enforced.p99", percentile(latencies, 99))
+    finally:
+        cluster.close()
+
+
+class AgentLoad:
+    """Many agents in one process (agent_load_generator.c)."""
+
+    def __init__(self, cluster, count):
+        for i in range(count):
+            folder = cluster.issue(f"agent/eu/n{i}", cluster.validity)
+        addresses = [",".join(c.urls) for c in cluster.controllers.values()]
+        self.log = os.path.join(cluster.home, "agents.log")
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(
+                [program("tests/bench/agent_load_generator"), str(count), "--id", "n{}",
+                 "--region", "eu", "--data-dir", "", "--http-address", "",
+                 "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
+                 *[w for address in addresses for w in ("--controllers", address)]],
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                text=True)
+
+    def wait_for_revision(self, revision):
+        """Waits until all agents have reached `revision`."""
+        print(revision, file=self.process.stdin, flush=True)
+        output = self.process.stdout.readline()
+        with open(self.log, encoding="utf-8") as log:
+            assert output == "in sync\n", log.read()[-2000:]
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+
+
+def write_revision(cluster):
+    """Writes a target in the agents' region and returns the revision."""
+    with wire.Admin(cluster.leader().socket, seconds=TIMEOUT_S) as admin:
+        return admin.write("target put", key="eu/crowd/deployment/new",
+                           spec=SPEC)["revision"]
+
+
+def reconnect():
+    """Restarts all controllers, so that all agents reconnect at once. Measures the seconds
+    until all are in sync, and the slowest command in that time.
+    """
+    cluster, agents = fleet(3), None
+    try:
+        agents = AgentLoad(cluster, LOAD_AGENTS)
+        agents.wait_for_revision(write_revision(cluster))
+        for c in cluster.controllers.values():
+            c.kill()
+        started = time.monotonic()
+        cluster.start()
+        writer = Writer(cluster, 0.1)
+        writer.start()
+        agents.wait_for_revision(write_revision(cluster))
+        report("reconnect.all", time.monotonic() - started)
+        report("reconnect.command", max(acked - sent
+                                        for _, sent, acked in writer.close()[1:]))
+    finally:
+        if agents:
+            agents.close()
+        cluster.close()
+
+
+def join():
+    """Measures the seconds that a new agent needs to sync a region with many targets, during
+    two writes per second.
+    """
+    cluster = fleet(3)
+    try:
+        put_many(cluster.leader(), TARGETS, {"team": "shop", "tier": "web"})
+        cluster.wait_converged(60)
+        writer = Writer(cluster, 0.5)
+        writer.start()
+        time.sleep(2)
+        started = time.monotonic()
+        agent = cluster.agent("new", "eu")
+        wait_until(lambda: agent.feed().get("in_sync"), TIMEOUT_S, "the agent is in sync")
+        report("join.new", time.monotonic() - started)
+        report("join.command", max(acked - sent
+                                   for _, sent, acked in writer.close()))
+    finally:
+        cluster.close()
+
+
+def memory():
+    """Measures a controller's memory with many targets, and the leader's growth under load
+    while a follower is suspended and afterwards, in MiB.
+    """
+    cluster, labels = fleet(3), {f"l{i}": "x" * 60 for i in range(24)}
+    try:
+        put_many(cluster.leader(), HEAVY_TARGETS, labels)
+        cluster.wait_converged(60)
+        time.sleep(10)  # Lets temporary allocations expire.
+        report("memory.targets", max(map(anonymous_mib, cluster.controllers.values())))
+        leader, paused = cluster.leader(), cluster.followers()[0]
+        writer = Writer(cluster, targets=100)  # A fixed key set keeps the state size constant.
+        writer.start()
+        time.sleep(5)
+        before, peak = anonymous_mib(leader), 0
+        paused.send(19)
+        for _ in range(PAUSE_S):
+            time.sleep(1)
+            peak = max(peak, anonymous_mib(leader))
+        paused.send(18)
+        report("memory.paused", peak - before)
+        writer.close()
+        cluster.wait_converged(60)
+        time.sleep(10)
+        report("memory.after", anonymous_mib(leader) - before)
+    finally:
+        cluster.close()
+
+
+def handshakes():
+    """Floods the HTTP port with TLS handshakes. Measures the controller's CPU use and the
+    latency of admin commands, in milliseconds.
+    """
+    port = free_port()
+    cluster = fleet(1, "--http-address", f"0.0.0.0:{port}")
+    try:
+        with HandshakeFlood(port, FLOOD_CLIENTS):
+            before, started = cpu_seconds(cluster.any().process), time.monotonic()
+            writer = Writer(cluster, 0.05)
+            writer.start()
+            time.sleep(FLOOD_S)
+            latencies = [acked - sent for _, sent, acked in writer.close()[1:]]
+            report("handshakes.core", (cpu_seconds(cluster.any().process) - before) /
+                (time.monotonic() - started))
+        report("handshakes.p50", 1000 * percentile(latencies, 50))
+        report("handshakes.p99", 1000 * percentile(latencies, 99))
+    finally:
+        cluster.close()
+
+
+PARTS = {f.__name__: f for f in (failover, enforced, reconnect, join, memory,
+                                  handshakes)}
+
+if __name__ == "__main__":
+    if not sys.argv[1:] or not set(sys.argv[1:]) <= set(PARTS):
+        sys.exit(f"usage: bench_cluster.py {'|'.join(PARTS)}...")
+    for part in sys.argv[1:]:
+        PARTS[part]()

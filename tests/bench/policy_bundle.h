@@ -1,0 +1,17 @@
+/* Loads the project's example policies as one bundle, for benchmarks. */
+#pragma once
+
+#include "opa/bundle/bundle.h"
+
+/* Reads the policies under `path` into `arena`. Skips regions/, whose
+ * subdirectories are separate bundles. */
+static inline enum err
+policies_read(struct arena *arena, const char *path, struct bundle *ret,
+    struct diag *diag)
+{
+	static const char *const ignore[] = { "regions" };
+	const struct bundle_how options = { .ignore = ignore,
+		.n_ignore = ARRAY_LEN(ignore) };
+
+	return bundle_read_how(arena, path, &options, ret, diag);
+}
