@@ -314,7 +314,7 @@ class Run:
         leaders = {}
         for path in glob.glob(os.path.join(self.fleet.home, "c*.log")):
             with open(path, encoding="utf-8", errors="replace") as log:
-                terms = re.findall(r"now leader in term (\d+)", log.read())
+                terms = re.findall(r"role=leader term=(\d+)", log.read())
             for term in terms:
                 if leaders.setdefault(term, path) != path:
                     return f"{leaders[term]} and {path} were both leader in term {term}"

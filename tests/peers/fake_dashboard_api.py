@@ -26,19 +26,19 @@ def alerts():
                 "title": title, "text": text, "cmd": cmd,
                 **({"key": key} if key else {})}
     return [
-        alert(0, "open", PAYMENTS, "02:41", "Calls to payments are cut off in eu",
-             "4 of 6 agents see 31 % of the calls fail.",
+        alert(0, "open", PAYMENTS, "02:41", "Calls to payments are blocked in eu",
+             "4 of 6 agents report failures; the error rate is 31%.",
              f"regent explain circuit {PAYMENTS}"),
         alert(0, "stuck", CHECKOUT, "03:06",
              "checkout has fewer replicas than decided",
-             "eu-scaler-2: its hook fails, exit status 1.",
+             "eu-scaler-2: the scale command fails with exit status 1.",
              f"regent explain target {CHECKOUT}"),
-        alert(0, "missing", None, "02:58", "Controller 3 is silent",
-             "Two of three go on. Without one more, nothing is decided.",
+        alert(0, "missing", None, "02:58", "Controller 3 is down",
+             "2 of 3 controllers are up.",
              "regent cluster status"),
         alert(1, "no metrics", "us/media/deployment/transcoder", "02:12",
-             "Only 41 % of the agents of transcoder report",
-             "50 % should: until then nothing is taken away.",
+             "Too few metrics for transcoder to scale in",
+             "41% of the agents report; 50% are required.",
              "regent agent list"),
         alert(2, "override", "eu/shop/deployment/search", "01:22",
              "search is set to 12 until 04:30", "By oncall: “until the fix is out”.",
@@ -268,7 +268,7 @@ class FakeDashboardApi:
         elif self.unavailable:
             self.send(handler, {"error": "stopping"}, 503)
         elif self.token and handler.headers["Authorization"] != self.token:
-            self.send(handler, {"error": "this takes a token"}, 401)
+            self.send(handler, {"error": "a token is required"}, 401)
         elif path in self.static_responses:
             self.send(handler, self.static_responses[path])
         elif path == "events":

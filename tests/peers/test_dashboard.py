@@ -57,7 +57,7 @@ def backend(page, chromium):
         chromium.emulate()
         chromium.errors()
         chromium.open(instance.url)
-        chromium.wait_for_text("Calls to payments are cut off in eu")
+        chromium.wait_for_text("Calls to payments are blocked in eu")
         chromium.wait_for_text("frontend")
         yield instance
         assert chromium.errors() == []
@@ -134,15 +134,15 @@ def test_anomaly_shows_icon_and_baseline(backend, chromium):
     key = "eu/shop/deployment/cart"
     backend.alerts.insert(3, {
         "severity": 1, "status": "anomaly", "key": key, "since": NOW - 600,
-        "title": "cart is to have 40 replicas, which is unusual",
-        "text": "It had about 4 to 6 at this hour of the last 7 days.",
+        "title": "cart has an unusual desired count of 40 replicas",
+        "text": "The baseline is about 4 to 6 at this hour of the last 7 days.",
         "cmd": f"regent explain target {key}"})
     chromium.open(backend.url)
-    chromium.wait_for_text("cart is to have 40 replicas")
+    chromium.wait_for_text("cart has an unusual desired count of 40 replicas")
     assert chromium.run("document.querySelector('.alerts use[href=\"#anomaly\"]')"
                         ".getBoundingClientRect().width") > 0
     chromium.navigate("/" + key)
-    chromium.wait_for_text("It had about 4 to 6 at this hour", ".head")
+    chromium.wait_for_text("The baseline is about 4 to 6 at this hour", ".head")
 
 
 def test_missing_metrics_are_drawn_as_gap(backend, chromium):
@@ -194,11 +194,11 @@ def test_hidden_tab_closes_event_stream(backend, chromium):
 def test_unauthenticated_user_is_prompted_for_token(backend, chromium):
     backend.token = "Bearer 5f0c"
     chromium.open(backend.url)
-    chromium.wait_for_text("this takes a token")
+    chromium.wait_for_text("a token is required")
     assert "401" in chromium.errors()[0]
     chromium.click("[name=token]")
     chromium.press("5f0c", "Enter")
-    chromium.wait_for_text("Calls to payments are cut off in eu", "h1")
+    chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
 
 
 def test_html_in_api_text_is_escaped(backend, chromium):
@@ -237,7 +237,7 @@ def test_url_cannot_inject_text_into_command(backend, chromium):
     chromium.navigate("/policies/nowhere")
     chromium.wait_for_text("bundle push DIR --region nowhere")
     chromium.run("location.hash = '/policies/x%0Areboot%0A'")
-    chromium.wait_for_text("Calls to payments are cut off in eu", "h1")
+    chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
 
 
 VIEWS = ["/", "/" + CHECKOUT, "/" + PAYMENTS, "/policies", "/cluster"]
@@ -353,7 +353,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     leader.regent_json("bundle", "push", bundle, "--region", "eu", "--note", "sooner")
     time.sleep(seconds * .05)
     rows[0], paid["ok"] = row("checkout", 9, 1100), False
-    chromium.wait_for_text("Calls to payments are cut off in eu", "h1")
+    chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
     chromium.wait_for_text("search is set to 5")
     time.sleep(seconds * .3)
     chromium.wait_for_text("is above 700 ms", ".rows")

@@ -131,9 +131,9 @@ def test_http_hook_scales_and_reports_errors(dev):
         wait_until(lambda: dev.leader().metric(
             f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
             "3 replicas are observed")
-        server.status, server.body = 500, b"there is no room"
+        server.status, server.body = 500, b"quota exceeded"
         dev.regent_json("target", "set", KEY, "6")
-        wait_until(lambda: "there is no room" in
+        wait_until(lambda: "quota exceeded" in
                    dev.regent("explain", "target", KEY).out, 30, "explain shows the hook's error")
     finally:
         server.close()

@@ -102,7 +102,7 @@ def test_front_proxy_authenticates_by_certificate(make_fleet, tmp_path):
     assert send(port, text, tls_as(None))[0] == 401
     assert interpret(*send(port, text, tls_as(ann))) == 5
     status, body = send(port, metrics_request(region="us"), tls_as(ann))
-    assert status == 403 and "needs the role viewer in region us" in \
+    assert status == 403 and "requires the role viewer in region us" in \
         body["message"]
     spec = manifest("apiservice")["spec"]  # The API server polls this path for availability.
     status, body = send(port, f"GET /apis/{spec['group']}/{spec['version']} "

@@ -131,7 +131,7 @@ def test_controller_starts_with_pod_script(credentials, tmp_path):
         return subprocess.run(["sh", script], env=env, check=True, timeout=60,
                               capture_output=True, text=True).stdout
     first = start().splitlines()
-    assert first[0] == f"member 2 is ready in {home}/var/lib/regentd/state"
+    assert first[0] == f"Initialized member 2 in {home}/var/lib/regentd/state."
     assert start().splitlines() == first[1:]  # The volume is initialized only once.
     port = free_port()
     ports = [arg for name in ("feed", "ask", "report") for arg in

@@ -132,7 +132,7 @@ def test_agent_rejects_certificate_of_other_identity(fleet, tmp_path):
              ",".join(fleet.any().urls), "--pki-dir", folder],
             capture_output=True, text=True, timeout=60)
         assert completed.returncode == 1
-        assert f"agent/eu/n2, this is agent/{region}/{member_id}" in completed.stderr
+        assert f"agent/eu/n2, but this agent is agent/{region}/{member_id}" in completed.stderr
 
 
 def test_unresolvable_controller_does_not_stop_agent(fleet, tmp_path):

@@ -126,7 +126,7 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
         assert fleet.any().log_text().count("kind=bundle key=p3 ") == 1
         assert fleet.regent_json("status")["pulls_failed"][0]["region"] == "p3"
         server.status = 500
-        wait_until(lambda: "answered 500" in source_status(fleet, "p3")["error"]["text"],
+        wait_until(lambda: "HTTP status 500" in source_status(fleet, "p3")["error"]["text"],
                    30, "the error shows status 500")
         assert active(fleet, "p3")["version"] == 1
     finally:

@@ -253,7 +253,7 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     # An existing target would keep its own baseline.
     assert fleet.regent("target", "delete", WEB).code == OK
     assert fleet.regent("restore", str(file)).code == OK
-    wait_until(lambda: "20 replicas, which is unusual" in
+    wait_until(lambda: "unusual desired count of 20 replicas" in
                fleet.regent("status").out, 30, "status shows the anomaly")
     baseline_text = "about 4 at this hour of the last 7 days"
     lines = [line for line in fleet.regent("decisions").out.splitlines()

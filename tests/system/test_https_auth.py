@@ -211,7 +211,7 @@ def test_document_writes_require_author_role(fleet, listeners):
     assert controller.status(pki=bob, **args) == 401
     fleet.regent_json("role", "grant", "bob", "viewer", "--region", "eu")
     status, text, _ = controller.request(pki=bob, **args)
-    assert status == 401 and "needs the role author in region eu" in text
+    assert status == 401 and "requires the role author in region eu" in text
     fleet.regent_json("role", "grant", "bob", "author", "--region", "eu")
     headers = {"If-None-Match": "*"}
     assert controller.status(pki=bob, **args, **headers) == 204

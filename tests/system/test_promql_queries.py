@@ -128,7 +128,7 @@ def test_empty_result_is_not_treated_as_zero(fleet, exporter):
     exporter.body = b"other 1\n"
     wait_until(lambda: fleet.leader().metric(
         'regent_queries_total{result="nothing"}') > 0, 40, "a query returns an empty vector")
-    wait_until(lambda: "has no answer" in json.dumps(latest_trace(fleet, key)), 40,
+    wait_until(lambda: "returned no result" in json.dumps(latest_trace(fleet, key)), 40,
                "the policy result is undefined")
     assert show(fleet, key)["desired"] == 7
     exporter.body = b"queue_depth 71\n"

@@ -502,7 +502,7 @@ def test_pull_is_limited_to_allowlist_without_redirects(make_fleet):
         # Redirects are not followed.
         server.status = 302
         assert fleet.regent("data", "source", "set", "r", url).code == OK
-        wait_until(lambda: "answered 302" in fleet.regent("data", "list").out, 30,
+        wait_until(lambda: "HTTP status 302" in fleet.regent("data", "list").out, 30,
                    "the redirect is reported as an error")
     finally:
         server.close()

@@ -85,7 +85,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     result = fleet.any().regent("rollout", "status")
     assert "stopped at replay: the candidate proposes 120 replicas" in result.out, result
     assert f"{KEYS[0]}: current {initial}, candidate 20" in result.out, result
-    assert "stopped on its way" in fleet.any().regent("status").out
+    assert "in eu has stopped" in fleet.any().regent("status").out
     response = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert response.code == REFUSED and "--force" in response.err, response
     response = fleet.any().regent("rollout", "resume", "--region", "eu",
