@@ -233,7 +233,7 @@ uninitialized_directory_is_refused(void **state)
 	snprintf(path, sizeof(path), "%s/raft", dir);
 	assert_int_equal(file_make_dirs(path, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, &diag), ERR_REFUSED);
-	assert_non_null(strstr(diag.text, "/member is gone"));
+	assert_non_null(strstr(diag.text, "/member is missing"));
 	assert_int_equal(file_remove_tree(path, NULL), OK);
 }
 

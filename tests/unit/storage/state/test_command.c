@@ -71,7 +71,7 @@ invalid_argument_is_named_in_error(void **state)
 	    ERR_LIMIT, "text: at most 1024 bytes are allowed");
 	expect_refused(f, STATE_DECIDE,
 	    json(f, "{\"rows\":[{\"kind\":\"target\"}]}"), ERR_INVAL,
-	    "a decided row: field \"key\" is missing");
+	    "decision: field \"key\" is missing");
 }
 
 static void
