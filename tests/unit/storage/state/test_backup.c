@@ -362,7 +362,7 @@ oversized_row_is_refused(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
 		assert_int_equal(state_judge_backup(with_long_row(f, file,
 		    tables[i]), &f->diag), ERR_INVAL);
-		assert_non_null(strstr(f->diag.text, "too long"));
+		assert_non_null(strstr(f->diag.text, "too large"));
 	}
 }
 

@@ -55,8 +55,8 @@ unique_partial_key_matches(void **state)
 	expect_found(f, "eu/shop/*/cart", "eu/shop/statefulset/cart");
 	expect_found(f, "*/*/statefulset/cart", "eu/shop/statefulset/cart");
 	expect_error(f, "*/shop/*/checkout", ERR_CONFLICT,
-	    "*/shop/*/checkout is both "
-	    "eu/shop/deployment/checkout and us/shop/deployment/checkout: say "
+	    "*/shop/*/checkout matches both "
+	    "eu/shop/deployment/checkout and us/shop/deployment/checkout: specify "
 	    "more of the key");
 	assert_int_equal(find(f, "eu/*/*/*", NULL), ERR_INVAL);
 	assert_int_equal(find(f, "eu/*/cart", NULL), ERR_INVAL);
