@@ -64,8 +64,8 @@ def put_many(controller, count, labels, key="eu/big/deployment/t{}"):
             for i in range(first, last):
                 admin.send_write("target put", key=key.format(i), spec=spec)
             for i in range(first, last):
-                answer = admin.receive()
-                assert answer and answer["code"] == "OK", answer
+                response = admin.receive()
+                assert response and response["code"] == "OK", response
 
 
 class Writer(threading.Thread):
@@ -96,13 +96,13 @@ class Writer(threading.Thread):
             try:
                 if c.id not in sessions:
                     sessions[c.id] = wire.Admin(c.socket, seconds=5)
-                answer = sessions[c.id].request(
+                response = sessions[c.id].request(
                     "target put", client=name, seq=number, timeout_ms=1000,
                     key=f"eu/writer/deployment/n{number % self.targets}",
                     spec=SPEC)
             except (OSError, AssertionError):
-                answer = None
-            if answer and answer["code"] == "OK":
+                response = None
+            if response and response["code"] == "OK":
                 return True
             session = sessions.pop(c.id, None)
             if session:
@@ -179,7 +179,8 @@ def enforced():
         for i in range(AGENTS):
             cluster.agent(f"n{i}", "eu", "--observe-interval", "60000")
         wait_until(lambda: all(a.feed().get("in_sync")
-                               for a in cluster.agents.values()), TIMEOUT_S, "the agents are in sync")
+                               for a in cluster.agents.values()),
+                   TIMEOUT_S, "the agents are in sync")
         circuits = open_circuits(library, cluster)
         for i in range(CHANGES):
             expected = 1 + (i + 1) % 2  # closed, open

@@ -1,6 +1,7 @@
 # Benchmark programs, which contrib/bench runs next to comparable software.
 EXTRA_DIST += tests/bench/policy_bundle.h tests/bench/bench_cluster.py
-bench_admin_client = tests/bench/admin_client.c tests/bench/admin_client.h src/cli/client/connection.c src/cli/client/connection.h
+bench_admin_client = tests/bench/admin_client.c tests/bench/admin_client.h \
+	src/cli/client/connection.c src/cli/client/connection.h
 bench_calibration = tests/bench/calibration_loop.c tests/bench/calibration_loop.h
 
 check_PROGRAMS += tests/bench/bench_eval
@@ -27,7 +28,8 @@ EXTRA_DIST += tests/bench/instruction_count.py tests/bench/instruction_count.txt
 tests_bench_instruction_count_SOURCES = tests/bench/instruction_count.c
 tests_bench_instruction_count_LDADD = $(REGO_LIBS)
 bench-smoke: tests/bench/instruction_count
-	builddir=$(builddir) $(srcdir)/tests/py $(srcdir)/tests/bench/instruction_count.py
+	builddir=$(builddir) $(srcdir)/tests/py \
+	$(srcdir)/tests/bench/instruction_count.py
 .PHONY: bench-smoke
 
 check_PROGRAMS += tests/bench/bench_value_codecs
@@ -44,13 +46,15 @@ tests_bench_bench_decision_tick_SOURCES = tests/bench/bench_decision_tick.c \
 tests_bench_bench_decision_tick_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_publish_latency
-tests_bench_bench_publish_latency_SOURCES = tests/bench/bench_publish_latency.c $(bench_admin_client)
+tests_bench_bench_publish_latency_SOURCES = \
+	tests/bench/bench_publish_latency.c $(bench_admin_client)
 tests_bench_bench_publish_latency_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/http_load_generator
 EXTRA_DIST += tests/bench/envoy_authz.rego tests/bench/go/authz/main.go \
 	tests/bench/bench_scale_latency.py
-tests_bench_http_load_generator_SOURCES = tests/bench/http_load_generator.c $(bench_admin_client)
+tests_bench_http_load_generator_SOURCES = \
+	tests/bench/http_load_generator.c $(bench_admin_client)
 tests_bench_http_load_generator_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/allow_all_authz_server

@@ -49,15 +49,16 @@ night if hour >= 23
 
 night if hour < 5
 
-default thrift := 1
+default factor := 1
 
-thrift := data.night_thrift if night
+factor := data.night_factor if night
 
-each := data.external.capacity.calls * thrift
+per_replica := data.external.capacity.calls * factor
 
-desired_replicas := ceil(input.metrics.request_rate / each)
+desired_replicas := ceil(input.metrics.request_rate / per_replica)
 
-reasons contains sprintf("%v calls a second, %v for each replica", [round(input.metrics.request_rate), each])
+reasons contains sprintf("%v calls per second, %v per replica",
+                         [round(input.metrics.request_rate), per_replica])
 """
 RELEASE = {"replay_s": 0, "shadow_s": 13 * HOUR, "canary_s": HOUR, "canary_percent": 34,
            "least_percent": 10, "halved_percent": 100, "opened_percent": 100}
@@ -73,13 +74,13 @@ def circuit(name):
 
 # Operator actions: hours since the start, a method of SoakTest, and its arguments.
 PLAN = [
-    (0.7, "push", "double the replicas at night", {"night_thrift": 0.5, "thresholds": {
+    (0.7, "push", "double the replicas at night", {"night_factor": 0.5, "thresholds": {
         "circuit_error_rate": 0.05}}),
     (1.6, "run_command", "bundle", "rollback", "--region", "eu"),
     (2.0, "run_command", "target", "set", target("search"), "20", "--for", "40m"),
     (2.5, "push", "enable staged rollouts", {"regent": {"release": RELEASE}}),
     (3.0, "push", "fewer replicas at night, higher error threshold", {
-        "regent": {"release": RELEASE}, "night_thrift": 1.6,
+        "regent": {"release": RELEASE}, "night_factor": 1.6,
         "thresholds": {"circuit_error_rate": 0.5}}),
     (4.0, "capacity", 45),
     (5.9, "run_command", "target", "pause", target("login"), "--for", "20m"),
@@ -113,41 +114,42 @@ class Applications:
 
     def __init__(self, agent):
         self.agent, self.random = agent, random.Random(agent.id)
-        self.link = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=10)
+        self.connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=10)
 
     def request(self, path, body=None):
         try:
-            self.link.request("POST" if body else "GET", path,
-                              body and json.dumps(body).encode())
-            return json.loads(self.link.getresponse().read() or "{}")
+            self.connection.request("POST" if body else "GET", path,
+                                    body and json.dumps(body).encode())
+            return json.loads(self.connection.getresponse().read() or "{}")
         except (OSError, http.client.HTTPException):
-            self.link.close()
+            self.connection.close()
             return {}
 
-    def served(self, now, seconds):
+    def target_outcomes(self, now, seconds):
         for name, (peak_rate, peak) in TARGETS.items():
             daily = 0.6 + 0.4 * math.cos((now / HOUR - peak) * math.tau / 24)
             waves = 1 + 0.2 * math.sin(now * math.tau / (900 + peak_rate))
             yield {"target": name, "ok": True, "duration_ms": self.random.uniform(20, 200),
                    "count": math.ceil(peak_rate * daily * waves * seconds / len(AGENTS))}
 
-    def called(self, now):
+    def circuit_outcomes(self, now):
         for name, incidents in CIRCUITS.items():
             failing = sum(share for hour, minutes, share in incidents
                           if (now - hour * HOUR) % DAY < minutes * 60)
-            answer = self.request(f"/v1/circuits/{name}")
-            if not answer.get("allow"):
+            status = self.request(f"/v1/circuits/{name}")
+            if not status.get("allow"):
                 continue
-            n = 20 if answer["state"] == "closed" or "share" in answer else 1
+            n = 20 if status["state"] == "closed" or "share" in status else 1
             failed = sum(self.random.random() < failing for _ in range(n))
             for ok, count in (True, n - failed), (False, failed):
                 if count:
                     yield {"circuit": name, "ok": ok, "count": count, "duration_ms": 30,
-                           "generation": answer["generation"]}
+                           "generation": status["generation"]}
 
     def report(self, now, seconds):
         self.request("/v1/outcomes",
-                     {"outcomes": [*self.served(now, seconds), *self.called(now)]})
+                     {"outcomes": [*self.target_outcomes(now, seconds),
+                                   *self.circuit_outcomes(now)]})
 
     def observe(self):
         for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
@@ -161,17 +163,17 @@ class SoakTest:
         self.fleet, self.clock, self.started = fleet, clock, clock.now()
         self.kills, self.finished = 0, False
 
-    def regent(self, controller, *words, stdin=None):
+    def regent(self, controller, *args, stdin=None):
         """Runs `regent` with the cluster's current time but at normal clock speed."""
-        return run_regent(*words, "--socket", controller.socket, "--timeout", "60s",
+        return run_regent(*args, "--socket", controller.socket, "--timeout", "60s",
                           stdin=stdin, seconds=600, env=Clock(1, self.clock.now()).env())
 
-    def run_command(self, *words, stdin=None):
+    def run_command(self, *args, stdin=None):
         """Runs a command, and retries it if a leader change interrupts it."""
         def succeeded():
-            self.result = self.regent(self.fleet.any(), *words, stdin=stdin)
+            self.result = self.regent(self.fleet.any(), *args, stdin=stdin)
             return self.result.code == OK
-        wait_until(succeeded, 60, lambda: f"{words}: {self.result}")
+        wait_until(succeeded, 60, lambda: f"{args}: {self.result}")
 
     def push(self, note, data):
         folder = make_bundle(tempfile.mkdtemp(dir=self.fleet.home),
@@ -182,7 +184,7 @@ class SoakTest:
 
     def capacity(self, calls):
         self.run_command("data", "put", "capacity", "-", "--region", "eu",
-                   stdin=json.dumps({"calls": calls}))
+                         stdin=json.dumps({"calls": calls}))
 
     def begin(self):
         for controller in self.fleet.controllers.values():
@@ -233,13 +235,13 @@ class SoakTest:
 
     def run(self, hours):
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            others = [pool.submit(self.operate), pool.submit(self.kill_leaders)]
+            futures = [pool.submit(self.operate), pool.submit(self.kill_leaders)]
             try:
                 self.serve(self.started + hours * HOUR)
             finally:
                 self.finished = True
-        for other in others:
-            other.result()
+        for future in futures:
+            future.result()
         for process in self.fleet.processes():
             assert process.is_running(), f"{process.name} {process.describe_state()}"
 
@@ -250,7 +252,7 @@ class SoakTest:
         history. The controllers are restarted at normal speed, because reading a day of
         history would exceed their timeouts on the fast clock.
         """
-        found = []
+        results = []
         for agent in self.fleet.agents.values():
             agent.kill()
         self.clock.sleep(QUIET_S)
@@ -264,18 +266,18 @@ class SoakTest:
         for controller in self.fleet.controllers.values():
             summary = self.regent(controller, "replay", "--exact", "--since", "7d", "--json")
             history = self.regent(controller, "history", "target", target("search"),
-                               "--since", "7d", "-o", "json")
+                                  "--since", "7d", "-o", "json")
             print(controller.name, summary, file=sys.stderr)
             summary, times = summary.json(), [row["time"] / 1e9 for row in history.lines()]
             equal = summary["decisions"] - summary["differ"] - summary["not_known"] - \
                 summary["of_other_versions"]
-            found.append({"decisions": summary["decisions"], "equal": equal,
+            results.append({"decisions": summary["decisions"], "equal": equal,
                           "equal_percent": 100 * equal / summary["decisions"],
                           "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,
                           "snapshots": controller.log_text().count("installed snapshot")})
-        worst = {name: min(row[name] for row in found) for name in found[0]}
+        worst = {name: min(row[name] for row in results) for name in results[0]}
         return {**worst,
-                "missing": max(row["decisions"] for row in found) - worst["decisions"]}
+                "missing": max(row["decisions"] for row in results) - worst["decisions"]}
 
 
 def main(hours=24.5, speed=72):

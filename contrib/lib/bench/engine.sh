@@ -158,8 +158,8 @@ engine_index() {
 
 engine_threads() {
 	for _ in $(seq "$rounds"); do
-		record_times threads tests/bench/bench_eval --threads "$top/tests/bench/reference_policy.rego" \
-			data.proto.out proto.ndjson
+		record_times threads tests/bench/bench_eval --threads \
+			"$top/tests/bench/reference_policy.rego" data.proto.out proto.ndjson
 	done
 	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
 }
@@ -254,7 +254,8 @@ group_engine() {
 	prepare_rust
 	mkdir -p engine && : >engine.out &&
 		python3 "$top/tests/bench/engine/generate_inputs.py" engine &&
-		python3 "$top/tests/bench/engine/generate_rules.py" engine || fail "cannot generate the inputs"
+		python3 "$top/tests/bench/engine/generate_rules.py" engine ||
+		fail "cannot generate the inputs"
 	engine_decisions
 	engine_rows
 	engine_index

@@ -31,7 +31,8 @@ decisions_signal() {
 	row signal block_write "$(median signal.regent block_write)" ms
 	row signal block_bytes "$(median signal.regent block_bytes)" MiB
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_metric_receivers >>signal.senders || fail "bench_metric_receivers failed"
+		tests/bench/bench_metric_receivers >>signal.senders ||
+			fail "bench_metric_receivers failed"
 	done
 	# The unit is percent of one core at 100,000 samples per second.
 	row signal remote_write "$(median signal.senders remote_write)" % '<=' 50
