@@ -209,7 +209,8 @@ def new_member(run):
         run.request("cluster", "transfer-leader", str(member.id))
     yield
     retry_command(run, "cluster", "remove", str(member.id))
-    wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S, "the removed member exits")
+    wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S,
+               "the removed member exits")
     run.remove(member)
 
 

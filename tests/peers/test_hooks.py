@@ -126,14 +126,15 @@ def test_http_hook_scales_and_reports_errors(dev):
             {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
         dev.regent_json("target", "set", KEY, "5")
         wait_until(lambda: any(json.loads(body)["desired"] == 5
-                               for _, body in list(server.posted)), 30, "the "
-                                   "hook requests 5 replicas")
+                               for _, body in list(server.posted)), 30,
+                   "the hook requests 5 replicas")
         wait_until(lambda: dev.leader().metric(
             f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
-            "3 replicas are observed")
+                   "3 replicas are observed")
         server.status, server.body = 500, b"quota exceeded"
         dev.regent_json("target", "set", KEY, "6")
         wait_until(lambda: "quota exceeded" in
-                   dev.regent("explain", "target", KEY).out, 30, "explain shows the hook's error")
+                   dev.regent("explain", "target", KEY).out, 30,
+                   "explain shows the hook's error")
     finally:
         server.close()

@@ -69,8 +69,8 @@ def test_member_serves_current_value_or_error(make_fleet):
     for member in members[1:]:
         member.kill()
     wait_until(lambda: "controllers have no quorum" in str(
-        interpret(*send(members[0].http, metrics_request()))), 30, "the member "
-            "reports the lost quorum")
+        interpret(*send(members[0].http, metrics_request()))), 30,
+               "the member reports the lost quorum")
 
 
 def tls_as(folder):

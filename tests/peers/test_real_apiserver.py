@@ -126,8 +126,8 @@ def test_agent_scales_and_observes_deployment(kube, scaler):
 def test_agent_reloads_rotated_token(kube, scaler):
     old = scaler.token
     scaler.renew("second")
-    wait_until(lambda: api_request(kube, "GET", "/api", token=old)[0] == 401, 60, 
-        "the old token is rejected")
+    wait_until(lambda: api_request(kube, "GET", "/api", token=old)[0] == 401, 60,
+               "the old token is rejected")
     scaler.resize(5)
     scaler.wait(5)
 

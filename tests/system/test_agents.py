@@ -150,7 +150,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
     wait_until(lambda: any(
         row["agent"] == "a41-1" and row["heard"].get("twin")
         for row in fleet.leader().regent_json("agent", "list")), 30,
-        "agent list shows the duplicate ID")
+               "agent list shows the duplicate ID")
     assert fleet.leader().metric('regent_agent_duplicate_id{agent="a41-1"}') == 1
     put_target(fleet, key, min=4, max=9, actuator={"agent": "a41-1"})
     wait_until(lambda: 4 in hook_sizes(first) + hook_sizes(duplicate), 30,
@@ -191,7 +191,8 @@ def test_agent_list_shows_region_and_revision(fleet):
     wait_until(lambda: any(row.get("heard", {}).get("revision", 0) >= revision
                            for c in fleet.controllers.values()
                            for row in c.regent_json("agent", "list")
-                           if row["agent"] == "a6-1"), 30, "the agent acknowledges the revision")
+                           if row["agent"] == "a6-1"), 30,
+               "the agent acknowledges the revision")
 
 
 # -- Gaps in the feed ---------------------------------------------------------
@@ -535,6 +536,6 @@ def test_agent_rejects_state_of_another_cluster(make_fleet):
     for proxy, port in zip(agent.proxies[1], other.any().ports):
         proxy.target = port
     agent.start()
-    wait_until(lambda: "from another cluster" in agent.log_text(), 30, "the "
-        "agent logs the cluster mismatch")
+    wait_until(lambda: "from another cluster" in agent.log_text(), 30,
+               "the agent logs the cluster mismatch")
     assert agent.circuit("pay")["reason"] == "forced open"

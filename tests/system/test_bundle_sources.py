@@ -96,8 +96,8 @@ def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
         result
     assert "\x9b" not in result.err  # The URL is untrusted input.
     polls_before = poll_count(fleet, "p2", "ok")
-    wait_until(lambda: poll_count(fleet, "p2", "ok") >= polls_before + 1, 30, 
-        "the source is polled again")
+    wait_until(lambda: poll_count(fleet, "p2", "ok") >= polls_before + 1, 30,
+               "the source is polled again")
     assert active(fleet, "p2")["version"] == 1
     push(fleet, tmp_path, "p1", 5)
     wait_until(lambda: active(fleet, "p2")["version"] == 3, 30,
@@ -157,8 +157,8 @@ def test_poll_sends_token_and_requires_signature(tmp_path):
                 "text", ""), 30, "the unsigned bundle is rejected")
             assert server.headers["Authorization"] == "Bearer t0ken"
             server.body = build("--signing-key", key)
-            wait_until(lambda: active(fleet, "k1").get("version") == 1, 30, 
-                "the signed bundle is active")
+            wait_until(lambda: active(fleet, "k1").get("version") == 1, 30,
+                       "the signed bundle is active")
     finally:
         server.close()
 

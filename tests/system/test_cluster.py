@@ -332,7 +332,8 @@ def test_frozen_leader_is_replaced_and_catches_up(make_fleet):
     try:
         others = [c for c in fleet.controllers.values() if c is not old]
         new = wait_until(lambda: next((c for c in others if c.status().get("role")
-                                       == "leader"), None), 20, "another member becomes leader")
+                                       == "leader"), None), 20,
+                         "another member becomes leader")
         new.regent_json("target", "put", target_key("c1", 1), "-", stdin=SPEC)
         assert old.regent("status", timeout="1s").code in (UNKNOWN,
                                                            UNREACHABLE)
@@ -342,8 +343,8 @@ def test_frozen_leader_is_replaced_and_catches_up(make_fleet):
                    30, "the old leader is listed as unreachable")
     finally:
         old.send(signal.SIGCONT)
-    wait_until(lambda: old.status().get("role") == "follower", 20, "the old "
-        "leader becomes a follower")
+    wait_until(lambda: old.status().get("role") == "follower", 20,
+               "the old leader becomes a follower")
     fleet.wait_converged()
     row = old.regent_json("target", "show", target_key("c1", 1))
     assert row["spec"] == {"min": 1, "max": 9}

@@ -90,8 +90,8 @@ def test_regional_document_overrides_global_one(fleet, tmp_path):
                      stdin="web: 9\n")
     wait_until(lambda: desired(fleet, "d2/shop/deployment/web") == 5, 30,
                "d2 uses the global document")
-    wait_until(lambda: desired(fleet, "d3/shop/deployment/web") == 9, 30, "d3 "
-        "uses its own document")
+    wait_until(lambda: desired(fleet, "d3/shop/deployment/web") == 9, 30,
+               "d3 uses its own document")
     fleet.regent_json("data", "delete", "sizes")
 
 
@@ -261,8 +261,8 @@ def test_unchanged_document_is_not_committed_again(fleet, source):
     source.body = b"[1]"
     assert fleet.regent("data", "source", "set", "same", source.url, "--every",
                        "5s").code == OK
-    wait_until(lambda: show_document(fleet, "same").get("document") == [1], 30, 
-        "the document is stored")
+    wait_until(lambda: show_document(fleet, "same").get("document") == [1], 30,
+               "the document is stored")
     before, requests_before = show_document(fleet, "same"), source.n_requests
     wait_until(lambda: source.n_requests >= requests_before + 2, 40, "two more polls")
     assert show_document(fleet, "same") == before

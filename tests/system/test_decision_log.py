@@ -276,8 +276,8 @@ def test_ext_authz_decisions_are_logged_and_masked(make_fleet, tmp_path):
     fleet.regent_json("bundle", "push", bundle, "--region", "eu")
     agent = fleet.agent("node", "eu", "--authz-decision", "proxy/allow",
                         "--decision-log", str(log))
-    wait_until(lambda: http_get(agent.http, "/v1/authz/pay")[0] == 200, 30, 
-        "the request is allowed")
+    wait_until(lambda: http_get(agent.http, "/v1/authz/pay")[0] == 200, 30,
+               "the request is allowed")
     assert http_get(agent.http, "/v1/authz/other")[0] == 403
     wait_until(lambda: log.exists() and '"other"' in log.read_text(), 30,
                "the denial is logged")

@@ -90,8 +90,8 @@ def test_live_copy_of_data_dir_causes_no_divergence(make_fleet):
     for n in range(3):
         two.regent_json("target", "put", f"{KEY}{n}", "-", stdin=SPEC)
     one.start()
-    wait_until(lambda: "resynchronizing" in one.log_text() or has_target(two), 60, 
-        "the divergence is detected")
+    wait_until(lambda: "resynchronizing" in one.log_text() or has_target(two), 60,
+               "the divergence is detected")
     wait_until(lambda: is_cluster_healthy(fleet) and
                len({has_target(c) for c in fleet.controllers.values()}) == 1, 60,
                "all members converge")
@@ -211,8 +211,8 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     for _ in range(5):
         c.regent_json("circuit", "force", key, "closed")
     agent = fleet.agent("n1", "eu")
-    wait_until(lambda: agent.circuit("pay").get("state") == "closed", 30, "the "
-        "agent knows the circuit")
+    wait_until(lambda: agent.circuit("pay").get("state") == "closed", 30,
+               "the agent knows the circuit")
     c.stop()
     shutil.rmtree(c.folder)
     c.init()
@@ -220,8 +220,8 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     assert c.regent("circuit", "show", key).code == NOTFOUND
     c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     c.regent_json("circuit", "force", key, "open")
-    wait_until(lambda: agent.circuit("pay").get("state") == "open", 30, "the "
-        "agent sees the override")
+    wait_until(lambda: agent.circuit("pay").get("state") == "open", 30,
+               "the agent sees the override")
 
 
 def test_skewed_member_clock_does_not_expire_override(make_fleet):

@@ -71,8 +71,8 @@ def fleet(listeners):
     with running_fleet(1, *listeners[0].options, validity="1d") as instance:
         instance.agent("n1", "eu", "--pki-dir", instance.issue("agent/eu/n1"),
                        *listeners[1].options)
-        wait_until(lambda: "http 0.0.0.0" in instance.agents["n1"].log_text(), 20, 
-            "the agent listens")
+        wait_until(lambda: "started regent-agent" in instance.agents["n1"].log_text(), 20,
+                   "the agent listens")
         yield instance
 
 
@@ -171,7 +171,7 @@ def test_agent_stops_during_handshake_flood(fleet, listeners):
         wait_until(lambda: flood.answered > 100, 20, "the server responds to the flood")
         fleet.agents["n1"].stop()
     fleet.agents["n1"].start()
-    wait_until(lambda: fleet.agents["n1"].log_text().count("http 0.0.0.0") == 2, 20,
+    wait_until(lambda: fleet.agents["n1"].log_text().count("started regent-agent") == 2, 20,
                "the agent listens again")
 
 
@@ -196,8 +196,8 @@ def test_tokens_map_to_roles_and_are_reloaded(fleet, listeners):
     assert agent.status("/v1/outcomes", VIEWER, body="{}") == 403
     assert agent.status("/v1/outcomes", CALLER, body="{}") == 400
     agent.write_tokens("viewer nonsense\n")
-    wait_until(lambda: "cannot reload http-tokens" in fleet.agents["n1"].log_text(), 20, 
-        "the invalid token file is logged")
+    wait_until(lambda: "cannot reload http-tokens" in fleet.agents["n1"].log_text(), 20,
+               "the invalid token file is logged")
     assert agent.status("/v1/circuits", VIEWER) == 200
     agent.write_tokens("viewer " + "n" * 20 + "\n")
     wait_until(lambda: agent.status("/v1/circuits", "n" * 20) == 200, 20, "tokens reload")
@@ -264,8 +264,8 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
         status, text, _ = controller.request("/v1/regent/" + path, **credentials)
         assert status == 200, text
         return json.loads(text)
-    wait_until(lambda: len(get("overview", token=VIEWER)["groups"]) == 2, 30, 
-        "the overview has both regions")
+    wait_until(lambda: len(get("overview", token=VIEWER)["groups"]) == 2, 30,
+               "the overview has both regions")
     wait_until(lambda: [group["name"] for group in get("overview", pki=dan)["groups"]]
                == ["eu/shop"], 10, "dan sees only region eu")
     assert get("whoami", pki=dan) == {"acts": True, "can_write": True, "name": "dan",
@@ -313,8 +313,8 @@ def test_certificate_is_reloaded_without_restart(fleet, listeners):
     fleet.issue("member/1")
     fleet.issue("agent/eu/n1")
     for listener, old_cert in zip(listeners, before):
-        wait_until(lambda p=listener, w=old_cert: p.request("/health")[2] != w, 20, 
-            "the new certificate is served")
+        wait_until(lambda p=listener, w=old_cert: p.request("/health")[2] != w, 20,
+                   "the new certificate is served")
 
 
 def test_public_address_requires_pki(tmp_path):

@@ -94,6 +94,6 @@ func main() {
 	if push, ok := scaler.(scalers.PushScaler); ok {
 		active := make(chan bool)
 		go push.Run(ctx, active)
-		printLine(line{Metric: "pushed", Active: <-told})
+		printLine(line{Metric: "pushed", Active: <-active})
 	}
 }
