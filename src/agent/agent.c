@@ -34,7 +34,7 @@ struct agent {
 	struct agent_listeners *listeners; /* NULL once shutdown has begun. */
 
 	struct daemon_credentials *cert_watcher; /* NULL without credentials. */
-	struct export *otlp_exporter; /* NULL if no collector is configured. */
+	struct otlp_exporter *otlp_exporter; /* NULL if no collector is configured. */
 	struct net_timer *poll_timer, *stop_timer;
 	agent_progress_fn *on_progress;
 	void *progress_arg;
@@ -92,8 +92,8 @@ open_otlp_exporter(struct agent *agent, struct diag *diag)
 	enum err e;
 
 	buf_printf(&instance, "%s/%s", config->region, config->id);
-	e = export_new(&agent->loop, &config->otlp,
-	    &(struct export_who){ .service = "regent-agent",
+	e = otlp_exporter_new(&agent->loop, &config->otlp,
+	    &(struct otlp_resource){ .service = "regent-agent",
 		.instance = buf_cstr(&instance) },
 	    agent->runtime->metrics, &agent->otlp_exporter, diag);
 	buf_fini(&instance);
@@ -160,7 +160,7 @@ agent_close(struct agent *agent)
 	actuator_close(agent->actuator);
 	breakers_close(agent->breakers);
 	agent_state_close(agent->state);
-	export_free(agent->otlp_exporter);
+	otlp_exporter_free(agent->otlp_exporter);
 	agent_runtime_close(agent->runtime);
 }
 
@@ -223,7 +223,7 @@ agent_run(const struct agent_config *config, struct diag *diag)
 	    "controllers=%zu address=%s socket=%s", REGENT_VERSION, config->id,
 	    config->region, agent.runtime->n_urls, config->http_address,
 	    config->socket);
-	net_loop_prompt();
+	net_loop_set_low_latency();
 	daemon_notify("READY=1");
 	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
 

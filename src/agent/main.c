@@ -62,7 +62,7 @@ main(int argc, char **argv)
 	case CONFIG_SHOWN:
 		status = STATUS_OK;
 		goto out;
-	case CONFIG_BAD:
+	case CONFIG_INVALID:
 		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	case CONFIG_OK:
@@ -73,7 +73,7 @@ main(int argc, char **argv)
 		goto out;
 	}
 	IGNORE_RESULT(log_format_parse(config.log_format, &format));
-	mem_settle();
+	mem_tune_for_daemon();
 	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);
 	status = agent_enroll(arena, &config, &diag) == OK ?
 	    run(&config) :

@@ -84,7 +84,7 @@ arena_expect(struct arena *arena, size_t bytes)
 }
 
 void
-arena_spare(struct arena *arena)
+arena_use_small_blocks(struct arena *arena)
 {
 	arena->size_max = ARENA_BLOCK_SMALL;
 	arena->next_size = MIN(arena->next_size, arena->size_max);
@@ -132,7 +132,7 @@ arena_reset(struct arena *arena)
 /* Hints are not thread-local variables, because a program that loads libregent
  * with dlopen() has only a few hundred bytes of static TLS to spare. */
 uint8_t *
-arena_hints_first(struct arena *arena, enum arena_hints kind)
+arena_hints_create(struct arena *arena, enum arena_hints kind)
 {
 	size_t size = kind == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES :
 						  ARENA_HINT_BYTES;

@@ -44,7 +44,7 @@ struct arena {
 	uint8_t *hints[ARENA_HINTS]; /* allocated on first use */
 	/* Padding against false sharing: consecutively created arenas often
 	 * belong to different threads. */
-	char apart[ARENA_LINE];
+	char padding[ARENA_LINE];
 };
 
 /* Creates an empty arena without a budget. */
@@ -55,7 +55,7 @@ void arena_free(struct arena *arena); /* Accepts NULL. */
 void arena_expect(struct arena *arena, size_t bytes);
 /* Restricts the arena to small blocks. A huge page becomes resident as a whole,
  * so use this where memory matters more than page faults. */
-void arena_spare(struct arena *arena);
+void arena_use_small_blocks(struct arena *arena);
 /* Frees all allocations and keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 
@@ -109,7 +109,7 @@ arena_memdup(struct arena *arena, const void *p, size_t len)
 /* Allocates a small, pointer-aligned object from the far end of the block, so
  * that it does not separate objects that are read together. */
 static inline void *
-arena_alloc_aside(struct arena *arena, size_t size)
+arena_alloc_back(struct arena *arena, size_t size)
 {
 	size_t rounded = (size + sizeof(void *) - 1) & ~(sizeof(void *) - 1);
 
@@ -144,14 +144,14 @@ char *arena_printf(struct arena *arena, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* Allocates a hint area of ARENA_HINT_BYTES zeroed bytes. The JSON area extends
  * to ARENA_JSON_HINT_BYTES, and that remainder is uninitialized. */
-uint8_t *arena_hints_first(struct arena *arena, enum arena_hints kind);
+uint8_t *arena_hints_create(struct arena *arena, enum arena_hints kind);
 
 /* Returns the hint area of this kind, allocating it on first use. */
 static inline uint8_t *
 arena_hints(struct arena *arena, enum arena_hints kind)
 {
 	return arena->hints[kind] != NULL ? arena->hints[kind] :
-					     arena_hints_first(arena, kind);
+					     arena_hints_create(arena, kind);
 }
 
 /* Returns the number of bytes allocated since the last reset. */
@@ -185,7 +185,7 @@ arena_over(const struct arena *arena)
 /* Allocates a small multiple of ARENA_ALIGN if a budget is set and has room.
  * Otherwise returns NULL, and the caller falls back to arena_room(). */
 static inline void *
-arena_take(struct arena *arena, size_t size)
+arena_try_alloc(struct arena *arena, size_t size)
 {
 	return arena->bytes + size > arena->budget ? NULL : arena_alloc(arena, size);
 }

@@ -44,7 +44,7 @@ clock_thread_ns(void)
 static _Atomic int64_t wall_shift_ns;
 
 int64_t
-clock_machine_ns(void)
+clock_system_ns(void)
 {
 	return clock_read(CLOCK_REALTIME);
 }
@@ -52,7 +52,7 @@ clock_machine_ns(void)
 int64_t
 clock_wall_ns(void)
 {
-	return clock_machine_ns() + wall_shift_ns;
+	return clock_system_ns() + wall_shift_ns;
 }
 
 void

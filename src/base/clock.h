@@ -29,7 +29,7 @@ int64_t clock_wall_ns(void);
  * clock skew. */
 void clock_wall_shift(int64_t by_ns);
 /* Returns the system's Unix time without that offset. */
-int64_t clock_machine_ns(void);
+int64_t clock_system_ns(void);
 
 /* Parses a duration such as "90s", "1.5h" or "1d12h". The units are ns, us, ms,
  * s, m, h and d. Returns false on invalid syntax or int64 overflow. */

@@ -57,8 +57,8 @@ static PRINTF_LIKE(6, 0) void diag_fill(struct diag *diag, enum err e,
 	IGNORE_RESULT(vsnprintf(diag->text, sizeof(diag->text), fmt, ap));
 	/* Names can contain arbitrary bytes and truncation can split a
 	 * character, but consumers rely on valid UTF-8. */
-	utf8_mend(diag->file);
-	utf8_mend(diag->text);
+	utf8_sanitize(diag->file);
+	utf8_sanitize(diag->text);
 }
 
 enum err

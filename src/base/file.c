@@ -132,12 +132,12 @@ file_stamp(const char *path, uint64_t sum)
 bool
 file_watch_poll(struct file_watch *watch, uint64_t stamp)
 {
-	bool same = stamp == watch->seen;
+	bool same = stamp == watch->last_polled;
 
-	watch->seen = stamp;
-	if (!same || stamp == watch->taken)
+	watch->last_polled = stamp;
+	if (!same || stamp == watch->last_reported)
 		return false;
-	watch->taken = stamp;
+	watch->last_reported = stamp;
 	return true;
 }
 

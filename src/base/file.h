@@ -30,7 +30,8 @@ MUST_CHECK enum err file_check_private(const char *path, struct diag *diag);
 
 /* Debounced change detection for files that another process writes. */
 struct file_watch {
-	uint64_t seen, taken; /* stamps at the last poll and at the last reported change */
+	uint64_t last_polled,
+	    last_reported; /* stamps at the last poll and at the last reported change */
 };
 /* Returns a hash of the file's inode, size and ctime. To cover several files,
  * pass the previous result as `sum`; start with 0. */

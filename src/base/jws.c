@@ -192,7 +192,7 @@ parse_key(const struct jws_alg *alg, struct str text, bool private_only,
 }
 
 bool
-jws_rsa_is_sound(EVP_PKEY *key)
+jws_rsa_is_secure(EVP_PKEY *key)
 {
 	int bits = EVP_PKEY_get_bits(key);
 	BIGNUM *e = NULL;
@@ -215,7 +215,7 @@ is_usable(const struct jws_alg *alg, const struct jws_key *key)
 		return type == NULL && key->secret.p != NULL &&
 		    key->secret.len <= INT_MAX;
 	return EVP_PKEY_is_a(key->pkey, type) &&
-	    (strcmp(type, "RSA") != 0 || jws_rsa_is_sound(key->pkey));
+	    (strcmp(type, "RSA") != 0 || jws_rsa_is_secure(key->pkey));
 }
 
 /* Returns a context for signing or verifying once, or NULL. */

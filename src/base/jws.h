@@ -47,7 +47,7 @@ bool jws_verify_with(const struct jws_alg *alg, const struct jws_key *key,
 
 /* Returns true if the RSA key has an acceptable size and an odd public exponent
  * above 1. With exponent 1, signatures can be forged. */
-bool jws_rsa_is_sound(struct evp_pkey_st *key);
+bool jws_rsa_is_secure(struct evp_pkey_st *key);
 
 /* Appends unpadded base64url (RFC 4648 §5). */
 void jws_encode(struct str bytes, struct buf *out);

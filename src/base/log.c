@@ -198,7 +198,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 		append_token(&out, str_from(text + start, end - start), false);
 	}
 	record[out.len] = '\0';
-	utf8_mend(record);
+	utf8_sanitize(record);
 }
 
 /* Returns the length of the quoted or bare token at the start of `text`, or 0 if

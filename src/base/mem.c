@@ -143,7 +143,7 @@ mem_alloc_huge(void)
 /* glibc raises its mmap threshold as large blocks are freed, and then retains
  * such blocks. Setting the threshold explicitly disables this. */
 void
-mem_settle(void)
+mem_tune_for_daemon(void)
 {
 #ifdef __GLIBC__
 	enum { MMAP_THRESHOLD = 1 << 20, TRIM_THRESHOLD = 4 << 20 };

@@ -25,7 +25,7 @@ void *mem_alloc_huge(void);
 void mem_free_huge(void *p);
 /* Configures malloc to return large blocks to the kernel when they are freed.
  * Daemons call this once at startup. */
-void mem_settle(void);
+void mem_tune_for_daemon(void);
 
 /* Copies a C string. */
 char *mem_strdup(const char *s);

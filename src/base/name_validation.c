@@ -37,7 +37,7 @@ find_invalid(enum name_kind kind, struct str name)
 }
 
 bool
-name_is(enum name_kind kind, struct str name)
+name_is_valid(enum name_kind kind, struct str name)
 {
 	return name.len != 0 && name.len <= kinds[kind].bytes &&
 	    find_invalid(kind, name) == name.len;

@@ -23,7 +23,7 @@ enum {
 };
 
 /* Returns true if `name` is a valid name of this kind. The empty name is invalid. */
-bool name_is(enum name_kind kind, struct str name);
+bool name_is_valid(enum name_kind kind, struct str name);
 /* Validates `name`. Returns ERR_INVAL with a message that refers to it as
  * `label`, for example "agent id". */
 MUST_CHECK enum err name_check(enum name_kind kind, struct str name,

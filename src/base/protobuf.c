@@ -5,7 +5,7 @@
 static bool
 proto_fail(struct proto *proto)
 {
-	proto->broken = true;
+	proto->malformed = true;
 	proto->p = proto->end;
 	return false;
 }
@@ -101,7 +101,7 @@ proto_pair(struct str message, struct str *ret_key, struct str *ret_value)
 			*ret_key = f.bytes;
 		else if (f.tag == PROTO_BYTES(2))
 			*ret_value = f.bytes;
-	return !in.broken;
+	return !in.malformed;
 }
 
 /* Writes a varint and returns its length in bytes. */

@@ -32,7 +32,7 @@ enum proto_type { PROTO_IS_NUMBER, PROTO_IS_64, PROTO_IS_BYTES, PROTO_IS_32 = 5 
 
 struct proto {
 	const unsigned char *p, *end;
-	bool broken; /* set after a decoding error */
+	bool malformed; /* set after a decoding error */
 };
 
 struct proto_field {

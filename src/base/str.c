@@ -47,7 +47,7 @@ str_is_below(struct str path, struct str folder)
 }
 
 bool
-str_is_word(struct str s)
+str_is_identifier(struct str s)
 {
 	/* Bitmap of identifier characters: digits, letters and the underscore. */
 	static const uint64_t identifier_chars[4] = { 0x03ff000000000000,

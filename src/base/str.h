@@ -62,7 +62,7 @@ bool str_ends_with(struct str s, struct str suffix);
  * region do. */
 bool str_is_below(struct str path, struct str folder);
 /* Returns true if `s` matches [A-Za-z_][A-Za-z0-9_]*. */
-bool str_is_word(struct str s);
+bool str_is_identifier(struct str s);
 /* Parses decimal digits, allowing leading zeros. Returns false for empty input,
  * other characters or overflow. */
 bool str_to_u64(struct str digits, uint64_t *ret);

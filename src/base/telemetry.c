@@ -263,7 +263,8 @@ metric_state(struct metrics *metrics, enum metric_id id, const char *label,
 }
 
 void
-metric_forget(struct metrics *metrics, enum metric_id id, const char *label1)
+metric_remove_by_label(struct metrics *metrics, enum metric_id id,
+    const char *label1)
 {
 	struct map *map = &metrics->series[id];
 	struct map_entry *e;
@@ -294,7 +295,7 @@ metric_value(const struct metrics *metrics, enum metric_id id,
 }
 
 bool
-metric_next(const struct metrics *metrics, struct metric_at *at,
+metric_next(const struct metrics *metrics, struct metric_iter *at,
     struct metric_series *ret)
 {
 	for (; at->id < METRIC__COUNT; at->id++, at->i = 0) {
@@ -310,7 +311,7 @@ metric_next(const struct metrics *metrics, struct metric_at *at,
 			.name = metric_table[at->id].name,
 			.suffix = metric_types[type].suffix,
 			.help = metric_table[at->id].help,
-			.grows = type == METRIC_COUNTER,
+			.is_counter = type == METRIC_COUNTER,
 			.labels = e->key,
 			.since_ns = series->since_ns,
 			.value = series->value,

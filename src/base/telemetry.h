@@ -51,7 +51,7 @@ void metric_state(struct metrics *metrics, enum metric_id id, const char *label,
     const char *const *states, const char *current);
 /* Removes all series whose first label is `label1`, for example when an object
  * is deleted. */
-void metric_forget(struct metrics *metrics, enum metric_id id,
+void metric_remove_by_label(struct metrics *metrics, enum metric_id id,
     const char *label1);
 /* Removes one series. */
 void metric_remove(struct metrics *metrics, enum metric_id id,
@@ -68,10 +68,10 @@ double metric_value(const struct metrics *metrics, enum metric_id id,
 
 /* Iterator over all series, in table order and then creation order. Modifying
  * the registry between calls can skip or repeat a series. */
-struct metric_at { size_t id, i; }; /* Start with { 0 }. */
+struct metric_iter { size_t id, i; }; /* Start with { 0 }. */
 struct metric_series {
 	const char *name, *suffix, *help; /* borrowed from the table */
-	bool grows; /* true for a counter */
+	bool is_counter; /* true for a counter */
 	struct str labels; /* rendered as a="b",c="d" */
 	int64_t since_ns; /* creation time, Unix nanoseconds */
 	double value; /* the sum, for a histogram */
@@ -79,7 +79,7 @@ struct metric_series {
 };
 
 /* Stores the next series in `ret`, or returns false at the end. */
-bool metric_next(const struct metrics *metrics, struct metric_at *at,
+bool metric_next(const struct metrics *metrics, struct metric_iter *at,
     struct metric_series *ret);
 
 /* Appends all series in the OpenMetrics text format, including "# EOF". */

@@ -497,7 +497,7 @@ add_edit(const struct edit *edit, struct buf *out)
 }
 
 void
-diff_colours(struct str before, struct str after, struct buf *out)
+diff_colored(struct str before, struct str after, struct buf *out)
 {
 	struct differ d = { .arena = arena_new() };
 	struct edits edits = compare(&d, decode_runes(d.arena, before),

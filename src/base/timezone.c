@@ -540,7 +540,7 @@ struct cached_zone {
 static const struct cached_zone *_Atomic zone_cache;
 
 const struct tz *
-tz_known(struct str name)
+tz_get_cached(struct str name)
 {
 	const struct cached_zone *first = atomic_load(&zone_cache);
 	struct cached_zone *zone;
@@ -549,7 +549,7 @@ tz_known(struct str name)
 	for (const struct cached_zone *k = first; k != NULL; k = k->next)
 		if (str_eq(k->name, name))
 			return k->tz;
-	if ((first != NULL && first->n >= TZ_KNOWN_MAX) ||
+	if ((first != NULL && first->n >= TZ_CACHE_MAX) ||
 	    tz_load(name, &tz, NULL) != OK)
 		return NULL;
 	zone = mem_zalloc(sizeof(*zone));

@@ -36,11 +36,11 @@ MUST_CHECK enum err tz_parse(struct str bytes, struct tz **ret,
     struct diag *diag);
 void tz_free(struct tz *tz); /* Accepts NULL. */
 
-enum { TZ_KNOWN_MAX = 64 };
+enum { TZ_CACHE_MAX = 64 };
 /* Returns a zone from a process-wide cache, because reading a file takes longer
  * than most evaluations. Entries never expire, so database updates require a
  * restart. Returns NULL if loading fails or the cache is full. */
-const struct tz *tz_known(struct str name);
+const struct tz *tz_get_cached(struct str name);
 
 enum { TZ_VERSION_MAX = 16 };
 /* Stores the version of the installed database, such as "2025b", or "" if unknown. */

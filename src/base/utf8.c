@@ -106,7 +106,7 @@ utf8_valid(struct str s)
 }
 
 void
-utf8_mend(char *text)
+utf8_sanitize(char *text)
 {
 	struct str s = str_from_c(text);
 	size_t at;
@@ -129,7 +129,7 @@ utf8_count(struct str s)
 }
 
 struct str
-utf8_mended(struct arena *arena, struct str text)
+utf8_to_valid(struct arena *arena, struct str text)
 {
 	struct buf out = { 0 };
 	struct str ret;

@@ -25,9 +25,9 @@ bool utf8_valid(struct str s);
 /* Returns the number of code points, counting each invalid byte as one. */
 size_t utf8_count(struct str s);
 /* Replaces each invalid byte of a C string with '?', in place. */
-void utf8_mend(char *text);
+void utf8_sanitize(char *text);
 /* Returns `text` if it is valid. Otherwise returns a copy in `arena` with each
  * invalid byte replaced by U+FFFD, as Go does. */
-struct str utf8_mended(struct arena *arena, struct str text);
+struct str utf8_to_valid(struct arena *arena, struct str text);
 /* Returns the offset of the first invalid byte, or s.len. */
 size_t utf8_invalid_at(struct str s);

@@ -12,7 +12,7 @@ enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
 bool
 help_shows_option(const struct option *option)
 {
-	return option->kind != OPTION_REFUSED && option->help != NULL;
+	return option->kind != OPTION_UNSUPPORTED && option->help != NULL;
 }
 
 void

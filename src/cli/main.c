@@ -115,13 +115,13 @@ run_command(struct arena *arena, const struct command *command,
     const char *const *words, size_t n)
 {
 	void *values = arena_zalloc(arena, command->options_size);
-	struct option_line line;
+	struct parsed_args line;
 	struct diag diag = { 0 };
 	struct call call;
 
 	if (command->defaults != NULL)
 		memcpy(values, command->defaults, command->options_size);
-	if (options_read(arena, command->options, words, n, values, &line,
+	if (options_parse(arena, command->options, words, n, values, &line,
 	    &diag) != OK)
 		return command_usage(command, "%s", diag.text);
 	if (line.help)
@@ -133,7 +133,7 @@ run_command(struct arena *arena, const struct command *command,
 		return command_usage(command, "too many arguments: %s",
 		    line.args[command->args_max]);
 	call = (struct call){ command, arena, values, line.args, line.n_args };
-	return span_run(&call);
+	return multi_cluster_run(&call);
 }
 
 /* The connection flags may also precede the command name. */
@@ -183,7 +183,7 @@ handle_unknown_command(const char *const *words, size_t n)
 			buf_printf(&text, "regent %s: missing subcommand\n",
 			    words[0]);
 		buf_add_str(&text, buf_str(&family));
-		command_complain(&text);
+		command_print_error(&text);
 	}
 	buf_fini(&family);
 	buf_fini(&text);
@@ -202,7 +202,7 @@ main(int argc, char **argv)
 	enum exit_code code;
 
 	file_open_standard();
-	mem_settle();
+	mem_tune_for_daemon();
 	if (alias != NULL)
 		fprintf(stderr, "regent: warning: \"%s\" is deprecated; use \"%s\"\n",
 		    alias->old_name, alias->new_name);

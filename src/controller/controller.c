@@ -70,10 +70,10 @@ struct controller {
 	struct evaluator *evaluator;
 	struct handlers *handlers;
 	struct dashboard *dashboard;
-	struct ledger *ledger; /* NULL if the decision log is disabled */
+	struct decision_logger *ledger; /* NULL if the decision log is disabled */
 	struct opa_api *opa_api;
 	struct api_server *api;
-	struct export *exports; /* NULL if OTLP export is disabled */
+	struct otlp_exporter *exports; /* NULL if OTLP export is disabled */
 	struct admin_server *admin;
 	struct daemon_signals *signals;
 	struct net_timer *stop_timer;
@@ -97,7 +97,7 @@ remove_temporary(const struct controller_config *config)
 	struct diag diag = { 0 };
 
 	if (config->temporary &&
-	    file_remove_tree(config->directory, &diag) != OK)
+	    file_remove_tree(config->data_dir, &diag) != OK)
 		log_warn("%s", diag.text);
 }
 
@@ -109,9 +109,9 @@ init_directory(const struct controller_config *config, struct diag *diag)
 
 	pki_close(pki);
 	if (e == OK)
-		e = file_make_dirs(config->directory, diag);
+		e = file_make_dirs(config->data_dir, diag);
 	if (e == OK)
-		e = cluster_init(config->directory, config->id,
+		e = cluster_init(config->data_dir, config->id,
 		    config->cluster_name, config->members, config->n_members,
 		    diag);
 	return e;
@@ -126,7 +126,7 @@ run_init(const struct controller_config *config, struct diag *diag)
 
 	if (e == OK)
 		printf("Initialized member %llu in %s.\n",
-		    (unsigned long long)config->id, config->directory);
+		    (unsigned long long)config->id, config->data_dir);
 	return e;
 }
 
@@ -143,7 +143,7 @@ run_join(const struct controller_config *config, struct diag *diag)
 		if (config->members[i].id == config->id)
 			printf("Initialized member %llu in %s. Start it, then "
 			    "add it with `regent cluster add %llu %s`.\n",
-			    (unsigned long long)config->id, config->directory,
+			    (unsigned long long)config->id, config->data_dir,
 			    (unsigned long long)config->id,
 			    config->members[i].address);
 	return e;
@@ -158,14 +158,14 @@ run_rejoin(const struct controller_config *config, struct diag *diag)
 		printf("Member %llu will resynchronize from the leader at its "
 		    "next start, and vote once it has caught up. Its old "
 		    "data is in %s/before.\n",
-		    (unsigned long long)config->id, config->directory);
+		    (unsigned long long)config->id, config->data_dir);
 	return e;
 }
 
 static enum err
 run_recover(const struct controller_config *config, struct diag *diag)
 {
-	enum err e = cluster_survive(config->directory, diag);
+	enum err e = cluster_force_recovery(config->data_dir, diag);
 
 	if (e == OK)
 		printf("The state of member %llu is now authoritative. Start "
@@ -205,7 +205,7 @@ run_subcommand(const char *subcommand, const struct controller_config *config)
 {
 	struct diag diag = { 0 };
 
-	if (become_owner(config->directory, &diag) != OK)
+	if (become_owner(config->data_dir, &diag) != OK)
 		return print_error(&diag, STATUS_FAILED);
 	for (size_t i = 0; i < ARRAY_LEN(subcommands); i++)
 		if (strcmp(subcommands[i].name, subcommand) == 0)
@@ -223,7 +223,7 @@ exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
-	ledger_stop(c->ledger);
+	decision_log_stop(c->ledger);
 	remove_temporary(c->rt.config);
 	log_info("stopped");
 	_exit(STATUS_OK);
@@ -253,7 +253,7 @@ on_leadership_transferred(void *data)
 	prometheus_stop(c->prometheus);
 	http_client_free(c->rt.http);
 	c->rt.http = NULL;
-	export_free(c->exports);
+	otlp_exporter_free(c->exports);
 	admin_server_close(c->admin);
 	windows_flush(c->windows);
 	agent_server_close(c->agents);
@@ -282,7 +282,7 @@ static void
 log_startup(const struct controller *c)
 {
 	log_info("regentd started: version=" REGENT_VERSION " member=%llu path=%s",
-	    (unsigned long long)c->rt.config->id, c->rt.config->directory);
+	    (unsigned long long)c->rt.config->id, c->rt.config->data_dir);
 	log_info("listening: admin_socket=%s feed_address=%s ask_address=%s "
 	    "report_address=%s http_address=%s",
 	    c->rt.config->admin_socket, c->rt.config->feed_address,
@@ -301,8 +301,8 @@ open_exports(struct controller *c, struct diag *diag)
 
 	buf_printf(&instance, "%s/%llu", c->rt.config->cluster_name,
 	    (unsigned long long)c->rt.config->id);
-	e = export_new(&c->loop, &c->rt.config->otlp,
-	    &(struct export_who){ .service = "regentd",
+	e = otlp_exporter_new(&c->loop, &c->rt.config->otlp,
+	    &(struct otlp_resource){ .service = "regentd",
 	    .instance = buf_cstr(&instance) },
 	    c->rt.metrics, &c->exports, diag);
 	buf_fini(&instance);
@@ -342,14 +342,14 @@ static enum err
 start_policy_services(struct controller *c, struct diag *diag)
 {
 	const struct runtime *rt = &c->rt;
-	struct ledger_config log = rt->config->log;
+	struct decision_log_config log = rt->config->log;
 	struct tick_logger logger = { .get_pool = opa_api_log_pool,
 		.write = opa_api_log_decision };
 	enum err e;
 
-	log.directory = rt->config->directory;
+	log.directory = rt->config->data_dir;
 	log.metrics = rt->metrics;
-	e = ledger_new(rt->loop, &log, &c->ledger, diag);
+	e = decision_log_new(rt->loop, &log, &c->ledger, diag);
 	if (e != OK)
 		return e;
 	c->opa_api = opa_api_new(rt, c->replica, c->rpc, c->ledger);
@@ -444,7 +444,7 @@ prepare(struct arena *arena, struct controller_config *config,
 		e = controller_config_check(config, diag);
 	if (e != OK)
 		return e;
-	mem_settle();
+	mem_tune_for_daemon();
 	IGNORE_RESULT(log_format_parse(config->log_format, &format));
 	log_init("regentd", format, config->verbose ? LOG_DEBUG : LOG_INFO);
 	if (config->dev)
@@ -466,7 +466,7 @@ controller_main(int argc, char **argv)
 	    &subcommand, &diag)) {
 	case CONFIG_SHOWN:
 		goto out;
-	case CONFIG_BAD:
+	case CONFIG_INVALID:
 		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	case CONFIG_OK:

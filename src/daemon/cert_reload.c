@@ -24,7 +24,7 @@ warn_if_expiring(struct daemon_credentials *credentials)
 	int64_t now = clock_wall_ns();
 	char uri[PKI_URI_MAX], until[RFC3339_MAX];
 
-	if (!pki_is_due(pki, now) || now < credentials->warn_ns)
+	if (!pki_needs_renewal(pki, now) || now < credentials->warn_ns)
 		return;
 	credentials->warn_ns = now + WARNING_INTERVAL_S * NS_PER_S;
 	pki_identity_write(pki_self(pki), uri);
@@ -86,13 +86,13 @@ daemon_credentials_free(struct daemon_credentials *credentials)
 }
 
 void
-daemon_crowded_tell(const char *text)
+daemon_log_warning(const char *text)
 {
 	log_record(LOG_WARN, text);
 }
 
 void
-daemon_tokens_tell(const struct diag *diag)
+daemon_log_token_reload(const struct diag *diag)
 {
 	char text[DIAG_FILE_MAX + DIAG_TEXT_MAX];
 

@@ -65,7 +65,7 @@ get_field(void *config, const struct config_key *key)
 }
 
 static enum err
-list_append(struct arena *arena, struct config_texts *texts, const char *text,
+list_append(struct arena *arena, struct config_list *texts, const char *text,
     const struct config_key *key, struct diag *diag)
 {
 	if (texts->n == CONFIG_TEXTS_MAX)
@@ -162,8 +162,8 @@ static void
 list_clear(void *config, const struct config_key *key)
 {
 	if (key->type == CONFIG_TEXTS || key->type == CONFIG_WORDS)
-		*(struct config_texts *)get_field(config,
-		    key) = (struct config_texts){ 0 };
+		*(struct config_list *)get_field(config,
+		    key) = (struct config_list){ 0 };
 }
 
 /* Configuration file */
@@ -328,7 +328,7 @@ load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
 {
 	struct flags flags = { argc, argv, 1 };
 	bool seen[CONFIG_KEYS_MAX] = { false };
-	const char *const *words = loader->program->words;
+	const char *const *words = loader->program->subcommands;
 	enum err e = OK;
 
 	*ret_subcommand = NULL;
@@ -364,8 +364,8 @@ load_defaults(const struct config_program *program, struct arena *arena,
 	enum err e = OK;
 
 	for (key = program->keys; key->name != NULL && e == OK; key++)
-		if (key->fallback != NULL)
-			e = set_text(arena, config, key, key->fallback, diag);
+		if (key->default_value != NULL)
+			e = set_text(arena, config, key, key->default_value, diag);
 	assert(key - program->keys <= CONFIG_KEYS_MAX);
 	return e;
 }
@@ -428,7 +428,7 @@ config_load(const struct config_program *program, int argc, char **argv,
 		e = load_flags(&loader, argc, argv, arena, config, ret_subcommand,
 		    diag);
 	if (e != OK)
-		return CONFIG_BAD;
+		return CONFIG_INVALID;
 	warn_about_aliases(&loader, config);
 	return CONFIG_OK;
 }

@@ -21,19 +21,21 @@ show_help(const struct config_program *program)
 
 	printf("%s: %s\n\nUsage: %s", program->name, program->summary,
 	    program->name);
-	for (subcommand = program->words;
+	for (subcommand = program->subcommands;
 	     subcommand != NULL && *subcommand != NULL; subcommand++)
-		printf("%s%s", subcommand == program->words ? " [" : "|",
+		printf("%s%s", subcommand == program->subcommands ? " [" : "|",
 		    *subcommand);
 	printf("%s [--config FILE] [--KEY VALUE]...\n\n",
-	    program->words == NULL ? "" : "]");
+	    program->subcommands == NULL ? "" : "]");
 	for (key = program->keys; key->name != NULL; key++)
 		printf("  --%-24s %s%s%s%s%s%s\n", key->name, key->help,
-		    key->fallback == NULL ? "" : " [",
-		    key->fallback == NULL ? "" : key->fallback,
-		    key->fallback == NULL || unit_label(key)[0] == '\0' ? "" : " ",
-		    key->fallback == NULL ? "" : unit_label(key),
-		    key->fallback == NULL ? "" : "]");
+		    key->default_value == NULL ? "" : " [",
+		    key->default_value == NULL ? "" : key->default_value,
+		    key->default_value == NULL || unit_label(key)[0] == '\0' ?
+			"" :
+			" ",
+		    key->default_value == NULL ? "" : unit_label(key),
+		    key->default_value == NULL ? "" : "]");
 	printf("  --%-24s %s\n  --%-24s %s\n  --%-24s %s\n", "config FILE",
 	    "Read these keys from a YAML file.", "example",
 	    "Print a commented configuration file.", "version",
@@ -51,8 +53,10 @@ config_example(const struct config_program *program, struct buf *out)
 	    "default. Durations take a unit, such as 500ms or 30s.\n",
 	    program->name);
 	for (key = program->keys; key->name != NULL; key++) {
-		const char *value = key->fallback != NULL ? key->fallback :
-		    key->example != NULL ? key->example : "";
+		const char *value = key->default_value != NULL ?
+		    key->default_value :
+		    key->example != NULL ? key->example :
+					   "";
 		bool list = key->type == CONFIG_TEXTS ||
 		    key->type == CONFIG_WORDS;
 
@@ -129,8 +133,8 @@ config_manual(const struct config_program *program, struct buf *out)
 	    program->name, REGENT_VERSION, program->name);
 	add_roff(out, program->summary);
 	buf_printf(out, "\n.SH SYNOPSIS\n.B %s\n", program->name);
-	if (program->words != NULL)
-		buf_printf(out, "[\\fB%s\\fR]\n", program->words[0]);
+	if (program->subcommands != NULL)
+		buf_printf(out, "[\\fB%s\\fR]\n", program->subcommands[0]);
 	buf_add_c(out, "[\\fB\\-\\-config\\fR \\fIFILE\\fR] "
 	    "[\\fB\\-\\-\\fIKEY\\fR \\fIVALUE\\fR]...\n");
 	if (program->about != NULL) {
@@ -147,9 +151,9 @@ config_manual(const struct config_program *program, struct buf *out)
 		add_roff(out, key->name);
 		buf_add_byte(out, '\n');
 		add_roff(out, key->help);
-		if (key->fallback != NULL && key->fallback[0] != '\0') {
+		if (key->default_value != NULL && key->default_value[0] != '\0') {
 			buf_add_c(out, " Default: ");
-			add_roff(out, key->fallback);
+			add_roff(out, key->default_value);
 			if (unit_label(key)[0] != '\0')
 				buf_printf(out, " %s", unit_label(key));
 			buf_add_byte(out, '.');

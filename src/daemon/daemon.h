@@ -17,8 +17,8 @@
 
 enum config_type {
 	CONFIG_TEXT, /* const char * */
-	CONFIG_TEXTS, /* struct config_texts. The flag may be repeated. */
-	/* struct config_texts, for a command line. The flag takes every
+	CONFIG_TEXTS, /* struct config_list. The flag may be repeated. */
+	/* struct config_list, for a command line. The flag takes every
 	 * argument up to the next one that starts with "--". */
 	CONFIG_WORDS,
 	CONFIG_BOOL, /* bool */
@@ -28,7 +28,7 @@ enum config_type {
 	CONFIG_TREE,
 };
 
-struct config_texts {
+struct config_list {
 	const char **items;
 	size_t n;
 };
@@ -39,7 +39,7 @@ struct config_key {
 	size_t offset; /* Offset of the field in the program's struct. */
 	/* Default, written as in the file. NULL means empty, 0 or false, and is
 	 * required for CONFIG_TREE. */
-	const char *fallback;
+	const char *default_value;
 	uint64_t min, max; /* Bounds of a number or duration, in `unit`. */
 	const char *unit; /* "ms", "bytes", or "" */
 	const char *help; /* One or more sentences. */
@@ -56,7 +56,7 @@ enum {
 enum config_result {
 	CONFIG_OK,
 	CONFIG_SHOWN, /* Help or the version was printed; exit with success. */
-	CONFIG_BAD, /* The diag has the reason. */
+	CONFIG_INVALID, /* The diag has the reason. */
 };
 
 struct config_section { /* A section of the man page. */
@@ -69,7 +69,7 @@ struct config_program {
 	const char *name; /* "regentd" */
 	const char *summary; /* One line, for --help. */
 	const char *about; /* Description for the man page, or NULL. */
-	const char *const *words; /* NULL-terminated subcommands, or NULL. */
+	const char *const *subcommands; /* NULL-terminated subcommands, or NULL. */
 	const struct config_key *keys;
 	const struct config_section *sections; /* May be NULL. */
 	bool limits; /* List base/resource_limits.def in the man page. */
@@ -113,7 +113,7 @@ struct daemon_credentials *daemon_credentials_new(uv_loop_t *loop,
 void daemon_credentials_free(struct daemon_credentials *credentials);
 /* Logs the result of reloading the bearer token file. It is a callback for the
  * HTTP server. */
-void daemon_tokens_tell(const struct diag *diag);
+void daemon_log_token_reload(const struct diag *diag);
 /* Logs a rate-limited warning from a server, such as a reached connection
  * limit. `text` comes from log_vformat(). */
-void daemon_crowded_tell(const char *text);
+void daemon_log_warning(const char *text);

@@ -27,15 +27,15 @@ enum {
 	N_FIXED_HEADERS = 3, /* Headers that every request has. */
 };
 
-struct export {
-	struct export_config config;
+struct otlp_exporter {
+	struct otlp_exporter_config config;
 	char *service, *instance;
 	const struct metrics *metrics;
 	struct http_client *client;
 	struct http_trust trust;
 	struct net_timer *timer;
 	int64_t now_ns; /* Timestamp of the current export. */
-	struct metric_at at; /* First series of the next request. */
+	struct metric_iter at; /* First series of the next request. */
 	unsigned failures;
 };
 
@@ -104,7 +104,7 @@ put_point(struct buf *out, const struct metric_series *series, int64_t now_ns)
 {
 	size_t point = proto_begin(out, 1);
 
-	if (series->grows)
+	if (series->is_counter)
 		put_time(out, 2, MIN(series->since_ns, now_ns));
 	put_time(out, 3, now_ns);
 	put_double(out, 4, series->value);
@@ -146,31 +146,31 @@ static void
 begin_metric(struct buf *out, const struct metric_series *series,
     size_t ret_open[2])
 {
-	unsigned data = series->grows ? 7 : series->counts != NULL ? 9 : 5;
+	unsigned data = series->is_counter ? 7 : series->counts != NULL ? 9 : 5;
 	size_t name;
 
 	ret_open[0] = proto_begin(out, 2);
 	name = proto_begin(out, 1);
 	buf_add_c(out, series->name);
-	buf_add_c(out, series->grows ? "" : series->suffix);
+	buf_add_c(out, series->is_counter ? "" : series->suffix);
 	proto_end(out, name);
 	proto_add_bytes(out, 2, str_from_c(series->help));
 	ret_open[1] = proto_begin(out, data);
-	if (series->grows || series->counts != NULL)
+	if (series->is_counter || series->counts != NULL)
 		proto_put_number(out, 2, CUMULATIVE);
-	if (series->grows)
+	if (series->is_counter)
 		proto_put_number(out, 3, true);
 }
 
 static size_t
 put_metrics(const struct metrics *metrics, int64_t now_ns,
-    struct metric_at *at, struct buf *out)
+    struct metric_iter *at, struct buf *out)
 {
 	const char *name = NULL;
 	struct metric_series series;
 	size_t open[2], n;
 
-	for (n = 0; n < EXPORT_POINTS_MAX && metric_next(metrics, at, &series);
+	for (n = 0; n < OTLP_EXPORT_POINTS_MAX && metric_next(metrics, at, &series);
 	    n++) {
 		if (name != series.name) {
 			if (name != NULL) {
@@ -193,8 +193,9 @@ put_metrics(const struct metrics *metrics, int64_t now_ns,
 }
 
 size_t
-export_write(const struct metrics *metrics, const struct export_who *resource,
-    int64_t now_ns, struct metric_at *at, struct buf *out)
+otlp_encode_metrics(const struct metrics *metrics,
+    const struct otlp_resource *resource, int64_t now_ns,
+    struct metric_iter *at, struct buf *out)
 {
 	size_t all = proto_begin(out, 1), part = proto_begin(out, 1), scope, n;
 
@@ -225,7 +226,7 @@ read_headers(const char *path, struct buf *text,
 
 	if (path[0] == '\0')
 		return OK;
-	e = file_read_regular(path, EXPORT_HEADERS_MAX, text, diag);
+	e = file_read_regular(path, OTLP_EXPORT_HEADERS_MAX, text, diag);
 	if (e != OK)
 		return e;
 	buf_add_byte(text, '\0');
@@ -248,7 +249,7 @@ read_headers(const char *path, struct buf *text,
 
 /* Schedules the next export. The jitter spreads out daemons that started together. */
 static void
-schedule_export(struct export *export)
+schedule_export(struct otlp_exporter *export)
 {
 	uint64_t interval = export->config.interval_ms;
 	uint64_t ms = MIN(interval << MIN(export->failures,
@@ -257,10 +258,10 @@ schedule_export(struct export *export)
 	net_timer_start(export->timer, ms - rng_os_u64() % (ms / 10), 0);
 }
 
-static void send_batch(struct export *export);
+static void send_batch(struct otlp_exporter *export);
 
 static void
-fail(struct export *export, const char *error)
+fail(struct otlp_exporter *export, const char *error)
 {
 	if (export->failures++ == 0)
 		log_warn("cannot export metrics; will retry: url=%s error=%s",
@@ -271,7 +272,7 @@ fail(struct export *export, const char *error)
 static void
 on_response(void *data, const struct http_reply *reply)
 {
-	struct export *export = data;
+	struct otlp_exporter *export = data;
 	char status[32];
 
 	IGNORE_RESULT(snprintf(status, sizeof(status), "HTTP status %u",
@@ -291,23 +292,25 @@ on_response(void *data, const struct http_reply *reply)
 
 /* Sends the next batch of series, or schedules the next export if none is left. */
 static void
-send_batch(struct export *export)
+send_batch(struct otlp_exporter *export)
 {
 	const char *headers[HTTP_HEADERS_MAX + 1] = {
 		"Content-Type: application/x-protobuf",
 		"Content-Encoding: gzip", "Expect:" };
-	const struct export_who resource = { export->service, export->instance };
-	struct http_ask request = { .url = export->config.url, .headers = headers,
-		.fn = on_response, .owner = export };
+	const struct otlp_resource resource = { export->service, export->instance };
+	struct http_call_options request = { .url = export->config.url,
+		.headers = headers,
+		.fn = on_response,
+		.owner = export };
 	struct buf body = { 0 }, text = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (export_write(export->metrics, &resource, export->now_ns, &export->at,
-	    &body) == 0) {
+	if (otlp_encode_metrics(export->metrics, &resource, export->now_ns,
+		&export->at, &body) == 0) {
 		schedule_export(export);
 	} else {
-		gzip_pack(&body);
+		gzip_compress(&body);
 		http_trust_find(&export->trust, export->config.pki);
 		request.body = buf_str(&body);
 		request.ca_file = export->trust.ca;
@@ -326,22 +329,22 @@ send_batch(struct export *export)
 static void
 start_export(void *data)
 {
-	struct export *export = data;
+	struct otlp_exporter *export = data;
 
 	export->now_ns = clock_wall_ns();
-	export->at = (struct metric_at){ 0 };
+	export->at = (struct metric_iter){ 0 };
 	send_batch(export);
 }
 
 enum err
-export_new(uv_loop_t *loop, const struct export_config *config,
-    const struct export_who *resource, const struct metrics *metrics,
-    struct export **ret, struct diag *diag)
+otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
+    const struct otlp_resource *resource, const struct metrics *metrics,
+    struct otlp_exporter **ret, struct diag *diag)
 {
 	const char *headers[HTTP_HEADERS_MAX + 1];
 	struct str url = str_from_c(config->url == NULL ? "" : config->url);
 	struct buf text = { 0 };
-	struct export *export;
+	struct otlp_exporter *export;
 	enum err e;
 
 	*ret = NULL;
@@ -368,7 +371,7 @@ export_new(uv_loop_t *loop, const struct export_config *config,
 }
 
 void
-export_free(struct export *export)
+otlp_exporter_free(struct otlp_exporter *export)
 {
 	if (export == NULL)
 		return;

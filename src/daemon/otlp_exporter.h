@@ -12,11 +12,11 @@
 
 enum {
 	/* Points per request, which bounds the time that encoding blocks the loop. */
-	EXPORT_POINTS_MAX = 2000,
-	EXPORT_HEADERS_MAX = 8 << 10, /* Size limit of the header file, in bytes. */
+	OTLP_EXPORT_POINTS_MAX = 2000,
+	OTLP_EXPORT_HEADERS_MAX = 8 << 10, /* Size limit of the header file, in bytes. */
 };
 
-struct export_config { /* The strings are borrowed. */
+struct otlp_exporter_config { /* The strings are borrowed. */
 	const char *url; /* NULL or "" disables the exporter. */
 	const char *headers; /* File with one "Name: value" per line, or "". */
 	/* TLS directory as for http_trust_find(), or "" to use the system's CAs. */
@@ -24,31 +24,31 @@ struct export_config { /* The strings are borrowed. */
 	uint64_t interval_ms;
 };
 
-struct export_who { /* OTLP resource attributes. The exporter copies them. */
+struct otlp_resource { /* OTLP resource attributes. The exporter copies them. */
 	const char *service; /* service.name, such as "regentd" */
 	const char *instance; /* service.instance.id */
 };
 
-struct export;
+struct otlp_exporter;
 
 /* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
  * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or header file, and
  * ERR_IO or ERR_NOTFOUND if the file cannot be read. */
-MUST_CHECK enum err export_new(uv_loop_t *loop,
-    const struct export_config *config, const struct export_who *resource,
-    const struct metrics *metrics, struct export **ret, struct diag *diag);
+MUST_CHECK enum err otlp_exporter_new(uv_loop_t *loop,
+    const struct otlp_exporter_config *config, const struct otlp_resource *resource,
+    const struct metrics *metrics, struct otlp_exporter **ret, struct diag *diag);
 
 /* Stops and frees the exporter. Accepts NULL. */
-void export_free(struct export *export);
+void otlp_exporter_free(struct otlp_exporter *export);
 
 /* Appends an ExportMetricsServiceRequest with the series from `*at` on, and
- * advances `*at`. Returns the number of points, at most EXPORT_POINTS_MAX. */
-size_t export_write(const struct metrics *metrics,
-    const struct export_who *resource, int64_t now_ns, struct metric_at *at,
+ * advances `*at`. Returns the number of points, at most OTLP_EXPORT_POINTS_MAX. */
+size_t otlp_encode_metrics(const struct metrics *metrics,
+    const struct otlp_resource *resource, int64_t now_ns, struct metric_iter *at,
     struct buf *out);
 
 /* Man page text for both daemons. */
-#define EXPORT_MANUAL \
+#define OTLP_EXPORT_MANUAL \
 	"With otlp-url, the metrics of /metrics are also pushed to an " \
 	"OpenTelemetry collector, as gzip-compressed protobuf over HTTP. " \
 	"They have the same names, without the _total suffix that Prometheus " \
@@ -59,5 +59,5 @@ size_t export_write(const struct metrics *metrics,
 	"https collector is verified against the system's CAs, or against " \
 	"ca.pem in the otlp-pki directory. These files are read for every " \
 	"request."
-#define EXPORT_EXAMPLE \
+#define OTLP_EXPORT_EXAMPLE \
 	"otlp-url: http://127.0.0.1:4318/v1/metrics\notlp-interval: 15s\n"

@@ -35,7 +35,7 @@ enum { LIMITS_MEMORY = 1 };
 /* Child */
 
 void
-apart_limit_cpu(unsigned seconds)
+sandbox_limit_cpu(unsigned seconds)
 {
 	const struct rlimit limit = {
 		.rlim_cur = (rlim_t)(clock_process_ns() / NS_PER_S) + seconds +
@@ -75,7 +75,7 @@ limit_memory(void)
 }
 
 static void
-run_child(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
+run_child(sandbox_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 {
 	const struct rlimit none = { 0 };
 	struct buf out = { 0 };
@@ -89,7 +89,7 @@ run_child(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 	limit_wall_time(ms);
 	limit_memory();
-	apart_limit_cpu(cpu_s);
+	sandbox_limit_cpu(cpu_s);
 	fn(data, &out);
 	_exit(file_write_all(fd, out.data, out.len, NULL) != OK);
 }
@@ -97,7 +97,7 @@ run_child(apart_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 /* Parent */
 
 enum err
-apart_begin(struct apart *apart, apart_fn *fn, void *data, unsigned ms,
+sandbox_start(struct sandbox *apart, sandbox_fn *fn, void *data, unsigned ms,
     unsigned cpu_s, struct diag *diag)
 {
 	int fds[2];
@@ -105,9 +105,9 @@ apart_begin(struct apart *apart, apart_fn *fn, void *data, unsigned ms,
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO,
 		    "cannot create the sandbox pipe: %s", strerror(errno));
-	apart->looked_ns = clock_mono_ns();
-	apart->computed_ns = -1;
-	apart->idle = 0;
+	apart->checked_ns = clock_mono_ns();
+	apart->cpu_ns = -1;
+	apart->n_idle_checks = 0;
 	apart->pid = fork();
 	if (apart->pid == 0)
 		run_child(fn, data, ms, cpu_s, fds[1]);
@@ -132,7 +132,7 @@ get_cpu_time_ns(pid_t pid)
 }
 
 bool
-apart_works(struct apart *apart, unsigned ms)
+sandbox_is_running(struct sandbox *apart, unsigned ms)
 {
 	struct pollfd from = { .fd = apart->fd, .events = POLLIN };
 	int64_t now_ns, cpu_ns;
@@ -140,26 +140,29 @@ apart_works(struct apart *apart, unsigned ms)
 	if (poll(&from, 1, (int)ms) > 0)
 		return false;
 	now_ns = clock_mono_ns();
-	if (now_ns < apart->looked_ns + IDLE_MS * NS_PER_MS)
+	if (now_ns < apart->checked_ns + IDLE_MS * NS_PER_MS)
 		return true;
 	cpu_ns = get_cpu_time_ns(apart->pid);
-	apart->idle = cpu_ns == apart->computed_ns ? apart->idle + 1 : 0;
-	apart->computed_ns = cpu_ns;
-	apart->looked_ns = now_ns;
-	return apart->idle < IDLE_MAX;
+	apart->n_idle_checks = cpu_ns == apart->cpu_ns ?
+	    apart->n_idle_checks + 1 :
+	    0;
+	apart->cpu_ns = cpu_ns;
+	apart->checked_ns = now_ns;
+	return apart->n_idle_checks < IDLE_MAX;
 }
 
-enum apart_end
-apart_end(struct apart *apart, struct buf *output)
+enum sandbox_result
+sandbox_wait(struct sandbox *apart, struct buf *output)
 {
 	bool deadlocked = false;
 	ssize_t n = 0;
 	int status = 0;
 
 	do {
-		while (apart->idle < IDLE_MAX && apart_works(apart, IDLE_MS))
+		while (apart->n_idle_checks < IDLE_MAX &&
+		    sandbox_is_running(apart, IDLE_MS))
 			;
-		deadlocked = apart->idle == IDLE_MAX;
+		deadlocked = apart->n_idle_checks == IDLE_MAX;
 		if (deadlocked)
 			break;
 		buf_reserve(output, BUFSIZ);
@@ -172,10 +175,10 @@ apart_end(struct apart *apart, struct buf *output)
 		;
 	close(apart->fd);
 	if (deadlocked)
-		return APART_HANGS;
+		return SANDBOX_DEADLOCKED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU)
-		return APART_COMPUTED;
+		return SANDBOX_CPU_EXCEEDED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
-		return APART_LATE;
-	return status == 0 ? APART_DONE : APART_BROKEN;
+		return SANDBOX_TIMED_OUT;
+	return status == 0 ? SANDBOX_DONE : SANDBOX_CRASHED;
 }

@@ -101,16 +101,16 @@ enum {
 enum { SCALE_SELECT_MAX, SCALE_SELECT_MIN, SCALE_SELECT_DISABLED };
 
 /* Describes one setting, for help, the manual and the JSON Schema. */
-struct decide_setting {
+struct setting_info {
 	enum row_object kind; /* Target or circuit. */
 	const char *name, *unit, *help;
-	const char *words; /* "never|allowed"; NULL for numbers and lists. */
+	const char *choices; /* "never|allowed"; NULL for numbers and lists. */
 	bool list;
 	int64_t initial, min, max; /* For an enumerated setting, indexes into `choices`. */
 };
 
 /* Returns the static table of all settings, and its length in `ret_n`. */
-const struct decide_setting *decide_setting_table(size_t *ret_n);
+const struct setting_info *setting_table(size_t *ret_n);
 
 /* Sets all scaling settings to their defaults. */
 void scale_settings_init(struct scale_settings *settings);
@@ -146,7 +146,7 @@ void setting_keys(struct str key, struct str ret[SETTING_LAYERS]);
 /* Builds the layer of an object's spec from its `settings` member. Circuit
  * settings that are written directly in the spec take precedence. Sets *ret to
  * NULL if the spec has no settings. Returns ERR_INVAL for a bad setting. */
-MUST_CHECK enum err setting_layer_of_spec(enum row_object kind,
+MUST_CHECK enum err setting_layer_from_spec(enum row_object kind,
     struct value spec, struct value settings, struct setting_layer **ret,
     struct diag *diag);
 
@@ -161,45 +161,45 @@ enum {
 	SCALE_WHAT_IF_MAX = 8, /* Hypothetical evaluations before one scale-in. */
 };
 
-enum decide_answer {
-	DECIDE_NUMBER, /* The policy returned replicas, or a circuit verdict. */
-	DECIDE_UNDEFINED, /* The policy has no opinion; nothing changes. */
-	DECIDE_FAILED, /* Evaluation failed or the result is unusable; nothing changes. */
+enum policy_outcome {
+	POLICY_DEFINED, /* The policy returned replicas, or a circuit verdict. */
+	POLICY_UNDEFINED, /* The policy has no opinion; nothing changes. */
+	POLICY_FAILED, /* Evaluation failed or the result is unusable; nothing changes. */
 };
 
 struct scale_proposal {
-	enum decide_answer answer;
+	enum policy_outcome outcome;
 	uint32_t replicas; /* Valid with POLICY_DEFINED. */
 	bool has_ratio; /* The policy returned a load ratio. */
 	double ratio;
-	const char *why; /* Explains a missing count; may be NULL. */
+	const char *reason; /* Explains a missing count; may be NULL. */
 	/* With several proposals, `parts` lists them ("cpu 7, latency 4") and
 	 * `missing` names a required one that is absent. Both may be NULL. */
 	const char *parts, *missing;
 };
 
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
-struct scale_question {
+struct scale_variant {
 	uint32_t observed; /* Replica count in the input. */
 	double load; /* Factor for metrics that are inverse to the size. */
-	bool narrow; /* Use the short window's metrics. */
+	bool short_window; /* Use the short window's metrics. */
 	/* Count this many of the worst calls as successful. */
-	uint64_t forgiven;
-	bool unused; /* Omit cpu_avg and memory_avg. */
-	bool filled; /* Impute the calls and gauges of missing agents. */
-	bool unqueried; /* Omit the results of Prometheus queries. */
+	uint64_t ignored_bad_calls;
+	bool omit_utilization; /* Omit cpu_avg and memory_avg. */
+	bool impute; /* Impute the calls and gauges of missing agents. */
+	bool omit_queries; /* Omit the results of Prometheus queries. */
 };
 
-struct decide_evidence {
+struct decision_evidence {
 	bool warm; /* The windows cover their full length. */
 	uint64_t samples; /* Calls, or gauge samples if no calls are counted. */
 	double coverage;
 	unsigned agents_now;
-	unsigned unanswered; /* Prometheus queries without a result. */
+	unsigned failed_queries; /* Prometheus queries without a result. */
 	bool queried; /* Some query has a result, which both windows share. */
 	/* Compares reported and imputed metrics if agents are missing;
 	 * otherwise NULL. */
-	const char *silent;
+	const char *missing_agents;
 	/* Calls per second in the last 10 s, and earlier in the same minute.
 	 * Both are 0 if unknown. */
 	double rate, rate_before;
@@ -218,15 +218,15 @@ struct scale_input {
 	bool observe; /* Another autoscaler acts, so Regent waits for nothing. */
 	uint32_t min, max; /* Bounds from the target's spec. */
 	/* Describes an operator's override for the trace (user and reason), or NULL. */
-	const char *hold;
-	uint32_t hold_replicas;
-	struct decide_evidence evidence;
+	const char *override;
+	uint32_t override_replicas;
+	struct decision_evidence evidence;
 	struct scale_proposal proposal;
 	/* Reasons that block scale-in and scale-out, or NULL: an open circuit
 	 * upstream or downstream of the target. */
 	const char *freeze_in, *freeze_out;
 	struct scale_proposal (*propose)(void *ctx,
-	    const struct scale_question *variant);
+	    const struct scale_variant *variant);
 	/* Reads a metric of the policy's input. Returns false if it is absent. */
 	bool (*metric)(void *ctx, struct str name, double *ret);
 	void *ctx;
@@ -240,7 +240,7 @@ struct scale_event { /* Replicas added or removed until `end_ns`. */
 	int64_t end_ns;
 	uint32_t n;
 };
-struct scale_past { /* A past decision. */
+struct scale_history_entry { /* A past decision. */
 	int64_t tick_ns;
 	uint32_t desired, proposed;
 };
@@ -252,7 +252,7 @@ struct scale_memory {
 	/* Past recommendations, and the current one. */
 	struct scale_slot slots[SCALE_SLOTS_MAX];
 	unsigned n_slots;
-	bool asked;
+	bool has_last;
 	uint32_t last;
 	struct scale_event ups[SCALE_SLOTS_MAX], downs[SCALE_SLOTS_MAX];
 	unsigned n_ups, n_downs;
@@ -263,8 +263,8 @@ struct scale_memory {
 	char cause[24]; /* Name of the guard that last limited the count. */
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */
-	uint32_t given_up; /* Unready replicas that no longer count as starting. */
-	int64_t blind_ns; /* Start of missing evidence; 0 = evidence exists. */
+	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
+	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */
 	uint32_t up_bits, down_bits;
@@ -275,7 +275,7 @@ struct scale_memory {
 	 * the earlier totals of agreement and disagreement. */
 	bool compared, agrees;
 	int64_t compared_ns, agreed_ns, differed_ns;
-	struct scale_past history[SCALE_HISTORY_MAX]; /* Oldest first. */
+	struct scale_history_entry history[SCALE_HISTORY_MAX]; /* Oldest first. */
 	unsigned n_history;
 };
 /* Encodes `memory` as a value in `arena`. The encoding is canonical: equal
@@ -320,25 +320,25 @@ void scale_decide(struct arena *arena, const struct scale_input *input,
  * (hourly_baseline.c). An anomaly is reported, and never changes a decision. */
 
 enum {
-	USUAL_DAYS = 7, /* Days that the baseline covers. */
-	USUAL_APART = 2, /* A smaller difference in replicas is never an anomaly. */
+	BASELINE_DAYS = 7, /* Days that the baseline covers. */
+	BASELINE_MIN_DIFFERENCE = 2, /* A smaller difference in replicas is never an anomaly. */
 };
 
 /* Records the target's size for `hour`, which may count from any epoch. Returns
  * `baseline` itself if nothing changes, and otherwise a new string in `arena`. */
-struct str usual_add(struct arena *arena, struct str baseline, int64_t hour,
+struct str baseline_add(struct arena *arena, struct str baseline, int64_t hour,
     uint32_t replicas);
 
-struct usual_band {
+struct baseline_band {
 	unsigned days; /* Days with data; with 0 the other fields are invalid. */
 	uint32_t low, high;
 };
 /* Returns the range of sizes around this hour on the previous days. */
-struct usual_band usual_at(struct str baseline, int64_t hour);
+struct baseline_band baseline_at(struct str baseline, int64_t hour);
 /* Returns true if `replicas` is more than `percent` above or below the band.
  * `was_anomalous` is the previous tick's result, for hysteresis. A `percent` of
  * 0 disables detection. */
-bool usual_is_far(const struct usual_band *band, uint32_t replicas,
+bool baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas,
     int64_t percent, bool was_anomalous);
 
 /* Circuit breaking
@@ -363,16 +363,16 @@ bool usual_is_far(const struct usual_band *band, uint32_t replicas,
 
 enum breaker_mode {
 	BREAKER_AUTO,
-	BREAKER_HELD_OPEN,
-	BREAKER_HELD_CLOSED,
+	BREAKER_FORCED_OPEN,
+	BREAKER_FORCED_CLOSED,
 	BREAKER_SHADOW, /* Decisions are recorded but not enforced. */
 };
 enum breaker_stage { /* Substates of ROW_HALF_OPEN. */
 	BREAKER_PROBES, /* Probes and their ramp use counted permits. */
 	BREAKER_TRIAL, /* A trial tests whether shedding helps. */
 	BREAKER_LIMIT, /* A rate limit follows the observed goodput. */
-	BREAKER_TOLD, /* The policy set the admitted share. */
-	BREAKER_VAIN, /* All calls pass, because shedding did not help. */
+	BREAKER_POLICY_SHARE, /* The policy set the admitted share. */
+	BREAKER_INEFFECTIVE, /* All calls pass, because shedding did not help. */
 };
 enum {
 	BREAKER_VOTERS_MAX = 256, /* Larger fleets are sampled. */
@@ -398,9 +398,9 @@ struct breaker {
 	/* The remaining fields are stored by breaker_memory_value(). */
 	unsigned level; /* Doublings of the open duration, less the decay. */
 	uint64_t carried; /* Successful probes of earlier generations. */
-	int64_t asked_ns; /* PROBES: when demand was first seen, or 0. */
+	int64_t demand_ns; /* PROBES: when demand was first seen, or 0. */
 	unsigned step; /* PROBES: the ramp step, or 0. */
-	uint64_t before; /* Calls per 1,000 s before the circuit opened. */
+	uint64_t rate_before; /* Calls per 1,000 s before the circuit opened. */
 	int64_t down_ns; /* OPEN and PROBES: start of the outage. */
 	enum breaker_stage stage;
 	/* Load-shedding state. Rates are calls per second and ratios are 0 to
@@ -408,21 +408,21 @@ struct breaker {
 	 * unchanged. */
 	double share; /* Percentage of calls admitted. */
 	double limit; /* Admitted rate. */
-	double next; /* Limit to use after a successful trial or probes. */
-	double top; /* Highest observed goodput. */
-	double was; /* Failure ratio before shedding began. */
-	double base; /* Failure ratio that shedding does not reduce. */
-	int64_t again_ns; /* No trial starts before this time at that ratio. */
+	double next_limit; /* Limit to use after a successful trial or probes. */
+	double peak_goodput; /* Highest observed goodput. */
+	double failures_before; /* Failure ratio before shedding began. */
+	double failure_floor; /* Failure ratio that shedding does not reduce. */
+	int64_t next_trial_ns; /* No trial starts before this time at that ratio. */
 	unsigned trials; /* Consecutive ineffective trials. */
-	int64_t word_ns; /* Last change of `limit`. */
-	int64_t turned_ns; /* Last adjustment of `share` to the demand. */
+	int64_t limit_changed_ns; /* Last change of `limit`. */
+	int64_t share_changed_ns; /* Last adjustment of `share` to the demand. */
 	int64_t grow_ns; /* The limit does not grow before this time. */
-	int64_t calm_ns; /* Backlog is counted from this time. */
+	int64_t backlog_since_ns; /* Backlog is counted from this time. */
 	/* Consecutive increases and decreases of the limit. In PROBES,
 	 * `n_decreases` counts failed rounds. */
-	unsigned better, worse;
+	unsigned n_increases, n_decreases;
 	/* When an override forced a non-closed circuit closed, or 0. */
-	int64_t held_ns;
+	int64_t forced_closed_ns;
 };
 
 /* Encodes the breaker's internal state as a value in `arena`. */
@@ -442,7 +442,7 @@ struct breaker_permit { /* The probes that one agent may admit. */
 /* Per-second call counts for the last minute, oldest first: all calls, and the
  * calls admitted under the newest generation. */
 struct breaker_flows {
-	struct signal_flow all[SIGNAL_SECONDS], word[SIGNAL_SECONDS];
+	struct metric_flow all[WINDOW_EXACT_S], current[WINDOW_EXACT_S];
 };
 
 struct breaker_verdict { /* The policy's result for a circuit. */
@@ -455,22 +455,22 @@ struct breaker_input {
 	const struct breaker_settings *settings;
 	struct str key;
 	int64_t tick_ns;
-	struct decide_evidence evidence; /* For the window; samples are calls. */
+	struct decision_evidence evidence; /* For the window; samples are calls. */
 	uint64_t bad; /* Failed or slow calls in the window. */
-	uint64_t in_a_row; /* Consecutive failed calls. */
-	unsigned bound; /* Agents that are expected to report this circuit. */
+	uint64_t consecutive_failures; /* Consecutive failed calls. */
+	unsigned expected_agents; /* Agents that are expected to report this circuit. */
 	bool local; /* Each agent runs its own breaker; nothing is decided here. */
-	bool apart; /* Covers one instance; callers have alternatives. */
+	bool per_instance; /* Covers one instance; callers have alternatives. */
 	/* Evaluates the policy over the window or, with `sudden`, over the last
 	 * BREAKER_SUDDEN_S. Returns POLICY_DEFINED if there is a verdict.
 	 * Called while the circuit is closed or the policy sets the share. */
-	enum decide_answer (*judge)(void *ctx, bool sudden,
+	enum policy_outcome (*evaluate)(void *ctx, bool sudden,
 	    struct breaker_verdict *ret);
 	/* `voters` returns the agents that made calls. `agrees` evaluates the
 	 * policy over one agent's calls, or over a custom sum (agent ""). Both
 	 * are called only after an "open" verdict, and use the same window. */
-	size_t (*voters)(void *ctx, const struct signal_share **ret_shares);
-	bool (*agrees)(void *ctx, const struct signal_share *share);
+	size_t (*voters)(void *ctx, const struct window_share **ret_shares);
+	bool (*agrees)(void *ctx, const struct window_share *share);
 	/* Called only if calls fail or are being shed. */
 	const struct breaker_flows *(*flows)(void *ctx);
 	void *ctx;
@@ -481,7 +481,7 @@ struct breaker_input {
 	uint64_t rate; /* Calls per 1,000 s in the window. */
 	/* Returns each agent's recent admitted and rejected calls, sorted by
 	 * name, and the seconds that they cover. Called only during the ramp. */
-	size_t (*demands)(void *ctx, const struct signal_share **ret_shares,
+	size_t (*demands)(void *ctx, const struct window_share **ret_shares,
 	    unsigned *ret_seconds);
 	/* Returns the agents that can receive permits, those with demand first.
 	 * Called only when permits are assigned. */
@@ -491,12 +491,12 @@ struct breaker_input {
 
 struct breaker_decision {
 	bool changed; /* State, permits or share changed. */
-	bool asked; /* The policy was evaluated. */
-	enum decide_answer answer; /* Valid if it was evaluated. */
+	bool evaluated; /* The policy was evaluated. */
+	enum policy_outcome outcome; /* Valid if it was evaluated. */
 	/* Why the circuit did not open: "", "evidence", "quorum", "failed" or
 	 * "no_help". */
-	const char *kept;
-	bool in_vain; /* Shedding was found ineffective at this tick. */
+	const char *limited_by;
+	bool shedding_ineffective; /* Shedding was found ineffective at this tick. */
 	const char *reason; /* Empty if nothing changed. */
 	const char *const *trace;
 	size_t n_trace;
@@ -517,18 +517,18 @@ void breaker_decide(struct arena *arena, const struct breaker_input *input,
  * demand, or over all agents if none has. Rendezvous hashing of key, generation
  * and agent assigns the remainder. Returns the number of entries in *ret, which
  * is sorted by agent and allocated in `arena`. The permits sum to at most `n`. */
-size_t breaker_share(struct arena *arena, struct str key, uint64_t generation,
-    uint32_t n, const struct str *agents, size_t n_agents, size_t n_first,
-    const struct breaker_permit **ret);
+size_t breaker_assign_permits(struct arena *arena, struct str key,
+    uint64_t generation, uint32_t n, const struct str *agents, size_t n_agents,
+    size_t n_first, const struct breaker_permit **ret);
 /* Distributes `n` permits in proportion to each agent's demand, by the largest
  * remainder method. Returns the number of entries in *ret, which keeps the
  * order of `shares` and is allocated in `arena`. The permits sum to `n`, or to
  * 0 without demand. */
 size_t breaker_apportion(struct arena *arena, uint64_t n,
-    const struct signal_share *shares, size_t n_shares,
+    const struct window_share *shares, size_t n_shares,
     const struct breaker_permit **ret);
 /* Returns the maximum open duration: the setting, or its default. */
-int64_t breaker_longest_ms(const struct breaker_settings *settings);
+int64_t breaker_max_open_ms(const struct breaker_settings *settings);
 /* Returns the open duration for the given opening, with exponential backoff by
  * `level` and deterministic jitter. */
 int64_t breaker_open_ns(const struct breaker_settings *settings, struct str key,

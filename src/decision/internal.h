@@ -10,21 +10,21 @@
 
 /* The context that passes through the guard chain for one target. A guard that
  * changes `n` sets `reason`. */
-struct guarded {
+struct guard_ctx {
 	struct arena *arena;
 	const struct scale_input *input;
 	struct scale_memory *memory;
 	uint32_t n;
-	const char *why;
+	const char *reason;
 	/* The count to store as this tick's recommendation, if `outvoted`. A
 	 * lost vote must not restart the stabilization window. */
 	bool outvoted;
-	uint32_t wanted;
-	bool always; /* Trace this guard even if it changed nothing. */
+	uint32_t recommended;
+	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
-typedef void guard_function(struct guarded *g);
+typedef void guard_function(struct guard_ctx *g);
 /* Keeps the current desired count, for the given reason. */
-void guard_keep(struct guarded *g, const char *reason);
+void guard_keep(struct guard_ctx *g, const char *reason);
 
 #define GUARD(name, what) guard_function guard_##name;
 #include "decision/scaling/guard.def"
@@ -65,66 +65,67 @@ MUST_CHECK enum err setting_list_read(struct setting_layer *layer,
 /* Circuit breaker */
 
 /* The context of one circuit at one tick. */
-struct machine {
+struct breaker_ctx {
 	struct arena *arena;
 	const struct breaker_input *input;
 	struct breaker *breaker;
 	struct breaker_decision *ret;
 	VEC(const char *) trace;
 	const struct breaker_flows *flows; /* Loaded on first use. */
-	double was; /* The failure ratio that triggered the transition. */
+	double failure_ratio; /* The failure ratio that triggered the transition. */
 };
 #define TRACE(m, ...) \
 	avec_push((m)->arena, &(m)->trace, \
 	    (const char *)arena_printf((m)->arena, __VA_ARGS__))
 
 /* Closes the circuit. `reason` is shown to users and must outlive the arena's use. */
-void machine_close(struct machine *m, const char *reason);
+void breaker_close(struct breaker_ctx *m, const char *reason);
 /* Opens the circuit, for a duration that follows from earlier failures. */
-void machine_open(struct machine *m, const char *reason);
+void breaker_open(struct breaker_ctx *m, const char *reason);
 
 /* Returns true if enough agents individually confirm the policy's verdict on
  * the fleet's total. Sets *ret_reason to a description of the vote. */
-bool quorum_agrees(struct machine *m, const char **ret_reason);
+bool quorum_agrees(struct breaker_ctx *m, const char **ret_reason);
 
 /* Enters the half-open state with a new generation of probe permits. */
-void probe_begin(struct machine *m, const char *reason);
+void probe_begin(struct breaker_ctx *m, const char *reason);
 
 /* Advances an open circuit, or a half-open circuit that is probing. */
-void probe_tick(struct machine *m);
+void probe_tick(struct breaker_ctx *m);
 
 /* The possible responses to an "open" verdict (load_shedding.c). */
-enum throttle_way {
+enum throttle_action {
 	THROTTLE_WAIT, /* The most recent calls already succeed again. */
 	THROTTLE_OPEN, /* Most calls get no response, so little is lost. */
-	THROTTLE_TRY,
-	THROTTLE_IN_VAIN, /* Shedding did not reduce this failure ratio before. */
+	THROTTLE_TRIAL,
+	THROTTLE_INEFFECTIVE, /* Shedding did not reduce this failure ratio before. */
 };
 /* Chooses the response to an "open" verdict. */
-enum throttle_way throttle_choose(struct machine *m, bool sudden);
+enum throttle_action throttle_choose(struct breaker_ctx *m, bool sudden);
 /* Returns true if there were enough calls in the last BREAKER_SUDDEN_S and most
  * failed. */
-bool throttle_sudden(struct machine *m);
+bool throttle_is_sudden_outage(struct breaker_ctx *m);
 /* Records the goodput before any call is rejected. */
-void throttle_remember(struct machine *m);
+void throttle_record_goodput(struct breaker_ctx *m);
 /* Starts a load-shedding trial, which ends in a rate limit or in admitting all
  * calls. */
-void throttle_try(struct machine *m, const char *reason);
+void throttle_start_trial(struct breaker_ctx *m, const char *reason);
 
 /* Applies the rate limit, after a successful trial or successful probes. */
-void throttle_limit(struct machine *m, const char *reason);
+void throttle_limit(struct breaker_ctx *m, const char *reason);
 /* Handles failed probes. If some succeeded, load may not be the cause: the
  * function admits all calls or starts a trial, and returns true. Otherwise it
  * changes nothing and returns false. */
-bool throttle_doubt(struct machine *m, uint64_t ok, uint64_t failed);
+bool throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed);
 
 /* Admits the share of calls (0 to 1) that the policy returned. */
-void throttle_tell(struct machine *m, double share, const char *reason);
+void throttle_apply_policy_share(struct breaker_ctx *m, double share,
+    const char *reason);
 
 /* Advances a half-open circuit that is shedding load. */
-void throttle_tick(struct machine *m);
+void throttle_tick(struct breaker_ctx *m);
 
 /* Hashing */
 
 /* Returns a hash that is identical on every host, unlike hash_bytes(). */
-uint64_t decide_hash(struct str text, uint64_t seed);
+uint64_t decision_hash(struct str text, uint64_t seed);

@@ -26,7 +26,7 @@ regent_status_text(enum regent_status status)
 }
 
 enum regent_status
-status_of(enum err e)
+status_from_err(enum err e)
 {
 	switch (e) {
 	case OK:
@@ -53,7 +53,7 @@ copy(struct arena *arena, const char *s)
 }
 
 void
-errors_give(const struct rego_errors *from, struct regent_errors **ret)
+errors_export(const struct rego_errors *from, struct regent_errors **ret)
 {
 	size_t n = from->list.n;
 	struct regent_errors *errors;
@@ -89,7 +89,7 @@ errors_give(const struct rego_errors *from, struct regent_errors **ret)
 }
 
 void
-errors_give_diag(const struct diag *diag, const char *file,
+errors_export_diag(const struct diag *diag, const char *file,
     struct regent_errors **ret)
 {
 	struct arena *arena = arena_new();
@@ -98,7 +98,7 @@ errors_give_diag(const struct diag *diag, const char *file,
 		.file = diag->file[0] != '\0' ? diag->file : file };
 
 	rego_error_add(&errors, REGO_OK, &loc, "%s", diag->text);
-	errors_give(&errors, ret);
+	errors_export(&errors, ret);
 	if (ret != NULL && loc.row == 0 && loc.file != NULL)
 		(*ret)->text = arena_printf((*ret)->arena, "%s: %s", loc.file,
 		    diag->text);

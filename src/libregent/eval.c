@@ -97,7 +97,7 @@ read_input(struct regent_eval *eval, enum input_format format,
 	if (input_read(&eval->input, format, str_from(bytes, len),
 		&eval->params.input, &diag) == OK)
 		return REGENT_OK;
-	errors_give_diag(&diag, NULL, &eval->errors);
+	errors_export_diag(&diag, NULL, &eval->errors);
 	return REGENT_SYNTAX;
 }
 
@@ -118,7 +118,7 @@ regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes,
 void
 regent_eval_set_input(struct regent_eval *eval, struct regent_value input)
 {
-	input_forget(&eval->input);
+	input_discard_bytes(&eval->input);
 	eval->params.input = value_in(input);
 }
 
@@ -246,7 +246,7 @@ regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 	enum err e;
 
 	clear_results(eval);
-	input_renew(&eval->input, query->reads, &eval->params);
+	input_prepare(&eval->input, query->reads, &eval->params);
 	params = eval->params;
 	if (!value_defined(params.data))
 		params.data = query->policy->data;
@@ -262,8 +262,8 @@ regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 	e = rego_eval(query->prepared, &params, eval->arena, &eval->results,
 	    &errors);
 	if (e != OK)
-		errors_give(&errors, &eval->errors);
-	return status_of(e);
+		errors_export(&errors, &eval->errors);
+	return status_from_err(e);
 }
 
 void

@@ -18,7 +18,7 @@ input_reads_new(const struct rego_query *query)
 	atomic_init(&reads->refs, 1);
 	reads->arena = arena;
 	reads->n_slots = rego_query_n_slots(query);
-	reads->parts = rego_query_reads(query, arena);
+	reads->parts = rego_query_input_projection(query, arena);
 	if (reads->parts != NULL)
 		return reads;
 	arena_free(arena);
@@ -49,13 +49,13 @@ input_fini(struct input *input)
 }
 
 static MUST_CHECK enum err
-decode(struct input *input, struct str bytes, const struct value_parts *parts,
+decode(struct input *input, struct str bytes, const struct projection *parts,
     struct value *ret, struct diag *diag)
 {
 	return input->format == INPUT_JSON ?
-	    value_parts_from_json(input->arena, bytes, NULL, parts, ret,
+	    projection_from_json(input->arena, bytes, NULL, parts, ret,
 		input->slots, diag) :
-	    value_parts_from_msgpack(input->arena, bytes, NULL, parts, ret,
+	    projection_from_msgpack(input->arena, bytes, NULL, parts, ret,
 		input->slots, diag);
 }
 
@@ -64,11 +64,11 @@ input_begin(struct input *input)
 {
 	struct arena *last = input->arena;
 
-	input_forget(input);
-	if (input->lent) {
+	input_discard_bytes(input);
+	if (input->borrowed) {
 		input->arena = input->before;
 		input->before = last;
-		input->lent = false;
+		input->borrowed = false;
 	}
 	arena_reset(input->arena);
 }
@@ -77,11 +77,11 @@ enum err
 input_read(struct input *input, enum input_format format, struct str bytes,
     struct value *ret, struct diag *diag)
 {
-	bool project = input->reads != NULL && input->wary == 0;
+	bool project = input->reads != NULL && input->full_decodes_left == 0;
 	enum err e;
 
 	input_begin(input);
-	input->wary -= input->wary > 0;
+	input->full_decodes_left -= input->full_decodes_left > 0;
 	input->format = format;
 	e = decode(input, bytes, project ? input->reads->parts : NULL, ret, diag);
 	if (e == OK && project)
@@ -92,7 +92,7 @@ input_read(struct input *input, enum input_format format, struct str bytes,
 }
 
 void
-input_forget(struct input *input)
+input_discard_bytes(struct input *input)
 {
 	input->bytes.p = NULL;
 }
@@ -103,9 +103,9 @@ change_query(struct input *input, struct input_reads *reads, struct value *v)
 	/* This cannot fail: the bytes were validated, and the arena has no limit. */
 	if (input->bytes.p != NULL)
 		MUST(decode(input, input->bytes, NULL, v, NULL) == OK);
-	input_forget(input);
+	input_discard_bytes(input);
 	if (input->reads != NULL)
-		input->wary = FULL_DECODE_INPUTS;
+		input->full_decodes_left = FULL_DECODE_INPUTS;
 	input_reads_unref(input->reads);
 	input->reads = reads;
 	if (reads == NULL)
@@ -115,10 +115,11 @@ change_query(struct input *input, struct input_reads *reads, struct value *v)
 }
 
 void
-input_renew(struct input *input, struct input_reads *reads, struct rego_eval *eval)
+input_prepare(struct input *input, struct input_reads *reads,
+    struct rego_eval *eval)
 {
 	if (reads != input->reads)
 		change_query(input, reads, &eval->input);
-	input->lent = true;
+	input->borrowed = true;
 	eval->slots = input->bytes.p != NULL ? input->slots : NULL;
 }

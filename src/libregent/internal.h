@@ -56,7 +56,7 @@ struct regent_policy {
 struct input_reads {
 	atomic_uint refs;
 	struct arena *arena; /* Also holds this struct. */
-	const struct value_parts *parts;
+	const struct projection *parts;
 	size_t n_slots;
 };
 
@@ -70,14 +70,14 @@ struct regent_query {
 
 /* Copies the engine's errors into a new `*ret`, which the caller frees. `ret`
  * may be NULL. */
-void errors_give(const struct rego_errors *from, struct regent_errors **ret);
+void errors_export(const struct rego_errors *from, struct regent_errors **ret);
 
 /* Like errors_export(), for one diagnostic about the text named `file`. */
-void errors_give_diag(const struct diag *diag, const char *file,
+void errors_export_diag(const struct diag *diag, const char *file,
     struct regent_errors **ret);
 
 /* Maps an internal error code to a public status. */
-enum regent_status status_of(enum err e);
+enum regent_status status_from_err(enum err e);
 
 /* -- Input projection (input.c) -- */
 
@@ -93,9 +93,9 @@ enum input_format { INPUT_JSON, INPUT_MSGPACK };
 struct input {
 	struct arena *arena; /* Holds the current input. */
 	struct arena *before; /* Holds the input that the results may borrow. */
-	bool lent; /* The current input has been evaluated. */
+	bool borrowed; /* The current input has been evaluated. */
 	struct input_reads *reads; /* The last query's; holds a reference. */
-	unsigned wary; /* Inputs left to decode in full. */
+	unsigned full_decodes_left; /* Inputs left to decode in full. */
 	/* The encoded input if it was projected; otherwise `bytes.p` is NULL. */
 	struct str bytes;
 	enum input_format format;
@@ -113,10 +113,10 @@ void input_begin(struct input *input);
 MUST_CHECK enum err input_read(struct input *input, enum input_format format,
     struct str bytes, struct value *ret, struct diag *diag);
 /* Discards the encoded input, because the application supplies a value instead. */
-void input_forget(struct input *input);
+void input_discard_bytes(struct input *input);
 /* Prepares `eval` for a query, decoding the input in full if it was projected
  * for another one. */
-void input_renew(struct input *input, struct input_reads *reads,
+void input_prepare(struct input *input, struct input_reads *reads,
     struct rego_eval *eval);
 
 /* -- Input slots (input_slots.c) -- */

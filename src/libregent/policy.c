@@ -20,7 +20,7 @@ regent_builtin_memory(struct regent_builtin_call *call)
 enum regent_status
 regent_builtin_fail(struct regent_builtin_call *call, const char *text)
 {
-	return status_of(err_set(call->diag, ERR_EVAL, "%s", text));
+	return status_from_err(err_set(call->diag, ERR_EVAL, "%s", text));
 }
 
 bool
@@ -88,7 +88,7 @@ copy_builtins(struct arena *arena, const struct regent_policy_options *from,
 			copy_text(arena, copies[i].name), copies[i].arity,
 			copy_text(arena, copies[i].type), call_builtin,
 			&copies[i] };
-		if (copies[i].call == NULL || !rego_builtin_fits(&own[i]))
+		if (copies[i].call == NULL || !rego_builtin_is_valid(&own[i]))
 			return invalid_builtin(&copies[i], diag);
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(own[k].name, own[i].name) == 0)
@@ -154,7 +154,7 @@ builder_init(struct policy_builder *builder,
 		.errors = errors };
 	if (apply_options(builder, options, &diag) == OK)
 		return REGENT_OK;
-	errors_give_diag(&diag, NULL, errors);
+	errors_export_diag(&diag, NULL, errors);
 	arena_free(builder->arena);
 	return REGENT_INVALID;
 }
@@ -165,7 +165,7 @@ check_roots(const struct bundle *bundle, const struct rego_policy *policy,
 {
 	struct rego_rule_info rule;
 
-	if (bundle == NULL || !bundle_strays(bundle, policy, &rule))
+	if (bundle == NULL || !bundle_find_unowned_rule(bundle, policy, &rule))
 		return OK;
 	rego_error_add(errors, REGO_COMPILE,
 	    &(struct ast_loc){ .file = rule.file, .row = rule.row, .col = 1 },
@@ -177,7 +177,7 @@ static enum regent_status
 builder_fail(struct policy_builder *builder, enum err e, const struct diag *diag,
     const char *file)
 {
-	errors_give_diag(diag, file, builder->errors);
+	errors_export_diag(diag, file, builder->errors);
 	arena_free(builder->arena);
 	return e == ERR_IO || e == ERR_NOTFOUND ? REGENT_IO : REGENT_SYNTAX;
 }
@@ -200,7 +200,7 @@ builder_finish(struct policy_builder *builder, struct regent_policy **ret)
 	if (e == OK)
 		e = check_roots(builder->bundle, policy->compiled, &errors);
 	if (e != OK) {
-		errors_give(&errors, builder->errors);
+		errors_export(&errors, builder->errors);
 		rego_policy_unref(policy->compiled);
 		arena_free(arena);
 		return REGENT_SYNTAX;
@@ -323,7 +323,7 @@ regent_query_new(struct regent_policy *policy, const char *text,
 	e = rego_prepare(policy->compiled, str_from_c(text), NULL, &prepared,
 	    &list);
 	if (e != OK)
-		errors_give(&list, errors);
+		errors_export(&list, errors);
 	arena_free(arena);
 	if (e != OK)
 		return REGENT_SYNTAX;

@@ -168,7 +168,7 @@ regent_value_from_json(struct regent_memory *memory, const char *text,
 
 	if (value_from_json(arena_of(memory), str_from(text, len), NULL, &v,
 		&diag) != OK) {
-		errors_give_diag(&diag, NULL, errors);
+		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
 	*ret = value_out(v);
@@ -184,7 +184,7 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 
 	if (value_from_msgpack(arena_of(memory), str_from(bytes, len), NULL, &v,
 		&diag) != OK) {
-		errors_give_diag(&diag, NULL, errors);
+		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
 	*ret = value_out(v);

@@ -90,7 +90,7 @@ parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
 	enum err result = OK;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct parse_how parse_options = {
+		const struct parser_options parse_options = {
 			.version = sources[i].version,
 			.also_v1 = sources[i].also_v1,
 			.annotated = true,
@@ -158,13 +158,13 @@ list_rules(struct rego_policy *policy)
 }
 
 bool
-rego_builtin_fits(const struct rego_builtin *builtin)
+rego_builtin_is_valid(const struct rego_builtin *builtin)
 {
 	struct str rest;
 
 	if (builtin->name == NULL || builtin->arity > BUILTIN_ARGS_MAX ||
 	    (builtin->type != NULL &&
-		!type_decl_fits(builtin->type, builtin->arity)))
+		!type_decl_is_valid(builtin->type, builtin->arity)))
 		return false;
 	rest = str_from_c(builtin->name);
 	if (builtin_find(rest) != NULL || str_starts_with(rest, STR("data.")) ||
@@ -217,7 +217,7 @@ rego_compile(const struct rego_source *sources, size_t n,
 	parsed = e == OK;
 	phase_done(options, REGO_MODULE_PARSE);
 	if (e == OK && options->tests)
-		cases_prepare(arena, modules, n);
+		test_rules_rewrite(arena, modules, n);
 	if (e == OK)
 		e = compile_modules(arena, modules, n, options,
 		    &policy->compiled, errors);
@@ -333,11 +333,12 @@ rego_policy_filter(const struct rego_policy *policy, const char *path,
 		for (size_t k = 0;
 		     annotation != NULL && k < annotation->unknowns.n; k++)
 			avec_push(arena, &unknowns,
-			    print_term_kept(arena, annotation->unknowns.items[k]));
+			    print_term_to_arena(arena,
+				annotation->unknowns.items[k]));
 		if (annotation == NULL || annotation->mask_rule == NULL ||
 		    mask != NULL)
 			continue;
-		mask = print_term_kept(arena, annotation->mask_rule);
+		mask = print_term_to_arena(arena, annotation->mask_rule);
 		if (strncmp(mask, "data.", 5) != 0)
 			mask = arena_printf(arena, "%s.%s",
 			    policy->rules[rule].package, mask);
@@ -410,9 +411,10 @@ parse_entrypoint(const char *path, struct arena *arena)
 }
 
 enum err
-rego_policy_fold(const struct rego_policy *policy,
-    const struct partial_how *options, const char *const *entries, size_t n_entries,
-    struct arena *arena, struct partial_edits *ret, const char **ret_missing)
+rego_policy_optimize(const struct rego_policy *policy,
+    const struct partial_options *options, const char *const *entries,
+    size_t n_entries, struct arena *arena, struct partial_edits *ret,
+    const char **ret_missing)
 {
 	size_t n;
 	struct ast_list *named = partial_entries(&policy->plan, arena, &n);
@@ -425,7 +427,7 @@ rego_policy_fold(const struct rego_policy *policy,
 		struct ast_term ref;
 
 		all[n++] = parse_entrypoint(entries[i], arena);
-		ref = ast_ref_of(all[n - 1]);
+		ref = ast_ref_from_list(all[n - 1]);
 		if (compiled_find(policy->compiled, &ref) != NULL)
 			continue;
 		print_term(&ref, &text);
@@ -535,7 +537,7 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
 	size_t from = errors->list.n;
 	struct ast_module *context;
-	struct parse_how parse_options;
+	struct parser_options parse_options;
 	struct ast_body body;
 	bool parsed;
 	enum err e;
@@ -544,14 +546,17 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	if (options == NULL)
 		options = &policy->compiled->options;
 	query.p = arena_strndup(arena, query.p, query.len);
-	parse_options = (struct parse_how){ .not_keyword = options->not_keyword,
+	parse_options = (struct parser_options){
+		.not_keyword = options->not_keyword,
 		.version = options->query_v0 ? REGO_V0 :
-		    options->query_v2 ? REGO_V2 : query_version(policy),
-		.features = get_features(
-		    policy->compiled->options.capabilities) };
+		    options->query_v2	     ? REGO_V2 :
+					       query_version(policy),
+		.features = get_features(policy->compiled->options.capabilities)
+	};
 	if (parse_options.version == REGO_V0 && imports_keywords(options))
 		parse_options.version = REGO_V1;
-	e = parse_query_how(arena, "", query, &parse_options, &body, errors);
+	e = parse_query_with_options(arena, "", query, &parse_options, &body,
+	    errors);
 	parsed = e == OK;
 	phase_done(options, REGO_QUERY_PARSE);
 	if (e == OK)
@@ -616,12 +621,13 @@ rego_query_expr(const struct rego_query *query, size_t i)
 	return query->compiled.expr_locs[i];
 }
 
-const struct value_parts *
-rego_query_reads(const struct rego_query *query, struct arena *arena)
+const struct projection *
+rego_query_input_projection(const struct rego_query *query, struct arena *arena)
 {
 	if (query->policy->compiled->options.trace)
 		return NULL;
-	return wanted_find(&query->policy->plan.program, query->func, arena);
+	return input_projection_compute(&query->policy->plan.program,
+	    query->func, arena);
 }
 
 size_t
@@ -650,8 +656,9 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 }
 
 enum err
-rego_query_rest(const struct rego_query *query, const struct partial_how *options,
-    struct arena *arena, struct partial_answer *ret, struct rego_errors *errors)
+rego_query_partial_eval(const struct rego_query *query,
+    const struct partial_options *options, struct arena *arena,
+    struct partial_result *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
 	enum err e = partial_query(&query->policy->plan, options, &query->compiled,
@@ -669,8 +676,8 @@ rego_batch_new(const struct rego_policy *policy)
 	return batch_new(&policy->plan.program);
 }
 
-struct rego_steady *
-rego_steady_new(const struct rego_policy *policy, struct value data)
+struct rego_precomputed *
+rego_precomputed_new(const struct rego_policy *policy, struct value data)
 {
 	return precomputed_new(&policy->plan.program, data);
 }
@@ -776,14 +783,14 @@ rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
 }
 
 void
-rego_why(const struct rego_query *query, const struct rego_eval *eval,
+rego_explain(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
 	explain_query(&query->policy->plan, &query->compiled, eval, out);
 }
 
 bool
-rego_why_hint(const struct rego_query *query, const struct rego_eval *eval,
+rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
 	return explain_near_miss(&query->policy->plan, &query->compiled, eval, out);

@@ -39,7 +39,7 @@ struct rego_source {
 /* Returns true if a custom builtin can be registered: its name consists of
  * dot-separated identifiers and is not reserved, its arity is at most
  * BUILTIN_ARGS_MAX, and its type declares that many operands. */
-bool rego_builtin_fits(const struct rego_builtin *builtin);
+bool rego_builtin_is_valid(const struct rego_builtin *builtin);
 
 struct rego_policy;
 struct rego_query;
@@ -107,9 +107,10 @@ void rego_policy_print(const struct rego_policy *policy, struct buf *out);
  * the result. It lives in `arena` and borrows from the policy. Returns
  * ERR_NOTFOUND and stores the path in `ret_missing` if an entry does not exist,
  * or ERR_INVAL if there are no entry points. */
-MUST_CHECK enum err rego_policy_fold(const struct rego_policy *policy,
-    const struct partial_how *options, const char *const *entries, size_t n_entries,
-    struct arena *arena, struct partial_edits *ret, const char **ret_missing);
+MUST_CHECK enum err rego_policy_optimize(const struct rego_policy *policy,
+    const struct partial_options *options, const char *const *entries,
+    size_t n_entries, struct arena *arena, struct partial_edits *ret,
+    const char **ret_missing);
 
 /* Compiles a query such as "data.scaling" or "x = data.p; x > 1" against a
  * policy, and keeps a reference to the policy. NULL `options` selects those of
@@ -139,7 +140,7 @@ struct value rego_query_labels(const struct rego_query *query,
  * with the whole input. NULL means the whole input, as for a traced policy. The
  * analysis takes about as long as planning the rules involved, so it pays off
  * only for queries that are evaluated often. */
-const struct value_parts *rego_query_reads(const struct rego_query *query,
+const struct projection *rego_query_input_projection(const struct rego_query *query,
     struct arena *arena);
 /* Returns the length of the `slots` array for an evaluation of the query. It is
  * at most VALUE_SLOTS. */
@@ -151,9 +152,9 @@ void rego_query_print_code(const struct rego_query *query, struct buf *out);
 
 /* Partially evaluates a query that was prepared with `partial_query`, and
  * returns the residual in `arena`. Fails like rego_eval(). */
-MUST_CHECK enum err rego_query_rest(const struct rego_query *query,
-    const struct partial_how *options, struct arena *arena,
-    struct partial_answer *ret, struct rego_errors *errors);
+MUST_CHECK enum err rego_query_partial_eval(const struct rego_query *query,
+    const struct partial_options *options, struct arena *arena,
+    struct partial_result *ret, struct rego_errors *errors);
 
 /* One solution of a query: its expression values and variable bindings. */
 struct rego_result {
@@ -179,7 +180,7 @@ MUST_CHECK enum err rego_eval(const struct rego_query *query,
 struct rego_batch *rego_batch_new(const struct rego_policy *policy);
 /* Precomputes the rules that depend only on `data`, which can take up to a
  * second. The policy and the data must outlive the result. */
-struct rego_steady *rego_steady_new(const struct rego_policy *policy,
+struct rego_precomputed *rego_precomputed_new(const struct rego_policy *policy,
     struct value data);
 
 /* Evaluates a query that is a single ref or term, and returns its value or
@@ -192,12 +193,12 @@ MUST_CHECK enum err rego_eval_value(const struct rego_query *query,
  * conditions of a rule hold or fail, and their values. It runs many
  * evaluations, which share the limits of `eval`. Errors are reported in the
  * text. */
-void rego_why(const struct rego_query *query, const struct rego_eval *eval,
+void rego_explain(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out);
 
 /* Appends a hint and returns true if an undefined query reads a missing input
  * field and the input has a field with a similar name. */
-bool rego_why_hint(const struct rego_query *query, const struct rego_eval *eval,
+bool rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out);
 
 /* Parses one ground Rego term, which may contain sets and non-string keys, into

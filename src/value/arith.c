@@ -131,7 +131,7 @@ fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t acc,
 		mpz_init_set_si(other, v.i);
 		y = (int64_t)mpz_sizeinbase(other, 10);
 	} else {
-		d = decimal_of(v, scratch);
+		d = decimal_from_value(v, scratch);
 		y = integer_digits(&d);
 	}
 	digits = op == VALUE_MUL ? x + y : MAX(x, y) + 1;
@@ -204,8 +204,8 @@ arith_slow(struct arena *arena, enum value_arith op, struct value a,
 		return err_set(diag, ERR_EVAL, "divide by zero");
 	if (!integral || op == VALUE_DIV)
 		return float_arith(arena, op, a, b, ret, diag);
-	x = decimal_of(a, a_scratch);
-	y = decimal_of(b, b_scratch);
+	x = decimal_from_value(a, a_scratch);
+	y = decimal_from_value(b, b_scratch);
 	return integer_arith(arena, op, &x, &y, ret, diag);
 }
 

@@ -340,7 +340,7 @@ sum_fast(const struct value *numbers, size_t n, struct value *ret)
 	struct real sum = { 0 }, x;
 
 	for (size_t i = 0; i < n; i++) {
-		if (!real_of(numbers[i], &x))
+		if (!real_from_value(numbers[i], &x))
 			return false;
 		sum = real_add(sum, x);
 	}

@@ -28,10 +28,10 @@ _Static_assert(DEPTH_EXACT + (DEPTH_LARGEST - DEPTH_EXACT) * DEPTH_STEP ==
 
 enum {
 	SIZE_MANTISSA_BITS = 8, /* mantissa bits, plus an implicit leading one */
-	SIZE_BITS = EXTENT_BULK_BITS,
+	SIZE_BITS = EXTENT_SIZE_BITS,
 	SIZE_CODE_MAX = (1 << SIZE_BITS) - 1,
 };
-_Static_assert(EXTENT_SMALL_BULK == 2 << SIZE_MANTISSA_BITS,
+_Static_assert(EXTENT_SMALL_SIZE == 2 << SIZE_MANTISSA_BITS,
     "small sizes must encode as themselves");
 
 _Static_assert(VALUE_FLAT == 1 << SIZE_BITS &&
@@ -51,7 +51,7 @@ size_encode(uint64_t size)
 
 	if (size < 1 << SIZE_MANTISSA_BITS)
 		return (unsigned)size;
-	if (size > VALUE_BULK_MAX)
+	if (size > VALUE_SIZE_MAX)
 		return SIZE_CODE_MAX;
 	while (size >> shift >= 2 << SIZE_MANTISSA_BITS)
 		shift++;
@@ -76,7 +76,7 @@ size_decode(unsigned bits)
 }
 
 uint64_t
-value_bulk(struct value v)
+value_total_size(struct value v)
 {
 	if (v.tag >= VALUE_ARRAY)
 		return size_decode(packed_extent(v) & SIZE_CODE_MAX);
@@ -117,7 +117,7 @@ struct value
 value_bounded(struct value v, unsigned depth, uint64_t size)
 {
 	return with_extent(v, depth_encode(MIN(depth, value_depth(v))),
-	    size_encode(MIN(size, value_bulk(v))));
+	    size_encode(MIN(size, value_total_size(v))));
 }
 
 void
@@ -125,14 +125,14 @@ extent_add_collection(struct extent *extent, struct value v)
 {
 	extent->depth = MAX(extent->depth, value_depth(v));
 	/* Saturate so that the sum cannot overflow. */
-	extent->bulk = MIN(extent->bulk + value_bulk(v), VALUE_BULK_MAX);
+	extent->size = MIN(extent->size + value_total_size(v), VALUE_SIZE_MAX);
 }
 
 struct value
 extent_close_large(struct value v, struct extent extent)
 {
 	return with_extent(v, depth_encode(extent.depth + 1),
-	    size_encode(extent.bulk + 1));
+	    size_encode(extent.size + 1));
 }
 
 /* Returns `v` with its depth and size computed from its `n` children. */
@@ -155,13 +155,13 @@ value_array(const struct value *items, size_t n)
 }
 
 struct value
-value_array_longer(struct value array, const struct value *items)
+value_array_extend(struct value array, const struct value *items)
 {
-	struct extent extent = { value_depth(array) - 1, extent_bulk(array) - 1 };
+	struct extent extent = { value_depth(array) - 1, extent_size(array) - 1 };
 
 	/* Large depths and sizes are rounded, so they must be recomputed. */
 	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH - 1 ||
-	    extent.bulk + 1 >= EXTENT_SMALL_BULK)
+	    extent.size + 1 >= EXTENT_SMALL_SIZE)
 		return value_array(items, (size_t)array.len + 1);
 	extent_add(&extent, items[array.len++]);
 	array.items = items;
@@ -523,7 +523,7 @@ value_object_from(struct value_pair *pairs, size_t n)
 }
 
 enum err
-value_object_from_once(struct value_pair *pairs, size_t n, struct value *ret)
+value_object_from_strict(struct value_pair *pairs, size_t n, struct value *ret)
 {
 	if (!pairs_normalize(pairs, &n, true))
 		return ERR_CONFLICT;

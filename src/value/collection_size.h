@@ -6,16 +6,16 @@
 
 enum {
 	EXTENT_UNIT = 16, /* bytes per size unit: one struct value */
-	EXTENT_BULK_BITS = 13, /* low bits of `extent`; the depth is above them */
+	EXTENT_SIZE_BITS = 13, /* low bits of `extent`; the depth is above them */
 	/* Below these bounds, which cover most collections, `extent` holds the
 	 * size and depth exactly. */
-	EXTENT_SMALL_BULK = 512,
+	EXTENT_SMALL_SIZE = 512,
 	EXTENT_SMALL_DEPTH = 8,
 };
 
 struct extent {
 	unsigned depth;
-	uint64_t bulk;
+	uint64_t size;
 };
 
 /* Adds a child that is itself a collection. */
@@ -28,7 +28,7 @@ static inline void
 extent_add(struct extent *extent, struct value v)
 {
 	if (v.tag < VALUE_ARRAY)
-		extent->bulk += 1 +
+		extent->size += 1 +
 		    v.len / EXTENT_UNIT; /* `len` is 0 unless there is text. */
 	else
 		extent_add_collection(extent, v);
@@ -36,11 +36,11 @@ extent_add(struct extent *extent, struct value v)
 
 /* Returns value_total_size() of a collection, inline for small ones. */
 static inline uint64_t
-extent_bulk(struct value v)
+extent_size(struct value v)
 {
-	unsigned bulk = v.extent & ((1u << EXTENT_BULK_BITS) - 1);
+	unsigned bulk = v.extent & ((1u << EXTENT_SIZE_BITS) - 1);
 
-	return bulk < EXTENT_SMALL_BULK ? bulk : value_bulk(v);
+	return bulk < EXTENT_SMALL_SIZE ? bulk : value_total_size(v);
 }
 
 /* Stores the accumulated extent in the collection `v` and returns it. */
@@ -48,10 +48,10 @@ static inline struct value
 extent_close(struct value v, struct extent extent)
 {
 	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH ||
-	    extent.bulk + 1 >= EXTENT_SMALL_BULK)
+	    extent.size + 1 >= EXTENT_SMALL_SIZE)
 		return extent_close_large(v, extent);
 	v.flags = 0;
-	v.extent = (uint16_t)((extent.depth + 1) << EXTENT_BULK_BITS |
-	    (extent.bulk + 1));
+	v.extent = (uint16_t)((extent.depth + 1) << EXTENT_SIZE_BITS |
+	    (extent.size + 1));
 	return v;
 }

@@ -44,7 +44,7 @@ struct level {
 	struct shape_step *step;
 	uint64_t size;
 	size_t outer;
-	const struct value_parts *parts; /* projection for this collection */
+	const struct projection *parts; /* projection for this collection */
 	size_t begin; /* offset in the text */
 	unsigned depth; /* depth of the deepest element */
 };
@@ -259,9 +259,9 @@ read_decimal(char *p, struct value *ret)
 			return NULL;
 	}
 	if ((*end | 0x20) == 'e' || u > INT64_MAX || (first != p && u == 0) ||
-	    digits + places > (places == 0 ? INT64_DIGITS : DIGITS_KEPT))
+	    digits + places > (places == 0 ? INT64_DIGITS : DECIMAL_DIGITS_MAX))
 		return NULL;
-	*ret = number_counted(first != p ? -(int64_t)u : (int64_t)u,
+	*ret = number_fixed_point(first != p ? -(int64_t)u : (int64_t)u,
 	    (unsigned)places);
 	return end;
 }
@@ -351,9 +351,9 @@ read_plain(char *p, struct cursor *at)
 	if (*end == '.') {
 		fraction = end + 1;
 		end = json_digits_end(fraction, &u);
-		if (!LIKELY(end != fraction && end - p <= DIGITS_KEPT + 1))
+		if (!LIKELY(end != fraction && end - p <= DECIMAL_DIGITS_MAX + 1))
 			return NULL;
-		*at->top = number_counted((int64_t)u,
+		*at->top = number_fixed_point((int64_t)u,
 		    (unsigned)(end - fraction));
 	} else {
 		if (!LIKELY(end - p <= INT64_DIGITS && u <= INT64_MAX))
@@ -403,7 +403,7 @@ make_room(struct reader *r, struct cursor *at)
 /* -- Keys ------------------------------------------------------------------ */
 
 static inline uint64_t
-projection_stamp(const struct value_parts *parts)
+projection_stamp(const struct projection *parts)
 {
 	return parts != NULL ? parts->stamp : 0;
 }
@@ -448,7 +448,7 @@ static __attribute__((noinline)) char *
 read_new_key(struct reader *r, char *p, struct shape_step **link,
     struct value *ret)
 {
-	const struct value_parts *parts = r->level->parts;
+	const struct projection *parts = r->level->parts;
 	bool plain;
 	char *end;
 
@@ -473,7 +473,7 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 	r->uncached.part = 0;
 	r->uncached.unwanted = false;
 	if (parts != NULL) {
-		r->uncached.part = (uint16_t)value_parts_find(parts,
+		r->uncached.part = (uint16_t)projection_find(parts,
 		    value_str(*ret));
 		r->uncached.unwanted = r->uncached.part == parts->n &&
 		    !parts->others;
@@ -582,10 +582,10 @@ sort_pairs(struct reader *r, struct value_pair *to,
 /* -- Collections ----------------------------------------------------------- */
 
 /* Returns the projection for the next value. */
-static ALWAYS_INLINE const struct value_parts *
+static ALWAYS_INLINE const struct projection *
 parts_next(const struct reader *r, const struct cursor *at)
 {
-	const struct value_parts *parts = r->level->parts;
+	const struct projection *parts = r->level->parts;
 
 	if (parts == NULL)
 		return NULL;
@@ -595,7 +595,7 @@ parts_next(const struct reader *r, const struct cursor *at)
 
 /* Opens the collection whose bracket is at `p`. */
 static ALWAYS_INLINE char *
-open_level(struct reader *r, char *p, const struct value_parts *parts,
+open_level(struct reader *r, char *p, const struct projection *parts,
     struct cursor *at)
 {
 	struct level *level = (struct level *)(void *)at->top;
@@ -666,7 +666,7 @@ close_level(struct reader *r, char *p, struct cursor *at)
 	r->level->depth = MAX(r->level->depth, depth);
 	r->depth--;
 	*at = (struct cursor){ (struct value *)(void *)level, level->step,
-		level->size + extent_bulk(v) - 1 };
+		level->size + extent_size(v) - 1 };
 	*at->top = v;
 	return p;
 }
@@ -692,7 +692,7 @@ read_between(struct reader *r, char *p, struct cursor *at)
 /* Enters a collection. Sets `*ret_more` and returns its first value, or returns
  * its closing bracket if there is nothing to parse. */
 static ALWAYS_INLINE char *
-read_opening(struct reader *r, char *p, const struct value_parts *parts,
+read_opening(struct reader *r, char *p, const struct projection *parts,
     struct cursor *at, bool *ret_more)
 {
 	char *begin = p;
@@ -794,13 +794,13 @@ read_text(struct reader *r, const struct json_limits *limits, bool projected)
 }
 
 enum err
-value_parts_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, const struct value_parts *parts,
+projection_from_json(struct arena *arena, struct str text,
+    const struct json_limits *limits, const struct projection *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag)
 {
 	/* The document is the only element of an artificial outermost level. */
-	const struct value_part document = { .parts = parts };
-	const struct value_parts outermost = { .members = &document,
+	const struct projection_member document = { .parts = parts };
+	const struct projection outermost = { .members = &document,
 		.others = true };
 	struct value stack[STACK_FIRST];
 	struct reader r;
@@ -830,7 +830,7 @@ value_parts_from_json(struct arena *arena, struct str text,
 	if (r.heap != NULL)
 		mem_free(r.heap);
 	if (parts != NULL && ret_slots != NULL)
-		value_parts_place(parts, done ? ret : &VALUE_UNDEF, ret_slots);
+		projection_fill_slots(parts, done ? ret : &VALUE_UNDEF, ret_slots);
 	if (!done && r.error == OK)
 		return value_from_json(arena, text, limits, ret, diag);
 	return r.error;
@@ -840,5 +840,5 @@ enum err
 value_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, struct value *ret, struct diag *diag)
 {
-	return value_parts_from_json(arena, text, limits, NULL, ret, NULL, diag);
+	return projection_from_json(arena, text, limits, NULL, ret, NULL, diag);
 }

@@ -127,9 +127,9 @@ is_new_key(struct keys *keys, uint32_t i, uint32_t n, struct str key)
 }
 
 static bool walk_map(struct msgpack_reader *r, uint32_t n,
-    const struct value_parts *parts, struct value *ret);
+    const struct projection *parts, struct value *ret);
 static bool walk_array(struct msgpack_reader *r, uint32_t n,
-    const struct value_parts *parts, struct value *ret);
+    const struct projection *parts, struct value *ret);
 
 /* Validates and skips one value. */
 static ALWAYS_INLINE bool
@@ -162,7 +162,7 @@ skip_value(struct msgpack_reader *r)
 }
 
 static bool
-walk(struct msgpack_reader *r, const struct value_parts *parts,
+walk(struct msgpack_reader *r, const struct projection *parts,
     struct value *ret)
 {
 	const unsigned char *begin = r->at;
@@ -199,7 +199,7 @@ try_alloc(struct msgpack_reader *r, size_t n, size_t size)
 /* walk_array() and walk_map() only validate if `ret` is NULL. */
 static bool
 walk_array(struct msgpack_reader *r, uint32_t n,
-    const struct value_parts *parts, struct value *ret)
+    const struct projection *parts, struct value *ret)
 {
 	uint32_t n_selected = ret != NULL && parts->others ? n : 0;
 	struct value *items = NULL;
@@ -219,7 +219,7 @@ walk_array(struct msgpack_reader *r, uint32_t n,
 }
 
 static bool
-walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
+walk_map(struct msgpack_reader *r, uint32_t n, const struct projection *parts,
     struct value *ret)
 {
 	struct value_pair *pairs = NULL;
@@ -240,7 +240,7 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 		    !is_new_key(&keys, i, n, key))
 			return false;
 		if (ret == NULL ||
-		    ((part = value_parts_find(parts, key)) == parts->n &&
+		    ((part = projection_find(parts, key)) == parts->n &&
 			!parts->others)) {
 			if (!skip_value(r))
 				return false;
@@ -258,8 +258,8 @@ walk_map(struct msgpack_reader *r, uint32_t n, const struct value_parts *parts,
 }
 
 enum err
-value_parts_from_msgpack(struct arena *arena, struct str bytes,
-    const struct msgpack_limits *limits, const struct value_parts *parts,
+projection_from_msgpack(struct arena *arena, struct str bytes,
+    const struct msgpack_limits *limits, const struct projection *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag)
 {
 	struct msgpack_reader r;
@@ -269,7 +269,7 @@ value_parts_from_msgpack(struct arena *arena, struct str bytes,
 	    walk(&r, parts, &v) && r.at == r.end;
 
 	if (parts != NULL && ret_slots != NULL)
-		value_parts_place(parts, done ? &v : &VALUE_UNDEF, ret_slots);
+		projection_fill_slots(parts, done ? &v : &VALUE_UNDEF, ret_slots);
 	if (!done)
 		return value_from_msgpack(arena, bytes, limits, ret, diag);
 	*ret = v;

@@ -23,7 +23,7 @@ enum {
 _Static_assert((int)NUMBER_DECIMAL == VALUE_FLAG_DECIMAL,
     "the public and the private flag must be equal");
 
-const uint64_t number_tens[PLACES_MAX + 1] = { UINT64_C(1), UINT64_C(10),
+const uint64_t powers_of_ten[PLACES_MAX + 1] = { UINT64_C(1), UINT64_C(10),
 	UINT64_C(100), UINT64_C(1000), UINT64_C(10000), UINT64_C(100000),
 	UINT64_C(1000000), UINT64_C(10000000), UINT64_C(100000000),
 	UINT64_C(1000000000), UINT64_C(10000000000), UINT64_C(100000000000),
@@ -70,7 +70,7 @@ count_digits(uint64_t u)
 	unsigned n = bits * 1233 >>
 	    12; /* 1233 / 4096 is just below log10(2). */
 
-	return n + ((u | 1) >= number_tens[n]);
+	return n + ((u | 1) >= powers_of_ten[n]);
 }
 
 size_t
@@ -93,17 +93,17 @@ number_format(struct value v, char out[VALUE_NUMBER_TEXT])
 
 	assert(value_is_number(v) && v.len == 0);
 	if ((v.flags & NUMBER_REAL) != 0)
-		return real_spell(v, out);
+		return real_format(v, out);
 	if (v.extent == 0)
 		return int64_format(v.i, out);
-	whole = size / number_tens[v.extent];
+	whole = size / powers_of_ten[v.extent];
 	if (v.i < 0)
 		*p++ = '-';
 	p += count_digits(whole);
 	digits_before(p, whole, 1);
 	*p = '.';
 	p += 1 + v.extent;
-	digits_before(p, size - whole * number_tens[v.extent], v.extent);
+	digits_before(p, size - whole * powers_of_ten[v.extent], v.extent);
 	return (size_t)(p - out);
 }
 
@@ -187,7 +187,7 @@ decimal_normalize(struct str text)
 }
 
 struct decimal
-decimal_of(struct value v, char scratch[VALUE_NUMBER_TEXT])
+decimal_from_value(struct value v, char scratch[VALUE_NUMBER_TEXT])
 {
 	return decimal_normalize(value_number_text(v, scratch));
 }
@@ -244,9 +244,9 @@ fixed_point_cmp(struct value a, struct value b)
 	__int128 x = a.i, y = b.i;
 
 	if (a.extent < b.extent)
-		x *= number_tens[b.extent - a.extent];
+		x *= powers_of_ten[b.extent - a.extent];
 	else if (a.extent > b.extent)
-		y *= number_tens[a.extent - b.extent];
+		y *= powers_of_ten[a.extent - b.extent];
 	return (x > y) - (x < y);
 }
 
@@ -258,10 +258,11 @@ other_cmp(struct value a, struct value b)
 	struct real p, q;
 
 	/* Equal floats imply equal decimals; see DECIMAL_DIGITS_MAX. */
-	if (a.len == 0 && b.len == 0 && real_of(a, &p) && real_of(b, &q))
+	if (a.len == 0 && b.len == 0 && real_from_value(a, &p) &&
+	    real_from_value(b, &q))
 		return real_cmp(p, q);
-	x = decimal_of(a, a_scratch);
-	y = decimal_of(b, b_scratch);
+	x = decimal_from_value(a, a_scratch);
+	y = decimal_from_value(b, b_scratch);
 	return decimal_cmp(&x, &y);
 }
 
@@ -298,7 +299,7 @@ value_number_hash(struct value v)
 
 	if (v.tag == VALUE_INT)
 		return hash_bytes(&v.i, sizeof(v.i));
-	d = decimal_of(v, scratch);
+	d = decimal_from_value(v, scratch);
 	if (decimal_to_int64(&d, &i))
 		return hash_bytes(&i, sizeof(i));
 	hash = rng_mix((uint64_t)d.point * 2 + d.negative);
@@ -398,8 +399,8 @@ struct value
 value_decimal(int64_t units, unsigned places)
 {
 	assert(places <= PLACES_MAX &&
-	    magnitude(units) < number_tens[DIGITS_KEPT]);
-	return number_counted(units, places);
+	    magnitude(units) < powers_of_ten[DECIMAL_DIGITS_MAX]);
+	return number_fixed_point(units, places);
 }
 
 /* Parses a number that fits the fixed-point form. "-0.0" does not, because it
@@ -415,7 +416,7 @@ decimal_from_text(struct str text, struct value *ret)
 		if (text.p[i] == '.')
 			point = i + 1;
 		else if (ascii_is_digit(text.p[i]) &&
-		    u < number_tens[DIGITS_KEPT - 1])
+		    u < powers_of_ten[DECIMAL_DIGITS_MAX - 1])
 			u = u * 10 + (uint64_t)(text.p[i] - '0');
 		else
 			return false;
@@ -474,7 +475,7 @@ value_is_integral(struct value v)
 	if ((v.flags & NUMBER_DECIMAL) == 0)
 		return (v.flags & NUMBER_INTEGRAL) != 0;
 	return v.i % 10 == 0 && /* cheap test that usually fails */
-	    magnitude(v.i) % number_tens[v.extent] == 0;
+	    magnitude(v.i) % powers_of_ten[v.extent] == 0;
 }
 
 bool
@@ -490,10 +491,10 @@ value_to_int64(struct value v, int64_t *ret)
 	if (!value_is_integral(v))
 		return false;
 	if ((v.flags & NUMBER_DECIMAL) != 0) {
-		*ret = v.i == 0 ? 0 : v.i / (int64_t)number_tens[v.extent];
+		*ret = v.i == 0 ? 0 : v.i / (int64_t)powers_of_ten[v.extent];
 		return true;
 	}
-	d = decimal_of(v, scratch);
+	d = decimal_from_value(v, scratch);
 	return decimal_to_int64(&d, ret);
 }
 
@@ -521,7 +522,7 @@ number_to_double(struct value v, double *ret)
 	double d;
 
 	if ((v.flags & NUMBER_DECIMAL) != 0 && size <= DOUBLE_EXACT) {
-		*ret = (double)v.i / (double)number_tens[v.extent];
+		*ret = (double)v.i / (double)powers_of_ten[v.extent];
 		return true;
 	}
 	size = (uint64_t)v.i;
@@ -565,11 +566,11 @@ decimal_from_double(double d, struct value *ret)
 	for (unsigned places = 0; scaled < 1e15; places++) {
 		int64_t units = llrint(scaled);
 
-		if ((double)units / (double)number_tens[places] == size) {
+		if ((double)units / (double)powers_of_ten[places] == size) {
 			*ret = value_decimal(d < 0 ? -units : units, places);
 			return true;
 		}
-		scaled = size * (double)number_tens[places + 1];
+		scaled = size * (double)powers_of_ten[places + 1];
 	}
 	return false;
 }

@@ -21,12 +21,12 @@ enum {
 
 /* Most digits and decimal places in a DECIMAL. Distinct decimals of this size
  * map to distinct 64-bit floats, so such a float formats as its decimal. */
-enum { DIGITS_KEPT = 18, PLACES_MAX = 19 };
-extern const uint64_t number_tens[PLACES_MAX + 1]; /* 10^i */
+enum { DECIMAL_DIGITS_MAX = 18, PLACES_MAX = 19 };
+extern const uint64_t powers_of_ten[PLACES_MAX + 1]; /* 10^i */
 
 /* Returns units / 10^places without range checks; an int64 if `places` is 0. */
 static inline struct value
-number_counted(int64_t units, unsigned places)
+number_fixed_point(int64_t units, unsigned places)
 {
 	return (struct value){ .tag = places == 0 ? VALUE_INT : VALUE_NUM,
 		.flags = places == 0 ? 0 : NUMBER_DECIMAL,
@@ -46,7 +46,7 @@ struct decimal {
 
 /* Normalizes the number `v`. The result may point into `scratch`, which may be
  * NULL if `v` is stored as text. */
-struct decimal decimal_of(struct value v, char scratch[VALUE_NUMBER_TEXT]);
+struct decimal decimal_from_value(struct value v, char scratch[VALUE_NUMBER_TEXT]);
 
 /* Returns digit `i` as a character. */
 static inline char
@@ -116,7 +116,7 @@ struct real {
 };
 
 /* Converts a number. Returns false if it is out of range or has too many digits. */
-bool real_of(struct value v, struct real *ret);
+bool real_from_value(struct value v, struct real *ret);
 
 /* Compares two floats and returns -1, 0 or 1. */
 int real_cmp(struct real a, struct real b);
@@ -124,7 +124,7 @@ int real_cmp(struct real a, struct real b);
 /* Returns a + b, rounded to nearest even. */
 struct real real_add(struct real a, struct real b);
 /* Formats a NUMBER_REAL and returns the length. */
-size_t real_spell(struct value v, char out[VALUE_NUMBER_TEXT]);
+size_t real_format(struct value v, char out[VALUE_NUMBER_TEXT]);
 /* Converts to a value. Returns false if the result has no inline form. */
 bool real_to_value(struct real x, struct value *ret);
 

@@ -15,7 +15,7 @@
 #include "value/value.h"
 
 enum {
-	VALUE_PARTS_MAX = UINT16_MAX, /* members per node */
+	PROJECTION_MEMBERS_MAX = UINT16_MAX, /* members per node */
 	VALUE_NO_SLOT = 0, /* this slot is never written */
 	VALUE_SLOTS = UINT8_MAX + 1,
 };
@@ -29,16 +29,16 @@ value_is_missing(struct value v)
 	return !value_defined(v) && v.len == VALUE_MISSING.len;
 }
 
-struct value_part {
+struct projection_member {
 	struct str key;
-	const struct value_parts *parts; /* projection of the member's value */
+	const struct projection *parts; /* projection of the member's value */
 	uint8_t slot; /* used only if the parent member has a slot */
 };
 
-struct value_parts {
+struct projection {
 	/* Sorted by key. A final keyless entry applies to all other object
 	 * members and to array elements. */
-	const struct value_part *members;
+	const struct projection_member *members;
 	uint32_t n;
 	bool others; /* whether that final entry is selected */
 	uint64_t stamp; /* nonzero hash of the keys and `others` */
@@ -47,27 +47,27 @@ struct value_parts {
 /* Creates a node in `arena`. Copies the `n` members, whose keys must be
  * distinct, and borrows their subtrees. `others` is NULL to drop unnamed
  * members. */
-const struct value_parts *value_parts_new(struct arena *arena,
-    const struct value_part *members, size_t n,
-    const struct value_part *others);
+const struct projection *projection_new(struct arena *arena,
+    const struct projection_member *members, size_t n,
+    const struct projection_member *others);
 /* Returns the index of the member with this key, or `n` if there is none. */
-uint32_t value_parts_find(const struct value_parts *parts, struct str key);
+uint32_t projection_find(const struct projection *parts, struct str key);
 
 /* Works like value_from_json() with a projection. It accepts the same input and
  * reports the same errors, but needs less of the arena's budget. The result
  * does not borrow from `parts`. `ret_slots` may be NULL; only slots named in
  * the projection are written. */
-MUST_CHECK enum err value_parts_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, const struct value_parts *parts,
+MUST_CHECK enum err projection_from_json(struct arena *arena, struct str text,
+    const struct json_limits *limits, const struct projection *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag);
 
-/* Works like value_parts_from_json() for MessagePack. */
-MUST_CHECK enum err value_parts_from_msgpack(struct arena *arena,
+/* Works like projection_from_json() for MessagePack. */
+MUST_CHECK enum err projection_from_msgpack(struct arena *arena,
     struct str bytes, const struct msgpack_limits *limits,
-    const struct value_parts *parts, struct value *ret, struct value *ret_slots,
+    const struct projection *parts, struct value *ret, struct value *ret_slots,
     struct diag *diag);
 
 /* Fills the slots from `v`, which must contain only projected members. For
  * VALUE_UNDEF, the slots are marked unknown. For use by decoders. */
-void value_parts_place(const struct value_parts *parts, const struct value *v,
+void projection_fill_slots(const struct projection *parts, const struct value *v,
     struct value *slots);

@@ -139,7 +139,7 @@ static inline struct real
 real_from_decimal(uint64_t units, unsigned places, bool negative)
 {
 	unsigned zeros = units == 0 ? 0 : (unsigned)__builtin_clzll(units);
-	unsigned bits = 64 - (unsigned)__builtin_clzll(number_tens[places]);
+	unsigned bits = 64 - (unsigned)__builtin_clzll(powers_of_ten[places]);
 	wide low = (wide)(units << zeros) * reciprocals[places][1];
 	wide high = (wide)(units << zeros) * reciprocals[places][0] + (low >> 64);
 
@@ -196,19 +196,19 @@ real_add(struct real a, struct real b)
 static struct real
 power_of_ten(unsigned n)
 {
-	struct real x = real_from_u64(number_tens[MIN(n, (unsigned)PLACES_MAX)],
+	struct real x = real_from_u64(powers_of_ten[MIN(n, (unsigned)PLACES_MAX)],
 	    false);
 
 	return n <= PLACES_MAX ?
 	    x :
-	    real_multiply(x, real_from_u64(number_tens[n - PLACES_MAX], false));
+	    real_multiply(x, real_from_u64(powers_of_ten[n - PLACES_MAX], false));
 }
 
 /* Converts a number in text form. Returns false if it needs more than 128 bits. */
 static bool
 real_from_text(struct value v, struct real *ret)
 {
-	struct decimal d = decimal_of(v, NULL);
+	struct decimal d = decimal_from_value(v, NULL);
 	int64_t places = (int64_t)d.n - d.point;
 	wide m = 0;
 
@@ -238,7 +238,7 @@ as_real(struct value v, struct real *ret)
 }
 
 bool
-real_of(struct value v, struct real *ret)
+real_from_value(struct value v, struct real *ret)
 {
 	return as_real(v, ret);
 }
@@ -305,7 +305,7 @@ real_to_value(struct real x, struct value *ret)
 /* Generates digits until the truncated or rounded-up result is within half a
  * ULP (Steele and White). The bounds are inclusive if the mantissa is even. */
 size_t
-real_spell(struct value v, char out[VALUE_NUMBER_TEXT])
+real_format(struct value v, char out[VALUE_NUMBER_TEXT])
 {
 	uint64_t mantissa = (uint64_t)v.i;
 	unsigned bits = v.extent + 1; /* scaled so that half a ULP is 1 */
@@ -370,7 +370,7 @@ real_round(enum value_rounding op, struct value v, struct value *ret)
 	struct real x;
 	uint64_t whole;
 
-	if (!real_of(v, &x))
+	if (!real_from_value(v, &x))
 		return false;
 	negative = x.negative;
 	x.negative = false;

@@ -61,7 +61,7 @@ enum {
 	VALUE_NUMBER_TEXT = 32, /* scratch size for value_number_text() */
 };
 
-#define VALUE_BULK_MAX (UINT64_C(511) << 30)
+#define VALUE_SIZE_MAX (UINT64_C(511) << 30)
 #define VALUE_UNDEF ((struct value){ .tag = VALUE_UNDEFINED })
 #define VALUE_NIL ((struct value){ .tag = VALUE_NULL })
 
@@ -127,7 +127,7 @@ value_is_collection(struct value v)
  * children once per occurrence. Takes constant time, rounds up slightly at each
  * level and saturates at VALUE_SIZE_MAX. Sharing can make a value exponentially
  * larger than its memory, so check this before a traversal. */
-uint64_t value_bulk(struct value v);
+uint64_t value_total_size(struct value v);
 /* Returns the nesting depth, 0 for a scalar. Very large depths are rounded up
  * and saturate at VALUE_NESTED_MAX. */
 unsigned value_depth(struct value v);
@@ -198,7 +198,7 @@ value_is_flat(struct value v)
 struct value value_array(const struct value *items, size_t n);
 /* Creates an array from `items`, which holds the elements of `array` plus one
  * more. Usually examines only the new element. */
-struct value value_array_longer(struct value array, const struct value *items);
+struct value value_array_extend(struct value array, const struct value *items);
 /* Creates a set that borrows `items`. Sorts them in place and keeps the first
  * of any duplicates. */
 struct value value_set_from(struct value *items, size_t n);
@@ -211,7 +211,7 @@ struct value value_object_from(struct value_pair *pairs, size_t n);
 struct value value_object_sorted(const struct value_pair *pairs, size_t n);
 /* Works like value_object_from(), but returns ERR_CONFLICT if a key has two
  * different values. */
-MUST_CHECK enum err value_object_from_once(struct value_pair *pairs, size_t n,
+MUST_CHECK enum err value_object_from_strict(struct value_pair *pairs, size_t n,
     struct value *ret);
 
 /* Returns the value for `key`, or NULL if it is absent or `object` is not an object. */

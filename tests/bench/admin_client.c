@@ -19,9 +19,10 @@ bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki)
 	struct diag diag = { 0 };
 
 	*conn = (struct bench_conn){ .link = { .fd = -1 } };
-	if ((pki == NULL ? link_local(address, &conn->link, &diag) :
-		link_remote(address, pki, clock_mono_ns() + CONNECT_S * NS_PER_S,
-		&conn->link, &diag)) != OK)
+	if ((pki == NULL ? admin_conn_open_local(address, &conn->link, &diag) :
+			   admin_conn_open_remote(address, pki,
+			       clock_mono_ns() + CONNECT_S * NS_PER_S,
+			       &conn->link, &diag)) != OK)
 		return bench_fail(address, diag.text);
 	return bench_conn_queue(conn, WIRE_HELLO, (struct wire_field[]){
 	    { "protocol", value_int(WIRE_PROTOCOL) },
@@ -32,7 +33,7 @@ bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki)
 void
 bench_conn_fini(struct bench_conn *conn)
 {
-	link_close(&conn->link);
+	admin_conn_close(&conn->link);
 	buf_fini(&conn->in);
 	buf_fini(&conn->out);
 }
@@ -58,7 +59,7 @@ bool
 bench_conn_flush(struct bench_conn *conn)
 {
 	struct diag diag = { 0 };
-	enum err e = link_send(&conn->link, conn->out.data, conn->out.len,
+	enum err e = admin_conn_send(&conn->link, conn->out.data, conn->out.len,
 	    &diag);
 
 	buf_clear(&conn->out);
@@ -70,7 +71,7 @@ bench_conn_read(struct bench_conn *conn)
 {
 	struct diag diag = { 0 };
 
-	return link_read(&conn->link, 0, &conn->in, &diag) == OK ||
+	return admin_conn_read(&conn->link, 0, &conn->in, &diag) == OK ||
 	    bench_fail("cannot read", diag.text);
 }
 

@@ -11,7 +11,7 @@
 enum { BENCH_HEADER = 4 }; /* bytes of the big-endian frame length */
 
 struct bench_conn {
-	struct link link; /* fd is -1 when closed */
+	struct admin_conn link; /* fd is -1 when closed */
 	struct buf in, out;
 };
 

@@ -99,7 +99,7 @@ main(int argc, char **argv)
 		fprintf(stderr, "usage: agent_load_generator COUNT OPTION...\n");
 		return 2;
 	}
-	mem_settle();
+	mem_tune_for_daemon();
 	log_init("agent_load_generator", LOG_TEXT, LOG_ERROR);
 	agents = mem_calloc(count, sizeof(*agents));
 	for (unsigned long i = 0; i < count; i++)

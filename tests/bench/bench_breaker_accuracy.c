@@ -98,7 +98,7 @@ random_scenario(struct rng *rng, enum kind kind, unsigned i)
 struct simulation {
 	const struct scenario *s;
 	struct rng rng;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct arena *arena;
 	double pending[AGENTS];
 	uint64_t seq;
@@ -126,9 +126,9 @@ report_second(struct simulation *p, int64_t second)
 	for (a = 0; a < AGENTS; a++) {
 		double share = bad ? s->failures : s->background;
 		char name[16];
-		struct signal_bucket bucket = { .key = STR(KEY),
+		struct metric_bucket bucket = { .key = STR(KEY),
 			.start_s = BEGIN_S + second };
-		struct signal_report report = { .epoch = 1, .seq = p->seq,
+		struct metric_report report = { .epoch = 1, .seq = p->seq,
 			.buckets = &bucket, .n_buckets = 1 };
 
 		if (a == 0)
@@ -140,7 +140,8 @@ report_second(struct simulation *p, int64_t second)
 		    share);
 		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
-		IGNORE_RESULT(fleet_add(p->fleet, &report, BEGIN_S + second + 1));
+		IGNORE_RESULT(window_store_add(p->fleet, &report,
+		    BEGIN_S + second + 1));
 	}
 }
 
@@ -150,9 +151,9 @@ simulate(const struct scenario *s, uint64_t seed,
     const struct pipeline_policy *policy, struct value row)
 {
 	struct simulation p = {
-		.s = s, .fleet = fleet_new(), .arena = arena_new()
+		.s = s, .fleet = window_store_new(), .arena = arena_new()
 	};
-	struct pipeline_tick tick = pipeline_tick_of(p.fleet, 0, NS_PER_S,
+	struct pipeline_tick tick = pipeline_tick_init(p.fleet, 0, NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy });
 	struct outcome outcome = { .opened_s = -1, .low_volume = true };
 	unsigned a;
@@ -171,10 +172,10 @@ simulate(const struct scenario *s, uint64_t seed,
 		/* The circuit is open or is shedding load. */
 		if (result.state != ROW_CLOSED)
 			outcome.opened_s = now + 1 + PIPELINE_LATE_S;
-		if (now >= WINDOW_S && strcmp(result.kept, "evidence") != 0)
+		if (now >= WINDOW_S && strcmp(result.limited_by, "evidence") != 0)
 			outcome.low_volume = false;
 	}
-	fleet_free(p.fleet);
+	window_store_free(p.fleet);
 	arena_free(p.arena);
 	return outcome;
 }

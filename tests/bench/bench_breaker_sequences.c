@@ -78,7 +78,7 @@ struct stats {
 struct simulation {
 	const struct pipeline_policy *policy;
 	struct arena *arena; /* lives for the whole sequence */
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct value rows[PIPELINE_LATE_S + 1]; /* newest first */
 	struct client clients[AGENTS];
 	struct stats stats;
@@ -141,9 +141,9 @@ client_second(struct simulation *p, unsigned at, const struct segment *s,
 	struct value row = p->rows[PIPELINE_LATE_S];
 	struct row_breaker_state breaker;
 	double failing = at == 0 && s->outlier > 0 ? s->outlier : s->failing;
-	struct signal_bucket bucket = { .key = STR(KEY),
+	struct metric_bucket bucket = { .key = STR(KEY),
 		.start_s = BEGIN_S + second };
-	struct signal_report report = { .agent = str_from_c(c->name),
+	struct metric_report report = { .agent = str_from_c(c->name),
 		.epoch = 1, .seq = p->seq, .buckets = &bucket,
 		.n_buckets = 1 };
 
@@ -169,7 +169,7 @@ client_second(struct simulation *p, unsigned at, const struct segment *s,
 		bucket.probes_ok += good;
 		bucket.probes_failed += !good;
 	}
-	IGNORE_RESULT(fleet_add(p->fleet, &report, BEGIN_S + second + 1));
+	IGNORE_RESULT(window_store_add(p->fleet, &report, BEGIN_S + second + 1));
 	return bucket.sums.rejected > 0;
 }
 
@@ -185,7 +185,7 @@ with_field(struct simulation *p, struct value row, const char *name, struct valu
 static void
 tick(struct simulation *p, int64_t second)
 {
-	struct pipeline_tick tick = pipeline_tick_of(p->fleet,
+	struct pipeline_tick tick = pipeline_tick_init(p->fleet,
 	    (BEGIN_S + second + 1) * NS_PER_S, NS_PER_S,
 	    &(struct pipeline_active){ .policy = p->policy });
 	struct pipeline_result result;
@@ -236,7 +236,7 @@ run(const struct pipeline_policy *policy, const struct sequence *sequence,
     struct diag *diag)
 {
 	struct simulation p = { .policy = policy, .arena = arena_new(),
-		.fleet = fleet_new() };
+		.fleet = window_store_new() };
 	unsigned i;
 	enum err e;
 
@@ -257,7 +257,7 @@ run(const struct pipeline_policy *policy, const struct sequence *sequence,
 	    (unsigned long long)p.stats.probes,
 	    (unsigned long long)p.stats.bad,
 	    (unsigned long long)p.stats.rejected);
-	fleet_free(p.fleet);
+	window_store_free(p.fleet);
 	arena_free(p.arena);
 	return e;
 }

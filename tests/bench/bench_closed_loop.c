@@ -48,22 +48,25 @@ static const struct statistic {
 	size_t offset;
 	bool integer, higher_is_better;
 } statistics[] = {
-	{ "good", offsetof(struct loop_result, good), false, true },
-	{ "sent", offsetof(struct loop_result, sent), false, false },
-	{ "settled", offsetof(struct loop_result, settled), false, false },
-	{ "recovery_s", offsetof(struct loop_result, again_s), false, false },
-	{ "overloaded_s", offsetof(struct loop_result, short_s), false, false },
-	{ "replica_hours", offsetof(struct loop_result, replica_hours), false, false },
-	{ "changes", offsetof(struct loop_result, changes), true, false },
-	{ "opened", offsetof(struct loop_result, opened), true, false },
+	{ "good", offsetof(struct sim_run_result, good), false, true },
+	{ "sent", offsetof(struct sim_run_result, sent), false, false },
+	{ "settled", offsetof(struct sim_run_result, settled), false, false },
+	{ "recovery_s", offsetof(struct sim_run_result, recovery_s), false,
+	    false },
+	{ "overloaded_s", offsetof(struct sim_run_result, overloaded_s), false,
+	    false },
+	{ "replica_hours", offsetof(struct sim_run_result, replica_hours),
+	    false, false },
+	{ "changes", offsetof(struct sim_run_result, changes), true, false },
+	{ "opened", offsetof(struct sim_run_result, opened), true, false },
 };
 
 /* All seeds of one scenario, breaker and autoscaler. */
 struct job {
-	const struct loop_scenario *scenario;
+	const struct sim_scenario *scenario;
 	const char *rule, *scaler;
-	struct loop_options options;
-	struct loop_result *results;
+	struct sim_run_options options;
+	struct sim_run_result *results;
 };
 
 struct work_queue {
@@ -79,25 +82,25 @@ struct work_queue {
 /* Tracing one run */
 
 static void
-print_second(void *ctx, int64_t at_s, const struct loop_second *s,
+print_second(void *ctx, int64_t at_s, const struct sim_second *s,
     const char *note)
 {
 	UNUSED(ctx);
 	printf("%5lld calls %5u retries %5u rejected %5u sent %5u good %5u "
-	    "failed %5u | %3u/%u of %u | %s\n", (long long)at_s, s->made, s->again,
-	    s->denied, s->sent, s->good, s->failed, s->ready, s->replicas,
-	    s->desired, note);
+	       "failed %5u | %3u/%u of %u | %s\n",
+	    (long long)at_s, s->calls, s->retries, s->denied, s->sent, s->good,
+	    s->failed, s->ready, s->replicas, s->desired, note);
 }
 
 static void
-print_step(void *ctx, const struct loop_step *step)
+print_step(void *ctx, const struct sim_step *step)
 {
 	static const char *const kinds[] = { "admitted", "rejected",
 		"succeeded", "failed" };
 
 	UNUSED(ctx);
 	printf("%lld %u %u %s %lld\n", (long long)step->at_ms, step->agent,
-	    step->id, kinds[step->did], (long long)step->lasted_ms);
+	    step->id, kinds[step->kind], (long long)step->duration_ms);
 }
 
 /* Running */
@@ -107,7 +110,7 @@ run_one(struct work_queue *w, size_t i)
 {
 	size_t seeds = w->options->seeds, seed = i % seeds;
 	struct job *job = &w->jobs[i / seeds];
-	struct loop_options options = job->options;
+	struct sim_run_options options = job->options;
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -116,7 +119,7 @@ run_one(struct work_queue *w, size_t i)
 		options.second = print_second;
 	if (seed == 0 && w->options->steps)
 		options.step = print_step;
-	e = loop_run(job->scenario, &options, &job->results[seed], &diag);
+	e = sim_run_scenario(job->scenario, &options, &job->results[seed], &diag);
 	if (e == OK)
 		return;
 	pthread_mutex_lock(&w->lock);
@@ -200,9 +203,9 @@ job_init(const struct options *o, struct job *job, struct arena *arena,
     struct diag *diag)
 {
 	job->results = arena_array(arena, o->seeds, sizeof(*job->results));
-	job->options.rule = loop_rule_find(job->rule);
-	job->options.scaler = loop_scaler_find(job->scaler);
-	if (job->options.rule == NULL && strcmp(job->rule, "none") != 0)
+	job->options.breaker = sim_breaker_find(job->rule);
+	job->options.scaler = sim_scaler_find(job->scaler);
+	if (job->options.breaker == NULL && strcmp(job->rule, "none") != 0)
 		return err_set(diag, ERR_INVAL, "unknown breaker %s", job->rule);
 	if (job->options.scaler == NULL && strcmp(job->scaler, "none") != 0)
 		return err_set(diag, ERR_INVAL, "unknown autoscaler %s",
@@ -220,9 +223,9 @@ is_selected(const struct options *o, struct str name)
 }
 
 static enum err
-create_jobs(const struct options *o, const struct loop_scenarios *scenarios,
-    const struct loop_options *options, struct arena *arena, struct work_queue *w,
-    struct diag *diag)
+create_jobs(const struct options *o, const struct sim_scenarios *scenarios,
+    const struct sim_run_options *options, struct arena *arena,
+    struct work_queue *w, struct diag *diag)
 {
 	enum err e = OK;
 
@@ -294,10 +297,10 @@ load_and_run(const struct options *o, char **args, struct arena *arena,
     struct diag *diag)
 {
 	struct work_queue w = { .options = o, .lock = PTHREAD_MUTEX_INITIALIZER };
-	struct loop_options options = { .circuit = VALUE_UNDEF,
+	struct sim_run_options options = { .circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF };
 	struct pipeline_policy *policy = NULL;
-	struct loop_scenarios scenarios;
+	struct sim_scenarios scenarios;
 	struct buf text = { 0 };
 	enum err e = policy_read(o, args[0], arena, &policy, diag);
 
@@ -309,9 +312,9 @@ load_and_run(const struct options *o, char **args, struct arena *arena,
 		e = json_read(arena, "--target", o->target, &options.target,
 		    diag);
 	if (e == OK)
-		e = file_read(args[1], LOOP_FILE_MAX, &text, diag);
+		e = file_read(args[1], SIM_FILE_MAX, &text, diag);
 	if (e == OK)
-		e = loop_scenarios_read(arena, buf_str(&text), args[1],
+		e = sim_scenarios_read(arena, buf_str(&text), args[1],
 		    &scenarios, diag);
 	if (e == OK)
 		e = create_jobs(o, &scenarios, &options, arena, &w, diag);

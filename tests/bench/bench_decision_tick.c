@@ -23,21 +23,21 @@ enum { ROUNDS = 1000, SLICES = 20, AGENTS = 10, SECONDS = 60, IDLE = 10000, TICK
 
 struct bench {
 	struct arena *setup_arena, *arena, *scratch;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct pipeline_policy *policy, *constant;
-	struct pipeline_beside *shadow; /* NULL if there is no shadow version */
+	struct pipeline_shadow *shadow; /* NULL if there is no shadow version */
 };
 
 static void
 report_second(struct bench *b, int64_t second)
 {
 	static const struct hist_pair latency[] = { { 500, 5 }, { 520, 5 } };
-	const struct signal_sums sums = { .requests = 10, .cpu_sum = 0.5,
+	const struct metric_sums sums = { .requests = 10, .cpu_sum = 0.5,
 		.cpu_n = 1 };
 	unsigned a;
 
 	for (a = 0; a < AGENTS; a++) {
-		struct signal_bucket buckets[] = {
+		struct metric_bucket buckets[] = {
 			{ .key = STR(TARGET), .start_s = second, .sums = sums,
 			    .latency = latency, .n_latency = 2 },
 			{ .key = STR(CIRCUIT), .start_s = second,
@@ -45,13 +45,13 @@ report_second(struct bench *b, int64_t second)
 			    .n_latency = 2 },
 		};
 		char name[16];
-		struct signal_report report = { .epoch = 1,
+		struct metric_report report = { .epoch = 1,
 			.seq = (uint64_t)second, .buckets = buckets,
 			.n_buckets = 2 };
 
 		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
-		IGNORE_RESULT(fleet_add(b->fleet, &report, second + 1));
+		IGNORE_RESULT(window_store_add(b->fleet, &report, second + 1));
 	}
 }
 
@@ -111,11 +111,11 @@ print_result(const char *name, struct calibrated_samples *samples, double unit_n
 static struct pipeline_tick
 create_tick(const struct bench *b, const struct pipeline_policy *policy)
 {
-	struct pipeline_tick tick = pipeline_tick_of(b->fleet, NOW * NS_PER_S,
+	struct pipeline_tick tick = pipeline_tick_init(b->fleet, NOW * NS_PER_S,
 	    10 * NS_PER_S, &(struct pipeline_active){ .policy = policy });
 
 	tick.scratch = b->scratch;
-	tick.beside = b->shadow;
+	tick.shadow = b->shadow;
 	return tick;
 }
 
@@ -147,7 +147,7 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 		else
 			pipeline_target(&tick, row, &observed, b->arena,
 			    &result);
-		if (result.failure != PIPELINE_GOOD)
+		if (result.failure != PIPELINE_OK)
 			return ERR_EVAL;
 		if (i % ROUNDS == ROUNDS - 1)
 			calibrated_add(&samples, cpu_ns(begin) / ROUNDS);
@@ -201,9 +201,9 @@ measure_idle(struct bench *b, bool rows)
 	struct str week = STR("");
 	enum err e = OK;
 
-	tick.keeps_usual = true;
+	tick.store_baselines = true;
 	for (int64_t hour = -170; hour < 0; hour++)
-		week = usual_add(b->setup_arena, week, NOW / 3600 + hour, 4);
+		week = baseline_add(b->setup_arena, week, NOW / 3600 + hour, 4);
 	for (int i = 0; i < IDLE && e == OK; i++)
 		e = build_idle_row(b, &tick, week, i, &targets[i]);
 	for (int t = 0; t < TICKS && e == OK; t++) {
@@ -233,13 +233,13 @@ main(int argc, char **argv)
 	static const char circuit[] = "{\"key\": \"" CIRCUIT "\", \"version\":"
 	    " 0, \"state\": \"closed\", \"spec\": {}}";
 	struct bench b = { .setup_arena = arena_new(), .arena = arena_new(),
-		.scratch = arena_new(), .fleet = fleet_new() };
+		.scratch = arena_new(), .fleet = window_store_new() };
 	bool rows = argc == 3 && strcmp(argv[2], "--rows") == 0;
 	enum err e = argc < 2 ? ERR_INVAL : prepare(&b, argv[1]);
 
 	if (e == OK)
 		e = measure(&b, "target_tick", target, false, b.policy, rows);
-	b.shadow = &(struct pipeline_beside){ .active = {
+	b.shadow = &(struct pipeline_shadow){ .active = {
 						  .policy = b.policy } };
 	if (e == OK)
 		e = measure(&b, "target_shadow", target, false, b.policy, rows);
@@ -253,7 +253,7 @@ main(int argc, char **argv)
 		e = measure_idle(&b, rows);
 	pipeline_policy_free(b.policy);
 	pipeline_policy_free(b.constant);
-	fleet_free(b.fleet);
+	window_store_free(b.fleet);
 	arena_free(b.scratch);
 	arena_free(b.arena);
 	arena_free(b.setup_arena);

@@ -79,7 +79,7 @@ struct decoded {
 struct bench {
 	struct arena *setup_arena, *arena;
 	struct rego_query *query;
-	const struct value_parts *reads; /* the input paths that the query reads */
+	const struct projection *reads; /* the input paths that the query reads */
 	struct rego_eval eval; /* shared by all evaluations, except the input */
 	struct str *lines;
 	struct value *inputs; /* fully decoded */
@@ -104,7 +104,7 @@ eval_once(struct bench *b, size_t i, enum input_form form)
 	    form == JSON		    ? b->slots :
 				      b->decoded[i].slots;
 	if (form == JSON &&
-	    value_parts_from_json(b->arena, b->lines[i], &json_limits_default,
+	    projection_from_json(b->arena, b->lines[i], &json_limits_default,
 		b->reads, &b->eval.input, b->slots, NULL) != OK)
 		return false;
 	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
@@ -378,7 +378,7 @@ decode_inputs(struct bench *b)
 	b->decoded = arena_array(b->setup_arena, b->n, sizeof(*b->decoded));
 	for (size_t i = 0; i < b->n; i++) {
 		b->decoded[i].slots = slots + i * n;
-		if (value_parts_from_json(b->setup_arena, b->lines[i],
+		if (projection_from_json(b->setup_arena, b->lines[i],
 			&json_limits_default, b->reads, &b->decoded[i].input,
 			b->decoded[i].slots, NULL) != OK)
 			return false;
@@ -401,7 +401,7 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 		e = rego_prepare(policy, str_from_c(query), NULL, &b->query,
 		    &errors);
 	if (e == OK)
-		b->reads = rego_query_reads(b->query, b->setup_arena);
+		b->reads = rego_query_input_projection(b->query, b->setup_arena);
 	if (e == OK && batch)
 		b->eval.batch = rego_batch_new(policy);
 	rego_policy_unref(policy);

@@ -36,14 +36,14 @@ static const char yaml[] =
     "- {match: queue_depth, target: '${job}', signal: gauge, name: depth}\n";
 
 static bool
-on_sample(void *arg, const struct source_take *t)
+on_sample(void *arg, const struct metric_update *t)
 {
 	*(uint64_t *)arg += t->sums.requests;
 	return true;
 }
 
 static void
-on_count(void *arg, const char *source, enum source_fate fate, uint64_t n)
+on_count(void *arg, const char *source, enum sample_outcome fate, uint64_t n)
 {
 	UNUSED(arg);
 	UNUSED(source);
@@ -134,11 +134,11 @@ put_metric(struct buf *scope, unsigned i, double value, int64_t time_ms)
 static void
 ingest_body(const struct receiver *to, struct buf *request, int64_t now_ms)
 {
-	const struct source_body body = { buf_str(request), "", false };
+	const struct push_body body = { buf_str(request), "", false };
 	struct diag diag = { 0 };
 
-	MUST((to->otlp != NULL ? otlp_take(to->otlp, &body, now_ms, &diag) :
-	    remote_take(to->remote, body.bytes, now_ms, &diag)) == OK);
+	MUST((to->otlp != NULL ? otlp_ingest(to->otlp, &body, now_ms, &diag) :
+	    remote_write_ingest(to->remote, body.bytes, now_ms, &diag)) == OK);
 }
 
 static void
@@ -201,7 +201,7 @@ measure(const struct receiver *to, const uint64_t *counted)
 			if (to->otlp != NULL)
 				otlp_poll(to->otlp, now_ms);
 			else
-				remote_poll(to->remote, now_ms);
+				remote_write_poll(to->remote, now_ms);
 		}
 		s += (double)(clock() - begin) / CLOCKS_PER_SEC;
 	}
@@ -245,7 +245,7 @@ measure_histograms(struct otlp *otlp)
 	for (unsigned round = 1; round <= 2; round++) {
 		int64_t now_ms = NOW_MS + (int64_t)(ROUNDS + round) * ROUND_MS;
 		struct buf request = { 0 }, resource = { 0 }, scope = { 0 };
-		struct source_body body = { .encoding = "" };
+		struct push_body body = { .encoding = "" };
 		clock_t begin;
 
 		for (unsigned i = 0; i < PUSH_SAMPLES_MAX; i++)
@@ -255,7 +255,7 @@ measure_histograms(struct otlp *otlp)
 		put_message(&request, 1, &resource);
 		body.bytes = buf_str(&request);
 		begin = clock();
-		MUST(otlp_take(otlp, &body, now_ms, &diag) == ERR_LIMIT);
+		MUST(otlp_ingest(otlp, &body, now_ms, &diag) == ERR_LIMIT);
 		ms = (double)(clock() - begin) * 1000 / CLOCKS_PER_SEC;
 		buf_fini(&request);
 	}
@@ -266,7 +266,7 @@ int
 main(void)
 {
 	uint64_t counted = 0;
-	const struct source_owner owner = { on_sample, on_count, NULL, &counted };
+	const struct collector_sink owner = { on_sample, on_count, NULL, &counted };
 	struct arena *arena = arena_new();
 	struct receiver remote = { .name = "remote_write" };
 	struct receiver otlp = { .name = "otlp" };
@@ -274,12 +274,12 @@ main(void)
 	struct diag diag = { 0 };
 
 	MUST(yaml_to_value(arena, str_from_c(yaml), NULL, &v, &diag) == OK);
-	MUST(remote_open(arena, v, &owner, &remote.remote, &diag) == OK);
+	MUST(remote_write_open(arena, v, &owner, &remote.remote, &diag) == OK);
 	MUST(otlp_open(arena, v, &owner, &otlp.otlp, &diag) == OK);
 	measure(&remote, &counted);
 	measure(&otlp, &counted);
 	measure_histograms(otlp.otlp);
-	remote_close(remote.remote);
+	remote_write_close(remote.remote);
 	otlp_close(otlp.otlp);
 	arena_free(arena);
 	return 0;

@@ -82,10 +82,10 @@ format_agent(char text[16], size_t i)
 	return str_from(text, (size_t)snprintf(text, 16, "agent-%zu", i));
 }
 
-static struct signal_bucket
+static struct metric_bucket
 build_bucket(struct str key, int64_t at_s, const struct shape *shape)
 {
-	return (struct signal_bucket){ .key = key, .start_s = at_s,
+	return (struct metric_bucket){ .key = key, .start_s = at_s,
 		.latency = shape->pairs, .n_latency = shape->n,
 		.sums = { .requests = shape->total,
 		.errors = shape->total / 50, .cpu_sum = 0.5, .cpu_n = 1,
@@ -93,26 +93,26 @@ build_bucket(struct str key, int64_t at_s, const struct shape *shape)
 }
 
 static void
-watch_all(struct fleet *fleet, const unsigned windows_s[2], size_t targets,
+watch_all(struct window_store *fleet, const unsigned windows_s[2], size_t targets,
     size_t circuits)
 {
-	struct signal_watch watch = { .n_windows = 2,
+	struct window_watch watch = { .n_windows = 2,
 		.windows_s = { windows_s[0], windows_s[1] } };
 	char key[48];
 	size_t i;
 
-	fleet_watch_begin(fleet);
+	window_store_watch_begin(fleet);
 	for (i = 0; i < targets; i++) {
 		watch.key = format_key(key, false, i);
-		fleet_watch(fleet, &watch);
+		window_store_watch(fleet, &watch);
 	}
 	watch.windows_s[0] = 30;
 	watch.n_windows = 1;
 	for (i = 0; i < circuits; i++) {
 		watch.key = format_key(key, true, i);
-		fleet_watch(fleet, &watch);
+		window_store_watch(fleet, &watch);
 	}
-	fleet_watch_end(fleet);
+	window_store_watch_end(fleet);
 }
 
 static double
@@ -127,9 +127,9 @@ cpu_s(void)
 /* Reading */
 
 static double
-read_ns(struct fleet *fleet, struct str key, unsigned window_s)
+read_ns(struct window_store *fleet, struct str key, unsigned window_s)
 {
-	static struct signal_stats stats;
+	static struct window_stats stats;
 	double best = INFINITY;
 	uint64_t sum = 0;
 	int i, k;
@@ -138,7 +138,7 @@ read_ns(struct fleet *fleet, struct str key, unsigned window_s)
 		double begin = cpu_s();
 
 		for (i = 0; i < READS; i++) {
-			fleet_read(fleet, key, window_s, NOW, &stats);
+			window_store_read(fleet, key, window_s, NOW, &stats);
 			sum += stats.latency.total;
 		}
 		best = MIN(best, (cpu_s() - begin) / READS * 1e9);
@@ -152,11 +152,11 @@ static void
 read_windows(const char *name, uint32_t inflation)
 {
 	static const unsigned read_s[] = { 10, 60, 600, 3600 };
-	struct signal_watch watch = { .windows_s = { 10, 60, 600, 3600 },
+	struct window_watch watch = { .windows_s = { 10, 60, 600, 3600 },
 		.n_windows = ARRAY_LEN(read_s) };
 	struct shape *shapes = random_shapes(LATENCIES / PER_TARGET);
 	struct shape *inflated = random_shapes(LATENCIES / PER_TARGET);
-	struct fleet *fleet = fleet_new();
+	struct window_store *fleet = window_store_new();
 	char key[48], agent[16];
 	int64_t s;
 	size_t a, i;
@@ -165,25 +165,25 @@ read_windows(const char *name, uint32_t inflation)
 		inflated[i / HIST_BUCKETS].pairs[i % HIST_BUCKETS].count *=
 		    inflation;
 	watch.key = format_key(key, false, 0);
-	fleet_watch_begin(fleet);
-	fleet_watch(fleet, &watch);
-	fleet_watch_end(fleet);
+	window_store_watch_begin(fleet);
+	window_store_watch(fleet, &watch);
+	window_store_watch_end(fleet);
 	for (s = NOW - 3700; s < NOW + 2; s++)
 		for (a = 0; a < PER_TARGET; a++) {
-			struct signal_bucket bucket = build_bucket(format_key(key,
+			struct metric_bucket bucket = build_bucket(format_key(key,
 			    false, 0), s, &(a == 0 ? inflated : shapes)[(s * 5 +
 			    (int64_t)a) % SHAPES]);
-			struct signal_report report = { .epoch = 1,
+			struct metric_report report = { .epoch = 1,
 				.agent = format_agent(agent, a),
 				.seq = (uint64_t)s, .buckets = &bucket,
 				.n_buckets = 1 };
 
-			IGNORE_RESULT(fleet_add(fleet, &report, s + 1));
+			IGNORE_RESULT(window_store_add(fleet, &report, s + 1));
 		}
 	for (a = 0; a < ARRAY_LEN(read_s); a++)
 		printf("%s_%u %.0f\n", name, read_s[a],
 		    read_ns(fleet, format_key(key, false, 0), read_s[a]));
-	fleet_free(fleet);
+	window_store_free(fleet);
 	mem_free(shapes);
 	mem_free(inflated);
 }
@@ -203,11 +203,11 @@ encode_report(size_t a, int64_t at_s, const struct shape *shapes,
 
 	for (i = 0; i < PER_AGENT; i++) {
 		char *key = arena_alloc(arena, 48);
-		struct signal_bucket bucket = build_bucket(format_key(key, false,
+		struct metric_bucket bucket = build_bucket(format_key(key, false,
 		    (a / PER_TARGET) * PER_AGENT + i), at_s,
 		    &shapes[(a * 7 + i + (size_t)at_s) % SHAPES]);
 
-		list[i] = signal_bucket_value(arena, &bucket);
+		list[i] = metric_bucket_to_value(arena, &bucket);
 	}
 	if (wire_encode_fields(WIRE_REPORT, (struct wire_field[]){
 	    { "agent", value_string(format_agent(agent, a)) },
@@ -223,24 +223,24 @@ encode_report(size_t a, int64_t at_s, const struct shape *shapes,
 
 /* Decodes a report and adds it to the windows, as the controller does. */
 static bool
-ingest_report(struct fleet *fleet, struct str bytes, int64_t now_s)
+ingest_report(struct window_store *fleet, struct str bytes, int64_t now_s)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct signal_report report;
+	struct metric_report report;
 	struct diag diag = { 0 };
-	enum signal_taken accepted = SIGNAL_FULL;
+	enum window_add_result accepted = WINDOW_FULL;
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 	if (e == OK)
-		e = signal_report_parse(arena, message.fields, &report, &diag);
+		e = metric_report_parse(arena, message.fields, &report, &diag);
 	if (e == OK)
-		accepted = fleet_add(fleet, &report, now_s);
+		accepted = window_store_add(fleet, &report, now_s);
 	else
 		fprintf(stderr, "bench_metric_windows: %s\n", diag.text);
 	arena_free(arena);
-	return accepted == SIGNAL_TAKEN;
+	return accepted == WINDOW_ACCEPTED;
 }
 
 static void
@@ -249,7 +249,7 @@ run_ingest(void)
 	static const unsigned windows_s[2] = { 60, 600 };
 	static struct buf bytes[AGENTS];
 	struct shape *shapes = random_shapes(LATENCIES / PER_TARGET);
-	struct fleet *fleet = fleet_new();
+	struct window_store *fleet = window_store_new();
 	size_t a, length = 0, accepted = 0;
 	struct calibrated_samples busy = { .n = 0 };
 	double begin;
@@ -278,7 +278,7 @@ run_ingest(void)
 	printf("ingest_bytes %.1f\n", (double)length / INGEST_S / 1e6);
 	for (a = 0; a < AGENTS; a++)
 		buf_fini(&bytes[a]);
-	fleet_free(fleet);
+	window_store_free(fleet);
 	mem_free(shapes);
 }
 
@@ -301,14 +301,14 @@ resident_mib(void)
 /* Reports ten seconds of latencies in one bucket. The windows end up with the
  * same content in a tenth of the time. */
 static void
-report_ten_seconds(struct fleet *fleet, size_t a, int64_t at_s,
+report_ten_seconds(struct window_store *fleet, size_t a, int64_t at_s,
     const struct shape *shapes)
 {
 	enum { CIRCUITS_PER_AGENT = CIRCUITS * PER_CIRCUIT / AGENTS };
-	static struct signal_bucket buckets[PER_AGENT + CIRCUITS_PER_AGENT];
+	static struct metric_bucket buckets[PER_AGENT + CIRCUITS_PER_AGENT];
 	static char keys[PER_AGENT + CIRCUITS_PER_AGENT][48];
 	char agent[16];
-	struct signal_report report = { .agent = format_agent(agent, a),
+	struct metric_report report = { .agent = format_agent(agent, a),
 		.epoch = 1, .seq = (uint64_t)at_s, .buckets = buckets,
 		.n_buckets = ARRAY_LEN(buckets) };
 	size_t i;
@@ -323,18 +323,20 @@ report_ten_seconds(struct fleet *fleet, size_t a, int64_t at_s,
 		    (circuit ? i - PER_AGENT : i)), at_s,
 		    &shapes[(a * 7 + i + (size_t)at_s / 10) % SHAPES]);
 	}
-	IGNORE_RESULT(fleet_add(fleet, &report, at_s + 1));
+	IGNORE_RESULT(window_store_add(fleet, &report, at_s + 1));
 }
 
 /* Measures the block that is persisted every ten seconds. */
 static void
-measure_block(struct fleet *fleet)
+measure_block(struct window_store *fleet)
 {
 	struct buf buf = { 0 };
 	double begin = cpu_s();
 
-	IGNORE_RESULT(fleet_slot_write(fleet, &(struct slot_span){ NOW - 10,
-	    SIGNAL_TEN_S, SIGNAL_TEN_S }, true, &buf));
+	IGNORE_RESULT(window_store_write_block(fleet,
+	    &(struct block_span){
+		NOW - 10, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
+	    true, &buf));
 	printf("block_write %.1f\n", (cpu_s() - begin) * 1000);
 	printf("block_bytes %.2f\n", (double)buf.len / (1 << 20));
 	buf_fini(&buf);
@@ -344,9 +346,9 @@ static int
 run_memory(void)
 {
 	static const unsigned windows_s[2] = { 60, 600 };
-	static struct signal_stats stats;
+	static struct window_stats stats;
 	struct shape *shapes = random_shapes(10 * LATENCIES / PER_TARGET);
-	struct fleet *fleet = fleet_new();
+	struct window_store *fleet = window_store_new();
 	double before = resident_mib();
 	char key[48];
 	int64_t s;
@@ -358,15 +360,16 @@ run_memory(void)
 			report_ten_seconds(fleet, a, s, shapes);
 	printf("memory %.0f\n", resident_mib() - before);
 	measure_block(fleet);
-	fleet_read(fleet, format_key(key, false, TARGETS - 1), 600, NOW, &stats);
+	window_store_read(fleet, format_key(key, false, TARGETS - 1), 600, NOW,
+	    &stats);
 	if (stats.latency.total != 600 * LATENCIES ||
-	    stats.agents_now != PER_TARGET) {
+	    stats.agents_active != PER_TARGET) {
 		fprintf(stderr, "bench_metric_windows: unexpected window "
 		    "content: %llu latencies from %u agents\n",
-		    (unsigned long long)stats.latency.total, stats.agents_now);
+		    (unsigned long long)stats.latency.total, stats.agents_active);
 		return 1;
 	}
-	fleet_free(fleet);
+	window_store_free(fleet);
 	mem_free(shapes);
 	return 0;
 }

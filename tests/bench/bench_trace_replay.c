@@ -261,7 +261,7 @@ mean_rate(const struct trace *t, int64_t now, double *ret)
 	unsigned n = 0;
 
 	*ret = 0;
-	for (s = MAX(now - LOOP_HPA_RATE_S, 0); s < now; s++) {
+	for (s = MAX(now - SIM_HPA_RATE_S, 0); s < now; s++) {
 		if (t->seconds[s] == NULL || t->seconds[s]->rate < 0)
 			continue;
 		*ret += t->seconds[s]->rate;
@@ -275,28 +275,28 @@ static void
 hpa_run(const struct trace *t, int64_t scale_down_stabilization_s, const char *name)
 {
 	struct workload workload = workload_from_trace(t);
-	struct loop_hpa *hpa = loop_hpa_new(workload.replicas, MAX_REPLICAS,
+	struct sim_hpa *hpa = sim_hpa_new(workload.replicas, MAX_REPLICAS,
 	    scale_down_stabilization_s);
 	double rate;
 	int64_t now;
 
 	for (now = 0; now < (int64_t)t->n_seconds; now++) {
 		workload_tick(&workload, now);
-		if (now > 0 && now % LOOP_HPA_S == 0 && mean_rate(t, now, &rate))
-			workload_scale(&workload, now, loop_hpa_decide(hpa, now,
+		if (now > 0 && now % SIM_HPA_S == 0 && mean_rate(t, now, &rate))
+			workload_scale(&workload, now, sim_hpa_decide(hpa, now,
 			    workload.replicas, rate, t->capacity * UTILIZATION),
 			    t->seconds[now]);
 		workload_serve(&workload, t, t->seconds[now]);
 	}
 	workload_print(&workload, t, name);
-	loop_hpa_free(hpa);
+	sim_hpa_free(hpa);
 }
 
 /* Regent */
 
 struct replay {
 	const struct trace *trace;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct arena *row_arena, *spare, *arena; /* `arena` is reset every tick */
 	struct value row;
 	const char *key;
@@ -308,9 +308,9 @@ struct replay {
 static void
 report_second(struct replay *r, int64_t second, const struct trace_row *row)
 {
-	struct signal_bucket bucket = { .key = str_from_c(r->key),
+	struct metric_bucket bucket = { .key = str_from_c(r->key),
 		.start_s = BEGIN_S + second };
-	struct signal_report report = { .agent = STR("agent"), .epoch = 1,
+	struct metric_report report = { .agent = STR("agent"), .epoch = 1,
 		.seq = ++r->seq, .buckets = &bucket, .n_buckets = 1 };
 	struct hist_pair latency;
 
@@ -329,13 +329,13 @@ report_second(struct replay *r, int64_t second, const struct trace_row *row)
 		bucket.latency = &latency;
 		bucket.n_latency = 1;
 	}
-	IGNORE_RESULT(fleet_add(r->fleet, &report, BEGIN_S + second + 1));
+	IGNORE_RESULT(window_store_add(r->fleet, &report, BEGIN_S + second + 1));
 }
 
 /* History size */
 
 static struct {
-	struct chapter chapter;
+	struct history_segment chapter;
 	struct buf records;
 	uint64_t tapes; /* bytes of recorded inputs, uncompressed */
 	uint64_t seconds; /* summed over all targets */
@@ -351,14 +351,14 @@ record_decision(struct replay *r, const struct pipeline_observed *observed,
 		.number = history_stats.chapter.records + 1,
 		.time_ns = r->tick.tick_ns,
 		.key = str_from_c(r->key),
-		.names = { STR(""), STR("") }
+		.blobs = { STR(""), STR("") }
 	};
 	struct buf body = { 0 };
 	struct value tape;
 
 	if (!history_stats.on || !value_defined(result->row) || result->quiet)
 		return;
-	tape = pipeline_tape(&r->tick, r->fleet, ROW_TARGET, r->row, observed,
+	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, r->row, observed,
 	    r->arena);
 	value_to_msgpack(tape, &body);
 	history_stats.tapes += body.len;
@@ -370,20 +370,20 @@ record_decision(struct replay *r, const struct pipeline_observed *observed,
 	    &body);
 	record.body = buf_str(&body);
 	record_put(&record, &history_stats.records);
-	chapter_note(&history_stats.chapter, &record);
+	segment_add_record(&history_stats.chapter, &record);
 	buf_fini(&body);
 }
 
 static void
 history_stats_print(void)
 {
-	struct loaded loaded = { 0 };
+	struct loaded_segment loaded = { 0 };
 	struct buf file = { 0 }, packed = { 0 };
 	double n = (double)history_stats.chapter.records, bytes, per_day;
 
 	batch_put(buf_str(&history_stats.records), &file);
-	IGNORE_RESULT(chapter_scan(buf_str(&file), &loaded));
-	chapter_pack(&history_stats.chapter, &loaded, &packed);
+	IGNORE_RESULT(segment_scan(buf_str(&file), &loaded));
+	segment_compress(&history_stats.chapter, &loaded, &packed);
 	bytes = (double)packed.len / n;
 	per_day = n / (double)history_stats.seconds * 86400;
 	printf("history size decisions %.0f per_target_day %.0f bytes %.0f "
@@ -395,7 +395,7 @@ history_stats_print(void)
 	buf_fini(&file);
 	buf_fini(&packed);
 	buf_fini(&history_stats.records);
-	chapter_fini(&history_stats.chapter);
+	segment_fini(&history_stats.chapter);
 }
 
 /* Applies a decision to the target's row, as committing it would. */
@@ -451,7 +451,7 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
     const char *name, const char *spec, struct diag *diag)
 {
 	struct workload workload = workload_from_trace(t);
-	struct replay r = { .trace = t, .fleet = fleet_new(),
+	struct replay r = { .trace = t, .fleet = window_store_new(),
 		.row_arena = arena_new(), .spare = arena_new(),
 		.arena = arena_new() };
 	int64_t now;
@@ -460,7 +460,7 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 	r.key = arena_printf(r.arena, "eu/traces/deployment/" STR_FMT,
 	    STR_ARG(t->name));
 	r.key = mem_memdup0(r.key, strlen(r.key));
-	r.tick = pipeline_tick_of(r.fleet, 0, TICK_S * NS_PER_S,
+	r.tick = pipeline_tick_init(r.fleet, 0, TICK_S * NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy, .version = 1,
 	    .activation = 1 });
 	e = value_from_json(r.row_arena, str_from_c(arena_printf(r.arena,
@@ -476,7 +476,7 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 	}
 	history_stats.seconds += history_stats.on ? t->n_seconds : 0;
 	workload_print(&workload, t, name);
-	fleet_free(r.fleet);
+	window_store_free(r.fleet);
 	arena_free(r.row_arena);
 	arena_free(r.spare);
 	arena_free(r.arena);
@@ -505,7 +505,7 @@ data_read(struct arena *arena, const char *path, const struct trace *traces,
 	tracked = *value_object_get_c(data, "tracked");
 	for (i = 0; i < n; i++) {
 		struct value_pair pair = { value_string_c("request_rate"),
-			signal_rounded(arena,
+			metric_round(arena,
 			    traces[i].capacity * UTILIZATION) };
 		struct value_pair *stored = arena_array(arena, 1, sizeof(pair));
 

@@ -31,7 +31,7 @@ struct generator {
 	const char *dir;
 	char (*keys)[64];
 	size_t n;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct history *history;
 	uint64_t seq, revision;
 	struct rng rng;
@@ -60,39 +60,39 @@ desired_at(size_t target, int64_t minute)
 static void
 report(struct generator *gen, size_t agent, int64_t minute)
 {
-	struct signal_bucket *buckets = mem_calloc(gen->n, sizeof(*buckets));
+	struct metric_bucket *buckets = mem_calloc(gen->n, sizeof(*buckets));
 	static const struct hist_pair latency[] = { { 300, 40 }, { 310, 15 },
 		{ 330, 5 } };
 	char name[32];
-	struct signal_report report = {
+	struct metric_report report = {
 		.epoch = 1, .seq = ++gen->seq, .buckets = buckets
 	};
-	int64_t start_s = minute * SLOT_MINUTE_S + SLOT_MINUTE_S - 5;
+	int64_t start_s = minute * BLOCK_MINUTE_S + BLOCK_MINUTE_S - 5;
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), "node-%zu", agent));
 	report.agent = str_from_c(name);
 	for (size_t i = 0; i < gen->n; i++) {
-		struct signal_bucket *b = &buckets[report.n_buckets];
+		struct metric_bucket *b = &buckets[report.n_buckets];
 
 		if ((i + agent) % AGENTS >= REPORTERS)
 			continue;
-		*b = (struct signal_bucket){ .key = str_from_c(gen->keys[i]),
+		*b = (struct metric_bucket){ .key = str_from_c(gen->keys[i]),
 			.start_s = start_s,
 			.latency = latency,
 			.n_latency = ARRAY_LEN(latency) };
-		b->sums.requests = rate_at(i, minute) * SLOT_MINUTE_S / REPORTERS;
+		b->sums.requests = rate_at(i, minute) * BLOCK_MINUTE_S / REPORTERS;
 		b->sums.errors = b->sums.requests / 500;
 		report.n_buckets++;
 	}
-	IGNORE_RESULT(fleet_add(gen->fleet, &report, start_s + 1));
+	IGNORE_RESULT(window_store_add(gen->fleet, &report, start_s + 1));
 	mem_free(buckets);
 }
 
 static enum err
 add_block(struct generator *gen, int64_t minute, struct diag *diag)
 {
-	const struct slot_span span = { minute * SLOT_MINUTE_S, SLOT_MINUTE_S,
-		SLOT_MINUTE_S };
+	const struct block_span span = { minute * BLOCK_MINUTE_S, BLOCK_MINUTE_S,
+		BLOCK_MINUTE_S };
 	struct buf records = { 0 };
 	char path[4096];
 	enum err e = OK;
@@ -100,9 +100,9 @@ add_block(struct generator *gen, int64_t minute, struct diag *diag)
 
 	for (size_t i = 0; i < AGENTS; i++)
 		report(gen, i, minute);
-	IGNORE_RESULT(fleet_slot_write(gen->fleet, &span, false, &records));
+	IGNORE_RESULT(window_store_write_block(gen->fleet, &span, false, &records));
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots/%d-%lld", gen->dir,
-	    SLOT_MINUTE_S, (long long)(span.start_s - span.start_s % FILE_S)));
+	    BLOCK_MINUTE_S, (long long)(span.start_s - span.start_s % FILE_S)));
 	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		e = err_errno(diag, path);
@@ -129,7 +129,7 @@ add_record(struct generator *gen, enum history_kind kind, const char *key,
 		.revision = ++gen->revision,
 		.time_ns = time_ns,
 		.key = str_from_c(key),
-		.names = { STR(""), STR("") },
+		.blobs = { STR(""), STR("") },
 		.body = buf_str(&body) });
 	buf_fini(&body);
 }
@@ -149,7 +149,7 @@ static void
 add_decision(struct generator *gen, struct arena *arena, size_t target,
     int64_t minute)
 {
-	int64_t tick_ns = minute * SLOT_MINUTE_S * NS_PER_S;
+	int64_t tick_ns = minute * BLOCK_MINUTE_S * NS_PER_S;
 	unsigned desired = desired_at(target, minute);
 	struct value key = value_string_c(gen->keys[target]);
 	struct value decision = ROW_WRITE(arena, decision, .key = key,
@@ -168,7 +168,7 @@ static void
 add_checkpoint(struct generator *gen, struct arena *arena, int64_t minute)
 {
 	struct value_pair *pairs = arena_array(arena, gen->n, sizeof(*pairs));
-	int64_t tick_ns = minute * SLOT_MINUTE_S * NS_PER_S;
+	int64_t tick_ns = minute * BLOCK_MINUTE_S * NS_PER_S;
 	bool is_full = minute % 60 == 0;
 	size_t n = 0;
 
@@ -205,8 +205,8 @@ add_history(struct generator *gen, int64_t minute, struct diag *diag)
 	arena_free(arena);
 	e = history_write(gen->history, diag);
 	if (e == OK && minute % COMPRESS_MINUTES == 0)
-		e = history_work(gen->history,
-		    minute * SLOT_MINUTE_S * NS_PER_S, diag);
+		e = history_compact(gen->history,
+		    minute * BLOCK_MINUTE_S * NS_PER_S, diag);
 	return e;
 }
 
@@ -216,8 +216,8 @@ static enum err
 generate(struct generator *gen, int64_t minutes, struct diag *diag)
 {
 	const struct history_options options = { .max_bytes = UINT64_C(8) << 30,
-		.keep_ns = INT64_C(8) * 24 * 3600 * NS_PER_S };
-	int64_t end = clock_wall_ns() / NS_PER_S / SLOT_MINUTE_S;
+		.retention_ns = INT64_C(8) * 24 * 3600 * NS_PER_S };
+	int64_t end = clock_wall_ns() / NS_PER_S / BLOCK_MINUTE_S;
 	char path[4096];
 	enum err e;
 
@@ -252,7 +252,7 @@ main(int argc, char **argv)
 		fprintf(stderr, "usage: generate_history DIRECTORY TARGETS DAYS\n");
 		return 2;
 	}
-	gen.fleet = fleet_new();
+	gen.fleet = window_store_new();
 	gen.keys = mem_calloc(gen.n, sizeof(*gen.keys));
 	for (size_t i = 0; i < gen.n; i++)
 		IGNORE_RESULT(snprintf(gen.keys[i], sizeof(gen.keys[i]),
@@ -261,7 +261,7 @@ main(int argc, char **argv)
 	e = generate(&gen, (int64_t)(days * DAY_MINUTES), &diag);
 	if (e != OK)
 		fprintf(stderr, "generate_history: %s\n", diag.text);
-	fleet_free(gen.fleet);
+	window_store_free(gen.fleet);
 	mem_free(gen.keys);
 	return e == OK ? 0 : 1;
 }

@@ -10,8 +10,8 @@ policies_read(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag)
 {
 	static const char *const ignore[] = { "regions" };
-	const struct bundle_how options = { .ignore = ignore,
+	const struct bundle_options options = { .ignore = ignore,
 		.n_ignore = ARRAY_LEN(ignore) };
 
-	return bundle_read_how(arena, path, &options, ret, diag);
+	return bundle_read_with(arena, path, &options, ret, diag);
 }

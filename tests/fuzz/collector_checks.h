@@ -15,12 +15,12 @@ must(bool condition)
 }
 
 static inline bool
-check_sample(void *arg, const struct source_take *t)
+check_sample(void *arg, const struct metric_update *t)
 {
 	size_t i;
 
 	UNUSED(arg);
-	must(t->name.len >= 1 && t->name.len <= SOURCE_NAME_MAX);
+	must(t->name.len >= 1 && t->name.len <= COLLECTOR_NAME_MAX);
 	must(t->sums.cpu_sum >= 0 && t->sums.memory_sum >= 0);
 	for (i = 0; i < t->n_latency; i++) {
 		must(t->latency[i].index < HIST_BUCKETS);
@@ -33,9 +33,9 @@ check_sample(void *arg, const struct source_take *t)
 }
 
 static inline void
-check_count(void *arg, const char *source, enum source_fate result, uint64_t n)
+check_count(void *arg, const char *source, enum sample_outcome result, uint64_t n)
 {
 	UNUSED(arg);
 	UNUSED(source);
-	must(result < SOURCE_FATE__COUNT && n != 0);
+	must(result < SAMPLE_OUTCOME__COUNT && n != 0);
 }

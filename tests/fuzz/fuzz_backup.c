@@ -14,12 +14,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(state_judge_backup(str_from((const char *)data, size), &diag));
+	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size),
+	    &diag));
 	wire_backup_begin(&header, &file);
 	buf_add(&file, data, size);
 	sha256_bytes(file.data, file.len, digest);
 	buf_add(&file, digest, sizeof(digest));
-	IGNORE_RESULT(state_judge_backup(buf_str(&file), &diag));
+	IGNORE_RESULT(state_verify_backup(buf_str(&file), &diag));
 	buf_fini(&file);
 	return 0;
 }

@@ -48,7 +48,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct pipeline_policy *policy;
 	struct arena *arena = arena_new();
-	struct pipeline_again first, second;
+	struct pipeline_replay_result first, second;
 	struct diag diag = { 0 };
 	struct value entry;
 
@@ -56,13 +56,14 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		policy = policy_new();
 	if (value_from_msgpack(arena, str_from((const char *)data, size),
 	    &msgpack_limits_default, &entry, &diag) == OK) {
-		IGNORE_RESULT(pipeline_again(NULL, entry, arena, &first, &diag));
-		if (pipeline_again(policy, entry, arena, &first, &diag) == OK) {
-			must(pipeline_again(policy, entry, arena, &second, &diag) ==
-			    OK);
-			must((first.differs == NULL) == (second.differs == NULL));
-			must(first.differs == NULL ||
-			    strcmp(first.differs, second.differs) == 0);
+		IGNORE_RESULT(pipeline_replay(NULL, entry, arena, &first, &diag));
+		if (pipeline_replay(policy, entry, arena, &first, &diag) == OK) {
+			must(pipeline_replay(policy, entry, arena, &second,
+				 &diag) == OK);
+			must((first.difference == NULL) ==
+			    (second.difference == NULL));
+			must(first.difference == NULL ||
+			    strcmp(first.difference, second.difference) == 0);
 		}
 	}
 	arena_free(arena);

@@ -18,7 +18,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str message = str_from((const char *)data, size);
 	struct arena *arena = arena_new();
-	struct opa_ruling decision;
+	struct opa_authz_result decision;
 	struct authz_request request;
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
@@ -40,7 +40,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_clear(&out);
 	/* Also use the input as a policy result and encode a response from it. */
 	if (value_from_json(arena, message, NULL, &input, NULL) == OK &&
-	    opa_envoy_answer(arena, input, &decision, &diag) == OK) {
+	    opa_envoy_parse_result(arena, input, &decision, &diag) == OK) {
 		ext_authz_encode_response(&decision, &out);
 		must(out.len != 0);
 	}

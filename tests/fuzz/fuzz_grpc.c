@@ -21,7 +21,7 @@ must(bool condition)
 static void
 echo(struct grpc_call *call, struct str message)
 {
-	grpc_answer(call, message);
+	grpc_respond(call, message);
 }
 
 static void
@@ -65,11 +65,11 @@ wake(void *data)
 }
 
 static void
-identify(void *data, struct str authorization, struct http_who *ret)
+identify(void *data, struct str authorization, struct http_principal *ret)
 {
 	UNUSED(data);
 	UNUSED(authorization);
-	*ret = (struct http_who){ .here = true };
+	*ret = (struct http_principal){ .same_host = true };
 }
 
 static void
@@ -79,10 +79,13 @@ run_session(const uint8_t *data, size_t size, size_t chunk_size)
 	    "\0\0\0\4\0\0\0\0";
 	const struct grpc_config config = { .methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
-	const struct http_door door = { .loopback = true };
+	const struct http_listener door = { .loopback = true };
 	struct client_quota calls = { .resource = "calls", .max = 4 };
-	const struct grpc_session_owner owner = { .config = &config, .door = &door,
-		.calls = &calls, .wake = wake, .who = identify };
+	const struct grpc_session_owner owner = { .config = &config,
+		.listener = &door,
+		.calls = &calls,
+		.wake = wake,
+		.get_principal = identify };
 	struct grpc_session *session = grpc_session_new(&owner);
 	struct buf out = { 0 };
 	bool ok = grpc_session_read(session, preface, sizeof(preface));
@@ -98,7 +101,7 @@ run_session(const uint8_t *data, size_t size, size_t chunk_size)
 		struct grpc_call *call = pending[0];
 
 		pending[0] = NULL;
-		grpc_answer(call, STR("later"));
+		grpc_respond(call, STR("later"));
 	}
 	IGNORE_RESULT(grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S));
 	grpc_session_stop(session);

@@ -18,22 +18,22 @@ static void
 check_uncompressed(struct str bytes)
 {
 	const struct history_query all = { .from_ns = INT64_MIN };
-	struct loaded loaded = { 0 }, unpacked = { 0 };
-	struct chapter chapter = { 0 };
+	struct loaded_segment loaded = { 0 }, unpacked = { 0 };
+	struct history_segment chapter = { 0 };
 	struct buf file = { 0 }, packed = { 0 };
 	struct diag diag = { 0 };
 
 	batch_put(bytes, &file);
-	must(chapter_scan(buf_str(&file), &loaded) == file.len);
+	must(segment_scan(buf_str(&file), &loaded) == file.len);
 	for (size_t i = 0; i < loaded.records.n; i++)
-		chapter_note(&chapter, &loaded.records.items[i]);
+		segment_add_record(&chapter, &loaded.records.items[i]);
 	if (chapter.records != 0) {
-		chapter_pack(&chapter, &loaded, &packed);
-		must(chapter_unpack(buf_str(&packed), &all, &unpacked, &diag) ==
+		segment_compress(&chapter, &loaded, &packed);
+		must(segment_decompress(buf_str(&packed), &all, &unpacked, &diag) ==
 		    OK);
 		must(unpacked.records.n == loaded.records.n);
 	}
-	chapter_fini(&chapter);
+	segment_fini(&chapter);
 	loaded_fini(&loaded);
 	loaded_fini(&unpacked);
 	buf_fini(&file);
@@ -46,7 +46,7 @@ check_compressed(struct str bytes)
 {
 	const struct history_query query = { .region = STR("eu") };
 	unsigned char digest[SHA256_SIZE];
-	struct loaded loaded = { 0 };
+	struct loaded_segment loaded = { 0 };
 	struct diag diag = { 0 };
 	struct buf file = { 0 };
 
@@ -55,7 +55,7 @@ check_compressed(struct str bytes)
 	buf_add_u32(&file, (uint32_t)(bytes.len / 2));
 	buf_add(&file, digest, 8);
 	buf_add_str(&file, bytes);
-	IGNORE_RESULT(chapter_unpack(buf_str(&file), &query, &loaded, &diag));
+	IGNORE_RESULT(segment_decompress(buf_str(&file), &query, &loaded, &diag));
 	loaded_fini(&loaded);
 	buf_fini(&file);
 }

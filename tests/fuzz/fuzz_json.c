@@ -16,7 +16,7 @@ check_reparse(struct arena *arena, struct str text, struct value v,
 
 	MUST(value_from_json(arena, text, NULL, &w, &again) == diag->code);
 	assert(value_eq(v, w));
-	assert(value_bulk(v) == value_bulk(w));
+	assert(value_total_size(v) == value_total_size(w));
 	assert(again.row == diag->row && again.col == diag->col);
 	assert(strcmp(again.text, diag->text) == 0);
 }

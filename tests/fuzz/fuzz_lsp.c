@@ -46,7 +46,7 @@ send(struct lsp *lsp, struct str message, struct buf *out)
 
 	buf_printf(&framed, "Content-Length: %zu\r\n\r\n", message.len);
 	buf_add_str(&framed, message);
-	more = lsp_take(lsp, buf_str(&framed), out);
+	more = lsp_handle_input(lsp, buf_str(&framed), out);
 	buf_fini(&framed);
 	return more;
 }
@@ -74,8 +74,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	lsp_check(lsp, &out);
 	if (more)
-		IGNORE_RESULT(lsp_take(lsp, str_from((const char *)data, size),
-		    &out));
+		IGNORE_RESULT(lsp_handle_input(lsp,
+		    str_from((const char *)data, size), &out));
 	check(buf_str(&out));
 	buf_fini(&out);
 	lsp_free(lsp);

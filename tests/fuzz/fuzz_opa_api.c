@@ -31,15 +31,15 @@ cut(struct str *rest, const char *at)
 static void
 send_request(struct opa *opa, const struct opa_request *request)
 {
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 	struct value v;
 
-	opa_ask(opa, request, NULL, &response);
+	opa_handle(opa, request, NULL, &response);
 	must(response.status >= 200 && response.status < 600);
 	must((response.content_type == NULL) == (response.body.len == 0));
-	if (response.content_type != NULL && !response.packed &&
+	if (response.content_type != NULL && !response.gzipped &&
 	    strcmp(response.content_type, "application/json") == 0)
 		must(value_from_json(arena, buf_str(&response.body),
 		    &json_limits_default, &v, &diag) != ERR_SYNTAX);

@@ -26,7 +26,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct arena *arena = arena_new();
 	char *text = arena_strndup(arena, (const char *)data, size), *rest;
 	const char *lines[2 * LINES_MAX];
-	struct configuration_options options = { .set.items = lines };
+	struct opa_config_options options = { .set.items = lines };
 	struct value config, again;
 	struct diag diag = { 0 };
 	size_t n = 0;
@@ -35,12 +35,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	    line != NULL && n < LINES_MAX; line = strtok_r(NULL, "\n", &rest))
 		lines[n++] = line;
 	options.set.n = n;
-	if (configuration_read(arena, &options, &config, &diag) == OK) {
+	if (opa_config_read(arena, &options, &config, &diag) == OK) {
 		MUST(config.tag == VALUE_OBJECT);
 		check_json(arena, config);
 		memcpy(lines + n, lines, n * sizeof(*lines));
 		options.set.n = 2 * n;
-		MUST(configuration_read(arena, &options, &again, &diag) == OK);
+		MUST(opa_config_read(arena, &options, &again, &diag) == OK);
 		MUST(value_eq(again, config));
 	} else {
 		MUST(diag.text[0] != '\0');

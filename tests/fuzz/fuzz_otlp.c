@@ -18,10 +18,10 @@ static const char yaml[] =
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct source_body kinds[] = { { .encoding = "" },
+	static const struct push_body kinds[] = { { .encoding = "" },
 		{ .encoding = "" }, { .encoding = "", .is_json = true },
 		{ .encoding = "gzip" } };
-	const struct source_owner owner = { check_sample, check_count, NULL,
+	const struct collector_sink owner = { check_sample, check_count, NULL,
 		NULL };
 	struct arena *arena = arena_new();
 	struct otlp *otlp;
@@ -32,12 +32,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	must(yaml_to_value(arena, str_from_c(yaml), NULL, &v, &diag) == OK);
 	must(otlp_open(arena, v, &owner, &otlp, &diag) == OK);
 	for (i = 0; i < ARRAY_LEN(kinds); i++) {
-		struct source_body body = kinds[i];
+		struct push_body body = kinds[i];
 		int64_t now_ms = 500 + (int64_t)i * 1000;
 
 		body.bytes = str_from((const char *)data, size);
 		diag.text[0] = '\0';
-		if (otlp_take(otlp, &body, now_ms, &diag) != OK)
+		if (otlp_ingest(otlp, &body, now_ms, &diag) != OK)
 			must(diag.text[0] != '\0');
 		otlp_poll(otlp, now_ms + 500);
 	}

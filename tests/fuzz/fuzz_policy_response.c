@@ -9,9 +9,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct scan_answer response;
+	struct check_response response;
 
-	if (scan_answer(str_from((const char *)data, size), &response) &&
+	if (check_response_parse(str_from((const char *)data, size), &response) &&
 	    (memchr(response.reason, '\0', sizeof(response.reason)) == NULL ||
 	    !utf8_valid(str_from_c(response.reason)) ||
 	    response.retry_after_ms < 0))

@@ -11,26 +11,26 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* Builds five projections: empty; "a"; "a" below "a" and below the empty key;
  * "a" below every key; and a combination of the last two. */
 static void
-build_projections(struct arena *arena, const struct value_parts *ret[TREES])
+build_projections(struct arena *arena, const struct projection *ret[TREES])
 {
-	struct value_part members[2] = { { STR("a") }, { STR("") } };
+	struct projection_member members[2] = { { STR("a") }, { STR("") } };
 
-	ret[0] = value_parts_new(arena, NULL, 0, NULL);
+	ret[0] = projection_new(arena, NULL, 0, NULL);
 	members[0].slot = 1;
-	ret[1] = value_parts_new(arena, members, 1, NULL);
+	ret[1] = projection_new(arena, members, 1, NULL);
 	members[0].slot = 2;
 	members[0].parts = members[1].parts = ret[1];
-	ret[2] = value_parts_new(arena, members, 2, NULL);
-	ret[3] = value_parts_new(arena, NULL, 0, &members[0]);
+	ret[2] = projection_new(arena, members, 2, NULL);
+	ret[3] = projection_new(arena, NULL, 0, &members[0]);
 	members[0].slot = 3;
 	members[0].parts = ret[3];
 	members[1].parts = ret[2];
-	ret[4] = value_parts_new(arena, members, 1, &members[1]);
+	ret[4] = projection_new(arena, members, 1, &members[1]);
 }
 
 static struct value
 read_parts(struct arena *arena, struct str bytes, bool json,
-    const struct value_parts *parts, struct diag *diag)
+    const struct projection *parts, struct diag *diag)
 {
 	/* Apply tight limits to some of the inputs. */
 	const struct json_limits shallow = { 1 << 20, 3 };
@@ -40,10 +40,10 @@ read_parts(struct arena *arena, struct str bytes, bool json,
 
 	*diag = (struct diag){ 0 };
 	if (json)
-		IGNORE_RESULT(value_parts_from_json(arena, bytes,
+		IGNORE_RESULT(projection_from_json(arena, bytes,
 		    limited ? &shallow : NULL, parts, &v, slots, diag));
 	else
-		IGNORE_RESULT(value_parts_from_msgpack(arena, bytes,
+		IGNORE_RESULT(projection_from_msgpack(arena, bytes,
 		    limited ? &few : NULL, parts, &v, slots, diag));
 	assert(diag->code != OK || slots_match(slots, v, parts, false));
 	return v;
@@ -54,7 +54,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str bytes = str_from((const char *)data, size);
 	struct arena *arena = arena_new();
-	const struct value_parts *trees[TREES];
+	const struct projection *trees[TREES];
 	struct diag all, some;
 
 	build_projections(arena, trees);
@@ -63,7 +63,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 		/* Parse JSON twice, so that the second pass uses cached object shapes. */
 		for (int i = 0; i < (json ? 2 : 1) * TREES; i++) {
-			const struct value_parts *parts = trees[i % TREES];
+			const struct projection *parts = trees[i % TREES];
 			struct value v = read_parts(arena, bytes, json, parts,
 			    &some);
 			struct value wanted = apply_projection(arena, whole, parts);

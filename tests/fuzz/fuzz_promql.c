@@ -19,10 +19,10 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str body = str_from((const char *)data, size);
-	char error[PROMQL_WHY_MAX];
+	char error[PROMQL_REASON_MAX];
 	double number = NAN;
 	struct buf url = { 0 };
-	enum promql_answer result = promql_read(200, body, &number, error);
+	enum promql_result result = promql_read(200, body, &number, error);
 
 	must((result == PROMQL_NUMBER) == (isfinite(number) != 0));
 	must((error[0] == '\0') ==

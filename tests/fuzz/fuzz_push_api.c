@@ -24,7 +24,7 @@ must(bool condition)
 static void
 check_buckets(struct buckets *buckets, struct arena *arena)
 {
-	struct signal_report report;
+	struct metric_report report;
 	struct diag diag = { 0 };
 	struct value fields = wire_object(arena, (struct wire_field[]){
 	    { "agent", value_string_c("a1") }, { "epoch", value_int(1) },
@@ -32,7 +32,7 @@ check_buckets(struct buckets *buckets, struct arena *arena)
 	    { "buckets", buckets_flush(buckets, arena, 11) },
 	    { NULL, VALUE_UNDEF } });
 
-	must(signal_report_parse(arena, fields, &report, &diag) == OK);
+	must(metric_report_parse(arena, fields, &report, &diag) == OK);
 }
 
 static void
@@ -58,8 +58,11 @@ post_body(struct agent_ingest *ingest, const struct agent_state *state,
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct agent_config config = { .id = "a1", .region = "eu",
-		.directory = "", .on_loss = "hold", .silence_ms = 600000 };
+	static const struct agent_config config = { .id = "a1",
+		.region = "eu",
+		.data_dir = "",
+		.on_disconnect = "hold",
+		.controller_timeout_ms = 600000 };
 	uv_loop_t loop;
 	struct agent_runtime runtime = { &loop, &config, metrics_new() };
 	struct agent_state *state;

@@ -17,7 +17,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct raft_message message;
 	size_t n;
 
-	guard_heap_install();
+	shim_heap_install();
 	if (size == 0)
 		return 0;
 	n = MIN(data[0], size - 1);

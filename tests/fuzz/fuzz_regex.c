@@ -48,7 +48,7 @@ check_captures(struct str text, const uint32_t *captures, size_t n)
 static void
 search(struct regex *regex, struct str text)
 {
-	struct regex_walk walk = { .regex = regex, .text = text,
+	struct regex_iterator walk = { .regex = regex, .text = text,
 		.budget = &budget };
 	size_t n = 2 * regex_n_groups(regex), after = 0;
 	uint32_t *captures = mem_calloc(n, sizeof(*captures));

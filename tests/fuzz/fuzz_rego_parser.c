@@ -17,7 +17,7 @@ check_errors(const struct rego_errors *errors, enum err e)
 		assert(errors->list.items[i].code == REGO_PARSE ||
 		    errors->limit_reached);
 		assert(errors->list.items[i].text[0] != '\0');
-		assert(errors->list.items[i].line_at <=
+		assert(errors->list.items[i].line_offset <=
 		    errors->list.items[i].line.len);
 	}
 }

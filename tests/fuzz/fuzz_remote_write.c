@@ -23,15 +23,16 @@ post(struct remote *remote, struct str body, int64_t now_ms)
 {
 	struct diag diag = { 0 };
 
-	if (remote_take(remote, body, now_ms, &diag) != OK)
+	if (remote_write_ingest(remote, body, now_ms, &diag) != OK)
 		must(diag.text[0] != '\0');
-	remote_poll(remote, now_ms + 1000);
+	remote_write_poll(remote, now_ms + 1000);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
+	const struct collector_sink owner = { check_sample, check_count, NULL,
+		NULL };
 	size_t len = snappy_max_compressed_length(size);
 	char *body = mem_alloc(len);
 	struct arena *arena = arena_new();
@@ -40,13 +41,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 
 	must(yaml_to_value(arena, str_from_c(yaml), NULL, &v, &diag) == OK);
-	must(remote_open(arena, v, &owner, &remote, &diag) == OK);
+	must(remote_write_open(arena, v, &owner, &remote, &diag) == OK);
 	post(remote, str_from((const char *)data, size), 1);
 	must(snappy_compress((const char *)data, size, body, &len) ==
 	    SNAPPY_OK);
 	post(remote, str_from(body, len), 1000);
 	post(remote, str_from(body, len), 2000);
-	remote_close(remote);
+	remote_write_close(remote);
 	arena_free(arena);
 	mem_free(body);
 	return 0;

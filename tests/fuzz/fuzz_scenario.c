@@ -16,29 +16,32 @@ must(bool condition)
 }
 
 static void
-simulate(struct loop_scenario scenario)
+simulate(struct sim_scenario scenario)
 {
-	struct loop_options options = { .rule = loop_rule_find("resilience4j"),
-		.scaler = loop_scaler_find("hpa"), .seed = 1 };
-	struct loop_result result;
+	struct sim_run_options options = {
+		.breaker = sim_breaker_find("resilience4j"),
+		.scaler = sim_scaler_find("hpa"),
+		.seed = 1
+	};
+	struct sim_run_result result;
 	struct diag diag = { 0 };
 
 	scenario.length_s = MIN(scenario.length_s, LENGTH_MAX_S);
 	scenario.load = MIN(scenario.load, LOAD_MAX);
 	for (size_t i = 0; i < scenario.n_events; i++)
 		scenario.events[i].load = MIN(scenario.events[i].load, 1);
-	must(loop_run(&scenario, &options, &result, &diag) == OK);
-	must(result.sent >= 0 && result.short_s <= LENGTH_MAX_S);
+	must(sim_run_scenario(&scenario, &options, &result, &diag) == OK);
+	must(result.sent >= 0 && result.overloaded_s <= LENGTH_MAX_S);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenarios all;
+	struct sim_scenarios all;
 	struct diag diag = { 0 };
 
-	if (loop_scenarios_read(arena, str_from((const char *)data, size),
+	if (sim_scenarios_read(arena, str_from((const char *)data, size),
 	    NULL, &all, &diag) == OK)
 		simulate(all.items[all.n - 1]);
 	else

@@ -20,7 +20,8 @@ static const char yaml[] =
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
+	const struct collector_sink owner = { check_sample, check_count, NULL,
+		NULL };
 	struct str text = str_from((const char *)data, size);
 	ptrdiff_t second = str_find(text, STR("\x1f"), 0);
 	struct arena *arena = arena_new();

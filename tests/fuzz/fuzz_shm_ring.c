@@ -74,8 +74,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	unsigned n = 0, taken, given;
 	size_t i;
 
-	circuit_ring_give(r->ring, 7, 1, 1);
-	circuit_ring_give(r->ring, 7, 2, 3); /* Reset the permits left by the previous input. */
+	circuit_ring_grant(r->ring, 7, 1, 1);
+	circuit_ring_grant(r->ring, 7, 2, 3); /* Reset the permits left by the previous input. */
 	for (i = 0; i + 10 <= size; i += 10) {
 		uint16_t at;
 		uint64_t word;
@@ -93,7 +93,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	must(n <= 2 * RING_WORDS && dropped <= 2000000000);
 	taken = circuit_ring_taken(r->ring, 7, 2, &given);
 	must(taken <= given && given == 3);
-	while (circuit_ring_recall(r->ring, 7, 2))
+	while (circuit_ring_revoke(r->ring, 7, 2))
 		must(given-- > taken);
 	n = 0;
 	must(circuit_ring_drain(r->ring, on_record, &n, &dropped));

@@ -27,7 +27,7 @@ read_all(struct spool *spool, struct buf *ret)
 		if (spool_peek(spool, BATCH_SIZE, ret) == 0)
 			break;
 		must(ret->len > 0);
-		spool_take(spool);
+		spool_ack(spool);
 	} while (!str_ends_with(buf_str(ret), STR("{\"last\":1}")));
 }
 

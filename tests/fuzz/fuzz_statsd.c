@@ -23,15 +23,15 @@ must(bool condition)
 }
 
 static bool
-check_sample(void *arg, const struct source_take *t)
+check_sample(void *arg, const struct metric_update *t)
 {
 	size_t i;
 
 	UNUSED(arg);
-	must(t->name.len >= 1 && t->name.len <= SOURCE_NAME_MAX);
-	must(t->sums.requests <= SIGNAL_COUNT_MAX + 1 &&
+	must(t->name.len >= 1 && t->name.len <= COLLECTOR_NAME_MAX);
+	must(t->sums.requests <= METRIC_COUNT_MAX + 1 &&
 	    t->sums.slow <= t->sums.requests);
-	must(t->sums.cpu_sum >= 0 && t->sums.cpu_sum <= SIGNAL_GAUGE_MAX);
+	must(t->sums.cpu_sum >= 0 && t->sums.cpu_sum <= METRIC_GAUGE_MAX);
 	for (i = 0; i < t->n_latency; i++) {
 		must(t->latency[i].index < HIST_BUCKETS);
 		must(t->latency[i].count >= 1);
@@ -41,25 +41,26 @@ check_sample(void *arg, const struct source_take *t)
 }
 
 static void
-check_count(void *arg, const char *source, enum source_fate result, uint64_t n)
+check_count(void *arg, const char *source, enum sample_outcome result, uint64_t n)
 {
 	UNUSED(arg);
 	UNUSED(source);
-	must(result < SOURCE_FATE__COUNT && n != 0);
+	must(result < SAMPLE_OUTCOME__COUNT && n != 0);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct source_owner owner = { check_sample, check_count, NULL, NULL };
+	const struct collector_sink owner = { check_sample, check_count, NULL,
+		NULL };
 	struct arena *arena = arena_new();
-	struct source_rules rules;
+	struct mapping_rules rules;
 	struct statsd *statsd;
 	struct value v;
 	struct diag diag = { 0 };
 
 	must(yaml_to_value(arena, str_from_c(yaml), NULL, &v, &diag) == OK);
-	must(source_rules_parse(arena, v, 1e3, &rules, &diag) == OK);
+	must(mapping_rules_parse(arena, v, 1e3, &rules, &diag) == OK);
 	statsd = statsd_new(&rules, &owner);
 	statsd_packet(statsd, str_from((const char *)data, size));
 	statsd_free(statsd);

@@ -43,7 +43,7 @@ add_error(const struct rego_error *error, struct buf *out)
 		buf_add_byte(&text, '\n');
 		buf_add(&text, error->line.p + tabs, error->line.len - tabs);
 		buf_printf(&text, "\n%*s^",
-		    (int)(MAX(error->line_at, tabs) - tabs), "");
+		    (int)(MAX(error->line_offset, tabs) - tabs), "");
 	}
 	buf_add_byte(out, '{');
 	add_string("code", str_from_c(rego_code_text(error->code)), out);

@@ -292,8 +292,9 @@ project_input(struct case_run *t, const struct rego_query *query,
 	if (!value_defined(eval->input))
 		return;
 	value_to_msgpack(eval->input, &packed);
-	IGNORE_RESULT(value_parts_from_msgpack(t->arena, buf_str(&packed), NULL,
-	    rego_query_reads(query, t->arena), &eval->input, slots, NULL));
+	IGNORE_RESULT(projection_from_msgpack(t->arena, buf_str(&packed), NULL,
+	    rego_query_input_projection(query, t->arena), &eval->input, slots,
+	    NULL));
 	eval->slots = slots;
 	buf_fini(&packed);
 }
@@ -305,7 +306,7 @@ check_all_modes(struct case_run *t, const struct rego_policy *policy,
     const struct rego_query *query, struct rego_eval eval, struct value nondet,
     struct str first)
 {
-	struct rego_steady *precomputed;
+	struct rego_precomputed *precomputed;
 	bool ok;
 
 	eval.now_ns += 86400 * INT64_C(1000000000) + 1;
@@ -323,12 +324,12 @@ check_all_modes(struct case_run *t, const struct rego_policy *policy,
 		first);
 	rego_batch_free(eval.batch);
 	eval.batch = NULL;
-	eval.steady = precomputed = rego_steady_new(policy, eval.data);
+	eval.precomputed = precomputed = rego_precomputed_new(policy, eval.data);
 	ok = ok &&
 	    check_repeat(t, query, &eval, "evaluation with precomputed rules",
 		first);
-	rego_steady_free(precomputed);
-	eval.steady = NULL;
+	rego_precomputed_free(precomputed);
+	eval.precomputed = NULL;
 	project_input(t, query, &eval);
 	return ok &&
 	    check_repeat(t, query, &eval, "evaluation with a projected input",
@@ -427,7 +428,7 @@ optimize(struct case_run *t, struct rego_source *sources, size_t n,
 {
 	static const char *const all = "";
 	const struct value root = value_string_c("");
-	const struct tool_optimize optimize_options = { .options = options,
+	const struct tool_optimize_options optimize_options = { .options = options,
 		.level = t->variant == VARIANT_INLINED ? 2 : 1,
 		.data = field(t, "data"),
 		.roots = value_array(&root, 1),

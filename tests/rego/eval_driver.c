@@ -104,8 +104,9 @@ project_input(const struct rego_query *query, struct rego_eval *eval,
 	struct buf json = { 0 };
 
 	value_to_json(eval->input, JSON_COMPACT, &json);
-	MUST(value_parts_from_json(arena, buf_str(&json), NULL,
-		 rego_query_reads(query, arena), &eval->input, slots, NULL) == OK);
+	MUST(projection_from_json(arena, buf_str(&json), NULL,
+		 rego_query_input_projection(query, arena), &eval->input, slots,
+		 NULL) == OK);
 	eval->slots = slots;
 	buf_fini(&json);
 }
@@ -139,7 +140,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	struct value fuel = field(request, "fuel");
 	struct buf printed = { 0 };
 	struct rego_query *query = NULL;
-	struct rego_steady *precomputed = NULL;
+	struct rego_precomputed *precomputed = NULL;
 	struct rego_results results;
 	bool strict = field(spec, "strict").tag == VALUE_TRUE && !driver.lenient;
 	struct rego_eval eval = {
@@ -157,7 +158,8 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	    &query, &errors);
 
 	if (e == OK && driver.batch && driver.line % 2 == 0)
-		eval.steady = precomputed = rego_steady_new(policy, eval.data);
+		eval.precomputed = precomputed = rego_precomputed_new(policy,
+		    eval.data);
 	if (e == OK && driver.slots && value_defined(eval.input))
 		project_input(query, &eval, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
@@ -167,7 +169,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 	show_printed(buf_str(&printed), out);
 	if (e == OK && driver.partial && !strict)
 		check_residuals(policy, text(spec, "query"), &eval, arena, out);
-	rego_steady_free(precomputed);
+	rego_precomputed_free(precomputed);
 	rego_query_free(query);
 	buf_fini(&printed);
 	arena_free(arena);
@@ -178,7 +180,7 @@ static void
 optimize(struct value data, const struct rego_options *options, struct arena *arena)
 {
 	static const char *const all = "";
-	const struct tool_optimize wanted = { .options = options,
+	const struct tool_optimize_options wanted = { .options = options,
 		.level = 1 + driver.line % 2,
 		.data = data,
 		.entries = &all,

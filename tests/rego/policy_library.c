@@ -62,14 +62,14 @@ main(void)
 	/* The manifests belong to the regions' bundles. This test loads
 	 * everything as one bundle. */
 	const char *manifest = ".manifest";
-	const struct bundle_how bundle_options = { .unverified = true,
+	const struct bundle_options bundle_options = { .unverified = true,
 		.ignore = &manifest, .n_ignore = 1 };
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 	struct bundle bundle;
 	int status = 1;
 
-	if (bundle_read_how(arena,
+	if (bundle_read_with(arena,
 		arena_printf(arena, "%s/policies",
 		    srcdir == NULL ? "." : srcdir),
 		&bundle_options, &bundle, &diag) != OK) {
@@ -81,7 +81,7 @@ main(void)
 		rego_errors_format(&errors, &text);
 		printf("%s\n", buf_cstr(&text));
 	} else {
-		host = loop_tester_host(tester);
+		host = sim_tester_host(tester);
 		status = run_tests(policy, &bundle, &host);
 	}
 	pipeline_tester_free(tester);

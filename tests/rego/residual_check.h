@@ -89,8 +89,8 @@ residual_unknown_half(struct residual_check *t, struct value document)
 }
 
 static inline bool
-residual_matches(struct residual_check *t, const struct tool_rest *residual, bool half,
-    struct value want)
+residual_matches(struct residual_check *t, const struct tool_residual *residual,
+    bool half, struct value want)
 {
 	struct value input = t->eval.input;
 	struct rego_errors errors = { .arena = t->arena };
@@ -121,7 +121,7 @@ residual_matches(struct residual_check *t, const struct tool_rest *residual, boo
 	}
 	if (e != OK || !value_eq(got, want)) {
 		buf_add_c(t->failure, "  residual:\n");
-		tool_rest_source(residual, t->failure);
+		tool_residual_source(residual, t->failure);
 		buf_add_c(t->failure, "  got  ");
 		rego_errors_format(&errors, t->failure);
 		value_to_rego(got, t->failure);
@@ -153,8 +153,8 @@ residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str
 	for (int variant = 0; agrees && variant < VARIANTS; variant++) {
 		const char *refs[RESIDUAL_UNKNOWNS_MAX] = { "input" };
 		struct tool_unknowns unknowns = { .refs = refs, .n_refs = variant != HALF,
-			.shallow = variant == SHALLOW, .for_now = true };
-		struct tool_rest residual;
+			.shallow = variant == SHALLOW, .nondeterministic = true };
+		struct tool_residual residual;
 		enum err e;
 
 		if (variant == HALF)
@@ -162,7 +162,8 @@ residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str
 		if (variant != INPUT)
 			residual_add_unknowns(t, "data", t->eval.data, variant == HALF ? 2 : 1,
 			    refs, &unknowns.n_refs);
-		e = tool_rest(query, &unknowns, &t->eval, t->arena, &residual, &errors);
+		e = tool_partial_eval(query, &unknowns, &t->eval, t->arena,
+		    &residual, &errors);
 		/* Partial evaluation may hit an error on a path that this input does not
 		 * take. */
 		agrees = e == OK ?

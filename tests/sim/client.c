@@ -192,7 +192,7 @@ propose(struct node *node, void *data)
 
 	UNUSED(data);
 	if (sim_chance(sim, 50)) {
-		IGNORE_RESULT(guard_barrier(node->guard, on_barrier, NULL));
+		IGNORE_RESULT(shim_barrier(node->guard, on_barrier, NULL));
 		return;
 	}
 	inflight = mem_zalloc(sizeof(*inflight));
@@ -204,7 +204,7 @@ propose(struct node *node, void *data)
 	bytes = raft_malloc(blob->len);
 	memcpy(bytes, blob->bytes, blob->len);
 	sim_count(sim, SIM_PROPOSED);
-	if (guard_propose(node->guard, bytes, blob->len, on_proposed, inflight) !=
+	if (shim_propose(node->guard, bytes, blob->len, on_proposed, inflight) !=
 	    OK) {
 		proposal_retry(sim, inflight->proposal);
 		inflight_remove(inflight);
@@ -227,7 +227,7 @@ client_event(struct sim *sim)
 		struct node *node = &sim->nodes[i];
 
 		if (node_is_leader(node) && node->paused_until <= sim->now &&
-		    guard_may_propose(node->guard))
+		    shim_can_propose(node->guard))
 			ready[n++] = node;
 	}
 	if (n > 0)
@@ -301,7 +301,7 @@ client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
 		    &clients->commands.items[proposal->commands[i]];
 		const struct state_result *result = &results->items[i];
 
-		if (result->repeated)
+		if (result->duplicate)
 			sim_count(sim, SIM_REPEATED);
 		else if (result->code == OK && ++command->n_executions > 1)
 			sim_fail(sim, "command %zu was executed twice, the "

@@ -17,7 +17,7 @@ sim_peers_init(struct node *node)
 {
 	struct peer_state *peers = &node->peers;
 
-	member_make(&peers->member, "", cluster_id, node->id);
+	member_create(&peers->member, "", cluster_id, node->id);
 	peers->durable = peers->member;
 }
 
@@ -27,7 +27,7 @@ sim_peers_start(struct node *node)
 	struct peer_state *peers = &node->peers;
 
 	peers->member = peers->durable;
-	member_begin(&peers->member);
+	member_new_run(&peers->member);
 	peers->durable = peers->member;
 	memset(peers->accepted_epoch, 0, sizeof(peers->accepted_epoch));
 }
@@ -37,8 +37,8 @@ static enum err
 validate_peer(struct node *node, const struct node *other)
 {
 	const struct member *identity = &other->peers.member;
-	struct member_claim claim = { .from = other->id, .to = node->id,
-		.starts = identity->starts, .rejoins = other->rejoining,
+	struct member_hello claim = { .from = other->id, .to = node->id,
+		.starts = identity->starts, .rejoining = other->rejoining,
 		.last_index = raft_last_index((struct raft *)&other->raft),
 		.conf_index = 1 };
 	struct diag diag = { 0 };
@@ -48,7 +48,7 @@ validate_peer(struct node *node, const struct node *other)
 	memcpy(claim.cluster_id, identity->cluster_id, sizeof(claim.cluster_id));
 	memcpy(claim.incarnation, identity->incarnation, sizeof(claim.incarnation));
 	memcpy(claim.run, identity->run, sizeof(claim.run));
-	memcpy(claim.lives, identity->lives, sizeof(claim.lives));
+	memcpy(claim.recent_runs, identity->recent_runs, sizeof(claim.recent_runs));
 	e = member_check(&node->peers.member, &claim, false, &changed, &diag);
 	if (changed)
 		node->peers.durable = node->peers.member;
@@ -155,7 +155,7 @@ sim_peers_record_ack(struct node *node, const struct node *from, unsigned epoch,
 	if (node->peers.accepted_epoch[from->i] == epoch + 1 &&
 	    result->rejected == 0 && raft->state == RAFT_LEADER &&
 	    result->term == raft->current_term)
-		IGNORE_RESULT(member_note_acked(&node->peers.member, from->id,
+		IGNORE_RESULT(member_record_acked(&node->peers.member, from->id,
 		    MIN(result->last_log_index, raft->commit_index)));
 }
 

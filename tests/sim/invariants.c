@@ -90,7 +90,7 @@ check_leader(struct node *node)
 
 		if (entry->term == 0 || entry->commit_term >= term ||
 		    i <= raft->log.snapshot.last_index ||
-		    guard_term_of(raft, i) == entry->term)
+		    shim_term_at(raft, i) == entry->term)
 			continue;
 		sim_fail(sim,
 		    "member %llu is leader in term %llu but lacks "
@@ -130,7 +130,7 @@ check_commit(struct node *node, raft_index index)
 	struct sim *sim = node->sim;
 	struct checks *checks = &sim->checks;
 	const struct raft *raft = &node->raft;
-	raft_term term = guard_term_of(raft, index);
+	raft_term term = shim_term_at(raft, index);
 	struct reference_entry *entry = entry_at(sim, index);
 	unsigned n = 0;
 
@@ -200,11 +200,11 @@ check_node(struct node *node)
 		check_commit(node, i);
 	if (raft->commit_index > node->seen_commit &&
 	    raft_state((struct raft *)raft) == RAFT_LEADER &&
-	    guard_term_of(raft, raft->commit_index) != raft->current_term)
+	    shim_term_at(raft, raft->commit_index) != raft->current_term)
 		sim_fail(sim, "member %llu committed old entry %llu of term "
 		    "%llu in term %llu by counting replicas", node->id,
 		    raft->commit_index,
-		    guard_term_of(raft, raft->commit_index),
+		    shim_term_at(raft, raft->commit_index),
 		    raft->current_term);
 	node->seen_commit = raft->commit_index;
 	if (raft->configuration_uncommitted_index != 0 &&

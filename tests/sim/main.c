@@ -62,8 +62,8 @@ usage(FILE *to)
 	    "Rules:\n",
 	    to);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		fprintf(to, "  %-14s %s\n", guard_rule_name(i),
-		    guard_rule_text(i));
+		fprintf(to, "  %-14s %s\n", shim_rule_name(i),
+		    shim_rule_text(i));
 }
 
 static uint64_t
@@ -95,7 +95,7 @@ parse_arguments(struct arguments *args, int argc, char **argv)
 		{ 0 },
 	};
 	struct runner *runner = &args->runner;
-	enum guard_rule rule;
+	enum shim_rule rule;
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -109,7 +109,7 @@ parse_arguments(struct arguments *args, int argc, char **argv)
 		case 'v': runner->options.verbose = true; break;
 		case 'h': usage(stdout); exit(0);
 		case 'w':
-			if (guard_rule_parse(optarg, &rule)) {
+			if (shim_rule_parse(optarg, &rule)) {
 				runner->options.off[rule] = true;
 				runner->stop_on_failure = true;
 				break;
@@ -137,8 +137,8 @@ report_counts(const struct runner *runner)
 		    counter_descriptions[i]);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
 		printf("%10" PRIu64 "  times %s triggered: %s\n",
-		    runner->rule_triggers[i], guard_rule_name(i),
-		    guard_rule_text(i));
+		    runner->rule_triggers[i], shim_rule_name(i),
+		    shim_rule_text(i));
 }
 
 static int
@@ -161,7 +161,7 @@ run_all(struct runner *seeds)
 /* Runs the seeds with `rule` disabled and sets *ret_found if one fails. Returns
  * false on a system error. */
 static bool
-run_without_rule(const struct runner *seeds, enum guard_rule rule, bool *ret_found)
+run_without_rule(const struct runner *seeds, enum shim_rule rule, bool *ret_found)
 {
 	struct runner without = *seeds;
 
@@ -172,10 +172,10 @@ run_without_rule(const struct runner *seeds, enum guard_rule rule, bool *ret_fou
 	*ret_found = without.n_failed != 0;
 	if (*ret_found)
 		printf("ok without %s: seed %" PRIu64 " found: %s\n",
-		    guard_rule_name(rule), without.failed_seed, without.failure);
+		    shim_rule_name(rule), without.failed_seed, without.failure);
 	else
 		printf("FAILED without %s: none of %" PRIu64 " seeds failed\n",
-		    guard_rule_name(rule), without.n_passed);
+		    shim_rule_name(rule), without.n_passed);
 	return true;
 }
 
@@ -188,7 +188,7 @@ run_each_rule(const struct runner *seeds)
 		bool found;
 
 		if (unreachable[i] != NULL) {
-			printf("not reached: %s: %s\n", guard_rule_name(i),
+			printf("not reached: %s: %s\n", shim_rule_name(i),
 			    unreachable[i]);
 			continue;
 		}

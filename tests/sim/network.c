@@ -188,7 +188,7 @@ net_on_message(struct node *node, void *data)
 		    message->data->len);
 	}
 	message_unref(message);
-	guard_receive(node->guard, &raft);
+	shim_receive(node->guard, &raft);
 }
 
 void

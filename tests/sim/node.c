@@ -255,8 +255,8 @@ node_crash(struct node *node)
 	store_crash(node);
 	heap_use(&node->heap);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		sim->rule_triggers[i] += guard_struck(node->guard, i);
-	guard_free(node->guard);
+		sim->rule_triggers[i] += shim_rule_hits(node->guard, i);
+	shim_free(node->guard);
 	node->guard = NULL;
 	heap_fini(&node->heap);
 	node->up = false;
@@ -346,17 +346,17 @@ collect_peer_status(struct node *node)
 
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *other = &sim->nodes[i];
-		struct rejoin_other *peer = &node->peer_status[i];
+		struct rejoin_peer *peer = &node->peer_status[i];
 
 		if (other == node || !other->up ||
-		    (peer->heard && peer->whole) ||
+		    (peer->received && peer->healthy) ||
 		    other->paused_until > sim->now ||
 		    sim->net.cut_until[i][node->i] > sim->now ||
 		    sim->net.cut_until[node->i][i] > sim->now ||
 		    !sim_peers_connect(node, other))
 			continue;
-		*peer = (struct rejoin_other){ .id = other->id,
-			.heard = true, .whole = !other->rejoining,
+		*peer = (struct rejoin_peer){ .id = other->id,
+			.received = true, .healthy = !other->rejoining,
 			.term = other->raft.current_term, .last_index =
 			    raft_last_index((struct raft *)&other->raft) };
 	}
@@ -365,15 +365,15 @@ collect_peer_status(struct node *node)
 static void
 rejoin(struct node *node)
 {
-	struct rejoin_other others[SIM_NODES_MAX];
+	struct rejoin_peer others[SIM_NODES_MAX];
 	size_t n = 0;
 
 	collect_peer_status(node);
 	for (unsigned i = 0; i < node->sim->n_nodes; i++)
 		if (i != node->i)
 			others[n++] = node->peer_status[i];
-	if (!rejoin_turn(&node->rejoin, &node->raft, others, n) ||
-	    guard_vote_for_leader(node->guard) != 0)
+	if (!rejoin_step(&node->rejoin, &node->raft, others, n) ||
+	    shim_vote_for_leader(node->guard) != 0)
 		return;
 	node->rejoining = false;
 	node->lost_snapshot_index = 0;
@@ -385,7 +385,7 @@ rejoin(struct node *node)
 static void
 start(struct node *node, void *data)
 {
-	struct guard_options options = {
+	struct shim_options options = {
 		.die = on_die, .lost = on_lost, .applied = get_applied_index,
 		.on_noop = on_noop, .rejoin = &node->rejoin, .data = node,
 	};
@@ -403,17 +403,17 @@ start(struct node *node, void *data)
 	    1000 + sim->faults.clock_drift);
 	memset(node->peer_status, 0, sizeof(node->peer_status));
 	node->rejoin = (struct rejoin){ .phase = node->rejoining ?
-		REJOIN_DEAF : REJOIN_WHOLE };
+		REJOIN_AWAIT_TERMS : REJOIN_DONE };
 	store_start(node);
 	if (sim->failed)
 		return;
 	memcpy(options.off, sim->options->off, sizeof(options.off));
 	node->io = io_methods;
-	node->guard = guard_new(&node->io, &options);
+	node->guard = shim_new(&node->io, &options);
 	store_fsm(node, &node->fsm);
 	memset(raft, 0, sizeof(*raft));
 	node->up = true;
-	status = raft_init(raft, guard_io(node->guard), &node->fsm, node->id,
+	status = raft_init(raft, shim_io(node->guard), &node->fsm, node->id,
 	    node->address);
 	if (status == 0) {
 		raft_set_election_timeout(raft, SIM_ELECTION_MS);
@@ -508,12 +508,13 @@ membership_change_is_safe(const struct node *node, raft_id except)
 		const struct raft_server *server = &conf->servers[i];
 
 		status.members[i] = (struct cluster_member){ .id = server->id,
-			.part = server->role == RAFT_VOTER ? CLUSTER_VOTER :
+			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER :
 							     CLUSTER_LEARNER,
 			.last_index =
 			    disk_last(&node->sim->nodes[server->id - 1].disk) };
 	}
-	return change_is_known(&status, except, node->raft.configuration_index);
+	return membership_config_replicated(&status, except,
+	    node->raft.configuration_index);
 }
 
 /* Demotes a member to learner, or promotes the learner again. There is at most
@@ -535,9 +536,9 @@ change_membership(struct node *node)
 		id = conf->servers[i].id;
 		role = RAFT_VOTER;
 	}
-	if (node_is_leader(node) && !guard_may_propose(node->guard))
+	if (node_is_leader(node) && !shim_can_propose(node->guard))
 		sim_schedule(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
-	if (!node_is_leader(node) || !guard_may_propose(node->guard) ||
+	if (!node_is_leader(node) || !shim_can_propose(node->guard) ||
 	    is_disk_lost(sim) || !membership_change_is_safe(node, id) ||
 	    raft_assign(&node->raft, &node->change, id, role, on_changed) != 0)
 		return;

@@ -1,7 +1,7 @@
 /* Tracking allocator for libraft. Each block is linked into the heap that was
  * current when it was allocated, so that a simulated crash can free all of a
  * node's memory, as process exit would. New memory is zeroed, as with
- * guard_heap_install(). */
+ * shim_heap_install(). */
 #include <stdlib.h>
 #include <string.h>
 

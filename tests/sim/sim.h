@@ -401,7 +401,7 @@ struct node {
 	/* State of the running process. */
 	struct heap heap;
 	struct raft_io io;
-	struct guard *guard;
+	struct raft_shim *guard;
 	struct raft raft;
 	struct raft_fsm fsm;
 	struct raft_transfer transfer;
@@ -421,7 +421,7 @@ struct node {
 	struct peer_state peers;
 	struct disk_image image;
 	struct rejoin rejoin;
-	struct rejoin_other peer_status[SIM_NODES_MAX]; /* received since the last start */
+	struct rejoin_peer peer_status[SIM_NODES_MAX]; /* received since the last start */
 	raft_term ready_term; /* term in which the node may propose */
 	struct inflight_proposal *inflight;
 	struct store store;

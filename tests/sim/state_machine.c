@@ -196,7 +196,7 @@ on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
 	if (index <= node->store.started)
 		return 0; /* The entry was applied before the restart. */
 	node->store.queued = index;
-	job_add(node, JOB_ENTRY, index, guard_term_of(&node->raft, index),
+	job_add(node, JOB_ENTRY, index, shim_term_at(&node->raft, index),
 	    blob_new(buffer->base, buffer->len));
 	return 0;
 }
@@ -207,12 +207,12 @@ on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *n)
 	struct node *node = fsm->data;
 	struct store *store = &node->store;
 
-	if (store->snapshotting || !guard_may_snapshot(node->guard))
+	if (store->snapshotting || !shim_can_snapshot(node->guard))
 		return RAFT_BUSY;
 	store->snapshotting = true;
 	store->dumped = false;
 	store->view_index = raft_last_applied(&node->raft);
-	store->view_term = guard_term_of(&node->raft, store->view_index);
+	store->view_term = shim_term_at(&node->raft, store->view_index);
 	job_add(node, JOB_VIEW, 0, 0, NULL);
 	store->buffers[0] = (struct raft_buffer){ NULL, 0 };
 	*buffers = store->buffers;

@@ -7,13 +7,13 @@ enum { REASON_MAX = 1000 }; /* Bytes of the decision's reason passed to a comman
 bool
 backend_has_scaler(const struct agent_config *config)
 {
-	return config->kubernetes || config->on_scale.n != 0;
+	return config->kubernetes || config->scale_command.n != 0;
 }
 
 bool
 backend_has_observer(const struct agent_config *config)
 {
-	return config->kubernetes || config->observe.n != 0;
+	return config->kubernetes || config->observe_command.n != 0;
 }
 
 bool
@@ -122,8 +122,8 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
 					 agent_config->hook_ms);
 	struct hook_config config = {
 		.argv = (char *const *)(uintptr_t)(scale ?
-			agent_config->on_scale.items :
-			agent_config->observe.items),
+			agent_config->scale_command.items :
+			agent_config->observe_command.items),
 		.timeout_ms = ms,
 		.until_ns = until_ns,
 		.discard_output = scale,

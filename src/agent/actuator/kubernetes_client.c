@@ -64,7 +64,7 @@ operation_send(struct operation *op, struct diag *diag)
 	const struct kube_client *kube = op->kube;
 	struct buf url = { 0 }, patch = { 0 }, token = { 0 };
 	int64_t left_ms = (op->end_ns - clock_mono_ns()) / NS_PER_MS;
-	struct http_ask request = {
+	struct http_call_options request = {
 		.reply_max = WORKLOAD_REPLY_MAX,
 		.timeout_ms = (unsigned)MAX(left_ms, 1),
 		.ca_file = kube->ca_file,

@@ -45,7 +45,7 @@ reconciler_new_target(struct actuator *actuator, struct str key)
 	target->actuator = actuator;
 	target->key = mem_memdup0(key.p, key.len);
 	target->retry = net_timer_new(actuator->runtime->loop, on_retry_timer, target);
-	journal_load(target, actuator->runtime->config->directory);
+	journal_load(target, actuator->runtime->config->data_dir);
 	return target;
 }
 
@@ -85,7 +85,7 @@ record_result(struct managed_target *target, const struct hook_result *result)
 	target->last_run.time_ns = clock_wall_ns();
 	target->last_run.reported_ns = 0;
 	target->last_run.errors = mem_memdup0(result->errors.p, result->errors.len);
-	utf8_mend(target->last_run.errors);
+	utf8_sanitize(target->last_run.errors);
 	metric_add(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
 	    target->key, target->last_run.result, 1);
 }

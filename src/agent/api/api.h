@@ -23,11 +23,11 @@ void agent_api_close(struct agent_api *api);
 /* Handles POST /v1/circuits/NAME/check. Returns true if the response is sent later.
  * Otherwise fills `response`; the caller counts it unless its status is 200. */
 bool request_policy_handle_check(struct agent_api *api, struct str name,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* Handles any route of the OPA REST API except /health. */
 void agent_opa_handle_request(struct agent_api *api,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* Returns the handle for opa_log_decision(), loaded with the current bundle, or NULL
  * if decision logging is off. It lives as long as `api`. */

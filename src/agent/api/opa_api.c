@@ -16,7 +16,7 @@ enum {
 struct opa_service {
 	struct opa *opa;
 	struct opa_server *server;
-	struct ledger *decision_log; /* NULL if decision logging is off. */
+	struct decision_logger *decision_log; /* NULL if decision logging is off. */
 	const struct compiled_bundle *served; /* NULL before the first bundle. */
 };
 
@@ -43,7 +43,7 @@ empty_parts(const struct agent_api *api)
 	struct opa_parts parts = opa_bundle_parts(arena,
 	    api->runtime->config->region, &none);
 
-	parts.waits = true;
+	parts.awaiting_bundle = true;
 	parts.release = release_arena;
 	parts.owner = arena;
 	return parts;
@@ -67,7 +67,7 @@ load_current_bundle(struct agent_api *api)
 }
 
 static void
-count_response(void *owner, const struct http_answer *response)
+count_response(void *owner, const struct http_response *response)
 {
 	struct agent_api *api = owner;
 
@@ -92,7 +92,7 @@ agent_opa_decision_logger(struct agent_api *api)
 
 void
 agent_opa_handle_request(struct agent_api *api, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	opa_serve(api->opa_service->server, current_opa(api), STR(""), request,
 	    response);
@@ -110,17 +110,18 @@ agent_opa_open(struct agent_api *api, struct diag *diag)
 		.identifies = true,
 		.log = { .id = api->runtime->config->id,
 		    .region = api->runtime->config->region } };
-	struct ledger_config log = api->runtime->config->log;
+	struct decision_log_config log = api->runtime->config->log;
 	struct opa_service *service = mem_zalloc(sizeof(*service));
 	enum err e;
 
 	api->opa_service = service;
-	log.directory = api->runtime->config->directory;
+	log.directory = api->runtime->config->data_dir;
 	log.metrics = api->runtime->metrics;
-	e = ledger_new(api->runtime->loop, &log, &service->decision_log, diag);
+	e = decision_log_new(api->runtime->loop, &log, &service->decision_log,
+	    diag);
 	if (e != OK)
 		return e;
-	config.log.ledger = service->decision_log;
+	config.log.logger = service->decision_log;
 	service->opa = opa_new(&config);
 	service->server = opa_server_new(api->runtime->loop, WORKER_THREADS,
 	    &(struct opa_owner){ .count = count_response, .owner = api });
@@ -137,7 +138,7 @@ agent_opa_close(struct agent_api *api)
 		return;
 	opa_server_free(service->server);
 	opa_free(service->opa);
-	ledger_free(service->decision_log);
+	decision_log_free(service->decision_log);
 	mem_free(service);
 	api->opa_service = NULL;
 }

@@ -21,7 +21,7 @@ enum {
 
 struct check { /* One request being evaluated. */
 	struct check_queue *queue;
-	struct http_later *deferred; /* NULL once the response has been sent. */
+	struct http_deferred *deferred; /* NULL once the response has been sent. */
 	struct check *next; /* In deadline order. */
 	struct arena *arena;
 	struct compiled_bundle *policy;
@@ -86,7 +86,7 @@ check_respond(struct check *check, const char *result)
 	struct agent_api *api = check->queue->api;
 	struct arena *arena = check->queue->arena;
 	struct admission_result admission = check->admission;
-	struct http_answer response;
+	struct http_response response;
 
 	if (result == NULL) {
 		admission.allow = check->allow;
@@ -98,10 +98,10 @@ check_respond(struct check *check, const char *result)
 		result = admission.allow ? "allow" : "deny";
 	}
 	metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
-	http_answer_init(&response);
+	http_response_init(&response);
 	agent_response_write_admission(api->runtime->metrics, api->breakers,
 	    arena, &admission, &response);
-	http_later_end(check->deferred, &response);
+	http_deferred_complete(check->deferred, &response);
 	check->deferred = NULL;
 	arena_reset(arena);
 }
@@ -259,7 +259,7 @@ check_submit(struct agent_api *api, struct arena *arena,
 	check->admission.settings = value_copy(arena, admission->settings);
 	check->now_ns = now_ns;
 	check->deadline_ns = clock_mono_ns() +
-	    (int64_t)api->runtime->config->ask_us * NS_PER_US;
+	    (int64_t)api->runtime->config->policy_timeout_us * NS_PER_US;
 	if (net_pool_submit(queue->pool, check_run, check_done, check) != OK) {
 		compiled_bundle_unref(check->policy);
 		mem_free(check);
@@ -267,7 +267,7 @@ check_submit(struct agent_api *api, struct arena *arena,
 		    NULL, 1);
 		return false;
 	}
-	check->deferred = http_later(request);
+	check->deferred = http_defer(request);
 	*queue->last = check;
 	queue->last = &check->next;
 	if (queue->first == check)
@@ -310,7 +310,7 @@ parse_body(struct arena *arena, struct str body, struct check_body *ret,
 
 bool
 request_policy_handle_check(struct agent_api *api, struct str name,
-    const struct http_request *request, struct http_answer *response)
+    const struct http_request *request, struct http_response *response)
 {
 	struct arena *arena = arena_new();
 	int64_t now_ns = clock_wall_ns();

@@ -6,14 +6,14 @@
 #include <stdio.h>
 
 void
-agent_response_write_json(struct http_answer *response, struct value v)
+agent_response_write_json(struct http_response *response, struct value v)
 {
 	output_to_json("", v, JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
 }
 
 void
-agent_response_count(struct metrics *metrics, const struct http_answer *response)
+agent_response_count(struct metrics *metrics, const struct http_response *response)
 {
 	char code[16];
 
@@ -33,7 +33,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 	    { "retry_after_ms", value_int(result->retry_after_ms) },
 	    { "generation", wire_u64(arena, result->generation) },
 	    { "share", result->share == 0 ? VALUE_UNDEF :
-		signal_rounded(arena, (double)result->share * 100 /
+		metric_round(arena, (double)result->share * 100 /
 		(double)CIRCUIT_ALL) },
 	    { "settings", result->settings },
 	    { "own", local_breaker_status(breakers, arena, result->key) },
@@ -43,7 +43,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 void
 agent_response_write_admission(struct metrics *metrics, struct breakers *breakers,
     struct arena *arena, const struct admission_result *result,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	agent_response_write_json(response,
 	    agent_response_admission_value(breakers, arena, result));

@@ -6,11 +6,11 @@
 #include "net/http/http.h"
 
 /* Appends `v` to the body as one line of compact JSON. */
-void agent_response_write_json(struct http_answer *response, struct value v);
+void agent_response_write_json(struct http_response *response, struct value v);
 
 /* Counts the response by its status code. Call once for each response. */
 void agent_response_count(struct metrics *metrics,
-    const struct http_answer *response);
+    const struct http_response *response);
 
 /* Returns the JSON form of an admission result. Borrows from `arena` and `result`. */
 struct value agent_response_admission_value(const struct breakers *breakers,
@@ -19,4 +19,4 @@ struct value agent_response_admission_value(const struct breakers *breakers,
 /* Writes an admission result, accounts for the call, and counts the response. */
 void agent_response_write_admission(struct metrics *metrics,
     struct breakers *breakers, struct arena *arena,
-    const struct admission_result *result, struct http_answer *response);
+    const struct admission_result *result, struct http_response *response);

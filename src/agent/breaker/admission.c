@@ -471,7 +471,7 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 	uint64_t generation = 0;
 	int64_t began_ns = now_ns;
-	uint32_t n = (uint32_t)MIN(ended, SIGNAL_COUNT_MAX);
+	uint32_t n = (uint32_t)MIN(ended, METRIC_COUNT_MAX);
 	struct permit_pool *pool;
 
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
@@ -483,7 +483,7 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->ended != 0))
-		pool->failed += (int64_t)MIN(failed, SIGNAL_COUNT_MAX);
+		pool->failed += (int64_t)MIN(failed, METRIC_COUNT_MAX);
 	return generation;
 }
 
@@ -584,9 +584,9 @@ admission_peek(const struct breakers *breakers, struct str key,
 		.settings = caller_settings(row) };
 	struct local_breaker_state local = local_breaker_get(breakers, key);
 
-	if (mode == BREAKER_HELD_CLOSED) {
+	if (mode == BREAKER_FORCED_CLOSED) {
 		result.reason = "forced closed";
-	} else if (mode == BREAKER_HELD_OPEN) {
+	} else if (mode == BREAKER_FORCED_OPEN) {
 		deny_until(&result, "forced open", row->hold.until, now_ns);
 	} else if (row->state != ROW_CLOSED) {
 		if (mode_is_expired(breakers, row, now_ns)) {
@@ -633,8 +633,11 @@ admit_limited(struct breakers *breakers, const struct admission_result *result,
 		return acquire_permit(breakers, result->key, row, now_ns);
 	pool = get_pool(breakers, pool_key(breakers, result->key),
 	    allotment.generation, now_ns);
-	return (caller.len != 0 ? circuit_place_of(circuit_seed(result->key),
-	    caller) : circuit_place_at(pool->sequence++)) < allotment.share;
+	return (caller.len != 0 ?
+		       circuit_sample_by_caller(circuit_seed(result->key),
+			   caller) :
+		       circuit_sample_by_sequence(pool->sequence++)) <
+	    allotment.share;
 }
 
 bool

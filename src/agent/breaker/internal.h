@@ -23,7 +23,7 @@ struct breakers {
 	struct map trackers[INFLIGHT_SOURCE__COUNT];
 
 	struct map local_breakers; /* Circuit key to struct local_breaker. */
-	struct fleet *local_windows; /* Metric windows of this agent's own calls. */
+	struct window_store *local_windows; /* Metric windows of this agent's own calls. */
 	struct local_policy *local_policy;
 	uint64_t local_report_seq, last_query_id;
 	bool local_reported; /* The last report listed a local breaker. */
@@ -86,7 +86,7 @@ void inflight_fini(struct breakers *breakers);
 
 /* Receives the policy's verdict for query `query_id` of the tick at `now_ns`. */
 typedef void local_verdict_fn(struct breakers *breakers, struct str key,
-    uint64_t query_id, const struct pipeline_own *query, int64_t now_ns);
+    uint64_t query_id, const struct pipeline_local *query, int64_t now_ns);
 
 /* Starts the worker thread and registers the receiver of its verdicts. */
 void local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict);
@@ -102,7 +102,7 @@ bool local_policy_begin(struct breakers *breakers, int64_t now_ns);
  * its zone and breaker fields. The data lives as long as the batch. */
 void local_policy_prepare(struct breakers *breakers, struct str key,
     struct value spec, const struct breaker_settings *settings,
-    struct pipeline_own *query);
+    struct pipeline_local *query);
 
 /* Returns true if the batch's policy has circuit rules. Otherwise `*ret_reason` is a
  * static explanation. */
@@ -111,7 +111,7 @@ bool local_policy_is_available(const struct breakers *breakers,
 
 /* Adds a prepared query to the batch. */
 void local_policy_enqueue(struct breakers *breakers,
-    const struct pipeline_own *query, uint64_t query_id);
+    const struct pipeline_local *query, uint64_t query_id);
 
 /* Submits the batch to the worker, or frees it if it is empty. */
 void local_policy_submit(struct breakers *breakers);

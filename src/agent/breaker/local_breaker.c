@@ -78,7 +78,7 @@ has_agent_scope(const struct row_circuit *row)
 static bool
 falls_back_to_local(const struct breakers *breakers)
 {
-	return strcmp(breakers->runtime->config->on_loss, "local") == 0;
+	return strcmp(breakers->runtime->config->on_disconnect, "local") == 0;
 }
 
 /* Returns true if the key is a circuit that this agent may have to decide. */
@@ -143,14 +143,14 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
 	    { "seq", wire_u64(arena, breakers->local_report_seq++) },
 	    { "buckets", filter_buckets(breakers, arena, buckets) },
 	    { NULL, VALUE_UNDEF } });
-	struct signal_report report;
+	struct metric_report report;
 	struct diag diag = { 0 };
 
-	if (signal_report_parse(arena, fields, &report, &diag) != OK)
+	if (metric_report_parse(arena, fields, &report, &diag) != OK)
 		log_error("cannot parse the agent's own buckets: error=%s",
 		    diag.text);
 	else if (report.n_buckets != 0)
-		IGNORE_RESULT(fleet_add(breakers->local_windows, &report,
+		IGNORE_RESULT(window_store_add(breakers->local_windows, &report,
 		    now_ns / NS_PER_S));
 	arena_free(arena);
 }
@@ -245,7 +245,7 @@ set_origin(struct local_breaker *local, enum verdict_origin origin,
 
 static bool
 exceeds_failure_threshold(const struct local_breaker *local,
-    const struct pipeline_own *query)
+    const struct pipeline_local *query)
 {
 	return query->errors * 100 >=
 	    (uint64_t)local->settings.local_failures * query->requests;
@@ -253,7 +253,7 @@ exceeds_failure_threshold(const struct local_breaker *local,
 
 /* Saves the input that opened the breaker, for per-request policy checks. */
 static void
-save_input(struct local_breaker *local, const struct pipeline_own *query)
+save_input(struct local_breaker *local, const struct pipeline_local *query)
 {
 	static const char *const names[] = { "metrics", "window", "time" };
 
@@ -261,13 +261,14 @@ save_input(struct local_breaker *local, const struct pipeline_own *query)
 		local->arena = arena_new();
 	arena_reset(local->arena);
 	local->frozen = value_copy(local->arena,
-	    wire_part(local->arena, query->input, names, ARRAY_LEN(names)));
+	    wire_select_fields(local->arena, query->input, names,
+		ARRAY_LEN(names)));
 }
 
 /* Decides by the fixed thresholds when the policy gives no usable verdict. */
 static void
 evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
-    const struct pipeline_own *query, const char *reason, int64_t now_ns)
+    const struct pipeline_local *query, const char *reason, int64_t now_ns)
 {
 	set_origin(local, ORIGIN_THRESHOLDS, reason);
 	if (query->requests >= (uint64_t)local->settings.local_volume &&
@@ -281,20 +282,20 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
  * `min_volume` it must also reach `local_failures`. */
 static void
 on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
-    const struct pipeline_own *query, int64_t now_ns)
+    const struct pipeline_local *query, int64_t now_ns)
 {
 	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 
 	if (local == NULL || local->query_id != query_id)
 		return; /* The breaker was evicted or reset after the query started. */
 	local->query_id = 0;
-	if (query->answer == DECIDE_FAILED) {
+	if (query->outcome == POLICY_FAILED) {
 		evaluate_thresholds(breakers, local, query, query->text, now_ns);
 		return;
 	}
-	set_origin(local, ORIGIN_POLICY, query->answer == DECIDE_UNDEFINED ?
+	set_origin(local, ORIGIN_POLICY, query->outcome == POLICY_UNDEFINED ?
 	    query->text : "");
-	if (query->answer == DECIDE_NUMBER && query->open && (query->requests >=
+	if (query->outcome == POLICY_DEFINED && query->open && (query->requests >=
 	    (uint64_t)local->settings.min_volume ||
 	    exceeds_failure_threshold(local, query))) {
 		save_input(local, query);
@@ -309,7 +310,7 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 {
 	const struct breaker_settings *s = &local->settings;
 	const char *zone = agent_zone(breakers->runtime->config), *reason;
-	struct pipeline_own query = { .breaker = { .since_ns = local->since_ns,
+	struct pipeline_local query = { .breaker = { .since_ns = local->since_ns,
 		.opens = local->opens } };
 
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
@@ -336,7 +337,7 @@ local_step(struct breakers *breakers, struct local_breaker *local,
 {
 	/* Keep a backward clock step from prolonging the state. */
 	local->until_ns = MIN(local->until_ns, now_ns + MAX(
-	    breaker_longest_ms(&local->settings),
+	    breaker_max_open_ms(&local->settings),
 	    local->settings.probe_ms) * NS_PER_MS);
 	local->since_ns = MIN(local->since_ns, now_ns);
 	switch (local->state) {
@@ -395,18 +396,18 @@ watch_windows(struct breakers *breakers, int64_t now_ns)
 	struct map_entry *e;
 	size_t i = 0;
 
-	fleet_listen(breakers->local_windows, now_ns / NS_PER_S);
-	fleet_watch_begin(breakers->local_windows);
+	window_store_tick(breakers->local_windows, now_ns / NS_PER_S);
+	window_store_watch_begin(breakers->local_windows);
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct local_breaker *local = e->data;
-		const struct signal_watch watch = { .key = e->key,
+		const struct window_watch watch = { .key = e->key,
 			.windows_s = { (unsigned)local->settings.window_s },
 			.n_windows = local->settings.window_s != 0 };
 
-		fleet_watch(breakers->local_windows, &watch);
+		window_store_watch(breakers->local_windows, &watch);
 	}
-	fleet_watch_end(breakers->local_windows);
-	fleet_expire(breakers->local_windows, now_ns / NS_PER_S);
+	window_store_watch_end(breakers->local_windows);
+	window_store_expire(breakers->local_windows, now_ns / NS_PER_S);
 }
 
 static void
@@ -542,7 +543,7 @@ local_breaker_add_probes(struct breakers *breakers, struct str key,
 void
 local_breaker_init(struct breakers *breakers)
 {
-	breakers->local_windows = fleet_new();
+	breakers->local_windows = window_store_new();
 	local_policy_init(breakers, on_verdict);
 }
 
@@ -557,6 +558,6 @@ local_breaker_fini(struct breakers *breakers)
 		local_free(e->data);
 	map_fini(&breakers->local_breakers);
 	breakers->local_breakers = (struct map){ 0 };
-	fleet_free(breakers->local_windows);
+	window_store_free(breakers->local_windows);
 	breakers->local_windows = NULL;
 }

@@ -12,7 +12,7 @@ enum { QUEUE_MAX = 2 };
 
 struct queued_query {
 	uint64_t id;
-	struct pipeline_own query;
+	struct pipeline_local query;
 };
 
 struct batch {
@@ -57,7 +57,7 @@ local_policy_begin(struct breakers *breakers, int64_t now_ns)
 	    compiled_bundle_ref(bundle_cache_current(breakers->bundles));
 	if (batch->policy != NULL)
 		active.policy = batch->policy->policy;
-	batch->tick = pipeline_tick_of(breakers->local_windows, now_ns,
+	batch->tick = pipeline_tick_init(breakers->local_windows, now_ns,
 	    NS_PER_S, &active);
 	batch->tick.cancel = &batch->cancel;
 	batch->tick.fuel = EVAL_FUEL;
@@ -67,14 +67,14 @@ local_policy_begin(struct breakers *breakers, int64_t now_ns)
 
 void
 local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
-    const struct breaker_settings *settings, struct pipeline_own *query)
+    const struct breaker_settings *settings, struct pipeline_local *query)
 {
 	struct batch *batch = breakers->local_policy->batch;
 	struct arena *arena = batch->arena;
 
 	query->key = str_from(arena_strndup(arena, key.p, key.len), key.len);
 	query->spec = value_copy(arena, spec);
-	pipeline_own_read(&batch->tick, query, settings, arena);
+	pipeline_local_read(&batch->tick, query, settings, arena);
 }
 
 bool
@@ -89,7 +89,7 @@ local_policy_is_available(const struct breakers *breakers, const char **ret_reas
 }
 
 void
-local_policy_enqueue(struct breakers *breakers, const struct pipeline_own *query,
+local_policy_enqueue(struct breakers *breakers, const struct pipeline_local *query,
     uint64_t query_id)
 {
 	struct batch *batch = breakers->local_policy->batch;
@@ -108,16 +108,16 @@ batch_run(void *data)
 	struct batch *batch = data;
 
 	for (size_t i = 0; i < batch->queries.n; i++)
-		pipeline_own_ask(&batch->tick, &batch->queries.items[i].query,
-		    batch->arena);
+		pipeline_local_evaluate(&batch->tick,
+		    &batch->queries.items[i].query, batch->arena);
 }
 
 /* -- Verdicts --------------------------------------------------------------- */
 
 static const char *
-verdict_label(const struct pipeline_own *query)
+verdict_label(const struct pipeline_local *query)
 {
-	if (query->answer == DECIDE_NUMBER)
+	if (query->outcome == POLICY_DEFINED)
 		return query->open ? "open" : "closed";
 	return pipeline_failure_name(query->failure);
 }

@@ -14,12 +14,13 @@ mode_is_shadow(const struct row_circuit *row)
 int64_t
 mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 {
-	int64_t grace_ns = (int64_t)breakers->runtime->config->grace_ms * NS_PER_MS;
+	int64_t grace_ns =
+	    (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
 	int64_t until = row->hold.until;
 
 	if (row->mode == ROW_HELD_OPEN)
 		return until == INT64_MAX ? until : until + grace_ns;
-	if (strcmp(breakers->runtime->config->on_loss, "closed") == 0)
+	if (strcmp(breakers->runtime->config->on_disconnect, "closed") == 0)
 		return 0;
 	return MAX(row->open_until, row->since) + grace_ns;
 }
@@ -41,8 +42,9 @@ override_is_expired(const struct breakers *breakers, const struct row_circuit *r
 
 	return until != INT64_MAX &&
 	    connectivity_is_disconnected(breakers->connectivity) &&
-	    now_ns >
-	    until + (int64_t)breakers->runtime->config->grace_ms * NS_PER_MS;
+	    now_ns > until +
+		(int64_t)breakers->runtime->config->disconnect_grace_ms *
+		    NS_PER_MS;
 }
 
 enum breaker_mode
@@ -50,7 +52,7 @@ mode_effective(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
 	if (row->mode != ROW_AUTO && !override_is_expired(breakers, row, now_ns))
-		return row->mode == ROW_HELD_OPEN ? BREAKER_HELD_OPEN :
-		    BREAKER_HELD_CLOSED;
+		return row->mode == ROW_HELD_OPEN ? BREAKER_FORCED_OPEN :
+		    BREAKER_FORCED_CLOSED;
 	return mode_is_shadow(row) ? BREAKER_SHADOW : BREAKER_AUTO;
 }

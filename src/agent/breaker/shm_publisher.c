@@ -54,7 +54,7 @@ struct shm_publisher {
 /* Starts the deadlines of newly acquired permits, and returns how many reserved
  * ones remain. */
 static uint32_t
-observe_permits(struct ring *ring, const struct circuit_place *location)
+observe_permits(struct ring *ring, const struct circuit_slot_info *location)
 {
 	struct ring_usage *usage = &ring->uses[location->slot];
 	unsigned given, taken = circuit_ring_taken(ring->ring, location->slot,
@@ -75,8 +75,8 @@ observe_permits(struct ring *ring, const struct circuit_place *location)
 /* Reclaims one reserved permit from any ring but `except`. Returns false if
  * there is none. */
 static bool
-reclaim_from_rings(struct shm_publisher *shm, const struct circuit_place *location,
-    const struct ring *except)
+reclaim_from_rings(struct shm_publisher *shm,
+    const struct circuit_slot_info *location, const struct ring *except)
 {
 	size_t i;
 
@@ -84,7 +84,7 @@ reclaim_from_rings(struct shm_publisher *shm, const struct circuit_place *locati
 		struct ring *ring = shm->rings[i];
 
 		if (ring != except && ring->ring != NULL &&
-		    circuit_ring_recall(ring->ring, location->slot,
+		    circuit_ring_revoke(ring->ring, location->slot,
 			location->stamp))
 			return true;
 	}
@@ -94,7 +94,7 @@ reclaim_from_rings(struct shm_publisher *shm, const struct circuit_place *locati
 static bool
 reclaim_permit(struct breakers *breakers, struct str key)
 {
-	struct circuit_place location;
+	struct circuit_slot_info location;
 
 	return circuit_table_find(breakers->shm->table, key, &location) &&
 	    reclaim_from_rings(breakers->shm, &location, NULL);
@@ -102,7 +102,7 @@ reclaim_permit(struct breakers *breakers, struct str key)
 
 /* Reserves one permit for a ring that has denied calls, if it has none left. */
 static void
-ring_offer(struct ring *ring, const struct circuit_place *location)
+ring_offer(struct ring *ring, const struct circuit_slot_info *location)
 {
 	struct breakers *breakers = ring->breakers;
 
@@ -110,13 +110,13 @@ ring_offer(struct ring *ring, const struct circuit_place *location)
 		return;
 	if (admission_reserve(breakers, location->name, 1, ring->now_ns) != 0 ||
 	    reclaim_from_rings(breakers->shm, location, ring))
-		circuit_ring_give(ring->ring, location->slot, location->stamp, 1);
+		circuit_ring_grant(ring->ring, location->slot, location->stamp, 1);
 }
 
 /* Distributes all available permits round-robin over the active rings, once per
  * stamp. */
 static void
-offer_all(struct breakers *breakers, const struct circuit_place *location,
+offer_all(struct breakers *breakers, const struct circuit_slot_info *location,
     int64_t now_ns)
 {
 	struct shm_publisher *shm = breakers->shm;
@@ -138,7 +138,7 @@ offer_all(struct breakers *breakers, const struct circuit_place *location,
 			    admission_reserve(breakers, location->name, 1,
 				now_ns) == 0)
 				continue;
-			circuit_ring_give(ring->ring, location->slot,
+			circuit_ring_grant(ring->ring, location->slot,
 			    location->stamp, 1);
 			any = true;
 		}
@@ -190,7 +190,7 @@ publish_circuit(struct breakers *breakers, struct str key,
 		    0 :
 		    to_mono(now_ns + result.retry_after_ms * NS_PER_MS, now_ns),
 	};
-	struct circuit_place location;
+	struct circuit_slot_info location;
 	struct buf text = { 0 };
 	bool published;
 
@@ -226,7 +226,7 @@ static void
 repair_table(struct shm_publisher *shm)
 {
 	struct diag diag = { 0 };
-	bool repaired = circuit_table_mend(shm->table, &diag);
+	bool repaired = circuit_table_repair(shm->table, &diag);
 
 	if (repaired) {
 		log_warn("recreated the shared-memory circuit table, which was "
@@ -254,8 +254,8 @@ shm_publisher_refresh(struct breakers *breakers)
 	if (shm == NULL || !agent_state_is_ready(breakers->state))
 		return;
 	repair_table(shm);
-	repair_rings(shm, breakers->runtime->config->circuit_dir);
-	circuit_table_beat(shm->table, clock_mono_ns());
+	repair_rings(shm, breakers->runtime->config->shm_dir);
+	circuit_table_heartbeat(shm->table, clock_mono_ns());
 	circuit_table_begin(shm->table);
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
 		full |= !publish_circuit(breakers, key, row, now_ns);
@@ -272,21 +272,21 @@ shm_publisher_refresh(struct breakers *breakers)
  * Returns false if the table no longer has them. */
 static bool
 find_generation(const struct ring *ring, const struct circuit_record *record,
-    struct circuit_place *location, bool *ret_stale)
+    struct circuit_slot_info *location, bool *ret_stale)
 {
 	const struct circuit_table *table = ring->breakers->shm->table;
 
 	if (!circuit_table_at(table, record->slot, location))
 		return false;
 	*ret_stale = location->stamp != record->stamp;
-	return !*ret_stale || circuit_table_before(table, record->slot,
+	return !*ret_stale || circuit_table_generation_at(table, record->slot,
 	    record->stamp, &location->generation);
 }
 
 /* Settles a probe's permit, or releases it if the call was not made. */
 static void
 end_probe(struct ring *ring, const struct circuit_record *record,
-    const struct circuit_place *location)
+    const struct circuit_slot_info *location)
 {
 	bool stale;
 
@@ -304,7 +304,7 @@ end_probe(struct ring *ring, const struct circuit_record *record,
 /* Accounts for calls that have ended. */
 static void
 on_end(struct ring *ring, const struct circuit_record *record,
-    const struct circuit_place *location, struct outcome *outcome)
+    const struct circuit_slot_info *location, struct outcome *outcome)
 {
 	struct breakers *breakers = ring->breakers;
 	int64_t mono_ns = clock_mono_ns();
@@ -330,7 +330,7 @@ on_record(void *owner, const struct circuit_record *record)
 {
 	struct ring *ring = owner;
 	struct breakers *breakers = ring->breakers;
-	struct circuit_place location;
+	struct circuit_slot_info location;
 	struct outcome outcome = { .error = record->failed,
 		.slow = record->slow, .rejected = record->rejected ||
 		    record->denied,
@@ -369,7 +369,7 @@ on_record(void *owner, const struct circuit_record *record)
 static void
 observe_all_permits(struct ring *ring)
 {
-	struct circuit_place location;
+	struct circuit_slot_info location;
 	struct map_entry *e;
 	size_t i = 0;
 
@@ -423,7 +423,7 @@ on_drain_timer(void *data)
 	struct breakers *breakers = data;
 
 	if (agent_state_is_ready(breakers->state))
-		circuit_table_beat(breakers->shm->table, clock_mono_ns());
+		circuit_table_heartbeat(breakers->shm->table, clock_mono_ns());
 	shm_publisher_drain(breakers);
 }
 
@@ -469,7 +469,7 @@ add_ring(struct breakers *breakers, unsigned uid, struct diag *diag)
 	ring = mem_zalloc(sizeof(*ring));
 	ring->breakers = breakers;
 	ring->uid = uid;
-	e = circuit_ring_open(breakers->runtime->config->circuit_dir, uid,
+	e = circuit_ring_open(breakers->runtime->config->shm_dir, uid,
 	    circuit_table_lanes(shm->table), &ring->ring, diag);
 	if (e == OK)
 		shm->rings[shm->n_rings++] = ring;
@@ -500,7 +500,7 @@ socket_path(const char *socket, char path[SOCKET_PATH_MAX], struct diag *diag)
 static enum err
 open_all(struct breakers *breakers, struct diag *diag)
 {
-	const struct config_texts *users =
+	const struct config_list *users =
 	    &breakers->runtime->config->circuit_users;
 	char socket[SOCKET_PATH_MAX];
 	unsigned uid;
@@ -508,7 +508,7 @@ open_all(struct breakers *breakers, struct diag *diag)
 	enum err e = socket_path(breakers->runtime->config->socket, socket, diag);
 
 	if (e == OK)
-		e = circuit_table_open(breakers->runtime->config->circuit_dir,
+		e = circuit_table_open(breakers->runtime->config->shm_dir,
 		    socket, &breakers->shm->table, diag);
 	if (e == OK)
 		e = add_ring(breakers, geteuid(), diag);
@@ -525,7 +525,7 @@ open_all(struct breakers *breakers, struct diag *diag)
 enum err
 shm_publisher_open(struct breakers *breakers, struct diag *diag)
 {
-	const char *dir = breakers->runtime->config->circuit_dir;
+	const char *dir = breakers->runtime->config->shm_dir;
 	struct diag error = { 0 };
 	enum err e;
 

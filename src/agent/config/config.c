@@ -21,7 +21,7 @@ static const struct config_key agent_keys[] = {
 	    "Set this agent's unique name."),
 	KEY_WITH_EXAMPLE("region", TEXT, region, 0, 0, "eu",
 	    "Apply the decisions of this region."),
-	KEY("data-dir", TEXT, directory, "/var/lib/regent-agent", 0, 0, "",
+	KEY("data-dir", TEXT, data_dir, "/var/lib/regent-agent", 0, 0, "",
 	    "Cache the last known good state in this directory. Empty disables "
 	    "the cache."),
 	KEY_WITH_EXAMPLE("controllers", TEXTS, controllers, 0, 0,
@@ -63,7 +63,7 @@ static const struct config_key agent_keys[] = {
 	    "of this host and its certificate."),
 	KEY("socket", TEXT, socket, "", 0, 0, "",
 	    "Also serve the HTTP API on this Unix socket, to all local users."),
-	KEY("shm-dir", TEXT, circuit_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
+	KEY("shm-dir", TEXT, shm_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
 	    "Publish circuit states to libregent through shared memory in this "
 	    "directory. Empty disables it."),
 	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
@@ -72,13 +72,13 @@ static const struct config_key agent_keys[] = {
 	KEY_WITH_EXAMPLE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
 	    "Set labels, as NAME=VALUE, by which targets select their "
 	    "actuator. The label zone sets the agent's zone."),
-	KEY_WITH_EXAMPLE("scale-command", WORDS, on_scale, 0, 0,
+	KEY_WITH_EXAMPLE("scale-command", WORDS, scale_command, 0, 0,
 	    "/usr/local/bin/scale",
 	    "Run this command to set a target's replica count."),
 	KEY("scale-directory", TEXT, scale_directory, "", 0, 0, "",
 	    "Write each target's desired state to "
 	    "REGION/NAMESPACE/KIND/NAME.json in this directory."),
-	KEY_WITH_EXAMPLE("observe-command", WORDS, observe, 0, 0,
+	KEY_WITH_EXAMPLE("observe-command", WORDS, observe_command, 0, 0,
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
 	    "{\"replicas\":N,\"ready\":M}."),
@@ -100,18 +100,20 @@ static const struct config_key agent_keys[] = {
 	    "Observe each target at this interval."),
 	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
 	    "Kill a scale or observe command after this long."),
-	KEY("controller-timeout", DURATION, silence_ms, "3s", 500, 600000, "ms",
+	KEY("controller-timeout", DURATION, controller_timeout_ms, "3s", 500,
+	    600000, "ms",
 	    "Fail over to the next controller after this long without a tick "
 	    "or without a leader."),
-	KEY("on-disconnect", TEXT, on_loss, "hold", 0, 0, "",
+	KEY("on-disconnect", TEXT, on_disconnect, "hold", 0, 0, "",
 	    "Choose what circuits do while no controller is reachable: hold "
 	    "(keep the last state), closed (fail open) or local (use a local "
 	    "breaker)."),
-	KEY("policy-timeout", DURATION, ask_us, "1ms", 100, 1000000, "us",
+	KEY("policy-timeout", DURATION, policy_timeout_us, "1ms", 100, 1000000,
+	    "us",
 	    "Limit the policy evaluation for one request. After the timeout, "
 	    "the circuit's state decides."),
-	KEY("disconnect-grace-period", DURATION, grace_ms, "10s", 0, 3600000,
-	    "ms",
+	KEY("disconnect-grace-period", DURATION, disconnect_grace_ms, "10s", 0,
+	    3600000, "ms",
 	    "Keep a circuit open for this long past its open time while no "
 	    "controller is reachable."),
 	{ .name = "sources",
@@ -120,13 +122,13 @@ static const struct config_key agent_keys[] = {
 	    .unit = "",
 	    .help = "Collect metrics from statsd, scrape, remote_write, otlp, "
 		    "cgroup, process or machine sources.",
-	    .example = sources_example },
+	    .example = collectors_example },
 #include "opa/decision_log/config_keys.def"
 #include "daemon/otlp_config_keys.def"
-	KEY("pki-dir", TEXT, pki, "", 0, 0, "",
+	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
 	    "Read this agent's certificate from this directory (see regent pki "
 	    "issue). Without one, controllers are not authenticated."),
-	KEY("join-token", TEXT, enrol, "", 0, 0, "",
+	KEY("join-token", TEXT, join_token, "", 0, 0, "",
 	    "Enroll with this token from regent agent token at the first "
 	    "start. The certificate is stored in pki-dir, or in the "
 	    "subdirectory pki of data-dir."),
@@ -195,8 +197,8 @@ static const struct config_section agent_sections[] = {
 	    "    rules:\n"
 	    "    - {match: http.server.request.duration, signal: calls,\n"
 	    "       target: '${service.name}', slow_ms: 500}\n" },
-	{ "DECISION LOG", LEDGER_MANUAL, LEDGER_EXAMPLE },
-	{ "OPENTELEMETRY EXPORT", EXPORT_MANUAL, EXPORT_EXAMPLE },
+	{ "DECISION LOG", DECISION_LOG_MANUAL, DECISION_LOG_EXAMPLE },
+	{ "OPENTELEMETRY EXPORT", OTLP_EXPORT_MANUAL, OTLP_EXPORT_EXAMPLE },
 	{ 0 },
 };
 
@@ -293,8 +295,8 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "log-format: %s is neither text nor json",
 		    config->log_format);
-	if (config->kubernetes && (config->on_scale.n != 0 ||
-	    config->observe.n != 0))
+	if (config->kubernetes && (config->scale_command.n != 0 ||
+	    config->observe_command.n != 0))
 		return err_set(diag, ERR_INVAL, "kubernetes: cannot be "
 		    "combined with scale-command or observe-command; run a "
 		    "separate agent for those");
@@ -305,10 +307,10 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 			return err_set(diag, ERR_INVAL,
 			    "labels: %s is not NAME=VALUE",
 			    config->labels.items[i]);
-		if (strlen(equals + 1) > SIGNAL_ZONE_MAX)
+		if (strlen(equals + 1) > METRIC_ZONE_MAX)
 			return err_set(diag, ERR_LIMIT,
 			    "labels: %s: the value is longer than %d bytes",
-			    config->labels.items[i], SIGNAL_ZONE_MAX);
+			    config->labels.items[i], METRIC_ZONE_MAX);
 	}
 	for (size_t i = 0; i < config->authz_routes.n; i++) {
 		struct str host, prefix, circuit;
@@ -326,19 +328,19 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		if (e != OK)
 			return e;
 	}
-	if (strcmp(config->on_loss, "hold") != 0 &&
-	    strcmp(config->on_loss, "local") != 0 &&
-	    strcmp(config->on_loss, "closed") != 0)
+	if (strcmp(config->on_disconnect, "hold") != 0 &&
+	    strcmp(config->on_disconnect, "local") != 0 &&
+	    strcmp(config->on_disconnect, "closed") != 0)
 		return err_set(diag, ERR_INVAL,
 		    "on-disconnect: %s is not one of hold, closed, local",
-		    config->on_loss);
+		    config->on_disconnect);
 	return OK;
 }
 
 struct str
 agent_cluster_circuit(const struct agent_config *config, struct str cluster)
 {
-	const struct config_texts *clusters = &config->envoy_clusters;
+	const struct config_list *clusters = &config->envoy_clusters;
 	struct str name, circuit;
 
 	for (size_t i = 0; i < clusters->n; i++)
@@ -352,7 +354,7 @@ const char *
 agent_zone(const struct agent_config *config)
 {
 	static const char name[] = "zone=";
-	const struct config_texts *labels = &config->labels;
+	const struct config_list *labels = &config->labels;
 
 	for (size_t i = 0; i < labels->n; i++)
 		if (strncmp(labels->items[i], name, strlen(name)) == 0 &&

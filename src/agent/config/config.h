@@ -8,34 +8,35 @@
 struct agent_config {
 	const char *id;
 	const char *region;
-	const char *directory;
-	struct config_texts controllers; /* "FEED,ASK,REPORT": nng URLs */
+	const char *data_dir;
+	struct config_list controllers; /* "FEED,ASK,REPORT": nng URLs */
 	const char *http_address;
 	const char *grpc_address; /* "" disables it. */
-	struct config_texts authz_routes; /* "HOST/PREFIX=CIRCUIT" */
+	struct config_list authz_routes; /* "HOST/PREFIX=CIRCUIT" */
 	const char *envoy_runtime_file; /* "" or NULL disables it. */
-	struct config_texts envoy_clusters; /* "CLUSTER=CIRCUIT" */
+	struct config_list envoy_clusters; /* "CLUSTER=CIRCUIT" */
 	bool authorization;
 	const char *authz_decision; /* "" disables it. */
 	const char *http_tokens; /* "" disables it. */
-	struct config_texts http_hosts;
+	struct config_list http_hosts;
 	const char *socket;
-	const char *circuit_dir; /* "" or NULL disables shared memory. */
-	struct config_texts circuit_users; /* User names or IDs. */
-	struct config_texts on_scale, observe;
-	struct config_texts labels; /* NAME=VALUE */
+	const char *shm_dir; /* "" or NULL disables shared memory. */
+	struct config_list circuit_users; /* User names or IDs. */
+	struct config_list scale_command, observe_command;
+	struct config_list labels; /* NAME=VALUE */
 	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
-	const char *on_loss; /* "hold", "closed" or "local" */
+	const char *on_disconnect; /* "hold", "closed" or "local" */
 	const char *log_format;
-	const char *pki; /* "" or NULL if there is no certificate. */
-	const char *enrol; /* "" if there is no token. */
+	const char *pki_dir; /* "" or NULL if there is no certificate. */
+	const char *join_token; /* "" if there is no token. */
 	struct value sources; /* Parsed by metrics/collect/collect.h. */
-	struct ledger_config log;
-	struct export_config otlp;
+	struct decision_log_config log;
+	struct otlp_exporter_config otlp;
 	bool insecure, verbose;
 	bool kubernetes;
-	uint64_t observe_ms, hook_ms, silence_ms, grace_ms, ask_us;
+	uint64_t observe_ms, hook_ms, controller_timeout_ms,
+	    disconnect_grace_ms, policy_timeout_us;
 };
 
 /* The key table and manual page of regent-agent, for config_load(). */

@@ -67,7 +67,7 @@ read_duration(struct str message, double *ret_ms)
 		else if (f.tag == PROTO_NUMBER(2))
 			ms += (double)f.n / (double)NS_PER_MS;
 	*ret_ms = MIN(ms, OUTCOME_DURATION_MAX_MS);
-	return !in.broken;
+	return !in.malformed;
 }
 
 static bool
@@ -79,7 +79,7 @@ read_flags(struct str message, uint64_t *ret)
 	while (proto_next(&in, &f))
 		if (f.tag >> 3 < 64 && (f.n != 0 || f.bytes.len != 0))
 			*ret |= FLAG(f.tag >> 3);
-	return !in.broken;
+	return !in.malformed;
 }
 
 /* Decodes one filter's metadata, a google.protobuf.Struct. It comes from
@@ -109,7 +109,7 @@ read_filter_metadata(struct str message, struct access_log_entry *ret)
 		ret->checked_circuit = circuit;
 		ret->generation = (uint64_t)generation;
 	}
-	return !in.broken;
+	return !in.malformed;
 }
 
 static bool
@@ -124,7 +124,7 @@ read_metadata(struct str message, struct access_log_entry *ret)
 		if (f.tag == PROTO_BYTES(1))
 			valid = proto_pair(f.bytes, &filter, &fields) &&
 			    read_filter_metadata(fields, ret);
-	return valid && !in.broken;
+	return valid && !in.malformed;
 }
 
 static bool
@@ -159,7 +159,7 @@ read_common(struct str message, struct access_log_entry *ret,
 		if (str_eq_c(name, "circuit"))
 			ret->tag = value;
 	}
-	return valid && !in.broken;
+	return valid && !in.malformed;
 }
 
 static bool
@@ -173,7 +173,7 @@ read_request(struct str message, struct access_log_entry *ret)
 			ret->host = f.bytes;
 		else if (f.tag == PROTO_BYTES(5))
 			ret->path = f.bytes;
-	return !in.broken;
+	return !in.malformed;
 }
 
 /* Parses a gRPC status code. Returns 0 for invalid text. */
@@ -204,7 +204,7 @@ read_response(struct str message, struct response_info *info)
 			while (proto_next(&code, &n))
 				if (n.tag == PROTO_NUMBER(1))
 					info->code = n.n;
-			valid = !code.broken;
+			valid = !code.malformed;
 		}
 		if (f.tag != PROTO_BYTES(4) && f.tag != PROTO_BYTES(5))
 			continue;
@@ -212,7 +212,7 @@ read_response(struct str message, struct response_info *info)
 		if (str_eq_c(name, "grpc-status"))
 			info->grpc_status = read_status(value);
 	}
-	return valid && !in.broken;
+	return valid && !in.malformed;
 }
 
 /* Returns the upstream's latency, or the total duration if the upstream did not
@@ -264,7 +264,7 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 			valid = read_request(f.bytes, &entry);
 		else if (f.tag == PROTO_BYTES(4))
 			valid = read_response(f.bytes, &info);
-	if (!valid || in.broken)
+	if (!valid || in.malformed)
 		return false;
 	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
 	entry.outcome = classify(&entry, &info);
@@ -332,7 +332,7 @@ ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
 		if (entry_to_outcome(envoy, &entry, &outcome))
 			avec_push(arena, &outcomes, outcome);
 	}
-	if (in.broken)
+	if (in.malformed)
 		return err_set(diag, ERR_SYNTAX, "truncated access log message");
 	if (outcomes.n == 0)
 		return OK;
@@ -358,11 +358,11 @@ access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(2))
 			entries = f.bytes;
-	e = in.broken ? err_set(&diag, ERR_SYNTAX,
+	e = in.malformed ? err_set(&diag, ERR_SYNTAX,
 	    "invalid StreamAccessLogsMessage") :
 	    ingest_entries(envoy, entries, arena, &diag);
 	if (e == ERR_BUSY)
-		grpc_hold(call);
+		grpc_throttle(call);
 	else if (e != OK)
 		grpc_end(call, e == ERR_LIMIT ? GRPC_RESOURCE_EXHAUSTED :
 		    GRPC_INVALID_ARGUMENT, "%s", diag.text);

@@ -46,7 +46,7 @@ struct str
 ext_authz_match_route(const struct envoy *envoy, struct str authority,
     struct str path)
 {
-	const struct config_texts *routes = &envoy->runtime->config->authz_routes;
+	const struct config_list *routes = &envoy->runtime->config->authz_routes;
 	struct str name = strip_port(authority), found = STR("");
 	size_t best = 0;
 
@@ -87,7 +87,7 @@ log_unknown(struct envoy *envoy, struct str name)
 }
 
 static void
-add_header(struct arena *arena, struct opa_ruling *ruling, const char *name,
+add_header(struct arena *arena, struct opa_authz_result *ruling, const char *name,
     const char *value)
 {
 	const struct http_field header = { name, value };
@@ -98,7 +98,7 @@ add_header(struct arena *arena, struct opa_ruling *ruling, const char *name,
 /* Translates the policy's settings for callers into Envoy's request headers. */
 static void
 add_settings(struct arena *arena, struct value settings,
-    struct opa_ruling *ruling)
+    struct opa_authz_result *ruling)
 {
 	static const struct {
 		const char *name, *header;
@@ -135,7 +135,7 @@ encode_json(struct arena *arena, struct value v)
  * name, the state, the reason and the retry time. */
 static void
 deny(struct arena *arena, const struct admission_result *admission,
-    struct opa_ruling *ruling)
+    struct opa_authz_result *ruling)
 {
 	struct str name = admission->key;
 	int64_t wait_s = MAX((admission->retry_after_ms + 999) / 1000, 1);
@@ -145,7 +145,7 @@ deny(struct arena *arena, const struct admission_result *admission,
 			name = str_from(name.p + i, name.len - i);
 			break;
 		}
-	*ruling = (struct opa_ruling){ .denied = true,
+	*ruling = (struct opa_authz_result){ .denied = true,
 		.status = CIRCUIT_DENIED_STATUS };
 	add_header(arena, ruling, "content-type", "application/json");
 	/* An override may have no end time. */
@@ -161,7 +161,7 @@ deny(struct arena *arena, const struct admission_result *admission,
 
 void
 ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
-    const struct authz_request *request, struct opa_ruling *ruling)
+    const struct authz_request *request, struct opa_authz_result *ruling)
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
 	    ext_authz_match_route(envoy, request->host, request->path);
@@ -198,13 +198,13 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 /* -- gRPC ------------------------------------------------------------------- */
 
 static void
-send_check_response(struct grpc_call *call, const struct opa_ruling *ruling)
+send_check_response(struct grpc_call *call, const struct opa_authz_result *ruling)
 {
 	struct buf out = { 0 };
 
 	buf_reserve(&out, RESPONSE_BYTES_HINT);
 	ext_authz_encode_response(ruling, &out);
-	grpc_answer(call, buf_str(&out));
+	grpc_respond(call, buf_str(&out));
 	buf_fini(&out);
 }
 
@@ -258,7 +258,7 @@ void
 ext_authz_handle_oversized(struct grpc_call *call)
 {
 	send_check_response(call,
-	    &(struct opa_ruling){ .denied = true, .status = 413 });
+	    &(struct opa_authz_result){ .denied = true, .status = 413 });
 }
 
 void
@@ -273,7 +273,7 @@ ext_authz_handle_cancel(struct grpc_call *call)
 /* -- HTTP ------------------------------------------------------------------- */
 
 unsigned
-ext_authz_http_status(const struct opa_ruling *ruling)
+ext_authz_http_status(const struct opa_authz_result *ruling)
 {
 	if (!ruling->denied)
 		return 200;
@@ -284,7 +284,7 @@ ext_authz_http_status(const struct opa_ruling *ruling)
 /* Builds the HTTP response. For an allowed request, Envoy forwards only the
  * headers that its configuration lists. */
 static void
-build_http_response(struct authz_eval *eval, struct http_answer *response)
+build_http_response(struct authz_eval *eval, struct http_response *response)
 {
 	const struct http_field end = { NULL, NULL };
 	struct opa_fields *headers = &eval->ruling.lists[OPA_HEADERS];
@@ -304,16 +304,16 @@ build_http_response(struct authz_eval *eval, struct http_answer *response)
 static void
 finish_http(struct authz_eval *eval)
 {
-	struct http_answer response;
+	struct http_response response;
 
-	http_answer_init(&response);
+	http_response_init(&response);
 	if (eval->e == OK) {
 		build_http_response(eval, &response);
 	} else {
 		http_fail(&response, 503, "%s", eval->diag.text);
 		agent_response_count(eval->envoy->runtime->metrics, &response);
 	}
-	http_later_end(eval->data, &response);
+	http_deferred_complete(eval->data, &response);
 }
 
 static struct str
@@ -324,7 +324,7 @@ copy_string(struct arena *arena, const char *text)
 
 void
 ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct authz_eval *eval = authz_eval_new(envoy);
 	struct diag diag = { 0 };
@@ -338,14 +338,14 @@ ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
 		eval->attributes = opa_envoy_attributes(eval->arena, request,
 		    eval->request.path);
 	if (!authz_eval_is_enabled(envoy) ||
-	    (request->body.len <= OPA_QUICK_BODY && authz_eval_try_inline(eval))) {
+	    (request->body.len <= OPA_FAST_BODY && authz_eval_try_inline(eval))) {
 		build_http_response(eval, response);
 		authz_eval_free(eval);
 		return;
 	}
 	eval->done = finish_http;
 	if (authz_eval_submit(eval, &diag) == OK) {
-		eval->data = http_later(request);
+		eval->data = http_defer(request);
 		return;
 	}
 	http_fail(response, 503, "%s", diag.text);

@@ -17,11 +17,11 @@ struct authz_request {
 /* Checks the request's circuit as for a real call, and updates `ruling` with data from
  * `arena`. `ruling` holds the policy's decision, or is zeroed; a denial stays. */
 void ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
-    const struct authz_request *request, struct opa_ruling *ruling);
+    const struct authz_request *request, struct opa_authz_result *ruling);
 
 /* Returns the status that conveys a ruling over HTTP. A denial is never 2xx, which
  * proxies treat as allowed, and never 5xx, which they treat as an agent failure. */
-unsigned ext_authz_http_status(const struct opa_ruling *ruling);
+unsigned ext_authz_http_status(const struct opa_authz_result *ruling);
 
 /* Handles the gRPC method Authorization/Check, possibly asynchronously. */
 void ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
@@ -36,7 +36,7 @@ void ext_authz_handle_oversized(struct grpc_call *call);
 /* Handles /v1/authz, possibly asynchronously. The rest of the request target is the
  * client's path. */
 void ext_authz_handle_http(struct envoy *envoy,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* Decodes the routing fields of a CheckRequest. `*ret` borrows from `message`. Returns
  * ERR_SYNTAX for malformed protobuf. */
@@ -48,4 +48,5 @@ MUST_CHECK enum err ext_authz_decode_request(struct str message,
 struct value ext_authz_decode_attributes(struct arena *arena, struct str message);
 
 /* Appends the CheckResponse for `ruling` to `out`. */
-void ext_authz_encode_response(const struct opa_ruling *ruling, struct buf *out);
+void ext_authz_encode_response(const struct opa_authz_result *ruling,
+    struct buf *out);

@@ -54,7 +54,8 @@ authz_eval_free(struct authz_eval *eval)
 static void
 deny_request(struct authz_eval *eval, unsigned status)
 {
-	eval->ruling = (struct opa_ruling){ .denied = true, .status = status };
+	eval->ruling = (struct opa_authz_result){ .denied = true,
+		.status = status };
 	eval->e = OK;
 }
 
@@ -77,7 +78,7 @@ eval_run(void *data)
 			input, eval->now_ns, &eval->cancel, eval->quick },
 		    eval->arena, &result, &eval->diag);
 	if (eval->e == OK)
-		eval->e = opa_envoy_answer(eval->arena, result, &eval->ruling,
+		eval->e = opa_envoy_parse_result(eval->arena, result, &eval->ruling,
 		    &eval->diag);
 	if (eval->logger != NULL)
 		opa_log_decision(eval->logger,
@@ -113,7 +114,7 @@ authz_eval_try_inline(struct authz_eval *eval)
 
 	/* Decision logging evaluates two more policies and writes, which is too
 	 * slow for the event loop. */
-	if (eval->message.len > OPA_QUICK_BODY ||
+	if (eval->message.len > OPA_FAST_BODY ||
 	    bundle_cache_current(envoy->bundles) == NULL ||
 	    agent_opa_decision_logger(envoy->api) != NULL)
 		return false;
@@ -133,9 +134,9 @@ authz_eval_try_inline(struct authz_eval *eval)
 	compiled_bundle_unref(eval->policy);
 	eval->policy = NULL;
 	eval->quick = false;
-	eval->ruling = (struct opa_ruling){ 0 };
+	eval->ruling = (struct opa_authz_result){ 0 };
 	eval->diag = (struct diag){ 0 };
-	envoy->inline_skips = OPA_QUICK_SKIPS;
+	envoy->inline_skips = OPA_FAST_SKIPS;
 	return false;
 }
 

@@ -37,7 +37,7 @@ read_http(struct str message, struct authz_request *ret)
 			ret->path = f.bytes;
 		else if (f.tag == PROTO_BYTES(5))
 			ret->host = f.bytes;
-	return !in.broken;
+	return !in.malformed;
 }
 
 /* Decodes one entry of the route's context_extensions. */
@@ -68,9 +68,9 @@ read_attributes(struct str message, struct authz_request *ret)
 		while (valid && proto_next(&request, &http))
 			if (http.tag == PROTO_BYTES(2))
 				valid = read_http(http.bytes, ret);
-		valid = valid && !request.broken;
+		valid = valid && !request.malformed;
 	}
-	return valid && !in.broken;
+	return valid && !in.malformed;
 }
 
 enum err
@@ -85,7 +85,7 @@ ext_authz_decode_request(struct str message, struct authz_request *ret,
 	while (valid && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
 			valid = read_attributes(f.bytes, &request);
-	if (!valid || in.broken)
+	if (!valid || in.malformed)
 		return err_set(diag, ERR_SYNTAX, "invalid CheckRequest");
 	*ret = request;
 	return OK;
@@ -162,7 +162,7 @@ read_value(struct str message, struct arena *arena, unsigned depth)
 		if (f.tag == PROTO_DOUBLE(2) && isfinite(proto_double(&f)))
 			v = value_number_from_double(arena, proto_double(&f));
 		else if (f.tag == PROTO_BYTES(3))
-			v = value_string(utf8_mended(arena, f.bytes));
+			v = value_string(utf8_to_valid(arena, f.bytes));
 		else if (f.tag == PROTO_NUMBER(4))
 			v = value_bool(f.n != 0);
 		else if (f.tag == PROTO_BYTES(5))
@@ -185,8 +185,8 @@ read_pair(struct str message, struct arena *arena, struct str *ret_value)
 	struct str name;
 
 	IGNORE_RESULT(proto_pair(message, &name, ret_value));
-	return (struct value_pair){ value_string(utf8_mended(arena, name)),
-		value_string(utf8_mended(arena, *ret_value)) };
+	return (struct value_pair){ value_string(utf8_to_valid(arena, name)),
+		value_string(utf8_to_valid(arena, *ret_value)) };
 }
 
 /* Decodes a google.protobuf.Struct. */
@@ -230,7 +230,7 @@ read_field(const struct field *field, struct str message, struct arena *arena)
 		if (field->type == NUMBER) {
 			v = value_int((int64_t)f.n);
 		} else if (field->type == TEXT) {
-			v = value_string(utf8_mended(arena, f.bytes));
+			v = value_string(utf8_to_valid(arena, f.bytes));
 		} else if (field->type == MESSAGE) {
 			v = read_message(field->inner, f.bytes, arena);
 		} else {
@@ -285,7 +285,7 @@ static const struct {
 };
 
 static void
-write_list(const struct opa_ruling *ruling, enum opa_list list_id,
+write_list(const struct opa_authz_result *ruling, enum opa_list list_id,
     struct buf *out)
 {
 	const struct opa_fields *fields = &ruling->lists[list_id];
@@ -361,7 +361,7 @@ write_struct(struct value object, unsigned depth, struct buf *out)
 }
 
 void
-ext_authz_encode_response(const struct opa_ruling *ruling, struct buf *out)
+ext_authz_encode_response(const struct opa_authz_result *ruling, struct buf *out)
 {
 	size_t status = proto_begin(out, 1), response;
 

@@ -39,7 +39,7 @@ struct authz_eval {
 	int64_t now_ns;
 	bool quick; /* The evaluation runs on the event loop. */
 	enum err e; /* If it is not OK, `ruling` is invalid and `diag` is set. */
-	struct opa_ruling ruling;
+	struct opa_authz_result ruling;
 	struct diag diag;
 };
 

@@ -113,7 +113,7 @@ add_cluster(struct envoy *envoy, struct str cluster, struct str key,
 static void
 add_all_clusters(struct envoy *envoy)
 {
-	const struct config_texts *clusters =
+	const struct config_list *clusters =
 	    &envoy->runtime->config->envoy_clusters;
 	struct str key, found, cluster, circuit;
 	const struct row_circuit *row;
@@ -258,7 +258,7 @@ rtds_decode_request(struct str message, struct str *ret_name, struct str *ret_er
 			if (text.tag == PROTO_BYTES(2))
 				*ret_error = text.bytes;
 	}
-	return !in.broken;
+	return !in.malformed;
 }
 
 void

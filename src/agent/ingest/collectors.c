@@ -9,7 +9,7 @@
 #include "metrics/collect/collect.h"
 
 static bool
-on_sample(void *arg, const struct source_take *sample)
+on_sample(void *arg, const struct metric_update *sample)
 {
 	struct agent_ingest *ingest = arg;
 	struct arena *arena;
@@ -19,7 +19,7 @@ on_sample(void *arg, const struct source_take *sample)
 	const struct row_target *target = sample->object == ROW_CIRCUIT ? NULL :
 	    state_cache_find_target(ingest->cache, sample->name, &key);
 	int64_t now_ns = clock_wall_ns();
-	struct signal_sums sums = sample->sums;
+	struct metric_sums sums = sample->sums;
 	uint64_t generation = 0, matched_generation = 0;
 	bool accepted = true;
 
@@ -42,12 +42,12 @@ on_sample(void *arg, const struct source_take *sample)
 	if (sample->object == ROW_CIRCUIT && sums.requests != 0)
 		sums.requests -= inflight_end_by_duration(ingest->breakers, key,
 		    &matched_generation,
-		    (uint32_t)MIN(sums.requests, SIGNAL_COUNT_MAX), false, -1,
+		    (uint32_t)MIN(sums.requests, METRIC_COUNT_MAX), false, -1,
 		    clock_mono_ns());
 	if (sample->object == ROW_CIRCUIT && sample->neutral != 0)
 		IGNORE_RESULT(admission_release(ingest->breakers, key,
 		    circuit->generation,
-		    (uint32_t)MIN(sample->neutral, SIGNAL_COUNT_MAX), now_ns));
+		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns));
 	accepted &= buckets_add_sums(ingest->buckets, key, &sums,
 	    sample->latency, sample->n_latency, now_ns / NS_PER_S);
 	if (generation != 0)
@@ -61,12 +61,13 @@ on_sample(void *arg, const struct source_take *sample)
 }
 
 static void
-on_sample_count(void *arg, const char *source, enum source_fate result, uint64_t n)
+on_sample_count(void *arg, const char *source, enum sample_outcome result,
+    uint64_t n)
 {
 	struct agent_ingest *ingest = arg;
 
 	metric_add(ingest->runtime->metrics, METRIC_SOURCE_SAMPLES, source,
-	    source_fate_text(result), (double)n);
+	    sample_outcome_name(result), (double)n);
 }
 
 static void
@@ -85,10 +86,10 @@ on_collector_gauge(void *arg, const char *source, const char *name, double value
 enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
-	const struct source_owner owner = { on_sample, on_sample_count,
+	const struct collector_sink owner = { on_sample, on_sample_count,
 		on_collector_gauge, ingest };
 	struct diag inner = { 0 };
-	enum err e = sources_open(ingest->runtime->loop,
+	enum err e = collector_set_open(ingest->runtime->loop,
 	    ingest->runtime->config->sources, ingest->runtime->config->insecure,
 	    &owner, &ingest->collectors, &inner);
 

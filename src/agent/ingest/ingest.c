@@ -25,7 +25,7 @@ agent_ingest_open(const struct agent_runtime *runtime,
 void
 agent_ingest_stop(struct agent_ingest *ingest)
 {
-	sources_close(ingest->collectors);
+	collector_set_close(ingest->collectors);
 	ingest->collectors = NULL;
 }
 
@@ -38,7 +38,7 @@ agent_ingest_close(struct agent_ingest *ingest)
 	mem_free(ingest);
 }
 
-struct sources *
+struct collector_set *
 agent_ingest_collectors(const struct agent_ingest *ingest)
 {
 	return ingest->collectors;

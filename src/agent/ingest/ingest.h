@@ -26,4 +26,4 @@ void agent_ingest_close(struct agent_ingest *ingest);
 
 /* Returns the collectors, which receive remote write and OTLP requests. They are valid
  * until agent_ingest_stop(). */
-struct sources *agent_ingest_collectors(const struct agent_ingest *ingest);
+struct collector_set *agent_ingest_collectors(const struct agent_ingest *ingest);

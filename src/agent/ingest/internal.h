@@ -17,7 +17,7 @@ struct agent_ingest {
 	struct actuator *actuator;
 
 	struct rate_limiter limiter;
-	struct sources *collectors;
+	struct collector_set *collectors;
 };
 
 /* Starts the collectors and connects them to the metric buckets. */

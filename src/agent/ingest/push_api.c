@@ -367,7 +367,7 @@ struct gauges {
 	double cpu, memory;
 	bool has_replicas;
 	uint64_t replicas, ready;
-	struct signal_gauge named[SIGNAL_GAUGES_MAX];
+	struct metric_gauge named[METRIC_GAUGES_MAX];
 	size_t n_named;
 };
 
@@ -376,22 +376,22 @@ parse_named(struct value map, struct gauges *g, struct diag *diag)
 {
 	if (!value_defined(map))
 		return OK;
-	if (map.len > SIGNAL_GAUGES_MAX)
+	if (map.len > METRIC_GAUGES_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "field \"gauges\": at most %d are allowed",
-		    SIGNAL_GAUGES_MAX);
+		    METRIC_GAUGES_MAX);
 	for (uint32_t i = 0; i < map.len; i++) {
 		struct value name = map.pairs[i].key, v = map.pairs[i].val;
 		double d = value_to_double(v);
 
 		if (name.tag != VALUE_STRING ||
-		    !name_is(NAME_TEXT, value_str(name)) ||
-		    name.len > SIGNAL_GAUGE_NAME_MAX || !value_is_number(v) ||
-		    !(d >= -SIGNAL_NUMBER_MAX) || d > SIGNAL_NUMBER_MAX)
+		    !name_is_valid(NAME_TEXT, value_str(name)) ||
+		    name.len > METRIC_GAUGE_NAME_MAX || !value_is_number(v) ||
+		    !(d >= -METRIC_NUMBER_MAX) || d > METRIC_NUMBER_MAX)
 			return err_set(diag, ERR_INVAL, "field \"gauges\" must "
 			    "map names of 1 to %d bytes to numbers of at "
-			    "most 10^15", SIGNAL_GAUGE_NAME_MAX);
-		g->named[g->n_named++] = (struct signal_gauge){
+			    "most 10^15", METRIC_GAUGE_NAME_MAX);
+		g->named[g->n_named++] = (struct metric_gauge){
 			value_str(name), d };
 	}
 	return OK;
@@ -411,9 +411,9 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 		    push_api_signal_n_fields, "signal", diag);
 	signal_body_read(root, &decoded);
 	if (e == OK)
-		e = get_number(decoded.cpu, "cpu", SIGNAL_GAUGE_MAX, &g.cpu, diag);
+		e = get_number(decoded.cpu, "cpu", METRIC_GAUGE_MAX, &g.cpu, diag);
 	if (e == OK)
-		e = get_number(decoded.memory, "memory", SIGNAL_GAUGE_MAX,
+		e = get_number(decoded.memory, "memory", METRIC_GAUGE_MAX,
 		    &g.memory, diag);
 	if (e == OK)
 		e = parse_named(decoded.gauges, &g, diag);

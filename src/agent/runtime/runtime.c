@@ -33,7 +33,7 @@ check_urls(const struct controller_urls *urls, struct diag *diag)
 static enum err
 parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 {
-	const struct config_texts *texts = &runtime->config->controllers;
+	const struct config_list *texts = &runtime->config->controllers;
 	enum err e;
 	size_t i;
 
@@ -80,19 +80,19 @@ open_credentials(struct agent_runtime *runtime, struct diag *diag)
 	char uri[PKI_URI_MAX];
 	enum err e;
 
-	if (config->pki == NULL || config->pki[0] == '\0') {
+	if (config->pki_dir == NULL || config->pki_dir[0] == '\0') {
 		log_info("running without credentials (--pki-dir), so "
 		    "controllers are not authenticated");
 		return OK;
 	}
-	e = pki_open(config->pki, &runtime->pki, diag);
+	e = pki_open(config->pki_dir, &runtime->pki, diag);
 	if (e != OK)
 		return e;
 	self = pki_self(runtime->pki);
 	if (self->kind != PKI_AGENT || strcmp(self->name, config->id) != 0 ||
 	    strcmp(self->region, config->region) != 0) {
 		pki_identity_write(self, uri);
-		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "the "
+		return err_at(diag, ERR_INVAL, config->pki_dir, 0, 0, "the "
 		    "certificate belongs to %s, but this agent is agent/%s/%s", uri,
 		    config->region, config->id);
 	}

@@ -12,7 +12,7 @@ handle_health(struct grpc_call *call, struct str message)
 	struct agent_listeners *listeners = call->owner;
 
 	UNUSED(message);
-	grpc_answer_health(call, agent_state_is_ready(listeners->state));
+	grpc_respond_health(call, agent_state_is_ready(listeners->state));
 }
 
 /* Handles an OTLP export. Overload maps to UNAVAILABLE, the only one of these
@@ -21,14 +21,14 @@ static void
 handle_otlp(struct grpc_call *call, struct str message)
 {
 	struct agent_listeners *listeners = call->owner;
-	const struct source_body body = { message, "", false };
+	const struct push_body body = { message, "", false };
 	struct buf response = { 0 };
 	struct diag diag = { 0 };
-	enum err e = sources_metrics(agent_ingest_collectors(listeners->ingest),
+	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest),
 	    &body, &response, &diag);
 
 	if (e == OK)
-		grpc_answer(call, buf_str(&response));
+		grpc_respond(call, buf_str(&response));
 	else
 		grpc_end(call, e == ERR_BUSY ? GRPC_UNAVAILABLE :
 		    e == ERR_NOTFOUND ? GRPC_UNIMPLEMENTED :
@@ -89,13 +89,13 @@ enum err
 agent_grpc_listen(struct agent_listeners *listeners, struct diag *diag)
 {
 	const struct grpc_config config = {
-		.door = agent_auth_config(listeners,
+		.listener = agent_auth_config(listeners,
 		    listeners->runtime->config->grpc_address),
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods),
 	};
 
-	return config.door.address[0] == '\0' ?
+	return config.listener.address[0] == '\0' ?
 	    OK :
 	    grpc_server_new(listeners->runtime->loop, &config, &listeners->grpc,
 		diag);

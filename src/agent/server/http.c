@@ -19,7 +19,7 @@
 /* Handles POST /v1/circuits/NAME/check. */
 static void
 serve_check(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	static const char suffix[] = "/check";
 	struct agent_listeners *listeners = owner;
@@ -62,7 +62,7 @@ peek_circuit(struct agent_listeners *listeners, struct str name,
 
 static void
 serve_circuit(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
@@ -86,7 +86,7 @@ serve_circuit(void *owner, const struct http_request *request,
 
 static void
 serve_circuits(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
@@ -121,7 +121,7 @@ typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena,
 
 static void
 serve_push(struct agent_listeners *listeners, push_fn *fn,
-    const struct http_request *request, struct http_answer *response)
+    const struct http_request *request, struct http_response *response)
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
@@ -150,14 +150,14 @@ serve_push(struct agent_listeners *listeners, push_fn *fn,
 
 static void
 serve_outcomes(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	serve_push(owner, push_api_handle_outcomes, request, response);
 }
 
 static void
 serve_signals(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	serve_push(owner, push_api_handle_signals, request, response);
 }
@@ -166,7 +166,7 @@ serve_signals(void *owner, const struct http_request *request,
  * and retries after 503. */
 static void
 set_collector_status(enum err e, const struct diag *diag,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	if (e == OK)
 		return;
@@ -177,7 +177,7 @@ set_collector_status(enum err e, const struct diag *diag,
 
 static void
 serve_remote_write(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct diag diag = { 0 };
@@ -187,9 +187,10 @@ serve_remote_write(void *owner, const struct http_request *request,
 		    "set protobuf_message to prometheus.WriteRequest");
 	} else {
 		response->status = 204;
-		set_collector_status(
-		    sources_write(agent_ingest_collectors(listeners->ingest),
-			request->body, &diag),
+		set_collector_status(collector_set_remote_write(
+					 agent_ingest_collectors(listeners
+								     ->ingest),
+					 request->body, &diag),
 		    &diag, response);
 	}
 	agent_response_count(listeners->runtime->metrics, response);
@@ -197,14 +198,14 @@ serve_remote_write(void *owner, const struct http_request *request,
 
 static void
 serve_otlp(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
-	const struct source_body body = { request->body,
+	const struct push_body body = { request->body,
 		http_header(request, "Content-Encoding"),
 		strstr(http_header(request, "Content-Type"), "json") != NULL };
 	struct diag diag = { 0 };
-	enum err e = sources_metrics(agent_ingest_collectors(listeners->ingest),
+	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest),
 	    &body, &response->body, &diag);
 
 	if (e == OK && !body.is_json)
@@ -217,7 +218,7 @@ serve_otlp(void *owner, const struct http_request *request,
 
 static void
 serve_metrics(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -231,15 +232,15 @@ serve_metrics(void *owner, const struct http_request *request,
  * not supply a missing state. */
 static void
 serve_health(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	bool healthy = agent_state_is_ready(listeners->state);
-	bool anonymous = request->role == HTTP_ANYBODY;
+	bool anonymous = request->role == HTTP_ANONYMOUS;
 	struct arena *arena;
 
 	/* OPA clients use these parameters to wait for a bundle. */
-	if (opa_asks_health(request)) {
+	if (opa_is_health_query(request)) {
 		opa_serve_health(request,
 		    bundle_cache_current(listeners->bundles) != NULL, response);
 		agent_response_count(listeners->runtime->metrics, response);
@@ -266,7 +267,7 @@ serve_health(void *owner, const struct http_request *request,
 
 static void
 serve_ext_authz(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -275,7 +276,7 @@ serve_ext_authz(void *owner, const struct http_request *request,
 
 static void
 serve_opa(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -309,7 +310,7 @@ static const struct http_route serve_routes[] = {
 	OPA_ROUTES(HTTP_VIEWER, serve_opa),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,
 	    "Return the agent's metrics as OpenMetrics." },
-	{ "GET", "/health", HTTP_ANYBODY, serve_health,
+	{ "GET", "/health", HTTP_ANONYMOUS, serve_health,
 	    "Return 200 once the agent has a state to enforce." },
 };
 
@@ -323,13 +324,13 @@ static enum http_role
 certificate_role(void *owner, const struct pki_identity *identity)
 {
 	UNUSED(owner);
-	return identity->kind == PKI_AGENT ? HTTP_ANYBODY : HTTP_VIEWER;
+	return identity->kind == PKI_AGENT ? HTTP_ANONYMOUS : HTTP_VIEWER;
 }
 
-struct http_door_config
+struct http_listener_config
 agent_auth_config(struct agent_listeners *listeners, const char *address)
 {
-	return (struct http_door_config){
+	return (struct http_listener_config){
 		.address = address,
 		.insecure = listeners->runtime->config->insecure,
 		.pki = listeners->runtime->pki,
@@ -337,8 +338,8 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 		.role = certificate_role,
 		.hosts = listeners->runtime->config->http_hosts.items,
 		.n_hosts = listeners->runtime->config->http_hosts.n,
-		.tell = daemon_tokens_tell,
-		.crowded = daemon_crowded_tell,
+		.on_tokens_reload = daemon_log_token_reload,
+		.on_overload = daemon_log_warning,
 		.unix_mode = SOCKET_MODE,
 		.owner = listeners,
 	};
@@ -349,7 +350,7 @@ listen_at(struct agent_listeners *listeners, const char *address,
     struct http_server **ret, struct diag *diag)
 {
 	const struct http_config config = {
-		.door = agent_auth_config(listeners, address),
+		.listener = agent_auth_config(listeners, address),
 		.metrics = listeners->runtime->metrics,
 		.routes = serve_routes,
 		.n_routes = ARRAY_LEN(serve_routes),

@@ -22,7 +22,7 @@ struct agent_listeners {
 };
 
 /* Returns the authentication settings that all listeners share. Borrows `address`. */
-struct http_door_config agent_auth_config(struct agent_listeners *listeners,
+struct http_listener_config agent_auth_config(struct agent_listeners *listeners,
     const char *address);
 
 /* Starts the HTTP servers for http-address and the Unix socket. */

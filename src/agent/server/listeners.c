@@ -47,7 +47,7 @@ agent_listeners_reload_tls(struct agent_listeners *listeners)
 {
 	struct diag diag = { 0 };
 
-	if (http_server_renew(listeners->http, &diag) != OK)
+	if (http_server_reload_tls(listeners->http, &diag) != OK)
 		log_error("cannot reload the HTTP certificate: error=%s", diag.text);
 }
 

@@ -22,7 +22,7 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 	struct state_cache *cache;
 	struct agent_state *state;
 	enum err e =
-	    state_cache_open(config->directory, config->region, &cache, &load);
+	    state_cache_open(config->data_dir, config->region, &cache, &load);
 
 	if (e != OK) {
 		*diag = load;

@@ -8,25 +8,25 @@
 #include "agent/state/buckets.h"
 
 enum {
-	GENERATIONS_MAX = SIGNAL_FLOWS_MAX - 1
+	GENERATIONS_MAX = METRIC_FLOWS_MAX - 1
 }; /* One flow is reserved for all other generations. */
 
 struct bucket {
 	bool used;
 	int64_t start_s;
-	struct signal_sums sums;
+	struct metric_sums sums;
 	struct hist latency;
 	uint64_t generation, probes_ok, probes_failed;
-	struct signal_word flows[GENERATIONS_MAX]; /* Newest first. */
+	struct generation_flow flows[GENERATIONS_MAX]; /* Newest first. */
 	size_t n_flows;
-	struct signal_flow others;
+	struct metric_flow others;
 	bool has_flows; /* The report needs per-generation flows. */
-	struct signal_sums collected; /* Counted by collectors, under `collector_generation`. */
+	struct metric_sums collected; /* Counted by collectors, under `collector_generation`. */
 	uint64_t collector_generation;
 	struct {
-		char name[SIGNAL_GAUGE_NAME_MAX + 1];
+		char name[METRIC_GAUGE_NAME_MAX + 1];
 		double value;
-	} gauges[SIGNAL_GAUGES_MAX];
+	} gauges[METRIC_GAUGES_MAX];
 	size_t n_gauges;
 };
 
@@ -98,20 +98,20 @@ get_bucket(struct buckets *set, struct str key, int64_t now_s)
 /* -- Call flows by generation ---------------------------------------------- */
 
 static void
-flow_sum(struct signal_flow *to, const struct signal_flow *add)
+flow_sum(struct metric_flow *to, const struct metric_flow *add)
 {
-	to->let += add->let;
-	to->denied += add->denied;
+	to->admitted += add->admitted;
+	to->rejected += add->rejected;
 	to->good += add->good;
 	to->failed += add->failed;
 	to->late += add->late;
-	to->answered += add->answered;
+	to->succeeded += add->succeeded;
 	to->ended += add->ended;
 }
 
 /* Returns the counters of a generation. The newest generations have their own;
  * all others share one set. */
-static struct signal_flow *
+static struct metric_flow *
 get_flow(struct bucket *slot, uint64_t generation)
 {
 	size_t i = 0;
@@ -128,12 +128,12 @@ get_flow(struct bucket *slot, uint64_t generation)
 		slot->n_flows++;
 	memmove(slot->flows + i + 1, slot->flows + i,
 	    (slot->n_flows - 1 - i) * sizeof(*slot->flows));
-	slot->flows[i] = (struct signal_word){ .generation = generation };
+	slot->flows[i] = (struct generation_flow){ .generation = generation };
 	return &slot->flows[i].flow;
 }
 
 static void
-flow_add(struct bucket *slot, uint64_t generation, const struct signal_flow *add)
+flow_add(struct bucket *slot, uint64_t generation, const struct metric_flow *add)
 {
 	flow_sum(get_flow(slot, generation), add);
 	slot->has_flows |= generation != 0;
@@ -146,15 +146,15 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 {
 	uint64_t count = outcome->count;
 	uint64_t uncounted = count - MIN(count, (uint64_t)outcome->hung);
-	struct signal_flow flow = {
-		.let = outcome->admission_counted ? 0 : uncounted,
+	struct metric_flow flow = {
+		.admitted = outcome->admission_counted ? 0 : uncounted,
 		.ended = count
 	};
 
 	if (outcome->rejected && !outcome->admission_counted)
-		flow = (struct signal_flow){ .denied = count };
+		flow = (struct metric_flow){ .rejected = count };
 	if (!outcome->neutral && !outcome->rejected && !outcome->health) {
-		flow.answered = outcome->error ? 0 : count;
+		flow.succeeded = outcome->error ? 0 : count;
 		*(outcome->error ? &flow.failed : outcome->slow ? &flow.late :
 		    &flow.good) = uncounted;
 	}
@@ -169,7 +169,7 @@ buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation,
 
 	if (slot == NULL)
 		return;
-	flow_add(slot, generation, &(struct signal_flow){ .let = n });
+	flow_add(slot, generation, &(struct metric_flow){ .admitted = n });
 	slot->has_flows = true;
 }
 
@@ -180,7 +180,7 @@ buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation,
 	struct bucket *slot = get_bucket(set, key, now_s);
 
 	if (slot != NULL)
-		flow_add(slot, generation, &(struct signal_flow){ .ended = n });
+		flow_add(slot, generation, &(struct metric_flow){ .ended = n });
 }
 
 void
@@ -189,12 +189,13 @@ buckets_add_hung(struct buckets *set, struct str key, uint64_t generation,
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
-	if (slot == NULL || slot->sums.requests + n > SIGNAL_COUNT_MAX)
+	if (slot == NULL || slot->sums.requests + n > METRIC_COUNT_MAX)
 		return;
 	slot->sums.requests += n;
 	slot->sums.slow += n;
 	flow_add(slot, generation,
-	    &(struct signal_flow){ .let = admission_counted ? 0 : n, .late = n });
+	    &(struct metric_flow){
+		.admitted = admission_counted ? 0 : n, .late = n });
 	slot->has_flows = true;
 }
 
@@ -226,16 +227,16 @@ buckets_set_collector_generation(struct buckets *set, struct str key,
 
 /* -- Counting --------------------------------------------------------------- */
 
-/* Returns true if `n` more calls fit. A count above SIGNAL_COUNT_MAX would
+/* Returns true if `n` more calls fit. A count above METRIC_COUNT_MAX would
  * invalidate the whole report. Once a bucket is half full, one addition may use
  * only a small part of the rest, so that a single process cannot fill it. */
 static bool
-has_room(const struct signal_sums *sums, uint64_t n)
+has_room(const struct metric_sums *sums, uint64_t n)
 {
 	uint64_t used = sums->requests + sums->rejected + sums->health;
-	uint64_t left = SIGNAL_COUNT_MAX - MIN(used, SIGNAL_COUNT_MAX);
+	uint64_t left = METRIC_COUNT_MAX - MIN(used, METRIC_COUNT_MAX);
 
-	return n <= left && (used + n <= SIGNAL_COUNT_MAX / 2 ||
+	return n <= left && (used + n <= METRIC_COUNT_MAX / 2 ||
 	    n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
 }
 
@@ -245,7 +246,7 @@ buckets_add_outcome(struct buckets *set, struct str key,
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 	uint32_t uncounted = outcome->count - MIN(outcome->count, outcome->hung);
-	struct signal_sums *sums;
+	struct metric_sums *sums;
 
 	if (slot == NULL)
 		return false;
@@ -294,14 +295,14 @@ buckets_set_utilization(struct buckets *set, struct str key, double cpu,
 }
 
 static bool
-gauge_put(struct bucket *slot, const struct signal_gauge *gauge)
+gauge_put(struct bucket *slot, const struct metric_gauge *gauge)
 {
 	size_t i;
 
 	for (i = 0; i < slot->n_gauges; i++)
 		if (str_eq_c(gauge->name, slot->gauges[i].name))
 			break;
-	if (i == SIGNAL_GAUGES_MAX || gauge->name.len > SIGNAL_GAUGE_NAME_MAX)
+	if (i == METRIC_GAUGES_MAX || gauge->name.len > METRIC_GAUGE_NAME_MAX)
 		return false;
 	if (i == slot->n_gauges) {
 		memcpy(slot->gauges[i].name, gauge->name.p, gauge->name.len);
@@ -314,7 +315,7 @@ gauge_put(struct bucket *slot, const struct signal_gauge *gauge)
 
 bool
 buckets_set_gauges(struct buckets *set, struct str key,
-    const struct signal_gauge *gauges, size_t n, int64_t now_s)
+    const struct metric_gauge *gauges, size_t n, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 	bool stored = slot != NULL;
@@ -335,7 +336,7 @@ gauge_mean(double sum, uint64_t n, double *ret_sum, uint64_t *ret_n)
 }
 
 static void
-sums_add(struct signal_sums *to, const struct signal_sums *sums)
+sums_add(struct metric_sums *to, const struct metric_sums *sums)
 {
 	to->requests += sums->requests;
 	to->errors += sums->errors;
@@ -346,19 +347,19 @@ sums_add(struct signal_sums *to, const struct signal_sums *sums)
 
 bool
 buckets_add_sums(struct buckets *set, struct str key,
-    const struct signal_sums *sums, const struct hist_pair *latency,
+    const struct metric_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
-	struct signal_sums *to;
+	struct metric_sums *to;
 	size_t i;
 
 	if (slot == NULL)
 		return false;
 	to = &slot->sums;
 	if (!has_room(to, sums->requests + sums->rejected + sums->health) ||
-	    to->errors + sums->errors > SIGNAL_COUNT_MAX ||
-	    to->slow + sums->slow > SIGNAL_COUNT_MAX)
+	    to->errors + sums->errors > METRIC_COUNT_MAX ||
+	    to->slow + sums->slow > METRIC_COUNT_MAX)
 		return false;
 	sums_add(to, sums);
 	sums_add(&slot->collected, sums);
@@ -375,7 +376,7 @@ buckets_add_sums(struct buckets *set, struct str key,
 static void
 carry_excess(uint64_t requests, uint64_t *count, uint64_t *carried)
 {
-	uint64_t all = MIN(*count + *carried, SIGNAL_COUNT_MAX);
+	uint64_t all = MIN(*count + *carried, METRIC_COUNT_MAX);
 
 	*carried = *count > requests ? *count - requests : 0;
 	*count = MIN(all, requests);
@@ -383,65 +384,67 @@ carry_excess(uint64_t requests, uint64_t *count, uint64_t *carried)
 
 static void
 encode_gauges(struct arena *arena, const struct bucket *slot,
-    struct signal_bucket *bucket)
+    struct metric_bucket *bucket)
 {
-	struct signal_gauge *gauges = slot->n_gauges == 0 ? NULL :
+	struct metric_gauge *gauges = slot->n_gauges == 0 ? NULL :
 	    arena_array(arena, slot->n_gauges, sizeof(*gauges));
 
 	for (size_t i = 0; i < slot->n_gauges; i++)
-		gauges[i] = (struct signal_gauge){ str_from_c(arena_strdup(
+		gauges[i] = (struct metric_gauge){ str_from_c(arena_strdup(
 		    arena, slot->gauges[i].name)), slot->gauges[i].value };
 	bucket->gauges = gauges;
 	bucket->n_gauges = slot->n_gauges;
 }
 
 /* Clamps the counts, because larger ones would invalidate the whole report. */
-static struct signal_flow
-flow_clamp(struct signal_flow flow)
+static struct metric_flow
+flow_clamp(struct metric_flow flow)
 {
-	uint64_t *counts[] = { &flow.let, &flow.denied, &flow.good,
-		&flow.failed, &flow.late, &flow.answered, &flow.ended };
+	uint64_t *counts[] = { &flow.admitted, &flow.rejected, &flow.good,
+		&flow.failed, &flow.late, &flow.succeeded, &flow.ended };
 
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
-		*counts[i] = MIN(*counts[i], SIGNAL_COUNT_MAX);
-	flow.failed = MIN(flow.failed, flow.ended - flow.answered);
+		*counts[i] = MIN(*counts[i], METRIC_COUNT_MAX);
+	flow.failed = MIN(flow.failed, flow.ended - flow.succeeded);
 	return flow;
 }
 
 /* Derives a flow from a collector's sums, in which errors may precede their
  * requests. */
-static struct signal_flow
-flow_from_sums(const struct signal_sums *sums)
+static struct metric_flow
+flow_from_sums(const struct metric_sums *sums)
 {
 	uint64_t errors = MIN(sums->errors, sums->requests);
 	uint64_t bad = MIN(MAX(errors, sums->slow), sums->requests);
 
-	return (struct signal_flow){ .let = sums->requests,
-		.denied = sums->rejected, .good = sums->requests - bad,
+	return (struct metric_flow){ .admitted = sums->requests,
+		.rejected = sums->rejected, .good = sums->requests - bad,
 		.failed = errors, .late = bad - errors,
-		.answered = sums->requests - errors,
+		.succeeded = sums->requests - errors,
 		.ended = sums->requests };
 }
 
 static void
 encode_flows(struct arena *arena, struct bucket *slot,
-    struct signal_bucket *bucket)
+    struct metric_bucket *bucket)
 {
-	struct signal_word *flows = arena_zalloc(arena,
-	    SIGNAL_FLOWS_MAX * sizeof(*flows));
-	struct signal_flow counted = flow_from_sums(&slot->collected);
+	struct generation_flow *flows = arena_zalloc(arena,
+	    METRIC_FLOWS_MAX * sizeof(*flows));
+	struct metric_flow counted = flow_from_sums(&slot->collected);
 
 	if (slot->collected.requests + slot->collected.rejected != 0)
 		flow_add(slot, slot->collector_generation, &counted);
 	if (!slot->has_flows)
 		return;
 	for (size_t i = 0; i < slot->n_flows; i++)
-		flows[i] = (struct signal_word){ slot->flows[i].generation,
+		flows[i] = (struct generation_flow){ slot->flows[i].generation,
 			flow_clamp(slot->flows[i].flow) };
 	flows[slot->n_flows].flow = flow_clamp(slot->others);
-	bucket->words = flows;
-	bucket->n_words = slot->n_flows +
-	    (slot->others.let + slot->others.denied + slot->others.ended != 0);
+	bucket->flows = flows;
+	bucket->n_flows = slot->n_flows +
+	    (slot->others.admitted + slot->others.rejected +
+		    slot->others.ended !=
+		0);
 }
 
 /* Removes the first `separator` and the rest from `*name`, and returns that rest. */
@@ -466,7 +469,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	struct str key = str_from_c(arena_strdup(arena, series->key));
 	struct str endpoint = split_suffix(&key, STR("\n"));
 	struct str instance = split_suffix(&key, STR("@"));
-	struct signal_bucket bucket = {
+	struct metric_bucket bucket = {
 		.key = key, .instance = instance, .endpoint = endpoint,
 		.start_s = slot->start_s, .sums = slot->sums,
 		.probe_generation = slot->generation,
@@ -485,11 +488,11 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 			pairs[bucket.n_latency++] = (struct hist_pair){
 				(uint16_t)i, (uint32_t)MIN(
 				    slot->latency.counts[i],
-				    SIGNAL_COUNT_MAX) };
+				    METRIC_COUNT_MAX) };
 	bucket.latency = pairs;
 	encode_gauges(arena, slot, &bucket);
 	encode_flows(arena, slot, &bucket);
-	return signal_bucket_value(arena, &bucket);
+	return metric_bucket_to_value(arena, &bucket);
 }
 
 /* Rewinds a series after a backward clock step, so that its buckets do not wait

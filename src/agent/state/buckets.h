@@ -53,7 +53,7 @@ struct buckets *buckets_new(void);
 void buckets_free(struct buckets *set);
 
 /* Counts an outcome. Returns false if there are BUCKETS_KEYS_MAX keys, or if
- * the key has reached SIGNAL_COUNT_MAX calls in this second. Large counts are
+ * the key has reached METRIC_COUNT_MAX calls in this second. Large counts are
  * rejected earlier, to keep room for single calls from other applications. */
 bool buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s);
@@ -78,16 +78,16 @@ void buckets_set_collector_generation(struct buckets *set, struct str key,
  * the means of its samples. Returns false at the limits of
  * buckets_add_outcome(). */
 bool buckets_add_sums(struct buckets *set, struct str key,
-    const struct signal_sums *sums, const struct hist_pair *latency,
+    const struct metric_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s);
 /* Sets CPU and memory utilization; a negative value is ignored. The last value
  * in a second wins. Returns false if there are too many keys. */
 bool buckets_set_utilization(struct buckets *set, struct str key, double cpu,
     double memory, int64_t now_s);
 /* Sets named gauges; the last value in a second wins. Returns false if there
- * are too many keys, or more than SIGNAL_GAUGES_MAX gauges for this key. */
+ * are too many keys, or more than METRIC_GAUGES_MAX gauges for this key. */
 bool buckets_set_gauges(struct buckets *set, struct str key,
-    const struct signal_gauge *gauges, size_t n, int64_t now_s);
+    const struct metric_gauge *gauges, size_t n, int64_t now_s);
 /* Returns true if the key has been used and not evicted yet. */
 bool buckets_has_key(const struct buckets *set, struct str key);
 /* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly

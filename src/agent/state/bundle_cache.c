@@ -215,11 +215,11 @@ compiled_bundle_eval(const struct compiled_bundle *compiled,
 {
 	const struct rego_eval eval = { .input = options->input,
 		.data = pipeline_policy_data(compiled->policy),
-		.steady = pipeline_policy_steady(compiled->policy),
+		.precomputed = pipeline_policy_precomputed(compiled->policy),
 		.now_ns = options->now_ns,
 		.seed = (uint64_t)options->now_ns,
-		.limits = { .fuel = options->quick ? OPA_QUICK_FUEL : EVAL_FUEL,
-		    .memory = options->quick ? OPA_QUICK_MEMORY : EVAL_MEMORY_MAX },
+		.limits = { .fuel = options->quick ? OPA_FAST_FUEL : EVAL_FUEL,
+		    .memory = options->quick ? OPA_FAST_MEMORY : EVAL_MEMORY_MAX },
 		.cancel = options->cancel };
 	struct rego_errors errors = { .arena = arena };
 	enum err e = rego_eval_value(compiled->queries[query], &eval, arena,
@@ -335,8 +335,8 @@ compile(const struct agent_config *config, const struct file_set *set,
 		    config->region,
 		    &bundle);
 		compiled->opa_parts.policy = pipeline_policy_rego(compiled->policy);
-		compiled->opa_parts.steady =
-		    pipeline_policy_steady(compiled->policy);
+		compiled->opa_parts.precomputed =
+		    pipeline_policy_precomputed(compiled->policy);
 		compiled->opa_parts.data = pipeline_policy_data(compiled->policy);
 		*ret = compiled;
 	} else {
@@ -520,7 +520,7 @@ job_start(struct bundle_cache *cache)
 	struct load_job *job = mem_zalloc(sizeof(*job));
 
 	job->cache = cache;
-	job->directory = cache->runtime->config->directory;
+	job->directory = cache->runtime->config->data_dir;
 	job->files = cache->files;
 	cache->files = NULL;
 	cache->busy = true;

@@ -171,14 +171,14 @@ connectivity_has_leader(const struct connectivity *connectivity)
 {
 	return connectivity->leader_ms >= 0 &&
 	    leader_age_ms(connectivity) <
-	    (int64_t)connectivity->runtime->config->silence_ms;
+	    (int64_t)connectivity->runtime->config->controller_timeout_ms;
 }
 
 bool
 connectivity_is_disconnected(const struct connectivity *connectivity)
 {
-	return leader_age_ms(connectivity) >
-	    DISCONNECT_FACTOR * (int64_t)connectivity->runtime->config->silence_ms;
+	return leader_age_ms(connectivity) > DISCONNECT_FACTOR *
+	    (int64_t)connectivity->runtime->config->controller_timeout_ms;
 }
 
 int64_t

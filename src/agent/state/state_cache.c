@@ -190,7 +190,7 @@ instance_view(struct value row, struct str key, struct str name,
 		    value_string(key));
 	return value_object_with(arena, with_state(row, part, arena),
 	    value_string_c("generation"),
-	    value_int((int64_t)(SIGNAL_INSTANCE + instance.generation)));
+	    value_int((int64_t)(METRIC_INSTANCE_GEN_MIN + instance.generation)));
 }
 
 /* Rebuilds an instance row from its circuit. Returns false if the circuit is
@@ -728,7 +728,7 @@ instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
 	struct row *row;
 
 	*ret_key = key;
-	if (parent == NULL || !name_is(NAME_INSTANCE, instance))
+	if (parent == NULL || !name_is_valid(NAME_INSTANCE, instance))
 		return parent;
 	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key),
 	    STR_ARG(instance));

@@ -57,8 +57,8 @@ static void
 send_request(struct attempt *attempt, const char *url, struct str body)
 {
 	struct http_client *client;
-	const struct http_ask request = { .url = url, .body = body,
-		.anybody = true, .fn = on_reply, .owner = attempt };
+	const struct http_call_options request = { .url = url, .body = body,
+		.skip_verify = true, .fn = on_reply, .owner = attempt };
 
 	MUST(uv_loop_init(&attempt->loop) == 0);
 	client = http_client_new(&attempt->loop);
@@ -90,8 +90,9 @@ handle_response(const struct agent_config *config, struct arena *arena,
 		value = VALUE_UNDEF;
 	enroll_response_read(value, &response);
 	if (attempt->status == 200)
-		return pki_answered(config->pki, config->region, config->id,
-		    token, response.certificate, response.authorities, diag);
+		return pki_install_certificate(config->pki_dir, config->region,
+		    config->id, token, response.certificate,
+		    response.authorities, diag);
 	err_set(diag, ERR_DENIED, STR_FMT " (status %u)", STR_ARG(response.error),
 	    attempt->status);
 	return attempt->status >= 500 && attempt->status != 501 ? ERR_BUSY :
@@ -102,10 +103,10 @@ static enum err
 enroll_with_retries(const struct agent_config *config, struct arena *arena,
     const char *url, const struct pki_token *token, struct diag *diag)
 {
-	char proof[PKI_PROVED_HEX];
+	char proof[PKI_TOKEN_SIGNATURE_HEX];
 	struct buf request = { 0 }, body = { 0 };
 	unsigned delay_s = RETRY_MIN_S;
-	enum err e = pki_request(config->pki, &request, diag);
+	enum err e = pki_request(config->pki_dir, &request, diag);
 
 	if (e != OK)
 		return e;
@@ -139,27 +140,27 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 enum err
 agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag)
 {
-	const char *secret = strchr(config->enrol, '#');
-	const char *default_dir = config->directory[0] == '\0' ? "" :
-	    arena_printf(arena, "%s/pki", config->directory);
+	const char *secret = strchr(config->join_token, '#');
+	const char *default_dir = config->data_dir[0] == '\0' ? "" :
+	    arena_printf(arena, "%s/pki", config->data_dir);
 	struct pki_token token;
 	struct diag error = { 0 };
 	const char *url;
 
-	if (config->pki[0] == '\0' &&
-	    (config->enrol[0] != '\0' ||
-		(default_dir[0] != '\0' && pki_is_there(default_dir))))
-		config->pki = default_dir;
-	if (config->enrol[0] == '\0')
+	if (config->pki_dir[0] == '\0' &&
+	    (config->join_token[0] != '\0' ||
+		(default_dir[0] != '\0' && pki_has_certificate(default_dir))))
+		config->pki_dir = default_dir;
+	if (config->join_token[0] == '\0')
 		return OK;
-	if (config->pki[0] != '\0' && pki_is_there(config->pki)) {
+	if (config->pki_dir[0] != '\0' && pki_has_certificate(config->pki_dir)) {
 		log_info(
 		    "ignoring the join token because a certificate "
 		    "exists; remove its directory to enroll again: path=%s",
-		    config->pki);
+		    config->pki_dir);
 		return OK;
 	}
-	if (config->pki[0] == '\0')
+	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "join-token: no directory for "
 		    "the certificate: set --pki-dir or --data-dir");
 	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &token,
@@ -167,10 +168,10 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
 		    "expected URL#SECRET, as printed by regent agent token");
 	url = arena_printf(arena, "%.*s/v1/enroll",
-	    (int)(secret - config->enrol), config->enrol);
+	    (int)(secret - config->join_token), config->join_token);
 	if (enroll_with_retries(config, arena, url, &token, &error) != OK)
 		return err_set(diag, error.code, "cannot enroll: %s", error.text);
-	log_info("enrolled and stored the certificate: path=%s", config->pki);
+	log_info("enrolled and stored the certificate: path=%s", config->pki_dir);
 	return OK;
 }
 
@@ -200,7 +201,7 @@ certificate_renewal_finish(struct agent_sync *sync,
 	if (!str_eq_c(response->code, "OK"))
 		log_warn("cannot renew the certificate: error=" STR_FMT,
 		    STR_ARG(response->text));
-	else if (pki_answered(sync->runtime->config->pki,
+	else if (pki_install_certificate(sync->runtime->config->pki_dir,
 		     sync->runtime->config->region, sync->runtime->config->id,
 		     NULL, response->certificate, response->authorities,
 		     &diag) != OK)

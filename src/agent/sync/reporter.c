@@ -132,7 +132,7 @@ count_fitting_buckets(struct value buckets)
 	struct buf bytes = { 0 };
 	uint32_t n = 0;
 
-	while (n < buckets.len && n < SIGNAL_BUCKETS_MAX) {
+	while (n < buckets.len && n < METRIC_BUCKETS_MAX) {
 		value_to_msgpack(buckets.items[n], &bytes);
 		if (bytes.len > REPORT_BYTES_MAX && n > 0)
 			break;

@@ -288,7 +288,7 @@ on_registered(struct subscription *sub, struct str bytes)
 static struct value
 labels_value(const struct agent_sync *sync, struct arena *arena)
 {
-	const struct config_texts *labels = &sync->runtime->config->labels;
+	const struct config_list *labels = &sync->runtime->config->labels;
 	struct value_pair *pairs = arena_array(arena, labels->n,
 	    sizeof(*pairs));
 
@@ -507,7 +507,7 @@ request_certificate(struct subscription *sub)
 	struct buf request = { 0 };
 	struct diag diag = { 0 };
 
-	if (pki_request(config->pki, &request, &diag) != OK)
+	if (pki_request(config->pki_dir, &request, &diag) != OK)
 		log_warn("cannot renew the certificate: error=%s", diag.text);
 	else
 		send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
@@ -618,7 +618,7 @@ is_relevant(struct subscription *sub, const struct wire_tick *decoded)
 		    "data directory to follow this controller: cluster=" STR_FMT
 		    " path=%s",
 		    STR_ARG(decoded->cluster),
-		    sub->sync->runtime->config->directory);
+		    sub->sync->runtime->config->data_dir);
 	sub->foreign_logged = true;
 	return false;
 }
@@ -743,7 +743,7 @@ failover_timeout_ns(const struct subscription *sub)
 		return sync->runtime->pki == NULL ? INT64_MAX :
 					    SINGLE_REDIAL_S * NS_PER_S *
 			MIN(1 + (int64_t)sub->failovers, SINGLE_REDIAL_FACTOR_MAX);
-	return (int64_t)(MAX(sync->runtime->config->silence_ms * factor,
+	return (int64_t)(MAX(sync->runtime->config->controller_timeout_ms * factor,
 	    (uint64_t)FAILOVER_MIN_MS) + mixed % FAILOVER_JITTER_MS) * NS_PER_MS;
 }
 

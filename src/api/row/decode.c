@@ -32,8 +32,8 @@ enum_read(const struct row_field *f, struct value v, void *at)
 	int index = 0;
 
 	if (v.tag == VALUE_STRING)
-		IGNORE_RESULT(row_word_read((enum row_words)f->words, value_str(v),
-		    &index));
+		IGNORE_RESULT(row_word_read((enum row_words)f->enum_id,
+		    value_str(v), &index));
 	*(int *)at = index;
 }
 
@@ -74,13 +74,13 @@ field_read(const struct row_field *f, struct value v, void *at)
 static unsigned
 name_hash(const char *name, size_t len)
 {
-	return (unsigned)(len * 7 + (unsigned char)name[0]) % FINDER_PLACES;
+	return (unsigned)(len * 7 + (unsigned char)name[0]) % ROW_INDEX_BUCKETS;
 }
 
 static void
 index_build(const struct row_table *table)
 {
-	struct row_finder *index_table = table->finder;
+	struct row_field_index *index_table = table->index;
 
 	assert(table->n_fields < UINT8_MAX);
 	for (size_t i = 0; i < table->n_fields; i++) {
@@ -89,7 +89,8 @@ index_build(const struct row_table *table)
 
 		index_table->next[i] = *first;
 		*first = (uint8_t)(i + 1);
-		field_read(f, VALUE_UNDEF, (char *)index_table->absent + f->offset);
+		field_read(f, VALUE_UNDEF,
+		    (char *)index_table->defaults + f->offset);
 	}
 }
 
@@ -104,10 +105,10 @@ index_build_all(void)
 static void
 read_row(const struct row_table *table, struct value row, void *ret)
 {
-	const struct row_finder *index_table = table->finder;
+	const struct row_field_index *index_table = table->index;
 	struct row_head *head = ret;
 
-	memcpy(ret, index_table->absent, table->size);
+	memcpy(ret, index_table->defaults, table->size);
 	if (row.tag != VALUE_OBJECT)
 		return;
 	head->known = true;

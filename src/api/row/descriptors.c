@@ -49,7 +49,7 @@ row_word_read(enum row_words words, struct str text, int *ret)
 	FIELD(name, help, .type = ROW_NUMBER, .number = fallback)
 #define FLAG(name, help) FIELD(name, help, .type = ROW_FLAG)
 #define ENUM(name, list, help) \
-	FIELD(name, help, .type = ROW_WORD, .words = ROW_WORDS_##list)
+	FIELD(name, help, .type = ROW_WORD, .enum_id = ROW_WORDS_##list)
 #define PART(name, kind, help) \
 	FIELD(name, help, .type = ROW_PART, .part = &row_##kind##_table)
 #define ANY(name, help) FIELD(name, help, .type = ROW_ANY)
@@ -66,7 +66,7 @@ row_word_read(enum row_words words, struct str text, int *ret)
 #define K(kind, help) \
 	static struct row_##kind row_##kind##_absent; \
 	static uint8_t row_##kind##_next[ARRAY_LEN(row_##kind##_fields)]; \
-	static struct row_finder row_##kind##_finder = { &row_##kind##_absent, \
+	static struct row_field_index row_##kind##_finder = { &row_##kind##_absent, \
 		{ 0 }, row_##kind##_next }; \
 	const struct row_table row_##kind##_table = { #kind, help, \
 		sizeof(struct row_##kind), row_##kind##_fields, \

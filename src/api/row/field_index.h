@@ -4,11 +4,11 @@
 
 #include "api/row/row.h"
 
-enum { FINDER_PLACES = 64 };
+enum { ROW_INDEX_BUCKETS = 64 };
 
-struct row_finder {
-	void *absent; /* struct with every field at its default */
-	uint8_t first[FINDER_PLACES]; /* by bucket: field index + 1; 0 = empty */
+struct row_field_index {
+	void *defaults; /* struct with every field at its default */
+	uint8_t first[ROW_INDEX_BUCKETS]; /* by bucket: field index + 1; 0 = empty */
 	uint8_t *next; /* by field: next field in the bucket + 1 */
 };
 

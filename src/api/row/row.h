@@ -215,23 +215,23 @@ enum row_type {
 };
 struct row_table;
 struct row_field {
-	const char *name, *what;
+	const char *name, *description;
 	size_t len; /* length of `name` */
 	enum row_type type;
 	size_t offset; /* offset in the row struct */
 	union {
 		uint64_t count; /* default value */
 		int64_t number;
-		int words; /* enum row_words */
+		int enum_id; /* enum row_words */
 		const struct row_table *part;
 	};
 };
 struct row_table {
-	const char *name, *what;
+	const char *name, *description;
 	size_t size; /* size of the row struct */
 	const struct row_field *fields; /* in table order */
 	size_t n_fields;
-	struct row_finder *finder;
+	struct row_field_index *index;
 };
 #define K(kind, description) extern const struct row_table row_##kind##_table;
 ROW_KINDS(K)

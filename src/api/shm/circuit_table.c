@@ -22,7 +22,7 @@ enum {
 /* The agent's private copy of a slot. */
 struct entry {
 	char *name; /* NULL = free */
-	struct circuit_mark status;
+	struct circuit_slot_status status;
 	struct circuit_entry published;
 	char settings[CIRCUIT_SETTINGS_SIZE];
 	uint64_t generations[GENERATIONS_KEPT]; /* generations, by stamp % BEFORE */
@@ -50,7 +50,7 @@ static void
 store_word(struct circuit_table *table, const struct entry *entry)
 {
 	atomic_store_explicit(&table->map->slots[entry - table->entries].word,
-	    mark_pack(&entry->status), memory_order_release);
+	    slot_status_pack(&entry->status), memory_order_release);
 }
 
 /* Assigns a slot to a circuit. The incarnation changes before the name does. */
@@ -223,9 +223,9 @@ circuit_table_end(struct circuit_table *table)
 
 static void
 get_slot_info(const struct circuit_table *table, const struct entry *entry,
-    struct circuit_place *ret)
+    struct circuit_slot_info *ret)
 {
-	*ret = (struct circuit_place){ .name = str_from_c(entry->name),
+	*ret = (struct circuit_slot_info){ .name = str_from_c(entry->name),
 		.slot = (unsigned)(entry - table->entries),
 		.stamp = entry->status.stamp & (CIRCUIT_STAMPS - 1),
 		.generation = entry->published.generation };
@@ -233,7 +233,7 @@ get_slot_info(const struct circuit_table *table, const struct entry *entry,
 
 bool
 circuit_table_at(const struct circuit_table *table, unsigned slot,
-    struct circuit_place *ret)
+    struct circuit_slot_info *ret)
 {
 	if (slot >= table->n_slots || !table->entries[slot].status.used)
 		return false;
@@ -242,7 +242,7 @@ circuit_table_at(const struct circuit_table *table, unsigned slot,
 }
 
 bool
-circuit_table_before(const struct circuit_table *table, unsigned slot,
+circuit_table_generation_at(const struct circuit_table *table, unsigned slot,
     unsigned stamp, uint64_t *ret_generation)
 {
 	const struct entry *entry = &table->entries[slot];
@@ -256,7 +256,7 @@ circuit_table_before(const struct circuit_table *table, unsigned slot,
 
 bool
 circuit_table_find(const struct circuit_table *table, struct str name,
-    struct circuit_place *ret)
+    struct circuit_slot_info *ret)
 {
 	const struct entry *entry = map_get(&table->by_name, name);
 
@@ -267,7 +267,7 @@ circuit_table_find(const struct circuit_table *table, struct str name,
 }
 
 void
-circuit_table_beat(struct circuit_table *table, int64_t mono_ns)
+circuit_table_heartbeat(struct circuit_table *table, int64_t mono_ns)
 {
 	atomic_store_explicit(&table->map->head.alive_ns,
 	    (uint64_t)(mono_ns + CIRCUIT_LEASE_MS * NS_PER_MS),
@@ -296,7 +296,7 @@ adopt(struct circuit_table *table)
 		struct circuit_slot *slot = &table->map->slots[i];
 		char name[CIRCUIT_NAME_SIZE];
 
-		entry->status = mark_unpack(atomic_load(&slot->word));
+		entry->status = slot_status_unpack(atomic_load(&slot->word));
 		words_load(slot->name, CIRCUIT_NAME_SIZE / 8, name);
 		name[CIRCUIT_NAME_SIZE - 1] = '\0';
 		if (!entry->status.used || name[0] == '\0' ||
@@ -314,7 +314,7 @@ adopt(struct circuit_table *table)
 
 /* Returns true if the header has this program's magic number and format version. */
 static bool
-is_compatible(const struct circuit_head *head)
+is_compatible(const struct circuit_table_header *head)
 {
 	return head->magic == CIRCUIT_TABLE_MAGIC &&
 	    head->version == REGENT_FORMAT_CIRCUIT;
@@ -324,7 +324,7 @@ static void
 header_init(struct circuit_table *table)
 {
 	const char *socket = table->socket;
-	struct circuit_head *head = &table->map->head;
+	struct circuit_table_header *head = &table->map->head;
 	uint64_t first = rng_os_u64();
 	unsigned i;
 
@@ -414,13 +414,13 @@ table_remap(struct circuit_table *table, struct diag *diag)
 	enum err e = open_file(table->dir, &file, diag);
 
 	if (e == OK)
-		e = guard_open(file.map, file.size, &guard, diag);
+		e = sigbus_guard_open(file.map, file.size, &guard, diag);
 	if (e != OK) {
 		circuit_file_close(&file);
 		return e;
 	}
 	if (table->map != NULL)
-		guard_close(table->guard);
+		sigbus_guard_close(table->guard);
 	circuit_file_close(&table->file);
 	entries_free(table);
 	memset(table->entries, 0, sizeof(table->entries));
@@ -435,11 +435,11 @@ table_remap(struct circuit_table *table, struct diag *diag)
 }
 
 bool
-circuit_table_mend(struct circuit_table *table, struct diag *diag)
+circuit_table_repair(struct circuit_table *table, struct diag *diag)
 {
-	return (guard_was_hit(table->guard) ||
-	    !circuit_file_is_whole(&table->file)) &&
-	    circuit_dir_make(table->dir, diag) == OK &&
+	return (sigbus_guard_triggered(table->guard) ||
+	    !circuit_file_is_intact(&table->file)) &&
+	    circuit_dir_create(table->dir, diag) == OK &&
 	    table_remap(table, diag) == OK;
 }
 
@@ -457,7 +457,7 @@ circuit_table_open(const char *dir, const char *socket,
 	if (strlen(socket) >= CIRCUIT_SOCKET_SIZE)
 		e = err_set(diag, ERR_LIMIT, "%s: path is too long", socket);
 	else
-		e = circuit_dir_make(dir, diag);
+		e = circuit_dir_create(dir, diag);
 	if (e == OK) { /* both lengths were checked */
 		memcpy(table->dir, dir, strlen(dir) + 1);
 		memcpy(table->socket, socket, strlen(socket) + 1);
@@ -479,7 +479,7 @@ circuit_table_close(struct circuit_table *table)
 	if (table == NULL)
 		return;
 	if (table->map != NULL)
-		guard_close(table->guard);
+		sigbus_guard_close(table->guard);
 	entries_free(table);
 	circuit_file_close(&table->file);
 	if (table->lock >= 0)

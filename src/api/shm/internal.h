@@ -12,7 +12,7 @@ bool circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
 
 /* Creates `dir` and its parents with mode 0755 if they are missing. Returns
  * ERR_DENIED if a user other than the current one or root can write to it. */
-MUST_CHECK enum err circuit_dir_make(const char *dir, struct diag *diag);
+MUST_CHECK enum err circuit_dir_create(const char *dir, struct diag *diag);
 
 struct circuit_file {
 	int fd;
@@ -31,7 +31,7 @@ MUST_CHECK enum err circuit_file_open(const char *path, unsigned uid,
 MUST_CHECK enum err circuit_file_reserve(const struct circuit_file *file,
     size_t size, struct diag *diag);
 /* Returns false if the file has been unlinked or resized. */
-bool circuit_file_is_whole(const struct circuit_file *file);
+bool circuit_file_is_intact(const struct circuit_file *file);
 
 /* Unmaps and closes the file. Accepts a closed file. */
 void circuit_file_close(struct circuit_file *file);
@@ -39,14 +39,14 @@ void circuit_file_close(struct circuit_file *file);
 /* A process that touches a mapping after its file was truncated gets SIGBUS.
  * For guarded mappings, a signal handler substitutes zero pages instead. */
 
-enum { GUARDS_MAX = 32 };
+enum { SIGBUS_GUARDS_MAX = 32 };
 
-/* Guards a mapping against SIGBUS. Returns ERR_LIMIT if GUARDS_MAX mappings are
+/* Guards a mapping against SIGBUS. Returns ERR_LIMIT if SIGBUS_GUARDS_MAX mappings are
  * guarded already. */
-MUST_CHECK enum err guard_open(void *map, size_t size, unsigned *ret_guard,
+MUST_CHECK enum err sigbus_guard_open(void *map, size_t size, unsigned *ret_guard,
     struct diag *diag);
 /* Returns true if the handler has replaced the mapping with zero pages. */
-bool guard_was_hit(unsigned guard);
+bool sigbus_guard_triggered(unsigned guard);
 
 /* Stops guarding the mapping. */
-void guard_close(unsigned guard);
+void sigbus_guard_close(unsigned guard);

@@ -6,8 +6,9 @@
 #include <string.h>
 
 /* The layout is an ABI between processes. */
-static_assert(sizeof(struct circuit_head) == 256, "head");
-static_assert(offsetof(struct circuit_head, n_slots) == 192, "n_slots starts a "
+static_assert(sizeof(struct circuit_table_header) == 256, "head");
+static_assert(offsetof(struct circuit_table_header, n_slots) == 192,
+    "n_slots starts a "
     "cache line");
 static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots are cache-line "
     "aligned");

@@ -27,7 +27,7 @@
  * compute the number and age of in-flight calls, even if the application is
  * blocked.
  *
- * A report probes up to RING_TRIES words from its hash position, and increments
+ * A report probes up to RING_PROBES_MAX words from its hash position, and increments
  * a matching word or claims a free one with a single compare-and-swap. The
  * agent drains words by exchanging them with 0. A lane fills up with many
  * distinct outcomes, not with many calls.
@@ -58,8 +58,8 @@ enum {
 	CIRCUIT_SOCKET_SIZE = 128, /* bytes of the socket's path, NUL included */
 	CIRCUIT_LANES_MAX = 64, /* additional CPUs share lanes */
 	RING_WORDS = 4096, /* shared words per lane */
-	RING_TRIES = 16, /* maximum probe length of a report */
-	RING_OWNS = 256, /* thread-private words per lane */
+	RING_PROBES_MAX = 16, /* maximum probe length of a report */
+	RING_PRIVATE_WORDS = 256, /* thread-private words per lane */
 	RING_COUNT_BITS = 19,
 	RING_COUNT_MAX = (1 << RING_COUNT_BITS) - 1,
 	RING_LATENCIES = 1024, /* the buckets of metrics/window/hist.h */
@@ -81,7 +81,7 @@ typedef _Atomic uint64_t circuit_word;
 enum circuit_state { CIRCUIT_CLOSED, CIRCUIT_OPEN, CIRCUIT_HALF_OPEN };
 
 /* Unpacked status word of a slot. */
-struct circuit_mark {
+struct circuit_slot_status {
 	bool used;
 	unsigned state, mode; /* enum circuit_state; mode as in regent/circuit.h */
 	unsigned copy; /* 0 or 1 */
@@ -90,13 +90,13 @@ struct circuit_mark {
 	unsigned incarnation; /* 16 bits, not 0 */
 };
 
-#define MARK_INCARNATION(word) ((unsigned)((word) >> 48))
-#define MARK_STAMP(word) ((unsigned)((word) >> 32) & (CIRCUIT_STAMPS - 1))
-#define MARK_MODE(word) ((unsigned)((word) >> 3) & 3)
+#define SLOT_INCARNATION(word) ((unsigned)((word) >> 48))
+#define SLOT_STAMP(word) ((unsigned)((word) >> 32) & (CIRCUIT_STAMPS - 1))
+#define SLOT_MODE(word) ((unsigned)((word) >> 3) & 3)
 
 /* Packs the fields into a status word. */
 static inline uint64_t
-mark_pack(const struct circuit_mark *m)
+slot_status_pack(const struct circuit_slot_status *m)
 {
 	return (uint64_t)m->used | (uint64_t)(m->state & 3) << 1 |
 	    (uint64_t)(m->mode & 3) << 3 | (uint64_t)(m->copy & 1) << 5 |
@@ -106,21 +106,21 @@ mark_pack(const struct circuit_mark *m)
 }
 
 /* Unpacks a status word. */
-static inline struct circuit_mark
-mark_unpack(uint64_t word)
+static inline struct circuit_slot_status
+slot_status_unpack(uint64_t word)
 {
-	return (struct circuit_mark){ .used = word & 1,
-		.state = (unsigned)(word >> 1) & 3, .mode = MARK_MODE(word),
+	return (struct circuit_slot_status){ .used = word & 1,
+		.state = (unsigned)(word >> 1) & 3, .mode = SLOT_MODE(word),
 		.copy = (unsigned)(word >> 5) & 1,
 		.version = (unsigned)(word >> 6) & 0x3ff,
-		.stamp = MARK_STAMP(word),
-		.incarnation = MARK_INCARNATION(word) };
+		.stamp = SLOT_STAMP(word),
+		.incarnation = SLOT_INCARNATION(word) };
 }
 
 /* Fast path: a slot is closed and has not been reused if its masked word equals
- * MARK_IS_CLOSED(incarnation). */
-#define MARK_IS_MASK (UINT64_C(0xffff) << 48 | 7)
-#define MARK_IS_CLOSED(incarnation) ((uint64_t)(incarnation) << 48 | 1)
+ * SLOT_CLOSED_WORD(incarnation). */
+#define SLOT_CLOSED_MASK (UINT64_C(0xffff) << 48 | 7)
+#define SLOT_CLOSED_WORD(incarnation) ((uint64_t)(incarnation) << 48 | 1)
 
 enum circuit_number {
 	CIRCUIT_GENERATION,
@@ -147,7 +147,7 @@ struct circuit_slot {
 	uint64_t pad2[4]; /* aligns slots to cache lines */
 };
 
-struct circuit_head {
+struct circuit_table_header {
 	uint64_t magic; /* constant, like `version` */
 	uint32_t version; /* REGENT_FORMAT_CIRCUIT */
 	_Atomic uint32_t lanes; /* lanes per ring, 1 to CIRCUIT_LANES_MAX */
@@ -159,7 +159,7 @@ struct circuit_head {
 };
 
 struct circuit_table_map {
-	struct circuit_head head;
+	struct circuit_table_header head;
 	struct circuit_slot slots[CIRCUIT_SLOTS];
 };
 
@@ -169,7 +169,7 @@ struct circuit_lane {
 	circuit_word dropped;
 	uint64_t pad[7];
 	circuit_word words[RING_WORDS];
-	circuit_word owns[RING_OWNS];
+	circuit_word private_words[RING_PRIVATE_WORDS];
 };
 
 /* The ring file always has this size. Lanes beyond the table's lane count are a
@@ -177,7 +177,7 @@ struct circuit_lane {
 struct circuit_ring_map {
 	circuit_word permits[CIRCUIT_SLOTS];
 	/* Per-slot sequence counters that sample calls without a caller key. */
-	circuit_word turns[CIRCUIT_SLOTS];
+	circuit_word sample_counters[CIRCUIT_SLOTS];
 	struct circuit_lane lanes[CIRCUIT_LANES_MAX];
 };
 
@@ -227,20 +227,20 @@ report_key(uint32_t ticket, unsigned tick, enum ring_kind kind,
 
 /* Returns the first probe position of a report key (Fibonacci hashing). */
 static inline unsigned
-report_place(uint64_t key)
+report_hash(uint64_t key)
 {
 	return (unsigned)((key * UINT64_C(0x9e3779b97f4a7c15)) >> 52);
 }
 
 struct circuit_permit {
-	unsigned given, taken, stamp;
+	unsigned granted, taken, stamp;
 };
 
 /* Packs a permit word. */
 static inline uint64_t
 permit_pack(struct circuit_permit p)
 {
-	return (uint64_t)(p.given & 0xffff) << 32 |
+	return (uint64_t)(p.granted & 0xffff) << 32 |
 	    (uint64_t)(p.taken & 0xffff) << 16 | (p.stamp & 0xffff);
 }
 

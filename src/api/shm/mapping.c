@@ -29,7 +29,7 @@ circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
 }
 
 enum err
-circuit_dir_make(const char *dir, struct diag *diag)
+circuit_dir_create(const char *dir, struct diag *diag)
 {
 	char part[CIRCUIT_PATH_MAX];
 	size_t i, len = strlen(dir);
@@ -149,7 +149,7 @@ circuit_file_reserve(const struct circuit_file *file, size_t size,
 }
 
 bool
-circuit_file_is_whole(const struct circuit_file *file)
+circuit_file_is_intact(const struct circuit_file *file)
 {
 	struct stat st;
 
@@ -174,7 +174,7 @@ static struct guard {
 	_Atomic(char *) base;
 	_Atomic size_t size;
 	atomic_bool hit;
-} guards[GUARDS_MAX];
+} guards[SIGBUS_GUARDS_MAX];
 static struct sigaction previous_action;
 
 /* Replaces a guarded mapping with zero pages. For any other address it restores
@@ -187,7 +187,7 @@ on_sigbus(int number, siginfo_t *info, void *context)
 	size_t i;
 
 	UNUSED(context);
-	for (i = 0; i < GUARDS_MAX; i++) {
+	for (i = 0; i < SIGBUS_GUARDS_MAX; i++) {
 		char *base = atomic_load(&guards[i].base);
 		size_t size = atomic_load(&guards[i].size);
 
@@ -204,7 +204,7 @@ on_sigbus(int number, siginfo_t *info, void *context)
 }
 
 enum err
-guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
+sigbus_guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
 {
 	struct sigaction action = { .sa_sigaction = on_sigbus,
 		.sa_flags = SA_SIGINFO }, current;
@@ -214,7 +214,7 @@ guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
 	if ((current.sa_flags & SA_SIGINFO) == 0 ||
 	    current.sa_sigaction != on_sigbus)
 		previous_action = current;
-	for (i = 0; i < GUARDS_MAX; i++) {
+	for (i = 0; i < SIGBUS_GUARDS_MAX; i++) {
 		if (atomic_load(&guards[i].base) != NULL)
 			continue;
 		atomic_store(&guards[i].hit, false);
@@ -223,17 +223,17 @@ guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
 		*ret_guard = i;
 		return OK;
 	}
-	return err_set(diag, ERR_LIMIT, "more than %d rings", GUARDS_MAX);
+	return err_set(diag, ERR_LIMIT, "more than %d rings", SIGBUS_GUARDS_MAX);
 }
 
 bool
-guard_was_hit(unsigned guard)
+sigbus_guard_triggered(unsigned guard)
 {
 	return atomic_load(&guards[guard].hit);
 }
 
 void
-guard_close(unsigned guard)
+sigbus_guard_close(unsigned guard)
 {
 	atomic_store(&guards[guard].base, NULL);
 }

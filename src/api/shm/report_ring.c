@@ -22,7 +22,7 @@ struct circuit_ring {
 	struct circuit_ring_map *map;
 	unsigned lanes, guard;
 	/* Last value read from each thread-private word. */
-	uint64_t private_last[CIRCUIT_LANES_MAX][RING_OWNS];
+	uint64_t private_last[CIRCUIT_LANES_MAX][RING_PRIVATE_WORDS];
 	/* The agent's trusted copy of the permits granted per slot. */
 	struct circuit_permit granted[CIRCUIT_SLOTS];
 };
@@ -84,7 +84,7 @@ private_word_read(circuit_word *word, uint64_t *last, int64_t now_ns)
 }
 
 static void
-lane_drain(struct circuit_lane *lane, uint64_t private_last[RING_OWNS],
+lane_drain(struct circuit_lane *lane, uint64_t private_last[RING_PRIVATE_WORDS],
     circuit_record_fn *fn, void *owner)
 {
 	int64_t now_ns = clock_mono_ns();
@@ -98,10 +98,10 @@ lane_drain(struct circuit_lane *lane, uint64_t private_last[RING_OWNS],
 		    atomic_exchange_explicit(&lane->words[i], 0,
 		    memory_order_acq_rel), &record))
 			fn(owner, &record);
-	for (i = 0; i < RING_OWNS; i++)
-		if (atomic_load_explicit(&lane->owns[i],
+	for (i = 0; i < RING_PRIVATE_WORDS; i++)
+		if (atomic_load_explicit(&lane->private_words[i],
 			memory_order_relaxed) != 0 &&
-		    record_read(private_word_read(&lane->owns[i],
+		    record_read(private_word_read(&lane->private_words[i],
 				    &private_last[i], now_ns),
 			&record))
 			fn(owner, &record);
@@ -123,8 +123,8 @@ circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn,
 		dropped += MIN(n, (uint64_t)DROPPED_MAX);
 	}
 	*ret_dropped = dropped;
-	return !guard_was_hit(ring->guard) &&
-	    circuit_file_is_whole(&ring->file);
+	return !sigbus_guard_triggered(ring->guard) &&
+	    circuit_file_is_intact(&ring->file);
 }
 
 unsigned
@@ -145,7 +145,7 @@ circuit_ticks_since(unsigned tick, int64_t now_ns)
 /* Permits */
 
 void
-circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
+circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp,
     unsigned n)
 {
 	struct circuit_permit *granted = &ring->granted[slot];
@@ -154,15 +154,15 @@ circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS && n <= CIRCUIT_SLOTS);
-	if (granted->stamp != stamp || granted->given == 0)
+	if (granted->stamp != stamp || granted->granted == 0)
 		*granted = (struct circuit_permit){ .stamp = stamp };
-	granted->given += n;
+	granted->granted += n;
 	for (unsigned i = 0; i < PERMIT_TRIES; i++) {
 		now = permit_unpack(old);
-		if (granted->given == n || now.stamp != stamp)
+		if (granted->granted == n || now.stamp != stamp)
 			now.taken = 0;
 		now.stamp = stamp;
-		now.given = granted->given;
+		now.granted = granted->granted;
 		new = permit_pack(now);
 		if (atomic_compare_exchange_strong(word, &old, new))
 			return;
@@ -170,7 +170,7 @@ circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
 }
 
 bool
-circuit_ring_recall(struct circuit_ring *ring, unsigned slot, unsigned stamp)
+circuit_ring_revoke(struct circuit_ring *ring, unsigned slot, unsigned stamp)
 {
 	struct circuit_permit *granted = &ring->granted[slot];
 	circuit_word *word = &ring->map->permits[slot];
@@ -178,18 +178,18 @@ circuit_ring_recall(struct circuit_ring *ring, unsigned slot, unsigned stamp)
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS);
-	if (granted->stamp != stamp || granted->given <= granted->taken)
+	if (granted->stamp != stamp || granted->granted <= granted->taken)
 		return false;
 	for (unsigned i = 0; i < PERMIT_TRIES; i++) {
 		now = permit_unpack(old);
 		/* The word was tampered with, so assume that all permits are taken. */
-		if (now.stamp != stamp || now.given != granted->given ||
-		    now.taken >= now.given)
+		if (now.stamp != stamp || now.granted != granted->granted ||
+		    now.taken >= now.granted)
 			return false;
-		now.given--;
+		now.granted--;
 		if (atomic_compare_exchange_strong(word, &old,
 		    permit_pack(now))) {
-			granted->given--;
+			granted->granted--;
 			return true;
 		}
 	}
@@ -204,16 +204,16 @@ circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp,
 	struct circuit_permit now;
 
 	assert(slot < CIRCUIT_SLOTS);
-	if (granted->stamp != stamp || granted->given == 0) {
+	if (granted->stamp != stamp || granted->granted == 0) {
 		*ret_given = 0;
 		return 0;
 	}
 	now = permit_unpack(atomic_load(&ring->map->permits[slot]));
 	/* The word was tampered with, so count all permits as taken. */
-	if (now.stamp != stamp || now.given != granted->given)
-		now.taken = granted->given;
-	granted->taken = MAX(granted->taken, MIN(now.taken, granted->given));
-	*ret_given = granted->given;
+	if (now.stamp != stamp || now.granted != granted->granted)
+		now.taken = granted->granted;
+	granted->taken = MAX(granted->taken, MIN(now.taken, granted->granted));
+	*ret_given = granted->granted;
 	return granted->taken;
 }
 
@@ -238,7 +238,7 @@ circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
 		    offsetof(struct circuit_ring_map, lanes) +
 		    lanes * sizeof(struct circuit_lane), &ring->file, diag);
 	if (e == OK)
-		e = guard_open(ring->file.map, size, &ring->guard, diag);
+		e = sigbus_guard_open(ring->file.map, size, &ring->guard, diag);
 	if (e != OK) {
 		circuit_file_close(&ring->file);
 		mem_free(ring);
@@ -251,7 +251,7 @@ circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
 	 * denied. */
 	for (i = 0; i < CIRCUIT_SLOTS; i++) {
 		atomic_store(&ring->map->permits[i], 0);
-		atomic_store(&ring->map->turns[i], rng_mix(first + i));
+		atomic_store(&ring->map->sample_counters[i], rng_mix(first + i));
 	}
 	*ret = ring;
 	return OK;
@@ -262,7 +262,7 @@ circuit_ring_close(struct circuit_ring *ring)
 {
 	if (ring == NULL)
 		return;
-	guard_close(ring->guard);
+	sigbus_guard_close(ring->guard);
 	circuit_file_close(&ring->file);
 	mem_free(ring);
 }

@@ -39,13 +39,13 @@ circuit_seed(struct str circuit)
 }
 
 uint64_t
-circuit_place_of(uint64_t seed, struct str caller)
+circuit_sample_by_caller(uint64_t seed, struct str caller)
 {
 	return hash_text(seed, caller) >> 32;
 }
 
 uint64_t
-circuit_place_at(uint64_t n)
+circuit_sample_by_sequence(uint64_t n)
 {
 	return (n * UINT64_C(0x9e3779b97f4a7c15)) >> 32;
 }

@@ -32,10 +32,10 @@ uint64_t circuit_share(double percent);
 uint64_t circuit_seed(struct str circuit);
 /* Returns the position of all calls with one caller key, such as a session or
  * user id. */
-uint64_t circuit_place_of(uint64_t seed, struct str caller);
+uint64_t circuit_sample_by_caller(uint64_t seed, struct str caller);
 /* Returns the position of the `n`-th call without a caller key. Admitted calls
  * are evenly spaced, even among every second or third call. */
-uint64_t circuit_place_at(uint64_t n);
+uint64_t circuit_sample_by_sequence(uint64_t n);
 
 /* Circuit table */
 
@@ -67,10 +67,10 @@ unsigned circuit_table_lanes(const struct circuit_table *table);
 /* Recreates the file if it was removed or truncated. Returns true if it did;
  * the caller must then publish all circuits again. If recreating fails, returns
  * false and sets `diag`. */
-bool circuit_table_mend(struct circuit_table *table, struct diag *diag);
+bool circuit_table_repair(struct circuit_table *table, struct diag *diag);
 
 /* Publishes a heartbeat that is valid for CIRCUIT_LEASE_MS. */
-void circuit_table_beat(struct circuit_table *table, int64_t mono_ns);
+void circuit_table_heartbeat(struct circuit_table *table, int64_t mono_ns);
 /* Starts a full update. circuit_table_end() removes the circuits that were not
  * put in between. */
 void circuit_table_begin(struct circuit_table *table);
@@ -83,7 +83,7 @@ bool circuit_table_put(struct circuit_table *table, struct str name,
 void circuit_table_end(struct circuit_table *table);
 
 /* Identifies the circuit in a slot. `name` is valid until circuit_table_end(). */
-struct circuit_place {
+struct circuit_slot_info {
 	struct str name;
 	unsigned slot, stamp;
 	uint64_t generation;
@@ -91,14 +91,14 @@ struct circuit_place {
 
 /* Looks up a circuit by slot. Returns false if the slot is unused. */
 bool circuit_table_at(const struct circuit_table *table, unsigned slot,
-    struct circuit_place *ret);
+    struct circuit_slot_info *ret);
 /* Looks up the generation that a slot had at an earlier stamp. Returns false if
  * the stamp is too old. */
-bool circuit_table_before(const struct circuit_table *table, unsigned slot,
+bool circuit_table_generation_at(const struct circuit_table *table, unsigned slot,
     unsigned stamp, uint64_t *ret_generation);
 /* Looks up a circuit by name. Returns false if it is not in the table. */
 bool circuit_table_find(const struct circuit_table *table, struct str name,
-    struct circuit_place *ret);
+    struct circuit_slot_info *ret);
 
 /* Report rings */
 
@@ -152,10 +152,10 @@ MUST_CHECK bool circuit_ring_drain(struct circuit_ring *ring,
 /* Probe permits are granted per ring and slot, and are valid for one stamp. */
 
 /* Grants `n` more permits. A new stamp resets the count first. */
-void circuit_ring_give(struct circuit_ring *ring, unsigned slot, unsigned stamp,
+void circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp,
     unsigned n);
 /* Revokes one unused permit. Returns false if there is none. */
-bool circuit_ring_recall(struct circuit_ring *ring, unsigned slot,
+bool circuit_ring_revoke(struct circuit_ring *ring, unsigned slot,
     unsigned stamp);
 /* Returns the number of permits taken under `stamp` and stores the number
  * granted. Neither decreases while the stamp is unchanged, except through

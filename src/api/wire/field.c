@@ -24,7 +24,8 @@ is_of_type(struct value v, enum wire_field_type type)
 	case WIRE_FIELD_STR:
 		return v.tag == VALUE_STRING;
 	case WIRE_FIELD_NAME:
-		return v.tag == VALUE_STRING && name_is(NAME_ID, value_str(v));
+		return v.tag == VALUE_STRING &&
+		    name_is_valid(NAME_ID, value_str(v));
 	case WIRE_FIELD_U64:
 		return value_to_u64(v, &u);
 	case WIRE_FIELD_I64:
@@ -235,8 +236,8 @@ wire_object(struct arena *arena, const struct wire_field fields[])
 }
 
 struct value
-wire_part(struct arena *arena, struct value object, const char *const names[],
-    size_t n)
+wire_select_fields(struct arena *arena, struct value object,
+    const char *const names[], size_t n)
 {
 	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
 	size_t k = 0;

@@ -138,7 +138,7 @@ struct wire_spec {
 	const char *name;
 	enum wire_field_type type;
 	enum wire_need need;
-	const char *what; /* description for help output */
+	const char *description; /* description for help output */
 };
 
 /* Checks that `object` has all required fields, no unknown fields and the right
@@ -179,7 +179,7 @@ bool wire_bool_or(struct value object, const char *name, bool fallback);
  * values are omitted. */
 struct value wire_object(struct arena *arena, const struct wire_field fields[]);
 /* Returns an object with only the named fields of `object`. */
-struct value wire_part(struct arena *arena, struct value object,
+struct value wire_select_fields(struct arena *arena, struct value object,
     const char *const names[], size_t n);
 /* Converts `u` to a number value, which is stored as text in `arena` if it
  * exceeds INT64_MAX. */

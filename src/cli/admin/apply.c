@@ -47,7 +47,7 @@ static const struct option apply_table[] = {
 struct apply_ctx {
 	const struct call *call;
 	const struct apply_options *options;
-	struct objects objects;
+	struct manifest_set objects;
 	struct changes changes;
 	struct client *client;
 	size_t n_done; /* changes applied so far */
@@ -61,18 +61,18 @@ read_file(struct apply_ctx *a, const char *path)
 	struct arena *arena = a->call->arena;
 	struct diag diag = { 0 };
 	struct str text;
-	enum err e = policy_text(arena, path, &text, &diag);
+	enum err e = input_file_read(arena, path, &text, &diag);
 
 	if (e == OK && text.len > APPLY_FILE_MAX)
 		e = err_set(&diag, ERR_LIMIT,
 		    "%s: file is larger than %d bytes", path, APPLY_FILE_MAX);
 	if (e == OK)
-		objects_take(&a->objects,
+		manifests_add_file(&a->objects,
 		    strcmp(path, "-") == 0 ? "standard input" :
 					     arena_strdup(arena, path),
 		    text);
 	else
-		objects_fail(&a->objects, &diag);
+		manifests_add_error(&a->objects, &diag);
 }
 
 static int
@@ -111,7 +111,7 @@ read_path(struct apply_ctx *a, const char *path)
 		} else if (entry->fts_errno != 0) {
 			errno = entry->fts_errno;
 			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
-			objects_fail(&a->objects, &diag);
+			manifests_add_error(&a->objects, &diag);
 			n++;
 		} else if (!is_dir &&
 		    (entry->fts_level == 0 || is_manifest_name(entry->fts_name))) {
@@ -125,13 +125,13 @@ read_path(struct apply_ctx *a, const char *path)
 		return;
 	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or "
 	    ".json files found", path));
-	objects_fail(&a->objects, &diag);
+	manifests_add_error(&a->objects, &diag);
 }
 
 static enum exit_code
 read_objects(struct apply_ctx *a)
 {
-	struct objects *objects = &a->objects;
+	struct manifest_set *objects = &a->objects;
 
 	for (size_t i = 0; i < a->options->files.n; i++) {
 		const char *path = a->options->files.items[i];
@@ -146,8 +146,8 @@ read_objects(struct apply_ctx *a)
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)
 		buf_add_c(&objects->errors, "too many errors; the rest are not "
 		    "shown\n");
-	command_complain(&objects->errors);
-	return client_complain(EXIT_REFUSED, "aborted; nothing was changed");
+	command_print_error(&objects->errors);
+	return client_error(EXIT_REFUSED, "aborted; nothing was changed");
 }
 
 /* -- Output --------------------------------------------------------------- */
@@ -155,9 +155,9 @@ read_objects(struct apply_ctx *a)
 static const char *
 change_verb(const struct object_change *change)
 {
-	if (!value_defined(change->is))
+	if (!value_defined(change->after))
 		return "delete";
-	return value_defined(change->was) ? "change" : "create";
+	return value_defined(change->before) ? "change" : "create";
 }
 
 static void
@@ -203,7 +203,7 @@ print_changes(const struct apply_ctx *a, size_t n)
 		buf_printf(&out, "of %zu ", a->changes.list.n);
 	buf_printf(&out, "%s, %zu unchanged\n",
 	    a->options->dry_run ? "to change (dry run)" : "changed",
-	    a->changes.n_same);
+	    a->changes.n_unchanged);
 	if (a->options->client.json)
 		show_value(&a->options->client, value_array(values, n));
 	else
@@ -215,13 +215,15 @@ print_changes(const struct apply_ctx *a, size_t n)
 
 static enum exit_code
 send_request(struct apply_ctx *a, const struct object_change *change,
-    const char *action, struct value args, struct client_answer *ret)
+    const char *action, struct value args, struct client_response *ret)
 {
 	const char *cmd = arena_printf(a->call->arena, "%s %s",
 	    row_word(ROW_WORDS_object, (int)change->kind), action);
-	enum exit_code code = client_ask(a->client, cmd, args, STR(""));
+	enum exit_code code = client_send_request(a->client, cmd, args, STR(""));
 
-	return code == EXIT_OK ? client_hear(a->client, false, ret) : code;
+	return code == EXIT_OK ?
+	    client_receive_response(a->client, false, ret) :
+	    code;
 }
 
 /* Refreshes the expected revision after a conflict, and returns true if the
@@ -230,7 +232,7 @@ send_request(struct apply_ctx *a, const struct object_change *change,
 static bool
 spec_is_unchanged(struct apply_ctx *a, struct object_change *change)
 {
-	struct client_answer response;
+	struct client_response response;
 	struct row_circuit circuit;
 	struct row_target target;
 	const struct wire_field args[] = { { "key", value_string(change->key) },
@@ -244,18 +246,18 @@ spec_is_unchanged(struct apply_ctx *a, struct object_change *change)
 	row_circuit_read(response.result, &circuit);
 	spec = change->kind == ROW_CIRCUIT ? circuit.spec.raw : target.spec.raw;
 	change->revision = target.revision;
-	return value_defined(change->was) && value_eq(spec, change->was);
+	return value_defined(change->before) && value_eq(spec, change->before);
 }
 
 static enum exit_code
 apply_change(struct apply_ctx *a, struct object_change *change)
 {
-	struct client_answer response;
+	struct client_response response;
 
 	for (int i = 0; i < APPLY_TRIES_MAX; i++) {
 		const struct wire_field args[] = {
 			{ "key", value_string(change->key) },
-			{ "spec", change->is },
+			{ "spec", change->after },
 			{ "note", wire_text_c(a->options->note) },
 			{ "new_region", a->options->new_region ?
 			    value_bool(true) : VALUE_UNDEF },
@@ -264,17 +266,17 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 			{ NULL, VALUE_UNDEF },
 		};
 		enum exit_code code = send_request(a, change,
-		    value_defined(change->is) ? "put" : "delete",
+		    value_defined(change->after) ? "put" : "delete",
 		    wire_object(a->call->arena, args), &response);
 
 		if (code != EXIT_OK || response.code == OK)
 			return code;
 		if (response.code != ERR_CONFLICT)
-			return client_refused(&response);
+			return client_print_rejection(&response);
 		if (!spec_is_unchanged(a, change))
 			break;
 	}
-	return client_complain(EXIT_REFUSED, STR_FMT ": modified concurrently "
+	return client_error(EXIT_REFUSED, STR_FMT ": modified concurrently "
 	    "by another client; run apply again", STR_ARG(change->key));
 }
 
@@ -344,7 +346,7 @@ run_apply(const struct call *call)
 		code = find_changes(&a);
 	if (code == EXIT_OK)
 		code = apply_changes(&a);
-	objects_fini(&a.objects);
+	manifests_fini(&a.objects);
 	return code;
 }
 

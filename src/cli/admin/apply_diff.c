@@ -57,7 +57,7 @@ change_find_fields(struct object_change *change, struct arena *arena)
 {
 	struct spec_diff d = { arena, change };
 
-	diff_values(&d, "", 0, change->was, change->is);
+	diff_values(&d, "", 0, change->before, change->after);
 }
 
 void
@@ -68,11 +68,11 @@ change_write_field(const struct object_change *change, size_t i,
 
 	show_text(value_string_c(field->path), out);
 	buf_add_c(out, ": ");
-	if (value_defined(change->was)) {
-		show_text(field->was, out);
+	if (value_defined(change->before)) {
+		show_text(field->before, out);
 		buf_add_c(out, " -> ");
 	}
-	show_text(field->is, out);
+	show_text(field->after, out);
 }
 
 struct value
@@ -87,7 +87,7 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 		fields[i] = wire_object(arena,
 		    (struct wire_field[]){
 			{ "field", value_string_c(field->path) },
-			{ "was", field->was }, { "is", field->is },
+			{ "was", field->before }, { "is", field->after },
 			{ NULL, VALUE_UNDEF } });
 	}
 	return value_array(fields, change->fields.n);
@@ -96,7 +96,7 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 /* -- Object diff ---------------------------------------------------------- */
 
 struct diff_ctx {
-	const struct objects *objects;
+	const struct manifest_set *objects;
 	struct map rows[2]; /* existing objects, indexed by enum row_object */
 	struct changes *changes;
 };
@@ -107,11 +107,11 @@ add_change(struct diff_ctx *ctx, const struct object_change *found)
 	struct arena *arena = ctx->objects->arena;
 	struct object_change change = *found;
 
-	if (value_defined(change.is))
+	if (value_defined(change.after))
 		change_find_fields(&change, arena);
-	if (value_defined(change.is) && value_defined(change.was) &&
+	if (value_defined(change.after) && value_defined(change.before) &&
 	    change.fields.n == 0)
-		ctx->changes->n_same++;
+		ctx->changes->n_unchanged++;
 	else
 		avec_push(arena, &ctx->changes->list, change);
 }
@@ -119,19 +119,19 @@ add_change(struct diff_ctx *ctx, const struct object_change *found)
 static void
 add_declared(struct diff_ctx *ctx, enum row_object kind)
 {
-	const struct objects *objects = ctx->objects;
+	const struct manifest_set *objects = ctx->objects;
 
 	for (size_t i = 0; i < objects->list.n; i++) {
-		const struct object_said *manifest = &objects->list.items[i];
+		const struct manifest_object *manifest = &objects->list.items[i];
 		const struct object_change *row;
 		struct object_change change = { kind, manifest->key };
 
 		if (manifest->kind != kind)
 			continue;
-		change.is = manifest->spec;
+		change.after = manifest->spec;
 		row = map_get(&ctx->rows[kind], manifest->key);
 		if (row != NULL) {
-			change.was = row->was;
+			change.before = row->before;
 			change.revision = row->revision;
 		}
 		add_change(ctx, &change);
@@ -141,7 +141,7 @@ add_declared(struct diff_ctx *ctx, enum row_object kind)
 static void
 add_pruned(struct diff_ctx *ctx, enum row_object kind)
 {
-	const struct objects *objects = ctx->objects;
+	const struct manifest_set *objects = ctx->objects;
 	struct map_entry *entry;
 
 	for (size_t i = 0;
@@ -149,7 +149,7 @@ add_pruned(struct diff_ctx *ctx, enum row_object kind)
 		const struct object_change *row = entry->data;
 
 		if (!map_has(&objects->files, row->key) &&
-		    str_eq_c(objects_owner(row->was), objects->owner))
+		    str_eq_c(manifest_owner(row->before), objects->owner))
 			add_change(ctx, row);
 	}
 }
@@ -169,7 +169,7 @@ index_rows(struct diff_ctx *ctx, enum row_object kind, struct value rows)
 		row->kind = kind;
 		row->key = target.key;
 		row->revision = target.revision;
-		row->was = kind == ROW_CIRCUIT ? circuit.spec.raw :
+		row->before = kind == ROW_CIRCUIT ? circuit.spec.raw :
 						 target.spec.raw;
 		map_put(&ctx->rows[kind], row->key, row);
 	}
@@ -177,7 +177,7 @@ index_rows(struct diff_ctx *ctx, enum row_object kind, struct value rows)
 
 /* Targets refer to circuits, so circuits are created first and deleted last. */
 void
-changes_find(const struct objects *objects, struct value targets,
+changes_find(const struct manifest_set *objects, struct value targets,
     struct value circuits, bool prune, struct changes *ret)
 {
 	struct diff_ctx ctx = { .objects = objects, .changes = ret };

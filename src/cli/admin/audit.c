@@ -32,7 +32,7 @@ with_changes(const struct call *call, struct value row, struct value before,
     struct value after)
 {
 	const struct audit_options *options = call->options;
-	struct object_change change = { .was = before, .is = after };
+	struct object_change change = { .before = before, .after = after };
 	struct buf text = { 0 };
 
 	if (!value_defined(before) || !value_defined(after))

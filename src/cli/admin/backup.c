@@ -154,11 +154,11 @@ WIRE_STRUCT(backup_info, BACKUP_INFO)
 
 static enum exit_code
 request(struct client *client, const char *cmd, struct value args,
-    struct str body, struct client_answer *ret)
+    struct str body, struct client_response *ret)
 {
-	enum exit_code code = client_ask(client, cmd, args, body);
+	enum exit_code code = client_send_request(client, cmd, args, body);
 
-	return code == EXIT_OK ? client_answer(client, false, ret) : code;
+	return code == EXIT_OK ? client_wait_response(client, false, ret) : code;
 }
 
 /* Downloads the backup in chunks, reusing `arena` for each. */
@@ -166,7 +166,7 @@ static enum exit_code
 download(struct client *client, struct arena *arena, const struct backup_info *info,
     struct output *output, struct diag *diag)
 {
-	struct client_answer response;
+	struct client_response response;
 	uint64_t offset = 0;
 
 	while (offset < info->bytes) {
@@ -182,10 +182,10 @@ download(struct client *client, struct arena *arena, const struct backup_info *i
 			return code;
 		if (response.body.len == 0 ||
 		    response.body.len > info->bytes - offset)
-			return client_complain(EXIT_UNREACHABLE,
+			return client_error(EXIT_UNREACHABLE,
 			    "backup download failed: unexpected chunk size");
 		if (output_write(output, response.body, diag) != OK)
-			return client_complain_diag(EXIT_FAILED, diag);
+			return client_error_diag(EXIT_FAILED, diag);
 		offset += response.body.len;
 	}
 	return EXIT_OK;
@@ -214,7 +214,7 @@ run_backup(const struct call *call)
 {
 	const struct backup_options *options = call->options;
 	struct arena *arena = arena_new(); /* reset for each chunk */
-	struct client_answer response;
+	struct client_response response;
 	struct client *client = NULL;
 	struct output output = { .fd = -1 };
 	struct diag diag = { 0 };
@@ -228,11 +228,11 @@ run_backup(const struct call *call)
 		backup_info_read(response.result, &info);
 	if (code == EXIT_OK &&
 	    output_open(call->arena, call->args[0], &output, &diag) != OK)
-		code = client_complain_diag(EXIT_FAILED, &diag);
+		code = client_error_diag(EXIT_FAILED, &diag);
 	if (code == EXIT_OK)
 		code = download(client, arena, &info, &output, &diag);
 	if (code == EXIT_OK && output_finish(&output, &diag) != OK)
-		code = client_complain_diag(EXIT_FAILED, &diag);
+		code = client_error_diag(EXIT_FAILED, &diag);
 	output_close(&output);
 	client_close(client);
 	arena_free(arena);
@@ -259,7 +259,7 @@ confirm_restore(const struct call *call, const struct wire_backup *header)
 	buf_printf(&out, "This discards all changes made since %s to bundles, "
 	    "data, roles,\nsigning keys, targets and circuits. Run regent "
 	    "backup first to keep them.\nRestore this backup? [y/N] ", time);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL &&
 	    (line[0] == 'y' || line[0] == 'Y');
@@ -270,7 +270,7 @@ static enum exit_code
 upload_chunks(struct client *client, struct arena *arena, struct str file,
     const char *sha256)
 {
-	struct client_answer response;
+	struct client_response response;
 	enum exit_code code = EXIT_OK;
 
 	for (size_t at = 0; code == EXIT_OK && at < file.len;
@@ -292,7 +292,7 @@ restore(const struct call *call, struct str file)
 	const struct backup_options *options = call->options;
 	struct arena *arena = arena_new();
 	char sha256[SHA256_HEX_SIZE];
-	struct client_answer response;
+	struct client_response response;
 	struct client *client = NULL;
 	enum exit_code code = client_open(&options->client, arena, &client);
 
@@ -325,13 +325,13 @@ run_restore(const struct call *call)
 	enum exit_code code;
 
 	if (file_read(path, BACKUP_BYTES_MAX, &file, &diag) != OK)
-		code = client_complain_diag(EXIT_REFUSED, &diag);
+		code = client_error_diag(EXIT_REFUSED, &diag);
 	else if (wire_backup_open(call->arena, buf_str(&file), &header, &rows,
 	    &diag) != OK)
-		code = client_complain(EXIT_REFUSED, "%s: %s", call->args[0],
+		code = client_error(EXIT_REFUSED, "%s: %s", call->args[0],
 		    diag.text);
 	else if (!confirm_restore(call, &header))
-		code = client_complain(EXIT_REFUSED, "aborted; nothing was "
+		code = client_error(EXIT_REFUSED, "aborted; nothing was "
 		    "changed");
 	else
 		code = restore(call, buf_str(&file));

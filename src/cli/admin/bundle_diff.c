@@ -110,8 +110,8 @@ run_bundle_diff(const struct call *call)
 {
 	const struct diff_options *options = call->options;
 	struct value before, after, replayed = VALUE_UNDEF;
-	uint64_t from = client_version(call->args[0]);
-	uint64_t to = call->n_args > 1 ? client_version(call->args[1]) : 0;
+	uint64_t from = client_parse_version(call->args[0]);
+	uint64_t to = call->n_args > 1 ? client_parse_version(call->args[1]) : 0;
 	struct buf out = { 0 }, backtest_text = { 0 };
 	enum exit_code code = EXIT_OK;
 
@@ -142,7 +142,7 @@ run_bundle_diff(const struct call *call)
 			    { "diff", value_string(buf_str(&out)) },
 			    { "last_day", replayed }, { NULL, VALUE_UNDEF } }));
 	else if (out.len == 0)
-		IGNORE_RESULT(client_complain(EXIT_OK,
+		IGNORE_RESULT(client_error(EXIT_OK,
 		    "versions %" PRIu64 " and %" PRIu64 " are identical", from,
 		    to));
 	else

@@ -15,7 +15,7 @@ static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
 	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)),
-	CAREFUL_OPTIONS(struct resource_options, confirm),
+	CONFIRM_OPTIONS(struct resource_options, confirm),
 	SIGNING_ALG(struct resource_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
 
@@ -33,7 +33,7 @@ static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 
 static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
-	CAREFUL_OPTIONS(struct resource_options, confirm), { 0 } };
+	CONFIRM_OPTIONS(struct resource_options, confirm), { 0 } };
 
 static const struct option one_version_table[] = { CLIENT_OPTIONS,
 	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
@@ -47,7 +47,7 @@ pack_bundle(const struct call *call, const char *path, struct buf *out,
     struct diag *diag)
 {
 	const struct resource_options *options = call->options;
-	struct bundle_how opts = { 0 };
+	struct bundle_options opts = { 0 };
 	enum err e;
 
 	e = signing_verifier(call->arena, &options->signing, &opts.verifier,
@@ -78,13 +78,13 @@ run_bundle_push(const struct call *call)
 		client.timeout_ns = PUSH_TIMEOUT_S * NS_PER_S;
 	if (pack_bundle(call, path, &archive, &diag) != OK) {
 		buf_fini(&archive);
-		return client_complain_diag(EXIT_REFUSED, &diag);
+		return client_error_diag(EXIT_REFUSED, &diag);
 	}
 	if (!options->no_activate)
-		code = careful_names(&options->confirm, &client, call->arena,
+		code = confirm_input_fields(&options->confirm, &client, call->arena,
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
-		code = careful_call(&options->confirm, &client, call->arena,
+		code = confirm_and_call(&options->confirm, &client, call->arena,
 		    "bundle push",
 		    resource_args(call,
 			(struct wire_field[]){
@@ -179,7 +179,7 @@ run_bundle_activate(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	if (options->version == 0)
 		return command_usage(call->command, "--version is required");
-	return careful_call(&options->confirm, &options->client, call->arena,
+	return confirm_and_call(&options->confirm, &options->client, call->arena,
 	    "bundle activate", resource_args(call, NO_FIELDS), STR(""));
 }
 
@@ -197,7 +197,7 @@ run_bundle_delete(const struct call *call)
 
 RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
     "Validate, store and activate a bundle", push_table,
-    CAREFUL_ABOUT
+    CONFIRM_ABOUT
     "\n\nThe controller also runs the bundle's tests, so the default timeout "
     "is 1m.");
 const struct command command_bundle_source_set = {
@@ -227,7 +227,7 @@ RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
     one_version_table);
 RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0, "Activate a stored bundle "
     "version",
-    activate_table, CAREFUL_ABOUT);
+    activate_table, CONFIRM_ABOUT);
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
     "Roll back to the previously active bundle version", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,

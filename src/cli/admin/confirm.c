@@ -30,7 +30,7 @@ print_dry_run(struct value value)
 	if (result.differs.tag == VALUE_ARRAY && result.differs.len != 0) {
 		buf_add_c(&out, "Dry run: with the current input, this "
 		    "version's results differ from the active version's:\n");
-		rows_text(result.differs, columns, &out);
+		show_table_text(result.differs, columns, &out);
 	}
 	if (result.more != 0)
 		buf_printf(&out, "and %" PRIu64 " more\n", result.more);
@@ -42,7 +42,7 @@ print_dry_run(struct value value)
 	if (result.error.len != 0)
 		buf_printf(&out, "Dry run skipped: " STR_FMT "\n",
 		    STR_ARG(result.error));
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -53,14 +53,14 @@ prompt_confirm(void)
 	char line[8] = "";
 
 	buf_add_c(&out, "Activate this bundle anyway? [y/N] ");
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL &&
 	    (line[0] == 'y' || line[0] == 'Y');
 }
 
 static bool
-is_interactive(const struct careful_options *confirm)
+is_interactive(const struct confirm_options *confirm)
 {
 	return !confirm->yes && !confirm->dry_run &&
 	    isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
@@ -87,24 +87,25 @@ compile_exceeds_limit(const struct bundle *bundle)
 }
 
 enum exit_code
-careful_names(const struct careful_options *confirm,
+confirm_input_fields(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena,
     const char *region, struct str archive)
 {
-	const struct bundle_how opts = { .unverified = true };
+	const struct bundle_options opts = { .unverified = true };
 	struct buf warnings = { 0 };
 	struct bundle bundle;
 	enum exit_code code;
 
-	if (bundle_read_archive_how(arena, archive, &opts, &bundle, NULL) != OK ||
+	if (bundle_read_archive_with(arena, archive, &opts, &bundle, NULL) != OK ||
 	    compile_exceeds_limit(&bundle))
 		return EXIT_OK; /* the controller reports the error */
-	code = inputs_misspelt(arena, options, region, &bundle, &warnings);
+	code = input_schemas_check_bundle(arena, options, region, &bundle,
+	    &warnings);
 	if (code == EXIT_OK && warnings.len != 0) {
-		command_complain(&warnings);
+		command_print_error(&warnings);
 		if (confirm->strict ||
 		    (is_interactive(confirm) && !prompt_confirm()))
-			code = client_complain(EXIT_REFUSED,
+			code = client_error(EXIT_REFUSED,
 			    "aborted; nothing was changed");
 	}
 	buf_fini(&warnings);
@@ -129,7 +130,7 @@ without_dry_run(struct arena *arena, struct value result)
 WIRE_STRUCT(response, RESPONSE)
 
 enum exit_code
-careful_call(const struct careful_options *confirm,
+confirm_and_call(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd,
     struct value args, struct str body)
 {
@@ -154,7 +155,7 @@ careful_call(const struct careful_options *confirm,
 	if (value_defined(response.trial)) {
 		print_dry_run(response.trial);
 		if (confirm->strict || (interactive && !prompt_confirm()))
-			return client_complain(EXIT_REFUSED,
+			return client_error(EXIT_REFUSED,
 			    "aborted; nothing was changed");
 		if (interactive)
 			code = client_call(options, arena, cmd, args, body,

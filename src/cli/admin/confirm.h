@@ -5,13 +5,13 @@
 
 #include "cli/client/client.h"
 
-struct careful_options {
+struct confirm_options {
 	bool yes, strict, dry_run;
 	uint64_t change; /* UINT64_MAX if unset */
 };
 
-/* Option table rows for the struct careful_options `member` of `type`. */
-#define CAREFUL_OPTIONS(type, member) \
+/* Option table rows for the struct confirm_options `member` of `type`. */
+#define CONFIRM_OPTIONS(type, member) \
 	{ "yes", 'y', OPTION_FLAG, offsetof(type, member.yes), NULL, \
 	    "Do not prompt for confirmation, whatever the dry run finds", NULL }, \
 	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
@@ -21,7 +21,7 @@ struct careful_options {
 	    "percentage (default 50)", NULL }
 
 /* Description of the dry run for the commands' help. */
-#define CAREFUL_ABOUT \
+#define CONFIRM_ABOUT \
 	"Before activation, the controller performs a dry run: it evaluates " \
 	"the new version once against the live input of every target and " \
 	"circuit in the region, for a few seconds at most. Evaluation " \
@@ -35,13 +35,14 @@ struct careful_options {
  * warns about unknown input fields. A dry run cannot detect those if the rule
  * has a default. Returns EXIT_REFUSED if there are warnings and --strict is set
  * or the user declines. */
-MUST_CHECK enum exit_code careful_names(const struct careful_options *confirm,
+MUST_CHECK enum exit_code
+confirm_input_fields(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena,
     const char *region, struct str archive);
 
 /* Sends the request `cmd` and prints its result. Dry run warnings go to
  * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
  * warnings and --strict is set or the user declines. */
-MUST_CHECK enum exit_code careful_call(const struct careful_options *confirm,
+MUST_CHECK enum exit_code confirm_and_call(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd,
     struct value args, struct str body);

@@ -44,13 +44,13 @@ contexts_open(const struct call *call, bool for_write, struct context_edit *edit
 
 	edit->file = contexts_file(call->arena);
 	if (edit->file == NULL)
-		return client_complain(EXIT_USAGE, "cannot locate the context "
+		return client_error(EXIT_USAGE, "cannot locate the context "
 		    "file: set REGENT_CONTEXTS or HOME");
 	if (for_write && edit_lock(call, edit, &diag) != OK)
-		return client_complain_diag(EXIT_FAILED, &diag);
+		return client_error_diag(EXIT_FAILED, &diag);
 	if (contexts_read(call->arena, edit->file, &edit->contexts,
 	    &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+		return client_error_diag(EXIT_USAGE, &diag);
 	return EXIT_OK;
 }
 
@@ -70,7 +70,7 @@ edit_commit(const struct context_edit *edit)
 	contexts_format(&edit->contexts, &text);
 	e = file_write_atomic(edit->file, text.data, text.len, &diag);
 	buf_fini(&text);
-	return e == OK ? EXIT_OK : client_complain_diag(EXIT_FAILED, &diag);
+	return e == OK ? EXIT_OK : client_error_diag(EXIT_FAILED, &diag);
 }
 
 static enum exit_code
@@ -82,7 +82,7 @@ edit_find(const struct call *call, struct context_edit *edit,
 	if (code != EXIT_OK)
 		return code;
 	*ret = contexts_find(&edit->contexts, call->args[0]);
-	return *ret != NULL ? EXIT_OK : client_complain(EXIT_NOTFOUND,
+	return *ret != NULL ? EXIT_OK : client_error(EXIT_NOTFOUND,
 	    "context %s not found", call->args[0]);
 }
 
@@ -136,11 +136,11 @@ run_use(const struct call *call)
 		return code;
 	edit->contexts.current = found->name;
 	code = edit_commit(edit);
-	if (code == EXIT_OK && contexts_overruled() != NULL)
-		IGNORE_RESULT(client_complain(EXIT_OK,
+	if (code == EXIT_OK && contexts_env_override() != NULL)
+		IGNORE_RESULT(client_error(EXIT_OK,
 		    "warning: %s is set and "
 		    "takes precedence over the current context",
-		    contexts_overruled()));
+		    contexts_env_override()));
 	return code;
 }
 
@@ -184,7 +184,7 @@ run_set(const struct call *call)
 		    CONTEXT_SERVERS_MAX);
 	context = contexts_find(contexts, call->args[0]);
 	if (context == NULL && contexts->n == CONTEXTS_MAX)
-		return client_complain(EXIT_REFUSED, "too many contexts (at "
+		return client_error(EXIT_REFUSED, "too many contexts (at "
 		    "most %d)",
 		    CONTEXTS_MAX);
 	if (context == NULL)
@@ -219,7 +219,7 @@ run_delete(const struct call *call)
 /* -- Command definitions -------------------------------------------------- */
 
 static const struct option list_table[] = { CLIENT_OPTION_JSON, { 0 } };
-static const struct option set_table[] = { CLIENT_OPTIONS_WHERE, { 0 } };
+static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT, { 0 } };
 
 #define CONTEXT(ident, word, arguments_, n, summary_, about_, table) \
 	const struct command command_context_##ident = { \

@@ -107,7 +107,7 @@ run_data_put(const struct call *call)
 
 	if (is_reference(call))
 		return reject_reference(call);
-	code = client_read(call->arena, file, DOCUMENT_BYTES_MAX, &text);
+	code = client_read_file(call->arena, file, DOCUMENT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
 		return code;
 	return call_and_print(call, "data put", wire_object(call->arena,

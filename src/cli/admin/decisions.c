@@ -87,7 +87,7 @@ static enum exit_code
 follow_decisions(const struct call *call)
 {
 	const struct decisions_options *options = call->options;
-	struct client_answer response = { .more = false };
+	struct client_response response = { .more = false };
 	struct client *client;
 	bool first = true;
 	enum exit_code code = client_open(&options->client, call->arena,
@@ -95,7 +95,7 @@ follow_decisions(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
-	code = client_ask(client, "decisions", value_merge(call->arena,
+	code = client_send_request(client, "decisions", value_merge(call->arena,
 	    request_args(call), wire_object(call->arena, (struct wire_field[]){
 	    { "limit", wire_u64(call->arena, options->limit == 0 ? DEFAULT_LIMIT :
 		options->limit) },
@@ -104,8 +104,8 @@ follow_decisions(const struct call *call)
 	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
 
-		client_use(client, arena);
-		code = client_answer(client, !first, &response);
+		client_set_arena(client, arena);
+		code = client_wait_response(client, !first, &response);
 		if (code == EXIT_OK)
 			show_decisions(&options->client, response.result, first);
 		first = false;
@@ -131,17 +131,18 @@ run_with_key_suffix(const struct call *call)
 	for (size_t i = 0;
 	     i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == suffix;
 	     i++)
-		code = keys_whole(&options.client, call->arena, suffix, lists[i],
+		code = key_expand(&options.client, call->arena, suffix, lists[i],
 		    &options.target);
 	expanded.options = &options;
 	if (code != EXIT_OK || options.target != suffix)
 		return code != EXIT_OK ? code : run_decisions(&expanded);
-	code = client_complain(EXIT_NOTFOUND,
+	code = client_error(EXIT_NOTFOUND,
 	    "no unique target or circuit matches %s; use a full key such as "
 	    "eu/shop/deployment/web",
 	    suffix);
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-		keys_propose(&options.client, call->arena, suffix, lists[i]);
+		key_print_suggestions(&options.client, call->arena, suffix,
+		    lists[i]);
 	return code;
 }
 
@@ -154,7 +155,7 @@ run_decisions(const struct call *call)
 	struct value rows;
 	enum exit_code code;
 
-	if (options->target != NULL && !keys_is_whole(options->target))
+	if (options->target != NULL && !key_is_complete(options->target))
 		return run_with_key_suffix(call);
 	if (options->follow)
 		return follow_decisions(call);

@@ -21,7 +21,7 @@ WIRE_STRUCT(object_state, OBJECT_STATE)
 WIRE_STRUCT(override, OVERRIDE)
 
 void
-held_line(struct value row, struct buf *out)
+override_line(struct value row, struct buf *out)
 {
 	struct object_state object;
 	struct override override;
@@ -525,7 +525,7 @@ explain_write(struct value response, struct buf *out)
 	evaluation_read(result.now, &now);
 	if (value_defined(object.pin) || value_defined(object.forced)) {
 		buf_add_c(out, "override: ");
-		held_line(result.object, out);
+		override_line(result.object, out);
 	}
 	explain_circuit_now(&now, out);
 	explain_missing(result.missing, out);

@@ -5,7 +5,7 @@
 
 /* Appends a line that describes the override of a target or circuit row, such
  * as "KEY 5: paused by ann since ... until ...: incident 42". */
-void held_line(struct value row, struct buf *out);
+void override_line(struct value row, struct buf *out);
 /* Appends a decision as one line: time, key, "before -> after" and reason. */
 void decision_line(struct value row, struct buf *out);
 /* Returns a decision's new replica count or effective circuit state, or

@@ -178,7 +178,7 @@ write_svg(const struct call *call, struct value rows, bool circuit,
 	int64_t to_ns = clock_wall_ns(), from_ns = to_ns - options->since_ns;
 	struct chart chart = { .n_lines = circuit ? 1 : 3,
 		.n = SVG_POINTS,
-		.words = circuit ? chart_states : NULL };
+		.labels = circuit ? chart_states : NULL };
 
 #define LINE(name, member) \
 	(struct chart_line){ name, \
@@ -189,8 +189,8 @@ write_svg(const struct call *call, struct value rows, bool circuit,
 		chart.lines[2] = LINE("observed", "observed");
 	}
 #undef LINE
-	chart_svg(call->args[0], show_time_kept(arena, from_ns),
-	    show_time_kept(arena, to_ns), &chart, 1, out);
+	chart_svg(call->args[0], show_time_string(arena, from_ns),
+	    show_time_string(arena, to_ns), &chart, 1, out);
 }
 
 /* -- Command -------------------------------------------------------------- */
@@ -222,7 +222,7 @@ write_rows(const struct call *call, struct value rows, bool circuit,
 	}
 	rows = value_array(table_rows, n);
 	if (output == OUTPUT_TABLE)
-		rows_text(rows, columns, out);
+		show_table_text(rows, columns, out);
 	else if (output == OUTPUT_CSV)
 		write_csv(rows, columns, out);
 	else if (output == OUTPUT_SVG)
@@ -238,8 +238,8 @@ run_history(const struct call *call)
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
 	struct client_rows rows;
 	struct buf out = { 0 };
-	enum exit_code code = keys_whole(&options->client, call->arena,
-	    call->args[0], keys_list(call->command), &key);
+	enum exit_code code = key_expand(&options->client, call->arena,
+	    call->args[0], key_list_request(call->command), &key);
 
 	if (code == EXIT_OK)
 		code = client_list(&options->client, call->arena, "history",
@@ -252,15 +252,15 @@ run_history(const struct call *call)
 	if (code != EXIT_OK)
 		return code;
 	if (rows.all.len == 0) {
-		code = client_complain(EXIT_NOTFOUND,
+		code = client_error(EXIT_NOTFOUND,
 		    "no decisions found for %s in that period",
 		    key);
-		keys_propose(&options->client, call->arena, key,
-		    keys_list(call->command));
+		key_print_suggestions(&options->client, call->arena, key,
+		    key_list_request(call->command));
 		return code;
 	}
 	if (rows.more)
-		IGNORE_RESULT(client_complain(EXIT_OK,
+		IGNORE_RESULT(client_error(EXIT_OK,
 		    "showing only the first %u decisions; use a shorter "
 		    "--since to see the newest",
 		    rows.all.len));

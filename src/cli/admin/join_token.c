@@ -37,9 +37,9 @@ print_token(const struct token_options *options, struct arena *arena,
 	struct token_response response;
 
 	token_response_read(result, &response);
-	if (hex_decode(response.authority, token->print,
-		sizeof(token->print)) != OK)
-		return client_complain(EXIT_FAILED, "invalid response: "
+	if (hex_decode(response.authority, token->fingerprint,
+		sizeof(token->fingerprint)) != OK)
+		return client_error(EXIT_FAILED, "invalid response: "
 		    "malformed CA fingerprint");
 	pki_token_write(token, hex);
 	buf_printf(&out, STR_FMT "#%s", STR_ARG(response.url), hex);
@@ -66,7 +66,7 @@ token_run(const struct call *call)
 	enum exit_code code;
 
 	if (slash < 0)
-		return client_complain(EXIT_USAGE, "invalid agent name %s: "
+		return client_error(EXIT_USAGE, "invalid agent name %s: "
 		    "expected REGION/ID", call->args[0]);
 	pki_token_new(&token, proof);
 	code = client_call(&options->client, call->arena, "agent token",

@@ -18,20 +18,20 @@ WIRE_STRUCT(manifest_file, MANIFEST_FILE)
 WIRE_STRUCT(labeled, LABELED)
 
 struct file_ctx {
-	struct objects *objects;
+	struct manifest_set *objects;
 	const char *file;
 	struct str text;
 };
 
 void
-objects_fini(struct objects *objects)
+manifests_fini(struct manifest_set *objects)
 {
 	map_fini(&objects->files);
 	buf_fini(&objects->errors);
 }
 
 void
-objects_fail(struct objects *objects, const struct diag *diag)
+manifests_add_error(struct manifest_set *objects, const struct diag *diag)
 {
 	char text[DIAG_FILE_MAX + DIAG_TEXT_MAX + 32];
 
@@ -46,7 +46,7 @@ static void PRINTF_LIKE(4, 5)
 fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
     const char *fmt, ...)
 {
-	struct objects *objects = ctx->objects;
+	struct manifest_set *objects = ctx->objects;
 	struct diag diag = { 0 };
 	struct buf message = { 0 };
 	unsigned row = 0;
@@ -59,7 +59,7 @@ fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
 		row = yaml_row(ctx->text, path, n);
 	IGNORE_RESULT(err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s",
 	    buf_cstr(&message)));
-	objects_fail(objects, &diag);
+	manifests_add_error(objects, &diag);
 	buf_fini(&message);
 }
 
@@ -135,7 +135,7 @@ check_spec(enum row_object kind, struct value spec, struct diag *diag)
  * ends at an error that names no remaining field, which the removal may have
  * caused. */
 static void
-check_fields(struct file_ctx *ctx, const struct object_said *parsed,
+check_fields(struct file_ctx *ctx, const struct manifest_object *parsed,
     struct str path[OBJECTS_PATH_MAX])
 {
 	struct value spec = parsed->spec;
@@ -163,7 +163,7 @@ check_fields(struct file_ctx *ctx, const struct object_said *parsed,
 }
 
 struct str
-objects_owner(struct value spec)
+manifest_owner(struct value spec)
 {
 	struct labeled parsed;
 
@@ -174,7 +174,7 @@ objects_owner(struct value spec)
 /* Returns the spec with the owner label. A malformed spec is returned
  * unchanged, for validation to reject. */
 static struct value
-with_owner(const struct objects *objects, struct value spec)
+with_owner(const struct manifest_set *objects, struct value spec)
 {
 	struct arena *arena = objects->arena;
 	struct labeled parsed;
@@ -194,8 +194,8 @@ static void
 add_object(struct file_ctx *ctx, enum row_object kind, struct str section,
     const struct value_pair *pair)
 {
-	struct objects *objects = ctx->objects;
-	struct object_said parsed = { kind, value_str(pair->key),
+	struct manifest_set *objects = ctx->objects;
+	struct manifest_object parsed = { kind, value_str(pair->key),
 		with_owner(objects, pair->val), ctx->file };
 	struct str path[OBJECTS_PATH_MAX] = { section, parsed.key };
 	const char *other = map_get(&objects->files, parsed.key);
@@ -216,7 +216,7 @@ add_object(struct file_ctx *ctx, enum row_object kind, struct str section,
 }
 
 void
-objects_take(struct objects *objects, const char *file, struct str text)
+manifests_add_file(struct manifest_set *objects, const char *file, struct str text)
 {
 	static const struct wire_spec fields[] = { MANIFEST_FILE(WIRE_SPEC) };
 	struct file_ctx ctx = { objects, file, text };
@@ -226,7 +226,7 @@ objects_take(struct objects *objects, const char *file, struct str text)
 	enum err e = yaml_to_value(objects->arena, text, file, &all, &diag);
 
 	if (e != OK) {
-		objects_fail(objects, &diag);
+		manifests_add_error(objects, &diag);
 		return;
 	}
 	if (all.tag == VALUE_NULL)

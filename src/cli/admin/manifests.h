@@ -19,43 +19,44 @@ enum {
 	OBJECTS_PATH_MAX = 3, /* path depth: section, key, field */
 };
 
-struct object_said {
+struct manifest_object {
 	enum row_object kind;
 	struct str key;
 	struct value spec;
 	const char *file;
 };
 
-struct objects {
+struct manifest_set {
 	struct arena *arena; /* owns all parsed data */
 	const char *owner; /* NULL if --name is not set */
-	VEC(struct object_said) list;
+	VEC(struct manifest_object) list;
 	struct map files; /* maps each key to the first file that defines it */
 	struct buf errors; /* one error per line */
 	size_t n_errors;
 };
 
 /* Frees the file index and the error buffer. */
-void objects_fini(struct objects *objects);
+void manifests_fini(struct manifest_set *objects);
 /* Parses and validates one manifest file, and adds its objects or its errors.
  * `file` and `text` must live as long as the arena. */
-void objects_take(struct objects *objects, const char *file, struct str text);
+void manifests_add_file(struct manifest_set *objects, const char *file,
+    struct str text);
 /* Records an error. Only the first OBJECTS_ERRORS_MAX errors are kept. */
-void objects_fail(struct objects *objects, const struct diag *diag);
+void manifests_add_error(struct manifest_set *objects, const struct diag *diag);
 /* Returns the owner label of a spec, or "" if it has none. */
-struct str objects_owner(struct value spec);
+struct str manifest_owner(struct value spec);
 
 /* -- Diffs (apply_diff.c) ------------------------------------------------- */
 
 struct change_field {
 	const char *path; /* such as "labels.tier" */
-	struct value was, is; /* VALUE_UNDEF if the field is absent */
+	struct value before, after; /* VALUE_UNDEF if the field is absent */
 };
 
 struct object_change {
 	enum row_object kind;
 	struct str key;
-	struct value was, is; /* specs; VALUE_UNDEF if the object is absent */
+	struct value before, after; /* specs; VALUE_UNDEF if the object is absent */
 	uint64_t revision; /* current revision; 0 if the object is new */
 	VEC(struct change_field) fields;
 };
@@ -71,11 +72,11 @@ struct value change_fields_value(const struct object_change *change,
 
 struct changes { /* in the order in which they must be applied */
 	VEC(struct object_change) list;
-	size_t n_same; /* objects that already match their manifests */
+	size_t n_unchanged; /* objects that already match their manifests */
 };
 
 /* Computes the changes from the existing rows in `targets` and `circuits` to
  * `objects`. With `prune`, also deletes objects that have the same owner but no
  * manifest. `*ret` must be zeroed. */
-void changes_find(const struct objects *objects, struct value targets,
+void changes_find(const struct manifest_set *objects, struct value targets,
     struct value circuits, bool prune, struct changes *ret);

@@ -67,11 +67,11 @@ clusters_read(struct fanout *fanout)
 	struct diag diag = { 0 };
 
 	if (file != NULL && contexts_read(arena, file, contexts, &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+		return client_error_diag(EXIT_USAGE, &diag);
 	for (size_t i = 0; i < contexts->n; i++)
 		fanout->clusters[fanout->n++] = (struct cluster){
 		    .context = contexts->items[i].name, .state = PENDING };
-	return fanout->n != 0 ? EXIT_OK : client_complain(EXIT_USAGE,
+	return fanout->n != 0 ? EXIT_OK : client_error(EXIT_USAGE,
 	    "no contexts are configured; see regent context set");
 }
 
@@ -139,7 +139,7 @@ clusters_compare(struct fanout *fanout, const char *region)
 	struct str sha256 = STR("");
 
 	if (fanout->code != EXIT_OK)
-		return client_complain(fanout->code, "cannot roll back: some "
+		return client_error(fanout->code, "cannot roll back: some "
 		    "clusters are unreachable; use --context NAME to roll "
 		    "back one");
 	for (size_t i = 0; i < fanout->n; i++) {
@@ -150,13 +150,13 @@ clusters_compare(struct fanout *fanout, const char *region)
 
 		if (cluster->state != PENDING)
 			continue;
-		client_asks(cluster->context);
+		client_set_error_prefix(cluster->context);
 		code = client_call(options_for(fanout, cluster), arena,
 		    "bundle show", wire_object(arena,
 		    (const struct wire_field[]){
 		    { "region", value_string_c(region) }, { NULL } }),
 		    STR(""), &results);
-		client_asks(NULL);
+		client_set_error_prefix(NULL);
 		if (code != EXIT_OK)
 			return code;
 		active_read(results, &active);
@@ -166,13 +166,13 @@ clusters_compare(struct fanout *fanout, const char *region)
 			first = cluster;
 			sha256 = active.sha256;
 		} else if (!str_eq(sha256, active.sha256)) {
-			return client_complain(EXIT_REFUSED, "cannot roll "
+			return client_error(EXIT_REFUSED, "cannot roll "
 			    "back: %s and %s have different active bundles; "
 			    "use --context NAME to roll back one",
 			    first->context, cluster->context);
 		}
 	}
-	return first != NULL ? EXIT_OK : client_complain(EXIT_NOTFOUND,
+	return first != NULL ? EXIT_OK : client_error(EXIT_NOTFOUND,
 	    "no cluster has a bundle of its own for region %s", region);
 }
 
@@ -189,11 +189,11 @@ clusters_choose(struct fanout *fanout)
 		struct cluster *cluster = &fanout->clusters[i];
 		struct client_rows rows;
 
-		client_asks(cluster->context);
+		client_set_error_prefix(cluster->context);
 		code = client_list(options_for(fanout, cluster),
 		    fanout->call->arena, "region list",
 		    value_object_from(NULL, 0), 0, &rows);
-		client_asks(NULL);
+		client_set_error_prefix(NULL);
 		if (code != EXIT_OK) {
 			record_failure(fanout, code);
 			continue;
@@ -205,7 +205,7 @@ clusters_choose(struct fanout *fanout)
 			found = true;
 	}
 	if (!found)
-		return client_complain(fanout->code != EXIT_OK ? fanout->code :
+		return client_error(fanout->code != EXIT_OK ? fanout->code :
 		    EXIT_NOTFOUND, "no reachable cluster has region %s; use "
 		    "--context NAME to create it in one", region);
 	return fanout->call->command == &command_bundle_rollback ?
@@ -242,7 +242,7 @@ run_for(struct fanout *fanout, const struct cluster *cluster)
 	enum exit_code code;
 
 	if (options->json)
-		options->shown = &results;
+		options->json_out = &results;
 	else
 		buf_printf(&header, "%s==> %s <==\n", fanout->printed ? "\n" : "",
 		    cluster->context);
@@ -250,9 +250,9 @@ run_for(struct fanout *fanout, const struct cluster *cluster)
 	command_print(&header);
 	buf_fini(&header);
 	call.options = options;
-	client_asks(cluster->context);
+	client_set_error_prefix(cluster->context);
 	code = call.command->run(&call);
-	client_asks(NULL);
+	client_set_error_prefix(NULL);
 	collect_json(fanout, cluster, results);
 	return code;
 }
@@ -313,13 +313,13 @@ print_outcome(const struct fanout *fanout)
 				code = EXIT_FAILED;
 		}
 	}
-	code = client_complain(code, "%s", buf_cstr(&out));
+	code = client_error(code, "%s", buf_cstr(&out));
 	buf_fini(&out);
 	return code;
 }
 
 enum exit_code
-span_run(const struct call *call)
+multi_cluster_run(const struct call *call)
 {
 	struct fanout *fanout;
 	enum exit_code code;
@@ -327,7 +327,7 @@ span_run(const struct call *call)
 
 	while (i < ARRAY_LEN(table) && table[i].command != call->command)
 		i++;
-	if (i == ARRAY_LEN(table) || !client_asks_all(call->options))
+	if (i == ARRAY_LEN(table) || !client_is_all_contexts(call->options))
 		return call->command->run(call);
 	fanout = arena_zalloc(call->arena, sizeof(*fanout));
 	fanout->call = call;

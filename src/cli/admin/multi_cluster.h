@@ -5,4 +5,4 @@
 
 /* Runs a command in every context if --context all is set and the command
  * supports it. Otherwise runs it once. */
-enum exit_code span_run(const struct call *call);
+enum exit_code multi_cluster_run(const struct call *call);

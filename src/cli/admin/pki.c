@@ -13,7 +13,7 @@ print_error(const struct call *call, const struct diag *diag)
 
 	diag_format(diag, text, sizeof(text));
 	buf_printf(&out, "regent %s: %s\n", call->command->name, text);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return diag->code == ERR_NOTFOUND ? EXIT_NOTFOUND : EXIT_FAILED;
 }
@@ -81,7 +81,7 @@ struct issue_options {
 };
 
 static const struct option issue_table[] = {
-	{ "host", 0, OPTION_WORDS, offsetof(struct issue_options, hosts),
+	{ "host", 0, OPTION_COMMA_LIST, offsetof(struct issue_options, hosts),
 	    "NAME", "Add a DNS name or IP address (subject alternative name) "
 	    "for browsers and Prometheus", NULL },
 	{ "valid", 0, OPTION_DURATION,

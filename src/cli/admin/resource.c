@@ -87,8 +87,8 @@ resource_call(const struct call *call, const char *cmd,
 	const char *key = call->n_args == 0 ? "" : call->args[0];
 
 	if (accepts_key_suffix(call->command)) {
-		code = keys_whole(&options->client, call->arena, call->args[0],
-		    keys_list(call->command), &key);
+		code = key_expand(&options->client, call->arena, call->args[0],
+		    key_list_request(call->command), &key);
 		args = value_object_with(call->arena, args,
 		    value_string_c("key"), value_string_c(key));
 	}
@@ -100,9 +100,9 @@ resource_call(const struct call *call, const char *cmd,
 	if (strncmp(call->command->arguments, "KEY", 3) == 0 &&
 	    strstr(call->command->name, " put") == NULL &&
 	    (code == EXIT_NOTFOUND ||
-		(code == EXIT_REFUSED && !keys_is_whole(key))))
-		keys_propose(&options->client, call->arena, call->args[0],
-		    keys_list(call->command));
+		(code == EXIT_REFUSED && !key_is_complete(key))))
+		key_print_suggestions(&options->client, call->arena, call->args[0],
+		    key_list_request(call->command));
 	return code;
 }
 
@@ -150,7 +150,7 @@ resource_put(const struct call *call, const char *cmd)
 	struct value spec = VALUE_UNDEF;
 	struct str text;
 	struct diag diag = { 0 };
-	enum exit_code code = client_read(call->arena, file, SPEC_BYTES_MAX,
+	enum exit_code code = client_read_file(call->arena, file, SPEC_BYTES_MAX,
 	    &text);
 	enum err e;
 
@@ -163,7 +163,7 @@ resource_put(const struct call *call, const char *cmd)
 		    spec.tag != VALUE_NULL ? "expected a map of fields, such "
 		    "as min: 1" : "the file is empty");
 	if (e != OK)
-		return client_complain_diag(EXIT_REFUSED, &diag);
+		return client_error_diag(EXIT_REFUSED, &diag);
 	return resource_call_and_print(call, cmd, (struct wire_field[]){
 	    { "key", value_string_c(call->args[0]) },
 	    { "spec", spec },
@@ -219,7 +219,7 @@ void
 resource_warn_no_leader(const struct client_options *options, uint64_t leader)
 {
 	if (!options->json && leader == 0)
-		IGNORE_RESULT(client_complain(EXIT_OK, "the cluster has no "
+		IGNORE_RESULT(client_error(EXIT_OK, "the cluster has no "
 		    "leader: decisions and writes are suspended until a "
 		    "majority of the members is connected"));
 }

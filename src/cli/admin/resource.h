@@ -22,7 +22,7 @@ struct resource_options {
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool stop;
 	struct signing_options signing; /* for bundle push and signing keys */
-	struct careful_options confirm;
+	struct confirm_options confirm;
 };
 
 #define AT(field) offsetof(struct resource_options, field)

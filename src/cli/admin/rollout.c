@@ -10,7 +10,7 @@ struct rollout_options {
 	const char *region, *note;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	bool force;
-	struct careful_options confirm;
+	struct confirm_options confirm;
 };
 
 static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
@@ -28,7 +28,7 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 	}
 
 static const struct option start_table[] = { OPTIONS_CONTROL,
-	CAREFUL_OPTIONS(struct rollout_options, confirm), { 0 } };
+	CONFIRM_OPTIONS(struct rollout_options, confirm), { 0 } };
 static const struct option control_table[] = { OPTIONS_CONTROL, { 0 } };
 static const struct option resume_table[] = { OPTIONS_CONTROL,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
@@ -64,7 +64,7 @@ run_start(const struct call *call)
 {
 	const struct rollout_options *options = call->options;
 	const char *text = call->args[0];
-	uint64_t version = client_version(text);
+	uint64_t version = client_parse_version(text);
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
@@ -72,7 +72,7 @@ run_start(const struct call *call)
 		return command_usage(call->command,
 		    "invalid version %s; see regent bundle list",
 		    text);
-	return careful_call(&options->confirm, &options->client, call->arena,
+	return confirm_and_call(&options->confirm, &options->client, call->arena,
 	    "rollout start", request_args(call, version), STR(""));
 }
 
@@ -276,7 +276,7 @@ ROLLOUT(start, "VERSION", 1, "Roll out a bundle version progressively",
     "version controls a subset of the objects. It is then activated for the "
     "whole region. The rollout advances automatically, and stops and reverts "
     "to the active version if the results diverge too much. See regent help "
-    "rollout for the settings. " CAREFUL_ABOUT,
+    "rollout for the settings. " CONFIRM_ABOUT,
     start_table, run_start);
 ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL,
     status_table, run_status);

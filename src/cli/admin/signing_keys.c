@@ -14,7 +14,7 @@ run_signing_key_add(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 	struct str pem;
-	enum exit_code code = client_read(call->arena, call->args[1],
+	enum exit_code code = client_read_file(call->arena, call->args[1],
 	    PEM_BYTES_MAX, &pem);
 
 	if (code != EXIT_OK)

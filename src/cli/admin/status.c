@@ -115,7 +115,7 @@ add_overrides(const struct member_status *status, struct buf *out)
 
 		overridden_read(status->held.items[i], &object);
 		buf_add_c(out, "= ");
-		held_line(status->held.items[i], out);
+		override_line(status->held.items[i], out);
 		buf_printf(out, "    regent %s " STR_FMT "\n",
 		    value_defined(object.pin) ? "target resume" :
 						 "circuit release",
@@ -140,7 +140,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 
 	buf_add_byte(out, '\n');
 	if (status->active.len != 0)
-		rows_text(status->active, columns, out);
+		show_table_text(status->active, columns, out);
 	else
 		buf_add_c(out, "No bundle is active, so no decisions are made. "
 		    "See regent help policies.\n");

@@ -116,9 +116,9 @@ watch_changes(const struct call *call, struct client *client, bool follow,
     uint64_t *since, uint64_t *ret_newest)
 {
 	const struct watch_options *options = call->options;
-	struct client_answer response = { .more = false };
+	struct client_response response = { .more = false };
 	bool first = true;
-	enum exit_code code = client_ask(client, "watch", value_merge(
+	enum exit_code code = client_send_request(client, "watch", value_merge(
 	    call->arena, request_args(call), wire_object(call->arena,
 	    (struct wire_field[]){
 	    { "since", *since == UINT64_MAX ? VALUE_UNDEF :
@@ -130,8 +130,8 @@ watch_changes(const struct call *call, struct client *client, bool follow,
 		struct arena *arena = arena_new();
 		struct changed changed = { .newest = 0 };
 
-		client_use(client, arena);
-		code = client_answer(client, !first, &response);
+		client_set_arena(client, arena);
+		code = client_wait_response(client, !first, &response);
 		if (code == EXIT_OK) {
 			changed_read(response.result, &changed);
 			show_changes(&options->client, changed.changes);
@@ -143,7 +143,7 @@ watch_changes(const struct call *call, struct client *client, bool follow,
 		first = false;
 		arena_free(arena);
 	}
-	client_use(client, call->arena);
+	client_set_arena(client, call->arena);
 	return code;
 }
 
@@ -166,7 +166,7 @@ run_watch(const struct call *call)
 		code = watch_changes(call, client, true, &since, &newest);
 	client_close(client);
 	return code != EXIT_UNREACHABLE || since == UINT64_MAX ? code :
-	    client_complain(code, "connection lost; resume with --since %" PRIu64,
+	    client_error(code, "connection lost; resume with --since %" PRIu64,
 	    since);
 }
 

@@ -140,15 +140,15 @@ build_input(struct arena *arena, const struct figures *figures)
 		struct value name = value_string_c(figure->name);
 
 		candidate = value_object_with(arena, candidate, name,
-		    value_number_from_double(arena, figure->would));
+		    value_number_from_double(arena, figure->candidate));
 		now = value_object_with(arena, now, name,
-		    value_number_from_double(arena, figure->was));
+		    value_number_from_double(arena, figure->baseline));
 	}
 	return value_object_with(arena, candidate, value_string_c("now"), now);
 }
 
 enum err
-replay_holds(const char *condition, const struct replay_figure items[],
+fail_if_evaluate(const char *condition, const struct replay_figure items[],
     size_t n, bool *ret, struct diag *diag)
 {
 	const struct figures figures = { items, n };
@@ -186,7 +186,7 @@ replay_holds(const char *condition, const struct replay_figure items[],
 }
 
 enum err
-replay_report_holds(const char *condition, const struct replay_report *report,
+fail_if_evaluate_report(const char *condition, const struct replay_report *report,
     bool *ret, struct diag *diag)
 {
 	const struct replay_figure figures[] = {
@@ -199,5 +199,5 @@ replay_report_holds(const char *condition, const struct replay_report *report,
 	size_t n = ARRAY_LEN(figures) -
 	    (isnan(report->would.circuits_opened) ? 1 : 0);
 
-	return replay_holds(condition, figures, n, ret, diag);
+	return fail_if_evaluate(condition, figures, n, ret, diag);
 }

@@ -14,7 +14,7 @@ enum {
 };
 
 struct shard {
-	struct candidate *candidate;
+	struct backtest *candidate;
 	struct str records; /* the next metric blocks to replay */
 	enum err e;
 	struct diag diag;
@@ -40,7 +40,7 @@ struct replay_job {
 static enum exit_code
 fail(const struct replay_job *job, enum exit_code code)
 {
-	return job->best_effort ? code : client_complain_diag(code, &job->diag);
+	return job->best_effort ? code : client_error_diag(code, &job->diag);
 }
 
 /* -- Reading -------------------------------------------------------------- */
@@ -59,7 +59,7 @@ print_progress(struct replay_job *job, bool last)
 	buf_printf(&line, "\r\x1b[K");
 	if (!last) {
 		int64_t until_s =
-		    candidate_known(job->shards[0].candidate).to_s;
+		    backtest_get_coverage(job->shards[0].candidate).to_s;
 
 		buf_printf(&line, "%" PRIu64 " decisions", job->rows);
 		if (until_s != 0)
@@ -67,22 +67,23 @@ print_progress(struct replay_job *job, bool last)
 			    100 * (until_s - job->from_s) /
 				MAX(job->to_s - job->from_s, (int64_t)1));
 	}
-	command_complain(&line);
+	command_print_error(&line);
 	buf_fini(&line);
 }
 
 /* Returns false for an error response, and stores the exit code in `*ret`. */
 static bool
-is_page(const struct replay_job *job, const struct client_answer *response,
+is_page(const struct replay_job *job, const struct client_response *response,
     enum exit_code *ret)
 {
 	if (response->code != OK)
-		*ret = job->best_effort ? EXIT_REFUSED : client_refused(response);
+		*ret = job->best_effort ? EXIT_REFUSED :
+					  client_print_rejection(response);
 	return response->code == OK;
 }
 
 static enum exit_code
-on_history_page(void *data, const struct client_answer *response)
+on_history_page(void *data, const struct client_response *response)
 {
 	struct replay_job *job = data;
 	enum exit_code code = EXIT_OK;
@@ -92,7 +93,7 @@ on_history_page(void *data, const struct client_answer *response)
 		return code;
 	for (uint32_t i = 0; e == OK && i < response->result.len; i++)
 		for (size_t k = 0; e == OK && k < job->n_shards; k++)
-			e = candidate_take(job->shards[k].candidate,
+			e = backtest_add_history(job->shards[k].candidate,
 			    response->result.items[i], &job->diag);
 	job->rows += response->result.len;
 	print_progress(job, false);
@@ -104,7 +105,7 @@ shard_replay(void *data)
 {
 	struct shard *shard = data;
 
-	shard->e = candidate_signals(shard->candidate, shard->records,
+	shard->e = backtest_add_metrics(shard->candidate, shard->records,
 	    &shard->diag);
 	return NULL;
 }
@@ -139,7 +140,7 @@ replay_metrics(struct replay_job *job, struct str records)
 }
 
 static enum exit_code
-on_metrics_page(void *data, const struct client_answer *response)
+on_metrics_page(void *data, const struct client_response *response)
 {
 	struct replay_job *job = data;
 	enum exit_code code = EXIT_OK;
@@ -161,7 +162,7 @@ read_history(struct replay_job *job)
 	    wire_object(arena,
 		(struct wire_field[]){
 		    { "region", value_string_c(job->options->region) },
-		    { "begin", value_int(job->from_s - CANDIDATE_BEFORE_S) },
+		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
 		    { "minutes", value_bool(true) }, { NULL, VALUE_UNDEF } }),
 	    on_history_page, job);
 }
@@ -176,12 +177,12 @@ read_metrics(struct replay_job *job)
 		(struct wire_field[]){
 		    { "region", value_string_c(job->options->region) },
 		    { "width", value_int(job->width_s) },
-		    { "begin", value_int(job->from_s - CANDIDATE_BEFORE_S) },
+		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
 		    { NULL, VALUE_UNDEF } }),
 	    on_metrics_page, job);
 
 	for (size_t i = 0; code == EXIT_OK && i < job->n_shards; i++)
-		candidate_end(job->shards[i].candidate);
+		backtest_end(job->shards[i].candidate);
 	return code;
 }
 
@@ -192,22 +193,22 @@ static enum exit_code
 load_policy(struct replay_job *job)
 {
 	const char *path = job->source;
-	const struct bundle_how opts = { .unverified = true };
+	const struct bundle_options opts = { .unverified = true };
 	struct str region = str_from_c(job->options->region);
 	struct str external =
-	    str_from_c(candidate_external(job->shards[0].candidate));
+	    str_from_c(backtest_external_digest(job->shards[0].candidate));
 	struct buf archive = { 0 }, documents = { 0 };
 	struct arena *arena = job->arena;
-	uint64_t version = client_version(path); /* 0 for a path */
+	uint64_t version = client_parse_version(path); /* 0 for a path */
 	enum exit_code code = EXIT_OK;
 
 	if (version != 0)
-		code = replay_named(job->client, arena, region, STR(""),
+		code = replay_download(job->client, arena, region, STR(""),
 		    version, &archive, &job->diag);
 	else if (bundle_pack_path(path, &opts, &archive, &job->diag) != OK)
 		code = EXIT_ERROR;
 	if (code == EXIT_OK && external.len != 0)
-		code = replay_named(job->client, arena, region, external, 0,
+		code = replay_download(job->client, arena, region, external, 0,
 		    &documents, &job->diag);
 	if (code == EXIT_OK &&
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
@@ -239,7 +240,7 @@ select_targets(const struct replay_job *job, struct value rows)
 
 /* Divides the targets into shards. */
 static enum err
-create_shards(struct replay_job *job, const struct candidate_options *opts,
+create_shards(struct replay_job *job, const struct backtest_options *opts,
     struct value targets)
 {
 	size_t n = MIN(targets.len, (uint32_t)SHARDS);
@@ -248,7 +249,7 @@ create_shards(struct replay_job *job, const struct candidate_options *opts,
 	for (size_t i = 0; e == OK && i < n; i++) {
 		size_t from = targets.len * i / n;
 
-		e = candidate_new(opts,
+		e = backtest_new(opts,
 		    value_array(targets.items + from,
 			targets.len * (i + 1) / n - from),
 		    &job->shards[i].candidate, &job->diag);
@@ -262,14 +263,14 @@ create_shards(struct replay_job *job, const struct candidate_options *opts,
 static bool
 replays_circuits(const struct replay_job *job)
 {
-	return job->width_s == SIGNAL_TEN_S && job->options->target == NULL;
+	return job->width_s == WINDOW_INTERVAL_S && job->options->target == NULL;
 }
 
 static enum exit_code
 run_backtest(struct replay_job *job)
 {
 	const struct replay_options *options = job->options;
-	struct candidate_options opts = { .from_s = job->from_s,
+	struct backtest_options opts = { .from_s = job->from_s,
 		.to_s = job->to_s };
 	struct arena *arena = job->arena;
 	struct value args = wire_object(arena,
@@ -291,14 +292,14 @@ run_backtest(struct replay_job *job)
 		    "no matching target in region %s", options->region);
 		return fail(job, EXIT_NOTFOUND);
 	}
-	job->width_s = job->to_s - job->from_s > SLOT_TENS_KEPT_S ||
+	job->width_s = job->to_s - job->from_s > BLOCK_FINE_RETENTION_S ||
 		(job->best_effort && targets.all.len > BEST_EFFORT_TARGETS_MAX) ?
-	    SLOT_MINUTE_S :
-	    SIGNAL_TEN_S;
+	    BLOCK_MINUTE_S :
+	    WINDOW_INTERVAL_S;
 	opts.period_s = job->width_s;
 	if (create_shards(job, &opts, targets.all) != OK ||
 	    (replays_circuits(job) &&
-		candidate_circuits(job->shards[0].candidate, circuits.all,
+		backtest_add_circuits(job->shards[0].candidate, circuits.all,
 		    &job->diag) != OK))
 		return fail(job, EXIT_ERROR);
 	code = read_history(job);
@@ -307,11 +308,11 @@ run_backtest(struct replay_job *job)
 	if (code != EXIT_OK)
 		return code;
 	for (size_t i = 0; i < job->n_shards; i++)
-		candidate_begin(job->shards[i].candidate, job->policy);
+		backtest_begin(job->shards[i].candidate, job->policy);
 	code = read_metrics(job);
 	print_progress(job, true);
 	if (code != EXIT_OK ||
-	    candidate_known(job->shards[0].candidate).to_s != 0)
+	    backtest_get_coverage(job->shards[0].candidate).to_s != 0)
 		return code;
 	err_set(&job->diag, ERR_NOTFOUND, "no metrics are retained for that "
 	    "period");
@@ -338,20 +339,20 @@ static void
 job_fini(struct replay_job *job)
 {
 	for (size_t i = 0; i < job->n_shards; i++)
-		candidate_free(job->shards[i].candidate);
+		backtest_free(job->shards[i].candidate);
 	pipeline_policy_free(job->policy);
 }
 
 /* Returns the targets of all shards, in order. */
-static const struct candidate_target *
+static const struct backtest_target *
 all_targets(const struct replay_job *job, size_t *ret_n)
 {
-	VEC(struct candidate_target) all = { 0 };
+	VEC(struct backtest_target) all = { 0 };
 
 	for (size_t i = 0; i < job->n_shards; i++) {
 		size_t n;
-		const struct candidate_target *targets =
-		    candidate_targets(job->shards[i].candidate, &n);
+		const struct backtest_target *targets =
+		    backtest_get_targets(job->shards[i].candidate, &n);
 
 		for (size_t k = 0; k < n; k++)
 			avec_push(job->arena, &all, targets[k]);
@@ -365,7 +366,7 @@ build_report(const struct replay_job *job)
 {
 	struct replay_report report = { .policy = job->source,
 		.region = job->options->region,
-		.known = candidate_known(job->shards[0].candidate),
+		.known = backtest_get_coverage(job->shards[0].candidate),
 		.period_s = job->width_s,
 		.from_s = job->from_s,
 		.to_s = job->to_s };
@@ -376,12 +377,12 @@ build_report(const struct replay_job *job)
 	    NAN;
 	report.targets = all_targets(job, &report.n_targets);
 	for (size_t i = 0; i < report.n_targets; i++) {
-		const struct candidate_target *target = &report.targets[i];
+		const struct backtest_target *target = &report.targets[i];
 
 #define X(name, help) \
-	report.was.name += target->was.figures.name; \
-	report.would.name += target->would.figures.name;
-		CANDIDATE_FIGURES(X)
+	report.was.name += target->recorded.stats.name; \
+	report.would.name += target->candidate.stats.name;
+		BACKTEST_STATS(X)
 #undef X
 	}
 	return report;
@@ -406,10 +407,11 @@ print_report(const struct replay_job *job)
 	command_print(&out);
 	buf_fini(&out);
 	if (options->fail_if != NULL &&
-	    replay_report_holds(options->fail_if, &report, &triggered, &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+	    fail_if_evaluate_report(options->fail_if, &report, &triggered,
+		&diag) != OK)
+		return client_error_diag(EXIT_USAGE, &diag);
 	return triggered ?
-	    client_complain(EXIT_WORSE, "--fail-if condition is true: %s",
+	    client_error(EXIT_WORSE, "--fail-if condition is true: %s",
 		options->fail_if) :
 	    EXIT_OK;
 }
@@ -420,7 +422,7 @@ replay_policy(const struct call *call)
 	const struct replay_options *options = call->options;
 	const struct replay_report empty = {
 		.would.circuits_opened = options->target != NULL ||
-			options->since_ns > SLOT_TENS_KEPT_S * NS_PER_S ?
+			options->since_ns > BLOCK_FINE_RETENTION_S * NS_PER_S ?
 		    NAN :
 		    0
 	};
@@ -434,9 +436,9 @@ replay_policy(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	/* Validate the condition before downloading the history. */
 	if (options->fail_if != NULL &&
-	    replay_report_holds(options->fail_if, &empty, &triggered,
+	    fail_if_evaluate_report(options->fail_if, &empty, &triggered,
 		&job.diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &job.diag);
+		return client_error_diag(EXIT_USAGE, &job.diag);
 	code = run(&job);
 	if (code == EXIT_OK)
 		code = print_report(&job);
@@ -450,7 +452,7 @@ replay_version(const struct client_options *client, struct arena *arena,
 {
 	struct replay_options options = { .client = *client,
 		.region = region,
-		.since_ns = SLOT_TENS_KEPT_S * NS_PER_S };
+		.since_ns = BLOCK_FINE_RETENTION_S * NS_PER_S };
 	struct replay_job job = { .arena = arena,
 		.options = &options,
 		.source = version,

@@ -22,20 +22,20 @@ struct replay_options {
  * must be empty. It is selected by `digest`, or by `version` if that is not 0.
  * If the controller rejects the request, returns EXIT_NOTFOUND and stores the
  * cause in `error` without printing it. */
-MUST_CHECK enum exit_code replay_named(struct client *client,
+MUST_CHECK enum exit_code replay_download(struct client *client,
     struct arena *arena, struct str region, struct str digest, uint64_t version,
     struct buf *ret, struct diag *error);
 
 /* Handles one page, which may be an error response. Anything but EXIT_OK stops
  * the iteration. */
-typedef enum exit_code replay_take_fn(void *data,
-    const struct client_answer *response);
+typedef enum exit_code replay_page_fn(void *data,
+    const struct client_response *response);
 /* Calls `on_page` for each page of the request `command`. Each page is freed
  * after its callback. Later responses of `client` are allocated in
  * `next_arena`. */
 MUST_CHECK enum exit_code replay_pages(struct client *client,
     struct arena *next_arena, const char *command, struct value args,
-    replay_take_fn *on_page, void *data);
+    replay_page_fn *on_page, void *data);
 /* Compiles a bundle archive with the JSON in `documents` ("" for none) as
  * data.external. The caller frees `*ret` with pipeline_policy_free. */
 MUST_CHECK enum err replay_compile(struct arena *arena, struct str archive,
@@ -61,7 +61,7 @@ struct value replay_version(const struct client_options *client,
 /* -- Reports -------------------------------------------------------------- */
 
 #define REPLAY_TOTALS(X) \
-	CANDIDATE_FIGURES(X) \
+	BACKTEST_STATS(X) \
 	X(circuits_opened, "times a circuit started to deny calls")
 
 struct replay_totals {
@@ -72,9 +72,9 @@ struct replay_totals {
 
 struct replay_report {
 	const char *policy, *region; /* as given on the command line */
-	const struct candidate_target *targets;
+	const struct backtest_target *targets;
 	size_t n_targets;
-	struct candidate_known known;
+	struct backtest_coverage known;
 	struct replay_totals was, would;
 	int64_t from_s, to_s; /* the requested period */
 	unsigned period_s;
@@ -93,16 +93,16 @@ void replay_html(struct arena *arena, const struct replay_report *report,
 
 struct replay_figure {
 	const char *name;
-	double would, was;
+	double candidate, baseline;
 };
 
 /* Evaluates a --fail-if condition and stores the result in `*ret`. The
  * condition consists of comparisons joined by `and` and `or`. A name is a
  * figure's candidate value, and `now` is the baseline value of the comparison's
  * first figure. Returns ERR_INVAL if the condition is invalid. */
-MUST_CHECK enum err replay_holds(const char *condition,
+MUST_CHECK enum err fail_if_evaluate(const char *condition,
     const struct replay_figure figures[], size_t n, bool *ret,
     struct diag *diag);
-/* Evaluates a --fail-if condition over the totals of a report; see replay_holds. */
-MUST_CHECK enum err replay_report_holds(const char *condition,
+/* Evaluates a --fail-if condition over the totals of a report; see fail_if_evaluate. */
+MUST_CHECK enum err fail_if_evaluate_report(const char *condition,
     const struct replay_report *report, bool *ret, struct diag *diag);

@@ -65,15 +65,15 @@ struct replay {
 /* -- Policies ------------------------------------------------------------- */
 
 enum exit_code
-replay_named(struct client *client, struct arena *arena, struct str region,
+replay_download(struct client *client, struct arena *arena, struct str region,
     struct str digest, uint64_t version, struct buf *ret, struct diag *error)
 {
-	struct client_answer response = { .body = STR("") };
+	struct client_response response = { .body = STR("") };
 	int64_t size = 0;
 	enum exit_code code;
 
 	do {
-		code = client_ask(client, "history named",
+		code = client_send_request(client, "history named",
 		    wire_object(arena,
 			(struct wire_field[]){
 			    { "region", value_string(region) },
@@ -85,7 +85,7 @@ replay_named(struct client *client, struct arena *arena, struct str region,
 			    { NULL, VALUE_UNDEF } }),
 		    STR(""));
 		if (code == EXIT_OK)
-			code = client_hear(client, false, &response);
+			code = client_receive_response(client, false, &response);
 		if (code != EXIT_OK)
 			return code;
 		if (response.code != OK) {
@@ -136,12 +136,12 @@ load_policy(struct replay *replay, const struct row_decision *decision,
 	enum exit_code code = EXIT_OK;
 
 	region.len = (size_t)MAX(str_find(region, STR("/"), 0), (ptrdiff_t)0);
-	client_use(replay->client, arena);
+	client_set_arena(replay->client, arena);
 	if (decision->sha256.len != 0)
-		code = replay_named(replay->client, arena, region,
+		code = replay_download(replay->client, arena, region,
 		    decision->sha256, 0, &archive, &ret->error);
 	if (code == EXIT_OK && decision->external.len != 0)
-		code = replay_named(replay->client, arena, region,
+		code = replay_download(replay->client, arena, region,
 		    decision->external, 0, &documents, &ret->error);
 	if (code == EXIT_OK && archive.len != 0 &&
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
@@ -185,7 +185,7 @@ get_policy(struct replay *replay, const struct row_decision *decision)
 
 static void
 record_mismatch(struct replay *replay, const struct row_decision *decision,
-    const struct pipeline_again *result)
+    const struct pipeline_replay_result *result)
 {
 	struct arena *arena = replay->call->arena;
 	bool other = !str_eq_c(result->program, REGENT_VERSION);
@@ -201,7 +201,7 @@ record_mismatch(struct replay *replay, const struct row_decision *decision,
 			{ "key", value_string(decision->key) },
 			{ "revision", wire_u64(arena, decision->revision) },
 			{ "time", value_int(decision->time) },
-			{ "differs", value_string_c(result->differs) },
+			{ "differs", value_string_c(result->difference) },
 			{ "decided_by", value_string(result->program) },
 			{ "made_again_by", value_string_c(REGENT_VERSION) },
 			{ NULL, VALUE_UNDEF } })));
@@ -213,7 +213,7 @@ replay_one(struct replay *replay, struct value row)
 	struct arena *arena = arena_new();
 	struct row_decision decision;
 	const struct policy *policy;
-	struct pipeline_again result;
+	struct pipeline_replay_result result;
 	struct row_history_entry entry;
 	struct diag diag = { 0 };
 
@@ -223,9 +223,9 @@ replay_one(struct replay *replay, struct value row)
 	replay->n++;
 	if (policy->error.code != OK)
 		diag = policy->error;
-	else if (pipeline_again(policy->policy, row, arena, &result, &diag) ==
+	else if (pipeline_replay(policy->policy, row, arena, &result, &diag) ==
 		OK &&
-	    result.differs != NULL)
+	    result.difference != NULL)
 		record_mismatch(replay, &decision, &result);
 	if (diag.code != OK) {
 		replay->unknown++;
@@ -236,9 +236,9 @@ replay_one(struct replay *replay, struct value row)
 
 enum exit_code
 replay_pages(struct client *client, struct arena *next_arena, const char *command,
-    struct value args, replay_take_fn *on_page, void *data)
+    struct value args, replay_page_fn *on_page, void *data)
 {
-	struct client_answer response = { .next = STR("") };
+	struct client_response response = { .next = STR("") };
 	struct buf cursor = { 0 };
 	enum exit_code code;
 
@@ -248,15 +248,15 @@ replay_pages(struct client *client, struct arena *next_arena, const char *comman
 		    VALUE_UNDEF :
 		    value_string(buf_str(&cursor));
 
-		client_use(client, arena);
-		code = client_ask(client, command,
+		client_set_arena(client, arena);
+		code = client_send_request(client, command,
 		    value_merge(arena, args,
 			wire_object(arena,
 			    (struct wire_field[]){
 				{ "cursor", from }, { NULL, VALUE_UNDEF } })),
 		    STR(""));
 		if (code == EXIT_OK)
-			code = client_hear(client, false, &response);
+			code = client_receive_response(client, false, &response);
 		buf_clear(&cursor);
 		if (code == EXIT_OK) {
 			buf_add_str(&cursor, response.next);
@@ -264,7 +264,7 @@ replay_pages(struct client *client, struct arena *next_arena, const char *comman
 		}
 		arena_free(arena);
 	} while (code == EXIT_OK && cursor.len != 0);
-	client_use(client, next_arena);
+	client_set_arena(client, next_arena);
 	buf_fini(&cursor);
 	return code;
 }
@@ -293,7 +293,7 @@ read_decision(struct value row, struct row_decision *ret)
 /* Replays the decisions for which another member returned a recording. Error
  * responses are ignored. */
 static enum exit_code
-on_recordings_page(void *data, const struct client_answer *response)
+on_recordings_page(void *data, const struct client_response *response)
 {
 	struct unrecorded *batch = data;
 
@@ -346,14 +346,14 @@ replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
 }
 
 static enum exit_code
-on_decisions_page(void *data, const struct client_answer *response)
+on_decisions_page(void *data, const struct client_response *response)
 {
 	struct replay *replay = data;
 	struct value rows = response->result;
 	enum exit_code code = EXIT_OK;
 
 	if (response->code != OK)
-		return client_refused(response);
+		return client_print_rejection(response);
 	for (size_t i = 0, n; code == EXIT_OK && i < rows.len;
 	     i += MAX(n, (size_t)1)) {
 		struct row_decision decision;

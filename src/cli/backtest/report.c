@@ -14,12 +14,12 @@ enum {
 /* -- Values --------------------------------------------------------------- */
 
 static struct value
-figures_value(struct arena *arena, const struct candidate_figures *figures)
+figures_value(struct arena *arena, const struct backtest_stats *figures)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){
-#define X(name, help) { #name, signal_rounded(arena, figures->name) },
-		CANDIDATE_FIGURES(X)
+#define X(name, help) { #name, metric_round(arena, figures->name) },
+		BACKTEST_STATS(X)
 #undef X
 		    { NULL, VALUE_UNDEF } });
 }
@@ -27,7 +27,7 @@ figures_value(struct arena *arena, const struct candidate_figures *figures)
 static struct value
 total_value(struct arena *arena, double total)
 {
-	return isnan(total) ? VALUE_UNDEF : signal_rounded(arena, total);
+	return isnan(total) ? VALUE_UNDEF : metric_round(arena, total);
 }
 
 static struct value
@@ -43,28 +43,28 @@ totals_value(struct arena *arena, const struct replay_totals *totals)
 
 static struct value
 difference_value(struct arena *arena,
-    const struct candidate_difference *difference)
+    const struct backtest_divergence *difference)
 {
 	if (difference->tick_ns == 0)
 		return VALUE_UNDEF;
 	return wire_object(arena,
 	    (struct wire_field[]){ { "time", value_int(difference->tick_ns) },
-		{ "was", value_int(difference->was) },
-		{ "would_be", value_int(difference->would) },
+		{ "was", value_int(difference->recorded) },
+		{ "would_be", value_int(difference->candidate) },
 		{ "reason", value_string_c(difference->reason) },
 		{ NULL, VALUE_UNDEF } });
 }
 
 static struct value
-target_value(struct arena *arena, const struct candidate_target *target)
+target_value(struct arena *arena, const struct backtest_target *target)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){ { "key", value_string(target->key) },
-		{ "was", figures_value(arena, &target->was.figures) },
-		{ "would_be", figures_value(arena, &target->would.figures) },
-		{ "others", wire_u64(arena, target->others) },
+		{ "was", figures_value(arena, &target->recorded.stats) },
+		{ "would_be", figures_value(arena, &target->candidate.stats) },
+		{ "others", wire_u64(arena, target->n_divergences) },
 		{ "other_minutes",
-		    signal_rounded(arena, target->other_minutes) },
+		    metric_round(arena, target->divergent_minutes) },
 		{ "first", difference_value(arena, &target->first) },
 		{ "last", difference_value(arena, &target->last) },
 		{ NULL, VALUE_UNDEF } });
@@ -73,7 +73,7 @@ target_value(struct arena *arena, const struct candidate_target *target)
 static struct value
 coverage_value(struct arena *arena, const struct replay_report *report)
 {
-	const struct candidate_known *coverage = &report->known;
+	const struct backtest_coverage *coverage = &report->known;
 	int64_t length_s = coverage->to_s - coverage->from_s;
 
 	return wire_object(arena,
@@ -82,10 +82,10 @@ coverage_value(struct arena *arena, const struct replay_report *report)
 		{ "to", value_int(coverage->to_s * NS_PER_S) },
 		{ "every_s", value_int(report->period_s) },
 		{ "known",
-		    signal_rounded(arena,
+		    metric_round(arena,
 			length_s <= 0 ?
 			    0 :
-			    MIN((double)coverage->known_s / (double)length_s,
+			    MIN((double)coverage->covered_s / (double)length_s,
 				1)) },
 		{ "longest_gap_s", value_int(coverage->gap_s) },
 		{ "gap_from",
@@ -118,25 +118,25 @@ replay_value(struct arena *arena, const struct replay_report *report)
 static int
 by_minutes(const void *a, const void *b)
 {
-	const struct candidate_target *x =
-	    *(const struct candidate_target *const *)a;
-	const struct candidate_target *y =
-	    *(const struct candidate_target *const *)b;
+	const struct backtest_target *x =
+	    *(const struct backtest_target *const *)a;
+	const struct backtest_target *y =
+	    *(const struct backtest_target *const *)b;
 
-	if (x->other_minutes != y->other_minutes)
-		return x->other_minutes > y->other_minutes ? -1 : 1;
+	if (x->divergent_minutes != y->divergent_minutes)
+		return x->divergent_minutes > y->divergent_minutes ? -1 : 1;
 	return str_cmp(x->key, y->key);
 }
 
 /* Collects the targets whose replica counts differ, longest divergence first. */
 static size_t
 find_divergent(struct arena *arena, const struct replay_report *report,
-    const struct candidate_target ***ret)
+    const struct backtest_target ***ret)
 {
-	VEC(const struct candidate_target *) list = { 0 };
+	VEC(const struct backtest_target *) list = { 0 };
 
 	for (size_t i = 0; i < report->n_targets; i++)
-		if (report->targets[i].others != 0)
+		if (report->targets[i].n_divergences != 0)
 			avec_push(arena, &list, &report->targets[i]);
 	if (list.n > 1)
 		qsort(list.items, list.n, sizeof(*list.items), by_minutes);
@@ -147,8 +147,8 @@ find_divergent(struct arena *arena, const struct replay_report *report,
 /* -- Text ----------------------------------------------------------------- */
 
 static struct value
-table_row(struct arena *arena, const struct candidate_target *target,
-    const struct candidate_difference *difference)
+table_row(struct arena *arena, const struct backtest_target *target,
+    const struct backtest_divergence *difference)
 {
 	bool first = difference == &target->first;
 
@@ -157,10 +157,10 @@ table_row(struct arena *arena, const struct candidate_target *target,
 		{ "key",
 		    first ? value_string(target->key) : value_string_c("") },
 		{ "changes",
-		    first ? signal_rounded(arena, target->was.figures.changes) :
+		    first ? metric_round(arena, target->recorded.stats.changes) :
 			    value_string_c("") },
 		{ "others",
-		    first ? wire_u64(arena, target->others) :
+		    first ? wire_u64(arena, target->n_divergences) :
 			    value_string_c("") },
 		{ "difference", difference_value(arena, difference) },
 		{ NULL, VALUE_UNDEF } });
@@ -180,19 +180,19 @@ write_targets(struct arena *arena, const struct replay_report *report,
 		{ "REASON", "difference.reason", false },
 		{ NULL, NULL, false },
 	};
-	const struct candidate_target **divergent;
+	const struct backtest_target **divergent;
 	size_t n = find_divergent(arena, report, &divergent);
 	VEC(struct value) rows = { 0 };
 
 	for (size_t i = 0; i < MIN(n, (size_t)LISTED_MAX); i++) {
 		avec_push(arena, &rows,
 		    table_row(arena, divergent[i], &divergent[i]->first));
-		if (divergent[i]->others > 1)
+		if (divergent[i]->n_divergences > 1)
 			avec_push(arena, &rows,
 			    table_row(arena, divergent[i], &divergent[i]->last));
 	}
 	if (n != 0)
-		rows_text(value_array(rows.items, rows.n), columns, out);
+		show_table_text(value_array(rows.items, rows.n), columns, out);
 	buf_printf(out, "%zu of %zu targets would have had different replica "
 	    "counts%s\n\n",
 	    n, report->n_targets,
@@ -220,14 +220,14 @@ write_totals(struct arena *arena, const struct replay_report *report,
 #undef X
 	};
 
-	rows_text(value_array(rows, ARRAY_LEN(rows)), columns, out);
+	show_table_text(value_array(rows, ARRAY_LEN(rows)), columns, out);
 }
 
 /* Appends the metric coverage and the limitations of the backtest. */
 static void
 write_coverage(const struct replay_report *report, struct buf *out)
 {
-	const struct candidate_known *coverage = &report->known;
+	const struct backtest_coverage *coverage = &report->known;
 	int64_t length_s = MAX(coverage->to_s - coverage->from_s, (int64_t)1);
 
 	buf_add_c(out, "Replayed from ");
@@ -236,7 +236,7 @@ write_coverage(const struct replay_report *report, struct buf *out)
 	show_time(value_int(coverage->to_s * NS_PER_S), out);
 	buf_printf(out, " in %u s steps; metric coverage %.1f%%",
 	    report->period_s,
-	    MIN(100 * (double)coverage->known_s / (double)length_s, 100));
+	    MIN(100 * (double)coverage->covered_s / (double)length_s, 100));
 	if (coverage->gap_s != 0) {
 		buf_printf(out, ", longest gap %lld s from ",
 		    (long long)coverage->gap_s);
@@ -262,19 +262,21 @@ replay_text(struct arena *arena, const struct replay_report *report,
 
 static void
 write_chart(struct arena *arena, const struct replay_report *report,
-    const struct candidate_target *target, struct buf *out)
+    const struct backtest_target *target, struct buf *out)
 {
-	const struct chart chart = { .lines = { { "actual", target->was.points },
-					 { "candidate", target->would.points } },
+	const struct chart chart = {
+		.lines = { { "actual", target->recorded.points },
+		    { "candidate", target->candidate.points } },
 		.n_lines = 2,
-		.n = CANDIDATE_POINTS };
+		.n = BACKTEST_POINTS
+	};
 
 	chart_svg(arena_strndup(arena, target->key.p, target->key.len),
-	    show_time_kept(arena, report->from_s * NS_PER_S),
-	    show_time_kept(arena, report->to_s * NS_PER_S), &chart, 1, out);
+	    show_time_string(arena, report->from_s * NS_PER_S),
+	    show_time_string(arena, report->to_s * NS_PER_S), &chart, 1, out);
 	buf_printf(out, "<p>%s: actual %u, candidate %u: ",
-	    show_time_kept(arena, target->first.tick_ns), target->first.was,
-	    target->first.would);
+	    show_time_string(arena, target->first.tick_ns), target->first.recorded,
+	    target->first.candidate);
 	markup_escape(str_from_c(target->first.reason), MARKUP_HTML, out);
 	buf_add_c(out, "</p>\n");
 }
@@ -283,7 +285,7 @@ void
 replay_html(struct arena *arena, const struct replay_report *report,
     struct buf *out)
 {
-	const struct candidate_target **divergent;
+	const struct backtest_target **divergent;
 	size_t n = find_divergent(arena, report, &divergent);
 	struct buf text = { 0 };
 

@@ -31,7 +31,7 @@ static const char *const outputs[] = { "text", "json", "html", NULL };
 static const struct option simulate_table[] = {
 	{ "with", 'w', OPTION_TEXT, AT(with), "DIR",
 	    "Compare with the policy in this directory", NULL },
-	{ "only", 0, OPTION_WORDS, AT(only), "NAME,...",
+	{ "only", 0, OPTION_COMMA_LIST, AT(only), "NAME,...",
 	    "Run only these scenarios (default all)", NULL },
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
 	    "Simulate this target and the circuit of the same name, with the "
@@ -45,7 +45,7 @@ static const struct option simulate_table[] = {
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
-	{ "ignore", 0, OPTION_WORDS, AT(ignore), "PATTERN,...",
+	{ "ignore", 0, OPTION_COMMA_LIST, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
 	{ 0 },
 };
@@ -59,8 +59,8 @@ enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, STATE, LINES };
 struct sim_run {
 	struct arena *arena;
 	const char *policy; /* bundle path */
-	struct loop_result result;
-	struct loop_told log;
+	struct sim_run_result result;
+	struct sim_report log;
 	/* Chart data. */
 	int64_t length_s, point_s; /* duration of the run and of one point */
 	size_t n;
@@ -77,17 +77,17 @@ static const struct figure {
 } figures[] = {
 #define X(name, label, decimals, unit, times, value) \
 	{ name, label, decimals, unit, times },
-	LOOP_FIGURES(X)
+	SIM_STATS(X)
 #undef X
 };
 
 static double
 figure_value(const struct sim_run *f, size_t i)
 {
-	const struct loop_result *r = &f->result;
+	const struct sim_run_result *r = &f->result;
 	const double values[] = {
 #define X(name, label, decimals, unit, times, value) value,
-		LOOP_FIGURES(X)
+		SIM_STATS(X)
 #undef X
 	};
 
@@ -97,9 +97,9 @@ figure_value(const struct sim_run *f, size_t i)
 /* -- Simulation ----------------------------------------------------------- */
 
 static void
-on_decision(void *ctx, const struct loop_decision *decision)
+on_decision(void *ctx, const struct sim_decision *decision)
 {
-	loop_told_add(&((struct sim_run *)ctx)->log, decision);
+	sim_report_add(&((struct sim_run *)ctx)->log, decision);
 }
 
 static void
@@ -108,18 +108,18 @@ follow_circuit(struct sim_run *f, int64_t at_s)
 	for (; f->next < f->log.decisions.n &&
 	     f->log.decisions.items[f->next].at_s <= at_s;
 	     f->next++) {
-		const struct loop_decision *d =
+		const struct sim_decision *d =
 		    &f->log.decisions.items[f->next];
 
 		if (strcmp(d->object, "circuit") == 0)
-			f->state = chart_point(d->is);
+			f->state = chart_point(d->current);
 	}
 }
 
 /* Records one simulated second. Each point holds the last replica counts and
  * the mean call rates of its interval. */
 static void
-on_second(void *ctx, int64_t at_s, const struct loop_second *s,
+on_second(void *ctx, int64_t at_s, const struct sim_second *s,
     const char *summary)
 {
 	struct sim_run *f = ctx;
@@ -133,19 +133,19 @@ on_second(void *ctx, int64_t at_s, const struct loop_second *s,
 	f->points[DESIRED][i] = s->desired;
 	f->points[OBSERVED][i] = s->replicas;
 	f->points[READY][i] = s->ready;
-	f->points[CALLS][i] += s->made * share;
+	f->points[CALLS][i] += s->calls * share;
 	f->points[GOOD][i] += s->good * share;
 	f->points[DENIED][i] += s->denied * share;
 	f->points[STATE][i] = f->state;
 }
 
 static enum exit_code
-run_scenario(const struct call *call, const struct loop_scenario *scenario,
+run_scenario(const struct call *call, const struct sim_scenario *scenario,
     const struct pipeline_policy *policy, struct sim_run *f)
 {
 	const struct simulate_options *options = call->options;
-	const struct loop_options opts = { .rule = loop_rule_find("regent"),
-		.scaler = loop_scaler_find("regent"),
+	const struct sim_run_options opts = { .breaker = sim_breaker_find("regent"),
+		.scaler = sim_scaler_find("regent"),
 		.seed = options->seed,
 		.policy = policy,
 		.key = options->target,
@@ -163,9 +163,9 @@ run_scenario(const struct call *call, const struct loop_scenario *scenario,
 	for (size_t i = 0; i < LINES; i++)
 		f->points[i] = arena_zalloc(f->arena,
 		    f->n * sizeof(*f->points[i]));
-	if (loop_run(scenario, &opts, &f->result, &diag) == OK)
+	if (sim_run_scenario(scenario, &opts, &f->result, &diag) == OK)
 		return EXIT_OK;
-	return client_complain(EXIT_ERROR,
+	return client_error(EXIT_ERROR,
 	    "cannot simulate %s in scenario " STR_FMT ": %s", f->policy,
 	    STR_ARG(scenario->name), diag.text);
 }
@@ -175,11 +175,11 @@ run_scenario(const struct call *call, const struct loop_scenario *scenario,
 /* Returns true for a transition between open and half-open. Text output omits
  * these repeated probes. */
 static bool
-is_probe_transition(const struct loop_decision *d)
+is_probe_transition(const struct sim_decision *d)
 {
-	return d->was.tag == VALUE_STRING &&
-	    !str_eq_c(value_str(d->was), "closed") &&
-	    !str_eq_c(value_str(d->is), "closed");
+	return d->previous.tag == VALUE_STRING &&
+	    !str_eq_c(value_str(d->previous), "closed") &&
+	    !str_eq_c(value_str(d->current), "closed");
 }
 
 static void
@@ -191,16 +191,16 @@ write_decisions(const struct sim_run *f, struct buf *out)
 	if (f->log.decisions.n == 0)
 		buf_add_c(out, "  no changes\n");
 	for (size_t i = 0; i < f->log.decisions.n && listed < LISTED_MAX; i++) {
-		const struct loop_decision *d = &f->log.decisions.items[i];
+		const struct sim_decision *d = &f->log.decisions.items[i];
 
 		if (is_probe_transition(d))
 			continue;
 		listed++;
 		buf_printf(out, "  %" PRId64 ":%02d:%02d  %s ", d->at_s / 3600,
 		    (int)(d->at_s / 60 % 60), (int)(d->at_s % 60), d->object);
-		show_text(d->was, out);
+		show_text(d->previous, out);
 		buf_add_c(out, " -> ");
-		show_text(d->is, out);
+		show_text(d->current, out);
 		buf_printf(out, ": " STR_FMT "\n", STR_ARG(d->reason));
 	}
 	if (listed < f->log.decisions.n)
@@ -209,7 +209,7 @@ write_decisions(const struct sim_run *f, struct buf *out)
 }
 
 static void
-write_text(const struct loop_scenario *scenario, const struct sim_run *runs,
+write_text(const struct sim_scenario *scenario, const struct sim_run *runs,
     size_t n, struct buf *out)
 {
 	buf_printf(out, STR_FMT "%s" STR_FMT "\n\n", STR_ARG(scenario->name),
@@ -238,13 +238,13 @@ write_text(const struct loop_scenario *scenario, const struct sim_run *runs,
 static struct value
 run_value(struct arena *arena, const struct sim_run *f)
 {
-	return value_object_with(arena, loop_told_value(&f->log, &f->result),
+	return value_object_with(arena, sim_report_value(&f->log, &f->result),
 	    value_string_c("policy"), value_string_c(f->policy));
 }
 
 /* Appends one line of JSON for a scenario. */
 static void
-write_json(const struct call *call, const struct loop_scenario *scenario,
+write_json(const struct call *call, const struct sim_scenario *scenario,
     const struct sim_run *runs, size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
@@ -286,7 +286,7 @@ write_charts(const struct sim_run *f, struct buf *out)
 }
 
 static void
-write_html(const struct loop_scenario *scenario, const struct sim_run *runs,
+write_html(const struct sim_scenario *scenario, const struct sim_run *runs,
     size_t n, struct buf *out)
 {
 	struct buf text = { 0 };
@@ -308,14 +308,14 @@ read_policy(const struct call *call, const char *path,
     struct pipeline_policy **ret)
 {
 	const struct simulate_options *options = call->options;
-	const struct bundle_how opts = { .unverified = true,
+	const struct bundle_options opts = { .unverified = true,
 		.ignore = options->ignore.items,
 		.n_ignore = options->ignore.n };
 	struct rego_errors errors = { .arena = call->arena };
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 	struct bundle bundle;
-	enum err e = bundle_read_how(call->arena, path, &opts, &bundle, &diag);
+	enum err e = bundle_read_with(call->arena, path, &opts, &bundle, &diag);
 
 	if (e == OK)
 		e = pipeline_policy_new(&bundle, ret, &errors, &diag);
@@ -328,9 +328,9 @@ read_policy(const struct call *call, const char *path,
 	if (e == OK)
 		return EXIT_OK;
 	if (errors.list.n == 0)
-		return client_complain_diag(EXIT_FAILED, &diag);
-	policy_tell_errors(&errors, true, &out);
-	command_complain(&out);
+		return client_error_diag(EXIT_FAILED, &diag);
+	policy_format_errors(&errors, true, &out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }
@@ -345,11 +345,11 @@ evaluate_fail_if(const struct simulate_options *options, const struct sim_run *r
 	for (size_t i = 0; i < ARRAY_LEN(figures); i++)
 		all[i] = (struct replay_figure){ figures[i].name,
 			figure_value(&runs[0], i), figure_value(&runs[1], i) };
-	return replay_holds(options->fail_if, all, ARRAY_LEN(all), ret, diag);
+	return fail_if_evaluate(options->fail_if, all, ARRAY_LEN(all), ret, diag);
 }
 
 static enum exit_code
-simulate(const struct call *call, const struct loop_scenario *scenario,
+simulate(const struct call *call, const struct sim_scenario *scenario,
     struct pipeline_policy *const policies[], size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
@@ -372,9 +372,9 @@ simulate(const struct call *call, const struct loop_scenario *scenario,
 	command_print(out);
 	if (options->fail_if != NULL &&
 	    evaluate_fail_if(options, runs, &triggered, &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+		return client_error_diag(EXIT_USAGE, &diag);
 	return triggered ?
-	    client_complain(EXIT_WORSE, "--fail-if condition is true in "
+	    client_error(EXIT_WORSE, "--fail-if condition is true in "
 	    "scenario " STR_FMT ": %s",
 		STR_ARG(scenario->name), options->fail_if) :
 	    EXIT_OK;
@@ -390,7 +390,7 @@ is_selected(const struct option_list *only, struct str name)
 }
 
 static enum exit_code
-check_names(const struct call *call, const struct loop_scenarios *scenarios)
+check_names(const struct call *call, const struct sim_scenarios *scenarios)
 {
 	const struct simulate_options *options = call->options;
 
@@ -401,7 +401,7 @@ check_names(const struct call *call, const struct loop_scenarios *scenarios)
 		    !str_eq_c(scenarios->items[k].name, options->only.items[i]))
 			k++;
 		if (k == scenarios->n)
-			return client_complain(EXIT_NOTFOUND,
+			return client_error(EXIT_NOTFOUND,
 			    "%s: scenario %s not found", call->args[0],
 			    options->only.items[i]);
 	}
@@ -409,7 +409,7 @@ check_names(const struct call *call, const struct loop_scenarios *scenarios)
 }
 
 static enum exit_code
-simulate_all(const struct call *call, const struct loop_scenarios *scenarios,
+simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
     struct pipeline_policy *const policies[], size_t n)
 {
 	const struct simulate_options *options = call->options;
@@ -462,19 +462,19 @@ run_simulate(const struct call *call)
 	const struct simulate_options *options = call->options;
 	struct pipeline_policy *policies[POLICIES_MAX] = { NULL };
 	size_t n = options->with == NULL ? 1 : POLICIES_MAX;
-	struct loop_scenarios scenarios;
+	struct sim_scenarios scenarios;
 	struct diag diag = { 0 };
 	struct str text;
 	enum exit_code code = check_options(call);
 
 	if (code == EXIT_OK)
-		code = client_read(call->arena, call->args[0], LOOP_FILE_MAX,
+		code = client_read_file(call->arena, call->args[0], SIM_FILE_MAX,
 		    &text);
 	if (code != EXIT_OK)
 		return code;
-	if (loop_scenarios_read(call->arena, text, call->args[0], &scenarios,
+	if (sim_scenarios_read(call->arena, text, call->args[0], &scenarios,
 		&diag) != OK)
-		return client_complain_diag(EXIT_REFUSED, &diag);
+		return client_error_diag(EXIT_REFUSED, &diag);
 	code = check_names(call, &scenarios);
 	if (code == EXIT_OK)
 		code = read_policy(call, call->args[1], &policies[0]);

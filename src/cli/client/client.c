@@ -16,7 +16,7 @@ enum {
 
 struct client {
 	struct arena *arena;
-	struct link link;
+	struct admin_conn link;
 	struct pki *pki; /* NULL for the admin socket */
 	int64_t timeout_ns;
 	bool json, stale;
@@ -33,13 +33,13 @@ struct client {
 static const char *error_prefix; /* context name, or NULL */
 
 void
-client_asks(const char *context)
+client_set_error_prefix(const char *context)
 {
 	error_prefix = context;
 }
 
 enum exit_code
-client_complain(enum exit_code code, const char *fmt, ...)
+client_error(enum exit_code code, const char *fmt, ...)
 {
 	struct buf out = { 0 };
 	va_list ap;
@@ -51,26 +51,26 @@ client_complain(enum exit_code code, const char *fmt, ...)
 	buf_vprintf(&out, fmt, ap);
 	va_end(ap);
 	buf_add_byte(&out, '\n');
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return code;
 }
 
 enum exit_code
-client_complain_diag(enum exit_code code, const struct diag *diag)
+client_error_diag(enum exit_code code, const struct diag *diag)
 {
 	char text[DIAG_FILE_MAX + DIAG_TEXT_MAX + 32];
 
 	diag_format(diag, text, sizeof(text));
-	return client_complain(code, "%s", text);
+	return client_error(code, "%s", text);
 }
 
 enum exit_code
-client_read(struct arena *arena, const char *file, size_t max, struct str *ret)
+client_read_file(struct arena *arena, const char *file, size_t max, struct str *ret)
 {
 	struct diag diag = { 0 };
 	struct str text;
-	enum err e = policy_text(arena, file, &text, &diag);
+	enum err e = input_file_read(arena, file, &text, &diag);
 
 	if (e == OK && text.len > max)
 		e = err_set(&diag, ERR_LIMIT,
@@ -79,7 +79,7 @@ client_read(struct arena *arena, const char *file, size_t max, struct str *ret)
 		*ret = text;
 		return EXIT_OK;
 	}
-	return client_complain_diag(EXIT_REFUSED, &diag);
+	return client_error_diag(EXIT_REFUSED, &diag);
 }
 
 /* -- Framing -------------------------------------------------------------- */
@@ -95,7 +95,7 @@ client_fail(struct client *client, enum exit_code code, const char *fmt, ...)
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
 	if (client->open)
-		code = client_complain(code, "%s", buf_cstr(&text));
+		code = client_error(code, "%s", buf_cstr(&text));
 	else
 		buf_add_str(&client->pending_error, buf_str(&text));
 	buf_fini(&text);
@@ -124,8 +124,8 @@ client_send(struct client *client, struct str bytes)
 	};
 	struct diag diag = { 0 };
 
-	if (link_send(&client->link, header, sizeof(header), &diag) != OK ||
-	    link_send(&client->link, bytes.p, bytes.len, &diag) != OK)
+	if (admin_conn_send(&client->link, header, sizeof(header), &diag) != OK ||
+	    admin_conn_send(&client->link, bytes.p, bytes.len, &diag) != OK)
 		return client_transport_error(client, &diag);
 	return EXIT_OK;
 }
@@ -150,7 +150,7 @@ client_receive(struct client *client, int64_t deadline,
 			if (client->in.len >= FRAME_HEADER + len)
 				break;
 		}
-		if (link_read(&client->link, deadline, &client->in, &diag) !=
+		if (admin_conn_read(&client->link, deadline, &client->in, &diag) !=
 		    OK)
 			return client_transport_error(client, &diag);
 	}
@@ -212,17 +212,17 @@ open_local(struct client *client, const char *path)
 	struct diag diag = { 0 };
 	enum exit_code code;
 
-	if (link_local(path, &client->link, &diag) == OK) {
+	if (admin_conn_open_local(path, &client->link, &diag) == OK) {
 		code = client_handshake(client, clock_mono_ns() +
 		    client->timeout_ns);
-		return code == EXIT_OK ? code : client_complain(code, "%s",
+		return code == EXIT_OK ? code : client_error(code, "%s",
 		    buf_cstr(&client->pending_error));
 	}
 	if (diag.code == ERR_DENIED)
-		return client_complain(EXIT_UNREACHABLE, "cannot connect to "
+		return client_error(EXIT_UNREACHABLE, "cannot connect to "
 		    "%s: permission denied; run as root or as the "
 		    "controller's user", path);
-	return client_complain(EXIT_UNREACHABLE, "cannot connect to a "
+	return client_error(EXIT_UNREACHABLE, "cannot connect to a "
 	    "controller at %s: %s; select one with --socket, REGENT_SOCKET "
 	    "or --server", path, diag.text);
 }
@@ -236,11 +236,11 @@ open_pki(struct client *client, const char *dir)
 	struct diag diag = { 0 };
 
 	if (pki_open(dir, &client->pki, &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+		return client_error_diag(EXIT_USAGE, &diag);
 	if (clock_wall_ns() < pki_until_ns(client->pki))
 		return EXIT_OK;
 	clock_format_rfc3339(pki_until_ns(client->pki), until);
-	return client_complain(EXIT_REFUSED, "%s: the certificate expired at "
+	return client_error(EXIT_REFUSED, "%s: the certificate expired at "
 	    "%s", dir, until);
 }
 
@@ -263,13 +263,13 @@ open_remote(struct client *client, const struct context *endpoint)
 
 		buf_clear(&client->pending_error);
 		buf_clear(&client->in);
-		last = link_remote(endpoint->servers[i], client->pki, deadline,
-			   &client->link, &diag) == OK ?
+		last = admin_conn_open_remote(endpoint->servers[i], client->pki,
+			   deadline, &client->link, &diag) == OK ?
 		    client_handshake(client, deadline) :
 		    client_transport_error(client, &diag);
 		if (last == EXIT_OK)
 			break;
-		link_close(&client->link);
+		admin_conn_close(&client->link);
 		if (last == EXIT_REFUSED)
 			code = last;
 		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ",
@@ -278,7 +278,7 @@ open_remote(struct client *client, const struct context *endpoint)
 	if (i < endpoint->n_servers)
 		code = EXIT_OK;
 	else
-		code = client_complain(code, "%s", buf_cstr(&all));
+		code = client_error(code, "%s", buf_cstr(&all));
 	buf_fini(&all);
 	return code;
 }
@@ -292,11 +292,11 @@ context_from_flags(const struct client_options *options)
 }
 
 bool
-client_asks_all(const struct client_options *options)
+client_is_all_contexts(const struct client_options *options)
 {
 	const struct context flags = context_from_flags(options);
 
-	return contexts_are_all(&flags);
+	return contexts_selects_all(&flags);
 }
 
 enum exit_code
@@ -309,8 +309,8 @@ client_open(const struct client_options *options, struct arena *arena,
 	struct client *client;
 	enum exit_code code;
 
-	if (contexts_choose(arena, &flags, &endpoint, &diag) != OK)
-		return client_complain_diag(EXIT_USAGE, &diag);
+	if (contexts_resolve(arena, &flags, &endpoint, &diag) != OK)
+		return client_error_diag(EXIT_USAGE, &diag);
 	client = mem_zalloc(sizeof(*client));
 	client->link.fd = -1;
 	client->arena = arena;
@@ -333,7 +333,7 @@ client_close(struct client *client)
 {
 	if (client == NULL)
 		return;
-	link_close(&client->link);
+	admin_conn_close(&client->link);
 	pki_close(client->pki);
 	buf_fini(&client->in);
 	buf_fini(&client->pending_error);
@@ -341,7 +341,7 @@ client_close(struct client *client)
 }
 
 enum exit_code
-client_ask(struct client *client, const char *cmd, struct value args,
+client_send_request(struct client *client, const char *cmd, struct value args,
     struct str body)
 {
 	char name[2 * sizeof(uint64_t) + 1];
@@ -370,7 +370,7 @@ client_ask(struct client *client, const char *cmd, struct value args,
 	if (e == OK)
 		e = wire_decode(client->arena, buf_str(&bytes),
 		    WIRE_CHANNEL_ADMIN, &sent, &diag);
-	code = e != OK ? client_complain(EXIT_USAGE, "invalid request "
+	code = e != OK ? client_error(EXIT_USAGE, "invalid request "
 	    "arguments: %s", diag.text) :
 	    client_send(client, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -431,7 +431,8 @@ sanitize(struct arena *arena, struct str text)
 }
 
 enum exit_code
-client_hear(struct client *client, bool wait, struct client_answer *ret)
+client_receive_response(struct client *client, bool wait,
+    struct client_response *ret)
 {
 	int64_t deadline = wait ? 0 : clock_mono_ns() + client->timeout_ns +
 	    NS_PER_S;
@@ -457,28 +458,30 @@ client_hear(struct client *client, bool wait, struct client_answer *ret)
 	ret->next = fields.next;
 	if (ret->code == OK && ret->text[0] != '\0' && !has_age &&
 	    !client->printed_staleness)
-		IGNORE_RESULT(client_complain(EXIT_OK, "%s", ret->text));
+		IGNORE_RESULT(client_error(EXIT_OK, "%s", ret->text));
 	client->printed_staleness |= value_defined(fields.stale_ms);
 	return EXIT_OK;
 }
 
 enum exit_code
-client_refused(const struct client_answer *response)
+client_print_rejection(const struct client_response *response)
 {
-	return client_complain(exit_code_from_err(response->code), "%s",
+	return client_error(exit_code_from_err(response->code), "%s",
 	    response->text);
 }
 
 enum exit_code
-client_answer(struct client *client, bool wait, struct client_answer *ret)
+client_wait_response(struct client *client, bool wait, struct client_response *ret)
 {
-	enum exit_code code = client_hear(client, wait, ret);
+	enum exit_code code = client_receive_response(client, wait, ret);
 
-	return code == EXIT_OK && ret->code != OK ? client_refused(ret) : code;
+	return code == EXIT_OK && ret->code != OK ?
+	    client_print_rejection(ret) :
+	    code;
 }
 
 uint64_t
-client_version(const char *text)
+client_parse_version(const char *text)
 {
 	uint64_t version;
 
@@ -486,7 +489,7 @@ client_version(const char *text)
 }
 
 void
-client_use(struct client *client, struct arena *arena)
+client_set_arena(struct client *client, struct arena *arena)
 {
 	client->arena = arena;
 }
@@ -496,15 +499,15 @@ client_call(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, struct str body,
     struct value *ret_result)
 {
-	struct client_answer response;
+	struct client_response response;
 	struct client *client;
 	enum exit_code code = client_open(options, arena, &client);
 
 	if (code != EXIT_OK)
 		return code;
-	code = client_ask(client, cmd, args, body);
+	code = client_send_request(client, cmd, args, body);
 	if (code == EXIT_OK)
-		code = client_answer(client, false, &response);
+		code = client_wait_response(client, false, &response);
 	if (code == EXIT_OK)
 		*ret_result = response.result;
 	client_close(client);
@@ -516,7 +519,7 @@ client_list(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, uint64_t limit, struct client_rows *ret)
 {
 	uint64_t max = limit == 0 ? CLIENT_ROWS_MAX : limit;
-	struct client_answer response = { .next = STR("") };
+	struct client_response response = { .next = STR("") };
 	VEC(struct value) rows = { 0 };
 	struct client *client;
 	enum exit_code code = client_open(options, arena, &client);
@@ -524,7 +527,7 @@ client_list(const struct client_options *options, struct arena *arena,
 	if (code != EXIT_OK)
 		return code;
 	do {
-		code = client_ask(client, cmd, value_merge(arena, args,
+		code = client_send_request(client, cmd, value_merge(arena, args,
 		    wire_object(arena, (struct wire_field[]){
 		    { "cursor", response.next.len == 0 ? VALUE_UNDEF :
 			value_string(response.next) },
@@ -532,7 +535,7 @@ client_list(const struct client_options *options, struct arena *arena,
 			wire_u64(arena, limit - rows.n) },
 		    { NULL, VALUE_UNDEF } })), STR(""));
 		if (code == EXIT_OK)
-			code = client_answer(client, false, &response);
+			code = client_wait_response(client, false, &response);
 		for (uint32_t i = 0; code == EXIT_OK && i < response.result.len;
 		    i++)
 			avec_push(arena, &rows, response.result.items[i]);

@@ -21,16 +21,16 @@ struct client_options {
 	bool json, stale;
 	/* If not NULL, show_value and show_rows store their JSON here instead
 	 * of printing it. */
-	struct value *shown;
+	struct value *json_out;
 };
 
 /* Option table rows that select the endpoint. */
-#define CLIENT_OPTIONS_WHERE \
+#define CLIENT_OPTIONS_ENDPOINT \
 	{ "socket", 's', OPTION_TEXT, \
 	    offsetof(struct client_options, socket), "PATH", \
 	    "Connect to this admin socket (env REGENT_SOCKET, default " \
 	    CONTEXT_SOCKET_DEFAULT ")", NULL }, \
-	{ "server", 0, OPTION_WORDS, \
+	{ "server", 0, OPTION_COMMA_LIST, \
 	    offsetof(struct client_options, servers), "HOST:PORT", \
 	    "Connect to a remote controller; several are tried in order (env " \
 	    "REGENT_SERVER)", NULL }, \
@@ -54,7 +54,7 @@ struct client_options {
 #define OPTION_NEW_REGION(at) \
 	{ "create-region", 0, OPTION_FLAG, at, NULL, \
 	    "Create the region if it does not exist", NULL }
-#define CLIENT_OPTIONS CLIENT_OPTIONS_WHERE, \
+#define CLIENT_OPTIONS CLIENT_OPTIONS_ENDPOINT, \
 	{ "context", 0, OPTION_TEXT, \
 	    offsetof(struct client_options, context), "NAME", \
 	    "Use this context (env REGENT_CONTEXT); \"all\" runs status, list " \
@@ -66,7 +66,7 @@ struct client_options {
 
 struct client;
 
-struct client_answer {
+struct client_response {
 	enum err code;
 	const char *text; /* message, or "" */
 	struct value result; /* VALUE_UNDEF if there is none */
@@ -76,19 +76,19 @@ struct client_answer {
 };
 
 /* Returns true if the flags or the environment select `--context all`. */
-bool client_asks_all(const struct client_options *options);
+bool client_is_all_contexts(const struct client_options *options);
 /* Prefixes subsequent error messages with a context name; NULL removes the
  * prefix. The string is borrowed. */
-void client_asks(const char *context);
+void client_set_error_prefix(const char *context);
 /* Prints "regent: " and a message to standard error. Returns `code`. */
-enum exit_code client_complain(enum exit_code code, const char *fmt, ...)
+enum exit_code client_error(enum exit_code code, const char *fmt, ...)
     PRINTF_LIKE(2, 3);
 /* Prints `diag` with its source location to standard error. Returns `code`. */
-enum exit_code client_complain_diag(enum exit_code code,
+enum exit_code client_error_diag(enum exit_code code,
     const struct diag *diag);
 /* Reads a file, or standard input for "-", into `arena`. Returns EXIT_REFUSED
  * if it is unreadable or larger than `max` bytes. */
-MUST_CHECK enum exit_code client_read(struct arena *arena, const char *file,
+MUST_CHECK enum exit_code client_read_file(struct arena *arena, const char *file,
     size_t max, struct str *ret);
 /* Connects to a controller and performs the handshake. The caller frees `*ret`
  * with client_close. */
@@ -97,25 +97,25 @@ MUST_CHECK enum exit_code client_open(const struct client_options *options,
 void client_close(struct client *client); /* accepts NULL */
 /* Sends a request. Each request has a random client ID, which lets the state
  * machine deduplicate a retried write. */
-MUST_CHECK enum exit_code client_ask(struct client *client, const char *cmd,
-    struct value args, struct str body);
+MUST_CHECK enum exit_code client_send_request(struct client *client,
+    const char *cmd, struct value args, struct str body);
 /* Waits for a response. An error response is printed and mapped to an exit
  * code. If `wait` is true, there is no timeout. */
-MUST_CHECK enum exit_code client_answer(struct client *client, bool wait,
-    struct client_answer *ret);
-/* Waits for a response, like client_answer, but leaves an error response in
+MUST_CHECK enum exit_code client_wait_response(struct client *client, bool wait,
+    struct client_response *ret);
+/* Waits for a response, like client_wait_response, but leaves an error response in
  * `ret` for the caller to handle. Fails only on transport errors. */
-MUST_CHECK enum exit_code client_hear(struct client *client, bool wait,
-    struct client_answer *ret);
+MUST_CHECK enum exit_code client_receive_response(struct client *client, bool wait,
+    struct client_response *ret);
 /* Prints an error response and returns its exit code. */
-enum exit_code client_refused(const struct client_answer *response);
+enum exit_code client_print_rejection(const struct client_response *response);
 
 /* Parses a bundle version number. Returns 0 if `text` is not a number. */
-uint64_t client_version(const char *text);
+uint64_t client_parse_version(const char *text);
 
 /* Allocates subsequent responses in `arena`, so that a streaming caller can
  * free each one. */
-void client_use(struct client *client, struct arena *arena);
+void client_set_arena(struct client *client, struct arena *arena);
 
 /* Connects, sends one request, stores its result in `*ret_result` and disconnects. */
 MUST_CHECK enum exit_code client_call(const struct client_options *options,
@@ -143,7 +143,7 @@ struct show_column {
 };
 
 /* Appends the rows as an aligned table with a header. */
-void rows_text(struct value rows, const struct show_column columns[],
+void show_table_text(struct value rows, const struct show_column columns[],
     struct buf *out);
 /* Prints the rows as a table, or as JSON with --json. */
 void show_rows(const struct client_options *options, struct value rows,
@@ -155,7 +155,7 @@ void show_value(const struct client_options *options, struct value value);
  * for anything but a positive integer. */
 void show_time(struct value value, struct buf *out);
 /* Returns Unix nanoseconds as an RFC 3339 time, allocated in `arena`. */
-const char *show_time_kept(struct arena *arena, int64_t ns);
+const char *show_time_string(struct arena *arena, int64_t ns);
 /* Notes on standard error that a list was cut off after `n_rows` rows. Prints
  * nothing with --json. */
 void show_truncated(const struct client_options *options, int n_rows);

@@ -20,12 +20,12 @@ enum {
 };
 
 void
-link_close(struct link *conn)
+admin_conn_close(struct admin_conn *conn)
 {
 	pki_session_free(conn->session);
 	if (conn->fd >= 0)
 		close(conn->fd);
-	*conn = (struct link){ .fd = -1 };
+	*conn = (struct admin_conn){ .fd = -1 };
 }
 
 /* -- Polling -------------------------------------------------------------- */
@@ -54,10 +54,10 @@ wait_for(int fd, short events, int64_t deadline, struct diag *diag)
 /* -- Unix socket ---------------------------------------------------------- */
 
 enum err
-link_local(const char *path, struct link *ret, struct diag *diag)
+admin_conn_open_local(const char *path, struct admin_conn *ret, struct diag *diag)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
-	struct link conn = { .fd = -1 };
+	struct admin_conn conn = { .fd = -1 };
 	enum err e;
 
 	if (strlen(path) >= sizeof(address.sun_path))
@@ -68,7 +68,7 @@ link_local(const char *path, struct link *ret, struct diag *diag)
 	    sizeof(address)) != 0) {
 		e = err_set(diag, errno == EACCES ? ERR_DENIED : ERR_CLOSED,
 		    "%s", strerror(errno));
-		link_close(&conn);
+		admin_conn_close(&conn);
 		return e;
 	}
 	*ret = conn;
@@ -99,7 +99,7 @@ send_all(int fd, const char *at, size_t len, struct diag *diag)
 
 /* Passes received bytes to the TLS session and sends any records that it produces. */
 static enum err
-tls_feed(struct link *conn, const void *bytes, size_t len, struct buf *in,
+tls_feed(struct admin_conn *conn, const void *bytes, size_t len, struct buf *in,
     struct diag *diag)
 {
 	struct buf out = { 0 };
@@ -113,7 +113,7 @@ tls_feed(struct link *conn, const void *bytes, size_t len, struct buf *in,
 }
 
 enum err
-link_read(struct link *conn, int64_t deadline, struct buf *in,
+admin_conn_read(struct admin_conn *conn, int64_t deadline, struct buf *in,
     struct diag *diag)
 {
 	char bytes[READ_SIZE];
@@ -135,7 +135,8 @@ link_read(struct link *conn, int64_t deadline, struct buf *in,
 }
 
 enum err
-link_send(struct link *conn, const void *bytes, size_t len, struct diag *diag)
+admin_conn_send(struct admin_conn *conn, const void *bytes, size_t len,
+    struct diag *diag)
 {
 	struct buf out = { 0 };
 	enum err e;
@@ -150,7 +151,7 @@ link_send(struct link *conn, const void *bytes, size_t len, struct diag *diag)
 
 /* Performs the mutual TLS handshake and checks that the peer is a cluster member. */
 static enum err
-tls_handshake(struct link *conn, int64_t deadline, struct diag *diag)
+tls_handshake(struct admin_conn *conn, int64_t deadline, struct diag *diag)
 {
 	const struct pki_identity *identity;
 	char uri[PKI_URI_MAX];
@@ -158,7 +159,7 @@ tls_handshake(struct link *conn, int64_t deadline, struct diag *diag)
 	enum err e = tls_feed(conn, "", 0, &in, diag);
 
 	while (e == OK && pki_session_peer(conn->session) == NULL)
-		e = link_read(conn, deadline, &in, diag);
+		e = admin_conn_read(conn, deadline, &in, diag);
 	buf_fini(&in); /* a controller never sends data first */
 	if (e != OK)
 		return e;
@@ -191,7 +192,7 @@ split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
 		    server);
 	memcpy(host, from, (size_t)(end - from));
 	host[end - from] = '\0';
-	*ret_port = rest[0] == '\0' ? LINK_PORT_DEFAULT : rest + 1;
+	*ret_port = rest[0] == '\0' ? ADMIN_PORT_DEFAULT : rest + 1;
 	return OK;
 }
 
@@ -234,9 +235,9 @@ tcp_connect(const struct addrinfo *at, int64_t deadline, int *ret,
 /* Connects to one address and performs the TLS handshake. */
 static enum err
 connect_tls(const struct addrinfo *at, struct pki *pki, int64_t deadline,
-    struct link *ret, struct diag *diag)
+    struct admin_conn *ret, struct diag *diag)
 {
-	struct link conn = { .fd = -1 };
+	struct admin_conn conn = { .fd = -1 };
 	enum err e = tcp_connect(at, deadline, &conn.fd, diag);
 
 	if (e != OK)
@@ -246,7 +247,7 @@ connect_tls(const struct addrinfo *at, struct pki *pki, int64_t deadline,
 	if (e == OK)
 		*ret = conn;
 	else
-		link_close(&conn);
+		admin_conn_close(&conn);
 	return e;
 }
 
@@ -254,8 +255,8 @@ connect_tls(const struct addrinfo *at, struct pki *pki, int64_t deadline,
  * that drops packets cannot block the next. An authentication failure ends the
  * attempts. */
 enum err
-link_remote(const char *server, struct pki *pki, int64_t deadline,
-    struct link *ret, struct diag *diag)
+admin_conn_open_remote(const char *server, struct pki *pki, int64_t deadline,
+    struct admin_conn *ret, struct diag *diag)
 {
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
 	struct addrinfo *addresses = NULL, *at;

@@ -6,29 +6,29 @@
 #include "base/base.h"
 #include "net/pki/pki.h"
 
-#define LINK_PORT_DEFAULT "7415" /* default port of admin-address */
+#define ADMIN_PORT_DEFAULT "7415" /* default port of admin-address */
 
-struct link {
+struct admin_conn {
 	int fd; /* -1 if closed */
 	struct pki_session *session; /* NULL without TLS */
 };
 
 /* Connects to the Unix socket at `path`. Returns ERR_DENIED without permission,
  * ERR_INVAL if the path is too long and ERR_CLOSED for other failures. */
-MUST_CHECK enum err link_local(const char *path, struct link *ret,
+MUST_CHECK enum err admin_conn_open_local(const char *path, struct admin_conn *ret,
     struct diag *diag);
 /* Connects to HOST:PORT or HOST with the credentials in `pki`, which it
  * borrows, and verifies that the peer is a member of the same cluster. Returns
  * ERR_INVAL, ERR_DENIED, ERR_TIMEOUT or ERR_CLOSED. */
-MUST_CHECK enum err link_remote(const char *server, struct pki *pki,
-    int64_t deadline, struct link *ret, struct diag *diag);
-void link_close(struct link *conn); /* accepts a closed connection */
+MUST_CHECK enum err admin_conn_open_remote(const char *server, struct pki *pki,
+    int64_t deadline, struct admin_conn *ret, struct diag *diag);
+void admin_conn_close(struct admin_conn *conn); /* accepts a closed connection */
 
 /* Sends all bytes. Returns ERR_CLOSED if the connection fails. */
-MUST_CHECK enum err link_send(struct link *conn, const void *bytes, size_t len,
-    struct diag *diag);
+MUST_CHECK enum err admin_conn_send(struct admin_conn *conn, const void *bytes,
+    size_t len, struct diag *diag);
 /* Waits for data and appends it to `in`. It may append nothing, for example
  * during the TLS handshake. Returns ERR_CLOSED, ERR_DENIED, or ERR_TIMEOUT at
  * `deadline` (0 means none). */
-MUST_CHECK enum err link_read(struct link *conn, int64_t deadline,
+MUST_CHECK enum err admin_conn_read(struct admin_conn *conn, int64_t deadline,
     struct buf *in, struct diag *diag);

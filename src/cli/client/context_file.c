@@ -300,7 +300,7 @@ selected_name(const struct context *flags)
 }
 
 const char *
-contexts_overruled(void)
+contexts_env_override(void)
 {
 	static const char *const names[] = { "REGENT_SERVER", "REGENT_SOCKET",
 		"REGENT_CONTEXT" };
@@ -312,7 +312,7 @@ contexts_overruled(void)
 }
 
 bool
-contexts_are_all(const struct context *flags)
+contexts_selects_all(const struct context *flags)
 {
 	const char *name = selected_name(flags);
 
@@ -346,7 +346,7 @@ load_context(struct arena *arena, const char *name, struct context *ret,
 }
 
 enum err
-contexts_choose(struct arena *arena, const struct context *flags,
+contexts_resolve(struct arena *arena, const struct context *flags,
     struct context *ret, struct diag *diag)
 {
 	const char *name = selected_name(flags);

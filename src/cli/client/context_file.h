@@ -58,11 +58,11 @@ MUST_CHECK enum err contexts_check_name(struct str name, struct diag *diag);
 struct context *contexts_find(struct contexts *contexts, const char *name);
 /* Returns the name of an environment variable that takes precedence over the
  * current context, or NULL if none is set. */
-const char *contexts_overruled(void);
+const char *contexts_env_override(void);
 /* Returns true if `flags` and the environment select all contexts. */
-bool contexts_are_all(const struct context *flags);
+bool contexts_selects_all(const struct context *flags);
 /* Resolves the endpoint of a single-cluster command. The precedence is `flags`,
  * the environment, the current context and the default socket. Returns
  * ERR_NOTFOUND for an unknown context and ERR_INVAL for unusable settings. */
-MUST_CHECK enum err contexts_choose(struct arena *arena,
+MUST_CHECK enum err contexts_resolve(struct arena *arena,
     const struct context *flags, struct context *ret, struct diag *diag);

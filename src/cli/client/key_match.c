@@ -12,7 +12,7 @@ enum {
 };
 
 bool
-keys_is_whole(const char *text)
+key_is_complete(const char *text)
 {
 	unsigned slashes = 0;
 
@@ -22,7 +22,7 @@ keys_is_whole(const char *text)
 }
 
 const char *
-keys_list(const struct command *command)
+key_list_request(const struct command *command)
 {
 	return strstr(command->name, "circuit") != NULL ? "circuit list" :
 							  "target list";
@@ -48,7 +48,7 @@ key_matches(struct str key, const char *text, bool fuzzy)
 	if (fuzzy)
 		return str_distance(last_segment(key), last_segment(typed)) <=
 		    EDITS_MAX &&
-		    (!keys_is_whole(text) ||
+		    (!key_is_complete(text) ||
 			str_distance(key, typed) <= EDITS_MAX);
 	return key.len > typed.len && str_ends_with(key, typed) &&
 	    key.p[key.len - typed.len - 1] == '/';
@@ -84,7 +84,7 @@ out:
 }
 
 void
-keys_propose(const struct client_options *options, struct arena *arena,
+key_print_suggestions(const struct client_options *options, struct arena *arena,
     const char *text, const char *list)
 {
 	struct buf out = { 0 };
@@ -96,17 +96,17 @@ keys_propose(const struct client_options *options, struct arena *arena,
 	for (unsigned i = 0; i < n; i++)
 		buf_printf(&out, "Did you mean " STR_FMT "?\n",
 		    STR_ARG(keys[i]));
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
 enum exit_code
-keys_whole(const struct client_options *options, struct arena *arena,
+key_expand(const struct client_options *options, struct arena *arena,
     const char *text, const char *list, const char **ret)
 {
 	struct str keys[SUGGESTIONS_MAX];
 	unsigned n = 0;
-	enum exit_code code = keys_is_whole(text) ?
+	enum exit_code code = key_is_complete(text) ?
 	    EXIT_OK :
 	    find_matches(options, arena, text, list, keys, &n);
 

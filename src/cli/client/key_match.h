@@ -4,15 +4,15 @@
 #include "cli/client/client.h"
 
 /* Returns true if `text` has all parts of REGION/NAMESPACE/KIND/NAME. */
-bool keys_is_whole(const char *text);
+bool key_is_complete(const char *text);
 /* Returns the list request for the kind of object that `command` handles:
  * "target list" or "circuit list". */
-const char *keys_list(const struct command *command);
+const char *key_list_request(const struct command *command);
 /* Expands an abbreviated key. Sets `*ret` to the only key from the request
  * `list` that ends with `text`, or to `text` if there is no unique match. Fails
  * only if the request fails. */
-MUST_CHECK enum exit_code keys_whole(const struct client_options *options,
+MUST_CHECK enum exit_code key_expand(const struct client_options *options,
     struct arena *arena, const char *text, const char *list, const char **ret);
 /* Prints keys from the request `list` that resemble `text` to standard error. */
-void keys_propose(const struct client_options *options, struct arena *arena,
-    const char *text, const char *list);
+void key_print_suggestions(const struct client_options *options,
+    struct arena *arena, const char *text, const char *list);

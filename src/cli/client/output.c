@@ -34,7 +34,7 @@ show_time(struct value value, struct buf *out)
 }
 
 const char *
-show_time_kept(struct arena *arena, int64_t ns)
+show_time_string(struct arena *arena, int64_t ns)
 {
 	struct buf text = { 0 };
 	const char *copy;
@@ -78,8 +78,8 @@ show_json(const struct client_options *options, struct value value)
 {
 	struct buf out = { 0 };
 
-	if (options->shown != NULL) {
-		*options->shown = value;
+	if (options->json_out != NULL) {
+		*options->json_out = value;
 		return;
 	}
 	output_to_json("", value, JSON_INDENT, &out);
@@ -99,7 +99,7 @@ end_row(struct buf *out)
 }
 
 void
-rows_text(struct value rows, const struct show_column columns[],
+show_table_text(struct value rows, const struct show_column columns[],
     struct buf *out)
 {
 	size_t widths[SHOW_COLUMNS_MAX] = { 0 }, c;
@@ -139,7 +139,7 @@ show_rows(const struct client_options *options, struct value rows,
 		show_json(options, rows);
 		return;
 	}
-	rows_text(rows, columns, &out);
+	show_table_text(rows, columns, &out);
 	command_print(&out);
 	buf_fini(&out);
 }
@@ -221,7 +221,7 @@ void
 show_truncated(const struct client_options *options, int n_rows)
 {
 	if (!options->json)
-		IGNORE_RESULT(client_complain(EXIT_OK,
+		IGNORE_RESULT(client_error(EXIT_OK,
 		    "showing the newest %d entries; use --limit to see more",
 		    n_rows));
 }

@@ -33,8 +33,8 @@ chart_scale(const struct chart *chart)
 
 	for (size_t i = 0; i < chart->n_lines; i++)
 		range_add(&scale, chart, i);
-	if (chart->words != NULL)
-		while (chart->words[(size_t)scale.high + 1] != NULL)
+	if (chart->labels != NULL)
+		while (chart->labels[(size_t)scale.high + 1] != NULL)
 			scale.high++;
 	if (scale.high <= scale.low)
 		scale.high = scale.low + 1;
@@ -51,8 +51,8 @@ scale_point(const struct range *scale, double point, double max)
 static void
 add_point(const struct chart *chart, double point, struct buf *out)
 {
-	if (chart->words != NULL)
-		buf_add_c(out, chart->words[(size_t)point]);
+	if (chart->labels != NULL)
+		buf_add_c(out, chart->labels[(size_t)point]);
 	else
 		buf_printf(out, fabs(point) >= 100 ? "%.0f" : "%.3g", point);
 }

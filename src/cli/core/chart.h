@@ -21,7 +21,7 @@ struct chart {
 	struct chart_line lines[CHART_LINES_MAX];
 	size_t n_lines;
 	size_t n; /* points per line */
-	const char *const *words; /* labels for the values 0, 1, ...; NULL if numeric */
+	const char *const *labels; /* labels for the values 0, 1, ...; NULL if numeric */
 };
 
 /* Labels of the circuit states from bottom to top, for use as `chart.labels`. */

@@ -33,7 +33,7 @@ command_usage(const struct command *command, const char *fmt, ...)
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
 	buf_printf(&text, "\nRun 'regent%s%s --help' for usage.\n", space, name);
-	command_complain(&text);
+	command_print_error(&text);
 	buf_fini(&text);
 	return EXIT_USAGE;
 }
@@ -52,7 +52,7 @@ command_print(struct buf *text)
 }
 
 void
-command_complain(struct buf *text)
+command_print_error(struct buf *text)
 {
 	struct diag diag = { 0 };
 
@@ -61,7 +61,7 @@ command_complain(struct buf *text)
 }
 
 bool
-command_has_colours(void)
+command_use_color(void)
 {
 	const char *term = getenv("TERM"), *no_color = getenv("NO_COLOR");
 

@@ -75,7 +75,7 @@ enum exit_code command_unknown(const struct command *parent, const char *word);
  * the write fails, for example on a closed pipe while SIGPIPE is ignored. */
 void command_print(struct buf *text);
 /* Writes the buffer to standard error and clears it. Ignores write errors. */
-void command_complain(struct buf *text);
+void command_print_error(struct buf *text);
 /* Returns true if standard output is a terminal that supports color and
  * NO_COLOR is not set. */
-bool command_has_colours(void);
+bool command_use_color(void);

@@ -35,7 +35,7 @@ read_file(const char *path, struct buf *text, struct diag *diag)
 }
 
 enum err
-policy_text(struct arena *arena, const char *path, struct str *ret,
+input_file_read(struct arena *arena, const char *path, struct str *ret,
     struct diag *diag)
 {
 	struct buf text = { 0 };

@@ -171,7 +171,7 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 		avec_push(arena, list, text);
 		list->given = true;
 		return OK;
-	case OPTION_WORDS:
+	case OPTION_COMMA_LIST:
 		read_comma_list(arena, text, list);
 		list->given = true;
 		return OK;
@@ -186,7 +186,7 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 		return read_choice(option, text, field, diag);
 	case OPTION_PICK:
 		return read_pick(option, text, field, diag);
-	case OPTION_REFUSED:
+	case OPTION_UNSUPPORTED:
 		break;
 	}
 	return OK;
@@ -201,7 +201,7 @@ struct parser {
 	const char *const *words;
 	size_t n, i;
 	void *values;
-	struct option_line line;
+	struct parsed_args line;
 	struct diag *diag;
 };
 
@@ -213,7 +213,7 @@ apply_option(struct parser *r, const struct option *option, const char *text)
 		r->line.help = true;
 		return OK;
 	}
-	if (option->kind == OPTION_REFUSED)
+	if (option->kind == OPTION_UNSUPPORTED)
 		return err_set(r->diag, ERR_INVAL, "--%s: %s", option->name,
 		    option->help);
 	if (text == NULL && option->kind != OPTION_FLAG) {
@@ -269,8 +269,8 @@ read_short(struct parser *r, const char *word)
 }
 
 enum err
-options_read(struct arena *arena, const struct option *table,
-    const char *const *words, size_t n, void *values, struct option_line *ret,
+options_parse(struct arena *arena, const struct option *table,
+    const char *const *words, size_t n, void *values, struct parsed_args *ret,
     struct diag *diag)
 {
 	struct parser r = { .arena = arena, .table = table, .words = words,

@@ -13,14 +13,14 @@ enum option_kind {
 	OPTION_FLAG, /* bool */
 	OPTION_TEXT, /* const char * */
 	OPTION_LIST, /* struct option_list; repeatable */
-	OPTION_WORDS, /* struct option_list; repeatable and comma-separated */
+	OPTION_COMMA_LIST, /* struct option_list; repeatable and comma-separated */
 	OPTION_NUMBER, /* uint64_t below UINT64_MAX, which can mean "unset" */
 	OPTION_ORDINAL, /* uint64_t of at least 1, so 0 can mean "unset" */
 	OPTION_DURATION, /* int64_t nanoseconds, from 500ms, 2m30s or 1d */
 	OPTION_UNTIL, /* int64_t nanoseconds from now until the given time */
 	OPTION_CHOICE, /* unsigned index into `choices` */
 	OPTION_PICK, /* array of bool, true only for the selected choice */
-	OPTION_REFUSED, /* an OPA flag that is rejected; `help` is the reason */
+	OPTION_UNSUPPORTED, /* an OPA flag that is rejected; `help` is the reason */
 };
 
 struct option_list {
@@ -39,7 +39,7 @@ struct option {
 	const char *const *choices; /* NULL-terminated; for OPTION_CHOICE and OPTION_PICK */
 };
 
-struct option_line {
+struct parsed_args {
 	const char **args; /* positional arguments */
 	size_t n_args;
 	bool help; /* -h or --help was given */
@@ -48,9 +48,9 @@ struct option_line {
 /* Parses the `n` arguments in `words` into `values`, the command's options
  * struct, which must already hold its defaults. Strings are borrowed from
  * `words`. Returns ERR_INVAL for an unknown flag or an invalid value. */
-MUST_CHECK enum err options_read(struct arena *arena,
+MUST_CHECK enum err options_parse(struct arena *arena,
     const struct option *table, const char *const *words, size_t n,
-    void *values, struct option_line *ret, struct diag *diag);
+    void *values, struct parsed_args *ret, struct diag *diag);
 
 /* Returns how many leading arguments are flags from `table` or their values.
  * main.c uses it to accept global flags before the command name. */

@@ -4,7 +4,7 @@
 #include "regent/version.h"
 
 static const struct option version_table[] = {
-	{ "check", 'c', OPTION_REFUSED, 0, NULL,
+	{ "check", 'c', OPTION_UNSUPPORTED, 0, NULL,
 	    "not supported: regent does not check for updates", NULL },
 	{ 0 },
 };

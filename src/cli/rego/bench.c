@@ -72,7 +72,7 @@ static const struct option bench_table[] = {
 	    "(repeatable, default input)", NULL },
 	{ "e2e", 0, OPTION_FLAG, AT(e2e), NULL,
 	    "Benchmark end to end against a local HTTP server", NULL },
-	POLICY_REFUSED("config-file", 'c', NO_CONFIG),
+	POLICY_UNSUPPORTED("config-file", 'c', NO_CONFIG),
 	POLICY_UNUSED("shutdown-grace-period", 0, struct bench_options, unused),
 	POLICY_UNUSED("shutdown-wait-period", 0, struct bench_options, unused),
 	POLICY_UNUSED_FLAG("optimize-store-for-read-speed",
@@ -124,11 +124,11 @@ read_texts(struct bench *b, struct str *ret_query)
 
 	if (!options->stdin_query)
 		*ret_query = str_from_c(b->call->args[0]);
-	else if (policy_text(arena, "-", ret_query, &diag) != OK)
+	else if (input_file_read(arena, "-", ret_query, &diag) != OK)
 		return add_diag(b, "", &diag);
 	if (input == NULL)
 		return OK;
-	if (policy_text(arena, input, &text, &diag) != OK)
+	if (input_file_read(arena, input, &text, &diag) != OK)
 		return add_diag(b, "", &diag);
 	if (load_input(arena, text, &b->eval.input, &diag) != OK)
 		return add_diag(b, "unable to parse input: ", &diag);
@@ -171,7 +171,7 @@ prepare(struct bench *b)
 		    &b->errors);
 	if (e == OK)
 		e = policy_read(b->call->arena, &paths, &load, &b->errors);
-	load_guard(&load, &opts);
+	load_set_conflict_check(&load, &opts);
 	if (e == OK)
 		e = rego_compile(load.sources.items, load.sources.n, &opts,
 		    &b->policy, &b->errors);
@@ -184,19 +184,20 @@ prepare(struct bench *b)
 }
 
 static enum err
-evaluate(void *data, struct measured *stats)
+evaluate(void *data, struct measure_stats *stats)
 {
 	struct bench *b = data;
 	const struct tool_unknowns opts = { .refs = b->options->unknowns.items,
 		.n_refs = b->options->unknowns.n };
 	struct rego_results results = { 0 };
-	struct tool_rest rest = { 0 };
+	struct tool_residual rest = { 0 };
 	enum err e;
 
 	arena_reset(b->arena);
 	b->eval.now_ns = clock_wall_ns();
 	e = b->options->partial ?
-	    tool_rest(b->query, &opts, &b->eval, b->arena, &rest, &b->errors) :
+	    tool_partial_eval(b->query, &opts, &b->eval, b->arena, &rest,
+		&b->errors) :
 	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
 	stats->bytes += arena_bytes(b->arena);
 	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {
@@ -250,7 +251,7 @@ is_document(struct str query)
 		ptrdiff_t dot = str_find(query, STR("."), at);
 		size_t end = dot < 0 ? query.len : (size_t)dot;
 
-		names = str_is_word(str_from(query.p + at, end - at));
+		names = str_is_identifier(str_from(query.p + at, end - at));
 		at = end + 1;
 	}
 	return names;
@@ -312,7 +313,7 @@ build_request(const struct bench *b, const char *socket)
 
 /* Records the server's timers. With --fail, an undefined result is an error. */
 static enum err
-record_response(struct bench *b, struct str body, struct measured *stats)
+record_response(struct bench *b, struct str body, struct measure_stats *stats)
 {
 	struct value response = VALUE_UNDEF, metrics, result;
 	int64_t n;
@@ -334,7 +335,7 @@ record_response(struct bench *b, struct str body, struct measured *stats)
 }
 
 static enum err
-send_request(void *data, struct measured *stats)
+send_request(void *data, struct measure_stats *stats)
 {
 	struct bench *b = data;
 	const struct rego_net *net = b->eval.host->net;
@@ -358,7 +359,7 @@ static MUST_CHECK enum err
 await_server(struct bench *b, pid_t pid)
 {
 	int64_t until = clock_mono_ns() + START_MAX_S * NS_PER_S;
-	struct measured unused = { 0 };
+	struct measure_stats unused = { 0 };
 	int status;
 
 	while (access(buf_cstr(&b->socket), F_OK) != 0) {
@@ -379,11 +380,11 @@ static MUST_CHECK enum err
 run_all(struct bench *b)
 {
 	const struct bench_options *options = b->options;
-	const struct measure_how opts = { .memory = options->memory,
+	const struct measure_options opts = { .memory = options->memory,
 		.histogram = !options->metrics ? NULL :
 		    options->partial ? "timer_rego_partial_eval_ns" : MEASURE_TIMER };
 	struct buf out = { 0 };
-	struct measured measured;
+	struct measure_stats measured;
 	enum err e = OK;
 
 	for (uint64_t i = 0; i < options->count && e == OK; i++) {
@@ -436,7 +437,7 @@ print_errors(struct bench *b)
 		command_print(&out);
 	} else {
 		report_errors(&b->errors, false, &out);
-		command_complain(&out);
+		command_print_error(&out);
 	}
 	buf_fini(&out);
 	return EXIT_FAILED;

@@ -4,18 +4,18 @@
 
 enum {
 	N_MAX = 1000000000, /* as in Go's testing package */
-	FIGURES_MAX = MEASURE_SERIES_MAX * TIMES__FIGURES,
+	FIGURES_MAX = MEASURE_SERIES_MAX * TIMES__STATISTICS,
 };
 
 /* -- Measuring ------------------------------------------------------------ */
 
 static MUST_CHECK enum err
-measure_n(measure_fn *once, void *data, uint64_t n, struct measured *m)
+measure_n(measure_fn *once, void *data, uint64_t n, struct measure_stats *m)
 {
 	uint64_t allocs = mem_count();
 	enum err e = OK;
 
-	*m = (struct measured){ 0 };
+	*m = (struct measure_stats){ 0 };
 	while (m->times.n < n && e == OK) {
 		int64_t start = clock_mono_ns();
 		uint64_t ns;
@@ -30,7 +30,7 @@ measure_n(measure_fn *once, void *data, uint64_t n, struct measured *m)
 }
 
 enum err
-measure(measure_fn *once, void *data, struct measured *ret)
+measure(measure_fn *once, void *data, struct measure_stats *ret)
 {
 	uint64_t n = 1;
 
@@ -48,7 +48,8 @@ measure(measure_fn *once, void *data, struct measured *ret)
 }
 
 void
-measure_add(struct measured *m, struct arena *arena, struct str name, uint64_t value)
+measure_add(struct measure_stats *m, struct arena *arena, struct str name,
+    uint64_t value)
 {
 	size_t i = 0;
 
@@ -70,19 +71,19 @@ struct figure {
 
 static size_t
 distribution(struct times *times, const char *name, struct arena *arena,
-    struct figure out[TIMES__FIGURES])
+    struct figure out[TIMES__STATISTICS])
 {
-	struct times_figures figures = times_figures(times);
+	struct times_stats figures = times_summarize(times);
 
-	for (size_t i = 0; i < TIMES__FIGURES; i++)
+	for (size_t i = 0; i < TIMES__STATISTICS; i++)
 		out[i] = (struct figure){ arena_printf(arena,
 		    "histogram_%s_%s", name, times_names[i]),
 			figures.values[i] };
-	return TIMES__FIGURES;
+	return TIMES__STATISTICS;
 }
 
 static size_t
-timer(const struct measured *m, const struct measure_how *opts,
+timer(const struct measure_stats *m, const struct measure_options *opts,
     struct arena *arena, struct figure *out)
 {
 	if (opts->timer == NULL)
@@ -106,7 +107,7 @@ format_number(struct arena *arena, double x)
 }
 
 static void
-add_json(const struct measured *m, const struct measure_how *opts,
+add_json(const struct measure_stats *m, const struct measure_options *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *json)
 {
@@ -125,8 +126,8 @@ add_json(const struct measured *m, const struct measure_how *opts,
 }
 
 void
-measure_json(const struct measured *measured, const struct measure_how *opts,
-    struct arena *arena, struct buf *out)
+measure_json(const struct measure_stats *measured,
+    const struct measure_options *opts, struct arena *arena, struct buf *out)
 {
 	struct figure figure;
 
@@ -135,7 +136,7 @@ measure_json(const struct measured *measured, const struct measure_how *opts,
 }
 
 static void
-print_json(const struct measured *m, const struct measure_how *opts,
+print_json(const struct measure_stats *m, const struct measure_options *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *out)
 {
@@ -148,7 +149,7 @@ print_json(const struct measured *m, const struct measure_how *opts,
 }
 
 static void
-print_gobench(const struct measured *m, const struct measure_how *opts,
+print_gobench(const struct measure_stats *m, const struct measure_options *opts,
     const char *name, const struct figure *figures, size_t n,
     struct arena *arena, struct buf *out)
 {
@@ -183,7 +184,7 @@ add_rule(const char *left, const char *middle, const char *right, size_t names,
 }
 
 static void
-print_pretty(const struct measured *m, const struct measure_how *opts,
+print_pretty(const struct measure_stats *m, const struct measure_options *opts,
     const struct figure *figures, size_t n, struct arena *arena,
     struct buf *out)
 {
@@ -217,7 +218,7 @@ print_pretty(const struct measured *m, const struct measure_how *opts,
 }
 
 void
-measure_print(struct measured *measured, const struct measure_how *opts,
+measure_print(struct measure_stats *measured, const struct measure_options *opts,
     enum measure_format format, const char *name, struct arena *arena,
     struct buf *out)
 {

@@ -58,7 +58,7 @@ static const struct option build_table[] = {
 	POLICY_UNUSED_FLAG("wasm-include-print", struct build_options, unused),
 	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
 	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
-	POLICY_REFUSED("plan-addons", 0,
+	POLICY_UNSUPPORTED("plan-addons", 0,
 	    "not supported: a plan contains only what its entrypoints need"),
 	{ 0 },
 };
@@ -76,7 +76,7 @@ struct builder {
 	struct diag diag; /* any other error */
 	VEC(struct rego_source) sources; /* `file` is the name shown in errors */
 	VEC(const char *) bundle_paths; /* path of each source in the bundle */
-	struct bundle_places places;
+	struct bundle_prefixes places;
 	VEC(struct bundle) bundles;
 	struct value data, manifest;
 	struct str plan; /* p is NULL without a plan */
@@ -135,7 +135,7 @@ warn_ignored_manifests(const struct builder *b)
 		    "-b flag not specified. Manifest will be ignored.\n",
 		    path);
 	}
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -175,7 +175,7 @@ read_files(struct builder *b)
  * its own prefix. */
 static MUST_CHECK enum err
 read_bundle(struct builder *b, const char *path, bool alone,
-    const struct bundle_how *opts)
+    const struct bundle_options *opts)
 {
 	const char *prefix = "";
 	struct bundle bundle;
@@ -187,13 +187,14 @@ read_bundle(struct builder *b, const char *path, bool alone,
 		return err_set(&b->diag, ERR_NOTFOUND,
 		    "load error: error reading \"%s\": stat %s: "
 		    "no such file or directory", path, path);
-	if (bundle_read_how(b->arena, path, opts, &bundle, &inner) != OK) {
+	if (bundle_read_with(b->arena, path, opts, &bundle, &inner) != OK) {
 		diag_format(&inner, text, sizeof(text));
 		return err_set(&b->diag, ERR_REFUSED,
 		    "load error: bundle %s: %s", path, text);
 	}
 	if (!alone &&
-	    bundle_place(b->arena, &b->places, path, &prefix, &b->diag) != OK)
+	    bundle_assign_prefix(b->arena, &b->places, path, &prefix,
+		&b->diag) != OK)
 		return ERR_REFUSED;
 	for (size_t i = 0; i < bundle.n_sources; i++) {
 		struct rego_source source = bundle.sources[i];
@@ -306,7 +307,7 @@ merge(struct builder *b)
 static MUST_CHECK enum err
 read_bundles(struct builder *b)
 {
-	struct bundle_how opts = { .empty = true,
+	struct bundle_options opts = { .empty = true,
 		.links = b->options->links,
 		.ignore = b->options->policy.ignore.items,
 		.n_ignore = b->options->policy.ignore.n };
@@ -317,7 +318,7 @@ read_bundles(struct builder *b)
 
 	roots_warn_above(b->arena, b->call->args, b->call->n_args, &opts,
 	    &warnings);
-	command_complain(&warnings);
+	command_print_error(&warnings);
 	buf_fini(&warnings);
 	e = signing_verifier(b->arena, &b->options->signing, &opts.verifier,
 	    &b->diag);
@@ -364,7 +365,7 @@ static MUST_CHECK enum err
 optimize(struct builder *b)
 {
 	const struct rego_options options = compile_options(b);
-	struct tool_optimize opts = { .options = &options,
+	struct tool_optimize_options opts = { .options = &options,
 		.level = (unsigned)MIN(b->options->optimize, UINT64_C(2)),
 		.data = b->data,
 		.entries = b->options->entrypoints.items,
@@ -396,7 +397,7 @@ add_plan(struct builder *b)
 		    targets[b->options->target]);
 	if (b->options->target != TARGET_PLAN)
 		return OK;
-	e = tool_export(b->sources.items, b->sources.n, &opts, entries->items,
+	e = tool_export_plan(b->sources.items, b->sources.n, &opts, entries->items,
 	    entries->n, &text, &b->errors);
 	b->plan = str_from(arena_strndup(b->arena, text.data, text.len),
 	    text.len);
@@ -484,7 +485,7 @@ print_errors(struct builder *b)
 	if (b->errors.list.n == 0)
 		return signing_failed(&b->diag);
 	buf_printf(&out, "error: %s", b->error_prefix);
-	policy_tell_errors(&b->errors, b->options->bundle, &out);
+	policy_format_errors(&b->errors, b->options->bundle, &out);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;

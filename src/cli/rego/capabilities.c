@@ -34,12 +34,12 @@ capabilities_run(const struct call *call)
 	enum err e = OK;
 
 	if (options->version != NULL && !options->v0) {
-		if (!tool_capabilities_of(options->version, &out))
+		if (!tool_capabilities_for_release(options->version, &out))
 			e = err_set(&diag, ERR_NOTFOUND, "no capabilities for "
 			    "version %s: known versions are v0.17.0 to %s",
 			    options->version, TOOL_CAPABILITIES_VERSION);
 	} else if (options->version == NULL && options->file != NULL) {
-		e = policy_text(call->arena, options->file, &text, &diag);
+		e = input_file_read(call->arena, options->file, &text, &diag);
 		if (e == OK)
 			e = tool_capabilities_file(call->arena, text, &out,
 			    &diag);

@@ -64,7 +64,7 @@ check_run(const struct call *call)
 	struct policy_options policy_options = options->policy;
 	struct policy_bundles bundles = { 0 };
 	struct policy_paths paths = { .options = &policy_options,
-		.kept = &bundles,
+		.loaded_bundles = &bundles,
 		.only_rego = !options->bundle, .roots = POLICY_ROOTS_MERGED };
 	struct rego_options opts = { .strict = options->strict, .only_check = true,
 		.borrow = true, .print = true, .host = true,
@@ -81,7 +81,7 @@ check_run(const struct call *call)
 	if (policy_capabilities(call->arena, &options->policy,
 	    &opts.capabilities, &diag) != OK)
 		return command_usage(&command_check, "%s", diag.text);
-	arena_spare(call->arena);
+	arena_use_small_blocks(call->arena);
 	paths.capabilities = opts.capabilities;
 	policy_options.compatible[REGO_V0] &= !options->both;
 	if (options->bundle)
@@ -98,7 +98,8 @@ check_run(const struct call *call)
 	/* Explicit schemas or capabilities mean that the policies do not take
 	 * Regent's inputs. */
 	if (e == OK && options->schema == NULL && opts.capabilities == NULL) {
-		code = inputs_add(call->arena, &paths, options->region, &opts);
+		code = input_schemas_add(call->arena, &paths, options->region,
+		    &opts);
 		if (code != EXIT_OK)
 			return code;
 	}
@@ -117,8 +118,8 @@ check_run(const struct call *call)
 	if (options->format == CHECK_JSON)
 		report_errors_json(&errors, &out);
 	else
-		policy_tell_errors(&errors, options->bundle, &out);
-	command_complain(&out);
+		policy_format_errors(&errors, options->bundle, &out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }

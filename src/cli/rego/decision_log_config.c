@@ -138,7 +138,7 @@ copy_or_null(struct arena *arena, struct str text)
 
 static enum err
 configure(struct arena *arena, const struct settings *s,
-    struct ledger_config *ret_logger, struct opa_log *ret_log,
+    struct decision_log_config *ret_logger, struct opa_log *ret_log,
     struct diag *diag)
 {
 	const char *url = copy_or_null(arena, s->url);
@@ -158,7 +158,7 @@ configure(struct arena *arena, const struct settings *s,
 	*ret_log = (struct opa_log){ .console = s->console,
 		.mask = path_to_query(arena, s->mask),
 		.drop = path_to_query(arena, s->drop) };
-	*ret_logger = (struct ledger_config){
+	*ret_logger = (struct decision_log_config){
 		.to = url != NULL ? url : s->console ? "-" : "",
 		.stream = STDERR_FILENO,
 		.resource = copy_or_null(arena, s->resource),
@@ -171,9 +171,9 @@ configure(struct arena *arena, const struct settings *s,
 }
 
 enum err
-logging_read(struct arena *arena, struct value config, const char *supported,
-    struct ledger_config *ret_logger, struct opa_log *ret_log,
-    struct diag *diag)
+decision_log_config_read(struct arena *arena, struct value config,
+    const char *supported, struct decision_log_config *ret_logger,
+    struct opa_log *ret_log, struct diag *diag)
 {
 	struct settings s = { .delay_min_s = DELAY_MIN_S,
 		.delay_max_s = DELAY_MAX_S, .upload = UPLOAD_MAX,
@@ -188,6 +188,6 @@ logging_read(struct arena *arena, struct value config, const char *supported,
 	if (e == OK)
 		e = configure(arena, &s, ret_logger, ret_log, diag);
 	if (e == OK)
-		ret_log->labels = configuration_get(config, "labels");
+		ret_log->labels = opa_config_get(config, "labels");
 	return e;
 }

@@ -9,6 +9,7 @@
 /* Reads the log's destination and its mask and drop policies from `config`.
  * Strings are allocated in `arena`. Returns ERR_INVAL for any unsupported key,
  * so that none is silently ignored; the error lists the `supported` keys. */
-MUST_CHECK enum err logging_read(struct arena *arena, struct value config,
-    const char *supported, struct ledger_config *ret_logger,
-    struct opa_log *ret_log, struct diag *diag);
+MUST_CHECK enum err decision_log_config_read(struct arena *arena,
+    struct value config, const char *supported,
+    struct decision_log_config *ret_logger, struct opa_log *ret_log,
+    struct diag *diag);

@@ -45,11 +45,11 @@ deps_run(const struct call *call)
 		    str_from_c(call->args[0]), &deps, &loading, &errors);
 	if (e != OK) {
 		if (loading)
-			policy_tell_errors(&errors, options->bundles.n > 0,
+			policy_format_errors(&errors, options->bundles.n > 0,
 			    &out);
 		else
 			report_errors(&errors, false, &out);
-		command_complain(&out);
+		command_print_error(&out);
 	} else {
 		if (options->format == DEPS_JSON)
 			tool_deps_json(&deps, &out);

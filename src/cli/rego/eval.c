@@ -76,7 +76,7 @@ static const struct option eval_table[] = {
 	    "Disable early exit in traces and profiles", NULL },
 	{ "profile", 0, OPTION_FLAG, AT(profile), NULL,
 	    "Report evaluation counts and times per expression", NULL },
-	{ "profile-sort", 0, OPTION_WORDS, AT(profile_sort), "KEY,...",
+	{ "profile-sort", 0, OPTION_COMMA_LIST, AT(profile_sort), "KEY,...",
 	    "Sort the profile by total_time_ns, num_eval, num_redo, "
 	    "num_gen_expr, file or line",
 	    NULL },
@@ -84,7 +84,7 @@ static const struct option eval_table[] = {
 	    "Show at most N profile rows (default 10)", NULL },
 	{ "coverage", 0, OPTION_FLAG, AT(coverage), NULL,
 	    "Report policy coverage", NULL },
-	{ "coverage-runs", 0, OPTION_WORDS, AT(coverage_runs), "KIND,...",
+	{ "coverage-runs", 0, OPTION_COMMA_LIST, AT(coverage_runs), "KIND,...",
 	    "Report why code was not covered: index_excluded, early_exit, or "
 	    "an empty list",
 	    NULL },
@@ -155,10 +155,10 @@ struct evaluation {
 	struct rego_query *query;
 	struct rego_eval eval;
 	struct rego_host host; /* used by `eval` */
-	struct rego_asked host_cache; /* caches host function results */
+	struct rego_net_memo host_cache; /* caches host function results */
 	struct buf printed;
 	struct rego_results results;
-	struct tool_rest residual; /* replaces `results` with --partial */
+	struct tool_residual residual; /* replaces `results` with --partial */
 	struct stopwatch watch;
 	struct trace_log log;
 	struct profile profile;
@@ -182,7 +182,7 @@ print_diag(const struct diag *diag, const char *prefix)
 		    diag->text);
 	else
 		buf_printf(&text, "%s%s\n", prefix, diag->text);
-	command_complain(&text);
+	command_print_error(&text);
 	buf_fini(&text);
 	return ERR_INVAL;
 }
@@ -194,7 +194,7 @@ print_schema_errors(struct evaluation *ev)
 	struct buf text = { 0 };
 
 	report_errors(&ev->errors, true, &text);
-	command_complain(&text);
+	command_print_error(&text);
 	buf_fini(&text);
 	ev->errors.list.n = 0;
 	return ERR_INVAL;
@@ -219,7 +219,7 @@ read_input(struct evaluation *ev)
 
 	if (path == NULL || path[0] == '\0')
 		return OK;
-	if (policy_text(ev->call->arena, path, &text, &diag) != OK)
+	if (input_file_read(ev->call->arena, path, &text, &diag) != OK)
 		return print_diag(&diag, "");
 	if (load_input(ev->call->arena, text, &ev->eval.input, &diag) != OK)
 		return print_diag(&diag, "unable to parse input: ");
@@ -233,7 +233,7 @@ read_query(struct evaluation *ev, struct str *ret)
 
 	if (!ev->options->stdin_query)
 		*ret = str_from_c(ev->call->args[0]);
-	else if (policy_text(ev->call->arena, "-", ret, &diag) != OK)
+	else if (input_file_read(ev->call->arena, "-", ret, &diag) != OK)
 		return print_diag(&diag, "");
 	return OK;
 }
@@ -278,7 +278,7 @@ run_coverage_passes(struct evaluation *ev)
 		struct rego_errors errors = { .arena = ev->call->arena };
 		struct rego_results results;
 
-		if (!ev->cover.wanted[i])
+		if (!ev->cover.enabled[i])
 			continue;
 		eval.trace = &ev->cover.sets[i].sink;
 		eval.meter = NULL;
@@ -333,9 +333,9 @@ compile(struct evaluation *ev, struct str query)
 	else if (paths.n_bundles > 0)
 		stopwatch_lap(&ev->watch, "rego_load_bundles");
 	if (ev->load.data_ns > 0)
-		stopwatch_part(&ev->watch, "rego_data_parse", ev->load.data_ns);
+		stopwatch_record(&ev->watch, "rego_data_parse", ev->load.data_ns);
 	ev->watch.only_query = ev->load.sources.n == 0 && paths.n_bundles == 0;
-	load_guard(&ev->load, &opts);
+	load_set_conflict_check(&ev->load, &opts);
 	if (e == OK)
 		e = rego_compile(ev->load.sources.items, ev->load.sources.n,
 		    &opts, &ev->policy, &ev->errors);
@@ -409,8 +409,8 @@ begin_eval(struct evaluation *ev)
 	ev->eval.cancel = policy_deadline(ev->options->timeout);
 	/* Cache host function results, so that evaluating again does not repeat
 	 * network calls. */
-	ev->host_cache = (struct rego_asked){ .arena = ev->call->arena };
-	ev->host.asked = &ev->host_cache;
+	ev->host_cache = (struct rego_net_memo){ .arena = ev->call->arena };
+	ev->host.net_memo = &ev->host_cache;
 	ev->eval.host = &ev->host;
 	ev->eval.print = &ev->printed;
 	trace_log_init(&ev->log, ev->call->arena, ev->options->var_values);
@@ -429,10 +429,10 @@ run_query(struct evaluation *ev)
 	const struct eval_options *options = ev->options;
 	const struct tool_unknowns opts = { .refs = options->unknowns.items,
 		.n_refs = options->unknowns.n,
-		.whole = options->no_inline.items,
-		.n_whole = options->no_inline.n,
+		.no_inline = options->no_inline.items,
+		.n_no_inline = options->no_inline.n,
 		.shallow = options->shallow,
-		.for_now = options->nondeterministic };
+		.nondeterministic = options->nondeterministic };
 	struct arena *arena = ev->call->arena;
 	enum err e;
 
@@ -441,7 +441,7 @@ run_query(struct evaluation *ev)
 		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
 	e = options->partial ?
-	    tool_rest(ev->query, &opts, &ev->eval, arena, &ev->residual,
+	    tool_partial_eval(ev->query, &opts, &ev->eval, arena, &ev->residual,
 		&ev->errors) :
 	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
 	stopwatch_lap(&ev->watch,
@@ -465,7 +465,7 @@ evaluate(struct evaluation *ev)
 	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
 		add_stacks(ev);
 	IGNORE_RESULT(policy_deadline(0));
-	command_complain(&ev->printed);
+	command_print_error(&ev->printed);
 	if (ev->options->strict_errors && ev->builtin_errors.list.n > 0)
 		e = fail_with_first_builtin_error(ev);
 	return e;
@@ -486,7 +486,7 @@ add_hint(struct evaluation *ev, struct buf *out)
 {
 	struct buf hint = { 0 };
 
-	if (rego_why_hint(ev->query, &ev->eval, &hint))
+	if (rego_explain_hint(ev->query, &ev->eval, &hint))
 		buf_printf(out, "\thint: %s\n", buf_cstr(&hint));
 	buf_fini(&hint);
 }
@@ -544,11 +544,11 @@ residual_part(struct evaluation *ev)
 	struct buf json = { 0 }, pretty = { 0 };
 
 	if (ev->options->format == REPORT_JSON)
-		tool_rest_json(&ev->residual, "modules", &json);
+		tool_residual_json(&ev->residual, "modules", &json);
 	else if (ev->options->format == FORMAT_SOURCE)
-		tool_rest_source(&ev->residual, &pretty);
+		tool_residual_source(&ev->residual, &pretty);
 	else
-		tool_rest_table(&ev->residual, ev->call->arena, &pretty);
+		tool_residual_table(&ev->residual, ev->call->arena, &pretty);
 	return report_part_new(ev->call->arena, "partial", &json, &pretty);
 }
 
@@ -563,7 +563,7 @@ print_result(struct evaluation *ev, bool failed)
 
 	join_errors(ev);
 	if (options->partial && !failed)
-		report.instead = residual_part(ev);
+		report.replacement = residual_part(ev);
 	if (options->format != FORMAT_SOURCE)
 		add_parts(ev, &report);
 	report_write(&report,
@@ -573,7 +573,7 @@ print_result(struct evaluation *ev, bool failed)
 	    !options->partial)
 		add_hint(ev, &errors);
 	command_print(&out);
-	command_complain(&errors);
+	command_print_error(&errors);
 	buf_fini(&out);
 	buf_fini(&errors);
 	if (failed)
@@ -595,7 +595,7 @@ print_analysis(struct evaluation *ev)
 		rego_query_print_code(ev->query, &out);
 	} else {
 		begin_eval(ev);
-		rego_why(ev->query, &ev->eval, &out);
+		rego_explain(ev->query, &ev->eval, &out);
 		IGNORE_RESULT(policy_deadline(0));
 	}
 	command_print(&out);
@@ -640,7 +640,7 @@ check_options(const struct call *call, struct evaluation *ev)
 			return command_usage(&command_eval, "--profile-sort: "
 			    "unknown key %s", options->profile_sort.items[i]);
 	if (options->coverage_runs.given &&
-	    cover_choose(&ev->cover, options->coverage_runs.items,
+	    cover_select_passes(&ev->cover, options->coverage_runs.items,
 		options->coverage_runs.n, &diag) != OK)
 		return command_usage(&command_eval, "%s", diag.text);
 	if (policy_capabilities(call->arena, &options->policy,
@@ -689,7 +689,7 @@ run_again(struct evaluation *first)
 	if (e == OK)
 		e = run_query(&ev);
 	IGNORE_RESULT(policy_deadline(0));
-	command_complain(&ev.printed);
+	command_print_error(&ev.printed);
 	if (e == OK) {
 		stopwatch_add_run(&first->watch, &ev.watch);
 		profile_add_run(&first->profile, &ev.profile);

@@ -19,7 +19,7 @@ struct exec_options {
 	bool fail, fail_defined, fail_non_empty, stdin_input;
 	unsigned format;
 	int64_t timeout;
-	struct configuration_options config;
+	struct opa_config_options config;
 	struct policy_unused unused;
 };
 
@@ -53,7 +53,7 @@ static const struct option exec_table[] = {
 	POLICY_OPTIONS(struct exec_options, policy),
 	POLICY_CAPABILITIES(struct exec_options, policy),
 	POLICY_VERIFY(struct exec_options, policy),
-	CONFIGURATION_OPTIONS(struct exec_options, config,
+	OPA_CONFIG_OPTIONS(struct exec_options, config,
 	    "bundles, the default decision and the decision log",
 	    "default_decision=authz/allow"),
 	POLICY_UNUSED_LOG(struct exec_options, unused),
@@ -205,7 +205,7 @@ decide(struct executor *x, const char *path, struct value input)
 	}
 	if (x->opa != NULL) {
 		opa_log_decision(x->opa, &decision);
-		ledger_write(x->config.log.ledger);
+		decision_log_flush(x->config.log.logger);
 	}
 }
 
@@ -217,7 +217,7 @@ fail(const char *message)
 	struct buf out = { 0 };
 
 	buf_printf(&out, "error: %s\n", message);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }
@@ -245,7 +245,7 @@ exec_stdin(struct executor *x)
 	struct value input = VALUE_NIL;
 	struct str text;
 
-	if (policy_text(x->arena, "-", &text, &diag) != OK)
+	if (input_file_read(x->arena, "-", &text, &diag) != OK)
 		return fail(diag.text);
 	text = first_block(text);
 	if (text.len > 0 && load_input(x->arena, text, &input, &diag) != OK)
@@ -269,7 +269,7 @@ exec_file(struct executor *x, const char *path)
 	    !str_ends_with(name, STR(".yml")))
 		return;
 	arena_reset(x->arena);
-	if (policy_text(x->arena, path, &text, &diag) == OK &&
+	if (input_file_read(x->arena, path, &text, &diag) == OK &&
 	    load_input(x->arena, text, &input, &diag) == OK) {
 		decide(x, path, input);
 		return;
@@ -392,7 +392,7 @@ open_log(struct executor *x, const struct load *load,
 	log_init("regent", LOG_TEXT, LOG_INFO);
 	config->ledger.metrics = metrics_new();
 	MUST(uv_loop_init(&x->loop) == 0);
-	MUST(ledger_new(&x->loop, &config->ledger, &config->log.ledger,
+	MUST(decision_log_new(&x->loop, &config->ledger, &config->log.logger,
 	    &diag) == OK);
 	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
 	    .log = config->log });
@@ -408,7 +408,7 @@ close_log(struct executor *x)
 	if (x->opa == NULL)
 		return;
 	opa_free(x->opa);
-	ledger_free(x->config.log.ledger);
+	decision_log_free(x->config.log.logger);
 	IGNORE_RESULT(uv_run(&x->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&x->loop) == 0);
 	metrics_free(x->config.ledger.metrics);
@@ -422,7 +422,7 @@ prepare(struct executor *x, struct rego_errors *errors)
 	struct policy_paths paths = { .data = options->data.items,
 		.n_data = options->data.n, .bundles = x->config.paths.items,
 		.n_bundles = x->config.paths.n,
-		.archives = x->config.archives.items, .kept = &read,
+		.archives = x->config.archives.items, .loaded_bundles = &read,
 		.options = &options->policy };
 	struct rego_options opts = { .host = true };
 	struct diag diag = { 0 };
@@ -441,7 +441,7 @@ prepare(struct executor *x, struct rego_errors *errors)
 		return e;
 	name_modules(x, &load);
 	x->data = load.data;
-	load_guard(&load, &opts);
+	load_set_conflict_check(&load, &opts);
 	e = rego_compile(load.sources.items, load.sources.n, &opts, &x->policy,
 	    errors);
 	if (e == OK)
@@ -460,7 +460,7 @@ print_errors(const struct rego_errors *errors)
 	struct buf out = { 0 };
 
 	report_errors(errors, report_is_loading(errors), &out);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }

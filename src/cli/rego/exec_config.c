@@ -139,12 +139,12 @@ read_service(struct reader *r)
 		return err_set(r->diag, ERR_INVAL, "%s/service: missing",
 		    r->config_path);
 	r->config_path = arena_printf(r->arena, "services/%s", o->service);
-	service = configuration_get(r->services, o->service);
+	service = opa_config_get(r->services, o->service);
 	e = value_defined(service) ? read_key(r, service_keys, "", service) : OK;
 	if (e == OK && o->url == NULL)
 		e = err_set(r->diag, ERR_INVAL, "%s/url: missing", r->config_path);
 	if (e == OK && o->token_file != NULL &&
-	    (e = configuration_file(r->arena, o->token_file, &token,
+	    (e = opa_config_read_file(r->arena, o->token_file, &token,
 		 r->diag)) == OK)
 		o->token = scalar_text(r->arena, value_string(token));
 	if (e == OK && o->token != NULL)
@@ -176,7 +176,7 @@ static enum err
 download(struct reader *r, const char *resource)
 {
 	struct origin *o = &r->origin;
-	struct http_ask request = { .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
+	struct http_call_options request = { .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
 		.timeout_ms = r->timeout_ms, .ca_file = o->ca_file,
 		.fn = on_reply, .owner = r };
 	int len = (int)strlen(o->url);
@@ -250,27 +250,28 @@ read_log(struct arena *arena, struct value all, struct exec_config *config,
 {
 	static const char *const handled[] = { "bundles", "services",
 		"default_decision" };
-	struct value log = configuration_get(all, "decision_logs");
+	struct value log = opa_config_get(all, "decision_logs");
 
 	/* Without console=true, OPA would upload the logs to a configured service. */
-	if (value_defined(configuration_get(log, "service")) ||
+	if (value_defined(opa_config_get(log, "service")) ||
 	    (value_defined(log) &&
-		value_defined(configuration_get(all, "services")) &&
-		configuration_get(log, "console").tag != VALUE_TRUE))
+		value_defined(opa_config_get(all, "services")) &&
+		opa_config_get(log, "console").tag != VALUE_TRUE))
 		return err_set(diag, ERR_INVAL, "decision_logs: exec cannot "
 		    "upload to a service; set decision_logs.console=true");
 	for (size_t i = 0; i < ARRAY_LEN(handled); i++)
 		all = value_object_with(arena, all, value_string_c(handled[i]),
 		    value_object_from(NULL, 0));
-	if (configuration_take_cache(arena, &all, &config->cache_bytes, diag) != OK)
+	if (opa_config_extract_cache_size(arena, &all, &config->cache_bytes,
+		diag) != OK)
 		return ERR_INVAL;
-	return logging_read(arena, all, SUPPORTED_KEYS, &config->ledger,
+	return decision_log_config_read(arena, all, SUPPORTED_KEYS, &config->ledger,
 	    &config->log, diag);
 }
 
 enum err
 exec_config_read(struct arena *arena,
-    const struct configuration_options *options, const struct option_list *paths,
+    const struct opa_config_options *options, const struct option_list *paths,
     int64_t timeout_ns, struct exec_config *ret, struct diag *diag)
 {
 	struct reader r = { .arena = arena, .diag = diag,
@@ -278,19 +279,19 @@ exec_config_read(struct arena *arena,
 		    (unsigned)MIN(timeout_ns / NS_PER_MS + 1, INT32_MAX) };
 	struct exec_config config = { 0 };
 	struct value all, decision, bundles;
-	enum err e = configuration_read(arena, options, &all, diag);
+	enum err e = opa_config_read(arena, options, &all, diag);
 
 	if (e == OK)
 		e = read_log(arena, all, &config, diag);
 	if (e != OK)
 		return e;
-	decision = configuration_get(all, "default_decision");
+	decision = opa_config_get(all, "default_decision");
 	config.decision = scalar_text(arena, decision);
 	if (value_defined(decision) && config.decision == NULL)
 		return err_set(diag, ERR_INVAL, "default_decision: expected a "
 		    "string, got %s", value_type_name(decision));
-	r.services = configuration_get(all, "services");
-	bundles = configuration_get(all, "bundles");
+	r.services = opa_config_get(all, "services");
+	bundles = opa_config_get(all, "bundles");
 	if (value_defined(bundles) && bundles.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "bundles: expected an object, "
 		    "got %s", value_type_name(bundles));

@@ -10,7 +10,7 @@ struct exec_config {
 	VEC(const char *) names;
 	VEC(const char *) paths;
 	VEC(struct str) archives;
-	struct ledger_config ledger;
+	struct decision_log_config ledger;
 	struct opa_log log;
 	size_t cache_bytes; /* http.send cache size; 0 for the default */
 };
@@ -20,5 +20,5 @@ struct exec_config {
  * in `arena`. Returns ERR_INVAL for an unsupported key and ERR_IO if a download
  * fails. */
 MUST_CHECK enum err exec_config_read(struct arena *arena,
-    const struct configuration_options *options, const struct option_list *paths,
+    const struct opa_config_options *options, const struct option_list *paths,
     int64_t timeout_ns, struct exec_config *ret, struct diag *diag);

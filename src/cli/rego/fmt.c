@@ -102,7 +102,7 @@ read_capabilities(struct fmt *fmt, struct arena *arena, const char *path)
 		fmt->format.features = &fmt->features;
 		fmt->format.quote_keywords = !features_have(&fmt->features,
 		    FEATURE_KEYWORDS_IN_REFS, false);
-		fmt->features.list = fmt->features.words = UINT_MAX;
+		fmt->features.list = fmt->features.keywords = UINT_MAX;
 	}
 	buf_fini(&text);
 	return ok || read_version(path, &fmt->format.quote_keywords);
@@ -238,7 +238,7 @@ write_file(struct fmt *fmt, const char *path, struct str text)
 		IGNORE_RESULT(path_error(fmt, "open", path));
 		return EXIT_ERROR;
 	}
-	e = policy_replace(fd, text, &diag);
+	e = policy_overwrite_file(fd, text, &diag);
 	if (e == OK)
 		return EXIT_OK;
 	buf_printf(&fmt->errors, "failed writing formatted contents: %s\n",
@@ -260,7 +260,7 @@ finish_file(struct fmt *fmt, const char *path, struct str text,
 		if (options->list)
 			buf_add_c(&fmt->out, path);
 		else
-			diff_colours(text, formatted, &fmt->out);
+			diff_colored(text, formatted, &fmt->out);
 		buf_add_byte(&fmt->out, '\n');
 		return options->fail ? unexpected_diff(fmt) : EXIT_OK;
 	}
@@ -347,7 +347,7 @@ format_stdin(struct fmt *fmt, struct arena *arena)
 	struct diag diag = { 0 };
 	struct str text;
 
-	if (policy_text(arena, "-", &text, &diag) != OK) {
+	if (input_file_read(arena, "-", &text, &diag) != OK) {
 		buf_printf(&fmt->errors, "%s\n", diag.text);
 		return EXIT_FAILED;
 	}
@@ -394,7 +394,7 @@ fmt_run(const struct call *call)
 		code = format_stdin(&fmt, call->arena);
 	for (size_t i = 0; i < call->n_args && code == EXIT_OK; i++)
 		code = format_path(&fmt, call->arena, call->args[i], 0);
-	command_complain(&fmt.errors);
+	command_print_error(&fmt.errors);
 	buf_fini(&fmt.out);
 	buf_fini(&fmt.errors);
 	return code;

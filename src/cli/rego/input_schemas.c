@@ -128,11 +128,11 @@ add_bundle(struct arena *arena, struct inputs *inputs,
 static void
 add_dir(struct arena *arena, struct inputs *inputs, const char *path)
 {
-	const struct bundle_how opts = { .unverified = true, .empty = true };
+	const struct bundle_options opts = { .unverified = true, .empty = true };
 	struct bundle bundle;
 
 	if (access(arena_printf(arena, "%s/.manifest", path), R_OK) == 0 &&
-	    bundle_read_how(arena, path, &opts, &bundle, NULL) == OK)
+	    bundle_read_with(arena, path, &opts, &bundle, NULL) == OK)
 		add_bundle(arena, inputs, &bundle);
 }
 
@@ -152,15 +152,15 @@ inputs_init(struct inputs *inputs, struct arena *arena,
 }
 
 enum exit_code
-inputs_add(struct arena *arena, const struct policy_paths *paths,
+input_schemas_add(struct arena *arena, const struct policy_paths *paths,
     const char *region, struct rego_options *opts)
 {
 	const struct client_options options = { 0 };
 	struct inputs inputs;
 	enum exit_code code = inputs_init(&inputs, arena, &options, region);
 
-	for (size_t i = 0; i < paths->kept->list.n; i++)
-		add_bundle(arena, &inputs, &paths->kept->list.items[i]);
+	for (size_t i = 0; i < paths->loaded_bundles->list.n; i++)
+		add_bundle(arena, &inputs, &paths->loaded_bundles->list.items[i]);
 	for (size_t i = 0; i < paths->n_data; i++)
 		add_dir(arena, &inputs, paths->data[i]);
 	if (inputs.list.n == 0) {
@@ -174,8 +174,9 @@ inputs_add(struct arena *arena, const struct policy_paths *paths,
 }
 
 enum exit_code
-inputs_misspelt(struct arena *arena, const struct client_options *options,
-    const char *region, const struct bundle *bundle, struct buf *out)
+input_schemas_check_bundle(struct arena *arena,
+    const struct client_options *options, const char *region,
+    const struct bundle *bundle, struct buf *out)
 {
 	struct rego_options opts = {
 		.print = true, .host = true, .data = bundle->data
@@ -199,7 +200,7 @@ inputs_misspelt(struct arena *arena, const struct client_options *options,
 			buf_add_c(out,
 			    "Warning: the policies refer to unknown input "
 			    "fields, which are always undefined:\n");
-			policy_tell_errors(&errors, true, out);
+			policy_format_errors(&errors, true, out);
 		}
 	}
 	rego_policy_unref(policy);

@@ -76,7 +76,7 @@ static enum err
 read_bundle(struct inspect *in, const char *path, struct rego_errors *errors)
 {
 	const char *prefix;
-	const struct bundle_how opts = { .unverified = true, .delta = true,
+	const struct bundle_options opts = { .unverified = true, .delta = true,
 		.empty = true };
 	struct diag diag = { 0 };
 	struct stat st;
@@ -87,7 +87,7 @@ read_bundle(struct inspect *in, const char *path, struct rego_errors *errors)
 		    load_errno_text(in->arena, errno));
 		return ERR_SYNTAX;
 	}
-	if (bundle_read_how(in->arena, path, &opts, &in->bundle, &diag) != OK) {
+	if (bundle_read_with(in->arena, path, &opts, &in->bundle, &diag) != OK) {
 		rego_error_add(errors, REGO_OK, NULL, "bundle %s: %s%s%s", path,
 		    diag.file, diag.file[0] != '\0' ? ": " : "", diag.text);
 		return ERR_SYNTAX;
@@ -386,7 +386,7 @@ print_errors(const struct rego_errors *errors, bool loading)
 		buf_printf(&out, "%s\n", errors->list.items[0].text);
 	else
 		report_errors(errors, loading, &out);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -410,8 +410,8 @@ inspect_run(const struct call *call)
 	if (e == OK) {
 		list_namespaces(&in, path);
 		loading = false;
-		e = tool_required(in.sources, in.n_sources, &in.required,
-		    &errors);
+		e = tool_required_capabilities(in.sources, in.n_sources,
+		    &in.required, &errors);
 	}
 	if (e != OK)
 		print_errors(&errors, loading);

@@ -63,7 +63,7 @@ policy_capabilities(struct arena *arena, const struct policy_options *options,
 	if (e == OK)
 		e = capabilities_read(arena, buf_str(&text), ret, diag);
 	buf_clear(&text);
-	if (e != OK && tool_capabilities_of(name, &text))
+	if (e != OK && tool_capabilities_for_release(name, &text))
 		e = capabilities_read(arena, buf_str(&text), ret, diag);
 	buf_fini(&text);
 	return e == OK ? OK : err_set(diag, ERR_INVAL, "--capabilities: no "
@@ -125,7 +125,7 @@ replace_text(int fd, struct str text, struct diag *diag)
 }
 
 enum err
-policy_replace(int fd, struct str text, struct diag *diag)
+policy_overwrite_file(int fd, struct str text, struct diag *diag)
 {
 	enum err e = replace_text(fd, text, diag);
 
@@ -235,7 +235,7 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 	size_t first = load->sources.n;
 	struct stat info;
 	const struct policy_options *options = paths->options;
-	struct bundle_how opts = { .delta = true, .empty = true,
+	struct bundle_options opts = { .delta = true, .empty = true,
 		.ignore = options->ignore.items,
 		.n_ignore = options->ignore.n };
 	struct bundle bundle;
@@ -246,8 +246,8 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 		return add_diag(prefix, path, &diag, errors);
 	opts.unverified = opts.verifier == NULL;
 	if ((archive.p != NULL ?
-	    bundle_read_archive_how(arena, archive, &opts, &bundle, &diag) :
-	    bundle_read_how(arena, path, &opts, &bundle, &diag)) != OK) {
+	    bundle_read_archive_with(arena, archive, &opts, &bundle, &diag) :
+	    bundle_read_with(arena, path, &opts, &bundle, &diag)) != OK) {
 		if (archive.p != NULL || stat(path, &info) == 0)
 			return add_diag(prefix, path, &diag, errors);
 		rego_error_add(errors, REGO_OK, NULL,
@@ -271,8 +271,8 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 		return ERR_SYNTAX;
 	if (value_defined(bundle.patch))
 		return apply_patch(arena, path, bundle.patch, load, errors);
-	if (paths->kept != NULL)
-		avec_push(arena, &paths->kept->list, bundle);
+	if (paths->loaded_bundles != NULL)
+		avec_push(arena, &paths->loaded_bundles->list, bundle);
 	roots_add(arena, claims, path, &bundle);
 	load->data = roots_put(arena, load->data, &bundle);
 	load->data_ns += bundle.data_ns;
@@ -300,7 +300,7 @@ read_bundles(struct arena *arena, const struct policy_paths *paths,
 	}
 	if (e != OK)
 		return e;
-	if (paths->roots == POLICY_ROOTS_APART)
+	if (paths->roots == POLICY_ROOTS_DISJOINT)
 		conflict = roots_conflict(arena, &claims);
 	else if (paths->roots == POLICY_ROOTS_MERGED)
 		conflict = roots_overlap(arena, &claims);
@@ -323,8 +323,8 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 
 	for (size_t i = 0; i <= load->sources.n; i++) {
 		while (next < errors->list.n && (i == load->sources.n ||
-			(next < load->faults.n &&
-			    load->faults.items[next] <= i)))
+			(next < load->error_positions.n &&
+			    load->error_positions.items[next] <= i)))
 			avec_push(arena, &all.list, errors->list.items[next++]);
 		if (i < load->sources.n)
 			IGNORE_RESULT(rego_check_syntax(&load->sources.items[i], 1,
@@ -334,7 +334,7 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 }
 
 void
-policy_tell_errors(const struct rego_errors *errors, bool bundle,
+policy_format_errors(const struct rego_errors *errors, bool bundle,
     struct buf *out)
 {
 	/* A bundle error is printed on its own, without the list header. */
@@ -365,7 +365,7 @@ policy_read(struct arena *arena, const struct policy_paths *paths,
 		    paths->capabilities, errors);
 	else if (result != OK)
 		add_syntax_errors(arena, &load, paths->capabilities, errors);
-	load.bundles = paths->n_bundles > 0;
+	load.has_bundle_data = paths->n_bundles > 0;
 	if (result == OK)
 		result = read_bundles(arena, paths, &load, errors);
 	if (result == OK)

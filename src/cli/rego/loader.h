@@ -37,7 +37,7 @@ struct policy_options {
 /* Option table rows for the member `field` of the options struct `type`. */
 #define POLICY_OPTIONS(type, field) \
 	COMPATIBLE_OPTIONS(type, field.compatible), \
-	{ "ignore", 0, OPTION_WORDS, offsetof(type, field.ignore), \
+	{ "ignore", 0, OPTION_COMMA_LIST, offsetof(type, field.ignore), \
 	    "PATTERN,...", \
 	    "Ignore files and directories that match these patterns", NULL }
 
@@ -68,12 +68,12 @@ struct policy_options {
 	    NULL }
 
 /* Option table row for an OPA flag that Regent rejects. */
-#define POLICY_REFUSED(name, letter, reason) \
-	{ name, letter, OPTION_REFUSED, 0, NULL, reason, NULL }
+#define POLICY_UNSUPPORTED(name, letter, reason) \
+	{ name, letter, OPTION_UNSUPPORTED, 0, NULL, reason, NULL }
 
 /* Handling of bundles whose roots overlap. */
 enum policy_roots {
-	POLICY_ROOTS_APART, /* error: cannot be activated together */
+	POLICY_ROOTS_DISJOINT, /* error: cannot be activated together */
 	POLICY_ROOTS_MERGED, /* error: cannot be merged */
 	POLICY_ROOTS_ANY, /* allowed */
 };
@@ -113,7 +113,7 @@ struct policy_paths {
 	const char *activation_error; /* prefix for overlapping root errors */
 	const struct policy_options *options;
 	const struct rego_capabilities *capabilities; /* NULL allows everything */
-	struct policy_bundles *kept; /* receives the loaded bundles; may be NULL */
+	struct policy_bundles *loaded_bundles; /* receives the loaded bundles; may be NULL */
 };
 
 /* Loads all files and bundles in `paths`. Adds errors to `errors` and returns
@@ -149,13 +149,14 @@ MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *prefix,
 
 /* Appends errors in the format of `opa check` and `opa test`. `bundle` is true
  * if the paths were loaded as bundles. */
-void policy_tell_errors(const struct rego_errors *errors, bool bundle,
+void policy_format_errors(const struct rego_errors *errors, bool bundle,
     struct buf *out);
 
 /* Overwrites the file `fd` with `text` in place and closes it, which preserves
  * its owner and hard links. Space is reserved first, so a full disk leaves the
  * old contents intact. */
-MUST_CHECK enum err policy_replace(int fd, struct str text, struct diag *diag);
+MUST_CHECK enum err policy_overwrite_file(int fd, struct str text,
+    struct diag *diag);
 
 /* Starts a timer and returns a flag that becomes true after `ns` nanoseconds.
  * Replaces any previous timer, since it uses SIGALRM. If `ns` is 0, stops the

@@ -36,7 +36,7 @@ lsp_run(const struct call *call)
 	const struct lsp_options *options = call->options;
 	struct policy_bundles bundles = { 0 };
 	const struct policy_paths paths = {
-		.data = &here, .n_data = 1, .kept = &bundles
+		.data = &here, .n_data = 1, .loaded_bundles = &bundles
 	};
 	struct rego_options opts = {
 		.print = true, .host = true, .strict = options->strict
@@ -48,15 +48,15 @@ lsp_run(const struct call *call)
 	bool running = true;
 	ssize_t got;
 
-	IGNORE_RESULT(inputs_add(call->arena, &paths, NULL, &opts));
+	IGNORE_RESULT(input_schemas_add(call->arena, &paths, NULL, &opts));
 	lsp = lsp_new(&opts, compatible_version(options->compatible));
 	while (running && (got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
-		running = lsp_take(lsp, str_from(block, (size_t)got), &out);
+		running = lsp_handle_input(lsp, str_from(block, (size_t)got), &out);
 		if (running && !has_more())
 			lsp_check(lsp, &out);
 		command_print(&out);
 	}
-	code = lsp_ended_well(lsp) ? EXIT_OK : EXIT_FAILED;
+	code = lsp_exited_cleanly(lsp) ? EXIT_OK : EXIT_FAILED;
 	lsp_free(lsp);
 	buf_fini(&out);
 	return code;

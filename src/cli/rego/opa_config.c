@@ -14,7 +14,7 @@ enum {
 };
 
 struct value
-configuration_get(struct value object, const char *name)
+opa_config_get(struct value object, const char *name)
 {
 	return value_path_c(object, (const char *const[]){ name, NULL });
 }
@@ -66,7 +66,7 @@ read_text(struct arena *arena, const char *path, struct str *ret,
 }
 
 enum err
-configuration_file(struct arena *arena, const char *path, struct str *ret,
+opa_config_read_file(struct arena *arena, const char *path, struct str *ret,
     struct diag *diag)
 {
 	struct str text = { 0 };
@@ -140,13 +140,13 @@ set_one(struct arena *arena, const char **at, bool from_file,
 	(*at)++;
 	text = next_token(arena, at, ",");
 	*at += **at == ',';
-	if (from_file && configuration_file(arena, text.p, &text, diag) != OK)
+	if (from_file && opa_config_read_file(arena, text.p, &text, diag) != OK)
 		return ERR_INVAL;
-	text = utf8_mended(arena, text);
+	text = utf8_to_valid(arena, text);
 	v = from_file ? value_string(text) : parse_scalar(text);
 	while (n > 0)
 		v = value_object_with(arena, VALUE_UNDEF,
-		    value_string(utf8_mended(arena, parts[--n])), v);
+		    value_string(utf8_to_valid(arena, parts[--n])), v);
 	*config = value_merge(arena, v, *config);
 	return OK;
 }
@@ -172,13 +172,13 @@ set_all(struct arena *arena, const struct option_list *list, bool from_file,
 static enum err
 name_services(struct arena *arena, struct value *config, struct diag *diag)
 {
-	struct value list = configuration_get(*config, "services");
+	struct value list = opa_config_get(*config, "services");
 	struct value named = value_object_from(NULL, 0);
 
 	if (list.tag != VALUE_ARRAY)
 		return OK;
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct value name = configuration_get(list.items[i], "name");
+		struct value name = opa_config_get(list.items[i], "name");
 
 		if (name.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,
@@ -216,8 +216,8 @@ read_file(struct arena *arena, const char *path, struct value *config,
 }
 
 enum err
-configuration_read(struct arena *arena,
-    const struct configuration_options *options, struct value *ret,
+opa_config_read(struct arena *arena,
+    const struct opa_config_options *options, struct value *ret,
     struct diag *diag)
 {
 	struct value config = value_object_from(NULL, 0);
@@ -235,8 +235,8 @@ configuration_read(struct arena *arena,
 }
 
 enum err
-configuration_take_cache(struct arena *arena, struct value *config, size_t *ret_bytes,
-    struct diag *diag)
+opa_config_extract_cache_size(struct arena *arena, struct value *config,
+    size_t *ret_bytes, struct diag *diag)
 {
 	static const char *const path[] = { "caching", "inter_query_builtin_cache",
 		"max_size_bytes", NULL };

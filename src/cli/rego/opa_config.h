@@ -5,14 +5,14 @@
 #include "cli/core/options.h"
 #include "value/value.h"
 
-struct configuration_options {
+struct opa_config_options {
 	const char *file;
 	struct option_list set, set_files;
 };
 
 /* Option table rows for the member `field` of `type`. `topics` and the
  * KEY=VALUE `example` are string literals for the help. */
-#define CONFIGURATION_OPTIONS(type, field, topics, example) \
+#define OPA_CONFIG_OPTIONS(type, field, topics, example) \
 	{ "config-file", 'c', OPTION_TEXT, offsetof(type, field.file), "FILE", \
 		"Read an OPA configuration file for " topics, NULL }, \
 	    { "set", 0, OPTION_LIST, offsetof(type, field.set), \
@@ -29,19 +29,19 @@ struct configuration_options {
  * --set-file overrides both. ${NAME} in the file and in --set expands to an
  * environment variable. A list of services is converted to a map by name.
  * Returns ERR_INVAL or a file error. */
-MUST_CHECK enum err configuration_read(struct arena *arena,
-    const struct configuration_options *options, struct value *ret,
+MUST_CHECK enum err opa_config_read(struct arena *arena,
+    const struct opa_config_options *options, struct value *ret,
     struct diag *diag);
 
 /* Removes the `caching` section and returns the size of the http.send cache in
  * bytes, or 0. The section's other keys only tune OPA's eviction and are
  * ignored. Returns ERR_INVAL for an invalid size. */
-MUST_CHECK enum err configuration_take_cache(struct arena *arena, struct value *config,
-    size_t *ret_bytes, struct diag *diag);
+MUST_CHECK enum err opa_config_extract_cache_size(struct arena *arena,
+    struct value *config, size_t *ret_bytes, struct diag *diag);
 
 /* Reads a file and trims the surrounding white space. */
-MUST_CHECK enum err configuration_file(struct arena *arena, const char *path,
+MUST_CHECK enum err opa_config_read_file(struct arena *arena, const char *path,
     struct str *ret, struct diag *diag);
 /* Returns the member `name` of `object`, or VALUE_UNDEF if it is missing or
  * `object` is not an object. */
-struct value configuration_get(struct value object, const char *name);
+struct value opa_config_get(struct value object, const char *name);

@@ -57,7 +57,7 @@ read_sources(const struct call *call, const char *path, struct load *ret,
 	size_t n = 0;
 
 	if (e == OK &&
-	    policy_text(call->arena, options->buffer ? "-" : path, &file.text,
+	    input_file_read(call->arena, options->buffer ? "-" : path, &file.text,
 		&diag) != OK) {
 		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 		e = ERR_IO;
@@ -73,11 +73,12 @@ read_sources(const struct call *call, const char *path, struct load *ret,
 }
 
 static void
-print_definition(const struct names *names, const struct name_place *place)
+print_definition(const struct symbol_index *names,
+    const struct symbol_occurrence *place)
 {
-	const struct name_place *defined = place == NULL ?
+	const struct symbol_occurrence *defined = place == NULL ?
 	    NULL :
-	    names_definition(names, place);
+	    symbol_definition(names, place);
 	struct buf out = { 0 }, text = { 0 };
 
 	if (defined == NULL) {
@@ -102,7 +103,7 @@ oracle_run(const struct call *call)
 {
 	struct rego_errors errors = { .arena = call->arena };
 	struct buf out = { 0 };
-	struct names names;
+	struct symbol_index names;
 	struct load load;
 	const char *path;
 	size_t offset;
@@ -112,14 +113,14 @@ oracle_run(const struct call *call)
 		    "expected FILE:OFFSET",
 		    call->args[0]);
 	if (read_sources(call, path, &load, &errors) != OK) {
-		policy_tell_errors(&errors, false, &out);
-		command_complain(&out);
+		policy_format_errors(&errors, false, &out);
+		command_print_error(&out);
 		buf_fini(&out);
 		return EXIT_FAILED;
 	}
-	names_read(call->arena, load.sources.items, load.sources.n, &names);
+	symbol_index_build(call->arena, load.sources.items, load.sources.n, &names);
 	print_definition(&names,
-	    names_at(&names, load_clean_path(call->arena, path), offset));
+	    symbol_at(&names, load_clean_path(call->arena, path), offset));
 	return EXIT_OK;
 }
 

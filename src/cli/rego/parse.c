@@ -28,7 +28,7 @@ static const struct option parse_table[] = {
 #undef AT
 
 static void
-read_include(const char *list, struct tool_show *show)
+read_include(const char *list, struct tool_ast_options *show)
 {
 	struct str rest = str_from_c(list != NULL ? list : "");
 
@@ -62,7 +62,7 @@ read_source(struct arena *arena, const char *path, struct str *ret,
 		rego_error_add(errors, REGO_OK, NULL, "open %s: %s", path, cause);
 		return ERR_SYNTAX;
 	}
-	if (policy_text(arena, path, ret, &diag) == OK)
+	if (input_file_read(arena, path, ret, &diag) == OK)
 		return OK;
 	rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 	return ERR_SYNTAX;
@@ -74,7 +74,7 @@ parse_run(const struct call *call)
 	const struct parse_options *options = call->options;
 	struct rego_source source = { .file = call->args[0],
 		.version = compatible_version(options->compatible) };
-	struct tool_show show = { .json = options->format == PARSE_JSON };
+	struct tool_ast_options show = { .json = options->format == PARSE_JSON };
 	struct rego_errors errors = { .arena = call->arena };
 	struct buf out = { 0 };
 	enum err e;
@@ -82,12 +82,12 @@ parse_run(const struct call *call)
 	read_include(options->include, &show);
 	e = read_source(call->arena, source.file, &source.text, &errors);
 	if (e == OK)
-		e = tool_show(&source, &show, &out, &errors);
+		e = tool_dump_ast(&source, &show, &out, &errors);
 	if (e == OK) {
 		command_print(&out);
 	} else {
 		report_errors_json(&errors, &out);
-		command_complain(&out);
+		command_print_error(&out);
 	}
 	buf_fini(&out);
 	return e == OK ? EXIT_OK : EXIT_FAILED;

@@ -39,7 +39,7 @@ print_errors(const struct rego_errors *errors, bool loading)
 	} else {
 		report_errors(errors, loading, &out);
 	}
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -71,7 +71,7 @@ emit_sources(const struct rego_source *sources, const struct str *texts, size_t 
 			int fd = open(sources[i].file, O_WRONLY | O_CLOEXEC);
 
 			e = fd < 0 ? err_errno(&diag, sources[i].file) :
-			    policy_replace(fd, texts[i], &diag);
+			    policy_overwrite_file(fd, texts[i], &diag);
 		} else {
 			buf_add_str(&out, texts[i]);
 			command_print(&out);

@@ -58,11 +58,11 @@ static const struct option run_table[] = {
 	POLICY_UNUSED("log-level-request", 0, struct run_options, unused),
 	POLICY_UNUSED("ready-timeout", 0, struct run_options, unused),
 	POLICY_UNUSED("shutdown-grace-period", 0, struct run_options, unused),
-	POLICY_REFUSED("shutdown-wait-period", 0,
+	POLICY_UNSUPPORTED("shutdown-wait-period", 0,
 	    "not supported: delay the "
 	    "signal instead, for example with a preStop hook"),
 #define BY_PKI(name) \
-	POLICY_REFUSED(name, 0, "not supported: configure TLS with --pki-dir (see " \
+	POLICY_UNSUPPORTED(name, 0, "not supported: configure TLS with --pki-dir (see " \
 	    "regent help access)")
 	BY_PKI("tls-cert-file"),
 	BY_PKI("tls-private-key-file"),
@@ -71,14 +71,14 @@ static const struct option run_table[] = {
 	BY_PKI("tls-cipher-suites"),
 	BY_PKI("min-tls-version"),
 #undef BY_PKI
-	POLICY_REFUSED("diagnostic-addr", 0,
+	POLICY_UNSUPPORTED("diagnostic-addr", 0,
 	    "not supported: every --addr "
 	    "serves /health and /metrics"),
-	POLICY_REFUSED("h2c", 0, "not supported: the server uses HTTP/1.1"),
-	POLICY_REFUSED("unix-socket-perm", 0,
+	POLICY_UNSUPPORTED("h2c", 0, "not supported: the server uses HTTP/1.1"),
+	POLICY_UNSUPPORTED("unix-socket-perm", 0,
 	    "not supported: restrict the "
 	    "permissions of the socket's directory instead"),
-	POLICY_REFUSED("watch-config", 0,
+	POLICY_UNSUPPORTED("watch-config", 0,
 	    "not supported: the configuration is "
 	    "read only at startup"),
 	{ 0 },
@@ -89,7 +89,7 @@ struct shell {
 	const struct call *call;
 	struct watch *watch; /* NULL without --watch */
 	struct arena *loaded; /* holds the reloaded files; NULL before the first reload */
-	struct session *session;
+	struct repl *session;
 	EditLine *editor;
 	History *history;
 	const char *prompt;
@@ -106,7 +106,8 @@ read_files(const struct call *call, struct arena *arena,
 {
 	const struct run_options *options = call->options;
 	struct policy_options policy = options->policy;
-	struct policy_paths paths = { .options = &policy, .kept = bundles };
+	struct policy_paths paths = { .options = &policy,
+		.loaded_bundles = bundles };
 	enum err e;
 
 	if (options->skip_verify)
@@ -154,13 +155,13 @@ reload(struct shell *shell)
 	load = arena_zalloc(arena, sizeof(*load));
 	e = read_files(shell->call, arena, NULL, load, &errors);
 	if (e == OK)
-		e = session_load(shell->session, load, &errors);
+		e = repl_reload(shell->session, load, &errors);
 	buf_printf(&out, "# %s (took ",
 	    e == OK ? "reloaded files" : "reload error");
 	report_duration((uint64_t)(clock_mono_ns() - start), &out);
 	buf_add_c(&out, e == OK ? ")\n" : "): ");
 	if (e != OK)
-		policy_tell_errors(&errors, options->bundle, &out);
+		policy_format_errors(&errors, options->bundle, &out);
 	command_print(&out);
 	buf_fini(&out);
 	if (e == OK) {
@@ -177,15 +178,15 @@ reload(struct shell *shell)
 static bool
 handle_line(struct shell *shell, struct str line, bool complete)
 {
-	struct session_answer result = { 0 };
+	struct repl_output result = { 0 };
 	bool leave;
 
 	reload(shell);
-	session_line(shell->session, line, complete, &result);
+	repl_handle_line(shell->session, line, complete, &result);
 	/* Output of print() calls precedes the result. */
 	command_print(&result.err);
 	command_print(&result.out);
-	leave = result.leave;
+	leave = result.exit_requested;
 	buf_fini(&result.out);
 	buf_fini(&result.err);
 	return !leave;
@@ -214,7 +215,7 @@ run_plain(struct shell *shell)
 	while (running && c != EOF) {
 		buf_clear(&line);
 		while ((c = getchar()) != EOF && c != '\n' &&
-		    line.len <= SESSION_LINE_MAX)
+		    line.len <= REPL_STATEMENT_MAX)
 			buf_add_byte(&line, (char)c);
 		if (c != EOF || line.len > 0)
 			running = handle_line(shell, buf_str(&line), false);
@@ -315,7 +316,7 @@ complete(EditLine *editor, int key)
 	if (word.len == 0)
 		return el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 	arena_reset(shell->arena);
-	n = session_complete(shell->session, word, begin == line->buffer,
+	n = repl_complete(shell->session, word, begin == line->buffer,
 	    shell->arena, names, ARRAY_LEN(names));
 	len = n == 0 ? 0 : common_prefix_len(names, n);
 	if (len > word.len) {
@@ -367,8 +368,8 @@ read_statement(struct shell *shell, struct buf *text)
 		buf_add(text, line, (size_t)n);
 		if (text->len > 0 && text->data[text->len - 1] == '\n')
 			text->len--;
-		if (text->len > SESSION_LINE_MAX || n <= 1 ||
-		    session_is_complete(shell->session, buf_str(text)))
+		if (text->len > REPL_STATEMENT_MAX || n <= 1 ||
+		    repl_is_complete(shell->session, buf_str(text)))
 			return true;
 		buf_add_byte(text, '\n');
 	}
@@ -407,7 +408,7 @@ set_terminal(struct shell *shell)
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
 		IGNORE_RESULT(setlocale(LC_CTYPE, "C.UTF-8"));
 	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
-	session_set_cancel(shell->session, &interrupted);
+	repl_set_cancel(shell->session, &interrupted);
 }
 
 static enum exit_code
@@ -464,7 +465,7 @@ print_errors(const char *prefix, const struct rego_errors *errors, bool bundle)
 	struct buf out = { 0 };
 
 	buf_printf(&out, "error: %s", prefix);
-	policy_tell_errors(errors, bundle, &out);
+	policy_format_errors(errors, bundle, &out);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
@@ -498,12 +499,12 @@ run_repl(struct shell *shell)
 		return print_errors(e == ERR_REFUSED ?
 		    "initialization error: " : "load error: ", &errors,
 		    options->bundle);
-	shell->session = session_new(&load,
+	shell->session = repl_new(&load,
 	    compatible_version(options->policy.compatible));
-	session_set_json(shell->session, options->format == RUN_JSON);
-	session_set_net(shell->session, policy_host(NULL, 0)->net);
-	if (session_check(shell->session, &errors) != OK) {
-		session_free(shell->session);
+	repl_set_json(shell->session, options->format == RUN_JSON);
+	repl_set_net(shell->session, policy_host(NULL, 0)->net);
+	if (repl_check(shell->session, &errors) != OK) {
+		repl_free(shell->session);
 		return print_errors("initialization error: ", &errors, false);
 	}
 	shell->arena = arena_new();
@@ -511,7 +512,7 @@ run_repl(struct shell *shell)
 	code = isatty(STDIN_FILENO) ?
 	    run_terminal(shell, history_path(call)) : run_plain(shell);
 	arena_free(shell->arena);
-	session_free(shell->session);
+	repl_free(shell->session);
 	arena_free(shell->loaded);
 	return code;
 }

@@ -37,7 +37,7 @@ struct server {
 	struct pki *pki;
 	struct opa *opa;
 	struct opa_server *api;
-	struct ledger *logger; /* NULL if decision logging is off */
+	struct decision_logger *logger; /* NULL if decision logging is off */
 	struct metrics *metrics;
 	struct http_server *servers[ADDRESSES_MAX];
 	size_t n_servers;
@@ -85,8 +85,8 @@ print_errors(const char *prefix, const struct rego_errors *errors)
 	struct buf out = { 0 };
 
 	buf_printf(&out, "error: %s", prefix);
-	policy_tell_errors(errors, false, &out);
-	command_complain(&out);
+	policy_format_errors(errors, false, &out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -135,7 +135,8 @@ watch_files(uv_timer_t *timer)
 /* -- Listening ------------------------------------------------------------ */
 
 static void
-handle_api(void *owner, const struct http_request *request, struct http_answer *ret)
+handle_api(void *owner, const struct http_request *request,
+    struct http_response *ret)
 {
 	struct server *s = owner;
 
@@ -143,7 +144,7 @@ handle_api(void *owner, const struct http_request *request, struct http_answer *
 }
 
 static void
-count_response(void *owner, const struct http_answer *response)
+count_response(void *owner, const struct http_response *response)
 {
 	struct server *s = owner;
 	char code[16];
@@ -154,7 +155,7 @@ count_response(void *owner, const struct http_answer *response)
 
 static void
 handle_metrics(void *owner, const struct http_request *request,
-    struct http_answer *ret)
+    struct http_response *ret)
 {
 	struct server *s = owner;
 
@@ -165,7 +166,8 @@ handle_metrics(void *owner, const struct http_request *request,
 
 static const struct http_route serve_routes[] = {
 	{ "GET", "/metrics", HTTP_VIEWER, handle_metrics, "OpenMetrics." },
-	{ "GET", "/health", HTTP_ANYBODY, handle_api, "Returns 200 when the server "
+	{ "GET", "/health", HTTP_ANONYMOUS, handle_api,
+	    "Returns 200 when the server "
 	    "is ready." },
 	{ "*", "/", HTTP_CALLER, handle_api, "OPA's REST API." },
 	{ "*", "/*", HTTP_CALLER, handle_api, "OPA's REST API." },
@@ -199,18 +201,18 @@ listen_at(struct server *s, const char *address, struct diag *diag)
 {
 	const struct serve_options *options = s->options;
 	struct http_config config = {
-		.door.address = listen_address(s->call->arena, address),
-		.door.insecure = options->insecure,
-		.door.pki = s->pki,
-		.door.tokens = options->tokens,
-		.door.role = peer_role,
-		.door.hosts = options->hosts.items,
-		.door.n_hosts = options->hosts.n,
+		.listener.address = listen_address(s->call->arena, address),
+		.listener.insecure = options->insecure,
+		.listener.pki = s->pki,
+		.listener.tokens = options->tokens,
+		.listener.role = peer_role,
+		.listener.hosts = options->hosts.items,
+		.listener.n_hosts = options->hosts.n,
 		.body_max = BODY_MAX,
 		.metrics = s->metrics,
 		.routes = serve_routes,
 		.n_routes = ARRAY_LEN(serve_routes),
-		.door.owner = s,
+		.listener.owner = s,
 	};
 	struct http_server **server = &s->servers[s->n_servers];
 	enum err e;
@@ -223,10 +225,10 @@ listen_at(struct server *s, const char *address, struct diag *diag)
 		return e;
 	s->n_servers++;
 	if (http_server_port(*server) != 0)
-		log_info("listening: address=%s port=%u", config.door.address,
+		log_info("listening: address=%s port=%u", config.listener.address,
 		    http_server_port(*server));
 	else
-		log_info("listening: address=%s", config.door.address);
+		log_info("listening: address=%s", config.listener.address);
 	return OK;
 }
 
@@ -281,7 +283,7 @@ close_loop(struct server *s)
 {
 	net_pool_close(s->reload_pool);
 	opa_server_free(s->api);
-	ledger_free(s->logger);
+	decision_log_free(s->logger);
 	for (size_t i = 0; i < s->n_servers; i++)
 		http_server_free(s->servers[i]);
 	uv_close((uv_handle_t *)&s->term, NULL);
@@ -320,18 +322,18 @@ serve_run(const struct call *call, const struct serve_options *options,
 		.authorizes = options->authorization != 0 };
 	struct server s = { .call = call, .options = options, .read = read,
 		.watch = watch };
-	struct ledger_config log;
+	struct decision_log_config log;
 	struct value document;
 	size_t cache_bytes;
 	enum exit_code code;
 	struct diag diag = { 0 };
 
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	if (configuration_read(call->arena, &options->config, &document,
+	if (opa_config_read(call->arena, &options->config, &document,
 		&diag) != OK ||
-	    configuration_take_cache(call->arena, &document, &cache_bytes,
+	    opa_config_extract_cache_size(call->arena, &document, &cache_bytes,
 		&diag) != OK ||
-	    logging_read(call->arena, document,
+	    decision_log_config_read(call->arena, document,
 		"labels, caching, decision_logs "
 		"and the service that receives the logs",
 		&log, &config.log, &diag) != OK)
@@ -341,8 +343,8 @@ serve_run(const struct call *call, const struct serve_options *options,
 	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);
 	log.metrics = s.metrics;
 	open_loop(&s);
-	if (ledger_new(&s.loop, &log, &config.log.ledger, &diag) == OK) {
-		s.logger = config.log.ledger;
+	if (decision_log_new(&s.loop, &log, &config.log.logger, &diag) == OK) {
+		s.logger = config.log.logger;
 		code = serve(&s, &config);
 	} else {
 		code = command_usage(call->command, "%s", diag.text);

@@ -11,7 +11,7 @@ struct serve_options {
 	const char *pki, *tokens;
 	struct option_list hosts;
 	bool insecure, decision_ids;
-	struct configuration_options config;
+	struct opa_config_options config;
 	unsigned authentication, authorization;
 };
 
@@ -37,7 +37,7 @@ extern const char *const serve_authorizations[];
 	    serve_authorizations }, \
 	{ "decision-ids", 0, OPTION_FLAG, offsetof(type, field.decision_ids), \
 	    NULL, "Add a decision_id to each response", NULL }, \
-	CONFIGURATION_OPTIONS(type, field.config, \
+	OPA_CONFIG_OPTIONS(type, field.config, \
 	    "decision logs and caching", \
 	    "decision_logs.console=true"), \
 	{ "pki-dir", 0, OPTION_TEXT, offsetof(type, field.pki), "DIR", \
@@ -45,7 +45,7 @@ extern const char *const serve_authorizations[];
 	    "this directory", NULL }, \
 	{ "http-tokens", 0, OPTION_TEXT, offsetof(type, field.tokens), "FILE", \
 	    "Accept the bearer tokens in this file from remote clients", NULL }, \
-	{ "http-hosts", 0, OPTION_WORDS, offsetof(type, field.hosts), \
+	{ "http-hosts", 0, OPTION_COMMA_LIST, offsetof(type, field.hosts), \
 	    "NAME,...", "Accept these names in the Host header", NULL }, \
 	{ "insecure", 0, OPTION_FLAG, offsetof(type, field.insecure), NULL, \
 	    "Serve remote clients without TLS", NULL }

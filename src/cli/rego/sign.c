@@ -28,11 +28,11 @@ sign(const struct call *call, struct diag *diag)
 	const struct sign_options *options = call->options;
 	const struct bundle_signer *signer;
 	struct buf text = { 0 }, warnings = { 0 };
-	const struct bundle_how opts = { .unverified = true };
+	const struct bundle_options opts = { .unverified = true };
 	enum err e;
 
 	roots_warn_above(call->arena, call->args, call->n_args, &opts, &warnings);
-	command_complain(&warnings);
+	command_print_error(&warnings);
 	buf_fini(&warnings);
 	e = signing_signer(call->arena, &options->signing, &signer, diag);
 	if (e == OK)

@@ -38,7 +38,7 @@ struct signing_options {
 	    "Sign with this HMAC secret or PEM private key file", NULL }, \
 	{ "claims-file", 0, OPTION_TEXT, offsetof(type, field.claims), \
 	    "FILE", "Add the claims in this JSON file to the signature", NULL }, \
-	{ "signing-plugin", 0, OPTION_REFUSED, 0, NULL, \
+	{ "signing-plugin", 0, OPTION_UNSUPPORTED, 0, NULL, \
 	    "not supported: regent has no plugins", NULL }
 
 #define SIGNING_KEY_MISSING "specify the secret (HMAC) or path of the PEM " \

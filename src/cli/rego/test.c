@@ -43,7 +43,7 @@ static const struct option test_table[] = {
 	POLICY_MAX_ERRORS(struct test_options, max_errors),
 	{ "coverage", 'c', OPTION_FLAG, AT(coverage), NULL,
 	    "Report policy coverage", NULL },
-	{ "coverage-runs", 0, OPTION_WORDS, AT(coverage_runs), "KIND,...",
+	{ "coverage-runs", 0, OPTION_COMMA_LIST, AT(coverage_runs), "KIND,...",
 	    "Report why code was not covered: index_excluded, early_exit, or "
 	    "an empty list",
 	    NULL },
@@ -130,7 +130,7 @@ print_stderr(const char *text)
 	struct buf out = { 0 };
 
 	buf_add_c(&out, text);
-	command_complain(&out);
+	command_print_error(&out);
 	buf_fini(&out);
 }
 
@@ -150,13 +150,13 @@ report_coverage(struct run *run)
 	struct buf text = { 0 };
 
 	if (run->error.len > 0) {
-		command_complain(&run->error);
+		command_print_error(&run->error);
 		return EXIT_FAILED;
 	}
 	if (run->first_failure.len > 0) {
-		test_tell_counts(run);
+		test_report_summary(run);
 		command_print(&run->out);
-		command_complain(&run->first_failure);
+		command_print_error(&run->first_failure);
 		return EXIT_FAILED;
 	}
 	report = cover_report(&run->cover, run->load.sources.items,
@@ -170,7 +170,7 @@ report_coverage(struct run *run)
 			buf_add_str(&text, report.missing);
 			buf_add_byte(&text, '\n');
 		}
-		command_complain(&text);
+		command_print_error(&text);
 		buf_fini(&text);
 		return EXIT_ERROR;
 	}
@@ -199,15 +199,15 @@ run_all(struct run *run)
 	chosen = arena_array(run->call->arena, tests.n, sizeof(*chosen));
 	for (size_t i = 0; i < tests.n; i++)
 		if (run->filter == NULL ||
-		    test_filter_has(run->filter, tests.list[i].rule.path))
+		    test_filter_matches(run->filter, tests.list[i].rule.path))
 			chosen[n++] = &tests.list[i];
 	test_run_all(run, chosen, n);
 	if (test_is_covering(options))
 		return report_coverage(run);
 	if (options->format == TEST_JSON)
-		test_tell_json(run);
+		test_report_json(run);
 	else
-		test_tell_counts(run);
+		test_report_summary(run);
 	command_print(&run->out);
 	if (run->n == 0 && options->fail_on_empty) {
 		print_stderr("no tests were run\n");
@@ -224,8 +224,8 @@ print_errors(const struct run *run, const struct rego_errors *errors)
 {
 	struct buf out = { 0 };
 
-	policy_tell_errors(errors, run->options->bundle, &out);
-	command_complain(&out);
+	policy_format_errors(errors, run->options->bundle, &out);
+	command_print_error(&out);
 	buf_fini(&out);
 	return EXIT_FAILED;
 }
@@ -253,14 +253,14 @@ compile(struct run *run, struct rego_errors *errors)
 	if (e != OK)
 		return e;
 	run->eval.data = run->load.data;
-	load_guard(&run->load, &opts);
+	load_set_conflict_check(&run->load, &opts);
 	e = test_compile(run->load.sources.items, run->load.sources.n, &opts,
 	    &run->policy, errors);
 	if (e == OK)
 		e = pipeline_tester_new(run->policy, "data.scaling",
 		    "data.circuit_breaker", &run->tester, errors);
 	if (e == OK) {
-		run->host = loop_tester_host(run->tester);
+		run->host = sim_tester_host(run->tester);
 		run->host.net = policy_host(run->capabilities, 0)->net;
 	}
 	return e;
@@ -320,7 +320,7 @@ run_tests(const struct call *call)
 		return command_usage(&command_test, "%s", diag.text);
 	cover_init(&run.cover, call->arena);
 	if (run.options->coverage_runs.given &&
-	    cover_choose(&run.cover, run.options->coverage_runs.items,
+	    cover_select_passes(&run.cover, run.options->coverage_runs.items,
 		run.options->coverage_runs.n, &diag) != OK)
 		return command_usage(&command_test, "%s", diag.text);
 	run.eval.seed = (uint64_t)clock_wall_ns();

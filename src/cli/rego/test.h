@@ -25,15 +25,15 @@ enum { TEST_PRETTY, TEST_JSON, TEST_GOBENCH };
 enum { SORT_NONE, SORT_DURATION };
 
 /* The execution state and result of one test. */
-struct test_done {
+struct test_execution {
 	const struct test_case *test;
 	struct arena *arena; /* owns the fields below; NULL before the test runs */
 	struct test_result result;
 	struct rego_host host; /* caches results, so that a rerun makes no network calls */
-	struct rego_asked asked; /* caches host function results */
+	struct rego_net_memo host_cache; /* caches host function results */
 	struct trace_log log;
 	uint64_t ns;
-	const struct measured *measured; /* with --bench, if the test passed */
+	const struct measure_stats *measured; /* with --bench, if the test passed */
 	bool ready; /* protected by the worker pool's lock */
 };
 
@@ -100,11 +100,11 @@ void test_run_all(struct run *run, const struct test_case *const *tests,
 /* -- Reporting (test_report.c) -------------------------------------------- */
 
 /* Adds one test's result to the output, in the selected format. */
-void test_tell(struct run *run, const struct test_done *done);
+void test_report_result(struct run *run, const struct test_execution *done);
 /* Records a test's result in coverage mode, which reports only failures and errors. */
-void test_tell_failed(struct run *run, const struct test_done *done);
+void test_report_failure(struct run *run, const struct test_execution *done);
 /* Appends the failure details and the totals to `run->out`. */
-void test_tell_counts(struct run *run);
+void test_report_summary(struct run *run);
 
 /* Appends all results to `run->out` as a JSON array. */
-void test_tell_json(struct run *run);
+void test_report_json(struct run *run);

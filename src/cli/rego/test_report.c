@@ -129,7 +129,7 @@ add_failed_cases(const struct run *run, const struct trace_log *log,
 }
 
 static void
-record_failure(struct run *run, const struct test_done *done)
+record_failure(struct run *run, const struct test_execution *done)
 {
 	const struct test_options *options = run->options;
 	const struct test_case *test = done->test;
@@ -169,12 +169,12 @@ record_failure(struct run *run, const struct test_done *done)
 /* Appends a benchmark result named "data.a.test_x", or BenchmarkDataATestX for
  * gobench. */
 static void
-write_benchmark(struct run *run, const struct test_done *done)
+write_benchmark(struct run *run, const struct test_execution *done)
 {
-	const struct measure_how opts = { .memory = run->options->bench_memory,
+	const struct measure_options opts = { .memory = run->options->bench_memory,
 		.timer = MEASURE_TIMER };
 	const struct test_case *test = done->test;
-	struct measured measured = *done->measured;
+	struct measure_stats measured = *done->measured;
 	struct buf name = { 0 };
 	bool at_start = true;
 
@@ -202,7 +202,7 @@ write_benchmark(struct run *run, const struct test_done *done)
 }
 
 static void
-write_result(struct run *run, const struct test_done *done)
+write_result(struct run *run, const struct test_execution *done)
 {
 	const struct test_case *test = done->test;
 	const struct test_result *result = &done->result;
@@ -236,7 +236,7 @@ write_result(struct run *run, const struct test_done *done)
 }
 
 void
-test_tell_failed(struct run *run, const struct test_done *done)
+test_report_failure(struct run *run, const struct test_execution *done)
 {
 	struct buf *first = &run->first_failure;
 
@@ -289,7 +289,7 @@ write_failures(struct run *run)
 }
 
 void
-test_tell_counts(struct run *run)
+test_report_summary(struct run *run)
 {
 	static const enum test_outcome order[] = { TEST_PASS, TEST_FAIL,
 		TEST_SKIP, TEST_ERROR };
@@ -367,10 +367,10 @@ add_json_cases(struct value cases, struct buf *out)
 
 /* Appends the benchmark result, which is all zeros if the test was not measured. */
 static void
-add_json_measured(const struct run *run, const struct test_done *done,
+add_json_measured(const struct run *run, const struct test_execution *done,
     struct buf *out)
 {
-	const struct measure_how opts = { .memory = true,
+	const struct measure_options opts = { .memory = true,
 		.timer = MEASURE_TIMER };
 
 	if (!run->options->bench)
@@ -385,7 +385,7 @@ add_json_measured(const struct run *run, const struct test_done *done,
 
 /* Appends the trace for --verbose and --explain, unless it is empty. */
 static void
-add_json_trace(const struct run *run, const struct test_done *done,
+add_json_trace(const struct run *run, const struct test_execution *done,
     struct buf *out)
 {
 	struct trace_items items;
@@ -400,7 +400,7 @@ add_json_trace(const struct run *run, const struct test_done *done,
 }
 
 static void
-add_json(struct run *run, const struct test_done *done)
+add_json(struct run *run, const struct test_execution *done)
 {
 	const struct test_case *test = done->test;
 	const struct test_result *result = &done->result;
@@ -451,7 +451,7 @@ slowest_first(const void *a, const void *b)
 }
 
 void
-test_tell_json(struct run *run)
+test_report_json(struct run *run)
 {
 	struct buf json = { 0 };
 
@@ -471,7 +471,7 @@ test_tell_json(struct run *run)
 }
 
 void
-test_tell(struct run *run, const struct test_done *done)
+test_report_result(struct run *run, const struct test_execution *done)
 {
 	if (done->result.outcome == TEST_FAIL && !done->test->skip &&
 	    (test_is_verbose(run->options) || test_shows_values(run->options)))

@@ -30,19 +30,19 @@ test_timeout(const struct test_options *options)
 
 static void
 begin(const struct run *run, const struct test_case *test,
-    struct test_done *done)
+    struct test_execution *done)
 {
 	done->test = test;
 	done->arena = arena_new();
-	done->asked.arena = done->arena;
+	done->host_cache.arena = done->arena;
 	done->host = run->host;
-	done->host.asked = &done->asked;
+	done->host.net_memo = &done->host_cache;
 	if (test_is_traced(run->options))
 		trace_log_init(&done->log, done->arena, true);
 }
 
 static struct rego_eval
-eval_for_test(const struct run *run, const struct test_done *done,
+eval_for_test(const struct run *run, const struct test_execution *done,
     const atomic_bool *cancel)
 {
 	struct rego_eval eval = run->eval;
@@ -69,7 +69,7 @@ on_event(void *ctx, const struct trace_event *event)
 }
 
 static void
-run_plain(struct run *run, struct test_done *done, const atomic_bool *cancel)
+run_plain(struct run *run, struct test_execution *done, const atomic_bool *cancel)
 {
 	struct rego_eval eval = eval_for_test(run, done, cancel);
 	const struct rego_trace *cover = &run->cover.sets[COVER_PLAIN].sink;
@@ -99,7 +99,7 @@ struct benchmark {
 };
 
 static enum err
-evaluate(void *data, struct measured *stats)
+evaluate(void *data, struct measure_stats *stats)
 {
 	struct benchmark *m = data;
 	struct rego_results results;
@@ -112,12 +112,13 @@ evaluate(void *data, struct measured *stats)
 }
 
 static void
-measure_one(struct run *run, struct test_done *done)
+measure_one(struct run *run, struct test_execution *done)
 {
 	struct benchmark m = { .eval = eval_for_test(run, done, NULL),
 		.arena = arena_new(),
 		.errors = { .arena = done->arena } };
-	struct measured *measured = arena_alloc(done->arena, sizeof(*measured));
+	struct measure_stats *measured = arena_alloc(done->arena,
+	    sizeof(*measured));
 
 	if (rego_prepare(run->policy, str_from_c(done->test->rule.path), NULL,
 	    &m.query, &m.errors) == OK &&
@@ -129,7 +130,7 @@ measure_one(struct run *run, struct test_done *done)
 
 /* Runs and benchmarks one test. As in OPA, skipped tests run too but never pass. */
 static void
-bench_one(struct run *run, struct test_done *done)
+bench_one(struct run *run, struct test_execution *done)
 {
 	struct test_case test = *done->test;
 	int64_t start = clock_mono_ns();
@@ -153,7 +154,7 @@ bench_one(struct run *run, struct test_done *done)
 /* Reruns a test for the coverage passes that find code skipped by indexing or
  * early exit. */
 static void
-run_coverage_passes(struct run *run, const struct test_done *done)
+run_coverage_passes(struct run *run, const struct test_execution *done)
 {
 	for (size_t i = COVER_PLAIN + 1; i < COVER__PASSES; i++) {
 		struct arena *arena = arena_new();
@@ -161,7 +162,7 @@ run_coverage_passes(struct run *run, const struct test_done *done)
 
 		eval.host = &done->host;
 		eval.trace = &run->cover.sets[i].sink;
-		if (run->cover.wanted[i])
+		if (run->cover.enabled[i])
 			IGNORE_RESULT(test_run(arena, run->policy, done->test, &eval)
 				    .outcome == TEST_PASS);
 		arena_free(arena);
@@ -170,7 +171,7 @@ run_coverage_passes(struct run *run, const struct test_done *done)
 
 /* Reruns a test with tracing to add a stack trace to its error. */
 static void
-add_stack(struct run *run, struct test_done *done)
+add_stack(struct run *run, struct test_execution *done)
 {
 	struct rego_errors errors = { .arena = run->call->arena };
 	struct rego_options opts = test_compile_options(run);
@@ -184,14 +185,14 @@ add_stack(struct run *run, struct test_done *done)
 		    run->load.sources.n, &opts, &run->traced, &errors));
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
-		trace_take_stacks(&done->result.errors, &again.errors);
+		trace_copy_stacks(&done->result.errors, &again.errors);
 	}
 	IGNORE_RESULT(policy_deadline(0));
 }
 
 /* Updates the totals. A test with cases counts once per case. */
 static void
-count(struct run *run, const struct test_done *done)
+count(struct run *run, const struct test_execution *done)
 {
 	struct value cases = done->result.cases;
 	size_t pass, fail;
@@ -211,7 +212,7 @@ count(struct run *run, const struct test_done *done)
 }
 
 static void
-finish(struct run *run, struct test_done *done)
+finish(struct run *run, struct test_execution *done)
 {
 	bool failed = done->result.outcome == TEST_FAIL ||
 	    done->result.outcome == TEST_ERROR;
@@ -226,10 +227,10 @@ finish(struct run *run, struct test_done *done)
 		else
 			run->n_skipped += done->test->skip;
 		run_coverage_passes(run, done);
-		test_tell_failed(run, done);
+		test_report_failure(run, done);
 	} else {
 		count(run, done);
-		test_tell(run, done);
+		test_report_result(run, done);
 	}
 	trace_log_fini(&done->log);
 	arena_free(done->arena);
@@ -259,7 +260,7 @@ struct worker {
 struct pool {
 	struct run *run;
 	const struct test_case *const *tests;
-	struct test_done *done;
+	struct test_execution *done;
 	size_t n, next, reported;
 	struct worker workers[TEST_PARALLEL_MAX];
 	size_t n_workers, parallel;
@@ -286,7 +287,7 @@ worker_main(void *data)
 {
 	struct worker *worker = data;
 	struct pool *pool = worker->pool;
-	struct test_done *done;
+	struct test_execution *done;
 
 	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	while (pool->next < pool->n) {
@@ -380,7 +381,7 @@ report_in_order(struct pool *pool)
 {
 	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
 	while (pool->reported < pool->n) {
-		struct test_done *done = &pool->done[pool->reported];
+		struct test_execution *done = &pool->done[pool->reported];
 
 		if (pool->ramp_up_ns != 0 && pool->next < pool->n &&
 		    clock_mono_ns() >= pool->ramp_up_ns) {
@@ -408,7 +409,7 @@ report_in_order(struct pool *pool)
 
 static bool
 run_pool(struct run *run, const struct test_case *const *tests,
-    struct test_done *done, size_t n, size_t parallel)
+    struct test_execution *done, size_t n, size_t parallel)
 {
 	struct pool *pool = arena_zalloc(run->call->arena, sizeof(*pool));
 	bool started;
@@ -445,7 +446,7 @@ worker_count(const struct test_options *options, size_t n)
 void
 test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 {
-	struct test_done *done = arena_zalloc(run->call->arena,
+	struct test_execution *done = arena_zalloc(run->call->arena,
 	    n * sizeof(*done));
 	size_t parallel = worker_count(run->options, n);
 

@@ -203,7 +203,7 @@ write_changes(const struct plot *plot, struct buf *out)
 static void
 write_text(const struct plot *plot, const char *key, struct buf *out)
 {
-	bool color = command_has_colours();
+	bool color = command_use_color();
 	size_t columns = plot->n / CHART_COLUMN;
 
 	buf_printf(out, "%s\n", key);
@@ -250,8 +250,8 @@ plot_key(const struct call *call, const char *key)
 	    "board history", wire_object(call->arena, args), STR(""), &result);
 
 	if (code == EXIT_NOTFOUND)
-		keys_propose(&options->client, call->arena, key,
-		    keys_list(call->command));
+		key_print_suggestions(&options->client, call->arena, key,
+		    key_list_request(call->command));
 	if (code != EXIT_OK)
 		return code;
 	if (options->client.json) {
@@ -278,8 +278,8 @@ run_plot(const struct call *call)
 {
 	const struct plot_options *options = call->options;
 	const char *key;
-	enum exit_code code = keys_whole(&options->client, call->arena,
-	    call->args[0], keys_list(call->command), &key);
+	enum exit_code code = key_expand(&options->client, call->arena,
+	    call->args[0], key_list_request(call->command), &key);
 
 	return code == EXIT_OK ? plot_key(call, key) : code;
 }

@@ -103,7 +103,7 @@ add_restore_sequence(const char *name)
 static bool
 use_color(void)
 {
-	return command_has_colours() && has_colors();
+	return command_use_color() && has_colors();
 }
 
 static bool
@@ -111,9 +111,9 @@ terminal_init(void)
 {
 	static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT,
 		SIGABRT, SIGSEGV, SIGBUS, SIGFPE };
-	static const short colors[] = { [SCREEN_HELD] = COLOR_CYAN,
-		[SCREEN_LATER] = COLOR_YELLOW,
-		[SCREEN_NOW] = COLOR_RED };
+	static const short colors[] = { [SCREEN_OVERRIDE] = COLOR_CYAN,
+		[SCREEN_WARNING] = COLOR_YELLOW,
+		[SCREEN_CRITICAL] = COLOR_RED };
 
 	setlocale(LC_CTYPE, "");
 	if (tcgetattr(STDIN_FILENO, &terminal.before) != 0 ||
@@ -138,7 +138,7 @@ terminal_init(void)
 	if (use_color()) {
 		start_color();
 		use_default_colors();
-		for (short i = SCREEN_HELD; i <= SCREEN_NOW; i++)
+		for (short i = SCREEN_OVERRIDE; i <= SCREEN_CRITICAL; i++)
 			init_pair(i, colors[i], -1);
 	}
 	return true;
@@ -162,7 +162,7 @@ show_line(int y, struct str text, attr_t attributes)
 {
 	struct buf sanitized = { 0 };
 
-	show_text(value_string(screen_cut(text, (size_t)COLS)), &sanitized);
+	show_text(value_string(screen_truncate(text, (size_t)COLS)), &sanitized);
 	move(y, 0);
 	clrtoeol();
 	addnstr(buf_cstr(&sanitized), (int)sanitized.len);
@@ -172,11 +172,11 @@ show_line(int y, struct str text, attr_t attributes)
 }
 
 static attr_t
-row_attributes(enum screen_tone tone, bool selected)
+row_attributes(enum screen_severity tone, bool selected)
 {
 	attr_t attributes = selected ? A_REVERSE : A_NORMAL;
 
-	if (tone == SCREEN_NOW)
+	if (tone == SCREEN_CRITICAL)
 		attributes |= A_BOLD;
 	return attributes | (use_color() ? COLOR_PAIR(tone) : 0);
 }
@@ -200,11 +200,11 @@ redraw(struct top *top)
 	screen_write_status(top->overview, &line);
 	show_line(0, buf_str(&line), A_BOLD);
 	buf_clear(&line);
-	screen_write_head(width, &line);
+	screen_write_header(width, &line);
 	show_line(1, buf_str(&line), A_UNDERLINE);
 	for (size_t i = top->first;
 	     i < MIN(top->n, top->first + visible_rows()); i++) {
-		enum screen_tone tone;
+		enum screen_severity tone;
 
 		buf_clear(&line);
 		tone = screen_write_object(&top->objects[i], width, &line);
@@ -213,7 +213,7 @@ redraw(struct top *top)
 	}
 	buf_clear(&line);
 	if (top->n != 0) /* show the selection's reason at full width */
-		screen_write_why(&top->objects[top->cursor], &line);
+		screen_write_reason(&top->objects[top->cursor], &line);
 	show_line(LINES - 2, buf_str(&line), A_BOLD);
 	buf_clear(&line);
 	if (top->message.len != 0)
@@ -259,7 +259,7 @@ static bool
 request(struct top *top, struct arena *arena, const char *cmd,
     const struct wire_field args[], struct value *ret)
 {
-	struct client_answer response = { .code = OK };
+	struct client_response response = { .code = OK };
 	enum exit_code code = EXIT_OK;
 
 	if (top->client == NULL) {
@@ -268,12 +268,12 @@ request(struct top *top, struct arena *arena, const char *cmd,
 		    &top->client);
 	}
 	if (code == EXIT_OK) {
-		client_use(top->client, arena);
-		code = client_ask(top->client, cmd, wire_object(arena, args),
-		    STR(""));
+		client_set_arena(top->client, arena);
+		code = client_send_request(top->client, cmd,
+		    wire_object(arena, args), STR(""));
 	}
 	if (code == EXIT_OK)
-		code = client_answer(top->client, false, &response);
+		code = client_wait_response(top->client, false, &response);
 	if (code == EXIT_OK)
 		*ret = response.result;
 	else if (response.code == OK)
@@ -428,7 +428,7 @@ set_override(struct top *top, const struct screen_object *object)
 		return;
 	replicas = strtoll(input, &end, 10);
 	if (!object->circuit && *end != '\0') {
-		IGNORE_RESULT(client_complain(EXIT_USAGE, "invalid replica "
+		IGNORE_RESULT(client_error(EXIT_USAGE, "invalid replica "
 		    "count: %s", input));
 		return;
 	}
@@ -436,7 +436,7 @@ set_override(struct top *top, const struct screen_object *object)
 		time))
 		return;
 	if (time[0] != '\0' && !clock_parse_duration(time, &ns)) {
-		IGNORE_RESULT(client_complain(EXIT_USAGE,
+		IGNORE_RESULT(client_error(EXIT_USAGE,
 		    "invalid duration: %s", time));
 		return;
 	}
@@ -561,7 +561,7 @@ run_top(const struct call *call)
 	if (top->options.timeout_ns == 0)
 		top->options.timeout_ns = TOP_TIMEOUT_S * NS_PER_S;
 	if (!terminal_init())
-		return client_complain(EXIT_USAGE, "top requires a terminal "
+		return client_error(EXIT_USAGE, "top requires a terminal "
 		    "with a valid TERM; use regent status instead");
 	IGNORE_RESULT(atexit(terminal_restore));
 	event_loop(top);

@@ -55,7 +55,7 @@ layout_columns(size_t width)
 }
 
 struct str
-screen_cut(struct str text, size_t width)
+screen_truncate(struct str text, size_t width)
 {
 	size_t i = 0, n = 0;
 
@@ -69,7 +69,7 @@ screen_cut(struct str text, size_t width)
 static void
 add_column(struct str text, size_t width, struct buf *out)
 {
-	text = screen_cut(text, width);
+	text = screen_truncate(text, width);
 	buf_add_str(out, text);
 	if (width != 0)
 		buf_printf(out, "%*s ", (int)(width - utf8_count(text)), "");
@@ -151,7 +151,7 @@ add_trend(const struct screen_object *object, struct buf *out)
 }
 
 void
-screen_write_why(const struct screen_object *object, struct buf *out)
+screen_write_reason(const struct screen_object *object, struct buf *out)
 {
 	struct override held;
 
@@ -180,25 +180,25 @@ end_line(struct buf *out)
 
 /* -- Lines ---------------------------------------------------------------- */
 
-static enum screen_tone
+static enum screen_severity
 object_severity(const struct screen_object *object)
 {
 	if (str_eq_c(object->needs, "open") || str_eq_c(object->needs, "stuck"))
-		return SCREEN_NOW;
+		return SCREEN_CRITICAL;
 	if (value_defined(object->held))
-		return SCREEN_HELD;
-	return object->needs.len == 0 ? SCREEN_PLAIN : SCREEN_LATER;
+		return SCREEN_OVERRIDE;
+	return object->needs.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
 }
 
-enum screen_tone
+enum screen_severity
 screen_write_object(const struct screen_object *object, size_t width,
     struct buf *out)
 {
 	static void (*const formatters[])(const struct screen_object *object,
-	    struct buf *out) = { add_state, add_trend, screen_write_why };
+	    struct buf *out) = { add_state, add_trend, screen_write_reason };
 	const struct columns c = layout_columns(width);
 	const size_t widths[] = { c.state, c.trend, c.reason };
-	enum screen_tone severity = object_severity(object);
+	enum screen_severity severity = object_severity(object);
 	struct buf text = { 0 };
 
 	buf_add_byte(out, " =?!"[severity]);
@@ -214,7 +214,7 @@ screen_write_object(const struct screen_object *object, size_t width,
 }
 
 void
-screen_write_head(size_t width, struct buf *out)
+screen_write_header(size_t width, struct buf *out)
 {
 	const struct columns c = layout_columns(width);
 

@@ -6,11 +6,11 @@
 #include "api/wire/wire.h"
 
 /* Severity of a row. It determines the color and the marker in the first column. */
-enum screen_tone {
+enum screen_severity {
 	SCREEN_PLAIN,
-	SCREEN_HELD, /* operator override */
-	SCREEN_LATER, /* warning */
-	SCREEN_NOW,
+	SCREEN_OVERRIDE, /* operator override */
+	SCREEN_WARNING, /* warning */
+	SCREEN_CRITICAL,
 };
 
 #define SCREEN_OBJECT(FIELD) \
@@ -34,11 +34,11 @@ void screen_write_clock(int64_t time_s, struct buf *out);
 /* Appends the cluster summary and the number of alerts. */
 void screen_write_status(struct value now, struct buf *out);
 /* Appends the column headings for a screen of `width` columns. */
-void screen_write_head(size_t width, struct buf *out);
+void screen_write_header(size_t width, struct buf *out);
 /* Returns at most the first `width` UTF-8 characters of `text`. */
-struct str screen_cut(struct str text, size_t width);
+struct str screen_truncate(struct str text, size_t width);
 /* Appends the object's override, or else the reason of its last decision. */
-void screen_write_why(const struct screen_object *object, struct buf *out);
+void screen_write_reason(const struct screen_object *object, struct buf *out);
 /* Appends the object's row, truncated to `width` columns. Returns its severity. */
-enum screen_tone screen_write_object(const struct screen_object *object,
+enum screen_severity screen_write_object(const struct screen_object *object,
     size_t width, struct buf *out);

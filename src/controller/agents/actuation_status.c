@@ -63,7 +63,7 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 
 	wire_hook_read(item, &hook);
 	/* A lease token is a revision, so one above the applied revision is invalid. */
-	if (!name_is(NAME_TEXT, hook.key) || hook.key.len > SIGNAL_NAME_MAX ||
+	if (!name_is_valid(NAME_TEXT, hook.key) || hook.key.len > METRIC_KEY_MAX ||
 	    !report_covers_key(report, hook.key) ||
 	    hook.token > revision)
 		return;

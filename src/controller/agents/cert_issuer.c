@@ -13,7 +13,7 @@ cert_issuer_sign(const struct runtime *rt, struct arena *arena,
 	struct buf certificate = { 0 };
 	enum err e;
 
-	if (rt->pki == NULL || !pki_issues(rt->pki))
+	if (rt->pki == NULL || !pki_has_issuer(rt->pki))
 		return err_set(diag, ERR_UNSUPPORTED,
 		    "this controller has no certificate issuer");
 	e = pki_issue_agent(rt->pki, region, agent, request,

@@ -47,8 +47,8 @@ on_token_stored(enum err e, const struct state_result *result, void *data)
 {
 	const struct token_proposal *proposal = data;
 	struct request *request = proposal->request;
-	unsigned char fingerprint[PKI_PRINT_SIZE];
-	char hex[2 * PKI_PRINT_SIZE + 1];
+	unsigned char fingerprint[PKI_FINGERPRINT_SIZE];
+	char hex[2 * PKI_FINGERPRINT_SIZE + 1];
 
 	if (e != OK || result->code != OK) {
 		request_fail(request, e != OK ? e : result->code, "%s",
@@ -60,7 +60,7 @@ on_token_stored(enum err e, const struct state_result *result, void *data)
 		    "down: create the token on another one");
 		return;
 	}
-	pki_authority_print(proposal->rt->pki, fingerprint);
+	pki_authority_fingerprint(proposal->rt->pki, fingerprint);
 	hex_encode(fingerprint, sizeof(fingerprint), hex);
 	request_done(request, value_object_with(request->arena,
 	    value_object_with(request->arena, result->value,
@@ -82,7 +82,7 @@ enrollment_create_token(const struct enrollment *enrollment,
 	struct diag diag = { 0 };
 
 	*proposal = (struct token_proposal){ rt, request };
-	if (rt->pki == NULL || !pki_issues(rt->pki))
+	if (rt->pki == NULL || !pki_has_issuer(rt->pki))
 		request_fail(request, ERR_UNSUPPORTED, "this controller has no "
 		    "certificate issuer: create one with `regent pki issuer` "
 		    "and put it in each controller's --pki-dir");
@@ -175,7 +175,7 @@ redeem_token(struct request *request)
 
 struct pending_enrollment {
 	struct enrollment *enrollment;
-	struct http_later *later;
+	struct http_deferred *later;
 	struct net_timer *timer; /* fires after the HTTP handler has returned */
 	const char *region, *agent;
 	struct str request; /* these three are in the request's arena */
@@ -205,13 +205,13 @@ on_token_checked(struct request *request, enum err code, const char *text,
 {
 	struct pending_enrollment *pending = request->owner;
 	struct value certificate = VALUE_UNDEF, authorities = VALUE_UNDEF;
-	struct http_answer response;
+	struct http_response response;
 	struct diag diag = { 0 };
 
 	UNUSED(result);
 	UNUSED(revision);
 	UNUSED(more);
-	http_answer_init(&response);
+	http_response_init(&response);
 	pending->enrollment->n_pending--;
 	net_timer_free(pending->timer);
 	if (code == OK) {
@@ -232,7 +232,7 @@ on_token_checked(struct request *request, enum err code, const char *text,
 		log_warn("enrollment failed: agent=%s region=%s error=%s",
 		    pending->agent, pending->region,
 		    text == NULL ? err_text(code) : text);
-	http_later_end(pending->later, &response);
+	http_deferred_complete(pending->later, &response);
 	request_free(request);
 }
 
@@ -274,14 +274,14 @@ forward_to_leader(void *data)
 
 void
 enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct request *request;
 	struct pending_enrollment *pending;
 	struct diag diag = { 0 };
 	struct enroll_args enroll_args;
 
-	if (enrollment->rt->pki == NULL || !pki_issues(enrollment->rt->pki)) {
+	if (enrollment->rt->pki == NULL || !pki_has_issuer(enrollment->rt->pki)) {
 		http_fail(response, 501,
 		    "this controller has no certificate issuer");
 		return;
@@ -298,7 +298,7 @@ enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
 		return;
 	}
 	pending = arena_alloc(request->arena, sizeof(*pending));
-	*pending = (struct pending_enrollment){ enrollment, http_later(http),
+	*pending = (struct pending_enrollment){ enrollment, http_defer(http),
 		net_timer_new(enrollment->rt->loop, forward_to_leader, request),
 		arena_strndup(request->arena, enroll_args.region.p,
 		    enroll_args.region.len),

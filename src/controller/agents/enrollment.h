@@ -19,4 +19,4 @@ void enrollment_create_token(const struct enrollment *enrollment,
 /* Handles an agent's HTTP enrollment request. The response is deferred until
  * the leader has checked the token. */
 void enrollment_serve(struct enrollment *enrollment,
-    const struct http_request *http, struct http_answer *response);
+    const struct http_request *http, struct http_response *response);

@@ -142,7 +142,7 @@ on_timer(void *data)
 		gc->leader_polls++;
 	else if (!gc->scanning) {
 		gc->before = clock_wall_ns() -
-		    NS_PER_S * (int64_t)gc->rt->config->forget_s;
+		    NS_PER_S * (int64_t)gc->rt->config->agent_ttl_s;
 		gc->scanning = net_pool_submit(gc->rt->pool,
 					  scan_run, scan_done, gc) == OK;
 	}
@@ -154,7 +154,7 @@ agent_gc_start(const struct runtime *rt, struct replica *replica,
 {
 	struct agent_gc *gc;
 
-	if (rt->config->forget_s == 0)
+	if (rt->config->agent_ttl_s == 0)
 		return;
 	gc = mem_zalloc(sizeof(*gc));
 	gc->rt = rt;

@@ -20,21 +20,22 @@ enum {
 /* Warns when two agents scrape one endpoint, as happens with a shared configuration. */
 static void
 log_duplicate_scrapes(struct agent_server *server,
-    const struct signal_report *report)
+    const struct metric_report *report)
 {
-	struct signal_twice twice;
+	struct duplicate_scrape twice;
 
 	for (size_t i = 0; i < report->n_buckets; i++) {
 		struct str key = report->buckets[i].key;
 
 		if (report->buckets[i].endpoint.len == 0 ||
-		    !fleet_twice(windows_store(server->windows), key, &twice))
+		    !window_store_next_duplicate(windows_store(server->windows),
+			key, &twice))
 			continue;
 		log_warn("endpoint is scraped by two agents: key=" STR_FMT
 			 " endpoint=%s agent=%s other_agent=%s effect=%s",
 		    STR_ARG(key), twice.endpoint, twice.agents[0],
 		    twice.agents[1],
-		    twice.sure ?
+		    twice.certain ?
 			"counted once" :
 			"counted twice if it is one process; let one agent scrape it");
 	}
@@ -87,25 +88,25 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
 {
 	static const char *const results[] = {
-		[SIGNAL_TAKEN] = "accepted",
-		[SIGNAL_REPEATED] = "duplicate",
-		[SIGNAL_TOO_LATE] = "late",
-		[SIGNAL_UNBOUND] = "unauthorized",
-		[SIGNAL_FULL] = "full",
+		[WINDOW_ACCEPTED] = "accepted",
+		[WINDOW_DUPLICATE] = "duplicate",
+		[WINDOW_TOO_LATE] = "late",
+		[WINDOW_UNAUTHORIZED] = "unauthorized",
+		[WINDOW_FULL] = "full",
 	};
 	struct arena *arena = arena_new();
-	struct signal_report report;
+	struct metric_report report;
 	struct wire_message message;
 	struct wire_report msg; /* the fields that are not metrics */
 	struct diag diag = { 0 };
-	enum signal_taken outcome;
+	enum window_add_result outcome;
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 	if (e == OK)
 		e = agent_peer_check(peer, message.fields, &diag);
 	if (e == OK)
-		e = signal_report_parse(arena, message.fields, &report, &diag);
+		e = metric_report_parse(arena, message.fields, &report, &diag);
 	if (e != OK) {
 		log_debug("rejected report: error=%s", diag.text);
 		metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL,
@@ -128,10 +129,10 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 		arena_free(arena);
 		return;
 	}
-	outcome = fleet_add(windows_store(server->windows), &report,
+	outcome = window_store_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
 	clock_skew_set(server->registry, report.agent,
-	    fleet_skew(windows_store(server->windows), report.agent));
+	    window_store_skew(windows_store(server->windows), report.agent));
 	log_duplicate_scrapes(server, &report);
 	windows_update_observed(server->windows, report.agent, msg.observed,
 	    clock_wall_ns(), is_actuator, server);

@@ -38,7 +38,7 @@ on_target_removed(const char *key, void *data)
 	struct lease_service *leases = data;
 
 	metric_remove(leases->rt->metrics, METRIC_LEASE_MISSING, key, NULL);
-	metric_forget(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
+	metric_remove_by_label(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
 }
 
 /* Proposals */

@@ -154,7 +154,7 @@ lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
 
 	if (target == NULL || target->moving || target->token == 0 ||
 	    strcmp(target->agent, lessee->agent) != 0 ||
-	    target->token != token || !state_may_lease(&lessee->row,
+	    target->token != token || !state_lease_eligible(&lessee->row,
 	    str_from_c(target->key), &target->actuator))
 		return NULL;
 	target->confirmed_ns = now_ns;
@@ -217,7 +217,7 @@ best_lessee(const struct lessor *lessor, const struct lease_target *target,
 
 		if (lessee->leases < WIRE_LEASES_MAX &&
 		    now_ns - lessee->last_seen_ns < LESSOR_LIVE_MS * NS_PER_MS &&
-		    state_may_lease(&lessee->row, str_from_c(target->key),
+		    state_lease_eligible(&lessee->row, str_from_c(target->key),
 		    &target->actuator) && (best == NULL ||
 		    weight(target->key, lessee->agent) >
 		    weight(target->key, best->agent)))

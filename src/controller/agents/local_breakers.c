@@ -44,7 +44,7 @@ local_breakers_update(struct agent_registry *registry,
 	struct breaker_list *entry;
 
 	if (list.tag != VALUE_ARRAY || agent.len == 0 ||
-	    agent.len > SIGNAL_NAME_MAX)
+	    agent.len > METRIC_KEY_MAX)
 		return; /* the report has no list */
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_own breaker;
@@ -56,7 +56,7 @@ local_breakers_update(struct agent_registry *registry,
 	list_remove(registry, agent);
 	value_to_json(list, JSON_COMPACT, &json);
 	if (list.len != 0 && json.len <= LIST_BYTES_MAX &&
-	    registry->breakers.n < SIGNAL_AGENTS_MAX &&
+	    registry->breakers.n < WINDOW_AGENTS_MAX &&
 	    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
 		entry = mem_zalloc(sizeof(*entry));
 		entry->agent = mem_memdup0(agent.p, agent.len);

@@ -38,13 +38,13 @@ clock_skew_set(struct agent_registry *registry, struct str agent,
 }
 
 void
-clock_skew_expire(struct agent_registry *registry, struct fleet *store)
+clock_skew_expire(struct agent_registry *registry, struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&registry->skews, &i)) != NULL)
-		if (fleet_skew(store, e->key) == 0)
+		if (window_store_skew(store, e->key) == 0)
 			clock_skew_set(registry, e->key, 0);
 }
 

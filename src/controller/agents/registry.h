@@ -10,7 +10,7 @@
 #include "controller/runtime/runtime.h"
 
 struct agent_registry;
-struct fleet;
+struct window_store;
 
 enum {
 	LIVENESS_AGENTS_MAX = 20000,
@@ -81,7 +81,7 @@ int64_t clock_skew_get(const struct agent_registry *registry, struct str agent);
 
 /* Clears the skews that the window store no longer reports. The caller holds
  * the windows' mutex. */
-void clock_skew_expire(struct agent_registry *registry, struct fleet *store);
+void clock_skew_expire(struct agent_registry *registry, struct window_store *store);
 
 /* Stores the actuation results in a report. Ignores results with a lease token
  * above the applied `revision`, or below the stored token. */

@@ -48,7 +48,7 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 	enum err e = state_regions(view, arena, &regions, diag);
 
 	if (e == OK)
-		e = state_was(view, arena, &was, diag);
+		e = state_ancestor_clusters(view, arena, &was, diag);
 	if (e != OK)
 		return e;
 	pairs = arena_array(arena, regions.len, sizeof(*pairs));
@@ -215,9 +215,9 @@ encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *f
 	    .timeline = wire_u64(call->arena, feed->timeline),
 	    .region = value_string(job->msg.region),
 	    .revision = wire_u64(call->arena, feed->revision),
-	    .whole = value_bool(feed->whole),
+	    .whole = value_bool(feed->snapshot),
 	    .changes = feed->changes,
-	    .place = feed->place), str_from("", 0), &job->response,
+	    .place = feed->cursor), str_from("", 0), &job->response,
 	    &error) != OK)
 		log_error("cannot encode response to an agent: error=%s",
 		    error.text);
@@ -233,10 +233,10 @@ catch_up_read(void *data)
 		.region = msg->region,
 		.timeline = msg->timeline,
 		.revision = msg->revision,
-		.place = msg->place,
+		.cursor = msg->place,
 		.bytes = PART_BYTES,
 	};
-	struct state_feed feed = { .place = VALUE_UNDEF,
+	struct state_feed feed = { .cursor = VALUE_UNDEF,
 		.changes = value_array(NULL, 0) };
 	struct state_view *view;
 	struct diag diag = { 0 };
@@ -264,7 +264,7 @@ static void
 handle_catch_up(struct agent_request *call)
 {
 	struct catch_up_job *job = arena_zalloc(call->arena, sizeof(*job));
-	const struct state_feed nothing = { .place = VALUE_UNDEF,
+	const struct state_feed nothing = { .cursor = VALUE_UNDEF,
 		.changes = value_array(NULL, 0) };
 	struct diag diag = { 0 };
 	enum err e;
@@ -458,8 +458,8 @@ handle_goodbye(struct agent_request *call)
 	/* Do not block on the mutex. If the goodbye is lost, the agent is only
 	 * expected for ten more minutes. */
 	if (windows_trylock(call->server->windows)) {
-		fleet_goodbye(windows_store(call->server->windows), msg.agent,
-		    msg.epoch);
+		window_store_agent_left(windows_store(call->server->windows),
+		    msg.agent, msg.epoch);
 		windows_unlock(call->server->windows);
 	}
 	liveness_touch(call->server->registry, msg.agent, clock_mono_ns())->left =
@@ -556,7 +556,7 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 		.windows = windows,
 		.registry = registry,
 		.leases = leases };
-	server->rejected_warning.log = daemon_crowded_tell;
+	server->rejected_warning.log = daemon_log_warning;
 	agent_sessions_open(server);
 	ingest_open(server);
 	e = open_socket(server, BUS_PUB, NULL, rt->config->feed_address,

@@ -54,12 +54,12 @@ classify(const struct eval_result *current, const struct eval_result *candidate,
     unsigned percent)
 {
 	if (candidate->failure == PIPELINE_UNDEFINED)
-		return current->failure == PIPELINE_GOOD ? NOW_UNDEFINED :
+		return current->failure == PIPELINE_OK ? NOW_UNDEFINED :
 							   UNCHANGED;
-	if (candidate->failure != PIPELINE_GOOD)
+	if (candidate->failure != PIPELINE_OK)
 		return current->failure == candidate->failure ? UNCHANGED :
 								NOW_FAILS;
-	return current->failure == PIPELINE_GOOD &&
+	return current->failure == PIPELINE_OK &&
 		fabs(candidate->number - current->number) * 100 >
 		    current->number * percent ?
 	    CHANGED :
@@ -125,7 +125,7 @@ evaluate_target(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
 
 	pipeline_target(tick, row, &observed, arena, &result);
 	return (struct eval_result){ result.failure,
-		result.failure == PIPELINE_GOOD ?
+		result.failure == PIPELINE_OK ?
 		arena_printf(arena, "%u", result.proposed) : result.text,
 		result.proposed };
 }
@@ -137,20 +137,20 @@ evaluate_circuit(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
     struct value row, struct str key, struct arena *arena)
 {
 	struct breaker_settings settings;
-	struct pipeline_own local = { .key = key };
+	struct pipeline_local local = { .key = key };
 	struct row_circuit circuit;
 
 	UNUSED(ctx);
 	row_circuit_read(row, &circuit);
 	local.spec = circuit.spec.raw;
 	pipeline_breaker_settings(tick->active.policy, key, local.spec, &settings);
-	pipeline_own_read(tick, &local, &settings, arena);
-	pipeline_own_ask(tick, &local, arena);
+	pipeline_local_read(tick, &local, &settings, arena);
+	pipeline_local_evaluate(tick, &local, arena);
 	return (struct eval_result){ local.failure,
-		local.failure != PIPELINE_GOOD ? local.text :
-		local.passes >= 1 ? "closed" : local.passes <= 0 ? "open" :
-		arena_printf(arena, "%.3g%% admitted", 100 * local.passes),
-		local.passes };
+		local.failure != PIPELINE_OK ? local.text :
+		local.admit >= 1 ? "closed" : local.admit <= 0 ? "open" :
+		arena_printf(arena, "%.3g%% admitted", 100 * local.admit),
+		local.admit };
 }
 
 typedef struct eval_result evaluate_fn(const struct dry_run_ctx *ctx,
@@ -235,7 +235,7 @@ compare_all(void *data, struct buf *out)
 	int64_t end_ns = clock_mono_ns() + ctx->options->ms / 2 * NS_PER_MS;
 	struct findings findings = { .n = 0 };
 	struct pipeline_tick tick =
-	    pipeline_tick_of(windows_store(ctx->options->windows),
+	    pipeline_tick_init(windows_store(ctx->options->windows),
 		latest_tick_ns(0),
 		(int64_t)ctx->options->rt->config->scale_ms * NS_PER_MS, NULL);
 
@@ -354,17 +354,17 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 
 /* Running the sandbox */
 
-static enum apart_end
+static enum sandbox_result
 run_sandbox(struct dry_run_ctx *ctx, struct buf *output, struct diag *diag)
 {
-	struct apart sandbox;
+	struct sandbox sandbox;
 	enum err e;
 
 	windows_lock(ctx->options->windows);
-	e = apart_begin(&sandbox, compare_all, ctx, ctx->options->ms,
+	e = sandbox_start(&sandbox, compare_all, ctx, ctx->options->ms,
 	    DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, diag);
 	windows_unlock(ctx->options->windows);
-	return e == OK ? apart_end(&sandbox, output) : APART_BROKEN;
+	return e == OK ? sandbox_wait(&sandbox, output) : SANDBOX_CRASHED;
 }
 
 static struct value
@@ -378,7 +378,7 @@ struct value
 bundle_dry_run(const struct dry_run_options *options, struct arena *arena)
 {
 	struct dry_run_ctx ctx = { .options = options, .arena = arena_new() };
-	enum apart_end end = APART_HANGS;
+	enum sandbox_result end = SANDBOX_DEADLOCKED;
 	struct value findings = VALUE_UNDEF;
 	struct buf output = { 0 };
 	struct diag diag = { 0 };
@@ -387,11 +387,12 @@ bundle_dry_run(const struct dry_run_options *options, struct arena *arena)
 		findings = error_result(arena, diag.text);
 	} else if (ctx.targets.len + ctx.circuits.len != 0 &&
 	    !(ctx.has_active && str_eq_c(ctx.active.sha256, options->sha256))) {
-		for (int i = 0; i < APART_TRIES && end == APART_HANGS; i++) {
+		for (int i = 0;
+		     i < SANDBOX_ATTEMPTS && end == SANDBOX_DEADLOCKED; i++) {
 			buf_clear(&output);
 			end = run_sandbox(&ctx, &output, &diag);
 		}
-		if (end != APART_DONE)
+		if (end != SANDBOX_DONE)
 			findings = error_result(arena, diag.text[0] != '\0' ?
 			    diag.text : "the time or memory limit was exceeded");
 		else if (output.len != 0 && value_from_json(arena, buf_str(&output),

@@ -125,7 +125,7 @@ record_status(const struct source *source, const char *error)
 		goto out;
 	if (error != NULL)
 		IGNORE_RESULT(snprintf(line, sizeof(line), "%s", error));
-	utf8_mend(line);
+	utf8_sanitize(line);
 	if (str_eq_c(row.error.text, line))
 		goto out;
 	/* Bundles use the same arguments, without a path. */
@@ -384,8 +384,8 @@ build_headers(const struct source *source, const char *url, struct arena *arena,
 	const struct verdict *verdict = &source->verdict;
 	const char *token = NULL;
 	size_t n = 0;
-	enum err e = pull_token(source->poller->rt->config, url, arena, &token,
-	    diag);
+	enum err e = controller_config_find_token(source->poller->rt->config,
+	    url, arena, &token, diag);
 
 	if (token != NULL)
 		ret[n++] = arena_printf(arena, "Authorization: Bearer %s",
@@ -405,13 +405,13 @@ start_download(struct source *source, int64_t now_ns)
 	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
 	const char *headers[3];
-	struct http_ask request = {
+	struct http_call_options request = {
 		.url = arena_strndup(arena, row->url.p, row->url.len),
 		.headers = headers,
 		.reply_max = source->kind->reply_max,
 		.timeout_ms = source->kind->timeout_ms,
 		.fn = on_response,
-		.reach = &poller->rt->config->pull_reach,
+		.allowlist = &poller->rt->config->egress_allowlist,
 		.owner = source,
 	};
 	struct diag diag = { 0 };
@@ -492,9 +492,9 @@ remove_deleted(struct source_poller *poller)
 			continue;
 		}
 		IGNORE_RESULT(map_delete(&poller->sources, entry->key));
-		metric_forget(poller->rt->metrics, source->kind->pulls,
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulls,
 		    source->key);
-		metric_forget(poller->rt->metrics, source->kind->pulled_at,
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at,
 		    source->key);
 		verdict_clear(&source->verdict);
 		mem_free(source->key);

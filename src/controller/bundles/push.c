@@ -104,13 +104,13 @@ read_signed(struct arena *arena, struct str bytes, struct value keys,
 
 	for (uint32_t i = 0; e != OK && i < keys.len; i++) {
 		struct bundle_verifier verifier = { NULL };
-		const struct bundle_how options = { .verifier = &verifier };
+		const struct bundle_options options = { .verifier = &verifier };
 		struct row_key key;
 
 		row_key_read(keys.items[i], &key);
 		verifier.alg = arena_strndup(arena, key.alg.p, key.alg.len);
 		verifier.key = key.pem;
-		e = bundle_read_archive_how(arena, bytes, &options, ret, diag);
+		e = bundle_read_archive_with(arena, bytes, &options, ret, diag);
 	}
 	return e;
 }

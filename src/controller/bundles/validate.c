@@ -128,7 +128,7 @@ check_roots(struct validation *validation, const struct bundle *bundle,
 {
 	struct rego_rule_info rule;
 
-	if (!bundle_strays(bundle, policy, &rule))
+	if (!bundle_find_unowned_rule(bundle, policy, &rule))
 		return true;
 	validation_fail(validation, ERR_REFUSED, "%s:%u: package %s is outside the "
 	    "bundle's roots", rule.file, rule.row, rule.package);
@@ -232,7 +232,7 @@ test_with_simulator(struct validation *validation, struct arena *arena,
 	    &tester, &errors) != OK)
 		return fail_with_errors(validation,
 		    "invalid entry point: ", &errors);
-	host = loop_tester_host(tester);
+	host = sim_tester_host(tester);
 	passed = run_tests(validation, arena, bundle, policy, &host);
 	pipeline_tester_free(tester);
 	return passed;
@@ -275,7 +275,7 @@ run_checks(struct validation *validation, struct arena *arena,
 
 	if (check_settings(validation, arena, with_data) &&
 	    compile_policies(validation, arena, with_data, &policy))
-		apart_limit_cpu(TESTS_CPU_S);
+		sandbox_limit_cpu(TESTS_CPU_S);
 	if (policy != NULL && check_roots(validation, bundle, policy) &&
 	    check_reserved_paths(validation, bundle, policy) &&
 	    check_entry_points(validation, bundle, policy) &&
@@ -332,36 +332,36 @@ run_sandbox(struct sandbox_input *v)
 {
 	struct validation *validation = v->validation;
 	struct buf output = { 0 };
-	struct apart sandbox;
+	struct sandbox sandbox;
 	struct diag diag = { 0 };
-	enum apart_end end;
+	enum sandbox_result end;
 
-	if (apart_begin(&sandbox, sandbox_main, v, validation->all_ms,
+	if (sandbox_start(&sandbox, sandbox_main, v, validation->all_ms,
 		LIMIT_COMPILE_CPU_S, &diag) != OK) {
 		validation_fail(validation, diag.code, "%s", diag.text);
 		return true;
 	}
-	end = apart_end(&sandbox, &output);
-	if (end == APART_COMPUTED)
+	end = sandbox_wait(&sandbox, &output);
+	if (end == SANDBOX_CPU_EXCEEDED)
 		validation_fail(validation, ERR_LIMIT,
 		    "the bundle takes longer than %d s "
 		    "to compile, or %d s to test",
 		    LIMIT_COMPILE_CPU_S, TESTS_CPU_S);
-	else if (end == APART_LATE)
+	else if (end == SANDBOX_TIMED_OUT)
 		validation_fail(validation, ERR_LIMIT,
 		    "validation did not finish after %d "
 		    "s, because this controller is overloaded: push the "
 		    "bundle again",
 		    WALL_TIME_S);
-	else if (end == APART_BROKEN)
+	else if (end == SANDBOX_CRASHED)
 		validation_fail(validation, ERR_LIMIT,
 		    "the bundle needs more than %d MiB "
 		    "to compile and test",
 		    LIMIT_SANDBOX_BYTES >> 20);
-	else if (end == APART_DONE)
+	else if (end == SANDBOX_DONE)
 		parse_result(validation, buf_str(&output));
 	buf_fini(&output);
-	return end != APART_HANGS;
+	return end != SANDBOX_DEADLOCKED;
 }
 
 void
@@ -371,7 +371,7 @@ validate_bundle(struct validation *validation, struct arena *arena,
 	struct bundle with_data = bundle_with_external(arena, bundle, external);
 	struct sandbox_input input = { validation, arena, bundle, &with_data };
 
-	for (int i = 0; i < APART_TRIES; i++)
+	for (int i = 0; i < SANDBOX_ATTEMPTS; i++)
 		if (run_sandbox(&input))
 			return;
 	validation_fail(validation, ERR_BUSY,

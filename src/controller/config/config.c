@@ -24,7 +24,7 @@ enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
 static const struct config_key controller_keys[] = {
 	KEY_WITH_EXAMPLE("id", NUMBER, id, 1, UINT32_MAX, "1",
 	    "Set this member's numeric ID. A replacement member reuses the ID."),
-	KEY("data-dir", TEXT, directory, "/var/lib/regentd", 0, 0, "",
+	KEY("data-dir", TEXT, data_dir, "/var/lib/regentd", 0, 0, "",
 	    "Store the state and the Raft log in this directory."),
 	KEY("cluster", TEXT, cluster_name, "regent", 0, 0, "",
 	    "Set the cluster name, which must be the same on all members."),
@@ -37,7 +37,7 @@ static const struct config_key controller_keys[] = {
 	    "peers."),
 	KEY("admin-socket", TEXT, admin_socket, "/run/regentd/admin.sock", 0, 0,
 	    "", "Listen for the regent CLI on this Unix socket."),
-	KEY("admin-address", TEXT, operator_address, "", 0, 0, "",
+	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
 	    "Listen on HOST:PORT for remote clients (regent --server). "
 	    "Requires pki-dir. Empty disables it."),
 	KEY("feed-address", TEXT, feed_address, "tcp://127.0.0.1:7410", 0, 0,
@@ -57,7 +57,8 @@ static const struct config_key controller_keys[] = {
 	KEY("http-tokens", TEXT, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens from this file, one ROLE TOKEN per line. The "
 	    "only role is viewer."),
-	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0, "regent.example",
+	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
+	    "regent.example",
 	    "Accept these names in the Host header, in addition to the names "
 	    "of this host and its certificate."),
 	KEY("front-proxy", TEXT, front_proxy, "", 0, 0, "",
@@ -66,9 +67,10 @@ static const struct config_key controller_keys[] = {
 	    "requestheader-client-ca-file in the ConfigMap "
 	    "kube-system/extension-apiserver-authentication."),
 	KEY("front-proxy-name", TEXT, front_proxy_name, "front-proxy-client", 0,
-	    0, "", "Require this common name in the front proxy's certificate "
+	    0, "",
+	    "Require this common name in the front proxy's certificate "
 	    "(requestheader-allowed-names)."),
-	KEY("anonymous-data-api", BOOL, http_data, "false", 0, 0, "",
+	KEY("anonymous-data-api", BOOL, anonymous_data_api, "false", 0, 0, "",
 	    "Let any local user read the policies and documents of all regions "
 	    "through the OPA REST API, as --dev does. Otherwise a role or a "
 	    "token is required."),
@@ -79,7 +81,7 @@ static const struct config_key controller_keys[] = {
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
 	    "Send targets' PromQL queries to this server, http://HOST:PORT."),
-	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_networks, 0, 0,
+	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
 	    "Allow bundle and data sources only in these networks. By default, "
 	    "everything is allowed except this host, link-local addresses "
@@ -88,7 +90,7 @@ static const struct config_key controller_keys[] = {
 	    "https://bundles.example/ /etc/regent/bundles.token",
 	    "Send bearer tokens to bundle and data sources. Each entry is URL "
 	    "FILE, where URL is a prefix that ends with a slash."),
-	KEY("pki-dir", TEXT, pki, "", 0, 0, "",
+	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent "
 	    "pki issue). Without one, all members must run on this host, and "
 	    "agents are not authenticated."),
@@ -101,22 +103,24 @@ static const struct config_key controller_keys[] = {
 	    "Log every evaluation of every target and circuit, not only changes."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
 	    "Log to standard error as text (logfmt) or json."),
-	KEY("verbose", BOOL, verbose, "false", 0, 0, "",
-	    "Log debug messages."),
-	KEY("db-max-size", NUMBER, map_mib, "1024", 16, 1 << 20, "MiB",
+	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages."),
+	KEY("db-max-size", NUMBER, db_max_mib, "1024", 16, 1 << 20, "MiB",
 	    "Limit the size of the state database. The space is preallocated "
 	    "on disk."),
-	KEY("metrics-retention-size", NUMBER, slots_mib, "4096", 0, 1 << 20, "MiB",
+	KEY("metrics-retention-size", NUMBER, metrics_retention_mib, "4096", 0,
+	    1 << 20, "MiB",
 	    "Limit the disk space for the last 7 days of metrics. 0 stores none."),
-	KEY("history-retention-size", NUMBER, history_mib, "1024", 0, 1 << 20, "MiB",
+	KEY("history-retention-size", NUMBER, history_retention_mib, "1024", 0,
+	    1 << 20, "MiB",
 	    "Limit the disk space for the last 7 days of decisions and their "
 	    "inputs. 0 stores none."),
-	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128,
-	    1 << 20, "", "Take a Raft snapshot after this many log entries, or "
+	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128, 1 << 20,
+	    "",
+	    "Take a Raft snapshot after this many log entries, or "
 	    "after 32 MiB of entries."),
 	KEY("election-timeout", DURATION, election_ms, "1s", 100, 60000, "ms",
 	    "Start an election after this long without contact from the leader."),
-	KEY("agent-ttl", DURATION, forget_s, "7d", 0, 31536000, "s",
+	KEY("agent-ttl", DURATION, agent_ttl_s, "7d", 0, 31536000, "s",
 	    "Remove agents that have been gone for this long. 0 keeps them."),
 	KEY("circuit-interval", DURATION, circuit_ms, "1s", 1000, 60000, "ms",
 	    "Evaluate circuits at this interval."),
@@ -134,9 +138,9 @@ static const struct config_section controller_sections[] = {
 	{ "DECISION LOG",
 	    "With --decision-log, the leader logs its decisions for targets "
 	    "and circuits: path is the evaluated package, input is its "
-	    "input, and result is the decision. " LEDGER_MANUAL,
-	    LEDGER_EXAMPLE },
-	{ "OPENTELEMETRY EXPORT", EXPORT_MANUAL, EXPORT_EXAMPLE },
+	    "input, and result is the decision. " DECISION_LOG_MANUAL,
+	    DECISION_LOG_EXAMPLE },
+	{ "OPENTELEMETRY EXPORT", OTLP_EXPORT_MANUAL, OTLP_EXPORT_EXAMPLE },
 	{ 0 },
 };
 
@@ -170,7 +174,7 @@ const struct config_program controller_program = {
 	    "or with the external and external-push scalers on "
 	    "--grpc-address. Both receive an error if the current decision "
 	    "is unknown. deploy/kubernetes-hpa has the manifests.",
-	.words = controller_subcommands,
+	.subcommands = controller_subcommands,
 	.keys = controller_keys,
 	.aliases = DEPRECATED_CONTROLLER_KEY,
 	.sections = controller_sections,
@@ -202,8 +206,8 @@ may_traverse(const char *url)
 }
 
 enum err
-pull_token(const struct controller_config *config, const char *url,
-    struct arena *arena, const char **ret, struct diag *diag)
+controller_config_find_token(const struct controller_config *config,
+    const char *url, struct arena *arena, const char **ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	const char *file = NULL;
@@ -300,12 +304,12 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 		return err_set(diag, ERR_INVAL, "prometheus-url: %s is not "
 		    "http://HOST:PORT without a trailing slash",
 		    config->prometheus_url);
-	if (config->operator_address[0] != '\0' && config->pki[0] == '\0')
+	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "admin-address: remote clients "
 		    "authenticate with certificates; set --pki-dir");
-	for (size_t i = 0; i < config->pull_networks.n; i++)
-		if (reach_add(&config->pull_reach,
-		    config->pull_networks.items[i], &inner) != OK)
+	for (size_t i = 0; i < config->pull_allowlist.n; i++)
+		if (egress_allowlist_add(&config->egress_allowlist,
+		    config->pull_allowlist.items[i], &inner) != OK)
 			return err_set(diag, ERR_INVAL, "pull-allowlist: %s",
 			    inner.text);
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
@@ -332,19 +336,19 @@ controller_config_dev(struct arena *arena, struct controller_config *config,
 
 	if (mkdtemp(dir) == NULL)
 		return err_errno(diag, dir);
-	config->directory = dir;
+	config->data_dir = dir;
 	config->temporary = true;
-	config->http_data = true;
+	config->anonymous_data_api = true;
 	/* Use a unique name, so that agents of an earlier --dev cluster notice
 	 * the change. */
 	if (strcmp(config->cluster_name, "regent") == 0)
 		config->cluster_name = strrchr(dir, '/') + 1;
 	config->id = 1;
-	config->map_mib = 64;
-	if (config->pull_networks.n == 0) /* Allow local sources. */
-		config->pull_networks = (struct config_texts){ &anywhere, 1 };
+	config->db_max_mib = 64;
+	if (config->pull_allowlist.n == 0) /* Allow local sources. */
+		config->pull_allowlist = (struct config_list){ &anywhere, 1 };
 	/* No other member connects, so any free port works. */
-	config->peers = (struct config_texts){ &peer, 1 };
+	config->peers = (struct config_list){ &peer, 1 };
 	if (config->peer_address == NULL)
 		config->peer_address = "127.0.0.1:0";
 	if (strcmp(config->admin_socket, "/run/regentd/admin.sock") == 0)

@@ -11,43 +11,43 @@
 struct controller_config {
 	/* Set by config_load(). */
 	uint64_t id;
-	const char *directory;
+	const char *data_dir;
 	const char *cluster_name;
-	struct config_texts peers; /* "ID=HOST:PORT" */
+	struct config_list peers; /* "ID=HOST:PORT" */
 	const char *peer_address; /* NULL means this member's entry in `peers`. */
 	const char *admin_socket;
-	const char *operator_address;
+	const char *admin_address;
 	const char *feed_address; /* nng URLs for agents. */
 	const char *ask_address;
 	const char *report_address;
 	const char *http_address;
 	const char *grpc_address;
 	const char *http_tokens;
-	struct config_texts http_hosts;
+	struct config_list http_hosts;
 	const char *front_proxy; /* Path of a CA certificate. */
 	const char *front_proxy_name;
 	bool authorization;
-	bool http_data;
+	bool anonymous_data_api;
 	const char *prometheus_url;
-	struct config_texts pull_networks;
-	struct config_texts pull_tokens; /* "URL FILE" */
-	struct ledger_config log;
-	struct export_config otlp;
+	struct config_list pull_allowlist;
+	struct config_list pull_tokens; /* "URL FILE" */
+	struct decision_log_config log;
+	struct otlp_exporter_config otlp;
 	bool log_ticks;
 	const char *log_format;
-	const char *pki;
+	const char *pki_dir;
 	bool insecure;
 	bool dev;
 	bool verbose;
-	uint64_t map_mib, slots_mib, history_mib;
+	uint64_t db_max_mib, metrics_retention_mib, history_retention_mib;
 	uint64_t snapshot_entries;
 	uint64_t election_ms;
 	uint64_t circuit_ms, scale_ms; /* Evaluation intervals. */
-	uint64_t forget_s; /* 0 means never. */
+	uint64_t agent_ttl_s; /* 0 means never. */
 	/* Derived at startup. */
 	struct cluster_peer members[CLUSTER_MEMBERS_MAX];
 	size_t n_members;
-	struct reach pull_reach;
+	struct egress_allowlist egress_allowlist;
 	bool temporary; /* --dev created the data directory. */
 	char **argv; /* The process's arguments, for a restart by exec. */
 };
@@ -63,7 +63,8 @@ MUST_CHECK enum err controller_config_check(struct controller_config *config,
  * prefix of it. Stores the token, allocated in `arena`, or NULL. Reads the file
  * on every call, so that tokens can be rotated. Returns ERR_INVAL for a
  * malformed token or a URL with "..", or the error from reading the file. */
-MUST_CHECK enum err pull_token(const struct controller_config *config,
+MUST_CHECK enum err
+controller_config_find_token(const struct controller_config *config,
     const char *url, struct arena *arena, const char **ret, struct diag *diag);
 /* Applies --dev: a single member with a temporary data directory and a free
  * peer port. Fails if the directory cannot be created. */

@@ -266,7 +266,8 @@ add_rollout_notice(struct alert_list *alerts, const struct row_active *active)
 	const struct row_rollout *rollout = &active->rollout;
 	bool shadow = rollout->step == ROW_STEP_SHADOW;
 
-	if (!state_rollout_is_on(rollout) || rollout->step == ROW_STEP_REPLAY ||
+	if (!state_rollout_in_progress(rollout) ||
+	    rollout->step == ROW_STEP_REPLAY ||
 	    !region_filter_allows(&alerts->ctx->filter, active->region))
 		return;
 	alert_add(alerts,

@@ -15,7 +15,7 @@ static const struct http_field page_fields[] = {
 
 void
 dashboard_serve_page(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	if (strstr(http_header(request, "Accept-Encoding"), "gzip") == NULL) {
@@ -36,7 +36,7 @@ dashboard_serve_page(void *owner, const struct http_request *request,
 
 void
 dashboard_serve_icon(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);

@@ -20,7 +20,7 @@ dashboard_new(const struct runtime *rt, struct replica *replica,
 	dashboard->request_quota = (struct client_quota){
 		.resource = "dashboard request",
 		.max = DASHBOARD_REQUESTS_MAX,
-		.warning = { .log = daemon_crowded_tell }
+		.warning = { .log = daemon_log_warning }
 	};
 	rpc_register(rpc, overview_commands, dashboard);
 	rpc_register(rpc, timeseries_commands, dashboard);

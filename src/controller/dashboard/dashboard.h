@@ -22,16 +22,16 @@ void dashboard_close(struct dashboard *dashboard);
 
 /* Handles a GET request under /v1/regent/. The response may be deferred. */
 void dashboard_serve(struct dashboard *dashboard,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* Handles a POST request for an operator action. The response may be deferred. */
 void dashboard_serve_action(struct dashboard *dashboard,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* Serves the single-page application. `owner` is not used. */
 void dashboard_serve_page(void *owner, const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);
 
 /* Serves the favicon. `owner` is not used. */
 void dashboard_serve_icon(void *owner, const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);

@@ -166,7 +166,7 @@ files_read(void *data)
 	for (size_t i = 0; i < bundle.n_sources; i++)
 		all += bundle.sources[i].text.len;
 	/* Estimate the JSON size with two spaces of indentation per level. */
-	all += value_bulk(bundle.data) * MAX(sizeof(struct value),
+	all += value_total_size(bundle.data) * MAX(sizeof(struct value),
 	    2 * (size_t)value_depth(bundle.data));
 	if (all > BUNDLE_TEXT_BYTES_MAX)
 		files->e = err_set(&files->diag, ERR_LIMIT,

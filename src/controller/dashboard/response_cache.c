@@ -37,12 +37,12 @@ bool
 region_filter_allows(void *data, struct str region)
 {
 	struct region_filter *filter = data;
-	int role = STATE_NOTHING;
+	int role = STATE_NO_ROLE;
 
 	return filter->principal.len == 0 ||
-	    (state_may(filter->view, filter->principal, region, &role, NULL) ==
+	    (state_get_role(filter->view, filter->principal, region, &role, NULL) ==
 		    OK &&
-		role != STATE_NOTHING);
+		role != STATE_NO_ROLE);
 }
 
 /* Returns the entry for the key, evicting the oldest one on a miss. */
@@ -103,7 +103,7 @@ refresh_overrides(struct dashboard *dashboard, struct state_view *view,
 	arena_free(cache->arena);
 	cache->arena = arena_new();
 	cache->overrides = VALUE_UNDEF;
-	e = state_list(view, STATE_TABLE_HELD, &query, cache->arena,
+	e = state_list(view, STATE_TABLE_OVERRIDE, &query, cache->arena,
 	    &cache->overrides, diag);
 	status_cache_set_overrides(dashboard->status_cache, cache->overrides);
 	cache->overrides_ns = e == OK ? clock_mono_ns() : 0;

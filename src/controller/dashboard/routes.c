@@ -27,16 +27,16 @@ void
 viewer_from_http(const struct dashboard *dashboard,
     const struct http_request *request, struct viewer *ret)
 {
-	struct http_who client;
+	struct http_principal client;
 	struct rpc_principal principal;
 
-	http_who(request, &client);
+	http_get_principal(request, &client);
 	*ret = (struct viewer){ .authenticated = principal_from_http(dashboard->rt,
 				    &client, &principal) };
 	ret->rbac_enforced = ret->authenticated && !principal.owner;
 	ret->can_read_policies = ret->authenticated ||
 	    client.token >= HTTP_VIEWER ||
-	    (client.here && dashboard->rt->config->http_data);
+	    (client.same_host && dashboard->rt->config->anonymous_data_api);
 	memcpy(ret->name, ret->authenticated ? principal.name : "viewer",
 	    ret->authenticated ? sizeof(ret->name) : sizeof("viewer"));
 }
@@ -93,14 +93,14 @@ struct api_call { /* an API request in progress */
 	const char *command;
 	struct arena *arena;
 	struct value args;
-	struct http_later *later;
+	struct http_deferred *later;
 	struct quota_holder *quota; /* the request's quota slot */
 	struct net_timer *timer; /* fires after the HTTP handler has returned */
-	struct http_answer response;
+	struct http_response response;
 };
 
 static void
-set_error(struct http_answer *response, enum err code, const char *text)
+set_error(struct http_response *response, enum err code, const char *text)
 {
 	static const struct {
 		enum err code;
@@ -123,10 +123,10 @@ static void
 call_finish(struct api_call *view)
 {
 	view->response.fields = fields;
-	view->response.pack = true;
+	view->response.compress = true;
 	net_timer_free(view->timer);
 	quota_release(&view->dashboard->request_quota, view->quota);
-	http_later_end(view->later, &view->response);
+	http_deferred_complete(view->later, &view->response);
 	arena_free(view->arena);
 	mem_free(view);
 }
@@ -146,14 +146,15 @@ redact_policies(struct arena *arena, struct value result)
 	static const char *const now_parts[] = { "time", "observed", "ready",
 		"proposed", "desired", "failure", "text", "trace", "state",
 		"why" };
-	struct value ret = wire_part(arena, result, parts, ARRAY_LEN(parts));
+	struct value ret = wire_select_fields(arena, result, parts,
+	    ARRAY_LEN(parts));
 	struct explanation parsed, now;
 
 	explanation_read(result, &parsed);
 	explanation_read(parsed.now, &now);
 	if (value_defined(parsed.now))
 		ret = value_object_with(arena, ret, value_string_c("now"),
-		    wire_part(arena, parsed.now, now_parts,
+		    wire_select_fields(arena, parsed.now, now_parts,
 			ARRAY_LEN(now_parts) - (now.why.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_why_not"),
 	    value_string_c("viewing rules requires a role, or "
@@ -238,13 +239,13 @@ on_timer(void *data)
 
 static void
 call_start(struct dashboard *dashboard, const struct http_request *request,
-    const struct api_call *init, struct http_answer *response)
+    const struct api_call *init, struct http_response *response)
 {
 	struct quota_holder *quota;
-	struct http_who client;
+	struct http_principal client;
 	struct api_call *view;
 
-	http_who(request, &client);
+	http_get_principal(request, &client);
 	quota = quota_acquire(&dashboard->request_quota, &client);
 	if (quota == NULL) {
 		arena_free(init->arena);
@@ -256,8 +257,8 @@ call_start(struct dashboard *dashboard, const struct http_request *request,
 	*view = *init;
 	view->dashboard = dashboard;
 	view->quota = quota;
-	view->later = http_later(request);
-	http_answer_init(&view->response);
+	view->later = http_defer(request);
+	http_response_init(&view->response);
 	view->timer = net_timer_new(dashboard->rt->loop, on_timer, view);
 	net_timer_start(view->timer, 0, 0);
 }
@@ -278,7 +279,7 @@ number_read(const char *text, struct value *ret)
  * written an error response. */
 static bool
 args_read(const struct http_request *request, const struct route *path,
-    struct api_call *view, struct http_answer *response)
+    struct api_call *view, struct http_response *response)
 {
 	static const char *const texts[] = { "group", "filter", "after" };
 	static const char *const numbers[][2] = { /* query parameter, and command argument */
@@ -346,7 +347,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 {
 	struct value roles = value_object_from(NULL, 0), names = VALUE_UNDEF;
 	struct state_view *view;
-	int role, least = STATE_NOTHING;
+	int role, least = STATE_NO_ROLE;
 
 	if (!viewer->rbac_enforced)
 		return value_object_with(arena, roles, value_string_c("*"),
@@ -354,14 +355,15 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
 		return roles;
-	if (state_may(view, str_from_c(viewer->name), STR("*"), &least, NULL) ==
-	    OK && least != STATE_NOTHING)
+	if (state_get_role(view, str_from_c(viewer->name), STR("*"), &least,
+		NULL) == OK &&
+	    least != STATE_NO_ROLE)
 		roles = value_object_with(arena, roles, value_string_c("*"),
 		    row_word_value(ROW_WORDS_role, least));
 	if (state_regions(view, arena, &names, NULL) != OK)
 		names = value_array(NULL, 0);
 	for (uint32_t i = 0; i < names.len; i++)
-		if (state_may(view, str_from_c(viewer->name),
+		if (state_get_role(view, str_from_c(viewer->name),
 		    value_str(names.items[i]), &role, NULL) == OK &&
 		    role > least)
 			roles = value_object_with(arena, roles, names.items[i],
@@ -372,7 +374,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 
 static void
 serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct arena *arena = arena_new();
 
@@ -388,7 +390,7 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 
 void
 dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct route *path = find_route(request->rest);
 	struct api_call view = { .path = path };
@@ -447,7 +449,7 @@ WIRE_STRUCT(act, ACT)
  * written an error response. */
 static bool
 parse_action(struct arena *arena, struct str body, struct value *ret,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	static const char *const accepted[] = { "key", "region", "state",
 		"replicas", "version", "if_revision", "note" };
@@ -468,13 +470,13 @@ parse_action(struct arena *arena, struct str body, struct value *ret,
 		    "the audit log");
 		return false;
 	}
-	*ret = wire_part(arena, *ret, accepted, ARRAY_LEN(accepted));
+	*ret = wire_select_fields(arena, *ret, accepted, ARRAY_LEN(accepted));
 	if (!value_defined(act.for_s))
 		return true;
 	if (!value_to_int64(act.for_s, &for_s) || for_s <= 0 ||
-	    for_s > STATE_HOLD_MAX_S) {
+	    for_s > STATE_OVERRIDE_MAX_S) {
 		http_fail(response, 400, "`for_s` must be a number of seconds "
-		    "from 1 to %d", STATE_HOLD_MAX_S);
+		    "from 1 to %d", STATE_OVERRIDE_MAX_S);
 		return false;
 	}
 	*ret = value_object_with(arena, *ret, value_string_c("for_ns"),
@@ -484,7 +486,7 @@ parse_action(struct arena *arena, struct str body, struct value *ret,
 
 void
 dashboard_serve_action(struct dashboard *dashboard,
-    const struct http_request *request, struct http_answer *response)
+    const struct http_request *request, struct http_response *response)
 {
 	struct api_call view = { .path = NULL };
 	size_t i = 0;

@@ -77,4 +77,4 @@ void viewer_start_request(struct request *request, const char *command,
 
 /* Turns an HTTP request into a stream of server-sent events. */
 void sse_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);

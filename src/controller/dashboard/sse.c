@@ -361,7 +361,7 @@ get_audience(struct dashboard *dashboard, const struct viewer *viewer)
 
 void
 sse_serve(struct dashboard *dashboard, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct http_stream *stream = http_stream(request, response);
 	struct subscriber *subscriber;

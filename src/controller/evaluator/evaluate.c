@@ -187,7 +187,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	if (job->kind == TICK_CIRCUITS) {
 		pipeline_circuit(tick, row, arena, &outcome.result);
 		outcome.summed = tick->tick_ns / NS_PER_S % STATUS_POINT_S == 0 &&
-		    fleet_sums(windows_store(job->evaluator->windows), key,
+		    window_store_sums(windows_store(job->evaluator->windows), key,
 			STATUS_POINT_S, tick->tick_ns / NS_PER_S, &outcome.sums);
 	} else {
 		outcome.observed = windows_get_observed(job->evaluator->windows,
@@ -198,12 +198,12 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
 	if (job->records_inputs && value_defined(outcome.result.row) &&
 	    !outcome.result.quiet)
-		outcome.tape = pipeline_tape(tick,
+		outcome.tape = pipeline_record(tick,
 		    windows_store(job->evaluator->windows), kind, row,
 		    &outcome.observed, arena);
 	windows_unlock(job->evaluator->windows);
 	outcome.tape = value_copy(job->arena, outcome.tape);
-	pipeline_keep(&outcome.result, tick_job_should_log(job, &outcome),
+	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome),
 	    job->arena);
 	avec_push(job->arena, &job->outcomes, outcome);
 }
@@ -324,10 +324,10 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	struct value circuits;
 	enum err e = OK;
 
-	*tick = pipeline_tick_of(windows_store(job->evaluator->windows),
+	*tick = pipeline_tick_init(windows_store(job->evaluator->windows),
 	    job->tick_ns, job->evaluator->scheduler.period_ns[job->kind], NULL);
 	tick->queried = job->queried;
-	tick->keeps_usual = job->baselines;
+	tick->store_baselines = job->baselines;
 	if (targets && job->tick_ns != 0) {
 		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""),
 		    job->arena, &circuits, diag);
@@ -337,7 +337,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	}
 	tick->scratch = arena_new();
 	windows_lock(job->evaluator->windows);
-	fleet_listen(windows_store(job->evaluator->windows),
+	window_store_tick(windows_store(job->evaluator->windows),
 	    clock_wall_ns() / NS_PER_S);
 	windows_unlock(job->evaluator->windows);
 	e = table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
@@ -370,17 +370,17 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view,
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
 	region_refresh(&region, view);
-	tick = pipeline_tick_of(windows_store(windows),
+	tick = pipeline_tick_init(windows_store(windows),
 	    latest_tick_ns(ref.tick), NS_PER_S, &region.active);
 	rollout_begin(&region.rollout, ROW_CIRCUIT, row, ref.key, &tick);
-	tick.look = true;
+	tick.explain = true;
 	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
 	windows_unlock(windows);
 	pipeline_policy_free(region.policy);
 	rollout_fini(&region.rollout);
 	mem_free(region.name);
-	return result.look;
+	return result.explanation;
 }
 
 /* Window subscriptions */
@@ -389,12 +389,12 @@ static void
 subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy,
     struct value row, struct arena *arena)
 {
-	struct signal_watch watch;
+	struct window_watch watch;
 
-	if (!pipeline_watch(policy, walk->kind, row, arena, &watch))
+	if (!pipeline_subscription(policy, walk->kind, row, arena, &watch))
 		return;
 	windows_lock(walk->job->evaluator->windows);
-	fleet_watch(windows_store(walk->job->evaluator->windows), &watch);
+	window_store_watch(windows_store(walk->job->evaluator->windows), &watch);
 	windows_unlock(walk->job->evaluator->windows);
 }
 
@@ -425,7 +425,7 @@ subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	enum err e;
 
 	windows_lock(job->evaluator->windows);
-	fleet_watch_begin(windows_store(job->evaluator->windows));
+	window_store_watch_begin(windows_store(job->evaluator->windows));
 	windows_unlock(job->evaluator->windows);
 	e = table_scan(view, STATE_TABLE_TARGET, subscribe_row, &walk, diag);
 	walk.kind = ROW_CIRCUIT;
@@ -436,7 +436,7 @@ subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		return e; /* the previous subscriptions remain */
 	regions_sweep(job);
 	windows_lock(job->evaluator->windows);
-	fleet_watch_end(windows_store(job->evaluator->windows));
+	window_store_watch_end(windows_store(job->evaluator->windows));
 	windows_unlock(job->evaluator->windows);
 	return OK;
 }

@@ -18,7 +18,7 @@ struct opa_decision;
 struct tick_logger {
 	/* The decision log, for reporting dropped entries. NULL disables
 	 * logging. */
-	struct ledger *log;
+	struct decision_logger *log;
 
 	/* Returns the thread pool on which `write` must run, or NULL at
 	 * shutdown. */

@@ -10,7 +10,7 @@
 struct tick_outcome {
 	struct str key;
 	struct str package; /* for the decision log, such as "scaling" */
-	struct signal_sums sums; /* a circuit's last minute; valid if `summed` */
+	struct metric_sums sums; /* a circuit's last minute; valid if `summed` */
 	bool summed;
 	struct pipeline_observed observed; /* only for targets */
 	struct pipeline_result result;

@@ -21,8 +21,8 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 	const struct pipeline_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
 
-	if (result->failure != PIPELINE_GOOD &&
-	    result->failure != PIPELINE_ASKED_NOTHING)
+	if (result->failure != PIPELINE_OK &&
+	    result->failure != PIPELINE_NOT_EVALUATED)
 		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED,
 		    tick_names[job->kind],
 		    pipeline_failure_name(result->failure), 1);
@@ -100,9 +100,10 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->tick_ns = step->tick_ns;
 	job->arena = arena_new();
 	job->records_inputs = replica_history(evaluator->replica) != NULL &&
-	    replica_members_support(evaluator->replica, STATE_ENTRY_TAPE);
+	    replica_members_support(evaluator->replica,
+		STATE_ENTRY_RECORDED_INPUTS);
 	job->baselines = replica_members_support(evaluator->replica,
-	    STATE_ENTRY_USUAL);
+	    STATE_ENTRY_BASELINE);
 	job->queried = job->kind == TICK_TARGETS && !job->watch ?
 	    prometheus_results(evaluator->prometheus, job->tick_ns,
 		job->arena) :

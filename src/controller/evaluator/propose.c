@@ -40,7 +40,7 @@ tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outco
 		return outcome->package.len > 0;
 	return outcome->package.len > 0 &&
 	    job->evaluator->rt->config->log_ticks &&
-	    result->failure != PIPELINE_ASKED_NOTHING;
+	    result->failure != PIPELINE_NOT_EVALUATED;
 }
 
 static void
@@ -93,7 +93,7 @@ audit_ineffective_shedding(struct tick_job *job, const struct tick_outcome *outc
 	command.args = wire_object(job->arena, ARGS_FIELDS(audit,
 	    .event = value_string_c("no_help"),
 	    .key = value_string(outcome->key),
-	    .text = value_string_c(outcome->result.in_vain)));
+	    .text = value_string_c(outcome->result.shedding_ineffective)));
 	if (replica_submit(job->evaluator->replica, &command, on_audit_done, NULL,
 		&diag) != OK)
 		log_warn("cannot audit ineffective load shedding: error=%s",
@@ -127,7 +127,8 @@ job_log(struct tick_job *job)
 	if (logger == NULL || i == job->outcomes.n) {
 		job_free(job);
 	} else if (net_pool_submit(logger, log_all, job_free, job) != OK) {
-		ledger_lose(job->evaluator->logger.log, "the logger is behind, "
+		decision_log_count_lost(job->evaluator->logger.log,
+		    "the logger is behind, "
 		    "dropping a whole tick");
 		job_free(job);
 	}
@@ -139,7 +140,7 @@ tick_job_finish(struct tick_job *job)
 	if (job->proposing != 0)
 		return;
 	for (size_t i = 0; job->committed && i < job->outcomes.n; i++)
-		if (job->outcomes.items[i].result.in_vain != NULL &&
+		if (job->outcomes.items[i].result.shedding_ineffective != NULL &&
 		    !map_has(&job->stale, job->outcomes.items[i].key))
 			audit_ineffective_shedding(job, &job->outcomes.items[i]);
 	scheduler_end(&job->evaluator->scheduler);

@@ -67,7 +67,7 @@ scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 	for (step.kind = 0; step.kind < TICK_KINDS; step.kind++) {
 		if (!scheduler->known[step.kind])
 			step.action = SCHEDULER_FIND;
-		else if (pipeline_due(scheduler->period_ns[step.kind],
+		else if (pipeline_next_tick(scheduler->period_ns[step.kind],
 		    scheduler->last_ns[step.kind], now->wall_ns, &step.tick_ns))
 			step.action = SCHEDULER_TICK;
 		if (step.action != SCHEDULER_IDLE)

@@ -331,12 +331,12 @@ target_alert(const struct pipeline_result *result)
 {
 	if (result->stuck)
 		return STATUS_STUCK;
-	if (result->failure != PIPELINE_GOOD ||
-	    result->evidence.unanswered != 0)
+	if (result->failure != PIPELINE_OK ||
+	    result->evidence.failed_queries != 0)
 		return STATUS_NO_RESULT;
 	if (result->guard != NULL && has_low_coverage(result))
 		return STATUS_LOW_COVERAGE;
-	return result->unusual != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
+	return result->anomaly != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
 }
 
 /* Adds a step for an override that began and ended between two ticks, so that
@@ -371,12 +371,12 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 	if (object->alert == STATUS_LOW_COVERAGE)
 		detail = guard_reason(result);
 	else if (object->alert == STATUS_ANOMALY)
-		detail = str_from_c(result->unusual);
+		detail = str_from_c(result->anomaly);
 	else
 		detail = str_from_c(result->text == NULL ? "" : result->text);
 	IGNORE_RESULT(snprintf(object->detail, sizeof(object->detail), STR_FMT,
 	    STR_ARG(detail)));
-	utf8_mend(object->detail);
+	utf8_sanitize(object->detail);
 	add_override_step(object, tick_s, result);
 	step_add(object,
 	    &(struct status_step){ .tick_s = tick_s,
@@ -398,12 +398,12 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 void
 status_cache_update_circuit(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct signal_sums *sums)
+    const struct metric_sums *sums)
 {
 	struct status_object *object = get_object(cache, ROW_CIRCUIT, key);
 	enum row_state state = breaker_effective(result->mode, result->state);
-	bool overridden = result->mode == BREAKER_HELD_OPEN ||
-	    result->mode == BREAKER_HELD_CLOSED;
+	bool overridden = result->mode == BREAKER_FORCED_OPEN ||
+	    result->mode == BREAKER_FORCED_CLOSED;
 
 	set_alert(cache, object,
 	    state == ROW_CLOSED || overridden ? STATUS_HEALTHY : STATUS_OPEN,

@@ -90,7 +90,7 @@ void status_cache_update_target(struct status_cache *cache, struct str key,
  * and may be NULL. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct signal_sums *sums);
+    const struct metric_sums *sums);
 /* Keeps an object that the tick skipped. */
 void status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s);
 /* Removes the objects of `kind` that the tick did not visit. */

@@ -47,8 +47,8 @@ static const char *const modes[] = { "auto", "forced_open", "forced_closed",
 /* The name tables follow the order of their enums. */
 static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
     "order of state names");
-static_assert(BREAKER_AUTO == 0 && BREAKER_HELD_OPEN == 1 &&
-    BREAKER_HELD_CLOSED == 2 && BREAKER_SHADOW == 3, "order of mode names");
+static_assert(BREAKER_AUTO == 0 && BREAKER_FORCED_OPEN == 1 &&
+    BREAKER_FORCED_CLOSED == 2 && BREAKER_SHADOW == 3, "order of mode names");
 
 struct tick_metrics *
 tick_metrics_new(struct metrics *metrics)
@@ -149,8 +149,8 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		result->capped ? 1 : NAN,
 		observed->known && observed->ready_known ? observed->ready :
 							   NAN,
-		result->unusual != NULL ? 1 : NAN,
-		result->contested != NULL ? 1 : NAN };
+		result->anomaly != NULL ? 1 : NAN,
+		result->candidate_divergence != NULL ? 1 : NAN };
 
 	export_values(gauges, ROW_TARGET, object, now);
 	export_guard(gauges, object, result->guard == NULL ? "" : result->guard);
@@ -166,7 +166,7 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		half_open ? (double)result->permits : NAN,
 		half_open ? (double)result->permits_used : NAN,
 		result->capped ? 1 : NAN,
-		strcmp(result->kept, "no_help") == 0 ? 1 : NAN };
+		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN };
 
 	export_values(gauges, ROW_CIRCUIT, object, now);
 	export_state(gauges, object, (int)breaker_effective(result->mode,
@@ -237,8 +237,9 @@ regions_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 			it->last_tick[kind] = 0;
 		if (it->last_tick[0] != 0 || it->last_tick[1] != 0)
 			continue;
-		metric_forget(gauges->metrics, METRIC_BUNDLE_VERSION, it->name);
-		metric_forget(gauges->metrics, METRIC_EVAL_TIME, it->name);
+		metric_remove_by_label(gauges->metrics, METRIC_BUNDLE_VERSION,
+		    it->name);
+		metric_remove_by_label(gauges->metrics, METRIC_EVAL_TIME, it->name);
 		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
 		mem_free(it->name);
 		mem_free(it);

@@ -80,7 +80,7 @@ create_file(struct backup *backup)
 	char path[PATH_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/backup.XXXXXX",
-	    backup->handlers->rt->config->directory));
+	    backup->handlers->rt->config->data_dir));
 	backup->fd = mkostemp(path, O_CLOEXEC);
 	if (backup->fd < 0 || unlink(path) != 0)
 		return err_errno(&backup->diag, path);
@@ -91,7 +91,7 @@ create_file(struct backup *backup)
 static enum err
 check_disk(struct backup *backup, struct state_view *view)
 {
-	const char *dir = backup->handlers->rt->config->directory;
+	const char *dir = backup->handlers->rt->config->data_dir;
 	struct state_status status;
 	struct statvfs disk;
 	uint64_t free_mib;

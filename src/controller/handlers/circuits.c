@@ -6,7 +6,7 @@ static struct value
 circuit_view(struct request *request, struct value row)
 {
 	return row.tag == VALUE_OBJECT ?
-	    pipeline_circuit_shown(request->arena, row) :
+	    pipeline_circuit_for_display(request->arena, row) :
 	    row;
 }
 

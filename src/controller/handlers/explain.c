@@ -60,7 +60,7 @@ read_history_blob(struct explain *explain, struct str digest, struct buf *ret)
 	    replica_history(explain->request->replica);
 
 	return writer != NULL && digest.len != 0 &&
-	    history_named(history_writer_store(writer), digest, ret, NULL) == OK;
+	    history_get_blob(history_writer_store(writer), digest, ret, NULL) == OK;
 }
 
 /* Reads the documents that the decision used, or else the current ones. */
@@ -145,7 +145,7 @@ explain_rule(struct explain *explain, const struct rego_eval *eval,
 
 	if (rego_policy_has_path(policy, path) && rego_prepare(policy,
 	    str_from_c(path), NULL, &query, &errors) == OK) {
-		rego_why(query, eval, &text);
+		rego_explain(query, eval, &text);
 		lines = value_string(str_from(arena_strndup(arena, text.data,
 		    text.len), text.len));
 		rego_query_free(query);
@@ -248,7 +248,7 @@ now_tick(struct explain *explain, struct state_view *view,
 	char digest[SHA256_HEX_SIZE];
 	enum err e;
 
-	*tick = pipeline_tick_of(windows_store(get_handlers(explain->request)
+	*tick = pipeline_tick_init(windows_store(get_handlers(explain->request)
 						   ->windows),
 	    latest_tick_ns(explain->ref.tick),
 	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms *
@@ -294,7 +294,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns,
 	    result->input);
 	struct row_input input;
-	bool ok = result->failure == PIPELINE_GOOD;
+	bool ok = result->failure == PIPELINE_OK;
 	struct value explanation = VALUE_UNDEF;
 
 	row_input_read(result->input, &input);
@@ -470,7 +470,7 @@ explain_done(void *data)
 		(struct wire_field[]){
 		    { "object",
 			explain->kind == ROW_CIRCUIT ?
-			    pipeline_circuit_shown(explain->request->arena,
+			    pipeline_circuit_for_display(explain->request->arena,
 				explain->object) :
 			    explain->object },
 		    { "hook",

@@ -160,8 +160,8 @@ check_source(struct request *request)
 	struct diag diag = { 0 };
 
 	if (typo_check_region(request, request->routing.region, &diag) == OK &&
-	    http_url_reach(arena_strndup(request->arena, url.p, url.len),
-	    &get_handlers(request)->rt->config->pull_reach, &diag) == OK)
+	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
+	    &get_handlers(request)->rt->config->egress_allowlist, &diag) == OK)
 		return true;
 	request_fail_diag(request, &diag);
 	return false;

@@ -255,7 +255,7 @@ is_referenced(struct history *history, struct str region, struct str digest)
 {
 	const struct history_query query = {
 		.region = str_eq_c(region, "*") ? STR("") : region,
-		.named = digest,
+		.blob = digest,
 		.newest_first = true
 	};
 	struct history_reader *reader = history_read(history, &query);
@@ -303,7 +303,7 @@ read_blob(struct history_job *job, struct str digest)
 		job->request->routing.region, digest))
 		return err_set(&job->diag, ERR_NOTFOUND,
 		    "no retained decision refers to this digest");
-	e = history_named(history_writer_store(replica_history(job->request
+	e = history_get_blob(history_writer_store(replica_history(job->request
 								   ->replica)),
 	    digest, &job->bytes, &job->diag);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
@@ -373,16 +373,17 @@ static enum err
 filter_region(struct str records, struct str region, struct buf *ret,
     struct diag *diag)
 {
-	struct slot_span span;
+	struct block_span span;
 	size_t size;
 	enum err e = OK;
 
-	while (e == OK && records.len >= SLOT_HEADER) {
-		e = slot_peek(records, &size, &span, diag);
+	while (e == OK && records.len >= BLOCK_HEADER_SIZE) {
+		e = metric_block_peek(records, &size, &span, diag);
 		size = e == OK ? MIN(size, records.len) : 0;
 		if (e == OK)
-			e = slot_of_region(str_from(records.p, size), region,
-			    ret, diag);
+			e = metric_block_filter_region(str_from(records.p,
+							   size),
+			    region, ret, diag);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return e;
@@ -394,8 +395,8 @@ blocks_read(void *data)
 	struct history_job *job = data;
 	struct request *request = job->request;
 	struct str region = request->routing.region;
-	unsigned width_s = job->args.width == SLOT_MINUTE_S ? SLOT_MINUTE_S :
-	    SIGNAL_TEN_S;
+	unsigned width_s = job->args.width == BLOCK_MINUTE_S ? BLOCK_MINUTE_S :
+	    WINDOW_INTERVAL_S;
 	uint64_t position;
 
 	job->e = read_cursor(job, &position);

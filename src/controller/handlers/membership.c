@@ -224,7 +224,8 @@ run_cluster_recover(struct request *request)
 {
 	struct diag diag = { 0 };
 
-	if (cluster_take_over(replica_cluster(request->replica), &diag) != OK) {
+	if (cluster_force_recovery_online(replica_cluster(request->replica),
+		&diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}

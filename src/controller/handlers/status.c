@@ -87,8 +87,8 @@ overrides_value(struct request *request, struct value rows)
 		row_object_ref_read(rows.items[i], &ref);
 		if (!rbac_row_is_visible(request, ref.raw))
 			continue;
-		items[n++] = wire_part(arena, ref.mode.len == 0 ? ref.raw :
-		    pipeline_circuit_shown(arena, ref.raw), fields,
+		items[n++] = wire_select_fields(arena, ref.mode.len == 0 ? ref.raw :
+		    pipeline_circuit_for_display(arena, ref.raw), fields,
 		    ARRAY_LEN(fields));
 	}
 	return value_array(items, n);
@@ -112,7 +112,7 @@ run_status(struct request *request)
 	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena,
 	    &active, &diag);
 	if (e == OK)
-		e = state_list_page(view, STATE_TABLE_HELD, &some,
+		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some,
 		    request->arena, &overrides, &diag);
 	if (e == OK)
 		e = source_list_failures(request, view, &failed, &diag);
@@ -166,9 +166,9 @@ struct survey_call {
 static struct value
 non_voter_role(const struct cluster_member *member)
 {
-	return member->part == CLUSTER_VOTER ?
+	return member->suffrage == CLUSTER_VOTER ?
 	    VALUE_UNDEF :
-	    value_string_c(member->part == CLUSTER_SPARE ? "spare" : "learner");
+	    value_string_c(member->suffrage == CLUSTER_SPARE ? "spare" : "learner");
 }
 
 static void
@@ -198,12 +198,12 @@ respond_cluster_status(struct survey *survey)
 		    { "certificate_until", report.certificate_until },
 		    { "contact_ms", value_int(m->contact_ms) },
 		    { "part", non_voter_role(m) },
-		    { "behind", m->part == CLUSTER_VOTER ||
+		    { "behind", m->suffrage == CLUSTER_VOTER ||
 			m->last_index >= survey->cluster.last_index ?
 			VALUE_UNDEF : wire_u64(arena,
 			survey->cluster.last_index - m->last_index) },
 		    { "refused", row_text(str_from_c(m->refused)) },
-		    { "rejoins", m->rejoins ? value_bool(true) : VALUE_UNDEF },
+		    { "rejoins", m->rejoining ? value_bool(true) : VALUE_UNDEF },
 		    { "differs", m->differs_at == 0 ? VALUE_UNDEF :
 			wire_u64(arena, m->differs_at) },
 		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF :
@@ -299,7 +299,7 @@ check_member_formats(struct survey *survey)
 
 		member_report_read(survey->reports[i], &report);
 		if (!value_defined(survey->reports[i]) ||
-		    report.format >= state_command_since(survey->kind))
+		    report.format >= state_command_min_format(survey->kind))
 			continue;
 		request_fail(survey->request, ERR_REFUSED, "member %llu runs "
 		    "an older version that does not support this command: "

@@ -22,7 +22,7 @@ enum {
 	CATCH_UP_PAGE_BYTES = 1 << 20,
 	BLOBS_PER_RUN = 64,
 	CACHE_TTL_S = 60, /* by then a tick's decisions have been applied */
-	CACHE_BYTES_MAX = HISTORY_NAMED_MAX, /* bytes in the document cache */
+	CACHE_BYTES_MAX = HISTORY_BLOB_MAX, /* bytes in the document cache */
 };
 
 /* The documents that a tick used, as JSON. */
@@ -64,8 +64,8 @@ add_decision(struct history_writer *writer, struct arena *arena,
 	value_to_msgpack(row_write(&row_history_entry_table, arena, values), &body);
 	record->kind = HISTORY_DECISION;
 	record->key = decision.key;
-	record->names[0] = decision.sha256;
-	record->names[1] = decision.external;
+	record->blobs[0] = decision.sha256;
+	record->blobs[1] = decision.external;
 	record->body = buf_str(&body);
 	history_add(writer->history, record);
 	writer->added = true;
@@ -84,7 +84,7 @@ add_checkpoint(struct history_writer *writer, struct arena *arena, struct value 
 	record->kind = HISTORY_MINUTE;
 	record->key = str_from_c(arena_printf(arena, STR_FMT "/*",
 	    STR_ARG(checkpoint.region)));
-	record->names[1] = checkpoint.external;
+	record->blobs[1] = checkpoint.external;
 	record->body = buf_str(&body);
 	history_add(writer->history, record);
 	writer->added = true;
@@ -98,23 +98,24 @@ history_writer_add(struct history_writer *writer,
 	if (writer == NULL || results->skipped)
 		return;
 	for (size_t i = 0; i < results->n_decided; i++) {
-		const struct state_decided *decided = &results->decided[i];
+		const struct state_decision *decided = &results->decided[i];
 
 		add_decision(writer, results->arena,
 		    &(struct row_history_entry_values){ .decision = decided->decision,
-			.was = decided->was,
-			.tape = decided->tape },
+			.was = decided->object_before,
+			.tape = decided->recorded_inputs },
 		    &(struct history_record){ .timeline = results->timeline,
 			.revision = results->revision,
-			.place = decided->place,
+			.position = decided->position,
 			.time_ns = results->time });
 	}
 	/* Checkpoints follow the decisions, because positions must increase. */
-	for (uint32_t i = 0; i < results->minutes.len; i++)
-		add_checkpoint(writer, results->arena, results->minutes.items[i],
+	for (uint32_t i = 0; i < results->checkpoints.len; i++)
+		add_checkpoint(writer, results->arena,
+		    results->checkpoints.items[i],
 		    &(struct history_record){ .timeline = results->timeline,
 			.revision = results->revision,
-			.place = (uint32_t)results->n_decided + i,
+			.position = (uint32_t)results->n_decided + i,
 			.time_ns = results->time });
 }
 
@@ -167,14 +168,15 @@ add_rows(struct history_writer *writer, struct arena *arena, struct value rows,
 		if (last->number == 0 && writer->last_before.number != 0)
 			add_gap(writer, &row, timeline);
 		last->number = 1;
-		last->place = row.revision == last->revision ? last->place + 1 :
-							       0;
+		last->position = row.revision == last->revision ?
+		    last->position + 1 :
+		    0;
 		last->revision = row.revision;
 		add_decision(writer, arena,
 		    &(struct row_history_entry_values){ .decision = rows.items[i] },
 		    &(struct history_record){ .timeline = timeline,
 			.revision = row.revision,
-			.place = last->place,
+			.position = last->position,
 			.time_ns = row.time });
 	}
 }
@@ -277,9 +279,9 @@ history_writer_store_documents(struct history_writer *writer, const char *digest
 	struct diag diag = { 0 };
 
 	/* A failure is retried and logged once a record refers to the documents. */
-	if (!history_has(writer->history, digest) &&
+	if (!history_has_blob(writer->history, digest) &&
 	    cache_find(writer, digest, &json))
-		IGNORE_RESULT(history_keep(writer->history, digest,
+		IGNORE_RESULT(history_put_blob(writer->history, digest,
 		    buf_str(&json), &diag));
 	buf_fini(&json);
 }
@@ -336,16 +338,17 @@ store_missing_blobs(struct history_writer *writer, int64_t now_ns)
 {
 	char digest[SHA256_HEX_SIZE];
 
-	for (int i = 0;
-	     i < BLOBS_PER_RUN && history_lacks(writer->history, digest); i++) {
+	for (int i = 0; i < BLOBS_PER_RUN &&
+	     history_find_missing_blob(writer->history, digest);
+	     i++) {
 		struct buf bytes = { 0 };
 		struct diag diag = { 0 };
 		enum err e = history_writer_find_blob(writer, digest, &bytes,
 		    &diag);
 
 		if (e == OK)
-			e = history_keep(writer->history, digest, buf_str(&bytes),
-			    &diag);
+			e = history_put_blob(writer->history, digest,
+			    buf_str(&bytes), &diag);
 		buf_fini(&bytes);
 		if (e != OK) {
 			writer->blobs_due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
@@ -371,7 +374,7 @@ run_maintenance(void *data)
 	if (now_ns < writer->due_ns)
 		return;
 	writer->due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
-	if (history_work(writer->history, clock_wall_ns(), &diag) != OK)
+	if (history_compact(writer->history, clock_wall_ns(), &diag) != OK)
 		log_warn("cannot compact history: error=%s", diag.text);
 }
 
@@ -405,22 +408,22 @@ struct history_writer *
 history_writer_open(const struct runtime *rt, struct state *state)
 {
 	const struct history_options options = {
-		.max_bytes = rt->config->history_mib << 20,
-		.keep_ns = KEEP_DAYS * INT64_C(24) * 3600 * NS_PER_S
+		.max_bytes = rt->config->history_retention_mib << 20,
+		.retention_ns = KEEP_DAYS * INT64_C(24) * 3600 * NS_PER_S
 	};
 	struct history_writer *writer;
 	char dir[PATH_MAX];
 	struct diag diag = { 0 };
 	struct history_counts counts;
 
-	if (rt->config->history_mib == 0)
+	if (rt->config->history_retention_mib == 0)
 		return NULL;
 	writer = mem_zalloc(sizeof(*writer));
 	writer->rt = rt;
 	writer->state = state;
 	writer->arena = arena_new();
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history",
-	    rt->config->directory));
+	    rt->config->data_dir));
 	if (history_open(dir, &options, &writer->history, &diag) != OK) {
 		log_error("cannot open history, it is disabled: error=%s",
 		    diag.text);

@@ -60,14 +60,14 @@ export_member(struct metrics *metrics, const struct cluster_member *m,
     const char *id)
 {
 	metric_set(metrics, METRIC_MEMBER_IS_VOTER, id, NULL,
-	    m->part == CLUSTER_VOTER);
+	    m->suffrage == CLUSTER_VOTER);
 	metric_set(metrics, METRIC_MEMBER_UP, id, NULL,
 	    m->connected && m->refused[0] == '\0');
 	metric_set(metrics, METRIC_MEMBER_APPLIED, id, NULL,
 	    (double)m->applied_index);
 	metric_set(metrics, METRIC_MEMBER_REFUSED, id, NULL,
 	    m->refused[0] != '\0');
-	metric_set(metrics, METRIC_MEMBER_REJOINING, id, NULL, m->rejoins);
+	metric_set(metrics, METRIC_MEMBER_REJOINING, id, NULL, m->rejoining);
 	metric_set(metrics, METRIC_MEMBER_HASH_MISMATCH, id, NULL,
 	    m->differs_at != 0);
 	metric_set(metrics, METRIC_MEMBER_CLOCK, id, NULL,
@@ -80,7 +80,7 @@ check_disk(struct peer_health *health)
 	struct statvfs disk;
 	uint64_t free_mib;
 
-	if (statvfs(health->rt->config->directory, &disk) != 0)
+	if (statvfs(health->rt->config->data_dir, &disk) != 0)
 		return;
 	metric_set(health->rt->metrics, METRIC_DISK_FREE, NULL, NULL,
 	    (double)disk.f_bavail * (double)disk.f_frsize);
@@ -88,7 +88,7 @@ check_disk(struct peer_health *health)
 	if (free_mib < DISK_LOW_MIB && !health->disk_warned)
 		log_warn("disk space is low, the controller exits when it runs "
 		    "out: free_mib=%llu path=%s", (unsigned long long)free_mib,
-		    health->rt->config->directory);
+		    health->rt->config->data_dir);
 	health->disk_warned = free_mib < DISK_LOW_MIB;
 }
 
@@ -135,8 +135,8 @@ is_stuck(const struct cluster_status *status, size_t n_voters)
 	size_t n = 0;
 
 	for (size_t i = 0; i < status->n_members; i++)
-		n += status->members[i].part == CLUSTER_VOTER &&
-		    status->members[i].rejoins;
+		n += status->members[i].suffrage == CLUSTER_VOTER &&
+		    status->members[i].rejoining;
 	return n_voters - n < n_voters / 2 + 1;
 }
 
@@ -185,7 +185,7 @@ on_timer(void *data)
 	drop_removed(health, &status);
 	for (size_t i = 0; i < status.n_members; i++) {
 		const struct cluster_member *m = &status.members[i];
-		bool votes = m->part == CLUSTER_VOTER;
+		bool votes = m->suffrage == CLUSTER_VOTER;
 
 		write_id(m->id, id);
 		if (i != 0)

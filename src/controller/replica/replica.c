@@ -88,10 +88,10 @@ die(const char *reason, void *data)
 	const struct replica *replica = data;
 	struct statvfs disk;
 
-	if (statvfs(replica->rt->config->directory, &disk) == 0 &&
+	if (statvfs(replica->rt->config->data_dir, &disk) == 0 &&
 	    disk.f_bavail * disk.f_frsize < (uint64_t)DISK_FULL_MIB << 20)
 		log_error("disk is full: path=%s free_mib=%llu",
-		    replica->rt->config->directory,
+		    replica->rt->config->data_dir,
 		    (unsigned long long)(disk.f_bavail * disk.f_frsize >> 20));
 	log_error("exiting to avoid acknowledging bad data: error=%s", reason);
 	_exit(CLUSTER_EXIT_STATUS);
@@ -127,7 +127,7 @@ on_removed(const char *reason, void *data)
 
 	log_error("removed from the cluster, shutting down; run `regentd join` "
 	    "to reuse the directory: reason=%s path=%s", reason,
-	    replica->rt->config->directory);
+	    replica->rt->config->data_dir);
 	/* graceful, so that waiting clients get a response */
 	IGNORE_RESULT(kill(getpid(), SIGTERM));
 }
@@ -154,7 +154,7 @@ on_data_lost(const char *reason, void *data)
 
 	log_error("local data is unusable, resynchronizing from the leader: "
 	    "reason=%s old_data=%s/before", reason,
-	    replica->rt->config->directory);
+	    replica->rt->config->data_dir);
 	IGNORE_RESULT(sleep(1)); /* slows down a restart loop */
 	restart(data);
 }
@@ -223,7 +223,7 @@ settle(struct diag *diag, void *data)
 {
 	struct replica *replica = data;
 
-	return state_settle(replica->state, diag);
+	return state_sync(replica->state, diag);
 }
 
 static void
@@ -414,7 +414,7 @@ static const struct cluster_ops replica_ops = {
 	.make_entry = build_entry,
 	.apply = apply,
 	.commit = commit,
-	.settle = settle,
+	.sync = settle,
 	.on_applied = on_applied,
 	.digest = digest,
 	.on_clock = on_clock,
@@ -424,11 +424,11 @@ static const struct cluster_ops replica_ops = {
 	.on_restored = on_restored,
 	.on_role = on_role,
 	.on_request = on_request,
-	.on_note = on_log,
+	.on_log = on_log,
 	.die = die,
 	.lost = on_data_lost,
 	.removed = on_removed,
-	.on_part = on_member_change,
+	.on_suffrage = on_member_change,
 };
 
 /* Startup */
@@ -473,7 +473,7 @@ static enum err
 open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
     struct diag *diag)
 {
-	struct store_options store = { .map_bytes = replica->rt->config->map_mib
+	struct store_options store = { .map_bytes = replica->rt->config->db_max_mib
 		    << 20 };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
@@ -501,7 +501,7 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
 enum err
 replica_rejoin(const struct controller_config *config, struct diag *diag)
 {
-	return cluster_rejoin(config->directory, config->id,
+	return cluster_rejoin(config->data_dir, config->id,
 	    config->cluster_name, config->members, config->n_members, "state",
 	    diag);
 }
@@ -531,9 +531,9 @@ record_version(const char *dir, enum err e, struct diag *diag)
 enum err
 replica_join(const struct controller_config *config, struct diag *diag)
 {
-	enum err e = file_make_dirs(config->directory, diag);
+	enum err e = file_make_dirs(config->data_dir, diag);
 
-	return e == OK ? cluster_join(config->directory, config->id, "state",
+	return e == OK ? cluster_join(config->data_dir, config->id, "state",
 	    diag) : e;
 }
 
@@ -544,7 +544,7 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	const struct controller_config *config = rt->config;
 	char dir[PATH_MAX];
 	struct cluster_options options = {
-		.dir = config->directory,
+		.dir = config->data_dir,
 		.id = config->id,
 		.peers = config->members,
 		.n_peers = config->n_members,
@@ -558,10 +558,10 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	enum err e = OK;
 
 	replica->rt = rt;
-	if (cluster_must_renew(config->directory))
+	if (cluster_must_rejoin(config->data_dir))
 		e = replica_rejoin(config, diag);
 	/* The state has its own directory, because it and Raft each lock theirs. */
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->directory));
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->data_dir));
 	if (e == OK)
 		e = open_state(replica, dir, &options.applied_index, diag);
 	if (e == OK)
@@ -570,7 +570,7 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	if (e == OK)
 		e = cluster_start(replica->rt->loop, &options, &replica_ops,
 		    replica, &replica->cluster, diag);
-	e = record_version(config->directory, e, diag);
+	e = record_version(config->data_dir, e, diag);
 	if (e == OK)
 		*ret = replica;
 	return e;
@@ -629,7 +629,7 @@ replica_members_support(const struct replica *replica, unsigned format)
 
 	cluster_status(replica->cluster, &status);
 	for (size_t i = 1; i < status.n_members; i++)
-		all &= !status.members[i].heard ||
+		all &= !status.members[i].has_status ||
 		    status.members[i].format >= format;
 	return all;
 }

@@ -6,7 +6,7 @@
 #include "storage/state/args.h"
 
 struct shadow_entry { /* of one target */
-	struct pipeline_beside beside;
+	struct pipeline_shadow beside;
 	char key[]; /* not NUL-terminated */
 };
 
@@ -93,7 +93,7 @@ void
 rollout_sync(struct rollout *rollout, struct state_view *view, const char *region,
     const struct row_rollout *row, const char *external)
 {
-	if (!state_rollout_is_on(row) || row->step == ROW_STEP_REPLAY) {
+	if (!state_rollout_in_progress(row) || row->step == ROW_STEP_REPLAY) {
 		if (rollout->arena != NULL)
 			rollout_fini(rollout);
 		return;
@@ -109,7 +109,7 @@ rollout_sync(struct rollout *rollout, struct state_view *view, const char *regio
 
 /* Comparing one object */
 
-static struct pipeline_beside *
+static struct pipeline_shadow *
 get_shadow(struct rollout *rollout, struct str key)
 {
 	struct shadow_entry *entry = map_get(&rollout->shadows, key);
@@ -129,48 +129,50 @@ rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
 {
 	uint64_t place;
 
-	tick->beside = NULL;
+	tick->shadow = NULL;
 	if (rollout->arena == NULL)
 		return;
-	place = state_rollout_place(key) + 1;
+	place = state_canary_position(key) + 1;
 	rollout->first = rollout->first == 0 ? place : MIN(rollout->first, place);
-	rollout->canary = state_rollout_has(&rollout->row, key, row);
+	rollout->canary = state_rollout_controls(&rollout->row, key, row);
 	rollout->canaries |= rollout->canary;
 	rollout->other = rollout->canary ? tick->active : rollout->active;
 	if (rollout->canary)
 		tick->active = rollout->active;
 	if (kind == ROW_CIRCUIT)
 		return;
-	tick->beside = get_shadow(rollout, key);
-	tick->beside->active = rollout->other;
-	tick->beside->asked = false;
+	tick->shadow = get_shadow(rollout, key);
+	tick->shadow->active = rollout->other;
+	tick->shadow->evaluated = false;
 }
 
 static void
 compare_target(struct rollout *rollout, struct value row,
-    const struct pipeline_beside *beside, uint64_t tick_s)
+    const struct pipeline_shadow *beside, uint64_t tick_s)
 {
-	const struct pipeline_said *current = rollout->canary ? &beside->aside :
-						      &beside->acts;
-	const struct pipeline_said *candidate = rollout->canary ? &beside->acts :
-						       &beside->aside;
+	const struct pipeline_version_result *current = rollout->canary ?
+	    &beside->candidate_result :
+	    &beside->active_result;
+	const struct pipeline_version_result *candidate = rollout->canary ?
+	    &beside->active_result :
+	    &beside->candidate_result;
 	struct row_object_ref ref;
 
 	pipeline_compare(&rollout->row.compared, current, candidate);
 	row_object_ref_read(row, &ref);
-	if (current->failure == PIPELINE_GOOD &&
-	    candidate->failure == PIPELINE_GOOD)
+	if (current->failure == PIPELINE_OK &&
+	    candidate->failure == PIPELINE_OK)
 		divergence_log_record(&rollout->divergence, ROW_TARGET, ref.key,
-		    tick_s, current->wants, candidate->wants);
-	if (rollout->examples.n == RELEASE_EXAMPLES_MAX ||
+		    tick_s, current->proposed, candidate->proposed);
+	if (rollout->examples.n == ROLLOUT_EXAMPLES_MAX ||
 	    (current->failure == candidate->failure &&
-		current->wants == candidate->wants &&
+		current->proposed == candidate->proposed &&
 		current->desired == candidate->desired))
 		return;
 	avec_push(rollout->arena, &rollout->examples,
-	    pipeline_example(rollout->arena, ref.key, value_int(current->wants),
-		candidate->failure == PIPELINE_GOOD ?
-		    value_int(candidate->wants) :
+	    pipeline_example(rollout->arena, ref.key, value_int(current->proposed),
+		candidate->failure == PIPELINE_OK ?
+		    value_int(candidate->proposed) :
 		    value_string_c(pipeline_failure_name(candidate->failure))));
 }
 
@@ -214,12 +216,12 @@ rollout_compare(struct rollout *rollout, enum row_object kind, struct value row,
     const struct pipeline_result *result, struct pipeline_tick *tick,
     struct arena *arena)
 {
-	const struct pipeline_beside *beside = tick->beside;
+	const struct pipeline_shadow *beside = tick->shadow;
 
-	tick->beside = NULL; /* a repeated evaluation uses only the deciding version */
+	tick->shadow = NULL; /* a repeated evaluation uses only the deciding version */
 	if (rollout->arena == NULL)
 		return;
-	if (beside != NULL && beside->asked)
+	if (beside != NULL && beside->evaluated)
 		compare_target(rollout, row, beside,
 		    (uint64_t)(tick->tick_ns / NS_PER_S));
 	else if (kind == ROW_CIRCUIT)
@@ -246,7 +248,7 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 		    ARGS_FIELDS(note_rollout, .region = region_value,
 			.activation = activation, .step = step,
 			.compared = value_copy(arena,
-			    pipeline_compared(arena, &row->compared)))) };
+			    pipeline_comparison_value(arena, &row->compared)))) };
 	ret[1] = (struct state_command){ .kind = STATE_TURN_ROLLOUT,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(turn_rollout, .region = region_value,
@@ -269,7 +271,7 @@ check_canary(struct rollout *rollout)
 	    0 :
 	    rollout->n_ticks_without_canary + 1;
 	rollout->canaries = false;
-	return rollout->n_ticks_without_canary < RELEASE_TICKS_MIN ?
+	return rollout->n_ticks_without_canary < ROLLOUT_TICKS_MIN ?
 	    NULL :
 	    "no target or circuit matches the canary in data.regent.release";
 }
@@ -294,13 +296,13 @@ rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
 	divergence_log_store(&rollout->divergence,
 	    (uint64_t)(tick->tick_ns / NS_PER_S), rollout->arena, sums);
 	over = rollout->row.course == ROW_GOING &&
-	    sums->ticks >= RELEASE_TICKS_MIN &&
+	    sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->seconds >= (rollout->row.step == ROW_STEP_SHADOW ?
 				     rollout->row.release.shadow_s :
 				     rollout->row.release.canary_s);
 	reason = check_canary(rollout);
 	if (reason == NULL)
-		reason = pipeline_release_judge(policy, &rollout->row,
+		reason = pipeline_check_rollout(policy, &rollout->row,
 		    tick->tick_ns, arena);
 	return rollout_build_commands(str_from_c(rollout->region),
 	    &rollout->row, reason, over, arena, ret);

@@ -36,7 +36,7 @@ struct backtest_job {
 	struct str region;
 	struct pipeline_policy *current, *candidate;
 	struct value targets, circuits; /* rows that take part */
-	struct candidate_options options;
+	struct backtest_options options;
 	struct history_reader *history; /* NULL if history is disabled */
 	const struct block_store *blocks;
 	struct row_rollout result; /* only `compared`, and the `reason` to stop */
@@ -50,7 +50,7 @@ struct backtester {
 	uint64_t revision; /* at which the last search ran */
 	bool busy; /* a worker owns the following fields */
 	struct backtest_job *job; /* the current backtest, or NULL */
-	struct apart sandbox; /* valid while `runs` is set */
+	struct sandbox sandbox; /* valid while `runs` is set */
 	bool runs;
 	int tries; /* finished attempts; the maximum means done */
 	size_t proposing; /* proposals in flight */
@@ -91,7 +91,7 @@ should_continue(void)
 
 /* Loads the initial state and the later checkpoints from the history. */
 static void
-load_history(const struct backtest_job *job, struct candidate *candidate)
+load_history(const struct backtest_job *job, struct backtest *candidate)
 {
 	int64_t from_ns = job->options.from_s * NS_PER_S;
 	struct history_record record;
@@ -104,13 +104,13 @@ load_history(const struct backtest_job *job, struct candidate *candidate)
 		struct row_history_entry entry;
 
 		if (decision && record.time_ns > from_ns &&
-		    !candidate_lacks(candidate, record.key))
+		    !backtest_lacks_decision(candidate, record.key))
 			continue;
 		arena = arena_new();
 		IGNORE_RESULT(value_from_msgpack(arena, record.body,
 			    &msgpack_limits_default, &body, NULL));
 		row_history_entry_read(body, &entry);
-		IGNORE_RESULT(candidate_take(candidate,
+		IGNORE_RESULT(backtest_add_history(candidate,
 			    decision ? entry.decision :
 				       ROW_WRITE(arena, history_entry, .minute = body),
 			    NULL));
@@ -119,9 +119,9 @@ load_history(const struct backtest_job *job, struct candidate *candidate)
 }
 
 static void
-replay_metrics(const struct backtest_job *job, struct candidate *candidate)
+replay_metrics(const struct backtest_job *job, struct backtest *candidate)
 {
-	int64_t from_s = job->options.from_s - CANDIDATE_BEFORE_S;
+	int64_t from_s = job->options.from_s - BACKTEST_WARMUP_S;
 	struct buf records = { 0 };
 	uint64_t position = 0;
 	enum err e;
@@ -130,9 +130,9 @@ replay_metrics(const struct backtest_job *job, struct candidate *candidate)
 		buf_clear(&records);
 		position = block_store_read(job->blocks, job->options.period_s,
 		    from_s, position, &records);
-		e = candidate_signals(candidate, buf_str(&records), NULL);
+		e = backtest_add_metrics(candidate, buf_str(&records), NULL);
 	} while (e == OK && position != 0 && should_continue());
-	candidate_end(candidate);
+	backtest_end(candidate);
 	buf_fini(&records);
 }
 
@@ -144,13 +144,13 @@ find_stop_reason(const struct backtest_job *job, const struct row_rollout *rollo
 {
 	const struct row_rollout_comparison *sums = &rollout->compared;
 
-	if (sums->ticks < RELEASE_TICKS_MIN && sums->failed != 0)
+	if (sums->ticks < ROLLOUT_TICKS_MIN && sums->failed != 0)
 		return arena_printf(job->arena,
 		    "it fails for %llu of %llu evaluations in which the active "
 		    "version succeeds",
 		    (unsigned long long)sums->failed,
 		    (unsigned long long)(sums->targets + sums->circuits));
-	return pipeline_release_judge(job->current, rollout,
+	return pipeline_check_rollout(job->current, rollout,
 	    job->options.to_s * NS_PER_S, job->arena);
 }
 
@@ -161,23 +161,23 @@ sandbox_main(void *data, struct buf *out)
 	const struct backtest_job *job = data;
 	struct row_rollout rollout = job->rollout;
 	struct arena *arena = job->arena;
-	struct candidate *candidate;
+	struct backtest *candidate;
 	const char *reason;
 
 	IGNORE_RESULT(nice(REPLAY_NICE));
-	if (candidate_new(&job->options, job->targets, &candidate,
+	if (backtest_new(&job->options, job->targets, &candidate,
 		NULL) != OK ||
-	    candidate_circuits(candidate, job->circuits, NULL) != OK)
+	    backtest_add_circuits(candidate, job->circuits, NULL) != OK)
 		return;
 	load_history(job, candidate);
-	candidate_begin(candidate, job->current);
-	candidate_beside(candidate, job->candidate);
+	backtest_begin(candidate, job->current);
+	backtest_set_shadow(candidate, job->candidate);
 	replay_metrics(job, candidate);
-	rollout.compared = candidate_compared(candidate, arena);
+	rollout.compared = backtest_comparison(candidate, arena);
 	rollout.compared.first = job->rollout.compared.first;
 	reason = find_stop_reason(job, &rollout);
 	value_to_json(ROW_WRITE(arena, rollout,
-			  .compared = pipeline_compared(arena,
+			  .compared = pipeline_comparison_value(arena,
 			      &rollout.compared),
 			  .reason = reason == NULL ? VALUE_UNDEF :
 						     value_string_c(reason)),
@@ -204,23 +204,23 @@ static void
 choose_resolution(struct backtest_job *job, int64_t now_s)
 {
 	uint64_t length_s = job->rollout.release.replay_s;
-	uint64_t tens = length_s / SIGNAL_TEN_S + 1;
-	uint64_t minutes = length_s / SLOT_MINUTE_S + 1;
+	uint64_t tens = length_s / WINDOW_INTERVAL_S + 1;
+	uint64_t minutes = length_s / BLOCK_MINUTE_S + 1;
 	uint64_t n = job->targets.len + (uint64_t)job->circuits.len;
 
-	job->options = (struct candidate_options){ .from_s = now_s -
+	job->options = (struct backtest_options){ .from_s = now_s -
 		    (int64_t)length_s,
 		.to_s = now_s,
-		.period_s = SIGNAL_TEN_S,
-		.go_on = should_continue };
-	if (length_s <= SLOT_TENS_KEPT_S && n <= CANDIDATE_TARGETS_MAX &&
+		.period_s = WINDOW_INTERVAL_S,
+		.should_continue = should_continue };
+	if (length_s <= BLOCK_FINE_RETENTION_S && n <= BACKTEST_TARGETS_MAX &&
 	    n * tens <= REPLAY_DECISIONS_MAX)
 		return;
-	job->options.period_s = SLOT_MINUTE_S;
+	job->options.period_s = BLOCK_MINUTE_S;
 	job->circuits = value_array(NULL, 0);
 	job->targets = sample_rows(job->arena, job->targets,
 	    MIN(REPLAY_DECISIONS_MAX / minutes + 1,
-		(uint64_t)CANDIDATE_TARGETS_MAX));
+		(uint64_t)BACKTEST_TARGETS_MAX));
 }
 
 /* Compiles both versions with the current documents. A broken active version is
@@ -280,7 +280,7 @@ read_region(struct backtest_job *job, struct backtester *backtester,
 		    &(struct history_query){ .region = job->region,
 			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_MINUTE,
 			.from_ns = (job->options.from_s -
-				       CANDIDATE_BEFORE_S) *
+				       BACKTEST_WARMUP_S) *
 			    NS_PER_S });
 	return OK;
 }
@@ -335,7 +335,7 @@ start_sandbox(void *data)
 	if (job == NULL)
 		return;
 	if (job->result.reason.len != 0) {
-		backtester->tries = APART_TRIES;
+		backtester->tries = SANDBOX_ATTEMPTS;
 		return;
 	}
 	log_info("starting backtest: region=" STR_FMT
@@ -343,7 +343,7 @@ start_sandbox(void *data)
 	    STR_ARG(job->region),
 	    (unsigned long long)job->rollout.version,
 	    (unsigned long long)job->rollout.release.replay_s);
-	backtester->runs = apart_begin(&backtester->sandbox, sandbox_main,
+	backtester->runs = sandbox_start(&backtester->sandbox, sandbox_main,
 			    backtester->job, REPLAY_MS,
 			    REPLAY_CPU_S + REPLAY_HISTORY_S, &diag) == OK;
 	if (!backtester->runs)
@@ -359,12 +359,12 @@ collect_result(void *data)
 	struct backtest_job *job = backtester->job;
 	struct value value = VALUE_UNDEF;
 	struct buf output = { 0 };
-	enum apart_end end = apart_end(&backtester->sandbox, &output);
+	enum sandbox_result end = sandbox_wait(&backtester->sandbox, &output);
 
 	backtester->runs = false;
-	backtester->tries = end == APART_HANGS ? backtester->tries + 1 :
-						 APART_TRIES;
-	if (end == APART_DONE)
+	backtester->tries = end == SANDBOX_DEADLOCKED ? backtester->tries + 1 :
+						 SANDBOX_ATTEMPTS;
+	if (end == SANDBOX_DONE)
 		IGNORE_RESULT(value_from_json(job->arena, buf_str(&output),
 			    &json_limits_default, &value, NULL));
 	row_rollout_read(value, &job->result);
@@ -417,7 +417,7 @@ on_job_done(void *data)
 	struct backtester *backtester = data;
 
 	backtester->busy = false;
-	if (backtester->tries < APART_TRIES)
+	if (backtester->tries < SANDBOX_ATTEMPTS)
 		return; /* still running, or to be retried */
 	if (cluster_is_leader(replica_cluster(backtester->replica)))
 		propose(backtester);
@@ -437,7 +437,7 @@ on_timer(void *data)
 	    backtester->rt->stopping)
 		return;
 	if (backtester->runs) {
-		if (!apart_works(&backtester->sandbox, 0))
+		if (!sandbox_is_running(&backtester->sandbox, 0))
 			work = collect_result;
 	} else if (cluster_is_leader(replica_cluster(backtester->replica)) &&
 	    (backtester->job != NULL ||

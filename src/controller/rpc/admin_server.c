@@ -61,7 +61,7 @@ static const struct net_stream_config admin_stream = {
 	.idle_timeout_ms = ADMIN_IDLE_MS,
 	.connect_timeout_ms = LIMIT_FIRST_REQUEST_MS,
 	.write_timeout_ms = 30000,
-	.gathers = true,
+	.batch_writes = true,
 };
 
 /* Encodes an ERR_LIMIT response in place of one that exceeds the message size. */
@@ -212,7 +212,7 @@ session_admit(struct session *session)
 	}
 	if (n >= ADMIN_SESSIONS_MAX)
 		net_stream_close(oldest->stream);
-	net_stream_keep(session->stream);
+	net_stream_mark_authenticated(session->stream);
 	session->admitted = true;
 	return true;
 }
@@ -425,7 +425,7 @@ static const struct net_stream_ops admin_ops = {
 	.on_open = session_open,
 	.on_frame = session_frame,
 	.on_close = session_close,
-	.on_stranger = on_handshake_failed,
+	.on_auth_failure = on_handshake_failed,
 };
 
 /* Opens the mutual TLS listener for remote operators. */
@@ -434,16 +434,16 @@ remote_open(struct admin_server *admin, struct diag *diag)
 {
 	struct net_listener_config config = {
 		.stream = admin_stream,
-		.strangers_max = ADMIN_UNAUTHENTICATED_MAX,
+		.unauthenticated_max = ADMIN_UNAUTHENTICATED_MAX,
 	};
 	struct net_address address;
 	enum err e;
 
-	if (admin->rt->config->operator_address[0] == '\0')
+	if (admin->rt->config->admin_address[0] == '\0')
 		return OK;
 	config.stream.pki = admin->rt->pki;
 	config.stream.connect_timeout_ms = ADMIN_HANDSHAKE_TIMEOUT_MS;
-	e = net_address_parse(admin->rt->config->operator_address, &address,
+	e = net_address_parse(admin->rt->config->admin_address, &address,
 	    diag);
 	if (e == OK)
 		e = net_listen(admin->rt->loop, &address, &config, &admin_ops,
@@ -531,7 +531,7 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 	struct admin_server *admin;
 	struct net_listener_config config = {
 		.stream = admin_stream,
-		.strangers_max = ADMIN_UNAUTHENTICATED_MAX,
+		.unauthenticated_max = ADMIN_UNAUTHENTICATED_MAX,
 		.unix_mode = 0666, /* peer credentials authenticate the client */
 	};
 	struct net_address address;
@@ -545,7 +545,7 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 		return e;
 	admin = mem_zalloc(sizeof(*admin));
 	admin->limit_warning.log = admin->rejected_warning.log =
-	    daemon_crowded_tell;
+	    daemon_log_warning;
 	admin->rt = rt;
 	admin->replica = replica;
 	admin->rpc = rpc;

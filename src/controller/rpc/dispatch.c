@@ -119,7 +119,7 @@ request_fail(struct request *request, enum err code, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	utf8_mend(text);
+	utf8_sanitize(text);
 	request_end(request, code, text);
 }
 

@@ -5,7 +5,7 @@
 
 struct http_bridge {
 	struct request *request;
-	struct http_later *later;
+	struct http_deferred *later;
 	struct net_timer *timer; /* fires after the HTTP handler has returned */
 	struct wire_message message;
 	http_bridge_done_fn *done;
@@ -17,15 +17,15 @@ on_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
 	struct http_bridge *bridge = request->owner;
-	struct http_answer response;
+	struct http_response response;
 
 	UNUSED(revision);
 	UNUSED(more);
 	net_timer_free(bridge->timer);
-	http_answer_init(&response);
+	http_response_init(&response);
 	bridge->done(bridge->data, code, text == NULL ? err_text(code) : text,
 	    result, &response);
-	http_later_end(bridge->later, &response);
+	http_deferred_complete(bridge->later, &response);
 	request_free(request);
 }
 
@@ -57,7 +57,7 @@ http_bridge_new(struct rpc *rpc, const struct http_request *http,
 	struct http_bridge *bridge = arena_zalloc(request->arena, sizeof(*bridge));
 
 	bridge->request = request;
-	bridge->later = http_later(http);
+	bridge->later = http_defer(http);
 	bridge->done = done;
 	bridge->data = data;
 	request->owner = bridge;

@@ -20,7 +20,7 @@ void request_set_principal(struct request *request,
 /* Converts the outcome of a command to an HTTP response. `text` describes an
  * error. */
 typedef void http_bridge_done_fn(void *data, enum err code, const char *text,
-    struct value result, struct http_answer *response);
+    struct value result, struct http_response *response);
 
 /* Defers the response to `http` and prepares a command. `principal` may be
  * NULL, as for request_set_principal(). */

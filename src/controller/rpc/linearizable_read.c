@@ -25,7 +25,7 @@ enum {
 static void
 read_stale(struct request *request)
 {
-	int64_t ms = cluster_age_ms(replica_cluster(request->replica));
+	int64_t ms = cluster_staleness_ms(replica_cluster(request->replica));
 	bool seconds = ms >= READ_SHOW_S * 1000;
 
 	request->stale_ms = value_int(ms);

@@ -24,7 +24,7 @@ format_user_name(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MA
 
 	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 &&
 	    found != NULL && strlen(found->pw_name) <= NAME_ID_BYTES &&
-	    name_is(NAME_TEXT, str_from_c(found->pw_name)))
+	    name_is_valid(NAME_TEXT, str_from_c(found->pw_name)))
 		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64,
 		    found->pw_name, rt->config->id));
 	else
@@ -41,7 +41,7 @@ principal_from_uid(const struct runtime *rt, uid_t uid,
 }
 
 bool
-principal_from_http(const struct runtime *rt, const struct http_who *client,
+principal_from_http(const struct runtime *rt, const struct http_principal *client,
     struct rpc_principal *ret)
 {
 	*ret = (struct rpc_principal){ .owner = false };
@@ -125,7 +125,7 @@ lookup_role(const struct replica *replica, struct str name, struct str region,
 
 	if (e != OK)
 		return e;
-	e = state_may(view, name, region, ret, diag);
+	e = state_get_role(view, name, region, ret, diag);
 	state_view_close(view);
 	return e;
 }
@@ -143,7 +143,7 @@ rbac_authorize(struct request *request, struct diag *diag)
 {
 	const struct rpc_command *command = request->command;
 	struct str region = required_region(request);
-	int role = STATE_NOTHING;
+	int role = STATE_NO_ROLE;
 	enum err e;
 
 	if (!request->rbac_enforced)
@@ -155,14 +155,14 @@ rbac_authorize(struct request *request, struct diag *diag)
 	    "%s requires the role %s in %s; " STR_FMT " %s%s there", command->name,
 	    row_word(ROW_WORDS_role, (int)command->role),
 	    describe_region(request->arena, region), STR_ARG(request->principal),
-	    role == STATE_NOTHING ? "has no role" : "is ",
-	    role == STATE_NOTHING ? "" : row_word(ROW_WORDS_role, role));
+	    role == STATE_NO_ROLE ? "has no role" : "is ",
+	    role == STATE_NO_ROLE ? "" : row_word(ROW_WORDS_role, role));
 }
 
 bool
 rbac_row_is_visible(const struct request *request, struct value row)
 {
-	int role = STATE_NOTHING;
+	int role = STATE_NO_ROLE;
 	struct row_object_ref ref;
 	struct str region;
 
@@ -171,7 +171,7 @@ rbac_row_is_visible(const struct request *request, struct value row)
 	row_object_ref_read(row, &ref);
 	region = ref.key.len != 0 ? region_from_object_key(ref.key) : ref.region;
 	return lookup_role(request->replica, request->principal, region.len == 0 ?
-	    STR("*") : region, &role, NULL) == OK && role != STATE_NOTHING;
+	    STR("*") : region, &role, NULL) == OK && role != STATE_NO_ROLE;
 }
 
 struct value
@@ -193,7 +193,7 @@ const char *
 rbac_highest_role(const struct replica *replica,
     const struct rpc_principal *principal)
 {
-	int role = STATE_NOTHING;
+	int role = STATE_NO_ROLE;
 	struct diag diag = { 0 };
 
 	if (principal->owner)
@@ -202,5 +202,5 @@ rbac_highest_role(const struct replica *replica,
 		&diag) != OK)
 		log_error("cannot read roles: user=%s error=%s",
 		    principal->name, diag.text);
-	return role == STATE_NOTHING ? NULL : row_word(ROW_WORDS_role, role);
+	return role == STATE_NO_ROLE ? NULL : row_word(ROW_WORDS_role, role);
 }

@@ -20,8 +20,8 @@ MUST_CHECK enum err principal_from_stream(const struct runtime *rt,
 
 /* Identifies an HTTP or gRPC client. Returns false if it has neither an
  * operator certificate nor socket credentials. */
-bool principal_from_http(const struct runtime *rt, const struct http_who *client,
-    struct rpc_principal *ret);
+bool principal_from_http(const struct runtime *rt,
+    const struct http_principal *client, struct rpc_principal *ret);
 
 /* Returns the name of the principal's highest role in any region, or NULL if it
  * has none. */

@@ -126,7 +126,7 @@ note_actuator(struct request *request, struct state_view *view,
 		unsigned d;
 
 		row_agent_read(rows.items[i], &agent);
-		if (actuator->agent.len == 0 && state_may_lease(&agent,
+		if (actuator->agent.len == 0 && state_lease_eligible(&agent,
 		    request->routing.key, actuator))
 			return;
 		d = str_distance(agent.agent, actuator->agent);
@@ -176,7 +176,7 @@ note_ambiguous_name(struct request *request, struct state_view *view,
 	struct value row;
 
 	if (state_get(view, table, key, request->arena, &row, NULL) ==
-	    ERR_NOTFOUND && state_namesake(view, table, key, request->arena,
+	    ERR_NOTFOUND && state_find_same_name(view, table, key, request->arena,
 	    &other, NULL) == OK)
 		request_add_note(request, STR_FMT " has the same name: "
 		    "applications must use a longer part of the key to reach "

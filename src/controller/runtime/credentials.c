@@ -14,16 +14,16 @@ credentials_load(const struct controller_config *config, struct pki **ret_pki,
 	enum err e;
 
 	*ret_pki = NULL;
-	if (config->pki[0] == '\0')
+	if (config->pki_dir[0] == '\0')
 		return OK;
-	e = pki_open(config->pki, &pki, diag);
+	e = pki_open(config->pki_dir, &pki, diag);
 	if (e != OK)
 		return e;
 	self = pki_self(pki);
 	if (self->kind != PKI_MEMBER || self->member != config->id) {
 		pki_identity_write(self, uri);
 		pki_close(pki);
-		return err_at(diag, ERR_INVAL, config->pki, 0, 0, "the "
+		return err_at(diag, ERR_INVAL, config->pki_dir, 0, 0, "the "
 		    "certificate belongs to %s, but this is member %" PRIu64, uri,
 		    config->id);
 	}

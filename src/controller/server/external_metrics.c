@@ -164,7 +164,7 @@ desired_args(struct arena *arena, const char *pattern)
 }
 
 const struct rpc_principal *
-desired_principal(const struct runtime *rt, const struct http_who *client,
+desired_principal(const struct runtime *rt, const struct http_principal *client,
     struct rpc_principal *principal)
 {
 	return client->certified && client->token < HTTP_VIEWER &&
@@ -175,11 +175,11 @@ static void
 query_target(struct api_server *server, const struct http_request *http,
     const char *pattern, http_bridge_done_fn *end)
 {
-	struct http_who client;
+	struct http_principal client;
 	struct rpc_principal principal;
 	struct http_bridge *bridge;
 
-	http_who(http, &client);
+	http_get_principal(http, &client);
 	bridge = http_bridge_new(server->rpc, http,
 	    desired_principal(server->rt, &client, &principal), end, NULL);
 	http_bridge_start(bridge, DESIRED_FIND,
@@ -191,7 +191,7 @@ query_target(struct api_server *server, const struct http_request *http,
 
 void
 desired_respond_keda(void *data, enum err code, const char *text, struct value row,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
@@ -207,7 +207,7 @@ desired_respond_keda(void *data, enum err code, const char *text, struct value r
 
 void
 desired_serve_keda(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct arena *arena = arena_new();
 
@@ -221,7 +221,7 @@ desired_serve_keda(void *owner, const struct http_request *request,
 
 /* Responds with a Kubernetes Status object. */
 static void
-kube_fail(struct http_answer *response, unsigned status, const char *text)
+kube_fail(struct http_response *response, unsigned status, const char *text)
 {
 	static const struct {
 		unsigned status;
@@ -245,7 +245,7 @@ kube_fail(struct http_answer *response, unsigned status, const char *text)
 
 void
 desired_respond_kubernetes(void *data, enum err code, const char *text,
-    struct value row, struct http_answer *response)
+    struct value row, struct http_response *response)
 {
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
@@ -268,7 +268,7 @@ desired_respond_kubernetes(void *data, enum err code, const char *text,
 /* Serves the path NAMESPACE/METRIC. */
 void
 desired_serve_metric(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const char *selector = http_query(request, "labelSelector");
 	const char *slash = strchr(request->rest, '/');
@@ -290,7 +290,7 @@ desired_serve_metric(void *owner, const struct http_request *request,
 
 void
 desired_serve_group(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -302,7 +302,7 @@ desired_serve_group(void *owner, const struct http_request *request,
 
 void
 desired_serve_resources(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);

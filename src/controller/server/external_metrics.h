@@ -34,7 +34,7 @@ struct value desired_args(struct arena *arena, const char *pattern);
 /* Returns the principal, stored in `principal`, of an operator, whose roles apply.
  * Returns NULL for any other authenticated client, which may read everything. */
 const struct rpc_principal *desired_principal(const struct runtime *rt,
-    const struct http_who *client, struct rpc_principal *principal);
+    const struct http_principal *client, struct rpc_principal *principal);
 
 /* Converts the outcome of the command to an HTTP status. Sets `*ret` with
  * status 200, and `diag` otherwise. */

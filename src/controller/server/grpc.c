@@ -9,7 +9,7 @@ handle_health(struct grpc_call *call, struct str message)
 	const struct api_server *server = call->owner;
 
 	UNUSED(message);
-	grpc_answer_health(call, replica_is_healthy(server->replica));
+	grpc_respond_health(call, replica_is_healthy(server->replica));
 }
 
 static const struct grpc_method methods[] = {
@@ -21,12 +21,12 @@ enum err
 api_server_listen_grpc(struct api_server *server, struct diag *diag)
 {
 	const struct grpc_config config = {
-		.door = api_server_auth_config(server,
+		.listener = api_server_auth_config(server,
 		    server->rt->config->grpc_address),
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods),
 	};
 
-	return config.door.address[0] == '\0' ? OK :
+	return config.listener.address[0] == '\0' ? OK :
 	    grpc_server_new(server->rt->loop, &config, &server->grpc, diag);
 }

@@ -14,7 +14,7 @@
 
 static void
 serve_metrics(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct api_server *server = owner;
 
@@ -27,12 +27,12 @@ serve_metrics(void *owner, const struct http_request *request,
  * leader. */
 static void
 serve_health(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct api_server *server = owner;
 	bool healthy = replica_is_healthy(server->replica);
 
-	if (opa_asks_health(request)) {
+	if (opa_is_health_query(request)) {
 		opa_serve_health(request, opa_api_has_bundle(server->opa_api),
 		    response);
 		return;
@@ -49,14 +49,14 @@ serve_health(void *owner, const struct http_request *request,
 	    (long long)
 		cluster_leader_contact_ms(replica_cluster(server->replica)),
 	    (unsigned long long)replica_revision(server->replica),
-	    (long long)cluster_age_ms(replica_cluster(server->replica)),
+	    (long long)cluster_staleness_ms(replica_cluster(server->replica)),
 	    healthy ? "" :
 		   ",\"why\":\"no leader: writes and decisions are suspended\"");
 }
 
 static void
 serve_dashboard(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -65,7 +65,7 @@ serve_dashboard(void *owner, const struct http_request *request,
 
 static void
 serve_dashboard_action(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -74,7 +74,7 @@ serve_dashboard_action(void *owner, const struct http_request *request,
 
 static void
 serve_opa_api(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -83,7 +83,7 @@ serve_opa_api(void *owner, const struct http_request *request,
 
 static void
 serve_bundle(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -92,7 +92,7 @@ serve_bundle(void *owner, const struct http_request *request,
 
 static void
 serve_enrollment(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -100,8 +100,10 @@ serve_enrollment(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/", HTTP_ANYBODY, dashboard_serve_page, "Serve the dashboard." },
-	{ "GET", "/favicon.ico", HTTP_ANYBODY, dashboard_serve_icon, "Serve "
+	{ "GET", "/", HTTP_ANONYMOUS, dashboard_serve_page,
+	    "Serve the dashboard." },
+	{ "GET", "/favicon.ico", HTTP_ANONYMOUS, dashboard_serve_icon,
+	    "Serve "
 	    "the dashboard's icon." },
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
 	{ "GET", "/v1/regent/*", HTTP_VIEWER, serve_dashboard,
@@ -120,9 +122,9 @@ static const struct http_route routes[] = {
 	OPA_ROUTES(HTTP_VIEWER, serve_opa_api),
 	{ "GET", "/bundles/*", HTTP_VIEWER, serve_bundle,
 	    "Download a region's active bundle as REGION.tar.gz." },
-	{ "POST", "/v1/enroll", HTTP_ANYBODY, serve_enrollment,
+	{ "POST", "/v1/enroll", HTTP_ANONYMOUS, serve_enrollment,
 	    "Enroll an agent with a join token." },
-	{ "GET", "/health", HTTP_ANYBODY, serve_health,
+	{ "GET", "/health", HTTP_ANONYMOUS, serve_health,
 	    "Return 200 if there is a leader; always with ?live." },
 };
 
@@ -140,7 +142,7 @@ get_http_role(void *owner, const struct pki_identity *identity)
 	return identity->kind == PKI_OPERATOR &&
 		rbac_highest_role(server->replica, &principal) != NULL ?
 	    HTTP_VIEWER :
-	    HTTP_ANYBODY;
+	    HTTP_ANONYMOUS;
 }
 
 /* Builds the advertised URL. For a wildcard address it uses this member's peer host. */
@@ -168,10 +170,10 @@ build_url(const struct api_server *server)
 	return buf_take(&url);
 }
 
-struct http_door_config
+struct http_listener_config
 api_server_auth_config(struct api_server *server, const char *address)
 {
-	return (struct http_door_config){
+	return (struct http_listener_config){
 		.address = address,
 		.insecure = server->rt->config->insecure,
 		.pki = server->rt->pki,
@@ -179,8 +181,8 @@ api_server_auth_config(struct api_server *server, const char *address)
 		.role = get_http_role,
 		.hosts = server->rt->config->http_hosts.items,
 		.n_hosts = server->rt->config->http_hosts.n,
-		.tell = daemon_tokens_tell,
-		.crowded = daemon_crowded_tell,
+		.on_tokens_reload = daemon_log_token_reload,
+		.on_overload = daemon_log_warning,
 		.owner = server,
 	};
 }
@@ -189,7 +191,7 @@ enum err
 api_server_listen_http(struct api_server *server, struct diag *diag)
 {
 	const struct http_config config = {
-		.door = api_server_auth_config(server,
+		.listener = api_server_auth_config(server,
 		    server->rt->config->http_address),
 		.proxy = server->rt->proxy,
 		.metrics = server->rt->metrics,
@@ -198,7 +200,7 @@ api_server_listen_http(struct api_server *server, struct diag *diag)
 	};
 	enum err e;
 
-	if (config.door.address[0] == '\0')
+	if (config.listener.address[0] == '\0')
 		return OK;
 	e = http_server_new(server->rt->loop, &config, &server->http_server,
 	    diag);
@@ -213,6 +215,6 @@ api_server_reload_credentials(struct api_server *server)
 	struct diag diag = { 0 };
 
 	if (server->http_server != NULL &&
-	    http_server_renew(server->http_server, &diag) != OK)
+	    http_server_reload_tls(server->http_server, &diag) != OK)
 		log_error("cannot reload HTTP credentials: error=%s", diag.text);
 }

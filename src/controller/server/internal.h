@@ -20,7 +20,7 @@ struct api_server {
 };
 
 /* Returns the authentication settings for a listener on `address`. */
-struct http_door_config api_server_auth_config(struct api_server *server,
+struct http_listener_config api_server_auth_config(struct api_server *server,
     const char *address);
 
 /* Starts the HTTP listener, if one is configured. */

@@ -70,7 +70,7 @@ keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag)
 			read_metadata(f.bytes, &key);
 	if (key.name.len == 0)
 		key.name = object_name;
-	if (in.broken || key.name.len == 0)
+	if (in.malformed || key.name.len == 0)
 		return err_set(diag, ERR_INVAL, "the message is not a "
 		    "ScaledObjectRef with a name");
 	*ret = key;
@@ -80,7 +80,7 @@ keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag)
 static void
 send_response(struct grpc_call *call, struct buf *message)
 {
-	grpc_answer(call, buf_str(message));
+	grpc_respond(call, buf_str(message));
 	buf_fini(message);
 }
 
@@ -212,9 +212,9 @@ static void
 stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 {
 	struct row_object_ref ref;
-	struct http_who client;
+	struct http_principal client;
 
-	grpc_who(keda->call, &client);
+	grpc_get_principal(keda->call, &client);
 	keda->quota = quota_acquire(&keda->server->keda_streams, &client);
 	if (keda->quota == NULL) {
 		call_fail(keda, 429, "too many concurrent streams");
@@ -265,7 +265,7 @@ find_target(struct grpc_call *call, struct str message,
 	struct wire_message command;
 	struct request *request;
 	struct rpc_principal principal;
-	struct http_who client;
+	struct http_principal client;
 	struct state_key key;
 	struct diag diag = { 0 };
 
@@ -280,7 +280,7 @@ find_target(struct grpc_call *call, struct str message,
 	call->data = keda;
 	request->owner = keda;
 	request->respond = on_target_found;
-	grpc_who(call, &client);
+	grpc_get_principal(call, &client);
 	request_set_principal(request,
 	    desired_principal(server->rt, &client, &principal));
 	command = request_build_message(request->arena, DESIRED_FIND, desired_args(

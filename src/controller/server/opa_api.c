@@ -36,7 +36,7 @@ struct opa_api {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct rpc *rpc;
-	struct ledger *ledger;
+	struct decision_logger *ledger;
 	struct opa_server *server;
 	char id[24]; /* the member ID as text */
 	/* The decision log's thread, and its cache of the last region used. */
@@ -113,7 +113,7 @@ new_engine(struct opa_api *api, const char *region)
 		.decision_ids = true,
 		.authorizes = api->rt->config->authorization,
 		.identifies = true,
-		.log = { .ledger = api->ledger, .id = api->id,
+		.log = { .logger = api->ledger, .id = api->id,
 		    .region = region } };
 
 	return opa_new(&config);
@@ -159,10 +159,10 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name,
 static bool
 is_visible(struct state_view *view, struct str who, struct str region)
 {
-	int role = STATE_NOTHING;
+	int role = STATE_NO_ROLE;
 
-	return who.len == 0 || (state_may(view, who, region, &role, NULL) ==
-	    OK && role != STATE_NOTHING);
+	return who.len == 0 || (state_get_role(view, who, region, &role, NULL) ==
+	    OK && role != STATE_NO_ROLE);
 }
 
 struct region_list {
@@ -213,7 +213,7 @@ requested_region(const struct region_list *active_regions, struct arena *arena,
 {
 	struct str name = active_regions->n == 1 && str_find(request->target,
 	    STR("region="), 0) < 0 ? STR("") :
-	    opa_named(arena, request, "region");
+	    opa_request_named_value(arena, request, "region");
 
 	return name.len == 0 && active_regions->names.n == 1 ?
 	    active_regions->names.items[0] :
@@ -224,7 +224,7 @@ requested_region(const struct region_list *active_regions, struct arena *arena,
 static bool
 select_region(struct state_view *view, const struct region_list *active_regions,
     struct arena *arena, const struct opa_request *request, struct str *ret,
-    struct opa_answer *response)
+    struct opa_response *response)
 {
 	struct str name = requested_region(active_regions, arena, request);
 	struct buf names = { 0 };
@@ -238,14 +238,17 @@ select_region(struct state_view *view, const struct region_list *active_regions,
 		buf_printf(&names, "%s" STR_FMT, i == 0 ? "" : ", ",
 		    STR_ARG(active_regions->names.items[i]));
 	}
-	if (name.len != 0 && !is_visible(view, request->who, name))
-		opa_refuse(response, 401, "unauthorized", STR_FMT " has no role "
-		    "in region " STR_FMT, STR_ARG(request->who), STR_ARG(name));
+	if (name.len != 0 && !is_visible(view, request->principal, name))
+		opa_error_response(response, 401, "unauthorized",
+		    STR_FMT " has no role "
+			    "in region " STR_FMT,
+		    STR_ARG(request->principal), STR_ARG(name));
 	else if (active_regions->names.n == 0)
-		opa_refuse(response, 400, "invalid_parameter",
+		opa_error_response(response, 400, "invalid_parameter",
 		    "no region has an active bundle");
 	else
-		opa_refuse(response, 400, "invalid_parameter", "select a region "
+		opa_error_response(response, 400, "invalid_parameter",
+		    "select a region "
 		    "with ?region= or input.region: %s",
 		    buf_cstr(&names));
 	buf_fini(&names);
@@ -253,7 +256,7 @@ select_region(struct state_view *view, const struct region_list *active_regions,
 }
 
 static struct opa *
-pick(void *owner, const struct opa_request *request, struct opa_answer *response)
+pick(void *owner, const struct opa_request *request, struct opa_response *response)
 {
 	struct opa_api *api = owner;
 	struct arena *arena = arena_new();
@@ -269,14 +272,16 @@ pick(void *owner, const struct opa_request *request, struct opa_answer *response
 	MUST(pthread_mutex_lock(&api->lock) == 0);
 	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK)
-		e = list_regions(view, request->who, arena, &active_regions, &diag);
+		e = list_regions(view, request->principal, arena,
+		    &active_regions, &diag);
 	if (e == OK &&
 	    select_region(view, &active_regions, arena, request, &name,
 		response))
 		e = region_refresh(api, view, name, &opa, &diag);
 	MUST(pthread_mutex_unlock(&api->lock) == 0);
 	if (e != OK) {
-		opa_refuse(response, 500, "internal_error", "%s", diag.text);
+		opa_error_response(response, 500, "internal_error", "%s",
+		    diag.text);
 		opa = NULL;
 	}
 	state_view_close(view);
@@ -331,7 +336,7 @@ opa_api_log_decision(void *data, struct str region,
 	if (refresh_log_policy(api, region, &diag) == OK)
 		opa_log_decision(api->logged, decision);
 	else
-		ledger_lose(api->ledger, "region " STR_FMT ": %s",
+		decision_log_count_lost(api->ledger, "region " STR_FMT ": %s",
 		    STR_ARG(region), diag.text);
 }
 
@@ -342,26 +347,26 @@ opa_api_log_decision(void *data, struct str region,
  * response. */
 static bool
 authorize_read(struct opa_api *api, const struct http_request *request,
-    struct rpc_principal *ret, struct http_answer *response)
+    struct rpc_principal *ret, struct http_response *response)
 {
-	struct http_who client;
+	struct http_principal client;
 	bool known;
 
-	http_who(request, &client);
+	http_get_principal(request, &client);
 	known = principal_from_http(api->rt, &client, ret);
 	if (ret->owner || client.token >= HTTP_VIEWER ||
-	    (client.here && api->rt->config->http_data)) {
+	    (client.same_host && api->rt->config->anonymous_data_api)) {
 		ret->name[0] = '\0';
 		return true;
 	}
 	if (known && rbac_highest_role(api->replica, ret) != NULL)
 		return true;
 	if (known)
-		opa_serve_refusal(response, 401, "unauthorized", "%s has no "
+		opa_serve_error(response, 401, "unauthorized", "%s has no "
 		    "role: grant one with `regent role grant %s viewer`", ret->name,
 		    ret->name);
 	else
-		opa_serve_refusal(response, 401, "unauthorized",
+		opa_serve_error(response, 401, "unauthorized",
 		    "reading policies and documents requires a bearer token "
 		    "(http-tokens), an operator certificate or a Unix "
 		    "socket; anonymous-data-api: true allows all local "
@@ -371,7 +376,7 @@ authorize_read(struct opa_api *api, const struct http_request *request,
 
 void
 opa_api_serve(struct opa_api *api, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct rpc_principal principal;
 
@@ -406,7 +411,7 @@ bundle_find(struct state_view *view, struct str who, struct str file,
 /* Serves the archive unchanged, so that its signature stays valid. */
 static enum err
 respond_bundle(struct state_view *view, struct str who,
-    const struct http_request *request, struct http_answer *response,
+    const struct http_request *request, struct http_response *response,
     struct diag *diag)
 {
 	struct http_field *fields = arena_array(response->arena, 2,
@@ -434,7 +439,7 @@ respond_bundle(struct state_view *view, struct str who,
 
 void
 opa_api_serve_bundle(struct opa_api *api, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct state_view *view;
 	struct rpc_principal principal;
@@ -454,14 +459,14 @@ opa_api_serve_bundle(struct opa_api *api, const struct http_request *request,
 		return;
 	buf_fini(&response->body);
 	arena_free(response->arena);
-	http_answer_init(response);
+	http_response_init(response);
 	http_fail(response, e == ERR_NOTFOUND ? 404 : e == ERR_DENIED ? 401 : 500,
 	    "%s", diag.text);
 }
 
 struct opa_api *
 opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
-    struct ledger *log)
+    struct decision_logger *log)
 {
 	struct opa_api *api = mem_zalloc(sizeof(*api));
 

@@ -11,7 +11,7 @@ struct opa_api;
 /* Creates the API. Starts its threads only if HTTP or the decision log is
  * enabled. Borrows `log`, which may be NULL. */
 struct opa_api *opa_api_new(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct ledger *log);
+    struct rpc *rpc, struct decision_logger *log);
 
 /* Stops the threads and frees the compiled policies. Call after the HTTP server
  * is closed. The struct stays allocated, because a running tick may still call
@@ -32,9 +32,9 @@ bool opa_api_has_bundle(struct opa_api *api);
 
 /* Handles a request to the OPA REST API. The response may be deferred. */
 void opa_api_serve(struct opa_api *api, const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);
 
 /* Serves /bundles/REGION.tar.gz following OPA's Bundle Service API, with ETag
  * support. */
 void opa_api_serve_bundle(struct opa_api *api,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);

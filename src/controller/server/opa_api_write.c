@@ -11,25 +11,25 @@
 #define PREFIX "/v1/data/external/"
 
 static void
-fail(struct http_answer *response, enum err code, const char *text)
+fail(struct http_response *response, enum err code, const char *text)
 {
 	bool bad_request = code == ERR_INVAL || code == ERR_SYNTAX ||
 	    code == ERR_LIMIT || code == ERR_REFUSED;
 
 	if (code == ERR_DENIED)
-		opa_serve_refusal(response, 401, "unauthorized", "%s", text);
+		opa_serve_error(response, 401, "unauthorized", "%s", text);
 	else if (code == ERR_NOTFOUND)
-		opa_serve_refusal(response, 404, "resource_not_found", "%s",
+		opa_serve_error(response, 404, "resource_not_found", "%s",
 		    text);
 	else
-		opa_serve_refusal(response, bad_request ? 400 : 503,
+		opa_serve_error(response, bad_request ? 400 : 503,
 		    bad_request ? "invalid_parameter" : "internal_error", "%s",
 		    text);
 }
 
 static void
 on_written(void *data, enum err code, const char *text, struct value result,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(data);
 	UNUSED(result);
@@ -44,7 +44,7 @@ on_written(void *data, enum err code, const char *text, struct value result,
 /* Responds to a PUT with If-None-Match: *, for which an existing document gives 304. */
 static void
 on_created(void *data, enum err code, const char *text, struct value result,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	on_written(data, code == ERR_CONFLICT ? OK : code, text, result, response);
 	if (code == ERR_CONFLICT)
@@ -53,11 +53,11 @@ on_created(void *data, enum err code, const char *text, struct value result,
 
 bool
 opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
-    const struct http_request *request, struct http_answer *response)
+    const struct http_request *request, struct http_response *response)
 {
 	bool put = strcmp(request->method, "PUT") == 0;
 	const char *region = http_query(request, "region");
-	struct http_who client;
+	struct http_principal client;
 	struct rpc_principal principal;
 	struct arena *arena;
 	struct http_bridge *bridge;
@@ -66,7 +66,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 	if ((!put && strcmp(request->method, "DELETE") != 0) ||
 	    strncmp(request->path, PREFIX, strlen(PREFIX)) != 0)
 		return false;
-	http_who(request, &client);
+	http_get_principal(request, &client);
 	if (!principal_from_http(rt, &client, &principal)) {
 		fail(response, ERR_DENIED, "writing documents requires an "
 		    "operator certificate; or use `regent data put`");

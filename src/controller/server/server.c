@@ -22,7 +22,7 @@ api_server_open(const struct runtime *rt, struct replica *replica,
 		.opa_api = opa_api };
 	server->keda_streams = (struct client_quota){ .resource = "KEDA stream",
 		.max = KEDA_STREAMS_MAX,
-		.warning = { .log = daemon_crowded_tell } };
+		.warning = { .log = daemon_log_warning } };
 	e = api_server_listen_http(server, diag);
 	if (e == OK)
 		e = api_server_listen_grpc(server, diag);

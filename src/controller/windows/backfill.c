@@ -32,7 +32,7 @@ serve_read(void *data)
 {
 	struct serve_job *job = data;
 
-	job->position = block_store_read(job->slots, SIGNAL_TEN_S,
+	job->position = block_store_read(job->slots, WINDOW_INTERVAL_S,
 	    job->since_s, job->position, &job->records);
 }
 
@@ -93,8 +93,8 @@ struct load_job {
 static int64_t
 oldest_block_s(const struct block_store *blocks)
 {
-	return blocks->fetch_s - blocks->fetch_s % SIGNAL_TEN_S -
-	    BACKFILL_BLOCKS * SIGNAL_TEN_S;
+	return blocks->fetch_s - blocks->fetch_s % WINDOW_INTERVAL_S -
+	    BACKFILL_BLOCKS * WINDOW_INTERVAL_S;
 }
 
 /* Marks the blocks that this member received completely. Backfill skips them. */
@@ -104,29 +104,33 @@ mark_complete_blocks(struct block_store *blocks)
 	int64_t s = oldest_block_s(blocks);
 	size_t i;
 
-	for (i = 0; i < BACKFILL_BLOCKS; i++, s += SIGNAL_TEN_S)
-		blocks->own[i] = fleet_heard_ten(windows_store(blocks->windows),
-				    s) == SIGNAL_TEN_S;
+	for (i = 0; i < BACKFILL_BLOCKS; i++, s += WINDOW_INTERVAL_S)
+		blocks->own[i] =
+		    window_store_interval_coverage(windows_store(blocks
+								     ->windows),
+			s) == WINDOW_INTERVAL_S;
 	blocks->own_marked = true;
 }
 
 static size_t
 load_record(struct block_store *blocks, struct str rest, size_t *ret_n)
 {
-	struct fleet *store = windows_store(blocks->windows);
-	struct slot_span span;
+	struct window_store *store = windows_store(blocks->windows);
+	struct block_span span;
 	struct diag diag = { 0 };
 	size_t size;
 	int64_t i;
 
-	if (rest.len < SLOT_HEADER ||
-	    slot_peek(rest, &size, &span, &diag) != OK || size > rest.len)
+	if (rest.len < BLOCK_HEADER_SIZE ||
+	    metric_block_peek(rest, &size, &span, &diag) != OK || size > rest.len)
 		return 0;
-	i = (span.start_s - oldest_block_s(blocks)) / SIGNAL_TEN_S;
-	if (span.width_s != SIGNAL_TEN_S || span.start_s < oldest_block_s(blocks) ||
-	    i >= BACKFILL_BLOCKS || blocks->own[i])
+	i = (span.start_s - oldest_block_s(blocks)) / WINDOW_INTERVAL_S;
+	if (span.width_s != WINDOW_INTERVAL_S ||
+	    span.start_s < oldest_block_s(blocks) || i >= BACKFILL_BLOCKS ||
+	    blocks->own[i])
 		return size;
-	if (fleet_slot_read(store, str_from(rest.p, size), &diag) != OK) {
+	if (window_store_restore_block(store, str_from(rest.p, size), &diag) !=
+	    OK) {
 		log_warn("invalid backfill record: error=%s", diag.text);
 		return 0;
 	}
@@ -154,7 +158,7 @@ load_records(void *data)
 	if (!job->last)
 		return;
 	windows_lock(blocks->windows);
-	fleet_slots_done(windows_store(blocks->windows));
+	window_store_restore_end(windows_store(blocks->windows));
 	windows_unlock(blocks->windows);
 }
 

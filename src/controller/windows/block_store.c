@@ -21,11 +21,11 @@
 
 enum {
 	CLOSE_S = 3, /* delay after its end until a block is written */
-	MINUTE_CLOSE_S = SIGNAL_LATE_MAX_S + CLOSE_S,
+	MINUTE_CLOSE_S = WINDOW_LATE_MAX_S + CLOSE_S,
 	LATE_BLOCKS = 7, /* closed blocks that late buckets can still change */
 	OPEN_BYTES_PER_S = 256 << 10, /* write budget for the `open` file */
 	OPEN_MAX_S = 10,
-	LOAD_SPAN_S = SIGNAL_WINDOW_MAX_S + SIGNAL_LATE_MAX_S + SIGNAL_TEN_S,
+	LOAD_SPAN_S = WINDOW_MAX_S + WINDOW_LATE_MAX_S + WINDOW_INTERVAL_S,
 	FILES_MAX = 4096,
 };
 
@@ -33,8 +33,8 @@ static const struct {
 	unsigned width_s;
 	int64_t file_s, keep_s; /* time span of one file, and retention */
 } kinds[] = {
-	{ SIGNAL_TEN_S, 600, SLOT_TENS_KEPT_S },
-	{ SLOT_MINUTE_S, 6 * 3600, 7 * 24 * 3600 },
+	{ WINDOW_INTERVAL_S, 600, BLOCK_FINE_RETENTION_S },
+	{ BLOCK_MINUTE_S, 6 * 3600, 7 * 24 * 3600 },
 };
 enum { TENS, MINUTES };
 
@@ -175,17 +175,17 @@ static void
 write_span(struct block_store *blocks, int64_t start_s, unsigned width_s,
     bool fresh, bool always, struct buf *buf)
 {
-	struct fleet *store = windows_store(blocks->windows);
-	struct slot_span span = { start_s, width_s, 0 };
+	struct window_store *store = windows_store(blocks->windows);
+	struct block_span span = { start_s, width_s, 0 };
 	int64_t s;
 
 	windows_lock(blocks->windows); /* per block, so that reports are ingested in between */
-	for (s = start_s; s < start_s + (int64_t)width_s; s += SIGNAL_TEN_S)
-		span.known_s += fleet_heard_ten(store, s);
+	for (s = start_s; s < start_s + (int64_t)width_s; s += WINDOW_INTERVAL_S)
+		span.known_s += window_store_interval_coverage(store, s);
 	if (span.known_s != 0 &&
-	    (!fresh || fleet_slot_write(store, &span, true, buf) == 0) &&
+	    (!fresh || window_store_write_block(store, &span, true, buf) == 0) &&
 	    always)
-		IGNORE_RESULT(fleet_slot_write(store, &span, false, buf));
+		IGNORE_RESULT(window_store_write_block(store, &span, false, buf));
 	windows_unlock(blocks->windows);
 }
 
@@ -196,10 +196,11 @@ write_ten_second_blocks(struct block_store *blocks, struct buf *buf)
 {
 	int64_t end = blocks->now_s - CLOSE_S, s;
 
-	end -= end % SIGNAL_TEN_S;
-	for (s = end - LATE_BLOCKS * SIGNAL_TEN_S; s < end; s += SIGNAL_TEN_S)
-		write_span(blocks, s, SIGNAL_TEN_S, true, s >= blocks->next_ten_s,
-		    buf);
+	end -= end % WINDOW_INTERVAL_S;
+	for (s = end - LATE_BLOCKS * WINDOW_INTERVAL_S; s < end;
+	     s += WINDOW_INTERVAL_S)
+		write_span(blocks, s, WINDOW_INTERVAL_S, true,
+		    s >= blocks->next_ten_s, buf);
 	blocks->next_ten_s = MAX(blocks->next_ten_s, end);
 }
 
@@ -208,11 +209,11 @@ write_minute_blocks(struct block_store *blocks, struct buf *buf)
 {
 	int64_t end = blocks->now_s - MINUTE_CLOSE_S;
 
-	end -= end % SLOT_MINUTE_S;
+	end -= end % BLOCK_MINUTE_S;
 	if (end <= blocks->next_minute_s)
 		return;
 	blocks->next_minute_s = end;
-	write_span(blocks, end - SLOT_MINUTE_S, SLOT_MINUTE_S, false, true, buf);
+	write_span(blocks, end - BLOCK_MINUTE_S, BLOCK_MINUTE_S, false, true, buf);
 }
 
 static void
@@ -220,8 +221,8 @@ write_open(struct block_store *blocks, struct buf *buf)
 {
 	int64_t s;
 
-	for (s = blocks->next_ten_s; s <= blocks->now_s; s += SIGNAL_TEN_S)
-		write_span(blocks, s, SIGNAL_TEN_S, false, true, buf);
+	for (s = blocks->next_ten_s; s <= blocks->now_s; s += WINDOW_INTERVAL_S)
+		write_span(blocks, s, WINDOW_INTERVAL_S, false, true, buf);
 	blocks->open_due_s = blocks->now_s + 1 +
 	    (int64_t)MIN(buf->len / OPEN_BYTES_PER_S, (size_t)OPEN_MAX_S - 1);
 }
@@ -264,8 +265,8 @@ on_written(void *data)
 static void
 reset_positions(struct block_store *blocks, int64_t now_s)
 {
-	blocks->next_ten_s = now_s - now_s % SIGNAL_TEN_S;
-	blocks->next_minute_s = now_s - now_s % SLOT_MINUTE_S;
+	blocks->next_ten_s = now_s - now_s % WINDOW_INTERVAL_S;
+	blocks->next_minute_s = now_s - now_s % BLOCK_MINUTE_S;
 	blocks->open_due_s = blocks->retention_due_s = 0;
 }
 
@@ -278,7 +279,7 @@ block_store_poll(struct block_store *blocks, int64_t now_s)
 	if (blocks->busy)
 		return;
 	/* After a small backward clock step, wait instead of closing blocks again. */
-	if (now_s < blocks->now_s && now_s + SIGNAL_PAST_MAX_S >= blocks->now_s)
+	if (now_s < blocks->now_s && now_s + WINDOW_PAST_MAX_S >= blocks->now_s)
 		return;
 	if (now_s < blocks->now_s)
 		reset_positions(blocks, now_s);
@@ -317,14 +318,15 @@ block_file_read(int fd, uint64_t offset, size_t n, struct buf *buf)
 }
 
 bool
-block_file_peek(int fd, uint64_t offset, size_t *ret_size, struct slot_span *ret)
+block_file_peek(int fd, uint64_t offset, size_t *ret_size, struct block_span *ret)
 {
-	char head[SLOT_PEEK];
+	char head[BLOCK_PEEK_SIZE];
 	struct diag diag = { 0 };
 	ssize_t got = pread(fd, head, sizeof(head), (off_t)offset);
 
-	return got >= SLOT_HEADER &&
-	    slot_peek(str_from(head, (size_t)got), ret_size, ret, &diag) == OK;
+	return got >= BLOCK_HEADER_SIZE &&
+	    metric_block_peek(str_from(head, (size_t)got), ret_size, ret,
+		&diag) == OK;
 }
 
 /* Loads the records that start at `since_s` or later. Returns the length of the
@@ -333,7 +335,7 @@ static uint64_t
 read_file(struct block_store *blocks, int fd, const char *path, int64_t since_s)
 {
 	struct buf record = { 0 };
-	struct slot_span span;
+	struct block_span span;
 	struct diag diag = { 0 };
 	uint64_t offset = 0;
 	size_t size;
@@ -341,11 +343,11 @@ read_file(struct block_store *blocks, int fd, const char *path, int64_t since_s)
 	for (; block_file_peek(fd, offset, &size, &span); offset += size) {
 		buf_clear(&record);
 		if (span.start_s < since_s ||
-		    span.start_s > blocks->now_s + SIGNAL_TEN_S)
+		    span.start_s > blocks->now_s + WINDOW_INTERVAL_S)
 			continue;
 		if (block_file_read(fd, offset, size, &record) != OK)
 			break;
-		if (fleet_slot_read(windows_store(blocks->windows),
+		if (window_store_restore_block(windows_store(blocks->windows),
 			buf_str(&record), &diag) != OK)
 			log_warn("invalid metric block: path=%s offset=%llu "
 			    "error=%s", path,
@@ -378,7 +380,7 @@ read_path(struct block_store *blocks, const char *path, int64_t since_s)
 static void
 load_recent(struct block_store *blocks)
 {
-	struct fleet *store = windows_store(blocks->windows);
+	struct window_store *store = windows_store(blocks->windows);
 	struct block_file *files;
 	size_t n = block_store_list_files(blocks, &files), i, read = 0;
 	char path[BLOCK_PATH_MAX];
@@ -388,41 +390,42 @@ load_recent(struct block_store *blocks)
 	for (i = n; i-- > 0;) {
 		int64_t back = read < 2 ?
 		    LOAD_SPAN_S :
-		    (int64_t)fleet_keeps(store) + LOAD_SPAN_S - SIGNAL_WINDOW_MAX_S;
+		    (int64_t)window_store_retention_s(store) + LOAD_SPAN_S -
+			WINDOW_MAX_S;
 		int64_t since_s = blocks->now_s - back;
 
-		if (files[i].width_s != SIGNAL_TEN_S ||
+		if (files[i].width_s != WINDOW_INTERVAL_S ||
 		    files[i].start_s + kinds[TENS].file_s +
-		    SIGNAL_LATE_MAX_S < since_s)
+		    WINDOW_LATE_MAX_S < since_s)
 			continue;
 		block_file_path(blocks, files[i].width_s, files[i].start_s, path);
 		read_path(blocks, path, since_s);
 		read++;
 	}
 	mem_free(files);
-	fleet_slots_done(store);
+	window_store_restore_end(store);
 }
 
 struct block_store *
 block_store_open(const struct runtime *rt, struct replica *replica,
-    struct windows *windows, struct signal_counts *ret_counts)
+    struct windows *windows, struct window_counters *ret_counts)
 {
 	struct block_store *blocks;
-	struct signal_counts counts;
+	struct window_counters counts;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 	struct diag diag = { 0 };
 
-	if (rt->config->slots_mib == 0)
+	if (rt->config->metrics_retention_mib == 0)
 		return NULL;
 	blocks = mem_zalloc(sizeof(*blocks));
 	blocks->rt = rt;
 	blocks->replica = replica;
 	blocks->windows = windows;
-	blocks->max_bytes = rt->config->slots_mib << 20;
+	blocks->max_bytes = rt->config->metrics_retention_mib << 20;
 	blocks->now_s = now_s;
 	reset_positions(blocks, now_s);
 	IGNORE_RESULT(snprintf(blocks->dir, sizeof(blocks->dir), "%s/slots",
-	    rt->config->directory));
+	    rt->config->data_dir));
 	if (file_make_dirs(blocks->dir, &diag) != OK) {
 		log_error("metric persistence is disabled: error=%s", diag.text);
 		mem_free(blocks);
@@ -430,12 +433,12 @@ block_store_open(const struct runtime *rt, struct replica *replica,
 	}
 	apply_retention(blocks, 0);
 	load_recent(blocks);
-	fleet_listen(windows_store(windows), now_s);
-	counts = fleet_counts(windows_store(windows), now_s);
+	window_store_tick(windows_store(windows), now_s);
+	counts = window_store_counters(windows_store(windows), now_s);
 	*ret_counts = counts;
 	log_info("loaded metric windows: coverage_s=%u keys=%zu",
 	    counts.known_s, counts.keys);
-	blocks->fetch_s = counts.known_s < SIGNAL_WINDOW_MAX_S ? now_s : 0;
+	blocks->fetch_s = counts.known_s < WINDOW_MAX_S ? now_s : 0;
 	return blocks;
 }
 
@@ -448,7 +451,7 @@ read_records(const char *path, int64_t since_s, uint64_t *offset,
     struct buf *records)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	struct slot_span span;
+	struct block_span span;
 	size_t size;
 
 	while (fd >= 0 && records->len < READ_BYTES &&
@@ -506,7 +509,7 @@ block_store_missing_s(const struct block_store *blocks, unsigned width_s,
 	last_s = since_s - 1;
 	for (size_t i = 0; i < n; i++) {
 		char path[BLOCK_PATH_MAX];
-		struct slot_span span;
+		struct block_span span;
 		uint64_t offset = 0;
 		size_t size;
 		int fd;

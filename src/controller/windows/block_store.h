@@ -5,7 +5,7 @@
 
 enum {
 	BLOCK_PATH_MAX = 4200,
-	BACKFILL_BLOCKS = SIGNAL_WINDOW_MAX_S / SIGNAL_TEN_S,
+	BACKFILL_BLOCKS = WINDOW_MAX_S / WINDOW_INTERVAL_S,
 };
 
 struct block_store {
@@ -35,7 +35,7 @@ struct block_store {
  * Returns NULL if persistence is disabled or the directory cannot be created. */
 struct block_store *block_store_open(const struct runtime *rt,
     struct replica *replica, struct windows *windows,
-    struct signal_counts *ret_counts);
+    struct window_counters *ret_counts);
 
 /* Starts a job that writes closed blocks, and advances the backfill. Call every
  * second on the event loop thread. Accepts NULL. */
@@ -63,7 +63,7 @@ MUST_CHECK enum err block_file_read(int fd, uint64_t offset, size_t n,
     struct buf *buf);
 /* Reads the record header at `offset`. Returns false if there is no valid one. */
 bool block_file_peek(int fd, uint64_t offset, size_t *ret_size,
-    struct slot_span *ret);
+    struct block_span *ret);
 
 /* Appends about 1 MiB of whole records of this width that start at `since_s` or
  * later. Pass `position` 0 first, then the previous result, until the result is

@@ -41,8 +41,8 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		bool verified;
 
 		wire_observed_read(list.items[i], &report);
-		if (!name_is(NAME_TEXT, report.key) ||
-		    report.key.len > SIGNAL_NAME_MAX)
+		if (!name_is_valid(NAME_TEXT, report.key) ||
+		    report.key.len > METRIC_KEY_MAX)
 			continue;
 		observed = map_get(map, report.key);
 		verified = is_verified(observed, agent, report.token, wall_ns);

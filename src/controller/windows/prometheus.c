@@ -29,7 +29,7 @@ struct query {
 	int64_t at_ns;
 	struct query *before; /* the query BEFORE_S earlier, or NULL */
 	bool answered;
-	enum promql_answer answer;
+	enum promql_result answer;
 	double number;
 	struct http_call *call; /* NULL unless in flight */
 };
@@ -167,7 +167,7 @@ round_end(struct round *round)
 		query->call = NULL;
 		n_failed += query->answer == PROMQL_FAILED;
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
-		    promql_answer_name(query->answer), NULL, 1);
+		    promql_result_name(query->answer), NULL, 1);
 	}
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu",
@@ -191,7 +191,7 @@ static void
 on_response(void *owner, const struct http_reply *reply)
 {
 	struct query *query = owner;
-	char error[PROMQL_WHY_MAX] = "";
+	char error[PROMQL_REASON_MAX] = "";
 
 	query->call = NULL;
 	query->answered = true;
@@ -213,10 +213,12 @@ round_send(struct round *round)
 	    !round->prometheus->rt->stopping) {
 		struct query *query = round->queries.items[round->next++];
 		struct buf url = { 0 };
-		struct http_ask request = { .reply_max = RESPONSE_BYTES_MAX,
+		struct http_call_options request = {
+			.reply_max = RESPONSE_BYTES_MAX,
 			.timeout_ms = QUERY_TIMEOUT_MS,
 			.fn = on_response,
-			.owner = query };
+			.owner = query
+		};
 
 		promql_url(round->prometheus->rt->config->prometheus_url,
 		    query->text, query->at_ns, &url);

@@ -11,10 +11,10 @@ enum { EXPIRE_INTERVAL_S = 10 };
 struct windows {
 	const struct runtime *rt;
 	struct block_store *blocks; /* NULL if persistence is disabled */
-	struct signal_counts counts; /* as of the last poll */
+	struct window_counters counts; /* as of the last poll */
 
 	pthread_mutex_t mutex; /* protects the fields below */
-	struct fleet *store;
+	struct window_store *store;
 	struct map observed; /* target key -> struct observed_replicas */
 };
 
@@ -25,7 +25,7 @@ windows_new(const struct runtime *rt, struct replica *replica)
 
 	windows->rt = rt;
 	MUST(pthread_mutex_init(&windows->mutex, NULL) == 0);
-	windows->store = fleet_new();
+	windows->store = window_store_new();
 	windows->blocks = block_store_open(rt, replica, windows,
 	    &windows->counts);
 	return windows;
@@ -37,7 +37,7 @@ windows_free(struct windows *windows)
 	observed_replicas_expire(&windows->observed, INT64_MAX);
 	map_fini(&windows->observed);
 	mem_free(windows->blocks);
-	fleet_free(windows->store);
+	window_store_free(windows->store);
 	MUST(pthread_mutex_destroy(&windows->mutex) == 0);
 	mem_free(windows);
 }
@@ -66,7 +66,7 @@ windows_unlock(struct windows *windows)
 	pthread_mutex_unlock(&windows->mutex);
 }
 
-struct fleet *
+struct window_store *
 windows_store(const struct windows *windows)
 {
 	return windows->store;
@@ -94,15 +94,15 @@ windows_blocks(const struct windows *windows)
 }
 
 static void
-count_buckets(struct windows *windows, const struct signal_counts *counts)
+count_buckets(struct windows *windows, const struct window_counters *counts)
 {
 	const struct {
 		const char *result;
 		uint64_t now, before;
 	} rows[] = {
 #define ROW(name) { #name, counts->name, windows->counts.name }
-		ROW(taken), ROW(repeated), ROW(late), ROW(ahead),
-		ROW(unbound), ROW(full),
+		ROW(accepted), ROW(duplicate), ROW(late), ROW(ahead),
+		ROW(unauthorized), ROW(full),
 #undef ROW
 	};
 	size_t i;
@@ -119,16 +119,16 @@ void
 windows_poll(struct windows *windows)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	struct signal_counts counts;
+	struct window_counters counts;
 
 	if (!windows_trylock(windows))
 		return; /* the next poll retries */
-	fleet_listen(windows->store, now_s);
+	window_store_tick(windows->store, now_s);
 	if (now_s % EXPIRE_INTERVAL_S == 0) {
-		fleet_expire(windows->store, now_s);
+		window_store_expire(windows->store, now_s);
 		observed_replicas_expire(&windows->observed, now_s * NS_PER_S);
 	}
-	counts = fleet_counts(windows->store, now_s);
+	counts = window_store_counters(windows->store, now_s);
 	windows_unlock(windows);
 	count_buckets(windows, &counts);
 	metric_set(windows->rt->metrics, METRIC_AGENTS, NULL, NULL,
@@ -145,7 +145,7 @@ windows_poll(struct windows *windows)
 struct value
 windows_status(const struct windows *windows, struct arena *arena)
 {
-	const struct signal_counts *counts = &windows->counts;
+	const struct window_counters *counts = &windows->counts;
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "agents", wire_u64(arena, counts->agents) },

@@ -38,7 +38,7 @@ bool windows_trylock(struct windows *windows);
 void windows_unlock(struct windows *windows);
 
 /* Returns the window store, which may be accessed only with the mutex held. */
-struct fleet *windows_store(const struct windows *windows);
+struct window_store *windows_store(const struct windows *windows);
 
 /* Calls observed_replicas_update() on the windows' map. Needs the mutex. */
 void windows_update_observed(struct windows *windows, struct str agent,
@@ -59,6 +59,6 @@ const struct block_store *windows_blocks(const struct windows *windows);
 struct value windows_status(const struct windows *windows, struct arena *arena);
 
 /* Answers a peer's WIRE_SLOTS request for persisted blocks. `data` is the
- * struct windows. */
+ * struct target_windows. */
 void windows_serve_backfill(void *data, const struct wire_message *message,
     struct cluster_reply *reply);

@@ -17,24 +17,24 @@ struct circuit {
 	bool tripped; /* The previous tick would have left the closed state. */
 };
 
-struct candidate {
-	struct candidate_options options;
+struct backtest {
+	struct backtest_options options;
 	struct arena *arena; /* Lives as long as the backtest. */
 	struct arena *tick_arena; /* Reset for each decision. */
-	struct candidate_target *targets;
+	struct backtest_target *targets;
 	size_t n_targets;
 	VEC(struct circuit) circuits;
 	struct map targets_by_key; /* Maps keys to entries of `targets`. */
-	struct changes changes;
+	struct change_log changes;
 	char external[SHA256_HEX_SIZE];
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct pipeline_tick tick;
 	struct pipeline_active shadow; /* The shadow; its policy may be NULL. */
 	struct row_rollout_comparison compared;
 	int64_t next_s; /* Time of the next tick. */
 	int64_t from_point, to_point; /* Timeline points that this tick covers. */
 	int64_t metrics_end_s; /* End of the newest metric block; 0 = none yet. */
-	struct candidate_known coverage;
+	struct backtest_coverage coverage;
 };
 
 /* History */
@@ -51,10 +51,10 @@ parse_replicas(struct value v)
 }
 
 static enum err
-add_decision(struct candidate *c, const struct row_decision *decision,
+add_decision(struct backtest *c, const struct row_decision *decision,
     struct diag *diag)
 {
-	struct candidate_target *target = map_get(&c->targets_by_key,
+	struct backtest_target *target = map_get(&c->targets_by_key,
 	    decision->key);
 	struct change change = { .tick_s = decision->tick / NS_PER_S,
 		.kind = CHANGE_DECIDED,
@@ -70,16 +70,16 @@ add_decision(struct candidate *c, const struct row_decision *decision,
 	if (target == NULL || decision->desired > SCALE_REPLICAS_MAX)
 		return OK;
 	if (!target->decided && parse_replicas(decision->before) != UINT32_MAX)
-		target->was.number = parse_replicas(decision->before);
+		target->recorded.replicas = parse_replicas(decision->before);
 	target->decided = true;
 	change.target = (uint32_t)(target - c->targets);
 	change.number = (uint32_t)decision->desired;
-	return changes_add(&c->changes, &change, diag);
+	return change_log_add(&c->changes, &change, diag);
 }
 
 /* Logs one change per target in `map`: observed replicas or query results. */
 static enum err
-add_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
+add_map(struct backtest *c, int64_t tick_s, enum change_kind kind,
     struct value map, struct diag *diag)
 {
 	struct buf bytes = { 0 };
@@ -88,7 +88,7 @@ add_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 	for (uint32_t i = 0; e == OK && map.tag == VALUE_OBJECT && i < map.len;
 	     i++) {
 		const struct value_pair *pair = &map.pairs[i];
-		const struct candidate_target *target = pair->key.tag !=
+		const struct backtest_target *target = pair->key.tag !=
 			VALUE_STRING ?
 		    NULL :
 		    map_get(&c->targets_by_key, value_str(pair->key));
@@ -104,14 +104,14 @@ add_map(struct candidate *c, int64_t tick_s, enum change_kind kind,
 			change.number = parse_replicas(value_get(pair->val,
 			    value_int(0)));
 		change.queried = buf_str(&bytes);
-		e = changes_add(&c->changes, &change, diag);
+		e = change_log_add(&c->changes, &change, diag);
 	}
 	buf_fini(&bytes);
 	return e;
 }
 
 static enum err
-add_checkpoint(struct candidate *c, const struct row_checkpoint *checkpoint,
+add_checkpoint(struct backtest *c, const struct row_checkpoint *checkpoint,
     struct diag *diag)
 {
 	int64_t tick_s = checkpoint->tick / NS_PER_S;
@@ -119,14 +119,14 @@ add_checkpoint(struct candidate *c, const struct row_checkpoint *checkpoint,
 
 	IGNORE_RESULT(snprintf(c->external, sizeof(c->external), STR_FMT,
 	    STR_ARG(checkpoint->external)));
-	e = add_map(c, tick_s, CHANGE_THERE, checkpoint->observed, diag);
+	e = add_map(c, tick_s, CHANGE_OBSERVED, checkpoint->observed, diag);
 	return e != OK ?
 	    e :
 	    add_map(c, tick_s, CHANGE_QUERIED, checkpoint->queried, diag);
 }
 
 enum err
-candidate_take(struct candidate *c, struct value row, struct diag *diag)
+backtest_add_history(struct backtest *c, struct value row, struct diag *diag)
 {
 	struct row_decision decision;
 	struct row_checkpoint checkpoint;
@@ -141,45 +141,45 @@ candidate_take(struct candidate *c, struct value row, struct diag *diag)
 }
 
 bool
-candidate_lacks(const struct candidate *c, struct str key)
+backtest_lacks_decision(const struct backtest *c, struct str key)
 {
-	const struct candidate_target *target = map_get(&c->targets_by_key, key);
+	const struct backtest_target *target = map_get(&c->targets_by_key, key);
 
 	return target != NULL && !target->decided;
 }
 
 const char *
-candidate_external(const struct candidate *c)
+backtest_external_digest(const struct backtest *c)
 {
 	return c->external;
 }
 
 static void
-set_query_result(struct candidate_target *target, struct str encoded)
+set_query_result(struct backtest_target *target, struct str encoded)
 {
-	if (target->monitored == NULL)
-		target->monitored = arena_new();
-	arena_reset(target->monitored);
+	if (target->query_arena == NULL)
+		target->query_arena = arena_new();
+	arena_reset(target->query_arena);
 	target->queried = VALUE_UNDEF;
-	IGNORE_RESULT(value_from_msgpack(target->monitored, encoded,
+	IGNORE_RESULT(value_from_msgpack(target->query_arena, encoded,
 		    &msgpack_limits_default, &target->queried, NULL));
 }
 
 /* Applies the logged changes up to a tick. */
 static void
-apply_changes(struct candidate *c, int64_t tick_s)
+apply_changes(struct backtest *c, int64_t tick_s)
 {
 	struct change change;
 
-	while (changes_next(&c->changes, tick_s, &change)) {
-		struct candidate_target *target = &c->targets[change.target];
+	while (change_log_next(&c->changes, tick_s, &change)) {
+		struct backtest_target *target = &c->targets[change.target];
 
-		if (change.kind == CHANGE_THERE) {
-			target->there = change.number;
+		if (change.kind == CHANGE_OBSERVED) {
+			target->observed = change.number;
 		} else if (change.kind == CHANGE_QUERIED) {
 			set_query_result(target, change.queried);
 		} else {
-			target->was.number = change.number;
+			target->recorded.replicas = change.number;
 			target->needed = change.needed == UINT32_MAX ?
 			    0 :
 			    change.needed;
@@ -190,20 +190,20 @@ apply_changes(struct candidate *c, int64_t tick_s)
 /* Statistics */
 
 static void
-series_add(struct candidate_course *series, const struct candidate *c,
+series_add(struct backtest_series *series, const struct backtest *c,
     uint32_t needed)
 {
-	struct candidate_figures *stats = &series->figures;
+	struct backtest_stats *stats = &series->stats;
 	double minutes = c->options.period_s / 60.0;
-	int direction = (series->number > series->before) -
-	    (series->number < series->before);
+	int direction = (series->replicas > series->previous) -
+	    (series->replicas < series->previous);
 
-	stats->replica_hours += series->number * minutes / 60;
-	if (series->number < needed)
+	stats->replica_hours += series->replicas * minutes / 60;
+	if (series->replicas < needed)
 		stats->short_minutes += minutes;
 	for (int64_t i = c->from_point; i <= c->to_point; i++)
-		series->points[i] = series->number;
-	series->before = series->number;
+		series->points[i] = series->replicas;
+	series->previous = series->replicas;
 	if (direction == 0)
 		return;
 	stats->changes++;
@@ -212,23 +212,23 @@ series_add(struct candidate_course *series, const struct candidate *c,
 }
 
 static void
-record_divergence(struct candidate_target *target, int64_t tick_ns,
+record_divergence(struct backtest_target *target, int64_t tick_ns,
     const struct pipeline_result *result)
 {
-	struct candidate_difference *last = &target->last;
+	struct backtest_divergence *last = &target->last;
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < result->n_trace; i++)
 		buf_printf(&text, "%s%s", i == 0 ? "" : " → ",
 		    result->trace[i]);
-	*last = (struct candidate_difference){ .tick_ns = tick_ns,
-		.was = target->was.number,
-		.would = target->would.number };
+	*last = (struct backtest_divergence){ .tick_ns = tick_ns,
+		.recorded = target->recorded.replicas,
+		.candidate = target->candidate.replicas };
 	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s",
 	    buf_cstr(&text)));
-	utf8_mend(last->reason);
+	utf8_sanitize(last->reason);
 	buf_fini(&text);
-	if (target->others++ == 0)
+	if (target->n_divergences++ == 0)
 		target->first = *last;
 }
 
@@ -237,7 +237,7 @@ record_divergence(struct candidate_target *target, int64_t tick_ns,
 /* Builds the target's row as the state machine would store it, with only the
  * fields that the pipeline reads. */
 static void
-commit(struct candidate_target *target, struct value status,
+commit(struct backtest_target *target, struct value status,
     struct value memory, int64_t tick_ns)
 {
 	struct arena *arena = target->arenas[1];
@@ -249,7 +249,7 @@ commit(struct candidate_target *target, struct value status,
 	    .key = value_string(target->key), .revision = value_int(1),
 	    .version = value_int(1), .spec = target->row.spec.raw,
 	    .decided = value_object_from(NULL, 0),
-	    .desired = value_int(target->would.number),
+	    .desired = value_int(target->candidate.replicas),
 	    .tick = value_int(tick_ns), .status = value_copy(arena, status),
 	    .memory = value_copy(arena, memory));
 }
@@ -257,47 +257,49 @@ commit(struct candidate_target *target, struct value status,
 /* Returns the observation for a tick. In observe mode another autoscaler sets
  * the size, so the recorded size is used. */
 static struct pipeline_observed
-get_observation(const struct candidate_target *target, int64_t tick_ns)
+get_observation(const struct backtest_target *target, int64_t tick_ns)
 {
-	bool known = target->there != UINT32_MAX;
+	bool known = target->observed != UINT32_MAX;
 	bool external_scaler = target->row.spec.mode == ROW_OBSERVE;
 
 	return (struct pipeline_observed){ .known = known,
 		.at_ns = tick_ns,
-		.replicas = external_scaler ? target->there : target->would.number,
+		.replicas = external_scaler ? target->observed :
+					      target->candidate.replicas,
 		.measured = external_scaler ? 0 :
-		    known	  ? target->there :
-				    target->was.number };
+		    known		    ? target->observed :
+					      target->recorded.replicas };
 }
 
 /* Returns true if the counts differ, and the pair is not the same as at the
  * previous tick. */
 static bool
-is_new_divergence(const struct candidate_target *target)
+is_new_divergence(const struct backtest_target *target)
 {
-	const struct candidate_course *recorded = &target->was;
-	const struct candidate_course *candidate = &target->would;
+	const struct backtest_series *recorded = &target->recorded;
+	const struct backtest_series *candidate = &target->candidate;
 
-	return recorded->number != candidate->number &&
-	    (recorded->before == candidate->before ||
-		recorded->number != recorded->before ||
-		candidate->number != candidate->before);
+	return recorded->replicas != candidate->replicas &&
+	    (recorded->previous == candidate->previous ||
+		recorded->replicas != recorded->previous ||
+		candidate->replicas != candidate->previous);
 }
 
 static void
-compare(struct candidate *c, struct candidate_target *target)
+compare(struct backtest *c, struct backtest_target *target)
 {
-	const struct pipeline_beside *shadow = &target->beside;
+	const struct pipeline_shadow *shadow = &target->shadow;
 
-	if (c->tick.beside == NULL || !shadow->asked)
+	if (c->tick.shadow == NULL || !shadow->evaluated)
 		return;
-	pipeline_compare(&c->compared, &shadow->acts, &shadow->aside);
-	target->now += shadow->acts.wants;
-	target->then += shadow->aside.wants;
+	pipeline_compare(&c->compared, &shadow->active_result,
+	    &shadow->candidate_result);
+	target->active_sum += shadow->active_result.proposed;
+	target->shadow_sum += shadow->candidate_result.proposed;
 }
 
 static void
-decide(struct candidate *c, struct candidate_target *target)
+decide(struct backtest *c, struct backtest_target *target)
 {
 	int64_t tick_ns = c->tick.tick_ns;
 	struct pipeline_observed observed = get_observation(target, tick_ns);
@@ -310,9 +312,9 @@ decide(struct candidate *c, struct candidate_target *target)
 	    value_object_from(&queried, 1) :
 	    VALUE_UNDEF;
 	if (c->shadow.policy != NULL) {
-		c->tick.beside = &target->beside;
-		target->beside.active = c->shadow;
-		target->beside.asked = false;
+		c->tick.shadow = &target->shadow;
+		target->shadow.active = c->shadow;
+		target->shadow.evaluated = false;
 	}
 	arena_reset(c->tick_arena);
 	pipeline_target(&c->tick, target->state, &observed, c->tick_arena,
@@ -320,21 +322,21 @@ decide(struct candidate *c, struct candidate_target *target)
 	compare(c, target);
 	row_proposed_decision_read(result.row, &proposed);
 	if (proposed.known && !proposed.quiet)
-		target->would.number = result.desired;
+		target->candidate.replicas = result.desired;
 	if (proposed.known)
 		commit(target, proposed.status, proposed.memory, tick_ns);
 	if (is_new_divergence(target))
 		record_divergence(target, tick_ns, &result);
-	if (target->would.number != target->was.number)
-		target->other_minutes += c->options.period_s / 60.0;
-	series_add(&target->was, c, target->needed);
-	series_add(&target->would, c, target->needed);
+	if (target->candidate.replicas != target->recorded.replicas)
+		target->divergent_minutes += c->options.period_s / 60.0;
+	series_add(&target->recorded, c, target->needed);
+	series_add(&target->candidate, c, target->needed);
 	c->tick.queried = VALUE_UNDEF; /* The results belong to this target only. */
 }
 
 /* Evaluates a circuit as if it were closed, and counts new openings. */
 static void
-evaluate_circuit(struct candidate *c, struct circuit *circuit)
+evaluate_circuit(struct backtest *c, struct circuit *circuit)
 {
 	struct pipeline_tick shadow_tick = c->tick;
 	struct pipeline_result result, shadow_result;
@@ -353,65 +355,65 @@ evaluate_circuit(struct candidate *c, struct circuit *circuit)
 }
 
 static void
-watch(struct candidate *c, enum row_object kind, struct value row)
+watch(struct backtest *c, enum row_object kind, struct value row)
 {
-	struct signal_watch watch;
+	struct window_watch watch;
 
 	arena_reset(c->tick_arena);
-	if (pipeline_watch(c->tick.active.policy, kind, row, c->tick_arena,
+	if (pipeline_subscription(c->tick.active.policy, kind, row, c->tick_arena,
 		&watch))
-		fleet_watch(c->fleet, &watch);
+		window_store_watch(c->fleet, &watch);
 }
 
 /* Expires old metrics, and subscribes to those that the candidate's settings need. */
 static void
-refresh_subscriptions(struct candidate *c, int64_t tick_s)
+refresh_subscriptions(struct backtest *c, int64_t tick_s)
 {
-	fleet_expire(c->fleet, tick_s);
-	fleet_watch_begin(c->fleet);
+	window_store_expire(c->fleet, tick_s);
+	window_store_watch_begin(c->fleet);
 	for (size_t i = 0; i < c->n_targets; i++)
 		watch(c, ROW_TARGET, c->targets[i].row.raw);
 	for (size_t i = 0; i < c->circuits.n; i++)
 		watch(c, ROW_CIRCUIT, c->circuits.items[i].raw);
-	fleet_watch_end(c->fleet);
+	window_store_watch_end(c->fleet);
 }
 
 /* Starts each target at its recorded count. */
 static void
-begin(struct candidate *c, int64_t tick_s)
+begin(struct backtest *c, int64_t tick_s)
 {
 	apply_changes(c, tick_s - 1);
 	c->coverage.from_s = tick_s - (int64_t)c->options.period_s;
 	for (size_t i = 0; i < c->n_targets; i++) {
-		struct candidate_target *target = &c->targets[i];
+		struct backtest_target *target = &c->targets[i];
 
-		target->was.before = target->was.number;
-		target->would.before = target->would.number =
-		    target->was.number;
+		target->recorded.previous = target->recorded.replicas;
+		target->candidate.previous = target->candidate.replicas =
+		    target->recorded.replicas;
 		commit(target, VALUE_UNDEF, VALUE_UNDEF, 0);
 	}
 }
 
 /* Returns the timeline point at which a tick ends. */
 static int64_t
-timeline_point(const struct candidate *c, int64_t tick_s)
+timeline_point(const struct backtest *c, int64_t tick_s)
 {
 	int64_t from_s = c->options.from_s;
 	int64_t length_s = MAX(c->options.to_s - from_s, (int64_t)1);
-	int64_t point = (tick_s - from_s) * CANDIDATE_POINTS / length_s;
+	int64_t point = (tick_s - from_s) * BACKTEST_POINTS / length_s;
 
-	return MAX(MIN(point, (int64_t)CANDIDATE_POINTS) - 1, (int64_t)0);
+	return MAX(MIN(point, (int64_t)BACKTEST_POINTS) - 1, (int64_t)0);
 }
 
 static bool
-has_time(const struct candidate *c)
+has_time(const struct backtest *c)
 {
-	return c->options.go_on == NULL || c->options.go_on();
+	return c->options.should_continue == NULL || c->options.should_continue();
 }
 
 /* Evaluates all objects for one tick. Returns false if the time limit was reached. */
 static bool
-decide_all(struct candidate *c)
+decide_all(struct backtest *c)
 {
 	for (size_t i = 0; i < c->n_targets; i++) {
 		if (!has_time(c))
@@ -427,7 +429,7 @@ decide_all(struct candidate *c)
 }
 
 static void
-tick(struct candidate *c, int64_t tick_s)
+tick(struct backtest *c, int64_t tick_s)
 {
 	if (!has_time(c))
 		return;
@@ -437,7 +439,7 @@ tick(struct candidate *c, int64_t tick_s)
 	if (c->coverage.from_s == 0)
 		begin(c, tick_s);
 	apply_changes(c, tick_s);
-	fleet_slots_done(c->fleet);
+	window_store_restore_end(c->fleet);
 	c->tick.tick_ns = tick_s * NS_PER_S;
 	if (!decide_all(c))
 		return;
@@ -451,7 +453,7 @@ tick(struct candidate *c, int64_t tick_s)
 /* Metrics */
 
 static void
-ticks_until(struct candidate *c, int64_t end_s)
+ticks_until(struct backtest *c, int64_t end_s)
 {
 	for (; c->next_s <= MIN(end_s, c->options.to_s);
 	     c->next_s += c->options.period_s)
@@ -461,7 +463,7 @@ ticks_until(struct candidate *c, int64_t end_s)
 /* Handles the start of a metric block. All earlier data has arrived, except
  * late reports, so earlier ticks can be evaluated. */
 static void
-slot_begin(struct candidate *c, const struct slot_span *span)
+slot_begin(struct backtest *c, const struct block_span *span)
 {
 	int64_t end_s = span->start_s + (int64_t)span->width_s;
 	int64_t gap_s = span->start_s - c->metrics_end_s;
@@ -470,7 +472,7 @@ slot_begin(struct candidate *c, const struct slot_span *span)
 		return;
 	if (c->metrics_end_s == 0) {
 		/* Coverage starts with the first block. */
-		fleet_listen(c->fleet, span->start_s);
+		window_store_tick(c->fleet, span->start_s);
 		while (c->next_s < end_s)
 			c->next_s += c->options.period_s;
 	} else if (gap_s > c->coverage.gap_s &&
@@ -481,21 +483,21 @@ slot_begin(struct candidate *c, const struct slot_span *span)
 	ticks_until(c, span->start_s);
 	c->metrics_end_s = end_s;
 	if (end_s > c->options.from_s && end_s <= c->options.to_s)
-		c->coverage.known_s += span->known_s;
+		c->coverage.covered_s += span->known_s;
 }
 
 enum err
-candidate_signals(struct candidate *c, struct str records, struct diag *diag)
+backtest_add_metrics(struct backtest *c, struct str records, struct diag *diag)
 {
-	struct slot_span span;
+	struct block_span span;
 	enum err e = OK;
 	size_t size;
 
 	while (e == OK && records.len != 0) {
-		if (records.len < SLOT_HEADER)
+		if (records.len < BLOCK_HEADER_SIZE)
 			return err_set(diag, ERR_CORRUPT,
 			    "cannot read metric block: the record is truncated");
-		e = slot_peek(records, &size, &span, diag);
+		e = metric_block_peek(records, &size, &span, diag);
 		if (e != OK || size > records.len ||
 		    span.width_s != c->options.period_s)
 			return e != OK ?
@@ -504,14 +506,15 @@ candidate_signals(struct candidate *c, struct str records, struct diag *diag)
 				"cannot read metric block: unexpected size or "
 				"width");
 		slot_begin(c, &span);
-		e = fleet_slot_read(c->fleet, str_from(records.p, size), diag);
+		e = window_store_restore_block(c->fleet,
+		    str_from(records.p, size), diag);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return e;
 }
 
 void
-candidate_end(struct candidate *c)
+backtest_end(struct backtest *c)
 {
 	if (c->metrics_end_s != 0)
 		ticks_until(c, c->metrics_end_s);
@@ -522,47 +525,47 @@ candidate_end(struct candidate *c)
 static double *
 points_new(struct arena *arena)
 {
-	double *points = arena_array(arena, CANDIDATE_POINTS, sizeof(*points));
+	double *points = arena_array(arena, BACKTEST_POINTS, sizeof(*points));
 
-	for (size_t i = 0; i < CANDIDATE_POINTS; i++)
+	for (size_t i = 0; i < BACKTEST_POINTS; i++)
 		points[i] = NAN;
 	return points;
 }
 
 static void
-target_init(struct candidate *c, struct candidate_target *target,
+target_init(struct backtest *c, struct backtest_target *target,
     struct value row)
 {
-	*target = (struct candidate_target){ .there = UINT32_MAX,
+	*target = (struct backtest_target){ .observed = UINT32_MAX,
 		.queried = VALUE_UNDEF,
 		.state = VALUE_UNDEF };
 	row_target_read(row, &target->row);
 	target->key = target->row.key;
-	target->was.number = (uint32_t)MIN(target->row.desired,
+	target->recorded.replicas = (uint32_t)MIN(target->row.desired,
 	    (uint64_t)SCALE_REPLICAS_MAX);
-	target->was.points = points_new(c->arena);
-	target->would.points = points_new(c->arena);
+	target->recorded.points = points_new(c->arena);
+	target->candidate.points = points_new(c->arena);
 	for (size_t i = 0; i < ARRAY_LEN(target->arenas); i++)
 		target->arenas[i] = arena_new();
 	IGNORE_RESULT(map_put(&c->targets_by_key, target->key, target));
 }
 
 enum err
-candidate_new(const struct candidate_options *options, struct value targets,
-    struct candidate **ret, struct diag *diag)
+backtest_new(const struct backtest_options *options, struct value targets,
+    struct backtest **ret, struct diag *diag)
 {
-	struct candidate *c;
+	struct backtest *c;
 
-	if (targets.len > CANDIDATE_TARGETS_MAX)
+	if (targets.len > BACKTEST_TARGETS_MAX)
 		return err_set(diag, ERR_LIMIT, "cannot replay %u targets: the "
 		    "limit is %d",
-		    targets.len, CANDIDATE_TARGETS_MAX);
+		    targets.len, BACKTEST_TARGETS_MAX);
 	c = mem_zalloc(sizeof(*c));
 	c->options = *options;
 	c->arena = arena_new();
 	c->tick_arena = arena_new();
-	c->fleet = fleet_new();
-	fleet_slots_watched(c->fleet);
+	c->fleet = window_store_new();
+	window_store_restore_watched(c->fleet);
 	c->next_s = options->from_s - options->from_s % options->period_s +
 	    options->period_s;
 	c->targets = arena_array(c->arena, targets.len, sizeof(*c->targets));
@@ -574,13 +577,13 @@ candidate_new(const struct candidate_options *options, struct value targets,
 }
 
 enum err
-candidate_circuits(struct candidate *c, struct value circuits,
+backtest_add_circuits(struct backtest *c, struct value circuits,
     struct diag *diag)
 {
-	if (circuits.len > CANDIDATE_TARGETS_MAX)
+	if (circuits.len > BACKTEST_TARGETS_MAX)
 		return err_set(diag, ERR_LIMIT, "cannot replay %u circuits: "
 		    "the limit is %d",
-		    circuits.len, CANDIDATE_TARGETS_MAX);
+		    circuits.len, BACKTEST_TARGETS_MAX);
 	for (uint32_t i = 0; i < circuits.len; i++) {
 		struct row_circuit row;
 
@@ -596,9 +599,9 @@ candidate_circuits(struct candidate *c, struct value circuits,
 }
 
 void
-candidate_begin(struct candidate *c, const struct pipeline_policy *policy)
+backtest_begin(struct backtest *c, const struct pipeline_policy *policy)
 {
-	c->tick = pipeline_tick_of(c->fleet, 0, c->options.period_s * NS_PER_S,
+	c->tick = pipeline_tick_init(c->fleet, 0, c->options.period_s * NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy,
 		.version = 1,
 		.activation = 1,
@@ -608,7 +611,7 @@ candidate_begin(struct candidate *c, const struct pipeline_policy *policy)
 }
 
 void
-candidate_beside(struct candidate *c, const struct pipeline_policy *policy)
+backtest_set_shadow(struct backtest *c, const struct pipeline_policy *policy)
 {
 	c->shadow = (struct pipeline_active){ .policy = policy,
 		.version = 2,
@@ -617,70 +620,71 @@ candidate_beside(struct candidate *c, const struct pipeline_policy *policy)
 }
 
 static uint64_t
-distance(const struct candidate_target *target)
+distance(const struct backtest_target *target)
 {
-	return MAX(target->now, target->then) - MIN(target->now, target->then);
+	return MAX(target->active_sum, target->shadow_sum) -
+	    MIN(target->active_sum, target->shadow_sum);
 }
 
 struct row_rollout_comparison
-candidate_compared(const struct candidate *c, struct arena *arena)
+backtest_comparison(const struct backtest *c, struct arena *arena)
 {
-	const struct candidate_target *worst[RELEASE_EXAMPLES_MAX];
-	struct value *rows = arena_array(arena, RELEASE_EXAMPLES_MAX,
+	const struct backtest_target *worst[ROLLOUT_EXAMPLES_MAX];
+	struct value *rows = arena_array(arena, ROLLOUT_EXAMPLES_MAX,
 	    sizeof(*rows));
 	struct row_rollout_comparison compared = c->compared;
 	uint64_t ticks = MAX(compared.ticks, (uint64_t)1);
 	size_t n = 0;
 
 	for (size_t i = 0; i < c->n_targets; i++) {
-		const struct candidate_target *target = &c->targets[i];
+		const struct backtest_target *target = &c->targets[i];
 		size_t at = n;
 
 		while (at > 0 && distance(worst[at - 1]) < distance(target))
 			at--;
-		if (at == RELEASE_EXAMPLES_MAX || distance(target) < ticks)
+		if (at == ROLLOUT_EXAMPLES_MAX || distance(target) < ticks)
 			continue; /* The average difference is below one replica. */
-		n = MIN(n + 1, (size_t)RELEASE_EXAMPLES_MAX);
+		n = MIN(n + 1, (size_t)ROLLOUT_EXAMPLES_MAX);
 		memmove(&worst[at + 1], &worst[at],
 		    (n - at - 1) * sizeof(worst[0]));
 		worst[at] = target;
 	}
 	for (size_t i = 0; i < n; i++)
 		rows[i] = pipeline_example(arena, worst[i]->key,
-		    value_int((int64_t)(worst[i]->now / ticks)),
-		    value_int((int64_t)(worst[i]->then / ticks)));
+		    value_int((int64_t)(worst[i]->active_sum / ticks)),
+		    value_int((int64_t)(worst[i]->shadow_sum / ticks)));
 	compared.examples = n == 0 ? VALUE_UNDEF : value_array(rows, n);
 	return compared;
 }
 
 void
-candidate_free(struct candidate *c)
+backtest_free(struct backtest *c)
 {
 	if (c == NULL)
 		return;
 	for (size_t i = 0; i < c->n_targets; i++) {
 		for (size_t k = 0; k < ARRAY_LEN(c->targets[i].arenas); k++)
 			arena_free(c->targets[i].arenas[k]);
-		arena_free(c->targets[i].monitored);
+		arena_free(c->targets[i].query_arena);
 	}
 	map_fini(&c->targets_by_key);
-	changes_fini(&c->changes);
-	fleet_free(c->fleet);
+	change_log_fini(&c->changes);
+	window_store_free(c->fleet);
 	arena_free(c->tick.scratch);
 	arena_free(c->tick_arena);
 	arena_free(c->arena);
 	mem_free(c);
 }
 
-const struct candidate_target *
-candidate_targets(const struct candidate *c, size_t *ret_n)
+const struct backtest_target *
+backtest_get_targets(const struct backtest *c, size_t *ret_n)
 {
 	*ret_n = c->n_targets;
 	return c->targets;
 }
 
-struct candidate_known
-candidate_known(const struct candidate *c)
+struct backtest_coverage
+backtest_get_coverage(const struct backtest *c)
 {
 	return c->coverage;
 }

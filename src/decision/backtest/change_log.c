@@ -8,7 +8,7 @@
 enum { BLOCK_BYTES = 1 << 20, KINDS = 3 };
 
 void
-changes_fini(struct changes *log)
+change_log_fini(struct change_log *log)
 {
 	for (size_t i = 0; i < log->blocks.n; i++)
 		buf_fini(&log->blocks.items[i]);
@@ -18,7 +18,7 @@ changes_fini(struct changes *log)
 /* Writing */
 
 static struct buf *
-last_block(struct changes *log)
+last_block(struct change_log *log)
 {
 	struct buf *last = log->blocks.n == 0 ?
 	    NULL :
@@ -31,18 +31,18 @@ last_block(struct changes *log)
 }
 
 enum err
-changes_add(struct changes *log, const struct change *change,
+change_log_add(struct change_log *log, const struct change *change,
     struct diag *diag)
 {
 	int64_t tick_s = MAX(change->tick_s, log->added_s);
 	struct buf *block = last_block(log);
 	size_t before = block->len;
 
-	if (log->bytes > CHANGES_BYTES_MAX)
+	if (log->bytes > CHANGE_LOG_BYTES_MAX)
 		return err_set(diag, ERR_LIMIT,
 		    "cannot replay: the history needs more than %d MiB; use a "
 		    "shorter --since",
-		    CHANGES_BYTES_MAX >> 20);
+		    CHANGE_LOG_BYTES_MAX >> 20);
 	proto_add_number(block,
 	    (uint64_t)change->target * KINDS + change->kind);
 	proto_add_number(block, (uint64_t)(tick_s - log->added_s));
@@ -73,7 +73,7 @@ read_varint(struct proto *in)
 
 /* Returns the block that holds the next change, or NULL at the end. */
 static const struct buf *
-next_block(struct changes *log)
+next_block(struct change_log *log)
 {
 	struct buf *block;
 
@@ -91,7 +91,7 @@ next_block(struct changes *log)
 }
 
 static bool
-read_next(struct changes *log)
+read_next(struct change_log *log)
 {
 	const struct buf *block = next_block(log);
 	struct change *next = &log->next;
@@ -120,7 +120,7 @@ read_next(struct changes *log)
 }
 
 bool
-changes_next(struct changes *log, int64_t until_s, struct change *ret)
+change_log_next(struct change_log *log, int64_t until_s, struct change *ret)
 {
 	if (!log->has_next)
 		log->has_next = read_next(log);

@@ -5,14 +5,14 @@
 
 #include "value/value.h"
 
-enum { CHANGES_BYTES_MAX = 256 << 20 }; /* Per log; a backtest may use two. */
+enum { CHANGE_LOG_BYTES_MAX = 256 << 20 }; /* Per log; a backtest may use two. */
 
 struct change {
 	int64_t tick_s;
 	uint32_t target; /* Index of the target. */
 	enum change_kind {
 		CHANGE_DECIDED,
-		CHANGE_THERE, /* The observed replicas changed. */
+		CHANGE_OBSERVED, /* The observed replicas changed. */
 		CHANGE_QUERIED, /* A Prometheus query result changed. */
 	} kind;
 	uint32_t number,
@@ -20,7 +20,7 @@ struct change {
 	struct str queried; /* A MessagePack value. */
 };
 
-struct changes { /* Zero-initialize before use. */
+struct change_log { /* Zero-initialize before use. */
 	VEC(struct buf) blocks; /* A change never spans two blocks. */
 	uint64_t bytes; /* Total bytes added. */
 	int64_t added_s; /* Time of the last change. */
@@ -31,11 +31,11 @@ struct changes { /* Zero-initialize before use. */
 };
 
 /* Frees the log's blocks. */
-void changes_fini(struct changes *log);
+void change_log_fini(struct change_log *log);
 /* Appends a copy of `change`. An out-of-order change gets the time of the
  * previous one. Returns ERR_LIMIT above CHANGE_LOG_BYTES_MAX. */
-MUST_CHECK enum err changes_add(struct changes *log,
+MUST_CHECK enum err change_log_add(struct change_log *log,
     const struct change *change, struct diag *diag);
 /* Removes the next change, which is valid until the next call. Returns false if
  * the log is empty or the change is later than `until_s`. */
-bool changes_next(struct changes *log, int64_t until_s, struct change *ret);
+bool change_log_next(struct change_log *log, int64_t until_s, struct change *ret);

@@ -35,10 +35,10 @@ time_read(struct series *s, uint32_t i, struct value v)
 }
 
 static void
-evidence_read(struct targeting *d)
+evidence_read(struct target_ctx *d)
 {
-	const struct row_window *window = &d->seen.window;
-	struct decide_evidence *evidence = &d->in.evidence;
+	const struct row_window *window = &d->parsed.window;
+	struct decision_evidence *evidence = &d->in.evidence;
 
 	evidence->warm = true;
 	evidence->samples = window->samples == UINT64_MAX ? SERIES_SAMPLES :
@@ -51,11 +51,11 @@ evidence_read(struct targeting *d)
 /* Derives the current request rate, and the highest rate of the last minute,
  * for the traffic drop guard. */
 static void
-rates_read(struct series *s, struct targeting *d)
+rates_read(struct series *s, struct target_ctx *d)
 {
 	struct row_metrics long_window, short_window;
 	struct row_input last;
-	struct decide_evidence *evidence = &d->in.evidence;
+	struct decision_evidence *evidence = &d->in.evidence;
 	int64_t now = s->tick.tick_ns;
 	unsigned i, n = 0;
 
@@ -63,8 +63,8 @@ rates_read(struct series *s, struct targeting *d)
 		if (s->rates[i].tick_ns >= now - 60 * NS_PER_S)
 			s->rates[n++] = s->rates[i];
 	s->n_rates = n;
-	row_metrics_read(d->seen.metrics, &long_window);
-	row_input_read(d->seen.window.narrow, &last);
+	row_metrics_read(d->parsed.metrics, &long_window);
+	row_input_read(d->parsed.window.narrow, &last);
 	row_metrics_read(last.metrics, &short_window);
 	if (!value_is_number(long_window.request_rate))
 		return;
@@ -85,7 +85,7 @@ rates_read(struct series *s, struct targeting *d)
 /* Sets when the observed count was reached. Replicas that appeared at once
  * count as already measured; delayed replicas count as new. */
 static void
-since_read(struct series *s, struct targeting *d)
+since_read(struct series *s, struct target_ctx *d)
 {
 	bool converging = d->in.observed_known &&
 	    d->in.observed != d->in.desired;
@@ -98,9 +98,9 @@ since_read(struct series *s, struct targeting *d)
 
 /* Treats every circuit in the input as a dependency of the target. */
 static void
-circuits_read(struct targeting *d)
+circuits_read(struct target_ctx *d)
 {
-	struct value circuits = d->seen.circuits;
+	struct value circuits = d->parsed.circuits;
 	struct arena *arena = d->object.arena;
 	uint32_t i;
 
@@ -125,34 +125,34 @@ replicas_read(struct value v)
 	int64_t n;
 
 	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 ?
-	    replicas_of((uint64_t)n) : SCALE_REPLICAS_MAX;
+	    clamp_replicas((uint64_t)n) : SCALE_REPLICAS_MAX;
 }
 
 static enum err
-input_read(struct series *s, uint32_t i, struct targeting *d,
+input_read(struct series *s, uint32_t i, struct target_ctx *d,
     struct value input)
 {
 	const struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
-	d->input = input_or_else(s->arena, input, OBJECT(s->arena,
+	d->input = input_with_defaults(s->arena, input, OBJECT(s->arena,
 	    { "region", value_string(object->region) },
-	    { "namespace", value_string(object->space) },
+	    { "namespace", value_string(object->namespace) },
 	    { "kind", value_string(object->kind) },
 	    { "deployment", value_string(object->name) },
 	    { "time", time_value(s->arena, s->tick.tick_ns) },
 	    { "history", history_value(s->arena, &s->memory) },
 	    { "metrics", value_object_from(NULL, 0) },
 	    { "current_replicas", value_int(s->desired) }));
-	target_silence(d);
-	in->observed_known = value_defined(d->seen.current_replicas);
-	in->observed = replicas_read(d->seen.current_replicas);
+	target_note_missing_agents(d);
+	in->observed_known = value_defined(d->parsed.current_replicas);
+	in->observed = replicas_read(d->parsed.current_replicas);
 	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)
 		return series_fail(s, i, ".input.current_replicas: expected a "
 		    "replica count or null");
 	in->ready_known = in->observed_known &&
-	    value_defined(d->seen.ready_replicas);
-	in->ready = replicas_read(d->seen.ready_replicas);
+	    value_defined(d->parsed.ready_replicas);
+	in->ready = replicas_read(d->parsed.ready_replicas);
 	if (in->ready_known && in->ready > in->observed)
 		return series_fail(s, i, ".input.ready_replicas: expected a "
 		    "count of at most current_replicas");
@@ -166,7 +166,7 @@ input_read(struct series *s, uint32_t i, struct targeting *d,
 /* Running one tick */
 
 static struct value
-build_result(struct series *s, const struct targeting *d,
+build_result(struct series *s, const struct target_ctx *d,
     const struct scale_decision *decision)
 {
 	struct arena *arena = s->call->arena;
@@ -177,7 +177,7 @@ build_result(struct series *s, const struct targeting *d,
 	for (i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
 	return OBJECT(arena,
-	    { "proposed", d->in.proposal.answer == DECIDE_NUMBER ?
+	    { "proposed", d->in.proposal.outcome == POLICY_DEFINED ?
 	    value_int(decision->raw) : VALUE_NIL },
 	    { "desired", value_int(decision->desired) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
@@ -186,7 +186,7 @@ build_result(struct series *s, const struct targeting *d,
 static enum err
 target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 {
-	struct targeting d = { .memory = &s->memory, .input = VALUE_UNDEF };
+	struct target_ctx d = { .memory = &s->memory, .input = VALUE_UNDEF };
 	struct scale_decision decision;
 	enum err e;
 
@@ -258,7 +258,7 @@ kind_read(struct series *s, struct value kind)
 	    row_word_read(ROW_WORDS_object, value_str(kind), &index);
 
 	s->kind = (enum row_object)index;
-	s->what = row_word(ROW_WORDS_object, index);
+	s->kind_name = row_word(ROW_WORDS_object, index);
 	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
 	    "target.kind: expected \"target\" or \"circuit\"");
 }
@@ -290,7 +290,7 @@ entry_read(struct series *s, struct value entry)
 	struct arena *arena = s->call->arena;
 	struct rego_errors errors = { .arena = arena };
 	const char *path = NULL;
-	enum err e = entry_path(arena, s->policy.rego, s->what, entry, &path,
+	enum err e = entry_path(arena, s->policy.rego, s->kind_name, entry, &path,
 	    s->diag);
 
 	if (e != OK || path == NULL)
@@ -299,7 +299,7 @@ entry_read(struct series *s, struct value entry)
 	s->owns_queries = true;
 	return policy_prepare(&s->policy, path, path, &errors) == OK ? OK :
 	    err_set(s->diag, ERR_INVAL, "%s.entry: cannot compile a query for %s",
-	    s->what, path);
+	    s->kind_name, path);
 }
 
 /* Initializes the row of an object that has no decision yet. */
@@ -317,7 +317,7 @@ row_begin(struct series *s, const struct row_test_scenario *scenario,
 	    STR("test/test/deployment/test");
 	if (s->kind == ROW_CIRCUIT)
 		return series_circuit_begin(s);
-	s->desired = replicas_of(scenario->desired != UINT64_MAX ?
+	s->desired = clamp_replicas(scenario->desired != UINT64_MAX ?
 	    scenario->desired : scenario->replicas != UINT64_MAX ?
 	    scenario->replicas : scenario->min);
 	return OK;
@@ -337,9 +337,9 @@ series_begin(struct series *s, struct value target)
 		return e;
 	e = pipeline_check_spec(s->kind, spec, &cause);
 	if (e == OK)
-		e = policy_regent_read(&s->policy, &cause);
+		e = policy_read_settings(&s->policy, &cause);
 	if (e != OK)
-		return err_set(s->diag, e, "%s: %s", s->what, cause.text);
+		return err_set(s->diag, e, "%s: %s", s->kind_name, cause.text);
 	e = entry_read(s, scenario.entry);
 	return e == OK ? row_begin(s, &scenario, spec) : e;
 }
@@ -379,14 +379,14 @@ run(void *ctx, const struct rego_host_call *call, struct value *ret,
 	enum err e;
 
 	s.policy.data = call->data;
-	s.tick = pipeline_tick_of(NULL, 0, 0,
+	s.tick = pipeline_tick_init(NULL, 0, 0,
 	    &(struct pipeline_active){ .policy = &s.policy, .activation = 1 });
 	s.tick.cancel = call->cancel;
 	s.tick.fuel_used = &s.fuel;
 	e = series_run(&s, ret);
 	if (s.owns_queries)
 		policy_queries_free(&s.policy);
-	policy_regent_free(&s.policy);
+	policy_free_settings(&s.policy);
 	arena_free(s.arena);
 	return e;
 }
@@ -450,7 +450,7 @@ pipeline_tester_policy(const struct pipeline_tester *tester,
 		e = pipeline_check_rules(policy->rego, scaling_path,
 		    circuit_path, diag);
 	if (e == OK)
-		e = policy_regent_read(policy, diag);
+		e = policy_read_settings(policy, diag);
 	if (e == OK &&
 	    policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
 		e = err_set(diag, ERR_INVAL, "cannot compile queries for %s and %s",

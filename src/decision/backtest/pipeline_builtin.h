@@ -22,7 +22,7 @@ struct series {
 	bool owns_queries; /* The queries of `policy` must be freed. */
 	struct pipeline_tick tick;
 	enum row_object kind;
-	const char *what; /* `kind` as text. */
+	const char *kind_name; /* `kind` as text. */
 	struct row_target target; /* `kind` selects `target` or `circuit`. */
 	struct row_circuit circuit;
 	/* State of a target. */

@@ -16,10 +16,10 @@ struct circuit_tick {
 	struct breaker_input in;
 	struct value input; /* The policy's input. */
 	struct row_metrics metrics;
-	struct signal_share *shares; /* Sorted by agent name. */
+	struct window_share *shares; /* Sorted by agent name. */
 	size_t n_shares;
 	bool by_agent; /* The test gave calls per agent. */
-	struct signal_share sum;
+	struct window_share sum;
 	/* Outcomes of the calls that the half-open circuit admitted since the
 	 * previous tick, if the test gave them. */
 	bool has_probes;
@@ -51,7 +51,7 @@ count_read(struct circuit_tick *t, struct value from, const char *where,
 
 	if (value_defined(v) && v.tag != VALUE_NULL && (!value_is_number(v) ||
 	    !value_to_int64(v, &n) || n < 0 ||
-	    (uint64_t)n > SIGNAL_COUNT_MAX))
+	    (uint64_t)n > METRIC_COUNT_MAX))
 		return series_fail(t->s, t->i, arena_printf(
 		    t->s->call->arena, "%s.%s: expected a count from 0 to 10^9",
 		    where, name));
@@ -86,7 +86,7 @@ keys_check(struct circuit_tick *t, struct value object, const char *where,
 
 static enum err
 share_read(struct circuit_tick *t, struct value name, struct value counts,
-    struct signal_share *ret)
+    struct window_share *ret)
 {
 	static const char *const names[] = { "requests", "errors", "slow",
 		"rejected", NULL };
@@ -124,7 +124,7 @@ agents_read(struct circuit_tick *t, struct value agents)
 	t->shares = arena_zalloc(t->s->arena,
 	    (agents.len + 1) * sizeof(*t->shares));
 	for (uint32_t i = 0; e == OK && i < agents.len; i++) {
-		struct signal_share *share = &t->shares[t->n_shares++];
+		struct window_share *share = &t->shares[t->n_shares++];
 
 		e = share_read(t, agents.pairs[i].key, agents.pairs[i].val,
 		    share);
@@ -167,10 +167,10 @@ probes_read(struct circuit_tick *t, struct value probes)
  * order of calls is unknown, so failures count as consecutive only if all calls
  * failed. */
 static struct value
-build_metrics(struct circuit_tick *t, const struct signal_share *share)
+build_metrics(struct circuit_tick *t, const struct window_share *share)
 {
 	struct arena *arena = t->s->arena;
-	struct signal_stats stats = { .known = true, .agents_now = 1,
+	struct window_stats stats = { .known = true, .agents_active = 1,
 		.window_s = (unsigned)t->settings.window_s,
 		.known_s = (unsigned)t->settings.window_s };
 	struct value metrics;
@@ -179,7 +179,7 @@ build_metrics(struct circuit_tick *t, const struct signal_share *share)
 	stats.sums.errors = share->errors;
 	stats.sums.slow = share->slow;
 	stats.sums.rejected = share->rejected;
-	metrics = signal_metrics(arena, &stats);
+	metrics = window_stats_to_value(arena, &stats);
 	return share->requests == 0 ? metrics : value_object_with(arena,
 	    metrics, value_string_c("consecutive_failures"),
 	    value_number_from_u64(arena, share->errors == share->requests ?
@@ -202,8 +202,8 @@ static void
 build_input(struct circuit_tick *t, struct value input)
 {
 	struct series *s = t->s;
-	struct signal_stats none = { .known = false };
-	struct decide_evidence *evidence = &t->in.evidence;
+	struct window_stats none = { .known = false };
+	struct decision_evidence *evidence = &t->in.evidence;
 	struct row_window window;
 	struct row_input parsed;
 	struct value defaults;
@@ -216,12 +216,12 @@ build_input(struct circuit_tick *t, struct value input)
 	evidence->agents_now = evidence->coverage > 0;
 	evidence->samples = window.samples != UINT64_MAX ? window.samples :
 	    t->by_agent ? t->sum.requests : SERIES_SAMPLES;
-	defaults = input_or_else(s->arena, OBJECT(s->arena,
+	defaults = input_with_defaults(s->arena, OBJECT(s->arena,
 	    { "metrics", t->by_agent ? build_metrics(t, &t->sum) :
 	    value_object_from(NULL, 0) },
 	    { "window", build_window(t, evidence->samples) }),
 	    input_circuit(&t->object, &none, 0, &s->breaker));
-	t->input = input_or_else(s->arena, input, defaults);
+	t->input = input_with_defaults(s->arena, input, defaults);
 	row_input_read(t->input, &parsed);
 	row_metrics_read(parsed.metrics, &t->metrics);
 }
@@ -239,15 +239,15 @@ parse_ratio(struct value v)
 static uint64_t
 calls_in_second(double per_second, int64_t at_s)
 {
-	double before = floor(per_second * (double)(at_s % SIGNAL_SECONDS));
+	double before = floor(per_second * (double)(at_s % WINDOW_EXACT_S));
 
-	return (uint64_t)(floor(per_second * (double)(at_s % SIGNAL_SECONDS +
+	return (uint64_t)(floor(per_second * (double)(at_s % WINDOW_EXACT_S +
 	    1)) - before);
 }
 
 /* Synthesizes one second of calls from the metrics and the admitted share, or
  * from the probe outcomes. */
-static struct signal_flow
+static struct metric_flow
 synthesize_second(struct circuit_tick *t, int64_t at_s)
 {
 	const struct breaker *b = &t->s->breaker;
@@ -257,18 +257,18 @@ synthesize_second(struct circuit_tick *t, int64_t at_s)
 	double admitted = calls * share,
 	       errors = parse_ratio(t->metrics.error_rate);
 	double bad = MAX(errors, parse_ratio(t->metrics.slow_rate));
-	struct signal_flow f = { .failed = calls_in_second(admitted * errors, at_s),
+	struct metric_flow f = { .failed = calls_in_second(admitted * errors, at_s),
 		.late = calls_in_second(admitted * (bad - errors), at_s),
 		.good = calls_in_second(admitted * (1 - bad), at_s),
-		.denied = calls_in_second(calls - admitted, at_s) };
+		.rejected = calls_in_second(calls - admitted, at_s) };
 
 	if (t->has_probes && b->state == ROW_HALF_OPEN) {
-		f = (struct signal_flow){ .good = t->ok, .failed = t->failed };
-		f.denied = calls_in_second(calls, at_s);
-		f.denied -= MIN(f.denied, f.good + f.failed);
+		f = (struct metric_flow){ .good = t->ok, .failed = t->failed };
+		f.rejected = calls_in_second(calls, at_s);
+		f.rejected -= MIN(f.rejected, f.good + f.failed);
 	}
-	f.answered = f.good + f.late;
-	f.let = f.ended = f.answered + f.failed;
+	f.succeeded = f.good + f.late;
+	f.admitted = f.ended = f.succeeded + f.failed;
 	return f;
 }
 
@@ -282,31 +282,32 @@ advance_flows(struct circuit_tick *t)
 	int64_t shift = t->s->breaker.state == ROW_CLOSED ?
 	    t->settings.window_s : t->s->tick.period_ns / NS_PER_S;
 
-	shift = MIN(MAX(shift, (int64_t)1), (int64_t)SIGNAL_SECONDS);
-	for (int64_t i = 0; i + shift < SIGNAL_SECONDS; i++) {
+	shift = MIN(MAX(shift, (int64_t)1), (int64_t)WINDOW_EXACT_S);
+	for (int64_t i = 0; i + shift < WINDOW_EXACT_S; i++) {
 		flows->all[i] = flows->all[i + shift];
-		flows->word[i] = flows->word[i + shift];
+		flows->current[i] = flows->current[i + shift];
 	}
-	for (int64_t i = SIGNAL_SECONDS - shift; i < SIGNAL_SECONDS; i++)
-		flows->all[i] = flows->word[i] = synthesize_second(t, i);
+	for (int64_t i = WINDOW_EXACT_S - shift; i < WINDOW_EXACT_S; i++)
+		flows->all[i] = flows->current[i] = synthesize_second(t, i);
 }
 
 /* Callbacks of the state machine */
 
-static enum decide_answer
+static enum policy_outcome
 evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct circuit_tick *t = ctx;
-	enum decide_answer outcome = ask_circuit(&t->object, t->input, ret);
+	enum policy_outcome outcome = evaluate_circuit_policy(&t->object,
+	    t->input, ret);
 
 	UNUSED(sudden); /* The test's input applies to every window. */
-	t->has_verdict = outcome == DECIDE_NUMBER;
+	t->has_verdict = outcome == POLICY_DEFINED;
 	t->verdict = *ret;
 	return outcome;
 }
 
 static size_t
-voters(void *ctx, const struct signal_share **ret_shares)
+voters(void *ctx, const struct window_share **ret_shares)
 {
 	struct circuit_tick *t = ctx;
 
@@ -335,7 +336,7 @@ without_failures(struct circuit_tick *t)
 }
 
 static bool
-agrees(void *ctx, const struct signal_share *share)
+agrees(void *ctx, const struct window_share *share)
 {
 	struct circuit_tick *t = ctx;
 	struct arena *arena = t->s->arena;
@@ -353,7 +354,8 @@ agrees(void *ctx, const struct signal_share *share)
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), without_failures(t));
 	}
-	return ask_circuit(&scratch, input, &verdict) == DECIDE_NUMBER &&
+	return evaluate_circuit_policy(&scratch, input, &verdict) ==
+	    POLICY_DEFINED &&
 	    verdict.open;
 }
 
@@ -372,7 +374,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 }
 
 static size_t
-demands(void *ctx, const struct signal_share **ret_shares,
+demands(void *ctx, const struct window_share **ret_shares,
     unsigned *ret_seconds)
 {
 	struct circuit_tick *t = ctx;
@@ -404,15 +406,15 @@ init_breaker_input(struct circuit_tick *t)
 	in->settings = &t->settings;
 	in->key = t->object.key;
 	in->tick_ns = t->s->tick.tick_ns;
-	in->bound = (unsigned)t->n_shares;
-	in->judge = evaluate_policy;
+	in->expected_agents = (unsigned)t->n_shares;
+	in->evaluate = evaluate_policy;
 	in->flows = flows;
 	in->voters = voters;
 	in->agrees = agrees;
 	in->agents = agents;
 	in->demands = demands;
 	in->ctx = t;
-	in->in_a_row = t->metrics.consecutive_failures;
+	in->consecutive_failures = t->metrics.consecutive_failures;
 	in->bad = parse_ratio(t->metrics.error_rate) +
 	    parse_ratio(t->metrics.slow_rate) > 0;
 	in->demand = t->sum.requests + t->sum.rejected != 0;
@@ -434,18 +436,19 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	struct arena *arena = t->s->call->arena;
 	const char **trace = arena_array(arena, decision->n_trace,
 	    sizeof(*trace));
-	bool failed = strcmp(decision->kept, "failed") == 0;
+	bool failed = strcmp(decision->limited_by, "failed") == 0;
 	bool half_open = b->state == ROW_HALF_OPEN;
 	struct value settings = VALUE_UNDEF;
 
 	for (size_t i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
 	if (decision->changed)
-		IGNORE_RESULT(!ask_settings(&t->object, t->input, &settings));
+		IGNORE_RESULT(!evaluate_client_settings(&t->object, t->input,
+		    &settings));
 	return OBJECT(arena,
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_word_value(ROW_WORDS_state, (int)b->state) },
-	    { "held", text_or_none(t, decision->kept) },
+	    { "held", text_or_none(t, decision->limited_by) },
 	    { "reason", text_or_none(t, failed ? t->object.text :
 	    decision->reason) },
 	    { "opens", value_number_from_u64(arena, b->opens) },
@@ -465,7 +468,7 @@ static void
 generation_begin(struct series *s, const struct breaker_decision *decision)
 {
 	s->probes_ok = s->probes_failed = s->permits = 0;
-	memset(s->flows.word, 0, sizeof(s->flows.word));
+	memset(s->flows.current, 0, sizeof(s->flows.current));
 	for (size_t i = 0; i < decision->n_permits; i++)
 		s->permits += decision->permits[i].n;
 }

@@ -15,7 +15,7 @@
 
 /* Without agents the circuit stays open, because no probe could close it. */
 void
-probe_begin(struct machine *m, const char *reason)
+probe_begin(struct breaker_ctx *m, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
@@ -26,15 +26,15 @@ probe_begin(struct machine *m, const char *reason)
 	n_agents = in->agents(in->ctx, &agents, &n_first);
 	if (n_agents == 0)
 		return;
-	m->ret->n_permits = breaker_share(m->arena, in->key, b->generation + 1,
-	    n, agents, n_agents, n_first, &m->ret->permits);
+	m->ret->n_permits = breaker_assign_permits(m->arena, in->key,
+	    b->generation + 1, n, agents, n_agents, n_first, &m->ret->permits);
 	b->generation++;
 	b->step = 0;
 	if (b->state != ROW_HALF_OPEN)
 		b->since_ns = in->tick_ns;
 	b->state = ROW_HALF_OPEN;
 	b->open_until_ns = in->tick_ns + in->settings->probe_ms * NS_PER_MS;
-	b->asked_ns = 0;
+	b->demand_ns = 0;
 	m->ret->changed = true;
 	m->ret->reason = arena_printf(m->arena, "%s; %u probes assigned to %zu "
 	    "agents", reason, n, m->ret->n_permits);
@@ -50,7 +50,7 @@ static const unsigned ramp_shares[] = { 5, 25, 50 };
 /* Returns the permits of a ramp step: `share` percent of the earlier or the
  * current demand, whichever is lower, and at least the number of probes. */
 static uint64_t
-ramp_calls(struct machine *m, unsigned share, const struct signal_share *shares,
+ramp_calls(struct breaker_ctx *m, unsigned share, const struct window_share *shares,
     size_t n, unsigned seconds)
 {
 	const struct breaker_settings *s = m->input->settings;
@@ -59,8 +59,8 @@ ramp_calls(struct machine *m, unsigned share, const struct signal_share *shares,
 	for (size_t i = 0; i < n; i++)
 		demand += shares[i].requests + shares[i].rejected;
 	rate = demand * 1000 / MAX(seconds, 1);
-	if (m->breaker->before != 0)
-		rate = MIN(rate, m->breaker->before);
+	if (m->breaker->rate_before != 0)
+		rate = MIN(rate, m->breaker->rate_before);
 	rate = MIN(rate, (uint64_t)BREAKER_RAMP_MAX * 1000);
 	rate = rate * (uint64_t)s->ramp_s / 1000 * share / 100;
 	return MIN(MAX(rate, (uint64_t)s->permits), (uint64_t)BREAKER_RAMP_MAX);
@@ -68,12 +68,12 @@ ramp_calls(struct machine *m, unsigned share, const struct signal_share *shares,
 
 /* Starts a ramp step. Without demand, the step has no permits and still elapses. */
 static void
-start_ramp_step(struct machine *m, unsigned step, const char *reason)
+start_ramp_step(struct breaker_ctx *m, unsigned step, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 	unsigned share = ramp_shares[step - 1], seconds = 1;
-	const struct signal_share *shares;
+	const struct window_share *shares;
 	size_t n = in->demands(in->ctx, &shares, &seconds);
 
 	m->ret->n_permits = breaker_apportion(m->arena, ramp_calls(m, share,
@@ -84,7 +84,7 @@ start_ramp_step(struct machine *m, unsigned step, const char *reason)
 	b->step = step;
 	b->open_until_ns = in->tick_ns + in->settings->ramp_s * NS_PER_S;
 	b->carried = 0;
-	b->asked_ns = 0;
+	b->demand_ns = 0;
 	m->ret->changed = true;
 	m->ret->reason = arena_printf(m->arena,
 	    "%s; admitting %u%% of calls for %lld s", reason, share,
@@ -94,7 +94,7 @@ start_ramp_step(struct machine *m, unsigned step, const char *reason)
 }
 
 static void
-ramp_tick(struct machine *m)
+ramp_tick(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
@@ -109,11 +109,11 @@ ramp_tick(struct machine *m)
 		    (unsigned long long)in->probes_ok,
 		    (unsigned long long)in->probes_failed);
 	if (failing && (expired || total >= (uint64_t)s->successes))
-		machine_open(m, "calls failed during the ramp");
+		breaker_open(m, "calls failed during the ramp");
 	else if (expired && b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
 		start_ramp_step(m, b->step + 1, "calls succeed");
 	else if (expired)
-		machine_close(m, "calls succeed");
+		breaker_close(m, "calls succeed");
 }
 
 /* Probes */
@@ -121,17 +121,18 @@ ramp_tick(struct machine *m)
 /* Handles a failed round of probes. Partial success may lead to a trial, unless
  * `ramp_s` prescribes the recovery. */
 static void
-probes_failed(struct machine *m)
+probes_failed(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 
-	if (in->settings->ramp_s >= 0 || !throttle_doubt(m, in->probes_ok +
-	    m->breaker->carried, in->probes_failed))
-		machine_open(m, "probes failed");
+	if (in->settings->ramp_s >= 0 ||
+	    !throttle_on_probe_failure(m, in->probes_ok + m->breaker->carried,
+		in->probes_failed))
+		breaker_open(m, "probes failed");
 }
 
 static void
-on_probe_deadline(struct machine *m, bool failing)
+on_probe_deadline(struct breaker_ctx *m, bool failing)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
@@ -140,7 +141,7 @@ on_probe_deadline(struct machine *m, bool failing)
 		/* There is no evidence of failure, so the backoff must not grow. */
 		if (in->settings->max_open_ms != 0 && b->level > 0)
 			b->level--;
-		machine_open(m, "no probe completed");
+		breaker_open(m, "no probe completed");
 	} else if (failing) {
 		probes_failed(m);
 	} else {
@@ -150,7 +151,7 @@ on_probe_deadline(struct machine *m, bool failing)
 }
 
 static void
-half_open_tick(struct machine *m)
+half_open_tick(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
@@ -185,20 +186,20 @@ half_open_tick(struct machine *m)
 		if (s->ramp_s > 0)
 			start_ramp_step(m, 1, reason);
 		else if (s->ramp_s == 0)
-			machine_close(m, reason);
+			breaker_close(m, reason);
 		else
 			throttle_limit(m, reason);
 		return;
 	}
-	if (b->asked_ns == 0 && (in->demand || total != 0))
-		b->asked_ns = in->tick_ns;
-	if (b->asked_ns != 0 &&
-	    in->tick_ns - b->asked_ns >= s->probe_ms * NS_PER_MS)
+	if (b->demand_ns == 0 && (in->demand || total != 0))
+		b->demand_ns = in->tick_ns;
+	if (b->demand_ns != 0 &&
+	    in->tick_ns - b->demand_ns >= s->probe_ms * NS_PER_MS)
 		on_probe_deadline(m, failing);
 }
 
 void
-probe_tick(struct machine *m)
+probe_tick(struct breaker_ctx *m)
 {
 	if (m->breaker->state == ROW_HALF_OPEN)
 		half_open_tick(m);

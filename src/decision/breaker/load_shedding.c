@@ -47,20 +47,20 @@ enum {
 /* Call statistics */
 
 static int64_t
-tick_s(const struct machine *m)
+tick_s(const struct breaker_ctx *m)
 {
 	return m->input->tick_ns / NS_PER_S;
 }
 
 /* Returns the time from which all agents apply the newest limit. */
 static int64_t
-limit_effective_s(const struct machine *m)
+limit_effective_s(const struct breaker_ctx *m)
 {
-	return m->breaker->word_ns / NS_PER_S + PROPAGATION_S;
+	return m->breaker->limit_changed_ns / NS_PER_S + PROPAGATION_S;
 }
 
 static const struct breaker_flows *
-flows(struct machine *m)
+flows(struct breaker_ctx *m)
 {
 	if (m->flows == NULL)
 		m->flows = m->input->flows(m->input->ctx);
@@ -68,36 +68,36 @@ flows(struct machine *m)
 }
 
 /* Sums the known seconds in [from_s, to_s). */
-static struct signal_flow
-sum(const struct machine *m, const struct signal_flow *seconds, int64_t from_s,
+static struct metric_flow
+sum(const struct breaker_ctx *m, const struct metric_flow *seconds, int64_t from_s,
     int64_t to_s)
 {
-	int64_t begin_s = tick_s(m) - SIGNAL_SECONDS;
-	struct signal_flow ret = { 0 };
+	int64_t begin_s = tick_s(m) - WINDOW_EXACT_S;
+	struct metric_flow ret = { 0 };
 
 	for (int64_t s = MAX(from_s, begin_s); s < MIN(to_s, tick_s(m)); s++) {
-		const struct signal_flow *flow = &seconds[s - begin_s];
+		const struct metric_flow *flow = &seconds[s - begin_s];
 
-		ret.let += flow->let;
-		ret.denied += flow->denied;
+		ret.admitted += flow->admitted;
+		ret.rejected += flow->rejected;
 		ret.good += flow->good;
 		ret.failed += flow->failed;
 		ret.late += flow->late;
-		ret.answered += flow->answered;
+		ret.succeeded += flow->succeeded;
 		ret.ended += flow->ended;
 	}
 	return ret;
 }
 
 static double
-count(struct signal_flow f)
+count(struct metric_flow f)
 {
 	return (double)(f.good + f.failed + f.late);
 }
 
 /* Returns the ratio of failed or slow calls. */
 static double
-failure_ratio(struct signal_flow f)
+failure_ratio(struct metric_flow f)
 {
 	return count(f) > 0 ? (double)(f.failed + f.late) / count(f) : 0;
 }
@@ -106,25 +106,25 @@ failure_ratio(struct signal_flow f)
  * `sigmas` standard deviations. Slow calls count as responses, which opening
  * the circuit would lose. */
 static bool
-most_fail(struct signal_flow f, double sigmas)
+most_fail(struct metric_flow f, double sigmas)
 {
 	return count(f) >= MIN_CALLS &&
-	    (double)f.answered <= count(f) / 2 - sigmas * sqrt(count(f)) / 2;
+	    (double)f.succeeded <= count(f) / 2 - sigmas * sqrt(count(f)) / 2;
 }
 
 /* Returns true if fewer than 5% of the calls got a response. */
 static bool
-almost_all_fail(struct signal_flow f)
+almost_all_fail(struct metric_flow f)
 {
-	return count(f) >= MIN_CALLS && (double)f.answered < count(f) / 20;
+	return count(f) >= MIN_CALLS && (double)f.succeeded < count(f) / 20;
 }
 
 /* Returns true if the failure ratio is significantly above the level at which
  * shedding was ineffective. */
 static bool
-more_fail(const struct machine *m, struct signal_flow f)
+more_fail(const struct breaker_ctx *m, struct metric_flow f)
 {
-	double share = failure_ratio(f), base = m->breaker->base;
+	double share = failure_ratio(f), base = m->breaker->failure_floor;
 
 	return count(f) >= MIN_CALLS && share >= base + 0.1 &&
 	    share - 2 * sqrt(share * (1 - share) / count(f)) > base;
@@ -132,12 +132,12 @@ more_fail(const struct machine *m, struct signal_flow f)
 
 /* Sums the most recent seconds, from `min_s` up to `max_s` of them, until they
  * contain `calls` calls. */
-static struct signal_flow
-sum_recent(const struct machine *m, const struct signal_flow *seconds, int min_s,
-    int max_s, double calls, int64_t *ret_from_s)
+static struct metric_flow
+sum_recent(const struct breaker_ctx *m, const struct metric_flow *seconds,
+    int min_s, int max_s, double calls, int64_t *ret_from_s)
 {
 	int64_t from_s = tick_s(m) - min_s;
-	struct signal_flow f = sum(m, seconds, from_s, tick_s(m));
+	struct metric_flow f = sum(m, seconds, from_s, tick_s(m));
 
 	while (count(f) < calls && from_s > tick_s(m) - max_s)
 		f = sum(m, seconds, --from_s, tick_s(m));
@@ -148,39 +148,39 @@ sum_recent(const struct machine *m, const struct signal_flow *seconds, int min_s
 
 /* Returns the demand in calls per second, ignoring idle seconds before it began. */
 static double
-demand(struct machine *m)
+demand(struct breaker_ctx *m)
 {
 	int64_t now = tick_s(m), from = now - 5;
-	struct signal_flow f = sum(m, flows(m)->all, from, now), first;
+	struct metric_flow f = sum(m, flows(m)->all, from, now), first;
 
 	while (from < now - 1) {
 		first = sum(m, flows(m)->all, from, from + 1);
-		if (first.let + first.denied != 0)
+		if (first.admitted + first.rejected != 0)
 			break;
 		from++;
 	}
-	return MAX((double)(f.let + f.denied) / (double)(now - from), 0.1);
+	return MAX((double)(f.admitted + f.rejected) / (double)(now - from), 0.1);
 }
 
 /* Returns the responses per second in the best four-second span of the last
  * `seconds`. */
 static double
-peak_goodput(struct machine *m, int seconds)
+peak_goodput(struct breaker_ctx *m, int seconds)
 {
 	int64_t now = tick_s(m);
 	uint64_t peak = 0;
 
 	for (int64_t s = now - seconds + 4; s <= now; s++)
-		peak = MAX(peak, sum(m, flows(m)->all, s - 4, s).answered);
+		peak = MAX(peak, sum(m, flows(m)->all, s - 4, s).succeeded);
 	return (double)peak / 4;
 }
 
 /* Returns the log-likelihood ratio of the sequential test. Positive values
  * favor the earlier failure ratio, and negative values a quarter of it. */
 static double
-log_likelihood_ratio(const struct machine *m, struct signal_flow f)
+log_likelihood_ratio(const struct breaker_ctx *m, struct metric_flow f)
 {
-	double p = MIN(MAX(m->breaker->was, 0.01), 0.95), q = p / 4;
+	double p = MIN(MAX(m->breaker->failures_before, 0.01), 0.95), q = p / 4;
 
 	return (double)(f.failed + f.late) * log(p / q) +
 	    (double)f.good * log((1 - p) / (1 - q));
@@ -196,7 +196,7 @@ rounded(double d)
 
 /* Sets the admitted percentage. */
 static void
-set_share(struct machine *m, double share, const char *reason)
+set_share(struct breaker_ctx *m, double share, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
@@ -211,7 +211,7 @@ set_share(struct machine *m, double share, const char *reason)
 /* Starts a generation that admits `share` percent, which is `limit` calls per
  * second. */
 static void
-start_generation(struct machine *m, enum breaker_stage stage, double limit,
+start_generation(struct breaker_ctx *m, enum breaker_stage stage, double limit,
     double share, const char *reason)
 {
 	struct breaker *b = m->breaker;
@@ -219,16 +219,16 @@ start_generation(struct machine *m, enum breaker_stage stage, double limit,
 	if (b->state != ROW_HALF_OPEN)
 		b->since_ns = m->input->tick_ns;
 	if (b->state != ROW_HALF_OPEN || b->stage != stage)
-		b->better = b->worse = 0;
+		b->n_increases = b->n_decreases = 0;
 	b->state = ROW_HALF_OPEN;
 	b->stage = stage;
 	b->step = 0;
 	b->generation++;
 	b->limit = rounded(limit);
-	b->word_ns = b->turned_ns = m->input->tick_ns;
+	b->limit_changed_ns = b->share_changed_ns = m->input->tick_ns;
 	b->open_until_ns = 0;
 	b->carried = 0;
-	b->asked_ns = 0;
+	b->demand_ns = 0;
 	set_share(m, share, reason);
 }
 
@@ -242,36 +242,37 @@ min_probe_rate(double demand)
 /* Choosing a response in the closed state */
 
 bool
-throttle_sudden(struct machine *m)
+throttle_is_sudden_outage(struct breaker_ctx *m)
 {
 	const struct breaker_settings *s = m->input->settings;
 	int64_t now = tick_s(m);
-	struct signal_flow f = sum(m, flows(m)->all, now - BREAKER_SUDDEN_S,
+	struct metric_flow f = sum(m, flows(m)->all, now - BREAKER_SUDDEN_S,
 	    now);
 
 	/* Require twice the call rate that `min_volume` implies. */
-	return failure_ratio(f) >= MAX(0.5, m->breaker->base + 0.1) && count(f) >=
-	    MAX(MIN_CALLS, 2.0 * BREAKER_SUDDEN_S * (double)s->min_volume /
-	    (double)s->window_s);
+	return failure_ratio(f) >= MAX(0.5, m->breaker->failure_floor + 0.1) &&
+	    count(f) >= MAX(MIN_CALLS,
+			    2.0 * BREAKER_SUDDEN_S * (double)s->min_volume /
+				(double)s->window_s);
 }
 
 /* Returns true if failed calls caused the verdict: the policy would not open
  * the circuit without them. */
 static bool
-caused_by_failures(struct machine *m)
+caused_by_failures(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
-	struct signal_share none = { .requests = in->evidence.samples };
+	struct window_share none = { .requests = in->evidence.samples };
 
 	return in->bad != 0 && !in->agrees(in->ctx, &none);
 }
 
-enum throttle_way
-throttle_choose(struct machine *m, bool sudden)
+enum throttle_action
+throttle_choose(struct breaker_ctx *m, bool sudden)
 {
 	const struct breaker *b = m->breaker;
 	int64_t at = tick_s(m);
-	struct signal_flow now, last, all;
+	struct metric_flow now, last, all;
 
 	if (!caused_by_failures(m))
 		return THROTTLE_OPEN;
@@ -279,64 +280,65 @@ throttle_choose(struct machine *m, bool sudden)
 	    100, NULL);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s,
-	    (int64_t)SIGNAL_SECONDS), at);
-	if (b->base > 0 && now.answered != 0 && !almost_all_fail(now) &&
+	    (int64_t)WINDOW_EXACT_S), at);
+	if (b->failure_floor > 0 && now.succeeded != 0 && !almost_all_fail(now) &&
 	    !almost_all_fail(last) && (!more_fail(m, now) || !more_fail(m, all)))
-		return THROTTLE_IN_VAIN;
-	m->was = rounded(most_fail(last, 0) ?
+		return THROTTLE_INEFFECTIVE;
+	m->failure_ratio = rounded(most_fail(last, 0) ?
 		MAX(failure_ratio(now), failure_ratio(last)) :
 		failure_ratio(now));
 	if (most_fail(now, 0) || most_fail(last, 0) || count(now) < MIN_CALLS)
 		return THROTTLE_OPEN;
 	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
-							     THROTTLE_TRY;
+							     THROTTLE_TRIAL;
 }
 
 /* Starts a trial at half of the current goodput. A lower rate would give the
  * same result more slowly. */
 static void
-begin_trial(struct machine *m, double goodput, const char *reason)
+begin_trial(struct breaker_ctx *m, double goodput, const char *reason)
 {
 	double demand_rate = demand(m);
 	double limit = MAX(goodput / 2, min_probe_rate(demand_rate));
 
 	start_generation(m, BREAKER_TRIAL, limit, 100 * limit / demand_rate,
 	    arena_printf(m->arena, "%s; %.3g%% of calls fail: shedding load to "
-	    "test whether that helps", reason, 100 * m->breaker->was));
+	    "test whether that helps", reason, 100 * m->breaker->failures_before));
 }
 
 /* Starts a trial from the most recent goodput. */
 static void
-begin_trial_now(struct machine *m, const char *reason)
+begin_trial_now(struct breaker_ctx *m, const char *reason)
 {
 	int64_t from_s;
-	struct signal_flow f = sum_recent(m, flows(m)->all, 1, 10, MIN_CALLS,
+	struct metric_flow f = sum_recent(m, flows(m)->all, 1, 10, MIN_CALLS,
 	    &from_s);
 
-	begin_trial(m, (double)f.answered / (double)(tick_s(m) - from_s), reason);
+	begin_trial(m, (double)f.succeeded / (double)(tick_s(m) - from_s), reason);
 }
 
 void
-throttle_remember(struct machine *m)
+throttle_record_goodput(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 	double calls = (double)m->input->rate / 1000;
-	double goodput = peak_goodput(m, SIGNAL_SECONDS);
+	double goodput = peak_goodput(m, WINDOW_EXACT_S);
 
-	b->before = m->input->rate;
-	b->was = m->was;
+	b->rate_before = m->input->rate;
+	b->failures_before = m->failure_ratio;
 	/* Goodput during a continuous failure does not indicate capacity. */
 	if (goodput < calls / 4)
 		goodput = calls;
 	/* Neither does goodput at very low traffic, or goodput that matched the
 	 * demand. */
-	b->next = rounded(MAX(0.95 * goodput, MIN_RATE));
-	b->top = goodput < MIN_RATE || demand(m) < 1.2 * goodput ? PEAK_UNKNOWN :
+	b->next_limit = rounded(MAX(0.95 * goodput, MIN_RATE));
+	b->peak_goodput = goodput < MIN_RATE || demand(m) < 1.2 * goodput ?
+	    PEAK_UNKNOWN :
 	    rounded(goodput);
 }
 
 void
-throttle_try(struct machine *m, const char *reason)
+throttle_start_trial(struct breaker_ctx *m, const char *reason)
 {
 	begin_trial_now(m, reason);
 }
@@ -344,7 +346,7 @@ throttle_try(struct machine *m, const char *reason)
 /* Rate limit */
 
 static void
-set_limit(struct machine *m, double limit, const char *reason)
+set_limit(struct breaker_ctx *m, double limit, const char *reason)
 {
 	struct breaker *b = m->breaker;
 	double demand_rate = demand(m), share;
@@ -355,42 +357,43 @@ set_limit(struct machine *m, double limit, const char *reason)
 	else
 		share = 100 * limit / demand_rate;
 	if (b->stage != BREAKER_LIMIT)
-		b->calm_ns = m->input->tick_ns + PROPAGATION_S * NS_PER_S;
+		b->backlog_since_ns = m->input->tick_ns + PROPAGATION_S * NS_PER_S;
 	start_generation(m, BREAKER_LIMIT, limit, share,
 	    arena_printf(m->arena, "%s: admitting %.3g calls/s", reason, limit));
 }
 
 void
-throttle_limit(struct machine *m, const char *reason)
+throttle_limit(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
 	/* No goodput was recorded, so use the traffic before the circuit opened. */
-	if (b->next <= 0)
-		b->next = rounded((double)b->before / 1000);
-	b->top = MAX(b->top, b->next);
+	if (b->next_limit <= 0)
+		b->next_limit = rounded((double)b->rate_before / 1000);
+	b->peak_goodput = MAX(b->peak_goodput, b->next_limit);
 	/* Near the peak goodput, hold the limit for 10 s before raising it. */
 	b->grow_ns = m->input->tick_ns +
-	    (b->next < 0.9 * b->top ? 0 : 10) * NS_PER_S;
-	set_limit(m, b->next, reason);
+	    (b->next_limit < 0.9 * b->peak_goodput ? 0 : 10) * NS_PER_S;
+	set_limit(m, b->next_limit, reason);
 }
 
 /* Adjusts the share if the admitted rate deviates significantly from the limit.
  * Returns true if it did. */
 static bool
-adjust_share(struct machine *m)
+adjust_share(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 	int64_t now = tick_s(m);
-	int64_t from = MAX(b->turned_ns / NS_PER_S + PROPAGATION_S, now - 20);
+	int64_t from = MAX(b->share_changed_ns / NS_PER_S + PROPAGATION_S,
+	    now - 20);
 	double admitted, expected = b->limit * (double)(now - from);
 
 	if (now - from < 4)
 		return false;
-	admitted = (double)sum(m, flows(m)->word, from, now).let;
+	admitted = (double)sum(m, flows(m)->current, from, now).admitted;
 	if (fabs(admitted - expected) < 3 * sqrt(expected) + 0.02 * expected)
 		return false;
-	b->turned_ns = m->input->tick_ns;
+	b->share_changed_ns = m->input->tick_ns;
 	set_share(m, b->share * expected / MAX(admitted, 1),
 	    arena_printf(m->arena,
 		"share adjusted to demand: %.3g calls/s admitted, limit %.3g",
@@ -400,76 +403,77 @@ adjust_share(struct machine *m)
 
 /* Lowers the limit, which exceeds the dependency's capacity. */
 static void
-decrease_limit(struct machine *m, bool fails)
+decrease_limit(struct breaker_ctx *m, bool fails)
 {
 	struct breaker *b = m->breaker;
 
-	b->top = rounded(peak_goodput(m, 30));
-	b->better = 0;
-	b->worse += fails;
+	b->peak_goodput = rounded(peak_goodput(m, 30));
+	b->n_increases = 0;
+	b->n_decreases += fails;
 	b->grow_ns = m->input->tick_ns + (fails ? 8 : 30) * NS_PER_S;
-	b->calm_ns = m->input->tick_ns + (PROPAGATION_S + 4) * NS_PER_S;
-	set_limit(m, (fails ? 0.85 : 0.95) * b->top,
+	b->backlog_since_ns = m->input->tick_ns + (PROPAGATION_S + 4) * NS_PER_S;
+	set_limit(m, (fails ? 0.85 : 0.95) * b->peak_goodput,
 	    fails ? "calls fail" : "calls are queuing up");
 }
 
 static void
-increase_limit(struct machine *m)
+increase_limit(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
-	double step = 0.04 * (double)(1 << MIN(MAX((int)b->better - 2, 0), 4));
+	double step = 0.04 * (double)(1 << MIN(MAX((int)b->n_increases - 2, 0), 4));
 	double next = b->limit + MAX(b->limit * MIN(step, 0.5), 2);
 
-	b->worse = 0;
-	if (b->limit < 0.9 * b->top)
-		next = MIN(2 * b->limit + MIN_RATE, 0.95 * b->top);
+	b->n_decreases = 0;
+	if (b->limit < 0.9 * b->peak_goodput)
+		next = MIN(2 * b->limit + MIN_RATE, 0.95 * b->peak_goodput);
 	else
-		b->better = MIN(b->better + 1, 100);
+		b->n_increases = MIN(b->n_increases + 1, 100);
 	set_limit(m, next, "calls succeed");
 }
 
 /* Opens the circuit, because even the reduced load fails. */
 static void
-reopen(struct machine *m, struct signal_flow f, const char *reason)
+reopen(struct breaker_ctx *m, struct metric_flow f, const char *reason)
 {
-	m->breaker->was = rounded(failure_ratio(f));
-	machine_open(m, reason);
+	m->breaker->failures_before = rounded(failure_ratio(f));
+	breaker_open(m, reason);
 }
 
 /* Opens the circuit because the limit is far too high. The next limit is the
  * goodput that was sustained, and at least half of the current limit. */
 static void
-reopen_overloaded(struct machine *m, struct signal_flow f)
+reopen_overloaded(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
 	int64_t duration_s = tick_s(m) - b->since_ns / NS_PER_S;
 	double done = peak_goodput(m,
-	    (int)MIN(duration_s, (int64_t)SIGNAL_SECONDS));
+	    (int)MIN(duration_s, (int64_t)WINDOW_EXACT_S));
 
-	b->next = rounded(MAX(MIN(0.85 * done, 0.95 * b->limit), b->limit / 2));
-	if (b->top >= PEAK_UNKNOWN)
-		b->top = b->limit;
+	b->next_limit = rounded(MAX(MIN(0.85 * done, 0.95 * b->limit),
+	    b->limit / 2));
+	if (b->peak_goodput >= PEAK_UNKNOWN)
+		b->peak_goodput = b->limit;
 	reopen(m, f, "most calls fail");
 }
 
 /* Returns true if most calls are admitted regardless of the share: callers
  * ignore the circuit, or there is no more demand. */
 static bool
-is_limit_unused(const struct machine *m, struct signal_flow f)
+is_limit_unused(const struct breaker_ctx *m, struct metric_flow f)
 {
-	double calls = (double)(f.let + f.denied);
+	double calls = (double)(f.admitted + f.rejected);
 
-	return f.let != 0 &&
-	    (double)f.denied / calls <= (1 - m->breaker->share / 100) / 2;
+	return f.admitted != 0 &&
+	    (double)f.rejected / calls <= (1 - m->breaker->share / 100) / 2;
 }
 
 static void
-limit_tick(struct machine *m)
+limit_tick(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
-	int64_t now = tick_s(m), duration_s = now - b->word_ns / NS_PER_S;
+	int64_t now = tick_s(m), duration_s = now - b->limit_changed_ns / NS_PER_S;
 	int max_s = (int)MIN(MAX(now - limit_effective_s(m), 0), 30);
-	struct signal_flow f = sum_recent(m, flows(m)->word, MIN(max_s, 2),
+	struct metric_flow f = sum_recent(m, flows(m)->current, MIN(max_s, 2),
 	    max_s, MIN_CALLS, NULL), backlog;
 	bool fails = more_fail(m, f);
 
@@ -477,22 +481,26 @@ limit_tick(struct machine *m)
 		reopen_overloaded(m, f);
 		return;
 	}
-	if (fails && b->worse > 1) {
-		b->was = rounded(failure_ratio(f));
-		b->next = b->limit;
+	if (fails && b->n_decreases > 1) {
+		b->failures_before = rounded(failure_ratio(f));
+		b->next_limit = b->limit;
 		begin_trial_now(m, "calls still fail");
 		return;
 	}
 	/* Let the backlog drain first. */
-	if (duration_s < (b->better != 0 ? PROPAGATION_S + 3 : PROPAGATION_S + 4))
+	if (duration_s <
+	    (b->n_increases != 0 ? PROPAGATION_S + 3 : PROPAGATION_S + 4))
 		return;
-	backlog = sum(m, flows(m)->all, MAX(now - 15, b->calm_ns / NS_PER_S),
-	    now);
-	if (fails || (double)backlog.let - (double)backlog.ended > MAX(10, 0.02 *
-	    (double)sum(m, flows(m)->all, now - 4, now).let))
+	backlog = sum(m, flows(m)->all,
+	    MAX(now - 15, b->backlog_since_ns / NS_PER_S), now);
+	if (fails ||
+	    (double)backlog.admitted - (double)backlog.ended >
+		MAX(10,
+		    0.02 *
+			(double)sum(m, flows(m)->all, now - 4, now).admitted))
 		decrease_limit(m, fails);
 	else if (b->share >= 100 || is_limit_unused(m, backlog))
-		machine_close(m, "all calls fit");
+		breaker_close(m, "all calls fit");
 	else if (!adjust_share(m) && m->input->tick_ns >= b->grow_ns)
 		increase_limit(m);
 }
@@ -500,11 +508,11 @@ limit_tick(struct machine *m)
 /* Trial */
 
 static bool
-fewer_fail(struct machine *m)
+fewer_fail(struct breaker_ctx *m)
 {
 	for (int64_t from = tick_s(m) - 1; from >= limit_effective_s(m); from--)
 		if (log_likelihood_ratio(m,
-			sum(m, flows(m)->word, from, tick_s(m))) < -4)
+			sum(m, flows(m)->current, from, tick_s(m))) < -4)
 			return true;
 	return false;
 }
@@ -512,85 +520,91 @@ fewer_fail(struct machine *m)
 /* Admits all calls, because shedding is ineffective. The circuit stays
  * half-open if most calls fail. */
 static void
-mark_ineffective(struct machine *m, struct signal_flow f)
+mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
 	int64_t duration_s = TRIAL_BACKOFF_S;
 	const char *reason;
 
 	/* After a long healthy period this is a new incident. */
-	if (m->input->tick_ns - b->again_ns > TRIAL_BACKOFF_S * NS_PER_S)
+	if (m->input->tick_ns - b->next_trial_ns > TRIAL_BACKOFF_S * NS_PER_S)
 		b->trials = 0;
 	duration_s <<= MIN(b->trials, (unsigned)TRIAL_BACKOFF_DOUBLINGS);
 	b->trials++;
-	b->base = rounded(count(f) < MIN_CALLS ? b->was :
-						 MAX(b->was, failure_ratio(f)));
-	b->again_ns = m->input->tick_ns + duration_s * NS_PER_S;
+	b->failure_floor = rounded(count(f) < MIN_CALLS ?
+		b->failures_before :
+		MAX(b->failures_before, failure_ratio(f)));
+	b->next_trial_ns = m->input->tick_ns + duration_s * NS_PER_S;
 	reason = arena_printf(m->arena, "rejecting calls does not help: %.3g%% "
 	    "fail with %s, %.3g%% with all; next trial in %lld min",
 	    100 * failure_ratio(f), b->share <= 0 ? "a few probes" :
 	    arena_printf(m->arena, "%.3g%% of the calls", b->share),
-	    100 * b->was, (long long)(duration_s / 60));
-	if (count(f) < MIN_CALLS ? b->was >= 0.5 : most_fail(f, 0))
-		start_generation(m, BREAKER_VAIN, demand(m), 100, reason);
+	    100 * b->failures_before, (long long)(duration_s / 60));
+	if (count(f) < MIN_CALLS ? b->failures_before >= 0.5 : most_fail(f, 0))
+		start_generation(m, BREAKER_INEFFECTIVE, demand(m), 100, reason);
 	else
-		machine_close(m, reason);
-	m->ret->kept = "no_help";
-	m->ret->in_vain = true;
+		breaker_close(m, reason);
+	m->ret->limited_by = "no_help";
+	m->ret->shedding_ineffective = true;
 }
 
 static void
-end_trial(struct machine *m, struct signal_flow f)
+end_trial(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
 
 	if (count(f) < MIN_CALLS && log_likelihood_ratio(m, f) < 4)
-		machine_close(m, "too few calls for a conclusion");
+		breaker_close(m, "too few calls for a conclusion");
 	/* An improvement is more likely than not. Recording the trial as
 	 * ineffective would wrongly suppress the next one. */
 	else if (log_likelihood_ratio(m, f) < 0 && !most_fail(f, 0))
-		machine_close(m, arena_printf(m->arena, "the failure rate fell "
-		    "to %.3g%% from %.3g%%", 100 * failure_ratio(f), 100 * b->was));
+		breaker_close(m,
+		    arena_printf(m->arena,
+			"the failure rate fell "
+			"to %.3g%% from %.3g%%",
+			100 * failure_ratio(f), 100 * b->failures_before));
 	else
 		mark_ineffective(m, f);
 }
 
 /* Returns true if the dependency is working off a backlog, which delays newer calls. */
 static bool
-is_draining(struct machine *m)
+is_draining(struct breaker_ctx *m)
 {
-	struct signal_flow f = sum(m, flows(m)->all, tick_s(m) - 4, tick_s(m));
+	struct metric_flow f = sum(m, flows(m)->all, tick_s(m) - 4, tick_s(m));
 
-	return (double)f.ended > 1.1 * (double)f.let + 5;
+	return (double)f.ended > 1.1 * (double)f.admitted + 5;
 }
 
 bool
-throttle_doubt(struct machine *m, uint64_t ok, uint64_t failed)
+throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed)
 {
 	const struct breaker *b = m->breaker;
-	struct signal_flow f = { .good = ok, .answered = ok, .failed = failed };
+	struct metric_flow f = { .good = ok, .succeeded = ok, .failed = failed };
 
 	/* A trial cannot evaluate a verdict that failed calls did not cause. */
-	if (b->was <= 0 || (double)ok < count(f) / 10)
+	if (b->failures_before <= 0 || (double)ok < count(f) / 10)
 		return false;
 	/* If earlier rounds failed completely, the outage may be ending, which
 	 * a trial shows. */
-	if (b->worse == 0 && log_likelihood_ratio(m, f) >= 4 && !is_draining(m))
+	if (b->n_decreases == 0 && log_likelihood_ratio(m, f) >= 4 &&
+	    !is_draining(m))
 		mark_ineffective(m, f);
 	else
-		begin_trial(m, (double)ok / count(f) * MAX(b->next,
-		    (double)b->before / 1000), "some probes succeeded");
+		begin_trial(m, (double)ok / count(f) * MAX(b->next_limit,
+		    (double)b->rate_before / 1000), "some probes succeeded");
 	return true;
 }
 
 static void
-trial_tick(struct machine *m)
+trial_tick(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
-	int64_t now = tick_s(m), duration_s = now - b->word_ns / NS_PER_S;
-	struct signal_flow f = sum_recent(m, flows(m)->word, 1, 5, MIN_CALLS, NULL);
+	int64_t now = tick_s(m), duration_s = now - b->limit_changed_ns / NS_PER_S;
+	struct metric_flow f = sum_recent(m, flows(m)->current, 1, 5, MIN_CALLS,
+	    NULL);
 
-	if (almost_all_fail(f) || (b->was < 0.5 && most_fail(f, 2))) {
+	if (almost_all_fail(f) || (b->failures_before < 0.5 && most_fail(f, 2))) {
 		reopen(m, f, "most calls now fail");
 		return;
 	}
@@ -598,7 +612,7 @@ trial_tick(struct machine *m)
 		throttle_limit(m, "fewer calls fail");
 		return;
 	}
-	f = sum(m, flows(m)->word,
+	f = sum(m, flows(m)->current,
 	    MAX(limit_effective_s(m) + 1, now - TRIAL_MAX_S), now);
 	if (duration_s < TRIAL_MIN_S ||
 	    (log_likelihood_ratio(m, f) < 4 && duration_s < TRIAL_MAX_S))
@@ -612,25 +626,25 @@ trial_tick(struct machine *m)
 /* Admits all calls although most fail, until they recover or the failure ratio
  * changes. */
 static void
-ineffective_tick(struct machine *m)
+ineffective_tick(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
-	struct signal_flow now = sum_recent(m, flows(m)->word, BREAKER_SUDDEN_S, 30,
-	    100, NULL);
-	struct signal_flow all = sum(m, flows(m)->word, limit_effective_s(m),
+	struct metric_flow now = sum_recent(m, flows(m)->current,
+	    BREAKER_SUDDEN_S, 30, 100, NULL);
+	struct metric_flow all = sum(m, flows(m)->current, limit_effective_s(m),
 	    tick_s(m));
-	bool trial_due = m->input->tick_ns >= b->again_ns;
+	bool trial_due = m->input->tick_ns >= b->next_trial_ns;
 
-	m->ret->kept = "no_help";
+	m->ret->limited_by = "no_help";
 	if (almost_all_fail(now)) {
-		m->ret->kept = "";
+		m->ret->limited_by = "";
 		reopen(m, now, "almost all calls now fail");
 	} else if (count(now) >= MIN_CALLS && !most_fail(now, -2)) {
-		machine_close(m, "most calls succeed");
+		breaker_close(m, "most calls succeed");
 	} else if (trial_due || (more_fail(m, now) && more_fail(m, all))) {
-		m->ret->kept = "";
-		b->was = rounded(failure_ratio(now));
-		b->base = trial_due ? 0 : b->base;
+		m->ret->limited_by = "";
+		b->failures_before = rounded(failure_ratio(now));
+		b->failure_floor = trial_due ? 0 : b->failure_floor;
 		begin_trial_now(m,
 		    trial_due ? "the next trial is scheduled now" :
 				"more calls fail");
@@ -640,45 +654,46 @@ ineffective_tick(struct machine *m)
 /* Share set by the policy */
 
 void
-throttle_tell(struct machine *m, double share, const char *reason)
+throttle_apply_policy_share(struct breaker_ctx *m, double share, const char *reason)
 {
 	double demand_rate = demand(m);
 	double limit = MAX(share * demand_rate, min_probe_rate(demand_rate));
 
-	start_generation(m, BREAKER_TOLD, limit, 100 * limit / demand_rate,
+	start_generation(m, BREAKER_POLICY_SHARE, limit, 100 * limit / demand_rate,
 	    arena_printf(m->arena, "%s; the policy admits %.3g%%", reason,
 	    100 * share));
 }
 
 static void
-policy_share_tick(struct machine *m)
+policy_share_tick(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker_verdict verdict = { .open = false };
 	double demand_rate, share;
 
-	m->ret->asked = true;
-	m->ret->answer = in->judge(in->ctx, false, &verdict);
-	if (m->ret->answer == DECIDE_FAILED)
-		m->ret->kept = "failed";
-	if (m->ret->answer != DECIDE_NUMBER)
+	m->ret->evaluated = true;
+	m->ret->outcome = in->evaluate(in->ctx, false, &verdict);
+	if (m->ret->outcome == POLICY_FAILED)
+		m->ret->limited_by = "failed";
+	if (m->ret->outcome != POLICY_DEFINED)
 		return;
 	if (!verdict.open) {
-		machine_close(m, "the policy admits all calls");
+		breaker_close(m, "the policy admits all calls");
 		return;
 	}
 	if (!verdict.has_admit) {
-		machine_open(m, "the policy admits no calls");
+		breaker_open(m, "the policy admits no calls");
 		return;
 	}
 	demand_rate = demand(m);
 	share = 100 * MAX(verdict.admit, min_probe_rate(demand_rate) / demand_rate);
 	if (fabs(share - m->breaker->share) >= 1)
-		throttle_tell(m, verdict.admit, "the policy's share changed");
+		throttle_apply_policy_share(m, verdict.admit,
+		    "the policy's share changed");
 }
 
 void
-throttle_tick(struct machine *m)
+throttle_tick(struct breaker_ctx *m)
 {
 	if (!m->input->evidence.warm)
 		return;
@@ -689,10 +704,10 @@ throttle_tick(struct machine *m)
 	case BREAKER_LIMIT:
 		limit_tick(m);
 		break;
-	case BREAKER_VAIN:
+	case BREAKER_INEFFECTIVE:
 		ineffective_tick(m);
 		break;
-	case BREAKER_TOLD:
+	case BREAKER_POLICY_SHARE:
 		policy_share_tick(m);
 		break;
 	case BREAKER_PROBES:

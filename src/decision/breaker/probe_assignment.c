@@ -8,7 +8,7 @@
 
 /* FNV-1a, with a final mix so that every bit depends on every byte. */
 uint64_t
-decide_hash(struct str text, uint64_t seed)
+decision_hash(struct str text, uint64_t seed)
 {
 	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ rng_mix(seed);
 
@@ -44,7 +44,7 @@ by_agent(const void *a, const void *b)
 }
 
 size_t
-breaker_share(struct arena *arena, struct str key, uint64_t generation,
+breaker_assign_permits(struct arena *arena, struct str key, uint64_t generation,
     uint32_t n, const struct str *agents, size_t n_agents, size_t n_first,
     const struct breaker_permit **ret)
 {
@@ -54,7 +54,7 @@ breaker_share(struct arena *arena, struct str key, uint64_t generation,
 	struct ranked_agent *ranked = arena_array(arena, n_agents, sizeof(*ranked));
 	struct breaker_permit *permits = arena_array(arena, n_chosen,
 	    sizeof(*permits));
-	uint64_t seed = decide_hash(key, generation);
+	uint64_t seed = decision_hash(key, generation);
 
 	assert(n_first <= n_agents);
 	*ret = permits;
@@ -62,7 +62,7 @@ breaker_share(struct arena *arena, struct str key, uint64_t generation,
 		return 0;
 	for (size_t i = 0; i < n_agents; i++)
 		ranked[i] = (struct ranked_agent){ agents[i], i < n_first,
-			decide_hash(agents[i], seed) };
+			decision_hash(agents[i], seed) };
 	qsort(ranked, n_agents, sizeof(*ranked), by_rank);
 	for (size_t i = 0; i < n_chosen; i++)
 		permits[i] = (struct breaker_permit){ ranked[i].agent,
@@ -88,11 +88,11 @@ by_remainder(const void *a, const void *b)
 	return x->i < y->i ? -1 : x->i > y->i;
 }
 
-/* Counts are at most SIGNAL_COUNT_MAX per second and `n` is bounded, so no
+/* Counts are at most METRIC_COUNT_MAX per second and `n` is bounded, so no
  * product overflows. */
 size_t
 breaker_apportion(struct arena *arena, uint64_t n,
-    const struct signal_share *shares, size_t n_shares,
+    const struct window_share *shares, size_t n_shares,
     const struct breaker_permit **ret)
 {
 	struct breaker_permit *permits = arena_array(arena, n_shares,

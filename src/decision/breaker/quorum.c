@@ -6,7 +6,7 @@
 #include "decision/internal.h"
 
 struct voter {
-	const struct signal_share *share;
+	const struct window_share *share;
 	uint64_t rank;
 };
 
@@ -23,18 +23,18 @@ voter_by_rank(const void *a, const void *b)
 /* Returns the agents that made calls. Above BREAKER_VOTERS_MAX it returns a
  * deterministic sample that changes with each opening. */
 static size_t
-voters_get(struct machine *m, struct voter **ret)
+voters_get(struct breaker_ctx *m, struct voter **ret)
 {
 	const struct breaker_input *in = m->input;
-	const struct signal_share *shares;
+	const struct window_share *shares;
 	size_t n_shares = in->voters(in->ctx, &shares), n = 0;
 	struct voter *voters = arena_array(m->arena, n_shares, sizeof(*voters));
-	uint64_t seed = decide_hash(in->key, m->breaker->opens);
+	uint64_t seed = decision_hash(in->key, m->breaker->opens);
 
 	for (size_t i = 0; i < n_shares; i++)
 		if (shares[i].requests != 0)
 			voters[n++] = (struct voter){ &shares[i],
-				decide_hash(shares[i].agent, seed) };
+				decision_hash(shares[i].agent, seed) };
 	*ret = voters;
 	if (n <= BREAKER_VOTERS_MAX)
 		return n;
@@ -46,17 +46,17 @@ voters_get(struct machine *m, struct voter **ret)
  * the most failures. At low traffic, a single failure on a healthy agent gives
  * the same ratio as a faulty agent, so votes alone cannot distinguish them. */
 static bool
-holds_without_worst(struct machine *m, const struct voter *voters, size_t n)
+holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 {
 	const struct breaker_input *in = m->input;
-	struct signal_share rest = { 0 };
+	struct window_share rest = { 0 };
 	size_t worst = 0;
 
 	if (n < 2)
 		return true;
 	for (size_t i = 0; i < n; i++) {
-		const struct signal_share *share = voters[i].share;
-		const struct signal_share *worst_share = voters[worst].share;
+		const struct window_share *share = voters[i].share;
+		const struct window_share *worst_share = voters[worst].share;
 
 		if (share->errors + share->slow >
 		    worst_share->errors + worst_share->slow)
@@ -78,7 +78,7 @@ holds_without_worst(struct machine *m, const struct voter *voters, size_t n)
 }
 
 bool
-quorum_agrees(struct machine *m, const char **ret_reason)
+quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
@@ -87,7 +87,7 @@ quorum_agrees(struct machine *m, const char **ret_reason)
 	struct voter *voters;
 	size_t n = voters_get(m, &voters), agreed = 0, n_expected, required;
 
-	n_expected = MAX((size_t)in->bound, n);
+	n_expected = MAX((size_t)in->expected_agents, n);
 	required = MAX((n * (size_t)s->quorum_percent + 99) / 100, (size_t)2);
 	required = MIN(required, n_expected);
 	for (size_t i = 0;

@@ -24,8 +24,8 @@ breaker_effective(enum breaker_mode mode, enum row_state state)
 {
 	const enum row_state effective[] = {
 		[BREAKER_AUTO] = state,
-		[BREAKER_HELD_OPEN] = ROW_OPEN,
-		[BREAKER_HELD_CLOSED] = ROW_CLOSED,
+		[BREAKER_FORCED_OPEN] = ROW_OPEN,
+		[BREAKER_FORCED_CLOSED] = ROW_CLOSED,
 		[BREAKER_SHADOW] = ROW_CLOSED,
 	};
 
@@ -37,7 +37,7 @@ breaker_effective(enum breaker_mode mode, enum row_state state)
 enum { DEFAULT_MAX_OPEN_MS = 60000, OUTAGE_DIVISOR = 30 };
 
 int64_t
-breaker_longest_ms(const struct breaker_settings *settings)
+breaker_max_open_ms(const struct breaker_settings *settings)
 {
 	return settings->max_open_ms != 0 ? settings->max_open_ms :
 	    MAX(settings->open_ms, (int64_t)DEFAULT_MAX_OPEN_MS);
@@ -47,14 +47,14 @@ int64_t
 breaker_open_ns(const struct breaker_settings *settings, struct str key,
     uint64_t opens, unsigned level)
 {
-	int64_t max_ns = breaker_longest_ms(settings) * NS_PER_MS;
+	int64_t max_ns = breaker_max_open_ms(settings) * NS_PER_MS;
 	int64_t ns = settings->open_ms * NS_PER_MS, spread, jitter;
 
 	for (; level > 0 && ns < max_ns; level--)
 		ns *= 2;
 	ns = MIN(ns, max_ns);
 	spread = ns / 100 * settings->jitter;
-	jitter = (int64_t)(decide_hash(key, opens) % (uint64_t)(2 * spread + 1)) -
+	jitter = (int64_t)(decision_hash(key, opens) % (uint64_t)(2 * spread + 1)) -
 	    spread;
 	return MIN(ns + jitter, max_ns);
 }
@@ -64,7 +64,7 @@ breaker_open_ns(const struct breaker_settings *settings, struct str key,
  * outage so far: a one-minute outage is probed every few seconds, and a one-day
  * outage once a minute. */
 static int64_t
-open_ns(const struct machine *m, bool first)
+open_ns(const struct breaker_ctx *m, bool first)
 {
 	const struct breaker_settings *s = m->input->settings;
 	const struct breaker *b = m->breaker;
@@ -75,11 +75,11 @@ open_ns(const struct machine *m, bool first)
 	if (s->max_open_ms != 0)
 		return ns;
 	return MIN(MAX(ns, (m->input->tick_ns - b->down_ns) / OUTAGE_DIVISOR),
-	    breaker_longest_ms(s) * NS_PER_MS);
+	    breaker_max_open_ms(s) * NS_PER_MS);
 }
 
 void
-machine_open(struct machine *m, const char *reason)
+breaker_open(struct breaker_ctx *m, const char *reason)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
@@ -90,9 +90,9 @@ machine_open(struct machine *m, const char *reason)
 	if (b->state != ROW_HALF_OPEN || b->stage != BREAKER_PROBES ||
 	    b->down_ns == 0) {
 		b->down_ns = in->tick_ns;
-		b->worse = 0;
+		b->n_decreases = 0;
 	} else {
-		b->worse = MIN(b->worse + 1, 1000);
+		b->n_decreases = MIN(b->n_decreases + 1, 1000);
 	}
 	b->opens++;
 	b->step = 0;
@@ -106,7 +106,7 @@ machine_open(struct machine *m, const char *reason)
 	b->since_ns = in->tick_ns;
 	b->open_until_ns = in->tick_ns + ns;
 	b->carried = 0;
-	b->asked_ns = 0;
+	b->demand_ns = 0;
 	m->ret->changed = true;
 	m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", reason,
 	    (double)ns / (double)NS_PER_S);
@@ -115,7 +115,7 @@ machine_open(struct machine *m, const char *reason)
 }
 
 void
-machine_close(struct machine *m, const char *reason)
+breaker_close(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
@@ -123,11 +123,11 @@ machine_close(struct machine *m, const char *reason)
 	b->stage = BREAKER_PROBES;
 	b->share = 0;
 	b->step = 0;
-	b->before = 0;
+	b->rate_before = 0;
 	b->since_ns = m->input->tick_ns;
 	b->open_until_ns = 0;
 	b->carried = 0;
-	b->asked_ns = 0;
+	b->demand_ns = 0;
 	m->ret->changed = true;
 	m->ret->reason = reason;
 	TRACE(m, "closed");
@@ -136,9 +136,9 @@ machine_close(struct machine *m, const char *reason)
 /* The closed state */
 
 static bool
-has_evidence(struct machine *m)
+has_evidence(struct breaker_ctx *m)
 {
-	const struct decide_evidence *e = &m->input->evidence;
+	const struct decision_evidence *e = &m->input->evidence;
 	const struct breaker_settings *s = m->input->settings;
 
 	/* A few calls are enough evidence if all of them failed. */
@@ -146,59 +146,59 @@ has_evidence(struct machine *m)
 	    e->coverage * 100 >= (double)s->min_coverage &&
 	    (e->samples >= (uint64_t)s->min_volume ||
 	    (s->consecutive_failures != 0 &&
-	    m->input->in_a_row >= (uint64_t)s->consecutive_failures));
+	    m->input->consecutive_failures >= (uint64_t)s->consecutive_failures));
 }
 
 /* Returns true if the policy wants to open the circuit. A long window dilutes
  * an outage that has just begun, so the last seconds are evaluated as well if
  * most of their calls failed. */
 static bool
-policy_wants_open(struct machine *m, struct breaker_verdict *verdict,
+policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict,
     bool *ret_sudden)
 {
 	const struct breaker_input *in = m->input;
 
-	m->ret->asked = true;
+	m->ret->evaluated = true;
 	*ret_sudden = false;
-	m->ret->answer = in->judge(in->ctx, false, verdict);
-	if (m->ret->answer == DECIDE_NUMBER && !verdict->open && in->bad != 0 &&
-	    throttle_sudden(m)) {
+	m->ret->outcome = in->evaluate(in->ctx, false, verdict);
+	if (m->ret->outcome == POLICY_DEFINED && !verdict->open && in->bad != 0 &&
+	    throttle_is_sudden_outage(m)) {
 		*ret_sudden = true;
-		m->ret->answer = in->judge(in->ctx, true, verdict);
+		m->ret->outcome = in->evaluate(in->ctx, true, verdict);
 	}
-	if (m->ret->answer == DECIDE_FAILED)
-		m->ret->kept = "failed";
-	return m->ret->answer == DECIDE_NUMBER && verdict->open;
+	if (m->ret->outcome == POLICY_FAILED)
+		m->ret->limited_by = "failed";
+	return m->ret->outcome == POLICY_DEFINED && verdict->open;
 }
 
 static void
-trip(struct machine *m, const char *reason)
+trip(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 	int64_t decay = (m->input->tick_ns - b->since_ns) /
 	    (m->input->settings->decay_s * NS_PER_S);
 
 	b->level = decay >= (int64_t)b->level ? 0 : b->level - (unsigned)decay;
-	machine_open(m, reason);
+	breaker_open(m, reason);
 }
 
 static void
-closed_tick(struct machine *m)
+closed_tick(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 	struct breaker_verdict verdict = { .open = false };
-	enum throttle_way action = THROTTLE_OPEN;
+	enum throttle_action action = THROTTLE_OPEN;
 	const char *reason;
 	bool sudden;
 
-	if (b->again_ns != 0 && in->tick_ns >= b->again_ns)
-		b->base = 0;
-	if (b->base > 0)
-		m->ret->kept = "no_help";
+	if (b->next_trial_ns != 0 && in->tick_ns >= b->next_trial_ns)
+		b->failure_floor = 0;
+	if (b->failure_floor > 0)
+		m->ret->limited_by = "no_help";
 	if (!has_evidence(m)) {
-		if (b->base == 0 && in->evidence.samples != 0)
-			m->ret->kept = "evidence";
+		if (b->failure_floor == 0 && in->evidence.samples != 0)
+			m->ret->limited_by = "evidence";
 		return;
 	}
 	if (!policy_wants_open(m, &verdict, &sudden))
@@ -206,19 +206,19 @@ closed_tick(struct machine *m)
 	TRACE(m, "policy open (%llu calls)",
 	    (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
-	if (!verdict.has_admit && !in->apart)
+	if (!verdict.has_admit && !in->per_instance)
 		action = throttle_choose(m, sudden);
-	if (action == THROTTLE_IN_VAIN || action == THROTTLE_WAIT)
+	if (action == THROTTLE_INEFFECTIVE || action == THROTTLE_WAIT)
 		return;
 	if (!quorum_agrees(m, &reason)) {
-		m->ret->kept = "quorum";
+		m->ret->limited_by = "quorum";
 		return;
 	}
-	throttle_remember(m);
+	throttle_record_goodput(m);
 	if (verdict.has_admit)
-		throttle_tell(m, verdict.admit, reason);
-	else if (action == THROTTLE_TRY)
-		throttle_try(m, reason);
+		throttle_apply_policy_share(m, verdict.admit, reason);
+	else if (action == THROTTLE_TRIAL)
+		throttle_start_trial(m, reason);
 	else
 		trip(m, reason);
 }
@@ -229,37 +229,37 @@ closed_tick(struct machine *m)
  * limits would measure nothing. The circuit records its first transition, and
  * closes when the policy no longer wants it open. */
 static void
-shadow_tick(struct machine *m)
+shadow_tick(struct breaker_ctx *m)
 {
-	const struct decide_evidence *e = &m->input->evidence;
+	const struct decision_evidence *e = &m->input->evidence;
 	struct breaker_verdict verdict = { .open = false };
 	bool sudden;
 
 	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm &&
 	    e->samples != 0 && !policy_wants_open(m, &verdict, &sudden) &&
-	    m->ret->answer == DECIDE_NUMBER)
-		machine_close(m, "calls succeed again");
+	    m->ret->outcome == POLICY_DEFINED)
+		breaker_close(m, "calls succeed again");
 }
 
 /* Handles the end of a forced-closed override. The earlier state is not
  * restored, because the calls admitted since then are better evidence. */
 static void
-on_override_end(struct machine *m)
+on_override_end(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 
-	machine_close(m, "the override ended; evaluating the calls admitted "
+	breaker_close(m, "the override ended; evaluating the calls admitted "
 	    "while it was forced closed");
-	b->since_ns = b->held_ns;
-	b->held_ns = 0;
+	b->since_ns = b->forced_closed_ns;
+	b->forced_closed_ns = 0;
 }
 
 static void
-state_tick(struct machine *m)
+state_tick(struct breaker_ctx *m)
 {
 	const struct breaker *b = m->breaker;
 
-	if (b->held_ns != 0)
+	if (b->forced_closed_ns != 0)
 		on_override_end(m);
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
@@ -275,21 +275,21 @@ void
 breaker_decide(struct arena *arena, const struct breaker_input *input,
     struct breaker *breaker, struct breaker_decision *ret)
 {
-	struct machine m = { .arena = arena, .input = input,
+	struct breaker_ctx m = { .arena = arena, .input = input,
 		.breaker = breaker, .ret = ret };
 
-	*ret = (struct breaker_decision){ .answer = DECIDE_UNDEFINED,
-		.kept = "", .reason = "" };
-	if (breaker->mode == BREAKER_HELD_CLOSED && breaker->held_ns == 0 &&
-	    breaker->state != ROW_CLOSED)
-		breaker->held_ns = input->tick_ns;
-	if (breaker->mode == BREAKER_HELD_OPEN ||
-	    breaker->mode == BREAKER_HELD_CLOSED)
+	*ret = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
+		.limited_by = "", .reason = "" };
+	if (breaker->mode == BREAKER_FORCED_CLOSED &&
+	    breaker->forced_closed_ns == 0 && breaker->state != ROW_CLOSED)
+		breaker->forced_closed_ns = input->tick_ns;
+	if (breaker->mode == BREAKER_FORCED_OPEN ||
+	    breaker->mode == BREAKER_FORCED_CLOSED)
 		return;
 	if (!input->local)
 		state_tick(&m);
 	else if (breaker->state != ROW_CLOSED)
-		machine_close(&m, "each agent runs a local breaker");
+		breaker_close(&m, "each agent runs a local breaker");
 	ret->trace = m.trace.items;
 	ret->n_trace = m.trace.n;
 }

@@ -220,7 +220,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 
 	/* Keys are added in sorted order, which makes the final sort cheap. */
 	add_u64(&builder, "activation", m->activation);
-	add_u64(&builder, "blind", (uint64_t)m->blind_ns);
+	add_u64(&builder, "blind", (uint64_t)m->no_evidence_ns);
 	if (m->cause[0] != '\0')
 		add(&builder, "cause",
 		    value_string_c(arena_strdup(arena, m->cause)));
@@ -229,9 +229,9 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_events(&builder, "downs", m->downs, m->n_downs);
 	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
-	add_u64(&builder, "given_up", m->given_up);
+	add_u64(&builder, "given_up", m->n_abandoned);
 	add_history(&builder, m);
-	if (m->asked)
+	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
@@ -258,7 +258,7 @@ lists_read(struct value map, struct scale_memory *m)
 	list = get_list(map, "history");
 	while (m->n_history < SCALE_HISTORY_MAX &&
 	    history_row(list, m->n_history, 3, row))
-		m->history[m->n_history++] = (struct scale_past){ row[0],
+		m->history[m->n_history++] = (struct scale_history_entry){ row[0],
 			(uint32_t)row[1], (uint32_t)row[2] };
 	m->n_ups = events_read(get_list(map, "ups"), m->ups);
 	m->n_downs = events_read(get_list(map, "downs"), m->downs);
@@ -295,15 +295,15 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->used = true;
 	ret->activation = get_u64(map, "activation");
 	v = value_object_find(map, "last");
-	ret->asked = v != NULL;
+	ret->has_last = v != NULL;
 	ret->last = (uint32_t)number(v, SCALE_REPLICAS_MAX);
 	ret->scaled_ns = get_int(map, "scaled", INT64_MAX);
 	ret->progress_ns = get_int(map, "progress_at", INT64_MAX);
 	ret->progress = (uint32_t)get_int(map, "progress", UINT32_MAX);
 	ret->start_ns = get_int(map, "start", INT64_MAX);
 	ret->ready = (uint32_t)get_int(map, "ready", UINT32_MAX);
-	ret->given_up = (uint32_t)get_int(map, "given_up", UINT32_MAX);
-	ret->blind_ns = get_int(map, "blind", INT64_MAX);
+	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
+	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);
 	ret->up_bits = (uint32_t)get_int(map, "up_bits", UINT32_MAX);
 	ret->down_bits = (uint32_t)get_int(map, "down_bits", UINT32_MAX);
@@ -325,27 +325,27 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 
 /* X(key, member, maximum): the persisted integers of a breaker. */
 #define BREAKER_NUMBERS(X) \
-	X("asked", asked_ns, INT64_MAX) \
-	X("better", better, 1000) \
+	X("asked", demand_ns, INT64_MAX) \
+	X("better", n_increases, 1000) \
 	X("down", down_ns, INT64_MAX) \
 	X("level", level, BREAKER_LEVEL_MAX) \
-	X("stage", stage, BREAKER_VAIN) \
+	X("stage", stage, BREAKER_INEFFECTIVE) \
 	X("step", step, UINT32_MAX) \
 	X("trials", trials, 1000) \
-	X("worse", worse, 1000) \
-	X("again", again_ns, INT64_MAX) \
-	X("calm", calm_ns, INT64_MAX) \
+	X("worse", n_decreases, 1000) \
+	X("again", next_trial_ns, INT64_MAX) \
+	X("calm", backlog_since_ns, INT64_MAX) \
 	X("hold", grow_ns, INT64_MAX) \
-	X("held", held_ns, INT64_MAX) \
-	X("turned", turned_ns, INT64_MAX) \
-	X("word", word_ns, INT64_MAX)
+	X("held", forced_closed_ns, INT64_MAX) \
+	X("turned", share_changed_ns, INT64_MAX) \
+	X("word", limit_changed_ns, INT64_MAX)
 #define BREAKER_RATES(X) \
 	X("share", share) \
 	X("limit", limit) \
-	X("next", next) \
-	X("top", top) \
-	X("was", was) \
-	X("base", base)
+	X("next", next_limit) \
+	X("top", peak_goodput) \
+	X("was", failures_before) \
+	X("base", failure_floor)
 
 static void
 add_rate(struct builder *builder, const char *key, double d)
@@ -360,7 +360,7 @@ get_rate(struct value map, const char *key)
 	const struct value *v = value_object_find(map, key);
 	double d = v != NULL && value_is_number(*v) ? value_to_double(*v) : 0;
 
-	return d > 0 && d <= (double)SIGNAL_COUNT_MAX ? d : 0;
+	return d > 0 && d <= (double)METRIC_COUNT_MAX ? d : 0;
 }
 
 struct value
@@ -370,7 +370,7 @@ breaker_memory_value(struct arena *arena, const struct breaker *b)
 
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
 	add_u64(&builder, "carried", b->carried);
-	add_u64(&builder, "before", b->before);
+	add_u64(&builder, "before", b->rate_before);
 #define X(name, member, max) add_u64(&builder, name, (uint64_t)b->member);
 	BREAKER_NUMBERS(X)
 #undef X
@@ -394,7 +394,7 @@ breaker_memory_read(struct value map, struct breaker *b, struct diag *diag)
 	if (e != OK)
 		return e;
 	b->carried = get_u64(map, "carried");
-	b->before = get_u64(map, "before");
+	b->rate_before = get_u64(map, "before");
 #define X(name, member, max) b->member = get_int(map, name, max);
 	BREAKER_NUMBERS(X)
 #undef X

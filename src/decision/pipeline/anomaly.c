@@ -16,7 +16,7 @@ baseline_hour(const struct object *object)
 }
 
 static const char *
-describe_baseline(const struct targeting *d, const struct usual_band *band)
+describe_baseline(const struct target_ctx *d, const struct baseline_band *band)
 {
 	struct arena *arena = d->object.arena;
 
@@ -31,45 +31,47 @@ describe_baseline(const struct targeting *d, const struct usual_band *band)
 /* Describes the candidate version's decision if it is far from `desired`;
  * otherwise returns NULL. */
 static const char *
-describe_divergence(const struct targeting *d, uint32_t desired, bool was_divergent)
+describe_divergence(const struct target_ctx *d, uint32_t desired,
+    bool was_divergent)
 {
-	const struct pipeline_beside *shadow = d->object.tick->beside;
-	struct usual_band candidate;
+	const struct pipeline_shadow *shadow = d->object.tick->shadow;
+	struct baseline_band candidate;
 
-	if (shadow == NULL || !shadow->asked ||
-	    shadow->aside.failure != PIPELINE_GOOD)
+	if (shadow == NULL || !shadow->evaluated ||
+	    shadow->candidate_result.failure != PIPELINE_OK)
 		return NULL;
-	candidate.low = candidate.high = shadow->aside.desired;
-	return !usual_is_far(&candidate, desired, d->settings.anomaly_threshold_percent,
-		   was_divergent) ?
+	candidate.low = candidate.high = shadow->candidate_result.desired;
+	return !baseline_is_anomalous(&candidate, desired,
+		   d->settings.anomaly_threshold_percent, was_divergent) ?
 	    NULL :
 	    arena_printf(d->object.arena, "version %llu would decide %u",
 		(unsigned long long)shadow->active.version,
-		shadow->aside.desired);
+		shadow->candidate_result.desired);
 }
 
 void
-target_mark(struct targeting *d, uint32_t desired)
+target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 {
 	const struct object *object = &d->object;
 	struct str baseline = object->target->usual, updated;
 	int64_t hour = baseline_hour(object);
-	struct usual_band band = usual_at(baseline, hour);
+	struct baseline_band band = baseline_at(baseline, hour);
 
 	row_status_read(object->status, &d->before);
 	/* An override is intentional, so it is not anomalous and does not enter
 	 * the baseline. */
-	if (object->hold != NULL)
+	if (object->override != NULL)
 		return;
 	if (band.days >= d->settings.anomaly_min_days &&
-	    usual_is_far(&band, desired, d->settings.anomaly_threshold_percent,
+	    baseline_is_anomalous(&band, desired,
+		d->settings.anomaly_threshold_percent,
 		d->before.unusual.len != 0))
-		d->unusual = describe_baseline(d, &band);
-	d->contested = describe_divergence(d, desired,
+		d->anomaly = describe_baseline(d, &band);
+	d->candidate_divergence = describe_divergence(d, desired,
 	    d->before.contested.len != 0);
-	if (!object->tick->keeps_usual)
+	if (!object->tick->store_baselines)
 		return;
-	updated = usual_add(object->arena, baseline, hour, desired);
+	updated = baseline_add(object->arena, baseline, hour, desired);
 	if (updated.p != baseline.p)
-		d->usual = value_string(updated);
+		d->baseline = value_string(updated);
 }

@@ -18,61 +18,62 @@ enum {
 
 /* Callbacks of the state machine */
 
-static enum decide_answer
+static enum policy_outcome
 evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
-	struct deciding *d = ctx;
-	struct signal_stats *last;
+	struct circuit_ctx *d = ctx;
+	struct window_stats *last;
 
 	if (d->object.failure == PIPELINE_BAD_SPEC)
-		return DECIDE_FAILED;
-	d->judged = &d->stats;
+		return POLICY_FAILED;
+	d->evaluated = &d->stats;
 	if (sudden) {
 		last = arena_alloc(d->object.arena, sizeof(*last));
-		fleet_read(d->object.tick->fleet, d->signal, BREAKER_SUDDEN_S,
-		    object_tick_s(&d->object), last);
-		instances_leave_out(d, BREAKER_SUDDEN_S, last);
-		d->judged = last;
+		window_store_read(d->object.tick->fleet, d->metric_key,
+		    BREAKER_SUDDEN_S, object_tick_s(&d->object), last);
+		outliers_subtract(d, BREAKER_SUDDEN_S, last);
+		d->evaluated = last;
 	}
-	return ask_circuit(&d->object,
-	    input_circuit(&d->object, d->judged, d->run, &d->breaker), ret);
+	return evaluate_circuit_policy(&d->object,
+	    input_circuit(&d->object, d->evaluated, d->streak, &d->breaker), ret);
 }
 
 static size_t
-voters(void *ctx, const struct signal_share **ret_shares)
+voters(void *ctx, const struct window_share **ret_shares)
 {
-	struct deciding *d = ctx;
-	struct signal_share *shares = arena_array(d->object.arena,
+	struct circuit_ctx *d = ctx;
+	struct window_share *shares = arena_array(d->object.arena,
 	    circuit_agents_max(d), sizeof(*shares));
 
 	*ret_shares = shares;
-	return fleet_shares(d->object.tick->fleet, d->signal,
-	    d->judged->window_s, object_tick_s(&d->object), shares,
+	return window_store_shares(d->object.tick->fleet, d->metric_key,
+	    d->evaluated->window_s, object_tick_s(&d->object), shares,
 	    circuit_agents_max(d));
 }
 
 /* Returns the generation as agents report it. */
 static uint64_t
-reported_generation(const struct deciding *d)
+reported_generation(const struct circuit_ctx *d)
 {
 	return d->breaker.generation +
-	    (d->object.instance.len != 0 ? SIGNAL_INSTANCE : 0);
+	    (d->object.instance.len != 0 ? METRIC_INSTANCE_GEN_MIN : 0);
 }
 
 static const struct breaker_flows *
 flows(void *ctx)
 {
-	struct deciding *d = ctx;
-	const struct fleet *fleet = d->object.tick->fleet;
+	struct circuit_ctx *d = ctx;
+	const struct window_store *fleet = d->object.tick->fleet;
 	int64_t at_s = object_tick_s(&d->object);
 	struct breaker_flows *ret = arena_zalloc(d->object.arena, sizeof(*ret));
 
-	if (at_s < SIGNAL_SECONDS)
+	if (at_s < WINDOW_EXACT_S)
 		return ret;
-	fleet_flow(fleet, d->signal, 0, at_s - SIGNAL_SECONDS, at_s, ret->all);
-	fleet_flow(fleet, d->signal, reported_generation(d),
-	    at_s - SIGNAL_SECONDS, at_s, ret->word);
-	instances_flow_out(d, ret->all);
+	window_store_flow(fleet, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
+	    ret->all);
+	window_store_flow(fleet, d->metric_key, reported_generation(d),
+	    at_s - WINDOW_EXACT_S, at_s, ret->current);
+	outliers_subtract_flows(d, ret->all);
 	return ret;
 }
 
@@ -82,15 +83,18 @@ flows(void *ctx)
  * Percentiles are not stored per agent, so they are absent unless the share
  * covers all calls. */
 static bool
-agrees(void *ctx, const struct signal_share *share)
+agrees(void *ctx, const struct window_share *share)
 {
-	struct deciding *d = ctx;
-	const struct signal_stats *set = d->judged;
-	struct signal_stats agent_stats = { .known = true,
-		.window_s = set->window_s, .known_s = set->known_s,
-		.coverage = set->coverage, .agents_now = 1, .agents_seen = 1 };
+	struct circuit_ctx *d = ctx;
+	const struct window_stats *set = d->evaluated;
+	struct window_stats agent_stats = { .known = true,
+		.window_s = set->window_s,
+		.known_s = set->known_s,
+		.coverage = set->coverage,
+		.agents_active = 1,
+		.agents_expected = 1 };
 	struct object scratch = d->object;
-	uint64_t streak = share->errors == 0 ? 0 : d->run;
+	uint64_t streak = share->errors == 0 ? 0 : d->streak;
 	struct breaker_verdict verdict;
 
 	if (share->requests == set->sums.requests)
@@ -100,13 +104,15 @@ agrees(void *ctx, const struct signal_share *share)
 	agent_stats.sums.slow = share->slow;
 	agent_stats.sums.rejected = share->rejected;
 	if (share->agent.len != 0)
-		streak = circuit_run_of(d, share->agent);
-	return ask_circuit(&scratch, input_circuit(&scratch, &agent_stats, streak,
-	    &d->breaker), &verdict) == DECIDE_NUMBER && verdict.open;
+		streak = circuit_agent_streak(d, share->agent);
+	return evaluate_circuit_policy(&scratch,
+		   input_circuit(&scratch, &agent_stats, streak, &d->breaker),
+		   &verdict) == POLICY_DEFINED &&
+	    verdict.open;
 }
 
 static bool
-has_calls(const struct signal_share *shares, size_t n, struct str agent)
+has_calls(const struct window_share *shares, size_t n, struct str agent)
 {
 	size_t low = 0, high = n;
 
@@ -129,17 +135,18 @@ has_calls(const struct signal_share *shares, size_t n, struct str agent)
 static size_t
 agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 {
-	struct deciding *d = ctx;
-	const struct fleet *fleet = d->object.tick->fleet;
+	struct circuit_ctx *d = ctx;
+	const struct window_store *fleet = d->object.tick->fleet;
 	int64_t at_s = object_tick_s(&d->object);
 	size_t max = circuit_agents_max(d), n, n_shares, i, k = 0;
 	struct arena *arena = d->object.arena;
 	struct str *names = arena_array(arena, max, sizeof(*names));
 	struct str *sorted = arena_array(arena, max, sizeof(*sorted));
-	struct signal_share *shares = arena_array(arena, max, sizeof(*shares));
+	struct window_share *shares = arena_array(arena, max, sizeof(*shares));
 
-	n = fleet_agents(fleet, d->signal, at_s, names, max);
-	n_shares = fleet_shares(fleet, d->signal, DEMAND_S, at_s, shares, max);
+	n = window_store_agents(fleet, d->metric_key, at_s, names, max);
+	n_shares = window_store_shares(fleet, d->metric_key, DEMAND_S, at_s,
+	    shares, max);
 	for (i = 0; i < n; i++)
 		if (has_calls(shares, n_shares, names[i]))
 			sorted[k++] = names[i];
@@ -153,24 +160,24 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 
 /* Returns each agent's recent demand, which includes its rejected calls. */
 static size_t
-demands(void *ctx, const struct signal_share **ret_shares,
+demands(void *ctx, const struct window_share **ret_shares,
     unsigned *ret_seconds)
 {
-	struct deciding *d = ctx;
+	struct circuit_ctx *d = ctx;
 	size_t max = circuit_agents_max(d);
-	struct signal_share *shares = arena_array(d->object.arena, max,
+	struct window_share *shares = arena_array(d->object.arena, max,
 	    sizeof(*shares));
 
 	*ret_shares = shares;
 	*ret_seconds = DEMAND_S;
-	return fleet_shares(d->object.tick->fleet, d->signal, DEMAND_S,
+	return window_store_shares(d->object.tick->fleet, d->metric_key, DEMAND_S,
 	    object_tick_s(&d->object), shares, max);
 }
 
 /* Reading state and metrics */
 
 static enum err
-breaker_read(struct deciding *d, struct diag *diag)
+breaker_read(struct circuit_ctx *d, struct diag *diag)
 {
 	const struct row_breaker_state *state = &d->state;
 	const struct row_circuit *row = d->object.circuit;
@@ -178,7 +185,7 @@ breaker_read(struct deciding *d, struct diag *diag)
 
 	b->state = state->state;
 	b->mode = circuit_mode(row);
-	if (d->object.ended != NULL)
+	if (d->object.override_ended != NULL)
 		b->mode = row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW :
 		    BREAKER_AUTO;
 	/* A zone without stored state is as old as the circuit. */
@@ -192,17 +199,17 @@ breaker_read(struct deciding *d, struct diag *diag)
 /* Counts the probe outcomes of this generation. An agent's outcomes are capped
  * at its permits, and failures count first. */
 static void
-probes_read(struct deciding *d)
+probes_read(struct circuit_ctx *d)
 {
 	const struct object *object = &d->object;
 	struct value permits = d->state.permits.agents;
 	int64_t at_s = object_tick_s(object);
 	size_t max = circuit_agents_max(d), n, i;
-	struct signal_probes *probes = arena_array(object->arena, max,
+	struct window_probes *probes = arena_array(object->arena, max,
 	    sizeof(*probes));
 
-	n = fleet_probes(object->tick->fleet, d->signal, reported_generation(d),
-	    at_s - SIGNAL_SECONDS, at_s, probes, max);
+	n = window_store_probes(object->tick->fleet, d->metric_key,
+	    reported_generation(d), at_s - WINDOW_EXACT_S, at_s, probes, max);
 	for (i = 0; i < n; i++) {
 		const struct value *v = permits.tag == VALUE_OBJECT ?
 		    value_object_get(permits, value_string(probes[i].agent)) :
@@ -220,24 +227,24 @@ probes_read(struct deciding *d)
  * that period has enough coverage. Earlier calls are ignored, however long the
  * circuit's window is. */
 static void
-demand_read(struct deciding *d)
+demand_read(struct circuit_ctx *d)
 {
 	const struct breaker_settings *s = &d->settings;
 	int64_t duration_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S :
 	    s->probe_ms * NS_PER_MS;
 	int64_t at_s = object_tick_s(&d->object);
 	int64_t begin_s = (d->breaker.stage != BREAKER_PROBES ?
-	    d->breaker.word_ns : d->breaker.open_until_ns - duration_ns) /
+	    d->breaker.limit_changed_ns : d->breaker.open_until_ns - duration_ns) /
 	    NS_PER_S;
-	int64_t window_s = MIN(at_s - begin_s, (int64_t)SIGNAL_SECONDS);
-	struct signal_stats stats;
+	int64_t window_s = MIN(at_s - begin_s, (int64_t)WINDOW_EXACT_S);
+	struct window_stats stats;
 
 	d->in.evidence.warm = window_s >= 1;
 	if (window_s < 1)
 		return;
-	fleet_read(d->object.tick->fleet, d->signal, (unsigned)window_s, at_s,
-	    &stats);
-	d->in.evidence.warm = signal_whole(&stats);
+	window_store_read(d->object.tick->fleet, d->metric_key,
+	    (unsigned)window_s, at_s, &stats);
+	d->in.evidence.warm = window_is_complete(&stats);
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
 	/* If callers do not consult the circuit, their ordinary calls serve as
 	 * probes. */
@@ -250,12 +257,12 @@ demand_read(struct deciding *d)
 }
 
 static void
-init_breaker_input(struct deciding *d)
+init_breaker_input(struct circuit_ctx *d)
 {
 	d->in.settings = &d->settings;
-	d->in.key = d->signal;
+	d->in.key = d->metric_key;
 	d->in.tick_ns = d->object.tick->tick_ns;
-	d->in.judge = evaluate_policy;
+	d->in.evaluate = evaluate_policy;
 	d->in.flows = flows;
 	d->in.voters = voters;
 	d->in.agrees = agrees;
@@ -264,10 +271,10 @@ init_breaker_input(struct deciding *d)
 	d->in.ctx = d;
 	d->in.local = d->object.circuit->spec.scope == ROW_AGENT;
 	circuit_window_read(d);
-	d->judged = &d->stats;
+	d->evaluated = &d->stats;
 	if (d->breaker.state == ROW_CLOSED && !d->in.local)
-		circuit_run_read(d);
-	d->in.in_a_row = d->run;
+		circuit_read_streak(d);
+	d->in.consecutive_failures = d->streak;
 	d->in.bad = d->stats.sums.errors + d->stats.sums.slow;
 	if (d->breaker.state == ROW_HALF_OPEN) {
 		probes_read(d);
@@ -278,7 +285,7 @@ init_breaker_input(struct deciding *d)
 /* Building the result */
 
 static struct value
-permits_value(const struct deciding *d, const struct breaker_decision *decision)
+permits_value(const struct circuit_ctx *d, const struct breaker_decision *decision)
 {
 	struct arena *arena = d->object.arena;
 	struct value_pair *pairs = arena_array(arena, decision->n_permits,
@@ -316,7 +323,7 @@ permits_value(const struct deciding *d, const struct breaker_decision *decision)
 /* Returns the snapshot of the input that per-request policies use while the
  * circuit is open. */
 static struct value
-frozen_value(struct deciding *d, struct value input)
+frozen_value(struct circuit_ctx *d, struct value input)
 {
 	struct row_input parsed;
 
@@ -329,11 +336,11 @@ frozen_value(struct deciding *d, struct value input)
 
 /* Encodes the breaker fields that agents and the next tick read. */
 static struct value
-encode_breaker(struct deciding *d, struct value input)
+encode_breaker(struct circuit_ctx *d, struct value input)
 {
 	const struct breaker *b = &d->breaker;
 	struct arena *arena = d->object.arena;
-	bool freeze = d->was.state == ROW_CLOSED || b->state == ROW_CLOSED;
+	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED;
 
 	return ROW_WRITE(arena, breaker_state,
 	    .state = row_word_value(ROW_WORDS_state, (int)b->state),
@@ -348,9 +355,9 @@ encode_breaker(struct deciding *d, struct value input)
 
 /* Returns the input as the policy saw it at this tick. */
 static struct value
-build_policy_input(struct deciding *d)
+build_policy_input(struct circuit_ctx *d)
 {
-	return input_circuit(&d->object, d->judged, d->run, &d->was);
+	return input_circuit(&d->object, d->evaluated, d->streak, &d->previous);
 }
 
 /* Returns why the circuit did not open. Insufficient evidence occurs in every
@@ -358,16 +365,18 @@ build_policy_input(struct deciding *d)
 static const char *
 limit_reason(const struct breaker_decision *decision)
 {
-	return strcmp(decision->kept, "evidence") == 0 ? "" : decision->kept;
+	return strcmp(decision->limited_by, "evidence") == 0 ?
+	    "" :
+	    decision->limited_by;
 }
 
 /* Zones and instances */
 
-enum { BREAKERS_MAX = 1 + SIGNAL_ZONES_MAX };
+enum { BREAKERS_MAX = 1 + METRIC_ZONES_MAX };
 
 /* Returns the per-zone or per-instance map of a row or of its stored state. */
 static struct value
-get_sub_breakers(const struct machines *set, struct value from)
+get_sub_breakers(const struct breaker_set *set, struct value from)
 {
 	struct row_sub_breakers parts;
 
@@ -376,7 +385,7 @@ get_sub_breakers(const struct machines *set, struct value from)
 }
 
 static struct value
-with_sub_breakers(const struct machines *set, struct value object,
+with_sub_breakers(const struct breaker_set *set, struct value object,
     struct value parts)
 {
 	return value_object_with(set->items[0].object.arena, object,
@@ -384,7 +393,7 @@ with_sub_breakers(const struct machines *set, struct value object,
 }
 
 static const char *
-prefix_scope(const struct deciding *d, const char *text)
+prefix_scope(const struct circuit_ctx *d, const char *text)
 {
 	return d->zone.len == 0 ? text : arena_printf(d->object.arena,
 	    "%s " STR_FMT ": %s", d->object.instance.len != 0 ? "instance" :
@@ -392,30 +401,30 @@ prefix_scope(const struct deciding *d, const char *text)
 }
 
 static void
-zone_add(struct machines *set, struct str zone)
+zone_add(struct breaker_set *set, struct str zone)
 {
-	struct deciding *main_ctx = &set->items[0], *d = &set->items[set->n];
+	struct circuit_ctx *main_ctx = &set->items[0], *d = &set->items[set->n];
 	struct value name = value_string(zone);
 	const struct value *state, *memory;
-	char buffer[SIGNAL_ZONE_KEY_MAX];
+	char buffer[METRIC_ZONE_KEY_MAX];
 
 	for (size_t i = 1; i < set->n; i++)
 		if (str_eq(set->items[i].zone, zone))
 			return;
-	if (set->n == BREAKERS_MAX || zone.len > SIGNAL_ZONE_MAX)
+	if (set->n == BREAKERS_MAX || zone.len > METRIC_ZONE_MAX)
 		return;
 	/* The window store may free the name before the row is written. */
 	zone = str_from(arena_strndup(main_ctx->object.arena, zone.p, zone.len),
 	    zone.len);
 	state = value_object_get(get_sub_breakers(set, set->row.raw), name);
 	memory = value_object_get(get_sub_breakers(set, main_ctx->memory), name);
-	*d = (struct deciding){ .object = main_ctx->object, .zone = zone,
+	*d = (struct circuit_ctx){ .object = main_ctx->object, .zone = zone,
 		.settings = main_ctx->settings,
 		.memory = memory == NULL ? VALUE_UNDEF : *memory };
 	row_breaker_state_read(state == NULL ? VALUE_UNDEF : *state, &d->state);
 	*(set->by_instance ? &d->object.instance : &d->object.zone) = zone;
-	zone = signal_zone_key(buffer, main_ctx->object.key, zone);
-	d->signal = str_from(arena_strndup(main_ctx->object.arena, zone.p,
+	zone = metric_zone_key(buffer, main_ctx->object.key, zone);
+	d->metric_key = str_from(arena_strndup(main_ctx->object.arena, zone.p,
 				 zone.len),
 	    zone.len);
 	set->n++;
@@ -423,14 +432,14 @@ zone_add(struct machines *set, struct str zone)
 
 /* Adds a breaker for each zone or instance that is not closed or that reports calls. */
 static void
-zones_find(struct machines *set)
+zones_find(struct breaker_set *set)
 {
-	struct deciding *main_ctx = &set->items[0];
+	struct circuit_ctx *main_ctx = &set->items[0];
 	struct value states = get_sub_breakers(set, set->row.raw);
-	struct str zones[SIGNAL_ZONES_MAX];
-	size_t n = fleet_zones(main_ctx->object.tick->fleet,
+	struct str zones[METRIC_ZONES_MAX];
+	size_t n = window_store_zones(main_ctx->object.tick->fleet,
 	    main_ctx->object.key, zones);
-	char buffer[SIGNAL_ZONE_KEY_MAX];
+	char buffer[METRIC_ZONE_KEY_MAX];
 	struct str signal;
 
 	for (uint32_t i = 0; states.tag == VALUE_OBJECT && i < states.len;
@@ -445,14 +454,15 @@ zones_find(struct machines *set)
 		zone_add(set, zones[i]);
 	if (set->by_instance)
 		return; /* The first breaker covers all calls. */
-	signal = signal_zone_key(buffer, main_ctx->object.key, STR(""));
-	main_ctx->signal = str_from(arena_strndup(main_ctx->object.arena, signal.p,
-	    signal.len), signal.len);
+	signal = metric_zone_key(buffer, main_ctx->object.key, STR(""));
+	main_ctx->metric_key = str_from(arena_strndup(main_ctx->object.arena,
+					    signal.p, signal.len),
+	    signal.len);
 }
 
 /* Builds `input.zones`, which shows every zone's policy the state of all zones. */
 static void
-build_zones_input(struct machines *set)
+build_zones_input(struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
@@ -463,7 +473,7 @@ build_zones_input(struct machines *set)
 			value_string(set->items[i].zone), OBJECT(arena,
 			{ "state", row_word_value(ROW_WORDS_state,
 			(int)set->items[i].breaker.state) },
-			{ "metrics", signal_metrics(arena,
+			{ "metrics", window_stats_to_value(arena,
 			&set->items[i].stats) }) };
 	zones = value_object_from(pairs, set->n - 1);
 	for (size_t i = 0; i < set->n; i++)
@@ -472,7 +482,7 @@ build_zones_input(struct machines *set)
 
 /* Encodes the per-zone states for the row. Returns undefined if none changed. */
 static struct value
-zones_value(struct machines *set)
+zones_value(struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
@@ -480,7 +490,7 @@ zones_value(struct machines *set)
 	size_t n = 0;
 
 	for (size_t i = 1; i < set->n; i++) {
-		struct deciding *d = &set->items[i];
+		struct circuit_ctx *d = &set->items[i];
 		struct value encoded = d->state.raw;
 
 		if (d->decision.changed)
@@ -502,23 +512,23 @@ has_denied(const struct breaker *b)
 /* Encodes the internal state of all breakers, before or after the tick.
  * Breakers that never rejected a call are omitted. */
 static struct value
-memory_value(const struct machines *set, bool before)
+memory_value(const struct breaker_set *set, bool before)
 {
-	const struct deciding *main_ctx = &set->items[0];
+	const struct circuit_ctx *main_ctx = &set->items[0];
 	struct arena *arena = main_ctx->object.arena;
 	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
 	struct value memory = breaker_memory_value(arena,
-	    before ? &main_ctx->was : &main_ctx->breaker);
+	    before ? &main_ctx->previous : &main_ctx->breaker);
 	size_t n = 0;
 
 	for (size_t i = 1; i < set->n; i++) {
-		const struct deciding *d = &set->items[i];
+		const struct circuit_ctx *d = &set->items[i];
 
-		if (has_denied(before ? &d->was : &d->breaker) &&
+		if (has_denied(before ? &d->previous : &d->breaker) &&
 		    (before || !d->gone))
 			pairs[n++] = (struct value_pair){
 				value_string(d->zone),
-				breaker_memory_value(arena, before ? &d->was :
+				breaker_memory_value(arena, before ? &d->previous :
 				&d->breaker) };
 	}
 	return n == 0 ? memory : with_sub_breakers(set, memory,
@@ -527,13 +537,13 @@ memory_value(const struct machines *set, bool before)
 
 /* Returns the breaker that the decision describes: one that changed, or else
  * one that was prevented from opening. */
-static struct deciding *
-find_primary(const struct machines *set)
+static struct circuit_ctx *
+find_primary(const struct breaker_set *set)
 {
-	struct deciding *primary = NULL;
+	struct circuit_ctx *primary = NULL;
 
 	for (size_t i = 0; i < set->n; i++) {
-		struct deciding *d = &set->items[i];
+		struct circuit_ctx *d = &set->items[i];
 
 		if (d->decision.changed)
 			return d;
@@ -544,7 +554,7 @@ find_primary(const struct machines *set)
 }
 
 static struct value
-trace_value(const struct machines *set)
+trace_value(const struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	const char **lines;
@@ -554,7 +564,7 @@ trace_value(const struct machines *set)
 		n += set->items[i].decision.n_trace;
 	lines = arena_array(arena, n, sizeof(*lines));
 	for (size_t i = 0; i < set->n; i++) {
-		const struct deciding *d = &set->items[i];
+		const struct circuit_ctx *d = &set->items[i];
 
 		for (size_t j = 0; j < d->decision.n_trace; j++)
 			lines[k++] = prefix_scope(d, d->decision.trace[j]);
@@ -565,7 +575,7 @@ trace_value(const struct machines *set)
 /* The decision row */
 
 static const char *
-changes_text(const struct machines *set)
+changes_text(const struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	struct buf text = { 0 };
@@ -590,33 +600,33 @@ override_was_removed(const struct object *object)
 	struct row_status recorded_value;
 
 	row_status_read(object->status, &recorded_value);
-	return recorded_value.state.len != 0 && object->hold == NULL &&
+	return recorded_value.state.len != 0 && object->override == NULL &&
 	    object->changed->revision > object->decided->revision &&
 	    (object->circuit->spec.mode != ROW_SHADOW ||
 	    !str_eq_c(recorded_value.state, "closed"));
 }
 
 static const char *
-build_reason(const struct machines *set, const struct deciding *primary)
+build_reason(const struct breaker_set *set, const struct circuit_ctx *primary)
 {
 	const struct object *object = &primary->object;
 
 	if (primary->decision.changed)
 		return arena_printf(object->arena, "%s%s", primary->breaker.mode ==
 		    BREAKER_SHADOW ? "shadow mode: " : "", changes_text(set));
-	if (object->ended != NULL)
-		return object->ended;
-	if (object_is_seized(object))
-		return object_hold_text(object);
+	if (object->override_ended != NULL)
+		return object->override_ended;
+	if (object_has_new_override(object))
+		return object_override_text(object);
 	if (override_was_removed(object))
 		return arena_printf(object->arena, "override removed by " STR_FMT,
 		    STR_ARG(object->changed->by));
-	if (strcmp(primary->decision.kept, "failed") == 0)
+	if (strcmp(primary->decision.limited_by, "failed") == 0)
 		return prefix_scope(primary, object->text);
-	if (strcmp(primary->decision.kept, "quorum") == 0)
+	if (strcmp(primary->decision.limited_by, "quorum") == 0)
 		return prefix_scope(primary,
 		    "the policy would open the circuit, but too few agents agree");
-	if (strcmp(primary->decision.kept, "max_open") == 0)
+	if (strcmp(primary->decision.limited_by, "max_open") == 0)
 		return prefix_scope(primary,
 		    "outlier not ejected: max_ejection_percent "
 		    "is reached");
@@ -633,8 +643,8 @@ build_reason(const struct machines *set, const struct deciding *primary)
  * recorded for another breaker and still applies is kept, so that it is not
  * recorded again. */
 static const char *
-choose_limit_reason(const struct machines *set, const struct deciding *primary,
-    struct str recorded_value)
+choose_limit_reason(const struct breaker_set *set,
+    const struct circuit_ctx *primary, struct str recorded_value)
 {
 	const char *limited_by = limit_reason(&primary->decision);
 
@@ -647,12 +657,13 @@ choose_limit_reason(const struct machines *set, const struct deciding *primary,
 /* Builds the status. It includes the effective state if that differs from the
  * breaker's state, or did until now. */
 static struct value
-status_value(const struct deciding *primary, const char *limited_by)
+status_value(const struct circuit_ctx *primary, const char *limited_by)
 {
 	enum breaker_mode mode = primary->breaker.mode;
-	bool overridden = mode != BREAKER_AUTO || primary->object.ended != NULL ||
+	bool overridden = mode != BREAKER_AUTO ||
+	    primary->object.override_ended != NULL ||
 	    override_was_removed(&primary->object);
-	bool failed = primary->object.failure != PIPELINE_GOOD &&
+	bool failed = primary->object.failure != PIPELINE_OK &&
 	    primary->object.failure != PIPELINE_UNDEFINED;
 
 	return ROW_WRITE(primary->object.arena, status,
@@ -667,7 +678,7 @@ status_value(const struct deciding *primary, const char *limited_by)
  * depend on documents, time or traffic, so they are evaluated at each change
  * and otherwise every SETTINGS_S, staggered across circuits. */
 static bool
-settings_due(const struct deciding *main_ctx)
+settings_due(const struct circuit_ctx *main_ctx)
 {
 	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
 
@@ -679,12 +690,12 @@ settings_due(const struct deciding *main_ctx)
 /* Returns the new client settings, or undefined to keep the stored ones. An
  * undefined rule keeps them, unless they came from another bundle version. */
 static struct value
-settings_value(struct deciding *main_ctx, struct value input)
+settings_value(struct circuit_ctx *main_ctx, struct value input)
 {
 	struct value before = main_ctx->object.circuit->settings, now;
 
 	if (main_ctx->object.tick->active.policy == NULL ||
-	    !ask_settings(&main_ctx->object, input, &now))
+	    !evaluate_client_settings(&main_ctx->object, input, &now))
 		return VALUE_UNDEF;
 	if (!value_defined(now) && value_defined(before) &&
 	    main_ctx->object.version != main_ctx->object.tick->active.version)
@@ -694,9 +705,9 @@ settings_value(struct deciding *main_ctx, struct value input)
 }
 
 static struct value
-circuit_value(struct machines *set, struct value settings)
+circuit_value(struct breaker_set *set, struct value settings)
 {
-	struct deciding *main_ctx = &set->items[0];
+	struct circuit_ctx *main_ctx = &set->items[0];
 	struct value zones = zones_value(set), circuit;
 
 	circuit = main_ctx->decision.changed ?
@@ -711,7 +722,7 @@ circuit_value(struct machines *set, struct value settings)
 }
 
 static struct value
-build_row(struct machines *set, struct deciding *primary, bool *ret_quiet)
+build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_quiet)
 {
 	struct object *object = &primary->object;
 	struct value before = object->status;
@@ -727,7 +738,7 @@ build_row(struct machines *set, struct deciding *primary, bool *ret_quiet)
 	recorded_value = limited_by[0] == '\0' ||
 	    str_eq_c(previous.held, limited_by);
 	*ret_quiet = !primary->decision.changed && recorded_value &&
-	    object->ended == NULL && !object_is_seized(object) &&
+	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    !override_was_removed(object) &&
 	    object->version == object->tick->active.version;
 	if (!*ret_quiet || settings_due(&set->items[0]))
@@ -747,7 +758,7 @@ build_row(struct machines *set, struct deciding *primary, bool *ret_quiet)
 		.reason = value_string_c(build_reason(set, primary)),
 		.trace = trace_value(set),
 		.input = primary->decision.changed ?
-		    recorded(build_policy_input(primary)) :
+		    recordable_input(build_policy_input(primary)) :
 		    VALUE_UNDEF,
 		.status = status,
 		.memory = memory });
@@ -756,7 +767,7 @@ build_row(struct machines *set, struct deciding *primary, bool *ret_quiet)
 /* Evaluation */
 
 static enum err
-read_breakers(struct machines *set, struct diag *diag)
+read_breakers(struct breaker_set *set, struct diag *diag)
 {
 	enum err e = OK;
 
@@ -764,12 +775,12 @@ read_breakers(struct machines *set, struct diag *diag)
 		zones_find(set);
 	for (size_t i = 0; e == OK && i < set->n; i++) {
 		e = breaker_read(&set->items[i], diag);
-		set->items[i].was = set->items[i].breaker;
+		set->items[i].previous = set->items[i].breaker;
 		if (e == OK)
 			init_breaker_input(&set->items[i]);
 	}
 	if (e == OK && set->by_instance)
-		instances_find_bad(set);
+		outliers_detect(set);
 	else if (e == OK && set->n > 1)
 		build_zones_input(set);
 	return e;
@@ -779,50 +790,50 @@ read_breakers(struct machines *set, struct diag *diag)
  * it, and it would block scale-in forever. A new leader waits until it has seen
  * enough reports to know. */
 static bool
-zone_is_gone(const struct deciding *d)
+zone_is_gone(const struct circuit_ctx *d)
 {
 	const struct pipeline_tick *tick = d->object.tick;
 
 	return d->zone.len != 0 && d->breaker.state != ROW_CLOSED &&
-	    d->stats.agents_seen == 0 &&
+	    d->stats.agents_expected == 0 &&
 	    tick->tick_ns - d->breaker.open_until_ns >
-	    SIGNAL_SEEN_S * NS_PER_S && fleet_counts(tick->fleet,
-	    tick->tick_ns / NS_PER_S).known_s >= SIGNAL_SEEN_S;
+	    WINDOW_EXPECTED_S * NS_PER_S && window_store_counters(tick->fleet,
+	    tick->tick_ns / NS_PER_S).known_s >= WINDOW_EXPECTED_S;
 }
 
 static void
-decide_breaker(struct deciding *d)
+decide_breaker(struct circuit_ctx *d)
 {
 	breaker_decide(d->object.arena, &d->in, &d->breaker, &d->decision);
-	if (d->breaker.mode == BREAKER_HELD_OPEN ||
-	    d->breaker.mode == BREAKER_HELD_CLOSED || !zone_is_gone(d))
+	if (d->breaker.mode == BREAKER_FORCED_OPEN ||
+	    d->breaker.mode == BREAKER_FORCED_CLOSED || !zone_is_gone(d))
 		return;
 	d->gone = d->object.instance.len != 0;
 	d->breaker.state = ROW_CLOSED;
 	d->breaker.since_ns = d->object.tick->tick_ns;
-	d->decision = (struct breaker_decision){ .changed = true, .kept = "",
+	d->decision = (struct breaker_decision){ .changed = true, .limited_by = "",
 		.reason = d->object.instance.len != 0 ?
 		    "the instance is no longer called" :
 		    "the zone has no agents left" };
 }
 
 static void
-decide_breakers(struct machines *set)
+decide_breakers(struct breaker_set *set)
 {
 	const struct breaker *main_ctx = &set->items[0].breaker;
 
 	decide_breaker(&set->items[0]);
 	for (size_t i = 1; i < set->n; i++) {
-		struct deciding *d = &set->items[i];
+		struct circuit_ctx *d = &set->items[i];
 
-		if (!set->by_instance || instance_may_decide(d, main_ctx))
+		if (!set->by_instance || outlier_should_decide(d, main_ctx))
 			decide_breaker(d);
 	}
 }
 
 /* Returns the worst state that any caller experiences. */
 static enum row_state
-worst_state(const struct machines *set)
+worst_state(const struct breaker_set *set)
 {
 	enum row_state worst = ROW_CLOSED;
 
@@ -837,45 +848,46 @@ worst_state(const struct machines *set)
 }
 
 static void
-build_result(struct machines *set, struct pipeline_result *ret)
+build_result(struct breaker_set *set, struct pipeline_result *ret)
 {
-	struct deciding *primary = find_primary(set);
+	struct circuit_ctx *primary = find_primary(set);
 
 	ret->text = primary->object.text;
 	ret->row = build_row(set, primary, &ret->quiet);
 	ret->evidence = primary->in.evidence;
 	ret->state = worst_state(set);
 	ret->mode = set->items[0].breaker.mode;
-	ret->kept = primary->decision.kept;
+	ret->limited_by = primary->decision.limited_by;
 	for (size_t i = 0; i < set->n; i++) {
-		const struct deciding *d = &set->items[i];
+		const struct circuit_ctx *d = &set->items[i];
 
-		if ((d->decision.asked || d->object.failure != PIPELINE_GOOD) &&
-		    (ret->failure == PIPELINE_ASKED_NOTHING || d == primary))
+		if ((d->decision.evaluated || d->object.failure != PIPELINE_OK) &&
+		    (ret->failure == PIPELINE_NOT_EVALUATED || d == primary))
 			ret->failure = d->object.failure;
-		if (d->was.state == ROW_HALF_OPEN) {
+		if (d->previous.state == ROW_HALF_OPEN) {
 			ret->permits += d->state.permits.total;
 			ret->permits_used += d->in.probes_ok +
 			    d->in.probes_failed;
 		}
-		if (d->decision.in_vain)
-			ret->in_vain = prefix_scope(d, d->decision.reason);
-		ret->opened |= d->breaker.opens != d->was.opens;
+		if (d->decision.shedding_ineffective)
+			ret->shedding_ineffective = prefix_scope(d,
+			    d->decision.reason);
+		ret->opened |= d->breaker.opens != d->previous.opens;
 		ret->capped |= d->stats.capped != NULL;
 	}
 }
 
 static struct value
-build_explanation(struct machines *set)
+build_explanation(struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	const char **lines = arena_array(arena, set->n, sizeof(*lines));
 
 	for (size_t i = 0; i < set->n; i++)
 		lines[i] = prefix_scope(&set->items[i],
-		    circuit_look(&set->items[i]));
+		    circuit_explain(&set->items[i]));
 	return OBJECT(arena, { "state", row_word_value(ROW_WORDS_state,
-	    (int)circuit_state_seen(&set->row)) },
+	    (int)circuit_effective_state(&set->row)) },
 	    { "why", texts_value(arena, lines, set->n) },
 	    { "input", build_policy_input(&set->items[0]) });
 }
@@ -894,13 +906,13 @@ void
 pipeline_circuit(const struct pipeline_tick *tick, struct value row,
     struct arena *arena, struct pipeline_result *ret)
 {
-	struct machines set = { .n = 1 };
-	struct deciding *main_ctx;
+	struct breaker_set set = { .n = 1 };
+	struct circuit_ctx *main_ctx;
 	struct diag cause = { 0 };
 
 	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
-		.input = VALUE_UNDEF, .kept = "", .look = VALUE_UNDEF,
-		.failure = PIPELINE_ASKED_NOTHING };
+		.input = VALUE_UNDEF, .limited_by = "", .explanation = VALUE_UNDEF,
+		.failure = PIPELINE_NOT_EVALUATED };
 	row_circuit_read(row, &set.row);
 	ret->state = set.row.state;
 	set.by_zone = set.row.spec.scope == ROW_ZONE;
@@ -908,11 +920,11 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 	set.items = arena_array(arena,
 	    set.by_zone || set.by_instance ? BREAKERS_MAX : 1, sizeof(*main_ctx));
 	main_ctx = &set.items[0];
-	*main_ctx = (struct deciding){ .memory = set.row.memory };
+	*main_ctx = (struct circuit_ctx){ .memory = set.row.memory };
 	main_ctx->state = get_breaker_state(&set.row);
 	if (!object_init_circuit(&main_ctx->object, tick, &set.row, arena))
 		return;
-	main_ctx->signal = main_ctx->object.key;
+	main_ctx->metric_key = main_ctx->object.key;
 	object_breaker_settings(&main_ctx->object, &main_ctx->settings);
 	if (read_breakers(&set, &cause) != OK) {
 		object_fail(&main_ctx->object, PIPELINE_BAD_MEMORY, "%s",
@@ -922,8 +934,8 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 	} else {
 		decide_breakers(&set);
 		build_result(&set, ret);
-		if (tick->look)
-			ret->look = build_explanation(&set);
+		if (tick->explain)
+			ret->explanation = build_explanation(&set);
 	}
 	object_fini(&main_ctx->object);
 }

@@ -9,9 +9,9 @@ percent(uint64_t part, uint64_t whole)
 }
 
 static void
-explain_calls(const struct deciding *d, struct buf *out)
+explain_calls(const struct circuit_ctx *d, struct buf *out)
 {
-	const struct signal_sums *sums = &d->stats.sums;
+	const struct metric_sums *sums = &d->stats.sums;
 
 	buf_printf(out, "%llu calls in %u s",
 	    (unsigned long long)sums->requests, d->window_s);
@@ -23,15 +23,15 @@ explain_calls(const struct deciding *d, struct buf *out)
 
 /* Describes which requirement of has_evidence() is not met. */
 static void
-explain_evidence(const struct deciding *d, struct buf *out)
+explain_evidence(const struct circuit_ctx *d, struct buf *out)
 {
-	const struct decide_evidence *e = &d->in.evidence;
+	const struct decision_evidence *e = &d->in.evidence;
 	const struct breaker_settings *s = &d->settings;
 
 	buf_add_c(out, "not enough evidence to open: ");
-	if (d->in.tick_ns - d->was.since_ns < NS_PER_S)
+	if (d->in.tick_ns - d->previous.since_ns < NS_PER_S)
 		buf_add_c(out, "the circuit has just closed");
-	else if (!e->warm && signal_whole(&d->stats))
+	else if (!e->warm && window_is_complete(&d->stats))
 		buf_add_c(out, "no agent has reported the called instances yet");
 	else if (!e->warm)
 		buf_printf(out, "the window is %u s and this controller has "
@@ -62,32 +62,32 @@ append_time(int64_t at_ns, struct buf *out)
 /* Describes an earlier ineffective trial, which overrides the policy's current
  * verdict. */
 static void
-explain_ineffective(const struct deciding *d, struct buf *out)
+explain_ineffective(const struct circuit_ctx *d, struct buf *out)
 {
 	buf_printf(out, "rejecting calls did not help (%.3g%% still failed); "
-	    "no new trial before ", 100 * d->was.base);
-	append_time(d->was.again_ns, out);
+	    "no new trial before ", 100 * d->previous.failure_floor);
+	append_time(d->previous.next_trial_ns, out);
 	buf_add_c(out, " unless more calls fail; ");
 	explain_calls(d, out);
 }
 
 static void
-explain_closed(const struct deciding *d, struct buf *out)
+explain_closed(const struct circuit_ctx *d, struct buf *out)
 {
 	const struct breaker_decision *decision = &d->decision;
 
-	if (strcmp(decision->kept, "no_help") == 0) {
+	if (strcmp(decision->limited_by, "no_help") == 0) {
 		explain_ineffective(d, out);
 		return;
 	}
-	if (!decision->asked) {
+	if (!decision->evaluated) {
 		explain_evidence(d, out);
 		return;
 	}
-	if (decision->answer != DECIDE_NUMBER)
+	if (decision->outcome != POLICY_DEFINED)
 		buf_printf(out, "the policy returned no verdict: %s",
 		    d->object.text);
-	else if (strcmp(decision->kept, "quorum") == 0)
+	else if (strcmp(decision->limited_by, "quorum") == 0)
 		buf_add_c(out, "the policy would open the circuit, but too few "
 		    "agents agree");
 	else
@@ -101,31 +101,31 @@ explain_closed(const struct deciding *d, struct buf *out)
 }
 
 static void
-explain_open(const struct deciding *d, struct buf *out)
+explain_open(const struct circuit_ctx *d, struct buf *out)
 {
-	bool expired = d->in.tick_ns >= d->was.open_until_ns;
+	bool expired = d->in.tick_ns >= d->previous.open_until_ns;
 
-	if (d->was.mode == BREAKER_SHADOW)
+	if (d->previous.mode == BREAKER_SHADOW)
 		buf_add_c(out, "open in shadow mode, so no calls are rejected; ");
 	buf_add_c(out, expired ? "the open period ended at " :
-	    d->was.mode == BREAKER_SHADOW ? "next evaluation at " :
+	    d->previous.mode == BREAKER_SHADOW ? "next evaluation at " :
 	    "next probes at ");
-	append_time(d->was.open_until_ns, out);
+	append_time(d->previous.open_until_ns, out);
 	if (expired)
 		buf_add_c(out, ", but no agent is available to probe");
 }
 
 /* Describes the admitted share and its purpose. */
 static void
-explain_share(const struct deciding *d, struct buf *out)
+explain_share(const struct circuit_ctx *d, struct buf *out)
 {
-	const struct breaker *b = &d->was;
+	const struct breaker *b = &d->previous;
 
 	buf_printf(out, "%.3g%% of calls are admitted, ", b->share);
 	if (b->stage == BREAKER_TRIAL)
 		buf_printf(out, "to test whether the failure rate falls below "
 		    "%.3g%%; ",
-		    100 * b->was);
+		    100 * b->failures_before);
 	else if (b->stage == BREAKER_LIMIT)
 		buf_printf(out, "%.3g calls/s: the observed goodput, raised "
 		    "until all calls fit; ", b->limit);
@@ -135,48 +135,48 @@ explain_share(const struct deciding *d, struct buf *out)
 }
 
 static void
-explain_half_open(const struct deciding *d, struct buf *out)
+explain_half_open(const struct circuit_ctx *d, struct buf *out)
 {
 	uint64_t ok = d->in.probes_ok, failed = d->in.probes_failed;
-	const char *label = d->was.step == 0 ? "probes" : "ramp calls";
+	const char *label = d->previous.step == 0 ? "probes" : "ramp calls";
 
-	if (d->was.mode == BREAKER_SHADOW)
+	if (d->previous.mode == BREAKER_SHADOW)
 		buf_add_c(out, "half-open in shadow mode, so no calls are "
 		    "rejected and the effect is not measured");
-	else if (d->was.stage == BREAKER_VAIN)
+	else if (d->previous.stage == BREAKER_INEFFECTIVE)
 		explain_ineffective(d, out);
-	else if (d->was.stage != BREAKER_PROBES)
+	else if (d->previous.stage != BREAKER_PROBES)
 		explain_share(d, out);
 	else if (ok + failed == 0 && !d->in.demand)
 		buf_add_c(out, "waiting for calls to use as probes");
 	else
 		buf_printf(out, "%s: %llu succeeded, %llu failed", label,
-		    (unsigned long long)(ok + d->was.carried),
+		    (unsigned long long)(ok + d->previous.carried),
 		    (unsigned long long)failed);
 }
 
 const char *
-circuit_look(const struct deciding *d)
+circuit_explain(const struct circuit_ctx *d)
 {
 	struct buf text = { 0 };
 	const char *line;
 
-	if (d->object.hold != NULL)
-		buf_add_c(&text, object_hold_text(&d->object));
+	if (d->object.override != NULL)
+		buf_add_c(&text, object_override_text(&d->object));
 	else if (d->in.local)
 		buf_add_c(&text, "each agent runs a local breaker");
 	else if (d->decision.changed)
 		buf_add_c(&text, d->decision.reason);
-	else if (d->waits && (d->left_out || d->too_many))
+	else if (d->ejection_deferred && (d->ejected || d->ejection_limited))
 		buf_add_c(&text, "outlier not ejected while the service's "
 		    "circuit limits calls");
-	else if (d->in.apart && !d->left_out)
-		buf_add_c(&text, d->too_many ?
+	else if (d->in.per_instance && !d->ejected)
+		buf_add_c(&text, d->ejection_limited ?
 		    "outlier not ejected: max_ejection_percent is reached" :
 		    "not an outlier");
-	else if (d->was.state == ROW_CLOSED)
+	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
-	else if (d->was.state == ROW_OPEN)
+	else if (d->previous.state == ROW_OPEN)
 		explain_open(d, &text);
 	else
 		explain_half_open(d, &text);

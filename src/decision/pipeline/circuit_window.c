@@ -9,9 +9,9 @@ enum {
 };
 
 size_t
-circuit_agents_max(const struct deciding *d)
+circuit_agents_max(const struct circuit_ctx *d)
 {
-	return d->stats.agents_seen + DISCONNECTED_MAX;
+	return d->stats.agents_expected + DISCONNECTED_MAX;
 }
 
 /* The window */
@@ -19,7 +19,7 @@ circuit_agents_max(const struct deciding *d)
 /* Returns true if the window's first histogram starts before the circuit last
  * closed. */
 static bool
-latency_is_old(const struct deciding *d)
+latency_is_old(const struct circuit_ctx *d)
 {
 	int64_t begin_s = object_tick_s(&d->object) - (int64_t)d->window_s;
 
@@ -28,25 +28,25 @@ latency_is_old(const struct deciding *d)
 }
 
 void
-circuit_window_read(struct deciding *d)
+circuit_window_read(struct circuit_ctx *d)
 {
 	const struct pipeline_tick *tick = d->object.tick;
-	struct decide_evidence *evidence = &d->in.evidence;
+	struct decision_evidence *evidence = &d->in.evidence;
 	int64_t window_s = d->settings.window_s;
 	int64_t since_s = (tick->tick_ns - d->breaker.since_ns) / NS_PER_S;
 
 	if (d->breaker.state == ROW_CLOSED)
 		window_s = MIN(window_s, since_s);
 	d->window_s = (unsigned)MAX(window_s, 1);
-	fleet_read(tick->fleet, d->signal, d->window_s,
+	window_store_read(tick->fleet, d->metric_key, d->window_s,
 	    object_tick_s(&d->object), &d->stats);
 	if (d->breaker.state == ROW_CLOSED && latency_is_old(d))
 		d->stats.latency = (struct hist){ 0 };
-	evidence->warm = window_s >= 1 && signal_whole(&d->stats);
+	evidence->warm = window_s >= 1 && window_is_complete(&d->stats);
 	evidence->samples = d->stats.sums.requests;
 	evidence->coverage = d->stats.coverage;
-	evidence->agents_now = d->stats.agents_now;
-	d->in.bound = d->stats.agents_seen;
+	evidence->agents_now = d->stats.agents_active;
+	d->in.expected_agents = d->stats.agents_expected;
 	d->in.rate = (d->stats.sums.requests + d->stats.sums.rejected) * 1000 /
 	    d->window_s;
 }
@@ -54,34 +54,35 @@ circuit_window_read(struct deciding *d)
 /* Consecutive failures */
 
 static unsigned
-streak_window_s(const struct deciding *d)
+streak_window_s(const struct circuit_ctx *d)
 {
 	return MIN(d->window_s, (unsigned)STREAK_WINDOW_S);
 }
 
 void
-circuit_run_read(struct deciding *d)
+circuit_read_streak(struct circuit_ctx *d)
 {
-	d->run = d->stats.sums.errors == 0 ?
+	d->streak = d->stats.sums.errors == 0 ?
 	    0 :
-	    fleet_run(d->object.tick->fleet, d->signal, streak_window_s(d),
-		object_tick_s(&d->object));
+	    window_store_streak(d->object.tick->fleet, d->metric_key,
+		streak_window_s(d), object_tick_s(&d->object));
 }
 
 uint64_t
-circuit_run_of(struct deciding *d, struct str agent)
+circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 {
 	size_t max = circuit_agents_max(d);
 
-	if (d->run == 0)
+	if (d->streak == 0)
 		return 0;
-	if (d->runs == NULL) {
-		d->runs = arena_array(d->object.arena, max, sizeof(*d->runs));
-		d->n_runs = fleet_runs(d->object.tick->fleet, d->signal,
-		    streak_window_s(d), object_tick_s(&d->object), d->runs, max);
+	if (d->streaks == NULL) {
+		d->streaks = arena_array(d->object.arena, max, sizeof(*d->streaks));
+		d->n_streaks = window_store_streaks(d->object.tick->fleet,
+		    d->metric_key, streak_window_s(d),
+		    object_tick_s(&d->object), d->streaks, max);
 	}
-	for (size_t i = 0; i < d->n_runs; i++)
-		if (str_eq(d->runs[i].agent, agent))
-			return d->runs[i].n;
+	for (size_t i = 0; i < d->n_streaks; i++)
+		if (str_eq(d->streaks[i].agent, agent))
+			return d->streaks[i].n;
 	return 0;
 }

@@ -15,7 +15,7 @@ get_labels(const struct object *object)
 /* Returns the summed gauges with the last values of missing agents imputed, or
  * undefined if no agent is missing. */
 static struct value
-imputed_gauges(struct arena *arena, const struct signal_stats *stats)
+imputed_gauges(struct arena *arena, const struct window_stats *stats)
 {
 	struct value_pair *pairs = arena_array(arena, stats->n_gauges,
 	    sizeof(*pairs));
@@ -25,21 +25,21 @@ imputed_gauges(struct arena *arena, const struct signal_stats *stats)
 		if (stats->gauges[i].filled != stats->gauges[i].value)
 			pairs[n++] = (struct value_pair){
 				value_string_c(stats->gauges[i].name),
-				signal_rounded(arena, stats->gauges[i].filled)
+				metric_round(arena, stats->gauges[i].filled)
 			};
 	return n == 0 ? VALUE_UNDEF : value_object_from(pairs, n);
 }
 
 static struct value
-rate_value(struct arena *arena, const struct signal_stats *stats, bool imputed)
+rate_value(struct arena *arena, const struct window_stats *stats, bool imputed)
 {
-	double rate = signal_rate(stats, imputed);
+	double rate = window_request_rate(stats, imputed);
 
-	return rate < 0 ? VALUE_UNDEF : signal_rounded(arena, rate);
+	return rate < 0 ? VALUE_UNDEF : metric_round(arena, rate);
 }
 
 static struct value
-window_value(struct arena *arena, const struct signal_stats *stats,
+window_value(struct arena *arena, const struct window_stats *stats,
     struct value short_window)
 {
 	bool target = value_defined(short_window);
@@ -47,7 +47,7 @@ window_value(struct arena *arena, const struct signal_stats *stats,
 	return OBJECT(arena,
 	    { "capped", stats->capped == NULL ? VALUE_UNDEF :
 	    value_string_c(arena_strdup(arena, stats->capped)) },
-	    { "coverage", signal_rounded(arena, stats->coverage) },
+	    { "coverage", metric_round(arena, stats->coverage) },
 	    { "filled", target ? rate_value(arena, stats, true) : VALUE_UNDEF },
 	    { "gauges", imputed_gauges(arena, stats) },
 	    { "known", target ? rate_value(arena, stats, false) : VALUE_UNDEF },
@@ -56,7 +56,7 @@ window_value(struct arena *arena, const struct signal_stats *stats,
 }
 
 struct value
-input_or_else(struct arena *arena, struct value input, struct value defaults)
+input_with_defaults(struct arena *arena, struct value input, struct value defaults)
 {
 	struct value_pair *pairs = arena_array(arena,
 	    (size_t)input.len + defaults.len, sizeof(*pairs));
@@ -121,7 +121,7 @@ circuits_value(const struct object *object)
 		pairs[n++] = (struct value_pair){ value_string(name),
 			OBJECT(object->arena, { "state",
 			    row_word_value(ROW_WORDS_state,
-			    (int)circuit_state_seen(&row)) },
+			    (int)circuit_effective_state(&row)) },
 			    { "zones", zone_states(object->arena, &row) }) };
 	}
 	return value_object_from(pairs, n);
@@ -135,7 +135,7 @@ history_value(struct arena *arena, const struct scale_memory *memory)
 	unsigned i;
 
 	for (i = 0; i < memory->n_history; i++) {
-		const struct scale_past *entry = &memory->history[i];
+		const struct scale_history_entry *entry = &memory->history[i];
 
 		items[i] = OBJECT(arena,
 		    { "desired_replicas", value_int(entry->desired) },
@@ -165,15 +165,15 @@ metrics_with(struct arena *arena, struct value metrics, struct value queried)
 }
 
 struct value
-input_target(struct object *object, const struct windows *windows,
+input_target(struct object *object, const struct target_windows *windows,
     struct value queried, const struct scale_memory *memory,
     const struct scale_input *in)
 {
 	struct arena *arena = object->arena;
 	struct value short_window = OBJECT(arena,
-	    { "metrics", metrics_with(arena, signal_metrics(arena,
-	    &windows->narrow), queried) },
-	    { "seconds", value_int(windows->narrow.window_s) });
+	    { "metrics", metrics_with(arena, window_stats_to_value(arena,
+	    &windows->short_window), queried) },
+	    { "seconds", value_int(windows->short_window.window_s) });
 
 	return OBJECT(arena,
 	    { "circuits", circuits_value(object) },
@@ -183,26 +183,26 @@ input_target(struct object *object, const struct windows *windows,
 	    { "history", history_value(arena, memory) },
 	    { "kind", value_string(object->kind) },
 	    { "labels", get_labels(object) },
-	    { "metrics", metrics_with(arena, signal_metrics(arena,
-	    &windows->wide), queried) },
-	    { "namespace", value_string(object->space) },
+	    { "metrics", metrics_with(arena, window_stats_to_value(arena,
+	    &windows->long_window), queried) },
+	    { "namespace", value_string(object->namespace) },
 	    { "ready_replicas", in->ready_known ? value_int(in->ready) :
 	    VALUE_UNDEF },
 	    { "region", value_string(object->region) },
 	    { "service", row_text(object->service) },
 	    { "time", time_value(arena, object->tick->tick_ns) },
-	    { "window", window_value(arena, &windows->wide, short_window) });
+	    { "window", window_value(arena, &windows->long_window, short_window) });
 }
 
 /* Circuits */
 
 struct value
-input_circuit(struct object *object, const struct signal_stats *stats,
+input_circuit(struct object *object, const struct window_stats *stats,
     uint64_t consecutive_failures, const struct breaker *breaker)
 {
 	struct arena *arena = object->arena;
 	struct str service = object->service;
-	struct value metrics = signal_metrics(arena, stats);
+	struct value metrics = window_stats_to_value(arena, stats);
 	struct value circuit = OBJECT(arena,
 	    { "state", row_word_value(ROW_WORDS_state, (int)breaker->state) },
 	    { "since", time_value(arena, breaker->since_ns) },
@@ -213,7 +213,7 @@ input_circuit(struct object *object, const struct signal_stats *stats,
 		    value_string_c("consecutive_failures"),
 		    value_number_from_u64(arena, consecutive_failures));
 	return OBJECT(arena, { "region", value_string(object->region) },
-	    { "namespace", value_string(object->space) },
+	    { "namespace", value_string(object->namespace) },
 	    { "name", value_string(object->name) },
 	    { "service", value_string(service.len != 0 ? service :
 	    object->name) },

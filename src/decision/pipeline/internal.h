@@ -31,15 +31,16 @@ struct pipeline_policy {
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct value data;
-	struct rego_steady *steady; /* Results that depend only on `data`; NULL in tests. */
+	struct rego_precomputed *
+	    precomputed; /* Results that depend only on `data`; NULL in tests. */
 	/* Map keys to the setting layers of data.regent.targets and
 	 * data.regent.circuits. */
 	struct map targets, circuits;
-	bool judges; /* A rule `decision` or `open` exists. */
+	bool has_open_rule; /* A rule `decision` or `open` exists. */
 	bool has_circuits; /* Any rule that can decide a circuit exists. */
-	bool admits; /* A rule `admit` exists. */
+	bool has_admit_rule; /* A rule `admit` exists. */
 	bool has_settings; /* A rule `settings` for clients exists. */
-	bool has_release; /* A rule data.regent.release.deny exists. */
+	bool has_rollout_rules; /* A rule data.regent.release.deny exists. */
 };
 
 /* Building values */
@@ -50,10 +51,10 @@ struct field {
 };
 
 /* Builds an object from the defined fields. It borrows their names and values. */
-struct value object_of(struct arena *arena, const struct field *fields,
+struct value object_from_fields(struct arena *arena, const struct field *fields,
     size_t n);
 #define OBJECT(arena, ...) \
-	object_of(arena, (const struct field[]){ __VA_ARGS__ }, \
+	object_from_fields(arena, (const struct field[]){ __VA_ARGS__ }, \
 	    ARRAY_LEN(((const struct field[]){ __VA_ARGS__ })))
 
 /* Returns `ns` since the epoch as an RFC 3339 string. */
@@ -63,7 +64,7 @@ struct value time_value(struct arena *arena, int64_t ns);
 struct value texts_value(struct arena *arena, const char *const *texts,
     size_t n);
 /* Returns `input` if it fits into PIPELINE_INPUT_MAX bytes, and otherwise undefined. */
-struct value recorded(struct value input);
+struct value recordable_input(struct value input);
 /* Copies `text` into `arena` as one line of at most PIPELINE_REASON_MAX bytes. */
 const char *one_line(struct arena *arena, struct str text);
 
@@ -77,20 +78,20 @@ struct object {
 	const struct row_target *target;
 	const struct row_circuit *circuit;
 	/* Fields that both kinds of row have. */
-	struct str key, region, space, kind, name;
+	struct str key, region, namespace, kind, name;
 	struct value spec, settings, labels, status;
 	struct str service;
 	uint64_t revision, version;
 	const struct row_change *changed;
 	const struct row_last_decision *decided;
-	const struct row_override *hold; /* The active override, or NULL. */
-	const char *ended; /* Describes an override that expired at this tick, or NULL. */
+	const struct row_override *override; /* The active override, or NULL. */
+	const char *override_ended; /* Describes an override that expired at this tick, or NULL. */
 	/* For a per-zone circuit: the zone being evaluated ("" = agents without
 	 * a zone), and the state of all zones. */
 	struct str zone;
 	struct value zones;
 	struct str instance; /* Empty for the whole service. */
-	struct setting_layer *own; /* Settings from the spec. */
+	struct setting_layer *spec_layer; /* Settings from the spec. */
 	/* Outcome of the last evaluation. */
 	enum pipeline_failure failure;
 	const char *text;
@@ -114,9 +115,9 @@ void object_fini(struct object *object);
 int64_t object_tick_s(const struct object *object);
 
 /* Returns true if an operator set an override since the last decision. */
-bool object_is_seized(const struct object *object);
+bool object_has_new_override(const struct object *object);
 /* Describes the active override: user, expiry and note. */
-const char *object_hold_text(const struct object *object);
+const char *object_override_text(const struct object *object);
 
 /* Records why an evaluation gave no result. Only the first failure is kept. */
 void object_fail(struct object *object, enum pipeline_failure failure,
@@ -124,15 +125,15 @@ void object_fail(struct object *object, enum pipeline_failure failure,
 
 /* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
  * the path of a bad value. */
-MUST_CHECK enum err policy_regent_read(struct pipeline_policy *policy,
+MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy,
     struct diag *diag);
 /* Returns the field name in `table` with the smallest edit distance to `key`. */
 const char *key_nearest(const struct row_table *table, struct str key);
 /* Validates data.regent.release. Returns ERR_INVAL with the offending key. */
-MUST_CHECK enum err release_check(struct value release, struct diag *diag);
+MUST_CHECK enum err rollout_rules_validate(struct value release, struct diag *diag);
 
 /* Frees the policy's setting layers. */
-void policy_regent_free(struct pipeline_policy *policy);
+void policy_free_settings(struct pipeline_policy *policy);
 /* Compiles the queries for the given entry points. Compile errors are added to
  * `errors`. */
 MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy,
@@ -157,93 +158,94 @@ struct value object_row(struct object *object, bool quiet,
 
 /* Returns the policy's proposal for a target with `current` replicas. Records a
  * failure if the result is unusable. */
-struct scale_proposal ask_scaling(struct object *object, struct value input,
+struct scale_proposal evaluate_scaling(struct object *object, struct value input,
     const struct scale_settings *settings, uint32_t current);
 /* Returns the policy's reasons joined into one line, or "". */
-const char *ask_reasons(struct object *object, struct value input);
+const char *evaluate_reasons(struct object *object, struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
-enum decide_answer ask_circuit(struct object *object, struct value input,
-    struct breaker_verdict *ret);
+enum policy_outcome evaluate_circuit_policy(struct object *object,
+    struct value input, struct breaker_verdict *ret);
 /* Evaluates the client settings into *ret, which is undefined if the policy
  * sets none. Returns false on failure. */
-bool ask_settings(struct object *object, struct value input, struct value *ret);
+bool evaluate_client_settings(struct object *object, struct value input,
+    struct value *ret);
 
 /* Targets (target.c) */
 
-struct windows {
-	struct signal_stats wide, narrow;
+struct target_windows {
+	struct window_stats long_window, short_window;
 };
-struct targeting { /* The context of one target at one tick. */
+struct target_ctx { /* The context of one target at one tick. */
 	struct object object;
 	struct scale_settings settings;
 	/* These are large, so they are not embedded and not zeroed. */
 	struct scale_memory *memory;
-	struct windows *windows;
+	struct target_windows *windows;
 	struct value input; /* The policy's input. */
-	struct row_input seen; /* `input`, parsed by target_parsed_input(). */
+	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct scale_input in; /* The guards' input. */
-	bool unsaid; /* Neither a spec nor a decision set a size yet. */
-	bool taken_over; /* The observed size became the initial size. */
+	bool size_unset; /* Neither a spec nor a decision set a size yet. */
+	bool adopted; /* The observed size became the initial size. */
 	struct row_status before; /* Status at the previous tick. */
 	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
 	 * a divergent candidate, or NULL; and the baseline if it changed. */
-	const char *unusual, *contested;
-	struct value usual;
+	const char *anomaly, *candidate_divergence;
+	struct value baseline;
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
 /* Fills the guards' input from the spec, the settings and the tick. */
-void target_begin(struct targeting *target, uint32_t desired);
+void target_begin(struct target_ctx *target, uint32_t desired);
 /* Evaluates the policy on `input` and runs the guards. */
-void target_decide(struct targeting *target, struct scale_decision *ret);
+void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */
-const struct row_input *target_seen(struct targeting *target);
+const struct row_input *target_parsed_input(struct target_ctx *target);
 /* Describes the input's missing agents in the guards' evidence. */
-void target_silence(struct targeting *target);
+void target_note_missing_agents(struct target_ctx *target);
 /* Evaluates the shadow version on the same input. `previous` is the guard state
  * before the decision. */
-void target_beside(const struct targeting *target,
+void target_evaluate_shadow(const struct target_ctx *target,
     const struct scale_memory *previous, const struct scale_decision *decision,
-    struct pipeline_beside *shadow);
+    struct pipeline_shadow *shadow);
 /* Compares `desired` with the baseline and the shadow version, and updates the
  * baseline. */
-void target_mark(struct targeting *target, uint32_t desired);
+void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
 /* Returns `n`, capped at SCALE_REPLICAS_MAX. */
-uint32_t replicas_of(uint64_t n);
+uint32_t clamp_replicas(uint64_t n);
 
 /* Circuits (circuit.c) */
 
 /* The context of one breaker at one tick. */
-struct deciding {
+struct circuit_ctx {
 	struct object object;
 	/* The metric key and stored state: those of the circuit, or of one zone
 	 * or instance. */
-	struct str signal, zone;
+	struct str metric_key, zone;
 	struct row_breaker_state state;
 	struct value memory;
-	struct breaker was;
+	struct breaker previous;
 	struct breaker_decision decision;
 	struct breaker_settings settings;
 	struct breaker breaker;
-	struct signal_stats stats;
+	struct window_stats stats;
 	unsigned window_s; /* Length of the window in `stats`. */
 	/* The metrics of the last evaluation: `stats`, or the last few seconds. */
-	const struct signal_stats *judged;
-	uint64_t run; /* Consecutive failures. */
-	struct signal_run *runs; /* Consecutive failures per agent, loaded on first use. */
-	size_t n_runs;
+	const struct window_stats *evaluated;
+	uint64_t streak; /* Consecutive failures. */
+	struct window_streak *streaks; /* Consecutive failures per agent, loaded on first use. */
+	size_t n_streaks;
 	/* For an instance: it is ejected or about to be; or it would be, but
 	 * the ejection limit is reached. */
-	bool left_out, too_many;
-	struct signal_sums last; /* An instance's most recent seconds. */
-	bool waits; /* Not ejected, because the service's circuit limits calls. */
+	bool ejected, ejection_limited;
+	struct metric_sums last; /* An instance's most recent seconds. */
+	bool ejection_deferred; /* Not ejected, because the service's circuit limits calls. */
 	bool gone; /* The instance is no longer called. */
-	const struct machines *all;
+	const struct breaker_set *set;
 	struct breaker_input in;
 };
 
-struct machines { /* All breakers of one circuit; the first is the main one. */
+struct breaker_set { /* All breakers of one circuit; the first is the main one. */
 	struct row_circuit row;
-	struct deciding *items;
+	struct circuit_ctx *items;
 	size_t n;
 	bool by_zone, by_instance;
 };
@@ -252,34 +254,34 @@ struct machines { /* All breakers of one circuit; the first is the main one. */
 
 /* Marks the instances to eject, and removes all outliers' calls from the
  * service's metrics. */
-void instances_find_bad(struct machines *set);
+void outliers_detect(struct breaker_set *set);
 /* Subtracts the outliers' calls from the service's `stats`. */
-void instances_leave_out(const struct deciding *main_ctx, unsigned window_s,
-    struct signal_stats *stats);
+void outliers_subtract(const struct circuit_ctx *main_ctx, unsigned window_s,
+    struct window_stats *stats);
 /* Subtracts the outliers' calls from the per-second counts, while the service's
  * circuit is closed. */
-void instances_flow_out(const struct deciding *main_ctx,
-    struct signal_flow seconds[SIGNAL_SECONDS]);
+void outliers_subtract_flows(const struct circuit_ctx *main_ctx,
+    struct metric_flow seconds[WINDOW_EXACT_S]);
 /* Returns true if the instance's breaker must run at this tick. `service` is
  * the service's breaker after its own decision. */
-bool instance_may_decide(struct deciding *d, const struct breaker *service);
+bool outlier_should_decide(struct circuit_ctx *d, const struct breaker *service);
 
 /* Returns a one-line explanation of the state. Call it after the breaker has
  * decided. */
-const char *circuit_look(const struct deciding *d);
+const char *circuit_explain(const struct circuit_ctx *d);
 
 /* Circuit windows (circuit_window.c) */
 
 /* Returns an upper bound for the number of agents in the circuit's windows. */
-size_t circuit_agents_max(const struct deciding *d);
+size_t circuit_agents_max(const struct circuit_ctx *d);
 /* Reads the circuit's window into `stats`. A closed circuit uses only the calls
  * since it closed, so that the failures that opened it cannot open it again. */
-void circuit_window_read(struct deciding *d);
+void circuit_window_read(struct circuit_ctx *d);
 /* Reads the consecutive failures of the whole fleet. */
-void circuit_run_read(struct deciding *d);
+void circuit_read_streak(struct circuit_ctx *d);
 
 /* Returns the consecutive failures of one agent. */
-uint64_t circuit_run_of(struct deciding *d, struct str agent);
+uint64_t circuit_agent_streak(struct circuit_ctx *d, struct str agent);
 
 /* Circuits that affect a target (scale_in_freeze.c) */
 
@@ -289,7 +291,7 @@ struct value history_value(struct arena *arena,
 /* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
 /* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
-enum row_state circuit_state_seen(const struct row_circuit *row);
+enum row_state circuit_effective_state(const struct row_circuit *row);
 /* Finds the reasons that block scale-in and scale-out of the target. Each is
  * NULL if nothing does. */
 void freeze_find(const struct object *object,
@@ -298,7 +300,7 @@ void freeze_find(const struct object *object,
 
 /* Returns the relevant fields of the circuits that affect the target, as an
  * array for pipeline_tick_circuits(). */
-struct value circuits_around(const struct object *object);
+struct value related_circuits(const struct object *object);
 
 /* The policy's input (input.c) */
 
@@ -306,14 +308,14 @@ struct value circuits_around(const struct object *object);
 struct value metrics_with(struct arena *arena, struct value metrics,
     struct value queried);
 /* Returns `input` with its missing members taken from `defaults`. */
-struct value input_or_else(struct arena *arena, struct value input,
+struct value input_with_defaults(struct arena *arena, struct value input,
     struct value defaults);
 /* Builds the input of a scaling policy. */
-struct value input_target(struct object *object, const struct windows *windows,
-    struct value queried, const struct scale_memory *memory,
-    const struct scale_input *in);
+struct value input_target(struct object *object,
+    const struct target_windows *windows, struct value queried,
+    const struct scale_memory *memory, const struct scale_input *in);
 
 /* Builds the input of a circuit policy. */
 struct value input_circuit(struct object *object,
-    const struct signal_stats *stats, uint64_t consecutive_failures,
+    const struct window_stats *stats, uint64_t consecutive_failures,
     const struct breaker *breaker);

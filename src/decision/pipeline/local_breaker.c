@@ -9,7 +9,7 @@ compute_settings(const struct pipeline_policy *policy, struct str key,
     struct breaker_settings *breaker)
 {
 	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_of(NULL, 0, 0, &active);
+	const struct pipeline_tick tick = pipeline_tick_init(NULL, 0, 0, &active);
 	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
 	struct object object = { .tick = &tick, .key = key, .spec = spec,
 		.text = "" };
@@ -40,7 +40,7 @@ pipeline_scale_settings(const struct pipeline_policy *policy, struct str key,
 
 /* Builds a circuit row without any decision from the agent's copy. */
 static void
-build_row(const struct pipeline_own *local, struct row_circuit *ret)
+build_row(const struct pipeline_local *local, struct row_circuit *ret)
 {
 	row_circuit_read(VALUE_UNDEF, ret);
 	ret->key = local->key;
@@ -48,10 +48,10 @@ build_row(const struct pipeline_own *local, struct row_circuit *ret)
 }
 
 void
-pipeline_own_read(const struct pipeline_tick *tick, struct pipeline_own *local,
+pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *local,
     const struct breaker_settings *settings, struct arena *arena)
 {
-	struct deciding d = { .breaker = local->breaker, .settings = *settings };
+	struct circuit_ctx d = { .breaker = local->breaker, .settings = *settings };
 	struct row_circuit row;
 
 	local->requests = local->errors = 0;
@@ -59,38 +59,38 @@ pipeline_own_read(const struct pipeline_tick *tick, struct pipeline_own *local,
 	build_row(local, &row);
 	if (!object_init_circuit(&d.object, tick, &row, arena))
 		return;
-	d.signal = d.object.key;
+	d.metric_key = d.object.key;
 	d.object.zone = local->zone;
 	if (tick->tick_ns - local->breaker.since_ns >= NS_PER_S) {
 		circuit_window_read(&d);
-		circuit_run_read(&d);
+		circuit_read_streak(&d);
 		local->requests = d.stats.sums.requests;
 		local->errors = d.stats.sums.errors;
-		local->input = input_circuit(&d.object, &d.stats, d.run,
+		local->input = input_circuit(&d.object, &d.stats, d.streak,
 		    &d.breaker);
 	}
 	object_fini(&d.object);
 }
 
 void
-pipeline_own_ask(const struct pipeline_tick *tick, struct pipeline_own *local,
-    struct arena *arena)
+pipeline_local_evaluate(const struct pipeline_tick *tick,
+    struct pipeline_local *local, struct arena *arena)
 {
 	struct breaker_verdict verdict;
 	struct row_circuit row;
 	struct object object;
 
-	local->answer = DECIDE_FAILED;
+	local->outcome = POLICY_FAILED;
 	local->open = false;
 	local->failure = PIPELINE_BAD_SPEC;
 	local->text = "the circuit's key is invalid";
 	build_row(local, &row);
 	if (!object_init_circuit(&object, tick, &row, arena))
 		return;
-	local->answer = ask_circuit(&object, local->input, &verdict);
+	local->outcome = evaluate_circuit_policy(&object, local->input, &verdict);
 	/* A local breaker admits all calls or none. */
 	local->open = verdict.open && (!verdict.has_admit || verdict.admit < 0.5);
-	local->passes = verdict.has_admit ? verdict.admit : !verdict.open;
+	local->admit = verdict.has_admit ? verdict.admit : !verdict.open;
 	local->failure = object.failure;
 	local->text = object.text;
 	object_fini(&object);

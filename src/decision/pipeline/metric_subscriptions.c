@@ -3,7 +3,7 @@
 #include "decision/pipeline/internal.h"
 
 static void
-watch_agents(struct arena *arena, struct value list, struct signal_watch *watch)
+watch_agents(struct arena *arena, struct value list, struct window_watch *watch)
 {
 	struct str *names;
 	uint32_t i;
@@ -18,10 +18,10 @@ watch_agents(struct arena *arena, struct value list, struct signal_watch *watch)
 }
 
 static void
-watch_gauges(struct value map, struct signal_watch *watch)
+watch_gauges(struct value map, struct window_watch *watch)
 {
 	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len &&
-	    watch->n_gauges < SIGNAL_GAUGES_MAX; i++) {
+	    watch->n_gauges < METRIC_GAUGES_MAX; i++) {
 		struct str rule = map.pairs[i].val.tag == VALUE_STRING ?
 		    value_str(map.pairs[i].val) : STR("");
 		size_t n = watch->n_gauges;
@@ -29,15 +29,15 @@ watch_gauges(struct value map, struct signal_watch *watch)
 		if (map.pairs[i].key.tag != VALUE_STRING)
 			continue;
 		watch->gauges[n].name = value_str(map.pairs[i].key);
-		watch->gauges[n].merge = str_eq_c(rule, "max") ? SIGNAL_MAX :
-		    str_eq_c(rule, "last") ? SIGNAL_LAST : SIGNAL_SUM;
+		watch->gauges[n].merge = str_eq_c(rule, "max") ? METRIC_MERGE_MAX :
+		    str_eq_c(rule, "last") ? METRIC_MERGE_LAST : METRIC_MERGE_SUM;
 		watch->n_gauges++;
 	}
 }
 
 static bool
 watch_circuit(const struct pipeline_tick *tick, struct value value,
-    struct arena *arena, struct signal_watch *watch)
+    struct arena *arena, struct window_watch *watch)
 {
 	struct breaker_settings settings;
 	struct row_circuit row;
@@ -58,7 +58,7 @@ watch_circuit(const struct pipeline_tick *tick, struct value value,
 
 static bool
 watch_target(const struct pipeline_tick *tick, struct value value,
-    struct arena *arena, struct signal_watch *watch)
+    struct arena *arena, struct window_watch *watch)
 {
 	struct scale_settings settings;
 	struct row_target row;
@@ -69,7 +69,7 @@ watch_target(const struct pipeline_tick *tick, struct value value,
 		return false;
 	object_scale_settings(&object, &settings);
 	object_fini(&object);
-	watch->key = pipeline_signal_key(arena, row.key, row.spec.service);
+	watch->key = pipeline_metric_key(arena, row.key, row.spec.service);
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
 	watch->windows_s[watch->n_windows++] =
 	    (unsigned)settings.short_window_s;
@@ -79,13 +79,13 @@ watch_target(const struct pipeline_tick *tick, struct value value,
 }
 
 bool
-pipeline_watch(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct signal_watch *ret)
+pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind,
+    struct value row, struct arena *arena, struct window_watch *ret)
 {
 	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_of(NULL, INT64_MAX, 0,
+	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0,
 	    &active);
-	struct signal_watch watch = { .n_windows = 0 };
+	struct window_watch watch = { .n_windows = 0 };
 
 	if (!(kind == ROW_CIRCUIT ? watch_circuit : watch_target)(&tick, row,
 	    arena, &watch))

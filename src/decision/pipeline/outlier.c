@@ -36,14 +36,14 @@ struct instance_calls {
 };
 
 static struct calls
-calls_from_sums(const struct signal_sums *sums)
+calls_from_sums(const struct metric_sums *sums)
 {
 	return (struct calls){ (double)sums->requests,
 		(double)MAX(sums->errors, sums->slow) };
 }
 
 static struct instance_calls
-get_instance_calls(const struct deciding *d)
+get_instance_calls(const struct circuit_ctx *d)
 {
 	return (struct instance_calls){ calls_from_sums(&d->stats.sums),
 		calls_from_sums(&d->last) };
@@ -77,23 +77,23 @@ excess_failure_ratio(struct calls own, struct calls all)
 }
 
 static bool
-is_called(const struct deciding *d)
+is_called(const struct circuit_ctx *d)
 {
 	return d->stats.sums.requests + d->stats.sums.rejected != 0;
 }
 
 /* Returns the worst outlier that is not marked yet, or NULL. */
-static struct deciding *
-find_worst_outlier(struct machines *all, const struct instance_calls *sum)
+static struct circuit_ctx *
+find_worst_outlier(struct breaker_set *all, const struct instance_calls *sum)
 {
-	struct deciding *found = NULL;
+	struct circuit_ctx *found = NULL;
 	double max_excess = 0;
 
 	for (size_t i = 1; i < all->n; i++) {
-		struct deciding *d = &all->items[i];
+		struct circuit_ctx *d = &all->items[i];
 		struct instance_calls own = get_instance_calls(d);
-		double excess = d->left_out || d->too_many ||
-		    d->breaker.again_ns > d->in.tick_ns ? 0 :
+		double excess = d->ejected || d->ejection_limited ||
+		    d->breaker.next_trial_ns > d->in.tick_ns ? 0 :
 		    MAX(excess_failure_ratio(own.window, sum->window),
 		    excess_failure_ratio(own.last, sum->last));
 
@@ -106,27 +106,27 @@ find_worst_outlier(struct machines *all, const struct instance_calls *sum)
 }
 
 static bool
-is_outlier(const struct deciding *d)
+is_outlier(const struct circuit_ctx *d)
 {
-	return d->left_out || d->too_many;
+	return d->ejected || d->ejection_limited;
 }
 
 /* Calls without an instance label are assumed to be distributed like the
  * labeled ones. */
 void
-instances_leave_out(const struct deciding *service, unsigned window_s,
-    struct signal_stats *stats)
+outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
+    struct window_stats *stats)
 {
-	const struct machines *all = service->all;
-	struct signal_sums *sums = &stats->sums, out = { 0 };
+	const struct breaker_set *all = service->set;
+	struct metric_sums *sums = &stats->sums, out = { 0 };
 	uint64_t known = 0;
 	double more;
 
 	for (size_t i = 1; all != NULL && i < all->n; i++) {
-		const struct deciding *d = &all->items[i];
-		struct signal_stats part;
+		const struct circuit_ctx *d = &all->items[i];
+		struct window_stats part;
 
-		fleet_read(d->object.tick->fleet, d->signal, window_s,
+		window_store_read(d->object.tick->fleet, d->metric_key, window_s,
 		    object_tick_s(&d->object), &part);
 		known += part.sums.requests;
 		if (!is_outlier(d))
@@ -148,28 +148,29 @@ instances_leave_out(const struct deciding *service, unsigned window_s,
 }
 
 void
-instances_flow_out(const struct deciding *service,
-    struct signal_flow seconds[SIGNAL_SECONDS])
+outliers_subtract_flows(const struct circuit_ctx *service,
+    struct metric_flow seconds[WINDOW_EXACT_S])
 {
-	const struct machines *all = service->all;
+	const struct breaker_set *all = service->set;
 	int64_t at_s = object_tick_s(&service->object);
 
 	for (size_t i = 1; all != NULL && service->breaker.state == ROW_CLOSED &&
 	    i < all->n; i++) {
-		struct signal_flow out[SIGNAL_SECONDS];
+		struct metric_flow out[WINDOW_EXACT_S];
 
 		if (!is_outlier(&all->items[i]))
 			continue;
-		fleet_flow(service->object.tick->fleet, all->items[i].signal, 0,
-		    at_s - SIGNAL_SECONDS, at_s, out);
-		for (size_t s = 0; s < SIGNAL_SECONDS; s++) {
+		window_store_flow(service->object.tick->fleet,
+		    all->items[i].metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
+		    out);
+		for (size_t s = 0; s < WINDOW_EXACT_S; s++) {
 #define LESS(name) (seconds[s].name -= MIN(seconds[s].name, out[s].name))
-			LESS(let);
-			LESS(denied);
+			LESS(admitted);
+			LESS(rejected);
 			LESS(good);
 			LESS(failed);
 			LESS(late);
-			LESS(answered);
+			LESS(succeeded);
 			LESS(ended);
 #undef LESS
 		}
@@ -179,19 +180,19 @@ instances_flow_out(const struct deciding *service,
 /* Adapts the settings for an instance, which receives only a fraction of the
  * service's calls. */
 static void
-adapt_settings(struct deciding *d)
+adapt_settings(struct circuit_ctx *d)
 {
 	struct breaker_settings *s = &d->settings;
 
 	s->min_volume = MIN(s->min_volume, s->quorum_volume);
 	s->ramp_s = 0;
-	d->in.apart = true;
+	d->in.per_instance = true;
 }
 
 void
-instances_find_bad(struct machines *all)
+outliers_detect(struct breaker_set *all)
 {
-	struct deciding *service = &all->items[0], *d;
+	struct circuit_ctx *service = &all->items[0], *d;
 	size_t called = 0, out = 0;
 	double known = 0;
 	struct instance_calls sum = { { 0, 0 }, { 0, 0 } };
@@ -200,14 +201,14 @@ instances_find_bad(struct machines *all)
 	for (size_t i = 1; i < all->n; i++) {
 		d = &all->items[i];
 		adapt_settings(d);
-		if (!fleet_sums(d->object.tick->fleet, d->signal,
+		if (!window_store_sums(d->object.tick->fleet, d->metric_key,
 		    BREAKER_SUDDEN_S, object_tick_s(&d->object), &d->last))
-			d->last = (struct signal_sums){ 0 };
-		d->left_out = d->breaker.state != ROW_CLOSED;
-		called += is_called(d) || d->left_out;
-		out += d->left_out;
+			d->last = (struct metric_sums){ 0 };
+		d->ejected = d->breaker.state != ROW_CLOSED;
+		called += is_called(d) || d->ejected;
+		out += d->ejected;
 		known += (double)d->stats.sums.requests;
-		if (!d->left_out)
+		if (!d->ejected)
 			instance_calls_add(&sum, get_instance_calls(d), 1);
 	}
 	while ((d = find_worst_outlier(all, &sum)) != NULL) {
@@ -215,15 +216,15 @@ instances_find_bad(struct machines *all)
 		instance_calls_add(&sum, get_instance_calls(d), -1);
 		if (100 * (out + 1) / MAX(called, (size_t)1) >
 		    (size_t)service->settings.max_ejection_percent) {
-			d->too_many = true;
+			d->ejection_limited = true;
 			continue;
 		}
-		d->left_out = true;
+		d->ejected = true;
 		out++;
 	}
 	few_labeled = 4 * known <= (double)service->stats.sums.requests;
-	service->all = all;
-	instances_leave_out(service, service->window_s, &service->stats);
+	service->set = all;
+	outliers_subtract(service, service->window_s, &service->stats);
 	service->in.evidence.samples = service->stats.sums.requests;
 	service->in.bad = service->stats.sums.errors + service->stats.sums.slow;
 	if (few_labeled && service->breaker.opens == 0 &&
@@ -238,29 +239,30 @@ static bool
 is_limiting(const struct breaker *service)
 {
 	return service->state == ROW_OPEN ||
-	    (service->state == ROW_HALF_OPEN && service->stage != BREAKER_VAIN);
+	    (service->state == ROW_HALF_OPEN &&
+		service->stage != BREAKER_INEFFECTIVE);
 }
 
 bool
-instance_may_decide(struct deciding *d, const struct breaker *service)
+outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 {
 	struct breaker *b = &d->breaker;
 
-	d->decision = (struct breaker_decision){ .answer = DECIDE_UNDEFINED,
-		.kept = "", .reason = "" };
+	d->decision = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
+		.limited_by = "", .reason = "" };
 	if (service->mode != BREAKER_AUTO && service->mode != BREAKER_SHADOW)
 		return false;
 	if (!is_limiting(service)) {
-		if (d->too_many)
-			d->decision.kept = "max_open";
-		return d->left_out;
+		if (d->ejection_limited)
+			d->decision.limited_by = "max_open";
+		return d->ejected;
 	}
-	d->waits = b->state == ROW_CLOSED;
-	if (d->waits)
+	d->ejection_deferred = b->state == ROW_CLOSED;
+	if (d->ejection_deferred)
 		return false;
 	b->state = ROW_CLOSED;
 	b->since_ns = d->in.tick_ns;
-	b->again_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
+	b->next_trial_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
 	d->decision.changed = true;
 	d->decision.reason = "the whole service is failing, possibly because "
 	    "of this ejection; the instance is restored for 10 min";

@@ -87,8 +87,8 @@ struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
 struct value pipeline_policy_data(const struct pipeline_policy *policy);
 
 /* Returns the precomputed rule results, which the policy owns. */
-const struct rego_steady *
-pipeline_policy_steady(const struct pipeline_policy *policy);
+const struct rego_precomputed *
+pipeline_policy_precomputed(const struct pipeline_policy *policy);
 /* Returns the entry point for targets, such as "data.scaling". */
 const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
 
@@ -110,7 +110,7 @@ uint64_t pipeline_seed(struct str key, int64_t tick_ns);
  * the epoch, and are ready PIPELINE_LATE_S after their time. With `last_ns` 0
  * it returns the newest tick. Ticks missed by more than PIPELINE_MISSED_S are
  * skipped. Returns false if no tick is ready at `now_ns`. */
-bool pipeline_due(int64_t period_ns, int64_t last_ns, int64_t now_ns,
+bool pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns,
     int64_t *ret_tick_ns);
 
 /* Evaluating one tick */
@@ -132,12 +132,12 @@ struct pipeline_tick {
 	int64_t tick_ns; /* The nominal time, a multiple of the period. */
 	int64_t period_ns;
 	/* No scale-in happens and no circuit opens until the windows are complete. */
-	const struct fleet *fleet;
+	const struct window_store *fleet;
 	struct pipeline_active active;
 	/* Set by pipeline_tick_circuits(): all circuit rows by key, and the
 	 * circuits that were open in the last hour by protected service.
 	 * Undefined if circuits are unknown. */
-	struct value circuits, victims;
+	struct value circuits, by_service;
 	/* Prometheus results as of the tick: {target key: {name: number or
 	 * null}}, or undefined without queries. PIPELINE_RATE_BEFORE, which is
 	 * not a valid query name, holds the request rate of a minute earlier. */
@@ -147,14 +147,14 @@ struct pipeline_tick {
 	struct arena *scratch;
 	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
 	uint64_t fuel; /* Limit per evaluation; 0 = PIPELINE_FUEL. */
-	bool look; /* Compute a circuit's explanation. */
-	struct pipeline_beside *beside; /* The target's shadow evaluation, or NULL. */
+	bool explain; /* Compute a circuit's explanation. */
+	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	/* Store anomaly baselines. It requires that all members support them. */
-	bool keeps_usual;
+	bool store_baselines;
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
-struct pipeline_tick pipeline_tick_of(const struct fleet *fleet,
+struct pipeline_tick pipeline_tick_init(const struct window_store *fleet,
     int64_t tick_ns, int64_t period_ns, const struct pipeline_active *active);
 /* Makes the circuit `rows` available to targets. The array must outlive the tick. */
 void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
@@ -175,8 +175,8 @@ struct pipeline_observed { /* The actuator's latest report. */
 
 /* The outcome of an evaluation. The names are also values of a metric label. */
 enum pipeline_failure {
-	PIPELINE_GOOD,
-	PIPELINE_ASKED_NOTHING, /* The circuit is idle or not closed. */
+	PIPELINE_OK,
+	PIPELINE_NOT_EVALUATED, /* The circuit is idle or not closed. */
 	PIPELINE_NO_POLICY,
 	PIPELINE_UNDEFINED,
 	PIPELINE_ERROR, /* The policy raised an error. */
@@ -191,21 +191,21 @@ enum pipeline_failure {
 const char *pipeline_failure_name(enum pipeline_failure failure);
 
 /* The result of one bundle version for a target, in a shadow evaluation. */
-struct pipeline_said {
+struct pipeline_version_result {
 	enum pipeline_failure failure;
-	uint32_t wants; /* The proposal, clamped to the target's bounds. */
+	uint32_t proposed; /* The proposal, clamped to the target's bounds. */
 	uint32_t desired; /* The count after the guards. */
 };
 
 /* A candidate version that is evaluated on the same input as the active one.
  * Its only effect is to flag targets on which the two diverge. */
-struct pipeline_beside {
+struct pipeline_shadow {
 	struct pipeline_active active;
 	/* The candidate's guard state. Zero-initialize it; the current size
 	 * then counts as its last recommendation. */
 	struct scale_memory memory;
-	bool asked; /* The results below belong to this tick. */
-	struct pipeline_said acts, aside;
+	bool evaluated; /* The results below belong to this tick. */
+	struct pipeline_version_result active_result, candidate_result;
 };
 
 struct pipeline_result {
@@ -217,7 +217,7 @@ struct pipeline_result {
 	enum pipeline_failure failure;
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
-	struct decide_evidence evidence;
+	struct decision_evidence evidence;
 	uint32_t proposed, desired; /* For targets. */
 	uint32_t before; /* The desired count before the tick. */
 	bool stuck;
@@ -225,7 +225,7 @@ struct pipeline_result {
 	const char *guard; /* The guard that limited the count, or "". */
 	bool frozen; /* An open circuit blocks scale-in. */
 	/* Descriptions of an anomaly and of a divergent candidate version, or NULL. */
-	const char *unusual, *contested;
+	const char *anomaly, *candidate_divergence;
 	bool compared; /* Another autoscaler was observed. */
 	double agreement; /* Fraction of the time in agreement with it. */
 	struct value input; /* A target's policy input; otherwise undefined. */
@@ -237,13 +237,13 @@ struct pipeline_result {
 	bool opened; /* The circuit opened at this tick. */
 	/* Why the circuit did not open: "evidence", "quorum", "failed",
 	 * "no_help" or "". */
-	const char *kept;
+	const char *limited_by;
 	/* Describes shedding that was found ineffective at this tick, or NULL. */
-	const char *in_vain;
+	const char *shedding_ineffective;
 	/* With `explain`, for a circuit: {state: the effective state, why: one
 	 * line per zone, input: the policy's current input}. Otherwise
 	 * undefined. */
-	struct value look;
+	struct value explanation;
 };
 
 /* Decides one target from its stored row. The result is allocated in `arena`.
@@ -258,25 +258,26 @@ void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 
 /* Copies a result into `arena`, so that the original arena can be reused.
  * Without `whole_input`, only the input's metrics are kept. */
-void pipeline_keep(struct pipeline_result *result, bool whole_input,
+void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
     struct arena *arena);
 
 /* Returns a circuit's row for display, in `arena`. `state` is the effective
  * state (the worst of its zones), `machine` the computed state, and `share` the
  * admitted percentage while half-open. */
-struct value pipeline_circuit_shown(struct arena *arena, struct value row);
+struct value pipeline_circuit_for_display(struct arena *arena, struct value row);
 
 /* Rollout analysis (rollout_rules.c) */
 
 enum {
-	RELEASE_TICKS_MIN = 3, /* Minimum ticks for a verdict. */
-	RELEASE_TICKS_MAX = 60, /* Sums are halved here, so older ticks decay. */
-	RELEASE_EXAMPLES_MAX = 10,
+	ROLLOUT_TICKS_MIN = 3, /* Minimum ticks for a verdict. */
+	ROLLOUT_TICKS_MAX = 60, /* Sums are halved here, so older ticks decay. */
+	ROLLOUT_EXAMPLES_MAX = 10,
 };
 
 /* Adds one target's results under the active and the candidate version to `sums`. */
 void pipeline_compare(struct row_rollout_comparison *sums,
-    const struct pipeline_said *active, const struct pipeline_said *candidate);
+    const struct pipeline_version_result *active,
+    const struct pipeline_version_result *candidate);
 /* Adds one closed circuit's results: whether each version would now reject any
  * calls. */
 void pipeline_compare_circuit(struct row_rollout_comparison *sums,
@@ -288,37 +289,37 @@ struct value pipeline_example(struct arena *arena, struct str key,
     struct value active, struct value candidate);
 
 /* Encodes `sums` as a value in `arena`. */
-struct value pipeline_compared(struct arena *arena,
+struct value pipeline_comparison_value(struct arena *arena,
     const struct row_rollout_comparison *sums);
 /* Returns why the rollout must stop, in `arena`, or NULL. It checks the
  * region's limits, then data.regent.release.deny of the active `policy`, which
  * may be NULL. */
-const char *pipeline_release_judge(const struct pipeline_policy *policy,
+const char *pipeline_check_rollout(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena);
 
 /* Recording and exact replay */
 
-enum { PIPELINE_TAPE_MAX = 64 << 10 }; /* Bytes of a recording. */
+enum { PIPELINE_RECORDING_MAX = 64 << 10 }; /* Bytes of a recording. */
 
 /* Repeats the decision just made and records every input other than the row,
  * the policy and its documents. Returns a recording row, or undefined if it
  * exceeds PIPELINE_RECORDING_MAX. The caller must have exclusive access to the
  * tick's window store. `observed` applies to targets. */
-struct value pipeline_tape(const struct pipeline_tick *tick,
-    struct fleet *fleet, enum row_object kind, struct value row,
+struct value pipeline_record(const struct pipeline_tick *tick,
+    struct window_store *fleet, enum row_object kind, struct value row,
     const struct pipeline_observed *observed, struct arena *arena);
 
-struct pipeline_again {
+struct pipeline_replay_result {
 	/* NULL if the result is identical byte for byte; otherwise one line
 	 * about the first difference, in the arena. */
-	const char *differs;
+	const char *difference;
 	struct str program; /* The Regent version that made the decision. */
 };
 /* Replays a history entry with its original `policy`, which is NULL if there
  * was none. The entry is treated as untrusted. Returns ERR_NOTFOUND if it has
  * no recording, and ERR_INVAL if it has no tick. */
-MUST_CHECK enum err pipeline_again(const struct pipeline_policy *policy,
-    struct value entry, struct arena *arena, struct pipeline_again *ret,
+MUST_CHECK enum err pipeline_replay(const struct pipeline_policy *policy,
+    struct value entry, struct arena *arena, struct pipeline_replay_result *ret,
     struct diag *diag);
 
 /* An agent's local breaker */
@@ -326,7 +327,7 @@ MUST_CHECK enum err pipeline_again(const struct pipeline_policy *policy,
 /* The evaluation of a circuit that an agent opens only for itself. The policy
  * receives the same kind of input as on a controller, built from this agent's
  * calls. */
-struct pipeline_own {
+struct pipeline_local {
 	struct str key;
 	struct value spec;
 	struct str zone; /* The zone being decided; "" = all. */
@@ -336,9 +337,9 @@ struct pipeline_own {
 	uint64_t requests, errors;
 	struct value input;
 	/* Set by pipeline_local_evaluate(). */
-	enum decide_answer answer;
+	enum policy_outcome outcome;
 	bool open; /* Valid with POLICY_DEFINED. */
-	double passes; /* The share of calls that the policy admits. */
+	double admit; /* The share of calls that the policy admits. */
 	enum pipeline_failure failure;
 	const char *text; /* Describes the failure, or "". */
 };
@@ -353,13 +354,13 @@ void pipeline_scale_settings(const struct pipeline_policy *policy,
 bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
-void pipeline_own_read(const struct pipeline_tick *tick,
-    struct pipeline_own *local, const struct breaker_settings *settings,
+void pipeline_local_read(const struct pipeline_tick *tick,
+    struct pipeline_local *local, const struct breaker_settings *settings,
     struct arena *arena);
 /* Evaluates the policy on that input. It does not use the window store, so it
  * may run on another thread. */
-void pipeline_own_ask(const struct pipeline_tick *tick,
-    struct pipeline_own *local, struct arena *arena);
+void pipeline_local_evaluate(const struct pipeline_tick *tick,
+    struct pipeline_local *local, struct arena *arena);
 
 /* Policy tests */
 
@@ -425,10 +426,11 @@ MUST_CHECK enum err pipeline_tester_policy(const struct pipeline_tester *tester,
 /* Returns the key under which a target's traffic is reported:
  * REGION/NAMESPACE/service/SERVICE in `arena` if `service` is set, and
  * otherwise `key`. */
-struct str pipeline_signal_key(struct arena *arena, struct str key,
+struct str pipeline_metric_key(struct arena *arena, struct str key,
     struct str service);
 
 /* Determines the metrics and agents that the row's object needs. The result
  * borrows from `arena` and the row. Returns false if the row's key is invalid. */
-bool pipeline_watch(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct signal_watch *ret);
+bool pipeline_subscription(const struct pipeline_policy *policy,
+    enum row_object kind, struct value row, struct arena *arena,
+    struct window_watch *ret);

@@ -80,7 +80,7 @@ key_nearest(const struct row_table *table, struct str key)
 }
 
 enum err
-policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
+policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 {
 	struct value regent;
 	struct row_bundle_settings parts;
@@ -106,7 +106,7 @@ policy_regent_read(struct pipeline_policy *policy, struct diag *diag)
 			    STR_ARG(key), nearest);
 	}
 	row_bundle_settings_read(regent, &parts);
-	e = release_check(parts.release, diag);
+	e = rollout_rules_validate(parts.release, diag);
 	if (e != OK)
 		return e;
 	e = layers_read(ROW_TARGET, "targets", parts.targets,
@@ -154,12 +154,12 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 		    &policy->queries[i], errors);
 		buf_fini(&text);
 	}
-	policy->judges = has_rule(policy, circuit, "decision") ||
+	policy->has_open_rule = has_rule(policy, circuit, "decision") ||
 	    has_rule(policy, circuit, "open");
 	policy->has_settings = has_rule(policy, circuit, "settings");
-	policy->admits = has_rule(policy, circuit, "admit");
-	policy->has_release = has_rule(policy, PIPELINE_RELEASE, "deny");
-	policy->has_circuits = policy->judges || policy->admits ||
+	policy->has_admit_rule = has_rule(policy, circuit, "admit");
+	policy->has_rollout_rules = has_rule(policy, PIPELINE_RELEASE, "deny");
+	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
 	    has_rule(policy, circuit, "allow") ||
 	    has_rule(policy, circuit, "deny");
 	return e;
@@ -289,7 +289,7 @@ compile(struct pipeline_policy *policy, const struct bundle *bundle,
 		    errors);
 	if (e != OK)
 		return ERR_SYNTAX;
-	policy->steady = rego_steady_new(policy->rego, policy->data);
+	policy->precomputed = rego_precomputed_new(policy->rego, policy->data);
 	return OK;
 }
 
@@ -304,7 +304,7 @@ pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
 	policy->data = value_copy(policy->arena, bundle->data);
 	policy->scaling = arena_strdup(policy->arena, bundle->scaling);
 	policy->circuit = arena_strdup(policy->arena, bundle->circuit);
-	e = policy_regent_read(policy, diag);
+	e = policy_read_settings(policy, diag);
 	if (e == OK)
 		e = compile(policy, bundle, errors);
 	if (e == OK)
@@ -326,10 +326,10 @@ pipeline_policy_data(const struct pipeline_policy *policy)
 	return policy->data;
 }
 
-const struct rego_steady *
-pipeline_policy_steady(const struct pipeline_policy *policy)
+const struct rego_precomputed *
+pipeline_policy_precomputed(const struct pipeline_policy *policy)
 {
-	return policy->steady;
+	return policy->precomputed;
 }
 
 const char *
@@ -362,7 +362,7 @@ layers_free(struct map *map)
 }
 
 void
-policy_regent_free(struct pipeline_policy *policy)
+policy_free_settings(struct pipeline_policy *policy)
 {
 	layers_free(&policy->targets);
 	layers_free(&policy->circuits);
@@ -374,9 +374,9 @@ pipeline_policy_free(struct pipeline_policy *policy)
 	if (policy == NULL)
 		return;
 	policy_queries_free(policy);
-	rego_steady_free(policy->steady);
+	rego_precomputed_free(policy->precomputed);
 	rego_policy_unref(policy->rego);
-	policy_regent_free(policy);
+	policy_free_settings(policy);
 	arena_free(policy->arena);
 	mem_free(policy);
 }
@@ -418,8 +418,8 @@ pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 	row_circuit_spec_read(spec, &parsed_spec);
 	e = kind == ROW_CIRCUIT ? OK : check_bounds(spec, diag);
 	if (e == OK)
-		e = setting_layer_of_spec(kind, spec, parsed_spec.settings, &layer,
-		    diag);
+		e = setting_layer_from_spec(kind, spec, parsed_spec.settings,
+		    &layer, diag);
 	if (e == OK)
 		setting_layer_free(layer);
 	return e;
@@ -450,10 +450,10 @@ read_spec_layer(struct object *object, enum row_object kind)
 {
 	struct diag diag = { 0 };
 
-	if (setting_layer_of_spec(kind, object->spec, object->settings,
-	    &object->own, &diag) != OK)
+	if (setting_layer_from_spec(kind, object->spec, object->settings,
+	    &object->spec_layer, &diag) != OK)
 		object_fail(object, PIPELINE_BAD_SPEC, "%s", diag.text);
-	return object->own;
+	return object->spec_layer;
 }
 
 void

@@ -59,7 +59,7 @@ run_query(struct object *object, enum query query, struct value input,
 		return false;
 	}
 	eval.data = tick->active.policy->data;
-	eval.steady = tick->active.policy->steady;
+	eval.precomputed = tick->active.policy->precomputed;
 	arena_reset(object->scratch);
 	e = rego_eval_value(tick->active.policy->queries[query], &eval,
 	    object->scratch, ret, &errors);
@@ -126,7 +126,7 @@ static struct scale_proposal
 merge_proposals(struct object *object, struct value proposals,
     const struct scale_settings *settings)
 {
-	struct scale_proposal ret = { .answer = DECIDE_FAILED,
+	struct scale_proposal ret = { .outcome = POLICY_FAILED,
 		.missing = expected_missing(object, proposals,
 		    &settings->expects) };
 	bool lowest = settings->prefer == SCALE_PREFER_COST;
@@ -145,14 +145,14 @@ merge_proposals(struct object *object, struct value proposals,
 		if (parts.len < PIPELINE_REASON_MAX)
 			buf_printf(&parts, "%s" STR_FMT " %u",
 			    parts.len == 0 ? "" : ", ", STR_ARG(name), n);
-		if (ret.answer != DECIDE_NUMBER)
+		if (ret.outcome != POLICY_DEFINED)
 			ret.replicas = n;
 		ret.replicas = lowest ? MIN(ret.replicas, n) :
 		    MAX(ret.replicas, n);
-		ret.answer = DECIDE_NUMBER;
+		ret.outcome = POLICY_DEFINED;
 	}
 	ret.parts = one_line(object->arena, buf_str(&parts));
-	ret.why = object->text;
+	ret.reason = object->text;
 	buf_fini(&parts);
 	return ret;
 }
@@ -162,21 +162,21 @@ merge_proposals(struct object *object, struct value proposals,
 static struct scale_proposal
 count_proposal(uint32_t replicas)
 {
-	return (struct scale_proposal){ .answer = DECIDE_NUMBER,
+	return (struct scale_proposal){ .outcome = POLICY_DEFINED,
 		.replicas = replicas };
 }
 
 static struct scale_proposal
 failed_proposal(const struct object *object)
 {
-	return (struct scale_proposal){ .answer = DECIDE_FAILED,
-		.why = object->text };
+	return (struct scale_proposal){ .outcome = POLICY_FAILED,
+		.reason = object->text };
 }
 
 static struct scale_proposal
 evaluate_ratio(struct object *object, struct value input, uint32_t current)
 {
-	struct scale_proposal proposal = { .answer = DECIDE_NUMBER,
+	struct scale_proposal proposal = { .outcome = POLICY_DEFINED,
 		.has_ratio = true };
 	struct row_input parsed;
 	struct value v;
@@ -186,7 +186,7 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 	if (!value_defined(v)) {
 		object_fail(object, PIPELINE_UNDEFINED,
 		    "the policy returned no result");
-		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED };
+		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 	}
 	if (!value_is_number(v)) {
 		object_fail(object, PIPELINE_UNUSABLE,
@@ -198,8 +198,8 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 	if (!value_defined(parsed.current_replicas)) {
 		object_fail(object, PIPELINE_UNDEFINED,
 		    "a ratio needs observed replicas, and none were reported");
-		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED,
-			.why = object->text };
+		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
+			.reason = object->text };
 	}
 	proposal.ratio = value_to_double(v);
 	if (!to_replicas(object, "ratio times replicas",
@@ -209,7 +209,7 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 }
 
 struct scale_proposal
-ask_scaling(struct object *object, struct value input,
+evaluate_scaling(struct object *object, struct value input,
     const struct scale_settings *settings, uint32_t current)
 {
 	struct value v;
@@ -235,7 +235,7 @@ ask_scaling(struct object *object, struct value input,
 /* Reasons */
 
 const char *
-ask_reasons(struct object *object, struct value input)
+evaluate_reasons(struct object *object, struct value input)
 {
 	struct buf text = { 0 };
 	const char *line;
@@ -262,7 +262,7 @@ ask_reasons(struct object *object, struct value input)
 
 /* Circuits */
 
-static enum decide_answer
+static enum policy_outcome
 unusable(struct object *object, const char *rule, struct value v)
 {
 	if (v.tag == VALUE_STRING)
@@ -273,10 +273,10 @@ unusable(struct object *object, const char *rule, struct value v)
 		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
 		    "type %s", rule,
 		    value_type_name(v));
-	return DECIDE_FAILED;
+	return POLICY_FAILED;
 }
 
-static enum decide_answer
+static enum policy_outcome
 read_decision(struct object *object, struct value v, bool *ret_open)
 {
 	struct str text = v.tag == VALUE_STRING ? value_str(v) : STR("");
@@ -284,60 +284,60 @@ read_decision(struct object *object, struct value v, bool *ret_open)
 	*ret_open = !str_eq_c(text, "allow");
 	if (str_eq_c(text, "allow") || str_eq_c(text, "deny") ||
 	    str_eq_c(text, "open_circuit"))
-		return DECIDE_NUMBER;
+		return POLICY_DEFINED;
 	return unusable(object, "decision", v);
 }
 
-static enum decide_answer
+static enum policy_outcome
 undefined_verdict(struct object *object)
 {
 	object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
-	return DECIDE_UNDEFINED;
+	return POLICY_UNDEFINED;
 }
 
 /* Evaluates `allow` without a request. False opens the circuit, and so does
  * undefined if `deny` is true. */
-static enum decide_answer
+static enum policy_outcome
 evaluate_allow(struct object *object, struct value input, bool *ret_open)
 {
 	struct value v;
 
 	if (!run_query(object, QUERY_ALLOW, input, &v))
-		return DECIDE_FAILED;
+		return POLICY_FAILED;
 	if (value_defined(v)) {
 		*ret_open = v.tag == VALUE_FALSE;
-		return value_is_bool(v) ? DECIDE_NUMBER :
+		return value_is_bool(v) ? POLICY_DEFINED :
 		    unusable(object, "allow", v);
 	}
 	if (!run_query(object, QUERY_DENY, input, &v))
-		return DECIDE_FAILED;
+		return POLICY_FAILED;
 	*ret_open = true;
-	return v.tag == VALUE_TRUE ? DECIDE_NUMBER : undefined_verdict(object);
+	return v.tag == VALUE_TRUE ? POLICY_DEFINED : undefined_verdict(object);
 }
 
 /* Evaluates `decision`, then `open`. It falls back to `allow` only if neither
  * rule exists. Otherwise `allow` may be meant for requests, and would open the
  * circuit of a healthy service. */
-static enum decide_answer
+static enum policy_outcome
 evaluate_open(struct object *object, struct value input, bool *ret_open)
 {
 	struct value v;
 
 	if (!run_query(object, QUERY_DECISION, input, &v))
-		return DECIDE_FAILED;
+		return POLICY_FAILED;
 	if (value_defined(v))
 		return read_decision(object, v, ret_open);
 	if (!run_query(object, QUERY_OPEN, input, &v))
-		return DECIDE_FAILED;
-	if (!value_defined(v) && !object->tick->active.policy->judges)
+		return POLICY_FAILED;
+	if (!value_defined(v) && !object->tick->active.policy->has_open_rule)
 		return evaluate_allow(object, input, ret_open);
 	if (!value_defined(v))
 		return undefined_verdict(object);
 	*ret_open = v.tag == VALUE_TRUE;
-	return value_is_bool(v) ? DECIDE_NUMBER : unusable(object, "open", v);
+	return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "open", v);
 }
 
-static enum decide_answer
+static enum policy_outcome
 read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 {
 	if (!value_is_number(v))
@@ -346,29 +346,30 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	ret->has_admit = true;
 	ret->open = ret->admit < 1;
 	if (ret->admit >= 0 && ret->admit <= 1)
-		return DECIDE_NUMBER;
+		return POLICY_DEFINED;
 	object_fail(object, PIPELINE_UNUSABLE,
 	    "admit is %.6g; expected 0 to 1", ret->admit);
-	return DECIDE_FAILED;
+	return POLICY_FAILED;
 }
 
-enum decide_answer
-ask_circuit(struct object *object, struct value input,
+enum policy_outcome
+evaluate_circuit_policy(struct object *object, struct value input,
     struct breaker_verdict *ret)
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
 
 	*ret = (struct breaker_verdict){ .open = false };
-	if (policy != NULL && policy->admits &&
+	if (policy != NULL && policy->has_admit_rule &&
 	    !run_query(object, QUERY_ADMIT, input, &v))
-		return DECIDE_FAILED;
+		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
 	    evaluate_open(object, input, &ret->open);
 }
 
 bool
-ask_settings(struct object *object, struct value input, struct value *ret)
+evaluate_client_settings(struct object *object, struct value input,
+    struct value *ret)
 {
 	struct value v;
 

@@ -44,7 +44,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 	    .queried = target ?
 		value_get(tick->queried, value_string(object->key)) :
 		VALUE_UNDEF,
-	    .circuits = target ? circuits_around(object) : VALUE_UNDEF,
+	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
 	    .signals = signals);
 }
 
@@ -55,13 +55,13 @@ fits_limit(struct value recording)
 	bool fits;
 
 	value_to_msgpack(recording, &bytes);
-	fits = bytes.len <= PIPELINE_TAPE_MAX;
+	fits = bytes.len <= PIPELINE_RECORDING_MAX;
 	buf_fini(&bytes);
 	return fits;
 }
 
 struct value
-pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
+pipeline_record(const struct pipeline_tick *tick, struct window_store *fleet,
     enum row_object kind, struct value row,
     const struct pipeline_observed *observed, struct arena *arena)
 {
@@ -78,12 +78,12 @@ pipeline_tape(const struct pipeline_tick *tick, struct fleet *fleet,
 	if (kind == ROW_TARGET)
 		pipeline_scale_settings(tick->active.policy, target.key,
 		    target.spec.raw, &settings);
-	fleet_tape_begin(fleet, arena, (uint64_t)settings.min_bad_calls);
+	window_store_record_begin(fleet, arena, (uint64_t)settings.min_bad_calls);
 	if (kind == ROW_TARGET)
 		pipeline_target(tick, row, observed, arena, &result);
 	else
 		pipeline_circuit(tick, row, arena, &result);
-	recording = fleet_tape(fleet);
+	recording = window_store_record_end(fleet);
 	valid = kind == ROW_TARGET ?
 	    object_init_target(&object, tick, &target, arena) :
 	    object_init_circuit(&object, tick, &circuit, arena);
@@ -281,9 +281,9 @@ decode_observed(struct value parts)
 static struct pipeline_tick
 restore_tick(const struct pipeline_policy *policy,
     const struct row_decision *decision, const struct row_tape *recording,
-    const struct fleet *fleet, struct arena *arena)
+    const struct window_store *fleet, struct arena *arena)
 {
-	struct pipeline_tick tick = pipeline_tick_of(fleet, decision->tick,
+	struct pipeline_tick tick = pipeline_tick_init(fleet, decision->tick,
 	    MAX(recording->period, NS_PER_S),
 	    &(struct pipeline_active){ .policy = policy,
 		.version = decision->version,
@@ -303,8 +303,8 @@ restore_tick(const struct pipeline_policy *policy,
 }
 
 enum err
-pipeline_again(const struct pipeline_policy *policy, struct value from,
-    struct arena *arena, struct pipeline_again *ret, struct diag *diag)
+pipeline_replay(const struct pipeline_policy *policy, struct value from,
+    struct arena *arena, struct pipeline_replay_result *ret, struct diag *diag)
 {
 	struct pipeline_observed observed;
 	struct pipeline_result result;
@@ -313,7 +313,7 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 	struct row_history_entry entry;
 	struct row_tape recording;
 	struct row_proposed_decision proposed;
-	struct fleet *fleet;
+	struct window_store *fleet;
 
 	row_history_entry_read(from, &entry);
 	row_decision_read(entry.decision, &decision);
@@ -323,7 +323,7 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 		    "the decision's inputs were not recorded");
 	if (decision.tick <= 0)
 		return err_set(diag, ERR_INVAL, "the decision has no tick time");
-	fleet = fleet_of_tape(arena, recording.signals);
+	fleet = window_store_from_recording(arena, recording.signals);
 	tick = restore_tick(policy, &decision, &recording, fleet, arena);
 	observed = decode_observed(recording.observed);
 	if (str_eq_c(decision.kind, row_word(ROW_WORDS_object, ROW_CIRCUIT)))
@@ -331,11 +331,12 @@ pipeline_again(const struct pipeline_policy *policy, struct value from,
 	else
 		pipeline_target(&tick, entry.was, &observed, arena, &result);
 	row_proposed_decision_read(result.row, &proposed);
-	*ret = (struct pipeline_again){ .program = recording.program,
-		.differs = difference(arena, &decision, &proposed) };
-	if (ret->differs != NULL && fleet_tape_lacks(fleet) != NULL)
-		ret->differs = arena_printf(arena,
-		    "metrics: %s is not in the recording", fleet_tape_lacks(fleet));
-	fleet_free(fleet);
+	*ret = (struct pipeline_replay_result){ .program = recording.program,
+		.difference = difference(arena, &decision, &proposed) };
+	if (ret->difference != NULL && window_store_replay_miss(fleet) != NULL)
+		ret->difference = arena_printf(arena,
+		    "metrics: %s is not in the recording",
+		    window_store_replay_miss(fleet));
+	window_store_free(fleet);
 	return OK;
 }

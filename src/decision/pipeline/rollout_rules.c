@@ -51,7 +51,7 @@ check_canary_labels(struct value labels, struct diag *diag)
 }
 
 enum err
-release_check(struct value release, struct diag *diag)
+rollout_rules_validate(struct value release, struct diag *diag)
 {
 	if (!value_defined(release))
 		return OK;
@@ -97,27 +97,28 @@ release_check(struct value release, struct diag *diag)
 
 void
 pipeline_compare(struct row_rollout_comparison *sums,
-    const struct pipeline_said *active, const struct pipeline_said *candidate)
+    const struct pipeline_version_result *active,
+    const struct pipeline_version_result *candidate)
 {
 	sums->targets++;
-	if (active->failure != PIPELINE_GOOD)
+	if (active->failure != PIPELINE_OK)
 		return; /* The candidate cannot be worse than a failure. */
-	if (candidate->failure != PIPELINE_GOOD) {
+	if (candidate->failure != PIPELINE_OK) {
 		sums->failed++;
 		return;
 	}
-	sums->now += active->wants;
-	sums->then += candidate->wants;
+	sums->now += active->proposed;
+	sums->then += candidate->proposed;
 	sums->differ += active->desired != candidate->desired;
-	sums->halved += candidate->wants < active->wants &&
-	    2 * (uint64_t)candidate->wants <= active->wants;
+	sums->halved += candidate->proposed < active->proposed &&
+	    2 * (uint64_t)candidate->proposed <= active->proposed;
 }
 
 static bool
 has_result(const struct pipeline_result *result)
 {
-	return result->failure == PIPELINE_GOOD ||
-	    result->failure == PIPELINE_ASKED_NOTHING;
+	return result->failure == PIPELINE_OK ||
+	    result->failure == PIPELINE_NOT_EVALUATED;
 }
 
 void
@@ -143,7 +144,7 @@ pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns)
 
 	sums->seconds += (uint64_t)(period_ns / NS_PER_S);
 	sums->ticks++;
-	if (sums->ticks < RELEASE_TICKS_MAX)
+	if (sums->ticks < ROLLOUT_TICKS_MAX)
 		return;
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
 		*counts[i] /= 2;
@@ -164,7 +165,8 @@ pipeline_example(struct arena *arena, struct str key, struct value active,
 }
 
 struct value
-pipeline_compared(struct arena *arena, const struct row_rollout_comparison *sums)
+pipeline_comparison_value(struct arena *arena,
+    const struct row_rollout_comparison *sums)
 {
 	const struct row_table *table = &row_rollout_comparison_table;
 	struct value_pair *pairs = arena_array(arena, table->n_fields,
@@ -240,12 +242,13 @@ check_deny_rule(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
 {
 	const struct rego_eval eval = { .data = policy->data,
-		.steady = policy->steady,
+		.precomputed = policy->precomputed,
 		.now_ns = tick_ns,
 		.limits = { .fuel = PIPELINE_FUEL,
 		    .memory = PIPELINE_MEMORY_MAX },
 		.input = ROW_REWRITE(arena, rollout->raw, rollout,
-		    .compared = pipeline_compared(arena, &rollout->compared)) };
+		    .compared = pipeline_comparison_value(arena,
+			&rollout->compared)) };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf text = { 0 };
 	struct value deny = VALUE_UNDEF;
@@ -272,15 +275,15 @@ check_deny_rule(const struct pipeline_policy *policy,
 }
 
 const char *
-pipeline_release_judge(const struct pipeline_policy *policy,
+pipeline_check_rollout(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
 {
 	const char *reason;
 
-	if (rollout->compared.ticks < RELEASE_TICKS_MIN)
+	if (rollout->compared.ticks < ROLLOUT_TICKS_MIN)
 		return NULL;
 	reason = check_limits(&rollout->release, &rollout->compared, arena);
-	return reason != NULL || policy == NULL || !policy->has_release ?
+	return reason != NULL || policy == NULL || !policy->has_rollout_rules ?
 	    reason :
 	    check_deny_rule(policy, rollout, tick_ns, arena);
 }

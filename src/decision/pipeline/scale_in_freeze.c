@@ -29,9 +29,9 @@ circuit_mode(const struct row_circuit *row)
 {
 	switch (row->mode) {
 	case ROW_HELD_OPEN:
-		return BREAKER_HELD_OPEN;
+		return BREAKER_FORCED_OPEN;
 	case ROW_HELD_CLOSED:
-		return BREAKER_HELD_CLOSED;
+		return BREAKER_FORCED_CLOSED;
 	case ROW_AUTO:
 		break;
 	}
@@ -39,19 +39,19 @@ circuit_mode(const struct row_circuit *row)
 }
 
 enum row_state
-circuit_state_seen(const struct row_circuit *row)
+circuit_effective_state(const struct row_circuit *row)
 {
 	return breaker_effective(circuit_mode(row), worst_state(row));
 }
 
 struct value
-pipeline_circuit_shown(struct arena *arena, struct value value)
+pipeline_circuit_for_display(struct arena *arena, struct value value)
 {
 	struct row_circuit row;
 	enum row_state state;
 
 	row_circuit_read(value, &row);
-	state = circuit_state_seen(&row);
+	state = circuit_effective_state(&row);
 	value = value_object_with(arena, value, value_string_c("machine"),
 	    row_word_value(ROW_WORDS_state, (int)worst_state(&row)));
 	value = value_object_with(arena, value, value_string_c("state"),
@@ -89,7 +89,7 @@ frozen_until(const struct row_circuit *row, int64_t freeze_ns)
 {
 	int64_t since;
 
-	if (circuit_state_seen(row) != ROW_CLOSED)
+	if (circuit_effective_state(row) != ROW_CLOSED)
 		return INT64_MAX;
 	since = closed_since(row);
 	return since == INT64_MIN || circuit_mode(row) != BREAKER_AUTO ?
@@ -182,7 +182,7 @@ pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
 			rows.items[i] };
 	}
 	tick->circuits = value_object_from(pairs, rows.len);
-	tick->victims = index_by_service(arena, rows, tick->tick_ns);
+	tick->by_service = index_by_service(arena, rows, tick->tick_ns);
 }
 
 /* Checking one target */
@@ -220,13 +220,13 @@ check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 static const struct value *
 find_protecting_circuit(const struct object *object, struct str name)
 {
-	struct value entries = object->tick->victims, key;
+	struct value entries = object->tick->by_service, key;
 
 	if (entries.tag != VALUE_OBJECT || name.len == 0)
 		return NULL;
 	key = value_string_c(arena_printf(object->arena,
 	    STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(object->region),
-	    STR_ARG(object->space), STR_ARG(name)));
+	    STR_ARG(object->namespace), STR_ARG(name)));
 	return value_object_get(entries, key);
 }
 
@@ -270,7 +270,7 @@ project_circuit(struct arena *arena, struct value value)
 }
 
 struct value
-circuits_around(const struct object *object)
+related_circuits(const struct object *object)
 {
 	struct value keys = object->target->spec.depends_on;
 	uint32_t n_keys = keys.tag == VALUE_ARRAY ? keys.len : 0, n = 0;

@@ -6,27 +6,28 @@
  * stabilization. */
 #include "decision/pipeline/internal.h"
 
-static struct pipeline_said
-get_result(const struct targeting *d, const struct scale_decision *decision)
+static struct pipeline_version_result
+get_result(const struct target_ctx *d, const struct scale_decision *decision)
 {
-	return (struct pipeline_said){ .failure = d->object.failure,
-		.wants = MIN(MAX(decision->raw, d->in.min), d->in.max),
+	return (struct pipeline_version_result){ .failure = d->object.failure,
+		.proposed = MIN(MAX(decision->raw, d->in.min), d->in.max),
 		.desired = decision->desired };
 }
 
 void
-target_beside(const struct targeting *first, const struct scale_memory *previous,
-    const struct scale_decision *decision, struct pipeline_beside *shadow)
+target_evaluate_shadow(const struct target_ctx *first,
+    const struct scale_memory *previous, const struct scale_decision *decision,
+    struct pipeline_shadow *shadow)
 {
 	struct pipeline_tick tick = *first->object.tick;
-	struct targeting second = *first;
+	struct target_ctx second = *first;
 	struct scale_memory memory = *previous;
 	struct scale_decision decided;
 
 	tick.active = shadow->active;
 	second.object.tick = &tick;
-	second.object.own = NULL;
-	second.object.failure = PIPELINE_GOOD;
+	second.object.spec_layer = NULL;
+	second.object.failure = PIPELINE_OK;
 	second.object.text = "";
 	object_scale_settings(&second.object, &second.settings);
 	second.in.settings = &second.settings;
@@ -37,8 +38,8 @@ target_beside(const struct targeting *first, const struct scale_memory *previous
 		scale_memory_adopt(&memory, &shadow->memory);
 	target_decide(&second, &decided);
 	shadow->memory = memory;
-	shadow->asked = true;
-	shadow->acts = get_result(first, decision);
-	shadow->aside = get_result(&second, &decided);
-	setting_layer_free(second.object.own);
+	shadow->evaluated = true;
+	shadow->active_result = get_result(first, decision);
+	shadow->candidate_result = get_result(&second, &decided);
+	setting_layer_free(second.object.spec_layer);
 }

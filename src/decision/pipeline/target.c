@@ -35,21 +35,21 @@ get_query_results(const struct object *object)
  * without agent reports. A missing result blocks scale-in, as in the Kubernetes
  * HPA. */
 static void
-add_query_evidence(struct targeting *d)
+add_query_evidence(struct target_ctx *d)
 {
 	struct value queried = get_query_results(&d->object);
-	struct decide_evidence *evidence = &d->in.evidence;
+	struct decision_evidence *evidence = &d->in.evidence;
 	uint32_t n = 0;
 
 	if (!value_defined(queried) || queried.len == 0)
 		return;
 	for (uint32_t i = 0; i < queried.len; i++)
 		n += value_is_number(queried.pairs[i].val);
-	if (!d->windows->wide.known)
-		*evidence = (struct decide_evidence){ .warm = true,
+	if (!d->windows->long_window.known)
+		*evidence = (struct decision_evidence){ .warm = true,
 			.samples = UINT32_MAX, .coverage = 1,
 			.agents_now = 1 };
-	evidence->unanswered = queried.len - n;
+	evidence->failed_queries = queried.len - n;
 	evidence->queried = n != 0;
 }
 
@@ -57,9 +57,9 @@ add_query_evidence(struct targeting *d)
  * returns true. Without the rate of a minute earlier a drop cannot be detected,
  * which counts as a missing result. */
 static bool
-rates_are_queried(struct targeting *d)
+rates_are_queried(struct target_ctx *d)
 {
-	struct decide_evidence *evidence = &d->in.evidence;
+	struct decision_evidence *evidence = &d->in.evidence;
 	struct value all = value_get(d->object.tick->queried,
 	    value_string(d->object.key));
 	struct value now = value_get(all, value_string_c(PIPELINE_RATE));
@@ -70,7 +70,7 @@ rates_are_queried(struct targeting *d)
 		evidence->rate = value_to_double(now);
 		evidence->rate_before = value_to_double(before);
 	} else if (value_is_number(now)) {
-		evidence->unanswered++;
+		evidence->failed_queries++;
 	}
 	return value_defined(now);
 }
@@ -79,47 +79,47 @@ rates_are_queried(struct targeting *d)
  * They have one-second resolution regardless of the settings. A restarted
  * controller uses the data that it has. */
 static void
-rates_read(struct targeting *d, struct str key)
+rates_read(struct target_ctx *d, struct str key)
 {
-	struct decide_evidence *evidence = &d->in.evidence;
-	struct signal_rates rates;
+	struct decision_evidence *evidence = &d->in.evidence;
+	struct window_rates rates;
 
 	evidence->rate = evidence->rate_before = 0;
-	if (rates_are_queried(d) || !d->windows->wide.known ||
+	if (rates_are_queried(d) || !d->windows->long_window.known ||
 	    d->settings.drop_s == 0 ||
-	    !fleet_rates(d->object.tick->fleet, key, object_tick_s(&d->object),
-		&rates))
+	    !window_store_rates(d->object.tick->fleet, key,
+		object_tick_s(&d->object), &rates))
 		return;
 	evidence->rate = rates.now;
 	evidence->rate_before = rates.before;
 }
 
 static void
-windows_read(struct targeting *d)
+windows_read(struct target_ctx *d)
 {
 	struct object *object = &d->object;
 	const struct pipeline_tick *tick = object->tick;
-	struct str key = pipeline_signal_key(object->arena, object->key,
+	struct str key = pipeline_metric_key(object->arena, object->key,
 	    object->service);
-	const struct signal_stats *long_window = &d->windows->wide;
-	struct decide_evidence *evidence = &d->in.evidence;
+	const struct window_stats *long_window = &d->windows->long_window;
+	struct decision_evidence *evidence = &d->in.evidence;
 
-	fleet_read(tick->fleet, key, (unsigned)d->settings.window_s,
-	    object_tick_s(object), &d->windows->wide);
-	fleet_read(tick->fleet, key, (unsigned)d->settings.short_window_s,
-	    object_tick_s(object), &d->windows->narrow);
+	window_store_read(tick->fleet, key, (unsigned)d->settings.window_s,
+	    object_tick_s(object), &d->windows->long_window);
+	window_store_read(tick->fleet, key, (unsigned)d->settings.short_window_s,
+	    object_tick_s(object), &d->windows->short_window);
 	/* Latency histograms span ten seconds and may predate the short window.
 	 * Discard them if it has no calls. */
-	if (d->windows->narrow.sums.requests == 0 &&
+	if (d->windows->short_window.sums.requests == 0 &&
 	    long_window->sums.requests != 0)
-		d->windows->narrow.latency.total = 0;
-	evidence->warm = signal_whole(long_window);
+		d->windows->short_window.latency.total = 0;
+	evidence->warm = window_is_complete(long_window);
 	evidence->samples = long_window->sums.requests != 0 ?
 	    long_window->sums.requests :
 	    long_window->sums.cpu_n + long_window->sums.memory_n +
 		long_window->gauge_samples;
 	evidence->coverage = long_window->coverage;
-	evidence->agents_now = long_window->agents_now;
+	evidence->agents_now = long_window->agents_active;
 	add_query_evidence(d);
 	rates_read(d, key);
 }
@@ -128,7 +128,7 @@ windows_read(struct targeting *d)
 
 /* Returns the metrics scaled to `load` times the load per replica. */
 static struct value
-scale_by_load(struct targeting *d, struct value metrics, double load)
+scale_by_load(struct target_ctx *d, struct value metrics, double load)
 {
 	const struct setting_metrics *known = &d->settings.metrics;
 	size_t i;
@@ -144,14 +144,14 @@ scale_by_load(struct targeting *d, struct value metrics, double load)
 		value = value_to_double(*v) * load;
 		if (isfinite(value))
 			metrics = value_object_with(d->object.arena, metrics,
-			    name, signal_rounded(d->object.arena, value));
+			    name, metric_round(d->object.arena, value));
 	}
 	return metrics;
 }
 
 /* Rescales the metrics to a backtest's replica count. */
 static struct value
-with_load(struct targeting *d, struct value metrics)
+with_load(struct target_ctx *d, struct value metrics)
 {
 	return d->load == 0 || metrics.tag != VALUE_OBJECT ?
 	    metrics :
@@ -162,18 +162,18 @@ with_load(struct targeting *d, struct value metrics)
  * input has only ratios, so its p99 is removed if those calls could have
  * determined it. */
 static struct value
-without_bad_calls(struct targeting *d, struct value metrics, uint64_t calls)
+without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
 {
 	static const char *const shares[] = { "error_rate", "slow_rate" };
 	struct arena *arena = d->object.arena;
 	double samples = (double)MAX(d->in.evidence.samples, 1);
 
 	if (d->windows != NULL) {
-		struct signal_stats *stats = arena_memdup(arena,
-		    &d->windows->wide, sizeof(*stats));
+		struct window_stats *stats = arena_memdup(arena,
+		    &d->windows->long_window, sizeof(*stats));
 
-		signal_forgive(stats, calls);
-		return metrics_with(arena, signal_metrics(arena, stats),
+		window_discount_worst(stats, calls);
+		return metrics_with(arena, window_stats_to_value(arena, stats),
 		    get_query_results(&d->object));
 	}
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
@@ -182,7 +182,7 @@ without_bad_calls(struct targeting *d, struct value metrics, uint64_t calls)
 
 		if (value_is_number(share))
 			metrics = value_object_with(arena, metrics, name,
-			    signal_rounded(arena, MAX(value_to_double(share) -
+			    metric_round(arena, MAX(value_to_double(share) -
 			    (double)calls / samples, 0)));
 	}
 	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
@@ -213,19 +213,19 @@ without_queries(const struct object *object, struct value metrics)
 }
 
 const struct row_input *
-target_seen(struct targeting *d)
+target_parsed_input(struct target_ctx *d)
 {
-	if (!d->seen.known)
-		row_input_read(d->input, &d->seen);
-	return &d->seen;
+	if (!d->parsed.known)
+		row_input_read(d->input, &d->parsed);
+	return &d->parsed;
 }
 
 /* Returns the metrics with imputed values for missing agents. Query results
  * stay unchanged. */
 static struct value
-with_imputed(struct targeting *d, struct value metrics)
+with_imputed(struct target_ctx *d, struct value metrics)
 {
-	const struct row_window *window = &target_seen(d)->window;
+	const struct row_window *window = &target_parsed_input(d)->window;
 	struct arena *arena = d->object.arena;
 	struct row_metrics known;
 
@@ -239,9 +239,9 @@ with_imputed(struct targeting *d, struct value metrics)
 }
 
 void
-target_silence(struct targeting *d)
+target_note_missing_agents(struct target_ctx *d)
 {
-	const struct row_window *window = &target_seen(d)->window;
+	const struct row_window *window = &target_parsed_input(d)->window;
 	struct value known = window->heard, all = window->filled;
 	struct value gauges = window->gauges;
 	bool fewer = value_is_number(known) && value_is_number(all) &&
@@ -259,54 +259,54 @@ target_silence(struct targeting *d)
 		    "with the last gauges of missing agents ");
 		value_to_json(gauges, JSON_COMPACT, &text);
 	}
-	d->in.evidence.silent = one_line(d->object.arena, buf_str(&text));
+	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));
 	buf_fini(&text);
 }
 
 static struct scale_proposal
-propose(void *ctx, const struct scale_question *variant)
+propose(void *ctx, const struct scale_variant *variant)
 {
-	struct targeting *d = ctx;
+	struct target_ctx *d = ctx;
 	struct object what_if = d->object;
 	struct arena *arena = d->object.arena;
-	struct value input = d->input, metrics = target_seen(d)->metrics;
+	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
 	struct row_input short_input;
 
-	what_if.failure = PIPELINE_GOOD;
-	if (variant->narrow) {
+	what_if.failure = PIPELINE_OK;
+	if (variant->short_window) {
 		/* If a test omits the short window, it equals the long one. */
-		row_input_read(d->seen.window.narrow, &short_input);
+		row_input_read(d->parsed.window.narrow, &short_input);
 		if (short_input.known)
 			metrics = short_input.metrics;
 		if (metrics.tag != VALUE_OBJECT)
 			return (struct scale_proposal){
-				.answer = DECIDE_UNDEFINED };
+				.outcome = POLICY_UNDEFINED };
 	}
-	if (d->in.observed_known || !variant->narrow)
+	if (d->in.observed_known || !variant->short_window)
 		input = value_object_with(arena, input,
 		    value_string_c("current_replicas"),
 		    value_int(variant->observed));
-	if (variant->forgiven != 0)
+	if (variant->ignored_bad_calls != 0)
 		metrics = with_load(d,
-		    without_bad_calls(d, metrics, variant->forgiven));
+		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
 	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
 		metrics = scale_by_load(d, metrics, variant->load);
-	if (variant->filled && metrics.tag == VALUE_OBJECT)
+	if (variant->impute && metrics.tag == VALUE_OBJECT)
 		metrics = with_imputed(d, metrics);
-	if (variant->unused && metrics.tag == VALUE_OBJECT)
+	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
 		metrics = without_utilization(arena, metrics);
-	if (variant->unqueried && metrics.tag == VALUE_OBJECT)
+	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
 		metrics = without_queries(&d->object, metrics);
 	if (value_defined(metrics))
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), metrics);
-	return ask_scaling(&what_if, input, &d->settings, variant->observed);
+	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
 }
 
 static bool
 metric(void *ctx, struct str name, double *ret)
 {
-	struct value metrics = target_seen(ctx)->metrics;
+	struct value metrics = target_parsed_input(ctx)->metrics;
 	const struct value *v = metrics.tag == VALUE_OBJECT ?
 	    value_object_get(metrics, value_string(name)) : NULL;
 
@@ -319,13 +319,13 @@ metric(void *ctx, struct str name, double *ret)
 /* Deciding */
 
 uint32_t
-replicas_of(uint64_t n)
+clamp_replicas(uint64_t n)
 {
 	return (uint32_t)MIN(n, (uint64_t)SCALE_REPLICAS_MAX);
 }
 
 void
-target_begin(struct targeting *d, uint32_t desired)
+target_begin(struct target_ctx *d, uint32_t desired)
 {
 	struct object *object = &d->object;
 	const struct pipeline_tick *tick = object->tick;
@@ -336,8 +336,8 @@ target_begin(struct targeting *d, uint32_t desired)
 	in->tick_ns = tick->tick_ns;
 	in->period_ns = tick->period_ns;
 	in->activation = tick->active.activation;
-	in->min = replicas_of(spec->min);
-	in->max = MAX(replicas_of(spec->max), in->min);
+	in->min = clamp_replicas(spec->min);
+	in->max = MAX(clamp_replicas(spec->max), in->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
 	in->propose = propose;
@@ -346,15 +346,15 @@ target_begin(struct targeting *d, uint32_t desired)
 }
 
 void
-target_decide(struct targeting *d, struct scale_decision *ret)
+target_decide(struct target_ctx *d, struct scale_decision *ret)
 {
 	struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
 	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
-	    (struct scale_proposal){ .answer = DECIDE_FAILED,
-	    .why = object->text } :
-	    ask_scaling(object, d->input, &d->settings, in->observed_known ?
+	    (struct scale_proposal){ .outcome = POLICY_FAILED,
+	    .reason = object->text } :
+	    evaluate_scaling(object, d->input, &d->settings, in->observed_known ?
 	    in->observed : in->desired);
 	scale_decide(object->arena, in, d->memory, ret);
 }
@@ -366,26 +366,26 @@ static bool
 is_size_unset(const struct object *object)
 {
 	return !object->decided->known &&
-	    object->target->spec.replicas == UINT64_MAX && object->hold == NULL;
+	    object->target->spec.replicas == UINT64_MAX && object->override == NULL;
 }
 
 /* Adopts the observed size as the initial size of such a target, once. */
 static void
-adopt_observed_size(struct targeting *d)
+adopt_observed_size(struct target_ctx *d)
 {
 	struct scale_input *in = &d->in;
 
-	d->unsaid = !d->memory->used && is_size_unset(&d->object);
-	if (!d->unsaid || !in->observed_known || in->observed <= in->desired)
+	d->size_unset = !d->memory->used && is_size_unset(&d->object);
+	if (!d->size_unset || !in->observed_known || in->observed <= in->desired)
 		return;
 	in->desired = MIN(in->observed, in->max);
-	d->taken_over = true;
+	d->adopted = true;
 }
 
 /* Rescales both windows in a backtest, whose replica count differs from the
  * recorded one. */
 static void
-rescale_input(struct targeting *d, uint32_t measured)
+rescale_input(struct target_ctx *d, uint32_t measured)
 {
 	const struct scale_input *in = &d->in;
 	uint32_t replicas = in->observed_known ? in->observed : in->desired;
@@ -407,21 +407,22 @@ rescale_input(struct targeting *d, uint32_t measured)
 
 /* Returns true if calls or gauges of a missing agent were imputed. */
 static bool
-has_imputed(const struct signal_stats *stats)
+has_imputed(const struct window_stats *stats)
 {
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		if (stats->gauges[i].filled != stats->gauges[i].value)
 			return true;
-	return signal_rate(stats, true) != signal_rate(stats, false);
+	return window_request_rate(stats, true) !=
+	    window_request_rate(stats, false);
 }
 
 static void
-build_input(struct targeting *d, const struct pipeline_observed *observed)
+build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
-	target_begin(d, replicas_of(object->target->desired));
+	target_begin(d, clamp_replicas(object->target->desired));
 	in->observed_known = observed->known &&
 	    observed->replicas <= SCALE_REPLICAS_MAX &&
 	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
@@ -430,9 +431,9 @@ build_input(struct targeting *d, const struct pipeline_observed *observed)
 	in->ready_known = in->observed_known && observed->ready_known;
 	in->ready = in->ready_known ? observed->ready : 0;
 	adopt_observed_size(d);
-	if (object->hold != NULL) {
-		in->hold = object_hold_text(object);
-		in->hold_replicas = replicas_of(object->hold->replicas);
+	if (object->override != NULL) {
+		in->override = object_override_text(object);
+		in->override_replicas = clamp_replicas(object->override->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	/* The input contains the observed count, never the desired one.
@@ -440,8 +441,8 @@ build_input(struct targeting *d, const struct pipeline_observed *observed)
 	d->input = input_target(object, d->windows, get_query_results(object),
 	    d->memory, in);
 	rescale_input(d, observed->measured);
-	if (has_imputed(&d->windows->wide))
-		target_silence(d);
+	if (has_imputed(&d->windows->long_window))
+		target_note_missing_agents(d);
 }
 
 /* Building the result */
@@ -449,7 +450,7 @@ build_input(struct targeting *d, const struct pipeline_observed *observed)
 static struct value
 failure_value(const struct object *object)
 {
-	return object->failure == PIPELINE_GOOD ? VALUE_UNDEF :
+	return object->failure == PIPELINE_OK ? VALUE_UNDEF :
 	    value_string_c(pipeline_failure_name(object->failure));
 }
 
@@ -460,7 +461,7 @@ optional_text(const char *mark)
 }
 
 static struct value
-status_value(const struct targeting *d, const struct scale_decision *decision)
+status_value(const struct target_ctx *d, const struct scale_decision *decision)
 {
 	return ROW_WRITE(d->object.arena, status,
 	    .agrees = decision->compared ? value_bool(decision->agrees) :
@@ -469,8 +470,8 @@ status_value(const struct targeting *d, const struct scale_decision *decision)
 	    .observed = d->in.observed_known ? value_int(d->in.observed) :
 					       VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
-	    .unusual = optional_text(d->unusual),
-	    .contested = optional_text(d->contested),
+	    .unusual = optional_text(d->anomaly),
+	    .contested = optional_text(d->candidate_divergence),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
 }
 
@@ -488,19 +489,19 @@ guard_line(const struct scale_decision *decision)
 }
 
 static const char *
-build_reason(struct targeting *d, const struct scale_decision *decision)
+build_reason(struct target_ctx *d, const struct scale_decision *decision)
 {
 	struct object *object = &d->object;
 	const char *line = guard_line(decision), *reasons, *one;
 	struct buf text = { 0 };
 
-	if (d->taken_over)
+	if (d->adopted)
 		buf_printf(&text, "found %u running, starting from %u; ",
 		    d->in.observed, d->in.desired);
-	if (d->in.proposal.answer != DECIDE_NUMBER) {
+	if (d->in.proposal.outcome != POLICY_DEFINED) {
 		buf_add_c(&text, object->text);
 	} else {
-		reasons = ask_reasons(object, d->input);
+		reasons = evaluate_reasons(object, d->input);
 		if (reasons[0] != '\0')
 			buf_add_c(&text, reasons);
 		else
@@ -509,13 +510,13 @@ build_reason(struct targeting *d, const struct scale_decision *decision)
 	}
 	if (line != NULL)
 		buf_printf(&text, "; %s", line);
-	if (object->ended != NULL)
-		buf_printf(&text, "; %s", object->ended);
+	if (object->override_ended != NULL)
+		buf_printf(&text, "; %s", object->override_ended);
 	if (decision->stuck)
 		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
 		    d->in.desired);
-	if (d->unusual != NULL)
-		buf_printf(&text, "; anomaly: the baseline is %s", d->unusual);
+	if (d->anomaly != NULL)
+		buf_printf(&text, "; anomaly: the baseline is %s", d->anomaly);
 	one = one_line(object->arena, buf_str(&text));
 	buf_fini(&text);
 	return one;
@@ -525,10 +526,10 @@ build_reason(struct targeting *d, const struct scale_decision *decision)
  * report. No decision is recorded until then, because it would fix an arbitrary
  * size. */
 static bool
-awaits_first_report(const struct targeting *d,
+awaits_first_report(const struct target_ctx *d,
     const struct scale_decision *decision)
 {
-	return d->unsaid && !d->in.observed_known &&
+	return d->size_unset && !d->in.observed_known &&
 	    decision->desired == d->in.desired &&
 	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
 }
@@ -537,22 +538,22 @@ awaits_first_report(const struct targeting *d,
  * override or the version changed, or if the target became stuck or anomalous.
  * Otherwise the row is quiet and only updates state, or is omitted. */
 static struct value
-build_row(struct targeting *d, const struct scale_decision *decision,
+build_row(struct target_ctx *d, const struct scale_decision *decision,
     const struct scale_memory *previous, bool *ret_quiet)
 {
 	struct object *object = &d->object;
 	struct value status = status_value(d, decision), memory;
 	bool same = value_eq(status, d->object.status) &&
-	    !value_defined(d->usual);
+	    !value_defined(d->baseline);
 
 	*ret_quiet = awaits_first_report(d, decision);
 	if (*ret_quiet)
 		return VALUE_UNDEF;
-	*ret_quiet = decision->desired == d->in.desired && !d->taken_over &&
-	    object->ended == NULL && !object_is_seized(object) &&
+	*ret_quiet = decision->desired == d->in.desired && !d->adopted &&
+	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    strcmp(previous->cause, decision->cause) == 0 &&
 	    decision->stuck == d->before.stuck &&
-	    (d->unusual == NULL || d->before.unusual.len != 0) &&
+	    (d->anomaly == NULL || d->before.unusual.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;
 	if (*ret_quiet && same &&
@@ -565,10 +566,10 @@ build_row(struct targeting *d, const struct scale_decision *decision,
 		return object_row(object, true,
 		    &(const struct row_proposed_decision_values){ .status = status,
 			.memory = memory,
-			.usual = d->usual });
+			.usual = d->baseline });
 	return object_row(object, false,
 	    &(const struct row_proposed_decision_values){
-		.proposed = d->in.proposal.answer == DECIDE_NUMBER ?
+		.proposed = d->in.proposal.outcome == POLICY_DEFINED ?
 		    value_int(decision->raw) :
 		    VALUE_UNDEF,
 		.desired = value_int(decision->desired),
@@ -576,11 +577,11 @@ build_row(struct targeting *d, const struct scale_decision *decision,
 		.trace = texts_value(object->arena, decision->trace,
 		    decision->n_trace),
 		.input = decision->desired != d->in.desired ?
-		    recorded(d->input) :
+		    recordable_input(d->input) :
 		    VALUE_UNDEF,
 		.status = status,
 		.memory = memory,
-		.usual = d->usual });
+		.usual = d->baseline });
 }
 
 void
@@ -588,9 +589,9 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_observed *observed, struct arena *arena,
     struct pipeline_result *ret)
 {
-	struct windows windows;
+	struct target_windows windows;
 	struct scale_memory memory, previous;
-	struct targeting d = {
+	struct target_ctx d = {
 		.memory = &memory, .windows = &windows, .input = VALUE_UNDEF
 	};
 	struct scale_decision decision;
@@ -614,9 +615,9 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	windows_read(&d);
 	build_input(&d, observed);
 	target_decide(&d, &decision);
-	if (tick->beside != NULL)
-		target_beside(&d, &previous, &decision, tick->beside);
-	target_mark(&d, decision.desired);
+	if (tick->shadow != NULL)
+		target_evaluate_shadow(&d, &previous, &decision, tick->shadow);
+	target_detect_anomaly(&d, decision.desired);
 	/* build_row() evaluates the reasons, which can fail separately. */
 	ret->failure = d.object.failure;
 	ret->text = d.object.text;
@@ -624,15 +625,15 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->evidence = d.in.evidence;
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;
-	ret->before = replicas_of(target.desired);
+	ret->before = clamp_replicas(target.desired);
 	ret->stuck = decision.stuck;
 	ret->guard = decision.cause;
 	ret->frozen = d.in.freeze_in != NULL;
-	ret->unusual = d.unusual;
-	ret->contested = d.contested;
+	ret->anomaly = d.anomaly;
+	ret->candidate_divergence = d.candidate_divergence;
 	ret->compared = decision.compared;
 	ret->agreement = decision.agreement;
-	ret->capped = windows.wide.capped != NULL;
+	ret->capped = windows.long_window.capped != NULL;
 	ret->input = d.input;
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;

@@ -4,7 +4,7 @@
 #include <assert.h>
 
 bool
-pipeline_due(int64_t period_ns, int64_t last_ns, int64_t now_ns,
+pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns,
     int64_t *ret_tick_ns)
 {
 	int64_t newest, next, oldest;
@@ -29,8 +29,8 @@ const char *
 pipeline_failure_name(enum pipeline_failure failure)
 {
 	static const char *const names[] = {
-		[PIPELINE_GOOD] = "good",
-		[PIPELINE_ASKED_NOTHING] = "asked_nothing",
+		[PIPELINE_OK] = "good",
+		[PIPELINE_NOT_EVALUATED] = "asked_nothing",
 		[PIPELINE_NO_POLICY] = "no_policy",
 		[PIPELINE_UNDEFINED] = "undefined",
 		[PIPELINE_ERROR] = "error",
@@ -45,12 +45,12 @@ pipeline_failure_name(enum pipeline_failure failure)
 }
 
 struct pipeline_tick
-pipeline_tick_of(const struct fleet *fleet, int64_t tick_ns, int64_t period_ns,
-    const struct pipeline_active *active)
+pipeline_tick_init(const struct window_store *fleet, int64_t tick_ns,
+    int64_t period_ns, const struct pipeline_active *active)
 {
 	struct pipeline_tick tick = { .fleet = fleet, .tick_ns = tick_ns,
 		.period_ns = period_ns, .circuits = VALUE_UNDEF,
-		.victims = VALUE_UNDEF, .queried = VALUE_UNDEF };
+		.by_service = VALUE_UNDEF, .queried = VALUE_UNDEF };
 
 	if (active != NULL)
 		tick.active = *active;
@@ -65,7 +65,8 @@ copy_text(const char *text, struct arena *arena)
 }
 
 void
-pipeline_keep(struct pipeline_result *result, bool whole_input, struct arena *arena)
+pipeline_result_copy(struct pipeline_result *result, bool whole_input,
+    struct arena *arena)
 {
 	const char **trace = arena_array(arena, result->n_trace,
 	    sizeof(*trace));
@@ -75,11 +76,13 @@ pipeline_keep(struct pipeline_result *result, bool whole_input, struct arena *ar
 		trace[i] = copy_text(result->trace[i], arena);
 	result->trace = trace;
 	result->text = copy_text(result->text, arena);
-	result->in_vain = copy_text(result->in_vain, arena);
-	result->unusual = copy_text(result->unusual, arena);
-	result->contested = copy_text(result->contested, arena);
+	result->shedding_ineffective = copy_text(result->shedding_ineffective,
+	    arena);
+	result->anomaly = copy_text(result->anomaly, arena);
+	result->candidate_divergence = copy_text(result->candidate_divergence,
+	    arena);
 	result->row = value_copy(arena, result->row);
-	result->look = value_copy(arena, result->look);
+	result->explanation = value_copy(arena, result->explanation);
 	row_input_read(result->input, &input);
 	if (whole_input || !input.known)
 		result->input = value_copy(arena, result->input);
@@ -89,7 +92,7 @@ pipeline_keep(struct pipeline_result *result, bool whole_input, struct arena *ar
 }
 
 struct str
-pipeline_signal_key(struct arena *arena, struct str key, struct str service)
+pipeline_metric_key(struct arena *arena, struct str key, struct str service)
 {
 	ptrdiff_t slash = str_find(key, STR("/"), 0);
 	const char *text;
@@ -106,7 +109,7 @@ pipeline_signal_key(struct arena *arena, struct str key, struct str service)
 /* Building values */
 
 struct value
-object_of(struct arena *arena, const struct field *fields, size_t n)
+object_from_fields(struct arena *arena, const struct field *fields, size_t n)
 {
 	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
 	size_t i, k = 0;
@@ -140,7 +143,7 @@ texts_value(struct arena *arena, const char *const *texts, size_t n)
 }
 
 struct value
-recorded(struct value input)
+recordable_input(struct value input)
 {
 	struct buf bytes = { 0 };
 	bool fits;
@@ -173,7 +176,7 @@ one_line(struct arena *arena, struct str text)
 static bool
 key_split(struct object *object)
 {
-	struct str *parts[] = { &object->region, &object->space, &object->kind,
+	struct str *parts[] = { &object->region, &object->namespace, &object->kind,
 		&object->name };
 	struct str rest = object->key;
 	size_t i;
@@ -222,16 +225,16 @@ override_text(const struct object *object, const struct row_override *override,
 }
 
 bool
-object_is_seized(const struct object *object)
+object_has_new_override(const struct object *object)
 {
-	return object->hold != NULL &&
+	return object->override != NULL &&
 	    object->changed->revision > object->decided->revision;
 }
 
 const char *
-object_hold_text(const struct object *object)
+object_override_text(const struct object *object)
 {
-	return override_text(object, object->hold, true);
+	return override_text(object, object->override, true);
 }
 
 /* Parses the key and the override. An override expires at the first tick after
@@ -244,19 +247,20 @@ object_begin(struct object *object, int64_t decided_ns)
 	if (!key_split(object) || decided_ns >= tick->tick_ns)
 		return false;
 	object->scratch = tick->scratch != NULL ? tick->scratch : arena_new();
-	if (!object->hold->known) {
-		object->hold = NULL;
-	} else if (object->hold->until <= tick->tick_ns) {
-		object->ended = arena_printf(object->arena, "override expired: %s",
-		    override_text(object, object->hold, false));
-		object->hold = NULL;
+	if (!object->override->known) {
+		object->override = NULL;
+	} else if (object->override->until <= tick->tick_ns) {
+		object->override_ended = arena_printf(object->arena,
+		    "override expired: %s",
+		    override_text(object, object->override, false));
+		object->override = NULL;
 	}
 	return true;
 }
 
 /* Initializes the fields that target and circuit rows share. */
 #define COMMON_FIELDS(row) \
-	.failure = PIPELINE_GOOD, .text = "", .zones = VALUE_UNDEF, \
+	.failure = PIPELINE_OK, .text = "", .zones = VALUE_UNDEF, \
 	.key = (row)->key, .spec = (row)->spec.raw, \
 	.settings = (row)->spec.settings, .labels = (row)->spec.labels, \
 	.service = (row)->spec.service, .status = (row)->status, \
@@ -268,7 +272,7 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.target = row, .hold = &row->hold, COMMON_FIELDS(row) };
+		.target = row, .override = &row->hold, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -277,14 +281,14 @@ object_init_circuit(struct object *object, const struct pipeline_tick *tick,
     const struct row_circuit *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.circuit = row, .hold = &row->hold, COMMON_FIELDS(row) };
+		.circuit = row, .override = &row->hold, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
 void
 object_fini(struct object *object)
 {
-	setting_layer_free(object->own);
+	setting_layer_free(object->spec_layer);
 	if (object->scratch != object->tick->scratch)
 		arena_free(object->scratch);
 }
@@ -302,7 +306,7 @@ object_fail(struct object *object, enum pipeline_failure failure,
 	struct buf text = { 0 };
 	va_list ap;
 
-	if (object->failure != PIPELINE_GOOD)
+	if (object->failure != PIPELINE_OK)
 		return;
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
@@ -322,7 +326,7 @@ object_row(struct object *object, bool quiet,
 
 	row.activation = value_number_from_u64(object->arena,
 	    tick->active.activation);
-	if (object->ended != NULL)
+	if (object->override_ended != NULL)
 		row.ended = value_bool(true);
 	if (external != NULL && external[0] != '\0')
 		row.external = value_string_c(arena_strdup(object->arena,

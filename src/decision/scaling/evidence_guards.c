@@ -8,10 +8,10 @@
 #include "decision/internal.h"
 
 void
-guard_keep(struct guarded *g, const char *reason)
+guard_keep(struct guard_ctx *g, const char *reason)
 {
 	g->n = g->input->desired;
-	g->why = reason;
+	g->reason = reason;
 }
 
 /* Returns the replica count that the policy sees. */
@@ -35,17 +35,17 @@ is_already_running(const struct scale_input *in, uint32_t n)
 /* Describes the missing evidence, or returns NULL. Few calls from reporting
  * agents mean an idle target, so they do not set *ret_no_data. */
 static const char *
-find_missing_evidence(const struct guarded *g, bool *ret_no_data)
+find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 {
-	const struct decide_evidence *e = &g->input->evidence;
+	const struct decision_evidence *e = &g->input->evidence;
 	const struct scale_settings *s = g->input->settings;
 
 	*ret_no_data = true;
 	if (!e->warm)
 		return "the metric windows are not full yet";
-	if (e->unanswered != 0)
+	if (e->failed_queries != 0)
 		return arena_printf(g->arena, "%u Prometheus queries returned "
-		    "no result", e->unanswered);
+		    "no result", e->failed_queries);
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
 	if (e->coverage * 100 < (double)s->min_coverage)
@@ -60,16 +60,16 @@ find_missing_evidence(const struct guarded *g, bool *ret_no_data)
 }
 
 void
-guard_freshness(struct guarded *g)
+guard_freshness(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	bool no_data;
 	const char *missing = find_missing_evidence(g, &no_data);
 
-	if (!no_data && in->proposal.answer != DECIDE_FAILED)
-		g->memory->blind_ns = 0;
-	else if (g->memory->blind_ns == 0)
-		g->memory->blind_ns = in->tick_ns;
+	if (!no_data && in->proposal.outcome != POLICY_FAILED)
+		g->memory->no_evidence_ns = 0;
+	else if (g->memory->no_evidence_ns == 0)
+		g->memory->no_evidence_ns = in->tick_ns;
 	if (missing != NULL && g->n < in->desired)
 		guard_keep(g, missing);
 }
@@ -87,24 +87,26 @@ has_few_calls(const struct scale_input *in)
 
 /* Blocks a scale-out that the policy would not propose without its few worst calls. */
 void
-guard_significance(struct guarded *g)
+guard_significance(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	uint64_t n_ignored = (uint64_t)in->settings->min_bad_calls;
 	struct scale_proposal retry;
 	uint32_t before = g->n;
 
-	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
+	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    g->n <= in->desired || !has_few_calls(in))
 		return;
-	retry = in->propose(in->ctx, &(struct scale_question){
-	    .observed = current_replicas(in), .load = 1, .forgiven = n_ignored });
-	if (retry.answer == DECIDE_FAILED)
+	retry = in->propose(in->ctx,
+	    &(struct scale_variant){ .observed = current_replicas(in),
+		.load = 1,
+		.ignored_bad_calls = n_ignored });
+	if (retry.outcome == POLICY_FAILED)
 		return;
-	g->n = retry.answer == DECIDE_UNDEFINED ? in->desired :
+	g->n = retry.outcome == POLICY_UNDEFINED ? in->desired :
 	    MAX(MIN(g->n, retry.replicas), in->desired);
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "without the %llu worst calls "
+		g->reason = arena_printf(g->arena, "without the %llu worst calls "
 		    "the policy does not propose %u",
 		    (unsigned long long)n_ignored, before);
 }
@@ -117,8 +119,8 @@ guard_significance(struct guarded *g)
 static bool
 is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed)
 {
-	struct scale_question variant = { .observed = in->desired, .load = 1,
-		.narrow = short_window };
+	struct scale_variant variant = { .observed = in->desired, .load = 1,
+		.short_window = short_window };
 	struct scale_proposal retry;
 
 	if (in->propose == NULL)
@@ -127,11 +129,11 @@ is_relative_step(const struct scale_input *in, bool short_window, uint32_t propo
 		variant.observed = in->desired > 1 ? in->desired - 1 :
 		    in->desired + 1;
 	retry = in->propose(in->ctx, &variant);
-	return retry.answer != DECIDE_NUMBER || retry.replicas != proposed;
+	return retry.outcome != POLICY_DEFINED || retry.replicas != proposed;
 }
 
 static bool
-is_stuck(const struct guarded *g)
+is_stuck(const struct guard_ctx *g)
 {
 	return g->memory->progress_ns != 0 &&
 	    g->input->tick_ns - g->memory->progress_ns >=
@@ -149,7 +151,7 @@ is_unmeasured(const struct scale_input *in)
 }
 
 void
-guard_in_progress(struct guarded *g)
+guard_in_progress(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_memory *m = g->memory;
@@ -159,7 +161,7 @@ guard_in_progress(struct guarded *g)
 	if (in->observe || in->observed == in->desired) {
 		m->progress_ns = 0;
 		m->progress = 0;
-		if (in->proposal.answer == DECIDE_NUMBER &&
+		if (in->proposal.outcome == POLICY_DEFINED &&
 		    g->n > in->desired && is_unmeasured(in) &&
 		    is_relative_step(in, false, in->proposal.replicas))
 			guard_keep(g, arena_printf(g->arena, "%u are running; "
@@ -171,7 +173,7 @@ guard_in_progress(struct guarded *g)
 		m->progress_ns = in->tick_ns;
 		m->progress = in->observed;
 	}
-	if (in->proposal.answer != DECIDE_NUMBER || g->n == in->desired)
+	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired)
 		return;
 	if (!is_already_running(in, g->n) &&
 	    !is_relative_step(in, false, in->proposal.replicas))
@@ -203,7 +205,7 @@ ratio_tolerance(const struct scale_settings *s, double ratio)
 static int64_t
 proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
 {
-	if (p->answer != DECIDE_NUMBER || !p->has_ratio || p->replicas !=
+	if (p->outcome != POLICY_DEFINED || !p->has_ratio || p->replicas !=
 	    (uint32_t)ceil(MAX(current_replicas(in), 1) * p->ratio - 1e-9))
 		return -1;
 	return ratio_tolerance(in->settings, p->ratio);
@@ -213,17 +215,17 @@ proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
  * calls) permits scale-in but not scale-out. A relative step is ignored while
  * another is in progress. */
 static uint32_t
-short_window_count(const struct guarded *g, bool *ret_undefined)
+short_window_count(const struct guard_ctx *g, bool *ret_undefined)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal short_window = in->propose(in->ctx,
-	    &(struct scale_question){ .observed = current_replicas(in), .load = 1,
-	    .narrow = true });
+	    &(struct scale_variant){ .observed = current_replicas(in), .load = 1,
+	    .short_window = true });
 
-	*ret_undefined = short_window.answer == DECIDE_UNDEFINED;
+	*ret_undefined = short_window.outcome == POLICY_UNDEFINED;
 	if (*ret_undefined)
 		return MIN(g->n, in->desired);
-	if (short_window.answer == DECIDE_FAILED)
+	if (short_window.outcome == POLICY_FAILED)
 		return MAX(g->n, in->desired);
 	if (proposal_tolerance(in, &short_window) >= 0 ||
 	    is_already_running(in, short_window.replicas))
@@ -238,7 +240,7 @@ short_window_count(const struct guarded *g, bool *ret_undefined)
 /* Returns true while the long window still has samples from before a scale-out,
  * and there are enough calls to rely on the short window. */
 static bool
-is_growing(const struct guarded *g)
+is_growing(const struct guard_ctx *g)
 {
 	const struct scale_memory *m = g->memory;
 
@@ -248,14 +250,14 @@ is_growing(const struct guarded *g)
 }
 
 void
-guard_windows(struct guarded *g)
+guard_windows(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t mode = in->settings->windows;
 	uint32_t before = g->n, short_window;
 	bool undefined;
 
-	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
+	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    mode == SCALE_WINDOWS_OFF ||
 	    (mode == SCALE_WINDOWS_IN && g->n >= in->desired) ||
 	    (mode == SCALE_WINDOWS_BOTH && g->n == in->desired &&
@@ -272,7 +274,7 @@ guard_windows(struct guarded *g)
 	else
 		g->n = in->desired;
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "the short window proposes %u",
+		g->reason = arena_printf(g->arena, "the short window proposes %u",
 		    short_window);
 }
 
@@ -281,7 +283,7 @@ guard_windows(struct guarded *g)
 /* Returns when the last scale-out began to affect the metrics, or 0 if there
  * was none. */
 static int64_t
-last_step_effective_ns(const struct guarded *g)
+last_step_effective_ns(const struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	const struct scale_memory *m = g->memory;
@@ -298,10 +300,12 @@ propose_from_agents(const struct scale_input *in)
 
 	for (int short_window = 0; short_window < 2; short_window++) {
 		struct scale_proposal p = in->propose(in->ctx,
-		    &(struct scale_question){ .observed = current_replicas(in),
-		    .load = 1, .narrow = short_window != 0, .unqueried = true });
+		    &(struct scale_variant){ .observed = current_replicas(in),
+			.load = 1,
+			.short_window = short_window != 0,
+			.omit_queries = true });
 
-		if (p.answer == DECIDE_NUMBER)
+		if (p.outcome == POLICY_DEFINED)
 			highest = MAX(highest, p.replicas);
 	}
 	return highest;
@@ -311,7 +315,7 @@ propose_from_agents(const struct scale_input *in)
  * the last step resolved. Another relative step waits for a full window, unless
  * agent metrics justify it. */
 void
-guard_stale_query(struct guarded *g)
+guard_stale_query(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t effective_ns = last_step_effective_ns(g),
@@ -320,13 +324,13 @@ guard_stale_query(struct guarded *g)
 
 	if (!in->evidence.queried || effective_ns == 0 ||
 	    age_ns >= S_TO_NS(in->settings->window_s) ||
-	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
+	    in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    g->n <= in->desired ||
 	    !is_relative_step(in, false, in->proposal.replicas))
 		return;
 	g->n = MAX(MIN(g->n, propose_from_agents(in)), in->desired);
 	if (g->n != before)
-		g->why = arena_printf(g->arena, "query results may predate the "
+		g->reason = arena_printf(g->arena, "query results may predate the "
 		    "last step %lld s ago",
 		    (long long)(age_ns / NS_PER_S));
 }
@@ -337,7 +341,7 @@ guard_stale_query(struct guarded *g)
  * desired size. During a rolling update the same load on more instances gives a
  * lower ratio, but is no less work. */
 static bool
-is_close_to_one(struct guarded *g)
+is_close_to_one(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal p = in->proposal;
@@ -360,7 +364,7 @@ is_close_to_one(struct guarded *g)
 
 /* Permits scale-in only if every required metric is present and below its threshold. */
 static void
-check_scale_in(struct guarded *g)
+check_scale_in(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	const struct setting_metrics *metrics = &in->settings->metrics;
@@ -388,7 +392,7 @@ check_scale_in(struct guarded *g)
 /* Permits scale-out only if some present metric is above its threshold. Missing
  * metrics do not block it. */
 static void
-check_scale_out(struct guarded *g)
+check_scale_out(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	const struct setting_metrics *metrics = &in->settings->metrics;
@@ -412,11 +416,11 @@ check_scale_out(struct guarded *g)
 }
 
 void
-guard_thresholds(struct guarded *g)
+guard_thresholds(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
-	if (in->proposal.answer != DECIDE_NUMBER || g->n == in->desired ||
+	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired ||
 	    is_close_to_one(g) || in->metric == NULL)
 		return;
 	if (g->n < in->desired)
@@ -445,7 +449,7 @@ vote(uint32_t bits, bool proposed, int64_t n_ticks)
 }
 
 void
-guard_consecutive_ticks(struct guarded *g)
+guard_consecutive_ticks(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	const struct scale_settings *s = in->settings;
@@ -461,7 +465,7 @@ guard_consecutive_ticks(struct guarded *g)
 	if ((!up && !down) || n >= needed)
 		return;
 	g->outvoted = true;
-	g->wanted = g->n;
+	g->recommended = g->n;
 	guard_keep(g, arena_printf(g->arena,
 	    "%u of %lld ticks proposed it, %lld required", n,
 	    (long long)(up ? s->up_ticks : s->down_ticks),
@@ -471,11 +475,11 @@ guard_consecutive_ticks(struct guarded *g)
 /* Multiple proposals */
 
 void
-guard_conflict(struct guarded *g)
+guard_conflict(struct guard_ctx *g)
 {
 	const char *missing = g->input->proposal.missing;
 
-	if (missing != NULL && g->wanted < g->input->desired)
+	if (missing != NULL && g->recommended < g->input->desired)
 		g->outvoted = false;
 	if (missing != NULL && g->n < g->input->desired)
 		guard_keep(g, arena_printf(g->arena,
@@ -496,15 +500,15 @@ has_inverse(const struct scale_settings *s)
 /* Returns true if, with `n` replicas and the same load, the policy would scale
  * out again. */
 static bool
-would_bounce(const struct guarded *g, uint32_t n, uint32_t *ret_proposed)
+would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal retry = in->propose(in->ctx,
-	    &(struct scale_question){ .observed = n,
+	    &(struct scale_variant){ .observed = n,
 	    .load = (double)current_replicas(in) / n });
 
-	*ret_proposed = retry.answer == DECIDE_NUMBER ? retry.replicas : n + 1;
-	if (retry.answer == DECIDE_UNDEFINED)
+	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;
+	if (retry.outcome == POLICY_UNDEFINED)
 		return false;
 	if (retry.has_ratio &&
 	    (retry.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
@@ -515,17 +519,17 @@ would_bounce(const struct guarded *g, uint32_t n, uint32_t *ret_proposed)
 /* Finds the lowest count that would not scale out again, by binary search. The
  * result was either evaluated or is the current count. */
 void
-guard_scale_in_check(struct guarded *g)
+guard_scale_in_check(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	uint32_t low = g->n, high = in->desired, proposed, first;
 
-	if (in->proposal.answer != DECIDE_NUMBER || in->propose == NULL ||
+	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    in->settings->scale_in_check == 0 || low >= high || low == 0 ||
 	    low >= current_replicas(in) || !has_inverse(in->settings) ||
 	    !would_bounce(g, low, &first))
 		return;
-	g->why = arena_printf(g->arena, "with %u the policy would propose %u",
+	g->reason = arena_printf(g->arena, "with %u the policy would propose %u",
 	    low, first);
 	for (unsigned i = 1; i < SCALE_WHAT_IF_MAX && high - low > 1; i++) {
 		uint32_t middle = low + (high - low) / 2;

@@ -22,7 +22,7 @@ memory_begin(struct scale_memory *m, const struct scale_input *in)
 {
 	if (!m->used || m->activation != in->activation) {
 		m->n_slots = 0;
-		m->asked = true;
+		m->has_last = true;
 		m->last = in->desired;
 	}
 	m->used = true;
@@ -34,13 +34,13 @@ scale_memory_adopt(struct scale_memory *m, const struct scale_memory *source)
 {
 	memcpy(m->slots, source->slots, sizeof(m->slots));
 	m->n_slots = source->n_slots;
-	m->asked = source->asked;
+	m->has_last = source->has_last;
 	m->last = source->last;
 	m->activation = source->activation;
 }
 
 static void
-history_add(struct scale_memory *m, const struct scale_past *earlier)
+history_add(struct scale_memory *m, const struct scale_history_entry *earlier)
 {
 	if (m->n_history == SCALE_HISTORY_MAX) {
 		m->n_history--;
@@ -72,7 +72,8 @@ memory_end(struct scale_memory *m, const struct scale_input *in,
 	m->scaled_ns = in->tick_ns;
 	m->progress_ns = 0;
 	m->progress = 0;
-	history_add(m, &(struct scale_past){ in->tick_ns, d->desired, d->raw });
+	history_add(m,
+	    &(struct scale_history_entry){ in->tick_ns, d->desired, d->raw });
 }
 
 /* Formats "raw 5" without printf, because every tick of every target needs two
@@ -98,21 +99,22 @@ number_line(struct arena *arena, const char *label, uint32_t n)
 static const char *
 first_line(struct arena *arena, const struct scale_input *in)
 {
-	switch (in->proposal.answer) {
-	case DECIDE_NUMBER:
+	switch (in->proposal.outcome) {
+	case POLICY_DEFINED:
 		if (in->proposal.parts == NULL)
 			return number_line(arena, "raw", in->proposal.replicas);
 		return arena_printf(arena, "raw %u (%s)", in->proposal.replicas,
 		    in->proposal.parts);
-	case DECIDE_UNDEFINED:
+	case POLICY_UNDEFINED:
 		return arena_printf(arena, "raw %u (%s: kept)", in->desired,
-		    in->proposal.why == NULL ? "the policy returned no result" :
-		    in->proposal.why);
-	case DECIDE_FAILED:
+		    in->proposal.reason == NULL ? "the policy returned no result" :
+		    in->proposal.reason);
+	case POLICY_FAILED:
 		break;
 	}
 	return arena_printf(arena, "raw %u (%s: kept)", in->desired,
-	    in->proposal.why == NULL ? "the policy failed" : in->proposal.why);
+	    in->proposal.reason == NULL ? "the policy failed" :
+					  in->proposal.reason);
 }
 
 /* Comparison with another autoscaler */
@@ -164,11 +166,11 @@ static const char *
 get_cause(const struct scale_input *in, const struct scale_decision *d,
     const char *guard)
 {
-	if (in->hold != NULL)
+	if (in->override != NULL)
 		return guard; /* The override guard runs last. */
-	if (in->proposal.answer == DECIDE_FAILED)
+	if (in->proposal.outcome == POLICY_FAILED)
 		return "failed";
-	if (in->proposal.answer == DECIDE_UNDEFINED)
+	if (in->proposal.outcome == POLICY_UNDEFINED)
 		return "undefined";
 	return d->desired == d->raw ? "" : guard;
 }
@@ -178,11 +180,11 @@ scale_decide(struct arena *arena, const struct scale_input *in,
     struct scale_memory *memory, struct scale_decision *ret)
 {
 	const char **trace = arena_array(arena, TRACE_MAX, sizeof(*trace));
-	struct guarded g = { .arena = arena, .input = in, .memory = memory };
+	struct guard_ctx g = { .arena = arena, .input = in, .memory = memory };
 	struct scale_decision d = { .raw = in->desired, .trace = trace };
 	const char *limited_by = "";
 
-	if (in->proposal.answer == DECIDE_NUMBER)
+	if (in->proposal.outcome == POLICY_DEFINED)
 		d.raw = in->proposal.replicas;
 	g.n = d.raw;
 	memory_begin(memory, in);
@@ -190,14 +192,14 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 	for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
 		uint32_t before = g.n;
 
-		g.always = false;
+		g.always_trace = false;
 		guards[i].run(&g);
-		if (g.n == before && !g.always)
+		if (g.n == before && !g.always_trace)
 			continue;
-		if (g.n != before || in->hold != NULL)
+		if (g.n != before || in->override != NULL)
 			limited_by = guards[i].name;
 		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)",
-		    guards[i].name, g.n, g.why);
+		    guards[i].name, g.n, g.reason);
 	}
 	trace[d.n_trace++] = number_line(arena, "final", g.n);
 	assert(d.n_trace <= TRACE_MAX);

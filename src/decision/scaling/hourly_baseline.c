@@ -21,7 +21,7 @@
 enum {
 	DAY = 24, /* Hours. */
 	NEIGHBOR_HOURS = 1, /* Adjacent hours that count toward the band. */
-	HOURS = USUAL_DAYS * DAY + NEIGHBOR_HOURS + 1, /* Including the current hour. */
+	HOURS = BASELINE_DAYS * DAY + NEIGHBOR_HOURS + 1, /* Including the current hour. */
 	FIRST = '!', /* Encodes 0 replicas. */
 	LAST = '~', /* Encodes more than the maximum. */
 	STEP = 7, /* Each step is 1/STEP of the count. */
@@ -111,7 +111,7 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 {
 	char low = LAST, high = FIRST, days = '0';
 
-	for (int64_t day = 1; day <= USUAL_DAYS; day++) {
+	for (int64_t day = 1; day <= BASELINE_DAYS; day++) {
 		bool known = false;
 
 		for (int64_t offset = -NEIGHBOR_HOURS; offset <= NEIGHBOR_HOURS;
@@ -133,7 +133,7 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 }
 
 struct str
-usual_add(struct arena *arena, struct str baseline, int64_t hour,
+baseline_add(struct arena *arena, struct str baseline, int64_t hour,
     uint32_t replicas)
 {
 	struct hours old = hours_read(baseline);
@@ -168,8 +168,8 @@ usual_add(struct arena *arena, struct str baseline, int64_t hour,
 	return result;
 }
 
-struct usual_band
-usual_at(struct str baseline, int64_t hour)
+struct baseline_band
+baseline_at(struct str baseline, int64_t hour)
 {
 	struct hours hours = hours_read(baseline);
 	char found[BAND_LEN];
@@ -179,10 +179,10 @@ usual_at(struct str baseline, int64_t hour)
 		band_find(&hours, hour, found);
 		band = found;
 	}
-	if (band == NULL || band[0] <= '0' || band[0] > '0' + USUAL_DAYS ||
+	if (band == NULL || band[0] <= '0' || band[0] > '0' + BASELINE_DAYS ||
 	    !is_pair(band + 1))
-		return (struct usual_band){ .days = 0 };
-	return (struct usual_band){ .days = (unsigned)(band[0] - '0'),
+		return (struct baseline_band){ .days = 0 };
+	return (struct baseline_band){ .days = (unsigned)(band[0] - '0'),
 		.low = decode_count(band[1]),
 		.high = decode_count(band[2]) };
 }
@@ -190,8 +190,8 @@ usual_at(struct str baseline, int64_t hour)
 /* Detection */
 
 bool
-usual_is_far(const struct usual_band *band, uint32_t replicas, int64_t percent,
-    bool was_anomalous)
+baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas,
+    int64_t percent, bool was_anomalous)
 {
 	/* Hysteresis: an anomaly lasts until half of the margin is regained. */
 	uint64_t threshold = 100 +
@@ -199,6 +199,6 @@ usual_is_far(const struct usual_band *band, uint32_t replicas, int64_t percent,
 	uint64_t n = replicas, low = band->low, high = band->high;
 
 	return percent != 0 &&
-	    ((n >= high + USUAL_APART && n * 100 > high * threshold) ||
-		(n + USUAL_APART <= low && n * threshold < low * 100));
+	    ((n >= high + BASELINE_MIN_DIFFERENCE && n * 100 > high * threshold) ||
+		(n + BASELINE_MIN_DIFFERENCE <= low && n * threshold < low * 100));
 }

@@ -38,21 +38,21 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 }
 
 void
-guard_stabilization(struct guarded *g)
+guard_stabilization(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
 	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
-	uint32_t recommended = g->outvoted ? g->wanted : g->n;
+	uint32_t recommended = g->outvoted ? g->recommended : g->n;
 	struct scale_memory *m = g->memory;
 
-	if (in->proposal.answer != DECIDE_NUMBER)
+	if (in->proposal.outcome != POLICY_DEFINED)
 		return;
-	if (m->asked && m->last != recommended)
+	if (m->has_last && m->last != recommended)
 		end_run(m, now - in->period_ns, window_ns);
-	m->asked = true;
+	m->has_last = true;
 	m->last = recommended;
 	slots_drop(m, now - window_ns);
 	for (unsigned i = 0; i < m->n_slots; i++) {
@@ -63,10 +63,10 @@ guard_stabilization(struct guarded *g)
 	}
 	g->n = MIN(MAX(in->desired, low), high);
 	if (g->n > before)
-		g->why = arena_printf(g->arena, "the highest proposal of the "
+		g->reason = arena_printf(g->arena, "the highest proposal of the "
 		    "last %lld s", (long long)in->settings->scale_down_stabilization_s);
 	else if (g->n < before)
-		g->why = arena_printf(g->arena, "the lowest proposal of the "
+		g->reason = arena_printf(g->arena, "the lowest proposal of the "
 		    "last %lld s", (long long)in->settings->scale_up_stabilization_s);
 }
 
@@ -107,7 +107,7 @@ events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
 
 /* Returns the count at the start of the period. */
 static int64_t
-period_start(const struct guarded *g, int64_t period_s)
+period_start(const struct guard_ctx *g, int64_t period_s)
 {
 	const struct scale_memory *m = g->memory;
 	int64_t now = g->input->tick_ns, ns = S_TO_NS(period_s);
@@ -131,7 +131,7 @@ rate_select(int64_t select, bool has_a, int64_t a, bool has_b, int64_t b)
 }
 
 static void
-limit_up(struct guarded *g)
+limit_up(struct guard_ctx *g)
 {
 	const struct scale_settings *s = g->input->settings;
 	int64_t desired = g->input->desired;
@@ -145,7 +145,7 @@ limit_up(struct guarded *g)
 	if (g->n <= limit)
 		return;
 	g->n = (uint32_t)limit;
-	g->why = s->up_select == SCALE_SELECT_DISABLED ?
+	g->reason = s->up_select == SCALE_SELECT_DISABLED ?
 	    "scale-out is disabled" : arena_printf(g->arena,
 	    "at most %lld or %lld%% more in %lld s",
 	    (long long)s->up_replicas, (long long)s->up_percent,
@@ -153,7 +153,7 @@ limit_up(struct guarded *g)
 }
 
 static void
-limit_down(struct guarded *g)
+limit_down(struct guard_ctx *g)
 {
 	const struct scale_settings *s = g->input->settings;
 	int64_t desired = g->input->desired;
@@ -167,7 +167,7 @@ limit_down(struct guarded *g)
 	if (g->n >= limit)
 		return;
 	g->n = (uint32_t)limit;
-	g->why = s->down_select == SCALE_SELECT_DISABLED ?
+	g->reason = s->down_select == SCALE_SELECT_DISABLED ?
 	    "scale-in is disabled" : arena_printf(g->arena,
 	    "at most %lld or %lld%% fewer in %lld s",
 	    (long long)s->down_replicas, (long long)s->down_percent,
@@ -175,7 +175,7 @@ limit_down(struct guarded *g)
 }
 
 void
-guard_rates(struct guarded *g)
+guard_rates(struct guard_ctx *g)
 {
 	if (g->n > g->input->desired)
 		limit_up(g);
@@ -189,7 +189,7 @@ guard_rates(struct guarded *g)
  * following scale-out, which is never blocked. The budget therefore always
  * holds. */
 void
-guard_flaps(struct guarded *g)
+guard_flaps(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	const struct scale_memory *m = g->memory;
@@ -232,7 +232,7 @@ flaps_add(struct scale_memory *m, int direction, int64_t now_ns,
 /* Cooldown */
 
 void
-guard_cooldown(struct guarded *g)
+guard_cooldown(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t scaled = g->memory->scaled_ns;
@@ -254,7 +254,7 @@ enum { DROP_S = 10, DROP_CALLS = 20 };
 static bool
 calls_fell(const struct scale_input *in)
 {
-	const struct decide_evidence *e = &in->evidence;
+	const struct decision_evidence *e = &in->evidence;
 	double lost_rate = e->rate_before - e->rate;
 
 	return lost_rate * DROP_S >= DROP_CALLS &&
@@ -265,7 +265,7 @@ calls_fell(const struct scale_input *in)
  * once. Repeated drops are the target's normal pattern, so each block is
  * followed by an equally long time without one. */
 void
-guard_traffic_drop(struct guarded *g)
+guard_traffic_drop(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
@@ -289,7 +289,7 @@ guard_traffic_drop(struct guarded *g)
 
 /* The floors run later and take precedence. */
 void
-guard_zero(struct guarded *g)
+guard_zero(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
@@ -297,23 +297,23 @@ guard_zero(struct guarded *g)
 	    (g->n == 0) == (in->desired == 0))
 		return;
 	g->n = g->n == 0 ? 1 : 0;
-	g->why = g->n == 1 ? "scale to zero is not allowed" :
+	g->reason = g->n == 1 ? "scale to zero is not allowed" :
 	    "scale from zero is not allowed";
 }
 
 /* Floors */
 
 void
-guard_fallback(struct guarded *g)
+guard_fallback(struct guard_ctx *g)
 {
 	const struct scale_settings *s = g->input->settings;
-	int64_t no_evidence_ns = g->memory->blind_ns;
+	int64_t no_evidence_ns = g->memory->no_evidence_ns;
 
 	if (no_evidence_ns == 0 || g->n >= s->fallback_replicas ||
 	    g->input->tick_ns - no_evidence_ns < S_TO_NS(s->fallback_s))
 		return;
 	g->n = (uint32_t)s->fallback_replicas;
-	g->why = arena_printf(g->arena, "no metrics for %lld s",
+	g->reason = arena_printf(g->arena, "no metrics for %lld s",
 	    (long long)((g->input->tick_ns - no_evidence_ns) / NS_PER_S));
 }
 
@@ -338,7 +338,7 @@ floor_applies(const struct scale_floor *floor, int64_t at_s)
 }
 
 void
-guard_schedule(struct guarded *g)
+guard_schedule(struct guard_ctx *g)
 {
 	const struct setting_schedule *schedule = &g->input->settings->schedule;
 
@@ -349,7 +349,7 @@ guard_schedule(struct guarded *g)
 		    !floor_applies(floor, g->input->tick_ns / NS_PER_S))
 			continue;
 		g->n = floor->replicas;
-		g->why = arena_printf(g->arena,
+		g->reason = arena_printf(g->arena,
 		    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s",
 		    floor->replicas, floor->from_min / 60, floor->from_min % 60,
 		    floor->to_min / 60, floor->to_min % 60,
@@ -362,7 +362,7 @@ guard_schedule(struct guarded *g)
 
 /* The spec's bounds always hold; settings can only narrow them. */
 void
-guard_bounds(struct guarded *g)
+guard_bounds(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	uint32_t low = MAX(in->min, (uint32_t)in->settings->min);
@@ -372,39 +372,39 @@ guard_bounds(struct guarded *g)
 	high = MAX(MAX(high, in->min), low);
 	if (g->n < low) {
 		g->n = low;
-		g->why = "the minimum";
+		g->reason = "the minimum";
 	} else if (g->n > high) {
 		g->n = high;
-		g->why = "the maximum";
+		g->reason = "the maximum";
 	}
 }
 
 /* Keeps the current count, but never outside the spec's bounds. */
 void
-guard_freeze(struct guarded *g)
+guard_freeze(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
 	if (g->n < in->desired && in->freeze_in != NULL) {
 		g->n = MAX(g->n, MIN(in->desired, in->max));
-		g->why = in->freeze_in;
+		g->reason = in->freeze_in;
 	} else if (g->n > in->desired && in->freeze_out != NULL &&
 	    in->settings->block_scale_out != 0) {
 		g->n = MIN(g->n, MAX(in->desired, in->min));
-		g->why = in->freeze_out;
+		g->reason = in->freeze_out;
 	}
 }
 
 /* An override takes precedence over the policy and the settings, but not over
  * the spec's bounds. It is traced even if it changes nothing. */
 void
-guard_override(struct guarded *g)
+guard_override(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
-	if (in->hold == NULL)
+	if (in->override == NULL)
 		return;
-	g->n = MAX(MIN(in->hold_replicas, in->max), in->min);
-	g->why = in->hold;
-	g->always = true;
+	g->n = MAX(MIN(in->override_replicas, in->max), in->min);
+	g->reason = in->override;
+	g->always_trace = true;
 }

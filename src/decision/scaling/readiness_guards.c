@@ -9,22 +9,22 @@
  * the current count is kept. The guard never scales out, because those agents'
  * callers may be gone. */
 void
-guard_missing_agents(struct guarded *g)
+guard_missing_agents(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal imputed;
 
-	if (in->evidence.silent == NULL || g->n >= in->desired ||
-	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL)
+	if (in->evidence.missing_agents == NULL || g->n >= in->desired ||
+	    in->proposal.outcome != POLICY_DEFINED || in->propose == NULL)
 		return;
-	imputed = in->propose(in->ctx, &(struct scale_question){
+	imputed = in->propose(in->ctx, &(struct scale_variant){
 	    .observed = in->observed_known ? in->observed : in->desired,
-	    .load = 1, .filled = true });
-	if (imputed.answer != DECIDE_NUMBER)
+	    .load = 1, .impute = true });
+	if (imputed.outcome != POLICY_DEFINED)
 		imputed.replicas = in->desired;
 	g->n = MIN(MAX(g->n, imputed.replicas), in->desired);
-	g->why = in->evidence.silent;
-	g->always = true;
+	g->reason = in->evidence.missing_agents;
+	g->always_trace = true;
 }
 
 /* Starting replicas */
@@ -58,10 +58,10 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 	if (!in->ready_known || in->observe)
 		return false;
 	unready = expected_ready(in) - MIN(in->ready, expected_ready(in));
-	m->given_up = MIN(m->given_up, unready);
+	m->n_abandoned = MIN(m->n_abandoned, unready);
 	if (m->start_ns == 0 && !scaled_recently(in, m))
-		m->given_up = unready;
-	if (unready == m->given_up) {
+		m->n_abandoned = unready;
+	if (unready == m->n_abandoned) {
 		m->start_ns = 0;
 		m->ready = 0;
 		return false;
@@ -73,7 +73,7 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 	if (in->tick_ns - MAX(m->start_ns, m->scaled_ns) <
 	    S_TO_NS(in->settings->ready_s))
 		return true;
-	m->given_up = unready;
+	m->n_abandoned = unready;
 	return false;
 }
 
@@ -83,28 +83,28 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 static uint32_t
 propose_from_load(const struct scale_input *in, bool short_window)
 {
-	struct scale_question variant = { .observed = in->observed,
-		.load = 1, .narrow = short_window, .unused = true };
+	struct scale_variant variant = { .observed = in->observed,
+		.load = 1, .short_window = short_window, .omit_utilization = true };
 	struct scale_proposal all = in->propose(in->ctx, &variant), ready;
 
-	if (all.answer != DECIDE_NUMBER || all.replicas <= in->desired)
+	if (all.outcome != POLICY_DEFINED || all.replicas <= in->desired)
 		return 0;
 	variant.observed = in->ready;
 	ready = in->propose(in->ctx, &variant);
-	return ready.answer == DECIDE_NUMBER &&
+	return ready.outcome == POLICY_DEFINED &&
 	    ready.replicas == all.replicas ? all.replicas : 0;
 }
 
 /* A relative step waits until earlier replicas are ready; a load-based proposal
  * does not. */
 void
-guard_warmup(struct guarded *g)
+guard_warmup(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	uint32_t n;
 
 	if (!is_starting(in, g->memory) || g->n <= in->desired ||
-	    in->proposal.answer != DECIDE_NUMBER || in->propose == NULL)
+	    in->proposal.outcome != POLICY_DEFINED || in->propose == NULL)
 		return;
 	n = propose_from_load(in, false);
 	if (n < g->n)
@@ -112,6 +112,6 @@ guard_warmup(struct guarded *g)
 	if (n >= g->n)
 		return;
 	g->n = MAX(n, in->desired);
-	g->why = arena_printf(g->arena, "%u of %u are ready", in->ready,
+	g->reason = arena_printf(g->arena, "%u of %u are ready", in->ready,
 	    expected_ready(in));
 }

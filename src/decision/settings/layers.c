@@ -7,7 +7,7 @@ static const char *const spec_settings[] = { "window_s", "min_volume",
 	"open_ms", "max_open_ms", "permits" };
 
 enum err
-setting_layer_of_spec(enum row_object kind, struct value spec,
+setting_layer_from_spec(enum row_object kind, struct value spec,
     struct value settings, struct setting_layer **ret, struct diag *diag)
 {
 	struct value_pair pairs[ARRAY_LEN(spec_settings)];

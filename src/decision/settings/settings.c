@@ -3,7 +3,7 @@
 #include "base/deprecated.h"
 #include "decision/internal.h"
 
-static const struct decide_setting table[] = {
+static const struct setting_info table[] = {
 #define TARGET(name, unit, initial, min, max, help) \
 	{ ROW_TARGET, #name, unit, help, NULL, false, initial, min, max },
 #define TARGET_WORD(name, words, initial, help) \
@@ -31,8 +31,8 @@ static const size_t offsets[] = {
 #include "decision/settings/settings.def"
 };
 
-const struct decide_setting *
-decide_setting_table(size_t *ret_n)
+const struct setting_info *
+setting_table(size_t *ret_n)
 {
 	*ret_n = ARRAY_LEN(table);
 	return table;
@@ -57,11 +57,11 @@ unknown(struct str name, enum row_object kind, struct diag *diag)
 /* Scalar values */
 
 static enum err
-choice_parse(const struct decide_setting *s, struct value v, int64_t *ret,
+choice_parse(const struct setting_info *s, struct value v, int64_t *ret,
     struct diag *diag)
 {
 	struct str choice = v.tag == VALUE_STRING ? value_str(v) : STR("");
-	struct str rest = str_from_c(s->words);
+	struct str rest = str_from_c(s->choices);
 	struct diag cause = { 0 };
 	struct nearest nearest;
 
@@ -80,7 +80,7 @@ choice_parse(const struct decide_setting *s, struct value v, int64_t *ret,
 		rest.len -= known.len + (bar >= 0);
 	}
 	IGNORE_RESULT(nearest_fail(&nearest, "value", &cause));
-	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->words,
+	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->choices,
 	    cause.text);
 }
 
@@ -95,7 +95,7 @@ to_number(const char *unit, struct value v, int64_t *ret)
 }
 
 static enum err
-number_parse(const struct decide_setting *s, struct value v, int64_t *ret,
+number_parse(const struct setting_info *s, struct value v, int64_t *ret,
     struct diag *diag)
 {
 	int64_t n;
@@ -127,7 +127,7 @@ static enum err
 layer_set(struct setting_layer *layer, enum row_object kind,
     const struct value_pair *pair, struct diag *diag)
 {
-	const struct decide_setting *s;
+	const struct setting_info *s;
 	struct setting_set set;
 	struct diag cause = { 0 };
 	size_t i;
@@ -146,7 +146,7 @@ layer_set(struct setting_layer *layer, enum row_object kind,
 		    cause.text);
 	}
 	set.offset = offsets[i];
-	e = s->words != NULL ? choice_parse(s, pair->val, &set.n, diag) :
+	e = s->choices != NULL ? choice_parse(s, pair->val, &set.n, diag) :
 	    number_parse(s, pair->val, &set.n, diag);
 	if (e == OK)
 		avec_push(layer->arena, &layer->sets, set);

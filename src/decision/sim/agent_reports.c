@@ -10,21 +10,21 @@ enum { LATENCIES_MAX = 256 }; /* Distinct latency buckets per second. */
 struct accumulator { /* One agent's calls to one instance in the current second. */
 	bool used;
 	uint64_t carried_errors; /* Errors carried over from calls counted earlier. */
-	struct signal_sums sums;
+	struct metric_sums sums;
 	struct hist_pair latency[LATENCIES_MAX];
 	size_t n_latency;
 	uint64_t probe_generation, probes_ok, probes_failed;
-	struct signal_word generations[SIGNAL_FLOWS_MAX];
+	struct generation_flow generations[METRIC_FLOWS_MAX];
 	size_t n_generations;
 };
 
 struct reporter {
 	struct str key;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	uint64_t seq;
 	size_t n, n_instances;
-	struct signal_bucket *buckets; /* Buffer for one report. */
-	char (*names)[LOOP_NAME_SIZE]; /* Instance names. */
+	struct metric_bucket *buckets; /* Buffer for one report. */
+	char (*names)[SIM_NAME_SIZE]; /* Instance names. */
 	struct accumulator accumulators[]; /* Per agent: each instance, then all others. */
 };
 
@@ -35,7 +35,7 @@ reporter_new(struct str key, size_t n_agents, size_t n_instances)
 	    n_agents * (n_instances + 1) * sizeof(r->accumulators[0]));
 
 	r->key = key;
-	r->fleet = fleet_new();
+	r->fleet = window_store_new();
 	r->n = n_agents;
 	r->n_instances = n_instances;
 	r->buckets = mem_calloc(n_instances + 1, sizeof(*r->buckets));
@@ -48,7 +48,7 @@ reporter_new(struct str key, size_t n_agents, size_t n_instances)
 void
 reporter_free(struct reporter *r)
 {
-	fleet_free(r->fleet);
+	window_store_free(r->fleet);
 	mem_free(r->buckets);
 	mem_free(r->names);
 	mem_free(r);
@@ -59,17 +59,17 @@ reporter_watch(struct reporter *r, const struct pipeline_policy *policy,
     enum row_object kind, struct value row)
 {
 	struct arena *arena = arena_new();
-	struct signal_watch watch;
+	struct window_watch watch;
 
-	fleet_watch_begin(r->fleet);
-	if (pipeline_watch(policy, kind, row, arena, &watch))
-		fleet_watch(r->fleet, &watch);
-	fleet_watch_end(r->fleet);
+	window_store_watch_begin(r->fleet);
+	if (pipeline_subscription(policy, kind, row, arena, &watch))
+		window_store_watch(r->fleet, &watch);
+	window_store_watch_end(r->fleet);
 	arena_free(arena);
 }
 
-const struct fleet *
-reporter_fleet(const struct reporter *r)
+const struct window_store *
+reporter_windows(const struct reporter *r)
 {
 	return r->fleet;
 }
@@ -86,27 +86,28 @@ get_accumulator(struct reporter *r, const struct call *call)
 }
 
 /* Returns the counters of a generation. The last entry absorbs any overflow. */
-static struct signal_flow *
+static struct metric_flow *
 get_flow(struct accumulator *acc, uint64_t generation)
 {
 	for (size_t i = 0; i < acc->n_generations; i++)
 		if (acc->generations[i].generation == generation)
 			return &acc->generations[i].flow;
-	if (acc->n_generations == SIGNAL_FLOWS_MAX)
-		return &acc->generations[SIGNAL_FLOWS_MAX - 1].flow;
-	acc->generations[acc->n_generations] = (struct signal_word){ .generation =
-		generation };
+	if (acc->n_generations == METRIC_FLOWS_MAX)
+		return &acc->generations[METRIC_FLOWS_MAX - 1].flow;
+	acc->generations[acc->n_generations] = (struct generation_flow){
+		.generation = generation
+	};
 	return &acc->generations[acc->n_generations++].flow;
 }
 
 void
-reporter_asked(struct reporter *r, const struct call *call, bool admitted)
+reporter_admission(struct reporter *r, const struct call *call, bool admitted)
 {
 	struct accumulator *acc = get_accumulator(r, call);
-	struct signal_flow *flow = get_flow(acc, call->word);
+	struct metric_flow *flow = get_flow(acc, call->generation);
 
-	flow->let += admitted;
-	flow->denied += !admitted;
+	flow->admitted += admitted;
+	flow->rejected += !admitted;
 	acc->sums.rejected += !admitted;
 }
 
@@ -115,7 +116,7 @@ reporter_late(struct reporter *r, const struct call *call)
 {
 	struct accumulator *acc = get_accumulator(r, call);
 
-	get_flow(acc, call->word)->late++;
+	get_flow(acc, call->generation)->late++;
 	acc->sums.requests++;
 	acc->sums.slow++;
 }
@@ -125,9 +126,9 @@ reporter_probe(struct reporter *r, const struct call *call, bool ok)
 {
 	struct accumulator *acc = get_accumulator(r, call);
 
-	if (acc->probe_generation != call->word)
+	if (acc->probe_generation != call->generation)
 		acc->probes_ok = acc->probes_failed = 0;
-	acc->probe_generation = call->word;
+	acc->probe_generation = call->generation;
 	acc->probes_ok += ok;
 	acc->probes_failed += !ok;
 }
@@ -137,12 +138,12 @@ reporter_ended(struct reporter *r, const struct call *call, bool ok,
     int64_t lasted_ms)
 {
 	struct accumulator *acc = get_accumulator(r, call);
-	struct signal_flow *flow = get_flow(acc, call->word);
+	struct metric_flow *flow = get_flow(acc, call->generation);
 	uint16_t index = (uint16_t)hist_index((double)lasted_ms * 1000);
 	size_t i = 0;
 
 	flow->ended++;
-	flow->answered += ok;
+	flow->succeeded += ok;
 	flow->good += ok && !call->late;
 	flow->failed += !ok && !call->late;
 	acc->sums.requests += !call->late;
@@ -179,7 +180,7 @@ by_index(const void *a, const void *b)
 	return (int)x->index - (int)y->index;
 }
 
-static struct signal_bucket
+static struct metric_bucket
 build_bucket(const struct reporter *r, struct accumulator *acc, int64_t start_s)
 {
 	uint64_t errors = acc->carried_errors + acc->sums.errors;
@@ -189,25 +190,25 @@ build_bucket(const struct reporter *r, struct accumulator *acc, int64_t start_s)
 	acc->carried_errors = errors - acc->sums.errors;
 	qsort(acc->latency, acc->n_latency, sizeof(acc->latency[0]),
 	    by_index);
-	return (struct signal_bucket){ .key = r->key, .start_s = start_s,
+	return (struct metric_bucket){ .key = r->key, .start_s = start_s,
 		.sums = acc->sums, .latency = acc->latency,
 		.n_latency = acc->n_latency,
 		.probe_generation = acc->probe_generation,
 		.probes_ok = acc->probes_ok,
-		.probes_failed = acc->probes_failed, .words = acc->generations,
-		.n_words = acc->n_generations };
+		.probes_failed = acc->probes_failed, .flows = acc->generations,
+		.n_flows = acc->n_generations };
 }
 
 void
 reporter_send(struct reporter *r, int64_t start_s)
 {
 	size_t each = r->n_instances + 1;
-	char name[LOOP_NAME_SIZE];
+	char name[SIM_NAME_SIZE];
 
 	r->seq++;
 	for (size_t a = 0; a < r->n; a++) {
 		struct accumulator *acc = &r->accumulators[a * each];
-		struct signal_report report = { .epoch = 1, .seq = r->seq,
+		struct metric_report report = { .epoch = 1, .seq = r->seq,
 			.buckets = r->buckets };
 
 		/* An agent without calls sends an empty bucket. */
@@ -220,7 +221,7 @@ reporter_send(struct reporter *r, int64_t start_s)
 			    str_from_c(r->names[i]);
 		}
 		report.agent = str_from_c(agent_name(name, a));
-		IGNORE_RESULT(fleet_add(r->fleet, &report, start_s + 1));
+		IGNORE_RESULT(window_store_add(r->fleet, &report, start_s + 1));
 		for (size_t i = 0; i < each; i++)
 			if (acc[i].used)
 				acc[i] = (struct accumulator){
@@ -230,15 +231,15 @@ reporter_send(struct reporter *r, int64_t start_s)
 }
 
 const char *
-agent_name(char name[LOOP_NAME_SIZE], size_t i)
+agent_name(char name[SIM_NAME_SIZE], size_t i)
 {
-	IGNORE_RESULT(snprintf(name, LOOP_NAME_SIZE, "a%zu", i));
+	IGNORE_RESULT(snprintf(name, SIM_NAME_SIZE, "a%zu", i));
 	return name;
 }
 
 const char *
-instance_name(char name[LOOP_NAME_SIZE], size_t i)
+instance_name(char name[SIM_NAME_SIZE], size_t i)
 {
-	IGNORE_RESULT(snprintf(name, LOOP_NAME_SIZE, "i-%zu", i));
+	IGNORE_RESULT(snprintf(name, SIM_NAME_SIZE, "i-%zu", i));
 	return name;
 }

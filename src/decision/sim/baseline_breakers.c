@@ -42,13 +42,13 @@ struct client {
 };
 
 struct clients {
-	struct loop *loop;
+	struct sim_ctx *loop;
 	unsigned opened;
 	struct client items[];
 };
 
 static void *
-clients_begin(struct loop *loop)
+clients_begin(struct sim_ctx *loop)
 {
 	size_t n = (size_t)loop->scenario->agents;
 	struct clients *c = mem_zalloc(sizeof(*c) + n * sizeof(c->items[0]));
@@ -134,7 +134,7 @@ gobreaker_admits(void *rule, struct call *call)
 	    (client->state == HALF_OPEN && client->probes >= 1))
 		return false;
 	client->probes++;
-	call->word = client->generation;
+	call->generation = client->generation;
 	call->age = (uint32_t)client->window.at_s;
 	window_add(&client->window, call->age, WINDOW_S, 1, 0);
 	return true;
@@ -148,7 +148,7 @@ gobreaker_ended(void *rule, const struct call *call, bool ok)
 
 	if (gobreaker_age(c, client) < 0)
 		client_enter(c, client, HALF_OPEN);
-	if (call->word != client->generation)
+	if (call->generation != client->generation)
 		return;
 	if (client->state == HALF_OPEN) {
 		client_enter(c, client, ok ? CLOSED : OPEN);
@@ -160,7 +160,7 @@ gobreaker_ended(void *rule, const struct call *call, bool ok)
 		client_enter(c, client, OPEN);
 }
 
-const struct loop_rule rule_gobreaker = { "gobreaker", clients_begin, mem_free,
+const struct sim_breaker rule_gobreaker = { "gobreaker", clients_begin, mem_free,
 	gobreaker_admits, NULL, gobreaker_ended, NULL, clients_opened };
 
 /* -- resilience4j ---------------------------------------------------------- */
@@ -203,7 +203,7 @@ resilience4j_ended(void *rule, const struct call *call, bool ok)
 	}
 }
 
-const struct loop_rule rule_resilience4j = { "resilience4j", clients_begin,
+const struct sim_breaker rule_resilience4j = { "resilience4j", clients_begin,
 	mem_free, resilience4j_admits, NULL, resilience4j_ended, NULL,
 	clients_opened };
 
@@ -220,7 +220,7 @@ envoy_admits(void *rule, struct call *call)
 	window_advance(w, c->loop->now_ms / 1000, ENVOY_S);
 	share = (w->total - w->marked_total / ENVOY_SUCCESS_RATE) /
 	    (w->total + 1.0);
-	return rng_double(&c->loop->dice) >= MIN(share, ENVOY_REJECT_MAX);
+	return rng_double(&c->loop->rng) >= MIN(share, ENVOY_REJECT_MAX);
 }
 
 static void
@@ -234,7 +234,7 @@ envoy_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, ENVOY_S, 1, ok);
 }
 
-const struct loop_rule rule_envoy = { "envoy", clients_begin, mem_free,
+const struct sim_breaker rule_envoy = { "envoy", clients_begin, mem_free,
 	envoy_admits, NULL, envoy_ended, NULL, NULL };
 
 /* -- Google ---------------------------------------------------------------- */
@@ -251,7 +251,7 @@ google_admits(void *rule, struct call *call)
 	share = ((double)w->total - GOOGLE_K * (double)w->marked_total) /
 	    (w->total + 1.0);
 	window_add(w, at_s, GOOGLE_S, 1, 0);
-	return rng_double(&c->loop->dice) >= share;
+	return rng_double(&c->loop->rng) >= share;
 }
 
 static void
@@ -265,5 +265,5 @@ google_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, GOOGLE_S, 0, ok);
 }
 
-const struct loop_rule rule_google = { "google", clients_begin, mem_free,
+const struct sim_breaker rule_google = { "google", clients_begin, mem_free,
 	google_admits, NULL, google_ended, NULL, NULL };

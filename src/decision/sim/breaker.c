@@ -36,8 +36,8 @@ struct agent_breaker { /* One agent's state for an instance or the service. */
 };
 
 struct regent {
-	struct loop *loop;
-	struct kept object;
+	struct sim_ctx *loop;
+	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
 	uint64_t seed; /* For sampling callers. */
 	unsigned opened;
@@ -55,7 +55,7 @@ verdict_read(const struct regent *r, struct value row)
 	struct value agents;
 	struct verdict ret;
 	uint32_t *each;
-	char name[LOOP_NAME_SIZE];
+	char name[SIM_NAME_SIZE];
 
 	row_breaker_state_read(row, &state);
 	ret = (struct verdict){ .generation = state.generation,
@@ -82,7 +82,7 @@ push_update(struct regent *r, int64_t at_ms)
 	struct update *update = &r->updates[0];
 	struct row_circuit row;
 	struct verdict *each;
-	char name[LOOP_NAME_SIZE];
+	char name[SIM_NAME_SIZE];
 
 	row_circuit_read(r->object.row, &row);
 	memmove(update + 1, update, (UPDATES_MAX - 1) * sizeof(*update));
@@ -95,13 +95,13 @@ push_update(struct regent *r, int64_t at_ms)
 	for (size_t i = 0; i < r->n_instances; i++) {
 		each[i] = verdict_read(r, value_get(row.instances,
 		    value_string_c(instance_name(name, i))));
-		each[i].generation += SIGNAL_INSTANCE;
+		each[i].generation += METRIC_INSTANCE_GEN_MIN;
 	}
 }
 
 /* Returns the number of instances that have their own breaker. */
 static size_t
-count_instances(const struct loop *loop)
+count_instances(const struct sim_ctx *loop)
 {
 	struct row_circuit_spec first, second;
 
@@ -109,11 +109,11 @@ count_instances(const struct loop *loop)
 	row_circuit_spec_read(loop->scenario->circuit, &second);
 	return str_eq_c(first.each.len != 0 ? first.each : second.each,
 	    "instance") ? (size_t)MIN(loop->scenario->instances,
-	    SIGNAL_ZONES_MAX) : 0;
+	    METRIC_ZONES_MAX) : 0;
 }
 
 static void *
-regent_begin(struct loop *loop)
+regent_begin(struct sim_ctx *loop)
 {
 	size_t n = (size_t)loop->scenario->agents;
 	size_t n_instances = count_instances(loop);
@@ -122,7 +122,7 @@ regent_begin(struct loop *loop)
 
 	r->loop = loop;
 	r->n_instances = n_instances;
-	kept_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
+	sim_object_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"version\": 0}", n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
 	for (size_t i = 0; i < UPDATES_MAX; i++)
@@ -135,7 +135,7 @@ regent_end(void *rule)
 {
 	struct regent *r = rule;
 
-	kept_fini(&r->object);
+	sim_object_fini(&r->object);
 	mem_free(r);
 }
 
@@ -167,7 +167,8 @@ static struct agent_breaker *
 get_agent_breaker(struct regent *r, const struct verdict *verdict,
     const struct call *call)
 {
-	size_t part = verdict->generation >= SIGNAL_INSTANCE ? call->instance :
+	size_t part = verdict->generation >= METRIC_INSTANCE_GEN_MIN ?
+	    call->instance :
 	    r->n_instances;
 	struct agent_breaker *agent =
 	    &r->agents[call->agent * (r->n_instances + 1) + part];
@@ -189,8 +190,8 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 		return true;
 	if (verdict->share != 0)
 		return (r->loop->scenario->nameless != 0 ?
-		    circuit_place_at(agent->calls++) :
-		    circuit_place_of(r->seed, caller)) < verdict->share;
+		    circuit_sample_by_sequence(agent->calls++) :
+		    circuit_sample_by_caller(r->seed, caller)) < verdict->share;
 	if (verdict->permits == NULL || agent->probes >= MIN(PROBES_MAX,
 	    verdict->permits[call->agent]))
 		return false;
@@ -205,9 +206,9 @@ regent_admits(void *rule, struct call *call)
 	const struct verdict *verdict = get_verdict(r, call);
 	bool admitted = passes(r, verdict, call);
 
-	call->word = verdict->generation;
-	call->elsewhere = verdict->generation >= SIGNAL_INSTANCE;
-	reporter_asked(r->object.reporter, call, admitted);
+	call->generation = verdict->generation;
+	call->instance_only = verdict->generation >= METRIC_INSTANCE_GEN_MIN;
+	reporter_admission(r->object.reporter, call, admitted);
 	return admitted;
 }
 
@@ -249,8 +250,8 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	const struct verdict *verdict = get_verdict(r, call);
 
 	reporter_ended(r->object.reporter, call, ok,
-	    r->loop->now_ms - call->let_ms);
-	if (verdict->state != ROW_CLOSED && call->word == verdict->generation)
+	    r->loop->now_ms - call->admitted_ms);
+	if (verdict->state != ROW_CLOSED && call->generation == verdict->generation)
 		report_probes(r, verdict, call, ok && !call->late);
 }
 
@@ -288,14 +289,14 @@ static void
 report_transitions(const struct regent *r, int64_t at_s)
 {
 	const struct update *previous = &r->updates[1], *current = &r->updates[0];
-	char name[LOOP_NAME_SIZE];
+	char name[SIM_NAME_SIZE];
 
 	if (r->loop->options->decided == NULL)
 		return;
-	kept_tell(&r->object, at_s, "circuit", state_value(&previous->all),
+	sim_object_notify(&r->object, at_s, "circuit", state_value(&previous->all),
 	    state_value(&current->all));
 	for (size_t i = 0; current->each != NULL && i < r->n_instances; i++)
-		kept_tell(&r->object, at_s,
+		sim_object_notify(&r->object, at_s,
 		    arena_printf(r->loop->arena, "circuit of %s",
 			instance_name(name, i)),
 		    previous->each == NULL ? value_string_c("closed") :
@@ -311,17 +312,17 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 	struct pipeline_result result;
 
 	if (at_s > 0)
-		reporter_send(r->object.reporter, LOOP_BEGIN_S + at_s - 1);
+		reporter_send(r->object.reporter, SIM_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S)
 		return OK;
-	if (!kept_tick(&r->object, at_s))
+	if (!sim_object_begin_tick(&r->object, at_s))
 		return OK;
 	pipeline_circuit(&r->object.tick, r->object.row, r->object.tick_arena,
 	    &result);
-	if (kept_check(&r->object, &result, diag) != OK)
+	if (sim_object_check(&r->object, &result, diag) != OK)
 		return ERR_EVAL;
 	r->opened += result.opened;
-	if (kept_commit(&r->object, result.row) && !result.quiet) {
+	if (sim_object_commit(&r->object, result.row) && !result.quiet) {
 		push_update(r, at_s * 1000);
 		report_transitions(r, at_s);
 	}
@@ -337,6 +338,6 @@ regent_opened(void *rule)
 	return ((struct regent *)rule)->opened;
 }
 
-const struct loop_rule rule_regent = { "regent", regent_begin, regent_end,
+const struct sim_breaker rule_regent = { "regent", regent_begin, regent_end,
 	regent_admits, regent_late, regent_ended, regent_second,
 	regent_opened };

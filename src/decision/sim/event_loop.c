@@ -27,12 +27,12 @@ struct slot {
 };
 
 struct run {
-	struct loop loop;
+	struct sim_ctx loop;
 	struct service *service;
 	void *rule, *scaler;
 	struct rng arrival_rng, service_rng, retry_rng;
 	struct slot wheel[SLOTS];
-	struct loop_second *seconds;
+	struct sim_second *seconds;
 	const char **notes;
 	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
@@ -46,9 +46,9 @@ static void
 schedule(struct run *r, int64_t after_ms, const struct call *call,
     enum event_kind kind)
 {
-	int64_t slots = MIN(MAX(after_ms / LOOP_SLOT_MS, 1), SLOTS - 1);
+	int64_t slots = MIN(MAX(after_ms / SIM_SLOT_MS, 1), SLOTS - 1);
 	struct slot *slot =
-	    &r->wheel[(r->loop.now_ms / LOOP_SLOT_MS + slots) % SLOTS];
+	    &r->wheel[(r->loop.now_ms / SIM_SLOT_MS + slots) % SLOTS];
 
 	vec_push(slot, ((struct event){ *call, kind }));
 }
@@ -56,7 +56,7 @@ schedule(struct run *r, int64_t after_ms, const struct call *call,
 static void
 schedule_retry(struct run *r, const struct call *call)
 {
-	struct call next = { .session = call->session, .born_s = call->born_s,
+	struct call next = { .session = call->session, .first_s = call->first_s,
 		.agent = call->agent, .tries = (uint8_t)(call->tries + 1) };
 
 	if (next.tries < r->loop.scenario->tries)
@@ -65,14 +65,14 @@ schedule_retry(struct run *r, const struct call *call)
 }
 
 static void
-report_step(const struct run *r, const struct call *call, enum loop_did kind)
+report_step(const struct run *r, const struct call *call, enum sim_step_kind kind)
 {
-	const struct loop_options *o = r->loop.options;
+	const struct sim_run_options *o = r->loop.options;
 
 	if (o->step != NULL)
-		o->step(o->ctx, &(struct loop_step){ r->loop.now_ms,
-		    call->agent, call->id, kind, kind < LOOP_WELL ? 0 :
-		    r->loop.now_ms - call->let_ms });
+		o->step(o->ctx, &(struct sim_step){ r->loop.now_ms,
+		    call->agent, call->id, kind, kind < SIM_SUCCEEDED ? 0 :
+		    r->loop.now_ms - call->admitted_ms });
 }
 
 /* Calls */
@@ -82,14 +82,14 @@ report_step(const struct run *r, const struct call *call, enum loop_did kind)
 static bool
 admitted(struct run *r, struct call *call)
 {
-	const struct loop_rule *rule = r->loop.options->rule;
+	const struct sim_breaker *rule = r->loop.options->breaker;
 	unsigned n_skipped = 0;
 	bool allowed;
 
 	do {
 		service_pick(r->service, call, n_skipped);
 		allowed = rule == NULL || rule->admits(r->rule, call);
-	} while (!allowed && call->elsewhere &&
+	} while (!allowed && call->instance_only &&
 	    ++n_skipped < service_ready(r->service));
 	return allowed;
 }
@@ -97,18 +97,18 @@ admitted(struct run *r, struct call *call)
 static void
 attempt(struct run *r, struct call *call)
 {
-	const struct loop_scenario *scenario = r->loop.scenario;
-	const struct loop_scaler *scaler = r->loop.options->scaler;
-	struct loop_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
+	const struct sim_scenario *scenario = r->loop.scenario;
+	const struct sim_scaler *scaler = r->loop.options->scaler;
+	struct sim_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
 	int64_t timeout_ms = (int64_t)(scenario->timeout_s * 1000), duration_ms;
 	int64_t slow_ms = (int64_t)(scenario->slow_s * 1000);
 	bool ok;
 
 	call->id = ++r->calls;
-	call->let_ms = (uint32_t)r->loop.now_ms;
-	now->again += call->tries != 0;
+	call->admitted_ms = (uint32_t)r->loop.now_ms;
+	now->retries += call->tries != 0;
 	if (!admitted(r, call)) {
-		report_step(r, call, LOOP_DENIED);
+		report_step(r, call, SIM_REJECTED);
 		now->denied++;
 		if (scaler != NULL && scaler->denied != NULL)
 			scaler->denied(r->scaler, call);
@@ -116,7 +116,7 @@ attempt(struct run *r, struct call *call)
 			schedule_retry(r, call);
 		return;
 	}
-	report_step(r, call, LOOP_LET);
+	report_step(r, call, SIM_ADMITTED);
 	now->sent++;
 	ok = service_serve(r->service, call, &r->service_rng, &duration_ms);
 	if (duration_ms > timeout_ms) {
@@ -132,7 +132,7 @@ attempt(struct run *r, struct call *call)
 static void
 handle_event(struct run *r, struct event *e)
 {
-	const struct loop_options *o = r->loop.options;
+	const struct sim_run_options *o = r->loop.options;
 	bool ok = e->kind == SUCCEEDED;
 
 	switch (e->kind) {
@@ -140,20 +140,20 @@ handle_event(struct run *r, struct event *e)
 		attempt(r, &e->call);
 		return;
 	case LATE:
-		if (o->rule != NULL && o->rule->late != NULL)
-			o->rule->late(r->rule, &e->call);
+		if (o->breaker != NULL && o->breaker->late != NULL)
+			o->breaker->late(r->rule, &e->call);
 		return;
 	case SUCCEEDED:
 	case FAILED:
 		break;
 	}
-	report_step(r, &e->call, ok ? LOOP_WELL : LOOP_FAILED);
-	if (o->rule != NULL && o->rule->ended != NULL)
-		o->rule->ended(r->rule, &e->call, ok);
+	report_step(r, &e->call, ok ? SIM_SUCCEEDED : SIM_FAILED);
+	if (o->breaker != NULL && o->breaker->ended != NULL)
+		o->breaker->ended(r->rule, &e->call, ok);
 	if (o->scaler != NULL && o->scaler->ended != NULL)
 		o->scaler->ended(r->scaler, &e->call, ok);
 	if (ok) {
-		r->seconds[e->call.born_s].good++;
+		r->seconds[e->call.first_s].good++;
 	} else {
 		r->seconds[r->loop.now_ms / SECOND_MS].failed++;
 		schedule_retry(r, &e->call);
@@ -181,12 +181,12 @@ draw_exponential(struct rng *rng)
 }
 
 static double
-load_at(const struct loop_scenario *s, double at_s)
+load_at(const struct sim_scenario *s, double at_s)
 {
 	double load = s->load;
 
 	for (size_t i = 0; i < s->n_events; i++) {
-		const struct loop_event *e = &s->events[i];
+		const struct sim_event *e = &s->events[i];
 
 		if (at_s < e->from_s || at_s >= e->to_s)
 			continue;
@@ -199,15 +199,15 @@ load_at(const struct loop_scenario *s, double at_s)
 static void
 call_once(struct run *r)
 {
-	const struct loop_scenario *s = r->loop.scenario;
-	struct call call = { .born_s = (uint32_t)(r->loop.now_ms / SECOND_MS) };
+	const struct sim_scenario *s = r->loop.scenario;
+	struct call call = { .first_s = (uint32_t)(r->loop.now_ms / SECOND_MS) };
 	double place = rng_double(&r->arrival_rng);
 
 	for (int i = 0; i < (int)s->skew; i++)
 		place *= rng_double(&r->arrival_rng);
 	call.agent = (uint16_t)(place * s->agents);
 	call.session = (uint32_t)rng_below(&r->arrival_rng, SESSIONS);
-	r->seconds[call.born_s].made++;
+	r->seconds[call.first_s].calls++;
 	attempt(r, &call);
 }
 
@@ -216,8 +216,8 @@ call_once(struct run *r)
 static void
 run_slot(struct run *r)
 {
-	struct slot *slot = &r->wheel[r->loop.now_ms / LOOP_SLOT_MS % SLOTS];
-	struct loop_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
+	struct slot *slot = &r->wheel[r->loop.now_ms / SIM_SLOT_MS % SLOTS];
+	struct sim_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
 
 	service_advance(r->service, r->loop.now_ms);
 	/* Handlers never add events to the current slot. */
@@ -225,7 +225,7 @@ run_slot(struct run *r)
 		handle_event(r, &slot->items[i]);
 	slot->n = 0;
 	now->load = load_at(r->loop.scenario, (double)r->loop.now_ms / 1000);
-	for (r->next -= now->load * LOOP_SLOT_MS / 1000; r->next < 0;
+	for (r->next -= now->load * SIM_SLOT_MS / 1000; r->next < 0;
 	    r->next += draw_exponential(&r->arrival_rng))
 		call_once(r);
 }
@@ -246,21 +246,21 @@ count_change(struct run *r, unsigned previous)
 static enum err
 second_begin(struct run *r, int64_t at_s, struct diag *diag)
 {
-	const struct loop_options *o = r->loop.options;
+	const struct sim_run_options *o = r->loop.options;
 	unsigned previous = r->desired;
-	struct loop_second *now = &r->seconds[at_s];
+	struct sim_second *now = &r->seconds[at_s];
 	enum err e = OK;
 
 	service_advance(r->service, r->loop.now_ms);
 	r->loop.busy = service_busy(r->service);
-	if (o->rule != NULL && o->rule->second != NULL)
-		e = o->rule->second(r->rule, at_s, &r->notes[at_s], diag);
+	if (o->breaker != NULL && o->breaker->second != NULL)
+		e = o->breaker->second(r->rule, at_s, &r->notes[at_s], diag);
 	if (e == OK && o->scaler != NULL)
 		e = o->scaler->second(r->scaler, at_s,
 		    service_replicas(r->service), service_ready(r->service),
 		    &r->desired, diag);
 	count_change(r, previous);
-	service_want(r->service, r->desired);
+	service_set_desired(r->service, r->desired);
 	now->replicas = service_replicas(r->service);
 	now->ready = service_ready(r->service);
 	now->desired = r->desired;
@@ -274,7 +274,7 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 static double
 recovery_time_s(const struct run *r, int64_t length_s)
 {
-	const struct loop_scenario *s = r->loop.scenario;
+	const struct sim_scenario *s = r->loop.scenario;
 	int64_t end_s = 0, at_s;
 
 	for (size_t i = 0; i < s->n_events; i++)
@@ -285,7 +285,7 @@ recovery_time_s(const struct run *r, int64_t length_s)
 
 		for (int64_t i = at_s; i < at_s + RECOVERED_S; i++) {
 			good += r->seconds[i].good;
-			made += r->seconds[i].made;
+			made += r->seconds[i].calls;
 		}
 		if (good >= RECOVERED_RATIO * made)
 			break;
@@ -294,34 +294,34 @@ recovery_time_s(const struct run *r, int64_t length_s)
 }
 
 static void
-compute_result(const struct run *r, int64_t length_s, struct loop_result *ret)
+compute_result(const struct run *r, int64_t length_s, struct sim_run_result *ret)
 {
-	const struct loop_scenario *s = r->loop.scenario;
-	const struct loop_rule *rule = r->loop.options->rule;
+	const struct sim_scenario *s = r->loop.scenario;
+	const struct sim_breaker *rule = r->loop.options->breaker;
 	double good = 0, made = 0, sent = 0, settled = 0, made_settled = 0;
 
-	*ret = (struct loop_result){ .changes = r->changes,
+	*ret = (struct sim_run_result){ .changes = r->changes,
 		.reversals = r->reversals,
-		.again_s = recovery_time_s(r, length_s),
+		.recovery_s = recovery_time_s(r, length_s),
 		.opened = rule != NULL && rule->opened != NULL ?
 		    rule->opened(r->rule) :
 		    0 };
 	for (int64_t i = 0; i < length_s; i++) {
-		const struct loop_second *at = &r->seconds[i];
+		const struct sim_second *at = &r->seconds[i];
 
-		ret->short_s += at->load > at->capacity * (1 + 1e-9);
+		ret->overloaded_s += at->load > at->capacity * (1 + 1e-9);
 		ret->replica_hours += at->replicas / 3600.0;
-		ret->made += at->made;
+		ret->made += at->calls;
 		ret->denied += at->denied;
 		if (i < (int64_t)s->from_s || i >= (int64_t)s->to_s)
 			continue;
 		good += at->good;
-		made += at->made;
+		made += at->calls;
 		sent += at->sent;
 		if (i < (int64_t)(s->from_s + s->settle_s))
 			continue;
 		settled += at->sent;
-		made_settled += at->made;
+		made_settled += at->calls;
 	}
 	ret->good = good / MAX(s->possible > 0 ? s->possible *
 	    (s->to_s - s->from_s) : made, 1);
@@ -334,12 +334,12 @@ compute_result(const struct run *r, int64_t length_s, struct loop_result *ret)
 static void
 run_begin(struct run *r, int64_t length_s)
 {
-	const struct loop_options *o = r->loop.options;
+	const struct sim_run_options *o = r->loop.options;
 
 	rng_seed(&r->arrival_rng, o->seed);
 	rng_seed(&r->service_rng, rng_mix(o->seed));
 	rng_seed(&r->retry_rng, rng_mix(o->seed + 1));
-	rng_seed(&r->loop.dice, rng_mix(o->seed + 2));
+	rng_seed(&r->loop.rng, rng_mix(o->seed + 2));
 	r->seconds = arena_zalloc(r->loop.arena,
 	    (size_t)length_s * sizeof(*r->seconds));
 	r->notes = arena_zalloc(r->loop.arena,
@@ -347,8 +347,8 @@ run_begin(struct run *r, int64_t length_s)
 	r->service = service_new(r->loop.scenario);
 	r->desired = service_replicas(r->service);
 	r->next = draw_exponential(&r->arrival_rng);
-	if (o->rule != NULL)
-		r->rule = o->rule->begin(&r->loop);
+	if (o->breaker != NULL)
+		r->rule = o->breaker->begin(&r->loop);
 	if (o->scaler != NULL)
 		r->scaler = o->scaler->begin(&r->loop);
 }
@@ -356,10 +356,10 @@ run_begin(struct run *r, int64_t length_s)
 static void
 run_end(struct run *r)
 {
-	const struct loop_options *o = r->loop.options;
+	const struct sim_run_options *o = r->loop.options;
 
-	if (o->rule != NULL)
-		o->rule->end(r->rule);
+	if (o->breaker != NULL)
+		o->breaker->end(r->rule);
 	if (o->scaler != NULL)
 		o->scaler->end(r->scaler);
 	service_free(r->service);
@@ -370,15 +370,15 @@ run_end(struct run *r)
 }
 
 enum err
-loop_run(const struct loop_scenario *scenario,
-    const struct loop_options *options, struct loop_result *ret,
+sim_run_scenario(const struct sim_scenario *scenario,
+    const struct sim_run_options *options, struct sim_run_result *ret,
     struct diag *diag)
 {
 	struct run *r = mem_zalloc(sizeof(*r));
 	int64_t length_s = (int64_t)scenario->length_s, at_s;
 	enum err e = OK;
 
-	r->loop = (struct loop){ .scenario = scenario,
+	r->loop = (struct sim_ctx){ .scenario = scenario,
 		.options = options,
 		.arena = arena_new(),
 		.circuit = VALUE_UNDEF };
@@ -387,10 +387,10 @@ loop_run(const struct loop_scenario *scenario,
 		r->loop.now_ms = at_s * SECOND_MS;
 		e = second_begin(r, at_s, diag);
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
-		    r->loop.now_ms += LOOP_SLOT_MS)
+		    r->loop.now_ms += SIM_SLOT_MS)
 			run_slot(r);
-		if (e == OK && options->go_on != NULL)
-			e = options->go_on(options->ctx, &r->seconds[at_s],
+		if (e == OK && options->check_limits != NULL)
+			e = options->check_limits(options->ctx, &r->seconds[at_s],
 			    diag);
 	}
 	for (at_s = 0; e == OK && options->second != NULL && at_s < length_s;

@@ -13,17 +13,17 @@ struct sample { /* A recommendation or a change. */
 	int64_t n;
 };
 
-struct loop_hpa {
+struct sim_hpa {
 	int64_t scale_down_stabilization_s;
 	unsigned max;
 	struct sample recommendations[SLOTS], changes[SLOTS]; /* Ring buffers. */
 	size_t n_recommendations, n_changes;
 };
 
-struct loop_hpa *
-loop_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s)
+struct sim_hpa *
+sim_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s)
 {
-	struct loop_hpa *hpa = mem_zalloc(sizeof(*hpa));
+	struct sim_hpa *hpa = mem_zalloc(sizeof(*hpa));
 
 	hpa->scale_down_stabilization_s = scale_down_stabilization_s;
 	hpa->max = max;
@@ -33,7 +33,7 @@ loop_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s
 }
 
 void
-loop_hpa_free(struct loop_hpa *hpa)
+sim_hpa_free(struct sim_hpa *hpa)
 {
 	mem_free(hpa);
 }
@@ -46,7 +46,7 @@ oldest(size_t n)
 
 /* Applies the stabilization window and the rate limit to a recommendation. */
 static unsigned
-apply_behavior(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
+apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
     unsigned recommended)
 {
 	unsigned highest = recommended, wanted = replicas, start, max;
@@ -68,7 +68,7 @@ apply_behavior(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
 	for (i = hpa->n_changes; i-- > oldest(hpa->n_changes);) {
 		const struct sample *change = &hpa->changes[i % SLOTS];
 
-		if (change->at_s > now_s - LOOP_HPA_S && change->n > 0)
+		if (change->at_s > now_s - SIM_HPA_S && change->n > 0)
 			added += change->n;
 	}
 	start = replicas - (unsigned)added;
@@ -81,7 +81,7 @@ apply_behavior(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
 }
 
 unsigned
-loop_hpa_decide(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
+sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
     double rate, double target)
 {
 	double ratio = rate / (target * replicas);

@@ -4,30 +4,30 @@
 #include "decision/sim/sim.h"
 
 enum {
-	LOOP_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
-	LOOP_SLOT_MS = 10, /* Time resolution of events. */
+	SIM_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
+	SIM_SLOT_MS = 10, /* Time resolution of events. */
 };
 
 struct call {
 	uint32_t id;
 	uint32_t session; /* Identifies the caller. */
-	uint32_t born_s; /* Time of the first attempt. */
-	uint32_t let_ms; /* When this attempt was admitted. */
+	uint32_t first_s; /* Time of the first attempt. */
+	uint32_t admitted_ms; /* When this attempt was admitted. */
 	/* Set by the breaker: the generation and the second of admission. */
-	uint64_t word;
+	uint64_t generation;
 	uint32_t age;
 	uint16_t agent, instance;
 	uint8_t tries;
-	bool elsewhere; /* Rejected for this instance only. */
+	bool instance_only; /* Rejected for this instance only. */
 	bool late; /* The call has lasted longer than slow_s. */
 };
 
-struct loop {
-	const struct loop_scenario *scenario;
-	const struct loop_options *options;
+struct sim_ctx {
+	const struct sim_scenario *scenario;
+	const struct sim_run_options *options;
 	struct arena *arena; /* Lives as long as the run. */
 	int64_t now_ms;
-	struct rng dice; /* Randomness for the breaker. */
+	struct rng rng; /* Randomness for the breaker. */
 	unsigned busy; /* Busy instances at the start of the second. */
 	struct value circuit; /* The circuit's latest row, or undefined. */
 };
@@ -37,7 +37,7 @@ struct loop {
 struct service;
 
 /* Creates a service with the scenario's initial instances. It borrows `scenario`. */
-struct service *service_new(const struct loop_scenario *scenario);
+struct service *service_new(const struct sim_scenario *scenario);
 
 /* Frees a service. */
 void service_free(struct service *service);
@@ -52,7 +52,7 @@ void service_pick(const struct service *service, struct call *call,
 bool service_serve(struct service *service, struct call *call, struct rng *rng,
     int64_t *ret_ms);
 /* Sets the desired number of instances. */
-void service_want(struct service *service, unsigned replicas);
+void service_set_desired(struct service *service, unsigned replicas);
 /* Returns the number of instances, including starting ones. */
 unsigned service_replicas(const struct service *service);
 
@@ -68,9 +68,9 @@ double service_capacity(const struct service *service);
 
 /* A circuit breaker implementation. The callbacks `late`, `ended`, `second` and
  * `opened` may be NULL. */
-struct loop_rule {
+struct sim_breaker {
 	const char *name;
-	void *(*begin)(struct loop *sim);
+	void *(*begin)(struct sim_ctx *sim);
 	void (*end)(void *rule);
 	bool (*admits)(void *rule, struct call *call);
 	/* Called when an admitted call exceeds slow_s, and when it ends. */
@@ -83,14 +83,14 @@ struct loop_rule {
 	unsigned (*opened)(void *rule);
 };
 
-extern const struct loop_rule rule_gobreaker, rule_resilience4j, rule_envoy,
+extern const struct sim_breaker rule_gobreaker, rule_resilience4j, rule_envoy,
     rule_google; /* baseline_breakers.c */
-extern const struct loop_rule rule_regent; /* breaker.c */
+extern const struct sim_breaker rule_regent; /* breaker.c */
 
 /* An autoscaler implementation. It observes calls and decides once per second. */
-struct loop_scaler {
+struct sim_scaler {
 	const char *name;
-	void *(*begin)(struct loop *sim);
+	void *(*begin)(struct sim_ctx *sim);
 	void (*end)(void *scaler);
 	void (*denied)(void *scaler, const struct call *call); /* May be NULL. */
 	void (*ended)(void *scaler, const struct call *call, bool ok);
@@ -99,12 +99,12 @@ struct loop_scaler {
 	    unsigned ready, unsigned *desired, struct diag *diag);
 };
 
-extern const struct loop_scaler scaler_hpa, scaler_regent;
+extern const struct sim_scaler scaler_hpa, scaler_regent;
 
 /* A simulated target or circuit (object_state.c) */
 
-struct kept {
-	struct loop *loop;
+struct sim_object {
+	struct sim_ctx *sim;
 	enum row_object kind;
 	const char *key; /* In the simulation's arena. */
 	struct reporter *reporter; /* Reports the object's calls. */
@@ -115,24 +115,24 @@ struct kept {
 };
 /* Initializes an object. `members` is a JSON object with the row's fields other
  * than key and spec. Calls are reported separately for `n_instances` instances. */
-void kept_init(struct kept *sim_object, struct loop *sim, enum row_object kind,
-    const char *members, size_t n_instances);
+void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim,
+    enum row_object kind, const char *members, size_t n_instances);
 
 /* Frees the object's reporter and arenas. */
-void kept_fini(struct kept *sim_object);
+void sim_object_fini(struct sim_object *sim_object);
 /* Starts the tick of second `at_s` and frees the previous tick's data. Returns
  * false while the controllers have no leader. */
-bool kept_tick(struct kept *sim_object, int64_t at_s);
+bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
 /* Returns ERR_EVAL if the policy failed. A real cluster would keep the current
  * state, but the policy's author needs to know. */
-MUST_CHECK enum err kept_check(const struct kept *sim_object,
+MUST_CHECK enum err sim_object_check(const struct sim_object *sim_object,
     const struct pipeline_result *result, struct diag *diag);
 /* Applies a row of a decide command, as the state machine would. Returns false
  * if `decided` is undefined. */
-bool kept_commit(struct kept *sim_object, struct value decided);
+bool sim_object_commit(struct sim_object *sim_object, struct value decided);
 /* Passes a change to the `decided` callback, if there is one. */
-void kept_tell(const struct kept *sim_object, int64_t at_s, const char *object,
-    struct value previous, struct value current);
+void sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
+    const char *object, struct value previous, struct value current);
 
 /* Simulated agent reports (agent_reports.c) */
 
@@ -151,9 +151,9 @@ void reporter_watch(struct reporter *reporter,
 void reporter_free(struct reporter *reporter);
 
 /* Returns the window store, which the reporter owns. */
-const struct fleet *reporter_fleet(const struct reporter *reporter);
+const struct window_store *reporter_windows(const struct reporter *reporter);
 /* Records that a call was admitted or rejected. */
-void reporter_asked(struct reporter *reporter, const struct call *call,
+void reporter_admission(struct reporter *reporter, const struct call *call,
     bool admitted);
 
 /* Records that a call exceeded slow_s. From then on it counts as a request. */
@@ -169,9 +169,9 @@ void reporter_probe(struct reporter *reporter, const struct call *call,
 void reporter_load(struct reporter *reporter, unsigned busy, unsigned ready);
 /* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
-enum { LOOP_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */
+enum { SIM_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */
 /* Writes the id of agent `i` to `name` and returns it. */
-const char *agent_name(char name[LOOP_NAME_SIZE], size_t i);
+const char *agent_name(char name[SIM_NAME_SIZE], size_t i);
 
 /* Writes the name of instance `i` to `name` and returns it. */
-const char *instance_name(char name[LOOP_NAME_SIZE], size_t i);
+const char *instance_name(char name[SIM_NAME_SIZE], size_t i);

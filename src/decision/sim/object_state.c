@@ -13,7 +13,7 @@ object_or_empty(struct value v)
 /* Builds the initial row. The scenario's spec takes precedence over the spec in
  * the options. */
 static struct value
-row_begin(const struct kept *sim_object, const struct loop *loop,
+row_begin(const struct sim_object *sim_object, const struct sim_ctx *loop,
     const char *members)
 {
 	bool circuit = sim_object->kind == ROW_CIRCUIT;
@@ -37,7 +37,7 @@ row_begin(const struct kept *sim_object, const struct loop *loop,
 }
 
 static const char *
-build_key(const struct loop *loop, enum row_object kind)
+build_key(const struct sim_ctx *loop, enum row_object kind)
 {
 	const char *key = loop->options->key, *at;
 
@@ -52,15 +52,15 @@ build_key(const struct loop *loop, enum row_object kind)
 }
 
 void
-kept_init(struct kept *sim_object, struct loop *loop, enum row_object kind,
-    const char *members, size_t n_instances)
+sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop,
+    enum row_object kind, const char *members, size_t n_instances)
 {
-	const struct loop_scenario *s = loop->scenario;
+	const struct sim_scenario *s = loop->scenario;
 	const struct pipeline_active active = {
 		.policy = loop->options->policy,
 		.version = kind == ROW_TARGET, .activation = kind == ROW_TARGET };
 
-	*sim_object = (struct kept){ .loop = loop,
+	*sim_object = (struct sim_object){ .sim = loop,
 		.kind = kind,
 		.now = arena_new(),
 		.next = arena_new(),
@@ -70,15 +70,17 @@ kept_init(struct kept *sim_object, struct loop *loop, enum row_object kind,
 	sim_object->reporter = reporter_new(str_from_c(sim_object->key),
 	    (size_t)s->agents, n_instances);
 	reporter_watch(sim_object->reporter, active.policy, kind, sim_object->row);
-	sim_object->tick = pipeline_tick_of(reporter_fleet(sim_object->reporter), 0,
-	    (kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *
-	    NS_PER_S, &active);
+	sim_object->tick =
+	    pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
+		(kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *
+		    NS_PER_S,
+		&active);
 	sim_object->tick.cancel = loop->options->cancel;
 	sim_object->tick.fuel_used = loop->options->fuel_used;
 }
 
 void
-kept_fini(struct kept *sim_object)
+sim_object_fini(struct sim_object *sim_object)
 {
 	reporter_free(sim_object->reporter);
 	arena_free(sim_object->tick_arena);
@@ -87,12 +89,12 @@ kept_fini(struct kept *sim_object)
 }
 
 bool
-kept_tick(struct kept *sim_object, int64_t at_s)
+sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
 {
-	const struct loop_scenario *s = sim_object->loop->scenario;
+	const struct sim_scenario *s = sim_object->sim->scenario;
 
 	arena_reset(sim_object->tick_arena);
-	sim_object->tick.tick_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) *
+	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) *
 	    NS_PER_S;
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i].leaderless != 0 &&
@@ -103,8 +105,8 @@ kept_tick(struct kept *sim_object, int64_t at_s)
 }
 
 enum err
-kept_check(const struct kept *sim_object, const struct pipeline_result *result,
-    struct diag *diag)
+sim_object_check(const struct sim_object *sim_object,
+    const struct pipeline_result *result, struct diag *diag)
 {
 	switch (result->failure) {
 	case PIPELINE_ERROR:
@@ -114,8 +116,8 @@ kept_check(const struct kept *sim_object, const struct pipeline_result *result,
 	case PIPELINE_BAD_MEMORY:
 		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key,
 		    result->text);
-	case PIPELINE_GOOD:
-	case PIPELINE_ASKED_NOTHING:
+	case PIPELINE_OK:
+	case PIPELINE_NOT_EVALUATED:
 	case PIPELINE_NO_POLICY:
 	case PIPELINE_UNDEFINED:
 	case PIPELINE_CANCELLED:
@@ -125,21 +127,21 @@ kept_check(const struct kept *sim_object, const struct pipeline_result *result,
 }
 
 void
-kept_tell(const struct kept *sim_object, int64_t at_s, const char *object,
-    struct value previous, struct value current)
+sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
+    const char *object, struct value previous, struct value current)
 {
-	const struct loop_options *o = sim_object->loop->options;
+	const struct sim_run_options *o = sim_object->sim->options;
 	struct row_object_common row;
 
 	if (o->decided == NULL || value_eq(previous, current))
 		return;
 	row_object_common_read(sim_object->row, &row);
 	o->decided(o->ctx,
-	    &(struct loop_decision){ at_s, object, previous, current, row.reason });
+	    &(struct sim_decision){ at_s, object, previous, current, row.reason });
 }
 
 bool
-kept_commit(struct kept *sim_object, struct value decided)
+sim_object_commit(struct sim_object *sim_object, struct value decided)
 {
 	struct arena *arena = sim_object->tick_arena, *other;
 	struct row_proposed_decision proposed;

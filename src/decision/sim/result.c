@@ -3,9 +3,9 @@
 #include "decision/sim/internal.h"
 
 void
-loop_told_add(struct loop_told *report, const struct loop_decision *decision)
+sim_report_add(struct sim_report *report, const struct sim_decision *decision)
 {
-	struct loop_decision copy = *decision;
+	struct sim_decision copy = *decision;
 
 	copy.object = arena_strdup(report->arena, decision->object);
 	copy.reason = str_from_c(arena_strndup(report->arena, decision->reason.p,
@@ -14,13 +14,13 @@ loop_told_add(struct loop_told *report, const struct loop_decision *decision)
 }
 
 static struct value
-decision_value(struct arena *arena, const struct loop_decision *d)
+decision_value(struct arena *arena, const struct sim_decision *d)
 {
 	const struct value_pair pairs[] = {
 		{ value_string_c("at_s"), value_int(d->at_s) },
 		{ value_string_c("object"), value_string_c(d->object) },
-		{ value_string_c("was"), d->was },
-		{ value_string_c("is"), d->is },
+		{ value_string_c("was"), d->previous },
+		{ value_string_c("is"), d->current },
 		{ value_string_c("reason"), value_string(d->reason) },
 	};
 
@@ -29,7 +29,7 @@ decision_value(struct arena *arena, const struct loop_decision *d)
 }
 
 static struct value
-decisions_value(const struct loop_told *report)
+decisions_value(const struct sim_report *report)
 {
 	struct arena *arena = report->arena;
 	struct value *list = arena_array(arena, report->decisions.n,
@@ -41,13 +41,13 @@ decisions_value(const struct loop_told *report)
 }
 
 struct value
-loop_told_value(const struct loop_told *report, const struct loop_result *r)
+sim_report_value(const struct sim_report *report, const struct sim_run_result *r)
 {
 	struct arena *arena = report->arena;
 	const struct value_pair pairs[] = {
 #define X(name, label, decimals, unit, times, value) \
 	{ value_string_c(name), value_number_from_double(arena, value) },
-		LOOP_FIGURES(X)
+		SIM_STATS(X)
 #undef X
 		    { value_string_c("decisions"), decisions_value(report) },
 	};

@@ -5,7 +5,7 @@
 enum { REPLICAS_MAX = 100 };
 
 static double
-target_rate(const struct loop_scenario *s)
+target_rate(const struct sim_scenario *s)
 {
 	return s->capacity * s->utilisation;
 }
@@ -13,19 +13,19 @@ target_rate(const struct loop_scenario *s)
 /* The HPA */
 
 struct hpa_scaler {
-	const struct loop_scenario *scenario;
-	struct loop_hpa *hpa;
-	unsigned ended[LOOP_HPA_RATE_S]; /* Completed calls per second. */
+	const struct sim_scenario *scenario;
+	struct sim_hpa *hpa;
+	unsigned ended[SIM_HPA_RATE_S]; /* Completed calls per second. */
 	int64_t at_s;
 };
 
 static void *
-hpa_begin(struct loop *loop)
+hpa_begin(struct sim_ctx *loop)
 {
 	struct hpa_scaler *p = mem_zalloc(sizeof(*p));
 
 	p->scenario = loop->scenario;
-	p->hpa = loop_hpa_new((unsigned)loop->scenario->instances, REPLICAS_MAX,
+	p->hpa = sim_hpa_new((unsigned)loop->scenario->instances, REPLICAS_MAX,
 	    300);
 	return p;
 }
@@ -35,7 +35,7 @@ hpa_end(void *scaler)
 {
 	struct hpa_scaler *p = scaler;
 
-	loop_hpa_free(p->hpa);
+	sim_hpa_free(p->hpa);
 	mem_free(p);
 }
 
@@ -46,7 +46,7 @@ hpa_ended(void *scaler, const struct call *call, bool ok)
 
 	UNUSED(call);
 	UNUSED(ok);
-	p->ended[p->at_s % LOOP_HPA_RATE_S]++;
+	p->ended[p->at_s % SIM_HPA_RATE_S]++;
 }
 
 static enum err
@@ -60,38 +60,38 @@ hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	UNUSED(replicas);
 	UNUSED(ready);
 	UNUSED(diag);
-	if (at_s >= LOOP_HPA_RATE_S && at_s % LOOP_HPA_S == 0) {
-		for (size_t i = 0; i < LOOP_HPA_RATE_S; i++)
+	if (at_s >= SIM_HPA_RATE_S && at_s % SIM_HPA_S == 0) {
+		for (size_t i = 0; i < SIM_HPA_RATE_S; i++)
 			rate += p->ended[i];
-		*desired = loop_hpa_decide(p->hpa, at_s, *desired,
-		    rate / LOOP_HPA_RATE_S, target_rate(p->scenario));
+		*desired = sim_hpa_decide(p->hpa, at_s, *desired,
+		    rate / SIM_HPA_RATE_S, target_rate(p->scenario));
 	}
 	p->at_s = at_s;
-	p->ended[at_s % LOOP_HPA_RATE_S] = 0;
+	p->ended[at_s % SIM_HPA_RATE_S] = 0;
 	return OK;
 }
 
-const struct loop_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
+const struct sim_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
 	hpa_ended, hpa_second };
 
 /* -- Regent ----------------------------------------------------------------- */
 
 struct target {
-	struct loop *loop;
-	struct kept object;
+	struct sim_ctx *loop;
+	struct sim_object object;
 	unsigned decided; /* The actuator applies it a second later. */
 	unsigned observed; /* Observed replicas since `since_s`. */
 	int64_t since_s;
 };
 
 static void *
-target_begin(struct loop *loop)
+target_begin(struct sim_ctx *loop)
 {
 	struct target *t = mem_zalloc(sizeof(*t));
 
 	t->loop = loop;
 	t->decided = (unsigned)loop->scenario->instances;
-	kept_init(&t->object, loop, ROW_TARGET,
+	sim_object_init(&t->object, loop, ROW_TARGET,
 	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
 	return t;
 }
@@ -101,7 +101,7 @@ target_end(void *scaler)
 {
 	struct target *t = scaler;
 
-	kept_fini(&t->object);
+	sim_object_fini(&t->object);
 	mem_free(t);
 }
 
@@ -109,7 +109,7 @@ target_end(void *scaler)
 static void
 target_denied(void *scaler, const struct call *call)
 {
-	reporter_asked(((struct target *)scaler)->object.reporter, call, false);
+	reporter_admission(((struct target *)scaler)->object.reporter, call, false);
 }
 
 static void
@@ -121,7 +121,7 @@ target_ended(void *scaler, const struct call *call, bool ok)
 	if (call->late)
 		reporter_late(t->object.reporter, call);
 	reporter_ended(t->object.reporter, call, ok,
-	    t->loop->now_ms - call->let_ms);
+	    t->loop->now_ms - call->admitted_ms);
 }
 
 static enum err
@@ -131,7 +131,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	struct target *t = scaler;
 	struct pipeline_observed observed = { .known = true,
 		.replicas = replicas, .ready_known = true, .ready = ready,
-		.at_ns = (LOOP_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
+		.at_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
 	struct pipeline_result result;
 	unsigned previous = t->decided;
 
@@ -139,53 +139,53 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	if (replicas != t->observed)
 		t->since_s = at_s;
 	t->observed = replicas;
-	observed.since_ns = (LOOP_BEGIN_S + t->since_s) * NS_PER_S;
+	observed.since_ns = (SIM_BEGIN_S + t->since_s) * NS_PER_S;
 	reporter_load(t->object.reporter, t->loop->busy, ready);
 	if (at_s > 0)
-		reporter_send(t->object.reporter, LOOP_BEGIN_S + at_s - 1);
+		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S ||
 	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
 		return OK;
-	if (!kept_tick(&t->object, at_s))
+	if (!sim_object_begin_tick(&t->object, at_s))
 		return OK;
 	if (value_defined(t->loop->circuit))
 		pipeline_tick_circuits(&t->object.tick, t->object.tick_arena,
 		    value_array(&t->loop->circuit, 1));
 	pipeline_target(&t->object.tick, t->object.row, &observed,
 	    t->object.tick_arena, &result);
-	if (kept_check(&t->object, &result, diag) != OK)
+	if (sim_object_check(&t->object, &result, diag) != OK)
 		return ERR_EVAL;
-	IGNORE_RESULT(kept_commit(&t->object, result.row));
+	IGNORE_RESULT(sim_object_commit(&t->object, result.row));
 	t->decided = result.desired;
-	kept_tell(&t->object, at_s, "target", value_int(previous),
+	sim_object_notify(&t->object, at_s, "target", value_int(previous),
 	    value_int(t->decided));
 	return OK;
 }
 
-const struct loop_scaler scaler_regent = { "regent", target_begin, target_end,
+const struct sim_scaler scaler_regent = { "regent", target_begin, target_end,
 	target_denied, target_ended, target_second };
 
 /* Lookup by name */
 
-static const struct loop_rule *const rules[] = { &rule_regent, &rule_gobreaker,
+static const struct sim_breaker *const rules[] = { &rule_regent, &rule_gobreaker,
 	&rule_resilience4j, &rule_envoy, &rule_google };
-static const struct loop_scaler *const scalers[] = { &scaler_regent,
+static const struct sim_scaler *const scalers[] = { &scaler_regent,
 	&scaler_hpa };
 
 const char *
-loop_rule_name(size_t i)
+sim_breaker_name(size_t i)
 {
 	return i < ARRAY_LEN(rules) ? rules[i]->name : NULL;
 }
 
 const char *
-loop_scaler_name(size_t i)
+sim_scaler_name(size_t i)
 {
 	return i < ARRAY_LEN(scalers) ? scalers[i]->name : NULL;
 }
 
-const struct loop_rule *
-loop_rule_find(const char *name)
+const struct sim_breaker *
+sim_breaker_find(const char *name)
 {
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
 		if (strcmp(rules[i]->name, name) == 0)
@@ -193,8 +193,8 @@ loop_rule_find(const char *name)
 	return NULL;
 }
 
-const struct loop_scaler *
-loop_scaler_find(const char *name)
+const struct sim_scaler *
+sim_scaler_find(const char *name)
 {
 	for (size_t i = 0; i < ARRAY_LEN(scalers); i++)
 		if (strcmp(scalers[i]->name, name) == 0)

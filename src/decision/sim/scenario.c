@@ -18,12 +18,12 @@ struct key {
 
 static const struct key scenario_keys[] = {
 #define SCENARIO(name, unit, initial, least, most, help) \
-	KEY(loop_scenario, name, unit, initial, least, most)
+	KEY(sim_scenario, name, unit, initial, least, most)
 #include "decision/sim/scenario.def"
 };
 static const struct key event_keys[] = {
 #define EVENT(name, unit, initial, least, most, help) \
-	KEY(loop_event, name, unit, initial, least, most)
+	KEY(sim_event, name, unit, initial, least, most)
 #include "decision/sim/scenario.def"
 };
 
@@ -129,7 +129,7 @@ member_read(const struct reader *r, const char *at,
 
 static enum err
 event_read(const struct reader *r, const char *at, struct value v,
-    struct loop_event *ret)
+    struct sim_event *ret)
 {
 	enum err e = OK;
 
@@ -146,13 +146,15 @@ event_read(const struct reader *r, const char *at, struct value v,
 
 static enum err
 events_read(const struct reader *r, const char *at, struct value v,
-    struct loop_scenario *ret)
+    struct sim_scenario *ret)
 {
 	enum err e = OK;
 
-	if (v.tag != VALUE_ARRAY || v.len > LOOP_EVENTS_MAX)
-		return invalid(r, at, arena_printf(r->arena,
-		    "must be an array of at most %d events", LOOP_EVENTS_MAX));
+	if (v.tag != VALUE_ARRAY || v.len > SIM_SCENARIO_EVENTS_MAX)
+		return invalid(r, at,
+		    arena_printf(r->arena,
+			"must be an array of at most %d events",
+			SIM_SCENARIO_EVENTS_MAX));
 	for (ret->n_events = 0; e == OK && ret->n_events < v.len;
 	     ret->n_events++)
 		e = event_read(r,
@@ -188,7 +190,7 @@ text_read(const struct reader *r, const char *at, struct value v,
 
 static enum err
 scenario_read(const struct reader *r, const char *at, struct value v,
-    struct loop_scenario *ret)
+    struct sim_scenario *ret)
 {
 	enum err e = OK;
 
@@ -216,7 +218,7 @@ scenario_read(const struct reader *r, const char *at, struct value v,
 
 static enum err
 check_time_range(const struct reader *r, const char *at,
-    const struct loop_scenario *s)
+    const struct sim_scenario *s)
 {
 	if (s->to_s > s->length_s || s->from_s >= s->to_s)
 		return invalid(r, at, arena_printf(r->arena, "expected from_s < "
@@ -225,10 +227,10 @@ check_time_range(const struct reader *r, const char *at,
 	return OK;
 }
 
-static struct loop_scenario
+static struct sim_scenario
 scenario_initial(void)
 {
-	struct loop_scenario s = {
+	struct sim_scenario s = {
 		.about = STR(""), .circuit = VALUE_UNDEF, .target = VALUE_UNDEF
 	};
 
@@ -237,11 +239,11 @@ scenario_initial(void)
 }
 
 enum err
-loop_scenario_read(struct arena *arena, struct value v,
-    struct loop_scenario *ret, struct diag *diag)
+sim_scenario_read(struct arena *arena, struct value v,
+    struct sim_scenario *ret, struct diag *diag)
 {
 	const struct reader r = { arena, STR(""), "", diag };
-	struct loop_scenario s = scenario_initial();
+	struct sim_scenario s = scenario_initial();
 	enum err e;
 
 	s.name = STR("test");
@@ -255,15 +257,15 @@ loop_scenario_read(struct arena *arena, struct value v,
 }
 
 enum err
-loop_scenarios_read(struct arena *arena, struct str text, const char *file,
-    struct loop_scenarios *ret, struct diag *diag)
+sim_scenarios_read(struct arena *arena, struct str text, const char *file,
+    struct sim_scenarios *ret, struct diag *diag)
 {
 	struct reader r = { arena, text, file, diag };
-	struct loop_scenario all = scenario_initial(), *items;
+	struct sim_scenario all = scenario_initial(), *items;
 	const struct value *named = NULL;
 	struct value root;
-	enum err e = text.len > LOOP_FILE_MAX ? err_at(diag, ERR_LIMIT, file, 0,
-	    0, "the file is larger than %d bytes", LOOP_FILE_MAX) :
+	enum err e = text.len > SIM_FILE_MAX ? err_at(diag, ERR_LIMIT, file, 0,
+	    0, "the file is larger than %d bytes", SIM_FILE_MAX) :
 	    yaml_to_value(arena, text, file, &root, diag);
 
 	if (e != OK)
@@ -281,9 +283,9 @@ loop_scenarios_read(struct arena *arena, struct str text, const char *file,
 			    "expected all or scenarios");
 	}
 	if (e == OK && (named == NULL || named->tag != VALUE_OBJECT ||
-	    named->len == 0 || named->len > LOOP_SCENARIOS_MAX))
+	    named->len == 0 || named->len > SIM_SCENARIOS_MAX))
 		e = invalid(&r, "scenarios", arena_printf(arena, "must be an "
-		    "object of 1 to %d scenarios", LOOP_SCENARIOS_MAX));
+		    "object of 1 to %d scenarios", SIM_SCENARIOS_MAX));
 	if (e != OK)
 		return e;
 	items = arena_array(arena, named->len, sizeof(*items));
@@ -298,6 +300,6 @@ loop_scenarios_read(struct arena *arena, struct str text, const char *file,
 			e = check_time_range(&r, at, &items[i]);
 	}
 	if (e == OK)
-		*ret = (struct loop_scenarios){ items, named->len };
+		*ret = (struct sim_scenarios){ items, named->len };
 	return e;
 }

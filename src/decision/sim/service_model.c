@@ -19,9 +19,9 @@ struct instance {
 };
 
 struct service {
-	const struct loop_scenario *scenario;
+	const struct sim_scenario *scenario;
 	int64_t now_ms;
-	struct instance items[LOOP_INSTANCES_MAX]; /* Oldest first. */
+	struct instance items[SIM_INSTANCES_MAX]; /* Oldest first. */
 	unsigned n, ready, turn;
 	unsigned desired; /* A rolling update adds surge instances. */
 	/* The effects of the current events. */
@@ -32,7 +32,7 @@ struct service {
 };
 
 struct service *
-service_new(const struct loop_scenario *scenario)
+service_new(const struct sim_scenario *scenario)
 {
 	struct service *s = mem_zalloc(sizeof(*s));
 
@@ -51,7 +51,7 @@ service_free(struct service *service)
 static void
 resize(struct service *s, unsigned n)
 {
-	n = MIN(n, (unsigned)LOOP_INSTANCES_MAX);
+	n = MIN(n, (unsigned)SIM_INSTANCES_MAX);
 	for (; s->n < n; s->n++)
 		s->items[s->n] = (struct instance){ .ready_ms = s->now_ms +
 		    (int64_t)(s->scenario->start_s * 1000) };
@@ -62,7 +62,7 @@ resize(struct service *s, unsigned n)
 }
 
 static void
-apply_event(struct service *s, const struct loop_event *e, double at_s,
+apply_event(struct service *s, const struct sim_event *e, double at_s,
     double *capacity, double *surge)
 {
 	double since_s = at_s - e->to_s;
@@ -92,7 +92,7 @@ apply_event(struct service *s, const struct loop_event *e, double at_s,
 void
 service_advance(struct service *s, int64_t now_ms)
 {
-	const struct loop_scenario *scenario = s->scenario;
+	const struct sim_scenario *scenario = s->scenario;
 	double capacity = scenario->capacity, surge = 0;
 
 	s->now_ms = now_ms;
@@ -108,7 +108,7 @@ service_advance(struct service *s, int64_t now_ms)
 }
 
 void
-service_want(struct service *service, unsigned replicas)
+service_set_desired(struct service *service, unsigned replicas)
 {
 	service->desired = replicas;
 }

@@ -36,30 +36,30 @@
 /* Scenarios */
 
 enum {
-	LOOP_FILE_MAX = 1 << 20, /* Bytes of a scenario file. */
-	LOOP_SCENARIOS_MAX = 1000, /* Per file. */
-	LOOP_EVENTS_MAX = 16, /* Per scenario. */
-	LOOP_INSTANCES_MAX = 1000,
+	SIM_FILE_MAX = 1 << 20, /* Bytes of a scenario file. */
+	SIM_SCENARIOS_MAX = 1000, /* Per file. */
+	SIM_SCENARIO_EVENTS_MAX = 16, /* Per scenario. */
+	SIM_INSTANCES_MAX = 1000,
 };
 
 /* A change of load or a fault, from `from_s` to `to_s`. */
-struct loop_event {
+struct sim_event {
 #define EVENT(name, unit, initial, min, max, help) double name;
 #include "decision/sim/scenario.def"
 };
 
-struct loop_scenario {
+struct sim_scenario {
 	struct str name, about;
 #define SCENARIO(name, unit, initial, min, max, help) double name;
 #include "decision/sim/scenario.def"
 	/* Specs of the circuit and the target, or undefined. */
 	struct value circuit, target;
-	struct loop_event events[LOOP_EVENTS_MAX];
+	struct sim_event events[SIM_SCENARIO_EVENTS_MAX];
 	size_t n_events;
 };
 
-struct loop_scenarios {
-	const struct loop_scenario *items; /* Sorted by name. */
+struct sim_scenarios {
+	const struct sim_scenario *items; /* Sorted by name. */
 	size_t n;
 };
 
@@ -68,56 +68,56 @@ struct loop_scenarios {
  * scenario.def, `about` (a string), `events` (an array), and the specs
  * `circuit` and `target`. Returns ERR_INVAL with the offending key and line, or
  * ERR_LIMIT above SIM_FILE_MAX. */
-MUST_CHECK enum err loop_scenarios_read(struct arena *arena, struct str text,
-    const char *file, struct loop_scenarios *ret, struct diag *diag);
+MUST_CHECK enum err sim_scenarios_read(struct arena *arena, struct str text,
+    const char *file, struct sim_scenarios *ret, struct diag *diag);
 /* Parses one scenario, named "test", from an object with those keys. Returns
  * ERR_INVAL with the offending key. */
-MUST_CHECK enum err loop_scenario_read(struct arena *arena, struct value v,
-    struct loop_scenario *ret, struct diag *diag);
+MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v,
+    struct sim_scenario *ret, struct diag *diag);
 
 /* Breakers and autoscalers */
 
-struct loop_rule;
-struct loop_scaler;
+struct sim_breaker;
+struct sim_scaler;
 
 /* Returns the breaker implementation `name`, or NULL. */
-const struct loop_rule *loop_rule_find(const char *name);
+const struct sim_breaker *sim_breaker_find(const char *name);
 
 /* Returns the autoscaler implementation `name`, or NULL. */
-const struct loop_scaler *loop_scaler_find(const char *name);
+const struct sim_scaler *sim_scaler_find(const char *name);
 /* Returns the name of breaker `i`, or NULL after the last. */
-const char *loop_rule_name(size_t i);
+const char *sim_breaker_name(size_t i);
 
 /* Returns the name of autoscaler `i`, or NULL after the last. */
-const char *loop_scaler_name(size_t i);
+const char *sim_scaler_name(size_t i);
 
 /* The Kubernetes HPA */
 
 /* A model of the HPA's default behavior with a per-replica request rate target
  * (type AverageValue). */
-struct loop_hpa;
+struct sim_hpa;
 
 enum {
-	LOOP_HPA_S = 15, /* Sync period. */
-	LOOP_HPA_RATE_S = 30, /* Window of the mean request rate. */
+	SIM_HPA_S = 15, /* Sync period. */
+	SIM_HPA_RATE_S = 30, /* Window of the mean request rate. */
 };
 
 /* Creates a model with the initial and maximum replicas and the scale-down
  * stabilization window. The caller frees it. */
-struct loop_hpa *loop_hpa_new(unsigned replicas, unsigned max,
+struct sim_hpa *sim_hpa_new(unsigned replicas, unsigned max,
     int64_t scale_down_stabilization_s);
 
 /* Frees a model; `hpa` may be NULL. */
-void loop_hpa_free(struct loop_hpa *hpa);
+void sim_hpa_free(struct sim_hpa *hpa);
 /* Returns the desired replicas for `rate` calls per second, with `target` calls
  * per second per replica. */
-unsigned loop_hpa_decide(struct loop_hpa *hpa, int64_t now_s, unsigned replicas,
+unsigned sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
     double rate, double target);
 
 /* Running a scenario */
 
-struct loop_second { /* Counters of one second. */
-	unsigned made, again; /* New calls, and retries. */
+struct sim_second { /* Counters of one second. */
+	unsigned calls, retries; /* New calls, and retries. */
 	unsigned denied, sent; /* Attempts. */
 	unsigned good; /* Calls from this second that eventually succeeded. */
 	unsigned failed; /* Attempts that failed in this second. */
@@ -126,24 +126,29 @@ struct loop_second { /* Counters of one second. */
 };
 
 /* One admission decision or call outcome. */
-struct loop_step {
+struct sim_step {
 	int64_t at_ms;
 	unsigned agent, id; /* `id` identifies the attempt. */
-	enum loop_did { LOOP_LET, LOOP_DENIED, LOOP_WELL, LOOP_FAILED } did;
-	int64_t lasted_ms;
+	enum sim_step_kind {
+		SIM_ADMITTED,
+		SIM_REJECTED,
+		SIM_SUCCEEDED,
+		SIM_FAILED
+	} kind;
+	int64_t duration_ms;
 };
 
 /* A change of the target's size or of a circuit's state. */
-struct loop_decision {
+struct sim_decision {
 	int64_t at_s;
 	const char *object; /* "target", "circuit" or "circuit of i-2". */
-	struct value was, is; /* Counts, or "closed", "open", "half_open". */
+	struct value previous, current; /* Counts, or "closed", "open", "half_open". */
 	struct str reason;
 };
 
-struct loop_options {
-	const struct loop_rule *rule;
-	const struct loop_scaler *scaler;
+struct sim_run_options {
+	const struct sim_breaker *breaker;
+	const struct sim_scaler *scaler;
 	uint64_t seed;
 	/* The policy of the breaker and autoscaler named `regent`. `key` is the
 	 * target's key (NULL = eu/loop/deployment/NAME); the circuit has the
@@ -155,14 +160,14 @@ struct loop_options {
 	/* Optional. Called after the run for each second, with the breaker's
 	 * note or "". */
 	void (*second)(void *ctx, int64_t at_s,
-	    const struct loop_second *second, const char *note);
+	    const struct sim_second *second, const char *note);
 	/* Optional. Called for each step, in order. */
-	void (*step)(void *ctx, const struct loop_step *step);
+	void (*step)(void *ctx, const struct sim_step *step);
 	/* Optional. Called for each of Regent's decisions, which is valid only
 	 * during the call. */
-	void (*decided)(void *ctx, const struct loop_decision *decision);
+	void (*decided)(void *ctx, const struct sim_decision *decision);
 	/* Optional. Called after each second; an error ends the run. */
-	enum err (*go_on)(void *ctx, const struct loop_second *second,
+	enum err (*check_limits)(void *ctx, const struct sim_second *second,
 	    struct diag *diag);
 	void *ctx;
 	/* Passed to struct pipeline_tick. */
@@ -170,16 +175,16 @@ struct loop_options {
 	uint64_t *fuel_used;
 };
 
-struct loop_result {
+struct sim_run_result {
 	/* Ratios over the calls made from from_s to to_s. */
 	double good; /* Successful calls per achievable call. */
 	double sent; /* Attempts that reached the service, per call. */
 	double settled; /* `sent`, excluding the first settle_s. */
 	/* Seconds from the end of the last event until 90% of calls succeed for
 	 * three seconds, or until the end of the run. */
-	double again_s;
+	double recovery_s;
 	/* Totals of the whole run. */
-	double short_s; /* Seconds in which load exceeded capacity. */
+	double overloaded_s; /* Seconds in which load exceeded capacity. */
 	double made, denied; /* Calls made, and attempts rejected. */
 	double replica_hours;
 	unsigned changes; /* Changes of the desired count. */
@@ -189,36 +194,36 @@ struct loop_result {
 
 /* Runs the scenario. Returns ERR_EVAL if the policy fails, or the error of the
  * `check_limits` callback. */
-MUST_CHECK enum err loop_run(const struct loop_scenario *scenario,
-    const struct loop_options *options, struct loop_result *ret,
+MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
+    const struct sim_run_options *options, struct sim_run_result *ret,
     struct diag *diag);
 
 /* Reporting a run */
 
 /* X(name, label, decimals, unit, scale, value): the statistics of the result
  * `r`. The displayed number is value * scale. */
-#define LOOP_FIGURES(X) \
+#define SIM_STATS(X) \
 	X("calls", "calls made", 0, "", 1, r->made) \
 	X("good", "succeeded", 1, "%", 100, r->good) \
 	X("denied", "rejected", 1, "%", 100, r->denied / MAX(r->made, 1)) \
 	X("opened", "circuits opened", 0, "", 1, r->opened) \
 	X("short_minutes", "minutes under capacity", 1, "", 1, \
-	    r->short_s / 60) \
+	    r->overloaded_s / 60) \
 	X("replica_hours", "replica-hours", 2, "", 1, r->replica_hours) \
 	X("changes", "scaling changes", 0, "", 1, r->changes) \
 	X("reversals", "direction reversals", 0, "", 1, r->reversals)
 
-struct loop_told {
+struct sim_report {
 	struct arena *arena;
-	VEC(struct loop_decision) decisions;
+	VEC(struct sim_decision) decisions;
 };
 /* Appends a copy of `decision`, allocated in the report's arena. */
-void loop_told_add(struct loop_told *report,
-    const struct loop_decision *decision);
+void sim_report_add(struct sim_report *report,
+    const struct sim_decision *decision);
 /* Returns {statistics..., "decisions": [{at_s, object, was, is, reason}]} in
  * the report's arena. */
-struct value loop_told_value(const struct loop_told *report,
-    const struct loop_result *result);
+struct value sim_report_value(const struct sim_report *report,
+    const struct sim_run_result *result);
 
 /* Returns pipeline_tester_host() extended with the regent.simulate(scenario)
  * builtin.
@@ -227,4 +232,4 @@ struct value loop_told_value(const struct loop_told *report,
  * within the test's limits. The scenario's `target` and `circuit` accept
  * "entry", and `target` also "key", as in regent.pipeline. The result is that
  * of sim_report_value(), plus per-minute counters in "minutes". */
-struct rego_host loop_tester_host(const struct pipeline_tester *tester);
+struct rego_host sim_tester_host(const struct pipeline_tester *tester);

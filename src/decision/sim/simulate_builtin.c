@@ -11,25 +11,25 @@ enum {
 
 struct simulation {
 	const struct rego_host_call *call;
-	struct loop_told report;
+	struct sim_report report;
 	/* Summed calls, and the replicas at the minute's end. */
-	VEC(struct loop_second) minutes;
+	VEC(struct sim_second) minutes;
 	uint64_t tries;
 	uint64_t fuel; /* Spent by policies but not yet charged to the test. */
 };
 
 static void
-on_decision(void *ctx, const struct loop_decision *decision)
+on_decision(void *ctx, const struct sim_decision *decision)
 {
-	loop_told_add(&((struct simulation *)ctx)->report, decision);
+	sim_report_add(&((struct simulation *)ctx)->report, decision);
 }
 
 static void
-on_second(void *ctx, int64_t at_s, const struct loop_second *second,
+on_second(void *ctx, int64_t at_s, const struct sim_second *second,
     const char *note)
 {
 	struct simulation *s = ctx;
-	struct loop_second sum = *second, *last;
+	struct sim_second sum = *second, *last;
 
 	UNUSED(note);
 	if (at_s % MINUTE_S == 0) {
@@ -37,7 +37,7 @@ on_second(void *ctx, int64_t at_s, const struct loop_second *second,
 		return;
 	}
 	last = &s->minutes.items[s->minutes.n - 1];
-	sum.made += last->made;
+	sum.calls += last->calls;
 	sum.good += last->good;
 	sum.denied += last->denied;
 	*last = sum;
@@ -45,7 +45,7 @@ on_second(void *ctx, int64_t at_s, const struct loop_second *second,
 
 /* Charges the test's fuel and enforces its limits. */
 static enum err
-check_limits(void *ctx, const struct loop_second *second, struct diag *diag)
+check_limits(void *ctx, const struct sim_second *second, struct diag *diag)
 {
 	struct simulation *s = ctx;
 	uint64_t tries = (uint64_t)second->sent + second->denied;
@@ -72,13 +72,13 @@ share(struct arena *arena, unsigned n, unsigned all, double none)
 }
 
 static struct value
-minute_value(struct arena *arena, const struct loop_second *m)
+minute_value(struct arena *arena, const struct sim_second *m)
 {
 	const struct value_pair pairs[] = {
-		{ value_string_c("calls"), value_int(m->made) },
-		{ value_string_c("good"), share(arena, m->good, m->made, 1) },
+		{ value_string_c("calls"), value_int(m->calls) },
+		{ value_string_c("good"), share(arena, m->good, m->calls, 1) },
 		{ value_string_c("denied"),
-		    share(arena, m->denied, m->made, 0) },
+		    share(arena, m->denied, m->calls, 0) },
 		{ value_string_c("desired"), value_int(m->desired) },
 		{ value_string_c("replicas"), value_int(m->replicas) },
 		{ value_string_c("ready"), value_int(m->ready) },
@@ -89,14 +89,14 @@ minute_value(struct arena *arena, const struct loop_second *m)
 }
 
 static struct value
-build_result(const struct simulation *s, const struct loop_result *result)
+build_result(const struct simulation *s, const struct sim_run_result *result)
 {
 	struct arena *arena = s->report.arena;
 	struct value *list = arena_array(arena, s->minutes.n, sizeof(*list));
 
 	for (size_t i = 0; i < s->minutes.n; i++)
 		list[i] = minute_value(arena, &s->minutes.items[i]);
-	return value_object_with(arena, loop_told_value(&s->report, result),
+	return value_object_with(arena, sim_report_value(&s->report, result),
 	    value_string_c("minutes"), value_array(list, s->minutes.n));
 }
 
@@ -109,13 +109,13 @@ key_read(struct arena *arena, const struct pipeline_policy *policy,
     struct value target, const char **ret, struct diag *diag)
 {
 	struct row_test_scenario spec;
-	struct signal_watch watch;
+	struct window_watch watch;
 
 	row_test_scenario_read(target, &spec);
 	*ret = NULL;
 	if (spec.key.len == 0)
 		return OK;
-	if (!pipeline_watch(policy, ROW_TARGET, target, arena, &watch))
+	if (!pipeline_subscription(policy, ROW_TARGET, target, arena, &watch))
 		return err_set(diag, ERR_INVAL,
 		    "target.key: expected REGION/NAMESPACE/KIND/NAME");
 	*ret = arena_strndup(arena, spec.key.p, spec.key.len);
@@ -127,21 +127,21 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret,
     struct diag *diag)
 {
 	struct simulation s = { .call = call, .report.arena = call->arena };
-	struct loop_options options = { .rule = &rule_regent,
+	struct sim_run_options options = { .breaker = &rule_regent,
 		.scaler = &scaler_regent,
 		.seed = 1,
 		.circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF,
 		.second = on_second,
 		.decided = on_decision,
-		.go_on = check_limits,
+		.check_limits = check_limits,
 		.ctx = &s,
 		.cancel = call->cancel,
 		.fuel_used = &s.fuel };
 	struct pipeline_policy *policy = NULL;
-	struct loop_scenario scenario;
-	struct loop_result result;
-	enum err e = loop_scenario_read(call->arena, call->args[0], &scenario,
+	struct sim_scenario scenario;
+	struct sim_run_result result;
+	enum err e = sim_scenario_read(call->arena, call->args[0], &scenario,
 	    diag);
 
 	if (e == OK)
@@ -152,7 +152,7 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret,
 		e = key_read(call->arena, policy, scenario.target, &options.key,
 		    diag);
 	if (e == OK)
-		e = loop_run(&scenario, &options, &result, diag);
+		e = sim_run_scenario(&scenario, &options, &result, diag);
 	if (e == OK)
 		*ret = build_result(&s, &result);
 	pipeline_policy_free(policy);
@@ -160,7 +160,7 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret,
 }
 
 struct rego_host
-loop_tester_host(const struct pipeline_tester *tester)
+sim_tester_host(const struct pipeline_tester *tester)
 {
 	struct rego_host host = *pipeline_tester_host(tester);
 

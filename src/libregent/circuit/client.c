@@ -40,7 +40,7 @@ bool
 client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
     struct client_slot *ret, char *settings)
 {
-	uint64_t location = atomic_load_explicit(&circuit->where,
+	uint64_t location = atomic_load_explicit(&circuit->location,
 	    memory_order_relaxed);
 	const struct circuit_slot *slot = &circuit->table->slots[location >> 16];
 	uint64_t word = atomic_load_explicit(&slot->word,
@@ -50,7 +50,7 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
 	for (tries = 0; tries < READ_TRIES; tries++) {
 		const struct circuit_copy *copy;
 
-		ret->mark = mark_unpack(word);
+		ret->mark = slot_status_unpack(word);
 		if (!ret->mark.used ||
 		    ret->mark.incarnation != (location & 0xffff))
 			return false;
@@ -104,11 +104,11 @@ current_cpu(void)
 static bool
 lane_add(struct circuit_lane *lane, uint64_t key)
 {
-	unsigned at = report_place(key), tries;
+	unsigned at = report_hash(key), tries;
 	circuit_word *word = &lane->words[at];
 	uint64_t old = atomic_load_explicit(word, memory_order_relaxed);
 
-	for (tries = 0; tries < RING_TRIES; tries++) {
+	for (tries = 0; tries < RING_PROBES_MAX; tries++) {
 		bool mine = old == 0 || (old ^ key) >> RING_COUNT_BITS == 0;
 
 		if (mine && (old & RING_COUNT_MAX) != RING_COUNT_MAX) {
@@ -171,20 +171,21 @@ register_fork_handler(void)
 static bool
 own_claim(struct regent_circuit *circuit, unsigned lane, uint64_t key)
 {
-	unsigned at = report_place(key) & (RING_OWNS - 1), tries;
+	unsigned at = report_hash(key) & (RING_PRIVATE_WORDS - 1), tries;
 
-	for (tries = 0; tries < RING_TRIES; tries++) {
+	for (tries = 0; tries < RING_PROBES_MAX; tries++) {
 		uint64_t none = 0;
 
-		if (atomic_compare_exchange_strong(
-		    &circuit->ring->lanes[lane].owns[at], &none, key | 1)) {
+		if (atomic_compare_exchange_strong(&circuit->ring->lanes[lane]
+							.private_words[at],
+			&none, key | 1)) {
 			own.circuit = circuit;
 			own.value = key | 1;
 			own.lane = lane;
 			own.word = at;
 			return true;
 		}
-		at = (at + 1) & (RING_OWNS - 1);
+		at = (at + 1) & (RING_PRIVATE_WORDS - 1);
 	}
 	return false;
 }
@@ -225,7 +226,8 @@ count_admitted(struct regent_circuit *circuit,
 		return;
 	}
 	own.value++;
-	atomic_store_explicit(&circuit->ring->lanes[own.lane].owns[own.word],
+	atomic_store_explicit(&circuit->ring->lanes[own.lane]
+				   .private_words[own.word],
 	    own.value, memory_order_release);
 }
 
@@ -245,7 +247,7 @@ claim_permit(struct regent_circuit *circuit, unsigned at, unsigned stamp)
 	for (tries = 0; tries < CLAIM_TRIES; tries++) {
 		struct circuit_permit permit = permit_unpack(old);
 
-		if (permit.stamp != stamp || permit.taken >= permit.given)
+		if (permit.stamp != stamp || permit.taken >= permit.granted)
 			return false;
 		permit.taken++;
 		if (atomic_compare_exchange_weak(word, &old,
@@ -261,15 +263,15 @@ is_in_share(struct regent_circuit *circuit, unsigned at,
     const struct client_slot *slot, struct str caller)
 {
 	uint64_t position = caller.len != 0 ?
-	    circuit_place_of(slot->numbers[CIRCUIT_SEED], caller) :
-	    circuit_place_at(atomic_fetch_add_explicit(
-	    &circuit->ring->turns[at], 1, memory_order_relaxed));
+	    circuit_sample_by_caller(slot->numbers[CIRCUIT_SEED], caller) :
+	    circuit_sample_by_sequence(atomic_fetch_add_explicit(
+	    &circuit->ring->sample_counters[at], 1, memory_order_relaxed));
 
 	return position < slot->numbers[CIRCUIT_SHARE];
 }
 
 static enum regent_circuit_state
-public_state(const struct circuit_mark *mark)
+public_state(const struct circuit_slot_status *mark)
 {
 	switch (mark->state) {
 	case CIRCUIT_OPEN:
@@ -320,7 +322,7 @@ client_check(struct regent_circuit *circuit, struct str caller,
 	unsigned at;
 
 	checks_left = CLIENT_CHECKS;
-	client_renew(circuit, now_ns);
+	client_refresh(circuit, now_ns);
 	*decision = (struct regent_circuit_decision){ .allow = true };
 	if (!client_read_slot(circuit, &at, &slot, NULL))
 		return true;
@@ -340,7 +342,7 @@ client_check(struct regent_circuit *circuit, struct str caller,
 }
 
 void
-client_tell(struct regent_circuit *circuit,
+client_count_decision(struct regent_circuit *circuit,
     struct regent_circuit_decision *decision)
 {
 	if ((decision->ticket & TICKET_VALID) == 0)
@@ -357,7 +359,7 @@ check_slow(struct regent_circuit *circuit, struct str caller,
     struct regent_circuit_decision *decision)
 {
 	IGNORE_RESULT(client_check(circuit, caller, decision));
-	client_tell(circuit, decision);
+	client_count_decision(circuit, decision);
 	return decision->allow;
 }
 
@@ -365,21 +367,21 @@ static inline bool
 check(struct regent_circuit *circuit, struct str caller,
     struct regent_circuit_decision *decision)
 {
-	uint64_t location = atomic_load_explicit(&circuit->where,
+	uint64_t location = atomic_load_explicit(&circuit->location,
 	    memory_order_relaxed);
 	uint64_t word = atomic_load_explicit(
 	    &circuit->table->slots[location >> 16].word, memory_order_relaxed);
 
-	if (__builtin_expect((word & MARK_IS_MASK) !=
-	    MARK_IS_CLOSED(location & 0xffff) || checks_left == 0, 0))
+	if (__builtin_expect((word & SLOT_CLOSED_MASK) !=
+	    SLOT_CLOSED_WORD(location & 0xffff) || checks_left == 0, 0))
 		return check_slow(circuit, caller, decision);
 	checks_left--;
 	decision->allow = true;
 	decision->probe = false;
 	decision->state = REGENT_CIRCUIT_CLOSED;
-	decision->mode = (enum regent_circuit_mode)MARK_MODE(word);
+	decision->mode = (enum regent_circuit_mode)SLOT_MODE(word);
 	decision->retry_after_ms = 0;
-	decision->ticket = ticket_pack((unsigned)(location >> 16), MARK_STAMP(word),
+	decision->ticket = ticket_pack((unsigned)(location >> 16), SLOT_STAMP(word),
 	    false);
 	decision->reason[0] = '\0';
 	count_admitted(circuit, decision);
@@ -440,7 +442,7 @@ regent_circuit_get_status(struct regent_circuit *circuit,
 	struct client_slot slot;
 	unsigned at;
 
-	client_renew(circuit, now_ns);
+	client_refresh(circuit, now_ns);
 	status.agent_alive = now_ns <=
 	    (int64_t)atomic_load(&circuit->table->head.alive_ns);
 	if (client_read_slot(circuit, &at, &slot, status.settings)) {
@@ -489,7 +491,7 @@ regent_circuit_open(const char *dir, const char *name,
 	IGNORE_RESULT(pthread_once(&own_once, register_fork_handler));
 	circuit->dir = mem_strdup(dir);
 	circuit->name = mem_memdup0(name, len);
-	client_renew(circuit, client_now_ns());
+	client_refresh(circuit, client_now_ns());
 	*ret = circuit;
 	return 0;
 }

@@ -12,7 +12,7 @@
 #define CLIENT_EXPORT __attribute__((visibility("default")))
 
 enum {
-	CLIENT_RENEW_MS = 1000, /* Interval between checks for new files. */
+	CLIENT_REFRESH_MS = 1000, /* Interval between checks for new files. */
 	CLIENT_IDLE_MAX = 8, /* Pooled idle connections. */
 };
 
@@ -26,12 +26,12 @@ struct regent_circuit {
 	 * so readers need no lock. Without a file they hold zero pages. */
 	const struct circuit_table_map *table;
 	struct circuit_ring_map *ring;
-	circuit_word where; /* slot << 16 | incarnation; 0 if not found. */
+	circuit_word location; /* slot << 16 | incarnation; 0 if not found. */
 	_Atomic unsigned lanes; /* Ring lanes; 0 without a ring. */
 	char pad[64]; /* Prevents false sharing with the fields below. */
 	circuit_word dropped;
-	_Atomic int64_t renew_ns; /* Monotonic time of the next refresh. */
-	_Atomic pid_t renewer; /* The refreshing process, or 0. */
+	_Atomic int64_t refresh_ns; /* Monotonic time of the next refresh. */
+	_Atomic pid_t refresher; /* The refreshing process, or 0. */
 	struct client_file table_file, ring_file;
 	char *dir, *name;
 	_Atomic int idle[CLIENT_IDLE_MAX]; /* Descriptor + 1; 0 if empty. */
@@ -43,7 +43,7 @@ int64_t client_now_ns(void);
 
 /* Remaps the table and ring and finds the circuit's slot, if a refresh is due
  * and no other thread is doing one. Preserves errno. */
-void client_renew(struct regent_circuit *circuit, int64_t now_ns);
+void client_refresh(struct regent_circuit *circuit, int64_t now_ns);
 /* Reserves the address ranges. Returns 0 or an errno value. */
 int client_map(struct regent_circuit *circuit);
 
@@ -52,7 +52,7 @@ void client_unmap(struct regent_circuit *circuit);
 
 /* A consistent copy of a table slot. */
 struct client_slot {
-	struct circuit_mark mark;
+	struct circuit_slot_status mark;
 	uint64_t numbers[CIRCUIT__NUMBERS];
 };
 /* Reads the circuit's slot with a seqlock-style retry. Returns false if it is
@@ -68,7 +68,7 @@ bool client_push(struct regent_circuit *circuit, uint64_t key);
 void client_announce(struct regent_circuit *circuit);
 
 /* Counts the admission or rejection in `decision`. */
-void client_tell(struct regent_circuit *circuit,
+void client_count_decision(struct regent_circuit *circuit,
     struct regent_circuit_decision *decision);
 
 /* Performs a full check without counting it. `caller` may be empty. */

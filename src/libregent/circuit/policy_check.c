@@ -317,10 +317,10 @@ static void
 apply_response(const struct raw_response *bytes,
     struct regent_circuit_decision *decision)
 {
-	struct scan_answer parsed;
+	struct check_response parsed;
 
 	if (strtoul(bytes->text + 9, NULL, 10) != STATUS_OK ||
-	    !scan_answer(bytes->body, &parsed))
+	    !check_response_parse(bytes->body, &parsed))
 		return;
 	if (!parsed.allow) {
 		IGNORE_RESULT(snprintf(decision->reason,
@@ -351,7 +351,7 @@ regent_circuit_check_request(struct regent_circuit *circuit, const char *request
 	bool retry;
 
 	if (client_check(circuit, str_from("", 0), decision)) {
-		client_tell(circuit, decision);
+		client_count_decision(circuit, decision);
 		return true;
 	}
 	if (len <= REGENT_CIRCUIT_REQUEST_MAX) {
@@ -364,7 +364,7 @@ regent_circuit_check_request(struct regent_circuit *circuit, const char *request
 			apply_response(&bytes, decision);
 	}
 	errno = saved;
-	client_tell(circuit, decision);
+	client_count_decision(circuit, decision);
 	return decision->allow;
 }
 

@@ -189,7 +189,7 @@ skip_value(struct scan *s, unsigned depth)
 }
 
 static void
-parse_member(struct scan *s, struct scan_answer *ret, bool *ret_allow)
+parse_member(struct scan *s, struct check_response *ret, bool *ret_allow)
 {
 	char key[16];
 
@@ -214,10 +214,10 @@ parse_member(struct scan *s, struct scan_answer *ret, bool *ret_allow)
 }
 
 bool
-scan_answer(struct str text, struct scan_answer *ret)
+check_response_parse(struct str text, struct check_response *ret)
 {
 	struct scan s = { text.p, text.p + text.len, false };
-	struct scan_answer response = { 0 };
+	struct check_response response = { 0 };
 	bool allow = false;
 
 	if (!accept_char(&s, '{'))

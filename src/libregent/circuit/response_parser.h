@@ -9,7 +9,7 @@
 
 enum { SCAN_DEPTH_MAX = 16 };
 
-struct scan_answer {
+struct check_response {
 	bool allow;
 	char reason[REGENT_CIRCUIT_REASON_MAX]; /* UTF-8, truncated if necessary. */
 	int64_t retry_after_ms; /* 0 if absent. */
@@ -17,4 +17,4 @@ struct scan_answer {
 
 /* Parses a response. Returns false if it is not a JSON object with a boolean
  * "allow". Thread-safe. */
-bool scan_answer(struct str text, struct scan_answer *ret);
+bool check_response_parse(struct str text, struct check_response *ret);

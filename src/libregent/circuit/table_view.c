@@ -166,12 +166,13 @@ name_matches(const char *key, const char *name)
 static unsigned
 slot_name(const struct circuit_slot *slot, char name[CIRCUIT_NAME_SIZE])
 {
-	struct circuit_mark before = mark_unpack(atomic_load(&slot->word));
-	struct circuit_mark after;
+	struct circuit_slot_status before =
+	    slot_status_unpack(atomic_load(&slot->word));
+	struct circuit_slot_status after;
 
 	words_load(slot->name, CIRCUIT_NAME_SIZE / 8, name);
 	name[CIRCUIT_NAME_SIZE - 1] = '\0';
-	after = mark_unpack(atomic_load(&slot->word));
+	after = slot_status_unpack(atomic_load(&slot->word));
 	return before.used && after.used &&
 	    before.incarnation == after.incarnation ? before.incarnation : 0;
 }
@@ -180,9 +181,11 @@ slot_name(const struct circuit_slot *slot, char name[CIRCUIT_NAME_SIZE])
 static bool
 location_is_valid(const struct regent_circuit *circuit)
 {
-	uint64_t location = atomic_load(&circuit->where);
-	struct circuit_mark mark =
-	    mark_unpack(atomic_load(&circuit->table->slots[location >> 16].word));
+	uint64_t location = atomic_load(&circuit->location);
+	struct circuit_slot_status mark =
+	    slot_status_unpack(atomic_load(&circuit->table
+						->slots[location >> 16]
+						.word));
 
 	return location != 0 && mark.used &&
 	    mark.incarnation == (location & 0xffff);
@@ -211,7 +214,7 @@ find_name(struct regent_circuit *circuit)
 		if (match == 2 || ambiguous)
 			break;
 	}
-	atomic_store(&circuit->where, ambiguous ? 0 : found);
+	atomic_store(&circuit->location, ambiguous ? 0 : found);
 	if (found == 0 && strchr(circuit->name, '@') != NULL)
 		client_announce(circuit);
 }
@@ -219,26 +222,26 @@ find_name(struct regent_circuit *circuit)
 /* -- Periodic refresh -- */
 
 void
-client_renew(struct regent_circuit *circuit, int64_t now_ns)
+client_refresh(struct regent_circuit *circuit, int64_t now_ns)
 {
-	pid_t self, refresher = atomic_load(&circuit->renewer);
+	pid_t self, refresher = atomic_load(&circuit->refresher);
 	int saved = errno, cancel;
 
 	if (now_ns <
-	    atomic_load_explicit(&circuit->renew_ns, memory_order_relaxed))
+	    atomic_load_explicit(&circuit->refresh_ns, memory_order_relaxed))
 		return;
 	/* The lock holds a PID, because a forked child can inherit it without
 	 * the thread that held it. */
 	self = getpid();
 	if (refresher == self ||
-	    !atomic_compare_exchange_strong(&circuit->renewer, &refresher, self))
+	    !atomic_compare_exchange_strong(&circuit->refresher, &refresher, self))
 		return;
 	IGNORE_RESULT(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel));
 	find_table(circuit);
 	find_ring(circuit);
 	find_name(circuit);
-	atomic_store(&circuit->renew_ns, now_ns + CLIENT_RENEW_MS * NS_PER_MS);
-	atomic_store(&circuit->renewer, 0);
+	atomic_store(&circuit->refresh_ns, now_ns + CLIENT_REFRESH_MS * NS_PER_MS);
+	atomic_store(&circuit->refresher, 0);
 	IGNORE_RESULT(pthread_setcancelstate(cancel, NULL));
 	errno = saved;
 }

@@ -20,82 +20,82 @@
 #include "metrics/window/window.h"
 
 enum {
-	SOURCE_SCRAPES_MAX = 32,
-	SOURCE_GROUPS_MAX = 32, /* Each of cgroups and processes. */
-	SOURCE_RULES_MAX = 64, /* Per collector. */
-	SOURCE_TAGS_MAX = 16, /* Per rule. */
-	SOURCE_NAME_MAX = 256, /* Bytes of a pattern or a target name. */
+	COLLECTOR_SCRAPES_MAX = 32,
+	COLLECTOR_GROUPS_MAX = 32, /* Each of cgroups and processes. */
+	COLLECTOR_RULES_MAX = 64, /* Per collector. */
+	COLLECTOR_TAGS_MAX = 16, /* Per rule. */
+	COLLECTOR_NAME_MAX = 256, /* Bytes of a pattern or a target name. */
 };
 
 /* New measurements for one target or circuit. */
-struct source_take {
+struct metric_update {
 	enum row_object object;
 	struct str name; /* The key, or a suffix of it. */
-	struct signal_sums sums; /* Counter increments and gauges. */
+	struct metric_sums sums; /* Counter increments and gauges. */
 	uint64_t neutral; /* Admitted calls without an outcome. */
 	const struct hist_pair *latency; /* By ascending index. */
 	size_t n_latency;
 	bool has_replicas, has_ready;
 	uint64_t replicas, ready; /* Ready is a subset of replicas. */
-	const struct signal_gauge *gauges; /* Custom gauges. */
+	const struct metric_gauge *gauges; /* Custom gauges. */
 	size_t n_gauges;
 	struct str endpoint; /* The scraped endpoint (see window.h), or "". */
 };
 
 /* The result of processing a sample. */
-enum source_fate {
+enum sample_outcome {
 #define X(name, text) SOURCE_##name,
 #include "metrics/collect/sample_outcomes.def"
 #undef X
-	SOURCE_FATE__COUNT
+	SAMPLE_OUTCOME__COUNT
 };
 
 /* Returns the outcome's metric label, a static string. */
-const char *source_fate_text(enum source_fate outcome);
+const char *sample_outcome_name(enum sample_outcome outcome);
 
-struct source_owner {
+struct collector_sink {
 	/* Consumes an update. Returns false if the target or circuit is unknown. */
-	bool (*take)(void *arg, const struct source_take *update);
+	bool (*update)(void *arg, const struct metric_update *update);
 	/* Counts `n` samples of a collector with this outcome. */
-	void (*count)(void *arg, const char *source, enum source_fate outcome,
+	void (*count)(void *arg, const char *source, enum sample_outcome outcome,
 	    uint64_t n);
 	/* Sets a metric about the collector itself, such as "up". */
-	void (*fact)(void *arg, const char *source, const char *name,
+	void (*set_metric)(void *arg, const char *source, const char *name,
 	    double value);
 	void *arg;
 };
 
-struct source_body { /* The body of a push request. */
+struct push_body { /* The body of a push request. */
 	struct str bytes;
 	const char *encoding; /* "gzip", "identity" or "". */
 	bool is_json; /* False for Protocol Buffers. */
 };
 
-struct sources;
+struct collector_set;
 
 /* Starts the collectors described by `config`, the value of the agent's
  * `sources` key. It may be null or undefined, and must outlive the collectors.
  * Returns ERR_INVAL for an invalid field, ERR_DENIED for a non-loopback address
  * without `insecure`, and ERR_IO if a socket cannot be bound. */
-MUST_CHECK enum err sources_open(uv_loop_t *loop, struct value config,
-    bool insecure, const struct source_owner *owner, struct sources **ret,
+MUST_CHECK enum err collector_set_open(uv_loop_t *loop, struct value config,
+    bool insecure, const struct collector_sink *owner, struct collector_set **ret,
     struct diag *diag);
 /* Stops the collectors. Their handles are released in the next loop iteration.
  * Accepts NULL. */
-void sources_close(struct sources *sources);
+void collector_set_close(struct collector_set *sources);
 /* Ingests a Prometheus remote write 1.0 request. Returns ERR_NOTFOUND if the
  * collector is not configured, and ERR_BUSY if the client should retry later.
  * After ERR_INVAL, ERR_SYNTAX or ERR_LIMIT, the samples before the error have
  * been ingested. */
-MUST_CHECK enum err sources_write(struct sources *sources, struct str body,
-    struct diag *diag);
+MUST_CHECK enum err collector_set_remote_write(struct collector_set *sources,
+    struct str body, struct diag *diag);
 
 /* Ingests an OTLP metrics request, with the errors of
  * collector_set_remote_write(). Appends the response, which reports rejected
  * points, in the body's encoding. */
-MUST_CHECK enum err sources_metrics(struct sources *sources,
-    const struct source_body *body, struct buf *response, struct diag *diag);
+MUST_CHECK enum err collector_set_otlp(struct collector_set *sources,
+    const struct push_body *body, struct buf *response, struct diag *diag);
 /* Returns the statsd UDP port, or 0 if there is none. */
-unsigned sources_statsd_port(const struct sources *sources);
+unsigned collector_set_statsd_port(const struct collector_set *sources);
 /* A commented example of the `sources` key, for the sample configuration. */
-extern const char sources_example[];
+extern const char collectors_example[];

@@ -13,10 +13,10 @@ enum {
 	PUSH_BURST_MS = 500, /* Burst allowance. */
 };
 
-struct sources {
-	struct source_owner owner;
+struct collector_set {
+	struct collector_sink owner;
 	struct arena *arena; /* Holds the parsed configuration. */
-	struct source_rules rules; /* The statsd rules. */
+	struct mapping_rules rules; /* The statsd rules. */
 	struct statsd *statsd;
 	struct listener *udp, *local;
 	struct scrapes *scrapes;
@@ -27,7 +27,7 @@ struct sources {
 	struct net_timer *timer;
 };
 
-const char sources_example[] =
+const char collectors_example[] =
     "#  statsd:                       # counters, gauges, timers, with tags\n"
     "#    address: 127.0.0.1:8125     # UDP\n"
     "#    socket: /run/regent-agent/statsd  # Unix datagrams\n"
@@ -64,9 +64,9 @@ const char sources_example[] =
     "#  - {target: web, cpu: usage}   # load average per CPU\n";
 
 const char *
-source_fate_text(enum source_fate outcome)
+sample_outcome_name(enum sample_outcome outcome)
 {
-	static const char *const texts[SOURCE_FATE__COUNT] = {
+	static const char *const texts[SAMPLE_OUTCOME__COUNT] = {
 #define X(name, text) [SOURCE_##name] = text,
 #include "metrics/collect/sample_outcomes.def"
 #undef X
@@ -76,15 +76,15 @@ source_fate_text(enum source_fate outcome)
 }
 
 void
-source_give(const struct source_owner *owner, const char *source,
-    const struct source_take *update)
+collector_emit(const struct collector_sink *owner, const char *source,
+    const struct metric_update *update)
 {
-	source_count(owner, source,
-	    owner->take(owner->arg, update) ? SOURCE_USED : SOURCE_UNKNOWN);
+	collector_count(owner, source,
+	    owner->update(owner->arg, update) ? SOURCE_USED : SOURCE_UNKNOWN);
 }
 
 enum err
-source_get_number(uint64_t value, const char *name, uint64_t fallback,
+collector_config_number(uint64_t value, const char *name, uint64_t fallback,
     uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag)
 {
 	uint64_t n = value == UINT64_MAX ? fallback : value;
@@ -110,14 +110,14 @@ source_get_interval(struct value value, uint64_t fallback, uint64_t max,
 	if (!valid || seconds < 0)
 		return err_set(diag, ERR_INVAL, "\"interval_s\" is not a whole "
 		    "number of seconds, such as 5s");
-	return source_get_number((uint64_t)seconds, "interval_s", fallback, 1,
+	return collector_config_number((uint64_t)seconds, "interval_s", fallback, 1,
 	    max, ret_s, diag);
 }
 
 static void
 on_packet(void *owner, struct str packet)
 {
-	struct sources *sources = owner;
+	struct collector_set *sources = owner;
 
 	statsd_packet(sources->statsd, packet);
 }
@@ -125,7 +125,7 @@ on_packet(void *owner, struct str packet)
 WIRE_STRUCT(statsd_config, SOURCE_KEYS_STATSD)
 
 static enum err
-open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
+open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_STATSD(WIRE_SPEC) };
@@ -140,7 +140,7 @@ open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
 		e = err_set(diag, ERR_INVAL,
 		    "statsd: \"address\" or \"socket\" is required");
 	if (e == OK)
-		e = source_rules_parse(sources->arena, parsed.rules, 1e3,
+		e = mapping_rules_parse(sources->arena, parsed.rules, 1e3,
 		    &sources->rules, diag);
 	if (e != OK)
 		return e;
@@ -159,7 +159,7 @@ open_statsd(struct sources *sources, uv_loop_t *loop, struct value v,
 static void
 sources_poll(void *data)
 {
-	struct sources *sources = data;
+	struct collector_set *sources = data;
 
 	if (sources->scrapes != NULL)
 		scrapes_poll(sources->scrapes);
@@ -167,13 +167,13 @@ sources_poll(void *data)
 	if (sources->otlp != NULL)
 		otlp_poll(sources->otlp, clock_wall_ns() / NS_PER_MS);
 	if (sources->remote != NULL)
-		remote_poll(sources->remote, clock_wall_ns() / NS_PER_MS);
+		remote_write_poll(sources->remote, clock_wall_ns() / NS_PER_MS);
 }
 
 WIRE_STRUCT(sources_config, SOURCE_KEYS_SOURCES)
 
 static enum err
-open_all(struct sources *sources, uv_loop_t *loop, struct value config,
+open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
     bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_SOURCES(WIRE_SPEC) };
@@ -188,7 +188,7 @@ open_all(struct sources *sources, uv_loop_t *loop, struct value config,
 		e = scrapes_open(loop, sources->arena, parsed.scrape, insecure,
 		    &sources->owner, &sources->scrapes, diag);
 	if (e == OK && parsed.remote_write.tag == VALUE_OBJECT)
-		e = remote_open(sources->arena, parsed.remote_write,
+		e = remote_write_open(sources->arena, parsed.remote_write,
 		    &sources->owner, &sources->remote, diag);
 	if (e == OK && parsed.otlp.tag == VALUE_OBJECT)
 		e = otlp_open(sources->arena, parsed.otlp, &sources->owner,
@@ -200,10 +200,11 @@ open_all(struct sources *sources, uv_loop_t *loop, struct value config,
 }
 
 enum err
-sources_open(uv_loop_t *loop, struct value config, bool insecure,
-    const struct source_owner *owner, struct sources **ret, struct diag *diag)
+collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
+    const struct collector_sink *owner, struct collector_set **ret,
+    struct diag *diag)
 {
-	struct sources *sources = mem_zalloc(sizeof(*sources));
+	struct collector_set *sources = mem_zalloc(sizeof(*sources));
 	struct value none = value_object_from(NULL, 0);
 	enum err e;
 
@@ -212,7 +213,7 @@ sources_open(uv_loop_t *loop, struct value config, bool insecure,
 	e = open_all(sources, loop, config.tag == VALUE_NULL ||
 	    !value_defined(config) ? none : config, insecure, diag);
 	if (e != OK) {
-		sources_close(sources);
+		collector_set_close(sources);
 		return e;
 	}
 	sources->timer = net_timer_new(loop, sources_poll, sources);
@@ -222,7 +223,7 @@ sources_open(uv_loop_t *loop, struct value config, bool insecure,
 }
 
 void
-sources_close(struct sources *sources)
+collector_set_close(struct collector_set *sources)
 {
 	if (sources == NULL)
 		return;
@@ -231,7 +232,7 @@ sources_close(struct sources *sources)
 	listener_close(sources->local);
 	scrapes_close(sources->scrapes);
 	groups_close(sources->groups);
-	remote_close(sources->remote);
+	remote_write_close(sources->remote);
 	otlp_close(sources->otlp);
 	statsd_free(sources->statsd);
 	arena_free(sources->arena);
@@ -241,7 +242,7 @@ sources_close(struct sources *sources)
 /* Admits a push request. Requests are decoded on the event loop, so a leaky
  * bucket limits their share of its time. A rejected sender retries later. */
 static enum err
-admit_push(struct sources *sources, bool is_configured, const char *name,
+admit_push(struct collector_set *sources, bool is_configured, const char *name,
     int64_t now_ns, struct diag *diag)
 {
 	int64_t passed_ns = now_ns - sources->spent_at_ns;
@@ -257,7 +258,7 @@ admit_push(struct sources *sources, bool is_configured, const char *name,
 }
 
 enum err
-sources_metrics(struct sources *sources, const struct source_body *body,
+collector_set_otlp(struct collector_set *sources, const struct push_body *body,
     struct buf *response, struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
@@ -266,15 +267,16 @@ sources_metrics(struct sources *sources, const struct source_body *body,
 
 	if (e != OK)
 		return e;
-	e = otlp_take(sources->otlp, body, clock_wall_ns() / NS_PER_MS, diag);
+	e = otlp_ingest(sources->otlp, body, clock_wall_ns() / NS_PER_MS, diag);
 	if (e == OK)
-		otlp_answer(sources->otlp, body->is_json, response);
+		otlp_write_response(sources->otlp, body->is_json, response);
 	sources->spent_ns += clock_mono_ns() - now_ns;
 	return e;
 }
 
 enum err
-sources_write(struct sources *sources, struct str body, struct diag *diag)
+collector_set_remote_write(struct collector_set *sources, struct str body,
+    struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
 	enum err e = admit_push(sources, sources->remote != NULL,
@@ -282,14 +284,14 @@ sources_write(struct sources *sources, struct str body, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	e = remote_take(sources->remote, body, clock_wall_ns() / NS_PER_MS,
+	e = remote_write_ingest(sources->remote, body, clock_wall_ns() / NS_PER_MS,
 	    diag);
 	sources->spent_ns += clock_mono_ns() - now_ns;
 	return e;
 }
 
 unsigned
-sources_statsd_port(const struct sources *sources)
+collector_set_statsd_port(const struct collector_set *sources)
 {
 	return sources->udp == NULL ? 0 : listener_port(sources->udp);
 }

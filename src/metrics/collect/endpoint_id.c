@@ -23,11 +23,11 @@ add_host_id(struct buf *buf)
 /* Appends the rules that can apply to this target or circuit, so that unrelated
  * rules do not change the ID. */
 static void
-add_rules(const struct source_place *endpoint, enum row_object object,
+add_rules(const struct scrape_endpoint *endpoint, enum row_object object,
     struct str name, struct buf *buf)
 {
 	for (size_t i = 0; i < endpoint->rules.n; i++) {
-		const struct source_rule *rule = &endpoint->rules.items[i];
+		const struct mapping_rule *rule = &endpoint->rules.items[i];
 
 		if (rule->object == object && (str_eq(rule->to, name) ||
 		    str_find(rule->to, STR("$"), 0) >= 0))
@@ -36,14 +36,14 @@ add_rules(const struct source_place *endpoint, enum row_object object,
 }
 
 void
-source_endpoint(const struct source_place *endpoint, enum row_object object,
+scrape_endpoint_id(const struct scrape_endpoint *endpoint, enum row_object object,
     struct str name, struct buf *ret)
 {
 	char hex[SHA256_HEX_SIZE];
 	struct buf plain = { 0 }, all = { 0 };
 	bool is_local = http_url_is_local(endpoint->url);
 
-	http_url_plain(endpoint->url, &plain, &all);
+	http_url_normalize(endpoint->url, &plain, &all);
 	add_rules(endpoint, object, name, &all);
 	if (is_local)
 		add_host_id(&all);
@@ -52,7 +52,7 @@ source_endpoint(const struct source_place *endpoint, enum row_object object,
 	sha256_hex(all.data, all.len, hex);
 	buf_clear(ret);
 	if (endpoint->started == 0 && !is_local)
-		buf_add_byte(ret, SIGNAL_UNSURE);
+		buf_add_byte(ret, METRIC_ENDPOINT_AMBIGUOUS);
 	buf_printf(ret, "%.*s #%.16s", (int)MIN(plain.len, (size_t)PLAIN_MAX),
 	    buf_cstr(&plain), hex);
 	buf_fini(&plain);

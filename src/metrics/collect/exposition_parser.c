@@ -7,11 +7,11 @@
 
 enum { NUMBER_MAX = 63 };
 
-struct expose {
+struct exposition_parser {
 	struct str rest;
 	struct str family; /* From the last TYPE line. */
-	enum expose_type type;
-	struct source_label labels[EXPOSE_LABELS_MAX];
+	enum exposition_type type;
+	struct sample_label labels[EXPOSE_LABELS_MAX];
 	struct buf values; /* Unescaped label values. */
 };
 
@@ -69,7 +69,7 @@ scan_byte(struct scan *scan, char c)
 
 /* -- TYPE comments -- */
 
-static enum expose_type
+static enum exposition_type
 parse_type(struct str token)
 {
 	if (str_eq_c(token, "counter"))
@@ -84,7 +84,7 @@ parse_type(struct str token)
 }
 
 static void
-parse_comment(struct expose *parser, struct scan scan)
+parse_comment(struct exposition_parser *parser, struct scan scan)
 {
 	struct str token = scan_token(&scan);
 
@@ -99,7 +99,7 @@ parse_comment(struct expose *parser, struct scan scan)
 /* Unescapes a quoted label value into parser->values. `*ret_from` is an offset,
  * because the buffer may move. */
 static bool
-scan_value(struct expose *parser, struct scan *scan, size_t *ret_from)
+scan_value(struct exposition_parser *parser, struct scan *scan, size_t *ret_from)
 {
 	struct buf *out = &parser->values;
 
@@ -122,7 +122,7 @@ scan_value(struct expose *parser, struct scan *scan, size_t *ret_from)
 }
 
 static bool
-scan_labels(struct expose *parser, struct scan *scan, size_t *ret_n)
+scan_labels(struct exposition_parser *parser, struct scan *scan, size_t *ret_n)
 {
 	size_t from[EXPOSE_LABELS_MAX];
 	size_t n = 0, i;
@@ -150,7 +150,7 @@ scan_labels(struct expose *parser, struct scan *scan, size_t *ret_n)
 
 /* Unlike Go's parser, this rejects hexadecimal numbers and underscores. */
 bool
-expose_number(struct str token, double *ret)
+exposition_parse_number(struct str token, double *ret)
 {
 	char copy[NUMBER_MAX + 1];
 	char *end;
@@ -187,7 +187,8 @@ is_of_family(struct str name, struct str family)
 }
 
 static bool
-parse_sample(struct expose *parser, struct scan scan, struct expose_sample *ret)
+parse_sample(struct exposition_parser *parser, struct scan scan,
+    struct exposition_sample *ret)
 {
 	const char *from = scan.p;
 	struct str name = scan_name(&scan);
@@ -198,9 +199,9 @@ parse_sample(struct expose *parser, struct scan scan, struct expose_sample *ret)
 		return false;
 	ret->series = str_from(from, (size_t)(scan.p - from));
 	/* A timestamp and an exemplar may follow; both are ignored. */
-	if (!expose_number(scan_token(&scan), &ret->value))
+	if (!exposition_parse_number(scan_token(&scan), &ret->value))
 		return false;
-	ret->sample = (struct source_sample){ name, parser->labels, n_labels };
+	ret->sample = (struct metric_sample){ name, parser->labels, n_labels };
 	ret->family = name;
 	ret->type = EXPOSE_UNTYPED;
 	if (is_of_family(name, parser->family)) {
@@ -210,8 +211,8 @@ parse_sample(struct expose *parser, struct scan scan, struct expose_sample *ret)
 	return true;
 }
 
-enum expose_step
-expose_next(struct expose *parser, struct expose_sample *ret)
+enum exposition_step
+exposition_next(struct exposition_parser *parser, struct exposition_sample *ret)
 {
 	while (parser->rest.len != 0) {
 		const char *from = parser->rest.p;
@@ -242,7 +243,7 @@ expose_next(struct expose *parser, struct expose_sample *ret)
 
 /* Returns true if the sample is cumulative, so its increase is meaningful. */
 static bool
-is_counter(const struct expose_sample *s)
+is_counter(const struct exposition_sample *s)
 {
 	switch (s->type) {
 	case EXPOSE_UNTYPED:
@@ -251,7 +252,7 @@ is_counter(const struct expose_sample *s)
 	case EXPOSE_HISTOGRAM:
 	case EXPOSE_OTHER: /* A summary. */
 		return str_ends_with(s->sample.name, STR("_count"));
-	case EXPOSE_TIMES:
+	case EXPOSE_FULL_HISTOGRAM:
 	case EXPOSE_GAUGE:
 		break;
 	}
@@ -259,23 +260,25 @@ is_counter(const struct expose_sample *s)
 }
 
 bool
-expose_suits(const struct source_rule *rule, const struct expose_sample *s)
+rule_accepts_type(const struct mapping_rule *rule,
+    const struct exposition_sample *s)
 {
-	if (rule->kind == SOURCE_KIND_TIME || s->type == EXPOSE_TIMES)
+	if (rule->kind == SOURCE_KIND_TIME || s->type == EXPOSE_FULL_HISTOGRAM)
 		return rule->kind == SOURCE_KIND_TIME &&
-		    s->type == EXPOSE_TIMES;
+		    s->type == EXPOSE_FULL_HISTOGRAM;
 	return rule->kind == SOURCE_KIND_GAUGE || is_counter(s);
 }
 
 bool
-expose_is_growth(const struct source_rule *rule, const struct expose_sample *s)
+rule_uses_increase(const struct mapping_rule *rule,
+    const struct exposition_sample *s)
 {
 	return rule->kind == SOURCE_KIND_COUNT || rule->counter ||
 	    s->type == EXPOSE_COUNTER;
 }
 
 bool
-expose_is_whole(struct str text)
+exposition_is_complete(struct str text)
 {
 	while (text.len != 0 &&
 	    (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == '\r'))
@@ -284,17 +287,17 @@ expose_is_whole(struct str text)
 	    (text.len == 5 || text.p[text.len - 6] == '\n');
 }
 
-struct expose *
-expose_new(struct str text)
+struct exposition_parser *
+exposition_new(struct str text)
 {
-	struct expose *parser = mem_zalloc(sizeof(*parser));
+	struct exposition_parser *parser = mem_zalloc(sizeof(*parser));
 
 	parser->rest = text;
 	return parser;
 }
 
 void
-expose_free(struct expose *parser)
+exposition_free(struct exposition_parser *parser)
 {
 	if (parser == NULL)
 		return;

@@ -5,13 +5,13 @@
 #include "metrics/collect/mapping.h"
 
 /* Delivers an update to the sink and counts the outcome. */
-void source_give(const struct source_owner *owner, const char *source,
-    const struct source_take *update);
+void collector_emit(const struct collector_sink *owner, const char *source,
+    const struct metric_update *update);
 
 /* Counts one sample with the given outcome. */
 static inline void
-source_count(const struct source_owner *owner, const char *source,
-    enum source_fate outcome)
+collector_count(const struct collector_sink *owner, const char *source,
+    enum sample_outcome outcome)
 {
 	owner->count(owner->arg, source, outcome, 1);
 }
@@ -35,33 +35,35 @@ unsigned listener_port(const struct listener *listener);
 
 /* -- Rate smoothing (rate_smoothing.c) -- */
 
-struct tally;
+struct smoother;
 
 /* Creates a smoother. It borrows both arguments. */
-struct tally *tally_new(const struct source_owner *owner, const char *source);
+struct smoother *smoother_new(const struct collector_sink *owner,
+    const char *source);
 
 /* Frees the smoother, which may be NULL. */
-void tally_free(struct tally *smoother);
+void smoother_free(struct smoother *smoother);
 /* Queues an update and counts the sample. Counts are spread over the next
  * `seconds`. CPU and memory (averaged) and replicas (summed) are emitted once,
  * in the next second. Custom gauges are summed and repeated every second.
  * Latencies are emitted immediately. */
-void tally_add(struct tally *smoother, const struct source_take *update,
+void smoother_add(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds);
 /* Like smoother_add(), but does not count a sample. Returns false if there are
  * too many targets and circuits. */
-bool tally_put(struct tally *smoother, const struct source_take *update,
+bool smoother_put(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds);
 /* Emits this second's share of the queued updates. Call it every second. */
-void tally_poll(struct tally *smoother);
-struct source_place {
+void smoother_poll(struct smoother *smoother);
+struct scrape_endpoint {
 	const char *url;
 	double started; /* Process start time; 0 if unknown. */
-	struct source_rules rules;
+	struct mapping_rules rules;
 	struct value list; /* The rules as configured. */
 };
 /* Attributes all later updates to `endpoint`, which is borrowed. */
-void tally_from(struct tally *smoother, const struct source_place *endpoint);
+void smoother_set_endpoint(struct smoother *smoother,
+    const struct scrape_endpoint *endpoint);
 
 /* -- Endpoint identity (endpoint_id.c) -- */
 
@@ -69,8 +71,8 @@ void tally_from(struct tally *smoother, const struct source_place *endpoint);
  * endpoint with the same rules. A local endpoint is identified by boot ID and
  * network namespace, a remote one by its process start time. Without that, the
  * ID starts with METRIC_ENDPOINT_AMBIGUOUS. */
-void source_endpoint(const struct source_place *endpoint, enum row_object object,
-    struct str name, struct buf *ret);
+void scrape_endpoint_id(const struct scrape_endpoint *endpoint,
+    enum row_object object, struct str name, struct buf *ret);
 
 /* -- Polling collectors -- */
 
@@ -80,7 +82,7 @@ struct scrapes;
  * for invalid configuration, and ERR_DENIED for a non-local URL without
  * `insecure`. */
 MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena,
-    struct value list, bool insecure, const struct source_owner *owner,
+    struct value list, bool insecure, const struct collector_sink *owner,
     struct scrapes **ret, struct diag *diag);
 
 /* Cancels running scrapes and frees the scrapers. Accepts NULL. */
@@ -96,7 +98,7 @@ struct groups;
 /* Creates the cgroup, process and machine collectors in `config`. Returns
  * ERR_INVAL or ERR_LIMIT for invalid configuration. */
 MUST_CHECK enum err groups_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, struct groups **ret, struct diag *diag);
+    const struct collector_sink *owner, struct groups **ret, struct diag *diag);
 
 /* Frees the collectors. Accepts NULL. */
 void groups_close(struct groups *groups);
@@ -107,7 +109,7 @@ void groups_poll(struct groups *groups);
 
 /* Checks that `value` is in [min, max], or returns ERR_INVAL. UINT64_MAX means
  * unset and selects `fallback`. */
-MUST_CHECK enum err source_get_number(uint64_t value, const char *name,
+MUST_CHECK enum err collector_config_number(uint64_t value, const char *name,
     uint64_t fallback, uint64_t min, uint64_t max, uint64_t *ret,
     struct diag *diag);
 /* Reads interval_s, a duration or a bare number of seconds, from 1 to `max`.

@@ -76,8 +76,8 @@ glob(struct str pattern, struct str text, char barrier, struct captures *c)
 	return true;
 }
 
-static const struct source_label *
-label_find(const struct source_sample *sample, struct str name)
+static const struct sample_label *
+label_find(const struct metric_sample *sample, struct str name)
 {
 	size_t i;
 
@@ -89,10 +89,10 @@ label_find(const struct source_sample *sample, struct str name)
 
 /* Resolves the reference after a '$'. Returns its length, or 0 if it is invalid. */
 static size_t
-expand_one(struct str rest, const struct source_sample *sample,
+expand_one(struct str rest, const struct metric_sample *sample,
     const struct captures *c, struct str *ret)
 {
-	const struct source_label *label;
+	const struct sample_label *label;
 	ptrdiff_t end;
 
 	if (rest.len == 0)
@@ -120,7 +120,7 @@ expand_one(struct str rest, const struct source_sample *sample,
 }
 
 static bool
-expand(struct str to, const struct source_sample *sample,
+expand(struct str to, const struct metric_sample *sample,
     const struct captures *c, struct buf *out)
 {
 	struct str part;
@@ -134,17 +134,17 @@ expand(struct str to, const struct source_sample *sample,
 		}
 		len = expand_one(str_from(to.p + i + 1, to.len - i - 1), sample,
 		    c, &part);
-		if (len == 0 || out->len + part.len > SOURCE_NAME_MAX)
+		if (len == 0 || out->len + part.len > COLLECTOR_NAME_MAX)
 			return false;
 		buf_add_str(out, part);
 		i += len;
 	}
-	return out->len != 0 && out->len <= SOURCE_NAME_MAX;
+	return out->len != 0 && out->len <= COLLECTOR_NAME_MAX;
 }
 
 bool
-source_rule_wants(const struct source_rule *rule,
-    const struct source_sample *sample, struct buf *to)
+mapping_rule_matches(const struct mapping_rule *rule,
+    const struct metric_sample *sample, struct buf *to)
 {
 	struct captures captures, ignored;
 	size_t i;
@@ -152,7 +152,7 @@ source_rule_wants(const struct source_rule *rule,
 	if (!glob(rule->match, sample->name, '.', &captures))
 		return false;
 	for (i = 0; i < rule->n_tags; i++) {
-		const struct source_label *label = label_find(sample,
+		const struct sample_label *label = label_find(sample,
 		    rule->tags[i].name);
 
 		if (label == NULL ||
@@ -165,27 +165,27 @@ source_rule_wants(const struct source_rule *rule,
 /* -- Value conversion -- */
 
 static void
-builder_start(const struct source_rule *rule, struct str to,
-    struct source_draft *builder)
+builder_start(const struct mapping_rule *rule, struct str to,
+    struct update_builder *builder)
 {
-	builder->take = (struct source_take){ .object = rule->object,
+	builder->update = (struct metric_update){ .object = rule->object,
 		.name = to, .latency = builder->pairs };
 }
 
 bool
-source_draft_count(struct source_rule *rule, double n, struct str to,
-    struct source_draft *builder)
+update_from_count(struct mapping_rule *rule, double n, struct str to,
+    struct update_builder *builder)
 {
-	struct signal_sums *sums = &builder->take.sums;
+	struct metric_sums *sums = &builder->update.sums;
 	uint64_t count;
 
 	assert(rule->kind == SOURCE_KIND_COUNT);
 	builder_start(rule, to, builder);
 	if (!(n >= 0) || n > COUNT_MAX)
 		return false;
-	n += rule->rest;
+	n += rule->remainder;
 	count = (uint64_t)n;
-	rule->rest = n - (double)count;
+	rule->remainder = n - (double)count;
 	switch (rule->signal) {
 	case SOURCE_SIGNAL_REQUESTS:
 		sums->requests = count;
@@ -206,7 +206,7 @@ source_draft_count(struct source_rule *rule, double n, struct str to,
 		sums->health = count;
 		break;
 	case SOURCE_SIGNAL_NEUTRAL:
-		builder->take.neutral = count;
+		builder->update.neutral = count;
 		break;
 	default:
 		assert(false);
@@ -215,8 +215,8 @@ source_draft_count(struct source_rule *rule, double n, struct str to,
 }
 
 void
-source_draft_times(const struct source_rule *rule, struct str to,
-    struct source_draft *builder)
+update_begin_histogram(const struct mapping_rule *rule, struct str to,
+    struct update_builder *builder)
 {
 	assert(rule->kind == SOURCE_KIND_TIME);
 	builder_start(rule, to, builder);
@@ -224,9 +224,9 @@ source_draft_times(const struct source_rule *rule, struct str to,
 
 /* Indexes must not decrease between calls. */
 static void
-builder_add(struct source_draft *builder, unsigned index, uint64_t n)
+builder_add(struct update_builder *builder, unsigned index, uint64_t n)
 {
-	struct source_take *update = &builder->take;
+	struct metric_update *update = &builder->update;
 	struct hist_pair *last = builder->pairs + update->n_latency - 1;
 
 	if (n == 0)
@@ -252,10 +252,10 @@ share_below(double low, double high, double us)
 }
 
 bool
-source_draft_range(const struct source_rule *rule, double low, double high,
-    uint64_t n, struct source_draft *builder)
+update_add_range(const struct mapping_rule *rule, double low, double high,
+    uint64_t n, struct update_builder *builder)
 {
-	struct signal_sums *sums = &builder->take.sums;
+	struct metric_sums *sums = &builder->update.sums;
 	unsigned i, first, last;
 	uint64_t before = 0, upto;
 
@@ -282,35 +282,35 @@ source_draft_range(const struct source_rule *rule, double low, double high,
 }
 
 bool
-source_draft_time(const struct source_rule *rule, double duration, double n,
-    struct str to, struct source_draft *builder)
+update_from_duration(const struct mapping_rule *rule, double duration, double n,
+    struct str to, struct update_builder *builder)
 {
-	source_draft_times(rule, to, builder);
+	update_begin_histogram(rule, to, builder);
 	if (!(duration >= 0) || !isfinite(duration) || !(n >= 1) ||
 	    n > COUNT_MAX)
 		return false;
-	return source_draft_range(rule, duration, duration,
+	return update_add_range(rule, duration, duration,
 	    (uint64_t)llround(n), builder);
 }
 
 bool
-source_draft_gauge(const struct source_rule *rule, double value, struct str to,
-    struct source_draft *builder)
+update_from_gauge(const struct mapping_rule *rule, double value, struct str to,
+    struct update_builder *builder)
 {
-	struct source_take *update = &builder->take;
+	struct metric_update *update = &builder->update;
 
 	assert(rule->kind == SOURCE_KIND_GAUGE);
 	builder_start(rule, to, builder);
 	value *= rule->scale;
 	if (rule->signal == SOURCE_SIGNAL_GAUGE) {
-		if (!(fabs(value) <= SIGNAL_NUMBER_MAX))
+		if (!(fabs(value) <= METRIC_NUMBER_MAX))
 			return false;
-		builder->gauge = (struct signal_gauge){ rule->name, value };
+		builder->gauge = (struct metric_gauge){ rule->name, value };
 		update->gauges = &builder->gauge;
 		update->n_gauges = 1;
 		return true;
 	}
-	if (!(value >= 0) || value > SIGNAL_GAUGE_MAX)
+	if (!(value >= 0) || value > METRIC_GAUGE_MAX)
 		return false;
 	if (rule->signal == SOURCE_SIGNAL_CPU) {
 		update->sums.cpu_sum = value;
@@ -352,7 +352,7 @@ get_positive(struct value field, const char *name, double fallback, double *ret,
 }
 
 static enum err
-parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
+parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 {
 	size_t i;
 
@@ -373,7 +373,7 @@ parse_signal(struct str name, struct source_rule *rule, struct diag *diag)
 
 static enum err
 parse_unit(const struct rule_config *parsed, double unit_us,
-    struct source_rule *rule, struct diag *diag)
+    struct mapping_rule *rule, struct diag *diag)
 {
 	struct str unit = parsed->unit;
 	double slow_ms = 0;
@@ -404,16 +404,16 @@ parse_unit(const struct rule_config *parsed, double unit_us,
 }
 
 static enum err
-parse_tags(struct arena *arena, struct value tags, struct source_rule *rule,
+parse_tags(struct arena *arena, struct value tags, struct mapping_rule *rule,
     struct diag *diag)
 {
 	uint32_t i;
 
 	if (tags.tag != VALUE_OBJECT)
 		return OK;
-	if (tags.len > SOURCE_TAGS_MAX)
+	if (tags.len > COLLECTOR_TAGS_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d tags",
-		    SOURCE_TAGS_MAX);
+		    COLLECTOR_TAGS_MAX);
 	rule->tags = arena_array(arena, tags.len, sizeof(*rule->tags));
 	for (i = 0; i < tags.len; i++) {
 		struct value pattern = tags.pairs[i].val;
@@ -426,7 +426,7 @@ parse_tags(struct arena *arena, struct value tags, struct source_rule *rule,
 			buf_add_str(&text, value_str(pattern));
 		else
 			value_to_json(pattern, JSON_COMPACT, &text);
-		rule->tags[rule->n_tags++] = (struct source_label){
+		rule->tags[rule->n_tags++] = (struct sample_label){
 			value_str(tags.pairs[i].key), str_from(arena_strndup(
 			    arena, text.data, text.len), text.len) };
 		buf_fini(&text);
@@ -435,18 +435,19 @@ parse_tags(struct arena *arena, struct value tags, struct source_rule *rule,
 }
 
 static enum err
-check_names(const struct source_rule *rule, struct str target,
+check_names(const struct mapping_rule *rule, struct str target,
     struct str circuit, struct diag *diag)
 {
-	if (rule->match.len == 0 || rule->match.len > SOURCE_NAME_MAX)
+	if (rule->match.len == 0 || rule->match.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"match\": must be 1 to %d bytes",
-		    SOURCE_NAME_MAX);
+		    COLLECTOR_NAME_MAX);
 	if ((target.len == 0) == (circuit.len == 0))
 		return err_set(diag, ERR_INVAL,
 		    "exactly one of \"target\" and \"circuit\" is required");
-	if (rule->to.len > SOURCE_NAME_MAX)
+	if (rule->to.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"%s\": must be 1 to %d bytes",
-		    row_word(ROW_WORDS_object, (int)rule->object), SOURCE_NAME_MAX);
+		    row_word(ROW_WORDS_object, (int)rule->object),
+		    COLLECTOR_NAME_MAX);
 	if (rule->object == ROW_CIRCUIT && rule->kind == SOURCE_KIND_GAUGE)
 		return err_set(diag, ERR_INVAL,
 		    "\"signal\": a circuit has no %s",
@@ -455,24 +456,24 @@ check_names(const struct source_rule *rule, struct str target,
 		return err_set(diag, ERR_INVAL, "\"counter\": allowed only for "
 		    "gauges");
 	if ((rule->signal == SOURCE_SIGNAL_GAUGE) != (rule->name.len != 0) ||
-	    rule->name.len > SIGNAL_GAUGE_NAME_MAX)
+	    rule->name.len > METRIC_GAUGE_NAME_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "\"name\": must be 1 to %d "
 		    "bytes for signal gauge, and absent otherwise",
-		    SIGNAL_GAUGE_NAME_MAX);
+		    METRIC_GAUGE_NAME_MAX);
 	return OK;
 }
 
 static enum err
 parse_rule(struct arena *arena, struct value v, double unit_us,
-    struct source_rule *ret, struct diag *diag)
+    struct mapping_rule *ret, struct diag *diag)
 {
 	struct rule_config parsed;
 	enum err e = wire_check(v, rule_fields, ARRAY_LEN(rule_fields), "rule",
 	    diag);
 
 	rule_config_read(v, &parsed);
-	*ret = (struct source_rule){ 0 };
+	*ret = (struct mapping_rule){ 0 };
 	if (e == OK)
 		e = parse_signal(parsed.signal, ret, diag);
 	if (e == OK)
@@ -490,10 +491,10 @@ parse_rule(struct arena *arena, struct value v, double unit_us,
 }
 
 enum err
-source_rules_parse(struct arena *arena, struct value list, double unit_us,
-    struct source_rules *ret, struct diag *diag)
+mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
+    struct mapping_rules *ret, struct diag *diag)
 {
-	struct source_rules rules = { 0 };
+	struct mapping_rules rules = { 0 };
 	struct diag inner = { 0 };
 	uint32_t i;
 	enum err e;
@@ -501,9 +502,9 @@ source_rules_parse(struct arena *arena, struct value list, double unit_us,
 	if (list.tag != VALUE_ARRAY || list.len == 0)
 		return err_set(diag, ERR_INVAL,
 		    "rules: at least one rule is required");
-	if (list.len > SOURCE_RULES_MAX)
+	if (list.len > COLLECTOR_RULES_MAX)
 		return err_set(diag, ERR_LIMIT, "rules: more than %d",
-		    SOURCE_RULES_MAX);
+		    COLLECTOR_RULES_MAX);
 	rules.items = arena_array(arena, list.len, sizeof(*rules.items));
 	for (i = 0; i < list.len; i++) {
 		e = parse_rule(arena, list.items[i], unit_us,

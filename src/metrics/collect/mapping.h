@@ -18,19 +18,19 @@ enum source_kind { /* The kind of metric that a signal needs. */
 	SOURCE_KIND_GAUGE,
 };
 
-struct source_label {
+struct sample_label {
 	struct str name, value;
 };
 
-struct source_sample {
+struct metric_sample {
 	struct str name;
-	const struct source_label *labels;
+	const struct sample_label *labels;
 	size_t n_labels;
 };
 
-struct source_rule {
+struct mapping_rule {
 	struct str match; /* Name pattern; '*' does not match '.'. */
-	struct source_label *tags; /* In a value, '*' matches anything. */
+	struct sample_label *tags; /* In a value, '*' matches anything. */
 	size_t n_tags;
 	enum row_object object; /* Target or circuit. */
 	struct str to; /* Name template with $1..$9 and ${TAG}. */
@@ -40,53 +40,53 @@ struct source_rule {
 	double scale; /* Factor; converts durations to microseconds. */
 	double slow_us; /* Slow-call threshold; 0 if none. */
 	bool counter; /* The gauge is a counter's rate. */
-	double rest; /* Fractional count carried over. */
+	double remainder; /* Fractional count carried over. */
 };
 
-struct source_rules {
-	struct source_rule *items;
+struct mapping_rules {
+	struct mapping_rule *items;
 	size_t n;
 };
 
 /* Parses a list of rules. The result lives in `arena` and borrows from `list`.
  * `unit_us` is the default unit of durations. Returns ERR_INVAL or ERR_LIMIT. */
-MUST_CHECK enum err source_rules_parse(struct arena *arena, struct value list,
-    double unit_us, struct source_rules *ret, struct diag *diag);
+MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list,
+    double unit_us, struct mapping_rules *ret, struct diag *diag);
 
 /* Returns true if the rule matches the sample, and writes the expanded target
  * or circuit name to `to`. */
-bool source_rule_wants(const struct source_rule *rule,
-    const struct source_sample *sample, struct buf *to);
+bool mapping_rule_matches(const struct mapping_rule *rule,
+    const struct metric_sample *sample, struct buf *to);
 
 enum { SOURCE_PAIRS_MAX = HIST_BUCKETS };
 
 /* An update under construction, with storage for its latencies and gauge. */
-struct source_draft {
-	struct source_take take;
+struct update_builder {
+	struct metric_update update;
 	struct hist_pair pairs[SOURCE_PAIRS_MAX];
-	struct signal_gauge gauge;
+	struct metric_gauge gauge;
 };
 
 /* Builds an update that adds `n` to the rule's counter. The update borrows
  * `to`. Returns false if `n` is negative, too large or not finite. */
-bool source_draft_count(struct source_rule *rule, double n, struct str to,
-    struct source_draft *builder);
+bool update_from_count(struct mapping_rule *rule, double n, struct str to,
+    struct update_builder *builder);
 
 /* Builds an update for `n` calls of the given duration, in the rule's unit.
  * Returns false for unusable numbers. */
-bool source_draft_time(const struct source_rule *rule, double duration,
-    double n, struct str to, struct source_draft *builder);
+bool update_from_duration(const struct mapping_rule *rule, double duration,
+    double n, struct str to, struct update_builder *builder);
 
 /* Builds an update that sets the rule's gauge. Returns false if the scaled
  * value is out of range. */
-bool source_draft_gauge(const struct source_rule *rule, double value,
-    struct str to, struct source_draft *builder);
+bool update_from_gauge(const struct mapping_rule *rule, double value,
+    struct str to, struct update_builder *builder);
 /* Starts an empty histogram update, to be filled by update_add_range(). */
-void source_draft_times(const struct source_rule *rule, struct str to,
-    struct source_draft *builder);
+void update_begin_histogram(const struct mapping_rule *rule, struct str to,
+    struct update_builder *builder);
 
 /* Adds `n` calls with durations in (low, high], distributed uniformly as in
  * Prometheus' histogram_quantile(). Add ranges in ascending order. Returns
  * false for an invalid range or count. */
-bool source_draft_range(const struct source_rule *rule, double low, double high,
-    uint64_t n, struct source_draft *builder);
+bool update_add_range(const struct mapping_rule *rule, double low, double high,
+    uint64_t n, struct update_builder *builder);

@@ -4,24 +4,25 @@
 #include <math.h>
 
 size_t
-wishes_find(const struct source_rules *rules, const struct expose_sample *s,
-    struct buf *to, struct wish ret[WISHES_MAX])
+rule_matches_find(const struct mapping_rules *rules,
+    const struct exposition_sample *s, struct buf *to,
+    struct rule_match ret[RULE_MATCHES_MAX])
 {
 	size_t i, n = 0;
 
-	for (i = 0; i < rules->n && n < WISHES_MAX; i++) {
-		struct source_rule *rule = &rules->items[i];
+	for (i = 0; i < rules->n && n < RULE_MATCHES_MAX; i++) {
+		struct mapping_rule *rule = &rules->items[i];
 
-		if (expose_suits(rule, s) && source_rule_wants(rule,
+		if (rule_accepts_type(rule, s) && mapping_rule_matches(rule,
 		    &s->sample, to))
-			ret[n++] = (struct wish){ rule, str_from(
+			ret[n++] = (struct rule_match){ rule, str_from(
 			    mem_memdup0(to->data, to->len), to->len), NAN };
 	}
 	return n;
 }
 
 void
-wishes_fini(struct wish *matches, size_t n)
+rule_matches_fini(struct rule_match *matches, size_t n)
 {
 	size_t i;
 
@@ -30,8 +31,8 @@ wishes_fini(struct wish *matches, size_t n)
 }
 
 bool
-buckets_draft(const struct bucket *buckets, size_t n, const struct wish *match,
-    struct source_draft *builder)
+buckets_to_update(const struct bucket *buckets, size_t n,
+    const struct rule_match *match, struct update_builder *builder)
 {
 	double below = 0, low = 0;
 	bool reset = false;
@@ -39,16 +40,16 @@ buckets_draft(const struct bucket *buckets, size_t n, const struct wish *match,
 
 	for (i = 0; i < n; i++)
 		reset |= buckets[i].now < buckets[i].last;
-	source_draft_times(match->rule, match->to, builder);
+	update_begin_histogram(match->rule, match->to, builder);
 	for (i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];
 		double upto = reset ? b->now : b->now - b->last;
 		/* The +Inf bucket is treated as lying at the last finite bound. */
 		double high = isinf(b->le) ? low : b->le;
 
-		if (upto < below || upto - below > (double)SIGNAL_COUNT_MAX ||
+		if (upto < below || upto - below > (double)METRIC_COUNT_MAX ||
 		    (i != 0 && b->le <= buckets[i - 1].le) ||
-		    !source_draft_range(match->rule, low, high,
+		    !update_add_range(match->rule, low, high,
 		    (uint64_t)(upto - below), builder))
 			return false;
 		below = upto;
@@ -58,7 +59,7 @@ buckets_draft(const struct bucket *buckets, size_t n, const struct wish *match,
 }
 
 void
-buckets_keep(struct bucket *buckets, size_t n)
+buckets_set_baseline(struct bucket *buckets, size_t n)
 {
 	size_t i;
 

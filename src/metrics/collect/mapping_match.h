@@ -4,21 +4,22 @@
 
 #include "metrics/collect/exposition_parser.h"
 
-enum { WISHES_MAX = 8 }; /* Matching rules per series. */
+enum { RULE_MATCHES_MAX = 8 }; /* Matching rules per series. */
 
-struct wish {
-	struct source_rule *rule;
+struct rule_match {
+	struct mapping_rule *rule;
 	struct str to; /* The expanded target or circuit name. */
 	double gauge; /* The last gauge value, or NAN. */
 };
 
 /* Finds the rules that match a sample and returns their number. `to` is scratch
  * space. Release the result with rule_matches_fini(). */
-size_t wishes_find(const struct source_rules *rules,
-    const struct expose_sample *s, struct buf *to, struct wish ret[WISHES_MAX]);
+size_t rule_matches_find(const struct mapping_rules *rules,
+    const struct exposition_sample *s, struct buf *to,
+    struct rule_match ret[RULE_MATCHES_MAX]);
 
 /* Frees the names owned by `n` matches. */
-void wishes_fini(struct wish *matches, size_t n);
+void rule_matches_fini(struct rule_match *matches, size_t n);
 
 struct bucket {
 	double le;
@@ -29,7 +30,7 @@ struct bucket {
 /* Builds a latency update from the buckets' increase since `last`. If any
  * bucket decreased, the histogram was reset and all of `now` counts. Returns
  * false if the buckets are inconsistent. */
-bool buckets_draft(const struct bucket *buckets, size_t n,
-    const struct wish *match, struct source_draft *builder);
+bool buckets_to_update(const struct bucket *buckets, size_t n,
+    const struct rule_match *match, struct update_builder *builder);
 /* Makes the current counts the baseline for the next update. */
-void buckets_keep(struct bucket *buckets, size_t n);
+void buckets_set_baseline(struct bucket *buckets, size_t n);

@@ -56,7 +56,7 @@ struct point {
 struct otlp {
 	struct push *push;
 	struct arena *arena; /* Reset after each request. */
-	struct source_label labels[EXPOSE_LABELS_MAX];
+	struct sample_label labels[EXPOSE_LABELS_MAX];
 	size_t n_labels;
 	struct buf key;
 	struct bucket buckets[PUSH_BUCKETS_MAX];
@@ -119,7 +119,7 @@ static void
 add_attribute(struct otlp *otlp, struct str message)
 {
 	struct proto in = proto_from(message);
-	struct source_label label = { STR(""), { NULL, 0 } };
+	struct sample_label label = { STR(""), { NULL, 0 } };
 	struct proto_field f;
 
 	add_to_key(otlp, message);
@@ -159,7 +159,7 @@ read_explicit(struct otlp *otlp, const struct point *point)
 		if (!add_bucket(otlp, proto_next_fixed64(&bounds, &bits) ?
 		    proto_as_double(bits) : INFINITY, (double)n))
 			return false;
-	return !counts.broken && !bounds.broken;
+	return !counts.malformed && !bounds.malformed;
 }
 
 /* Reads a Buckets message: 1 offset, 2 counts. */
@@ -215,7 +215,7 @@ read_exponential(struct otlp *otlp, const struct point *point)
 		    -(int)point->scale)), (double)n))
 			return false;
 	}
-	return !counts.broken;
+	return !counts.malformed;
 }
 
 /* -- Points -- */
@@ -277,25 +277,25 @@ read_point(struct otlp *otlp, const struct metric *metric, struct str message,
 	if (!metric->is_gauge && !metric->is_delta)
 		buf_add(&otlp->key, &point->at.since_ms,
 		    sizeof(point->at.since_ms));
-	return !in.broken;
+	return !in.malformed;
 }
 
 /* Ingests a histogram, and its count as NAME_count, like a scrape. */
 static void
 ingest_histogram(struct otlp *otlp, const struct metric *metric,
-    const struct point *point, struct expose_sample *s)
+    const struct point *point, struct exposition_sample *s)
 {
 	bool is_good;
 
 	otlp->n_buckets = 0;
 	is_good = metric->points == HISTOGRAMS ? read_explicit(otlp, point) :
 	    read_exponential(otlp, point);
-	push_read(otlp->push, otlp->n_buckets);
+	push_charge_buckets(otlp->push, otlp->n_buckets);
 	if (is_good)
-		push_times(otlp->push, s, otlp->buckets, otlp->n_buckets,
+		push_histogram(otlp->push, s, otlp->buckets, otlp->n_buckets,
 		    point->at);
 	else
-		push_bad(otlp->push);
+		push_reject_sample(otlp->push);
 	s->type = EXPOSE_HISTOGRAM;
 	s->sample.name = str_from_c(arena_printf(otlp->arena, STR_FMT "_count",
 	    STR_ARG(metric->name)));
@@ -308,26 +308,26 @@ static enum err
 ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
     struct diag *diag)
 {
-	struct expose_sample s = { .family = metric->name };
+	struct exposition_sample s = { .family = metric->name };
 	struct point point;
-	enum err e = push_more(otlp->push, diag);
+	enum err e = push_next_sample(otlp->push, diag);
 
 	if (e != OK)
 		return e;
 	if (!read_point(otlp, metric, message, &point))
 		return malformed(diag);
 	if (metric->is_unsupported || otlp->key.len > PUSH_KEY_MAX) {
-		push_bad(otlp->push);
+		push_reject_sample(otlp->push);
 		return OK;
 	}
-	s.sample = (struct source_sample){ metric->name, otlp->labels,
+	s.sample = (struct metric_sample){ metric->name, otlp->labels,
 		otlp->n_labels };
 	s.series = buf_str(&otlp->key);
 	s.value = point.value;
-	s.type = metric->points != NUMBERS ? EXPOSE_TIMES :
+	s.type = metric->points != NUMBERS ? EXPOSE_FULL_HISTOGRAM :
 	    metric->is_gauge ? EXPOSE_GAUGE : EXPOSE_COUNTER;
 	if (point.has_no_value)
-		push_end(otlp->push, s.series);
+		push_mark_stale(otlp->push, s.series);
 	else if (metric->points == NUMBERS)
 		push_number(otlp->push, &s, point.at);
 	else
@@ -353,7 +353,7 @@ ingest_points(struct otlp *otlp, struct metric *metric, struct str message,
 			metric->is_delta = f.n == TEMPORALITY_DELTA;
 		else if (f.tag == PROTO_NUMBER(3))
 			is_monotonic = f.n != 0;
-	if (in.broken)
+	if (in.malformed)
 		return malformed(diag);
 	if (metric->points == NUMBERS && !is_monotonic) {
 		metric->is_unsupported = metric->is_delta;
@@ -397,7 +397,7 @@ ingest_metric(struct otlp *otlp, struct str message, struct diag *diag)
 			points = f.bytes;
 			break;
 		}
-	if (in.broken)
+	if (in.malformed)
 		return malformed(diag);
 	buf_add_str(&otlp->key, metric.name);
 	buf_add_byte(&otlp->key, '\0');
@@ -421,7 +421,7 @@ ingest_scope(struct otlp *otlp, struct str message, struct diag *diag)
 		else if (f.tag == PROTO_BYTES(2))
 			e = ingest_metric(otlp, f.bytes, diag);
 	otlp->key.len = key_len;
-	return e == OK && in.broken ? malformed(diag) : e;
+	return e == OK && in.malformed ? malformed(diag) : e;
 }
 
 /* Reads the resource first, regardless of field order. */
@@ -443,7 +443,7 @@ ingest_resource(struct otlp *otlp, struct str message, struct diag *diag)
 			if (attribute.tag == PROTO_BYTES(1))
 				add_attribute(otlp, attribute.bytes);
 	}
-	if (in.broken)
+	if (in.malformed)
 		return malformed(diag);
 	in = proto_from(message);
 	while (e == OK && proto_next(&in, &f))
@@ -464,15 +464,15 @@ ingest_request(struct otlp *otlp, struct str message, struct diag *diag)
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
 			e = ingest_resource(otlp, f.bytes, diag);
-	return e == OK && in.broken ? malformed(diag) : e;
+	return e == OK && in.malformed ? malformed(diag) : e;
 }
 
 enum err
-otlp_take(struct otlp *otlp, const struct source_body *body, int64_t now_ms,
+otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
     struct diag *diag)
 {
 	struct buf plain = { 0 }, message = { 0 };
-	enum err e = unpack(body->bytes, body->encoding, &plain, diag);
+	enum err e = decompress_body(body->bytes, body->encoding, &plain, diag);
 
 	push_begin(otlp->push, now_ms);
 	if (e == OK && body->is_json)
@@ -489,11 +489,11 @@ otlp_take(struct otlp *otlp, const struct source_body *body, int64_t now_ms,
 /* Writes an ExportMetricsServiceResponse: 1 partial success (1 rejected points,
  * 2 message). */
 void
-otlp_answer(const struct otlp *otlp, bool is_json, struct buf *ret)
+otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret)
 {
 	static const char reason[] = "points were malformed or exceeded a series "
 	    "limit; see regent_agent_source_samples_total";
-	size_t n = push_refused(otlp->push), begun;
+	size_t n = push_rejected(otlp->push), begun;
 
 	if (is_json) {
 		buf_add_byte(ret, '{');
@@ -518,7 +518,7 @@ otlp_poll(struct otlp *otlp, int64_t now_ms)
 
 enum err
 otlp_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, struct otlp **ret, struct diag *diag)
+    const struct collector_sink *owner, struct otlp **ret, struct diag *diag)
 {
 	struct push *push = NULL;
 	enum err e = push_open(arena, config, owner, "otlp", &push, diag);

@@ -9,16 +9,16 @@ struct otlp;
 /* Creates a receiver with the rules in `config`. It borrows its arguments.
  * Returns ERR_INVAL or ERR_LIMIT for invalid configuration. */
 MUST_CHECK enum err otlp_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, struct otlp **ret, struct diag *diag);
+    const struct collector_sink *owner, struct otlp **ret, struct diag *diag);
 
 /* Frees the receiver, which may be NULL. */
 void otlp_close(struct otlp *otlp);
 /* Ingests an export request received at `now_ms`. After ERR_INVAL, ERR_SYNTAX
  * or ERR_LIMIT, the points before the error have been ingested. */
-MUST_CHECK enum err otlp_take(struct otlp *otlp, const struct source_body *body,
+MUST_CHECK enum err otlp_ingest(struct otlp *otlp, const struct push_body *body,
     int64_t now_ms, struct diag *diag);
 /* Appends the response to the last request. */
-void otlp_answer(const struct otlp *otlp, bool is_json, struct buf *ret);
+void otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret);
 /* Emits smoothed counts and expires idle series. Call it every second. */
 void otlp_poll(struct otlp *otlp, int64_t now_ms);
 

@@ -13,8 +13,8 @@ enum {
 	PROC_PATH_MAX = 1024,
 };
 
-static const struct group_seen unknown_usage = { -1, -1, -1, -1, -1, -1, -1, -1, -1,
-	-1 };
+static const struct resource_usage unknown_usage = { -1, -1, -1, -1, -1, -1, -1,
+	-1, -1, -1 };
 
 static enum err
 read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
@@ -95,9 +95,9 @@ read_cpu_max(const char *dir, struct buf *text)
 }
 
 enum err
-group_read_cgroup(const char *path, struct group_seen *ret, struct diag *diag)
+group_read_cgroup(const char *path, struct resource_usage *ret, struct diag *diag)
 {
-	struct group_seen usage = unknown_usage;
+	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
 	double us;
 	enum err e = read_text(path, "cpu.stat", &text, diag);
@@ -133,7 +133,7 @@ out:
 /* Parses /proc/PID/stat from the last ')', because the program name before it
  * may contain anything. */
 static enum err
-parse_stat(struct buf *text, struct group_seen *usage, struct diag *diag)
+parse_stat(struct buf *text, struct resource_usage *usage, struct diag *diag)
 {
 	const char *p = strrchr(buf_cstr(text), ')');
 	double ticks = (double)sysconf(_SC_CLK_TCK);
@@ -146,15 +146,15 @@ parse_stat(struct buf *text, struct group_seen *usage, struct diag *diag)
 		return err_set(diag, ERR_SYNTAX, "cannot parse /proc/PID/stat");
 	usage->cpu_s = ((double)user + (double)kernel) / ticks;
 	usage->memory = (double)pages * (double)sysconf(_SC_PAGESIZE);
-	usage->born = (double)start_time;
+	usage->start_time = (double)start_time;
 	return OK;
 }
 
 enum err
-group_read_process(const char *pid_file, struct group_seen *ret,
+group_read_process(const char *pid_file, struct resource_usage *ret,
     struct diag *diag)
 {
-	struct group_seen usage = unknown_usage;
+	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
 	char dir[32];
 	long pid;
@@ -185,9 +185,9 @@ out:
 /* -- Machine -- */
 
 enum err
-group_read_machine(struct group_seen *ret, struct diag *diag)
+group_read_machine(struct resource_usage *ret, struct diag *diag)
 {
-	struct group_seen usage = unknown_usage;
+	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
 	double load, free_kib;
 	enum err e = read_text("/proc", "loadavg", &text, diag);

@@ -23,12 +23,12 @@ struct series {
 	int64_t complete_ms; /* Last complete set of buckets; 0 if none. */
 	bool is_histogram;
 	size_t n_matches;
-	struct wish matches[];
+	struct rule_match matches[];
 };
 
 struct push {
-	struct source_rules rules;
-	const struct source_owner *owner;
+	struct mapping_rules rules;
+	const struct collector_sink *owner;
 	const char *source;
 	int64_t began_ms; /* Series that start later count from zero. */
 	int64_t now_ms; /* Arrival time of the current request. */
@@ -37,35 +37,35 @@ struct push {
 	bool is_rejected; /* The current sample was rejected. */
 	size_t key_bytes; /* Key bytes looked up in this request. */
 	size_t n_read; /* Counts toward PUSH_BUCKETS_READ_MAX. */
-	struct tally *smoother;
+	struct smoother *smoother;
 	struct map series;
 	size_t n_buckets; /* Over all series. */
 	struct buf to;
-	struct source_draft builder;
+	struct update_builder builder;
 };
 
 static void
-reject(struct push *push, enum source_fate outcome)
+reject(struct push *push, enum sample_outcome outcome)
 {
-	source_count(push->owner, push->source, outcome);
+	collector_count(push->owner, push->source, outcome);
 	push->n_rejected += !push->is_rejected;
 	push->is_rejected = true;
 }
 
 void
-push_bad(struct push *push)
+push_reject_sample(struct push *push)
 {
 	reject(push, SOURCE_BAD);
 }
 
 void
-push_read(struct push *push, size_t n_buckets)
+push_charge_buckets(struct push *push, size_t n_buckets)
 {
 	push->n_read += n_buckets;
 }
 
 size_t
-push_refused(const struct push *push)
+push_rejected(const struct push *push)
 {
 	return push->n_rejected;
 }
@@ -74,7 +74,7 @@ static void
 series_free(struct push *push, struct series *series)
 {
 	push->n_buckets -= series->buckets.n;
-	wishes_fini(series->matches, series->n_matches);
+	rule_matches_fini(series->matches, series->n_matches);
 	vec_fini(&series->buckets);
 	mem_free((void *)(uintptr_t)series->key.p);
 	mem_free(series);
@@ -90,24 +90,24 @@ series_find(struct push *push, struct str key)
 /* Finds or creates a series. Returns NULL if no rule matches, at the limit, or
  * if the series changed between number and histogram. */
 static struct series *
-get_series(struct push *push, const struct expose_sample *s)
+get_series(struct push *push, const struct exposition_sample *s)
 {
 	struct series *series = series_find(push, s->series);
-	bool is_histogram = s->type == EXPOSE_TIMES;
-	struct wish matches[WISHES_MAX];
+	bool is_histogram = s->type == EXPOSE_FULL_HISTOGRAM;
+	struct rule_match matches[RULE_MATCHES_MAX];
 	size_t n;
 
 	if (series != NULL && series->is_histogram != is_histogram) {
-		push_bad(push);
+		push_reject_sample(push);
 		return NULL;
 	}
 	if (series != NULL)
 		return series;
-	n = wishes_find(&push->rules, s, &push->to, matches);
+	n = rule_matches_find(&push->rules, s, &push->to, matches);
 	if (n == 0 || push->series.n == PUSH_SERIES_MAX) {
-		wishes_fini(matches, n);
+		rule_matches_fini(matches, n);
 		if (n == 0)
-			source_count(push->owner, push->source, SOURCE_UNUSED);
+			collector_count(push->owner, push->source, SOURCE_UNUSED);
 		else
 			reject(push, SOURCE_LIMIT);
 		return NULL;
@@ -139,7 +139,7 @@ is_late(struct push *push, int64_t time_ms)
 {
 	if (time_ms >= push->now_ms - PUSH_LATE_MS)
 		return false;
-	source_count(push->owner, push->source, SOURCE_LATE);
+	collector_count(push->owner, push->source, SOURCE_LATE);
 	return true;
 }
 
@@ -153,25 +153,26 @@ is_valid_count(double value)
 
 /* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
-apply_match(struct push *push, const struct series *series, struct wish *match,
-    const struct expose_sample *s, int64_t elapsed_ms, unsigned seconds)
+apply_match(struct push *push, const struct series *series,
+    struct rule_match *match, const struct exposition_sample *s,
+    int64_t elapsed_ms, unsigned seconds)
 {
 	double increase = s->value < series->last ? s->value :
 	    s->value - series->last;
-	bool counts = expose_is_growth(match->rule, s);
+	bool counts = rule_uses_increase(match->rule, s);
 
 	match->gauge = NAN;
 	if (counts && !is_valid_count(s->value)) {
-		push_bad(push);
+		push_reject_sample(push);
 	} else if (match->rule->kind == SOURCE_KIND_GAUGE) {
 		if (!counts)
 			match->gauge = s->value;
 		else if (elapsed_ms != 0)
 			match->gauge = increase * 1000 / (double)elapsed_ms;
-		source_count(push->owner, push->source, SOURCE_USED);
+		collector_count(push->owner, push->source, SOURCE_USED);
 	} else if (elapsed_ms != 0 &&
-	    source_draft_count(match->rule, increase, match->to, &push->builder)) {
-		tally_add(push->smoother, &push->builder.take, seconds);
+	    update_from_count(match->rule, increase, match->to, &push->builder)) {
+		smoother_add(push->smoother, &push->builder.update, seconds);
 	}
 }
 
@@ -215,7 +216,7 @@ record_timestamp(struct series *series, struct push_time at)
 }
 
 void
-push_number(struct push *push, const struct expose_sample *s,
+push_number(struct push *push, const struct exposition_sample *s,
     struct push_time at)
 {
 	struct series *series = get_series(push, s);
@@ -245,7 +246,7 @@ push_number(struct push *push, const struct expose_sample *s,
 
 /* Keeps the baseline, so that counters continue if the series returns. */
 void
-push_end(struct push *push, struct str key)
+push_mark_stale(struct push *push, struct str key)
 {
 	struct series *series = series_find(push, key);
 
@@ -299,14 +300,15 @@ histogram_end(struct push *push, struct series *series)
 
 	known = known && !is_late(push, series->time_ms);
 	for (i = 0; known && i < series->n_matches; i++) {
-		push_read(push, series->buckets.n);
-		if (buckets_draft(series->buckets.items, series->buckets.n,
+		push_charge_buckets(push, series->buckets.n);
+		if (buckets_to_update(series->buckets.items, series->buckets.n,
 		    &series->matches[i], &push->builder))
-			tally_add(push->smoother, &push->builder.take, seconds);
+			smoother_add(push->smoother, &push->builder.update,
+			    seconds);
 		else
-			push_bad(push);
+			push_reject_sample(push);
 	}
-	buckets_keep(series->buckets.items, series->buckets.n);
+	buckets_set_baseline(series->buckets.items, series->buckets.n);
 	series->complete_ms = series->time_ms;
 	series->received_ms = push->now_ms;
 }
@@ -321,7 +323,7 @@ baseline_up_to(const struct series *series, double le, size_t *i)
 }
 
 void
-push_times(struct push *push, const struct expose_sample *s,
+push_histogram(struct push *push, const struct exposition_sample *s,
     const struct bucket *buckets, size_t n, struct push_time at)
 {
 	struct series *series = get_series(push, s), old;
@@ -346,7 +348,7 @@ push_times(struct push *push, const struct expose_sample *s,
 }
 
 void
-push_bucket(struct push *push, const struct expose_sample *s, double le,
+push_bucket(struct push *push, const struct exposition_sample *s, double le,
     int64_t time_ms)
 {
 	struct series *series = get_series(push, s);
@@ -356,7 +358,7 @@ push_bucket(struct push *push, const struct expose_sample *s, double le,
 		return;
 	bucket = get_bucket(push, series, le);
 	if (bucket == NULL || !is_valid_count(s->value)) {
-		push_bad(push);
+		push_reject_sample(push);
 		return;
 	}
 	if (time_ms <= bucket->time_ms)
@@ -379,13 +381,13 @@ gauges_repeat(struct push *push, const struct series *series)
 	size_t i;
 
 	for (i = 0; i < series->n_matches; i++) {
-		const struct wish *match = &series->matches[i];
+		const struct rule_match *match = &series->matches[i];
 
 		if (match->rule->kind == SOURCE_KIND_GAUGE &&
-		    !isnan(match->gauge) && source_draft_gauge(match->rule,
+		    !isnan(match->gauge) && update_from_gauge(match->rule,
 		    match->gauge, match->to, &push->builder))
-			IGNORE_RESULT(!tally_put(push->smoother,
-			    &push->builder.take, 1));
+			IGNORE_RESULT(!smoother_put(push->smoother,
+			    &push->builder.update, 1));
 	}
 }
 
@@ -407,7 +409,7 @@ push_poll(struct push *push, int64_t now_ms)
 		IGNORE_RESULT(map_delete(&push->series, e->key));
 		series_free(push, series);
 	}
-	tally_poll(push->smoother);
+	smoother_poll(push->smoother);
 }
 
 /* -- Requests -- */
@@ -422,7 +424,7 @@ push_begin(struct push *push, int64_t now_ms)
 }
 
 enum err
-push_more(struct push *push, struct diag *diag)
+push_next_sample(struct push *push, struct diag *diag)
 {
 	push->is_rejected = false;
 	if (push->key_bytes > PUSH_KEYS_MAX)
@@ -440,26 +442,26 @@ WIRE_STRUCT(push_config, SOURCE_KEYS_PUSH)
 
 enum err
 push_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, const char *source, struct push **ret,
+    const struct collector_sink *owner, const char *source, struct push **ret,
     struct diag *diag)
 {
 	static const struct wire_spec fields[] = { SOURCE_KEYS_PUSH(WIRE_SPEC) };
 	struct push_config parsed;
-	struct source_rules rules = { 0 };
+	struct mapping_rules rules = { 0 };
 	struct push *push;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), source,
 	    diag);
 
 	push_config_read(config, &parsed);
 	if (e == OK)
-		e = source_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
+		e = mapping_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
 	if (e != OK)
 		return e;
 	push = mem_zalloc(sizeof(*push));
 	push->rules = rules;
 	push->owner = owner;
 	push->source = source;
-	push->smoother = tally_new(owner, source);
+	push->smoother = smoother_new(owner, source);
 	*ret = push;
 	return OK;
 }
@@ -475,7 +477,7 @@ push_close(struct push *push)
 	while ((e = map_next(&push->series, &i)) != NULL)
 		series_free(push, e->data);
 	map_fini(&push->series);
-	tally_free(push->smoother);
+	smoother_free(push->smoother);
 	buf_fini(&push->to);
 	mem_free(push);
 }

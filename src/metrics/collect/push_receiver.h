@@ -32,7 +32,7 @@ struct push;
  * and metrics. Borrows all arguments. Returns ERR_INVAL or ERR_LIMIT for
  * invalid configuration. */
 MUST_CHECK enum err push_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, const char *source, struct push **ret,
+    const struct collector_sink *owner, const char *source, struct push **ret,
     struct diag *diag);
 
 /* Frees the receiver, which may be NULL. */
@@ -41,13 +41,13 @@ void push_close(struct push *push);
 /* Starts a request received at `now_ms`. */
 void push_begin(struct push *push, int64_t now_ms);
 /* Starts the next sample. Returns ERR_LIMIT if the request has exceeded a budget. */
-MUST_CHECK enum err push_more(struct push *push, struct diag *diag);
+MUST_CHECK enum err push_next_sample(struct push *push, struct diag *diag);
 /* Charges `n_buckets` to the request's budget. */
-void push_read(struct push *push, size_t n_buckets);
+void push_charge_buckets(struct push *push, size_t n_buckets);
 /* Counts the current sample as malformed. */
-void push_bad(struct push *push);
+void push_reject_sample(struct push *push);
 /* Returns the number of samples in this request that were malformed or over a limit. */
-size_t push_refused(const struct push *push);
+size_t push_rejected(const struct push *push);
 
 struct push_time {
 	int64_t ms; /* The sample's timestamp. */
@@ -58,17 +58,17 @@ struct push_time {
 /* Ingests a counter or gauge sample. `s->series` is any unique key of at most
  * PUSH_KEY_MAX bytes. A series that started after this receiver counts from
  * zero; otherwise its first sample is the baseline. */
-void push_number(struct push *push, const struct expose_sample *s,
+void push_number(struct push *push, const struct exposition_sample *s,
     struct push_time at);
 /* Ingests a complete histogram, with `le` and `now` set and bounds ascending.
  * The bounds may differ from the previous sample's. */
-void push_times(struct push *push, const struct expose_sample *s,
+void push_histogram(struct push *push, const struct exposition_sample *s,
     const struct bucket *buckets, size_t n, struct push_time at);
 /* Ingests one cumulative bucket of a histogram. The sample has the histogram's
  * name and no "le" label. */
-void push_bucket(struct push *push, const struct expose_sample *s, double le,
+void push_bucket(struct push *push, const struct exposition_sample *s, double le,
     int64_t time_ms);
 /* Marks a series as stale, which stops repeating its gauges. */
-void push_end(struct push *push, struct str series);
+void push_mark_stale(struct push *push, struct str series);
 /* Emits smoothed counts and gauges, and expires idle series. Call it every second. */
 void push_poll(struct push *push, int64_t now_ms);

@@ -5,11 +5,11 @@
 enum { STREAMS_MAX = 1000 }; /* Targets and circuits per collector. */
 
 static const size_t counters[] = {
-	offsetof(struct signal_sums, requests),
-	offsetof(struct signal_sums, errors),
-	offsetof(struct signal_sums, slow),
-	offsetof(struct signal_sums, rejected),
-	offsetof(struct signal_sums, health),
+	offsetof(struct metric_sums, requests),
+	offsetof(struct metric_sums, errors),
+	offsetof(struct metric_sums, slow),
+	offsetof(struct metric_sums, rejected),
+	offsetof(struct metric_sums, health),
 };
 
 struct stream { /* Pending data for one target or circuit. */
@@ -18,33 +18,33 @@ struct stream { /* Pending data for one target or circuit. */
 	struct buf endpoint; /* Endpoint ID, cached for `generation`. */
 	unsigned generation;
 	unsigned left; /* Remaining seconds. */
-	struct signal_sums sums; /* Counts and gauges not yet emitted. */
+	struct metric_sums sums; /* Counts and gauges not yet emitted. */
 	bool has_replicas, has_ready;
 	uint64_t replicas, ready;
 	/* Custom gauges of the latest scrape. The names are borrowed from the rules. */
-	struct signal_gauge gauges[SIGNAL_GAUGES_MAX];
+	struct metric_gauge gauges[METRIC_GAUGES_MAX];
 	size_t n_gauges;
 	unsigned gauges_left; /* Seconds until the gauges expire. */
 	bool emitted;
 };
 
-struct tally {
-	const struct source_owner *owner;
+struct smoother {
+	const struct collector_sink *owner;
 	const char *source;
-	const struct source_place *endpoint;
+	const struct scrape_endpoint *endpoint;
 	unsigned generation; /* Incremented when the endpoint changes. */
 	struct map streams;
 	struct buf id;
 };
 
 static uint64_t *
-counter_at(struct signal_sums *sums, size_t i)
+counter_at(struct metric_sums *sums, size_t i)
 {
 	return (uint64_t *)(void *)((char *)sums + counters[i]);
 }
 
 static struct stream *
-get_stream(struct tally *smoother, const struct source_take *update)
+get_stream(struct smoother *smoother, const struct metric_update *update)
 {
 	struct stream *stream;
 
@@ -70,11 +70,11 @@ stream_object(const struct stream *stream)
 
 /* Returns the stream's endpoint ID, recomputing it if the endpoint changed. */
 static struct str
-stream_endpoint(const struct tally *smoother, struct stream *stream)
+stream_endpoint(const struct smoother *smoother, struct stream *stream)
 {
 	if (smoother->endpoint != NULL &&
 	    stream->generation != smoother->generation) {
-		source_endpoint(smoother->endpoint, stream_object(stream),
+		scrape_endpoint_id(smoother->endpoint, stream_object(stream),
 		    str_from(stream->id + 2, stream->id_len - 2),
 		    &stream->endpoint);
 		stream->generation = smoother->generation;
@@ -90,7 +90,7 @@ gauge_sum(double so_far, double part)
 }
 
 static void
-gauges_add(struct stream *stream, const struct source_take *update,
+gauges_add(struct stream *stream, const struct metric_update *update,
     unsigned seconds)
 {
 	if (update->n_gauges == 0)
@@ -106,22 +106,22 @@ gauges_add(struct stream *stream, const struct source_take *update,
 			if (str_eq(stream->gauges[k].name,
 			    update->gauges[i].name))
 				break;
-		if (k == SIGNAL_GAUGES_MAX)
+		if (k == METRIC_GAUGES_MAX)
 			continue;
 		if (k == stream->n_gauges)
 			stream->gauges[stream->n_gauges++] =
-			    (struct signal_gauge){ update->gauges[i].name, 0 };
+			    (struct metric_gauge){ update->gauges[i].name, 0 };
 		stream->gauges[k].value = gauge_sum(stream->gauges[k].value,
 		    update->gauges[i].value);
 	}
 }
 
 bool
-tally_put(struct tally *smoother, const struct source_take *update,
+smoother_put(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds)
 {
 	struct stream *stream = get_stream(smoother, update);
-	struct signal_sums sums = update->sums;
+	struct metric_sums sums = update->sums;
 	size_t i;
 
 	seconds = MAX(seconds, 1);
@@ -140,30 +140,30 @@ tally_put(struct tally *smoother, const struct source_take *update,
 	stream->ready += update->ready;
 	gauges_add(stream, update, seconds);
 	if (update->n_latency + update->neutral != 0) {
-		struct source_take now = *update;
+		struct metric_update now = *update;
 
-		now.sums = (struct signal_sums){ 0 };
+		now.sums = (struct metric_sums){ 0 };
 		now.has_replicas = now.has_ready = false;
 		now.n_gauges = 0;
 		now.endpoint = stream_endpoint(smoother, stream);
-		IGNORE_RESULT(!smoother->owner->take(smoother->owner->arg, &now));
+		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &now));
 	}
 	return true;
 }
 
 void
-tally_add(struct tally *smoother, const struct source_take *update,
+smoother_add(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds)
 {
-	source_count(smoother->owner, smoother->source,
-	    tally_put(smoother, update, seconds) ? SOURCE_USED : SOURCE_LIMIT);
+	collector_count(smoother->owner, smoother->source,
+	    smoother_put(smoother, update, seconds) ? SOURCE_USED : SOURCE_LIMIT);
 }
 
 /* Takes this second's share. All counters get the same fraction, so errors
  * never come to exceed requests. CPU, memory and replicas are emitted once,
  * custom gauges every second. */
 static void
-stream_share(struct stream *stream, struct source_take *update)
+stream_share(struct stream *stream, struct metric_update *update)
 {
 	size_t i;
 
@@ -202,14 +202,14 @@ stream_free(struct stream *stream)
 }
 
 void
-tally_poll(struct tally *smoother)
+smoother_poll(struct smoother *smoother)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&smoother->streams, &i)) != NULL) {
 		struct stream *stream = e->data;
-		struct source_take update = {
+		struct metric_update update = {
 			.object = stream_object(stream),
 			.name = str_from(stream->id + 2, stream->id_len - 2),
 			.endpoint = stream_endpoint(smoother, stream),
@@ -217,8 +217,8 @@ tally_poll(struct tally *smoother)
 
 		if (stream->left != 0) {
 			stream_share(stream, &update);
-			if (!smoother->owner->take(smoother->owner->arg, &update))
-				source_count(smoother->owner, smoother->source,
+			if (!smoother->owner->update(smoother->owner->arg, &update))
+				collector_count(smoother->owner, smoother->source,
 				    SOURCE_UNKNOWN);
 			continue;
 		}
@@ -228,16 +228,17 @@ tally_poll(struct tally *smoother)
 }
 
 void
-tally_from(struct tally *smoother, const struct source_place *endpoint)
+smoother_set_endpoint(struct smoother *smoother,
+    const struct scrape_endpoint *endpoint)
 {
 	smoother->endpoint = endpoint;
 	smoother->generation++;
 }
 
-struct tally *
-tally_new(const struct source_owner *owner, const char *source)
+struct smoother *
+smoother_new(const struct collector_sink *owner, const char *source)
 {
-	struct tally *smoother = mem_zalloc(sizeof(*smoother));
+	struct smoother *smoother = mem_zalloc(sizeof(*smoother));
 
 	smoother->owner = owner;
 	smoother->source = source;
@@ -245,7 +246,7 @@ tally_new(const struct source_owner *owner, const char *source)
 }
 
 void
-tally_free(struct tally *smoother)
+smoother_free(struct smoother *smoother)
 {
 	struct map_entry *e;
 	size_t i = 0;

@@ -20,24 +20,24 @@
 
 struct remote {
 	struct push *push;
-	struct source_label labels[EXPOSE_LABELS_MAX];
+	struct sample_label labels[EXPOSE_LABELS_MAX];
 	struct buf key;
 };
 
 /* The series being decoded. */
 struct remote_series {
-	struct expose_sample s;
+	struct exposition_sample s;
 	bool is_bucket;
 	double le;
 };
 
 /* -- Labels -- */
 
-static struct source_label
+static struct sample_label
 read_label(struct str message, bool *ret_broken)
 {
 	struct proto in = proto_from(message);
-	struct source_label label = { STR(""), STR("") };
+	struct sample_label label = { STR(""), STR("") };
 	struct proto_field f;
 
 	while (proto_next(&in, &f))
@@ -45,7 +45,7 @@ read_label(struct str message, bool *ret_broken)
 			label.name = f.bytes;
 		else if (f.tag == PROTO_BYTES(2))
 			label.value = f.bytes;
-	*ret_broken |= in.broken;
+	*ret_broken |= in.malformed;
 	return label;
 }
 
@@ -56,7 +56,7 @@ read_labels(struct remote *remote, struct str message,
     struct remote_series *ret)
 {
 	struct proto in = proto_from(message);
-	struct source_sample *sample = &ret->s.sample;
+	struct metric_sample *sample = &ret->s.sample;
 	struct proto_field f;
 	struct str le = { NULL, 0 }, le_bytes = { NULL, 0 };
 	bool broken = false, too_many = false;
@@ -65,7 +65,7 @@ read_labels(struct remote *remote, struct str message,
 	    0 } };
 	buf_clear(&remote->key);
 	while (proto_next(&in, &f)) {
-		struct source_label label;
+		struct sample_label label;
 
 		if (f.tag != PROTO_BYTES(1))
 			continue;
@@ -85,9 +85,9 @@ read_labels(struct remote *remote, struct str message,
 	}
 	ret->s.family = sample->name;
 	if (str_ends_with(sample->name, STR("_bucket")) &&
-	    expose_number(le, &ret->le) && !isnan(ret->le)) {
+	    exposition_parse_number(le, &ret->le) && !isnan(ret->le)) {
 		sample->name.len -= strlen("_bucket");
-		ret->s.type = EXPOSE_TIMES;
+		ret->s.type = EXPOSE_FULL_HISTOGRAM;
 		ret->is_bucket = true;
 	} else {
 		buf_add_str(&remote->key, le_bytes);
@@ -95,7 +95,7 @@ read_labels(struct remote *remote, struct str message,
 			ret->s.type = EXPOSE_COUNTER;
 	}
 	ret->s.series = buf_str(&remote->key);
-	return !in.broken && !broken && !too_many && sample->name.len != 0 &&
+	return !in.malformed && !broken && !too_many && sample->name.len != 0 &&
 	    ret->s.series.len <= PUSH_KEY_MAX;
 }
 
@@ -115,11 +115,11 @@ ingest_sample(struct remote *remote, struct remote_series *series,
 			bits = f.n;
 		else if (f.tag == PROTO_NUMBER(2))
 			time_ms = (int64_t)f.n;
-	if (in.broken)
+	if (in.malformed)
 		return false;
 	series->s.value = proto_as_double(bits);
 	if (bits == STALE)
-		push_end(remote->push, series->s.series);
+		push_mark_stale(remote->push, series->s.series);
 	else if (series->is_bucket)
 		push_bucket(remote->push, &series->s, series->le, time_ms);
 	else
@@ -137,13 +137,13 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 	enum err e = OK;
 
 	if (!read_labels(remote, message, &series)) {
-		push_bad(remote->push);
+		push_reject_sample(remote->push);
 		return OK;
 	}
 	while (e == OK && proto_next(&in, &f)) {
 		if (f.tag != PROTO_BYTES(2))
 			continue;
-		e = push_more(remote->push, diag);
+		e = push_next_sample(remote->push, diag);
 		if (e == OK && !ingest_sample(remote, &series, f.bytes))
 			e = err_set(diag, ERR_SYNTAX, "malformed sample");
 	}
@@ -151,34 +151,34 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 }
 
 enum err
-remote_take(struct remote *remote, struct str body, int64_t now_ms,
+remote_write_ingest(struct remote *remote, struct str body, int64_t now_ms,
     struct diag *diag)
 {
 	struct buf plain = { 0 };
 	struct proto_field f;
 	struct proto in;
-	enum err e = unpack(body, "snappy", &plain, diag);
+	enum err e = decompress_body(body, "snappy", &plain, diag);
 
 	push_begin(remote->push, now_ms);
 	in = proto_from(buf_str(&plain));
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
 			e = ingest_series(remote, f.bytes, diag);
-	if (e == OK && in.broken)
+	if (e == OK && in.malformed)
 		e = err_set(diag, ERR_SYNTAX, "body is not a valid WriteRequest");
 	buf_fini(&plain);
 	return e;
 }
 
 void
-remote_poll(struct remote *remote, int64_t now_ms)
+remote_write_poll(struct remote *remote, int64_t now_ms)
 {
 	push_poll(remote->push, now_ms);
 }
 
 enum err
-remote_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, struct remote **ret, struct diag *diag)
+remote_write_open(struct arena *arena, struct value config,
+    const struct collector_sink *owner, struct remote **ret, struct diag *diag)
 {
 	struct push *push = NULL;
 	enum err e = push_open(arena, config, owner, "remote_write", &push,
@@ -192,7 +192,7 @@ remote_open(struct arena *arena, struct value config,
 }
 
 void
-remote_close(struct remote *remote)
+remote_write_close(struct remote *remote)
 {
 	if (remote == NULL)
 		return;

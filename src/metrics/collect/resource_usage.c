@@ -38,18 +38,18 @@ struct group {
 	unsigned interval_s, wait_s;
 	int up; /* 1, 0, or -1 before the first poll. */
 	bool known; /* `last` is valid. */
-	struct group_seen last;
+	struct resource_usage last;
 	int64_t last_ns;
 };
 
 struct groups {
-	const struct source_owner *owner;
+	const struct collector_sink *owner;
 	struct group *items;
 	size_t n;
 };
 
 static enum err
-group_read(const struct group *group, struct group_seen *ret, struct diag *diag)
+group_read(const struct group *group, struct resource_usage *ret, struct diag *diag)
 {
 	switch (group->kind) {
 	case GROUP_CGROUP:
@@ -71,7 +71,7 @@ increase(const struct group *group, double now, double last)
 }
 
 static double
-throttled_share(const struct group *group, const struct group_seen *usage)
+throttled_share(const struct group *group, const struct resource_usage *usage)
 {
 	double periods = increase(group, usage->periods, group->last.periods);
 	double throttled = increase(group, usage->throttled, group->last.throttled);
@@ -82,7 +82,7 @@ throttled_share(const struct group *group, const struct group_seen *usage)
 }
 
 static double
-cpu_share(const struct group *group, const struct group_seen *usage,
+cpu_share(const struct group *group, const struct resource_usage *usage,
     double seconds)
 {
 	double cpus = group->cpus > 0 ? group->cpus : usage->cpus;
@@ -105,7 +105,7 @@ cpu_share(const struct group *group, const struct group_seen *usage,
 }
 
 static double
-memory_share(const struct group *group, const struct group_seen *usage)
+memory_share(const struct group *group, const struct resource_usage *usage)
 {
 	double limit = group->memory_max > 0 ? group->memory_max :
 	    usage->memory_max;
@@ -122,25 +122,25 @@ report_metric(const struct groups *groups, const struct group *group,
     const char *name, double share)
 {
 	if (share >= 0)
-		groups->owner->fact(groups->owner->arg, group->path, name,
+		groups->owner->set_metric(groups->owner->arg, group->path, name,
 		    share);
 }
 
 static void
 group_emit(const struct groups *groups, struct group *group,
-    const struct group_seen *usage)
+    const struct resource_usage *usage)
 {
-	struct source_take update = { .name = group->target };
+	struct metric_update update = { .name = group->target };
 	double seconds = (double)(clock_mono_ns() - group->last_ns) /
 	    (double)NS_PER_S;
 	double cpu = cpu_share(group, usage, seconds);
 	double memory = memory_share(group, usage);
 
-	if (cpu >= 0 && cpu <= SIGNAL_GAUGE_MAX) {
+	if (cpu >= 0 && cpu <= METRIC_GAUGE_MAX) {
 		update.sums.cpu_sum = cpu;
 		update.sums.cpu_n = 1;
 	}
-	if (memory >= 0 && memory <= SIGNAL_GAUGE_MAX) {
+	if (memory >= 0 && memory <= METRIC_GAUGE_MAX) {
 		update.sums.memory_sum = memory;
 		update.sums.memory_n = 1;
 	}
@@ -148,13 +148,13 @@ group_emit(const struct groups *groups, struct group *group,
 	report_metric(groups, group, "cpu_pressure", usage->cpu_pressure);
 	report_metric(groups, group, "memory_pressure", usage->memory_pressure);
 	if (update.sums.cpu_n + update.sums.memory_n != 0)
-		source_give(groups->owner, group->path, &update);
+		collector_emit(groups->owner, group->path, &update);
 }
 
 static void
 group_poll(const struct groups *groups, struct group *group)
 {
-	struct group_seen usage;
+	struct resource_usage usage;
 	struct diag diag = { 0 };
 	bool up = group_read(group, &usage, &diag) == OK;
 	char text[DIAG_TEXT_MAX];
@@ -168,8 +168,8 @@ group_poll(const struct groups *groups, struct group *group)
 		    group->path);
 	}
 	group->up = up;
-	groups->owner->fact(groups->owner->arg, group->path, "up", up);
-	if (!up || usage.born != group->last.born)
+	groups->owner->set_metric(groups->owner->arg, group->path, "up", up);
+	if (!up || usage.start_time != group->last.start_time)
 		group->known = false;
 	if (!up)
 		return;
@@ -231,7 +231,7 @@ parse_limits(const struct group_config *parsed, struct group *group,
 			return err_set(diag, ERR_INVAL,
 			    "\"cpus\" is not a positive number");
 	}
-	e = source_get_number(parsed->memory_bytes, "memory_bytes", 0, 1,
+	e = collector_config_number(parsed->memory_bytes, "memory_bytes", 0, 1,
 	    UINT64_C(1) << 60, &bytes, diag);
 	if (e == OK)
 		e = source_get_interval(parsed->interval_s,
@@ -289,9 +289,9 @@ groups_add(struct groups *groups, struct arena *arena, struct value config,
 
 	if (list.tag != VALUE_ARRAY)
 		return OK;
-	if (list.len > SOURCE_GROUPS_MAX)
+	if (list.len > COLLECTOR_GROUPS_MAX)
 		return err_set(diag, ERR_LIMIT, "%s: more than %d", kinds[kind],
-		    SOURCE_GROUPS_MAX);
+		    COLLECTOR_GROUPS_MAX);
 	for (i = 0; i < list.len; i++) {
 		struct group *group = &groups->items[groups->n++];
 
@@ -306,14 +306,14 @@ groups_add(struct groups *groups, struct arena *arena, struct value config,
 
 enum err
 groups_open(struct arena *arena, struct value config,
-    const struct source_owner *owner, struct groups **ret, struct diag *diag)
+    const struct collector_sink *owner, struct groups **ret, struct diag *diag)
 {
 	struct groups *groups = mem_zalloc(sizeof(*groups));
 	size_t kind;
 	enum err e = OK;
 
 	groups->owner = owner;
-	groups->items = mem_calloc(ARRAY_LEN(kinds) * SOURCE_GROUPS_MAX,
+	groups->items = mem_calloc(ARRAY_LEN(kinds) * COLLECTOR_GROUPS_MAX,
 	    sizeof(*groups->items));
 	for (kind = 0; e == OK && kind < ARRAY_LEN(kinds); kind++)
 		e = groups_add(groups, arena, config, (enum group_kind)kind,

@@ -37,17 +37,17 @@ struct histogram {
 	uint64_t round;
 	struct bucket *buckets; /* SCRAPE_BUCKETS_MAX entries. */
 	size_t n, n_last; /* n_last is 0 without a baseline. */
-	struct wish matches[WISHES_MAX];
+	struct rule_match matches[RULE_MATCHES_MAX];
 	size_t n_matches;
 };
 
 struct scrape {
 	struct scrapes *scrapes;
-	struct source_place endpoint;
+	struct scrape_endpoint endpoint;
 	unsigned interval_s, timeout_ms, wait_s; /* wait_s counts down to the next scrape. */
 	size_t bytes_max;
 	double id_started; /* The start time in the current endpoint ID. */
-	struct tally *smoother;
+	struct smoother *smoother;
 	struct http_call *call; /* The running request, or NULL. */
 	struct map counters, histograms;
 	uint64_t round;
@@ -56,11 +56,11 @@ struct scrape {
 	unsigned spread_s; /* Seconds over which counts are spread. */
 	int up; /* 1, 0, or -1 before the first scrape. */
 	struct buf key, to;
-	struct source_draft builder;
+	struct update_builder builder;
 };
 
 struct scrapes {
-	const struct source_owner *owner;
+	const struct collector_sink *owner;
 	struct http_client *client;
 	struct scrape *items;
 	size_t n;
@@ -78,7 +78,7 @@ counter_free(struct counter *counter)
 static void
 histogram_free(struct histogram *h)
 {
-	wishes_fini(h->matches, h->n_matches);
+	rule_matches_fini(h->matches, h->n_matches);
 	mem_free(h->key);
 	mem_free(h->buckets);
 	mem_free(h);
@@ -114,19 +114,20 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
-	source_count(scrape->scrapes->owner, scrape->endpoint.url, SOURCE_LIMIT);
+	collector_count(scrape->scrapes->owner, scrape->endpoint.url, SOURCE_LIMIT);
 	return true;
 }
 
 static void
-scrape_count(struct scrape *scrape, enum source_fate outcome)
+scrape_count(struct scrape *scrape, enum sample_outcome outcome)
 {
-	source_count(scrape->scrapes->owner, scrape->endpoint.url, outcome);
+	collector_count(scrape->scrapes->owner, scrape->endpoint.url, outcome);
 }
 
 /* Computes a counter's increase. Returns false if there is no baseline. */
 static bool
-counter_increase(struct scrape *scrape, const struct expose_sample *s, double *ret)
+counter_increase(struct scrape *scrape, const struct exposition_sample *s,
+    double *ret)
 {
 	struct counter *counter = map_get(&scrape->counters, s->series);
 	bool known = counter != NULL;
@@ -154,7 +155,7 @@ counter_increase(struct scrape *scrape, const struct expose_sample *s, double *r
 /* Copies the labels except "le", whose value goes to `*ret_le`. Returns false
  * if there is no valid "le". */
 static bool
-without_le(const struct expose_sample *s, struct source_label labels[],
+without_le(const struct exposition_sample *s, struct sample_label labels[],
     size_t *ret_n, double *ret_le)
 {
 	bool found = false;
@@ -164,7 +165,7 @@ without_le(const struct expose_sample *s, struct source_label labels[],
 		if (!str_eq_c(s->sample.labels[i].name, "le"))
 			labels[n++] = s->sample.labels[i];
 		else
-			found = expose_number(s->sample.labels[i].value,
+			found = exposition_parse_number(s->sample.labels[i].value,
 			    ret_le) && !isnan(*ret_le);
 	}
 	*ret_n = n;
@@ -174,7 +175,7 @@ without_le(const struct expose_sample *s, struct source_label labels[],
 /* Finds or creates a bucket's histogram. Returns NULL if no rule matches or at
  * the limit. */
 static struct histogram *
-get_histogram(struct scrape *scrape, const struct source_sample *sample)
+get_histogram(struct scrape *scrape, const struct metric_sample *sample)
 {
 	struct histogram *h;
 	struct str key;
@@ -193,8 +194,10 @@ get_histogram(struct scrape *scrape, const struct source_sample *sample)
 	if (h != NULL)
 		return h;
 	h = mem_zalloc(sizeof(*h));
-	h->n_matches = wishes_find(&scrape->endpoint.rules, &(struct expose_sample){
-	    .sample = *sample, .type = EXPOSE_TIMES }, &scrape->to, h->matches);
+	h->n_matches = rule_matches_find(&scrape->endpoint.rules,
+	    &(struct exposition_sample){
+		.sample = *sample, .type = EXPOSE_FULL_HISTOGRAM },
+	    &scrape->to, h->matches);
 	if (h->n_matches == 0 || scrape_is_full(scrape)) {
 		histogram_free(h);
 		return NULL;
@@ -208,10 +211,10 @@ get_histogram(struct scrape *scrape, const struct source_sample *sample)
 /* Adds a bucket to its histogram. Returns false if the sample is not a bucket
  * of a matched histogram. */
 static bool
-histogram_add(struct scrape *scrape, const struct expose_sample *s)
+histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 {
-	struct source_label labels[EXPOSE_LABELS_MAX];
-	struct source_sample sample = { s->sample.name, labels, 0 };
+	struct sample_label labels[EXPOSE_LABELS_MAX];
+	struct metric_sample sample = { s->sample.name, labels, 0 };
 	struct histogram *h;
 	double le = 0;
 
@@ -245,36 +248,36 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	size_t i;
 
 	for (i = 0; known && i < h->n_matches; i++) {
-		if (buckets_draft(h->buckets, h->n, &h->matches[i],
+		if (buckets_to_update(h->buckets, h->n, &h->matches[i],
 		    &scrape->builder))
-			tally_add(scrape->smoother, &scrape->builder.take,
+			smoother_add(scrape->smoother, &scrape->builder.update,
 			    scrape->spread_s);
 		else
 			scrape_count(scrape, SOURCE_BAD);
 	}
-	buckets_keep(h->buckets, h->n);
+	buckets_set_baseline(h->buckets, h->n);
 	h->n_last = h->n;
 }
 
 /* -- Responses -- */
 
 static bool
-build_update(struct scrape *scrape, struct source_rule *rule,
-    const struct expose_sample *s, bool has_increase, double increase)
+build_update(struct scrape *scrape, struct mapping_rule *rule,
+    const struct exposition_sample *s, bool has_increase, double increase)
 {
 	struct str to = buf_str(&scrape->to);
 
 	if (rule->kind == SOURCE_KIND_COUNT)
 		return has_increase &&
-		    source_draft_count(rule, increase, to, &scrape->builder);
-	if (!expose_is_growth(rule, s))
-		return source_draft_gauge(rule, s->value, to, &scrape->builder);
-	return has_increase && source_draft_gauge(rule,
+		    update_from_count(rule, increase, to, &scrape->builder);
+	if (!rule_uses_increase(rule, s))
+		return update_from_gauge(rule, s->value, to, &scrape->builder);
+	return has_increase && update_from_gauge(rule,
 	    increase / scrape->elapsed_s, to, &scrape->builder);
 }
 
 static void
-ingest_sample(struct scrape *scrape, const struct expose_sample *s)
+ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 {
 	bool matched = histogram_add(scrape, s);
 	bool computed = false, known = false;
@@ -285,18 +288,18 @@ ingest_sample(struct scrape *scrape, const struct expose_sample *s)
 	    s->sample.n_labels == 0 && isfinite(s->value))
 		scrape->endpoint.started = s->value;
 	for (i = 0; i < scrape->endpoint.rules.n; i++) {
-		struct source_rule *rule = &scrape->endpoint.rules.items[i];
+		struct mapping_rule *rule = &scrape->endpoint.rules.items[i];
 
-		if (!expose_suits(rule, s) ||
-		    !source_rule_wants(rule, &s->sample, &scrape->to))
+		if (!rule_accepts_type(rule, s) ||
+		    !mapping_rule_matches(rule, &s->sample, &scrape->to))
 			continue;
 		matched = true;
-		if (!computed && expose_is_growth(rule, s)) {
+		if (!computed && rule_uses_increase(rule, s)) {
 			known = counter_increase(scrape, s, &increase);
 			computed = true;
 		}
 		if (build_update(scrape, rule, s, known, increase))
-			tally_add(scrape->smoother, &scrape->builder.take,
+			smoother_add(scrape->smoother, &scrape->builder.update,
 			    scrape->spread_s);
 	}
 	if (!matched)
@@ -307,19 +310,19 @@ static void
 scrape_update_id(struct scrape *scrape)
 {
 	scrape->id_started = scrape->endpoint.started;
-	tally_from(scrape->smoother, &scrape->endpoint);
+	smoother_set_endpoint(scrape->smoother, &scrape->endpoint);
 }
 
 static void
 ingest_text(struct scrape *scrape, struct str text)
 {
-	struct expose *parser = expose_new(text);
-	struct expose_sample sample;
-	enum expose_step step;
+	struct exposition_parser *parser = exposition_new(text);
+	struct exposition_sample sample;
+	enum exposition_step step;
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while ((step = expose_next(parser, &sample)) != EXPOSE_END) {
+	while ((step = exposition_next(parser, &sample)) != EXPOSE_END) {
 		if (n++ == SCRAPE_SAMPLES_MAX) {
 			scrape_count(scrape, SOURCE_LIMIT);
 			break;
@@ -329,7 +332,7 @@ ingest_text(struct scrape *scrape, struct str text)
 		else
 			scrape_count(scrape, SOURCE_BAD);
 	}
-	expose_free(parser);
+	exposition_free(parser);
 	if (scrape->endpoint.started != scrape->id_started)
 		scrape_update_id(scrape);
 	while ((e = map_next(&scrape->histograms, &i)) != NULL) {
@@ -345,7 +348,7 @@ ingest_text(struct scrape *scrape, struct str text)
 static void
 scrape_up(struct scrape *scrape, bool up, const char *error)
 {
-	const struct source_owner *owner = scrape->scrapes->owner;
+	const struct collector_sink *owner = scrape->scrapes->owner;
 
 	if (scrape->up != up && !up)
 		log_warn("scrape failed: address=%s error=%s",
@@ -353,7 +356,7 @@ scrape_up(struct scrape *scrape, bool up, const char *error)
 	else if (scrape->up != up && scrape->up != -1)
 		log_info("scrape recovered: address=%s", scrape->endpoint.url);
 	scrape->up = up;
-	owner->fact(owner->arg, scrape->endpoint.url, "up", up);
+	owner->set_metric(owner->arg, scrape->endpoint.url, "up", up);
 }
 
 /* Updates the timing after a successful scrape. Counts that accumulated during
@@ -398,7 +401,7 @@ scrape_done(void *owner, const struct http_reply *reply)
 		scrape_up(scrape, false, text);
 		return;
 	}
-	if (open && !expose_is_whole(reply->body)) {
+	if (open && !exposition_is_complete(reply->body)) {
 		scrape_up(scrape, false, "the response is truncated");
 		return;
 	}
@@ -415,7 +418,7 @@ scrape_start(struct scrape *scrape)
 		"text/plain;version=0.0.4;q=0.5,*/*;q=0.1",
 		NULL,
 	};
-	const struct http_ask request = { .url = scrape->endpoint.url,
+	const struct http_call_options request = { .url = scrape->endpoint.url,
 		.headers = headers,
 		.reply_max = scrape->bytes_max,
 		.timeout_ms = scrape->timeout_ms,
@@ -436,7 +439,7 @@ scrapes_poll(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		tally_poll(scrape->smoother);
+		smoother_poll(scrape->smoother);
 		if (scrape->wait_s != 0 && --scrape->wait_s != 0)
 			continue;
 		scrape->wait_s = scrape->interval_s;
@@ -464,14 +467,14 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 		    SCRAPE_INTERVAL_S, SCRAPE_INTERVAL_MAX_S, &interval,
 		    diag);
 	if (e == OK)
-		e = source_get_number(parsed.timeout_ms, "timeout_ms",
+		e = collector_config_number(parsed.timeout_ms, "timeout_ms",
 		    SCRAPE_TIMEOUT_MS, 10, SCRAPE_INTERVAL_MAX_S * 1000,
 		    &timeout, diag);
 	if (e == OK)
-		e = source_get_number(parsed.bytes_max, "bytes_max", SCRAPE_BYTES,
-		    1, SCRAPE_BYTES_MAX, &bytes, diag);
+		e = collector_config_number(parsed.bytes_max, "bytes_max",
+		    SCRAPE_BYTES, 1, SCRAPE_BYTES_MAX, &bytes, diag);
 	if (e == OK)
-		e = source_rules_parse(arena, parsed.rules, 1e6,
+		e = mapping_rules_parse(arena, parsed.rules, 1e6,
 		    &scrape->endpoint.rules, diag);
 	if (e != OK)
 		return e;
@@ -491,7 +494,7 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 
 enum err
 scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
-    bool insecure, const struct source_owner *owner, struct scrapes **ret,
+    bool insecure, const struct collector_sink *owner, struct scrapes **ret,
     struct diag *diag)
 {
 	struct scrapes *scrapes;
@@ -499,9 +502,9 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 	uint32_t i;
 	enum err e = OK;
 
-	if (list.len > SOURCE_SCRAPES_MAX)
+	if (list.len > COLLECTOR_SCRAPES_MAX)
 		return err_set(diag, ERR_LIMIT, "scrape: more than %d",
-		    SOURCE_SCRAPES_MAX);
+		    COLLECTOR_SCRAPES_MAX);
 	scrapes = mem_zalloc(sizeof(*scrapes));
 	scrapes->owner = owner;
 	scrapes->items = mem_calloc(list.len, sizeof(*scrapes->items));
@@ -511,7 +514,7 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 		e = scrape_parse(arena, list.items[i], insecure, scrape,
 		    &inner);
 		scrape->scrapes = scrapes;
-		scrape->smoother = tally_new(owner, scrape->endpoint.url);
+		scrape->smoother = smoother_new(owner, scrape->endpoint.url);
 		if (e == OK)
 			scrape_update_id(scrape);
 		scrapes->n++;
@@ -540,7 +543,7 @@ scrapes_close(struct scrapes *scrapes)
 		scrape_expire(scrape, UINT64_MAX);
 		map_fini(&scrape->counters);
 		map_fini(&scrape->histograms);
-		tally_free(scrape->smoother);
+		smoother_free(scrape->smoother);
 		buf_fini(&scrape->key);
 		buf_fini(&scrape->to);
 	}

@@ -77,7 +77,7 @@ static bool
 parse_tags(struct str text, struct statsd_line *line)
 {
 	line->raw_tags = text;
-	if (text.len != 0 && !name_is(NAME_TEXT, text))
+	if (text.len != 0 && !name_is_valid(NAME_TEXT, text))
 		return false;
 	while (text.len != 0) {
 		struct str tag = cut(&text, ',');
@@ -87,7 +87,7 @@ parse_tags(struct str text, struct statsd_line *line)
 			continue;
 		if (line->n_tags == STATSD_TAGS_MAX)
 			return false;
-		line->tags[line->n_tags++] = (struct source_label){ name, tag };
+		line->tags[line->n_tags++] = (struct sample_label){ name, tag };
 	}
 	return true;
 }
@@ -102,7 +102,7 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	ret->rate = 1;
 	ret->type = STATSD_OTHER;
 	ret->name = cut(&text, ':');
-	if (!name_is(NAME_TEXT, ret->name))
+	if (!name_is_valid(NAME_TEXT, ret->name))
 		return false;
 	/* Ignore events ("_e{5,4}:...") and service checks ("_sc|..."). */
 	if (str_starts_with(ret->name, STR("_e{")) ||
@@ -136,13 +136,13 @@ struct gauge {
 };
 
 struct statsd {
-	const struct source_rules *rules;
-	const struct source_owner *owner;
+	const struct mapping_rules *rules;
+	const struct collector_sink *owner;
 	struct map gauges; /* NAME|TAGS to struct gauge. */
 	struct gauge lru; /* List head; `older` is the newest entry. */
 	struct buf to, key;
 	struct statsd_line line;
-	struct source_draft builder;
+	struct update_builder builder;
 };
 
 static void
@@ -206,7 +206,7 @@ get_gauge(struct statsd *statsd)
 /* -- Applying rules -- */
 
 static bool
-build_update(struct statsd *statsd, struct source_rule *rule, double number,
+build_update(struct statsd *statsd, struct mapping_rule *rule, double number,
     double gauge)
 {
 	const struct statsd_line *line = &statsd->line;
@@ -214,19 +214,19 @@ build_update(struct statsd *statsd, struct source_rule *rule, double number,
 
 	switch (rule->kind) {
 	case SOURCE_KIND_COUNT: /* A timer sample also counts as a call. */
-		return source_draft_count(rule, line->type == STATSD_TIMER ?
+		return update_from_count(rule, line->type == STATSD_TIMER ?
 		    1 / line->rate : number / line->rate, to, &statsd->builder);
 	case SOURCE_KIND_TIME:
-		return source_draft_time(rule, number, 1 / line->rate, to,
+		return update_from_duration(rule, number, 1 / line->rate, to,
 		    &statsd->builder);
 	case SOURCE_KIND_GAUGE:
-		return source_draft_gauge(rule, gauge, to, &statsd->builder);
+		return update_from_gauge(rule, gauge, to, &statsd->builder);
 	}
 	return false;
 }
 
 static bool
-accepts_type(const struct source_rule *rule, const struct statsd_line *line)
+accepts_type(const struct mapping_rule *rule, const struct statsd_line *line)
 {
 	switch (line->type) {
 	case STATSD_COUNTER:
@@ -242,7 +242,7 @@ accepts_type(const struct source_rule *rule, const struct statsd_line *line)
 }
 
 static void
-rule_apply(struct statsd *statsd, struct source_rule *rule,
+rule_apply(struct statsd *statsd, struct mapping_rule *rule,
     const struct gauge *gauge)
 {
 	const struct statsd_line *line = &statsd->line;
@@ -254,10 +254,10 @@ rule_apply(struct statsd *statsd, struct source_rule *rule,
 			continue;
 		if (build_update(statsd, rule, line->values[i].number,
 		    gauge == NULL ? 0 : gauge->value))
-			source_give(statsd->owner, "statsd",
-			    &statsd->builder.take);
+			collector_emit(statsd->owner, "statsd",
+			    &statsd->builder.update);
 		else
-			source_count(statsd->owner, "statsd", SOURCE_BAD);
+			collector_count(statsd->owner, "statsd", SOURCE_BAD);
 	}
 }
 
@@ -279,17 +279,17 @@ static void
 statsd_ingest(struct statsd *statsd)
 {
 	const struct statsd_line *line = &statsd->line;
-	const struct source_sample sample = { line->name, line->tags,
+	const struct metric_sample sample = { line->name, line->tags,
 		line->n_tags };
 	const struct gauge *gauge = NULL;
 	bool matched = false;
 	size_t i;
 
 	for (i = 0; i < statsd->rules->n; i++) {
-		struct source_rule *rule = &statsd->rules->items[i];
+		struct mapping_rule *rule = &statsd->rules->items[i];
 
 		if (!accepts_type(rule, line) ||
-		    !source_rule_wants(rule, &sample, &statsd->to))
+		    !mapping_rule_matches(rule, &sample, &statsd->to))
 			continue;
 		if (line->type == STATSD_GAUGE && gauge == NULL)
 			gauge = gauge_set(statsd);
@@ -297,7 +297,7 @@ statsd_ingest(struct statsd *statsd)
 		rule_apply(statsd, rule, gauge);
 	}
 	if (!matched)
-		source_count(statsd->owner, "statsd", SOURCE_UNUSED);
+		collector_count(statsd->owner, "statsd", SOURCE_UNUSED);
 }
 
 void
@@ -313,18 +313,18 @@ statsd_packet(struct statsd *statsd, struct str packet)
 		if (line.len == 0)
 			continue;
 		if (n++ == STATSD_LINES_MAX) {
-			source_count(statsd->owner, "statsd", SOURCE_LIMIT);
+			collector_count(statsd->owner, "statsd", SOURCE_LIMIT);
 			return;
 		}
 		if (statsd_parse(line, &statsd->line))
 			statsd_ingest(statsd);
 		else
-			source_count(statsd->owner, "statsd", SOURCE_BAD);
+			collector_count(statsd->owner, "statsd", SOURCE_BAD);
 	}
 }
 
 struct statsd *
-statsd_new(const struct source_rules *rules, const struct source_owner *owner)
+statsd_new(const struct mapping_rules *rules, const struct collector_sink *owner)
 {
 	struct statsd *statsd = mem_zalloc(sizeof(*statsd));
 

@@ -19,7 +19,7 @@ enum {
 struct statsd_line {
 	struct str name;
 	struct str raw_tags; /* As written. */
-	struct source_label tags[STATSD_TAGS_MAX];
+	struct sample_label tags[STATSD_TAGS_MAX];
 	size_t n_tags;
 	enum { STATSD_COUNTER, STATSD_GAUGE, STATSD_TIMER, STATSD_OTHER } type;
 	double rate; /* Sample rate, in (0, 1]. */
@@ -37,8 +37,8 @@ bool statsd_parse(struct str text, struct statsd_line *ret);
 struct statsd;
 
 /* Creates a collector. It borrows both arguments. */
-struct statsd *statsd_new(const struct source_rules *rules,
-    const struct source_owner *owner);
+struct statsd *statsd_new(const struct mapping_rules *rules,
+    const struct collector_sink *owner);
 
 /* Frees the collector, which may be NULL. */
 void statsd_free(struct statsd *statsd);

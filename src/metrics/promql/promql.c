@@ -13,7 +13,7 @@ enum {
 };
 
 const char *
-promql_answer_name(enum promql_answer outcome)
+promql_result_name(enum promql_result outcome)
 {
 	static const char *const names[] = {
 		[PROMQL_NUMBER] = "number",
@@ -68,8 +68,8 @@ is_text(struct value v, const char *text)
 }
 
 /* Parses [time, "value"]. The value is a string so that it can be NaN or Inf. */
-static enum promql_answer
-read_sample(struct value sample, double *ret, char reason[PROMQL_WHY_MAX])
+static enum promql_result
+read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 {
 	char text[NUMBER_MAX], *end;
 	struct str s;
@@ -91,13 +91,14 @@ read_sample(struct value sample, double *ret, char reason[PROMQL_WHY_MAX])
 	*ret = number;
 	return PROMQL_NUMBER;
 bad:
-	IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX, "the sample value is not a "
+	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
+	    "the sample value is not a "
 	    "number"));
 	return PROMQL_FAILED;
 }
 
-static enum promql_answer
-read_data(struct value data, double *ret, char reason[PROMQL_WHY_MAX])
+static enum promql_result
+read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 {
 	struct value type = get_field(data, "resultType");
 	struct value result = get_field(data, "result");
@@ -105,7 +106,7 @@ read_data(struct value data, double *ret, char reason[PROMQL_WHY_MAX])
 	if (is_text(type, "scalar"))
 		return read_sample(result, ret, reason);
 	if (!is_text(type, "vector") || result.tag != VALUE_ARRAY) {
-		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 		    "the query returned neither a vector nor a scalar"));
 		return PROMQL_FAILED;
 	}
@@ -114,19 +115,19 @@ read_data(struct value data, double *ret, char reason[PROMQL_WHY_MAX])
 	if (result.len == 1)
 		return read_sample(get_field(result.items[0], "value"), ret,
 		    reason);
-	IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 	    "the query returned %u series: aggregate them, for example with sum()",
 	    (unsigned)result.len));
 	return PROMQL_MANY;
 }
 
-enum promql_answer
+enum promql_result
 promql_read(unsigned status, struct str body, double *ret,
-    char reason[PROMQL_WHY_MAX])
+    char reason[PROMQL_REASON_MAX])
 {
 	const struct json_limits limits = { .bytes = body.len,
 		.depth = RESPONSE_DEPTH_MAX };
-	enum promql_answer outcome = PROMQL_FAILED;
+	enum promql_result outcome = PROMQL_FAILED;
 	struct arena *arena = arena_new();
 	struct value response, error;
 
@@ -137,13 +138,13 @@ promql_read(unsigned status, struct str body, double *ret,
 	if (is_text(get_field(response, "status"), "success"))
 		outcome = read_data(get_field(response, "data"), ret, reason);
 	else if (error.tag == VALUE_STRING)
-		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX, STR_FMT,
-		    (int)MIN(value_str(error).len, (size_t)PROMQL_WHY_MAX),
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
+		    (int)MIN(value_str(error).len, (size_t)PROMQL_REASON_MAX),
 		    value_str(error).p));
 	if (outcome == PROMQL_FAILED && reason[0] == '\0')
-		IGNORE_RESULT(snprintf(reason, PROMQL_WHY_MAX,
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 		    "not a Prometheus response: HTTP status %u", status));
-	utf8_mend(reason);
+	utf8_sanitize(reason);
 	arena_free(arena);
 	return outcome;
 }

@@ -4,16 +4,16 @@
 
 #include "base/base.h"
 
-enum { PROMQL_WHY_MAX = 200 };
+enum { PROMQL_REASON_MAX = 200 };
 
-enum promql_answer {
+enum promql_result {
 	PROMQL_NUMBER,
 	PROMQL_NOTHING, /* No series, or no finite value. */
 	PROMQL_MANY, /* Several series; the query must aggregate them. */
 	PROMQL_FAILED, /* An error, or an invalid response. */
 };
 /* Returns "number", "nothing", "many" or "failed". */
-const char *promql_answer_name(enum promql_answer result);
+const char *promql_result_name(enum promql_result result);
 
 /* Appends the URL that evaluates `query` at `time_ns`. `base` is the server's
  * URL without a trailing slash. */
@@ -22,5 +22,5 @@ void promql_url(const char *base, struct str query, int64_t time_ns,
 /* Parses a response with the HTTP `status`. Writes `*ret` only for
  * PROMQL_NUMBER. `reason` describes PROMQL_MANY and PROMQL_FAILED, and is
  * otherwise empty. */
-enum promql_answer promql_read(unsigned status, struct str body, double *ret,
-    char reason[PROMQL_WHY_MAX]);
+enum promql_result promql_read(unsigned status, struct str body, double *ret,
+    char reason[PROMQL_REASON_MAX]);

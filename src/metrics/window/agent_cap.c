@@ -10,30 +10,30 @@
 
 #include <assert.h>
 
-struct ten *
-series_ten(const struct series *series, int64_t step)
+struct interval_latency *
+series_interval(const struct series *series, int64_t step)
 {
-	return &series->latency[step % (int64_t)series->tens.cap];
+	return &series->latency[step % (int64_t)series->intervals.cap];
 }
 
 void
-ten_clear(struct ten *interval)
+interval_clear(struct interval_latency *interval)
 {
 	mem_free(interval->all);
 	mem_free(interval->own);
-	*interval = (struct ten){ 0 };
+	*interval = (struct interval_latency){ 0 };
 }
 
 static bool
 is_open(const struct series *series, int64_t step)
 {
-	return step > series->tens.head - OPEN_TENS;
+	return step > series->intervals.head - OPEN_INTERVALS;
 }
 
 static struct hist_cells **
 own_at(struct part *part, int64_t step)
 {
-	return &part->own[step % OPEN_TENS];
+	return &part->own[step % OPEN_INTERVALS];
 }
 
 static void
@@ -52,16 +52,16 @@ reset_all_rolling(struct series *series)
 	size_t i;
 
 	for (i = 0; i < series->n_rolling; i++)
-		top_unroll(&series->rolling[i]);
+		dominant_reset(&series->rolling[i]);
 }
 
 /* A closed interval receives data only after the clock moved back. Its dominant
  * agent does not change. */
 void
-top_add(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t step)
+dominant_add(struct series *series, struct part *part,
+    const struct metric_bucket *bucket, int64_t step)
 {
-	struct ten *interval = series_ten(series, step);
+	struct interval_latency *interval = series_interval(series, step);
 
 	if (is_open(series, step)) {
 		hist_cells_add_folded(own_at(part, step), bucket->latency,
@@ -86,27 +86,28 @@ has_majority(const struct hist_cells *own, const struct hist_cells *all)
 }
 
 bool
-top_has(const struct series *series, const struct part *part, int64_t step)
+dominant_is(const struct series *series, const struct part *part, int64_t step)
 {
-	const struct ten *interval = series_ten(series, step);
+	const struct interval_latency *interval = series_interval(series, step);
 
 	if (is_open(series, step))
-		return has_majority(part->own[step % OPEN_TENS], interval->all);
+		return has_majority(part->own[step % OPEN_INTERVALS],
+		    interval->all);
 	return interval->top == part->agent;
 }
 
 const struct hist_cells *
-top_own(const struct series *series, const struct part *part, int64_t step)
+dominant_hist(const struct series *series, const struct part *part, int64_t step)
 {
 	if (is_open(series, step))
-		return part->own[step % OPEN_TENS];
-	return series_ten(series, step)->own;
+		return part->own[step % OPEN_INTERVALS];
+	return series_interval(series, step)->own;
 }
 
 const struct part *
 top_part(const struct series *series, int64_t step)
 {
-	const struct ten *interval = series_ten(series, step);
+	const struct interval_latency *interval = series_interval(series, step);
 	struct map_entry *e;
 	size_t i = 0;
 
@@ -114,21 +115,21 @@ top_part(const struct series *series, int64_t step)
 		return map_get(&series->parts, str_from_c(interval->top->name));
 	while (is_open(series, step) &&
 	    (e = map_next(&series->parts, &i)) != NULL)
-		if (top_has(series, e->data, step))
+		if (dominant_is(series, e->data, step))
 			return e->data;
 	return NULL;
 }
 
 void
-top_close(struct series *series, int64_t step)
+dominant_close(struct series *series, int64_t step)
 {
-	struct ten *interval;
+	struct interval_latency *interval;
 	struct map_entry *e;
 	size_t i = 0;
 
-	if (step < 1 || !prefix_has(&series->tens, step))
+	if (step < 1 || !prefix_has(&series->intervals, step))
 		return;
-	interval = series_ten(series, step);
+	interval = series_interval(series, step);
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		struct part *part = e->data;
 		struct hist_cells **own = own_at(part, step);
@@ -146,12 +147,12 @@ top_close(struct series *series, int64_t step)
 }
 
 void
-top_set(struct series *series, struct part *part, int64_t step,
+dominant_set(struct series *series, struct part *part, int64_t step,
     struct hist_cells *own)
 {
-	struct ten *interval = series_ten(series, step);
+	struct interval_latency *interval = series_interval(series, step);
 
-	if (!prefix_has(&series->tens, step)) {
+	if (!prefix_has(&series->intervals, step)) {
 		mem_free(own);
 		return;
 	}
@@ -169,7 +170,7 @@ top_set(struct series *series, struct part *part, int64_t step,
 }
 
 void
-top_forget_ten(struct series *series, int64_t step)
+dominant_clear_interval(struct series *series, int64_t step)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -185,7 +186,7 @@ top_forget_ten(struct series *series, int64_t step)
 /* -- Rolling windows -- */
 
 void
-top_unroll(struct rolling *rolling)
+dominant_reset(struct rolling *rolling)
 {
 	mem_free(rolling->own);
 	rolling->own = NULL;
@@ -201,21 +202,21 @@ own_copy(const struct series *series, const struct part *part, int64_t step)
 	struct hist_cells *copy = NULL;
 	const struct hist_cells *own;
 
-	if (step < 1 || !prefix_has(&series->tens, step) ||
-	    !top_has(series, part, step))
+	if (step < 1 || !prefix_has(&series->intervals, step) ||
+	    !dominant_is(series, part, step))
 		return NULL;
-	own = top_own(series, part, step);
+	own = dominant_hist(series, part, step);
 	if (own != NULL)
 		hist_cells_merge(&copy, own);
 	else
-		fold_all(&copy, series_ten(series, step)->all);
+		fold_all(&copy, series_interval(series, step)->all);
 	return copy;
 }
 
 static uint64_t
 latencies_in(const struct part *part, int64_t from, int64_t to)
 {
-	return part_shares(&part->tens, from, to).v[SHARE_LATENCY];
+	return part_shares(&part->intervals, from, to).v[SHARE_LATENCY];
 }
 
 static void
@@ -249,8 +250,8 @@ roll_out(const struct series *series, struct rolling *rolling,
 static void
 roll(struct series *series, struct rolling *rolling)
 {
-	int64_t closed = series->tens.head - OPEN_TENS;
-	int64_t from = series->tens.head - (int64_t)rolling->n, step;
+	int64_t closed = series->intervals.head - OPEN_INTERVALS;
+	int64_t from = series->intervals.head - (int64_t)rolling->n, step;
 	const struct part *previous = rolling->top == NULL ? NULL :
 	    map_get(&series->parts, str_from_c(rolling->top->name));
 	const struct part *top = closed < 1 ? NULL : top_part(series, closed);
@@ -262,7 +263,7 @@ roll(struct series *series, struct rolling *rolling)
 		roll_in(series, rolling, previous, closed);
 		return;
 	}
-	top_unroll(rolling);
+	dominant_reset(rolling);
 	if (top == NULL)
 		return;
 	rolling->top = top->agent;
@@ -271,26 +272,26 @@ roll(struct series *series, struct rolling *rolling)
 }
 
 void
-top_roll(struct series *series)
+dominant_roll(struct series *series)
 {
 	size_t i;
 
 	for (i = 0; i < series->n_rolling; i++) {
-		if (series->rolling[i].n <= OPEN_TENS)
+		if (series->rolling[i].n <= OPEN_INTERVALS)
 			continue;
-		if (series->parts.n < SIGNAL_CAP_AGENTS)
-			top_unroll(&series->rolling[i]);
+		if (series->parts.n < WINDOW_CAP_AGENTS)
+			dominant_reset(&series->rolling[i]);
 		else
 			roll(series, &series->rolling[i]);
 	}
 }
 
 void
-top_forget_part(struct part *part)
+dominant_clear_part(struct part *part)
 {
 	size_t i;
 
-	for (i = 0; i < OPEN_TENS; i++) {
+	for (i = 0; i < OPEN_INTERVALS; i++) {
 		mem_free(part->own[i]);
 		part->own[i] = NULL;
 	}

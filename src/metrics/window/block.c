@@ -68,21 +68,21 @@ put_cells(struct buf *buf, const struct hist_cells *cells)
 
 /* Returns the first interval of a span. */
 static int64_t
-step_from(const struct slot_span *span)
+step_from(const struct block_span *span)
 {
-	return span->start_s / SIGNAL_TEN_S;
+	return span->start_s / WINDOW_INTERVAL_S;
 }
 
 static int64_t
-step_to(const struct slot_span *span)
+step_to(const struct block_span *span)
 {
-	return step_from(span) + (int64_t)span->width_s / SIGNAL_TEN_S;
+	return step_from(span) + (int64_t)span->width_s / WINDOW_INTERVAL_S;
 }
 
 /* Returns 1 + the offset of the partition's last reported second in the span,
  * or 0 if none is tracked. */
 static int64_t
-last_reported(const struct part *part, const struct slot_span *span)
+last_reported(const struct part *part, const struct block_span *span)
 {
 	int64_t s;
 
@@ -94,9 +94,9 @@ last_reported(const struct part *part, const struct slot_span *span)
 }
 
 static bool
-part_has_any(const struct part *part, const struct slot_span *span)
+part_has_any(const struct part *part, const struct block_span *span)
 {
-	struct shares shares = part_shares(&part->tens, step_from(span),
+	struct shares shares = part_shares(&part->intervals, step_from(span),
 	    step_to(span));
 
 	return shares.v[SHARE_REQUESTS] + shares.v[SHARE_REJECTED] +
@@ -105,7 +105,7 @@ part_has_any(const struct part *part, const struct slot_span *span)
 }
 
 static void
-put_parts(struct buf *buf, struct series *series, const struct slot_span *span)
+put_parts(struct buf *buf, struct series *series, const struct block_span *span)
 {
 	struct map_entry *e;
 	size_t i, k, n = 0;
@@ -115,8 +115,8 @@ put_parts(struct buf *buf, struct series *series, const struct slot_span *span)
 	put_varint(buf, n);
 	for (i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
 		const struct part *part = e->data;
-		struct shares shares = part_shares(&part->tens, step_from(span),
-		    step_to(span));
+		struct shares shares = part_shares(&part->intervals,
+		    step_from(span), step_to(span));
 
 		if (!part_has_any(part, span))
 			continue;
@@ -129,34 +129,35 @@ put_parts(struct buf *buf, struct series *series, const struct slot_span *span)
 
 static void
 put_top(struct buf *buf, const struct series *series,
-    const struct slot_span *span)
+    const struct block_span *span)
 {
 	int64_t step = step_from(span);
-	bool has = span->width_s == SIGNAL_TEN_S &&
-	    prefix_has(&series->tens, step);
+	bool has = span->width_s == WINDOW_INTERVAL_S &&
+	    prefix_has(&series->intervals, step);
 	const struct part *top = has ? top_part(series, step) : NULL;
 
 	put_varint(buf, top == NULL ? 0 : (uint64_t)top->agent->number + 1);
 	if (top != NULL)
-		put_cells(buf, top_own(series, top, step));
+		put_cells(buf, dominant_hist(series, top, step));
 }
 
 static void
-put_series(struct buf *buf, struct series *series, const struct slot_span *span)
+put_series(struct buf *buf, struct series *series, const struct block_span *span)
 {
-	struct sums sums = series_sums(&series->tens, step_from(span),
+	struct sums sums = series_sums(&series->intervals, step_from(span),
 	    step_to(span));
 	struct hist_cells *cells = NULL;
 	int64_t step;
 	size_t i;
 
 	put_name(buf, series->key);
-	put_varint(buf, series_keeps(series) * SIGNAL_TEN_S);
+	put_varint(buf, series_retention(series) * WINDOW_INTERVAL_S);
 	for (i = 0; i < SUM__COUNT; i++)
 		put_varint(buf, sums.v[i]);
 	for (step = step_from(span); step < step_to(span); step++)
-		if (prefix_has(&series->tens, step))
-			hist_cells_merge(&cells, series_ten(series, step)->all);
+		if (prefix_has(&series->intervals, step))
+			hist_cells_merge(&cells,
+			    series_interval(series, step)->all);
 	put_cells(buf, cells);
 	mem_free(cells);
 	put_top(buf, series, span);
@@ -164,18 +165,18 @@ put_series(struct buf *buf, struct series *series, const struct slot_span *span)
 }
 
 static bool
-has_any(const struct series *series, const struct slot_span *span, bool dirty_only)
+has_any(const struct series *series, const struct block_span *span, bool dirty_only)
 {
-	struct sums sums = series_sums(&series->tens, step_from(span),
+	struct sums sums = series_sums(&series->intervals, step_from(span),
 	    step_to(span));
 
-	if (dirty_only && (series->fresh >> (step_from(span) % 64) & 1) == 0)
+	if (dirty_only && (series->dirty >> (step_from(span) % 64) & 1) == 0)
 		return false;
 	return sums.v[SUM_BUCKETS] != 0;
 }
 
 static void
-number_agents(struct fleet *store)
+number_agents(struct window_store *store)
 {
 	struct map_entry *e;
 	uint32_t number = 0;
@@ -186,7 +187,7 @@ number_agents(struct fleet *store)
 }
 
 static void
-put_agents(struct buf *buf, struct fleet *store)
+put_agents(struct buf *buf, struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -214,19 +215,19 @@ checksum(struct str payload, unsigned char out[SHA256_SIZE])
 static void
 put_header(struct buf *buf, size_t begin)
 {
-	struct str payload = str_from(buf->data + begin + SLOT_HEADER,
-	    buf->len - begin - SLOT_HEADER);
+	struct str payload = str_from(buf->data + begin + BLOCK_HEADER_SIZE,
+	    buf->len - begin - BLOCK_HEADER_SIZE);
 	unsigned char digest[SHA256_SIZE];
 	char *header = buf->data + begin;
 
 	checksum(payload, digest);
 	memcpy(header, magic, sizeof(magic));
 	put_u32(header + sizeof(magic), (uint32_t)payload.len);
-	memcpy(header + SLOT_HEADER - CHECKSUM, digest, CHECKSUM);
+	memcpy(header + BLOCK_HEADER_SIZE - CHECKSUM, digest, CHECKSUM);
 }
 
 static void
-put_span(struct buf *buf, const struct slot_span *span)
+put_span(struct buf *buf, const struct block_span *span)
 {
 	put_varint(buf, span->width_s);
 	put_varint(buf, (uint64_t)span->start_s);
@@ -234,10 +235,10 @@ put_span(struct buf *buf, const struct slot_span *span)
 }
 
 static void
-put_record(struct fleet *store, const struct slot_span *span, size_t n,
+put_record(struct window_store *store, const struct block_span *span, size_t n,
     const struct buf *body, struct buf *buf)
 {
-	static const char header[SLOT_HEADER];
+	static const char header[BLOCK_HEADER_SIZE];
 	size_t begin = buf->len;
 
 	buf_add(buf, header, sizeof(header));
@@ -249,8 +250,8 @@ put_record(struct fleet *store, const struct slot_span *span, size_t n,
 }
 
 size_t
-fleet_slot_write(struct fleet *store, const struct slot_span *span, bool dirty_only,
-    struct buf *buf)
+window_store_write_block(struct window_store *store,
+    const struct block_span *span, bool dirty_only, struct buf *buf)
 {
 	uint64_t bit = UINT64_C(1) << (step_from(span) % 64);
 	struct buf body = { 0 };
@@ -267,7 +268,7 @@ fleet_slot_write(struct fleet *store, const struct slot_span *span, bool dirty_o
 			continue;
 		put_series(&body, series, span);
 		if (dirty_only)
-			series->fresh &= ~bit;
+			series->dirty &= ~bit;
 		n++;
 		if (body.len < RECORD_BODY_BYTES)
 			continue;
@@ -337,7 +338,7 @@ read_count(struct reader *r, size_t max, size_t bytes)
 static struct str
 read_name(struct reader *r)
 {
-	size_t len = read_count(r, SIGNAL_ZONE_KEY_MAX - 1, 1);
+	size_t len = read_count(r, METRIC_ZONE_KEY_MAX - 1, 1);
 	struct str name = str_from((const char *)r->p, len);
 
 	if (len == 0 || r->bad || memchr(name.p, '\0', len) != NULL) {
@@ -349,12 +350,13 @@ read_name(struct reader *r)
 }
 
 static void
-read_span(struct reader *r, struct slot_span *span)
+read_span(struct reader *r, struct block_span *span)
 {
-	span->width_s = (unsigned)read_bounded(r, SLOT_MINUTE_S);
+	span->width_s = (unsigned)read_bounded(r, BLOCK_MINUTE_S);
 	span->start_s = (int64_t)read_bounded(r, INT64_MAX / 2);
 	span->known_s = (unsigned)read_bounded(r, span->width_s);
-	if ((span->width_s != SIGNAL_TEN_S && span->width_s != SLOT_MINUTE_S) ||
+	if ((span->width_s != WINDOW_INTERVAL_S &&
+		span->width_s != BLOCK_MINUTE_S) ||
 	    span->start_s <= 0 ||
 	    span->start_s % (int64_t)MAX(span->width_s, 1u) != 0)
 		r->bad = true;
@@ -399,7 +401,7 @@ struct decoded_series {
 };
 
 struct record {
-	struct slot_span span;
+	struct block_span span;
 	struct str *agents;
 	size_t n_agents;
 	struct decoded_series *series;
@@ -414,19 +416,19 @@ decode_series(struct arena *arena, struct reader *r, const struct record *record
 	size_t i, k;
 
 	s->key = read_name(r);
-	s->window_s = (unsigned)read_bounded(r, SIGNAL_WINDOW_MAX_S);
+	s->window_s = (unsigned)read_bounded(r, WINDOW_MAX_S);
 	for (i = 0; i < SUM__COUNT; i++)
 		s->sums.v[i] = read_varint(r);
 	s->cells = read_cells(r);
 	s->top = (size_t)read_bounded(r, record->n_agents);
 	if (s->top != 0)
 		s->own = read_cells(r);
-	s->n_parts = read_count(r, SIGNAL_AGENTS_PER_KEY_MAX, 2 + SHARE__COUNT);
+	s->n_parts = read_count(r, WINDOW_AGENTS_PER_KEY_MAX, 2 + SHARE__COUNT);
 	s->parts = arena_zalloc(arena, s->n_parts * sizeof(*s->parts));
 	for (i = 0; i < s->n_parts; i++) {
 		struct decoded_part *part = &s->parts[i];
 
-		part->agent = (uint32_t)read_bounded(r, SIGNAL_AGENTS_MAX);
+		part->agent = (uint32_t)read_bounded(r, WINDOW_AGENTS_MAX);
 		part->last_s = record->span.start_s - 1 +
 		    (int64_t)read_bounded(r, record->span.width_s);
 		if (part->agent >= record->n_agents)
@@ -444,30 +446,30 @@ corrupt(struct diag *diag, const char *reason)
 }
 
 enum err
-slot_peek(struct str bytes, size_t *ret_size, struct slot_span *ret,
+metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
     struct diag *diag)
 {
 	const unsigned char *p = (const unsigned char *)bytes.p;
-	struct slot_span span = { 0 };
+	struct block_span span = { 0 };
 	struct reader r;
 	uint32_t n = 0;
 	int i;
 
-	assert(bytes.len >= SLOT_HEADER);
+	assert(bytes.len >= BLOCK_HEADER_SIZE);
 	if (memcmp(p, magic, sizeof(magic)) != 0)
 		return corrupt(diag, "invalid header");
 	for (i = 3; i >= 0; i--)
 		n = n << 8 | p[sizeof(magic) + (size_t)i];
-	if (n > SLOT_RECORD_MAX - SLOT_HEADER)
+	if (n > BLOCK_RECORD_MAX - BLOCK_HEADER_SIZE)
 		return corrupt(diag, "too long");
-	r = (struct reader){ p + SLOT_HEADER, p + MIN(bytes.len,
-	    (size_t)n + SLOT_HEADER), false };
-	if (bytes.len > SLOT_HEADER) {
+	r = (struct reader){ p + BLOCK_HEADER_SIZE, p + MIN(bytes.len,
+	    (size_t)n + BLOCK_HEADER_SIZE), false };
+	if (bytes.len > BLOCK_HEADER_SIZE) {
 		read_span(&r, &span);
 		if (r.bad)
 			return corrupt(diag, "invalid time span");
 	}
-	*ret_size = (size_t)n + SLOT_HEADER;
+	*ret_size = (size_t)n + BLOCK_HEADER_SIZE;
 	*ret = span;
 	return OK;
 }
@@ -489,12 +491,12 @@ decode_record(struct arena *arena, struct reader *r, struct record *record)
 	size_t i, n;
 
 	read_span(r, &record->span);
-	n = read_count(r, SIGNAL_AGENTS_MAX, 2);
+	n = read_count(r, WINDOW_AGENTS_MAX, 2);
 	record->agents = arena_array(arena, n, sizeof(*record->agents));
 	for (i = 0; i < n && !r->bad; i++)
 		record->agents[i] = read_name(r);
 	record->n_agents = n;
-	n = read_count(r, SIGNAL_KEYS_MAX, 6 + SUM__COUNT);
+	n = read_count(r, WINDOW_KEYS_MAX, 6 + SUM__COUNT);
 	record->series = arena_zalloc(arena, n * sizeof(*record->series));
 	for (i = 0; i < n && !r->bad; i++) {
 		record->n_series++;
@@ -511,15 +513,16 @@ record_read(struct arena *arena, struct str bytes, struct record *record,
 	unsigned char digest[SHA256_SIZE];
 	struct reader r;
 	size_t size;
-	enum err e = bytes.len < SLOT_HEADER ?
+	enum err e = bytes.len < BLOCK_HEADER_SIZE ?
 	    corrupt(diag, "truncated record") :
-	    slot_peek(bytes, &size, &record->span, diag);
+	    metric_block_peek(bytes, &size, &record->span, diag);
 
 	if (e == OK && size != bytes.len)
 		e = corrupt(diag, "truncated record");
 	if (e != OK)
 		return e;
-	bytes = str_from(bytes.p + SLOT_HEADER, bytes.len - SLOT_HEADER);
+	bytes = str_from(bytes.p + BLOCK_HEADER_SIZE,
+	    bytes.len - BLOCK_HEADER_SIZE);
 	checksum(bytes, digest);
 	r = (struct reader){ (const unsigned char *)bytes.p,
 		(const unsigned char *)bytes.p + bytes.len, false };
@@ -560,10 +563,10 @@ put_known_agents(struct buf *buf, struct arena *arena,
 }
 
 enum err
-slot_of_region(struct str bytes, struct str region, struct buf *ret,
+metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
     struct diag *diag)
 {
-	static const char header[SLOT_HEADER];
+	static const char header[BLOCK_HEADER_SIZE];
 	struct arena *arena = arena_new();
 	struct record record = { 0 };
 	struct buf body = { 0 };
@@ -594,19 +597,19 @@ slot_of_region(struct str bytes, struct str region, struct buf *ret,
 
 /* Returns one interval's equal share of a span's total. */
 static uint64_t
-interval_share(uint64_t total, const struct slot_span *span, int64_t step)
+interval_share(uint64_t total, const struct block_span *span, int64_t step)
 {
-	uint64_t n = span->width_s / SIGNAL_TEN_S;
+	uint64_t n = span->width_s / WINDOW_INTERVAL_S;
 
 	return total / n + ((uint64_t)(step - step_from(span)) < total % n);
 }
 
 static void
-restore_part(struct fleet *store, struct series *series,
-    const struct slot_span *span, struct str name,
+restore_part(struct window_store *store, struct series *series,
+    const struct block_span *span, struct str name,
     const struct decoded_part *decoded)
 {
-	struct agent *agent = fleet_agent(store, name);
+	struct agent *agent = window_store_get_agent(store, name);
 	struct part *part = agent == NULL ? NULL : series_part(series, agent);
 	int64_t s;
 
@@ -624,7 +627,7 @@ restore_part(struct fleet *store, struct series *series,
 		for (size_t i = 0; i < SHARE__COUNT; i++)
 			shares.v[i] = (uint32_t)
 			    interval_share(decoded->shares.v[i], span, s);
-		part_set_ten(part, s, &shares);
+		part_set_interval(part, s, &shares);
 	}
 }
 
@@ -637,14 +640,14 @@ restore_top(const struct record *record, struct series *series, int64_t step,
 
 	if (part == NULL)
 		return;
-	top_set(series, part, step, decoded->own);
+	dominant_set(series, part, step, decoded->own);
 	decoded->own = NULL; /* The series owns it now. */
 }
 
 /* Puts all latencies in the last interval, so that a read at the end of the
  * minute sees each once. */
 static void
-restore_sums(struct series *series, const struct slot_span *span,
+restore_sums(struct series *series, const struct block_span *span,
     struct decoded_series *decoded)
 {
 	for (int64_t step = step_from(span); step < step_to(span); step++) {
@@ -653,14 +656,15 @@ restore_sums(struct series *series, const struct slot_span *span,
 
 		for (size_t i = 0; i < SUM__COUNT; i++)
 			sums.v[i] = interval_share(decoded->sums.v[i], span, step);
-		series_set_ten(series, step, &sums, last ? decoded->cells : NULL);
+		series_set_interval(series, step, &sums,
+		    last ? decoded->cells : NULL);
 	}
 	decoded->cells = NULL; /* The series owns them now. */
 }
 
 /* A zone or instance key is watched if its parent key is. */
 static bool
-is_watched(const struct fleet *store, struct str key)
+is_watched(const struct window_store *store, struct str key)
 {
 	const struct series *series = map_get(&store->keys, key);
 
@@ -673,14 +677,14 @@ is_watched(const struct fleet *store, struct str key)
 /* Restores only agent presence, so that agents of skipped keys do not appear to
  * be missing. */
 static void
-restore_agents(struct fleet *store, const struct record *record,
+restore_agents(struct window_store *store, const struct record *record,
     const struct decoded_series *decoded)
 {
 	for (size_t i = 0; i < decoded->n_parts; i++) {
 		const struct decoded_part *part = &decoded->parts[i];
 		struct agent *agent = part->last_s < record->span.start_s ?
 		    NULL :
-		    fleet_agent(store, record->agents[part->agent]);
+		    window_store_get_agent(store, record->agents[part->agent]);
 
 		if (agent != NULL)
 			presence_add(&agent->presence, part->last_s);
@@ -688,7 +692,7 @@ restore_agents(struct fleet *store, const struct record *record,
 }
 
 static void
-restore_series(struct fleet *store, const struct record *record,
+restore_series(struct window_store *store, const struct record *record,
     struct decoded_series *decoded)
 {
 	struct series *series;
@@ -698,24 +702,25 @@ restore_series(struct fleet *store, const struct record *record,
 		restore_agents(store, record, decoded);
 		return;
 	}
-	series = fleet_series(store, decoded->key, NULL);
+	series = window_store_get_series(store, decoded->key, NULL);
 	if (series == NULL)
 		return;
 	if (series->watched == 0 && decoded->window_s > 0 &&
 	    (series->n_windows != 1 || series->windows_s[0] != decoded->window_s))
-		series_keep(series, &decoded->window_s, 1);
+		series_set_windows(series, &decoded->window_s, 1);
 	restore_sums(series, &record->span, decoded);
 	for (i = 0; i < decoded->n_parts; i++) {
 		restore_part(store, series, &record->span,
 		    record->agents[decoded->parts[i].agent], &decoded->parts[i]);
 		series->last_s = MAX(series->last_s, decoded->parts[i].last_s);
 	}
-	if (record->span.width_s == SIGNAL_TEN_S)
+	if (record->span.width_s == WINDOW_INTERVAL_S)
 		restore_top(record, series, step_from(&record->span), decoded);
 }
 
 enum err
-fleet_slot_read(struct fleet *store, struct str bytes, struct diag *diag)
+window_store_restore_block(struct window_store *store, struct str bytes,
+    struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct record record = { 0 };
@@ -727,10 +732,10 @@ fleet_slot_read(struct fleet *store, struct str bytes, struct diag *diag)
 		restore_series(store, &record, &record.series[i]);
 	for (int64_t s = step_from(&record.span); s < step_to(&record.span);
 	     s++)
-		fleet_know_ten(store, s,
+		window_store_cover_interval(store, s,
 		    (unsigned)interval_share(record.span.known_s, &record.span, s));
-	if (record.span.width_s == SIGNAL_TEN_S &&
-	    record.span.known_s < SIGNAL_TEN_S) {
+	if (record.span.width_s == WINDOW_INTERVAL_S &&
+	    record.span.known_s < WINDOW_INTERVAL_S) {
 		store->partial_step = step_from(&record.span);
 		store->partial_s = record.span.known_s;
 	} else if (store->partial_step == step_from(&record.span)) {
@@ -743,13 +748,13 @@ out:
 }
 
 void
-fleet_slots_watched(struct fleet *store)
+window_store_restore_watched(struct window_store *store)
 {
 	store->only_watched = true;
 }
 
 void
-fleet_slots_done(struct fleet *store)
+window_store_restore_end(struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i = 0;

@@ -4,7 +4,7 @@
 #include "metrics/window/internal.h"
 
 static void
-entry_add(struct flow_word *to, const uint32_t counts[FLOW_COUNTS])
+entry_add(struct flow_entry *to, const uint32_t counts[FLOW_COUNTS])
 {
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		to->counts[i] += MIN(counts[i], UINT32_MAX - to->counts[i]);
@@ -12,59 +12,60 @@ entry_add(struct flow_word *to, const uint32_t counts[FLOW_COUNTS])
 
 /* Returns the entry for a generation. Inserting a newer one merges the oldest
  * into the catch-all entry. */
-static struct flow_word *
+static struct flow_entry *
 get_entry(struct flow_slot *slot, uint64_t generation)
 {
-	struct flow_word *others = &slot->words[FLOW_WORDS - 1], *entry;
+	struct flow_entry *others = &slot->generations[FLOW_GENERATIONS - 1],
+			  *entry;
 
-	for (entry = slot->words; entry < others; entry++)
+	for (entry = slot->generations; entry < others; entry++)
 		if (entry->generation <= generation)
 			break;
 	if (entry == others || entry->generation == generation)
 		return entry;
 	entry_add(others, others[-1].counts);
 	memmove(entry + 1, entry, (size_t)(others - entry - 1) * sizeof(*entry));
-	*entry = (struct flow_word){ .generation = generation };
+	*entry = (struct flow_entry){ .generation = generation };
 	return entry;
 }
 
 static void
 slot_add(struct flow_slot *slot, uint64_t generation,
-    const struct signal_flow *flow)
+    const struct metric_flow *flow)
 {
-	const uint64_t from[FLOW_COUNTS] = { flow->let, flow->denied,
-		flow->good, flow->failed, flow->late, flow->answered,
+	const uint64_t from[FLOW_COUNTS] = { flow->admitted, flow->rejected,
+		flow->good, flow->failed, flow->late, flow->succeeded,
 		flow->ended };
 	uint32_t counts[FLOW_COUNTS];
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		counts[i] = (uint32_t)MIN(from[i], (uint64_t)UINT32_MAX);
-	entry_add(generation == 0 ? &slot->words[FLOW_WORDS - 1] :
+	entry_add(generation == 0 ? &slot->generations[FLOW_GENERATIONS - 1] :
 	    get_entry(slot, generation), counts);
 }
 
 /* Derives outcomes from completed calls only. The overlap of slow and failed
  * calls is unknown and assumed to be maximal. */
-static struct signal_flow
-flow_from_sums(const struct signal_sums *sums)
+static struct metric_flow
+flow_from_sums(const struct metric_sums *sums)
 {
 	uint64_t bad = MAX(sums->errors, sums->slow);
 
-	return (struct signal_flow){ .let = sums->requests,
-		.denied = sums->rejected, .good = sums->requests - bad,
+	return (struct metric_flow){ .admitted = sums->requests,
+		.rejected = sums->rejected, .good = sums->requests - bad,
 		.failed = sums->errors, .late = bad - sums->errors,
-		.answered = sums->requests - sums->errors,
+		.succeeded = sums->requests - sums->errors,
 		.ended = sums->requests };
 }
 
 void
 flow_put(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+    const struct metric_bucket *bucket, int64_t at)
 {
 	struct flow_slot *slot;
-	struct signal_flow flow;
+	struct metric_flow flow;
 
-	if (bucket->n_words == 0 &&
+	if (bucket->n_flows == 0 &&
 	    bucket->sums.requests + bucket->sums.rejected == 0)
 		return;
 	if (series->flows == NULL)
@@ -74,55 +75,55 @@ flow_put(struct series *series, struct part *part,
 		return;
 	if (slot->at != at)
 		*slot = (struct flow_slot){ .at = at };
-	for (size_t i = 0; i < bucket->n_words; i++)
-		slot_add(slot, bucket->words[i].generation,
-		    &bucket->words[i].flow);
-	if (bucket->n_words == 0) {
+	for (size_t i = 0; i < bucket->n_flows; i++)
+		slot_add(slot, bucket->flows[i].generation,
+		    &bucket->flows[i].flow);
+	if (bucket->n_flows == 0) {
 		flow = flow_from_sums(&bucket->sums);
 		slot_add(slot, 0, &flow);
 		return;
 	}
-	part->told_from_s = part->told_to_s == 0 ? at :
-	    MIN(part->told_from_s, at);
-	part->told_to_s = MAX(part->told_to_s, at);
+	part->flows_from_s = part->flows_to_s == 0 ? at :
+	    MIN(part->flows_from_s, at);
+	part->flows_to_s = MAX(part->flows_to_s, at);
 }
 
 static void
-flow_add(struct signal_flow *to, const struct flow_word *entry)
+flow_add(struct metric_flow *to, const struct flow_entry *entry)
 {
-	uint64_t *counts[FLOW_COUNTS] = { &to->let, &to->denied, &to->good,
-		&to->failed, &to->late, &to->answered, &to->ended };
+	uint64_t *counts[FLOW_COUNTS] = { &to->admitted, &to->rejected, &to->good,
+		&to->failed, &to->late, &to->succeeded, &to->ended };
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		*counts[i] += entry->counts[i];
 }
 
 size_t
-window_flow(const struct fleet *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct signal_flow *ret)
+window_flow(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct metric_flow *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n_agents = 0;
 
-	from_s = MAX(MAX(from_s, at_s - SIGNAL_SECONDS), 0);
+	from_s = MAX(MAX(from_s, at_s - WINDOW_EXACT_S), 0);
 	for (int64_t s = from_s; s < at_s; s++)
-		ret[s - from_s] = (struct signal_flow){ 0 };
+		ret[s - from_s] = (struct metric_flow){ 0 };
 	if (series == NULL || series->flows == NULL)
 		return 0;
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		n_agents += part->told_to_s >= from_s && part->told_to_s != 0 &&
-		    part->told_from_s < at_s;
+		n_agents += part->flows_to_s >= from_s && part->flows_to_s != 0 &&
+		    part->flows_from_s < at_s;
 	}
 	for (int64_t s = from_s; s < at_s; s++) {
 		const struct flow_slot *slot = &series->flows[s % RING_SECONDS];
 
-		for (i = 0; slot->at == s && i < FLOW_WORDS; i++)
+		for (i = 0; slot->at == s && i < FLOW_GENERATIONS; i++)
 			if (generation == 0 || n_agents == 0 ||
-			    slot->words[i].generation == generation)
-				flow_add(&ret[s - from_s], &slot->words[i]);
+			    slot->generations[i].generation == generation)
+				flow_add(&ret[s - from_s], &slot->generations[i]);
 	}
 	return n_agents;
 }

@@ -14,20 +14,20 @@ gauge_ring(const struct part *part, size_t gauge)
 }
 
 void
-gauges_say(struct series *series, const struct signal_watch *watch)
+gauges_request(struct series *series, const struct window_watch *watch)
 {
 	for (size_t i = 0; i < watch->n_gauges; i++) {
 		struct str name = watch->gauges[i].name;
-		struct named *gauge;
+		struct watched_gauge *gauge;
 		size_t k;
 
-		for (k = 0; k < series->n_said_gauges; k++)
-			if (str_eq_c(name, series->said_gauges[k].name))
+		for (k = 0; k < series->n_requested_gauges; k++)
+			if (str_eq_c(name, series->requested_gauges[k].name))
 				break;
-		if (k < series->n_said_gauges || k == SIGNAL_GAUGES_MAX ||
-		    name.len == 0 || name.len > SIGNAL_GAUGE_NAME_MAX)
+		if (k < series->n_requested_gauges || k == METRIC_GAUGES_MAX ||
+		    name.len == 0 || name.len > METRIC_GAUGE_NAME_MAX)
 			continue; /* The first watch of a name wins. */
-		gauge = &series->said_gauges[series->n_said_gauges++];
+		gauge = &series->requested_gauges[series->n_requested_gauges++];
 		memset(gauge, 0, sizeof(*gauge));
 		memcpy(gauge->name, name.p, name.len);
 		gauge->merge = watch->gauges[i].merge;
@@ -35,19 +35,19 @@ gauges_say(struct series *series, const struct signal_watch *watch)
 }
 
 void
-gauges_keep(struct series *series)
+gauges_commit(struct series *series)
 {
 	struct map_entry *e;
 	size_t i = 0, k;
 
-	for (k = 0; k < series->n_said_gauges &&
-	    series->n_said_gauges == series->n_gauges; k++)
+	for (k = 0; k < series->n_requested_gauges &&
+	    series->n_requested_gauges == series->n_gauges; k++)
 		if (strcmp(series->gauges[k].name,
-		    series->said_gauges[k].name) != 0)
+		    series->requested_gauges[k].name) != 0)
 			break;
-	if (k == series->n_said_gauges &&
-	    series->n_said_gauges == series->n_gauges) {
-		memcpy(series->gauges, series->said_gauges,
+	if (k == series->n_requested_gauges &&
+	    series->n_requested_gauges == series->n_gauges) {
+		memcpy(series->gauges, series->requested_gauges,
 		    sizeof(series->gauges)); /* The merge functions may differ. */
 		return;
 	}
@@ -57,13 +57,13 @@ gauges_keep(struct series *series)
 		mem_free(part->gauges);
 		part->gauges = NULL;
 	}
-	memcpy(series->gauges, series->said_gauges, sizeof(series->gauges));
-	series->n_gauges = series->n_said_gauges;
+	memcpy(series->gauges, series->requested_gauges, sizeof(series->gauges));
+	series->n_gauges = series->n_requested_gauges;
 }
 
 void
 gauges_put(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+    const struct metric_bucket *bucket, int64_t at)
 {
 	for (size_t i = 0; i < bucket->n_gauges; i++) {
 		struct gauge_slot *slot;
@@ -106,7 +106,7 @@ read_agent(const struct part *part, size_t gauge, unsigned window_s, int64_t at_
 	struct gauge_reading reading = { .n = 0 };
 	double sum = 0;
 
-	for (int64_t s = at_s - 1; s >= MAX(at_s - SIGNAL_SECONDS, 0); s--) {
+	for (int64_t s = at_s - 1; s >= MAX(at_s - WINDOW_EXACT_S, 0); s--) {
 		const struct gauge_slot *slot = &ring[s % RING_SECONDS];
 
 		if (slot->at != s || s == 0)
@@ -143,7 +143,7 @@ capped_sum(double *means, size_t n, bool *ret_capped)
 	for (size_t i = 0; i + 1 < n; i++)
 		others += means[i];
 	top = means[n - 1];
-	*ret_capped = n >= SIGNAL_CAP_AGENTS && means[0] >= 0 && top > others;
+	*ret_capped = n >= WINDOW_CAP_AGENTS && means[0] >= 0 && top > others;
 	return others + (*ret_capped ? others : top);
 }
 
@@ -164,9 +164,9 @@ impute_gauge(const struct part *part, size_t gauge, int64_t at_s, double *ret)
 {
 	struct gauge_reading reading;
 
-	if (!part_is_silent(part, at_s))
+	if (!part_is_missing(part, at_s))
 		return false;
-	reading = read_agent(part, gauge, SIGNAL_SECONDS,
+	reading = read_agent(part, gauge, WINDOW_EXACT_S,
 	    part->presence.last_s + 1);
 	*ret = reading.mean;
 	return reading.last_s != 0;
@@ -176,7 +176,7 @@ impute_gauge(const struct part *part, size_t gauge, int64_t at_s, double *ret)
  * first half, and reported plus imputed ones in the second. */
 static void
 gauge_read(const struct series *series, size_t gauge, unsigned window_s,
-    int64_t at_s, double *means, struct signal_stats *ret)
+    int64_t at_s, double *means, struct window_stats *ret)
 {
 	const struct part *last_part = NULL, *top_part = NULL;
 	struct gauge_reading last = { .n = 0 };
@@ -189,7 +189,7 @@ gauge_read(const struct series *series, size_t gauge, unsigned window_s,
 		const struct part *part = e->data;
 		struct gauge_reading reading;
 
-		if (part->gauges == NULL || agent_gone(part->agent, at_s))
+		if (part->gauges == NULL || reporter_has_left(part->agent, at_s))
 			continue;
 		reading = read_agent(part, gauge, window_s, at_s);
 		if (reading.last_s == 0) {
@@ -211,13 +211,13 @@ gauge_read(const struct series *series, size_t gauge, unsigned window_s,
 	}
 	if (n == 0)
 		return;
-	value = series->gauges[gauge].merge == SIGNAL_MAX ? top :
-	    series->gauges[gauge].merge == SIGNAL_LAST ? last.last :
+	value = series->gauges[gauge].merge == METRIC_MERGE_MAX ? top :
+	    series->gauges[gauge].merge == METRIC_MERGE_LAST ? last.last :
 	    capped_sum(means, n, &capped);
 	if (capped && ret->capped == NULL)
 		ret->capped = top_part->agent->name;
 	ret->gauges[ret->n_gauges].filled = n_imputed == n ||
-	    series->gauges[gauge].merge != SIGNAL_SUM ? value :
+	    series->gauges[gauge].merge != METRIC_MERGE_SUM ? value :
 	    capped_sum(filled, n_imputed, &ignored);
 	ret->gauges[ret->n_gauges].name = series->gauges[gauge].name;
 	ret->gauges[ret->n_gauges++].value = value;
@@ -225,7 +225,7 @@ gauge_read(const struct series *series, size_t gauge, unsigned window_s,
 
 void
 gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
-    struct signal_stats *ret)
+    struct window_stats *ret)
 {
 	double *means;
 

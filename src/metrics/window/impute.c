@@ -65,41 +65,43 @@ static double
 own_rate(const struct part *part)
 {
 	const struct presence *p = &part->presence;
-	int64_t end = p->last_s / SIGNAL_TEN_S, from = end - INTERVALS_PER_MINUTE;
-	int64_t begin_s = MAX(from * SIGNAL_TEN_S, p->first_s), reported_s;
-	int64_t end_s = end * SIGNAL_TEN_S;
+	int64_t end = p->last_s / WINDOW_INTERVAL_S,
+		from = end - INTERVALS_PER_MINUTE;
+	int64_t begin_s = MAX(from * WINDOW_INTERVAL_S, p->first_s), reported_s;
+	int64_t end_s = end * WINDOW_INTERVAL_S;
 
 	/* The agent has not completed an interval yet. */
 	if (begin_s >= end_s) {
 		from = end++;
-		begin_s = MAX(from * SIGNAL_TEN_S, p->first_s);
+		begin_s = MAX(from * WINDOW_INTERVAL_S, p->first_s);
 		end_s = p->last_s + 1;
 	}
 	/* Seconds older than the bitmap are assumed to have been reported. */
 	reported_s = count_bits(reported_before(p, end_s) &
 			 low_bits(end_s - begin_s)) +
 	    MAX(p->last_s - BITS + 1 - begin_s, 0);
-	return (double)part_shares(&part->tens, from, end).v[SHARE_REQUESTS] /
+	return (double)part_shares(&part->intervals, from, end).v[SHARE_REQUESTS] /
 	    (double)MAX(reported_s, 1);
 }
 
 static uint64_t
-covered_before(const struct fleet *store, int64_t at_s)
+covered_before(const struct window_store *store, int64_t at_s)
 {
 	uint64_t bits = 0;
 
 	for (int64_t i = 0; i < BITS && i < at_s - 1; i++)
-		if (store->listened_s == 0 || fleet_heard(store, at_s - 1 - i))
+		if (store->last_tick_s == 0 ||
+		    window_store_is_covered(store, at_s - 1 - i))
 			bits |= UINT64_C(1) << i;
 	return bits;
 }
 
 bool
-part_is_silent(const struct part *part, int64_t at_s)
+part_is_missing(const struct part *part, int64_t at_s)
 {
-	return presence_seen(&part->presence, at_s) &&
-	    !presence_now(&part->presence, at_s) &&
-	    !agent_gone(part->agent, at_s);
+	return presence_is_expected(&part->presence, at_s) &&
+	    !presence_is_active(&part->presence, at_s) &&
+	    !reporter_has_left(part->agent, at_s);
 }
 
 /* Returns true if one of the agents that scrape a shared endpoint is still
@@ -110,19 +112,20 @@ has_active_duplicate(const struct series *series, int64_t at_s)
 	struct map_entry *e;
 	size_t i = 0;
 
-	while (series->twice_s != 0 &&
+	while (series->duplicate_s != 0 &&
 	    (e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		if (part->twice_s != 0 && presence_now(&part->presence, at_s))
+		if (part->duplicate_s != 0 &&
+		    presence_is_active(&part->presence, at_s))
 			return true;
 	}
 	return false;
 }
 
 double
-fill_read(const struct fleet *store, const struct series *series,
-    const struct signal_stats *stats, int64_t at_s)
+impute_calls(const struct window_store *store, const struct series *series,
+    const struct window_stats *stats, int64_t at_s)
 {
 	double all = 0, top = 0, others;
 	bool has_duplicate = has_active_duplicate(series, at_s);
@@ -135,12 +138,12 @@ fill_read(const struct fleet *store, const struct series *series,
 		double calls;
 
 		if (is_steady(&part->presence, at_s) ||
-		    !presence_seen(&part->presence, at_s) ||
+		    !presence_is_expected(&part->presence, at_s) ||
 		    missing_s(&part->presence, stats->window_s, at_s,
 			UINT64_MAX) <= LATE_S ||
-		    agent_gone(part->agent, at_s) ||
-		    (has_duplicate && part->twice_s != 0 &&
-			part->presence.last_s < at_s - SIGNAL_SECONDS))
+		    reporter_has_left(part->agent, at_s) ||
+		    (has_duplicate && part->duplicate_s != 0 &&
+			part->presence.last_s < at_s - WINDOW_EXACT_S))
 			continue;
 		if (covered == 0)
 			covered = covered_before(store, at_s);
@@ -150,6 +153,6 @@ fill_read(const struct fleet *store, const struct series *series,
 		top = MAX(top, calls);
 	}
 	others = (double)stats->sums.requests + all - top;
-	return stats->agents_seen >= SIGNAL_CAP_AGENTS && top > others ?
+	return stats->agents_expected >= WINDOW_CAP_AGENTS && top > others ?
 	    all - top + others : all;
 }

@@ -8,15 +8,16 @@
 
 enum {
 	/* The longest exact window plus the readable past. */
-	RING_SECONDS = SIGNAL_SECONDS + SIGNAL_PAST_MAX_S,
+	RING_SECONDS = WINDOW_EXACT_S + WINDOW_PAST_MAX_S,
 	/* Intervals kept beyond a window: its far end, the readable past and
 	 * the current interval. */
-	RING_TENS_MORE = 6,
-	RING_TENS_MIN = SIGNAL_KEEP_MIN_S / SIGNAL_TEN_S,
-	HEARD_TENS = SIGNAL_WINDOW_MAX_S / SIGNAL_TEN_S + RING_TENS_MORE,
+	RING_EXTRA_INTERVALS = 6,
+	RING_INTERVALS_MIN = WINDOW_KEEP_MIN_S / WINDOW_INTERVAL_S,
+	COVERAGE_INTERVALS = WINDOW_MAX_S / WINDOW_INTERVAL_S +
+	    RING_EXTRA_INTERVALS,
 	/* The newest intervals, which still accept late buckets. */
-	OPEN_TENS = 8,
-	LISTEN_GAP_MAX_S = 10, /* Between calls of window_store_tick(). */
+	OPEN_INTERVALS = 8,
+	TICK_GAP_MAX_S = 10, /* Between calls of window_store_tick(). */
 };
 
 /* -- Sums -- */
@@ -42,10 +43,10 @@ struct sums {
 enum { GAUGE_STEPS = 1 << 20 };
 
 /* Converts the sums of one bucket to fixed point. */
-struct sums sums_from(const struct signal_sums *sums);
+struct sums sums_from(const struct metric_sums *sums);
 
 /* Converts fixed-point sums to the public form. */
-struct signal_sums sums_public(const struct sums *sums);
+struct metric_sums sums_public(const struct sums *sums);
 
 /* Adds `from` to `to`. */
 void sums_add(struct sums *to, const struct sums *from);
@@ -65,7 +66,7 @@ enum share {
 struct shares {
 	uint32_t v[SHARE__COUNT];
 };
-#define SHARE_STEP_MAX (UINT32_MAX / (HEARD_TENS + 1))
+#define SHARE_STEP_MAX (UINT32_MAX / (COVERAGE_INTERVALS + 1))
 enum { SHARE_GAUGE_STEPS = 64 };
 
 /* -- Presence -- */
@@ -80,10 +81,10 @@ struct presence {
 /* Marks the second `at_s` as reported. */
 void presence_add(struct presence *presence, int64_t at_s);
 /* Returns true if there was a report in the WINDOW_EXPECTED_S before `at_s`. */
-bool presence_seen(const struct presence *presence, int64_t at_s);
+bool presence_is_expected(const struct presence *presence, int64_t at_s);
 
 /* Returns true if there was a report in the WINDOW_ACTIVE_S before `at_s`. */
-bool presence_now(const struct presence *presence, int64_t at_s);
+bool presence_is_active(const struct presence *presence, int64_t at_s);
 /* Returns true if `at_s` was reported. Only the last 64 seconds are tracked. */
 bool presence_at(const struct presence *presence, int64_t at_s);
 
@@ -96,7 +97,7 @@ struct epoch {
 	bool used, bye;
 	int64_t last_s; /* Time of the newest bucket. */
 	uint64_t base;
-	uint64_t bits[SIGNAL_SEQ_BITS / 64];
+	uint64_t bits[WINDOW_SEQ_BITS / 64];
 };
 
 /* Clock skew estimate, from the least delayed report of the current and the
@@ -112,7 +113,7 @@ struct skew {
 struct agent {
 	char *name;
 	struct presence presence;
-	struct epoch epochs[SIGNAL_EPOCHS];
+	struct epoch epochs[WINDOW_EPOCHS];
 	struct skew skew;
 	size_t n_unknown; /* Unwatched keys that this agent created. */
 	size_t bytes; /* Approximate size of its partitions. */
@@ -121,19 +122,19 @@ struct agent {
 
 /* Returns true if the agent's latest epoch shut down cleanly and reported
  * nothing from `at_s` on. */
-bool agent_gone(const struct agent *agent, int64_t at_s);
+bool reporter_has_left(const struct agent *agent, int64_t at_s);
 /* Marks a report as ingested. Returns false if it is a duplicate or too old. */
-bool agent_take(struct agent *agent, uint64_t epoch, uint64_t seq);
+bool reporter_accept_seq(struct agent *agent, uint64_t epoch, uint64_t seq);
 
 /* Marks an epoch as shut down cleanly. */
-void agent_goodbye(struct agent *agent, uint64_t epoch);
+void reporter_mark_left(struct agent *agent, uint64_t epoch);
 /* Records that a bucket of this epoch arrived. */
-void agent_heard(struct agent *agent, uint64_t epoch, int64_t at_s);
+void reporter_touch(struct agent *agent, uint64_t epoch, int64_t at_s);
 /* Updates the skew estimate and returns the seconds by which to move back the
  * buckets of a report sent at `sent_s`. */
-int64_t agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s);
+int64_t reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s);
 /* Clears all timestamps after a clock change. Sequence numbers are kept. */
-void agent_forget(struct agent *agent);
+void reporter_reset_times(struct agent *agent);
 
 /* Frees the agent. */
 void agent_free(struct agent *agent);
@@ -149,14 +150,14 @@ struct probe_slot {
 
 /* Call outcomes of all agents in one second: the newest generations separately,
  * and all others in the last entry. Counts saturate at UINT32_MAX. */
-enum { FLOW_WORDS = 3, FLOW_COUNTS = 7 };
-struct flow_word {
+enum { FLOW_GENERATIONS = 3, FLOW_COUNTS = 7 };
+struct flow_entry {
 	uint64_t generation; /* 0 if unused, and in the last entry. */
 	uint32_t counts[FLOW_COUNTS]; /* In the order of struct metric_flow. */
 };
 struct flow_slot {
 	int64_t at;
-	struct flow_word words[FLOW_WORDS];
+	struct flow_entry generations[FLOW_GENERATIONS];
 };
 
 /* An agent's value of a custom gauge in one second. */
@@ -165,31 +166,31 @@ struct gauge_slot {
 	double value;
 };
 
-struct named { /* A watched custom gauge. */
-	char name[SIGNAL_GAUGE_NAME_MAX + 1];
-	enum signal_merge merge;
+struct watched_gauge { /* A watched custom gauge. */
+	char name[METRIC_GAUGE_NAME_MAX + 1];
+	enum metric_merge merge;
 };
 
 /* One agent's partition of a series. */
 struct part {
 	struct agent *agent;
 	struct presence presence;
-	int64_t twice_s; /* Last duplicate scrape; 0 if never. */
+	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 	struct prefix seconds; /* Of struct shares; circuits only. */
-	struct prefix tens;
-	int64_t told_from_s, told_to_s; /* Range with flows; 0 if none. */
+	struct prefix intervals;
+	int64_t flows_from_s, flows_to_s; /* Range with flows; 0 if none. */
 	struct probe_slot *probes; /* RING_SECONDS entries, or NULL. */
 	/* RING_SECONDS entries for each gauge of the series, or NULL. */
 	struct gauge_slot *gauges;
 	/* The agent's coarse latency histograms in the open intervals, indexed
 	 * by step % OPEN_INTERVALS. */
-	struct hist_cells *own[OPEN_TENS];
+	struct hist_cells *own[OPEN_INTERVALS];
 };
 
 /* The latencies of one interval. After it closes, `top` is the agent with the
  * majority of the samples, if any, and `own` is that agent's coarse histogram
  * (NULL if it has all samples). */
-struct ten {
+struct interval_latency {
 	struct hist_cells *all, *own;
 	const struct agent *top;
 };
@@ -211,29 +212,30 @@ struct series {
 	char *key;
 	bool is_circuit;
 	int64_t last_s;
-	struct agent *unknown_of; /* The creator, while the key is unwatched. */
-	struct prefix seconds, tens; /* Of struct sums. */
-	struct ten *latency; /* One entry per interval. */
+	struct agent *creator; /* The creator, while the key is unwatched. */
+	struct prefix seconds, intervals; /* Of struct sums. */
+	struct interval_latency *latency; /* One entry per interval. */
 	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
-	uint64_t fresh; /* Bit step % 64: changed since last written. */
-	struct rolling rolling[SIGNAL_WINDOWS_MAX];
+	uint64_t dirty; /* Bit step % 64: changed since last written. */
+	struct rolling rolling[WINDOW_PER_KEY_MAX];
 	size_t n_rolling;
 	struct map parts; /* Agent name to struct part. */
-	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* Retained windows. */
+	unsigned windows_s[WINDOW_PER_KEY_MAX]; /* Retained windows. */
 	size_t n_windows;
 	/* The last round that watched the key (0 if unwatched), and the windows
 	 * that this round requested. */
 	uint64_t watched;
-	unsigned said_s[SIGNAL_WINDOWS_MAX];
-	size_t n_said;
-	struct map *bound; /* Allowed agent names; NULL allows the region. */
-	struct named gauges[SIGNAL_GAUGES_MAX], said_gauges[SIGNAL_GAUGES_MAX];
-	size_t n_gauges, n_said_gauges;
+	unsigned requested_s[WINDOW_PER_KEY_MAX];
+	size_t n_requested;
+	struct map *allowlist; /* Allowed agent names; NULL allows the region. */
+	struct watched_gauge gauges[METRIC_GAUGES_MAX],
+	    requested_gauges[METRIC_GAUGES_MAX];
+	size_t n_gauges, n_requested_gauges;
 	bool by_zone, by_instance;
 	struct map zones; /* Name to struct series, owned by the store. */
 	struct map endpoints; /* Name to struct endpoint. */
-	const struct endpoint *twice; /* A duplicate not yet reported. */
-	int64_t twice_s; /* Last duplicate scrape; 0 if never. */
+	const struct endpoint *new_duplicate; /* A duplicate not yet reported. */
+	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 };
 
 /* Creates an empty series with a copy of `key`. */
@@ -242,7 +244,7 @@ struct series *series_new(struct str key);
 /* Frees the series and its partitions. */
 void series_free(struct series *series);
 /* Discards all reported data but keeps the watches. */
-void series_forget(struct series *series);
+void series_clear_data(struct series *series);
 
 /* Returns true if the agent may report this series. */
 bool series_allows(const struct series *series, struct str agent);
@@ -254,19 +256,20 @@ struct part *series_part(struct series *series, struct agent *agent);
 void part_free(struct part *part);
 /* Adds a bucket from the agent of `part` at the second `at_s`. */
 void series_add(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at_s);
+    const struct metric_bucket *bucket, int64_t at_s);
 /* Removes a partition and all references to it as the dominant agent. */
 void series_drop_part(struct series *series, struct part *part);
 /* Replaces an interval's data. Takes ownership of `cells`. */
-void series_set_ten(struct series *series, int64_t step,
+void series_set_interval(struct series *series, int64_t step,
     const struct sums *sums, struct hist_cells *cells);
 
 /* Replaces a partition's counts for an interval. */
-void part_set_ten(struct part *part, int64_t step, const struct shares *shares);
+void part_set_interval(struct part *part, int64_t step,
+    const struct shares *shares);
 /* Sizes the series for these windows, each at most WINDOW_MAX_S. */
-void series_keep(struct series *series, const unsigned *windows_s, size_t n);
+void series_set_windows(struct series *series, const unsigned *windows_s, size_t n);
 /* Returns the longest retained window, in intervals. */
-unsigned series_keeps(const struct series *series);
+unsigned series_retention(const struct series *series);
 
 /* Returns the sums over the steps [from, to). */
 struct sums series_sums(const struct prefix *ring, int64_t from, int64_t to);
@@ -293,90 +296,91 @@ void series_fill_seconds(struct series *series, int64_t partial_step,
 /* -- Dominant agent per interval (agent_cap.c) -- */
 
 /* Returns the latencies of an interval, which must be in the ring. */
-struct ten *series_ten(const struct series *series, int64_t step);
+struct interval_latency *series_interval(const struct series *series, int64_t step);
 
 /* Frees an interval's histograms and zeroes it. */
-void ten_clear(struct ten *interval);
+void interval_clear(struct interval_latency *interval);
 /* Adds a bucket's latencies to the agent's histogram. Call it before adding
  * them to the interval's histogram. */
-void top_add(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t step);
+void dominant_add(struct series *series, struct part *part,
+    const struct metric_bucket *bucket, int64_t step);
 /* Closes an interval, keeping only the dominant agent's histogram. */
-void top_close(struct series *series, int64_t step);
+void dominant_close(struct series *series, int64_t step);
 /* Returns true if the partition has the majority of the interval's latencies. */
-bool top_has(const struct series *series, const struct part *part,
+bool dominant_is(const struct series *series, const struct part *part,
     int64_t step);
 
 /* Returns the dominant partition's coarse histogram, or NULL if it has all of
  * the interval's latencies. */
-const struct hist_cells *top_own(const struct series *series,
+const struct hist_cells *dominant_hist(const struct series *series,
     const struct part *part, int64_t step);
 /* Returns the interval's dominant partition, or NULL. */
 const struct part *top_part(const struct series *series, int64_t step);
 /* Restores the dominant agent of a restored interval. Takes ownership of `own`. */
-void top_set(struct series *series, struct part *part, int64_t step,
+void dominant_set(struct series *series, struct part *part, int64_t step,
     struct hist_cells *own);
 /* Updates the rolling windows after the series advanced by one interval. */
-void top_roll(struct series *series);
+void dominant_roll(struct series *series);
 
 /* Clears the dominant agent of a rolling window. */
-void top_unroll(struct rolling *rolling);
+void dominant_reset(struct rolling *rolling);
 /* Frees all per-agent histograms of an open interval. */
-void top_forget_ten(struct series *series, int64_t step);
+void dominant_clear_interval(struct series *series, int64_t step);
 
 /* Frees a partition's histograms of all open intervals. */
-void top_forget_part(struct part *part);
+void dominant_clear_part(struct part *part);
 
 /* -- Call outcomes by generation (call_outcomes.c) -- */
 
 /* Adds a bucket's call outcomes at the second `at`. */
 void flow_put(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at);
+    const struct metric_bucket *bucket, int64_t at);
 
-struct fleet;
+struct window_store;
 
 /* -- Custom gauges (gauge.c) -- */
 
 /* Applies the gauges requested in this round. Discards the stored values if the
  * list of names changed. */
-void gauges_keep(struct series *series);
+void gauges_commit(struct series *series);
 /* Adds the gauges of a watch to those requested in this round. */
-void gauges_say(struct series *series, const struct signal_watch *watch);
+void gauges_request(struct series *series, const struct window_watch *watch);
 
 /* Stores the bucket's values of the watched gauges. */
 void gauges_put(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at);
+    const struct metric_bucket *bucket, int64_t at);
 
 /* Aggregates the custom gauges of a window into `ret`. */
 void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
-    struct signal_stats *ret);
+    struct window_stats *ret);
 
 /* -- Scrape deduplication (scrape_dedup.c) -- */
 
 /* Returns false if the bucket duplicates another agent's scrape. */
-bool twice_counts(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at);
+bool dedup_accepts(struct series *series, struct part *part,
+    const struct metric_bucket *bucket, int64_t at);
 /* Removes endpoints last reported before `before`. */
-void twice_expire(struct series *series, int64_t before);
+void dedup_expire(struct series *series, int64_t before);
 
 /* -- Imputation (impute.c) -- */
 
 /* Returns true if the agent is expected but not currently reporting this key. */
-bool part_is_silent(const struct part *part, int64_t at_s);
+bool part_is_missing(const struct part *part, int64_t at_s);
 /* Computes `imputed_calls`. The sums and agent counts of `stats` must be set. */
-double fill_read(const struct fleet *store, const struct series *series,
-    const struct signal_stats *stats, int64_t at_s);
+double impute_calls(const struct window_store *store, const struct series *series,
+    const struct window_stats *stats, int64_t at_s);
 
 /* -- Zones (zone.c) -- */
 
 /* Finds or creates the series of a zone. Returns NULL at a limit. */
-struct series *zones_series(struct fleet *store, struct series *series,
+struct series *zones_series(struct window_store *store, struct series *series,
     struct str zone);
 /* Applies a key's watch to each of its zones. */
-void zones_watch(struct fleet *store, const struct series *series,
-    const struct signal_watch *watch);
+void zones_watch(struct window_store *store, const struct series *series,
+    const struct window_watch *watch);
 /* Detaches the zones last reported before `before`. */
-void zones_expire(struct fleet *store, struct series *series, int64_t before);
+void zones_expire(struct window_store *store, struct series *series,
+    int64_t before);
 
 /* Frees the zone index. The store owns the zones' series. */
 void zones_free(struct series *series);
@@ -385,39 +389,39 @@ void zones_free(struct series *series);
 
 /* These implement the window_store_* queries of window.h, which recording.c
  * wraps to record or replay their results. */
-void window_read(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_stats *ret);
-bool window_sums(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_sums *ret);
-size_t window_shares(const struct fleet *store, struct str key,
-    unsigned window_s, int64_t at_s, struct signal_share *shares, size_t max);
-size_t window_agents(const struct fleet *store, struct str key, int64_t at_s,
+void window_read(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_stats *ret);
+bool window_sums(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct metric_sums *ret);
+size_t window_shares(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max);
+size_t window_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max);
-size_t window_probes(const struct fleet *store, struct str key,
+size_t window_probes(const struct window_store *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
-    struct signal_probes *probes, size_t max);
-size_t window_flow(const struct fleet *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s, struct signal_flow *ret);
-size_t window_zones(const struct fleet *store, struct str key,
-    struct str zones[SIGNAL_ZONES_MAX]);
-bool window_rates(const struct fleet *store, struct str key, int64_t at_s,
-    struct signal_rates *ret);
-uint64_t window_run(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s);
-size_t window_runs(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *streaks, size_t max);
+    struct window_probes *probes, size_t max);
+size_t window_flow(const struct window_store *store, struct str key,
+    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret);
+size_t window_zones(const struct window_store *store, struct str key,
+    struct str zones[METRIC_ZONES_MAX]);
+bool window_rates(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_rates *ret);
+uint64_t window_streak(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s);
+size_t window_streaks(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max);
 
 /* Releases a recording's heap memory; the rest is in its arena. Accepts NULL. */
-struct tape;
-void tape_fini(struct tape *recording);
+struct window_recording;
+void window_recording_fini(struct window_recording *recording);
 
 /* The number of agents that reported a second of a gap. */
-struct fill {
+struct gap_reports {
 	int64_t at;
 	size_t n;
 };
 
-struct fleet {
+struct window_store {
 	struct map agents; /* Name to struct agent. */
 	struct map keys; /* Key to struct series. */
 	size_t n_unknown;
@@ -425,34 +429,36 @@ struct fleet {
 	 * window_store_expire() recomputes both. */
 	size_t bytes, unwatched_bytes;
 	uint64_t round; /* The current round of watches. */
-	struct signal_counts counts;
+	struct window_counters counts;
 	/* Counts of covered seconds (uint64_t), per second and per interval. */
-	struct prefix heard_seconds, heard_tens;
-	int64_t listened_s; /* Last window_store_tick(); 0 if none. */
-	struct fill fill[RING_SECONDS];
+	struct prefix covered_seconds, covered_intervals;
+	int64_t last_tick_s; /* Last window_store_tick(); 0 if none. */
+	struct gap_reports gap_reports[RING_SECONDS];
 	/* The newest restored interval, if it is incomplete. */
 	int64_t partial_step;
 	unsigned partial_s;
 	bool only_watched; /* Restore only watched keys. */
-	struct tape *tape; /* NULL unless recording or replaying. */
+	struct window_recording *recording; /* NULL unless recording or replaying. */
 };
 
 /* Finds or creates an agent. Returns NULL at the limit. */
-struct agent *fleet_agent(struct fleet *store, struct str name);
+struct agent *window_store_get_agent(struct window_store *store, struct str name);
 
 /* Finds or creates a series and charges it to the agent `by`, which may be
  * NULL. Returns NULL at a limit. */
-struct series *fleet_series(struct fleet *store, struct str key,
+struct series *window_store_get_series(struct window_store *store, struct str key,
     struct agent *by);
 /* Finds or creates the agent's partition. Returns NULL at a memory limit. */
-struct part *fleet_part(struct fleet *store, struct series *series,
-    struct agent *agent);
+struct part *window_store_get_part(struct window_store *store,
+    struct series *series, struct agent *agent);
 /* Returns true if the second is covered. */
-bool fleet_heard(const struct fleet *store, int64_t second);
+bool window_store_is_covered(const struct window_store *store, int64_t second);
 /* Returns the number of covered seconds in the window. */
-unsigned fleet_known_s(const struct fleet *store, unsigned window_s,
+unsigned window_store_covered_s(const struct window_store *store, unsigned window_s,
     int64_t at_s);
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
-bool window_whole(const struct fleet *store, unsigned window_s, int64_t at_s);
+bool window_is_covered(const struct window_store *store, unsigned window_s,
+    int64_t at_s);
 /* Marks the first `n` seconds of an interval as covered. */
-void fleet_know_ten(struct fleet *store, int64_t step, unsigned n);
+void window_store_cover_interval(struct window_store *store, int64_t step,
+    unsigned n);

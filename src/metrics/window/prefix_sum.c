@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-const uint64_t prefix_nothing[PREFIX_SUMS_MAX];
+const uint64_t prefix_zeros[PREFIX_SUMS_MAX];
 
 static char *
 item(const struct prefix *prefix, uint32_t i)
@@ -27,7 +27,7 @@ slot(const struct prefix *prefix, int64_t step)
 void
 prefix_init(struct prefix *prefix, uint32_t cap, size_t size)
 {
-	assert(cap > 0 && size <= sizeof(prefix_nothing));
+	assert(cap > 0 && size <= sizeof(prefix_zeros));
 	*prefix = (struct prefix){ .cap = cap, .size = (uint32_t)size };
 }
 

@@ -33,7 +33,7 @@ bool prefix_has(const struct prefix *prefix, int64_t step);
 /* Returns the mutable sums of a step, which must be in the ring. */
 void *prefix_at(struct prefix *prefix, int64_t step);
 /* The sums of an empty ring. */
-extern const uint64_t prefix_nothing[PREFIX_SUMS_MAX];
+extern const uint64_t prefix_zeros[PREFIX_SUMS_MAX];
 
 /* Returns the sums up to and including `step`, clamped to the ring's range. It
  * is inline and avoids a modulo because it dominates reads of windows with many
@@ -44,7 +44,7 @@ prefix_sums(const struct prefix *prefix, int64_t step)
 	int64_t back = MAX(prefix->head - step, 0), i;
 
 	if (prefix->head == 0)
-		return prefix_nothing;
+		return prefix_zeros;
 	if (back >= (int64_t)prefix->cap || step <= 0)
 		i = prefix->cap;
 	else

@@ -21,12 +21,12 @@ window_span(unsigned window_s, int64_t at_s)
 		.to = at_s };
 
 	assert(at_s >= 0);
-	assert(window_s >= 1 && window_s <= SIGNAL_WINDOW_MAX_S);
-	if (window_s <= SIGNAL_SECONDS)
+	assert(window_s >= 1 && window_s <= WINDOW_MAX_S);
+	if (window_s <= WINDOW_EXACT_S)
 		return span;
-	span.intervals_from = span.from / SIGNAL_TEN_S;
-	span.intervals_to = at_s / SIGNAL_TEN_S;
-	span.from = span.intervals_to * SIGNAL_TEN_S;
+	span.intervals_from = span.from / WINDOW_INTERVAL_S;
+	span.intervals_to = at_s / WINDOW_INTERVAL_S;
+	span.from = span.intervals_to * WINDOW_INTERVAL_S;
 	return span;
 }
 
@@ -35,8 +35,9 @@ static void
 overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from,
     int64_t *ret_to)
 {
-	*ret_from = MAX(at_s - (int64_t)window_s, SIGNAL_TEN_S) / SIGNAL_TEN_S;
-	*ret_to = (at_s + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
+	*ret_from = MAX(at_s - (int64_t)window_s, WINDOW_INTERVAL_S) /
+	    WINDOW_INTERVAL_S;
+	*ret_to = (at_s + WINDOW_INTERVAL_S - 1) / WINDOW_INTERVAL_S;
 }
 
 /* -- Latencies -- */
@@ -44,14 +45,14 @@ overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from,
 static const struct hist_cells *
 latency_at(const struct series *series, int64_t step)
 {
-	return prefix_has(&series->tens, step) ?
-	    series_ten(series, step)->all : NULL;
+	return prefix_has(&series->intervals, step) ?
+	    series_interval(series, step)->all : NULL;
 }
 
 static const struct rolling *
 find_rolling(const struct series *series, unsigned window_s)
 {
-	unsigned n = (window_s + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
+	unsigned n = (window_s + WINDOW_INTERVAL_S - 1) / WINDOW_INTERVAL_S;
 	size_t i;
 
 	for (i = 0; i < series->n_rolling; i++)
@@ -65,7 +66,7 @@ static void
 read_rolling(const struct series *series, const struct rolling *rolling,
     int64_t from, int64_t to, struct hist *hist)
 {
-	int64_t end = series->tens.head, begin = end - (int64_t)rolling->n;
+	int64_t end = series->intervals.head, begin = end - (int64_t)rolling->n;
 	int64_t step;
 
 	hist_add_cells(hist, rolling->cells);
@@ -84,7 +85,7 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s,
     struct hist *hist)
 {
 	const struct rolling *rolling = find_rolling(series, window_s);
-	int64_t head = series->tens.head, from, to, step;
+	int64_t head = series->intervals.head, from, to, step;
 
 	overlapping_intervals(window_s, at_s, &from, &to);
 	/* Merging is cheaper if the key was idle for most of the window. */
@@ -92,7 +93,7 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s,
 		read_rolling(series, rolling, from, to, hist);
 		return;
 	}
-	for (step = MAX(from, head - (int64_t)series->tens.cap + 1);
+	for (step = MAX(from, head - (int64_t)series->intervals.cap + 1);
 	    step < MIN(to, head + 1); step++)
 		hist_add_cells(hist, latency_at(series, step));
 }
@@ -104,7 +105,7 @@ read_sums(const struct series *series, unsigned window_s, int64_t at_s)
 {
 	struct span span = window_span(window_s, at_s);
 	struct sums sums = series_sums(&series->seconds, span.from, span.to);
-	struct sums intervals = series_sums(&series->tens, span.intervals_from,
+	struct sums intervals = series_sums(&series->intervals, span.intervals_from,
 	    span.intervals_to);
 
 	sums_add(&sums, &intervals);
@@ -113,7 +114,7 @@ read_sums(const struct series *series, unsigned window_s, int64_t at_s)
 
 static void
 read_coverage(const struct series *series, int64_t at_s,
-    struct signal_stats *ret)
+    struct window_stats *ret)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -121,15 +122,15 @@ read_coverage(const struct series *series, int64_t at_s,
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		if (!presence_seen(&part->presence, at_s) ||
-		    agent_gone(part->agent, at_s))
+		if (!presence_is_expected(&part->presence, at_s) ||
+		    reporter_has_left(part->agent, at_s))
 			continue;
-		ret->agents_seen++;
-		if (presence_now(&part->presence, at_s))
-			ret->agents_now++;
+		ret->agents_expected++;
+		if (presence_is_active(&part->presence, at_s))
+			ret->agents_active++;
 	}
-	if (ret->agents_seen != 0)
-		ret->coverage = (double)ret->agents_now / ret->agents_seen;
+	if (ret->agents_expected != 0)
+		ret->coverage = (double)ret->agents_active / ret->agents_expected;
 }
 
 /* -- Per-agent cap: no agent outweighs all others together -- */
@@ -156,7 +157,7 @@ get_share_span(const struct series *series, unsigned window_s, int64_t at_s,
     bool latency)
 {
 	struct share_span ret = { .seconds = series->is_circuit &&
-	    window_s <= SIGNAL_SECONDS && !latency };
+	    window_s <= WINDOW_EXACT_S && !latency };
 	struct span span = window_span(window_s, at_s);
 
 	if (ret.seconds) {
@@ -171,7 +172,7 @@ get_share_span(const struct series *series, unsigned window_s, int64_t at_s,
 static struct shares
 span_shares(const struct part *part, const struct share_span *span)
 {
-	return part_shares(span->seconds ? &part->seconds : &part->tens,
+	return part_shares(span->seconds ? &part->seconds : &part->intervals,
 	    span->from, span->to);
 }
 
@@ -207,8 +208,8 @@ static struct weights
 weigh(const struct series *series, struct share_span span)
 {
 	struct weights weights = { .span = span,
-		.has_duplicates = series->twice_s != 0 &&
-		    series->twice_s >= series->last_s - SIGNAL_SEEN_S };
+		.has_duplicates = series->duplicate_s != 0 &&
+		    series->duplicate_s >= series->last_s - WINDOW_EXPECTED_S };
 	struct map_entry *e;
 	size_t i = 0;
 
@@ -319,11 +320,12 @@ own_step(const struct series *series, const struct part *part, int64_t step,
 	const struct hist_cells *cells, *all;
 	uint64_t shares;
 
-	if (!prefix_has(&series->tens, step) || !top_has(series, part, step))
+	if (!prefix_has(&series->intervals, step) ||
+	    !dominant_is(series, part, step))
 		return;
-	cells = top_own(series, part, step);
-	all = series_ten(series, step)->all;
-	shares = part_shares(&part->tens, step, step + 1).v[SHARE_LATENCY];
+	cells = dominant_hist(series, part, step);
+	all = series_interval(series, step)->all;
+	shares = part_shares(&part->intervals, step, step + 1).v[SHARE_LATENCY];
 	own->shares += add ? shares : -shares;
 	if (cells == NULL)
 		(add ? hist_add_folded : hist_subtract_folded)(&own->known,
@@ -337,9 +339,9 @@ static void
 own_steps(const struct series *series, const struct part *part, int64_t from,
     int64_t to, bool add, struct own_latency *own)
 {
-	int64_t head = series->tens.head;
+	int64_t head = series->intervals.head;
 
-	from = MAX(from, head - (int64_t)series->tens.cap + 1);
+	from = MAX(from, head - (int64_t)series->intervals.cap + 1);
 	for (; from < MIN(to, head + 1); from++)
 		own_step(series, part, from, add, own);
 }
@@ -351,7 +353,7 @@ read_own_latency(const struct series *series, const struct weights *weights,
 {
 	const struct rolling *rolling = find_rolling(series, window_s);
 	const struct part *part = weights->top[SHARE_LATENCY];
-	int64_t head = series->tens.head, from, to, begin, end;
+	int64_t head = series->intervals.head, from, to, begin, end;
 
 	overlapping_intervals(window_s, at_s, &from, &to);
 	if (rolling == NULL || rolling->top != part->agent ||
@@ -359,7 +361,7 @@ read_own_latency(const struct series *series, const struct weights *weights,
 		own_steps(series, part, from, to, true, own);
 	} else {
 		begin = head - (int64_t)rolling->n;
-		end = head - OPEN_TENS + 1;
+		end = head - OPEN_INTERVALS + 1;
 		hist_add_cells(&own->known, rolling->own);
 		own->shares = rolling->shares;
 		own_steps(series, part, begin, MIN(from, end), false, own);
@@ -409,8 +411,8 @@ static const char *
 cap(const struct series *series, unsigned window_s, int64_t at_s,
     struct sums *sums, struct hist *hist)
 {
-	bool aligned = (series->is_circuit && window_s <= SIGNAL_SECONDS) ||
-	    (at_s % SIGNAL_TEN_S == 0 && window_s % SIGNAL_TEN_S == 0);
+	bool aligned = (series->is_circuit && window_s <= WINDOW_EXACT_S) ||
+	    (at_s % WINDOW_INTERVAL_S == 0 && window_s % WINDOW_INTERVAL_S == 0);
 	struct weights weights = weigh(series,
 	    get_share_span(series, window_s, at_s, false));
 	const struct part *capped_part = cap_sums(&weights,
@@ -429,18 +431,18 @@ cap(const struct series *series, unsigned window_s, int64_t at_s,
 /* -- Windows -- */
 
 void
-window_read(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_stats *ret)
+window_read(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_stats *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
 
 	/* Clearing the histogram would dominate the cost of an idle target. */
-	memset(ret, 0, offsetof(struct signal_stats, latency));
+	memset(ret, 0, offsetof(struct window_stats, latency));
 	ret->latency.total = 0;
 	ret->coverage = 1;
 	ret->window_s = window_s;
-	ret->known_s = fleet_known_s(store, window_s, at_s);
+	ret->known_s = window_store_covered_s(store, window_s, at_s);
 	if (series == NULL || series->last_s == 0)
 		return;
 	ret->known = true;
@@ -448,10 +450,10 @@ window_read(const struct fleet *store, struct str key, unsigned window_s,
 	read_latency(series, window_s, at_s, &ret->latency);
 	read_coverage(series, at_s, ret);
 	sums = read_sums(series, window_s, at_s);
-	if (ret->agents_now >= SIGNAL_CAP_AGENTS)
+	if (ret->agents_active >= WINDOW_CAP_AGENTS)
 		ret->capped = cap(series, window_s, at_s, &sums, &ret->latency);
 	ret->sums = sums_public(&sums);
-	ret->unheard = fill_read(store, series, ret, at_s);
+	ret->imputed_calls = impute_calls(store, series, ret, at_s);
 	gauges_read(series, window_s, at_s, ret);
 }
 
@@ -459,23 +461,23 @@ static bool
 is_complete(unsigned known_s, unsigned window_s)
 {
 	return (uint64_t)known_s * 100 >=
-	    (uint64_t)window_s * SIGNAL_WHOLE_PERCENT;
+	    (uint64_t)window_s * WINDOW_COMPLETE_PERCENT;
 }
 
 bool
-window_whole(const struct fleet *store, unsigned window_s, int64_t at_s)
+window_is_covered(const struct window_store *store, unsigned window_s, int64_t at_s)
 {
-	return is_complete(fleet_known_s(store, window_s, at_s), window_s);
+	return is_complete(window_store_covered_s(store, window_s, at_s), window_s);
 }
 
 bool
-window_sums(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_sums *ret)
+window_sums(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct metric_sums *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
 
-	if (series == NULL || !window_whole(store, window_s, at_s))
+	if (series == NULL || !window_is_covered(store, window_s, at_s))
 		return false;
 	sums = read_sums(series, window_s, at_s);
 	*ret = sums_public(&sums);
@@ -483,7 +485,7 @@ window_sums(const struct fleet *store, struct str key, unsigned window_s,
 }
 
 bool
-signal_whole(const struct signal_stats *stats)
+window_is_complete(const struct window_stats *stats)
 {
 	return is_complete(stats->known_s, stats->window_s);
 }
@@ -493,27 +495,27 @@ signal_whole(const struct signal_stats *stats)
 static int
 share_by_name(const void *a, const void *b)
 {
-	return str_cmp(((const struct signal_share *)a)->agent,
-	    ((const struct signal_share *)b)->agent);
+	return str_cmp(((const struct window_share *)a)->agent,
+	    ((const struct window_share *)b)->agent);
 }
 
-static struct signal_share
+static struct window_share
 share_read(const struct part *part, struct str name, const struct span *span)
 {
-	struct shares intervals = part_shares(&part->tens, span->intervals_from,
-	    span->intervals_to);
+	struct shares intervals = part_shares(&part->intervals,
+	    span->intervals_from, span->intervals_to);
 	struct shares seconds = part_shares(&part->seconds, span->from,
 	    span->to);
 #define BOTH(i) ((uint64_t)intervals.v[i] + seconds.v[i])
-	return (struct signal_share){ .agent = name,
+	return (struct window_share){ .agent = name,
 		.requests = BOTH(SHARE_REQUESTS), .errors = BOTH(SHARE_ERRORS),
 		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED) };
 #undef BOTH
 }
 
 size_t
-window_shares(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_share *shares, size_t max)
+window_shares(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_share *shares, size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct span span = window_span(window_s, at_s);
@@ -538,7 +540,7 @@ name_by_name(const void *a, const void *b)
 }
 
 size_t
-window_agents(const struct fleet *store, struct str key, int64_t at_s,
+window_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
@@ -550,8 +552,8 @@ window_agents(const struct fleet *store, struct str key, int64_t at_s,
 	while (n < max && (e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		if (presence_now(&part->presence, at_s) &&
-		    !agent_gone(part->agent, at_s))
+		if (presence_is_active(&part->presence, at_s) &&
+		    !reporter_has_left(part->agent, at_s))
 			names[n++] = e->key;
 	}
 	qsort(names, n, sizeof(*names), name_by_name);
@@ -561,13 +563,13 @@ window_agents(const struct fleet *store, struct str key, int64_t at_s,
 static int
 probes_by_name(const void *a, const void *b)
 {
-	return str_cmp(((const struct signal_probes *)a)->agent,
-	    ((const struct signal_probes *)b)->agent);
+	return str_cmp(((const struct window_probes *)a)->agent,
+	    ((const struct window_probes *)b)->agent);
 }
 
 size_t
-window_probes(const struct fleet *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct signal_probes *probes, size_t max)
+window_probes(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
@@ -576,13 +578,13 @@ window_probes(const struct fleet *store, struct str key, uint64_t generation,
 
 	if (series == NULL)
 		return 0;
-	from_s = MAX(MAX(from_s, at_s - SIGNAL_SECONDS), 0);
+	from_s = MAX(MAX(from_s, at_s - WINDOW_EXACT_S), 0);
 	while (n < max && (e = map_next(&series->parts, &i)) != NULL) {
 		const struct probe_slot *slots =
 		    ((const struct part *)e->data)->probes;
-		struct signal_probes *p = &probes[n];
+		struct window_probes *p = &probes[n];
 
-		*p = (struct signal_probes){ .agent = e->key };
+		*p = (struct window_probes){ .agent = e->key };
 		for (s = from_s; slots != NULL && s < at_s; s++) {
 			const struct probe_slot *slot =
 			    &slots[s % RING_SECONDS];

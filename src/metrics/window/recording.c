@@ -26,7 +26,7 @@ enum query_type {
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
-struct tape {
+struct window_recording {
 	struct arena *arena;
 	bool replaying; /* Replaying instead of recording. */
 	uint64_t worst; /* Extra slowest calls to record exactly. */
@@ -38,7 +38,7 @@ struct tape {
 /* One result being encoded or decoded. The codec_* functions append their
  * argument when recording and set it when replaying. */
 struct codec {
-	struct tape *recording;
+	struct window_recording *recording;
 	struct value query[QUERY_FIELDS];
 	VEC(struct value) items; /* The result. */
 	size_t at; /* Read position in `items`. */
@@ -115,7 +115,7 @@ codec_length(struct codec *t, size_t n, size_t max)
 }
 
 static int64_t
-intern_name(struct tape *recording, struct str name)
+intern_name(struct window_recording *recording, struct str name)
 {
 	size_t index = (size_t)(uintptr_t)map_get(&recording->name_index, name);
 
@@ -169,10 +169,10 @@ entry_matches(const struct codec *t, struct value entry)
 }
 
 static struct codec
-entry_begin(const struct fleet *store, enum query_type type, struct str key,
+entry_begin(const struct window_store *store, enum query_type type, struct str key,
     int64_t x, int64_t y)
 {
-	struct tape *recording = store->tape;
+	struct window_recording *recording = store->recording;
 	struct codec t = { .recording = recording,
 		.query = { value_int(type),
 		    value_int(intern_name(recording, key)), value_int(x),
@@ -199,7 +199,7 @@ entry_begin(const struct fleet *store, enum query_type type, struct str key,
 static void
 entry_end(struct codec *t)
 {
-	struct tape *recording = t->recording;
+	struct window_recording *recording = t->recording;
 	struct value *items;
 
 	if (recording->replaying || t->known)
@@ -215,15 +215,15 @@ entry_end(struct codec *t)
 }
 
 static bool
-is_replaying(const struct fleet *store)
+is_replaying(const struct window_store *store)
 {
-	return store->tape != NULL && store->tape->replaying;
+	return store->recording != NULL && store->recording->replaying;
 }
 
 /* -- Window queries -- */
 
 static void
-codec_sums(struct codec *t, struct signal_sums *sums)
+codec_sums(struct codec *t, struct metric_sums *sums)
 {
 	codec_count(t, &sums->requests);
 	codec_count(t, &sums->errors);
@@ -277,9 +277,9 @@ codec_latency(struct codec *t, struct hist *hist)
 }
 
 static void
-codec_gauges(struct codec *t, struct signal_stats *stats)
+codec_gauges(struct codec *t, struct window_stats *stats)
 {
-	stats->n_gauges = codec_length(t, stats->n_gauges, SIGNAL_GAUGES_MAX);
+	stats->n_gauges = codec_length(t, stats->n_gauges, METRIC_GAUGES_MAX);
 	for (size_t i = 0; i < stats->n_gauges; i++) {
 		codec_name_c(t, &stats->gauges[i].name);
 		if (stats->gauges[i].name == NULL)
@@ -291,29 +291,29 @@ codec_gauges(struct codec *t, struct signal_stats *stats)
 }
 
 void
-fleet_read(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_stats *ret)
+window_store_read(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_stats *ret)
 {
 	struct codec t;
 	int64_t known;
 
 	if (!is_replaying(store))
 		window_read(store, key, window_s, at_s, ret);
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return;
 	t = entry_begin(store, QUERY_READ, key, window_s, at_s);
 	if (is_replaying(store))
-		*ret = (struct signal_stats){ .window_s = window_s };
+		*ret = (struct window_stats){ .window_s = window_s };
 	known = ret->known;
 	codec_int(&t, &known);
 	ret->known = known != 0;
-	codec_bounded(&t, &ret->known_s, SIGNAL_WINDOW_MAX_S);
-	codec_bounded(&t, &ret->agents_now, SIGNAL_AGENTS_PER_KEY_MAX);
-	codec_bounded(&t, &ret->agents_seen, SIGNAL_AGENTS_PER_KEY_MAX);
+	codec_bounded(&t, &ret->known_s, WINDOW_MAX_S);
+	codec_bounded(&t, &ret->agents_active, WINDOW_AGENTS_PER_KEY_MAX);
+	codec_bounded(&t, &ret->agents_expected, WINDOW_AGENTS_PER_KEY_MAX);
 	codec_double(&t, &ret->coverage);
 	if (ret->known) {
 		codec_name_c(&t, &ret->capped);
-		codec_double(&t, &ret->unheard);
+		codec_double(&t, &ret->imputed_calls);
 		codec_sums(&t, &ret->sums);
 		codec_gauges(&t, ret);
 		codec_latency(&t, &ret->latency);
@@ -322,14 +322,14 @@ fleet_read(const struct fleet *store, struct str key, unsigned window_s,
 }
 
 bool
-fleet_sums(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_sums *ret)
+window_store_sums(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct metric_sums *ret)
 {
 	bool known = !is_replaying(store) &&
 	    window_sums(store, key, window_s, at_s, ret);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return known;
 	t = entry_begin(store, QUERY_SUMS, key, window_s, at_s);
 	known = codec_length(&t, known, 1) != 0;
@@ -340,13 +340,13 @@ fleet_sums(const struct fleet *store, struct str key, unsigned window_s,
 }
 
 bool
-fleet_rates(const struct fleet *store, struct str key, int64_t at_s,
-    struct signal_rates *ret)
+window_store_rates(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_rates *ret)
 {
 	bool known = !is_replaying(store) && window_rates(store, key, at_s, ret);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return known;
 	t = entry_begin(store, QUERY_RATES, key, 0, at_s);
 	known = codec_length(&t, known, 1) != 0;
@@ -361,15 +361,15 @@ fleet_rates(const struct fleet *store, struct str key, int64_t at_s,
 /* -- Per-agent queries -- */
 
 size_t
-fleet_shares(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_share *shares, size_t max)
+window_store_shares(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max)
 {
 	size_t n = is_replaying(store) ?
 	    0 :
 	    window_shares(store, key, window_s, at_s, shares, max);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n;
 	t = entry_begin(store, QUERY_SHARES, key, window_s, at_s);
 	n = codec_length(&t, n, max);
@@ -385,15 +385,15 @@ fleet_shares(const struct fleet *store, struct str key, unsigned window_s,
 }
 
 uint64_t
-fleet_run(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s)
+window_store_streak(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s)
 {
 	uint64_t streak = is_replaying(store) ?
 	    0 :
-	    window_run(store, key, max_s, at_s);
+	    window_streak(store, key, max_s, at_s);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return streak;
 	t = entry_begin(store, QUERY_STREAK, key, max_s, at_s);
 	codec_count(&t, &streak);
@@ -402,15 +402,15 @@ fleet_run(const struct fleet *store, struct str key, unsigned max_s,
 }
 
 size_t
-fleet_runs(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *streaks, size_t max)
+window_store_streaks(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max)
 {
 	size_t n = is_replaying(store) ?
 	    0 :
-	    window_runs(store, key, max_s, at_s, streaks, max);
+	    window_streaks(store, key, max_s, at_s, streaks, max);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n;
 	t = entry_begin(store, QUERY_STREAKS, key, max_s, at_s);
 	n = codec_length(&t, n, max);
@@ -434,42 +434,43 @@ codec_names(struct codec *t, struct str *names, size_t n, size_t max)
 }
 
 size_t
-fleet_agents(const struct fleet *store, struct str key, int64_t at_s,
+window_store_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max)
 {
 	size_t n = is_replaying(store) ? 0 :
 				  window_agents(store, key, at_s, names, max);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n;
 	t = entry_begin(store, QUERY_AGENTS, key, 0, at_s);
 	return codec_names(&t, names, n, max);
 }
 
 size_t
-fleet_zones(const struct fleet *store, struct str key,
-    struct str zones[SIGNAL_ZONES_MAX])
+window_store_zones(const struct window_store *store, struct str key,
+    struct str zones[METRIC_ZONES_MAX])
 {
 	size_t n = is_replaying(store) ? 0 : window_zones(store, key, zones);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n;
 	t = entry_begin(store, QUERY_ZONES, key, 0, 0);
-	return codec_names(&t, zones, n, SIGNAL_ZONES_MAX);
+	return codec_names(&t, zones, n, METRIC_ZONES_MAX);
 }
 
 size_t
-fleet_probes(const struct fleet *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct signal_probes *probes, size_t max)
+window_store_probes(const struct window_store *store, struct str key,
+    uint64_t generation, int64_t from_s, int64_t at_s,
+    struct window_probes *probes, size_t max)
 {
 	size_t n = is_replaying(store) ?
 	    0 :
 	    window_probes(store, key, generation, from_s, at_s, probes, max);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n;
 	t = entry_begin(store, QUERY_PROBES, key, (int64_t)generation, from_s);
 	n = codec_length(&t, n, max);
@@ -484,10 +485,10 @@ fleet_probes(const struct fleet *store, struct str key, uint64_t generation,
 
 /* A bitmask omits zero counts, which most seconds of most circuits have. */
 static void
-codec_flow(struct codec *t, struct signal_flow *flow)
+codec_flow(struct codec *t, struct metric_flow *flow)
 {
-	uint64_t *counts[] = { &flow->let, &flow->denied, &flow->good,
-		&flow->failed, &flow->late, &flow->answered, &flow->ended };
+	uint64_t *counts[] = { &flow->admitted, &flow->rejected, &flow->good,
+		&flow->failed, &flow->late, &flow->succeeded, &flow->ended };
 	int64_t has = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
@@ -499,22 +500,22 @@ codec_flow(struct codec *t, struct signal_flow *flow)
 }
 
 size_t
-fleet_flow(const struct fleet *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct signal_flow *ret)
+window_store_flow(const struct window_store *store, struct str key,
+    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret)
 {
-	int64_t first_s = MAX(MAX(from_s, at_s - SIGNAL_SECONDS), 0);
+	int64_t first_s = MAX(MAX(from_s, at_s - WINDOW_EXACT_S), 0);
 	size_t n_agents = is_replaying(store) ?
 	    0 :
 	    window_flow(store, key, generation, from_s, at_s, ret);
 	struct codec t;
 
-	if (store->tape == NULL)
+	if (store->recording == NULL)
 		return n_agents;
 	t = entry_begin(store, QUERY_FLOW, key, (int64_t)generation, from_s);
-	n_agents = codec_length(&t, n_agents, SIGNAL_AGENTS_MAX);
+	n_agents = codec_length(&t, n_agents, WINDOW_AGENTS_MAX);
 	for (int64_t s = first_s; s < at_s; s++) {
 		if (is_replaying(store))
-			ret[s - first_s] = (struct signal_flow){ 0 };
+			ret[s - first_s] = (struct metric_flow){ 0 };
 		codec_flow(&t, &ret[s - first_s]);
 	}
 	entry_end(&t);
@@ -524,31 +525,33 @@ fleet_flow(const struct fleet *store, struct str key, uint64_t generation,
 /* -- Recordings -- */
 
 void
-fleet_tape_begin(struct fleet *store, struct arena *arena, uint64_t worst)
+window_store_record_begin(struct window_store *store, struct arena *arena,
+    uint64_t worst)
 {
-	store->tape = arena_zalloc(arena, sizeof(*store->tape));
-	store->tape->arena = arena;
-	store->tape->worst = worst;
+	store->recording = arena_zalloc(arena, sizeof(*store->recording));
+	store->recording->arena = arena;
+	store->recording->worst = worst;
 }
 
 struct value
-fleet_tape(struct fleet *store)
+window_store_record_end(struct window_store *store)
 {
-	struct tape *recording = store->tape;
+	struct window_recording *recording = store->recording;
 	struct value *parts = arena_array(recording->arena, 2, sizeof(*parts));
 
 	parts[0] = value_array(recording->names.items, recording->names.n);
 	parts[1] = value_array(recording->entries.items, recording->entries.n);
 	map_fini(&recording->name_index);
-	store->tape = NULL;
+	store->recording = NULL;
 	return value_array(parts, 2);
 }
 
-struct fleet *
-fleet_of_tape(struct arena *arena, struct value from)
+struct window_store *
+window_store_from_recording(struct arena *arena, struct value from)
 {
-	struct fleet *store = fleet_new();
-	struct tape *recording = arena_zalloc(arena, sizeof(*recording));
+	struct window_store *store = window_store_new();
+	struct window_recording *recording = arena_zalloc(arena,
+	    sizeof(*recording));
 	struct value names = value_get(from, value_int(0));
 	struct value entries = value_get(from, value_int(1));
 
@@ -566,21 +569,21 @@ fleet_of_tape(struct arena *arena, struct value from)
 	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++)
 		if (entries.items[i].tag == VALUE_ARRAY)
 			avec_push(arena, &recording->entries, entries.items[i]);
-	store->tape = recording;
+	store->recording = recording;
 	return store;
 }
 
 void
-tape_fini(struct tape *recording)
+window_recording_fini(struct window_recording *recording)
 {
 	if (recording != NULL)
 		map_fini(&recording->name_index);
 }
 
 const char *
-fleet_tape_lacks(const struct fleet *store)
+window_store_replay_miss(const struct window_store *store)
 {
-	return store->tape == NULL || store->tape->first_miss[0] == '\0' ?
+	return store->recording == NULL || store->recording->first_miss[0] == '\0' ?
 	    NULL :
-	    store->tape->first_miss;
+	    store->recording->first_miss;
 }

@@ -11,15 +11,15 @@ static const struct {
 	const char *name;
 	size_t offset;
 } counters[] = {
-	{ "requests", offsetof(struct signal_sums, requests) },
-	{ "errors", offsetof(struct signal_sums, errors) },
-	{ "slow", offsetof(struct signal_sums, slow) },
-	{ "rejected", offsetof(struct signal_sums, rejected) },
-	{ "health", offsetof(struct signal_sums, health) },
+	{ "requests", offsetof(struct metric_sums, requests) },
+	{ "errors", offsetof(struct metric_sums, errors) },
+	{ "slow", offsetof(struct metric_sums, slow) },
+	{ "rejected", offsetof(struct metric_sums, rejected) },
+	{ "health", offsetof(struct metric_sums, health) },
 };
 
 static uint64_t *
-counter_at(struct signal_sums *sums, size_t i)
+counter_at(struct metric_sums *sums, size_t i)
 {
 	return (uint64_t *)(void *)((char *)sums + counters[i].offset);
 }
@@ -32,7 +32,7 @@ bad_field(struct diag *diag, const char *name, const char *reason)
 
 /* An absent counter is 0. */
 static enum err
-parse_counters(struct value bucket, struct signal_sums *sums, struct diag *diag)
+parse_counters(struct value bucket, struct metric_sums *sums, struct diag *diag)
 {
 	size_t i;
 
@@ -44,7 +44,7 @@ parse_counters(struct value bucket, struct signal_sums *sums, struct diag *diag)
 		if (v == NULL)
 			continue;
 		if (!value_is_number(*v) || !value_to_int64(*v, &n) || n < 0 ||
-		    (uint64_t)n > SIGNAL_COUNT_MAX)
+		    (uint64_t)n > METRIC_COUNT_MAX)
 			return bad_field(diag, counters[i].name,
 			    "expected a count from 0 to 10^9");
 		*counter_at(sums, i) = (uint64_t)n;
@@ -66,7 +66,7 @@ parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n,
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
 	d = value_to_double(*v);
-	if (!value_is_number(*v) || !(d >= 0) || d > SIGNAL_GAUGE_MAX)
+	if (!value_is_number(*v) || !(d >= 0) || d > METRIC_GAUGE_MAX)
 		return bad_field(diag, name, "expected a number from 0 to 10^6");
 	*sum = d;
 	*n = 1;
@@ -83,7 +83,7 @@ parse_pair(const struct value pair[2], int64_t after, struct hist_pair *ret)
 	    !value_to_int64(pair[1], &count))
 		return false;
 	if (index <= after || index >= HIST_BUCKETS || count < 1 ||
-	    (uint64_t)count > SIGNAL_COUNT_MAX)
+	    (uint64_t)count > METRIC_COUNT_MAX)
 		return false;
 	*ret = (struct hist_pair){ (uint16_t)index, (uint32_t)count };
 	return true;
@@ -91,7 +91,7 @@ parse_pair(const struct value pair[2], int64_t after, struct hist_pair *ret)
 
 static enum err
 parse_latency(struct arena *arena, struct value map,
-    struct signal_bucket *bucket, struct diag *diag)
+    struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(map, "hist");
 	struct hist_pair *pairs;
@@ -121,7 +121,7 @@ parse_name(struct value map, const char *name, enum name_kind kind,
 {
 	const struct value *v = value_object_get_c(map, name);
 
-	if (v == NULL || v->tag != VALUE_STRING || v->len > SIGNAL_NAME_MAX)
+	if (v == NULL || v->tag != VALUE_STRING || v->len > METRIC_KEY_MAX)
 		return bad_field(diag, name, "expected a name");
 	*ret = value_str(*v);
 	return name_check(kind, *ret, name, diag);
@@ -140,7 +140,7 @@ parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
 
 /* Absent fields are 0. */
 static enum err
-parse_probes(struct value map, struct signal_bucket *bucket, struct diag *diag)
+parse_probes(struct value map, struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct {
 		const char *name;
@@ -156,22 +156,22 @@ parse_probes(struct value map, struct signal_bucket *bucket, struct diag *diag)
 	for (i = 0; e == OK && i < ARRAY_LEN(fields); i++)
 		if (value_object_get_c(map, fields[i].name) != NULL)
 			e = parse_u64(map, fields[i].name, fields[i].at, diag);
-	if (e == OK && (bucket->probes_ok > SIGNAL_COUNT_MAX ||
-	    bucket->probes_failed > SIGNAL_COUNT_MAX))
+	if (e == OK && (bucket->probes_ok > METRIC_COUNT_MAX ||
+	    bucket->probes_failed > METRIC_COUNT_MAX))
 		e = bad_field(diag, "probes_ok", "expected a count from 0 to 10^9");
 	return e;
 }
 
 static enum err
 parse_gauges(struct arena *arena, struct value map,
-    struct signal_bucket *bucket, struct diag *diag)
+    struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(map, "gauges");
-	struct signal_gauge *gauges;
+	struct metric_gauge *gauges;
 
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
-	if (v->tag != VALUE_OBJECT || v->len > SIGNAL_GAUGES_MAX)
+	if (v->tag != VALUE_OBJECT || v->len > METRIC_GAUGES_MAX)
 		return bad_field(diag, "gauges", "not a map, or too many entries");
 	gauges = arena_array(arena, v->len, sizeof(*gauges));
 	for (uint32_t i = 0; i < v->len; i++) {
@@ -179,12 +179,12 @@ parse_gauges(struct arena *arena, struct value map,
 		double d = value_to_double(number);
 
 		if (name.tag != VALUE_STRING ||
-		    !name_is(NAME_TEXT, value_str(name)) ||
-		    name.len > SIGNAL_GAUGE_NAME_MAX ||
-		    !value_is_number(number) || !(fabs(d) <= SIGNAL_NUMBER_MAX))
+		    !name_is_valid(NAME_TEXT, value_str(name)) ||
+		    name.len > METRIC_GAUGE_NAME_MAX ||
+		    !value_is_number(number) || !(fabs(d) <= METRIC_NUMBER_MAX))
 			return bad_field(diag, "gauges",
 			    "expected a map from names to numbers up to 10^15");
-		gauges[i] = (struct signal_gauge){ value_str(name), d };
+		gauges[i] = (struct metric_gauge){ value_str(name), d };
 	}
 	bucket->gauges = gauges;
 	bucket->n_gauges = v->len;
@@ -192,50 +192,50 @@ parse_gauges(struct arena *arena, struct value map,
 }
 
 static bool
-parse_flow(struct value row, struct signal_word *ret)
+parse_flow(struct value row, struct generation_flow *ret)
 {
-	uint64_t *counts[] = { &ret->flow.let, &ret->flow.denied,
+	uint64_t *counts[] = { &ret->flow.admitted, &ret->flow.rejected,
 		&ret->flow.good, &ret->flow.failed, &ret->flow.late,
-		&ret->flow.answered, &ret->flow.ended };
-	const struct signal_flow *flow = &ret->flow;
+		&ret->flow.succeeded, &ret->flow.ended };
+	const struct metric_flow *flow = &ret->flow;
 
 	if (row.tag != VALUE_ARRAY || row.len != 1 + ARRAY_LEN(counts) ||
 	    !value_to_u64(row.items[0], &ret->generation))
 		return false;
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
 		if (!value_to_u64(row.items[1 + i], counts[i]) ||
-		    *counts[i] > SIGNAL_COUNT_MAX)
+		    *counts[i] > METRIC_COUNT_MAX)
 			return false;
-	return flow->good <= flow->answered &&
-	    flow->answered + flow->failed <= flow->ended;
+	return flow->good <= flow->succeeded &&
+	    flow->succeeded + flow->failed <= flow->ended;
 }
 
 static enum err
-parse_flows(struct arena *arena, struct value map, struct signal_bucket *bucket,
+parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
     struct diag *diag)
 {
 	const struct value *v = value_object_get_c(map, "flows");
-	struct signal_word *flows;
+	struct generation_flow *flows;
 
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
-	if (v->tag != VALUE_ARRAY || v->len > SIGNAL_FLOWS_MAX)
+	if (v->tag != VALUE_ARRAY || v->len > METRIC_FLOWS_MAX)
 		return bad_field(diag, "flows", "not an array, or too long");
 	flows = arena_array(arena, v->len, sizeof(*flows));
 	for (uint32_t i = 0; i < v->len; i++)
 		if (!parse_flow(v->items[i], &flows[i]))
 			return bad_field(diag, "flows", "expected a generation "
 			    "and seven consistent counts from 0 to 10^9");
-	bucket->words = flows;
-	bucket->n_words = v->len;
+	bucket->flows = flows;
+	bucket->n_flows = v->len;
 	return OK;
 }
 
 static enum err
 parse_bucket(struct arena *arena, struct value map,
-    struct signal_bucket *bucket, struct diag *diag)
+    struct metric_bucket *bucket, struct diag *diag)
 {
-	struct signal_sums *sums = &bucket->sums;
+	struct metric_sums *sums = &bucket->sums;
 	const struct value *start;
 	enum err e;
 
@@ -272,7 +272,7 @@ parse_bucket(struct arena *arena, struct value map,
 
 /* Parses the fields other than the buckets. Region, zone, time and bye are optional. */
 static enum err
-parse_head(struct value fields, struct signal_report *report, struct diag *diag)
+parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 {
 	const struct value *bye = value_object_get_c(fields, "bye");
 	const struct value *time = value_object_get_c(fields, "time");
@@ -285,7 +285,7 @@ parse_head(struct value fields, struct signal_report *report, struct diag *diag)
 		    diag);
 	if (e == OK && value_object_get_c(fields, "zone") != NULL)
 		e = parse_name(fields, "zone", NAME_TEXT, &report->zone, diag);
-	if (e == OK && report->zone.len > SIGNAL_ZONE_MAX)
+	if (e == OK && report->zone.len > METRIC_ZONE_MAX)
 		e = bad_field(diag, "zone", "too long");
 	if (e == OK)
 		e = parse_u64(fields, "epoch", &report->epoch, diag);
@@ -300,11 +300,11 @@ parse_head(struct value fields, struct signal_report *report, struct diag *diag)
 }
 
 enum err
-signal_report_parse(struct arena *arena, struct value fields,
-    struct signal_report *ret, struct diag *diag)
+metric_report_parse(struct arena *arena, struct value fields,
+    struct metric_report *ret, struct diag *diag)
 {
-	struct signal_report report = { 0 };
-	struct signal_bucket *buckets;
+	struct metric_report report = { 0 };
+	struct metric_bucket *buckets;
 	const struct value *list;
 	enum err e;
 	uint32_t i;
@@ -314,7 +314,7 @@ signal_report_parse(struct arena *arena, struct value fields,
 		return e;
 	list = value_object_get_c(fields, "buckets");
 	if (list == NULL || list->tag != VALUE_ARRAY ||
-	    list->len > SIGNAL_BUCKETS_MAX)
+	    list->len > METRIC_BUCKETS_MAX)
 		return bad_field(diag, "buckets", "not an array, or too long");
 	buckets = arena_zalloc(arena, list->len * sizeof(*buckets));
 	for (i = 0; i < list->len; i++) {
@@ -331,7 +331,7 @@ signal_report_parse(struct arena *arena, struct value fields,
 /* -- Encoding -- */
 
 static struct value
-latency_value(struct arena *arena, const struct signal_bucket *bucket)
+latency_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	struct value *list = arena_array(arena, 2 * bucket->n_latency,
 	    sizeof(*list));
@@ -345,7 +345,7 @@ latency_value(struct arena *arena, const struct signal_bucket *bucket)
 }
 
 static struct value
-gauges_value(struct arena *arena, const struct signal_bucket *bucket)
+gauges_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	struct value_pair *pairs = arena_array(arena, bucket->n_gauges,
 	    sizeof(*pairs));
@@ -359,30 +359,30 @@ gauges_value(struct arena *arena, const struct signal_bucket *bucket)
 }
 
 static struct value
-flows_value(struct arena *arena, const struct signal_bucket *bucket)
+flows_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	enum { ROW = 8 };
-	struct value *rows = arena_array(arena, bucket->n_words, sizeof(*rows));
+	struct value *rows = arena_array(arena, bucket->n_flows, sizeof(*rows));
 
-	for (size_t i = 0; i < bucket->n_words; i++) {
-		const struct signal_flow *flow = &bucket->words[i].flow;
-		const uint64_t row[ROW] = { bucket->words[i].generation,
-			flow->let, flow->denied, flow->good, flow->failed,
-			flow->late, flow->answered, flow->ended };
+	for (size_t i = 0; i < bucket->n_flows; i++) {
+		const struct metric_flow *flow = &bucket->flows[i].flow;
+		const uint64_t row[ROW] = { bucket->flows[i].generation,
+			flow->admitted, flow->rejected, flow->good, flow->failed,
+			flow->late, flow->succeeded, flow->ended };
 		struct value *items = arena_array(arena, ROW, sizeof(*items));
 
 		for (size_t k = 0; k < ROW; k++)
 			items[k] = value_number_from_u64(arena, row[k]);
 		rows[i] = value_array(items, ROW);
 	}
-	return value_array(rows, bucket->n_words);
+	return value_array(rows, bucket->n_flows);
 }
 
 struct value
-signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
+metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
-	const struct signal_sums *sums = &bucket->sums;
-	struct signal_sums copy = *sums;
+	const struct metric_sums *sums = &bucket->sums;
+	struct metric_sums copy = *sums;
 	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 11,
 	    sizeof(*pairs));
 	size_t i, n = 0;
@@ -430,7 +430,7 @@ signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
 			value_string_c("probes_failed"),
 			value_int((int64_t)bucket->probes_failed) };
 	}
-	if (bucket->n_words != 0)
+	if (bucket->n_flows != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("flows"),
 			flows_value(arena, bucket) };
 	return value_object_from(pairs, n);
@@ -439,7 +439,7 @@ signal_bucket_value(struct arena *arena, const struct signal_bucket *bucket)
 /* -- Policy input -- */
 
 struct value
-signal_rounded(struct arena *arena, double d)
+metric_round(struct arena *arena, double d)
 {
 	enum { PLACES_MAX = 11 }; /* Six digits of a number from 10^-6 on. */
 	double size = fabs(d), power = 1e5;
@@ -463,9 +463,9 @@ signal_rounded(struct arena *arena, double d)
 }
 
 void
-signal_forgive(struct signal_stats *stats, uint64_t calls)
+window_discount_worst(struct window_stats *stats, uint64_t calls)
 {
-	struct signal_sums *sums = &stats->sums;
+	struct metric_sums *sums = &stats->sums;
 	struct hist *latency = &stats->latency;
 	uint64_t rest = calls;
 
@@ -485,35 +485,36 @@ signal_forgive(struct signal_stats *stats, uint64_t calls)
 /* Returns the divisor for rates: the covered seconds, but at least half the
  * window, so that a few seconds are not extrapolated to all of it. */
 static double
-rate_seconds(const struct signal_stats *stats)
+rate_seconds(const struct window_stats *stats)
 {
 	return MAX(stats->known_s, (stats->window_s + 1) / 2);
 }
 
 /* Without an active agent, zero calls mean an unknown rate, not a rate of 0. */
 double
-signal_rate(const struct signal_stats *stats, bool imputed)
+window_request_rate(const struct window_stats *stats, bool imputed)
 {
 	if (!stats->known ||
-	    (stats->sums.requests == 0 && stats->agents_now == 0))
+	    (stats->sums.requests == 0 && stats->agents_active == 0))
 		return -1;
-	return ((double)stats->sums.requests + (imputed ? stats->unheard : 0)) /
+	return ((double)stats->sums.requests +
+		   (imputed ? stats->imputed_calls : 0)) /
 	    rate_seconds(stats);
 }
 
 struct value
-signal_metrics(struct arena *arena, const struct signal_stats *stats)
+window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 {
 	enum { METRICS = 7 };
 	struct value_pair *pairs = arena_array(arena,
-	    METRICS + SIGNAL_GAUGES_MAX, sizeof(*pairs));
-	const struct signal_sums *sums = &stats->sums;
+	    METRICS + METRIC_GAUGES_MAX, sizeof(*pairs));
+	const struct metric_sums *sums = &stats->sums;
 	double requests = (double)sums->requests;
 	size_t n = 0;
 
 #define METRIC(name, number) \
 	(pairs[n++] = (struct value_pair){ value_string_c(name), \
-	    signal_rounded(arena, number) })
+	    metric_round(arena, number) })
 	/* Add the built-in metrics in key order, which makes sorting cheap. */
 	if (sums->cpu_n != 0)
 		METRIC("cpu_avg", sums->cpu_sum / (double)sums->cpu_n);
@@ -527,8 +528,8 @@ signal_metrics(struct arena *arena, const struct signal_stats *stats)
 	if (sums->requests + sums->rejected != 0)
 		METRIC("rejected_rate", (double)sums->rejected /
 		    (requests + (double)sums->rejected));
-	if (signal_rate(stats, false) >= 0)
-		METRIC("request_rate", signal_rate(stats, false));
+	if (window_request_rate(stats, false) >= 0)
+		METRIC("request_rate", window_request_rate(stats, false));
 	if (sums->requests != 0)
 		METRIC("slow_rate", (double)sums->slow / requests);
 	for (size_t i = 0; i < stats->n_gauges; i++)

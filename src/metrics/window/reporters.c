@@ -11,7 +11,7 @@ presence_add(struct presence *p, int64_t at_s)
 {
 	int64_t shift = at_s - p->last_s;
 
-	if (p->last_s == 0 || shift > SIGNAL_SEEN_S)
+	if (p->last_s == 0 || shift > WINDOW_EXPECTED_S)
 		*p = (struct presence){ at_s, at_s, 1 };
 	else if (shift > 0) {
 		p->bits = (shift < BITS ? p->bits << shift : 0) | 1;
@@ -23,14 +23,14 @@ presence_add(struct presence *p, int64_t at_s)
 }
 
 bool
-presence_seen(const struct presence *p, int64_t at_s)
+presence_is_expected(const struct presence *p, int64_t at_s)
 {
 	return p->last_s != 0 && p->first_s < at_s &&
-	    p->last_s >= at_s - SIGNAL_SEEN_S;
+	    p->last_s >= at_s - WINDOW_EXPECTED_S;
 }
 
 bool
-presence_now(const struct presence *p, int64_t at_s)
+presence_is_active(const struct presence *p, int64_t at_s)
 {
 	/* Skip the bits of at_s and later seconds. */
 	int64_t later = p->last_s - at_s + 1;
@@ -38,8 +38,8 @@ presence_now(const struct presence *p, int64_t at_s)
 	if (p->last_s == 0 || later >= BITS)
 		return false;
 	if (later <= 0)
-		return p->last_s >= at_s - SIGNAL_NOW_S;
-	return (p->bits >> later & ((1u << SIGNAL_NOW_S) - 1)) != 0;
+		return p->last_s >= at_s - WINDOW_ACTIVE_S;
+	return (p->bits >> later & ((1u << WINDOW_ACTIVE_S) - 1)) != 0;
 }
 
 bool
@@ -84,7 +84,7 @@ epoch_move(struct epoch *epoch, uint64_t base)
 	size_t words = ARRAY_LEN(epoch->bits), i;
 
 	epoch->base = base;
-	if (shift >= SIGNAL_SEQ_BITS) {
+	if (shift >= WINDOW_SEQ_BITS) {
 		memset(epoch->bits, 0, sizeof(epoch->bits));
 		return;
 	}
@@ -101,15 +101,15 @@ epoch_move(struct epoch *epoch, uint64_t base)
 }
 
 bool
-agent_take(struct agent *agent, uint64_t id, uint64_t seq)
+reporter_accept_seq(struct agent *agent, uint64_t id, uint64_t seq)
 {
 	struct epoch *epoch = agent_epoch(agent, id);
 	uint64_t at, bit;
 
 	if (seq < epoch->base)
 		return false;
-	if (seq - epoch->base >= SIGNAL_SEQ_BITS)
-		epoch_move(epoch, seq - SIGNAL_SEQ_BITS + 1);
+	if (seq - epoch->base >= WINDOW_SEQ_BITS)
+		epoch_move(epoch, seq - WINDOW_SEQ_BITS + 1);
 	at = seq - epoch->base;
 	bit = UINT64_C(1) << (at % 64);
 	if ((epoch->bits[at / 64] & bit) != 0)
@@ -119,7 +119,7 @@ agent_take(struct agent *agent, uint64_t id, uint64_t seq)
 }
 
 void
-agent_heard(struct agent *agent, uint64_t id, int64_t at_s)
+reporter_touch(struct agent *agent, uint64_t id, int64_t at_s)
 {
 	struct epoch *epoch = find_epoch(agent, id);
 
@@ -129,7 +129,7 @@ agent_heard(struct agent *agent, uint64_t id, int64_t at_s)
 }
 
 void
-agent_goodbye(struct agent *agent, uint64_t id)
+reporter_mark_left(struct agent *agent, uint64_t id)
 {
 	struct epoch *epoch = find_epoch(agent, id);
 
@@ -140,7 +140,7 @@ agent_goodbye(struct agent *agent, uint64_t id)
 /* The epoch with the newest bucket decides, so a late report from an earlier
  * epoch has no effect. */
 bool
-agent_gone(const struct agent *agent, int64_t at_s)
+reporter_has_left(const struct agent *agent, int64_t at_s)
 {
 	const struct epoch *last = &agent->epochs[0];
 
@@ -153,7 +153,7 @@ agent_gone(const struct agent *agent, int64_t at_s)
 }
 
 void
-agent_forget(struct agent *agent)
+reporter_reset_times(struct agent *agent)
 {
 	size_t i;
 
@@ -176,7 +176,7 @@ agent_free(struct agent *agent)
  * fastest report shows. A slow clock looks like a backlog of delayed reports,
  * so it is accepted only after WINDOW_SKEW_SETTLE_S. */
 int64_t
-agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
+reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
 {
 	enum { HALF_S = 30 };
 	struct skew *skew = &agent->skew;
@@ -200,7 +200,7 @@ agent_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
 		ahead = MAX(skew->best[0], skew->best[1]);
 	else
 		ahead = skew->best[0];
-	skew->s = ahead > SIGNAL_SKEW_MAX_S || (ahead < -SIGNAL_SKEW_MAX_S &&
-	    now_s - skew->since_s >= SIGNAL_SKEW_SETTLE_S) ? ahead : 0;
+	skew->s = ahead > WINDOW_SKEW_MAX_S || (ahead < -WINDOW_SKEW_MAX_S &&
+	    now_s - skew->since_s >= WINDOW_SKEW_SETTLE_S) ? ahead : 0;
 	return skew->s;
 }

@@ -33,7 +33,7 @@ get_endpoint(struct series *series, struct str name)
 	struct endpoint *endpoint = map_get(&series->endpoints, name);
 
 	if (endpoint != NULL ||
-	    series->endpoints.n >= SIGNAL_AGENTS_PER_KEY_MAX)
+	    series->endpoints.n >= WINDOW_AGENTS_PER_KEY_MAX)
 		return endpoint;
 	endpoint = mem_zalloc(sizeof(*endpoint));
 	endpoint->name = mem_memdup0(name.p, name.len);
@@ -52,9 +52,9 @@ set_name(char **name, const char *new_name)
 }
 
 static bool
-has_data(const struct signal_bucket *bucket)
+has_data(const struct metric_bucket *bucket)
 {
-	const struct signal_sums *sums = &bucket->sums;
+	const struct metric_sums *sums = &bucket->sums;
 
 	return sums->requests + sums->rejected + sums->health + sums->cpu_n +
 	    sums->memory_n + bucket->n_latency + bucket->n_gauges != 0;
@@ -64,7 +64,7 @@ has_data(const struct signal_bucket *bucket)
  * the holder if necessary. */
 static bool
 acquire_endpoint(struct endpoint *endpoint, const struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+    const struct metric_bucket *bucket, int64_t at)
 {
 	const char *agent = part->agent->name;
 
@@ -84,8 +84,8 @@ acquire_endpoint(struct endpoint *endpoint, const struct part *part,
 }
 
 bool
-twice_counts(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+dedup_accepts(struct series *series, struct part *part,
+    const struct metric_bucket *bucket, int64_t at)
 {
 	struct endpoint *endpoint = bucket->endpoint.len == 0 ? NULL :
 	    get_endpoint(series, bucket->endpoint);
@@ -93,36 +93,39 @@ twice_counts(struct series *series, struct part *part,
 	if (endpoint == NULL)
 		return true;
 	if (endpoint->is_duplicate)
-		part->twice_s = at;
+		part->duplicate_s = at;
 	if (acquire_endpoint(endpoint, part, bucket, at))
 		return true;
 	set_name(&endpoint->other, part->agent->name);
-	series->twice_s = part->twice_s = at;
+	series->duplicate_s = part->duplicate_s = at;
 	if (!endpoint->is_duplicate)
-		series->twice = endpoint;
+		series->new_duplicate = endpoint;
 	endpoint->is_duplicate = true;
 	/* An ambiguous name may denote another endpoint, so its data counts. */
-	return bucket->endpoint.p[0] == SIGNAL_UNSURE;
+	return bucket->endpoint.p[0] == METRIC_ENDPOINT_AMBIGUOUS;
 }
 
 bool
-fleet_twice(struct fleet *store, struct str key, struct signal_twice *ret)
+window_store_next_duplicate(struct window_store *store, struct str key,
+    struct duplicate_scrape *ret)
 {
 	struct series *series = map_get(&store->keys, key);
-	const struct endpoint *endpoint = series == NULL ? NULL : series->twice;
+	const struct endpoint *endpoint = series == NULL ?
+	    NULL :
+	    series->new_duplicate;
 
 	if (endpoint == NULL)
 		return false;
-	series->twice = NULL;
-	*ret = (struct signal_twice){ .endpoint = endpoint->name,
+	series->new_duplicate = NULL;
+	*ret = (struct duplicate_scrape){ .endpoint = endpoint->name,
 		.agents = { endpoint->holder, endpoint->other },
-		.sure = endpoint->name[0] != SIGNAL_UNSURE };
-	ret->endpoint += !ret->sure;
+		.certain = endpoint->name[0] != METRIC_ENDPOINT_AMBIGUOUS };
+	ret->endpoint += !ret->certain;
 	return true;
 }
 
 void
-twice_expire(struct series *series, int64_t before)
+dedup_expire(struct series *series, int64_t before)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -133,8 +136,8 @@ twice_expire(struct series *series, int64_t before)
 		if (endpoint->last_s >= before)
 			continue;
 		IGNORE_RESULT(map_delete(&series->endpoints, e->key));
-		if (series->twice == endpoint)
-			series->twice = NULL;
+		if (series->new_duplicate == endpoint)
+			series->new_duplicate = NULL;
 		endpoint_free(endpoint);
 	}
 	if (series->endpoints.n != 0)

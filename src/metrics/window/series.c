@@ -15,7 +15,7 @@ to_fixed_point(double gauge)
 }
 
 struct sums
-sums_from(const struct signal_sums *s)
+sums_from(const struct metric_sums *s)
 {
 	return (struct sums){ .v = {
 		[SUM_REQUESTS] = s->requests,
@@ -31,10 +31,10 @@ sums_from(const struct signal_sums *s)
 	} };
 }
 
-struct signal_sums
+struct metric_sums
 sums_public(const struct sums *s)
 {
-	return (struct signal_sums){
+	return (struct metric_sums){
 		.requests = s->v[SUM_REQUESTS],
 		.errors = s->v[SUM_ERRORS],
 		.slow = s->v[SUM_SLOW],
@@ -93,9 +93,9 @@ share_of_gauge(double gauge)
 }
 
 static struct shares
-shares_from(const struct signal_bucket *bucket)
+shares_from(const struct metric_bucket *bucket)
 {
-	const struct signal_sums *s = &bucket->sums;
+	const struct metric_sums *s = &bucket->sums;
 	uint64_t latencies = 0;
 	size_t i;
 
@@ -140,7 +140,7 @@ ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 
 /* If one second has two generations, the newer one wins. */
 static void
-probes_put(struct part *part, const struct signal_bucket *bucket, int64_t at)
+probes_put(struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	struct probe_slot *slot;
 
@@ -164,11 +164,11 @@ series_part(struct series *series, struct agent *agent)
 	struct str name = str_from_c(agent->name);
 	struct part *part = map_get(&series->parts, name);
 
-	if (part != NULL || series->parts.n >= SIGNAL_AGENTS_PER_KEY_MAX)
+	if (part != NULL || series->parts.n >= WINDOW_AGENTS_PER_KEY_MAX)
 		return part;
 	part = mem_zalloc(sizeof(*part));
 	part->agent = agent;
-	prefix_init(&part->tens, series->tens.cap, sizeof(struct shares));
+	prefix_init(&part->intervals, series->intervals.cap, sizeof(struct shares));
 	if (series->is_circuit)
 		prefix_init(&part->seconds, RING_SECONDS,
 		    sizeof(struct shares));
@@ -180,10 +180,10 @@ void
 part_free(struct part *part)
 {
 	prefix_fini(&part->seconds);
-	prefix_fini(&part->tens);
+	prefix_fini(&part->intervals);
 	mem_free(part->probes);
 	mem_free(part->gauges);
-	top_forget_part(part);
+	dominant_clear_part(part);
 	mem_free(part);
 }
 
@@ -197,8 +197,8 @@ series_new(struct str key)
 	series->key = mem_memdup0(key.p, key.len);
 	series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
 	prefix_init(&series->seconds, RING_SECONDS, sizeof(struct sums));
-	prefix_init(&series->tens, RING_TENS_MIN, sizeof(struct sums));
-	series->latency = mem_calloc(RING_TENS_MIN, sizeof(*series->latency));
+	prefix_init(&series->intervals, RING_INTERVALS_MIN, sizeof(struct sums));
+	series->latency = mem_calloc(RING_INTERVALS_MIN, sizeof(*series->latency));
 	return series;
 }
 
@@ -210,7 +210,7 @@ rolling_clear(struct series *series)
 	for (i = 0; i < series->n_rolling; i++) {
 		mem_free(series->rolling[i].cells);
 		series->rolling[i].cells = NULL;
-		top_unroll(&series->rolling[i]);
+		dominant_reset(&series->rolling[i]);
 	}
 }
 
@@ -222,10 +222,10 @@ latency_free(struct series *series)
 	uint32_t i;
 
 	rolling_clear(series);
-	for (i = 0; i < series->tens.cap; i++)
-		ten_clear(&series->latency[i]);
+	for (i = 0; i < series->intervals.cap; i++)
+		interval_clear(&series->latency[i]);
 	for (k = 0; (e = map_next(&series->parts, &k)) != NULL;)
-		top_forget_part(e->data);
+		dominant_clear_part(e->data);
 }
 
 static void
@@ -240,22 +240,22 @@ parts_free(struct series *series)
 }
 
 void
-series_forget(struct series *series)
+series_clear_data(struct series *series)
 {
-	uint32_t cap = series->tens.cap;
+	uint32_t cap = series->intervals.cap;
 
 	parts_free(series);
 	series->parts = (struct map){ 0 };
 	latency_free(series);
 	prefix_fini(&series->seconds);
-	prefix_fini(&series->tens);
+	prefix_fini(&series->intervals);
 	prefix_init(&series->seconds, RING_SECONDS, sizeof(struct sums));
-	prefix_init(&series->tens, cap, sizeof(struct sums));
+	prefix_init(&series->intervals, cap, sizeof(struct sums));
 	mem_free(series->flows);
 	series->flows = NULL;
-	series->last_s = series->twice_s = 0;
-	series->fresh = 0;
-	twice_expire(series, INT64_MAX);
+	series->last_s = series->duplicate_s = 0;
+	series->dirty = 0;
+	dedup_expire(series, INT64_MAX);
 }
 
 void
@@ -265,19 +265,19 @@ series_free(struct series *series)
 	size_t i;
 
 	parts_free(series);
-	if (series->bound != NULL) {
-		for (i = 0; (e = map_next(series->bound, &i)) != NULL;)
+	if (series->allowlist != NULL) {
+		for (i = 0; (e = map_next(series->allowlist, &i)) != NULL;)
 			mem_free(e->data);
-		map_fini(series->bound);
-		mem_free(series->bound);
+		map_fini(series->allowlist);
+		mem_free(series->allowlist);
 	}
 	zones_free(series);
-	twice_expire(series, INT64_MAX);
+	dedup_expire(series, INT64_MAX);
 	latency_free(series);
 	mem_free(series->latency);
 	mem_free(series->flows);
 	prefix_fini(&series->seconds);
-	prefix_fini(&series->tens);
+	prefix_fini(&series->intervals);
 	mem_free(series->key);
 	mem_free(series);
 }
@@ -285,19 +285,19 @@ series_free(struct series *series)
 bool
 series_allows(const struct series *series, struct str agent)
 {
-	return series->bound == NULL || map_has(series->bound, agent);
+	return series->allowlist == NULL || map_has(series->allowlist, agent);
 }
 
 void
 series_drop_part(struct series *series, struct part *part)
 {
-	struct ten *interval = series->latency;
+	struct interval_latency *interval = series->latency;
 	size_t i;
 
 	for (i = 0; i < series->n_rolling; i++)
 		if (series->rolling[i].top == part->agent)
-			top_unroll(&series->rolling[i]);
-	for (; interval < series->latency + series->tens.cap; interval++)
+			dominant_reset(&series->rolling[i]);
+	for (; interval < series->latency + series->intervals.cap; interval++)
 		if (interval->top == part->agent) {
 			mem_free(interval->own);
 			interval->own = NULL;
@@ -312,27 +312,27 @@ series_drop_part(struct series *series, struct part *part)
 static void
 latency_step(struct series *series)
 {
-	int64_t next = series->tens.head + 1;
+	int64_t next = series->intervals.head + 1;
 	size_t i;
 
-	top_close(series, next - OPEN_TENS);
+	dominant_close(series, next - OPEN_INTERVALS);
 	for (i = 0; i < series->n_rolling; i++) {
 		struct rolling *rolling = &series->rolling[i];
 		int64_t oldest = next - 1 - (int64_t)rolling->n;
 
 		if (rolling->cells != NULL && oldest >= 0)
 			hist_cells_subtract(rolling->cells,
-			    series_ten(series, oldest)->all);
+			    series_interval(series, oldest)->all);
 		hist_cells_merge(&rolling->cells,
-		    series_ten(series, next - 1)->all);
+		    series_interval(series, next - 1)->all);
 	}
-	ten_clear(series_ten(series, next));
+	interval_clear(series_interval(series, next));
 }
 
 static void
 series_advance(struct series *series, int64_t step)
 {
-	struct prefix *intervals = &series->tens;
+	struct prefix *intervals = &series->intervals;
 
 	if (intervals->head == 0 ||
 	    step - intervals->head > (int64_t)intervals->cap)
@@ -341,7 +341,7 @@ series_advance(struct series *series, int64_t step)
 		while (intervals->head < step) {
 			latency_step(series);
 			prefix_advance(intervals, intervals->head + 1);
-			top_roll(series);
+			dominant_roll(series);
 		}
 	prefix_advance(intervals, step);
 }
@@ -352,26 +352,26 @@ static bool
 rolling_has(const struct series *series, const struct rolling *rolling,
     int64_t step)
 {
-	return step < series->tens.head &&
-	    step >= series->tens.head - (int64_t)rolling->n;
+	return step < series->intervals.head &&
+	    step >= series->intervals.head - (int64_t)rolling->n;
 }
 
 /* Adds the bucket to the key's totals. */
 static void
 add_counts(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+    const struct metric_bucket *bucket, int64_t at)
 {
 	struct sums sums = sums_from(&bucket->sums);
-	int64_t step = at / SIGNAL_TEN_S;
+	int64_t step = at / WINDOW_INTERVAL_S;
 	size_t i;
 
 	ring_add(&series->seconds, at, &sums);
-	if (prefix_has(&series->tens, step)) {
-		ring_add(&series->tens, step, &sums);
-		top_add(series, part, bucket, step);
-		hist_cells_add(&series_ten(series, step)->all, bucket->latency,
+	if (prefix_has(&series->intervals, step)) {
+		ring_add(&series->intervals, step, &sums);
+		dominant_add(series, part, bucket, step);
+		hist_cells_add(&series_interval(series, step)->all, bucket->latency,
 		    bucket->n_latency);
-		series->fresh |= UINT64_C(1) << (step % 64);
+		series->dirty |= UINT64_C(1) << (step % 64);
 	}
 	for (i = 0; i < series->n_rolling; i++)
 		if (rolling_has(series, &series->rolling[i], step))
@@ -382,18 +382,18 @@ add_counts(struct series *series, struct part *part,
 
 void
 series_add(struct series *series, struct part *part,
-    const struct signal_bucket *bucket, int64_t at)
+    const struct metric_bucket *bucket, int64_t at)
 {
 	struct shares shares = shares_from(bucket);
-	int64_t step = at / SIGNAL_TEN_S;
+	int64_t step = at / WINDOW_INTERVAL_S;
 
 	series_advance(series, step);
-	if (twice_counts(series, part, bucket, at))
+	if (dedup_accepts(series, part, bucket, at))
 		add_counts(series, part, bucket, at);
 	series->last_s = MAX(series->last_s, at);
 	presence_add(&part->presence, at);
 	ring_add_shares(&part->seconds, at, shares);
-	ring_add_shares(&part->tens, step, shares);
+	ring_add_shares(&part->intervals, step, shares);
 	if (series->is_circuit) {
 		probes_put(part, bucket, at);
 		flow_put(series, part, bucket, at);
@@ -403,62 +403,62 @@ series_add(struct series *series, struct part *part,
 /* -- Retention -- */
 
 unsigned
-series_keeps(const struct series *series)
+series_retention(const struct series *series)
 {
 	unsigned longest_s = 0;
 	size_t i;
 
 	for (i = 0; i < series->n_windows; i++)
 		longest_s = MAX(longest_s, series->windows_s[i]);
-	return (longest_s + SIGNAL_TEN_S - 1) / SIGNAL_TEN_S;
+	return (longest_s + WINDOW_INTERVAL_S - 1) / WINDOW_INTERVAL_S;
 }
 
 static void
 series_resize(struct series *series, uint32_t cap)
 {
-	struct ten *latency;
+	struct interval_latency *latency;
 	struct map_entry *e;
-	uint32_t old = series->tens.cap;
+	uint32_t old = series->intervals.cap;
 	size_t i = 0;
 	int64_t step;
 
 	if (cap == old)
 		return;
 	latency = mem_calloc(cap, sizeof(*latency));
-	for (step = MAX(series->tens.head - (int64_t)MIN(cap, old) + 1, 0);
-	    step <= series->tens.head; step++) {
-		latency[step % cap] = *series_ten(series, step);
-		*series_ten(series, step) = (struct ten){ 0 };
+	for (step = MAX(series->intervals.head - (int64_t)MIN(cap, old) + 1, 0);
+	    step <= series->intervals.head; step++) {
+		latency[step % cap] = *series_interval(series, step);
+		*series_interval(series, step) = (struct interval_latency){ 0 };
 	}
 	for (i = 0; i < old; i++)
-		ten_clear(&series->latency[i]);
+		interval_clear(&series->latency[i]);
 	mem_free(series->latency);
 	series->latency = latency;
-	prefix_resize(&series->tens, cap);
+	prefix_resize(&series->intervals, cap);
 	for (i = 0; (e = map_next(&series->parts, &i)) != NULL;)
-		prefix_resize(&((struct part *)e->data)->tens, cap);
+		prefix_resize(&((struct part *)e->data)->intervals, cap);
 }
 
 /* Short windows get no rolling histogram, since merging their intervals is as fast. */
 void
-series_keep(struct series *series, const unsigned *windows_s, size_t n)
+series_set_windows(struct series *series, const unsigned *windows_s, size_t n)
 {
-	enum { DIRECT_S = 2 * SIGNAL_TEN_S };
+	enum { DIRECT_S = 2 * WINDOW_INTERVAL_S };
 	int64_t step;
 	size_t i, k;
 
-	assert(n <= SIGNAL_WINDOWS_MAX);
+	assert(n <= WINDOW_PER_KEY_MAX);
 	memmove(series->windows_s, windows_s, n * sizeof(*windows_s));
 	series->n_windows = n;
-	series_resize(series, MAX(series_keeps(series) + RING_TENS_MORE,
-	    (unsigned)RING_TENS_MIN));
+	series_resize(series, MAX(series_retention(series) + RING_EXTRA_INTERVALS,
+	    (unsigned)RING_INTERVALS_MIN));
 	rolling_clear(series);
 	series->n_rolling = 0;
 	for (i = 0; i < n; i++) {
-		unsigned n_intervals = (windows_s[i] + SIGNAL_TEN_S - 1) /
-		    SIGNAL_TEN_S;
+		unsigned n_intervals = (windows_s[i] + WINDOW_INTERVAL_S - 1) /
+		    WINDOW_INTERVAL_S;
 
-		assert(windows_s[i] <= SIGNAL_WINDOW_MAX_S);
+		assert(windows_s[i] <= WINDOW_MAX_S);
 		if (windows_s[i] > DIRECT_S)
 			series->rolling[series->n_rolling++] =
 			    (struct rolling){ .n = n_intervals };
@@ -466,10 +466,10 @@ series_keep(struct series *series, const unsigned *windows_s, size_t n)
 	for (k = 0; k < series->n_rolling; k++) {
 		struct rolling *rolling = &series->rolling[k];
 
-		for (step = MAX(series->tens.head - (int64_t)rolling->n, 0);
-		    step < series->tens.head; step++)
+		for (step = MAX(series->intervals.head - (int64_t)rolling->n, 0);
+		    step < series->intervals.head; step++)
 			hist_cells_merge(&rolling->cells,
-			    series_ten(series, step)->all);
+			    series_interval(series, step)->all);
 	}
 }
 
@@ -487,50 +487,50 @@ sums_difference(const struct sums *a, const struct sums *b)
 }
 
 void
-series_set_ten(struct series *series, int64_t step, const struct sums *sums,
+series_set_interval(struct series *series, int64_t step, const struct sums *sums,
     struct hist_cells *cells)
 {
 	struct sums old, delta;
-	struct ten *interval;
+	struct interval_latency *interval;
 	size_t i;
 
 	series_advance(series, step);
-	if (!prefix_has(&series->tens, step)) {
+	if (!prefix_has(&series->intervals, step)) {
 		mem_free(cells);
 		return;
 	}
-	old = series_sums(&series->tens, step, step + 1);
+	old = series_sums(&series->intervals, step, step + 1);
 	delta = sums_difference(sums, &old);
-	ring_add(&series->tens, step, &delta);
-	interval = series_ten(series, step);
+	ring_add(&series->intervals, step, &delta);
+	interval = series_interval(series, step);
 	for (i = 0; i < series->n_rolling; i++) {
 		struct rolling *rolling = &series->rolling[i];
 
-		top_unroll(rolling);
+		dominant_reset(rolling);
 		if (!rolling_has(series, rolling, step))
 			continue;
 		if (rolling->cells != NULL)
 			hist_cells_subtract(rolling->cells, interval->all);
 		hist_cells_merge(&rolling->cells, cells);
 	}
-	ten_clear(interval);
+	interval_clear(interval);
 	interval->all = cells;
-	top_forget_ten(series, step);
+	dominant_clear_interval(series, step);
 }
 
 void
-part_set_ten(struct part *part, int64_t step, const struct shares *shares)
+part_set_interval(struct part *part, int64_t step, const struct shares *shares)
 {
 	struct shares old;
 	int64_t s;
 	size_t i;
 
-	prefix_advance(&part->tens, step);
-	if (!prefix_has(&part->tens, step))
+	prefix_advance(&part->intervals, step);
+	if (!prefix_has(&part->intervals, step))
 		return;
-	old = part_shares(&part->tens, step, step + 1);
-	for (s = step; s <= part->tens.head; s++) {
-		struct shares *at = prefix_at(&part->tens, s);
+	old = part_shares(&part->intervals, step, step + 1);
+	for (s = step; s <= part->intervals.head; s++) {
+		struct shares *at = prefix_at(&part->intervals, s);
 
 		for (i = 0; i < SHARE__COUNT; i++)
 			at->v[i] += MIN(shares->v[i], SHARE_STEP_MAX) -
@@ -548,10 +548,10 @@ split(uint64_t total, unsigned n, unsigned i)
 static void
 spread_interval(struct series *series, int64_t step, unsigned n)
 {
-	int64_t begin = step * SIGNAL_TEN_S;
-	struct sums interval = series_sums(&series->tens, step, step + 1);
+	int64_t begin = step * WINDOW_INTERVAL_S;
+	struct sums interval = series_sums(&series->intervals, step, step + 1);
 	struct sums old = series_sums(&series->seconds, begin,
-	    begin + SIGNAL_TEN_S);
+	    begin + WINDOW_INTERVAL_S);
 	struct map_entry *e;
 	unsigned i;
 	size_t k;
@@ -572,7 +572,7 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 	for (k = 0; series->is_circuit &&
 	     (e = map_next(&series->parts, &k)) != NULL;) {
 		struct part *part = e->data;
-		struct shares all = part_shares(&part->tens, step, step + 1);
+		struct shares all = part_shares(&part->intervals, step, step + 1);
 
 		for (i = 0; i < n; i++) {
 			struct shares second;
@@ -589,9 +589,11 @@ void
 series_fill_seconds(struct series *series, int64_t partial_step,
     unsigned partial_s)
 {
-	int64_t step = MAX(series->tens.head - RING_SECONDS / SIGNAL_TEN_S, 1);
+	int64_t step = MAX(series->intervals.head -
+		RING_SECONDS / WINDOW_INTERVAL_S,
+	    1);
 
-	for (; step <= series->tens.head; step++)
+	for (; step <= series->intervals.head; step++)
 		spread_interval(series, step,
-		    step == partial_step ? partial_s : SIGNAL_TEN_S);
+		    step == partial_step ? partial_s : WINDOW_INTERVAL_S);
 }

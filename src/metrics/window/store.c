@@ -12,23 +12,24 @@
 #include <assert.h>
 
 static void
-coverage_init(struct fleet *store)
+coverage_init(struct window_store *store)
 {
-	prefix_init(&store->heard_seconds, RING_SECONDS, sizeof(uint64_t));
-	prefix_init(&store->heard_tens, HEARD_TENS, sizeof(uint64_t));
+	prefix_init(&store->covered_seconds, RING_SECONDS, sizeof(uint64_t));
+	prefix_init(&store->covered_intervals, COVERAGE_INTERVALS,
+	    sizeof(uint64_t));
 }
 
-struct fleet *
-fleet_new(void)
+struct window_store *
+window_store_new(void)
 {
-	struct fleet *store = mem_zalloc(sizeof(*store));
+	struct window_store *store = mem_zalloc(sizeof(*store));
 
 	coverage_init(store);
 	return store;
 }
 
 void
-fleet_free(struct fleet *store)
+window_store_free(struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i;
@@ -41,20 +42,20 @@ fleet_free(struct fleet *store)
 		agent_free(e->data);
 	map_fini(&store->keys);
 	map_fini(&store->agents);
-	prefix_fini(&store->heard_seconds);
-	prefix_fini(&store->heard_tens);
-	tape_fini(store->tape);
+	prefix_fini(&store->covered_seconds);
+	prefix_fini(&store->covered_intervals);
+	window_recording_fini(store->recording);
 	mem_free(store);
 }
 
 /* -- Agents, series and partitions -- */
 
 struct agent *
-fleet_agent(struct fleet *store, struct str name)
+window_store_get_agent(struct window_store *store, struct str name)
 {
 	struct agent *agent = map_get(&store->agents, name);
 
-	if (agent != NULL || store->agents.n >= SIGNAL_AGENTS_MAX)
+	if (agent != NULL || store->agents.n >= WINDOW_AGENTS_MAX)
 		return agent;
 	agent = mem_zalloc(sizeof(*agent));
 	agent->name = mem_memdup0(name.p, name.len);
@@ -64,13 +65,13 @@ fleet_agent(struct fleet *store, struct str name)
 }
 
 static struct series *
-put_series(struct fleet *store, struct str key)
+put_series(struct window_store *store, struct str key)
 {
-	static const unsigned keep_s = SIGNAL_KEEP_S;
+	static const unsigned keep_s = WINDOW_KEEP_S;
 	struct series *series = series_new(key);
 
 	if (store->round == 0)
-		series_keep(series, &keep_s, 1);
+		series_set_windows(series, &keep_s, 1);
 
 	IGNORE_RESULT(map_put(&store->keys, str_from(series->key, key.len),
 	    series));
@@ -78,18 +79,19 @@ put_series(struct fleet *store, struct str key)
 }
 
 struct series *
-fleet_series(struct fleet *store, struct str key, struct agent *by)
+window_store_get_series(struct window_store *store, struct str key,
+    struct agent *by)
 {
 	struct series *series = map_get(&store->keys, key);
 
 	if (series != NULL)
 		return series;
-	if (store->keys.n >= SIGNAL_KEYS_MAX || (by != NULL &&
-	    (store->n_unknown >= SIGNAL_UNKNOWN_MAX ||
-	    by->n_unknown >= SIGNAL_UNKNOWN_PER_AGENT_MAX)))
+	if (store->keys.n >= WINDOW_KEYS_MAX || (by != NULL &&
+	    (store->n_unknown >= WINDOW_UNKNOWN_MAX ||
+	    by->n_unknown >= WINDOW_UNKNOWN_PER_AGENT_MAX)))
 		return NULL;
 	series = put_series(store, key);
-	series->unknown_of = by;
+	series->creator = by;
 	if (by != NULL)
 		by->n_unknown++;
 	store->n_unknown++;
@@ -97,12 +99,12 @@ fleet_series(struct fleet *store, struct str key, struct agent *by)
 }
 
 static void
-uncount_unknown(struct fleet *store, struct series *series)
+uncount_unknown(struct window_store *store, struct series *series)
 {
 	store->n_unknown--;
-	if (series->unknown_of != NULL)
-		series->unknown_of->n_unknown--;
-	series->unknown_of = NULL;
+	if (series->creator != NULL)
+		series->creator->n_unknown--;
+	series->creator = NULL;
 }
 
 /* Estimates a partition's size, including rings that are allocated later. */
@@ -110,7 +112,7 @@ static size_t
 part_bytes(const struct series *series)
 {
 	size_t bytes = sizeof(struct part) +
-	    (series->tens.cap + 1) * sizeof(struct shares) +
+	    (series->intervals.cap + 1) * sizeof(struct shares) +
 	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
 
 	return !series->is_circuit ? bytes : bytes + RING_SECONDS *
@@ -118,7 +120,8 @@ part_bytes(const struct series *series)
 }
 
 struct part *
-fleet_part(struct fleet *store, struct series *series, struct agent *agent)
+window_store_get_part(struct window_store *store, struct series *series,
+    struct agent *agent)
 {
 	struct part *part = map_get(&series->parts, str_from_c(agent->name));
 	size_t bytes = part_bytes(series);
@@ -142,7 +145,7 @@ fleet_part(struct fleet *store, struct series *series, struct agent *agent)
 
 /* Recomputes memory use, which changes as partitions expire and watches change. */
 static void
-count_bytes(struct fleet *store)
+count_bytes(struct window_store *store)
 {
 	struct map_entry *e, *p;
 
@@ -164,7 +167,7 @@ count_bytes(struct fleet *store)
 /* -- Ingestion -- */
 
 static bool
-is_authorized(const struct series *series, const struct signal_report *report,
+is_authorized(const struct series *series, const struct metric_report *report,
     struct str key)
 {
 	struct str region = report->region;
@@ -179,28 +182,28 @@ is_authorized(const struct series *series, const struct signal_report *report,
 
 /* Counts the agent as a reporter of the second `at`, in case it lies in a gap. */
 static void
-count_gap_report(struct fleet *store, const struct agent *agent, int64_t at)
+count_gap_report(struct window_store *store, const struct agent *agent, int64_t at)
 {
-	struct fill *fill = &store->fill[at % RING_SECONDS];
+	struct gap_reports *fill = &store->gap_reports[at % RING_SECONDS];
 
-	if (store->listened_s == 0 || presence_at(&agent->presence, at))
+	if (store->last_tick_s == 0 || presence_at(&agent->presence, at))
 		return;
 	if (fill->at != at)
-		*fill = (struct fill){ .at = at };
+		*fill = (struct gap_reports){ .at = at };
 	fill->n++;
 }
 
 /* Also adds the bucket to the series of the agent's zone or the called instance. */
 static void
-add_to_zone(struct fleet *store, struct series *series, struct agent *agent,
-    struct str zone_name, const struct signal_bucket *bucket, int64_t at)
+add_to_zone(struct window_store *store, struct series *series, struct agent *agent,
+    struct str zone_name, const struct metric_bucket *bucket, int64_t at)
 {
 	struct str name = series->by_instance ? bucket->instance : zone_name;
 	bool wanted = series->by_zone || (series->by_instance && name.len != 0);
 	struct series *zone = !wanted ? NULL :
 	    zones_series(store, series, name);
 	struct part *part = zone == NULL ? NULL :
-	    fleet_part(store, zone, agent);
+	    window_store_get_part(store, zone, agent);
 
 	if (part != NULL)
 		series_add(zone, part, bucket, at);
@@ -210,106 +213,106 @@ add_to_zone(struct fleet *store, struct series *series, struct agent *agent,
 
 /* Returns the bucket as the service-wide circuit sees it. Generations of a
  * per-instance circuit mean nothing there, so they become unknown. */
-static struct signal_bucket
-without_instance(const struct signal_bucket *bucket,
-    struct signal_word words[SIGNAL_FLOWS_MAX])
+static struct metric_bucket
+without_instance(const struct metric_bucket *bucket,
+    struct generation_flow words[METRIC_FLOWS_MAX])
 {
-	struct signal_bucket ret = *bucket;
+	struct metric_bucket ret = *bucket;
 
 	if (bucket->instance.len == 0)
 		return ret;
-	for (size_t i = 0; i < bucket->n_words; i++) {
-		words[i] = bucket->words[i];
-		if (words[i].generation >= SIGNAL_INSTANCE)
+	for (size_t i = 0; i < bucket->n_flows; i++) {
+		words[i] = bucket->flows[i];
+		if (words[i].generation >= METRIC_INSTANCE_GEN_MIN)
 			words[i].generation = 0;
 	}
-	ret.words = words;
-	if (ret.probe_generation >= SIGNAL_INSTANCE)
+	ret.flows = words;
+	if (ret.probe_generation >= METRIC_INSTANCE_GEN_MIN)
 		ret.probe_generation = 0;
 	return ret;
 }
 
-static enum signal_taken
-add_bucket(struct fleet *store, struct agent *agent,
-    const struct signal_report *report, const struct signal_bucket *bucket,
+static enum window_add_result
+add_bucket(struct window_store *store, struct agent *agent,
+    const struct metric_report *report, const struct metric_bucket *bucket,
     int64_t skew_s, int64_t now_s)
 {
 	struct series *series = map_get(&store->keys, bucket->key);
-	struct signal_word words[SIGNAL_FLOWS_MAX];
-	struct signal_bucket service_bucket = without_instance(bucket, words);
+	struct generation_flow words[METRIC_FLOWS_MAX];
+	struct metric_bucket service_bucket = without_instance(bucket, words);
 	int64_t at = bucket->start_s - skew_s;
 	struct part *part;
 
 	if (!is_authorized(series, report, bucket->key)) {
-		store->counts.unbound++;
-		return SIGNAL_UNBOUND;
+		store->counts.unauthorized++;
+		return WINDOW_UNAUTHORIZED;
 	}
-	if (at <= now_s - SIGNAL_LATE_MAX_S || at <= 0) {
+	if (at <= now_s - WINDOW_LATE_MAX_S || at <= 0) {
 		store->counts.late++;
-		return SIGNAL_TOO_LATE;
+		return WINDOW_TOO_LATE;
 	}
-	if (at > now_s + SIGNAL_AHEAD_MAX_S) {
+	if (at > now_s + WINDOW_AHEAD_MAX_S) {
 		store->counts.ahead++;
 		at = now_s;
 	}
 	if (series == NULL)
-		series = fleet_series(store, bucket->key, agent);
-	part = series == NULL ? NULL : fleet_part(store, series, agent);
+		series = window_store_get_series(store, bucket->key, agent);
+	part = series == NULL ? NULL : window_store_get_part(store, series, agent);
 	if (part == NULL) {
 		store->counts.full++;
-		return SIGNAL_FULL;
+		return WINDOW_FULL;
 	}
 	series_add(series, part, &service_bucket, at);
 	add_to_zone(store, series, agent, report->zone, bucket, at);
 	count_gap_report(store, agent, at);
-	agent_heard(agent, report->epoch, at);
-	store->counts.taken++;
-	return SIGNAL_TAKEN;
+	reporter_touch(agent, report->epoch, at);
+	store->counts.accepted++;
+	return WINDOW_ACCEPTED;
 }
 
-enum signal_taken
-fleet_add(struct fleet *store, const struct signal_report *report,
+enum window_add_result
+window_store_add(struct window_store *store, const struct metric_report *report,
     int64_t now_s)
 {
-	struct agent *agent = fleet_agent(store, report->agent);
-	enum signal_taken result = SIGNAL_TOO_LATE;
+	struct agent *agent = window_store_get_agent(store, report->agent);
+	enum window_add_result result = WINDOW_TOO_LATE;
 	int64_t skew_s;
 	size_t i;
 
 	if (agent == NULL) {
 		store->counts.full += report->n_buckets;
-		return SIGNAL_FULL;
+		return WINDOW_FULL;
 	}
-	if (!agent_take(agent, report->epoch, report->seq)) {
-		store->counts.repeated += report->n_buckets;
-		return SIGNAL_REPEATED;
+	if (!reporter_accept_seq(agent, report->epoch, report->seq)) {
+		store->counts.duplicate += report->n_buckets;
+		return WINDOW_DUPLICATE;
 	}
-	skew_s = agent_skew(agent, report->sent_s, now_s);
+	skew_s = reporter_update_skew(agent, report->sent_s, now_s);
 	for (i = 0; i < report->n_buckets; i++) {
-		enum signal_taken bucket_result = add_bucket(store, agent, report,
-		    &report->buckets[i], skew_s, now_s);
+		enum window_add_result bucket_result = add_bucket(store, agent,
+		    report, &report->buckets[i], skew_s, now_s);
 
-		if (result != SIGNAL_TAKEN)
+		if (result != WINDOW_ACCEPTED)
 			result = bucket_result;
 	}
 	if (report->n_buckets == 0)
-		result = SIGNAL_TAKEN;
+		result = WINDOW_ACCEPTED;
 	if (report->bye)
-		agent_goodbye(agent, report->epoch);
+		reporter_mark_left(agent, report->epoch);
 	return result;
 }
 
 void
-fleet_goodbye(struct fleet *store, struct str name, uint64_t epoch)
+window_store_agent_left(struct window_store *store, struct str name, uint64_t epoch)
 {
 	struct agent *agent = map_get(&store->agents, name);
 
 	if (agent != NULL)
-		agent_goodbye(agent, epoch);
+		reporter_mark_left(agent, epoch);
 }
 
 int64_t
-fleet_skew(const struct fleet *store, struct str name)
+window_store_skew(const struct window_store *store, struct str name)
 {
 	const struct agent *agent = map_get(&store->agents, name);
 
@@ -336,114 +339,118 @@ coverage_count(const struct prefix *ring, int64_t from, int64_t to)
 }
 
 bool
-fleet_heard(const struct fleet *store, int64_t second)
+window_store_is_covered(const struct window_store *store, int64_t second)
 {
-	return coverage_count(&store->heard_seconds, second, second + 1) != 0;
+	return coverage_count(&store->covered_seconds, second, second + 1) != 0;
 }
 
 static void
-mark_covered(struct fleet *store, int64_t second)
+mark_covered(struct window_store *store, int64_t second)
 {
-	if (second <= 0 || fleet_heard(store, second))
+	if (second <= 0 || window_store_is_covered(store, second))
 		return;
-	coverage_add(&store->heard_seconds, second);
-	coverage_add(&store->heard_tens, second / SIGNAL_TEN_S);
+	coverage_add(&store->covered_seconds, second);
+	coverage_add(&store->covered_intervals, second / WINDOW_INTERVAL_S);
 }
 
 void
-fleet_know_ten(struct fleet *store, int64_t step, unsigned n)
+window_store_cover_interval(struct window_store *store, int64_t step, unsigned n)
 {
-	uint64_t had = coverage_count(&store->heard_tens, step, step + 1);
+	uint64_t had = coverage_count(&store->covered_intervals, step, step + 1);
 	int64_t s;
 
 	for (; had < n; had++)
-		coverage_add(&store->heard_tens, step);
-	for (s = step * SIGNAL_TEN_S; s < step * SIGNAL_TEN_S + n; s++)
-		if (!fleet_heard(store, s))
-			coverage_add(&store->heard_seconds, s);
+		coverage_add(&store->covered_intervals, step);
+	for (s = step * WINDOW_INTERVAL_S; s < step * WINDOW_INTERVAL_S + n; s++)
+		if (!window_store_is_covered(store, s))
+			coverage_add(&store->covered_seconds, s);
 }
 
 /* Discards all data after the clock moved back. It would lie in the future and
  * block new buckets until the clock caught up. */
 static void
-discard_all(struct fleet *store)
+discard_all(struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i;
 
 	for (i = 0; (e = map_next(&store->keys, &i)) != NULL;)
-		series_forget(e->data);
+		series_clear_data(e->data);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;)
-		agent_forget(e->data);
-	prefix_fini(&store->heard_seconds);
-	prefix_fini(&store->heard_tens);
+		reporter_reset_times(e->data);
+	prefix_fini(&store->covered_seconds);
+	prefix_fini(&store->covered_intervals);
 	coverage_init(store);
-	memset(store->fill, 0, sizeof(store->fill));
+	memset(store->gap_reports, 0, sizeof(store->gap_reports));
 }
 
 void
-fleet_listen(struct fleet *store, int64_t now_s)
+window_store_tick(struct window_store *store, int64_t now_s)
 {
-	int64_t last = store->listened_s, s;
+	int64_t last = store->last_tick_s, s;
 
-	if (now_s + SIGNAL_PAST_MAX_S < last)
+	if (now_s + WINDOW_PAST_MAX_S < last)
 		discard_all(store);
-	if (last == 0 || now_s - last > LISTEN_GAP_MAX_S || now_s < last)
+	if (last == 0 || now_s - last > TICK_GAP_MAX_S || now_s < last)
 		last = now_s - 1;
 	for (s = last; s < now_s; s++)
 		mark_covered(store, s);
-	for (s = MAX(now_s - SIGNAL_LATE_MAX_S, 1); s < now_s; s++) {
-		const struct fill *fill = &store->fill[s % RING_SECONDS];
+	for (s = MAX(now_s - WINDOW_LATE_MAX_S, 1); s < now_s; s++) {
+		const struct gap_reports *fill =
+		    &store->gap_reports[s % RING_SECONDS];
 
 		if (fill->at == s && 2 * fill->n >= store->agents.n)
 			mark_covered(store, s);
 	}
-	store->listened_s = now_s;
+	store->last_tick_s = now_s;
 }
 
 unsigned
-fleet_heard_ten(const struct fleet *store, int64_t start_s)
+window_store_interval_coverage(const struct window_store *store, int64_t start_s)
 {
-	int64_t step = start_s / SIGNAL_TEN_S;
+	int64_t step = start_s / WINDOW_INTERVAL_S;
 
-	return (unsigned)coverage_count(&store->heard_tens, step, step + 1);
+	return (unsigned)coverage_count(&store->covered_intervals, step, step + 1);
 }
 
 unsigned
-fleet_keeps(const struct fleet *store)
+window_store_retention_s(const struct window_store *store)
 {
 	struct map_entry *e;
 	unsigned longest_s = 0;
 	size_t i = 0;
 
 	while ((e = map_next(&store->keys, &i)) != NULL)
-		longest_s = MAX(longest_s, series_keeps(e->data) * SIGNAL_TEN_S);
+		longest_s = MAX(longest_s,
+		    series_retention(e->data) * WINDOW_INTERVAL_S);
 	return longest_s;
 }
 
 /* Uses the same seconds and intervals as the window's sums. */
 unsigned
-fleet_known_s(const struct fleet *store, unsigned window_s, int64_t at_s)
+window_store_covered_s(const struct window_store *store, unsigned window_s,
+    int64_t at_s)
 {
 	int64_t from = MAX(at_s - (int64_t)window_s, 1), known;
-	int64_t intervals_to = at_s / SIGNAL_TEN_S;
+	int64_t intervals_to = at_s / WINDOW_INTERVAL_S;
 
-	if (store->listened_s == 0)
+	if (store->last_tick_s == 0)
 		return window_s;
-	if (window_s <= SIGNAL_SECONDS)
-		known = (int64_t)coverage_count(&store->heard_seconds, from, at_s);
+	if (window_s <= WINDOW_EXACT_S)
+		known = (int64_t)coverage_count(&store->covered_seconds, from,
+		    at_s);
 	else
-		known = (int64_t)(coverage_count(&store->heard_tens,
-		    from / SIGNAL_TEN_S, intervals_to) +
-		    coverage_count(&store->heard_seconds, intervals_to * SIGNAL_TEN_S,
-		    at_s));
+		known = (int64_t)(coverage_count(&store->covered_intervals,
+				      from / WINDOW_INTERVAL_S, intervals_to) +
+		    coverage_count(&store->covered_seconds,
+			intervals_to * WINDOW_INTERVAL_S, at_s));
 	return (unsigned)MIN(known, (int64_t)window_s);
 }
 
 /* -- Watches -- */
 
 void
-fleet_watch_begin(struct fleet *store)
+window_store_watch_begin(struct window_store *store)
 {
 	store->round++;
 }
@@ -454,35 +461,35 @@ allowlist_free(struct series *series)
 	struct map_entry *e;
 	size_t i = 0;
 
-	if (series->bound == NULL)
+	if (series->allowlist == NULL)
 		return;
-	while ((e = map_next(series->bound, &i)) != NULL)
+	while ((e = map_next(series->allowlist, &i)) != NULL)
 		mem_free(e->data);
-	map_fini(series->bound);
-	mem_free(series->bound);
-	series->bound = NULL;
+	map_fini(series->allowlist);
+	mem_free(series->allowlist);
+	series->allowlist = NULL;
 }
 
 /* The first watch of a round creates the allowlist. Later watches extend it, or
  * remove it if they allow all agents. */
 static void
-allowlist_update(struct series *series, const struct signal_watch *watch,
+allowlist_update(struct series *series, const struct window_watch *watch,
     bool first)
 {
 	size_t i;
 
 	if (first || watch->n_agents == 0)
 		allowlist_free(series);
-	if (watch->n_agents == 0 || (!first && series->bound == NULL))
+	if (watch->n_agents == 0 || (!first && series->allowlist == NULL))
 		return;
-	if (series->bound == NULL)
-		series->bound = mem_zalloc(sizeof(*series->bound));
+	if (series->allowlist == NULL)
+		series->allowlist = mem_zalloc(sizeof(*series->allowlist));
 	for (i = 0; i < watch->n_agents &&
-	    series->bound->n < SIGNAL_BOUND_MAX; i++) {
+	    series->allowlist->n < WINDOW_ALLOWLIST_MAX; i++) {
 		char *name = mem_memdup0(watch->agents[i].p,
 		    watch->agents[i].len);
 
-		mem_free(map_put(series->bound,
+		mem_free(map_put(series->allowlist,
 		    str_from(name, watch->agents[i].len), name));
 	}
 }
@@ -500,7 +507,7 @@ add_window(unsigned windows_s[], size_t n, unsigned window_s)
 		if (windows_s[i] < windows_s[shortest])
 			shortest = i;
 	}
-	if (n < SIGNAL_WINDOWS_MAX)
+	if (n < WINDOW_PER_KEY_MAX)
 		windows_s[n++] = window_s;
 	else if (windows_s[shortest] < window_s)
 		windows_s[shortest] = window_s;
@@ -512,26 +519,26 @@ same_windows(const struct series *series)
 {
 	size_t i, k;
 
-	for (i = 0; i < series->n_said; i++) {
+	for (i = 0; i < series->n_requested; i++) {
 		for (k = 0; k < series->n_windows; k++)
-			if (series->windows_s[k] == series->said_s[i])
+			if (series->windows_s[k] == series->requested_s[i])
 				break;
 		if (k == series->n_windows)
 			return false;
 	}
-	return series->n_said == series->n_windows;
+	return series->n_requested == series->n_windows;
 }
 
 void
-fleet_watch(struct fleet *store, const struct signal_watch *watch)
+window_store_watch(struct window_store *store, const struct window_watch *watch)
 {
 	struct series *series = map_get(&store->keys, watch->key);
 	bool first;
 	size_t i;
 
 	if (series == NULL) {
-		if (store->keys.n >= SIGNAL_KEYS_MAX || watch->key.len == 0 ||
-		    watch->key.len >= SIGNAL_ZONE_KEY_MAX)
+		if (store->keys.n >= WINDOW_KEYS_MAX || watch->key.len == 0 ||
+		    watch->key.len >= METRIC_ZONE_KEY_MAX)
 			return;
 		series = put_series(store, watch->key);
 		store->n_unknown++;
@@ -540,13 +547,14 @@ fleet_watch(struct fleet *store, const struct signal_watch *watch)
 		uncount_unknown(store, series);
 	first = series->watched != store->round;
 	if (first)
-		series->n_said = series->n_said_gauges = 0;
-	gauges_say(series, watch);
+		series->n_requested = series->n_requested_gauges = 0;
+	gauges_request(series, watch);
 	series->watched = store->round;
-	assert(watch->n_windows <= SIGNAL_WINDOWS_MAX);
+	assert(watch->n_windows <= WINDOW_PER_KEY_MAX);
 	for (i = 0; i < watch->n_windows; i++)
-		series->n_said = add_window(series->said_s, series->n_said,
-		    MIN(watch->windows_s[i], (unsigned)SIGNAL_WINDOW_MAX_S));
+		series->n_requested = add_window(series->requested_s,
+		    series->n_requested,
+		    MIN(watch->windows_s[i], (unsigned)WINDOW_MAX_S));
 	allowlist_update(series, watch, first);
 	series->by_zone = watch->by_zone || (!first && series->by_zone);
 	series->by_instance = watch->by_instance ||
@@ -555,7 +563,7 @@ fleet_watch(struct fleet *store, const struct signal_watch *watch)
 }
 
 void
-fleet_watch_end(struct fleet *store)
+window_store_watch_end(struct window_store *store)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -565,14 +573,15 @@ fleet_watch_end(struct fleet *store)
 
 		if (series->watched != 0 && series->watched != store->round) {
 			series->watched = 0;
-			series->n_said = series->n_said_gauges = 0;
+			series->n_requested = series->n_requested_gauges = 0;
 			series->by_zone = series->by_instance = false;
 			allowlist_free(series);
 			store->n_unknown++;
 		}
-		gauges_keep(series);
+		gauges_commit(series);
 		if (!same_windows(series))
-			series_keep(series, series->said_s, series->n_said);
+			series_set_windows(series, series->requested_s,
+			    series->n_requested);
 	}
 }
 
@@ -591,15 +600,15 @@ series_expire(struct series *series, int64_t before)
 			continue;
 		series_drop_part(series, part);
 	}
-	twice_expire(series, before);
+	dedup_expire(series, before);
 }
 
 /* An unwatched key expires with its last partition, and an agent once no key
  * refers to it. */
 void
-fleet_expire(struct fleet *store, int64_t now_s)
+window_store_expire(struct window_store *store, int64_t now_s)
 {
-	int64_t before = now_s - SIGNAL_SEEN_S;
+	int64_t before = now_s - WINDOW_EXPECTED_S;
 	struct map_entry *e;
 	size_t i;
 
@@ -627,17 +636,17 @@ fleet_expire(struct fleet *store, int64_t now_s)
 	count_bytes(store);
 }
 
-struct signal_counts
-fleet_counts(const struct fleet *store, int64_t now_s)
+struct window_counters
+window_store_counters(const struct window_store *store, int64_t now_s)
 {
-	struct signal_counts counts = store->counts;
+	struct window_counters counts = store->counts;
 	struct map_entry *e;
 	size_t i = 0;
 
 	counts.agents = store->agents.n;
 	counts.keys = store->keys.n;
 	counts.unknown = store->n_unknown;
-	counts.known_s = fleet_known_s(store, SIGNAL_WINDOW_MAX_S, now_s);
+	counts.known_s = window_store_covered_s(store, WINDOW_MAX_S, now_s);
 	while ((e = map_next(&store->agents, &i)) != NULL)
 		counts.skewed += ((const struct agent *)e->data)->skew.s != 0;
 	return counts;

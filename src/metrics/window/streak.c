@@ -3,10 +3,10 @@
 #include "metrics/window/internal.h"
 
 uint64_t
-window_run(const struct fleet *store, struct str key, unsigned max_s,
+window_streak(const struct window_store *store, struct str key, unsigned max_s,
     int64_t at_s)
 {
-	struct signal_stats *stats = mem_alloc(sizeof(*stats));
+	struct window_stats *stats = mem_alloc(sizeof(*stats));
 	uint64_t streak = 0;
 
 	for (unsigned w = 1; w <= max_s; w++) {
@@ -22,15 +22,15 @@ window_run(const struct fleet *store, struct str key, unsigned max_s,
 /* Extends the streaks of all agents together, from the newest second backward.
  * Both lists are sorted by name. */
 size_t
-window_runs(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *streaks, size_t max)
+window_streaks(const struct window_store *store, struct str key, unsigned max_s,
+    int64_t at_s, struct window_streak *streaks, size_t max)
 {
-	struct signal_share *shares = mem_calloc(max, sizeof(*shares));
+	struct window_share *shares = mem_calloc(max, sizeof(*shares));
 	bool *ended = mem_calloc(max, sizeof(*ended));
 	size_t n_streaks = window_shares(store, key, max_s, at_s, shares, max);
 
 	for (size_t i = 0; i < n_streaks; i++)
-		streaks[i] = (struct signal_run){ shares[i].agent, 0 };
+		streaks[i] = (struct window_streak){ shares[i].agent, 0 };
 	for (unsigned w = 1; w <= max_s; w++) {
 		size_t n = window_shares(store, key, w, at_s, shares, max);
 
@@ -54,7 +54,7 @@ window_runs(const struct fleet *store, struct str key, unsigned max_s,
 /* Counts the calls in the last `window_s`, at most WINDOW_EXACT_S. Returns
  * false if too little of the window is covered. */
 static bool
-calls_in(const struct fleet *store, const struct series *series,
+calls_in(const struct window_store *store, const struct series *series,
     unsigned window_s, int64_t at_s, uint64_t *ret)
 {
 	const struct sums *last = prefix_sums(&series->seconds, at_s - 1);
@@ -62,16 +62,16 @@ calls_in(const struct fleet *store, const struct series *series,
 	    MAX(at_s - (int64_t)window_s, 1) - 1);
 
 	*ret = last->v[SUM_REQUESTS] - before->v[SUM_REQUESTS];
-	return window_whole(store, window_s, at_s);
+	return window_is_covered(store, window_s, at_s);
 }
 
 bool
-window_rates(const struct fleet *store, struct str key, int64_t at_s,
-    struct signal_rates *ret)
+window_rates(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_rates *ret)
 {
-	enum { NOW_S = 10, MINUTE_S = SIGNAL_SECONDS };
+	enum { NOW_S = 10, MINUTE_S = WINDOW_EXACT_S };
 	const struct series *series = map_get(&store->keys, key);
-	struct signal_rates rates = { 0, 0 };
+	struct window_rates rates = { 0, 0 };
 	uint64_t now, before, total;
 
 	if (series == NULL || !calls_in(store, series, NOW_S, at_s, &now) ||

@@ -20,46 +20,46 @@
 #include "value/value.h"
 
 enum {
-	SIGNAL_SECONDS = 60, /* Windows up to this length are exact. */
-	SIGNAL_TEN_S = 10, /* Longer windows start at a multiple of this. */
-	SIGNAL_WINDOW_MAX_S = 3600,
-	SIGNAL_WINDOWS_MAX = 4, /* Watched windows per key. */
-	SIGNAL_LATE_MAX_S = 60, /* Older buckets are dropped. */
-	SIGNAL_AHEAD_MAX_S = 2, /* Later buckets are moved to now. */
-	SIGNAL_KEEP_MIN_S = 140, /* Retention of unwatched keys. */
-	SIGNAL_KEEP_S = 600, /* Retention before the first watch. */
-	SIGNAL_PAST_MAX_S = 36, /* Maximum age of a readable window's end. */
-	SIGNAL_SKEW_MAX_S = 2, /* Larger clock skew is corrected. */
-	SIGNAL_SKEW_SETTLE_S = 15, /* Delay before a slow clock is corrected. */
-	SIGNAL_NOW_S = 10, /* An agent is active this long after a report. */
-	SIGNAL_SEEN_S = 600, /* An agent is expected this long after a report. */
-	SIGNAL_SEQ_BITS = 128, /* Reordering window, in reports. */
-	SIGNAL_EPOCHS = 4, /* Epochs tracked per agent. */
-	SIGNAL_CAP_AGENTS = 4, /* Minimum agents for capping one's share. */
-	SIGNAL_WHOLE_PERCENT = 90, /* Coverage needed to use a window. */
-	SIGNAL_AGENTS_MAX = 10000, /* Per store. */
-	SIGNAL_AGENTS_PER_KEY_MAX = 10000,
-	SIGNAL_KEYS_MAX = 40000, /* Watched and unwatched. */
-	SIGNAL_UNKNOWN_MAX = 4000, /* Unwatched keys. */
-	SIGNAL_UNKNOWN_PER_AGENT_MAX = 500, /* Unwatched keys per agent. */
-	SIGNAL_BOUND_MAX = 256, /* Agents in a key's allowlist. */
-	SIGNAL_BUCKETS_MAX = 5000, /* Per report. */
-	SIGNAL_NAME_MAX = 256, /* Bytes of a key or an agent ID. */
-	SIGNAL_GAUGES_MAX = 8, /* Custom gauges per key. */
-	SIGNAL_GAUGE_NAME_MAX = 64, /* Bytes. */
-	SIGNAL_ZONES_MAX = 100, /* Zones or instances per key. */
-	SIGNAL_ZONE_MAX = 64, /* Bytes of a zone or instance name. */
-	SIGNAL_FLOWS_MAX = 4, /* Circuit generations per bucket. */
+	WINDOW_EXACT_S = 60, /* Windows up to this length are exact. */
+	WINDOW_INTERVAL_S = 10, /* Longer windows start at a multiple of this. */
+	WINDOW_MAX_S = 3600,
+	WINDOW_PER_KEY_MAX = 4, /* Watched windows per key. */
+	WINDOW_LATE_MAX_S = 60, /* Older buckets are dropped. */
+	WINDOW_AHEAD_MAX_S = 2, /* Later buckets are moved to now. */
+	WINDOW_KEEP_MIN_S = 140, /* Retention of unwatched keys. */
+	WINDOW_KEEP_S = 600, /* Retention before the first watch. */
+	WINDOW_PAST_MAX_S = 36, /* Maximum age of a readable window's end. */
+	WINDOW_SKEW_MAX_S = 2, /* Larger clock skew is corrected. */
+	WINDOW_SKEW_SETTLE_S = 15, /* Delay before a slow clock is corrected. */
+	WINDOW_ACTIVE_S = 10, /* An agent is active this long after a report. */
+	WINDOW_EXPECTED_S = 600, /* An agent is expected this long after a report. */
+	WINDOW_SEQ_BITS = 128, /* Reordering window, in reports. */
+	WINDOW_EPOCHS = 4, /* Epochs tracked per agent. */
+	WINDOW_CAP_AGENTS = 4, /* Minimum agents for capping one's share. */
+	WINDOW_COMPLETE_PERCENT = 90, /* Coverage needed to use a window. */
+	WINDOW_AGENTS_MAX = 10000, /* Per store. */
+	WINDOW_AGENTS_PER_KEY_MAX = 10000,
+	WINDOW_KEYS_MAX = 40000, /* Watched and unwatched. */
+	WINDOW_UNKNOWN_MAX = 4000, /* Unwatched keys. */
+	WINDOW_UNKNOWN_PER_AGENT_MAX = 500, /* Unwatched keys per agent. */
+	WINDOW_ALLOWLIST_MAX = 256, /* Agents in a key's allowlist. */
+	METRIC_BUCKETS_MAX = 5000, /* Per report. */
+	METRIC_KEY_MAX = 256, /* Bytes of a key or an agent ID. */
+	METRIC_GAUGES_MAX = 8, /* Custom gauges per key. */
+	METRIC_GAUGE_NAME_MAX = 64, /* Bytes. */
+	METRIC_ZONES_MAX = 100, /* Zones or instances per key. */
+	METRIC_ZONE_MAX = 64, /* Bytes of a zone or instance name. */
+	METRIC_FLOWS_MAX = 4, /* Circuit generations per bucket. */
 };
 /* The largest accepted count and gauge values. */
-#define SIGNAL_COUNT_MAX UINT64_C(1000000000)
-#define SIGNAL_GAUGE_MAX 1e6
-#define SIGNAL_NUMBER_MAX 1e15 /* Magnitude of a custom gauge. */
+#define METRIC_COUNT_MAX UINT64_C(1000000000)
+#define METRIC_GAUGE_MAX 1e6
+#define METRIC_NUMBER_MAX 1e15 /* Magnitude of a custom gauge. */
 
-#define SIGNAL_UNSURE '?'
+#define METRIC_ENDPOINT_AMBIGUOUS '?'
 
 /* Sums over a bucket, an interval or a window. */
-struct signal_sums {
+struct metric_sums {
 	uint64_t requests; /* Completed calls, excluding rejected ones. */
 	uint64_t errors; /* Subset of requests. */
 	uint64_t slow; /* Subset of requests. */
@@ -71,66 +71,66 @@ struct signal_sums {
 
 /* A custom gauge, such as a queue depth. A negative value means unknown, which
  * is how most exporters use -1. */
-struct signal_gauge {
+struct metric_gauge {
 	struct str name;
 	double value;
 };
 /* The function that combines the gauge values of several agents. */
-enum signal_merge { SIGNAL_SUM, SIGNAL_MAX, SIGNAL_LAST };
+enum metric_merge { METRIC_MERGE_SUM, METRIC_MERGE_MAX, METRIC_MERGE_LAST };
 
 /* Outcomes of a circuit's calls in one second. A call counts as admitted or
  * rejected when it starts, once as good, failed or late as soon as that is
  * known, and as ended when it ends. A call can end without an outcome: the
  * caller canceled it, or a probe was never sent. */
-struct signal_flow {
-	uint64_t let;
-	uint64_t denied;
+struct metric_flow {
+	uint64_t admitted;
+	uint64_t rejected;
 	uint64_t good; /* Succeeded in time. */
 	uint64_t failed; /* Failed before becoming late. */
 	uint64_t late; /* Counted as soon as the call is too slow. */
-	uint64_t answered; /* Succeeded, late or not. */
+	uint64_t succeeded; /* Succeeded, late or not. */
 	uint64_t ended;
 };
 /* Outcomes of the calls admitted or rejected under one generation of the
  * circuit. Generation 0 means unknown. */
-struct signal_word {
+struct generation_flow {
 	uint64_t generation;
-	struct signal_flow flow;
+	struct metric_flow flow;
 };
 
 /* The first generation number of per-instance circuits. It is small enough to
  * be exact in any JSON parser. */
-#define SIGNAL_INSTANCE (UINT64_C(1) << 48)
+#define METRIC_INSTANCE_GEN_MIN (UINT64_C(1) << 48)
 
 /* One agent's measurements of one key in one second. */
-struct signal_bucket {
+struct metric_bucket {
 	struct str key;
 	struct str instance; /* The called instance; "" if unknown. */
 	int64_t start_s;
-	struct signal_sums sums;
+	struct metric_sums sums;
 	const struct hist_pair *latency; /* Microseconds, by ascending index. */
 	size_t n_latency;
 	/* Results of half-open probes of this generation (0 if there were
 	 * none). Probes also count as calls. */
 	uint64_t probe_generation, probes_ok, probes_failed;
-	const struct signal_gauge *gauges; /* At most METRIC_GAUGES_MAX. */
+	const struct metric_gauge *gauges; /* At most METRIC_GAUGES_MAX. */
 	size_t n_gauges;
 	/* The scraped endpoint, or "". An endpoint that several agents scrape
 	 * counts once, unless its name starts with METRIC_ENDPOINT_AMBIGUOUS. */
 	struct str endpoint;
 	/* At most METRIC_FLOWS_MAX. Empty if only completed calls are known. */
-	const struct signal_word *words;
-	size_t n_words;
+	const struct generation_flow *flows;
+	size_t n_flows;
 };
 
-struct signal_report {
+struct metric_report {
 	struct str agent;
 	struct str region; /* Keys must be in this region; "" allows any. */
 	struct str zone; /* The agent's zone, or "". */
 	uint64_t epoch, seq;
 	int64_t sent_s; /* By the agent's clock; 0 if unknown. */
 	bool bye; /* The agent is shutting down cleanly. */
-	const struct signal_bucket *buckets;
+	const struct metric_bucket *buckets;
 	size_t n_buckets;
 };
 
@@ -147,46 +147,48 @@ struct signal_report {
  * ERR_INVAL, naming the field, for an implausible number: negative (except in
  * custom gauges), not finite, more errors than requests, or above
  * METRIC_COUNT_MAX. Latencies may belong to calls that are counted elsewhere. */
-MUST_CHECK enum err signal_report_parse(struct arena *arena,
-    struct value fields, struct signal_report *ret, struct diag *diag);
+MUST_CHECK enum err metric_report_parse(struct arena *arena,
+    struct value fields, struct metric_report *ret, struct diag *diag);
 /* Encodes a bucket as an element of `buckets`, allocated in `arena`. */
-struct value signal_bucket_value(struct arena *arena,
-    const struct signal_bucket *bucket);
+struct value metric_bucket_to_value(struct arena *arena,
+    const struct metric_bucket *bucket);
 
-struct fleet; /* All metric windows of one controller. */
+struct window_store; /* All metric windows of one controller. */
 
 /* Creates an empty store. Free it with window_store_free(). */
-struct fleet *fleet_new(void);
+struct window_store *window_store_new(void);
 
 /* Frees the store, which may be NULL. */
-void fleet_free(struct fleet *store);
+void window_store_free(struct window_store *store);
 
-enum signal_taken {
-	SIGNAL_TAKEN, /* At least one bucket was counted. */
-	SIGNAL_REPEATED, /* The report was already ingested. */
-	SIGNAL_TOO_LATE, /* All buckets were too old. */
-	SIGNAL_UNBOUND, /* The agent may not report these keys. */
-	SIGNAL_FULL, /* A limit of the store was reached. */
+enum window_add_result {
+	WINDOW_ACCEPTED, /* At least one bucket was counted. */
+	WINDOW_DUPLICATE, /* The report was already ingested. */
+	WINDOW_TOO_LATE, /* All buckets were too old. */
+	WINDOW_UNAUTHORIZED, /* The agent may not report these keys. */
+	WINDOW_FULL, /* A limit of the store was reached. */
 };
 /* Ingests a report received at `now_s`. The agent's clock skew is estimated
  * from its reports of the last minute. If it exceeds WINDOW_SKEW_MAX_S, the
  * buckets are shifted to compensate. */
-enum signal_taken fleet_add(struct fleet *store,
-    const struct signal_report *report, int64_t now_s);
+enum window_add_result window_store_add(struct window_store *store,
+    const struct metric_report *report, int64_t now_s);
 /* An endpoint that two agents scrape. */
-struct signal_twice {
+struct duplicate_scrape {
 	const char *endpoint, *agents[2];
-	bool sure; /* False if these may be two distinct endpoints. */
+	bool certain; /* False if these may be two distinct endpoints. */
 };
 
 /* Returns true, once per endpoint, if two agents scrape the same endpoint for
  * `key`. The strings in `ret` are valid until the store changes. */
-bool fleet_twice(struct fleet *store, struct str key, struct signal_twice *ret);
+bool window_store_next_duplicate(struct window_store *store, struct str key,
+    struct duplicate_scrape *ret);
 /* Records that this epoch of the agent shut down cleanly, so that its reports
  * are no longer expected. */
-void fleet_goodbye(struct fleet *store, struct str agent, uint64_t epoch);
+void window_store_agent_left(struct window_store *store, struct str agent,
+    uint64_t epoch);
 /* Removes keys and agents that had no report for WINDOW_EXPECTED_S. */
-void fleet_expire(struct fleet *store, int64_t now_s);
+void window_store_expire(struct window_store *store, int64_t now_s);
 /* Records that this controller is receiving reports. Call it every second.
  *
  * The time before the first call, and between calls more than a few seconds
@@ -194,28 +196,29 @@ void fleet_expire(struct fleet *store, int64_t now_s);
  * a gap becomes covered once at least half of the agents have reported it late.
  * If the clock moves back by more than WINDOW_PAST_MAX_S, all data is
  * discarded. */
-void fleet_listen(struct fleet *store, int64_t now_s);
+void window_store_tick(struct window_store *store, int64_t now_s);
 
-struct signal_counts {
-	uint64_t taken, repeated, late, ahead, unbound, full; /* Buckets. */
+struct window_counters {
+	uint64_t accepted, duplicate, late, ahead, unauthorized, full; /* Buckets. */
 	size_t agents, keys, unknown; /* Unknown keys are the unwatched ones. */
 	size_t skewed; /* Agents with clock skew. */
 	unsigned known_s; /* Covered seconds of the last hour. */
 };
 
 /* Returns the store's ingestion counters and current size. */
-struct signal_counts fleet_counts(const struct fleet *store, int64_t now_s);
+struct window_counters window_store_counters(const struct window_store *store,
+    int64_t now_s);
 /* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
  * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. */
-int64_t fleet_skew(const struct fleet *store, struct str agent);
+int64_t window_store_skew(const struct window_store *store, struct str agent);
 
 /* -- Watches -- */
 
 /* Declares the windows that will be read for a key. An unwatched key retains
  * WINDOW_KEEP_MIN_S, or WINDOW_KEEP_S until the first round of watches. */
-struct signal_watch {
+struct window_watch {
 	struct str key;
-	unsigned windows_s[SIGNAL_WINDOWS_MAX]; /* Up to WINDOW_MAX_S each. */
+	unsigned windows_s[WINDOW_PER_KEY_MAX]; /* Up to WINDOW_MAX_S each. */
 	size_t n_windows;
 	/* The agents that may report the key. Empty allows all agents of its region. */
 	const struct str *agents;
@@ -223,21 +226,22 @@ struct signal_watch {
 	/* The custom gauges to keep. Others are dropped. */
 	struct {
 		struct str name;
-		enum signal_merge merge;
-	} gauges[SIGNAL_GAUGES_MAX];
+		enum metric_merge merge;
+	} gauges[METRIC_GAUGES_MAX];
 	size_t n_gauges;
 	bool by_zone; /* Also keep windows per zone. */
 	bool by_instance; /* Also keep windows per instance. */
 };
 /* Starts a round that replaces all watches. */
-void fleet_watch_begin(struct fleet *store);
+void window_store_watch_begin(struct window_store *store);
 
 /* Adds a watch to the current round and copies its contents. Several watches of
  * one key combine their windows and agents. */
-void fleet_watch(struct fleet *store, const struct signal_watch *watch);
+void window_store_watch(struct window_store *store,
+    const struct window_watch *watch);
 
 /* Applies the round. Keys that it did not mention become unwatched. */
-void fleet_watch_end(struct fleet *store);
+void window_store_watch_end(struct window_store *store);
 
 /* -- Zones -- */
 
@@ -245,21 +249,21 @@ void fleet_watch_end(struct fleet *store);
  * like any other but which agents cannot report. Agents without a zone go to
  * the zone "". Instances work likewise, except that calls to an unknown
  * instance count only for the parent key. */
-enum { SIGNAL_ZONE_KEY_MAX = SIGNAL_NAME_MAX + SIGNAL_ZONE_MAX + 2 };
+enum { METRIC_ZONE_KEY_MAX = METRIC_KEY_MAX + METRIC_ZONE_MAX + 2 };
 /* Writes the derived key "KEY@ZONE" to `buffer` and returns it. */
-struct str signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
+struct str metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key,
     struct str zone);
 /* Lists the key's zones or instances, sorted and without "", and returns their
  * number. The names are borrowed from the store. */
-size_t fleet_zones(const struct fleet *store, struct str key,
-    struct str zones[SIGNAL_ZONES_MAX]);
+size_t window_store_zones(const struct window_store *store, struct str key,
+    struct str zones[METRIC_ZONES_MAX]);
 
 /* -- Queries -- */
 
-struct signal_stats {
-	struct signal_sums sums;
+struct window_stats {
+	struct metric_sums sums;
 	double coverage; /* 0 to 1; 1 if no agent is expected. */
-	unsigned agents_now, agents_seen;
+	unsigned agents_active, agents_expected;
 	unsigned window_s;
 	unsigned known_s; /* Covered seconds of the window. */
 	/* The agent that outweighed all others together and was capped to their
@@ -269,7 +273,7 @@ struct signal_stats {
 	/* Imputed calls of agents that are expected but not reporting, at each
 	 * agent's mean rate in its last reported minute. No agent's imputed
 	 * calls exceed the calls of all others. */
-	double unheard;
+	double imputed_calls;
 	/* Custom gauges that have a value. Each agent contributes its mean over
 	 * the window (at most WINDOW_EXACT_S), or else its last value in that
 	 * time. These are combined by sum, maximum or most recent. In a sum,
@@ -278,7 +282,7 @@ struct signal_stats {
 		const char *name; /* Borrowed from the store. */
 		double value;
 		double filled; /* A sum that includes imputed values. */
-	} gauges[SIGNAL_GAUGES_MAX];
+	} gauges[METRIC_GAUGES_MAX];
 	size_t n_gauges;
 	uint64_t gauge_samples;
 	/* Empty if the window has no latencies. Unless `known` is set, only
@@ -288,65 +292,65 @@ struct signal_stats {
 /* Reads the window of `window_s` seconds that ends just before `at_s`.
  * Latencies come from all 10-second intervals that overlap it. `capped` is
  * borrowed from the store. */
-void fleet_read(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_stats *ret);
+void window_store_read(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_stats *ret);
 /* Reads only the window's sums, uncapped, which is much cheaper. Returns false
  * if the key is unknown or too few seconds are covered. */
-bool fleet_sums(const struct fleet *store, struct str key, unsigned window_s,
-    int64_t at_s, struct signal_sums *ret);
+bool window_store_sums(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct metric_sums *ret);
 /* Request rates, per second. */
-struct signal_rates {
+struct window_rates {
 	double now; /* In the last 10 seconds. */
 	double before; /* In the busiest earlier 10 seconds of the minute. */
 };
 /* Reads the current and the previous request rate. Returns false if they are
  * unknown, or if all calls of the minute fall in its last 10 seconds. */
-bool fleet_rates(const struct fleet *store, struct str key, int64_t at_s,
-    struct signal_rates *ret);
+bool window_store_rates(const struct window_store *store, struct str key,
+    int64_t at_s, struct window_rates *ret);
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
-bool signal_whole(const struct signal_stats *stats);
+bool window_is_complete(const struct window_stats *stats);
 
 /* One agent's counts in a circuit's window. */
-struct signal_share {
+struct window_share {
 	struct str agent;
 	uint64_t requests, errors, slow, rejected;
 };
 /* Lists up to `max` agents that completed or rejected calls of a circuit,
  * sorted by name, and returns their number. Returns 0 for a key without
  * "/circuit/". */
-size_t fleet_shares(const struct fleet *store, struct str key,
-    unsigned window_s, int64_t at_s, struct signal_share *shares, size_t max);
+size_t window_store_shares(const struct window_store *store, struct str key,
+    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max);
 
 /* Returns the number of consecutive failures across all agents: the calls in
  * the last whole seconds before `at_s`, at most `max_s`, in which every call
  * failed. This is a lower bound, since the order within a second is unknown. */
-uint64_t fleet_run(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s);
-struct signal_run {
+uint64_t window_store_streak(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s);
+struct window_streak {
 	struct str agent;
 	uint64_t n;
 };
 /* Lists the consecutive failures of up to `max` agents that had calls in the
  * last `max_s` seconds, sorted by name, and returns their number. */
-size_t fleet_runs(const struct fleet *store, struct str key, unsigned max_s,
-    int64_t at_s, struct signal_run *streaks, size_t max);
+size_t window_store_streaks(const struct window_store *store, struct str key,
+    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max);
 
 /* Lists up to `max` agents that currently report the key, sorted by name, and
  * returns their number. The names are borrowed from the store. */
-size_t fleet_agents(const struct fleet *store, struct str key, int64_t at_s,
-    struct str *names, size_t max);
+size_t window_store_agents(const struct window_store *store, struct str key,
+    int64_t at_s, struct str *names, size_t max);
 
 /* One agent's probe results for one generation. */
-struct signal_probes {
+struct window_probes {
 	struct str agent;
 	uint64_t ok, failed;
 };
 /* Lists up to `max` agents with probes of `generation` in [from_s, at_s),
  * sorted by name, and returns their number. The range is limited to the last
  * WINDOW_EXACT_S. */
-size_t fleet_probes(const struct fleet *store, struct str key,
+size_t window_store_probes(const struct window_store *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
-    struct signal_probes *probes, size_t max);
+    struct window_probes *probes, size_t max);
 
 /* Writes a circuit's call outcomes to `ret`, one element per second of [from_s,
  * at_s). The range is limited to the last WINDOW_EXACT_S. Generation 0 selects
@@ -355,24 +359,24 @@ size_t fleet_probes(const struct fleet *store, struct str key,
  * Returns the number of agents that reported admissions. Other agents report
  * only completed calls, which count as admitted under an unknown generation. If
  * there are only such agents, their calls are returned for every generation. */
-size_t fleet_flow(const struct fleet *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s, struct signal_flow *ret);
+size_t window_store_flow(const struct window_store *store, struct str key,
+    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret);
 
 /* Builds the metrics object of a policy's input in `arena`: cpu_avg,
  * memory_avg, p99_latency_ms, error_rate, slow_rate, rejected_rate,
  * request_rate and the custom gauges. Unknown metrics are absent, never 0.
  * Values are rounded so that all members produce identical text. */
-struct value signal_metrics(struct arena *arena,
-    const struct signal_stats *stats);
+struct value window_stats_to_value(struct arena *arena,
+    const struct window_stats *stats);
 /* Returns the calls per second, including imputed calls if `imputed` is set, or
  * a negative number if the rate is unknown. */
-double signal_rate(const struct signal_stats *stats, bool imputed);
+double window_request_rate(const struct window_stats *stats, bool imputed);
 /* Discounts the `calls` worst calls from the errors, the slow calls and the
  * latency histogram. */
-void signal_forgive(struct signal_stats *stats, uint64_t calls);
+void window_discount_worst(struct window_stats *stats, uint64_t calls);
 /* Rounds the finite `d` to six significant digits, or to an integer if it has
  * more integer digits. Magnitudes below 10^-6 or from 10^15 on are unchanged. */
-struct value signal_rounded(struct arena *arena, double d);
+struct value metric_round(struct arena *arena, double d);
 
 /* -- Record and replay -- */
 
@@ -382,29 +386,31 @@ struct value signal_rounded(struct arena *arena, double d);
 /* Starts recording queries in `arena`. For each window, the slowest 1% of the
  * calls plus `worst` more are recorded exactly. The caller needs exclusive
  * access to the store until window_store_record_end(). */
-void fleet_tape_begin(struct fleet *store, struct arena *arena, uint64_t worst);
+void window_store_record_begin(struct window_store *store, struct arena *arena,
+    uint64_t worst);
 
 /* Stops recording and returns the recording, which lives in the arena. */
-struct value fleet_tape(struct fleet *store);
+struct value window_store_record_end(struct window_store *store);
 /* Creates a store that responds to queries from `recording`. It borrows the
  * recording and the arena. A malformed recording is safe to read. */
-struct fleet *fleet_of_tape(struct arena *arena, struct value recording);
+struct window_store *window_store_from_recording(struct arena *arena,
+    struct value recording);
 /* Describes the first query that was not found in the recording. Returns NULL
  * if all were found. */
-const char *fleet_tape_lacks(const struct fleet *store);
+const char *window_store_replay_miss(const struct window_store *store);
 
 /* -- Persisted blocks -- */
 
 /* A block holds the counts of 10 or 60 seconds, in one or more checksummed
  * records. A record replaces earlier ones for the same key and time span. */
 enum {
-	SLOT_HEADER = 16, /* Bytes. */
-	SLOT_PEEK = 64, /* Bytes that hold the header and the span. */
-	SLOT_RECORD_MAX = 6 << 20, /* Bytes. */
-	SLOT_MINUTE_S = 60,
-	SLOT_TENS_KEPT_S = 86400, /* Older blocks cover a minute each. */
+	BLOCK_HEADER_SIZE = 16, /* Bytes. */
+	BLOCK_PEEK_SIZE = 64, /* Bytes that hold the header and the span. */
+	BLOCK_RECORD_MAX = 6 << 20, /* Bytes. */
+	BLOCK_MINUTE_S = 60,
+	BLOCK_FINE_RETENTION_S = 86400, /* Older blocks cover a minute each. */
 };
-struct slot_span {
+struct block_span {
 	int64_t start_s; /* A multiple of the width. */
 	unsigned width_s; /* WINDOW_INTERVAL_S or BLOCK_MINUTE_S. */
 	unsigned known_s; /* Covered seconds. */
@@ -413,12 +419,12 @@ struct slot_span {
  * WINDOW_KEEP_MIN_S, and returns the number of keys written. With `dirty_only`,
  * writes only keys that changed since the last such call, and nothing if there
  * are none. */
-size_t fleet_slot_write(struct fleet *store, const struct slot_span *span,
-    bool dirty_only, struct buf *buf);
+size_t window_store_write_block(struct window_store *store,
+    const struct block_span *span, bool dirty_only, struct buf *buf);
 /* Reads the size and span of the record at the start of `bytes`, which holds at
  * least BLOCK_HEADER_SIZE bytes. Returns ERR_CORRUPT for an invalid header. */
-MUST_CHECK enum err slot_peek(struct str bytes, size_t *ret_size,
-    struct slot_span *ret, struct diag *diag);
+MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size,
+    struct block_span *ret, struct diag *diag);
 /* Restores one record, replacing the store's data for its span. An unwatched
  * key takes its retention from the record. Data that exceeds a limit is
  * skipped. Returns ERR_CORRUPT and leaves the store unchanged if the record is
@@ -426,19 +432,20 @@ MUST_CHECK enum err slot_peek(struct str bytes, size_t *ret_size,
  *
  * A one-minute block is split evenly over its intervals, with all latencies in
  * the last one, so windows are accurate at the end of the minute. */
-MUST_CHECK enum err fleet_slot_read(struct fleet *store, struct str bytes,
-    struct diag *diag);
+MUST_CHECK enum err window_store_restore_block(struct window_store *store,
+    struct str bytes, struct diag *diag);
 /* Appends a copy of the record without other regions' keys and without the
  * names of agents that appear only in those. Returns ERR_CORRUPT if it is
  * invalid. */
-MUST_CHECK enum err slot_of_region(struct str bytes, struct str region,
+MUST_CHECK enum err metric_block_filter_region(struct str bytes, struct str region,
     struct buf *ret, struct diag *diag);
 /* Restricts later restores to watched keys, for callers that read few keys from
  * many blocks. */
-void fleet_slots_watched(struct fleet *store);
+void window_store_restore_watched(struct window_store *store);
 /* Finishes a restore by spreading intervals over seconds that have no data. */
-void fleet_slots_done(struct fleet *store);
+void window_store_restore_end(struct window_store *store);
 /* Returns the longest window that any key retains, in seconds. */
-unsigned fleet_keeps(const struct fleet *store);
+unsigned window_store_retention_s(const struct window_store *store);
 /* Returns the number of covered seconds in the interval that starts at `start_s`. */
-unsigned fleet_heard_ten(const struct fleet *store, int64_t start_s);
+unsigned window_store_interval_coverage(const struct window_store *store,
+    int64_t start_s);

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 struct str
-signal_zone_key(char buffer[SIGNAL_ZONE_KEY_MAX], struct str key,
+metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key,
     struct str zone)
 {
-	assert(key.len <= SIGNAL_NAME_MAX && zone.len <= SIGNAL_ZONE_MAX);
+	assert(key.len <= METRIC_KEY_MAX && zone.len <= METRIC_ZONE_MAX);
 	memcpy(buffer, key.p, key.len);
 	buffer[key.len] = '@';
 	if (zone.len != 0)
@@ -28,46 +28,46 @@ zone_name(const struct series *zone)
 
 /* A new zone is watched immediately; later rounds renew it with its parent key. */
 struct series *
-zones_series(struct fleet *store, struct series *series, struct str zone)
+zones_series(struct window_store *store, struct series *series, struct str zone)
 {
 	struct series *found = map_get(&series->zones, zone);
-	char buffer[SIGNAL_ZONE_KEY_MAX];
-	struct signal_watch watch = { .n_windows = series->n_windows };
+	char buffer[METRIC_ZONE_KEY_MAX];
+	struct window_watch watch = { .n_windows = series->n_windows };
 
 	if (found != NULL)
 		return found;
-	if (series->zones.n >= SIGNAL_ZONES_MAX + 1 ||
-	    zone.len > SIGNAL_ZONE_MAX || strlen(series->key) > SIGNAL_NAME_MAX)
+	if (series->zones.n >= METRIC_ZONES_MAX + 1 ||
+	    zone.len > METRIC_ZONE_MAX || strlen(series->key) > METRIC_KEY_MAX)
 		return NULL;
-	watch.key = signal_zone_key(buffer, str_from_c(series->key), zone);
+	watch.key = metric_zone_key(buffer, str_from_c(series->key), zone);
 	memcpy(watch.windows_s, series->windows_s, sizeof(watch.windows_s));
-	fleet_watch(store, &watch);
+	window_store_watch(store, &watch);
 	found = map_get(&store->keys, watch.key);
 	if (found == NULL)
 		return NULL;
-	series_keep(found, found->said_s, found->n_said);
+	series_set_windows(found, found->requested_s, found->n_requested);
 	IGNORE_RESULT(map_put(&series->zones, zone_name(found), found));
 	return found;
 }
 
 void
-zones_watch(struct fleet *store, const struct series *series,
-    const struct signal_watch *watch)
+zones_watch(struct window_store *store, const struct series *series,
+    const struct window_watch *watch)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
 	while ((e = map_next(&series->zones, &i)) != NULL) {
-		struct signal_watch own = *watch;
+		struct window_watch own = *watch;
 
 		own.key = str_from_c(((struct series *)e->data)->key);
 		own.by_zone = own.by_instance = false;
-		fleet_watch(store, &own);
+		window_store_watch(store, &own);
 	}
 }
 
 void
-zones_expire(struct fleet *store, struct series *series, int64_t before)
+zones_expire(struct window_store *store, struct series *series, int64_t before)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -99,14 +99,14 @@ by_name(const void *a, const void *b)
 }
 
 size_t
-window_zones(const struct fleet *store, struct str key,
-    struct str zones[SIGNAL_ZONES_MAX])
+window_zones(const struct window_store *store, struct str key,
+    struct str zones[METRIC_ZONES_MAX])
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while (series != NULL && n < SIGNAL_ZONES_MAX &&
+	while (series != NULL && n < METRIC_ZONES_MAX &&
 	    (e = map_next(&series->zones, &i)) != NULL)
 		if (e->key.len != 0)
 			zones[n++] = e->key;

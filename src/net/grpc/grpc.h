@@ -48,18 +48,18 @@ struct grpc_call {
 };
 
 /* Stores the client's identity in `ret`. */
-void grpc_who(const struct grpc_call *call, struct http_who *ret);
+void grpc_get_principal(const struct grpc_call *call, struct http_principal *ret);
 
 /* An entry in a server's method table. */
 struct grpc_method {
 	const char *path; /* "/package.Service/Method" */
 	enum http_role role; /* minimum role */
-	bool streams; /* client streaming */
-	void (*take)(struct grpc_call *call, struct str message);
+	bool client_streaming; /* client streaming */
+	void (*on_message)(struct grpc_call *call, struct str message);
 	/* Called when a streaming client half-closes. If NULL, that ends the call. */
-	void (*last)(struct grpc_call *call);
+	void (*on_half_close)(struct grpc_call *call);
 	/* Called when the client disconnects or the deadline passes. May be NULL. */
-	void (*gone)(struct grpc_call *call);
+	void (*on_cancel)(struct grpc_call *call);
 	const char *help; /* description for the manual */
 	/* Ends a unary call whose message exceeds GRPC_MESSAGE_MAX. If NULL, the
 	 * call fails with an error status. */
@@ -71,23 +71,23 @@ struct grpc_method {
 MUST_CHECK enum err grpc_send(struct grpc_call *call, struct str message);
 /* Applies backpressure by withholding this call's flow-control credit for up to
  * a second. Other calls are unaffected. */
-void grpc_hold(struct grpc_call *call);
+void grpc_throttle(struct grpc_call *call);
 /* Ends the call after its queued messages, with a status message that may be "". */
 void grpc_end(struct grpc_call *call, enum grpc_status status, const char *fmt,
     ...) PRINTF_LIKE(3, 4);
 /* Sends the final message and ends the call. */
-void grpc_answer(struct grpc_call *call, struct str message);
+void grpc_respond(struct grpc_call *call, struct str message);
 
 /* Method table entry for the gRPC health checking protocol. `fn` must call
  * grpc_respond_health(). */
 #define GRPC_HEALTH(fn) \
-	{ "/grpc.health.v1.Health/Check", HTTP_ANYBODY, false, fn, NULL, NULL, \
+	{ "/grpc.health.v1.Health/Check", HTTP_ANONYMOUS, false, fn, NULL, NULL, \
 	    "Report health, like GET /health." }
 /* Responds to a health check with SERVING or NOT_SERVING. */
-void grpc_answer_health(struct grpc_call *call, bool healthy);
+void grpc_respond_health(struct grpc_call *call, bool healthy);
 
 struct grpc_config {
-	struct http_door_config door;
+	struct http_listener_config listener;
 	const struct grpc_method *methods;
 	size_t n_methods;
 };

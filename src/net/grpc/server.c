@@ -42,7 +42,7 @@ struct conn {
 
 struct grpc_server {
 	struct grpc_config config;
-	struct http_door listener;
+	struct http_listener listener;
 	uv_loop_t *loop;
 	int fd;
 	uv_poll_t poll;
@@ -53,7 +53,7 @@ struct grpc_server {
 	struct client_quota calls;
 	struct ratelimited_warning limit_warning;
 	size_t partial; /* bytes in incomplete messages */
-	struct net_greeting handshake_budget;
+	struct handshake_budget handshake_budget;
 	bool handshakes_deferred; /* throttled handshakes are waiting for the timer */
 	char bytes[READ_BYTES];
 };
@@ -66,7 +66,7 @@ server_release(struct grpc_server *server)
 	if (--server->handles != 0)
 		return;
 	close(server->fd);
-	http_door_close(&server->listener);
+	http_listener_close(&server->listener);
 	mem_free(server);
 }
 
@@ -164,7 +164,7 @@ conn_write(struct conn *conn)
 	}
 	if (conn->closing)
 		return;
-	if (events == UV_READABLE && grpc_session_is_over(conn->session))
+	if (events == UV_READABLE && grpc_session_is_finished(conn->session))
 		conn_close(conn);
 	else
 		conn_wait(conn, events);
@@ -235,12 +235,13 @@ conn_read(struct conn *conn)
 	bool ok;
 
 	if (in_handshake &&
-	    !net_greeting_may(&server->handshake_budget, uv_now(server->loop))) {
+	    !handshake_budget_allows(&server->handshake_budget,
+		uv_now(server->loop))) {
 		/* server_poll() resumes all throttled connections. */
 		conn_wait(conn, 0);
 		if (!server->handshakes_deferred)
 			MUST(uv_timer_start(&server->timer, server_poll,
-			    NET_GREETING_MS, POLL_MS) == 0);
+			    HANDSHAKE_WINDOW_MS, POLL_MS) == 0);
 		server->handshakes_deferred = true;
 		return;
 	}
@@ -279,13 +280,14 @@ conn_ready(uv_poll_t *poll, int status, int events)
 
 /* conn_poll() closes the connection if its certificate becomes invalid. */
 static void
-conn_get_principal(void *data, struct str authorization, struct http_who *ret)
+conn_get_principal(void *data, struct str authorization, struct http_principal *ret)
 {
 	const struct conn *conn = data;
 	const struct pki_peer *peer = conn->tls == NULL ? NULL :
 	    pki_session_peer(conn->tls);
 
-	http_door_who(&conn->server->listener, conn->fd, authorization, ret);
+	http_listener_get_principal(&conn->server->listener, conn->fd,
+	    authorization, ret);
 	ret->certified = peer != NULL;
 	if (peer != NULL)
 		ret->identity = *pki_peer_identity(peer);
@@ -296,9 +298,9 @@ conn_get_principal(void *data, struct str authorization, struct http_who *ret)
 static bool
 evicts_before(const struct conn *conn, const struct conn *other)
 {
-	bool begun = grpc_session_has_begun(conn->session);
+	bool begun = grpc_session_is_established(conn->session);
 
-	if (begun != grpc_session_has_begun(other->session))
+	if (begun != grpc_session_is_established(other->session))
 		return !begun;
 	return conn->last_read_ns < other->last_read_ns;
 }
@@ -344,8 +346,11 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 {
 	struct conn *conn = mem_zalloc(sizeof(*conn));
 	const struct grpc_session_owner owner = { .config = &server->config,
-		.door = &server->listener, .calls = &server->calls,
-		.wake = conn_wake, .who = conn_get_principal, .data = conn };
+		.listener = &server->listener,
+		.calls = &server->calls,
+		.wake = conn_wake,
+		.get_principal = conn_get_principal,
+		.data = conn };
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
@@ -360,7 +365,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	if (server->listener.secure) {
 		conn->tls = pki_session_new(server->listener.config.pki, false);
 		pki_session_allow_12(conn->tls);
-		pki_session_welcome(conn->tls, "h2");
+		pki_session_allow_anonymous(conn->tls, "h2");
 	}
 	conn->next = server->conns;
 	conn->link = &server->conns;
@@ -407,7 +412,7 @@ conn_poll(struct conn *conn, int64_t now_ns)
 	const struct pki_peer *peer = conn->tls == NULL ? NULL :
 	    pki_session_peer(conn->tls);
 
-	if (!grpc_session_has_begun(conn->session) &&
+	if (!grpc_session_is_established(conn->session) &&
 	    now_ns - conn->since_ns > LIMIT_FIRST_REQUEST_MS * NS_PER_MS)
 		return false;
 	if (conn->out_at < conn->out.len &&
@@ -430,7 +435,7 @@ server_poll(uv_timer_t *timer)
 	struct conn *conn, *next;
 
 	server->handshakes_deferred = false;
-	http_door_poll(&server->listener);
+	http_listener_poll(&server->listener);
 	MUST(uv_poll_start(&server->poll, UV_READABLE, server_ready) == 0);
 	for (conn = server->conns; conn != NULL; conn = next) {
 		bool keep = conn_poll(conn, now_ns);
@@ -450,20 +455,21 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
     struct grpc_server **ret, struct diag *diag)
 {
 	struct grpc_server *server = mem_zalloc(sizeof(*server));
-	enum err e = http_door_open(&server->listener, &config->door, &server->fd,
-	    diag);
+	enum err e = http_listener_open(&server->listener, &config->listener,
+	    &server->fd, diag);
 
 	if (e != OK) {
-		http_door_close(&server->listener);
+		http_listener_close(&server->listener);
 		mem_free(server);
 		return e;
 	}
 	server->config = *config;
 	server->loop = loop;
-	server->limit_warning.log = config->door.crowded;
+	server->limit_warning.log = config->listener.on_overload;
 	server->calls = (struct client_quota){ .resource = "gRPC calls",
 		.max = GRPC_CALLS_ALL_MAX, .warning = server->limit_warning };
-	server->conns_max = net_places(GRPC_CONNECTIONS_MAX, FD_LIMIT_PERCENT);
+	server->conns_max = net_connection_limit(GRPC_CONNECTIONS_MAX,
+	    FD_LIMIT_PERCENT);
 	if (server->listener.remote)
 		server->host_conns_max = MAX(server->conns_max *
 		    LIMIT_HOST_SHARE / 100, 1u);

@@ -249,7 +249,7 @@ grpc_send(struct grpc_call *base, struct str message)
 }
 
 void
-grpc_hold(struct grpc_call *base)
+grpc_throttle(struct grpc_call *base)
 {
 	call_from_base(base)->throttled = true;
 }
@@ -282,7 +282,7 @@ grpc_end(struct grpc_call *base, enum grpc_status status, const char *fmt, ...)
 }
 
 void
-grpc_answer(struct grpc_call *base, struct str message)
+grpc_respond(struct grpc_call *base, struct str message)
 {
 	struct call *call = call_from_base(base);
 	struct grpc_session *session = call->session;
@@ -296,21 +296,22 @@ grpc_answer(struct grpc_call *base, struct str message)
 }
 
 void
-grpc_answer_health(struct grpc_call *call, bool healthy)
+grpc_respond_health(struct grpc_call *call, bool healthy)
 {
 	enum { SERVING = 1, NOT_SERVING = 2 };
 	const char response[] = { PROTO_NUMBER(1),
 		healthy ? SERVING : NOT_SERVING };
 
-	grpc_answer(call, str_from(response, sizeof(response)));
+	grpc_respond(call, str_from(response, sizeof(response)));
 }
 
 /* Notifies the handler of the cancellation and ends the call. */
 static void
 call_cancel(struct call *call, enum grpc_status status, const char *text)
 {
-	if (call->method != NULL && call->delivered && call->method->gone != NULL)
-		call->method->gone(&call->base);
+	if (call->method != NULL && call->delivered &&
+	    call->method->on_cancel != NULL)
+		call->method->on_cancel(&call->base);
 	call_end(call, status, text);
 }
 
@@ -363,12 +364,12 @@ find_method(const struct grpc_session *session, struct str path)
 }
 
 void
-grpc_who(const struct grpc_call *base, struct http_who *ret)
+grpc_get_principal(const struct grpc_call *base, struct http_principal *ret)
 {
 	const struct call *call = (const struct call *)base;
 	const struct grpc_session_owner *owner = &call->session->owner;
 
-	owner->who(owner->data, STR(""), ret);
+	owner->get_principal(owner->data, STR(""), ret);
 	ret->token = call->token;
 }
 
@@ -378,15 +379,17 @@ static bool
 authorize_call(struct call *call, const struct grpc_method *method)
 {
 	const struct grpc_session_owner *owner = &call->session->owner;
-	const struct http_door_config *config = &owner->door->config;
+	const struct http_listener_config *config = &owner->listener->config;
 	struct str authorization = get_header(call, HEADER_AUTHORIZATION);
-	struct http_who principal;
+	struct http_principal principal;
 
-	owner->who(owner->data, authorization, &principal);
+	owner->get_principal(owner->data, authorization, &principal);
 	call->token = principal.token;
-	if (!http_door_role(owner->door, authorization, &call->base.role))
+	if (!http_listener_get_role(owner->listener, authorization,
+		&call->base.role))
 		call->base.role = principal.certified && config->role != NULL ?
-		    config->role(config->owner, &principal.identity) : HTTP_ANYBODY;
+		    config->role(config->owner, &principal.identity) :
+		    HTTP_ANONYMOUS;
 	if (call->base.role >= method->role) {
 		call->quota_holder = quota_acquire(owner->calls, &principal);
 		if (call->quota_holder == NULL)
@@ -394,7 +397,7 @@ authorize_call(struct call *call, const struct grpc_method *method)
 			    "too many concurrent calls");
 		return call->quota_holder != NULL;
 	}
-	call_end(call, call->base.role == HTTP_ANYBODY ?
+	call_end(call, call->base.role == HTTP_ANONYMOUS ?
 	    GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "remote clients "
 	    "need a certificate or token that permits this call");
 	return false;
@@ -428,7 +431,7 @@ call_begin(struct call *call)
 	if (call->ended || !authorize_call(call, method))
 		return;
 	call->method = method;
-	if (method->streams)
+	if (method->client_streaming)
 		call->since_ns = 0; /* A unary call stays on the clock until its message. */
 	if (timeout_ns != INT64_MAX)
 		call->base.deadline_ns = clock_mono_ns() + timeout_ns;
@@ -467,7 +470,7 @@ deliver_message(struct call *call, struct str message, bool compressed)
 	struct buf plain = { 0 };
 	struct diag diag = { 0 };
 	enum err e = !compressed ? OK :
-	    gzip_unpack(message, GRPC_MESSAGE_MAX, &plain, &diag);
+	    gzip_decompress(message, GRPC_MESSAGE_MAX, &plain, &diag);
 
 	if (e == ERR_LIMIT && call->method->on_oversized != NULL) {
 		call->method->on_oversized(&call->base);
@@ -475,7 +478,7 @@ deliver_message(struct call *call, struct str message, bool compressed)
 		call_cancel(call, GRPC_INVALID_ARGUMENT, diag.text);
 	} else {
 		call->delivered = true;
-		call->method->take(&call->base, compressed ? buf_str(&plain) :
+		call->method->on_message(&call->base, compressed ? buf_str(&plain) :
 		    message);
 	}
 	buf_fini(&plain);
@@ -494,7 +497,7 @@ call_deliver(struct call *call)
 	call->in = (struct buf){ 0 };
 	session->partial -= in.len;
 	while (next_message(call, &rest, &compressed, &message)) {
-		if (!call->method->streams && rest.len != 0)
+		if (!call->method->client_streaming && rest.len != 0)
 			call_end(call, GRPC_INTERNAL, "more than one message");
 		else
 			deliver_message(call, message, compressed);
@@ -519,7 +522,7 @@ call_receive(struct call *call, const void *bytes, size_t len)
 		return;
 	buf_add(&call->in, bytes, len);
 	call->session->partial += len;
-	if (call->method->streams)
+	if (call->method->client_streaming)
 		call_deliver(call);
 	else if (call->in.len <= PREFIX + GRPC_MESSAGE_MAX)
 		return;
@@ -537,15 +540,17 @@ call_half_close(struct call *call)
 	call->half_closed = true;
 	if (call->ended || call->method == NULL)
 		return;
-	if (!call->method->streams)
+	if (!call->method->client_streaming)
 		call_deliver(call);
 	if (call->ended)
 		return;
-	if (call->in.len != 0 || (!call->method->streams && !call->delivered))
+	if (call->in.len != 0 ||
+	    (!call->method->client_streaming && !call->delivered))
 		call_cancel(call, GRPC_INTERNAL, "incomplete message");
-	else if (call->method->streams && call->method->last != NULL)
-		call->method->last(&call->base);
-	else if (call->method->streams)
+	else if (call->method->client_streaming &&
+	    call->method->on_half_close != NULL)
+		call->method->on_half_close(&call->base);
+	else if (call->method->client_streaming)
 		call_cancel(call, GRPC_OK, "");
 }
 
@@ -565,7 +570,7 @@ on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	*call = (struct call){ .session = session };
 	buf_reserve(&call->headers, HEADERS_INITIAL);
 	call->stream = frame->hd.stream_id;
-	call->base.owner = session->owner.door->config.owner;
+	call->base.owner = session->owner.listener->config.owner;
 	call->base.deadline_ns = INT64_MAX;
 	call->since_ns = clock_mono_ns();
 	call->next = session->calls;
@@ -662,8 +667,8 @@ call_free(struct call *call)
 {
 	struct grpc_session *session = call->session;
 
-	if (!call->ended && call->delivered && call->method->gone != NULL)
-		call->method->gone(&call->base);
+	if (!call->ended && call->delivered && call->method->on_cancel != NULL)
+		call->method->on_cancel(&call->base);
 	*call->link = call->next;
 	if (call->next != NULL)
 		call->next->link = call->link;
@@ -816,14 +821,14 @@ grpc_session_stop(struct grpc_session *session)
 }
 
 bool
-grpc_session_is_over(const struct grpc_session *session)
+grpc_session_is_finished(const struct grpc_session *session)
 {
 	return !nghttp2_session_want_read(session->h2) &&
 	    !nghttp2_session_want_write(session->h2);
 }
 
 bool
-grpc_session_has_begun(const struct grpc_session *session)
+grpc_session_is_established(const struct grpc_session *session)
 {
 	return session->established;
 }

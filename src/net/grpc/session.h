@@ -9,12 +9,13 @@ struct grpc_session;
 /* Dependencies and callbacks that the connection provides to its session. */
 struct grpc_session_owner {
 	const struct grpc_config *config;
-	const struct http_door *door;
+	const struct http_listener *listener;
 	struct client_quota *calls; /* shared by all sessions */
 	/* Signals new output. The callback must schedule the write, not perform it. */
 	void (*wake)(void *data);
 	/* Identifies the client, given its Authorization header. */
-	void (*who)(void *data, struct str authorization, struct http_who *ret);
+	void (*get_principal)(void *data, struct str authorization,
+	    struct http_principal *ret);
 	void *data;
 };
 
@@ -34,9 +35,9 @@ bool grpc_session_poll(struct grpc_session *session, int64_t now_ns);
 void grpc_session_stop(struct grpc_session *session);
 
 /* Returns true if the session has nothing more to read or write. */
-bool grpc_session_is_over(const struct grpc_session *session);
+bool grpc_session_is_finished(const struct grpc_session *session);
 /* Returns true once the client's HTTP/2 SETTINGS have arrived. */
-bool grpc_session_has_begun(const struct grpc_session *session);
+bool grpc_session_is_established(const struct grpc_session *session);
 
 /* Returns the number of open calls. */
 size_t grpc_session_n_calls(const struct grpc_session *session);

@@ -24,8 +24,8 @@ enum { LISTEN_BACKLOG = 128 };
 /* -- Listening ------------------------------------------------------------- */
 
 static enum err
-listen_on(const struct http_door *listener, int fd, const struct sockaddr *address,
-    socklen_t len, struct diag *diag)
+listen_on(const struct http_listener *listener, int fd,
+    const struct sockaddr *address, socklen_t len, struct diag *diag)
 {
 	int on = 1;
 
@@ -36,7 +36,7 @@ listen_on(const struct http_door *listener, int fd, const struct sockaddr *addre
 }
 
 static enum err
-listen_unix(struct http_door *listener, const char *path, int *ret_fd,
+listen_unix(struct http_listener *listener, const char *path, int *ret_fd,
     struct diag *diag)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
@@ -60,9 +60,9 @@ listen_unix(struct http_door *listener, const char *path, int *ret_fd,
 }
 
 static enum err
-listen_tcp(struct http_door *listener, int *ret_fd, struct diag *diag)
+listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
 {
-	const struct http_door_config *config = &listener->config;
+	const struct http_listener_config *config = &listener->config;
 	struct net_address address;
 	enum err e = net_address_parse(config->address, &address, diag);
 
@@ -88,8 +88,8 @@ listen_tcp(struct http_door *listener, int *ret_fd, struct diag *diag)
 }
 
 enum err
-http_door_open(struct http_door *listener, const struct http_door_config *config,
-    int *ret_fd, struct diag *diag)
+http_listener_open(struct http_listener *listener,
+    const struct http_listener_config *config, int *ret_fd, struct diag *diag)
 {
 	int fd = -1;
 	enum err e;
@@ -110,42 +110,42 @@ http_door_open(struct http_door *listener, const struct http_door_config *config
 }
 
 void
-http_door_close(struct http_door *listener)
+http_listener_close(struct http_listener *listener)
 {
 	if (listener->unix_path != NULL)
 		IGNORE_RESULT(unlink(listener->unix_path));
 	mem_free(listener->unix_path);
 	tokens_free(listener->tokens);
-	*listener = (struct http_door){ 0 };
+	*listener = (struct http_listener){ 0 };
 }
 
 void
-http_door_poll(struct http_door *listener)
+http_listener_poll(struct http_listener *listener)
 {
 	struct diag diag = { 0 };
 	bool changed;
 
-	if (listener->tokens != NULL && (tokens_renew(listener->tokens, &changed,
-	    &diag) != OK || changed) && listener->config.tell != NULL)
-		listener->config.tell(&diag);
+	if (listener->tokens != NULL && (tokens_reload(listener->tokens, &changed,
+	    &diag) != OK || changed) && listener->config.on_tokens_reload != NULL)
+		listener->config.on_tokens_reload(&diag);
 }
 
 /* -- Authentication -------------------------------------------------------- */
 
 enum http_role
-door_token_role(const struct http_door *listener, struct str authorization,
-    unsigned *ret_line)
+http_listener_token_role(const struct http_listener *listener,
+    struct str authorization, unsigned *ret_line)
 {
 	*ret_line = 0;
 	return listener->tokens == NULL ||
-	    !str_starts_with(authorization, STR(BEARER)) ? HTTP_ANYBODY :
+	    !str_starts_with(authorization, STR(BEARER)) ? HTTP_ANONYMOUS :
 	    tokens_role(listener->tokens, str_from(authorization.p +
 	    strlen(BEARER), authorization.len - strlen(BEARER)), ret_line);
 }
 
 bool
-http_door_role(const struct http_door *listener, struct str authorization,
-    enum http_role *ret)
+http_listener_get_role(const struct http_listener *listener,
+    struct str authorization, enum http_role *ret)
 {
 	unsigned line;
 
@@ -153,7 +153,7 @@ http_door_role(const struct http_door *listener, struct str authorization,
 		*ret = HTTP_CALLER;
 	else if (!listener->secure || (listener->tokens != NULL &&
 	    str_starts_with(authorization, STR(BEARER))))
-		*ret = door_token_role(listener, authorization, &line);
+		*ret = http_listener_token_role(listener, authorization, &line);
 	else
 		return false;
 	return true;
@@ -173,16 +173,17 @@ format_peer_host(int fd, char out[], size_t size)
 }
 
 void
-http_door_who(const struct http_door *listener, int fd, struct str authorization,
-    struct http_who *ret)
+http_listener_get_principal(const struct http_listener *listener, int fd,
+    struct str authorization, struct http_principal *ret)
 {
 	struct ucred user = { .uid = (uid_t)-1 };
 	socklen_t len = sizeof(user);
 
-	*ret = (struct http_who){ .here = !listener->remote };
-	ret->token = door_token_role(listener, authorization, &ret->token_line);
+	*ret = (struct http_principal){ .same_host = !listener->remote };
+	ret->token = http_listener_token_role(listener, authorization,
+	    &ret->token_line);
 	if (listener->remote && !listener->secure)
-		format_peer_host(fd, ret->machine, sizeof(ret->machine));
+		format_peer_host(fd, ret->remote_host, sizeof(ret->remote_host));
 	ret->local = listener->unix_path != NULL &&
 	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &user, &len) == 0;
 	ret->uid = ret->local ? user.uid : (uid_t)-1;
@@ -190,13 +191,13 @@ http_door_who(const struct http_door *listener, int fd, struct str authorization
 
 /* Returns true if `host` is an accepted name of this server. */
 static bool
-is_server_name(const struct http_door *listener, struct str host)
+is_server_name(const struct http_listener *listener, struct str host)
 {
-	const struct http_door_config *config = &listener->config;
+	const struct http_listener_config *config = &listener->config;
 	struct str name = origin_host(host);
 	char hostname[HOST_NAME_MAX + 1] = "";
 
-	if (origin_is_plain(host) ||
+	if (origin_is_rebinding_safe(host) ||
 	    (listener->secure && pki_has_host(config->pki, name)))
 		return true;
 	for (size_t i = 0; i < config->n_hosts; i++)
@@ -207,16 +208,16 @@ is_server_name(const struct http_door *listener, struct str host)
 }
 
 const char *
-http_door_refuses(const struct http_door *listener, struct str host,
+http_listener_check_origin(const struct http_listener *listener, struct str host,
     struct str origin)
 {
 	if (listener->remote &&
 	    ((host.len != 0 && !is_server_name(listener, host)) ||
-		(origin.len != 0 && !origin_url_is_of(origin, host))))
+		(origin.len != 0 && !origin_url_matches(origin, host))))
 		return "Host must be an IP address or a name of this server "
 		    "(see http-hosts), and Origin must match it";
-	if (listener->loopback && ((host.len != 0 && !origin_is_here(host)) ||
-	    (origin.len != 0 && !origin_url_is_here(origin))))
+	if (listener->loopback && ((host.len != 0 && !origin_is_loopback(host)) ||
+	    (origin.len != 0 && !origin_url_is_loopback(origin))))
 		return "Host and Origin must be localhost or a loopback address";
 	return NULL;
 }

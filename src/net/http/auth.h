@@ -11,24 +11,24 @@
 /* Roles of remote clients. Each role includes the ones before it. Local clients
  * have all roles. */
 enum http_role {
-	HTTP_ANYBODY, /* no valid credentials */
+	HTTP_ANONYMOUS, /* no valid credentials */
 	HTTP_VIEWER, /* read-only access */
 	HTTP_CALLER, /* an application that checks circuits and reports calls */
 };
 
 /* The client's identity: a certificate, a Unix socket user (`local`), a bearer
  * token or a remote address. */
-struct http_who {
+struct http_principal {
 	bool certified, local;
-	bool here; /* the client is on this host */
+	bool same_host; /* the client is on this host */
 	enum http_role token; /* role of the bearer token */
 	unsigned token_line; /* line of that token in the token file */
-	char machine[64]; /* remote address on a plaintext listener, or "" */
+	char remote_host[64]; /* remote address on a plaintext listener, or "" */
 	struct pki_identity identity;
 	uid_t uid;
 };
 
-struct http_door_config {
+struct http_listener_config {
 	const char *address; /* "127.0.0.1:8080", "[::1]:0", "unix:/path" */
 	/* Credentials for serving remote clients over TLS. If NULL, a
 	 * non-loopback address requires `insecure`. */
@@ -41,17 +41,17 @@ struct http_door_config {
 	const char *const *hosts;
 	size_t n_hosts;
 	/* Called after each reload of the token file, with the result. May be NULL. */
-	void (*tell)(const struct diag *diag);
+	void (*on_tokens_reload)(const struct diag *diag);
 	/* Called with rate-limited warnings about exhausted limits. May be NULL. */
-	void (*crowded)(const char *text);
+	void (*on_overload)(const char *text);
 	unsigned unix_mode; /* mode of the Unix socket; 0 uses the umask */
 	void *owner; /* passed to `role` and to handlers */
 };
 
 struct tokens;
 
-struct http_door { /* Zero-initialize before opening. */
-	struct http_door_config config;
+struct http_listener { /* Zero-initialize before opening. */
+	struct http_listener_config config;
 	char *unix_path; /* unlinked on close; may be NULL */
 	bool loopback; /* reachable by local browsers */
 	bool remote; /* reachable from other hosts */
@@ -63,24 +63,24 @@ struct http_door { /* Zero-initialize before opening. */
  * must close the listener even after an error. The pointers in `config` must
  * outlive it. Returns ERR_DENIED for a non-loopback address without `pki` or
  * `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err http_door_open(struct http_door *door,
-    const struct http_door_config *config, int *ret_fd, struct diag *diag);
+MUST_CHECK enum err http_listener_open(struct http_listener *door,
+    const struct http_listener_config *config, int *ret_fd, struct diag *diag);
 
 /* Frees the tokens and unlinks the Unix socket. */
-void http_door_close(struct http_door *door);
+void http_listener_close(struct http_listener *door);
 /* Reloads the token file if it changed. Call this about once a second. */
-void http_door_poll(struct http_door *door);
+void http_listener_poll(struct http_listener *door);
 
 /* Determines the role from the listener type and the Authorization header.
  * Returns false if the client certificate must decide. */
-bool http_door_role(const struct http_door *door, struct str authorization,
-    enum http_role *ret);
+bool http_listener_get_role(const struct http_listener *door,
+    struct str authorization, enum http_role *ret);
 /* Identifies the peer of `fd` from the socket and the Authorization header. The
  * server adds the certificate identity. */
-void http_door_who(const struct http_door *door, int fd,
-    struct str authorization, struct http_who *ret);
+void http_listener_get_principal(const struct http_listener *door, int fd,
+    struct str authorization, struct http_principal *ret);
 /* Checks the Host and Origin headers, which are empty if absent, against
  * cross-site requests and DNS rebinding. Returns NULL or a static error
  * message. */
-const char *http_door_refuses(const struct http_door *door, struct str host,
-    struct str origin);
+const char *http_listener_check_origin(const struct http_listener *door,
+    struct str host, struct str origin);

@@ -81,11 +81,11 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 	if (list->n == TOKENS_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d tokens",
 		    TOKENS_MAX);
-	token->role = HTTP_ANYBODY;
+	token->role = HTTP_ANONYMOUS;
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (str_eq_c(name, roles[i].name))
 			token->role = roles[i].role;
-	if (token->role == HTTP_ANYBODY)
+	if (token->role == HTTP_ANONYMOUS)
 		return err_set(diag, ERR_INVAL, "expected ROLE TOKEN, where "
 		    "ROLE is viewer or caller");
 	if (secret.len < TOKEN_BYTES_MIN || secret.len > TOKEN_BYTES_MAX)
@@ -126,7 +126,8 @@ tokens_open(const char *path, struct tokens **ret, struct diag *diag)
 	struct tokens *tokens = mem_zalloc(sizeof(*tokens));
 	enum err e;
 
-	tokens->watch.seen = tokens->watch.taken = file_stamp(path, 0);
+	tokens->watch.last_polled = tokens->watch.last_reported =
+	    file_stamp(path, 0);
 	e = read_list(path, &tokens->list, diag);
 	if (e != OK) {
 		mem_free(tokens);
@@ -147,7 +148,7 @@ tokens_free(struct tokens *tokens)
 }
 
 enum err
-tokens_renew(struct tokens *tokens, bool *ret_changed, struct diag *diag)
+tokens_reload(struct tokens *tokens, bool *ret_changed, struct diag *diag)
 {
 	struct list list = { .n = 0 };
 	enum err e;
@@ -169,7 +170,7 @@ enum http_role
 tokens_role(const struct tokens *tokens, struct str secret, unsigned *ret_line)
 {
 	unsigned char digest[SHA256_SIZE];
-	enum http_role role = HTTP_ANYBODY;
+	enum http_role role = HTTP_ANONYMOUS;
 
 	*ret_line = 0;
 	sha256_bytes(secret.p, secret.len, digest);

@@ -20,7 +20,7 @@ MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret,
 void tokens_free(struct tokens *tokens); /* Accepts NULL. */
 /* Reloads the file once it has changed and stayed stable for two calls. If it
  * is invalid, keeps the old tokens and returns the error once. */
-MUST_CHECK enum err tokens_renew(struct tokens *tokens, bool *ret_changed,
+MUST_CHECK enum err tokens_reload(struct tokens *tokens, bool *ret_changed,
     struct diag *diag);
 /* Returns the role of `secret`, or HTTP_ANONYMOUS if it is unknown. `*ret_line`
  * is its line in the file, or 0. */
@@ -28,5 +28,5 @@ enum http_role tokens_role(const struct tokens *tokens, struct str secret,
     unsigned *ret_line);
 /* Works like tokens_role() on an Authorization header. The listener need not
  * have tokens. */
-enum http_role door_token_role(const struct http_door *listener,
+enum http_role http_listener_token_role(const struct http_listener *listener,
     struct str authorization, unsigned *ret_line);

@@ -39,7 +39,7 @@ struct http_call {
 	size_t reply_max, head_bytes;
 	int64_t until_ns; /* 0 for no deadline */
 	bool too_long, too_late;
-	const struct reach *allowlist; /* NULL allows all addresses */
+	const struct egress_allowlist *allowlist; /* NULL allows all addresses */
 	char refused[INET6_ADDRSTRLEN]; /* last address that the allowlist rejected */
 	struct buf body, content_type, etag;
 	char text[CURL_ERROR_SIZE];
@@ -343,7 +343,7 @@ url_new(void)
 }
 
 void
-http_url_plain(const char *url, struct buf *plain, struct buf *all)
+http_url_normalize(const char *url, struct buf *plain, struct buf *all)
 {
 	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST,
 		CURLUPART_PORT, CURLUPART_PATH, CURLUPART_QUERY };
@@ -379,7 +379,7 @@ http_url_is_local(const char *url)
 	local = url_is_http(url) &&
 	    curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-	    origin_is_here(str_from_c(host));
+	    origin_is_loopback(str_from_c(host));
 	curl_free(host);
 	curl_url_cleanup(parts);
 	return local;
@@ -406,7 +406,7 @@ on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 	struct http_call *call = owner;
 
 	UNUSED(purpose);
-	if (!reach_allows(call->allowlist, &to->addr)) {
+	if (!egress_allowlist_permits(call->allowlist, &to->addr)) {
 		write_address(&to->addr, call->refused);
 		return CURL_SOCKET_BAD;
 	}
@@ -414,7 +414,8 @@ on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 }
 
 enum err
-http_url_reach(const char *url, const struct reach *allowlist, struct diag *diag)
+http_url_check_allowlist(const char *url,
+    const struct egress_allowlist *allowlist, struct diag *diag)
 {
 	struct sockaddr_in v4 = { .sin_family = AF_INET };
 	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
@@ -430,11 +431,12 @@ http_url_reach(const char *url, const struct reach *allowlist, struct diag *diag
 		if (host[0] == '[' && host[len - 1] == ']') {
 			host[len - 1] = '\0';
 			allowed = inet_pton(AF_INET6, host + 1,
-			    &v6.sin6_addr) != 1 || reach_allows(allowlist,
-			    (const struct sockaddr *)&v6);
+				      &v6.sin6_addr) != 1 ||
+			    egress_allowlist_permits(allowlist,
+				(const struct sockaddr *)&v6);
 		} else if (inet_pton(AF_INET, strcmp(host, "localhost") == 0 ?
 		    "127.0.0.1" : host, &v4.sin_addr) == 1) {
-			allowed = reach_allows(allowlist,
+			allowed = egress_allowlist_permits(allowlist,
 			    (const struct sockaddr *)&v4);
 		}
 	}
@@ -454,7 +456,7 @@ http_url_reach(const char *url, const struct reach *allowlist, struct diag *diag
 	MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
 
 static void
-call_set_body(struct http_call *call, const struct http_ask *options)
+call_set_body(struct http_call *call, const struct http_call_options *options)
 {
 	if (options->body.len != 0) {
 		SET(call, CURLOPT_POSTFIELDSIZE_LARGE,
@@ -466,7 +468,7 @@ call_set_body(struct http_call *call, const struct http_ask *options)
 }
 
 static void
-call_set_limits(struct http_call *call, const struct http_ask *options)
+call_set_limits(struct http_call *call, const struct http_call_options *options)
 {
 	long ms = options->timeout_ms != 0 ? (long)options->timeout_ms :
 	    HTTP_TIMEOUT_MS;
@@ -483,7 +485,8 @@ call_set_limits(struct http_call *call, const struct http_ask *options)
 }
 
 static void
-call_set_credentials(struct http_call *call, const struct http_ask *options)
+call_set_credentials(struct http_call *call,
+    const struct http_call_options *options)
 {
 	if (options->certificate != NULL)
 		SET(call, CURLOPT_SSLCERT, options->certificate);
@@ -494,15 +497,15 @@ call_set_credentials(struct http_call *call, const struct http_ask *options)
 /* With an allowlist, connections are not reused, because a pooled one was never
  * checked against it. */
 static void
-call_set_allowlist(struct http_call *call, const struct http_ask *options)
+call_set_allowlist(struct http_call *call, const struct http_call_options *options)
 {
-	if (options->anybody) {
+	if (options->skip_verify) {
 		SET(call, CURLOPT_SSL_VERIFYPEER, 0L);
 		SET(call, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
-	if (options->reach == NULL)
+	if (options->allowlist == NULL)
 		return;
-	call->allowlist = options->reach;
+	call->allowlist = options->allowlist;
 	SET(call, CURLOPT_OPENSOCKETFUNCTION, on_open_socket);
 	SET(call, CURLOPT_OPENSOCKETDATA, call);
 	SET(call, CURLOPT_FRESH_CONNECT, 1L);
@@ -525,7 +528,7 @@ on_ready(void *owner, char *to, char *from, int to_port, int from_port)
 
 /* The CA file is not cached, because it may be rotated at any time. */
 static void
-call_set_trust(struct http_call *call, const struct http_ask *options)
+call_set_trust(struct http_call *call, const struct http_call_options *options)
 {
 	if (options->ca_file != NULL) {
 		SET(call, CURLOPT_CAINFO, options->ca_file);
@@ -551,7 +554,7 @@ call_set_callbacks(struct http_call *call)
 }
 
 static void
-call_set_headers(struct http_call *call, const struct http_ask *options)
+call_set_headers(struct http_call *call, const struct http_call_options *options)
 {
 	const char *const *header;
 
@@ -567,8 +570,8 @@ call_set_headers(struct http_call *call, const struct http_ask *options)
 }
 
 static enum err
-check_options(const struct http_client *client, const struct http_ask *options,
-    struct diag *diag)
+check_options(const struct http_client *client,
+    const struct http_call_options *options, struct diag *diag)
 {
 	size_t n = 0;
 
@@ -591,7 +594,7 @@ check_options(const struct http_client *client, const struct http_ask *options,
 }
 
 enum err
-http_call(struct http_client *client, const struct http_ask *options,
+http_call(struct http_client *client, const struct http_call_options *options,
     struct http_call **ret, struct diag *diag)
 {
 	struct http_call *call;

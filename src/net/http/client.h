@@ -27,12 +27,12 @@ bool http_url_is_local(const char *url);
 /* Appends the normalized SCHEME://HOST:PORT/PATH to `plain`, without user info
  * and with localhost as 127.0.0.1. Appends that plus the query to `all`, or the
  * original URL if it does not parse. */
-void http_url_plain(const char *url, struct buf *plain, struct buf *all);
+void http_url_normalize(const char *url, struct buf *plain, struct buf *all);
 
 /* Returns ERR_DENIED if the URL's host is an IP address outside the allowlist.
  * Host names are checked later, when connecting. */
-MUST_CHECK enum err http_url_reach(const char *url, const struct reach *allowlist,
-    struct diag *diag);
+MUST_CHECK enum err http_url_check_allowlist(const char *url,
+    const struct egress_allowlist *allowlist, struct diag *diag);
 
 struct http_client; /* pools connections */
 struct http_call; /* a request in flight */
@@ -52,7 +52,7 @@ struct http_reply {
 typedef void http_reply_fn(void *owner, const struct http_reply *reply);
 
 /* Options for one request. Strings and the body are copied. */
-struct http_ask {
+struct http_call_options {
 	const char *url; /* "http://127.0.0.1:9100/metrics" */
 	const char *method; /* NULL means GET, or POST if there is a body */
 	struct str body; /* may be empty */
@@ -61,8 +61,8 @@ struct http_ask {
 	unsigned timeout_ms; /* 0 = HTTP_TIMEOUT_MS */
 	/* Restricts the addresses of an untrusted URL. Borrowed until the
 	 * callback. NULL allows all. */
-	const struct reach *reach;
-	bool anybody; /* for responses that are authenticated otherwise */
+	const struct egress_allowlist *allowlist;
+	bool skip_verify; /* for responses that are authenticated otherwise */
 	const char *ca_file; /* PEM trust anchors; NULL for the system's */
 	/* Deadline for sending, in clock_boot_ns(), or 0. It is checked once
 	 * connected; if it has passed, nothing is sent and the result is
@@ -100,6 +100,7 @@ MUST_CHECK enum err http_bearer(const char *path, struct buf *header,
  * ERR_BUSY at HTTP_CALLS_MAX; the callback is then not called. `ret` may be
  * NULL, and `*ret` is valid until the callback. */
 MUST_CHECK enum err http_call(struct http_client *client,
-    const struct http_ask *options, struct http_call **ret, struct diag *diag);
+    const struct http_call_options *options, struct http_call **ret,
+    struct diag *diag);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);

@@ -36,11 +36,11 @@ log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
 
 /* Writes the client's name to `out`. Returns false if the client is anonymous. */
 static bool
-get_client_name(const struct http_who *principal, char out[PKI_URI_MAX])
+get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 {
 	if (principal->certified)
 		pki_identity_write(&principal->identity, out);
-	else if (principal->token != HTTP_ANYBODY)
+	else if (principal->token != HTTP_ANONYMOUS)
 		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "the token in line %u",
 		    principal->token_line));
 	else if (principal->local)
@@ -48,14 +48,14 @@ get_client_name(const struct http_who *principal, char out[PKI_URI_MAX])
 		    (unsigned)principal->uid));
 	else
 		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s",
-		    principal->machine[0] == '\0' ? "somebody" :
-						    principal->machine));
-	return principal->certified || principal->token != HTTP_ANYBODY ||
-	    principal->local || principal->machine[0] != '\0';
+		    principal->remote_host[0] == '\0' ? "somebody" :
+						    principal->remote_host));
+	return principal->certified || principal->token != HTTP_ANONYMOUS ||
+	    principal->local || principal->remote_host[0] != '\0';
 }
 
 struct quota_holder *
-quota_acquire(struct client_quota *quota, const struct http_who *principal)
+quota_acquire(struct client_quota *quota, const struct http_principal *principal)
 {
 	char name[PKI_URI_MAX];
 	unsigned client_max = get_client_name(principal, name) ?

@@ -32,7 +32,7 @@ struct quota_holder; /* A client that holds at least one slot. */
 /* Acquires a slot for the client. Returns NULL and logs a warning if the total
  * or the client's share is used up. Not thread-safe. */
 struct quota_holder *quota_acquire(struct client_quota *quota,
-    const struct http_who *principal);
+    const struct http_principal *principal);
 /* Releases a slot; `holder` may be NULL. A quota with no slots in use owns no
  * memory. */
 void quota_release(struct client_quota *quota, struct quota_holder *holder);

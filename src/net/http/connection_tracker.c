@@ -17,20 +17,20 @@
 
 enum { READ_MS = 1000 }; /* a response unread for this long counts as idle */
 
-struct visitor {
-	const struct visitors *set;
+struct http_conn {
+	const struct http_conn_set *set;
 	struct MHD_Connection *connection;
 	int fd; /* owned by libmicrohttpd */
 	struct sockaddr_storage from;
-	enum visit state;
+	enum http_conn_state state;
 	bool had_request; /* has sent a request before */
 	uint64_t round; /* last round in which its turn was used */
 	int64_t since_ns;
 	struct tls *tls; /* credentials at accept time */
-	struct visitor *next, **link;
+	struct http_conn *next, **link;
 };
 
-static struct visitor *
+static struct http_conn *
 get_conn(struct MHD_Connection *connection)
 {
 	return MHD_get_connection_info(connection,
@@ -39,9 +39,9 @@ get_conn(struct MHD_Connection *connection)
 }
 
 void
-visitor_is(struct MHD_Connection *connection, enum visit state)
+http_conn_set_state(struct MHD_Connection *connection, enum http_conn_state state)
 {
-	struct visitor *conn = get_conn(connection);
+	struct http_conn *conn = get_conn(connection);
 
 	conn->state = state;
 	conn->had_request = true;
@@ -49,33 +49,33 @@ visitor_is(struct MHD_Connection *connection, enum visit state)
 }
 
 static bool
-conn_is_expired(const struct visitor *conn, int64_t now_ns)
+conn_is_expired(const struct http_conn *conn, int64_t now_ns)
 {
-	int64_t ms = conn->state == VISIT_WRITING ? LIMIT_WRITE_MS :
+	int64_t ms = conn->state == HTTP_CONN_WRITING ? LIMIT_WRITE_MS :
 	    conn->had_request			     ? HTTP_IDLE_S * 1000 :
 						       LIMIT_FIRST_REQUEST_MS;
 
-	return conn->state != VISIT_ANSWERING &&
+	return conn->state != HTTP_CONN_HANDLING &&
 	    now_ns - conn->since_ns > ms * NS_PER_MS;
 }
 
 /* Shuts down the socket, so that libmicrohttpd sees EOF and closes it. */
 static void
-conn_shutdown(struct visitor *conn)
+conn_shutdown(struct http_conn *conn)
 {
 	IGNORE_RESULT(shutdown(conn->fd, SHUT_RDWR));
-	lobby_dismiss(conn->set->lobby, conn->connection);
+	handshake_throttle_drop(conn->set->throttle, conn->connection);
 	conn->since_ns = INT64_MAX; /* marks the connection as dropped */
 }
 
 /* Returns true if the connection is waiting for a request or not reading its
  * response. */
 static bool
-conn_is_idle(const struct visitor *conn, int64_t now_ns)
+conn_is_idle(const struct http_conn *conn, int64_t now_ns)
 {
 	return conn->since_ns != INT64_MAX &&
-	    (conn->state == VISIT_READING ||
-		(conn->state == VISIT_WRITING &&
+	    (conn->state == HTTP_CONN_READING ||
+		(conn->state == HTTP_CONN_WRITING &&
 		    now_ns - conn->since_ns > READ_MS * NS_PER_MS));
 }
 
@@ -88,10 +88,10 @@ is_near_limit(unsigned n, unsigned max)
 /* Evicts an idle connection if the server or the new client's host is near its
  * limit. Prefers connections that never sent a request, then the oldest. */
 static void
-evict_if_needed(const struct visitors *set)
+evict_if_needed(const struct http_conn_set *set)
 {
-	const struct visitor *newest = set->newest;
-	struct visitor *oldest = NULL, *host_oldest = NULL, *v;
+	const struct http_conn *newest = set->newest;
+	struct http_conn *oldest = NULL, *host_oldest = NULL, *v;
 	int64_t now_ns = clock_mono_ns();
 	unsigned n_from_host = 1;
 
@@ -108,20 +108,20 @@ evict_if_needed(const struct visitors *set)
 			host_oldest->had_request))
 			host_oldest = v;
 	}
-	if (is_near_limit(n_from_host, set->host_places))
+	if (is_near_limit(n_from_host, set->host_max))
 		oldest = host_oldest;
-	else if (!is_near_limit(set->n, set->places))
+	else if (!is_near_limit(set->n, set->max))
 		return;
 	if (oldest != NULL)
 		conn_shutdown(oldest);
 }
 
 void
-visitors_poll(const struct visitors *set)
+http_conns_expire(const struct http_conn_set *set)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	for (struct visitor *v = set->newest; v != NULL; v = v->next)
+	for (struct http_conn *v = set->newest; v != NULL; v = v->next)
 		if (v->since_ns != INT64_MAX && conn_is_expired(v, now_ns))
 			conn_shutdown(v);
 }
@@ -139,10 +139,10 @@ get_peer_address(struct MHD_Connection *connection, struct sockaddr_storage *ret
 }
 
 void *
-visitor_comes(struct visitors *set, struct MHD_Connection *connection,
+http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection,
     struct tls *tls)
 {
-	struct visitor *conn = mem_zalloc(sizeof(*conn));
+	struct http_conn *conn = mem_zalloc(sizeof(*conn));
 
 	conn->set = set;
 	conn->connection = connection;
@@ -167,17 +167,17 @@ visitor_comes(struct visitors *set, struct MHD_Connection *connection,
 	set->newest = conn;
 	set->n++;
 	evict_if_needed(set);
-	if (set->n == set->places)
-		log_warn_ratelimited(&set->crowd,
+	if (set->n == set->max)
+		log_warn_ratelimited(&set->limit_warning,
 		    "HTTP connection limit reached, new clients must wait: max=%u",
-		    set->places);
+		    set->max);
 	return conn;
 }
 
 void
-visitor_goes(struct visitors *set, void *context)
+http_conn_on_close(struct http_conn_set *set, void *context)
 {
-	struct visitor *conn = context;
+	struct http_conn *conn = context;
 
 	*conn->link = conn->next;
 	if (conn->next != NULL)
@@ -188,10 +188,10 @@ visitor_goes(struct visitors *set, void *context)
 }
 
 bool
-visitor_takes_turn(struct visitors *set, struct MHD_Connection *connection,
+http_conn_try_schedule(struct http_conn_set *set, struct MHD_Connection *connection,
     bool in_time)
 {
-	struct visitor *conn = get_conn(connection);
+	struct http_conn *conn = get_conn(connection);
 
 	if (conn->round == set->round)
 		return false;
@@ -203,7 +203,7 @@ visitor_takes_turn(struct visitors *set, struct MHD_Connection *connection,
 }
 
 void
-visitors_go_on(struct visitors *set)
+http_conns_start_run(struct http_conn_set *set)
 {
 	if (!set->overtime)
 		set->round++;
@@ -211,7 +211,7 @@ visitors_go_on(struct visitors *set)
 }
 
 bool
-visitor_left(struct MHD_Connection *connection)
+http_conn_peer_closed(struct MHD_Connection *connection)
 {
 	struct pollfd fd = { .fd = get_conn(connection)->fd,
 		.events = POLLRDHUP };
@@ -220,13 +220,13 @@ visitor_left(struct MHD_Connection *connection)
 }
 
 void
-visitor_drop(struct MHD_Connection *connection)
+http_conn_drop(struct MHD_Connection *connection)
 {
 	conn_shutdown(get_conn(connection));
 }
 
 bool
-visitors_crowd(const struct visitors *set)
+http_conns_are_busy(const struct http_conn_set *set)
 {
-	return set->n > set->places / 2;
+	return set->n > set->max / 2;
 }

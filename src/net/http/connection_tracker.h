@@ -7,47 +7,48 @@
 
 #include "net/http/client_quota.h"
 
-struct lobby;
+struct handshake_throttle;
 struct tls;
-struct visitor;
+struct http_conn;
 
-struct visitors { /* All connections of a server. */
-	unsigned places, n;
-	unsigned host_places; /* limit per remote host; 0 for none */
-	struct ratelimited_warning crowd;
-	struct lobby *lobby; /* NULL for plaintext */
-	struct visitor *newest;
+struct http_conn_set { /* All connections of a server. */
+	unsigned max, n;
+	unsigned host_max; /* limit per remote host; 0 for none */
+	struct ratelimited_warning limit_warning;
+	struct handshake_throttle *throttle; /* NULL for plaintext */
+	struct http_conn *newest;
 	uint64_t round; /* each connection gets one request per round */
 	bool overtime; /* the last run ended before the round did */
 };
 
 /* A connection is receiving a request, waiting for the handler, or sending a
  * response. */
-enum visit { VISIT_READING, VISIT_ANSWERING, VISIT_WRITING };
+enum http_conn_state { HTTP_CONN_READING, HTTP_CONN_HANDLING, HTTP_CONN_WRITING };
 
 /* Registers a connection with the current credentials (NULL for plaintext).
  * Returns its socket context for libmicrohttpd. */
-void *visitor_comes(struct visitors *set,
+void *http_conn_on_accept(struct http_conn_set *set,
     struct MHD_Connection *connection, struct tls *tls);
 
 /* Unregisters a closed connection and frees its context. */
-void visitor_goes(struct visitors *set, void *context);
+void http_conn_on_close(struct http_conn_set *set, void *context);
 
 /* Sets the connection's state and restarts its deadline. */
-void visitor_is(struct MHD_Connection *connection, enum visit state);
+void http_conn_set_state(struct MHD_Connection *connection,
+    enum http_conn_state state);
 /* Returns true if the connection may have a request handled now. Each
  * connection gets one per round, so a pipelining client cannot starve others.
  * None is allowed once the run is no longer `in_time`. */
-bool visitor_takes_turn(struct visitors *set,
+bool http_conn_try_schedule(struct http_conn_set *set,
     struct MHD_Connection *connection, bool in_time);
 /* Starts a run, and a new round unless a connection is still waiting in the
  * current one. */
-void visitors_go_on(struct visitors *set);
+void http_conns_start_run(struct http_conn_set *set);
 /* Returns true if the peer has closed its side. */
-bool visitor_left(struct MHD_Connection *connection);
+bool http_conn_peer_closed(struct MHD_Connection *connection);
 /* Shuts down the socket. libmicrohttpd closes the connection later. */
-void visitor_drop(struct MHD_Connection *connection);
+void http_conn_drop(struct MHD_Connection *connection);
 /* Drops connections that have missed their deadline. */
-void visitors_poll(const struct visitors *set);
+void http_conns_expire(const struct http_conn_set *set);
 /* Returns true if more than half of the slots are used, which disables keep-alive. */
-bool visitors_crowd(const struct visitors *set);
+bool http_conns_are_busy(const struct http_conn_set *set);

@@ -21,7 +21,7 @@ parse_address(const char *text, unsigned char bytes[16], bool *ret_v4)
 }
 
 static bool
-parse_network(const char *text, struct reach_network *ret)
+parse_network(const char *text, struct ip_network *ret)
 {
 	size_t len = strcspn(text, "/");
 	char address[INET6_ADDRSTRLEN];
@@ -50,11 +50,12 @@ parse_network(const char *text, struct reach_network *ret)
 }
 
 enum err
-reach_add(struct reach *allowlist, const char *network, struct diag *diag)
+egress_allowlist_add(struct egress_allowlist *allowlist, const char *network,
+    struct diag *diag)
 {
-	if (allowlist->n == REACH_NETWORKS_MAX)
+	if (allowlist->n == EGRESS_NETWORKS_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d networks",
-		    REACH_NETWORKS_MAX);
+		    EGRESS_NETWORKS_MAX);
 	if (!parse_network(network, &allowlist->networks[allowlist->n]))
 		return err_set(diag, ERR_INVAL, "invalid network %s: use a "
 		    "form such as 10.0.0.0/8, 192.0.2.7 or fd00::/8", network);
@@ -63,7 +64,7 @@ reach_add(struct reach *allowlist, const char *network, struct diag *diag)
 }
 
 static bool
-network_contains(const struct reach_network *network, const unsigned char bytes[16])
+network_contains(const struct ip_network *network, const unsigned char bytes[16])
 {
 	unsigned whole = network->bits / 8, rest = network->bits % 8;
 
@@ -104,7 +105,7 @@ get_embedded_v4(const unsigned char bytes[16], unsigned char ret[16])
 static bool
 is_denied(const unsigned char bytes[16])
 {
-	struct reach_network network;
+	struct ip_network network;
 
 	for (size_t i = 0; i < ARRAY_LEN(denied_networks); i++) {
 		MUST(parse_network(denied_networks[i], &network));
@@ -115,7 +116,8 @@ is_denied(const unsigned char bytes[16])
 }
 
 bool
-reach_allows(const struct reach *allowlist, const struct sockaddr *to)
+egress_allowlist_permits(const struct egress_allowlist *allowlist,
+    const struct sockaddr *to)
 {
 	unsigned char bytes[16], embedded[16];
 

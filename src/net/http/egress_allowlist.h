@@ -8,24 +8,25 @@
 
 #include "base/base.h"
 
-enum { REACH_NETWORKS_MAX = 64 };
+enum { EGRESS_NETWORKS_MAX = 64 };
 
-struct reach_network {
+struct ip_network {
 	unsigned char bytes[16]; /* IPv4 is stored as ::ffff:a.b.c.d */
 	unsigned bits; /* prefix length */
 };
 
 /* An empty (zeroed) allowlist permits everything except loopback, link-local,
  * multicast and cloud metadata addresses. */
-struct reach {
-	struct reach_network networks[REACH_NETWORKS_MAX]; /* if any, only these are allowed */
+struct egress_allowlist {
+	struct ip_network networks[EGRESS_NETWORKS_MAX]; /* if any, only these are allowed */
 	size_t n;
 };
 
 /* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8". Returns
  * ERR_INVAL for bad syntax, or ERR_LIMIT if the list is full. */
-MUST_CHECK enum err reach_add(struct reach *allowlist, const char *network,
-    struct diag *diag);
+MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist,
+    const char *network, struct diag *diag);
 
 /* Returns true if connecting to `to` is allowed. */
-bool reach_allows(const struct reach *allowlist, const struct sockaddr *to);
+bool egress_allowlist_permits(const struct egress_allowlist *allowlist,
+    const struct sockaddr *to);

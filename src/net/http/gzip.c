@@ -18,7 +18,7 @@ read_from(z_stream *stream, struct str bytes)
 }
 
 enum err
-gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
+gzip_decompress(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 {
 	unsigned char chunk[GZIP_CHUNK];
 	z_stream stream = { 0 };
@@ -48,7 +48,7 @@ gzip_unpack(struct str bytes, size_t max, struct buf *out, struct diag *diag)
 }
 
 void
-gzip_pack(struct buf *text)
+gzip_compress(struct buf *text)
 {
 	unsigned char chunk[GZIP_CHUNK];
 	struct str rest = buf_str(text);

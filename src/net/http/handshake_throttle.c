@@ -21,7 +21,7 @@ enum {
 	RECORD_HANDSHAKE = 22, /* TLS content type of a plaintext handshake record */
 };
 
-struct lobby {
+struct handshake_throttle {
 	void (*run)(void *server);
 	void *server;
 	/* Handshaking connections that are resumed and suspended, respectively. */
@@ -30,7 +30,7 @@ struct lobby {
 	uv_poll_t poll;
 	uv_timer_t timer; /* runs while the budget is exhausted */
 	unsigned handles; /* open libuv handles */
-	struct net_greeting budget;
+	struct handshake_budget budget;
 };
 
 static int
@@ -61,7 +61,8 @@ drop_unread(int fd)
 
 /* Resumes a connection. Returns false if it was not suspended. */
 static bool
-throttle_resume(struct lobby *throttle, struct MHD_Connection *connection)
+throttle_resume(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection)
 {
 	if (!list_remove(throttle->waiting.items, &throttle->waiting.n, connection))
 		return false;
@@ -72,14 +73,16 @@ throttle_resume(struct lobby *throttle, struct MHD_Connection *connection)
 }
 
 void
-lobby_comes(struct lobby *throttle, struct MHD_Connection *connection)
+handshake_throttle_add(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection)
 {
 	if (throttle != NULL)
 		vec_push(&throttle->active, connection);
 }
 
 void
-lobby_goes(struct lobby *throttle, struct MHD_Connection *connection)
+handshake_throttle_remove(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection)
 {
 	if (throttle != NULL)
 		IGNORE_RESULT(list_remove(throttle->active.items,
@@ -87,7 +90,8 @@ lobby_goes(struct lobby *throttle, struct MHD_Connection *connection)
 }
 
 void
-lobby_dismiss(struct lobby *throttle, struct MHD_Connection *connection)
+handshake_throttle_drop(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection)
 {
 	if (throttle == NULL)
 		return;
@@ -97,7 +101,7 @@ lobby_dismiss(struct lobby *throttle, struct MHD_Connection *connection)
 }
 
 void
-lobby_sweep(struct lobby *throttle)
+handshake_throttle_sweep(struct handshake_throttle *throttle)
 {
 	while (throttle != NULL && throttle->active.n > 0) {
 		struct MHD_Connection *connection =
@@ -106,7 +110,7 @@ lobby_sweep(struct lobby *throttle)
 		    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
 		struct epoll_event event = { .data.ptr = connection,
 			.events = EPOLLRDHUP |
-			    (tls_writes(session) ? EPOLLOUT : EPOLLIN) };
+			    (tls_wants_write(session) ? EPOLLOUT : EPOLLIN) };
 
 		if (tls_is_open(session))
 			continue;
@@ -121,7 +125,7 @@ lobby_sweep(struct lobby *throttle)
 }
 
 static void
-throttle_admit(struct lobby *throttle, const struct epoll_event *event)
+throttle_admit(struct handshake_throttle *throttle, const struct epoll_event *event)
 {
 	struct MHD_Connection *connection = event->data.ptr;
 	int fd = get_socket(connection);
@@ -143,7 +147,7 @@ static void throttle_on_ready(uv_poll_t *poll, int status, int events);
 static void
 throttle_on_timer(uv_timer_t *timer)
 {
-	struct lobby *throttle = timer->data;
+	struct handshake_throttle *throttle = timer->data;
 
 	MUST(uv_poll_start(&throttle->poll, UV_READABLE, throttle_on_ready) == 0);
 }
@@ -151,16 +155,16 @@ throttle_on_timer(uv_timer_t *timer)
 static void
 throttle_on_ready(uv_poll_t *poll, int status, int events)
 {
-	struct lobby *throttle = poll->data;
+	struct handshake_throttle *throttle = poll->data;
 	struct epoll_event event;
 	int64_t start_ns;
 
 	UNUSED(status);
 	UNUSED(events);
-	if (!net_greeting_may(&throttle->budget, uv_now(poll->loop))) {
+	if (!handshake_budget_allows(&throttle->budget, uv_now(poll->loop))) {
 		MUST(uv_poll_stop(poll) == 0);
 		MUST(uv_timer_start(&throttle->timer, throttle_on_timer,
-			 NET_GREETING_MS, 0) == 0);
+			 HANDSHAKE_WINDOW_MS, 0) == 0);
 		return;
 	}
 	if (epoll_wait(throttle->fd, &event, 1, 0) != 1)
@@ -172,18 +176,19 @@ throttle_on_ready(uv_poll_t *poll, int status, int events)
 }
 
 enum err
-lobby_new(uv_loop_t *loop, void (*run)(void *server), void *server,
-    struct lobby **ret, struct diag *diag)
+handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server), void *server,
+    struct handshake_throttle **ret, struct diag *diag)
 {
 	int fd = epoll_create1(EPOLL_CLOEXEC);
-	struct lobby *throttle;
+	struct handshake_throttle *throttle;
 
 	if (fd < 0)
 		return err_errno(diag, "cannot create epoll instance for TLS "
 		    "handshakes");
 	throttle = mem_zalloc(sizeof(*throttle));
-	*throttle = (struct lobby){ .run = run, .server = server, .fd = fd,
-		.handles = 2 };
+	*throttle = (struct handshake_throttle){
+		.run = run, .server = server, .fd = fd, .handles = 2
+	};
 	MUST(uv_poll_init(loop, &throttle->poll, fd) == 0);
 	MUST(uv_timer_init(loop, &throttle->timer) == 0);
 	throttle->poll.data = throttle->timer.data = throttle;
@@ -195,7 +200,7 @@ lobby_new(uv_loop_t *loop, void (*run)(void *server), void *server,
 static void
 throttle_on_closed(uv_handle_t *handle)
 {
-	struct lobby *throttle = handle->data;
+	struct handshake_throttle *throttle = handle->data;
 
 	if (--throttle->handles != 0)
 		return;
@@ -206,7 +211,7 @@ throttle_on_closed(uv_handle_t *handle)
 }
 
 void
-lobby_free(struct lobby *throttle)
+handshake_throttle_free(struct handshake_throttle *throttle)
 {
 	if (throttle == NULL)
 		return;

@@ -8,23 +8,27 @@
 
 #include "base/base.h"
 
-struct lobby;
+struct handshake_throttle;
 
 /* Creates a throttle, or returns ERR_IO. `run` must run libmicrohttpd once and
  * then call handshake_throttle_sweep(). */
-MUST_CHECK enum err lobby_new(uv_loop_t *loop, void (*run)(void *server),
-    void *server, struct lobby **ret, struct diag *diag);
+MUST_CHECK enum err handshake_throttle_new(uv_loop_t *loop,
+    void (*run)(void *server), void *server, struct handshake_throttle **ret,
+    struct diag *diag);
 /* Resumes all suspended connections, which libmicrohttpd requires before it
  * stops. Memory is freed in the next loop iteration. */
-void lobby_free(struct lobby *throttle);
+void handshake_throttle_free(struct handshake_throttle *throttle);
 
 /* Registers a new connection. */
-void lobby_comes(struct lobby *throttle, struct MHD_Connection *connection);
+void handshake_throttle_add(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection);
 
 /* Unregisters a closed connection. */
-void lobby_goes(struct lobby *throttle, struct MHD_Connection *connection);
+void handshake_throttle_remove(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection);
 /* Releases a connection whose socket was shut down, without waiting for its
  * turn. Otherwise evicted connections would fill all slots. */
-void lobby_dismiss(struct lobby *throttle, struct MHD_Connection *connection);
+void handshake_throttle_drop(struct handshake_throttle *throttle,
+    struct MHD_Connection *connection);
 /* Suspends each connection whose handshake is incomplete. Call this after every run. */
-void lobby_sweep(struct lobby *throttle);
+void handshake_throttle_sweep(struct handshake_throttle *throttle);

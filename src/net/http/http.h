@@ -18,15 +18,15 @@
 
 enum {
 	HTTP_BODY_MAX = 1 << 20, /* default limit for a request body */
-	HTTP_ANSWERS_MAX = 64 << 20, /* unsent bytes above which large responses get 503 */
+	HTTP_UNSENT_BYTES_MAX = 64 << 20, /* unsent bytes above which large responses get 503 */
 	HTTP_CONNECTIONS_MAX = 256,
 	HTTP_IDLE_S = 30, /* from a response to the end of the next request */
 	HTTP_PATH_MAX = 1024,
 	HTTP_STREAMS_MAX = 16, /* streaming responses per server */
 	HTTP_STREAM_BYTES = 1 << 20, /* backlog of a slow stream reader */
 	HTTP_STREAMS_RETRY_S = 10, /* Retry-After when the stream quota is used up */
-	HTTP_PACK_MIN = 1 << 10, /* smallest body worth compressing */
-	HTTP_PACK_MAX = 256 << 10, /* largest body compressed; takes about 10 ms */
+	HTTP_COMPRESS_MIN = 1 << 10, /* smallest body worth compressing */
+	HTTP_COMPRESS_MAX = 256 << 10, /* largest body compressed; takes about 10 ms */
 };
 
 struct http_request {
@@ -42,13 +42,15 @@ struct http_request {
 const char *http_target(const struct http_request *request);
 
 /* Stores the client's identity in `ret`. */
-void http_who(const struct http_request *request, struct http_who *ret);
+void http_get_principal(const struct http_request *request,
+    struct http_principal *ret);
 
 /* Buffer size for http_remote_address(). */
-enum { HTTP_FROM_MAX = 128 };
+enum { HTTP_ADDRESS_MAX = 128 };
 
 /* Writes the client's address, such as "127.0.0.1:50123", or "@" for a Unix socket. */
-void http_from(const struct http_request *request, char out[HTTP_FROM_MAX]);
+void http_remote_address(const struct http_request *request,
+    char out[HTTP_ADDRESS_MAX]);
 
 /* Calls `fn` for each request header, in order and with the original case. */
 void http_headers(const struct http_request *request,
@@ -66,30 +68,31 @@ struct http_field { /* A response header. */
 };
 
 /* A response. It starts as an empty 200 of type "application/json". */
-struct http_answer {
+struct http_response {
 	unsigned status;
 	const char *content_type; /* static string, or NULL */
 	const char *encoding; /* Content-Encoding; static string, or NULL */
 	/* Extra headers, borrowed and terminated by a NULL name. */
 	const struct http_field *fields;
 	struct arena *arena; /* owns `fields` and is freed with the response; may be NULL */
-	bool pack; /* allow gzip if the client accepts it */
+	bool compress; /* allow gzip if the client accepts it */
 	struct buf body;
 	unsigned retry_after_s; /* 0 omits Retry-After */
 };
 
 typedef void http_fn(void *owner, const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);
 
 /* A deferred response. */
-struct http_later;
+struct http_deferred;
 
 /* Defers the response; whatever the handler leaves in its response is ignored.
  * Call http_deferred_complete() exactly once, outside any handler. */
-struct http_later *http_later(const struct http_request *request);
+struct http_deferred *http_defer(const struct http_request *request);
 /* Sends a deferred response, taking its body and arena. Only frees them if the
  * client or the server is gone. */
-void http_later_end(struct http_later *deferred, struct http_answer *response);
+void http_deferred_complete(struct http_deferred *deferred,
+    struct http_response *response);
 
 /* A streaming response, such as server-sent events. */
 struct http_stream;
@@ -97,7 +100,7 @@ struct http_stream;
 /* Starts a stream with the status, headers and body that the handler leaves in
  * `response`. If the stream quota is used up, sets a 503 and returns NULL. */
 struct http_stream *http_stream(const struct http_request *request,
-    struct http_answer *response);
+    struct http_response *response);
 /* Queues more data. Returns false if the client has disconnected or is
  * HTTP_STREAM_BYTES behind; the caller must then end the stream. */
 bool http_stream_send(struct http_stream *stream, struct str bytes);
@@ -117,7 +120,7 @@ struct http_route {
 };
 
 struct http_config {
-	struct http_door_config door;
+	struct http_listener_config listener;
 	/* Front proxy that authenticates its own users and gets the viewer
 	 * role, or NULL. */
 	const struct pki_proxy *proxy;
@@ -137,7 +140,7 @@ MUST_CHECK enum err http_server_new(uv_loop_t *loop,
     struct diag *diag);
 /* Uses the current certificate for new connections. On error, keeps the old
  * one. Accepts NULL. */
-MUST_CHECK enum err http_server_renew(struct http_server *server,
+MUST_CHECK enum err http_server_reload_tls(struct http_server *server,
     struct diag *diag);
 /* Closes the server. Memory is freed in the next loop iteration. Accepts NULL. */
 void http_server_free(struct http_server *server);
@@ -148,9 +151,9 @@ bool http_server_is_secure(const struct http_server *server);
 unsigned http_server_port(const struct http_server *server);
 
 /* Initializes a response to its defaults. */
-void http_answer_init(struct http_answer *response);
+void http_response_init(struct http_response *response);
 /* Replaces the extra headers with an Allow header, such as "GET, PUT", for a 405. */
-void http_allow(struct http_answer *response, const char *methods);
+void http_allow(struct http_response *response, const char *methods);
 /* Sets `status` and the JSON body {"error": TEXT}. */
-void http_fail(struct http_answer *response, unsigned status, const char *fmt,
+void http_fail(struct http_response *response, unsigned status, const char *fmt,
     ...) PRINTF_LIKE(3, 4);

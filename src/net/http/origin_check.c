@@ -27,7 +27,7 @@ is_loopback(struct str text)
 }
 
 bool
-origin_is_here(struct str host)
+origin_is_loopback(struct str host)
 {
 	ptrdiff_t port = str_find(host, STR(":"), 0);
 
@@ -40,12 +40,12 @@ origin_is_here(struct str host)
 }
 
 bool
-origin_url_is_here(struct str url)
+origin_url_is_loopback(struct str url)
 {
 	ptrdiff_t at = str_find(url, STR("://"), 0);
 
 	return at >= 0 &&
-	    origin_is_here(str_from(url.p + at + 3, url.len - (size_t)at - 3));
+	    origin_is_loopback(str_from(url.p + at + 3, url.len - (size_t)at - 3));
 }
 
 struct str
@@ -60,7 +60,7 @@ origin_host(struct str host)
 }
 
 bool
-origin_is_plain(struct str host)
+origin_is_rebinding_safe(struct str host)
 {
 	struct str name = origin_host(host);
 	bool digits = true, dots = false;
@@ -79,7 +79,7 @@ origin_is_plain(struct str host)
 }
 
 bool
-origin_url_is_of(struct str url, struct str host)
+origin_url_matches(struct str url, struct str host)
 {
 	ptrdiff_t at = str_find(url, STR("://"), 0);
 

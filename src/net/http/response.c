@@ -5,14 +5,14 @@
 #include "net/http/http.h"
 
 void
-http_answer_init(struct http_answer *response)
+http_response_init(struct http_response *response)
 {
-	*response = (struct http_answer){ .status = 200,
+	*response = (struct http_response){ .status = 200,
 		.content_type = "application/json" };
 }
 
 void
-http_allow(struct http_answer *response, const char *methods)
+http_allow(struct http_response *response, const char *methods)
 {
 	struct http_field *fields;
 
@@ -25,7 +25,7 @@ http_allow(struct http_answer *response, const char *methods)
 }
 
 void
-http_fail(struct http_answer *response, unsigned status, const char *fmt, ...)
+http_fail(struct http_response *response, unsigned status, const char *fmt, ...)
 {
 	char text[512];
 	const char *c;
@@ -34,7 +34,7 @@ http_fail(struct http_answer *response, unsigned status, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	utf8_mend(text); /* The text can quote arbitrary request bytes. */
+	utf8_sanitize(text); /* The text can quote arbitrary request bytes. */
 	response->status = status;
 	buf_clear(&response->body);
 	buf_add_c(&response->body, "{\"error\":\"");

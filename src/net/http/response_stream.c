@@ -43,7 +43,7 @@ stream_wake(struct http_stream *stream)
 static void
 stream_release_quota(struct http_stream *stream)
 {
-	quota_release(&stream->streams->seats, stream->holder);
+	quota_release(&stream->streams->quota, stream->holder);
 	stream->holder = NULL;
 }
 
@@ -53,7 +53,7 @@ static void
 streams_sweep(struct streams *streams)
 {
 	for (struct http_stream *s = streams->newest; s != NULL; s = s->next) {
-		if (!s->ended && !visitor_left(s->connection))
+		if (!s->ended && !http_conn_peer_closed(s->connection))
 			continue;
 		stream_release_quota(s);
 		s->ended = true;
@@ -63,13 +63,13 @@ streams_sweep(struct streams *streams)
 
 struct http_stream *
 stream_new(struct streams *streams, struct MHD_Connection *connection,
-    const struct http_who *principal)
+    const struct http_principal *principal)
 {
 	struct http_stream *stream;
 	struct quota_holder *holder;
 
 	streams_sweep(streams);
-	holder = quota_acquire(&streams->seats, principal);
+	holder = quota_acquire(&streams->quota, principal);
 	if (holder == NULL)
 		return NULL;
 	stream = mem_zalloc(sizeof(*stream));
@@ -96,12 +96,12 @@ stream_read(void *arg, uint64_t position, char *to, size_t max)
 	if (n == 0 && stream->ended)
 		return MHD_CONTENT_READER_END_OF_STREAM;
 	if (n == 0) {
-		visitor_is(stream->connection, VISIT_ANSWERING);
+		http_conn_set_state(stream->connection, HTTP_CONN_HANDLING);
 		stream->suspended = true;
 		MHD_suspend_connection(stream->connection);
 		return 0;
 	}
-	visitor_is(stream->connection, VISIT_WRITING);
+	http_conn_set_state(stream->connection, HTTP_CONN_WRITING);
 	memcpy(to, stream->bytes.data + stream->sent, n);
 	stream->sent += n;
 	if (stream->sent == stream->bytes.len) {
@@ -157,7 +157,7 @@ http_stream_send(struct http_stream *stream, struct str bytes)
 		return false;
 	if (stream->bytes.len - stream->sent + bytes.len > HTTP_STREAM_BYTES) {
 		stream->ended = true;
-		visitor_drop(stream->connection);
+		http_conn_drop(stream->connection);
 		return false;
 	}
 	stream_add(stream, bytes);

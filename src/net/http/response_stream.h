@@ -9,14 +9,14 @@
 
 struct streams { /* All streaming responses of a server. */
 	struct http_stream *newest;
-	struct client_quota seats;
+	struct client_quota quota;
 	void (*run)(void *server); /* schedules a libmicrohttpd run */
 	void *server;
 };
 
 /* Creates a stream, or returns NULL if the total or the client's quota is used up. */
 struct http_stream *stream_new(struct streams *streams,
-    struct MHD_Connection *connection, const struct http_who *principal);
+    struct MHD_Connection *connection, const struct http_principal *principal);
 /* Creates the libmicrohttpd response, whose body starts with `first`. */
 struct MHD_Response *stream_response(struct http_stream *stream,
     struct str first);

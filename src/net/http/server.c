@@ -35,10 +35,10 @@ enum {
 
 struct http_server {
 	struct http_config config;
-	struct visitors conns;
+	struct http_conn_set conns;
 	struct streams streams;
 	struct MHD_Daemon *daemon;
-	struct http_door listener;
+	struct http_listener listener;
 	struct tls *tls; /* NULL for plaintext */
 	uv_poll_t poll;
 	uv_timer_t timer;
@@ -63,17 +63,17 @@ struct request_state {
 	 * that its response is available. */
 	struct http_server *server;
 	struct MHD_Connection *connection;
-	struct http_later *deferred;
+	struct http_deferred *deferred;
 	struct http_stream *stream; /* NULL unless streaming */
 	struct request_state *prev, *next; /* links in server->deferred */
 	struct request_state *next_held;
 	bool ready;
-	struct http_answer response;
+	struct http_response response;
 	size_t response_bytes; /* this request's part of the server's total */
 	int64_t received_ns; /* time at which the request was complete */
 };
 
-struct http_later {
+struct http_deferred {
 	struct request_state *pending; /* NULL once the request is gone */
 };
 
@@ -123,7 +123,7 @@ get_certificate_role(const struct http_server *server,
 {
 	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
-	const struct http_door_config *config = &server->listener.config;
+	const struct http_listener_config *config = &server->listener.config;
 	struct pki_identity identity;
 
 	if (info != NULL && tls_is_proxy(info->tls_session,
@@ -131,19 +131,19 @@ get_certificate_role(const struct http_server *server,
 		return HTTP_VIEWER;
 	if (info == NULL || config->role == NULL ||
 	    tls_peer(info->tls_session, config->pki, &identity, diag) != OK)
-		return HTTP_ANYBODY;
+		return HTTP_ANONYMOUS;
 	return config->role(config->owner, &identity);
 }
 
 void
-http_who(const struct http_request *request, struct http_who *ret)
+http_get_principal(const struct http_request *request, struct http_principal *ret)
 {
 	const struct request_state *pending = request->state;
 	const struct http_server *server = pending->server;
 	const union MHD_ConnectionInfo *tls = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 
-	http_door_who(&server->listener, MHD_get_connection_info(
+	http_listener_get_principal(&server->listener, MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
 	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
 	ret->certified = server->tls != NULL && tls != NULL &&
@@ -152,13 +152,13 @@ http_who(const struct http_request *request, struct http_who *ret)
 }
 
 void
-http_from(const struct http_request *request, char out[HTTP_FROM_MAX])
+http_remote_address(const struct http_request *request, char out[HTTP_ADDRESS_MAX])
 {
 	const struct request_state *pending = request->state;
 	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
 
-	_Static_assert((int)HTTP_FROM_MAX == (int)NET_ADDRESS_TEXT_MAX,
+	_Static_assert((int)HTTP_ADDRESS_MAX == (int)NET_ADDRESS_TEXT_MAX,
 	    "the buffer must hold a formatted address");
 	strcpy(out, "@");
 	if (info != NULL && info->client_addr->sa_family != AF_UNIX)
@@ -172,7 +172,7 @@ get_role(const struct http_server *server, struct MHD_Connection *connection,
 {
 	enum http_role role;
 
-	return http_door_role(&server->listener, get_header(connection,
+	return http_listener_get_role(&server->listener, get_header(connection,
 	    MHD_HTTP_HEADER_AUTHORIZATION), &role) ? role :
 	    get_certificate_role(server, connection, diag);
 }
@@ -181,10 +181,10 @@ get_role(const struct http_server *server, struct MHD_Connection *connection,
  * returns false. */
 static bool
 authorize(const struct http_server *server, const struct http_route *route,
-    struct http_request *request, struct http_answer *response)
+    struct http_request *request, struct http_response *response)
 {
 	const struct request_state *pending = request->state;
-	const char *refused = route->any_host ? NULL : http_door_refuses(
+	const char *refused = route->any_host ? NULL : http_listener_check_origin(
 	    &server->listener,
 	    get_header(pending->connection, MHD_HTTP_HEADER_HOST),
 	    get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
@@ -197,7 +197,7 @@ authorize(const struct http_server *server, const struct http_route *route,
 	request->role = get_role(server, pending->connection, &diag);
 	if (request->role >= route->role)
 		return true;
-	if (request->role == HTTP_ANYBODY)
+	if (request->role == HTTP_ANONYMOUS)
 		http_fail(response, MHD_HTTP_UNAUTHORIZED,
 		    "remote clients need "
 		    "a certificate or token that permits this request%s%s",
@@ -211,7 +211,7 @@ authorize(const struct http_server *server, const struct http_route *route,
 
 static void
 no_route(const struct http_server *server, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const char *rest;
 	struct buf methods = { 0 };
@@ -237,7 +237,7 @@ no_route(const struct http_server *server, const struct http_request *request,
 
 static void
 http_dispatch(struct http_server *server, struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	size_t i;
 
@@ -272,19 +272,19 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 	struct http_server *server = arg;
 
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-		*context = visitor_comes(&server->conns, connection,
+		*context = http_conn_on_accept(&server->conns, connection,
 		    server->tls);
-		lobby_comes(server->conns.lobby, connection);
+		handshake_throttle_add(server->conns.throttle, connection);
 	} else {
-		lobby_goes(server->conns.lobby, connection);
-		visitor_goes(&server->conns, *context);
+		handshake_throttle_remove(server->conns.throttle, connection);
+		http_conn_on_close(&server->conns, *context);
 	}
 }
 
 /* -- Responses ------------------------------------------------------------- */
 
 static void
-response_fini(struct http_answer *response)
+response_fini(struct http_response *response)
 {
 	buf_fini(&response->body);
 	arena_free(response->arena);
@@ -299,21 +299,21 @@ add_header(struct MHD_Response *mhd_response, const char *name, const char *valu
 }
 
 static void
-response_compress(struct MHD_Connection *connection, struct http_answer *response)
+response_compress(struct MHD_Connection *connection, struct http_response *response)
 {
-	if (response->pack && response->encoding == NULL &&
-	    response->body.len >= HTTP_PACK_MIN &&
-	    response->body.len <= HTTP_PACK_MAX &&
+	if (response->compress && response->encoding == NULL &&
+	    response->body.len >= HTTP_COMPRESS_MIN &&
+	    response->body.len <= HTTP_COMPRESS_MAX &&
 	    str_find(get_header(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING),
 		STR("gzip"), 0) >= 0) {
-		gzip_pack(&response->body);
+		gzip_compress(&response->body);
 		response->encoding = "gzip";
 	}
 }
 
 static void
 response_add_headers(const struct http_server *server,
-    struct MHD_Response *mhd_response, const struct http_answer *response)
+    struct MHD_Response *mhd_response, const struct http_response *response)
 {
 	const struct http_field *field = response->fields;
 	char retry[16];
@@ -322,7 +322,7 @@ response_add_headers(const struct http_server *server,
 	    response->content_type);
 	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_ENCODING,
 	    response->encoding);
-	if (response->pack)
+	if (response->compress)
 		add_header(mhd_response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
 	for (; field != NULL && field->name != NULL; field++)
 		add_header(mhd_response, field->name, field->value);
@@ -333,7 +333,7 @@ response_add_headers(const struct http_server *server,
 	if (response->status == MHD_HTTP_UNAUTHORIZED)
 		add_header(mhd_response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
 		    "Bearer");
-	if (visitors_crowd(&server->conns))
+	if (http_conns_are_busy(&server->conns))
 		add_header(mhd_response, MHD_HTTP_HEADER_CONNECTION, "close");
 }
 
@@ -341,12 +341,12 @@ response_add_headers(const struct http_server *server,
  * much output is unread. */
 static void
 response_account(struct http_server *server, struct request_state *pending,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	if (response->body.len > BODY_SHORT &&
-	    server->response_bytes > HTTP_ANSWERS_MAX) {
+	    server->response_bytes > HTTP_UNSENT_BYTES_MAX) {
 		response_fini(response);
-		http_answer_init(response);
+		http_response_init(response);
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
 		    "too many large responses in progress");
 		response->retry_after_s = 1;
@@ -357,7 +357,7 @@ response_account(struct http_server *server, struct request_state *pending,
 
 static enum MHD_Result
 response_send(struct http_server *server, struct MHD_Connection *connection,
-    struct request_state *pending, struct http_answer *response)
+    struct request_state *pending, struct http_response *response)
 {
 	struct http_stream *stream = pending->stream;
 	struct MHD_Response *mhd_response;
@@ -373,7 +373,7 @@ response_send(struct http_server *server, struct MHD_Connection *connection,
 	}
 	assert(mhd_response != NULL);
 	response_add_headers(server, mhd_response, response);
-	visitor_is(connection, VISIT_WRITING);
+	http_conn_set_state(connection, HTTP_CONN_WRITING);
 	if (server->config.metrics != NULL && !server->stopping)
 		metric_time(server->config.metrics, METRIC_HTTP_TIME, NULL,
 		    NULL, clock_mono_ns() - pending->received_ns);
@@ -439,8 +439,8 @@ http_header(const struct http_request *request, const char *name)
 
 /* -- Deferred responses ---------------------------------------------------- */
 
-struct http_later *
-http_later(const struct http_request *request)
+struct http_deferred *
+http_defer(const struct http_request *request)
 {
 	struct request_state *pending = request->state;
 	struct http_server *server = pending->server;
@@ -474,7 +474,8 @@ pending_resume(struct request_state *pending)
 }
 
 void
-http_later_end(struct http_later *deferred, struct http_answer *response)
+http_deferred_complete(struct http_deferred *deferred,
+    struct http_response *response)
 {
 	struct request_state *pending = deferred->pending;
 
@@ -498,7 +499,7 @@ static void
 abort_deferred(struct http_server *server)
 {
 	while (server->deferred != NULL) {
-		http_answer_init(&server->deferred->response);
+		http_response_init(&server->deferred->response);
 		http_fail(&server->deferred->response, MHD_HTTP_SERVICE_UNAVAILABLE,
 		    STOPPING);
 		pending_resume(server->deferred);
@@ -508,13 +509,13 @@ abort_deferred(struct http_server *server)
 }
 
 struct http_stream *
-http_stream(const struct http_request *request, struct http_answer *response)
+http_stream(const struct http_request *request, struct http_response *response)
 {
 	struct request_state *pending = request->state;
-	struct http_who principal;
+	struct http_principal principal;
 
 	assert(pending->stream == NULL);
-	http_who(request, &principal);
+	http_get_principal(request, &principal);
 	pending->stream = stream_new(&pending->server->streams,
 	    pending->connection, &principal);
 	if (pending->stream == NULL) {
@@ -540,7 +541,7 @@ static bool
 http_hold(struct http_server *server, struct MHD_Connection *connection,
     struct request_state *pending)
 {
-	if (server->stopping || visitor_takes_turn(&server->conns, connection,
+	if (server->stopping || http_conn_try_schedule(&server->conns, connection,
 	    clock_mono_ns() < server->run_ends_ns))
 		return false;
 	pending->connection = connection;
@@ -579,7 +580,7 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 	struct http_request request = { .method = method,
 		.path = resolve_path(url, scratch), .rest = "",
 		.body = buf_str(&pending->body), .state = pending };
-	struct http_answer response;
+	struct http_response response;
 	enum MHD_Result result;
 
 	if (pending->ready)
@@ -587,7 +588,7 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 		    &pending->response);
 	if (http_hold(server, connection, pending))
 		return MHD_YES;
-	http_answer_init(&response);
+	http_response_init(&response);
 	pending->received_ns = clock_mono_ns();
 	pending->connection = connection;
 	pending->server = server;
@@ -603,7 +604,7 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 		http_dispatch(server, &request, &response);
 	if (pending->deferred != NULL) {
 		response_fini(&response);
-		visitor_is(connection, VISIT_ANSWERING);
+		http_conn_set_state(connection, HTTP_CONN_HANDLING);
 		MHD_suspend_connection(connection);
 		return MHD_YES;
 	}
@@ -681,7 +682,7 @@ http_completed(void *arg, struct MHD_Connection *connection, void **state,
 	struct request_state *pending = *state;
 
 	UNUSED(code);
-	visitor_is(connection, VISIT_READING);
+	http_conn_set_state(connection, HTTP_CONN_READING);
 	if (pending == NULL)
 		return;
 	assert(pending->deferred == NULL); /* A suspended connection cannot complete. */
@@ -704,10 +705,10 @@ http_run(struct http_server *server, int64_t handlers_ms)
 
 	server->running = true;
 	server->run_ends_ns = clock_mono_ns() + handlers_ms * NS_PER_MS;
-	visitors_go_on(&server->conns);
+	http_conns_start_run(&server->conns);
 	IGNORE_RESULT(MHD_run(server->daemon));
 	server->running = false;
-	lobby_sweep(server->conns.lobby);
+	handshake_throttle_sweep(server->conns.throttle);
 	if (server->held != NULL)
 		http_run_soon(server);
 	for (; server->held != NULL; server->held = server->held->next_held)
@@ -728,8 +729,8 @@ http_poll(uv_timer_t *timer)
 {
 	struct http_server *server = timer->data;
 
-	visitors_poll(&server->conns);
-	http_door_poll(&server->listener);
+	http_conns_expire(&server->conns);
+	http_listener_poll(&server->listener);
 	http_run(server, LIMIT_LOOP_SLICE_MS);
 }
 
@@ -802,8 +803,8 @@ http_start(struct http_server *server, int fd, struct diag *diag)
 		MHD_ALLOW_SUSPEND_RESUME |
 		(server->tls == NULL ? 0 : MHD_USE_TLS),
 	    0, NULL, NULL, http_access, server, MHD_OPTION_LISTEN_SOCKET, fd,
-	    MHD_OPTION_CONNECTION_LIMIT, server->conns.places,
-	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->conns.host_places,
+	    MHD_OPTION_CONNECTION_LIMIT, server->conns.max,
+	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->conns.host_max,
 	    MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
 	    MHD_OPTION_URI_LOG_CALLBACK, http_begin, server,
 	    MHD_OPTION_NOTIFY_COMPLETED, http_completed, server,
@@ -826,21 +827,21 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->config = *config;
 	server->streams.run = http_run_soon;
 	server->streams.server = server;
-	server->streams.seats = (struct client_quota){ .resource = "event streams",
+	server->streams.quota = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
-		.warning = { .log = config->door.crowded } };
-	server->conns.places = net_places(HTTP_CONNECTIONS_MAX,
+		.warning = { .log = config->listener.on_overload } };
+	server->conns.max = net_connection_limit(HTTP_CONNECTIONS_MAX,
 	    FD_LIMIT_PERCENT);
-	server->conns.crowd.log = config->door.crowded;
-	e = http_door_open(&server->listener, &config->door, &fd, diag);
+	server->conns.limit_warning.log = config->listener.on_overload;
+	e = http_listener_open(&server->listener, &config->listener, &fd, diag);
 	if (server->listener.remote)
-		server->conns.host_places = MAX(server->conns.places *
+		server->conns.host_max = MAX(server->conns.max *
 		    LIMIT_HOST_SHARE / 100, 1u);
 	if (e == OK && server->listener.secure)
-		e = tls_new(config->door.pki, &server->tls, diag);
+		e = tls_new(config->listener.pki, &server->tls, diag);
 	if (e == OK && server->listener.secure)
-		e = lobby_new(loop, run_handshake, server,
-		    &server->conns.lobby, diag);
+		e = handshake_throttle_new(loop, run_handshake, server,
+		    &server->conns.throttle, diag);
 	if (e == OK)
 		e = http_start(server, fd, diag);
 	if (e != OK)
@@ -859,7 +860,7 @@ fail:
 }
 
 enum err
-http_server_renew(struct http_server *server, struct diag *diag)
+http_server_reload_tls(struct http_server *server, struct diag *diag)
 {
 	struct tls *tls = NULL;
 	enum err e;
@@ -881,7 +882,7 @@ http_release(struct http_server *server)
 		abort_deferred(server);
 		MHD_stop_daemon(server->daemon);
 	}
-	http_door_close(&server->listener);
+	http_listener_close(&server->listener);
 	tls_unref(server->tls);
 	mem_free(server);
 }
@@ -901,8 +902,8 @@ http_server_free(struct http_server *server)
 	if (server == NULL)
 		return;
 	server->stopping = true;
-	lobby_free(server->conns.lobby);
-	server->conns.lobby = NULL;
+	handshake_throttle_free(server->conns.throttle);
+	server->conns.throttle = NULL;
 	if (server->handles == 0) {
 		http_release(server);
 		return;

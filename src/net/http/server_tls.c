@@ -115,7 +115,7 @@ tls_is_open(void *session)
 }
 
 bool
-tls_writes(void *session)
+tls_wants_write(void *session)
 {
 	return gnutls_record_get_direction(session) == 1;
 }

@@ -24,7 +24,7 @@ void tls_begin(struct tls *tls, void *session);
 bool tls_is_open(void *session);
 
 /* Returns true if the interrupted handshake is waiting to write. */
-bool tls_writes(void *session);
+bool tls_wants_write(void *session);
 /* Verifies the client certificate and returns its identity. Returns
  * ERR_NOTFOUND if there is none, or ERR_DENIED with the reason. */
 MUST_CHECK enum err tls_peer(void *session, const struct pki *pki,

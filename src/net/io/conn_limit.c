@@ -5,47 +5,48 @@
 
 #include "net/io/framed_stream.h"
 
-struct place_host { /* Connection count of one source host. */
+struct conn_host { /* Connection count of one source host. */
 	char *name;
 	unsigned n;
 };
 
 void
-places_fini(struct places *limit)
+conn_limit_fini(struct conn_limit *limit)
 {
 	map_fini(&limit->hosts);
 }
 
 static void
-unauthenticated_add(struct places *limit, struct place *slot)
+unauthenticated_add(struct conn_limit *limit, struct conn_slot *slot)
 {
-	slot->stranger = true;
+	slot->unauthenticated = true;
 	slot->older = limit->newest;
 	if (limit->newest != NULL)
 		limit->newest->newer = slot;
 	else
 		limit->oldest = slot;
 	limit->newest = slot;
-	limit->n_strangers++;
+	limit->n_unauthenticated++;
 }
 
 void
-place_keep(struct places *limit, struct place *slot)
+conn_limit_mark_authenticated(struct conn_limit *limit, struct conn_slot *slot)
 {
-	if (!slot->stranger)
+	if (!slot->unauthenticated)
 		return;
-	slot->stranger = false;
+	slot->unauthenticated = false;
 	*(slot->newer != NULL ? &slot->newer->older : &limit->newest) =
 	    slot->older;
 	*(slot->older != NULL ? &slot->older->newer : &limit->oldest) =
 	    slot->newer;
-	limit->n_strangers--;
+	limit->n_unauthenticated--;
 }
 
 void
-place_join(struct places *limit, struct place *slot, struct str host_name)
+conn_limit_add(struct conn_limit *limit, struct conn_slot *slot,
+    struct str host_name)
 {
-	struct place_host *host = map_get(&limit->hosts, host_name);
+	struct conn_host *host = map_get(&limit->hosts, host_name);
 
 	if (host == NULL) {
 		host = mem_zalloc(sizeof(*host));
@@ -56,19 +57,19 @@ place_join(struct places *limit, struct place *slot, struct str host_name)
 	host->n++;
 	limit->n_all++;
 	slot->host = host;
-	if (limit->strangers_max != 0)
+	if (limit->unauthenticated_max != 0)
 		unauthenticated_add(limit, slot);
 }
 
 void
-place_leave(struct places *limit, struct place *slot)
+conn_limit_remove(struct conn_limit *limit, struct conn_slot *slot)
 {
-	struct place_host *host = slot->host;
+	struct conn_host *host = slot->host;
 
 	if (host == NULL)
 		return;
-	place_keep(limit, slot);
-	place_holds(limit, slot, 0);
+	conn_limit_mark_authenticated(limit, slot);
+	conn_limit_set_partial(limit, slot, 0);
 	limit->n_all--;
 	slot->host = NULL;
 	if (--host->n != 0)
@@ -79,7 +80,8 @@ place_leave(struct places *limit, struct place *slot)
 }
 
 void
-place_holds(struct places *limit, struct place *slot, size_t partial)
+conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
+    size_t partial)
 {
 	limit->partial += partial - slot->partial;
 	slot->partial = partial;
@@ -93,19 +95,20 @@ is_above(unsigned n, unsigned max)
 
 /* The victim is the oldest unauthenticated connection, preferring one that has
  * sent nothing. A host over its share can only evict its own. */
-struct place *
-places_crowded(const struct places *limit, struct place *slot)
+struct conn_slot *
+conn_limit_pick_victim(const struct conn_limit *limit, struct conn_slot *slot)
 {
 	bool host_full = is_above(slot->host->n, limit->host_max);
-	struct place *first = NULL, *p;
+	struct conn_slot *first = NULL, *p;
 
-	if (!host_full && !is_above(limit->n_strangers, limit->strangers_max) &&
+	if (!host_full &&
+	    !is_above(limit->n_unauthenticated, limit->unauthenticated_max) &&
 	    !is_above(limit->n_all, limit->all_max))
 		return NULL;
 	for (p = limit->oldest; p != NULL; p = p->newer) {
 		if (p == slot || (host_full && p->host != slot->host))
 			continue;
-		if (!p->heard)
+		if (!p->received)
 			return p;
 		if (first == NULL)
 			first = p;
@@ -114,7 +117,7 @@ places_crowded(const struct places *limit, struct place *slot)
 }
 
 unsigned
-net_places(unsigned max, unsigned percent)
+net_connection_limit(unsigned max, unsigned percent)
 {
 	struct rlimit files;
 

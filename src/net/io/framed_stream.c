@@ -51,10 +51,11 @@ on_closed(uv_handle_t *handle)
 	if (--stream->n_open != 0)
 		return;
 	if (!stream->quiet)
-		stream->ops->on_close(stream, stream->why, &stream->diag,
+		stream->ops->on_close(stream, stream->close_reason, &stream->diag,
 		    stream->data);
-	else if (stream->why == ERR_DENIED && stream->ops->on_stranger != NULL)
-		stream->ops->on_stranger(&stream->diag, stream->data);
+	else if (stream->close_reason == ERR_DENIED &&
+	    stream->ops->on_auth_failure != NULL)
+		stream->ops->on_auth_failure(&stream->diag, stream->data);
 	if (stream->listener != NULL) {
 		stream->listener->n_streams--;
 		net_listener_release(stream->listener);
@@ -62,7 +63,7 @@ on_closed(uv_handle_t *handle)
 	pki_session_free(stream->session);
 	buf_fini(&stream->in);
 	buf_fini(&stream->raw);
-	buf_fini(&stream->gathered);
+	buf_fini(&stream->batch);
 	mem_free(stream);
 }
 
@@ -72,9 +73,9 @@ net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 	if (stream->state == CLOSING)
 		return;
 	if (stream->listener != NULL)
-		place_leave(&stream->listener->places, &stream->place);
+		conn_limit_remove(&stream->listener->limit, &stream->slot);
 	stream->state = CLOSING;
-	stream->why = reason;
+	stream->close_reason = reason;
 	if (reason != OK)
 		IGNORE_RESULT(err_set(&stream->diag, reason, "%s: %s", stream->peer,
 		    text));
@@ -96,8 +97,8 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 	const struct net_stream_config *config = &stream->config;
 	size_t left;
 
-	if ((stream->state <= GREETING || stream->place.stranger) &&
-	    stream->waits_at == 0 &&
+	if ((stream->state <= HANDSHAKING || stream->slot.unauthenticated) &&
+	    stream->throttled_at == 0 &&
 	    has_expired(now, stream->connect_at, config->connect_timeout_ms)) {
 		net_stream_shut(stream, ERR_TIMEOUT,
 		    stream->state == CONNECTING ?
@@ -105,7 +106,7 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 			"authentication timed out");
 		return;
 	}
-	if (stream->state <= GREETING)
+	if (stream->state <= HANDSHAKING)
 		return;
 	left = uv_stream_get_write_queue_size(&stream->h.stream);
 	if (left < stream->left_before || left == 0)
@@ -138,10 +139,10 @@ on_poll(uv_timer_t *timer)
 	struct net_stream *stream = timer->data;
 
 	flush(stream);
-	if (stream->waits_at != 0)
+	if (stream->throttled_at != 0)
 		step_handshake(stream);
-	if (stream->rest_until != 0 &&
-	    uv_now(timer->loop) >= stream->rest_until)
+	if (stream->paused_until != 0 &&
+	    uv_now(timer->loop) >= stream->paused_until)
 		net_stream_resume(stream);
 	if (stream->state == OPENED && !stream->paused && stream->in.len != 0)
 		parse(stream); /* frames buffered while paused */
@@ -150,7 +151,7 @@ on_poll(uv_timer_t *timer)
 	check_timeouts(stream, uv_now(timer->loop));
 	if (stream->state != CLOSING)
 		timer_start(stream,
-		    stream->waits_at != 0 ? NET_GREETING_MS : UINT64_MAX);
+		    stream->throttled_at != 0 ? HANDSHAKE_WINDOW_MS : UINT64_MAX);
 }
 
 /* Arms the timer for a quarter of the shortest timeout, or for `first_ms` if
@@ -160,7 +161,7 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 {
 	const struct net_stream_config *config = &stream->config;
 	const unsigned limits[] = {
-		stream->state <= GREETING || stream->place.stranger ?
+		stream->state <= HANDSHAKING || stream->slot.unauthenticated ?
 			config->connect_timeout_ms : 0,
 		config->frame_timeout_ms,
 		config->idle_timeout_ms,
@@ -171,13 +172,13 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++)
 		if (limits[i] != 0 && (shortest == 0 || limits[i] < shortest))
 			shortest = limits[i];
-	if (stream->rest_until != 0)
-		first_ms = stream->rest_until -
-		    MIN(stream->rest_until, uv_now(stream->timer.loop));
+	if (stream->paused_until != 0)
+		first_ms = stream->paused_until -
+		    MIN(stream->paused_until, uv_now(stream->timer.loop));
 	if (shortest != 0)
 		first_ms = MIN(first_ms,
 		    MIN(MAX(shortest / 4, TICK_MIN_MS), TICK_MAX_MS));
-	if (stream->gathered.len != 0)
+	if (stream->batch.len != 0)
 		first_ms = 0;
 	if (first_ms != UINT64_MAX)
 		uv_timer_start(&stream->timer, on_poll, first_ms, 0);
@@ -261,9 +262,9 @@ write_plaintext(struct net_stream *stream, struct buf *bytes)
 static void
 flush(struct net_stream *stream)
 {
-	struct buf bytes = stream->gathered;
+	struct buf bytes = stream->batch;
 
-	stream->gathered = (struct buf){ 0 };
+	stream->batch = (struct buf){ 0 };
 	stream->queued -= bytes.len;
 	if (bytes.len != 0 && stream->state != CLOSING)
 		IGNORE_RESULT(write_plaintext(stream, &bytes));
@@ -276,12 +277,12 @@ static void
 add_to_batch(struct net_stream *stream, struct net_packet *const packets[],
     size_t n, size_t size)
 {
-	bool first = stream->gathered.len == 0;
+	bool first = stream->batch.len == 0;
 
 	for (size_t i = 0; i < n; i++)
-		buf_add(&stream->gathered, packets[i]->bytes, packets[i]->size);
+		buf_add(&stream->batch, packets[i]->bytes, packets[i]->size);
 	stream->queued += size;
-	if (stream->gathered.len >= BATCH_BYTES)
+	if (stream->batch.len >= BATCH_BYTES)
 		flush(stream);
 	else if (first)
 		timer_start(stream, 0);
@@ -322,8 +323,8 @@ read_protocol_header(struct net_stream *stream, size_t *at)
 		return false;
 	}
 	stream->greeted = true;
-	if (stream->config.only_hears)
-		net_stream_keep(stream);
+	if (stream->config.peer_is_passive)
+		net_stream_mark_authenticated(stream);
 	*at = expected.len;
 	return true;
 }
@@ -363,8 +364,8 @@ parse(struct net_stream *stream)
 	stream->parsing = true;
 	while (stream->state == OPENED && !stream->paused &&
 	    read_protocol_header(stream, &at) && find_frame(stream, at, &frame)) {
-		if (stream->ops->on_whole != NULL)
-			stream->ops->on_whole(stream, stream->data);
+		if (stream->ops->on_frame_ready != NULL)
+			stream->ops->on_frame_ready(stream, stream->data);
 		if (stream->state != OPENED || stream->paused)
 			break;
 		stream->idle_at = uv_now(stream->timer.loop);
@@ -379,8 +380,8 @@ parse(struct net_stream *stream)
 		    stream->in.len - at);
 		stream->in.len -= at;
 	}
-	if (stream->place.host != NULL)
-		place_holds(&stream->listener->places, &stream->place,
+	if (stream->slot.host != NULL)
+		conn_limit_set_partial(&stream->listener->limit, &stream->slot,
 		    stream->in.len);
 	/* Release the memory that a large frame needed. */
 	if (stream->in.len == 0 && stream->in.cap > 4 * NET_READ_SIZE)
@@ -443,19 +444,19 @@ process_tls(struct net_stream *stream)
 		/* Any excess is TLS's own output, such as key updates. */
 		net_stream_shut(stream, ERR_LIMIT,
 		    "the peer requests TLS output but does not read it");
-	else if (stream->state == GREETING &&
+	else if (stream->state == HANDSHAKING &&
 	    pki_session_peer(stream->session) != NULL)
 		mark_open(stream);
 }
 
 bool
-net_greeting_may(struct net_greeting *budget, uint64_t now_ms)
+handshake_budget_allows(struct handshake_budget *budget, uint64_t now_ms)
 {
-	const int64_t share_ns = NET_GREETING_MS * NS_PER_MS *
+	const int64_t share_ns = HANDSHAKE_WINDOW_MS * NS_PER_MS *
 	    LIMIT_HANDSHAKE_SHARE / 100;
 
-	if (now_ms - budget->since_ms >= NET_GREETING_MS)
-		*budget = (struct net_greeting){ .since_ms = now_ms };
+	if (now_ms - budget->since_ms >= HANDSHAKE_WINDOW_MS)
+		*budget = (struct handshake_budget){ .since_ms = now_ms };
 	return budget->spent_ns < share_ns;
 }
 
@@ -476,30 +477,31 @@ static void
 step_handshake(struct net_stream *stream)
 {
 	struct net_listener *listener = stream->listener;
-	struct net_greeting *budget = listener->config.greeting != NULL ?
-	    listener->config.greeting :
-	    &listener->greeting;
+	struct handshake_budget *budget = listener->config.handshake_budget !=
+		NULL ?
+	    listener->config.handshake_budget :
+	    &listener->handshake_budget;
 	uint64_t now = uv_now(stream->timer.loop);
 	int64_t start_ns = clock_mono_ns();
 
-	if (stream->waits_at != 0 && peer_has_closed(stream)) {
+	if (stream->throttled_at != 0 && peer_has_closed(stream)) {
 		net_stream_shut(stream, ERR_CLOSED, "closed the connection "
 		    "while its handshake was queued");
 		return;
 	}
-	if (!net_greeting_may(budget, now)) {
-		if (stream->waits_at == 0)
-			stream->waits_at = now;
+	if (!handshake_budget_allows(budget, now)) {
+		if (stream->throttled_at == 0)
+			stream->throttled_at = now;
 		IGNORE_RESULT(uv_read_stop(&stream->h.stream));
-		timer_start(stream, NET_GREETING_MS);
+		timer_start(stream, HANDSHAKE_WINDOW_MS);
 		return;
 	}
 	process_tls(stream);
 	budget->spent_ns += clock_mono_ns() - start_ns;
-	if (stream->waits_at == 0)
+	if (stream->throttled_at == 0)
 		return;
-	stream->connect_at += now - stream->waits_at;
-	stream->waits_at = 0;
+	stream->connect_at += now - stream->throttled_at;
+	stream->throttled_at = 0;
 	if (stream->state != CLOSING)
 		IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
 }
@@ -523,22 +525,22 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 		net_stream_shut(stream, ERR_IO, uv_strerror((int)n));
 		return;
 	}
-	stream->place.heard = true;
+	stream->slot.received = true;
 	if (stream->in.len == 0)
 		stream->frame_at = uv_now(handle->loop);
 	if (stream->config.pki == NULL) {
 		stream->in.len += (size_t)n;
 	} else {
 		stream->raw.len += (size_t)n;
-		if (stream->state == GREETING && stream->listener != NULL)
+		if (stream->state == HANDSHAKING && stream->listener != NULL)
 			step_handshake(stream);
 		else
 			process_tls(stream);
 	}
 	parse(stream);
-	if (stream->place.host != NULL && stream->in.len > NET_READ_SIZE &&
+	if (stream->slot.host != NULL && stream->in.len > NET_READ_SIZE &&
 	    stream->listener->config.partial_max != 0 &&
-	    stream->listener->places.partial >
+	    stream->listener->limit.partial >
 	    stream->listener->config.partial_max)
 		net_stream_shut(stream, ERR_LIMIT,
 		    "too much memory in incomplete frames across all connections");
@@ -562,7 +564,7 @@ net_stream_connected(struct net_stream *stream)
 		mark_open(stream);
 		return;
 	}
-	stream->state = GREETING;
+	stream->state = HANDSHAKING;
 	timer_start(stream, UINT64_MAX);
 	if (stream->listener == NULL)
 		process_tls(stream);
@@ -671,7 +673,7 @@ net_stream_send_packets(struct net_stream *stream,
 	}
 	if (stream->queued + size > stream->config.send_max)
 		return ERR_BUSY;
-	if (stream->config.gathers) {
+	if (stream->config.batch_writes) {
 		add_to_batch(stream, packets, n, size);
 		return OK;
 	}
@@ -756,26 +758,26 @@ net_stream_resume(struct net_stream *stream)
 	if (stream->state != OPENED || !stream->paused)
 		return;
 	stream->paused = false;
-	stream->rest_until = 0;
+	stream->paused_until = 0;
 	stream->frame_at = stream->idle_at = uv_now(stream->timer.loop);
 	IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
 	timer_start(stream, 0); /* deliver buffered frames */
 }
 
 void
-net_stream_take(struct net_stream *stream)
+net_stream_resume_now(struct net_stream *stream)
 {
 	net_stream_resume(stream);
 	parse(stream);
 }
 
 void
-net_stream_rest(struct net_stream *stream, unsigned ms)
+net_stream_pause_for(struct net_stream *stream, unsigned ms)
 {
 	if (stream->state != OPENED || ms == 0)
 		return;
 	net_stream_pause(stream);
-	stream->rest_until = uv_now(stream->timer.loop) + ms;
+	stream->paused_until = uv_now(stream->timer.loop) + ms;
 	timer_start(stream, UINT64_MAX);
 }
 
@@ -792,10 +794,11 @@ net_stream_data(const struct net_stream *stream)
 }
 
 void
-net_stream_keep(struct net_stream *stream)
+net_stream_mark_authenticated(struct net_stream *stream)
 {
 	if (stream->listener != NULL)
-		place_keep(&stream->listener->places, &stream->place);
+		conn_limit_mark_authenticated(&stream->listener->limit,
+		    &stream->slot);
 	if (stream->state == OPENED)
 		timer_start(stream, UINT64_MAX);
 }

@@ -63,17 +63,17 @@ struct net_stream_config {
 	unsigned idle_timeout_ms; /* without a complete frame from the peer */
 	unsigned write_timeout_ms; /* without write progress */
 	/* Batches the frames of one loop iteration into a single write. */
-	bool gathers;
+	bool batch_writes;
 	/* The peer sends nothing but its protocol header, and then counts as
 	 * authenticated. */
-	bool only_hears;
+	bool peer_is_passive;
 };
 
 struct net_stream_ops {
 	void (*on_open)(struct net_stream *stream, void *data); /* may be NULL */
 	/* Called before on_frame. Pausing the stream here postpones the frame.
 	 * May be NULL. */
-	void (*on_whole)(struct net_stream *stream, void *data);
+	void (*on_frame_ready)(struct net_stream *stream, void *data);
 	/* Delivers a frame. `bytes` is valid only during the call. */
 	void (*on_frame)(struct net_stream *stream, const unsigned char *bytes,
 	    size_t len, void *data);
@@ -85,7 +85,7 @@ struct net_stream_ops {
 	    const struct diag *diag, void *data);
 	/* Called with the listener's data when an accepted peer fails TLS
 	 * authentication. May be NULL. */
-	void (*on_stranger)(const struct diag *diag, void *data);
+	void (*on_auth_failure)(const struct diag *diag, void *data);
 };
 
 /* Starts connecting. Returns ERR_INVAL for an empty address; other errors
@@ -137,9 +137,9 @@ void net_stream_pause(struct net_stream *stream);
 void net_stream_resume(struct net_stream *stream);
 /* Resumes and delivers buffered frames immediately. Do not call this from the
  * stream's callbacks. */
-void net_stream_take(struct net_stream *stream);
+void net_stream_resume_now(struct net_stream *stream);
 /* Pauses the stream for about `ms` milliseconds. */
-void net_stream_rest(struct net_stream *stream, unsigned ms);
+void net_stream_pause_for(struct net_stream *stream, unsigned ms);
 
 /* Replaces the `data` that callbacks receive. */
 void net_stream_set_data(struct net_stream *stream, void *data);
@@ -148,7 +148,7 @@ void net_stream_set_data(struct net_stream *stream, void *data);
 void *net_stream_data(const struct net_stream *stream);
 /* Marks the peer as authenticated, which exempts it from eviction and the
  * connect timeout. */
-void net_stream_keep(struct net_stream *stream);
+void net_stream_mark_authenticated(struct net_stream *stream);
 /* Returns the peer's certificate identity, or NULL for plaintext. */
 const struct pki_identity *net_stream_identity(const struct net_stream *stream);
 /* Revalidates the peer's certificate on a long-lived stream. Returns ERR_DENIED
@@ -166,26 +166,26 @@ const char *net_stream_peer(const struct net_stream *stream);
 
 /* Incoming TLS handshakes may use LIMIT_HANDSHAKE_SHARE percent of each window
  * of this length. Listeners can share a budget. */
-enum { NET_GREETING_MS = 100 };
-struct net_greeting {
+enum { HANDSHAKE_WINDOW_MS = 100 };
+struct handshake_budget {
 	uint64_t since_ms;
 	int64_t spent_ns; /* time used in the current window */
 };
 /* Returns true if the budget allows another handshake at loop time `now_ms`. */
-bool net_greeting_may(struct net_greeting *budget, uint64_t now_ms);
+bool handshake_budget_allows(struct handshake_budget *budget, uint64_t now_ms);
 
 struct net_listener_config {
 	struct net_stream_config stream;
 	/* Limit on unauthenticated streams. Above it, the oldest is evicted,
 	 * preferring one that has sent nothing. 0 treats all streams as
 	 * authenticated. */
-	unsigned strangers_max;
+	unsigned unauthenticated_max;
 	/* Limit on all streams. Above it, an unauthenticated stream is evicted
 	 * or the new one is closed. 0 disables this and the next two limits. */
 	unsigned streams_max;
 	unsigned host_max; /* like `streams_max`, per source host */
 	size_t partial_max; /* total bytes in incomplete frames */
-	struct net_greeting *greeting; /* borrowed; NULL for a private budget */
+	struct handshake_budget *handshake_budget; /* borrowed; NULL for a private budget */
 	bool insecure; /* allow remote plaintext connections */
 	mode_t unix_mode; /* mode of the Unix socket; 0 means 0600 */
 };
@@ -200,7 +200,7 @@ MUST_CHECK enum err net_listen(uv_loop_t *loop,
     struct net_listener **ret_listener, struct diag *diag);
 /* Returns the smaller of `max` and `percent` of RLIMIT_NOFILE, so that
  * connections leave descriptors for other uses. */
-unsigned net_places(unsigned max, unsigned percent);
+unsigned net_connection_limit(unsigned max, unsigned percent);
 /* Returns the bound TCP port, or 0 for a Unix socket. */
 unsigned net_listener_port(const struct net_listener *listener);
 /* Stops accepting and unlinks a Unix socket. Open streams are unaffected. */

@@ -11,7 +11,7 @@ union net_handle {
 	uv_pipe_t pipe;
 };
 
-enum stream_state { CONNECTING, GREETING, OPENED, FINISHING, CLOSING };
+enum stream_state { CONNECTING, HANDSHAKING, OPENED, FINISHING, CLOSING };
 
 struct net_stream {
 	union net_handle h;
@@ -21,22 +21,22 @@ struct net_stream {
 	const struct net_stream_ops *ops;
 	void *data;
 	struct net_listener *listener; /* the accepting listener, or NULL */
-	struct place place; /* slot in the listener's connection limit */
+	struct conn_slot slot; /* slot in the listener's connection limit */
 	enum stream_state state;
 	bool quiet; /* never reported to the owner, so its close is not either */
 	bool paused, parsing;
 	/* Loop time in ms since which the handshake in `raw` has been
 	 * throttled, or 0. */
-	uint64_t waits_at;
+	uint64_t throttled_at;
 	bool greeted; /* the framing's protocol header has arrived */
-	uint64_t rest_until; /* end of a timed pause; 0 pauses until resumed */
+	uint64_t paused_until; /* end of a timed pause; 0 pauses until resumed */
 	struct pki_session *session; /* NULL for plaintext or before the first byte */
 	unsigned n_open; /* open libuv handles */
-	enum err why;
+	enum err close_reason;
 	struct diag diag;
 	struct buf in;
 	struct buf raw; /* received bytes that TLS has not processed */
-	struct buf gathered; /* frames batched until the end of this loop iteration */
+	struct buf batch; /* frames batched until the end of this loop iteration */
 	size_t queued; /* bytes not yet written to the socket */
 	size_t left_before; /* unwritten bytes at the last tick */
 	/* start times of the timeouts, in ms */
@@ -51,8 +51,9 @@ struct net_listener {
 	void *data;
 	struct net_address address;
 	unsigned n_streams; /* streams not yet freed */
-	struct places places;
-	struct net_greeting greeting; /* used unless the configuration shares a budget */
+	struct conn_limit limit;
+	struct handshake_budget
+	    handshake_budget; /* used unless the configuration shares a budget */
 	bool closing, closed;
 };
 

@@ -12,7 +12,7 @@ net_listener_release(struct net_listener *listener)
 {
 	if (!listener->closed || listener->n_streams != 0)
 		return;
-	places_fini(&listener->places);
+	conn_limit_fini(&listener->limit);
 	mem_free(listener);
 }
 
@@ -39,15 +39,16 @@ admit_connection(struct net_listener *listener, struct net_stream *stream)
 {
 	struct str host = str_from_c(stream->peer);
 	const char *colon = strrchr(stream->peer, ':');
-	struct place *victim;
+	struct conn_slot *victim;
 
 	if (colon != NULL && !net_address_is_unix(&listener->address))
 		host.len = (size_t)(colon - stream->peer);
-	place_join(&listener->places, &stream->place, host);
+	conn_limit_add(&listener->limit, &stream->slot, host);
 	while (stream->state != CLOSING &&
-	    (victim = places_crowded(&listener->places, &stream->place)) != NULL)
-		net_stream_shut(CONTAINER_OF(victim, struct net_stream, place),
-		    ERR_BUSY, victim == &stream->place ? "too many connections" :
+	    (victim = conn_limit_pick_victim(&listener->limit,
+		 &stream->slot)) != NULL)
+		net_stream_shut(CONTAINER_OF(victim, struct net_stream, slot),
+		    ERR_BUSY, victim == &stream->slot ? "too many connections" :
 			"evicted to make room for a new connection");
 }
 
@@ -127,8 +128,8 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 	listener->ops = ops;
 	listener->data = data;
 	listener->address = *address;
-	listener->places = (struct places){
-		.strangers_max = config->strangers_max,
+	listener->limit = (struct conn_limit){
+		.unauthenticated_max = config->unauthenticated_max,
 		.all_max = config->streams_max,
 		.host_max = config->host_max
 	};

@@ -8,7 +8,7 @@
 static void
 on_readable(uv_poll_t *poll, int status, int events)
 {
-	struct net_bell *wakeup = poll->data;
+	struct wakeup *wakeup = poll->data;
 	uint64_t count;
 
 	UNUSED(status);
@@ -16,17 +16,17 @@ on_readable(uv_poll_t *poll, int status, int events)
 	if (read(wakeup->fd, &count, sizeof(count)) < 0 && errno == EAGAIN)
 		return;
 	/* Clear the flag first, so that a signal during the callback is not lost. */
-	atomic_store(&wakeup->rung, false);
+	atomic_store(&wakeup->pending, false);
 	wakeup->fn(wakeup);
 }
 
 void
-net_bell_init(struct net_bell *wakeup, uv_loop_t *loop,
-    void (*fn)(struct net_bell *wakeup), void *data)
+wakeup_init(struct wakeup *wakeup, uv_loop_t *loop,
+    void (*fn)(struct wakeup *wakeup), void *data)
 {
 	wakeup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	MUST(wakeup->fd >= 0);
-	atomic_init(&wakeup->rung, false);
+	atomic_init(&wakeup->pending, false);
 	wakeup->fn = fn;
 	wakeup->data = data;
 	MUST(uv_poll_init(loop, &wakeup->poll, wakeup->fd) == 0);
@@ -35,16 +35,16 @@ net_bell_init(struct net_bell *wakeup, uv_loop_t *loop,
 }
 
 void
-net_bell_ring(struct net_bell *wakeup)
+wakeup_signal(struct wakeup *wakeup)
 {
 	static const uint64_t one = 1;
 
-	if (!atomic_exchange(&wakeup->rung, true))
+	if (!atomic_exchange(&wakeup->pending, true))
 		MUST(write(wakeup->fd, &one, sizeof(one)) == sizeof(one));
 }
 
 void
-net_bell_fini(struct net_bell *wakeup)
+wakeup_fini(struct wakeup *wakeup)
 {
 	close(wakeup->fd);
 }

@@ -20,7 +20,7 @@ struct post {
 };
 
 struct net_mailbox {
-	struct net_bell wakeup;
+	struct wakeup wakeup;
 	pthread_mutex_t lock;
 	struct post *first, **last;
 	bool closed;
@@ -48,7 +48,7 @@ mailbox_run(struct net_mailbox *mailbox)
 }
 
 static void
-on_wakeup(struct net_bell *wakeup)
+on_wakeup(struct wakeup *wakeup)
 {
 	struct net_mailbox *mailbox = wakeup->data;
 
@@ -61,7 +61,7 @@ net_mailbox_new(uv_loop_t *loop)
 {
 	struct net_mailbox *mailbox = mem_zalloc(sizeof(*mailbox));
 
-	net_bell_init(&mailbox->wakeup, loop, on_wakeup, mailbox);
+	wakeup_init(&mailbox->wakeup, loop, on_wakeup, mailbox);
 	mailbox->last = &mailbox->first;
 	pthread_mutex_init(&mailbox->lock, NULL);
 	return mailbox;
@@ -79,13 +79,13 @@ net_mailbox_post(struct net_mailbox *mailbox, net_fn *fn, void *data)
 	*mailbox->last = post;
 	mailbox->last = &post->next;
 	pthread_mutex_unlock(&mailbox->lock);
-	net_bell_ring(&mailbox->wakeup);
+	wakeup_signal(&mailbox->wakeup);
 }
 
 static void
 mailbox_closed(uv_handle_t *handle)
 {
-	struct net_bell *wakeup = handle->data;
+	struct wakeup *wakeup = handle->data;
 	struct net_mailbox *mailbox = wakeup->data;
 	struct post *post = mailbox->first;
 
@@ -95,7 +95,7 @@ mailbox_closed(uv_handle_t *handle)
 		mem_free(post);
 		post = next;
 	}
-	net_bell_fini(&mailbox->wakeup);
+	wakeup_fini(&mailbox->wakeup);
 	pthread_mutex_destroy(&mailbox->lock);
 	mem_free(mailbox);
 }
@@ -248,7 +248,7 @@ enum { KERNEL_RESET_ON_FORK = 1 };
 /* The scheduler prefers threads with shorter slices. Otherwise a worker on the
  * loop's core could delay it for a full 3 ms slice. */
 void
-net_loop_prompt(void)
+net_loop_set_low_latency(void)
 {
 	struct kernel_sched_attr attr = { .size = sizeof(attr),
 		.policy = SCHED_OTHER, .flags = KERNEL_RESET_ON_FORK,

@@ -48,7 +48,7 @@ void net_pool_close(struct net_pool *pool);
 /* Requests a short scheduler time slice for the calling thread, so that it
  * preempts busy workers. New threads and children do not inherit it. Has no
  * effect before Linux 6.12. */
-void net_loop_prompt(void);
+void net_loop_set_low_latency(void);
 
 /* A timer on the loop. Its callback may free it. */
 struct net_timer;

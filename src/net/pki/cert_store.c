@@ -50,7 +50,7 @@ pki_cert_name(const char *folder)
 }
 
 bool
-pki_is_there(const char *folder)
+pki_has_certificate(const char *folder)
 {
 	return pki_exists_in(folder, pki_cert_name(folder));
 }
@@ -123,7 +123,7 @@ load_ca(struct credentials *c, const char *folder, const char *name,
 		e = pki_read_certs(path, &c->ca, &certs, diag);
 	if (e != OK)
 		return e;
-	c->store = pki_store_of(certs);
+	c->store = pki_store_new(certs);
 	sk_X509_pop_free(certs, X509_free);
 	return OK;
 }
@@ -224,8 +224,8 @@ pki_open(const char *folder, struct pki **ret_pki, struct diag *diag)
 	struct pki *pki = mem_zalloc(sizeof(*pki));
 	enum err e;
 
-	pki->watch.seen = pki->watch.taken = stamp(folder);
-	e = load(folder, &pki->now, &pki->self, diag);
+	pki->watch.last_polled = pki->watch.last_reported = stamp(folder);
+	e = load(folder, &pki->current, &pki->self, diag);
 	if (e != OK) {
 		mem_free(pki);
 		return e;
@@ -241,7 +241,7 @@ pki_close(struct pki *pki)
 {
 	if (pki == NULL)
 		return;
-	credentials_free(pki->now);
+	credentials_free(pki->current);
 	mem_free(pki->folder);
 	mem_free(pki);
 }
@@ -268,8 +268,8 @@ pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
 		    "certificate of %s, but this program runs as %s: restart "
 		    "it to change its identity", pki->folder, new_uri, old_uri);
 	}
-	credentials_free(pki->now);
-	pki->now = c;
+	credentials_free(pki->current);
+	pki->current = c;
 	pki->loads++;
 	*ret_changed = true;
 	return OK;
@@ -284,19 +284,19 @@ pki_self(const struct pki *pki)
 int64_t
 pki_from_ns(const struct pki *pki)
 {
-	return pki->now->from_ns;
+	return pki->current->from_ns;
 }
 
 int64_t
 pki_until_ns(const struct pki *pki)
 {
-	return pki->now->until_ns;
+	return pki->current->until_ns;
 }
 
 bool
-pki_is_due(const struct pki *pki, int64_t wall_ns)
+pki_needs_renewal(const struct pki *pki, int64_t wall_ns)
 {
-	int64_t from = pki->now->from_ns, until = pki->now->until_ns;
+	int64_t from = pki->current->from_ns, until = pki->current->until_ns;
 
 	return wall_ns >= until || until - wall_ns < (until - from) / 5;
 }
@@ -304,7 +304,7 @@ pki_is_due(const struct pki *pki, int64_t wall_ns)
 bool
 pki_has_host(const struct pki *pki, struct str host)
 {
-	X509 *cert = SSL_CTX_get0_certificate(pki->now->tls);
+	X509 *cert = SSL_CTX_get0_certificate(pki->current->tls);
 
 	return host.len != 0 &&
 	    X509_check_host(cert, host.p, host.len, 0, NULL) == 1;
@@ -313,12 +313,12 @@ pki_has_host(const struct pki *pki, struct str host)
 struct pki_pem
 pki_pem(const struct pki *pki)
 {
-	return (struct pki_pem){ pki->now->ca.data, pki->now->cert.data,
-		pki->now->key.data };
+	return (struct pki_pem){ pki->current->ca.data, pki->current->cert.data,
+		pki->current->key.data };
 }
 
 struct str
 pki_chain(const struct pki *pki)
 {
-	return buf_str(&pki->now->chain);
+	return buf_str(&pki->current->chain);
 }

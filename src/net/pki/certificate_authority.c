@@ -71,7 +71,7 @@ add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 		MUST(string != NULL && ASN1_STRING_set(string, text, -1) == 1);
 		GENERAL_NAME_set0_value(name, i == 0 ? GEN_URI : GEN_DNS,
 		    string);
-		if (i > 0 && !pki_is_cluster(str_from_c(text)))
+		if (i > 0 && !pki_is_domain_name(str_from_c(text)))
 			e = err_set(diag, ERR_INVAL, "\"%s\" is not an IP "
 			    "address or a host name (a-z, 0-9, '-', '.')", text);
 	}
@@ -244,7 +244,7 @@ pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
 	X509 *cert;
 	enum err e;
 
-	if (!pki_is_cluster(str_from_c(cluster)))
+	if (!pki_is_domain_name(str_from_c(cluster)))
 		return err_set(diag, ERR_INVAL, "invalid cluster name \"%s\": "
 		    "use at most %d of a-z, 0-9, '-', '.' and '_'", cluster,
 		    PKI_CLUSTER_BYTES);
@@ -328,7 +328,7 @@ root_read(const char *folder, struct authority *root, struct diag *diag)
 {
 	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
 
-	return e != OK || pki_is_cluster(str_from_c(root->cluster)) ? e :
+	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ? e :
 	    err_at(diag, ERR_INVAL, folder, 0, 0, "not a cluster CA: create "
 	    "one with regent pki init");
 }
@@ -456,7 +456,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 }
 
 bool
-pki_issues(const struct pki *pki)
+pki_has_issuer(const struct pki *pki)
 {
 	return pki_exists_in(pki->folder, ISSUER_CERT);
 }

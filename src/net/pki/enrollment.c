@@ -58,7 +58,8 @@ void
 pki_token_write(const struct pki_token *token, char out[PKI_TOKEN_HEX])
 {
 	hex_encode(token->secret, PKI_SECRET_SIZE, out);
-	hex_encode(token->print, PKI_PRINT_SIZE, out + 2 * PKI_SECRET_SIZE);
+	hex_encode(token->fingerprint, PKI_FINGERPRINT_SIZE,
+	    out + 2 * PKI_SECRET_SIZE);
 }
 
 enum err
@@ -70,7 +71,8 @@ pki_token_read(struct str text, struct pki_token *ret, struct diag *diag)
 	    hex_decode(str_from(text.p, 2 * PKI_SECRET_SIZE), token.secret,
 		PKI_SECRET_SIZE) == OK &&
 	    hex_decode(str_from(text.p + 2 * PKI_SECRET_SIZE,
-		2 * PKI_PRINT_SIZE), token.print, PKI_PRINT_SIZE) == OK) {
+			   2 * PKI_FINGERPRINT_SIZE),
+		token.fingerprint, PKI_FINGERPRINT_SIZE) == OK) {
 		*ret = token;
 		return OK;
 	}
@@ -90,9 +92,9 @@ add_message(const char *region, const char *agent, struct str request,
 
 void
 pki_token_sign(const struct pki_token *token, const char *region,
-    const char *agent, struct str request, char out[PKI_PROVED_HEX])
+    const char *agent, struct str request, char out[PKI_TOKEN_SIGNATURE_HEX])
 {
-	unsigned char bytes[PKI_PROVED_SIZE];
+	unsigned char bytes[PKI_TOKEN_SIGNATURE_SIZE];
 	EVP_PKEY *key = token_key(token->secret);
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 	size_t len = sizeof(bytes);
@@ -113,7 +115,7 @@ enum err
 pki_proof_check(struct str proof, const char *region, const char *agent,
     struct str request, struct str signature, struct diag *diag)
 {
-	unsigned char public[PKI_PROOF_SIZE], bytes[PKI_PROVED_SIZE];
+	unsigned char public[PKI_PROOF_SIZE], bytes[PKI_TOKEN_SIGNATURE_SIZE];
 	struct buf message = { 0 };
 	EVP_MD_CTX *ctx;
 	EVP_PKEY *key;
@@ -220,7 +222,8 @@ pki_request(const char *folder, struct buf *request, struct diag *diag)
 /* Returns the CA with the pinned fingerprint, or NULL. The other certificates
  * are untrusted. */
 static X509 *
-find_pinned(STACK_OF(X509) * certs, const unsigned char fingerprint[PKI_PRINT_SIZE])
+find_pinned(STACK_OF(X509) * certs,
+    const unsigned char fingerprint[PKI_FINGERPRINT_SIZE])
 {
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
@@ -229,7 +232,7 @@ find_pinned(STACK_OF(X509) * certs, const unsigned char fingerprint[PKI_PRINT_SI
 		X509 *cert = sk_X509_value(certs, i);
 
 		if (X509_digest(cert, EVP_sha256(), digest, &len) == 1 &&
-		    memcmp(digest, fingerprint, PKI_PRINT_SIZE) == 0)
+		    memcmp(digest, fingerprint, PKI_FINGERPRINT_SIZE) == 0)
 			return cert;
 	}
 	return NULL;
@@ -278,7 +281,7 @@ check_issued_cert(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *ke
 /* The certificate is written last, because its presence marks the directory as
  * complete. */
 enum err
-pki_answered(const char *folder, const char *region, const char *agent,
+pki_install_certificate(const char *folder, const char *region, const char *agent,
     const struct pki_token *token, struct str certificate,
     struct str authorities, struct diag *diag)
 {
@@ -299,7 +302,7 @@ pki_answered(const char *folder, const char *region, const char *agent,
 	if (e == OK)
 		e = read_text(authorities, "authorities", &trusted, diag);
 	if (e == OK && token != NULL) {
-		pinned = find_pinned(trusted, token->print);
+		pinned = find_pinned(trusted, token->fingerprint);
 		if (pinned == NULL)
 			e = err_set(diag, ERR_DENIED, "the server belongs to a "
 			    "different cluster than the join token");
@@ -329,7 +332,7 @@ static STACK_OF(X509) * own_certs(const struct pki *pki)
 	STACK_OF(X509) *certs = NULL;
 
 	/* The chain was validated when it was loaded. */
-	MUST(pki_read_certs(pki->folder, &pki->now->cert, &certs, NULL) == OK);
+	MUST(pki_read_certs(pki->folder, &pki->current->cert, &certs, NULL) == OK);
 	return certs;
 }
 
@@ -347,21 +350,22 @@ pki_is_enrolled(const struct pki *pki)
 }
 
 void
-pki_authority_print(const struct pki *pki, unsigned char out[PKI_PRINT_SIZE])
+pki_authority_fingerprint(const struct pki *pki,
+    unsigned char out[PKI_FINGERPRINT_SIZE])
 {
 	STACK_OF(X509) *certs = own_certs(pki), *chain;
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
 
-	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, pki->now->store,
+	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, pki->current->store,
 		sk_X509_value(certs, 0), certs) == 1);
 	X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
 	MUST(X509_verify_cert(ctx) == 1); /* verified at load time */
 	chain = X509_STORE_CTX_get0_chain(ctx);
 	MUST(X509_digest(sk_X509_value(chain, sk_X509_num(chain) - 1),
 		EVP_sha256(), digest, &len) == 1);
-	memcpy(out, digest, PKI_PRINT_SIZE);
+	memcpy(out, digest, PKI_FINGERPRINT_SIZE);
 	X509_STORE_CTX_free(ctx);
 	sk_X509_pop_free(certs, X509_free);
 }

@@ -29,7 +29,7 @@ pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
 		return e;
 	proxy = mem_zalloc(sizeof(*proxy));
 	proxy->name = mem_strdup(name);
-	proxy->store = pki_store_of(certs);
+	proxy->store = pki_store_new(certs);
 	MUST(X509_STORE_set_purpose(proxy->store, X509_PURPOSE_SSL_CLIENT) ==
 	    1);
 	sk_X509_pop_free(certs, X509_free);

@@ -28,7 +28,7 @@ next_part(struct str *rest)
 }
 
 bool
-pki_is_cluster(struct str name)
+pki_is_domain_name(struct str name)
 {
 	if (name.len == 0 || name.len > PKI_CLUSTER_BYTES)
 		return false;
@@ -45,7 +45,7 @@ pki_is_cluster(struct str name)
 static bool
 read_name(struct str part, char out[NAME_ID_BYTES + 1])
 {
-	if (!name_is(NAME_ID, part) || str_eq_c(part, ".") ||
+	if (!name_is_valid(NAME_ID, part) || str_eq_c(part, ".") ||
 	    str_eq_c(part, ".."))
 		return false;
 	memcpy(out, part.p, part.len);
@@ -82,7 +82,7 @@ read_uri(struct str uri, struct pki_identity *identity)
 	uri.p += strlen(SCHEME);
 	uri.len -= strlen(SCHEME);
 	cluster = next_part(&uri);
-	if (!pki_is_cluster(cluster))
+	if (!pki_is_domain_name(cluster))
 		return false;
 	memcpy(identity->cluster, cluster.p, cluster.len);
 	kind = next_part(&uri);

@@ -12,7 +12,7 @@ enum { PKI_PATH_BYTES = 4096 };
 struct pki {
 	char *folder;
 	struct pki_identity self;
-	struct credentials *now;
+	struct credentials *current;
 	uint64_t loads; /* incremented on each successful load */
 	struct file_watch watch; /* watches the three files */
 };
@@ -36,7 +36,7 @@ struct pki_peer {
 
 /* Returns true for a valid cluster or host name: lowercase letters, digits,
  * '-', '.' and '_'. */
-bool pki_is_cluster(struct str name);
+bool pki_is_domain_name(struct str name);
 
 /* Joins `folder` and `name`, or returns ERR_LIMIT. */
 MUST_CHECK enum err pki_path_in(const char *folder, const char *name,
@@ -66,7 +66,7 @@ MUST_CHECK enum err pki_write_certs(const char *folder, const char *name,
     STACK_OF(X509) * certs, struct diag *diag);
 
 /* Creates a store in which each certificate is a trust anchor. The caller frees it. */
-X509_STORE *pki_store_of(STACK_OF(X509) * certs);
+X509_STORE *pki_store_new(STACK_OF(X509) * certs);
 /* Parses concatenated DER certificates into `certs`, or returns ERR_DENIED. */
 MUST_CHECK enum err pki_read_chain(struct str chain, STACK_OF(X509) * certs,
     struct diag *diag);
@@ -94,7 +94,7 @@ MUST_CHECK enum err pki_cert_verify(X509_STORE *store, X509 *cert,
 MUST_CHECK enum err pki_check_cluster(const struct pki *pki,
     const struct pki_identity *identity, struct diag *diag);
 /* Creates a peer from verified certificates, adding references to them. */
-struct pki_peer *pki_peer_of(X509 *cert, STACK_OF(X509) * others,
+struct pki_peer *pki_peer_from_verified(X509 *cert, STACK_OF(X509) * others,
     const struct pki_identity *identity, int64_t until_ns);
 
 /* Creates a mutual TLS context for clients and servers that trusts `store`. */
@@ -113,4 +113,4 @@ MUST_CHECK enum err pki_read_key(const char *path, struct buf *text,
 MUST_CHECK enum err pki_read_request(struct str text, X509_REQ **ret,
     struct diag *diag);
 /* Returns OpenSSL's latest error reason and clears its error queue. */
-const char *pki_openssl_says(void);
+const char *pki_openssl_error(void);

@@ -7,7 +7,7 @@
 #include "net/pki/internal.h"
 
 const char *
-pki_openssl_says(void)
+pki_openssl_error(void)
 {
 	const char *reason = ERR_reason_error_string(ERR_peek_last_error());
 
@@ -49,7 +49,7 @@ pki_read_certs(const char *path, const struct buf *text,
 	sk_X509_pop_free(certs, X509_free);
 	return err_at(diag, ERR_INVAL, path, 0, 0, "cannot read PEM "
 	    "certificates: %s",
-	    pki_openssl_says());
+	    pki_openssl_error());
 }
 
 enum err
@@ -65,7 +65,7 @@ pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
 	if (key == NULL)
 		return err_at(diag, ERR_INVAL, path, 0, 0,
 		    "cannot read an unencrypted PEM private key: %s",
-		    pki_openssl_says());
+		    pki_openssl_error());
 	if (!EVP_PKEY_is_a(key, "EC") && !EVP_PKEY_is_a(key, "RSA")) {
 		EVP_PKEY_free(key);
 		return err_at(diag, ERR_UNSUPPORTED, path, 0, 0,

@@ -30,12 +30,12 @@ enum {
 	PKI_HOSTS_MAX = 16, /* host names per certificate */
 	PKI_REQUEST_MAX = 2048, /* largest certificate signing request (CSR) */
 	PKI_SECRET_SIZE = 16, /* bytes of a join token's secret */
-	PKI_PRINT_SIZE = 16, /* bytes of the CA's SHA-256 fingerprint in a token */
-	PKI_TOKEN_HEX = 2 * (PKI_SECRET_SIZE + PKI_PRINT_SIZE) + 1,
+	PKI_FINGERPRINT_SIZE = 16, /* bytes of the CA's SHA-256 fingerprint in a token */
+	PKI_TOKEN_HEX = 2 * (PKI_SECRET_SIZE + PKI_FINGERPRINT_SIZE) + 1,
 	PKI_PROOF_SIZE = 32,
 	PKI_PROOF_HEX = 2 * PKI_PROOF_SIZE + 1, /* including the NUL */
-	PKI_PROVED_SIZE = 64,
-	PKI_PROVED_HEX = 2 * PKI_PROVED_SIZE + 1,
+	PKI_TOKEN_SIGNATURE_SIZE = 64,
+	PKI_TOKEN_SIGNATURE_HEX = 2 * PKI_TOKEN_SIGNATURE_SIZE + 1,
 };
 
 enum pki_kind { PKI_MEMBER, PKI_AGENT, PKI_OPERATOR };
@@ -66,7 +66,7 @@ struct pki;
 MUST_CHECK enum err pki_open(const char *folder, struct pki **ret_pki,
     struct diag *diag);
 /* Returns true if `folder` contains a certificate under a supported name. */
-bool pki_is_there(const char *folder);
+bool pki_has_certificate(const char *folder);
 
 /* Frees the credentials, after all sessions that use them. Accepts NULL. */
 void pki_close(struct pki *pki);
@@ -84,7 +84,7 @@ int64_t pki_from_ns(const struct pki *pki);
 /* Returns the end of the chain's validity period, in Unix nanoseconds. */
 int64_t pki_until_ns(const struct pki *pki);
 /* Returns true if less than a fifth of the validity period remains. */
-bool pki_is_due(const struct pki *pki, int64_t wall_ns);
+bool pki_needs_renewal(const struct pki *pki, int64_t wall_ns);
 
 /* Returns true if the certificate is valid for the DNS name `host`. */
 bool pki_has_host(const struct pki *pki, struct str host);
@@ -158,7 +158,7 @@ void pki_session_free(struct pki_session *session); /* Accepts NULL. */
 void pki_session_allow_12(struct pki_session *session);
 /* Makes the client certificate optional and sets the ALPN protocol, such as
  * "h2". Call this before the handshake. */
-void pki_session_welcome(struct pki_session *session, const char *protocol);
+void pki_session_allow_anonymous(struct pki_session *session, const char *protocol);
 /* Processes received bytes. Appends decrypted data to `plain` and bytes to send
  * to `out`; after an error, `out` holds the alert. Returns ERR_DENIED if either
  * side rejects the other, or ERR_CLOSED after close_notify. */
@@ -199,10 +199,10 @@ MUST_CHECK enum err pki_issue(const char *authority, const char *name,
 MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region,
     int64_t valid_ns, const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
-bool pki_issues(const struct pki *pki);
+bool pki_has_issuer(const struct pki *pki);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
-void pki_authority_print(const struct pki *pki,
-    unsigned char out[PKI_PRINT_SIZE]);
+void pki_authority_fingerprint(const struct pki *pki,
+    unsigned char out[PKI_FINGERPRINT_SIZE]);
 /* Signs the CSR of an agent that the caller has authenticated, and appends the
  * PEM chain. Returns ERR_INVAL for a bad CSR, ERR_DENIED if the issuer does not
  * cover the agent, or ERR_NOTFOUND without an issuer. */
@@ -215,7 +215,7 @@ MUST_CHECK enum err pki_request_key(struct str request,
 
 /* A one-time join token: a secret and the pinned CA fingerprint. */
 struct pki_token {
-	unsigned char secret[PKI_SECRET_SIZE], print[PKI_PRINT_SIZE];
+	unsigned char secret[PKI_SECRET_SIZE], fingerprint[PKI_FINGERPRINT_SIZE];
 };
 /* Generates the token's secret. `ret_proof` receives its public key, which the
  * cluster stores. */
@@ -229,7 +229,7 @@ MUST_CHECK enum err pki_token_read(struct str text, struct pki_token *ret,
     struct diag *diag);
 /* Signs an agent's CSR with the token's secret. */
 void pki_token_sign(const struct pki_token *token, const char *region,
-    const char *agent, struct str request, char out[PKI_PROVED_HEX]);
+    const char *agent, struct str request, char out[PKI_TOKEN_SIGNATURE_HEX]);
 /* Verifies a pki_token_sign() signature against the stored `proof`, or returns
  * ERR_DENIED. */
 MUST_CHECK enum err pki_proof_check(struct str proof, const char *region,
@@ -243,7 +243,7 @@ MUST_CHECK enum err pki_request(const char *folder, struct buf *request,
  * a token, only the pinned CA is trusted. Without one, all `authorities` are,
  * so they must come from an authenticated member. Returns ERR_DENIED or
  * ERR_INVAL. */
-MUST_CHECK enum err pki_answered(const char *folder, const char *region,
+MUST_CHECK enum err pki_install_certificate(const char *folder, const char *region,
     const char *agent, const struct pki_token *token, struct str certificate,
     struct str authorities, struct diag *diag);
 /* Returns true if the certificate came from an agent issuer, which can renew it. */

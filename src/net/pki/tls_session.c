@@ -47,8 +47,8 @@ verify(X509_STORE_CTX *ctx, void *unused)
 		return 0;
 	}
 	pki_peer_free(session->peer);
-	session->peer = pki_peer_of(cert, X509_STORE_CTX_get0_untrusted(ctx),
-	    &identity, until);
+	session->peer = pki_peer_from_verified(cert,
+	    X509_STORE_CTX_get0_untrusted(ctx), &identity, until);
 	return 1;
 }
 
@@ -98,7 +98,7 @@ pki_session_new(struct pki *pki, bool is_client)
 	struct pki_session *session = mem_zalloc(sizeof(*session));
 
 	session->pki = pki;
-	session->ssl = SSL_new(pki->now->tls);
+	session->ssl = SSL_new(pki->current->tls);
 	session->in = BIO_new(BIO_s_mem());
 	session->out = BIO_new(BIO_s_mem());
 	MUST(session->ssl != NULL && session->in != NULL &&
@@ -130,7 +130,7 @@ pki_session_allow_12(struct pki_session *session)
 }
 
 void
-pki_session_welcome(struct pki_session *session, const char *protocol)
+pki_session_allow_anonymous(struct pki_session *session, const char *protocol)
 {
 	session->protocol = protocol;
 	SSL_set_verify(session->ssl, SSL_VERIFY_PEER, NULL);
@@ -194,7 +194,7 @@ session_error(struct pki_session *session, int ssl_error, struct diag *diag)
 	return err_set(diag, ERR_DENIED, "%s: %s",
 	    SSL_is_init_finished(session->ssl) ?
 		"received a corrupt TLS record" :
-		"TLS 1.3 handshake failed", pki_openssl_says());
+		"TLS 1.3 handshake failed", pki_openssl_error());
 }
 
 enum err

@@ -17,7 +17,7 @@
 #include "net/pki/internal.h"
 
 X509_STORE *
-pki_store_of(STACK_OF(X509) * certs)
+pki_store_new(STACK_OF(X509) * certs)
 {
 	X509_STORE *store = X509_STORE_new();
 
@@ -168,7 +168,7 @@ pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
 /* -- Peers ----------------------------------------------------------------- */
 
 struct pki_peer *
-pki_peer_of(X509 *cert, STACK_OF(X509) * others,
+pki_peer_from_verified(X509 *cert, STACK_OF(X509) * others,
     const struct pki_identity *identity, int64_t until_ns)
 {
 	struct pki_peer *peer = mem_zalloc(sizeof(*peer));
@@ -218,7 +218,7 @@ pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
 		if (cert == NULL)
 			return err_set(diag, ERR_DENIED,
 			    "cannot parse the certificate: %s",
-			    pki_openssl_says());
+			    pki_openssl_error());
 		MUST(sk_X509_push(certs, cert) > 0);
 		if (sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
 			return err_set(diag, ERR_DENIED,
@@ -251,7 +251,7 @@ pki_peer_new(const struct pki *pki, struct str chain,
 	e = pki_read_chain(chain, certs, diag);
 	if (e == OK) {
 		cert = sk_X509_shift(certs);
-		e = pki_cert_verify(pki->now->store, cert, certs, 0, &from,
+		e = pki_cert_verify(pki->current->store, cert, certs, 0, &from,
 		    &until, diag);
 	}
 	if (e == OK)
@@ -259,7 +259,7 @@ pki_peer_new(const struct pki *pki, struct str chain,
 	if (e == OK)
 		e = pki_check_cluster(pki, &identity, diag);
 	if (e == OK)
-		*ret_peer = pki_peer_of(cert, certs, &identity, until);
+		*ret_peer = pki_peer_from_verified(cert, certs, &identity, until);
 	X509_free(cert);
 	sk_X509_pop_free(certs, X509_free);
 	return e;
@@ -271,7 +271,7 @@ pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
 {
 	int64_t from, until;
 
-	return pki_cert_verify(pki->now->store, peer->cert, peer->others, 0,
+	return pki_cert_verify(pki->current->store, peer->cert, peer->others, 0,
 	    &from, &until, diag);
 }
 
@@ -286,7 +286,7 @@ pki_sign(const struct pki *pki, const char *purpose, struct str message,
 	size_t len = PKI_SIGNATURE_MAX;
 
 	MUST(ctx != NULL &&
-	    EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, pki->now->pkey) ==
+	    EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, pki->current->pkey) ==
 		1 &&
 	    EVP_DigestSignUpdate(ctx, purpose, strlen(purpose) + 1) == 1 &&
 	    EVP_DigestSignUpdate(ctx, message.p, message.len) == 1 &&

@@ -63,7 +63,7 @@ struct bus {
 	struct pki *pki; /* NULL = in the clear */
 	struct lane lanes[BUS_REQUESTS_MAX];
 	size_t n_lanes;
-	struct net_bell bell;
+	struct wakeup bell;
 	pthread_mutex_t mutex; /* guards all below, and the lanes' states */
 	struct letter inbox[BUS_REQUESTS_MAX]; /* one of each lane */
 	size_t inbox_at, inbox_n;
@@ -128,7 +128,7 @@ lane_received(struct lane *lane)
 		nng_msg_free(msg);
 	} else {
 		bus_put(bus, lane, msg);
-		net_bell_ring(&bus->bell);
+		wakeup_signal(&bus->bell);
 	}
 	pthread_mutex_unlock(&bus->mutex);
 }
@@ -234,7 +234,7 @@ bus_take(struct bus *bus, struct letter *ret_letter)
 }
 
 static void
-bus_woken(struct net_bell *bell)
+bus_woken(struct wakeup *bell)
 {
 	struct bus *bus = bell->data;
 	struct letter letter;
@@ -245,7 +245,7 @@ bus_woken(struct net_bell *bell)
 			return;
 		bus_deliver(bus, letter);
 	}
-	net_bell_ring(bell);
+	wakeup_signal(bell);
 }
 
 enum err
@@ -268,7 +268,7 @@ bus_open(uv_loop_t *loop, enum bus_kind kind, bus_message_fn *on_message,
 		return OK;
 	}
 	MUST(pthread_mutex_init(&bus->mutex, NULL) == 0);
-	net_bell_init(&bus->bell, loop, bus_woken, bus);
+	wakeup_init(&bus->bell, loop, bus_woken, bus);
 	rv = bus_kinds[kind].open(&bus->socket);
 	if (rv != 0) {
 		e = bus_fail(diag, "nng socket", rv);
@@ -289,12 +289,12 @@ fail:
 static void
 bus_freed(uv_handle_t *handle)
 {
-	struct net_bell *bell = handle->data;
+	struct wakeup *bell = handle->data;
 	struct bus *bus = bell->data;
 
 	if (bus->hung)
 		return;
-	net_bell_fini(bell);
+	wakeup_fini(bell);
 	IGNORE_RESULT(pthread_mutex_destroy(&bus->mutex));
 	mem_free(bus);
 }

@@ -223,7 +223,7 @@ take_turns(struct server *server)
 			send_news(client);
 		} else if (!hold(client)) {
 			client->turn = true;
-			net_stream_take(client->stream);
+			net_stream_resume_now(client->stream);
 		}
 		/* Sending takes time, too. */
 		server->spent_ns = spent_ns + clock_mono_ns() - begin_ns;
@@ -325,7 +325,7 @@ pay(struct client *client, int64_t begin_ns, int64_t now_ns)
 	client->free_ns = MAX(client->free_ns, begin_ns) +
 	    (now_ns - begin_ns) * 100 / LIMIT_REPORT_SHARE;
 	if (client->free_ns - now_ns > REST_MIN_MS * NS_PER_MS)
-		net_stream_rest(client->stream,
+		net_stream_pause_for(client->stream,
 		    (unsigned)((client->free_ns - now_ns) / NS_PER_MS));
 }
 
@@ -340,7 +340,7 @@ client_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 
 	server->stats.received++;
 	if (!client->spoke)
-		net_stream_keep(stream);
+		net_stream_mark_authenticated(stream);
 	client->spoke = true;
 	if (server->kind == BUS_PUB)
 		net_stream_close(stream); /* who subscribes says nothing */
@@ -397,7 +397,7 @@ client_close(struct net_stream *stream, enum err why, const struct diag *diag,
 
 static const struct net_stream_ops client_ops = {
 	.on_open = client_open,
-	.on_whole = client_whole,
+	.on_frame_ready = client_whole,
 	.on_frame = client_frame,
 	.on_sent = client_sent,
 	.on_close = client_close,
@@ -430,11 +430,12 @@ server_listen(struct server *server, const char *url, struct pki *pki,
 {
 	/* An agent comes to all ports of this process: together they leave time
 	 * for operators, and for the other members. */
-	static struct net_greeting greeting;
+	static struct handshake_budget greeting;
 	static const char tcp[] = "tcp://", ipc[] = "ipc://";
 	struct str text = str_from_c(url);
 	bool is_ipc = str_starts_with(text, STR("ipc://"));
-	unsigned places = net_places(LIMIT_AGENT_CONNECTIONS, PORTS_PERCENT);
+	unsigned places = net_connection_limit(LIMIT_AGENT_CONNECTIONS,
+	    PORTS_PERCENT);
 	const struct net_listener_config config = {
 		.stream = {
 			.framing = &framings[server->kind][is_ipc],
@@ -445,13 +446,13 @@ server_listen(struct server *server, const char *url, struct pki *pki,
 			.frame_timeout_ms = LIMIT_MESSAGE_MS,
 			.connect_timeout_ms = LIMIT_FIRST_REQUEST_MS,
 			.write_timeout_ms = LIMIT_WRITE_MS,
-			.only_hears = server->kind == BUS_PUB,
+			.peer_is_passive = server->kind == BUS_PUB,
 		},
-		.strangers_max = places,
+		.unauthenticated_max = places,
 		.streams_max = places,
 		.host_max = MAX(places * LIMIT_HOST_SHARE / 100, 1u),
 		.partial_max = LIMIT_PARTIAL_BYTES,
-		.greeting = &greeting,
+		.handshake_budget = &greeting,
 		.insecure = insecure,
 	};
 	struct net_address address;

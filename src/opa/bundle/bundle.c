@@ -45,7 +45,7 @@ add_sources(const struct bundle_files *files, struct bundle *bundle,
 				.file = file->path,
 				.text = file->content,
 			};
-			e = bundle_version_of(bundle, globs, file->path,
+			e = bundle_rego_version(bundle, globs, file->path,
 			    &sources[n].version, &stated[n], diag);
 			n++;
 		}
@@ -83,13 +83,13 @@ record_files(struct bundle_files *files, struct bundle *bundle, struct diag *dia
 }
 
 /* The options of the functions that take none. */
-static const struct bundle_how default_options = { .unverified = true };
+static const struct bundle_options default_options = { .unverified = true };
 
 /* Checks that manifest, patch and signature files are at the bundle root. A
  * signature that is not verified may be anywhere. */
 static MUST_CHECK enum err
-check_root_files(const struct bundle_files *files, const struct bundle_how *options,
-    struct diag *diag)
+check_root_files(const struct bundle_files *files,
+    const struct bundle_options *options, struct diag *diag)
 {
 	for (size_t i = 0; i < files->list.n; i++) {
 		const struct bundle_file *file = &files->list.items[i];
@@ -110,7 +110,7 @@ check_root_files(const struct bundle_files *files, const struct bundle_how *opti
 }
 
 static MUST_CHECK enum err
-build(struct bundle_files *files, const struct bundle_how *options,
+build(struct bundle_files *files, const struct bundle_options *options,
     struct bundle *ret, struct diag *diag)
 {
 	struct bundle bundle = {
@@ -125,7 +125,7 @@ build(struct bundle_files *files, const struct bundle_how *options,
 	if (e == OK && !options->unverified)
 		e = bundle_verify(files, options->verifier, diag);
 	if (e == OK) {
-		bundle_files_settle(files);
+		bundle_files_prune(files);
 		e = bundle_manifest_read(files, &bundle, diag);
 	}
 	if (e == OK)
@@ -156,7 +156,7 @@ build(struct bundle_files *files, const struct bundle_how *options,
 
 static MUST_CHECK enum err
 read_archive(struct arena *arena, const char *where, struct str bytes,
-    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
+    const struct bundle_options *options, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files = { .arena = arena,
 		.all = !options->unverified, .where = where };
@@ -170,8 +170,8 @@ read_archive(struct arena *arena, const char *where, struct str bytes,
 }
 
 enum err
-bundle_read_archive_how(struct arena *arena, struct str bytes,
-    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
+bundle_read_archive_with(struct arena *arena, struct str bytes,
+    const struct bundle_options *options, struct bundle *ret, struct diag *diag)
 {
 	return read_archive(arena, NULL, bytes, options, ret, diag);
 }
@@ -185,8 +185,9 @@ bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
 
 /* Reads a directory and leaves the verified contents in `files`. */
 static MUST_CHECK enum err
-read_dir(struct arena *arena, const char *path, const struct bundle_how *options,
-    struct bundle_files *files, struct bundle *ret, struct diag *diag)
+read_dir(struct arena *arena, const char *path,
+    const struct bundle_options *options, struct bundle_files *files,
+    struct bundle *ret, struct diag *diag)
 {
 	enum err e;
 
@@ -220,12 +221,12 @@ enum err
 bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag)
 {
-	return bundle_read_how(arena, path, &default_options, ret, diag);
+	return bundle_read_with(arena, path, &default_options, ret, diag);
 }
 
 enum err
-bundle_read_how(struct arena *arena, const char *path,
-    const struct bundle_how *options, struct bundle *ret, struct diag *diag)
+bundle_read_with(struct arena *arena, const char *path,
+    const struct bundle_options *options, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files = { 0 };
 	struct buf bytes = { 0 };
@@ -244,8 +245,8 @@ bundle_read_how(struct arena *arena, const char *path,
 }
 
 static MUST_CHECK enum err
-pack_dir(struct arena *arena, const char *path, const struct bundle_how *options,
-    struct buf *out, struct diag *diag)
+pack_dir(struct arena *arena, const char *path,
+    const struct bundle_options *options, struct buf *out, struct diag *diag)
 {
 	struct bundle_files files;
 	struct bundle bundle;
@@ -264,7 +265,7 @@ pack_dir(struct arena *arena, const char *path, const struct bundle_how *options
 }
 
 enum err
-bundle_pack_path(const char *path, const struct bundle_how *options,
+bundle_pack_path(const char *path, const struct bundle_options *options,
     struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
@@ -333,7 +334,7 @@ parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
 }
 
 enum err
-bundle_place(struct arena *arena, struct bundle_places *prefixes,
+bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
     const char *path, const char **ret, struct diag *diag)
 {
 	const char *prefix = load_clean_path(arena, path), *name;
@@ -367,7 +368,7 @@ bundle_sign_paths(const char *const *paths, size_t n,
 {
 	struct arena *arena = arena_new();
 	struct bundle_files all = { .arena = arena };
-	struct bundle_places prefixes = { 0 };
+	struct bundle_prefixes prefixes = { 0 };
 	enum err e = OK;
 
 	for (size_t i = 0; i < n && e == OK; i++) {
@@ -375,8 +376,8 @@ bundle_sign_paths(const char *const *paths, size_t n,
 		const char *prefix = ".";
 
 		if (n > 1)
-			e = bundle_place(arena, &prefixes, paths[i], &prefix,
-			    diag);
+			e = bundle_assign_prefix(arena, &prefixes, paths[i],
+			    &prefix, diag);
 		if (e == OK)
 			e = read_all(&one, paths[i], diag);
 		if (e == OK && one.list.n > 0)

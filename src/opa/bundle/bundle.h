@@ -70,7 +70,7 @@ struct bundle {
 
 /* Options for reading a bundle. When zeroed, a signed bundle is rejected,
  * because there is no verifier. */
-struct bundle_how {
+struct bundle_options {
 	bool unverified; /* Skip signature verification. */
 	bool delta; /* Accept a delta bundle. */
 	bool empty; /* Accept a bundle without files. */
@@ -92,21 +92,21 @@ MUST_CHECK enum err bundle_read_dir(struct arena *arena, const char *path,
 MUST_CHECK enum err bundle_read_archive(struct arena *arena, struct str bytes,
     struct bundle *ret, struct diag *diag);
 /* Like bundle_read_archive(), with explicit options. */
-MUST_CHECK enum err bundle_read_archive_how(struct arena *arena,
-    struct str bytes, const struct bundle_how *options, struct bundle *ret,
+MUST_CHECK enum err bundle_read_archive_with(struct arena *arena,
+    struct str bytes, const struct bundle_options *options, struct bundle *ret,
     struct diag *diag);
 /* Like bundle_read_dir(), for a directory or a .tar.gz file. */
 MUST_CHECK enum err bundle_read_path(struct arena *arena, const char *path,
     struct bundle *ret, struct diag *diag);
 /* Like bundle_read_path(), with explicit options. */
-MUST_CHECK enum err bundle_read_how(struct arena *arena, const char *path,
-    const struct bundle_how *options, struct bundle *ret, struct diag *diag);
+MUST_CHECK enum err bundle_read_with(struct arena *arena, const char *path,
+    const struct bundle_options *options, struct bundle *ret, struct diag *diag);
 
 /* Lists the policy and data files under `path` that lie outside the bundle
  * root, `*ret_root`. Returns their number. The outputs are valid only if it is
  * nonzero. */
-size_t bundle_list_above(struct arena *arena, const char *path,
-    const struct bundle_how *options, const char **ret_root,
+size_t bundle_list_outside_root(struct arena *arena, const char *path,
+    const struct bundle_options *options, const char **ret_root,
     const char *const **ret);
 
 /* Applies a delta bundle's operations to the object `*data`. The result shares
@@ -120,16 +120,16 @@ MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch,
  * only to verify its signature. A directory is packed reproducibly, without its
  * signature, which also covers files that are left out. */
 MUST_CHECK enum err bundle_pack_path(const char *path,
-    const struct bundle_how *options, struct buf *out, struct diag *diag);
+    const struct bundle_options *options, struct buf *out, struct diag *diag);
 
 /* The subdirectories assigned to bundles that are being merged. */
-struct bundle_places {
+struct bundle_prefixes {
 	VEC(const char *) list; /* Pairs of path and prefix. */
 };
 /* Assigns a bundle its prefix in the merged bundle: "a/b" for "./a/b",
  * "PARENT/b" for "../b". Returns ERR_REFUSED if the prefix is taken. */
-MUST_CHECK enum err bundle_place(struct arena *arena,
-    struct bundle_places *prefixes, const char *path, const char **ret,
+MUST_CHECK enum err bundle_assign_prefix(struct arena *arena,
+    struct bundle_prefixes *prefixes, const char *path, const char **ret,
     struct diag *diag);
 /* Returns the path of a file in the merged bundle, allocated in `arena`. */
 const char *bundle_path_in(struct arena *arena, const char *prefix,
@@ -167,7 +167,7 @@ bool bundle_covers(const struct bundle *bundle, const char *path);
 /* Like bundle_covers(), for a package reference such as data.a["b c"]. */
 bool bundle_covers_package(const struct bundle *bundle, const char *package);
 /* Finds the first rule outside the bundle's roots. Returns false if there is none. */
-bool bundle_strays(const struct bundle *bundle,
+bool bundle_find_unowned_rule(const struct bundle *bundle,
     const struct rego_policy *policy, struct rego_rule_info *ret);
 /* X(ident, entry, rule, type): the decision rules of each entry point. An entry
  * point's package must define at least one of them. `type` is the required

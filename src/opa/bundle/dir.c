@@ -21,7 +21,7 @@ read_one(struct bundle_files *files, const char *full, const char *relative,
 	const char *path;
 	enum err e;
 
-	if (bundle_kind_of(relative) == BUNDLE_OTHER && !files->all)
+	if (bundle_file_kind(relative) == BUNDLE_OTHER && !files->all)
 		return OK;
 	e = bundle_files_begin(files, relative, &path, diag);
 	if (e == OK)
@@ -42,7 +42,7 @@ affects_bundle(const struct bundle_files *files, const char *full,
 {
 	struct stat st;
 
-	return files->all || bundle_kind_of(relative) != BUNDLE_OTHER ||
+	return files->all || bundle_file_kind(relative) != BUNDLE_OTHER ||
 	    (stat(full, &st) == 0 && S_ISDIR(st.st_mode));
 }
 
@@ -216,8 +216,8 @@ find_root(const struct bundle_files *files, const char *path, const char **ret,
 }
 
 size_t
-bundle_list_above(struct arena *arena, const char *path,
-    const struct bundle_how *options, const char **ret_root,
+bundle_list_outside_root(struct arena *arena, const char *path,
+    const struct bundle_options *options, const char **ret_root,
     const char *const **ret)
 {
 	const struct bundle_files files = { .arena = arena,

@@ -29,7 +29,7 @@ bundle_path_in(struct arena *arena, const char *prefix, const char *file)
 }
 
 enum bundle_kind
-bundle_kind_of(const char *path)
+bundle_file_kind(const char *path)
 {
 	const char *name = base_name(path);
 
@@ -77,7 +77,7 @@ is_below_hidden(const char *path)
 }
 
 void
-bundle_files_settle(struct bundle_files *files)
+bundle_files_prune(struct bundle_files *files)
 {
 	size_t n = 0;
 
@@ -169,7 +169,7 @@ bundle_files_add(struct bundle_files *files, const char *path,
 {
 	struct bundle_file file = {
 		.path = path,
-		.kind = bundle_kind_of(path),
+		.kind = bundle_file_kind(path),
 	};
 
 	if (file.kind == BUNDLE_OTHER && !files->all)

@@ -49,13 +49,13 @@ void bundle_files_add(struct bundle_files *files, const char *path,
     struct str content);
 
 /* Classifies a file by its name. */
-enum bundle_kind bundle_kind_of(const char *path);
+enum bundle_kind bundle_file_kind(const char *path);
 /* Returns true for a dot file other than .manifest and .signatures.json. */
 bool bundle_is_hidden(const char *name);
 /* Compares paths in depth-first directory order. */
 int bundle_walk_cmp(const char *a, const char *b);
 /* Drops the files that were kept only for signature verification. */
-void bundle_files_settle(struct bundle_files *files);
+void bundle_files_prune(struct bundle_files *files);
 
 /* Adds the files of a .tar.gz. Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
 MUST_CHECK enum err bundle_unpack(struct bundle_files *files, struct str bytes,
@@ -78,7 +78,7 @@ MUST_CHECK enum err bundle_manifest_read(const struct bundle_files *files,
 /* Looks up a source's Rego version in the manifest, with v1 as the default.
  * `*ret_stated` is true if the manifest specifies it. `globs` caches the
  * patterns. */
-MUST_CHECK enum err bundle_version_of(const struct bundle *bundle,
+MUST_CHECK enum err bundle_rego_version(const struct bundle *bundle,
     struct rego_globs *globs, const char *path, enum rego_version *ret,
     bool *ret_stated, struct diag *diag);
 

@@ -88,8 +88,8 @@ bundle_covers_package(const struct bundle *bundle, const char *package)
 }
 
 bool
-bundle_strays(const struct bundle *bundle, const struct rego_policy *policy,
-    struct rego_rule_info *ret)
+bundle_find_unowned_rule(const struct bundle *bundle,
+    const struct rego_policy *policy, struct rego_rule_info *ret)
 {
 	size_t n = rego_policy_n_rules(policy);
 
@@ -196,7 +196,7 @@ check_versions(const struct bundle *bundle, struct diag *diag)
 }
 
 enum err
-bundle_version_of(const struct bundle *bundle, struct rego_globs *globs,
+bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs,
     const char *path, enum rego_version *ret, bool *ret_stated,
     struct diag *diag)
 {

@@ -124,12 +124,12 @@ roots_overlap(struct arena *arena, const struct root_claims *claims)
 
 void
 roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
-    const struct bundle_how *options, struct buf *out)
+    const struct bundle_options *options, struct buf *out)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *root, *const *files;
-		size_t n_files = bundle_list_above(arena, paths[i], options, &root,
-		    &files);
+		size_t n_files = bundle_list_outside_root(arena, paths[i],
+		    options, &root, &files);
 
 		if (n_files > 0)
 			buf_printf(out, "Warning: bundle \"%s\" is rooted at "

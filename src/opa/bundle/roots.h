@@ -27,7 +27,7 @@ const char *roots_overlap(struct arena *arena,
 /* Appends a warning for each directory with policy or data files outside its
  * bundle root. */
 void roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
-    const struct bundle_how *options, struct buf *out);
+    const struct bundle_options *options, struct buf *out);
 
 /* Merges the bundle's data into `data`, an object or undefined, replacing
  * everything under the bundle's roots. */

@@ -17,7 +17,7 @@ enum {
 /* Writes all of `text`, waiting for a stalled reader until shutdown. Writes of
  * at most PIPE_BUF bytes do not block once poll() reports room. */
 static enum err
-write_all(const struct lines *sink, int fd, struct str text,
+write_all(const struct file_sink *sink, int fd, struct str text,
     struct diag *diag)
 {
 	struct pollfd ready = { .fd = fd, .events = POLLOUT };
@@ -41,7 +41,8 @@ write_all(const struct lines *sink, int fd, struct str text,
 }
 
 void
-lines_write(struct lines *sink, struct str events, struct ledger_count *count)
+file_sink_write(struct file_sink *sink, struct str events,
+    struct decision_log_counts *count)
 {
 	uint64_t n = spool_count(events);
 	struct diag diag = { 0 };
@@ -69,5 +70,6 @@ lines_write(struct lines *sink, struct str events, struct ledger_count *count)
 		return;
 	}
 	count->lost += n;
-	IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "%s", diag.text));
+	IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s",
+	    diag.text));
 }

@@ -13,7 +13,7 @@ enum {
 /* -- Lifecycle -- */
 
 enum err
-upload_open(struct upload *sink, const struct ledger_config *config,
+http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
     struct diag *diag)
 {
 	const char *resource = config->resource;
@@ -45,14 +45,14 @@ upload_open(struct upload *sink, const struct ledger_config *config,
 		    "collector requires a data directory for the spool");
 	buf_printf(&spool, "%s/decisions", config->directory);
 	e = spool_open(buf_cstr(&spool),
-	    MAX(config->spool_mib, (uint64_t)LEDGER_SPOOL_MIN_MIB) << 20,
+	    MAX(config->spool_mib, (uint64_t)DECISION_LOG_SPOOL_MIN_MIB) << 20,
 	    &sink->spool, diag);
 	buf_fini(&spool);
 	return e;
 }
 
 void
-upload_close(struct upload *sink)
+http_sink_close(struct http_sink *sink)
 {
 	spool_close(sink->spool);
 	buf_fini(&sink->ready);
@@ -66,17 +66,17 @@ upload_close(struct upload *sink)
 /* -- Scheduling -- */
 
 bool
-upload_is_due(struct upload *sink, uint64_t now_ms)
+http_sink_has_work(struct http_sink *sink, uint64_t now_ms)
 {
 	uint64_t bytes = spool_bytes(sink->spool);
 
-	sink->taken |= sink->took;
-	sink->took = false;
+	sink->ack_pending |= sink->acked;
+	sink->acked = false;
 	/* A full batch is sent early, except during backoff. */
-	sink->wanted = !sink->asking && bytes > 0 &&
+	sink->needs_batch = !sink->in_flight && bytes > 0 &&
 	    (now_ms >= sink->due_ms ||
 	    (sink->failures == 0 && bytes > sink->text_max));
-	return sink->wanted || sink->taken;
+	return sink->needs_batch || sink->ack_pending;
 }
 
 static uint64_t
@@ -86,7 +86,7 @@ random_between(uint64_t from, uint64_t to)
 }
 
 void
-upload_plan(struct upload *sink, bool succeeded, uint64_t now_ms)
+http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms)
 {
 	if (succeeded) {
 		sink->failures = 0;
@@ -108,7 +108,7 @@ upload_plan(struct upload *sink, bool succeeded, uint64_t now_ms)
 
 /* Rereads the credentials, which may have been rotated. */
 static enum err
-read_secrets(struct upload *sink, struct diag *diag)
+read_secrets(struct http_sink *sink, struct diag *diag)
 {
 	http_trust_find(&sink->trust, sink->pki);
 	buf_clear(&sink->authorization);
@@ -119,7 +119,7 @@ read_secrets(struct upload *sink, struct diag *diag)
 /* Builds a batch from as many of the oldest events as fit. The compression
  * ratio is found by trial and remembered in `text_max`. */
 static void
-build_batch(struct upload *sink, struct ledger_count *count)
+build_batch(struct http_sink *sink, struct decision_log_counts *count)
 {
 	struct buf text = { 0 };
 	uint64_t bytes = 0;
@@ -132,7 +132,7 @@ build_batch(struct upload *sink, struct ledger_count *count)
 		if (sink->n == 0)
 			break;
 		bytes = text.len + sink->n * (SPOOL_SUM + 1) - 1;
-		gzip_pack(&text);
+		gzip_compress(&text);
 		if (text.len <= sink->packed_max)
 			break;
 		if (sink->n > 1) {
@@ -140,41 +140,42 @@ build_batch(struct upload *sink, struct ledger_count *count)
 			continue;
 		}
 		count->lost++;
-		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "an "
+		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "an "
 		    "event of %zu compressed bytes exceeds the upload limit",
 		    text.len));
-		spool_take(sink->spool);
+		spool_ack(sink->spool);
 	}
 	sink->more = spool_bytes(sink->spool) > bytes;
 	if (sink->n > 0 && sink->more &&
 	    text.len <= sink->packed_max / 2)
 		sink->text_max = MIN(sink->text_max * 2,
-		    (size_t)LEDGER_BATCH_MAX);
+		    (size_t)DECISION_LOG_BATCH_MAX);
 	if (sink->n == 0)
 		buf_fini(&text);
 	sink->ready = text;
 }
 
 void
-upload_work(struct upload *sink, struct str events,
-    struct ledger_count *count)
+http_sink_work(struct http_sink *sink, struct str events,
+    struct decision_log_counts *count)
 {
 	uint64_t lost = spool_lost(sink->spool);
 	struct diag diag = { 0 };
 
-	if (sink->taken)
-		spool_take(sink->spool);
-	sink->taken = false;
+	if (sink->ack_pending)
+		spool_ack(sink->spool);
+	sink->ack_pending = false;
 	/* Continue even if the disk is full, since uploading frees space. */
 	IGNORE_RESULT(spool_add(sink->spool, events, &diag));
-	if (sink->wanted && read_secrets(sink, &diag) == OK)
+	if (sink->needs_batch && read_secrets(sink, &diag) == OK)
 		build_batch(sink, count);
 	lost = spool_lost(sink->spool) - lost;
 	count->lost += lost;
 	if (diag.code != OK)
-		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "%s",
+		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s",
 		    diag.text));
 	else if (lost > 0)
-		IGNORE_RESULT(snprintf(count->why, sizeof(count->why), "the spool "
+		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason),
+		    "the spool "
 		    "is full, or its files are damaged"));
 }

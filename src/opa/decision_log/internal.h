@@ -10,12 +10,12 @@
 #include "net/net.h"
 
 /* The numbers of events written and lost. */
-struct ledger_count {
+struct decision_log_counts {
 	uint64_t written, lost;
-	char why[DIAG_TEXT_MAX]; /* The reason for a loss, or "". */
+	char reason[DIAG_TEXT_MAX]; /* The reason for a loss, or "". */
 };
 
-struct lines {
+struct file_sink {
 	char *path; /* NULL selects `stream`. */
 	int stream;
 	bool torn; /* The last line may be incomplete. */
@@ -23,22 +23,22 @@ struct lines {
 };
 
 /* Writes newline-terminated events and updates `count`. Runs on the worker thread. */
-void lines_write(struct lines *sink, struct str events,
-    struct ledger_count *count);
+void file_sink_write(struct file_sink *sink, struct str events,
+    struct decision_log_counts *count);
 
 /* Uploads one batch at a time. */
-struct upload {
+struct http_sink {
 	char *url, *token, *pki; /* `token` and `pki` may be "". */
 	size_t packed_max;
 	uint64_t delay_min_ms, delay_max_ms;
 	/* Owned by the event loop. */
 	uint64_t due_ms; /* In loop time. */
 	unsigned failures; /* Since the last success. */
-	bool asking; /* An upload is in flight. */
-	bool took; /* It succeeded, and the worker does not know yet. */
+	bool in_flight; /* An upload is in flight. */
+	bool acked; /* It succeeded, and the worker does not know yet. */
 	/* Owned by the worker while it runs, otherwise by the loop. */
-	bool taken; /* Remove the last batch from the spool. */
-	bool wanted; /* Build another batch. */
+	bool ack_pending; /* Remove the last batch from the spool. */
+	bool needs_batch; /* Build another batch. */
 	struct spool *spool;
 	size_t text_max; /* Estimated input that compresses to `packed_max`. */
 	struct buf ready; /* The compressed batch. */
@@ -50,36 +50,36 @@ struct upload {
 
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */
-MUST_CHECK enum err upload_open(struct upload *sink,
-    const struct ledger_config *config, struct diag *diag);
+MUST_CHECK enum err http_sink_open(struct http_sink *sink,
+    const struct decision_log_config *config, struct diag *diag);
 
 /* Releases the sink. Spooled events stay on disk. */
-void upload_close(struct upload *sink);
+void http_sink_close(struct http_sink *sink);
 /* Returns true if the worker has something to do. Call it on the loop while the
  * worker is idle. */
-bool upload_is_due(struct upload *sink, uint64_t now_ms);
+bool http_sink_has_work(struct http_sink *sink, uint64_t now_ms);
 /* Spools new events and builds a batch if one is needed. Runs on the worker thread. */
-void upload_work(struct upload *sink, struct str events,
-    struct ledger_count *count);
+void http_sink_work(struct http_sink *sink, struct str events,
+    struct decision_log_counts *count);
 /* Schedules the next upload after a success or a failure. Call it on the loop. */
-void upload_plan(struct upload *sink, bool succeeded, uint64_t now_ms);
+void http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms);
 
-struct ledger {
+struct decision_logger {
 	uv_loop_t *loop;
 	struct metrics *metrics;
 	struct net_timer *timer;
 	struct net_pool *pool; /* One worker thread. */
 	struct http_client *client; /* NULL unless uploading. */
 	bool working; /* The worker is running. */
-	uint64_t told_ms; /* Time of the last warning about lost events. */
-	uint64_t untold; /* Events lost since that warning. */
+	uint64_t last_warning_ms; /* Time of the last warning about lost events. */
+	uint64_t lost_since_warning; /* Events lost since that warning. */
 	atomic_bool stopping;
 	pthread_mutex_t lock; /* Protects `waiting` and `missed`. */
 	struct buf waiting;
-	struct ledger_count missed; /* Events that were never queued. */
+	struct decision_log_counts missed; /* Events that were never queued. */
 	/* Owned by the worker while it runs. */
-	struct buf taken; /* The events being written. */
-	struct ledger_count count;
-	struct lines lines;
-	struct upload upload;
+	struct buf batch; /* The events being written. */
+	struct decision_log_counts count;
+	struct file_sink file_sink;
+	struct http_sink http_sink;
 };

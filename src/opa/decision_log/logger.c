@@ -14,38 +14,41 @@ enum {
 /* -- Adding events -- */
 
 void
-ledger_lose(struct ledger *logger, const char *fmt, ...)
+decision_log_count_lost(struct decision_logger *logger, const char *fmt, ...)
 {
-	struct ledger_count *missed = &logger->missed;
+	struct decision_log_counts *missed = &logger->missed;
 	va_list ap;
 
 	va_start(ap, fmt);
 	MUST(pthread_mutex_lock(&logger->lock) == 0);
 	missed->lost++;
-	if (missed->why[0] == '\0')
-		IGNORE_RESULT(vsnprintf(missed->why, sizeof(missed->why), fmt, ap));
+	if (missed->reason[0] == '\0')
+		IGNORE_RESULT(vsnprintf(missed->reason, sizeof(missed->reason),
+		    fmt, ap));
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	va_end(ap);
 }
 
 void
-ledger_add(struct ledger *logger, struct str event)
+decision_log_add(struct decision_logger *logger, struct str event)
 {
-	bool fits = event.len <= LEDGER_EVENT_MAX;
+	bool fits = event.len <= DECISION_LOG_EVENT_MAX;
 
 	MUST(pthread_mutex_lock(&logger->lock) == 0);
-	fits = fits && logger->waiting.len + event.len < LEDGER_WAITING_MAX;
+	fits = fits && logger->waiting.len + event.len < DECISION_LOG_QUEUE_MAX;
 	if (fits) {
 		buf_add_str(&logger->waiting, event);
 		buf_add_byte(&logger->waiting, '\n');
 	}
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
-	if (!fits && event.len > LEDGER_EVENT_MAX)
-		ledger_lose(logger, "an event has %zu bytes, more than the "
+	if (!fits && event.len > DECISION_LOG_EVENT_MAX)
+		decision_log_count_lost(logger,
+		    "an event has %zu bytes, more than the "
 		    "limit of %d",
-		    event.len, LEDGER_EVENT_MAX);
+		    event.len, DECISION_LOG_EVENT_MAX);
 	else if (!fits)
-		ledger_lose(logger, "events arrive faster than they are written");
+		decision_log_count_lost(logger,
+		    "events arrive faster than they are written");
 }
 
 /* -- Worker thread -- */
@@ -53,28 +56,29 @@ ledger_add(struct ledger *logger, struct str event)
 static void
 work(void *data)
 {
-	struct ledger *logger = data;
-	struct buf empty = logger->taken;
+	struct decision_logger *logger = data;
+	struct buf empty = logger->batch;
 
 	buf_clear(&empty);
 	MUST(pthread_mutex_lock(&logger->lock) == 0);
-	logger->taken = logger->waiting;
+	logger->batch = logger->waiting;
 	logger->waiting = empty;
 	logger->count = logger->missed;
-	logger->missed = (struct ledger_count){ 0 };
+	logger->missed = (struct decision_log_counts){ 0 };
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	if (logger->client == NULL)
-		lines_write(&logger->lines, buf_str(&logger->taken),
+		file_sink_write(&logger->file_sink, buf_str(&logger->batch),
 		    &logger->count);
 	else
-		upload_work(&logger->upload, buf_str(&logger->taken),
+		http_sink_work(&logger->http_sink, buf_str(&logger->batch),
 		    &logger->count);
 }
 
 /* -- Event loop -- */
 
 static void
-report_counts(struct ledger *logger, const struct ledger_count *count)
+report_counts(struct decision_logger *logger,
+    const struct decision_log_counts *count)
 {
 	uint64_t now_ms = uv_now(logger->loop);
 
@@ -84,15 +88,15 @@ report_counts(struct ledger *logger, const struct ledger_count *count)
 	    (double)count->lost);
 	if (logger->client != NULL)
 		metric_set(logger->metrics, METRIC_DECISION_BYTES, NULL, NULL,
-		    (double)spool_bytes(logger->upload.spool));
-	logger->untold += count->lost;
-	if (count->why[0] == '\0' || (logger->told_ms != 0 &&
-	    now_ms < logger->told_ms + WARNING_INTERVAL_MS))
+		    (double)spool_bytes(logger->http_sink.spool));
+	logger->lost_since_warning += count->lost;
+	if (count->reason[0] == '\0' || (logger->last_warning_ms != 0 &&
+	    now_ms < logger->last_warning_ms + WARNING_INTERVAL_MS))
 		return;
-	log_warn("decision log events lost: error=%s count=%llu", count->why,
-	    (unsigned long long)logger->untold);
-	logger->untold = 0;
-	logger->told_ms = now_ms;
+	log_warn("decision log events lost: error=%s count=%llu", count->reason,
+	    (unsigned long long)logger->lost_since_warning);
+	logger->lost_since_warning = 0;
+	logger->last_warning_ms = now_ms;
 }
 
 static void poll_logger(void *data);
@@ -100,8 +104,8 @@ static void poll_logger(void *data);
 static void
 on_upload_done(void *data, const struct http_reply *reply)
 {
-	struct ledger *logger = data;
-	struct upload *sink = &logger->upload;
+	struct decision_logger *logger = data;
+	struct http_sink *sink = &logger->http_sink;
 	bool accepted = reply->e == OK && reply->status / 100 == 2;
 
 	metric_add(logger->metrics, METRIC_DECISION_UPLOADS,
@@ -117,19 +121,19 @@ on_upload_done(void *data, const struct http_reply *reply)
 	else if (!accepted && sink->failures == 0)
 		log_warn("decision log upload failed, will retry: address=%s "
 		    "error=%s", sink->url, reply->text);
-	sink->asking = false;
-	sink->took = accepted;
-	upload_plan(sink, accepted, uv_now(logger->loop));
+	sink->in_flight = false;
+	sink->acked = accepted;
+	http_sink_schedule(sink, accepted, uv_now(logger->loop));
 	poll_logger(logger);
 }
 
 static void
-send_batch(struct ledger *logger)
+send_batch(struct decision_logger *logger)
 {
-	struct upload *sink = &logger->upload;
+	struct http_sink *sink = &logger->http_sink;
 	const char *headers[] = { "Content-Type: application/json",
 		"Content-Encoding: gzip", "Expect:", NULL, NULL };
-	const struct http_ask request = { .url = sink->url,
+	const struct http_call_options request = { .url = sink->url,
 		.body = buf_str(&sink->ready),
 		.headers = headers,
 		.timeout_ms = UPLOAD_TIMEOUT_MS,
@@ -142,7 +146,7 @@ send_batch(struct ledger *logger)
 
 	if (sink->authorization.len > 0)
 		headers[3] = buf_cstr(&sink->authorization);
-	sink->asking = true;
+	sink->in_flight = true;
 	if (http_call(logger->client, &request, NULL, &diag) != OK)
 		on_upload_done(logger, &(struct http_reply){ .e = diag.code,
 		    .text = diag.text });
@@ -152,24 +156,24 @@ send_batch(struct ledger *logger)
 static void
 on_work_done(void *data)
 {
-	struct ledger *logger = data;
+	struct decision_logger *logger = data;
 
 	logger->working = false;
 	report_counts(logger, &logger->count);
-	if (atomic_load(&logger->stopping) || !logger->upload.wanted)
+	if (atomic_load(&logger->stopping) || !logger->http_sink.needs_batch)
 		return;
-	if (logger->upload.ready.len > 0)
+	if (logger->http_sink.ready.len > 0)
 		send_batch(logger);
 	else /* The spool is empty or unreadable. */
-		upload_plan(&logger->upload,
-		    spool_bytes(logger->upload.spool) == 0,
+		http_sink_schedule(&logger->http_sink,
+		    spool_bytes(logger->http_sink.spool) == 0,
 		    uv_now(logger->loop));
 }
 
 static void
 poll_logger(void *data)
 {
-	struct ledger *logger = data;
+	struct decision_logger *logger = data;
 	bool has_work;
 
 	if (logger->working)
@@ -178,7 +182,8 @@ poll_logger(void *data)
 	has_work = logger->waiting.len > 0 || logger->missed.lost > 0;
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	if (logger->client != NULL)
-		has_work |= upload_is_due(&logger->upload, uv_now(logger->loop));
+		has_work |= http_sink_has_work(&logger->http_sink,
+		    uv_now(logger->loop));
 	if (has_work)
 		logger->working = net_pool_submit(logger->pool, work, on_work_done,
 		    logger) == OK;
@@ -193,10 +198,10 @@ is_url(const char *to)
 }
 
 enum err
-ledger_new(uv_loop_t *loop, const struct ledger_config *config,
-    struct ledger **ret, struct diag *diag)
+decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
+    struct decision_logger **ret, struct diag *diag)
 {
-	struct ledger *logger;
+	struct decision_logger *logger;
 	enum err e = OK;
 
 	*ret = NULL;
@@ -204,38 +209,38 @@ ledger_new(uv_loop_t *loop, const struct ledger_config *config,
 		return OK;
 	logger = mem_zalloc(sizeof(*logger));
 	if (is_url(config->to)) {
-		e = upload_open(&logger->upload, config, diag);
+		e = http_sink_open(&logger->http_sink, config, diag);
 		if (e != OK) {
-			upload_close(&logger->upload);
+			http_sink_close(&logger->http_sink);
 			mem_free(logger);
 			return e;
 		}
 		logger->client = http_client_new(loop);
 	} else if (strcmp(config->to, "-") != 0) {
-		logger->lines.path = mem_strdup(config->to);
+		logger->file_sink.path = mem_strdup(config->to);
 	}
 	logger->loop = loop;
 	logger->metrics = config->metrics;
-	logger->lines.stream = config->stream != 0 ? config->stream :
+	logger->file_sink.stream = config->stream != 0 ? config->stream :
 						     STDOUT_FILENO;
-	logger->lines.stopping = &logger->stopping;
+	logger->file_sink.stopping = &logger->stopping;
 	MUST(pthread_mutex_init(&logger->lock, NULL) == 0);
 	logger->pool = net_pool_new(loop, 1, 1);
 	logger->timer = net_timer_new(loop, poll_logger, logger);
-	net_timer_start(logger->timer, LEDGER_POLL_MS, LEDGER_POLL_MS);
+	net_timer_start(logger->timer, DECISION_LOG_POLL_MS, DECISION_LOG_POLL_MS);
 	*ret = logger;
 	return OK;
 }
 
 void
-ledger_write(struct ledger *logger)
+decision_log_flush(struct decision_logger *logger)
 {
 	work(logger);
 	report_counts(logger, &logger->count);
 }
 
 void
-ledger_stop(struct ledger *logger)
+decision_log_stop(struct decision_logger *logger)
 {
 	if (logger == NULL || atomic_load(&logger->stopping))
 		return;
@@ -243,23 +248,23 @@ ledger_stop(struct ledger *logger)
 	net_timer_free(logger->timer);
 	http_client_free(logger->client);
 	net_pool_close(logger->pool);
-	logger->upload.taken |= logger->upload.took;
-	logger->upload.wanted = false;
+	logger->http_sink.ack_pending |= logger->http_sink.acked;
+	logger->http_sink.needs_batch = false;
 	work(logger); /* Flush the events added since the last run. */
 	report_counts(logger, &logger->count);
 	if (logger->client != NULL)
-		upload_close(&logger->upload);
+		http_sink_close(&logger->http_sink);
 }
 
 void
-ledger_free(struct ledger *logger)
+decision_log_free(struct decision_logger *logger)
 {
 	if (logger == NULL)
 		return;
-	ledger_stop(logger);
+	decision_log_stop(logger);
 	MUST(pthread_mutex_destroy(&logger->lock) == 0);
 	buf_fini(&logger->waiting);
-	buf_fini(&logger->taken);
-	mem_free(logger->lines.path);
+	buf_fini(&logger->batch);
+	mem_free(logger->file_sink.path);
 	mem_free(logger);
 }

@@ -14,14 +14,14 @@
 #include "net/http/http.h"
 
 enum {
-	LEDGER_EVENT_MAX = 1 << 20, /* Bytes per event. */
-	LEDGER_WAITING_MAX = 4 << 20, /* Bytes queued in memory. */
-	LEDGER_SPOOL_MIN_MIB = 16,
-	LEDGER_BATCH_MAX = 8 << 20, /* Uncompressed bytes per batch. */
-	LEDGER_POLL_MS = 100, /* Flush interval. */
+	DECISION_LOG_EVENT_MAX = 1 << 20, /* Bytes per event. */
+	DECISION_LOG_QUEUE_MAX = 4 << 20, /* Bytes queued in memory. */
+	DECISION_LOG_SPOOL_MIN_MIB = 16,
+	DECISION_LOG_BATCH_MAX = 8 << 20, /* Uncompressed bytes per batch. */
+	DECISION_LOG_POLL_MS = 100, /* Flush interval. */
 };
 
-struct ledger_config { /* Copied, except for `metrics`. */
+struct decision_log_config { /* Copied, except for `metrics`. */
 	/* "-" for a stream, a file path, or an http(s) URL. NULL or "" disables
 	 * logging. */
 	const char *to;
@@ -42,29 +42,31 @@ struct ledger_config { /* Copied, except for `metrics`. */
 	struct metrics *metrics;
 };
 
-struct ledger;
+struct decision_logger;
 
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */
-MUST_CHECK enum err ledger_new(uv_loop_t *loop,
-    const struct ledger_config *config, struct ledger **ret, struct diag *diag);
+MUST_CHECK enum err decision_log_new(uv_loop_t *loop,
+    const struct decision_log_config *config, struct decision_logger **ret,
+    struct diag *diag);
 /* Flushes queued events and stops. Spooled events are uploaded after the next
  * start, and events added later are discarded. Call it on the loop. Accepts
  * NULL. */
-void ledger_stop(struct ledger *logger);
+void decision_log_stop(struct decision_logger *logger);
 /* Stops and frees the logger, which may be NULL. No thread may add events anymore. */
-void ledger_free(struct ledger *logger);
+void decision_log_free(struct decision_logger *logger);
 /* Flushes queued events synchronously. For programs that never run the loop and
  * have no collector. */
-void ledger_write(struct ledger *logger);
+void decision_log_flush(struct decision_logger *logger);
 /* Queues a copy of an event, which is JSON without line breaks. Thread-safe. */
-void ledger_add(struct ledger *logger, struct str event);
+void decision_log_add(struct decision_logger *logger, struct str event);
 /* Counts an event that could not be built as lost. The reason is logged at most
  * once per minute. Thread-safe. */
-void ledger_lose(struct ledger *logger, const char *fmt, ...) PRINTF_LIKE(2, 3);
+void decision_log_count_lost(struct decision_logger *logger, const char *fmt,
+    ...) PRINTF_LIKE(2, 3);
 
 /* Manual text and an example policy, shared by the programs that log decisions. */
-#define LEDGER_MANUAL \
+#define DECISION_LOG_MANUAL \
 	"With --decision-log, each decision of OPA's REST API and of an " \
 	"agent's authz-decision is logged as an OPA decision log event: " \
 	"decision_id, labels, bundles, path or query, input, result or " \
@@ -80,7 +82,7 @@ void ledger_lose(struct ledger *logger, const char *fmt, ...) PRINTF_LIKE(2, 3);
 	"drop events (data.system.log.drop) and erase or replace fields " \
 	"(data.system.log.mask). If these rules fail, the event is not " \
 	"logged. This example masks passwords and drops a monitor's requests:"
-#define LEDGER_EXAMPLE \
+#define DECISION_LOG_EXAMPLE \
 	"package system.log\n\n" \
 	"mask contains \"/input/password\"\n\n" \
 	"mask contains {\"op\": \"upsert\", \"path\": \"/input/card\", \"value\": \"***\"} " \

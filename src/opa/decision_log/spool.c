@@ -400,13 +400,13 @@ spool_peek(struct spool *spool, size_t max, struct buf *ret)
 		/* A read error may be transient. */
 		if (n > 0 || (e != OK && e != ERR_NOTFOUND))
 			break;
-		spool_take(spool); /* The segment has no valid events left. */
+		spool_ack(spool); /* The segment has no valid events left. */
 	}
 	return n;
 }
 
 void
-spool_take(struct spool *spool)
+spool_ack(struct spool *spool)
 {
 	struct segment *oldest = spool->segments.items;
 	char before[PATH_BYTES], path[PATH_BYTES];

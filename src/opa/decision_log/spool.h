@@ -35,7 +35,7 @@ MUST_CHECK enum err spool_add(struct spool *spool, struct str events,
  * but at least one. Returns their number, or 0 if there are none. */
 size_t spool_peek(struct spool *spool, size_t max, struct buf *ret);
 /* Acknowledges the events of the last spool_peek(), removing them from the queue. */
-void spool_take(struct spool *spool);
+void spool_ack(struct spool *spool);
 
 /* Returns the unacknowledged bytes. */
 uint64_t spool_bytes(const struct spool *spool);

@@ -60,13 +60,13 @@ path(struct exchange *x)
 
 	if (str_starts_with(rest, STR("/v1/policies/")) ||
 	    str_starts_with(rest, STR("/v1/compile/")))
-		IGNORE_RESULT(ask_unescape(x->arena, rest, false, &rest));
+		IGNORE_RESULT(opa_url_decode(x->arena, rest, false, &rest));
 	while (rest.len > 0) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 1);
 		size_t len = slash < 0 ? rest.len : (size_t)slash;
 		struct str part = str_from(rest.p + 1, len - 1);
 
-		IGNORE_RESULT(ask_unescape(x->arena, part, false, &part));
+		IGNORE_RESULT(opa_url_decode(x->arena, part, false, &part));
 		avec_push(x->arena, &list, value_string(part));
 		rest = str_from(rest.p + len, rest.len - len);
 	}
@@ -84,7 +84,7 @@ read_body(struct exchange *x, struct value *ret)
 	if (!str_eq_c(x->request->method, "POST") ||
 	    str_starts_with(x->path, STR("/v1/policies")))
 		return true;
-	if (ask_document(x, ret, &diag) == OK)
+	if (exchange_document(x, ret, &diag) == OK)
 		return true;
 	reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 	return false;
@@ -93,7 +93,7 @@ read_body(struct exchange *x, struct value *ret)
 static struct value
 build_input(struct exchange *x, struct value body)
 {
-	struct str authorization = ask_header(x->request, "Authorization");
+	struct str authorization = opa_request_header(x->request, "Authorization");
 	struct value params = value_object_from(NULL, 0);
 	struct value_pair *pairs = arena_array(x->arena, 6, sizeof(*pairs));
 	size_t n = 0;
@@ -121,7 +121,7 @@ build_input(struct exchange *x, struct value body)
 /* Interprets the decision, a boolean or an object with `allowed` and `reason`.
  * Responds with an error unless it allows the request. */
 static bool
-check_decision(struct exchange *x, const struct ask *call)
+check_decision(struct exchange *x, const struct eval_call *call)
 {
 	struct value decision = call->results.n == 0 ? VALUE_UNDEF :
 						  call->results.list[0].exprs[0];
@@ -149,15 +149,15 @@ check_decision(struct exchange *x, const struct ask *call)
 bool
 authz_allows(struct exchange *x)
 {
-	struct ask call = { .query = STR("data.system.authz.allow"),
-		.plain = true };
+	struct eval_call call = { .query = STR("data.system.authz.allow"),
+		.internal = true };
 	struct value body;
 	bool allowed;
 
 	if (!read_body(x, &body))
 		return false;
 	call.input = build_input(x, body);
-	allowed = ask_run(x, &call) && check_decision(x, &call);
-	ask_fini(&call);
+	allowed = eval_call_run(x, &call) && check_decision(x, &call);
+	eval_call_fini(&call);
 	return allowed;
 }

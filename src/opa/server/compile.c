@@ -5,7 +5,7 @@ enum err
 compile_texts(struct exchange *x, struct value object, const char *name,
     const char *const **ret, size_t *ret_n, struct diag *diag)
 {
-	const struct value *list = ask_member(x, object, name);
+	const struct value *list = exchange_field(x, object, name);
 	const char **texts;
 
 	if (list == NULL || list->tag == VALUE_NULL)
@@ -29,8 +29,8 @@ compile_texts(struct exchange *x, struct value object, const char *name,
 }
 
 static MUST_CHECK enum err
-read_body(struct exchange *x, struct ask *call, struct tool_unknowns *unknowns,
-    struct diag *diag)
+read_body(struct exchange *x, struct eval_call *call,
+    struct tool_unknowns *unknowns, struct diag *diag)
 {
 	const struct value *options, *nondeterministic;
 	struct value body;
@@ -39,21 +39,21 @@ read_body(struct exchange *x, struct ask *call, struct tool_unknowns *unknowns,
 	if (e == OK)
 		e = compile_texts(x, body, "unknowns", &unknowns->refs,
 		    &unknowns->n_refs, diag);
-	options = e == OK ? ask_member(x, body, "options") : NULL;
+	options = e == OK ? exchange_field(x, body, "options") : NULL;
 	if (options == NULL)
 		return e;
-	nondeterministic = ask_member(x, *options, "nondeterministicBuiltins");
-	unknowns->for_now = nondeterministic != NULL &&
+	nondeterministic = exchange_field(x, *options, "nondeterministicBuiltins");
+	unknowns->nondeterministic = nondeterministic != NULL &&
 	    nondeterministic->tag == VALUE_TRUE;
-	return compile_texts(x, *options, "disableInlining", &unknowns->whole,
-	    &unknowns->n_whole, diag);
+	return compile_texts(x, *options, "disableInlining", &unknowns->no_inline,
+	    &unknowns->n_no_inline, diag);
 }
 
 void
 compile_post(struct exchange *x)
 {
 	struct tool_unknowns unknowns = { 0 };
-	struct ask call = { .adhoc = true, .unknowns = &unknowns };
+	struct eval_call call = { .adhoc = true, .unknowns = &unknowns };
 	struct diag diag = { 0 };
 
 	if (read_body(x, &call, &unknowns, &diag) != OK) {
@@ -62,12 +62,12 @@ compile_post(struct exchange *x)
 	} else if (call.query.len == 0) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "missing required 'query' value");
-	} else if (ask_run(x, &call)) {
+	} else if (eval_call_run(x, &call)) {
 		reply_member(x, "result");
-		tool_rest_json(&call.rest, "support", &x->json);
-		ask_tell(x, &call);
+		tool_residual_json(&call.residual, "support", &x->json);
+		reply_explanation(x, &call);
 		reply_metrics(x);
 		reply_object(x);
 	}
-	ask_fini(&call);
+	eval_call_fini(&call);
 }

@@ -22,11 +22,11 @@ static MUST_CHECK enum err
 read_options(struct exchange *x, struct value options, struct filter *ret,
     struct diag *diag)
 {
-	const struct value *mask = ask_member(x, options, "maskRule");
-	const struct value *mappings = ask_member(x, options,
+	const struct value *mask = exchange_field(x, options, "maskRule");
+	const struct value *mappings = exchange_field(x, options,
 	    "targetSQLTableMappings");
 	enum err e = compile_texts(x, options, "disableInlining",
-	    &ret->unknowns.whole, &ret->unknowns.n_whole, diag);
+	    &ret->unknowns.no_inline, &ret->unknowns.n_no_inline, diag);
 
 	if (e == OK)
 		e = compile_texts(x, options, "targetDialects", &ret->dialects,
@@ -55,15 +55,15 @@ read_body(struct exchange *x, struct filter *ret, struct diag *diag)
 {
 	const struct value *input, *options;
 	struct value body;
-	enum err e = ask_document(x, &body, diag);
+	enum err e = exchange_document(x, &body, diag);
 
 	if (e != OK || !value_defined(body))
 		return e;
 	if (body.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body));
-	input = ask_member(x, body, "input");
-	options = ask_member(x, body, "options");
+	input = exchange_field(x, body, "input");
+	options = exchange_field(x, body, "options");
 	if (input != NULL && input->tag != VALUE_NULL)
 		ret->input = *input;
 	e = compile_texts(x, body, "unknowns", &ret->unknowns.refs,
@@ -100,7 +100,7 @@ add_target(struct filter *filter, const char *dialect, struct diag *diag)
 static MUST_CHECK enum err
 read_targets(struct exchange *x, struct filter *ret, struct diag *diag)
 {
-	struct str accept = ask_header(x->request, "accept");
+	struct str accept = opa_request_header(x->request, "accept");
 	enum err e = OK;
 
 	if (accept.len == 0)
@@ -127,17 +127,17 @@ read_targets(struct exchange *x, struct filter *ret, struct diag *diag)
 static bool
 find_masks(struct exchange *x, const struct filter *filter, struct value *ret)
 {
-	struct ask call = { .input = filter->input, .plain = true };
+	struct eval_call call = { .input = filter->input, .internal = true };
 	bool ok;
 
 	*ret = VALUE_UNDEF;
 	if (filter->mask == NULL)
 		return true;
 	call.query = str_from_c(filter->mask);
-	ok = ask_run(x, &call);
+	ok = eval_call_run(x, &call);
 	if (ok && call.results.n > 0 && call.results.list[0].n_exprs > 0)
 		*ret = value_copy(x->arena, call.results.list[0].exprs[0]);
-	ask_fini(&call);
+	eval_call_fini(&call);
 	if (!ok || !value_defined(*ret) || ret->tag == VALUE_OBJECT)
 		return ok;
 	/* Ignoring invalid masks would expose all columns. */
@@ -149,7 +149,7 @@ find_masks(struct exchange *x, const struct filter *filter, struct value *ret)
 /* Builds {"query", "masks"}, or undefined if no row can match. */
 static MUST_CHECK enum err
 add_filter(struct exchange *x, const struct filter *filter,
-    const struct tool_rest *rest, enum filter_target target, struct value masks,
+    const struct tool_residual *rest, enum filter_target target, struct value masks,
     struct value *ret, struct diag *diag)
 {
 	struct value_pair *pairs = arena_array(x->arena, 2, sizeof(*pairs));
@@ -194,8 +194,8 @@ write_result(struct value object, const char *const *names, struct buf *out)
 }
 
 static void
-respond(struct exchange *x, const struct filter *filter, const struct ask *call,
-    struct value masks)
+respond(struct exchange *x, const struct filter *filter,
+    const struct eval_call *call, struct value masks)
 {
 	struct value_pair *pairs = arena_array(x->arena, FILTER__COUNT,
 	    sizeof(*pairs));
@@ -209,8 +209,8 @@ respond(struct exchange *x, const struct filter *filter, const struct ask *call,
 		    &filter_kinds[filter->targets[i]];
 		bool sql = strcmp(kind->target, "sql") == 0;
 
-		e = add_filter(x, filter, &call->rest, filter->targets[i], masks,
-		    &result, &diag);
+		e = add_filter(x, filter, &call->residual, filter->targets[i],
+		    masks, &result, &diag);
 		if (value_defined(result))
 			pairs[n++] = (struct value_pair){
 				value_string_c(sql ? kind->dialect :
@@ -231,10 +231,10 @@ respond(struct exchange *x, const struct filter *filter, const struct ask *call,
 		write_result(result,
 		    filter->multi_target ? target_keys : filter_keys, &x->json);
 	}
-	ask_tell(x, call);
+	reply_explanation(x, call);
 	reply_metrics(x);
 	reply_object(x);
-	x->answer->content_type = filter->multi_target ?
+	x->response->content_type = filter->multi_target ?
 	    MULTI_TARGET :
 	    filter_kinds[filter->targets[0]].accept;
 	event_log(x,
@@ -243,13 +243,13 @@ respond(struct exchange *x, const struct filter *filter, const struct ask *call,
 }
 
 static void
-translate(struct exchange *x, const struct filter *filter, struct ask *call)
+translate(struct exchange *x, const struct filter *filter, struct eval_call *call)
 {
 	struct rego_errors errors = { .arena = x->arena };
 	struct value masks;
 
-	if (filter_check(&call->rest, filter->targets, filter->n, filter->mappings,
-	    &errors) != OK)
+	if (filter_check(&call->residual, filter->targets, filter->n,
+		filter->mappings, &errors) != OK)
 		reply_fail(x, 400, "evaluation_error", &errors,
 		    "error(s) occurred while evaluating query");
 	else if (find_masks(x, filter, &masks))
@@ -274,8 +274,9 @@ void
 filter_post(struct exchange *x)
 {
 	static const char *const nothing = "";
-	struct filter filter = { .unknowns = { .for_now = true, .bare = true } };
-	struct ask call = { .adhoc = true, .unknowns = &filter.unknowns };
+	struct filter filter = { .unknowns = {
+				     .nondeterministic = true, .bare = true } };
+	struct eval_call call = { .adhoc = true, .unknowns = &filter.unknowns };
 	struct rego_filter_info annotations;
 	struct str path;
 	struct diag diag = { 0 };
@@ -287,13 +288,13 @@ filter_post(struct exchange *x)
 		    diag.text);
 		return;
 	}
-	if (!ask_path_query(x, x->path, &call.query, &path))
+	if (!exchange_path_query(x, x->path, &call.query, &path))
 		return;
 	if (read_targets(x, &filter, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 		return;
 	}
-	annotations = rego_policy_filter(x->world->policy,
+	annotations = rego_policy_filter(x->snapshot->policy,
 	    arena_strndup(x->arena, path.p, path.len), x->arena);
 	if (filter.unknowns.n_refs == 0 && annotations.n_unknowns > 0)
 		filter.unknowns.refs = annotations.unknowns;
@@ -304,7 +305,7 @@ filter_post(struct exchange *x)
 	filter.mask = filter.mask == NULL ? annotations.mask :
 					    qualify_rule(x, filter.mask, path);
 	call.input = filter.input;
-	if (ask_run(x, &call))
+	if (eval_call_run(x, &call))
 		translate(x, &filter, &call);
-	ask_fini(&call);
+	eval_call_fini(&call);
 }

@@ -5,9 +5,9 @@
 static void
 add_provenance(struct exchange *x)
 {
-	const struct world *snapshot = x->world;
+	const struct opa_snapshot *snapshot = x->snapshot;
 
-	if (!ask_flag(x, "provenance"))
+	if (!exchange_flag(x, "provenance"))
 		return;
 	reply_member(x, "provenance");
 	/* Builds are reproducible and have no timestamp, but OPA's JavaScript
@@ -32,26 +32,26 @@ add_provenance(struct exchange *x)
 static void
 data_respond(struct exchange *x, struct value input, bool warn)
 {
-	struct ask call = { .input = input,
-		.strict = ask_flag(x, "strict-builtin-errors") };
+	struct eval_call call = { .input = input,
+		.strict = exchange_flag(x, "strict-builtin-errors") };
 	struct value result = VALUE_UNDEF;
 
-	if (!ask_path_query(x, x->path, &call.query, NULL))
+	if (!exchange_path_query(x, x->path, &call.query, NULL))
 		return;
-	if (!ask_run(x, &call))
+	if (!eval_call_run(x, &call))
 		goto out;
 	if (call.results.n > 0)
 		result = call.results.list[0].exprs[0];
-	if (x->opa->config.decision_ids || x->opa->config.log.ledger != NULL)
+	if (x->opa->config.decision_ids || x->opa->config.log.logger != NULL)
 		reply_text(x, "decision_id", str_from_c(reply_id(x)));
 	add_provenance(x);
-	if (value_defined(result) || ask_explain(x) == TRACE_FULL)
-		ask_tell(x, &call);
-	stopwatch_count(&x->watch, "server_query_cache_hit", call.hit);
+	if (value_defined(result) || exchange_explain_mode(x) == TRACE_FULL)
+		reply_explanation(x, &call);
+	stopwatch_count(&x->watch, "server_query_cache_hit", call.cache_hit);
 	reply_metrics(x);
 	if (value_defined(result)) {
 		reply_value(x, "result", result);
-		labels_tell(x, &call.labels);
+		reply_labels(x, &call.labels);
 	}
 	if (warn) {
 		reply_member(x, "warning");
@@ -62,13 +62,13 @@ data_respond(struct exchange *x, struct value input, bool warn)
 out:
 	event_log(x, &(struct opa_decision){ .path = x->path, .input = input,
 	    .result = result});
-	ask_fini(&call);
+	eval_call_fini(&call);
 }
 
 void
 data_get(struct exchange *x)
 {
-	const struct str *text = ask_param(x, "input");
+	const struct str *text = exchange_param(x, "input");
 	struct value input = VALUE_UNDEF;
 	struct diag diag = { 0 };
 
@@ -92,7 +92,7 @@ data_post(struct exchange *x)
 	const struct value *found;
 
 	stopwatch_start(&x->watch);
-	if (ask_document(x, &body, &diag) == OK && value_defined(body) &&
+	if (exchange_document(x, &body, &diag) == OK && value_defined(body) &&
 	    body.tag != VALUE_OBJECT && body.tag != VALUE_NULL)
 		IGNORE_RESULT(err_set(&diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body)));
@@ -101,7 +101,7 @@ data_post(struct exchange *x)
 		    "body contains malformed input document: %s", diag.text);
 		return;
 	}
-	found = ask_member(x, body, "input");
+	found = exchange_field(x, body, "input");
 	if (found != NULL && found->tag != VALUE_NULL)
 		input = *found;
 	stopwatch_lap(&x->watch, "rego_input_parse");
@@ -115,11 +115,11 @@ data_post(struct exchange *x)
 static bool
 has_rule(const struct exchange *x, struct str display_path)
 {
-	size_t n = rego_policy_n_rules(x->world->policy);
+	size_t n = rego_policy_n_rules(x->snapshot->policy);
 
 	for (size_t i = 0; i < n; i++) {
 		struct str path =
-		    str_from_c(rego_policy_rule(x->world->policy, i).path);
+		    str_from_c(rego_policy_rule(x->snapshot->policy, i).path);
 
 		if (str_starts_with(display_path, path) &&
 		    (display_path.len == path.len ||
@@ -134,11 +134,11 @@ static void
 webhook(struct exchange *x, struct str path)
 {
 	struct opa_decision decision = { .path = path };
-	struct ask call = { 0 };
+	struct eval_call call = { 0 };
 	struct diag diag = { 0 };
 	struct str display_path;
 
-	if (ask_document(x, &call.input, &diag) != OK) {
+	if (exchange_document(x, &call.input, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "unexpected parse "
 		    "error for input: body contains malformed input document: "
 		    "%s", diag.text);
@@ -146,21 +146,21 @@ webhook(struct exchange *x, struct str path)
 	}
 	if (!value_defined(call.input))
 		call.input = VALUE_NIL;
-	if (!ask_path_query(x, path, &call.query, &display_path))
+	if (!exchange_path_query(x, path, &call.query, &display_path))
 		return;
-	if (ask_run(x, &call) && call.results.n == 0) {
+	if (eval_call_run(x, &call) && call.results.n == 0) {
 		reply_fail(x, 404, "undefined_document", NULL,
 		    "document %s: " STR_FMT,
 		    has_rule(x, display_path) ? "undefined" : "missing",
 		    STR_ARG(display_path));
-	} else if (x->answer->status == 0) {
+	} else if (x->response->status == 0) {
 		decision.result = call.results.list[0].exprs[0];
 		value_to_json(decision.result, JSON_HTML_ESCAPE, &x->json);
 		reply_json(x);
 	}
 	decision.input = call.input;
 	event_log(x, &decision);
-	ask_fini(&call);
+	eval_call_fini(&call);
 }
 
 void

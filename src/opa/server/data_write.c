@@ -41,7 +41,8 @@ join_path(struct exchange *x, const struct str *parts, size_t n)
 }
 
 static bool
-fail_missing(struct exchange *x, const struct parts *path, const char *reason)
+fail_missing(struct exchange *x, const struct path_segments *path,
+    const char *reason)
 {
 	struct str at = join_path(x, path->list.items, path->list.n);
 
@@ -64,7 +65,7 @@ fail_patch(struct exchange *x, const char *reason)
 }
 
 static bool
-is_below(const struct parts *path, const char *root)
+is_below(const struct path_segments *path, const char *root)
 {
 	struct str rest = str_from_c(root);
 
@@ -81,9 +82,9 @@ is_below(const struct parts *path, const char *root)
 }
 
 bool
-write_is_owned(struct exchange *x, const struct parts *path)
+write_is_owned(struct exchange *x, const struct path_segments *path)
 {
-	const struct world *snapshot = x->world;
+	const struct opa_snapshot *snapshot = x->snapshot;
 	struct str at = join_path(x, path->list.items, path->list.n);
 
 	if (path->list.n == 0 && snapshot->n_bundles > 0) {
@@ -134,7 +135,7 @@ parse_index(struct value array, struct str part, uint32_t *ret)
 /* Returns the value at the first `n` segments, or undefined. `*ret_reason`
  * describes an invalid array index. */
 static struct value
-find(struct value data, const struct parts *path, size_t n,
+find(struct value data, const struct path_segments *path, size_t n,
     const char **ret_reason)
 {
 	*ret_reason = NULL;
@@ -158,8 +159,8 @@ find(struct value data, const struct parts *path, size_t n,
 /* Checks the operation against the parent document. On failure, responds with
  * an error and returns false. */
 static bool
-check_operation(struct exchange *x, struct value data, const struct parts *path,
-    enum op op)
+check_operation(struct exchange *x, struct value data,
+    const struct path_segments *path, enum op op)
 {
 	size_t n = path->list.n;
 	const char *reason;
@@ -187,7 +188,7 @@ check_operation(struct exchange *x, struct value data, const struct parts *path,
 
 static bool
 apply(struct exchange *x, struct arena *arena, enum op op,
-    const struct parts *path, struct value v, struct value *data)
+    const struct path_segments *path, struct value v, struct value *data)
 {
 	struct value_pair pairs[] = {
 		{ value_string(STR("op")), value_string_c(op_names[op]) },
@@ -221,7 +222,7 @@ apply(struct exchange *x, struct arena *arena, enum op op,
 /* Returns true if a rule may conflict with the data. Paths with bracketed
  * components are left to the compiler. */
 static bool
-may_conflict(const struct world *snapshot, struct value data)
+may_conflict(const struct opa_snapshot *snapshot, struct value data)
 {
 	size_t n = rego_policy_n_rules(snapshot->policy);
 
@@ -250,9 +251,9 @@ may_conflict(const struct world *snapshot, struct value data)
 static void
 commit(struct exchange *x, struct arena *arena, struct value data)
 {
-	const struct world *snapshot = x->world;
-	const struct change change = { .arena = arena, .data = data };
-	struct rego_options options = world_options(data);
+	const struct opa_snapshot *snapshot = x->snapshot;
+	const struct snapshot_change change = { .arena = arena, .data = data };
+	struct rego_options options = opa_compile_options(data);
 	struct rego_errors errors = { .arena = x->arena };
 	struct rego_policy *policy = NULL;
 
@@ -263,8 +264,8 @@ commit(struct exchange *x, struct arena *arena, struct value data)
 		return;
 	}
 	rego_policy_unref(policy);
-	world_change(x->opa, snapshot, &change);
-	if (!ask_flag(x, "metrics")) {
+	opa_snapshot_apply(x->opa, snapshot, &change);
+	if (!exchange_flag(x, "metrics")) {
 		reply_status(x, 204);
 		return;
 	}
@@ -281,7 +282,7 @@ read_json(struct exchange *x, struct arena *arena, struct value *ret)
 	struct str body;
 
 	stopwatch_start(&x->watch);
-	if (ask_body(x, &body, &diag) == OK && body.len == 0)
+	if (exchange_body(x, &body, &diag) == OK && body.len == 0)
 		IGNORE_RESULT(err_set(&diag, ERR_SYNTAX, "EOF"));
 	else if (diag.code == OK)
 		IGNORE_RESULT(value_from_json(arena, body, &limits, ret, &diag));
@@ -292,9 +293,9 @@ read_json(struct exchange *x, struct arena *arena, struct value *ret)
 }
 
 static bool
-read_path(struct exchange *x, struct parts *ret)
+read_path(struct exchange *x, struct path_segments *ret)
 {
-	if (ask_parts(x->arena, x->path, ret))
+	if (opa_split_path(x->arena, x->path, ret))
 		return !write_is_owned(x, ret);
 	reply_fail(x, 400, "invalid_parameter", NULL, "bad path: " STR_FMT,
 	    STR_ARG(x->path));
@@ -304,12 +305,12 @@ read_path(struct exchange *x, struct parts *ret)
 /* Checks that the nearest existing ancestor is an object, so that missing
  * parents can be created. */
 static bool
-check_parents(struct exchange *x, const struct parts *path)
+check_parents(struct exchange *x, const struct path_segments *path)
 {
 	const char *reason;
 
 	for (size_t n = path->list.n; n-- > 0;) {
-		struct value parent = find(x->world->data, path, n, &reason);
+		struct value parent = find(x->snapshot->data, path, n, &reason);
 
 		if (parent.tag == VALUE_OBJECT)
 			return true;
@@ -327,13 +328,14 @@ void
 write_put(struct exchange *x)
 {
 	struct arena *arena = arena_new();
-	struct value v = VALUE_UNDEF, data = x->world->data;
-	struct parts path = { 0 };
+	struct value v = VALUE_UNDEF, data = x->snapshot->data;
+	struct path_segments path = { 0 };
 	const char *reason;
 	bool ok = read_json(x, arena, &v) && read_path(x, &path);
 
 	if (ok && value_defined(find(data, &path, path.list.n, &reason))) {
-		if (str_eq_c(ask_header(x->request, "If-None-Match"), "*")) {
+		if (str_eq_c(opa_request_header(x->request, "If-None-Match"),
+			"*")) {
 			reply_status(x, 304);
 			ok = false;
 		}
@@ -357,8 +359,8 @@ void
 write_delete(struct exchange *x)
 {
 	struct arena *arena = arena_new();
-	struct value data = x->world->data;
-	struct parts path = { 0 };
+	struct value data = x->snapshot->data;
+	struct path_segments path = { 0 };
 	const char *reason;
 	bool ok = read_path(x, &path);
 
@@ -376,14 +378,14 @@ write_delete(struct exchange *x)
 
 struct operation {
 	enum op op;
-	struct parts path;
+	struct path_segments path;
 	struct value value;
 };
 
 static struct str
 get_string(const struct exchange *x, struct value operation, const char *name)
 {
-	const struct value *v = ask_member(x, operation, name);
+	const struct value *v = exchange_field(x, operation, name);
 
 	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
 }
@@ -409,7 +411,7 @@ unescape_pointer(struct arena *arena, struct str part)
 static bool
 read_operation(struct exchange *x, struct value from, struct operation *ret)
 {
-	const struct value *v = ask_member(x, from, "value");
+	const struct value *v = exchange_field(x, from, "value");
 	struct str op = get_string(x, from, "op"),
 		   path = get_string(x, from, "path");
 	size_t i = OP_ADD;
@@ -425,8 +427,8 @@ read_operation(struct exchange *x, struct value from, struct operation *ret)
 	}
 	*ret = (struct operation){ .op = (enum op)i,
 		.value = v == NULL ? VALUE_NIL : *v };
-	if (!ask_parts(x->arena, x->path, &ret->path) ||
-	    !ask_parts(x->arena, path, &ret->path)) {
+	if (!opa_split_path(x->arena, x->path, &ret->path) ||
+	    !opa_split_path(x->arena, path, &ret->path)) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "bad patch path: " STR_FMT, STR_ARG(path));
 		return false;
@@ -458,7 +460,7 @@ void
 write_patch(struct exchange *x)
 {
 	struct arena *arena = arena_new();
-	struct value list = VALUE_UNDEF, data = x->world->data;
+	struct value list = VALUE_UNDEF, data = x->snapshot->data;
 	struct operation *operations;
 	bool ok = read_json(x, arena, &list);
 

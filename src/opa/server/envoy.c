@@ -41,13 +41,13 @@ read_form(struct arena *arena, struct str text, struct value *ret)
 	bool valid = str_find(text, STR(";"), 0) < 0;
 
 	while (valid && text.len > 0) {
-		struct str value = ask_cut(&text, '&');
+		struct str value = opa_cut(&text, '&');
 		bool empty = value.len == 0;
-		struct str name = ask_cut(&value, '=');
+		struct str name = opa_cut(&value, '=');
 		values *list;
 
-		valid = ask_unescape(arena, name, true, &name) &&
-		    ask_unescape(arena, value, true, &value);
+		valid = opa_url_decode(arena, name, true, &name) &&
+		    opa_url_decode(arena, value, true, &value);
 		if (empty || !valid)
 			continue;
 		list = map_get(&names, name);
@@ -89,13 +89,13 @@ static enum err
 read_path(struct arena *arena, struct str target, struct value *ret_path,
     struct value *ret_query, struct diag *diag)
 {
-	struct str query = target, path = ask_cut(&query, '?');
+	struct str query = target, path = opa_cut(&query, '?');
 	values parts = { 0 };
 
 	if (has_control_character(target) || str_find(target, STR("#"), 0) >= 0)
 		return err_set(diag, ERR_SYNTAX,
 		    "request target contains a control character or a fragment");
-	if (!ask_unescape(arena, path, false, &path) ||
+	if (!opa_url_decode(arena, path, false, &path) ||
 	    str_find(path, str_from("", 1), 0) >= 0)
 		return err_set(diag, ERR_SYNTAX,
 		    "request path contains an invalid percent escape or %%00");
@@ -106,7 +106,7 @@ read_path(struct arena *arena, struct str target, struct value *ret_path,
 		path = str_from(path.p + 1, path.len - 1);
 	for (bool more = true; more;) {
 		more = path.len > 0 && memchr(path.p, '/', path.len) != NULL;
-		avec_push(arena, &parts, value_string(ask_cut(&path, '/')));
+		avec_push(arena, &parts, value_string(opa_cut(&path, '/')));
 	}
 	*ret_path = value_array(parts.items, parts.n);
 	return OK;
@@ -159,8 +159,8 @@ read_header(void *ctx, const char *name, const char *value)
 	for (char *c = lower; *c != '\0'; c++)
 		if (*c >= 'A' && *c <= 'Z')
 			*c = (char)(*c - 'A' + 'a');
-	pair.key = value_string(utf8_mended(reader->arena, str_from_c(lower)));
-	pair.val = value_string(utf8_mended(reader->arena,
+	pair.key = value_string(utf8_to_valid(reader->arena, str_from_c(lower)));
+	pair.val = value_string(utf8_to_valid(reader->arena,
 	    str_from_c(arena_strdup(reader->arena, value))));
 	avec_push(reader->arena, &reader->pairs, pair);
 }
@@ -178,12 +178,12 @@ opa_envoy_attributes(struct arena *arena, const struct http_request *request,
 	http_headers(request, read_header, &headers);
 	http = wire_object(arena, (struct wire_field[]){
 	    { "method", value_string_c(arena_strdup(arena, request->method)) },
-	    { "path", value_string(utf8_mended(arena, path)) },
-	    { "host", value_string(utf8_mended(arena, str_from_c(host))) },
+	    { "path", value_string(utf8_to_valid(arena, path)) },
+	    { "host", value_string(utf8_to_valid(arena, str_from_c(host))) },
 	    { "headers", value_object_from(headers.pairs.items,
 		headers.pairs.n) },
 	    { body.len == 0 ? NULL : "body",
-		value_string(utf8_mended(arena, body)) },
+		value_string(utf8_to_valid(arena, body)) },
 	    { NULL, VALUE_UNDEF } });
 	return value_nest(arena, STR("request/http"), http);
 }
@@ -282,15 +282,15 @@ invalid_field(const char *name, struct diag *diag)
 }
 
 enum err
-opa_envoy_answer(struct arena *arena, struct value decision,
-    struct opa_ruling *ret, struct diag *diag)
+opa_envoy_parse_result(struct arena *arena, struct value decision,
+    struct opa_authz_result *ret, struct diag *diag)
 {
 	struct value allowed = value_is_bool(decision) ? decision :
 	    member(decision, "allowed");
 	struct value status = member(decision, "http_status");
 	struct value body = member(decision, "body");
 	struct value metadata = member(decision, "dynamic_metadata");
-	struct opa_ruling result = { .status = 403, .metadata = metadata };
+	struct opa_authz_result result = { .status = 403, .metadata = metadata };
 	int64_t n = result.status;
 
 	if (!value_is_bool(allowed))

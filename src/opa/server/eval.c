@@ -39,7 +39,7 @@ move_to_arena(struct arena *arena, struct buf *text)
 }
 
 bool
-ask_path_query(struct exchange *x, struct str path, struct str *ret,
+exchange_path_query(struct exchange *x, struct str path, struct str *ret,
     struct str *display_path)
 {
 	struct buf query = { 0 }, plain = { 0 };
@@ -56,7 +56,7 @@ ask_path_query(struct exchange *x, struct str path, struct str *ret,
 		path = str_from(path.p + len, path.len - len);
 		if (part.len == 0)
 			continue;
-		IGNORE_RESULT(ask_unescape(x->arena, part, false, &part));
+		IGNORE_RESULT(opa_url_decode(x->arena, part, false, &part));
 		if (memchr(part.p, '"', part.len) != NULL) {
 			reply_fail(x, 500, "internal_error", NULL,
 			    "invalid_parameter: invalid path: invalid ref "
@@ -73,7 +73,7 @@ ask_path_query(struct exchange *x, struct str path, struct str *ret,
 		buf_add_byte(&query, '[');
 		value_to_rego(value_string(part), &query);
 		buf_add_byte(&query, ']');
-		if (str_is_word(part)) {
+		if (str_is_identifier(part)) {
 			buf_printf(&plain, "." STR_FMT, STR_ARG(part));
 			continue;
 		}
@@ -92,25 +92,25 @@ ask_path_query(struct exchange *x, struct str path, struct str *ret,
 
 /* Responds with 400 for an error in the client's own query, and with 500 otherwise. */
 static bool
-fail_prepare(struct exchange *x, struct ask *call,
+fail_prepare(struct exchange *x, struct eval_call *call,
     const struct rego_errors *errors)
 {
-	call->unread = errors->list.n > 0 &&
+	call->parse_failed = errors->list.n > 0 &&
 	    errors->list.items[0].code == REGO_PARSE;
 	if (call->adhoc)
 		reply_fail(x, 400, "invalid_parameter", errors,
 		    "error(s) occurred while %s query",
-		    call->unread ? "parsing" : "compiling");
+		    call->parse_failed ? "parsing" : "compiling");
 	else
 		reply_fail_text(x, 500, "internal_error", errors);
 	return false;
 }
 
 static bool
-fail_eval(struct exchange *x, const struct ask *call,
+fail_eval(struct exchange *x, const struct eval_call *call,
     const struct rego_eval *eval, struct rego_errors *errors)
 {
-	struct rego_options options = world_options(VALUE_UNDEF);
+	struct rego_options options = opa_compile_options(VALUE_UNDEF);
 	struct rego_policy *policy;
 	struct rego_errors own = { .arena = x->arena };
 
@@ -118,7 +118,7 @@ fail_eval(struct exchange *x, const struct ask *call,
 	options.trace = true;
 	if (errors->list.n > 0 && call->unknowns == NULL &&
 	    errors->list.items[0].code != REGO_EVAL_CANCEL &&
-	    world_policy(x->world, &options, &policy, &own) == OK)
+	    opa_snapshot_policy(x->snapshot, &options, &policy, &own) == OK)
 		trace_add_stacks(policy, call->query, &options, eval, errors, NULL);
 	reply_fail(x, 500, "internal_error", errors,
 	    "error(s) occurred while evaluating query");
@@ -126,9 +126,9 @@ fail_eval(struct exchange *x, const struct ask *call,
 }
 
 size_t
-ask_room(const struct exchange *x)
+exchange_memory_limit(const struct exchange *x)
 {
-	size_t memory = x->quick ? (size_t)OPA_QUICK_MEMORY :
+	size_t memory = x->fast_path ? (size_t)OPA_FAST_MEMORY :
 				   x->opa->config.limits.memory;
 
 	return memory != 0 ? memory : REGO_MEMORY_DEFAULT;
@@ -138,22 +138,23 @@ ask_room(const struct exchange *x)
 static bool
 defer_to_worker(struct exchange *x, unsigned skips)
 {
-	x->left = true;
+	x->deferred = true;
 	x->opa->skips = skips;
 	return false;
 }
 
 /* Limits the expanded size of the results, since JSON repeats shared values in full. */
 static bool
-check_result_size(struct exchange *x, const struct ask *call)
+check_result_size(struct exchange *x, const struct eval_call *call)
 {
-	uint64_t size = 0, max = ask_room(x) / sizeof(struct value);
+	uint64_t size = 0, max = exchange_memory_limit(x) / sizeof(struct value);
 
 	for (size_t i = 0; i < call->results.n && size <= max; i++)
-		size += value_bulk(call->adhoc ? call->results.list[i].bindings :
-						call->results.list[i].exprs[0]);
-	if (size > max && x->quick)
-		return defer_to_worker(x, OPA_QUICK_SKIPS);
+		size += value_total_size(call->adhoc ?
+			call->results.list[i].bindings :
+			call->results.list[i].exprs[0]);
+	if (size > max && x->fast_path)
+		return defer_to_worker(x, OPA_FAST_SKIPS);
 	if (size > max)
 		reply_fail(x, 500, "internal_error", NULL, "the result has "
 		    "more than %llu values: query a part of it",
@@ -164,16 +165,17 @@ check_result_size(struct exchange *x, const struct ask *call)
 /* Returns true if the client set this diagnostic flag and it applies to the
  * evaluation. */
 static bool
-flag_applies(const struct exchange *x, const struct ask *call, const char *flag)
+flag_applies(const struct exchange *x, const struct eval_call *call,
+    const char *flag)
 {
-	return !call->plain && ask_flag(x, flag);
+	return !call->internal && exchange_flag(x, flag);
 }
 
 static void
-attach_tracing(struct exchange *x, struct ask *call, struct rego_eval *eval)
+attach_tracing(struct exchange *x, struct eval_call *call, struct rego_eval *eval)
 {
 	trace_log_init(&call->log, x->arena,
-	    call->explained && !ask_flag(x, "pretty"));
+	    call->explained && !exchange_flag(x, "pretty"));
 	if (call->explained)
 		eval->trace = &call->log.sink;
 	if (flag_applies(x, call, "rule_labels"))
@@ -181,15 +183,16 @@ attach_tracing(struct exchange *x, struct ask *call, struct rego_eval *eval)
 	if (flag_applies(x, call, "instrument"))
 		stopwatch_instrument(&x->watch, eval);
 	if (eval->trace == NULL) /* A traced evaluation uses a separately compiled policy. */
-		eval->steady = x->world->steady;
+		eval->precomputed = x->snapshot->precomputed;
 }
 
 static bool
-partial_eval(struct exchange *x, struct ask *call, const struct rego_eval *eval)
+partial_eval(struct exchange *x, struct eval_call *call,
+    const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = x->arena };
-	enum err e = tool_rest(call->prepared, call->unknowns, eval, x->arena,
-	    &call->rest, &errors);
+	enum err e = tool_partial_eval(call->prepared, call->unknowns, eval,
+	    x->arena, &call->residual, &errors);
 
 	stopwatch_lap(&x->watch, "rego_partial_eval");
 	if (e == ERR_INVAL || e == ERR_SYNTAX) /* The unknowns are invalid. */
@@ -198,74 +201,74 @@ partial_eval(struct exchange *x, struct ask *call, const struct rego_eval *eval)
 }
 
 bool
-ask_run(struct exchange *x, struct ask *call)
+eval_call_run(struct exchange *x, struct eval_call *call)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
-	struct rego_options options = world_options(VALUE_UNDEF);
+	struct rego_options options = opa_compile_options(VALUE_UNDEF);
 	struct rego_errors errors = { .arena = x->arena };
-	struct rego_asked host_calls = { .arena = x->arena };
+	struct rego_net_memo host_calls = { .arena = x->arena };
 	/* The fast path runs on the event loop and must not wait for the network. */
-	const struct rego_host host = { .asked = &host_calls,
-		.net = x->quick ? NULL : x->opa->config.net };
+	const struct rego_host host = { .net_memo = &host_calls,
+		.net = x->fast_path ? NULL : x->opa->config.net };
 	struct rego_eval eval = { .input = call->input,
-		.data = x->world->data,
+		.data = x->snapshot->data,
 		.now_ns = clock_wall_ns(),
 		.seed = rng_os_u64(),
 		.strict_errors = call->strict,
 		.limits = x->opa->config.limits,
 		.cancel = x->cancel,
 		.host = &host,
-		.print = &x->answer->printed };
+		.print = &x->response->printed };
 	enum err e = OK;
 
-	call->explained = !call->plain && ask_explain(x) != TRACE_OFF;
+	call->explained = !call->internal && exchange_explain_mode(x) != TRACE_OFF;
 	options.trace = call->explained || flag_applies(x, call, "rule_labels");
 	options.watch = &watch;
-	options.offline = call->adhoc ? ASK_OFFLINE : NULL;
+	options.offline = call->adhoc ? ADHOC_NETWORK_ERROR : NULL;
 	options.query_v0 = x->opa->config.version == REGO_V0;
 	options.query_v2 = x->opa->config.version == REGO_V2;
 	options.partial_query = call->unknowns != NULL;
-	call->kept = !call->adhoc && !options.trace && !options.partial_query;
+	call->cached = !call->adhoc && !options.trace && !options.partial_query;
 	stopwatch_start(&x->watch);
-	if (call->kept)
-		call->prepared = world_find(x->world, call->query);
-	call->hit = call->prepared != NULL;
-	if (x->quick && !call->hit)
+	if (call->cached)
+		call->prepared = opa_snapshot_find_query(x->snapshot, call->query);
+	call->cache_hit = call->prepared != NULL;
+	if (x->fast_path && !call->cache_hit)
 		return defer_to_worker(x, 0); /* A worker compiles and caches the query. */
-	if (!call->hit)
-		e = world_prepare(x->world, call->query, &options, &call->kept,
-		    &call->prepared, &errors);
+	if (!call->cache_hit)
+		e = opa_snapshot_prepare(x->snapshot, call->query, &options,
+		    &call->cached, &call->prepared, &errors);
 	if (e != OK)
 		return fail_prepare(x, call, &errors);
 	attach_tracing(x, call, &eval);
-	if (x->quick)
-		eval.limits = (struct rego_limits){ .fuel = OPA_QUICK_FUEL,
-			.memory = ask_room(x) };
+	if (x->fast_path)
+		eval.limits = (struct rego_limits){ .fuel = OPA_FAST_FUEL,
+			.memory = exchange_memory_limit(x) };
 	stopwatch_start(&x->watch);
 	if (call->unknowns != NULL)
 		return partial_eval(x, call, &eval);
 	e = rego_eval(call->prepared, &eval, x->arena, &call->results, &errors);
 	stopwatch_lap(&x->watch, "rego_query_eval");
 	eval.trace = NULL;
-	if (e != OK && x->quick)
-		return defer_to_worker(x, OPA_QUICK_SKIPS);
+	if (e != OK && x->fast_path)
+		return defer_to_worker(x, OPA_FAST_SKIPS);
 	return e == OK ? check_result_size(x, call) :
 			 fail_eval(x, call, &eval, &errors);
 }
 
 void
-ask_fini(struct ask *call)
+eval_call_fini(struct eval_call *call)
 {
 	trace_log_fini(&call->log);
 	labels_fini(&call->labels);
-	if (!call->kept)
+	if (!call->cached)
 		rego_query_free(call->prepared);
 }
 
 /* -- Explanations -- */
 
 void
-ask_tell(struct exchange *x, const struct ask *call)
+reply_explanation(struct exchange *x, const struct eval_call *call)
 {
 	struct trace_items items;
 	struct buf text = { 0 };
@@ -273,10 +276,10 @@ ask_tell(struct exchange *x, const struct ask *call)
 
 	if (!call->explained)
 		return;
-	items = trace_log_select(&call->log, ask_explain(x));
+	items = trace_log_select(&call->log, exchange_explain_mode(x));
 	reply_member(x, "explanation");
-	if (!ask_flag(x, "pretty")) {
-		trace_rest_json(&items, ask_room(x), &x->json);
+	if (!exchange_flag(x, "pretty")) {
+		trace_rest_json(&items, exchange_memory_limit(x), &x->json);
 		return;
 	}
 	trace_print(&items, false, 0, &text);

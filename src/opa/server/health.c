@@ -29,18 +29,18 @@ missing_bundle_error(const struct http_request *request)
 	struct str query = str_from_c(http_target(request));
 	const char *reason = NULL;
 
-	IGNORE_RESULT(ask_cut(&query, '?').len);
-	ask_read_params(&x, query);
-	if (ask_flag(&x, "bundles") || ask_flag(&x, "bundle"))
+	IGNORE_RESULT(opa_cut(&query, '?').len);
+	exchange_parse_params(&x, query);
+	if (exchange_flag(&x, "bundles") || exchange_flag(&x, "bundle"))
 		reason = "one or more bundles are not activated";
-	else if (ask_flag(&x, "plugins") && !excludes(&x, "bundle"))
+	else if (exchange_flag(&x, "plugins") && !excludes(&x, "bundle"))
 		reason = "one or more plugins are not up";
 	arena_free(x.arena);
 	return reason;
 }
 
 bool
-opa_asks_health(const struct http_request *request)
+opa_is_health_query(const struct http_request *request)
 {
 	static const char *const names[] = { "bundles", "bundle", "plugins",
 		"exclude-plugin" };
@@ -53,7 +53,7 @@ opa_asks_health(const struct http_request *request)
 
 void
 opa_serve_health(const struct http_request *request, bool has_bundle,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	const char *reason = has_bundle ? NULL : missing_bundle_error(request);
 
@@ -74,27 +74,27 @@ unhealthy(struct exchange *x, struct str query, const char *reason)
 	    "health check (" STR_FMT ") %s", STR_ARG(query), reason)),
 	    JSON_HTML_ESCAPE, &x->json);
 	reply_object(x);
-	x->answer->status = 500;
+	x->response->status = 500;
 }
 
 void
 health_rule_get(struct exchange *x)
 {
 	struct buf path = { 0 };
-	struct ask call = { 0 };
+	struct eval_call call = { 0 };
 	struct diag diag = { 0 };
 	struct str display_path;
 
-	MUST(value_from_json(x->arena, x->world->waits ?
+	MUST(value_from_json(x->arena, x->snapshot->awaiting_bundle ?
 	    STR("{\"plugin_state\":{\"bundle\":\"NOT_READY\"},"
 	    "\"plugins_ready\":false}") :
 	    STR("{\"plugin_state\":{},\"plugins_ready\":true}"),
 	    &json_limits_default, &call.input, &diag) == OK);
 	buf_add_c(&path, "system/health/");
 	buf_add_str(&path, x->path);
-	if (!ask_path_query(x, buf_str(&path), &call.query, &display_path))
+	if (!exchange_path_query(x, buf_str(&path), &call.query, &display_path))
 		goto out;
-	if (ask_run(x, &call)) {
+	if (eval_call_run(x, &call)) {
 		if (call.results.n == 0)
 			unhealthy(x, display_path, "was undefined");
 		else if (call.results.list[0].exprs[0].tag != VALUE_TRUE)
@@ -102,7 +102,7 @@ health_rule_get(struct exchange *x)
 		else
 			reply_object(x);
 	}
-	ask_fini(&call);
+	eval_call_fini(&call);
 out:
 	buf_fini(&path);
 }
@@ -127,9 +127,9 @@ opa_status_get(struct exchange *x)
 void
 opa_index_get(struct exchange *x)
 {
-	x->answer->status = 200;
-	x->answer->content_type = "text/html; charset=utf-8";
-	buf_add_c(&x->answer->body, "<!doctype html>\n<title>Regent</title>\n"
+	x->response->status = 200;
+	x->response->content_type = "text/html; charset=utf-8";
+	buf_add_c(&x->response->body, "<!doctype html>\n<title>Regent</title>\n"
 	    "<pre>Regent " REGENT_VERSION "\n\nQuery policies with GET or POST "
 	    "/v1/data/PATH.</pre>\n");
 }

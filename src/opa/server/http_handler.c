@@ -14,11 +14,11 @@ struct opa_server {
 struct job {
 	struct opa_server *server;
 	struct opa *opa;
-	struct http_later *later;
+	struct http_deferred *later;
 	struct arena *arena;
 	VEC(struct opa_header) headers;
 	struct opa_request request;
-	struct opa_answer response;
+	struct opa_response response;
 };
 
 static void
@@ -31,12 +31,12 @@ job_run(void *data)
 		job->opa = owner->pick(owner->owner, &job->request,
 		    &job->response);
 	if (job->opa != NULL)
-		opa_ask(job->opa, &job->request, &job->server->stopping,
+		opa_handle(job->opa, &job->request, &job->server->stopping,
 		    &job->response);
 }
 
 static void
-count(const struct opa_server *server, const struct http_answer *response)
+count(const struct opa_server *server, const struct http_response *response)
 {
 	if (server->owner.count != NULL)
 		server->owner.count(server->owner.owner, response);
@@ -52,14 +52,14 @@ job_free(struct job *job)
 
 /* Moves the job's response to the HTTP server. */
 static void
-job_respond(struct job *job, struct http_answer *ret)
+job_respond(struct job *job, struct http_response *ret)
 {
 	static const struct http_field vary[] = { { "Vary", "Accept-Encoding" },
 		{ NULL, NULL } };
 
-	*ret = (struct http_answer){ .status = job->response.status,
+	*ret = (struct http_response){ .status = job->response.status,
 		.content_type = job->response.content_type,
-		.encoding = job->response.packed ? "gzip" : NULL,
+		.encoding = job->response.gzipped ? "gzip" : NULL,
 		.fields = job->response.varies ? vary : NULL,
 		.body = job->response.body };
 	if (job->response.allow[0] != '\0')
@@ -74,10 +74,10 @@ static void
 job_done(void *data)
 {
 	struct job *job = data;
-	struct http_answer response;
+	struct http_response response;
 
 	job_respond(job, &response);
-	http_later_end(job->later, &response);
+	http_deferred_complete(job->later, &response);
 	job_free(job);
 }
 
@@ -102,14 +102,14 @@ static void
 job_copy_request(struct job *job, const struct http_request *request)
 {
 	struct opa_request *own = &job->request;
-	char from[HTTP_FROM_MAX];
+	char from[HTTP_ADDRESS_MAX];
 
-	http_from(request, from);
+	http_remote_address(request, from);
 	own->from = job_copy(job, str_from_c(from));
 	own->method = job_copy(job, own->method);
 	own->target = job_copy(job, own->target);
 	own->body = job_copy(job, own->body);
-	own->who = job_copy(job, own->who);
+	own->principal = job_copy(job, own->principal);
 	for (size_t i = 0; i < job->headers.n; i++) {
 		struct opa_header *header = &job->headers.items[i];
 
@@ -120,7 +120,7 @@ job_copy_request(struct job *job, const struct http_request *request)
 
 void
 opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
-    const struct http_request *request, struct http_answer *response)
+    const struct http_request *request, struct http_response *response)
 {
 	struct job *job = mem_zalloc(sizeof(*job));
 
@@ -134,16 +134,16 @@ opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
 		.headers = job->headers.items,
 		.n_headers = job->headers.n,
 		.body = request->body,
-		.who = principal,
+		.principal = principal,
 	};
-	if (opa != NULL && opa_ask_quickly(opa, &job->request, &job->response)) {
+	if (opa != NULL && opa_handle_fast(opa, &job->request, &job->response)) {
 		job_respond(job, response);
 		job_free(job);
 		return;
 	}
 	job_copy_request(job, request);
 	if (net_pool_submit(server->pool, job_run, job_done, job) == OK) {
-		job->later = http_later(request);
+		job->later = http_defer(request);
 		return;
 	}
 	job_free(job);
@@ -153,17 +153,17 @@ opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
 }
 
 void
-opa_serve_refusal(struct http_answer *response, unsigned status, const char *code,
+opa_serve_error(struct http_response *response, unsigned status, const char *code,
     const char *fmt, ...)
 {
-	struct opa_answer error = { 0 };
+	struct opa_response error = { 0 };
 	struct buf text = { 0 };
 	va_list ap;
 
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	opa_refuse(&error, status, code, "%s", buf_cstr(&text));
+	opa_error_response(&error, status, code, "%s", buf_cstr(&text));
 	response->status = error.status;
 	buf_fini(&response->body);
 	response->body = error.body;

@@ -14,28 +14,28 @@ enum { OPA_ID_SIZE = 37 }; /* A UUID string with its NUL. */
 
 /* Reference-counted memory shared by snapshots: one layer for the loaded
  * contents and one per later write. */
-struct held {
+struct memory_layer {
 	atomic_uint refs;
 	struct arena *arena; /* NULL if the owner holds the memory. */
 	void (*release)(void *owner);
 	void *owner;
-	struct held *below; /* The layer that this one borrows from. */
+	struct memory_layer *below; /* The layer that this one borrows from. */
 	unsigned depth; /* Number of layers below. */
 };
 
-struct world {
+struct opa_snapshot {
 	atomic_uint refs;
-	struct held *held;
+	struct memory_layer *memory;
 	const struct rego_source *sources;
 	size_t n_sources;
 	struct value data; /* An object. */
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
-	bool waits;
+	bool awaiting_bundle;
 	struct rego_policy *policy;
 	/* Precomputed rules. Only a freshly loaded snapshot has them. */
-	const struct rego_steady *steady;
-	struct rego_steady *own_steady; /* Set if this snapshot owns them. */
+	const struct rego_precomputed *precomputed;
+	struct rego_precomputed *own_precomputed; /* Set if this snapshot owns them. */
 	pthread_mutex_t tracing; /* Protects `traced`, which is slow to compile. */
 	struct rego_policy *traced; /* Compiled for tracing on first use. */
 	pthread_mutex_t lock; /* Protects the query cache. */
@@ -47,13 +47,13 @@ struct opa {
 	struct opa_config config;
 	char id[OPA_ID_SIZE]; /* Identifies this process. */
 	pthread_mutex_t lock; /* Protects the current snapshot pointer. */
-	struct world *now;
+	struct opa_snapshot *current;
 	pthread_mutex_t writing; /* Serializes writers. */
 	unsigned skips; /* Requests that will skip the fast path. */
 };
 
 /* The difference between two snapshots. Unset fields are inherited. */
-struct change {
+struct snapshot_change {
 	struct arena *arena; /* Ownership passes to the new snapshot. */
 	const struct rego_source *sources;
 	size_t n_sources;
@@ -62,28 +62,29 @@ struct change {
 };
 
 /* Returns a new reference to the current snapshot. Thread-safe. */
-struct world *world_now(struct opa *opa);
+struct opa_snapshot *opa_snapshot_acquire(struct opa *opa);
 
 /* Drops a reference. Accepts NULL. Thread-safe. */
-void world_unref(struct world *snapshot);
+void opa_snapshot_unref(struct opa_snapshot *snapshot);
 /* Replaces `snapshot`, the current one, with a changed copy. The caller holds
  * opa->writing. */
-void world_change(struct opa *opa, const struct world *snapshot,
-    const struct change *change);
+void opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
+    const struct snapshot_change *change);
 /* Returns the compiler options for policies over `data`. */
-struct rego_options world_options(struct value data);
+struct rego_options opa_compile_options(struct value data);
 /* Returns the snapshot's policy, borrowed. With options->trace, returns a
  * variant that is compiled for tracing on first use. */
-MUST_CHECK enum err world_policy(struct world *snapshot,
+MUST_CHECK enum err opa_snapshot_policy(struct opa_snapshot *snapshot,
     const struct rego_options *options, struct rego_policy **ret,
     struct rego_errors *errors);
 /* Returns a cached query, borrowed, or NULL. */
-struct rego_query *world_find(struct world *snapshot, struct str text);
+struct rego_query *opa_snapshot_find_query(struct opa_snapshot *snapshot,
+    struct str text);
 /* Prepares a query. On input `*cached` allows caching it; on output it is true
  * if the snapshot owns the query. Otherwise the caller frees it. */
-MUST_CHECK enum err world_prepare(struct world *snapshot, struct str text,
-    const struct rego_options *options, bool *cached, struct rego_query **ret,
-    struct rego_errors *errors);
+MUST_CHECK enum err opa_snapshot_prepare(struct opa_snapshot *snapshot,
+    struct str text, const struct rego_options *options, bool *cached,
+    struct rego_query **ret, struct rego_errors *errors);
 
 /* -- Exchanges -- */
 
@@ -93,9 +94,9 @@ struct param {
 
 struct exchange {
 	struct opa *opa;
-	struct world *world; /* The snapshot current at the start. */
+	struct opa_snapshot *snapshot; /* The snapshot current at the start. */
 	const struct opa_request *request;
-	struct opa_answer *answer;
+	struct opa_response *response;
 	const atomic_bool *cancel;
 	struct arena *arena;
 	size_t body_max; /* Decompressed bytes. */
@@ -108,49 +109,50 @@ struct exchange {
 	char id[OPA_ID_SIZE]; /* The decision ID, generated on first use. */
 	struct value error; /* For the decision log; undefined if none. */
 	struct buf json; /* The response body so far. */
-	bool judged; /* data.system.authz checks this request. */
-	bool quick; /* Running on the event loop's fast path. */
-	bool left; /* Deferred to a worker, without a response. */
+	bool has_authz; /* data.system.authz checks this request. */
+	bool fast_path; /* Running on the event loop's fast path. */
+	bool deferred; /* Deferred to a worker, without a response. */
 };
 
 /* Decodes percent escapes, and '+' if `plus` is set. Returns false, with the
  * text undecoded, for an invalid escape. */
-bool ask_unescape(struct arena *arena, struct str text, bool plus,
+bool opa_url_decode(struct arena *arena, struct str text, bool plus,
     struct str *ret);
 /* Removes the text up to and including `at` from `*rest`, and returns the part
  * before it. */
-struct str ask_cut(struct str *rest, char at);
+struct str opa_cut(struct str *rest, char at);
 
 /* Parses a query string into x->params, skipping malformed parameters. */
-void ask_read_params(struct exchange *x, struct str query);
+void exchange_parse_params(struct exchange *x, struct str query);
 /* Returns the last value of a parameter, or NULL. */
-const struct str *ask_param(const struct exchange *x, const char *name);
+const struct str *exchange_param(const struct exchange *x, const char *name);
 
 /* Returns true if a parameter is "true", or appears once without a value. */
-bool ask_flag(const struct exchange *x, const char *name);
+bool exchange_flag(const struct exchange *x, const char *name);
 
 /* Returns the mode selected by the `explain` parameter. */
-enum trace_mode ask_explain(const struct exchange *x);
+enum trace_mode exchange_explain_mode(const struct exchange *x);
 /* Returns a header's value, or "" if it is absent. */
-struct str ask_header(const struct opa_request *request, const char *name);
+struct str opa_request_header(const struct opa_request *request, const char *name);
 /* The decoded segments of a path. */
-struct parts {
+struct path_segments {
 	VEC(struct str) list;
 };
 
 /* Appends a path's segments to `ret`. Returns false for an invalid escape or
  * too many segments. */
-bool ask_parts(struct arena *arena, struct str path, struct parts *ret);
+bool opa_split_path(struct arena *arena, struct str path,
+    struct path_segments *ret);
 /* Returns the body, decompressed if it is gzipped. */
-MUST_CHECK enum err ask_body(struct exchange *x, struct str *ret,
+MUST_CHECK enum err exchange_body(struct exchange *x, struct str *ret,
     struct diag *diag);
 /* Parses the body as JSON or YAML. An empty body is undefined. */
-MUST_CHECK enum err ask_document(struct exchange *x, struct value *ret,
+MUST_CHECK enum err exchange_document(struct exchange *x, struct value *ret,
     struct diag *diag);
 /* Returns a field of the body, or NULL. The match is case-insensitive, as Go
  * clients expect, unless an authorization policy has checked the body: it would
  * not have seen "Input" as "input". */
-const struct value *ask_member(const struct exchange *x, struct value object,
+const struct value *exchange_field(const struct exchange *x, struct value object,
     const char *name);
 
 /* Starts a field of the response object. The caller appends its value to x->json. */
@@ -202,22 +204,22 @@ void labels_init(struct labels *labels, struct arena *arena,
 /* Releases the collector. Accepts a zeroed one. */
 void labels_fini(struct labels *labels);
 /* Adds the "rule_labels" field if there are any labels. */
-void labels_tell(struct exchange *x, const struct labels *labels);
+void reply_labels(struct exchange *x, const struct labels *labels);
 
-struct ask {
+struct eval_call {
 	struct str query;
 	struct value input;
 	bool strict; /* Builtin errors abort the evaluation. */
 	bool adhoc; /* The client wrote the query. */
-	bool plain; /* Internal: ignore explain and metrics flags. */
+	bool internal; /* Internal: ignore explain and metrics flags. */
 	const struct tool_unknowns *unknowns; /* NULL for a full evaluation. */
 	/* Outputs. */
 	struct rego_results results;
-	struct tool_rest rest; /* The result of a partial evaluation. */
+	struct tool_residual residual; /* The result of a partial evaluation. */
 	struct rego_query *prepared;
-	bool kept; /* The snapshot owns `prepared`. */
-	bool hit; /* The query was already in the cache. */
-	bool unread; /* The query did not parse. */
+	bool cached; /* The snapshot owns `prepared`. */
+	bool cache_hit; /* The query was already in the cache. */
+	bool parse_failed; /* The query did not parse. */
 	bool explained;
 	struct trace_log log;
 	struct labels labels;
@@ -225,22 +227,22 @@ struct ask {
 
 /* The error for network builtins in ad hoc queries, which would let a client
  * send requests as the server. */
-#define ASK_OFFLINE "unsafe built-in function calls in expression"
+#define ADHOC_NETWORK_ERROR "unsafe built-in function calls in expression"
 
 /* Returns the memory limit of an evaluation and of its response, in bytes. */
-size_t ask_room(const struct exchange *x);
+size_t exchange_memory_limit(const struct exchange *x);
 /* Runs the evaluation. Returns false if it responded with an error or deferred
  * the request to a worker. Call eval_call_fini() in either case. */
-bool ask_run(struct exchange *x, struct ask *call);
+bool eval_call_run(struct exchange *x, struct eval_call *call);
 
 /* Releases an evaluation's resources. */
-void ask_fini(struct ask *call);
+void eval_call_fini(struct eval_call *call);
 /* Adds the "explanation" field if the client requested it. */
-void ask_tell(struct exchange *x, const struct ask *call);
+void reply_explanation(struct exchange *x, const struct eval_call *call);
 /* Converts a URL path to a query such as data["a"][0]. `display_path`, if not
  * NULL, gets the dotted form. On failure, responds with an error and returns
  * false. */
-bool ask_path_query(struct exchange *x, struct str path, struct str *ret,
+bool exchange_path_query(struct exchange *x, struct str path, struct str *ret,
     struct str *display_path);
 
 /* -- Decision log -- */
@@ -279,4 +281,4 @@ exchange_fn health_get, health_rule_get, opa_config_get, opa_status_get,
 /* Returns true if the request is authorized. Otherwise responds with an error. */
 bool authz_allows(struct exchange *x);
 /* Returns true, and responds with an error, if a bundle owns the path. */
-bool write_is_owned(struct exchange *x, const struct parts *path);
+bool write_is_owned(struct exchange *x, const struct path_segments *path);

@@ -51,7 +51,7 @@ build_labels(const struct exchange *x)
 static struct value
 build_bundles(const struct exchange *x)
 {
-	const struct world *snapshot = x->world;
+	const struct opa_snapshot *snapshot = x->snapshot;
 	struct value_pair *pairs = arena_array(x->arena, snapshot->n_bundles,
 	    sizeof(*pairs));
 
@@ -124,7 +124,7 @@ event_error(const struct exchange *x, const char *code, struct str message,
 	struct buf json = { 0 };
 	struct diag diag = { 0 };
 
-	if (x->opa->config.log.ledger == NULL)
+	if (x->opa->config.log.logger == NULL)
 		return VALUE_UNDEF;
 	if (n == 0) {
 		put_text(&fields, "code", str_from_c(code));
@@ -152,21 +152,21 @@ eval_log_policy(struct exchange *x, const char *query, struct value event,
     struct value *ret)
 {
 	const struct opa_request request = { 0 };
-	struct opa_answer response = { 0 };
-	struct exchange own = { .opa = x->opa, .world = x->world,
-		.request = &request, .answer = &response, .cancel = x->cancel,
+	struct opa_response response = { 0 };
+	struct exchange own = { .opa = x->opa, .snapshot = x->snapshot,
+		.request = &request, .response = &response, .cancel = x->cancel,
 		.arena = x->arena, .watch = { .arena = x->arena } };
-	struct ask call = { .query = str_from_c(query), .input = event,
-		.plain = true };
-	bool ok = ask_run(&own, &call);
+	struct eval_call call = { .query = str_from_c(query), .input = event,
+		.internal = true };
+	bool ok = eval_call_run(&own, &call);
 
 	*ret = ok && call.results.n > 0 ? call.results.list[0].exprs[0] :
 					   VALUE_UNDEF;
 	if (!ok)
-		ledger_lose(x->opa->config.log.ledger, "%s: " STR_FMT, query,
-		    STR_ARG(buf_str(&response.body)));
-	ask_fini(&call);
-	buf_add_str(&x->answer->printed, buf_str(&response.printed));
+		decision_log_count_lost(x->opa->config.log.logger,
+		    "%s: " STR_FMT, query, STR_ARG(buf_str(&response.body)));
+	eval_call_fini(&call);
+	buf_add_str(&x->response->printed, buf_str(&response.printed));
 	buf_fini(&response.printed);
 	buf_fini(&response.body);
 	buf_fini(&own.json);
@@ -201,10 +201,11 @@ event_log(struct exchange *x, const struct opa_decision *decision)
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 
-	if (log->ledger == NULL)
+	if (log->logger == NULL)
 		return;
-	if (x->world->waits) {
-		ledger_lose(log->ledger, "no bundle is active yet, so the mask "
+	if (x->snapshot->awaiting_bundle) {
+		decision_log_count_lost(log->logger,
+		    "no bundle is active yet, so the mask "
 		    "rules are unknown");
 		return;
 	}
@@ -214,13 +215,13 @@ event_log(struct exchange *x, const struct opa_decision *decision)
 		return;
 	if (value_defined(result) &&
 	    mask_event(x->arena, result, &event, &diag) != OK) {
-		ledger_lose(log->ledger, "%s: %s", mask, diag.text);
+		decision_log_count_lost(log->logger, "%s: %s", mask, diag.text);
 		return;
 	}
 	if (log->console)
 		event = for_console(x->arena, event);
 	value_to_json(event, 0, &text);
-	ledger_add(log->ledger, buf_str(&text));
+	decision_log_add(log->logger, buf_str(&text));
 	buf_fini(&text);
 }
 
@@ -228,16 +229,16 @@ void
 opa_log_decision(struct opa *opa, const struct opa_decision *decision)
 {
 	const struct opa_request request = { 0 };
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 	struct exchange x = { .opa = opa, .request = &request,
-		.answer = &response, .arena = arena_new(),
-		.world = world_now(opa) };
+		.response = &response, .arena = arena_new(),
+		.snapshot = opa_snapshot_acquire(opa) };
 
 	x.watch.arena = x.arena;
 	event_log(&x, decision);
 	if (response.printed.len > 0)
 		log_info("print: " STR_FMT, STR_ARG(buf_str(&response.printed)));
 	buf_fini(&response.printed);
-	world_unref(x.world);
+	opa_snapshot_unref(x.snapshot);
 	arena_free(x.arena);
 }

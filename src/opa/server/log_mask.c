@@ -7,7 +7,7 @@ struct mask {
 	bool upsert;
 	struct value value;
 	struct str display_path; /* The path as listed in the event. */
-	struct parts path; /* URL-escaped segments, which is how OPA matches them. */
+	struct path_segments path; /* URL-escaped segments, which is how OPA matches them. */
 };
 
 /* -- Parsing -- */
@@ -47,7 +47,7 @@ read_path(struct arena *arena, struct str path, struct mask *mask,
 		size_t len = slash < 0 ? rest.len : (size_t)slash;
 		struct str part = str_from(rest.p + 1, len - 1), plain;
 
-		if (!ask_unescape(arena, part, false, &plain))
+		if (!opa_url_decode(arena, part, false, &plain))
 			break;
 		part = escaped(arena, part);
 		avec_push(arena, &mask->path.list, part);

@@ -24,10 +24,10 @@ enum {
 	OPA_GZIP_MIN = 1024, /* Smaller responses are not compressed. */
 	OPA_JOBS_MAX = 1024, /* Requests waiting for a worker. */
 	/* Limits of the fast path: body bytes, evaluation steps and memory. */
-	OPA_QUICK_BODY = 4 << 10,
-	OPA_QUICK_FUEL = 1000,
-	OPA_QUICK_MEMORY = 128 << 10,
-	OPA_QUICK_SKIPS = 100, /* Requests that skip it after one exceeded them. */
+	OPA_FAST_BODY = 4 << 10,
+	OPA_FAST_FUEL = 1000,
+	OPA_FAST_MEMORY = 128 << 10,
+	OPA_FAST_SKIPS = 100, /* Requests that skip it after one exceeded them. */
 };
 
 /* -- Contents -- */
@@ -47,8 +47,8 @@ struct opa_parts {
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
 	struct rego_policy *policy; /* The compiled sources; NULL compiles them. */
-	const struct rego_steady *steady; /* Precomputed rules, if `policy` is given. */
-	bool waits; /* No bundle yet; visible to data.system.health. */
+	const struct rego_precomputed *precomputed; /* Precomputed rules, if `policy` is given. */
+	bool awaiting_bundle; /* No bundle yet; visible to data.system.health. */
 	void (*release)(void *owner);
 	void *owner;
 };
@@ -61,7 +61,7 @@ struct opa_parts opa_bundle_parts(struct arena *arena, const char *name,
 
 /* Decision log settings. */
 struct opa_log {
-	struct ledger *ledger; /* NULL disables logging. */
+	struct decision_logger *logger; /* NULL disables logging. */
 	const char *mask, *drop; /* Queries; NULL uses data.system.log.*. */
 	const char *id, *region; /* Labels; NULL uses the process ID, and no region. */
 	struct value labels; /* Extra labels: an object, or undefined. */
@@ -106,40 +106,40 @@ struct opa_request {
 	const struct opa_header *headers;
 	size_t n_headers;
 	struct str body;
-	struct str who; /* Passed to the `pick` callback; may be "". */
+	struct str principal; /* Passed to the `pick` callback; may be "". */
 	struct str from; /* Client address for the log; "" if unknown. */
 };
 
 /* Zero-initialize it. The caller frees both buffers. */
-struct opa_answer {
+struct opa_response {
 	unsigned status;
 	const char *content_type; /* NULL if there is no body. */
 	/* The Allow header of a 405, or "". */
 	char allow[sizeof("GET, POST, PUT, PATCH, DELETE")];
 	bool varies; /* Send "Vary: Accept-Encoding". */
-	bool packed; /* The body is gzipped. */
+	bool gzipped; /* The body is gzipped. */
 	struct buf body;
 	struct buf printed; /* Output of print() in policies. */
 };
 
 /* Writes an error response in OPA's format. */
-void opa_refuse(struct opa_answer *response, unsigned status, const char *code,
-    const char *fmt, ...) PRINTF_LIKE(4, 5);
+void opa_error_response(struct opa_response *response, unsigned status,
+    const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Returns the query parameter `name`, or else that field of the input document,
  * allocated in `arena`. Returns "" if neither exists or the body exceeds
  * HTTP_BODY_MAX. */
-struct str opa_named(struct arena *arena, const struct opa_request *request,
-    const char *name);
+struct str opa_request_named_value(struct arena *arena,
+    const struct opa_request *request, const char *name);
 
 /* Handles a request on the calling thread. Setting `*cancel` (optional) aborts
  * the evaluation. Thread-safe. */
-void opa_ask(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_answer *response);
+void opa_handle(struct opa *opa, const struct opa_request *request,
+    const atomic_bool *cancel, struct opa_response *response);
 /* Tries the fast path: handles a small data query if that costs about as much
  * as a handoff to a worker, so it is safe on an event loop. Returns false if
  * the request was not handled. Only one thread may call it at a time. */
-bool opa_ask_quickly(struct opa *opa, const struct opa_request *request,
-    struct opa_answer *response);
+bool opa_handle_fast(struct opa *opa, const struct opa_request *request,
+    struct opa_response *response);
 
 /* A decision to log. */
 struct opa_decision {
@@ -163,9 +163,9 @@ struct opa_owner { /* Each callback may be NULL. */
 	/* Selects the instance for a request, on a worker thread. Returns NULL
 	 * if it wrote the response itself. */
 	struct opa *(*pick)(void *owner, const struct opa_request *request,
-	    struct opa_answer *response);
+	    struct opa_response *response);
 	/* Observes each response, on the event loop. */
-	void (*count)(void *owner, const struct http_answer *response);
+	void (*count)(void *owner, const struct http_response *response);
 	void *owner;
 };
 
@@ -200,20 +200,20 @@ void opa_server_free(struct opa_server *server);
 	{ "*", path, role, fn, help }, { "*", path "*", role, fn, help }
 
 /* Writes an error in OPA's format to an HTTP response. */
-void opa_serve_refusal(struct http_answer *response, unsigned status,
+void opa_serve_error(struct http_response *response, unsigned status,
     const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Returns true if a /health request has any of OPA's parameters. Otherwise the
  * daemon reports its own health. */
-bool opa_asks_health(const struct http_request *request);
+bool opa_is_health_query(const struct http_request *request);
 /* Responds to /health as OPA does: {}, or 500 if the request checks for a
  * bundle and none is active. */
 void opa_serve_health(const struct http_request *request, bool has_bundle,
-    struct http_answer *response);
+    struct http_response *response);
 /* Handles an HTTP request, on the fast path or asynchronously on a worker.
  * Responds with 503 if the queue is full. `opa` must outlive the server; if it
  * is NULL, `pick` selects one using `principal`. Call it on the loop. */
 void opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
-    const struct http_request *request, struct http_answer *response);
+    const struct http_request *request, struct http_response *response);
 
 /* -- Envoy external authorization -- */
 
@@ -242,7 +242,7 @@ struct opa_fields { /* Allocated in an arena. */
 };
 
 /* An authorization result. When zeroed, it allows the request unchanged. */
-struct opa_ruling {
+struct opa_authz_result {
 	bool denied;
 	unsigned status; /* HTTP status of a denial. */
 	struct str body; /* Body of a denial. */
@@ -252,5 +252,5 @@ struct opa_ruling {
 
 /* Parses a policy's result for the plugin: a boolean, or an object with
  * `allowed`. Returns ERR_INVAL, naming the invalid field. */
-MUST_CHECK enum err opa_envoy_answer(struct arena *arena, struct value decision,
-    struct opa_ruling *ret, struct diag *diag);
+MUST_CHECK enum err opa_envoy_parse_result(struct arena *arena,
+    struct value decision, struct opa_authz_result *ret, struct diag *diag);

@@ -9,7 +9,7 @@ policy_id(const struct rego_source *source)
 }
 
 static const struct rego_source *
-find(const struct world *snapshot, struct str name)
+find(const struct opa_snapshot *snapshot, struct str name)
 {
 	for (size_t i = 0; i < snapshot->n_sources; i++)
 		if (str_eq_c(name, policy_id(&snapshot->sources[i])))
@@ -23,14 +23,14 @@ requested_id(struct exchange *x)
 {
 	struct str name;
 
-	IGNORE_RESULT(ask_unescape(x->arena, x->path, false, &name));
+	IGNORE_RESULT(opa_url_decode(x->arena, x->path, false, &name));
 	return name;
 }
 
 static void
 add_policy(struct exchange *x, const struct rego_source *source)
 {
-	const struct tool_show show = { .json = true, .compact = true };
+	const struct tool_ast_options show = { .json = true, .compact = true };
 	struct rego_errors errors = { .arena = x->arena };
 
 	buf_add_c(&x->json, "{\"id\":");
@@ -39,7 +39,7 @@ add_policy(struct exchange *x, const struct rego_source *source)
 	buf_add_c(&x->json, ",\"raw\":");
 	value_to_json(value_string(source->text), JSON_HTML_ESCAPE, &x->json);
 	buf_add_c(&x->json, ",\"ast\":");
-	if (tool_show(source, &show, &x->json, &errors) != OK)
+	if (tool_dump_ast(source, &show, &x->json, &errors) != OK)
 		buf_add_c(&x->json, "null");
 	buf_add_byte(&x->json, '}');
 }
@@ -49,10 +49,10 @@ policies_list(struct exchange *x)
 {
 	reply_member(x, "result");
 	buf_add_byte(&x->json, '[');
-	for (size_t i = 0; i < x->world->n_sources; i++) {
+	for (size_t i = 0; i < x->snapshot->n_sources; i++) {
 		if (i > 0)
 			buf_add_byte(&x->json, ',');
-		add_policy(x, &x->world->sources[i]);
+		add_policy(x, &x->snapshot->sources[i]);
 	}
 	buf_add_byte(&x->json, ']');
 	reply_object(x);
@@ -74,7 +74,7 @@ void
 policies_get(struct exchange *x)
 {
 	struct str name = requested_id(x);
-	const struct rego_source *source = find(x->world, name);
+	const struct rego_source *source = find(x->snapshot, name);
 
 	if (source == NULL) {
 		fail_name(x, name);
@@ -90,11 +90,11 @@ static bool
 is_owned(struct exchange *x, const struct rego_source *source)
 {
 	struct rego_errors errors = { .arena = x->arena };
-	struct parts path = { 0 };
+	struct path_segments path = { 0 };
 	struct str package;
 	const char *text;
 
-	if (x->world->n_bundles == 0 ||
+	if (x->snapshot->n_bundles == 0 ||
 	    rego_read_package(source, NULL, &text, &errors) != OK)
 		return false;
 	package = str_from_c(text);
@@ -118,9 +118,9 @@ replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
     size_t n, const char *code)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
-	struct rego_options options = world_options(x->world->data);
+	struct rego_options options = opa_compile_options(x->snapshot->data);
 	struct rego_errors errors = { .arena = x->arena };
-	struct change change = { .arena = arena, .sources = sources,
+	struct snapshot_change change = { .arena = arena, .sources = sources,
 		.n_sources = n };
 
 	options.watch = &watch;
@@ -131,7 +131,7 @@ replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
 		arena_free(arena);
 		return;
 	}
-	world_change(x->opa, x->world, &change);
+	opa_snapshot_apply(x->opa, x->snapshot, &change);
 	reply_metrics(x);
 	reply_object(x);
 }
@@ -139,7 +139,7 @@ replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
 void
 policies_put(struct exchange *x)
 {
-	const struct world *snapshot = x->world;
+	const struct opa_snapshot *snapshot = x->snapshot;
 	struct str name = requested_id(x), body = { 0 };
 	const struct rego_source *old = find(snapshot, name);
 	struct rego_errors errors = { .arena = x->arena };
@@ -152,7 +152,7 @@ policies_put(struct exchange *x)
 	if (old != NULL && is_owned(x, old))
 		return;
 	stopwatch_start(&x->watch);
-	if (ask_body(x, &body, &diag) != OK) {
+	if (exchange_body(x, &body, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 		return;
 	}
@@ -192,7 +192,7 @@ policies_put(struct exchange *x)
 void
 policies_delete(struct exchange *x)
 {
-	const struct world *snapshot = x->world;
+	const struct opa_snapshot *snapshot = x->snapshot;
 	struct str name = requested_id(x);
 	const struct rego_source *old = find(snapshot, name);
 	struct rego_source *sources;

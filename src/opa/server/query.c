@@ -4,7 +4,7 @@
 static void
 query_respond(struct exchange *x, struct str query, struct value input)
 {
-	struct ask call = { .query = query, .input = input, .adhoc = true };
+	struct eval_call call = { .query = query, .input = input, .adhoc = true };
 	struct value *results, result = VALUE_UNDEF;
 	size_t blanks = 0;
 
@@ -15,8 +15,8 @@ query_respond(struct exchange *x, struct str query, struct value input)
 		    "cannot evaluate empty query");
 		return;
 	}
-	if (ask_run(x, &call)) {
-		ask_tell(x, &call);
+	if (eval_call_run(x, &call)) {
+		reply_explanation(x, &call);
 		reply_metrics(x);
 		results = arena_array(x->arena, call.results.n,
 		    sizeof(*results));
@@ -26,13 +26,13 @@ query_respond(struct exchange *x, struct str query, struct value input)
 		    value_array(results, call.results.n);
 		if (call.results.n > 0)
 			reply_value(x, "result", result);
-		labels_tell(x, &call.labels);
+		reply_labels(x, &call.labels);
 		reply_object(x);
 	}
-	if (!call.unread)
+	if (!call.parse_failed)
 		event_log(x, &(struct opa_decision){ .query = query,
 		    .input = input, .result = result });
-	ask_fini(&call);
+	eval_call_fini(&call);
 }
 
 static enum err
@@ -47,7 +47,7 @@ query_check(const struct exchange *x, struct str query, struct diag *diag)
 void
 query_get(struct exchange *x)
 {
-	const struct str *query = ask_param(x, "q");
+	const struct str *query = exchange_param(x, "q");
 	struct diag diag = { 0 };
 
 	if (query == NULL)
@@ -65,7 +65,7 @@ query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
 {
 	const struct value *query, *input;
 	struct value body;
-	enum err e = ask_document(x, &body, diag);
+	enum err e = exchange_document(x, &body, diag);
 
 	if (e != OK)
 		return e;
@@ -74,13 +74,13 @@ query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
 	if (body.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "expected an object, got %s",
 		    value_type_name(body));
-	query = ask_member(x, body, "query");
+	query = exchange_field(x, body, "query");
 	if (query != NULL && query->tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL,
 		    "query: expected a string, "
 		    "got %s",
 		    value_type_name(*query));
-	input = ask_member(x, body, "input");
+	input = exchange_field(x, body, "input");
 	*ret_body = body;
 	*ret_query = query == NULL ? STR("") : value_str(*query);
 	*ret_input = input == NULL || input->tag == VALUE_NULL ? VALUE_UNDEF :

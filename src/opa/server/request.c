@@ -5,7 +5,7 @@
 /* -- Request line and headers -- */
 
 bool
-ask_unescape(struct arena *arena, struct str text, bool plus, struct str *ret)
+opa_url_decode(struct arena *arena, struct str text, bool plus, struct str *ret)
 {
 	char *out = arena_alloc(arena, text.len + 1);
 	size_t n = 0;
@@ -22,18 +22,18 @@ ask_unescape(struct arena *arena, struct str text, bool plus, struct str *ret)
 			low = ascii_hex(text.p[i + 2]);
 		}
 		if (high < 0 || low < 0) {
-			*ret = utf8_mended(arena, text);
+			*ret = utf8_to_valid(arena, text);
 			return false;
 		}
 		out[n++] = (char)(high << 4 | low);
 		i += 2;
 	}
-	*ret = utf8_mended(arena, str_from(out, n));
+	*ret = utf8_to_valid(arena, str_from(out, n));
 	return true;
 }
 
 struct str
-ask_cut(struct str *rest, char at)
+opa_cut(struct str *rest, char at)
 {
 	const char *found = rest->len == 0 ? NULL :
 	    memchr(rest->p, at, rest->len);
@@ -46,22 +46,23 @@ ask_cut(struct str *rest, char at)
 }
 
 void
-ask_read_params(struct exchange *x, struct str query)
+exchange_parse_params(struct exchange *x, struct str query)
 {
 	while (query.len > 0 && x->params.n < OPA_PARAMS_MAX) {
-		struct str value = ask_cut(&query, '&'), name = ask_cut(&value, '=');
+		struct str value = opa_cut(&query, '&'),
+			   name = opa_cut(&value, '=');
 		struct param param;
 
 		if (name.len + value.len > 0 &&
 		    memchr(name.p, ';', name.len + value.len) == NULL &&
-		    ask_unescape(x->arena, name, true, &param.name) &&
-		    ask_unescape(x->arena, value, true, &param.value))
+		    opa_url_decode(x->arena, name, true, &param.name) &&
+		    opa_url_decode(x->arena, value, true, &param.value))
 			avec_push(x->arena, &x->params, param);
 	}
 }
 
 const struct str *
-ask_param(const struct exchange *x, const char *name)
+exchange_param(const struct exchange *x, const char *name)
 {
 	for (size_t i = x->params.n; i > 0; i--)
 		if (str_eq_c(x->params.items[i - 1].name, name))
@@ -71,7 +72,7 @@ ask_param(const struct exchange *x, const char *name)
 
 /* A parameter without a value is true if it appears only once. */
 bool
-ask_flag(const struct exchange *x, const char *name)
+exchange_flag(const struct exchange *x, const char *name)
 {
 	size_t n = 0, empty = 0;
 
@@ -89,7 +90,7 @@ ask_flag(const struct exchange *x, const char *name)
 }
 
 enum trace_mode
-ask_explain(const struct exchange *x)
+exchange_explain_mode(const struct exchange *x)
 {
 	static const char *const names[] = { [TRACE_NOTES] = "notes",
 		[TRACE_FAILS] = "fails", [TRACE_FULL] = "full",
@@ -104,7 +105,7 @@ ask_explain(const struct exchange *x)
 }
 
 bool
-ask_parts(struct arena *arena, struct str path, struct parts *ret)
+opa_split_path(struct arena *arena, struct str path, struct path_segments *ret)
 {
 	while (path.len > 0 && path.p[0] == '/')
 		path = str_from(path.p + 1, path.len - 1);
@@ -112,9 +113,9 @@ ask_parts(struct arena *arena, struct str path, struct parts *ret)
 		path.len--;
 	while (path.len > 0) {
 		bool more = memchr(path.p, '/', path.len) != NULL;
-		struct str part = ask_cut(&path, '/'), plain;
+		struct str part = opa_cut(&path, '/'), plain;
 
-		if (!ask_unescape(arena, part, false, &plain) ||
+		if (!opa_url_decode(arena, part, false, &plain) ||
 		    ret->list.n == OPA_PATH_MAX)
 			return false;
 		avec_push(arena, &ret->list, plain);
@@ -125,7 +126,7 @@ ask_parts(struct arena *arena, struct str path, struct parts *ret)
 }
 
 struct str
-ask_header(const struct opa_request *request, const char *name)
+opa_request_header(const struct opa_request *request, const char *name)
 {
 	size_t len = strlen(name);
 
@@ -139,16 +140,17 @@ ask_header(const struct opa_request *request, const char *name)
 /* -- Bodies -- */
 
 enum err
-ask_body(struct exchange *x, struct str *ret, struct diag *diag)
+exchange_body(struct exchange *x, struct str *ret, struct diag *diag)
 {
 	struct buf plain = { 0 };
 	enum err e;
 
 	*ret = x->request->body;
-	if (str_find(ask_header(x->request, "Content-Encoding"), STR("gzip"),
-	    0) < 0 || ret->len == 0)
+	if (str_find(opa_request_header(x->request, "Content-Encoding"),
+		STR("gzip"), 0) < 0 ||
+	    ret->len == 0)
 		return OK;
-	e = gzip_unpack(*ret, x->body_max, &plain, diag);
+	e = gzip_decompress(*ret, x->body_max, &plain, diag);
 	if (e == OK)
 		*ret = str_from(arena_memdup(x->arena, buf_cstr(&plain),
 		    plain.len + 1), plain.len);
@@ -157,12 +159,12 @@ ask_body(struct exchange *x, struct str *ret, struct diag *diag)
 }
 
 enum err
-ask_document(struct exchange *x, struct value *ret, struct diag *diag)
+exchange_document(struct exchange *x, struct value *ret, struct diag *diag)
 {
-	bool yaml = str_find(ask_header(x->request, "Content-Type"),
+	bool yaml = str_find(opa_request_header(x->request, "Content-Type"),
 	    STR("yaml"), 0) >= 0;
 	struct str body;
-	enum err e = ask_body(x, &body, diag);
+	enum err e = exchange_body(x, &body, diag);
 
 	while (e == OK && body.len > 0 &&
 	    strchr(" \t\r\n", body.p[0]) != NULL && body.p[0] != '\0')
@@ -173,12 +175,12 @@ ask_document(struct exchange *x, struct value *ret, struct diag *diag)
 }
 
 const struct value *
-ask_member(const struct exchange *x, struct value object, const char *name)
+exchange_field(const struct exchange *x, struct value object, const char *name)
 {
 	const struct value *found = value_object_find(object, name);
 	size_t len = strlen(name);
 
-	if (found != NULL || object.tag != VALUE_OBJECT || x->judged)
+	if (found != NULL || object.tag != VALUE_OBJECT || x->has_authz)
 		return found;
 	for (uint32_t i = 0; i < object.len; i++) {
 		const struct value *key = &object.pairs[i].key;
@@ -191,7 +193,7 @@ ask_member(const struct exchange *x, struct value object, const char *name)
 }
 
 struct str
-opa_named(struct arena *arena, const struct opa_request *request,
+opa_request_named_value(struct arena *arena, const struct opa_request *request,
     const char *name)
 {
 	struct exchange x = { .request = request, .arena = arena,
@@ -204,16 +206,16 @@ opa_named(struct arena *arena, const struct opa_request *request,
 	struct value body;
 
 	if (query >= 0)
-		ask_read_params(&x, str_from(target.p + query + 1,
+		exchange_parse_params(&x, str_from(target.p + query + 1,
 		    target.len - (size_t)query - 1));
-	param = ask_param(&x, name);
+	param = exchange_param(&x, name);
 	if (param != NULL)
 		return *param;
 	if (!str_eq_c(request->method, "POST") ||
-	    ask_document(&x, &body, &diag) != OK)
+	    exchange_document(&x, &body, &diag) != OK)
 		return STR("");
 	/* In a webhook request, the body is the input. */
-	found = ask_member(&x, body, "input");
+	found = exchange_field(&x, body, "input");
 	found = value_object_find(found != NULL ? *found : body, name);
 	return found != NULL && found->tag == VALUE_STRING ?
 	    value_str(*found) : STR("");

@@ -32,9 +32,9 @@ reply_value(struct exchange *x, const char *name, struct value v)
 void
 reply_metrics(struct exchange *x)
 {
-	if (!ask_flag(x, "metrics") && !ask_flag(x, "instrument"))
+	if (!exchange_flag(x, "metrics") && !exchange_flag(x, "instrument"))
 		return;
-	stopwatch_part(&x->watch, "server_handler",
+	stopwatch_record(&x->watch, "server_handler",
 	    clock_mono_ns() - x->began_ns);
 	reply_member(x, "metrics");
 	buf_add_str(&x->json, stopwatch_report(&x->watch, x->arena).json);
@@ -64,7 +64,7 @@ reply_id(struct exchange *x)
 }
 
 void
-opa_refuse(struct opa_answer *response, unsigned status, const char *code,
+opa_error_response(struct opa_response *response, unsigned status, const char *code,
     const char *fmt, ...)
 {
 	struct buf text = { 0 }, json = { 0 };
@@ -87,30 +87,30 @@ opa_refuse(struct opa_answer *response, unsigned status, const char *code,
 static void
 reply_end(struct exchange *x, unsigned status, bool pretty)
 {
-	struct opa_answer *response = x->answer;
+	struct opa_response *response = x->response;
 
 	response->status = status;
 	response->content_type = "application/json";
 	buf_clear(&response->body);
 	if (pretty)
-		report_indent_within(buf_str(&x->json), ask_room(x),
+		report_indent_within(buf_str(&x->json), exchange_memory_limit(x),
 		    &response->body);
 	else
 		buf_add_str(&response->body, buf_str(&x->json));
 	buf_add_byte(&response->body, '\n');
 	buf_clear(&x->json);
 	if (response->varies && response->body.len >= OPA_GZIP_MIN &&
-	    str_find(ask_header(x->request, "Accept-Encoding"), STR("gzip"),
+	    str_find(opa_request_header(x->request, "Accept-Encoding"), STR("gzip"),
 	    0) >= 0) {
-		gzip_pack(&response->body);
-		response->packed = true;
+		gzip_compress(&response->body);
+		response->gzipped = true;
 	}
 }
 
 void
 reply_json(struct exchange *x)
 {
-	reply_end(x, 200, ask_flag(x, "pretty"));
+	reply_end(x, 200, exchange_flag(x, "pretty"));
 }
 
 void
@@ -123,8 +123,8 @@ reply_object(struct exchange *x)
 void
 reply_status(struct exchange *x, unsigned status)
 {
-	x->answer->status = status;
-	x->answer->content_type = NULL;
+	x->response->status = status;
+	x->response->content_type = NULL;
 }
 
 void

@@ -62,7 +62,7 @@ matches_method(const struct route *route, struct str method)
 
 /* Fills the Allow header with the methods that the path supports. */
 static void
-list_allowed(struct opa_answer *response, struct str path)
+list_allowed(struct opa_response *response, struct str path)
 {
 	struct str rest;
 
@@ -88,24 +88,24 @@ find(struct exchange *x, struct str path)
 		known = true;
 		if (!matches_method(&routes[i], x->request->method))
 			continue;
-		x->answer->varies = routes[i].compresses;
+		x->response->varies = routes[i].compresses;
 		if (routes[i].fn != NULL)
 			return &routes[i];
-		list_allowed(x->answer, path);
+		list_allowed(x->response, path);
 		reply_status(x, 405);
 		return NULL;
 	}
-	list_allowed(x->answer, path);
-	x->answer->status = known ? 405 : 404;
-	x->answer->content_type = "text/plain; charset=utf-8";
-	buf_add_c(&x->answer->body,
+	list_allowed(x->response, path);
+	x->response->status = known ? 405 : 404;
+	x->response->content_type = "text/plain; charset=utf-8";
+	buf_add_c(&x->response->body,
 	    known ? "Method Not Allowed\n" : "404 page not found\n");
 	return NULL;
 }
 
 /* Returns true if a bundle owns all of data. */
 static bool
-is_read_only(const struct world *snapshot)
+is_read_only(const struct opa_snapshot *snapshot)
 {
 	for (size_t i = 0; i < snapshot->n_bundles; i++)
 		for (size_t k = 0; k < snapshot->bundles[i].n_roots; k++)
@@ -120,13 +120,13 @@ is_read_only(const struct world *snapshot)
 static void
 run_write(struct exchange *x, const struct route *route)
 {
-	if (is_read_only(x->world)) {
+	if (is_read_only(x->snapshot)) {
 		route->fn(x);
 		return;
 	}
 	MUST(pthread_mutex_lock(&x->opa->writing) == 0);
-	world_unref(x->world);
-	x->world = world_now(x->opa);
+	opa_snapshot_unref(x->snapshot);
+	x->snapshot = opa_snapshot_acquire(x->opa);
 	route->fn(x);
 	MUST(pthread_mutex_unlock(&x->opa->writing) == 0);
 }
@@ -150,14 +150,14 @@ normalize_path(struct arena *arena, struct str path)
 /* Returns false if the request was deferred to a worker. */
 static bool
 handle_request(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, bool fast_path, struct opa_answer *response)
+    const atomic_bool *cancel, bool fast_path, struct opa_response *response)
 {
 	struct exchange x = { .opa = opa, .request = request,
-		.answer = response, .cancel = cancel, .arena = arena_new(),
-		.began_ns = clock_mono_ns(), .world = world_now(opa),
+		.response = response, .cancel = cancel, .arena = arena_new(),
+		.began_ns = clock_mono_ns(), .snapshot = opa_snapshot_acquire(opa),
 		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX :
-		    opa->config.body_max, .quick = fast_path,
-		.judged = opa->config.authorizes };
+		    opa->config.body_max, .fast_path = fast_path,
+		.has_authz = opa->config.authorizes };
 	struct str path = request->target;
 	const char *query = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
 	const struct route *route;
@@ -167,11 +167,11 @@ handle_request(struct opa *opa, const struct opa_request *request,
 	if (query != NULL) {
 		size_t at = (size_t)(query - path.p);
 
-		ask_read_params(&x, str_from(query + 1, path.len - at - 1));
+		exchange_parse_params(&x, str_from(query + 1, path.len - at - 1));
 		path.len = at;
 	}
 	x.path = normalize_path(x.arena, path);
-	if (!ask_unescape(x.arena, x.path, false, &plain)) {
+	if (!opa_url_decode(x.arena, x.path, false, &plain)) {
 		response->status = 400;
 		response->content_type = "text/plain; charset=utf-8";
 		buf_add_c(&response->body, "400 Bad Request");
@@ -184,14 +184,14 @@ handle_request(struct opa *opa, const struct opa_request *request,
 			route->fn(&x);
 	}
 	buf_fini(&x.json);
-	world_unref(x.world);
+	opa_snapshot_unref(x.snapshot);
 	arena_free(x.arena);
-	return !x.left;
+	return !x.deferred;
 }
 
 void
-opa_ask(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_answer *response)
+opa_handle(struct opa *opa, const struct opa_request *request,
+    const atomic_bool *cancel, struct opa_response *response)
 {
 	MUST(handle_request(opa, request, cancel, false, response));
 }
@@ -200,18 +200,19 @@ opa_ask(struct opa *opa, const struct opa_request *request,
 static bool
 is_fast_path_eligible(const struct opa *opa, const struct opa_request *request)
 {
-	return opa->config.log.ledger == NULL && !opa->config.authorizes &&
+	return opa->config.log.logger == NULL && !opa->config.authorizes &&
 	    str_eq_c(request->method, "POST") &&
 	    str_starts_with(request->target, STR("/v1/data/")) &&
 	    memchr(request->target.p, '?', request->target.len) == NULL &&
-	    request->body.len <= OPA_QUICK_BODY &&
-	    ask_header(request, "Content-Encoding").len == 0 &&
-	    str_find(ask_header(request, "Content-Type"), STR("yaml"), 0) < 0;
+	    request->body.len <= OPA_FAST_BODY &&
+	    opa_request_header(request, "Content-Encoding").len == 0 &&
+	    str_find(opa_request_header(request, "Content-Type"), STR("yaml"),
+		0) < 0;
 }
 
 bool
-opa_ask_quickly(struct opa *opa, const struct opa_request *request,
-    struct opa_answer *response)
+opa_handle_fast(struct opa *opa, const struct opa_request *request,
+    struct opa_response *response)
 {
 	if (!is_fast_path_eligible(opa, request))
 		return false;

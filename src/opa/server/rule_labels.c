@@ -52,7 +52,7 @@ labels_fini(struct labels *labels)
 }
 
 void
-labels_tell(struct exchange *x, const struct labels *labels)
+reply_labels(struct exchange *x, const struct labels *labels)
 {
 	if (labels->list.n > 0)
 		reply_value(x, "rule_labels",

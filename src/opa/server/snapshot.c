@@ -9,10 +9,10 @@ enum { CHAIN_MAX = 200 };
 
 /* -- Memory layers -- */
 
-static struct held *
-layer_new(struct arena *arena, struct held *below)
+static struct memory_layer *
+layer_new(struct arena *arena, struct memory_layer *below)
 {
-	struct held *layer = mem_zalloc(sizeof(*layer));
+	struct memory_layer *layer = mem_zalloc(sizeof(*layer));
 
 	atomic_init(&layer->refs, 1);
 	layer->arena = arena;
@@ -25,10 +25,10 @@ layer_new(struct arena *arena, struct held *below)
 }
 
 static void
-layer_unref(struct held *layer)
+layer_unref(struct memory_layer *layer)
 {
 	while (layer != NULL && atomic_fetch_sub(&layer->refs, 1) == 1) {
-		struct held *below = layer->below;
+		struct memory_layer *below = layer->below;
 
 		arena_free(layer->arena);
 		if (layer->release != NULL)
@@ -41,19 +41,19 @@ layer_unref(struct held *layer)
 /* -- Snapshots -- */
 
 struct rego_options
-world_options(struct value data)
+opa_compile_options(struct value data)
 {
 	return (struct rego_options){ .print = true, .host = true,
 		.data = data, .data_last = true };
 }
 
-static struct world *
-snapshot_create(struct held *layer, struct rego_policy *policy)
+static struct opa_snapshot *
+snapshot_create(struct memory_layer *layer, struct rego_policy *policy)
 {
-	struct world *snapshot = mem_zalloc(sizeof(*snapshot));
+	struct opa_snapshot *snapshot = mem_zalloc(sizeof(*snapshot));
 
 	atomic_init(&snapshot->refs, 1);
-	snapshot->held = layer;
+	snapshot->memory = layer;
 	snapshot->policy = policy;
 	snapshot->data = value_object_from(NULL, 0);
 	snapshot->arena = arena_new();
@@ -62,20 +62,20 @@ snapshot_create(struct held *layer, struct rego_policy *policy)
 	return snapshot;
 }
 
-struct world *
-world_now(struct opa *opa)
+struct opa_snapshot *
+opa_snapshot_acquire(struct opa *opa)
 {
-	struct world *snapshot;
+	struct opa_snapshot *snapshot;
 
 	MUST(pthread_mutex_lock(&opa->lock) == 0);
-	snapshot = opa->now;
+	snapshot = opa->current;
 	atomic_fetch_add(&snapshot->refs, 1);
 	MUST(pthread_mutex_unlock(&opa->lock) == 0);
 	return snapshot;
 }
 
 void
-world_unref(struct world *snapshot)
+opa_snapshot_unref(struct opa_snapshot *snapshot)
 {
 	struct map_entry *entry;
 
@@ -85,25 +85,25 @@ world_unref(struct world *snapshot)
 		rego_query_free(entry->data);
 	map_fini(&snapshot->queries);
 	arena_free(snapshot->arena);
-	rego_steady_free(snapshot->own_steady);
+	rego_precomputed_free(snapshot->own_precomputed);
 	rego_policy_unref(snapshot->traced);
 	rego_policy_unref(snapshot->policy);
 	MUST(pthread_mutex_destroy(&snapshot->lock) == 0);
 	MUST(pthread_mutex_destroy(&snapshot->tracing) == 0);
-	layer_unref(snapshot->held);
+	layer_unref(snapshot->memory);
 	mem_free(snapshot);
 }
 
 static void
-snapshot_install(struct opa *opa, struct world *next)
+snapshot_install(struct opa *opa, struct opa_snapshot *next)
 {
-	struct world *old;
+	struct opa_snapshot *old;
 
 	MUST(pthread_mutex_lock(&opa->lock) == 0);
-	old = opa->now;
-	opa->now = next;
+	old = opa->current;
+	opa->current = next;
 	MUST(pthread_mutex_unlock(&opa->lock) == 0);
-	world_unref(old);
+	opa_snapshot_unref(old);
 }
 
 /* -- Writes -- */
@@ -126,7 +126,7 @@ source_copy(struct arena *arena, const struct rego_source *from)
 
 /* Copies everything that the snapshot shares into one arena of its own. */
 static void
-snapshot_compact(struct world *snapshot)
+snapshot_compact(struct opa_snapshot *snapshot)
 {
 	struct arena *arena = arena_new();
 	struct rego_source *sources = arena_array(arena, snapshot->n_sources,
@@ -149,16 +149,16 @@ snapshot_compact(struct world *snapshot)
 	snapshot->sources = sources;
 	snapshot->bundles = bundles;
 	snapshot->data = value_copy(arena, snapshot->data);
-	layer_unref(snapshot->held);
-	snapshot->held = layer_new(arena, NULL);
+	layer_unref(snapshot->memory);
+	snapshot->memory = layer_new(arena, NULL);
 }
 
 void
-world_change(struct opa *opa, const struct world *snapshot,
-    const struct change *change)
+opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
+    const struct snapshot_change *change)
 {
-	struct world *next = snapshot_create(layer_new(change->arena,
-						 snapshot->held),
+	struct opa_snapshot *next = snapshot_create(layer_new(change->arena,
+						 snapshot->memory),
 	    change->policy != NULL ? change->policy : snapshot->policy);
 
 	if (change->policy == NULL)
@@ -170,8 +170,8 @@ world_change(struct opa *opa, const struct world *snapshot,
 	next->data = value_defined(change->data) ? change->data : snapshot->data;
 	next->bundles = snapshot->bundles;
 	next->n_bundles = snapshot->n_bundles;
-	next->waits = snapshot->waits;
-	if (next->held->depth >= CHAIN_MAX)
+	next->awaiting_bundle = snapshot->awaiting_bundle;
+	if (next->memory->depth >= CHAIN_MAX)
 		snapshot_compact(next);
 	snapshot_install(opa, next);
 }
@@ -180,10 +180,10 @@ enum err
 opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors)
 {
-	struct held *layer = layer_new(NULL, NULL);
-	struct rego_options compile_options = world_options(parts->data);
+	struct memory_layer *layer = layer_new(NULL, NULL);
+	struct rego_options compile_options = opa_compile_options(parts->data);
 	struct rego_policy *policy = parts->policy;
-	struct world *next;
+	struct opa_snapshot *next;
 	enum err e = OK;
 
 	layer->release = parts->release;
@@ -203,11 +203,12 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 	if (value_defined(parts->data))
 		next->data = parts->data;
 	if (parts->policy == NULL)
-		next->own_steady = rego_steady_new(policy, next->data);
-	next->steady = parts->policy == NULL ? next->own_steady : parts->steady;
+		next->own_precomputed = rego_precomputed_new(policy, next->data);
+	next->precomputed = parts->policy == NULL ? next->own_precomputed :
+						    parts->precomputed;
 	next->bundles = parts->bundles;
 	next->n_bundles = parts->n_bundles;
-	next->waits = parts->waits;
+	next->awaiting_bundle = parts->awaiting_bundle;
 	MUST(pthread_mutex_lock(&opa->writing) == 0);
 	snapshot_install(opa, next);
 	MUST(pthread_mutex_unlock(&opa->writing) == 0);
@@ -236,10 +237,11 @@ opa_bundle_parts(struct arena *arena, const char *name,
 
 /* The traced policy is compiled on first use. */
 enum err
-world_policy(struct world *snapshot, const struct rego_options *options,
-    struct rego_policy **ret, struct rego_errors *errors)
+opa_snapshot_policy(struct opa_snapshot *snapshot,
+    const struct rego_options *options, struct rego_policy **ret,
+    struct rego_errors *errors)
 {
-	struct rego_options compile_options = world_options(snapshot->data);
+	struct rego_options compile_options = opa_compile_options(snapshot->data);
 	enum err e = OK;
 
 	*ret = snapshot->policy;
@@ -258,7 +260,8 @@ world_policy(struct world *snapshot, const struct rego_options *options,
 /* Caches a query. Returns false if the cache is full or another thread cached
  * it first. */
 static bool
-cache_query(struct world *snapshot, struct str text, struct rego_query *query)
+cache_query(struct opa_snapshot *snapshot, struct str text,
+    struct rego_query *query)
 {
 	bool can_cache;
 
@@ -273,7 +276,7 @@ cache_query(struct world *snapshot, struct str text, struct rego_query *query)
 }
 
 struct rego_query *
-world_find(struct world *snapshot, struct str text)
+opa_snapshot_find_query(struct opa_snapshot *snapshot, struct str text)
 {
 	struct rego_query *query;
 
@@ -284,14 +287,14 @@ world_find(struct world *snapshot, struct str text)
 }
 
 enum err
-world_prepare(struct world *snapshot, struct str text,
+opa_snapshot_prepare(struct opa_snapshot *snapshot, struct str text,
     const struct rego_options *options, bool *cached, struct rego_query **ret,
     struct rego_errors *errors)
 {
 	struct rego_policy *policy;
 	enum err e;
 
-	e = world_policy(snapshot, options, &policy, errors);
+	e = opa_snapshot_policy(snapshot, options, &policy, errors);
 	if (e == OK)
 		e = rego_prepare(policy, text, options, ret, errors);
 	if (e == OK && *cached)
@@ -323,7 +326,7 @@ opa_free(struct opa *opa)
 {
 	if (opa == NULL)
 		return;
-	world_unref(opa->now);
+	opa_snapshot_unref(opa->current);
 	MUST(pthread_mutex_destroy(&opa->writing) == 0);
 	MUST(pthread_mutex_destroy(&opa->lock) == 0);
 	mem_free(opa);

@@ -65,7 +65,7 @@ builtin_rem(struct builtin_ctx *ctx, const struct value *args,
 	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
-		return builtin_status_of(ctx, value_round(ctx->arena, op, \
+		return builtin_status_from_err(ctx, value_round(ctx->arena, op, \
 		    args[0], ret, &ctx->diag)); \
 	}
 ROUNDING(abs, VALUE_ABS)
@@ -114,7 +114,7 @@ range(struct builtin_ctx *ctx, struct value x, struct value y,
 	enum err e;
 
 	if (!range_count(ctx, x, y, step, &n))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	items = builtin_items(ctx, n);
 	if (items == NULL)
 		return BUILTIN_HALT;
@@ -125,12 +125,12 @@ range(struct builtin_ctx *ctx, struct value x, struct value y,
 		    value_arith(ctx->arena, op, items[i - 1], step, &items[i],
 		    &ctx->diag);
 		if (e != OK)
-			return builtin_status_of(ctx, e);
+			return builtin_status_from_err(ctx, e);
 		if (i % BUILTIN_FUEL_STRIDE == 0) {
-			if (!builtin_work(ctx, BUILTIN_FUEL_STRIDE))
+			if (!builtin_charge_steps(ctx, BUILTIN_FUEL_STRIDE))
 				return BUILTIN_HALT;
 			if (arena_over(ctx->arena))
-				return builtin_no_room(ctx);
+				return builtin_memory_exceeded(ctx);
 		}
 	}
 	*ret = value_array(items, n);

@@ -47,10 +47,10 @@ read_signer(struct builtin_ctx *ctx, struct value config, struct signer *ret)
 			*fields[i].text = value_str(*v);
 	}
 	if (n_missing > 0)
-		return builtin_refuse_fields(ctx, 2,
+		return builtin_fields_fail(ctx, 2,
 		    "missing required AWS config", missing, n_missing);
 	if (n_wrong > 0)
-		return builtin_refuse_fields(ctx, 2,
+		return builtin_fields_fail(ctx, 2,
 		    "invalid values for required AWS config", invalid, n_wrong);
 	session = value_object_get_c(config, "aws_session_token");
 	if (session != NULL && session->tag == VALUE_STRING)
@@ -92,7 +92,7 @@ check_request(struct builtin_ctx *ctx, struct value request)
 		if (value_object_get_c(request, texts[i])->tag != VALUE_STRING)
 			invalid[n++] = value_string_c(texts[i]);
 	return n == 0 ? BUILTIN_OK :
-			builtin_refuse_fields(ctx, 1,
+			builtin_fields_fail(ctx, 1,
 			    "invalid values for required request", invalid, n);
 }
 
@@ -113,7 +113,7 @@ digest_body(struct builtin_ctx *ctx, struct value request,
 		status = builtin_json_marshal(ctx, body, &text);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!builtin_work(ctx, text.len))
+	if (!builtin_charge_steps(ctx, text.len))
 		return BUILTIN_HALT;
 	sha256_hex(text.text, text.len, ret);
 	return BUILTIN_OK;

@@ -43,13 +43,13 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 
 	if (!arena_room(ctx->arena, size)) {
 		mpz_clear(z);
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
 	IGNORE_RESULT(mpz_get_str(text, 10, z));
 	mpz_clear(z);
 	e = value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag);
-	return builtin_status_of(ctx, e);
+	return builtin_status_from_err(ctx, e);
 }
 
 typedef void mpz_fn(mpz_ptr, mpz_srcptr, mpz_srcptr);
@@ -143,7 +143,7 @@ builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args,
 	}
 	if (n > BITS_SHIFT_MAX && mpz_sgn(a) != 0) {
 		mpz_clear(a);
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	}
 	mpz_mul_2exp(a, a, n);
 	return from_mpz(ctx, a, ret);
@@ -204,7 +204,7 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args,
 	size = mpz_sizeinbase(z, (int)base) + 2;
 	if (!arena_room(ctx->arena, size)) {
 		mpz_clear(z);
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
 	IGNORE_RESULT(mpz_get_str(text, (int)base, z));

@@ -93,7 +93,8 @@ static const struct builtin table[] = {
 };
 
 bool
-builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v)
+builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
+    struct value v)
 {
 	static const char *const specs[ARRAY_LEN(table)] = {
 #define X(fn, name, infix, arity, flags, operands, type, help) operands,
@@ -165,9 +166,9 @@ builtin_find(struct str name)
 }
 
 bool
-builtin_is_steady(const struct builtin *builtin)
+builtin_is_pure(const struct builtin *builtin)
 {
-	return builtin->fn != NULL && builtin->own == NULL &&
+	return builtin->fn != NULL && builtin->custom == NULL &&
 	    (builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST | BUILTIN_VOID)) ==
 	    0 &&
 	    /* The result depends on the current time. */

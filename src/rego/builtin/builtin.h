@@ -29,7 +29,7 @@ struct builtin_ctx {
 	const struct rego_host *host; /* may be NULL */
 	const atomic_bool *cancel;
 	struct value data; /* the data document, for host builtins */
-	const struct rego_builtin *own; /* the custom builtin being called */
+	const struct rego_builtin *custom; /* the custom builtin being called */
 	void *cache; /* the per-evaluation struct builtin_cache */
 	/* Precompiled patterns (text -> struct regex) shared between
 	 * evaluations, or NULL. */
@@ -46,7 +46,7 @@ enum builtin_status {
 	BUILTIN_TYPE_ERROR, /* eval_type_error: an operand of the wrong type */
 	BUILTIN_ERROR, /* eval_builtin_error */
 	BUILTIN_HALT, /* limit or cancellation; ends the evaluation */
-	BUILTIN_ABSENT, /* not implemented; ends the evaluation */
+	BUILTIN_UNIMPLEMENTED, /* not implemented; ends the evaluation */
 };
 
 typedef enum builtin_status builtin_fn(struct builtin_ctx *ctx,
@@ -65,7 +65,7 @@ enum builtin_flags {
 	BUILTIN_VOID = 32, /* has no result, like print */
 	BUILTIN_INTERNAL = 64, /* emitted by the compiler only */
 	BUILTIN_HOST = 128, /* implemented by the host, if available */
-	BUILTIN_ASKS = 256, /* uses the network; see struct rego_net */
+	BUILTIN_NETWORK = 256, /* uses the network; see struct rego_net */
 };
 
 struct builtin {
@@ -78,18 +78,19 @@ struct builtin {
 	const char *type; /* OPA's signature, such as "(number, number) number" */
 	const char *help; /* one sentence */
 	const struct type *decl; /* overrides `type` if not NULL */
-	const struct rego_builtin *own; /* NULL for a standard builtin */
+	const struct rego_builtin *custom; /* NULL for a standard builtin */
 };
 
 /* Returns false if `v` as the operand at this 0-based index is always a type error. */
-bool builtin_may_take(const struct builtin *builtin, unsigned operand, struct value v);
+bool builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
+    struct value v);
 /* Returns true if the builtin is pure: it has no side effects and its result
  * depends only on its operands. */
-bool builtin_is_steady(const struct builtin *builtin);
+bool builtin_is_pure(const struct builtin *builtin);
 /* Returns the builtin with this name, or NULL. */
 const struct builtin *builtin_find(struct str name);
 /* Calls the application-defined builtin that the context names. */
-builtin_fn builtin_own;
+builtin_fn builtin_call_custom;
 
 /* Returns the builtin for an infix operator such as "+", or NULL. */
 const struct builtin *builtin_find_infix(struct str infix);

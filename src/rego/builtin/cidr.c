@@ -33,14 +33,14 @@ contains(struct builtin_ctx *ctx, struct value a, struct value b, bool *ret)
 	if (b.tag != VALUE_STRING)
 		return builtin_operand_fail(ctx, 1, "string", b);
 	if (ip_parse(value_str(b), &ip, &v4)) {
-		*ret = network_has(&net, ip);
+		*ret = network_contains_ip(&net, ip);
 		return BUILTIN_OK;
 	}
 	if (!network_parse(value_str(b), &other))
 		return builtin_fail(ctx, "not a valid textual representation "
 		    "of an IP address or CIDR: " STR_FMT,
 		    STR_ARG(value_str(b)));
-	*ret = net.bits <= other.bits && network_has(&net, other.ip);
+	*ret = net.bits <= other.bits && network_contains_ip(&net, other.ip);
 	return BUILTIN_OK;
 }
 
@@ -74,7 +74,8 @@ builtin_net_cidr_intersects(struct builtin_ctx *ctx, const struct value *args,
 		status = read_network(ctx, args[1], &b);
 	if (status != BUILTIN_OK)
 		return status;
-	return builtin_bool(network_has(&a, b.ip) || network_has(&b, a.ip),
+	return builtin_bool(network_contains_ip(&a, b.ip) ||
+		network_contains_ip(&b, a.ip),
 	    ret);
 }
 
@@ -145,13 +146,13 @@ add_match(struct matches *m, struct candidate a, struct candidate b)
 	enum builtin_status status;
 	bool contained = false;
 
-	if (!builtin_work(m->ctx, CIDR_WORK))
+	if (!builtin_charge_steps(m->ctx, CIDR_WORK))
 		return BUILTIN_HALT;
 	status = contains(m->ctx, a.text, b.text, &contained);
 	if (status != BUILTIN_OK || !contained)
 		return status;
 	if (!arena_room(m->ctx->arena, 2 * (m->pairs.cap + 8) * sizeof(*pair)))
-		return builtin_no_room(m->ctx);
+		return builtin_memory_exceeded(m->ctx);
 	pair = arena_array(m->ctx->arena, 2, sizeof(*pair));
 	pair[0] = a.name;
 	pair[1] = b.name;
@@ -206,16 +207,16 @@ builtin_net_cidr_expand(struct builtin_ctx *ctx, const struct value *args,
 	if (status != BUILTIN_OK)
 		return status;
 	if (IP_BITS - net.bits >= HOST_BITS_MAX)
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	n = (size_t)1 << (IP_BITS - net.bits);
 	if (!arena_room(ctx->arena, n * (sizeof(*items) + IP_TEXT_MAX / 2)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	items = builtin_items(ctx, n);
 	if (items == NULL)
 		return BUILTIN_HALT;
 	for (i = 0; i < n; i++) {
 		if (i % BUILTIN_FUEL_STRIDE == 0 &&
-		    !builtin_work(ctx, BUILTIN_FUEL_STRIDE * 16))
+		    !builtin_charge_steps(ctx, BUILTIN_FUEL_STRIDE * 16))
 			return BUILTIN_HALT;
 		ip_format(net.ip + i, text);
 		items[i] = text_value(ctx, text);
@@ -303,11 +304,11 @@ add_network(struct merge_result *m, ip_number ip, unsigned bits)
 {
 	char text[IP_TEXT_MAX], whole[IP_TEXT_MAX + 8];
 
-	if (!builtin_work(m->ctx, CIDR_WORK))
+	if (!builtin_charge_steps(m->ctx, CIDR_WORK))
 		return BUILTIN_HALT;
 	if (!arena_room(m->ctx->arena, (m->texts.cap + 8) *
 	    (2 * sizeof(struct value) + sizeof(whole))))
-		return builtin_no_room(m->ctx);
+		return builtin_memory_exceeded(m->ctx);
 	ip_format(ip, text);
 	snprintf(whole, sizeof(whole), "%s/%u", text,
 	    ip_is_v4(ip) ? bits - (IP_BITS - IP4_BITS) : bits);
@@ -354,8 +355,8 @@ builtin_net_cidr_merge(struct builtin_ctx *ctx, const struct value *args,
 	if (args[0].tag != VALUE_ARRAY && args[0].tag != VALUE_SET)
 		return builtin_fail(ctx, "operand must be an array");
 	if (!arena_room(ctx->arena, n * (sizeof(*nets) + sizeof(*ranges))))
-		return builtin_no_room(ctx);
-	if (!builtin_work(ctx, (uint64_t)n * CIDR_WORK))
+		return builtin_memory_exceeded(ctx);
+	if (!builtin_charge_steps(ctx, (uint64_t)n * CIDR_WORK))
 		return BUILTIN_HALT;
 	nets = arena_array(ctx->arena, n, sizeof(*nets));
 	ranges = arena_array(ctx->arena, n, sizeof(*ranges));

@@ -27,7 +27,7 @@ fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
 	uint32_t i, n;
 	enum err e;
 
-	if (!builtin_work(ctx, v.len))
+	if (!builtin_charge_steps(ctx, v.len))
 		return BUILTIN_HALT;
 	for (i = 0; i < v.len; i++) {
 		if (!value_is_number(v.items[i]))
@@ -36,18 +36,18 @@ fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
 		exact = exact && value_is_integral(v.items[i]);
 	}
 	if (!exact)
-		return builtin_status_of(ctx, value_float_fold(ctx->arena, op,
+		return builtin_status_from_err(ctx, value_float_fold(ctx->arena, op,
 		    v.items, v.len, ret, &ctx->diag));
 	for (i = 0; i < v.len; i += n) {
 		n = MIN(v.len - i, (uint32_t)BUILTIN_FUEL_STRIDE);
-		if (!builtin_work(ctx, n + value_bulk(all)))
+		if (!builtin_charge_steps(ctx, n + value_total_size(all)))
 			return BUILTIN_HALT;
 		e = value_integer_fold(ctx->arena, op, all, v.items + i, n,
 		    &all, &ctx->diag);
 		if (e != OK)
-			return builtin_status_of(ctx, e);
+			return builtin_status_from_err(ctx, e);
 		if (arena_over(ctx->arena))
-			return builtin_no_room(ctx);
+			return builtin_memory_exceeded(ctx);
 	}
 	*ret = all;
 	return BUILTIN_OK;
@@ -77,7 +77,7 @@ extreme(struct builtin_ctx *ctx, int sign, struct value v, struct value *ret)
 
 	if (v.len == 0)
 		return BUILTIN_UNDEFINED;
-	if (!builtin_work(ctx, v.len))
+	if (!builtin_charge_steps(ctx, v.len))
 		return BUILTIN_HALT;
 	best = v.items[0];
 	for (i = 1; i < v.len; i++)
@@ -119,7 +119,7 @@ builtin_sort(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_OK;
 	}
 	items = builtin_items(ctx, v.len);
-	if (items == NULL || !builtin_work(ctx, (uint64_t)v.len * 8))
+	if (items == NULL || !builtin_charge_steps(ctx, (uint64_t)v.len * 8))
 		return BUILTIN_HALT;
 	memcpy(items, v.items, v.len * sizeof(*items));
 	qsort(items, v.len, sizeof(*items), compare_values);

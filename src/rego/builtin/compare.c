@@ -8,10 +8,10 @@ enum { COMPARED_PER_STEP = 4096 }; /* values per step */
 static bool
 charge_comparison(struct builtin_ctx *ctx, struct value a, struct value b)
 {
-	uint64_t size = MIN(value_bulk(a), value_bulk(b));
+	uint64_t size = MIN(value_total_size(a), value_total_size(b));
 
 	return size < COMPARED_PER_STEP ||
-	    builtin_work(ctx, size / COMPARED_PER_STEP);
+	    builtin_charge_steps(ctx, size / COMPARED_PER_STEP);
 }
 
 /* Comparisons have no type errors, because values of different types are
@@ -116,7 +116,7 @@ builtin_member_2(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_HALT;
 	if (in.tag == VALUE_SET)
 		return builtin_bool(value_set_has(in, args[0]), ret);
-	if (value_is_collection(in) && !builtin_work(ctx, in.len))
+	if (value_is_collection(in) && !builtin_charge_steps(ctx, in.len))
 		return BUILTIN_HALT;
 	if (in.tag == VALUE_ARRAY)
 		for (i = 0; i < in.len && !found; i++)

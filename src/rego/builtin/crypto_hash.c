@@ -23,7 +23,7 @@ digest(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args,
 	unsigned char out[EVP_MAX_MD_SIZE];
 	unsigned len = 0;
 
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	if (EVP_Digest(args[0].text, args[0].len, out, &len, md, NULL) != 1)
 		return builtin_fail(ctx, "the digest is not available");
@@ -37,7 +37,7 @@ hmac(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args,
 	unsigned char out[EVP_MAX_MD_SIZE];
 	unsigned len = 0;
 
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	if (HMAC(md, args[1].text, (int)args[1].len,
 	    (const unsigned char *)args[0].text, args[0].len, out,

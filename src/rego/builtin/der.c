@@ -33,7 +33,7 @@ read_length(struct der in, size_t *ret_len, size_t *ret_head)
 }
 
 bool
-der_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
+der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
     struct der *ret_whole)
 {
 	size_t len, head;
@@ -56,11 +56,11 @@ der_next_is(struct der in, unsigned tag)
 }
 
 bool
-der_take(struct der *in, unsigned tag, struct der *ret_body)
+der_read(struct der *in, unsigned tag, struct der *ret_body)
 {
 	unsigned found;
 
-	return der_next_is(*in, tag) && der_any(in, &found, ret_body, NULL);
+	return der_next_is(*in, tag) && der_read_any(in, &found, ret_body, NULL);
 }
 
 enum builtin_status
@@ -71,7 +71,7 @@ der_fail(struct builtin_ctx *ctx, struct der in)
 
 	return builtin_fail(ctx, "asn1: %s", in.len < 2 ?
 	    "syntax error: sequence truncated" :
-	    in.p[0] == DER_SEQUENCE && !der_any(&in, &tag, &body, NULL) ?
+	    in.p[0] == DER_SEQUENCE && !der_read_any(&in, &tag, &body, NULL) ?
 	    "syntax error: data truncated" : "structure error");
 }
 
@@ -82,7 +82,7 @@ der_bool(struct der *in, bool *ret)
 {
 	struct der body;
 
-	if (!der_take(in, DER_BOOLEAN, &body) || body.len != 1 ||
+	if (!der_read(in, DER_BOOLEAN, &body) || body.len != 1 ||
 	    (body.p[0] != 0 && body.p[0] != 0xff))
 		return false;
 	*ret = body.p[0] != 0;
@@ -103,7 +103,7 @@ der_int(struct der *in, unsigned tag, int64_t *ret)
 	struct der body;
 	uint64_t n;
 
-	if (!der_take(in, tag, &body) || !is_integer(body) || body.len > 8)
+	if (!der_read(in, tag, &body) || !is_integer(body) || body.len > 8)
 		return false;
 	n = body.p[0] >= 0x80 ? UINT64_MAX : 0;
 	for (size_t i = 0; i < body.len; i++)
@@ -115,7 +115,7 @@ der_int(struct der *in, unsigned tag, int64_t *ret)
 bool
 der_integer(struct der *in, struct der *ret, bool *ret_negative)
 {
-	if (!der_take(in, DER_INTEGER, ret) || !is_integer(*ret) ||
+	if (!der_read(in, DER_INTEGER, ret) || !is_integer(*ret) ||
 	    ret->len > INTEGER_BYTES_MAX)
 		return false;
 	*ret_negative = ret->p[0] >= 0x80;
@@ -129,7 +129,7 @@ der_bits(struct builtin_ctx *ctx, struct der *in, struct der *ret)
 	unsigned char *out;
 	unsigned unused, carry = 0;
 
-	if (!der_take(in, DER_BITS, &body) || body.len == 0)
+	if (!der_read(in, DER_BITS, &body) || body.len == 0)
 		return false;
 	unused = body.p[0];
 	body = (struct der){ body.p + 1, body.len - 1 };
@@ -166,7 +166,7 @@ der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
 	unsigned year, month, day, hour, minute, second;
 	struct der body;
 
-	if (!der_take(in, utc ? DER_UTC_TIME : DER_TIME, &body) ||
+	if (!der_read(in, utc ? DER_UTC_TIME : DER_TIME, &body) ||
 	    body.len != digits + 1 || body.p[digits] != 'Z')
 		return false;
 	for (i = 0; i < digits; i++)
@@ -353,7 +353,7 @@ der_number(struct builtin_ctx *ctx, struct der bytes)
 	char *text;
 
 	/* Decimal conversion takes quadratic time. */
-	if (!builtin_work(ctx, bytes.len * bytes.len / 16))
+	if (!builtin_charge_steps(ctx, bytes.len * bytes.len / 16))
 		return ret;
 	n = BN_bin2bn(bytes.p, (int)bytes.len, NULL);
 	text = n == NULL ? NULL : BN_bn2dec(n);

@@ -33,17 +33,17 @@ enum der_tag {
 
 /* Reads any element and returns its tag, its contents and, unless `ret_whole`
  * is NULL, its full encoding. Consumes nothing on failure. */
-bool der_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
+bool der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
     struct der *ret_whole);
 /* Reads the contents of the next element if it has this tag. */
-bool der_take(struct der *in, unsigned tag, struct der *ret_body);
+bool der_read(struct der *in, unsigned tag, struct der *ret_body);
 
 /* Returns true if the next element has this tag. */
 bool der_next_is(struct der in, unsigned tag);
 
 /* Returns true if `a` equals the `len` bytes at `p`. */
 static inline bool
-der_is(struct der a, const void *p, size_t len)
+der_equals(struct der a, const void *p, size_t len)
 {
 	return a.len == len && memcmp(a.p, p, len) == 0;
 }

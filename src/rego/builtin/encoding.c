@@ -371,8 +371,8 @@ builtin_urlquery_encode_object(struct builtin_ctx *ctx,
 	struct str key;
 	size_t i, j;
 
-	if (!builtin_whole(ctx, args[0]))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, args[0]))
+		return builtin_memory_exceeded(ctx);
 	object = value_to_json_value(ctx->arena, args[0]);
 	if (object.tag != VALUE_OBJECT)
 		return builtin_operand_fail(ctx, 1, "object", args[0]);

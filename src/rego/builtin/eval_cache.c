@@ -2,7 +2,7 @@
 #include "rego/builtin/eval_cache.h"
 
 struct builtin_cache *
-cache_of(struct builtin_ctx *ctx)
+builtin_get_cache(struct builtin_ctx *ctx)
 {
 	if (ctx->cache == NULL)
 		ctx->cache = mem_zalloc(sizeof(struct builtin_cache));
@@ -19,7 +19,7 @@ static void
 patterns_clear(struct builtin_cache *cache)
 {
 	struct map_entry *entry;
-	struct cached *pattern;
+	struct cached_object *pattern;
 	size_t i = 0;
 
 	while ((entry = map_next(&cache->patterns, &i)) != NULL) {
@@ -34,18 +34,19 @@ patterns_clear(struct builtin_cache *cache)
 }
 
 void *
-cache_pattern(struct builtin_ctx *ctx, struct str key)
+cache_find_pattern(struct builtin_ctx *ctx, struct str key)
 {
-	struct cached *pattern = map_get(&cache_of(ctx)->patterns, key);
+	struct cached_object *pattern =
+	    map_get(&builtin_get_cache(ctx)->patterns, key);
 
 	return pattern == NULL ? NULL : pattern->object;
 }
 
 void
 cache_add_pattern(struct builtin_ctx *ctx, struct str key,
-    struct cached pattern, size_t bytes)
+    struct cached_object pattern, size_t bytes)
 {
-	struct builtin_cache *cache = cache_of(ctx);
+	struct builtin_cache *cache = builtin_get_cache(ctx);
 
 	if (cache->patterns.n >= CACHE_PATTERNS_MAX ||
 	    cache->pattern_bytes + bytes > CACHE_BYTES_MAX)

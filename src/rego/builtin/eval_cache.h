@@ -6,7 +6,7 @@
 #include "rego/builtin/host_interface.h"
 
 /* A cached object and its destructor. */
-struct cached {
+struct cached_object {
 	void *object;
 	void (*free)(void *object);
 };
@@ -21,14 +21,14 @@ struct builtin_cache {
 	struct map zones; /* name (owned) -> struct tz */
 	struct map patterns; /* kind letter and text -> struct cached_object */
 	size_t pattern_bytes;
-	struct rego_asked asked; /* used if the host supplies no network memo */
+	struct rego_net_memo net_memo; /* used if the host supplies no network memo */
 };
 
 /* Returns the evaluation's cache and creates it on first use. */
-struct builtin_cache *cache_of(struct builtin_ctx *ctx);
+struct builtin_cache *builtin_get_cache(struct builtin_ctx *ctx);
 /* Returns the cached object for `key`, or NULL. */
-void *cache_pattern(struct builtin_ctx *ctx, struct str key);
+void *cache_find_pattern(struct builtin_ctx *ctx, struct str key);
 /* Takes ownership of an object of about `bytes` bytes. If the cache is full,
  * first frees all other entries. */
 void cache_add_pattern(struct builtin_ctx *ctx, struct str key,
-    struct cached pattern, size_t bytes);
+    struct cached_object pattern, size_t bytes);

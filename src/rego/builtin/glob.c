@@ -206,7 +206,7 @@ translate(struct translation *t, struct value *ret)
 	sink_c(&t->out, "\\A(?:");
 	while (t->error == NULL && !at_end(t) && !t->out.full) {
 		if (++n % BUILTIN_FUEL_STRIDE == 0 &&
-		    !builtin_work(ctx, BUILTIN_FUEL_STRIDE)) {
+		    !builtin_charge_steps(ctx, BUILTIN_FUEL_STRIDE)) {
 			sink_drop(&t->out);
 			return BUILTIN_HALT;
 		}

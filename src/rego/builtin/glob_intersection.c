@@ -74,7 +74,7 @@ add_span(struct glob *g, struct element *set, size_t *cap, uint32_t lo,
 {
 	if (set->n == *cap &&
 	    !arena_room(g->ctx->arena, (*cap * 2 + 8) * sizeof(*set->spans))) {
-		g->status = builtin_no_room(g->ctx);
+		g->status = builtin_memory_exceeded(g->ctx);
 		return false;
 	}
 	if (set->n == *cap)
@@ -239,8 +239,8 @@ read_glob(struct builtin_ctx *ctx, struct value source, struct glob *ret)
 
 	if (!arena_room(ctx->arena, 2 * (source.len + 8) *
 	    (sizeof(element) + sizeof(struct span) * 8)))
-		return builtin_no_room(ctx);
-	if (!builtin_work(ctx, (uint64_t)source.len * 8))
+		return builtin_memory_exceeded(ctx);
+	if (!builtin_charge_steps(ctx, (uint64_t)source.len * 8))
 		return BUILTIN_HALT;
 	while (!at_end(&g)) {
 		element = (struct element){ 0 };
@@ -401,11 +401,11 @@ intersect(struct builtin_ctx *ctx, struct part a, struct part b,
 	size_t i, j;
 
 	if (!arena_room(ctx->arena, 2 * (b.n + 1)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	t.row = arena_zalloc(ctx->arena, b.n + 1);
 	t.below = arena_zalloc(ctx->arena, b.n + 1);
 	for (i = a.n + 1; i-- > 0;) {
-		if (!builtin_work(ctx, (b.n + 1) * 8))
+		if (!builtin_charge_steps(ctx, (b.n + 1) * 8))
 			return BUILTIN_HALT;
 		for (j = b.n + 1; j-- > 0;)
 			fill_cell(&t, i, j);

@@ -40,7 +40,7 @@ walk_into(struct walker *w, struct value before, struct value key, struct value 
 	}
 	w->path[n] = key;
 	w->written = n + 1;
-	return walk(w, value_array_longer(before, w->path), v);
+	return walk(w, value_array_extend(before, w->path), v);
 }
 
 /* Adds [path, v] and then visits v's children. Returns false at a limit. */
@@ -73,7 +73,8 @@ builtin_walk(struct builtin_ctx *ctx, const struct value *args,
 	enum builtin_status status = BUILTIN_HALT;
 	struct value *items;
 
-	w.results.cap = (size_t)MIN(value_bulk(args[0]), (uint64_t)WALK_FIRST);
+	w.results.cap = (size_t)MIN(value_total_size(args[0]),
+	    (uint64_t)WALK_FIRST);
 	w.results.items = mem_alloc(w.results.cap * sizeof(*items));
 	if (walk(&w, value_array(NULL, 0), args[0])) {
 		items = builtin_items(ctx, w.results.n);
@@ -150,7 +151,7 @@ builtin_graph_reachable(struct builtin_ctx *ctx, const struct value *args,
 	enqueue_all(&r, args[1]);
 	for (i = 0; i < r.n; i++) {
 		edges = r.graph.pairs[r.queue[i]].val;
-		if (!builtin_work(ctx, edge_count(edges)))
+		if (!builtin_charge_steps(ctx, edge_count(edges)))
 			goto out;
 		enqueue_all(&r, edges);
 	}

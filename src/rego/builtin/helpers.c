@@ -37,7 +37,7 @@ builtin_type_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 }
 
 enum builtin_status
-builtin_refuse_fields(struct builtin_ctx *ctx, unsigned operand,
+builtin_fields_fail(struct builtin_ctx *ctx, unsigned operand,
     const char *problem, struct value *names, size_t n)
 {
 	struct buf text = { 0 };
@@ -70,7 +70,7 @@ builtin_element_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
 }
 
 enum builtin_status
-builtin_no_room(struct builtin_ctx *ctx)
+builtin_memory_exceeded(struct builtin_ctx *ctx)
 {
 	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT,
 	    "the result exceeds the memory limit of the evaluation"));
@@ -84,23 +84,23 @@ builtin_arith(struct builtin_ctx *ctx, enum value_arith op, struct value a,
 	uint64_t digits = (uint64_t)a.len + b.len; /* only big numbers have a length */
 
 	if (digits >= DIGITS_FREE &&
-	    !builtin_work(ctx, digits / DIGITS_PER_STEP))
+	    !builtin_charge_steps(ctx, digits / DIGITS_PER_STEP))
 		return BUILTIN_HALT;
-	return builtin_status_of(ctx,
+	return builtin_status_from_err(ctx,
 	    value_arith(ctx->arena, op, a, b, ret, &ctx->diag));
 }
 
 bool
-builtin_whole(struct builtin_ctx *ctx, struct value v)
+builtin_charge_value(struct builtin_ctx *ctx, struct value v)
 {
-	uint64_t size = value_bulk(v);
+	uint64_t size = value_total_size(v);
 
 	return arena_fits(ctx->arena, size * sizeof(v)) &&
-	    builtin_work(ctx, size / VALUES_PER_STEP);
+	    builtin_charge_steps(ctx, size / VALUES_PER_STEP);
 }
 
 enum builtin_status
-builtin_status_of(struct builtin_ctx *ctx, enum err e)
+builtin_status_from_err(struct builtin_ctx *ctx, enum err e)
 {
 	if (e == OK)
 		return BUILTIN_OK;
@@ -140,7 +140,7 @@ builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int64_t *ret)
 }
 
 bool
-builtin_work(struct builtin_ctx *ctx, uint64_t n)
+builtin_charge_steps(struct builtin_ctx *ctx, uint64_t n)
 {
 	return ctx->spend == NULL || ctx->spend(ctx, n / 16 + 1);
 }
@@ -150,10 +150,10 @@ static bool
 charge_allocation(struct builtin_ctx *ctx, size_t n, size_t size)
 {
 	if (n > UINT32_MAX || !arena_room(ctx->arena, n * size)) {
-		IGNORE_RESULT(builtin_no_room(ctx));
+		IGNORE_RESULT(builtin_memory_exceeded(ctx));
 		return false;
 	}
-	return builtin_work(ctx, n);
+	return builtin_charge_steps(ctx, n);
 }
 
 struct value *
@@ -281,9 +281,9 @@ sink_end(struct sink *sink, struct value *ret)
 	}
 	if (sink->full) {
 		buf_fini(&sink->buf);
-		return builtin_no_room(sink->ctx);
+		return builtin_memory_exceeded(sink->ctx);
 	}
-	if (!builtin_work(sink->ctx, sink->buf.len / 4)) {
+	if (!builtin_charge_steps(sink->ctx, sink->buf.len / 4)) {
 		buf_fini(&sink->buf);
 		return BUILTIN_HALT;
 	}

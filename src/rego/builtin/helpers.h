@@ -16,7 +16,7 @@ enum builtin_status builtin_type_fail(struct builtin_ctx *ctx, const char *fmt,
     ...) PRINTF_LIKE(2, 3);
 /* Fails with a type error such as "operand 1 invalid request parameters(s):
  * {...}". `operand` is 1-based. Sorts `names`. */
-enum builtin_status builtin_refuse_fields(struct builtin_ctx *ctx,
+enum builtin_status builtin_fields_fail(struct builtin_ctx *ctx,
     unsigned operand, const char *problem, struct value *names, size_t n);
 /* Fails with "operand <pos> must be <want> but got <type>". `want` is, for
  * example, "number" or "one of {set, array}". */
@@ -27,10 +27,10 @@ enum builtin_status builtin_operand_fail(struct builtin_ctx *ctx, unsigned pos,
 enum builtin_status builtin_element_fail(struct builtin_ctx *ctx, unsigned pos,
     const char *want, struct value collection, struct value got);
 /* Records that the result exceeds the memory limit and returns BUILTIN_HALT. */
-enum builtin_status builtin_no_room(struct builtin_ctx *ctx);
+enum builtin_status builtin_memory_exceeded(struct builtin_ctx *ctx);
 /* Converts an error code to a status: ERR_LIMIT halts the evaluation and any
  * other error is a builtin error. Fills ctx->diag if it is empty. */
-enum builtin_status builtin_status_of(struct builtin_ctx *ctx, enum err e);
+enum builtin_status builtin_status_from_err(struct builtin_ctx *ctx, enum err e);
 
 /* Parses JSON and reports syntax errors with OPA's messages. */
 enum builtin_status builtin_read_json(struct builtin_ctx *ctx, struct str text,
@@ -52,10 +52,10 @@ enum builtin_status builtin_arith(struct builtin_ctx *ctx, enum value_arith op,
     struct value a, struct value b, struct value *ret);
 /* Checks the memory budget and spends fuel for serializing or deep-copying `v`.
  * On false, return builtin_memory_exceeded(). */
-bool builtin_whole(struct builtin_ctx *ctx, struct value v);
+bool builtin_charge_value(struct builtin_ctx *ctx, struct value v);
 
 /* Spends fuel for `n` cheap steps. On false, return BUILTIN_HALT. */
-bool builtin_work(struct builtin_ctx *ctx, uint64_t n);
+bool builtin_charge_steps(struct builtin_ctx *ctx, uint64_t n);
 /* Allocates `n` values and spends fuel for them. Returns NULL at a limit; the
  * builtin must then halt. */
 struct value *builtin_items(struct builtin_ctx *ctx, size_t n);

@@ -56,10 +56,10 @@ builtin_regent_simulate(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_own(struct builtin_ctx *ctx, const struct value *args,
+builtin_call_custom(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	const struct rego_builtin *custom = ctx->own;
+	const struct rego_builtin *custom = ctx->custom;
 	struct rego_host_call call = builtin_host_call(ctx, args);
 	enum err e;
 

@@ -63,7 +63,7 @@ struct rego_net {
 /* Memoized network results of an evaluation. Pass the same memo when repeating
  * an evaluation, for example to explain a failure, so that no request is sent
  * twice. */
-struct rego_asked {
+struct rego_net_memo {
 	struct arena *arena; /* holds the entries */
 	struct rego_net_memo_entry *last; /* initially NULL */
 };
@@ -77,5 +77,5 @@ struct rego_host {
 	rego_tests_fn *simulate; /* regent.simulate(scenario) */
 	void *ctx; /* passed to both functions */
 	const struct rego_net *net; /* NULL = no network access */
-	struct rego_asked *asked; /* NULL = each evaluation has its own */
+	struct rego_net_memo *net_memo; /* NULL = each evaluation has its own */
 };

@@ -41,17 +41,17 @@ http_check_request(struct builtin_ctx *ctx, struct value request)
 	size_t n = 0;
 
 	if (unknown == NULL)
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	for (size_t i = 0; i < request.len; i++)
 		if (!is_parameter(request.pairs[i].key))
 			unknown[n++] = request.pairs[i].key;
 	if (n > 0)
-		return builtin_refuse_fields(ctx, 1, "invalid request", unknown,
+		return builtin_fields_fail(ctx, 1, "invalid request", unknown,
 		    n);
 	for (size_t i = 0; i < ARRAY_LEN(required); i++)
 		if (value_object_get_c(request, required[i]) == NULL)
 			missing[n++] = value_string_c(required[i]);
-	return n > 0 ? builtin_refuse_fields(ctx, 1, "missing required request",
+	return n > 0 ? builtin_fields_fail(ctx, 1, "missing required request",
 			   missing, n) :
 		       BUILTIN_OK;
 }
@@ -70,7 +70,7 @@ struct rego_net_memo_entry {
 };
 
 static struct value
-memo_copy(const struct builtin_ctx *ctx, const struct rego_asked *memo,
+memo_copy(const struct builtin_ctx *ctx, const struct rego_net_memo *memo,
     struct value v)
 {
 	return memo->arena == ctx->arena ? v : value_copy(memo->arena, v);
@@ -82,15 +82,15 @@ static enum builtin_status
 call_memoized(struct builtin_ctx *ctx, net_call_fn *perform,
     const struct value *args, struct value key, struct value *ret)
 {
-	struct builtin_cache *cache = cache_of(ctx);
-	struct rego_asked *memo = ctx->host->asked;
+	struct builtin_cache *cache = builtin_get_cache(ctx);
+	struct rego_net_memo *memo = ctx->host->net_memo;
 	struct rego_host_call call = builtin_host_call(ctx, args);
 	const struct rego_net_memo_entry *entry;
 	struct rego_net_memo_entry *next;
 
 	if (memo == NULL) {
-		cache->asked.arena = ctx->arena;
-		memo = &cache->asked;
+		cache->net_memo.arena = ctx->arena;
+		memo = &cache->net_memo;
 	}
 	for (entry = memo->last; entry != NULL; entry = entry->previous)
 		if (value_eq(entry->key, key))
@@ -159,13 +159,13 @@ headers_value(struct arena *arena, const struct rego_reply *reply)
 		if (at == NULL) {
 			at = &all[n++];
 			*at = (struct header_values){
-				.name = value_string(utf8_mended(arena,
+				.name = value_string(utf8_to_valid(arena,
 				    str_from(low, name.len)))
 			};
 			(void)map_put(&by_name, str_from(low, name.len), at);
 		}
 		avec_push(arena, &at->list,
-		    value_string(utf8_mended(arena, reply->headers[i].value)));
+		    value_string(utf8_to_valid(arena, reply->headers[i].value)));
 	}
 	map_fini(&by_name);
 	pairs = arena_array(arena, n, sizeof(*pairs));
@@ -245,7 +245,7 @@ send(struct builtin_ctx *ctx, const struct rego_host_call *call,
 
 	if (e != OK)
 		return e;
-	raw = value_string(utf8_mended(ctx->arena, reply.body));
+	raw = value_string(utf8_to_valid(ctx->arena, reply.body));
 	if (body_value(ctx, call->args[0], &reply, raw, &body) != BUILTIN_OK)
 		return ERR_LIMIT;
 	pairs = arena_array(ctx->arena, 5, sizeof(*pairs));
@@ -254,7 +254,7 @@ send(struct builtin_ctx *ctx, const struct rego_host_call *call,
 		headers_value(ctx->arena, &reply) };
 	pairs[2] = (struct value_pair){ value_string_c("raw_body"), raw };
 	pairs[3] = (struct value_pair){ value_string_c("status"),
-		value_string(utf8_mended(ctx->arena, reply.reason)) };
+		value_string(utf8_to_valid(ctx->arena, reply.reason)) };
 	pairs[4] = (struct value_pair){ value_string_c("status_code"),
 		value_int(reply.status) };
 	*ret = value_object_from(pairs, 5);
@@ -285,7 +285,7 @@ request_key(struct builtin_ctx *ctx, struct value request, struct value *ret)
 		    "cache_ignored_headers must be an array of strings");
 	kept = builtin_pairs(ctx, headers->len);
 	if (kept == NULL)
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	n = 0;
 	for (size_t i = 0; i < headers->len; i++) {
 		size_t k = 0;

@@ -119,7 +119,7 @@ network_parse(struct str s, struct network *ret)
 /* An IPv6 network never contains an IPv4 address, even if the mapped form is in
  * range. */
 bool
-network_has(const struct network *net, ip_number ip)
+network_contains_ip(const struct network *net, ip_number ip)
 {
 	return ip_is_v4(net->ip) == ip_is_v4(ip) &&
 	    ((net->ip ^ ip) & ~network_host_mask(net)) == 0;

@@ -28,6 +28,6 @@ void ip_format(ip_number ip, char out[IP_TEXT_MAX]);
 bool network_parse(struct str s, struct network *ret);
 
 /* Returns true if the network contains the address. */
-bool network_has(const struct network *net, ip_number ip);
+bool network_contains_ip(const struct network *net, ip_number ip);
 /* Returns the mask of the host bits. */
 ip_number network_host_mask(const struct network *net);

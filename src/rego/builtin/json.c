@@ -17,8 +17,8 @@ builtin_json_marshal(struct builtin_ctx *ctx, const struct value *args,
 {
 	struct sink sink;
 
-	if (!builtin_whole(ctx, args[0]))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, args[0]))
+		return builtin_memory_exceeded(ctx);
 	sink_init(&sink, ctx);
 	marshal(ctx, args[0], &sink.buf);
 	return sink_end(&sink, ret);
@@ -139,8 +139,8 @@ builtin_json_marshal_with_options(struct builtin_ctx *ctx,
 		return status;
 	if (!layout.pretty)
 		return builtin_json_marshal(ctx, args, ret);
-	if (!builtin_whole(ctx, args[0]))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, args[0]))
+		return builtin_memory_exceeded(ctx);
 	marshal(ctx, args[0], &json);
 	sink_init(&sink, ctx);
 	indent(&sink, &layout, buf_str(&json));
@@ -153,7 +153,7 @@ static bool
 charge_parse(struct builtin_ctx *ctx, struct value text)
 {
 	return arena_room(ctx->arena, (size_t)text.len * 16) &&
-	    builtin_work(ctx, text.len);
+	    builtin_charge_steps(ctx, text.len);
 }
 
 enum builtin_status
@@ -164,7 +164,7 @@ builtin_read_json(struct builtin_ctx *ctx, struct str text, struct value *ret)
 
 	if (e == ERR_SYNTAX)
 		builtin_json_error(text, &ctx->diag);
-	return builtin_status_of(ctx, e);
+	return builtin_status_from_err(ctx, e);
 }
 
 enum builtin_status
@@ -173,7 +173,7 @@ builtin_json_unmarshal(struct builtin_ctx *ctx, const struct value *args,
 {
 	return charge_parse(ctx, args[0]) ?
 	    builtin_read_json(ctx, value_str(args[0]), ret) :
-	    builtin_no_room(ctx);
+	    builtin_memory_exceeded(ctx);
 }
 
 /* At a resource limit the validity is unknown, so the evaluation halts instead
@@ -194,7 +194,7 @@ builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args,
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
 	if (!charge_parse(ctx, args[0]))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	limits.any_number = true;
 	return is_valid(value_from_json(ctx->arena, value_str(args[0]),
 	    &limits, &ignored, &ctx->diag), ret);
@@ -207,9 +207,9 @@ builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args,
 	enum err e;
 
 	if (!charge_parse(ctx, args[0]))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	e = yaml_to_data(ctx->arena, value_str(args[0]), ret, &ctx->diag);
-	return e == OK ? BUILTIN_OK : builtin_status_of(ctx, e);
+	return e == OK ? BUILTIN_OK : builtin_status_from_err(ctx, e);
 }
 
 enum builtin_status
@@ -221,7 +221,7 @@ builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args,
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
 	if (!charge_parse(ctx, args[0]))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	return is_valid(yaml_to_data(ctx->arena, value_str(args[0]), &ignored,
 	    &ctx->diag), ret);
 }

@@ -49,7 +49,7 @@ split_path(struct builtin_ctx *ctx, struct str s, struct value *ret)
 		    PATH_SEGMENTS_MAX);
 	items = builtin_items(ctx, n);
 	if (items == NULL || !arena_room(ctx->arena, s.len + 16 * n))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	n = 0;
 	for (from = 0, i = 0; i <= s.len; i++) {
 		if (i < s.len && s.p[i] != '/')

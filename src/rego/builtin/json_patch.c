@@ -125,8 +125,8 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 
 	if (fault != NULL)
 		return builtin_fail(ctx, "%s", fault);
-	if (!builtin_whole(ctx, key) || !builtin_whole(ctx, v))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, key) || !builtin_charge_value(ctx, v))
+		return builtin_memory_exceeded(ctx);
 	buf_add_c(&text,
 	    scalar ? "expected composite type for path " : "path ");
 	if (v.tag == VALUE_ARRAY)
@@ -154,8 +154,8 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 {
 	struct buf text = { 0 };
 
-	if (!builtin_whole(ctx, key))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, key))
+		return builtin_memory_exceeded(ctx);
 	value_to_rego(key, &text);
 	IGNORE_RESULT(builtin_fail(ctx, "cannot delete child key %s that does not "
 	    "exist", buf_cstr(&text)));
@@ -313,8 +313,8 @@ no_such_member(struct builtin_ctx *ctx, struct value key, struct value new)
 {
 	struct buf text = { 0 };
 
-	if (!builtin_whole(ctx, key) || !builtin_whole(ctx, new))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, key) || !builtin_charge_value(ctx, new))
+		return builtin_memory_exceeded(ctx);
 	buf_add_c(&text, "set key ");
 	value_to_rego(key, &text);
 	buf_add_c(&text, " does not equal value to be inserted ");
@@ -408,8 +408,8 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path,
 	status = at_path(ctx, doc, path, &got);
 	if (status != BUILTIN_OK || value_eq(got, want))
 		return status;
-	if (!builtin_whole(ctx, want) || !builtin_whole(ctx, got))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, want) || !builtin_charge_value(ctx, got))
+		return builtin_memory_exceeded(ctx);
 	buf_add_c(&text, "value from EditTree != patch value.\n\nExpected: ");
 	value_to_rego(want, &text);
 	buf_add_c(&text, "\n\nFound: ");

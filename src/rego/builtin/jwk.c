@@ -212,9 +212,9 @@ read_rsa(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	if (key->private && (d.len == 0 || d.len > NUMBER_BYTES_MAX))
 		return builtin_fail(ctx, "missing \"d\" value");
 	if (key->private && value_object_get_c(jwk, "q") == NULL)
-		key->flaw = "missing \"q\" value";
+		key->error = "missing \"q\" value";
 	else if (key->private && value_object_get_c(jwk, "p") == NULL)
-		key->flaw = "missing \"p\" value";
+		key->error = "missing \"p\" value";
 	parts = OSSL_PARAM_BLD_new();
 	MUST(parts != NULL);
 	numbers[0] = push_number(parts, OSSL_PKEY_PARAM_RSA_N, n);
@@ -302,7 +302,7 @@ read_okp(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 		return status;
 	signs = str_eq_c(crv, "Ed25519");
 	if (str_eq_c(crv, "Ed448") || str_eq_c(crv, "X448")) {
-		key->flaw = "invalid curve algorithm";
+		key->error = "invalid curve algorithm";
 		return BUILTIN_OK;
 	}
 	if (!signs && !str_eq_c(crv, "X25519"))
@@ -324,7 +324,7 @@ read_okp(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	if (key->key.pkey == NULL ||
 	    EVP_PKEY_get_raw_public_key(key->key.pkey, public, &len) != 1 ||
 	    memcmp(public, x.p, BYTES) != 0)
-		key->flaw = "ed25519: invalid x value given d value";
+		key->error = "ed25519: invalid x value given d value";
 	return BUILTIN_OK;
 }
 
@@ -433,7 +433,7 @@ read_key(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 
 	_Static_assert(ARRAY_LEN(readers) == ARRAY_LEN(kinds), "each key type "
 	    "needs a reader");
-	if (!builtin_work(ctx, KEY_WORK))
+	if (!builtin_charge_steps(ctx, KEY_WORK))
 		return BUILTIN_HALT;
 	if (jwk.tag != VALUE_OBJECT)
 		return builtin_fail(ctx, "jwk.Parse: failed to probe data: "
@@ -589,9 +589,9 @@ select_signature_keys(struct builtin_ctx *ctx, struct token_keys *keys)
 		struct token_key key = keys->items[i];
 		struct str alg = buf_str(&key.alg);
 
-		if (key.flaw != NULL)
+		if (key.error != NULL)
 			return builtin_fail(ctx, "jwk.Export: failed to export "
-			    "jwk.Key to raw format: %s", key.flaw);
+			    "jwk.Key to raw format: %s", key.error);
 		if (alg.len > 0 && jws_alg_find(alg) == NULL)
 			continue;
 		keys->items[i] = keys->items[n];
@@ -619,12 +619,12 @@ token_keys_find(struct builtin_ctx *ctx, struct str text,
 
 	buf_add_byte(&name, 'k');
 	buf_add_str(&name, text);
-	*ret = cache_pattern(ctx, buf_str(&name));
+	*ret = cache_find_pattern(ctx, buf_str(&name));
 	if (*ret != NULL) {
 		buf_fini(&name);
 		return BUILTIN_OK;
 	}
-	if (!builtin_work(ctx, KEY_WORK + text.len)) {
+	if (!builtin_charge_steps(ctx, KEY_WORK + text.len)) {
 		status = BUILTIN_HALT;
 	} else if (pem_read(text, &pem)) {
 		status = read_pem(ctx, &pem, &keys);
@@ -638,7 +638,7 @@ token_keys_find(struct builtin_ctx *ctx, struct str text,
 	}
 	if (status == BUILTIN_OK) {
 		cache_add_pattern(ctx, buf_str(&name),
-		    (struct cached){ keys, free_keys },
+		    (struct cached_object){ keys, free_keys },
 		    sizeof(*keys) + keys->n * KEY_BYTES + text.len);
 		*ret = keys;
 	} else {

@@ -11,7 +11,7 @@ struct token_key {
 	struct jws_key key;
 	bool private;
 	const char *kind; /* type name in errors, such as "rsaPublicKey" */
-	const char *flaw; /* the reason that the key is unusable, or NULL */
+	const char *error; /* the reason that the key is unusable, or NULL */
 };
 
 struct token_keys {

@@ -64,8 +64,8 @@ decode(struct builtin_ctx *ctx, struct str part, struct str *ret)
 	enum builtin_status status;
 
 	if (!arena_room(ctx->arena, part.len))
-		return builtin_no_room(ctx);
-	if (!builtin_work(ctx, part.len))
+		return builtin_memory_exceeded(ctx);
+	if (!builtin_charge_steps(ctx, part.len))
 		return BUILTIN_HALT;
 	status = base64url_read(ctx, part, &bytes);
 	if (status == BUILTIN_OK)
@@ -249,7 +249,7 @@ charge_signature(struct builtin_ctx *ctx, const struct jws_key *key, bool signs,
 	uint64_t bits = key->pkey == NULL ? 0 :
 	    (uint64_t)MAX(EVP_PKEY_get_bits(key->pkey), BITS_MIN);
 
-	return builtin_work(ctx,
+	return builtin_charge_steps(ctx,
 	    input.len + bits * bits / 64 * (signs ? bits / 512 : 1));
 }
 
@@ -610,7 +610,7 @@ sign(struct builtin_ctx *ctx, const struct jws_alg *alg,
 		sink_drop(&token);
 		return BUILTIN_HALT;
 	}
-	if (key->flaw == NULL && (key->private || key->key.pkey == NULL))
+	if (key->error == NULL && (key->private || key->key.pkey == NULL))
 		e = jws_sign_with(alg, &key->key, buf_str(&token.buf),
 		    &signature, &ctx->diag);
 	if (e == OK) {
@@ -635,7 +635,7 @@ encode_sign(struct builtin_ctx *ctx, struct str header, struct str payload,
 	enum builtin_status status;
 
 	if (!arena_room(ctx->arena, 2 * (header.len + payload.len)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	status = token_keys_read(ctx, jwk, &keys);
 	if (status != BUILTIN_OK)
 		return status;

@@ -174,8 +174,8 @@ merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n,
 	for (i = 0; i < n; i++)
 		total += objects[i].len;
 	if (!arena_room(ctx->arena, total * sizeof(struct value_pair)))
-		return builtin_no_room(ctx);
-	if (!builtin_work(ctx, total * 8))
+		return builtin_memory_exceeded(ctx);
+	if (!builtin_charge_steps(ctx, total * 8))
 		return BUILTIN_HALT;
 	all = mem_calloc(total, sizeof(*all));
 	total = 0;
@@ -293,7 +293,7 @@ builtin_object_subset(struct builtin_ctx *ctx, const struct value *args,
 	struct value super = args[0], sub = args[1];
 
 	if (value_is_collection(super) && value_is_collection(sub) &&
-	    !builtin_work(ctx, (uint64_t)super.len * (sub.len + 1)))
+	    !builtin_charge_steps(ctx, (uint64_t)super.len * (sub.len + 1)))
 		return BUILTIN_HALT;
 	if (super.tag == VALUE_OBJECT && sub.tag == VALUE_OBJECT)
 		return builtin_bool(object_subset(super, sub), ret);

@@ -43,13 +43,13 @@ builtin_print(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_OK;
 	for (i = 0; i < list.len && lines <= UINT32_MAX; i++)
 		lines *= choices(list.items[i]);
-	if (!builtin_whole(ctx, list))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, list))
+		return builtin_memory_exceeded(ctx);
 	for (line = 0; line < lines; line++) {
-		if (!builtin_work(ctx, 16 * (list.len + 1)))
+		if (!builtin_charge_steps(ctx, 16 * (list.len + 1)))
 			return BUILTIN_HALT;
 		if (!arena_room(ctx->arena, ctx->print->len))
-			return builtin_no_room(ctx);
+			return builtin_memory_exceeded(ctx);
 		rest = line;
 		block = lines;
 		for (i = 0; i < list.len; i++) {
@@ -72,8 +72,8 @@ builtin_template_string(struct builtin_ctx *ctx, const struct value *args,
 	struct buf text = { 0 };
 	struct sink sink;
 
-	if (!builtin_whole(ctx, parts))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, parts))
+		return builtin_memory_exceeded(ctx);
 	sink_init(&sink, ctx);
 	for (size_t i = 0; i < parts.len && !sink.full; i++) {
 		if (choices(parts.items[i]) > 1) {

@@ -12,7 +12,7 @@
 static bool
 budget_spend(void *owner, uint64_t n)
 {
-	return builtin_work(owner, n);
+	return builtin_charge_steps(owner, n);
 }
 
 static bool
@@ -33,7 +33,8 @@ pattern_budget(struct builtin_ctx *ctx)
 static enum builtin_status
 out_of_budget(struct builtin_ctx *ctx)
 {
-	return ctx->diag.text[0] != '\0' ? BUILTIN_HALT : builtin_no_room(ctx);
+	return ctx->diag.text[0] != '\0' ? BUILTIN_HALT :
+					   builtin_memory_exceeded(ctx);
 }
 
 static void
@@ -55,15 +56,16 @@ pattern_regex(struct builtin_ctx *ctx, struct str text, struct regex **ret)
 
 	buf_add_byte(&key, 'r');
 	buf_add_str(&key, text);
-	regex = cache_pattern(ctx, buf_str(&key));
+	regex = cache_find_pattern(ctx, buf_str(&key));
 	if (regex == NULL) {
 		if (shared != NULL)
 			regex = regex_share(shared);
 		else
 			e = regex_compile(text, &budget, &regex, &ctx->diag);
 		if (e == OK)
-			cache_add_pattern(ctx, buf_str(&key), (struct cached){
-			    regex, free_regex }, regex_bytes(regex));
+			cache_add_pattern(ctx, buf_str(&key),
+			    (struct cached_object){ regex, free_regex },
+			    regex_bytes(regex));
 	}
 	buf_fini(&key);
 	if (e == OK)
@@ -90,7 +92,7 @@ pattern_match(struct builtin_ctx *ctx, struct regex *regex, struct str text,
 struct finder {
 	struct builtin_ctx *ctx;
 	struct regex_budget budget;
-	struct regex_walk walk;
+	struct regex_iterator walk;
 	uint32_t *offsets;
 	size_t n; /* number of offsets */
 	size_t left; /* matches still to return */
@@ -109,12 +111,12 @@ finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern,
 	if (status != BUILTIN_OK)
 		return status;
 	*f = (struct finder){ .ctx = ctx, .budget = pattern_budget(ctx) };
-	f->walk = (struct regex_walk){ .regex = regex,
+	f->walk = (struct regex_iterator){ .regex = regex,
 		.text = value_str(text), .budget = &f->budget };
 	f->n = groups ? 2 * regex_n_groups(regex) : 2;
 	f->left = max < 0 ? SIZE_MAX : (size_t)max;
 	if (!arena_room(ctx->arena, f->n * sizeof(*f->offsets)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	f->offsets = arena_array(ctx->arena, f->n, sizeof(*f->offsets));
 	return BUILTIN_OK;
 }
@@ -154,7 +156,7 @@ list_add(struct list *list, struct value v)
 {
 	if (list->values.n == list->values.cap && !arena_room(
 	    list->ctx->arena, (list->values.cap * 2 + 8) * sizeof(v)))
-		return builtin_no_room(list->ctx);
+		return builtin_memory_exceeded(list->ctx);
 	avec_push(list->ctx->arena, &list->values, v);
 	return BUILTIN_OK;
 }
@@ -412,7 +414,7 @@ builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args,
 		sink_add(&sink, text.p + done, f.offsets[0] - done);
 		expand(&f, template, &sink);
 		done = f.offsets[1];
-		if (!builtin_work(ctx, template.len / 16 + 1))
+		if (!builtin_charge_steps(ctx, template.len / 16 + 1))
 			status = BUILTIN_HALT;
 		if (status != BUILTIN_OK || sink.full)
 			break;

@@ -44,7 +44,7 @@ format_number_arg(struct builtin_ctx *ctx, struct value v)
 /* As in OPA, composite values and numbers beyond the range of a double become
  * strings. */
 struct format_arg
-format_arg_of(struct builtin_ctx *ctx, struct value v)
+format_arg_from_value(struct builtin_ctx *ctx, struct value v)
 {
 	struct format_arg arg = { .kind = FORMAT_STRING };
 	struct buf text = { 0 };
@@ -314,7 +314,7 @@ format_text(struct builtin_ctx *ctx, struct str format,
 		p->i = (size_t)at + 1;
 		if ((size_t)at == format.len || !directive(p) || out.full)
 			break;
-		if (!builtin_work(ctx, 16)) {
+		if (!builtin_charge_steps(ctx, 16)) {
 			sink_drop(&out);
 			return BUILTIN_HALT;
 		}
@@ -330,12 +330,12 @@ builtin_sprintf(struct builtin_ctx *ctx, const struct value *args,
 	struct format_arg *operands;
 	size_t n = args[1].len;
 
-	if (!builtin_whole(ctx, args[1]) ||
+	if (!builtin_charge_value(ctx, args[1]) ||
 	    !arena_room(ctx->arena, n * sizeof(*operands)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	/* Convert each operand once, even if the format uses it several times. */
 	operands = arena_array(ctx->arena, n, sizeof(*operands));
 	for (size_t i = 0; i < n; i++)
-		operands[i] = format_arg_of(ctx, args[1].items[i]);
+		operands[i] = format_arg_from_value(ctx, args[1].items[i]);
 	return format_text(ctx, value_str(args[0]), operands, n, ret);
 }

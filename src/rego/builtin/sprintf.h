@@ -33,7 +33,7 @@ struct format {
 enum { FORMAT_NUMBER_MAX = 1000000 };
 
 /* Converts a Rego value to a sprintf operand. */
-struct format_arg format_arg_of(struct builtin_ctx *ctx, struct value v);
+struct format_arg format_arg_from_value(struct builtin_ctx *ctx, struct value v);
 /* Formats `n` operands like Go's fmt.Sprintf and returns a string value. */
 enum builtin_status format_text(struct builtin_ctx *ctx, struct str format,
     const struct format_arg *args, size_t n, struct value *ret);

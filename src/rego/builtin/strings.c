@@ -52,7 +52,7 @@ enum builtin_status
 builtin_strings_count(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	*ret = value_int((int64_t)count_parts(value_str(args[0]),
 	    value_str(args[1])));
@@ -68,7 +68,7 @@ builtin_indexof(struct builtin_ctx *ctx, const struct value *args,
 
 	if (part.len == 0)
 		return builtin_fail(ctx, "empty search character");
-	if (!builtin_work(ctx, s.len))
+	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	at = str_find(s, part, 0);
 	*ret = value_int(at < 0 ? -1 :
@@ -97,7 +97,7 @@ builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args,
 
 	if (part.len == 0)
 		return builtin_fail(ctx, "empty search character");
-	if (!builtin_work(ctx, s.len))
+	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	while ((at = str_find(s, part, from)) >= 0) {
 		n++;
@@ -142,7 +142,7 @@ builtin_substring(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_TYPE_ERROR;
 	if (start < 0)
 		return builtin_fail(ctx, "negative offset");
-	if (!builtin_work(ctx, s.len))
+	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	from = skip_runes(s, 0, start);
 	to = length < 0 ? s.len : skip_runes(s, from, length);
@@ -160,7 +160,7 @@ split(struct builtin_ctx *ctx, struct value text, struct value sep,
 	struct value *items;
 	size_t n, i, from = 0, end;
 
-	if (!builtin_work(ctx, s.len))
+	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	n = count_parts(s, d) + (d.len > 0 ? 1 : 0) - (d.len == 0 ? 1 : 0);
 	items = builtin_items(ctx, n);
@@ -271,7 +271,7 @@ any_affix(struct builtin_ctx *ctx, affix_fn *has_affix, const struct value *args
 	if (status != BUILTIN_OK)
 		return status;
 	for (i = 0; i < strings.len; i++) {
-		if (!builtin_work(ctx, affixes.len))
+		if (!builtin_charge_steps(ctx, affixes.len))
 			return BUILTIN_HALT;
 		for (j = 0; j < affixes.len; j++)
 			if (has_affix(value_str(strings.items[i]),

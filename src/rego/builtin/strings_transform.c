@@ -75,10 +75,10 @@ trim(struct builtin_ctx *ctx, struct value v, const struct str *set,
 	size_t cost = set == NULL ? 0 : set->len / CUT_PER_STEP;
 	uint32_t rune;
 
-	if (!builtin_work(ctx, v.len))
+	if (!builtin_charge_steps(ctx, v.len))
 		return BUILTIN_HALT;
 	while ((ends & AT_START) != 0 && from < to) {
-		if (cost > 0 && !builtin_work(ctx, cost))
+		if (cost > 0 && !builtin_charge_steps(ctx, cost))
 			return BUILTIN_HALT;
 		len = utf8_decode(v.text + from, to - from, &rune);
 		if (!in_cutset(v.text + from, len, set))
@@ -86,7 +86,7 @@ trim(struct builtin_ctx *ctx, struct value v, const struct str *set,
 		from += len;
 	}
 	while ((ends & AT_END) != 0 && to > from) {
-		if (cost > 0 && !builtin_work(ctx, cost))
+		if (cost > 0 && !builtin_charge_steps(ctx, cost))
 			return BUILTIN_HALT;
 		len = 1;
 		while (to - len > from &&
@@ -158,7 +158,7 @@ replace(struct builtin_ctx *ctx, const struct value_pair *pairs, size_t n,
 	sink_init(&sink, ctx);
 	while (i <= s.len && !sink.full) {
 		if (i % BUILTIN_FUEL_STRIDE == 0 &&
-		    !builtin_work(ctx, BUILTIN_FUEL_STRIDE * (n + 1))) {
+		    !builtin_charge_steps(ctx, BUILTIN_FUEL_STRIDE * (n + 1))) {
 			sink_drop(&sink);
 			return BUILTIN_HALT;
 		}
@@ -223,8 +223,8 @@ builtin_strings_reverse(struct builtin_ctx *ctx, const struct value *args,
 	char *out;
 
 	if (!arena_room(ctx->arena, v.len))
-		return builtin_no_room(ctx);
-	if (!builtin_work(ctx, v.len))
+		return builtin_memory_exceeded(ctx);
+	if (!builtin_charge_steps(ctx, v.len))
 		return BUILTIN_HALT;
 	out = arena_alloc(ctx->arena, v.len);
 	for (i = 0; i < v.len; i += len) {

@@ -26,10 +26,10 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 	/* Results must not depend on the host's time zone, so "Local" is UTC. */
 	if (str_eq(name, STR("Local")))
 		name = STR("UTC");
-	*ret = tz_known(name);
+	*ret = tz_get_cached(name);
 	if (*ret != NULL)
 		return BUILTIN_OK;
-	cache = cache_of(ctx);
+	cache = builtin_get_cache(ctx);
 	tz = map_get(&cache->zones, name);
 	if (tz == NULL) {
 		if (cache->zones.n >= CACHE_ZONES_MAX)

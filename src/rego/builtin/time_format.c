@@ -736,7 +736,7 @@ parse(struct builtin_ctx *ctx, struct str layout, struct str text,
 	struct buf range = { 0 };
 	struct chunk chunk;
 
-	if (!builtin_work(ctx, layout.len + text.len))
+	if (!builtin_charge_steps(ctx, layout.len + text.len))
 		return BUILTIN_HALT;
 	for (;; rest = chunk.rest) {
 		chunk = next_chunk(rest);

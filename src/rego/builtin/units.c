@@ -116,7 +116,7 @@ read_rational(struct builtin_ctx *ctx, struct str s, mpq_t out)
 	char *digits;
 
 	if (!arena_room(ctx->arena, s.len + 2))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	digits = arena_alloc(ctx->arena, s.len + 2);
 	if (s.len > 0 && (s.p[0] == '+' || s.p[0] == '-')) {
 		if (s.p[0] == '-')
@@ -139,7 +139,7 @@ read_rational(struct builtin_ctx *ctx, struct str s, mpq_t out)
 	    !read_exponent(str_from(s.p + i, s.len - i), &exponent)))
 		return BUILTIN_ERROR;
 	exponent = is_zero(digits) ? 0 : exponent + scale;
-	if (!builtin_work(ctx, seen + (size_t)labs(exponent)))
+	if (!builtin_charge_steps(ctx, seen + (size_t)labs(exponent)))
 		return BUILTIN_HALT;
 	set_decimal(out, digits, exponent);
 	return BUILTIN_OK;
@@ -170,10 +170,10 @@ integer_result(struct builtin_ctx *ctx, const mpz_t z, struct value *ret)
 	char *text;
 
 	if (!arena_room(ctx->arena, size))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	text = arena_alloc(ctx->arena, size);
 	IGNORE_RESULT(mpz_get_str(text, 10, z));
-	return builtin_status_of(ctx,
+	return builtin_status_from_err(ctx,
 	    value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag));
 }
 
@@ -209,7 +209,7 @@ fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 		buf_add_byte(&text, '0');
 	buf_add_c(&text,
 	    len > FRACTION_DIGITS ? digits + len - FRACTION_DIGITS : digits);
-	status = builtin_status_of(ctx,
+	status = builtin_status_from_err(ctx,
 	    value_number_parse(ctx->arena, buf_str(&text), ret, &ctx->diag));
 	mem_free(digits);
 	buf_fini(&text);
@@ -268,7 +268,7 @@ builtin_units_parse(struct builtin_ctx *ctx, const struct value *args,
 	struct str num, unit;
 	mpq_t q, factor;
 
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	if (!read_quantity(ctx, "units.parse", "amount", args[0], &num, &unit))
 		return BUILTIN_ERROR;

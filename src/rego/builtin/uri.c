@@ -552,7 +552,7 @@ builtin_uri_parse(struct builtin_ctx *ctx, const struct value *args,
 	struct value_pair *pairs;
 	bool ok;
 
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	ok = read_uri(&u, value_str(args[0]));
 	if (ok) {
@@ -586,7 +586,7 @@ builtin_uri_is_valid(struct builtin_ctx *ctx, const struct value *args,
 
 	if (args[0].tag != VALUE_STRING || args[0].len == 0)
 		return builtin_bool(false, ret);
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	ok = uri_read(ctx, value_str(args[0]), &scheme, &path);
 	buf_fini(&path);

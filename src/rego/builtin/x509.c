@@ -55,7 +55,7 @@ read_bytes(struct builtin_ctx *ctx, struct str text, struct buf *out)
 	enum builtin_status status;
 	size_t bad;
 
-	if (!builtin_work(ctx, text.len))
+	if (!builtin_charge_steps(ctx, text.len))
 		return BUILTIN_HALT;
 	if (str_starts_with(text, STR("-----BEGIN")))
 		return join_blocks(ctx, text, out);
@@ -351,13 +351,13 @@ read_attributes(struct builtin_ctx *ctx, struct der in, struct record *fields)
 	while (in.len > 0 && status == BUILTIN_OK) {
 		struct list pairs = { 0 }, sets = { 0 };
 
-		if (!der_take(&in, DER_SEQUENCE, &attribute) ||
-		    !der_take(&attribute, DER_OID, &oid) ||
+		if (!der_read(&in, DER_SEQUENCE, &attribute) ||
+		    !der_read(&attribute, DER_OID, &oid) ||
 		    !der_oid(ctx, oid, &type) ||
-		    !der_take(&attribute, DER_SET, &set))
+		    !der_read(&attribute, DER_SET, &set))
 			return builtin_fail(ctx, "asn1: structure error");
-		if (!der_is(oid, EXTENSION_REQUEST, 9) ||
-		    !der_take(&set, DER_SEQUENCE, &seq))
+		if (!der_equals(oid, EXTENSION_REQUEST, 9) ||
+		    !der_read(&set, DER_SEQUENCE, &seq))
 			continue;
 		status = read_extensions(ctx, seq, &extensions, &pairs, fields);
 		if (!record_new(ctx, 2, &read))
@@ -384,7 +384,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 
 	if (!der_int(&tbs, DER_INTEGER, &version) ||
 	    !der_next_is(tbs, DER_SEQUENCE) ||
-	    !der_any(&tbs, &tag, &subject, &whole))
+	    !der_read_any(&tbs, &tag, &subject, &whole))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = distinguished_name(ctx, subject, true, &name);
 	if (status != BUILTIN_OK)
@@ -393,7 +393,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 	record_set(fields, "Subject", name);
 	record_set(fields, "RawSubject", der_base64(ctx, whole));
 	if (!der_next_is(tbs, DER_SEQUENCE) ||
-	    !der_any(&tbs, &tag, &body, &whole))
+	    !der_read_any(&tbs, &tag, &body, &whole))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = public_key(ctx, whole, &kind, &key);
 	if (status != BUILTIN_OK)
@@ -401,7 +401,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 	record_set(fields, "PublicKeyAlgorithm", value_int(kind));
 	record_set(fields, "PublicKey", key);
 	record_set(fields, "RawSubjectPublicKeyInfo", der_base64(ctx, whole));
-	if (!der_take(&tbs, DER_CONTEXT | DER_CONSTRUCTED, &body))
+	if (!der_read(&tbs, DER_CONTEXT | DER_CONSTRUCTED, &body))
 		return builtin_fail(ctx, "asn1: structure error");
 	return read_attributes(ctx, body, fields);
 }
@@ -421,17 +421,18 @@ parse_request(struct builtin_ctx *ctx, struct der in, struct value *ret)
 		return BUILTIN_HALT;
 	for (size_t i = 0; i < ARRAY_LEN(nulls); i++)
 		record_set(&fields, nulls[i], VALUE_NIL);
-	if (!der_next_is(in, DER_SEQUENCE) || !der_any(&in, &tag, &outer, &all))
+	if (!der_next_is(in, DER_SEQUENCE) ||
+	    !der_read_any(&in, &tag, &outer, &all))
 		return der_fail(ctx, whole);
 	if (in.len > 0)
 		return builtin_fail(ctx, "asn1: syntax error: trailing data");
 	if (!der_next_is(outer, DER_SEQUENCE) ||
-	    !der_any(&outer, &tag, &body, &tbs))
+	    !der_read_any(&outer, &tag, &body, &tbs))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = read_request(ctx, body, &fields);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!der_take(&outer, DER_SEQUENCE, &algorithm) ||
+	if (!der_read(&outer, DER_SEQUENCE, &algorithm) ||
 	    !der_bits(ctx, &outer, &signature))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = signature_kind(ctx, algorithm, &kind);
@@ -454,7 +455,7 @@ builtin_crypto_x509_parse_certificate_request(struct builtin_ctx *ctx,
 	struct pem pem;
 	size_t bad;
 
-	if (!builtin_work(ctx, text.len))
+	if (!builtin_charge_steps(ctx, text.len))
 		return BUILTIN_HALT;
 	if (str_starts_with(text, STR("-----BEGIN CERTIFICATE REQUEST-----")))
 		buf_add_str(&bytes, text);

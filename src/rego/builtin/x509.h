@@ -17,20 +17,20 @@ enum x509_signature {
 };
 enum x509_key_kind { X509_KEY_UNKNOWN, X509_KEY_RSA, X509_KEY_DSA,
 	X509_KEY_ECDSA, X509_KEY_ED25519 };
-enum { X509_KEY_USAGE_SIGNS = 1 << 5 }; /* keyCertSign */
+enum { X509_KEY_USAGE_CERT_SIGN = 1 << 5 }; /* keyCertSign */
 
 /* A parsed certificate. It borrows the DER that it was parsed from. */
 struct certificate {
 	struct der raw, key_info, subject, issuer;
 	struct der subject_id, issuer_id; /* key identifiers; may be empty */
-	struct der names; /* subject alternative names; p is NULL if absent */
+	struct der alt_names; /* subject alternative names; p is NULL if absent */
 	struct record fields; /* the JSON form */
 	int64_t version, key_usage, path_max; /* path_max: -1 = unlimited */
-	int64_t from_s, until_s;
+	int64_t not_before_s, not_after_s;
 	int64_t signature, key_kind;
-	bool has_constraints, is_authority;
+	bool has_constraints, is_ca;
 	bool unhandled; /* has an unknown critical extension */
-	bool limits_policies;
+	bool has_policy_constraints;
 };
 
 /* Parses one certificate from the start of `in`. */

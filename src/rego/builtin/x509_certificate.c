@@ -32,13 +32,13 @@ read_attribute(struct builtin_ctx *ctx, struct der *set, bool any,
 	struct value type, value;
 	unsigned tag;
 
-	if (!der_take(set, DER_SEQUENCE, &pair))
+	if (!der_read(set, DER_SEQUENCE, &pair))
 		return builtin_fail(ctx,
 		    "x509: invalid RDNSequence: invalid attribute");
-	if (!der_take(&pair, DER_OID, &oid) || !der_oid(ctx, oid, &type))
+	if (!der_read(&pair, DER_OID, &oid) || !der_oid(ctx, oid, &type))
 		return builtin_fail(ctx,
 		    "x509: invalid RDNSequence: invalid attribute type");
-	if (!der_any(&pair, &tag, &text, NULL))
+	if (!der_read_any(&pair, &tag, &text, NULL))
 		return builtin_fail(ctx,
 		    "x509: invalid RDNSequence: invalid attribute value");
 	if (any && tag >= DER_CONSTRUCTED)
@@ -68,7 +68,7 @@ distinguished_name(struct builtin_ctx *ctx, struct der body, bool any,
 		record_set(&name, attributes[i].name,
 		    attributes[i].one ? value_string_c("") : VALUE_NIL);
 	while (body.len > 0) {
-		if (!der_take(&body, DER_SET, &set))
+		if (!der_read(&body, DER_SET, &set))
 			return builtin_fail(ctx, "x509: invalid RDNSequence");
 		while (set.len > 0) {
 			status = read_attribute(ctx, &set, any, &pair);
@@ -135,19 +135,19 @@ pss_kind(struct der params)
 	int64_t salt = 20;
 	unsigned which;
 
-	if (!der_take(&params, DER_SEQUENCE, &seq) ||
-	    !der_take(&seq, DER_CONTEXT | DER_CONSTRUCTED, &tagged) ||
-	    !der_take(&tagged, DER_SEQUENCE, &hash) ||
-	    !der_take(&hash, DER_OID, &oid) ||
-	    !der_take(&seq, DER_CONTEXT | DER_CONSTRUCTED | 1, &tagged) ||
-	    !der_take(&tagged, DER_SEQUENCE, &mask) ||
-	    !der_take(&mask, DER_OID, &inner) ||
-	    !der_is(inner, "\x2a\x86\x48\x86\xf7\x0d\x01\x01\x08", 9) ||
-	    !der_take(&mask, DER_SEQUENCE, &inner) ||
-	    !der_take(&inner, DER_OID, &mask_oid) ||
-	    !der_is(mask_oid, oid.p, oid.len))
+	if (!der_read(&params, DER_SEQUENCE, &seq) ||
+	    !der_read(&seq, DER_CONTEXT | DER_CONSTRUCTED, &tagged) ||
+	    !der_read(&tagged, DER_SEQUENCE, &hash) ||
+	    !der_read(&hash, DER_OID, &oid) ||
+	    !der_read(&seq, DER_CONTEXT | DER_CONSTRUCTED | 1, &tagged) ||
+	    !der_read(&tagged, DER_SEQUENCE, &mask) ||
+	    !der_read(&mask, DER_OID, &inner) ||
+	    !der_equals(inner, "\x2a\x86\x48\x86\xf7\x0d\x01\x01\x08", 9) ||
+	    !der_read(&mask, DER_SEQUENCE, &inner) ||
+	    !der_read(&inner, DER_OID, &mask_oid) ||
+	    !der_equals(mask_oid, oid.p, oid.len))
 		return X509_SIGNATURE_UNKNOWN;
-	if (der_take(&seq, DER_CONTEXT | DER_CONSTRUCTED | 2, &tagged) &&
+	if (der_read(&seq, DER_CONTEXT | DER_CONSTRUCTED | 2, &tagged) &&
 	    !der_int(&tagged, DER_INTEGER, &salt))
 		return X509_SIGNATURE_UNKNOWN;
 	if (seq.len > 0 || oid.len != sizeof(sha2) + 1 ||
@@ -167,11 +167,11 @@ read_algorithm(struct builtin_ctx *ctx, struct der body, struct der *ret_oid,
 	struct der inner;
 	unsigned tag;
 
-	if (!der_take(&body, DER_OID, ret_oid) ||
+	if (!der_read(&body, DER_OID, ret_oid) ||
 	    !der_oid(ctx, *ret_oid, &arcs))
 		return builtin_fail(ctx, "x509: malformed OID");
 	*ret_params = body;
-	if (body.len > 0 && !der_any(&body, &tag, &inner, ret_params))
+	if (body.len > 0 && !der_read_any(&body, &tag, &inner, ret_params))
 		return builtin_fail(ctx, "x509: malformed parameters");
 	return BUILTIN_OK;
 }
@@ -185,10 +185,10 @@ signature_kind(struct builtin_ctx *ctx, struct der body, int64_t *ret)
 	if (status != BUILTIN_OK)
 		return status;
 	*ret = X509_SIGNATURE_UNKNOWN;
-	if (der_is(oid, OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a")))
+	if (der_equals(oid, OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a")))
 		*ret = pss_kind(params);
 	for (size_t i = 0; i < ARRAY_LEN(signatures); i++)
-		if (der_is(oid, signatures[i].oid, signatures[i].len))
+		if (der_equals(oid, signatures[i].oid, signatures[i].len))
 			*ret = signatures[i].kind;
 	if (*ret == X509_ED25519 && params.len > 0)
 		*ret = X509_SIGNATURE_UNKNOWN;
@@ -215,19 +215,19 @@ rsa_key(struct builtin_ctx *ctx, struct der params, struct der bits,
 	bool n_negative, e_negative;
 	struct der seq, n, e;
 
-	if (!der_is(params, "\x05\x00", 2))
+	if (!der_equals(params, "\x05\x00", 2))
 		return builtin_fail(ctx,
 		    "x509: RSA key missing NULL parameters");
-	if (!der_take(&bits, DER_SEQUENCE, &seq))
+	if (!der_read(&bits, DER_SEQUENCE, &seq))
 		return builtin_fail(ctx, "x509: invalid RSA public key");
 	if (!der_integer(&seq, &n, &n_negative))
 		return builtin_fail(ctx, "x509: invalid RSA modulus");
 	if (!der_integer(&seq, &e, &e_negative) || e.len > 8)
 		return builtin_fail(ctx, "x509: invalid RSA public exponent");
-	if (n_negative || der_is(n, "\0", 1))
+	if (n_negative || der_equals(n, "\0", 1))
 		return builtin_fail(ctx,
 		    "x509: RSA modulus is not a positive number");
-	if (e_negative || der_is(e, "\0", 1))
+	if (e_negative || der_equals(e, "\0", 1))
 		return builtin_fail(ctx,
 		    "x509: RSA public exponent is not a positive number");
 	record_set(key, "N", der_number(ctx, n));
@@ -252,10 +252,10 @@ ecdsa_key(struct builtin_ctx *ctx, struct der whole, struct der params,
 	EVP_PKEY *pkey;
 	struct der oid;
 
-	if (!der_take(&params, DER_OID, &oid))
+	if (!der_read(&params, DER_OID, &oid))
 		return builtin_fail(ctx, "x509: invalid ECDSA parameters");
 	for (size_t i = 0; i < ARRAY_LEN(curves); i++)
-		known |= der_is(oid, curves[i].oid, curves[i].len);
+		known |= der_equals(oid, curves[i].oid, curves[i].len);
 	if (!known)
 		return builtin_fail(ctx, "x509: unsupported elliptic curve");
 	pkey = bits.len > 0 && bits.p[0] == 4 ?
@@ -279,12 +279,12 @@ dsa_key(struct builtin_ctx *ctx, struct der params, struct der bits,
 	if (!der_integer(&bits, &n, &negative))
 		return builtin_fail(ctx, "x509: invalid DSA public key");
 	record_set(key, "Y", der_number(ctx, n));
-	if (!der_take(&params, DER_SEQUENCE, &seq))
+	if (!der_read(&params, DER_SEQUENCE, &seq))
 		return builtin_fail(ctx, "x509: invalid DSA parameters");
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		if (!der_integer(&seq, &n, &negative))
 			return builtin_fail(ctx, "x509: invalid DSA parameters");
-		if (negative || der_is(n, "\0", 1))
+		if (negative || der_equals(n, "\0", 1))
 			return builtin_fail(ctx,
 			    "x509: zero or negative DSA parameter");
 		record_set(key, names[i], der_number(ctx, n));
@@ -300,9 +300,9 @@ public_key(struct builtin_ctx *ctx, struct der whole, int64_t *ret_kind,
 	enum builtin_status status;
 	struct record key;
 
-	if (!der_take(&in, DER_SEQUENCE, &body))
+	if (!der_read(&in, DER_SEQUENCE, &body))
 		return builtin_fail(ctx, "x509: malformed spki");
-	if (!der_take(&body, DER_SEQUENCE, &algorithm))
+	if (!der_read(&body, DER_SEQUENCE, &algorithm))
 		return builtin_fail(ctx,
 		    "x509: malformed public key algorithm identifier");
 	status = read_algorithm(ctx, algorithm, &oid, &params);
@@ -314,16 +314,16 @@ public_key(struct builtin_ctx *ctx, struct der whole, int64_t *ret_kind,
 		return BUILTIN_HALT;
 	*ret_kind = X509_KEY_UNKNOWN;
 	*ret = VALUE_NIL;
-	if (der_is(oid, OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01"))) {
+	if (der_equals(oid, OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01"))) {
 		*ret_kind = X509_KEY_RSA;
 		status = rsa_key(ctx, params, bits, &key);
-	} else if (der_is(oid, OID("\x2a\x86\x48\xce\x38\x04\x01"))) {
+	} else if (der_equals(oid, OID("\x2a\x86\x48\xce\x38\x04\x01"))) {
 		*ret_kind = X509_KEY_DSA;
 		status = dsa_key(ctx, params, bits, &key);
-	} else if (der_is(oid, OID("\x2a\x86\x48\xce\x3d\x02\x01"))) {
+	} else if (der_equals(oid, OID("\x2a\x86\x48\xce\x3d\x02\x01"))) {
 		*ret_kind = X509_KEY_ECDSA;
 		status = ecdsa_key(ctx, whole, params, bits, &key);
-	} else if (der_is(oid, OID("\x2b\x65\x70"))) {
+	} else if (der_equals(oid, OID("\x2b\x65\x70"))) {
 		*ret_kind = X509_KEY_ED25519;
 		if (params.len != 0)
 			return builtin_fail(ctx, "x509: Ed25519 key encoded "
@@ -379,7 +379,7 @@ read_name(struct builtin_ctx *ctx, struct der *in, const char *raw,
 	struct value v;
 	unsigned tag;
 
-	if (!der_next_is(*in, DER_SEQUENCE) || !der_any(in, &tag, &body, ret))
+	if (!der_next_is(*in, DER_SEQUENCE) || !der_read_any(in, &tag, &body, ret))
 		return builtin_fail(ctx, "x509: malformed issuer");
 	status = distinguished_name(ctx, body, false, &v);
 	record_set(fields, raw, der_base64(ctx, *ret));
@@ -414,7 +414,7 @@ read_head(struct builtin_ctx *ctx, struct der *in, struct der algorithm,
 
 	cert->version = 1;
 	if (der_next_is(*in, DER_CONTEXT | DER_CONSTRUCTED)) {
-		if (!der_take(in, DER_CONTEXT | DER_CONSTRUCTED, &tagged) ||
+		if (!der_read(in, DER_CONTEXT | DER_CONSTRUCTED, &tagged) ||
 		    !der_int(&tagged, DER_INTEGER, &cert->version) ||
 		    tagged.len > 0 || cert->version < 0)
 			return builtin_fail(ctx, "x509: malformed version");
@@ -425,10 +425,10 @@ read_head(struct builtin_ctx *ctx, struct der *in, struct der algorithm,
 		return builtin_fail(ctx, "x509: malformed serial number");
 	if (negative)
 		return builtin_fail(ctx, "x509: negative serial number");
-	if (!der_take(in, DER_SEQUENCE, &inner))
+	if (!der_read(in, DER_SEQUENCE, &inner))
 		return builtin_fail(ctx,
 		    "x509: malformed signature algorithm identifier");
-	if (!der_is(inner, algorithm.p, algorithm.len))
+	if (!der_equals(inner, algorithm.p, algorithm.len))
 		return builtin_fail(ctx, "x509: inner and outer signature "
 		    "algorithm identifiers don't match");
 	status = signature_kind(ctx, inner, &cert->signature);
@@ -453,19 +453,20 @@ read_identity(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 	    &cert->issuer);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!der_take(in, DER_SEQUENCE, &validity))
+	if (!der_read(in, DER_SEQUENCE, &validity))
 		return builtin_fail(ctx, "x509: malformed validity");
-	status = read_time(ctx, &validity, "NotBefore", fields, &cert->from_s);
+	status = read_time(ctx, &validity, "NotBefore", fields,
+	    &cert->not_before_s);
 	if (status == BUILTIN_OK)
 		status = read_time(ctx, &validity, "NotAfter", fields,
-		    &cert->until_s);
+		    &cert->not_after_s);
 	if (status == BUILTIN_OK)
 		status = read_name(ctx, in, "RawSubject", "Subject", fields,
 		    &cert->subject);
 	if (status != BUILTIN_OK)
 		return status;
 	if (!der_next_is(*in, DER_SEQUENCE) ||
-	    !der_any(in, &tag, &body, &cert->key_info))
+	    !der_read_any(in, &tag, &body, &cert->key_info))
 		return builtin_fail(ctx, "x509: malformed spki");
 	status = public_key(ctx, cert->key_info, &cert->key_kind, &key);
 	record_set(fields, "RawSubjectPublicKeyInfo",
@@ -483,14 +484,14 @@ read_rest(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 
 	for (unsigned i = 1; i <= 2 && cert->version > 1; i++)
 		if (der_next_is(*in, DER_CONTEXT | i) &&
-		    !der_take(in, DER_CONTEXT | i, &ignored))
+		    !der_read(in, DER_CONTEXT | i, &ignored))
 			return builtin_fail(ctx, "x509: malformed %sUniqueID",
 			    i == 1 ? "issuer" : "subject");
 	if (cert->version < 3 ||
 	    !der_next_is(*in, DER_CONTEXT | DER_CONSTRUCTED | 3))
 		return BUILTIN_OK;
-	if (!der_take(in, DER_CONTEXT | DER_CONSTRUCTED | 3, &tagged) ||
-	    !der_take(&tagged, DER_SEQUENCE, &extensions))
+	if (!der_read(in, DER_CONTEXT | DER_CONSTRUCTED | 3, &tagged) ||
+	    !der_read(&tagged, DER_SEQUENCE, &extensions))
 		return builtin_fail(ctx, "x509: malformed extensions");
 	return certificate_extensions(ctx, cert, extensions);
 }
@@ -504,17 +505,17 @@ certificate_read(struct builtin_ctx *ctx, struct der *in,
 	unsigned tag;
 
 	*cert = (struct certificate){ .path_max = -1 };
-	if (!builtin_work(ctx, CERTIFICATE_WORK + in->len) ||
+	if (!builtin_charge_steps(ctx, CERTIFICATE_WORK + in->len) ||
 	    !record_new(ctx, FIELDS, &cert->fields))
 		return BUILTIN_HALT;
 	set_defaults(&cert->fields);
 	if (!der_next_is(*in, DER_SEQUENCE) ||
-	    !der_any(in, &tag, &outer, &cert->raw))
+	    !der_read_any(in, &tag, &outer, &cert->raw))
 		return builtin_fail(ctx, "x509: malformed certificate");
 	if (!der_next_is(outer, DER_SEQUENCE) ||
-	    !der_any(&outer, &tag, &body, &tbs))
+	    !der_read_any(&outer, &tag, &body, &tbs))
 		return builtin_fail(ctx, "x509: malformed tbs certificate");
-	if (!der_take(&outer, DER_SEQUENCE, &algorithm))
+	if (!der_read(&outer, DER_SEQUENCE, &algorithm))
 		return builtin_fail(ctx,
 		    "x509: malformed algorithm identifier");
 	status = read_head(ctx, &body, algorithm, cert);

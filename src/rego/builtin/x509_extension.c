@@ -38,7 +38,7 @@ is_ascii(struct der body)
 static enum builtin_status
 open_sequence(struct extension *e, struct der *ret, const char *name)
 {
-	return der_take(&e->value, DER_SEQUENCE, ret) ? BUILTIN_OK :
+	return der_read(&e->value, DER_SEQUENCE, ret) ? BUILTIN_OK :
 	    builtin_fail(e->ctx, "x509: invalid %s", name);
 }
 
@@ -57,7 +57,7 @@ key_usage(struct extension *e)
 	int64_t usage = 0;
 	struct der bits;
 
-	if (!der_take(&e->value, DER_BITS, &bits) || bits.len == 0 ||
+	if (!der_read(&e->value, DER_BITS, &bits) || bits.len == 0 ||
 	    bits.p[0] > 7)
 		return builtin_fail(e->ctx, "x509: invalid key usage");
 	for (unsigned i = 0; i < 9 && 1 + i / 8 < bits.len; i++)
@@ -75,13 +75,13 @@ basic_constraints(struct extension *e)
 	bool ca = false;
 	struct der body;
 
-	if (!der_take(&e->value, DER_SEQUENCE, &body) ||
+	if (!der_read(&e->value, DER_SEQUENCE, &body) ||
 	    (der_next_is(body, DER_BOOLEAN) && !der_bool(&body, &ca)) ||
 	    (der_next_is(body, DER_INTEGER) &&
 	    (!der_int(&body, DER_INTEGER, &path) || path < 0)))
 		return builtin_fail(e->ctx, "x509: invalid basic constraints");
 	e->cert->has_constraints = true;
-	e->cert->is_authority = ca;
+	e->cert->is_ca = ca;
 	e->cert->path_max = path;
 	record_set(e->fields, "BasicConstraintsValid", value_bool(true));
 	record_set(e->fields, "IsCA", value_bool(ca));
@@ -109,7 +109,7 @@ extended_key_usage(struct extension *e)
 	while (status == BUILTIN_OK && body.len > 0) {
 		size_t i = 0;
 
-		if (!der_take(&body, DER_OID, &oid) ||
+		if (!der_read(&body, DER_OID, &oid) ||
 		    !der_oid(e->ctx, oid, &arcs))
 			return builtin_fail(e->ctx,
 			    "x509: invalid extended key usages");
@@ -133,7 +133,7 @@ subject_key(struct extension *e)
 	if (e->critical)
 		return builtin_fail(e->ctx, "x509: subject key identifier "
 		    "incorrectly marked critical");
-	if (!der_take(&e->value, DER_OCTETS, &e->cert->subject_id))
+	if (!der_read(&e->value, DER_OCTETS, &e->cert->subject_id))
 		return builtin_fail(e->ctx,
 		    "x509: invalid subject key identifier");
 	record_set(e->fields, "SubjectKeyId",
@@ -153,7 +153,7 @@ issuer_key(struct extension *e)
 	status = open_sequence(e, &body, "authority key identifier");
 	if (status != BUILTIN_OK || !der_next_is(body, TAGGED(0)))
 		return status;
-	if (!der_take(&body, TAGGED(0), &e->cert->issuer_id))
+	if (!der_read(&body, TAGGED(0), &e->cert->issuer_id))
 		return builtin_fail(e->ctx,
 		    "x509: invalid authority key identifier");
 	record_set(e->fields, "AuthorityKeyId",
@@ -228,11 +228,11 @@ alternative_names(struct builtin_ctx *ctx, struct der body,
 	struct der name, names;
 	unsigned tag;
 
-	if (!der_take(&body, DER_SEQUENCE, &names))
+	if (!der_read(&body, DER_SEQUENCE, &names))
 		return builtin_fail(ctx,
 		    "x509: invalid subject alternative names");
 	while (names.len > 0 && status == BUILTIN_OK) {
-		if (!der_any(&names, &tag, &name, NULL))
+		if (!der_read_any(&names, &tag, &name, NULL))
 			return builtin_fail(ctx,
 			    "x509: invalid subject alternative name");
 		if (!is_ascii(name) && (tag == TAGGED(NAME_EMAIL) ||
@@ -270,7 +270,7 @@ subject_names(struct extension *e)
 	struct value uris = VALUE_NIL;
 	enum builtin_status status;
 
-	e->cert->names = e->value;
+	e->cert->alt_names = e->value;
 	status = alternative_names(e->ctx, e->value, e->fields, &uris);
 	record_set(e->fields, "URIStrings", uris);
 	e->unhandled = true;
@@ -326,8 +326,8 @@ read_subtrees(struct extension *e, struct der trees, const char *const names[4])
 	size_t i;
 
 	while (trees.len > 0 && status == BUILTIN_OK) {
-		if (!der_take(&trees, DER_SEQUENCE, &seq) ||
-		    !der_any(&seq, &tag, &name, NULL))
+		if (!der_read(&trees, DER_SEQUENCE, &seq) ||
+		    !der_read_any(&seq, &tag, &name, NULL))
 			return builtin_fail(e->ctx,
 			    "x509: invalid NameConstraints extension");
 		for (i = 0; i < ARRAY_LEN(tags) && tags[i] != tag;)
@@ -368,11 +368,11 @@ name_constraints(struct extension *e)
 	struct der body, permitted_trees = { 0 }, excluded_trees = { 0 };
 	enum builtin_status status;
 
-	if (!der_take(&e->value, DER_SEQUENCE, &body) || e->value.len > 0 ||
+	if (!der_read(&e->value, DER_SEQUENCE, &body) || e->value.len > 0 ||
 	    (der_next_is(body, OUTER(0)) &&
-		!der_take(&body, OUTER(0), &permitted_trees)) ||
+		!der_read(&body, OUTER(0), &permitted_trees)) ||
 	    (der_next_is(body, OUTER(1)) &&
-		!der_take(&body, OUTER(1), &excluded_trees)) ||
+		!der_read(&body, OUTER(1), &excluded_trees)) ||
 	    body.len > 0)
 		return builtin_fail(e->ctx,
 		    "x509: invalid NameConstraints extension");
@@ -400,8 +400,8 @@ policies(struct extension *e)
 	bool ok = true;
 
 	while (status == BUILTIN_OK && ok && body.len > 0) {
-		ok = der_take(&body, DER_SEQUENCE, &policy) &&
-		    der_take(&policy, DER_OID, &oid) &&
+		ok = der_read(&body, DER_SEQUENCE, &policy) &&
+		    der_read(&policy, DER_OID, &oid) &&
 		    der_oid(e->ctx, oid, &arcs);
 		text = ok ? der_dotted(e->ctx, arcs) : VALUE_NIL;
 		ok = ok && texts.n < ENTRIES_MAX;
@@ -432,12 +432,12 @@ policy_mappings(struct extension *e)
 	struct value arcs;
 
 	while (status == BUILTIN_OK && body.len > 0) {
-		bool ok = der_take(&body, DER_SEQUENCE, &pair);
+		bool ok = der_read(&body, DER_SEQUENCE, &pair);
 
 		if (!record_new(e->ctx, 2, &mapping))
 			return BUILTIN_HALT;
 		for (size_t i = 0; i < 2 && ok; i++) {
-			ok = der_take(&pair, DER_OID, &oid) &&
+			ok = der_read(&pair, DER_OID, &oid) &&
 			    der_oid(e->ctx, oid, &arcs);
 			if (ok)
 				record_set(&mapping, names[i],
@@ -448,7 +448,7 @@ policy_mappings(struct extension *e)
 			    "x509: invalid policy mappings extension");
 		list_add(e->ctx, &list, record_value(&mapping));
 	}
-	e->cert->limits_policies = true;
+	e->cert->has_policy_constraints = true;
 	record_set(e->fields, "PolicyMappings", list_value(&list));
 	return status;
 }
@@ -474,7 +474,7 @@ policy_constraints(struct extension *e)
 			set_number(e, "InhibitPolicyMapping",
 			    "InhibitPolicyMappingZero", n);
 	}
-	e->cert->limits_policies = true;
+	e->cert->has_policy_constraints = true;
 	return status;
 }
 
@@ -501,14 +501,14 @@ revocation_lists(struct extension *e)
 	    "CRL distribution points");
 
 	while (status == BUILTIN_OK && body.len > 0) {
-		bool ok = der_take(&body, DER_SEQUENCE, &point);
+		bool ok = der_read(&body, DER_SEQUENCE, &point);
 
 		if (ok && !der_next_is(point, OUTER(0)))
 			continue;
-		ok = ok && der_take(&point, OUTER(0), &name) &&
-		    der_take(&name, OUTER(0), &full);
+		ok = ok && der_read(&point, OUTER(0), &name) &&
+		    der_read(&name, OUTER(0), &full);
 		while (ok && der_next_is(full, TAGGED(NAME_URI))) {
-			ok = der_take(&full, TAGGED(NAME_URI), &uri);
+			ok = der_read(&full, TAGGED(NAME_URI), &uri);
 			if (ok)
 				list_add(e->ctx, &list,
 				    der_string(e->ctx, uri));
@@ -534,18 +534,18 @@ authority_information(struct extension *e)
 		    "incorrectly marked critical");
 	status = open_sequence(e, &body, "authority info access");
 	while (status == BUILTIN_OK && body.len > 0) {
-		if (!der_take(&body, DER_SEQUENCE, &access) ||
-		    !der_take(&access, DER_OID, &method) ||
+		if (!der_read(&body, DER_SEQUENCE, &access) ||
+		    !der_read(&access, DER_OID, &method) ||
 		    !der_oid(e->ctx, method, &arcs) ||
 		    (der_next_is(access, TAGGED(NAME_URI)) &&
-		    !der_take(&access, TAGGED(NAME_URI), &uri)))
+		    !der_read(&access, TAGGED(NAME_URI), &uri)))
 			return builtin_fail(e->ctx,
 			    "x509: invalid authority info access");
 		if (access.len > 0)
 			continue; /* the location is not a URI */
-		if (der_is(method, "\x2b\x06\x01\x05\x05\x07\x30\x01", 8))
+		if (der_equals(method, "\x2b\x06\x01\x05\x05\x07\x30\x01", 8))
 			list_add(e->ctx, &ocsp, der_string(e->ctx, uri));
-		if (der_is(method, "\x2b\x06\x01\x05\x05\x07\x30\x02", 8))
+		if (der_equals(method, "\x2b\x06\x01\x05\x05\x07\x30\x02", 8))
 			list_add(e->ctx, &issuers, der_string(e->ctx, uri));
 	}
 	record_set(e->fields, "OCSPServer", list_value(&ocsp));
@@ -583,14 +583,14 @@ extension_read(struct builtin_ctx *ctx, struct der *in, struct value *ret,
 	struct value id;
 
 	*ret_critical = false;
-	if (!der_take(in, DER_SEQUENCE, &body))
+	if (!der_read(in, DER_SEQUENCE, &body))
 		return builtin_fail(ctx, "x509: malformed extension");
-	if (!der_take(&body, DER_OID, &oid) || !der_oid(ctx, oid, &id))
+	if (!der_read(&body, DER_OID, &oid) || !der_oid(ctx, oid, &id))
 		return builtin_fail(ctx, "x509: malformed extension OID field");
 	if (der_next_is(body, DER_BOOLEAN) && !der_bool(&body, ret_critical))
 		return builtin_fail(ctx,
 		    "x509: malformed extension critical field");
-	if (!der_take(&body, DER_OCTETS, ret_value))
+	if (!der_read(&body, DER_OCTETS, ret_value))
 		return builtin_fail(ctx,
 		    "x509: malformed extension value field");
 	if (!record_new(ctx, 3, &extension))

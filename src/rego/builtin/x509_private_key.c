@@ -48,8 +48,8 @@ detect_form(struct der in)
 {
 	struct der body, version;
 
-	if (!der_take(&in, DER_SEQUENCE, &body) ||
-	    !der_take(&body, DER_INTEGER, &version))
+	if (!der_read(&in, DER_SEQUENCE, &body) ||
+	    !der_read(&body, DER_INTEGER, &version))
 		return FORM_NONE;
 	return der_next_is(body, DER_INTEGER) ? FORM_PKCS1 :
 	    der_next_is(body, DER_SEQUENCE) ? FORM_PKCS8 :
@@ -62,8 +62,8 @@ static enum builtin_status
 read_rsa(struct builtin_ctx *ctx, struct der in, struct private_key *ret)
 {
 	struct der whole = in, body, version;
-	bool negative, ok = der_take(&in, DER_SEQUENCE, &body) &&
-	    der_take(&body, DER_INTEGER, &version);
+	bool negative, ok = der_read(&in, DER_SEQUENCE, &body) &&
+	    der_read(&body, DER_INTEGER, &version);
 
 	ret->kind = X509_KEY_RSA;
 	for (size_t i = 0; i < RSA_PARTS && ok; i++)
@@ -160,14 +160,14 @@ unwrap(struct builtin_ctx *ctx, struct der in, struct der *ret, bool *ret_rsa)
 	struct der body, version, algorithm, oid;
 	struct value arcs;
 
-	if (!der_take(&in, DER_SEQUENCE, &body) ||
-	    !der_take(&body, DER_INTEGER, &version) ||
-	    !der_take(&body, DER_SEQUENCE, &algorithm) ||
-	    !der_take(&algorithm, DER_OID, &oid) || !der_oid(ctx, oid, &arcs) ||
-	    !der_take(&body, DER_OCTETS, ret))
+	if (!der_read(&in, DER_SEQUENCE, &body) ||
+	    !der_read(&body, DER_INTEGER, &version) ||
+	    !der_read(&body, DER_SEQUENCE, &algorithm) ||
+	    !der_read(&algorithm, DER_OID, &oid) || !der_oid(ctx, oid, &arcs) ||
+	    !der_read(&body, DER_OCTETS, ret))
 		return der_fail(ctx, in);
 	for (size_t i = 0; i < ARRAY_LEN(known); i++) {
-		if (!der_is(oid, known[i].oid, known[i].len))
+		if (!der_equals(oid, known[i].oid, known[i].len))
 			continue;
 		*ret_rsa = i == 0;
 		return BUILTIN_OK;
@@ -192,7 +192,7 @@ read_key(struct builtin_ctx *ctx, struct der in, enum form want,
 	if (in.len > KEY_BYTES_MAX)
 		return builtin_fail(ctx, "x509: the private key is longer than "
 		    "%d bytes", KEY_BYTES_MAX);
-	if (!builtin_work(ctx, KEY_WORK))
+	if (!builtin_charge_steps(ctx, KEY_WORK))
 		return BUILTIN_HALT;
 	if (form == FORM_NONE)
 		return der_fail(ctx, in);
@@ -368,7 +368,7 @@ builtin_crypto_parse_private_keys(struct builtin_ctx *ctx,
 	*ret = VALUE_NIL;
 	if (args[0].len == 0)
 		return BUILTIN_OK;
-	if (!builtin_work(ctx, args[0].len))
+	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
 	status = read_keys(ctx, decode_if_base64(value_str(args[0]), &bytes), false,
 	    &keys);
@@ -389,7 +389,7 @@ builtin_crypto_x509_parse_rsa_private_key(struct builtin_ctx *ctx,
 
 	if (text.len == 0)
 		return builtin_fail(ctx, "input PEM data was empty");
-	if (!builtin_work(ctx, text.len))
+	if (!builtin_charge_steps(ctx, text.len))
 		return BUILTIN_HALT;
 	if (!str_starts_with(text, STR("-----BEGIN"))) {
 		if (!base64_read(text, false, &bytes, &bad)) {
@@ -414,7 +414,7 @@ decode_operand(struct builtin_ctx *ctx, struct value operand, struct buf *ret)
 {
 	size_t bad;
 
-	if (!builtin_work(ctx, operand.len))
+	if (!builtin_charge_steps(ctx, operand.len))
 		return BUILTIN_HALT;
 	if (str_starts_with(value_str(operand), STR("-----BEGIN "))) {
 		buf_add_str(ret, value_str(operand));

@@ -279,7 +279,7 @@ allows_names(struct search *s, const struct certificate *authority,
 		    i++) {
 			struct str name;
 
-			if (!builtin_work(s->ctx, NAME_WORK *
+			if (!builtin_charge_steps(s->ctx, NAME_WORK *
 			    (1 + (uint64_t)permitted.len + excluded.len)))
 				s->status = BUILTIN_HALT;
 			if (s->status != BUILTIN_OK ||
@@ -365,7 +365,7 @@ check_policies(const struct search *s)
 	MUST(chain != NULL && any != NULL &&
 	    sk_ASN1_OBJECT_push(any, OBJ_nid2obj(NID_any_policy)) > 0);
 	for (size_t i = 0; i < s->depth; i++) {
-		limited |= s->certs[s->chain[i]].limits_policies;
+		limited |= s->certs[s->chain[i]].has_policy_constraints;
 		MUST(sk_X509_push(chain, s->parsed[s->chain[i]]) > 0);
 	}
 	ok = !limited ||
@@ -384,11 +384,11 @@ certificate_is_valid(const struct search *s, const struct certificate *cert,
 {
 	const struct verify_options *o = s->options;
 
-	if (cert->unhandled || o->now_s < cert->from_s ||
-	    o->now_s > cert->until_s ||
-	    (o->now_s == cert->until_s && o->now_ns > 0))
+	if (cert->unhandled || o->now_s < cert->not_before_s ||
+	    o->now_s > cert->not_after_s ||
+	    (o->now_s == cert->not_after_s && o->now_ns > 0))
 		return false;
-	if (intermediate && (!cert->has_constraints || !cert->is_authority))
+	if (intermediate && (!cert->has_constraints || !cert->is_ca))
 		return false;
 	return !cert->has_constraints || cert->path_max < 0 ||
 	    (int64_t)s->depth - 1 <= cert->path_max;
@@ -405,13 +405,13 @@ is_signed_by(const struct search *s, size_t child, size_t parent)
 	bool ok;
 
 	if ((a->version == 3 && !a->has_constraints) ||
-	    (a->has_constraints && !a->is_authority) ||
-	    (a->key_usage != 0 && (a->key_usage & X509_KEY_USAGE_SIGNS) == 0))
+	    (a->has_constraints && !a->is_ca) ||
+	    (a->key_usage != 0 && (a->key_usage & X509_KEY_USAGE_CERT_SIGN) == 0))
 		return false;
 	ok = key != NULL && kind >= X509_SHA256_RSA &&
 	    a->key_kind == (kind == X509_ED25519 ? X509_KEY_ED25519 :
 	    ecdsa ? X509_KEY_ECDSA : X509_KEY_RSA) &&
-	    (a->key_kind != X509_KEY_RSA || jws_rsa_is_sound(key)) &&
+	    (a->key_kind != X509_KEY_RSA || jws_rsa_is_secure(key)) &&
 	    X509_verify(s->parsed[child], key) == 1;
 	ERR_clear_error();
 	return ok;
@@ -430,9 +430,10 @@ is_in_chain(const struct search *s, size_t at)
 		if (!bytes_equal(a->subject, b->subject) ||
 		    !bytes_equal(a->key_info, b->key_info))
 			continue;
-		if ((a->names.p == NULL) != (b->names.p == NULL))
+		if ((a->alt_names.p == NULL) != (b->alt_names.p == NULL))
 			return false;
-		if (a->names.p == NULL || bytes_equal(a->names, b->names))
+		if (a->alt_names.p == NULL ||
+		    bytes_equal(a->alt_names, b->alt_names))
 			return true;
 	}
 	return false;
@@ -460,7 +461,7 @@ try_issuer(struct search *s, size_t at)
 		return false;
 	if (s->certs[at].key_kind == X509_KEY_UNKNOWN || is_in_chain(s, at))
 		return false;
-	if (!builtin_work(s->ctx, SIGNATURE_WORK)) {
+	if (!builtin_charge_steps(s->ctx, SIGNATURE_WORK)) {
 		s->status = BUILTIN_HALT;
 		return false;
 	}

@@ -443,8 +443,8 @@ add_collection(struct writer *w, struct value v, size_t indent)
 static void
 add_value(struct writer *w, struct value v, size_t indent)
 {
-	if (w->out.full || !builtin_work(w->ctx, 16)) {
-		w->status = w->out.full ? builtin_no_room(w->ctx) :
+	if (w->out.full || !builtin_charge_steps(w->ctx, 16)) {
+		w->status = w->out.full ? builtin_memory_exceeded(w->ctx) :
 					  BUILTIN_HALT;
 		return;
 	}
@@ -479,8 +479,8 @@ builtin_yaml_marshal(struct builtin_ctx *ctx, const struct value *args,
 	struct writer w = { .ctx = ctx };
 	struct value v;
 
-	if (!builtin_whole(ctx, args[0]))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, args[0]))
+		return builtin_memory_exceeded(ctx);
 	v = value_to_json_value(ctx->arena, args[0]);
 	sink_init(&w.out, ctx);
 	add_value(&w, v, 0);

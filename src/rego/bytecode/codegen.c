@@ -520,11 +520,11 @@ add_rules(struct codegen *m)
 	instr->a = m->draft.index->argument;
 	instr->b = lists;
 	for (uint32_t i = 0; i < m->draft.index->n; i++) {
-		m->draft.index->places[i] = (int32_t)m->draft.instrs.n;
+		m->draft.index->offsets[i] = (int32_t)m->draft.instrs.n;
 		add_block(m, blocks[i].block);
 		add(m, CODE_OTHER, &empty_stmt)->b = lists;
 	}
-	m->draft.index->places[m->draft.index->n] = (int32_t)m->draft.instrs.n;
+	m->draft.index->offsets[m->draft.index->n] = (int32_t)m->draft.instrs.n;
 }
 
 /* IR_NEST_MAX bounds the recursion. */
@@ -677,7 +677,7 @@ generate_func(struct codegen *m, struct ir_func *func)
 	label end;
 
 	m->func = func;
-	m->draft.index = index_make(func, m->arena);
+	m->draft.index = index_build(func, m->arena);
 	m->first_state = func->n_locals +
 	    (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
 	m->draft.n_args = func->n_args;
@@ -728,7 +728,7 @@ code_generate(struct ir_program *program, struct arena *arena)
 		const struct ir_func *func = program->funcs[i];
 
 		m.func = func;
-		if (!func->seldom)
+		if (!func->cold)
 			count_paths(&m, func->body, func->n_args > 0 ? 2 : 1);
 	}
 	for (size_t i = 0; (entry = map_next(&paths, &i)) != NULL;) {
@@ -738,7 +738,7 @@ code_generate(struct ir_program *program, struct arena *arena)
 					      CODE_NO_SLOT;
 	}
 	for (size_t i = 0; i < program->n_funcs; i++)
-		if (!program->funcs[i]->seldom)
+		if (!program->funcs[i]->cold)
 			generate_func(&m, program->funcs[i]);
 	codegen_fini(&m);
 	map_fini(&paths);
@@ -751,7 +751,7 @@ code_generate_query(struct ir_func *query, struct arena *arena)
 	struct codegen m = { .arena = arena };
 	const struct ir_func *rule = find_queried_rule(query);
 
-	if (rule == NULL || !rule->seldom)
+	if (rule == NULL || !rule->cold)
 		generate_func(&m, query);
 	codegen_fini(&m);
 }

@@ -36,7 +36,7 @@ static const struct intrinsic intrinsics[] = {
 bool
 intrinsic_is_standard(const struct builtin *builtin)
 {
-	return builtin->fn != NULL && builtin->own == NULL;
+	return builtin->fn != NULL && builtin->custom == NULL;
 }
 
 const struct intrinsic *

@@ -117,7 +117,7 @@ bitmap_to_list(const pair *set, size_t n, struct index_lists *lists)
 			}
 	}
 	lists->few[n_blocks] = INDEX_END;
-	index_lead_to(lists->few, lists);
+	index_lists_set(lists->few, lists);
 }
 
 bool

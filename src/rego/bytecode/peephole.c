@@ -104,7 +104,7 @@ find_reached(struct flow *flow, const struct draft *draft)
 
 	flow->reached[0] = flow->reached[flow->n - 1] = true;
 	for (uint32_t i = 0; index != NULL && i <= index->n; i++)
-		flow->reached[index->places[i]] = true;
+		flow->reached[index->offsets[i]] = true;
 	memset(flow->written, true, draft->n_args);
 	for (unsigned sweep = 0; sweep < SWEEPS_MAX; sweep++) {
 		flow->changed = false;
@@ -189,7 +189,7 @@ compact(struct draft *draft, const bool *keep, struct arena *arena,
 		instrs[moved[i]] = in;
 	}
 	for (uint32_t i = 0; index != NULL && i <= index->n; i++)
-		index->places[i] = moved[index->places[i]];
+		index->offsets[i] = moved[index->offsets[i]];
 	code->instrs = instrs;
 	code->n = n;
 	mem_free(moved);

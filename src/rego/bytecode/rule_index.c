@@ -559,8 +559,8 @@ fill(struct code_index *index, struct condition_groups *sorted, struct arena *ar
 	index->ends = make_affixes(&f, sorted->ends.items, sorted->ends.n);
 	make_lists(&f);
 	vec_fini(&f.pending);
-	index->places = arena_array(arena, index->n + 1,
-	    sizeof(*index->places));
+	index->offsets = arena_array(arena, index->n + 1,
+	    sizeof(*index->offsets));
 	return true;
 }
 
@@ -660,7 +660,7 @@ try_build(const struct ir_func *func, struct code_index index, struct arena *are
 }
 
 struct code_index *
-index_make(const struct ir_func *func, struct arena *arena)
+index_build(const struct ir_func *func, struct arena *arena)
 {
 	const struct ir_block *body = func->body;
 	struct code_index index = { .first = 0 }, *built;
@@ -725,7 +725,7 @@ find_keys(const struct code_index *index, struct value v,
 
 		if (key.tag != VALUE_STRING)
 			continue;
-		if (value_bulk(key) >= INDEX_BULK_MAX)
+		if (value_total_size(key) >= INDEX_BULK_MAX)
 			return false;
 		add_candidates(index, &find_entry(&index->equal,
 		    hash_value(index->seed, key))->blocks, lists, &n);
@@ -738,11 +738,11 @@ index_find(const struct code_index *index, struct value v,
     struct index_lists *ret)
 {
 	bool affixes = index->begins.n > 0 || index->ends.n > 0;
-	uint64_t bulk = value_is_collection(v) ? value_bulk(v) :
+	uint64_t bulk = value_is_collection(v) ? value_total_size(v) :
 						 1 + v.len / sizeof(v);
 	unsigned n = index->others[0] != INDEX_END;
 
-	index_lead_to(n > 0 ? index->others : NULL, ret);
+	index_lists_set(n > 0 ? index->others : NULL, ret);
 	if (!value_defined(v) || (index->by_keys && find_keys(index, v, ret, n)))
 		return;
 	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
@@ -768,7 +768,7 @@ index_find(const struct code_index *index, struct value v,
 	}
 	/* Run all blocks if the value is large or could make a condition raise
 	 * an error. */
-	index_lead_to(index->all, ret);
+	index_lists_set(index->all, ret);
 }
 
 /* Returns the matching row if it is the only candidate, or else NULL. */

@@ -126,7 +126,7 @@ struct code_index {
 	size_t n_lists; /* The used length of `lists`, with terminators. */
 	uint32_t longest; /* The longest list; 0 if all are inline. */
 	const struct index_row *rows; /* Per block; NULL if there are no rows. */
-	int32_t *places; /* The first instruction of each block, then the end. */
+	int32_t *offsets; /* The first instruction of each block, then the end. */
 	const struct code_index *secondary; /* Indexes of the same blocks by other paths. */
 	uint32_t n_secondary;
 	VEC(struct index_set) sets; /* Sorted by list; only for multi-key indexes. */
@@ -152,7 +152,7 @@ void index_name_path(const struct ir_func *func, const struct ir_stmt *path,
 
 /* Builds the rule index of a function in `arena`. Returns NULL if an index
  * would not pay off. The index is immutable once code generation ends. */
-struct code_index *index_make(const struct ir_func *func, struct arena *arena);
+struct code_index *index_build(const struct ir_func *func, struct arena *arena);
 
 /* Finds the candidate lists for a document's value, which may be undefined. */
 void index_find(const struct code_index *index, struct value v,
@@ -174,7 +174,7 @@ void multi_index_intersect(const struct code_index *index, const struct value *v
 
 /* Replaces the candidates with one list, or with none if it is NULL. */
 static inline void
-index_lead_to(const uint32_t *list, struct index_lists *lists)
+index_lists_set(const uint32_t *list, struct index_lists *lists)
 {
 	memset(lists->at, 0, sizeof(lists->at));
 	lists->at[0] = list;

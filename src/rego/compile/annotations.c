@@ -99,21 +99,21 @@ find(const struct annotation_list *list, const struct ast_list *path, size_t n)
 }
 
 const struct ast_annotation *
-annotation_of_package(const struct annotation_set *set,
+annotation_find_package(const struct annotation_set *set,
     const struct ast_list *path)
 {
 	return find(&set->packages, path, path->n);
 }
 
 const struct ast_annotation *
-annotation_of_document(const struct annotation_set *set,
+annotation_find_document(const struct annotation_set *set,
     const struct ast_list *path)
 {
 	return find(&set->paths, path, path->n);
 }
 
 struct ast_annotations
-annotations_of_subpackages(struct arena *arena,
+annotation_find_subpackages(struct arena *arena,
     const struct annotation_set *set, const struct ast_list *path)
 {
 	struct ast_annotations list = { 0 };
@@ -144,18 +144,18 @@ annotation_chain(struct arena *arena, const struct annotation_set *set,
 {
 	struct ast_list path = annotation_rule_path(arena, rule);
 	const struct ast_list *package = &rule->module->package->list;
-	struct ast_annotations enclosing = annotations_of_subpackages(arena, set,
+	struct ast_annotations enclosing = annotation_find_subpackages(arena, set,
 	    package);
 	struct annotation_chain chain = { 0 };
 
-	chain.items = arena_array(arena, rule->own.n + enclosing.n + 3,
+	chain.items = arena_array(arena, rule->own_annotations.n + enclosing.n + 3,
 	    sizeof(*chain.items));
-	for (size_t i = rule->own.n; i > 0; i--)
-		add_link(&chain, rule->own.items[i - 1]);
+	for (size_t i = rule->own_annotations.n; i > 0; i--)
+		add_link(&chain, rule->own_annotations.items[i - 1]);
 	if (chain.n == 0)
 		chain.items[chain.n++] = (struct annotation_link){ path, NULL };
-	add_link(&chain, annotation_of_document(set, &path));
-	add_link(&chain, annotation_of_package(set, package));
+	add_link(&chain, annotation_find_document(set, &path));
+	add_link(&chain, annotation_find_package(set, package));
 	for (size_t i = enclosing.n; i > 0; i--)
 		add_link(&chain, enclosing.items[i - 1]);
 	return chain;
@@ -186,9 +186,9 @@ is_call(struct calls *calls, const struct ast_expr *expr, enum call_kind kind)
 	if (op->n != 3 || op->items[0]->kind != TERM_VAR ||
 	    !str_eq_c(op->items[0]->var, "rego"))
 		return false;
-	name = operator_name(calls->c->passing, expr->call.items[0]);
+	name = operator_name(calls->c->temp, expr->call.items[0]);
 	return str_eq_c(name, call_names[kind]) &&
-	    builtin_find_in(&calls->c->compiled->own, name) != NULL;
+	    builtin_find_in(&calls->c->compiled->custom_builtins, name) != NULL;
 }
 
 static bool
@@ -290,9 +290,9 @@ chain_value(struct compiler *c, const struct ast_rule *rule)
 static struct value
 rule_value(struct compiler *c, const struct ast_rule *rule)
 {
-	if (rule->own.n == 0)
+	if (rule->own_annotations.n == 0)
 		return value_object_from(NULL, 0);
-	return annotation_value(c->arena, rule->own.items[0]);
+	return annotation_value(c->arena, rule->own_annotations.items[0]);
 }
 
 static void
@@ -347,5 +347,5 @@ void
 stage_metadata_calls(struct compiler *c, struct ast_module *module)
 {
 	compile_each_rule(c, module, rewrite_rule);
-	arena_reset(c->passing);
+	arena_reset(c->temp);
 }

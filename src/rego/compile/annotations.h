@@ -37,15 +37,15 @@ void annotation_set_build(struct arena *arena,
     struct rego_errors *errors);
 
 /* Returns the package annotation at `path`, which starts with `data`, or NULL. */
-const struct ast_annotation *annotation_of_package(
+const struct ast_annotation *annotation_find_package(
     const struct annotation_set *set, const struct ast_list *path);
 
 /* Returns the document or subpackages annotation at `path`, or NULL. */
-const struct ast_annotation *annotation_of_document(
+const struct ast_annotation *annotation_find_document(
     const struct annotation_set *set, const struct ast_list *path);
 /* Returns the subpackages annotations of a package and its ancestors, outermost
  * first, in `arena`. */
-struct ast_annotations annotations_of_subpackages(struct arena *arena,
+struct ast_annotations annotation_find_subpackages(struct arena *arena,
     const struct annotation_set *set, const struct ast_list *path);
 /* Returns the chain of rego.metadata.chain(), in `arena`: the rule's
  * annotations, nearest first (or one empty link), then those of its document,

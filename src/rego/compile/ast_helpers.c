@@ -54,7 +54,7 @@ make_operator(struct compiler *c, struct str name, const struct ast_loc *loc)
 static struct ast_term **
 list_new(struct compiler *c, size_t n)
 {
-	return arena_alloc_aside(c->arena, n * sizeof(struct ast_term *));
+	return arena_alloc_back(c->arena, n * sizeof(struct ast_term *));
 }
 
 struct ast_list
@@ -126,7 +126,7 @@ body_set(struct compiler *c, struct ast_body *body, const struct exprs *exprs)
 	size_t n = exprs->list.n;
 
 	if (n > body->n)
-		body->exprs = arena_alloc_aside(c->arena,
+		body->exprs = arena_alloc_back(c->arena,
 		    n * sizeof(*body->exprs));
 	body->n = n;
 	for (size_t i = 0; i < n; i++) {
@@ -316,26 +316,27 @@ var_text(struct compiler *c, struct str var)
 }
 
 void
-subject_set(struct compiler *c, struct str var, const struct ast_term *term)
+source_term_set(struct compiler *c, struct str var, const struct ast_term *term)
 {
 	size_t number;
 
 	if (!var_gen_number(&c->gen.names, var, &number) ||
 	    number >= c->gen.next || c->in_added)
 		return;
-	while (c->subjects.n <= number)
-		vec_push(&c->subjects, NULL);
-	c->subjects.items[number] = term;
+	while (c->source_terms.n <= number)
+		vec_push(&c->source_terms, NULL);
+	c->source_terms.items[number] = term;
 }
 
 const struct ast_term *
-subject_of(const struct compiler *c, struct str var)
+source_term_get(const struct compiler *c, struct str var)
 {
 	size_t number;
 
-	return c->show_subjects && var_gen_number(&c->gen.names, var, &number) &&
-		number < c->subjects.n ?
-	    c->subjects.items[number] :
+	return c->show_source_terms &&
+		var_gen_number(&c->gen.names, var, &number) &&
+		number < c->source_terms.n ?
+	    c->source_terms.items[number] :
 	    NULL;
 }
 
@@ -383,8 +384,8 @@ write_term(struct compiler *c, struct buf *out, const struct ast_term *term)
 		value_to_rego(term->scalar, out);
 		break;
 	case TERM_VAR:
-		if (subject_of(c, term->var) != NULL)
-			write_term(c, out, subject_of(c, term->var));
+		if (source_term_get(c, term->var) != NULL)
+			write_term(c, out, source_term_get(c, term->var));
 		else if (var_is_wildcard(term->var))
 			buf_add_byte(out, '_');
 		else

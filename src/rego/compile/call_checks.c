@@ -89,8 +89,8 @@ print_closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	if (expr->kind == EXPR_EVERY) {
 		ast_walk_term(visitor, every->domain);
 		if (every->key != NULL)
-			vars_of_term(p->c->scratch, p->safe, 0, every->key);
-		vars_of_term(p->c->scratch, p->safe, 0, every->value);
+			vars_collect_term(p->c->scratch, p->safe, 0, every->key);
+		vars_collect_term(p->c->scratch, p->safe, 0, every->value);
 		print_calls_body(p->c, &every->body, p->safe);
 		return true;
 	}
@@ -111,7 +111,7 @@ print_argument(struct compiler *c, struct ast_term *arg,
 	struct ast_term *comp = make_true(c, arg->loc);
 	struct ast_term *var;
 
-	vars_of_term(c->scratch, &vars, VARS_SAFETY, arg);
+	vars_collect_term(c->scratch, &vars, VARS_SAFETY, arg);
 	VAR_SET_EACH(e, &vars) {
 		if (!var_set_has(safe, e->var))
 			compile_error(c, REGO_COMPILE, arg->loc,
@@ -170,10 +170,10 @@ add_bound_vars(struct compiler *c, struct ast_expr *expr, struct var_set *bound,
 {
 	struct var_set outputs = { 0 }, vars = { 0 };
 
-	outputs_of_expr(c, expr, bound, &outputs);
+	expr_output_vars(c, expr, bound, &outputs);
 	var_set_add_all(c->scratch, bound, &outputs);
 	var_set_add_all(c->scratch, known, &outputs);
-	vars_of_expr(c->scratch, &vars, 0, expr);
+	vars_collect_expr(c->scratch, &vars, 0, expr);
 	VAR_SET_EACH(e, &vars) {
 		if (var_is_generated(e->var))
 			(void)var_set_add(c->scratch, known, e->var);
@@ -213,7 +213,7 @@ print_calls_rule(struct compiler *c, struct ast_rule *rule)
 		return;
 	}
 	root_vars(c, &safe);
-	vars_of_list(c->scratch, &safe, 0, &rule->head.args, 0);
+	vars_collect_list(c->scratch, &safe, 0, &rule->head.args, 0);
 	ast_walk_head(&closures, &rule->head);
 	print_calls_body(c, &rule->body, &safe);
 }
@@ -258,9 +258,9 @@ static void
 check_offline(struct compiler *c, const struct ast_expr *expr,
     const struct builtin *builtin)
 {
-	if (builtin != NULL && (builtin->flags & BUILTIN_ASKS) != 0 &&
+	if (builtin != NULL && (builtin->flags & BUILTIN_NETWORK) != 0 &&
 	    c->options->offline != NULL && !is_replaced_here(c, expr, builtin))
-		compile_complain(c, REGO_TYPE, expr->loc, "%s: %s",
+		compile_error_nonfatal(c, REGO_TYPE, expr->loc, "%s: %s",
 		    c->options->offline, builtin->name);
 }
 
@@ -279,11 +279,11 @@ check_call(struct ast_visitor *visitor, struct ast_expr *expr)
 	given = expr->call.n - 1;
 	builtin = compile_builtin(c, operator);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
-		compile_note(c, HAS_DEPRECATED);
+		compile_set_flags(c, HAS_DEPRECATED);
 	check_offline(c, expr, builtin);
 	if (builtin != NULL && (builtin->flags & BUILTIN_VARIADIC))
 		return false;
-	arity = compile_arity_of(c, operator, builtin);
+	arity = compile_arity_resolved(c, operator, builtin);
 	if (arity < 0) {
 		compile_error(c, REGO_TYPE, expr->loc, "undefined function %s",
 		    ref_text(c, operator));
@@ -338,7 +338,7 @@ deprecated_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		return false;
 	builtin = compile_builtin(c, expr->call.items[0]);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
-		compile_complain(c, REGO_TYPE, expr->loc,
+		compile_error_nonfatal(c, REGO_TYPE, expr->loc,
 		    "deprecated built-in function calls in expression: %s",
 		    builtin->name);
 	return false;

@@ -101,9 +101,11 @@ read_features(struct arena *arena, struct value v, struct features *ret,
 			return invalid_capabilities(diag,
 			    "future_keywords must be strings");
 		keyword = value_str(list.items[i]);
-		ret->words |= feature_word(keyword);
-		if (feature_word(keyword) == 0 && ret->unknown == NULL)
-			ret->unknown = arena_strndup(arena, keyword.p, keyword.len);
+		ret->keywords |= future_keyword_bits(keyword);
+		if (future_keyword_bits(keyword) == 0 &&
+		    ret->unknown_keyword == NULL)
+			ret->unknown_keyword = arena_strndup(arena, keyword.p,
+			    keyword.len);
 	}
 	return e;
 }
@@ -129,7 +131,7 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 		.name = arena_strndup(arena, text.p, text.len),
 		.type = "() any" };
 	if (decl != NULL)
-		e = type_of_json(arena, *decl, &ret->decl, diag);
+		e = type_from_json(arena, *decl, &ret->decl, diag);
 	if (e != OK || decl == NULL)
 		return e;
 	if (ret->decl == NULL || ret->decl->kind != TYPE_FUNCTION)

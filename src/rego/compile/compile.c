@@ -15,7 +15,7 @@ struct stage {
  * calls must be hoisted before refs are moved out of heads and comprehensions,
  * and the safety check must see `==` before it becomes `=`. */
 static const struct stage stages[] = {
-	{ .module = stage_normalise },
+	{ .module = stage_normalize },
 	{ .all = stage_input_schema },
 	{ .all = stage_resolve_refs },
 	{ .module = stage_head_refs, .needs = HAS_HEAD_REF },
@@ -78,7 +78,7 @@ compile_error(struct compiler *c, enum rego_code code,
 }
 
 void
-compile_complain(struct compiler *c, enum rego_code code,
+compile_error_nonfatal(struct compiler *c, enum rego_code code,
     const struct ast_loc *loc, const char *fmt, ...)
 {
 	va_list ap;
@@ -89,7 +89,7 @@ compile_complain(struct compiler *c, enum rego_code code,
 }
 
 void
-compile_complain_details(struct compiler *c, enum rego_code code,
+compile_error_details(struct compiler *c, enum rego_code code,
     const struct ast_loc *loc, struct error_details details,
     const char *fmt, ...)
 {
@@ -106,7 +106,7 @@ compile_complain_details(struct compiler *c, enum rego_code code,
 static void
 enter_rule(struct compiler *c, struct ast_rule *rule)
 {
-	bool added = rule != NULL && rule->added;
+	bool added = rule != NULL && rule->synthetic;
 	struct var_gen gen;
 
 	c->rule = rule;
@@ -119,7 +119,7 @@ enter_rule(struct compiler *c, struct ast_rule *rule)
 }
 
 void
-compile_note(struct compiler *c, unsigned has)
+compile_set_flags(struct compiler *c, unsigned has)
 {
 	c->has |= has;
 	if (c->rule != NULL)
@@ -133,7 +133,7 @@ is_needed(const struct compiler *c, const struct ast_rule *rule)
 }
 
 void
-compile_foresee(const struct compiler *c, struct ast_rule *const *at,
+compile_prefetch(const struct compiler *c, struct ast_rule *const *at,
     struct ast_rule *const *end)
 {
 	enum { AHEAD = 4 }; /* At this distance, prefetch only the header. */
@@ -141,7 +141,7 @@ compile_foresee(const struct compiler *c, struct ast_rule *const *at,
 	if (end - at > AHEAD)
 		__builtin_prefetch(&at[AHEAD]->extent);
 	if (end - at > 1 && is_needed(c, at[1]))
-		ast_foresee(at[1]);
+		ast_prefetch_rule(at[1]);
 }
 
 void
@@ -151,7 +151,7 @@ compile_each_chain(struct compiler *c, struct ast_module *module,
 	struct ast_rule **end = c->compiled->rules + c->compiled->n_rules;
 
 	for (size_t i = 0; i < module->n_rules; i++) {
-		compile_foresee(c, &module->rules[i], end);
+		compile_prefetch(c, &module->rules[i], end);
 		if (!is_needed(c, module->rules[i]))
 			continue;
 		enter_rule(c, module->rules[i]);
@@ -183,9 +183,9 @@ compile_end(struct compiler *c)
 	const struct renamed_vars all = { { var_gen_end(&c->gen),
 	    var_gen_end(&c->other_gen) } };
 
-	vec_fini(&c->subjects);
+	vec_fini(&c->source_terms);
 	arena_free(c->scratch);
-	arena_free(c->passing);
+	arena_free(c->temp);
 	return arena_memdup(c->arena, &all, sizeof(all));
 }
 
@@ -267,7 +267,7 @@ list_rules(struct compiled *compiled)
 }
 
 bool
-compile_body_fits(struct compiler *c, const struct ast_body *body)
+compile_check_body_size(struct compiler *c, const struct ast_body *body)
 {
 	if (body->n <= COMPILE_BODY_MAX)
 		return true;
@@ -336,10 +336,10 @@ custom_builtin_set(struct arena *arena, const struct rego_options *options)
 		rows[i] = (struct builtin){
 			.name = copies[i].name,
 			.arity = own->arity,
-			.fn = builtin_own,
+			.fn = builtin_call_custom,
 			.type = custom_builtin_type(arena, own),
 			.help = "",
-			.own = &copies[i],
+			.custom = &copies[i],
 		};
 	}
 	return (struct builtin_set){ rows, n, options->capabilities };
@@ -354,7 +354,7 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 	struct compiler c = {
 		.arena = arena,
 		.scratch = arena_new(),
-		.passing = arena_new(),
+		.temp = arena_new(),
 		.compiled = compiled,
 		.options = options,
 		.errors = errors,
@@ -364,10 +364,10 @@ compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
 	};
 
 	if (options->only_check) /* Reuse the memory that the stages free. */
-		arena_spare(arena);
+		arena_use_small_blocks(arena);
 	compiled->arena = arena;
 	compiled->options = *options;
-	compiled->own = custom_builtin_set(arena, options);
+	compiled->custom_builtins = custom_builtin_set(arena, options);
 	compiled->options.builtins = NULL; /* The caller owns the array. */
 	compiled->options.data = VALUE_UNDEF;
 	compiled->n_modules = n;

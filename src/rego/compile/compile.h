@@ -34,7 +34,7 @@ struct rule_node {
 	size_t n_rules;
 	struct rule_node **children; /* Sorted by key with value_cmp(). */
 	size_t n_children;
-	struct guesses guesses;
+	struct search_hints hints;
 	bool hidden; /* Skipped when `data` is iterated (data.system). */
 };
 
@@ -60,7 +60,7 @@ struct compiled {
 	struct rego_options options;
 	const struct renamed_vars *renamed;
 	struct annotation_set annotations;
-	struct builtin_set own; /* Custom builtins. */
+	struct builtin_set custom_builtins; /* Custom builtins. */
 };
 
 /* Returns true if two terms are syntactically equal. */

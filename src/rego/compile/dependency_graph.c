@@ -265,19 +265,19 @@ add_edges(struct compiler *c, struct walk *g, struct ast_rule *rule)
 
 	g->known = &known;
 	g->bound = &bound;
-	vars_of_list(c->scratch, &bound, 0, &rule->head.args, 0);
-	vars_of_list(c->scratch, &bound, 0, &rule->head.ref->list, 1);
+	vars_collect_list(c->scratch, &bound, 0, &rule->head.args, 0);
+	vars_collect_list(c->scratch, &bound, 0, &rule->head.ref->list, 1);
 	if (rule->head.key != NULL)
-		vars_of_term(c->scratch, &bound, 0, rule->head.key);
+		vars_collect_term(c->scratch, &bound, 0, rule->head.key);
 	if (rule->head.value != NULL)
-		vars_of_term(c->scratch, &bound, 0, rule->head.value);
+		vars_collect_term(c->scratch, &bound, 0, rule->head.value);
 	for (size_t i = 0; i < rule->body.n; i++) {
 		struct ast_expr *expr = rule->body.exprs[i];
 
 		if (was_in_head(rule, expr))
-			vars_of_expr(c->scratch, &bound, 0, expr);
+			vars_collect_expr(c->scratch, &bound, 0, expr);
 		ast_walk_expr(&visitor, expr);
-		vars_of_expr(c->scratch, &bound, 0, expr);
+		vars_collect_expr(c->scratch, &bound, 0, expr);
 		known_vars_add(c, &known, expr);
 	}
 	arena_reset(c->scratch);
@@ -310,7 +310,7 @@ reverse_edges(struct compiler *c, struct rule_graph *graph)
 }
 
 void
-graph_make(struct compiler *c)
+graph_build(struct compiler *c)
 {
 	struct rule_graph *graph = arena_zalloc(c->arena, sizeof(*graph));
 	struct arena *arena = arena_new();
@@ -320,7 +320,7 @@ graph_make(struct compiler *c)
 	g = walk_init(c->compiled, arena, graph->n);
 	for (size_t i = 0; i < graph->n; i++) {
 		if (i + 1 < graph->n)
-			ast_foresee(graph->nodes[i + 1].rule);
+			ast_prefetch_rule(graph->nodes[i + 1].rule);
 		g.node = &graph->nodes[i];
 		g.found.n = 0;
 		g.search++;
@@ -427,7 +427,7 @@ order_from(const struct rule_graph *graph, struct arena *arena,
 }
 
 struct ast_rule **
-graph_order(const struct rule_graph *graph, struct arena *arena)
+graph_topological_order(const struct rule_graph *graph, struct arena *arena)
 {
 	struct ast_rule **rules = arena_array(arena, graph->n, sizeof(*rules));
 	struct ast_rule **order = arena_array(arena, graph->n, sizeof(*order));

@@ -28,10 +28,10 @@ struct rule_graph {
 };
 
 /* Builds c->compiled->graph and sets the number and the path of each rule. */
-void graph_make(struct compiler *c);
+void graph_build(struct compiler *c);
 /* Appends the source of the value of part `i` of a ref in the rule's body, such
  * as " (x comes from input.x)". Appends nothing if the source is unknown. */
-void origin_note(struct compiler *c, const struct ast_rule *rule,
+void origin_describe(struct compiler *c, const struct ast_rule *rule,
     const struct ast_list *ref, size_t i, struct buf *out);
 /* Returns false if part `i` cannot equal `value` because a builtin with another
  * result type computes it. */
@@ -42,7 +42,7 @@ bool origin_is_constant(struct compiler *c, const struct ast_rule *rule,
     const struct ast_list *ref, size_t i);
 /* Returns the rules in topological order, dependencies first, in `arena`. Ties
  * are ordered by source location. The graph must be acyclic. */
-struct ast_rule **graph_order(const struct rule_graph *graph,
+struct ast_rule **graph_topological_order(const struct rule_graph *graph,
     struct arena *arena);
 /* Returns the numbers of the rules that `ref` may refer to and of their
  * transitive dependents, in `arena`. */

@@ -40,17 +40,17 @@ logic_to_not(struct compiler *c, struct ast_expr *expr)
 
 		if (expr->kind == EXPR_AND) {
 			fails = negate_expr(c, fails);
-			fails->of_logic = true;
+			fails->from_logic = true;
 		}
 		exprs_add(c, &failures, fails);
 	}
 	body_set(c, &all, &failures);
 	if (expr->kind == EXPR_AND) {
 		all = body_of_expr(c, negate_body(c, all, true, expr));
-		all.exprs[0]->of_logic = true;
+		all.exprs[0]->from_logic = true;
 	}
 	expr->kind = EXPR_NOT_BODY;
 	expr->explicit_body = true;
-	expr->of_logic = true;
+	expr->from_logic = true;
 	expr->body = all;
 }

@@ -113,7 +113,7 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 			call = ast_copy_term(c->arena, part);
 		term->list.items[i] = hoist_term(c, part, support);
 		if (call != NULL)
-			subject_set(c, term->list.items[i]->var, call);
+			source_term_set(c, term->list.items[i]->var, call);
 	}
 	head = term->list.items[0];
 	if (head->kind == TERM_VAR || head->kind == TERM_SCALAR ||
@@ -121,7 +121,7 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 		return;
 	capture = expr_capture(c, head);
 	exprs_add(c, support, capture);
-	subject_set(c, capture->call.items[1]->var,
+	source_term_set(c, capture->call.items[1]->var,
 	    ast_copy_term(c->arena, head));
 	term->list.items[0] = make_var(c, capture->call.items[1]->var,
 	    head->loc);
@@ -374,7 +374,7 @@ capture_dynamic(struct compiler *c, const struct ast_expr *expr,
 	capture->with = expr->with;
 	capture->n_with = expr->n_with;
 	exprs_add(c, out, capture);
-	subject_set(c, capture->call.items[1]->var, term);
+	source_term_set(c, capture->call.items[1]->var, term);
 	return capture->call.items[1]; /* Later stages never modify a variable. */
 }
 

@@ -32,7 +32,7 @@ enum {
 struct compiler {
 	struct arena *arena; /* Holds the result. */
 	struct arena *scratch; /* Reset after each rule. */
-	struct arena *passing; /* Reset after each short computation. */
+	struct arena *temp; /* Reset after each short computation. */
 	struct compiled *compiled;
 	const struct rego_options *options;
 	struct rego_errors *errors;
@@ -48,8 +48,8 @@ struct compiler {
 	/* For each generated variable, by number, the term that it replaces, or
 	 * NULL. Type errors show that term instead of the variable. Allocated
 	 * on the heap. */
-	VEC(const struct ast_term *) subjects;
-	bool show_subjects;
+	VEC(const struct ast_term *) source_terms;
+	bool show_source_terms;
 	struct ast_term *eq; /* The shared `=` operator, or NULL. */
 	struct ast_module *module; /* The current module, or NULL. */
 };
@@ -60,7 +60,7 @@ const struct renamed_vars *compile_end(struct compiler *c);
 
 /* Returns true if the body has at most COMPILE_BODY_MAX expressions. Reports an
  * error otherwise. */
-bool compile_body_fits(struct compiler *c, const struct ast_body *body);
+bool compile_check_body_size(struct compiler *c, const struct ast_body *body);
 
 /* Callbacks that process a module, a rule, or a rule with its `else` chain. */
 typedef void compile_module_fn(struct compiler *c, struct ast_module *module);
@@ -69,7 +69,7 @@ typedef void compile_chain_fn(struct compiler *c, struct ast_rule *first,
     void *ctx);
 
 /* Sets HAS_* flags on the current rule. They also cover its `else` branches. */
-void compile_note(struct compiler *c, unsigned has);
+void compile_set_flags(struct compiler *c, unsigned has);
 /* Returns true if the current rule has any of the flags. Without a current
  * rule, tests the whole compilation. */
 static inline bool
@@ -79,7 +79,7 @@ compile_has(const struct compiler *c, unsigned has)
 }
 
 /* Prefetches the rules that follow `at` in an array that ends before `end`. */
-void compile_foresee(const struct compiler *c, struct ast_rule *const *at,
+void compile_prefetch(const struct compiler *c, struct ast_rule *const *at,
     struct ast_rule *const *end);
 /* Calls `fn` for each rule of the module that passes the stage's filter. */
 void compile_each_chain(struct compiler *c, struct ast_module *module,
@@ -93,7 +93,7 @@ void compile_each_rule(struct compiler *c, struct ast_module *module,
 void compile_error(struct compiler *c, enum rego_code code,
     const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Reports an error but lets later stages run, so that they can find more. */
-void compile_complain(struct compiler *c, enum rego_code code,
+void compile_error_nonfatal(struct compiler *c, enum rego_code code,
     const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
 
 /* Details of an error, as text lines (NULL if there are none) and as JSON. */
@@ -102,14 +102,14 @@ struct error_details {
 };
 
 /* Reports a non-fatal error with details. */
-void compile_complain_details(struct compiler *c, enum rego_code code,
+void compile_error_details(struct compiler *c, enum rego_code code,
     const struct ast_loc *loc, struct error_details details,
     const char *fmt, ...) PRINTF_LIKE(5, 6);
 
 /* Stages */
 
 /* Normalizes syntax variants, checks size limits and sets the HAS_* flags. */
-void stage_normalise(struct compiler *c, struct ast_module *module);
+void stage_normalize(struct compiler *c, struct ast_module *module);
 
 /* Resolves imports and rule names to absolute refs. */
 void stage_resolve_refs(struct compiler *c);
@@ -192,7 +192,7 @@ void stage_data_conflicts(struct compiler *c);
 /* Single-body forms of the stages, for queries */
 
 /* Normalizes syntax variants and sets the HAS_* flags. */
-void normalise_body(struct compiler *c, struct ast_body *body,
+void normalize_body(struct compiler *c, struct ast_body *body,
     bool not_keyword);
 /* Resolves the names in a query against `c->module`. */
 void resolve_query(struct compiler *c, struct ast_body *body);
@@ -309,12 +309,12 @@ void body_extend_all(struct compiler *c, struct ast_body *body,
     const struct exprs *extra);
 
 /* Records the term that a generated variable replaces. */
-void subject_set(struct compiler *c, struct str var,
+void source_term_set(struct compiler *c, struct str var,
     const struct ast_term *term);
 
 /* Returns the term that a generated variable replaces, or NULL if there is none
  * or `show_subjects` is false. */
-const struct ast_term *subject_of(const struct compiler *c, struct str var);
+const struct ast_term *source_term_get(const struct compiler *c, struct str var);
 
 /* Returns true if the expression calls the operator with that one-part name. */
 static inline bool
@@ -374,7 +374,7 @@ const struct builtin *compile_builtin(struct compiler *c,
 /* Returns the arity of a function or builtin, or -1 if it is undefined. */
 int compile_arity(struct compiler *c, const struct ast_term *operator);
 /* Returns the arity like compile_arity(), given the result of compile_builtin(). */
-int compile_arity_of(struct compiler *c, const struct ast_term *operator,
+int compile_arity_resolved(struct compiler *c, const struct ast_term *operator,
     const struct builtin *builtin);
 /* Reports a builtin call with too many or too few operands. */
 void typing_arity_error(struct compiler *c, const struct ast_expr *expr,
@@ -397,5 +397,5 @@ void logic_to_not(struct compiler *c, struct ast_expr *expr);
 /* output_vars.c */
 
 /* Adds to `ret` the variables that `expr` binds, given that `safe` is bound. */
-void outputs_of_expr(struct compiler *c, struct ast_expr *expr,
+void expr_output_vars(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret);

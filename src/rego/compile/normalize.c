@@ -17,9 +17,9 @@ record_var(struct compiler *c, struct str var)
 		(void)var_set_add(c->arena, &c->gen.used, var);
 		c->other_gen.used = c->gen.used;
 	} else if (str_eq(var, STR("print"))) {
-		compile_note(c, HAS_PRINT);
+		compile_set_flags(c, HAS_PRINT);
 	} else if (str_eq(var, STR("rego"))) {
-		compile_note(c, HAS_METADATA);
+		compile_set_flags(c, HAS_METADATA);
 	}
 }
 
@@ -59,17 +59,17 @@ normalize_term(struct ast_visitor *visitor, struct ast_term *term)
 	case TERM_ARRAY:
 	case TERM_SET:
 	case TERM_OBJECT:
-		ast_walk_inside(visitor, term);
+		ast_walk_children(visitor, term);
 		ast_term_sort(c->scratch, term);
 		term->is_constant = holds_constants(term);
 		return true;
 	case TERM_ARRAY_COMP:
 	case TERM_SET_COMP:
 	case TERM_OBJECT_COMP:
-		compile_note(c, HAS_COMPS);
+		compile_set_flags(c, HAS_COMPS);
 		return false;
 	case TERM_TEMPLATE:
-		compile_note(c, HAS_TEMPLATES);
+		compile_set_flags(c, HAS_TEMPLATES);
 		return false;
 	case TERM_SCALAR:
 	case TERM_CALL:
@@ -100,12 +100,12 @@ normalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	struct normalizer *n = visitor->ctx;
 
 	if (expr->n_with > 0)
-		compile_note(n->c, HAS_WITH);
+		compile_set_flags(n->c, HAS_WITH);
 	if (expr->negated && n->not_keyword)
 		negation_to_body(n->c, expr);
 	if (expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY ||
 	    ast_is_logic(expr))
-		compile_note(n->c, HAS_BODIES);
+		compile_set_flags(n->c, HAS_BODIES);
 	if (expr->kind != EXPR_SOME || expr->symbols.items[0]->kind != TERM_VAR)
 		return false;
 	for (size_t i = 0; i < expr->symbols.n; i++)
@@ -117,7 +117,8 @@ normalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static bool
 check_body(struct ast_visitor *visitor, struct ast_body *body)
 {
-	return !compile_body_fits(((struct normalizer *)visitor->ctx)->c, body);
+	return !compile_check_body_size(((struct normalizer *)visitor->ctx)->c,
+	    body);
 }
 
 static struct ast_visitor
@@ -128,7 +129,7 @@ normalize_visitor(struct normalizer *n)
 }
 
 void
-normalise_body(struct compiler *c, struct ast_body *body, bool not_keyword)
+normalize_body(struct compiler *c, struct ast_body *body, bool not_keyword)
 {
 	struct normalizer n = { c, not_keyword || c->options->not_keyword };
 	struct ast_visitor visitor = normalize_visitor(&n);
@@ -156,10 +157,10 @@ static void
 set_head_flags(struct compiler *c, const struct ast_head *head)
 {
 	if (head->ref->list.n > 1)
-		compile_note(c, HAS_HEAD_REF);
+		compile_set_flags(c, HAS_HEAD_REF);
 	if (head->args.n > 0 || head->key != NULL ||
 	    (head->value != NULL && !ast_is_constant(head->value)))
-		compile_note(c, HAS_HEAD_TERMS);
+		compile_set_flags(c, HAS_HEAD_TERMS);
 }
 
 static void
@@ -181,7 +182,7 @@ normalize_rule(struct compiler *c, struct ast_rule *rule)
 }
 
 void
-stage_normalise(struct compiler *c, struct ast_module *module)
+stage_normalize(struct compiler *c, struct ast_module *module)
 {
 	if (module->package->list.n > COMPILE_PATH_MAX)
 		compile_error(c, REGO_COMPILE, module->package->loc,

@@ -12,8 +12,8 @@ ref_is_safe(struct arena *arena, struct ast_term *ref,
 
 	if (head->kind == TERM_VAR)
 		return var_set_has(safe, head->var);
-	vars_of_term(arena, &vars, VARS_SAFETY, head);
-	return var_set_within(&vars, safe);
+	vars_collect_term(arena, &vars, VARS_SAFETY, head);
+	return var_set_is_subset(&vars, safe);
 }
 
 struct outputs {
@@ -34,7 +34,7 @@ output_term(struct ast_visitor *visitor, struct ast_term *term)
 		return false;
 	if (!ref_is_safe(o->arena, term, o->safe))
 		return true;
-	vars_of_term(o->arena, o->ret, VARS_SKIP_REF_HEAD, term);
+	vars_collect_term(o->arena, o->ret, VARS_SKIP_REF_HEAD, term);
 	return false;
 }
 
@@ -73,7 +73,7 @@ static void
 eq_output_vars(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
-	struct arena *passing = c->passing;
+	struct arena *passing = c->temp;
 	struct var_set own = { 0 }, basis = { 0 }, left = { 0 }, unified = { 0 };
 
 	if (binds_only_left(expr, safe)) {
@@ -83,7 +83,7 @@ eq_output_vars(struct compiler *c, struct ast_expr *expr,
 		return;
 	}
 	/* The safe set can be large, so copy only this expression's variables. */
-	vars_of_list(passing, &own, VARS_SKIP_CLOSURES, &expr->call, 1);
+	vars_collect_list(passing, &own, VARS_SKIP_CLOSURES, &expr->call, 1);
 	VAR_SET_EACH(e, &own) {
 		if (var_set_has(safe, e->var))
 			(void)var_set_add(passing, &basis, e->var);
@@ -91,7 +91,7 @@ eq_output_vars(struct compiler *c, struct ast_expr *expr,
 	term_output_vars(passing, expr, safe, &basis);
 	/* The variables that `:=` binds cannot make its right side safe. */
 	if (expr->from_assignment) {
-		vars_of_term(passing, &left, 0, expr->call.items[1]);
+		vars_collect_term(passing, &left, 0, expr->call.items[1]);
 		VAR_SET_EACH(e, &left)
 		var_set_remove(&basis, e->var);
 	}
@@ -121,20 +121,20 @@ call_output_vars(struct compiler *c, struct ast_expr *expr,
 	term_output_vars(c->scratch, expr, safe, &outputs);
 	if ((size_t)arity + 1 < operands.n) {
 		operands.n = (size_t)arity + 1;
-		vars_of_list(c->scratch, &inputs, skip, &operands, 1);
+		vars_collect_list(c->scratch, &inputs, skip, &operands, 1);
 		VAR_SET_EACH(e, &inputs) {
 			if (!var_set_has(&outputs, e->var) &&
 			    !var_set_has(safe, e->var))
 				return;
 		}
-		vars_of_list(c->scratch, &outputs, skip, &expr->call,
+		vars_collect_list(c->scratch, &outputs, skip, &expr->call,
 		    (size_t)arity + 1);
 	}
 	var_set_add_all(c->scratch, ret, &outputs);
 }
 
 void
-outputs_of_expr(struct compiler *c, struct ast_expr *expr,
+expr_output_vars(struct compiler *c, struct ast_expr *expr,
     const struct var_set *safe, struct var_set *ret)
 {
 	if (expr->negated || expr->kind == EXPR_NOT_BODY)
@@ -142,8 +142,8 @@ outputs_of_expr(struct compiler *c, struct ast_expr *expr,
 	for (size_t i = 0; i < expr->n_with; i++) {
 		struct var_set vars = { 0 };
 
-		vars_of_with(c->scratch, &vars, VARS_SAFETY, &expr->with[i]);
-		if (!var_set_within(&vars, safe))
+		vars_collect_with(c->scratch, &vars, VARS_SAFETY, &expr->with[i]);
+		if (!var_set_is_subset(&vars, safe))
 			return;
 	}
 	if (expr_is_eq(expr))

@@ -100,7 +100,8 @@ capture_values(struct compiler *c, struct ast_body *body,
 		if (expr->negated || expr_is(expr, "assign") ||
 		    expr_is(expr, "eq"))
 			continue;
-		name = ast_numbered(c->arena, STR("$term"), (unsigned)i + 1, STR(""));
+		name = ast_numbered_name(c->arena, STR("$term"),
+		    (unsigned)i + 1, STR(""));
 		var = capture_value(c, expr, name);
 		if (var == NULL)
 			continue;
@@ -145,7 +146,7 @@ collect_result_vars(struct compiler *c, struct ast_body *body,
 {
 	struct var_set vars = { 0 };
 
-	vars_of_body(c->scratch, &vars, VARS_SAFETY, body);
+	vars_collect_body(c->scratch, &vars, VARS_SAFETY, body);
 	query->vars = arena_array(c->arena, vars.n, sizeof(*query->vars));
 	VAR_SET_EACH(e, &vars) {
 		struct str name = var_text(c, e->var);
@@ -239,7 +240,7 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 	struct compiler c = {
 		.arena = arena,
 		.scratch = arena_new(),
-		.passing = arena_new(),
+		.temp = arena_new(),
 		.compiled = (struct compiled *)compiled,
 		.options = options,
 		.module = context,
@@ -252,8 +253,8 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 	if (body.n == 0)
 		compile_error(&c, REGO_COMPILE, NULL,
 		    "empty query cannot be compiled");
-	if (!c.fatal && compile_body_fits(&c, &body)) {
-		normalise_body(&c, &body, false);
+	if (!c.fatal && compile_check_body_size(&c, &body)) {
+		normalize_body(&c, &body, false);
 		if (context != NULL)
 			resolve_query(&c, &body);
 		root_overrides_body(&c, &body);

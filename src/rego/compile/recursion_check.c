@@ -112,7 +112,7 @@ explain(struct cycles *g, const struct frame *path, size_t i, struct buf *out)
 	size_t parts[CONDITIONS_MAX], n = 0;
 	bool has_conditions = find_conditions(g->c, rule, ref, target, parts, &n);
 
-	g->c->show_subjects = true;
+	g->c->show_source_terms = true;
 	buf_printf(out, " (%s",
 	    list_text(g->c, ref, MIN(ref->n, target->path.n)));
 	if (i > 0)
@@ -123,9 +123,9 @@ explain(struct cycles *g, const struct frame *path, size_t i, struct buf *out)
 		buf_printf(out, "%s%s is ", k == 0 ? " if " : " and ",
 		    ref_text(g->c, ref->items[parts[k]]));
 		value_to_rego(target->path.items[parts[k]]->scalar, out);
-		origin_note(g->c, rule, ref, parts[k], out);
+		origin_describe(g->c, rule, ref, parts[k], out);
 	}
-	g->c->show_subjects = false;
+	g->c->show_source_terms = false;
 	buf_add_byte(out, ')');
 }
 
@@ -212,7 +212,7 @@ stage_recursion(struct compiler *c)
 	struct frame *path;
 	const bool *left;
 
-	graph_make(c);
+	graph_build(c);
 	g.nodes = c->compiled->graph->nodes;
 	g.n = c->compiled->graph->n;
 	g.seen = arena_zalloc(g.arena, g.n * sizeof(*g.seen));

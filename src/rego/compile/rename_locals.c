@@ -89,7 +89,7 @@ insert(struct locals *l, struct str var, struct str gen, enum occurrence occ)
 
 	*d = (struct declaration){ .gen = gen, .occ = occ, .count = 1 };
 	if (!str_eq(var, gen))
-		var_gen_stands_for(&l->c->gen, gen, var);
+		var_gen_set_source_name(&l->c->gen, gen, var);
 }
 
 static void PRINTF_LIKE(3, 4)
@@ -183,8 +183,8 @@ local_comp(struct locals *l, struct ast_visitor *visitor, struct ast_term *term)
 	struct var_set used = { 0 };
 
 	if (term->comp->key != NULL)
-		vars_of_term(l->c->scratch, &used, 0, term->comp->key);
-	vars_of_term(l->c->scratch, &used, 0, term->comp->term);
+		vars_collect_term(l->c->scratch, &used, 0, term->comp->key);
+	vars_collect_term(l->c->scratch, &used, 0, term->comp->term);
 	l->scope = &scope;
 	local_body(l, &term->comp->body, &used);
 	if (term->comp->key != NULL)
@@ -340,9 +340,9 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	val = call->items[call->n - 2];
 	key = call->n == 4 ? call->items[1] :
 			     make_var(c, var_gen_new(&c->gen), NULL);
-	vars_of_term(c->scratch, &bound, skip, key);
-	vars_of_term(c->scratch, &bound, skip, val);
-	vars_of_term(c->scratch, &domain, VARS_SKIP_CLOSURES, in);
+	vars_collect_term(c->scratch, &bound, skip, key);
+	vars_collect_term(c->scratch, &bound, skip, val);
+	vars_collect_term(c->scratch, &domain, VARS_SKIP_CLOSURES, in);
 	VAR_SET_EACH(e, &bound) {
 		if (var_is_wildcard(e->var) || !var_set_has(&domain, e->var))
 			continue;
@@ -353,7 +353,7 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	if (twice)
 		return;
 	domain = (struct var_set){ 0 };
-	vars_of_term(c->scratch, &domain, 0, in);
+	vars_collect_term(c->scratch, &domain, 0, in);
 	if (in->kind == TERM_REF) {
 		ref = in;
 		list_append(c, &ref->list, key);
@@ -375,7 +375,7 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	/* Ignore the `with` modifiers here; their variables are checked later. */
 	without_modifiers = *expr;
 	without_modifiers.n_with = 0;
-	outputs_of_expr(c, &without_modifiers, &domain, &outputs);
+	expr_output_vars(c, &without_modifiers, &domain, &outputs);
 	names = var_set_sorted(c->scratch, &outputs);
 	for (size_t i = 0; i < outputs.n_live; i++)
 		if (!declare(l, names[i], OCC_DECLARED, expr->loc, NULL))
@@ -552,7 +552,7 @@ assignment_location(struct locals *l, const struct ast_body *body,
 	for (size_t i = 0; i < body->n; i++) {
 		struct var_set set = { 0 };
 
-		vars_of_expr(l->c->scratch, &set, 0, body->exprs[i]);
+		vars_collect_expr(l->c->scratch, &set, 0, body->exprs[i]);
 		if (var_set_has(&set, gen))
 			return body->exprs[i]->loc;
 	}
@@ -580,7 +580,7 @@ check_unused(struct locals *l, const struct ast_body *body,
 		    var_set_has(used, d->gen))
 			continue;
 		l->reported_unused = true;
-		compile_complain(l->c, REGO_COMPILE,
+		compile_error_nonfatal(l->c, REGO_COMPILE,
 		    assignment_location(l, body, d->gen),
 		    "assigned var " STR_FMT " unused", STR_ARG(var));
 	}
@@ -594,12 +594,12 @@ check_unused(struct locals *l, const struct ast_body *body,
 		    var_set_has(used, var) || var_set_has(used, d->gen))
 			continue;
 		if (!collected)
-			vars_of_body(l->c->scratch, &in_body, 0, body);
+			vars_collect_body(l->c->scratch, &in_body, 0, body);
 		collected = true;
 		if (var_set_has(&in_body, d->gen))
 			continue;
 		l->reported_unused = true;
-		compile_complain(l->c, REGO_COMPILE,
+		compile_error_nonfatal(l->c, REGO_COMPILE,
 		    declaration_location(l, written, var, d->gen),
 		    "declared var " STR_FMT " unused", STR_ARG(var));
 	}
@@ -751,7 +751,7 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 	struct var_set all = { 0 }, vars = { 0 }, in_body = { 0 }, in_with = { 0 };
 	const struct str *names;
 
-	vars_of_body(c->scratch, &all, VARS_SAFETY, &rule->body);
+	vars_collect_body(c->scratch, &all, VARS_SAFETY, &rule->body);
 	VAR_SET_EACH(e, &all) {
 		if (builtin_find(e->var) != NULL)
 			(void)var_set_add(c->scratch, &vars, e->var);
@@ -763,9 +763,9 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 		struct ast_expr *expr = rule->body.exprs[i];
 
 		for (size_t w = 0; w < expr->n_with; w++) {
-			vars_of_term(c->scratch, &in_with, 0,
+			vars_collect_term(c->scratch, &in_with, 0,
 			    expr->with[w].target);
-			vars_of_term(c->scratch, &in_with, 0,
+			vars_collect_term(c->scratch, &in_with, 0,
 			    expr->with[w].value);
 		}
 	}
@@ -780,11 +780,11 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 static void
 head_vars(struct compiler *c, struct ast_head *head, struct var_set *set)
 {
-	vars_of_list(c->scratch, set, 0, &head->ref->list, 1);
+	vars_collect_list(c->scratch, set, 0, &head->ref->list, 1);
 	if (head->key != NULL)
-		vars_of_term(c->scratch, set, 0, head->key);
+		vars_collect_term(c->scratch, set, 0, head->key);
 	if (head->value != NULL)
-		vars_of_term(c->scratch, set, 0, head->value);
+		vars_collect_term(c->scratch, set, 0, head->value);
 }
 
 static void
@@ -851,12 +851,12 @@ local_chain(struct compiler *c, struct ast_rule *first, void *ctx)
 
 	UNUSED(ctx);
 	if (c->options->strict)
-		vars_of_list(c->scratch, &unused, 0, &first->head.args, 0);
+		vars_collect_list(c->scratch, &unused, 0, &first->head.args, 0);
 	for (struct ast_rule *r = first; r != NULL; r = r->else_rule)
 		local_rule(c, r, r != first, &args, &unused);
 	VAR_SET_EACH(e, &unused) {
 		if (!var_is_wildcard(e->var))
-			compile_complain(c, REGO_COMPILE, &first->head.loc,
+			compile_error_nonfatal(c, REGO_COMPILE, &first->head.loc,
 			    "unused argument " STR_FMT ". (hint: use"
 			    " _ (wildcard variable) instead)", STR_ARG(e->var));
 	}

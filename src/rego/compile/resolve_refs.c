@@ -12,18 +12,18 @@ declared_by(struct arena *arena, const struct ast_expr *expr, struct var_set *se
 	switch (expr->kind) {
 	case EXPR_CALL:
 		if (expr_is_assign(expr))
-			vars_of_term(arena, set, 0, expr->call.items[1]);
+			vars_collect_term(arena, set, 0, expr->call.items[1]);
 		break;
 	case EXPR_SOME:
 		for (size_t i = 0; i < expr->symbols.n; i++) {
 			const struct ast_term *symbol = expr->symbols.items[i];
 
 			if (symbol->kind == TERM_VAR) {
-				vars_of_term(arena, set, 0, symbol);
+				vars_collect_term(arena, set, 0, symbol);
 				continue;
 			}
 			for (size_t a = 1; a + 1 < symbol->list.n; a++)
-				vars_of_term(arena, set, 0,
+				vars_collect_term(arena, set, 0,
 				    symbol->list.items[a]);
 		}
 		break;
@@ -183,7 +183,7 @@ flag_void_call(struct compiler *c, const struct ast_term *operator)
 	const struct builtin *builtin = compile_builtin(c, operator);
 
 	if (builtin != NULL && (builtin->flags & BUILTIN_VOID))
-		compile_note(c, HAS_VOID);
+		compile_set_flags(c, HAS_VOID);
 }
 
 static void
@@ -231,8 +231,8 @@ resolve_every(struct resolve *r, struct ast_every *every)
 	struct local_scope scope = { .outer = r->ignore };
 
 	if (every->key != NULL)
-		vars_of_term(r->c->scratch, &scope.vars, 0, every->key);
-	vars_of_term(r->c->scratch, &scope.vars, 0, every->value);
+		vars_collect_term(r->c->scratch, &scope.vars, 0, every->key);
+	vars_collect_term(r->c->scratch, &scope.vars, 0, every->value);
 	r->ignore = &scope;
 	resolve_term(r, every->domain);
 	resolve_body(r, &every->body);
@@ -249,7 +249,7 @@ resolve_expr(struct resolve *r, struct ast_expr *expr)
 	case EXPR_CALL:
 		resolve_list(r, &expr->call);
 		if (expr_is_assign(expr) && term_is_root_doc(expr->call.items[1]))
-			compile_note(r->c, HAS_OVERRIDE);
+			compile_set_flags(r->c, HAS_OVERRIDE);
 		break;
 	case EXPR_SOME:
 		if (expr->symbols.items[0]->kind == TERM_CALL)
@@ -434,7 +434,7 @@ report_unused_imports(struct resolve *r, struct ast_module *module)
 			continue;
 		e = var_set_get(&r->imports, import_name(import));
 		if (e != NULL && !r->list[e - r->imports.entries].used)
-			compile_complain(r->c, REGO_COMPILE, &import->loc,
+			compile_error_nonfatal(r->c, REGO_COMPILE, &import->loc,
 			    "%s unused", import_text(r->c, import));
 	}
 }
@@ -511,7 +511,7 @@ stage_imports(struct compiler *c, struct ast_module *module)
 
 			if (!str_eq(import_name(import), import_name(other)))
 				continue;
-			compile_complain(c, REGO_COMPILE, &import->loc,
+			compile_error_nonfatal(c, REGO_COMPILE, &import->loc,
 			    "import must not shadow %s", import_text(c, other));
 			break;
 		}
@@ -528,7 +528,7 @@ override_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		return false;
 	target = expr->call.items[1];
 	if (term_is_root_doc(target))
-		compile_complain(c, REGO_COMPILE, expr->loc,
+		compile_error_nonfatal(c, REGO_COMPILE, expr->loc,
 		    "variables must not shadow " STR_FMT
 		    " (use a different variable name)",
 		    STR_ARG(target->list.items[0]->var));
@@ -563,7 +563,7 @@ stage_root_overrides(struct compiler *c, struct ast_module *module)
 		const struct ast_term *name = rule->head.ref->list.items[0];
 
 		if (name->kind == TERM_VAR && var_is_root(name->var))
-			compile_complain(c, REGO_COMPILE, &rule->loc,
+			compile_error_nonfatal(c, REGO_COMPILE, &rule->loc,
 			    "rules must not shadow " STR_FMT
 			    " (use a different rule name)",
 			    STR_ARG(name->var));

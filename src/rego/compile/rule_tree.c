@@ -9,7 +9,7 @@ rule_path(struct arena *arena, const struct ast_rule *rule)
 	const struct ast_list *ref = &rule->head.ref->list;
 	struct ast_list path = { .n = package->n + ref->n };
 
-	path.items = arena_alloc_aside(arena, path.n * sizeof(path.items[0]));
+	path.items = arena_alloc_back(arena, path.n * sizeof(path.items[0]));
 	for (size_t i = 0; i < package->n; i++)
 		path.items[i] = package->items[i];
 	for (size_t i = 0; i < ref->n; i++)
@@ -41,7 +41,7 @@ child_position(const struct rule_node *node, struct value key, bool *found)
 	size_t low = 0, high = node->n_children;
 
 	*found = false;
-	for (size_t mid = guess_place(node->guesses, key, high); low < high;
+	for (size_t mid = search_hint_index(node->hints, key, high); low < high;
 	    mid = low + (high - low) / 2) {
 		int order = value_key_cmp(node->children[mid]->key, key);
 
@@ -79,7 +79,7 @@ get_or_add_child(struct compiler *c, struct rule_node *node, struct value key)
 	child->key = key;
 	/* Copy the key for cache locality, since every ref lookup compares it. */
 	if (key.tag == VALUE_STRING && key.len > 0)
-		child->key = value_string(str_from(memcpy(arena_alloc_aside(c->arena,
+		child->key = value_string(str_from(memcpy(arena_alloc_back(c->arena,
 		    key.len), key.text, key.len), key.len));
 	child->parent = node;
 	if ((node->n_children & (node->n_children - 1)) == 0) {
@@ -131,18 +131,19 @@ build_search_hints(struct arena *arena, struct rule_node *node)
 
 	for (size_t i = 0; i < n; i++)
 		build_search_hints(arena, node->children[i]);
-	if (n < GUESS_FROM || n > GUESS_UP_TO)
+	if (n < SEARCH_HINT_MIN || n > SEARCH_HINT_MAX)
 		return;
 	while ((size_t)1 << bits < n * SLOTS_PER_CHILD)
 		bits++;
 	indexes = arena_array(arena, (size_t)1 << bits, sizeof(*indexes));
 	for (size_t i = 0; i < (size_t)1 << bits; i++)
 		indexes[i] = (uint16_t)(n / 2);
-	node->guesses = (struct guesses){ indexes, HASH_BITS - bits };
+	node->hints = (struct search_hints){ indexes, HASH_BITS - bits };
 	for (size_t i = 0; i < n; i++)
 		if (node->children[i]->key.tag == VALUE_STRING)
-			indexes[guess_hash(value_str(node->children[i]->key)) >>
-			    node->guesses.shift] = (uint16_t)i;
+			indexes[search_hint_hash(value_str(node->children[i]
+							       ->key)) >>
+			    node->hints.shift] = (uint16_t)i;
 }
 
 void
@@ -225,7 +226,7 @@ compile_rules_exact(struct compiler *c, const struct ast_term *ref)
 const struct builtin *
 compile_builtin(struct compiler *c, const struct ast_term *operator)
 {
-	const struct builtin_set *own = &c->compiled->own;
+	const struct builtin_set *own = &c->compiled->custom_builtins;
 	struct str name;
 
 	/* None of the table has such a name, which would be long to put together. */
@@ -239,11 +240,11 @@ compile_builtin(struct compiler *c, const struct ast_term *operator)
 int
 compile_arity(struct compiler *c, const struct ast_term *operator)
 {
-	return compile_arity_of(c, operator, compile_builtin(c, operator));
+	return compile_arity_resolved(c, operator, compile_builtin(c, operator));
 }
 
 int
-compile_arity_of(struct compiler *c, const struct ast_term *operator,
+compile_arity_resolved(struct compiler *c, const struct ast_term *operator,
     const struct builtin *builtin)
 {
 	const struct rule_node *node;

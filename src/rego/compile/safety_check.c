@@ -57,7 +57,7 @@ closure_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (!ast_is_comp(term))
 		return false;
 	closures->found = true;
-	vars_of_term(closures->arena, closures->set, 0, term);
+	vars_collect_term(closures->arena, closures->set, 0, term);
 	return true;
 }
 
@@ -69,12 +69,12 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	closures->found |= expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY;
 	if (expr->kind == EXPR_EVERY) {
 		ast_walk_term(visitor, expr->every->domain);
-		vars_of_body(closures->arena, closures->set, 0,
+		vars_collect_body(closures->arena, closures->set, 0,
 		    &expr->every->body);
 		return true;
 	}
 	if (expr->kind == EXPR_NOT_BODY) {
-		vars_of_body(closures->arena, closures->set, 0, &expr->body);
+		vars_collect_body(closures->arena, closures->set, 0, &expr->body);
 		return true;
 	}
 	return false;
@@ -149,7 +149,7 @@ scheduler_init(struct scheduler *p, struct compiler *c, const struct ast_body *b
 		    vars_in_closures(scratch, candidate->expr,
 			&candidate->closed);
 		p->has_closures |= candidate->has_closures;
-		vars_of_expr(scratch, &candidate->vars, SAFETY_SKIP,
+		vars_collect_expr(scratch, &candidate->vars, SAFETY_SKIP,
 		    candidate->expr);
 		VAR_SET_EACH(e, &candidate->vars) {
 			if (var_set_has(outer, e->var))
@@ -196,7 +196,7 @@ await_vars(struct scheduler *p, struct candidate *candidate)
 	struct arena *scratch = p->c->scratch;
 	struct var_set all = { 0 };
 
-	vars_of_expr(scratch, &all, 0, candidate->expr);
+	vars_collect_expr(scratch, &all, 0, candidate->expr);
 	VAR_SET_EACH(e, &all) {
 		struct var_entry *awaited;
 
@@ -265,7 +265,7 @@ find_outputs(struct scheduler *p, const struct candidate *candidate,
 		arena_reset(p->retry_arena);
 		p->c->scratch = p->retry_arena;
 	}
-	outputs_of_expr(p->c, candidate->expr, &p->safe, ret);
+	expr_output_vars(p->c, candidate->expr, &p->safe, ret);
 	p->c->scratch = scratch;
 }
 
@@ -285,7 +285,7 @@ is_ready(struct scheduler *p, struct candidate *candidate, struct var_set *outpu
 
 	/* The expression has no unbound variables. */
 	if (first && !candidate->has_closures &&
-	    var_set_within(&candidate->vars, &p->safe))
+	    var_set_is_subset(&candidate->vars, &p->safe))
 		return true;
 	find_outputs(p, candidate, outputs);
 	VAR_SET_EACH(e, &candidate->vars) {
@@ -335,7 +335,7 @@ reorder(struct safety *s, struct ast_body *body)
 	struct exprs order = { 0 };
 	struct scheduler p;
 
-	if (!compile_body_fits(c, body))
+	if (!compile_check_body_size(c, body))
 		return;
 	scheduler_init(&p, c, body, &s->outer);
 	for (size_t i = 0; i < p.n; i++)
@@ -384,9 +384,9 @@ safety_closure(struct safety *s, struct ast_body *body,
 
 	if (comp != NULL) {
 		if (comp->key != NULL)
-			vars_of_term(scratch, &terms, 0, comp->key);
-		vars_of_term(scratch, &terms, 0, comp->term);
-		vars_of_body(scratch, &bound, SAFETY_SKIP, body);
+			vars_collect_term(scratch, &terms, 0, comp->key);
+		vars_collect_term(scratch, &terms, 0, comp->term);
+		vars_collect_body(scratch, &bound, SAFETY_SKIP, body);
 	}
 	VAR_SET_EACH(e, &terms) {
 		if (!var_set_has(&bound, e->var) &&
@@ -420,8 +420,8 @@ safety_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		struct var_set own = { 0 };
 
 		ast_walk_term(visitor, expr->every->domain);
-		vars_of_term(s->c->scratch, &own, 0, expr->every->key);
-		vars_of_term(s->c->scratch, &own, 0, expr->every->value);
+		vars_collect_term(s->c->scratch, &own, 0, expr->every->key);
+		vars_collect_term(s->c->scratch, &own, 0, expr->every->value);
 		add_outer(s, &own);
 		safety_closure(s, &expr->every->body, NULL);
 	} else if (expr->kind == EXPR_NOT_BODY) {
@@ -470,7 +470,7 @@ assigned_vars(struct safety *s, struct var_set *set)
 		struct ast_expr *expr = s->unsafe.items[i].expr;
 
 		if (expr->from_assignment && expr_is_eq(expr))
-			vars_of_term(s->c->scratch, set, 0,
+			vars_collect_term(s->c->scratch, set, 0,
 			    expr->call.items[1]);
 	}
 }
@@ -593,7 +593,7 @@ safety_body_rule(struct compiler *c, struct ast_rule *rule)
 	struct safety s = { .c = c };
 
 	root_vars(c, &s.outer);
-	vars_of_list(c->scratch, &s.outer, 0, &rule->head.args, 0);
+	vars_collect_list(c->scratch, &s.outer, 0, &rule->head.args, 0);
 	reorder(&s, &rule->body);
 	if (s.unsafe.n > 0)
 		report(&s, rule_scope(c, rule));
@@ -612,15 +612,15 @@ safety_head_rule(struct compiler *c, struct ast_rule *rule)
 	struct ast_head *head = &rule->head;
 	struct var_set bound = { 0 }, vars = { 0 };
 
-	vars_of_list(c->scratch, &vars, 0, &head->ref->list, 1);
+	vars_collect_list(c->scratch, &vars, 0, &head->ref->list, 1);
 	if (head->key != NULL)
-		vars_of_term(c->scratch, &vars, 0, head->key);
+		vars_collect_term(c->scratch, &vars, 0, head->key);
 	if (head->value != NULL)
-		vars_of_term(c->scratch, &vars, 0, head->value);
+		vars_collect_term(c->scratch, &vars, 0, head->value);
 	if (vars.n == 0)
 		return;
-	vars_of_body(c->scratch, &bound, VARS_SAFETY, &rule->body);
-	vars_of_list(c->scratch, &bound, 0, &head->args, 0);
+	vars_collect_body(c->scratch, &bound, VARS_SAFETY, &rule->body);
+	vars_collect_list(c->scratch, &bound, 0, &head->args, 0);
 	VAR_SET_EACH(e, &vars) {
 		struct str name;
 

@@ -8,18 +8,18 @@
 #include "value/value.h"
 
 enum {
-	GUESS_FROM = 3, /* The minimum number of children. */
-	GUESS_UP_TO = 1 << 14,
+	SEARCH_HINT_MIN = 3, /* The minimum number of children. */
+	SEARCH_HINT_MAX = 1 << 14,
 };
 
-struct guesses {
-	const uint16_t *places; /* Child indexes; NULL if there are no hints. */
+struct search_hints {
+	const uint16_t *indexes; /* Child indexes; NULL if there are no hints. */
 	unsigned shift; /* Maps a hash to an index into the table. */
 };
 
 /* Hashes the length and up to 12 bytes of a name. */
 static inline uint32_t
-guess_hash(struct str name)
+search_hint_hash(struct str name)
 {
 	const uint32_t golden = 0x9e3779b1; /* Fibonacci hashing. */
 	uint32_t first = 0, middle = 0, last = 0;
@@ -38,9 +38,9 @@ guess_hash(struct str name)
 /* Returns the index to probe first. It is less than `n`, the number of
  * children, unless `n` is 0. */
 static inline size_t
-guess_place(struct guesses guesses, struct value key, size_t n)
+search_hint_index(struct search_hints guesses, struct value key, size_t n)
 {
-	if (guesses.places == NULL || key.tag != VALUE_STRING)
+	if (guesses.indexes == NULL || key.tag != VALUE_STRING)
 		return n / 2;
-	return guesses.places[guess_hash(value_str(key)) >> guesses.shift];
+	return guesses.indexes[search_hint_hash(value_str(key)) >> guesses.shift];
 }

@@ -53,7 +53,7 @@ check_bound(struct templates *t, struct ast_term *term)
 	struct compiler *c = t->c;
 	struct var_set vars = { 0 };
 
-	vars_of_term(c->scratch, &vars, VARS_SAFETY, term);
+	vars_collect_term(c->scratch, &vars, VARS_SAFETY, term);
 	VAR_SET_EACH(e, &vars) {
 		struct str name = var_text(c, e->var);
 
@@ -197,7 +197,7 @@ template_term(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (term->kind != TERM_TEMPLATE)
 		return false;
-	if (builtin_find_in(&t->c->compiled->own,
+	if (builtin_find_in(&t->c->compiled->custom_builtins,
 	    STR("internal.template_string")) == NULL) {
 		compile_error(t->c, REGO_COMPILE, term->loc,
 		    "template-strings are not supported");
@@ -205,7 +205,7 @@ template_term(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (!rewrite_constant(t->c, term))
 		rewrite_call(t, term);
-	ast_walk_inside(visitor, term); /* Rewrite nested templates. */
+	ast_walk_children(visitor, term); /* Rewrite nested templates. */
 	return true;
 }
 
@@ -218,8 +218,8 @@ template_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	if (expr->kind == EXPR_EVERY) {
 		ast_walk_term(visitor, expr->every->domain);
 		var_set_add_all(t->c->scratch, &inside, t->safe);
-		vars_of_term(t->c->scratch, &inside, 0, expr->every->key);
-		vars_of_term(t->c->scratch, &inside, 0, expr->every->value);
+		vars_collect_term(t->c->scratch, &inside, 0, expr->every->key);
+		vars_collect_term(t->c->scratch, &inside, 0, expr->every->value);
 		templates_in_body(t->c, &expr->every->body, &inside, &ignored);
 	} else if (expr->kind == EXPR_NOT_BODY) {
 		templates_in_body(t->c, &expr->body, t->safe, &ignored);
@@ -250,7 +250,7 @@ templates_in_body(struct compiler *c, struct ast_body *body,
 	for (size_t i = 0; i < body->n; i++) {
 		struct var_set outputs = { 0 };
 
-		outputs_of_expr(c, body->exprs[i], ret_safe, &outputs);
+		expr_output_vars(c, body->exprs[i], ret_safe, &outputs);
 		var_set_add_all(c->scratch, ret_safe, &outputs);
 	}
 	for (size_t i = 0; i < body->n; i++)
@@ -274,7 +274,7 @@ templates_rule(struct compiler *c, struct ast_rule *rule)
 	struct ast_visitor visitor = templates_visitor(&t);
 
 	root_vars(c, &outer);
-	vars_of_list(c->scratch, &outer, 0, &rule->head.args, 0);
+	vars_collect_list(c->scratch, &outer, 0, &rule->head.args, 0);
 	templates_in_body(c, &rule->body, &outer, &safe);
 	ast_walk_head(&visitor, &rule->head);
 }

@@ -8,15 +8,15 @@
 #include "rego/syntax/visit.h"
 
 bool
-cases_is_todo(struct str name)
+test_rules_is_todo(struct str name)
 {
 	return str_starts_with(name, STR("todo_test_"));
 }
 
 bool
-cases_is_test(struct str name)
+test_rules_is_test(struct str name)
 {
-	return str_starts_with(name, STR("test_")) || cases_is_todo(name);
+	return str_starts_with(name, STR("test_")) || test_rules_is_todo(name);
 }
 
 /* Renaming */
@@ -37,7 +37,7 @@ static size_t
 name_length(const struct ast_head *head)
 {
 	for (size_t i = 0; i < head->ref->list.n; i++)
-		if (cases_is_test(part_name(head->ref->list.items[i])))
+		if (test_rules_is_test(part_name(head->ref->list.items[i])))
 			return i + 1;
 	return 0;
 }
@@ -168,11 +168,11 @@ cases_rule(struct arena *arena, const struct ast_rule *rule, size_t n)
 		key->list.items[i - n] = ast_copy_term(arena, ref->items[i]);
 	}
 	cases->head = (struct ast_head){ .loc = rule->head.loc, .key = key,
-		.contains = true, .contains_word = true };
+		.contains = true, .has_contains_keyword = true };
 	set_ref(&cases->head, copy_renamed_ref(arena, rule->head.ref, n - 1, n,
 	    arena_printf(arena, CASES_PREFIX STR_FMT,
 	    STR_ARG(part_name(ref->items[n - 1])))));
-	cases->added = true;
+	cases->synthetic = true;
 	cases->body = ast_copy_body(arena, &rule->body);
 	cases->body.n = MAX(MIN(extent.n, cases->body.n), 1);
 	return cases;
@@ -237,7 +237,7 @@ prepare_module(struct arena *arena, struct map *seen, struct ast_module *module)
 }
 
 void
-cases_prepare(struct arena *arena, struct ast_module *const *modules, size_t n)
+test_rules_rewrite(struct arena *arena, struct ast_module *const *modules, size_t n)
 {
 	struct map seen = { 0 };
 

@@ -15,11 +15,11 @@
 #define CASES_PREFIX "cases#"
 
 /* Returns true if the name starts with test_ or todo_test_. */
-bool cases_is_test(struct str name);
+bool test_rules_is_test(struct str name);
 /* Returns true for the name of a skipped test: todo_test_x. */
-bool cases_is_todo(struct str name);
+bool test_rules_is_todo(struct str name);
 
 /* Rewrites the test rules of parsed modules in place. The modules must live in
  * `arena`. */
-void cases_prepare(struct arena *arena, struct ast_module *const *modules,
+void test_rules_rewrite(struct arena *arena, struct ast_module *const *modules,
     size_t n);

@@ -71,7 +71,7 @@ report(struct typing *t, const struct type_errors *errors)
 	for (size_t i = 0; i < errors->list.n; i++) {
 		const struct type_error *error = &errors->list.items[i];
 
-		compile_complain_details(t->c, REGO_TYPE, error->loc,
+		compile_error_details(t->c, REGO_TYPE, error->loc,
 		    (struct error_details){ error->details, error->json }, "%s",
 		    error->text);
 	}
@@ -200,14 +200,14 @@ stage_types(struct compiler *c)
 	t.scopes = typing_scopes(c);
 	t.rules_arena = c->options->only_check ? arena_new() : c->arena;
 	if (c->options->only_check) {
-		arena_spare(t.arena);
-		arena_spare(t.rules_arena);
+		arena_use_small_blocks(t.arena);
+		arena_use_small_blocks(t.rules_arena);
 	}
 	arena_expect(t.arena, arena_bytes(c->arena) / POLICY_PER_TYPES);
 	rules.tree = rules.vars = type_tree_new(t.rules_arena);
-	order = graph_order(graph, t.arena);
+	order = graph_topological_order(graph, t.arena);
 	for (size_t i = 0; i < graph->n; i++) {
-		compile_foresee(c, &order[i], &order[graph->n]);
+		compile_prefetch(c, &order[i], &order[graph->n]);
 		c->rule = order[i];
 		check_rule(&t, &rules, order[i], &errors);
 		arena_reset(c->scratch);
@@ -217,7 +217,7 @@ stage_types(struct compiler *c)
 	if (c->options->only_check) {
 		arena_free(t.rules_arena);
 	} else { /* Keep the rule types for checking queries. */
-		type_tree_keep(c->arena, rules.tree);
+		type_tree_persist(c->arena, rules.tree);
 		c->compiled->types = rules.tree;
 	}
 	typing_fini(&t);
@@ -241,10 +241,10 @@ types_body(struct compiler *c, struct ast_body *body)
 }
 
 const struct type *
-typing_of_builtin(struct typing *t, const struct builtin *builtin)
+typing_builtin_type(struct typing *t, const struct builtin *builtin)
 {
 	return builtin->decl != NULL ? builtin->decl :
-	    type_of_decl(t->arena, builtin->type);
+	    type_from_decl(t->arena, builtin->type);
 }
 
 void
@@ -258,9 +258,9 @@ typing_arity_error(struct compiler *c, const struct ast_expr *expr,
 	typing_init(&t, c);
 	none = type_env_new(&t, NULL);
 	error = typing_call_error(&t, none, expr->loc, &expr->call,
-	    "arity mismatch", typing_of_builtin(&t, builtin), false);
+	    "arity mismatch", typing_builtin_type(&t, builtin), false);
 	c->fatal = true;
-	compile_complain_details(c, REGO_TYPE, error.loc,
+	compile_error_details(c, REGO_TYPE, error.loc,
 	    (struct error_details){ error.details, error.json }, "%s",
 	    error.text);
 	typing_fini(&t);

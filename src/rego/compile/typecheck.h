@@ -41,8 +41,8 @@ struct typing {
 	bool input_of_package; /* `input` is from a per-package schema. */
 	const struct ast_module *input_for; /* The module that `input` was chosen for. */
 	/* The annotations of the current module's package and its ancestors. */
-	VEC(const struct ast_annotation *) around;
-	const struct ast_module *around_of;
+	VEC(const struct ast_annotation *) enclosing;
+	const struct ast_module *enclosing_module;
 	unsigned scopes; /* The result of typing_scopes(). */
 	const struct type **schemas; /* Cache, parallel to the options' `schemas`. */
 	const struct type **inputs; /* Cache, parallel to the options' `inputs`. */
@@ -107,10 +107,10 @@ const struct type *type_of_ref(struct typing *t, const struct type_env *env,
     const struct ast_list *ref, size_t n);
 /* Converts a constant term to a JSON value for use as a key. Returns false if
  * it is not constant. */
-bool type_key_of(struct typing *t, const struct ast_term *term,
+bool type_key_from_term(struct typing *t, const struct ast_term *term,
     struct value *ret);
 /* Copies the types of a tree into `arena`, which must be the tree's own arena. */
-void type_tree_keep(struct arena *arena, struct type_node *tree);
+void type_tree_persist(struct arena *arena, struct type_node *tree);
 
 /* Unification (typecheck_unify.c) */
 
@@ -156,5 +156,5 @@ struct type_error typing_call_error(struct typing *t,
     bool with_result);
 
 /* Returns the function type of a builtin. */
-const struct type *typing_of_builtin(struct typing *t,
+const struct type *typing_builtin_type(struct typing *t,
     const struct builtin *builtin);

@@ -260,7 +260,7 @@ relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
 
 	for (size_t i = 0; i < n; i++) {
 		const struct ast_rule *rule = t->c->compiled->graph->nodes[rules[i]].rule;
-		struct ast_term ref = ast_ref_of(rule->path);
+		struct ast_term ref = ast_ref_from_list(rule->path);
 		size_t in_package = rule->module->package->list.n;
 
 		if (replaced != NULL && term_eq(&ref, replaced))

@@ -102,7 +102,7 @@ add_child(struct arena *arena, struct type_node *node,
 		return e->data;
 	/* Allocate from the side block, so that the child list can still grow
 	 * in place. */
-	e->data = child = arena_alloc_aside(arena, sizeof(*child));
+	e->data = child = arena_alloc_back(arena, sizeof(*child));
 	*child = (struct type_node){
 		.key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF };
 	return child;
@@ -327,7 +327,7 @@ keep_types(struct arena *arena, struct map *copies, struct type_node *node)
 }
 
 void
-type_tree_keep(struct arena *arena, struct type_node *tree)
+type_tree_persist(struct arena *arena, struct type_node *tree)
 {
 	struct map copies = { 0 };
 
@@ -338,7 +338,7 @@ type_tree_keep(struct arena *arena, struct type_node *tree)
 /* Types of terms */
 
 bool
-type_key_of(struct typing *t, const struct ast_term *term, struct value *ret)
+type_key_from_term(struct typing *t, const struct ast_term *term, struct value *ret)
 {
 	struct value v;
 
@@ -394,7 +394,7 @@ type_of_object(struct typing *t, const struct type_env *env,
 	for (size_t i = 0; i < term->object.n; i++) {
 		const struct ast_pair *pair = &term->object.pairs[i];
 
-		if (type_key_of(t, pair->key, &props[n].key))
+		if (type_key_from_term(t, pair->key, &props[n].key))
 			props[n++].type = type_of_term(t, env, pair->val);
 		else if (is_later(pair->key, other ? other->key : NULL))
 			other = pair;
@@ -463,7 +463,7 @@ type_of_term(struct typing *t, const struct type_env *env,
 static const struct type *
 builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 {
-	struct ast_term operator= ast_ref_of(*ref);
+	struct ast_term operator= ast_ref_from_list(*ref);
 	const struct builtin *builtin;
 	struct var_entry *known;
 
@@ -473,7 +473,7 @@ builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 		return NULL;
 	known = var_set_add(t->arena, &t->builtins, str_from_c(builtin->name));
 	if (known->data == NULL)
-		known->data = (void *)typing_of_builtin(t, builtin);
+		known->data = (void *)typing_builtin_type(t, builtin);
 	return known->data;
 }
 
@@ -492,7 +492,7 @@ select_parts(struct typing *t, const struct type *type,
 			    NULL :
 			    type_values(t->arena, type);
 		} else {
-			(void)type_key_of(t, ref->items[i], &key);
+			(void)type_key_from_term(t, ref->items[i], &key);
 			type = type_select(t->arena, type, key);
 		}
 	}

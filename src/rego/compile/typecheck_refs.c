@@ -22,12 +22,12 @@ static void check_terms(struct ref_check *r, struct ast_expr *expr);
 static const char *
 part_text(struct compiler *c, const struct ast_list *ref, size_t n)
 {
-	bool shown = c->show_subjects;
+	bool shown = c->show_source_terms;
 	const char *text;
 
-	c->show_subjects = true;
+	c->show_source_terms = true;
 	text = list_text(c, ref, n);
-	c->show_subjects = shown;
+	c->show_source_terms = shown;
 	return text;
 }
 
@@ -52,7 +52,7 @@ static void
 add_term(struct compiler *c, const struct ast_term *term, struct buf *out)
 {
 	const struct ast_term *subject = term->kind == TERM_VAR ?
-	    subject_of(c, term->var) :
+	    source_term_get(c, term->var) :
 	    NULL;
 	const struct ast_list one = { (struct ast_term **)&term, 1 };
 
@@ -85,9 +85,9 @@ static void
 begin_json(struct ref_check *r, size_t i, struct buf *json)
 {
 	buf_add_c(json, "{\"ref\":");
-	r->t->c->show_subjects = true;
+	r->t->c->show_source_terms = true;
 	add_terms(r->t->c, r->ref, json);
-	r->t->c->show_subjects = false;
+	r->t->c->show_source_terms = false;
 	buf_printf(json, ",\"pos\":%zu", i);
 }
 
@@ -375,7 +375,7 @@ check_parts(struct ref_check *r, const struct type *type, size_t i)
 		if (part->kind == TERM_SCALAR) {
 			const struct type *next;
 
-			(void)type_key_of(r->t, part, &key);
+			(void)type_key_from_term(r->t, part, &key);
 			next = type_select(arena, type, key);
 			if (next == NULL && outside_of_array(r, i, type))
 				return;

@@ -129,7 +129,7 @@ wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n,
 	while (n-- > 0) {
 		struct type_prop *prop = arena_zalloc(t->arena, sizeof(*prop));
 
-		if (!type_key_of(t, path[n], &prop->key))
+		if (!type_key_from_term(t, path[n], &prop->key))
 			return like;
 		prop->type = type;
 		type = like->object.open ?
@@ -150,7 +150,7 @@ override(struct typing *t, const struct type *type,
 	struct value key;
 	size_t n_props;
 
-	if (!type_key_of(t, path[0], &key))
+	if (!type_key_from_term(t, path[0], &key))
 		return type;
 	if (object == NULL || object->kind != TYPE_OBJECT)
 		return wrap_in_objects(t, path, n, replacement,
@@ -235,14 +235,14 @@ load_package_annotations(struct typing *t, const struct ast_module *module)
 	const struct ast_list *package = &module->package->list;
 	struct ast_annotations outer;
 
-	if (t->around_of == module)
+	if (t->enclosing_module == module)
 		return;
-	t->around_of = module;
-	t->around.n = 0;
-	outer = annotations_of_subpackages(t->c->scratch, set, package);
+	t->enclosing_module = module;
+	t->enclosing.n = 0;
+	outer = annotation_find_subpackages(t->c->scratch, set, package);
 	for (size_t i = 0; i < outer.n; i++)
-		avec_push(t->arena, &t->around, outer.items[i]);
-	avec_push(t->arena, &t->around, annotation_of_package(set, package));
+		avec_push(t->arena, &t->enclosing, outer.items[i]);
+	avec_push(t->arena, &t->enclosing, annotation_find_package(set, package));
 }
 
 void
@@ -253,10 +253,10 @@ typing_annotations(struct typing *t, struct type_env *env,
 	struct ast_list path = { rule->path.items, ground_prefix(&rule->path) };
 
 	load_package_annotations(t, rule->module);
-	for (size_t i = 0; i < t->around.n; i++)
-		apply(t, env, rule, t->around.items[i], errors);
+	for (size_t i = 0; i < t->enclosing.n; i++)
+		apply(t, env, rule, t->enclosing.items[i], errors);
 	if ((t->scopes & ~(1u << SCOPE_RULE | 1u << SCOPE_PACKAGE)) != 0)
-		apply(t, env, rule, annotation_of_document(set, &path), errors);
-	for (size_t i = 0; i < rule->own.n; i++)
-		apply(t, env, rule, rule->own.items[i], errors);
+		apply(t, env, rule, annotation_find_document(set, &path), errors);
+	for (size_t i = 0; i < rule->own_annotations.n; i++)
+		apply(t, env, rule, rule->own_annotations.items[i], errors);
 }

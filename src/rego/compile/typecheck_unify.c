@@ -62,7 +62,7 @@ unify_object(struct typing *t, const struct type_env *env,
 		const struct type *val;
 		struct value key;
 
-		if (!type_key_of(t, pair->key, &key)) {
+		if (!type_key_from_term(t, pair->key, &key)) {
 			(void)typing_unify_term(t, env, pair->val, &type_any,
 			    add);
 			continue;

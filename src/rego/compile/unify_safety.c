@@ -91,7 +91,7 @@ mark_all_safe(struct unifier *u, struct ast_term *term)
 {
 	struct var_set vars = { 0 };
 
-	vars_of_term(u->arena, &vars, MARK_SKIP, term);
+	vars_collect_term(u->arena, &vars, MARK_SKIP, term);
 	VAR_SET_EACH(e, &vars)
 	mark_safe(u, e->var);
 }
@@ -107,7 +107,7 @@ unify_collection(struct unifier *u, struct str var, struct ast_term *term)
 		mark_all_safe(u, term);
 		return;
 	}
-	vars_of_term(u->arena, &vars, MARK_SKIP, term);
+	vars_collect_term(u->arena, &vars, MARK_SKIP, term);
 	VAR_SET_EACH(e, &vars) {
 		if (!is_safe(u, e->var)) {
 			mark_unknown(u, var, e->var);
@@ -123,8 +123,8 @@ call_is_safe(const struct unifier *u, struct ast_term *term)
 {
 	struct var_set vars = { 0 };
 
-	vars_of_term(u->arena, &vars, VARS_SAFETY, term);
-	return var_set_within(&vars, u->safe);
+	vars_collect_term(u->arena, &vars, VARS_SAFETY, term);
+	return var_set_is_subset(&vars, u->safe);
 }
 
 static bool

@@ -91,7 +91,7 @@ rehash(struct arena *arena, struct var_set *set)
 static ALWAYS_INLINE struct var_entry *
 find_in_small(const struct var_set *set, struct str var, uint32_t hash)
 {
-	if ((set->signs & filter_bit(hash)) == 0)
+	if ((set->filter & filter_bit(hash)) == 0)
 		return NULL;
 	/* Search backwards, since most lookups are for recent entries. */
 	for (uint32_t at = set->n; at-- > 0;)
@@ -153,7 +153,7 @@ add_slow_path(struct arena *arena, struct var_set *set, struct str var)
 	if (set->n > MAX(set->n_slots / 2, (uint32_t)VARS_HASH_FROM))
 		rehash(arena, set);
 	else if (set->n_slots == 0)
-		set->signs |= filter_bit(hash);
+		set->filter |= filter_bit(hash);
 	else if (is_new)
 		*find_slot(set, var, hash) = set->n;
 	return e;
@@ -171,9 +171,9 @@ var_set_add(struct arena *arena, struct var_set *set, struct str var)
 		set->entries = arena_array(arena, VARS_FIRST, sizeof(*e));
 	}
 	if (set->n >= MIN(set->cap, (uint32_t)VARS_HASH_FROM) ||
-	    (set->signs & filter_bit(hash)) != 0)
+	    (set->filter & filter_bit(hash)) != 0)
 		return add_slow_path(arena, set, var);
-	set->signs |= filter_bit(hash);
+	set->filter |= filter_bit(hash);
 	set->n_live++;
 	e = &set->entries[set->n++];
 	*e = (struct var_entry){ .var = var, .hash = hash, .live = true };
@@ -238,7 +238,7 @@ var_set_sorted(struct arena *arena, const struct var_set *set)
 }
 
 bool
-var_set_within(const struct var_set *a, const struct var_set *b)
+var_set_is_subset(const struct var_set *a, const struct var_set *b)
 {
 	VAR_SET_EACH(e, a) {
 		if (!var_set_has(b, e->var))
@@ -250,7 +250,7 @@ var_set_within(const struct var_set *a, const struct var_set *b)
 bool
 var_set_eq(const struct var_set *a, const struct var_set *b)
 {
-	return a->n_live == b->n_live && var_set_within(a, b);
+	return a->n_live == b->n_live && var_set_is_subset(a, b);
 }
 
 /* Collecting variables */
@@ -378,7 +378,7 @@ collect_implicit_not(const struct collect *c, const struct ast_body *body)
 {
 	struct var_set all = { 0 };
 
-	vars_of_body(c->arena, &all, VARS_SAFETY, body);
+	vars_collect_body(c->arena, &all, VARS_SAFETY, body);
 	VAR_SET_EACH(e, &all) {
 		size_t occurrences = 0;
 		bool bound = false;
@@ -386,7 +386,7 @@ collect_implicit_not(const struct collect *c, const struct ast_body *body)
 		for (size_t i = 0; i < body->n; i++) {
 			struct var_set one = { 0 };
 
-			vars_of_expr(c->arena, &one, VARS_SAFETY,
+			vars_collect_expr(c->arena, &one, VARS_SAFETY,
 			    body->exprs[i]);
 			occurrences += var_set_has(&one, e->var);
 			bound |= binds_directly(body->exprs[i], e->var);
@@ -400,7 +400,7 @@ collect_implicit_not(const struct collect *c, const struct ast_body *body)
 static void
 collect_promoted(const struct collect *c, const struct ast_expr *expr)
 {
-	if (!expr->of_logic) {
+	if (!expr->from_logic) {
 		if (!expr->explicit_body)
 			collect_implicit_not(c, &expr->body);
 		return;
@@ -469,35 +469,35 @@ collect_expr(const struct collect *c, const struct ast_expr *expr)
 }
 
 void
-vars_of_term(struct arena *arena, struct var_set *set, unsigned skip,
+vars_collect_term(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_term *term)
 {
 	collect_term(&(struct collect){ arena, set, skip }, term);
 }
 
 void
-vars_of_list(struct arena *arena, struct var_set *set, unsigned skip,
+vars_collect_list(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_list *list, size_t from)
 {
 	collect_list(&(struct collect){ arena, set, skip }, list, from);
 }
 
 void
-vars_of_expr(struct arena *arena, struct var_set *set, unsigned skip,
+vars_collect_expr(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_expr *expr)
 {
 	collect_expr(&(struct collect){ arena, set, skip }, expr);
 }
 
 void
-vars_of_body(struct arena *arena, struct var_set *set, unsigned skip,
+vars_collect_body(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_body *body)
 {
 	collect_body(&(struct collect){ arena, set, skip }, body);
 }
 
 void
-vars_of_with(struct arena *arena, struct var_set *set, unsigned skip,
+vars_collect_with(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_with *with)
 {
 	collect_with(&(struct collect){ arena, set, skip }, with);
@@ -511,7 +511,7 @@ var_gen_new(struct var_gen *gen)
 	struct str var;
 
 	do {
-		var = ast_numbered(gen->arena, gen->names.prefix,
+		var = ast_numbered_name(gen->arena, gen->names.prefix,
 		    gen->next++, STR("__"));
 	} while (var_set_has(&gen->used, var));
 	return var;
@@ -535,7 +535,7 @@ var_gen_number(const struct var_names *names, struct str var, size_t *ret)
 }
 
 void
-var_gen_stands_for(struct var_gen *gen, struct str var, struct str written)
+var_gen_set_source_name(struct var_gen *gen, struct str var, struct str written)
 {
 	size_t number;
 

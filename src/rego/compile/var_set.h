@@ -22,7 +22,7 @@ struct var_set {
 	uint32_t n, cap; /* Includes removed entries. */
 	uint32_t n_live, n_slots;
 	union {
-		uint64_t signs; /* Small sets: a one-word Bloom filter. */
+		uint64_t filter; /* Small sets: a one-word Bloom filter. */
 		uint32_t *slots; /* Large sets: a hash table of entry index + 1. */
 	};
 };
@@ -49,7 +49,7 @@ void var_set_add_all(struct arena *arena, struct var_set *set,
 /* Returns a copy whose entries have the same positions. */
 struct var_set var_set_copy(struct arena *arena, const struct var_set *from);
 /* Returns true if `a` is a subset of `b`. */
-bool var_set_within(const struct var_set *a, const struct var_set *b);
+bool var_set_is_subset(const struct var_set *a, const struct var_set *b);
 
 /* Returns true if both sets contain the same variables. */
 bool var_set_eq(const struct var_set *a, const struct var_set *b);
@@ -76,23 +76,23 @@ enum vars_skip {
 };
 
 /* Adds the variables of a term to `set`. `skip` is a mask of enum vars_skip. */
-void vars_of_term(struct arena *arena, struct var_set *set, unsigned skip,
+void vars_collect_term(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_term *term);
 
 /* Adds the variables of a list's terms, from index `from` on. */
-void vars_of_list(struct arena *arena, struct var_set *set, unsigned skip,
+void vars_collect_list(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_list *list, size_t from);
 
 /* Adds the variables of an expression. */
-void vars_of_expr(struct arena *arena, struct var_set *set, unsigned skip,
+void vars_collect_expr(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_expr *expr);
 
 /* Adds the variables of a body. */
-void vars_of_body(struct arena *arena, struct var_set *set, unsigned skip,
+void vars_collect_body(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_body *body);
 
 /* Adds the variables of a `with` modifier. */
-void vars_of_with(struct arena *arena, struct var_set *set, unsigned skip,
+void vars_collect_with(struct arena *arena, struct var_set *set, unsigned skip,
     const struct ast_with *with);
 
 /* Returns true for the name that the parser gives to `_`. */
@@ -141,7 +141,8 @@ struct str var_gen_new(struct var_gen *gen);
 /* Parses the number from a generated name. Returns false for any other name. */
 bool var_gen_number(const struct var_names *names, struct str var, size_t *ret);
 /* Records the source name of a generated variable. */
-void var_gen_stands_for(struct var_gen *gen, struct str var, struct str written);
+void var_gen_set_source_name(struct var_gen *gen, struct str var,
+    struct str written);
 /* Finishes the generator and returns its source names, moved from the heap to
  * its arena. */
 struct var_names var_gen_end(struct var_gen *gen);

@@ -65,7 +65,7 @@ find_binding(struct compiler *c, const struct ast_body *body, size_t n,
 					found = call->items[3 - k];
 			continue;
 		}
-		builtin = builtin_find_in(&c->compiled->own,
+		builtin = builtin_find_in(&c->compiled->custom_builtins,
 		    operator_name(c->scratch, call->items[0]));
 		if (builtin != NULL && call->n == builtin->arity + 2u &&
 		    is_var(call->items[call->n - 1], var))
@@ -186,7 +186,7 @@ find_origin(struct compiler *c, const struct ast_body *body, size_t n,
 }
 
 void
-origin_note(struct compiler *c, const struct ast_rule *rule,
+origin_describe(struct compiler *c, const struct ast_rule *rule,
     const struct ast_list *ref, size_t i, struct buf *out)
 {
 	const struct ast_term *term = ref->items[i];
@@ -197,8 +197,8 @@ origin_note(struct compiler *c, const struct ast_rule *rule,
 
 	if (term->kind != TERM_VAR)
 		return;
-	if (subject_of(c, term->var) != NULL) {
-		term = subject_of(c, term->var);
+	if (source_term_get(c, term->var) != NULL) {
+		term = source_term_get(c, term->var);
 		if (term->kind == TERM_REF &&
 		    is_var(term->list.items[0], STR("data")))
 			buf_add_c(out, " (rule values aren't known at compile "
@@ -228,7 +228,7 @@ origin_admits(struct compiler *c, const struct ast_rule *rule,
 	if (origin.builtin == NULL)
 		return true;
 	type = origin.builtin->decl != NULL ? origin.builtin->decl :
-	    type_of_decl(c->scratch, origin.builtin->type);
+	    type_from_decl(c->scratch, origin.builtin->type);
 	return type_unifies(type->function.result.type,
 	    type_of_value(c->scratch, value));
 }

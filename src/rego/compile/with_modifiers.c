@@ -17,7 +17,8 @@ begins_with(const struct ast_term *term, const char *root)
 static void
 builtin_to_ref(struct compiler *c, struct ast_term *term)
 {
-	if (term->kind == TERM_VAR && builtin_find_in(&c->compiled->own, term->var) != NULL)
+	if (term->kind == TERM_VAR &&
+	    builtin_find_in(&c->compiled->custom_builtins, term->var) != NULL)
 		*term = *make_operator(c, term->var, term->loc);
 }
 

@@ -120,9 +120,9 @@ find_bound(struct explainer *ex, const struct prefix *prefix, struct var_set *re
 {
 	struct ast_body done = { prefix->body->exprs, prefix->n };
 
-	vars_of_body(ex->arena, ret, VARS_SAFETY,
+	vars_collect_body(ex->arena, ret, VARS_SAFETY,
 	    (struct ast_body *)&prefix->context->before);
-	vars_of_body(ex->arena, ret, VARS_SAFETY, &done);
+	vars_collect_body(ex->arena, ret, VARS_SAFETY, &done);
 }
 
 static bool

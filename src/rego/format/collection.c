@@ -10,7 +10,7 @@
 /* -- entries -------------------------------------------------------------- */
 
 struct entries
-entries_of(struct writer *w, const struct ast_list *list, size_t from,
+entries_from_list(struct writer *w, const struct ast_list *list, size_t from,
     bool group_unions)
 {
 	struct entries entries = { .n = list->n - from,
@@ -35,7 +35,7 @@ find_unlocated_term(struct ast_visitor *visitor, struct ast_term *term)
 	    str_starts_with(term->var, STR("__local")))
 		*found = true;
 	if (term->kind == TERM_CALL && term->list.n == 3 &&
-	    same_place(term->list.items[0]->loc, term->list.items[1]->loc))
+	    same_location(term->list.items[0]->loc, term->list.items[1]->loc))
 		*found = true;
 	return *found;
 }
@@ -93,8 +93,8 @@ begins_line(const struct entries *entries, size_t i)
 static bool
 comment_between(const struct writer *w, unsigned above, unsigned below)
 {
-	for (size_t i = 0; i < w->left.n; i++) {
-		unsigned row = w->left.items[i]->loc.row;
+	for (size_t i = 0; i < w->pending.n; i++) {
+		unsigned row = w->pending.items[i]->loc.row;
 
 		if (row >= below)
 			break;
@@ -122,10 +122,10 @@ newline_first(const struct entries *entries, const struct ast_loc *loc)
 
 /* Writes a list element. With `group`, parenthesizes a union, which would
  * otherwise parse as a comprehension. */
-static enum written
+static enum write_status
 write_member(struct writer *w, const struct ast_term *term, bool group)
 {
-	enum written status;
+	enum write_status status;
 
 	group = group && is_union(term);
 	if (group)
@@ -136,28 +136,28 @@ write_member(struct writer *w, const struct ast_term *term, bool group)
 	return status;
 }
 
-static enum written
+static enum write_status
 write_entry(struct writer *w, const struct entries *entries, size_t i)
 {
 	const struct ast_pair *pair = &entries->items[i];
-	enum written status;
+	enum write_status status;
 
 	if (pair->val == NULL)
 		return write_member(w, pair->key,
 		    entries->group_unions || loc_begins(pair->key->loc, '('));
 	status = write_member(w, pair->key, true);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, ": ");
 	return write_member(w, pair->val, true);
 }
 
-static enum written
+static enum write_status
 write_all(struct writer *w, const struct entries *entries, bool unlocated)
 {
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
-	for (size_t i = 0; i < entries->n && status == WRITTEN; i++) {
+	for (size_t i = 0; i < entries->n && status == WRITE_OK; i++) {
 		if (!unlocated && begins_line(entries, i)) {
 			write_c(w, ",");
 			line_end(w);
@@ -170,20 +170,20 @@ write_all(struct writer *w, const struct entries *entries, bool unlocated)
 	return status;
 }
 
-enum written
+enum write_status
 write_entries(struct writer *w, struct entries *entries,
     const struct ast_loc *loc, unsigned close_row)
 {
 	bool unlocated = has_unlocated(entries);
 	bool lines = false;
-	enum written status;
+	enum write_status status;
 
 	if (!unlocated)
 		sort_by_location(w, entries);
 	for (size_t i = 0; i < entries->n && !unlocated; i++)
 		lines = lines || begins_line(entries, i);
 	if (!lines && comment_between(w, loc->row, close_row))
-		return WRITTEN_RAW;
+		return WRITE_VERBATIM;
 	lines = lines || newline_first(entries, loc);
 	if (lines) {
 		w->keep_line_end = true;
@@ -192,19 +192,19 @@ write_entries(struct writer *w, struct entries *entries,
 		line_start(w);
 	}
 	status = write_all(w, entries, unlocated);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	if (!lines)
-		return WRITTEN;
+		return WRITE_OK;
 	write_c(w, ",");
 	line_end(w);
-	status = comments_to(w, close_row);
-	if (status == WRITTEN)
+	status = flush_comments(w, close_row);
+	if (status == WRITE_OK)
 		status = level_down(w);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	line_start(w);
-	return WRITTEN;
+	return WRITE_OK;
 }
 
 /* -- comprehensions ------------------------------------------------------- */
@@ -228,31 +228,31 @@ body_is_multiline(const struct ast_body *body)
 	return !unlocated;
 }
 
-static enum written
+static enum write_status
 write_closure_lines(struct writer *w, const struct ast_body *body,
     unsigned close_row)
 {
-	enum written status, down;
+	enum write_status status, down;
 
 	line_end(w);
 	level_up(w);
 	status = write_body(w, body);
-	if (status == WRITTEN) {
-		status = comments_to(w, close_row);
-		if (status != WRITTEN)
-			lose_comments(w, status);
+	if (status == WRITE_OK) {
+		status = flush_comments(w, close_row);
+		if (status != WRITE_OK)
+			discard_comments(w, status);
 	}
 	down = level_down(w);
 	line_start(w);
-	return status == WRITTEN ? down : status;
+	return status == WRITE_OK ? down : status;
 }
 
-enum written
+enum write_status
 write_closure(struct writer *w, const struct ast_body *body,
     const char *brackets, unsigned head_row, const struct ast_loc *open)
 {
 	unsigned close_row = closing_row(open, NULL, brackets);
-	enum written status;
+	enum write_status status;
 
 	if (body->exprs[0]->loc->row > head_row || body_is_multiline(body))
 		return write_closure_lines(w, body, close_row);
@@ -261,41 +261,41 @@ write_closure(struct writer *w, const struct ast_body *body,
 		if (i > 0)
 			write_c(w, "; ");
 		status = write_expr(w, body->exprs[i]);
-		if (status != WRITTEN)
+		if (status != WRITE_OK)
 			return status;
 	}
-	status = comments_to(w, close_row);
-	return status == WRITTEN ? status : lose_comments(w, status);
+	status = flush_comments(w, close_row);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
 /* Writes a comprehension from its element or object value on. */
-static enum written
+static enum write_status
 write_comp_rest(struct writer *w, const struct ast_term *comp,
     unsigned head_row, const char *brackets)
 {
 	const struct ast_term *term = comp->comp->term;
 	bool group = term->kind == TERM_CALL &&
 	    (is_union(term) || loc_begins(term->loc, '('));
-	enum written status;
+	enum write_status status;
 
 	if (head_row > comp->loc->row) {
 		line_end(w);
 		line_start(w);
 	}
 	status = write_term_group(w, term, group);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " |");
 	return write_closure(w, &comp->comp->body, brackets, head_row,
 	    comp->loc);
 }
 
-static enum written
+static enum write_status
 write_comp(struct writer *w, const struct ast_term *comp)
 {
 	const char *brackets = comp->kind == TERM_ARRAY_COMP ? "[]" : "{}";
 	struct ast_term *term = comp->comp->term;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	if (comp->comp->key != NULL) {
 		/* Keep the value on the key's line. */
@@ -305,8 +305,8 @@ write_comp(struct writer *w, const struct ast_term *comp)
 		loc->row = comp->loc->row;
 		term->loc = loc;
 		status = write_member(w, comp->comp->key, true);
-		if (status != WRITTEN)
-			return lose_comments(w, status);
+		if (status != WRITE_OK)
+			return discard_comments(w, status);
 		write_c(w, ": ");
 	}
 	return write_comp_rest(w, comp, term->loc->row, brackets);
@@ -314,17 +314,17 @@ write_comp(struct writer *w, const struct ast_term *comp)
 
 /* -- collections ---------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_empty_set(struct writer *w, const struct ast_term *term)
 {
-	enum written status;
+	enum write_status status;
 
 	write_c(w, "set()");
-	status = comments_to(w, closing_row(term->loc, NULL, "()"));
-	return status == WRITTEN ? status : lose_comments(w, status);
+	status = flush_comments(w, closing_row(term->loc, NULL, "()"));
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
-static enum written
+static enum write_status
 write_list(struct writer *w, const struct ast_term *term, const char *brackets)
 {
 	struct entries entries;
@@ -333,17 +333,17 @@ write_list(struct writer *w, const struct ast_term *term, const char *brackets)
 		entries = (struct entries){ term->object.pairs, term->object.n,
 			true };
 	else
-		entries = entries_of(w, &term->list, 0, true);
+		entries = entries_from_list(w, &term->list, 0, true);
 	return write_entries(w, &entries, term->loc,
 	    closing_row(term->loc, NULL, brackets));
 }
 
-enum written
+enum write_status
 write_collection(struct writer *w, const struct ast_term *term)
 {
 	bool array = term->kind == TERM_ARRAY || term->kind == TERM_ARRAY_COMP;
 	const char *brackets = array ? "[]" : "{}";
-	enum written status;
+	enum write_status status;
 
 	if (term->kind == TERM_SET && term->list.n == 0)
 		return write_empty_set(w, term);
@@ -414,12 +414,12 @@ is_text(const struct writer *w, const struct ast_term *term,
 	    !comment_before(w, part));
 }
 
-static enum written
+static enum write_status
 write_template_expr(struct writer *w, const struct ast_expr *expr,
     const struct ast_expr *next)
 {
 	struct comments comments;
-	enum written status;
+	enum write_status status;
 
 	write_c(w, "{");
 	level_up(w);
@@ -427,7 +427,7 @@ write_template_expr(struct writer *w, const struct ast_expr *expr,
 		line_end(w);
 		line_start(w);
 	} else {
-		comments = take_above(w, expr->loc->row);
+		comments = pop_comments_above(w, expr->loc->row);
 		if (comments.n > 0) {
 			write_c(w, " ");
 			w->in_line = true;
@@ -435,10 +435,10 @@ write_template_expr(struct writer *w, const struct ast_expr *expr,
 		}
 	}
 	status = write_expr(w, expr);
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	if (next != NULL) {
-		comments = take_above(w, next->loc->row);
+		comments = pop_comments_above(w, next->loc->row);
 		if (comments.n > 0) {
 			line_end(w);
 			write_comments(w, &comments);
@@ -449,16 +449,16 @@ write_template_expr(struct writer *w, const struct ast_expr *expr,
 	return level_down(w);
 }
 
-enum written
+enum write_status
 write_template(struct writer *w, const struct ast_term *term)
 {
 	const struct ast_body *parts = &term->parts;
 	const char *quote = term->is_raw ? "`" : "\"";
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	write_c(w, "$");
 	write_c(w, quote);
-	for (size_t i = 0; i < parts->n && status == WRITTEN; i++) {
+	for (size_t i = 0; i < parts->n && status == WRITE_OK; i++) {
 		const struct ast_expr *part = parts->exprs[i];
 
 		if (is_text(w, term, part))
@@ -467,7 +467,7 @@ write_template(struct writer *w, const struct ast_term *term)
 			status = write_template_expr(w, part,
 			    i + 1 < parts->n ? parts->exprs[i + 1] : NULL);
 	}
-	if (status == WRITTEN)
+	if (status == WRITE_OK)
 		write_c(w, quote);
 	return status;
 }

@@ -183,11 +183,11 @@ report_difference(struct str before, struct str after, struct rego_errors *error
 }
 
 enum err
-format_check_meaning(struct arena *arena, struct ast_module *module,
+format_check_equivalence(struct arena *arena, struct ast_module *module,
     struct str formatted, const struct format_options *options,
     struct rego_errors *errors)
 {
-	const struct parse_how parse_opts = { .version = options->oldest,
+	const struct parser_options parse_opts = { .version = options->oldest,
 		.features = options->features };
 	struct rego_errors ignored = { .arena = arena };
 	struct buf before = { 0 }, after = { 0 };

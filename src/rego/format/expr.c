@@ -3,17 +3,17 @@
 
 /* -- some and every ------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_some(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_list *symbols = &expr->symbols;
 	unsigned row = expr->loc->row;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	write_c(w, "some ");
 	if (symbols->items[0]->kind == TERM_CALL) {
 		status = write_in(w, &symbols->items[0]->list, false, expr->loc);
-		return status == WRITTEN ? status : lose_comments(w, status);
+		return status == WRITE_OK ? status : discard_comments(w, status);
 	}
 	for (size_t i = 0; i < symbols->n; i++) {
 		const struct ast_term *symbol = symbols->items[i];
@@ -27,74 +27,74 @@ write_some(struct writer *w, const struct ast_expr *expr)
 			write_c(w, " ");
 		}
 		status = write_term(w, symbol);
-		if (status != WRITTEN)
-			return lose_comments(w, status);
+		if (status != WRITE_OK)
+			return discard_comments(w, status);
 		if (i + 1 < symbols->n)
 			write_c(w, ",");
 	}
 	return status;
 }
 
-static enum written
+static enum write_status
 write_every(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_every *every = expr->every;
-	enum written status;
+	enum write_status status;
 
 	write_c(w, "every ");
 	if (every->key != NULL) {
 		status = write_term(w, every->key);
-		if (status != WRITTEN)
-			return lose_comments(w, status);
+		if (status != WRITE_OK)
+			return discard_comments(w, status);
 		write_c(w, ", ");
 	}
 	status = write_term(w, every->value);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " in ");
 	status = write_term_before_brace(w, every->domain);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " {");
 	status = write_closure(w, &every->body, "{}", expr->loc->row, expr->loc);
-	if (status == WRITTEN_NOT)
-		return lose_comments(w, status);
+	if (status == WRITE_FAILED)
+		return discard_comments(w, status);
 	if (every->body.n == 1 &&
 	    every->body.exprs[0]->loc->row == expr->loc->row)
 		write_c(w, " ");
 	write_c(w, "}");
-	return WRITTEN;
+	return WRITE_OK;
 }
 
 /* -- with ----------------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_with(struct writer *w, const struct ast_with *with, bool own_line)
 {
-	enum written status = comments_to(w, with->loc.row);
+	enum write_status status = flush_comments(w, with->loc.row);
 
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, own_line ? "with " : " with ");
 	status = write_term(w, with->target);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " as ");
 	status = write_term(w, with->value);
 	/* A value that was written verbatim counts as success. */
-	return status == WRITTEN_RAW ? WRITTEN : status;
+	return status == WRITE_VERBATIM ? WRITE_OK : status;
 }
 
 /* Writes the `with` modifiers. Those on the expression's last line stay there;
  * the others keep their own lines, indented one level. */
-static enum written
+static enum write_status
 write_withs(struct writer *w, const struct ast_expr *expr)
 {
 	unsigned last = terms_end_row(expr);
 	bool indented = false;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
-	for (size_t i = 0; i < expr->n_with && status == WRITTEN; i++) {
+	for (size_t i = 0; i < expr->n_with && status == WRITE_OK; i++) {
 		const struct ast_with *with = &expr->with[i];
 		bool own_line = with->loc.row > last;
 
@@ -108,17 +108,17 @@ write_withs(struct writer *w, const struct ast_expr *expr)
 		}
 		status = write_with(w, with, own_line);
 	}
-	if (indented && level_down(w) != WRITTEN)
-		return WRITTEN_NOT;
+	if (indented && level_down(w) != WRITE_OK)
+		return WRITE_FAILED;
 	return status;
 }
 
 /* -- expressions ---------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_kind(struct writer *w, const struct ast_expr *expr)
 {
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	switch (expr->kind) {
 	case EXPR_CALL:
@@ -139,21 +139,21 @@ write_kind(struct writer *w, const struct ast_expr *expr)
 		status = write_logic(w, expr);
 		break;
 	}
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
-enum written
+enum write_status
 write_expr(struct writer *w, const struct ast_expr *expr)
 {
 	bool group = w->group_expr == expr;
 	bool negated_group = expr->negated &&
 	    (ast_is_logic(expr) || (w->style.v2 && expr_leads_brace(expr)));
-	enum written status;
+	enum write_status status;
 
 	if (group)
 		w->group_expr = NULL;
-	status = comments_to(w, expr->loc->row);
-	if (status != WRITTEN)
+	status = flush_comments(w, expr->loc->row);
+	if (status != WRITE_OK)
 		return status;
 	if (!w->in_line)
 		line_start(w);
@@ -164,7 +164,7 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	if (group)
 		write_c(w, "(");
 	status = write_kind(w, expr);
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	if (group)
 		write_c(w, ")");
@@ -173,12 +173,12 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	return write_withs(w, expr);
 }
 
-enum written
+enum write_status
 write_body(struct writer *w, const struct ast_body *body)
 {
-	enum written status = comments_to(w, body->exprs[0]->loc->row);
+	enum write_status status = flush_comments(w, body->exprs[0]->loc->row);
 
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	for (size_t i = 0; i < body->n; i++) {
 		const struct ast_expr *expr = body->exprs[i];
@@ -191,8 +191,8 @@ write_body(struct writer *w, const struct ast_body *body)
 			group_leading_minus(w, expr);
 		status = write_expr(w, expr);
 		line_end(w);
-		if (status == WRITTEN_NOT)
+		if (status == WRITE_FAILED)
 			return status;
 	}
-	return WRITTEN;
+	return WRITE_OK;
 }

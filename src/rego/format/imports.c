@@ -185,7 +185,7 @@ adjust_for_v2(struct writer *w, struct import_lines *lines,
 }
 
 void
-import_lines_settle(struct writer *w, struct import_lines *lines,
+import_lines_adjust(struct writer *w, struct import_lines *lines,
     const struct format_options *options, unsigned needs)
 {
 	bool v2 = contains(lines, is_v2), v1;
@@ -211,15 +211,15 @@ import_lines_settle(struct writer *w, struct import_lines *lines,
 
 /* -- writing -------------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_import(struct writer *w, const struct ast_import *import)
 {
 	bool quote = w->style.quote_keywords;
 	unsigned keywords = w->style.keywords;
-	struct comments left = w->left;
-	enum written status;
+	struct comments left = w->pending;
+	enum write_status status;
 
-	w->left.n = 0;
+	w->pending.n = 0;
 	if (import_keyword(import).len != 0) {
 		w->style.quote_keywords = false;
 		w->style.keywords = 0;
@@ -232,7 +232,7 @@ write_import(struct writer *w, const struct ast_import *import)
 	}
 	w->style.quote_keywords = quote;
 	w->style.keywords = keywords;
-	w->left = left;
+	w->pending = left;
 	return status;
 }
 
@@ -259,14 +259,14 @@ static struct commented_import *
 pair_with_comments(struct writer *w, const struct import_line *lines, size_t n)
 {
 	struct commented_import *all = arena_array(w->arena, n, sizeof(*all));
-	struct comments left = { arena_array(w->arena, w->left.n,
+	struct comments left = { arena_array(w->arena, w->pending.n,
 	    sizeof(*left.items)), 0 };
 	size_t k = 0;
 
 	for (size_t i = 0; i < n; i++)
 		all[i] = (struct commented_import){ lines[i].import, NULL };
-	for (size_t i = 0; i < w->left.n; i++) {
-		const struct ast_comment *comment = w->left.items[i];
+	for (size_t i = 0; i < w->pending.n; i++) {
+		const struct ast_comment *comment = w->pending.items[i];
 
 		while (k < n && all[k].import->loc.row < comment->loc.row)
 			k++;
@@ -275,23 +275,23 @@ pair_with_comments(struct writer *w, const struct import_line *lines, size_t n)
 		else
 			left.items[left.n++] = comment;
 	}
-	w->left = left;
+	w->pending = left;
 	return all;
 }
 
-static enum written
+static enum write_status
 write_group(struct writer *w, struct commented_import *group, size_t n)
 {
-	enum written status = comments_to(w, group[0].import->loc.row);
+	enum write_status status = flush_comments(w, group[0].import->loc.row);
 
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	qsort(group, n, sizeof(*group), commented_import_cmp);
 	for (size_t i = 0; i < n; i++) {
 		line_start(w);
 		status = write_import(w, group[i].import);
-		if (status != WRITTEN)
-			return lose_comments(w, status);
+		if (status != WRITE_OK)
+			return discard_comments(w, status);
 		if (group[i].comment != NULL) {
 			write_c(w, " #");
 			write_str(w, group[i].comment->text);
@@ -299,16 +299,16 @@ write_group(struct writer *w, struct commented_import *group, size_t n)
 		line_end(w);
 	}
 	line_blank(w);
-	return WRITTEN;
+	return WRITE_OK;
 }
 
-enum written
+enum write_status
 write_imports(struct writer *w, const struct import_line *lines, size_t n)
 {
 	struct commented_import *all = pair_with_comments(w, lines, n);
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
-	for (size_t i = 0, end; i < n && status == WRITTEN; i = end) {
+	for (size_t i = 0, end; i < n && status == WRITE_OK; i = end) {
 		end = i + 1;
 		while (end < n && all[end].import->loc.row <=
 		    all[end - 1].import->loc.row + 1)

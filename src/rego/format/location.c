@@ -97,7 +97,7 @@ loc_begins(const struct ast_loc *loc, char c)
 }
 
 bool
-same_place(const struct ast_loc *a, const struct ast_loc *b)
+same_location(const struct ast_loc *a, const struct ast_loc *b)
 {
 	return a->text.p == b->text.p && a->text.len == b->text.len;
 }

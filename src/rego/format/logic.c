@@ -127,28 +127,28 @@ breaks_line(const struct link *link)
 }
 
 /* Writes `{ body }`. `open` is the location of the opening brace. */
-static enum written
+static enum write_status
 write_braces(struct writer *w, const struct ast_body *body,
     const struct ast_loc *open)
 {
-	enum written status;
+	enum write_status status;
 
 	if (is_union_expr(body->exprs[0]))
 		w->group_expr = body->exprs[0];
 	write_c(w, "{");
 	status = write_closure(w, body, "{}", open->row, open);
-	if (status == WRITTEN_NOT)
+	if (status == WRITE_FAILED)
 		return status;
 	if (body->exprs[body->n - 1]->loc->row == open->row)
 		write_c(w, " ");
 	write_c(w, "}");
-	return WRITTEN;
+	return WRITE_OK;
 }
 
-static enum written
+static enum write_status
 write_operand(struct writer *w, const struct link *link)
 {
-	enum written status;
+	enum write_status status;
 	struct ast_loc open;
 
 	if (is_braced(link->operand)) {
@@ -163,15 +163,15 @@ write_operand(struct writer *w, const struct link *link)
 	return status;
 }
 
-enum written
+enum write_status
 write_logic(struct writer *w, const struct ast_expr *expr)
 {
 	struct chain chain = { 0 };
 	bool indented = false;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	flatten(w, expr, &chain);
-	for (size_t i = 0; i < chain.n && status != WRITTEN_NOT; i++) {
+	for (size_t i = 0; i < chain.n && status != WRITE_FAILED; i++) {
 		const struct link *link = &chain.items[i];
 
 		if (link->keyword != NULL) {
@@ -189,9 +189,9 @@ write_logic(struct writer *w, const struct ast_expr *expr)
 		}
 		status = write_operand(w, link);
 	}
-	if (indented && level_down(w) != WRITTEN)
-		return WRITTEN_NOT;
-	return status == WRITTEN_RAW ? WRITTEN : status;
+	if (indented && level_down(w) != WRITE_OK)
+		return WRITE_FAILED;
+	return status == WRITE_VERBATIM ? WRITE_OK : status;
 }
 
 /* -- not ------------------------------------------------------------------ */
@@ -203,11 +203,11 @@ not_needs_group(const struct ast_expr *expr)
 	    expr->kind == EXPR_NOT_BODY || expr_leads_brace(expr);
 }
 
-enum written
+enum write_status
 write_not_body(struct writer *w, const struct ast_expr *expr)
 {
 	const struct ast_expr *only = expr->body.exprs[0];
-	enum written status;
+	enum write_status status;
 	bool group;
 
 	write_c(w, "not ");
@@ -219,5 +219,5 @@ write_not_body(struct writer *w, const struct ast_expr *expr)
 	status = write_expr(w, only);
 	if (group)
 		write_c(w, ")");
-	return status == WRITTEN_NOT ? status : WRITTEN;
+	return status == WRITE_FAILED ? status : WRITE_OK;
 }

@@ -48,7 +48,7 @@ analyze_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (term->kind == TERM_VAR && str_starts_with(term->var, STR("$")))
 		analyze_wildcard(analysis, term);
-	ast_walk_inside(visitor, term);
+	ast_walk_children(visitor, term);
 	ast_term_sort(analysis->arena, term);
 	return true;
 }
@@ -221,31 +221,31 @@ collect_comments(struct writer *w, struct ast_module *module)
 		comment->text = trim_trailing_space(comment->text);
 		all->items[i] = comment;
 	}
-	w->left = *all;
+	w->pending = *all;
 }
 
 /* -- statements ----------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_package(struct writer *w, const struct ast_module *module)
 {
 	const struct ast_list *path = &module->package->list;
-	enum written status = comments_to(w, module->package_loc.row);
-	struct comments left = w->left;
-	struct ast_term name = { .kind = TERM_VAR, .loc = &ast_nowhere };
+	enum write_status status = flush_comments(w, module->package_loc.row);
+	struct comments left = w->pending;
+	struct ast_term name = { .kind = TERM_VAR, .loc = &ast_no_location };
 	struct ast_list ref = { .n = path->n - 1 };
 
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	ref.items = arena_memdup(w->arena, path->items + 1,
 	    ref.n * sizeof(*ref.items));
 	name.var = value_str(path->items[1]->scalar);
 	ref.items[0] = &name;
-	w->left.n = 0;
+	w->pending.n = 0;
 	line_start(w);
 	write_c(w, "package ");
 	status = write_ref(w, &ref);
-	w->left = left;
+	w->pending = left;
 	line_blank(w);
 	return status;
 }
@@ -322,17 +322,17 @@ extract_late_imports(struct writer *w, struct statements *all)
  * Returns the index after them. */
 static size_t
 write_run(struct writer *w, const struct statements *all, size_t i,
-    enum written *ret)
+    enum write_status *ret)
 {
 	VEC(struct ast_rule *) rules = { 0 };
 	struct import_lines lines = { 0 };
 
 	for (; i < all->n && all->items[i].rule == NULL; i++)
 		avec_push(w->arena, &lines, all->items[i].line);
-	*ret = lines.n == 0 ? WRITTEN : write_imports(w, lines.items, lines.n);
+	*ret = lines.n == 0 ? WRITE_OK : write_imports(w, lines.items, lines.n);
 	for (; i < all->n && all->items[i].rule != NULL; i++)
 		avec_push(w->arena, &rules, all->items[i].rule);
-	if (*ret == WRITTEN && rules.n > 0)
+	if (*ret == WRITE_OK && rules.n > 0)
 		*ret = write_rules(w, rules.items, rules.n);
 	return i;
 }
@@ -343,14 +343,14 @@ write_module(struct writer *w, const struct ast_module *module,
 {
 	struct statements all = collect_statements(w, module, lines);
 	struct import_lines late = extract_late_imports(w, &all);
-	enum written status = write_package(w, module);
+	enum write_status status = write_package(w, module);
 
-	if (status == WRITTEN && late.n > 0)
+	if (status == WRITE_OK && late.n > 0)
 		status = write_imports(w, late.items, late.n);
-	for (size_t i = 0; i < all.n && status == WRITTEN;)
+	for (size_t i = 0; i < all.n && status == WRITE_OK;)
 		i = write_run(w, &all, i, &status);
-	for (size_t i = 0; i < w->left.n; i++) {
-		struct comments one = { w->left.items + i, 1 };
+	for (size_t i = 0; i < w->pending.n; i++) {
+		struct comments one = { w->pending.items + i, 1 };
 
 		write_comments(w, &one);
 	}
@@ -383,14 +383,14 @@ format_module(struct arena *arena, struct ast_module *module,
 	for (size_t i = 0; i < module->n_imports; i++)
 		avec_push(arena, &lines,
 		    ((struct import_line){ &module->imports[i], false }));
-	import_lines_settle(&w, &lines, options, needs);
+	import_lines_adjust(&w, &lines, options, needs);
 	write_module(&w, module, &lines);
 	if (errors->list.n > n_errors) {
 		out->len = from;
 		return ERR_INVAL;
 	}
 	trim_trailing_newlines(out, from);
-	if (format_check_meaning(arena, module, str_from(out->data + from,
+	if (format_check_equivalence(arena, module, str_from(out->data + from,
 	    out->len - from), options, errors) == OK)
 		return OK;
 	out->len = from;
@@ -404,14 +404,14 @@ format_source(struct arena *arena, const char *file, struct str text,
 {
 	size_t n_errors = errors->list.n;
 	struct ast_module *module;
-	const struct parse_how parse_opts = { .version = version,
+	const struct parser_options parse_opts = { .version = version,
 		.features = options->features };
 	enum err e = parse_source(arena, file, text, &parse_opts, &module, errors);
 
 	if (e != OK)
 		return e;
 	if (options->newest != REGO_V0)
-		check_newest(arena, module, options->newest, errors);
+		format_check_version(arena, module, options->newest, errors);
 	if (errors->list.n > n_errors)
 		return ERR_SYNTAX;
 	return format_module(arena, module, options, out, errors);

@@ -43,16 +43,16 @@ value_implied(const struct ast_rule *rule)
 {
 	const struct ast_head *head = &rule->head;
 
-	if (!is_true(head->value) || !same_place(&head->loc, head->value->loc))
+	if (!is_true(head->value) || !same_location(&head->loc, head->value->loc))
 		return false;
 	if (!head->generated_value)
 		return true;
 	return !rule->is_default && (rule->generated_body ||
-	    same_place(&head->loc, &rule->loc) ||
+	    same_location(&head->loc, &rule->loc) ||
 	    (head->ref->list.n == 2 && !head->has_args));
 }
 
-static enum written
+static enum write_status
 write_value(struct writer *w, const struct ast_rule *rule, bool is_else,
     bool constant)
 {
@@ -62,37 +62,37 @@ write_value(struct writer *w, const struct ast_rule *rule, bool is_else,
 
 	if (head->value == NULL || (head->key == NULL &&
 	    is_true(head->value) && !constant && !rule->is_default))
-		return WRITTEN;
+		return WRITE_OK;
 	if (!is_else && !required && value_implied(rule))
-		return WRITTEN;
+		return WRITE_OK;
 	write_c(w, head->assign || w->style.v1 ? " := " : " = ");
 	return write_term(w, head->value);
 }
 
-static enum written
+static enum write_status
 write_key(struct writer *w, const struct ast_head *head)
 {
-	enum written status;
+	enum write_status status;
 
 	if (head->key == NULL || head->value != NULL)
-		return WRITTEN;
+		return WRITE_OK;
 	write_c(w, w->style.contains ? " contains " : "[");
 	status = write_term(w, head->key);
-	if (status == WRITTEN && !w->style.contains)
+	if (status == WRITE_OK && !w->style.contains)
 		write_c(w, "]");
 	return status;
 }
 
-static enum written
+static enum write_status
 write_args(struct writer *w, const struct ast_head *head)
 {
 	struct entries entries;
-	enum written status;
+	enum write_status status;
 
 	if (head->args.n == 0)
-		return WRITTEN;
+		return WRITE_OK;
 	write_c(w, "(");
-	entries = entries_of(w, &head->args, 0, false);
+	entries = entries_from_list(w, &head->args, 0, false);
 	status = write_entries(w, &entries, &head->loc,
 	    closing_row(&head->loc, NULL, "()"));
 	write_c(w, ")");
@@ -109,28 +109,28 @@ write_short_ref(struct writer *w, const struct ast_list *ref)
 	write_c(w, "]");
 }
 
-static enum written
+static enum write_status
 write_head(struct writer *w, const struct ast_rule *rule, bool is_else,
     bool constant)
 {
 	const struct ast_head *head = &rule->head;
 	const struct ast_list *ref = &head->ref->list;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	if (w->style.long_heads || ref->n == 1) {
 		status = write_ref(w, ref);
-		if (status != WRITTEN)
-			return lose_comments(w, status);
-	} else if (w->left.n > 0 &&
-	    ref->items[1]->loc->row == w->left.items[0]->loc.row) {
+		if (status != WRITE_OK)
+			return discard_comments(w, status);
+	} else if (w->pending.n > 0 &&
+	    ref->items[1]->loc->row == w->pending.items[0]->loc.row) {
 		return write_raw(w, &head->loc);
 	} else {
 		write_short_ref(w, ref);
 	}
 	status = write_args(w, head);
-	if (status == WRITTEN)
+	if (status == WRITE_OK)
 		status = write_key(w, head);
-	if (status == WRITTEN)
+	if (status == WRITE_OK)
 		status = write_value(w, rule, is_else, constant);
 	return status;
 }
@@ -157,34 +157,34 @@ fits_line(const struct ast_rule *rule)
 	    expr->loc->row == end_row(&rule->head.loc);
 }
 
-static enum written
+static enum write_status
 write_braces(struct writer *w, const struct ast_rule *rule, bool is_else)
 {
-	enum written status;
+	enum write_status status;
 
 	/* A union at the start of a body would parse as a comprehension. */
 	if (uses_if(w, rule) && !is_else)
 		group_leading_union(w, rule->body.exprs[0]);
 	level_up(w);
 	status = write_body(w, &rule->body);
-	if (status == WRITTEN_NOT)
+	if (status == WRITE_FAILED)
 		return status;
-	status = comments_to(w, rule_close_row(rule));
-	if (status == WRITTEN)
+	status = flush_comments(w, rule_close_row(rule));
+	if (status == WRITE_OK)
 		status = level_down(w);
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	line_start(w);
 	write_c(w, "}");
-	return WRITTEN;
+	return WRITE_OK;
 }
 
 /* Writes one rule or else branch, without the branches after it. */
-static enum written
+static enum write_status
 write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 {
 	bool constant = is_constant(rule);
-	enum written head, status;
+	enum write_status head, status;
 
 	if (!is_else)
 		line_start(w);
@@ -192,11 +192,11 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 		write_c(w, "default ");
 	w->raw_with_comment = constant;
 	head = write_head(w, rule, is_else, constant);
-	if (head == WRITTEN_NOT)
-		return lose_comments(w, head);
+	if (head == WRITE_FAILED)
+		return discard_comments(w, head);
 	if (constant) {
 		line_end(w);
-		return WRITTEN;
+		return WRITE_OK;
 	}
 	w->raw_with_comment = true;
 	if (uses_if(w, rule))
@@ -208,18 +208,19 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 		    expr_leads_brace(rule->body.exprs[0]))
 			w->group_expr = rule->body.exprs[0];
 		status = write_expr(w, rule->body.exprs[0]);
-		if (status != WRITTEN_NOT)
+		if (status != WRITE_FAILED)
 			line_end(w);
-		return status == WRITTEN_NOT ? lose_comments(w, status) : WRITTEN;
+		return status == WRITE_FAILED ? discard_comments(w, status) :
+						WRITE_OK;
 	}
-	if (head == WRITTEN_RAW && w->left.n > 0) {
+	if (head == WRITE_VERBATIM && w->pending.n > 0) {
 		write_c(w, " { ");
 	} else {
 		write_c(w, " {");
 		line_end(w);
 	}
 	status = write_braces(w, rule, is_else);
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
 /* -- else ----------------------------------------------------------------- */
@@ -247,15 +248,15 @@ else_is_inline(const struct ast_rule *rule)
 }
 
 /* Writes the separator between a branch and the next `else`. */
-static enum written
+static enum write_status
 write_else_lead(struct writer *w, const struct ast_rule *rule)
 {
 	struct ast_head *head = &rule->else_rule->head;
 	bool is_inline = else_is_inline(rule);
 	bool comment_above = w->line_end != NULL ||
-	    (w->left.n > 0 && w->left.items[0]->loc.row < head->loc.row);
+	    (w->pending.n > 0 && w->pending.items[0]->loc.row < head->loc.row);
 	struct ast_term *name = ast_new_term(w->arena, TERM_VAR);
-	enum written status;
+	enum write_status status;
 
 	if (!comment_above && is_inline) {
 		write_c(w, " ");
@@ -270,28 +271,28 @@ write_else_lead(struct writer *w, const struct ast_rule *rule)
 	head->ref->list.items = arena_memdup(w->arena, &name, sizeof(name));
 	head->ref->list.n = 1;
 	head->args.n = 0;
-	status = comments_to(w, head->loc.row);
-	if (status != WRITTEN)
+	status = flush_comments(w, head->loc.row);
+	if (status != WRITE_OK)
 		return status;
 	if (comment_above && !is_inline)
 		line_start(w);
 	if (head->value != NULL)
 		head->value->loc = &head->loc;
-	return WRITTEN;
+	return WRITE_OK;
 }
 
-static enum written
+static enum write_status
 write_rule(struct writer *w, const struct ast_rule *rule)
 {
-	enum written status = write_branch(w, rule, false);
+	enum write_status status = write_branch(w, rule, false);
 
-	while (status == WRITTEN && rule->else_rule != NULL) {
+	while (status == WRITE_OK && rule->else_rule != NULL) {
 		status = write_else_lead(w, rule);
 		rule = rule->else_rule;
-		if (status == WRITTEN)
+		if (status == WRITE_OK)
 			status = write_branch(w, rule, true);
 	}
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
 /* -- rules ---------------------------------------------------------------- */
@@ -305,18 +306,18 @@ is_one_liner(const struct writer *w, const struct ast_rule *rule)
 	    uses_if(w, rule);
 }
 
-enum written
+enum write_status
 write_rules(struct writer *w, struct ast_rule *const *rules, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (comments_to(w, rules[i]->loc.row) == WRITTEN_NOT ||
-		    write_rule(w, rules[i]) == WRITTEN_NOT)
-			return WRITTEN_NOT;
+		if (flush_comments(w, rules[i]->loc.row) == WRITE_FAILED ||
+		    write_rule(w, rules[i]) == WRITE_FAILED)
+			return WRITE_FAILED;
 		if (i + 1 < n && is_one_liner(w, rules[i]) &&
 		    is_one_liner(w, rules[i + 1]) &&
 		    rules[i + 1]->loc.row == rules[i]->loc.row + 1)
 			continue;
 		line_blank(w);
 	}
-	return WRITTEN;
+	return WRITE_OK;
 }

@@ -225,23 +225,23 @@ needs_brackets(const struct writer *w, const struct ast_term *part)
 {
 	struct str name = value_str(part->scalar);
 
-	if (!str_is_word(name))
+	if (!str_is_identifier(name))
 		return true;
 	if (lexer_keyword(name, w->style.keywords) == TOKEN_IDENT)
 		return false;
 	return w->style.quote_keywords || loc_begins(part->loc, '"');
 }
 
-static enum written
+static enum write_status
 write_part(struct writer *w, const struct ast_term *part)
 {
-	enum written status;
+	enum write_status status;
 
 	if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING &&
 	    !needs_brackets(w, part)) {
 		write_c(w, ".");
 		write_str(w, value_str(part->scalar));
-		return WRITTEN;
+		return WRITE_OK;
 	}
 	write_c(w, "[");
 	if (part->kind == TERM_VAR) {
@@ -251,32 +251,32 @@ write_part(struct writer *w, const struct ast_term *part)
 		add_quoted(value_str(part->scalar), w->out);
 	} else {
 		status = write_term(w, part);
-		if (status == WRITTEN_NOT)
-			return lose_comments(w, status);
+		if (status == WRITE_FAILED)
+			return discard_comments(w, status);
 		/* Verbatim text may end with a comment. */
-		if (status == WRITTEN_RAW)
+		if (status == WRITE_VERBATIM)
 			write_c(w, "\n");
 	}
 	write_c(w, "]");
-	return WRITTEN;
+	return WRITE_OK;
 }
 
-enum written
+enum write_status
 write_ref(struct writer *w, const struct ast_list *ref)
 {
 	const struct ast_term *head = ref->items[0];
-	enum written status = write_term_group(w, head,
+	enum write_status status = write_term_group(w, head,
 	    head->kind == TERM_CALL && loc_begins(head->loc, '('));
 
-	if (status != WRITTEN)
-		return lose_comments(w, status);
-	for (size_t i = 1; i < ref->n && status == WRITTEN; i++)
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
+	for (size_t i = 1; i < ref->n && status == WRITE_OK; i++)
 		status = write_part(w, ref->items[i]);
 	return status;
 }
 
 /* Writes a term, or its original source text if a comment in it cannot be placed. */
-static enum written write_term_or_raw(struct writer *w,
+static enum write_status write_term_or_raw(struct writer *w,
     const struct ast_term *term, bool group);
 
 /* -- calls ---------------------------------------------------------------- */
@@ -320,54 +320,54 @@ arity_error(struct writer *w, const struct ast_list *call,
 	buf_fini(&want);
 }
 
-enum written
+enum write_status
 write_in(struct writer *w, const struct ast_list *list, bool group,
     const struct ast_loc *loc)
 {
 	const struct builtin *builtin = infix_builtin(list->items[0]);
-	enum written status;
+	enum write_status status;
 
 	if (list->n != builtin->arity + 1) {
 		arity_error(w, list, loc, builtin);
-		return WRITTEN;
+		return WRITE_OK;
 	}
 	if (group)
 		write_c(w, "(");
 	status = write_term_group(w, list->items[1], true);
-	if (status == WRITTEN && list->n == 4) {
+	if (status == WRITE_OK && list->n == 4) {
 		write_c(w, ", ");
 		status = write_term_group(w, list->items[2], true);
 	}
-	if (status == WRITTEN) {
+	if (status == WRITE_OK) {
 		write_c(w, " in ");
 		status = write_term_group(w, list->items[list->n - 1], true);
 	}
 	if (group)
 		write_c(w, ")");
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
-static enum written
+static enum write_status
 write_plain_call(struct writer *w, const struct ast_list *call)
 {
 	const struct ast_term *operator= call->items[0];
-	struct comments left = w->left;
+	struct comments left = w->pending;
 	struct entries entries;
-	enum written status = WRITTEN;
+	enum write_status status = WRITE_OK;
 
 	if (operator->kind == TERM_REF)
 		status = write_ref(w, &operator->list);
 	else
 		print_term(operator, w->out);
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
-	w->left = left; /* OPA restores the comments for the arguments */
+	w->pending = left; /* OPA restores the comments for the arguments */
 	write_c(w, "(");
-	entries = entries_of(w, call, 1, false);
+	entries = entries_from_list(w, call, 1, false);
 	status = write_entries(w, &entries, operator->loc,
 	    closing_row(operator->loc, NULL, "()"));
 	write_c(w, ")");
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
 /* Returns an infix operator's precedence: 0 for comparisons, -1 for = and :=,
@@ -400,7 +400,7 @@ needs_group(const struct ast_term *operand, const char *infix, bool right)
 	return precedence(builtin->infix) - right < precedence(infix);
 }
 
-static enum written
+static enum write_status
 write_side(struct writer *w, const struct ast_term *operand, const char *infix,
     bool right)
 {
@@ -408,14 +408,14 @@ write_side(struct writer *w, const struct ast_term *operand, const char *infix,
 }
 
 /* Writes `left infix right`. */
-static enum written
+static enum write_status
 write_sides(struct writer *w, const struct ast_term *left, const char *infix,
     const struct ast_term *right)
 {
-	enum written status = write_side(w, left, infix, false);
+	enum write_status status = write_side(w, left, infix, false);
 
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " ");
 	write_c(w, infix);
 	write_c(w, " ");
@@ -424,26 +424,26 @@ write_sides(struct writer *w, const struct ast_term *left, const char *infix,
 
 /* Writes both operands of a nested operator, and parenthesizes each that is
  * itself an operator. */
-static enum written
+static enum write_status
 write_operands(struct writer *w, const struct ast_list *call, const char *infix)
 {
-	enum written status = write_term_group(w, call->items[1], true);
+	enum write_status status = write_term_group(w, call->items[1], true);
 
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " ");
 	write_c(w, infix);
 	write_c(w, " ");
 	status = write_term_group(w, call->items[2], true);
-	return status == WRITTEN ? status : lose_comments(w, status);
+	return status == WRITE_OK ? status : discard_comments(w, status);
 }
 
-enum written
+enum write_status
 write_call(struct writer *w, const struct ast_list *call)
 {
 	const struct ast_term *operator= call->items[0];
 	const struct builtin *builtin = infix_builtin(operator);
-	enum written status;
+	enum write_status status;
 
 	if (builtin == NULL)
 		return write_plain_call(w, call);
@@ -458,19 +458,19 @@ write_call(struct writer *w, const struct ast_list *call)
 	}
 	/* The call has an output operand: z = x + y. */
 	status = write_term(w, call->items[3]);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	write_c(w, " = ");
 	return write_operands(w, call, builtin->infix);
 }
 
 /* Writes a call that is nested in another term. */
-static enum written
+static enum write_status
 write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 {
 	const struct ast_list *call = &term->list;
 	const struct builtin *builtin = infix_builtin(call->items[0]);
-	enum written status;
+	enum write_status status;
 
 	if (builtin == NULL)
 		return write_plain_call(w, call);
@@ -480,19 +480,19 @@ write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 		write_c(w, "(");
 	if (call->n != builtin->arity + 1) {
 		arity_error(w, call, term->loc, builtin);
-		return WRITTEN;
+		return WRITE_OK;
 	}
 	status = write_operands(w, call, builtin->infix);
-	if (status != WRITTEN)
+	if (status != WRITE_OK)
 		return status;
 	if (group)
 		write_c(w, ")");
-	return WRITTEN;
+	return WRITE_OK;
 }
 
 /* -- terms ---------------------------------------------------------------- */
 
-static enum written
+static enum write_status
 write_kind(struct writer *w, const struct ast_term *term, bool group,
     bool parenthesize)
 {
@@ -501,10 +501,10 @@ write_kind(struct writer *w, const struct ast_term *term, bool group,
 		write_c(w, parenthesize ? "(" : "");
 		write_scalar(w, term);
 		write_c(w, parenthesize ? ")" : "");
-		return WRITTEN;
+		return WRITE_OK;
 	case TERM_VAR:
 		print_term(term, w->out);
-		return WRITTEN;
+		return WRITE_OK;
 	case TERM_REF:
 		return write_ref(w, &term->list);
 	case TERM_CALL:
@@ -516,36 +516,36 @@ write_kind(struct writer *w, const struct ast_term *term, bool group,
 	}
 }
 
-enum written
+enum write_status
 write_term_group(struct writer *w, const struct ast_term *term, bool group)
 {
 	bool forced = w->group_term == term;
-	enum written status;
+	enum write_status status;
 
 	if (forced)
 		w->group_term = NULL;
-	status = comments_to(w, term->loc->row);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	status = flush_comments(w, term->loc->row);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	if (!w->in_line)
 		line_start(w);
 	status = write_kind(w, term, group || forced, forced);
-	if (status != WRITTEN)
-		return lose_comments(w, status);
+	if (status != WRITE_OK)
+		return discard_comments(w, status);
 	if (!w->in_line)
 		line_start(w);
-	return WRITTEN;
+	return WRITE_OK;
 }
 
-static enum written
+static enum write_status
 write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 {
 	size_t len = w->out->len;
 	unsigned level = w->level;
-	struct comments left = w->left;
-	enum written status = write_term_group(w, term, group);
+	struct comments left = w->pending;
+	enum write_status status = write_term_group(w, term, group);
 
-	if (status != WRITTEN_RAW || left.n == 0)
+	if (status != WRITE_VERBATIM || left.n == 0)
 		return status;
 	w->out->len = len;
 	w->level = level;
@@ -554,18 +554,18 @@ write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 	    w->line_end->loc.row >= term->loc->row &&
 	    w->line_end->loc.row <= end_row(term->loc))
 		w->line_end = NULL;
-	w->left = left;
+	w->pending = left;
 	status = write_raw(w, term->loc);
-	return status == WRITTEN ? WRITTEN_RAW : lose_comments(w, status);
+	return status == WRITE_OK ? WRITE_VERBATIM : discard_comments(w, status);
 }
 
-enum written
+enum write_status
 write_term(struct writer *w, const struct ast_term *term)
 {
 	return write_term_or_raw(w, term, false);
 }
 
-enum written
+enum write_status
 write_term_before_brace(struct writer *w, const struct ast_term *term)
 {
 	const struct builtin *builtin = term->kind == TERM_CALL ?

@@ -251,7 +251,7 @@ walk_rules(const struct ast_module *module, struct ast_visitor *visitor)
 }
 
 void
-check_newest(struct arena *arena, const struct ast_module *module,
+format_check_version(struct arena *arena, const struct ast_module *module,
     enum rego_version newest, struct rego_errors *errors)
 {
 	struct check check = { errors, arena };

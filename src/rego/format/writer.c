@@ -55,7 +55,7 @@ level_up(struct writer *w)
 	w->level++;
 }
 
-enum written
+enum write_status
 level_down(struct writer *w)
 {
 	static const struct ast_loc no_location;
@@ -63,18 +63,18 @@ level_down(struct writer *w)
 	if (w->level == 0) {
 		rego_error_add(w->errors, REGO_FORMAT, &no_location,
 		    "negative indentation level");
-		return WRITTEN_NOT;
+		return WRITE_FAILED;
 	}
 	w->level--;
-	return WRITTEN;
+	return WRITE_OK;
 }
 
 /* -- comments ------------------------------------------------------------- */
 
-enum written
-lose_comments(struct writer *w, enum written status)
+enum write_status
+discard_comments(struct writer *w, enum write_status status)
 {
-	w->left.n = 0;
+	w->pending.n = 0;
 	return status;
 }
 
@@ -117,41 +117,41 @@ write_comments(struct writer *w, const struct comments *comments)
 }
 
 struct comments
-take_above(struct writer *w, unsigned row)
+pop_comments_above(struct writer *w, unsigned row)
 {
-	struct comments above = { w->left.items, 0 };
+	struct comments above = { w->pending.items, 0 };
 
-	while (above.n < w->left.n && above.items[above.n]->loc.row < row)
+	while (above.n < w->pending.n && above.items[above.n]->loc.row < row)
 		above.n++;
-	w->left.items += above.n;
-	w->left.n -= above.n;
+	w->pending.items += above.n;
+	w->pending.n -= above.n;
 	return above;
 }
 
-enum written
-comments_to(struct writer *w, unsigned row)
+enum write_status
+flush_comments(struct writer *w, unsigned row)
 {
-	struct comments above = take_above(w, row);
+	struct comments above = pop_comments_above(w, row);
 	const struct ast_comment *here = NULL;
 
-	if (w->left.n > 0 && w->left.items[0]->loc.row == row) {
-		here = *w->left.items++;
-		w->left.n--;
+	if (w->pending.n > 0 && w->pending.items[0]->loc.row == row) {
+		here = *w->pending.items++;
+		w->pending.n--;
 	}
 	write_comments(w, &above);
 	if (above.n > 0 && row - above.items[above.n - 1]->loc.row > 1)
 		line_blank(w);
 	if (w->line_end == NULL) {
 		w->line_end = here;
-		return WRITTEN;
+		return WRITE_OK;
 	}
 	if (here == NULL)
-		return WRITTEN;
+		return WRITE_OK;
 	w->line_end = NULL;
-	return WRITTEN_RAW;
+	return WRITE_VERBATIM;
 }
 
-enum written
+enum write_status
 write_raw(struct writer *w, const struct ast_loc *loc)
 {
 	static const struct ast_loc no_location;
@@ -161,12 +161,12 @@ write_raw(struct writer *w, const struct ast_loc *loc)
 	if (loc->text.len == 0) {
 		rego_error_add(w->errors, REGO_FORMAT, &no_location,
 		    "original unformatted text is empty");
-		return lose_comments(w, WRITTEN_NOT);
+		return discard_comments(w, WRITE_FAILED);
 	}
 	write_str(w, loc->text);
-	left.items = arena_array(w->arena, w->left.n, sizeof(*left.items));
-	for (size_t i = 0; i < w->left.n; i++) {
-		const struct ast_comment *comment = w->left.items[i];
+	left.items = arena_array(w->arena, w->pending.n, sizeof(*left.items));
+	for (size_t i = 0; i < w->pending.n; i++) {
+		const struct ast_comment *comment = w->pending.items[i];
 
 		if (w->raw_with_comment && comment->loc.row == last) {
 			write_c(w, " ");
@@ -175,6 +175,6 @@ write_raw(struct writer *w, const struct ast_loc *loc)
 			left.items[left.n++] = comment;
 		}
 	}
-	w->left = left;
-	return WRITTEN;
+	w->pending = left;
+	return WRITE_OK;
 }

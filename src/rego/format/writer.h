@@ -14,10 +14,10 @@
 #include "rego/syntax/visit.h"
 
 /* The result of writing a node. */
-enum written {
-	WRITTEN,
-	WRITTEN_RAW, /* a comment cannot be placed; the enclosing term is copied verbatim */
-	WRITTEN_NOT, /* failed; the error is recorded */
+enum write_status {
+	WRITE_OK,
+	WRITE_VERBATIM, /* a comment cannot be placed; the enclosing term is copied verbatim */
+	WRITE_FAILED, /* failed; the error is recorded */
 };
 
 struct comments {
@@ -40,7 +40,7 @@ struct writer {
 	struct buf *out;
 	struct rego_errors *errors;
 	struct style style;
-	struct comments all, left; /* `pending` holds those not yet written */
+	struct comments all, pending; /* `pending` holds those not yet written */
 	const struct ast_comment *line_end; /* comment to end the current line with */
 	bool keep_line_end; /* defer that comment to the next line */
 	bool in_line; /* the line's indentation has been written */
@@ -71,21 +71,21 @@ void line_blank(struct writer *w);
 void level_up(struct writer *w);
 
 /* Decreases the indentation. Fails if it is already zero. */
-MUST_CHECK enum written level_down(struct writer *w);
+MUST_CHECK enum write_status level_down(struct writer *w);
 /* Discards the pending comments, as OPA does when a node cannot be written
  * around one. Returns `status`. */
-enum written lose_comments(struct writer *w, enum written status);
+enum write_status discard_comments(struct writer *w, enum write_status status);
 
 /* Writes each comment on its own line and preserves gaps as single blank lines. */
 void write_comments(struct writer *w, const struct comments *comments);
 /* Removes and returns the pending comments above `row`. */
-struct comments take_above(struct writer *w, unsigned row);
+struct comments pop_comments_above(struct writer *w, unsigned row);
 /* Writes the pending comments above `row` and holds the one on `row` for the
  * end of the line. Returns WRITE_VERBATIM if the line already has a trailing
  * comment. */
-MUST_CHECK enum written comments_to(struct writer *w, unsigned row);
+MUST_CHECK enum write_status flush_comments(struct writer *w, unsigned row);
 /* Copies the source text of `loc` and drops the pending comments inside it. */
-MUST_CHECK enum written write_raw(struct writer *w, const struct ast_loc *loc);
+MUST_CHECK enum write_status write_raw(struct writer *w, const struct ast_loc *loc);
 
 /* -- locations -- */
 
@@ -107,7 +107,7 @@ unsigned body_end_row(const struct ast_body *body);
 /* Compares locations by row, then by column. */
 int loc_cmp(const struct ast_loc *a, const struct ast_loc *b);
 /* Returns true if both locations cover the same source range. */
-bool same_place(const struct ast_loc *a, const struct ast_loc *b);
+bool same_location(const struct ast_loc *a, const struct ast_loc *b);
 /* Returns true if the location's text starts with `c`. */
 bool loc_begins(const struct ast_loc *loc, char c);
 
@@ -139,26 +139,26 @@ void group_leading_minus(struct writer *w, const struct ast_expr *expr);
 void add_quoted(struct str text, struct buf *out);
 
 /* Writes a term, verbatim if a comment in it cannot be placed. */
-enum written write_term(struct writer *w, const struct ast_term *term);
+enum write_status write_term(struct writer *w, const struct ast_term *term);
 /* Writes the domain of `every`, where `a in b` needs parentheses. */
-enum written write_term_before_brace(struct writer *w,
+enum write_status write_term_before_brace(struct writer *w,
     const struct ast_term *term);
 /* Writes a term without the verbatim fallback. With `group`, parenthesizes an
  * infix call. */
-enum written write_term_group(struct writer *w, const struct ast_term *term,
+enum write_status write_term_group(struct writer *w, const struct ast_term *term,
     bool group);
 
 /* Writes a ref, with dots where possible. */
-enum written write_ref(struct writer *w, const struct ast_list *ref);
+enum write_status write_ref(struct writer *w, const struct ast_list *ref);
 
 /* Writes a template string. */
-enum written write_template(struct writer *w, const struct ast_term *term);
+enum write_status write_template(struct writer *w, const struct ast_term *term);
 
 /* Writes a call expression, in infix form if the operator has one. */
-enum written write_call(struct writer *w, const struct ast_list *call);
+enum write_status write_call(struct writer *w, const struct ast_list *call);
 /* Writes an `in` expression. `list` holds the operator and its operands. */
-enum written write_in(struct writer *w, const struct ast_list *list, bool group,
-    const struct ast_loc *loc);
+enum write_status write_in(struct writer *w, const struct ast_list *list,
+    bool group, const struct ast_loc *loc);
 
 /* Records OPA's "arity mismatch" error for a call of `builtin`. */
 void arity_error(struct writer *w, const struct ast_list *call,
@@ -171,35 +171,35 @@ struct entries {
 };
 
 /* Returns the list's terms from index `from` on as entries in the writer's arena. */
-struct entries entries_of(struct writer *w, const struct ast_list *list,
+struct entries entries_from_list(struct writer *w, const struct ast_list *list,
     size_t from, bool group_unions);
 
 /* Writes comma-separated entries with their original line breaks. `close_row`
  * is the row of the closing bracket. */
-enum written write_entries(struct writer *w, struct entries *entries,
+enum write_status write_entries(struct writer *w, struct entries *entries,
     const struct ast_loc *loc, unsigned close_row);
 
 /* Writes an array, set, object or comprehension. */
-enum written write_collection(struct writer *w, const struct ast_term *term);
+enum write_status write_collection(struct writer *w, const struct ast_term *term);
 
 /* Writes a body, one expression per line. */
-enum written write_body(struct writer *w, const struct ast_body *body);
+enum write_status write_body(struct writer *w, const struct ast_body *body);
 /* Writes a nested body whose brackets open at `open`. It stays inline if all of
  * it starts on `head_row`. */
-enum written write_closure(struct writer *w, const struct ast_body *body,
+enum write_status write_closure(struct writer *w, const struct ast_body *body,
     const char *brackets, unsigned head_row, const struct ast_loc *open);
 
 /* Writes an expression with its negation and `with` modifiers. */
-enum written write_expr(struct writer *w, const struct ast_expr *expr);
+enum write_status write_expr(struct writer *w, const struct ast_expr *expr);
 
 /* Writes an `and` or `or` chain. */
-enum written write_logic(struct writer *w, const struct ast_expr *expr);
+enum write_status write_logic(struct writer *w, const struct ast_expr *expr);
 
 /* Writes an EXPR_NOT_BODY. */
-enum written write_not_body(struct writer *w, const struct ast_expr *expr);
+enum write_status write_not_body(struct writer *w, const struct ast_expr *expr);
 
 /* Writes consecutive rules and the blank lines between them. */
-enum written write_rules(struct writer *w, struct ast_rule *const *rules,
+enum write_status write_rules(struct writer *w, struct ast_rule *const *rules,
     size_t n);
 
 /* An import from the source, or one that the formatter added. */
@@ -226,19 +226,19 @@ struct str import_keyword(const struct ast_import *import);
 
 /* Adds and removes keyword imports to suit the target versions and the NEEDS_*
  * bits in `needs`. */
-void import_lines_settle(struct writer *w, struct import_lines *lines,
+void import_lines_adjust(struct writer *w, struct import_lines *lines,
     const struct format_options *options, unsigned needs);
 
 /* Writes imports, sorting each group of adjacent lines. */
-enum written write_imports(struct writer *w, const struct import_line *lines,
+enum write_status write_imports(struct writer *w, const struct import_line *lines,
     size_t n);
 
 /* Returns ERR_INVAL and records an error if `formatted` parses to a different
  * meaning than the module. Returns OK if it does not parse at all. Modifies the
  * module. */
-MUST_CHECK enum err format_check_meaning(struct arena *arena,
+MUST_CHECK enum err format_check_equivalence(struct arena *arena,
     struct ast_module *module, struct str formatted,
     const struct format_options *options, struct rego_errors *errors);
 /* Records an error for each construct that the Rego version `newest` rejects. */
-void check_newest(struct arena *arena, const struct ast_module *module,
+void format_check_version(struct arena *arena, const struct ast_module *module,
     enum rego_version newest, struct rego_errors *errors);

@@ -15,8 +15,8 @@ load_document(struct builtin_ctx *ctx, struct value v,
 {
 	if (v.tag == VALUE_STRING)
 		return read(ctx, value_str(v), ret);
-	if (!builtin_whole(ctx, v))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, v))
+		return builtin_memory_exceeded(ctx);
 	return normalize(ctx, value_to_json_value(ctx->arena, v), ret) ?
 	    BUILTIN_OK : BUILTIN_ERROR;
 }
@@ -32,12 +32,12 @@ verify(struct builtin_ctx *ctx, const struct value *query, struct value schema,
 
 	if (query != NULL)
 		status = load_document(ctx, *query, gql_parse_query,
-		    gql_shape_query, &ret->query);
+		    gql_normalize_query, &ret->query);
 	if (status == BUILTIN_OK)
 		status = load_document(ctx, schema, gql_parse_schema,
-		    gql_shape_schema, &ret->schema);
+		    gql_normalize_schema, &ret->schema);
 	if (status == BUILTIN_OK)
-		status = gql_schema_make(&built, ret->schema);
+		status = gql_schema_build(&built, ret->schema);
 	if (status == BUILTIN_OK && query != NULL)
 		status = gql_check(&built, ret->query,
 		    query->tag == VALUE_STRING);
@@ -94,8 +94,8 @@ builtin_graphql_parse(struct builtin_ctx *ctx, const struct value *args,
 	status = verify(ctx, &args[0], args[1], &read);
 	if (status != BUILTIN_OK)
 		return status;
-	pair[0] = gql_plain(ctx, read.query);
-	pair[1] = gql_plain(ctx, read.schema);
+	pair[0] = gql_strip_positions(ctx, read.query);
+	pair[1] = gql_strip_positions(ctx, read.schema);
 	*ret = value_array(pair, 2);
 	return BUILTIN_OK;
 }
@@ -129,7 +129,7 @@ builtin_graphql_parse_query(struct builtin_ctx *ctx, const struct value *args,
 	    &document);
 
 	if (status == BUILTIN_OK)
-		*ret = gql_plain(ctx, document);
+		*ret = gql_strip_positions(ctx, document);
 	return status;
 }
 
@@ -142,6 +142,6 @@ builtin_graphql_parse_schema(struct builtin_ctx *ctx, const struct value *args,
 	    &document);
 
 	if (status == BUILTIN_OK)
-		*ret = gql_plain(ctx, document);
+		*ret = gql_strip_positions(ctx, document);
 	return status;
 }

@@ -84,7 +84,7 @@ struct record gql_node(struct gql_parser *p, size_t max);
 void gql_set(struct record *node, const char *name, struct value v);
 /* Parses one or more items between `from` and `to`. Returns null if `from` is
  * absent. `ret_comment`, if not NULL, receives the comments before `to`. */
-struct value gql_some(struct gql_parser *p, enum gql_kind from,
+struct value gql_parse_list(struct gql_parser *p, enum gql_kind from,
     enum gql_kind to, struct value (*read)(struct gql_parser *),
     struct value *ret_comment);
 
@@ -113,14 +113,14 @@ struct gql_description gql_description(struct gql_parser *p);
 
 /* Normalizes a query AST from a policy by filling in default fields. Returns
  * false if it is malformed. */
-bool gql_shape_query(struct builtin_ctx *ctx, struct value v,
+bool gql_normalize_query(struct builtin_ctx *ctx, struct value v,
     struct value *ret);
 
 /* Normalizes a schema AST like gql_normalize_query(). */
-bool gql_shape_schema(struct builtin_ctx *ctx, struct value v,
+bool gql_normalize_schema(struct builtin_ctx *ctx, struct value v,
     struct value *ret);
 /* Returns a copy of the AST without positions. */
-struct value gql_plain(struct builtin_ctx *ctx, struct value v);
+struct value gql_strip_positions(struct builtin_ctx *ctx, struct value v);
 
 /* -- schemas --------------------------------------------------------------- */
 
@@ -136,7 +136,7 @@ struct gql_type {
 	struct list directives, interfaces, fields, types, values;
 	struct gql_types possible; /* its possible concrete types */
 	bool builtin;
-	bool ends; /* has no cycle of required input fields */
+	bool is_finite; /* has no cycle of required input fields */
 };
 
 struct gql_schema {
@@ -150,7 +150,7 @@ struct gql_schema {
 
 /* Builds and validates a schema from a document and the built-in definitions.
  * Call gql_schema_fini() afterward in any case. */
-enum builtin_status gql_schema_make(struct gql_schema *schema,
+enum builtin_status gql_schema_build(struct gql_schema *schema,
     struct value document);
 
 /* Frees the schema's maps. */
@@ -170,7 +170,7 @@ unsigned gql_root(struct value operation);
 struct value gql_get(struct value node, const char *name);
 /* Returns the first node in the list with this name, or NULL. Spends fuel, and
  * returns NULL if it is exhausted; the evaluation then halts anyway. */
-const struct value *gql_named(struct builtin_ctx *ctx, struct value list,
+const struct value *gql_find_by_name(struct builtin_ctx *ctx, struct value list,
     struct value name);
 
 /* Returns true if the list contains `text`. Spends fuel like gql_find_by_name(). */
@@ -195,7 +195,7 @@ bool gql_has_default(struct value definition);
 
 /* Returns true if `type` is usable where `wanted` is expected. `required`
  * demands that it is non-null. */
-bool gql_types_fit(struct value type, struct value wanted, bool required);
+bool gql_types_compatible(struct value type, struct value wanted, bool required);
 
 /* -- queries --------------------------------------------------------------- */
 
@@ -211,12 +211,12 @@ struct gql_check {
 	struct map by_name; /* fragments; the first of each name */
 	struct map declared; /* variables; the first of each name */
 	struct map visited; /* fragments visited in this operation */
-	struct map named; /* fragments that are spread somewhere */
+	struct map used_fragments; /* fragments that are spread somewhere */
 	struct buf errors; /* in OPA's format */
 	struct value first; /* position of the first error */
 	unsigned depth;
 	bool parsed; /* false for an AST from a policy */
-	bool behind; /* later spreads no longer count as uses */
+	bool past_first_fragment; /* later spreads no longer count as uses */
 	bool halted;
 };
 
@@ -231,22 +231,22 @@ void gql_error(struct gql_check *c, struct value node, const char *fmt, ...)
 const struct value *gql_fragment(const struct gql_check *c, struct value name);
 /* The kinds of selection: a field, an inline fragment or a fragment spread. */
 /* Returns the kind of a selection node. */
-enum gql_selection { GQL_FIELD, GQL_INLINE, GQL_BY_NAME };
+enum gql_selection { GQL_FIELD, GQL_INLINE, GQL_FRAGMENT_SPREAD };
 enum gql_selection gql_selection(const struct gql_check *c, struct value node);
 /* Returns the definition of a type's field, including __typename, or NULL. */
-const struct value *gql_field_of(const struct gql_check *c,
+const struct value *gql_find_field(const struct gql_check *c,
     const struct gql_type *type, struct value name);
 
 /* The expected type of a value. `type` is null if it is unknown. */
-struct gql_wanted {
+struct gql_expected_type {
 	struct value type;
-	const struct gql_type *of;
+	const struct gql_type *named_type;
 	bool has_default;
 };
 
 /* Validates a value against its expected type and marks its variables as used. */
 void gql_check_value(struct gql_check *c, struct value v,
-    struct gql_wanted wanted);
+    struct gql_expected_type wanted);
 
 /* Checks that fields with the same response name can be merged. */
 void gql_check_overlap(struct gql_check *c, const struct gql_type *parent,

@@ -170,20 +170,20 @@ normalize_document(struct builtin_ctx *ctx, enum node node, struct value v,
 }
 
 bool
-gql_shape_query(struct builtin_ctx *ctx, struct value v, struct value *ret)
+gql_normalize_query(struct builtin_ctx *ctx, struct value v, struct value *ret)
 {
 	return normalize_document(ctx, QUERY, v, ret);
 }
 
 bool
-gql_shape_schema(struct builtin_ctx *ctx, struct value v, struct value *ret)
+gql_normalize_schema(struct builtin_ctx *ctx, struct value v, struct value *ret)
 {
 	return normalize_document(ctx, SCHEMA, v, ret);
 }
 
 /* GQL_DEPTH_MAX bounds the recursion. */
 struct value
-gql_plain(struct builtin_ctx *ctx, struct value v)
+gql_strip_positions(struct builtin_ctx *ctx, struct value v)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -192,7 +192,7 @@ gql_plain(struct builtin_ctx *ctx, struct value v)
 	if (v.tag == VALUE_ARRAY) {
 		items = arena_array(ctx->arena, v.len, sizeof(*items));
 		for (uint32_t i = 0; i < v.len; i++)
-			items[i] = gql_plain(ctx, v.items[i]);
+			items[i] = gql_strip_positions(ctx, v.items[i]);
 		return value_array(items, v.len);
 	}
 	if (v.tag != VALUE_OBJECT)
@@ -202,7 +202,7 @@ gql_plain(struct builtin_ctx *ctx, struct value v)
 		if (gql_is(v.pairs[i].key, "Position"))
 			continue;
 		pairs[n].key = v.pairs[i].key;
-		pairs[n++].val = gql_plain(ctx, v.pairs[i].val);
+		pairs[n++].val = gql_strip_positions(ctx, v.pairs[i].val);
 	}
 	return value_object_sorted(pairs, n);
 }

@@ -37,7 +37,7 @@ gql_peek(struct gql_parser *p)
 	if (p->failed || p->halted)
 		return (struct gql_token){ .kind = GQL_INVALID };
 	while (!p->peeked) {
-		if (!builtin_work(p->ctx, TOKEN_WORK) ||
+		if (!builtin_charge_steps(p->ctx, TOKEN_WORK) ||
 		    arena_over(p->ctx->arena)) {
 			p->halted = true;
 			return (struct gql_token){ .kind = GQL_INVALID };
@@ -171,7 +171,7 @@ enter(struct gql_parser *p)
 }
 
 struct value
-gql_some(struct gql_parser *p, enum gql_kind from, enum gql_kind to,
+gql_parse_list(struct gql_parser *p, enum gql_kind from, enum gql_kind to,
     struct value (*read)(struct gql_parser *), struct value *ret_comment)
 {
 	struct list list = { 0 };
@@ -372,7 +372,7 @@ gql_directives(struct gql_parser *p, bool constant)
 
 		record_set(&directive, "Location", value_string_c(""));
 		record_set(&directive, "Name", gql_name(p));
-		gql_set(&directive, "Arguments", gql_some(p, GQL_PAREN_L,
+		gql_set(&directive, "Arguments", gql_parse_list(p, GQL_PAREN_L,
 		    GQL_PAREN_R, constant ? read_constant : read_argument,
 		    NULL));
 		list_add(p->ctx, &list, record_value(&directive));
@@ -393,7 +393,7 @@ read_selections(struct gql_parser *p)
 		fail(p, gql_peek(p), "Expected {, found %s",
 		    gql_kind_text(gql_peek(p).kind));
 	if (enter(p))
-		ret = gql_some(p, GQL_BRACE_L, GQL_BRACE_R, read_selection,
+		ret = gql_parse_list(p, GQL_BRACE_L, GQL_BRACE_R, read_selection,
 		    NULL);
 	p->depth--;
 	return ret;
@@ -446,7 +446,7 @@ read_selection(struct gql_parser *p)
 		name = gql_name(p);
 	record_set(&field, "Name", name);
 	gql_set(&field, "Arguments",
-	    gql_some(p, GQL_PAREN_L, GQL_PAREN_R, read_argument, NULL));
+	    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_argument, NULL));
 	gql_set(&field, "Directives", gql_directives(p, false));
 	if (gql_peek(p).kind == GQL_BRACE_L)
 		gql_set(&field, "SelectionSet", read_selections(p));
@@ -491,7 +491,8 @@ read_operation(struct gql_parser *p, struct gql_description text)
 		if (gql_peek(p).kind == GQL_NAME)
 			record_set(&node, "Name", gql_name(p));
 		gql_set(&node, "VariableDefinitions",
-		    gql_some(p, GQL_PAREN_L, GQL_PAREN_R, read_variable, NULL));
+		    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_variable,
+			NULL));
 		gql_set(&node, "Directives", gql_directives(p, false));
 	}
 	gql_set(&node, "SelectionSet", read_selections(p));
@@ -508,7 +509,7 @@ read_fragment(struct gql_parser *p, struct gql_description text)
 	gql_next(p);
 	record_set(&node, "Name", read_fragment_name(p));
 	gql_set(&node, "VariableDefinition",
-	    gql_some(p, GQL_PAREN_L, GQL_PAREN_R, read_variable, NULL));
+	    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_variable, NULL));
 	IGNORE_RESULT(value_defined(gql_expect_word(p, "on")));
 	record_set(&node, "TypeCondition", gql_name(p));
 	gql_set(&node, "Directives", gql_directives(p, false));

@@ -42,7 +42,7 @@ read_input(struct gql_parser *p)
 static struct value
 read_arguments(struct gql_parser *p)
 {
-	return gql_some(p, GQL_PAREN_L, GQL_PAREN_R, read_input, NULL);
+	return gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_input, NULL);
 }
 
 static struct value
@@ -142,7 +142,7 @@ read_definition(struct gql_parser *p, const struct definition *kind,
 	gql_set(&node, "Directives", gql_directives(p, true));
 	if (kind->body != NULL)
 		gql_set(&node, kind->body,
-		    gql_some(p, GQL_BRACE_L, GQL_BRACE_R, kind->read, &end));
+		    gql_parse_list(p, GQL_BRACE_L, GQL_BRACE_R, kind->read, &end));
 	else if (strcmp(kind->word, "union") == 0 && gql_skip(p, GQL_EQUALS))
 		gql_set(&node, "Types", read_names(p, GQL_PIPE, gql_name));
 	if (value_defined(extended))
@@ -178,7 +178,7 @@ read_schema(struct gql_parser *p, struct gql_description text,
 	before = node.n;
 	gql_set(&node, "Directives", gql_directives(p, true));
 	gql_set(&node, "OperationTypes",
-	    gql_some(p, GQL_BRACE_L, GQL_BRACE_R, read_root, &end));
+	    gql_parse_list(p, GQL_BRACE_L, GQL_BRACE_R, read_root, &end));
 	if (value_defined(extended))
 		require_additions(p, &node, before);
 	gql_set(&node, "EndOfDefinitionComment", end);

@@ -46,7 +46,7 @@ add(struct gql_check *c, struct fields *fields, struct selected_field field)
 static bool
 charge_step(struct gql_check *c)
 {
-	c->halted = c->halted || !builtin_work(c->ctx, PAIR_WORK) ||
+	c->halted = c->halted || !builtin_charge_steps(c->ctx, PAIR_WORK) ||
 	    arena_over(c->ctx->arena);
 	return !c->halted;
 }
@@ -104,7 +104,7 @@ select_field(struct gql_check *c, const struct gql_type *parent,
 
 	if (gql_is(ret.name, ""))
 		ret.name = ret.field;
-	ret.definition = gql_field_of(c, parent, ret.field);
+	ret.definition = gql_find_field(c, parent, ret.field);
 	write_values(c, gql_get(node, "Arguments"), &text);
 	ret.arguments = str_from(arena_strndup(c->ctx->arena, text.data, text.len),
 	    text.len);
@@ -129,7 +129,7 @@ collect(struct gql_check *c, const struct gql_type *parent, struct value list,
 			add(c, ret, select_field(c, parent, node));
 			continue;
 		}
-		if (kind == GQL_BY_NAME)
+		if (kind == GQL_FRAGMENT_SPREAD)
 			source = map_put(seen, value_str(name), c) != NULL ? NULL :
 			    gql_fragment(c, name);
 		if (source == NULL)

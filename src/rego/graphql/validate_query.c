@@ -54,12 +54,12 @@ gql_selection(const struct gql_check *c, struct value node)
 	/* OPA treats every selection in an AST object as a field. */
 	if (!c->parsed || gql_get(node, "Alias").tag == VALUE_STRING)
 		return GQL_FIELD;
-	return gql_get(node, "Name").tag == VALUE_STRING ? GQL_BY_NAME :
+	return gql_get(node, "Name").tag == VALUE_STRING ? GQL_FRAGMENT_SPREAD :
 	    GQL_INLINE;
 }
 
 const struct value *
-gql_field_of(const struct gql_check *c, const struct gql_type *type,
+gql_find_field(const struct gql_check *c, const struct gql_type *type,
     struct value name)
 {
 	static const struct value_pair type_name[] = {
@@ -74,7 +74,7 @@ gql_field_of(const struct gql_check *c, const struct gql_type *type,
 	if (gql_is(name, "__typename"))
 		return &meta;
 	return type == NULL ? NULL :
-	    gql_named(c->ctx, list_value(&type->fields), name);
+	    gql_find_by_name(c->ctx, list_value(&type->fields), name);
 }
 
 static const struct gql_type *
@@ -104,8 +104,8 @@ check_arguments(struct gql_check *c, struct value node,
 		return;
 	wanted = gql_get(*definition, "Arguments");
 	for (uint32_t i = 0; args.tag == VALUE_ARRAY && i < args.len; i++)
-		if (gql_named(c->ctx, wanted, gql_get(args.items[i], "Name")) ==
-		    NULL)
+		if (gql_find_by_name(c->ctx, wanted,
+			gql_get(args.items[i], "Name")) == NULL)
 			gql_error(c, node,
 			    "Unknown argument \"" STR_FMT "\" on %s.",
 			    NAME(gql_get(args.items[i], "Name")), on);
@@ -115,7 +115,7 @@ check_arguments(struct gql_check *c, struct value node,
 
 		if (gql_is_required(type) && gql_get(wanted.items[i],
 		    "DefaultValue").tag == VALUE_NULL &&
-		    gql_named(c->ctx, args, name) == NULL)
+		    gql_find_by_name(c->ctx, args, name) == NULL)
 			gql_error(c, node, "%s argument \"" STR_FMT
 			    "\" of type \"" STR_FMT "\" is required, but it "
 			    "was not provided.", owner, NAME(name),
@@ -129,7 +129,7 @@ check_unique(struct gql_check *c, struct value list, const char *noun)
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct value name = gql_get(list.items[i], "Name");
 
-		if (gql_named(c->ctx, list, name) != &list.items[i])
+		if (gql_find_by_name(c->ctx, list, name) != &list.items[i])
 			gql_error(c, list.items[i], "There can be only one %s "
 			    "named \"" STR_FMT "\".", noun, NAME(name));
 	}
@@ -143,12 +143,12 @@ walk_arguments(struct gql_check *c, struct value node,
 
 	for (uint32_t i = 0; args.tag == VALUE_ARRAY && i < args.len; i++) {
 		const struct value *arg = definition == NULL ? NULL :
-		    gql_named(c->ctx, gql_get(*definition, "Arguments"),
+		    gql_find_by_name(c->ctx, gql_get(*definition, "Arguments"),
 		    gql_get(args.items[i], "Name"));
 
 		gql_check_value(c, gql_get(args.items[i], "Value"),
-		    (struct gql_wanted){ .type = arg == NULL ? VALUE_NIL :
-		    gql_get(*arg, "Type"), .of = field_type(c, arg),
+		    (struct gql_expected_type){ .type = arg == NULL ? VALUE_NIL :
+		    gql_get(*arg, "Type"), .named_type = field_type(c, arg),
 		    .has_default = arg != NULL && gql_has_default(*arg) });
 	}
 }
@@ -183,7 +183,7 @@ walk_directives(struct gql_check *c, struct value list, const char *location)
 		const struct value *definition = gql_directive_find(c->schema,
 		    name);
 
-		if (gql_named(c->ctx, list, name) != &list.items[i] &&
+		if (gql_find_by_name(c->ctx, list, name) != &list.items[i] &&
 		    (definition == NULL || gql_get(*definition,
 		    "IsRepeatable").tag != VALUE_TRUE))
 			gql_error(c, list.items[i], "The directive \"@" STR_FMT
@@ -214,9 +214,10 @@ is_too_deep(const struct gql_check *c, struct value list, unsigned lists,
 		for (size_t k = 0; kind == GQL_FIELD && k < ARRAY_LEN(names);
 		    k++)
 			more |= gql_is(name, names[k]);
-		fragment = kind == GQL_BY_NAME ? gql_fragment(c, name) : &node;
+		fragment = kind == GQL_FRAGMENT_SPREAD ? gql_fragment(c, name) :
+							 &node;
 		if (lists + more >= INTROSPECTION_MAX || depth == 0 ||
-		    !builtin_work(c->ctx, NODE_WORK) ||
+		    !builtin_charge_steps(c->ctx, NODE_WORK) ||
 		    (fragment != NULL && is_too_deep(c, gql_get(*fragment,
 		    "SelectionSet"), lists + more, depth - 1)))
 			return true;
@@ -249,7 +250,7 @@ walk_field(struct gql_check *c, const struct gql_type *parent,
     struct value node)
 {
 	struct value name = gql_get(node, "Name");
-	const struct value *definition = gql_field_of(c, parent, name);
+	const struct value *definition = gql_find_field(c, parent, name);
 	const struct gql_type *named_type = field_type(c, definition);
 	struct value selections = gql_get(node, "SelectionSet");
 	const char *on, *owner;
@@ -282,7 +283,7 @@ types_overlap(const struct gql_check *c, const struct gql_type *parent,
     const struct gql_type *type)
 {
 	if (parent == NULL || type == NULL || !is_composite(parent) ||
-	    !is_composite(type) || !builtin_work(c->ctx, (uint64_t)
+	    !is_composite(type) || !builtin_charge_steps(c->ctx, (uint64_t)
 	    type->possible.n * (1 + parent->possible.n)))
 		return true;
 	for (size_t i = 0; i < type->possible.n; i++) {
@@ -326,8 +327,8 @@ walk_spread(struct gql_check *c, const struct gql_type *parent,
 	const struct value *fragment = gql_fragment(c, name);
 	const struct gql_type *type;
 
-	if (!c->behind)
-		IGNORE_RESULT(map_put(&c->named, value_str(name), c));
+	if (!c->past_first_fragment)
+		IGNORE_RESULT(map_put(&c->used_fragments, value_str(name), c));
 	walk_directives(c, gql_get(node, "Directives"), "FRAGMENT_SPREAD");
 	if (fragment == NULL) {
 		gql_error(c, node, "Unknown fragment \"" STR_FMT "\".",
@@ -355,14 +356,14 @@ walk_selections(struct gql_check *c, const struct gql_type *parent,
 	static void (*const walkers[])(struct gql_check *,
 	    const struct gql_type *, struct value) = { [GQL_FIELD] = walk_field,
 		[GQL_INLINE] = walk_inline,
-		[GQL_BY_NAME] = walk_spread };
+		[GQL_FRAGMENT_SPREAD] = walk_spread };
 
 	if (c->depth == GQL_WALK_MAX)
 		gql_error(c, VALUE_NIL, "more than %d levels of selections",
 		    GQL_WALK_MAX);
 	for (uint32_t i = 0; c->depth < GQL_WALK_MAX && !c->halted &&
 	    list.tag == VALUE_ARRAY && i < list.len; i++) {
-		c->halted = !builtin_work(c->ctx, NODE_WORK) ||
+		c->halted = !builtin_charge_steps(c->ctx, NODE_WORK) ||
 		    arena_over(c->ctx->arena);
 		c->depth++;
 		if (!c->halted)
@@ -383,15 +384,15 @@ top_fields(struct gql_check *c, struct value list, unsigned depth,
 	    depth > 0; i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
 		enum gql_selection kind = gql_selection(c, node);
-		const struct value *source = kind == GQL_BY_NAME ?
+		const struct value *source = kind == GQL_FRAGMENT_SPREAD ?
 		    gql_fragment(c, name) : &node;
 
-		if (source == NULL || !builtin_work(c->ctx, NODE_WORK))
+		if (source == NULL || !builtin_charge_steps(c->ctx, NODE_WORK))
 			return false;
 		if (kind != GQL_FIELD)
 			IGNORE_RESULT(top_fields(c,
 			    gql_get(*source, "SelectionSet"), depth - 1, ret));
-		else if (gql_named(c->ctx, list_value(ret), name) == NULL)
+		else if (gql_find_by_name(c->ctx, list_value(ret), name) == NULL)
 			list_add(c->ctx, ret, node);
 	}
 	return true;
@@ -460,7 +461,7 @@ walk_variables(struct gql_check *c)
 		struct value v = gql_get(node, "DefaultValue");
 
 		if (v.tag == VALUE_OBJECT)
-			gql_check_value(c, v, (struct gql_wanted){
+			gql_check_value(c, v, (struct gql_expected_type){
 			    gql_get(node, "Type"), field_type(c, &node), false });
 		walk_directives(c, gql_get(node, "Directives"),
 		    "VARIABLE_DEFINITION");
@@ -496,7 +497,8 @@ walk_operation(struct gql_check *c, uint32_t at)
 	if (root == 2 && type != NULL)
 		check_subscription(c, node);
 	if (!gql_is(name, "") &&
-	    gql_named(c->ctx, c->operations, name) != &c->operations.items[at])
+	    gql_find_by_name(c->ctx, c->operations, name) !=
+		&c->operations.items[at])
 		gql_error(c, node, "There can be only one operation named \""
 		    STR_FMT "\".", NAME(name));
 	check_variables(c, true);
@@ -566,10 +568,10 @@ find_cycles(struct gql_check *c, struct value list, unsigned depth,
 	    i < list.len; i++) {
 		struct value node = list.items[i];
 
-		c->halted = !builtin_work(c->ctx, NODE_WORK + path->n);
+		c->halted = !builtin_charge_steps(c->ctx, NODE_WORK + path->n);
 		if (c->halted)
 			return;
-		if (gql_selection(c, node) == GQL_BY_NAME)
+		if (gql_selection(c, node) == GQL_FRAGMENT_SPREAD)
 			follow_spread(c, node, depth + 1, path);
 		else
 			find_cycles(c, gql_get(node, "SelectionSet"), depth + 1,
@@ -600,14 +602,14 @@ walk_fragment(struct gql_check *c, uint32_t at)
 
 	walk_directives(c, gql_get(node, "Directives"), "FRAGMENT_DEFINITION");
 	walk_selections(c, type, gql_get(node, "SelectionSet"));
-	c->behind = true;
+	c->past_first_fragment = true;
 	if (type != NULL && !is_composite(type))
 		gql_error(c, node, "Fragment \"" STR_FMT "\" cannot condition "
 		    "on non composite type \"" STR_FMT "\".", NAME(name),
 		    NAME(on));
 	if (type == NULL)
 		gql_error(c, node, "Unknown type \"" STR_FMT "\".", NAME(on));
-	if (map_get(&c->named, value_str(name)) == NULL)
+	if (map_get(&c->used_fragments, value_str(name)) == NULL)
 		gql_error(c, node, "Fragment \"" STR_FMT "\" is never used.",
 		    NAME(name));
 	gql_check_overlap(c, type, gql_get(node, "SelectionSet"));
@@ -662,7 +664,7 @@ gql_check(const struct gql_schema *schema, struct value document, bool parsed)
 		c.visited = (struct map){ 0 };
 	}
 	status = c.halted ? BUILTIN_HALT : report_errors(&c);
-	map_fini(&c.named);
+	map_fini(&c.used_fragments);
 	map_fini(&c.by_name);
 	buf_fini(&c.errors);
 	return status;

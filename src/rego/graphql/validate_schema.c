@@ -67,10 +67,10 @@ gql_is(struct value text, const char *expected)
 }
 
 const struct value *
-gql_named(struct builtin_ctx *ctx, struct value list, struct value name)
+gql_find_by_name(struct builtin_ctx *ctx, struct value list, struct value name)
 {
 	if (list.tag != VALUE_ARRAY ||
-	    !builtin_work(ctx, (uint64_t)list.len * FIND_WORK))
+	    !builtin_charge_steps(ctx, (uint64_t)list.len * FIND_WORK))
 		return NULL;
 	for (uint32_t i = 0; i < list.len; i++)
 		if (value_eq(gql_get(list.items[i], "Name"), name))
@@ -82,7 +82,7 @@ bool
 gql_has(struct builtin_ctx *ctx, struct value list, struct value text)
 {
 	if (list.tag != VALUE_ARRAY ||
-	    !builtin_work(ctx, (uint64_t)list.len * FIND_WORK))
+	    !builtin_charge_steps(ctx, (uint64_t)list.len * FIND_WORK))
 		return false;
 	for (uint32_t i = 0; i < list.len; i++)
 		if (value_eq(list.items[i], text))
@@ -148,7 +148,7 @@ gql_has_default(struct value definition)
 }
 
 bool
-gql_types_fit(struct value type, struct value wanted, bool required)
+gql_types_compatible(struct value type, struct value wanted, bool required)
 {
 	for (;;) {
 		struct value elem = gql_get(wanted, "Elem");
@@ -376,13 +376,13 @@ check_value(struct gql_schema *s, struct value v)
 	struct value children = gql_get(v, "Children");
 	bool object = value_eq(gql_get(v, "Kind"), value_int(9));
 
-	if (!builtin_work(s->ctx, 16))
+	if (!builtin_charge_steps(s->ctx, 16))
 		s->failed = s->halted = true;
 	for (uint32_t i = 0; children.tag == VALUE_ARRAY && !s->failed &&
 	    i < children.len; i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
-		if (object && gql_named(s->ctx, children, name) !=
+		if (object && gql_find_by_name(s->ctx, children, name) !=
 		    &children.items[i])
 			fail(s, AT(children.items[i]), "There can be only one "
 			    "input field named \"" STR_FMT "\".", NAME(name));
@@ -401,17 +401,17 @@ check_directive_arguments(struct gql_schema *s, struct value use,
 	for (uint32_t i = 0; args.tag == VALUE_ARRAY && i < args.len; i++) {
 		struct value arg = gql_get(args.items[i], "Name");
 
-		if (gql_named(s->ctx, wanted, arg) == NULL)
+		if (gql_find_by_name(s->ctx, wanted, arg) == NULL)
 			fail(s, AT(args.items[i]), "Undefined argument "
 			    STR_FMT " for directive " STR_FMT ".", NAME(arg),
 			    NAME(name));
-		if (gql_named(s->ctx, args, arg) != &args.items[i])
+		if (gql_find_by_name(s->ctx, args, arg) != &args.items[i])
 			fail(s, AT(args.items[i]), "There can be only one "
 			    "argument named " STR_FMT ".", NAME(arg));
 	}
 	for (uint32_t i = 0; wanted.tag == VALUE_ARRAY && i < wanted.len; i++) {
 		struct value arg = gql_get(wanted.items[i], "Name");
-		const struct value *given = gql_named(s->ctx, args, arg);
+		const struct value *given = gql_find_by_name(s->ctx, args, arg);
 
 		if (gql_is_required(gql_get(wanted.items[i], "Type")) &&
 		    gql_get(wanted.items[i], "DefaultValue").tag ==
@@ -445,7 +445,8 @@ check_directives(struct gql_schema *s, struct value list, const char *location,
 			    NAME(name));
 			return;
 		}
-		if (once && gql_named(s->ctx, list, name) != &list.items[i] &&
+		if (once &&
+		    gql_find_by_name(s->ctx, list, name) != &list.items[i] &&
 		    gql_get(*definition, "IsRepeatable").tag != VALUE_TRUE)
 			fail(s, AT(use), "The directive " STR_FMT " can only "
 			    "be used once at this location.", NAME(name));
@@ -494,8 +495,8 @@ static const struct value *
 find_duplicate(const struct gql_schema *s, struct value list)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
-		if (gql_named(s->ctx, list, gql_get(list.items[i], "Name")) !=
-		    &list.items[i])
+		if (gql_find_by_name(s->ctx, list,
+			gql_get(list.items[i], "Name")) != &list.items[i])
 			return &list.items[i];
 	return NULL;
 }
@@ -539,7 +540,7 @@ is_covariant(const struct gql_schema *s, struct value wanted, struct value type)
 			struct value own = gql_get(type, "NamedType");
 
 			if (named_type != NULL &&
-			    !builtin_work(s->ctx,
+			    !builtin_charge_steps(s->ctx,
 				FIND_WORK * named_type->possible.n))
 				return false;
 			for (size_t i = 0;
@@ -570,7 +571,7 @@ check_signature(struct gql_schema *s, const struct gql_type *type,
 	for (uint32_t i = 0; args.tag == VALUE_ARRAY && i < args.len; i++) {
 		struct value name = gql_get(args.items[i], "Name");
 		struct value a = gql_get(args.items[i], "Type");
-		const struct value *arg = gql_named(s->ctx, own, name);
+		const struct value *arg = gql_find_by_name(s->ctx, own, name);
 
 		if (arg == NULL)
 			fail(s, AT(found), "For " STR_FMT " to implement "
@@ -578,7 +579,7 @@ check_signature(struct gql_schema *s, const struct gql_type *type,
 			    "arguments but it is missing " STR_FMT ".",
 			    NAME(type->name), NAME(iface->name), NAME(field),
 			    NAME(name));
-		else if (!gql_types_fit(a, gql_get(*arg, "Type"),
+		else if (!gql_types_compatible(a, gql_get(*arg, "Type"),
 		    gql_is_required(gql_get(*arg, "Type"))))
 			fail(s, AT(*arg), "For " STR_FMT " to implement "
 			    STR_FMT " the field " STR_FMT " must have the same "
@@ -589,7 +590,7 @@ check_signature(struct gql_schema *s, const struct gql_type *type,
 	for (uint32_t i = 0; own.tag == VALUE_ARRAY && i < own.len; i++) {
 		struct value name = gql_get(own.items[i], "Name");
 
-		if (gql_named(s->ctx, args, name) == NULL &&
+		if (gql_find_by_name(s->ctx, args, name) == NULL &&
 		    gql_is_required(gql_get(own.items[i], "Type")) &&
 		    gql_get(own.items[i], "DefaultValue").tag == VALUE_NULL)
 			fail(s, AT(own.items[i]), "For " STR_FMT " to "
@@ -609,7 +610,7 @@ check_interface(struct gql_schema *s, const struct gql_type *type,
 	for (size_t i = 0; i < iface->fields.n && !s->failed; i++) {
 		struct value wanted = iface->fields.items[i];
 		struct value name = gql_get(wanted, "Name");
-		const struct value *found = gql_named(s->ctx, own, name);
+		const struct value *found = gql_find_by_name(s->ctx, own, name);
 
 		if (found == NULL) {
 			fail(s, type->position, "For " STR_FMT " to implement "
@@ -723,7 +724,7 @@ check_type(struct gql_schema *s, const struct gql_type *type)
 	const struct value *duplicate;
 	char kind[32];
 
-	if (!builtin_work(s->ctx, 64))
+	if (!builtin_charge_steps(s->ctx, 64))
 		s->failed = s->halted = true;
 	check_fields(s, type);
 	for (size_t i = 0; i < type->types.n && !s->failed; i++) {
@@ -776,8 +777,8 @@ input_is_finite(const struct gql_schema *s, const struct gql_type *type)
 		const struct gql_type *inner = gql_type_find(s,
 		    gql_get(named_type, "NamedType"));
 
-		if (gql_is_required(named_type) && inner != NULL && !inner->ends &&
-		    gql_kind_in(inner, "I"))
+		if (gql_is_required(named_type) && inner != NULL &&
+		    !inner->is_finite && gql_kind_in(inner, "I"))
 			return false;
 	}
 	return true;
@@ -795,17 +796,17 @@ check_inputs(struct gql_schema *s)
 		for (size_t i = 0; i < s->sorted.n && !s->failed; i++) {
 			struct gql_type *type = s->sorted.items[i];
 
-			if (type->ends)
+			if (type->is_finite)
 				continue;
-			if (!builtin_work(s->ctx, FIND_WORK *
+			if (!builtin_charge_steps(s->ctx, FIND_WORK *
 			    (1 + type->fields.n)))
 				s->failed = s->halted = true;
-			type->ends = input_is_finite(s, type);
-			changed |= type->ends;
+			type->is_finite = input_is_finite(s, type);
+			changed |= type->is_finite;
 		}
 	}
 	for (size_t i = 0; i < s->sorted.n; i++)
-		if (!s->sorted.items[i]->ends)
+		if (!s->sorted.items[i]->is_finite)
 			fail(s, s->sorted.items[i]->position, "Cannot "
 			    "reference Input Object \"" STR_FMT "\" within "
 			    "itself through a series of non-null fields",
@@ -897,7 +898,7 @@ by_name(const void *a, const void *b)
 }
 
 enum builtin_status
-gql_schema_make(struct gql_schema *s, struct value document)
+gql_schema_build(struct gql_schema *s, struct value document)
 {
 	static const char *const names[] = { "Query", "Mutation",
 		"Subscription" };

@@ -78,7 +78,7 @@ find_variable(const struct gql_check *c, struct value v)
 }
 
 static void
-check_variable(struct gql_check *c, struct value v, struct gql_wanted wanted)
+check_variable(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 {
 	int64_t at = find_variable(c, v);
 	struct value operation = gql_get(c->operation, "Name"), type, node;
@@ -97,7 +97,7 @@ check_variable(struct gql_check *c, struct value v, struct gql_wanted wanted)
 	}
 	node = c->variables.items[at];
 	type = gql_get(node, "Type");
-	if (wanted.type.tag == VALUE_OBJECT && !gql_types_fit(type,
+	if (wanted.type.tag == VALUE_OBJECT && !gql_types_compatible(type,
 	    wanted.type, gql_is_required(wanted.type) &&
 	    !gql_has_default(node) && !wanted.has_default))
 		gql_error(c, v, "Variable \"%s\" of type \"" STR_FMT "\" used "
@@ -109,7 +109,8 @@ check_variable(struct gql_check *c, struct value v, struct gql_wanted wanted)
 /* -- types ----------------------------------------------------------------- */
 
 static void
-report_type_mismatch(struct gql_check *c, struct value v, struct gql_wanted wanted)
+report_type_mismatch(struct gql_check *c, struct value v,
+    struct gql_expected_type wanted)
 {
 	static const struct {
 		const char *type, *text;
@@ -125,11 +126,11 @@ report_type_mismatch(struct gql_check *c, struct value v, struct gql_wanted want
 	bool list = gql_get(wanted.type, "Elem").tag == VALUE_OBJECT;
 
 	for (size_t i = 0; i < ARRAY_LEN(known); i++)
-		if (!list && gql_is(wanted.of->name, known[i].type)) {
+		if (!list && gql_is(wanted.named_type->name, known[i].type)) {
 			gql_error(c, v, "%s: %s", known[i].text, value_text(c, v));
 			return;
 		}
-	if (gql_kind_in(wanted.of, "E"))
+	if (gql_kind_in(wanted.named_type, "E"))
 		gql_error(c, v, "Enum \"" STR_FMT "\" cannot represent "
 		    "non-enum value: %s.", NAME(type), value_text(c, v));
 	else
@@ -174,21 +175,21 @@ check_object(struct gql_check *c, struct value v, const struct gql_type *named_t
 		struct value name = gql_get(fields.items[i], "Name");
 
 		if (gql_is_required(type) &&
-		    gql_named(c->ctx, children, name) == NULL &&
+		    gql_find_by_name(c->ctx, children, name) == NULL &&
 		    gql_get(fields.items[i], "DefaultValue").tag == VALUE_NULL)
 			gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" of "
 			    "required type \"" STR_FMT "\" was not provided.",
 			    NAME(named_type->name), NAME(name),
 			    NAME(gql_type_text(c->ctx, type)));
 	}
-	if (gql_named(c->ctx, list_value(&named_type->directives),
+	if (gql_find_by_name(c->ctx, list_value(&named_type->directives),
 	    value_string_c("oneOf")) != NULL)
 		check_one_of(c, v, named_type);
 	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len;
 	    i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
-		if (gql_named(c->ctx, fields, name) == NULL)
+		if (gql_find_by_name(c->ctx, fields, name) == NULL)
 			gql_error(c, children.items[i], "Field \"" STR_FMT "\" "
 			    "is not defined by type \"" STR_FMT "\".",
 			    NAME(name), NAME(named_type->name));
@@ -216,9 +217,9 @@ is_too_long(struct gql_check *c, struct value v)
 }
 
 static void
-check_type(struct gql_check *c, struct value v, struct gql_wanted wanted)
+check_type(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 {
-	const struct gql_type *named_type = wanted.of;
+	const struct gql_type *named_type = wanted.named_type;
 	int64_t kind = value_kind(v);
 	struct value raw = gql_get(v, "Raw");
 	bool ok = true;
@@ -246,7 +247,8 @@ check_type(struct gql_check *c, struct value v, struct gql_wanted wanted)
 	else if (kind == OBJECT)
 		check_object(c, v, named_type);
 	else if (kind == ENUM && gql_kind_in(named_type, "E")) {
-		if (gql_named(c->ctx, list_value(&named_type->values), raw) == NULL)
+		if (gql_find_by_name(c->ctx, list_value(&named_type->values),
+			raw) == NULL)
 			gql_error(c, v, "Value \"" STR_FMT "\" does not exist "
 			    "in \"" STR_FMT "\" enum.", NAME(raw),
 			    NAME(gql_type_text(c->ctx, wanted.type)));
@@ -259,7 +261,8 @@ check_type(struct gql_check *c, struct value v, struct gql_wanted wanted)
 
 /* GQL_DEPTH_MAX bounds the recursion. */
 void
-gql_check_value(struct gql_check *c, struct value v, struct gql_wanted wanted)
+gql_check_value(struct gql_check *c, struct value v,
+    struct gql_expected_type wanted)
 {
 	struct value children = gql_get(v, "Children");
 	int64_t kind = value_kind(v), at = kind == VARIABLE && c->used != NULL ?
@@ -267,24 +270,24 @@ gql_check_value(struct gql_check *c, struct value v, struct gql_wanted wanted)
 
 	if (at >= 0)
 		c->used[at] = true;
-	if (!builtin_work(c->ctx, 64))
+	if (!builtin_charge_steps(c->ctx, 64))
 		c->halted = true;
 	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len &&
 	    !c->halted; i++) {
-		struct gql_wanted inner = { .type = VALUE_NIL };
+		struct gql_expected_type inner = { .type = VALUE_NIL };
 		const struct value *field;
 
 		if (kind == LIST &&
 		    gql_get(wanted.type, "Elem").tag == VALUE_OBJECT) {
 			inner.type = gql_get(wanted.type, "Elem");
-			inner.of = wanted.of;
-		} else if (kind == OBJECT && wanted.of != NULL) {
-			field = gql_named(c->ctx,
-			    list_value(&wanted.of->fields),
+			inner.named_type = wanted.named_type;
+		} else if (kind == OBJECT && wanted.named_type != NULL) {
+			field = gql_find_by_name(c->ctx,
+			    list_value(&wanted.named_type->fields),
 			    gql_get(children.items[i], "Name"));
 			if (field != NULL) {
 				inner.type = gql_get(*field, "Type");
-				inner.of = gql_type_find(c->schema,
+				inner.named_type = gql_type_find(c->schema,
 				    gql_type_name(inner.type));
 				inner.has_default = gql_has_default(*field);
 			}
@@ -295,11 +298,11 @@ gql_check_value(struct gql_check *c, struct value v, struct gql_wanted wanted)
 	    i < children.len; i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
-		if (gql_named(c->ctx, children, name) != &children.items[i])
+		if (gql_find_by_name(c->ctx, children, name) != &children.items[i])
 			gql_error(c, children.items[i], "There can be only one "
 			    "input field named \"" STR_FMT "\".", NAME(name));
 	}
-	if (wanted.of != NULL && wanted.type.tag == VALUE_OBJECT &&
+	if (wanted.named_type != NULL && wanted.type.tag == VALUE_OBJECT &&
 	    kind != VARIABLE)
 		check_type(c, v, wanted);
 	if (kind == VARIABLE)

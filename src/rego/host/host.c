@@ -10,7 +10,7 @@ enum { ADDRESS_MAX = 64, ADDRESSES_MAX = 1000 };
 
 struct fetch {
 	struct value hosts;
-	struct lines *pool;
+	struct curl_pool *pool;
 	struct cache *cache;
 	struct rego_net net;
 };
@@ -21,11 +21,12 @@ fetch_send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
 {
 	const struct fetch *fetch = ctx;
 	struct request request;
-	const struct sending send_ctx = { .lines = fetch->pool,
+	const struct send_context send_ctx = { .pool = fetch->pool,
 		.call = call,
 		.hosts = fetch->hosts,
 		.request = &request };
-	enum err e = request_read(call->arena, call->args[0], &request, diag);
+	enum err e = http_send_request_parse(call->arena, call->args[0],
+	    &request, diag);
 
 	if (e != OK)
 		return e;
@@ -82,7 +83,7 @@ fetch_new(struct value hosts)
 	struct fetch *fetch = mem_zalloc(sizeof(*fetch));
 
 	fetch->hosts = hosts;
-	fetch->pool = lines_new();
+	fetch->pool = curl_pool_new();
 	fetch->cache = cache_new(FETCH_CACHE_MAX);
 	fetch->net = (struct rego_net){
 		.send = fetch_send, .addresses = fetch_addresses, .ctx = fetch
@@ -102,7 +103,7 @@ fetch_free(struct fetch *fetch)
 {
 	if (fetch == NULL)
 		return;
-	lines_free(fetch->pool);
+	curl_pool_free(fetch->pool);
 	cache_free(fetch->cache);
 	mem_free(fetch);
 }

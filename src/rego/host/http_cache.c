@@ -220,7 +220,7 @@ expiry_ns(struct arena *arena, const struct request *request,
 /* Stores a response if it is cacheable and either fresh or can be revalidated. */
 static void
 store_if_cacheable(struct cache *cache, struct str key,
-    const struct sending *send_ctx, const struct rego_reply *reply)
+    const struct send_context *send_ctx, const struct rego_reply *reply)
 {
 	struct arena *arena = send_ctx->call->arena;
 	int64_t until = expiry_ns(arena, send_ctx->request, reply);
@@ -265,11 +265,11 @@ freshen(struct arena *arena, const struct rego_reply *old,
 /* Revalidates a stale response with a conditional request. Sets `*ret_valid` if
  * `*ret` is the response to use. */
 static MUST_CHECK enum err
-revalidate(const struct sending *send_ctx, const struct rego_reply *old,
+revalidate(const struct send_context *send_ctx, const struct rego_reply *old,
     struct rego_reply *ret, bool *ret_valid, struct diag *diag)
 {
 	struct arena *arena = send_ctx->call->arena;
-	struct sending conditional = *send_ctx;
+	struct send_context conditional = *send_ctx;
 	struct str etag = reply_header(old, "etag");
 	struct str modified = reply_header(old, "last-modified");
 	struct rego_reply now;
@@ -292,8 +292,9 @@ revalidate(const struct sending *send_ctx, const struct rego_reply *old,
 }
 
 enum err
-cache_send(struct cache *cache, struct value key, const struct sending *send_ctx,
-    struct rego_reply *ret, struct diag *diag)
+cache_send(struct cache *cache, struct value key,
+    const struct send_context *send_ctx, struct rego_reply *ret,
+    struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct rego_reply old;

@@ -14,4 +14,4 @@ void cache_free(struct cache *cache);
  * it or sends the request, and stores the response if the request and the
  * server allow that. Fails like send_request(). */
 MUST_CHECK enum err cache_send(struct cache *cache, struct value key,
-    const struct sending *sending, struct rego_reply *ret, struct diag *diag);
+    const struct send_context *sending, struct rego_reply *ret, struct diag *diag);

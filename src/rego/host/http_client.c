@@ -21,7 +21,7 @@ enum {
 
 /* One HTTP request and its response. */
 struct exchange {
-	const struct sending *send_ctx;
+	const struct send_context *send_ctx;
 	CURLU *url;
 	const char *socket; /* a Unix socket, or NULL */
 	const char *method;
@@ -40,22 +40,22 @@ struct exchange {
 
 /* -- connections ------------------------------------------------------------ */
 
-struct lines {
+struct curl_pool {
 	pthread_mutex_t lock;
 	CURLM *idle; /* NULL while borrowed or not yet created */
 };
 
-struct lines *
-lines_new(void)
+struct curl_pool *
+curl_pool_new(void)
 {
-	struct lines *pool = mem_zalloc(sizeof(*pool));
+	struct curl_pool *pool = mem_zalloc(sizeof(*pool));
 
 	MUST(pthread_mutex_init(&pool->lock, NULL) == 0);
 	return pool;
 }
 
 void
-lines_free(struct lines *pool)
+curl_pool_free(struct curl_pool *pool)
 {
 	if (pool->idle != NULL)
 		IGNORE_RESULT(curl_multi_cleanup(pool->idle));
@@ -65,7 +65,7 @@ lines_free(struct lines *pool)
 
 /* Stores `with` as the pool's idle handle and returns the previous one. */
 static CURLM *
-pool_swap(struct lines *pool, CURLM *with)
+pool_swap(struct curl_pool *pool, CURLM *with)
 {
 	CURLM *previous;
 
@@ -300,7 +300,7 @@ is_secret(struct str name)
 static void
 set_headers(struct exchange *x)
 {
-	const struct sending *send_ctx = x->send_ctx;
+	const struct send_context *send_ctx = x->send_ctx;
 	const struct request *request = send_ctx->request;
 	const struct rego_reply own = { .headers = request->headers,
 		.n_headers = request->n_headers };
@@ -460,7 +460,7 @@ is_cancelled(const struct rego_host_call *call)
 static CURLcode
 perform(struct exchange *x)
 {
-	CURLM *multi = pool_swap(x->send_ctx->lines, NULL);
+	CURLM *multi = pool_swap(x->send_ctx->pool, NULL);
 	CURLcode code = CURLE_ABORTED_BY_CALLBACK;
 	int running = 1, left;
 	CURLMsg *message;
@@ -479,7 +479,7 @@ perform(struct exchange *x)
 	if (message != NULL)
 		code = message->data.result;
 	IGNORE_RESULT(curl_multi_remove_handle(multi, x->easy));
-	multi = pool_swap(x->send_ctx->lines, multi);
+	multi = pool_swap(x->send_ctx->pool, multi);
 	if (multi != NULL) /* another thread returned its handle first */
 		IGNORE_RESULT(curl_multi_cleanup(multi));
 	return code;
@@ -603,7 +603,7 @@ follow_redirect(struct exchange *x, const struct rego_reply *reply, bool *ret_ag
 }
 
 static MUST_CHECK enum err
-try_once(const struct sending *send_ctx, struct rego_reply *ret,
+try_once(const struct send_context *send_ctx, struct rego_reply *ret,
     struct diag *diag)
 {
 	const struct request *request = send_ctx->request;
@@ -654,7 +654,7 @@ backoff_sleep(uint64_t retry, const struct rego_host_call *call)
 }
 
 enum err
-send_request(const struct sending *send_ctx, struct rego_reply *ret,
+send_request(const struct send_context *send_ctx, struct rego_reply *ret,
     struct diag *diag)
 {
 	uint64_t retries = MIN(send_ctx->request->retries,

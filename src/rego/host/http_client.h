@@ -5,16 +5,16 @@
 #include "rego/host/http_request.h"
 
 /* A pool of keep-alive connections, which one thread borrows at a time. */
-struct lines;
+struct curl_pool;
 
 /* Creates an empty pool. */
-struct lines *lines_new(void);
+struct curl_pool *curl_pool_new(void);
 
 /* Closes the idle connections and frees the pool. */
-void lines_free(struct lines *pool);
+void curl_pool_free(struct curl_pool *pool);
 
-struct sending {
-	struct lines *lines;
+struct send_context {
+	struct curl_pool *pool;
 	const struct rego_host_call *call;
 	struct value hosts; /* the allowlist; see fetch_new() */
 	const struct request *request;
@@ -25,7 +25,7 @@ struct sending {
 /* Sends a request, follows redirects if enabled, and retries after network
  * errors and timeouts. Blocks. The response is allocated in the call's arena.
  * Returns ERR_EVAL, ERR_IO, ERR_TIMEOUT, ERR_LIMIT or ERR_CANCELLED on failure. */
-MUST_CHECK enum err send_request(const struct sending *send_ctx,
+MUST_CHECK enum err send_request(const struct send_context *send_ctx,
     struct rego_reply *ret, struct diag *diag);
 /* Returns ERR_EVAL if `hosts` is an array that does not contain `host`. */
 MUST_CHECK enum err send_check_host(struct value hosts, struct str host,

@@ -319,7 +319,7 @@ read_body(struct arena *arena, struct value from, struct request *ret,
 		return read_text(from, "raw_body", &ret->body, diag);
 	if (body == NULL)
 		return OK;
-	if (!arena_fits(arena, value_bulk(*body) * sizeof(*body)))
+	if (!arena_fits(arena, value_total_size(*body) * sizeof(*body)))
 		return err_set(diag, ERR_LIMIT, "the body is too large");
 	value_to_json(*body, JSON_HTML_ESCAPE, &text);
 	ret->body = str_from(arena_strndup(arena, text.data, text.len),
@@ -366,7 +366,7 @@ read_caching(struct value from, struct request *ret, struct diag *diag)
 }
 
 enum err
-request_read(struct arena *arena, struct value from, struct request *ret,
+http_send_request_parse(struct arena *arena, struct value from, struct request *ret,
     struct diag *diag)
 {
 	bool ignored;

@@ -29,38 +29,38 @@ same_target(const struct ir_with_target *a, const struct ir_with_target *b)
 
 /* Returns the context that adds `target` to `parent`. Contexts are interned, so
  * that equal replacements share their specialized functions. */
-static const struct export_setting *
-context_with(struct exporter *x, const struct export_setting *parent,
+static const struct export_context *
+context_with(struct exporter *x, const struct export_context *parent,
     const struct ir_with_target *target)
 {
-	struct export_setting *context;
+	struct export_context *context;
 
-	for (size_t i = 0; i < x->settings.n; i++)
-		if (x->settings.items[i]->around == parent &&
-		    same_target(x->settings.items[i]->target, target))
-			return x->settings.items[i];
-	if (x->settings.n == CONTEXTS_MAX) {
-		export_refuse(x, "too many distinct `with` modifiers");
+	for (size_t i = 0; i < x->contexts.n; i++)
+		if (x->contexts.items[i]->parent == parent &&
+		    same_target(x->contexts.items[i]->target, target))
+			return x->contexts.items[i];
+	if (x->contexts.n == CONTEXTS_MAX) {
+		export_fail(x, "too many distinct `with` modifiers");
 		return parent;
 	}
 	context = arena_alloc(x->arena, sizeof(*context));
-	*context = (struct export_setting){ .around = parent, .target = target,
-		.number = (unsigned)x->settings.n + 1,
+	*context = (struct export_context){ .parent = parent, .target = target,
+		.number = (unsigned)x->contexts.n + 1,
 		.n_values = export_n_values(parent) + has_value(target) };
-	avec_push(x->arena, &x->settings, context);
+	avec_push(x->arena, &x->contexts, context);
 	return context;
 }
 
 /* Returns the context without its function mocks. Mocks run in that context, so
  * that they can call the original. CONTEXTS_MAX bounds the recursion. */
-static const struct export_setting *
-context_without_mocks(struct exporter *x, const struct export_setting *context)
+static const struct export_context *
+context_without_mocks(struct exporter *x, const struct export_context *context)
 {
-	const struct export_setting *parent;
+	const struct export_context *parent;
 
 	if (context == NULL)
 		return NULL;
-	parent = context_without_mocks(x, context->around);
+	parent = context_without_mocks(x, context->parent);
 	return context->target->kind == IR_WITH_MOCK ?
 	    parent :
 	    context_with(x, parent, context->target);
@@ -68,15 +68,15 @@ context_without_mocks(struct exporter *x, const struct export_setting *context)
 
 /* Returns the innermost context that mocks the function or the builtin, or
  * NULL. One of the two arguments is NULL. */
-static const struct export_setting *
+static const struct export_context *
 find_mock(const struct exporter *x, const struct ir_func *func,
     const struct builtin *builtin)
 {
-	const struct export_setting *context = x->setting;
+	const struct export_context *context = x->context;
 
 	while (context != NULL && (context->target->func != func ||
 	    context->target->builtin != builtin))
-		context = context->around;
+		context = context->parent;
 	return context;
 }
 
@@ -85,31 +85,32 @@ find_mock(const struct exporter *x, const struct ir_func *func,
 void
 export_replace(struct exporter *x, const struct ir_with_target *target)
 {
-	size_t n = export_n_values(x->setting);
-	const struct export_setting *mock;
+	size_t n = export_n_values(x->context);
+	const struct export_context *mock;
 	uint32_t *values;
 
 	if (target->kind != IR_WITH_MOCK) {
 		if (target->node >= 0 && !export_is_replaced(x, target->node))
-			x->setting = context_with(x, x->setting, target);
+			x->context = context_with(x, x->context, target);
 		return;
 	}
 	mock = find_mock(x, target->func, target->builtin);
 	if (mock == NULL || !same_target(mock->target, target))
-		mock = x->setting = context_with(x, x->setting, target);
+		mock = x->context = context_with(x, x->context, target);
 	if (!has_value(target) || x->failed)
 		return;
 	values = arena_array(x->arena, n + 1, sizeof(*values));
 	for (size_t i = 0; i < n; i++)
 		values[i] = x->values[i];
-	values[mock->n_values - 1] = export_place(x, target->value);
+	values[mock->n_values - 1] = export_to_local(x, target->value);
 	x->values = values;
 }
 
 bool
 export_is_replaced(const struct exporter *x, int32_t node)
 {
-	for (const struct export_setting *s = x->setting; s != NULL; s = s->around) {
+	for (const struct export_context *s = x->context; s != NULL;
+	     s = s->parent) {
 		int32_t from = s->target->node;
 
 		if (from >= 0 && node >= from && node < x->program->nodes[from].end)
@@ -148,14 +149,14 @@ call_func(struct exporter *x, struct export_func callee, const struct ir_stmt *s
 	struct buf args = { 0 };
 
 	callee.name = arena_printf(x->arena, "g%u.%s",
-	    export_setting_number(callee.setting), callee.func->name);
-	if (export_number(x, &x->names, str_from_c(callee.name)) == x->funcs.n)
+	    export_context_number(callee.context), callee.func->name);
+	if (export_intern(x, &x->names, str_from_c(callee.name)) == x->funcs.n)
 		avec_push(x->arena, &x->funcs, callee);
 	add_argument(&args, export_local(x, EXPORT_INPUT));
 	add_argument(&args, export_local(x, EXPORT_DATA));
 	for (uint32_t i = 0; s != NULL && i < s->n_args; i++)
 		add_argument(&args, export_operand(x, s->args[i]));
-	for (uint32_t i = 0; i < export_n_values(callee.setting); i++)
+	for (uint32_t i = 0; i < export_n_values(callee.context); i++)
 		add_argument(&args, export_local(x, x->values[i]));
 	write_call(x, callee.name, &args, result);
 	buf_fini(&args);
@@ -179,7 +180,7 @@ call_builtin(struct exporter *x, const struct builtin *builtin,
 }
 
 static void
-call_mock(struct exporter *x, const struct export_setting *mock,
+call_mock(struct exporter *x, const struct export_context *mock,
     const struct ir_stmt *s, uint32_t result)
 {
 	const struct ir_with_target *target = mock->target;
@@ -188,7 +189,7 @@ call_mock(struct exporter *x, const struct export_setting *mock,
 		call_builtin(x, target->by_builtin, s, result);
 	else if (target->by_func != NULL)
 		call_func(x, (struct export_func){ .func = target->by_func,
-		    .setting = context_without_mocks(x, x->setting) }, s, result);
+		    .context = context_without_mocks(x, x->context) }, s, result);
 	else
 		export_assign(x, x->values[mock->n_values - 1], result);
 }
@@ -200,7 +201,7 @@ export_rule(struct exporter *x, const struct ir_func *rule, uint32_t result)
 		export_base(x, rule->node, result);
 	else
 		call_func(x, (struct export_func){ .func = rule,
-		    .setting = x->setting }, NULL, result);
+		    .context = x->context }, NULL, result);
 }
 
 /* A keyed call evaluates the whole rule; the key is then looked up in its value. */
@@ -209,8 +210,8 @@ export_call(struct exporter *x, const struct ir_stmt *s)
 {
 	const struct ir_func *func = s->op == IR_CALL ? s->func : NULL;
 	const struct builtin *builtin = s->op == IR_CALL ? NULL : s->builtin;
-	const struct export_setting *mock = find_mock(x, func, builtin);
-	uint32_t result = export_own(x, s->target);
+	const struct export_context *mock = find_mock(x, func, builtin);
+	uint32_t result = export_map_local(x, s->target);
 
 	if (mock != NULL)
 		call_mock(x, mock, s, result);
@@ -218,7 +219,7 @@ export_call(struct exporter *x, const struct ir_stmt *s)
 		call_builtin(x, builtin, s, result);
 	else if (func->kind == IR_FUNCTION)
 		call_func(x, (struct export_func){ .func = func,
-		    .setting = x->setting }, s, result);
+		    .context = x->context }, s, result);
 	else
 		export_rule(x, func->kind == IR_KEYED ? func->whole : func, result);
 }

@@ -28,8 +28,8 @@ export_base(struct exporter *x, int32_t node, uint32_t target)
 static void
 add_base(struct exporter *x, int32_t node, uint32_t whole)
 {
-	uint32_t base = export_new(x);
-	struct export_aside block;
+	uint32_t base = export_new_local(x);
+	struct export_capture block;
 
 	export_begin(x, &block);
 	export_base(x, node, base);
@@ -44,11 +44,11 @@ uint32_t
 export_extent(struct exporter *x, int32_t node)
 {
 	const struct ir_node *n = &x->program->nodes[node];
-	uint32_t whole = export_place_value(x, value_object_from(NULL, 0));
+	uint32_t whole = export_value_to_local(x, value_object_from(NULL, 0));
 
 	for (uint32_t i = 0; i < n->n_children; i++) {
 		const struct ir_node *child = &x->program->nodes[n->children[i]];
-		struct export_aside block;
+		struct export_capture block;
 		uint32_t value;
 
 		if (child->hidden || export_is_replaced(x, n->children[i]) ||
@@ -56,7 +56,7 @@ export_extent(struct exporter *x, int32_t node)
 			continue;
 		export_begin(x, &block);
 		if (child->func != NULL)
-			export_rule(x, child->func, value = export_new(x));
+			export_rule(x, child->func, value = export_new_local(x));
 		else
 			value = export_extent(x, n->children[i]);
 		export_insert(x, export_value(x, child->key), value, whole);
@@ -71,8 +71,9 @@ export_extent(struct exporter *x, int32_t node)
 static struct export_cursor *
 new_cursor(struct exporter *x, int32_t pair)
 {
-	x->cursors[pair] = (struct export_cursor){ .base = export_own(x, pair),
-		.node = export_own(x, pair + 1) };
+	x->cursors[pair] = (struct export_cursor){ .base = export_map_local(x,
+						       pair),
+		.node = export_map_local(x, pair + 1) };
 	return &x->cursors[pair];
 }
 
@@ -81,8 +82,8 @@ new_cursor(struct exporter *x, int32_t pair)
 static void
 find_base(struct exporter *x, int32_t node, uint32_t base)
 {
-	uint32_t found = export_new(x);
-	struct export_aside block;
+	uint32_t found = export_new_local(x);
+	struct export_capture block;
 
 	export_reset(x, base);
 	export_begin(x, &block);
@@ -97,7 +98,7 @@ static void
 find_member(struct exporter *x, const struct export_cursor *at, const char *key,
     uint32_t target)
 {
-	struct export_aside block;
+	struct export_capture block;
 
 	export_reset(x, target);
 	export_begin(x, &block);
@@ -109,7 +110,7 @@ find_member(struct exporter *x, const struct export_cursor *at, const char *key,
 /* Begins a block that runs only if the cursor is at `node`. */
 static void
 begin_at(struct exporter *x, const struct export_cursor *at, int32_t node,
-    struct export_aside *block)
+    struct export_capture *block)
 {
 	export_begin(x, block);
 	if (at->fixed)
@@ -127,7 +128,8 @@ move_to(struct exporter *x, int32_t node, struct export_cursor *to)
 	const struct ir_func *func = x->program->nodes[node].func;
 
 	if (func == NULL) {
-		export_assign(x, export_place_value(x, value_int(node)), to->node);
+		export_assign(x, export_value_to_local(x, value_int(node)),
+		    to->node);
 		avec_push(x->arena, &to->nodes, node);
 		return;
 	}
@@ -147,7 +149,7 @@ step_from(struct exporter *x, int32_t node, ir_operand key,
 	for (uint32_t i = 0; i < from->n_children; i++) {
 		int32_t child = from->children[i];
 		struct value name = x->program->nodes[child].key;
-		struct export_aside block;
+		struct export_capture block;
 
 		if (export_is_replaced(x, child) || (ir_is_constant(key) &&
 		    !value_eq(x->func->constants[~key], name)))
@@ -186,7 +188,7 @@ export_cursor_step(struct exporter *x, int32_t from, ir_operand key, int32_t to)
 	find_member(x, at, export_operand(x, key), next->base);
 	export_reset(x, next->node);
 	for (size_t i = 0; i < at->nodes.n; i++) {
-		struct export_aside block;
+		struct export_capture block;
 
 		begin_at(x, at, at->nodes.items[i], &block);
 		step_from(x, at->nodes.items[i], key, next);
@@ -199,8 +201,8 @@ export_cursor_step(struct exporter *x, int32_t from, ir_operand key, int32_t to)
 static void
 add_base_keys(struct exporter *x, const struct export_cursor *at, uint32_t keys)
 {
-	uint32_t key = export_new(x);
-	struct export_aside block, loop;
+	uint32_t key = export_new_local(x);
+	struct export_capture block, loop;
 	const char *body;
 
 	export_begin(x, &block);
@@ -211,7 +213,7 @@ add_base_keys(struct exporter *x, const struct export_cursor *at, uint32_t keys)
 		    export_local(x, key), export_value(x, value_string_c("system")));
 	export_append(x, export_local(x, key), keys);
 	body = export_end(x, &loop);
-	export_scan(x, at->base, key, export_new(x), body);
+	export_scan(x, at->base, key, export_new_local(x), body);
 	export_end_block(x, &block);
 }
 
@@ -222,10 +224,10 @@ add_names(struct exporter *x, const struct export_cursor *at, int32_t node,
     uint32_t keys)
 {
 	const struct ir_node *from = &x->program->nodes[node];
-	uint32_t member = export_new(x);
+	uint32_t member = export_new_local(x);
 
 	for (uint32_t i = 0; i < from->n_children; i++) {
-		struct export_aside block;
+		struct export_capture block;
 		const char *name;
 
 		begin_at(x, at, node, &block);
@@ -241,7 +243,7 @@ uint32_t
 export_cursor_keys(struct exporter *x, int32_t cursor)
 {
 	const struct export_cursor *at = &x->cursors[cursor];
-	uint32_t keys = export_place_value(x, value_array(NULL, 0));
+	uint32_t keys = export_value_to_local(x, value_array(NULL, 0));
 
 	if (at->fixed)
 		find_base(x, at->nodes.items[0], at->base);
@@ -255,7 +257,7 @@ void
 export_cursor_value(struct exporter *x, const struct ir_stmt *s)
 {
 	const struct export_cursor *at = &x->cursors[s->a];
-	uint32_t target = export_own(x, s->target);
+	uint32_t target = export_map_local(x, s->target);
 
 	if (at->fixed) {
 		export_assign(x, export_extent(x, at->nodes.items[0]), target);
@@ -263,7 +265,7 @@ export_cursor_value(struct exporter *x, const struct ir_stmt *s)
 	}
 	export_copy(x, at->base, target);
 	for (size_t i = 0; i < at->nodes.n; i++) {
-		struct export_aside block;
+		struct export_capture block;
 
 		begin_at(x, at, at->nodes.items[i], &block);
 		export_assign(x, export_extent(x, at->nodes.items[i]), target);
@@ -277,15 +279,16 @@ export_cursor_value(struct exporter *x, const struct ir_stmt *s)
 void
 export_tree_begin(struct exporter *x, const struct ir_stmt *s)
 {
-	export_stmt(x, "MakeObjectStmt", "\"target\":%u", export_own(x, s->target));
-	x->branches = export_place_value(x, value_object_from(NULL, 0));
+	export_stmt(x, "MakeObjectStmt", "\"target\":%u",
+	    export_map_local(x, s->target));
+	x->branches = export_value_to_local(x, value_object_from(NULL, 0));
 }
 
 /* Builds the path of a branch from the statement's first `n` keys. */
 static const char *
 branch_path(struct exporter *x, const struct ir_stmt *s, uint32_t n)
 {
-	uint32_t path = export_place_value(x, value_array(NULL, 0));
+	uint32_t path = export_value_to_local(x, value_array(NULL, 0));
 
 	for (uint32_t i = 0; i < n; i++)
 		export_append(x, export_operand(x, s->args[i]), path);
@@ -302,17 +305,18 @@ open_branch(struct exporter *x, const struct ir_stmt *s, uint32_t depth,
 {
 	bool is_set = depth + 1 == s->n_args;
 	const char *path = branch_path(x, s, depth + 1);
-	uint32_t kind = export_place_value(x,
+	uint32_t kind = export_value_to_local(x,
 	    value_string_c(is_set ? "set" : "object"));
-	uint32_t branch = export_new(x), found = export_new(x), previous_kind;
-	struct export_aside exists, known;
+	uint32_t branch = export_new_local(x), found = export_new_local(x),
+		 previous_kind;
+	struct export_capture exists, known;
 
 	export_stmt(x, is_set ? "MakeSetStmt" : "MakeObjectStmt", "\"target\":%u",
 	    branch);
 	export_begin(x, &exists);
 	export_dot(x, parent, export_operand(x, s->args[depth]), found);
 	export_assign(x, found, branch);
-	previous_kind = export_place_value(x, value_string_c("value"));
+	previous_kind = export_value_to_local(x, value_string_c("value"));
 	export_begin(x, &known);
 	export_dot(x, x->branches, path, found);
 	export_assign(x, found, previous_kind);
@@ -333,7 +337,7 @@ export_tree_insert(struct exporter *x, const struct ir_stmt *s)
 	uint32_t *branches = arena_array(x->arena, n + 1, sizeof(*branches));
 	const char *value = export_operand(x, s->a);
 
-	branches[0] = export_own(x, s->target);
+	branches[0] = export_map_local(x, s->target);
 	for (uint32_t i = 0; i < n; i++)
 		branches[i + 1] = open_branch(x, s, i, branches[i]);
 	if (s->op == IR_INSERT_SET)

@@ -5,30 +5,31 @@
 #include "rego/ir_export/internal.h"
 
 size_t
-export_number(struct exporter *x, struct export_text *texts, struct str text)
+export_intern(struct exporter *x, struct export_string_table *texts,
+    struct str text)
 {
-	uintptr_t entry = (uintptr_t)map_get(&texts->places, text);
+	uintptr_t entry = (uintptr_t)map_get(&texts->indexes, text);
 
 	if (entry != 0)
 		return entry - 1;
 	text = str_from(arena_strndup(x->arena, text.p, text.len), text.len);
 	avec_push(x->arena, &texts->list, text);
-	(void)map_put(&texts->places, text, (void *)(uintptr_t)texts->list.n);
+	(void)map_put(&texts->indexes, text, (void *)(uintptr_t)texts->list.n);
 	return texts->list.n - 1;
 }
 
 void
 export_stmt(struct exporter *x, const char *type, const char *fmt, ...)
 {
-	const struct ast_loc *loc = x->loc != NULL ? x->loc : &ast_nowhere;
+	const struct ast_loc *loc = x->loc != NULL ? x->loc : &ast_no_location;
 	size_t file = loc->file == NULL ?
 	    0 :
-	    export_number(x, &x->files, str_from_c(loc->file));
+	    export_intern(x, &x->files, str_from_c(loc->file));
 	unsigned end = loc->col + (unsigned)loc->text.len;
 	va_list ap;
 
 	if (x->out->len > EXPORT_BYTES_MAX || arena_bytes(x->arena) > x->arena_max)
-		export_refuse(x, EXPORT_TOO_MUCH);
+		export_fail(x, EXPORT_TOO_LARGE);
 	if (x->failed)
 		return;
 	if (x->out->len > 0)
@@ -51,12 +52,12 @@ export_local(struct exporter *x, uint32_t local)
 }
 
 uint32_t
-export_place_value(struct exporter *x, struct value v)
+export_value_to_local(struct exporter *x, struct value v)
 {
 	static const char *const add[] = {
 		[VALUE_ARRAY] = "ArrayAppendStmt", [VALUE_SET] = "SetAddStmt"
 	};
-	uint32_t local = export_new(x);
+	uint32_t local = export_new_local(x);
 	char scratch[VALUE_NUMBER_TEXT];
 
 	if (v.tag == VALUE_NULL)
@@ -70,7 +71,7 @@ export_place_value(struct exporter *x, struct value v)
 		export_stmt(x, "MakeNumberRefStmt",
 		    "\"index\":%zu,"
 		    "\"target\":%u",
-		    export_number(x, &x->strings,
+		    export_intern(x, &x->strings,
 			value_number_text(v, scratch)),
 		    local);
 	else if (v.tag == VALUE_ARRAY)
@@ -108,12 +109,12 @@ export_value(struct exporter *x, struct value v)
 		return arena_printf(x->arena,
 		    "{\"type\":\"string_index\","
 		    "\"value\":%zu}",
-		    export_number(x, &x->strings, value_str(v)));
+		    export_intern(x, &x->strings, value_str(v)));
 	if (value_is_bool(v))
 		return v.tag == VALUE_TRUE ?
 		    "{\"type\":\"bool\",\"value\":true}" :
 		    "{\"type\":\"bool\",\"value\":false}";
-	return export_local(x, export_place_value(x, v));
+	return export_local(x, export_value_to_local(x, v));
 }
 
 const char *
@@ -121,19 +122,19 @@ export_operand(struct exporter *x, ir_operand operand)
 {
 	return ir_is_constant(operand) ?
 	    export_value(x, x->func->constants[~operand]) :
-	    export_local(x, export_own(x, operand));
+	    export_local(x, export_map_local(x, operand));
 }
 
 uint32_t
-export_place(struct exporter *x, ir_operand operand)
+export_to_local(struct exporter *x, ir_operand operand)
 {
 	return ir_is_constant(operand) ?
-	    export_place_value(x, x->func->constants[~operand]) :
-	    export_own(x, operand);
+	    export_value_to_local(x, x->func->constants[~operand]) :
+	    export_map_local(x, operand);
 }
 
 void
-export_refuse(struct exporter *x, const char *reason)
+export_fail(struct exporter *x, const char *reason)
 {
 	if (!x->failed)
 		rego_error_add(x->errors, REGO_COMPILE,
@@ -145,19 +146,19 @@ export_refuse(struct exporter *x, const char *reason)
 /* -- blocks ----------------------------------------------------------------- */
 
 void
-export_begin(struct exporter *x, struct export_aside *capture)
+export_begin(struct exporter *x, struct export_capture *capture)
 {
-	*capture = (struct export_aside){ .around = x->out };
+	*capture = (struct export_capture){ .parent = x->out };
 	x->out = &capture->text;
 }
 
 const char *
-export_end(struct exporter *x, struct export_aside *capture)
+export_end(struct exporter *x, struct export_capture *capture)
 {
 	const char *ret = arena_strdup(x->arena, buf_cstr(&capture->text));
 
 	buf_fini(&capture->text);
-	x->out = capture->around;
+	x->out = capture->parent;
 	return ret;
 }
 
@@ -169,7 +170,7 @@ export_block(struct exporter *x, const char *stmts)
 }
 
 void
-export_end_block(struct exporter *x, struct export_aside *capture)
+export_end_block(struct exporter *x, struct export_capture *capture)
 {
 	export_block(x, export_end(x, capture));
 }
@@ -210,7 +211,7 @@ export_assign(struct exporter *x, uint32_t from, uint32_t to)
 void
 export_copy(struct exporter *x, uint32_t from, uint32_t to)
 {
-	struct export_aside block;
+	struct export_capture block;
 
 	export_reset(x, to);
 	export_begin(x, &block);

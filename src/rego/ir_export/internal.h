@@ -11,17 +11,17 @@ enum {
 	EXPORT_MEMORY_MAX = 256 << 20, /* bytes; a block is copied once per enclosing block */
 };
 
-#define EXPORT_TOO_MUCH "the plan is too large"
+#define EXPORT_TOO_LARGE "the plan is too large"
 
-struct export_text {
-	struct map places; /* text -> index + 1 */
+struct export_string_table {
+	struct map indexes; /* text -> index + 1 */
 	VEC(struct str) list;
 };
 
 /* The rules and functions that enclosing `with` modifiers replace. NULL stands
  * for none. See call.c. */
-struct export_setting {
-	const struct export_setting *around;
+struct export_context {
+	const struct export_context *parent;
 	const struct ir_with_target *target; /* the replacement that this context adds */
 	unsigned number; /* appears in the names of its functions */
 	uint32_t n_values; /* values that replace functions, including those of parents */
@@ -30,7 +30,7 @@ struct export_setting {
 /* A function of the plan. */
 struct export_func {
 	const struct ir_func *func;
-	const struct export_setting *setting;
+	const struct export_context *context;
 	const char *name; /* "g0.data.authz.allow" */
 };
 
@@ -47,14 +47,14 @@ struct exporter {
 	const struct ir_program *program;
 	struct rego_errors *errors;
 	bool failed;
-	struct export_text strings, files, names;
+	struct export_string_table strings, files, names;
 	VEC(const struct builtin *) builtins;
-	VEC(const struct export_setting *) settings;
+	VEC(const struct export_context *) contexts;
 	VEC(struct export_func) funcs; /* the called functions, in the order of `names` */
 	/* State of the function that is being exported. */
 	const struct ir_func *func;
 	const struct ast_loc *loc; /* of the current statement */
-	const struct export_setting *setting; /* of the current statement */
+	const struct export_context *context; /* of the current statement */
 	const uint32_t *values; /* locals that hold the context's values */
 	struct export_cursor *cursors; /* indexed by source local */
 	/* local that maps each branch path of the current tree to its kind */
@@ -65,8 +65,8 @@ struct exporter {
 };
 
 /* Captures emitted statements so that they can be nested in another statement. */
-struct export_aside {
-	struct buf text, *around;
+struct export_capture {
+	struct buf text, *parent;
 };
 
 enum { EXPORT_INPUT = 0, EXPORT_DATA = 1, EXPORT_FIRST = 2 };
@@ -74,7 +74,7 @@ enum { EXPORT_INPUT = 0, EXPORT_DATA = 1, EXPORT_FIRST = 2 };
 /* -- emit.c -- */
 
 /* Interns a string in the table and returns its index. */
-size_t export_number(struct exporter *x, struct export_text *texts,
+size_t export_intern(struct exporter *x, struct export_string_table *texts,
     struct str text);
 /* Emits a statement. The format gives its fields, such as "\"target\":%u". */
 void export_stmt(struct exporter *x, const char *type, const char *fmt, ...)
@@ -82,13 +82,13 @@ void export_stmt(struct exporter *x, const char *type, const char *fmt, ...)
 
 /* Allocates a plan local. */
 static inline uint32_t
-export_new(struct exporter *x)
+export_new_local(struct exporter *x)
 {
 	return x->n_locals++;
 }
 /* Returns the plan local for a source local. */
 static inline uint32_t
-export_own(const struct exporter *x, int32_t local)
+export_map_local(const struct exporter *x, int32_t local)
 {
 	return x->first + (uint32_t)local;
 }
@@ -102,21 +102,21 @@ const char *export_value(struct exporter *x, struct value v);
 /* Returns a plan local as a JSON operand. */
 const char *export_local(struct exporter *x, uint32_t local);
 /* Returns a plan local that holds the operand, for fields that accept only locals. */
-uint32_t export_place(struct exporter *x, ir_operand operand);
+uint32_t export_to_local(struct exporter *x, ir_operand operand);
 
 /* Builds a constant in a new plan local and returns the local. */
-uint32_t export_place_value(struct exporter *x, struct value v);
+uint32_t export_value_to_local(struct exporter *x, struct value v);
 /* Fails the export. Only the first failure adds an error. */
-void export_refuse(struct exporter *x, const char *reason);
+void export_fail(struct exporter *x, const char *reason);
 
 /* Starts capturing the emitted statements. */
-void export_begin(struct exporter *x, struct export_aside *capture);
+void export_begin(struct exporter *x, struct export_capture *capture);
 
 /* Stops capturing and returns the captured statements, allocated in the arena. */
-const char *export_end(struct exporter *x, struct export_aside *capture);
+const char *export_end(struct exporter *x, struct export_capture *capture);
 
 /* Stops capturing and emits the captured statements as a block. */
-void export_end_block(struct exporter *x, struct export_aside *capture);
+void export_end_block(struct exporter *x, struct export_capture *capture);
 
 /* Emits a BlockStmt, after which execution continues even if a statement inside
  * fails. */
@@ -155,12 +155,12 @@ void export_body(struct exporter *x, uint32_t *ret);
 /* -- call.c -- */
 
 static inline unsigned
-export_setting_number(const struct export_setting *context)
+export_context_number(const struct export_context *context)
 {
 	return context == NULL ? 0 : context->number;
 }
 static inline uint32_t
-export_n_values(const struct export_setting *context)
+export_n_values(const struct export_context *context)
 {
 	return context == NULL ? 0 : context->n_values;
 }

@@ -59,12 +59,12 @@ write_plan(struct exporter *x, const char *entry, struct buf *out)
 	x->out = &text;
 	x->loc = NULL;
 	if (func != NULL)
-		export_rule(x, func, value = export_new(x));
+		export_rule(x, func, value = export_new_local(x));
 	else
 		value = export_extent(x, node);
 	while (next_part(&rest, &key))
 		export_dot(x, value, export_value(x, value_string(key)), value);
-	result = export_place_value(x, value_object_from(NULL, 0));
+	result = export_value_to_local(x, value_object_from(NULL, 0));
 	export_insert(x, export_value(x, value_string_c("result")), value, result);
 	export_stmt(x, "ResultSetAddStmt", "\"value\":%u", result);
 	buf_add_c(out, "{\"name\":");
@@ -79,7 +79,7 @@ static void
 write_path(const struct exporter *x, int32_t node, struct buf *out)
 {
 	if (node <= 0) {
-		buf_printf(out, "[\"g%u\"", export_setting_number(x->setting));
+		buf_printf(out, "[\"g%u\"", export_context_number(x->context));
 		return;
 	}
 	write_path(x, x->program->nodes[node].parent, out);
@@ -91,15 +91,15 @@ static void
 write_func(struct exporter *x, struct export_func callee, struct buf *out)
 {
 	const struct ir_func *func = callee.func;
-	uint32_t n_values = export_n_values(callee.setting), ret = 0;
+	uint32_t n_values = export_n_values(callee.context), ret = 0;
 	uint32_t *values = arena_array(x->arena, n_values, sizeof(*values));
 	struct buf text = { 0 };
 
 	for (uint32_t i = 0; i < n_values; i++)
-		values[i] = export_new(x);
+		values[i] = export_new_local(x);
 	x->func = func;
 	x->loc = func->loc;
-	x->setting = callee.setting;
+	x->context = callee.context;
 	x->values = values;
 	x->out = &text;
 	export_body(x, &ret);
@@ -123,7 +123,8 @@ write_func(struct exporter *x, struct export_func callee, struct buf *out)
 }
 
 static void
-write_texts(const struct export_text *texts, const char *name, struct buf *out)
+write_texts(const struct export_string_table *texts, const char *name,
+    struct buf *out)
 {
 	buf_printf(out, "\"%s\":[", name);
 	for (size_t i = 0; i < texts->list.n; i++) {
@@ -169,7 +170,7 @@ export_all(struct exporter *x, const char *const *entries, size_t n,
 		buf_add_c(&funcs, i > 0 ? "," : "");
 		write_func(x, x->funcs.items[i], &funcs);
 		if (funcs.len > EXPORT_BYTES_MAX)
-			export_refuse(x, EXPORT_TOO_MUCH);
+			export_fail(x, EXPORT_TOO_LARGE);
 	}
 	if (!x->failed) {
 		write_static(x, out);
@@ -183,7 +184,7 @@ export_all(struct exporter *x, const char *const *entries, size_t n,
 }
 
 enum err
-tool_export(const struct rego_source *sources, size_t n,
+tool_export_plan(const struct rego_source *sources, size_t n,
     const struct rego_options *options, const char *const *entries,
     size_t n_entries, struct buf *out, struct rego_errors *errors)
 {
@@ -208,8 +209,8 @@ tool_export(const struct rego_source *sources, size_t n,
 	x.program = &plan.program;
 	x.arena_max = arena_bytes(arena) + EXPORT_MEMORY_MAX;
 	export_all(&x, entries, n_entries, out);
-	map_fini(&x.strings.places);
-	map_fini(&x.files.places);
-	map_fini(&x.names.places);
+	map_fini(&x.strings.indexes);
+	map_fini(&x.files.indexes);
+	map_fini(&x.names.indexes);
 	return x.failed ? ERR_SYNTAX : OK;
 }

@@ -9,6 +9,6 @@
  * rules that they need. Returns ERR_SYNTAX and fills `errors` if the modules do
  * not compile, an entrypoint is invalid, or the plan exceeds a limit on size,
  * nesting or `with` modifiers. */
-MUST_CHECK enum err tool_export(const struct rego_source *sources, size_t n,
+MUST_CHECK enum err tool_export_plan(const struct rego_source *sources, size_t n,
     const struct rego_options *options, const char *const *entries,
     size_t n_entries, struct buf *out, struct rego_errors *errors);

@@ -23,7 +23,7 @@ enum { TARGETS_MAX = 256 }; /* per `with` statement */
 /* The state outside of a `with`. */
 struct outer_scope {
 	uint32_t input, data; /* locals that save the documents */
-	const struct export_setting *setting;
+	const struct export_context *setting;
 	const uint32_t *values;
 };
 
@@ -56,10 +56,10 @@ export_nested(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
 	const struct ast_loc *loc = x->loc;
-	struct export_aside capture;
+	struct export_capture capture;
 
 	if (w->n + 1 >= LEVELS_MAX) {
-		export_refuse(x, "blocks are nested too deeply");
+		export_fail(x, "blocks are nested too deeply");
 		return "";
 	}
 	w->break_flags[w->n++] = NO_LOCAL;
@@ -99,7 +99,7 @@ write_break(struct walk *w, unsigned n)
 	size_t last = w->n - 1, to = last - MIN(n, last);
 
 	if (w->break_flags[to] == NO_LOCAL)
-		w->break_flags[to] = export_new(w->x);
+		w->break_flags[to] = export_new_local(w->x);
 	write_true(w->x, w->break_flags[to]);
 	check_break_flag(w, to);
 }
@@ -121,7 +121,7 @@ write_loop(struct walk *w, const struct ir_stmt *s, uint32_t source, uint32_t ke
 {
 	struct exporter *x = w->x;
 	const char *parts[] = { first, export_nested(w, s->block) };
-	struct export_aside iteration;
+	struct export_capture iteration;
 
 	/* Skip the remaining elements after a break. */
 	export_begin(x, &iteration);
@@ -139,8 +139,8 @@ write_scan(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
 
-	write_loop(w, s, export_place(x, s->a), export_own(x, s->target),
-	    export_own(x, s->b), "");
+	write_loop(w, s, export_to_local(x, s->a), export_map_local(x, s->target),
+	    export_map_local(x, s->b), "");
 }
 
 static void
@@ -148,11 +148,11 @@ write_cursor_scan(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
 	uint32_t keys = export_cursor_keys(x, s->a);
-	struct export_aside step;
+	struct export_capture step;
 
 	export_begin(x, &step);
 	export_cursor_step(x, s->a, s->target, s->b);
-	write_loop(w, s, keys, export_new(x), export_own(x, s->target),
+	write_loop(w, s, keys, export_new_local(x), export_map_local(x, s->target),
 	    export_end(x, &step));
 }
 
@@ -172,12 +172,12 @@ write_replaced(struct exporter *x, uint32_t document, const char *path,
 static const char *
 target_path(struct exporter *x, const struct ir_with_target *t)
 {
-	struct export_aside path;
+	struct export_capture path;
 
 	export_begin(x, &path);
 	for (uint32_t i = 0; i < t->n_path; i++)
 		buf_printf(x->out, "%s%zu", i > 0 ? "," : "",
-		    export_number(x, &x->strings, value_str(t->path[i])));
+		    export_intern(x, &x->strings, value_str(t->path[i])));
 	return export_end(x, &path);
 }
 
@@ -188,7 +188,7 @@ write_targets(struct walk *w, const struct ir_stmt *s, uint32_t i)
 {
 	struct exporter *x = w->x;
 	const struct ir_with_target *t = s->with->targets + i;
-	struct export_aside capture;
+	struct export_capture capture;
 	const char *block, *value;
 
 	if (i == s->with->n)
@@ -207,17 +207,17 @@ static void
 write_with(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	struct outer_scope scope = { .setting = x->setting, .values = x->values };
+	struct outer_scope scope = { .setting = x->context, .values = x->values };
 	const char *text;
 
 	if (w->n_scopes == SCOPES_MAX || s->with->n > TARGETS_MAX ||
 	    s->with->bad_path) {
-		export_refuse(x, "a `with` modifier is nested too deeply, has "
+		export_fail(x, "a `with` modifier is nested too deeply, has "
 		    "too many targets or has an unsupported path");
 		return;
 	}
-	scope.input = export_new(x);
-	scope.data = export_new(x);
+	scope.input = export_new_local(x);
+	scope.data = export_new_local(x);
 	export_copy(x, EXPORT_INPUT, scope.input);
 	export_copy(x, EXPORT_DATA, scope.data);
 	for (uint32_t i = 0; i < s->with->n; i++)
@@ -225,7 +225,7 @@ write_with(struct walk *w, const struct ir_stmt *s)
 	w->scopes[w->n_scopes++] = scope;
 	text = write_targets(w, s, 0);
 	w->n_scopes--;
-	x->setting = scope.setting;
+	x->context = scope.setting;
 	x->values = scope.values;
 	write_nested(w, text);
 }
@@ -235,15 +235,15 @@ static const char *
 export_restored(struct walk *w, const struct ir_block *block)
 {
 	struct exporter *x = w->x;
-	const struct export_setting *context = x->setting;
+	const struct export_context *context = x->context;
 	const uint32_t *values = x->values;
 	const struct outer_scope scope = w->scopes[--w->n_scopes];
 	const char *text;
 
-	x->setting = scope.setting;
+	x->context = scope.setting;
 	x->values = scope.values;
 	text = export_nested(w, block);
-	x->setting = context;
+	x->context = context;
 	x->values = values;
 	w->scopes[w->n_scopes++] = scope;
 	return text;
@@ -258,7 +258,7 @@ write_restore(struct walk *w, const struct ir_stmt *s)
 	struct exporter *x = w->x;
 	const char *block = export_restored(w, s->block);
 	const struct outer_scope *scope = &w->scopes[w->n_scopes - 1];
-	struct export_aside capture;
+	struct export_capture capture;
 
 	export_begin(x, &capture);
 	export_copy(x, scope->input, EXPORT_INPUT);
@@ -277,7 +277,7 @@ write_restore(struct walk *w, const struct ir_stmt *s)
 static void
 write_document(struct exporter *x, uint32_t document, const struct ir_stmt *s)
 {
-	uint32_t target = export_own(x, s->target);
+	uint32_t target = export_map_local(x, s->target);
 
 	if (s->n_args == 0) {
 		export_defined(x, document);
@@ -296,11 +296,11 @@ write_is_collection(struct exporter *x, const char *source)
 {
 	static const char *const kinds[] = { "IsArrayStmt", "IsObjectStmt",
 		"IsSetStmt" };
-	uint32_t matched = export_new(x);
+	uint32_t matched = export_new_local(x);
 
 	export_reset(x, matched);
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
-		struct export_aside block;
+		struct export_capture block;
 
 		export_begin(x, &block);
 		export_stmt(x, kinds[i], "\"source\":%s", source);
@@ -314,7 +314,7 @@ static void
 write_size(struct exporter *x, const struct ir_stmt *s, const char *kind)
 {
 	const char *source = export_operand(x, s->a);
-	uint32_t length = export_new(x);
+	uint32_t length = export_new_local(x);
 	const char *wanted = export_value(x, value_int(s->n));
 
 	export_stmt(x, kind, "\"source\":%s", source);
@@ -326,7 +326,7 @@ write_size(struct exporter *x, const struct ir_stmt *s, const char *kind)
 static void
 write_collection(struct exporter *x, const struct ir_stmt *s)
 {
-	uint32_t target = export_new(x);
+	uint32_t target = export_new_local(x);
 	uint32_t step = s->op == IR_MAKE_OBJECT ? 2 : 1;
 
 	if (s->op == IR_MAKE_ARRAY)
@@ -350,14 +350,14 @@ write_collection(struct exporter *x, const struct ir_stmt *s)
 		else
 			export_append(x, first, target);
 	}
-	export_assign(x, target, export_own(x, s->target));
+	export_assign(x, target, export_map_local(x, s->target));
 }
 
 static void
 write_builder(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t target = export_own(x, s->target);
+	uint32_t target = export_map_local(x, s->target);
 	const char *a;
 
 	if (s->op == IR_BEGIN_ARRAY || s->op == IR_BEGIN_SET ||
@@ -405,14 +405,14 @@ write_comparison(struct exporter *x, const struct ir_stmt *s)
 		    "\"source\":%s,\"key\":%s,"
 		    "\"target\":%u",
 		    a, export_operand(x, s->b),
-		    export_own(x, s->target));
+		    export_map_local(x, s->target));
 }
 
 static void
 write_assignment(struct walk *w, const struct ir_stmt *s)
 {
 	struct exporter *x = w->x;
-	uint32_t target = export_own(x, s->target);
+	uint32_t target = export_map_local(x, s->target);
 
 	/* Execution continues after an early return, which is safe because the
 	 * rule cannot produce another value. */
@@ -421,7 +421,7 @@ write_assignment(struct walk *w, const struct ir_stmt *s)
 		w->returned = true;
 	}
 	if (s->op == IR_RETURN && !ir_is_constant(s->a) &&
-	    export_own(x, s->a) == target)
+	    export_map_local(x, s->a) == target)
 		return; /* the final return */
 	export_stmt(x,
 	    s->op == IR_ASSIGN || s->op == IR_FINISH ? "AssignVarStmt" :
@@ -478,7 +478,7 @@ write_value(struct walk *w, const struct ir_stmt *s)
 		export_cursor_value(x, s);
 		break;
 	default: /* Statements for queries, indexes and traces cannot be exported. */
-		export_refuse(x,
+		export_fail(x,
 		    arena_printf(x->arena, "unsupported statement %s",
 			ir_op_name((enum ir_op)s->op)));
 	}
@@ -539,15 +539,15 @@ write_stmt(struct walk *w, const struct ir_stmt *s)
 		write_comparison(x, s);
 		break;
 	case IR_IS_DEFINED:
-		export_defined(x, export_place(x, s->a));
+		export_defined(x, export_to_local(x, s->a));
 		break;
 	case IR_IS_UNDEFINED:
-		export_undefined(x, export_place(x, s->a));
+		export_undefined(x, export_to_local(x, s->a));
 		if (w->returned) /* Skip else branches and dead code after a return. */
 			export_undefined(x, w->ret);
 		break;
 	case IR_RESET:
-		export_reset(x, export_own(x, s->target));
+		export_reset(x, export_map_local(x, s->target));
 		break;
 	case IR_IS_COLLECTION:
 		write_is_collection(x, export_operand(x, s->a));
@@ -572,7 +572,7 @@ export_body(struct exporter *x, uint32_t *ret)
 	const struct ir_block *body = x->func->body;
 	const struct ir_stmt *last = &body->stmts[body->n - 1];
 	uint32_t n = x->func->n_locals + 1;
-	struct export_aside capture;
+	struct export_capture capture;
 	const char *text;
 
 	assert(last->op == IR_RETURN);
@@ -582,8 +582,8 @@ export_body(struct exporter *x, uint32_t *ret)
 	w.builds = arena_zalloc(x->arena, n);
 	x->cursors = arena_array(x->arena, n, sizeof(*x->cursors));
 	w.ret = ir_is_constant(last->a) || (uint32_t)last->a < x->func->n_args ?
-	    export_new(x) :
-	    export_own(x, last->a);
+	    export_new_local(x) :
+	    export_map_local(x, last->a);
 	export_begin(x, &capture);
 	write_block(&w, body);
 	text = export_end(x, &capture);

@@ -4,22 +4,22 @@
 #include "rego/lsp/symbols.h"
 
 struct completer {
-	const struct names *names;
-	const struct name_file *file; /* NULL if the file is not indexed */
+	const struct symbol_index *names;
+	const struct symbol_file *file; /* NULL if the file is not indexed */
 	struct str prefix; /* the prefix typed so far */
 	size_t end; /* byte offset of the cursor */
-	struct name_offers *ret;
+	struct completion_list *ret;
 	struct map seen;
 };
 
 static void
-suggest(struct completer *o, struct str name, enum names_kind kind,
+suggest(struct completer *o, struct str name, enum symbol_kind kind,
     const char *detail)
 {
-	struct name_offer item = { name, kind, detail };
+	struct completion_item item = { name, kind, detail };
 
 	if (!str_starts_with(name, o->prefix) || map_has(&o->seen, name) ||
-	    o->ret->list.n >= NAMES_OFFERS_MAX)
+	    o->ret->list.n >= COMPLETIONS_MAX)
 		return;
 	(void)map_put(&o->seen, name, o);
 	avec_push(o->names->arena, &o->ret->list, item);
@@ -28,7 +28,7 @@ suggest(struct completer *o, struct str name, enum names_kind kind,
 /* Returns true if this occurrence is the name being typed, which must not
  * suggest itself. */
 static bool
-is_at_cursor(const struct completer *o, const struct name_place *occurrence)
+is_at_cursor(const struct completer *o, const struct symbol_occurrence *occurrence)
 {
 	return o->file != NULL && occurrence->offset + occurrence->len == o->end &&
 	    strcmp(occurrence->file, o->file->file) == 0;
@@ -53,13 +53,14 @@ static void
 suggest_children(struct completer *o, struct str path)
 {
 	for (size_t i = 0; i < o->names->list.n; i++) {
-		const struct name_place *occurrence = &o->names->list.items[i];
+		const struct symbol_occurrence *occurrence =
+		    &o->names->list.items[i];
 		struct str part = STR("");
 
-		if (occurrence->kind == NAMES_PATH && !is_at_cursor(o, occurrence))
+		if (occurrence->kind == SYMBOL_PATH && !is_at_cursor(o, occurrence))
 			part = part_below(occurrence->key, path);
 		if (part.len > 0)
-			suggest(o, part, NAMES_PATH,
+			suggest(o, part, SYMBOL_PATH,
 			    path.len + 1 + part.len < occurrence->key.len ?
 				"namespace" :
 				occurrence->defines ? "defined in workspace" :
@@ -84,7 +85,7 @@ suggest_builtins(struct completer *o, struct str before)
 			suggest(o,
 			    str_from(name.p + before.len,
 				name.len - before.len),
-			    NAMES_BUILTIN, all[i].type);
+			    SYMBOL_BUILTIN, all[i].type);
 	}
 }
 
@@ -98,7 +99,7 @@ suggest_locals(struct completer *o)
 		return;
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < o->names->list.n; i++) {
-			const struct name_place *occurrence =
+			const struct symbol_occurrence *occurrence =
 			    &o->names->list.items[i];
 			struct str name = occurrence->key;
 
@@ -108,12 +109,12 @@ suggest_locals(struct completer *o)
 			    occurrence->rule.p != NULL)
 				rule = occurrence->rule.p;
 			if (pass == 0 || occurrence->rule.p != rule ||
-			    occurrence->kind != NAMES_LOCAL ||
+			    occurrence->kind != SYMBOL_LOCAL ||
 			    is_at_cursor(o, occurrence))
 				continue;
 			while (memchr(name.p, ':', name.len) != NULL)
 				name = str_from(name.p + 1, name.len - 1);
-			suggest(o, name, NAMES_LOCAL, "variable");
+			suggest(o, name, SYMBOL_LOCAL, "variable");
 		}
 }
 
@@ -125,7 +126,7 @@ suggest_keywords(struct completer *o)
 		"null", "package", "some", "true", "with" };
 
 	for (size_t i = 0; i < ARRAY_LEN(keywords); i++)
-		suggest(o, str_from_c(keywords[i]), NAMES_PATH, "keyword");
+		suggest(o, str_from_c(keywords[i]), SYMBOL_PATH, "keyword");
 }
 
 /* Resolves the text before the last dot to a path in data or input. Returns ""
@@ -161,13 +162,13 @@ is_word_byte(char c)
 }
 
 void
-names_offer(const struct names *names, const char *file, struct str before,
-    struct name_offers *ret, size_t *ret_prefix_len)
+symbol_complete(const struct symbol_index *names, const char *file,
+    struct str before, struct completion_list *ret, size_t *ret_prefix_len)
 {
 	struct completer o = { .names = names, .ret = ret, .end = before.len };
 	size_t word = before.len, path;
 
-	*ret = (struct name_offers){ 0 };
+	*ret = (struct completion_list){ 0 };
 	while (word > 0 && is_word_byte(before.p[word - 1]))
 		word--;
 	path = word;
@@ -188,7 +189,7 @@ names_offer(const struct names *names, const char *file, struct str before,
 		if (o.file != NULL)
 			suggest_children(&o, o.file->package);
 		for (size_t i = 0; o.file != NULL && i < o.file->aliases.n; i++)
-			suggest(&o, o.file->aliases.items[i].name, NAMES_ALIAS,
+			suggest(&o, o.file->aliases.items[i].name, SYMBOL_ALIAS,
 			    "imported");
 		suggest_keywords(&o);
 		suggest_builtins(&o, STR(""));

@@ -11,24 +11,24 @@
 struct lsp_file {
 	char *uri, *path;
 	struct buf text;
-	struct buf good; /* the last text that parsed */
+	struct buf last_valid; /* the last text that parsed */
 };
 
 struct lsp {
-	const struct rego_options *how;
+	const struct rego_options *options;
 	enum rego_version version;
 	struct buf in; /* incomplete message */
 	struct arena *arena; /* reset for each message */
 	bool utf8; /* columns count bytes instead of UTF-16 code units */
-	bool ready, ending, ended;
+	bool initialized, shutdown_requested, exited;
 	bool changed; /* since the last lsp_check() */
 	VEC(struct lsp_file) files;
-	VEC(char *) told; /* paths for which diagnostics have been published */
+	VEC(char *) published; /* paths for which diagnostics have been published */
 	char *root; /* workspace directory; may be NULL */
-	struct arena *disk; /* holds the files loaded from `root` */
+	struct arena *disk_arena; /* holds the files loaded from `root` */
 	struct load load;
-	struct arena *names_arena; /* NULL if the symbol index must be rebuilt */
-	struct names names;
+	struct arena *symbols_arena; /* NULL if the symbol index must be rebuilt */
+	struct symbol_index symbols;
 };
 
 /* -- protocol.c -- */
@@ -69,19 +69,19 @@ void lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text);
 /* Frees the file's strings and buffers. */
 void lsp_file_fini(struct lsp_file *file);
 /* Reloads the workspace directory from disk. */
-void lsp_read(struct lsp *lsp);
+void lsp_reload_workspace(struct lsp *lsp);
 /* Returns all modules in an array allocated in `arena`. Open files contribute
  * their current text or, with `last_valid`, the last text that parsed. The
  * texts are borrowed. */
 struct rego_source *lsp_sources(struct lsp *lsp, struct arena *arena,
     bool last_valid, size_t *ret_n);
 /* Returns the symbol index, rebuilding it if a file has changed. */
-const struct names *lsp_names(struct lsp *lsp);
+const struct symbol_index *lsp_symbols(struct lsp *lsp);
 /* Returns the current text of a module, or "" if the path is unknown. */
 struct str lsp_text(struct lsp *lsp, const char *path);
 /* Returns the URI that the editor uses for the path, or derives one if the file
  * is not open. */
-const char *lsp_uri_of(struct lsp *lsp, struct arena *arena, const char *path);
+const char *lsp_editor_uri(struct lsp *lsp, struct arena *arena, const char *path);
 
 /* -- requests.c -- */
 

@@ -35,31 +35,32 @@ find_file(struct lsp *lsp, struct value params, size_t *ret_offset)
 
 /* Returns the symbol at the request's position, or NULL. A file that does not
  * currently parse has no symbols, because the indexed offsets are stale. */
-static const struct name_place *
+static const struct symbol_occurrence *
 find_symbol(struct lsp *lsp, struct value params)
 {
 	size_t offset;
 	const struct lsp_file *file = find_file(lsp, params, &offset);
-	const struct names *names = lsp_names(lsp);
+	const struct symbol_index *names = lsp_symbols(lsp);
 
-	if (file == NULL || !str_eq(buf_str(&file->text), buf_str(&file->good)))
+	if (file == NULL ||
+	    !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
 		return NULL;
-	return names_at(names, file->path, offset);
+	return symbol_at(names, file->path, offset);
 }
 
 static struct value
-symbol_range(struct lsp *lsp, const struct name_place *symbol)
+symbol_range(struct lsp *lsp, const struct symbol_occurrence *symbol)
 {
 	return lsp_range(lsp, lsp->arena, lsp_text(lsp, symbol->file),
 	    symbol->row, symbol->offset, symbol->len);
 }
 
 static struct value
-location(struct lsp *lsp, const struct name_place *symbol)
+location(struct lsp *lsp, const struct symbol_occurrence *symbol)
 {
 	return LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("uri",
-		value_string_c(lsp_uri_of(lsp, lsp->arena, symbol->file))),
+		value_string_c(lsp_editor_uri(lsp, lsp->arena, symbol->file))),
 	    LSP_FIELD("range", symbol_range(lsp, symbol)));
 }
 
@@ -68,28 +69,28 @@ location(struct lsp *lsp, const struct name_place *symbol)
 struct value
 lsp_complete(struct lsp *lsp, struct value params, const char **error)
 {
-	static const int kinds[] = { [NAMES_LOCAL] = KIND_VARIABLE,
-		[NAMES_PATH] = KIND_PROPERTY,
-		[NAMES_ALIAS] = KIND_MODULE,
-		[NAMES_BUILTIN] = KIND_FUNCTION };
+	static const int kinds[] = { [SYMBOL_LOCAL] = KIND_VARIABLE,
+		[SYMBOL_PATH] = KIND_PROPERTY,
+		[SYMBOL_ALIAS] = KIND_MODULE,
+		[SYMBOL_BUILTIN] = KIND_FUNCTION };
 	size_t offset, prefix_len;
 	const struct lsp_file *file = find_file(lsp, params, &offset);
-	struct name_offers completions;
+	struct completion_list completions;
 	struct value *list;
 
 	UNUSED(error);
 	if (file == NULL)
 		return VALUE_NIL;
-	names_offer(lsp_names(lsp), file->path,
+	symbol_complete(lsp_symbols(lsp), file->path,
 	    str_from(buf_str(&file->text).p, offset), &completions, &prefix_len);
 	list = arena_array(lsp->arena, completions.list.n, sizeof(*list));
 	for (size_t i = 0; i < completions.list.n; i++) {
-		const struct name_offer *item = &completions.list.items[i];
+		const struct completion_item *item = &completions.list.items[i];
 
 		list[i] = LSP_OBJECT(lsp->arena,
 		    LSP_FIELD("label", value_string(item->name)),
 		    LSP_FIELD("kind", value_int(kinds[item->kind])),
-		    LSP_FIELD("detail", value_string_c(item->about)));
+		    LSP_FIELD("detail", value_string_c(item->detail)));
 	}
 	return value_array(list, completions.list.n);
 }
@@ -99,12 +100,13 @@ lsp_complete(struct lsp *lsp, struct value params, const char **error)
 /* Appends a Markdown code block with the first lines of a rule, or with the
  * line that declares a variable. */
 static void
-show_source(struct lsp *lsp, const struct name_place *symbol, struct buf *out)
+show_source(struct lsp *lsp, const struct symbol_occurrence *symbol,
+    struct buf *out)
 {
 	struct str text = symbol->rule;
 	unsigned max = HOVER_LINES;
 
-	if (symbol->kind == NAMES_LOCAL || text.p == NULL) {
+	if (symbol->kind == SYMBOL_LOCAL || text.p == NULL) {
 		size_t from;
 
 		text = lsp_text(lsp, symbol->file);
@@ -132,8 +134,8 @@ show_source(struct lsp *lsp, const struct name_place *symbol, struct buf *out)
 struct value
 lsp_hover(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_symbol(lsp, params);
-	const struct name_place *defined;
+	const struct symbol_occurrence *symbol = find_symbol(lsp, params);
+	const struct symbol_occurrence *defined;
 	const struct builtin *builtin;
 	struct buf text = { 0 };
 	struct value ret;
@@ -141,13 +143,13 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 	UNUSED(error);
 	if (symbol == NULL)
 		return VALUE_NIL;
-	defined = names_definition(&lsp->names, symbol);
-	builtin = symbol->kind == NAMES_BUILTIN ? builtin_find(symbol->key) :
+	defined = symbol_definition(&lsp->symbols, symbol);
+	builtin = symbol->kind == SYMBOL_BUILTIN ? builtin_find(symbol->key) :
 						 NULL;
 	if (builtin != NULL)
 		buf_printf(&text, "`%s`: `%s`\n\n%s\n", builtin->name,
 		    builtin->type, builtin->help);
-	else if (symbol->kind == NAMES_PATH)
+	else if (symbol->kind == SYMBOL_PATH)
 		buf_printf(&text, "`" STR_FMT "`\n\n", STR_ARG(symbol->key));
 	if (defined != NULL)
 		show_source(lsp, defined, &text);
@@ -170,10 +172,10 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 struct value
 lsp_define(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_symbol(lsp, params);
-	const struct name_place *defined = symbol == NULL ?
+	const struct symbol_occurrence *symbol = find_symbol(lsp, params);
+	const struct symbol_occurrence *defined = symbol == NULL ?
 	    NULL :
-	    names_definition(&lsp->names, symbol);
+	    symbol_definition(&lsp->symbols, symbol);
 
 	UNUSED(error);
 	return defined == NULL ? VALUE_NIL : location(lsp, defined);
@@ -182,8 +184,8 @@ lsp_define(struct lsp *lsp, struct value params, const char **error)
 struct value
 lsp_refer(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_symbol(lsp, params);
-	const struct names *names = &lsp->names;
+	const struct symbol_occurrence *symbol = find_symbol(lsp, params);
+	const struct symbol_index *names = &lsp->symbols;
 	struct value *list;
 	size_t n = 0;
 
@@ -199,13 +201,13 @@ lsp_refer(struct lsp *lsp, struct value params, const char **error)
 
 /* Returns the symbol to rename, or sets `*error`. Only symbols that the
  * workspace defines can be renamed. */
-static const struct name_place *
+static const struct symbol_occurrence *
 find_rename_target(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_symbol(lsp, params);
-	const struct name_place *defined = symbol == NULL ?
+	const struct symbol_occurrence *symbol = find_symbol(lsp, params);
+	const struct symbol_occurrence *defined = symbol == NULL ?
 	    NULL :
-	    names_definition(&lsp->names, symbol);
+	    symbol_definition(&lsp->symbols, symbol);
 
 	if (defined != NULL && str_eq(defined->key, symbol->key))
 		return symbol;
@@ -218,14 +220,15 @@ find_rename_target(struct lsp *lsp, struct value params, const char **error)
 struct value
 lsp_rename_range(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_rename_target(lsp, params, error);
+	const struct symbol_occurrence *symbol = find_rename_target(lsp, params,
+	    error);
 
 	return symbol == NULL ? VALUE_NIL : symbol_range(lsp, symbol);
 }
 
 /* Returns the new name, quoted if this occurrence is quoted. */
 static struct str
-quote_like(struct lsp *lsp, const struct name_place *at, struct str name)
+quote_like(struct lsp *lsp, const struct symbol_occurrence *at, struct str name)
 {
 	return str_from_c(arena_printf(lsp->arena,
 	    at->quoted ? "\"" STR_FMT "\"" : STR_FMT, STR_ARG(name)));
@@ -239,8 +242,8 @@ apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
 	struct str ret;
 	size_t from = 0;
 
-	for (size_t i = 0; i < lsp->names.list.n; i++) {
-		const struct name_place *at = &lsp->names.list.items[i];
+	for (size_t i = 0; i < lsp->symbols.list.n; i++) {
+		const struct symbol_occurrence *at = &lsp->symbols.list.items[i];
 
 		if (!str_eq(at->key, key) || strcmp(at->file, source->file) != 0 ||
 		    at->offset < from)
@@ -259,18 +262,19 @@ apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
  * symbol. Applies the rename and rebuilds the index: exactly the same
  * occurrences must refer to the symbol afterwards. */
 static bool
-has_name_conflict(struct lsp *lsp, const struct name_place *symbol, struct str name)
+has_name_conflict(struct lsp *lsp, const struct symbol_occurrence *symbol,
+    struct str name)
 {
-	const struct name_place *before = lsp->names.list.items;
+	const struct symbol_occurrence *before = lsp->symbols.list.items;
 	size_t n;
 	struct rego_source *sources = lsp_sources(lsp, lsp->arena, true, &n);
-	const struct name_place *now;
-	struct names after;
+	const struct symbol_occurrence *now;
+	struct symbol_index after;
 
 	for (size_t i = 0; i < n; i++)
 		sources[i].text = apply_rename(lsp, &sources[i], symbol->key, name);
-	names_read(lsp->arena, sources, n, &after);
-	if (after.list.n != lsp->names.list.n)
+	symbol_index_build(lsp->arena, sources, n, &after);
+	if (after.list.n != lsp->symbols.list.n)
 		return true;
 	now = &after.list.items[symbol - before];
 	for (size_t i = 0; i < after.list.n; i++)
@@ -284,16 +288,16 @@ has_name_conflict(struct lsp *lsp, const struct name_place *symbol, struct str n
 /* Returns the path of a file that uses the symbol but does not currently parse,
  * so that its offsets are stale. Returns NULL if there is none. */
 static const char *
-find_stale_file(struct lsp *lsp, const struct name_place *symbol)
+find_stale_file(struct lsp *lsp, const struct symbol_occurrence *symbol)
 {
-	for (size_t i = 0; i < lsp->names.list.n; i++) {
-		const struct name_place *at = &lsp->names.list.items[i];
+	for (size_t i = 0; i < lsp->symbols.list.n; i++) {
+		const struct symbol_occurrence *at = &lsp->symbols.list.items[i];
 		const struct lsp_file *file = str_eq(at->key, symbol->key) ?
 		    lsp_file(lsp, at->file) :
 		    NULL;
 
 		if (file != NULL &&
-		    !str_eq(buf_str(&file->text), buf_str(&file->good)))
+		    !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
 			return file->path;
 	}
 	return NULL;
@@ -302,9 +306,10 @@ find_stale_file(struct lsp *lsp, const struct name_place *symbol)
 struct value
 lsp_rename(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct name_place *symbol = find_rename_target(lsp, params, error);
+	const struct symbol_occurrence *symbol = find_rename_target(lsp, params,
+	    error);
 	const struct value *given = value_object_find(params, "newName");
-	const struct names *names = &lsp->names;
+	const struct symbol_index *names = &lsp->symbols;
 	VEC(struct value_pair) files = { 0 };
 	VEC(struct value) edits = { 0 };
 	const char *stale;
@@ -329,7 +334,7 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 		return VALUE_NIL;
 	}
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *at = &names->list.items[i];
+		const struct symbol_occurrence *at = &names->list.items[i];
 
 		if (str_eq(at->key, symbol->key))
 			avec_push(lsp->arena, &edits,
@@ -342,7 +347,7 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 		    (i + 1 == names->list.n ||
 			strcmp(names->list.items[i + 1].file, at->file) != 0)) {
 			struct value_pair file = {
-				value_string_c(lsp_uri_of(lsp, lsp->arena,
+				value_string_c(lsp_editor_uri(lsp, lsp->arena,
 				    at->file)),
 				value_array(edits.items, edits.n)
 			};

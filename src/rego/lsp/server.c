@@ -21,7 +21,7 @@ lsp_new(const struct rego_options *options, enum rego_version version)
 {
 	struct lsp *lsp = mem_zalloc(sizeof(*lsp));
 
-	lsp->how = options;
+	lsp->options = options;
 	lsp->version = version;
 	lsp->arena = arena_new();
 	return lsp;
@@ -35,21 +35,21 @@ lsp_free(struct lsp *lsp)
 	for (size_t i = 0; i < lsp->files.n; i++)
 		lsp_file_fini(&lsp->files.items[i]);
 	vec_fini(&lsp->files);
-	for (size_t i = 0; i < lsp->told.n; i++)
-		mem_free(lsp->told.items[i]);
-	vec_fini(&lsp->told);
+	for (size_t i = 0; i < lsp->published.n; i++)
+		mem_free(lsp->published.items[i]);
+	vec_fini(&lsp->published);
 	mem_free(lsp->root);
-	arena_free(lsp->disk);
-	arena_free(lsp->names_arena);
+	arena_free(lsp->disk_arena);
+	arena_free(lsp->symbols_arena);
 	arena_free(lsp->arena);
 	buf_fini(&lsp->in);
 	mem_free(lsp);
 }
 
 bool
-lsp_ended_well(const struct lsp *lsp)
+lsp_exited_cleanly(const struct lsp *lsp)
 {
-	return lsp->ended && lsp->ending;
+	return lsp->exited && lsp->shutdown_requested;
 }
 
 /* -- outgoing messages -- */
@@ -99,7 +99,7 @@ publish_diagnostics(struct lsp *lsp, const char *path, const struct value *list,
 			 LSP_FIELD("params",
 			     LSP_OBJECT(lsp->arena,
 				 LSP_FIELD("uri",
-				     value_string_c(lsp_uri_of(lsp, lsp->arena,
+				     value_string_c(lsp_editor_uri(lsp, lsp->arena,
 					 path))),
 				 LSP_FIELD("diagnostics",
 				     value_array(list, n))))),
@@ -129,7 +129,7 @@ diagnostic(struct lsp *lsp, const struct rego_error *error)
 	    LSP_FIELD("code", value_string_c(rego_code_text(error->code))),
 	    LSP_FIELD("source", value_string_c("regent")),
 	    LSP_FIELD("message",
-		value_string(utf8_mended(lsp->arena, str_from_c(text)))));
+		value_string(utf8_to_valid(lsp->arena, str_from_c(text)))));
 }
 
 /* Publishes all diagnostics of one file. Each notification replaces the
@@ -152,14 +152,14 @@ publish_file(struct lsp *lsp, const struct rego_errors *errors, const char *path
 void
 lsp_check(struct lsp *lsp, struct buf *out)
 {
-	struct rego_options options = *lsp->how;
+	struct rego_options options = *lsp->options;
 	struct rego_errors errors = { .limit = LSP_ERRORS_MAX,
 		.parse_limit = LSP_ERRORS_MAX };
 	struct rego_policy *policy = NULL;
 	struct rego_source *sources;
 	size_t n;
 
-	if (!lsp->changed || !lsp->ready)
+	if (!lsp->changed || !lsp->initialized)
 		return;
 	lsp->changed = false;
 	arena_reset(lsp->arena);
@@ -176,13 +176,14 @@ lsp_check(struct lsp *lsp, struct buf *out)
 
 		if (path == NULL)
 			continue;
-		while (k < lsp->told.n && strcmp(lsp->told.items[k], path) != 0)
+		while (k < lsp->published.n &&
+		    strcmp(lsp->published.items[k], path) != 0)
 			k++;
-		if (k == lsp->told.n)
-			vec_push(&lsp->told, mem_memdup0(path, strlen(path)));
+		if (k == lsp->published.n)
+			vec_push(&lsp->published, mem_memdup0(path, strlen(path)));
 	}
-	for (size_t i = 0; i < lsp->told.n; i++)
-		publish_file(lsp, &errors, lsp->told.items[i], out);
+	for (size_t i = 0; i < lsp->published.n; i++)
+		publish_file(lsp, &errors, lsp->published.items[i], out);
 }
 
 /* -- lifecycle and document synchronization -- */
@@ -201,7 +202,7 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 	struct value yes = value_bool(true),
 		     *dot = arena_alloc(arena, sizeof(*dot));
 
-	if (lsp->ready) {
+	if (lsp->initialized) {
 		*error = "the server is already initialized";
 		return VALUE_NIL;
 	}
@@ -213,8 +214,8 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 	if (root != NULL && root->tag == VALUE_STRING)
 		path = load_url_path(arena, value_str(*root));
 	lsp->root = path == NULL ? NULL : mem_memdup0(path, strlen(path));
-	lsp->ready = true;
-	lsp_read(lsp);
+	lsp->initialized = true;
+	lsp_reload_workspace(lsp);
 	return LSP_OBJECT(arena,
 	    LSP_FIELD("serverInfo",
 		LSP_OBJECT(arena, LSP_FIELD("name", value_string_c("regent")),
@@ -297,7 +298,7 @@ did_save(struct lsp *lsp, struct value params, const char **error)
 {
 	UNUSED(params);
 	UNUSED(error);
-	lsp_read(lsp);
+	lsp_reload_workspace(lsp);
 	return VALUE_UNDEF;
 }
 
@@ -324,7 +325,7 @@ on_shutdown(struct lsp *lsp, struct value params, const char **error)
 {
 	UNUSED(params);
 	UNUSED(error);
-	lsp->ending = true;
+	lsp->shutdown_requested = true;
 	return VALUE_NIL;
 }
 
@@ -333,7 +334,7 @@ on_exit_notification(struct lsp *lsp, struct value params, const char **error)
 {
 	UNUSED(params);
 	UNUSED(error);
-	lsp->ended = true;
+	lsp->exited = true;
 	return VALUE_UNDEF;
 }
 
@@ -378,7 +379,7 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 		if (str_eq_c(value_str(*name), methods[i].name))
 			method = &methods[i];
 	if (method == NULL ||
-	    (!lsp->ready && method->fn != initialize &&
+	    (!lsp->initialized && method->fn != initialize &&
 		method->fn != on_exit_notification)) {
 		if (id != NULL)
 			send_error(lsp, *id,
@@ -390,8 +391,8 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 		return;
 	}
 	if (method->changes) {
-		arena_free(lsp->names_arena);
-		lsp->names_arena = NULL;
+		arena_free(lsp->symbols_arena);
+		lsp->symbols_arena = NULL;
 		lsp->changed = true;
 	}
 	result = method->fn(lsp, params == NULL ? VALUE_UNDEF : *params,
@@ -432,9 +433,9 @@ handle_next(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 
 	*ret_more = false;
 	if (end < 0)
-		return in->len <= LSP_HEAD_MAX;
+		return in->len <= LSP_HEADER_MAX;
 	length = read_length(str_from(in->p, (size_t)end + 2));
-	if (end > LSP_HEAD_MAX || length < 0 || length > LSP_MESSAGE_MAX)
+	if (end > LSP_HEADER_MAX || length < 0 || length > LSP_MESSAGE_MAX)
 		return false;
 	end += (ptrdiff_t)strlen(HEADER_END);
 	if (in->len - (size_t)end < (size_t)length)
@@ -450,12 +451,12 @@ handle_next(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 		    out);
 	end += (ptrdiff_t)length;
 	*in = str_from(in->p + end, in->len - (size_t)end);
-	*ret_more = !lsp->ended;
+	*ret_more = !lsp->exited;
 	return true;
 }
 
 bool
-lsp_take(struct lsp *lsp, struct str bytes, struct buf *out)
+lsp_handle_input(struct lsp *lsp, struct str bytes, struct buf *out)
 {
 	struct str in;
 	bool ok = true, more = true;
@@ -470,5 +471,5 @@ lsp_take(struct lsp *lsp, struct str bytes, struct buf *out)
 		buf_fini(&lsp->in);
 		lsp->in = rest;
 	}
-	return ok && !lsp->ended;
+	return ok && !lsp->exited;
 }

@@ -10,7 +10,7 @@
 
 enum {
 	LSP_MESSAGE_MAX = 32 << 20, /* bytes per message body */
-	LSP_HEAD_MAX = 4096, /* bytes per message header */
+	LSP_HEADER_MAX = 4096, /* bytes per message header */
 	LSP_FILES_MAX = 1000, /* open files */
 	LSP_ERRORS_MAX = 100, /* diagnostics per check */
 };
@@ -24,10 +24,10 @@ void lsp_free(struct lsp *lsp); /* Accepts NULL. */
 /* Consumes bytes from the client, which may end in a partial message, and
  * appends the responses to `out`. Returns false after the exit notification or
  * a framing error. */
-bool lsp_take(struct lsp *lsp, struct str bytes, struct buf *out);
+bool lsp_handle_input(struct lsp *lsp, struct str bytes, struct buf *out);
 /* Compiles the workspace and appends diagnostics if a module has changed. Call
  * it when no input is pending, because edits can arrive faster than the
  * workspace compiles. */
 void lsp_check(struct lsp *lsp, struct buf *out);
 /* Returns true if the client sent both shutdown and exit. */
-bool lsp_ended_well(const struct lsp *lsp);
+bool lsp_exited_cleanly(const struct lsp *lsp);

@@ -11,11 +11,11 @@
 #include "rego/syntax/visit.h"
 
 struct indexer {
-	struct names *names;
+	struct symbol_index *names;
 	struct arena *arena;
 	struct map
 	    rules; /* set of rule path prefixes, such as "data.authz.allow" */
-	const struct name_file *file;
+	const struct symbol_file *file;
 	const struct ast_rule *rule; /* NULL outside of rules */
 	struct map
 	    declared; /* the rule's variables: name -> declaring term */
@@ -66,10 +66,10 @@ constant_path(struct arena *arena, const struct ast_list *ref)
 /* -- occurrences -- */
 
 static void
-record(struct indexer *r, const struct ast_loc *loc, enum names_kind kind,
+record(struct indexer *r, const struct ast_loc *loc, enum symbol_kind kind,
     struct str key, bool defines)
 {
-	struct name_place occurrence = { .file = r->file->file,
+	struct symbol_occurrence occurrence = { .file = r->file->file,
 		.offset = loc->offset,
 		.len = loc->text.len,
 		.row = loc->row,
@@ -96,7 +96,7 @@ record_local(struct indexer *r, const struct ast_term *var)
 		return; /* a wildcard */
 	key = str_from_c(arena_printf(r->arena, "%s:%u:" STR_FMT, r->file->file,
 	    r->n, STR_ARG(var->var)));
-	record(r, var->loc, NAMES_LOCAL, key,
+	record(r, var->loc, SYMBOL_LOCAL, key,
 	    map_get(&r->declared, var->var) == var);
 }
 
@@ -129,12 +129,12 @@ record_head(struct indexer *r, const struct ast_term *var, struct str path,
 	    MIN(path.len, var->var.len));
 
 	if (alias && !str_eq(end, var->var))
-		record(r, var->loc, NAMES_ALIAS,
+		record(r, var->loc, SYMBOL_ALIAS,
 		    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
 			r->file->file, STR_ARG(var->var))),
 		    false);
 	else
-		record(r, var->loc, NAMES_PATH, path, false);
+		record(r, var->loc, SYMBOL_PATH, path, false);
 }
 
 /* Returns true if the ref names a builtin, and records it unless it was written
@@ -147,7 +147,7 @@ record_builtin(struct indexer *r, const struct ast_term *ref)
 	if (builtin_find(name) == NULL)
 		return false;
 	if (str_eq(name, ref->loc->text))
-		record(r, ref->loc, NAMES_BUILTIN, name, false);
+		record(r, ref->loc, SYMBOL_BUILTIN, name, false);
 	return true;
 }
 
@@ -158,7 +158,7 @@ record_parts(struct indexer *r, const struct ast_list *ref, struct str path,
 	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++) {
 		path = path_with(r->arena, path,
 		    value_str(ref->items[i]->scalar));
-		record(r, ref->items[i]->loc, NAMES_PATH, path, defines);
+		record(r, ref->items[i]->loc, SYMBOL_PATH, path, defines);
 	}
 }
 
@@ -254,7 +254,7 @@ read_rule(struct indexer *r, struct ast_rule *rule)
 		ast_walk_rule(&declarations, at);
 	}
 	path = path_with(r->arena, r->file->package, ref->items[0]->var);
-	record(r, ref->items[0]->loc, NAMES_PATH, path, true);
+	record(r, ref->items[0]->loc, SYMBOL_PATH, path, true);
 	record_parts(r, ref, path, true);
 	for (struct ast_rule *at = rule; at != NULL; at = at->else_rule) {
 		for (size_t i = 1; i < at->head.ref->list.n; i++)
@@ -276,13 +276,13 @@ read_rule(struct indexer *r, struct ast_rule *rule)
 static void
 read_file(struct indexer *r, const struct ast_module *module)
 {
-	struct name_file file = { .file = module->file,
+	struct symbol_file file = { .file = module->file,
 		.package = constant_path(r->arena, &module->package->list) };
 
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_import *import = &module->imports[i];
 		const struct ast_list *ref = &import->path->list;
-		struct name_alias alias = { import->alias,
+		struct symbol_alias alias = { import->alias,
 			constant_path(r->arena, ref) };
 
 		if (!ast_is_var(ref->items[0], "data") &&
@@ -314,7 +314,7 @@ read_module(struct indexer *r, const struct ast_module *module)
 	for (size_t i = 1; i < package->n; i++) {
 		path = path_with(r->arena, path,
 		    value_str(package->items[i]->scalar));
-		record(r, package->items[i]->loc, NAMES_PATH, path,
+		record(r, package->items[i]->loc, SYMBOL_PATH, path,
 		    i + 1 == package->n);
 	}
 	for (size_t i = 0; i < module->n_imports; i++) {
@@ -326,7 +326,7 @@ read_module(struct indexer *r, const struct ast_module *module)
 			continue;
 		record_parts(r, ref, ref->items[0]->var, false);
 		if (import->alias.len > 0)
-			record(r, &import->alias_loc, NAMES_ALIAS,
+			record(r, &import->alias_loc, SYMBOL_ALIAS,
 			    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
 				module->file, STR_ARG(import->alias))),
 			    true);
@@ -338,7 +338,7 @@ read_module(struct indexer *r, const struct ast_module *module)
 static int
 occurrence_cmp(const void *a, const void *b)
 {
-	const struct name_place *x = a, *y = b;
+	const struct symbol_occurrence *x = a, *y = b;
 	int order = strcmp(x->file, y->file);
 
 	if (order != 0)
@@ -351,7 +351,7 @@ occurrence_cmp(const void *a, const void *b)
 /* Sorts the occurrences and removes duplicates, which arise because some terms
  * appear twice in a parsed head. */
 static void
-sort_occurrences(struct names *names)
+sort_occurrences(struct symbol_index *names)
 {
 	size_t n = 0;
 
@@ -359,7 +359,7 @@ sort_occurrences(struct names *names)
 		qsort(names->list.items, names->list.n,
 		    sizeof(*names->list.items), occurrence_cmp);
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *occurrence = &names->list.items[i];
+		const struct symbol_occurrence *occurrence = &names->list.items[i];
 
 		if (n == 0 ||
 		    names->list.items[n - 1].offset != occurrence->offset ||
@@ -370,15 +370,15 @@ sort_occurrences(struct names *names)
 }
 
 void
-names_read(struct arena *arena, const struct rego_source *sources, size_t n,
-    struct names *ret)
+symbol_index_build(struct arena *arena, const struct rego_source *sources, size_t n,
+    struct symbol_index *ret)
 {
 	struct indexer r = { .names = ret, .arena = arena };
 	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
 	struct rego_errors errors = { .arena = arena };
 	size_t parsed = 0;
 
-	*ret = (struct names){ .arena = arena };
+	*ret = (struct symbol_index){ .arena = arena };
 	for (size_t i = 0; i < n; i++)
 		if (parse_module(arena, sources[i].file, sources[i].text,
 			sources[i].version, &modules[parsed], &errors) == OK)
@@ -395,13 +395,13 @@ names_read(struct arena *arena, const struct rego_source *sources, size_t n,
 
 /* -- lookup -- */
 
-const struct name_place *
-names_at(const struct names *names, const char *file, size_t offset)
+const struct symbol_occurrence *
+symbol_at(const struct symbol_index *names, const char *file, size_t offset)
 {
-	const struct name_place *before = NULL;
+	const struct symbol_occurrence *before = NULL;
 
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct name_place *occurrence = &names->list.items[i];
+		const struct symbol_occurrence *occurrence = &names->list.items[i];
 
 		if (strcmp(occurrence->file, file) != 0 ||
 		    occurrence->offset > offset)
@@ -414,8 +414,8 @@ names_at(const struct names *names, const char *file, size_t offset)
 	return before;
 }
 
-static const struct name_place *
-find_key(const struct names *names, struct str key, bool defines)
+static const struct symbol_occurrence *
+find_key(const struct symbol_index *names, struct str key, bool defines)
 {
 	for (size_t i = 0; i < names->list.n; i++)
 		if (names->list.items[i].defines >= defines &&
@@ -424,15 +424,17 @@ find_key(const struct names *names, struct str key, bool defines)
 	return NULL;
 }
 
-const struct name_place *
-names_definition(const struct names *names, const struct name_place *occurrence)
+const struct symbol_occurrence *
+symbol_definition(const struct symbol_index *names,
+    const struct symbol_occurrence *occurrence)
 {
-	const struct name_place *found = find_key(names, occurrence->key, true);
+	const struct symbol_occurrence *found = find_key(names, occurrence->key,
+	    true);
 	struct str key = occurrence->key;
 
-	if (found != NULL || occurrence->kind == NAMES_BUILTIN)
+	if (found != NULL || occurrence->kind == SYMBOL_BUILTIN)
 		return found;
-	if (occurrence->kind == NAMES_LOCAL)
+	if (occurrence->kind == SYMBOL_LOCAL)
 		return find_key(names, key, false);
 	while (found == NULL && key.len > 0) {
 		while (key.len > 0 && key.p[key.len - 1] != '.' &&

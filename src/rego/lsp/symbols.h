@@ -4,18 +4,18 @@
 
 #include "rego/rego.h"
 
-enum names_kind {
-	NAMES_LOCAL, /* a variable of a rule */
-	NAMES_PATH, /* a path in data or input: "data.authz.allow" */
-	NAMES_ALIAS, /* an import alias */
-	NAMES_BUILTIN, /* a complete builtin name: "object.get" */
+enum symbol_kind {
+	SYMBOL_LOCAL, /* a variable of a rule */
+	SYMBOL_PATH, /* a path in data or input: "data.authz.allow" */
+	SYMBOL_ALIAS, /* an import alias */
+	SYMBOL_BUILTIN, /* a complete builtin name: "object.get" */
 };
 
-struct name_place {
+struct symbol_occurrence {
 	const char *file;
 	size_t offset, len; /* byte range in the source */
 	unsigned row, col;
-	enum names_kind kind;
+	enum symbol_kind kind;
 	bool defines;
 	bool quoted; /* a["b"] */
 	struct str key; /* equal for all occurrences of one symbol */
@@ -24,45 +24,45 @@ struct name_place {
 };
 
 /* An imported name and the path that it stands for. */
-struct name_alias {
+struct symbol_alias {
 	struct str name, path; /* "e", "data.c.d" */
 };
-struct name_file {
+struct symbol_file {
 	const char *file;
 	struct str package; /* "data.authz" */
-	VEC(struct name_alias) aliases;
+	VEC(struct symbol_alias) aliases;
 };
 
-struct names {
+struct symbol_index {
 	struct arena *arena;
-	VEC(struct name_place) list; /* sorted by file and offset */
-	VEC(struct name_file) files;
+	VEC(struct symbol_occurrence) list; /* sorted by file and offset */
+	VEC(struct symbol_file) files;
 };
 
 /* Builds the index, skipping modules that do not parse. The index is allocated
  * in `arena` and borrows the sources. */
-void names_read(struct arena *arena, const struct rego_source *sources,
-    size_t n, struct names *ret);
+void symbol_index_build(struct arena *arena, const struct rego_source *sources,
+    size_t n, struct symbol_index *ret);
 /* Returns the occurrence that contains or ends at byte `offset` of a file, or NULL. */
-const struct name_place *names_at(const struct names *names, const char *file,
-    size_t offset);
+const struct symbol_occurrence *symbol_at(const struct symbol_index *names,
+    const char *file, size_t offset);
 /* Returns the symbol's first definition, or NULL. For a path inside a rule's
  * value, returns that rule. */
-const struct name_place *names_definition(const struct names *names,
-    const struct name_place *occurrence);
+const struct symbol_occurrence *symbol_definition(const struct symbol_index *names,
+    const struct symbol_occurrence *occurrence);
 
 /* A completion candidate. */
-struct name_offer {
+struct completion_item {
 	struct str name;
-	enum names_kind kind;
-	const char *about; /* short description */
+	enum symbol_kind kind;
+	const char *detail; /* short description */
 };
-struct name_offers {
-	VEC(struct name_offer) list; /* in the index's arena */
+struct completion_list {
+	VEC(struct completion_item) list; /* in the index's arena */
 };
-enum { NAMES_OFFERS_MAX = 500 };
+enum { COMPLETIONS_MAX = 500 };
 
 /* Computes the completions at the end of `before`, which is the text of `file`
  * up to the cursor. A completion replaces the last `*ret_prefix_len` bytes. */
-void names_offer(const struct names *names, const char *file, struct str before,
-    struct name_offers *ret, size_t *ret_prefix_len);
+void symbol_complete(const struct symbol_index *names, const char *file,
+    struct str before, struct completion_list *ret, size_t *ret_prefix_len);

@@ -17,23 +17,23 @@ lsp_file_fini(struct lsp_file *file)
 	mem_free(file->uri);
 	mem_free(file->path);
 	buf_fini(&file->text);
-	buf_fini(&file->good);
+	buf_fini(&file->last_valid);
 }
 
 /* Files that cannot be read are skipped. */
 void
-lsp_read(struct lsp *lsp)
+lsp_reload_workspace(struct lsp *lsp)
 {
 	static const char *const hidden[] = { ".*" };
 	struct rego_errors errors = { 0 };
 
-	arena_free(lsp->disk);
-	lsp->disk = errors.arena = arena_new();
+	arena_free(lsp->disk_arena);
+	lsp->disk_arena = errors.arena = arena_new();
 	lsp->load = (struct load){ .only_rego = true,
 		.ignore = hidden,
 		.n_ignore = ARRAY_LEN(hidden) };
 	if (lsp->root != NULL)
-		IGNORE_RESULT(load_path(lsp->disk, lsp->root, lsp->version,
+		IGNORE_RESULT(load_path(lsp->disk_arena, lsp->root, lsp->version,
 		    &lsp->load, &errors));
 	lsp->changed = true;
 }
@@ -48,8 +48,8 @@ lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text)
 	buf_clear(&file->text);
 	buf_add_str(&file->text, text);
 	if (rego_check_syntax(&source, 1, NULL, &errors) == OK) {
-		buf_clear(&file->good);
-		buf_add_str(&file->good, text);
+		buf_clear(&file->last_valid);
+		buf_add_str(&file->last_valid, text);
 	}
 	arena_free(errors.arena);
 }
@@ -68,25 +68,26 @@ lsp_sources(struct lsp *lsp, struct arena *arena, bool last_valid, size_t *ret_n
 		const struct lsp_file *file = &lsp->files.items[i];
 
 		all[n++] = (struct rego_source){ .file = file->path,
-			.text = buf_str(last_valid ? &file->good : &file->text),
+			.text = buf_str(last_valid ? &file->last_valid :
+						     &file->text),
 			.version = lsp->version };
 	}
 	*ret_n = n;
 	return all;
 }
 
-const struct names *
-lsp_names(struct lsp *lsp)
+const struct symbol_index *
+lsp_symbols(struct lsp *lsp)
 {
 	struct rego_source *sources;
 	size_t n;
 
-	if (lsp->names_arena != NULL)
-		return &lsp->names;
-	lsp->names_arena = arena_new();
-	sources = lsp_sources(lsp, lsp->names_arena, true, &n);
-	names_read(lsp->names_arena, sources, n, &lsp->names);
-	return &lsp->names;
+	if (lsp->symbols_arena != NULL)
+		return &lsp->symbols;
+	lsp->symbols_arena = arena_new();
+	sources = lsp_sources(lsp, lsp->symbols_arena, true, &n);
+	symbol_index_build(lsp->symbols_arena, sources, n, &lsp->symbols);
+	return &lsp->symbols;
 }
 
 struct str
@@ -103,7 +104,7 @@ lsp_text(struct lsp *lsp, const char *path)
 }
 
 const char *
-lsp_uri_of(struct lsp *lsp, struct arena *arena, const char *path)
+lsp_editor_uri(struct lsp *lsp, struct arena *arena, const char *path)
 {
 	const struct lsp_file *file = lsp_file(lsp, path);
 

@@ -139,7 +139,7 @@ has_wildcard(struct arena *arena, struct ast_term *term)
 {
 	struct var_set vars = { 0 };
 
-	vars_of_term(arena, &vars, 0, term);
+	vars_collect_term(arena, &vars, 0, term);
 	VAR_SET_EACH(e, &vars)
 	if (var_is_wildcard(e->var))
 		return true;
@@ -173,7 +173,7 @@ shares_any(struct arena *arena, const struct ast_expr *expr, const struct var_se
 {
 	struct var_set own = { 0 };
 
-	vars_of_expr(arena, &own, VARS_SKIP_CALL_HEAD, expr);
+	vars_collect_expr(arena, &own, VARS_SKIP_CALL_HEAD, expr);
 	VAR_SET_EACH(e, &own) {
 		if (var_set_has(vars, e->var))
 			return true;
@@ -192,7 +192,7 @@ stays_safe(struct partial *p, const struct ast_body *body, size_t at, size_t to,
 
 	if (inner->n_live == 0)
 		return true;
-	vars_of_body(p->scratch, &bound, VARS_SAFETY,
+	vars_collect_body(p->scratch, &bound, VARS_SAFETY,
 	    &(struct ast_body){ body->exprs, MIN(at, to) });
 	VAR_SET_EACH(e, inner) {
 		if (var_set_has(&bound, e->var))
@@ -220,7 +220,7 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 	    var_is_root(var->var) || var_set_has(kept, var->var))
 		return false;
 	arena_reset(p->scratch);
-	vars_of_term(p->scratch, &inner, VARS_SKIP_CALL_HEAD, term);
+	vars_collect_term(p->scratch, &inner, VARS_SKIP_CALL_HEAD, term);
 	if (var_set_has(&inner, var->var))
 		return false;
 	uses.var = var->var;

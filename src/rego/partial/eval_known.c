@@ -9,7 +9,7 @@ partial_is_large(struct value v)
 	struct buf text = { 0 };
 	size_t len;
 
-	if (value_bulk(v) > PARTIAL_VALUE_MAX)
+	if (value_total_size(v) > PARTIAL_VALUE_MAX)
 		return true;
 	value_to_rego(v, &text);
 	len = text.len;
@@ -57,7 +57,7 @@ bool
 partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 {
 	struct ast_term *var = partial_var(p, STR("__constant__"));
-	const char *text = print_term_kept(p->arena, ref);
+	const char *text = print_term_to_arena(p->arena, ref);
 	struct value *known = map_get(&p->constants, str_from_c(text));
 	struct var_set outputs = { 0 };
 	struct vm_rows rows = { 0 };
@@ -164,10 +164,10 @@ drop_duplicates(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 	for (size_t i = 0; i < rows->list.n; i++) {
 		struct value row = value_array(rows->list.items[i].values, n_outputs);
 
-		if (!partial_spend(p, value_bulk(row)))
+		if (!partial_spend(p, value_total_size(row)))
 			break;
 		(void)var_set_add(p->subquery_arena, &seen,
-		    str_from_c(print_term_kept(p->subquery_arena,
+		    str_from_c(print_term_to_arena(p->subquery_arena,
 		    &(struct ast_term){ .kind = TERM_SCALAR, .scalar = row })));
 		if (seen.n > n)
 			rows->list.items[n++] = rows->list.items[i];
@@ -188,7 +188,7 @@ partial_eval_known(struct partial *p, struct ast_expr *expr,
 	if (compare_constants(p, expr, ret) || eval_document(p, expr, ret))
 		return true;
 	if (!expr->negated && (expr->kind == EXPR_TERM || expr->kind == EXPR_CALL))
-		vars_of_expr(p->arena, &vars, VARS_SAFETY, expr);
+		vars_collect_expr(p->arena, &vars, VARS_SAFETY, expr);
 	VAR_SET_EACH(e, &vars) {
 		if (partial_is_free(p, e->var) && !var_is_wildcard(e->var) &&
 		    is_used_later(p, e->var, goals, head))
@@ -207,7 +207,7 @@ partial_eval_known(struct partial *p, struct ast_expr *expr,
 		VAR_SET_EACH(o, &outputs) {
 			struct value v = rows.list.items[i].values[branch->n];
 
-			if (!partial_spend(p, value_bulk(v)))
+			if (!partial_spend(p, value_total_size(v)))
 				return false;
 			partial_add(branch, partial_equation(p, expr, partial_var(p, o->var),
 			    partial_constant(p, value_copy(p->arena, v))));

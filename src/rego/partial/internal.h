@@ -24,7 +24,7 @@ struct partial_goal {
 
 struct partial {
 	const struct plan *plan;
-	const struct partial_how *options;
+	const struct partial_options *options;
 	struct arena *arena;
 	struct rego_eval eval; /* Its fuel limit is the remaining fuel. */
 	size_t bytes_before; /* The arena's size at the start. */
@@ -63,7 +63,8 @@ struct partial {
 /* Initializes the evaluator. `query` limits the analysis of `with` targets to
  * the rules that it reaches; NULL analyzes all rules. */
 void partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_how *options, struct ast_body *query, struct arena *arena);
+    const struct partial_options *options, struct ast_body *query,
+    struct arena *arena);
 
 /* Frees the working memory outside the caller's arena. */
 void partial_fini(struct partial *p);

@@ -38,7 +38,7 @@ partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n)
 /* Printing */
 
 void
-partial_mend_escapes(struct buf *text)
+partial_fix_escapes(struct buf *text)
 {
 	struct buf out = { 0 };
 
@@ -195,7 +195,7 @@ find_in_term(struct ast_visitor *visitor, struct ast_term *term)
 	struct obstacles *o = visitor->ctx;
 
 	o->large = o->large || (term->kind == TERM_SCALAR &&
-	    term->loc == &ast_nowhere && partial_is_large(term->scalar));
+	    term->loc == &ast_no_location && partial_is_large(term->scalar));
 	o->name_clash |= term->kind == TERM_VAR && !var_is_root(term->var) &&
 	    is_shadowed(o, term->var);
 	return false;
@@ -244,7 +244,7 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	struct obstacles o;
 	struct buf text = { 0 };
 
-	if (rule->is_default || rule->else_rule != NULL || rule->added ||
+	if (rule->is_default || rule->else_rule != NULL || rule->synthetic ||
 	    rule->module->version == REGO_V0 || shares_head(rule))
 		return;
 	rule = partial_fresh_rule(p, rule);
@@ -259,7 +259,7 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash)
 		return;
 	partial_write(p, &cases, &text);
-	partial_mend_escapes(&text);
+	partial_fix_escapes(&text);
 	edit.text = str_from(arena_strndup(p->arena, text.data, text.len),
 	    text.len);
 	buf_fini(&text);
@@ -277,7 +277,7 @@ edit_cmp(const void *a, const void *b)
 }
 
 void
-partial_rules(const struct plan *plan, const struct partial_how *options,
+partial_rules(const struct plan *plan, const struct partial_options *options,
     const struct ast_list *entries, size_t n_entries, struct arena *arena,
     struct partial_edits *ret)
 {

@@ -44,23 +44,23 @@ enum {
 /* The total fuel of one partial evaluation. */
 #define PARTIAL_FUEL_MAX UINT64_C(200000000)
 
-struct partial_how {
+struct partial_options {
 	const struct ast_list *unknowns; /* Refs to the unknown documents. */
 	size_t n_unknowns;
-	const struct ast_list *whole; /* Documents that are neither evaluated nor inlined. */
-	size_t n_whole;
+	const struct ast_list *preserved; /* Documents that are neither evaluated nor inlined. */
+	size_t n_preserved;
 	/* The known input, base documents and limits. */
 	struct rego_eval eval;
 	/* The residual is used immediately, so the time, random numbers and
 	 * network results count as known. */
-	bool for_now;
+	bool eval_nondeterministic;
 	bool inlines; /* Inlines rules that depend on unknowns. */
 	/* Enumerates known collections that an unknown indexes or `every`
 	 * iterates over, and expands `or` into several bodies. */
 	bool enumerates;
 	/* Generates no support modules. The queries keep referring to the
 	 * original rules and documents. */
-	bool bare;
+	bool queries_only;
 	/* The bundle roots, as an array of paths such as "a/b". Documents
 	 * outside them or missing from the data are unknown, since they may be
 	 * loaded later. VALUE_UNDEF means that the data is complete. */
@@ -86,7 +86,7 @@ struct ast_list *partial_entries(const struct plan *plan, struct arena *arena,
     size_t *ret_n);
 /* Optimizes the rules at `entries` and their dependencies. The edits live in
  * `arena`, sorted by file and offset. */
-void partial_rules(const struct plan *plan, const struct partial_how *options,
+void partial_rules(const struct plan *plan, const struct partial_options *options,
     const struct ast_list *entries, size_t n_entries, struct arena *arena,
     struct partial_edits *ret);
 
@@ -95,28 +95,28 @@ struct partial_module {
 	const char *package; /* The original package: data.a.b. */
 	struct buf text;
 };
-struct partial_answer {
+struct partial_result {
 	/* A disjunction, with one expression per line. An empty query always holds. */
 	VEC(struct str) queries;
 	VEC(struct ast_body) bodies; /* The AST of each query. */
 	VEC(struct partial_module) modules; /* Support rules, as data.partial.a.b. */
-	bool crowded; /* Expansion stopped at PARTIAL_QUERIES_MAX. */
+	bool hit_branch_limit; /* Expansion stopped at PARTIAL_QUERIES_MAX. */
 };
 
 /* Partially evaluates a query. The residual needs only the unknowns, except
  * that it also needs the policy and its data if a `with` replaces a document or
  * a ref may cover both rules and base documents. The result lives in `arena`;
- * also call partial_answer_fini(). Fails like an evaluation, appending to
+ * also call partial_result_fini(). Fails like an evaluation, appending to
  * `errors`. */
 MUST_CHECK enum err partial_query(const struct plan *plan,
-    const struct partial_how *options, const struct compiled_query *query,
-    struct arena *arena, struct partial_answer *ret, struct rego_errors *errors);
+    const struct partial_options *options, const struct compiled_query *query,
+    struct arena *arena, struct partial_result *ret, struct rego_errors *errors);
 
 /* Frees the text of the support modules. */
-void partial_answer_fini(struct partial_answer *answer);
+void partial_result_fini(struct partial_result *answer);
 /* Rewrites the Go escapes \x01, \a, \v and \U, which the printer emits but Rego
  * cannot parse. */
-void partial_mend_escapes(struct buf *text);
+void partial_fix_escapes(struct buf *text);
 /* Appends the expressions of a body, one per line. */
 void partial_write_body(const struct ast_body *body, const char *indent,
     struct buf *out);

@@ -20,7 +20,7 @@ struct residual {
 	struct var_set written; /* The queries emitted so far. */
 	uint64_t bulk; /* The total size of the constants so far. */
 	bool needs_input; /* The known input could not be substituted everywhere. */
-	struct partial_answer *ret;
+	struct partial_result *ret;
 };
 
 /* Refs in the residual */
@@ -92,7 +92,7 @@ redirect_to_support(struct residual *r, struct ast_term *term)
 static bool
 fold_ref(struct partial *p, struct ast_term *term)
 {
-	struct ast_term prefix = ast_ref_of(term->list);
+	struct ast_term prefix = ast_ref_from_list(term->list);
 	struct value v = term->list.items[0]->scalar;
 	const struct rule_node *node;
 	size_t n = 1;
@@ -131,19 +131,19 @@ finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (head != NULL && (head->kind == TERM_SCALAR ||
 	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
-	    !r->p->options->bare && !fold_ref(r->p, term)) {
+	    !r->p->options->queries_only && !fold_ref(r->p, term)) {
 		if (ast_is_var(head, "data"))
 			redirect_to_support(r, term);
 		else
 			r->needs_input |= !partial_is_within_unknown(r->p, &term->list);
 	}
 	if (term->kind == TERM_SCALAR)
-		r->bulk += value_bulk(term->scalar);
+		r->bulk += value_total_size(term->scalar);
 	if (term->kind != TERM_REF)
 		return false;
 	head = term->list.items[0];
 	if (head->kind == TERM_SCALAR)
-		r->bulk += value_bulk(head->scalar);
+		r->bulk += value_total_size(head->scalar);
 	/* A folded head needs no further visit. */
 	if (head->kind != TERM_SCALAR && head->kind != TERM_REF)
 		ast_walk_term(visitor, term->list.items[0]);
@@ -168,12 +168,13 @@ extract_negation(struct residual *r, struct ast_expr *expr)
 {
 	struct partial *p = r->p;
 	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
-	struct ast_term *name = partial_var(p, ast_numbered(p->arena, STR("__not"),
-	    (unsigned)r->negations.n, STR("__")));
+	struct ast_term *name = partial_var(p,
+	    ast_numbered_name(p->arena, STR("__not"), (unsigned)r->negations.n,
+		STR("__")));
 	struct var_set vars = { 0 };
 	struct ast_list call = { 0 };
 
-	vars_of_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &expr->body);
+	vars_collect_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &expr->body);
 	call.items = arena_array(p->arena, vars.n + 1, sizeof(*call.items));
 	call.items[call.n++] = support_name(p, name->var);
 	VAR_SET_EACH(e, &vars) {
@@ -204,8 +205,9 @@ finalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 
 	if (expr->kind == EXPR_EVERY) {
 		if (expr->every->key != NULL)
-			vars_of_term(r->p->arena, &scope.vars, 0, expr->every->key);
-		vars_of_term(r->p->arena, &scope.vars, 0, expr->every->value);
+			vars_collect_term(r->p->arena, &scope.vars, 0,
+			    expr->every->key);
+		vars_collect_term(r->p->arena, &scope.vars, 0, expr->every->value);
 	}
 	r->scope = &scope;
 	r->p->under_with |= expr->n_with > 0;
@@ -226,7 +228,7 @@ finalize_body(struct ast_visitor *visitor, struct ast_body *body)
 	struct residual *r = visitor->ctx;
 	struct scope scope = { .outer = r->scope };
 
-	vars_of_body(r->p->arena, &scope.vars, VARS_SAFETY, body);
+	vars_collect_body(r->p->arena, &scope.vars, VARS_SAFETY, body);
 	r->scope = &scope;
 	for (size_t i = 0; i < body->n; i++)
 		ast_walk_expr(visitor, body->exprs[i]);
@@ -256,7 +258,7 @@ solve(struct residual *r, const struct ast_head *head, const struct ast_body *bo
 		.body = finalize_body, .ctx = r };
 	struct scope args = { 0 };
 
-	vars_of_list(p->arena, &args.vars, 0, &head->args, 0);
+	vars_collect_list(p->arena, &args.vars, 0, &head->args, 0);
 	r->scope = &args;
 	for (size_t i = 0; i < cases.n && p->stopped == OK; i++) {
 		struct ast_head *own = &cases.items[i].head;
@@ -311,9 +313,9 @@ support_rule(struct residual *r, const struct ast_rule *rule,
 static struct buf *
 next_rule(struct residual *r, struct ast_list package)
 {
-	struct ast_term ref = ast_ref_of(package);
+	struct ast_term ref = ast_ref_from_list(package);
 	struct partial_module added = { .package = package.n == 0 ? "data" :
-	    print_term_kept(r->p->arena, &ref) };
+	    print_term_to_arena(r->p->arena, &ref) };
 	size_t i = 0;
 
 	while (i < r->ret->modules.n &&
@@ -472,7 +474,7 @@ write_support_rules(struct residual *r)
 	}
 	for (size_t i = 0; i < r->ret->modules.n; i++) {
 		buf_add_byte(&r->ret->modules.items[i].text, '\n');
-		partial_mend_escapes(&r->ret->modules.items[i].text);
+		partial_fix_escapes(&r->ret->modules.items[i].text);
 	}
 }
 
@@ -550,7 +552,7 @@ attach_known_input(struct residual *r, const struct partial_cases *cases)
 {
 	struct partial *p = r->p;
 	struct ast_term *input = partial_var(p, STR("input"));
-	struct ast_term root = ast_ref_of((struct ast_list){ &input, 1 });
+	struct ast_term root = ast_ref_from_list((struct ast_list){ &input, 1 });
 	struct withs known = { 0 };
 
 	p->under_with = false;
@@ -572,7 +574,7 @@ attach_known_input(struct residual *r, const struct partial_cases *cases)
 				avec_push(p->arena, &all, expr->with[w]);
 			expr->with = all.items;
 			expr->n_with = (unsigned)all.n;
-			r->bulk += value_bulk(p->eval.input);
+			r->bulk += value_total_size(p->eval.input);
 			check_size(r);
 		}
 }
@@ -585,7 +587,7 @@ write_query(struct residual *r, const struct ast_body *body)
 	struct str copy;
 
 	partial_write_body(body, "", &text);
-	partial_mend_escapes(&text);
+	partial_fix_escapes(&text);
 	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	if (var_set_has(&r->written, copy))
@@ -596,12 +598,12 @@ write_query(struct residual *r, const struct ast_body *body)
 }
 
 enum err
-partial_query(const struct plan *plan, const struct partial_how *options,
+partial_query(const struct plan *plan, const struct partial_options *options,
     const struct compiled_query *query, struct arena *arena,
-    struct partial_answer *ret, struct rego_errors *errors)
+    struct partial_result *ret, struct rego_errors *errors)
 {
 	struct partial p;
-	struct partial_answer answer = { 0 };
+	struct partial_result answer = { 0 };
 	struct residual r = { .p = &p, .ret = &answer };
 	struct ast_body body = query->body;
 	struct partial_cases cases;
@@ -614,8 +616,8 @@ partial_query(const struct plan *plan, const struct partial_how *options,
 	body = restore_var_names(&p, query);
 	head = query_head(&p, query->vars, query->n_vars);
 	cases = solve(&r, &head, &body);
-	answer.crowded = p.crowded;
-	if (!options->bare)
+	answer.hit_branch_limit = p.crowded;
+	if (!options->queries_only)
 		write_support_rules(&r);
 	if (r.needs_input)
 		attach_known_input(&r, &cases);
@@ -625,12 +627,12 @@ partial_query(const struct plan *plan, const struct partial_how *options,
 	if (p.stopped == OK)
 		*ret = answer;
 	else
-		partial_answer_fini(&answer);
+		partial_result_fini(&answer);
 	return p.stopped;
 }
 
 void
-partial_answer_fini(struct partial_answer *answer)
+partial_result_fini(struct partial_result *answer)
 {
 	for (size_t i = 0; i < answer->modules.n; i++)
 		buf_fini(&answer->modules.items[i].text);

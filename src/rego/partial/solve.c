@@ -174,7 +174,7 @@ keep(struct partial *p, struct ast_expr *expr)
 {
 	struct var_set vars = { 0 };
 
-	vars_of_expr(p->arena, &vars, VARS_SAFETY, expr);
+	vars_collect_expr(p->arena, &vars, VARS_SAFETY, expr);
 	partial_defer(p, &vars);
 	avec_push(p->arena, &p->kept, expr);
 }
@@ -277,14 +277,14 @@ find_fixed(struct search *s, const struct ast_body *body)
 	struct var_set all = { 0 };
 
 	if (s->head != NULL) {
-		vars_of_list(p->arena, &s->fixed, 0, &s->head->args, 0);
+		vars_collect_list(p->arena, &s->fixed, 0, &s->head->args, 0);
 		partial_defer(p, &s->fixed);
 		s->given = var_set_copy(p->arena, &s->fixed);
-		vars_of_list(p->arena, &s->fixed, 0, &s->head->ref->list, 1);
+		vars_collect_list(p->arena, &s->fixed, 0, &s->head->ref->list, 1);
 		return;
 	}
 	for (size_t i = 0; i < body->n; i++)
-		vars_of_expr(p->arena, &all, VARS_SKIP_CALL_HEAD,
+		vars_collect_expr(p->arena, &all, VARS_SKIP_CALL_HEAD,
 		    partial_plug(p, body->exprs[i]));
 	VAR_SET_EACH(e, &all) {
 		if (partial_is_deferred(p, e->var))

@@ -31,7 +31,7 @@ partial_var(struct partial *p, struct str name)
 struct ast_term *
 partial_new_var(struct partial *p)
 {
-	return partial_var(p, ast_numbered(p->arena, STR("__local_rule"),
+	return partial_var(p, ast_numbered_name(p->arena, STR("__local_rule"),
 	    p->n_vars++, STR("__")));
 }
 
@@ -248,7 +248,7 @@ partial_has_free(struct partial *p, const struct ast_term *term)
 	struct var_set vars = { 0 };
 
 	arena_reset(p->scratch);
-	vars_of_term(p->scratch, &vars, VARS_SAFETY, term);
+	vars_collect_term(p->scratch, &vars, VARS_SAFETY, term);
 	VAR_SET_EACH(e, &vars) {
 		if (partial_is_free(p, e->var))
 			return true;
@@ -308,7 +308,7 @@ subst_object(struct ast_visitor *visitor, struct ast_term *term)
 
 	for (size_t i = 0; i < all; i++)
 		constant &= is_made_of(pairs[i].key, false);
-	ast_walk_inside(visitor, term);
+	ast_walk_children(visitor, term);
 	if (constant || !partial_spend(p, all * all))
 		return;
 	term->object.n = 0;
@@ -434,7 +434,7 @@ assign_fresh_names(struct partial *p, struct var_set *vars, bool only_free)
 		if (only_free ? !partial_is_free(p, e->var) : var_is_root(e->var))
 			continue;
 		e->data = !var_is_wildcard(e->var) ? partial_new_var(p) :
-		    partial_var(p, ast_numbered(p->arena, STR("$rule"),
+		    partial_var(p, ast_numbered_name(p->arena, STR("$rule"),
 			p->n_vars++, STR("")));
 	}
 }
@@ -444,7 +444,7 @@ partial_fresh_body(struct partial *p, const struct ast_body *body)
 {
 	struct var_set names = { 0 };
 
-	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, body);
+	vars_collect_body(p->arena, &names, VARS_SKIP_CALL_HEAD, body);
 	assign_fresh_names(p, &names, true);
 	return substituted_body(p, &names, body);
 }
@@ -458,8 +458,8 @@ partial_fresh_rule(struct partial *p, const struct ast_rule *rule)
 	struct var_set names = { 0 };
 
 	/* All head variables occur in the arguments or the body. */
-	vars_of_list(p->arena, &names, 0, &head->args, 0);
-	vars_of_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
+	vars_collect_list(p->arena, &names, 0, &head->args, 0);
+	vars_collect_body(p->arena, &names, VARS_SKIP_CALL_HEAD, &rule->body);
 	assign_fresh_names(p, &names, false);
 	ref.list = substituted_list(p, &names, &ref.list, 1);
 	head->ref = arena_memdup(p->arena, &ref, sizeof(ref));

@@ -206,8 +206,8 @@ partial_is_within_unknown(const struct partial *p, const struct ast_list *ref)
 bool
 partial_is_preserved(const struct partial *p, const struct ast_list *ref)
 {
-	for (size_t i = 0; i < p->options->n_whole; i++)
-		if (refs_overlap(&p->options->whole[i], ref))
+	for (size_t i = 0; i < p->options->n_preserved; i++)
+		if (refs_overlap(&p->options->preserved[i], ref))
 			return true;
 	return false;
 }
@@ -250,9 +250,9 @@ result_is_known(const struct partial *p, const struct builtin *builtin)
 {
 	if ((builtin->flags & BUILTIN_VOID) != 0)
 		return p->errors != NULL;
-	return builtin_is_steady(builtin) || (p->options->for_now &&
+	return builtin_is_pure(builtin) || (p->options->eval_nondeterministic &&
 	    (builtin->flags & BUILTIN_HOST) == 0 && builtin->fn != NULL &&
-	    builtin->own == NULL);
+	    builtin->custom == NULL);
 }
 
 /* Returns false only if the ref names a builtin whose result is unknown. */
@@ -264,7 +264,8 @@ call_is_known(struct partial *p, const struct ast_term *ref)
 	bool known;
 
 	print_term(ref, &name);
-	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
+	builtin = builtin_find_in(&p->plan->compiled->custom_builtins,
+	    buf_str(&name));
 	known = builtin == NULL ||
 	    (result_is_known(p, builtin) &&
 		!(p->under_with && var_set_has(&p->replaced, buf_str(&name))));
@@ -280,7 +281,8 @@ called_builtin(const struct partial *p, const struct ast_expr *call)
 	struct buf name = { 0 };
 
 	print_term(call->call.items[0], &name);
-	builtin = builtin_find_in(&p->plan->compiled->own, buf_str(&name));
+	builtin = builtin_find_in(&p->plan->compiled->custom_builtins,
+	    buf_str(&name));
 	buf_fini(&name);
 	return builtin;
 }
@@ -296,7 +298,7 @@ partial_is_ill_typed(struct partial *p, const struct ast_expr *call)
 		return false;
 	for (unsigned i = 0; i < builtin->arity && i + 1 < call->call.n; i++)
 		if (partial_value(p, call->call.items[i + 1], &v) &&
-		    !builtin_may_take(builtin, i, v))
+		    !builtin_accepts_operand(builtin, i, v))
 			return true;
 	return false;
 }
@@ -367,7 +369,9 @@ partial_is_known(struct partial *p, struct ast_expr *expr, bool *ret_reads)
 bool
 partial_term_is_known(struct partial *p, struct ast_term *term)
 {
-	struct ast_expr expr = { .kind = EXPR_TERM, .loc = &ast_nowhere, .term = term };
+	struct ast_expr expr = {
+		.kind = EXPR_TERM, .loc = &ast_no_location, .term = term
+	};
 
 	return partial_is_known(p, &expr, NULL);
 }
@@ -396,7 +400,8 @@ record_with_target(struct ast_visitor *visitor, struct ast_with *with)
 
 void
 partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_how *options, struct ast_body *query, struct arena *arena)
+    const struct partial_options *options, struct ast_body *query,
+    struct arena *arena)
 {
 	const struct compiled *compiled = plan->compiled;
 	struct ast_visitor visitor = { .with = record_with_target, .ctx = p };

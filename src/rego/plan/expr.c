@@ -37,7 +37,8 @@ find_operator(struct planner *p, const struct ast_term *term,
 		return true;
 	}
 	if (term_dotted(p, term, &name)) {
-		found.builtin = builtin_find_in(&p->plan->compiled->own, name);
+		found.builtin =
+		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
 		if (found.builtin != NULL) {
 			found.arity = found.builtin->arity;
 			*ret = found;

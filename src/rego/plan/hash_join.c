@@ -54,7 +54,7 @@ only_reads(const struct ir_stmt *stmt)
 	case IR_MAKE_OBJECT:
 		return true;
 	case IR_CALL_BUILTIN:
-		return builtin_is_steady(stmt->builtin);
+		return builtin_is_pure(stmt->builtin);
 	default:
 		return false;
 	}
@@ -178,10 +178,10 @@ add_key(struct chain *c, const struct ir_stmt *stmt)
 	ir_operand wanted = own ? stmt->b : stmt->a;
 
 	if (stmt->op != IR_EQUAL || ir_is_constant(wanted) ||
-	    is_per_element(c, wanted) || join->n_wanted == IR_JOIN_MAX)
+	    is_per_element(c, wanted) || join->n_probe == IR_JOIN_MAX)
 		return false;
-	c->keys[join->n_wanted] = own ? stmt->a : stmt->b;
-	join->wanted[join->n_wanted++] = wanted;
+	c->keys[join->n_probe] = own ? stmt->a : stmt->b;
+	join->probe[join->n_probe++] = wanted;
 	return true;
 }
 
@@ -227,7 +227,7 @@ widen(struct chain *c, const struct ir_stmt *stmt)
 {
 	int32_t first = c->borrowed;
 
-	if (!c->may_widen || c->join.n_wanted > 0 || !changes_only_locals(stmt) ||
+	if (!c->may_widen || c->join.n_probe > 0 || !changes_only_locals(stmt) ||
 	    !add_fixed_recursive(c, stmt, &first))
 		return false;
 	c->borrowed = first;
@@ -311,7 +311,7 @@ keys_block(struct planner *p, const struct chain *c, uint32_t from)
 		return block;
 	}
 	block->stmts[end - from] = (struct ir_stmt){ .op = IR_KEYS };
-	emit_args(p, &block->stmts[end - from], c->keys, c->join.n_wanted);
+	emit_args(p, &block->stmts[end - from], c->keys, c->join.n_probe);
 	return block;
 }
 
@@ -342,18 +342,18 @@ plan_scan_join(struct planner *p, const struct ir_stmt *scan,
 	chain.may_widen = false;
 	useful_len = follow(&chain, scan, UINT32_MAX);
 	/* A join without keys helps only if it is persistent, so try a wide chain. */
-	if (chain.join.n_wanted == 0 && (useful_len == 0 || !of_data) &&
+	if (chain.join.n_probe == 0 && (useful_len == 0 || !of_data) &&
 	    compares_locals(scan->block) && !leaves_scan(scan->block, 0)) {
 		chain.may_widen = true;
 		wide = follow(&chain, scan, UINT32_MAX);
-		chain.may_widen = chain.join.n_wanted > 0;
+		chain.may_widen = chain.join.n_probe > 0;
 		useful_len = chain.may_widen ? wide : useful_len;
 	}
 	if (useful_len == 0)
 		return NULL;
 	IGNORE_RESULT(follow(&chain, scan, useful_len));
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
-	join->lasts = of_data && join->n_fixed == 1 && !join->wide;
+	join->persistent = of_data && join->n_fixed == 1 && !join->wide;
 	join->keys = keys_block(p, &chain, 0);
 	if (chain.n_common > 0)
 		join->common = common_block(p, &chain);
@@ -373,6 +373,6 @@ plan_joins(struct planner *p, struct ir_block *block)
 		stmt->join = plan_scan_join(p, stmt, i > 0 ? stmt - 1 : NULL);
 		if (stmt->join != NULL && i > 0 && stmt[-1].op == IR_CALL_BUILTIN &&
 		    stmt[-1].target == stmt->a)
-			stmt[-1].is_joined = builtin_is_steady(stmt[-1].builtin);
+			stmt[-1].is_joined = builtin_is_pure(stmt[-1].builtin);
 	}
 }

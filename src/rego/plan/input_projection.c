@@ -18,7 +18,7 @@ enum {
 	PATHS_MAX = 20000, /* Paths in total. */
 	HELD_MAX = 32, /* Paths that one node propagates. */
 };
-_Static_assert((int)PATHS_MAX <= (int)VALUE_PARTS_MAX,
+_Static_assert((int)PATHS_MAX <= (int)PROJECTION_MEMBERS_MAX,
     "all paths must fit into one object projection");
 
 struct path {
@@ -153,16 +153,16 @@ path_merge(struct search *s, struct path *to, const struct path *from)
 }
 
 /* Converts a path tree to a projection. PATH_DEPTH_MAX bounds the recursion. */
-static const struct value_parts *
+static const struct projection *
 path_parts(struct search *s, struct path *path, struct arena *arena)
 {
-	VEC(struct value_part) members = { 0 };
-	struct value_part others = { 0 };
+	VEC(struct projection_member) members = { 0 };
+	struct projection_member others = { 0 };
 
 	if (path->whole || (path->any != NULL && path->any->whole))
 		return NULL;
 	for (struct path *m = path->members; m != NULL; m = m->next) {
-		struct value_part member = { .key = m->key };
+		struct projection_member member = { .key = m->key };
 
 		if (path->any != NULL)
 			path_merge(s, m, path->any);
@@ -174,7 +174,7 @@ path_parts(struct search *s, struct path *path, struct arena *arena)
 	}
 	if (path->any != NULL)
 		others.parts = path_parts(s, path->any, arena);
-	return value_parts_new(arena, members.items, members.n,
+	return projection_new(arena, members.items, members.n,
 	    path->any != NULL ? &others : NULL);
 }
 
@@ -501,13 +501,13 @@ read_func(struct search *s, const struct ir_func *func, struct flow_node *ends)
 	s->open.n--;
 }
 
-const struct value_parts *
-wanted_find(const struct ir_program *program, const struct ir_func *query,
-    struct arena *arena)
+const struct projection *
+input_projection_compute(const struct ir_program *program,
+    const struct ir_func *query, struct arena *arena)
 {
 	struct search s = { .arena = arena_new(), .program = program };
 	struct flow_node result = { .escapes = true };
-	const struct value_parts *parts;
+	const struct projection *parts;
 
 	s.ends = arena_zalloc(s.arena, program->n_funcs * sizeof(*s.ends));
 	s.documents = arena_zalloc(s.arena, program->n_nodes * sizeof(bool));

@@ -6,5 +6,5 @@
 
 /* Returns the parts of the input that determine the query's results and errors,
  * or NULL for the whole input. The result lives in `arena` and borrows nothing. */
-const struct value_parts *wanted_find(const struct ir_program *program,
+const struct projection *input_projection_compute(const struct ir_program *program,
     const struct ir_func *query, struct arena *arena);

@@ -124,7 +124,7 @@ bool term_constant(struct planner *p, const struct ast_term *term,
  * comprehensions. */
 bool term_needs_vars(struct planner *p, const struct ast_term *term);
 /* Returns true if the term has an unbound variable outside comprehensions. */
-bool term_has_unseen(struct planner *p, const struct ast_term *term);
+bool term_has_unbound(struct planner *p, const struct ast_term *term);
 /* Returns the dotted name of a ref, such as "a.b.c", valid until the function
  * ends. Returns false if the ref is not a sequence of names. */
 bool term_dotted(struct planner *p, const struct ast_term *term,
@@ -211,11 +211,12 @@ void trace_note(struct planner *p, ir_operand text);
 
 /* Maps the variables in an expression's source text to their current operands.
  * `key` and `member` are used only for `every`. */
-struct ir_place place_of_expr(struct planner *p, const struct ast_expr *expr,
+struct ir_source_map source_map_expr(struct planner *p, const struct ast_expr *expr,
     int32_t key, int32_t member);
 
 /* Maps the variables in a term's source text to their current operands. */
-struct ir_place place_of_term(struct planner *p, const struct ast_term *term);
+struct ir_source_map source_map_term(struct planner *p,
+    const struct ast_term *term);
 
 /* trace_index.c */
 
@@ -233,7 +234,7 @@ uint32_t index_of_rule(const struct ir_index *index,
  * variables, it includes the rules below the node. */
 void plan_rules(struct planner *p, struct ir_func *func);
 /* Returns true if the node's function also covers the nodes below it. */
-bool node_is_whole(const struct rule_node *node);
+bool node_covers_subtree(const struct rule_node *node);
 
 /* Returns the kind of function that the node's rules become. */
 enum ir_func_kind node_kind(const struct rule_node *node);

@@ -69,7 +69,7 @@ ir_is_constant(ir_operand operand)
 
 struct ir_stmt {
 	uint8_t op; /* enum ir_op */
-	bool passes_on : 1; /* ASSIGN_ONCE of another ASSIGN_ONCE's result. */
+	bool forwards_result : 1; /* ASSIGN_ONCE of another ASSIGN_ONCE's result. */
 	bool is_joined : 1; /* CALL_BUILTIN whose result a join scans. */
 	uint16_t n_args;
 	int32_t target;
@@ -103,8 +103,8 @@ struct ir_join {
 	 * if none of them fails. */
 	struct ir_block *common;
 	struct ir_block *keys; /* The per-element statements, ending with IR_KEYS. */
-	ir_operand wanted[IR_JOIN_MAX]; /* The values that the keys must equal. */
-	uint32_t n_wanted;
+	ir_operand probe[IR_JOIN_MAX]; /* The values that the keys must equal. */
+	uint32_t n_probe;
 	/* The operands that the keys depend on besides the element, starting
 	 * with the collection. */
 	ir_operand fixed[IR_JOIN_MAX];
@@ -113,7 +113,7 @@ struct ir_join {
 	bool calls; /* It calls builtins, which `with` may replace. */
 	/* The index is valid as long as the data: the scan is in a rule, and
 	 * the keys depend only on a base document. */
-	bool lasts;
+	bool persistent;
 };
 
 /* The range of a variable in an expression's source text. */
@@ -123,7 +123,7 @@ struct ir_span {
 	bool is_output; /* It is the output of a pending function call. */
 };
 /* The source location of an expression and its variables, for tracebacks. */
-struct ir_place {
+struct ir_source_map {
 	const struct ast_loc *loc;
 	const struct ir_span *spans; /* Sorted by start. */
 	uint32_t n;
@@ -146,16 +146,16 @@ struct ir_mark {
 	struct str text, generator;
 	const struct ast_loc *loc;
 	const struct ast_expr *expr;
-	struct ir_place place; /* For EXPR and EVERY. */
-	struct ir_place domain; /* For EVERY. */
-	const struct ast_rule *of;
+	struct ir_source_map place; /* For EXPR and EVERY. */
+	struct ir_source_map domain; /* For EVERY. */
+	const struct ast_rule *ast_rule;
 	const struct str *vars, *raw; /* The names of the operands. */
 	const struct ast_body *body; /* The body that contains the expression. */
 	unsigned position; /* The expression's index in `body`. */
 	uint32_t rule; /* The position in the function's index. */
 	bool early; /* Exits after the first solution. */
 	bool silent; /* Emits no Redo event. */
-	bool holds; /* Produces the result of a rule. */
+	bool is_result; /* Produces the result of a rule. */
 	bool is_default;
 };
 
@@ -233,7 +233,7 @@ struct ir_func {
 	const char *name; /* "data.pkg.rule", for errors and listings. */
 	const struct value *constants;
 	uint32_t n_constants;
-	bool seldom; /* Generating bytecode would cost more than it saves. */
+	bool cold; /* Generating bytecode would cost more than it saves. */
 	struct ir_block *body;
 	const struct ast_loc *loc;
 	const struct ir_index *index; /* Only in traced policies. */
@@ -248,7 +248,7 @@ struct ir_node {
 	int32_t end;
 	const struct ir_func *func; /* NULL for a package or an inner node. */
 	const int32_t *children; /* Sorted by key. */
-	struct guesses guesses;
+	struct search_hints hints;
 	uint32_t n_children;
 	bool hidden; /* True for data.system. */
 };

@@ -64,9 +64,9 @@ mark_hot_funcs(struct planner *p, const struct ir_block *block)
 		const struct ir_stmt *stmt = &block->stmts[i];
 
 		if (stmt->op == IR_CALL)
-			p->plan->program.funcs[stmt->func->id]->seldom = false;
+			p->plan->program.funcs[stmt->func->id]->cold = false;
 		else if (stmt->op == IR_SCAN && p->func->kind != IR_KEYED)
-			p->func->seldom = false;
+			p->func->cold = false;
 	}
 }
 

@@ -14,7 +14,9 @@
 static size_t
 n_children(const struct rule_node *node)
 {
-	return node->n_rules > 0 && node_is_whole(node) ? 0 : node->n_children;
+	return node->n_rules > 0 && node_covers_subtree(node) ?
+	    0 :
+	    node->n_children;
 }
 
 static size_t
@@ -44,7 +46,7 @@ number_nodes(struct plan *plan, struct ir_node *nodes,
 		.parent = parent,
 		.hidden = from->hidden,
 		.children = children,
-		.guesses = from->guesses,
+		.hints = from->hints,
 		.n_children = (uint32_t)n,
 	};
 	for (size_t i = 0; i < n; i++) {
@@ -134,8 +136,10 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 	func->loc = &node->rules[0]->head.loc;
 	/* The function is cold until a call of it, or a loop in the test, is
 	 * planned. */
-	func->seldom = plan->compiled->options.tests && (kind == IR_KEYED ||
-	    (node->key.tag == VALUE_STRING && cases_is_test(value_str(node->key))));
+	func->cold = plan->compiled->options.tests &&
+	    (kind == IR_KEYED ||
+		(node->key.tag == VALUE_STRING &&
+		    test_rules_is_test(value_str(node->key))));
 	return func;
 }
 
@@ -168,7 +172,7 @@ prefetch_rules(const struct plan *plan, const struct ir_func *func)
 	const struct rule_node *node = plan->tree[func->node];
 
 	for (size_t i = 0; i < MIN(node->n_rules, (size_t)RULES_MAX); i++)
-		ast_foresee(node->rules[i]);
+		ast_prefetch_rule(node->rules[i]);
 }
 
 /* Plans all functions. Planning can fail, so it also runs with `only_check`,

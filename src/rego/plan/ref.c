@@ -70,7 +70,7 @@ plan_parts(struct planner *p, const struct ast_term *ref, size_t i,
 		int32_t key, member;
 		struct ir_stmt *stmt;
 
-		if (!term_has_unseen(p, part)) {
+		if (!term_has_unbound(p, part)) {
 			ir_operand operand = plan_term(p, part);
 
 			at = emit_to(p, dot, at, operand);
@@ -135,7 +135,7 @@ plan_cursor(struct planner *p, const struct ast_term *ref, size_t i,
 		const struct ast_term *part = ref->list.items[i];
 
 		next = new_pair(p);
-		if (!term_has_unseen(p, part)) {
+		if (!term_has_unbound(p, part)) {
 			ir_operand operand = plan_term(p, part);
 
 			stmt = emit_a(p, IR_DOC_DOT, at);
@@ -198,7 +198,7 @@ plan_ref_data(struct planner *p, const struct ast_term *ref)
 
 	func = p->plan->program.nodes[node].func;
 	if (func != NULL && func->kind == IR_PARTIAL && used < ref->list.n &&
-	    !term_has_unseen(p, ref->list.items[used]))
+	    !term_has_unbound(p, ref->list.items[used]))
 		return plan_keyed(p, ref, used, func->keyed);
 	if (func != NULL && func->kind == IR_FUNCTION) {
 		/* A function has no value unless it is called. */

@@ -37,7 +37,7 @@ tail_length(const struct ast_rule *rule, size_t depth)
 }
 
 bool
-node_is_whole(const struct rule_node *node)
+node_covers_subtree(const struct rule_node *node)
 {
 	size_t depth = node_depth(node);
 
@@ -54,7 +54,7 @@ node_kind(const struct rule_node *node)
 
 	if (rule->head.args.n > 0)
 		return IR_FUNCTION;
-	if (node_is_whole(node) || rule_kind(rule) == RULE_MULTI_VALUE)
+	if (node_covers_subtree(node) || rule_kind(rule) == RULE_MULTI_VALUE)
 		return IR_PARTIAL;
 	return IR_COMPLETE;
 }
@@ -108,7 +108,7 @@ unsigned
 node_names(struct arena *arena, const struct rule_node *node,
     struct names *names)
 {
-	return node_is_whole(node) ?
+	return node_covers_subtree(node) ?
 	    names_below(arena, node, node_depth(node), names) :
 	    0;
 }
@@ -196,7 +196,7 @@ plan_chain(struct planner *p, const struct ast_rule *rule, int32_t result,
 	emit_a(p, IR_IS_DEFINED, chain_result);
 	stmt = emit_a(p, IR_ASSIGN_ONCE, chain_result);
 	stmt->target = result;
-	stmt->passes_on = true;
+	stmt->forwards_result = true;
 }
 
 static bool
@@ -261,7 +261,7 @@ partial_kind(const struct rule_node *node, size_t depth)
 {
 	const struct ast_rule *rule = node->rules[0];
 
-	if (!node_is_whole(node))
+	if (!node_covers_subtree(node))
 		return PARTIAL_SET;
 	if (node->n_rules == 1 && node->n_children == 0 &&
 	    rule_kind(rule) == RULE_SINGLE_VALUE &&
@@ -370,7 +370,7 @@ plan_partial(struct planner *p, const struct rule_node *node)
 		[PARTIAL_TREE] = IR_BEGIN_TREE,
 	};
 	size_t depth = node_depth(node);
-	bool below = node_is_whole(node);
+	bool below = node_covers_subtree(node);
 	enum partial partial = partial_kind(node, depth);
 	int32_t builder = emit_to(p, begin[partial], 0, 0);
 	const struct ast_loc *loc = p->loc;

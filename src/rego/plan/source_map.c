@@ -132,8 +132,8 @@ add_expr(struct map_builder *s, const struct ast_expr *expr)
 		add_term(s, expr->with[i].value);
 }
 
-struct ir_place
-place_of_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
+struct ir_source_map
+source_map_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
     int32_t member)
 {
 	struct map_builder s = { .p = p, .loc = expr->loc, .key = key,
@@ -142,16 +142,16 @@ place_of_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
 	if (expr->kind == EXPR_EVERY)
 		s.every = expr->every;
 	add_expr(&s, expr);
-	return (struct ir_place){ expr->loc, s.spans.items,
+	return (struct ir_source_map){ expr->loc, s.spans.items,
 		(uint32_t)s.spans.n };
 }
 
-struct ir_place
-place_of_term(struct planner *p, const struct ast_term *term)
+struct ir_source_map
+source_map_term(struct planner *p, const struct ast_term *term)
 {
 	struct map_builder s = { .p = p, .loc = term->loc };
 
 	add_term(&s, term);
-	return (struct ir_place){ term->loc, s.spans.items,
+	return (struct ir_source_map){ term->loc, s.spans.items,
 		(uint32_t)s.spans.n };
 }

@@ -119,7 +119,7 @@ term_needs_vars(struct planner *p, const struct ast_term *term)
 }
 
 bool
-term_has_unseen(struct planner *p, const struct ast_term *term)
+term_has_unbound(struct planner *p, const struct ast_term *term)
 {
 	return term_open(p, term, true);
 }

@@ -152,7 +152,7 @@ trace_expr_begin(struct planner *p, const struct ast_expr *expr)
 	mark->text = expr_text(p, expr);
 	mark->loc = expr->loc;
 	mark->expr = expr;
-	mark->place = place_of_expr(p, expr, 0, 0);
+	mark->place = source_map_expr(p, expr, 0, 0);
 	open_mark(p, mark);
 }
 
@@ -242,7 +242,7 @@ rule_mark(struct planner *p, enum ir_mark_kind kind,
 	mark->text = rule_text(p, rule);
 	mark->loc = &rule->loc;
 	mark->is_default = rule->is_default;
-	mark->of = rule;
+	mark->ast_rule = rule;
 	return mark;
 }
 
@@ -285,7 +285,7 @@ trace_rule_exit(struct planner *p, const struct ast_rule *rule, int32_t result)
 	if (!is_traced(p))
 		return;
 	mark = rule_mark(p, IR_MARK_EXIT, rule);
-	mark->holds = p->func->kind == IR_COMPLETE ||
+	mark->is_result = p->func->kind == IR_COMPLETE ||
 	    p->func->kind == IR_FUNCTION;
 	emit_mark(p, mark)->a = result;
 	open_block(p);
@@ -304,8 +304,8 @@ trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain,
 	mark->loc = expr->loc;
 	mark->node = TRACE_NODE_EXPR;
 	mark->expr = expr;
-	mark->place = place_of_expr(p, expr, key, member);
-	mark->domain = place_of_term(p, every->domain);
+	mark->place = source_map_expr(p, expr, key, member);
+	mark->domain = source_map_term(p, every->domain);
 	print_term(every->domain, &text);
 	buf_add_byte(&text, '[');
 	if (every->key != NULL && every->key->kind == TERM_VAR)

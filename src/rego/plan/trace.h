@@ -23,7 +23,7 @@ enum trace_op {
 	TRACE_HOLD, /* Defers the following events. */
 	TRACE_HOLD_END,
 	TRACE_VALUE, /* Carries the value of a partial rule. */
-	TRACE_APART, /* Starts a rule that no expression refers to, until the next release. */
+	TRACE_DETACHED, /* Starts a rule that no expression refers to, until the next release. */
 	TRACE_RELEASE, /* The most recent expression is finished. */
 	TRACE_RELEASE_EARLY, /* The expression is finished by an early exit. */
 };

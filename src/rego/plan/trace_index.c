@@ -627,10 +627,10 @@ plan_index(struct planner *p, struct ir_func *func,
 	bool below = func->kind == IR_PARTIAL || func->kind == IR_KEYED;
 	size_t n = 0;
 
-	count_rules(node, below && node_is_whole(node), &n);
+	count_rules(node, below && node_covers_subtree(node), &n);
 	index->rules = arena_array(p->arena, n, sizeof(*index->rules));
 	index->single = !below;
-	index_node(p, node, below && node_is_whole(node), index);
+	index_node(p, node, below && node_covers_subtree(node), index);
 	func->index = index;
 }
 

@@ -36,15 +36,15 @@ plan_match(struct planner *p, ir_operand value, const struct ast_term *pattern)
 
 	if (p->failed)
 		return;
-	if (pattern->kind == TERM_VAR && term_has_unseen(p, pattern)) {
+	if (pattern->kind == TERM_VAR && term_has_unbound(p, pattern)) {
 		var_bind(p, pattern->var, value);
 		return;
 	}
-	if (pattern->kind == TERM_ARRAY && term_has_unseen(p, pattern)) {
+	if (pattern->kind == TERM_ARRAY && term_has_unbound(p, pattern)) {
 		match_array(p, value, pattern);
 		return;
 	}
-	if (pattern->kind == TERM_OBJECT && term_has_unseen(p, pattern)) {
+	if (pattern->kind == TERM_OBJECT && term_has_unbound(p, pattern)) {
 		match_object(p, value, pattern);
 		return;
 	}
@@ -133,7 +133,7 @@ unify_known(struct planner *p, struct pair pair)
 	 * variables. */
 	if (a && b && pair.a->kind != TERM_REF &&
 	    (pair.b->kind == TERM_REF ||
-		(term_has_unseen(p, pair.b) && !term_has_unseen(p, pair.a))))
+		(term_has_unbound(p, pair.b) && !term_has_unbound(p, pair.a))))
 		a = false;
 	if (a)
 		plan_match(p, plan_term(p, pair.a), pair.b);

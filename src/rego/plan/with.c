@@ -16,7 +16,7 @@ plan_mock(struct planner *p, const struct ast_term *value,
     struct ir_with_target *target)
 {
 	const struct ir_func *func = ref_func(p, value);
-	bool root = value->kind == TERM_REF && !term_has_unseen(p, value);
+	bool root = value->kind == TERM_REF && !term_has_unbound(p, value);
 	struct str name;
 
 	if (func != NULL && func->kind == IR_FUNCTION) {
@@ -25,7 +25,8 @@ plan_mock(struct planner *p, const struct ast_term *value,
 	}
 	if ((value->kind == TERM_VAR || value->kind == TERM_REF) && !root &&
 	    term_dotted(p, value, &name)) {
-		target->by_builtin = builtin_find_in(&p->plan->compiled->own, name);
+		target->by_builtin =
+		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
 		if (target->by_builtin != NULL)
 			return;
 	}
@@ -85,7 +86,8 @@ plan_target(struct planner *p, const struct ast_with *with,
 	}
 	target->kind = IR_WITH_MOCK;
 	if (term_dotted(p, ref, &name))
-		target->builtin = builtin_find_in(&p->plan->compiled->own, name);
+		target->builtin =
+		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
 	if (target->builtin == NULL)
 		planner_fail(p, "with target is neither a function nor a "
 				"document");

@@ -29,7 +29,7 @@ class_add(struct parser *p, struct class *class, uint32_t lo, uint32_t hi)
 		}
 	}
 	if (!class_has_room(p, class))
-		return parser_stop(p);
+		return parser_budget_exceeded(p);
 	avec_push(p->arena, class, ((struct range){ lo, hi }));
 	return true;
 }
@@ -43,7 +43,7 @@ compare_ranges(const void *a, const void *b)
 }
 
 void
-class_clean(struct class *class)
+class_normalize(struct class *class)
 {
 	size_t i, n = 0;
 
@@ -290,7 +290,7 @@ static bool
 add_class_or_complement(struct parser *p, struct class *class, struct class *group,
     bool negated)
 {
-	class_clean(group);
+	class_normalize(group);
 	if ((p->flags & PARSE_FOLD) != 0 && !class_fold(p, group))
 		return false;
 	if (negated && !class_negate(p, group))
@@ -438,7 +438,7 @@ parser_class(struct parser *p, struct class *ret)
 			return false;
 	}
 	p->at++;
-	class_clean(&class);
+	class_normalize(&class);
 	if ((p->flags & PARSE_FOLD) != 0 && !class_fold(p, &class))
 		return false;
 	if (negated && !class_negate(p, &class))

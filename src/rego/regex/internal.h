@@ -31,7 +31,7 @@ struct parser;
 bool class_add(struct parser *p, struct class *class, uint32_t lo, uint32_t hi);
 
 /* Sorts a class and merges overlapping and adjacent ranges. */
-void class_clean(struct class *class);
+void class_normalize(struct class *class);
 
 /* Complements a normalized class. */
 bool class_negate(struct parser *p, struct class *class);
@@ -122,7 +122,7 @@ bool parser_run(struct parser *p, struct node **ret);
 /* Records Go's syntax error for `part` of the pattern and returns false. */
 bool parser_fail(struct parser *p, const char *message, struct str part);
 /* Records that the budget is exhausted and returns false. */
-bool parser_stop(struct parser *p);
+bool parser_budget_exceeded(struct parser *p);
 
 /* The inline flags, as in (?i). */
 enum parse_flag {
@@ -166,7 +166,7 @@ struct program_class {
 
 struct thread {
 	uint32_t pc;
-	uint32_t *places; /* capture slots; NULL for a non-consuming instruction */
+	uint32_t *captures; /* capture slots; NULL for a non-consuming instruction */
 };
 
 /* A thread list in priority order, as a sparse set: each instruction occurs at
@@ -194,7 +194,7 @@ struct regex {
 	struct queue now, next;
 	uint32_t *stack; /* three words per entry */
 	VEC(uint32_t *) spare; /* unused capture arrays, in the arena */
-	size_t n_places; /* slots per capture array */
+	size_t n_captures; /* slots per capture array */
 };
 
 /* Compiles the tree into `regex`, using its arena. Returns false if the budget

@@ -16,7 +16,7 @@ parser_fail(struct parser *p, const char *message, struct str part)
 }
 
 bool
-parser_stop(struct parser *p)
+parser_budget_exceeded(struct parser *p)
 {
 	p->failure = err_set(p->diag, ERR_LIMIT,
 	    "the pattern exceeds the limits of the evaluation");
@@ -89,7 +89,7 @@ push_rune(struct parser *p, uint32_t rune)
 		return push_op(p, NODE_RUNE, rune);
 	if (!class_add_folded(p, &class, rune))
 		return false;
-	class_clean(&class);
+	class_normalize(&class);
 	return push_class(p, class, true);
 }
 
@@ -501,7 +501,7 @@ parse_backslash(struct parser *p)
 	if (!parser_class_escape(p, &class, &matched))
 		return false;
 	if (matched) {
-		class_clean(&class);
+		class_normalize(&class);
 		return push_class(p, class, false);
 	}
 	return parser_escape(p, &rune) && push_rune(p, rune);
@@ -586,7 +586,7 @@ parser_run(struct parser *p, struct node **ret)
 		if (++n % BUDGET_STRIDE == 0 &&
 		    (!p->budget->spend(p->budget->owner, BUDGET_STRIDE * 8) ||
 		    !p->budget->room(p->budget->owner, arena_bytes(p->arena))))
-			return parser_stop(p);
+			return parser_budget_exceeded(p);
 		if (!parse_element(p, &last))
 			return false;
 	}

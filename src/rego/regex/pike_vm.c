@@ -54,9 +54,9 @@ vm_prepare(struct search *s)
 		re->stack = arena_alloc(re->arena, stack);
 	}
 	/* Discard spare capture arrays that are too small. */
-	if (re->n_places < s->n_captures) {
+	if (re->n_captures < s->n_captures) {
 		re->spare.n = 0;
-		re->n_places = s->n_captures;
+		re->n_captures = s->n_captures;
 	}
 	re->now.n = re->next.n = 0;
 	return true;
@@ -66,7 +66,7 @@ static uint32_t *
 captures_alloc(struct search *s)
 {
 	struct regex *re = s->regex;
-	size_t size = re->n_places * sizeof(uint32_t);
+	size_t size = re->n_captures * sizeof(uint32_t);
 
 	if (re->spare.n > 0)
 		return vec_pop(&re->spare);
@@ -90,7 +90,7 @@ queue_clear(struct regex *re, struct queue *q)
 	uint32_t i;
 
 	for (i = 0; i < q->n; i++)
-		captures_release(re, q->dense[i].places);
+		captures_release(re, q->dense[i].captures);
 	q->n = 0;
 }
 
@@ -208,7 +208,7 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *captures)
 			if (copy != NULL)
 				memcpy(copy, captures,
 				    s->n_captures * sizeof(*copy));
-			q->dense[q->n - 1].places = copy;
+			q->dense[q->n - 1].captures = copy;
 		}
 	}
 #undef PUSH
@@ -230,7 +230,7 @@ step(struct search *s, size_t width)
 		if (inst->op == INST_MATCH) {
 			s->found = true;
 			if (s->n_captures > 0) {
-				memcpy(s->captures, now->dense[i].places,
+				memcpy(s->captures, now->dense[i].captures,
 				    s->n_captures * sizeof(*s->captures));
 				s->captures[1] = (uint32_t)s->at;
 			}
@@ -238,7 +238,7 @@ step(struct search *s, size_t width)
 		}
 		if (!accepts(re, inst, s->rune))
 			continue;
-		scratch = now->dense[i].places;
+		scratch = now->dense[i].captures;
 		s->at += width;
 		add_thread(s, next, inst->out, scratch);
 		s->at -= width;
@@ -321,7 +321,7 @@ run(struct search *s)
 	    (s->n_captures > 0 && (initial = captures_alloc(s)) == NULL))
 		return;
 	if (initial != NULL)
-		memset(initial, 0xff, re->n_places * sizeof(*initial));
+		memset(initial, 0xff, re->n_captures * sizeof(*initial));
 	while (!s->failed) {
 		if (re->now.n == 0 && !skip_to_candidate(s))
 			break;
@@ -380,7 +380,8 @@ regex_search(struct regex *regex, struct str text, size_t from,
 }
 
 enum err
-regex_next(struct regex_walk *walk, uint32_t *captures, size_t n, bool *ret_found)
+regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
+    bool *ret_found)
 {
 	struct search s = { .text = walk->text };
 	size_t end_before, width;

@@ -12,7 +12,7 @@ compile(struct regex *regex, struct parser *p)
 	if (!parser_run(p, &tree))
 		return p->failure;
 	if (!program_build(regex, tree, p->budget)) {
-		IGNORE_RESULT(parser_stop(p));
+		IGNORE_RESULT(parser_budget_exceeded(p));
 		return p->failure;
 	}
 	regex->n_groups = p->names.n;

@@ -52,7 +52,7 @@ MUST_CHECK enum err regex_search(struct regex *regex, struct str text,
 /* An iterator over successive matches. Like Go's FindAll, it skips an empty
  * match that adjoins the previous one. Set `regex`, `text` and `budget`, and
  * zero the rest. */
-struct regex_walk {
+struct regex_iterator {
 	struct regex *regex;
 	struct str text;
 	const struct regex_budget *budget;
@@ -61,7 +61,7 @@ struct regex_walk {
 };
 
 /* Finds the next match and reports it like regex_search(). `n` must be at least 2. */
-MUST_CHECK enum err regex_next(struct regex_walk *walk, uint32_t *captures,
+MUST_CHECK enum err regex_next(struct regex_iterator *walk, uint32_t *captures,
     size_t n, bool *ret_found);
 
 /* -- Unicode categories -- */

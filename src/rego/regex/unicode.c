@@ -287,7 +287,7 @@ class_add_unicode(struct parser *p, struct class *class, struct str name,
 	if (strcmp(text, "Assigned") == 0) {
 		if (!add_category(p, class, "Cn"))
 			return false;
-		class_clean(class);
+		class_normalize(class);
 		return class_negate(p, class);
 	}
 	if (is_category(text))
@@ -371,7 +371,7 @@ class_fold(struct parser *p, struct class *class)
 		struct range range = class->items[i];
 
 		if (!p->budget->spend(p->budget->owner, 512))
-			return parser_stop(p);
+			return parser_budget_exceeded(p);
 		if (range.lo == 0 && range.hi == RUNE_MAX)
 			continue;
 		if (!fold_range(p, class, range, &case_to_lower) ||
@@ -383,6 +383,6 @@ class_fold(struct parser *p, struct class *class)
 			    !class_add_folded(p, class, orbits[k].rune))
 				return false;
 	}
-	class_clean(class);
+	class_normalize(class);
 	return true;
 }

@@ -56,14 +56,14 @@ struct schema {
 	struct value min_properties, max_properties; /* integers */
 	struct value pattern, format; /* strings */
 	struct value constant; /* canonical text */
-	struct value options; /* "enum": an array of canonical texts */
+	struct value enum_values; /* "enum": an array of canonical texts */
 	bool unique_items;
 
 	struct schema_list properties, pattern_properties, dependencies;
 	struct value required; /* an array of strings */
 	const struct schema *additional_properties, *property_names;
 	struct schema_list items;
-	bool items_are_one; /* one schema applies to all items */
+	bool single_items_schema; /* one schema applies to all items */
 	const struct schema *additional_items, *contains;
 
 	struct schema_list one_of, any_of, all_of;
@@ -81,7 +81,7 @@ struct schema_document {
 struct schema_reader {
 	struct builtin_ctx *ctx;
 	/* Do not compile "pattern", which may use ECMA-262 syntax that RE2 lacks. */
-	bool any_pattern;
+	bool skip_patterns;
 	enum builtin_status status;
 	unsigned depth;
 	struct map documents; /* absolute reference -> struct schema_document */
@@ -90,7 +90,7 @@ struct schema_reader {
 };
 
 /* Records an error about the schema and returns false. */
-bool schema_refuse(struct schema_reader *r, const char *fmt, ...)
+bool schema_fail(struct schema_reader *r, const char *fmt, ...)
     PRINTF_LIKE(2, 3);
 /* Records that SCHEMA_DEPTH_MAX is exceeded and returns BUILTIN_HALT. */
 enum builtin_status schema_too_deep(struct builtin_ctx *ctx);

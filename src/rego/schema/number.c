@@ -108,7 +108,7 @@ schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value divisor
 	buf_fini(&a.digits);
 	buf_fini(&b.digits);
 	if (e != OK)
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	*ret = value_eq(rest, value_int(0));
 	return BUILTIN_OK;
 }

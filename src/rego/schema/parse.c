@@ -12,7 +12,7 @@ static bool read_schema(struct schema_reader *r, struct value v, unsigned draft,
 static bool
 wrong_type(struct schema_reader *r, const char *want, const char *key)
 {
-	return schema_refuse(r, "Invalid type. Expected: %s, given: %s", want,
+	return schema_fail(r, "Invalid type. Expected: %s, given: %s", want,
 	    key);
 }
 
@@ -72,7 +72,7 @@ read_array(struct schema_reader *r, struct value v, const char *key,
 {
 	*ret = field(v, key);
 	if (value_defined(*ret) && ret->tag != VALUE_ARRAY)
-		return schema_refuse(r, "%s must be of an array", key);
+		return schema_fail(r, "%s must be of an array", key);
 	return true;
 }
 
@@ -98,12 +98,12 @@ add_type(struct schema_reader *r, struct schema *s, struct value v)
 		if (str_eq_c(value_str(v), type_names[i].name))
 			break;
 	if (i == ARRAY_LEN(type_names))
-		return schema_refuse(r, "has a primitive type that is NOT "
+		return schema_fail(r, "has a primitive type that is NOT "
 		    "VALID -- given: /" STR_FMT "/ Expected valid values are:"
 		    "[array boolean integer number null object string]",
 		    STR_ARG(value_str(v)));
 	if ((s->types & type_names[i].type) != 0)
-		return schema_refuse(r, "%s type is duplicated",
+		return schema_fail(r, "%s type is duplicated",
 		    type_names[i].name);
 	s->types |= type_names[i].type;
 	return true;
@@ -150,9 +150,9 @@ read_count(struct schema_reader *r, struct value v, const char *key,
 	if (!value_defined(n))
 		return true;
 	if (n.tag != VALUE_INT)
-		return schema_refuse(r, "%s must be of an integer", key);
+		return schema_fail(r, "%s must be of an integer", key);
 	if (n.i < 0)
-		return schema_refuse(r, "%s must be greater than or equal to 0",
+		return schema_fail(r, "%s must be greater than or equal to 0",
 		    key);
 	*ret = n;
 	return true;
@@ -173,15 +173,15 @@ read_string_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_count(r, v, "maxLength", &s->max_length))
 		return false;
 	if (!in_order(s->min_length, s->max_length))
-		return schema_refuse(r,
+		return schema_fail(r,
 		    "minLength cannot be greater than maxLength");
 	if (!read_string(r, v, "pattern", &s->pattern))
 		return false;
-	if (value_defined(s->pattern) && !r->any_pattern) {
+	if (value_defined(s->pattern) && !r->skip_patterns) {
 		r->status = pattern_regex(r->ctx, value_str(s->pattern),
 		    &regex);
 		if (r->status == BUILTIN_ERROR)
-			return schema_refuse(r,
+			return schema_fail(r,
 			    "pattern must be a valid regex");
 		if (r->status != BUILTIN_OK)
 			return false;
@@ -200,7 +200,7 @@ read_bound(struct schema_reader *r, struct value v, unsigned draft,
 
 	*bound = field(v, key);
 	if (value_defined(*bound) && !value_is_number(*bound))
-		return schema_refuse(r, "%s must be of a Number", key);
+		return schema_fail(r, "%s must be of a Number", key);
 	if (!value_defined(e))
 		return true;
 	if (value_is_number(e) && draft != DRAFT_4) {
@@ -212,7 +212,7 @@ read_bound(struct schema_reader *r, struct value v, unsigned draft,
 		    draft == DRAFT_MIXED ? "boolean/number" : "number",
 		    exclusive_key);
 	if (!value_defined(*bound))
-		return schema_refuse(r, "%s cannot be used without %s",
+		return schema_fail(r, "%s cannot be used without %s",
 		    exclusive_key, key);
 	if (e.tag == VALUE_TRUE) {
 		*exclusive = *bound;
@@ -230,7 +230,7 @@ read_number_keywords(struct schema_reader *r, struct value v, struct schema *s)
 		if (!value_is_number(n))
 			return wrong_type(r, "Number", "multipleOf");
 		if (value_cmp(n, value_int(0)) <= 0)
-			return schema_refuse(r,
+			return schema_fail(r,
 			    "multipleOf must be strictly greater than 0");
 		s->multiple_of = n;
 	}
@@ -252,7 +252,7 @@ read_properties(struct schema_reader *r, struct value v, struct schema *s)
 	if (!value_defined(properties))
 		return true;
 	if (properties.tag != VALUE_OBJECT)
-		return schema_refuse(r, "Properties must be of type object");
+		return schema_fail(r, "Properties must be of type object");
 	for (i = 0; ok && i < properties.len; i++)
 		ok = add_child(r, &s->properties,
 		    value_str(properties.pairs[i].key), properties.pairs[i].val,
@@ -298,7 +298,7 @@ read_pattern_properties(struct schema_reader *r, struct value v,
 
 		r->status = pattern_regex(r->ctx, key, &regex);
 		if (r->status == BUILTIN_ERROR)
-			return schema_refuse(r, "Invalid regex pattern '"
+			return schema_fail(r, "Invalid regex pattern '"
 			    STR_FMT "'", STR_ARG(key));
 		if (r->status != BUILTIN_OK ||
 		    !add_child(r, &s->pattern_properties, key,
@@ -321,7 +321,7 @@ read_dependency(struct schema_reader *r, struct schema *s, struct str key,
 	for (i = 0; ok && i < v.len; i++)
 		ok = v.items[i].tag == VALUE_STRING;
 	if (!ok)
-		return schema_refuse(r, "Dependency must be of type "
+		return schema_fail(r, "Dependency must be of type "
 		    "Schema Or Array Of Strings");
 	avec_push(r->ctx->arena, &s->dependencies.all, child);
 	return true;
@@ -337,7 +337,7 @@ read_dependencies(struct schema_reader *r, struct value v, struct schema *s)
 	if (!value_defined(all))
 		return true;
 	if (all.tag != VALUE_OBJECT)
-		return schema_refuse(r, "dependencies must be of type object");
+		return schema_fail(r, "dependencies must be of type object");
 	for (i = 0; ok && i < all.len; i++)
 		ok = read_dependency(r, s, value_str(all.pairs[i].key),
 		    all.pairs[i].val);
@@ -373,7 +373,7 @@ read_required(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_count(r, v, "maxProperties", &s->max_properties))
 		return false;
 	if (!in_order(s->min_properties, s->max_properties))
-		return schema_refuse(r, "minProperties cannot be greater than "
+		return schema_fail(r, "minProperties cannot be greater than "
 		    "maxProperties");
 	if (!read_array(r, v, "required", &s->required))
 		return false;
@@ -389,7 +389,7 @@ read_required(struct schema_reader *r, struct value v, struct schema *s)
 	for (i = 0; i < n; i++)
 		sorted[i] = s->required.items[i];
 	if (value_set_from(sorted, n).len != n)
-		return schema_refuse(r, "required items must be unique");
+		return schema_fail(r, "required items must be unique");
 	return true;
 }
 
@@ -405,7 +405,7 @@ read_items(struct schema_reader *r, struct value v, struct schema *s)
 	if (!value_defined(items))
 		return true;
 	if (is_schema(items)) {
-		s->items_are_one = true;
+		s->single_items_schema = true;
 		return add_child(r, &s->items, STR("items"), items, s);
 	}
 	if (items.tag != VALUE_ARRAY)
@@ -429,7 +429,7 @@ read_array_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_count(r, v, "maxItems", &s->max_items))
 		return false;
 	if (value_defined(unique) && !value_is_bool(unique))
-		return schema_refuse(r, "uniqueItems must be of a boolean");
+		return schema_fail(r, "uniqueItems must be of a boolean");
 	s->unique_items = unique.tag == VALUE_TRUE;
 	return !value_defined(contains) || s->draft < DRAFT_6 ||
 	    read_child(r, contains, s, &s->contains);
@@ -459,8 +459,8 @@ read_const_and_enum(struct schema_reader *r, struct value v, struct schema *s)
 	for (i = 0; i < n; i++)
 		sorted[i] = texts[i] = schema_canonical(r->ctx, all.items[i]);
 	if (value_set_from(sorted, n).len != n)
-		return schema_refuse(r, "enum items must be unique");
-	s->options = value_array(texts, n);
+		return schema_fail(r, "enum items must be unique");
+	s->enum_values = value_array(texts, n);
 	return true;
 }
 
@@ -488,7 +488,7 @@ read_one(struct schema_reader *r, struct value v, const char *key,
 	if (!value_defined(child))
 		return true;
 	if (!is_schema(child))
-		return schema_refuse(r, "%s must be of an object", key);
+		return schema_fail(r, "%s must be of an object", key);
 	return read_child(r, child, s, ret);
 }
 
@@ -558,7 +558,7 @@ read_reference(struct schema_reader *r, struct value v, struct schema *s,
 	if (!schema_resolve(r, ref, &document))
 		return false;
 	if (!is_schema(document.value))
-		return schema_refuse(r, "Valid Schema must be of type object");
+		return schema_fail(r, "Valid Schema must be of type object");
 	return read_schema(r, document.value,
 	    document.draft != 0 ? document.draft : s->draft, target);
 }
@@ -600,7 +600,7 @@ read_schema(struct schema_reader *r, struct value v, unsigned draft,
 		s->pass = v.tag == VALUE_TRUE;
 		ok = true;
 	} else if (v.tag != VALUE_OBJECT) {
-		ok = schema_refuse(r, "Expected: " VALID_SCHEMA ", given: "
+		ok = schema_fail(r, "Expected: " VALID_SCHEMA ", given: "
 		    "Invalid JSON");
 	} else {
 		ok = read_keywords(r, v, s);

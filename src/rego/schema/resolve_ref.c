@@ -17,7 +17,7 @@ static const struct {
 static const unsigned char metaschema_drafts[] = { DRAFT_4, DRAFT_6, DRAFT_7 };
 
 bool
-schema_refuse(struct schema_reader *r, const char *fmt, ...)
+schema_fail(struct schema_reader *r, const char *fmt, ...)
 {
 	char text[DIAG_TEXT_MAX];
 	va_list ap;
@@ -44,12 +44,12 @@ schema_enter(struct schema_reader *r)
 		r->status = schema_too_deep(r->ctx);
 		return false;
 	}
-	if (!builtin_work(r->ctx, SCHEMA_NODE_WORK)) {
+	if (!builtin_charge_steps(r->ctx, SCHEMA_NODE_WORK)) {
 		r->status = BUILTIN_HALT;
 		return false;
 	}
 	if (!arena_room(r->ctx->arena, sizeof(struct schema))) {
-		r->status = builtin_no_room(r->ctx);
+		r->status = builtin_memory_exceeded(r->ctx);
 		return false;
 	}
 	return true;
@@ -196,12 +196,12 @@ schema_draft(struct schema_reader *r, struct value document, unsigned *ret)
 	if (value_is_bool(document))
 		return true;
 	if (document.tag != VALUE_OBJECT)
-		return schema_refuse(r, "schema is invalid");
+		return schema_fail(r, "schema is invalid");
 	v = value_object_get_c(document, "$schema");
 	if (v == NULL)
 		return true;
 	if (v->tag != VALUE_STRING)
-		return schema_refuse(r, "$schema must be of type string");
+		return schema_fail(r, "$schema must be of type string");
 	url = value_str(*v);
 	if (fragment(url).len == 0)
 		url = without_fragment(url);
@@ -304,7 +304,7 @@ walk(struct schema_reader *r, struct value v, struct str base, unsigned draft)
 	if (id != NULL && id->tag == VALUE_STRING) {
 		base = absolute(r->ctx, base, value_str(*id));
 		if (map_has(&r->documents, base))
-			return schema_refuse(r, "Reference already exists: "
+			return schema_fail(r, "Reference already exists: "
 			    "\"" STR_FMT "\"", STR_ARG(base));
 		put_document(r, base, v, draft);
 	}
@@ -321,7 +321,7 @@ schema_register(struct schema_reader *r, struct value document, struct str base)
 	unsigned draft;
 
 	if (map_has(&r->documents, base))
-		return schema_refuse(r,
+		return schema_fail(r,
 		    "Reference already exists: \"" STR_FMT "\"", STR_ARG(base));
 	if (!schema_draft(r, document, &draft) ||
 	    !walk(r, document, base, draft))
@@ -383,13 +383,13 @@ step_into(struct schema_reader *r, struct value *v, struct str step)
 	if (v->tag == VALUE_OBJECT) {
 		found = value_object_get(*v, key);
 		if (found == NULL)
-			return schema_refuse(r, "Object has no key '" STR_FMT
+			return schema_fail(r, "Object has no key '" STR_FMT
 			    "'", STR_ARG(value_str(key)));
 		*v = *found;
 		return true;
 	}
 	if (v->tag != VALUE_ARRAY)
-		return schema_refuse(r, "Invalid token reference '" STR_FMT "'",
+		return schema_fail(r, "Invalid token reference '" STR_FMT "'",
 		    STR_ARG(step));
 	for (i = 0; i < step.len && i < 10; i++) {
 		if (step.p[i] < '0' || step.p[i] > '9')
@@ -397,10 +397,10 @@ step_into(struct schema_reader *r, struct value *v, struct str step)
 		index = index * 10 + (uint64_t)(step.p[i] - '0');
 	}
 	if (i == 0 || i < step.len)
-		return schema_refuse(r, "Invalid array index '" STR_FMT "'",
+		return schema_fail(r, "Invalid array index '" STR_FMT "'",
 		    STR_ARG(step));
 	if (index >= v->len)
-		return schema_refuse(r, "Out of bound array[0,%u] index "
+		return schema_fail(r, "Out of bound array[0,%u] index "
 		    "'%llu'", v->len, (unsigned long long)index);
 	*v = v->items[index];
 	return true;
@@ -445,9 +445,9 @@ load_metaschema(struct schema_reader *r, struct str url, struct str ref)
 	}
 	if (scheme_length(url) == 0 || authority_length(url) ==
 	    scheme_length(url))
-		return schema_refuse(r, "Reference " STR_FMT " must be "
+		return schema_fail(r, "Reference " STR_FMT " must be "
 		    "canonical", STR_ARG(ref));
-	return schema_refuse(r, "remote reference loading disabled: " STR_FMT,
+	return schema_fail(r, "remote reference loading disabled: " STR_FMT,
 	    STR_ARG(ref));
 }
 

@@ -10,17 +10,17 @@ load(struct builtin_ctx *ctx, struct value v, struct value *ret)
 	switch (v.tag) {
 	case VALUE_STRING:
 		if (!arena_room(ctx->arena, (size_t)v.len * 16))
-			return builtin_no_room(ctx);
-		if (!builtin_work(ctx, v.len))
+			return builtin_memory_exceeded(ctx);
+		if (!builtin_charge_steps(ctx, v.len))
 			return BUILTIN_HALT;
 		e = value_from_json(ctx->arena, value_str(v),
 		    &json_limits_default, ret, &ctx->diag);
-		return e == OK || e == ERR_LIMIT ? builtin_status_of(ctx, e) :
+		return e == OK || e == ERR_LIMIT ? builtin_status_from_err(ctx, e) :
 		    builtin_fail(ctx, "invalid JSON string");
 	case VALUE_OBJECT:
 	case VALUE_ARRAY:
-		if (!builtin_whole(ctx, v))
-			return builtin_no_room(ctx);
+		if (!builtin_charge_value(ctx, v))
+			return builtin_memory_exceeded(ctx);
 		*ret = value_to_json_value(ctx->arena, v);
 		return BUILTIN_OK;
 	default:

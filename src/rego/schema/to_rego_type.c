@@ -256,7 +256,7 @@ convert_array(struct type_converter *t, const struct schema *s)
 		if (items[i] == NULL)
 			return NULL;
 	}
-	return s->items_are_one ? type_array(t->arena, NULL, 0, items[0]) :
+	return s->single_items_schema ? type_array(t->arena, NULL, 0, items[0]) :
 				  type_array(t->arena, items, n, NULL);
 }
 
@@ -324,7 +324,7 @@ schema_to_type(struct arena *arena, struct value schema,
 		.fuel = SCHEMA_TYPE_FUEL * (uint64_t)SCHEMA_NODE_WORK,
 	};
 	struct schema_reader reader = { .ctx = &context.ctx,
-		.any_pattern = true };
+		.skip_patterns = true };
 	struct type_converter converter = { .arena = arena };
 	const struct schema *read;
 	const struct type *type;

@@ -125,7 +125,8 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	for (i = 0; i < from->errors.n; i++) {
 		if (!arena_room(c->ctx->arena, (result->errors.cap + 8) * 2 *
 		    sizeof(struct value))) {
-			IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
+			IGNORE_RESULT(record_status(c,
+			    builtin_memory_exceeded(c->ctx)));
 			return;
 		}
 		avec_push(c->ctx->arena, &result->errors,
@@ -269,13 +270,13 @@ check_enum(struct checker *c, const struct schema *s, struct value text,
 	struct buf all = { 0 };
 	size_t i;
 
-	for (i = 0; i < s->options.len; i++) {
-		if (value_eq(s->options.items[i], text))
+	for (i = 0; i < s->enum_values.len; i++) {
+		if (value_eq(s->enum_values.items[i], text))
 			break;
 		buf_add_c(&all, i == 0 ? "" : ", ");
-		buf_add_str(&all, value_str(s->options.items[i]));
+		buf_add_str(&all, value_str(s->enum_values.items[i]));
 	}
-	if (i == s->options.len)
+	if (i == s->enum_values.len)
 		add_error(c, result, path, "enum",
 		    "%p must be one of the following: %S", buf_str(&all));
 	buf_fini(&all);
@@ -288,12 +289,12 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 	struct value text;
 	bool ok;
 
-	if (value_defined(s->constant) || value_defined(s->options)) {
+	if (value_defined(s->constant) || value_defined(s->enum_values)) {
 		text = schema_canonical(c->ctx, v);
 		if (value_defined(s->constant) && !value_eq(text, s->constant))
 			add_error(c, result, path, "const",
 			    "%p does not match: %S", value_str(s->constant));
-		if (value_defined(s->options))
+		if (value_defined(s->enum_values))
 			check_enum(c, s, text, path, result);
 	}
 	if (value_defined(s->format) && v.tag == VALUE_STRING) {
@@ -333,7 +334,7 @@ check_items(struct checker *c, const struct schema *s, struct value v,
 	size_t n = s->items.all.n, i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
-		if (s->items_are_one)
+		if (s->single_items_schema)
 			check_item(c, s->items.all.items[0].schema, v, i, path,
 			    result);
 		else if (i < n)
@@ -342,7 +343,7 @@ check_items(struct checker *c, const struct schema *s, struct value v,
 		else if (n > 0 && additional != NULL && !additional->is_bool)
 			check_item(c, additional, v, i, path, result);
 	}
-	if (!s->items_are_one && n > 0 && n < v.len && additional != NULL &&
+	if (!s->single_items_schema && n > 0 && n < v.len && additional != NULL &&
 	    additional->is_bool && !additional->pass)
 		add_error(c, result, path, "array_no_additional_items",
 		    "No additional items allowed on array");
@@ -371,7 +372,7 @@ check_unique(struct checker *c, struct value v, const struct doc_path *path,
 	size_t i;
 
 	if (!arena_room(c->ctx->arena, v.len * sizeof(*all))) {
-		IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
 		return;
 	}
 	all = arena_array(c->ctx->arena, v.len, sizeof(*all));
@@ -733,10 +734,10 @@ check(struct checker *c, const struct schema *s, struct value v,
 		return;
 	}
 	if (!arena_room(c->ctx->arena, sizeof(struct result))) {
-		IGNORE_RESULT(record_status(c, builtin_no_room(c->ctx)));
+		IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
 		return;
 	}
-	if (!builtin_work(c->ctx, SCHEMA_NODE_WORK)) {
+	if (!builtin_charge_steps(c->ctx, SCHEMA_NODE_WORK)) {
 		IGNORE_RESULT(record_status(c, BUILTIN_HALT));
 		return;
 	}

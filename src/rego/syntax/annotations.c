@@ -39,7 +39,7 @@ ends_block(const struct ast_comment *comment)
 }
 
 void
-annotations_read(struct arena *arena, struct str source,
+annotations_parse(struct arena *arena, struct str source,
     struct ast_comment *comments, size_t n, struct ast_annotations *ret,
     struct rego_errors *errors)
 {
@@ -56,7 +56,7 @@ annotations_read(struct arena *arena, struct str source,
 			continue;
 		while (i < n && !ends_block(&comments[i]))
 			i++;
-		if (annotation_read(arena, &comments[first],
+		if (annotation_parse(arena, &comments[first],
 		    &comments[first + 1], i - first - 1, &annotation, &error,
 		    &loc) == OK) {
 			comments[first].loc = annotation->loc;
@@ -65,7 +65,7 @@ annotations_read(struct arena *arena, struct str source,
 		}
 		rego_error_add(errors, REGO_PARSE, &loc, "%s", error);
 		if (source.p != NULL)
-			rego_error_show(errors, source, loc.offset);
+			rego_error_set_source_line(errors, source, loc.offset);
 	}
 	ret->items = list.items;
 	ret->n = list.n;
@@ -193,14 +193,14 @@ check_scope(const struct ast_annotation *a, const struct statement *below,
 	if (of_rule || of_package)
 		rego_error_add(errors, REGO_PARSE, &a->loc,
 		    "annotation scope '" STR_FMT "' must be applied to "
-		    "%s%s%s%s", STR_ARG(a->scope_word),
+		    "%s%s%s%s", STR_ARG(a->scope_text),
 		    of_rule ? "rule" : "package", have == NULL ? "" : " (have ",
 		    have == NULL ? "" : have, have == NULL ? "" : ")");
 	else
 		rego_error_add(errors, REGO_PARSE, &a->loc, "invalid "
 		    "annotation scope '" STR_FMT "'. Use one of 'rule', "
 		    "'document', 'package', or 'subpackages'",
-		    STR_ARG(a->scope_word));
+		    STR_ARG(a->scope_text));
 	return false;
 }
 
@@ -210,12 +210,12 @@ default_scope(struct ast_annotation *a, const struct statement *below)
 	if (a->scope != SCOPE_NONE || below == NULL)
 		return;
 	if (below->import) {
-		a->scope_word = STR("import");
+		a->scope_text = STR("import");
 		return;
 	}
 	a->scope = below->rule == NULL ? SCOPE_PACKAGE :
 	    a->entrypoint ? SCOPE_DOCUMENT : SCOPE_RULE;
-	a->scope_word = str_from_c(ast_scope_name(a->scope));
+	a->scope_text = str_from_c(ast_scope_name(a->scope));
 }
 
 static bool
@@ -236,7 +236,7 @@ attach(struct arena *arena, struct ast_module *module, struct ast_annotation *a,
 	    a->scope != SCOPE_PACKAGE) {
 		rego_error_add(errors, REGO_PARSE, &a->loc, "annotation "
 		    "entrypoint applied to non-document or package scope '"
-		    STR_FMT "'", STR_ARG(a->scope_word));
+		    STR_FMT "'", STR_ARG(a->scope_text));
 		ok = false;
 	}
 	return ok;
@@ -257,7 +257,7 @@ enum { DOCUMENTS_MAX = 100 }; /* per path; two already fail compilation */
 static struct str
 path_key(struct arena *arena, const struct ast_list *path)
 {
-	struct ast_term ref = ast_ref_of(*path);
+	struct ast_term ref = ast_ref_from_list(*path);
 	struct buf text = { 0 };
 	struct str key;
 
@@ -340,7 +340,7 @@ add_own_annotation(struct arena *arena, struct ast_annotation *a)
 
 	if (a->scope != SCOPE_RULE)
 		return;
-	own = a->rule->own;
+	own = a->rule->own_annotations;
 	/* The capacity doubles at each power of two. */
 	if ((own.n & (own.n - 1)) == 0) {
 		struct ast_annotation **grown = arena_array(arena,
@@ -351,7 +351,7 @@ add_own_annotation(struct arena *arena, struct ast_annotation *a)
 		own.items = grown;
 	}
 	own.items[own.n++] = a;
-	a->rule->own = own;
+	a->rule->own_annotations = own;
 }
 
 bool
@@ -388,7 +388,7 @@ ast_annotations(struct arena *arena, struct ast_module *module,
 	if (module->annotated)
 		return true;
 	module->annotated = true;
-	annotations_read(arena, (struct str){ NULL, 0 }, module->comments,
+	annotations_parse(arena, (struct str){ NULL, 0 }, module->comments,
 	    module->n_comments, &module->annotations, errors);
 	return errors->list.n == n && annotations_attach(arena, module, errors);
 }
@@ -488,7 +488,7 @@ annotation_value(struct arena *arena, const struct ast_annotation *a)
 {
 	struct fields f = { arena_array(arena, 10, sizeof(*f.pairs)), 0 };
 
-	add_text(&f, "scope", a->scope_word);
+	add_text(&f, "scope", a->scope_text);
 	add_text(&f, "title", a->title);
 	if (a->entrypoint)
 		add(&f, "entrypoint", value_bool(true));

@@ -43,7 +43,7 @@ struct ast_annotation {
 	struct ast_loc loc; /* "# METADATA"; the text covers the whole block */
 	struct ast_loc end_loc; /* the block's last comment */
 	enum ast_scope scope;
-	struct str scope_word; /* as written */
+	struct str scope_text; /* as written */
 	bool entrypoint;
 	struct str title, description;
 	struct str *organizations;
@@ -66,7 +66,7 @@ struct ast_annotation {
 /* Parses one block. `first` is the METADATA line and `rest` the `n` comments
  * below it. Returns ERR_SYNTAX and sets the error's message and location if the
  * block is invalid. */
-MUST_CHECK enum err annotation_read(struct arena *arena,
+MUST_CHECK enum err annotation_parse(struct arena *arena,
     const struct ast_comment *first, const struct ast_comment *rest, size_t n,
     struct ast_annotation **ret, const char **ret_error,
     struct ast_loc *ret_loc);
@@ -75,7 +75,7 @@ MUST_CHECK enum err annotation_read(struct arena *arena,
  * `ret`. As in OPA, the location text of each block's first comment is extended
  * to the whole block. Each error quotes its line of `source`, unless `source.p`
  * is NULL. */
-void annotations_read(struct arena *arena, struct str source,
+void annotations_parse(struct arena *arena, struct str source,
     struct ast_comment *comments, size_t n, struct ast_annotations *ret,
     struct rego_errors *errors);
 /* Attaches each annotation of the module to its package or rules. Returns false

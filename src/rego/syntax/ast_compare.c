@@ -289,7 +289,7 @@ sort_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	if (term->kind != TERM_SET && term->kind != TERM_OBJECT)
 		return false;
-	ast_walk_inside(visitor, term);
+	ast_walk_children(visitor, term);
 	ast_term_sort(visitor->ctx, term);
 	return true;
 }

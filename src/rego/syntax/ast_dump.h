@@ -3,7 +3,7 @@
 
 #include "rego/syntax/ast.h"
 
-struct show_options {
+struct ast_dump_options {
 	bool locations; /* include each node's location and source text */
 	bool no_comments;
 	size_t max; /* output limit in bytes; 0 = unlimited */
@@ -11,29 +11,29 @@ struct show_options {
 
 /* Appends the module as compact JSON in OPA's key order. The module must be
  * sorted with ast_sort_module(). Returns false if the output exceeds `max`. */
-bool show_json(const struct ast_module *module,
-    const struct show_options *options, struct buf *out);
+bool ast_dump_json(const struct ast_module *module,
+    const struct ast_dump_options *options, struct buf *out);
 /* Appends one line per node, indented by one space per level. */
-void show_pretty(const struct ast_module *module,
-    const struct show_options *options, struct buf *out);
+void ast_dump_tree(const struct ast_module *module,
+    const struct ast_dump_options *options, struct buf *out);
 
 /* Appends a location as JSON, with its base64-encoded source if `text` is set. */
-void show_json_location(const struct ast_loc *loc, bool text, struct buf *out);
+void ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out);
 
 /* Appends an annotation as JSON. */
-void show_json_annotation(const struct ast_annotation *annotation,
+void ast_dump_json_annotation(const struct ast_annotation *annotation,
     bool locations, struct buf *out);
 
 /* Appends a ref as a JSON array of terms. */
-void show_json_ref(const struct ast_list *ref, bool locations, struct buf *out);
+void ast_dump_json_ref(const struct ast_list *ref, bool locations, struct buf *out);
 
 /* Appends an expression as JSON, without locations. */
-void show_json_expr(const struct ast_expr *expr, struct buf *out);
+void ast_dump_json_expr(const struct ast_expr *expr, struct buf *out);
 
 /* Appends a body as JSON, without locations. */
-void show_json_body(const struct ast_body *body, struct buf *out);
+void ast_dump_json_body(const struct ast_body *body, struct buf *out);
 
 /* Appends a rule as JSON, without locations. */
-void show_json_rule(const struct ast_rule *rule, struct buf *out);
+void ast_dump_json_rule(const struct ast_rule *rule, struct buf *out);
 /* Appends a value as the JSON of the equivalent term. */
-void show_json_value(struct value v, struct buf *out);
+void ast_dump_json_value(struct value v, struct buf *out);

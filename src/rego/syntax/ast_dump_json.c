@@ -58,7 +58,7 @@ write_base64(struct buf *out, struct str s)
 }
 
 void
-show_json_location(const struct ast_loc *loc, bool text, struct buf *out)
+ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out)
 {
 	buf_add_c(out, "{\"file\":");
 	value_to_json(value_string_c(loc->file != NULL ? loc->file : ""),
@@ -79,7 +79,7 @@ write_location(struct writer *w, const struct ast_loc *loc)
 	if (!w->locations || loc->row == 0)
 		return;
 	write_c(w, "\"location\":");
-	show_json_location(loc, true, w->out);
+	ast_dump_json_location(loc, true, w->out);
 	write_c(w, ",");
 }
 
@@ -493,7 +493,7 @@ write_annotation(struct writer *w, const struct ast_annotation *a)
 	if (a->n_schemas > 0)
 		write_schemas(w, a);
 	write_c(w, "\"scope\":");
-	write_str(w, a->scope_word);
+	write_str(w, a->scope_text);
 	if (a->title.len > 0) {
 		write_c(w, ",\"title\":");
 		write_str(w, a->title);
@@ -561,7 +561,7 @@ write_head(struct writer *w, const struct ast_rule *rule, bool is_else)
 	write_list(w, ref);
 	if (w->locations && head->loc.row != 0) {
 		write_c(w, ",\"location\":");
-		show_json_location(&head->loc, true, w->out);
+		ast_dump_json_location(&head->loc, true, w->out);
 	}
 	write_c(w, "}");
 }
@@ -602,7 +602,7 @@ write_rule(struct writer *w, const struct ast_rule *rule)
 		write_head(w, rule, open.n > 0);
 		if (w->locations && rule->loc.row != 0) {
 			write_c(w, ",\"location\":");
-			show_json_location(&rule->loc, true, w->out);
+			ast_dump_json_location(&rule->loc, true, w->out);
 		}
 		write_c(w, "}");
 	}
@@ -616,7 +616,7 @@ write_import(struct writer *w, const struct ast_import *import)
 	write_field(w, "alias", import->alias);
 	if (w->locations && import->alias.len > 0) {
 		write_c(w, "\"alias_location\":");
-		show_json_location(&import->alias_loc, true, w->out);
+		ast_dump_json_location(&import->alias_loc, true, w->out);
 		write_c(w, ",");
 	}
 	write_location(w, &import->loc);
@@ -631,7 +631,7 @@ write_comment(struct writer *w, const struct ast_comment *comment)
 	write_c(w, "{\"Text\":\"");
 	write_base64(w->out, comment->text);
 	write_c(w, "\",\"Location\":");
-	show_json_location(&comment->loc, w->locations, w->out);
+	ast_dump_json_location(&comment->loc, w->locations, w->out);
 	write_c(w, "}");
 }
 
@@ -666,8 +666,8 @@ write_module(struct writer *w, const struct ast_module *module, bool comments)
 }
 
 bool
-show_json(const struct ast_module *module, const struct show_options *options,
-    struct buf *out)
+ast_dump_json(const struct ast_module *module,
+    const struct ast_dump_options *options, struct buf *out)
 {
 	struct writer w = { out, options->locations,
 		options->max == 0 ? 0 : out->len + options->max };
@@ -677,7 +677,7 @@ show_json(const struct ast_module *module, const struct show_options *options,
 }
 
 void
-show_json_annotation(const struct ast_annotation *annotation, bool locations,
+ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations,
     struct buf *out)
 {
 	struct writer w = { out, locations, 0 };
@@ -686,7 +686,7 @@ show_json_annotation(const struct ast_annotation *annotation, bool locations,
 }
 
 void
-show_json_ref(const struct ast_list *ref, bool locations, struct buf *out)
+ast_dump_json_ref(const struct ast_list *ref, bool locations, struct buf *out)
 {
 	struct writer w = { out, locations, 0 };
 
@@ -694,7 +694,7 @@ show_json_ref(const struct ast_list *ref, bool locations, struct buf *out)
 }
 
 void
-show_json_expr(const struct ast_expr *expr, struct buf *out)
+ast_dump_json_expr(const struct ast_expr *expr, struct buf *out)
 {
 	struct writer w = { out, false, 0 };
 
@@ -702,7 +702,7 @@ show_json_expr(const struct ast_expr *expr, struct buf *out)
 }
 
 void
-show_json_body(const struct ast_body *body, struct buf *out)
+ast_dump_json_body(const struct ast_body *body, struct buf *out)
 {
 	struct writer w = { out, false, 0 };
 
@@ -710,7 +710,7 @@ show_json_body(const struct ast_body *body, struct buf *out)
 }
 
 void
-show_json_rule(const struct ast_rule *rule, struct buf *out)
+ast_dump_json_rule(const struct ast_rule *rule, struct buf *out)
 {
 	struct writer w = { out, false, 0 };
 
@@ -719,7 +719,7 @@ show_json_rule(const struct ast_rule *rule, struct buf *out)
 
 /* The nesting limit of values bounds the recursion. */
 void
-show_json_value(struct value v, struct buf *out)
+ast_dump_json_value(struct value v, struct buf *out)
 {
 	buf_printf(out, "{\"type\":\"%s\",\"value\":", value_type_name(v));
 	if (v.tag == VALUE_NULL)
@@ -732,13 +732,13 @@ show_json_value(struct value v, struct buf *out)
 		if (i > 0)
 			buf_add_byte(out, ',');
 		if (v.tag != VALUE_OBJECT) {
-			show_json_value(v.items[i], out);
+			ast_dump_json_value(v.items[i], out);
 			continue;
 		}
 		buf_add_byte(out, '[');
-		show_json_value(v.pairs[i].key, out);
+		ast_dump_json_value(v.pairs[i].key, out);
 		buf_add_byte(out, ',');
-		show_json_value(v.pairs[i].val, out);
+		ast_dump_json_value(v.pairs[i].val, out);
 		buf_add_byte(out, ']');
 	}
 	buf_add_c(out, value_is_collection(v) ? "]}" : "}");

@@ -348,8 +348,8 @@ line_rule(struct tree_printer *l, const struct ast_rule *rule)
 }
 
 void
-show_pretty(const struct ast_module *module, const struct show_options *options,
-    struct buf *out)
+ast_dump_tree(const struct ast_module *module,
+    const struct ast_dump_options *options, struct buf *out)
 {
 	struct tree_printer l = { out, 0 };
 

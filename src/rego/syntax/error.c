@@ -83,7 +83,8 @@ is_newline(char c)
 }
 
 void
-rego_error_show(struct rego_errors *errors, struct str source, size_t offset)
+rego_error_set_source_line(struct rego_errors *errors, struct str source,
+    size_t offset)
 {
 	size_t begin, end;
 
@@ -102,7 +103,7 @@ rego_error_show(struct rego_errors *errors, struct str source, size_t offset)
 	begin = MIN(begin, end);
 	vec_last(&errors->list).line = str_from(arena_strndup(errors->arena,
 	    source.p + begin, end - begin), end - begin);
-	vec_last(&errors->list).line_at = offset > begin ? offset - begin : 0;
+	vec_last(&errors->list).line_offset = offset > begin ? offset - begin : 0;
 }
 
 /* Appends the source line without leading tabs, and a caret under the error. */
@@ -117,7 +118,7 @@ format_line(const struct rego_error *error, struct buf *out)
 	buf_add_c(out, "\n\t");
 	buf_add(out, line.p + tabs, line.len - tabs);
 	buf_add_c(out, "\n\t");
-	for (size_t i = tabs; i < error->line_at; i++)
+	for (size_t i = tabs; i < error->line_offset; i++)
 		buf_add_byte(out, ' ');
 	buf_add_byte(out, '^');
 }

@@ -44,7 +44,7 @@ struct rego_error {
 	const char *details_json; /* the details as JSON, or NULL */
 	const char *hint; /* Regent's suggested fix, printed on its own line, or NULL */
 	struct str line; /* the source line that OPA quotes; p is NULL if absent */
-	size_t line_at; /* offset of the error in `line` */
+	size_t line_offset; /* offset of the error in `line` */
 	/* Innermost frame first. Set only for traced evaluations. */
 	const struct rego_frame *stack;
 	size_t n_stack;
@@ -76,7 +76,7 @@ void rego_error_details(struct rego_errors *errors, const char *details,
 /* Sets the hint of the last error. Copies `hint`. */
 void rego_error_hint(struct rego_errors *errors, const char *hint);
 /* Copies the line of `source` that contains byte `offset` into the last error. */
-void rego_error_show(struct rego_errors *errors, struct str source,
+void rego_error_set_source_line(struct rego_errors *errors, struct str source,
     size_t offset);
 /* Appends a stack frame as "file:row: text". */
 void rego_frame_format(const struct rego_frame *frame, struct buf *out);

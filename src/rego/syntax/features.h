@@ -32,12 +32,12 @@ struct features {
 	unsigned list; /* FEATURE_* */
 	/* LEX_* bits of the keywords that may be imported from `future`. The v1
 	 * keywords are implied. */
-	unsigned words;
-	const char *unknown; /* an unknown keyword from the file, or NULL */
+	unsigned keywords;
+	const char *unknown_keyword; /* an unknown keyword from the file, or NULL */
 };
 
 /* Returns the LEX_* bits of a future keyword such as "every", or 0 if it is unknown. */
-unsigned feature_word(struct str name);
+unsigned future_keyword_bits(struct str name);
 /* Returns true if the feature `which` is enabled. NULL enables all features.
  * Rego v2 implies keywords in refs and template strings. */
 static inline bool

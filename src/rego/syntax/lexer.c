@@ -42,17 +42,17 @@ lexer_check_rune(struct lexer *lexer)
 	uint32_t rune;
 	unsigned n;
 
-	if (left == 0 || lexer->at < lexer->judged ||
+	if (left == 0 || lexer->at < lexer->checked_end ||
 	    is_plain_ascii((unsigned char)*p))
 		return;
 	n = utf8_decode(p, left, &rune);
-	lexer->judged = lexer->at + n;
+	lexer->checked_end = lexer->at + n;
 	if (rune == 0)
-		lexer->bad = "illegal null character";
+		lexer->pending_error = "illegal null character";
 	else if (n == 1)
-		lexer->bad = "illegal utf-8 character";
+		lexer->pending_error = "illegal utf-8 character";
 	else if (rune == 0xfeff && lexer->at > 0)
-		lexer->bad = "illegal byte-order mark";
+		lexer->pending_error = "illegal byte-order mark";
 }
 
 void
@@ -124,16 +124,16 @@ lexer_extend_ascii(struct lexer *lexer, size_t from)
 	}
 	while (at < end && is_plain_ascii((unsigned char)lexer->text.p[at]))
 		at++;
-	lexer->plain = at;
+	lexer->ascii_end = at;
 }
 
 /* Updates the column for the bytes consumed since `from`, which contain no newline. */
 static inline void
 lexer_update_position(struct lexer *lexer, size_t from)
 {
-	if (lexer->at >= lexer->plain)
+	if (lexer->at >= lexer->ascii_end)
 		lexer_extend_ascii(lexer, from);
-	if (lexer->at < lexer->plain)
+	if (lexer->at < lexer->ascii_end)
 		lexer->col += (unsigned)(lexer->at - from);
 	else
 		lexer_update_position_slow(lexer, from);
@@ -218,13 +218,13 @@ scan_number(struct lexer *lexer, struct lex_token *token)
 		if (c == '+' || c == '-')
 			lexer_advance(lexer);
 		if (!ascii_is_digit(lexer_peek(lexer, 0))) {
-			token->also[0] = token->error;
+			token->earlier_errors[0] = token->error;
 			token->error = "expected exponent";
 		}
 		scan_digits(lexer);
 	}
 	if (is_letter(lexer_peek(lexer, 0))) {
-		token->also[1] = token->error;
+		token->earlier_errors[1] = token->error;
 		token->error = "illegal number format";
 		lexer_advance_over(lexer, CLASS_WORD);
 	}
@@ -352,7 +352,7 @@ static enum token
 keyword_token(struct str word)
 {
 #define X(id, text) \
-	if (token_is_word(TOKEN_##id) && str_eq(word, STR(text))) \
+	if (token_is_keyword(TOKEN_##id) && str_eq(word, STR(text))) \
 		return TOKEN_##id;
 #include "rego/syntax/token.def"
 #undef X
@@ -387,7 +387,7 @@ skip_identifier_swar(struct lexer *lexer)
 	const uint64_t ones = UINT64_MAX / 0xff;
 	uint64_t word, others = 0;
 
-	while (others == 0 && lexer->at + sizeof(word) <= lexer->plain) {
+	while (others == 0 && lexer->at + sizeof(word) <= lexer->ascii_end) {
 		memcpy(&word, lexer->text.p + lexer->at, sizeof(word));
 		word = le64toh(word);
 		others = 0x80 * ones ^ (bytes_between(word | 0x20 * ones, 'a', 'z') |
@@ -473,11 +473,14 @@ lexer_end(struct lexer *lexer, struct lex_token *token)
 	token->end = lexer->at;
 	token->lit = str_from(lexer->text.p + token->offset,
 	    token->end - token->offset);
-	if (lexer->bad != NULL) {
+	if (lexer->pending_error != NULL) {
 		token->kind = TOKEN_ILLEGAL;
-		token->also[0] = token->error == NULL ? NULL : lexer->bad;
-		token->error = token->error == NULL ? lexer->bad : token->error;
-		lexer->bad = NULL;
+		token->earlier_errors[0] = token->error == NULL ?
+		    NULL :
+		    lexer->pending_error;
+		token->error = token->error == NULL ? lexer->pending_error :
+						      token->error;
+		lexer->pending_error = NULL;
 	}
 }
 
@@ -512,7 +515,7 @@ skip_plain_space(struct lexer *lexer, struct lex_token *token)
 {
 	size_t at = lexer->at, from = at;
 
-	for (; at + 1 < lexer->plain; at++) {
+	for (; at + 1 < lexer->ascii_end; at++) {
 		unsigned char c = (unsigned char)lexer->text.p[at];
 
 		if (c > ' ' || (c != '\n' && !is_blank(c)))
@@ -538,7 +541,7 @@ skip_space(struct lexer *lexer, struct lex_token *token,
 	while (!lexer_at_end(lexer)) {
 		unsigned char c;
 
-		if (lexer->bad != NULL)
+		if (lexer->pending_error != NULL)
 			return false;
 		skip_plain_space(lexer, token);
 		c = (unsigned char)lexer->text.p[lexer->at];

@@ -34,7 +34,7 @@ struct lex_token {
 	bool space_before, newline_before;
 	bool after_comment; /* a comment precedes the token */
 	const char *error; /* TOKEN_ILLEGAL: the error message */
-	const char *also[2]; /* further messages, reported before `error`, or NULL */
+	const char *earlier_errors[2]; /* further messages, reported before `error`, or NULL */
 };
 
 struct lexer {
@@ -42,9 +42,9 @@ struct lexer {
 	size_t at;
 	unsigned row, col;
 	unsigned keywords; /* enabled LEX_* bits */
-	size_t plain; /* end of the range known to be ASCII without NUL */
-	size_t judged; /* end of the range checked for illegal characters */
-	const char *bad; /* pending error about an illegal character, or NULL */
+	size_t ascii_end; /* end of the range known to be ASCII without NUL */
+	size_t checked_end; /* end of the range checked for illegal characters */
+	const char *pending_error; /* pending error about an illegal character, or NULL */
 };
 
 /* Initializes the lexer with the LEX_* bits in `keywords` enabled. Borrows
@@ -65,7 +65,7 @@ const char *token_text(enum token token);
 
 /* Returns true if the token is a keyword. */
 static inline bool
-token_is_word(enum token token)
+token_is_keyword(enum token token)
 {
 	return token >= TOKEN_PACKAGE;
 }

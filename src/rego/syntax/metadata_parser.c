@@ -150,7 +150,9 @@ decode_map_list(struct reader *r, const struct yaml_node *node,
 	*ret = node;
 	for (size_t i = 0; i < node->n; i++)
 		if (has_kind(r, node->items[i], YAML_KIND_MAPPING, type_map))
-			IGNORE_RESULT(yaml_node_twice(node->items[i], &r->errors));
+			IGNORE_RESULT(yaml_node_report_duplicates(node->items
+								      [i],
+			    &r->errors));
 }
 
 static void
@@ -159,7 +161,7 @@ decode_field(struct reader *r, struct str name, const struct yaml_node *node)
 	struct ast_annotation *a = r->a;
 
 	if (str_eq_c(name, "scope"))
-		IGNORE_RESULT(decode_string(r, node, &a->scope_word));
+		IGNORE_RESULT(decode_string(r, node, &a->scope_text));
 	else if (str_eq_c(name, "title"))
 		IGNORE_RESULT(decode_string(r, node, &a->title));
 	else if (str_eq_c(name, "entrypoint"))
@@ -189,7 +191,7 @@ decode_fields(struct reader *r, const struct yaml_node *root)
 	const struct yaml_node *found[2] = { NULL, NULL };
 
 	if (!has_kind(r, root, YAML_KIND_MAPPING, "ast.rawAnnotation") ||
-	    yaml_node_twice(root, &r->errors))
+	    yaml_node_report_duplicates(root, &r->errors))
 		return;
 	for (size_t i = 0; i < root->n; i += 2) {
 		struct str name;
@@ -674,16 +676,16 @@ read_structured_fields(struct reader *r)
 static void
 resolve_scope(struct ast_annotation *a)
 {
-	if (a->scope_word.len == 0)
+	if (a->scope_text.len == 0)
 		return;
 	a->scope = SCOPE_OTHER;
 	for (enum ast_scope s = SCOPE_RULE; s < SCOPE_OTHER; s++)
-		if (str_eq_c(a->scope_word, ast_scope_name(s)))
+		if (str_eq_c(a->scope_text, ast_scope_name(s)))
 			a->scope = s;
 }
 
 enum err
-annotation_read(struct arena *arena, const struct ast_comment *first,
+annotation_parse(struct arena *arena, const struct ast_comment *first,
     const struct ast_comment *rest, size_t n, struct ast_annotation **ret,
     const char **ret_error, struct ast_loc *ret_loc)
 {

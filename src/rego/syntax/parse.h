@@ -25,7 +25,7 @@ enum {
 };
 
 /* Parser options. */
-struct parse_how {
+struct parser_options {
 	enum rego_version version;
 	bool also_v1; /* a v0 module must also be valid v1 */
 	bool annotated; /* also parse METADATA annotations */
@@ -36,7 +36,7 @@ struct parse_how {
 
 /* Parses a module with the given options. */
 MUST_CHECK enum err parse_source(struct arena *arena, const char *file,
-    struct str text, const struct parse_how *options, struct ast_module **ret,
+    struct str text, const struct parser_options *options, struct ast_module **ret,
     struct rego_errors *errors);
 /* Parses a module with all features enabled. */
 MUST_CHECK enum err parse_module(struct arena *arena, const char *file,
@@ -52,8 +52,8 @@ MUST_CHECK enum err parse_query(struct arena *arena, const char *file,
     struct ast_body *ret, struct rego_errors *errors);
 
 /* Parses a query with the given options. */
-MUST_CHECK enum err parse_query_how(struct arena *arena, const char *file,
-    struct str text, const struct parse_how *options, struct ast_body *ret,
+MUST_CHECK enum err parse_query_with_options(struct arena *arena, const char *file,
+    struct str text, const struct parser_options *options, struct ast_body *ret,
     struct rego_errors *errors);
 /* Parses the whole text as one Rego v1 term. */
 MUST_CHECK enum err parse_term_text(struct arena *arena, struct str text,

@@ -99,7 +99,7 @@ would_be_in(struct parser *p)
 	enable_all_keywords(p);
 	parser_scan(p);
 	term = parse_infix(p);
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	return term != NULL && member_operands(term) > 0;
 }
 
@@ -132,10 +132,10 @@ hint_every(struct parser *p, const struct ast_expr *expr,
 	if (p->version != REGO_V0 || expr->kind != EXPR_TERM ||
 	    expr->term->kind != TERM_VAR || !str_eq_c(expr->term->var, "every"))
 		return;
-	parser_back(p, mark);
+	parser_backtrack(p, mark);
 	enable_all_keywords(p);
 	matches = parse_every(p) != NULL;
-	parser_back(p, &here);
+	parser_backtrack(p, &here);
 	if (matches)
 		hint_import(p, "every", "every x in xs { ... }");
 }
@@ -171,7 +171,7 @@ parse_some(struct parser *p)
 	term = parse_infix(p);
 	if (term != NULL && term->kind == TERM_CALL)
 		return parse_some_in(p, term);
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	if (p->version == REGO_V0 && would_be_in(p))
 		hint_import(p, "in", "some x in xs");
 	do {
@@ -324,16 +324,16 @@ parse_plain(struct parser *p, bool negated)
 static struct ast_expr *
 parse_literal_rest(struct parser *p, bool negated, struct ast_loc loc)
 {
-	enum logic_group found = GROUP_NOT;
+	enum logic_group found = GROUP_ABSENT;
 	struct ast_expr *expr = NULL;
 
 	if (negated && p->not_keyword && p->tok.kind == TOKEN_LBRACE)
 		expr = parse_not_braces(p, loc, &found);
 	else if (negated && p->not_keyword && p->tok.kind == TOKEN_LPAREN)
 		expr = parse_not_group(p, loc, &found);
-	if (found == GROUP_IS && !parser_at_logic(p) && !parse_with(p, expr))
+	if (found == GROUP_PARSED && !parser_at_logic(p) && !parse_with(p, expr))
 		return NULL;
-	if (found != GROUP_NOT)
+	if (found != GROUP_ABSENT)
 		return expr;
 	if (p->tok.kind == TOKEN_SOME || p->tok.kind == TOKEN_EVERY) {
 		if (negated) {
@@ -355,7 +355,7 @@ parse_simple_literal(struct parser *p)
 	struct ast_expr *expr;
 	bool negated = false;
 
-	if (!parse_word_as_ref(p) && p->tok.kind == TOKEN_NOT) {
+	if (!parse_keyword_as_ref(p) && p->tok.kind == TOKEN_NOT) {
 		negated = true;
 		parser_scan(p);
 	}

@@ -99,7 +99,7 @@ parse_key_value_in(struct parser *p, struct ast_term *key, size_t offset)
 			return call_term(p, *key->loc, offset,
 			    (struct ast_term *[]){ op, key, val, domain }, 4);
 	}
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	return NULL;
 }
 
@@ -121,7 +121,7 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 	while (lhs != NULL && more) {
 		struct ast_term *op, *rhs;
 
-		IGNORE_RESULT(parse_word_as_ref(p));
+		IGNORE_RESULT(parse_keyword_as_ref(p));
 		if (p->tok.kind != TOKEN_IN)
 			break;
 		op = operator_term(p, "internal", "member_2");

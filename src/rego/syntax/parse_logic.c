@@ -177,11 +177,11 @@ error_not_a_body(struct parser *p, const struct parser_mark *mark,
 
 	if (p->exhausted)
 		return;
-	parser_back(p, mark);
+	parser_backtrack(p, mark);
 	loc = parser_loc(p);
 	term = parse_infix(p);
 	if (term == NULL && !p->exhausted) {
-		parser_back(p, &failed);
+		parser_backtrack(p, &failed);
 		if (n > 0)
 			memcpy(p->errors.list.items + mark->n_errors, saved,
 			    n * sizeof(*saved));
@@ -241,15 +241,15 @@ parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found)
 	struct parser_mark mark = parser_mark(p);
 	struct logic_operand operand;
 
-	*found = GROUP_BROKEN;
+	*found = GROUP_INVALID;
 	if (!parse_braces(p, TOKEN_NOT, true, &operand))
 		return NULL;
 	if (parser_at_ref_operand(p)) {
-		parser_back(p, &mark);
-		*found = GROUP_NOT;
+		parser_backtrack(p, &mark);
+		*found = GROUP_ABSENT;
 		return NULL;
 	}
-	*found = GROUP_IS;
+	*found = GROUP_PARSED;
 	return make_negation(p, &operand.part, loc);
 }
 
@@ -354,10 +354,10 @@ close_group(struct parser *p)
 	if (p->tok.kind != TOKEN_RPAREN) {
 		parser_error(p, &loc,
 		    "expected ) to close parenthesized group");
-		return GROUP_BROKEN;
+		return GROUP_INVALID;
 	}
 	parser_scan(p);
-	return GROUP_IS;
+	return GROUP_PARSED;
 }
 
 /* Handles `({ ... })`, which must be a term. `mark` is at the opening parenthesis. */
@@ -370,17 +370,17 @@ parens_around_braces(struct parser *p, const struct parser_mark *mark,
 	struct ast_loc loc;
 	struct ast_term *term;
 
-	parser_back(p, mark);
+	parser_backtrack(p, mark);
 	loc = parser_loc(p);
 	parser_scan(p);
 	term = parse_term(p);
-	parser_back(p, mark);
+	parser_backtrack(p, mark);
 	if (term != NULL || p->exhausted)
-		return GROUP_NOT;
+		return GROUP_ABSENT;
 	parser_error(p, &loc, "`(...)` in an operand position cannot contain "
 	    "a body (hint: drop the parens to keep the body: `%s" STR_FMT "`)",
 	    prefix, STR_ARG(text));
-	return GROUP_BROKEN;
+	return GROUP_INVALID;
 }
 
 /* Parses the rest of `(operand with x as y)`. */
@@ -390,14 +390,14 @@ parse_group_with(struct parser *p, bool is_operand, struct ast_expr *expr)
 	struct ast_loc loc = parser_loc(p);
 
 	if (!parse_with(p, expr))
-		return GROUP_BROKEN;
+		return GROUP_INVALID;
 	if (parser_at_logic(p)) {
 		error_with_on_operand(p, &loc);
-		return GROUP_BROKEN;
+		return GROUP_INVALID;
 	}
-	if (close_group(p) == GROUP_BROKEN)
-		return GROUP_BROKEN;
-	return is_operand || parser_at_logic(p) ? GROUP_IS : GROUP_NOT;
+	if (close_group(p) == GROUP_INVALID)
+		return GROUP_INVALID;
+	return is_operand || parser_at_logic(p) ? GROUP_PARSED : GROUP_ABSENT;
 }
 
 /* Parses the rest of a group after its first operand. */
@@ -408,7 +408,7 @@ parse_group_rest(struct parser *p, bool is_operand, const char *prefix,
 	struct ast_expr *expr = io->part.body.exprs[0];
 
 	if (parser_at_logic(p))
-		return parse_whole(p, io->loc, io) == NULL ? GROUP_BROKEN :
+		return parse_whole(p, io->loc, io) == NULL ? GROUP_INVALID :
 						    close_group(p);
 	if (io->part.braces)
 		return parens_around_braces(p, mark, prefix, io);
@@ -416,7 +416,7 @@ parse_group_rest(struct parser *p, bool is_operand, const char *prefix,
 		return parse_group_with(p, is_operand, expr);
 	if (ast_is_logic(expr) || expr->negated || expr->kind == EXPR_NOT_BODY)
 		return close_group(p);
-	return GROUP_NOT;
+	return GROUP_ABSENT;
 }
 
 enum logic_group
@@ -425,22 +425,22 @@ parse_logic_group(struct parser *p, bool is_operand, const char *prefix,
 {
 	struct parser_mark mark = parser_mark(p);
 	struct ast_loc loc = parser_loc(p);
-	enum logic_group found = GROUP_NOT;
+	enum logic_group found = GROUP_ABSENT;
 
 	if (!parser_enter(p))
-		return GROUP_BROKEN;
+		return GROUP_INVALID;
 	parser_scan(p);
 	if (p->tok.kind == TOKEN_RPAREN && is_operand) {
 		parser_error(p, &loc, "empty parenthesized group");
-		found = GROUP_BROKEN;
+		found = GROUP_INVALID;
 	} else if (p->tok.kind != TOKEN_RPAREN &&
 	    parse_operand(p, TOKEN_EOF, ret)) {
 		found = parse_group_rest(p, is_operand, prefix, &mark, ret);
 	}
 	parser_leave(p);
-	if (found == GROUP_NOT)
-		parser_back(p, &mark);
-	else if (found == GROUP_IS)
+	if (found == GROUP_ABSENT)
+		parser_backtrack(p, &mark);
+	else if (found == GROUP_PARSED)
 		ret->loc = parser_span(p, loc, loc.offset, p->last_end);
 	return found;
 }
@@ -451,7 +451,7 @@ parse_not_group(struct parser *p, struct ast_loc loc, enum logic_group *found)
 	struct logic_operand group;
 
 	*found = parse_logic_group(p, true, "not ", &group);
-	return *found == GROUP_IS ? make_negation(p, &group.part, loc) : NULL;
+	return *found == GROUP_PARSED ? make_negation(p, &group.part, loc) : NULL;
 }
 
 /* -- operands ------------------------------------------------------------- */
@@ -460,7 +460,7 @@ parse_not_group(struct parser *p, struct ast_loc loc, enum logic_group *found)
 static struct ast_expr *
 parse_negated(struct parser *p, struct ast_loc loc)
 {
-	enum logic_group found = GROUP_NOT;
+	enum logic_group found = GROUP_ABSENT;
 	struct logic_operand operand;
 	struct ast_expr *expr = NULL;
 
@@ -468,7 +468,7 @@ parse_negated(struct parser *p, struct ast_loc loc)
 		expr = parse_not_braces(p, loc, &found);
 	else if (p->not_keyword && p->tok.kind == TOKEN_LPAREN)
 		expr = parse_not_group(p, loc, &found);
-	if (found != GROUP_NOT)
+	if (found != GROUP_ABSENT)
 		return expr;
 	expr = parse_single(p);
 	if (expr == NULL)
@@ -493,16 +493,16 @@ parse_operand(struct parser *p, enum token operator, struct logic_operand * ret)
 
 	if (p->tok.kind == TOKEN_LBRACE)
 		return parse_braces(p, operator, false, ret);
-	is_not = p->tok.kind == TOKEN_NOT && !parse_word_as_ref(p);
+	is_not = p->tok.kind == TOKEN_NOT && !parse_keyword_as_ref(p);
 	if (is_not) {
 		parser_scan(p);
 		expr = parse_negated(p, loc);
 	} else {
 		found = p->tok.kind == TOKEN_LPAREN && parser_has_logic(p) ?
 		    parse_logic_group(p, true, "", ret) :
-		    GROUP_NOT;
-		if (found != GROUP_NOT)
-			return found == GROUP_IS;
+		    GROUP_ABSENT;
+		if (found != GROUP_ABSENT)
+			return found == GROUP_PARSED;
 		expr = parse_single(p);
 		if (expr != NULL)
 			expr->loc = loc_new(p,
@@ -519,7 +519,7 @@ parse_logic_first(struct parser *p, bool *ret_found)
 {
 	struct parser_mark mark = parser_mark(p);
 	struct logic_operand operand;
-	enum logic_group found = GROUP_NOT;
+	enum logic_group found = GROUP_ABSENT;
 
 	if (p->tok.kind == TOKEN_LPAREN) {
 		found = parse_logic_group(p, false, "", &operand);
@@ -527,10 +527,10 @@ parse_logic_first(struct parser *p, bool *ret_found)
 		if (parse_braces(p, TOKEN_EOF, false, &operand) &&
 		    parser_at_logic(p))
 			found = p->errors.list.n == mark.n_errors ?
-			    GROUP_IS : GROUP_BROKEN;
-		if (found == GROUP_NOT)
-			parser_back(p, &mark);
+			    GROUP_PARSED : GROUP_INVALID;
+		if (found == GROUP_ABSENT)
+			parser_backtrack(p, &mark);
 	}
-	*ret_found = found != GROUP_NOT;
-	return found == GROUP_IS ? parse_whole(p, operand.loc, &operand) : NULL;
+	*ret_found = found != GROUP_ABSENT;
+	return found == GROUP_PARSED ? parse_whole(p, operand.loc, &operand) : NULL;
 }

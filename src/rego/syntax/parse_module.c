@@ -86,7 +86,7 @@ package_path(struct parser *p, struct ast_module *module, struct ast_term *term)
 static bool
 path_begins(struct parser *p)
 {
-	if (parser_at_ref_word(p))
+	if (parser_at_ref_keyword(p))
 		p->tok.kind = TOKEN_IDENT;
 	if (p->tok.kind == TOKEN_IDENT)
 		return true;
@@ -111,7 +111,7 @@ parse_package(struct parser *p, struct ast_module *module)
 		return false;
 	}
 	if (loc.offset != module->package_loc.offset)
-		parser_fault(p, &loc, "unexpected package");
+		parser_statement_error(p, &loc, "unexpected package");
 	return true;
 }
 
@@ -131,7 +131,7 @@ static const struct {
 };
 
 unsigned
-feature_word(struct str name)
+future_keyword_bits(struct str name)
 {
 	for (size_t i = 0; i < ARRAY_LEN(future_keywords); i++)
 		if (str_eq_c(name, future_keywords[i].name))
@@ -162,7 +162,7 @@ allowed_keywords(const struct parser *p)
 
 	if (features == NULL || p->version == REGO_V2)
 		return LEX_ALL | LEX_AND | LEX_OR | LEX_NOT;
-	return features->words | (p->version == REGO_V1 ||
+	return features->keywords | (p->version == REGO_V1 ||
 	    (features->list & FEATURE_V1) != 0 ? LEX_ALL : 0);
 }
 
@@ -209,11 +209,11 @@ import_future(struct parser *p, struct ast_module *module,
 	}
 	if (path->list.n != 3) /* a path of any other length enables all */
 		enable_keywords(p, module, allowed);
-	else if ((feature_word(keyword) & ~allowed) != 0 ||
-	    feature_word(keyword) == 0)
+	else if ((future_keyword_bits(keyword) & ~allowed) != 0 ||
+	    future_keyword_bits(keyword) == 0)
 		unexpected_keyword(p, path, allowed);
 	else
-		enable_keywords(p, module, feature_word(keyword));
+		enable_keywords(p, module, future_keyword_bits(keyword));
 }
 
 static void
@@ -232,8 +232,10 @@ import_rego(struct parser *p, struct ast_module *module,
 		buf_fini(&path);
 		return;
 	}
-	if (!parser_may(p, v2 ? FEATURE_V2_IMPORT : FEATURE_V1_IMPORT) &&
-	    !parser_may(p, FEATURE_V2) && (v2 || !parser_may(p, FEATURE_V1))) {
+	if (!parser_has_feature(p,
+		v2 ? FEATURE_V2_IMPORT : FEATURE_V1_IMPORT) &&
+	    !parser_has_feature(p, FEATURE_V2) &&
+	    (v2 || !parser_has_feature(p, FEATURE_V1))) {
 		parser_error(p, import->path->loc, "invalid import, `rego.%s` "
 		    "is not supported by current capabilities",
 		    v2 ? "v2" : "v1");
@@ -354,7 +356,7 @@ check_import_name(struct parser *p, const struct ast_import *import)
 {
 	size_t last = import->path->list.n - 1;
 	struct str name = ref_part(import->path, last);
-	enum token word = lexer_keyword(name, parser_words(p->version));
+	enum token word = lexer_keyword(name, parser_keywords(p->version));
 
 	if (import->alias.len != 0 || word == TOKEN_IDENT ||
 	    (last > 0 && str_eq_c(ref_part(import->path, 0), "future")))
@@ -421,7 +423,7 @@ at_statement_keyword(struct parser *p, enum token token)
 	parser_scan(p);
 	matches = p->tok.space_before ||
 	    (p->tok.kind != TOKEN_DOT && p->tok.kind != TOKEN_LBRACK);
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	return matches;
 }
 
@@ -433,7 +435,7 @@ hint_keyword(struct parser *p, size_t fault, struct str name)
 {
 	static const char *const words[][2] = { { "if", "p if { ... }" },
 		{ "contains", "p contains x" } };
-	struct rego_error *error = &p->faults.list.items[fault];
+	struct rego_error *error = &p->statement_errors.list.items[fault];
 
 	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (!str_eq_c(name, words[i][0]))
@@ -452,19 +454,19 @@ hint_keyword(struct parser *p, size_t fault, struct str name)
 static void
 hint_statement(struct parser *p, struct str name, unsigned row, bool faulty)
 {
-	size_t n = p->faults.list.n;
+	size_t n = p->statement_errors.list.n;
 
 	if (p->version != REGO_V0 || p->also_v1)
 		return;
-	if (p->faulty_row == row)
+	if (p->statement_error_row == row)
 		IGNORE_RESULT(hint_keyword(p, n - 1 - faulty, name));
-	p->faulty_row = faulty && !hint_keyword(p, n - 1, name) ? row : 0;
+	p->statement_error_row = faulty && !hint_keyword(p, n - 1, name) ? row : 0;
 }
 
 static bool
 parse_body_statement(struct parser *p, struct ast_module *module)
 {
-	size_t n_faults = p->faults.list.n;
+	size_t n_faults = p->statement_errors.list.n;
 	struct str name = str_from("", 0);
 	struct ast_body body;
 	unsigned row = p->tok.row;
@@ -475,7 +477,7 @@ parse_body_statement(struct parser *p, struct ast_module *module)
 	    body.exprs[0]->term->kind == TERM_VAR)
 		name = body.exprs[0]->term->var;
 	rule_from_body(p, module, &body);
-	hint_statement(p, name, row, p->faults.list.n > n_faults);
+	hint_statement(p, name, row, p->statement_errors.list.n > n_faults);
 	return true;
 }
 
@@ -501,7 +503,7 @@ parse_statement(struct parser *p, struct ast_module *module)
 	}
 	if (p->errors.list.n > 0)
 		return false;
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	return parse_body_statement(p, module);
 }
 
@@ -514,8 +516,8 @@ skip_statement(struct parser *p, struct ast_module *module)
 	bool more = parse_statement(p, module);
 
 	module->n_rules = 0;
-	p->faults.list.n = 0;
-	parser_fault(p, &loc, "package expected");
+	p->statement_errors.list.n = 0;
+	parser_statement_error(p, &loc, "package expected");
 	return more;
 }
 
@@ -529,7 +531,8 @@ copy_errors(const struct rego_errors *from, struct rego_errors *to)
 		if (error->hint != NULL)
 			rego_error_hint(to, error->hint);
 		if (error->line.p != NULL)
-			rego_error_show(to, error->line, error->line_at);
+			rego_error_set_source_line(to, error->line,
+			    error->line_offset);
 	}
 }
 
@@ -537,9 +540,10 @@ static enum err
 finish(struct parser *p, struct rego_errors *errors)
 {
 	vec_fini(&p->comments);
-	if (p->errors.list.n == 0 && p->faults.list.n == 0)
+	if (p->errors.list.n == 0 && p->statement_errors.list.n == 0)
 		return OK;
-	copy_errors(p->errors.list.n != 0 ? &p->errors : &p->faults, errors);
+	copy_errors(p->errors.list.n != 0 ? &p->errors : &p->statement_errors,
+	    errors);
 	return ERR_SYNTAX;
 }
 
@@ -552,19 +556,21 @@ check_v1_rule(struct parser *p, const struct ast_rule *rule)
 	struct str name = rule->head.name;
 
 	if (lexer_keyword(name, LEX_ALL) != TOKEN_IDENT)
-		parser_fault(p, &rule->loc,
+		parser_statement_error(p, &rule->loc,
 		    STR_FMT " keyword cannot be used for rule name",
 		    STR_ARG(name));
 	/* OPA allows a function without value and body: f(x) is true for every x. */
 	if (rule->generated_body && rule->head.generated_value &&
 	    !rule->is_default && !rule->head.has_args)
-		parser_fault(p, &rule->loc, "rule must have value assignment "
+		parser_statement_error(p, &rule->loc,
+		    "rule must have value assignment "
 		    "and/or body declaration");
 	if (!rule->generated_body && !rule->has_if && !rule->is_default)
-		parser_fault(p, &rule->loc,
+		parser_statement_error(p, &rule->loc,
 		    "`if` keyword is required before %s body", kind);
-	if (rule->head.contains && !rule->head.contains_word)
-		parser_fault(p, &rule->loc, "`contains` keyword is required "
+	if (rule->head.contains && !rule->head.has_contains_keyword)
+		parser_statement_error(p, &rule->loc,
+		    "`contains` keyword is required "
 		    "for partial set rules");
 }
 
@@ -595,7 +601,7 @@ check_size(struct str text, const char *file, struct rego_errors *errors)
 
 /* Checks that the enabled features support the requested Rego version. */
 static MUST_CHECK enum err
-check_features(const struct parse_how *options, struct rego_errors *errors)
+check_features(const struct parser_options *options, struct rego_errors *errors)
 {
 	static const char *const names[] = { "v0", "v1", "v2" };
 	enum rego_version version = options->version;
@@ -607,10 +613,10 @@ check_features(const struct parse_how *options, struct rego_errors *errors)
 		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
 		    "capabilities: rego_%s feature required for parsing %s "
 		    "Rego", names[version], names[version]);
-	else if (options->features->unknown != NULL)
+	else if (options->features->unknown_keyword != NULL)
 		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
 		    "capabilities: unknown keyword: %s",
-		    options->features->unknown);
+		    options->features->unknown_keyword);
 	else
 		return OK;
 	return ERR_SYNTAX;
@@ -618,7 +624,7 @@ check_features(const struct parse_how *options, struct rego_errors *errors)
 
 enum err
 parse_source(struct arena *arena, const char *file, struct str text,
-    const struct parse_how *options, struct ast_module **ret,
+    const struct parser_options *options, struct ast_module **ret,
     struct rego_errors *errors)
 {
 	struct ast_module *module = arena_zalloc(arena, sizeof(*module));
@@ -635,19 +641,19 @@ parse_source(struct arena *arena, const char *file, struct str text,
 	parser_init(&p, &depths, arena, file, text, options->version);
 	p.features = options->features;
 	p.also_v1 = options->also_v1;
-	p.trials = arena_new();
+	p.scratch_arena = arena_new();
 	module->file = file;
 	module->version = options->version;
 	module->not_keyword = options->version == REGO_V2;
 	if (p.tok.kind == TOKEN_EOF)
-		parser_fault(&p, &start, "empty module");
+		parser_statement_error(&p, &start, "empty module");
 	else if (at_statement_keyword(&p, TOKEN_PACKAGE))
 		module->package_loc = parser_loc(&p);
 	else
 		more = skip_statement(&p, module);
 	while (more && !p.exhausted && p.tok.kind != TOKEN_EOF)
 		more = parse_statement(&p, module);
-	arena_free(p.trials);
+	arena_free(p.scratch_arena);
 	if (module->version != REGO_V0 || p.also_v1)
 		check_v1(&p, module);
 	module->comments = arena_memdup(arena, p.comments.items,
@@ -655,7 +661,7 @@ parse_source(struct arena *arena, const char *file, struct str text,
 	module->n_comments = p.comments.n;
 	module->annotated = options->annotated;
 	if (options->annotated)
-		annotations_read(arena, text, module->comments,
+		annotations_parse(arena, text, module->comments,
 		    module->n_comments, &module->annotations, &p.errors);
 	e = finish(&p, errors);
 	if (e == OK && !annotations_attach(arena, module, errors))
@@ -670,7 +676,7 @@ parse_module(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors)
 {
-	const struct parse_how options = { .version = version };
+	const struct parser_options options = { .version = version };
 
 	return parse_source(arena, file, text, &options, ret, errors);
 }
@@ -680,7 +686,8 @@ parse_annotated(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret,
     struct rego_errors *errors)
 {
-	const struct parse_how options = { .version = version, .annotated = true };
+	const struct parser_options options = { .version = version,
+		.annotated = true };
 
 	return parse_source(arena, file, text, &options, ret, errors);
 }
@@ -690,10 +697,10 @@ parse_query(struct arena *arena, const char *file, struct str text,
     enum rego_version version, bool not_keyword, struct ast_body *ret,
     struct rego_errors *errors)
 {
-	const struct parse_how options = { .version = version,
+	const struct parser_options options = { .version = version,
 		.not_keyword = not_keyword };
 
-	return parse_query_how(arena, file, text, &options, ret, errors);
+	return parse_query_with_options(arena, file, text, &options, ret, errors);
 }
 
 /* Parses a query as a series of statements, so spaces may separate expressions:
@@ -721,8 +728,8 @@ parse_query_text(struct parser *p, bool one_statement, struct ast_body *ret)
 }
 
 enum err
-parse_query_how(struct arena *arena, const char *file, struct str text,
-    const struct parse_how *options, struct ast_body *ret,
+parse_query_with_options(struct arena *arena, const char *file, struct str text,
+    const struct parser_options *options, struct ast_body *ret,
     struct rego_errors *errors)
 {
 	struct ast_body body = { 0 };

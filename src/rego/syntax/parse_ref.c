@@ -3,10 +3,10 @@
 #include "rego/syntax/visit.h"
 
 bool
-parser_at_ref_word(const struct parser *p)
+parser_at_ref_keyword(const struct parser *p)
 {
-	return token_is_word(p->tok.kind) &&
-	    parser_may(p, FEATURE_KEYWORDS_IN_REFS);
+	return token_is_keyword(p->tok.kind) &&
+	    parser_has_feature(p, FEATURE_KEYWORDS_IN_REFS);
 }
 
 /* Parses a call's arguments, from '(' through ')'. */
@@ -80,7 +80,7 @@ parse_ref_part(struct parser *p, struct term_vec *parts)
 
 	if (p->tok.kind == TOKEN_DOT) {
 		if (!scan_after_dot(p) ||
-		    (p->tok.kind != TOKEN_IDENT && !parser_at_ref_word(p))) {
+		    (p->tok.kind != TOKEN_IDENT && !parser_at_ref_keyword(p))) {
 			parser_illegal(p, "expected identifier");
 			return false;
 		}
@@ -136,18 +136,18 @@ out:
 }
 
 bool
-parse_word_as_ref(struct parser *p)
+parse_keyword_as_ref(struct parser *p)
 {
 	struct parser_mark mark;
 	bool is_ref;
 
-	if (!parser_at_ref_word(p))
+	if (!parser_at_ref_keyword(p))
 		return false;
 	mark = parser_mark(p);
 	parser_scan(p);
 	is_ref = !p->tok.space_before &&
 	    (p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK);
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	if (is_ref)
 		p->tok.kind = TOKEN_IDENT;
 	return is_ref;

@@ -60,7 +60,7 @@ parse_head_term(struct parser *p)
 static const char *
 head_name(struct parser *p, const struct ast_head *head)
 {
-	return print_term_kept(p->arena, head->ref);
+	return print_term_to_arena(p->arena, head->ref);
 }
 
 static void
@@ -71,7 +71,7 @@ parse_head_key(struct parser *p, struct ast_head *head)
 		    "multi-value rule definitions (e.g., %s contains <VALUE> "
 		    "{ ... })", head_name(p, head));
 	parser_scan(p);
-	head->contains = head->contains_word = true;
+	head->contains = head->has_contains_keyword = true;
 	head->key = parse_infix(p);
 	if (head->key == NULL)
 		parser_illegal(p, "expected rule key term (e.g., %s contains "
@@ -117,7 +117,7 @@ parse_head(struct parser *p, struct ast_head *head, bool is_default)
 	if (!head_from_term(p, head, term)) {
 		if (term->kind == TERM_CALL)
 			parser_illegal(p, "rule head ref %s invalid",
-			    print_term_kept(p->arena, term->list.items[0]));
+			    print_term_to_arena(p->arena, term->list.items[0]));
 		return false;
 	}
 	if (p->tok.kind == TOKEN_CONTAINS)
@@ -125,7 +125,7 @@ parse_head(struct parser *p, struct ast_head *head, bool is_default)
 	else if (p->tok.kind == TOKEN_UNIFY || p->tok.kind == TOKEN_ASSIGN)
 		parse_head_value(p, head, is_default);
 	head->loc = parser_span(p, loc, offset, p->last_end);
-	if (head->value == NULL && !head->contains_word &&
+	if (head->value == NULL && !head->has_contains_keyword &&
 	    (head->ref->list.n != 2 || head->has_args)) {
 		head->generated_value = true;
 		head->value = term_true(p, head->loc);
@@ -323,7 +323,7 @@ copy_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 		    head->args.items[i], sizeof(*arg));
 
 		if (arg->kind == TERM_VAR && arg->var.p[0] == '$')
-			arg->var = ast_numbered(p->arena, STR("$"),
+			arg->var = ast_numbered_name(p->arena, STR("$"),
 			    p->wildcards++, STR(""));
 		copy.args.items[i] = arg;
 	}
@@ -572,7 +572,7 @@ parse_rule_body(struct parser *p, struct ast_rule *rule)
 	}
 	if (p->tok.kind == TOKEN_LBRACE)
 		return parse_braced(p, &rule->body);
-	if (rule->head.contains_word) {
+	if (rule->head.has_contains_keyword) {
 		rule->generated_body = true;
 		rule->body = body_true(p, rule->loc);
 		rule->loc = rule->head.loc;
@@ -609,7 +609,7 @@ names_rule(struct parser *p, size_t i)
 
 	parser_scan(p);
 	next = p->tok.kind;
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	if (next == TOKEN_ASSIGN || next == TOKEN_UNIFY)
 		return rule_keywords[i].word != TOKEN_CONTAINS;
 	if (next == TOKEN_LPAREN)
@@ -642,11 +642,11 @@ parse_rules(struct parser *p, struct ast_module *module)
 
 	rule->loc = parser_loc(p);
 	rule->module = module;
-	IGNORE_RESULT(parse_word_as_ref(p));
+	IGNORE_RESULT(parse_keyword_as_ref(p));
 	if (p->tok.kind == TOKEN_DEFAULT) {
 		parser_scan(p);
 		rule->is_default = true;
-		IGNORE_RESULT(parse_word_as_ref(p));
+		IGNORE_RESULT(parse_keyword_as_ref(p));
 	}
 	if (p->tok.kind != TOKEN_IDENT) {
 		if (rule->is_default)
@@ -665,7 +665,7 @@ parse_rules(struct parser *p, struct ast_module *module)
 	if (!parse_rule_body(p, rule))
 		return false;
 	if (!rule->generated_body && p->tok.kind == TOKEN_ELSE &&
-	    !parse_word_as_ref(p) &&
+	    !parse_keyword_as_ref(p) &&
 	    (!check_else(p, rule) || !parse_else_chain(p, rule)))
 		return false;
 	if (!rule->generated_body)
@@ -683,7 +683,7 @@ reject_statement(struct parser *p, const struct ast_body *body, const char *fmt,
 	char text[160];
 
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%s%s", subject, fmt));
-	parser_fault(p, body->exprs[0]->loc, "%s", text);
+	parser_statement_error(p, body->exprs[0]->loc, "%s", text);
 	return false;
 }
 
@@ -697,8 +697,8 @@ reject_head(struct parser *p, const struct ast_body *body,
 	if (term->kind == TERM_CALL)
 		term = term->list.items[0];
 	print_term(term, &text);
-	parser_fault(p, body->exprs[0]->loc, "invalid rule head: " STR_FMT,
-	    STR_ARG(buf_str(&text)));
+	parser_statement_error(p, body->exprs[0]->loc,
+	    "invalid rule head: " STR_FMT, STR_ARG(buf_str(&text)));
 	buf_fini(&text);
 	return false;
 }
@@ -831,7 +831,7 @@ rule_from_body(struct parser *p, struct ast_module *module,
 	rule->loc = *expr->loc;
 	rule->head.loc = *expr->loc;
 	if (fault != NULL) {
-		parser_fault(p, expr->loc, "%s", fault);
+		parser_statement_error(p, expr->loc, "%s", fault);
 		return;
 	}
 	if (expr->kind == EXPR_TERM ?

@@ -127,7 +127,7 @@ parse_parts(struct parser *p)
 	struct ast_loc loc;
 	struct str text;
 
-	if (!parser_may(p, FEATURE_TEMPLATES)) {
+	if (!parser_has_feature(p, FEATURE_TEMPLATES)) {
 		parser_error(p, term->loc, "template strings are not "
 		    "supported by current capabilities");
 		return NULL;

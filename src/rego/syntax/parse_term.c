@@ -96,7 +96,7 @@ parse_list_from(struct parser *p, enum ast_term_kind kind, enum token end,
 		    TERM_SET_COMP : TERM_ARRAY_COMP, end, NULL, head);
 		if (term != NULL || p->tok.kind != TOKEN_COMMA)
 			return term;
-		parser_back(p, mark);
+		parser_backtrack(p, mark);
 		return parse_list_rest(p, kind, end, NULL);
 	}
 	head = parse_in(p, head, false, mark->tok.offset);
@@ -176,7 +176,7 @@ parse_object(struct parser *p, struct ast_term *key, bool allow_comprehension)
 		    key, first.val);
 		if (object != NULL || p->exhausted)
 			return object;
-		parser_back(p, &mark);
+		parser_backtrack(p, &mark);
 		first.val = NULL;
 	}
 	first.val = parse_in(p, first.val, false, mark.tok.offset);
@@ -367,7 +367,7 @@ at_unary_minus(struct parser *p)
 	mark = parser_mark(p);
 	parser_scan(p);
 	matches = p->tok.kind == TOKEN_IDENT || p->tok.kind == TOKEN_CONTAINS;
-	parser_back(p, &mark);
+	parser_backtrack(p, &mark);
 	return matches;
 }
 

@@ -9,7 +9,7 @@
 #include "rego/syntax/visit.h"
 
 unsigned
-parser_words(enum rego_version version)
+parser_keywords(enum rego_version version)
 {
 	if (version == REGO_V0)
 		return 0;
@@ -24,17 +24,17 @@ parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena
 		.version = version };
 	p->errors.arena = arena;
 	p->errors.limit = p->errors.parse_limit = SIZE_MAX;
-	p->faults = p->errors;
+	p->statement_errors = p->errors;
 	p->steps_left = (uint64_t)text.len * PARSE_STEPS_PER_BYTE + 10000;
 	p->not_keyword = version == REGO_V2;
 	p->chained = chained->at;
 	p->chained[0] = 0;
-	lexer_init(&p->lexer, text, parser_words(version));
+	lexer_init(&p->lexer, text, parser_keywords(version));
 	parser_scan(p);
 }
 
 bool
-parser_may(const struct parser *p, enum feature feature)
+parser_has_feature(const struct parser *p, enum feature feature)
 {
 	if (p->features == NULL) /* v0 has no template strings by default */
 		return feature != FEATURE_TEMPLATES || p->version != REGO_V0;
@@ -51,7 +51,7 @@ parser_on_comment(void *arg, const struct lex_token *token)
 	size_t n = p->comments.n;
 
 	/* After backtracking, the lexer reports a comment again. */
-	if (p->trying ||
+	if (p->speculating ||
 	    (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset))
 		return;
 	comment.text = str_from(token->lit.p + 1, token->lit.len - 1);
@@ -66,9 +66,9 @@ report_lexer_errors(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
 
-	for (size_t i = 0; i < ARRAY_LEN(p->tok.also); i++)
-		if (p->tok.also[i] != NULL)
-			parser_error(p, &loc, "%s", p->tok.also[i]);
+	for (size_t i = 0; i < ARRAY_LEN(p->tok.earlier_errors); i++)
+		if (p->tok.earlier_errors[i] != NULL)
+			parser_error(p, &loc, "%s", p->tok.earlier_errors[i]);
 	parser_error(p, &loc, "%s", p->tok.error);
 }
 
@@ -99,7 +99,7 @@ parser_scan_template(struct parser *p, bool raw)
 }
 
 void
-parser_back(struct parser *p, const struct parser_mark *mark)
+parser_backtrack(struct parser *p, const struct parser_mark *mark)
 {
 	p->lexer = mark->lexer;
 	p->tok = mark->tok;
@@ -120,10 +120,10 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	uint64_t steps_left;
 	bool matched;
 
-	assert(!p->trying);
-	p->trying = true;
-	p->arena = p->trials;
-	p->errors = (struct rego_errors){ .arena = p->trials,
+	assert(!p->speculating);
+	p->speculating = true;
+	p->arena = p->scratch_arena;
+	p->errors = (struct rego_errors){ .arena = p->scratch_arena,
 		.limit = SIZE_MAX, .parse_limit = SIZE_MAX };
 	p->last_loc = NULL;
 	matched = reads(p) || p->exhausted;
@@ -131,7 +131,7 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	*p = before;
 	p->steps_left = steps_left;
 	p->chained[p->depth] = chained;
-	arena_reset(p->trials);
+	arena_reset(p->scratch_arena);
 	return matched;
 }
 
@@ -172,8 +172,9 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 		p->hint = NULL;
 	if (p->exhausted || p->template_failed)
 		return;
-	if (p->trying) { /* the message would be discarded */
-		avec_push(p->trials, &p->errors.list, (struct rego_error){ 0 });
+	if (p->speculating) { /* the message would be discarded */
+		avec_push(p->scratch_arena, &p->errors.list,
+		    (struct rego_error){ 0 });
 		p->hint = NULL;
 		return;
 	}
@@ -186,11 +187,12 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 	else
 		rego_error_add(&p->errors, REGO_PARSE, loc, "%s", text);
 	p->hint = NULL;
-	rego_error_show(&p->errors, p->text, loc->offset);
+	rego_error_set_source_line(&p->errors, p->text, loc->offset);
 }
 
 void
-parser_fault(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
+parser_statement_error(struct parser *p, const struct ast_loc *loc,
+    const char *fmt, ...)
 {
 	va_list ap;
 	char text[512];
@@ -198,7 +200,7 @@ parser_fault(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	rego_error_add(&p->faults, REGO_PARSE, loc, "%s", text);
+	rego_error_add(&p->statement_errors, REGO_PARSE, loc, "%s", text);
 }
 
 void
@@ -211,7 +213,7 @@ parser_illegal_token(struct parser *p)
 	else
 		parser_error(p, &loc, "unexpected %s %s",
 		    token_text(p->tok.kind),
-		    token_is_word(p->tok.kind) ? "keyword" : "token");
+		    token_is_keyword(p->tok.kind) ? "keyword" : "token");
 }
 
 void
@@ -221,7 +223,7 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 	char note[256];
 	va_list ap;
 
-	if (p->tok.kind == TOKEN_ILLEGAL || p->trying) {
+	if (p->tok.kind == TOKEN_ILLEGAL || p->speculating) {
 		parser_error(p, &loc, "illegal token");
 		return;
 	}
@@ -229,7 +231,7 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 	IGNORE_RESULT(vsnprintf(note, sizeof(note), fmt, ap));
 	va_end(ap);
 	parser_error(p, &loc, "unexpected %s %s: %s", token_text(p->tok.kind),
-	    token_is_word(p->tok.kind) ? "keyword" : "token", note);
+	    token_is_keyword(p->tok.kind) ? "keyword" : "token", note);
 }
 
 struct ast_term *
@@ -247,7 +249,8 @@ parse_var(struct parser *p)
 	struct str name = p->tok.lit;
 
 	if (str_eq_c(name, "_"))
-		name = ast_numbered(p->arena, STR("$"), p->wildcards++, STR(""));
+		name = ast_numbered_name(p->arena, STR("$"), p->wildcards++,
+		    STR(""));
 	return term_var(p, name, parser_loc(p));
 }
 

@@ -25,15 +25,15 @@ struct parser {
 	unsigned *chained;
 	uint64_t steps_left;
 	bool exhausted; /* a limit was hit; suppresses further errors */
-	bool trying; /* inside parser_try(); results are discarded */
-	struct arena *trials; /* scratch arena for parser_try(); modules only */
+	bool speculating; /* inside parser_try(); results are discarded */
+	struct arena *scratch_arena; /* scratch arena for parser_try(); modules only */
 	const char *hint; /* appended to the next error, or NULL */
 	bool template_failed; /* suppresses follow-up errors after a template error */
 	struct rego_errors errors; /* syntax errors; truncated on backtracking */
 	/* errors in parsable statements; reported only if `errors` is empty */
-	struct rego_errors faults;
+	struct rego_errors statement_errors;
 	/* row of the previous statement if it caused the last statement error, or 0 */
-	unsigned faulty_row;
+	unsigned statement_error_row;
 	VEC(struct ast_comment) comments; /* in source order, without duplicates; on the heap */
 	struct ast_loc *last_loc; /* the most recently allocated location, or NULL */
 	struct ast_term *spare; /* an unreferenced term for reuse, or NULL */
@@ -59,14 +59,14 @@ struct parser_mark {
 };
 
 /* Returns the LEX_* bits of the keywords that a Rego version enables. */
-unsigned parser_words(enum rego_version version);
+unsigned parser_keywords(enum rego_version version);
 
 /* Initializes the parser and scans the first token. Borrows all arguments. */
 void parser_init(struct parser *p, struct parser_depths *chained,
     struct arena *arena, const char *file, struct str text,
     enum rego_version version);
 /* Returns true if the language feature is enabled. */
-bool parser_may(const struct parser *p, enum feature feature);
+bool parser_has_feature(const struct parser *p, enum feature feature);
 
 /* Advances to the next token and records any lexer error. */
 void parser_scan(struct parser *p);
@@ -81,7 +81,7 @@ parser_mark(const struct parser *p)
 }
 
 /* Restores a saved state and discards later errors, unless a limit was hit. */
-void parser_back(struct parser *p, const struct parser_mark *mark);
+void parser_backtrack(struct parser *p, const struct parser_mark *mark);
 /* Runs `reads` speculatively and restores the parser. Returns its result, or
  * true if it hit a limit, which the caller will hit again. Only an unsuccessful
  * attempt consumes the step budget. */
@@ -141,7 +141,7 @@ void parser_error(struct parser *p, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Records an error in a statement that parsed but is invalid. */
-void parser_fault(struct parser *p, const struct ast_loc *loc,
+void parser_statement_error(struct parser *p, const struct ast_loc *loc,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 /* Records "unexpected X token: <message>" at the current token. */
 void parser_illegal(struct parser *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
@@ -165,7 +165,7 @@ loc_new(struct parser *p, struct ast_loc loc)
 {
 	if (p->last_loc != NULL && loc_eq(p->last_loc, &loc))
 		return p->last_loc;
-	p->last_loc = arena_alloc_aside(p->arena, sizeof(loc));
+	p->last_loc = arena_alloc_back(p->arena, sizeof(loc));
 	*p->last_loc = loc;
 	return p->last_loc;
 }
@@ -294,9 +294,9 @@ struct logic_operand {
 };
 
 enum logic_group {
-	GROUP_NOT, /* not a group; nothing was consumed */
-	GROUP_IS,
-	GROUP_BROKEN, /* a group with an error */
+	GROUP_ABSENT, /* not a group; nothing was consumed */
+	GROUP_PARSED,
+	GROUP_INVALID, /* a group with an error */
 };
 
 /* Parses a parenthesized group of conditions. `is_operand` is set if the group
@@ -320,10 +320,10 @@ bool parse_body(struct parser *p, enum token end, struct ast_body *ret);
 bool parse_exprs(struct parser *p, bool single, enum token end,
     struct ast_body *ret);
 /* Returns true if the current token is a keyword that is allowed in a ref. */
-bool parser_at_ref_word(const struct parser *p);
+bool parser_at_ref_keyword(const struct parser *p);
 /* Turns the current keyword into an identifier if it starts a ref, as in
  * `default.y`. Returns true if it did. */
-bool parse_word_as_ref(struct parser *p);
+bool parse_keyword_as_ref(struct parser *p);
 
 /* Creates an expression at `loc`. */
 struct ast_expr *expr_new(struct parser *p, enum ast_expr_kind kind,

@@ -18,7 +18,7 @@ print_list(const struct ast_list *list, size_t from, struct buf *out)
 bool
 print_is_name(struct str s)
 {
-	return str_is_word(s) && lexer_keyword(s, LEX_ALL) == TOKEN_IDENT;
+	return str_is_identifier(s) && lexer_keyword(s, LEX_ALL) == TOKEN_IDENT;
 }
 
 static void
@@ -454,7 +454,7 @@ print_module(const struct ast_module *module, struct buf *out)
 }
 
 const char *
-print_term_kept(struct arena *arena, const struct ast_term *term)
+print_term_to_arena(struct arena *arena, const struct ast_term *term)
 {
 	struct buf text = { 0 };
 	const char *copy;

@@ -26,7 +26,7 @@ void print_rule(const struct ast_rule *rule, struct buf *out);
 void print_module(const struct ast_module *module, struct buf *out);
 
 /* Returns the term's text, allocated in the arena. */
-const char *print_term_kept(struct arena *arena, const struct ast_term *term);
+const char *print_term_to_arena(struct arena *arena, const struct ast_term *term);
 /* Appends a binary map key for a path. It is as unique as the path's text and
  * faster to build. */
 void print_key(const struct ast_list *path, struct buf *out);

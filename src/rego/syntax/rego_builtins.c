@@ -60,16 +60,16 @@ tree_value(struct builtin_ctx *ctx, const struct ast_module *module,
     struct value *ret)
 {
 	enum { TREE_JSON_FIRST = 8 << 10 }; /* bytes; enough for a few rules */
-	const struct show_options options = { .max = TREE_JSON_MAX };
+	const struct ast_dump_options options = { .max = TREE_JSON_MAX };
 	struct buf json = { 0 };
 	enum builtin_status status = BUILTIN_HALT;
 
 	buf_reserve(&json, TREE_JSON_FIRST);
-	if (!show_json(module, &options, &json) ||
+	if (!ast_dump_json(module, &options, &json) ||
 	    !arena_room(ctx->arena, json.len))
-		status = builtin_no_room(ctx);
-	else if (builtin_work(ctx, json.len))
-		status = builtin_status_of(ctx, value_from_json(ctx->arena,
+		status = builtin_memory_exceeded(ctx);
+	else if (builtin_charge_steps(ctx, json.len))
+		status = builtin_status_from_err(ctx, value_from_json(ctx->arena,
 		    buf_str(&json), &json_limits_default, ret, &ctx->diag));
 	buf_fini(&json);
 	return status;
@@ -84,10 +84,10 @@ builtin_rego_parse_module(struct builtin_ctx *ctx, const struct value *args,
 	struct ast_module *module;
 	const char *file;
 
-	if (!builtin_work(ctx, args[1].len))
+	if (!builtin_charge_steps(ctx, args[1].len))
 		return BUILTIN_HALT;
 	if (!arena_room(ctx->arena, (size_t)args[1].len * TREE_PER_BYTE))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	errors.arena = arena_new();
 	file = arena_strndup(errors.arena, args[0].text, args[0].len);
 	if (parse_module(errors.arena, file, value_str(args[1]), REGO_V1,

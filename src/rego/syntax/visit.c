@@ -13,7 +13,7 @@ walk_term(struct ast_visitor *visitor, struct ast_term *term)
 		return;
 	}
 	if (term->kind != TERM_SCALAR && term->kind != TERM_VAR)
-		ast_walk_inside(visitor, term);
+		ast_walk_children(visitor, term);
 }
 
 static inline void
@@ -30,7 +30,7 @@ ast_walk_list(struct ast_visitor *visitor, const struct ast_list *list)
 }
 
 void
-ast_walk_inside(struct ast_visitor *visitor, struct ast_term *term)
+ast_walk_children(struct ast_visitor *visitor, struct ast_term *term)
 {
 	switch (term->kind) {
 	case TERM_SCALAR:
@@ -161,20 +161,20 @@ prefetch(const char *p, size_t len)
 }
 
 void
-ast_foresee(const struct ast_rule *rule)
+ast_prefetch_rule(const struct ast_rule *rule)
 {
 	prefetch((const char *)rule, rule->extent);
 	prefetch(rule->loc.text.p, MIN(rule->loc.text.len, rule->extent));
 }
 
-const struct ast_loc ast_nowhere;
+const struct ast_loc ast_no_location;
 
 struct ast_term *
 ast_new_term(struct arena *arena, enum ast_term_kind kind)
 {
 	struct ast_term *term = arena_alloc(arena, sizeof(*term));
 
-	*term = (struct ast_term){ .kind = kind, .loc = &ast_nowhere };
+	*term = (struct ast_term){ .kind = kind, .loc = &ast_no_location };
 	return term;
 }
 
@@ -183,12 +183,12 @@ ast_new_expr(struct arena *arena, enum ast_expr_kind kind)
 {
 	struct ast_expr *expr = arena_alloc(arena, sizeof(*expr));
 
-	*expr = (struct ast_expr){ .kind = kind, .loc = &ast_nowhere };
+	*expr = (struct ast_expr){ .kind = kind, .loc = &ast_no_location };
 	return expr;
 }
 
 struct str
-ast_numbered(struct arena *arena, struct str prefix, unsigned number,
+ast_numbered_name(struct arena *arena, struct str prefix, unsigned number,
     struct str suffix)
 {
 	size_t digits = 1, len;

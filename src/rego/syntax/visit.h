@@ -20,7 +20,7 @@ struct ast_visitor {
 /* Visits a term and its descendants. */
 void ast_walk_term(struct ast_visitor *visitor, struct ast_term *term);
 /* Visits a term's descendants but not the term itself. */
-void ast_walk_inside(struct ast_visitor *visitor, struct ast_term *term);
+void ast_walk_children(struct ast_visitor *visitor, struct ast_term *term);
 
 /* Visits each term of a list. */
 void ast_walk_list(struct ast_visitor *visitor, const struct ast_list *list);
@@ -43,7 +43,7 @@ void ast_walk_rule(struct ast_visitor *visitor, struct ast_rule *rule);
 /* Prefetches a rule's nodes and source text into the CPU cache; call it while
  * processing an earlier rule. A large policy exceeds the cache, and cache
  * misses would otherwise dominate a walk. */
-void ast_foresee(const struct ast_rule *rule);
+void ast_prefetch_rule(const struct ast_rule *rule);
 
 /* Returns true for a scalar, or for a collection that the compiler has marked
  * as constant. */
@@ -87,7 +87,7 @@ ast_is_comp(const struct ast_term *term)
 bool term_is_ground(const struct ast_term *term);
 
 /* The location of generated nodes. */
-extern const struct ast_loc ast_nowhere;
+extern const struct ast_loc ast_no_location;
 
 /* Allocates an empty term without a location. */
 struct ast_term *ast_new_term(struct arena *arena, enum ast_term_kind kind);
@@ -97,14 +97,14 @@ struct ast_expr *ast_new_expr(struct arena *arena, enum ast_expr_kind kind);
 
 /* Returns a NUL-terminated variable name in the arena: the prefix, the decimal
  * number and the suffix. */
-struct str ast_numbered(struct arena *arena, struct str prefix, unsigned number,
-    struct str suffix);
+struct str ast_numbered_name(struct arena *arena, struct str prefix,
+    unsigned number, struct str suffix);
 
 /* Returns a temporary ref term that borrows `list`. */
 static inline struct ast_term
-ast_ref_of(struct ast_list list)
+ast_ref_from_list(struct ast_list list)
 {
-	return (struct ast_term){ .kind = TERM_REF, .loc = &ast_nowhere,
+	return (struct ast_term){ .kind = TERM_REF, .loc = &ast_no_location,
 		.list = list };
 }
 

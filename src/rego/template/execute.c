@@ -42,8 +42,8 @@ static bool
 charge_step(struct runner *r)
 {
 	if (r->out->full)
-		r->status = builtin_no_room(r->ctx);
-	else if (!builtin_work(r->ctx, TEMPLATE_WORK))
+		r->status = builtin_memory_exceeded(r->ctx);
+	else if (!builtin_charge_steps(r->ctx, TEMPLATE_WORK))
 		r->status = BUILTIN_HALT;
 	return r->status == BUILTIN_OK;
 }
@@ -335,14 +335,14 @@ call_printf(struct runner *r, const struct variable *args, size_t n,
 	if (n == 0 || args[0].v.tag != VALUE_STRING)
 		return fail(r, "wrong type for value; expected string");
 	if (!arena_room(r->ctx->arena, n * sizeof(*operands)) ||
-	    !builtin_work(r->ctx, n)) {
+	    !builtin_charge_steps(r->ctx, n)) {
 		r->status = BUILTIN_HALT;
 		return false;
 	}
 	operands = arena_array(r->ctx->arena, n, sizeof(*operands));
 	for (size_t i = 1; i < n; i++)
 		operands[i - 1] = args[i].number ?
-		    format_arg_of(r->ctx, args[i].v) :
+		    format_arg_from_value(r->ctx, args[i].v) :
 		    (struct format_arg){ .kind = FORMAT_JSON, .v = args[i].v };
 	r->status = format_text(r->ctx, value_str(args[0].v), operands, n - 1,
 	    &v);
@@ -384,7 +384,7 @@ call_escape(struct runner *r, struct str name, const struct variable *args,
 	size_t i;
 
 	if (!arena_room(r->ctx->arena, n * sizeof(*shown))) {
-		r->status = builtin_no_room(r->ctx);
+		r->status = builtin_memory_exceeded(r->ctx);
 		return false;
 	}
 	shown = arena_array(r->ctx->arena, n, sizeof(*shown));
@@ -550,7 +550,7 @@ run_command(struct runner *r, const struct command *command,
 	if (str_eq_c(first->name, "and") || str_eq_c(first->name, "or"))
 		return call_lazily(r, command, dot, last, ret);
 	if (!arena_room(r->ctx->arena, n_args * sizeof(*args))) {
-		r->status = builtin_no_room(r->ctx);
+		r->status = builtin_memory_exceeded(r->ctx);
 		return false;
 	}
 	args = arena_array(r->ctx->arena, n_args + 1, sizeof(*args));
@@ -772,8 +772,8 @@ builtin_strings_render_template(struct builtin_ctx *ctx,
 	struct sink sink;
 	enum builtin_status status;
 
-	if (!builtin_whole(ctx, args[1]))
-		return builtin_no_room(ctx);
+	if (!builtin_charge_value(ctx, args[1]))
+		return builtin_memory_exceeded(ctx);
 	sink_init(&sink, ctx);
 	status = read_variables(ctx, args[1], &vars);
 	if (status == BUILTIN_OK)

@@ -686,7 +686,7 @@ read_list(struct parser *p, struct action_list *list, enum ending *ret)
 
 	*ret = ENDING_NONE;
 	while (*ret == ENDING_NONE) {
-		if (!builtin_work(p->ctx, TEMPLATE_WORK)) {
+		if (!builtin_charge_steps(p->ctx, TEMPLATE_WORK)) {
 			p->status = BUILTIN_HALT;
 			return false;
 		}
@@ -716,7 +716,7 @@ template_parse(struct builtin_ctx *ctx, struct str text,
 	enum ending ending;
 
 	if (!arena_room(ctx->arena, 32 * (text.len + 64)))
-		return builtin_no_room(ctx);
+		return builtin_memory_exceeded(ctx);
 	if (!read_list(&p, &template->main, &ending))
 		return p.status;
 	if (ending != ENDING_EOF && !fail(&p, "unexpected {{%s}}",

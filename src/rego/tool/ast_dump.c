@@ -7,10 +7,11 @@
 #include "rego/tool/result_format.h"
 
 enum err
-tool_show(const struct rego_source *source, const struct tool_show *options,
-    struct buf *out, struct rego_errors *errors)
+tool_dump_ast(const struct rego_source *source,
+    const struct tool_ast_options *options, struct buf *out,
+    struct rego_errors *errors)
 {
-	const struct show_options show = { .locations = options->locations,
+	const struct ast_dump_options show = { .locations = options->locations,
 		.no_comments = options->no_comments };
 	struct ast_module *module;
 	struct buf json = { 0 };
@@ -22,7 +23,7 @@ tool_show(const struct rego_source *source, const struct tool_show *options,
 		return e;
 	ast_sort_module(errors->arena, module);
 	if (options->json) {
-		IGNORE_RESULT(show_json(module, &show, &json));
+		IGNORE_RESULT(ast_dump_json(module, &show, &json));
 		if (options->compact) {
 			buf_add_str(out, buf_str(&json));
 		} else {
@@ -30,7 +31,7 @@ tool_show(const struct rego_source *source, const struct tool_show *options,
 			buf_add_byte(out, '\n');
 		}
 	} else {
-		show_pretty(module, &show, out);
+		ast_dump_tree(module, &show, out);
 	}
 	buf_fini(&json);
 	return OK;

@@ -84,20 +84,20 @@ try_compile(struct optimizer *o, const struct rego_options *options)
 
 static MUST_CHECK enum err
 find_edits(struct optimizer *o, const struct rego_policy *policy,
-    const struct tool_optimize *options, struct partial_edits *ret,
+    const struct tool_optimize_options *options, struct partial_edits *ret,
     struct diag *diag)
 {
 	struct ast_term input = { .kind = TERM_VAR, .var = STR("input") };
 	struct ast_term *head = &input;
 	const struct ast_list unknown = { &head, 1 };
-	const struct partial_how partial = { .unknowns = &unknown,
+	const struct partial_options partial = { .unknowns = &unknown,
 		.n_unknowns = 1,
 		.eval.data = options->data,
 		.inlines = options->level > 1,
 		.enumerates = options->level > 1,
 		.roots = options->roots };
 	const char *missing;
-	enum err e = rego_policy_fold(policy, &partial, options->entries,
+	enum err e = rego_policy_optimize(policy, &partial, options->entries,
 	    options->n_entries, o->arena, ret, &missing);
 
 	if (e == ERR_NOTFOUND)
@@ -111,7 +111,7 @@ find_edits(struct optimizer *o, const struct rego_policy *policy,
 
 enum err
 tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
-    const struct tool_optimize *options, struct rego_errors *errors,
+    const struct tool_optimize_options *options, struct rego_errors *errors,
     struct diag *diag)
 {
 	struct optimizer o = { .arena = arena, .before = sources, .n = n };

@@ -7,7 +7,7 @@
 
 enum { OPTIMIZE_TRIES_MAX = 8 }; /* each attempt drops the edits that do not compile */
 
-struct tool_optimize {
+struct tool_optimize_options {
 	const struct rego_options *options;
 	/* Level 2 and above also inlines referenced rules, and generates one
 	 * body for each data element that an unknown key may select. */
@@ -22,5 +22,6 @@ struct tool_optimize {
  * Returns ERR_SYNTAX if the sources do not compile. Returns ERR_REFUSED and
  * sets `diag` if there is no entrypoint or one is undefined. */
 MUST_CHECK enum err tool_optimize(struct arena *arena,
-    struct rego_source *sources, size_t n, const struct tool_optimize *options,
-    struct rego_errors *errors, struct diag *diag);
+    struct rego_source *sources, size_t n,
+    const struct tool_optimize_options *options, struct rego_errors *errors,
+    struct diag *diag);

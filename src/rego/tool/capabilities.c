@@ -144,7 +144,7 @@ type_value(struct arena *arena, const struct type *t)
 static struct value
 builtin_value(struct arena *arena, const struct builtin *b, bool names)
 {
-	const struct type *decl = type_of_decl(arena, b->type);
+	const struct type *decl = type_from_decl(arena, b->type);
 	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
 	size_t n = 0;
 
@@ -169,7 +169,7 @@ builtin_value(struct arena *arena, const struct builtin *b, bool names)
 struct value
 tool_builtin_decl(struct arena *arena, const struct builtin *builtin)
 {
-	return function_value(arena, type_of_decl(arena, builtin->type), true);
+	return function_value(arena, type_from_decl(arena, builtin->type), true);
 }
 
 /* -- serialization -- */
@@ -368,7 +368,7 @@ split_words(struct arena *arena, const char *text)
 }
 
 bool
-tool_capabilities_of(const char *version, struct buf *out)
+tool_capabilities_for_release(const char *version, struct buf *out)
 {
 	static const struct {
 		long since;
@@ -441,7 +441,7 @@ require_builtin(struct requirements *required, const char *name)
 	const struct builtin *b = builtin_find(str_from_c(name));
 	size_t n;
 
-	if (b != NULL && b->own == NULL)
+	if (b != NULL && b->custom == NULL)
 		required->builtins[b - builtin_all(&n)] = true;
 }
 
@@ -610,8 +610,8 @@ write_required(struct requirements *required, bool *features, const bool *words,
 }
 
 enum err
-tool_required(const struct rego_source *sources, size_t n, struct buf *out,
-    struct rego_errors *errors)
+tool_required_capabilities(const struct rego_source *sources, size_t n,
+    struct buf *out, struct rego_errors *errors)
 {
 	static const struct rego_options options = { .host = true,
 		.partial = true };

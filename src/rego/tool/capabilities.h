@@ -15,7 +15,7 @@ void tool_capabilities(enum rego_version version, struct buf *out);
 /* Appends the capabilities of another OPA release, such as "v0.45.0". Returns
  * false if the release is unknown, older than 0.17 or newer than
  * TOOL_CAPABILITIES_VERSION. */
-bool tool_capabilities_of(const char *version, struct buf *out);
+bool tool_capabilities_for_release(const char *version, struct buf *out);
 /* Appends the known OPA releases, one per line: the first release of each minor
  * version, and TOOL_CAPABILITIES_VERSION. */
 void tool_capabilities_versions(struct buf *out);
@@ -30,5 +30,6 @@ MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text,
 
 /* Compiles the sources and appends the capabilities that they require, as
  * compact JSON. Returns ERR_SYNTAX and fills `errors` if they do not compile. */
-MUST_CHECK enum err tool_required(const struct rego_source *sources, size_t n,
+MUST_CHECK enum err
+tool_required_capabilities(const struct rego_source *sources, size_t n,
     struct buf *out, struct rego_errors *errors);

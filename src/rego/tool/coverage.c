@@ -126,7 +126,7 @@ cover_init(struct cover *cover, struct arena *arena)
 	for (size_t i = 0; i < COVER__PASSES; i++) {
 		struct cover_set *set = &cover->sets[i];
 
-		cover->wanted[i] = true;
+		cover->enabled[i] = true;
 		set->cover = cover;
 		set->sink = (struct rego_trace){ .event = on_event,
 			.ctx = set,
@@ -153,7 +153,7 @@ cover_fini(struct cover *cover)
 }
 
 enum err
-cover_choose(struct cover *cover, const char *const *names, size_t n,
+cover_select_passes(struct cover *cover, const char *const *names, size_t n,
     struct diag *diag)
 {
 	bool wanted[COVER__PASSES] = { true };
@@ -170,7 +170,7 @@ cover_choose(struct cover *cover, const char *const *names, size_t n,
 			    "\"%s\")", names[i], kind_names[1], kind_names[2]);
 		wanted[k] = true;
 	}
-	memcpy(cover->wanted, wanted, sizeof(wanted));
+	memcpy(cover->enabled, wanted, sizeof(wanted));
 	return OK;
 }
 
@@ -193,7 +193,7 @@ add_missing(struct walk *walk, const struct ast_loc *loc)
 	if (is_covered(walk->covered, &range))
 		return;
 	for (size_t i = 1; i < COVER__PASSES; i++)
-		if (walk->cover->wanted[i] &&
+		if (walk->cover->enabled[i] &&
 		    is_covered(map_get(&walk->cover->sets[i].files,
 			str_from_c(loc->file)), &range))
 			range.kinds |= 1u << i;

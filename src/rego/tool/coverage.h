@@ -19,7 +19,7 @@ struct cover_set {
 
 struct cover {
 	struct arena *arena;
-	bool wanted[COVER__PASSES];
+	bool enabled[COVER__PASSES];
 	struct cover_set sets[COVER__PASSES];
 };
 
@@ -31,8 +31,8 @@ void cover_init(struct cover *cover, struct arena *arena);
 void cover_fini(struct cover *cover);
 /* Enables only the plain pass and the named extra passes ("index_excluded",
  * "early_exit"). Returns ERR_INVAL for any other name. */
-MUST_CHECK enum err cover_choose(struct cover *cover, const char *const *names,
-    size_t n, struct diag *diag);
+MUST_CHECK enum err cover_select_passes(struct cover *cover,
+    const char *const *names, size_t n, struct diag *diag);
 
 struct cover_report {
 	struct str json; /* {"files": ...} */

@@ -132,7 +132,7 @@ struct checker {
 	const enum filter_target *targets;
 	size_t n;
 	struct value mappings;
-	const struct tool_rest *rest;
+	const struct tool_residual *rest;
 	struct rego_errors *errors;
 	const struct ast_expr *expr; /* the expression being checked */
 };
@@ -181,14 +181,14 @@ require_feature(struct checker *c, const struct ast_loc *loc, unsigned required,
 	for (size_t i = 0; i < c->n; i++) {
 		const struct filter_kind *kind = &filter_kinds[c->targets[i]];
 
-		if ((kind->abilities & required) == required)
+		if ((kind->features & required) == required)
 			continue;
 		buf_add_c(&text, text.len > 0 ? "\n" : "");
 		if (feature_name != NULL)
 			buf_printf(&text, "unsupported feature \"%s\" for %s",
-			    feature_name, kind->shown);
+			    feature_name, kind->display_name);
 		else
-			buf_printf(&text, "unsupported for %s", kind->shown);
+			buf_printf(&text, "unsupported for %s", kind->display_name);
 	}
 	if (text.len == 0)
 		return true;
@@ -251,7 +251,7 @@ check_operand(struct checker *c, const char *name, const struct ast_term *term)
 
 	if (term->kind == TERM_CALL) {
 		reject(c, "%s: nested call operand: %s", name,
-		    print_term_kept(c->errors->arena, term));
+		    print_term_to_arena(c->errors->arena, term));
 		return false;
 	}
 	if (term->kind != TERM_REF ||
@@ -260,7 +260,7 @@ check_operand(struct checker *c, const char *name, const struct ast_term *term)
 		    (n == 2 && is_short_column(c->mappings, term->list.items[1])))))
 		return true;
 	reject(c, "%s: invalid ref operand: %s", name,
-	    print_term_kept(c->errors->arena, term));
+	    print_term_to_arena(c->errors->arena, term));
 	return false;
 }
 
@@ -299,7 +299,7 @@ check_call(struct checker *c, const struct ast_expr *expr)
 {
 	const struct operation *operation = find_operation(expr);
 	const struct ast_term *called = expr->call.items[0];
-	const char *name = print_term_kept(c->errors->arena, called);
+	const char *name = print_term_to_arena(c->errors->arena, called);
 
 	if (operation != NULL && expr->call.n == 3) {
 		if (require_feature(c, called->loc, operation->feature,
@@ -350,7 +350,7 @@ check_expr(struct checker *c, const struct ast_expr *expr)
 }
 
 enum err
-filter_check(struct tool_rest *rest, const enum filter_target *targets,
+filter_check(struct tool_residual *rest, const enum filter_target *targets,
     size_t n, struct value mappings, struct rego_errors *errors)
 {
 	struct checker c = { targets, n, mappings, rest, errors, NULL };
@@ -363,7 +363,7 @@ filter_check(struct tool_rest *rest, const enum filter_target *targets,
 		for (size_t k = 0; k < body->n; k++)
 			check_expr(&c, body->exprs[k]);
 	}
-	if (errors->list.n > before && rest->crowded) {
+	if (errors->list.n > before && rest->too_many_queries) {
 		errors->list.n = before;
 		errors->limit_reached = false;
 		reject_at(&c, NULL, "the filter has more than %d alternatives: "
@@ -523,7 +523,7 @@ write_body(struct writer *w, const struct ast_body *body, struct value *ret)
 
 /* Builds the disjunction of all queries, or {} if one of them is always true. */
 static MUST_CHECK enum err
-write_all(struct writer *w, const struct rest_parts *queries,
+write_all(struct writer *w, const struct residual_parts *queries,
     struct value *ret)
 {
 	size_t n = queries->list.n;
@@ -599,7 +599,7 @@ find_mappings(struct value all, const struct filter_kind *kind,
 }
 
 enum err
-filter_write(const struct tool_rest *rest, enum filter_target target,
+filter_write(const struct tool_residual *rest, enum filter_target target,
     struct value mappings, struct arena *arena, struct value *ret,
     struct diag *diag)
 {

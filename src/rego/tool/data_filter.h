@@ -8,7 +8,7 @@
 
 #include "rego/tool/partial_residual.h"
 
-enum filter_ability {
+enum filter_feature {
 	FILTER_IN = 1, /* x in [...] */
 	FILTER_LIKE = 2, /* startswith, endswith, contains */
 	FILTER_NOT = 4,
@@ -30,9 +30,9 @@ enum {
 
 struct filter_kind {
 	const char *target, *dialect; /* "sql", "postgresql" */
-	const char *shown;
+	const char *display_name;
 	const char *accept; /* media type for the Accept header */
-	unsigned abilities;
+	unsigned features;
 };
 extern const struct filter_kind filter_kinds[FILTER__COUNT];
 
@@ -41,7 +41,7 @@ extern const struct filter_kind filter_kinds[FILTER__COUNT];
  * `mappings` has the format that filter_write() describes. Must be called
  * before filter_write(), because it replaces variables in the residual with the
  * columns that they are bound to. */
-MUST_CHECK enum err filter_check(struct tool_rest *rest,
+MUST_CHECK enum err filter_check(struct tool_residual *rest,
     const enum filter_target *targets, size_t n, struct value mappings,
     struct rego_errors *errors);
 
@@ -55,7 +55,7 @@ MUST_CHECK enum err filter_check(struct tool_rest *rest,
  *
  * Returns ERR_INVAL for malformed mappings and ERR_UNSUPPORTED for a value that
  * the target cannot express. */
-MUST_CHECK enum err filter_write(const struct tool_rest *rest,
+MUST_CHECK enum err filter_write(const struct tool_residual *rest,
     enum filter_target target, struct value mappings, struct arena *arena,
     struct value *ret, struct diag *diag);
 

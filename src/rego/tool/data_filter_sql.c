@@ -85,7 +85,7 @@ write_identifier(struct sql *sql, struct str name)
 		more = dot != NULL;
 		name = str_from(name.p + part.len + more,
 		    name.len - part.len - more);
-		if (str_is_word(part)) {
+		if (str_is_identifier(part)) {
 			buf_add_str(sql->out, part);
 		} else {
 			buf_add_byte(sql->out, quote);

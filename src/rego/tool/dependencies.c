@@ -144,7 +144,7 @@ init_bindings(struct body_deps *d, struct ast_body *body)
 {
 	struct var_set vars = { 0 };
 
-	vars_of_body(d->arena, &vars, 0, body);
+	vars_collect_body(d->arena, &vars, 0, body);
 	VAR_SET_EACH(e, &vars) {
 		struct binding binding = { .var = e->var };
 
@@ -239,7 +239,7 @@ static void
 resolve_list(struct body_deps *d, const struct ast_list *ref, bool inner_only)
 {
 	struct ast_visitor visitor = { .term = resolve_ref, .ctx = d };
-	struct ast_term term = ast_ref_of(*ref);
+	struct ast_term term = ast_ref_from_list(*ref);
 
 	d->inner_only = inner_only;
 	ast_walk_term(&visitor, &term);
@@ -289,7 +289,7 @@ resolve_others(struct body_deps *d, struct ast_body *others,
 
 	for (size_t i = 0; i < others->n; i++) {
 		ast_walk_expr(&visitor, others->exprs[i]);
-		vars_of_expr(d->arena, &d->used, VARS_SKIP_REF_HEAD,
+		vars_collect_expr(d->arena, &d->used, VARS_SKIP_REF_HEAD,
 		    others->exprs[i]);
 	}
 	for (size_t i = 0; i < heads->n; i++) {
@@ -457,12 +457,12 @@ follow_rule(struct search *s, struct ast_rule *rule)
 		struct body_deps d = { .arena = s->arena };
 		struct ast_head *head = &rule->head;
 
-		vars_of_list(s->arena, &d.head_vars, 0, &head->args, 0);
-		vars_of_list(s->arena, &d.head_vars, 0, &head->ref->list, 1);
+		vars_collect_list(s->arena, &d.head_vars, 0, &head->args, 0);
+		vars_collect_list(s->arena, &d.head_vars, 0, &head->ref->list, 1);
 		if (head->key != NULL)
-			vars_of_term(s->arena, &d.head_vars, 0, head->key);
+			vars_collect_term(s->arena, &d.head_vars, 0, head->key);
 		if (head->value != NULL)
-			vars_of_term(s->arena, &d.head_vars, 0, head->value);
+			vars_collect_term(s->arena, &d.head_vars, 0, head->value);
 		body_refs(&d, &rule->body, &refs);
 	}
 	follow(s, &refs);
@@ -476,7 +476,7 @@ follow_query(struct search *s, struct ast_body *body)
 	struct refs refs = { 0 };
 
 	/* Every named variable of a query is part of its result. */
-	vars_of_body(s->arena, &vars, 0, body);
+	vars_collect_body(s->arena, &vars, 0, body);
 	VAR_SET_EACH(e, &vars)
 	if (!var_is_wildcard(e->var))
 		(void)var_set_add(s->arena, &d.head_vars, e->var);
@@ -545,7 +545,7 @@ add_json(const char *name, const struct ast_list *refs, size_t n,
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0)
 			buf_add_byte(out, ',');
-		show_json_ref(&refs[i], false, out);
+		ast_dump_json_ref(&refs[i], false, out);
 	}
 	buf_add_byte(out, ']');
 }
@@ -575,7 +575,7 @@ add_column(struct table *table, const char *head, const struct ast_list *refs,
 		struct buf text = { 0 };
 
 		if (i < n) {
-			const struct ast_term ref = ast_ref_of(refs[i]);
+			const struct ast_term ref = ast_ref_from_list(refs[i]);
 
 			print_term(&ref, &text);
 		}

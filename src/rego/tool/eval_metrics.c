@@ -16,7 +16,7 @@ struct instruments {
 struct metric_row {
 	const char *name; /* "timer_rego_query_eval_ns" */
 	uint64_t n;
-	const struct times_figures *histogram; /* replaces `n` if not NULL */
+	const struct times_stats *histogram; /* replaces `n` if not NULL */
 };
 
 struct metric_rows {
@@ -29,11 +29,11 @@ struct metric_rows {
 void
 stopwatch_start(struct stopwatch *watch)
 {
-	watch->since = clock_mono_ns();
+	watch->since_ns = clock_mono_ns();
 }
 
 void
-stopwatch_part(struct stopwatch *watch, const char *name, int64_t ns)
+stopwatch_record(struct stopwatch *watch, const char *name, int64_t ns)
 {
 	struct lap lap = { name, ns };
 
@@ -43,16 +43,16 @@ stopwatch_part(struct stopwatch *watch, const char *name, int64_t ns)
 void
 stopwatch_lap(struct stopwatch *watch, const char *name)
 {
-	stopwatch_part(watch, name, clock_mono_ns() - watch->since);
-	watch->since = clock_mono_ns();
+	stopwatch_record(watch, name, clock_mono_ns() - watch->since_ns);
+	watch->since_ns = clock_mono_ns();
 }
 
 void
 stopwatch_count(struct stopwatch *watch, const char *name, uint64_t n)
 {
-	struct stopwatch_tally counter = { name, n };
+	struct stopwatch_counter counter = { name, n };
 
-	avec_push(watch->arena, &watch->tallies, counter);
+	avec_push(watch->arena, &watch->counters, counter);
 }
 
 static void
@@ -70,7 +70,7 @@ stopwatch_instrument(struct stopwatch *watch, struct rego_eval *eval)
 	watch->instruments = arena_zalloc(watch->arena,
 	    sizeof(*watch->instruments));
 	watch->instruments->meter = (struct rego_meter){ .now_ns = clock_mono_ns,
-		.took = on_operation };
+		.record = on_operation };
 	eval->meter = &watch->instruments->meter;
 	eval->plain = true;
 }
@@ -97,7 +97,7 @@ stopwatch_add_run(struct stopwatch *watch, const struct stopwatch *run)
 {
 	for (size_t i = 0; i < run->laps.n; i++)
 		avec_push(watch->arena, &watch->laps, run->laps.items[i]);
-	watch->many = true;
+	watch->aggregated = true;
 }
 
 /* -- several runs ----------------------------------------------------------- */
@@ -117,7 +117,7 @@ compare_laps(const void *a, const void *b)
 
 /* Computes the distribution of the consecutive laps that share the name of lap
  * `*i`, and advances `*i` past them. */
-static struct times_figures
+static struct times_stats
 next_stats(const struct stopwatch *watch, size_t *i)
 {
 	const struct lap *laps = watch->laps.items;
@@ -126,13 +126,13 @@ next_stats(const struct stopwatch *watch, size_t *i)
 
 	for (; *i < watch->laps.n && strcmp(laps[*i].name, name) == 0; ++*i)
 		times_add(&times, (uint64_t)laps[*i].ns);
-	return times_figures(&times);
+	return times_summarize(&times);
 }
 
 static struct report_part
 report_aggregated(struct stopwatch *watch, struct arena *arena)
 {
-	VEC(struct times_figures) all = { 0 };
+	VEC(struct times_stats) all = { 0 };
 	struct table table = { .arena = arena };
 	struct buf json = { 0 }, pretty = { 0 };
 
@@ -142,7 +142,7 @@ report_aggregated(struct stopwatch *watch, struct arena *arena)
 	table_column(&table, STR("Metric"));
 	for (size_t i = 0; i < watch->laps.n;) {
 		const char *name = timer_name(watch->laps.items[i].name, arena);
-		struct times_figures stats = next_stats(watch, &i);
+		struct times_stats stats = next_stats(watch, &i);
 
 		table_cell(&table, str_from_c(name));
 		buf_printf(&json, "%s\"%s\":", all.n > 0 ? "," : "{", name);
@@ -178,7 +178,7 @@ add_counter(struct metric_rows *all, const char *name, uint64_t n)
 static void
 add_histogram(struct metric_rows *all, const char *name, struct times *times)
 {
-	struct times_figures stats = times_figures(times);
+	struct times_stats stats = times_summarize(times);
 	struct metric_row histogram = {
 		.name = arena_printf(all->arena, "histogram_%s", name),
 		.histogram = arena_memdup(all->arena, &stats, sizeof(stats)),
@@ -198,10 +198,10 @@ add_instruments(struct metric_rows *all, struct instruments *instruments)
 	};
 	const struct rego_meter *meter = &instruments->meter;
 
-	if (meter->rules_known > 0)
-		add_counter(all, "eval_op_virtual_cache_hit", meter->rules_known);
-	if (meter->rules_new > 0)
-		add_counter(all, "eval_op_virtual_cache_miss", meter->rules_new);
+	if (meter->cache_hits > 0)
+		add_counter(all, "eval_op_virtual_cache_hit", meter->cache_hits);
+	if (meter->cache_misses > 0)
+		add_counter(all, "eval_op_virtual_cache_miss", meter->cache_misses);
 	for (size_t op = 0; op < REGO_OP__COUNT; op++) {
 		if (instruments->times[op].n == 0)
 			continue;
@@ -225,9 +225,9 @@ collect_rows(struct stopwatch *watch, struct arena *arena)
 	for (size_t i = 0; i < watch->laps.n; i++)
 		add_timer(&all, watch->laps.items[i].name,
 		    watch->laps.items[i].ns);
-	for (size_t i = 0; i < watch->tallies.n; i++)
-		add_counter(&all, watch->tallies.items[i].name,
-		    watch->tallies.items[i].n);
+	for (size_t i = 0; i < watch->counters.n; i++)
+		add_counter(&all, watch->counters.items[i].name,
+		    watch->counters.items[i].n);
 	if (watch->instruments != NULL)
 		add_instruments(&all, watch->instruments);
 	if (all.list.n > 0)
@@ -259,13 +259,13 @@ rows_column(const struct metric_rows *all, bool names, struct table *table)
 	table_column(table, names ? STR("Metric") : STR("Value"));
 	for (size_t i = 0; i < all->list.n; i++) {
 		const struct metric_row *row = &all->list.items[i];
-		const struct times_figures *histogram = row->histogram;
+		const struct times_stats *histogram = row->histogram;
 
 		if (histogram == NULL)
 			table_cell(table, str_from_c(names ? row->name :
 			    arena_printf(all->arena, "%llu",
 				(unsigned long long)row->n)));
-		for (size_t k = 0; histogram != NULL && k < TIMES__FIGURES; k++)
+		for (size_t k = 0; histogram != NULL && k < TIMES__STATISTICS; k++)
 			table_cell(table, str_from_c(names ?
 			    arena_printf(all->arena, "%s_%s", row->name,
 				times_names[k]) :
@@ -281,7 +281,7 @@ stopwatch_report(struct stopwatch *watch, struct arena *arena)
 	struct buf json = { 0 }, pretty = { 0 };
 	struct metric_rows all;
 
-	if (watch->many)
+	if (watch->aggregated)
 		return report_aggregated(watch, arena);
 	all = collect_rows(watch, arena);
 	rows_json(&all, &json);

@@ -10,7 +10,7 @@ struct lap {
 	int64_t ns;
 };
 
-struct stopwatch_tally {
+struct stopwatch_counter {
 	const char *name; /* "server_query_cache_hit" */
 	uint64_t n;
 };
@@ -21,11 +21,11 @@ struct instruments;
 struct stopwatch {
 	struct arena *arena;
 	VEC(struct lap) laps;
-	VEC(struct stopwatch_tally) tallies;
+	VEC(struct stopwatch_counter) counters;
 	struct instruments *instruments; /* NULL unless operations are instrumented */
-	int64_t since;
+	int64_t since_ns;
 	bool only_query; /* omit the module phases, because there are no modules */
-	bool many; /* the laps come from several runs */
+	bool aggregated; /* the laps come from several runs */
 };
 
 /* Starts the next lap now. */
@@ -33,7 +33,7 @@ void stopwatch_start(struct stopwatch *watch);
 /* Records the time since the previous lap, or the start, under `name`. */
 void stopwatch_lap(struct stopwatch *watch, const char *name);
 /* Records a duration that the caller measured, without ending the current lap. */
-void stopwatch_part(struct stopwatch *watch, const char *name, int64_t ns);
+void stopwatch_record(struct stopwatch *watch, const char *name, int64_t ns);
 /* Records a counter. */
 void stopwatch_count(struct stopwatch *watch, const char *name, uint64_t n);
 /* Makes `eval` time the operations that OPA's `instrument` option reports. The

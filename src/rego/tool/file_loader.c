@@ -348,8 +348,8 @@ list_directory(struct loader *l, const char *path, size_t *ret_n)
 static void
 record_error_positions(struct loader *l)
 {
-	while (l->load->faults.n < l->errors->list.n)
-		avec_push(l->arena, &l->load->faults, l->load->sources.n);
+	while (l->load->error_positions.n < l->errors->list.n)
+		avec_push(l->arena, &l->load->error_positions, l->load->sources.n);
 }
 
 /* Loads a file or directory. `type` is the entry's d_type, which usually saves
@@ -395,10 +395,10 @@ read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 }
 
 void
-load_guard(const struct load *load, struct rego_options *options)
+load_set_conflict_check(const struct load *load, struct rego_options *options)
 {
 	options->data = load->data;
-	options->data_last = load->bundles;
+	options->data_last = load->has_bundle_data;
 }
 
 const char *

@@ -31,9 +31,9 @@ struct load {
 	VEC(struct load_data) docs;
 	struct var_set *files; /* deduplicates by file name and data path; NULL if empty */
 	/* For each error, the number of sources loaded before it. */
-	VEC(size_t) faults;
+	VEC(size_t) error_positions;
 	struct value data; /* all docs merged into one object; UNDEF if there are none */
-	bool bundles; /* some data came from bundles */
+	bool has_bundle_data; /* some data came from bundles */
 	int64_t data_ns; /* time spent parsing docs; 0 if there are none */
 };
 
@@ -49,7 +49,7 @@ MUST_CHECK enum err load_path(struct arena *arena, const char *path,
 
 /* Sets the compiler options that reject rules whose paths conflict with the
  * loaded data. */
-void load_guard(const struct load *load, struct rego_options *options);
+void load_set_conflict_check(const struct load *load, struct rego_options *options);
 
 /* Returns the path part of "a.b:path" or "file://path". Sets `*ret_prefix` to
  * "a.b" or to an empty string. */

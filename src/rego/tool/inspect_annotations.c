@@ -50,7 +50,7 @@ collect_annotations(struct arena *arena, struct tool_modules *m)
 static const char *
 ref_text(struct arena *arena, const struct ast_list *ref)
 {
-	const struct ast_term term = ast_ref_of(*ref);
+	const struct ast_term term = ast_ref_from_list(*ref);
 	struct buf text = { 0 };
 	const char *copy;
 
@@ -112,11 +112,11 @@ tool_annotations_json(const struct tool_modules *modules, struct buf *out)
 
 		buf_add_c(out,
 		    i == 0 ? "[{\"annotations\":" : ",{\"annotations\":");
-		show_json_annotation(a, false, out);
+		ast_dump_json_annotation(a, false, out);
 		buf_add_c(out, ",\"location\":");
-		show_json_location(&loc, false, out);
+		ast_dump_json_location(&loc, false, out);
 		buf_add_c(out, ",\"path\":");
-		show_json_ref(&a->path, false, out);
+		ast_dump_json_ref(&a->path, false, out);
 		buf_add_byte(out, '}');
 	}
 	if (modules->annotations.n > 0)
@@ -304,7 +304,7 @@ tool_annotations_text(const struct tool_modules *modules, struct buf *out)
 			buf_printf(out, "Rule:     %s\n",
 			    ref_text(arena, &a->rule->head.ref->list));
 		buf_printf(out, "Location: %s:%u\nScope: " STR_FMT "\n",
-		    loc.file, loc.row, STR_ARG(a->scope_word));
+		    loc.file, loc.row, STR_ARG(a->scope_text));
 		if (a->entrypoint)
 			buf_add_c(out, "Entrypoint: true\n");
 		buf_add_byte(out, '\n');

@@ -76,7 +76,7 @@ restore_locations(struct ast_body *body, const struct ast_body *original)
 		    original->exprs[i] :
 		    NULL;
 
-		expr->loc = old != NULL ? old->loc : &ast_nowhere;
+		expr->loc = old != NULL ? old->loc : &ast_no_location;
 		if (expr->kind == EXPR_CALL)
 			expr->call.items[0]->loc =
 			    old != NULL && old->kind == EXPR_CALL ?
@@ -87,9 +87,9 @@ restore_locations(struct ast_body *body, const struct ast_body *original)
 
 static MUST_CHECK enum err
 read_query(struct arena *arena, struct str query, const struct ast_body *original,
-    struct rest_parts *ret, struct rego_errors *errors)
+    struct residual_parts *ret, struct rego_errors *errors)
 {
-	struct rest_part part = { .json = STR("[]") };
+	struct residual_part part = { .json = STR("[]") };
 	struct buf text = { 0 }, formatted = { 0 }, json = { 0 };
 	struct ast_module *module;
 	enum err e = OK;
@@ -101,7 +101,7 @@ read_query(struct arena *arena, struct str query, const struct ast_body *origina
 	if (e == OK && query.len > 0) {
 		part.text = unwrap(arena, buf_str(&formatted));
 		part.body = module->rules[0]->body;
-		show_json_body(&part.body, &json);
+		ast_dump_json_body(&part.body, &json);
 		part.json = move_to_arena(arena, &json);
 		restore_locations(&part.body, original);
 	}
@@ -113,17 +113,17 @@ read_query(struct arena *arena, struct str query, const struct ast_body *origina
 }
 
 static MUST_CHECK enum err
-read_module(struct arena *arena, struct str source, struct rest_parts *ret,
+read_module(struct arena *arena, struct str source, struct residual_parts *ret,
     struct rego_errors *errors)
 {
-	const struct show_options plain = { .no_comments = true };
-	struct rest_part part;
+	const struct ast_dump_options plain = { .no_comments = true };
+	struct residual_part part;
 	struct buf formatted = { 0 }, json = { 0 };
 	struct ast_module *module;
 	enum err e = parse_and_format(arena, source, &formatted, &module, errors);
 
 	if (e == OK) {
-		IGNORE_RESULT(show_json(module, &plain, &json));
+		IGNORE_RESULT(ast_dump_json(module, &plain, &json));
 		part.text = move_to_arena(arena, &formatted);
 		part.json = move_to_arena(arena, &json);
 		avec_push(arena, &ret->list, part);
@@ -167,7 +167,7 @@ read_refs(struct arena *arena, const char *const *texts, size_t n,
 
 /* Compiles the residual. The file names sort the queries after the support modules. */
 static MUST_CHECK enum err
-compile_residual(const struct partial_answer *result, struct rego_errors *errors)
+compile_residual(const struct partial_result *result, struct rego_errors *errors)
 {
 	static const struct rego_options options = { .partial = true };
 	struct arena *arena = errors->arena;
@@ -201,7 +201,7 @@ compile_residual(const struct partial_answer *result, struct rego_errors *errors
  * documents of any type, so the checker may reject an expression that can never
  * be true. Functions that the residual calls need not be defined in it. */
 static bool
-is_well_typed(const struct partial_answer *result)
+is_well_typed(const struct partial_result *result)
 {
 	struct rego_errors errors = { .arena = arena_new() };
 	enum err e = compile_residual(result, &errors);
@@ -242,7 +242,7 @@ erase_term_types(struct ast_visitor *visitor, struct ast_term *term)
 	if (term->kind == TERM_CALL) {
 		erase_operand_types(visitor, &term->list);
 	} else if (term->kind == TERM_REF) {
-		ast_walk_inside(visitor, term);
+		ast_walk_children(visitor, term);
 		erase_type(visitor->ctx, term->list.items[0]);
 	}
 	return term->kind == TERM_CALL || term->kind == TERM_REF;
@@ -284,7 +284,7 @@ erase_module_types(struct arena *arena, struct str text)
 }
 
 static void
-erase_residual_types(struct arena *arena, struct partial_answer *result)
+erase_residual_types(struct arena *arena, struct partial_result *result)
 {
 	struct ast_module *module;
 	struct buf text = { 0 };
@@ -300,7 +300,7 @@ erase_residual_types(struct arena *arena, struct partial_answer *result)
 		if (module == NULL)
 			continue;
 		partial_write_body(&module->rules[0]->body, "", &text);
-		partial_mend_escapes(&text);
+		partial_fix_escapes(&text);
 		*query = move_to_arena(arena, &text);
 	}
 	for (size_t i = 0; i < result->modules.n; i++) {
@@ -309,13 +309,13 @@ erase_residual_types(struct arena *arena, struct partial_answer *result)
 		module = erase_module_types(arena, move_to_arena(arena, source));
 		if (module != NULL)
 			print_module(module, source);
-		partial_mend_escapes(source);
+		partial_fix_escapes(source);
 	}
 }
 
 static MUST_CHECK enum err
-read_residual(struct arena *arena, const struct partial_answer *result,
-    struct tool_rest *ret, struct rego_errors *errors)
+read_residual(struct arena *arena, const struct partial_result *result,
+    struct tool_residual *ret, struct rego_errors *errors)
 {
 	enum err e = OK;
 
@@ -329,37 +329,39 @@ read_residual(struct arena *arena, const struct partial_answer *result,
 }
 
 enum err
-tool_rest(const struct rego_query *query,
+tool_partial_eval(const struct rego_query *query,
     const struct tool_unknowns *options, const struct rego_eval *eval,
-    struct arena *arena, struct tool_rest *ret, struct rego_errors *errors)
+    struct arena *arena, struct tool_residual *ret, struct rego_errors *errors)
 {
 	static const char *const input = "input";
-	struct partial_how partial = { .eval = *eval,
+	struct partial_options partial = { .eval = *eval,
 		.n_unknowns = options->refs != NULL ? options->n_refs : 1,
-		.n_whole = options->n_whole,
-		.for_now = options->for_now,
-		.bare = options->bare,
+		.n_preserved = options->n_no_inline,
+		.eval_nondeterministic = options->nondeterministic,
+		.queries_only = options->bare,
 		.inlines = !options->shallow,
 		.enumerates = true };
 	struct rego_errors internal_errors = { .arena = arena };
-	struct partial_answer result;
+	struct partial_result result;
 	enum err e = read_refs(arena,
 	    options->refs != NULL ? options->refs : &input, partial.n_unknowns,
 	    &partial.unknowns, errors);
 
 	if (e == OK)
-		e = read_refs(arena, options->whole, options->n_whole,
-		    &partial.whole, errors);
+		e = read_refs(arena, options->no_inline, options->n_no_inline,
+		    &partial.preserved, errors);
 	if (e == OK)
-		e = rego_query_rest(query, &partial, arena, &result, errors);
+		e = rego_query_partial_eval(query, &partial, arena, &result,
+		    errors);
 	if (e != OK)
 		return e;
-	*ret = (struct tool_rest){ .unknowns = partial.unknowns,
-		.n_unknowns = partial.n_unknowns, .crowded = result.crowded };
+	*ret = (struct tool_residual){ .unknowns = partial.unknowns,
+		.n_unknowns = partial.n_unknowns,
+		.too_many_queries = result.hit_branch_limit };
 	if (!options->bare && !is_well_typed(&result))
 		erase_residual_types(arena, &result);
 	e = read_residual(arena, &result, ret, &internal_errors);
-	partial_answer_fini(&result);
+	partial_result_fini(&result);
 	if (e == OK)
 		return OK;
 	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "cannot write the "
@@ -370,7 +372,7 @@ tool_rest(const struct rego_query *query,
 /* -- output -- */
 
 static void
-write_parts(const struct rest_parts *parts, const char *name, struct buf *out)
+write_parts(const struct residual_parts *parts, const char *name, struct buf *out)
 {
 	if (parts->list.n == 0)
 		return;
@@ -384,7 +386,7 @@ write_parts(const struct rest_parts *parts, const char *name, struct buf *out)
 }
 
 void
-tool_rest_json(const struct tool_rest *residual, const char *modules,
+tool_residual_json(const struct tool_residual *residual, const char *modules,
     struct buf *out)
 {
 	buf_add_byte(out, '{');
@@ -394,7 +396,7 @@ tool_rest_json(const struct tool_rest *residual, const char *modules,
 }
 
 void
-tool_rest_source(const struct tool_rest *residual, struct buf *out)
+tool_residual_source(const struct tool_residual *residual, struct buf *out)
 {
 	for (size_t i = 0; i < residual->queries.list.n; i++)
 		buf_printf(out, "# Query %zu\n" STR_FMT "%s\n", i + 1,
@@ -407,7 +409,7 @@ tool_rest_source(const struct tool_rest *residual, struct buf *out)
 
 /* Adds one table row per source line, expanding leading tabs. */
 static void
-add_rows(struct table *table, const char *kind, const struct rest_parts *parts)
+add_rows(struct table *table, const char *kind, const struct residual_parts *parts)
 {
 	struct table_column *columns = table->columns.items;
 
@@ -423,8 +425,8 @@ add_rows(struct table *table, const char *kind, const struct rest_parts *parts)
 
 			while (tabs < len && rest.p[tabs] == '\t')
 				tabs++;
-			table_fill(table, &columns[0], name);
-			table_fill(table, &columns[1],
+			table_cell_in(table, &columns[0], name);
+			table_cell_in(table, &columns[1],
 			    str_from_c(arena_printf(table->arena, "%*s%.*s",
 				(int)(4 * tabs), "", (int)(len - tabs),
 				len > 0 ? rest.p + tabs : "")));
@@ -436,10 +438,10 @@ add_rows(struct table *table, const char *kind, const struct rest_parts *parts)
 }
 
 void
-tool_rest_table(const struct tool_rest *residual, struct arena *arena,
+tool_residual_table(const struct tool_residual *residual, struct arena *arena,
     struct buf *out)
 {
-	struct table table = { .arena = arena, .ruled = true };
+	struct table table = { .arena = arena, .row_separators = true };
 
 	if (residual->queries.list.n == 0) {
 		buf_add_c(out, "undefined\n");

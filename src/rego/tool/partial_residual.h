@@ -6,28 +6,28 @@
 
 /* A residual query or support module, as source text and as OPA's JSON AST. An
  * empty query is always true. */
-struct rest_part {
+struct residual_part {
 	struct str text, json;
 	struct ast_body body; /* queries only; locations refer to the original policies */
 };
-struct rest_parts {
-	VEC(struct rest_part) list;
+struct residual_parts {
+	VEC(struct residual_part) list;
 };
-struct tool_rest {
-	struct rest_parts queries, modules;
+struct tool_residual {
+	struct residual_parts queries, modules;
 	const struct ast_list *unknowns; /* as refs */
 	size_t n_unknowns;
-	bool crowded; /* the number of alternatives exceeded PARTIAL_QUERIES_MAX */
+	bool too_many_queries; /* the number of alternatives exceeded PARTIAL_QUERIES_MAX */
 };
 
 struct tool_unknowns {
 	const char *const *refs; /* such as "input.user"; NULL for the whole input */
 	size_t n_refs;
-	const char *const *whole; /* documents that are not inlined, such as "data.a.b" */
-	size_t n_whole;
+	const char *const *no_inline; /* documents that are not inlined, such as "data.a.b" */
+	size_t n_no_inline;
 	bool shallow; /* do not inline any rule that depends on an unknown */
 	bool bare; /* passed on to the partial evaluator; see rego/partial/partial.h */
-	bool for_now; /* also evaluate nondeterministic builtins (time, random, network) */
+	bool nondeterministic; /* also evaluate nondeterministic builtins (time, random, network) */
 };
 
 /* Partially evaluates a query that was prepared with `partial_query`. `eval`
@@ -36,17 +36,17 @@ struct tool_unknowns {
  * Returns ERR_INVAL or ERR_SYNTAX if an unknown is not a ref into input or
  * data, ERR_UNSUPPORTED if the residual cannot be written as Rego, or an error
  * of rego_eval(). Fills `errors` in each case. */
-MUST_CHECK enum err tool_rest(const struct rego_query *query,
+MUST_CHECK enum err tool_partial_eval(const struct rego_query *query,
     const struct tool_unknowns *options, const struct rego_eval *eval,
-    struct arena *arena, struct tool_rest *ret, struct rego_errors *errors);
+    struct arena *arena, struct tool_residual *ret, struct rego_errors *errors);
 
 /* Appends {"queries": [...], "modules": [...]} as compact JSON, omitting empty
  * lists. `modules` is the key for the second list. */
-void tool_rest_json(const struct tool_rest *residual, const char *modules,
+void tool_residual_json(const struct tool_residual *residual, const char *modules,
     struct buf *out);
 /* Appends the residual as Rego source, under headings such as "# Query 1". */
-void tool_rest_source(const struct tool_rest *residual, struct buf *out);
+void tool_residual_source(const struct tool_residual *residual, struct buf *out);
 
 /* Appends the residual as a table, or "undefined" if there are no queries. */
-void tool_rest_table(const struct tool_rest *residual, struct arena *arena,
+void tool_residual_table(const struct tool_residual *residual, struct arena *arena,
     struct buf *out);

@@ -48,8 +48,8 @@ charge_elapsed(struct profile *profile)
 	int64_t now = clock_mono_ns();
 
 	if (profile->last != NULL)
-		profile->last->ns += now - profile->since;
-	profile->since = now;
+		profile->last->ns += now - profile->since_ns;
+	profile->since_ns = now;
 }
 
 static void
@@ -101,7 +101,7 @@ profile_add_run(struct profile *profile, const struct profile *run)
 		if (line != NULL)
 			avec_push(profile->arena, &line->runs, other->ns);
 	}
-	profile->many = true;
+	profile->aggregated = true;
 }
 
 /* -- sorting -- */
@@ -215,7 +215,7 @@ compare(const void *a, const void *b, void *arg)
 /* -- report --------------------------------------------------------------- */
 
 /* Computes the distribution of a line's times over all runs. */
-static struct times_figures
+static struct times_stats
 line_stats(const struct profile_line *line)
 {
 	struct times times = { 0 };
@@ -223,12 +223,12 @@ line_stats(const struct profile_line *line)
 	times_add(&times, (uint64_t)line->ns);
 	for (size_t i = 0; i < line->runs.n; i++)
 		times_add(&times, (uint64_t)line->runs.items[i]);
-	return times_figures(&times);
+	return times_summarize(&times);
 }
 
 /* Appends one line as JSON. `stats` is NULL after a single run. */
 static void
-add_json(const struct profile_line *line, const struct times_figures *stats,
+add_json(const struct profile_line *line, const struct times_stats *stats,
     struct arena *arena, struct buf *out)
 {
 	if (stats != NULL) {
@@ -275,7 +275,7 @@ add_cell(const struct profile_line *line, size_t column, struct buf *out)
 
 static void
 add_table(struct arena *arena, struct profile_line *const *lines,
-    const struct times_figures *stats, size_t n, struct buf *out)
+    const struct times_stats *stats, size_t n, struct buf *out)
 {
 	static const char *const heads[] = { "Time", "Num Eval", "Num Redo",
 		"Num Gen Expr", "Location" };
@@ -305,7 +305,7 @@ profile_report(struct profile *profile, const char *const *keys, size_t n,
 	struct order order = build_order(keys, n);
 	struct profile_line **lines = arena_array(profile->arena,
 	    profile->lines.n, sizeof(struct profile_line *));
-	struct times_figures *stats = NULL;
+	struct times_stats *stats = NULL;
 	struct buf json = { 0 }, pretty = { 0 };
 	const struct map_entry *e;
 	size_t n_lines = 0;
@@ -318,7 +318,7 @@ profile_report(struct profile *profile, const char *const *keys, size_t n,
 		    &order);
 	if (limit > 0)
 		n_lines = MIN(n_lines, limit);
-	if (profile->many)
+	if (profile->aggregated)
 		stats = arena_array(profile->arena, n_lines,
 		    sizeof(*stats));
 	buf_add_byte(&json, '[');
@@ -334,5 +334,5 @@ profile_report(struct profile *profile, const char *const *keys, size_t n,
 	if (n_lines > 0)
 		add_table(profile->arena, lines, stats, n_lines, &pretty);
 	return report_part_new(profile->arena,
-	    profile->many ? "aggregated_profile" : "profile", &json, &pretty);
+	    profile->aggregated ? "aggregated_profile" : "profile", &json, &pretty);
 }

@@ -12,8 +12,8 @@ struct profile {
 	struct arena *arena;
 	struct map lines; /* "file:row" -> struct profile_line */
 	struct profile_line *last; /* the line that is being timed */
-	int64_t since;
-	bool many; /* the lines have times from several runs */
+	int64_t since_ns;
+	bool aggregated; /* the lines have times from several runs */
 };
 
 /* Initializes the profiler. The struct must not move afterwards, because its

@@ -104,7 +104,7 @@ static void
 report_short_prefix(struct mover *m, const struct ast_term *ref,
     const struct ast_list *prefix)
 {
-	const struct ast_term short_ref = ast_ref_of(*prefix);
+	const struct ast_term short_ref = ast_ref_from_list(*prefix);
 	struct buf whole = { 0 }, part = { 0 };
 
 	print_term(ref, &whole);

@@ -13,21 +13,21 @@
  * generated header lines that precede the user's text. */
 #define REPL_FILE "<session>:"
 
-struct session *
-session_new(const struct load *load, enum rego_version version)
+struct repl *
+repl_new(const struct load *load, enum rego_version version)
 {
-	struct session *repl = mem_zalloc(sizeof(*repl));
+	struct repl *repl = mem_zalloc(sizeof(*repl));
 
 	repl->arena = arena_new();
 	repl->scratch = arena_new();
 	repl->load = load;
-	repl->limit = SESSION_LIMIT;
+	repl->limit = REPL_PRETTY_LIMIT;
 	repl->version = version;
 	return repl;
 }
 
 void
-session_free(struct session *repl)
+repl_free(struct repl *repl)
 {
 	if (repl == NULL)
 		return;
@@ -38,27 +38,27 @@ session_free(struct session *repl)
 }
 
 void
-session_set_json(struct session *repl, bool json)
+repl_set_json(struct repl *repl, bool json)
 {
 	repl->json = json;
 }
 
 void
-session_set_cancel(struct session *repl, const atomic_bool *cancel)
+repl_set_cancel(struct repl *repl, const atomic_bool *cancel)
 {
 	repl->cancel = cancel;
 }
 
 void
-session_set_net(struct session *repl, const struct rego_net *net)
+repl_set_net(struct repl *repl, const struct rego_net *net)
 {
 	repl->host.net = net;
 }
 
 /* -- packages ------------------------------------------------------------- */
 
-struct session_package *
-session_package(struct session *repl, const char *path)
+struct repl_package *
+repl_find_package(struct repl *repl, const char *path)
 {
 	for (size_t i = 0; i < repl->packages.n; i++)
 		if (strcmp(repl->packages.items[i].path, path) == 0)
@@ -67,32 +67,32 @@ session_package(struct session *repl, const char *path)
 }
 
 static const char *
-current_path(const struct session *repl)
+current_path(const struct repl *repl)
 {
 	return repl->current == NULL ? "repl" : repl->current->path;
 }
 
 static void
-enter_package(struct session *repl, const char *path)
+enter_package(struct repl *repl, const char *path)
 {
-	struct session_package package = {
+	struct repl_package package = {
 		.path = arena_strdup(repl->arena, path),
 	};
 
-	if (session_package(repl, path) == NULL) {
-		if (repl->packages.n >= SESSION_PACKAGES_MAX) {
-			buf_printf(&repl->answer->out,
+	if (repl_find_package(repl, path) == NULL) {
+		if (repl->packages.n >= REPL_PACKAGES_MAX) {
+			buf_printf(&repl->output->out,
 			    "cannot create package: the limit is %d packages\n",
-			    SESSION_PACKAGES_MAX);
+			    REPL_PACKAGES_MAX);
 			return;
 		}
 		avec_push(repl->arena, &repl->packages, package);
 	}
-	repl->current = session_package(repl, path);
+	repl->current = repl_find_package(repl, path);
 }
 
 void
-session_header(const struct session_package *package, struct buf *out)
+repl_write_header(const struct repl_package *package, struct buf *out)
 {
 	buf_printf(out, "package %s\n", package->path);
 	for (size_t i = 0; i < package->imports.n; i++)
@@ -125,7 +125,7 @@ adjust_locations(struct rego_errors *errors)
 }
 
 static bool
-is_traced(const struct session *repl)
+is_traced(const struct repl *repl)
 {
 	return repl->explain != TRACE_OFF || repl->profile ||
 	    repl->traceback;
@@ -135,20 +135,20 @@ is_traced(const struct session *repl)
 static void
 on_phase_done(void *ctx, enum rego_phase phase)
 {
-	struct session *repl = ctx;
+	struct repl *repl = ctx;
 
 	if (phase != REGO_MODULE_PARSE && repl->watch.arena != NULL)
 		stopwatch_done(&repl->watch, phase);
 }
 
 enum err
-session_compile(struct session *repl, struct value data,
+repl_compile(struct repl *repl, struct value data,
     struct rego_policy **ret, struct rego_errors *errors)
 {
 	const struct rego_watch watch = { on_phase_done, repl };
 	const struct rego_options options = { .print = true, .host = true,
 		.trace = is_traced(repl), .watch = &watch, .data = data,
-		.data_last = repl->load->bundles };
+		.data_last = repl->load->has_bundle_data };
 	VEC(struct rego_source) sources = { 0 };
 	struct buf text = { 0 };
 	enum err e;
@@ -157,7 +157,7 @@ session_compile(struct session *repl, struct value data,
 		avec_push(repl->scratch, &sources,
 		    repl->load->sources.items[i]);
 	for (size_t i = 0; i < repl->packages.n; i++) {
-		const struct session_package *p = &repl->packages.items[i];
+		const struct repl_package *p = &repl->packages.items[i];
 		const char *file = arena_printf(repl->scratch,
 		    REPL_FILE "%zu", p->imports.n + 1);
 
@@ -166,7 +166,7 @@ session_compile(struct session *repl, struct value data,
 				.version = repl->version };
 
 			buf_clear(&text);
-			session_header(p, &text);
+			repl_write_header(p, &text);
 			buf_add_str(&text, p->rules.items[k].text);
 			buf_add_byte(&text, '\n');
 			source.text = copy_text(repl->scratch, &text);
@@ -181,10 +181,10 @@ session_compile(struct session *repl, struct value data,
 }
 
 enum err
-session_check(struct session *repl, struct rego_errors *errors)
+repl_check(struct repl *repl, struct rego_errors *errors)
 {
 	struct rego_policy *policy = NULL;
-	enum err e = session_compile(repl, repl->load->data, &policy,
+	enum err e = repl_compile(repl, repl->load->data, &policy,
 	    errors);
 
 	rego_policy_unref(policy);
@@ -192,35 +192,35 @@ session_check(struct session *repl, struct rego_errors *errors)
 }
 
 enum err
-session_load(struct session *repl, const struct load *load,
+repl_reload(struct repl *repl, const struct load *load,
     struct rego_errors *errors)
 {
 	const struct load *before = repl->load;
 	enum err e;
 
 	repl->load = load;
-	e = session_check(repl, errors);
+	e = repl_check(repl, errors);
 	if (e != OK)
 		repl->load = before;
 	return e;
 }
 
 void
-session_tell(struct session *repl, const struct rego_errors *errors)
+repl_print_errors(struct repl *repl, const struct rego_errors *errors)
 {
-	report_errors(errors, false, &repl->answer->out);
+	report_errors(errors, false, &repl->output->out);
 }
 
 /* Checks that all rules compile, and prints the errors if they do not. */
 static MUST_CHECK enum err
-check_rules(struct session *repl)
+check_rules(struct repl *repl)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
-	enum err e = session_compile(repl, VALUE_UNDEF, &policy, &errors);
+	enum err e = repl_compile(repl, VALUE_UNDEF, &policy, &errors);
 
 	if (e != OK)
-		session_tell(repl, &errors);
+		repl_print_errors(repl, &errors);
 	rego_policy_unref(policy);
 	return e;
 }
@@ -252,10 +252,10 @@ overlap(const struct ast_list *a, const struct ast_list *b)
 }
 
 enum err
-session_unset(struct session *repl, const struct ast_list *path,
+repl_unset(struct repl *repl, const struct ast_list *path,
     bool *ret_found)
 {
-	struct session_package *package = repl->current, before;
+	struct repl_package *package = repl->current, before;
 	enum err e;
 
 	*ret_found = false;
@@ -284,21 +284,21 @@ session_unset(struct session *repl, const struct ast_list *path,
 
 /* Adds one rule, given as source text and in parsed form. */
 static void
-add_rule(struct session *repl, struct str text,
+add_rule(struct repl *repl, struct str text,
     const struct ast_rule *parsed)
 {
-	struct session_rule rule = { 0 };
+	struct repl_rule rule = { 0 };
 	struct buf ref = { 0 };
 	bool redefined = false;
 
-	if (repl->n_rules >= SESSION_RULES_MAX) {
-		buf_printf(&repl->answer->out, "cannot define rule: the "
+	if (repl->n_rules >= REPL_RULES_MAX) {
+		buf_printf(&repl->output->out, "cannot define rule: the "
 		    "limit is %d rules\n",
-		    SESSION_RULES_MAX);
+		    REPL_RULES_MAX);
 		return;
 	}
 	if (parsed->head.assign &&
-	    session_unset(repl, &parsed->head.ref->list, &redefined) != OK)
+	    repl_unset(repl, &parsed->head.ref->list, &redefined) != OK)
 		return;
 	if (repl->current == NULL)
 		enter_package(repl, current_path(repl));
@@ -315,14 +315,14 @@ add_rule(struct session *repl, struct str text,
 	}
 	repl->n_rules++;
 	if (!repl->json)
-		buf_printf(&repl->answer->out, "Rule '%s' %s in package "
+		buf_printf(&repl->output->out, "Rule '%s' %s in package "
 		    "%s. Type 'show' to see rules.\n", rule.ref,
 		    redefined ? "re-defined" : "defined",
 		    repl->current->path);
 }
 
 static void
-add_import(struct session *repl, const struct ast_import *import)
+add_import(struct repl *repl, const struct ast_import *import)
 {
 	struct buf text = { 0 };
 	bool known = false;
@@ -377,18 +377,18 @@ begins_with_word(struct str text, struct str word)
 }
 
 static MUST_CHECK enum err
-read_module(struct session *repl, struct str text, struct statements *ret,
+read_module(struct repl *repl, struct str text, struct statements *ret,
     struct rego_errors *errors)
 {
-	struct session_package none = { .path = "repl" };
-	const struct session_package *package = repl->current == NULL ?
+	struct repl_package none = { .path = "repl" };
+	const struct repl_package *package = repl->current == NULL ?
 	    &none : repl->current;
 	struct buf whole = { 0 };
 	enum err e;
 
 	ret->has_package = begins_with_word(text, STR("package"));
 	if (!ret->has_package)
-		session_header(package, &whole);
+		repl_write_header(package, &whole);
 	ret->header = whole.len;
 	buf_add_str(&whole, text);
 	ret->text = copy_text(repl->arena, &whole);
@@ -414,11 +414,11 @@ is_further(const struct rego_errors *a, const struct rego_errors *b)
 /* Parses the text as a query, or else as a module. If both fail, reports the
  * errors of the parse that got further. */
 static MUST_CHECK enum err
-read_statements(struct session *repl, struct str text,
+read_statements(struct repl *repl, struct str text,
     struct statements *ret, struct rego_errors *errors)
 {
 	struct rego_errors query_errors = { .arena = errors->arena };
-	struct parse_how options = { .version = repl->version,
+	struct parser_options options = { .version = repl->version,
 		.one_statement = true };
 	enum err e;
 
@@ -432,7 +432,7 @@ read_statements(struct session *repl, struct str text,
 	ret->kind = STATEMENT_QUERY;
 	if (!begins_with_word(text, STR("package")) &&
 	    !begins_with_word(text, STR("import")) &&
-	    parse_query_how(repl->scratch, "", text, &options, &ret->body,
+	    parse_query_with_options(repl->scratch, "", text, &options, &ret->body,
 	    &query_errors) == OK)
 		return OK;
 	ret->kind = STATEMENT_MODULE;
@@ -446,7 +446,7 @@ read_statements(struct session *repl, struct str text,
 
 /* Evaluates data.repl.input, which provides the input document. */
 static MUST_CHECK enum err
-find_input(struct session *repl, struct rego_policy *policy,
+find_input(struct repl *repl, struct rego_policy *policy,
     struct value *ret, struct rego_errors *errors)
 {
 	const struct rego_options options = { 0 };
@@ -481,7 +481,7 @@ drop_wildcard_errors(struct rego_errors *errors)
 
 /* The consumers of trace events for one query. */
 struct tracers {
-	struct session *session;
+	struct repl *session;
 	struct trace_log log;
 	struct profile profile;
 };
@@ -508,7 +508,7 @@ tracers_init(struct tracers *l)
 static void
 tracers_report(struct tracers *l, struct report *report)
 {
-	struct session *repl = l->session;
+	struct repl *repl = l->session;
 	struct arena *arena = repl->scratch;
 
 	if (repl->metrics)
@@ -524,10 +524,10 @@ tracers_report(struct tracers *l, struct report *report)
 }
 
 static void
-evaluate_query(struct session *repl, struct rego_policy *policy,
+evaluate_query(struct repl *repl, struct rego_policy *policy,
     struct value input, struct str text)
 {
-	const struct session_package *package = repl->current;
+	const struct repl_package *package = repl->current;
 	VEC(const char *) imports = { 0 };
 	const struct rego_watch watch = { on_phase_done, repl };
 	struct rego_options options = { .print = true, .watch = &watch,
@@ -546,7 +546,7 @@ evaluate_query(struct session *repl, struct rego_policy *policy,
 		.seed = rng_os_u64(),
 		.builtin_errors = repl->strict_errors ? &collected : NULL,
 		.cancel = repl->cancel,
-		.print = &repl->answer->err,
+		.print = &repl->output->err,
 		.host = &repl->host };
 
 	for (size_t i = 0; package != NULL && i < package->imports.n; i++) {
@@ -562,7 +562,7 @@ evaluate_query(struct session *repl, struct rego_policy *policy,
 	options.n_imports = imports.n;
 	if (rego_prepare(policy, text, &options, &query, &errors) != OK) {
 		drop_wildcard_errors(&errors);
-		session_tell(repl, &errors);
+		repl_print_errors(repl, &errors);
 		return;
 	}
 	report.query = query;
@@ -582,7 +582,7 @@ evaluate_query(struct session *repl, struct rego_policy *policy,
 	stopwatch_lap(&repl->watch, "rego_query_eval");
 	tracers_report(&tracers, &report);
 	report_write(&report, repl->json ? REPORT_JSON : REPORT_PRETTY,
-	    &repl->answer->out, &repl->answer->out);
+	    &repl->output->out, &repl->output->out);
 	rego_query_free(query);
 }
 
@@ -608,7 +608,7 @@ assignment_target(const struct ast_body *body, bool *ret_assign)
 
 /* Returns true if the term names an import or an existing rule. */
 static bool
-is_known(const struct session *repl, const struct rego_policy *policy,
+is_known(const struct repl *repl, const struct rego_policy *policy,
     const struct ast_term *term)
 {
 	struct buf path = { 0 };
@@ -642,7 +642,7 @@ is_known(const struct session *repl, const struct rego_policy *policy,
 /* Treats `x := 1`, and `x = 1` for a new x, as a rule definition. Returns false
  * if the statement is a query. */
 static bool
-try_define_rule(struct session *repl, const struct rego_policy *policy,
+try_define_rule(struct repl *repl, const struct rego_policy *policy,
     struct str text, const struct ast_body *body)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
@@ -662,7 +662,7 @@ try_define_rule(struct session *repl, const struct rego_policy *policy,
 		/* A function head cannot be a query, so report its parse error. */
 		if (term->kind != TERM_CALL)
 			return false;
-		session_tell(repl, &errors);
+		repl_print_errors(repl, &errors);
 		return true;
 	}
 	if (rule.module->n_rules != 1)
@@ -672,22 +672,22 @@ try_define_rule(struct session *repl, const struct rego_policy *policy,
 }
 
 static void
-run_query(struct session *repl, struct str text, const struct ast_body *body)
+run_query(struct repl *repl, struct str text, const struct ast_body *body)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
 	struct value input = VALUE_UNDEF;
 
-	if (session_compile(repl, VALUE_UNDEF, &policy, &errors) != OK ||
+	if (repl_compile(repl, VALUE_UNDEF, &policy, &errors) != OK ||
 	    find_input(repl, policy, &input, &errors) != OK)
-		session_tell(repl, &errors);
+		repl_print_errors(repl, &errors);
 	else if (!try_define_rule(repl, policy, text, body))
 		evaluate_query(repl, policy, input, text);
 	rego_policy_unref(policy);
 }
 
 static void
-run_module(struct session *repl, const struct statements *s)
+run_module(struct repl *repl, const struct statements *s)
 {
 	const struct ast_module *module = s->module;
 	size_t n_known = s->has_package || repl->current == NULL ? 0 :
@@ -721,7 +721,7 @@ run_module(struct session *repl, const struct statements *s)
 /* Runs the pending text. Text that does not parse stays pending unless
  * `complete` is set. */
 static void
-run_pending(struct session *repl, bool complete)
+run_pending(struct repl *repl, bool complete)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct str text = copy_text(repl->scratch, &repl->pending);
@@ -730,7 +730,7 @@ run_pending(struct session *repl, bool complete)
 	if (read_statements(repl, text, &s, &errors) != OK) {
 		if (!complete)
 			return;
-		session_tell(repl, &errors);
+		repl_print_errors(repl, &errors);
 	} else if (s.kind == STATEMENT_QUERY) {
 		run_query(repl, text, &s.body);
 	} else if (s.kind == STATEMENT_MODULE) {
@@ -740,39 +740,39 @@ run_pending(struct session *repl, bool complete)
 }
 
 void
-session_line(struct session *repl, struct str line, bool complete,
-    struct session_answer *output)
+repl_handle_line(struct repl *repl, struct str line, bool complete,
+    struct repl_output *output)
 {
 	bool first = repl->pending.len == 0;
 
 	arena_reset(repl->scratch);
-	repl->answer = output;
+	repl->output = output;
 	repl->watch = (struct stopwatch){ .arena = repl->scratch };
 	stopwatch_start(&repl->watch);
-	if (repl->pending.len + line.len > SESSION_LINE_MAX) {
+	if (repl->pending.len + line.len > REPL_STATEMENT_MAX) {
 		buf_printf(&output->out, "statement is too long: the limit is "
 		    "%d bytes\n",
-		    SESSION_LINE_MAX);
+		    REPL_STATEMENT_MAX);
 		buf_clear(&repl->pending);
-	} else if (!first || !session_command(repl, line)) {
+	} else if (!first || !repl_run_command(repl, line)) {
 		if (!first)
 			buf_add_byte(&repl->pending, '\n');
 		buf_add_str(&repl->pending, line);
 		if (first || complete || line.len == 0)
 			run_pending(repl, complete || !first);
 	}
-	repl->answer = NULL;
+	repl->output = NULL;
 	repl->watch.arena = NULL;
 }
 
 bool
-session_is_complete(struct session *repl, struct str text)
+repl_is_complete(struct repl *repl, struct str text)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct statements s;
 
 	arena_reset(repl->scratch);
-	if (is_blank(text) || session_is_command(text) ||
+	if (is_blank(text) || repl_is_command(text) ||
 	    text.p[text.len - 1] == '\n')
 		return true;
 	return read_statements(repl, text, &s, &errors) == OK;
@@ -799,18 +799,18 @@ add_candidate(struct candidates *c, const char *name)
 }
 
 size_t
-session_complete(struct session *repl, struct str prefix, bool begins_line,
+repl_complete(struct repl *repl, struct str prefix, bool begins_line,
     struct arena *arena, const char **ret, size_t max)
 {
 	struct candidates c = { prefix, arena, ret, 0, max };
-	const struct session_package *package = repl->current;
+	const struct repl_package *package = repl->current;
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct rego_policy *policy = NULL;
 	const struct builtin *builtins;
 	size_t n;
 
 	arena_reset(repl->scratch);
-	if (session_compile(repl, VALUE_UNDEF, &policy, &errors) == OK)
+	if (repl_compile(repl, VALUE_UNDEF, &policy, &errors) == OK)
 		for (size_t i = 0; i < rego_policy_n_rules(policy); i++)
 			add_candidate(&c, rego_policy_rule(policy, i).path);
 	rego_policy_unref(policy);
@@ -824,8 +824,8 @@ session_complete(struct session *repl, struct str prefix, bool begins_line,
 	builtins = builtin_all(&n);
 	for (size_t i = 0; i < n; i++)
 		add_candidate(&c, builtins[i].name);
-	for (size_t i = 0; begins_line && session_command_name(i) != NULL; i++)
-		add_candidate(&c, session_command_name(i));
+	for (size_t i = 0; begins_line && repl_command_name(i) != NULL; i++)
+		add_candidate(&c, repl_command_name(i));
 	add_candidate(&c, "data");
 	add_candidate(&c, "input");
 	if (c.n > 0)

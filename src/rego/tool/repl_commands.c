@@ -17,21 +17,21 @@ struct command_line {
 
 struct repl_command {
 	const char *name, *args, *help;
-	void (*run)(struct session *repl, const struct command_line *cmd);
+	void (*run)(struct repl *repl, const struct command_line *cmd);
 };
 
 static void
-print_line(struct session *repl, const char *text)
+print_line(struct repl *repl, const char *text)
 {
-	buf_printf(&repl->answer->out, "%s\n", text);
+	buf_printf(&repl->output->out, "%s\n", text);
 }
 
 /* -- show and dump -- */
 
 static void
-show_rules(struct session *repl)
+show_rules(struct repl *repl)
 {
-	const struct session_package *package = repl->current;
+	const struct repl_package *package = repl->current;
 	struct rego_errors errors = { .arena = repl->scratch };
 	const struct format_options options = { repl->version, repl->version,
 		false, false };
@@ -41,15 +41,15 @@ show_rules(struct session *repl)
 		print_line(repl, "no rules defined");
 		return;
 	}
-	session_header(package, &text);
+	repl_write_header(package, &text);
 	for (size_t i = 0; i < package->rules.n; i++) {
 		buf_add_byte(&text, '\n');
 		buf_add_str(&text, package->rules.items[i].text);
 		buf_add_byte(&text, '\n');
 	}
 	if (format_source(repl->scratch, "", buf_str(&text),
-	    repl->version, &options, &repl->answer->out, &errors) != OK)
-		session_tell(repl, &errors);
+	    repl->version, &options, &repl->output->out, &errors) != OK)
+		repl_print_errors(repl, &errors);
 	buf_fini(&text);
 }
 
@@ -64,9 +64,9 @@ bool_text(bool value)
 }
 
 static void
-show_debug(struct session *repl)
+show_debug(struct repl *repl)
 {
-	buf_printf(&repl->answer->out, "{\n\t\"explain\": \"%s\","
+	buf_printf(&repl->output->out, "{\n\t\"explain\": \"%s\","
 	    "\n\t\"metrics\": %s,\n\t\"instrument\": false,"
 	    "\n\t\"profile\": %s,\n\t\"strict-builtin-errors\": %s,"
 	    "\n\t\"traceback\": %s\n}\n", explain_modes[repl->explain],
@@ -75,20 +75,20 @@ show_debug(struct session *repl)
 }
 
 static void
-run_show(struct session *repl, const struct command_line *cmd)
+run_show(struct repl *repl, const struct command_line *cmd)
 {
 	if (cmd->n == 0) {
 		show_rules(repl);
 	} else if (str_eq_c(cmd->args[0], "debug")) {
 		show_debug(repl);
 	} else {
-		buf_printf(&repl->answer->out,
+		buf_printf(&repl->output->out,
 		    "unknown option '" STR_FMT "'\n", STR_ARG(cmd->args[0]));
 	}
 }
 
 static void
-run_dump(struct session *repl, const struct command_line *cmd)
+run_dump(struct repl *repl, const struct command_line *cmd)
 {
 	struct value data = repl->load->data;
 	struct diag diag = { 0 };
@@ -98,11 +98,11 @@ run_dump(struct session *repl, const struct command_line *cmd)
 	    JSON_HTML_ESCAPE, &text);
 	buf_add_byte(&text, '\n');
 	if (cmd->n == 0)
-		buf_add_str(&repl->answer->out, buf_str(&text));
+		buf_add_str(&repl->output->out, buf_str(&text));
 	else if (file_write(arena_strndup(repl->scratch,
 	    cmd->args[0].p, cmd->args[0].len), text.data, text.len,
 	    &diag) != OK)
-		buf_printf(&repl->answer->out, STR_FMT ": %s\n",
+		buf_printf(&repl->output->out, STR_FMT ": %s\n",
 		    STR_ARG(cmd->args[0]), diag.text);
 	buf_fini(&text);
 }
@@ -110,69 +110,69 @@ run_dump(struct session *repl, const struct command_line *cmd)
 /* -- settings ------------------------------------------------------------- */
 
 static void
-run_json(struct session *repl, const struct command_line *cmd)
+run_json(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->json = true;
 }
 
 static void
-run_pretty(struct session *repl, const struct command_line *cmd)
+run_pretty(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->json = false;
 }
 
 static void
-run_strict(struct session *repl, const struct command_line *cmd)
+run_strict(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->strict_errors = !repl->strict_errors;
 }
 
 static void
-run_metrics(struct session *repl, const struct command_line *cmd)
+run_metrics(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->metrics = !repl->metrics;
 }
 
 static void
-run_profile(struct session *repl, const struct command_line *cmd)
+run_profile(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->profile = !repl->profile;
 }
 
 static void
-run_traceback(struct session *repl, const struct command_line *cmd)
+run_traceback(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	repl->traceback = !repl->traceback;
 }
 
 static void
-toggle_explain(struct session *repl, enum trace_mode mode)
+toggle_explain(struct repl *repl, enum trace_mode mode)
 {
 	repl->explain = repl->explain == mode ? TRACE_OFF : mode;
 }
 
 static void
-run_notes(struct session *repl, const struct command_line *cmd)
+run_notes(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	toggle_explain(repl, TRACE_NOTES);
 }
 
 static void
-run_fails(struct session *repl, const struct command_line *cmd)
+run_fails(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
 	toggle_explain(repl, TRACE_FAILS);
 }
 
 static void
-run_trace(struct session *repl, const struct command_line *cmd)
+run_trace(struct repl *repl, const struct command_line *cmd)
 {
 	if (cmd->n != 1) {
 		toggle_explain(repl, TRACE_FULL);
@@ -189,7 +189,7 @@ run_trace(struct session *repl, const struct command_line *cmd)
 }
 
 static void
-run_limit(struct session *repl, const struct command_line *cmd)
+run_limit(struct repl *repl, const struct command_line *cmd)
 {
 	char *end;
 	const char *text;
@@ -204,7 +204,7 @@ run_limit(struct session *repl, const struct command_line *cmd)
 	errno = 0;
 	limit = strtoll(text, &end, 10);
 	if (*end != '\0' || end == text || errno != 0)
-		buf_printf(&repl->answer->out, "strconv.ParseInt: parsing "
+		buf_printf(&repl->output->out, "strconv.ParseInt: parsing "
 		    "\"%s\": %s\n", text, errno != 0 ?
 		    "value out of range" : "invalid syntax");
 	else
@@ -212,32 +212,32 @@ run_limit(struct session *repl, const struct command_line *cmd)
 }
 
 static void
-run_target(struct session *repl, const struct command_line *cmd)
+run_target(struct repl *repl, const struct command_line *cmd)
 {
 	struct str target = cmd->args[0];
 
 	if (cmd->n != 1)
-		buf_printf(&repl->answer->out, "code bad arguments: target "
+		buf_printf(&repl->output->out, "code bad arguments: target "
 		    "<mode>: expects exactly one argument, got %zu\n",
 		    cmd->n);
 	else if (str_eq_c(target, "wasm"))
 		print_line(repl, "target wasm: not supported");
 	else if (!str_eq_c(target, "rego"))
-		buf_printf(&repl->answer->out, "invalid target \"" STR_FMT
+		buf_printf(&repl->output->out, "invalid target \"" STR_FMT
 		    "\":must be one of {rego,wasm}\n", STR_ARG(target));
 }
 
 static void
-run_exit(struct session *repl, const struct command_line *cmd)
+run_exit(struct repl *repl, const struct command_line *cmd)
 {
 	UNUSED(cmd);
-	repl->answer->leave = true;
+	repl->output->exit_requested = true;
 }
 
 /* -- unset -- */
 
 static void
-run_unset(struct session *repl, const struct command_line *cmd)
+run_unset(struct repl *repl, const struct command_line *cmd)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	struct ast_list path = { 0 };
@@ -272,15 +272,15 @@ run_unset(struct session *repl, const struct command_line *cmd)
 	if (path.n == 0)
 		print_line(repl, "code bad arguments: arguments must identify a "
 		    "rule");
-	else if (session_unset(repl, &path, &found) == OK && !found)
+	else if (repl_unset(repl, &path, &found) == OK && !found)
 		print_line(repl, "warning: no matching rules in current module");
 }
 
 static void
-run_unset_package(struct session *repl, const struct command_line *cmd)
+run_unset_package(struct repl *repl, const struct command_line *cmd)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
-	struct session_package *package, *last;
+	struct repl_package *package, *last;
 	struct ast_module *module;
 	struct buf path = { 0 };
 	const char *current;
@@ -299,7 +299,7 @@ run_unset_package(struct session *repl, const struct command_line *cmd)
 		return;
 	}
 	print_term(module->package, &path);
-	package = session_package(repl, buf_cstr(&path) + strlen("data."));
+	package = repl_find_package(repl, buf_cstr(&path) + strlen("data."));
 	buf_fini(&path);
 	if (package == NULL) {
 		print_line(repl, "warning: no matching package");
@@ -313,7 +313,7 @@ run_unset_package(struct session *repl, const struct command_line *cmd)
 	*package = *last;
 	repl->packages.n--;
 	repl->current = current == NULL ? NULL :
-	    session_package(repl, current);
+	    repl_find_package(repl, current);
 }
 
 /* -- help ----------------------------------------------------------------- */
@@ -327,12 +327,12 @@ static const char help_input[] =
     "is_post\n\ttrue\n\nYou can also load it from a file when you start the "
     "shell:\n\n\tregent run repl.input:input.json\n\n";
 
-static void run_help(struct session *repl, const struct command_line *cmd);
+static void run_help(struct repl *repl, const struct command_line *cmd);
 
 static void
-run_unsupported(struct session *repl, const struct command_line *cmd)
+run_unsupported(struct repl *repl, const struct command_line *cmd)
 {
-	buf_printf(&repl->answer->out, STR_FMT ": not supported\n",
+	buf_printf(&repl->output->out, STR_FMT ": not supported\n",
 	    STR_ARG(cmd->name));
 }
 
@@ -376,9 +376,9 @@ add_help(struct buf *out, const char *name, const char *args, const char *help)
 }
 
 static void
-run_help(struct session *repl, const struct command_line *cmd)
+run_help(struct repl *repl, const struct command_line *cmd)
 {
-	struct buf *out = &repl->answer->out;
+	struct buf *out = &repl->output->out;
 
 	if (cmd->n > 0 && str_eq_c(cmd->args[0], "input")) {
 		buf_add_c(out, help_input);
@@ -448,7 +448,7 @@ find_command(const struct command_line *cmd)
 }
 
 bool
-session_is_command(struct str line)
+repl_is_command(struct str line)
 {
 	struct command_line cmd = split_line(line);
 
@@ -456,14 +456,14 @@ session_is_command(struct str line)
 }
 
 const char *
-session_command_name(size_t i)
+repl_command_name(size_t i)
 {
 	return i < ARRAY_LEN(commands) && commands[i].help != NULL ?
 	    commands[i].name : NULL;
 }
 
 bool
-session_command(struct session *repl, struct str line)
+repl_run_command(struct repl *repl, struct str line)
 {
 	struct command_line cmd = split_line(line);
 	const struct repl_command *command = find_command(&cmd);

@@ -119,7 +119,7 @@ report_error_json(const struct rego_error *error, bool alone, struct buf *out)
 	if (error->line.p != NULL) {
 		buf_add_c(out, ",\"details\":{\"line\":");
 		add_string(error->line, out);
-		buf_printf(out, ",\"idx\":%zu}", error->line_at);
+		buf_printf(out, ",\"idx\":%zu}", error->line_offset);
 	}
 	if (error->details_json != NULL)
 		buf_printf(out, ",\"details\":%s", error->details_json);
@@ -246,8 +246,8 @@ report_json(const struct report *report, struct buf *out)
 	}
 	if (report->results.n > 0)
 		buf_add_byte(&json, ']');
-	if (report->instead.name != NULL)
-		add_part_json(&report->instead, &json);
+	if (report->replacement.name != NULL)
+		add_part_json(&report->replacement, &json);
 	for (size_t i = 0; i < report->n_parts; i++)
 		add_part_json(&report->parts[i], &json);
 	buf_add_byte(&json, '}');
@@ -376,8 +376,8 @@ report_pretty(const struct report *report, struct buf *out, struct buf *err)
 	add_parts(report, true, out);
 	if (report->errors->list.n > 0)
 		report_errors(report->errors, false, err);
-	else if (report->instead.name != NULL)
-		buf_add_str(out, report->instead.pretty);
+	else if (report->replacement.name != NULL)
+		buf_add_str(out, report->replacement.pretty);
 	else
 		results_pretty(report, out);
 	add_parts(report, false, out);

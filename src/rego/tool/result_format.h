@@ -27,7 +27,7 @@ struct report {
 	const struct rego_errors *errors;
 	const struct rego_query *query; /* NULL if there are no results */
 	struct rego_results results;
-	struct report_part instead; /* replaces the results if it has a name */
+	struct report_part replacement; /* replaces the results if it has a name */
 	struct report_part parts[REPORT_PARTS_MAX]; /* in JSON output order */
 	size_t n_parts;
 	size_t limit; /* bytes per value in a table; 0 for no limit */

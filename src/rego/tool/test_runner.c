@@ -48,7 +48,7 @@ test_length(const char *path, size_t from)
 		from = begin + len;
 		if (quoted && path[from] != '\0')
 			from += 2;
-		if (cases_is_test(str_from(path + begin, len)))
+		if (test_rules_is_test(str_from(path + begin, len)))
 			return from;
 	}
 	return 0;
@@ -81,9 +81,10 @@ test_find(struct arena *arena, const struct rego_policy *policy)
 		strip_keys(arena, &test.rule);
 		name = last_part(test.rule.path);
 		path = str_from_c(test.rule.path);
-		if (!cases_is_test(name) || map_put(&seen, path, arena) != NULL)
+		if (!test_rules_is_test(name) ||
+		    map_put(&seen, path, arena) != NULL)
 			continue;
-		test.skip = cases_is_todo(name);
+		test.skip = test_rules_is_todo(name);
 		test.name = test.rule.name[0] == '[' ?
 		    arena_strndup(arena, name.p, name.len) :
 		    test.rule.name;
@@ -333,7 +334,7 @@ test_filter_free(struct test_filter *filter)
 }
 
 bool
-test_filter_has(const struct test_filter *filter, const char *path)
+test_filter_matches(const struct test_filter *filter, const char *path)
 {
 	bool found = false;
 

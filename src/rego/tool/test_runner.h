@@ -55,7 +55,7 @@ MUST_CHECK enum err test_filter_new(const char *pattern,
     struct test_filter **ret, struct diag *diag);
 void test_filter_free(struct test_filter *filter); /* Accepts NULL. */
 /* Returns true if the pattern matches anywhere in `path`. */
-bool test_filter_has(const struct test_filter *filter, const char *path);
+bool test_filter_matches(const struct test_filter *filter, const char *path);
 
 /* Runs one test with the limits, data, seed and time in `eval`. If
  * eval->strict_errors is set, a builtin error gives TEST_ERROR. The result is

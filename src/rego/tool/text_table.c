@@ -38,7 +38,7 @@ table_column(struct table *table, struct str head)
 }
 
 void
-table_fill(struct table *table, struct table_column *column, struct str cell)
+table_cell_in(struct table *table, struct table_column *column, struct str cell)
 {
 	column->width = MAX(column->width, text_width(cell));
 	avec_push(table->arena, &column->cells, cell);
@@ -48,7 +48,7 @@ void
 table_cell(struct table *table, struct str cell)
 {
 	assert(table->columns.n > 0);
-	table_fill(table, &vec_last(&table->columns), cell);
+	table_cell_in(table, &vec_last(&table->columns), cell);
 }
 
 void
@@ -111,7 +111,7 @@ table_print(const struct table *table, struct buf *out)
 		print_border(table, "├", "┼", "┤", out);
 	}
 	for (size_t row = 0; row < columns[0].cells.n; row++) {
-		if (table->ruled && row > 0 &&
+		if (table->row_separators && row > 0 &&
 		    columns[0].cells.items[row].p != NULL)
 			print_border(table, "├", "┼", "┤", out);
 		for (size_t i = 0; i < n_columns; i++)

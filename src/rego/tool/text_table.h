@@ -15,7 +15,7 @@ struct table {
 	size_t limit; /* bytes per JSON cell; 0 for no limit */
 	/* Draw a line between rows, except before a continuation row, whose
 	 * first cell has a NULL pointer. */
-	bool ruled;
+	bool row_separators;
 	VEC(struct table_column) columns;
 };
 
@@ -25,7 +25,7 @@ void table_column(struct table *table, struct str head);
 /* Appends a cell to the last column. Borrows `cell`. */
 void table_cell(struct table *table, struct str cell);
 /* Appends a cell to the given column. Borrows `cell`. */
-void table_fill(struct table *table, struct table_column *column,
+void table_cell_in(struct table *table, struct table_column *column,
     struct str cell);
 /* Appends a value as compact JSON to the last column. An undefined value is
  * shown as null. */

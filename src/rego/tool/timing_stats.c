@@ -7,7 +7,7 @@
 
 #include "rego/tool/result_format.h"
 
-const char *const times_names[TIMES__FIGURES] = {
+const char *const times_names[TIMES__STATISTICS] = {
 	[TIMES_75] = "75%",
 	[TIMES_90] = "90%",
 	[TIMES_95] = "95%",
@@ -27,14 +27,14 @@ const char *const times_names[TIMES__FIGURES] = {
 void
 times_add(struct times *times, uint64_t ns)
 {
-	uint64_t at = times->n_kept;
+	uint64_t at = times->n_samples;
 
-	if (at < TIMES_KEPT_MAX)
-		times->n_kept++;
+	if (at < TIMES_SAMPLES_MAX)
+		times->n_samples++;
 	else
 		at = rng_mix(times->n) % (times->n + 1);
-	if (at < TIMES_KEPT_MAX)
-		times->kept[at] = ns;
+	if (at < TIMES_SAMPLES_MAX)
+		times->samples[at] = ns;
 	times->n++;
 }
 
@@ -50,28 +50,28 @@ compare(const void *a, const void *b)
 static double
 percentile(const struct times *times, double p)
 {
-	double at = p * (double)(times->n_kept + 1), low;
+	double at = p * (double)(times->n_samples + 1), low;
 	size_t i = (size_t)at;
 
 	if (at < 1)
-		return (double)times->kept[0];
-	if (at >= (double)times->n_kept)
-		return (double)times->kept[times->n_kept - 1];
-	low = (double)times->kept[i - 1];
-	return low + (at - floor(at)) * ((double)times->kept[i] - low);
+		return (double)times->samples[0];
+	if (at >= (double)times->n_samples)
+		return (double)times->samples[times->n_samples - 1];
+	low = (double)times->samples[i - 1];
+	return low + (at - floor(at)) * ((double)times->samples[i] - low);
 }
 
-struct times_figures
-times_figures(struct times *times)
+struct times_stats
+times_summarize(struct times *times)
 {
-	double n = (double)times->n_kept, mean = 0, squares = 0;
+	double n = (double)times->n_samples, mean = 0, squares = 0;
 
-	qsort(times->kept, times->n_kept, sizeof(*times->kept), compare);
-	for (size_t i = 0; i < times->n_kept; i++)
-		mean += (double)times->kept[i] / n;
-	for (size_t i = 0; i < times->n_kept; i++)
-		squares += pow((double)times->kept[i] - mean, 2) / n;
-	return (struct times_figures){ {
+	qsort(times->samples, times->n_samples, sizeof(*times->samples), compare);
+	for (size_t i = 0; i < times->n_samples; i++)
+		mean += (double)times->samples[i] / n;
+	for (size_t i = 0; i < times->n_samples; i++)
+		squares += pow((double)times->samples[i] - mean, 2) / n;
+	return (struct times_stats){ {
 	    [TIMES_75] = percentile(times, 0.75),
 	    [TIMES_90] = percentile(times, 0.90),
 	    [TIMES_95] = percentile(times, 0.95),
@@ -79,10 +79,10 @@ times_figures(struct times *times)
 	    [TIMES_99_9] = percentile(times, 0.999),
 	    [TIMES_99_99] = percentile(times, 0.9999),
 	    [TIMES_COUNT] = (double)times->n,
-	    [TIMES_MAX] = (double)times->kept[times->n_kept - 1],
+	    [TIMES_MAX] = (double)times->samples[times->n_samples - 1],
 	    [TIMES_MEAN] = mean,
 	    [TIMES_MEDIAN] = percentile(times, 0.5),
-	    [TIMES_MIN] = (double)times->kept[0],
+	    [TIMES_MIN] = (double)times->samples[0],
 	    [TIMES_STDDEV] = sqrt(squares),
 	} };
 }
@@ -96,10 +96,10 @@ add_number(double x, struct arena *arena, struct buf *out)
 }
 
 void
-times_json(const struct times_figures *stats, struct arena *arena,
+times_json(const struct times_stats *stats, struct arena *arena,
     struct buf *out)
 {
-	for (size_t i = 0; i < TIMES__FIGURES; i++) {
+	for (size_t i = 0; i < TIMES__STATISTICS; i++) {
 		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "{", times_names[i]);
 		add_number(stats->values[i], arena, out);
 	}
@@ -107,12 +107,12 @@ times_json(const struct times_figures *stats, struct arena *arena,
 }
 
 void
-times_columns(const struct times_figures *stats, size_t n, bool durations,
+times_columns(const struct times_stats *stats, size_t n, bool durations,
     struct table *table)
 {
 	static const struct {
 		const char *head;
-		enum times_figure figure;
+		enum times_statistic figure;
 	} columns[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX },
 		{ "Mean", TIMES_MEAN }, { "90%", TIMES_90 },
 		{ "99%", TIMES_99 } };

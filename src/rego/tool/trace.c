@@ -185,7 +185,7 @@ is_shown(const struct trace_items *items, size_t i, bool early)
 {
 	const struct trace_event *event = &items->list.items[i].event;
 
-	if (!early || items->list.items[i].stays)
+	if (!early || items->list.items[i].always_keep)
 		return true;
 	return i < TRACE_EARLY_MAX && event->node == TRACE_NODE_EXPR &&
 	    (event->op == TRACE_EXIT ||
@@ -208,9 +208,9 @@ is_next_rule(const struct trace_items *items, size_t i)
 static void
 flush_deferred(struct trace_log *log, bool early)
 {
-	while (log->held.n > 0) {
+	while (log->deferred.n > 0) {
 		const struct trace_items *items =
-		    log->held.items[--log->held.n];
+		    log->deferred.items[--log->deferred.n];
 		struct trace_items *to = vec_last(&log->open);
 		bool first = early;
 
@@ -222,7 +222,7 @@ flush_deferred(struct trace_log *log, bool early)
 			first = first && !is_next_rule(items, i);
 			if (!is_shown(items, i, first))
 				continue;
-			item.stays |= early && !first;
+			item.always_keep |= early && !first;
 			avec_push(log->arena, &to->list, item);
 		}
 	}
@@ -243,14 +243,14 @@ on_event(void *ctx, const struct trace_event *event)
 		break;
 	case TRACE_HOLD_END:
 		items = log->open.items[--log->open.n];
-		avec_push(log->arena, &log->held, items);
+		avec_push(log->arena, &log->deferred, items);
 		break;
 	case TRACE_VALUE:
 		record_rule_value(log, event);
 		break;
-	case TRACE_APART:
+	case TRACE_DETACHED:
 		items = NULL;
-		avec_push(log->arena, &log->held, items);
+		avec_push(log->arena, &log->deferred, items);
 		break;
 	case TRACE_RELEASE:
 	case TRACE_RELEASE_EARLY:
@@ -258,7 +258,7 @@ on_event(void *ctx, const struct trace_event *event)
 		break;
 	case TRACE_EVAL:
 		items = NULL;
-		avec_push(log->arena, &log->held, items);
+		avec_push(log->arena, &log->deferred, items);
 		add(log, event);
 		break;
 	default:
@@ -673,9 +673,9 @@ add_text_node(const struct trace_event *event, struct buf *out)
 	} else {
 		ast_walk_body(&visitor, &body);
 		if (event->node == TRACE_NODE_BODY)
-			show_json_body(&body, out);
+			ast_dump_json_body(&body, out);
 		else
-			show_json_expr(body.exprs[0], out);
+			ast_dump_json_expr(body.exprs[0], out);
 	}
 	arena_free(errors.arena);
 }
@@ -686,11 +686,11 @@ add_node(const struct trace_event *event, struct buf *out)
 	if (event->op == TRACE_NOTE)
 		buf_add_c(out, "null");
 	else if (event->node == TRACE_NODE_RULE && event->rule != NULL)
-		show_json_rule(event->rule, out);
+		ast_dump_json_rule(event->rule, out);
 	else if (event->node == TRACE_NODE_EXPR && event->expr != NULL)
-		show_json_expr(event->expr, out);
+		ast_dump_json_expr(event->expr, out);
 	else if (event->node == TRACE_NODE_BODY && event->body != NULL)
-		show_json_body(event->body, out);
+		ast_dump_json_body(event->body, out);
 	else
 		add_text_node(event, out);
 }
@@ -704,13 +704,13 @@ add_locals(const struct trace_item *item, size_t end, struct buf *out)
 	for (size_t k = 0; item->vars != NULL && k < item->event.n_vars; k++) {
 		struct value v = item->vars[k].value;
 
-		if (out->len + value_bulk(v) * sizeof(v) > end)
+		if (out->len + value_total_size(v) * sizeof(v) > end)
 			return false;
 		buf_printf(out, "%s{\"key\":{\"type\":\"var\",\"value\":",
 		    k > 0 ? "," : "");
 		json_string(item->vars[k].raw, out);
 		buf_add_c(out, "},\"value\":");
-		show_json_value(v, out);
+		ast_dump_json_value(v, out);
 		buf_add_byte(out, '}');
 	}
 	buf_add_byte(out, ']');
@@ -778,7 +778,7 @@ trace_report(const struct trace_log *log, enum trace_mode mode, bool vars,
 /* -- stack traces -- */
 
 void
-trace_take_stacks(struct rego_errors *errors, const struct rego_errors *from)
+trace_copy_stacks(struct rego_errors *errors, const struct rego_errors *from)
 {
 	if (errors->list.n != from->list.n)
 		return;
@@ -812,9 +812,9 @@ trace_add_stacks(struct rego_policy *traced, struct str query,
 	if (rego_prepare(traced, query, options, &prepared, &traced_errors) == OK)
 		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results,
 		    &traced_errors));
-	trace_take_stacks(errors, &traced_errors);
+	trace_copy_stacks(errors, &traced_errors);
 	if (builtin_errors != NULL)
-		trace_take_stacks(builtin_errors, &builtin);
+		trace_copy_stacks(builtin_errors, &builtin);
 	rego_query_free(prepared);
 	arena_free(arena);
 }

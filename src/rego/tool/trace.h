@@ -16,7 +16,7 @@ enum trace_mode { TRACE_OFF, TRACE_NOTES, TRACE_FAILS, TRACE_FULL,
 
 struct trace_item {
 	struct trace_event event;
-	bool stays; /* kept even if the caller exits early */
+	bool always_keep; /* kept even if the caller exits early */
 	struct trace_var *vars; /* a copy of event.vars */
 	/* The variables that the node mentions, and the rules that it refers to
 	 * with their values at that time. Filled only if variables are traced. */
@@ -36,7 +36,7 @@ struct trace_log {
 	struct map values; /* the latest value of each rule, by path */
 	VEC(struct trace_items *) open; /* stack of lists; new events go to the last */
 	/* deferred lists; NULL marks the start of an expression */
-	VEC(struct trace_items *) held;
+	VEC(struct trace_items *) deferred;
 };
 
 /* Initializes the log; `vars` also records variable values. The struct must not
@@ -72,7 +72,7 @@ void trace_add_stacks(struct rego_policy *traced, struct str query,
     struct rego_errors *errors, struct rego_errors *builtin_errors);
 /* Copies stack traces from the errors of a traced evaluation to the matching
  * entries of `errors`. */
-void trace_take_stacks(struct rego_errors *errors,
+void trace_copy_stacks(struct rego_errors *errors,
     const struct rego_errors *from);
 /* Returns the last failed expression in the policy, or NULL. If `key` is
  * defined, considers only the test case in which a variable has that value. */

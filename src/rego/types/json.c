@@ -379,7 +379,7 @@ read_type(struct json_reader *r, struct value v, const struct type **ret)
 }
 
 enum err
-type_of_json(struct arena *arena, struct value v, const struct type **ret,
+type_from_json(struct arena *arena, struct value v, const struct type **ret,
     struct diag *diag)
 {
 	struct json_reader r = { .arena = arena, .diag = diag };

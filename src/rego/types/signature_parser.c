@@ -222,7 +222,7 @@ read_function(struct arena *arena, const char *decl)
 }
 
 bool
-type_decl_fits(const char *decl, unsigned arity)
+type_decl_is_valid(const char *decl, unsigned arity)
 {
 	struct arena *arena = arena_new();
 	const struct type *type = read_function(arena, decl);
@@ -235,7 +235,7 @@ type_decl_fits(const char *decl, unsigned arity)
 }
 
 const struct type *
-type_of_decl(struct arena *arena, const char *decl)
+type_from_decl(struct arena *arena, const char *decl)
 {
 	const struct type *type = read_function(arena, decl);
 

@@ -125,10 +125,10 @@ const struct type *type_without_empty(struct arena *arena,
  * array. Uses `arena` only for collections. */
 const struct type *type_of_value(struct arena *arena, struct value v);
 /* Parses a builtin signature such as "(x: number) y: number", which must be valid. */
-const struct type *type_of_decl(struct arena *arena, const char *decl);
+const struct type *type_from_decl(struct arena *arena, const char *decl);
 /* Returns true if `decl` is a valid, non-variadic signature with `arity`
  * arguments and a result. */
-bool type_decl_fits(const char *decl, unsigned arity);
+bool type_decl_is_valid(const char *decl, unsigned arity);
 
 /* Returns a deep copy in `arena`. `copies` memoizes large subtrees so that they
  * stay shared. The caller zeroes it first and frees it with map_fini(). */
@@ -184,7 +184,7 @@ void type_print_call(const struct type *const *have, size_t n,
 
 /* Decodes a type and ignores argument names. Returns ERR_SYNTAX if it is
  * invalid and ERR_LIMIT if it is nested too deeply. */
-MUST_CHECK enum err type_of_json(struct arena *arena, struct value v,
+MUST_CHECK enum err type_from_json(struct arena *arena, struct value v,
     const struct type **ret, struct diag *diag);
 /* Appends the type as JSON. */
 void type_to_json(const struct type *t, struct buf *out);

@@ -62,7 +62,7 @@ scan_block(struct search *s, uint32_t func, const struct ir_block *block)
 			*first = (uint32_t)s->callers.n - 1;
 			break;
 		case IR_CALL_BUILTIN:
-			if (!builtin_is_steady(stmt->builtin))
+			if (!builtin_is_pure(stmt->builtin))
 				mark_varying(s, func);
 			break;
 		default:
@@ -191,7 +191,7 @@ batch_end(struct rego_batch *batch)
 
 			/* Copying expands shared parts, so the value may be too large. */
 			if (!arena_room(batch->arena,
-				value_bulk(*v) * sizeof(*v)))
+				value_total_size(*v) * sizeof(*v)))
 				continue;
 			*v = value_copy(batch->arena, *v);
 			batch->cached[i] |= more & -more;

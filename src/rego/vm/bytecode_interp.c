@@ -119,7 +119,7 @@ read_path(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		struct value key = frame_get(frame, stmt->args[i]);
 
-		v = input ? member(&v, &key, &vm->places[in->a + (int)i]) :
+		v = input ? member(&v, &key, &vm->key_cache[in->a + (int)i]) :
 			    doc_base_dot(vm, v, key);
 	}
 	if (in->n != CODE_NO_SLOT)
@@ -134,7 +134,7 @@ find_input(const struct vm *vm, const struct code_instr *in,
 {
 	const ir_operand *key = in->stmt->args, *end = key + in->stmt->n_args;
 	const struct value *v = &vm->scope->input;
-	const uint8_t *place = &vm->places[in->a];
+	const uint8_t *place = &vm->key_cache[in->a];
 
 	for (; v != NULL && key < end; key++, place++)
 		v = constants[*key].tag == VALUE_STRING ?
@@ -349,7 +349,7 @@ vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code)
 	const struct value_pair *fields = vm->scope->input.pairs;
 	const uint32_t n_fields =
 	    vm->scope->input.tag == VALUE_OBJECT ? vm->scope->input.len : 0;
-	uint8_t *places = vm->places;
+	uint8_t *places = vm->key_cache;
 	unsigned depth = 0; /* Calls entered within this loop. */
 	const struct ir_func *func;
 	struct caller *caller;
@@ -452,7 +452,7 @@ do_OTHER:
 	CHECK(vm_step(vm));
 	index = frame->func->code->index;
 	next = index_next((struct index_lists *)TO(in->b));
-	in = frame->func->code->instrs + index->places[MIN(next, index->n)];
+	in = frame->func->code->instrs + index->offsets[MIN(next, index->n)];
 	GO;
 
 do_FIELD_2:
@@ -499,7 +499,7 @@ do_RULE:
 		DONE;
 	}
 enter:
-	code = vm->quiet ? func->code->inlined : func->code;
+	code = vm->may_reevaluate ? func->code->inlined : func->code;
 	CHECK(vm_steps(vm, code->steps));
 	caller = (struct caller *)vm->stack_at;
 	*caller = (struct caller){ in, frame->func, locals, constants };
@@ -517,7 +517,7 @@ enter:
 	GO;
 do_CALL:
 	func = in->stmt->func;
-	if (vm->quiet && can_enter(vm, func) && func->code->is_short)
+	if (vm->may_reevaluate && can_enter(vm, func) && func->code->is_short)
 		goto enter;
 	to = TO(in->target);
 	CHECK(vm_call(vm, frame, in->stmt, to));

@@ -111,7 +111,7 @@ vm_enter(struct vm *vm, const struct ir_func *func,
 {
 	struct stack_chunk *chunks = vm->chunks;
 	struct value *at = vm->stack_at, *end = vm->stack_end;
-	const struct code *code = vm->fast && vm->scope->mocks == NULL ?
+	const struct code *code = vm->use_bytecode && vm->scope->mocks == NULL ?
 	    func->code :
 	    NULL;
 	struct frame frame = {
@@ -325,8 +325,8 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 		return false;
 	if (builtin->flags & BUILTIN_HOST)
 		ctx->data = with_scope_data(vm);
-	ctx->own = builtin->own;
-	status = builtin->fn == NULL ? BUILTIN_ABSENT :
+	ctx->custom = builtin->custom;
+	status = builtin->fn == NULL ? BUILTIN_UNIMPLEMENTED :
 				       builtin->fn(ctx, args, ret);
 	/* A builtin that ran out of fuel need not report it. */
 	if (vm->failure != OK)
@@ -361,7 +361,7 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 		return true;
 	case BUILTIN_HALT:
 		return builtin_error(vm, builtin, status, loc);
-	case BUILTIN_ABSENT:
+	case BUILTIN_UNIMPLEMENTED:
 		return vm_fail(vm, REGO_EVAL_INTERNAL, loc,
 		    "unsupported built-in: %s", builtin->name);
 	}

@@ -157,7 +157,7 @@ compact(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 		builder->n = value_set_from(builder->items, builder->n).len;
 		break;
 	case BUILD_OBJECT:
-		if (value_object_from_once(builder->pairs, builder->n,
+		if (value_object_from_strict(builder->pairs, builder->n,
 			&sorted) != OK)
 			return conflict(vm, loc);
 		builder->n = sorted.len;
@@ -511,7 +511,7 @@ build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
 		*ret = value_set_from(builder->items, builder->n);
 		return vm_check_value(vm, *ret);
 	case BUILD_OBJECT:
-		if (value_object_from_once(builder->pairs, builder->n, ret) !=
+		if (value_object_from_strict(builder->pairs, builder->n, ret) !=
 		    OK)
 			return conflict(vm, loc);
 		return vm_check_value(vm, *ret);

@@ -79,7 +79,7 @@ format_value(struct value v, struct buf *out)
 	size_t n = 0, i = 0;
 	bool space = false;
 
-	if (value_bulk(v) <= CONFLICT_BULK_MAX)
+	if (value_total_size(v) <= CONFLICT_BULK_MAX)
 		value_to_rego(v, &text);
 	else
 		buf_printf(&text, "(a large %s)", value_type_name(v));

@@ -28,10 +28,10 @@ void rego_batch_free(struct rego_batch *batch);
 
 /* The results of input-independent rules, precomputed within fixed limits. It
  * is immutable, so threads may share it. */
-struct rego_steady;
+struct rego_precomputed;
 
 /* Frees precomputed results. Accepts NULL. */
-void rego_steady_free(struct rego_steady *steady);
+void rego_precomputed_free(struct rego_precomputed *steady);
 
 enum rego_op {
 	REGO_OP_BUILTIN_CALL,
@@ -42,9 +42,9 @@ enum rego_op {
 /* Instrumentation hooks. The caller provides the clock, since the engine has none. */
 struct rego_meter {
 	int64_t (*now_ns)(void);
-	void (*took)(struct rego_meter *meter, enum rego_op op, int64_t ns);
+	void (*record)(struct rego_meter *meter, enum rego_op op, int64_t ns);
 	/* Rule references that hit and missed the memo cache. */
-	uint64_t rules_known, rules_new;
+	uint64_t cache_hits, cache_misses;
 };
 
 /* The parameters of one evaluation. Zero values select no input, empty data and
@@ -83,5 +83,5 @@ struct rego_eval {
 	/* Optional precomputed results for the same policy, from which results
 	 * borrow. They are ignored if `data` differs or builtin errors are
 	 * reported. */
-	const struct rego_steady *steady;
+	const struct rego_precomputed *precomputed;
 };

@@ -55,9 +55,9 @@ struct join_build {
 bool
 join_suppress_error(struct vm *vm)
 {
-	if (vm->notes == NULL)
+	if (vm->join_build == NULL)
 		return false;
-	vm->notes->failed = true;
+	vm->join_build->failed = true;
 	return true;
 }
 
@@ -99,7 +99,7 @@ joins_new(struct arena *arena)
 static struct joins *
 joins_for(struct vm *vm, const struct ir_join *join)
 {
-	if (vm->eval->batch != NULL && join->lasts &&
+	if (vm->eval->batch != NULL && join->persistent &&
 	    vm->scope->shadows == NULL)
 		return batch_joins(vm->eval->batch);
 	if (vm->joins == NULL)
@@ -157,8 +157,10 @@ static struct join_index *
 find_precomputed(const struct vm *vm, struct value source,
     const struct ir_join *join)
 {
-	const struct rego_batch *batch = join->lasts && vm->eval->steady != NULL ?
-	    precomputed_batch(vm) : NULL;
+	const struct rego_batch *batch = join->persistent &&
+		vm->eval->precomputed != NULL ?
+	    precomputed_batch(vm) :
+	    NULL;
 	struct join_index *slot = batch == NULL || batch_joins(batch)->n == 0 ?
 	    NULL :
 	    find_slot(batch_joins(batch),
@@ -179,7 +181,7 @@ hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
 	for (uint32_t i = 0; i < n; i++) {
 		struct value key = frame_get(frame, keys[i]);
 
-		steps += value_bulk(key) / VM_TEXT_FREE;
+		steps += value_total_size(key) / VM_TEXT_FREE;
 		if (key.tag == VALUE_STRING || key.tag == VALUE_NUM)
 			steps += key.len / VM_TEXT_FREE;
 		if (steps > 0 && !vm->ctx.spend(&vm->ctx, steps))
@@ -193,7 +195,7 @@ hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
 bool
 join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 {
-	struct join_build *notes = vm->notes;
+	struct join_build *notes = vm->join_build;
 	struct join_entry entry = { .element = notes->element };
 
 	if (notes->failed)
@@ -247,11 +249,11 @@ static bool
 build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
     struct value source, struct arena *arena, struct join_index *index)
 {
-	struct join_build notes = { .arena = arena }, *outer = vm->notes;
+	struct join_build notes = { .arena = arena }, *outer = vm->join_build;
 	int status = 0;
 
 	avec_push(arena, &notes.entries, ((struct join_entry){ 0 }));
-	vm->notes = &notes;
+	vm->join_build = &notes;
 	vm->ctx.print = NULL; /* The first scan has already printed. */
 	for (uint32_t i = 0; i < source.len && status != VM_HALT && !notes.failed;
 	     i++) {
@@ -259,7 +261,7 @@ build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		scan_element(frame, stmt, source, i);
 		status = vm_exec(vm, frame, index->join->keys);
 	}
-	vm->notes = outer;
+	vm->join_build = outer;
 	vm->ctx.print = outer == NULL ? vm->eval->print : NULL;
 	if (status == VM_HALT)
 		return false;
@@ -299,15 +301,15 @@ static bool
 run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
     bool *ret_known, bool *ret_holds)
 {
-	struct join_build notes = { 0 }, *outer = vm->notes;
+	struct join_build notes = { 0 }, *outer = vm->join_build;
 	int status;
 
 	*ret_known = *ret_holds = true;
 	if (join->common == NULL)
 		return true;
-	vm->notes = &notes;
+	vm->join_build = &notes;
 	status = vm_exec(vm, frame, join->common);
-	vm->notes = outer;
+	vm->join_build = outer;
 	*ret_known = !notes.failed;
 	*ret_holds = status == 1;
 	return status != VM_HALT;
@@ -390,7 +392,7 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 		return false;
 	if (index->unusable)
 		return true;
-	if (!hash_keys(vm, frame, join->wanted, join->n_wanted, &scan->hash))
+	if (!hash_keys(vm, frame, join->probe, join->n_probe, &scan->hash))
 		return false;
 	scan->entries = index->entries;
 	scan->next = index->lists[scan->hash & index->mask];

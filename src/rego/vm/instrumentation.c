@@ -10,7 +10,7 @@ exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	int64_t since = meter->now_ns();
 	int status = vm_exec_one(vm, frame, stmt);
 
-	meter->took(meter, op, meter->now_ns() - since);
+	meter->record(meter, op, meter->now_ns() - since);
 	return status;
 }
 
@@ -20,9 +20,9 @@ count_rule(struct vm *vm, const struct ir_func *func)
 	const struct ir_func *rule = func->kind == IR_KEYED ? func->whole : func;
 
 	if (vm_cached_rule(vm, rule) != NULL)
-		vm->eval->meter->rules_known++;
+		vm->eval->meter->cache_hits++;
 	else
-		vm->eval->meter->rules_new++;
+		vm->eval->meter->cache_misses++;
 }
 
 int

@@ -89,7 +89,7 @@ struct traced_query {
 	struct traced_query *up; /* The parent query. */
 	uint64_t number;
 	const struct frame *frame;
-	const struct ir_place *at; /* The current expression, or NULL. */
+	const struct ir_source_map *at; /* The current expression, or NULL. */
 	bool early; /* It has a solution and exits early. */
 	const struct ast_rule *rule; /* The rule that it belongs to, or NULL. */
 };
@@ -115,7 +115,7 @@ struct vm {
 	size_t chunk_bytes;
 	struct call_memo *calls;
 	struct joins *joins; /* Hash join indexes. */
-	struct join_build *notes; /* Set while a join index is built. */
+	struct join_build *join_build; /* Set while a join index is built. */
 	const struct frame *conflict; /* The frame with conflicting results. */
 	struct nondet *nondet; /* Recorded non-deterministic results. */
 	struct traced_query *traced; /* The innermost query. */
@@ -132,12 +132,12 @@ struct vm {
 	uint32_t slice; /* Steps until the next check of the limits. */
 	uint64_t fuel; /* Steps left after this slice. */
 	uint64_t bulk_limit; /* The maximum total size of one value. */
-	bool fast; /* Runs bytecode if it is available. */
-	bool quiet; /* Repeated evaluation is unobservable. */
+	bool use_bytecode; /* Runs bytecode if it is available. */
+	bool may_reevaluate; /* Repeated evaluation is unobservable. */
 	unsigned depth_limit;
 	const char *c_stack; /* The C stack position of vm_run(). */
 	struct value *stack_at, *stack_end;
-	uint8_t *places; /* Inline caches of key positions. */
+	uint8_t *key_cache; /* Inline caches of key positions. */
 
 	/* State of tracing. */
 	uint64_t n_queries, query, query_parent;
@@ -340,7 +340,7 @@ int vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code
 static inline bool
 vm_may_inline(const struct vm *vm)
 {
-	return vm->quiet && vm->scope->shadows == NULL &&
+	return vm->may_reevaluate && vm->scope->shadows == NULL &&
 	    vm->depth + CODE_INLINE_DEPTH <= vm->depth_limit;
 }
 
@@ -538,8 +538,10 @@ static inline const struct value *
 vm_cached_rule(const struct vm *vm, const struct ir_func *rule)
 {
 	const struct value *known = memo_get(vm->scope, rule->id);
-	const struct rego_batch *steady =
-	    known == NULL && vm->eval->steady != NULL ? precomputed_batch(vm) : NULL;
+	const struct rego_batch *steady = known == NULL &&
+		vm->eval->precomputed != NULL ?
+	    precomputed_batch(vm) :
+	    NULL;
 
 	return steady != NULL ? batch_get_rule(steady, rule->id) : known;
 }
@@ -613,7 +615,7 @@ static inline struct value *
 build_alloc_items(struct vm *vm, uint32_t n)
 {
 	size_t size = n * sizeof(struct value);
-	struct value *items = arena_take(vm->arena, size);
+	struct value *items = arena_try_alloc(vm->arena, size);
 
 	return items != NULL || !vm_reserve(vm, size) ? items :
 						     arena_alloc(vm->arena, size);

@@ -206,7 +206,7 @@ assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 {
 	struct value *target = &frame->locals[stmt->target];
 
-	if (frame->conflicts != NULL && !stmt->passes_on)
+	if (frame->conflicts != NULL && !stmt->forwards_result)
 		conflicts_add(frame->conflicts, stmt->loc, v);
 	if (!value_defined(*target)) {
 		*target = v;

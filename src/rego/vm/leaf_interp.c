@@ -74,8 +74,10 @@ build_slow_path(struct leaf_run *r, const struct leaf_instr *in)
 	v = object ? value_object_sorted((const void *)items, in->n_args) :
 		     value_array(items, in->n_args);
 	*get_target(r, in) = v;
-	return value_bulk(v) <= LEAF_BULK_MAX && value_depth(v) <= VM_NESTED_MAX ?
-	    in + 1 : &bail_out;
+	return value_total_size(v) <= LEAF_BULK_MAX &&
+		value_depth(v) <= VM_NESTED_MAX ?
+	    in + 1 :
+	    &bail_out;
 }
 
 /* Runs an instruction whose operands are defined. */
@@ -375,7 +377,7 @@ do_return:
 		in = slow_path(r, in);
 		goto *labels[in->op];
 	}
-	if (!value_is_flat(*a) && value_bulk(*a) > LEAF_BULK_MAX)
+	if (!value_is_flat(*a) && value_total_size(*a) > LEAF_BULK_MAX)
 		return false;
 	*ret = *a;
 	return true;

@@ -12,7 +12,7 @@ enum {
 	PRECOMPUTE_BYTES = 32 << 20,
 };
 
-struct rego_steady {
+struct rego_precomputed {
 	struct rego_batch *batch;
 	struct value data;
 };
@@ -59,22 +59,23 @@ index_scans(struct precomputer *m, const struct ir_block *block)
 	for (uint32_t i = 0; i < block->n; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
-		if (stmt->op == IR_SCAN && stmt->join != NULL && stmt->join->lasts)
+		if (stmt->op == IR_SCAN && stmt->join != NULL &&
+		    stmt->join->persistent)
 			attempt(m, stmt);
 		if (stmt->block != NULL)
 			index_scans(m, stmt->block);
 	}
 }
 
-struct rego_steady *
+struct rego_precomputed *
 precomputed_new(const struct ir_program *program, struct value data)
 {
 	struct rego_batch *batch = batch_new(program);
-	struct rego_steady *precomputed = arena_alloc(batch_arena(batch),
+	struct rego_precomputed *precomputed = arena_alloc(batch_arena(batch),
 	    sizeof(*precomputed));
 	struct precomputer m = { .program = program, .scratch = arena_new() };
 
-	*precomputed = (struct rego_steady){ batch, data };
+	*precomputed = (struct rego_precomputed){ batch, data };
 	m.eval = (struct rego_eval){ .data = data, .batch = batch,
 		.limits.memory = 2 * (size_t)PRECOMPUTE_BYTES, .fuel_used = &m.used };
 	for (uint32_t i = 0; i < program->n_funcs; i++) {
@@ -98,7 +99,7 @@ precomputed_new(const struct ir_program *program, struct value data)
 }
 
 void
-rego_steady_free(struct rego_steady *precomputed)
+rego_precomputed_free(struct rego_precomputed *precomputed)
 {
 	if (precomputed != NULL)
 		rego_batch_free(precomputed->batch);
@@ -109,9 +110,9 @@ precomputed_batch(const struct vm *vm)
 {
 	const struct rego_eval *eval = vm->eval;
 
-	return vm->fast && vm->quiet && !eval->strict_errors &&
+	return vm->use_bytecode && vm->may_reevaluate && !eval->strict_errors &&
 		vm->scope->shadows == NULL && vm->scope->mocks == NULL &&
-		value_is_identical(eval->steady->data, eval->data) ?
-	    eval->steady->batch :
+		value_is_identical(eval->precomputed->data, eval->data) ?
+	    eval->precomputed->batch :
 	    NULL;
 }

@@ -33,7 +33,7 @@ new_event(const struct vm *vm, enum trace_op op, const struct ir_mark *mark)
 		.expr = mark->expr,
 		.index = mark->position,
 		.body = mark->body,
-		.rule = mark->of,
+		.rule = mark->ast_rule,
 		.message = "",
 	};
 }
@@ -269,7 +269,7 @@ trace_rule_in_extent(struct vm *vm, const struct ir_func *func, struct value *re
 		trace_index(vm, &(struct frame){ .func = func }, NULL);
 		return true;
 	}
-	emit_marker(vm, TRACE_APART);
+	emit_marker(vm, TRACE_DETACHED);
 	ok = vm_rule(vm, func, ret);
 	emit_marker(vm, TRACE_RELEASE);
 	return ok;
@@ -345,7 +345,7 @@ trace_enter(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	uint64_t query = vm->query, parent = vm->query_parent;
 	const struct ast_loc *loc = vm->expr_loc;
 	struct traced_query own = { .up = vm->traced, .frame = frame,
-		.rule = mark->of };
+		.rule = mark->ast_rule };
 	int status;
 
 	if (mark->node == TRACE_NODE_RULE && frame->matched != NULL &&
@@ -369,7 +369,7 @@ trace_expr(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct traced_expr *outer = vm->expr, own = { stmt->mark->expr, false };
 	const struct ast_loc *loc = vm->expr_loc;
-	const struct ir_place *before = vm->traced->at;
+	const struct ir_source_map *before = vm->traced->at;
 	int status;
 
 	vm->expr = &own;
@@ -426,7 +426,7 @@ static int
 trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	const struct ir_mark *mark = stmt->mark;
-	bool early = mark->early || (mark->holds && frame->early);
+	bool early = mark->early || (mark->is_result && frame->early);
 	int status;
 
 	vm->traced->early |= early;
@@ -434,7 +434,7 @@ trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	status = vm_exec(vm, frame, stmt->block);
 	if (status == VM_HALT)
 		return status;
-	if (mark->holds && !frame->held) {
+	if (mark->is_result && !frame->held) {
 		emit_event(vm, (struct trace_event){ .op = TRACE_HOLD,
 			.parent = vm->query_parent,
 			.text = mark->text, .message = "",
@@ -443,7 +443,7 @@ trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	}
 	if (!frame->is_test || frame_get(frame, stmt->a).tag != VALUE_FALSE)
 		emit_mark_event(vm, frame, TRACE_REDO, stmt, "");
-	if (status == 0 && mark->holds && early && !mark->is_default) {
+	if (status == 0 && mark->is_result && early && !mark->is_default) {
 		frame->result = frame_get(frame, stmt->a);
 		return VM_RETURN;
 	}

@@ -52,9 +52,9 @@ is_known_early(const struct ast_rule *rule, struct arena *arena)
 
 	if (rule == NULL || rule->head.value == NULL)
 		return false;
-	vars_of_list(arena, &args, 0, &rule->head.args, 0);
-	vars_of_term(arena, &vars, 0, rule->head.value);
-	return var_set_within(&vars, &args);
+	vars_collect_list(arena, &args, 0, &rule->head.args, 0);
+	vars_collect_term(arena, &vars, 0, rule->head.value);
+	return var_set_is_subset(&vars, &args);
 }
 
 /* Appends the value of a variable. Returns false if it has none or is too long. */
@@ -76,7 +76,7 @@ add_span(const struct vm *vm, const struct traced_query *query,
 		return false;
 	if (!value_defined(v) || v.tag == VM_BUILDER_TAG)
 		return false;
-	if (value_bulk(v) > STACK_TEXT_MAX) /* Its text would be too long. */
+	if (value_total_size(v) > STACK_TEXT_MAX) /* Its text would be too long. */
 		return false;
 	value_to_rego(v, out);
 	if (out->len - before <= STACK_TEXT_MAX)
@@ -89,7 +89,7 @@ static struct str
 format_expr(const struct vm *vm, const struct traced_query *query,
     struct arena *arena)
 {
-	const struct ir_place *at = query->at;
+	const struct ir_source_map *at = query->at;
 	struct str text = at->loc->text, line;
 	struct buf out = { 0 };
 	size_t done = 0;

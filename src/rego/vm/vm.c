@@ -120,7 +120,7 @@ vm_check_value(struct vm *vm, struct value v)
 	if (value_depth(v) > VM_NESTED_MAX)
 		return vm_fail_limit(vm, "evaluation stopped: a value nested "
 		    "more than %d deep", VM_NESTED_MAX);
-	bulk = value_bulk(v);
+	bulk = value_total_size(v);
 	if (bulk <= VM_BULK_FREE)
 		return true;
 	if (bulk > vm->bulk_limit)
@@ -137,14 +137,15 @@ vm_check_result(struct vm *vm, struct value v)
 	uint64_t max_size = vm->bulk_limit / VM_SHARED_MAX;
 
 	return (value_is_flat(v) && max_size > VALUE_FLAT_MAX) ||
-	    value_bulk(v) <= max_size || fail_memory(vm);
+	    value_total_size(v) <= max_size || fail_memory(vm);
 }
 
 bool
 vm_charge_compare(struct vm *vm, struct value a, struct value b)
 {
 	return a.tag != b.tag || a.tag < VALUE_ARRAY || a.items == b.items ||
-	    spend(&vm->ctx, MIN(value_bulk(a), value_bulk(b)) / VM_BULK_FREE);
+	    spend(&vm->ctx,
+		MIN(value_total_size(a), value_total_size(b)) / VM_BULK_FREE);
 }
 
 /* Sets the fields individually, because zeroing the whole diag would cost as
@@ -197,8 +198,8 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->arena = arena;
 	vm->fuel = vm_fuel_limit(eval);
 	vm->slice = 1;
-	vm->fast = !eval->plain;
-	vm->quiet = eval->builtin_errors == NULL;
+	vm->use_bytecode = !eval->plain;
+	vm->may_reevaluate = eval->builtin_errors == NULL;
 	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
 						    REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
@@ -213,7 +214,7 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	/* The inline caches are the only state that survives an evaluation. */
 	_Static_assert(CODE_KEY_CACHE_SIZE + IR_PATH_MAX <= ARENA_HINT_BYTES,
 	    "the inline caches must fit in the arena's hints");
-	vm->places = arena_hints(arena, ARENA_HINTS_EVAL);
+	vm->key_cache = arena_hints(arena, ARENA_HINTS_EVAL);
 	if (eval->batch != NULL) {
 		vm->outermost.memo = batch_begin(eval->batch, memory);
 	} else if (program->n_slots <= VM_MEMO_PAGE) {
@@ -271,7 +272,7 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 static ALWAYS_INLINE enum err
 run(struct vm *vm, const struct ir_func *query)
 {
-	const struct ir_func *rule = vm->rows == NULL && vm->fast &&
+	const struct ir_func *rule = vm->rows == NULL && vm->use_bytecode &&
 		query->code != NULL ?
 	    query->code->rule :
 	    NULL;
@@ -286,11 +287,11 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
 		IGNORE_RESULT(!vm_enter(vm, query, NULL, &ignored));
-	} else if (vm->eval->steady != NULL &&
+	} else if (vm->eval->precomputed != NULL &&
 	    (known = vm_cached_rule(vm, rule)) != NULL) {
 		vm->value = *known;
 		IGNORE_RESULT(!vm_check_result(vm, vm->value));
-	} else if (vm->quiet && vm->depth_limit > CODE_INLINE_DEPTH &&
+	} else if (vm->may_reevaluate && vm->depth_limit > CODE_INLINE_DEPTH &&
 		rule->code->inlined->n_locals <= VM_STACK_FIRST ?
 	    enter_first(vm, rule) :
 	    vm_enter(vm, rule, NULL, &vm->value)) {

@@ -24,7 +24,7 @@ struct vm_rows {
 struct rego_batch *batch_new(const struct ir_program *program);
 /* Precomputes the input-independent rules. The program and the data must
  * outlive the result. */
-struct rego_steady *precomputed_new(const struct ir_program *program,
+struct rego_precomputed *precomputed_new(const struct ir_program *program,
     struct value data);
 
 /* Runs `query`, which was planned against `program`. Allocates in `arena` and

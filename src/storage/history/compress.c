@@ -7,7 +7,7 @@
 enum { ZSTD_LEVEL = 9 };
 
 void
-pack_add(struct str bytes, struct buf *out)
+history_compress(struct str bytes, struct buf *out)
 {
 	ZSTD_CCtx *ctx = ZSTD_createCCtx();
 	size_t capacity = ZSTD_compressBound(bytes.len), n;
@@ -25,7 +25,8 @@ pack_add(struct str bytes, struct buf *out)
 }
 
 enum err
-pack_undo(struct str compressed, size_t size, struct buf *out, struct diag *diag)
+history_decompress(struct str compressed, size_t size, struct buf *out,
+    struct diag *diag)
 {
 	size_t n;
 

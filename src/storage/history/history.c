@@ -29,7 +29,7 @@ history_path(const struct history *history, uint64_t number, bool compressed,
 }
 
 void
-history_named_path(const struct history *history, const char *digest,
+history_blob_path(const struct history *history, const char *digest,
     char path[HISTORY_PATH_MAX])
 {
 	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir,
@@ -37,9 +37,9 @@ history_named_path(const struct history *history, const char *digest,
 }
 
 static void
-segment_free(struct chapter *segment)
+segment_free(struct history_segment *segment)
 {
-	chapter_fini(segment);
+	segment_fini(segment);
 	mem_free(segment);
 }
 
@@ -48,17 +48,17 @@ segment_free(struct chapter *segment)
 /* Loads an uncompressed segment and truncates a torn tail, which would hide
  * later records. */
 static enum err
-open_uncompressed(const char *path, struct chapter *ret, struct diag *diag)
+open_uncompressed(const char *path, struct history_segment *ret, struct diag *diag)
 {
-	struct loaded loaded = { 0 };
+	struct loaded_segment loaded = { 0 };
 	size_t valid_len;
-	enum err e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
+	enum err e = file_read(path, SEGMENT_BYTES_MAX, &loaded.bytes, diag);
 
 	if (e != OK)
 		return e;
-	valid_len = chapter_scan(buf_str(&loaded.bytes), &loaded);
+	valid_len = segment_scan(buf_str(&loaded.bytes), &loaded);
 	for (size_t i = 0; i < loaded.records.n; i++)
-		chapter_note(ret, &loaded.records.items[i]);
+		segment_add_record(ret, &loaded.records.items[i]);
 	ret->bytes = valid_len;
 	if (valid_len != loaded.bytes.len && truncate(path, (off_t)valid_len) != 0)
 		e = err_errno(diag, path);
@@ -68,7 +68,7 @@ open_uncompressed(const char *path, struct chapter *ret, struct diag *diag)
 
 /* Loads only the index of a compressed segment, since the history may be a gigabyte. */
 static enum err
-open_compressed(const char *path, struct chapter *ret, struct diag *diag)
+open_compressed(const char *path, struct history_segment *ret, struct diag *diag)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct buf head = { 0 };
@@ -86,8 +86,8 @@ open_compressed(const char *path, struct chapter *ret, struct diag *diag)
 		buf_reserve(&head, HEAD_BYTES);
 		n = read(fd, head.data + head.len, HEAD_BYTES);
 		head.len += (size_t)MAX(n, (ssize_t)0);
-		e = chapter_peek(buf_str(&head), ret, diag);
-	} while (e != OK && n == HEAD_BYTES && head.len < CHAPTER_MAX);
+		e = segment_read_summary(buf_str(&head), ret, diag);
+	} while (e != OK && n == HEAD_BYTES && head.len < SEGMENT_BYTES_MAX);
 	ret->bytes = (uint64_t)st.st_size;
 	buf_fini(&head);
 	close(fd);
@@ -97,7 +97,7 @@ open_compressed(const char *path, struct chapter *ret, struct diag *diag)
 static void
 open_segment(struct history *history, uint64_t number, bool compressed)
 {
-	struct chapter *segment = mem_zalloc(sizeof(*segment));
+	struct history_segment *segment = mem_zalloc(sizeof(*segment));
 	char path[HISTORY_PATH_MAX];
 	struct diag diag = { 0 };
 	enum err e;
@@ -106,7 +106,7 @@ open_segment(struct history *history, uint64_t number, bool compressed)
 	e = compressed ? open_compressed(path, segment, &diag) :
 		     open_uncompressed(path, segment, &diag);
 	if (e == OK && segment->first.number == number) {
-		vec_push(&history->chapters, segment);
+		vec_push(&history->segments, segment);
 		return;
 	}
 	history->damaged += e != OK || segment->records != 0;
@@ -117,8 +117,8 @@ open_segment(struct history *history, uint64_t number, bool compressed)
 static int
 by_first(const void *a, const void *b)
 {
-	const struct chapter *x = *(struct chapter *const *)a;
-	const struct chapter *y = *(struct chapter *const *)b;
+	const struct history_segment *x = *(struct history_segment *const *)a;
+	const struct history_segment *y = *(struct history_segment *const *)b;
 
 	return (x->first.number > y->first.number) -
 	    (x->first.number < y->first.number);
@@ -146,7 +146,7 @@ open_segments(struct history *history)
 	uint64_t number;
 	bool compressed;
 
-	while (dir != NULL && history->chapters.n < SEGMENTS_MAX &&
+	while (dir != NULL && history->segments.n < SEGMENTS_MAX &&
 	    (entry = readdir(dir)) != NULL) {
 		if (!name_parse(entry->d_name, &number, &compressed))
 			continue;
@@ -160,21 +160,21 @@ open_segments(struct history *history)
 	}
 	if (dir != NULL)
 		closedir(dir);
-	if (history->chapters.n != 0)
-		qsort(history->chapters.items, history->chapters.n,
-		    sizeof(*history->chapters.items), by_first);
+	if (history->segments.n != 0)
+		qsort(history->segments.items, history->segments.n,
+		    sizeof(*history->segments.items), by_first);
 }
 
 static void
 blob_register(struct history *history, const char *digest, uint64_t bytes)
 {
-	struct named *blob = map_get(&history->named, str_from_c(digest));
+	struct history_blob *blob = map_get(&history->blobs, str_from_c(digest));
 
 	if (blob == NULL) {
 		blob = mem_zalloc(sizeof(*blob));
 		IGNORE_RESULT(snprintf(blob->digest, sizeof(blob->digest), "%s",
 		    digest));
-		IGNORE_RESULT(map_put(&history->named, str_from_c(blob->digest),
+		IGNORE_RESULT(map_put(&history->blobs, str_from_c(blob->digest),
 			    blob));
 	}
 	blob->bytes = bytes;
@@ -189,12 +189,12 @@ open_blobs(struct history *history)
 	struct stat st;
 	DIR *dir;
 
-	history_named_path(history, "", path);
+	history_blob_path(history, "", path);
 	dir = opendir(path);
 	while (dir != NULL && (entry = readdir(dir)) != NULL) {
 		unsigned char digest[SHA256_SIZE];
 
-		history_named_path(history, entry->d_name, path);
+		history_blob_path(history, entry->d_name, path);
 		if (hex_decode(str_from_c(entry->d_name), digest,
 			sizeof(digest)) == OK &&
 		    stat(path, &st) == 0)
@@ -217,8 +217,8 @@ history_open(const char *dir, const struct history_options *options,
 	history->options.max_bytes = MAX(options->max_bytes, UINT64_C(1) << 20);
 	history->fd = -1;
 	MUST(pthread_mutex_init(&history->lock, NULL) == 0);
-	MUST(pthread_mutex_init(&history->keeping, NULL) == 0);
-	history_named_path(history, "", path);
+	MUST(pthread_mutex_init(&history->blob_lock, NULL) == 0);
+	history_blob_path(history, "", path);
 	e = file_make_dirs(path, diag);
 	if (e != OK) {
 		history_close(history);
@@ -226,8 +226,8 @@ history_open(const char *dir, const struct history_options *options,
 	}
 	open_segments(history);
 	open_blobs(history);
-	if (history->chapters.n != 0)
-		history->last = vec_last(&history->chapters)->last;
+	if (history->segments.n != 0)
+		history->last = vec_last(&history->segments)->last;
 	*ret = history;
 	return OK;
 }
@@ -242,16 +242,16 @@ history_close(struct history *history)
 	IGNORE_RESULT(history_write(history, NULL));
 	if (history->fd >= 0)
 		close(history->fd);
-	for (size_t i = 0; i < history->chapters.n; i++)
-		segment_free(history->chapters.items[i]);
-	vec_fini(&history->chapters);
-	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
+	for (size_t i = 0; i < history->segments.n; i++)
+		segment_free(history->segments.items[i]);
+	vec_fini(&history->segments);
+	for (size_t i = 0; (e = map_next(&history->blobs, &i)) != NULL;)
 		mem_free(e->data);
-	map_fini(&history->named);
-	chapter_fini(&history->written);
-	buf_fini(&history->waiting);
+	map_fini(&history->blobs);
+	segment_fini(&history->buffered);
+	buf_fini(&history->buffer);
 	MUST(pthread_mutex_destroy(&history->lock) == 0);
-	MUST(pthread_mutex_destroy(&history->keeping) == 0);
+	MUST(pthread_mutex_destroy(&history->blob_lock) == 0);
 	mem_free(history->dir);
 	mem_free(history);
 }
@@ -268,7 +268,7 @@ is_duplicate(const struct history_record *last, const struct history_record *rec
 	    record->time_ns > last->time_ns)
 		return false;
 	return record->time_ns < last->time_ns ||
-	    record->revision < last->revision || record->place <= last->place;
+	    record->revision < last->revision || record->position <= last->position;
 }
 
 void
@@ -280,10 +280,10 @@ history_add(struct history *history, const struct history_record *record)
 	    copy.key.len > HISTORY_KEY_MAX || copy.body.len > HISTORY_BODY_MAX)
 		return;
 	copy.number = history->last.number + 1;
-	record_put(&copy, &history->waiting);
-	chapter_note(&history->written, &copy);
-	history->last = history->written.last;
-	if (history->waiting.len >= BATCH_BYTES)
+	record_put(&copy, &history->buffer);
+	segment_add_record(&history->buffered, &copy);
+	history->last = history->buffered.last;
+	if (history->buffer.len >= BATCH_BYTES)
 		IGNORE_RESULT(history_write(history, NULL));
 }
 
@@ -294,23 +294,24 @@ history_last(const struct history *history)
 }
 
 /* Returns the segment to append to, or NULL if a new one must start. */
-static struct chapter *
+static struct history_segment *
 active_segment(const struct history *history)
 {
-	struct chapter *last = history->chapters.n == 0 ?
+	struct history_segment *last = history->segments.n == 0 ?
 	    NULL :
-	    vec_last(&history->chapters);
+	    vec_last(&history->segments);
 
-	return last != NULL && !last->packed && last->bytes < CHAPTER_BYTES &&
+	return last != NULL && !last->compressed &&
+		last->bytes < SEGMENT_ROTATE_BYTES &&
 		history->last.time_ns - last->first.time_ns <
-		    CHAPTER_S * NS_PER_S ?
+		    SEGMENT_ROTATE_S * NS_PER_S ?
 	    last :
 	    NULL;
 }
 
 static enum err
-write_batch(struct history *history, struct chapter *segment, struct str batch,
-    struct diag *diag)
+write_batch(struct history *history, struct history_segment *segment,
+    struct str batch, struct diag *diag)
 {
 	char path[HISTORY_PATH_MAX];
 	enum err e = OK;
@@ -331,14 +332,14 @@ write_batch(struct history *history, struct chapter *segment, struct str batch,
 enum err
 history_write(struct history *history, struct diag *diag)
 {
-	struct chapter *segment;
+	struct history_segment *segment;
 	struct buf batch = { 0 };
 	enum err e;
 
-	if (history->waiting.len == 0)
+	if (history->buffer.len == 0)
 		return OK;
-	batch_put(buf_str(&history->waiting), &batch);
-	buf_clear(&history->waiting);
+	batch_put(buf_str(&history->buffer), &batch);
+	buf_clear(&history->buffer);
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	segment = active_segment(history);
 	if (segment == NULL) {
@@ -346,17 +347,17 @@ history_write(struct history *history, struct diag *diag)
 			close(history->fd);
 		history->fd = -1;
 		segment = mem_zalloc(sizeof(*segment));
-		segment->first = history->written.first;
-		vec_push(&history->chapters, segment);
+		segment->first = history->buffered.first;
+		vec_push(&history->segments, segment);
 	}
 	e = write_batch(history, segment, buf_str(&batch), diag);
 	if (e == OK) {
-		chapter_join(segment, &history->written);
+		segment_merge(segment, &history->buffered);
 		segment->bytes += batch.len;
 	} else if (segment->records == 0) {
-		segment_free(vec_pop(&history->chapters));
+		segment_free(vec_pop(&history->segments));
 	}
-	chapter_fini(&history->written);
+	segment_fini(&history->buffered);
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	buf_fini(&batch);
 	return e;
@@ -365,19 +366,19 @@ history_write(struct history *history, struct diag *diag)
 /* Blobs */
 
 bool
-history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
+history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE])
 {
 	struct map_entry *e;
 	bool found = false;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	for (size_t i = history->chapters.n;
-	     !found && i-- > 0 && !history->chapters.items[i]->packed;) {
-		const struct map *names = &history->chapters.items[i]->names;
+	for (size_t i = history->segments.n;
+	     !found && i-- > 0 && !history->segments.items[i]->compressed;) {
+		const struct map *names = &history->segments.items[i]->blobs;
 
 		for (size_t k = 0;
 		     !found && (e = map_next(names, &k)) != NULL;) {
-			found = !map_has(&history->named, e->key);
+			found = !map_has(&history->blobs, e->key);
 			if (found)
 				IGNORE_RESULT(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
 				    STR_ARG(e->key)));
@@ -388,13 +389,13 @@ history_lacks(struct history *history, char ret[SHA256_HEX_SIZE])
 }
 
 bool
-history_has(struct history *history, const char *digest)
+history_has_blob(struct history *history, const char *digest)
 {
-	struct named *blob;
+	struct history_blob *blob;
 	bool has;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	blob = map_get(&history->named, str_from_c(digest));
+	blob = map_get(&history->blobs, str_from_c(digest));
 	has = blob != NULL && blob->bytes != 0;
 	if (has)
 		blob->fresh = true;
@@ -403,18 +404,18 @@ history_has(struct history *history, const char *digest)
 }
 
 enum err
-history_keep(struct history *history, const char *digest, struct str bytes,
+history_put_blob(struct history *history, const char *digest, struct str bytes,
     struct diag *diag)
 {
 	char path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
 	enum err e = OK;
 
-	MUST(pthread_mutex_lock(&history->keeping) == 0);
-	if (bytes.len != 0 && bytes.len <= HISTORY_NAMED_MAX) {
+	MUST(pthread_mutex_lock(&history->blob_lock) == 0);
+	if (bytes.len != 0 && bytes.len <= HISTORY_BLOB_MAX) {
 		buf_add_u32(&file, (uint32_t)bytes.len);
-		pack_add(bytes, &file);
-		history_named_path(history, digest, path);
+		history_compress(bytes, &file);
+		history_blob_path(history, digest, path);
 		e = file_write_atomic(path, file.data, file.len, diag);
 	}
 	if (e == OK) {
@@ -422,19 +423,19 @@ history_keep(struct history *history, const char *digest, struct str bytes,
 		blob_register(history, digest, file.len);
 		MUST(pthread_mutex_unlock(&history->lock) == 0);
 	}
-	MUST(pthread_mutex_unlock(&history->keeping) == 0);
+	MUST(pthread_mutex_unlock(&history->blob_lock) == 0);
 	buf_fini(&file);
 	return e;
 }
 
 enum err
-history_named(struct history *history, struct str digest, struct buf *ret,
+history_get_blob(struct history *history, struct str digest, struct buf *ret,
     struct diag *diag)
 {
 	unsigned char bytes[SHA256_SIZE];
 	char name[SHA256_HEX_SIZE], path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
-	struct piece reader;
+	struct history_decoder reader;
 	size_t size;
 	enum err e;
 
@@ -442,14 +443,15 @@ history_named(struct history *history, struct str digest, struct buf *ret,
 		return err_set(diag, ERR_INVAL, "invalid digest: " STR_FMT,
 		    (int)MIN(digest.len, (size_t)SHA256_HEX_SIZE), digest.p);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
-	history_named_path(history, name, path);
-	e = file_read(path, HISTORY_NAMED_MAX, &file, diag);
-	reader = piece_of(buf_str(&file));
-	size = piece_u32(&reader);
-	if (e == OK && (reader.bad || size > HISTORY_NAMED_MAX))
+	history_blob_path(history, name, path);
+	e = file_read(path, HISTORY_BLOB_MAX, &file, diag);
+	reader = decoder_from_bytes(buf_str(&file));
+	size = decoder_u32(&reader);
+	if (e == OK && (reader.bad || size > HISTORY_BLOB_MAX))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged", path);
 	if (e == OK)
-		e = pack_undo(str_from(reader.p, (size_t)(reader.end - reader.p)),
+		e = history_decompress(str_from(reader.p,
+					   (size_t)(reader.end - reader.p)),
 		    size, ret, diag);
 	buf_fini(&file);
 	return e;
@@ -463,17 +465,17 @@ history_counts(struct history *history)
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	counts.damaged = history->damaged;
-	for (size_t i = 0; i < history->chapters.n; i++) {
-		const struct chapter *segment = history->chapters.items[i];
+	for (size_t i = 0; i < history->segments.n; i++) {
+		const struct history_segment *segment = history->segments.items[i];
 
 		if (i == 0)
 			counts.from_ns = segment->first.time_ns;
 		counts.records += segment->records;
 		counts.bytes += segment->bytes;
 	}
-	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;)
-		counts.named_bytes += ((const struct named *)e->data)->bytes;
-	counts.bytes += counts.named_bytes;
+	for (size_t i = 0; (e = map_next(&history->blobs, &i)) != NULL;)
+		counts.blob_bytes += ((const struct history_blob *)e->data)->bytes;
+	counts.bytes += counts.blob_bytes;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	return counts;
 }

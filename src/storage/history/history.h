@@ -50,8 +50,8 @@ enum {
 enum {
 	HISTORY_KEY_MAX = 1024, /* bytes */
 	HISTORY_BODY_MAX = 1 << 20, /* bytes; larger records are dropped */
-	HISTORY_NAMES = 2, /* blobs per record: bundle and documents */
-	HISTORY_NAMED_MAX = 64 << 20, /* bytes of a blob */
+	HISTORY_BLOB_REFS = 2, /* blobs per record: bundle and documents */
+	HISTORY_BLOB_MAX = 64 << 20, /* bytes of a blob */
 };
 
 struct history_record {
@@ -59,10 +59,10 @@ struct history_record {
 	uint64_t number; /* local sequence number, from 1 */
 	/* Cluster-wide identity: timeline, revision and position within the entry. */
 	uint64_t timeline, revision;
-	uint32_t place;
+	uint32_t position;
 	int64_t time_ns; /* commit time */
 	struct str key; /* object key; "*" = none */
-	struct str names[HISTORY_NAMES]; /* digests of referenced blobs; "" = none */
+	struct str blobs[HISTORY_BLOB_REFS]; /* digests of referenced blobs; "" = none */
 	struct str body;
 };
 
@@ -70,7 +70,7 @@ struct history;
 
 struct history_options {
 	uint64_t max_bytes; /* total size limit; at least 1 MiB */
-	int64_t keep_ns; /* retention period */
+	int64_t retention_ns; /* retention period */
 };
 
 /* Opens the history in `dir`, creating it if needed. Unreadable segments are
@@ -95,18 +95,18 @@ struct history_record history_last(const struct history *history);
 /* Maintenance, on a worker thread */
 
 /* Compresses finished segments and enforces the retention limits. */
-MUST_CHECK enum err history_work(struct history *history, int64_t now_ns,
+MUST_CHECK enum err history_compact(struct history *history, int64_t now_ns,
     struct diag *diag);
 /* Finds a blob that records reference but that is not stored. Returns false if
  * there is none. */
-bool history_lacks(struct history *history, char ret[SHA256_HEX_SIZE]);
+bool history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE]);
 /* Returns true if the blob is stored, and protects it from the next garbage
  * collection. */
-bool history_has(struct history *history, const char *digest);
+bool history_has_blob(struct history *history, const char *digest);
 /* Stores a blob. Empty `bytes` mark it as unavailable, so that it is not
  * requested again. An unreferenced blob survives one history_compact(), as do
  * all blobs after history_open(). */
-MUST_CHECK enum err history_keep(struct history *history, const char *digest,
+MUST_CHECK enum err history_put_blob(struct history *history, const char *digest,
     struct str bytes, struct diag *diag);
 
 /* Reading */
@@ -114,7 +114,7 @@ MUST_CHECK enum err history_keep(struct history *history, const char *digest,
 struct history_query {
 	struct str key; /* object key; "" = all */
 	struct str region; /* region; "" = all */
-	struct str named; /* digest of a referenced blob; "" = all */
+	struct str blob; /* digest of a referenced blob; "" = all */
 	unsigned kinds; /* mask of 1 << kind; 0 = all */
 	int64_t from_ns, to_ns; /* from <= time < to; to 0 = no limit */
 	uint64_t after; /* only records after this number */
@@ -135,13 +135,13 @@ void history_reader_free(struct history_reader *reader);
 
 /* Appends a blob (a bundle archive or JSON documents) to `ret`. Returns
  * ERR_NOTFOUND if it is not stored. */
-MUST_CHECK enum err history_named(struct history *history, struct str digest,
+MUST_CHECK enum err history_get_blob(struct history *history, struct str digest,
     struct buf *ret, struct diag *diag);
 
 /* Returns statistics of the history. */
 struct history_counts {
 	uint64_t records, bytes;
-	uint64_t named_bytes; /* part of `bytes` that is blobs */
+	uint64_t blob_bytes; /* part of `bytes` that is blobs */
 	int64_t from_ns; /* time of the oldest record; 0 = none */
 	uint64_t damaged; /* unreadable segments found at startup */
 };

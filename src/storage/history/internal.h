@@ -8,12 +8,12 @@
 
 enum {
 	BATCH_HEADER = 16,
-	BATCH_BYTES =
-	    1 << 20, /* buffered bytes that trigger a write */
-	CHAPTER_BYTES = 8 << 20, /* size at which a segment is rotated */
-	CHAPTER_S = 6 * 3600, /* age at which a segment is rotated */
-	CHAPTER_MAX = CHAPTER_BYTES + 2 * (BATCH_BYTES + HISTORY_BODY_MAX),
-	CHAPTER_NAMES_MAX = 4096, /* blob references tracked per segment */
+	BATCH_BYTES = 1 << 20, /* buffered bytes that trigger a write */
+	SEGMENT_ROTATE_BYTES = 8 << 20, /* size at which a segment is rotated */
+	SEGMENT_ROTATE_S = 6 * 3600, /* age at which a segment is rotated */
+	SEGMENT_BYTES_MAX = SEGMENT_ROTATE_BYTES +
+	    2 * (BATCH_BYTES + HISTORY_BODY_MAX),
+	SEGMENT_BLOBS_MAX = 4096, /* blob references tracked per segment */
 	FRAME_BYTES = 512 << 10, /* uncompressed bytes per zstd frame */
 	HISTORY_PATH_MAX = 4200,
 };
@@ -22,20 +22,20 @@ enum {
 
 /* Reader of big-endian data. After a read past the end, `bad` is set and all
  * reads return zero or empty. */
-struct piece {
+struct history_decoder {
 	const char *p, *end;
 	bool bad;
 };
 
 /* Returns a reader over `bytes`. */
-struct piece piece_of(struct str bytes);
+struct history_decoder decoder_from_bytes(struct str bytes);
 
 /* Read a number or `n` raw bytes. */
-uint32_t piece_u32(struct piece *reader);
-uint64_t piece_u64(struct piece *reader);
-struct str piece_bytes(struct piece *reader, size_t n);
+uint32_t decoder_u32(struct history_decoder *reader);
+uint64_t decoder_u64(struct history_decoder *reader);
+struct str decoder_bytes(struct history_decoder *reader, size_t n);
 /* Reads a length-prefixed string of at most `max` bytes. */
-struct str piece_text(struct piece *reader, size_t max);
+struct str decoder_string(struct history_decoder *reader, size_t max);
 
 /* Appends a length-prefixed string. */
 void text_put(struct str text, struct buf *out);
@@ -44,69 +44,71 @@ void text_put(struct str text, struct buf *out);
 void record_put(const struct history_record *record, struct buf *out);
 /* Decodes the next record and advances `bytes`. Returns false at the end or if
  * it is malformed. */
-bool record_take(struct str *bytes, struct history_record *ret);
+bool history_record_decode(struct str *bytes, struct history_record *ret);
 
 /* Appends encoded records as one checksummed batch. */
 void batch_put(struct str records, struct buf *out);
 /* Verifies the next batch and advances `bytes`. Returns false if it is
  * incomplete or corrupt. */
-bool batch_take(struct str *bytes, struct str *ret_records);
+bool history_batch_decode(struct str *bytes, struct str *ret_records);
 
 /* Compression (compress.c) */
 
 /* Appends `bytes` as one zstd frame. */
-void pack_add(struct str bytes, struct buf *out);
+void history_compress(struct str bytes, struct buf *out);
 /* Decompresses a frame, appending exactly `size` bytes. Returns ERR_CORRUPT on
  * failure. */
-MUST_CHECK enum err pack_undo(struct str compressed, size_t size, struct buf *out,
-    struct diag *diag);
+MUST_CHECK enum err history_decompress(struct str compressed, size_t size,
+    struct buf *out, struct diag *diag);
 
 /* Segments (segment.c) */
 
-struct chapter {
+struct history_segment {
 	struct history_record first, last; /* without their strings */
 	uint64_t records;
 	unsigned kinds; /* mask of the kinds present */
 	uint64_t bytes; /* file size */
-	bool packed;
-	struct map names; /* digests of referenced blobs; owns its keys */
+	bool compressed;
+	struct map blobs; /* digests of referenced blobs; owns its keys */
 };
 
 /* The records of a segment, loaded into memory. */
-struct loaded {
+struct loaded_segment {
 	struct buf bytes;
 	VEC(struct history_record) records; /* borrowed from `bytes` */
 };
 
 /* Frees the records and their bytes. */
-void loaded_fini(struct loaded *loaded);
+void loaded_fini(struct loaded_segment *loaded);
 
 /* Adds a record to the segment's summary. */
-void chapter_note(struct chapter *segment, const struct history_record *record);
+void segment_add_record(struct history_segment *segment,
+    const struct history_record *record);
 /* Merges the summary `more`, which covers later records, into `segment`, and
  * empties it. */
-void chapter_join(struct chapter *segment, struct chapter *more);
+void segment_merge(struct history_segment *segment, struct history_segment *more);
 
 /* Frees and resets a summary. */
-void chapter_fini(struct chapter *segment);
+void segment_fini(struct history_segment *segment);
 
 /* Parses the valid batches of an uncompressed segment and returns their length.
  * The records borrow from `file`. */
-size_t chapter_scan(struct str file, struct loaded *ret);
+size_t segment_scan(struct str file, struct loaded_segment *ret);
 /* Builds a compressed segment file. Sorts the loaded records by key. */
-void chapter_pack(const struct chapter *segment, struct loaded *loaded,
-    struct buf *ret_file);
+void segment_compress(const struct history_segment *segment,
+    struct loaded_segment *loaded, struct buf *ret_file);
 /* Reads the summary of a compressed segment. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err chapter_peek(struct str file, struct chapter *ret,
-    struct diag *diag);
+MUST_CHECK enum err segment_read_summary(struct str file,
+    struct history_segment *ret, struct diag *diag);
 /* Decompresses the frames that may match `query` and sorts their records by
  * number. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err chapter_unpack(struct str file,
-    const struct history_query *query, struct loaded *ret, struct diag *diag);
+MUST_CHECK enum err segment_decompress(struct str file,
+    const struct history_query *query, struct loaded_segment *ret,
+    struct diag *diag);
 
 /* History (history.c) */
 
-struct named {
+struct history_blob {
 	uint64_t bytes; /* file size; 0 = unavailable */
 	bool fresh; /* its first reference may not be written yet */
 	char digest[SHA256_HEX_SIZE];
@@ -117,13 +119,13 @@ struct history {
 	struct history_options options;
 	/* Used only by the appending thread. */
 	struct history_record last;
-	struct buf waiting;
-	struct chapter written; /* summary of the buffered records */
+	struct buf buffer;
+	struct history_segment buffered; /* summary of the buffered records */
 	int fd; /* active segment; -1 = none */
-	pthread_mutex_t keeping; /* serializes blob writes; acquired before `lock` */
+	pthread_mutex_t blob_lock; /* serializes blob writes; acquired before `lock` */
 	pthread_mutex_t lock; /* protects the fields below */
-	VEC(struct chapter *) chapters; /* oldest first */
-	struct map named; /* digest to struct history_blob */
+	VEC(struct history_segment *) segments; /* oldest first */
+	struct map blobs; /* digest to struct history_blob */
 	uint64_t damaged;
 };
 
@@ -132,5 +134,5 @@ void history_path(const struct history *history, uint64_t number, bool compresse
     char path[HISTORY_PATH_MAX]);
 
 /* Formats the path of a blob. */
-void history_named_path(const struct history *history, const char *digest,
+void history_blob_path(const struct history *history, const char *digest,
     char path[HISTORY_PATH_MAX]);

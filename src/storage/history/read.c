@@ -7,19 +7,19 @@ struct history_reader {
 	VEC(uint64_t)
 	segments; /* candidate segments, in reading order */
 	size_t next_segment;
-	struct loaded loaded;
+	struct loaded_segment loaded;
 	size_t n_read; /* records consumed from `loaded` */
 };
 
 /* Segment selection */
 
 static bool
-may_match(const struct chapter *segment, const struct history_query *query)
+may_match(const struct history_segment *segment, const struct history_query *query)
 {
 	if (segment->last.time_ns < query->from_ns ||
 	    segment->first.time_ns >= query->to_ns ||
 	    (query->kinds != 0 && (segment->kinds & query->kinds) == 0) ||
-	    (query->named.len != 0 && !map_has(&segment->names, query->named)))
+	    (query->blob.len != 0 && !map_has(&segment->blobs, query->blob)))
 		return false;
 	return query->newest_first ?
 	    query->after == 0 || segment->first.number < query->after :
@@ -42,14 +42,14 @@ history_read(struct history *history, const struct history_query *query)
 	reader->query = *query;
 	reader->query.key = copy_str(query->key);
 	reader->query.region = copy_str(query->region);
-	reader->query.named = copy_str(query->named);
+	reader->query.blob = copy_str(query->blob);
 	if (query->to_ns == 0)
 		reader->query.to_ns = INT64_MAX;
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	n = history->chapters.n;
+	n = history->segments.n;
 	for (size_t i = 0; i < n; i++) {
-		const struct chapter *segment =
-		    history->chapters
+		const struct history_segment *segment =
+		    history->segments
 			.items[query->newest_first ? n - 1 - i : i];
 
 		if (may_match(segment, &reader->query))
@@ -66,7 +66,7 @@ history_reader_free(struct history_reader *reader)
 		return;
 	mem_free((char *)(uintptr_t)reader->query.key.p);
 	mem_free((char *)(uintptr_t)reader->query.region.p);
-	mem_free((char *)(uintptr_t)reader->query.named.p);
+	mem_free((char *)(uintptr_t)reader->query.blob.p);
 	vec_fini(&reader->segments);
 	loaded_fini(&reader->loaded);
 	mem_free(reader);
@@ -89,14 +89,15 @@ load(struct history_reader *reader, uint64_t number)
 		bool compressed = i != 1;
 
 		history_path(reader->history, number, compressed, path);
-		if (file_read(path, CHAPTER_MAX, &file, &diag) != OK)
+		if (file_read(path, SEGMENT_BYTES_MAX, &file, &diag) != OK)
 			continue;
 		if (!compressed) {
 			reader->loaded.bytes = file;
-			IGNORE_RESULT(chapter_scan(buf_str(&file), &reader->loaded));
+			IGNORE_RESULT(segment_scan(buf_str(&file),
+			    &reader->loaded));
 			return;
 		}
-		if (chapter_unpack(buf_str(&file), &reader->query,
+		if (segment_decompress(buf_str(&file), &reader->query,
 			&reader->loaded, &diag) != OK)
 			loaded_fini(&reader->loaded);
 		break;
@@ -116,8 +117,8 @@ matches(const struct history_query *query, const struct history_record *record)
 		query->after != 0 && record->number >= query->after :
 		record->number <= query->after)
 		return false;
-	if (query->named.len != 0 && !str_eq(record->names[0], query->named) &&
-	    !str_eq(record->names[1], query->named))
+	if (query->blob.len != 0 && !str_eq(record->blobs[0], query->blob) &&
+	    !str_eq(record->blobs[1], query->blob))
 		return false;
 	if (query->key.len != 0)
 		return str_eq(record->key, query->key);

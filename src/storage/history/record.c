@@ -12,14 +12,14 @@ static const char batch_magic[4] = { 'R', 'G', 'H', 'B' };
 
 /* Decoder */
 
-struct piece
-piece_of(struct str bytes)
+struct history_decoder
+decoder_from_bytes(struct str bytes)
 {
-	return (struct piece){ bytes.p, bytes.p + bytes.len, false };
+	return (struct history_decoder){ bytes.p, bytes.p + bytes.len, false };
 }
 
 struct str
-piece_bytes(struct piece *reader, size_t n)
+decoder_bytes(struct history_decoder *reader, size_t n)
 {
 	struct str bytes = str_from(reader->p, n);
 
@@ -32,28 +32,28 @@ piece_bytes(struct piece *reader, size_t n)
 }
 
 uint32_t
-piece_u32(struct piece *reader)
+decoder_u32(struct history_decoder *reader)
 {
-	struct str bytes = piece_bytes(reader, 4);
+	struct str bytes = decoder_bytes(reader, 4);
 
 	return reader->bad ? 0 : bytes_get_u32((const unsigned char *)bytes.p);
 }
 
 uint64_t
-piece_u64(struct piece *reader)
+decoder_u64(struct history_decoder *reader)
 {
-	struct str bytes = piece_bytes(reader, 8);
+	struct str bytes = decoder_bytes(reader, 8);
 
 	return reader->bad ? 0 : bytes_get_u64((const unsigned char *)bytes.p);
 }
 
 struct str
-piece_text(struct piece *reader, size_t max)
+decoder_string(struct history_decoder *reader, size_t max)
 {
-	size_t len = piece_u32(reader);
+	size_t len = decoder_u32(reader);
 
 	reader->bad |= len > max;
-	return piece_bytes(reader, len);
+	return decoder_bytes(reader, len);
 }
 
 void
@@ -77,32 +77,32 @@ record_put(const struct history_record *record, struct buf *out)
 	buf_add_u64(out, record->timeline);
 	buf_add_u64(out, record->revision);
 	buf_add_u64(out, (uint64_t)record->time_ns);
-	buf_add_u32(out, record->place);
+	buf_add_u32(out, record->position);
 	text_put(record->key, out);
-	for (size_t i = 0; i < HISTORY_NAMES; i++)
-		text_put(record->names[i], out);
+	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
+		text_put(record->blobs[i], out);
 	text_put(record->body, out);
 	bytes_put_u64(size, out->len - begin - 4);
 	memcpy(out->data + begin, size + 4, 4);
 }
 
 bool
-record_take(struct str *bytes, struct history_record *ret)
+history_record_decode(struct str *bytes, struct history_record *ret)
 {
-	struct piece all = piece_of(*bytes);
-	size_t size = piece_u32(&all);
-	struct piece rest = piece_of(piece_bytes(&all, size));
-	struct str kind = piece_bytes(&rest, 1);
+	struct history_decoder all = decoder_from_bytes(*bytes);
+	size_t size = decoder_u32(&all);
+	struct history_decoder rest = decoder_from_bytes(decoder_bytes(&all, size));
+	struct str kind = decoder_bytes(&rest, 1);
 
-	*ret = (struct history_record){ .number = piece_u64(&rest) };
-	ret->timeline = piece_u64(&rest);
-	ret->revision = piece_u64(&rest);
-	ret->time_ns = (int64_t)piece_u64(&rest);
-	ret->place = piece_u32(&rest);
-	ret->key = piece_text(&rest, HISTORY_KEY_MAX);
-	for (size_t i = 0; i < HISTORY_NAMES; i++)
-		ret->names[i] = piece_text(&rest, SHA256_HEX_SIZE - 1);
-	ret->body = piece_text(&rest, HISTORY_BODY_MAX);
+	*ret = (struct history_record){ .number = decoder_u64(&rest) };
+	ret->timeline = decoder_u64(&rest);
+	ret->revision = decoder_u64(&rest);
+	ret->time_ns = (int64_t)decoder_u64(&rest);
+	ret->position = decoder_u32(&rest);
+	ret->key = decoder_string(&rest, HISTORY_KEY_MAX);
+	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
+		ret->blobs[i] = decoder_string(&rest, SHA256_HEX_SIZE - 1);
+	ret->body = decoder_string(&rest, HISTORY_BODY_MAX);
 	if (all.bad || rest.bad || rest.p != rest.end ||
 	    (unsigned char)kind.p[0] >= HISTORY__COUNT || ret->number == 0)
 		return false;
@@ -126,16 +126,16 @@ batch_put(struct str records, struct buf *out)
 }
 
 bool
-batch_take(struct str *bytes, struct str *ret_records)
+history_batch_decode(struct str *bytes, struct str *ret_records)
 {
-	struct piece rest = piece_of(*bytes);
-	struct str magic = piece_bytes(&rest, sizeof(batch_magic)), sum,
+	struct history_decoder rest = decoder_from_bytes(*bytes);
+	struct str magic = decoder_bytes(&rest, sizeof(batch_magic)), sum,
 		   records;
-	size_t size = piece_u32(&rest);
+	size_t size = decoder_u32(&rest);
 	unsigned char digest[SHA256_SIZE];
 
-	sum = piece_bytes(&rest, CHECKSUM_SIZE);
-	records = piece_bytes(&rest, size);
+	sum = decoder_bytes(&rest, CHECKSUM_SIZE);
+	records = decoder_bytes(&rest, size);
 	if (rest.bad || memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0)
 		return false;
 	sha256_bytes(records.p, records.len, digest);

@@ -14,9 +14,9 @@ find_uncompressed(struct history *history)
 	uint64_t number = 0;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	for (size_t i = 0; number == 0 && i + 1 < history->chapters.n; i++)
-		if (!history->chapters.items[i]->packed)
-			number = history->chapters.items[i]->first.number;
+	for (size_t i = 0; number == 0 && i + 1 < history->segments.n; i++)
+		if (!history->segments.items[i]->compressed)
+			number = history->segments.items[i]->first.number;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	return number;
 }
@@ -24,35 +24,35 @@ find_uncompressed(struct history *history)
 static enum err
 compress_segment(struct history *history, uint64_t number, struct diag *diag)
 {
-	struct loaded loaded = { 0 };
-	struct chapter all = { 0 };
+	struct loaded_segment loaded = { 0 };
+	struct history_segment all = { 0 };
 	char path[HISTORY_PATH_MAX], compressed_path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
 	enum err e;
 
 	history_path(history, number, false, path);
 	history_path(history, number, true, compressed_path);
-	e = file_read(path, CHAPTER_MAX, &loaded.bytes, diag);
+	e = file_read(path, SEGMENT_BYTES_MAX, &loaded.bytes, diag);
 	if (e == OK) {
-		IGNORE_RESULT(chapter_scan(buf_str(&loaded.bytes), &loaded));
+		IGNORE_RESULT(segment_scan(buf_str(&loaded.bytes), &loaded));
 		for (size_t i = 0; i < loaded.records.n; i++)
-			chapter_note(&all, &loaded.records.items[i]);
-		chapter_pack(&all, &loaded, &file);
+			segment_add_record(&all, &loaded.records.items[i]);
+		segment_compress(&all, &loaded, &file);
 		e = file_write_atomic(compressed_path, file.data, file.len, diag);
 	}
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	for (size_t i = 0; e == OK && i < history->chapters.n; i++) {
-		struct chapter *segment = history->chapters.items[i];
+	for (size_t i = 0; e == OK && i < history->segments.n; i++) {
+		struct history_segment *segment = history->segments.items[i];
 
 		if (segment->first.number != number)
 			continue;
-		segment->packed = true;
+		segment->compressed = true;
 		segment->bytes = file.len;
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	if (e == OK)
 		IGNORE_RESULT(unlink(path));
-	chapter_fini(&all);
+	segment_fini(&all);
 	loaded_fini(&loaded);
 	buf_fini(&file);
 	return e;
@@ -63,16 +63,16 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 static void
 drop_oldest(struct history *history)
 {
-	struct chapter *segment = history->chapters.items[0];
+	struct history_segment *segment = history->segments.items[0];
 	char path[HISTORY_PATH_MAX];
 
-	history_path(history, segment->first.number, segment->packed, path);
+	history_path(history, segment->first.number, segment->compressed, path);
 	IGNORE_RESULT(unlink(path));
-	chapter_fini(segment);
+	segment_fini(segment);
 	mem_free(segment);
-	history->chapters.n--;
-	memmove(history->chapters.items, history->chapters.items + 1,
-	    history->chapters.n * sizeof(*history->chapters.items));
+	history->segments.n--;
+	memmove(history->segments.items, history->segments.items + 1,
+	    history->segments.n * sizeof(*history->segments.items));
 }
 
 /* Returns the position, from 1, of the newest segment that references the blob,
@@ -80,20 +80,20 @@ drop_oldest(struct history *history)
 static size_t
 last_reference(const struct history *history, struct str digest)
 {
-	size_t i = history->chapters.n;
+	size_t i = history->segments.n;
 
 	while (i > 0 &&
-	    !map_has(&history->chapters.items[i - 1]->names, digest))
+	    !map_has(&history->segments.items[i - 1]->blobs, digest))
 		i--;
 	return i;
 }
 
 static void
-delete_blob(struct history *history, struct named *blob)
+delete_blob(struct history *history, struct history_blob *blob)
 {
 	char path[HISTORY_PATH_MAX];
 
-	history_named_path(history, blob->digest, path);
+	history_blob_path(history, blob->digest, path);
 	if (blob->bytes != 0)
 		IGNORE_RESULT(unlink(path));
 	blob->bytes = 0;
@@ -107,8 +107,8 @@ gc_blobs(struct history *history, uint64_t max_bytes)
 	struct map_entry *e;
 	uint64_t bytes = 0;
 
-	for (size_t i = 0; (e = map_next(&history->named, &i)) != NULL;) {
-		struct named *blob = e->data;
+	for (size_t i = 0; (e = map_next(&history->blobs, &i)) != NULL;) {
+		struct history_blob *blob = e->data;
 		bool fresh = blob->fresh;
 
 		blob->fresh = false;
@@ -116,19 +116,19 @@ gc_blobs(struct history *history, uint64_t max_bytes)
 			if (fresh)
 				continue;
 			delete_blob(history, blob);
-			IGNORE_RESULT(map_delete(&history->named, e->key));
+			IGNORE_RESULT(map_delete(&history->blobs, e->key));
 			mem_free(blob);
 			continue;
 		}
 		bytes += blob->bytes;
 	}
 	while (bytes > max_bytes) {
-		struct named *oldest = NULL;
+		struct history_blob *oldest = NULL;
 		size_t least = 0;
 
 		for (size_t i = 0;
-		     (e = map_next(&history->named, &i)) != NULL;) {
-			struct named *blob = e->data;
+		     (e = map_next(&history->blobs, &i)) != NULL;) {
+			struct history_blob *blob = e->data;
 			size_t by = blob->bytes == 0 ?
 			    0 :
 			    last_reference(history, e->key);
@@ -153,20 +153,20 @@ enforce_retention(struct history *history, int64_t now_ns)
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	bytes = gc_blobs(history, max / 2);
-	for (size_t i = 0; i < history->chapters.n; i++)
-		bytes += history->chapters.items[i]->bytes;
-	while (history->chapters.n > 1 &&
+	for (size_t i = 0; i < history->segments.n; i++)
+		bytes += history->segments.items[i]->bytes;
+	while (history->segments.n > 1 &&
 	    (bytes > max ||
-		history->chapters.items[0]->last.time_ns <
-		    now_ns - history->options.keep_ns)) {
-		bytes -= history->chapters.items[0]->bytes;
+		history->segments.items[0]->last.time_ns <
+		    now_ns - history->options.retention_ns)) {
+		bytes -= history->segments.items[0]->bytes;
 		drop_oldest(history);
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 }
 
 enum err
-history_work(struct history *history, int64_t now_ns, struct diag *diag)
+history_compact(struct history *history, int64_t now_ns, struct diag *diag)
 {
 	uint64_t number;
 	enum err e = OK;

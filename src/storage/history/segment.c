@@ -24,7 +24,7 @@ enum {
 static const char pack_magic[4] = { 'R', 'G', 'H', 'P' };
 
 void
-loaded_fini(struct loaded *loaded)
+loaded_fini(struct loaded_segment *loaded)
 {
 	buf_fini(&loaded->bytes);
 	vec_fini(&loaded->records);
@@ -38,33 +38,34 @@ record_id(const struct history_record *record)
 	return (struct history_record){ .number = record->number,
 		.timeline = record->timeline,
 		.revision = record->revision,
-		.place = record->place,
+		.position = record->position,
 		.time_ns = record->time_ns };
 }
 
 static void
-add_blob_ref(struct chapter *segment, struct str name)
+add_blob_ref(struct history_segment *segment, struct str name)
 {
-	if (name.len == 0 || segment->names.n >= CHAPTER_NAMES_MAX ||
-	    map_has(&segment->names, name))
+	if (name.len == 0 || segment->blobs.n >= SEGMENT_BLOBS_MAX ||
+	    map_has(&segment->blobs, name))
 		return;
 	name = str_from(mem_memdup0(name.p, name.len), name.len);
-	IGNORE_RESULT(map_put(&segment->names, name, segment));
+	IGNORE_RESULT(map_put(&segment->blobs, name, segment));
 }
 
 void
-chapter_note(struct chapter *segment, const struct history_record *record)
+segment_add_record(struct history_segment *segment,
+    const struct history_record *record)
 {
 	if (segment->records++ == 0)
 		segment->first = record_id(record);
 	segment->last = record_id(record);
 	segment->kinds |= 1u << record->kind;
-	for (size_t i = 0; i < HISTORY_NAMES; i++)
-		add_blob_ref(segment, record->names[i]);
+	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
+		add_blob_ref(segment, record->blobs[i]);
 }
 
 void
-chapter_join(struct chapter *segment, struct chapter *more)
+segment_merge(struct history_segment *segment, struct history_segment *more)
 {
 	struct map_entry *e;
 
@@ -75,32 +76,32 @@ chapter_join(struct chapter *segment, struct chapter *more)
 	segment->last = more->last;
 	segment->records += more->records;
 	segment->kinds |= more->kinds;
-	for (size_t i = 0; (e = map_next(&more->names, &i)) != NULL;)
+	for (size_t i = 0; (e = map_next(&more->blobs, &i)) != NULL;)
 		add_blob_ref(segment, e->key);
-	chapter_fini(more);
+	segment_fini(more);
 }
 
 void
-chapter_fini(struct chapter *segment)
+segment_fini(struct history_segment *segment)
 {
 	struct map_entry *e;
 
-	for (size_t i = 0; (e = map_next(&segment->names, &i)) != NULL;)
+	for (size_t i = 0; (e = map_next(&segment->blobs, &i)) != NULL;)
 		mem_free((char *)(uintptr_t)e->key.p);
-	map_fini(&segment->names);
-	*segment = (struct chapter){ .bytes = 0 };
+	map_fini(&segment->blobs);
+	*segment = (struct history_segment){ .bytes = 0 };
 }
 
 /* Uncompressed segments */
 
 size_t
-chapter_scan(struct str file, struct loaded *ret)
+segment_scan(struct str file, struct loaded_segment *ret)
 {
 	struct str rest = file, records;
 	struct history_record record;
 
-	while (batch_take(&rest, &records))
-		while (record_take(&records, &record))
+	while (history_batch_decode(&rest, &records))
+		while (history_record_decode(&records, &record))
 			vec_push(&ret->records, record);
 	return file.len - rest.len;
 }
@@ -132,25 +133,25 @@ put_record_id(const struct history_record *id, struct buf *out)
 	buf_add_u64(out, id->timeline);
 	buf_add_u64(out, id->revision);
 	buf_add_u64(out, (uint64_t)id->time_ns);
-	buf_add_u32(out, id->place);
+	buf_add_u32(out, id->position);
 }
 
 static struct history_record
-read_record_id(struct piece *reader)
+read_record_id(struct history_decoder *reader)
 {
-	struct history_record id = { .number = piece_u64(reader) };
+	struct history_record id = { .number = decoder_u64(reader) };
 
-	id.timeline = piece_u64(reader);
-	id.revision = piece_u64(reader);
-	id.time_ns = (int64_t)piece_u64(reader);
-	id.place = piece_u32(reader);
+	id.timeline = decoder_u64(reader);
+	id.revision = decoder_u64(reader);
+	id.time_ns = (int64_t)decoder_u64(reader);
+	id.position = decoder_u32(reader);
 	return id;
 }
 
 /* Compresses one frame of records starting at `i`, and returns the index of the
  * next record. */
 static size_t
-put_frame(const struct loaded *loaded, size_t i, struct buf *index,
+put_frame(const struct loaded_segment *loaded, size_t i, struct buf *index,
     struct buf *frames)
 {
 	struct str first = loaded->records.items[i].key;
@@ -159,7 +160,7 @@ put_frame(const struct loaded *loaded, size_t i, struct buf *index,
 
 	for (; i < loaded->records.n && raw.len < FRAME_BYTES; i++)
 		record_put(&loaded->records.items[i], &raw);
-	pack_add(buf_str(&raw), frames);
+	history_compress(buf_str(&raw), frames);
 	buf_add_u32(index, (uint32_t)(frames->len - begin));
 	buf_add_u32(index, (uint32_t)raw.len);
 	text_put(first, index);
@@ -168,8 +169,8 @@ put_frame(const struct loaded *loaded, size_t i, struct buf *index,
 }
 
 void
-chapter_pack(const struct chapter *segment, struct loaded *loaded,
-    struct buf *ret_file)
+segment_compress(const struct history_segment *segment,
+    struct loaded_segment *loaded, struct buf *ret_file)
 {
 	struct buf index = { 0 }, list = { 0 }, frames = { 0 };
 	unsigned char digest[SHA256_SIZE];
@@ -184,8 +185,8 @@ chapter_pack(const struct chapter *segment, struct loaded *loaded,
 	buf_add_u32(&index, segment->kinds);
 	put_record_id(&segment->first, &index);
 	put_record_id(&segment->last, &index);
-	buf_add_u32(&index, (uint32_t)segment->names.n);
-	for (size_t i = 0; (e = map_next(&segment->names, &i)) != NULL;)
+	buf_add_u32(&index, (uint32_t)segment->blobs.n);
+	for (size_t i = 0; (e = map_next(&segment->blobs, &i)) != NULL;)
 		text_put(e->key, &index);
 	buf_add_u32(&index, n);
 	buf_add_str(&index, buf_str(&list));
@@ -210,51 +211,53 @@ damaged(struct diag *diag)
 
 /* Verifies the file's header, and returns readers for its index and frames. */
 static enum err
-read_index(struct str file, struct piece *ret_index, struct piece *ret_frames,
-    struct diag *diag)
+read_index(struct str file, struct history_decoder *ret_index,
+    struct history_decoder *ret_frames, struct diag *diag)
 {
-	struct piece all = piece_of(file);
-	struct str magic = piece_bytes(&all, sizeof(pack_magic)), sum, index;
-	size_t size = piece_u32(&all);
+	struct history_decoder all = decoder_from_bytes(file);
+	struct str magic = decoder_bytes(&all, sizeof(pack_magic)), sum, index;
+	size_t size = decoder_u32(&all);
 	unsigned char digest[SHA256_SIZE];
 
-	sum = piece_bytes(&all, CHECKSUM_SIZE);
-	index = piece_bytes(&all, MIN(size, (size_t)INDEX_MAX));
+	sum = decoder_bytes(&all, CHECKSUM_SIZE);
+	index = decoder_bytes(&all, MIN(size, (size_t)INDEX_MAX));
 	if (all.bad || memcmp(magic.p, pack_magic, sizeof(pack_magic)) != 0)
 		return damaged(diag);
 	sha256_bytes(index.p, index.len, digest);
 	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0)
 		return damaged(diag);
-	*ret_index = piece_of(index);
+	*ret_index = decoder_from_bytes(index);
 	*ret_frames = all;
 	return OK;
 }
 
 /* Reads the summary at the start of the index. */
 static enum err
-read_summary(struct piece *index, struct chapter *ret, struct diag *diag)
+read_summary(struct history_decoder *index, struct history_segment *ret,
+    struct diag *diag)
 {
-	struct chapter segment = { .packed = true,
-		.records = piece_u64(index) };
+	struct history_segment segment = { .compressed = true,
+		.records = decoder_u64(index) };
 	uint32_t n;
 
-	segment.kinds = piece_u32(index);
+	segment.kinds = decoder_u32(index);
 	segment.first = read_record_id(index);
 	segment.last = read_record_id(index);
-	n = piece_u32(index);
+	n = decoder_u32(index);
 	for (uint32_t i = 0; i < n && !index->bad; i++)
-		add_blob_ref(&segment, piece_text(index, SHA256_HEX_SIZE - 1));
+		add_blob_ref(&segment, decoder_string(index, SHA256_HEX_SIZE - 1));
 	*ret = segment;
 	if (!index->bad && segment.records != 0)
 		return OK;
-	chapter_fini(ret);
+	segment_fini(ret);
 	return damaged(diag);
 }
 
 enum err
-chapter_peek(struct str file, struct chapter *ret, struct diag *diag)
+segment_read_summary(struct str file, struct history_segment *ret,
+    struct diag *diag)
 {
-	struct piece index, frames;
+	struct history_decoder index, frames;
 	enum err e = read_index(file, &index, &frames, diag);
 
 	return e == OK ? read_summary(&index, ret, diag) : e;
@@ -266,13 +269,14 @@ struct frame {
 };
 
 static bool
-read_frame(struct piece *index, struct piece *frames, struct frame *ret)
+read_frame(struct history_decoder *index, struct history_decoder *frames,
+    struct frame *ret)
 {
-	size_t packed = piece_u32(index);
+	size_t packed = decoder_u32(index);
 
-	ret->size = piece_u32(index);
-	ret->first = piece_text(index, HISTORY_KEY_MAX);
-	ret->packed = piece_bytes(frames, packed);
+	ret->size = decoder_u32(index);
+	ret->first = decoder_string(index, HISTORY_KEY_MAX);
+	ret->packed = decoder_bytes(frames, packed);
 	return !index->bad && !frames->bad && ret->size <= FRAME_MAX;
 }
 
@@ -297,10 +301,10 @@ compare_to_range(struct str key, const struct history_query *query)
 /* Decompresses the frames that may match. A frame's key range ends at the next
  * frame's first key. */
 static enum err
-decompress_frames(struct piece *index, struct piece *frames,
+decompress_frames(struct history_decoder *index, struct history_decoder *frames,
     const struct history_query *query, struct buf *ret, struct diag *diag)
 {
-	uint32_t n = piece_u32(index);
+	uint32_t n = decoder_u32(index);
 	struct frame frame = { .size = 0 }, next = { .size = 0 };
 	enum err e = OK;
 
@@ -314,19 +318,19 @@ decompress_frames(struct piece *index, struct piece *frames,
 		if (compare_to_range(frame.first, query) > 0 ||
 		    (!last && compare_to_range(next.first, query) < 0))
 			continue;
-		if (ret->len + frame.size > CHAPTER_MAX)
+		if (ret->len + frame.size > SEGMENT_BYTES_MAX)
 			return damaged(diag);
-		e = pack_undo(frame.packed, frame.size, ret, diag);
+		e = history_decompress(frame.packed, frame.size, ret, diag);
 	}
 	return e;
 }
 
 enum err
-chapter_unpack(struct str file, const struct history_query *query,
-    struct loaded *ret, struct diag *diag)
+segment_decompress(struct str file, const struct history_query *query,
+    struct loaded_segment *ret, struct diag *diag)
 {
-	struct piece index, frames;
-	struct chapter segment;
+	struct history_decoder index, frames;
+	struct history_segment segment;
 	struct history_record record;
 	struct str rest;
 	enum err e = read_index(file, &index, &frames, diag);
@@ -335,11 +339,11 @@ chapter_unpack(struct str file, const struct history_query *query,
 		e = read_summary(&index, &segment, diag);
 	if (e != OK)
 		return e;
-	chapter_fini(&segment);
+	segment_fini(&segment);
 	e = decompress_frames(&index, &frames, query, &ret->bytes, diag);
 	rest = buf_str(&ret->bytes);
 	while (e == OK && rest.len != 0) {
-		if (!record_take(&rest, &record))
+		if (!history_record_decode(&rest, &record))
 			return damaged(diag);
 		vec_push(&ret->records, record);
 	}

@@ -81,7 +81,7 @@ row_digest(enum store_table table, struct str key, struct str value,
 /* The estimate is identical on every host. It assumes that large values use
  * overflow pages and that other pages are two-thirds full. */
 uint64_t
-store_room(size_t key_len, size_t value_len)
+store_row_size(size_t key_len, size_t value_len)
 {
 	enum { PAGE = 4096, PAGE_HEAD = 16, NODE_HEAD = 10, NODE_MAX = 2040 };
 	uint64_t overflow = 0, node = NODE_HEAD + key_len;
@@ -107,7 +107,7 @@ stamp_add(struct store_stamp *stamp, enum store_table table, struct str key,
 		carry >>= 8;
 	}
 	stamp->rows++;
-	stamp->bytes += store_room(key.len, value.len);
+	stamp->bytes += store_row_size(key.len, value.len);
 }
 
 void
@@ -126,5 +126,5 @@ stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key,
 	}
 	assert(stamp->rows > 0);
 	stamp->rows--;
-	stamp->bytes -= store_room(key.len, value.len);
+	stamp->bytes -= store_row_size(key.len, value.len);
 }

@@ -356,8 +356,8 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 		return e;
 	}
 
-	views_stop(store);
+	views_pause(store);
 	e = swap_files(store, diag);
-	views_go_on(store);
+	views_resume(store);
 	return e;
 }

@@ -37,7 +37,7 @@ run_next(struct store_pages *pages, size_t n_used, size_t n_map)
 }
 
 enum err
-gather_pages(struct store_txn *txn, struct diag *diag)
+freelist_defragment(struct store_txn *txn, struct diag *diag)
 {
 	struct store *store = txn->store;
 	MDB_val key = { 3, (void *)(uintptr_t) "run" }, value = { 0 };

@@ -58,10 +58,10 @@ MUST_CHECK enum err env_open(const char *path,
 void env_close(struct store_env *env);
 
 /* Blocks new views and waits for the open ones to close. */
-void views_stop(struct store *store);
+void views_pause(struct store *store);
 
 /* Allows new views again. */
-void views_go_on(struct store *store);
+void views_resume(struct store *store);
 
 
 /* Appends the encoded stamp to `out`. */
@@ -77,7 +77,7 @@ MUST_CHECK enum err stamp_write(MDB_txn *txn, const struct store_env *env,
     const struct store_stamp *stamp, struct diag *diag);
 
 /* Periodically defragments the free list. Call it just before a commit. */
-MUST_CHECK enum err gather_pages(struct store_txn *txn, struct diag *diag);
+MUST_CHECK enum err freelist_defragment(struct store_txn *txn, struct diag *diag);
 
 /* Adds a row to the stamp's hash, row count and size. */
 void stamp_add(struct store_stamp *stamp, enum store_table table,

@@ -46,7 +46,7 @@ store_key_add_u32(struct store_key *key, uint32_t part)
 }
 
 bool
-store_key_take_str(struct str *key, struct str *ret_part)
+store_key_read_str(struct str *key, struct str *ret_part)
 {
 	const char *end;
 
@@ -73,13 +73,13 @@ read_number(struct str *key, unsigned size, uint64_t *ret_part)
 }
 
 bool
-store_key_take_u64(struct str *key, uint64_t *ret_part)
+store_key_read_u64(struct str *key, uint64_t *ret_part)
 {
 	return read_number(key, 8, ret_part);
 }
 
 bool
-store_key_take_u32(struct str *key, uint32_t *ret_part)
+store_key_read_u32(struct str *key, uint32_t *ret_part)
 {
 	uint64_t part;
 

@@ -293,7 +293,7 @@ txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
 }
 
 bool
-store_is_tight(struct store *store)
+store_is_low_on_space(struct store *store)
 {
 	uint64_t used, map;
 
@@ -302,7 +302,7 @@ store_is_tight(struct store *store)
 }
 
 void
-views_stop(struct store *store)
+views_pause(struct store *store)
 {
 	pthread_mutex_lock(&store->mutex);
 	store->stopped = true;
@@ -312,7 +312,7 @@ views_stop(struct store *store)
 }
 
 void
-views_go_on(struct store *store)
+views_resume(struct store *store)
 {
 	pthread_mutex_lock(&store->mutex);
 	store->stopped = false;
@@ -325,16 +325,16 @@ store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag)
 {
 	enum err e;
 
-	if (!store_is_tight(store))
+	if (!store_is_low_on_space(store))
 		return txn_begin(store, true, ret_txn, diag);
 	/* LMDB cannot reuse pages that a view may read, nor those freed by the
 	 * latest commit. An empty commit with no views open releases both. */
-	views_stop(store);
+	views_pause(store);
 	e = txn_begin(store, true, ret_txn, diag);
 	if (e == OK)
 		e = store_commit(*ret_txn, (*ret_txn)->stamp.index,
 		    (*ret_txn)->stamp.term, diag);
-	views_go_on(store);
+	views_resume(store);
 	return e == OK ? txn_begin(store, true, ret_txn, diag) : e;
 }
 
@@ -357,7 +357,7 @@ store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
 	txn->stamp.term = term;
 	e = stamp_write(txn->txn, &txn->store->env, &txn->stamp, diag);
 	if (e == OK)
-		e = gather_pages(txn, diag);
+		e = freelist_defragment(txn, diag);
 	if (e != OK) {
 		store_abort(txn);
 		return e;
@@ -368,7 +368,7 @@ store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
 }
 
 enum err
-store_settle(struct store *store, struct diag *diag)
+store_sync(struct store *store, struct diag *diag)
 {
 	int rc;
 

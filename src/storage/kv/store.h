@@ -64,9 +64,9 @@ void store_key_add_bytes(struct store_key *key, const void *p, size_t len);
 
 /* Consume the next part of an encoded key, returning false if it is missing.
  * String parts borrow from the key. */
-bool store_key_take_str(struct str *key, struct str *ret_part);
-bool store_key_take_u64(struct str *key, uint64_t *ret_part);
-bool store_key_take_u32(struct str *key, uint32_t *ret_part);
+bool store_key_read_str(struct str *key, struct str *ret_part);
+bool store_key_read_u64(struct str *key, uint64_t *ret_part);
+bool store_key_read_u32(struct str *key, uint32_t *ret_part);
 
 /* Store */
 
@@ -102,10 +102,10 @@ void store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map);
 
 /* Returns true if the high-water mark exceeds half of the map. Transactions
  * should then be short, because they hold both old and new pages. */
-bool store_is_tight(struct store *store);
+bool store_is_low_on_space(struct store *store);
 
 /* Returns the estimated bytes that a row occupies in the map. */
-uint64_t store_room(size_t key_len, size_t value_len);
+uint64_t store_row_size(size_t key_len, size_t value_len);
 
 /* Transactions */
 
@@ -118,7 +118,7 @@ MUST_CHECK enum err store_begin(struct store *store, struct store_txn **ret_txn,
 MUST_CHECK enum err store_commit(struct store_txn *txn, uint64_t index,
     uint64_t term, struct diag *diag);
 /* Makes the last commit durable. Call it on the writer thread, between transactions. */
-MUST_CHECK enum err store_settle(struct store *store, struct diag *diag);
+MUST_CHECK enum err store_sync(struct store *store, struct diag *diag);
 /* Opens a read view, waiting during a restore. Returns ERR_BUSY if
  * STORE_VIEWS_MAX are open. */
 MUST_CHECK enum err store_view(struct store *store, struct store_txn **ret_view,

@@ -158,7 +158,7 @@ report_idle(void *data)
 {
 	struct applier *applier = data;
 
-	applier->events.on_rested(applier->data);
+	applier->events.on_idle(applier->data);
 }
 
 static void
@@ -166,8 +166,8 @@ sync_store(struct applier *applier, struct idle_state *idle)
 {
 	struct diag diag = { 0 };
 
-	if (idle->needs_sync && applier->ops->settle != NULL &&
-	    applier->ops->settle(&diag, applier->owner) != OK)
+	if (idle->needs_sync && applier->ops->sync != NULL &&
+	    applier->ops->sync(&diag, applier->owner) != OK)
 		fail(applier, "syncing entry", idle->index, &diag);
 	idle->needs_sync = false;
 }
@@ -328,7 +328,7 @@ job_queue(struct job *job)
 }
 
 void
-applier_pace(struct applier *applier, bool lazy)
+applier_set_lazy(struct applier *applier, bool lazy)
 {
 	if (applier->lazy == lazy)
 		return; /* only the loop writes this field */
@@ -392,7 +392,7 @@ applier_restore(struct applier *applier, uint64_t index, void *bytes,
 }
 
 void
-applier_marker(struct applier *applier, net_fn *fn, void *data)
+applier_after_queued(struct applier *applier, net_fn *fn, void *data)
 {
 	struct job *job = job_new(applier, JOB_MARKER);
 

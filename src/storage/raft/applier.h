@@ -16,7 +16,7 @@ struct applier_events {
 	    struct cluster_results *results, void *data);
 	void (*on_restored)(uint64_t index, void *data);
 	/* Called when no entry has followed the last one for a short time. */
-	void (*on_rested)(void *data);
+	void (*on_idle)(void *data);
 };
 
 /* Starts the thread. `ops` and `owner` are the arguments of cluster_start(). */
@@ -28,13 +28,13 @@ void applier_entry(struct applier *applier, uint64_t index, uint64_t term,
     const void *bytes, size_t len);
 /* Enables or disables lazy mode, in which a follower delays entries for a few
  * milliseconds to batch commits. */
-void applier_pace(struct applier *applier, bool lazy);
+void applier_set_lazy(struct applier *applier, bool lazy);
 /* Queues a restore from the snapshot at `bytes + offset`. Takes ownership of
  * `bytes`, which come from raft_malloc(). */
 void applier_restore(struct applier *applier, uint64_t index, void *bytes,
     size_t offset, size_t len);
 /* Calls `fn(data)` on the loop after all previously queued jobs are done. */
-void applier_marker(struct applier *applier, net_fn *fn, void *data);
+void applier_after_queued(struct applier *applier, net_fn *fn, void *data);
 /* Returns a view that opens after all previously queued jobs are done. */
 struct applier_view *applier_view(struct applier *applier);
 

@@ -132,7 +132,7 @@ bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
 }
 
 bool
-cluster_is_initialised(const char *dir)
+cluster_is_initialized(const char *dir)
 {
 	return member_exists(dir);
 }
@@ -148,7 +148,7 @@ create_member(const char *dir, uint64_t id,
 	char raft_dir[600];
 	enum err e;
 
-	guard_heap_install();
+	shim_heap_install();
 	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
 	e = file_remove_tree(raft_dir, diag); /* left by an interrupted init */
 	if (e == OK)
@@ -159,7 +159,7 @@ create_member(const char *dir, uint64_t id,
 		e = file_sync_dir(raft_dir, diag);
 	if (e != OK)
 		return e;
-	member_make(&member, dir, cluster_id, id);
+	member_create(&member, dir, cluster_id, id);
 	member.phase = phase;
 	return member_save(&member, diag);
 }
@@ -188,14 +188,14 @@ cluster_init(const char *dir, uint64_t id, const char *name,
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	enum err e;
 
-	if (cluster_is_initialised(dir))
+	if (cluster_is_initialized(dir))
 		return err_set(diag, ERR_EXISTS, "%s is already initialized",
 		    dir);
 	e = sort_peers(id, name, peers, n_peers, sorted, diag);
 	if (e != OK)
 		return e;
 	make_cluster_id(name, sorted, n_peers, cluster_id);
-	return create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_WHOLE,
+	return create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_HEALTHY,
 	    diag);
 }
 
@@ -273,7 +273,7 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 	/* Keep the previous copy if the last rejoin was interrupted or had not
 	 * caught up. */
 	if (e == OK && exists(dir, "raft") && exists(dir, "member") &&
-	    member.phase != MEMBER_LOST_AGAIN && member.phase != MEMBER_REJOINS)
+	    member.phase != MEMBER_LOST_AGAIN && member.phase != MEMBER_REJOINING)
 		e = file_remove_tree(backup_dir, diag);
 	if (e == OK)
 		e = file_make_dirs(backup_dir, diag);
@@ -283,7 +283,7 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 		e = move_to_backup(dir, names[i], diag);
 	if (e == OK)
 		e = create_member(dir, id, cluster_id, sorted, n_peers,
-		    MEMBER_REJOINS, diag);
+		    MEMBER_REJOINING, diag);
 	if (e == OK && unlink(marker) != 0)
 		e = err_errno(diag, marker);
 	member_fini(&member);
@@ -291,7 +291,7 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 }
 
 bool
-cluster_must_renew(const char *dir)
+cluster_must_rejoin(const char *dir)
 {
 	struct member member;
 
@@ -302,7 +302,7 @@ cluster_must_renew(const char *dir)
 }
 
 enum err
-cluster_survive(const char *dir, struct diag *diag)
+cluster_force_recovery(const char *dir, struct diag *diag)
 {
 	struct cluster_peer known[CLUSTER_MEMBERS_MAX];
 	struct member member;
@@ -312,14 +312,14 @@ cluster_survive(const char *dir, struct diag *diag)
 		e = member_lock(&member, diag);
 	if (e != OK)
 		return e;
-	if (member.phase != MEMBER_WHOLE)
+	if (member.phase != MEMBER_HEALTHY)
 		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is "
 		    "resynchronizing and has an incomplete log", member.id);
 	else if (member_load_group(dir, known) == 1)
 		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
 		    "one: there is no quorum loss to recover from", member.id);
 	if (e == OK) {
-		member_survive(&member);
+		member_mark_sole_survivor(&member);
 		e = member_save(&member, diag);
 	}
 	member_fini(&member);
@@ -350,7 +350,7 @@ create_joining_member(const char *dir, uint64_t id, struct diag *diag)
 		e = vote_open(raft_dir, false, &vote, &repaired, diag);
 	if (e != OK)
 		return e;
-	member_make(&member, dir, no_cluster, id);
+	member_create(&member, dir, no_cluster, id);
 	return member_save(&member, diag);
 }
 
@@ -365,7 +365,7 @@ cluster_join(const char *dir, uint64_t id, const char *state, struct diag *diag)
 	if (strlen(dir) > DIR_BYTES_MAX)
 		return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are "
 		    "allowed", dir, DIR_BYTES_MAX);
-	if (!cluster_is_initialised(dir))
+	if (!cluster_is_initialized(dir))
 		return create_joining_member(dir, id, diag);
 	e = member_load(&member, dir, diag);
 	if (e == OK && member.phase != MEMBER_REMOVED)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 enum err
-lines_save(const char *path, struct buf *lines, struct diag *diag)
+checksum_file_save(const char *path, struct buf *lines, struct diag *diag)
 {
 	char sum[SHA256_HEX_SIZE];
 
@@ -15,7 +15,7 @@ lines_save(const char *path, struct buf *lines, struct diag *diag)
 }
 
 bool
-lines_check(struct buf *lines)
+checksum_file_verify(struct buf *lines)
 {
 	enum { LAST = 4 + SHA256_HEX_SIZE }; /* "sum ", digits, newline */
 	char sum[SHA256_HEX_SIZE];

@@ -358,7 +358,7 @@ get_bounds(const struct raft_message *message)
 }
 
 bool
-codec_is_likely(const struct raft_message *message, uint64_t term)
+codec_is_plausible(const struct raft_message *message, uint64_t term)
 {
 	struct message_bounds bounds = get_bounds(message);
 

@@ -29,6 +29,6 @@ MUST_CHECK enum err codec_read(const unsigned char *bytes, size_t len,
 /* Returns true if the message's terms and indexes are plausible for a member in
  * `term`. Terms are persistent and only increase, so accepting one near the
  * maximum would prevent all future elections. */
-bool codec_is_likely(const struct raft_message *message, uint64_t term);
+bool codec_is_plausible(const struct raft_message *message, uint64_t term);
 /* Frees the memory of a decoded message. */
 void codec_free(struct raft_message *message);

@@ -5,15 +5,15 @@
 
 /* Returns a follower's progress in this term, or NULL if this member is not the
  * leader. */
-static struct committed_other *
-get_follower(struct committed *notifier, const struct raft *raft, raft_id id)
+static struct follower_progress *
+get_follower(struct commit_notifier *notifier, const struct raft *raft, raft_id id)
 {
 	if (raft->state != RAFT_LEADER)
 		return NULL;
 	if (notifier->term != raft->current_term)
-		*notifier = (struct committed){ .term = raft->current_term };
-	for (size_t i = 0; i < ARRAY_LEN(notifier->others); i++) {
-		struct committed_other *follower = &notifier->others[i];
+		*notifier = (struct commit_notifier){ .term = raft->current_term };
+	for (size_t i = 0; i < ARRAY_LEN(notifier->followers); i++) {
+		struct follower_progress *follower = &notifier->followers[i];
 
 		if (follower->id == 0)
 			follower->id = id;
@@ -24,26 +24,26 @@ get_follower(struct committed *notifier, const struct raft *raft, raft_id id)
 }
 
 void
-committed_sent(struct committed *notifier, const struct raft *raft,
+commit_notify_on_send(struct commit_notifier *notifier, const struct raft *raft,
     const struct raft_message *message)
 {
-	struct committed_other *follower;
+	struct follower_progress *follower;
 
 	if (message->type != RAFT_IO_APPEND_ENTRIES)
 		return;
 	follower = get_follower(notifier, raft, message->server_id);
 	if (follower != NULL)
-		follower->told = MAX(follower->told,
+		follower->notified = MAX(follower->notified,
 		    message->append_entries.leader_commit);
 }
 
 void
-committed_heard(struct committed *notifier, const struct raft *raft,
+commit_notify_on_receive(struct commit_notifier *notifier, const struct raft *raft,
     const struct raft_message *message)
 {
 	const struct raft_append_entries_result *result =
 	    &message->append_entries_result;
-	struct committed_other *follower;
+	struct follower_progress *follower;
 
 	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT ||
 	    result->rejected != 0 || result->term != raft->current_term)
@@ -71,7 +71,7 @@ send_commit_index(const struct raft *raft, const struct raft_server *server,
 		.append_entries = {
 			.term = raft->current_term,
 			.prev_log_index = raft->commit_index,
-			.prev_log_term = guard_term_of(raft,
+			.prev_log_term = shim_term_at(raft,
 			    raft->commit_index),
 			.leader_commit = raft->commit_index,
 		},
@@ -83,23 +83,23 @@ send_commit_index(const struct raft *raft, const struct raft_server *server,
 }
 
 void
-committed_tell(struct committed *notifier, const struct raft *raft,
+commit_notify_flush(struct commit_notifier *notifier, const struct raft *raft,
     struct raft_io *io)
 {
 	const struct raft_configuration *conf = &raft->configuration;
 
 	if (raft->state != RAFT_LEADER ||
-	    guard_term_of(raft, raft->commit_index) == 0)
+	    shim_term_at(raft, raft->commit_index) == 0)
 		return;
 	for (unsigned i = 0; i < conf->n; i++) {
-		struct committed_other *follower = conf->servers[i].id ==
+		struct follower_progress *follower = conf->servers[i].id ==
 		    raft->id ? NULL : get_follower(notifier, raft,
 		    conf->servers[i].id);
 
-		if (follower == NULL || follower->told >= raft->commit_index ||
+		if (follower == NULL || follower->notified >= raft->commit_index ||
 		    follower->stored < raft->commit_index)
 			continue;
-		follower->told = raft->commit_index;
+		follower->notified = raft->commit_index;
 		send_commit_index(raft, &conf->servers[i], io);
 	}
 }

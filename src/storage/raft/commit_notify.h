@@ -10,21 +10,21 @@
 #include "storage/raft/node.h"
 
 /* Per-follower progress. Initialize it with zeros. */
-struct committed {
+struct commit_notifier {
 	raft_term term; /* term of the leadership that `others` describes */
-	struct committed_other {
+	struct follower_progress {
 		raft_id id;
 		raft_index stored; /* highest index that it acknowledged */
-		raft_index told; /* highest commit index sent to it */
-	} others[CLUSTER_MEMBERS_MAX];
+		raft_index notified; /* highest commit index sent to it */
+	} followers[CLUSTER_MEMBERS_MAX];
 };
 
 /* Records a message that libraft sends. */
-void committed_sent(struct committed *notifier, const struct raft *raft,
-    const struct raft_message *message);
+void commit_notify_on_send(struct commit_notifier *notifier,
+    const struct raft *raft, const struct raft_message *message);
 /* Records a follower's AppendEntries result. */
-void committed_heard(struct committed *notifier, const struct raft *raft,
-    const struct raft_message *message);
+void commit_notify_on_receive(struct commit_notifier *notifier,
+    const struct raft *raft, const struct raft_message *message);
 /* Sends pending notifications through `io`. Must not be called from within libraft. */
-void committed_tell(struct committed *notifier, const struct raft *raft,
+void commit_notify_flush(struct commit_notifier *notifier, const struct raft *raft,
     struct raft_io *io);

@@ -82,7 +82,7 @@ conf_fini(struct conf *conf)
 }
 
 void
-conf_keep(struct conf *conf, const struct raft_snapshot *snapshot)
+conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot)
 {
 	struct raft_buffer bytes;
 
@@ -102,7 +102,7 @@ newest_below(const struct raft *raft, raft_index end)
 	raft_index i = end;
 
 	while (--i > raft->log.offset) {
-		const struct raft_entry *entry = guard_entry_of(raft, i);
+		const struct raft_entry *entry = shim_entry_at(raft, i);
 
 		if (entry != NULL && entry->type == RAFT_CHANGE)
 			return i;
@@ -133,18 +133,19 @@ conf_start(const struct conf *conf, struct raft *raft)
 }
 
 raft_index
-conf_cut(const struct raft *raft, const struct raft_append_entries *append)
+conf_truncation_index(const struct raft *raft,
+    const struct raft_append_entries *append)
 {
 	raft_index newest = raft->configuration_uncommitted_index;
 
 	if (newest == 0 || append->term < raft->current_term ||
-	    guard_is_installing(raft) || (append->prev_log_index != 0 &&
-	    guard_term_of(raft, append->prev_log_index) !=
+	    shim_is_installing(raft) || (append->prev_log_index != 0 &&
+	    shim_term_at(raft, append->prev_log_index) !=
 	    append->prev_log_term))
 		return 0;
 	for (unsigned i = 0; i < append->n_entries; i++) {
 		raft_index index = append->prev_log_index + 1 + i;
-		raft_term term = guard_term_of(raft, index);
+		raft_term term = shim_term_at(raft, index);
 
 		if (term == 0 || index > newest)
 			return 0;
@@ -155,7 +156,7 @@ conf_cut(const struct raft *raft, const struct raft_append_entries *append)
 }
 
 void
-conf_go_back(const struct conf *conf, struct raft *raft, raft_index truncate_at)
+conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at)
 {
 	struct str bytes = buf_str(&conf->snapshot);
 	raft_index at = newest_below(raft, truncate_at);
@@ -163,7 +164,7 @@ conf_go_back(const struct conf *conf, struct raft *raft, raft_index truncate_at)
 	const struct raft_entry *entry;
 
 	if (at != 0) {
-		entry = guard_entry_of(raft, at);
+		entry = shim_entry_at(raft, at);
 		bytes = str_from(entry->buf.base, entry->buf.len);
 	}
 	if (!conf_decode(bytes.p, bytes.len, &previous))
@@ -174,7 +175,7 @@ conf_go_back(const struct conf *conf, struct raft *raft, raft_index truncate_at)
 }
 
 bool
-conf_is_passed(const struct raft *raft)
+conf_is_stuck(const struct raft *raft)
 {
 	return raft->configuration_uncommitted_index != 0 &&
 	    raft->configuration_uncommitted_index <= raft->last_applied;

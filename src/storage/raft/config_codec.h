@@ -23,18 +23,18 @@ struct conf {
 /* Frees the saved configuration. */
 void conf_fini(struct conf *conf);
 /* Saves the configuration of a snapshot that is loaded or written. Accepts NULL. */
-void conf_keep(struct conf *conf, const struct raft_snapshot *snapshot);
+void conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot);
 /* Marks an unapplied configuration as uncommitted after libraft has loaded its log. */
 void conf_start(const struct conf *conf, struct raft *raft);
 /* Returns the index at which `append` will truncate the log if that removes an
  * uncommitted configuration, or 0. */
-raft_index conf_cut(const struct raft *raft,
+raft_index conf_truncation_index(const struct raft *raft,
     const struct raft_append_entries *append);
 /* Reinstates the latest configuration before `truncate_at`. */
-void conf_go_back(const struct conf *conf, struct raft *raft,
+void conf_rollback(const struct conf *conf, struct raft *raft,
     raft_index truncate_at);
 /* Returns true if libraft considers an already applied configuration uncommitted. */
-bool conf_is_passed(const struct raft *raft);
+bool conf_is_stuck(const struct raft *raft);
 /* Decodes a configuration entry, which the caller closes. Returns false if it
  * is malformed. */
 bool conf_decode(const void *bytes, size_t len, struct raft_configuration *ret);

@@ -17,9 +17,9 @@ enum {
 	PEER_SEND_MAX = 24 << 20, /* send queue limit per peer */
 	PEER_MESSAGE_MAX = 8 << 20, /* Raft message size, except snapshots */
 	PEER_RAFT_QUEUED_MAX = 8 << 20, /* queue size at which Raft sends fail */
-	PEER_STRANGERS_MAX = 2 * NET_BACKLOG, /* unauthenticated connections */
-	PEER_GREET_MS = 5000, /* connect and handshake timeout */
-	STRANGER_NOTE_MS = 60000,
+	PEER_UNAUTHENTICATED_MAX = 2 * NET_BACKLOG, /* unauthenticated connections */
+	PEER_HANDSHAKE_MS = 5000, /* connect and handshake timeout */
+	REJECT_LOG_INTERVAL_MS = 60000,
 	RECHECK_MS = 10000, /* certificate revalidation interval */
 	TICK_MS = 100,
 	PEER_CLOCK_MS = 500, /* longest round trip usable for a clock estimate */
@@ -28,30 +28,30 @@ enum {
 	REDIAL_MAX_MS = 2000,
 	REDIAL_REFUSED_MS = 5000,
 	/* Fixed part of a hello message. The sender's address follows. */
-	CLAIM_SIZE = CLUSTER_ID_SIZE + 8 + 8 + 2 * MEMBER_RANDOM_SIZE + 8 + 8 +
-	    1 + MEMBER_LIVES * MEMBER_LIFE_SIZE + 8,
-	VITALS_SIZE = 2 + 6 * 8,
+	PEER_HELLO_SIZE = CLUSTER_ID_SIZE + 8 + 8 + 2 * MEMBER_RANDOM_SIZE + 8 + 8 +
+	    1 + MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 8,
+	PEER_STATUS_SIZE = 2 + 6 * 8,
 };
 
 /* Frame flags. In KIND_REFUSED, FLAG_LOST orders the receiver to resynchronize,
  * and FLAG_REMOVED reports that it is not in the configuration whose index
  * follows. */
 enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8,
-	FLAG_GONE = 16 };
+	FLAG_REMOVED = 16 };
 /* Flags in the second byte of a status message. */
-enum { VITAL_REJOINS = 1, VITAL_ALONE = 2 };
+enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
 /* The bits above the flags hold the supported entry format. Older versions
  * ignore them. */
-enum { VITAL_FORMAT_SHIFT = 2 };
+enum { PEER_STATUS_FORMAT_SHIFT = 2 };
 
-enum kind {
+enum frame_kind {
 	KIND_HELLO = 1, /* the dialer's hello */
 	KIND_WELCOME, /* the listener's hello */
 	KIND_REFUSED, /* reason for the refusal */
 	KIND_PING, KIND_PONG, /* status */
 	KIND_RAFT,
 	KIND_SNAPSHOT, /* the message (FLAG_FIRST), then the data */
-	KIND_REQUEST, KIND_ANSWER, /* request id and payload */
+	KIND_REQUEST, KIND_RESPONSE, /* request id and payload */
 	KIND__COUNT,
 };
 
@@ -76,7 +76,7 @@ struct cluster_reply {
 struct request {
 	struct request *next;
 	uint64_t number, deadline_ms;
-	cluster_answer_fn *done;
+	cluster_response_fn *done;
 	void *data;
 };
 
@@ -84,16 +84,16 @@ struct peer {
 	struct peer *next; /* in the list of removed peers */
 	uint64_t conf_index; /* highest configuration index that it reported */
 	struct cluster_peer address; /* address to dial */
-	struct net_address where;
-	char other[NET_ADDRESS_TEXT_MAX]; /* alternative address, or empty */
+	struct net_address resolved;
+	char alt_address[NET_ADDRESS_TEXT_MAX]; /* alternative address, or empty */
 	struct conn *out, *in;
-	bool is_back; /* the connection was lost since the last AppendEntries */
+	bool reconnected; /* the connection was lost since the last AppendEntries */
 	uint64_t dial_at_ms, dial_wait_ms, ping_at_ms;
 	uint64_t contact_ms; /* 0 = never */
 	int64_t pinged_ns; /* monotonic */
-	struct peers_vitals vitals;
-	struct rejoin_other heard; /* first status received, for rejoin.c */
-	char lost[DIAG_TEXT_MAX]; /* reason why it must resynchronize, or empty */
+	struct peer_status status;
+	struct rejoin_peer first_status; /* first status received, for rejoin.c */
+	char resync_reason[DIAG_TEXT_MAX]; /* reason why it must resynchronize, or empty */
 	char refused[DIAG_TEXT_MAX]; /* empty = not refused */
 	struct request *requests;
 	unsigned n_requests;
@@ -105,7 +105,7 @@ struct peer {
 	} snapshot;
 };
 
-struct ended { /* a completed send whose callback is pending */
+struct send_completion { /* a completed send whose callback is pending */
 	struct raft_io_send *req;
 	raft_io_send_cb cb;
 	int status;
@@ -119,46 +119,46 @@ struct peers {
 	struct pki *pki; /* NULL = plaintext, loopback only */
 	bool closing;
 	/* rejected connections; time of the next warning */
-	uint64_t n_strangers, stranger_at_ms;
+	uint64_t n_rejected, reject_log_at_ms;
 	uint64_t recheck_at_ms;
 	struct net_listener *listener;
 	struct net_timer *timer;
 	struct conn *conns;
 	uint64_t next_request;
-	VEC(struct ended) ended;
+	VEC(struct send_completion) completions;
 	struct buf scratch;
 	struct peer *peers[CLUSTER_MEMBERS_MAX];
 	size_t n;
-	struct peer *gone; /* removed peers whose connections are still open */
+	struct peer *removed; /* removed peers whose connections are still open */
 };
 
 /* Formats a log message and passes it to the owner. */
-void peers_note(struct peers *peers, enum log_level level, const char *fmt,
+void peers_log(struct peers *peers, enum log_level level, const char *fmt,
     ...) PRINTF_LIKE(3, 4);
 /* Returns the peer with this id, or NULL. */
 struct peer *peers_get(const struct peers *peers, uint64_t id);
 
 /* Encodes the fixed part of this member's hello to member `to`. */
-void claim_write(const struct peers *peers, uint64_t to,
-    unsigned char out[CLAIM_SIZE]);
+void peer_hello_encode(const struct peers *peers, uint64_t to,
+    unsigned char out[PEER_HELLO_SIZE]);
 /* Decodes a hello. Returns false if it is malformed. */
-bool claim_read(const unsigned char *in, size_t len,
-    struct member_claim *hello);
+bool peer_hello_decode(const unsigned char *in, size_t len,
+    struct member_hello *hello);
 /* Appends the member list, which a peer needs to resynchronize. */
-void group_write(const struct peers *peers, struct buf *out);
+void member_list_encode(const struct peers *peers, struct buf *out);
 /* Decodes a member list. Returns the bytes consumed, or 0 if it is malformed. */
-size_t group_read(const unsigned char *bytes, size_t len,
+size_t member_list_decode(const unsigned char *bytes, size_t len,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n);
 
 /* Sends one frame: the header, `head`, and `body`. */
-MUST_CHECK enum err conn_send(struct conn *conn, enum kind kind, unsigned flags,
-    struct str head, struct str body);
+MUST_CHECK enum err conn_send(struct conn *conn, enum frame_kind kind,
+    unsigned flags, struct str head, struct str body);
 /* Handles a frame of a kind that may be fragmented. */
-void conn_see_parts(struct conn *conn, enum kind kind, unsigned flags,
+void conn_handle_fragment(struct conn *conn, enum frame_kind kind, unsigned flags,
     const unsigned char *bytes, size_t len);
 
 /* Handles a frame of a snapshot transfer. */
-void conn_see_snapshot(struct conn *conn, unsigned flags,
+void conn_handle_snapshot(struct conn *conn, unsigned flags,
     const unsigned char *bytes, size_t len);
 /* Continues a snapshot transfer while the send queue has room. */
 void conn_pump(struct conn *conn);

@@ -29,7 +29,7 @@ stream_config(const struct peers *peers)
 		.frame_max = PEER_FRAME_MAX,
 		.send_max = PEER_SEND_MAX,
 		.pki = peers->pki,
-		.connect_timeout_ms = PEER_GREET_MS,
+		.connect_timeout_ms = PEER_HANDSHAKE_MS,
 		.frame_timeout_ms = 10000,
 		.idle_timeout_ms = 5000,
 		.write_timeout_ms = 5000,
@@ -37,7 +37,7 @@ stream_config(const struct peers *peers)
 }
 
 void
-peers_note(struct peers *peers, enum log_level level, const char *fmt, ...)
+peers_log(struct peers *peers, enum log_level level, const char *fmt, ...)
 {
 	char text[2 * DIAG_TEXT_MAX];
 	va_list ap;
@@ -45,7 +45,7 @@ peers_note(struct peers *peers, enum log_level level, const char *fmt, ...)
 	va_start(ap, fmt);
 	log_vformat(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	peers->events.on_note(level, text, peers->data);
+	peers->events.on_log(level, text, peers->data);
 }
 
 struct peer *
@@ -81,7 +81,8 @@ static void
 set_alt_address(struct peer *peer, const char *address)
 {
 	if (strcmp(peer->address.address, address) != 0)
-		snprintf(peer->other, sizeof(peer->other), "%s", address);
+		snprintf(peer->alt_address, sizeof(peer->alt_address), "%s",
+		    address);
 }
 
 static void
@@ -89,12 +90,12 @@ swap_address(const struct peers *peers, struct peer *peer)
 {
 	char previous[NET_ADDRESS_TEXT_MAX];
 
-	if (peer->other[0] == 0 || resolve_address(peers, peer->address.id,
-		peer->other, &peer->where, NULL) != OK)
+	if (peer->alt_address[0] == 0 || resolve_address(peers, peer->address.id,
+		peer->alt_address, &peer->resolved, NULL) != OK)
 		return;
 	memcpy(previous, peer->address.address, sizeof(previous));
-	memcpy(peer->address.address, peer->other, sizeof(previous));
-	memcpy(peer->other, previous, sizeof(previous));
+	memcpy(peer->address.address, peer->alt_address, sizeof(previous));
+	memcpy(peer->alt_address, previous, sizeof(previous));
 }
 
 /* Handshake */
@@ -102,18 +103,18 @@ swap_address(const struct peers *peers, struct peer *peer)
 static uint64_t
 conf_index(const struct peers *peers)
 {
-	struct peers_vitals status;
+	struct peer_status status;
 
-	peers->events.vitals(&status, peers->data);
+	peers->events.get_status(&status, peers->data);
 	return status.conf_index;
 }
 
 static void
-hello_send(struct conn *conn, enum kind kind, uint64_t to)
+hello_send(struct conn *conn, enum frame_kind kind, uint64_t to)
 {
-	unsigned char hello[CLAIM_SIZE];
+	unsigned char hello[PEER_HELLO_SIZE];
 
-	claim_write(conn->peers, to, hello);
+	peer_hello_encode(conn->peers, to, hello);
 	if (conn_send(conn, kind, 0, str_from((char *)hello, sizeof(hello)),
 		str_from_c(conn->peers->member->address)) != OK)
 		net_stream_close(conn->stream);
@@ -128,7 +129,7 @@ record_refusal(struct peers *peers, struct peer *peer, const char *text)
 			return;
 		snprintf(peer->refused, sizeof(peer->refused), "%s", text);
 	}
-	peers_note(peers, LOG_WARN, "%s", text);
+	peers_log(peers, LOG_WARN, "%s", text);
 }
 
 /* Refuses the peer. The reason is preceded by the cluster id and member list
@@ -142,8 +143,8 @@ refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 	if (flags == FLAG_LOST) {
 		buf_add(&prefix, conn->peers->member->cluster_id,
 		    CLUSTER_ID_SIZE);
-		group_write(conn->peers, &prefix);
-	} else if (flags == FLAG_GONE) {
+		member_list_encode(conn->peers, &prefix);
+	} else if (flags == FLAG_REMOVED) {
 		bytes_put_u64(index, conf_index(conn->peers));
 		buf_add(&prefix, index, sizeof(index));
 	}
@@ -177,7 +178,7 @@ conn_ready(struct conn *conn)
 	char text[256];
 
 	conn->ready = true;
-	net_stream_keep(conn->stream);
+	net_stream_mark_authenticated(conn->stream);
 	peer->contact_ms = uv_now(peers->loop);
 	if (conn->inbound)
 		return;
@@ -186,7 +187,7 @@ conn_ready(struct conn *conn)
 	peer->refused[0] = 0;
 	snprintf(text, sizeof(text), "connected to member %" PRIu64 " at %s",
 	    peer->address.id, peer->address.address);
-	peers_note(peers, LOG_INFO, "%s", text);
+	peers_log(peers, LOG_INFO, "%s", text);
 }
 
 /* Returns true if the peer has a ready connection other than `conn`. */
@@ -204,14 +205,15 @@ static enum err add_peer(struct peers *peers,
  * have joined since, and may even be the leader, so it is accepted. Any other
  * sender is not a member. */
 static struct peer *
-handle_unknown_peer(struct conn *conn, const struct member_claim *hello)
+handle_unknown_peer(struct conn *conn, const struct member_hello *hello)
 {
 	const struct member *member = conn->peers->member;
 	struct cluster_peer address = { .id = hello->from };
 	struct diag diag = { 0 };
 
 	memcpy(address.address, hello->address, sizeof(address.address));
-	if (hello->conf_index > conf_index(conn->peers) && (member_joins(member) ||
+	if (hello->conf_index > conf_index(conn->peers) &&
+	    (member_is_joining(member) ||
 		memcmp(member->cluster_id, hello->cluster_id,
 		    CLUSTER_ID_SIZE) == 0)) {
 		if (add_peer(conn->peers, &address, &diag) == OK)
@@ -227,13 +229,13 @@ handle_unknown_peer(struct conn *conn, const struct member_claim *hello)
 		    " is not in the cluster yet: regent cluster add %" PRIu64
 		    " %s adds it",
 		    hello->from, hello->from, hello->address));
-	refuse(conn, NULL, FLAG_GONE, diag.text);
+	refuse(conn, NULL, FLAG_REMOVED, diag.text);
 	return NULL;
 }
 
 /* Returns the peer that sent the hello, or NULL after refusing it. */
 static struct peer *
-identify_peer(struct conn *conn, const struct member_claim *hello)
+identify_peer(struct conn *conn, const struct member_hello *hello)
 {
 	struct peer *peer = peers_get(conn->peers, hello->from);
 	struct diag diag = { 0 };
@@ -256,13 +258,13 @@ static void
 handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 {
 	struct peers *peers = conn->peers;
-	struct member_claim hello;
+	struct member_hello hello;
 	struct diag diag = { 0 };
 	struct peer *peer;
 	bool changed = false;
 	enum err e;
 
-	if (!claim_read(bytes, len, &hello)) {
+	if (!peer_hello_decode(bytes, len, &hello)) {
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -272,10 +274,10 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	hello.newer = hello.conf_index > conf_index(peers);
 	e = member_check(peers->member, &hello, is_connected(peer, conn),
 	    &changed, &diag);
-	if (hello.rejoins)
-		peer->lost[0] = 0;
-	if (e == OK && peer->lost[0] != 0)
-		e = err_set(&diag, ERR_STALE, "%s", peer->lost);
+	if (hello.rejoining)
+		peer->resync_reason[0] = 0;
+	if (e == OK && peer->resync_reason[0] != 0)
+		e = err_set(&diag, ERR_STALE, "%s", peer->resync_reason);
 	if (e != OK) {
 		/* Let the peer check this member first. If the outdated disk is ours, the
 		 * peer disconnects and does not resynchronize needlessly. */
@@ -287,7 +289,7 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	}
 	/* Persist the peer's identity before accepting it. */
 	if (changed && member_save(peers->member, &diag) != OK) {
-		peers_note(peers, LOG_ERROR, "%s", diag.text);
+		peers_log(peers, LOG_ERROR, "%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -315,7 +317,7 @@ handle_resync_order(struct peers *peers,
 
 	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	if (member_save_group(member->dir, group, n, &diag) != OK)
-		peers_note(peers, LOG_ERROR, "%s", diag.text);
+		peers_log(peers, LOG_ERROR, "%s", diag.text);
 	peers->events.on_lost(text, peers->data);
 }
 
@@ -343,11 +345,11 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
 	size_t n, skipped = 0;
 
 	if (flags == FLAG_LOST && len > CLUSTER_ID_SIZE)
-		skipped = group_read(bytes + CLUSTER_ID_SIZE,
+		skipped = member_list_decode(bytes + CLUSTER_ID_SIZE,
 		    len - CLUSTER_ID_SIZE, group, &n);
 	if (skipped != 0)
 		skipped += CLUSTER_ID_SIZE;
-	else if (flags == FLAG_GONE && len >= sizeof(uint64_t))
+	else if (flags == FLAG_REMOVED && len >= sizeof(uint64_t))
 		skipped = sizeof(uint64_t);
 	bytes += skipped;
 	len -= skipped;
@@ -372,17 +374,17 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
 /* Pings */
 
 static void
-status_send(struct conn *conn, enum kind kind)
+status_send(struct conn *conn, enum frame_kind kind)
 {
 	struct peers *peers = conn->peers;
-	unsigned char bytes[VITALS_SIZE];
-	struct peers_vitals status;
+	unsigned char bytes[PEER_STATUS_SIZE];
+	struct peer_status status;
 
-	peers->events.vitals(&status, peers->data);
+	peers->events.get_status(&status, peers->data);
 	bytes[0] = (unsigned char)status.role;
-	bytes[1] = (unsigned char)((status.rejoins ? VITAL_REJOINS : 0) |
-	    (status.alone ? VITAL_ALONE : 0) |
-	    status.format << VITAL_FORMAT_SHIFT);
+	bytes[1] = (unsigned char)((status.rejoining ? PEER_STATUS_REJOINING : 0) |
+	    (status.sole_survivor ? PEER_STATUS_SOLE_SURVIVOR : 0) |
+	    status.format << PEER_STATUS_FORMAT_SHIFT);
 	bytes_put_u64(bytes + 2, status.term);
 	bytes_put_u64(bytes + 10, status.applied_index);
 	bytes_put_u64(bytes + 18, status.digest);
@@ -396,44 +398,48 @@ status_send(struct conn *conn, enum kind kind)
 /* Keeps the peer's first status, because later ones may already depend on this
  * member's acknowledgments. */
 static void
-record_first_status(struct peer *peer, const struct peers_vitals *status)
+record_first_status(struct peer *peer, const struct peer_status *status)
 {
-	struct rejoin_other *first = &peer->heard;
+	struct rejoin_peer *first = &peer->first_status;
 
-	if (first->heard && first->whole && (first->alone || !status->alone))
+	if (first->received && first->healthy &&
+	    (first->sole_survivor || !status->sole_survivor))
 		return;
-	*first = (struct rejoin_other){ .id = peer->address.id, .heard = true,
-		.whole = !status->rejoins, .alone = status->alone,
-		.term = status->term, .last_index = status->last_index };
+	*first = (struct rejoin_peer){ .id = peer->address.id,
+		.received = true,
+		.healthy = !status->rejoining,
+		.sole_survivor = status->sole_survivor,
+		.term = status->term,
+		.last_index = status->last_index };
 }
 
 /* Estimates the peer's clock offset from a pong with a short round trip
  * (Cristian's algorithm). */
 static void
-estimate_clock_offset(struct peer *peer, enum kind kind, int64_t clock_ns)
+estimate_clock_offset(struct peer *peer, enum frame_kind kind, int64_t clock_ns)
 {
 	int64_t rtt_ns = clock_mono_ns() - peer->pinged_ns;
 
-	peer->vitals.has_clock = kind == KIND_PONG &&
+	peer->status.has_clock = kind == KIND_PONG &&
 	    rtt_ns < PEER_CLOCK_MS * NS_PER_MS;
-	peer->vitals.clock_ns = clock_ns + rtt_ns / 2 - clock_machine_ns();
+	peer->status.clock_ns = clock_ns + rtt_ns / 2 - clock_system_ns();
 }
 
 static void
-handle_status(struct conn *conn, enum kind kind, const unsigned char *bytes,
+handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *bytes,
     size_t len)
 {
-	struct peers_vitals *status = &conn->peer->vitals;
+	struct peer_status *status = &conn->peer->status;
 	struct peers *peers = conn->peers;
 
-	if (len != VITALS_SIZE || bytes[0] > CLUSTER_LEADER) {
+	if (len != PEER_STATUS_SIZE || bytes[0] > CLUSTER_LEADER) {
 		net_stream_close(conn->stream);
 		return;
 	}
 	status->role = (enum cluster_role)bytes[0];
-	status->rejoins = (bytes[1] & VITAL_REJOINS) != 0;
-	status->alone = (bytes[1] & VITAL_ALONE) != 0;
-	status->format = bytes[1] >> VITAL_FORMAT_SHIFT;
+	status->rejoining = (bytes[1] & PEER_STATUS_REJOINING) != 0;
+	status->sole_survivor = (bytes[1] & PEER_STATUS_SOLE_SURVIVOR) != 0;
+	status->format = bytes[1] >> PEER_STATUS_FORMAT_SHIFT;
 	status->term = bytes_get_u64(bytes + 2);
 	status->applied_index = bytes_get_u64(bytes + 10);
 	status->digest = bytes_get_u64(bytes + 18);
@@ -445,7 +451,7 @@ handle_status(struct conn *conn, enum kind kind, const unsigned char *bytes,
 		status_send(conn, KIND_PONG);
 	else /* the refusal concerned another process with this id */
 		conn->peer->refused[0] = 0;
-	peers->events.on_vitals(conn->peer->address.id, status, peers->data);
+	peers->events.on_status(conn->peer->address.id, status, peers->data);
 }
 
 /* Frames */
@@ -461,7 +467,7 @@ is_expected(const struct conn *conn, unsigned kind)
 	if (conn->inbound)
 		return kind == KIND_PING || kind == KIND_RAFT ||
 		    kind == KIND_SNAPSHOT || kind == KIND_REQUEST;
-	return kind == KIND_PONG || kind == KIND_ANSWER;
+	return kind == KIND_PONG || kind == KIND_RESPONSE;
 }
 
 static void
@@ -489,7 +495,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	}
 	if (conn->ready)
 		conn->peer->contact_ms = uv_now(conn->peers->loop);
-	switch ((enum kind)kind) {
+	switch ((enum frame_kind)kind) {
 	case KIND_HELLO:
 	case KIND_WELCOME:
 		handle_hello(conn, bytes, len);
@@ -499,15 +505,16 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 		break;
 	case KIND_PING:
 	case KIND_PONG:
-		handle_status(conn, (enum kind)kind, bytes, len);
+		handle_status(conn, (enum frame_kind)kind, bytes, len);
 		break;
 	case KIND_SNAPSHOT:
-		conn_see_snapshot(conn, flags, bytes, len);
+		conn_handle_snapshot(conn, flags, bytes, len);
 		break;
 	case KIND_RAFT:
 	case KIND_REQUEST:
-	case KIND_ANSWER:
-		conn_see_parts(conn, (enum kind)kind, flags, bytes, len);
+	case KIND_RESPONSE:
+		conn_handle_fragment(conn, (enum frame_kind)kind, flags, bytes,
+		    len);
 		break;
 	case KIND__COUNT:
 		break;
@@ -559,10 +566,10 @@ on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 	peer_end_snapshot(peer, peers, RAFT_NOCONNECTION);
 	peer_expire(peer, UINT64_MAX);
 	if (conn->ready) {
-		peer->is_back = true;
+		peer->reconnected = true;
 		snprintf(text, sizeof(text), "lost member %" PRIu64 ": %s",
 		    peer->address.id, reason == OK ? "closed" : diag->text);
-		peers_note(peers, LOG_INFO, "%s", text);
+		peers_log(peers, LOG_INFO, "%s", text);
 	} else {
 		if (reason == ERR_DENIED)
 			record_refusal(peers, peer, diag->text);
@@ -637,20 +644,20 @@ on_rejected(const struct diag *diag, void *data)
 	uint64_t now = uv_now(peers->loop);
 	char text[DIAG_TEXT_MAX + 64];
 
-	peers->n_strangers++;
-	if (now < peers->stranger_at_ms)
+	peers->n_rejected++;
+	if (now < peers->reject_log_at_ms)
 		return;
 	snprintf(text, sizeof(text), "rejected a peer connection (%" PRIu64
-	    " since start): %s", peers->n_strangers, diag->text);
-	peers_note(peers, LOG_WARN, "%s", text);
-	peers->stranger_at_ms = now + STRANGER_NOTE_MS;
+	    " since start): %s", peers->n_rejected, diag->text);
+	peers_log(peers, LOG_WARN, "%s", text);
+	peers->reject_log_at_ms = now + REJECT_LOG_INTERVAL_MS;
 }
 
 static const struct net_stream_ops accept_ops = {
 	.on_open = on_accepted,
 	.on_frame = on_frame,
 	.on_close = on_close,
-	.on_stranger = on_rejected,
+	.on_auth_failure = on_rejected,
 };
 
 static void
@@ -661,7 +668,7 @@ dial(struct peers *peers, struct peer *peer)
 	struct diag diag = { 0 };
 
 	peer->out = conn;
-	if (net_connect(peers->loop, &peer->where, &config, &dial_ops, conn,
+	if (net_connect(peers->loop, &peer->resolved, &config, &dial_ops, conn,
 		&conn->stream, &diag) != OK) {
 		on_outbound_closed(conn, ERR_IO, &diag);
 		conn_free(conn);
@@ -681,7 +688,7 @@ recheck(struct peers *peers)
 			continue;
 		snprintf(text, sizeof(text), "member %" PRIu64 " must "
 		    "reconnect: %s", conn->peer->address.id, diag.text);
-		peers_note(peers, LOG_WARN, "%s", text);
+		peers_log(peers, LOG_WARN, "%s", text);
 		net_stream_close(conn->stream);
 	}
 }
@@ -690,7 +697,7 @@ recheck(struct peers *peers)
 static void
 free_removed(struct peers *peers)
 {
-	struct peer **at = &peers->gone;
+	struct peer **at = &peers->removed;
 
 	while (*at != NULL) {
 		struct peer *peer = *at;
@@ -751,7 +758,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 		    CLUSTER_MEMBERS_MAX);
 	peer = mem_zalloc(sizeof(*peer));
 	peer->address = *address;
-	peer->where = where;
+	peer->resolved = where;
 	peer->dial_wait_ms = REDIAL_MIN_MS;
 	peers->peers[peers->n++] = peer;
 	return OK;
@@ -765,15 +772,15 @@ drop_peer(struct peers *peers, size_t i)
 	char text[DIAG_TEXT_MAX];
 
 	peers->peers[i] = peers->peers[--peers->n];
-	peer->next = peers->gone;
-	peers->gone = peer;
+	peer->next = peers->removed;
+	peers->removed = peer;
 	snprintf(text, sizeof(text), "member %" PRIu64 " was removed from the "
 	    "cluster", peer->address.id);
 	for (struct conn *conn = peers->conns; conn != NULL; conn = conn->next) {
 		if (conn->peer != peer)
 			continue;
 		if (conn->ready)
-			refuse(conn, peer, FLAG_GONE, text);
+			refuse(conn, peer, FLAG_REMOVED, text);
 		else
 			net_stream_close(conn->stream);
 	}
@@ -800,7 +807,7 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
 		if (peer != NULL)
 			set_alt_address(peer, members[i].address);
 		else if (add_peer(peers, &members[i], &diag) != OK)
-			peers_note(peers, LOG_ERROR, "%s", diag.text);
+			peers_log(peers, LOG_ERROR, "%s", diag.text);
 	}
 }
 
@@ -827,7 +834,7 @@ peers_new(uv_loop_t *loop, struct member *member,
     struct diag *diag)
 {
 	struct net_listener_config config = {
-		.strangers_max = PEER_STRANGERS_MAX,
+		.unauthenticated_max = PEER_UNAUTHENTICATED_MAX,
 	};
 	struct peers *peers = mem_zalloc(sizeof(*peers));
 	enum err e = OK;
@@ -861,7 +868,7 @@ peers_free(struct peers *peers)
 		return;
 	assert(peers->closing && peers->conns == NULL);
 	buf_fini(&peers->scratch);
-	vec_fini(&peers->ended);
+	vec_fini(&peers->completions);
 	free_all(peers);
 }
 
@@ -878,22 +885,22 @@ peers_close(struct peers *peers)
 }
 
 size_t
-peers_heard(const struct peers *peers,
-    struct rejoin_other others[CLUSTER_MEMBERS_MAX])
+peers_first_statuses(const struct peers *peers,
+    struct rejoin_peer others[CLUSTER_MEMBERS_MAX])
 {
 	for (size_t i = 0; i < peers->n; i++)
-		others[i] = peers->peers[i]->heard;
+		others[i] = peers->peers[i]->first_status;
 	return peers->n;
 }
 
 void
-peers_lost(struct peers *peers, uint64_t id, const char *reason)
+peers_require_resync(struct peers *peers, uint64_t id, const char *reason)
 {
 	struct peer *peer = peers_get(peers, id);
 
-	if (peer == NULL || peer->lost[0] != 0)
+	if (peer == NULL || peer->resync_reason[0] != 0)
 		return;
-	snprintf(peer->lost, sizeof(peer->lost), "%s", reason);
+	snprintf(peer->resync_reason, sizeof(peer->resync_reason), "%s", reason);
 	if (peer->in != NULL && peer->in->ready)
 		refuse(peer->in, peer, FLAG_LOST, reason);
 	if (peer->out != NULL && peer->out->ready)
@@ -914,13 +921,13 @@ peers_status(const struct peers *peers, struct cluster_member members[],
 			.id = peer->address.id,
 			.connected = peer->out != NULL && peer->out->ready &&
 			    peer->in != NULL,
-			.role = peer->vitals.role,
-			.term = peer->vitals.term,
-			.applied_index = peer->vitals.applied_index,
-			.last_index = peer->vitals.last_index,
-			.rejoins = peer->vitals.rejoins,
-			.format = peer->vitals.format,
-			.heard = peer->heard.heard,
+			.role = peer->status.role,
+			.term = peer->status.term,
+			.applied_index = peer->status.applied_index,
+			.last_index = peer->status.last_index,
+			.rejoining = peer->status.rejoining,
+			.format = peer->status.format,
+			.has_status = peer->first_status.received,
 			.contact_ms = peer->contact_ms == 0 ?
 			    -1 :
 			    (int64_t)(now - peer->contact_ms),

@@ -15,7 +15,7 @@
 struct peers;
 
 /* Status that a member sends with each ping and pong. */
-struct peers_vitals {
+struct peer_status {
 	enum cluster_role role;
 	uint64_t term, applied_index;
 	/* State digest after entry `digest_index`, which may be a later no-op;
@@ -27,7 +27,7 @@ struct peers_vitals {
 	 * ours, valid if `has_clock` is set. */
 	int64_t clock_ns;
 	bool has_clock;
-	bool rejoins, alone; /* see struct member */
+	bool rejoining, sole_survivor; /* see struct member */
 	unsigned format; /* supported entry format; 0 = unknown */
 };
 
@@ -36,9 +36,9 @@ struct peers_events {
 	void (*on_message)(struct raft_message *message, void *data);
 	void (*on_request)(uint64_t from, const unsigned char *bytes,
 	    size_t len, struct cluster_reply *reply, void *data);
-	void (*on_note)(enum log_level level, const char *text, void *data);
-	void (*vitals)(struct peers_vitals *ret_status, void *data);
-	void (*on_vitals)(uint64_t from, const struct peers_vitals *status,
+	void (*on_log)(enum log_level level, const char *text, void *data);
+	void (*get_status)(struct peer_status *ret_status, void *data);
+	void (*on_status)(uint64_t from, const struct peer_status *status,
 	    void *data);
 	/* A peer detected that this member lost data and must resynchronize. */
 	void (*on_lost)(const char *reason, void *data);
@@ -73,18 +73,18 @@ void peers_free(struct peers *peers);
 int peers_send(struct peers *peers, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb);
 /* Runs the callbacks of completed sends. Must not be called from within libraft. */
-void peers_turn(struct peers *peers);
+void peers_run_callbacks(struct peers *peers);
 
 /* Sends a request to a peer, as described for cluster_request(). */
 MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to,
-    const void *bytes, size_t len, unsigned timeout_ms, cluster_answer_fn *done,
+    const void *bytes, size_t len, unsigned timeout_ms, cluster_response_fn *done,
     void *data);
 /* Gets the first status that each peer sent to this process, and returns their
  * number. */
-size_t peers_heard(const struct peers *peers,
-    struct rejoin_other others[CLUSTER_MEMBERS_MAX]);
+size_t peers_first_statuses(const struct peers *peers,
+    struct rejoin_peer others[CLUSTER_MEMBERS_MAX]);
 /* Refuses a peer whose state has diverged until it resynchronizes. */
-void peers_lost(struct peers *peers, uint64_t id, const char *reason);
+void peers_require_resync(struct peers *peers, uint64_t id, const char *reason);
 /* Gets the status of all peers, excluding this member. */
 void peers_status(const struct peers *peers, struct cluster_member members[],
     size_t *ret_n);

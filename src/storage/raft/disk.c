@@ -106,8 +106,9 @@ on_first_append(struct raft_io_append *req, int status)
 	struct diag diag = { 0 };
 
 	/* Another truncation may have started in the meantime. */
-	if (status == 0 && disk->cuts == first->truncation)
-		status = to_raft_status(disk, cut_end(disk->dir, &diag), &diag);
+	if (status == 0 && disk->n_truncations == first->truncation)
+		status = to_raft_status(disk, truncation_end(disk->dir, &diag),
+		    &diag);
 	raft_free(first);
 	cb(core_req, status);
 }
@@ -120,14 +121,16 @@ append(struct raft_io *io, struct raft_io_append *req,
 	struct first_append *first;
 	int status;
 
-	if (disk->cut_at == 0)
+	if (disk->truncated_at == 0)
 		return disk->append(io, req, entries, n, cb);
 	first = raft_malloc(sizeof(*first));
-	*first = (struct first_append){ .disk = disk, .truncation = disk->cuts,
-		.core_req = req, .cb = cb };
+	*first = (struct first_append){ .disk = disk,
+		.truncation = disk->n_truncations,
+		.core_req = req,
+		.cb = cb };
 	status = disk->append(io, &first->req, entries, n, on_first_append);
 	if (status == 0)
-		disk->cut_at = 0;
+		disk->truncated_at = 0;
 	else
 		raft_free(first);
 	return status;
@@ -140,10 +143,12 @@ truncate_log(struct raft_io *io, raft_index index)
 	struct diag diag = { 0 };
 	int status;
 
-	disk->cuts++;
-	disk->cut_at = disk->cut_at == 0 ? index : MIN(disk->cut_at, index);
-	status = to_raft_status(disk, cut_begin(disk->dir, disk->cut_at, &diag),
-	    &diag);
+	disk->n_truncations++;
+	disk->truncated_at = disk->truncated_at == 0 ?
+	    index :
+	    MIN(disk->truncated_at, index);
+	status = to_raft_status(disk,
+	    truncation_begin(disk->dir, disk->truncated_at, &diag), &diag);
 	return status != 0 ? status : disk->truncate(io, index);
 }
 

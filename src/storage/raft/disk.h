@@ -13,8 +13,9 @@ struct disk {
 	struct raft_uv_transport transport;
 	const char *dir;
 	struct vote vote;
-	uint64_t cuts; /* number of truncations so far */
-	raft_index cut_at; /* lowest truncation index not yet followed by an append; 0 = none */
+	uint64_t n_truncations; /* number of truncations so far */
+	raft_index
+	    truncated_at; /* lowest truncation index not yet followed by an append; 0 = none */
 	/* The original raft_uv methods, which the wrappers call. */
 	int (*set_term)(struct raft_io *io, raft_term term);
 	int (*set_vote)(struct raft_io *io, raft_id server_id);

@@ -32,7 +32,7 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 	if (index <= fsm->applied)
 		return 0; /* replayed at startup */
 	fsm->queued = index;
-	applier_entry(fsm->applier, index, guard_term_of(fsm->raft, index),
+	applier_entry(fsm->applier, index, shim_term_at(fsm->raft, index),
 	    buf->base, buf->len);
 	return 0;
 }
@@ -61,10 +61,10 @@ on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 {
 	struct fsm *fsm = raft_fsm->data;
 
-	if (fsm->view != NULL || !guard_may_snapshot(fsm->guard))
+	if (fsm->view != NULL || !shim_can_snapshot(fsm->shim))
 		return RAFT_BUSY;
 	fsm->view_index = raft_last_applied(fsm->raft);
-	fsm->view_term = guard_term_of(fsm->raft, fsm->view_index);
+	fsm->view_term = shim_term_at(fsm->raft, fsm->view_index);
 	fsm->view = applier_view(fsm->applier);
 	fsm->log_bytes = 0;
 	raft_set_snapshot_trailing(fsm->raft, trailing_entries(fsm));

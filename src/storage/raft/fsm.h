@@ -10,7 +10,7 @@
 struct fsm {
 	struct raft_fsm raft_fsm; /* for raft_init() */
 	struct raft *raft;
-	struct guard *guard;
+	struct raft_shim *shim;
 	struct applier *applier;
 	const struct cluster_ops *ops;
 	void *owner;

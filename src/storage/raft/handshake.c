@@ -4,14 +4,14 @@
 #include "storage/raft/conn.h"
 
 void
-claim_write(const struct peers *peers, uint64_t to,
-    unsigned char out[CLAIM_SIZE])
+peer_hello_encode(const struct peers *peers, uint64_t to,
+    unsigned char out[PEER_HELLO_SIZE])
 {
 	const struct member *member = peers->member;
-	struct peers_vitals status;
+	struct peer_status status;
 	unsigned char *p = out;
 
-	peers->events.vitals(&status, peers->data);
+	peers->events.get_status(&status, peers->data);
 	memcpy(p, member->cluster_id, CLUSTER_ID_SIZE);
 	p += CLUSTER_ID_SIZE;
 	bytes_put_u64(p, member->id);
@@ -22,9 +22,9 @@ claim_write(const struct peers *peers, uint64_t to,
 	p += 2 * MEMBER_RANDOM_SIZE;
 	bytes_put_u64(p, member->starts);
 	bytes_put_u64(p + 8, status.last_index);
-	p[16] = status.rejoins;
-	memcpy(p + 17, member->lives, sizeof(member->lives));
-	bytes_put_u64(p + 17 + sizeof(member->lives), status.conf_index);
+	p[16] = status.rejoining;
+	memcpy(p + 17, member->recent_runs, sizeof(member->recent_runs));
+	bytes_put_u64(p + 17 + sizeof(member->recent_runs), status.conf_index);
 }
 
 /* Accepts only printable text without spaces, because addresses are displayed
@@ -40,14 +40,15 @@ is_address(const char *text)
 }
 
 bool
-claim_read(const unsigned char *in, size_t len, struct member_claim *hello)
+peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hello)
 {
 	const unsigned char *p = in;
 
-	if (len < CLAIM_SIZE || len - CLAIM_SIZE >= sizeof(hello->address))
+	if (len < PEER_HELLO_SIZE ||
+	    len - PEER_HELLO_SIZE >= sizeof(hello->address))
 		return false;
-	memcpy(hello->address, in + CLAIM_SIZE, len - CLAIM_SIZE);
-	hello->address[len - CLAIM_SIZE] = 0;
+	memcpy(hello->address, in + PEER_HELLO_SIZE, len - PEER_HELLO_SIZE);
+	hello->address[len - PEER_HELLO_SIZE] = 0;
 	if (!is_address(hello->address))
 		return false;
 
@@ -61,15 +62,15 @@ claim_read(const unsigned char *in, size_t len, struct member_claim *hello)
 	p += 2 * MEMBER_RANDOM_SIZE;
 	hello->starts = bytes_get_u64(p);
 	hello->last_index = bytes_get_u64(p + 8);
-	hello->rejoins = p[16] != 0;
-	memcpy(hello->lives, p + 17, sizeof(hello->lives));
-	hello->conf_index = bytes_get_u64(p + 17 + sizeof(hello->lives));
+	hello->rejoining = p[16] != 0;
+	memcpy(hello->recent_runs, p + 17, sizeof(hello->recent_runs));
+	hello->conf_index = bytes_get_u64(p + 17 + sizeof(hello->recent_runs));
 	return true;
 }
 
 /* The list is a count, then each member's id and NUL-terminated address. */
 void
-group_write(const struct peers *peers, struct buf *out)
+member_list_encode(const struct peers *peers, struct buf *out)
 {
 	unsigned char id[8];
 
@@ -88,7 +89,7 @@ group_write(const struct peers *peers, struct buf *out)
 }
 
 size_t
-group_read(const unsigned char *bytes, size_t len,
+member_list_decode(const unsigned char *bytes, size_t len,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n)
 {
 	size_t at = 1, n = len == 0 ? 0 : bytes[0];

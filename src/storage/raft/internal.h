@@ -25,7 +25,7 @@ struct read {
 	void *data;
 };
 
-struct flight {
+struct inflight_entry {
 	bool active;
 	bool committed; /* committed, but perhaps not yet applied to the store */
 	uint64_t index;
@@ -37,10 +37,10 @@ struct flight {
 /* A membership change. Only one is in progress at a time. */
 struct change {
 	enum { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE, CHANGE_ASSIGN } kind;
-	bool begun; /* submitted to libraft */
+	bool started; /* submitted to libraft */
 	raft_term term; /* term of the submission */
 	struct cluster_peer peer;
-	int part; /* RAFT_VOTER, ... */
+	int role; /* RAFT_VOTER, ... */
 	cluster_changed_fn *done; /* NULL for an automatic promotion */
 	void *data;
 };
@@ -63,10 +63,10 @@ struct cluster {
 	char raft_dir[600];
 	struct vote vote; /* as loaded from disk */
 	struct disk disk;
-	struct guard *guard;
+	struct raft_shim *shim;
 	struct rejoin rejoin;
-	struct agree agree;
-	struct committed committed;
+	struct hash_check hash_check;
+	struct commit_notifier commit_notifier;
 	struct fsm fsm;
 	struct raft raft;
 	struct applier *applier;
@@ -74,45 +74,45 @@ struct cluster {
 	char address[NET_ADDRESS_TEXT_MAX]; /* advertised peer address */
 	uv_prepare_t prepare;
 	uv_check_t check;
-	struct net_timer *watch;
+	struct net_timer *watchdog;
 	struct command *queue, **queue_last;
 	size_t n_queued, queued_bytes;
 	struct { /* reads waiting for the next ReadIndex round */
 		struct read *reads;
 		size_t n;
 		bool busy; /* a round is in progress */
-	} asks;
+	} read_index;
 	struct read *reads; /* reads that fall back to a log entry */
-	struct flight flight;
+	struct inflight_entry inflight;
 	size_t expected; /* expected size of the next batch */
 	bool busy; /* an entry was just applied */
 	struct buf entry;
 	uint64_t applied; /* applied index, as seen by the loop */
 	uint64_t ready_term; /* term whose no-op has been applied */
-	uint64_t leader_heard_ms; /* 0 = never */
+	uint64_t leader_seen_ms; /* 0 = never */
 	struct { /* staleness tracking, in loop time */
 		/* The leader's commit index at time `at_ms`, which is 0 once this member
 		 * has applied it. */
 		uint64_t index, at_ms;
-		uint64_t whole_ms; /* the state was current at this time; 0 = never */
+		uint64_t current_ms; /* the state was current at this time; 0 = never */
 	} age;
 	struct { /* last values passed to on_role */
 		enum cluster_role role;
 		uint64_t term, leader;
-	} told;
+	} reported;
 	struct { /* background write of the peers' acknowledged indexes */
 		uv_work_t work;
 		struct member copy;
 		enum err e;
-		bool busy, news;
+		bool busy, dirty;
 		unsigned ticks;
 	} acked;
 	struct change change, next_change;
 	struct raft_change change_req; /* libraft's request */
 	struct transfer transfer;
 	struct { /* configuration indexes last processed */
-		raft_index committed, uncommitted;
-	} roster;
+		raft_index commit_notifier, uncommitted;
+	} membership;
 	struct { /* graceful shutdown */
 		net_fn *done;
 		void *data;
@@ -128,10 +128,10 @@ struct cluster {
 void cluster_die(const char *reason, void *data);
 /* Records that this member must resynchronize because it lost data or diverged,
  * and ends the process. */
-void cluster_lost(const char *reason, void *data);
+void cluster_require_resync(const char *reason, void *data);
 
 /* Formats a log message and passes it to the owner. */
-void cluster_note(const struct cluster *cluster, enum log_level level,
+void cluster_log(const struct cluster *cluster, enum log_level level,
     const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Gets a member's configured address, or `fallback` if it has none. */
@@ -142,38 +142,38 @@ void cluster_find_address(const struct cluster *cluster, uint64_t id,
 
 /* Advances a membership change and updates the peers. Must not be called from
  * within libraft. */
-void roster_turn(struct cluster *cluster);
+void membership_step(struct cluster *cluster);
 /* Starts the next automatic promotion, if one is due. */
-void roster_poll(struct cluster *cluster);
+void membership_poll(struct cluster *cluster);
 /* Makes this member the only voter, at startup after a forced recovery. */
-void roster_take_over(struct cluster *cluster);
+void membership_force_sole_voter(struct cluster *cluster);
 /* Fills in each member's suffrage and removes peers that are not in the
  * configuration. */
-void roster_status(const struct cluster *cluster,
+void membership_status(const struct cluster *cluster,
     struct cluster_status *status);
 /* Implements peers_events.on_removed. */
-void roster_removed(const char *reason, void *data);
+void membership_on_removed(const char *reason, void *data);
 
 /* read_index.c */
 
 /* Completes and frees a list of reads. */
 void reads_end(struct read *read, enum err e);
 /* Starts a ReadIndex round for the waiting reads. Leader only. */
-void reads_ask(struct cluster *cluster);
+void read_index_start(struct cluster *cluster);
 /* Responds to a ReadIndex request. Returns false if the request is for the owner. */
-bool reads_answer(struct cluster *cluster, const unsigned char *bytes,
+bool read_index_respond(struct cluster *cluster, const unsigned char *bytes,
     size_t len, struct cluster_reply *reply);
 
 /* peer_monitor.c */
 
 /* Implement peers_events.get_status and on_status. */
-void others_vitals(struct peers_vitals *ret_status, void *data);
-void others_on_vitals(uint64_t from, const struct peers_vitals *status,
+void peer_monitor_get_status(struct peer_status *ret_status, void *data);
+void peer_monitor_on_status(uint64_t from, const struct peer_status *status,
     void *data);
 /* Advances this member's rejoin. Must not be called from within libraft. */
-void others_rejoin(struct cluster *cluster);
+void peer_monitor_step_rejoin(struct cluster *cluster);
 /* Updates the time at which this member's state was last known to be current. */
-void others_see_age(struct cluster *cluster);
+void peer_monitor_update_staleness(struct cluster *cluster);
 /* Periodically persists the indexes that peers acknowledged. Called on each
  * watchdog tick. */
-void others_note_acked(struct cluster *cluster);
+void peer_monitor_save_acked(struct cluster *cluster);

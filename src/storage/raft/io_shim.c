@@ -24,10 +24,10 @@
 
 #include "storage/raft/config_codec.h"
 
-struct guard {
+struct raft_shim {
 	struct raft_io io; /* given to the core; io.data is the core */
 	struct raft_io *backend; /* backend->data is the shim */
-	struct guard_options options;
+	struct shim_options options;
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
 	raft_io_close_cb close;
@@ -53,21 +53,21 @@ struct shim_append {
 	struct raft_io_append req;
 	struct raft_io_append *core_req;
 	raft_io_append_cb cb;
-	struct guard *shim;
+	struct raft_shim *shim;
 };
 
 struct shim_put {
 	struct raft_io_snapshot_put req;
 	struct raft_io_snapshot_put *core_req;
 	raft_io_snapshot_put_cb cb;
-	struct guard *shim;
+	struct raft_shim *shim;
 };
 
 struct shim_get {
 	struct raft_io_snapshot_get req;
 	struct raft_io_snapshot_get *core_req;
 	raft_io_snapshot_get_cb cb;
-	struct guard *shim;
+	struct raft_shim *shim;
 };
 
 /* A failed send of an AppendEntries result. It is reported later, because a
@@ -84,26 +84,26 @@ struct shim_request {
 		struct raft_apply apply;
 		struct raft_barrier barrier;
 	};
-	struct guard *shim;
-	guard_proposed_fn *cb;
+	struct raft_shim *shim;
+	shim_proposed_fn *cb;
 	void *data;
 };
 
 static struct raft *
-get_core(const struct guard *shim)
+get_core(const struct raft_shim *shim)
 {
 	return shim->io.data;
 }
 
 static bool
-is_enabled(const struct guard *shim, enum guard_rule rule)
+is_enabled(const struct raft_shim *shim, enum shim_rule rule)
 {
 	return !shim->options.off[rule];
 }
 
 /* Counts an intervention of `rule`. Returns false if the rule is disabled. */
 static bool
-rule_fires(struct guard *shim, enum guard_rule rule)
+rule_fires(struct raft_shim *shim, enum shim_rule rule)
 {
 	if (!is_enabled(shim, rule))
 		return false;
@@ -112,7 +112,7 @@ rule_fires(struct guard *shim, enum guard_rule rule)
 }
 
 static void
-die(struct guard *shim, const char *reason)
+die(struct raft_shim *shim, const char *reason)
 {
 	shim->dead = true;
 	shim->options.die(reason, shim->options.data);
@@ -120,7 +120,7 @@ die(struct guard *shim, const char *reason)
 
 /* Stops because this member's state has diverged. */
 static void
-diverged(struct guard *shim, const char *reason)
+diverged(struct raft_shim *shim, const char *reason)
 {
 	shim->dead = true;
 	(shim->options.lost != NULL ? shim->options.lost :
@@ -130,7 +130,7 @@ diverged(struct guard *shim, const char *reason)
 /* Stops and returns true if the store has applied the entry that the leader is
  * about to overwrite. */
 static bool
-was_applied(struct guard *shim, raft_index index)
+was_applied(struct raft_shim *shim, raft_index index)
 {
 	if (shim->options.applied == NULL ||
 	    index > shim->options.applied(shim->options.data) ||
@@ -143,7 +143,7 @@ was_applied(struct guard *shim, raft_index index)
 
 /* Stops and returns true on a storage error, which the core must not see. */
 static bool
-storage_failed(struct guard *shim, int status, const char *action)
+storage_failed(struct raft_shim *shim, int status, const char *action)
 {
 	char reason[RAFT_ERRMSG_BUF_SIZE + 128];
 
@@ -159,7 +159,7 @@ storage_failed(struct guard *shim, int status, const char *action)
 
 /* Copies the backend's error message to the core's raft_io and returns `status`. */
 static int
-forward_status(struct guard *shim, int status)
+forward_status(struct raft_shim *shim, int status)
 {
 	if (status != 0)
 		snprintf(shim->io.errmsg, sizeof(shim->io.errmsg), "%.*s",
@@ -174,7 +174,7 @@ noop_done(struct raft_barrier *barrier, int status)
 {
 	struct shim_request *request = CONTAINER_OF(barrier,
 	    struct shim_request, barrier);
-	struct guard *shim = request->shim;
+	struct raft_shim *shim = request->shim;
 	struct raft *raft = get_core(shim);
 
 	if (status == 0 && raft->state == RAFT_LEADER &&
@@ -188,7 +188,7 @@ noop_done(struct raft_barrier *barrier, int status)
 }
 
 static void
-end_unsent(struct guard *shim)
+end_unsent(struct raft_shim *shim)
 {
 	while (shim->unsent != NULL) {
 		struct shim_unsent *unsent = shim->unsent;
@@ -203,7 +203,7 @@ end_unsent(struct guard *shim)
 /* Appends the no-op if the core has become leader of a new term. Called
  * whenever the core returns. */
 static void
-ensure_noop(struct guard *shim)
+ensure_noop(struct raft_shim *shim)
 {
 	struct raft *raft = get_core(shim);
 	struct shim_request *request;
@@ -257,7 +257,7 @@ message_drop(struct raft_message *message)
 /* Records that our log matches the leader's up to `index`, before the core acts
  * on the message. */
 static void
-record_match(struct guard *shim, raft_term term, raft_id leader,
+record_match(struct raft_shim *shim, raft_term term, raft_id leader,
     raft_index index)
 {
 	if (shim->match_term != term || shim->match_leader != leader) {
@@ -292,7 +292,7 @@ entries_drop(struct raft_append_entries *append, unsigned n)
  * message forever or append the entries twice. Returns true if the message must
  * be dropped. */
 static bool
-skip_snapshot(struct guard *shim, struct raft_append_entries *append)
+skip_snapshot(struct raft_shim *shim, struct raft_append_entries *append)
 {
 	const struct raft *raft = get_core(shim);
 	raft_index last = raft->log.snapshot.last_index;
@@ -300,8 +300,8 @@ skip_snapshot(struct guard *shim, struct raft_append_entries *append)
 	raft_index n = last - append->prev_log_index;
 
 	if (append->prev_log_index >= last ||
-	    guard_term_of(raft, append->prev_log_index) != 0 ||
-	    guard_is_installing(raft) || !rule_fires(shim, GUARD_SKIP_SNAPSHOT))
+	    shim_term_at(raft, append->prev_log_index) != 0 ||
+	    shim_is_installing(raft) || !rule_fires(shim, GUARD_SKIP_SNAPSHOT))
 		return false;
 	if (n <= append->n_entries && append->entries[n - 1].term != term) {
 		diverged(shim, "the leader's log differs from this member's "
@@ -316,7 +316,7 @@ skip_snapshot(struct guard *shim, struct raft_append_entries *append)
 
 /* Inspects AppendEntries. Returns true if it must be dropped. */
 static bool
-filter_append_entries(struct guard *shim, struct raft_message *message)
+filter_append_entries(struct raft_shim *shim, struct raft_message *message)
 {
 	struct raft_append_entries *append = &message->append_entries;
 	const struct raft *raft = get_core(shim);
@@ -326,15 +326,15 @@ filter_append_entries(struct guard *shim, struct raft_message *message)
 		return false;
 	if (skip_snapshot(shim, append))
 		return true;
-	truncate_at = conf_cut(raft, append);
+	truncate_at = conf_truncation_index(raft, append);
 	if (truncate_at != 0 && rule_fires(shim, GUARD_CUT_CONF))
-		conf_go_back(&shim->conf, get_core(shim), truncate_at);
+		conf_rollback(&shim->conf, get_core(shim), truncate_at);
 	if (append->prev_log_index == 0 ||
-	    guard_term_of(raft, append->prev_log_index) ==
+	    shim_term_at(raft, append->prev_log_index) ==
 	    append->prev_log_term) {
 		proven = append->prev_log_index;
 		/* The core ignores entries during an install. */
-		if (!guard_is_installing(raft))
+		if (!shim_is_installing(raft))
 			proven += append->n_entries;
 	}
 	record_match(shim, append->term, message->server_id, proven);
@@ -343,7 +343,7 @@ filter_append_entries(struct guard *shim, struct raft_message *message)
 
 /* Inspects InstallSnapshot. Returns true if it must be dropped. */
 static bool
-filter_install_snapshot(struct guard *shim, const struct raft_message *message)
+filter_install_snapshot(struct raft_shim *shim, const struct raft_message *message)
 {
 	const struct raft_install_snapshot *install =
 	    &message->install_snapshot;
@@ -356,7 +356,7 @@ filter_install_snapshot(struct guard *shim, const struct raft_message *message)
 		raft->snapshot.pending.term != 0) &&
 	    rule_fires(shim, GUARD_INSTALLING))
 		return true; /* the leader will send it again */
-	local = guard_term_of(raft, install->last_index);
+	local = shim_term_at(raft, install->last_index);
 	if (local > install->last_term && rule_fires(shim, GUARD_SNAPSHOT_TERM)) {
 		diverged(shim, "the leader's snapshot conflicts with a newer "
 			    "entry of this member's log, which was never "
@@ -373,12 +373,12 @@ filter_install_snapshot(struct guard *shim, const struct raft_message *message)
 }
 
 static bool
-filter_request_vote(struct guard *shim, const struct raft_message *message)
+filter_request_vote(struct raft_shim *shim, const struct raft_message *message)
 {
 	const struct raft_request_vote *vote = &message->request_vote;
 	const struct raft *raft = get_core(shim);
 
-	if (guard_is_installing(raft) && rule_fires(shim, GUARD_INSTALLING))
+	if (shim_is_installing(raft) && rule_fires(shim, GUARD_INSTALLING))
 		return true;
 	/* The core would vote a second time in one term for the target of a
 	 * leadership transfer. */
@@ -390,7 +390,7 @@ filter_request_vote(struct guard *shim, const struct raft_message *message)
 /* Defers TimeoutNow until pending appends are durable. The leader sends it only
  * once, so it cannot be dropped. */
 static bool
-defer_timeout_now(struct guard *shim, const struct raft_message *message)
+defer_timeout_now(struct raft_shim *shim, const struct raft_message *message)
 {
 	if (shim->pending == 0 || !rule_fires(shim, GUARD_PENDING))
 		return false;
@@ -403,12 +403,12 @@ defer_timeout_now(struct guard *shim, const struct raft_message *message)
 /* Applies the rules for incoming messages. Returns true if the message must not
  * reach the core. */
 static bool
-filter_message(struct guard *shim, struct raft_message *message)
+filter_message(struct raft_shim *shim, struct raft_message *message)
 {
 	const struct raft *raft = get_core(shim);
 
 	if (shim->options.rejoin != NULL &&
-	    rejoin_holds_back(shim->options.rejoin, message) &&
+	    rejoin_blocks_message(shim->options.rejoin, message) &&
 	    rule_fires(shim, GUARD_REJOIN))
 		return true;
 	switch (message->type) {
@@ -430,7 +430,7 @@ filter_message(struct guard *shim, struct raft_message *message)
 		    shim->pending != 0 && rule_fires(shim, GUARD_PENDING);
 	case RAFT_IO_TIMEOUT_NOW:
 		return defer_timeout_now(shim, message) ||
-		    (guard_is_installing(raft) &&
+		    (shim_is_installing(raft) &&
 			rule_fires(shim, GUARD_INSTALLING));
 	default:
 		return true;
@@ -440,7 +440,7 @@ filter_message(struct guard *shim, struct raft_message *message)
 static void
 on_recv(struct raft_io *backend, struct raft_message *message)
 {
-	struct guard *shim = backend->data;
+	struct raft_shim *shim = backend->data;
 
 	if (shim->dead || filter_message(shim, message)) {
 		message_drop(message);
@@ -451,23 +451,23 @@ on_recv(struct raft_io *backend, struct raft_message *message)
 }
 
 static bool
-is_rejoining(const struct guard *shim)
+is_rejoining(const struct raft_shim *shim)
 {
 	return shim->options.rejoin != NULL &&
-	    shim->options.rejoin->phase != REJOIN_WHOLE &&
+	    shim->options.rejoin->phase != REJOIN_DONE &&
 	    is_enabled(shim, GUARD_REJOIN);
 }
 
 static void
 on_tick(struct raft_io *backend)
 {
-	struct guard *shim = backend->data;
+	struct raft_shim *shim = backend->data;
 	struct raft *raft = get_core(shim);
 
 	if (shim->dead)
 		return;
 	/* A member with an incomplete log must not become a candidate. */
-	if ((guard_is_installing(raft) && raft->state != RAFT_LEADER &&
+	if ((shim_is_installing(raft) && raft->state != RAFT_LEADER &&
 		is_enabled(shim, GUARD_INSTALLING)) || is_rejoining(shim))
 		raft->election_timer_start = shim->io.time(&shim->io);
 	shim->tick(&shim->io);
@@ -479,7 +479,7 @@ on_tick(struct raft_io *backend)
 static int
 io_init(struct raft_io *io, raft_id id, const char *address)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return forward_status(shim,
 	    shim->backend->init(shim->backend, id, address));
@@ -488,7 +488,7 @@ io_init(struct raft_io *io, raft_id id, const char *address)
 static void
 on_close(struct raft_io *backend)
 {
-	struct guard *shim = backend->data;
+	struct raft_shim *shim = backend->data;
 
 	shim->close(&shim->io);
 }
@@ -496,7 +496,7 @@ on_close(struct raft_io *backend)
 static void
 io_close(struct raft_io *io, raft_io_close_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	shim->close = cb;
 	shim->backend->close(shim->backend, cb == NULL ? NULL : on_close);
@@ -507,12 +507,12 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     struct raft_snapshot **snapshot, raft_index *start_index,
     struct raft_entry *entries[], size_t *n_entries)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	int status = shim->backend->load(shim->backend, term, voted_for,
 	    snapshot, start_index, entries, n_entries);
 
 	if (status == 0)
-		conf_keep(&shim->conf, *snapshot);
+		conf_save_snapshot(&shim->conf, *snapshot);
 	return forward_status(shim, status);
 }
 
@@ -520,7 +520,7 @@ static int
 io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
     raft_io_recv_cb recv)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	shim->tick = tick;
 	shim->recv = recv;
@@ -532,7 +532,7 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 static int
 io_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return forward_status(shim, shim->backend->bootstrap(shim->backend, conf));
 }
@@ -540,7 +540,7 @@ io_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 static int
 io_recover(struct raft_io *io, const struct raft_configuration *conf)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return forward_status(shim, shim->backend->recover(shim->backend, conf));
 }
@@ -548,7 +548,7 @@ io_recover(struct raft_io *io, const struct raft_configuration *conf)
 static int
 io_set_term(struct raft_io *io, raft_term term)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	int status = shim->backend->set_term(shim->backend, term);
 
 	IGNORE_RESULT(storage_failed(shim, status, "writing the term"));
@@ -558,7 +558,7 @@ io_set_term(struct raft_io *io, raft_term term)
 static int
 io_set_vote(struct raft_io *io, raft_id server_id)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	int status = shim->backend->set_vote(shim->backend, server_id);
 
 	IGNORE_RESULT(storage_failed(shim, status, "writing the vote"));
@@ -567,7 +567,7 @@ io_set_vote(struct raft_io *io, raft_id server_id)
 
 /* Clamps a successful AppendEntries result. Returns false if it must not be sent. */
 static bool
-correct_result(struct guard *shim, const struct raft_message *message,
+correct_result(struct raft_shim *shim, const struct raft_message *message,
     struct raft_append_entries_result *result)
 {
 	const struct raft *raft = get_core(shim);
@@ -584,7 +584,7 @@ correct_result(struct guard *shim, const struct raft_message *message,
 
 /* Sends an AppendEntries result. It always returns 0 and reports a failure later. */
 static int
-send_result(struct guard *shim, struct raft_io_send *req,
+send_result(struct raft_shim *shim, struct raft_io_send *req,
     struct raft_message *message, raft_io_send_cb cb)
 {
 	struct shim_unsent *unsent;
@@ -605,7 +605,7 @@ static int
 io_send(struct raft_io *io, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	const struct raft *raft = get_core(shim);
 	struct raft_message copy = *message;
 	struct raft_request_vote *vote = &copy.request_vote;
@@ -625,7 +625,7 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 	    vote->last_log_index != raft->last_stored &&
 	    rule_fires(shim, GUARD_STORED_VOTE)) {
 		vote->last_log_index = raft->last_stored;
-		vote->last_log_term = guard_term_of(raft, raft->last_stored);
+		vote->last_log_term = shim_term_at(raft, raft->last_stored);
 	}
 	return forward_status(shim,
 	    shim->backend->send(shim->backend, req, &copy, cb));
@@ -636,7 +636,7 @@ on_append(struct raft_io_append *req, int status)
 {
 	struct shim_append *append = CONTAINER_OF(req, struct shim_append,
 	    req);
-	struct guard *shim = append->shim;
+	struct raft_shim *shim = append->shim;
 	struct raft_io_append *core_req = append->core_req;
 	raft_io_append_cb cb = append->cb;
 
@@ -656,7 +656,7 @@ static int
 io_append(struct raft_io *io, struct raft_io_append *req,
     const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	struct shim_append *append = raft_calloc(1, sizeof(*append));
 	int status;
 
@@ -676,7 +676,7 @@ io_append(struct raft_io *io, struct raft_io_append *req,
 static int
 io_truncate(struct raft_io *io, raft_index index)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	int status;
 
 	if (was_applied(shim, index))
@@ -691,7 +691,7 @@ static void
 on_put(struct raft_io_snapshot_put *req, int status)
 {
 	struct shim_put *put = CONTAINER_OF(req, struct shim_put, req);
-	struct guard *shim = put->shim;
+	struct raft_shim *shim = put->shim;
 	struct raft_io_snapshot_put *core_req = put->core_req;
 	raft_io_snapshot_put_cb cb = put->cb;
 
@@ -699,7 +699,7 @@ on_put(struct raft_io_snapshot_put *req, int status)
 	if (shim->dead || storage_failed(shim, status, "writing a snapshot"))
 		return;
 	cb(core_req, status);
-	if (conf_is_passed(get_core(shim)) && rule_fires(shim, GUARD_PASSED_CONF))
+	if (conf_is_stuck(get_core(shim)) && rule_fires(shim, GUARD_PASSED_CONF))
 		get_core(shim)->configuration_uncommitted_index = 0;
 	ensure_noop(shim);
 }
@@ -709,12 +709,12 @@ io_snapshot_put(struct raft_io *io, unsigned trailing,
     struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
     raft_io_snapshot_put_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	struct shim_put *put = raft_calloc(1, sizeof(*put));
 	int status;
 
 	*put = (struct shim_put){ .core_req = req, .cb = cb, .shim = shim };
-	conf_keep(&shim->conf, snapshot);
+	conf_save_snapshot(&shim->conf, snapshot);
 	status = shim->backend->snapshot_put(shim->backend, trailing,
 	    &put->req, snapshot, on_put);
 	if (status != 0) {
@@ -729,7 +729,7 @@ on_get(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot,
     int status)
 {
 	struct shim_get *get = CONTAINER_OF(req, struct shim_get, req);
-	struct guard *shim = get->shim;
+	struct raft_shim *shim = get->shim;
 	struct raft_io_snapshot_get *core_req = get->core_req;
 	raft_io_snapshot_get_cb cb = get->cb;
 
@@ -743,7 +743,7 @@ static int
 io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
     raft_io_snapshot_get_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 	struct shim_get *get = raft_calloc(1, sizeof(*get));
 	int status;
 
@@ -760,7 +760,7 @@ io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 static raft_time
 io_time(struct raft_io *io)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return shim->backend->time(shim->backend);
 }
@@ -768,7 +768,7 @@ io_time(struct raft_io *io)
 static int
 io_random(struct raft_io *io, int min, int max)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return shim->backend->random(shim->backend, min, max);
 }
@@ -777,16 +777,16 @@ static int
 io_async_work(struct raft_io *io, struct raft_io_async_work *req,
     raft_io_async_work_cb cb)
 {
-	struct guard *shim = io->impl;
+	struct raft_shim *shim = io->impl;
 
 	return forward_status(shim,
 	    shim->backend->async_work(shim->backend, req, cb));
 }
 
-struct guard *
-guard_new(struct raft_io *backend, const struct guard_options *options)
+struct raft_shim *
+shim_new(struct raft_io *backend, const struct shim_options *options)
 {
-	struct guard *shim = mem_zalloc(sizeof(*shim));
+	struct raft_shim *shim = mem_zalloc(sizeof(*shim));
 
 	assert(options->die != NULL);
 	shim->backend = backend;
@@ -816,7 +816,7 @@ guard_new(struct raft_io *backend, const struct guard_options *options)
 }
 
 void
-guard_free(struct guard *shim)
+shim_free(struct raft_shim *shim)
 {
 	if (shim == NULL)
 		return;
@@ -827,7 +827,7 @@ guard_free(struct guard *shim)
 }
 
 struct raft_io *
-guard_io(struct guard *shim)
+shim_io(struct raft_shim *shim)
 {
 	return &shim->io;
 }
@@ -837,7 +837,7 @@ guard_io(struct guard *shim)
 static void
 request_done(struct shim_request *request, int status, raft_index index)
 {
-	struct guard *shim = request->shim;
+	struct raft_shim *shim = request->shim;
 
 	shim->n_proposals--;
 	if (!shim->dead)
@@ -862,7 +862,7 @@ barrier_done(struct raft_barrier *barrier, int status)
 }
 
 static enum err
-check_propose(const struct guard *shim)
+check_propose(const struct raft_shim *shim)
 {
 	const struct raft *raft = get_core(shim);
 
@@ -878,15 +878,15 @@ check_propose(const struct guard *shim)
 }
 
 bool
-guard_may_propose(const struct guard *shim)
+shim_can_propose(const struct raft_shim *shim)
 {
 	return check_propose(shim) == OK;
 }
 
 /* Submits an entry, or a barrier if `bytes` is NULL. */
 static enum err
-request_start(struct guard *shim, void *bytes, size_t len,
-    guard_proposed_fn *cb, void *data)
+request_start(struct raft_shim *shim, void *bytes, size_t len,
+    shim_proposed_fn *cb, void *data)
 {
 	struct shim_request *request = raft_calloc(1, sizeof(*request));
 	struct raft *raft = get_core(shim);
@@ -914,8 +914,8 @@ request_start(struct guard *shim, void *bytes, size_t len,
 }
 
 enum err
-guard_propose(struct guard *shim, void *bytes, size_t len,
-    guard_proposed_fn *cb, void *data)
+shim_propose(struct raft_shim *shim, void *bytes, size_t len,
+    shim_proposed_fn *cb, void *data)
 {
 	enum err e = check_propose(shim);
 
@@ -931,7 +931,7 @@ guard_propose(struct guard *shim, void *bytes, size_t len,
 }
 
 enum err
-guard_barrier(struct guard *shim, guard_proposed_fn *cb, void *data)
+shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb, void *data)
 {
 	enum err e = check_propose(shim);
 
@@ -939,7 +939,7 @@ guard_barrier(struct guard *shim, guard_proposed_fn *cb, void *data)
 }
 
 bool
-guard_may_snapshot(struct guard *shim)
+shim_can_snapshot(struct raft_shim *shim)
 {
 	const struct raft *raft = get_core(shim);
 
@@ -948,7 +948,7 @@ guard_may_snapshot(struct guard *shim)
 }
 
 int
-guard_vote_for_leader(struct guard *shim)
+shim_vote_for_leader(struct raft_shim *shim)
 {
 	struct raft *raft = get_core(shim);
 
@@ -957,31 +957,31 @@ guard_vote_for_leader(struct guard *shim)
 }
 
 void
-guard_receive(struct guard *shim, struct raft_message *message)
+shim_receive(struct raft_shim *shim, struct raft_message *message)
 {
 	on_recv(shim->backend, message);
 }
 
 void
-guard_stop(struct guard *shim)
+shim_stop(struct raft_shim *shim)
 {
 	shim->dead = true;
 }
 
 bool
-guard_dead(const struct guard *shim)
+shim_is_dead(const struct raft_shim *shim)
 {
 	return shim->dead;
 }
 
 unsigned
-guard_pending(const struct guard *shim)
+shim_pending_appends(const struct raft_shim *shim)
 {
 	return shim->pending;
 }
 
 uint64_t
-guard_struck(const struct guard *shim, enum guard_rule rule)
+shim_rule_hits(const struct raft_shim *shim, enum shim_rule rule)
 {
 	return shim->hits[rule];
 }

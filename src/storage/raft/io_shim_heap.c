@@ -57,7 +57,7 @@ heap_aligned_free(void *data, size_t alignment, void *p)
 }
 
 void
-guard_heap_install(void)
+shim_heap_install(void)
 {
 	/* libraft keeps this pointer. */
 	static struct raft_heap heap = {

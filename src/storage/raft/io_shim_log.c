@@ -2,7 +2,7 @@
 #include "storage/raft/io_shim.h"
 
 const struct raft_entry *
-guard_entry_of(const struct raft *raft, raft_index index)
+shim_entry_at(const struct raft *raft, raft_index index)
 {
 	const struct raft_log *log = &raft->log;
 	size_t n;
@@ -18,7 +18,7 @@ guard_entry_of(const struct raft *raft, raft_index index)
 }
 
 raft_term
-guard_term_of(const struct raft *raft, raft_index index)
+shim_term_at(const struct raft *raft, raft_index index)
 {
 	const struct raft_entry *entry;
 
@@ -26,12 +26,12 @@ guard_term_of(const struct raft *raft, raft_index index)
 		return 0;
 	if (index == raft->log.snapshot.last_index)
 		return raft->log.snapshot.last_term;
-	entry = guard_entry_of(raft, index);
+	entry = shim_entry_at(raft, index);
 	return entry == NULL ? 0 : entry->term;
 }
 
 bool
-guard_is_installing(const struct raft *raft)
+shim_is_installing(const struct raft *raft)
 {
 	/* `pending.term` is set only while the member takes its own snapshot. */
 	return raft->snapshot.put.data != NULL &&

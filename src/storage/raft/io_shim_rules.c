@@ -12,24 +12,24 @@ static const struct {
 };
 
 const char *
-guard_rule_name(enum guard_rule rule)
+shim_rule_name(enum shim_rule rule)
 {
 	return rules[rule].name;
 }
 
 const char *
-guard_rule_text(enum guard_rule rule)
+shim_rule_text(enum shim_rule rule)
 {
 	return rules[rule].text;
 }
 
 bool
-guard_rule_parse(const char *name, enum guard_rule *ret_rule)
+shim_rule_parse(const char *name, enum shim_rule *ret_rule)
 {
 	for (unsigned i = 0; i < GUARD__COUNT; i++) {
 		if (strcmp(name, rules[i].name) != 0)
 			continue;
-		*ret_rule = (enum guard_rule)i;
+		*ret_rule = (enum shim_rule)i;
 		return true;
 	}
 	return false;

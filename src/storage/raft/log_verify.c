@@ -99,8 +99,8 @@ damaged(const char *dir, const char *name, size_t offset, const char *problem,
     struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
-	    "the log is damaged: %s/%s, byte %zu: %s. " MEMBER_ANEW, dir, name,
-	    offset, problem);
+	    "the log is damaged: %s/%s, byte %zu: %s. " MEMBER_REJOIN_HINT, dir,
+	    name, offset, problem);
 }
 
 /* Checks that a closed segment holds the entries that its name promises. */
@@ -335,7 +335,7 @@ scan_newest(const char *dir, struct diag *diag)
 		complete = frame_is_complete(file, st.st_size);
 	fclose(file);
 	return complete ? OK : err_set(diag, ERR_CORRUPT, "the log is damaged: "
-	    "the end of %s is missing. " MEMBER_ANEW, path);
+	    "the end of %s is missing. " MEMBER_REJOIN_HINT, path);
 }
 
 enum err

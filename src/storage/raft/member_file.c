@@ -33,7 +33,7 @@
 enum {
 	MEMBER_FORMAT = 3,
 	HEX_MAX = 2 * MEMBER_RANDOM_SIZE + 1,
-	RECENT_RUNS_HEX = 2 * MEMBER_LIVES * MEMBER_LIFE_SIZE + 1,
+	RECENT_RUNS_HEX = 2 * MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 1,
 };
 
 static_assert(RECENT_RUNS_HEX == 128 + 1, "must match the sscanf width");
@@ -47,7 +47,7 @@ file_path(const char *dir, char *out, size_t size)
 }
 
 void
-member_make(struct member *member, const char *dir,
+member_create(struct member *member, const char *dir,
     const unsigned char cluster_id[CLUSTER_ID_SIZE], uint64_t id)
 {
 	*member = (struct member){ .id = id, .lock_fd = -1 };
@@ -67,11 +67,13 @@ member_save(const struct member *member, struct diag *diag)
 	file_path(member->dir, path, sizeof(path));
 	hex_encode(member->cluster_id, CLUSTER_ID_SIZE, cluster);
 	hex_encode(member->incarnation, MEMBER_RANDOM_SIZE, incarnation);
-	hex_encode(member->lives, sizeof(member->lives), recent_runs);
-	buf_printf(&buf, "regent-member %d\ncluster %s\nid %" PRIu64 "\n"
+	hex_encode(member->recent_runs, sizeof(member->recent_runs), recent_runs);
+	buf_printf(&buf,
+	    "regent-member %d\ncluster %s\nid %" PRIu64 "\n"
 	    "incarnation %s\nstarts %" PRIu64 "\nlives %s\nphase %d %d\n",
 	    MEMBER_FORMAT, cluster, member->id, incarnation, member->starts,
-	    recent_runs, member->phase, member->alone + member->takes_over);
+	    recent_runs, member->phase,
+	    member->sole_survivor + member->recovery_pending);
 	for (size_t i = 0; i < member->n_peers; i++) {
 		const struct member_peer *peer = &member->peers[i];
 
@@ -81,7 +83,7 @@ member_save(const struct member *member, struct diag *diag)
 		    "peer %" PRIu64 " %s %" PRIu64 " %s %" PRIu64 "\n",
 		    peer->id, incarnation, peer->starts, run, peer->acked);
 	}
-	e = lines_save(path, &buf, diag);
+	e = checksum_file_save(path, &buf, diag);
 	buf_fini(&buf);
 	return e;
 }
@@ -100,7 +102,7 @@ member_save_acked(const struct member *member, struct diag *diag)
 		buf_printf(&buf, "peer %" PRIu64 " %s %" PRIu64 "\n",
 		    member->peers[i].id, incarnation, member->peers[i].acked);
 	}
-	e = lines_save(path, &buf, diag);
+	e = checksum_file_save(path, &buf, diag);
 	buf_fini(&buf);
 	return e;
 }
@@ -170,7 +172,7 @@ read_all(struct member *member, struct buf *buf, int format)
 	int end = 0, phase = 0, survivor = 0;
 	const char *text;
 
-	if (format > 1 && !lines_check(buf))
+	if (format > 1 && !checksum_file_verify(buf))
 		return false;
 	text = buf_cstr(buf);
 	if (sscanf(text, "regent-member %*d cluster %32s id %" SCNu64
@@ -184,13 +186,13 @@ read_all(struct member *member, struct buf *buf, int format)
 	end = 0;
 	if (format > 1 && (sscanf(text, "lives %128s phase %d %d %n", recent_runs,
 		&phase, &survivor, &end) != 3 || hex_decode(str_from_c(recent_runs),
-		member->lives, sizeof(member->lives)) != OK ||
-	    phase < MEMBER_WHOLE || phase > MEMBER_REMOVED))
+		member->recent_runs, sizeof(member->recent_runs)) != OK ||
+	    phase < MEMBER_HEALTHY || phase > MEMBER_REMOVED))
 		return false;
-	member->old = format == 1;
+	member->legacy_format = format == 1;
 	member->phase = (enum member_phase)phase;
-	member->alone = survivor != 0;
-	member->takes_over = survivor > 1;
+	member->sole_survivor = survivor != 0;
+	member->recovery_pending = survivor > 1;
 	return read_peers(member, format, text + end);
 }
 
@@ -209,8 +211,8 @@ load_acked(struct member *member, struct diag *diag)
 	snprintf(path, sizeof(path), "%s/acked", member->dir);
 	if (access(path, F_OK) != 0)
 		return OK;
-	e = file_read(path, LINES_FILE_MAX, &buf, diag);
-	if (e == OK && !lines_check(&buf))
+	e = file_read(path, CHECKSUM_FILE_MAX, &buf, diag);
+	if (e == OK && !checksum_file_verify(&buf))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged: remove it, and "
 		    "check that no other member runs from an old disk", path);
 	text = buf_cstr(&buf);
@@ -239,7 +241,7 @@ missing_file_error(const char *dir, struct diag *diag)
 		    "%s is not initialized: run `regentd init`", dir);
 	file_path(dir, path, sizeof(path));
 	return err_set(diag, ERR_REFUSED, "%s is missing, but a log exists. If "
-	    "`regentd init` was interrupted, run it again. " MEMBER_ANEW,
+	    "`regentd init` was interrupted, run it again. " MEMBER_REJOIN_HINT,
 	    path);
 }
 
@@ -255,7 +257,7 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 	if (!member_exists(dir))
 		return missing_file_error(dir, diag);
 	file_path(dir, path, sizeof(path));
-	e = file_read(path, LINES_FILE_MAX, &buf, diag);
+	e = file_read(path, CHECKSUM_FILE_MAX, &buf, diag);
 	if (e != OK)
 		return e;
 	snprintf(loaded.dir, sizeof(loaded.dir), "%s", dir);
@@ -264,7 +266,7 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 		e = err_set(diag, ERR_VERSION, "%s: format %d is not known",
 		    path, format);
 	else if (format == 0 || !read_all(&loaded, &buf, format))
-		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_ANEW,
+		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_REJOIN_HINT,
 		    path);
 	buf_fini(&buf);
 	if (e == OK)
@@ -286,7 +288,7 @@ member_save_group(const char *dir, const struct cluster_peer members[],
 	for (size_t i = 0; i < n; i++)
 		buf_printf(&buf, "member %" PRIu64 " %s\n", members[i].id,
 		    members[i].address);
-	e = lines_save(path, &buf, diag);
+	e = checksum_file_save(path, &buf, diag);
 	buf_fini(&buf);
 	return e;
 }
@@ -303,8 +305,8 @@ member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX])
 	int end = 0;
 
 	snprintf(path, sizeof(path), "%s/members", dir);
-	if (file_read(path, LINES_FILE_MAX, &buf, NULL) == OK &&
-	    lines_check(&buf))
+	if (file_read(path, CHECKSUM_FILE_MAX, &buf, NULL) == OK &&
+	    checksum_file_verify(&buf))
 		for (text = buf_cstr(&buf); n < CLUSTER_MEMBERS_MAX &&
 		    sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id,
 			out[n].address, &end) == 2; text += end)
@@ -333,13 +335,13 @@ member_lock(struct member *member, struct diag *diag)
 }
 
 void
-member_begin(struct member *member)
+member_new_run(struct member *member)
 {
 	rng_os_bytes(member->run, MEMBER_RANDOM_SIZE);
 	member->starts++;
-	memmove(member->lives[1], member->lives[0],
-	    sizeof(member->lives) - MEMBER_LIFE_SIZE);
-	memcpy(member->lives[0], member->run, MEMBER_LIFE_SIZE);
+	memmove(member->recent_runs[1], member->recent_runs[0],
+	    sizeof(member->recent_runs) - MEMBER_RUN_PREFIX_SIZE);
+	memcpy(member->recent_runs[0], member->run, MEMBER_RUN_PREFIX_SIZE);
 }
 
 enum err
@@ -349,7 +351,7 @@ member_start(struct member *member, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	member_begin(member);
+	member_new_run(member);
 	return member_save(member, diag);
 }
 
@@ -362,21 +364,21 @@ member_fini(struct member *member)
 }
 
 bool
-member_joins(const struct member *member)
+member_is_joining(const struct member *member)
 {
 	return memcmp(member->cluster_id, zero_id, CLUSTER_ID_SIZE) == 0;
 }
 
 void
-member_survive(struct member *member)
+member_mark_sole_survivor(struct member *member)
 {
-	member->alone = member->takes_over = true;
+	member->sole_survivor = member->recovery_pending = true;
 	for (size_t i = 0; i < member->n_peers; i++)
 		memset(member->peers[i].incarnation, 0, MEMBER_RANDOM_SIZE);
 }
 
 bool
-member_forget(struct member *member, uint64_t id)
+member_remove_peer(struct member *member, uint64_t id)
 {
 	struct member_peer *peer = peer_get(member, id);
 
@@ -390,19 +392,21 @@ member_forget(struct member *member, uint64_t id)
  * After too many restarts this cannot be determined. */
 static bool
 run_history_differs(const struct member_peer *peer,
-    const struct member_claim *hello)
+    const struct member_hello *hello)
 {
 	uint64_t since = hello->starts - peer->starts;
 
 	return memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
-	    since < MEMBER_LIVES &&
-	    memcmp(hello->lives[since], zero_id, MEMBER_LIFE_SIZE) != 0 &&
-	    memcmp(hello->lives[since], peer->run, MEMBER_LIFE_SIZE) != 0;
+	    since < MEMBER_RECENT_RUNS &&
+	    memcmp(hello->recent_runs[since], zero_id,
+		MEMBER_RUN_PREFIX_SIZE) != 0 &&
+	    memcmp(hello->recent_runs[since], peer->run,
+		MEMBER_RUN_PREFIX_SIZE) != 0;
 }
 
 /* Validates the hello of a known peer. */
 static enum err
-check_known(const struct member_peer *peer, const struct member_claim *hello,
+check_known(const struct member_peer *peer, const struct member_hello *hello,
     bool connected, struct diag *diag)
 {
 	bool other_run = memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
@@ -421,7 +425,7 @@ check_known(const struct member_peer *peer, const struct member_claim *hello,
 		    hello->from);
 	/* The id may have been removed and added again while this member was
 	 * down, which a newer configuration index shows. */
-	if (new_incarnation && !hello->rejoins && (excluded || !hello->newer))
+	if (new_incarnation && !hello->rejoining && (excluded || !hello->newer))
 		return err_set(diag, excluded ? ERR_STALE : ERR_CONFLICT,
 		    "member %" PRIu64 " %s", hello->from, excluded ?
 			"was excluded when the cluster was recovered" :
@@ -442,7 +446,7 @@ check_known(const struct member_peer *peer, const struct member_claim *hello,
 		    hello->from, peer->starts);
 	/* Within one run, a hello may arrive after later acknowledgments on the
 	 * other connection. */
-	if (hello->last_index < peer->acked && !hello->rejoins &&
+	if (hello->last_index < peer->acked && !hello->rejoining &&
 	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0)
 		return err_set(diag, ERR_STALE,
 		    "the log of member %" PRIu64 " ends at %" PRIu64
@@ -452,13 +456,13 @@ check_known(const struct member_peer *peer, const struct member_claim *hello,
 }
 
 enum err
-member_check(struct member *member, const struct member_claim *hello,
+member_check(struct member *member, const struct member_hello *hello,
     bool connected, bool *ret_changed, struct diag *diag)
 {
 	struct member_peer *peer = peer_get(member, hello->from);
 	bool other = memcmp(member->cluster_id, hello->cluster_id,
 	    CLUSTER_ID_SIZE) != 0;
-	bool joins = member_joins(member);
+	bool joins = member_is_joining(member);
 	enum err e;
 
 	/* A joining member does not know the cluster id yet. */
@@ -495,7 +499,7 @@ member_check(struct member *member, const struct member_claim *hello,
 		memcpy(member->cluster_id, hello->cluster_id, CLUSTER_ID_SIZE);
 	*ret_changed = joins || peer->starts != hello->starts ||
 	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0;
-	if (hello->rejoins)
+	if (hello->rejoining)
 		peer->acked = 0;
 	peer->starts = hello->starts;
 	memcpy(peer->run, hello->run, MEMBER_RANDOM_SIZE);
@@ -504,7 +508,7 @@ member_check(struct member *member, const struct member_claim *hello,
 }
 
 bool
-member_note_acked(struct member *member, uint64_t id, uint64_t index)
+member_record_acked(struct member *member, uint64_t id, uint64_t index)
 {
 	struct member_peer *peer = peer_get(member, id);
 

@@ -9,12 +9,12 @@
 
 enum {
 	MEMBER_RANDOM_SIZE = 16,
-	MEMBER_LIVES = 8, /* recent runs remembered */
-	MEMBER_LIFE_SIZE = 8, /* bytes of each run id kept */
+	MEMBER_RECENT_RUNS = 8, /* recent runs remembered */
+	MEMBER_RUN_PREFIX_SIZE = 8, /* bytes of each run id kept */
 };
 
 /* Advice appended to errors about damaged files. */
-#define MEMBER_ANEW \
+#define MEMBER_REJOIN_HINT \
 	"Run `regentd rejoin` with the usual options to resynchronize this " \
 	"member from its peers"
 
@@ -29,9 +29,9 @@ struct member_peer {
 
 /* Validity of a member's data directory. */
 enum member_phase {
-	MEMBER_WHOLE,
+	MEMBER_HEALTHY,
 	MEMBER_LOST, /* lost data; resynchronizes at the next start */
-	MEMBER_REJOINS, /* resynchronizing (rejoin.h) */
+	MEMBER_REJOINING, /* resynchronizing (rejoin.h) */
 	MEMBER_LOST_AGAIN, /* lost data while rejoining; the backup copy is kept */
 	MEMBER_REMOVED, /* removed from the cluster */
 };
@@ -46,18 +46,18 @@ struct member {
 	unsigned char run[MEMBER_RANDOM_SIZE]; /* random id of this process */
 	/* Prefixes of recent run ids, newest first. They expose a cloned disk
 	 * whose start count has caught up. */
-	unsigned char lives[MEMBER_LIVES][MEMBER_LIFE_SIZE];
-	bool old; /* loaded from a format 1 file */
+	unsigned char recent_runs[MEMBER_RECENT_RUNS][MEMBER_RUN_PREFIX_SIZE];
+	bool legacy_format; /* loaded from a format 1 file */
 	enum member_phase phase;
-	bool alone; /* sole survivor of a forced recovery */
-	bool takes_over; /* the recovery is not yet in the log */
+	bool sole_survivor; /* sole survivor of a forced recovery */
+	bool recovery_pending; /* the recovery is not yet in the log */
 	struct member_peer peers[CLUSTER_MEMBERS_MAX];
 	size_t n_peers;
 	int lock_fd; /* -1 = not locked */
 };
 
 /* Initializes a new identity in memory. */
-void member_make(struct member *member, const char *dir,
+void member_create(struct member *member, const char *dir,
     const unsigned char cluster_id[CLUSTER_ID_SIZE], uint64_t id);
 /* Writes the member file durably. */
 MUST_CHECK enum err member_save(const struct member *member, struct diag *diag);
@@ -83,7 +83,7 @@ size_t member_load_group(const char *dir,
 /* Locks the data directory. Returns ERR_BUSY if another process holds it. */
 MUST_CHECK enum err member_lock(struct member *member, struct diag *diag);
 /* Counts a start and generates a run id, in memory. */
-void member_begin(struct member *member);
+void member_new_run(struct member *member);
 /* Locks the directory, counts the start and saves the file. Returns ERR_BUSY if
  * it is locked. */
 MUST_CHECK enum err member_start(struct member *member, struct diag *diag);
@@ -91,23 +91,23 @@ MUST_CHECK enum err member_start(struct member *member, struct diag *diag);
 /* Releases the directory lock. */
 void member_fini(struct member *member);
 /* Returns true if the member has not yet learned its cluster id. */
-bool member_joins(const struct member *member);
+bool member_is_joining(const struct member *member);
 /* Marks the member as sole survivor and invalidates its peers' incarnations, so
  * that they must resynchronize. */
-void member_survive(struct member *member);
+void member_mark_sole_survivor(struct member *member);
 /* Removes a peer's record. Returns true if there was one. */
-bool member_forget(struct member *member, uint64_t id);
+bool member_remove_peer(struct member *member, uint64_t id);
 
 /* Contents of a peer's hello message. */
-struct member_claim {
+struct member_hello {
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	uint64_t from, to;
 	unsigned char incarnation[MEMBER_RANDOM_SIZE];
 	unsigned char run[MEMBER_RANDOM_SIZE];
 	uint64_t starts;
-	unsigned char lives[MEMBER_LIVES][MEMBER_LIFE_SIZE];
+	unsigned char recent_runs[MEMBER_RECENT_RUNS][MEMBER_RUN_PREFIX_SIZE];
 	uint64_t last_index; /* last log index */
-	bool rejoins; /* it is resynchronizing */
+	bool rejoining; /* it is resynchronizing */
 	uint64_t conf_index; /* its configuration index */
 	bool newer; /* set by the receiver if that index is above its own */
 	char address[NET_ADDRESS_TEXT_MAX]; /* its advertised address */
@@ -119,8 +119,8 @@ struct member_claim {
  * must resynchronize; or ERR_CONFLICT if either it did or this member's disk
  * predates the peer's rejoin, which only the peer can determine. */
 MUST_CHECK enum err member_check(struct member *member,
-    const struct member_claim *hello, bool connected, bool *ret_changed,
+    const struct member_hello *hello, bool connected, bool *ret_changed,
     struct diag *diag);
 /* Records that peer `id` acknowledged a committed index. Returns true if the
  * record advanced. */
-bool member_note_acked(struct member *member, uint64_t id, uint64_t index);
+bool member_record_acked(struct member *member, uint64_t id, uint64_t index);

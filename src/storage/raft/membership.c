@@ -31,7 +31,7 @@ find_server(const struct raft_configuration *conf, uint64_t id)
 	return NULL;
 }
 
-static enum cluster_part
+static enum cluster_suffrage
 role_to_suffrage(int role)
 {
 	return role == RAFT_VOTER ? CLUSTER_VOTER :
@@ -39,7 +39,7 @@ role_to_suffrage(int role)
 }
 
 void
-roster_status(const struct cluster *cluster, struct cluster_status *status)
+membership_status(const struct cluster *cluster, struct cluster_status *status)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	const struct raft_server *server;
@@ -51,13 +51,13 @@ roster_status(const struct cluster *cluster, struct cluster_status *status)
 		if (server == NULL && i != 0)
 			continue;
 		status->members[n] = status->members[i];
-		status->members[n++].part = server == NULL ? CLUSTER_SPARE :
+		status->members[n++].suffrage = server == NULL ? CLUSTER_SPARE :
 		    role_to_suffrage(server->role);
 	}
 	if (conf->n != 0)
 		status->n_members = n;
 	else
-		status->members[0].part = CLUSTER_SPARE;
+		status->members[0].suffrage = CLUSTER_SPARE;
 }
 
 /* Following the configuration */
@@ -79,8 +79,8 @@ persist_members(struct cluster *cluster, struct cluster_peer others[], size_t n)
 		if (find_server(conf, id) != NULL ||
 		    peers_has(cluster->peers, id))
 			continue;
-		agree_forget(&cluster->agree, id);
-		changed |= member_forget(member, id);
+		hash_check_remove(&cluster->hash_check, id);
+		changed |= member_remove_peer(member, id);
 	}
 	others[n].id = cluster->raft.id;
 	memcpy(others[n].address, cluster->address, sizeof(others[n].address));
@@ -99,12 +99,12 @@ sync_peers(struct cluster *cluster)
 	bool settled = raft->configuration_uncommitted_index == 0;
 	size_t n = 0;
 
-	if (cluster->roster.committed == raft->configuration_index &&
-	    cluster->roster.uncommitted ==
+	if (cluster->membership.commit_notifier == raft->configuration_index &&
+	    cluster->membership.uncommitted ==
 	    raft->configuration_uncommitted_index)
 		return;
-	cluster->roster.committed = raft->configuration_index;
-	cluster->roster.uncommitted = raft->configuration_uncommitted_index;
+	cluster->membership.commit_notifier = raft->configuration_index;
+	cluster->membership.uncommitted = raft->configuration_uncommitted_index;
 	for (unsigned i = 0; i < conf->n && n + 1 < CLUSTER_MEMBERS_MAX; i++) {
 		if (conf->servers[i].id == raft->id)
 			continue;
@@ -122,7 +122,7 @@ sync_peers(struct cluster *cluster)
 }
 
 void
-roster_removed(const char *reason, void *data)
+membership_on_removed(const char *reason, void *data)
 {
 	struct cluster *cluster = data;
 	struct diag diag = { 0 };
@@ -149,14 +149,15 @@ on_core_done(struct raft_change *req, int status)
 static void
 report_suffrage(struct cluster *cluster, const struct change *change)
 {
-	const char *description = change->part == RAFT_VOTER ?
-	    "is now a voter" : change->part == RAFT_STANDBY ?
+	const char *description = change->role == RAFT_VOTER ?
+	    "is now a voter" : change->role == RAFT_STANDBY ?
 	    "is now a learner" : "is no longer a voter";
 
-	cluster_note(cluster, LOG_INFO, "member %" PRIu64 " %s",
+	cluster_log(cluster, LOG_INFO, "member %" PRIu64 " %s",
 	    change->peer.id, description);
-	if (cluster->ops->on_part != NULL)
-		cluster->ops->on_part(change->peer.id, description, cluster->data);
+	if (cluster->ops->on_suffrage != NULL)
+		cluster->ops->on_suffrage(change->peer.id, description,
+		    cluster->data);
 }
 
 static void
@@ -169,8 +170,8 @@ change_end(struct cluster *cluster, enum err e)
 	cluster->next_change = (struct change){ .kind = CHANGE_NONE };
 	if (e == OK && change.kind == CHANGE_ASSIGN) {
 		report_suffrage(cluster, &change);
-		if (cluster->member.takes_over) { /* the log now records the recovery */
-			cluster->member.takes_over = false;
+		if (cluster->member.recovery_pending) { /* the log now records the recovery */
+			cluster->member.recovery_pending = false;
 			if (member_save(&cluster->member, &diag) != OK)
 				cluster_die(diag.text, cluster);
 		}
@@ -195,8 +196,8 @@ change_begin(struct cluster *cluster)
 		    change->peer.id, on_core_done);
 	else
 		status = raft_assign(raft, &cluster->change_req,
-		    change->peer.id, change->part, on_core_done);
-	change->begun = status == 0;
+		    change->peer.id, change->role, on_core_done);
+	change->started = status == 0;
 	if (status != 0)
 		change_end(cluster, ERR_NOTLEADER);
 }
@@ -211,7 +212,7 @@ is_changed(const struct cluster *cluster)
 
 	return change->kind == CHANGE_REMOVE ? server == NULL :
 	    server != NULL && (change->kind == CHANGE_ADD ||
-		server->role == change->part);
+		server->role == change->role);
 }
 
 static bool
@@ -220,11 +221,11 @@ can_begin(const struct cluster *cluster)
 	const struct change *change = &cluster->change;
 	struct cluster_status status;
 
-	if (cluster->flight.active || !cluster_is_leader(cluster) ||
-	    !guard_may_propose(cluster->guard))
+	if (cluster->inflight.active || !cluster_is_leader(cluster) ||
+	    !shim_can_propose(cluster->shim))
 		return false;
 	cluster_status(cluster, &status);
-	return change_is_known(&status, change->kind == CHANGE_REMOVE ?
+	return membership_config_replicated(&status, change->kind == CHANGE_REMOVE ?
 	    change->peer.id : 0, cluster->raft.configuration_index);
 }
 
@@ -237,10 +238,10 @@ change_step(struct cluster *cluster)
 	if (change->kind == CHANGE_NONE)
 		return;
 	if (raft_state(&cluster->raft) != RAFT_LEADER ||
-	    (change->begun && change->term != raft->current_term))
+	    (change->started && change->term != raft->current_term))
 		change_end(cluster,
-		    change->begun ? ERR_TIMEOUT : ERR_NOTLEADER);
-	else if (change->begun) {
+		    change->started ? ERR_TIMEOUT : ERR_NOTLEADER);
+	else if (change->started) {
 		if (raft->configuration_uncommitted_index == 0 &&
 		    raft->leader_state.promotee_id == 0)
 			change_end(cluster,
@@ -251,7 +252,7 @@ change_step(struct cluster *cluster)
 }
 
 void
-roster_turn(struct cluster *cluster)
+membership_step(struct cluster *cluster)
 {
 	/* Complete the change first, so that its requester is notified before
 	 * connections close. */
@@ -266,28 +267,28 @@ next_assignment(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	struct cluster_status status;
-	enum cluster_part suffrage;
+	enum cluster_suffrage suffrage;
 	unsigned i;
 
 	for (i = 0; i < conf->n && conf->servers[i].role == RAFT_VOTER; i++)
 		;
 	if (i == conf->n)
 		return false;
-	if (cluster->member.takes_over) {
+	if (cluster->member.recovery_pending) {
 		*ret_id = conf->servers[i].id;
 		*ret_role = conf->servers[i].role == RAFT_SPARE ?
 		    RAFT_STANDBY : RAFT_SPARE;
 		return true;
 	}
 	cluster_status(cluster, &status);
-	if (!change_next(&status, ret_id, &suffrage))
+	if (!membership_next_promotion(&status, ret_id, &suffrage))
 		return false;
 	*ret_role = suffrage == CLUSTER_VOTER ? RAFT_VOTER : RAFT_STANDBY;
 	return true;
 }
 
 void
-roster_poll(struct cluster *cluster)
+membership_poll(struct cluster *cluster)
 {
 	struct change *change = &cluster->change;
 	uint64_t id;
@@ -296,12 +297,12 @@ roster_poll(struct cluster *cluster)
 	if (change->kind != CHANGE_NONE || !cluster_is_leader(cluster) ||
 	    cluster->quiescing || !next_assignment(cluster, &id, &role))
 		return;
-	*change = (struct change){ .kind = CHANGE_ASSIGN, .part = role };
+	*change = (struct change){ .kind = CHANGE_ASSIGN, .role = role };
 	change->peer.id = id;
 }
 
 void
-roster_take_over(struct cluster *cluster)
+membership_force_sole_voter(struct cluster *cluster)
 {
 	struct raft_configuration *conf = &cluster->raft.configuration;
 
@@ -337,7 +338,7 @@ cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
 		return err_set(diag, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
 	cluster_status(cluster, &status);
-	e = change_may_add(&status, peer, cluster->options.pki == NULL, diag);
+	e = membership_check_add(&status, peer, cluster->options.pki == NULL, diag);
 	return e != OK ? e : change_start(cluster, &(struct change){
 	    .kind = CHANGE_ADD, .peer = *peer, .done = done, .data = data },
 	    diag);
@@ -355,7 +356,7 @@ cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 		    err_text(ERR_NOTLEADER));
 	assert(id != cluster->raft.id);
 	cluster_status(cluster, &status);
-	e = change_may_remove(&status, id, diag);
+	e = membership_check_remove(&status, id, diag);
 	return e != OK ? e : change_start(cluster, &(struct change){
 	    .kind = CHANGE_REMOVE, .peer = { .id = id }, .done = done,
 	    .data = data }, diag);
@@ -397,16 +398,16 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 		return err_set(diag, ERR_NOTLEADER, "%s",
 		    err_text(ERR_NOTLEADER));
 	if (transfer->done != NULL || cluster->raft.transfer != NULL ||
-	    cluster->change.begun)
+	    cluster->change.started)
 		return err_set(diag, ERR_BUSY, "another membership change is "
 		    "in progress: try again in a moment");
 	cluster_status(cluster, &status);
 	if (id == 0)
-		id = change_heir(&status);
+		id = membership_best_successor(&status);
 	if (id == 0)
 		return err_set(diag, ERR_REFUSED, "no other voter is available "
 		    "to become leader");
-	e = change_may_lead(&status, id, diag);
+	e = membership_check_leader(&status, id, diag);
 	if (e != OK)
 		return e;
 	if (raft_transfer(&cluster->raft, &transfer->req, id, on_transferred) !=
@@ -444,7 +445,7 @@ cluster_hand_over(struct cluster *cluster, net_fn *done, void *data)
 /* Forced recovery */
 
 enum err
-cluster_take_over(struct cluster *cluster, struct diag *diag)
+cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 {
 	struct cluster_status status;
 
@@ -456,17 +457,17 @@ cluster_take_over(struct cluster *cluster, struct diag *diag)
 		const struct cluster_member *member = &status.members[i];
 
 		if (member->contact_ms >= 0 &&
-		    member->contact_ms < RECENT_CONTACT_MS && !member->rejoins)
+		    member->contact_ms < RECENT_CONTACT_MS && !member->rejoining)
 			return err_set(diag, ERR_REFUSED, "member %" PRIu64
 			    " was seen %" PRId64 " ms ago, and its data would "
 			    "be lost. Stop it first if you intend that",
 			    member->id, member->contact_ms);
 	}
-	if (status.n_members < 2 || cluster->member.phase != MEMBER_WHOLE)
+	if (status.n_members < 2 || cluster->member.phase != MEMBER_HEALTHY)
 		return err_set(diag, ERR_REFUSED, "%s", status.n_members < 2 ?
 		    "this member is the only one: there is no quorum loss to "
 		    "recover from" : "this member is resynchronizing and has an "
 		    "incomplete log");
-	member_survive(&cluster->member);
+	member_mark_sole_survivor(&cluster->member);
 	return member_save(&cluster->member, diag);
 }

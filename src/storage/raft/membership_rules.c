@@ -19,19 +19,19 @@ find_member(const struct cluster_status *status, uint64_t id)
 static bool
 is_available(const struct cluster_member *member)
 {
-	return member->connected && !member->rejoins &&
+	return member->connected && !member->rejoining &&
 	    member->refused[0] == 0 && member->differs_at == 0;
 }
 
 void
-change_count(const struct cluster_status *status, uint64_t except,
+membership_count_voters(const struct cluster_status *status, uint64_t except,
     size_t *ret_voters, size_t *ret_available)
 {
 	*ret_voters = *ret_available = 0;
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part != CLUSTER_VOTER || member->id == except)
+		if (member->suffrage != CLUSTER_VOTER || member->id == except)
 			continue;
 		*ret_voters += 1;
 		*ret_available += is_available(member);
@@ -39,7 +39,7 @@ change_count(const struct cluster_status *status, uint64_t except,
 }
 
 enum err
-change_may_add(const struct cluster_status *status,
+membership_check_add(const struct cluster_status *status,
     const struct cluster_peer *peer, bool local, struct diag *diag)
 {
 	struct net_address address;
@@ -83,7 +83,7 @@ format_unavailable(const struct cluster_status *status, uint64_t except, char *o
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part == CLUSTER_VOTER && member->id != except &&
+		if (member->suffrage == CLUSTER_VOTER && member->id != except &&
 		    !is_available(member) && len + 24 < size)
 			len += (size_t)snprintf(out + len, size - len,
 			    "%s%" PRIu64, len == 0 ? "" : " and ", member->id);
@@ -91,7 +91,7 @@ format_unavailable(const struct cluster_status *status, uint64_t except, char *o
 }
 
 enum err
-change_may_remove(const struct cluster_status *status, uint64_t id,
+membership_check_remove(const struct cluster_status *status, uint64_t id,
     struct diag *diag)
 {
 	const struct cluster_member *member = find_member(status, id);
@@ -101,9 +101,9 @@ change_may_remove(const struct cluster_status *status, uint64_t id,
 	if (member == NULL)
 		return err_set(diag, ERR_NOTFOUND,
 		    "member %" PRIu64 " is not in the cluster", id);
-	if (member->part != CLUSTER_VOTER)
+	if (member->suffrage != CLUSTER_VOTER)
 		return OK;
-	change_count(status, id, &voters, &available);
+	membership_count_voters(status, id, &voters, &available);
 	if (voters == 0)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the "
 		    "last voter and cannot be removed", id);
@@ -118,7 +118,7 @@ change_may_remove(const struct cluster_status *status, uint64_t id,
 }
 
 enum err
-change_may_lead(const struct cluster_status *status, uint64_t id,
+membership_check_leader(const struct cluster_status *status, uint64_t id,
     struct diag *diag)
 {
 	const struct cluster_member *member = find_member(status, id);
@@ -126,7 +126,7 @@ change_may_lead(const struct cluster_status *status, uint64_t id,
 	if (member == NULL)
 		return err_set(diag, ERR_NOTFOUND,
 		    "member %" PRIu64 " is not in the cluster", id);
-	if (member->part != CLUSTER_VOTER)
+	if (member->suffrage != CLUSTER_VOTER)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64
 		    " does not vote yet, and cannot lead", id);
 	if (!is_available(member))
@@ -136,14 +136,14 @@ change_may_lead(const struct cluster_status *status, uint64_t id,
 }
 
 uint64_t
-change_heir(const struct cluster_status *status)
+membership_best_successor(const struct cluster_status *status)
 {
 	const struct cluster_member *best = NULL;
 
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->id != status->id && member->part == CLUSTER_VOTER &&
+		if (member->id != status->id && member->suffrage == CLUSTER_VOTER &&
 		    is_available(member) &&
 		    (best == NULL || member->last_index > best->last_index))
 			best = member;
@@ -152,25 +152,26 @@ change_heir(const struct cluster_status *status)
 }
 
 bool
-change_next(const struct cluster_status *status, uint64_t *ret_id,
-    enum cluster_part *ret_suffrage)
+membership_next_promotion(const struct cluster_status *status, uint64_t *ret_id,
+    enum cluster_suffrage *ret_suffrage)
 {
 	size_t voters, available;
 
-	change_count(status, 0, &voters, &available);
+	membership_count_voters(status, 0, &voters, &available);
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part == CLUSTER_VOTER || !member->connected ||
+		if (member->suffrage == CLUSTER_VOTER || !member->connected ||
 		    member->refused[0] != 0)
 			continue;
 		*ret_id = member->id;
 		*ret_suffrage = CLUSTER_LEARNER;
-		if (member->part == CLUSTER_SPARE)
+		if (member->suffrage == CLUSTER_SPARE)
 			return true;
 		*ret_suffrage = CLUSTER_VOTER;
 		if (is_available(member) && member->last_index != 0 &&
-		    member->last_index + CHANGE_NEAR >= status->commit_index &&
+		    member->last_index + PROMOTION_LAG_MAX >=
+			status->commit_index &&
 		    available + 1 > (voters + 1) / 2)
 			return true;
 	}
@@ -178,7 +179,7 @@ change_next(const struct cluster_status *status, uint64_t *ret_id,
 }
 
 bool
-change_is_known(const struct cluster_status *status, uint64_t except,
+membership_config_replicated(const struct cluster_status *status, uint64_t except,
     uint64_t conf_index)
 {
 	size_t voters = 0, replicated = 0;
@@ -186,7 +187,7 @@ change_is_known(const struct cluster_status *status, uint64_t except,
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct cluster_member *member = &status->members[i];
 
-		if (member->part != CLUSTER_VOTER || member->id == except)
+		if (member->suffrage != CLUSTER_VOTER || member->id == except)
 			continue;
 		voters++;
 		replicated += member->last_index >= conf_index;

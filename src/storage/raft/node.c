@@ -86,17 +86,17 @@ cluster_leader_contact_ms(const struct cluster *cluster)
 {
 	if (cluster_is_leader(cluster))
 		return 0;
-	if (cluster->leader_heard_ms == 0)
+	if (cluster->leader_seen_ms == 0)
 		return -1;
-	return (int64_t)(uv_now(cluster->loop) - cluster->leader_heard_ms);
+	return (int64_t)(uv_now(cluster->loop) - cluster->leader_seen_ms);
 }
 
 int64_t
-cluster_age_ms(struct cluster *cluster)
+cluster_staleness_ms(struct cluster *cluster)
 {
-	others_see_age(cluster);
-	return cluster->age.whole_ms == 0 ? -1 :
-	    (int64_t)(uv_now(cluster->loop) - cluster->age.whole_ms);
+	peer_monitor_update_staleness(cluster);
+	return cluster->age.current_ms == 0 ? -1 :
+	    (int64_t)(uv_now(cluster->loop) - cluster->age.current_ms);
 }
 
 static void
@@ -106,12 +106,12 @@ report_role(struct cluster *cluster)
 	uint64_t term = cluster_term(cluster);
 	uint64_t leader = cluster_leader(cluster);
 
-	if (role == cluster->told.role && term == cluster->told.term &&
-	    leader == cluster->told.leader)
+	if (role == cluster->reported.role && term == cluster->reported.term &&
+	    leader == cluster->reported.leader)
 		return;
-	cluster->told.role = role;
-	cluster->told.term = term;
-	cluster->told.leader = leader;
+	cluster->reported.role = role;
+	cluster->reported.term = term;
+	cluster->reported.leader = leader;
 	cluster->ops->on_role(role, term, leader, cluster->data);
 }
 
@@ -137,7 +137,7 @@ on_noop(raft_term term, raft_index index, void *data)
 
 	UNUSED(index);
 	*ready = (struct ready){ cluster, term };
-	applier_marker(cluster->applier, on_ready, ready);
+	applier_after_queued(cluster->applier, on_ready, ready);
 }
 
 /* Proposals */
@@ -160,9 +160,9 @@ commands_end(struct command *command, enum err e,
 static void
 proposal_end(struct cluster *cluster, enum err e, struct cluster_results *results)
 {
-	struct flight proposal = cluster->flight;
+	struct inflight_entry proposal = cluster->inflight;
 
-	cluster->flight = (struct flight){ .active = false };
+	cluster->inflight = (struct inflight_entry){ .active = false };
 	cluster->expected = proposal.n_commands + cluster->n_queued;
 	commands_end(proposal.commands, e, results);
 	/* A read has no side effects, so it is always safe to retry. */
@@ -174,7 +174,7 @@ on_proposal_failed(void *data)
 {
 	struct cluster *cluster = data;
 
-	if (cluster->flight.active && !cluster->flight.committed)
+	if (cluster->inflight.active && !cluster->inflight.committed)
 		proposal_end(cluster, ERR_TIMEOUT, NULL);
 }
 
@@ -183,7 +183,7 @@ on_barrier_applied(void *data)
 {
 	struct cluster *cluster = data;
 
-	if (cluster->flight.active && cluster->flight.commands == NULL)
+	if (cluster->inflight.active && cluster->inflight.commands == NULL)
 		proposal_end(cluster, OK, NULL);
 }
 
@@ -192,18 +192,18 @@ static void
 on_proposed(enum err e, raft_index index, void *data)
 {
 	struct cluster *cluster = data;
-	struct flight *proposal = &cluster->flight;
+	struct inflight_entry *proposal = &cluster->inflight;
 
 	assert(proposal->active);
 	if (e != OK) {
 		/* Apply the entries committed earlier first. */
-		applier_marker(cluster->applier, on_proposal_failed, cluster);
+		applier_after_queued(cluster->applier, on_proposal_failed, cluster);
 		return;
 	}
 	proposal->committed = true;
 	proposal->index = index;
 	if (proposal->commands == NULL)
-		applier_marker(cluster->applier, on_barrier_applied, cluster);
+		applier_after_queued(cluster->applier, on_barrier_applied, cluster);
 }
 
 static void
@@ -216,9 +216,9 @@ record_digest(struct cluster *cluster, uint64_t index,
 		return;
 	digest = cluster->ops->digest(results, &index, cluster->data);
 	if (results == NULL)
-		agree_restored(&cluster->agree, index, digest);
+		hash_check_restored(&cluster->hash_check, index, digest);
 	else
-		agree_applied(&cluster->agree, index, digest);
+		hash_check_applied(&cluster->hash_check, index, digest);
 }
 
 static void
@@ -226,7 +226,7 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *results,
     void *data)
 {
 	struct cluster *cluster = data;
-	struct flight *proposal = &cluster->flight;
+	struct inflight_entry *proposal = &cluster->inflight;
 
 	cluster->applied = index;
 	cluster->busy = true;
@@ -301,22 +301,23 @@ make_entry(struct cluster *cluster)
 static void
 propose_next(struct cluster *cluster)
 {
-	struct flight *proposal = &cluster->flight;
+	struct inflight_entry *proposal = &cluster->inflight;
 	void *bytes;
 	size_t n;
 	enum err e;
 
-	*proposal = (struct flight){ .active = true, .reads = cluster->reads };
+	*proposal = (struct inflight_entry){ .active = true,
+		.reads = cluster->reads };
 	cluster->reads = NULL;
 	if (cluster->queue == NULL) {
-		e = guard_barrier(cluster->guard, on_proposed, cluster);
+		e = shim_barrier(cluster->shim, on_proposed, cluster);
 	} else {
 		n = make_entry(cluster);
 		proposal->commands = dequeue_commands(cluster, n);
 		proposal->n_commands = n;
 		bytes = raft_malloc(cluster->entry.len);
 		memcpy(bytes, cluster->entry.data, cluster->entry.len);
-		e = guard_propose(cluster->guard, bytes, cluster->entry.len,
+		e = shim_propose(cluster->shim, bytes, cluster->entry.len,
 		    on_proposed, cluster);
 	}
 	if (e != OK)
@@ -327,10 +328,11 @@ static void
 fail_waiting(struct cluster *cluster)
 {
 	struct command *commands = dequeue_commands(cluster, cluster->n_queued);
-	struct read *reads = cluster->reads, *index_reads = cluster->asks.reads;
+	struct read *reads = cluster->reads,
+		    *index_reads = cluster->read_index.reads;
 
-	cluster->reads = cluster->asks.reads = NULL;
-	cluster->asks.n = 0;
+	cluster->reads = cluster->read_index.reads = NULL;
+	cluster->read_index.n = 0;
 	commands_end(commands, ERR_NOTLEADER, NULL);
 	reads_end(reads, ERR_NOTLEADER);
 	reads_end(index_reads, ERR_NOTLEADER);
@@ -350,7 +352,7 @@ batch_is_ready(const struct cluster *cluster)
 static void
 step(struct cluster *cluster)
 {
-	if (!cluster->started || guard_dead(cluster->guard))
+	if (!cluster->started || shim_is_dead(cluster->shim))
 		return;
 	if (raft_state(&cluster->raft) == RAFT_UNAVAILABLE) {
 		cluster_die(raft_errmsg(&cluster->raft)[0] == 0 ?
@@ -359,27 +361,27 @@ step(struct cluster *cluster)
 		return;
 	}
 	if (cluster->queue == NULL)
-		committed_tell(&cluster->committed, &cluster->raft,
+		commit_notify_flush(&cluster->commit_notifier, &cluster->raft,
 		    &cluster->disk.io); /* otherwise the next entry carries the index */
-	peers_turn(cluster->peers);
-	roster_turn(cluster);
+	peers_run_callbacks(cluster->peers);
+	membership_step(cluster);
 	if (raft_state(&cluster->raft) == RAFT_LEADER)
-		cluster->leader_heard_ms = uv_now(cluster->loop);
-	if (cluster->rejoin.phase != REJOIN_WHOLE)
-		others_rejoin(cluster);
+		cluster->leader_seen_ms = uv_now(cluster->loop);
+	if (cluster->rejoin.phase != REJOIN_DONE)
+		peer_monitor_step_rejoin(cluster);
 	/* A candidate may soon be the leader, so only followers apply lazily. */
-	applier_pace(cluster->applier,
+	applier_set_lazy(cluster->applier,
 	    raft_state(&cluster->raft) == RAFT_FOLLOWER);
 	report_role(cluster);
 	if (cluster_is_leader(cluster))
-		reads_ask(cluster);
+		read_index_start(cluster);
 	else
 		fail_waiting(cluster);
 	if ((cluster->queue != NULL || cluster->reads != NULL) &&
-	    !cluster->flight.active && !cluster->quiescing &&
-	    batch_is_ready(cluster) && guard_may_propose(cluster->guard))
+	    !cluster->inflight.active && !cluster->quiescing &&
+	    batch_is_ready(cluster) && shim_can_propose(cluster->shim))
 		propose_next(cluster);
-	peers_turn(cluster->peers);
+	peers_run_callbacks(cluster->peers);
 }
 
 static void
@@ -426,18 +428,18 @@ cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
 
 	if (!cluster_is_leader(cluster) || cluster->quiescing)
 		return ERR_NOTLEADER;
-	if (cluster->asks.n == CLUSTER_READS_MAX)
+	if (cluster->read_index.n == CLUSTER_READS_MAX)
 		return ERR_BUSY;
 	read = mem_alloc(sizeof(*read));
-	*read = (struct read){ cluster->asks.reads, done, data };
-	cluster->asks.reads = read;
-	cluster->asks.n++;
+	*read = (struct read){ cluster->read_index.reads, done, data };
+	cluster->read_index.reads = read;
+	cluster->read_index.n++;
 	return OK;
 }
 
 enum err
 cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
-    size_t len, unsigned timeout_ms, cluster_answer_fn *done, void *data)
+    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data)
 {
 	return peers_request(cluster->peers, to, bytes, len, timeout_ms, done,
 	    data);
@@ -452,19 +454,19 @@ on_send(struct raft_io *io, struct raft_io_send *req,
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
 	struct cluster *cluster = CONTAINER_OF(disk, struct cluster, disk);
 
-	committed_sent(&cluster->committed, &cluster->raft, message);
+	commit_notify_on_send(&cluster->commit_notifier, &cluster->raft, message);
 	return peers_send(cluster->peers, req, message, cb);
 }
 
 static void
 on_leader_contact(struct cluster *cluster, uint64_t committed)
 {
-	cluster->leader_heard_ms = uv_now(cluster->loop);
-	others_see_age(cluster);
+	cluster->leader_seen_ms = uv_now(cluster->loop);
+	peer_monitor_update_staleness(cluster);
 	if (cluster->age.at_ms != 0)
 		return; /* the previous commit index is not applied yet */
 	cluster->age.index = committed;
-	cluster->age.at_ms = cluster->leader_heard_ms;
+	cluster->age.at_ms = cluster->leader_seen_ms;
 }
 
 static void
@@ -490,11 +492,12 @@ on_message(struct raft_message *message, void *data)
 	    raft_state(&cluster->raft) == RAFT_LEADER &&
 	    result->term == cluster->raft.current_term)
 		/* A member may legitimately lose uncommitted entries. */
-		cluster->acked.news |= member_note_acked(&cluster->member,
+		cluster->acked.dirty |= member_record_acked(&cluster->member,
 		    message->server_id,
 		    MIN(result->last_log_index, cluster->raft.commit_index));
-	committed_heard(&cluster->committed, &cluster->raft, message);
-	guard_receive(cluster->guard, message);
+	commit_notify_on_receive(&cluster->commit_notifier, &cluster->raft,
+	    message);
+	shim_receive(cluster->shim, message);
 }
 
 static void
@@ -503,7 +506,7 @@ on_request(uint64_t from, const unsigned char *bytes, size_t len,
 {
 	struct cluster *cluster = data;
 
-	if (!reads_answer(cluster, bytes, len, reply))
+	if (!read_index_respond(cluster, bytes, len, reply))
 		cluster->ops->on_request(from, bytes, len, reply,
 		    cluster->data);
 }
@@ -513,7 +516,7 @@ on_log(enum log_level level, const char *text, void *data)
 {
 	struct cluster *cluster = data;
 
-	cluster->ops->on_note(level, text, cluster->data);
+	cluster->ops->on_log(level, text, cluster->data);
 }
 
 /* Watchdog that stops a leader whose disk or store has stalled, since its
@@ -527,12 +530,12 @@ on_watchdog(void *data)
 	uint64_t stored = cluster->raft.last_stored;
 	unsigned limit_ms = MAX(STALL_MS,
 	    5 * cluster->options.election_timeout_ms);
-	bool waits = guard_pending(cluster->guard) != 0 ||
+	bool waits = shim_pending_appends(cluster->shim) != 0 ||
 	    applier_queued(cluster->applier) != done;
 
-	others_note_acked(cluster);
-	others_see_age(cluster);
-	roster_poll(cluster);
+	peer_monitor_save_acked(cluster);
+	peer_monitor_update_staleness(cluster);
+	membership_poll(cluster);
 	if (raft_state(&cluster->raft) != RAFT_LEADER || !waits ||
 	    done != cluster->stall_done || stored != cluster->stall_stored)
 		cluster->stalled_ticks = 0;
@@ -564,13 +567,14 @@ check_identity(struct cluster *cluster, struct diag *diag)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was "
 		    "removed from its cluster. To add it again, run `regentd "
 		    "join` and `regent cluster add`", member->id);
-	e = vote_open(raft_dir, member->old, &cluster->vote, &repaired, diag);
+	e = vote_open(raft_dir, member->legacy_format, &cluster->vote,
+	    &repaired, diag);
 	if (e == OK && repaired)
-		cluster_note(cluster, LOG_WARN,
+		cluster_log(cluster, LOG_WARN,
 		    "%s/metadata1 and metadata2 "
 		    "were outdated or damaged, and were rebuilt from %s/vote",
 		    raft_dir, raft_dir);
-	if (e == OK && member->takes_over) {
+	if (e == OK && member->recovery_pending) {
 		/* Start a term that no lost member has led. */
 		cluster->vote = (struct vote){ cluster->vote.term + 1,
 			member->id };
@@ -579,9 +583,9 @@ check_identity(struct cluster *cluster, struct diag *diag)
 			e = vote_open(raft_dir, false, &cluster->vote, &repaired,
 			    diag);
 	}
-	if (member->phase != MEMBER_WHOLE) {
-		cluster->rejoin.phase = REJOIN_DEAF;
-		cluster_note(cluster, LOG_WARN, "this member is "
+	if (member->phase != MEMBER_HEALTHY) {
+		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
+		cluster_log(cluster, LOG_WARN, "this member is "
 		    "resynchronizing and will not vote until it has caught up");
 	}
 	return e == OK ? member_start(member, diag) : e;
@@ -614,7 +618,7 @@ load_error(struct cluster *cluster, int status, struct diag *diag)
 	if (diagnosis != NULL)
 		scan_snapshot(cluster->raft_dir, snapshot);
 	return err_set(diag, status == RAFT_CORRUPT ? ERR_CORRUPT : ERR_IO,
-	    "the log cannot be loaded: %s%s: %s. " MEMBER_ANEW,
+	    "the log cannot be loaded: %s%s: %s. " MEMBER_REJOIN_HINT,
 	    snapshot[0] != 0 ? snapshot : cluster->raft_dir,
 	    snapshot[0] != 0 ? diagnosis : "", reason);
 }
@@ -624,9 +628,12 @@ static enum err
 start_raft(struct cluster *cluster, struct diag *diag)
 {
 	const struct cluster_options *options = &cluster->options;
-	struct guard_options shim_options = {
-		.die = cluster_die, .lost = cluster_lost, .applied = applied,
-		.on_noop = on_noop, .rejoin = &cluster->rejoin,
+	struct shim_options shim_options = {
+		.die = cluster_die,
+		.lost = cluster_require_resync,
+		.applied = applied,
+		.on_noop = on_noop,
+		.rejoin = &cluster->rejoin,
 		.data = cluster,
 	};
 	struct raft *raft = &cluster->raft;
@@ -638,9 +645,9 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	if (e != OK)
 		return e;
 	cluster->disk.io.send = on_send;
-	cluster->guard = guard_new(&cluster->disk.io, &shim_options);
-	cluster->fsm.guard = cluster->guard;
-	status = raft_init(raft, guard_io(cluster->guard),
+	cluster->shim = shim_new(&cluster->disk.io, &shim_options);
+	cluster->fsm.shim = cluster->shim;
+	status = raft_init(raft, shim_io(cluster->shim),
 	    &cluster->fsm.raft_fsm, options->id, cluster->address);
 	if (status == 0) {
 		raft_set_election_timeout(raft, options->election_timeout_ms);
@@ -656,7 +663,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	if (raft_last_index(raft) < options->applied_index)
 		return err_set(diag, ERR_CORRUPT, "the log in %s ends at "
 		    "entry %llu, but entry %" PRIu64 " was applied: the disk "
-		    "lost entries. " MEMBER_ANEW, cluster->raft_dir,
+		    "lost entries. " MEMBER_REJOIN_HINT, cluster->raft_dir,
 		    raft_last_index(raft), options->applied_index);
 	return OK;
 }
@@ -699,10 +706,13 @@ static enum err
 start_peers(struct cluster *cluster, struct diag *diag)
 {
 	static const struct peers_events events = {
-		.on_message = on_message, .on_request = on_request,
-		.on_note = on_log, .vitals = others_vitals,
-		.on_vitals = others_on_vitals, .on_lost = cluster_lost,
-		.on_removed = roster_removed,
+		.on_message = on_message,
+		.on_request = on_request,
+		.on_log = on_log,
+		.get_status = peer_monitor_get_status,
+		.on_status = peer_monitor_on_status,
+		.on_lost = cluster_require_resync,
+		.on_removed = membership_on_removed,
 	};
 	struct cluster_peer others[CLUSTER_MEMBERS_MAX];
 	struct net_address listen;
@@ -771,13 +781,13 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
     struct diag *diag)
 {
 	static const struct applier_events events = {
-		.on_applied = on_applied, .on_rested = on_idle,
+		.on_applied = on_applied, .on_idle = on_idle,
 		.on_restored = on_restored,
 	};
 	struct cluster *cluster = mem_zalloc(sizeof(*cluster));
 	enum err e;
 
-	guard_heap_install();
+	shim_heap_install();
 	cluster->loop = loop;
 	cluster->ops = ops;
 	cluster->data = data;
@@ -788,7 +798,7 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 	    options->dir);
 	e = check_identity(cluster, diag);
 	if (e == OK)
-		e = cut_mend(cluster->raft_dir, diag);
+		e = truncation_recover(cluster->raft_dir, diag);
 	if (e == OK)
 		e = scan_log(cluster->raft_dir, diag);
 	if (e != OK) {
@@ -799,8 +809,8 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 	cluster->applier = applier_new(loop, ops, data, &events, cluster);
 	set_fsm(cluster);
 	e = start_raft(cluster, diag);
-	if (e == OK && cluster->member.takes_over)
-		roster_take_over(cluster);
+	if (e == OK && cluster->member.recovery_pending)
+		membership_force_sole_voter(cluster);
 	if (e == OK)
 		e = start_peers(cluster, diag);
 	if (e != OK)
@@ -810,8 +820,8 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 	cluster->prepare.data = cluster->check.data = cluster;
 	uv_prepare_start(&cluster->prepare, on_prepare);
 	uv_check_start(&cluster->check, on_check);
-	cluster->watch = net_timer_new(loop, on_watchdog, cluster);
-	net_timer_start(cluster->watch, WATCHDOG_MS, WATCHDOG_MS);
+	cluster->watchdog = net_timer_new(loop, on_watchdog, cluster);
+	net_timer_start(cluster->watchdog, WATCHDOG_MS, WATCHDOG_MS);
 	record_digest(cluster, cluster->applied, NULL);
 	cluster->started = true;
 	*ret_cluster = cluster;
@@ -824,7 +834,7 @@ on_quiet(void *data)
 	struct cluster *cluster = data;
 
 	/* The entry may be in the log, but is not known to be committed. */
-	if (cluster->flight.active)
+	if (cluster->inflight.active)
 		proposal_end(cluster, ERR_TIMEOUT, NULL);
 	cluster->quiet(cluster->quiet_data);
 }
@@ -839,8 +849,8 @@ cluster_quiesce(struct cluster *cluster, net_fn *quiet, void *data)
 	fail_waiting(cluster);
 	/* Stop the shim, so that nothing is queued after the apply thread's
 	 * stop job. */
-	guard_stop(cluster->guard);
-	net_timer_stop(cluster->watch);
+	shim_stop(cluster->shim);
+	net_timer_stop(cluster->watchdog);
 	peers_close(cluster->peers);
 	applier_stop(cluster->applier, on_quiet, cluster);
 }
@@ -866,14 +876,14 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 		.applied_index = status->applied_index };
 	memcpy(self->address, cluster->address, sizeof(self->address));
 	self->last_index = status->last_index;
-	self->rejoins = cluster->member.phase != MEMBER_WHOLE;
+	self->rejoining = cluster->member.phase != MEMBER_HEALTHY;
 	peers_status(cluster->peers, status->members + 1, &status->n_members);
 	status->n_members++;
-	roster_status(cluster, status);
+	membership_status(cluster, status);
 	for (size_t i = 1; i < status->n_members; i++) {
 		struct cluster_member *member = &status->members[i];
-		const struct agree_other *other = agree_of(&cluster->agree,
-		    member->id);
+		const struct hash_check_peer *other =
+		    hash_check_get(&cluster->hash_check, member->id);
 
 		if (other == NULL)
 			continue;

@@ -47,7 +47,7 @@ struct cluster_peer {
 MUST_CHECK enum err cluster_init(const char *dir, uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, struct diag *diag);
 /* Returns true if `dir` is initialized. An uninitialized member never votes. */
-bool cluster_is_initialised(const char *dir);
+bool cluster_is_initialized(const char *dir);
 /* Wipes the member so that it resynchronizes from its peers and votes only
  * after catching up. Its files and the owner's `state` (a name in `dir`) move
  * to `dir`/before. No process may be using `dir`. It can be repeated after a
@@ -57,12 +57,12 @@ MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id,
     const char *state, struct diag *diag);
 /* Returns true if cluster_rejoin() must run before the member starts, because
  * it lost data or diverged. */
-bool cluster_must_renew(const char *dir);
+bool cluster_must_rejoin(const char *dir);
 /* Forces recovery from permanent quorum loss, like etcd's --force-new-cluster.
  * From its next start the member is the only voter, and returning peers must
  * resynchronize. Returns ERR_REFUSED if it has no peers or is itself
  * resynchronizing. */
-MUST_CHECK enum err cluster_survive(const char *dir, struct diag *diag);
+MUST_CHECK enum err cluster_force_recovery(const char *dir, struct diag *diag);
 /* Prepares `dir` for joining a running cluster through cluster_add(). The files
  * of a removed member are moved aside, as by cluster_rejoin(). */
 MUST_CHECK enum err cluster_join(const char *dir, uint64_t id,
@@ -86,7 +86,7 @@ typedef void cluster_done_fn(enum err e, struct cluster_results *results,
  * before the read began. */
 typedef void cluster_read_fn(enum err e, void *data);
 /* Completes a request to another member. */
-typedef void cluster_answer_fn(enum err e, const unsigned char *bytes,
+typedef void cluster_response_fn(enum err e, const unsigned char *bytes,
     size_t len, void *data);
 
 struct cluster_reply; /* handle for responding to a peer's request */
@@ -110,7 +110,7 @@ struct cluster_ops {
 	enum err (*commit)(struct diag *diag, void *data);
 	/* Apply thread: makes the last commit durable when idle. Until then,
 	 * the Raft log protects it. May be NULL. */
-	enum err (*settle)(struct diag *diag, void *data);
+	enum err (*sync)(struct diag *diag, void *data);
 	/* Called on every member after an entry is applied and its commands are
 	 * completed. The callee owns `results`. */
 	void (*on_applied)(uint64_t index, uint64_t term,
@@ -141,7 +141,7 @@ struct cluster_ops {
 	void (*on_request)(uint64_t from, const unsigned char *bytes,
 	    size_t len, struct cluster_reply *reply, void *data);
 	/* Logs an event, such as a refused or lost peer. */
-	void (*on_note)(enum log_level level, const char *text, void *data);
+	void (*on_log)(enum log_level level, const char *text, void *data);
 	/* Reports how far the cluster's median clock is ahead of this host's.
 	 * May be NULL. */
 	void (*on_clock)(int64_t ahead_ns, void *data);
@@ -154,7 +154,7 @@ struct cluster_ops {
 	 * Defaults to `die`. */
 	void (*removed)(const char *reason, void *data);
 	/* Called on the leader when a member's suffrage changes. May be NULL. */
-	void (*on_part)(uint64_t id, const char *description, void *data);
+	void (*on_suffrage)(uint64_t id, const char *description, void *data);
 };
 
 struct cluster_options {
@@ -216,7 +216,7 @@ uint64_t cluster_term(const struct cluster *cluster);
  * ERR_LIMIT, and then does not call `done`. `done` gets ERR_TIMEOUT, meaning an
  * unknown outcome, on a timeout or disconnect. */
 MUST_CHECK enum err cluster_request(struct cluster *cluster, uint64_t to,
-    const void *bytes, size_t len, unsigned timeout_ms, cluster_answer_fn *done,
+    const void *bytes, size_t len, unsigned timeout_ms, cluster_response_fn *done,
     void *data);
 /* Sends the response, if the requester is still connected, and frees `reply`. */
 void cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len);
@@ -240,10 +240,10 @@ MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id,
 MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id,
     cluster_changed_fn *done, void *data, struct diag *diag);
 /* Like cluster_force_recovery(), for a running member, which must then be restarted. */
-MUST_CHECK enum err cluster_take_over(struct cluster *cluster,
+MUST_CHECK enum err cluster_force_recovery_online(struct cluster *cluster,
     struct diag *diag);
 
-enum cluster_part {
+enum cluster_suffrage {
 	CLUSTER_VOTER,
 	CLUSTER_LEARNER, /* replicates the log without voting */
 	CLUSTER_SPARE, /* added, but not yet connected */
@@ -254,13 +254,13 @@ struct cluster_member {
 	char address[NET_ADDRESS_TEXT_MAX];
 	bool connected; /* both hellos were accepted */
 	enum cluster_role role; /* as last reported */
-	enum cluster_part part;
+	enum cluster_suffrage suffrage;
 	uint64_t term, applied_index, last_index;
 	int64_t contact_ms; /* time since the last contact; -1 = never */
-	bool rejoins; /* resynchronizing, and not voting */
+	bool rejoining; /* resynchronizing, and not voting */
 	/* Highest entry format that it supports; 0 = unknown. */
 	unsigned format;
-	bool heard; /* it has sent a status */
+	bool has_status; /* it has sent a status */
 	uint64_t differs_at; /* index at which its state diverged, or 0 */
 	int64_t clock_ms; /* its clock minus ours */
 	char refused[DIAG_TEXT_MAX]; /* reason why the connection is refused */
@@ -284,4 +284,4 @@ void cluster_status(const struct cluster *cluster,
 int64_t cluster_leader_contact_ms(const struct cluster *cluster);
 /* Returns an upper bound on the staleness of the local state in milliseconds,
  * or -1 if it is unknown. */
-int64_t cluster_age_ms(struct cluster *cluster);
+int64_t cluster_staleness_ms(struct cluster *cluster);

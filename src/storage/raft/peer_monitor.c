@@ -10,12 +10,12 @@
 enum { ACKED_TICKS = 10 };
 
 void
-cluster_lost(const char *reason, void *data)
+cluster_require_resync(const char *reason, void *data)
 {
 	struct cluster *cluster = data;
 	struct diag diag = { 0 };
 
-	cluster->member.phase = cluster->member.phase == MEMBER_WHOLE ?
+	cluster->member.phase = cluster->member.phase == MEMBER_HEALTHY ?
 	    MEMBER_LOST : MEMBER_LOST_AGAIN;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
@@ -24,7 +24,7 @@ cluster_lost(const char *reason, void *data)
 }
 
 void
-cluster_note(const struct cluster *cluster, enum log_level level,
+cluster_log(const struct cluster *cluster, enum log_level level,
     const char *fmt, ...)
 {
 	char text[DIAG_TEXT_MAX];
@@ -33,23 +33,23 @@ cluster_note(const struct cluster *cluster, enum log_level level,
 	va_start(ap, fmt);
 	log_vformat(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	cluster->ops->on_note(level, text, cluster->data);
+	cluster->ops->on_log(level, text, cluster->data);
 }
 
 void
-others_rejoin(struct cluster *cluster)
+peer_monitor_step_rejoin(struct cluster *cluster)
 {
-	struct rejoin_other others[CLUSTER_MEMBERS_MAX];
-	size_t n = peers_heard(cluster->peers, others);
+	struct rejoin_peer others[CLUSTER_MEMBERS_MAX];
+	size_t n = peers_first_statuses(cluster->peers, others);
 	struct diag diag = { 0 };
 
-	if (!rejoin_turn(&cluster->rejoin, &cluster->raft, others, n) ||
-	    guard_vote_for_leader(cluster->guard) != 0)
+	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n) ||
+	    shim_vote_for_leader(cluster->shim) != 0)
 		return;
-	cluster->member.phase = MEMBER_WHOLE;
+	cluster->member.phase = MEMBER_HEALTHY;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	cluster_note(cluster, LOG_INFO,
+	cluster_log(cluster, LOG_INFO,
 	    "this member has caught up to entry %" PRIu64 " and votes again",
 	    cluster->applied);
 }
@@ -59,7 +59,7 @@ static void
 check_complete(struct cluster *cluster)
 {
 	if (applier_queued(cluster->applier) == applier_done(cluster->applier))
-		cluster->agree.complete = MAX(cluster->agree.complete,
+		cluster->hash_check.complete = MAX(cluster->hash_check.complete,
 		    raft_last_applied(&cluster->raft));
 }
 
@@ -74,7 +74,7 @@ majority_ms(const struct cluster *cluster)
 
 	cluster_status(cluster, &status);
 	for (size_t i = 0; i < status.n_members; i++)
-		if (status.members[i].part == CLUSTER_VOTER)
+		if (status.members[i].suffrage == CLUSTER_VOTER)
 			contacts[n++] = status.members[i].contact_ms;
 	for (size_t i = 0; i < n; i++) {
 		size_t in_contact = 0;
@@ -90,44 +90,44 @@ majority_ms(const struct cluster *cluster)
 }
 
 void
-others_see_age(struct cluster *cluster)
+peer_monitor_update_staleness(struct cluster *cluster)
 {
 	int64_t ms;
 
 	if (cluster_is_leader(cluster)) {
 		ms = majority_ms(cluster);
 		if (ms >= 0)
-			cluster->age.whole_ms = MAX(cluster->age.whole_ms,
+			cluster->age.current_ms = MAX(cluster->age.current_ms,
 			    uv_now(cluster->loop) - (uint64_t)ms);
 		cluster->age.at_ms = 0;
 		return;
 	}
 	check_complete(cluster);
 	if (cluster->age.at_ms == 0 ||
-	    cluster->agree.complete < cluster->age.index)
+	    cluster->hash_check.complete < cluster->age.index)
 		return;
-	cluster->age.whole_ms = MAX(cluster->age.whole_ms, cluster->age.at_ms);
+	cluster->age.current_ms = MAX(cluster->age.current_ms, cluster->age.at_ms);
 	cluster->age.at_ms = 0;
 }
 
 void
-others_vitals(struct peers_vitals *ret_status, void *data)
+peer_monitor_get_status(struct peer_status *ret_status, void *data)
 {
 	struct cluster *cluster = data;
 
 	check_complete(cluster);
-	*ret_status = (struct peers_vitals){
-		.role = cluster->told.role,
+	*ret_status = (struct peer_status){
+		.role = cluster->reported.role,
 		.term = cluster_term(cluster),
 		.applied_index = cluster->applied,
-		.digest = agree_digest(&cluster->agree,
-		    cluster->agree.complete),
-		.digest_index = cluster->agree.complete,
+		.digest = hash_check_digest(&cluster->hash_check,
+		    cluster->hash_check.complete),
+		.digest_index = cluster->hash_check.complete,
 		.last_index = raft_last_index(&cluster->raft),
 		.conf_index = cluster->raft.configuration_index,
-		.clock_ns = clock_machine_ns(),
-		.rejoins = cluster->member.phase != MEMBER_WHOLE,
-		.alone = cluster->member.alone,
+		.clock_ns = clock_system_ns(),
+		.rejoining = cluster->member.phase != MEMBER_HEALTHY,
+		.sole_survivor = cluster->member.sole_survivor,
 		.format = MIN(cluster->options.format,
 		    (unsigned)CLUSTER_FORMAT_MAX),
 	};
@@ -136,63 +136,64 @@ others_vitals(struct peers_vitals *ret_status, void *data)
 /* Handles a state hash mismatch. If a majority matches this member, the peer
  * must resynchronize. */
 static void
-handle_mismatch(struct cluster *cluster, struct agree_other *other)
+handle_mismatch(struct cluster *cluster, struct hash_check_peer *other)
 {
-	bool majority = agree_is_majority(&cluster->agree,
+	bool majority = hash_check_is_majority(&cluster->hash_check,
 	    cluster->raft.configuration.n, other);
 	char reason[DIAG_TEXT_MAX];
 
 	snprintf(reason, sizeof(reason), "the state of member %" PRIu64 " differs "
 	    "since entry %" PRIu64 " from that of %s", other->id,
 	    other->differs_at, majority ? "a majority" : "this member");
-	if (!other->told)
-		cluster_note(cluster, LOG_ERROR, "%s%s", reason,
+	if (!other->logged)
+		cluster_log(cluster, LOG_ERROR, "%s%s", reason,
 		    majority ? ": it must resynchronize" :
 			       "; a third member is needed to decide "
 			       "which is correct");
-	other->told = true;
+	other->logged = true;
 	if (majority)
-		peers_lost(cluster->peers, other->id, reason);
+		peers_require_resync(cluster->peers, other->id, reason);
 }
 
 /* Returns true if a peer has applied entries beyond this leader's log. That
  * happens if an old disk was restored and reused a term; without new writes, no
  * digest would reveal it. */
 static bool
-is_ahead_of_leader(struct cluster *cluster, const struct peers_vitals *status)
+is_ahead_of_leader(struct cluster *cluster, const struct peer_status *status)
 {
 	return raft_state(&cluster->raft) == RAFT_LEADER &&
-	    status->term == cluster_term(cluster) && !status->rejoins &&
+	    status->term == cluster_term(cluster) && !status->rejoining &&
 	    status->applied_index > raft_last_index(&cluster->raft);
 }
 
 void
-others_on_vitals(uint64_t from, const struct peers_vitals *status, void *data)
+peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *data)
 {
 	struct cluster *cluster = data;
-	struct agree_other *other;
+	struct hash_check_peer *other;
 
 	check_complete(cluster);
-	other = agree_heard(&cluster->agree, from, status->digest_index,
-	    status->rejoins ? 0 : status->digest);
-	if (status->rejoins) /* its previous state was discarded */
+	other = hash_check_report(&cluster->hash_check, from, status->digest_index,
+	    status->rejoining ? 0 : status->digest);
+	if (status->rejoining) /* its previous state was discarded */
 		other->differs_at = other->equal_at = 0;
 	if (is_ahead_of_leader(cluster, status))
-		agree_foreign(&cluster->agree, other);
+		hash_check_mark_diverged(&cluster->hash_check, other);
 	/* Applied entries are in its log, whichever member led at the time. */
-	cluster->acked.news |= member_note_acked(&cluster->member, from,
+	cluster->acked.dirty |= member_record_acked(&cluster->member, from,
 	    status->applied_index);
 	if (status->has_clock) {
 		other->has_clock = true;
 		other->clock_ns = status->clock_ns;
 		if (cluster->ops->on_clock != NULL)
-			cluster->ops->on_clock(agree_clock_ns(&cluster->agree),
+			cluster->ops->on_clock(
+			    hash_check_clock_offset_ns(&cluster->hash_check),
 			    cluster->data);
 	}
 	if (other->differs_at != 0)
 		handle_mismatch(cluster, other);
 	else
-		other->told = false;
+		other->logged = false;
 }
 
 /* Persistence of acknowledged indexes */
@@ -224,30 +225,31 @@ check_recovery_done(struct cluster *cluster)
 	struct diag diag = { 0 };
 	size_t n = 0;
 
-	if (!cluster->member.alone || cluster->told.role != CLUSTER_LEADER)
+	if (!cluster->member.sole_survivor ||
+	    cluster->reported.role != CLUSTER_LEADER)
 		return;
 	cluster_status(cluster, &status);
 	/* A peer with term 0 has not sent a status yet and may be rejoining. */
 	for (size_t i = 0; i < status.n_members; i++)
-		n += status.members[i].connected && !status.members[i].rejoins &&
+		n += status.members[i].connected && !status.members[i].rejoining &&
 		    status.members[i].term != 0;
 	if (n <= status.n_members / 2)
 		return;
-	cluster->member.alone = false;
+	cluster->member.sole_survivor = false;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	cluster_note(cluster, LOG_INFO, "a majority of the members has caught up");
+	cluster_log(cluster, LOG_INFO, "a majority of the members has caught up");
 }
 
 void
-others_note_acked(struct cluster *cluster)
+peer_monitor_save_acked(struct cluster *cluster)
 {
 	check_recovery_done(cluster);
-	if (++cluster->acked.ticks < ACKED_TICKS || !cluster->acked.news ||
+	if (++cluster->acked.ticks < ACKED_TICKS || !cluster->acked.dirty ||
 	    cluster->acked.busy)
 		return;
 	cluster->acked.ticks = 0;
-	cluster->acked.news = false;
+	cluster->acked.dirty = false;
 	cluster->acked.copy = cluster->member;
 	cluster->acked.work.data = cluster;
 	cluster->acked.busy = uv_queue_work(cluster->loop,

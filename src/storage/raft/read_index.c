@@ -49,7 +49,7 @@ reads_after_apply(struct cluster *cluster, struct read *reads)
 	if (applier_queued(cluster->applier) == applier_done(cluster->applier))
 		reads_end(reads, OK);
 	else
-		applier_marker(cluster->applier, on_caught_up, reads);
+		applier_after_queued(cluster->applier, on_caught_up, reads);
 }
 
 /* Decides the round if possible, and frees it after its last response. */
@@ -63,7 +63,7 @@ round_step(struct round *round)
 
 	if (reads != NULL && (round->n_needed == 0 || round->n_left == 0)) {
 		round->reads = NULL;
-		cluster->asks.busy = false;
+		cluster->read_index.busy = false;
 		if (!leads) {
 			reads_end(reads, ERR_NOTLEADER);
 		} else if (round->n_needed == 0) {
@@ -91,22 +91,22 @@ on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 }
 
 void
-reads_ask(struct cluster *cluster)
+read_index_start(struct cluster *cluster)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	unsigned char request[REQUEST_SIZE] = { 0 };
 	struct round *round;
 	size_t n_voters = 0, n_needed = 1;
 
-	if (cluster->asks.busy || cluster->asks.reads == NULL)
+	if (cluster->read_index.busy || cluster->read_index.reads == NULL)
 		return;
 	round = mem_alloc(sizeof(*round));
 	*round = (struct round){ .cluster = cluster,
-		.term = cluster_term(cluster), .reads = cluster->asks.reads,
+		.term = cluster_term(cluster), .reads = cluster->read_index.reads,
 		.n_left = 1 };
-	cluster->asks.reads = NULL;
-	cluster->asks.n = 0;
-	cluster->asks.busy = true;
+	cluster->read_index.reads = NULL;
+	cluster->read_index.n = 0;
+	cluster->read_index.busy = true;
 	bytes_put_u64(request + 1, round->term);
 	for (unsigned i = 0; i < conf->n; i++) {
 		const struct raft_server *server = &conf->servers[i];
@@ -127,14 +127,14 @@ reads_ask(struct cluster *cluster)
 }
 
 bool
-reads_answer(struct cluster *cluster, const unsigned char *bytes, size_t len,
+read_index_respond(struct cluster *cluster, const unsigned char *bytes, size_t len,
     struct cluster_reply *reply)
 {
 	unsigned char response = TERM_CONFIRMED;
 
 	if (len != REQUEST_SIZE || bytes[0] != 0)
 		return false;
-	if (cluster->member.phase != MEMBER_WHOLE ||
+	if (cluster->member.phase != MEMBER_HEALTHY ||
 	    cluster_term(cluster) > bytes_get_u64(bytes + 1))
 		response = TERM_OUTDATED;
 	cluster_reply(reply, &response, sizeof(response));

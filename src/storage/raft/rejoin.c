@@ -13,20 +13,20 @@ rejoin_leader(const struct raft *raft)
 
 /* Returns true if enough of the `n` peers have reported their terms. */
 static bool
-knows_term(struct rejoin *rejoin, const struct rejoin_other others[], size_t n)
+knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 {
 	size_t majority = (n + 1) / 2 + 1, n_healthy = 0;
 
 	rejoin->term = 0;
 	rejoin->vote_for = 0;
 	for (size_t i = 0; i < n; i++) {
-		const struct rejoin_other *other = &others[i];
+		const struct rejoin_peer *other = &others[i];
 
-		if (!other->heard)
+		if (!other->received)
 			continue;
 		rejoin->term = MAX(rejoin->term, other->term);
-		n_healthy += other->whole;
-		if (other->whole && (other->alone || n == 1))
+		n_healthy += other->healthy;
+		if (other->healthy && (other->sole_survivor || n == 1))
 			rejoin->vote_for = other->id;
 	}
 	return n_healthy + majority > n + 1 || rejoin->vote_for != 0;
@@ -48,50 +48,50 @@ is_voter(const struct raft *raft)
 }
 
 static bool
-has_caught_up(const struct raft *raft, const struct rejoin_other others[], size_t n)
+has_caught_up(const struct raft *raft, const struct rejoin_peer others[], size_t n)
 {
 	raft_id leader = rejoin_leader(raft);
 	raft_index needed = 0;
 	bool votes = is_voter(raft);
 
 	for (size_t i = 0; i < n; i++) {
-		if (!others[i].heard && votes)
+		if (!others[i].received && votes)
 			return false;
 		if (others[i].id == leader)
 			needed = MAX(others[i].last_index, (raft_index)1);
 	}
 	return needed != 0 && raft->commit_index >= needed &&
 	    raft->last_stored >= raft->commit_index &&
-	    guard_term_of(raft, raft->commit_index) == raft->current_term;
+	    shim_term_at(raft, raft->commit_index) == raft->current_term;
 }
 
 bool
-rejoin_turn(struct rejoin *rejoin, const struct raft *raft,
-    const struct rejoin_other others[], size_t n)
+rejoin_step(struct rejoin *rejoin, const struct raft *raft,
+    const struct rejoin_peer others[], size_t n)
 {
 	switch (rejoin->phase) {
-	case REJOIN_WHOLE:
+	case REJOIN_DONE:
 		return false;
-	case REJOIN_DEAF:
+	case REJOIN_AWAIT_TERMS:
 		if (knows_term(rejoin, others, n))
-			rejoin->phase = REJOIN_LEARNS;
+			rejoin->phase = REJOIN_CATCHING_UP;
 		return false;
-	case REJOIN_LEARNS:
+	case REJOIN_CATCHING_UP:
 		if (!has_caught_up(raft, others, n))
 			return false;
-		rejoin->phase = REJOIN_WHOLE;
+		rejoin->phase = REJOIN_DONE;
 		return true;
 	}
 	return false;
 }
 
 bool
-rejoin_holds_back(const struct rejoin *rejoin,
+rejoin_blocks_message(const struct rejoin *rejoin,
     const struct raft_message *message)
 {
-	if (rejoin->phase == REJOIN_WHOLE)
+	if (rejoin->phase == REJOIN_DONE)
 		return false;
-	if (rejoin->phase == REJOIN_DEAF)
+	if (rejoin->phase == REJOIN_AWAIT_TERMS)
 		return true;
 	switch (message->type) {
 	case RAFT_IO_APPEND_ENTRIES:

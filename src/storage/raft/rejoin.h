@@ -22,27 +22,27 @@
 #include <stddef.h>
 
 /* The first status that a peer sent to this process. */
-struct rejoin_other {
+struct rejoin_peer {
 	raft_id id;
-	bool heard;
-	bool whole; /* it was not itself rejoining */
-	bool alone; /* it is a sole survivor */
+	bool received;
+	bool healthy; /* it was not itself rejoining */
+	bool sole_survivor; /* it is a sole survivor */
 	raft_term term;
 	raft_index last_index; /* its last log index */
 };
 
 struct rejoin {
-	enum { REJOIN_WHOLE, REJOIN_DEAF, REJOIN_LEARNS } phase;
+	enum { REJOIN_DONE, REJOIN_AWAIT_TERMS, REJOIN_CATCHING_UP } phase;
 	raft_term term; /* messages of earlier terms are dropped */
 	raft_id vote_for; /* the only candidate allowed, or 0 */
 };
 
 /* Advances the rejoin, given all other members. Returns true on completion; the
  * caller must then persist a vote for rejoin_leader() and the new phase. */
-bool rejoin_turn(struct rejoin *rejoin, const struct raft *raft,
-    const struct rejoin_other others[], size_t n);
+bool rejoin_step(struct rejoin *rejoin, const struct raft *raft,
+    const struct rejoin_peer others[], size_t n);
 /* Returns the leader that this follower follows, or 0. */
 raft_id rejoin_leader(const struct raft *raft);
 /* Returns true if the message must not reach libraft in the current phase. */
-bool rejoin_holds_back(const struct rejoin *rejoin,
+bool rejoin_blocks_message(const struct rejoin *rejoin,
     const struct raft_message *message);

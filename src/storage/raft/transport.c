@@ -7,7 +7,7 @@
 #include "storage/raft/conn.h"
 
 enum err
-conn_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
+conn_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct str head,
     struct str body)
 {
 	const char header[PEER_HEADER] = { PEER_VERSION, (char)kind,
@@ -20,8 +20,8 @@ conn_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
 /* Sends `bytes` in as many frames as needed, each prefixed with `head`. Checks
  * the queue's capacity first, so that all or none are sent. */
 static enum err
-frames_send(struct conn *conn, enum kind kind, unsigned flags, struct str head,
-    struct str bytes)
+frames_send(struct conn *conn, enum frame_kind kind, unsigned flags,
+    struct str head, struct str bytes)
 {
 	size_t room = PEER_PAYLOAD_MAX - head.len;
 	size_t n_frames = bytes.len / room + 1;
@@ -47,19 +47,20 @@ queue_completion(struct peers *peers, struct raft_io_send *req, raft_io_send_cb 
     int status)
 {
 	if (cb != NULL)
-		vec_push(&peers->ended, ((struct ended){ req, cb, status }));
+		vec_push(&peers->completions,
+		    ((struct send_completion){ req, cb, status }));
 }
 
 void
-peers_turn(struct peers *peers)
+peers_run_callbacks(struct peers *peers)
 {
 	/* The callbacks may send again. */
-	for (size_t i = 0; i < peers->ended.n; i++) {
-		struct ended completion = peers->ended.items[i];
+	for (size_t i = 0; i < peers->completions.n; i++) {
+		struct send_completion completion = peers->completions.items[i];
 
 		completion.cb(completion.req, completion.status);
 	}
-	peers->ended.n = 0;
+	peers->completions.n = 0;
 }
 
 void
@@ -128,8 +129,8 @@ peers_send(struct peers *peers, struct raft_io_send *req,
 		return RAFT_NOCONNECTION;
 	/* A reconnected peer may have a different log. Failing one send makes
 	 * libraft probe for the match index again. */
-	if (peer->is_back && message->type == RAFT_IO_APPEND_ENTRIES) {
-		peer->is_back = false;
+	if (peer->reconnected && message->type == RAFT_IO_APPEND_ENTRIES) {
+		peer->reconnected = false;
 		queue_completion(peers, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
@@ -148,22 +149,22 @@ static void
 message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 {
 	struct peers *peers = conn->peers;
-	struct peers_vitals status;
+	struct peer_status status;
 	struct raft_message message;
 	struct diag diag = { 0 };
 	enum err e;
 
-	peers->events.vitals(&status, peers->data);
+	peers->events.get_status(&status, peers->data);
 	e = codec_read((const unsigned char *)bytes.p, bytes.len, snapshot,
 	    &message, &diag);
-	if (e == OK && !codec_is_likely(&message, status.term)) {
+	if (e == OK && !codec_is_plausible(&message, status.term)) {
 		codec_free(&message);
 		e = err_set(&diag, ERR_REFUSED, "member %" PRIu64 " sent an "
 		    "implausible term or index: its disk is damaged, or it "
 		    "is malicious", conn->peer->address.id);
 	}
 	if (e != OK) {
-		peers_note(peers, LOG_WARN, "%s", diag.text);
+		peers_log(peers, LOG_WARN, "%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -173,7 +174,7 @@ message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 }
 
 void
-conn_see_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes,
+conn_handle_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes,
     size_t len)
 {
 	struct buf *head = &conn->parts[KIND_SNAPSHOT];
@@ -205,7 +206,7 @@ response_send(struct conn *conn, uint64_t number, unsigned flags,
 	unsigned char head[8];
 
 	bytes_put_u64(head, number);
-	if (frames_send(conn, KIND_ANSWER, flags,
+	if (frames_send(conn, KIND_RESPONSE, flags,
 		str_from((char *)head, sizeof(head)), bytes) != OK &&
 	    net_stream_is_open(conn->stream))
 		net_stream_close(conn->stream); /* otherwise the requester would wait */
@@ -280,7 +281,7 @@ handle_response(struct conn *conn, uint64_t number, unsigned flags,
 
 enum err
 peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
-    unsigned timeout_ms, cluster_answer_fn *done, void *data)
+    unsigned timeout_ms, cluster_response_fn *done, void *data)
 {
 	struct peer *peer = peers_get(peers, to);
 	struct request *request;
@@ -335,7 +336,7 @@ peer_expire(struct peer *peer, uint64_t now_ms)
 }
 
 void
-conn_see_parts(struct conn *conn, enum kind kind, unsigned flags,
+conn_handle_fragment(struct conn *conn, enum frame_kind kind, unsigned flags,
     const unsigned char *bytes, size_t len)
 {
 	size_t max = kind == KIND_RAFT ? PEER_MESSAGE_MAX : CLUSTER_REQUEST_MAX;

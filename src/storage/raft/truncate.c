@@ -27,7 +27,7 @@ remove_file(const char *dir, const char *name, struct diag *diag)
 }
 
 enum err
-cut_begin(const char *dir, uint64_t index, struct diag *diag)
+truncation_begin(const char *dir, uint64_t index, struct diag *diag)
 {
 	struct buf lines = { 0 };
 	char path[PATH_MAX];
@@ -35,13 +35,13 @@ cut_begin(const char *dir, uint64_t index, struct diag *diag)
 
 	file_path(dir, "cut", path);
 	buf_printf(&lines, "index %" PRIu64 "\n", index);
-	e = lines_save(path, &lines, diag);
+	e = checksum_file_save(path, &lines, diag);
 	buf_fini(&lines);
 	return e;
 }
 
 enum err
-cut_end(const char *dir, struct diag *diag)
+truncation_end(const char *dir, struct diag *diag)
 {
 	enum err e = remove_file(dir, "cut", diag);
 
@@ -57,8 +57,8 @@ pending_truncation(const char *dir)
 	uint64_t index = 0;
 
 	file_path(dir, "cut", path);
-	if (file_read(path, LINES_FILE_MAX, &lines, NULL) != OK ||
-	    !lines_check(&lines) ||
+	if (file_read(path, CHECKSUM_FILE_MAX, &lines, NULL) != OK ||
+	    !checksum_file_verify(&lines) ||
 	    sscanf(buf_cstr(&lines), "index %" SCNu64, &index) != 1)
 		index = 0;
 	buf_fini(&lines);
@@ -93,7 +93,7 @@ repair_segments(const char *dir, const struct scan_segments *all, uint64_t index
 }
 
 enum err
-cut_mend(const char *dir, struct diag *diag)
+truncation_recover(const char *dir, struct diag *diag)
 {
 	struct scan_segments all = { 0 };
 	uint64_t index = pending_truncation(dir);
@@ -105,5 +105,5 @@ cut_mend(const char *dir, struct diag *diag)
 	if (e == OK)
 		e = repair_segments(dir, &all, index, diag);
 	vec_fini(&all);
-	return e == OK ? cut_end(dir, diag) : e;
+	return e == OK ? truncation_end(dir, diag) : e;
 }

@@ -33,7 +33,7 @@ vote_save(const char *dir, const struct vote *vote, struct diag *diag)
 	file_path(dir, "vote", path);
 	buf_printf(&lines, "term %" PRIu64 "\nvote %" PRIu64 "\n", vote->term,
 	    vote->voted_for);
-	e = lines_save(path, &lines, diag);
+	e = checksum_file_save(path, &lines, diag);
 	buf_fini(&lines);
 	return e;
 }
@@ -53,7 +53,7 @@ metadata_read(const char *dir, const char *name, struct metadata *ret)
 
 	*ret = (struct metadata){ { 0 } };
 	file_path(dir, name, path);
-	if (file_read(path, LINES_FILE_MAX, &bytes, NULL) == OK &&
+	if (file_read(path, CHECKSUM_FILE_MAX, &bytes, NULL) == OK &&
 	    bytes.len >= METADATA_SIZE)
 		for (size_t i = 0; i < METADATA_SIZE; i++)
 			ret->numbers[i / 8] |= (uint64_t)(unsigned char)
@@ -109,12 +109,12 @@ vote_read(const char *dir, struct vote *ret, struct diag *diag)
 	enum err e;
 
 	file_path(dir, "vote", path);
-	e = file_read(path, LINES_FILE_MAX, &lines, diag);
-	if (e != OK || !lines_check(&lines) || sscanf(buf_cstr(&lines),
+	e = file_read(path, CHECKSUM_FILE_MAX, &lines, diag);
+	if (e != OK || !checksum_file_verify(&lines) || sscanf(buf_cstr(&lines),
 		"term %" SCNu64 " vote %" SCNu64, &ret->term,
 		&ret->voted_for) != 2)
 		e = err_set(diag, ERR_CORRUPT, "%s is %s, so this member's "
-		    "last vote is unknown. " MEMBER_ANEW, path,
+		    "last vote is unknown. " MEMBER_REJOIN_HINT, path,
 		    e == OK ? "damaged" : "gone");
 	buf_fini(&lines);
 	return e;

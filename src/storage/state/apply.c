@@ -59,7 +59,7 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
  * rows. From 150%, only commands that free space run. The last quarter of the
  * map is reserved for copy-on-write pages. */
 bool
-apply_is_short(const struct apply *a)
+quota_is_critical(const struct apply *a)
 {
 	return store_stamp(a->txn)->bytes >= a->quota + a->quota / 4;
 }
@@ -68,11 +68,11 @@ static bool
 quota_allows(struct apply *a, enum state_command_kind kind)
 {
 	return store_stamp(a->txn)->bytes < a->quota + a->quota / 2 ||
-	    command_frees(kind);
+	    command_frees_space(kind);
 }
 
 enum err
-apply_room(struct apply *a)
+quota_check(struct apply *a)
 {
 	const struct store_stamp *stamp = store_stamp(a->txn);
 
@@ -93,9 +93,9 @@ run_command(struct apply *a, const struct state_command *c, struct str bytes,
 	bool changed_before = a->changed, changed;
 	enum err e;
 
-	a->by = c->principal;
+	a->principal = c->principal;
 	a->changed = false;
-	e = quota_allows(a, c->kind) ? revision_check(a, c) : apply_room(a);
+	e = quota_allows(a, c->kind) ? revision_check(a, c) : quota_check(a);
 	if (e == OK)
 		e = handlers[c->kind](a, c, &result->value);
 	changed = a->changed;
@@ -193,7 +193,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	results->time = a->time;
 	results->decided = a->decided.items;
 	results->n_decided = a->decided.n;
-	results->minutes = value_array(a->minutes.items, a->minutes.n);
+	results->checkpoints = value_array(a->checkpoints.items, a->checkpoints.n);
 	e = counters_write(a->txn, &a->counters, a->diag);
 	results->digest = stamp_digest(store_stamp(a->txn));
 	return e;
@@ -206,7 +206,7 @@ open_txn(struct state *state, struct diag *diag)
 {
 	enum err e;
 
-	if (state->txn != NULL && !store_is_tight(state->store))
+	if (state->txn != NULL && !store_is_low_on_space(state->store))
 		return OK;
 	e = state_commit(state, diag);
 	if (e != OK)
@@ -237,7 +237,7 @@ state_apply(struct state *state, uint64_t index, uint64_t term,
 	enum err e;
 
 	results = arena_zalloc(a.arena, sizeof(*results));
-	results->minutes = VALUE_UNDEF;
+	results->checkpoints = VALUE_UNDEF;
 	results->arena = a.arena;
 	results->index = index;
 	results->term = term;
@@ -275,9 +275,9 @@ state_commit(struct state *state, struct diag *diag)
 }
 
 enum err
-state_settle(struct state *state, struct diag *diag)
+state_sync(struct state *state, struct diag *diag)
 {
-	return store_settle(state->store, diag);
+	return store_sync(state->store, diag);
 }
 
 void

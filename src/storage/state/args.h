@@ -18,13 +18,13 @@
 #define ARG WIRE_MEMBER
 #define END };
 #include "storage/state/command.def"
-struct args_row {
+struct args_decision {
 #include "storage/state/decision_args.def"
 };
-struct args_machine {
+struct args_breaker {
 #include "storage/state/breaker_args.def"
 };
-struct args_about {
+struct args_common {
 #include "storage/state/common_args.def"
 };
 #undef COMMAND
@@ -39,17 +39,17 @@ struct args_about {
 #define END }
 #include "storage/state/command.def"
 static inline void
-args_row_read(struct value from, struct args_row *ret)
+args_decision_read(struct value from, struct args_decision *ret)
 {
 #include "storage/state/decision_args.def"
 }
 static inline void
-args_machine_read(struct value from, struct args_machine *ret)
+args_breaker_read(struct value from, struct args_breaker *ret)
 {
 #include "storage/state/breaker_args.def"
 }
 static inline void
-args_about_read(struct value from, struct args_about *ret)
+args_common_read(struct value from, struct args_common *ret)
 {
 #include "storage/state/common_args.def"
 }

@@ -8,7 +8,7 @@ static bool
 needs_trim(const struct apply *a, uint64_t n_rows, uint64_t max)
 {
 	return n_rows > max ||
-	    (n_rows > STATE_HISTORY_MIN && apply_is_short(a));
+	    (n_rows > STATE_HISTORY_MIN && quota_is_critical(a));
 }
 
 /* Deduplication. Results are cached by client id and sequence number and
@@ -28,7 +28,7 @@ enum { WATERMARK_SEQ = 0 }; /* clients number their commands from 1 */
 static struct store_key
 dedup_key(struct str client, uint64_t seq)
 {
-	struct store_key key = key_of_text(client);
+	struct store_key key = key_from_text(client);
 
 	store_key_add_u64(&key, seq);
 	return key;
@@ -62,7 +62,7 @@ watermark_get(struct apply *a, struct str client, uint64_t *ret)
 	enum err e = store_get(a->txn, STORE_DEDUP, &key, &bytes, a->diag);
 
 	*ret = 0;
-	if (e == OK && !store_key_take_u64(&bytes, ret))
+	if (e == OK && !store_key_read_u64(&bytes, ret))
 		e = ERR_CORRUPT;
 	return e == ERR_NOTFOUND ? OK : e;
 }
@@ -74,7 +74,7 @@ watermark_enqueue(struct apply *a, const struct store_key *watermark, int64_t ti
 	struct store_key position, row = { 0 };
 
 	position = queue_key(WATERMARK_QUEUE_BASE +
-	    a->counters.n[COUNTER_MARK_NEXT]++);
+	    a->counters.n[COUNTER_WATERMARK_NEXT]++);
 	store_key_add_u64(&row, (uint64_t)time);
 	store_key_add_bytes(&row, watermark->bytes, watermark->len);
 	return store_put(a->txn, STORE_DEDUP_AGE, &position,
@@ -110,8 +110,8 @@ watermarks_need_trim(const struct apply *a)
 {
 	const uint64_t *n = a->counters.n;
 
-	return needs_trim(a, n[COUNTER_MARK_NEXT] - n[COUNTER_MARK_FIRST],
-	    STATE_DEDUP_MARKS_MAX);
+	return needs_trim(a, n[COUNTER_WATERMARK_NEXT] - n[COUNTER_WATERMARK_FIRST],
+	    STATE_DEDUP_WATERMARKS_MAX);
 }
 
 /* Evicts the oldest watermark if it has expired or there are too many. A
@@ -122,30 +122,30 @@ watermark_evict(struct apply *a, bool *ret_more)
 	uint64_t *n = a->counters.n;
 	bool over_limit = watermarks_need_trim(a);
 	struct store_key position = queue_key(WATERMARK_QUEUE_BASE +
-	    n[COUNTER_MARK_FIRST]);
+	    n[COUNTER_WATERMARK_FIRST]);
 	struct store_key watermark = { 0 };
 	uint64_t queued, seq, updated;
 	struct str bytes;
 	enum err e;
 
-	*ret_more = n[COUNTER_MARK_FIRST] < n[COUNTER_MARK_NEXT];
+	*ret_more = n[COUNTER_WATERMARK_FIRST] < n[COUNTER_WATERMARK_NEXT];
 	if (!*ret_more)
 		return OK;
 	e = must_get(a, STORE_DEDUP_AGE, &position, &bytes);
-	if (e != OK || !store_key_take_u64(&bytes, &queued))
+	if (e != OK || !store_key_read_u64(&bytes, &queued))
 		return e == OK ? ERR_CORRUPT : e;
 	*ret_more = over_limit || !is_recent(a, queued);
 	if (!*ret_more)
 		return OK;
 	store_key_add_bytes(&watermark, bytes.p, bytes.len);
-	n[COUNTER_MARK_FIRST]++;
+	n[COUNTER_WATERMARK_FIRST]++;
 	e = store_delete(a->txn, STORE_DEDUP_AGE, &position, a->diag);
 	if (e == OK)
 		e = must_get(a, STORE_DEDUP, &watermark, &bytes);
 	if (e != OK)
 		return e;
-	if (!store_key_take_u64(&bytes, &seq) ||
-	    !store_key_take_u64(&bytes, &updated))
+	if (!store_key_read_u64(&bytes, &seq) ||
+	    !store_key_read_u64(&bytes, &updated))
 		return ERR_CORRUPT;
 	if (!over_limit && is_recent(a, updated))
 		return watermark_enqueue(a, &watermark, (int64_t)updated);
@@ -164,7 +164,7 @@ dedup_check_evicted(struct apply *a, const struct state_command *c,
 	ret->code = ERR_REFUSED;
 	ret->text = "the retry comes too late: the result of the original "
 	    "command is no longer known";
-	ret->repeated = true;
+	ret->duplicate = true;
 	return OK;
 }
 
@@ -189,7 +189,7 @@ dedup_get(struct apply *a, const struct state_command *c,
 	ret->text = arena_strndup(a->arena, cached.text.p, cached.text.len);
 	ret->revision = cached.revision;
 	ret->value = cached.value;
-	ret->repeated = true;
+	ret->duplicate = true;
 	return OK;
 }
 
@@ -209,8 +209,8 @@ dedup_evict_oldest(struct apply *a)
 	store_key_add_bytes(&old, bytes.p, bytes.len);
 	e = store_delete(a->txn, STORE_DEDUP_AGE, &position, a->diag);
 	bytes = str_from((const char *)old.bytes, old.len);
-	if (e == OK && (!store_key_take_str(&bytes, &client) ||
-	    !store_key_take_u64(&bytes, &seq)))
+	if (e == OK && (!store_key_read_str(&bytes, &client) ||
+	    !store_key_read_u64(&bytes, &seq)))
 		e = ERR_CORRUPT;
 	if (e == OK && seq == WATERMARK_SEQ) /* before format 12, watermarks were in this queue */
 		return watermark_enqueue(a, &old, a->time);
@@ -281,7 +281,7 @@ hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
 /* Returns the subject of a command: its object key, user, region-qualified name
  * or region. */
 static struct value
-audit_subject(struct apply *a, const struct args_about *common)
+audit_subject(struct apply *a, const struct args_common *common)
 {
 	const struct str parts[] = { common->path, common->name, common->agent };
 
@@ -315,7 +315,7 @@ spec_fits(struct value spec)
  * covers all of them. */
 static struct value
 audit_args(struct apply *a, const struct state_command *c,
-    const struct args_about *common)
+    const struct args_common *common)
 {
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
@@ -325,10 +325,10 @@ audit_args(struct apply *a, const struct state_command *c,
 	struct value ret;
 
 	if (common->who.p != NULL)
-		return wire_part(a->arena, c->args, granted,
+		return wire_select_fields(a->arena, c->args, granted,
 		    ARRAY_LEN(granted));
 	args_put_target_read(c->args, &args);
-	ret = wire_part(a->arena, c->args, names,
+	ret = wire_select_fields(a->arena, c->args, names,
 	    ARRAY_LEN(names) - (spec_fits(args.spec) ? 0 : 1));
 	return ret.len == 0 ? VALUE_UNDEF : ret;
 }
@@ -358,16 +358,16 @@ audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 	unsigned char digest[SHA256_SIZE];
 	struct store_key key = { 0 };
 	struct buf canonical = { 0 };
-	struct args_about common;
+	struct args_common common;
 	struct value row;
 	enum err e;
 
-	args_about_read(c->args, &common);
+	args_common_read(c->args, &common);
 	sha256_bytes(bytes.p, bytes.len, digest);
 	row = ROW_WRITE(a->arena, audit,
 	    .number = wire_u64(a->arena, a->counters.n[COUNTER_AUDIT_NEXT]),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .time = value_int(a->time), .by = value_string(a->by),
+	    .time = value_int(a->time), .by = value_string(a->principal),
 	    .command = value_string_c(state_command_name(c->kind)),
 	    .key = audit_subject(a, &common), .asked = audit_args(a, c, &common),
 	    .note = wire_text(common.note), .event = wire_text(common.event),

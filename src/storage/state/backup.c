@@ -100,7 +100,7 @@ write_blobs(struct writer *w, struct arena *arena)
 		row_blob_read(row, &blob);
 		if (blob.refs == 0)
 			continue;
-		first = key_of_chunk(blob.sha256, 0);
+		first = key_from_chunk(blob.sha256, 0);
 		store_key_add_bytes(&prefix, first.bytes, SHA256_SIZE);
 		e = write_rows(w, STORE_BLOB, &prefix);
 		if (e != OK)
@@ -120,7 +120,7 @@ write_header(struct writer *w, struct state_view *view, struct str cluster,
 		.timeline = n[COUNTER_TIMELINE],
 		.revision = n[COUNTER_REVISION],
 		.time = (int64_t)n[COUNTER_TIME] };
-	enum err e = state_was(view, arena, &header.was, w->diag);
+	enum err e = state_ancestor_clusters(view, arena, &header.was, w->diag);
 
 	if (e != OK)
 		return e;

@@ -32,7 +32,7 @@ backup_next(struct str *rows, struct backup_row *ret)
 	if (rest.len < 7)
 		return false;
 	head = str_from(rest.p + 3, 4);
-	(void)store_key_take_u32(&head, &value_len);
+	(void)store_key_read_u32(&head, &value_len);
 	key_len = (size_t)((unsigned char)rest.p[1] << 8 |
 	    (unsigned char)rest.p[2]);
 	if (rest.len - 7 < key_len || rest.len - 7 - key_len < value_len)
@@ -76,7 +76,7 @@ verify_chunk(struct verifier *v)
 		return err_set(v->diag, ERR_INVAL, "invalid blob chunk");
 	memcpy(next.digest, rest.p, SHA256_SIZE);
 	rest = str_from(rest.p + SHA256_SIZE, 4);
-	(void)store_key_take_u32(&rest, &chunk);
+	(void)store_key_read_u32(&rest, &chunk);
 	if (chunk == 0) {
 		e = blob_end(v);
 		if (e != OK)
@@ -129,7 +129,7 @@ verify_region(struct verifier *v)
 	struct str key = v->row.key, region = STR("");
 	size_t len = v->row.value.len;
 
-	if (!store_key_take_str(&key, &region) || key.len != 0 ||
+	if (!store_key_read_str(&key, &region) || key.len != 0 ||
 	    (len != 9 && len != 17) || v->row.value.p[0] != STATE_ROW_FORMAT)
 		return err_set(v->diag, ERR_INVAL, "invalid region row");
 	avec_push(v->arena, &v->regions, region);
@@ -152,7 +152,7 @@ verify_version(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_version_read(value, &row);
-	*ret = key_of_version(row.region, row.version);
+	*ret = key_from_version(row.region, row.version);
 	e = require_region(v, row.region);
 	return e == OK ? require_blob(v, row.sha256, row.size) : e;
 }
@@ -164,7 +164,7 @@ verify_active(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_active_read(value, &row);
-	*ret = key_of_text(row.region);
+	*ret = key_from_text(row.region);
 	e = require_region(v, row.region);
 	return e == OK ? require_blob(v, row.sha256, row.size) : e;
 }
@@ -176,7 +176,7 @@ verify_document(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_document_read(value, &row);
-	*ret = key_of_data(row.region, row.path);
+	*ret = key_from_pair(row.region, row.path);
 	e = state_name_check(row.region, "region", true, v->diag);
 	if (e == OK)
 		e = state_path_check(row.path, v->diag);
@@ -190,8 +190,8 @@ verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_grant row;
 
 	row_grant_read(value, &row);
-	*ret = key_of_data(row.who, row.region);
-	return state_who_check(row.who, v->diag);
+	*ret = key_from_pair(row.who, row.region);
+	return state_principal_check(row.who, v->diag);
 }
 
 static enum err
@@ -200,7 +200,7 @@ verify_key(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_key row;
 
 	row_key_read(value, &row);
-	*ret = key_of_data(row.region, row.name);
+	*ret = key_from_pair(row.region, row.name);
 	return state_name_check(row.region, "region", true, v->diag);
 }
 
@@ -210,7 +210,7 @@ verify_source(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_document row;
 
 	row_document_read(value, &row);
-	*ret = key_of_text(row.region);
+	*ret = key_from_text(row.region);
 	return state_name_check(row.region, "region", true, v->diag);
 }
 
@@ -220,7 +220,7 @@ verify_agent(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_agent row;
 
 	row_agent_read(value, &row);
-	*ret = key_of_text(row.agent);
+	*ret = key_from_text(row.agent);
 	return state_name_check(row.agent, "agent id", false, v->diag);
 }
 
@@ -262,7 +262,7 @@ verify_target(struct verifier *v, struct value value, struct store_key *ret)
 		e = state_check_target(row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
-	*ret = key_of_object(&key);
+	*ret = key_from_object(&key);
 	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
 }
 
@@ -281,7 +281,7 @@ verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
 		e = state_check_circuit(row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
-	*ret = key_of_object(&key);
+	*ret = key_from_object(&key);
 	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
 }
 
@@ -372,7 +372,7 @@ verify_rows(struct verifier *v, struct backup *backup)
 		e = verify_row(v);
 		at = next;
 		last = v->row.key;
-		backup->room += store_room(last.len, v->row.value.len);
+		backup->map_bytes += store_row_size(last.len, v->row.value.len);
 		arena_reset(v->row_arena);
 	}
 	return e == OK ? blob_end(v) : e;
@@ -389,17 +389,17 @@ is_plausible(const struct wire_backup *header)
 }
 
 enum err
-backup_judge(struct arena *arena, struct str file, struct backup *ret,
+backup_parse_and_verify(struct arena *arena, struct str file, struct backup *ret,
     struct diag *diag)
 {
 	struct diag cause = { 0 };
 	struct verifier v = { .arena = arena, .row_arena = arena_new(),
 		.diag = &cause };
 	struct backup backup = { .n_rows = 0 };
-	enum err e = wire_backup_open(arena, file, &backup.about, &backup.rows,
+	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows,
 	    diag);
 
-	if (e == OK && !is_plausible(&backup.about))
+	if (e == OK && !is_plausible(&backup.header))
 		e = err_set(diag, ERR_INVAL, "the backup has an implausible "
 		    "revision, timeline or time");
 	if (e == OK && verify_rows(&v, &backup) != OK)
@@ -415,11 +415,11 @@ backup_judge(struct arena *arena, struct str file, struct backup *ret,
 }
 
 enum err
-state_judge_backup(struct str file, struct diag *diag)
+state_verify_backup(struct str file, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct backup backup;
-	enum err e = backup_judge(arena, file, &backup, diag);
+	enum err e = backup_parse_and_verify(arena, file, &backup, diag);
 
 	arena_free(arena);
 	return e;

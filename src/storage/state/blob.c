@@ -12,8 +12,8 @@
 static enum err
 blob_drop(struct apply *a, struct str sha256)
 {
-	struct store_key key = key_of_text(sha256), prefix = { 0 };
-	struct store_key chunk_key = key_of_chunk(sha256, 0);
+	struct store_key key = key_from_text(sha256), prefix = { 0 };
+	struct store_key chunk_key = key_from_chunk(sha256, 0);
 	enum err e = store_delete(a->txn, STORE_UPLOAD, &key, a->diag);
 	size_t n;
 
@@ -65,7 +65,7 @@ uploads_gc(struct apply *a)
 static enum err
 upload_put(struct apply *a, struct str sha256, uint64_t refs, uint64_t size)
 {
-	struct store_key key = key_of_text(sha256);
+	struct store_key key = key_from_text(sha256);
 	struct value row = ROW_WRITE(a->arena, blob,
 	    .sha256 = value_string(sha256), .refs = wire_u64(a->arena, refs),
 	    .size = wire_u64(a->arena, size), .time = value_int(a->time));
@@ -76,7 +76,7 @@ upload_put(struct apply *a, struct str sha256, uint64_t refs, uint64_t size)
 static enum err
 blob_get(struct apply *a, struct str sha256, struct row_blob *ret)
 {
-	struct store_key key = key_of_text(sha256);
+	struct store_key key = key_from_text(sha256);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_UPLOAD, &key, a->arena, &row,
 	    a->diag);
@@ -102,13 +102,13 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
 		return e;
 	if (blob.refs > 0)
 		return OK; /* already complete and referenced */
-	chunk_key = key_of_chunk(args.sha256, (uint32_t)args.chunk);
+	chunk_key = key_from_chunk(args.sha256, (uint32_t)args.chunk);
 	e = store_get(a->txn, STORE_BLOB, &chunk_key, &old, a->diag);
 	if (e == OK && str_eq(old, c->body))
 		return OK;
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	e = apply_room(a);
+	e = quota_check(a);
 	if (e == OK && !blob.known)
 		e = uploads_gc(a);
 	if (e == OK)
@@ -131,7 +131,7 @@ blob_check(struct apply *a, struct str sha256, uint64_t size)
 	enum err e = OK;
 
 	for (uint32_t i = 0; e == OK && i < n; i++) {
-		struct store_key key = key_of_chunk(sha256, i);
+		struct store_key key = key_from_chunk(sha256, i);
 		uint64_t expected = MIN(size - (uint64_t)i * STATE_CHUNK_SIZE,
 		    (uint64_t)STATE_CHUNK_SIZE);
 		struct str data;
@@ -192,7 +192,7 @@ blob_restore(struct apply *a, struct str key, struct str data)
 	enum err e;
 
 	store_key_add_bytes(&row, key.p, key.len);
-	(void)store_key_take_u32(&number, &chunk);
+	(void)store_key_read_u32(&number, &chunk);
 	hex_encode(key.p, SHA256_SIZE, hex);
 	e = blob_get(a, str_from_c(hex), &blob);
 	if (e != OK && e != ERR_NOTFOUND)
@@ -208,7 +208,7 @@ blob_restore(struct apply *a, struct str key, struct str data)
 }
 
 enum err
-blob_forget(struct apply *a, struct str sha256)
+blob_delete_if_unused(struct apply *a, struct str sha256)
 {
 	struct row_blob blob;
 	enum err e = blob_get(a, sha256, &blob);

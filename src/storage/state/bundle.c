@@ -17,12 +17,12 @@ enum err
 active_get(struct store_txn *txn, struct str region, struct arena *arena,
     struct value *ret, struct diag *diag)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	enum err e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
 
 	if (e != ERR_NOTFOUND)
 		return e;
-	key = key_of_text(STR("*"));
+	key = key_from_text(STR("*"));
 	e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(diag, ERR_NOTFOUND,
@@ -31,9 +31,9 @@ active_get(struct store_txn *txn, struct str region, struct arena *arena,
 }
 
 enum err
-own_active(struct apply *a, struct str region, struct row_active *ret)
+active_get_own(struct apply *a, struct str region, struct row_active *ret)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row,
 	    a->diag);
@@ -112,12 +112,12 @@ stack_after_rollback(struct arena *arena, const struct row_active *old,
 /* Activation */
 
 enum err
-make_active(struct apply *a, const struct row_version *version,
+activate_version(struct apply *a, const struct row_version *version,
     const struct row_active *old, bool rollback, struct str note, struct value *ret)
 {
 	struct value number = wire_u64(a->arena, version->version);
 	struct str region = version->region;
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	struct value revision = wire_u64(a->arena, a->revision), row;
 	enum err e;
 
@@ -125,7 +125,7 @@ make_active(struct apply *a, const struct row_version *version,
 	    .version = number, .sha256 = value_string(version->sha256),
 	    .size = wire_u64(a->arena, version->size), .activation = revision,
 	    .revision = revision, .time = value_int(a->time),
-	    .by = value_string(a->by), .note = wire_text(note),
+	    .by = value_string(a->principal), .note = wire_text(note),
 	    .kind = value_string_c(rollback ? "rollback" : "activate"),
 	    .way = rollback ?
 		stack_after_rollback(a->arena, old, version->version) :
@@ -134,7 +134,7 @@ make_active(struct apply *a, const struct row_version *version,
 	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
 	if (e != OK)
 		return e;
-	apply_change(a, region, "bundle", region);
+	feed_record_change(a, region, "bundle", region);
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(region),
 	    .version = number, .activation = revision);
 	return OK;
@@ -144,7 +144,7 @@ enum err
 version_get(struct apply *a, struct str region, uint64_t version,
     struct row_version *ret)
 {
-	struct store_key key = key_of_version(region, version);
+	struct store_key key = key_from_version(region, version);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_VERSION, &key, a->arena, &row,
 	    a->diag);
@@ -169,7 +169,7 @@ apply_activate(struct apply *a, const struct state_command *c,
 	args_activate_read(c->args, &args);
 	e = version_get(a, args.region, args.version, &version);
 	if (e == OK)
-		e = own_active(a, args.region, &old);
+		e = active_get_own(a, args.region, &old);
 	if (e != OK)
 		return e;
 	if (old.version == version.version) {
@@ -179,7 +179,7 @@ apply_activate(struct apply *a, const struct state_command *c,
 		    .activation = wire_u64(a->arena, old.activation));
 		return OK;
 	}
-	return make_active(a, &version, &old, false, args.note, ret);
+	return activate_version(a, &version, &old, false, args.note, ret);
 }
 
 /* Gets the newest version below `below`, or returns ERR_NOTFOUND. */
@@ -188,8 +188,8 @@ version_before(struct apply *a, struct str region, uint64_t below,
     struct row_version *ret)
 {
 	struct value row = VALUE_UNDEF;
-	struct store_key prefix = key_of_text(region);
-	struct store_key from = key_of_version(region, below);
+	struct store_key prefix = key_from_text(region);
+	struct store_key from = key_from_version(region, below);
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	enum err e;
@@ -247,7 +247,7 @@ apply_rollback(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_rollback_read(c->args, &args);
-	e = own_active(a, args.region, &old);
+	e = active_get_own(a, args.region, &old);
 	if (e != OK)
 		return e;
 	if (!old.known)
@@ -256,14 +256,14 @@ apply_rollback(struct apply *a, const struct state_command *c,
 		    STR_ARG(args.region));
 	/* Undo the latest action, which here is a rollout that has not replaced
 	 * anything yet. */
-	if (args.version == 0 && state_rollout_is_on(&old.rollout))
+	if (args.version == 0 && state_rollout_in_progress(&old.rollout))
 		return stop_rollout(a, &old, args.note, ret);
 	e = args.version == 0 ?
 	    default_rollback_version(a, args.region, &old, &version) :
 	    explicit_rollback_version(a, args.region, &old, args.version, &version);
 	if (e != OK)
 		return e;
-	return make_active(a, &version, &old, true, args.note, ret);
+	return activate_version(a, &version, &old, true, args.note, ret);
 }
 
 /* Versions */
@@ -281,7 +281,7 @@ version_retention(const struct row_active *active, uint64_t version,
 	uint32_t len = stack_length(active), at = stack_find(active, version);
 
 	if (version + KEPT_NEWEST > newest || version == active->version ||
-	    at + 1 == len || (state_rollout_is_on(&active->rollout) &&
+	    at + 1 == len || (state_rollout_in_progress(&active->rollout) &&
 	    version == active->rollout.version))
 		return RETAIN_ALWAYS;
 	return at < len ? RETAIN_PREFERRED : RETAIN_NO;
@@ -293,14 +293,14 @@ version_retention(const struct row_active *active, uint64_t version,
 static enum err
 versions_prune(struct apply *a, struct str region, uint64_t newest)
 {
-	struct store_key prefix = key_of_text(region);
+	struct store_key prefix = key_from_text(region);
 	struct store_cursor *cursor;
 	struct row_version row, drop = { 0 }, unused = { 0 };
 	struct row_active active;
 	struct str key, bytes;
 	struct value value;
 	uint64_t n = 0;
-	enum err e = own_active(a, region, &active);
+	enum err e = active_get_own(a, region, &active);
 
 	if (e == OK)
 		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL,
@@ -334,7 +334,7 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 		drop = unused;
 	if (n <= STATE_VERSIONS_MAX || !drop.known)
 		return OK;
-	prefix = key_of_version(region, drop.version);
+	prefix = key_from_version(region, drop.version);
 	e = store_delete(a->txn, STORE_VERSION, &prefix, a->diag);
 	return e == OK ? blob_unref(a, drop.sha256) : e;
 }
@@ -350,7 +350,7 @@ version_row(struct apply *a, const struct args_put_bundle *args,
 	    .size = wire_u64(a->arena, args->size),
 	    .files = args->files.tag == VALUE_NULL ? VALUE_UNDEF : args->files,
 	    .from = wire_text(args->from), .note = wire_text(args->note),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .revision = wire_u64(a->arena, a->revision));
 }
 
@@ -372,22 +372,22 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	if (e == OK || e == ERR_NOTFOUND)
 		e = stream_version(a, args.region, &removed);
 	if (e == OK)
-		e = apply_room(a);
+		e = quota_check(a);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
-		e = own_active(a, args.region, &old);
+		e = active_get_own(a, args.region, &old);
 	if (e == OK && args.pull != UINT64_MAX)
-		e = pull_get(a, args.region, args.pull, &pull);
+		e = bundle_source_get(a, args.region, args.pull, &pull);
 	if (e == OK)
-		e = apply_stream(a, args.region);
+		e = stream_ensure(a, args.region);
 	if (e == OK && args.pull != UINT64_MAX)
-		e = pull_taken(a, &pull, args.sha256);
+		e = bundle_source_mark_fetched(a, &pull, args.sha256);
 	if (e != OK)
 		return e;
 	row = version_row(a, &args, MAX(version.version, removed) + 1);
 	row_version_read(row, &version);
-	key = key_of_version(args.region, version.version);
+	key = key_from_version(args.region, version.version);
 	e = row_put(a->txn, STORE_VERSION, &key, row, a->diag);
 	if (e != OK)
 		return e;
@@ -397,10 +397,10 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	    .version = wire_u64(a->arena, version.version));
 	if (e == OK && args.activate && value_defined(args.release) &&
 	    old.known)
-		e = make_rollout(a, &version, &old, args.release, args.note,
+		e = begin_rollout(a, &version, &old, args.release, args.note,
 		    ret);
 	else if (e == OK && args.activate)
-		e = make_active(a, &version, &old, false, args.note, ret);
+		e = activate_version(a, &version, &old, false, args.note, ret);
 	if (e == OK)
 		e = versions_prune(a, args.region, version.version);
 	return e;

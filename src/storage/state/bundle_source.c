@@ -18,7 +18,7 @@ no_source_error(struct apply *a, struct str region)
 static enum err
 source_find(struct apply *a, struct str region, struct row_document *ret)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_PULL, &key, a->arena, &row, a->diag);
 
@@ -29,7 +29,7 @@ source_find(struct apply *a, struct str region, struct row_document *ret)
 static enum err
 source_put(struct apply *a, struct str region, struct value row)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 
 	a->changed = true;
 	return row_put(a->txn, STORE_PULL, &key, ROW_REWRITE(a->arena, row,
@@ -38,7 +38,7 @@ source_put(struct apply *a, struct str region, struct value row)
 }
 
 enum err
-pull_get(struct apply *a, struct str region, uint64_t revision,
+bundle_source_get(struct apply *a, struct str region, uint64_t revision,
     struct row_document *ret)
 {
 	enum err e = source_find(a, region, ret);
@@ -51,16 +51,17 @@ pull_get(struct apply *a, struct str region, uint64_t revision,
 }
 
 enum err
-pull_taken(struct apply *a, const struct row_document *pull, struct str sha256)
+bundle_source_mark_fetched(struct apply *a, const struct row_document *pull,
+    struct str sha256)
 {
 	return source_put(a, pull->region, ROW_REWRITE(a->arena, pull->raw,
 	    document, .sha256 = value_string(sha256), .error = VALUE_NIL));
 }
 
 enum err
-pull_delete(struct apply *a, struct str region)
+bundle_source_delete(struct apply *a, struct str region)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	enum err e = store_delete(a->txn, STORE_PULL, &key, a->diag);
 
 	return e == ERR_NOTFOUND ? OK : e;
@@ -80,16 +81,16 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 	args_pull_bundle_read(c->args, &args);
 	e = source_find(a, args.region, &existing);
 	if (e == ERR_NOTFOUND)
-		e = apply_room_for_one(a, STORE_PULL, STATE_REGIONS_MAX,
+		e = quota_check_insert(a, STORE_PULL, STATE_REGIONS_MAX,
 		    "bundle sources");
 	if (e == OK)
-		e = own_active(a, args.region, &active);
+		e = active_get_own(a, args.region, &active);
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, pull, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note));
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
@@ -112,7 +113,7 @@ apply_stop_bundle(struct apply *a, const struct state_command *c,
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
-	return pull_delete(a, args.region);
+	return bundle_source_delete(a, args.region);
 }
 
 enum err
@@ -126,7 +127,7 @@ apply_note_bundle(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_note_bundle_read(c->args, &args);
-	e = pull_get(a, args.region, args.pull, &existing);
+	e = bundle_source_get(a, args.region, args.pull, &existing);
 	if (e != OK)
 		return e;
 	if (args.error.p != NULL)

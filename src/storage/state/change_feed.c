@@ -19,7 +19,7 @@ static_assert((int)FEED_COMPACT_MAX > (int)STATE_REGIONS_MAX, "one revision's "
     "rows must fit a batch");
 
 void
-apply_change(struct apply *a, struct str region, const char *kind,
+feed_record_change(struct apply *a, struct str region, const char *kind,
     struct str key)
 {
 	struct change change = { .kind = kind };
@@ -43,7 +43,7 @@ static enum err
 stream_read(struct store_txn *txn, struct str region, struct stream *ret,
     struct diag *diag)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	struct str bytes;
 	enum err e = store_get(txn, STORE_STREAM, &key, &bytes, diag);
 
@@ -55,8 +55,8 @@ stream_read(struct store_txn *txn, struct str region, struct stream *ret,
 		    "stream row has an unknown format");
 	bytes = str_from(bytes.p + 1, bytes.len - 1);
 	*ret = (struct stream){ 0 };
-	(void)store_key_take_u64(&bytes, &ret->revision);
-	(void)store_key_take_u64(&bytes, &ret->version);
+	(void)store_key_read_u64(&bytes, &ret->revision);
+	(void)store_key_read_u64(&bytes, &ret->version);
 	return OK;
 }
 
@@ -64,7 +64,7 @@ static enum err
 stream_write(struct store_txn *txn, struct str region,
     const struct stream *stream, struct diag *diag)
 {
-	struct store_key key = key_of_text(region), bytes = { 0 };
+	struct store_key key = key_from_text(region), bytes = { 0 };
 	unsigned char format = STATE_ROW_FORMAT;
 
 	store_key_add_bytes(&bytes, &format, 1);
@@ -91,7 +91,7 @@ stream_get(struct store_txn *txn, struct str region, uint64_t *ret,
 }
 
 enum err
-apply_stream(struct apply *a, struct str region)
+stream_ensure(struct apply *a, struct str region)
 {
 	struct stream stream;
 	uint64_t n;
@@ -134,13 +134,13 @@ stream_set_version(struct apply *a, struct str region, uint64_t version)
 }
 
 uint64_t
-stream_removed(struct str bytes)
+stream_deleted_version(struct str bytes)
 {
 	uint64_t revision, version = 0;
 
 	bytes = str_from(bytes.p + 1, bytes.len - 1);
-	(void)store_key_take_u64(&bytes, &revision);
-	(void)store_key_take_u64(&bytes, &version);
+	(void)store_key_read_u64(&bytes, &revision);
+	(void)store_key_read_u64(&bytes, &version);
 	return version;
 }
 
@@ -155,7 +155,7 @@ stream_restore(struct apply *a, struct str region, uint64_t version)
 enum err
 stream_delete(struct apply *a, struct str region)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 
 	return store_delete(a->txn, STORE_STREAM, &key, a->diag);
 }
@@ -207,7 +207,7 @@ change_value(struct store_txn *txn, struct str region,
 		if (e != OK)
 			return err_set(diag, ERR_CORRUPT,
 			    "change feed has an invalid object key");
-		k = key_of_object(&parts);
+		k = key_from_object(&parts);
 		e = row_get(txn, str_eq_c(parts.kind, "circuit") ?
 		    STORE_CIRCUIT : STORE_TARGET, &k, arena, &row, diag);
 	}
@@ -241,7 +241,7 @@ stream_names(struct store_txn *txn, struct arena *arena, struct names *names,
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &value, diag)) == OK)
-		if (store_key_take_str(&key, &name))
+		if (store_key_read_str(&key, &name))
 			avec_push(arena, &names->v, str_from(
 			    arena_strndup(arena, name.p, name.len), name.len));
 	store_cursor_close(cursor);
@@ -253,7 +253,7 @@ static enum err
 affects_region(struct apply *a, const struct change *change, struct str region,
     bool *ret)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	struct str bytes;
 	enum err e;
 
@@ -366,7 +366,7 @@ static enum err
 feed_compact(struct apply *a)
 {
 	struct store_key keys[FEED_COMPACT_MAX];
-	bool low_on_space = apply_is_short(a);
+	bool low_on_space = quota_is_critical(a);
 	uint64_t oldest; /* oldest revision to retain */
 	struct store_cursor *cursor;
 	struct str key, value, rest;
@@ -385,7 +385,7 @@ feed_compact(struct apply *a)
 	while (n < FEED_COMPACT_MAX &&
 	    (e = store_cursor_next(cursor, &key, &value, a->diag)) == OK) {
 		rest = key;
-		if (!store_key_take_u64(&rest, &revision) ||
+		if (!store_key_read_u64(&rest, &revision) ||
 		    revision >= oldest + (n > 0 ? STATE_DROP_ROWS - 1 : 0))
 			break;
 		keys[n] = (struct store_key){ 0 };
@@ -565,7 +565,7 @@ static enum err
 snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
     bool *ret_done)
 {
-	struct store_key prefix = key_of_text(page->region), from = { 0 };
+	struct store_key prefix = key_from_text(page->region), from = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	struct state_key last;
@@ -575,7 +575,7 @@ snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
 		e = state_key_parse(page->cursor.key, &last, page->diag);
 		if (e != OK)
 			return e;
-		from = key_of_object(&last);
+		from = key_from_object(&last);
 		store_key_add_bytes(&from, "", 1); /* smallest greater key */
 	}
 	e = store_cursor_open(page->view->txn, table, &prefix,
@@ -626,7 +626,7 @@ snapshot_object(struct feed_page *page, const struct change *change)
 static enum err
 snapshot_documents(struct feed_page *page, struct str from)
 {
-	struct store_key prefix = key_of_text(from);
+	struct store_key prefix = key_from_text(from);
 	struct store_cursor *cursor;
 	struct str key, bytes, at, path;
 	enum err e;
@@ -639,8 +639,8 @@ snapshot_documents(struct feed_page *page, struct str from)
 	    OK) {
 		struct change change = { .kind = "data" };
 
-		if (!store_key_take_str(&key, &at) ||
-		    !store_key_take_str(&key, &path))
+		if (!store_key_read_str(&key, &at) ||
+		    !store_key_read_str(&key, &path))
 			continue;
 		change.key = str_from(arena_strndup(page->arena, path.p,
 		    path.len), path.len);
@@ -704,7 +704,7 @@ static enum err
 page_resume(struct feed_page *page, const struct state_feed_query *query,
     uint64_t timeline)
 {
-	wire_place_read(query->place, &page->cursor);
+	wire_place_read(query->cursor, &page->cursor);
 	if (page->cursor.timeline == timeline &&
 	    page->cursor.at <= page->revision)
 		return OK;
@@ -774,7 +774,7 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 	uint64_t timeline = view->counters.n[COUNTER_TIMELINE];
 	struct feed_page page = { .view = view, .region = query->region,
 		.arena = arena, .bytes_left = query->bytes, .diag = diag };
-	bool first = !value_defined(query->place), last = false;
+	bool first = !value_defined(query->cursor), last = false;
 	enum err e;
 
 	assert(query->bytes > 0);
@@ -787,8 +787,8 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 		e = page_fill(&page, first, &last);
 	if (e == OK)
 		*ret = (struct state_feed){ .timeline = timeline,
-			.revision = page.revision, .whole = page.cursor.whole,
-			.place = last ? VALUE_UNDEF :
+			.revision = page.revision, .snapshot = page.cursor.whole,
+			.cursor = last ? VALUE_UNDEF :
 			    cursor_value(arena, &page.cursor),
 			.changes = value_array(page.changes.items,
 			    page.changes.n) };

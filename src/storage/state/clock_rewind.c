@@ -103,7 +103,7 @@ update_put(struct apply *a, enum store_table table, const struct row_update *upd
 	if (table == STORE_CIRCUIT) {
 		row = ROW_REWRITE(a->arena, row, circuit,
 		    .revision = wire_u64(a->arena, a->revision));
-		apply_change(a, parts.region, "circuit", ref.key);
+		feed_record_change(a, parts.region, "circuit", ref.key);
 	}
 	return row_put(a->txn, table, &update->key, row, a->diag);
 }

@@ -84,10 +84,10 @@ enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
 static bool
 has_baseline(const struct args_decide *decide)
 {
-	struct args_row row;
+	struct args_decision row;
 
 	for (uint32_t i = 0; i < decide->rows.len; i++) {
-		args_row_read(decide->rows.items[i], &row);
+		args_decision_read(decide->rows.items[i], &row);
 		if (row.usual.p != NULL)
 			return true;
 	}
@@ -104,10 +104,10 @@ command_format(const struct state_command *c)
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
 		if (has_baseline(&decide))
-			return STATE_ENTRY_USUAL;
+			return STATE_ENTRY_BASELINE;
 		if (value_defined(decide.tapes) ||
 		    value_defined(decide.minutes))
-			return STATE_ENTRY_TAPE;
+			return STATE_ENTRY_RECORDED_INPUTS;
 	}
 	if (c->kind == STATE_PUT_CHUNK) {
 		args_put_chunk_read(c->args, &chunk);
@@ -121,11 +121,11 @@ command_format(const struct state_command *c)
 		if (bundle.pull != UINT64_MAX)
 			return STATE_ENTRY_PULL;
 	}
-	return (unsigned char)state_command_since(c->kind);
+	return (unsigned char)state_command_min_format(c->kind);
 }
 
 unsigned
-state_command_since(enum state_command_kind kind)
+state_command_min_format(enum state_command_kind kind)
 {
 	return MAX(introduced_in[kind], (unsigned char)SINCE_FIRST);
 }
@@ -144,7 +144,7 @@ command_is_audited(enum state_command_kind kind)
 }
 
 bool
-command_frees(enum state_command_kind kind)
+command_frees_space(enum state_command_kind kind)
 {
 	return commands[kind].frees;
 }
@@ -350,11 +350,11 @@ check_override_duration(struct value args, uint64_t ns, struct diag *diag)
 
 	raw_numbers_read(args, &raw);
 	if (!is_present(raw.for_ns) ||
-	    (ns >= (uint64_t)STATE_HOLD_MIN_S * NS_PER_S &&
-	    ns <= (uint64_t)STATE_HOLD_MAX_S * NS_PER_S))
+	    (ns >= (uint64_t)STATE_OVERRIDE_MIN_S * NS_PER_S &&
+	    ns <= (uint64_t)STATE_OVERRIDE_MAX_S * NS_PER_S))
 		return OK;
 	return err_set(diag, ERR_INVAL, "for: must be between %d s and %d days",
-	    STATE_HOLD_MIN_S, STATE_HOLD_MAX_S / (24 * 3600));
+	    STATE_OVERRIDE_MIN_S, STATE_OVERRIDE_MAX_S / (24 * 3600));
 }
 
 static enum err
@@ -419,11 +419,11 @@ check_restore(struct value value, struct diag *diag)
 }
 
 static enum err
-check_grant(const struct state_command *c, const struct args_about *common,
+check_grant(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
 	struct args_grant args;
-	enum err e = state_who_check(common->who, diag);
+	enum err e = state_principal_check(common->who, diag);
 	int known;
 
 	args_grant_read(c->args, &args);
@@ -461,7 +461,7 @@ check_key(struct value value, struct diag *diag)
 }
 
 static enum err
-check_key_name(const struct args_about *common, struct diag *diag)
+check_key_name(const struct args_common *common, struct diag *diag)
 {
 	enum err e = state_name_check(common->region, "region", true, diag);
 
@@ -479,7 +479,7 @@ is_digest(struct str text)
 
 /* A token verifier has the length of a SHA-256 digest. */
 static enum err
-check_token(const struct state_command *c, const struct args_about *common,
+check_token(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
 	struct args_put_token put = { .for_ns = 1 };
@@ -505,7 +505,7 @@ check_token(const struct state_command *c, const struct args_about *common,
 }
 
 static enum err
-check_agent(const struct args_about *common, struct diag *diag)
+check_agent(const struct args_common *common, struct diag *diag)
 {
 	enum err e = state_name_check(common->agent, "agent id", false, diag);
 
@@ -515,7 +515,7 @@ check_agent(const struct args_about *common, struct diag *diag)
 
 /* Checks the constraints that command.def cannot express. */
 static enum err
-check_semantics(const struct state_command *c, const struct args_about *common,
+check_semantics(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
 	struct state_key key;
@@ -590,7 +590,7 @@ check_semantics(const struct state_command *c, const struct args_about *common,
 
 /* Checks the length of free-text arguments. */
 static enum err
-check_texts(const struct args_about *common, struct diag *diag)
+check_texts(const struct args_common *common, struct diag *diag)
 {
 	const struct {
 		const char *name;
@@ -610,7 +610,7 @@ check_texts(const struct args_about *common, struct diag *diag)
 static enum err
 check_command(const struct state_command *c, struct diag *diag)
 {
-	struct args_about common;
+	struct args_common common;
 	enum err e;
 
 	if (c->body.len > 0 && c->kind != STATE_PUT_CHUNK)
@@ -627,7 +627,7 @@ check_command(const struct state_command *c, struct diag *diag)
 	e = check_args(c->kind, c->args, diag);
 	if (e != OK)
 		return e;
-	args_about_read(c->args, &common);
+	args_common_read(c->args, &common);
 	e = check_texts(&common, diag);
 	return e == OK ? check_semantics(c, &common, diag) : e;
 }
@@ -730,7 +730,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 		    "command has format %u, but this version supports up to %d",
 		    (unsigned char)rest.p[0], STATE_ENTRY_FORMAT);
 	rest = str_from(rest.p + 1, rest.len - 1);
-	(void)store_key_take_u32(&rest, &len);
+	(void)store_key_read_u32(&rest, &len);
 	if (len > rest.len)
 		return err_set(diag, ERR_INVAL, "command is truncated");
 	c.body = str_from(rest.p + len, rest.len - len);
@@ -829,7 +829,7 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 		    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT ? "a newer" :
 								     "an old");
 	rest = str_from(rest.p + 1, rest.len - 1);
-	if (!store_key_take_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
+	if (!store_key_read_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
 	    len > bytes.len || bytes.len - len >= 8 ||
 	    bytes.len > STATE_ENTRY_MAX)
 		return bad_length(diag);
@@ -837,9 +837,9 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 		if (bytes.p[i] != 0)
 			return bad_length(diag);
 	rest.len -= bytes.len - len;
-	if (!store_key_take_u64(&rest, &now) ||
-	    !store_key_take_u64(&rest, &entry.quota) ||
-	    !store_key_take_u32(&rest, &entry.n) ||
+	if (!store_key_read_u64(&rest, &now) ||
+	    !store_key_read_u64(&rest, &entry.quota) ||
+	    !store_key_read_u32(&rest, &entry.n) ||
 	    entry.n > STATE_ENTRY_COMMANDS_MAX)
 		return bad_length(diag);
 	entry.now = (int64_t)now;
@@ -853,7 +853,7 @@ entry_next(struct entry *entry, struct str *ret_command, struct diag *diag)
 {
 	uint32_t len;
 
-	if (!store_key_take_u32(&entry->rest, &len) || len > entry->rest.len)
+	if (!store_key_read_u32(&entry->rest, &len) || len > entry->rest.len)
 		return bad_length(diag);
 	*ret_command = str_from(entry->rest.p, len);
 	entry->rest = str_from(entry->rest.p + len, entry->rest.len - len);

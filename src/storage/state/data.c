@@ -27,7 +27,7 @@ document_get(struct apply *a, struct str region, struct str path,
 	enum err e;
 
 	*ret = (struct document){ .region = region, .path = path,
-		.key = key_of_data(region, path), .row = VALUE_UNDEF };
+		.key = key_from_pair(region, path), .row = VALUE_UNDEF };
 	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row,
 	    a->diag);
 	row_document_read(ret->row, &ret->current);
@@ -71,8 +71,8 @@ check_new_document(struct apply *a, struct str region, struct str path)
 	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
 		struct str other = STR(""), at = STR("");
 
-		if (!store_key_take_str(&key, &other) ||
-		    !store_key_take_str(&key, &at))
+		if (!store_key_read_str(&key, &other) ||
+		    !store_key_read_str(&key, &at))
 			break;
 		n++;
 		if (regions_overlap(region, other) && (is_ancestor(path, at) ||
@@ -90,7 +90,7 @@ check_new_document(struct apply *a, struct str region, struct str path)
 	if (n >= STATE_DATA_DOCS_MAX)
 		return err_set(a->diag, ERR_LIMIT,
 		    "limit of %zu documents reached", n);
-	return apply_room(a);
+	return quota_check(a);
 }
 
 static struct value
@@ -122,7 +122,7 @@ document_put(struct apply *a, const struct document *d, struct value row,
 static void
 document_changed(struct apply *a, const struct document *d)
 {
-	apply_change(a, d->region, "data", d->path);
+	feed_record_change(a, d->region, "data", d->path);
 }
 
 static enum err
@@ -160,13 +160,13 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
-		e = apply_stream(a, d.region);
+		e = stream_ensure(a, d.region);
 	if (e != OK)
 		return e;
 	e = document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
 	    .sha256 = value_string(args.sha256),
 	    .size = wire_u64(a->arena, args.size),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .note = text_or_none(args.note),
 	    .from = text_or_none(args.from),
 	    .pull = pulled ? VALUE_UNDEF : VALUE_NIL,
@@ -227,7 +227,7 @@ apply_pull_data(struct apply *a, const struct state_command *c,
 	pull = ROW_WRITE(a->arena, pull, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note));
 	return document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
 	    .pull = pull, .error = VALUE_NIL), ret);
@@ -265,13 +265,13 @@ data_public(struct store_txn *txn, struct str region, struct str path,
     struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_UNDEF;
-	struct store_key key = key_of_data(region, path);
+	struct store_key key = key_from_pair(region, path);
 	struct row_document d;
 	enum err e = row_get(txn, STORE_DATA, &key, arena, &row, diag);
 
 	row_document_read(row, &d);
 	if (e == ERR_NOTFOUND || (e == OK && d.sha256.len == 0)) {
-		key = key_of_data(STR("*"), path);
+		key = key_from_pair(STR("*"), path);
 		e = row_get(txn, STORE_DATA, &key, arena, &row, diag);
 		row_document_read(row, &d);
 	}

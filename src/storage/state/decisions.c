@@ -10,7 +10,7 @@
 #include "storage/state/internal.h"
 
 struct decision_ctx { /* the decision being applied */
-	struct args_row row; /* decoded from `raw` */
+	struct args_decision row; /* decoded from `raw` */
 	struct value raw, recorded_inputs;
 	enum row_object kind;
 	bool quiet, ended;
@@ -60,7 +60,7 @@ check_target(const struct decision_ctx *d, bool overridden)
 }
 
 static const char *
-check_breaker(struct value breaker, bool zone, struct args_machine *ret)
+check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 {
 	static const struct wire_spec fields[] = {
 #define ARG(name, type, need, what) \
@@ -75,7 +75,7 @@ check_breaker(struct value breaker, bool zone, struct args_machine *ret)
 	if (wire_check(breaker, fields, ARRAY_LEN(fields) - (zone ? 3 : 0),
 	    "circuit", NULL) != OK)
 		return "the circuit has unknown fields";
-	args_machine_read(breaker, ret);
+	args_breaker_read(breaker, ret);
 	if (ret->state.p != NULL &&
 	    !row_word_read(ROW_WORDS_state, ret->state, &state))
 		return "the circuit has an unknown state";
@@ -87,7 +87,7 @@ static const char *
 check_sub_breakers(struct value parts)
 {
 	const char *reason = NULL;
-	struct args_machine args;
+	struct args_breaker args;
 
 	for (uint32_t i = 0; reason == NULL && parts.tag == VALUE_OBJECT &&
 	    i < parts.len; i++)
@@ -100,7 +100,7 @@ check_sub_breakers(struct value parts)
 static const char *
 check_circuit(const struct decision_ctx *d, bool overridden)
 {
-	struct args_machine args;
+	struct args_breaker args;
 	const char *reason;
 
 	if (!value_defined(d->row.circuit))
@@ -120,7 +120,7 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 static bool
 is_canary(const struct decision_ctx *d)
 {
-	return state_rollout_has(&d->active.rollout, d->row.key, d->object);
+	return state_rollout_controls(&d->active.rollout, d->row.key, d->object);
 }
 
 /* Returns the reason why the decision must be dropped, or NULL. */
@@ -142,7 +142,7 @@ stale_reason(const struct decision_ctx *d)
 	if (d->row.tick <=
 	    (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
 		return "a later tick was decided already";
-	overridden = hold_is_on(get_override(d), d->row.tick);
+	overridden = override_in_effect(get_override(d), d->row.tick);
 	reason = check_override(d, overridden);
 	if (reason != NULL)
 		return reason;
@@ -156,7 +156,7 @@ stale_reason(const struct decision_ctx *d)
 static struct value
 object_after(struct apply *a, const struct decision_ctx *d)
 {
-	const struct args_row *row = &d->row;
+	const struct args_decision *row = &d->row;
 	struct value breaker = row->circuit, object;
 	struct value revision = wire_u64(a->arena, a->revision);
 
@@ -164,7 +164,7 @@ object_after(struct apply *a, const struct decision_ctx *d)
 	    .tick = value_int(row->tick), .memory = row->memory,
 	    .status = row->status, .usual = wire_text(row->usual));
 	if (d->ended)
-		object = hold_ended(a, object, d->kind);
+		object = override_clear(a, object, d->kind);
 	if (d->quiet)
 		return object;
 	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len;
@@ -214,7 +214,7 @@ decision_row(struct apply *a, const struct decision_ctx *d)
 static struct store_key
 history_key(struct str object, struct str decision)
 {
-	struct store_key key = key_of_text(object);
+	struct store_key key = key_from_text(object);
 
 	store_key_add_bytes(&key, decision.p, decision.len);
 	return key;
@@ -245,7 +245,7 @@ evict_oldest_decision(struct apply *a)
 	struct store_key key = { 0 }, index;
 	struct store_cursor *cursor;
 	struct str k, bytes;
-	struct args_row args;
+	struct args_decision args;
 	struct value row;
 	size_t len = 0;
 	enum err e;
@@ -264,7 +264,7 @@ evict_oldest_decision(struct apply *a)
 	if (e != OK)
 		return err_set(a->diag, ERR_CORRUPT,
 		    "the decision counter does not match the stored decisions");
-	args_row_read(row, &args);
+	args_decision_read(row, &args);
 	index = history_key(args.key,
 	    str_from((const char *)key.bytes, key.len));
 	e = store_delete(a->txn, STORE_DECISION, &key, a->diag);
@@ -287,7 +287,7 @@ trim_decisions(struct apply *a)
 	    (n[COUNTER_DECISION_BYTES] > bytes_max &&
 	    n[COUNTER_DECISIONS] > 0)))
 		e = evict_oldest_decision(a);
-	for (int i = 0; e == OK && i < STATE_DROP_ROWS && apply_is_short(a) &&
+	for (int i = 0; e == OK && i < STATE_DROP_ROWS && quota_is_critical(a) &&
 	    n[COUNTER_DECISIONS] > STATE_HISTORY_MIN; i++)
 		e = evict_oldest_decision(a);
 	return e;
@@ -307,14 +307,14 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 	struct value active = VALUE_UNDEF;
 	enum err e;
 
-	args_row_read(row, &d.row);
+	args_decision_read(row, &d.row);
 	d.kind = str_eq_c(d.row.kind, "circuit") ? ROW_CIRCUIT : ROW_TARGET;
 	d.ended = d.row.ended;
 	d.quiet = d.row.quiet && !d.ended;
 	e = state_object_key(d.row.key, d.kind, &d.parts, a->diag);
 	if (e != OK)
 		return e;
-	d.key = key_of_object(&d.parts);
+	d.key = key_from_object(&d.parts);
 	e = row_get(a->txn, object_table(d.kind), &d.key, a->arena, &d.object,
 	    a->diag);
 	if (e == OK)
@@ -338,11 +338,11 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
     const char **ret_reason)
 {
 	struct buf object = { 0 }, decision = { 0 };
-	struct state_decided committed = { .decision = VALUE_UNDEF,
-		.was = d->object,
-		.tape = d->recorded_inputs,
+	struct state_decision committed = { .decision = VALUE_UNDEF,
+		.object_before = d->object,
+		.recorded_inputs = d->recorded_inputs,
 		.key = d->row.key,
-		.place = a->n_decisions };
+		.position = a->n_decisions };
 	enum err e = OK;
 
 	*ret_reason = NULL;
@@ -356,11 +356,11 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 	} else {
 		e = store_put(a->txn, object_table(d->kind), &d->key, buf_str(&object), a->diag);
 		if (e == OK && d->ended)
-			e = hold_index(a, &d->key, false);
+			e = override_index_update(a, &d->key, false);
 		if (e == OK && !d->quiet) {
 			e = decision_put(a, d, buf_str(&decision));
 			avec_push(a->arena, &a->decided, committed);
-			apply_change(a, d->parts.region,
+			feed_record_change(a, d->parts.region,
 			    row_word(ROW_WORDS_object, (int)d->kind), d->row.key);
 		}
 	}
@@ -381,7 +381,7 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 	stale = arena_array(a->arena, args.rows.len, sizeof(*stale));
 	for (uint32_t i = 0;
 	     value_defined(args.minutes) && i < args.minutes.len; i++)
-		avec_push(a->arena, &a->minutes, args.minutes.items[i]);
+		avec_push(a->arena, &a->checkpoints, args.minutes.items[i]);
 	for (uint32_t i = 0; e == OK && i < args.rows.len; i++) {
 		struct decision_ctx d;
 		const char *reason = NULL;

@@ -9,7 +9,7 @@ static enum err
 list_versions(struct apply *a, struct str region,
     struct row_version versions[STATE_VERSIONS_MAX + 1], size_t *ret_n)
 {
-	struct store_key prefix = key_of_text(region);
+	struct store_key prefix = key_from_text(region);
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	struct value row;
@@ -44,7 +44,7 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 
 	if (args->version == 0)
 		return OK;
-	e = own_active(a, args->region, &active);
+	e = active_get_own(a, args->region, &active);
 	if (e != OK)
 		return e;
 	if (active.version == args->version)
@@ -52,7 +52,7 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 		    "in region " STR_FMT ": activate another version first, or "
 		    "omit --version to remove all",
 		    (unsigned long long)args->version, STR_ARG(args->region));
-	if (state_rollout_is_on(&active.rollout) &&
+	if (state_rollout_in_progress(&active.rollout) &&
 	    active.rollout.version == args->version)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu is being "
@@ -76,11 +76,11 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 static enum err
 active_delete(struct apply *a, struct str region)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 	enum err e = store_delete(a->txn, STORE_ACTIVE, &key, a->diag);
 
 	if (e == OK)
-		apply_change(a, region, "bundle", region);
+		feed_record_change(a, region, "bundle", region);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -100,7 +100,7 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	for (size_t i = 0; e == OK && i < n; i++) {
-		struct store_key key = key_of_version(args.region,
+		struct store_key key = key_from_version(args.region,
 		    versions[i].version);
 
 		e = store_delete(a->txn, STORE_VERSION, &key, a->diag);
@@ -112,7 +112,7 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 	if (e == OK && args.version == 0)
 		e = active_delete(a, args.region);
 	if (e == OK && args.version == 0)
-		e = pull_delete(a, args.region);
+		e = bundle_source_delete(a, args.region);
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .removed = wire_u64(a->arena, n));
@@ -133,7 +133,7 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_agent_read(c->args, &args);
-	key = key_of_text(args.agent);
+	key = key_from_text(args.agent);
 	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no agent " STR_FMT
@@ -167,7 +167,7 @@ check_region_empty(struct apply *a, struct str region)
 		{ STORE_PULL, "a bundle source",
 		    "bundle source set --stop --region" },
 	};
-	struct store_key prefix = key_of_text(region);
+	struct store_key prefix = key_from_text(region);
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
 		struct store_cursor *cursor;

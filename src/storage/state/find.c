@@ -38,10 +38,10 @@ find_next(struct find *find, struct diag *diag)
 	struct str key, row;
 	enum err e = store_cursor_next(find->cursor, &key, &row, diag);
 
-	if (e == OK && (!store_key_take_str(&key, &at->region) ||
-	    !store_key_take_str(&key, &at->space) ||
-	    !store_key_take_str(&key, &at->kind) ||
-	    !store_key_take_str(&key, &at->name)))
+	if (e == OK && (!store_key_read_str(&key, &at->region) ||
+	    !store_key_read_str(&key, &at->space) ||
+	    !store_key_read_str(&key, &at->kind) ||
+	    !store_key_read_str(&key, &at->name)))
 		return err_set(diag, ERR_CORRUPT, "corrupt object key");
 	return e;
 }
@@ -57,8 +57,8 @@ find_text(const struct find *find, struct arena *arena)
 }
 
 enum err
-state_namesake(struct state_view *view, enum state_table table, struct str text,
-    struct arena *arena, struct str *ret, struct diag *diag)
+state_find_same_name(struct state_view *view, enum state_table table,
+    struct str text, struct arena *arena, struct str *ret, struct diag *diag)
 {
 	struct find find;
 	struct state_key own;

@@ -28,7 +28,7 @@ struct entry { /* an entry being parsed */
 /* Returns true if the command is recorded in the audit log. */
 bool command_is_audited(enum state_command_kind kind);
 /* Returns true if the command frees space and may run when the database is full. */
-bool command_frees(enum state_command_kind kind);
+bool command_frees_space(enum state_command_kind kind);
 /* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret,
     struct diag *diag);
@@ -51,8 +51,8 @@ enum counter {
 	COUNTER_DEDUP_NEXT,
 	COUNTER_DECISIONS,
 	COUNTER_DECISION_BYTES,
-	COUNTER_MARK_FIRST, /* deduplication watermarks (audit_dedup.c) */
-	COUNTER_MARK_NEXT,
+	COUNTER_WATERMARK_FIRST, /* deduplication watermarks (audit_dedup.c) */
+	COUNTER_WATERMARK_NEXT,
 	COUNTER__COUNT
 };
 
@@ -72,12 +72,12 @@ MUST_CHECK enum err counters_write(struct store_txn *txn,
 /* Rows */
 
 /* Build the store keys of the tables. */
-struct store_key key_of_text(struct str text);
-struct store_key key_of_object(const struct state_key *key);
-struct store_key key_of_version(struct str region, uint64_t version);
-struct store_key key_of_data(struct str region, struct str path);
+struct store_key key_from_text(struct str text);
+struct store_key key_from_object(const struct state_key *key);
+struct store_key key_from_version(struct str region, uint64_t version);
+struct store_key key_from_pair(struct str region, struct str path);
 /* Builds a chunk's key. `sha256` must be valid hexadecimal. */
-struct store_key key_of_chunk(struct str sha256, uint32_t chunk);
+struct store_key key_from_chunk(struct str sha256, uint32_t chunk);
 
 /* Returns the table that stores objects of this kind. */
 static inline enum store_table
@@ -123,11 +123,11 @@ struct apply {
 	int64_t time;
 	uint64_t quota;
 	bool changed;
-	struct str by; /* principal of the current command */
+	struct str principal; /* principal of the current command */
 	uint32_t n_decisions; /* logged by this entry */
 	VEC(struct change) changes; /* allocated in `arena`, like the next two */
-	VEC(struct state_decided) decided;
-	VEC(struct value) minutes;
+	VEC(struct state_decision) decided;
+	VEC(struct value) checkpoints;
 	struct diag *diag;
 };
 
@@ -139,20 +139,20 @@ err_is_fatal(enum err e)
 }
 
 /* Sets `*ret_delete` to select a row for deletion. */
-typedef enum err row_judge_fn(void *data, struct str key, struct str bytes,
+typedef enum err row_filter_fn(void *data, struct str key, struct str bytes,
     bool *ret_delete);
 /* Deletes the rows that match `prefix` and `filter`, either of which may be
  * NULL, and stores their number. */
 MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_judge_fn *filter, void *data,
+    const struct store_key *prefix, row_filter_fn *filter, void *data,
     size_t *ret_n);
 
 /* Records a change for the change feed. Copies `region` and `key`. */
-void apply_change(struct apply *a, struct str region, const char *kind,
+void feed_record_change(struct apply *a, struct str region, const char *kind,
     struct str key);
 /* Creates the region's stream if needed, or returns ERR_LIMIT. It writes, so it
  * must be a command's last check. */
-MUST_CHECK enum err apply_stream(struct apply *a, struct str region);
+MUST_CHECK enum err stream_ensure(struct apply *a, struct str region);
 /* Gets the region's highest deleted bundle version, or 0. */
 MUST_CHECK enum err stream_version(struct apply *a, struct str region,
     uint64_t *ret);
@@ -164,23 +164,23 @@ MUST_CHECK enum err stream_set_version(struct apply *a, struct str region,
 /* Deletes a region's stream, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err stream_delete(struct apply *a, struct str region);
 /* Returns the highest deleted bundle version from an encoded stream row. */
-uint64_t stream_removed(struct str bytes);
+uint64_t stream_deleted_version(struct str bytes);
 
 /* Recreates a region's stream at the entry's revision. */
 MUST_CHECK enum err stream_restore(struct apply *a, struct str region,
     uint64_t version);
 /* Gets the region's own active row, which is empty if there is none. */
-MUST_CHECK enum err own_active(struct apply *a, struct str region,
+MUST_CHECK enum err active_get_own(struct apply *a, struct str region,
     struct row_active *ret);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err version_get(struct apply *a, struct str region,
     uint64_t version, struct row_version *ret);
 /* Activates `version` in place of `old`, as a rollback if `rollback` is set. */
-MUST_CHECK enum err make_active(struct apply *a,
+MUST_CHECK enum err activate_version(struct apply *a,
     const struct row_version *version, const struct row_active *old, bool rollback,
     struct str note, struct value *ret);
 /* Starts a rollout of `version` under the rules in `release`. */
-MUST_CHECK enum err make_rollout(struct apply *a,
+MUST_CHECK enum err begin_rollout(struct apply *a,
     const struct row_version *version, const struct row_active *old,
     struct value release, struct str note, struct value *ret);
 /* Aborts the rollout, so that the active version controls all objects. */
@@ -188,24 +188,24 @@ MUST_CHECK enum err stop_rollout(struct apply *a,
     const struct row_active *active, struct str reason, struct value *ret);
 /* Gets the region's bundle source. Returns ERR_CONFLICT unless it was set at
  * `revision`. */
-MUST_CHECK enum err pull_get(struct apply *a, struct str region,
+MUST_CHECK enum err bundle_source_get(struct apply *a, struct str region,
     uint64_t revision, struct row_document *ret);
 /* Records the digest of the bundle fetched from the source, and clears its error. */
-MUST_CHECK enum err pull_taken(struct apply *a, const struct row_document *pull,
-    struct str sha256);
+MUST_CHECK enum err bundle_source_mark_fetched(struct apply *a,
+    const struct row_document *pull, struct str sha256);
 /* Deletes the region's bundle source, if any. */
-MUST_CHECK enum err pull_delete(struct apply *a, struct str region);
+MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
 /* Gets {sha256, size} of the document that a region sees at `path`, or null. */
 MUST_CHECK enum err data_public(struct store_txn *txn, struct str region,
     struct str path, struct arena *arena, struct value *ret, struct diag *diag);
 /* Returns ERR_LIMIT if the state has reached its quota. */
-MUST_CHECK enum err apply_room(struct apply *a);
+MUST_CHECK enum err quota_check(struct apply *a);
 /* Returns ERR_LIMIT if the quota is reached or `table` has `max` rows. `label`
  * names the rows in the message. */
-MUST_CHECK enum err apply_room_for_one(struct apply *a, enum store_table table,
+MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table,
     uint64_t max, const char *label);
 /* Returns true if space is so low that history rows are evicted early. */
-bool apply_is_short(const struct apply *a);
+bool quota_is_critical(const struct apply *a);
 
 /* Checks the command's if_revision precondition. Returns ERR_CONFLICT with the
  * actual revision. */
@@ -232,13 +232,13 @@ command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
 command_fn apply_put_token, apply_use_token;
 
 /* Returns true if the override is in effect at `tick`. */
-bool hold_is_on(const struct row_override *override, int64_t tick);
+bool override_in_effect(const struct row_override *override, int64_t tick);
 /* Returns `object` without its override. */
-struct value hold_ended(struct apply *a, struct value object,
+struct value override_clear(struct apply *a, struct value object,
     enum row_object kind);
 /* Adds the object to the index of overrides, or removes it. */
-MUST_CHECK enum err hold_index(struct apply *a, const struct store_key *key,
-    bool overridden);
+MUST_CHECK enum err override_index_update(struct apply *a,
+    const struct store_key *key, bool overridden);
 
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
@@ -269,7 +269,7 @@ MUST_CHECK enum err blob_unref(struct apply *a, struct str sha256);
 MUST_CHECK enum err blob_restore(struct apply *a, struct str key,
     struct str data);
 /* Deletes the blob if it is unreferenced. */
-MUST_CHECK enum err blob_forget(struct apply *a, struct str sha256);
+MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
 
 /* Backups */
 
@@ -281,14 +281,14 @@ struct backup_row {
 	struct str key, value;
 };
 struct backup { /* a parsed backup */
-	struct wire_backup about;
+	struct wire_backup header;
 	struct str rows;
-	uint64_t n_rows, room; /* row count, and estimated bytes in the LMDB map */
+	uint64_t n_rows, map_bytes; /* row count, and estimated bytes in the LMDB map */
 };
 
 /* Parses a backup and verifies that it can be restored completely. The result
  * borrows from `file` and `arena`. Returns ERR_INVAL or ERR_VERSION. */
-MUST_CHECK enum err backup_judge(struct arena *arena, struct str file,
+MUST_CHECK enum err backup_parse_and_verify(struct arena *arena, struct str file,
     struct backup *ret, struct diag *diag);
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);

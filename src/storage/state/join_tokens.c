@@ -28,12 +28,12 @@ is_expired(void *data, struct str key, struct str bytes, bool *ret_delete)
 static enum err
 reserve_token(struct apply *a)
 {
-	enum err e = apply_room(a);
+	enum err e = quota_check(a);
 	size_t n = 0;
 
 	if (e != OK)
 		return e;
-	e = apply_room_for_one(a, STORE_TOKEN, STATE_TOKENS_MAX, "tokens");
+	e = quota_check_insert(a, STORE_TOKEN, STATE_TOKENS_MAX, "tokens");
 	if (e != ERR_LIMIT)
 		return e;
 	e = rows_delete(a, STORE_TOKEN, NULL, is_expired, a, &n);
@@ -76,7 +76,7 @@ apply_put_token(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_put_token_read(c->args, &args);
-	key = key_of_text(args.agent);
+	key = key_from_text(args.agent);
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	is_new = e == ERR_NOTFOUND;
 	if (e == OK || is_new)
@@ -89,7 +89,7 @@ apply_put_token(struct apply *a, const struct state_command *c,
 	    .region = value_string(args.region),
 	    .proof = value_string(args.proof),
 	    .until = value_int(a->time + (int64_t)args.for_ns),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_TOKEN, &key, row, a->diag);
@@ -111,7 +111,7 @@ apply_use_token(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_use_token_read(c->args, &args);
-	key = key_of_text(args.agent);
+	key = key_from_text(args.agent);
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;

@@ -34,7 +34,7 @@ leased_get(struct apply *a, struct str key, uint64_t token,
 
 	if (e != OK)
 		return e;
-	l.key = key_of_object(&l.parts);
+	l.key = key_from_object(&l.parts);
 	e = row_get(a->txn, STORE_TARGET, &l.key, a->arena, &l.row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, ERR_NOTFOUND,
@@ -59,7 +59,7 @@ leased_put(struct apply *a, const struct leased_target *l, struct value row,
 
 	if (e != OK)
 		return e;
-	apply_change(a, l->parts.region, "target", l->text);
+	feed_record_change(a, l->parts.region, "target", l->text);
 	*ret = ROW_WRITE(a->arena, result, .key = value_string(l->text),
 	    .revision = wire_u64(a->arena, a->revision));
 	return OK;
@@ -77,7 +77,7 @@ can_actuate(struct value list, struct str key)
 }
 
 bool
-state_may_lease(const struct row_agent *agent, struct str key,
+state_lease_eligible(const struct row_agent *agent, struct str key,
     const struct row_actuator *actuator)
 {
 	struct value want = actuator->labels, have = agent->labels;
@@ -114,14 +114,14 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	e = leased_get(a, args.key, args.token, &l);
 	if (e != OK)
 		return e;
-	agent_key = key_of_text(args.agent);
+	agent_key = key_from_text(args.agent);
 	e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "the agent is not registered");
 	if (e != OK)
 		return e;
 	row_agent_read(row, &agent);
-	if (!state_may_lease(&agent, l.text, &l.target.spec.actuator))
+	if (!state_lease_eligible(&agent, l.text, &l.target.spec.actuator))
 		return err_set(a->diag, ERR_REFUSED,
 		    "the agent's region, "
 		    "labels or hook do not match the actuator of " STR_FMT

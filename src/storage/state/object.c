@@ -26,7 +26,7 @@ object_get(struct apply *a, struct str key, enum row_object kind,
 	e = state_object_key(o.text, kind, &o.parts, a->diag);
 	if (e != OK)
 		return e;
-	o.key = key_of_object(&o.parts);
+	o.key = key_from_object(&o.parts);
 	e = row_get(a->txn, object_table(kind), &o.key, a->arena, &o.row,
 	    a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
@@ -51,7 +51,7 @@ changed_by(struct apply *a)
 {
 	return ROW_WRITE(a->arena, change,
 	    .revision = wire_u64(a->arena, a->revision),
-	    .time = value_int(a->time), .by = value_string(a->by));
+	    .time = value_int(a->time), .by = value_string(a->principal));
 }
 
 static struct value
@@ -62,11 +62,11 @@ key_and_revision(struct apply *a, struct str key)
 }
 
 enum err
-apply_room_for_one(struct apply *a, enum store_table table, uint64_t max,
+quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
     const char *label)
 {
 	uint64_t n;
-	enum err e = apply_room(a);
+	enum err e = quota_check(a);
 
 	if (e == OK)
 		e = store_count(a->txn, table, &n, a->diag);
@@ -103,9 +103,9 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
-		e = hold_index(a, &o->key, has_override(row, kind));
+		e = override_index_update(a, &o->key, has_override(row, kind));
 	if (e == OK)
-		apply_change(a, o->parts.region,
+		feed_record_change(a, o->parts.region,
 		    row_word(ROW_WORDS_object, kind), o->text);
 	return e;
 }
@@ -123,10 +123,10 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 		return no_object(a, &o, row_word(ROW_WORDS_object, kind));
 	e = store_delete(a->txn, object_table(kind), &o.key, a->diag);
 	if (e == OK)
-		e = hold_index(a, &o.key, false);
+		e = override_index_update(a, &o.key, false);
 	if (e != OK)
 		return e;
-	apply_change(a, o.parts.region, row_word(ROW_WORDS_object, kind),
+	feed_record_change(a, o.parts.region, row_word(ROW_WORDS_object, kind),
 	    o.text);
 	*ret = key_and_revision(a, o.text);
 	return OK;
@@ -139,20 +139,20 @@ static struct value
 new_override(struct apply *a, uint64_t ns, struct str note)
 {
 	return ROW_WRITE(a->arena, override,
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .until = ns == 0 ? VALUE_UNDEF :
 		value_int(a->time + (int64_t)ns),
 	    .note = wire_text(note));
 }
 
 bool
-hold_is_on(const struct row_override *hold, int64_t tick)
+override_in_effect(const struct row_override *hold, int64_t tick)
 {
 	return hold->known && hold->until > tick;
 }
 
 struct value
-hold_ended(struct apply *a, struct value object, enum row_object kind)
+override_clear(struct apply *a, struct value object, enum row_object kind)
 {
 	if (kind == ROW_TARGET)
 		return ROW_REWRITE(a->arena, object, target, .hold = VALUE_NIL);
@@ -161,7 +161,7 @@ hold_ended(struct apply *a, struct value object, enum row_object kind)
 }
 
 enum err
-hold_index(struct apply *a, const struct store_key *key, bool overridden)
+override_index_update(struct apply *a, const struct store_key *key, bool overridden)
 {
 	enum err e;
 
@@ -239,10 +239,10 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	row_target_spec_read(args.spec, &spec);
 	e = object_get(a, args.key, ROW_TARGET, &o);
 	if (e == OK && !value_defined(o.row))
-		e = apply_room_for_one(a, STORE_TARGET, STATE_TARGETS_MAX,
+		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX,
 		    "targets");
 	if (e == OK)
-		e = apply_stream(a, o.parts.region);
+		e = stream_ensure(a, o.parts.region);
 	if (e != OK)
 		return e;
 	/* A new actuator fences off the old one and discards its lease and last
@@ -362,10 +362,10 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 	row_circuit_spec_read(args.spec, &spec);
 	e = object_get(a, args.key, ROW_CIRCUIT, &o);
 	if (e == OK && !value_defined(o.row))
-		e = apply_room_for_one(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX,
+		e = quota_check_insert(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX,
 		    "circuits");
 	if (e == OK)
-		e = apply_stream(a, o.parts.region);
+		e = stream_ensure(a, o.parts.region);
 	if (e != OK)
 		return e;
 	if (!value_defined(o.row))
@@ -536,10 +536,10 @@ apply_register_agent(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_register_agent_read(c->args, &args);
-	key = key_of_text(args.agent);
+	key = key_from_text(args.agent);
 	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = apply_room_for_one(a, STORE_AGENT, STATE_AGENTS_MAX, "agents");
+		e = quota_check_insert(a, STORE_AGENT, STATE_AGENTS_MAX, "agents");
 	if (e != OK)
 		return e;
 	row_agent_read(previous, &old);

@@ -17,7 +17,7 @@ static struct subject
 pair_subject(struct apply *a, enum store_table table, struct str first,
     struct str second)
 {
-	return (struct subject){ table, key_of_data(first, second),
+	return (struct subject){ table, key_from_pair(first, second),
 		arena_printf(a->arena, STR_FMT "/" STR_FMT, STR_ARG(first),
 		STR_ARG(second)) };
 }
@@ -30,14 +30,14 @@ object_subject(struct apply *a, enum row_object kind, struct str text)
 
 	/* The key was validated when the command was decoded. */
 	if (state_object_key(text, kind, &parts, NULL) == OK)
-		subject.key = key_of_object(&parts);
+		subject.key = key_from_object(&parts);
 	subject.name = arena_strndup(a->arena, text.p, text.len);
 	return subject;
 }
 
 static struct subject
 command_subject(struct apply *a, const struct state_command *c,
-    const struct args_about *common)
+    const struct args_common *common)
 {
 	switch (c->kind) {
 	case STATE_PUT_TARGET:
@@ -63,19 +63,19 @@ command_subject(struct apply *a, const struct state_command *c,
 	case STATE_DELETE_KEY:
 		return pair_subject(a, STORE_KEY, common->region, common->name);
 	case STATE_DELETE_AGENT:
-		return (struct subject){ STORE_AGENT, key_of_text(common->agent),
+		return (struct subject){ STORE_AGENT, key_from_text(common->agent),
 			arena_printf(a->arena, "agent " STR_FMT,
 			STR_ARG(common->agent)) };
 	case STATE_PULL_BUNDLE:
 	case STATE_STOP_BUNDLE:
 		return (struct subject){ STORE_PULL,
-			key_of_text(common->region),
+			key_from_text(common->region),
 			arena_printf(a->arena,
 			    "the bundle source of region " STR_FMT,
 			    STR_ARG(common->region)) };
 	default: /* bundles, and regions */
 		return (struct subject){ STORE_ACTIVE,
-			key_of_text(common->region), arena_printf(a->arena,
+			key_from_text(common->region), arena_printf(a->arena,
 			"%s " STR_FMT, c->kind == STATE_DELETE_REGION ?
 			"region" : "the bundle of region",
 			STR_ARG(common->region)) };
@@ -87,11 +87,11 @@ revision_check(struct apply *a, const struct state_command *c)
 {
 	struct row_object_ref row = { .revision = 0 };
 	struct value value = VALUE_UNDEF;
-	struct args_about common;
+	struct args_common common;
 	struct subject subject;
 	enum err e;
 
-	args_about_read(c->args, &common);
+	args_common_read(c->args, &common);
 	if (common.if_revision == UINT64_MAX)
 		return OK;
 	subject = command_subject(a, c, &common);
@@ -115,9 +115,9 @@ uint64_t
 state_command_subject(const struct state_command *command)
 {
 	uint64_t subject = 0;
-	struct args_about common;
+	struct args_common common;
 
-	args_about_read(command->args, &common);
+	args_common_read(command->args, &common);
 	if (common.key.len != 0)
 		return hash_bytes(common.key.p, common.key.len);
 	for (size_t i = 0; i < 5; i++) {

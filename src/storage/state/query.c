@@ -13,7 +13,7 @@ static const struct {
 	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
 	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
 	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
-	[STATE_TABLE_HELD] = { STORE_HELD, "overridden object", true },
+	[STATE_TABLE_OVERRIDE] = { STORE_HELD, "overridden object", true },
 	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
 	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
@@ -37,7 +37,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 		e = state_object_key(text, table == STATE_TABLE_CIRCUIT, &parts,
 		    diag);
 		if (e == OK)
-			*ret = key_of_object(&parts);
+			*ret = key_from_object(&parts);
 		return e;
 	case STATE_TABLE_DATA:
 	case STATE_TABLE_GRANT:
@@ -46,13 +46,13 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 		if (slash < 0)
 			return err_set(diag, ERR_INVAL,
 			    "the name must have two parts, such as REGION/PATH");
-		*ret = key_of_data(str_from(text.p, (size_t)slash),
+		*ret = key_from_pair(str_from(text.p, (size_t)slash),
 		    str_from(text.p + slash + 1, text.len - (size_t)slash - 1));
 		return OK;
-	case STATE_TABLE_HELD:
+	case STATE_TABLE_OVERRIDE:
 		e = state_key_parse(text, &parts, diag);
 		if (e == OK)
-			*ret = key_of_object(&parts);
+			*ret = key_from_object(&parts);
 		return e;
 	case STATE_TABLE_VERSION:
 		slash = str_find(text, STR("/"), 0);
@@ -62,7 +62,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 			&number))
 			return err_set(diag, ERR_INVAL,
 			    "a bundle version is REGION/NUMBER");
-		*ret = key_of_version(str_from(text.p, (size_t)slash), number);
+		*ret = key_from_version(str_from(text.p, (size_t)slash), number);
 		return OK;
 	case STATE_TABLE_AUDIT:
 		if (!str_to_u64(text, &number))
@@ -75,7 +75,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_AGENT:
 	case STATE_TABLE_TOKEN:
 	case STATE_TABLE_PULL:
-		*ret = key_of_text(text);
+		*ret = key_from_text(text);
 		return OK;
 	}
 	return OK;
@@ -110,10 +110,10 @@ list_row(struct state_view *view, enum state_table table, struct str key,
 	struct store_key object = { 0 };
 	enum err e;
 
-	if (table != STATE_TABLE_HELD)
+	if (table != STATE_TABLE_OVERRIDE)
 		return row_decode(arena, bytes, ret, diag);
 	for (int i = 0; i < 3; i++) /* region, namespace, kind */
-		(void)store_key_take_str(&rest, &part);
+		(void)store_key_read_str(&rest, &part);
 	store_key_add_bytes(&object, key.p, key.len);
 	e = row_get(view->txn, str_eq_c(part, "circuit") ? STORE_CIRCUIT :
 	    STORE_TARGET, &object, arena, ret, diag);
@@ -283,7 +283,7 @@ decisions_open(struct state_view *view, const struct state_decision_query *q,
 	enum err e = OK;
 
 	if (q->key.len > 0)
-		prefix = key_of_text(q->key);
+		prefix = key_from_text(q->key);
 	from = prefix;
 	if (q->cursor.len == 0)
 		store_key_add_u64(&from,
@@ -320,7 +320,7 @@ state_decisions_page(struct state_view *view,
 		primary_key = str_from(key.p + key.len - DECISION_KEY_SIZE,
 		    DECISION_KEY_SIZE);
 		rest = primary_key;
-		(void)store_key_take_u64(&rest, &revision);
+		(void)store_key_read_u64(&rest, &revision);
 		if (revision <= q->after || revision >= below)
 			break;
 		e = decision_read(view, primary_key, arena, &row, &bytes, diag);
@@ -366,7 +366,7 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 {
 	unsigned char digest[SHA256_SIZE];
 	struct arena *arena;
-	struct store_key key = key_of_text(sha256);
+	struct store_key key = key_from_text(sha256);
 	struct value row = VALUE_UNDEF;
 	struct row_blob blob;
 	uint64_t size;
@@ -391,7 +391,7 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 		struct str chunk;
 		size_t at = offset % STATE_CHUNK_SIZE, n;
 
-		key = key_of_chunk(sha256,
+		key = key_from_chunk(sha256,
 		    (uint32_t)(offset / STATE_CHUNK_SIZE));
 		e = store_get(view->txn, STORE_BLOB, &key, &chunk, diag);
 		if (e != OK || chunk.len <= at)

@@ -64,8 +64,8 @@ old_region(void *data, struct str key, struct str bytes, bool *ret_delete)
 	struct restore *r = data;
 	struct str region = STR("");
 
-	*ret_delete = store_key_take_str(&key, &region);
-	note_newest(r, region, stream_removed(bytes));
+	*ret_delete = store_key_read_str(&key, &region);
+	note_newest(r, region, stream_deleted_version(bytes));
 	return OK;
 }
 
@@ -139,9 +139,9 @@ static enum err
 put_region(struct restore *r, const struct backup_row *row)
 {
 	struct str key = row->key, region = STR("");
-	uint64_t removed = stream_removed(row->value);
+	uint64_t removed = stream_deleted_version(row->value);
 
-	(void)store_key_take_str(&key, &region);
+	(void)store_key_read_str(&key, &region);
 	for (size_t i = 0; i < r->newest.n; i++)
 		if (str_eq(r->newest.items[i].region, region))
 			removed = MAX(removed, r->newest.items[i].version);
@@ -240,10 +240,10 @@ put_rows(struct restore *r)
 /* Ancestor clusters */
 
 enum err
-state_was(struct state_view *view, struct arena *arena, struct value *ret,
-    struct diag *diag)
+state_ancestor_clusters(struct state_view *view, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
-	struct store_key key = key_of_text(STR("was"));
+	struct store_key key = key_from_text(STR("was"));
 	enum err e = row_get(view->txn, STORE_COUNTER, &key, arena, ret, diag);
 
 	if (e == ERR_NOTFOUND)
@@ -269,11 +269,11 @@ ancestor_add(struct value ids[ANCESTORS_MAX], size_t *n, struct value id)
 static enum err
 put_ancestors(struct restore *r)
 {
-	struct store_key key = key_of_text(STR("was"));
+	struct store_key key = key_from_text(STR("was"));
 	struct state_view view = { .txn = r->a->txn };
-	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.about.was;
+	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.header.was;
 	size_t n = 0;
-	enum err e = state_was(&view, r->arena, &before, r->a->diag);
+	enum err e = state_ancestor_clusters(&view, r->arena, &before, r->a->diag);
 
 	if (e != OK)
 		return e;
@@ -281,7 +281,7 @@ put_ancestors(struct restore *r)
 		ancestor_add(ids, &n, before.items[i]);
 	for (uint32_t i = 0; value_defined(inherited) && i < inherited.len; i++)
 		ancestor_add(ids, &n, inherited.items[i]);
-	ancestor_add(ids, &n, value_string(r->backup.about.cluster));
+	ancestor_add(ids, &n, value_string(r->backup.header.cluster));
 	return row_put(r->a->txn, STORE_COUNTER, &key, value_array(ids, n),
 	    r->a->diag);
 }
@@ -293,7 +293,7 @@ replace(struct restore *r)
 {
 	static const struct {
 		enum store_table table;
-		row_judge_fn *filter;
+		row_filter_fn *filter;
 	} old[] = {
 		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
@@ -322,7 +322,7 @@ replace(struct restore *r)
 static enum err
 check_restore_space(struct restore *r)
 {
-	uint64_t now = store_stamp(r->a->txn)->bytes, more = r->backup.room;
+	uint64_t now = store_stamp(r->a->txn)->bytes, more = r->backup.map_bytes;
 
 	if (more <= r->a->quota && now + more <= 2 * r->a->quota)
 		return OK;
@@ -340,7 +340,7 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
 	enum err e = blob_check(a, sha256, size);
 
 	for (uint32_t i = 0; e == OK && file->len < size; i++) {
-		struct store_key key = key_of_chunk(sha256, i);
+		struct store_key key = key_from_chunk(sha256, i);
 		struct str piece;
 
 		e = store_get(a->txn, STORE_BLOB, &key, &piece, a->diag);
@@ -348,14 +348,15 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
 			buf_add_str(file, piece);
 	}
 	if (e == OK)
-		e = backup_judge(r->arena, buf_str(file), &r->backup, a->diag);
+		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup,
+		    a->diag);
 	return e == OK ? check_restore_space(r) : e;
 }
 
 static void
 advance_counters(struct restore *r)
 {
-	const struct wire_backup *header = &r->backup.about;
+	const struct wire_backup *header = &r->backup.header;
 	struct apply *a = r->a;
 	uint64_t *n = a->counters.n;
 
@@ -382,14 +383,14 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 	advance_counters(&r);
 	e = replace(&r);
 	if (e == OK)
-		e = blob_forget(a, args.sha256);
+		e = blob_delete_if_unused(a, args.sha256);
 	if (e != OK) { /* a partial restore cannot be undone */
 		e = a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
 		goto out;
 	}
 	*ret = ROW_WRITE(a->arena, result,
-	    .revision = wire_u64(a->arena, r.backup.about.revision),
-	    .time = value_int(r.backup.about.time),
+	    .revision = wire_u64(a->arena, r.backup.header.revision),
+	    .time = value_int(r.backup.header.time),
 	    .rows = wire_u64(a->arena, r.backup.n_rows),
 	    .timeline = wire_u64(a->arena, a->counters.n[COUNTER_TIMELINE]));
 	/* Later commands in this entry get a newer revision than the restored rows. */

@@ -7,17 +7,17 @@
 #include "storage/state/internal.h"
 
 enum err
-state_who_check(struct str principal, struct diag *diag)
+state_principal_check(struct str principal, struct diag *diag)
 {
 	const char *at = principal.len == 0 ?
 	    NULL :
 	    memchr(principal.p, '@', principal.len);
 	size_t user = at == NULL ? principal.len : (size_t)(at - principal.p);
-	bool valid = name_is(NAME_ID, str_from(principal.p, user));
+	bool valid = name_is_valid(NAME_ID, str_from(principal.p, user));
 
 	if (at != NULL) {
 		valid = valid && user + 1 < principal.len &&
-		    principal.len < STATE_WHO_MAX;
+		    principal.len < STATE_PRINCIPAL_MAX;
 		for (size_t i = user + 1; valid && i < principal.len; i++)
 			valid = principal.p[i] >= '0' && principal.p[i] <= '9';
 	}
@@ -36,16 +36,16 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_grant_read(c->args, &args);
-	key = key_of_data(args.who, args.region);
+	key = key_from_pair(args.who, args.region);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = apply_room_for_one(a, STORE_GRANT, STATE_GRANTS_MAX,
+		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX,
 		    "granted roles");
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, grant, .who = value_string(args.who),
 	    .region = value_string(args.region),
-	    .role = value_string(args.role), .by = value_string(a->by),
+	    .role = value_string(args.role), .by = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_GRANT, &key, row, a->diag);
@@ -85,14 +85,14 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 /* Queries */
 
 enum err
-state_may(struct state_view *view, struct str principal, struct str region,
+state_get_role(struct state_view *view, struct str principal, struct str region,
     int *ret_role, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct store_key prefix = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
-	int highest = STATE_NOTHING;
+	int highest = STATE_NO_ROLE;
 	enum err e;
 
 	store_key_add_str(&prefix, principal);

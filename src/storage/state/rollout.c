@@ -12,7 +12,7 @@
 /* Canary selection */
 
 uint64_t
-state_rollout_place(struct str key)
+state_canary_position(struct str key)
 {
 	unsigned char digest[SHA256_SIZE];
 
@@ -21,7 +21,7 @@ state_rollout_place(struct str key)
 }
 
 bool
-state_rollout_is_on(const struct row_rollout *rollout)
+state_rollout_in_progress(const struct row_rollout *rollout)
 {
 	return rollout->known &&
 	    (rollout->course == ROW_GOING || rollout->course == ROW_WAITING);
@@ -70,13 +70,13 @@ has_labels(struct value labels, struct value object)
 }
 
 bool
-state_rollout_has(const struct row_rollout *rollout, struct str key,
+state_rollout_controls(const struct row_rollout *rollout, struct str key,
     struct value row)
 {
 	const struct row_rollout_rules *release = &rollout->release;
 	uint64_t position;
 
-	if (!state_rollout_is_on(rollout) || rollout->step != ROW_STEP_CANARY)
+	if (!state_rollout_in_progress(rollout) || rollout->step != ROW_STEP_CANARY)
 		return false;
 	if (release->canary.tag == VALUE_ARRAY &&
 	    is_listed(release->canary, key))
@@ -85,8 +85,8 @@ state_rollout_has(const struct row_rollout *rollout, struct str key,
 		return has_labels(release->canary_labels, row);
 	if (release->canary.tag == VALUE_ARRAY)
 		return false;
-	position = state_rollout_place(key);
-	return position * 100 < release->canary_percent * STATE_PLACES ||
+	position = state_canary_position(key);
+	return position * 100 < release->canary_percent * STATE_CANARY_POSITIONS ||
 	    position + 1 == rollout->compared.first;
 }
 
@@ -96,7 +96,7 @@ static enum err
 rollout_put(struct apply *a, const struct row_active *active,
     struct value rollout)
 {
-	struct store_key key = key_of_text(active->region);
+	struct store_key key = key_from_text(active->region);
 
 	return row_put(a->txn, STORE_ACTIVE, &key,
 	    ROW_REWRITE(a->arena, active->raw, active, .rollout = rollout),
@@ -129,9 +129,9 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	row_rollout_read(rollout, &row);
 	e = version_get(a, old->region, row.version, &version);
 	if (e == OK)
-		e = make_active(a, &version, old, false, row.note, ret);
+		e = activate_version(a, &version, old, false, row.note, ret);
 	if (e == OK)
-		e = own_active(a, old->region, &active);
+		e = active_get_own(a, old->region, &active);
 	return e != OK ?
 	    e :
 	    rollout_put(a, &active,
@@ -154,7 +154,7 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 		.since = value_int(current->since), .until = value_int(a->time),
 		.compared = current->compared.raw,
 		.reason = row_text(current->reason),
-		.by = note.len == 0 ? VALUE_UNDEF : value_string(a->by),
+		.by = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.note = row_text(note)));
 	return value_array(steps.items, steps.n);
 }
@@ -188,7 +188,7 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 }
 
 enum err
-make_rollout(struct apply *a, const struct row_version *version,
+begin_rollout(struct apply *a, const struct row_version *version,
     const struct row_active *old, struct value release, struct str note,
     struct value *ret)
 {
@@ -200,7 +200,7 @@ make_rollout(struct apply *a, const struct row_version *version,
 		.sha256 = value_string(version->sha256),
 		.size = wire_u64(a->arena, version->size), .release = release,
 		.activation = revision, .revision = revision,
-		.by = value_string(a->by), .time = value_int(a->time),
+		.by = value_string(a->principal), .time = value_int(a->time),
 		.note = wire_text(note)),
 	    ROW_STEP_REPLAY, ret);
 }
@@ -219,7 +219,7 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 	args_start_rollout_read(c->args, &args);
 	e = version_get(a, args.region, args.version, &version);
 	if (e == OK)
-		e = own_active(a, args.region, &old);
+		e = active_get_own(a, args.region, &old);
 	if (e != OK)
 		return e;
 	if (!old.known)
@@ -232,7 +232,7 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu is active in region " STR_FMT " already",
 		    (unsigned long long)args.version, STR_ARG(args.region));
-	return make_rollout(a, &version, &old, args.release, args.note, ret);
+	return begin_rollout(a, &version, &old, args.release, args.note, ret);
 }
 
 /* Sets the rollout's phase and its reason. */
@@ -264,7 +264,7 @@ stop_rollout(struct apply *a, const struct row_active *active, struct str note,
 	const struct row_rollout *current = &active->rollout;
 	const char *reason = arena_printf(a->arena,
 	    STR_FMT "%s" STR_FMT " stopped it%s" STR_FMT, STR_ARG(current->reason),
-	    current->reason.len == 0 ? "" : "; ", STR_ARG(a->by),
+	    current->reason.len == 0 ? "" : "; ", STR_ARG(a->principal),
 	    note.len == 0 ? "" : ": ", STR_ARG(note));
 	struct row_active aborted = *active;
 
@@ -284,7 +284,7 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 	    (current->activation != args->activation ||
 		!str_eq_c(args->step,
 		    row_word(ROW_WORDS_step, (int)current->step)) ||
-		!state_rollout_is_on(current) ||
+		!state_rollout_in_progress(current) ||
 		(args->next && current->course != ROW_GOING)))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
@@ -322,7 +322,7 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_turn_rollout_read(c->args, &args);
-	e = own_active(a, args.region, &active);
+	e = active_get_own(a, args.region, &active);
 	if (e == OK &&
 	    (!row_word_read(ROW_WORDS_course, args.to, &to) || to == ROW_DONE ||
 		(args.next && to != ROW_GOING)))
@@ -354,10 +354,10 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_note_rollout_read(c->args, &args);
-	e = own_active(a, args.region, &active);
+	e = active_get_own(a, args.region, &active);
 	if (e != OK)
 		return e;
-	if (!state_rollout_is_on(&active.rollout) ||
+	if (!state_rollout_in_progress(&active.rollout) ||
 	    active.rollout.activation != args.activation ||
 	    !str_eq_c(args.step,
 		row_word(ROW_WORDS_step, (int)active.rollout.step)))

@@ -6,7 +6,7 @@
 /* Keys */
 
 struct store_key
-key_of_text(struct str text)
+key_from_text(struct str text)
 {
 	struct store_key key = { 0 };
 
@@ -15,7 +15,7 @@ key_of_text(struct str text)
 }
 
 struct store_key
-key_of_object(const struct state_key *parts)
+key_from_object(const struct state_key *parts)
 {
 	struct store_key key = { 0 };
 
@@ -27,25 +27,25 @@ key_of_object(const struct state_key *parts)
 }
 
 struct store_key
-key_of_version(struct str region, uint64_t version)
+key_from_version(struct str region, uint64_t version)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 
 	store_key_add_u64(&key, version);
 	return key;
 }
 
 struct store_key
-key_of_data(struct str region, struct str path)
+key_from_pair(struct str region, struct str path)
 {
-	struct store_key key = key_of_text(region);
+	struct store_key key = key_from_text(region);
 
 	store_key_add_str(&key, path);
 	return key;
 }
 
 struct store_key
-key_of_chunk(struct str sha256, uint32_t chunk)
+key_from_chunk(struct str sha256, uint32_t chunk)
 {
 	unsigned char digest[SHA256_SIZE];
 	struct store_key key = { 0 };
@@ -120,7 +120,7 @@ row_put(struct store_txn *txn, enum store_table table,
 
 enum err
 rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_judge_fn *filter, void *data,
+    const struct store_key *prefix, row_filter_fn *filter, void *data,
     size_t *ret_n)
 {
 	struct store_key position = { 0 };
@@ -158,7 +158,7 @@ rows_delete(struct apply *a, enum store_table table,
 
 enum {
 	COUNTERS_SIZE = 1 + 8 * COUNTER__COUNT + SHA256_SIZE,
-	COUNTERS_FIRST = COUNTER_MARK_FIRST, /* counters in the oldest row format */
+	COUNTERS_FIRST = COUNTER_WATERMARK_FIRST, /* counters in the oldest row format */
 };
 
 /* Returns the number of counters in the row, or 0 if it is malformed. */
@@ -175,7 +175,7 @@ counters_n(struct str bytes)
 enum err
 counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 {
-	struct store_key key = key_of_text(STR("state"));
+	struct store_key key = key_from_text(STR("state"));
 	struct counters counters = { .n = { [COUNTER_TIMELINE] = 1 } };
 	struct str bytes;
 	enum err e = store_get(txn, STORE_COUNTER, &key, &bytes, diag);
@@ -190,7 +190,7 @@ counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 		struct str rest = str_from(bytes.p + 1, bytes.len - 1);
 
 		for (int i = 0; i < n; i++)
-			(void)store_key_take_u64(&rest, &counters.n[i]);
+			(void)store_key_read_u64(&rest, &counters.n[i]);
 		memcpy(counters.audit_hash, rest.p, SHA256_SIZE);
 	}
 	*ret = counters;
@@ -201,7 +201,7 @@ enum err
 counters_write(struct store_txn *txn, const struct counters *counters,
     struct diag *diag)
 {
-	struct store_key key = key_of_text(STR("state"));
+	struct store_key key = key_from_text(STR("state"));
 	struct store_key bytes = { 0 }; /* used as a big-endian buffer */
 	unsigned char format = STATE_ROW_FORMAT;
 

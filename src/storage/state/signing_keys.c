@@ -13,10 +13,10 @@ apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_put_key_read(c->args, &args);
-	key = key_of_data(args.region, args.name);
+	key = key_from_pair(args.region, args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = apply_room_for_one(a, STORE_KEY, STATE_KEYS_MAX, "keys");
+		e = quota_check_insert(a, STORE_KEY, STATE_KEYS_MAX, "keys");
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, key,
@@ -24,7 +24,7 @@ apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
 	    .name = value_string(args.name),
 	    .alg = value_string(args.alg),
 	    .pem = value_string(args.pem),
-	    .by = value_string(a->by), .time = value_int(a->time),
+	    .by = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_KEY, &key, row, a->diag);
@@ -44,7 +44,7 @@ apply_delete_key(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_key_read(c->args, &args);
-	key = key_of_data(args.region, args.name);
+	key = key_from_pair(args.region, args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, ERR_NOTFOUND,

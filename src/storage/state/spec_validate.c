@@ -147,7 +147,7 @@ static const struct spec_row {
 
 enum {
 	QUERY_MAX = 1024, /* bytes */
-	/* must equal SIGNAL_GAUGE_NAME_MAX, which this layer cannot include */
+	/* must equal METRIC_GAUGE_NAME_MAX, which this layer cannot include */
 	GAUGE_NAME_MAX = 64,
 };
 enum { NEAR_MAX = 2 }; /* largest edit distance for a suggestion */

@@ -42,9 +42,9 @@ enum {
 	STATE_ENTRY_RESTORE = 13, /* restore */
 	STATE_ENTRY_TOKEN = 14, /* join tokens */
 	STATE_ENTRY_PULL = 15, /* bundle sources */
-	STATE_ENTRY_TAPE = 16, /* recorded inputs of decisions */
+	STATE_ENTRY_RECORDED_INPUTS = 16, /* recorded inputs of decisions */
 	STATE_ENTRY_ROLLOUT = 17, /* rollouts */
-	STATE_ENTRY_USUAL = 18, /* hourly baselines */
+	STATE_ENTRY_BASELINE = 18, /* hourly baselines */
 	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */
@@ -65,7 +65,7 @@ enum {
 	STATE_AUDIT_MAX = 10000,
 	STATE_DEDUP_MAX = 10000, /* cached results */
 	STATE_DEDUP_S = 600, /* lifetime of a client's watermark */
-	STATE_DEDUP_MARKS_MAX = 40000, /* watermarks */
+	STATE_DEDUP_WATERMARKS_MAX = 40000, /* watermarks */
 	STATE_FEED_REVISIONS_MAX = 10000,
 	STATE_DROP_ROWS = 64, /* eviction batch size */
 	STATE_HISTORY_MIN = 256, /* rows kept per history table when space is low */
@@ -76,8 +76,8 @@ enum {
 	STATE_ROW_MAX = 64 << 10, /* bytes of a row other than a chunk */
 	STATE_ARGS_MAX = 24 << 10, /* bytes of arguments, except for decide */
 	STATE_OBJECT_MAX = 36 << 10, /* bytes of an object's row after a decision */
-	STATE_HOLD_MIN_S = 1, /* duration of an override */
-	STATE_HOLD_MAX_S = 30 * 24 * 3600,
+	STATE_OVERRIDE_MIN_S = 1, /* duration of an override */
+	STATE_OVERRIDE_MAX_S = 30 * 24 * 3600,
 	STATE_LEASE_MS_MAX = 3600 * 1000, /* longest lease */
 	STATE_DATA_MAX = 1 << 20, /* bytes of a document */
 	STATE_DATA_DOCS_MAX = 256, /* documents of all regions */
@@ -89,12 +89,12 @@ enum {
 	STATE_TOKENS_MAX = 4096, /* join tokens */
 	STATE_TOKEN_MAX_S = 30 * 24 * 3600, /* lifetime of a join token */
 	STATE_PEM_MAX = 8 << 10, /* bytes of a public key */
-	STATE_WHO_MAX = 80, /* bytes of a user name, NUL included */
-	STATE_NOTHING = -1, /* no role */
+	STATE_PRINCIPAL_MAX = 80, /* bytes of a user name, NUL included */
+	STATE_NO_ROLE = -1, /* no role */
 	STATE_URL_MAX = 2048, /* bytes of a source URL */
 	STATE_PULL_MIN_S = 5, /* polling interval */
 	STATE_PULL_MAX_S = 30 * 24 * 3600,
-	STATE_PLACES = 1 << 16, /* range of canary positions */
+	STATE_CANARY_POSITIONS = 1 << 16, /* range of canary positions */
 	STATE_NOTE_MAX = 1024, /* bytes of a note or another text */
 	STATE_QUOTA_MAX = 256 << 20, /* bytes of all rows */
 	STATE_BACKUP_MAX = STATE_QUOTA_MAX, /* bytes of a backup */
@@ -146,7 +146,7 @@ MUST_CHECK enum err state_path_check(struct str path, struct diag *diag);
 
 /* Validates a principal: a certificate name ("ann") or a local user of a member
  * ("root@1"). */
-MUST_CHECK enum err state_who_check(struct str principal, struct diag *diag);
+MUST_CHECK enum err state_principal_check(struct str principal, struct diag *diag);
 
 /* Validates a target spec against spec.def before it is proposed. Returns
  * ERR_INVAL, naming the field and suggesting a similar one if it is unknown. */
@@ -160,17 +160,17 @@ MUST_CHECK enum err state_check_circuit(struct value spec, struct diag *diag);
 bool state_is_decided(const struct row_target *target);
 
 /* Returns an object's stable canary position, below STATE_CANARY_POSITIONS. */
-uint64_t state_rollout_place(struct str key);
+uint64_t state_canary_position(struct str key);
 /* Returns true if the rollout's candidate currently controls the object with
  * this key and row. */
-bool state_rollout_has(const struct row_rollout *rollout, struct str key,
+bool state_rollout_controls(const struct row_rollout *rollout, struct str key,
     struct value row);
 /* Returns true if the rollout is running or waiting. */
-bool state_rollout_is_on(const struct row_rollout *rollout);
+bool state_rollout_in_progress(const struct row_rollout *rollout);
 
 /* Returns true if the agent's region, labels and declared targets qualify it
  * for the target's lease. */
-bool state_may_lease(const struct row_agent *agent, struct str key,
+bool state_lease_eligible(const struct row_agent *agent, struct str key,
     const struct row_actuator *actuator);
 
 /* Commands and entries */
@@ -189,7 +189,7 @@ const char *state_command_name(enum state_command_kind kind);
 /* Looks up a command by name. Returns false if it is unknown. */
 bool state_command_from_name(struct str name, enum state_command_kind *ret);
 /* Returns the entry format that introduced the command. */
-unsigned state_command_since(enum state_command_kind kind);
+unsigned state_command_min_format(enum state_command_kind kind);
 
 /* Validates a command and appends its encoding to `out`. Returns ERR_INVAL or
  * ERR_LIMIT. Specs are validated separately. */
@@ -241,7 +241,7 @@ struct state_result { /* result of one command */
 	enum err code;
 	const char *text; /* error message; "" with OK */
 	uint64_t revision; /* revision of the state after the command */
-	bool repeated; /* a duplicate; this is the cached result */
+	bool duplicate; /* a duplicate; this is the cached result */
 	/* Bundle commands return {region, version, activation}, object commands
 	 * {key, revision}, document commands {region, path, revision}, and
 	 * decide {applied, stale}. Role, key and token commands return their
@@ -255,12 +255,12 @@ struct state_stream_change { /* an entry's changes in one region's stream */
 	struct value changes; /* [{kind, key, value}], as in struct state_feed */
 };
 
-struct state_decided { /* a committed decision */
+struct state_decision { /* a committed decision */
 	struct value decision;
-	struct value was; /* the object's row before the decision */
-	struct value tape; /* recorded inputs, or undefined */
+	struct value object_before; /* the object's row before the decision */
+	struct value recorded_inputs; /* recorded inputs, or undefined */
 	struct str key; /* object key */
-	uint32_t place; /* position within the entry */
+	uint32_t position; /* position within the entry */
 };
 
 struct state_results { /* results of one entry */
@@ -275,9 +275,9 @@ struct state_results { /* results of one entry */
 	size_t n_streams;
 	const struct state_stream_change *streams;
 	size_t n_decided;
-	const struct state_decided
+	const struct state_decision
 	    *decided; /* for the decision history */
-	struct value minutes; /* array of checkpoint rows, or undefined */
+	struct value checkpoints; /* array of checkpoint rows, or undefined */
 };
 
 /* Frees the results. Accepts NULL. */
@@ -293,7 +293,7 @@ MUST_CHECK enum err state_apply(struct state *state, uint64_t index,
 /* Commits the entries applied since the last call, if any. */
 MUST_CHECK enum err state_commit(struct state *state, struct diag *diag);
 /* Makes committed entries durable, as store_sync() does. */
-MUST_CHECK enum err state_settle(struct state *state, struct diag *diag);
+MUST_CHECK enum err state_sync(struct state *state, struct diag *diag);
 
 /* Queries */
 
@@ -329,7 +329,7 @@ enum state_table {
 	STATE_TABLE_ACTIVE, /* by region */
 	STATE_TABLE_AGENT, /* by id */
 	STATE_TABLE_DATA, /* by "region/path" */
-	STATE_TABLE_HELD, /* by object key */
+	STATE_TABLE_OVERRIDE, /* by object key */
 	STATE_TABLE_AUDIT, /* by number */
 	STATE_TABLE_GRANT, /* by "user/region" */
 	STATE_TABLE_KEY, /* by "region/name" */
@@ -343,7 +343,7 @@ MUST_CHECK enum err state_get(struct state_view *view, enum state_table table,
 
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
-MUST_CHECK enum err state_namesake(struct state_view *view,
+MUST_CHECK enum err state_find_same_name(struct state_view *view,
     enum state_table table, struct str key, struct arena *arena,
     struct str *ret_key, struct diag *diag);
 
@@ -422,7 +422,7 @@ MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena,
 
 /* Gets a user's highest enum row_role in `region`, or STATE_NO_ROLE. An empty
  * region means any region; "*" counts only global bindings. */
-MUST_CHECK enum err state_may(struct state_view *view, struct str principal,
+MUST_CHECK enum err state_get_role(struct state_view *view, struct str principal,
     struct str region, int *ret_role, struct diag *diag);
 
 /* Change feed */
@@ -435,14 +435,14 @@ MUST_CHECK enum err state_stream_revision(struct state_view *view,
 struct state_feed_query {
 	struct str region;
 	uint64_t timeline, revision; /* the subscriber's position; 0 = no state */
-	struct value place; /* cursor from the previous page, or undefined */
+	struct value cursor; /* cursor from the previous page, or undefined */
 	size_t bytes; /* page size; exceeded by at most one change */
 };
 struct state_feed {
 	uint64_t timeline;
 	uint64_t revision; /* the subscriber's revision after the last page */
-	bool whole; /* the pages form a full snapshot */
-	struct value place; /* cursor of the next page; undefined on the last */
+	bool snapshot; /* the pages form a full snapshot */
+	struct value cursor; /* cursor of the next page; undefined on the last */
 	/* Array of {kind, key, value}. The kind is "bundle" (keyed by region),
 	 * "data" (keyed by path, with value {sha256, size}), "target" or
 	 * "circuit". A null value means deleted. Controller-only fields are
@@ -487,11 +487,11 @@ MUST_CHECK enum err state_backup(struct state_view *view, struct str cluster,
     struct diag *diag);
 /* Verifies that a backup could be restored into an empty state. Returns
  * ERR_INVAL or ERR_VERSION. */
-MUST_CHECK enum err state_judge_backup(struct str file, struct diag *diag);
+MUST_CHECK enum err state_verify_backup(struct str file, struct diag *diag);
 /* Gets the ids of the clusters that this state was restored from, as an array
  * of strings. */
-MUST_CHECK enum err state_was(struct state_view *view, struct arena *arena,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_ancestor_clusters(struct state_view *view,
+    struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Snapshots */
 

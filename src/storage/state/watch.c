@@ -97,7 +97,7 @@ current_value(struct state_view *view, const struct feed_row *feed_row,
 		if (e != OK)
 			return err_set(diag, ERR_CORRUPT,
 			    "change feed has an invalid object key");
-		key = key_of_object(&parts);
+		key = key_from_object(&parts);
 		e = row_get(view->txn, str_eq_c(event->kind, "circuit") ?
 		    STORE_CIRCUIT : STORE_TARGET, &key, arena, ret, diag);
 	}
@@ -183,8 +183,8 @@ feed_row_read(struct arena *arena, struct str key, struct str bytes,
 
 	if (e != OK)
 		return e;
-	if (!store_key_take_u64(&key, &ret->revision) ||
-	    !store_key_take_str(&key, &region))
+	if (!store_key_read_u64(&key, &ret->revision) ||
+	    !store_key_read_str(&key, &region))
 		return err_set(diag, ERR_CORRUPT, "change feed is corrupt");
 	ret->region = str_from(arena_strndup(arena, region.p, region.len),
 	    region.len);

@@ -217,7 +217,7 @@ has_few_different_keys(const struct yaml_node *mapping)
 }
 
 bool
-yaml_node_twice(const struct yaml_node *mapping, struct buf *errors)
+yaml_node_report_duplicates(const struct yaml_node *mapping, struct buf *errors)
 {
 	struct map seen = { 0 };
 	bool duplicates = false;
@@ -298,7 +298,7 @@ walk_mapping(struct walk *w, const struct yaml_node *node, struct value *ret)
 	bool typed = w->typed && w->depth == 1;
 	size_t n = 0;
 
-	if (yaml_node_twice(node, w->errors)) {
+	if (yaml_node_report_duplicates(node, w->errors)) {
 		*ret = VALUE_NIL;
 		return OK;
 	}

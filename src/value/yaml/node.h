@@ -24,7 +24,8 @@ MUST_CHECK enum err yaml_node_read(struct arena *arena, struct arena *scratch,
 
 /* Appends "line 3: mapping key ... already defined at line 2" for each
  * duplicate key. Returns true if there was one. */
-bool yaml_node_twice(const struct yaml_node *mapping, struct buf *errors);
+bool yaml_node_report_duplicates(const struct yaml_node *mapping,
+    struct buf *errors);
 
 /* Converts a node to a value. With `typed`, the outermost mapping's keys are
  * always strings. In the first untyped mapping, a non-string key is the error

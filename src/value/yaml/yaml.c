@@ -47,7 +47,7 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 static MUST_CHECK enum err
 pop_items(struct yaml_reader *r, size_t base, void *ret_items)
 {
-	return value_stack_take(r->arena, &r->stack, base, ret_items) ? OK :
+	return value_stack_pop(r->arena, &r->stack, base, ret_items) ? OK :
 	    yaml_fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
@@ -230,7 +230,7 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 		return e;
 	if (r->go_compat)
 		return merge(r, &merges, pairs, n, ret);
-	if (value_object_from_once(pairs, n, ret) != OK)
+	if (value_object_from_strict(pairs, n, ret) != OK)
 		return yaml_fail(r, ERR_SYNTAX,
 		    "a key in this mapping has two values");
 	return OK;

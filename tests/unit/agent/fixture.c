@@ -25,7 +25,7 @@ fixture_directory(struct fixture *fixture)
 	char *dir = arena_strdup(fixture->arena, "/tmp/regent-agent-XXXXXX");
 
 	assert_non_null(mkdtemp(dir));
-	fixture->config.directory = dir;
+	fixture->config.data_dir = dir;
 	return dir;
 }
 
@@ -231,14 +231,14 @@ on_report(void *owner, struct str bytes, uint64_t reply)
 	struct fake_controller *fake = owner;
 	struct fixture *fixture = fake->fixture;
 	struct arena *arena = arena_new();
-	struct signal_report report;
+	struct metric_report report;
 	struct wire_message message;
 	struct diag diag = { 0 };
 
 	UNUSED(reply);
 	/* Every report must pass the controller's parser. */
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
-	    &diag) != OK || signal_report_parse(arena, message.fields,
+	    &diag) != OK || metric_report_parse(arena, message.fields,
 	    &report, &diag) != OK)
 		fail_msg("%s", diag.text);
 	fake->reports++;
@@ -317,7 +317,7 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 {
 	char dir[] = "/tmp/regent-bundle-XXXXXX";
 	char hex[SHA256_HEX_SIZE];
-	const struct bundle_how how = { .unverified = true };
+	const struct bundle_options how = { .unverified = true };
 	struct buf path = { 0 }, archive = { 0 };
 	struct diag diag = { 0 };
 
@@ -376,11 +376,11 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 		.timeline = 1, .rows = "[]", .stream = "eu",
 		.n_fakes = n_fakes };
 	fixture->config = (struct agent_config){ .id = "a1", .region = "eu",
-		.directory = "", .http_address = "",
+		.data_dir = "", .http_address = "",
 		.grpc_address = "", .socket = "",
-		.on_loss = "hold", .log_format = "text",
-		.observe_ms = 100, .hook_ms = 5000, .silence_ms = 1000,
-		.grace_ms = 300, .ask_us = 20000000 };
+		.on_disconnect = "hold", .log_format = "text",
+		.observe_ms = 100, .hook_ms = 5000, .controller_timeout_ms = 1000,
+		.disconnect_grace_ms = 300, .policy_timeout_us = 20000000 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */
 	assert_int_equal(uv_loop_init(&fixture->loop), 0);
@@ -396,7 +396,7 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 		fake->pull = fake_open(fake, BUS_PULL, on_report, any);
 		urls[i] = fake_urls(fake);
 	}
-	fixture->config.controllers = (struct config_texts){ urls,
+	fixture->config.controllers = (struct config_list){ urls,
 		MAX(n_fakes, (size_t)1) };
 	assert_int_equal(uv_timer_init(&fixture->loop, &fixture->step), 0);
 	fixture->step.data = fixture;
@@ -556,8 +556,8 @@ fixture_stop(struct fixture *fixture)
 	uv_close((uv_handle_t *)&fixture->step, NULL);
 	uv_run(&fixture->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture->loop), 0);
-	if (fixture->config.directory[0] != '\0')
-		assert_int_equal(file_remove_tree(fixture->config.directory,
+	if (fixture->config.data_dir[0] != '\0')
+		assert_int_equal(file_remove_tree(fixture->config.data_dir,
 		    &diag), OK);
 	arena_free(fixture->arena);
 }

@@ -178,12 +178,14 @@ back_allocations_keep_front_contiguous(void **state)
 	size_t bytes = arena_bytes_from(arena, first);
 
 	UNUSED(state);
-	memset(arena_alloc_aside(arena, 40), 1, 40);
+	memset(arena_alloc_back(arena, 40), 1, 40);
 	assert_int_equal(arena_bytes_from(arena, first), bytes);
 	assert_ptr_equal(arena_alloc(arena, 16), first + bytes);
 	for (size_t i = 1; i < 1000; i++) {
-		assert_int_equal((uintptr_t)memset(arena_alloc_aside(arena, i), 1, i) %
-		    sizeof(void *), 0);
+		assert_int_equal((uintptr_t)memset(arena_alloc_back(arena, i),
+				     1, i) %
+			sizeof(void *),
+		    0);
 		assert_int_equal((uintptr_t)arena_alloc(arena, 1) % ARENA_ALIGN, 0);
 	}
 	assert_int_equal(arena_bytes_from(arena, first), 0);

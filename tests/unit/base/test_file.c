@@ -155,10 +155,10 @@ static void
 watch_reports_change_once_file_is_stable(void **state)
 {
 	const char *path = path_in(state, "watched");
-	struct file_watch watch = { .seen = file_stamp(path, 0) };
+	struct file_watch watch = { .last_polled = file_stamp(path, 0) };
 	struct diag diag;
 
-	watch.taken = watch.seen;
+	watch.last_reported = watch.last_polled;
 	assert_false(file_watch_poll(&watch, file_stamp(path, 0)));
 	assert_int_equal(file_write_atomic(path, "a", 1, &diag), OK);
 	assert_false(file_watch_poll(&watch, file_stamp(path, 0)));

@@ -13,12 +13,12 @@ static void
 each_kind_has_its_character_set(void **state)
 {
 	UNUSED(state);
-	assert_true(name_is(NAME_ID, STR("node-1.b_C")));
-	assert_false(name_is(NAME_ID, STR("node:1")));
-	assert_false(name_is(NAME_ID, STR("a/b")));
-	assert_true(name_is(NAME_INSTANCE, STR("[::1]:80")));
-	assert_false(name_is(NAME_INSTANCE, STR("a@b")));
-	assert_true(name_is(NAME_TEXT, STR("zone:caf\xc3\xa9, #1")));
+	assert_true(name_is_valid(NAME_ID, STR("node-1.b_C")));
+	assert_false(name_is_valid(NAME_ID, STR("node:1")));
+	assert_false(name_is_valid(NAME_ID, STR("a/b")));
+	assert_true(name_is_valid(NAME_INSTANCE, STR("[::1]:80")));
+	assert_false(name_is_valid(NAME_INSTANCE, STR("a@b")));
+	assert_true(name_is_valid(NAME_TEXT, STR("zone:caf\xc3\xa9, #1")));
 }
 
 static void
@@ -31,9 +31,9 @@ control_characters_are_rejected(void **state)
 		for (size_t i = 0; i < sizeof(control); i++) {
 			const char name[] = { 'a', control[i], 'b' };
 
-			assert_false(name_is((enum name_kind)kind,
+			assert_false(name_is_valid((enum name_kind)kind,
 			    str_from(name, 3)));
-			assert_false(name_is((enum name_kind)kind,
+			assert_false(name_is_valid((enum name_kind)kind,
 			    str_from(name, 2)));
 		}
 }
@@ -45,9 +45,10 @@ empty_and_overlong_names_are_rejected(void **state)
 
 	UNUSED(state);
 	memset(long_name, 'a', sizeof(long_name));
-	assert_false(name_is(NAME_ID, str_from(NULL, 0)));
-	assert_true(name_is(NAME_ID, str_from(long_name, NAME_ID_BYTES)));
-	assert_false(name_is(NAME_ID, str_from(long_name, NAME_ID_BYTES + 1)));
+	assert_false(name_is_valid(NAME_ID, str_from(NULL, 0)));
+	assert_true(name_is_valid(NAME_ID, str_from(long_name, NAME_ID_BYTES)));
+	assert_false(name_is_valid(NAME_ID,
+	    str_from(long_name, NAME_ID_BYTES + 1)));
 }
 
 static void

@@ -29,7 +29,7 @@ fields_are_read_with_wire_type(void **state)
 	assert_true(proto_next(&in, &f));
 	assert_int_equal(f.n, 7);
 	assert_false(proto_next(&in, &f));
-	assert_false(in.broken);
+	assert_false(in.malformed);
 }
 
 static void
@@ -40,7 +40,7 @@ empty_message_is_valid(void **state)
 
 	UNUSED(state);
 	assert_false(proto_next(&in, &f));
-	assert_false(in.broken);
+	assert_false(in.malformed);
 }
 
 static void
@@ -59,7 +59,7 @@ truncated_or_invalid_input_is_malformed(void **state)
 		struct proto in = proto_from(texts[i]);
 
 		assert_false(proto_next(&in, &f));
-		assert_true(in.broken);
+		assert_true(in.malformed);
 		assert_false(proto_next(&in, &f));
 	}
 }
@@ -102,7 +102,7 @@ nested_messages_round_trip(void **state)
 		assert_true(str_ends_with(f.bytes, str_from(text, sizes[i])));
 		assert_true(proto_next(&in, &f));
 		assert_int_equal(f.n, 300);
-		assert_false(proto_next(&in, &f) || in.broken);
+		assert_false(proto_next(&in, &f) || in.malformed);
 		buf_fini(&out);
 		mem_free(text);
 	}

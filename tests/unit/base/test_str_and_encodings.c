@@ -104,7 +104,7 @@ invalid_utf8_offset_is_reported(void **state)
 	assert_int_equal(utf8_invalid_at(STR("x\xf4\x90\x80\x80")), 1);
 	assert_int_equal(utf8_invalid_at(STR("x\xe2\x82")), 1);
 	assert_int_equal(utf8_count(STR("a\xc3\xbc\xff")), 3);
-	utf8_mend(bytes);
+	utf8_sanitize(bytes);
 	assert_string_equal(bytes, "\xc3\xbc??x?");
 }
 

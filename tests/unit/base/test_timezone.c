@@ -104,20 +104,20 @@ path_traversal_is_rejected(void **state)
 static void
 zone_cache_is_bounded(void **state)
 {
-	const struct tz *berlin = tz_known(STR("Europe/Berlin"));
+	const struct tz *berlin = tz_get_cached(STR("Europe/Berlin"));
 	char name[TZ_NAME_MAX] = "Europe";
 	size_t cached = 1;
 
 	UNUSED(state);
 	assert_non_null(berlin);
 	assert_int_equal(tz_at(berlin, at(2024, 7, 1)).seconds, 7200);
-	assert_null(tz_known(STR("Europe/Atlantis")));
-	for (size_t i = 6; i < 6 + TZ_KNOWN_MAX; i++) { /* aliases with extra slashes */
+	assert_null(tz_get_cached(STR("Europe/Atlantis")));
+	for (size_t i = 6; i < 6 + TZ_CACHE_MAX; i++) { /* aliases with extra slashes */
 		memcpy(name + i, "//Berlin", 9);
-		cached += tz_known(str_from_c(name)) != NULL;
+		cached += tz_get_cached(str_from_c(name)) != NULL;
 	}
-	assert_int_equal(cached, TZ_KNOWN_MAX);
-	assert_ptr_equal(tz_known(STR("Europe/Berlin")), berlin);
+	assert_int_equal(cached, TZ_CACHE_MAX);
+	assert_ptr_equal(tz_get_cached(STR("Europe/Berlin")), berlin);
 }
 
 /* Truncated and corrupted files must parse or fail without crashing. */

@@ -9,7 +9,7 @@ enum { CALLS_MAX = 256 };
 struct http_call {
 	char *url;
 	const char *headers; /* each ends with a newline */
-	struct http_ask ask;
+	struct http_call_options ask;
 	bool open; /* neither completed nor canceled */
 };
 
@@ -20,7 +20,7 @@ static struct {
 } calls;
 
 enum err
-http_call(struct http_client *client, const struct http_ask *ask,
+http_call(struct http_client *client, const struct http_call_options *ask,
     struct http_call **ret, struct diag *diag)
 {
 	struct http_call *call = &calls.items[calls.n];

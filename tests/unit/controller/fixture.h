@@ -70,7 +70,7 @@ static struct member {
 	struct net_timer *timer; /* the timer that was started last */
 	bool at_once; /* allow timers without a delay */
 	struct str sent; /* the last request to a peer */
-	cluster_answer_fn *sent_done;
+	cluster_response_fn *sent_done;
 	void *sent_data;
 	uint64_t waits_for; /* the revision in replica_wait(), or 0 */
 	net_fn *waits_fn;
@@ -107,7 +107,7 @@ cluster_leader_contact_ms(const struct cluster *cluster)
 }
 
 int64_t
-cluster_age_ms(struct cluster *cluster)
+cluster_staleness_ms(struct cluster *cluster)
 {
 	UNUSED(cluster);
 	return m.is_leader ? 0 : 5000;
@@ -163,7 +163,7 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 }
 
 enum err
-cluster_take_over(struct cluster *cluster, struct diag *diag)
+cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 {
 	UNUSED(cluster);
 	return err_set(diag, ERR_REFUSED, "member 2 was heard");
@@ -216,7 +216,7 @@ keep(const void *bytes, size_t len)
 
 enum err
 cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
-    size_t len, unsigned timeout_ms, cluster_answer_fn *done, void *data)
+    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data)
 {
 	UNUSED(cluster);
 	assert_int_equal(to, m.leader);
@@ -278,7 +278,7 @@ replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,
 }
 
 void
-ledger_lose(struct ledger *ledger, const char *fmt, ...)
+decision_log_count_lost(struct decision_logger *ledger, const char *fmt, ...)
 {
 	UNUSED(ledger);
 	UNUSED(fmt);

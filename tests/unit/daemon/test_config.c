@@ -14,7 +14,7 @@
 
 struct config {
 	const char *name;
-	struct config_texts peers, command;
+	struct config_list peers, command;
 	bool insecure;
 	uint64_t timeout_ms;
 };
@@ -140,7 +140,7 @@ invalid_input_names_the_key(void **state)
 		const char *word;
 
 		assert_int_equal(LOAD(cases[i].flag, cases[i].value),
-		    CONFIG_BAD);
+		    CONFIG_INVALID);
 		if (strstr(diag.text, cases[i].expected) == NULL)
 			fail_msg("got: %s", diag.text);
 	}

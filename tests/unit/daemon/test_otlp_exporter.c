@@ -10,7 +10,7 @@
 #include "daemon/otlp_exporter.h"
 #include "net/http/http.h"
 
-static const struct export_who resource = { "regentd", "c/1" };
+static const struct otlp_resource resource = { "regentd", "c/1" };
 
 /* Flattens a protobuf message into lines of the form "1.2.2.1=name": the path
  * of field numbers, and the value. */
@@ -48,7 +48,7 @@ flatten(struct str message, const char *path, struct arena *arena,
 			    (unsigned long long)f.n);
 		}
 	}
-	assert_false(in.broken);
+	assert_false(in.malformed);
 }
 
 static void
@@ -75,7 +75,7 @@ each_series_is_a_point(void **state)
 	    ".1.2.2.7.1.7.2.1=\n";
 	struct metrics *metrics = metrics_new();
 	struct arena *arena = arena_new();
-	struct metric_at at = { 0 };
+	struct metric_iter at = { 0 };
 	struct buf out = { 0 }, text = { 0 };
 	const char *found;
 
@@ -83,14 +83,14 @@ each_series_is_a_point(void **state)
 	metric_add(metrics, METRIC_TICKS, "a\"\\\n,b", NULL, 3);
 	metric_add(metrics, METRIC_TICKS, "", NULL, 1);
 	metric_set(metrics, METRIC_START_TIME, NULL, NULL, 1.5);
-	assert_int_equal(export_write(metrics, &resource, 77, &at, &out), 3);
+	assert_int_equal(otlp_encode_metrics(metrics, &resource, 77, &at, &out), 3);
 	flatten(buf_str(&out), "", arena, &text);
 	found = strstr(buf_cstr(&text), ".1.2.2.1=");
 	assert_non_null(found);
 	assert_string_equal(found, expected);
 	assert_non_null(strstr(text.data, ".1.1.1.1=service.instance.id\n"
 	    ".1.1.1.2.1=c/1\n"));
-	assert_int_equal(export_write(metrics, &resource, 77, &at, &out), 0);
+	assert_int_equal(otlp_encode_metrics(metrics, &resource, 77, &at, &out), 0);
 	buf_fini(&out);
 	buf_fini(&text);
 	arena_free(arena);
@@ -101,19 +101,19 @@ static void
 series_beyond_the_limit_go_in_the_next_request(void **state)
 {
 	struct metrics *metrics = metrics_new();
-	struct metric_at at = { 0 };
+	struct metric_iter at = { 0 };
 	struct buf out = { 0 };
 	char name[16];
 
 	UNUSED(state);
-	for (int i = 0; i <= EXPORT_POINTS_MAX; i++) {
+	for (int i = 0; i <= OTLP_EXPORT_POINTS_MAX; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", i));
 		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
 	}
-	assert_int_equal(export_write(metrics, &resource, 1, &at, &out),
-	    EXPORT_POINTS_MAX);
-	assert_int_equal(export_write(metrics, &resource, 1, &at, &out), 1);
-	assert_int_equal(export_write(metrics, &resource, 1, &at, &out), 0);
+	assert_int_equal(otlp_encode_metrics(metrics, &resource, 1, &at, &out),
+	    OTLP_EXPORT_POINTS_MAX);
+	assert_int_equal(otlp_encode_metrics(metrics, &resource, 1, &at, &out), 1);
+	assert_int_equal(otlp_encode_metrics(metrics, &resource, 1, &at, &out), 0);
 	buf_fini(&out);
 	metrics_free(metrics);
 }
@@ -121,19 +121,21 @@ series_beyond_the_limit_go_in_the_next_request(void **state)
 static void
 invalid_configuration_is_rejected(void **state)
 {
-	const struct export_config ftp = { .url = "ftp://x" },
+	const struct otlp_exporter_config ftp = { .url = "ftp://x" },
 		nowhere = { .url = "http://x", .headers = "/nowhere" },
 		none = { .url = "" };
 	struct metrics *metrics = metrics_new();
-	struct export *export;
+	struct otlp_exporter *export;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(export_new(NULL, &ftp, &resource, metrics, &export, &diag),
+	assert_int_equal(otlp_exporter_new(NULL, &ftp, &resource, metrics,
+			     &export, &diag),
 	    ERR_INVAL);
-	assert_int_not_equal(export_new(NULL, &nowhere, &resource, metrics, &export,
-	    &diag), OK);
-	assert_int_equal(export_new(NULL, &none, &resource, metrics, &export,
+	assert_int_not_equal(otlp_exporter_new(NULL, &nowhere, &resource,
+				 metrics, &export, &diag),
+	    OK);
+	assert_int_equal(otlp_exporter_new(NULL, &none, &resource, metrics, &export,
 			     &diag),
 	    OK);
 	assert_null(export);

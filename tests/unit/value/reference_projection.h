@@ -5,7 +5,8 @@
 #include "value/projection.h"
 
 static inline struct value
-apply_projection(struct arena *arena, struct value v, const struct value_parts *parts)
+apply_projection(struct arena *arena, struct value v,
+    const struct projection *parts)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -39,11 +40,11 @@ apply_projection(struct arena *arena, struct value v, const struct value_parts *
 /* Returns true if each slot matches `v`. A slot may be unknown only where the
  * decoder cannot locate the member. */
 static inline bool
-slots_match(const struct value *slots, struct value v, const struct value_parts *parts,
-    bool known)
+slots_match(const struct value *slots, struct value v,
+    const struct projection *parts, bool known)
 {
 	for (uint32_t i = 0; parts != NULL && i < parts->n; i++) {
-		const struct value_part *member = &parts->members[i];
+		const struct projection_member *member = &parts->members[i];
 		struct value slot = slots[member->slot];
 		struct value want = value_get(v, value_string(member->key));
 		bool must_be_known = known && v.tag != VALUE_SET &&

@@ -243,9 +243,9 @@ strict_object_rejects_conflicting_keys(void **state)
 	};
 	struct value v = VALUE_NIL;
 
-	assert_int_equal(value_object_from_once(other, 2, &v), ERR_CONFLICT);
+	assert_int_equal(value_object_from_strict(other, 2, &v), ERR_CONFLICT);
 	assert_int_equal(v.tag, VALUE_NULL);
-	assert_int_equal(value_object_from_once(same, 2, &v), OK);
+	assert_int_equal(value_object_from_strict(same, 2, &v), OK);
 	expect(v, "{1: 2}");
 }
 
@@ -313,9 +313,9 @@ size_and_depth_cover_all_children(void **state)
 	    "{\"a\": null}]");
 
 	assert_int_equal(value_depth(v), 3);
-	assert_int_equal(value_bulk(v), 1 + 1 + 2 + 2 + 3);
+	assert_int_equal(value_total_size(v), 1 + 1 + 2 + 2 + 3);
 	assert_int_equal(value_depth(value_int(7)), 0);
-	assert_int_equal(value_bulk(value_int(7)), 1);
+	assert_int_equal(value_total_size(value_int(7)), 1);
 	assert_int_equal(value_depth(value_array(NULL, 0)), 1);
 }
 
@@ -329,14 +329,14 @@ size_is_upper_bound_and_saturates(void **state)
 		pair = arena_array(*state, 2, sizeof(*pair));
 		pair[0] = pair[1] = v;
 		v = value_array(pair, 2);
-		exact = MIN(2 * exact + 1, VALUE_BULK_MAX);
-		assert_true(value_bulk(v) >= exact);
-		assert_true(value_bulk(v) <= exact + exact / 100 * level ||
-		    value_bulk(v) == VALUE_BULK_MAX);
+		exact = MIN(2 * exact + 1, VALUE_SIZE_MAX);
+		assert_true(value_total_size(v) >= exact);
+		assert_true(value_total_size(v) <= exact + exact / 100 * level ||
+		    value_total_size(v) == VALUE_SIZE_MAX);
 		assert_in_range(value_depth(v), level,
 		    level <= 1500 ? level : VALUE_NESTED_MAX);
 	}
-	assert_true(value_bulk(v) == VALUE_BULK_MAX);
+	assert_true(value_total_size(v) == VALUE_SIZE_MAX);
 }
 
 /* Rounding must not inflate the size of a deep chain beyond usable limits. */
@@ -351,7 +351,7 @@ size_of_deep_chain_stays_small(void **state)
 		v = value_array(item, 1);
 	}
 	assert_in_range(value_depth(v), 2000, VALUE_NESTED_MAX - 1);
-	assert_in_range(value_bulk(v), 2001, 1 << 20);
+	assert_in_range(value_total_size(v), 2001, 1 << 20);
 }
 
 static void
@@ -367,7 +367,8 @@ deep_json_has_tight_extent(void **state)
 		buf_add_byte(&text, ']');
 	v = read_json(*state, buf_cstr(&text));
 	assert_in_range(value_depth(v), JSON_DEPTH_MAX, JSON_DEPTH_MAX + 20);
-	assert_in_range(value_bulk(v), 2 * JSON_DEPTH_MAX, 6 * JSON_DEPTH_MAX);
+	assert_in_range(value_total_size(v), 2 * JSON_DEPTH_MAX,
+	    6 * JSON_DEPTH_MAX);
 	assert_true(value_eq(v, value_copy(*state, v)));
 	buf_fini(&text);
 }
@@ -381,9 +382,10 @@ extended_array_has_extent_of_new_array(void **state)
 		items[n - 1] = n == 600 ? read_json(*state, "[[[[[[[[[1]]]]]]]]]") :
 		    n % 50 == 0		? read_json(*state, "[[1], 2]") :
 					  value_int(1);
-		array = value_array_longer(array, items);
+		array = value_array_extend(array, items);
 		assert_int_equal(array.len, n);
-		assert_int_equal(value_bulk(array), value_bulk(value_array(items, n)));
+		assert_int_equal(value_total_size(array),
+		    value_total_size(value_array(items, n)));
 		assert_int_equal(value_depth(array), value_depth(value_array(items, n)));
 	}
 }

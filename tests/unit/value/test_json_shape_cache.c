@@ -35,7 +35,7 @@ expect_same(struct value v, struct value expected)
 	value_to_json(expected, JSON_COMPACT, &b);
 	assert_string_equal(buf_cstr(&a), buf_cstr(&b));
 	assert_true(value_eq(v, expected));
-	assert_int_equal(value_bulk(v), value_bulk(expected));
+	assert_int_equal(value_total_size(v), value_total_size(expected));
 	assert_int_equal(value_depth(v), value_depth(expected));
 	buf_fini(&a);
 	buf_fini(&b);

@@ -14,17 +14,17 @@ enum { TEXTS = 6000, TREES = 20, NAMES = 5, TREE_DEPTH = 3 };
 struct fixture {
 	struct json_generator d;
 	struct arena *tree_arena, *arena;
-	const struct value_parts *trees[TREES];
+	const struct projection *trees[TREES];
 	uint8_t last_slot; /* last slot assigned in the tree being generated */
 	struct value slots[VALUE_SLOTS];
 };
 
-static const struct value_parts *
+static const struct projection *
 random_projection(struct fixture *f, unsigned depth, bool slotted)
 {
 	static const char *const keys[] = { "k3", "k0", "k1", "", "k4",
 		"\xc3\xa4", "a key of twenty-nine bytes ..." };
-	struct value_part members[ARRAY_LEN(keys)], others = { 0 };
+	struct projection_member members[ARRAY_LEN(keys)], others = { 0 };
 	size_t n = 0;
 
 	if (depth == TREE_DEPTH || (depth > 0 && rng_below(&f->d.rng, 4) == 0))
@@ -33,13 +33,15 @@ random_projection(struct fixture *f, unsigned depth, bool slotted)
 		uint8_t slot = slotted && i != 2 ? ++f->last_slot : VALUE_NO_SLOT;
 
 		if (rng_below(&f->d.rng, 3) == 0)
-			members[n++] = (struct value_part){ str_from_c(keys[i]),
+			members[n++] = (struct projection_member){
+				str_from_c(keys[i]),
 				random_projection(f, depth + 1,
 				    slot != VALUE_NO_SLOT),
-				slot };
+				slot
+			};
 	}
 	others.parts = random_projection(f, depth + 1, false);
-	return value_parts_new(f->tree_arena, members, n,
+	return projection_new(f->tree_arena, members, n,
 	    rng_below(&f->d.rng, 3) == 0 ? &others : NULL);
 }
 
@@ -77,7 +79,7 @@ static void
 expect_same(struct value v, struct value expected)
 {
 	assert_true(value_eq(v, expected));
-	assert_int_equal(value_bulk(v), value_bulk(expected));
+	assert_int_equal(value_total_size(v), value_total_size(expected));
 	assert_int_equal(value_depth(v), value_depth(expected));
 }
 
@@ -103,20 +105,20 @@ result_contains_exactly_the_projection(void **state)
 		buf_clear(&packed);
 		value_to_msgpack(whole, &packed);
 		for (int k = 0; k < 4; k++) {
-			const struct value_parts *parts = k == 3 ?
+			const struct projection *parts = k == 3 ?
 			    NULL :
 			    f->trees[(i + k / 2) % TREES];
 			struct value wanted = apply_projection(f->d.arena, whole,
 			    parts);
 
 			arena_reset(f->arena);
-			assert_int_equal(value_parts_from_json(f->arena,
+			assert_int_equal(projection_from_json(f->arena,
 					     buf_str(&f->d.text), NULL, parts,
 					     &v, f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
 			assert_true(slots_match(f->slots, v, parts, true));
-			assert_int_equal(value_parts_from_msgpack(f->arena,
+			assert_int_equal(projection_from_msgpack(f->arena,
 					     buf_str(&packed), NULL, parts, &v,
 					     f->slots, NULL),
 			    OK);
@@ -150,7 +152,7 @@ errors_match_full_decoder(void **state)
 	int rejected = 0;
 
 	for (int i = 0; i < 4 * TEXTS; i++) {
-		const struct value_parts *parts = f->trees[i % TREES];
+		const struct projection *parts = f->trees[i % TREES];
 		const struct json_limits json = { 1 << 20, 2 + i % 7 };
 		const struct msgpack_limits pack = { 1 << 20, 2 + i % 7,
 			i % 3 == 0 ? 20 : 1 << 20 };
@@ -164,11 +166,11 @@ errors_match_full_decoder(void **state)
 		arena_reset(f->arena);
 		rejected += value_from_json(f->arena, buf_str(&f->d.text), &json,
 			       &v[0], &all[0]) != OK;
-		IGNORE_RESULT(value_parts_from_json(f->arena, buf_str(&f->d.text),
+		IGNORE_RESULT(projection_from_json(f->arena, buf_str(&f->d.text),
 		    &json, parts, &w[0], NULL, &some[0]));
 		IGNORE_RESULT(value_from_msgpack(f->arena, buf_str(&packed), &pack,
 		    &v[1], &all[1]));
-		IGNORE_RESULT(value_parts_from_msgpack(f->arena, buf_str(&packed),
+		IGNORE_RESULT(projection_from_msgpack(f->arena, buf_str(&packed),
 		    &pack, parts, &w[1], NULL, &some[1]));
 		for (int k = 0; k < 2; k++) {
 			expect_same_diag(&all[k], &some[k]);
@@ -184,27 +186,27 @@ static void
 unusual_input_falls_back_to_full_decoder(void **state)
 {
 	struct fixture *f = *state;
-	const struct value_parts *none = value_parts_new(f->tree_arena, NULL, 0,
+	const struct projection *none = projection_new(f->tree_arena, NULL, 0,
 	    NULL);
 	struct buf deep = { 0 };
 	struct value v;
 
-	assert_int_equal(value_parts_from_json(f->arena, STR("[1e00001]"), NULL,
+	assert_int_equal(projection_from_json(f->arena, STR("[1e00001]"), NULL,
 			     none, &v, NULL, NULL),
 	    OK);
-	assert_int_equal(value_parts_from_json(f->arena, STR("[1e99999]"), NULL,
+	assert_int_equal(projection_from_json(f->arena, STR("[1e99999]"), NULL,
 			     none, &v, NULL, NULL),
 	    ERR_SYNTAX);
 	for (int i = 0; i < 200; i++)
 		buf_add_byte(&deep, i < 100 ? '[' : ']');
-	assert_int_equal(value_parts_from_json(f->arena, buf_str(&deep), NULL,
+	assert_int_equal(projection_from_json(f->arena, buf_str(&deep), NULL,
 			     none, &v, NULL, NULL),
 	    OK);
 	/* {1: 2}, and {"a": 1, "a": 2} */
-	assert_int_equal(value_parts_from_msgpack(f->arena, STR("\x81\x01\x02"),
+	assert_int_equal(projection_from_msgpack(f->arena, STR("\x81\x01\x02"),
 			     NULL, none, &v, NULL, NULL),
 	    OK);
-	assert_int_equal(value_parts_from_msgpack(f->arena,
+	assert_int_equal(projection_from_msgpack(f->arena,
 			     STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none,
 			     &v, NULL, NULL),
 	    ERR_SYNTAX);

@@ -26,7 +26,7 @@ struct fixture {
 
 static void
 on_get(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct fixture *fixture = owner;
 
@@ -38,7 +38,7 @@ on_get(void *owner, const struct http_request *request,
 
 static void
 on_patch(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct fixture *fixture = owner;
 
@@ -48,16 +48,16 @@ on_patch(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/apis/*", HTTP_ANYBODY, on_get, "" },
-	{ "PATCH", "/apis/*", HTTP_ANYBODY, on_patch, "" },
+	{ "GET", "/apis/*", HTTP_ANONYMOUS, on_get, "" },
+	{ "PATCH", "/apis/*", HTTP_ANONYMOUS, on_patch, "" },
 };
 
 static void
 begin(struct fixture *fixture)
 {
-	struct http_config config = { .door.address = "127.0.0.1:0",
+	struct http_config config = { .listener.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = fixture };
+		.listener.owner = fixture };
 	struct kube_client_config client_config = { .url = fixture->url,
 		.token_file = fixture->token, .ca_file = "" };
 	struct diag diag = { 0 };

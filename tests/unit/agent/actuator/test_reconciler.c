@@ -9,15 +9,15 @@
 
 static char *scale_argv[5], *observe_argv[5];
 
-static struct config_texts
+static struct config_list
 shell(struct fixture *fixture, char *argv[5], const char *script)
 {
 	argv[0] = arena_strdup(fixture->arena, "sh");
 	argv[1] = arena_strdup(fixture->arena, "-c");
 	argv[2] = arena_strdup(fixture->arena, script);
-	argv[3] = arena_strdup(fixture->arena, fixture->config.directory);
+	argv[3] = arena_strdup(fixture->arena, fixture->config.data_dir);
 	argv[4] = NULL;
-	return (struct config_texts){ (const char **)(uintptr_t)argv, 4 };
+	return (struct config_list){ (const char **)(uintptr_t)argv, 4 };
 }
 
 /* Starts an agent whose scale-command appends its input to a file and then runs
@@ -27,9 +27,9 @@ begin(struct fixture *fixture, const char *then)
 {
 	fixture_start(fixture, 0);
 	fixture_directory(fixture);
-	fixture->config.on_scale = shell(fixture, scale_argv,
+	fixture->config.scale_command = shell(fixture, scale_argv,
 	    arena_printf(fixture->arena, "cat >>%s/runs; %s",
-	    fixture->config.directory, then));
+	    fixture->config.data_dir, then));
 	fixture_open(fixture);
 }
 
@@ -51,7 +51,7 @@ runs(struct fixture *fixture, struct value items[16])
 {
 	struct buf text = { 0 };
 	const char *path = arena_printf(fixture->arena, "%s/runs",
-	    fixture->config.directory);
+	    fixture->config.data_dir);
 	size_t n = 0, from = 0;
 	ptrdiff_t end;
 
@@ -169,16 +169,16 @@ failed_run_forces_next_run(void **state)
 	wait_runs(&fixture, 1, items);
 	/* The next run fails halfway, and the decision then returns to the old
 	 * count. */
-	fixture.config.on_scale = shell(&fixture, scale_argv,
+	fixture.config.scale_command = shell(&fixture, scale_argv,
 	    arena_printf(fixture.arena, "cat >>%s/runs; exit 1",
-	    fixture.config.directory));
+	    fixture.config.data_dir));
 	decide(&fixture, 5, 9, "");
 	wanted = 2;
 	fixture_run_until(&fixture, has_wanted_runs);
 	fixture_close(&fixture);
 	n = runs(&fixture, items); /* The run is retried each second, so the number varies. */
-	fixture.config.on_scale = shell(&fixture, scale_argv,
-	    arena_printf(fixture.arena, "cat >>%s/runs", fixture.config.directory));
+	fixture.config.scale_command = shell(&fixture, scale_argv,
+	    arena_printf(fixture.arena, "cat >>%s/runs", fixture.config.data_dir));
 	fixture_open(&fixture);
 	decide(&fixture, 6, 7, ""); /* The applied count needs a run after a failed one. */
 	wait_runs(&fixture, n + 1, items);
@@ -376,7 +376,7 @@ static bool
 no_runs_overlapped(struct fixture *fixture)
 {
 	return access(arena_printf(fixture->arena, "%s/two",
-	    fixture->config.directory), F_OK) != 0;
+	    fixture->config.data_dir), F_OK) != 0;
 }
 
 static void
@@ -417,7 +417,7 @@ observation_is_reported_instead_of_desired(void **state)
 
 	UNUSED(state);
 	begin(&fixture, "true");
-	fixture.config.observe = shell(&fixture, observe_argv,
+	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "echo '{\"replicas\":5}'");
 	decide(&fixture, 4, 7, "");
 	wait_runs(&fixture, 1, items);
@@ -440,7 +440,7 @@ out_of_range_observation_is_ignored(void **state)
 	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
-	fixture.config.observe = shell(&fixture, observe_argv,
+	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "cd \"$0\"; echo >>looks; case $(($(wc -l <looks))) in "
 	    "1) echo '{\"replicas\":1000000000}';; "
 	    "2) echo '{\"replicas\":4,\"ready\":1000000000}';; "
@@ -464,7 +464,7 @@ target_timeout_does_not_limit_observer(void **state)
 	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
-	fixture.config.observe = shell(&fixture, observe_argv,
+	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "sleep 0.3; echo '{\"replicas\":4}'");
 	fixture_open(&fixture);
 	decide(&fixture, 4, 7, ",\"hook_ms\":100");
@@ -483,7 +483,8 @@ an_old_observation_is_not_reported_as_new(void **state)
 	assert_true(actuator_record_replicas(fixture.actuator, STR(KEY), 6,
 	    ACTUATOR_READY_UNKNOWN));
 	assert_true(was_observed(&fixture));
-	fixture.config.observe = shell(&fixture, observe_argv, "echo nonsense");
+	fixture.config.observe_command = shell(&fixture, observe_argv,
+	    "echo nonsense");
 	fixture_run_for(&fixture, 2600);
 	assert_false(was_observed(&fixture));
 	assert_false(actuator_record_replicas(fixture.actuator, STR("eu/x/y/z"), 6,
@@ -498,12 +499,12 @@ static void
 begin_pool(struct fixture *fixture, unsigned n)
 {
 	begin(fixture, "true");
-	fixture->config.observe = shell(fixture, observe_argv,
+	fixture->config.observe_command = shell(fixture, observe_argv,
 	    "printf '{\"replicas\":%s}' $(cat $0/pool)");
 	fixture->config.observe_ms = 100;
 	fixture_close(fixture);
 	IGNORE_RESULT(file_write_atomic(arena_printf(fixture->arena, "%s/pool",
-	    fixture->config.directory), n == 7 ? "7" : "2", 1, NULL));
+	    fixture->config.data_dir), n == 7 ? "7" : "2", 1, NULL));
 	fixture_open(fixture);
 }
 
@@ -511,7 +512,7 @@ static void
 set_pool_size(struct fixture *fixture, const char *n)
 {
 	assert_int_equal(file_write_atomic(arena_printf(fixture->arena,
-	    "%s/pool", fixture->config.directory), n, 1, NULL), OK);
+	    "%s/pool", fixture->config.data_dir), n, 1, NULL), OK);
 }
 
 #define QUICK ",\"settings\":{\"progress_s\":1}"
@@ -666,7 +667,7 @@ start_failure_is_reported(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.on_scale = (struct config_texts){
+	fixture.config.scale_command = (struct config_list){
 		(const char **)(uintptr_t)missing, 1 };
 	fixture_directory(&fixture);
 	fixture_open(&fixture);
@@ -713,7 +714,7 @@ file_exists(struct fixture *fixture)
 {
 	struct buf text = { 0 };
 	bool exists = file_read(arena_printf(fixture->arena, "%s/out/" KEY ".json",
-	    fixture->config.directory), 4096, &text, NULL) == OK;
+	    fixture->config.data_dir), 4096, &text, NULL) == OK;
 
 	buf_fini(&text);
 	return exists;

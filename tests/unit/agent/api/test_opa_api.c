@@ -37,7 +37,7 @@ send_request(struct test_case *test, const char *method, const char *path,
     const char *body)
 {
 	char url[128];
-	struct http_ask request = { .url = url, .method = method,
+	struct http_call_options request = { .url = url, .method = method,
 		.body = str_from_c(body), .fn = on_reply, .owner = test };
 	struct diag diag = { 0 };
 

@@ -96,7 +96,7 @@ static void
 post(struct test_case *test, const char *name, const char *body)
 {
 	char url[128];
-	struct http_ask request = { .url = url, .method = "POST",
+	struct http_call_options request = { .url = url, .method = "POST",
 		.body = str_from_c(body), .fn = on_reply, .owner = test };
 	struct diag diag = { 0 };
 
@@ -172,7 +172,7 @@ policy_timeout_returns_circuit_result(void **state)
 
 	UNUSED(state);
 	begin(&test, endless, open_row);
-	test.fixture.config.ask_us = 1000;
+	test.fixture.config.policy_timeout_us = 1000;
 	for (i = 0; i < 5; i++) {
 		post(&test, "payments", "{\"request\":{}}");
 		assert_body_contains(&test, "\"allow\":false");

@@ -323,7 +323,7 @@ open_state_expires_after_disconnect_grace(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.silence_ms = 100;
+	fixture.config.controller_timeout_ms = 100;
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 2,
 	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));
@@ -351,8 +351,8 @@ on_disconnect_closed_fails_open(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.silence_ms = 100;
-	fixture.config.on_loss = "closed";
+	fixture.config.controller_timeout_ms = 100;
+	fixture.config.on_disconnect = "closed";
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 2,
 	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));

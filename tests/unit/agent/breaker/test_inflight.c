@@ -22,14 +22,14 @@ begin(struct fixture *fixture, const char *spec)
 /* The totals of one flushed second. */
 struct second {
 	uint64_t requests, slow, errors;
-	struct signal_flow flow; /* Of the newest generation. */
+	struct metric_flow flow; /* Of the newest generation. */
 };
 
 static struct second
 close_second(struct fixture *fixture, int64_t now_s)
 {
 	struct value buckets, fields;
-	struct signal_report report;
+	struct metric_report report;
 	struct second ret = { 0 };
 
 	inflight_poll(fixture->breakers, S(now_s + 1), now_s);
@@ -39,16 +39,16 @@ close_second(struct fixture *fixture, int64_t now_s)
 	    { "agent", value_string_c("a") }, { "epoch", value_int(1) },
 	    { "seq", value_int(1) }, { "buckets", buckets },
 	    { NULL, VALUE_UNDEF } });
-	assert_int_equal(signal_report_parse(fixture->arena, fields, &report,
+	assert_int_equal(metric_report_parse(fixture->arena, fields, &report,
 	    NULL), OK);
 	for (size_t i = 0; i < report.n_buckets; i++) {
-		const struct signal_bucket *bucket = &report.buckets[i];
+		const struct metric_bucket *bucket = &report.buckets[i];
 
 		ret.requests += bucket->sums.requests;
 		ret.slow += bucket->sums.slow;
 		ret.errors += bucket->sums.errors;
-		if (bucket->n_words != 0)
-			ret.flow = bucket->words[0].flow;
+		if (bucket->n_flows != 0)
+			ret.flow = bucket->flows[0].flow;
 	}
 	return ret;
 }
@@ -95,7 +95,7 @@ hung_calls_count_as_slow_once(void **state)
 	for (; s < BEGIN_S + 20; s++) {
 		calls(&fixture, s, 10, 0);
 		second = close_second(&fixture, s);
-		assert_int_equal(second.flow.let, 10);
+		assert_int_equal(second.flow.admitted, 10);
 		assert_int_equal(second.flow.late, second.slow);
 		assert_int_equal(second.requests, second.slow);
 		slow += second.slow;

@@ -10,8 +10,8 @@ static void
 begin(struct fixture *fixture, const char *on_loss, const char *mode)
 {
 	fixture_start(fixture, 0);
-	fixture->config.on_loss = on_loss;
-	fixture->config.silence_ms = 1; /* The agent is disconnected almost at once. */
+	fixture->config.on_disconnect = on_loss;
+	fixture->config.controller_timeout_ms = 1; /* The agent is disconnected almost at once. */
 	fixture_open(fixture);
 	fixture_set_state(fixture, 4,
 	    arena_printf(fixture->arena,
@@ -187,7 +187,8 @@ reconnect_resets_breaker(void **state)
 	begin(&fixture, "local", "auto");
 	run_second(&fixture, NOW_S, 100, 100);
 	assert_false(check(&fixture, NOW_S + 1).allow);
-	fixture.config.silence_ms = 600000; /* The agent no longer counts as disconnected. */
+	fixture.config.controller_timeout_ms =
+	    600000; /* The agent no longer counts as disconnected. */
 	local_breaker_tick(fixture.breakers, (NOW_S + 2) * NS_PER_S);
 	assert_true(check(&fixture, NOW_S + 2).allow);
 	fixture_stop(&fixture);
@@ -201,7 +202,7 @@ unexpired_controller_state_takes_precedence(void **state)
 
 	UNUSED(state);
 	begin(&fixture, "local", "auto");
-	fixture.config.grace_ms = 2000;
+	fixture.config.disconnect_grace_ms = 2000;
 	fixture_set_state(&fixture, 5, arena_printf(fixture.arena, "[{\"kind\":"
 	    "\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":"
 	    "\"half_open\",\"mode\":\"auto\",\"generation\":4,\"since\":%lld,\"spec\":{}}}]",

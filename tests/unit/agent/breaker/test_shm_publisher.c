@@ -42,12 +42,12 @@ begin(struct application *app)
 	struct fixture *fixture = &app->fixture;
 
 	fixture_start(fixture, 0);
-	fixture->config.circuit_dir = circuit_dir(fixture);
+	fixture->config.shm_dir = circuit_dir(fixture);
 	fixture_open(fixture);
 	fixture_set_state(fixture, 1, "[]");
 	admission_on_synced(fixture->breakers);
 	put(app, 2, "\"since\":0");
-	assert_int_equal(regent_circuit_open(fixture->config.circuit_dir,
+	assert_int_equal(regent_circuit_open(fixture->config.shm_dir,
 	    "payments", &app->circuit), 0);
 }
 
@@ -154,16 +154,16 @@ agent_without_state_keeps_old_table(void **state)
 	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
 	assert_false(check(&app).allow);
 	fixture_close(&app.fixture);
-	app.fixture.config.directory = "";
+	app.fixture.config.data_dir = "";
 	fixture_open(&app.fixture);
 	fixture_run_for(&app.fixture, 1500);
 	assert_false(check(&app).allow);
 	admission_on_synced(app.fixture.breakers);
 	put(&app, 4, "\"since\":0");
 	assert_true(check(&app).allow);
-	app.fixture.config.directory = arena_strndup(app.fixture.arena,
-	    app.fixture.config.circuit_dir,
-	    strlen(app.fixture.config.circuit_dir) - strlen("/circuits"));
+	app.fixture.config.data_dir = arena_strndup(app.fixture.arena,
+	    app.fixture.config.shm_dir,
+	    strlen(app.fixture.config.shm_dir) - strlen("/circuits"));
 	end(&app);
 }
 
@@ -254,14 +254,14 @@ truncated_ring_is_recreated(void **state)
 	UNUSED(state);
 	begin(&app);
 	assert_int_equal(truncate(arena_printf(app.fixture.arena,
-	    "%s/ring.%u", app.fixture.config.circuit_dir, geteuid()), 0), 0);
+	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid()), 0), 0);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_refresh(app.fixture.breakers);
 	/* An application finds the new ring within about a second. Until then
 	 * it would fault on the truncated file, so reopen it here. */
 	regent_circuit_close(app.circuit);
-	assert_int_equal(regent_circuit_open(app.fixture.config.circuit_dir,
+	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir,
 	    "payments", &app.circuit), 0);
 	answer = check(&app);
 	for (i = 0; i < 10; i++)
@@ -280,13 +280,13 @@ removed_files_are_recreated(void **state)
 	UNUSED(state);
 	begin(&app);
 	assert_int_equal(unlink(arena_printf(app.fixture.arena,
-	    "%s/ring.%u", app.fixture.config.circuit_dir, geteuid())), 0);
+	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid())), 0);
 	assert_int_equal(unlink(arena_printf(app.fixture.arena, "%s/table",
-	    app.fixture.config.circuit_dir)), 0);
+	    app.fixture.config.shm_dir)), 0);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_refresh(app.fixture.breakers);
 	regent_circuit_close(app.circuit);
-	assert_int_equal(regent_circuit_open(app.fixture.config.circuit_dir,
+	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir,
 	    "payments", &app.circuit), 0);
 	answer = check(&app);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
@@ -461,8 +461,8 @@ users_get_a_ring_of_their_own(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.circuit_dir = circuit_dir(&fixture);
-	fixture.config.circuit_users = (struct config_texts){
+	fixture.config.shm_dir = circuit_dir(&fixture);
+	fixture.config.circuit_users = (struct config_list){
 	    (const char **)(uintptr_t)users, 2 };
 	if (geteuid() != 0) {
 		assert_int_equal(fixture_try_open(&fixture, &diag),
@@ -470,7 +470,7 @@ users_get_a_ring_of_their_own(void **state)
 	} else {
 		fixture_open(&fixture);
 		assert_int_equal(stat(arena_printf(fixture.arena,
-		    "%s/ring.65534", fixture.config.circuit_dir), &st), 0);
+		    "%s/ring.65534", fixture.config.shm_dir), &st), 0);
 		assert_int_equal(st.st_uid, 65534);
 		assert_int_equal(st.st_mode & 07777, 0600);
 	}
@@ -486,8 +486,8 @@ unknown_user_is_named_in_error(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.circuit_dir = circuit_dir(&fixture);
-	fixture.config.circuit_users = (struct config_texts){
+	fixture.config.shm_dir = circuit_dir(&fixture);
+	fixture.config.circuit_users = (struct config_list){
 	    (const char **)(uintptr_t)users, 1 };
 	assert_int_equal(fixture_try_open(&fixture, &diag),
 	    ERR_NOTFOUND);

@@ -285,9 +285,9 @@ entry_is_attributed_to_its_circuit(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 0);
-	fixture.config.authz_routes = (struct config_texts){
+	fixture.config.authz_routes = (struct config_list){
 		(const char **)routes, ARRAY_LEN(routes) };
-	fixture.config.envoy_clusters = (struct config_texts){
+	fixture.config.envoy_clusters = (struct config_list){
 		(const char **)clusters, ARRAY_LEN(clusters) };
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 1, "[" ROW("payments") "," ROW("cart") "]");

@@ -17,27 +17,27 @@ static void
 begin(struct fixture *fixture)
 {
 	fixture_start(fixture, 0);
-	fixture->config.authz_routes = (struct config_texts){
+	fixture->config.authz_routes = (struct config_list){
 		(const char **)routes, ARRAY_LEN(routes) };
 	fixture_open(fixture);
 	fixture_set_state(fixture, 1, "[]");
 	admission_on_synced(fixture->breakers);
 }
 
-static struct opa_ruling
+static struct opa_authz_result
 check(struct fixture *fixture, const char *circuit, const char *host,
     const char *path)
 {
 	const struct authz_request request = { .circuit = str_from_c(circuit),
 		.host = str_from_c(host), .path = str_from_c(path) };
-	struct opa_ruling ruling = { 0 };
+	struct opa_authz_result ruling = { 0 };
 
 	ext_authz_check_circuit(fixture->envoy, fixture->arena, &request, &ruling);
 	return ruling;
 }
 
 static const char *
-header(const struct opa_ruling *ruling, const char *name)
+header(const struct opa_authz_result *ruling, const char *name)
 {
 	const struct opa_fields *headers = &ruling->lists[OPA_HEADERS];
 
@@ -51,7 +51,7 @@ static void
 open_circuit_denies_with_reason(void **state)
 {
 	struct fixture fixture;
-	struct opa_ruling ruling;
+	struct opa_authz_result ruling;
 
 	UNUSED(state);
 	begin(&fixture);
@@ -73,7 +73,7 @@ static void
 closed_circuit_allows_with_settings(void **state)
 {
 	struct fixture fixture;
-	struct opa_ruling ruling;
+	struct opa_authz_result ruling;
 
 	UNUSED(state);
 	begin(&fixture);
@@ -101,7 +101,8 @@ half_open_circuit_admits_probes(void **state)
 		"\"state\":\"half_open\","
 		"\"permits\":{\"agents\":{\"a1\":2},\"total\":2,\"probe_ms\":60000}") "]");
 	for (unsigned i = 0; i < 10; i++) {
-		struct opa_ruling ruling = check(&fixture, "payments", "", "/");
+		struct opa_authz_result ruling = check(&fixture, "payments", "",
+		    "/");
 
 		passed += !ruling.denied;
 		if (ruling.denied)
@@ -133,7 +134,7 @@ routes_select_circuit(void **state)
 	    ROW("payments", "\"state\":\"open\"") "," ROW("refunds",
 	    "\"state\":\"open\"") "," ROW("shop", "\"state\":\"open\"") "]");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct opa_ruling ruling = check(&fixture, "", rows[i].host,
+		struct opa_authz_result ruling = check(&fixture, "", rows[i].host,
 		    rows[i].path);
 
 		snprintf(text, sizeof(text), "{\"circuit\":\"%s\"",
@@ -175,7 +176,7 @@ codec_matches_recorded_envoy_messages(void **state)
 {
 	const char *top = getenv("srcdir");
 	const struct http_field retry = { "retry-after", "7" };
-	struct opa_ruling ruling = { .denied = true, .status = 503,
+	struct opa_authz_result ruling = { .denied = true, .status = 503,
 		.body = STR("no") };
 	struct buf path = { 0 }, message = { 0 }, out = { 0 };
 	struct arena *arena = arena_new();
@@ -211,7 +212,7 @@ codec_matches_recorded_envoy_messages(void **state)
 	    "\x0a\x03\x08\xf7\x03\x12\x12\x0a\x10\x0a\x0bretry-after\x12\x01"
 	    "7\x1a\x02no")));
 	buf_clear(&out);
-	ruling = (struct opa_ruling){ 0 };
+	ruling = (struct opa_authz_result){ 0 };
 	ext_authz_encode_response(&ruling, &out);
 	assert_true(str_eq(buf_str(&out), STR("\x0a\0\x1a\0")));
 	buf_fini(&path);
@@ -225,7 +226,7 @@ static void
 policy_denial_consumes_no_permit(void **state)
 {
 	const struct authz_request request = { .circuit = STR("payments") };
-	struct opa_ruling ruling = { .denied = true, .status = 401 };
+	struct opa_authz_result ruling = { .denied = true, .status = 401 };
 	struct fixture fixture;
 
 	UNUSED(state);
@@ -250,12 +251,12 @@ http_denial_is_never_2xx_or_5xx(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const struct opa_ruling ruling = { .denied = true,
+		const struct opa_authz_result ruling = { .denied = true,
 			.status = rows[i][0] };
 
 		assert_int_equal(ext_authz_http_status(&ruling), rows[i][1]);
 	}
-	assert_int_equal(ext_authz_http_status(&(struct opa_ruling){
+	assert_int_equal(ext_authz_http_status(&(struct opa_authz_result){
 			     .status = 403 }),
 	    200);
 }

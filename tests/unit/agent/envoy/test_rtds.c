@@ -15,7 +15,7 @@ static void
 begin(struct fixture *fixture)
 {
 	fixture_start(fixture, 0);
-	fixture->config.envoy_clusters = (struct config_texts){
+	fixture->config.envoy_clusters = (struct config_list){
 		(const char **)clusters, ARRAY_LEN(clusters) };
 	fixture->config.envoy_runtime_file = arena_printf(fixture->arena,
 	    "%s/runtime", fixture_directory(fixture));

@@ -43,7 +43,7 @@ send_statsd(struct fixture *fixture, const char *packet)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
-		.sin_port = htons((uint16_t)sources_statsd_port(
+		.sin_port = htons((uint16_t)collector_set_statsd_port(
 		    agent_ingest_collectors(fixture->ingest))) };
 	int fd = socket(AF_INET, SOCK_DGRAM, 0);
 

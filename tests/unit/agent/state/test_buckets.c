@@ -260,7 +260,7 @@ large_counts_cannot_starve_single_calls(void **state)
 	UNUSED(state);
 	for (i = 0; i < 2000; i++)
 		accepted += buckets_add_outcome(set, KEY, &outcome, 1);
-	assert_int_equal(accepted * OUTCOME_COUNT_MAX, SIGNAL_COUNT_MAX / 2);
+	assert_int_equal(accepted * OUTCOME_COUNT_MAX, METRIC_COUNT_MAX / 2);
 	/* Single calls from other processes are still counted. */
 	for (i = 0; i < BUCKETS_SHARE_DIVISOR; i++) {
 		outcome.count = i % 2 == 0 ? 1 : 10000;

@@ -293,7 +293,7 @@ unregistered_agent_still_catches_up(void **state)
 	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.no_leader = true;
-	fixture.config.silence_ms = 60000;
+	fixture.config.controller_timeout_ms = 60000;
 	fixture_open(&fixture);
 	fixture_run_for(&fixture, 3500); /* Wait for several polls. */
 	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROL], 1);
@@ -438,7 +438,7 @@ restart_is_not_reported_as_duplicate_id(void **state)
 
 	UNUSED(state);
 	fixture_start(&fixture, 1);
-	fixture.config.on_scale = (struct config_texts){ hook, 1 };
+	fixture.config.scale_command = (struct config_list){ hook, 1 };
 	fixture.id_taken = fixture.id_waits = true;
 	fixture_open(&fixture);
 	fixture_run_until(&fixture, id_is_taken);

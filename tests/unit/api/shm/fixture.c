@@ -13,7 +13,7 @@ agent_begin(struct shm_env *env, const char *socket)
 	    &diag) != OK || circuit_ring_open(env->dir, geteuid(),
 	    circuit_table_lanes(env->table), &env->ring, &diag) != OK)
 		fail_msg("%s", diag.text);
-	circuit_table_beat(env->table, clock_mono_ns());
+	circuit_table_heartbeat(env->table, clock_mono_ns());
 }
 
 static void
@@ -59,10 +59,10 @@ shm_env_publish(struct shm_env *env, unsigned state, uint64_t generation)
 	circuit_table_end(env->table);
 }
 
-struct circuit_place
+struct circuit_slot_info
 shm_env_slot(const struct shm_env *env)
 {
-	struct circuit_place place;
+	struct circuit_slot_info place;
 
 	assert_true(circuit_table_find(env->table, STR(KEY), &place));
 	return place;

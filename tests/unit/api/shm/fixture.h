@@ -37,7 +37,7 @@ void shm_env_restart(struct shm_env *env, const char *socket);
 /* Publishes the circuit's state, keeping the other members of `entry`. */
 void shm_env_publish(struct shm_env *env, unsigned state, uint64_t generation);
 /* Returns the slot of KEY. */
-struct circuit_place shm_env_slot(const struct shm_env *env);
+struct circuit_slot_info shm_env_slot(const struct shm_env *env);
 /* Drains the ring. Returns true if its file is intact. */
 bool shm_env_drain(struct shm_env *env);
 struct regent_circuit *shm_env_open(const struct shm_env *env, const char *name);

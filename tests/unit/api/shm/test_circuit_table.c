@@ -188,7 +188,7 @@ open_state_expires_without_agent(void **state)
 	shm_env_publish(&env, CIRCUIT_OPEN, 1);
 	/* The circuit stays open while the agent is alive. */
 	assert_false(check(circuit).allow);
-	circuit_table_beat(env.table, clock_mono_ns() - S(10));
+	circuit_table_heartbeat(env.table, clock_mono_ns() - S(10));
 	assert_true(check(circuit).allow);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
 	env.entry.until_ns = INT64_MAX; /* an override */
@@ -336,14 +336,14 @@ damaged_or_deleted_table_is_recreated(void **state)
 	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
-	assert_false(circuit_table_mend(env.table, &diag));
+	assert_false(circuit_table_repair(env.table, &diag));
 	for (how = 0; how < 2; how++) {
 		assert_int_equal(how == 0 ? truncate(path, 0) : unlink(path),
 		    0);
-		circuit_table_beat(env.table, clock_mono_ns());
-		assert_true(circuit_table_mend(env.table, &diag));
-		assert_false(circuit_table_mend(env.table, &diag));
-		circuit_table_beat(env.table, clock_mono_ns());
+		circuit_table_heartbeat(env.table, clock_mono_ns());
+		assert_true(circuit_table_repair(env.table, &diag));
+		assert_false(circuit_table_repair(env.table, &diag));
+		circuit_table_heartbeat(env.table, clock_mono_ns());
 		shm_env_publish(&env, CIRCUIT_OPEN, 1);
 		circuit = shm_env_open(&env, KEY);
 		assert_false(check(circuit).allow);
@@ -351,7 +351,7 @@ damaged_or_deleted_table_is_recreated(void **state)
 	}
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(chmod(env.dir, 0777), 0);
-	assert_false(circuit_table_mend(env.table, &diag));
+	assert_false(circuit_table_repair(env.table, &diag));
 	assert_int_equal(diag.code, ERR_DENIED);
 	shm_env_publish(&env, CIRCUIT_CLOSED, 2); /* truncated to nothing */
 	shm_env_fini(&env);

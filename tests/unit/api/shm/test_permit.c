@@ -15,15 +15,15 @@ enum { CROWD = 4, HALF_OPEN = 2, ROUNDS = 50 };
 static void
 grant(struct shm_env *env, unsigned n)
 {
-	struct circuit_place place = shm_env_slot(env);
+	struct circuit_slot_info place = shm_env_slot(env);
 
-	circuit_ring_give(env->ring, place.slot, place.stamp, n);
+	circuit_ring_grant(env->ring, place.slot, place.stamp, n);
 }
 
 static unsigned
 taken(struct shm_env *env, unsigned *ret_given)
 {
-	struct circuit_place place = shm_env_slot(env);
+	struct circuit_slot_info place = shm_env_slot(env);
 
 	return circuit_ring_taken(env->ring, place.slot, place.stamp,
 	    ret_given);
@@ -87,7 +87,7 @@ probes_match_granted_permits(void **state)
 static void
 unused_permit_can_be_revoked(void **state)
 {
-	struct circuit_place place;
+	struct circuit_slot_info place;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned given;
@@ -99,9 +99,9 @@ unused_permit_can_be_revoked(void **state)
 	place = shm_env_slot(&env);
 	grant(&env, 3);
 	assert_int_equal(probes(circuit, 1), 1);
-	assert_true(circuit_ring_recall(env.ring, place.slot, place.stamp));
+	assert_true(circuit_ring_revoke(env.ring, place.slot, place.stamp));
 	assert_int_equal(probes(circuit, 10), 1);
-	assert_false(circuit_ring_recall(env.ring, place.slot, place.stamp));
+	assert_false(circuit_ring_revoke(env.ring, place.slot, place.stamp));
 	assert_int_equal(taken(&env, &given), 2);
 	assert_int_equal(given, 2);
 	regent_circuit_close(circuit);
@@ -217,7 +217,7 @@ permits_are_exact_under_concurrency(void **state)
 	struct crowd *crowd = mmap(NULL, sizeof(*crowd), PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	struct shm_env *env = &crowd->env;
-	struct circuit_place place;
+	struct circuit_slot_info place;
 	unsigned round, i, given, out[ROUNDS];
 	int status;
 
@@ -229,15 +229,15 @@ permits_are_exact_under_concurrency(void **state)
 		shm_env_publish(env, HALF_OPEN, 2 + round);
 		place = shm_env_slot(env);
 		out[round] = 1 + round % 7;
-		circuit_ring_give(env->ring, place.slot, place.stamp,
+		circuit_ring_grant(env->ring, place.slot, place.stamp,
 		    out[round]);
 		if (round % 3 == 0) {
-			circuit_ring_give(env->ring, place.slot, place.stamp,
+			circuit_ring_grant(env->ring, place.slot, place.stamp,
 			    2);
 			out[round] += 2;
 		}
 		if (round % 2 == 0)
-			while (circuit_ring_recall(env->ring, place.slot,
+			while (circuit_ring_revoke(env->ring, place.slot,
 			    place.stamp))
 				out[round]--;
 		for (i = 0; i < 30000 && circuit_ring_taken(env->ring,

@@ -153,7 +153,7 @@ admitted_call_is_reported_once(void **state)
 		assert_int_equal(pthread_create(&threads[i], NULL, admit_many,
 		    circuits), 0);
 	for (unsigned i = 0; i < 100; i++) {
-		circuit_table_beat(env.table, clock_mono_ns());
+		circuit_table_heartbeat(env.table, clock_mono_ns());
 		assert_true(shm_env_drain(&env));
 		usleep(10000);
 	}
@@ -236,9 +236,9 @@ probing_wraps_around(void **state)
 			    (enum ring_kind)call,
 			    latency_bucket((uint64_t)ns) + 1);
 
-			if (report_place(key) <= RING_WORDS - RING_TRIES)
+			if (report_hash(key) <= RING_WORDS - RING_PROBES_MAX)
 				continue;
-			fill(&env, map, RING_TRIES);
+			fill(&env, map, RING_PROBES_MAX);
 			assert_true(regent_circuit_report(circuit, &answer,
 			    call, (int64_t)ns));
 			n++;
@@ -271,7 +271,7 @@ garbage_is_harmless(void **state)
 		rng_seed(&rng, seed);
 		shm_env_init(&env, "");
 		map = map_ring(&env, &fd);
-		circuit_ring_give(env.ring, 3, 9, 4);
+		circuit_ring_grant(env.ring, 3, 9, 4);
 		words = (uint64_t *)(void *)map;
 		for (i = 0; i < sizeof(*map) / 8; i++)
 			words[i] = rng_u64(&rng);
@@ -281,7 +281,7 @@ garbage_is_harmless(void **state)
 		assert_int_equal(circuit_ring_taken(env.ring, 3, 9, &given),
 		    4);
 		assert_int_equal(given, 4);
-		assert_false(circuit_ring_recall(env.ring, 3, 9));
+		assert_false(circuit_ring_revoke(env.ring, 3, 9));
 		unmap_ring(map, fd);
 		shm_env_fini(&env);
 	}
@@ -302,7 +302,7 @@ truncated_ring_is_recreated(void **state)
 	assert_false(shm_env_drain(&env));
 	assert_false(shm_env_drain(&env));
 	assert_int_equal(env.calls, 0);
-	circuit_ring_give(env.ring, 1, 1, 1);
+	circuit_ring_grant(env.ring, 1, 1, 1);
 	unmap_ring(map, fd);
 	shm_env_restart(&env, "");
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);

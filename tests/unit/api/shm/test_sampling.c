@@ -20,8 +20,9 @@ share_is_even_for_any_stride(void **state)
 			int64_t admit = 0;
 
 			for (int64_t i = 0; i < 2000; i++) {
-				admit += circuit_place_at((uint64_t)i * step) <
-				    share;
+				admit +=
+				    circuit_sample_by_sequence((uint64_t)i *
+					step) < share;
 				assert_true(llabs(admit * 100 - (i + 1) *
 				    percent) <= 600);
 			}
@@ -45,8 +46,8 @@ caller_positions_differ_between_circuits(void **state)
 	for (unsigned i = 0; i < 4000; i++) {
 		struct str caller = str_from((const char *)&i, sizeof(i));
 
-		both += circuit_place_of(a, caller) < half &&
-		    circuit_place_of(b, caller) < half;
+		both += circuit_sample_by_caller(a, caller) < half &&
+		    circuit_sample_by_caller(b, caller) < half;
 	}
 	assert_in_range(both, 900, 1100);
 }
@@ -90,7 +91,7 @@ processes_share_one_sequence(void **state)
 	for (unsigned i = 0; i < 100; i++) {
 		pid_t pid;
 
-		circuit_table_beat(env.table, clock_mono_ns());
+		circuit_table_heartbeat(env.table, clock_mono_ns());
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0)
@@ -126,7 +127,7 @@ caller_is_consistently_admitted_or_denied(void **state)
 		    sizeof(i), &answer);
 
 		/* The agent's HTTP API gives the same result. */
-		assert_int_equal(allow, circuit_place_of(circuit_seed(
+		assert_int_equal(allow, circuit_sample_by_caller(circuit_seed(
 		    STR(KEY)), str_from(caller, sizeof(i))) <
 		    circuit_share(30));
 		assert_int_equal(regent_circuit_check_for(circuit, caller,

@@ -8,15 +8,15 @@
 
 #include "cli/admin/manifests.h"
 
-static struct objects objects;
+static struct manifest_set objects;
 static struct changes changes;
 
 static int
 begin(void **state)
 {
 	UNUSED(state);
-	objects = (struct objects){ .arena = arena_new() };
-	changes = (struct changes){ .n_same = 0 };
+	objects = (struct manifest_set){ .arena = arena_new() };
+	changes = (struct changes){ .n_unchanged = 0 };
 	return 0;
 }
 
@@ -24,7 +24,7 @@ static int
 end(void **state)
 {
 	UNUSED(state);
-	objects_fini(&objects);
+	manifests_fini(&objects);
 	arena_free(objects.arena);
 	return 0;
 }
@@ -32,7 +32,7 @@ end(void **state)
 static void
 add_file(const char *file, const char *text)
 {
-	objects_take(&objects, file, str_from_c(text));
+	manifests_add_file(&objects, file, str_from_c(text));
 }
 
 static struct value
@@ -62,10 +62,10 @@ assert_field(const struct object_change *change, size_t i, const char *path,
 
 	assert_true(i < change->fields.n);
 	assert_string_equal(field->path, path);
-	assert_int_equal(value_defined(field->was), was != NULL);
-	assert_int_equal(value_defined(field->is), is != NULL);
-	assert_true(was == NULL || value_eq(field->was, json(was)));
-	assert_true(is == NULL || value_eq(field->is, json(is)));
+	assert_int_equal(value_defined(field->before), was != NULL);
+	assert_int_equal(value_defined(field->after), is != NULL);
+	assert_true(was == NULL || value_eq(field->before, json(was)));
+	assert_true(is == NULL || value_eq(field->after, json(is)));
 }
 
 /* -- Files ---------------------------------------------------------------- */
@@ -141,7 +141,7 @@ diff_lists_each_changed_field(void **state)
 	     "{\"key\":\"eu/shop/deployment/other\",\"revision\":9,\"spec\":"
 	     "{\"min\":1,\"max\":2}}]",
 	    "[]", false);
-	assert_int_equal(changes.n_same, 1);
+	assert_int_equal(changes.n_unchanged, 1);
 	assert_int_equal(changes.list.n, 3);
 	/* Circuits come first, because targets can refer to them. */
 	assert_int_equal(changes.list.items[0].kind, ROW_CIRCUIT);
@@ -173,11 +173,11 @@ prune_deletes_only_owned_objects(void **state)
 	add_file("a.yaml", "targets: {eu/shop/deployment/a: {min: 1, max: 2}}");
 	find(existing, "[]", false);
 	assert_int_equal(changes.list.n, 0);
-	assert_int_equal(changes.n_same, 1);
+	assert_int_equal(changes.n_unchanged, 1);
 	find(existing, "[]", true);
 	assert_int_equal(changes.list.n, 1);
 	assert_int_equal(changes.list.items[0].revision, 2);
-	assert_false(value_defined(changes.list.items[0].is));
+	assert_false(value_defined(changes.list.items[0].after));
 }
 
 int

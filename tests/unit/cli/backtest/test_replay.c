@@ -13,35 +13,35 @@
 enum { LENGTH_S = 1200, REPLICAS = 4 };
 
 static void
-report(struct fleet *fleet, int64_t s, uint64_t requests, double cpu)
+report(struct window_store *fleet, int64_t s, uint64_t requests, double cpu)
 {
-	const struct signal_bucket bucket = { .key = STR(KEY),
+	const struct metric_bucket bucket = { .key = STR(KEY),
 		.start_s = s,
 		.sums = { .requests = requests, .cpu_sum = cpu, .cpu_n = 1 } };
-	const struct signal_report message = { .agent = STR("a"),
+	const struct metric_report message = { .agent = STR("a"),
 		.region = STR("eu"),
 		.epoch = 1,
 		.seq = (uint64_t)s,
 		.buckets = &bucket,
 		.n_buckets = 1 };
 
-	assert_int_equal(fleet_add(fleet, &message, s + 1), SIGNAL_TAKEN);
-	fleet_listen(fleet, s + 1);
+	assert_int_equal(window_store_add(fleet, &message, s + 1), WINDOW_ACCEPTED);
+	window_store_tick(fleet, s + 1);
 }
 
 /* Reports circuit metrics with two outages of two minutes each. */
 static void
-report_circuit(struct fleet *fleet, int64_t s)
+report_circuit(struct window_store *fleet, int64_t s)
 {
 	static const char *const agents[] = { "x", "y", "z" };
 	int64_t at = s - T0;
 	bool fails = (at >= 300 && at < 420) || (at >= 700 && at < 820);
 
 	for (size_t i = 0; i < ARRAY_LEN(agents); i++) {
-		const struct signal_bucket bucket = { .key = STR(CIRCUIT),
+		const struct metric_bucket bucket = { .key = STR(CIRCUIT),
 			.start_s = s,
 			.sums = { .requests = 20, .errors = fails ? 15 : 0 } };
-		const struct signal_report message = {
+		const struct metric_report message = {
 			.agent = str_from_c(agents[i]),
 			.region = STR("eu"),
 			.epoch = 1,
@@ -50,7 +50,8 @@ report_circuit(struct fleet *fleet, int64_t s)
 			.n_buckets = 1
 		};
 
-		assert_int_equal(fleet_add(fleet, &message, s + 1), SIGNAL_TAKEN);
+		assert_int_equal(window_store_add(fleet, &message, s + 1),
+		    WINDOW_ACCEPTED);
 	}
 }
 
@@ -58,20 +59,20 @@ report_circuit(struct fleet *fleet, int64_t s)
 static void
 record(unsigned width_s, struct buf *ret)
 {
-	struct fleet *fleet = fleet_new();
+	struct window_store *fleet = window_store_new();
 
 	for (int64_t s = T0; s < T0 + LENGTH_S; s++) {
 		report(fleet, s, 10, 0.5);
 		report_circuit(fleet, s);
 		if ((s + 1) % width_s == 0)
-			assert_int_equal(fleet_slot_write(fleet,
-					     &(struct slot_span){
+			assert_int_equal(window_store_write_block(fleet,
+					     &(struct block_span){
 						 s + 1 - (int64_t)width_s,
 						 width_s, width_s },
 					     false, ret),
 			    2);
 	}
-	fleet_free(fleet);
+	window_store_free(fleet);
 }
 
 static struct value
@@ -117,23 +118,23 @@ has_budget(void)
 
 /* Backtests `rules`. The recorded history scales out by one halfway through and
  * back in a minute later. */
-static struct candidate *
+static struct backtest *
 replay(struct arena *arena, unsigned width_s, const char *rules)
 {
-	const struct candidate_options options = { T0, T0 + LENGTH_S, width_s,
+	const struct backtest_options options = { T0, T0 + LENGTH_S, width_s,
 		has_budget };
 	struct pipeline_policy *policy = compile(arena, rules);
 	struct value targets = json(arena,
 	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, "
 	    "\"max\": 20}}]");
-	struct candidate *candidate;
+	struct backtest *candidate;
 	struct diag diag = { 0 };
 	struct buf slots = { 0 };
 
-	assert_int_equal(candidate_new(&options, targets, &candidate, &diag),
+	assert_int_equal(backtest_new(&options, targets, &candidate, &diag),
 	    OK);
 	assert_int_equal(
-	    candidate_take(candidate,
+	    backtest_add_history(candidate,
 		json(arena,
 		    "{\"minute\": {\"region\": \"eu\", \"tick\": 1, "
 		    "\"observed\": {\"" KEY "\": [4, 4]}}}"),
@@ -147,22 +148,22 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 		    REPLICAS + i, REPLICAS + !i, REPLICAS + !i,
 		    (long long)((T0 + 600 + 60 * i) * NS_PER_S));
 
-		assert_int_equal(candidate_take(candidate, json(arena, row),
+		assert_int_equal(backtest_add_history(candidate, json(arena, row),
 				     &diag),
 		    OK);
 	}
-	assert_int_equal(candidate_circuits(candidate,
+	assert_int_equal(backtest_add_circuits(candidate,
 			     json(arena,
 				 "[{\"key\": \"" CIRCUIT
 				 "\", \"state\": \"open\", "
 				 "\"spec\": {\"service\": \"pay\"}}]"),
 			     &diag),
 	    OK);
-	candidate_begin(candidate, policy);
+	backtest_begin(candidate, policy);
 	record(width_s, &slots);
-	if (candidate_signals(candidate, buf_str(&slots), &diag) != OK)
+	if (backtest_add_metrics(candidate, buf_str(&slots), &diag) != OK)
 		fail_msg("%s", diag.text);
-	candidate_end(candidate);
+	backtest_end(candidate);
 	buf_fini(&slots);
 	pipeline_policy_free(policy);
 	return candidate;
@@ -171,38 +172,38 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 static void
 divergence_is_reported_with_time_and_reason(void **state)
 {
-	static const unsigned widths_s[] = { SIGNAL_TEN_S, SLOT_MINUTE_S };
+	static const unsigned widths_s[] = { WINDOW_INTERVAL_S, BLOCK_MINUTE_S };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(widths_s); i++) {
 		struct arena *arena = arena_new();
-		struct candidate *candidate = replay(arena, widths_s[i],
+		struct backtest *candidate = replay(arena, widths_s[i],
 		    "package scaling\n"
 		    "desired_replicas := input.metrics.request_rate - 4\n");
-		struct candidate_known known = candidate_known(candidate);
+		struct backtest_coverage known = backtest_get_coverage(candidate);
 		size_t n;
-		const struct candidate_target *target =
-		    candidate_targets(candidate, &n);
+		const struct backtest_target *target =
+		    backtest_get_targets(candidate, &n);
 
 		assert_int_equal(n, 1);
-		assert_int_equal(known.known_s, LENGTH_S);
+		assert_int_equal(known.covered_s, LENGTH_S);
 		assert_int_equal(known.to_s, T0 + LENGTH_S);
-		assert_int_equal(target->was.number, REPLICAS);
-		assert_int_equal(target->would.number, 6);
-		assert_int_equal(target->was.figures.changes, 2);
-		assert_int_equal(target->was.figures.reversals, 1);
-		assert_int_equal(target->would.figures.changes, 1);
-		assert_int_equal(target->first.was, REPLICAS);
-		assert_int_equal(target->first.would, 6);
+		assert_int_equal(target->recorded.replicas, REPLICAS);
+		assert_int_equal(target->candidate.replicas, 6);
+		assert_int_equal(target->recorded.stats.changes, 2);
+		assert_int_equal(target->recorded.stats.reversals, 1);
+		assert_int_equal(target->candidate.stats.changes, 1);
+		assert_int_equal(target->first.recorded, REPLICAS);
+		assert_int_equal(target->first.candidate, 6);
 		assert_non_null(strstr(target->first.reason, "raw 6"));
-		assert_int_equal(target->others, 3);
-		assert_true(target->other_minutes >= 18);
-		for (size_t k = CANDIDATE_POINTS / 10; k < CANDIDATE_POINTS;
+		assert_int_equal(target->n_divergences, 3);
+		assert_true(target->divergent_minutes >= 18);
+		for (size_t k = BACKTEST_POINTS / 10; k < BACKTEST_POINTS;
 		     k++)
-			assert_true(target->would.points[k] == 6);
-		assert_true(target->would.figures.replica_hours >
-		    target->was.figures.replica_hours);
-		candidate_free(candidate);
+			assert_true(target->candidate.points[k] == 6);
+		assert_true(target->candidate.stats.replica_hours >
+		    target->recorded.stats.replica_hours);
+		backtest_free(candidate);
 		arena_free(arena);
 	}
 }
@@ -212,14 +213,14 @@ static void
 load_is_rescaled_to_candidate_replicas(void **state)
 {
 	struct arena *arena = arena_new();
-	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\nratio := input.metrics.cpu_avg / 0.25\n");
 	size_t n;
 
 	UNUSED(state);
-	assert_int_equal(candidate_targets(candidate, &n)->would.number,
+	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas,
 	    2 * REPLICAS);
-	candidate_free(candidate);
+	backtest_free(candidate);
 	arena_free(arena);
 }
 
@@ -227,21 +228,21 @@ static void
 equal_results_are_not_a_divergence(void **state)
 {
 	struct arena *arena = arena_new();
-	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\nimport rego.v1\n"
 	    "default desired_replicas := 4\n"
 	    "desired_replicas := 5 if {\n"
 	    "\ttime.now_ns() >= 1700000640000000000\n"
 	    "\ttime.now_ns() < 1700000700000000000\n}\n");
-	const struct candidate_target *target;
+	const struct backtest_target *target;
 	size_t n;
 
 	UNUSED(state);
-	target = candidate_targets(candidate, &n);
+	target = backtest_get_targets(candidate, &n);
 	/* The results match until the guards delay the scale-in. */
 	assert_int_equal(target->first.tick_ns, (T0 + 660) * NS_PER_S);
-	assert_int_equal(target->would.number, REPLICAS);
-	candidate_free(candidate);
+	assert_int_equal(target->candidate.replicas, REPLICAS);
+	backtest_free(candidate);
 	arena_free(arena);
 }
 
@@ -251,17 +252,17 @@ static void
 exhausted_budget_keeps_completed_ticks(void **state)
 {
 	struct arena *arena = arena_new();
-	struct candidate *candidate;
+	struct backtest *candidate;
 
 	UNUSED(state);
 	budget = 3 * 5 + 2;
-	candidate = replay(arena, SIGNAL_TEN_S,
+	candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\ndesired_replicas := 6\n");
 	budget = UINT_MAX;
-	assert_int_equal(candidate_compared(candidate, arena).ticks, 5);
-	assert_int_equal(candidate_known(candidate).to_s,
-	    candidate_known(candidate).from_s + 5 * SIGNAL_TEN_S);
-	candidate_free(candidate);
+	assert_int_equal(backtest_comparison(candidate, arena).ticks, 5);
+	assert_int_equal(backtest_get_coverage(candidate).to_s,
+	    backtest_get_coverage(candidate).from_s + 5 * WINDOW_INTERVAL_S);
+	backtest_free(candidate);
 	arena_free(arena);
 }
 
@@ -275,11 +276,11 @@ exhausted_budget_keeps_completed_ticks(void **state)
 /* A target that the live pipeline evaluates tick by tick. */
 struct live {
 	struct arena *arena;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct pipeline_tick tick;
 	struct value row, spec;
 	uint32_t desired;
-	struct candidate *told; /* receives everything that the history would record */
+	struct backtest *told; /* receives everything that the history would record */
 	struct buf slots;
 };
 
@@ -288,7 +289,7 @@ add_history(struct live *live, const char *row)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(candidate_take(live->told, json(live->arena, row),
+	assert_int_equal(backtest_add_history(live->told, json(live->arena, row),
 			     &diag),
 	    OK);
 }
@@ -327,15 +328,15 @@ live_ten(struct live *live, int64_t begin_s)
 	    15 * (minute % 8 < 4 ? minute % 8 : 8 - minute % 8);
 	struct pipeline_result result;
 
-	for (int64_t s = begin_s; s < begin_s + SIGNAL_TEN_S; s++)
+	for (int64_t s = begin_s; s < begin_s + WINDOW_INTERVAL_S; s++)
 		report(live->fleet, s, load,
 		    (double)load / (20.0 * live->desired));
-	assert_int_equal(fleet_slot_write(live->fleet,
-			     &(struct slot_span){
-				 begin_s, SIGNAL_TEN_S, SIGNAL_TEN_S },
+	assert_int_equal(window_store_write_block(live->fleet,
+			     &(struct block_span){
+				 begin_s, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
 			     false, &live->slots),
 	    1);
-	live->tick.tick_ns = (begin_s + SIGNAL_TEN_S) * NS_PER_S;
+	live->tick.tick_ns = (begin_s + WINDOW_INTERVAL_S) * NS_PER_S;
 	add_history(live,
 	    arena_printf(live->arena,
 		"{\"minute\": {\"region\": \"eu\", \"tick\": %lld, "
@@ -353,20 +354,20 @@ static void
 active_policy_reproduces_its_history(void **state)
 {
 	enum { HOUR_S = 3600 };
-	const struct candidate_options options = {
-		.from_s = T0, .to_s = T0 + HOUR_S, .period_s = SIGNAL_TEN_S
+	const struct backtest_options options = {
+		.from_s = T0, .to_s = T0 + HOUR_S, .period_s = WINDOW_INTERVAL_S
 	};
-	struct live live = {
-		.arena = arena_new(), .fleet = fleet_new(), .desired = REPLICAS
-	};
+	struct live live = { .arena = arena_new(),
+		.fleet = window_store_new(),
+		.desired = REPLICAS };
 	struct pipeline_policy *policy = compile(live.arena, BY_LOAD);
-	const struct candidate_target *target;
+	const struct backtest_target *target;
 	struct diag diag = { 0 };
 	struct value rows;
 	size_t n;
 
 	UNUSED(state);
-	live.tick = pipeline_tick_of(live.fleet, 0, SIGNAL_TEN_S * NS_PER_S,
+	live.tick = pipeline_tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
 	    &(struct pipeline_active){ policy, 1, 1, "" });
 	rows = json(live.arena,
 	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"revision\": 1, "
@@ -374,25 +375,25 @@ active_policy_reproduces_its_history(void **state)
 	    "\"spec\": {\"min\": 1, \"max\": 20}}]");
 	live.row = rows.items[0];
 	live.spec = json(live.arena, "{\"min\": 1, \"max\": 20}");
-	assert_int_equal(candidate_new(&options, rows, &live.told, &diag), OK);
-	for (int64_t s = T0; s < T0 + HOUR_S; s += SIGNAL_TEN_S)
+	assert_int_equal(backtest_new(&options, rows, &live.told, &diag), OK);
+	for (int64_t s = T0; s < T0 + HOUR_S; s += WINDOW_INTERVAL_S)
 		live_ten(&live, s);
-	candidate_begin(live.told, policy);
-	assert_int_equal(candidate_signals(live.told, buf_str(&live.slots),
+	backtest_begin(live.told, policy);
+	assert_int_equal(backtest_add_metrics(live.told, buf_str(&live.slots),
 			     &diag),
 	    OK);
-	candidate_end(live.told);
-	target = candidate_targets(live.told, &n);
-	assert_true(target->was.figures.changes > 4);
-	if (target->others != 0)
+	backtest_end(live.told);
+	target = backtest_get_targets(live.told, &n);
+	assert_true(target->recorded.stats.changes > 4);
+	if (target->n_divergences != 0)
 		fail_msg("%lld s: %u, and again %u: %s",
 		    (long long)(target->first.tick_ns / NS_PER_S - T0),
-		    target->first.was, target->first.would,
+		    target->first.recorded, target->first.candidate,
 		    target->first.reason);
 	buf_fini(&live.slots);
-	candidate_free(live.told);
+	backtest_free(live.told);
 	pipeline_policy_free(policy);
-	fleet_free(live.fleet);
+	window_store_free(live.fleet);
 	arena_free(live.arena);
 }
 
@@ -400,14 +401,14 @@ static void
 circuits_would_open_when_calls_fail(void **state)
 {
 	struct arena *arena = arena_new();
-	struct candidate *candidate = replay(arena, SIGNAL_TEN_S,
+	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package circuit_breaker\nimport rego.v1\n"
 	    "open if input.metrics.error_rate > 0.5\n");
 
 	UNUSED(state);
-	assert_int_equal(candidate_known(candidate).would_open, 2);
-	assert_int_equal(candidate_known(candidate).opened, 0);
-	candidate_free(candidate);
+	assert_int_equal(backtest_get_coverage(candidate).would_open, 2);
+	assert_int_equal(backtest_get_coverage(candidate).opened, 0);
+	backtest_free(candidate);
 	arena_free(arena);
 }
 
@@ -441,7 +442,7 @@ conditions_are_evaluated_over_totals(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 		bool holds = false;
-		enum err e = replay_report_holds(cases[i].text, &report, &holds,
+		enum err e = fail_if_evaluate_report(cases[i].text, &report, &holds,
 		    &diag);
 
 		if ((e == ERR_INVAL) != (cases[i].holds < 0) ||

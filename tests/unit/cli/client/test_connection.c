@@ -20,7 +20,7 @@ getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
 {
 	UNUSED(hints);
 	assert_string_equal(host, "two");
-	assert_string_equal(port, LINK_PORT_DEFAULT);
+	assert_string_equal(port, ADMIN_PORT_DEFAULT);
 	for (int i = 0; i < 2; i++)
 		found[i] = (struct addrinfo){ .ai_family = AF_INET,
 			.ai_socktype = SOCK_STREAM,
@@ -58,14 +58,14 @@ bind_address(int i, bool listens)
 static void
 unresponsive_address_leaves_time_for_the_next(void **state)
 {
-	struct link link = { .fd = -1 };
+	struct admin_conn link = { .fd = -1 };
 	struct diag diag = { 0 };
 	int fds[2] = { bind_address(0, true), bind_address(1, false) };
 	struct pki *pki;
 
 	certs_issue(*state, "ours", "operator/ann", CERT_YEAR_NS, "ann");
 	pki = certs_open(*state, "ann");
-	assert_int_equal(link_remote("two", pki, clock_mono_ns() + 300 *
+	assert_int_equal(admin_conn_open_remote("two", pki, clock_mono_ns() + 300 *
 	    NS_PER_MS, &link, &diag), ERR_CLOSED);
 	assert_non_null(strstr(diag.text, "refused"));
 	pki_close(pki);

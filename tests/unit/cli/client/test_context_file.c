@@ -132,25 +132,25 @@ flags_take_precedence_over_environment(void **state)
 	unsetenv("REGENT_SOCKET");
 	unsetenv("REGENT_CONTEXT");
 	unsetenv("REGENT_PKI");
-	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_int_equal(contexts_resolve(arena, &nothing, &where, &diag), OK);
 	assert_string_equal(where.socket, CONTEXT_SOCKET_DEFAULT);
 	setenv("REGENT_SOCKET", "/e", 1);
-	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_int_equal(contexts_resolve(arena, &nothing, &where, &diag), OK);
 	assert_string_equal(where.socket, "/e");
 	setenv("REGENT_SERVER", "b:1,,c:2", 1);
-	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag),
+	assert_int_equal(contexts_resolve(arena, &nothing, &where, &diag),
 	    ERR_INVAL); /* no certificate is set */
 	setenv("REGENT_PKI", "/q", 1);
-	assert_int_equal(contexts_choose(arena, &nothing, &where, &diag), OK);
+	assert_int_equal(contexts_resolve(arena, &nothing, &where, &diag), OK);
 	assert_int_equal(where.n_servers, 2);
 	assert_string_equal(where.servers[1], "c:2");
 	assert_string_equal(where.pki, "/q");
-	assert_int_equal(contexts_choose(arena, &options, &where, &diag), OK);
+	assert_int_equal(contexts_resolve(arena, &options, &where, &diag), OK);
 	assert_string_equal(where.servers[0], "a:1");
 	assert_string_equal(where.pki, "/p");
-	assert_int_equal(contexts_choose(arena, &socket, &where, &diag), OK);
+	assert_int_equal(contexts_resolve(arena, &socket, &where, &diag), OK);
 	assert_string_equal(where.socket, "/s");
-	assert_int_equal(contexts_choose(arena, &named, &where, &diag),
+	assert_int_equal(contexts_resolve(arena, &named, &where, &diag),
 	    ERR_NOTFOUND);
 }
 
@@ -168,17 +168,17 @@ all_selects_every_context(void **state)
 	unsetenv("REGENT_SERVER");
 	unsetenv("REGENT_SOCKET");
 	unsetenv("REGENT_CONTEXT");
-	assert_false(contexts_are_all(&nothing));
-	assert_true(contexts_are_all(&all));
-	assert_false(contexts_are_all(&socket));
-	assert_int_equal(contexts_choose(arena, &all, &where, &diag),
+	assert_false(contexts_selects_all(&nothing));
+	assert_true(contexts_selects_all(&all));
+	assert_false(contexts_selects_all(&socket));
+	assert_int_equal(contexts_resolve(arena, &all, &where, &diag),
 	    ERR_INVAL);
 	setenv("REGENT_CONTEXT", CONTEXT_ALL, 1);
-	assert_true(contexts_are_all(&nothing));
-	assert_false(contexts_are_all(&one));
+	assert_true(contexts_selects_all(&nothing));
+	assert_false(contexts_selects_all(&one));
 	setenv("REGENT_SOCKET", "/e", 1);
-	assert_false(contexts_are_all(&nothing));
-	assert_true(contexts_are_all(&all));
+	assert_false(contexts_selects_all(&nothing));
+	assert_true(contexts_selects_all(&all));
 }
 
 static int

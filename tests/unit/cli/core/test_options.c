@@ -37,7 +37,7 @@ static const struct option table[] = {
 struct fixture {
 	struct arena *arena;
 	struct values values;
-	struct option_line line;
+	struct parsed_args line;
 	struct diag diag;
 };
 
@@ -70,7 +70,7 @@ read_words(struct fixture *f, const char *const *words)
 	while (words[n] != NULL)
 		n++;
 	f->values = (struct values){ 0 };
-	return options_read(f->arena, table, words, n, &f->values, &f->line,
+	return options_parse(f->arena, table, words, n, &f->values, &f->line,
 	    &f->diag);
 }
 
@@ -197,7 +197,7 @@ help_flag_is_always_accepted(void **state)
 
 	assert_int_equal(READ(f, "-lh"), OK);
 	assert_true(f->line.help);
-	assert_int_equal(options_read(f->arena, NULL,
+	assert_int_equal(options_parse(f->arena, NULL,
 	    (const char *const[]){ "--help" }, 1, &f->values, &f->line,
 	    &f->diag), OK);
 	assert_true(f->line.help);

@@ -25,7 +25,7 @@ json(const char *text)
 }
 
 static void
-assert_row(const char *object, size_t width, enum screen_tone tone,
+assert_row(const char *object, size_t width, enum screen_severity tone,
     const char *line)
 {
 	struct screen_object read;
@@ -45,10 +45,10 @@ target_row_shows_observed_desired_and_max(void **state)
 	    "\"max\":9,\"decided\":[1797916647,4,6],\"reason\":\"p99 is high\"}";
 
 	UNUSED(state);
-	assert_row(web, 80, SCREEN_NOW,
+	assert_row(web, 80, SCREEN_CRITICAL,
 	    "!eu/shop/deployment/web           4/6/9         "
 	    "+2 05:17  p99 is high");
-	assert_row(web, 30, SCREEN_NOW, "!..deployment/web 4/6/9");
+	assert_row(web, 30, SCREEN_CRITICAL, "!..deployment/web 4/6/9");
 }
 
 static void
@@ -59,7 +59,7 @@ circuit_row_shows_error_rate_and_override(void **state)
 	      "\"held\",\"state\":\"open\",\"signals\":{\"error_rate\":"
 	      "[0.5,0.12,null]},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
 	      "\"note\":\"a bank holiday\",\"until\":1797916647}}",
-	    90, SCREEN_HELD,
+	    90, SCREEN_OVERRIDE,
 	    "=eu/shop/circuit/pay                  open 12%                "
 	    "override until 05:17 by ann:");
 }

@@ -8,7 +8,7 @@ static struct controller_config config;
 static void
 begin(bool is_leader)
 {
-	config = (struct controller_config){ .id = 1, .forget_s = 3600 };
+	config = (struct controller_config){ .id = 1, .agent_ttl_s = 3600 };
 	m.rt.config = &config;
 	m.registry = keep_alive(agent_registry_new(&m.rt));
 	m.is_leader = is_leader;

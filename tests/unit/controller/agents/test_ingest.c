@@ -122,9 +122,9 @@ queued_reports_keep_their_order(void **state)
 	drain(w);
 	assert_true(str_eq_c(last_reason(w), "four"));
 	assert_int_equal(reports(w, "accepted"), 4);
-	assert_int_equal(fleet_counts(windows_store(w->server.windows),
+	assert_int_equal(window_store_counters(windows_store(w->server.windows),
 			     clock_wall_ns() / NS_PER_S)
-			     .taken,
+			     .accepted,
 	    4);
 }
 

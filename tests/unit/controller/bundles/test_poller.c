@@ -461,7 +461,7 @@ token_is_sent_only_to_its_url_prefix(void **state)
 	UNUSED(state);
 	snprintf(path, sizeof(path), "%s/token", m.f->dir);
 	snprintf(row, sizeof(row), "http://shop/ %s", path);
-	config.pull_tokens = (struct config_texts){ rows, 1 };
+	config.pull_tokens = (struct config_list){ rows, 1 };
 	add_bundle_source("shop");
 	advance(1);
 	commit_all();
@@ -471,8 +471,9 @@ token_is_sent_only_to_its_url_prefix(void **state)
 	expect_headers("shop", "Authorization: Bearer secret\n");
 	respond_to("shop", 503, "");
 	for (size_t i = 0; i < ARRAY_LEN(traversals); i++)
-		assert_int_equal(pull_token(&config, traversals[i], m.f->arena,
-		    &token, &diag), ERR_INVAL);
+		assert_int_equal(controller_config_find_token(&config,
+				     traversals[i], m.f->arena, &token, &diag),
+		    ERR_INVAL);
 	add_bundle_source("shop.example");
 	advance(1);
 	expect_headers("shop.example", "");

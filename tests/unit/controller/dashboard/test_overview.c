@@ -36,7 +36,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		.desired = desired, .guard = guard, .stuck = stuck,
 		.before = object == NULL ? 0 : vec_last(&object->steps).desired,
 		.evidence.warm = true, .trace = trace, .n_trace = 3,
-		.failure = guard[0] == '?' ? PIPELINE_ERROR : PIPELINE_GOOD,
+		.failure = guard[0] == '?' ? PIPELINE_ERROR : PIPELINE_OK,
 		.text = "division by zero",
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
 
@@ -47,7 +47,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 static void
 tick_circuit(const char *key, enum row_state state)
 {
-	const struct signal_sums sums = { .requests = 100, .errors = 31 };
+	const struct metric_sums sums = { .requests = 100, .errors = 31 };
 
 	status_cache_update_circuit(m.seen, str_from_c(key), tick_s,
 	    &(struct pipeline_result){ .state = state }, &sums);
@@ -194,7 +194,7 @@ anomaly_is_a_warning(void **state)
 	UNUSED(state);
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 40,
-		.unusual = "about 4 to 6 at this hour of the last 7 days" },
+		.anomaly = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
 	now = run_command("board now", "{}");
 	expect_json(now, "needs/0/word", "\"anomaly\"");

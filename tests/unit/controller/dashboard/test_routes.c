@@ -9,7 +9,7 @@
 
 /* Fake HTTP server */
 
-struct http_later {
+struct http_deferred {
 	int unused;
 };
 struct http_stream {
@@ -18,10 +18,10 @@ struct http_stream {
 };
 
 static struct {
-	struct http_who who;
+	struct http_principal who;
 	const char *query, *value; /* one query parameter */
 	const char *act, *site; /* request headers */
-	struct http_later later;
+	struct http_deferred later;
 	bool waits;
 	struct http_stream streams[4];
 	size_t n_streams;
@@ -30,7 +30,7 @@ static struct {
 } http;
 
 void
-http_who(const struct http_request *request, struct http_who *ret)
+http_get_principal(const struct http_request *request, struct http_principal *ret)
 {
 	UNUSED(request);
 	*ret = http.who;
@@ -55,15 +55,15 @@ http_header(const struct http_request *request, const char *name)
 }
 
 static void
-record_http_response(struct http_answer *response)
+record_http_response(struct http_response *response)
 {
 	http.status = response->status;
 	http.body = arena_strdup(m.f->arena, buf_cstr(&response->body));
 	buf_fini(&response->body);
 }
 
-struct http_later *
-http_later(const struct http_request *request)
+struct http_deferred *
+http_defer(const struct http_request *request)
 {
 	UNUSED(request);
 	http.waits = true;
@@ -71,7 +71,7 @@ http_later(const struct http_request *request)
 }
 
 void
-http_later_end(struct http_later *later, struct http_answer *response)
+http_deferred_complete(struct http_deferred *later, struct http_response *response)
 {
 	assert_ptr_equal(later, &http.later);
 	assert_true(http.waits);
@@ -80,7 +80,7 @@ http_later_end(struct http_later *later, struct http_answer *response)
 }
 
 struct http_stream *
-http_stream(const struct http_request *request, struct http_answer *response)
+http_stream(const struct http_request *request, struct http_response *response)
 {
 	struct http_stream *stream = &http.streams[http.n_streams];
 
@@ -111,7 +111,8 @@ http_stream_end(struct http_stream *stream)
 
 /* Helpers */
 
-static const struct controller_config with_data = { .id = 1, .http_data = true };
+static const struct controller_config with_data = { .id = 1,
+	.anonymous_data_api = true };
 
 static bool leader_times_out; /* forwarded requests time out */
 
@@ -121,7 +122,7 @@ open_all(void **state)
 	int rv = member_open_with_commands(state);
 
 	memset(&http, 0, sizeof(http));
-	http.who.here = true;
+	http.who.same_host = true;
 	m.at_once = true;
 	leader_times_out = false;
 	m.dashboard->request_quota.max = 1;
@@ -148,13 +149,13 @@ close_all(void **state)
 /* Sends a request and waits for the response. */
 static void
 send_request(void (*fn)(struct dashboard *, const struct http_request *,
-    struct http_answer *), const char *path, const char *body)
+    struct http_response *), const char *path, const char *body)
 {
 	const struct http_request request = { .method = "GET", .path = path,
 		.rest = path, .body = str_from_c(body) };
-	struct http_answer response;
+	struct http_response response;
 
-	http_answer_init(&response);
+	http_response_init(&response);
 	fn(m.dashboard, &request, &response);
 	if (http.waits) {
 		fire_timer();
@@ -194,7 +195,7 @@ expect_post(const char *path, const char *body, unsigned status, const char *par
 static void
 act_as_ann(const char *role, const char *region)
 {
-	http.who = (struct http_who){ .certified = true,
+	http.who = (struct http_principal){ .certified = true,
 		.identity.kind = PKI_OPERATOR };
 	IGNORE_RESULT(snprintf(http.who.identity.name,
 	    sizeof(http.who.identity.name), "ann"));

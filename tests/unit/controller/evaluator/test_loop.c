@@ -259,9 +259,9 @@ start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
 static void
 run_1_s(const struct scenario *p)
 {
-	struct signal_bucket buckets[TARGETS];
+	struct metric_bucket buckets[TARGETS];
 	int64_t now_s = now_ns / NS_PER_S;
-	const struct signal_report report = { .epoch = 1,
+	const struct metric_report report = { .epoch = 1,
 		/* one agent per run, to stay under its key limit */
 		.agent = str_from_c(p->keys[0]),
 		.seq = (uint64_t)now_s,
@@ -269,12 +269,12 @@ run_1_s(const struct scenario *p)
 		.n_buckets = TARGETS };
 
 	for (size_t i = 0; i < TARGETS; i++)
-		buckets[i] = (struct signal_bucket){ .start_s = now_s,
+		buckets[i] = (struct metric_bucket){ .start_s = now_s,
 			.key = str_from_c(p->keys[i]),
 			.sums = { .requests = 10 } };
-	assert_int_equal(fleet_add(windows_store(m.windows), &report,
+	assert_int_equal(window_store_add(windows_store(m.windows), &report,
 			     now_s + 1),
-	    SIGNAL_TAKEN);
+	    WINDOW_ACCEPTED);
 	for (int i = 0; i < 2;
 	     i++) { /* one circuit tick and one scaling tick */
 		now_ns += NS_PER_S / 2;
@@ -306,7 +306,7 @@ count_changed(const struct scenario *p)
 		if (number_of(m.f, STATE_TABLE_TARGET, p->keys[i], "desired") ==
 		    p->sizes[i])
 			continue;
-		if (!state_rollout_has(&now, str_from_c(p->keys[i]),
+		if (!state_rollout_controls(&now, str_from_c(p->keys[i]),
 			VALUE_UNDEF))
 			fail_msg("seed %u: %s is not of the canary", p->seed,
 			    p->keys[i]);
@@ -415,7 +415,8 @@ candidate_windows_are_subscribed(void **state)
 			upload_bundle(archive), archive.len,
 			i == 0 ? "" : ",\"release\":{\"replay_s\":0}"));
 		run_30_s();
-		assert_int_equal(fleet_keeps(windows_store(m.windows)) >= 1800,
+		assert_int_equal(
+		    window_store_retention_s(windows_store(m.windows)) >= 1800,
 		    i);
 	}
 	does(m.f, STATE_DELETE_TARGET,

@@ -61,7 +61,7 @@ static void
 circuit(struct env *w, int64_t after_s, enum row_state state)
 {
 	const struct pipeline_result result = { .state = state };
-	const struct signal_sums sums = { .requests = 600, .errors = 60 };
+	const struct metric_sums sums = { .requests = 600, .errors = 60 };
 
 	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s,
 	    &result, &sums);

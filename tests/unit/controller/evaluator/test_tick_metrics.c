@@ -151,8 +151,8 @@ anomaly_series_exists_only_while_active(void **state)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
-	const struct pipeline_result anomalous = { .unusual = "4",
-		.contested = "5" };
+	const struct pipeline_result anomalous = { .anomaly = "4",
+		.candidate_divergence = "5" };
 
 	tick_metrics_target(w->gauges, STR(WEB), 1, &anomalous, &none);
 	assert_true(gauge_value(w, METRIC_ANOMALY, WEB, NULL) == 1);
@@ -169,7 +169,7 @@ circuit(struct env *w, uint64_t tick, enum row_state state,
     enum breaker_mode mode, uint64_t permits)
 {
 	const struct pipeline_result result = { .state = state, .mode = mode,
-		.permits = permits, .permits_used = permits / 2, .kept = "" };
+		.permits = permits, .permits_used = permits / 2, .limited_by = "" };
 
 	tick_metrics_circuit(w->gauges, STR(PAY), tick, &result);
 }
@@ -194,7 +194,7 @@ override_sets_the_effective_state(void **state)
 {
 	struct env *w = *state;
 
-	circuit(w, 1, ROW_CLOSED, BREAKER_HELD_OPEN, 0);
+	circuit(w, 1, ROW_CLOSED, BREAKER_FORCED_OPEN, 0);
 	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "open"));
 	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "closed"));
 	assert_true(has_state(w, METRIC_CIRCUIT_MODE, "forced_open"));

@@ -30,8 +30,8 @@ begin(void **state)
 	m.get_status = get_status;
 	strcpy(dir, "/tmp/regent-past-XXXXXX");
 	assert_non_null(mkdtemp(dir));
-	config = (struct controller_config){ .directory = dir,
-		.history_mib = 16 };
+	config = (struct controller_config){ .data_dir = dir,
+		.history_retention_mib = 16 };
 	m.rt.config = &config;
 	put_target(m.f, WEB, 1, 9);
 	put_target(m.f, FAR, 1, 9);
@@ -250,7 +250,7 @@ static void
 disabled_history_is_an_error(void **state)
 {
 	UNUSED(state);
-	config.history_mib = 0;
+	config.history_retention_mib = 0;
 	m.replica.history = history_writer_open(&m.rt, m.f->state);
 	decide(WEB, 10, 2, "");
 	send_command("{\"cmd\":\"history\",\"args\":{}}", STR(""));

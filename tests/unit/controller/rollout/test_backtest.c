@@ -23,7 +23,7 @@ __wrap_block_store_read(const struct block_store *blocks, unsigned width_s,
 	UNUSED(blocks);
 	UNUSED(since_s);
 	UNUSED(position);
-	assert_int_equal(width_s, SIGNAL_TEN_S);
+	assert_int_equal(width_s, WINDOW_INTERVAL_S);
 	buf_add_str(records, buf_str(&stored_blocks));
 	return 0;
 }
@@ -44,33 +44,34 @@ __wrap_getitimer(int which, struct itimerval *ret)
 static void
 store_traffic(int64_t length_s)
 {
-	struct fleet *fleet = fleet_new();
+	struct window_store *fleet = window_store_new();
 	int64_t end_s = clock_wall_ns() / NS_PER_S;
 
-	end_s -= end_s % SIGNAL_TEN_S;
+	end_s -= end_s % WINDOW_INTERVAL_S;
 	for (int64_t s = end_s - length_s; s < end_s; s++) {
-		const struct signal_bucket bucket = { .key = STR(WEB),
+		const struct metric_bucket bucket = { .key = STR(WEB),
 			.start_s = s,
 			.sums = { .requests = 10 } };
-		const struct signal_report report = { .agent = STR("a"),
+		const struct metric_report report = { .agent = STR("a"),
 			.region = STR("eu"),
 			.epoch = 1,
 			.seq = (uint64_t)s,
 			.buckets = &bucket,
 			.n_buckets = 1 };
 
-		assert_int_equal(fleet_add(fleet, &report, s + 1),
-		    SIGNAL_TAKEN);
-		fleet_listen(fleet, s + 1);
-		if ((s + 1) % SIGNAL_TEN_S == 0)
-			assert_int_equal(fleet_slot_write(fleet,
-					     &(struct slot_span){
-						 s + 1 - SIGNAL_TEN_S,
-						 SIGNAL_TEN_S, SIGNAL_TEN_S },
+		assert_int_equal(window_store_add(fleet, &report, s + 1),
+		    WINDOW_ACCEPTED);
+		window_store_tick(fleet, s + 1);
+		if ((s + 1) % WINDOW_INTERVAL_S == 0)
+			assert_int_equal(window_store_write_block(fleet,
+					     &(struct block_span){
+						 s + 1 - WINDOW_INTERVAL_S,
+						 WINDOW_INTERVAL_S,
+						 WINDOW_INTERVAL_S },
 					     false, &stored_blocks),
 			    1);
 	}
-	fleet_free(fleet);
+	window_store_free(fleet);
 }
 
 static void
@@ -187,10 +188,10 @@ failure_with_few_ticks_stops_the_rollout(void **state)
 	struct row_rollout stopped;
 
 	UNUSED(state);
-	store_traffic(2 * SIGNAL_TEN_S);
+	store_traffic(2 * WINDOW_INTERVAL_S);
 	stopped = backtest("input.metrics.request_rate / 0");
 	assert_int_equal(stopped.course, ROW_STOPPED);
-	assert_in_range(stopped.compared.ticks, 1, RELEASE_TICKS_MIN - 1);
+	assert_in_range(stopped.compared.ticks, 1, ROLLOUT_TICKS_MIN - 1);
 	assert_true(str_starts_with(stopped.reason, STR("it fails for ")));
 }
 
@@ -198,7 +199,7 @@ static void
 success_with_few_ticks_advances(void **state)
 {
 	UNUSED(state);
-	store_traffic(2 * SIGNAL_TEN_S);
+	store_traffic(2 * WINDOW_INTERVAL_S);
 	assert_int_equal(backtest("20").step, ROW_STEP_SHADOW);
 }
 

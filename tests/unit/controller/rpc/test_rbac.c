@@ -250,7 +250,7 @@ principal_names_are_validated(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		assert_int_equal(state_who_check(str_from_c(cases[i].who),
+		assert_int_equal(state_principal_check(str_from_c(cases[i].who),
 		    &diag), cases[i].e);
 }
 

@@ -18,7 +18,7 @@ setup(void **state)
 	certs = *state;
 	certs_issue(certs, "ours", "member/2", 100 * NS_PER_S, "two");
 	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
-	config = (struct controller_config){ .id = 2, .pki = "",
+	config = (struct controller_config){ .id = 2, .pki_dir = "",
 		.front_proxy = "" };
 	rt = (struct runtime){ .config = &config, .loop = &loop };
 	credentials = (struct credentials){ .watcher = NULL };
@@ -74,15 +74,15 @@ certificate_of_another_identity_is_rejected(void **state)
 {
 	struct diag diag = { 0 };
 
-	config.pki = certs_path(*state, "n1");
+	config.pki_dir = certs_path(*state, "n1");
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "agent/eu/n1, but this is member 2"));
 	assert_null(rt.pki);
-	config.pki = certs_path(*state, "two");
+	config.pki_dir = certs_path(*state, "two");
 	config.id = 3;
 	assert_int_equal(open_credentials(&diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "member/2, but this is member 3"));
-	config.pki = certs_path(*state, "none");
+	config.pki_dir = certs_path(*state, "none");
 	assert_int_equal(open_credentials(&diag), ERR_NOTFOUND);
 	assert_non_null(strstr(diag.file, "none/ca.pem"));
 }
@@ -95,7 +95,7 @@ rotated_certificate_is_reloaded(void **state)
 	struct value before, after;
 	double was;
 
-	config.pki = certs_path(*state, "two");
+	config.pki_dir = certs_path(*state, "two");
 	assert_int_equal(open_credentials(NULL), OK);
 	was = until_s();
 	before = credentials_expiry(&rt, arena);

@@ -13,9 +13,9 @@ expect_response(http_bridge_done_fn *respond, enum err code, const char *input,
     const char *row, unsigned status, const char *text)
 {
 	struct arena *arena = arena_new();
-	struct http_answer response;
+	struct http_response response;
 
-	http_answer_init(&response);
+	http_response_init(&response);
 	respond(NULL, code, input, row == NULL ? VALUE_UNDEF : json(arena, "%s",
 	    row), &response);
 	if (response.status != status ||

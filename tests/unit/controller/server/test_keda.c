@@ -28,10 +28,10 @@ poll_once(void)
 	fire_timer();
 }
 
-static struct http_who caller;
+static struct http_principal caller;
 
 void
-grpc_who(const struct grpc_call *call, struct http_who *ret)
+grpc_get_principal(const struct grpc_call *call, struct http_principal *ret)
 {
 	assert_ptr_equal(call, &client.call);
 	*ret = caller;
@@ -64,7 +64,7 @@ grpc_end(struct grpc_call *call, enum grpc_status status, const char *fmt, ...)
 }
 
 void
-grpc_answer(struct grpc_call *call, struct str message)
+grpc_respond(struct grpc_call *call, struct str message)
 {
 	assert_int_equal(grpc_send(call, message), OK);
 	grpc_end(call, GRPC_OK, "%s", "");
@@ -221,7 +221,7 @@ operator_needs_a_role_in_the_region(void **state)
 	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(1);
-	caller = (struct http_who){ .certified = true, .identity = {
+	caller = (struct http_principal){ .certified = true, .identity = {
 	    .kind = PKI_OPERATOR, .name = "ann" } };
 	call_method(keda_is_active, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
 	expect_error(GRPC_PERMISSION_DENIED,
@@ -237,7 +237,7 @@ operator_needs_a_role_in_the_region(void **state)
 	poll_once();
 	expect_error(GRPC_PERMISSION_DENIED, "ann no longer has a role");
 	assert_null(m.timer);
-	caller = (struct http_who){ 0 };
+	caller = (struct http_principal){ 0 };
 }
 
 int

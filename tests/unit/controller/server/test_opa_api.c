@@ -62,7 +62,7 @@ view_is_opened_under_the_lock(void **state)
 		.http_address = "127.0.0.1:0" };
 	const struct runtime rt = { .config = &config };
 	struct opa_api *api;
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 
 	UNUSED(state);
 	f = fixture_new();

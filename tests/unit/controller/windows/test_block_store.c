@@ -54,7 +54,7 @@ struct env {
 	struct runtime rt;
 	struct windows *windows;
 	struct block_store *blocks;
-	struct signal_counts counts;
+	struct window_counters counts;
 	uint64_t seq;
 };
 
@@ -63,9 +63,9 @@ struct env {
 static void
 start(struct env *w)
 {
-	w->config.slots_mib = 0;
+	w->config.metrics_retention_mib = 0;
 	w->windows = windows_new(&w->rt, NULL);
-	w->config.slots_mib = 16;
+	w->config.metrics_retention_mib = 16;
 	w->blocks = block_store_open(&w->rt, NULL, w->windows, &w->counts);
 	assert_non_null(w->blocks);
 }
@@ -85,7 +85,7 @@ setup(void **state)
 	char dir[] = "/tmp/regent-slots-XXXXXX";
 
 	assert_non_null(mkdtemp(dir));
-	w->config.directory = mem_memdup0(dir, strlen(dir));
+	w->config.data_dir = mem_memdup0(dir, strlen(dir));
 	w->rt.config = &w->config;
 	w->rt.metrics = metrics_new();
 	wall_s = START_S;
@@ -100,8 +100,8 @@ teardown(void **state)
 	struct env *w = *state;
 
 	crash(w);
-	assert_int_equal(file_remove_tree(w->config.directory, NULL), OK);
-	mem_free((void *)(uintptr_t)w->config.directory);
+	assert_int_equal(file_remove_tree(w->config.data_dir, NULL), OK);
+	mem_free((void *)(uintptr_t)w->config.data_dir);
 	metrics_free(w->rt.metrics);
 	mem_free(w);
 	return 0;
@@ -112,17 +112,17 @@ static void
 run_for(struct env *w, int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
-		struct signal_bucket bucket = { .key = STR(WEB),
+		struct metric_bucket bucket = { .key = STR(WEB),
 			.start_s = wall_s, .sums = { .requests = 3 } };
-		struct signal_report report = { .agent = STR("a"),
+		struct metric_report report = { .agent = STR("a"),
 			.region = STR("eu"), .epoch = 1, .seq = ++w->seq,
 			.buckets = &bucket, .n_buckets = 1 };
 
 		wall_s++;
-		fleet_listen(windows_store(w->windows), wall_s);
-		assert_int_equal(fleet_add(windows_store(w->windows), &report,
-				     wall_s),
-		    SIGNAL_TAKEN);
+		window_store_tick(windows_store(w->windows), wall_s);
+		assert_int_equal(window_store_add(windows_store(w->windows),
+				     &report, wall_s),
+		    WINDOW_ACCEPTED);
 		block_store_poll(w->blocks, wall_s);
 		job.run(job.data);
 		job.done(job.data);
@@ -133,10 +133,10 @@ run_for(struct env *w, int seconds)
 static uint64_t
 last_minute_requests(struct env *w)
 {
-	struct signal_stats *stats = mem_zalloc(sizeof(*stats));
+	struct window_stats *stats = mem_zalloc(sizeof(*stats));
 	uint64_t n;
 
-	fleet_read(windows_store(w->windows), STR(WEB), 60,
+	window_store_read(windows_store(w->windows), STR(WEB), 60,
 	    wall_s - wall_s % 10, stats);
 	n = stats->sums.requests;
 	mem_free(stats);
@@ -150,10 +150,10 @@ newest_file(struct env *w, char path[BLOCK_PATH_MAX])
 	struct block_file *files;
 	size_t n = block_store_list_files(w->blocks, &files);
 
-	while (n > 0 && files[n - 1].width_s != SIGNAL_TEN_S)
+	while (n > 0 && files[n - 1].width_s != WINDOW_INTERVAL_S)
 		n--;
 	assert_true(n > 0);
-	block_file_path(w->blocks, SIGNAL_TEN_S, files[n - 1].start_s, path);
+	block_file_path(w->blocks, WINDOW_INTERVAL_S, files[n - 1].start_s, path);
 	mem_free(files);
 }
 
@@ -237,7 +237,7 @@ quota_deletes_the_oldest_files(void **state)
 static void
 blocks_are_read_by_width(void **state)
 {
-	static const unsigned widths[] = { SIGNAL_TEN_S, SLOT_MINUTE_S };
+	static const unsigned widths[] = { WINDOW_INTERVAL_S, BLOCK_MINUTE_S };
 	struct env *w = *state;
 
 	run_for(w, 1300);
@@ -252,9 +252,11 @@ blocks_are_read_by_width(void **state)
 			    START_S + 300, position, &records);
 		while (position != 0);
 		for (struct str rest = buf_str(&records); rest.len != 0; n++) {
-			struct slot_span span;
+			struct block_span span;
 
-			assert_int_equal(slot_peek(rest, &size, &span, NULL), OK);
+			assert_int_equal(metric_block_peek(rest, &size, &span,
+					     NULL),
+			    OK);
 			assert_int_equal(span.width_s, widths[i]);
 			assert_true(span.start_s >= MAX(last_s, START_S + 300));
 			last_s = span.start_s;
@@ -263,7 +265,7 @@ blocks_are_read_by_width(void **state)
 		assert_in_range(n, 900 / widths[i], 1000 / widths[i]);
 		buf_fini(&records);
 	}
-	assert_int_equal(block_store_read(NULL, SIGNAL_TEN_S, 0, 0, NULL), 0);
+	assert_int_equal(block_store_read(NULL, WINDOW_INTERVAL_S, 0, 0, NULL), 0);
 	/* Only the last moments and the time before the start are missing. */
 	for (size_t i = 0; i < ARRAY_LEN(widths); i++) {
 		assert_in_range(block_store_missing_s(w->blocks, widths[i],
@@ -273,8 +275,9 @@ blocks_are_read_by_width(void **state)
 				    START_S - 5000, START_S + 1300),
 		    5000, 5150);
 	}
-	assert_int_equal(block_store_missing_s(NULL, SIGNAL_TEN_S, 10, 30), 20);
-	assert_int_equal(block_store_missing_s(NULL, SIGNAL_TEN_S, INT64_MIN,
+	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, 10, 30),
+	    20);
+	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, INT64_MIN,
 			     30),
 	    30);
 }

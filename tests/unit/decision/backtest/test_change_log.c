@@ -10,30 +10,30 @@
 #define T0 INT64_C(1700000000)
 
 static void
-add(struct changes *changes, const struct change *change)
+add(struct change_log *changes, const struct change *change)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(changes_add(changes, change, &diag), OK);
+	assert_int_equal(change_log_add(changes, change, &diag), OK);
 }
 
 static struct change
-next(struct changes *changes, int64_t until_s)
+next(struct change_log *changes, int64_t until_s)
 {
 	struct change change;
 
-	assert_true(changes_next(changes, until_s, &change));
+	assert_true(change_log_next(changes, until_s, &change));
 	return change;
 }
 
 static void
 changes_are_returned_in_time_order(void **state)
 {
-	struct changes changes = { 0 };
+	struct change_log changes = { 0 };
 	struct change change;
 
 	UNUSED(state);
-	assert_false(changes_next(&changes, INT64_MAX, &change));
+	assert_false(change_log_next(&changes, INT64_MAX, &change));
 	add(&changes,
 	    &(struct change){
 		.tick_s = T0, .target = 7, .number = 3, .needed = UINT32_MAX });
@@ -45,31 +45,31 @@ changes_are_returned_in_time_order(void **state)
 	/* This change is out of order. */
 	add(&changes,
 	    &(struct change){ .tick_s = T0 + 50,
-		.kind = CHANGE_THERE,
+		.kind = CHANGE_OBSERVED,
 		.number = UINT32_MAX });
-	assert_false(changes_next(&changes, T0 - 1, &change));
+	assert_false(change_log_next(&changes, T0 - 1, &change));
 	change = next(&changes, T0);
 	assert_true(change.kind == CHANGE_DECIDED && change.target == 7);
 	assert_true(change.number == 3 && change.needed == UINT32_MAX);
-	assert_false(changes_next(&changes, T0 + 59, &change));
+	assert_false(change_log_next(&changes, T0 + 59, &change));
 	change = next(&changes, T0 + 60);
 	assert_true(change.kind == CHANGE_QUERIED && change.target == 19999);
 	assert_true(str_eq_c(change.queried, "abc"));
 	change = next(&changes, T0 + 60);
-	assert_true(change.kind == CHANGE_THERE && change.target == 0);
+	assert_true(change.kind == CHANGE_OBSERVED && change.target == 0);
 	assert_true(change.number == UINT32_MAX);
-	assert_false(changes_next(&changes, INT64_MAX, &change));
+	assert_false(change_log_next(&changes, INT64_MAX, &change));
 	/* Writing continues after reading. */
 	add(&changes, &(struct change){ .tick_s = T0 + 61 });
 	assert_int_equal(next(&changes, INT64_MAX).tick_s, T0 + 61);
-	changes_fini(&changes);
+	change_log_fini(&changes);
 }
 
 static void
 million_changes_use_few_bytes_each(void **state)
 {
 	enum { N = 1000000, TARGETS = 1000 };
-	struct changes changes = { 0 };
+	struct change_log changes = { 0 };
 
 	UNUSED(state);
 	for (uint32_t i = 0; i < N; i++)
@@ -85,7 +85,7 @@ million_changes_use_few_bytes_each(void **state)
 		assert_true(change.target == i % TARGETS &&
 		    change.number == i % 100 && change.needed == i % 90);
 	}
-	changes_fini(&changes);
+	change_log_fini(&changes);
 }
 
 int

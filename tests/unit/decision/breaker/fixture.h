@@ -23,10 +23,10 @@ struct bench {
 	struct breaker_input input;
 	struct breaker breaker;
 	struct breaker_decision decision;
-	enum decide_answer answer;
+	enum policy_outcome answer;
 	bool open; /* The policy's verdict on the whole fleet. */
 	unsigned asked; /* Number of evaluations. */
-	struct signal_share shares[AGENTS];
+	struct window_share shares[AGENTS];
 	size_t n_shares;
 	unsigned votes;
 	unsigned rest_percent;
@@ -38,7 +38,7 @@ struct bench {
 
 static char names[AGENTS][24];
 
-static inline enum decide_answer
+static inline enum policy_outcome
 judge(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct bench *b = ctx;
@@ -58,7 +58,7 @@ flows(void *ctx)
 }
 
 static inline size_t
-voters(void *ctx, const struct signal_share **ret_shares)
+voters(void *ctx, const struct window_share **ret_shares)
 {
 	struct bench *b = ctx;
 
@@ -69,7 +69,7 @@ voters(void *ctx, const struct signal_share **ret_shares)
 /* The policy opens at 50% errors, or at `rest_percent` for the fleet without
  * its worst agent. */
 static inline bool
-agrees(void *ctx, const struct signal_share *share)
+agrees(void *ctx, const struct window_share *share)
 {
 	struct bench *b = ctx;
 
@@ -91,7 +91,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 
 /* Demand equals the reported calls, over ten seconds. */
 static inline size_t
-demands(void *ctx, const struct signal_share **ret_shares,
+demands(void *ctx, const struct window_share **ret_shares,
     unsigned *ret_seconds)
 {
 	struct bench *b = ctx;
@@ -107,11 +107,11 @@ fleet_of(struct bench *b, size_t n, size_t sick)
 {
 	b->n_shares = b->n_agents = n;
 	b->n_first = 0;
-	b->input.bound = (unsigned)n;
+	b->input.expected_agents = (unsigned)n;
 	for (size_t i = 0; i < n; i++) {
 		IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "n%03zu", i));
 		b->agents[i] = str_from_c(names[i]);
-		b->shares[i] = (struct signal_share){ .agent = b->agents[i],
+		b->shares[i] = (struct window_share){ .agent = b->agents[i],
 			.requests = 100, .errors = i < sick ? 100 : 1 };
 	}
 }
@@ -128,13 +128,13 @@ bench_new(size_t n, size_t sick)
 	b->settings.open_ms = 5000;
 	b->settings.max_open_ms = 60000;
 	b->admit = -1;
-	b->answer = DECIDE_NUMBER;
+	b->answer = POLICY_DEFINED;
 	b->open = true;
 	b->breaker.since_ns = S(START_S);
 	b->input = (struct breaker_input){ .settings = &b->settings,
 		.key = KEY, .tick_ns = S(START_S + 1000), .evidence = {
 		.warm = true, .samples = 1000, .coverage = 1,
-		.agents_now = 3 }, .judge = judge,
+		.agents_now = 3 }, .evaluate = judge,
 		.flows = flows, .voters = voters, .agrees = agrees, .agents = agents,
 		.demands = demands, .rate = 300000,
 		.ctx = b };

@@ -58,7 +58,7 @@ ramp_step_is_based_on_traffic_before_opening(void **state)
 	/* Retries raise the demand a hundredfold. */
 	for (size_t i = 0; i < 3; i++)
 		b->shares[i].rejected = 10000;
-	b->breaker.before = 30000; /* 30 calls/s. */
+	b->breaker.rate_before = 30000; /* 30 calls/s. */
 	for (unsigned k = 0; k < 4; k++)
 		tick(b);
 	assert_int_equal(b->decision.share, 25);
@@ -136,7 +136,7 @@ random_second(struct bench *b, struct rng *rng, bool calls)
 	if (rng_below(rng, 20) == 0)
 		b->n_agents = b->n_first = b->n_shares = 0;
 	b->open = rng_below(rng, 2) == 0;
-	b->answer = (enum decide_answer)rng_below(rng, 3);
+	b->answer = (enum policy_outcome)rng_below(rng, 3);
 	b->rest_percent = (unsigned)rng_below(rng, 3) * 25;
 	b->input.evidence.warm = rng_below(rng, 10) != 0;
 	b->input.demand = calls && rng_below(rng, 2) == 0;

@@ -36,21 +36,21 @@ loop_new(void)
 }
 
 /* Serves one second of calls. Calls that queue for a second or more time out. */
-static struct signal_flow
+static struct metric_flow
 serve(struct loop *loop)
 {
 	double share = loop->deaf ? 1 : loop->shares[LAG_S];
 	double let = loop->wanted * share;
 	double done, good, waits = loop->queue / loop->capacity;
-	struct signal_flow f = { .let = (uint64_t)let,
-		.denied = (uint64_t)(loop->wanted - let) };
+	struct metric_flow f = { .admitted = (uint64_t)let,
+		.rejected = (uint64_t)(loop->wanted - let) };
 
 	loop->queue = MIN(loop->queue + let, loop->capacity * WAITS_S);
 	done = MIN(loop->queue, loop->capacity);
 	loop->queue -= done;
 	good = waits >= 1 ? 0 : done * (1 - loop->fails);
 	f.good = (uint64_t)(good * (1 - loop->slow));
-	f.answered = (uint64_t)good;
+	f.succeeded = (uint64_t)good;
 	f.failed = (uint64_t)(waits >= 1 ? 0 : done * loop->fails);
 	f.late = (uint64_t)(waits >= 1 ? let : good * loop->slow);
 	f.ended = (uint64_t)(waits >= 1 ? let : done);
@@ -68,8 +68,8 @@ window(struct loop *loop)
 	uint64_t calls = 0, bad = 0, failed = 0;
 
 	for (int64_t i = 1; i <= MIN(since_s, (int64_t)30); i++) {
-		const struct signal_flow *f =
-		    &loop->b->flows.all[SIGNAL_SECONDS - i];
+		const struct metric_flow *f =
+		    &loop->b->flows.all[WINDOW_EXACT_S - i];
 
 		calls += f->good + f->failed + f->late;
 		bad += f->failed + f->late;
@@ -79,7 +79,7 @@ window(struct loop *loop)
 	in->bad = bad;
 	in->rate = (uint64_t)loop->wanted * 1000;
 	loop->b->open = failed * 10 >= calls || bad * 2 >= calls;
-	loop->b->shares[0] = (struct signal_share){ .agent =
+	loop->b->shares[0] = (struct window_share){ .agent =
 	    loop->b->agents[0], .requests = calls, .errors = calls };
 }
 
@@ -91,7 +91,7 @@ publish(struct loop *loop, uint64_t generation)
 	memmove(loop->shares + 1, loop->shares, LAG_S * sizeof(*loop->shares));
 	loop->shares[0] = b->state == ROW_CLOSED ? 1 : b->share / 100;
 	if (b->generation != generation)
-		memset(loop->b->flows.word, 0, sizeof(loop->b->flows.word));
+		memset(loop->b->flows.current, 0, sizeof(loop->b->flows.current));
 	loop->decisions += loop->b->decision.changed;
 }
 
@@ -99,7 +99,7 @@ static enum row_state
 pass(struct loop *loop)
 {
 	struct breaker_flows *flows = &loop->b->flows;
-	struct signal_flow f = serve(loop);
+	struct metric_flow f = serve(loop);
 	uint64_t generation = loop->b->breaker.generation;
 	bool probes = loop->b->breaker.state == ROW_HALF_OPEN &&
 	    loop->b->breaker.stage == BREAKER_PROBES;
@@ -108,11 +108,11 @@ pass(struct loop *loop)
 
 	memmove(flows->all, flows->all + 1,
 	    sizeof(flows->all) - sizeof(flows->all[0]));
-	memmove(flows->word, flows->word + 1,
-	    sizeof(flows->word) - sizeof(flows->word[0]));
-	flows->all[SIGNAL_SECONDS - 1] = f;
-	flows->word[SIGNAL_SECONDS - 1] = loop->shares[LAG_S] ==
-	    loop->b->breaker.share / 100 ? f : (struct signal_flow){ 0 };
+	memmove(flows->current, flows->current + 1,
+	    sizeof(flows->current) - sizeof(flows->current[0]));
+	flows->all[WINDOW_EXACT_S - 1] = f;
+	flows->current[WINDOW_EXACT_S - 1] = loop->shares[LAG_S] ==
+	    loop->b->breaker.share / 100 ? f : (struct metric_flow){ 0 };
 	window(loop);
 	loop->b->input.demand = true;
 	loop->b->input.probes_ok = probes ? well : 0;
@@ -159,11 +159,11 @@ ineffective_shedding_admits_all_calls(void **state)
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 22);
 	assert_non_null(strstr(b->decision.reason, "rejecting calls does not "
 	    "help: 15% fail with 42."));
-	assert_string_equal(b->decision.kept, "no_help");
+	assert_string_equal(b->decision.limited_by, "no_help");
 	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);
 	assert_int_equal(loop.decisions, 0);
-	assert_string_equal(b->decision.kept, "no_help");
+	assert_string_equal(b->decision.limited_by, "no_help");
 	pass_all(&loop, 60);
 	assert_int_equal(loop.decisions, 2);
 	assert_int_equal(b->breaker.opens, 0);
@@ -311,7 +311,7 @@ closes_if_clients_ignore_the_circuit(void **state)
 	loop.fails = 1;
 	pass_until(&loop, ROW_OPEN);
 	pass_all(&loop, 30);
-	loop.b->breaker.next = 5;
+	loop.b->breaker.next_limit = 5;
 	loop.fails = 0;
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 25);
 	bench_free(loop.b);
@@ -355,8 +355,8 @@ load_independent_failures_admit_all_calls(void **state)
 		for (int s = 0; s < 595; s++)
 			assert_int_not_equal(pass(&loop), ROW_CLOSED);
 		assert_true(loop.good >= 0.96 * 300 * (1 - fails[i]) * 595);
-		assert_int_equal(b->breaker.stage, BREAKER_VAIN);
-		assert_string_equal(b->decision.kept, "no_help");
+		assert_int_equal(b->breaker.stage, BREAKER_INEFFECTIVE);
+		assert_string_equal(b->decision.limited_by, "no_help");
 		/* The next trial starts without an open period. */
 		pass_all(&loop, 60);
 		assert_int_equal(loop.decisions, 2);
@@ -375,7 +375,7 @@ outage_after_ineffective_trial_opens(void **state)
 
 	UNUSED(state);
 	loop.fails = 0.7;
-	while (loop.b->breaker.stage != BREAKER_VAIN)
+	while (loop.b->breaker.stage != BREAKER_INEFFECTIVE)
 		pass(&loop);
 	pass_all(&loop, 30);
 	assert_int_equal(loop.decisions, 0);
@@ -425,7 +425,7 @@ trial_waits_for_backlog_to_drain(void **state)
 	while (b->breaker.state == ROW_HALF_OPEN) {
 		pass(&loop);
 		for (int i = 1; i <= 4; i++)
-			b->flows.all[SIGNAL_SECONDS - i].ended = 1000;
+			b->flows.all[WINDOW_EXACT_S - i].ended = 1000;
 		assert_true(++n < 100);
 	}
 	assert_in_range(n, 55, 65);
@@ -469,7 +469,7 @@ a_stray_agent_without_calls_ends_a_trial(void **state)
 	pass_until(&loop, ROW_HALF_OPEN);
 	loop.wanted = 0;
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 60);
-	assert_true(loop.b->breaker.base == 0);
+	assert_true(loop.b->breaker.failure_floor == 0);
 	bench_free(loop.b);
 }
 
@@ -574,7 +574,7 @@ outage_ending_during_probes_is_not_ineffective(void **state)
 		pass(&loop);
 	loop.fails = 0.8;
 	pass(&loop);
-	assert_false(loop.b->decision.in_vain);
+	assert_false(loop.b->decision.shedding_ineffective);
 	loop.fails = 0;
 	pass_until(&loop, ROW_CLOSED);
 	pass_all(&loop, 60);

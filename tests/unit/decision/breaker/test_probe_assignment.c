@@ -40,8 +40,8 @@ permits_never_exceed_the_total(void **state)
 		    (size_t)rng_below(&rng, n_agents + 1);
 		uint32_t n = (uint32_t)rng_below(&rng, 2000);
 		const struct breaker_permit *permits;
-		size_t n_permits = breaker_share(arena, KEY, round, n, agents,
-		    n_agents, n_first, &permits);
+		size_t n_permits = breaker_assign_permits(arena, KEY, round, n,
+		    agents, n_agents, n_first, &permits);
 		uint64_t sum = 0;
 
 		for (size_t i = 0; i < n_permits; i++) {
@@ -64,8 +64,9 @@ agents_with_demand_get_all_permits(void **state)
 	const struct breaker_permit *permits;
 
 	UNUSED(state);
-	assert_int_equal(breaker_share(arena, KEY, 3, 10, agents, AGENTS, 4,
-	    &permits), 4);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 3, 10, agents,
+			     AGENTS, 4, &permits),
+	    4);
 	for (unsigned i = 0; i < 4; i++) {
 		assert_true(str_eq(permits[i].agent, agents[i]));
 		assert_true(permits[i].n == 2 || permits[i].n == 3);
@@ -83,10 +84,12 @@ the_order_of_agents_does_not_matter(void **state)
 	UNUSED(state);
 	for (unsigned i = 0; i < AGENTS; i++)
 		backwards[i] = agents[AGENTS - 1 - i];
-	assert_int_equal(breaker_share(arena, KEY, 9, 10, agents, AGENTS, 0,
-	    &a), 10);
-	assert_int_equal(breaker_share(arena, KEY, 9, 10, backwards, AGENTS,
-	    0, &b), 10);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, agents,
+			     AGENTS, 0, &a),
+	    10);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, backwards,
+			     AGENTS, 0, &b),
+	    10);
 	for (unsigned i = 0; i < 10; i++)
 		assert_true(str_eq(a[i].agent, b[i].agent));
 	arena_free(arena);
@@ -102,8 +105,8 @@ assignment_is_fair_over_generations(void **state)
 	UNUSED(state);
 	for (unsigned round = 0; round < 5000; round++) {
 		const struct breaker_permit *permits;
-		size_t n = breaker_share(arena, KEY, round, 1, agents, 100, 0,
-		    &permits);
+		size_t n = breaker_assign_permits(arena, KEY, round, 1, agents,
+		    100, 0, &permits);
 
 		assert_int_equal(n, 1);
 		for (unsigned i = 0; i < 100; i++)
@@ -119,9 +122,9 @@ static void
 the_hash_is_the_same_everywhere(void **state)
 {
 	UNUSED(state);
-	assert_true(decide_hash(STR("a"), 1) != decide_hash(STR("b"), 1));
-	assert_true(decide_hash(STR("a"), 1) != decide_hash(STR("a"), 2));
-	assert_true(decide_hash(KEY, 7) == UINT64_C(0xc6d6783220568743));
+	assert_true(decision_hash(STR("a"), 1) != decision_hash(STR("b"), 1));
+	assert_true(decision_hash(STR("a"), 1) != decision_hash(STR("a"), 2));
+	assert_true(decision_hash(KEY, 7) == UINT64_C(0xc6d6783220568743));
 }
 
 int

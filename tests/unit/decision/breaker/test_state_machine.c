@@ -6,7 +6,7 @@
 static void
 policy_is_not_evaluated_without_evidence(void **state)
 {
-	static const struct decide_evidence poor[] = {
+	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 1000, .coverage = 1,
 		.agents_now = 3 },
 		{ .warm = true, .samples = 99, .coverage = 1,
@@ -25,11 +25,11 @@ policy_is_not_evaluated_without_evidence(void **state)
 		for (unsigned k = 0; k < 100; k++)
 			assert_int_equal(tick(b), ROW_CLOSED);
 		assert_false(b->decision.changed);
-		assert_string_equal(b->decision.kept,
+		assert_string_equal(b->decision.limited_by,
 		    poor[i].samples == 0 ? "" : "evidence");
 	}
 	assert_int_equal(b->asked, 0);
-	b->input.evidence = (struct decide_evidence){ true, 100, 0.5, 1 };
+	b->input.evidence = (struct decision_evidence){ true, 100, 0.5, 1 };
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
 }
@@ -40,13 +40,13 @@ no_verdict_changes_nothing(void **state)
 	struct bench *b = bench_new(3, 3);
 
 	UNUSED(state);
-	b->answer = DECIDE_UNDEFINED;
+	b->answer = POLICY_UNDEFINED;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_string_equal(b->decision.kept, "");
-	b->answer = DECIDE_FAILED;
+	assert_string_equal(b->decision.limited_by, "");
+	b->answer = POLICY_FAILED;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_string_equal(b->decision.kept, "failed");
-	b->answer = DECIDE_NUMBER;
+	assert_string_equal(b->decision.limited_by, "failed");
+	b->answer = POLICY_DEFINED;
 	b->open = false;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->votes, 0);
@@ -63,7 +63,7 @@ one_agent_of_many_opens_nothing_alone(void **state)
 
 		b->shares[0].requests = b->shares[0].errors = 1000000;
 		assert_int_equal(tick(b), ROW_CLOSED);
-		assert_string_equal(b->decision.kept, "quorum");
+		assert_string_equal(b->decision.limited_by, "quorum");
 		bench_free(b);
 	}
 }
@@ -92,9 +92,9 @@ single_agent_is_its_own_quorum(void **state)
 
 	UNUSED(state);
 	/* With two expected agents, one is not a quorum. */
-	b->input.bound = 2;
+	b->input.expected_agents = 2;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	b->input.bound = 1;
+	b->input.expected_agents = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
 	assert_true(trace_has(b, "a single agent is its own quorum"));
 	assert_non_null(strstr(b->decision.reason, "the only agent reports "
@@ -111,7 +111,7 @@ quorum_needs_enough_calls(void **state)
 	for (unsigned i = 0; i < 3; i++)
 		b->shares[i].requests = b->shares[i].errors = 6;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_string_equal(b->decision.kept, "quorum");
+	assert_string_equal(b->decision.limited_by, "quorum");
 	b->shares[2].requests = b->shares[2].errors = 8;
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
@@ -133,7 +133,7 @@ quorum_must_hold_without_worst_agent(void **state)
 		b->shares[i].errors = i == 0 ? 2 : i <= 3;
 	}
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_string_equal(b->decision.kept, "quorum");
+	assert_string_equal(b->decision.limited_by, "quorum");
 	assert_true(trace_has(b, "depends on agent n000"));
 	b->shares[4].errors = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
@@ -148,7 +148,7 @@ rejections_are_no_vote(void **state)
 
 	UNUSED(state);
 	for (unsigned i = 1; i < 10; i++)
-		b->shares[i] = (struct signal_share){
+		b->shares[i] = (struct window_share){
 			.agent = b->agents[i], .rejected = 1000 };
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->votes, 1);
@@ -391,7 +391,7 @@ forced_circuit_does_not_change(void **state)
 	struct bench *b = bench_new(3, 3);
 
 	UNUSED(state);
-	b->breaker.mode = BREAKER_HELD_CLOSED;
+	b->breaker.mode = BREAKER_FORCED_CLOSED;
 	for (unsigned i = 0; i < 100; i++) {
 		assert_int_equal(tick(b), ROW_CLOSED);
 		assert_false(b->decision.changed);
@@ -399,7 +399,7 @@ forced_circuit_does_not_change(void **state)
 	assert_int_equal(b->asked, 0);
 	b->breaker.mode = BREAKER_AUTO;
 	assert_int_equal(tick(b), ROW_OPEN);
-	b->breaker.mode = BREAKER_HELD_OPEN;
+	b->breaker.mode = BREAKER_FORCED_OPEN;
 	for (unsigned i = 0; i < 100; i++)
 		assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
@@ -413,7 +413,7 @@ state_before_override_is_not_restored(void **state)
 	int64_t forced_ns = b->input.tick_ns + S(1);
 
 	UNUSED(state);
-	b->breaker.mode = BREAKER_HELD_CLOSED;
+	b->breaker.mode = BREAKER_FORCED_CLOSED;
 	for (unsigned i = 0; i < 10; i++)
 		assert_int_equal(tick(b), ROW_HALF_OPEN);
 	b->open = false;
@@ -437,7 +437,7 @@ consecutive_failures_count_below_min_volume(void **state)
 	UNUSED(state);
 	b->shares[0].requests = b->shares[0].errors = 4;
 	b->shares[1].requests = b->shares[1].errors = 3;
-	b->input.evidence.samples = b->input.in_a_row = 7;
+	b->input.evidence.samples = b->input.consecutive_failures = 7;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->asked, 0); /* The setting is off. */
 	b->settings.consecutive_failures = 8;
@@ -460,9 +460,9 @@ shadow_circuit_closes_when_policy_recovers(void **state)
 		assert_false(b->decision.changed);
 	}
 	/* An undefined verdict does not close the circuit. */
-	b->answer = DECIDE_UNDEFINED;
+	b->answer = POLICY_UNDEFINED;
 	assert_int_equal(tick(b), ROW_OPEN);
-	b->answer = DECIDE_NUMBER;
+	b->answer = POLICY_DEFINED;
 	b->open = false;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	/* A half-open circuit closes too. */

@@ -13,8 +13,8 @@ random_memory(struct rng *rng)
 {
 	struct scale_memory m = { .used = true, .activation = rng_u64(rng) };
 
-	m.asked = rng_below(rng, 2) == 0;
-	m.last = m.asked ? (uint32_t)rng_below(rng, 1000) : 0;
+	m.has_last = rng_below(rng, 2) == 0;
+	m.last = m.has_last ? (uint32_t)rng_below(rng, 1000) : 0;
 	m.n_slots = (unsigned)rng_below(rng, SCALE_SLOTS_MAX + 1);
 	for (unsigned i = 0; i < m.n_slots; i++)
 		m.slots[i] = (struct scale_slot){ (int64_t)(rng_u64(rng) >> 1),
@@ -30,11 +30,11 @@ random_memory(struct rng *rng)
 	m.progress = (uint32_t)rng_below(rng, 3);
 	if (rng_below(rng, 2) == 0)
 		memcpy(m.cause, "rates", 6);
-	m.blind_ns = (int64_t)rng_below(rng, 3);
+	m.no_evidence_ns = (int64_t)rng_below(rng, 3);
 	m.dropped_ns = (int64_t)rng_below(rng, 3);
 	m.start_ns = (int64_t)rng_below(rng, 3);
 	m.ready = (uint32_t)rng_below(rng, 3);
-	m.given_up = (uint32_t)rng_below(rng, 3);
+	m.n_abandoned = (uint32_t)rng_below(rng, 3);
 	m.up_bits = (uint32_t)rng_u64(rng);
 	m.down_bits = (uint32_t)rng_below(rng, 2);
 	m.direction = (int)rng_below(rng, 3) - 1;
@@ -49,7 +49,7 @@ random_memory(struct rng *rng)
 	m.differed_ns = (int64_t)rng_below(rng, 3);
 	m.n_history = (unsigned)rng_below(rng, SCALE_HISTORY_MAX + 1);
 	for (unsigned i = 0; i < m.n_history; i++)
-		m.history[i] = (struct scale_past){ (int64_t)i, i, i + 1 };
+		m.history[i] = (struct scale_history_entry){ (int64_t)i, i, i + 1 };
 	return m;
 }
 
@@ -78,11 +78,11 @@ state_round_trips(void **state)
 		assert_int_equal(back.agrees, m.agrees);
 		assert_true(value_eq(scale_memory_value(arena, &back), v));
 		assert_true(back.activation == m.activation);
-		assert_int_equal(back.asked, m.asked);
+		assert_int_equal(back.has_last, m.has_last);
 		assert_memory_equal(back.slots, m.slots, sizeof(m.slots));
 		assert_memory_equal(back.downs, m.downs, sizeof(m.downs));
 		assert_string_equal(back.cause, m.cause);
-		assert_int_equal(back.given_up, m.given_up);
+		assert_int_equal(back.n_abandoned, m.n_abandoned);
 		assert_int_equal(back.n_history, m.n_history);
 		buf_fini(&bytes);
 		arena_reset(arena);
@@ -94,7 +94,7 @@ static void
 largest_state_fits_in_a_decision(void **state)
 {
 	struct scale_memory m = { .used = true, .activation = UINT64_MAX,
-		.asked = true, .last = SCALE_REPLICAS_MAX,
+		.has_last = true, .last = SCALE_REPLICAS_MAX,
 		.n_slots = SCALE_SLOTS_MAX, .n_ups = SCALE_SLOTS_MAX,
 		.n_downs = SCALE_SLOTS_MAX, .n_history = SCALE_HISTORY_MAX,
 		.direction = 1, .n_reversals = SCALE_REVERSALS_MAX,
@@ -165,7 +165,7 @@ newer_format_is_rejected(void **state)
 	    STR("{\"activation\": 4, \"last\": 5, \"slots\": [[7, 5, 5]]}"),
 	    NULL, &v, NULL), OK);
 	assert_int_equal(scale_memory_read(v, &m, NULL), OK);
-	assert_true(m.used && m.asked);
+	assert_true(m.used && m.has_last);
 	assert_int_equal(m.n_slots, 1);
 	for (size_t i = 0; i < ARRAY_LEN(newer); i++) {
 		struct diag diag = { 0 };
@@ -184,8 +184,8 @@ newer_format_is_rejected(void **state)
 static void
 breaker_level_round_trips(void **state)
 {
-	struct breaker b = { .level = 4, .carried = 3, .asked_ns = 99,
-		.step = 2, .before = 77, .stage = BREAKER_LIMIT,
+	struct breaker b = { .level = 4, .carried = 3, .demand_ns = 99,
+		.step = 2, .rate_before = 77, .stage = BREAKER_LIMIT,
 		.share = 43.217, .limit = 0.001 }, back;
 	struct arena *arena = arena_new();
 
@@ -194,12 +194,12 @@ breaker_level_round_trips(void **state)
 	assert_int_equal(breaker_memory_read(breaker_memory_value(arena, &b),
 	    &back, NULL), OK);
 	assert_int_equal(back.step, 2);
-	assert_int_equal(back.before, 77);
+	assert_int_equal(back.rate_before, 77);
 	assert_int_equal(back.stage, BREAKER_LIMIT);
 	assert_true(back.share == 43.217 && back.limit == 0.001);
 	assert_int_equal(back.level, 4);
 	assert_int_equal(back.carried, 3);
-	assert_int_equal(back.asked_ns, 99);
+	assert_int_equal(back.demand_ns, 99);
 	assert_int_equal(back.opens, 7);
 	arena_free(arena);
 }

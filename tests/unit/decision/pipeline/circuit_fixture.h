@@ -39,7 +39,7 @@ second(struct fixture *w, unsigned n_agents, uint64_t requests, uint64_t errors)
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		fixture_report(w, name, &(struct signal_bucket){
+		fixture_report(w, name, &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
 		    .sums = { .requests = requests, .errors = errors } });
 	}
@@ -56,7 +56,7 @@ probing_second(struct fixture *w, unsigned n_agents, uint64_t ok, uint64_t faile
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		fixture_report(w, name, &(struct signal_bucket){
+		fixture_report(w, name, &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
 		    .sums = { .requests = ok + failed, .errors = failed,
 		    .rejected = 10 }, .probe_generation = generation,

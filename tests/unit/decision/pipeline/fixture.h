@@ -14,7 +14,7 @@
 
 struct fixture {
 	struct arena *arena;
-	struct fleet *fleet;
+	struct window_store *fleet;
 	struct pipeline_policy *policy;
 	struct pipeline_tick tick;
 	struct pipeline_observed observed;
@@ -67,9 +67,9 @@ fixture_init(struct fixture *w, const char *source, const char *data,
 {
 	struct diag diag = { 0 };
 
-	*w = (struct fixture){ .arena = arena_new(), .fleet = fleet_new() };
+	*w = (struct fixture){ .arena = arena_new(), .fleet = window_store_new() };
 	w->row = fixture_json(w, row);
-	w->tick = pipeline_tick_of(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S,
+	w->tick = pipeline_tick_init(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S,
 	    NULL);
 	if (source != NULL && fixture_policy_try(w, source, data, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -79,7 +79,7 @@ static inline void
 fixture_fini(struct fixture *w)
 {
 	pipeline_policy_free(w->policy);
-	fleet_free(w->fleet);
+	window_store_free(w->fleet);
 	arena_free(w->arena);
 }
 
@@ -92,14 +92,14 @@ fixture_now(const struct fixture *w)
 /* Reports one agent's bucket for one second. */
 static inline void
 fixture_report(struct fixture *w, const char *agent,
-    const struct signal_bucket *bucket)
+    const struct metric_bucket *bucket)
 {
-	struct signal_report report = { .agent = str_from_c(agent),
+	struct metric_report report = { .agent = str_from_c(agent),
 		.epoch = 1, .seq = ++w->seq, .buckets = bucket,
 		.n_buckets = 1 };
 
-	assert_int_equal(fleet_add(w->fleet, &report, bucket->start_s + 1),
-	    SIGNAL_TAKEN);
+	assert_int_equal(window_store_add(w->fleet, &report, bucket->start_s + 1),
+	    WINDOW_ACCEPTED);
 }
 
 /* Reports the same calls for each of the `seconds` before the tick. */
@@ -110,7 +110,7 @@ fixture_calls(struct fixture *w, const char *agent, const char *key,
 	int64_t s;
 
 	for (s = fixture_now(w) - seconds; s < fixture_now(w); s++)
-		fixture_report(w, agent, &(struct signal_bucket){
+		fixture_report(w, agent, &(struct metric_bucket){
 		    .key = str_from_c(key), .start_s = s,
 		    .sums = { .requests = requests, .errors = errors } });
 }
@@ -177,14 +177,15 @@ static inline void
 fixture_assert_replays(struct fixture *w, enum row_object kind)
 {
 	struct value tape, past;
-	struct pipeline_again again;
+	struct pipeline_replay_result again;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	if (!value_defined(w->result.row) || w->result.quiet)
 		return;
-	tape = pipeline_tape(&w->tick, (struct fleet *)(uintptr_t)w->tick.fleet,
-	    kind, w->row, &w->observed, w->arena);
+	tape = pipeline_record(&w->tick,
+	    (struct window_store *)(uintptr_t)w->tick.fleet, kind, w->row,
+	    &w->observed, w->arena);
 	value_to_msgpack(row_write(&row_history_entry_table, w->arena,
 			     &(struct row_history_entry_values){
 				 .decision = w->result.row,
@@ -195,11 +196,11 @@ fixture_assert_replays(struct fixture *w, enum row_object kind)
 			     &msgpack_limits_default, &past, &diag),
 	    OK);
 	buf_fini(&bytes);
-	if (pipeline_again(w->tick.active.policy, past, w->arena, &again,
+	if (pipeline_replay(w->tick.active.policy, past, w->arena, &again,
 		&diag) != OK)
 		fail_msg("made again: %s", diag.text);
-	if (again.differs != NULL)
-		fail_msg("made again: %s", again.differs);
+	if (again.difference != NULL)
+		fail_msg("made again: %s", again.difference);
 }
 
 /* Decides at the tick, commits, and advances the time. */

@@ -18,7 +18,7 @@ static inline bool schema_accepts(struct value schema, struct value v,
     struct buf *why);
 
 static inline bool
-schema_says(struct buf *why, const char *keyword, struct value v)
+schema_error(struct buf *why, const char *keyword, struct value v)
 {
 	buf_printf(why, "%s: ", keyword);
 	value_to_json(v, JSON_COMPACT, why);
@@ -65,17 +65,17 @@ schema_object(struct value schema, struct value v, struct buf *why)
 	for (uint32_t i = 0; required.tag == VALUE_ARRAY && i < required.len;
 	    i++)
 		if (value_object_get(v, required.items[i]) == NULL)
-			return schema_says(why, "required", required.items[i]);
+			return schema_error(why, "required", required.items[i]);
 	for (uint32_t i = 0; i < v.len; i++) {
 		const struct value *known = properties.tag != VALUE_OBJECT ?
 		    NULL : value_object_get(properties, v.pairs[i].key);
 
 		if (!schema_name(fixture_get(schema, "propertyNames"),
 		    v.pairs[i].key))
-			return schema_says(why, "propertyNames",
+			return schema_error(why, "propertyNames",
 			    v.pairs[i].key);
 		if (known == NULL && more.tag == VALUE_FALSE)
-			return schema_says(why, "additionalProperties",
+			return schema_error(why, "additionalProperties",
 			    v.pairs[i].key);
 		if (known == NULL && more.tag != VALUE_OBJECT)
 			continue;
@@ -159,7 +159,7 @@ schema_accepts(struct value schema, struct value v, struct buf *why)
 		memcpy(keyword, key.p, key.len);
 		keyword[key.len] = '\0';
 		if (!schema_keyword(schema, keyword, schema.pairs[i].val, v))
-			return schema_says(why, keyword, v);
+			return schema_error(why, keyword, v);
 	}
 	for (uint32_t i = 0; items.tag == VALUE_OBJECT &&
 	    v.tag == VALUE_ARRAY && i < v.len; i++)

@@ -21,7 +21,7 @@ begin(struct fixture *w, const char *policy)
 	fixture_init(w, policy, AT_ONCE, ROW);
 	w->tick.period_ns = 3600 * NS_PER_S;
 	w->tick.tick_ns -= w->tick.tick_ns % (24 * w->tick.period_ns);
-	w->tick.keeps_usual = true;
+	w->tick.store_baselines = true;
 }
 
 static void
@@ -61,7 +61,7 @@ daily_pattern_is_not_anomalous(void **state)
 	begin(&w, DAILY);
 	for (int i = 0; i < 9 * 24; i++) {
 		hours(&w, 1);
-		assert_null(w.result.unusual);
+		assert_null(w.result.anomaly);
 		assert_int_equal(w.result.desired,
 		    i % 24 >= 8 && i % 24 < 20 ? 12 : 4);
 	}
@@ -84,11 +84,11 @@ deviation_is_flagged_when_it_begins(void **state)
 	    "; anomaly: the baseline is about 12 at this hour"));
 	/* The flag stays in the status without further decisions. */
 	hours(&w, 1);
-	assert_non_null(w.result.unusual);
+	assert_non_null(w.result.anomaly);
 	assert_true(w.result.quiet);
 	decides_now(&w, DAILY);
 	hours(&w, 1);
-	assert_null(w.result.unusual);
+	assert_null(w.result.anomaly);
 	assert_string_equal(mark(&w, "unusual"), "");
 	fixture_fini(&w);
 }
@@ -107,12 +107,12 @@ constant_size_can_be_anomalous(void **state)
 	for (int i = 13; i < 24; i++) {
 		hours(&w, 1);
 		told += value_defined(w.result.row) && !w.result.quiet;
-		assert_int_equal(w.result.unusual != NULL, i > 20);
+		assert_int_equal(w.result.anomaly != NULL, i > 20);
 	}
 	assert_int_equal(told, 1);
 	/* Yesterday's size is part of the baseline. */
 	hours(&w, 24);
-	assert_null(w.result.unusual);
+	assert_null(w.result.anomaly);
 	fixture_fini(&w);
 }
 
@@ -127,7 +127,7 @@ new_or_overridden_target_is_not_flagged(void **state)
 	decides_now(&w, "package scaling\ndesired_replicas := 30");
 	hours(&w, 1);
 	assert_int_equal(w.result.desired, 30);
-	assert_null(w.result.unusual);
+	assert_null(w.result.anomaly);
 	decides_now(&w, DAILY);
 	hours(&w, 3 * 24);
 	w.row = value_object_with(w.arena, w.row, value_string_c("pin"),
@@ -135,14 +135,14 @@ new_or_overridden_target_is_not_flagged(void **state)
 		"{\"kind\": \"set\", \"replicas\": 50, \"by\": \"me\"}"));
 	hours(&w, 1);
 	assert_int_equal(w.result.desired, 50);
-	assert_null(w.result.unusual);
+	assert_null(w.result.anomaly);
 	fixture_fini(&w);
 }
 
 static void
 divergent_candidate_is_flagged(void **state)
 {
-	struct pipeline_beside beside = { .asked = false };
+	struct pipeline_shadow beside = { .evaluated = false };
 	struct arena *first = arena_new();
 	struct diag diag = { 0 };
 	struct fixture w;
@@ -154,16 +154,17 @@ divergent_candidate_is_flagged(void **state)
 		AT_ONCE, &diag) != OK)
 		fail_msg("%s", diag.text);
 	hours(&w, 1);
-	w.tick.beside = &beside;
+	w.tick.shadow = &beside;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "contested"), "version 1 would decide 20");
 	assert_true(w.result.quiet);
 	/* The flag survives copying the result. */
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
-	pipeline_keep(&w.result, false, w.arena);
+	pipeline_result_copy(&w.result, false, w.arena);
 	arena_free(first);
-	assert_string_equal(w.result.contested, "version 1 would decide 20");
-	w.tick.beside = NULL;
+	assert_string_equal(w.result.candidate_divergence,
+	    "version 1 would decide 20");
+	w.tick.shadow = NULL;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "contested"), "");
 	pipeline_policy_free((struct pipeline_policy *)(uintptr_t)
@@ -188,7 +189,7 @@ baseline_is_written_hourly(void **state)
 	}
 	assert_int_equal(written, 6); /* The first hour began earlier. */
 	/* No baseline is stored while a member does not support it. */
-	w.tick.keeps_usual = false;
+	w.tick.store_baselines = false;
 	w.tick.period_ns = 3600 * NS_PER_S;
 	hours(&w, 2);
 	assert_false(value_defined(fixture_get(w.result.row, "usual")));

@@ -237,11 +237,11 @@ an_agent_that_lies_moves_replicas_within_the_rates(void **state)
 		int64_t s;
 
 		for (s = fixture_now(&w) - 10; s < fixture_now(&w); s++)
-			fixture_report(&w, "liar", &(struct signal_bucket){
+			fixture_report(&w, "liar", &(struct metric_bucket){
 			    .key = STR(KEY), .start_s = s,
-			    .sums = { .requests = SIGNAL_COUNT_MAX,
-			    .errors = SIGNAL_COUNT_MAX,
-			    .cpu_sum = SIGNAL_GAUGE_MAX, .cpu_n = 1 } });
+			    .sums = { .requests = METRIC_COUNT_MAX,
+			    .errors = METRIC_COUNT_MAX,
+			    .cpu_sum = METRIC_GAUGE_MAX, .cpu_n = 1 } });
 		w.observed = (struct pipeline_observed){ true, before,
 			w.tick.tick_ns };
 		fixture_target(&w);
@@ -266,12 +266,12 @@ reports_that_are_impossible_are_refused(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(buckets); i++) {
-		struct signal_report report;
+		struct metric_report report;
 		struct diag diag = { 0 };
 		struct fixture w;
 
 		fixture_init(&w, NULL, NULL, "{}");
-		assert_int_equal(signal_report_parse(w.arena, fixture_json(&w,
+		assert_int_equal(metric_report_parse(w.arena, fixture_json(&w,
 		    arena_printf(w.arena, "{\"agent\": \"a\", \"epoch\": 1,"
 		    " \"seq\": 1, \"buckets\": [{\"key\": \"" KEY "\","
 		    " \"start\": 1700000000, %s}]}", buckets[i])), &report,

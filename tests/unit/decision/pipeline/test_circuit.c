@@ -20,7 +20,7 @@ an_idle_service_never_opens(void **state)
 	for (i = 0; i < 100; i++)
 		second(&w, 3, 0, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_ASKED_NOTHING);
+	assert_int_equal(w.result.failure, PIPELINE_NOT_EVALUATED);
 	fixture_fini(&w);
 }
 
@@ -120,7 +120,7 @@ one_failing_agent_of_ten_does_not_open(void **state)
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
 			IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", k));
-			fixture_report(&w, name, &(struct signal_bucket){
+			fixture_report(&w, name, &(struct metric_bucket){
 			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 			    .sums = { .requests = k == 0 ? 1000 : 10,
 			    .errors = k == 0 ? 1000 : 0 } });
@@ -199,7 +199,7 @@ display_shows_the_effective_state(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct value shown = pipeline_circuit_shown(w.arena,
+		struct value shown = pipeline_circuit_for_display(w.arena,
 		    fixture_json(&w, cases[i].row));
 		struct buf share = { 0 };
 
@@ -243,7 +243,7 @@ a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
 	assert_memory_equal(fixture_text(&w, w.row, "reason"), "shadow mode: ", 13);
 	tick = w.tick;
 	pipeline_tick_circuits(&tick, w.arena, value_array(&w.row, 1));
-	assert_false(value_defined(tick.victims));
+	assert_false(value_defined(tick.by_service));
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") == 0; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
@@ -260,22 +260,22 @@ all_result_forms_are_parsed(void **state)
 		enum pipeline_failure failure;
 		bool opens;
 	} answers[] = {
-		{ "open := true", PIPELINE_GOOD, true },
-		{ "open := false", PIPELINE_GOOD, false },
+		{ "open := true", PIPELINE_OK, true },
+		{ "open := false", PIPELINE_OK, false },
 		{ "open := \"yes\"", PIPELINE_UNUSABLE, false },
 		{ "open := true if false", PIPELINE_UNDEFINED, false },
-		{ "decision := \"open_circuit\"", PIPELINE_GOOD, true },
-		{ "decision := \"deny\"", PIPELINE_GOOD, true },
-		{ "decision := \"allow\"\nopen := true", PIPELINE_GOOD, false },
+		{ "decision := \"open_circuit\"", PIPELINE_OK, true },
+		{ "decision := \"deny\"", PIPELINE_OK, true },
+		{ "decision := \"allow\"\nopen := true", PIPELINE_OK, false },
 		{ "decision := \"perhaps\"", PIPELINE_UNUSABLE, false },
 		{ "decision := 1", PIPELINE_UNUSABLE, false },
 		/* The article's policy. */
 		{ "allow if input.metrics.error_rate < 0.10\n"
 		    "allow if input.request.metadata.role == \"admin\"\n"
-		    "deny if not allow", PIPELINE_GOOD, true },
-		{ "default allow := false", PIPELINE_GOOD, true },
+		    "deny if not allow", PIPELINE_OK, true },
+		{ "default allow := false", PIPELINE_OK, true },
 		{ "allow if input.metrics.error_rate < 0.9\n"
-		    "deny if not allow", PIPELINE_GOOD, false },
+		    "deny if not allow", PIPELINE_OK, false },
 		{ "allow if false", PIPELINE_UNDEFINED, false },
 		{ "open := 1\nopen := 2 if input.service", PIPELINE_ERROR,
 		    false },
@@ -312,7 +312,7 @@ the_only_agent_opens_by_a_percentile(void **state)
 	circuit_fixture(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000",
 	    ROW);
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
-		fixture_report(&w, "a0", &(struct signal_bucket){
+		fixture_report(&w, "a0", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 		    .sums = { .requests = 100 }, .latency = slow,
 		    .n_latency = 1 });
@@ -364,12 +364,12 @@ probes_count_though_the_window_is_not_known_yet(void **state)
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 20 && strcmp(state_of(&w), "half_open") != 0; i++) {
-		fleet_listen(w.fleet, fixture_now(&w));
+		window_store_tick(w.fleet, fixture_now(&w));
 		second(&w, 3, 10, 5);
 	}
 	assert_string_equal(state_of(&w), "half_open");
 	for (i = 0; i < 2; i++) {
-		fleet_listen(w.fleet, fixture_now(&w));
+		window_store_tick(w.fleet, fixture_now(&w));
 		probing_second(&w, 3, 3, 0);
 	}
 	assert_int_equal(fixture_int(fixture_get(w.row, "permits"), "share"), 5);
@@ -426,13 +426,13 @@ one_agents_run_of_failures_opens_nothing(void **state)
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 0);
 	for (int i = 0; i < 5; i++) {
-		fixture_report(&w, "a0", &(struct signal_bucket){
+		fixture_report(&w, "a0", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 		    .sums = { .requests = 10, .errors = 10 } });
 		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
-	assert_string_equal(w.result.kept, "quorum");
+	assert_string_equal(w.result.limited_by, "quorum");
 	fixture_fini(&w);
 }
 
@@ -448,7 +448,7 @@ agent_scope_is_not_decided_by_controller(void **state)
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_ASKED_NOTHING);
+	assert_int_equal(w.result.failure, PIPELINE_NOT_EVALUATED);
 	/* A circuit that was open when its scope changed closes. */
 	w.row = value_object_with(w.arena, w.row, value_string_c("state"),
 	    value_string_c("open"));
@@ -489,7 +489,7 @@ outcomes_of_another_generation_do_not_count(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
-	fixture_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 10 },
 	    .probe_generation = 77, .probes_ok = 10 });
 	fixture_circuit(&w);
@@ -508,10 +508,10 @@ probe_outcomes_are_capped_at_permits(void **state)
 	half_open_it(&w, 10);
 	generation = (uint64_t)fixture_int(w.row, "generation");
 	assert_int_equal(permits_of(&w, "a0"), 1);
-	fixture_report(&w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 1000 },
 	    .probe_generation = generation, .probes_ok = 1000 });
-	fixture_report(&w, "stranger", &(struct signal_bucket){
+	fixture_report(&w, "stranger", &(struct metric_bucket){
 	    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
 	    .sums = { .requests = 1000 },
 	    .probe_generation = generation, .probes_ok = 1000 });
@@ -646,7 +646,7 @@ slow_second(struct fixture *w, uint64_t ok, double us)
 {
 	struct hist_pair pair = { (uint16_t)hist_index(us), 10 };
 
-	fixture_report(w, "a0", &(struct signal_bucket){ .key = STR(KEY),
+	fixture_report(w, "a0", &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(w) - 1, .sums.requests = 60,
 	    .latency = &pair, .n_latency = 1, .probes_ok = ok,
 	    .probe_generation = (uint64_t)fixture_int(w->row, "generation") });
@@ -682,7 +682,7 @@ slow_calls_that_opened_it_do_not_open_it_again(void **state)
 static void
 expect_why(struct fixture *w, const char *part)
 {
-	struct value why = fixture_get(w->result.look, "why");
+	struct value why = fixture_get(w->result.explanation, "why");
 
 	assert_int_equal(why.len, 1);
 	if (str_find(value_str(why.items[0]), str_from_c(part), 0) < 0)
@@ -700,13 +700,13 @@ explanation_describes_each_state(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	second(&w, 3, 1, 1);
-	assert_false(value_defined(w.result.look));
-	w.tick.look = true;
+	assert_false(value_defined(w.result.explanation));
+	w.tick.explain = true;
 	second(&w, 3, 1, 1);
 	expect_why(&w, "not enough evidence to open: ");
 	fixture_fini(&w);
 	circuit_fixture(&w, BY_ERRORS, ROW);
-	w.tick.look = true;
+	w.tick.explain = true;
 	for (i = 0; i < 40; i++)
 		second(&w, 1, 1, 1);
 	expect_why(&w, "30 calls in 30 s, 100% failed, 0% slow; min_volume is 50");
@@ -798,12 +798,12 @@ ineffective_trial_is_recorded_once(void **state)
 	}
 	assert_in_range(half_open, 8, 22);
 	assert_in_range(rows, 1, 4);
-	assert_string_equal(w.result.kept, "no_help");
+	assert_string_equal(w.result.limited_by, "no_help");
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
 	    "no_help");
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "rejecting calls does not help: 15% fail with "));
-	w.tick.look = true;
+	w.tick.explain = true;
 	second(&w, 3, 20, 3);
 	expect_why(&w, "rejecting calls did not help (15% still failed); no "
 	    "new trial before 2023-");
@@ -826,7 +826,7 @@ share_is_published_and_explained(void **state)
 	permits = fixture_get(w.row, "permits");
 	assert_int_equal(fixture_int(permits, "share"), 40);
 	assert_false(value_defined(fixture_get(permits, "agents")));
-	w.tick.look = true;
+	w.tick.explain = true;
 	second(&w, 3, 10, 3);
 	expect_why(&w, "40% of calls are admitted, as set by the policy; ");
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)

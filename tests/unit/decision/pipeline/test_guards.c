@@ -19,7 +19,7 @@ report(struct fixture *w, int64_t from_s, int64_t to_s, uint64_t errors,
     double cpu)
 {
 	for (int64_t s = fixture_now(w) - from_s; s < fixture_now(w) - to_s; s++)
-		fixture_report(w, "a", &(struct signal_bucket){
+		fixture_report(w, "a", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = s, .sums = { .requests = 10,
 		    .errors = errors, .cpu_sum = cpu, .cpu_n = 1 } });
 }
@@ -73,7 +73,7 @@ short_window_without_calls_allows_scale_in(void **state)
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.error_rate <= 0.5", NOW(""), ROW("6", ""));
 	report(&w, 60, 10, 0, 0);
-	fixture_report(&w, "a", &(struct signal_bucket){ .key = STR(KEY),
+	fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(&w) - 1 });
 	assert_int_equal(decide(&w, 6), 2);
 	fixture_fini(&w);
@@ -95,7 +95,7 @@ one_slow_call_does_not_scale_out(void **state)
 		    "input.metrics.p99_latency_ms > 1000", NOW(""),
 		    ROW("2", ""));
 		for (int s = 40; s > 0; s--)
-			fixture_report(&w, "a", &(struct signal_bucket){
+			fixture_report(&w, "a", &(struct metric_bucket){
 			    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 			    .sums = { .requests = 1 }, .n_latency = 1,
 			    .latency = s <= n ? &slow : &quick });
@@ -116,7 +116,7 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 	    "{\"*\": {\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, "
 	    "\"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 60; s > 0; s--)
-		fixture_report(&w, "a", &(struct signal_bucket){
+		fixture_report(&w, "a", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
@@ -169,12 +169,12 @@ restarted_controller_detects_a_drop(void **state)
 	    "{\"*\": {\"window_s\": 10, \"scale_down_stabilization_s\": 0, "
 	    "\"cooldown_s\": 0, \"down_votes\": 1}}}}", ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
-		fleet_listen(w.fleet, fixture_now(&w) - s);
-		fixture_report(&w, "a", &(struct signal_bucket){
+		window_store_tick(w.fleet, fixture_now(&w) - s);
+		fixture_report(&w, "a", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = s > 8 ? 100 : 5 } });
 	}
-	fleet_listen(w.fleet, fixture_now(&w));
+	window_store_tick(w.fleet, fixture_now(&w));
 	assert_int_equal(decide(&w, 4), 4);
 	assert_string_equal(w.result.guard, "traffic_drop");
 	fixture_fini(&w);
@@ -352,7 +352,7 @@ a_target_is_found_by_its_name_too(void **state)
 	    " \"eu/shop/circuit/web\", \"state\": \"open\", \"opens\": 1},"
 	    " {\"key\": \"us/shop/circuit/web\","
 	    " \"state\": \"closed\", \"opens\": 0}]"));
-	assert_int_equal(w.tick.victims.len, 1);
+	assert_int_equal(w.tick.by_service.len, 1);
 	report(&w, 60, 0, 0, 0);
 	assert_int_equal(decide(&w, 6), 6);
 	fixture_fini(&w);

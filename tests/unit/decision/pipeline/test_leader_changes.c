@@ -33,7 +33,7 @@ static const char breaker_source[] =
 
 struct loop {
 	struct fixture target, circuit; /* Only one fixture's policy and rows are used. */
-	struct fleet *fleets[CONTROLLERS];
+	struct window_store *fleets[CONTROLLERS];
 	struct rng load, orders[CONTROLLERS], kills;
 	bool killing;
 	unsigned leader;
@@ -55,7 +55,7 @@ loop_init(struct loop *l, uint64_t seed, bool killing)
 	    " \"since\": 1600000000000000000, \"spec\": {}}");
 	l->circuit.tick.period_ns = NS_PER_S;
 	for (i = 0; i < CONTROLLERS; i++) {
-		l->fleets[i] = fleet_new();
+		l->fleets[i] = window_store_new();
 		rng_seed(&l->orders[i], seed * 10 + (uint64_t)i);
 	}
 	rng_seed(&l->load, seed);
@@ -68,7 +68,7 @@ loop_fini(struct loop *l)
 	int i;
 
 	for (i = 0; i < CONTROLLERS; i++)
-		fleet_free(l->fleets[i]);
+		window_store_free(l->fleets[i]);
 	fixture_fini(&l->target);
 	fixture_fini(&l->circuit);
 	buf_fini(&l->rows);
@@ -77,7 +77,7 @@ loop_fini(struct loop *l)
 /* Load */
 
 struct bucket_pair {
-	struct signal_bucket buckets[2];
+	struct metric_bucket buckets[2];
 	struct hist_pair latency;
 };
 
@@ -89,19 +89,19 @@ bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second,
 	    rng_below(&l->load, 1 + (uint64_t)(rate / AGENTS / 5));
 	bool half_open = strcmp(fixture_text(&l->circuit, l->circuit.row,
 	    "state"), "half_open") == 0;
-	struct signal_bucket *web = &pair->buckets[0];
-	struct signal_bucket *pay = &pair->buckets[1];
+	struct metric_bucket *web = &pair->buckets[0];
+	struct metric_bucket *pay = &pair->buckets[1];
 	/* Most calls fail, or only some. */
 	uint64_t failing = second / 100 % 2 == 0 ? calls * 3 / 4 : calls / 4;
 
 	pair->latency = (struct hist_pair){
 		(uint16_t)(400 + rng_below(&l->load, 200)), (uint32_t)calls + 1
 	};
-	*web = (struct signal_bucket){ .key = STR(TARGET_KEY),
+	*web = (struct metric_bucket){ .key = STR(TARGET_KEY),
 		.start_s = second, .sums = { .requests = calls,
 		.cpu_sum = rng_double(&l->load), .cpu_n = 1 },
 		.latency = &pair->latency, .n_latency = 1 };
-	*pay = (struct signal_bucket){ .key = STR(CIRCUIT_KEY),
+	*pay = (struct metric_bucket){ .key = STR(CIRCUIT_KEY),
 		.start_s = second, .sums = { .requests = calls,
 		.errors = broken ? failing : 0, .rejected = 3 } };
 	if (!half_open)
@@ -129,14 +129,14 @@ report_second(struct loop *l, int64_t second, double rate, bool broken)
 		for (a = 0; a < AGENTS; a++) {
 			unsigned at = (first + a) % AGENTS;
 			char name[8];
-			struct signal_report report = {
+			struct metric_report report = {
 				.epoch = 1, .seq = l->seq[at],
 				.buckets = pairs[at].buckets, .n_buckets = 2 };
 
 			IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", at));
 			report.agent = str_from_c(name);
-			assert_int_equal(fleet_add(l->fleets[i], &report,
-			    second + 1), SIGNAL_TAKEN);
+			assert_int_equal(window_store_add(l->fleets[i], &report,
+			    second + 1), WINDOW_ACCEPTED);
 		}
 	}
 }

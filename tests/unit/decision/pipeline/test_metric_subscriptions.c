@@ -7,12 +7,12 @@
 	"\"shop/deployment/web\": {\"window_s\": 3600, \"short_window_s\": 30" \
 	"}}, \"circuits\": {\"*\": {\"window_s\": 90}}}}"
 
-static struct signal_watch
+static struct window_watch
 watch(struct fixture *w, const char *row, enum row_object kind)
 {
-	struct signal_watch watch;
+	struct window_watch watch;
 
-	assert_true(pipeline_watch(w->policy, kind, fixture_json(w, row),
+	assert_true(pipeline_subscription(w->policy, kind, fixture_json(w, row),
 	    w->arena, &watch));
 	return watch;
 }
@@ -20,7 +20,7 @@ watch(struct fixture *w, const char *row, enum row_object kind)
 static void
 windows_are_those_of_the_settings(void **state)
 {
-	struct signal_watch got;
+	struct window_watch got;
 	struct fixture w;
 
 	UNUSED(state);
@@ -47,7 +47,7 @@ windows_are_those_of_the_settings(void **state)
 static void
 without_a_policy_the_defaults_are_kept(void **state)
 {
-	struct signal_watch got;
+	struct window_watch got;
 	struct fixture w;
 
 	UNUSED(state);
@@ -57,7 +57,7 @@ without_a_policy_the_defaults_are_kept(void **state)
 	assert_int_equal(got.windows_s[0], 30);
 	assert_int_equal(got.n_agents, 2);
 	assert_true(str_eq_c(got.agents[1], "b"));
-	assert_false(pipeline_watch(NULL, ROW_CIRCUIT,
+	assert_false(pipeline_subscription(NULL, ROW_CIRCUIT,
 	    fixture_json(&w, "{\"key\": \"a/b\"}"), w.arena, &got));
 	fixture_fini(&w);
 }
@@ -82,7 +82,7 @@ window_with_a_gap_blocks_scale_in(void **state)
 		for (s = fixture_now(&w) - 60; s <= fixture_now(&w); s++)
 			if (i == 0 || s < fixture_now(&w) - 45 ||
 			    s >= fixture_now(&w) - 30)
-				fleet_listen(w.fleet, s);
+				window_store_tick(w.fleet, s);
 		pipeline_target(&w.tick, w.row, &w.observed, w.arena,
 		    &w.result);
 		assert_int_equal(w.result.evidence.warm, i == 0);

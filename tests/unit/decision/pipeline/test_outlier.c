@@ -33,12 +33,12 @@ instance_state(struct fixture *w, unsigned i)
 static void
 called(struct fixture *w, const uint64_t failed[INSTANCES])
 {
-	struct signal_watch watch = { .key = STR(KEY), .windows_s = { 30 },
+	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 },
 		.n_windows = 1, .by_instance = true };
 
-	fleet_watch_begin(w->fleet);
-	fleet_watch(w->fleet, &watch);
-	fleet_watch_end(w->fleet);
+	window_store_watch_begin(w->fleet);
+	window_store_watch(w->fleet, &watch);
+	window_store_watch_end(w->fleet);
 	for (unsigned i = 0; i < INSTANCES * AGENTS; i++) {
 		unsigned to = i / AGENTS;
 		const char *state = instance_state(w, to);
@@ -49,11 +49,11 @@ called(struct fixture *w, const uint64_t failed[INSTANCES])
 		if (to == gone)
 			continue;
 		fixture_report(w, arena_printf(w->arena, "a%u", i % AGENTS),
-		    &(struct signal_bucket){ .key = STR(KEY),
+		    &(struct metric_bucket){ .key = STR(KEY),
 		    .instance = str_from_c(arena_printf(w->arena, "i-%u",
 		    to)), .start_s = fixture_now(w) - 1, .sums = {
 		    .requests = n, .errors = bad, .rejected = 10 - n },
-		    .probe_generation = half ? SIGNAL_INSTANCE + (uint64_t)
+		    .probe_generation = half ? METRIC_INSTANCE_GEN_MIN + (uint64_t)
 		    fixture_int(instance(w, to), "generation") : 0,
 		    .probes_ok = half ? n - bad : 0,
 		    .probes_failed = half ? bad : 0 });
@@ -181,16 +181,16 @@ uncalled_instance_is_removed(void **state)
 
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
-	for (i = 0; i < SIGNAL_SEEN_S; i++)
+	for (i = 0; i < WINDOW_EXPECTED_S; i++)
 		called(&w, bad);
 	assert_int_equal(count_open(&w), 1);
 	gone = 3;
 	for (i = 0; value_defined(instance(&w, 3)); i++) {
-		assert_in_range(i, 0, SIGNAL_SEEN_S + 60);
+		assert_in_range(i, 0, WINDOW_EXPECTED_S + 60);
 		called(&w, bad);
 	}
 	gone = INSTANCES;
-	assert_in_range(i, SIGNAL_SEEN_S - 60, SIGNAL_SEEN_S + 60);
+	assert_in_range(i, WINDOW_EXPECTED_S - 60, WINDOW_EXPECTED_S + 60);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "instance i-3: the instance is no longer called"));
 	called(&w, (const uint64_t[INSTANCES]){ 0 });

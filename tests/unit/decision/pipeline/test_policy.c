@@ -185,7 +185,7 @@ the_policies_of_the_project_decide(void **state)
 	static const struct hist_pair slow = { 700, 10 };
 	/* The manifests there belong to the regions' bundles. */
 	static const char *const manifest = ".manifest";
-	const struct bundle_how how = { .unverified = true,
+	const struct bundle_options how = { .unverified = true,
 		.ignore = &manifest, .n_ignore = 1 };
 	const char *srcdir = getenv("srcdir");
 	struct rego_errors errors = { 0 };
@@ -197,7 +197,7 @@ the_policies_of_the_project_decide(void **state)
 	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
-	assert_int_equal(bundle_read_how(w.arena, arena_printf(w.arena,
+	assert_int_equal(bundle_read_with(w.arena, arena_printf(w.arena,
 	    "%s/policies", srcdir == NULL ? "." : srcdir), &how, &bundle,
 	    &diag), OK);
 	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors,
@@ -205,12 +205,12 @@ the_policies_of_the_project_decide(void **state)
 	w.tick.active.policy = w.policy;
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	for (s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
-		fixture_report(&w, "a", &(struct signal_bucket){
+		fixture_report(&w, "a", &(struct metric_bucket){
 		    .key = STR("eu/shop/deployment/web"), .start_s = s,
 		    .sums = { .requests = 10 }, .latency = &slow,
 		    .n_latency = 1 });
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_GOOD);
+	assert_int_equal(w.result.failure, PIPELINE_OK);
 	assert_int_equal(w.result.desired, 4);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "p99 latency"));
 	fixture_fini(&w);
@@ -224,10 +224,10 @@ service_selects_the_metric_key(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
-	key = pipeline_signal_key(w.arena, STR("eu/shop/deployment/web"),
+	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"),
 	    STR("front"));
 	assert_true(str_eq_c(key, "eu/shop/service/front"));
-	key = pipeline_signal_key(w.arena, STR("eu/shop/deployment/web"),
+	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"),
 	    STR(""));
 	assert_true(str_eq_c(key, "eu/shop/deployment/web"));
 	fixture_fini(&w);
@@ -262,26 +262,26 @@ ticks_are_aligned_and_caught_up(void **state)
 
 	UNUSED(state);
 	/* Ticks are evaluated two seconds late, so that late buckets are included. */
-	assert_true(pipeline_due(period, t - period, t + 2 * s, &tick));
+	assert_true(pipeline_next_tick(period, t - period, t + 2 * s, &tick));
 	assert_int_equal(tick, t);
-	assert_false(pipeline_due(period, t - period, t + 2 * s - 1, &tick));
-	assert_false(pipeline_due(period, t, t + 9 * s, &tick));
+	assert_false(pipeline_next_tick(period, t - period, t + 2 * s - 1, &tick));
+	assert_false(pipeline_next_tick(period, t, t + 9 * s, &tick));
 	/* The first call returns only the newest tick. */
-	assert_true(pipeline_due(period, 0, t + 25 * s, &tick));
+	assert_true(pipeline_next_tick(period, 0, t + 25 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
 	/* Missed ticks are returned in order. */
-	assert_true(pipeline_due(period, t, t + 32 * s, &tick));
+	assert_true(pipeline_next_tick(period, t, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
-	assert_true(pipeline_due(period, t + 10 * s, t + 32 * s, &tick));
+	assert_true(pipeline_next_tick(period, t + 10 * s, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
 	/* Ticks missed long ago are skipped. */
-	assert_true(pipeline_due(period, t, t + 302 * s, &tick));
+	assert_true(pipeline_next_tick(period, t, t + 302 * s, &tick));
 	assert_int_equal(tick, t + 270 * s);
 	/* After a change of period, ticks follow the new schedule. */
-	assert_true(pipeline_due(period, t + 3 * s, t + 12 * s, &tick));
+	assert_true(pipeline_next_tick(period, t + 3 * s, t + 12 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
 	/* No tick is decided twice after the clock is set back. */
-	assert_false(pipeline_due(period, t + 100 * s, t, &tick));
+	assert_false(pipeline_next_tick(period, t + 100 * s, t, &tick));
 }
 
 int

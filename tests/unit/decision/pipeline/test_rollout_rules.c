@@ -30,7 +30,7 @@ policy_of(struct fixture *w, const char *text)
 static void
 shadow_version_does_not_affect_decisions(void **state)
 {
-	struct pipeline_beside beside = { .active = { .activation = 900 } };
+	struct pipeline_shadow beside = { .active = { .activation = 900 } };
 	struct pipeline_policy *other;
 	struct value alone, watched;
 	struct fixture w;
@@ -42,27 +42,27 @@ shadow_version_does_not_affect_decisions(void **state)
 	fixture_calls(&w, "a", KEY, 60, 10, 0);
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 	alone = w.result.row;
-	w.tick.beside = &beside;
+	w.tick.shadow = &beside;
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
-	assert_non_null(w.result.contested); /* The only visible effect. */
+	assert_non_null(w.result.candidate_divergence); /* The only visible effect. */
 	watched = ROW_REWRITE(w.arena, w.result.row, proposed_decision,
 	    .status = ROW_REWRITE(w.arena, fixture_get(w.result.row, "status"),
 		status, .contested = VALUE_NIL));
 	assert_true(value_eq(alone, watched));
-	assert_true(beside.asked);
-	assert_int_equal(beside.acts.wants, 12);
-	assert_int_equal(beside.aside.wants,
+	assert_true(beside.evaluated);
+	assert_int_equal(beside.active_result.proposed, 12);
+	assert_int_equal(beside.candidate_result.proposed,
 	    20); /* The target's maximum. */
 	assert_int_equal(beside.memory.activation, 900);
-	assert_true(beside.aside.desired > beside.acts.desired);
+	assert_true(beside.candidate_result.desired > beside.active_result.desired);
 	pipeline_policy_free(other);
 	fixture_fini(&w);
 }
 
 /* Returns why a rollout stops after several ticks with the given comparison. */
 static const char *
-stop_reason(struct fixture *w, struct pipeline_said now, struct pipeline_said then,
-    int ticks)
+stop_reason(struct fixture *w, struct pipeline_version_result now,
+    struct pipeline_version_result then, int ticks)
 {
 	struct row_rollout rollout;
 
@@ -77,16 +77,16 @@ stop_reason(struct fixture *w, struct pipeline_said now, struct pipeline_said th
 		pipeline_compare_end(&rollout.compared, 10 * NS_PER_S);
 	}
 	assert_int_equal(rollout.compared.seconds, 10 * ticks);
-	return pipeline_release_judge(w->policy, &rollout, w->tick.tick_ns,
+	return pipeline_check_rollout(w->policy, &rollout, w->tick.tick_ns,
 	    w->arena);
 }
 
-#define WANTS(n) ((struct pipeline_said){ .wants = n, .desired = n })
+#define WANTS(n) ((struct pipeline_version_result){ .proposed = n, .desired = n })
 
 static void
 default_limits_stop_bad_versions(void **state)
 {
-	const struct pipeline_said fails = { .failure = PIPELINE_ERROR };
+	const struct pipeline_version_result fails = { .failure = PIPELINE_ERROR };
 	struct fixture w;
 
 	UNUSED(state);
@@ -94,8 +94,8 @@ default_limits_stop_bad_versions(void **state)
 	assert_null(stop_reason(&w, WANTS(10), WANTS(10), 100));
 	assert_null(stop_reason(&w, WANTS(10), WANTS(8), 100));
 	assert_null(stop_reason(&w, WANTS(10), WANTS(15), 100));
-	assert_null(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN - 1));
-	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), RELEASE_TICKS_MIN),
+	assert_null(stop_reason(&w, WANTS(10), WANTS(5), ROLLOUT_TICKS_MIN - 1));
+	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), ROLLOUT_TICKS_MIN),
 	    "the candidate proposes 50 replicas and the active version 100");
 	/* Older ticks decay equally in all sums. */
 	assert_string_equal(stop_reason(&w, WANTS(10), WANTS(5), 1000),

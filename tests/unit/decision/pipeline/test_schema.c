@@ -44,14 +44,14 @@ accepts(struct fixture *w, struct value schema, const char *json)
 }
 
 static void
-assert_same_setting(struct value is, const struct decide_setting *s)
+assert_same_setting(struct value is, const struct setting_info *s)
 {
 	struct value words = fixture_get(is, "enum");
 	struct buf list = { 0 };
 
 	if (s->list)
 		return;
-	if (s->words == NULL) {
+	if (s->choices == NULL) {
 		assert_int_equal(fixture_int(is, "minimum"), s->min);
 		assert_int_equal(fixture_int(is, "maximum"), s->max);
 		assert_int_equal(fixture_int(is, "default"), s->initial);
@@ -60,7 +60,7 @@ assert_same_setting(struct value is, const struct decide_setting *s)
 	for (uint32_t i = 0; i < words.len; i++)
 		buf_printf(&list, "%s" STR_FMT, i == 0 ? "" : "|",
 		    STR_ARG(value_str(words.items[i])));
-	assert_string_equal(buf_cstr(&list), s->words);
+	assert_string_equal(buf_cstr(&list), s->choices);
 	assert_true(value_eq(fixture_get(is, "default"),
 	    words.items[s->initial]));
 	buf_fini(&list);
@@ -73,7 +73,7 @@ settings_are_those_of_the_table(void **state)
 		"additionalProperties", "properties", NULL };
 	static const char *const of_circuits[] = { "properties", "circuits",
 		"additionalProperties", "properties", NULL };
-	const struct decide_setting *table;
+	const struct setting_info *table;
 	size_t n;
 	struct fixture w;
 	struct value schema, targets, circuits;
@@ -83,7 +83,7 @@ settings_are_those_of_the_table(void **state)
 	schema = schema_read(&w, "settings");
 	targets = value_path_c(schema, of_targets);
 	circuits = value_path_c(schema, of_circuits);
-	table = decide_setting_table(&n);
+	table = setting_table(&n);
 	assert_int_equal(targets.len + circuits.len, n);
 	for (size_t i = 0; i < n; i++) {
 		struct value is = fixture_get(table[i].kind == ROW_CIRCUIT ?

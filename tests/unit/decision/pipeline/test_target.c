@@ -43,7 +43,7 @@ a_number_is_decided_with_reasons_trace_and_input(void **state)
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	row = fixture_target(&w);
 	assert_false(w.result.quiet);
-	assert_int_equal(w.result.failure, PIPELINE_GOOD);
+	assert_int_equal(w.result.failure, PIPELINE_OK);
 	assert_int_equal(fixture_int(row, "desired"), 5);
 	assert_int_equal(fixture_int(row, "proposed"), 5);
 	assert_int_equal(fixture_int(row, "revision"), 7);
@@ -93,7 +93,7 @@ copied_result_is_independent_of_its_arena(void **state)
 		pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
 		buf_clear(&before);
 		value_to_json(w.result.row, JSON_COMPACT, &before);
-		pipeline_keep(&w.result, whole, w.arena);
+		pipeline_result_copy(&w.result, whole, w.arena);
 		overwrite(first);
 		buf_clear(&after);
 		value_to_json(w.result.row, JSON_COMPACT, &after);
@@ -194,7 +194,7 @@ listen_for(struct fixture *w, int64_t seconds)
 
 		for (int64_t s = now_s - w->tick.period_ns / NS_PER_S;
 		    s <= now_s; s++)
-			fleet_listen(w->fleet, s);
+			window_store_tick(w->fleet, s);
 		decide_for(w, 1);
 	}
 }
@@ -248,10 +248,10 @@ static void
 unusable_results_keep_the_count(void **state)
 {
 	static const struct result_case answers[] = {
-		{ "desired_replicas := 7", PIPELINE_GOOD, 7 },
-		{ "desired_replicas := 6.2", PIPELINE_GOOD, 7 },
-		{ "desired_replicas := 7.0", PIPELINE_GOOD, 7 },
-		{ "desired_replicas := (0.1 + 0.2) * 20", PIPELINE_GOOD, 6 },
+		{ "desired_replicas := 7", PIPELINE_OK, 7 },
+		{ "desired_replicas := 6.2", PIPELINE_OK, 7 },
+		{ "desired_replicas := 7.0", PIPELINE_OK, 7 },
+		{ "desired_replicas := (0.1 + 0.2) * 20", PIPELINE_OK, 6 },
 		{ "desired_replicas := 1000000", PIPELINE_UNUSABLE, 5 },
 		{ "desired_replicas := 1e300", PIPELINE_UNUSABLE, 5 },
 		{ "desired_replicas := -1", PIPELINE_UNUSABLE, 5 },
@@ -265,7 +265,7 @@ unusable_results_keep_the_count(void **state)
 		{ "n := numbers.range(1, 10000)\ndesired_replicas := 7 if "
 		  "{ some x in n; some y in n; x + y < 0 }",
 		    PIPELINE_OUT_OF_FUEL, 5 },
-		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", PIPELINE_GOOD,
+		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", PIPELINE_OK,
 		    7 },
 		{ "proposals[\"a\"] := 6 if false", PIPELINE_UNDEFINED, 5 },
 		/* A missing proposal allows scale-out but blocks scale-in. */
@@ -273,8 +273,8 @@ unusable_results_keep_the_count(void **state)
 		    PIPELINE_UNUSABLE, 8 },
 		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2",
 		    PIPELINE_UNUSABLE, 5 },
-		{ "ratio := 1.5", PIPELINE_GOOD, 8 },
-		{ "ratio := 1.1", PIPELINE_GOOD, 5 },
+		{ "ratio := 1.5", PIPELINE_OK, 8 },
+		{ "ratio := 1.1", PIPELINE_OK, 5 },
 		{ "ratio := \"1.5\"", PIPELINE_UNUSABLE, 5 },
 		{ "ratio := 1e300", PIPELINE_UNUSABLE, 5 },
 	};
@@ -296,7 +296,7 @@ unusable_results_keep_the_count(void **state)
 			    pipeline_failure_name(w.result.failure),
 			    w.result.text, w.result.desired);
 		assert_int_equal(w.result.text[0] == '\0',
-		    answers[i].failure == PIPELINE_GOOD);
+		    answers[i].failure == PIPELINE_OK);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -315,7 +315,7 @@ input_independent_rules_cost_no_fuel(void **state)
 	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
 	w.tick.fuel = 2000;
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_GOOD);
+	assert_int_equal(w.result.failure, PIPELINE_OK);
 	assert_int_equal(w.result.desired, 7);
 	fixture_fini(&w);
 }
@@ -641,7 +641,7 @@ missing_query_result_is_absent_not_zero(void **state)
 	fixture_target(&w);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
-	assert_int_equal(w.result.evidence.unanswered, 1);
+	assert_int_equal(w.result.evidence.failed_queries, 1);
 	/* Scale-in is blocked even if the policy ignores the metric. */
 	fixture_fini(&w);
 	fixture_init(&w, SCALING "desired_replicas := 2", AT_ONCE, ASKING("6"));
@@ -652,7 +652,7 @@ missing_query_result_is_absent_not_zero(void **state)
 	w.tick.queried = VALUE_UNDEF;
 	busy(&w);
 	fixture_target(&w);
-	assert_int_equal(w.result.evidence.unanswered, 2);
+	assert_int_equal(w.result.evidence.failed_queries, 2);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "1 Prometheus queries returned no result"));

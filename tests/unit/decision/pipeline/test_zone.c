@@ -25,26 +25,27 @@ zoned_second(struct fixture *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 {
 	static const char *const zones[] = { "a", "b", "" };
 	const uint64_t errors[] = { in_a, in_b, in_none };
-	struct signal_watch watch = { .key = STR(KEY), .windows_s = { 30 },
+	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 },
 		.n_windows = 1, .by_zone = true };
 
-	fleet_watch_begin(w->fleet);
-	fleet_watch(w->fleet, &watch);
-	fleet_watch_end(w->fleet);
+	window_store_watch_begin(w->fleet);
+	window_store_watch(w->fleet, &watch);
+	window_store_watch_end(w->fleet);
 	for (unsigned i = 0; i < 7; i++) {
 		const char *name = arena_printf(w->arena, "a%u", i);
-		struct signal_bucket bucket = { .key = STR(KEY),
+		struct metric_bucket bucket = { .key = STR(KEY),
 			.start_s = fixture_now(w) - 1, .sums = { .requests = 10,
 			.errors = errors[i / 3] },
 			.probe_generation = errors[i / 3] == 0 ? (uint64_t)
 			fixture_zone_int(w, zones[i / 3], "generation") : 0,
 			.probes_ok = 1 };
-		struct signal_report report = { .agent = str_from_c(name),
+		struct metric_report report = { .agent = str_from_c(name),
 			.zone = str_from_c(zones[i / 3]), .epoch = 1,
 			.seq = ++w->seq, .buckets = &bucket, .n_buckets = 1 };
 
-		assert_int_equal(fleet_add(w->fleet, &report, fixture_now(w)),
-		    SIGNAL_TAKEN);
+		assert_int_equal(window_store_add(w->fleet, &report,
+				     fixture_now(w)),
+		    WINDOW_ACCEPTED);
 	}
 	fixture_circuit(w);
 }
@@ -102,7 +103,7 @@ a_new_zone_need_not_wait_for_a_whole_window(void **state)
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 10; i++) {
-		fleet_listen(w.fleet, fixture_now(&w));
+		window_store_tick(w.fleet, fixture_now(&w));
 		zoned_second(&w, 5, 0, 0);
 	}
 	assert_in_range(fixture_zone_int(&w, "a", "opens"), 1, 2);
@@ -168,7 +169,7 @@ zone_without_agents_is_closed(void **state)
 	for (i = 0; i < 900; i++) {
 		fixture_circuit(&w);
 		if (i % 60 == 0)
-			fleet_expire(w.fleet, fixture_now(&w));
+			window_store_expire(w.fleet, fixture_now(&w));
 	}
 	assert_string_equal(zone_state(&w, "b"), "closed");
 	fixture_fini(&w);

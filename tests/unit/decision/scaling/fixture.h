@@ -35,19 +35,19 @@ struct bench {
 static inline struct scale_proposal
 number(uint32_t n)
 {
-	return (struct scale_proposal){ .answer = DECIDE_NUMBER,
+	return (struct scale_proposal){ .outcome = POLICY_DEFINED,
 		.replicas = n };
 }
 
 static inline struct scale_proposal
-propose(void *ctx, const struct scale_question *question)
+propose(void *ctx, const struct scale_variant *question)
 {
 	struct bench *b = ctx;
 
 	b->asked++;
-	if (question->narrow && b->narrow < 0)
-		return (struct scale_proposal){ .answer = DECIDE_UNDEFINED };
-	if (question->narrow)
+	if (question->short_window && b->narrow < 0)
+		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
+	if (question->short_window)
 		return number((uint32_t)b->narrow);
 	if (b->per_replica > 0)
 		return number((uint32_t)ceil(b->cpu_avg * question->load *
@@ -72,7 +72,7 @@ static inline struct scale_proposal
 step(struct bench *b, uint32_t observed)
 {
 	return propose(b,
-	    &(struct scale_question){ .observed = observed, .load = 1 });
+	    &(struct scale_variant){ .observed = observed, .load = 1 });
 }
 
 /* Disables every guard except the bounds; tests enable what they need. */

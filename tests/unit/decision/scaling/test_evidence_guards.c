@@ -350,7 +350,7 @@ idle_target_does_not_use_fallback(void **state)
 static void
 a_policy_that_fails_for_long_is_no_evidence(void **state)
 {
-	struct scale_proposal failed = { .answer = DECIDE_FAILED };
+	struct scale_proposal failed = { .outcome = POLICY_FAILED };
 	struct bench b;
 
 	UNUSED(state);
@@ -387,7 +387,7 @@ less_evidence_never_removes_more_replicas(void **state)
 		poor = good;
 		poor.input.ctx = &poor;
 		poor.input.settings = &poor.settings;
-		poor.input.evidence = (struct decide_evidence){
+		poor.input.evidence = (struct decision_evidence){
 			.warm = rng_below(&rng, 2) == 0,
 			.samples = rng_below(&rng, 2),
 			.coverage = rng_double(&rng),

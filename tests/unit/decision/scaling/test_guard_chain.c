@@ -33,7 +33,7 @@ the_trace_names_the_guards_that_changed_the_number(void **state)
 static void
 missing_evidence_blocks_scale_in(void **state)
 {
-	static const struct decide_evidence poor[] = {
+	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
 		{ .warm = true, .samples = 0, .coverage = 1, .agents_now = 1 },
 		{ .warm = true, .samples = 9, .coverage = 0.49,
@@ -51,7 +51,7 @@ missing_evidence_blocks_scale_in(void **state)
 		assert_int_equal(propose_count(&b, 4), 5);
 		assert_string_equal(b.decision.cause, "freshness");
 		assert_int_equal(propose_count(&b, 6), 6);
-		b.input.evidence = (struct decide_evidence){ true, 9, 0.5, 1 };
+		b.input.evidence = (struct decision_evidence){ true, 9, 0.5, 1 };
 		assert_int_equal(propose_count(&b, 4), 4);
 		bench_fini(&b);
 	}
@@ -65,17 +65,17 @@ undefined_result_keeps_the_count(void **state)
 	UNUSED(state);
 	bench_init(&b, 5);
 	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_UNDEFINED }), 5);
+	    .outcome = POLICY_UNDEFINED }), 5);
 	assert_trace(&b, "raw 5 (the policy returned no result: kept) → final 5");
 	assert_string_equal(b.decision.cause, "undefined");
 	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_FAILED, .why = "p.rego:3: it is a string" }), 5);
+	    .outcome = POLICY_FAILED, .reason = "p.rego:3: it is a string" }), 5);
 	assert_trace(&b, "raw 5 (p.rego:3: it is a string: kept) → final 5");
 	assert_string_equal(b.decision.cause, "failed");
 	/* The bounds still apply. */
 	b.input.max = 4;
 	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_UNDEFINED }), 4);
+	    .outcome = POLICY_UNDEFINED }), 4);
 	bench_fini(&b);
 }
 
@@ -584,7 +584,7 @@ random_tick(struct bench *b, struct rng *rng)
 {
 	struct scale_input *in = &b->input;
 
-	in->evidence = (struct decide_evidence){ rng_below(rng, 9) != 0,
+	in->evidence = (struct decision_evidence){ rng_below(rng, 9) != 0,
 		rng_below(rng, 3), rng_double(rng),
 		(unsigned)rng_below(rng, 3) };
 	in->evidence.rate = rng_double(rng) * 20;
@@ -598,7 +598,7 @@ random_tick(struct bench *b, struct rng *rng)
 	b->step = 1;
 	in->proposal = number((uint32_t)rng_below(rng, 200));
 	if (rng_below(rng, 8) == 0)
-		in->proposal.answer = DECIDE_FAILED;
+		in->proposal.outcome = POLICY_FAILED;
 	in->proposal.has_ratio = rng_below(rng, 3) == 0;
 	in->proposal.ratio = rng_double(rng) * 3;
 }
@@ -616,7 +616,7 @@ random_ticks_respect_bounds_and_evidence(void **state)
 		bench_init(&b, 0);
 		randomize(&b, &rng);
 		for (unsigned i = 0; i < TICKS; i++) {
-			const struct decide_evidence *e = &b.input.evidence;
+			const struct decision_evidence *e = &b.input.evidence;
 			uint32_t before = b.input.desired, most;
 
 			random_tick(&b, &rng);
@@ -678,21 +678,21 @@ override_yields_only_to_spec_bounds(void **state)
 	b.input.min = 2;
 	b.input.max = 8;
 	b.settings.max = 6;
-	b.input.hold = "set by 0@1";
-	b.input.hold_replicas = 7;
+	b.input.override = "set by 0@1";
+	b.input.override_replicas = 7;
 	assert_int_equal(propose_count(&b, 3), 7);
 	assert_trace(&b, "raw 3 → override 7 (set by 0@1) → final 7");
 	assert_string_equal(b.decision.cause, "override");
 	/* The override is traced even without a change, evidence or a result. */
-	b.input.evidence = (struct decide_evidence){ 0 };
+	b.input.evidence = (struct decision_evidence){ 0 };
 	assert_int_equal(propose_count(&b, 6), 7);
 	assert_string_equal(b.decision.cause, "override");
 	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .answer = DECIDE_FAILED, .why = "broken" }), 7);
+	    .outcome = POLICY_FAILED, .reason = "broken" }), 7);
 	assert_string_equal(b.decision.cause, "override");
-	b.input.hold_replicas = 100;
+	b.input.override_replicas = 100;
 	assert_int_equal(propose_count(&b, 3), 8);
-	b.input.hold_replicas = 0;
+	b.input.override_replicas = 0;
 	assert_int_equal(propose_count(&b, 3), 2);
 	bench_fini(&b);
 }

@@ -31,12 +31,12 @@ static struct scale_proposal
 answer(enum kind kind, const struct policy *policy, uint32_t observed,
     double load)
 {
-	struct scale_proposal p = { .answer = DECIDE_NUMBER };
+	struct scale_proposal p = { .outcome = POLICY_DEFINED };
 	double ratio = policy->load * load;
 
 	if (policy->silent || policy->failed)
-		return (struct scale_proposal){ .answer = policy->failed ?
-			DECIDE_FAILED : DECIDE_UNDEFINED };
+		return (struct scale_proposal){ .outcome = policy->failed ?
+			POLICY_FAILED : POLICY_UNDEFINED };
 	if (kind == OUTRIGHT) {
 		p.replicas = (uint32_t)policy->number;
 	} else if (kind == STEP) {
@@ -53,12 +53,15 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed,
 }
 
 static struct scale_proposal
-ask_policy(void *ctx, const struct scale_question *question)
+ask_policy(void *ctx, const struct scale_variant *question)
 {
 	const struct fixture *f = ctx;
-	const struct policy *policy = question->filled || question->unused ||
-	    question->unqueried || question->forgiven != 0 ? &f->otherwise : question->narrow ?
-	    &f->narrow : &f->wide;
+	const struct policy *policy = question->impute ||
+		question->omit_utilization || question->omit_queries ||
+		question->ignored_bad_calls != 0 ?
+	    &f->otherwise :
+	    question->short_window ? &f->narrow :
+				     &f->wide;
 
 	return answer(f->kind, policy, question->observed, question->load);
 }
@@ -176,18 +179,18 @@ policy_any(enum kind kind, struct rng *rng)
 static void
 evidence_any(struct fixture *f, struct rng *rng)
 {
-	struct decide_evidence *evidence = &f->b.input.evidence;
+	struct decision_evidence *evidence = &f->b.input.evidence;
 
 	bool good = rng_below(rng, 2) == 0;
 
-	*evidence = (struct decide_evidence){
+	*evidence = (struct decision_evidence){
 		.warm = good || rng_below(rng, 9) != 0,
 		.samples = rng_below(rng, 400),
 		.coverage = good ? 1 : rng_double(rng),
 		.agents_now = good ? 3 : (unsigned)rng_below(rng, 4),
-		.unanswered = !good && rng_below(rng, 9) == 0,
+		.failed_queries = !good && rng_below(rng, 9) == 0,
 		.queried = rng_below(rng, 3) == 0,
-		.silent = good ? NULL : "silent",
+		.missing_agents = good ? NULL : "silent",
 		.rate = (double)rng_below(rng, 100),
 		.rate_before = (double)rng_below(rng, 100) };
 	f->otherwise = policy_any(f->kind, rng);
@@ -228,8 +231,8 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 	struct scale_proposal narrow = answer(f->kind, &f->narrow, current, 1);
 	uint32_t is = f->b.decision.desired, low, high;
 
-	low = high = wide.answer == DECIDE_NUMBER ? wide.replicas : was;
-	if (wide.answer == DECIDE_NUMBER && narrow.answer == DECIDE_NUMBER) {
+	low = high = wide.outcome == POLICY_DEFINED ? wide.replicas : was;
+	if (wide.outcome == POLICY_DEFINED && narrow.outcome == POLICY_DEFINED) {
 		low = MIN(low, narrow.replicas);
 		high = MAX(high, narrow.replicas);
 	}
@@ -246,12 +249,12 @@ static bool
 is_evident(const struct fixture *f)
 {
 	const struct scale_settings *s = &f->b.settings;
-	const struct decide_evidence *e = &f->b.input.evidence;
+	const struct decision_evidence *e = &f->b.input.evidence;
 
 	for (size_t i = 0; i < s->metrics.n; i++)
 		if (!s->metrics.rows[i].optional && f->values[i] < 0)
 			return false;
-	return e->warm && e->unanswered == 0 && e->agents_now != 0 &&
+	return e->warm && e->failed_queries == 0 && e->agents_now != 0 &&
 	    e->coverage * 100 >= (double)s->min_coverage &&
 	    e->samples >= (uint64_t)s->min_samples && !f->missing;
 }
@@ -269,8 +272,8 @@ check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 	if (is < was && !is_evident(f))
 		fail_msg("round %u: %u stood, %u without evidence", round, was,
 		    is);
-	if (is < was && in->evidence.silent != NULL &&
-	    (filled.answer != DECIDE_NUMBER || is < filled.replicas))
+	if (is < was && in->evidence.missing_agents != NULL &&
+	    (filled.outcome != POLICY_DEFINED || is < filled.replicas))
 		fail_msg("round %u: %u stood, %u though agents are silent",
 		    round, was, is);
 }

@@ -26,8 +26,8 @@ new_target(void)
 static void
 record_hour(struct target *t, uint32_t a, uint32_t b)
 {
-	t->usual = usual_add(t->arena, t->usual, t->hour, a);
-	t->usual = usual_add(t->arena, t->usual, t->hour, b);
+	t->usual = baseline_add(t->arena, t->usual, t->hour, a);
+	t->usual = baseline_add(t->arena, t->usual, t->hour, b);
 	t->hour++;
 }
 
@@ -45,7 +45,7 @@ record_day(struct target *t)
 static void
 assert_band(const struct target *t, unsigned days, uint32_t low, uint32_t high)
 {
-	struct usual_band band = usual_at(t->usual, t->hour);
+	struct baseline_band band = baseline_at(t->usual, t->hour);
 
 	assert_int_equal(band.days, days);
 	assert_int_equal(band.low, low);
@@ -109,13 +109,13 @@ static void
 the_band_stays_while_its_hour_lasts(void **state)
 {
 	struct target t = new_target();
-	struct usual_band band;
+	struct baseline_band band;
 	struct rng rng;
 
 	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 2 * WEEK; i++) {
-		band = usual_at(t.usual, t.hour);
+		band = baseline_at(t.usual, t.hour);
 		record_hour(&t, (uint32_t)rng_below(&rng, 100),
 		    (uint32_t)rng_below(&rng, 100));
 		t.hour--;
@@ -179,10 +179,10 @@ a_week_is_short_and_any_number_fits(void **state)
 	assert_true(utf8_valid(t.usual));
 	assert_band(&t, 7, 0, SCALE_REPLICAS_MAX);
 	for (uint32_t n = 0; n < SCALE_REPLICAS_MAX; n += 1 + n / 9) {
-		struct usual_band band;
+		struct baseline_band band;
 
-		t.usual = usual_add(t.arena, STR(""), NOW, n);
-		band = usual_at(t.usual, NOW + 24);
+		t.usual = baseline_add(t.arena, STR(""), NOW, n);
+		band = baseline_at(t.usual, NOW + 24);
 		assert_in_range(n, band.low, band.high);
 		assert_true(n > 14 || band.low == band.high);
 		assert_in_range(band.high - band.low, 0, n / 6);
@@ -211,7 +211,7 @@ damaged_baseline_reads_as_unknown(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
 		t.usual = str_from_c(bad[i]);
 		assert_band(&t, 0, 0, 0);
-		t.usual = usual_add(t.arena, t.usual, NOW, 3);
+		t.usual = baseline_add(t.arena, t.usual, NOW, 3);
 		assert_band(&t, 1, 3, 3);
 	}
 	rng_seed(&rng, 1);
@@ -222,8 +222,8 @@ damaged_baseline_reads_as_unknown(void **state)
 			text[k] =
 			    "0123456789   (~!\xff\x01"[rng_below(&rng, 18)];
 		t.usual = str_from(text, (size_t)rng_below(&rng, sizeof(text)));
-		usual_add(t.arena, t.usual, (int64_t)rng_below(&rng, 1000), 9);
-		usual_at(t.usual, (int64_t)rng_below(&rng, 1000));
+		baseline_add(t.arena, t.usual, (int64_t)rng_below(&rng, 1000), 9);
+		baseline_at(t.usual, (int64_t)rng_below(&rng, 1000));
 	}
 	arena_free(t.arena);
 }
@@ -231,24 +231,24 @@ damaged_baseline_reads_as_unknown(void **state)
 static void
 anomaly_threshold_has_hysteresis(void **state)
 {
-	const struct usual_band band = { .days = 7, .low = 10, .high = 20 };
-	const struct usual_band few = { .days = 7, .low = 1, .high = 1 };
+	const struct baseline_band band = { .days = 7, .low = 10, .high = 20 };
+	const struct baseline_band few = { .days = 7, .low = 1, .high = 1 };
 
 	UNUSED(state);
-	assert_false(usual_is_far(&band, 30, 50, false));
-	assert_true(usual_is_far(&band, 31, 50, false));
-	assert_true(usual_is_far(&band, 26, 50, true));
-	assert_false(usual_is_far(&band, 25, 50, true));
-	assert_false(usual_is_far(&band, 7, 50, false));
-	assert_true(usual_is_far(&band, 6, 50, false));
-	assert_true(usual_is_far(&band, 7, 50, true));
-	assert_false(usual_is_far(&band, 8, 50, true));
+	assert_false(baseline_is_anomalous(&band, 30, 50, false));
+	assert_true(baseline_is_anomalous(&band, 31, 50, false));
+	assert_true(baseline_is_anomalous(&band, 26, 50, true));
+	assert_false(baseline_is_anomalous(&band, 25, 50, true));
+	assert_false(baseline_is_anomalous(&band, 7, 50, false));
+	assert_true(baseline_is_anomalous(&band, 6, 50, false));
+	assert_true(baseline_is_anomalous(&band, 7, 50, true));
+	assert_false(baseline_is_anomalous(&band, 8, 50, true));
 	/* A difference of one replica is never an anomaly. */
-	assert_false(usual_is_far(&few, 2, 50, false));
-	assert_true(usual_is_far(&few, 3, 50, false));
-	assert_false(usual_is_far(&few, 0, 50, false));
-	assert_false(usual_is_far(&band, 100000, 0, false));
-	assert_false(usual_is_far(&band, 100000, 0, true));
+	assert_false(baseline_is_anomalous(&few, 2, 50, false));
+	assert_true(baseline_is_anomalous(&few, 3, 50, false));
+	assert_false(baseline_is_anomalous(&few, 0, 50, false));
+	assert_false(baseline_is_anomalous(&band, 100000, 0, false));
+	assert_false(baseline_is_anomalous(&band, 100000, 0, true));
 }
 
 int

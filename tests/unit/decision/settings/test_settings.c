@@ -80,13 +80,13 @@ static void
 every_default_is_within_its_limits(void **state)
 {
 	size_t n;
-	const struct decide_setting *table = decide_setting_table(&n);
+	const struct setting_info *table = setting_table(&n);
 
 	UNUSED(state);
 	assert_true(n > 20);
 	for (size_t i = 0; i < n; i++) {
 		assert_true(table[i].help[0] != '\0');
-		if (table[i].words != NULL || table[i].list)
+		if (table[i].choices != NULL || table[i].list)
 			continue;
 		assert_true(table[i].min <= table[i].initial);
 		assert_true(table[i].initial <= table[i].max);

@@ -9,13 +9,13 @@ static void
 healthy_service_rejects_nothing(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 120, to_s: 120, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 120, to_s: 120, "
 	    "events: [{fails: 0.04}]");
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
-		assert_true(run_of(&s, (struct loop_options){ .rule =
-		    loop_rule_find(rules[i]) }).sent > 0.99);
+		assert_true(run_of(&s, (struct sim_run_options){ .breaker =
+		    sim_breaker_find(rules[i]) }).sent > 0.99);
 	arena_free(arena);
 }
 
@@ -28,13 +28,14 @@ each_breaker_sheds_its_share_in_an_outage(void **state)
 	static const double least[] = { 0.006, 0.06, 0.2, 0.8 };
 	static const double most[] = { 0.008, 0.07, 0.3, 0.9 };
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 200, to_s: 160, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 200, to_s: 160, "
 	    "settle_s: 10, events: [{from_s: 60, to_s: 160, refuses: true}]");
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-		struct loop_result r = run_of(&s,
-		    (struct loop_options){ .rule = loop_rule_find(rules[i]) });
+		struct sim_run_result r = run_of(&s,
+		    (struct sim_run_options){
+			.breaker = sim_breaker_find(rules[i]) });
 
 		assert_true(r.good == 0);
 		if (r.settled < least[i] || r.settled > most[i])
@@ -48,13 +49,13 @@ static void
 one_failing_client_does_not_affect_others(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 180, to_s: 180, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 180, to_s: 180, "
 	    "events: [{from_s: 60, fails: 1, agent: 4}]");
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-		double good = run_of(&s, (struct loop_options){ .rule =
-		    loop_rule_find(rules[i]) }).good;
+		double good = run_of(&s, (struct sim_run_options){ .breaker =
+		    sim_breaker_find(rules[i]) }).good;
 
 		assert_true(good > 0.89 && good < 0.91);
 	}

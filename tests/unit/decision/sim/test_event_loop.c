@@ -7,37 +7,37 @@ struct totals {
 };
 
 static void
-count_second(void *ctx, int64_t at_s, const struct loop_second *s,
+count_second(void *ctx, int64_t at_s, const struct sim_second *s,
     const char *says)
 {
 	struct totals *seen = ctx;
 
 	UNUSED(at_s);
 	assert_non_null(says);
-	seen->made += s->made;
+	seen->made += s->calls;
 	seen->sent += s->sent;
 	seen->good += s->good;
 	seen->denied += s->denied;
 }
 
 static void
-count_step(void *ctx, const struct loop_step *step)
+count_step(void *ctx, const struct sim_step *step)
 {
 	struct totals *seen = ctx;
 
 	seen->steps++;
-	seen->out += step->did == LOOP_LET;
-	seen->out -= step->did == LOOP_WELL || step->did == LOOP_FAILED;
+	seen->out += step->kind == SIM_ADMITTED;
+	seen->out -= step->kind == SIM_SUCCEEDED || step->kind == SIM_FAILED;
 }
 
 static struct totals
-run_and_count(const struct loop_scenario *s, uint64_t seed, const char *rule)
+run_and_count(const struct sim_scenario *s, uint64_t seed, const char *rule)
 {
 	struct totals seen = { 0 };
 
-	IGNORE_RESULT(run_of(s, (struct loop_options){ .seed = seed,
+	IGNORE_RESULT(run_of(s, (struct sim_run_options){ .seed = seed,
 	    .second = count_second, .step = count_step, .ctx = &seen,
-	    .rule = loop_rule_find(rule) }).good < 0);
+	    .breaker = sim_breaker_find(rule) }).good < 0);
 	return seen;
 }
 
@@ -46,7 +46,7 @@ static void
 a_seed_gives_the_same_calls_everywhere(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "tries: 2, events: [{from_s: 50, to_s: 80, load: 4, over_s: 10}]");
 	struct totals seen = run_and_count(&s, 1, "none"),
 		      other = run_and_count(&s, 2, "none");
@@ -63,7 +63,7 @@ static void
 all_breakers_see_the_same_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "events: [{from_s: 20, load: 4}]");
 	struct totals none = run_and_count(&s, 7, "none"),
 		      envoy = run_and_count(&s, 7, "envoy");
@@ -85,7 +85,7 @@ static void
 clients_retry_rejected_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
 	    "tries: 3, insists: true, events: [{from_s: 10, refuses: true}]");
 	struct totals insist = run_and_count(&s, 1, "gobreaker"), accept;
 
@@ -101,16 +101,17 @@ static void
 result_reports_recovery_time(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 200, to_s: 100, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 200, to_s: 100, "
 	    "from_s: 50, events: [{from_s: 50, to_s: 100, refuses: true}]");
-	struct loop_result r = run_of(&s, (struct loop_options){ 0 });
+	struct sim_run_result r = run_of(&s, (struct sim_run_options){ 0 });
 
 	UNUSED(state);
-	assert_true(r.good == 0 && r.sent == 1 && r.again_s == 0);
-	assert_true(r.short_s == 50);
+	assert_true(r.good == 0 && r.sent == 1 && r.recovery_s == 0);
+	assert_true(r.overloaded_s == 50);
 	r = run_of(&s,
-	    (struct loop_options){ .rule = loop_rule_find("resilience4j") });
-	assert_in_range(r.again_s, 1, 6);
+	    (struct sim_run_options){
+		.breaker = sim_breaker_find("resilience4j") });
+	assert_in_range(r.recovery_s, 1, 6);
 	assert_true(r.opened >= 10);
 	arena_free(arena);
 }
@@ -119,7 +120,7 @@ static void
 events_cannot_make_endless_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 2, to_s: 2, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 2, to_s: 2, "
 	    "from_s: 0, load: 100000, events: [{load: 1000}, {load: 1000}]");
 
 	UNUSED(state);
@@ -133,14 +134,14 @@ static struct pipeline_policy *
 policy_of(struct arena *arena)
 {
 	static const char *const ignore[] = { "regions" };
-	const struct bundle_how how = { .ignore = ignore, .n_ignore = 1 };
+	const struct bundle_options how = { .ignore = ignore, .n_ignore = 1 };
 	const char *top = getenv("srcdir");
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy = NULL;
 	struct diag diag = { 0 };
 	struct bundle bundle;
 
-	if (bundle_read_how(arena, arena_printf(arena, "%s/policies",
+	if (bundle_read_with(arena, arena_printf(arena, "%s/policies",
 	    top == NULL ? "." : top), &how, &bundle, &diag) != OK ||
 	    pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -152,20 +153,20 @@ circuit_protects_a_failed_service_and_recovers(void **state)
 {
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
-	struct loop_scenario s = scenario_of(arena, "length_s: 300, to_s: 180, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 300, to_s: 180, "
 	    "settle_s: 10, events: [{from_s: 60, to_s: 180, refuses: true}]");
-	struct loop_options options = { .policy = policy,
-		.rule = loop_rule_find("regent") };
-	struct loop_result r = run_of(&s, options), again;
+	struct sim_run_options options = { .policy = policy,
+		.breaker = sim_breaker_find("regent") };
+	struct sim_run_result r = run_of(&s, options), again;
 
 	UNUSED(state);
 	assert_true(r.settled < 0.03);
 	assert_true(r.opened >= 1);
-	assert_true(r.again_s < 90);
+	assert_true(r.recovery_s < 90);
 	again = run_of(&s, options);
 	/* Padding bytes are undefined. */
 	assert_memory_equal(&r, &again,
-	    offsetof(struct loop_result, opened) + sizeof(r.opened));
+	    offsetof(struct sim_run_result, opened) + sizeof(r.opened));
 	pipeline_policy_free(policy);
 	arena_free(arena);
 }

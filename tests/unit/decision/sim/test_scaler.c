@@ -5,47 +5,47 @@
 static void
 the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
 {
-	struct loop_hpa *hpa = loop_hpa_new(10, 100, 300);
+	struct sim_hpa *hpa = sim_hpa_new(10, 100, 300);
 
 	UNUSED(state);
-	assert_int_equal(loop_hpa_decide(hpa, 15, 10, 1090, 100), 10);
-	assert_int_equal(loop_hpa_decide(hpa, 30, 10, 1110, 100), 12);
+	assert_int_equal(sim_hpa_decide(hpa, 15, 10, 1090, 100), 10);
+	assert_int_equal(sim_hpa_decide(hpa, 30, 10, 1110, 100), 12);
 	/* At most double per 15 s. */
-	assert_int_equal(loop_hpa_decide(hpa, 60, 12, 9000, 100), 24);
-	assert_int_equal(loop_hpa_decide(hpa, 75, 24, 9000, 100), 48);
-	assert_int_equal(loop_hpa_decide(hpa, 90, 48, 99000, 100), 96);
-	assert_int_equal(loop_hpa_decide(hpa, 105, 96, 99000, 100), 100);
-	loop_hpa_free(hpa);
+	assert_int_equal(sim_hpa_decide(hpa, 60, 12, 9000, 100), 24);
+	assert_int_equal(sim_hpa_decide(hpa, 75, 24, 9000, 100), 48);
+	assert_int_equal(sim_hpa_decide(hpa, 90, 48, 99000, 100), 96);
+	assert_int_equal(sim_hpa_decide(hpa, 105, 96, 99000, 100), 100);
+	sim_hpa_free(hpa);
 }
 
 static void
 hpa_scales_in_after_stabilization_window(void **state)
 {
-	struct loop_hpa *hpa = loop_hpa_new(10, 100, 300);
+	struct sim_hpa *hpa = sim_hpa_new(10, 100, 300);
 
 	UNUSED(state);
-	assert_int_equal(loop_hpa_decide(hpa, 15, 10, 1000, 100), 10);
-	for (int64_t now_s = 30; now_s < 315; now_s += LOOP_HPA_S)
-		assert_int_equal(loop_hpa_decide(hpa, now_s, 10, 300, 100), 10);
-	assert_int_equal(loop_hpa_decide(hpa, 315, 10, 300, 100), 3);
-	loop_hpa_free(hpa);
+	assert_int_equal(sim_hpa_decide(hpa, 15, 10, 1000, 100), 10);
+	for (int64_t now_s = 30; now_s < 315; now_s += SIM_HPA_S)
+		assert_int_equal(sim_hpa_decide(hpa, now_s, 10, 300, 100), 10);
+	assert_int_equal(sim_hpa_decide(hpa, 315, 10, 300, 100), 3);
+	sim_hpa_free(hpa);
 }
 
 static void
 scale_out_ends_the_overload(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "length_s: 600, to_s: 600, "
+	struct sim_scenario s = scenario_of(arena, "length_s: 600, to_s: 600, "
 	    "from_s: 300, start_s: 20, load: 200, "
 	    "events: [{from_s: 60, load: 4}]");
-	struct loop_result none = run_of(&s, (struct loop_options){ 0 });
-	struct loop_result hpa = run_of(&s,
-	    (struct loop_options){ .scaler = loop_scaler_find("hpa") });
+	struct sim_run_result none = run_of(&s, (struct sim_run_options){ 0 });
+	struct sim_run_result hpa = run_of(&s,
+	    (struct sim_run_options){ .scaler = sim_scaler_find("hpa") });
 
 	UNUSED(state);
-	assert_true(none.short_s == 540 && none.changes == 0);
+	assert_true(none.overloaded_s == 540 && none.changes == 0);
 	assert_true(none.good < 0.05);
-	assert_true(hpa.short_s > 20 && hpa.short_s < 120);
+	assert_true(hpa.overloaded_s > 20 && hpa.overloaded_s < 120);
 	assert_true(hpa.good > 0.99 && hpa.changes >= 1);
 	assert_true(hpa.replica_hours > none.replica_hours);
 	arena_free(arena);

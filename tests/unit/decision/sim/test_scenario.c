@@ -2,11 +2,11 @@
 #include "fixture.h"
 
 static enum err
-reads(struct arena *arena, const char *text, struct loop_scenarios *ret,
+reads(struct arena *arena, const char *text, struct sim_scenarios *ret,
     struct diag *diag)
 {
 	*diag = (struct diag){ 0 };
-	return loop_scenarios_read(arena, str_from_c(text), "s.yaml", ret,
+	return sim_scenarios_read(arena, str_from_c(text), "s.yaml", ret,
 	    diag);
 }
 
@@ -14,7 +14,7 @@ static void
 all_section_provides_defaults(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenarios all;
+	struct sim_scenarios all;
 	struct diag diag;
 
 	UNUSED(state);
@@ -39,7 +39,7 @@ static void
 json_and_booleans_are_accepted(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenarios all;
+	struct sim_scenarios all;
 	struct diag diag;
 
 	UNUSED(state);
@@ -94,7 +94,7 @@ errors_name_the_key(void **state)
 		{ "", "scenarios: must be an object of 1 to 1000 scenarios" },
 	};
 	struct arena *arena = arena_new();
-	struct loop_scenarios all;
+	struct sim_scenarios all;
 	struct diag diag;
 
 	UNUSED(state);
@@ -122,7 +122,7 @@ errors_give_the_line(void **state)
 		    3 },
 	};
 	struct arena *arena = arena_new();
-	struct loop_scenarios all;
+	struct sim_scenarios all;
 	struct diag diag;
 
 	UNUSED(state);
@@ -138,13 +138,13 @@ static void
 a_file_has_a_limit(void **state)
 {
 	struct arena *arena = arena_new();
-	char *text = arena_alloc(arena, LOOP_FILE_MAX + 2);
-	struct loop_scenarios all;
+	char *text = arena_alloc(arena, SIM_FILE_MAX + 2);
+	struct sim_scenarios all;
 	struct diag diag;
 
 	UNUSED(state);
-	memset(text, ' ', LOOP_FILE_MAX + 1);
-	text[LOOP_FILE_MAX + 1] = '\0';
+	memset(text, ' ', SIM_FILE_MAX + 1);
+	text[SIM_FILE_MAX + 1] = '\0';
 	assert_int_equal(reads(arena, text, &all, &diag), ERR_LIMIT);
 	arena_free(arena);
 }

@@ -1,7 +1,7 @@
 /* Tests of the simulated service's capacity and overload behavior. */
 #include "fixture.h"
 
-enum { SLOT_MS = LOOP_SLOT_MS };
+enum { SLOT_MS = SIM_SLOT_MS };
 
 struct served {
 	unsigned well, refused;
@@ -38,7 +38,7 @@ load_below_capacity_is_served_immediately(void **state)
 {
 	struct arena *arena = arena_new();
 	/* 100 calls/s against a capacity of 140. */
-	struct loop_scenario s = scenario_of(arena, "instances: 7, capacity: 20");
+	struct sim_scenario s = scenario_of(arena, "instances: 7, capacity: 20");
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
 
@@ -60,7 +60,7 @@ overload_queues_and_then_rejects(void **state)
 {
 	struct arena *arena = arena_new();
 	/* Twice the capacity. */
-	struct loop_scenario s = scenario_of(arena,
+	struct sim_scenario s = scenario_of(arena,
 	    "instances: 5, capacity: 10, queue_s: 2");
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
@@ -82,19 +82,19 @@ static void
 new_instances_serve_after_their_start(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "instances: 2, start_s: 30");
+	struct sim_scenario s = scenario_of(arena, "instances: 2, start_s: 30");
 	struct service *service = service_new(&s);
 
 	UNUSED(state);
 	service_advance(service, 0);
-	service_want(service, 5);
+	service_set_desired(service, 5);
 	service_advance(service, 10);
 	assert_int_equal(service_replicas(service), 5);
 	assert_int_equal(service_ready(service), 2);
 	/* Starting instances are removed first. */
-	service_want(service, 3);
+	service_set_desired(service, 3);
 	service_advance(service, 1000);
-	service_want(service, 4);
+	service_set_desired(service, 4);
 	service_advance(service, 2000);
 	service_advance(service, 30010);
 	assert_int_equal(service_ready(service), 3);
@@ -108,7 +108,7 @@ static void
 an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "instances: 7, start_s: 1, "
+	struct sim_scenario s = scenario_of(arena, "instances: 7, start_s: 1, "
 	    "events: [{from_s: 10, to_s: 20, surge: 0.25}]");
 	struct service *service = service_new(&s);
 
@@ -128,7 +128,7 @@ static void
 events_start_and_end(void **state)
 {
 	struct arena *arena = arena_new();
-	struct loop_scenario s = scenario_of(arena, "events: ["
+	struct sim_scenario s = scenario_of(arena, "events: ["
 	    "{from_s: 10, to_s: 20, refuses: true, warm_s: 10}, "
 	    "{from_s: 30, to_s: 40, fails: 1, instance: 3}, "
 	    "{from_s: 50, to_s: 60, fails: 1, every_s: 4}]");

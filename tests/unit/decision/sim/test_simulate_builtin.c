@@ -42,7 +42,7 @@ evaluate(struct arena *arena, const char *policy, const char *expr, uint64_t fue
 		OK &&
 	    pipeline_tester_new(rego, "data.scaling", "data.circuit_breaker",
 		&tester, &errors) == OK) {
-		host = loop_tester_host(tester);
+		host = sim_tester_host(tester);
 		eval.host = &host;
 		if (rego_eval_value(query, &eval, arena, &v, &errors) == OK &&
 		    value_defined(v))

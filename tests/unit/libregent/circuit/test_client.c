@@ -153,9 +153,9 @@ responses_are_parsed_strictly(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(responses); i++) {
-		struct scan_answer result = { 0 };
+		struct check_response result = { 0 };
 
-		if (scan_answer(str_from_c(responses[i].text), &result) !=
+		if (check_response_parse(str_from_c(responses[i].text), &result) !=
 		    responses[i].ok)
 			fail_msg("%s", responses[i].text);
 		assert_int_equal(result.allow, responses[i].allow);
@@ -169,7 +169,7 @@ static void
 a_long_reason_is_cut_between_characters(void **state)
 {
 	struct buf text = { 0 };
-	struct scan_answer result;
+	struct check_response result;
 	unsigned i;
 
 	UNUSED(state);
@@ -177,7 +177,7 @@ a_long_reason_is_cut_between_characters(void **state)
 	for (i = 0; i < 100; i++)
 		buf_add_c(&text, "\303\251");
 	buf_add_c(&text, "y\"}");
-	assert_true(scan_answer(buf_str(&text), &result));
+	assert_true(check_response_parse(buf_str(&text), &result));
 	assert_int_equal(strlen(result.reason), 127);
 	assert_true(utf8_valid(str_from_c(result.reason)));
 	buf_fini(&text);

@@ -3,24 +3,24 @@
 
 #include "rego/tool.h"
 
-static struct gather_name *
-get_totals(struct gather *recorder, struct str name)
+static struct recorded_totals *
+get_totals(struct recorder *recorder, struct str name)
 {
-	struct gather_name *n;
+	struct recorded_totals *n;
 	size_t i;
 
 	for (i = 0; i < recorder->n_names; i++)
 		if (str_eq_c(name, recorder->names[i].name))
 			return &recorder->names[i];
-	assert_true(recorder->n_names < GATHER_NAMES_MAX &&
-	    name.len <= SOURCE_NAME_MAX);
+	assert_true(recorder->n_names < RECORDER_NAMES_MAX &&
+	    name.len <= COLLECTOR_NAME_MAX);
 	n = &recorder->names[recorder->n_names++];
 	memcpy(n->name, name.p, name.len);
 	return n;
 }
 
 static void
-add_sums(struct signal_sums *to, const struct signal_sums *from)
+add_sums(struct metric_sums *to, const struct metric_sums *from)
 {
 	to->requests += from->requests;
 	to->errors += from->errors;
@@ -34,17 +34,17 @@ add_sums(struct signal_sums *to, const struct signal_sums *from)
 }
 
 static bool
-on_update(void *arg, const struct source_take *update)
+on_update(void *arg, const struct metric_update *update)
 {
-	struct gather *recorder = arg;
-	struct gather_name *n;
+	struct recorder *recorder = arg;
+	struct recorded_totals *n;
 	size_t i;
 
 	if (recorder->unknown != NULL && str_eq_c(update->name, recorder->unknown))
 		return false;
 	n = get_totals(recorder, update->name);
 	n->circuit = update->object == ROW_CIRCUIT;
-	n->takes++;
+	n->n_updates++;
 	add_sums(&n->sums, &update->sums);
 	for (i = 0; i < update->n_latency; i++) {
 		assert_true(i == 0 ||
@@ -66,42 +66,42 @@ on_update(void *arg, const struct source_take *update)
 }
 
 static void
-on_count(void *arg, const char *source, enum source_fate outcome, uint64_t n)
+on_count(void *arg, const char *source, enum sample_outcome outcome, uint64_t n)
 {
-	struct gather *recorder = arg;
+	struct recorder *recorder = arg;
 
 	assert_true(source != NULL && source[0] != '\0');
-	recorder->fates[outcome] += n;
+	recorder->outcomes[outcome] += n;
 }
 
 static void
 on_metric(void *arg, const char *source, const char *what, double value)
 {
-	struct gather *recorder = arg;
+	struct recorder *recorder = arg;
 	size_t i;
 
 	UNUSED(source);
-	for (i = 0; i < recorder->n_facts; i++)
-		if (strcmp(recorder->facts[i].what, what) == 0)
+	for (i = 0; i < recorder->n_metrics; i++)
+		if (strcmp(recorder->metrics[i].what, what) == 0)
 			break;
-	assert_true(i < GATHER_FACTS_MAX);
-	recorder->n_facts = MAX(recorder->n_facts, i + 1);
-	IGNORE_RESULT(snprintf(recorder->facts[i].what,
-	    sizeof(recorder->facts[i].what), "%s", what));
-	recorder->facts[i].value = value;
+	assert_true(i < RECORDER_METRICS_MAX);
+	recorder->n_metrics = MAX(recorder->n_metrics, i + 1);
+	IGNORE_RESULT(snprintf(recorder->metrics[i].what,
+	    sizeof(recorder->metrics[i].what), "%s", what));
+	recorder->metrics[i].value = value;
 }
 
 void
-gather_init(struct gather *recorder)
+recorder_init(struct recorder *recorder)
 {
-	*recorder = (struct gather){ .owner = { on_update, on_count,
+	*recorder = (struct recorder){ .owner = { on_update, on_count,
 	    on_metric, recorder } };
 }
 
-const struct gather_name *
-gather_get(const struct gather *recorder, const char *name)
+const struct recorded_totals *
+recorder_get(const struct recorder *recorder, const char *name)
 {
-	static const struct gather_name none;
+	static const struct recorded_totals none;
 	size_t i;
 
 	for (i = 0; i < recorder->n_names; i++)
@@ -111,18 +111,18 @@ gather_get(const struct gather *recorder, const char *name)
 }
 
 double
-gather_fact(const struct gather *recorder, const char *what)
+recorder_metric(const struct recorder *recorder, const char *what)
 {
 	size_t i;
 
-	for (i = 0; i < recorder->n_facts; i++)
-		if (strcmp(recorder->facts[i].what, what) == 0)
-			return recorder->facts[i].value;
+	for (i = 0; i < recorder->n_metrics; i++)
+		if (strcmp(recorder->metrics[i].what, what) == 0)
+			return recorder->metrics[i].value;
 	return -1;
 }
 
 struct value
-gather_yaml(struct arena *arena, const char *yaml)
+fixture_yaml(struct arena *arena, const char *yaml)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -132,13 +132,13 @@ gather_yaml(struct arena *arena, const char *yaml)
 	return v;
 }
 
-struct source_rules
-gather_rules(struct arena *arena, const char *yaml, double unit_us)
+struct mapping_rules
+fixture_rules(struct arena *arena, const char *yaml, double unit_us)
 {
-	struct source_rules rules = { 0 };
+	struct mapping_rules rules = { 0 };
 	struct diag diag = { 0 };
 
-	if (source_rules_parse(arena, gather_yaml(arena, yaml), unit_us,
+	if (mapping_rules_parse(arena, fixture_yaml(arena, yaml), unit_us,
 	    &rules, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return rules;

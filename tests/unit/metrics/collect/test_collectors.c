@@ -12,8 +12,8 @@ enum { WAIT_MS = 20000, STEP_MS = 20 };
 struct fixture {
 	uv_loop_t loop;
 	struct arena *arena;
-	struct gather recorder;
-	struct sources *collectors;
+	struct recorder recorder;
+	struct collector_set *collectors;
 	char dir[32];
 	uv_timer_t step;
 	uint64_t requests; /* Requests of target "a" to wait for. */
@@ -23,7 +23,7 @@ struct fixture {
 static enum err
 try_open(struct fixture *f, const char *yaml, struct diag *diag)
 {
-	return sources_open(&f->loop, gather_yaml(f->arena, yaml),
+	return collector_set_open(&f->loop, fixture_yaml(f->arena, yaml),
 	    false, &f->recorder.owner, &f->collectors, diag);
 }
 
@@ -33,7 +33,7 @@ fixture_new(void)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
 	f->arena = arena_new();
-	gather_init(&f->recorder);
+	recorder_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 	assert_int_equal(uv_timer_init(&f->loop, &f->step), 0);
@@ -48,7 +48,7 @@ fixture_free(struct fixture *f)
 {
 	struct diag diag = { 0 };
 
-	sources_close(f->collectors);
+	collector_set_close(f->collectors);
 	uv_close((uv_handle_t *)&f->step, NULL);
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	assert_int_equal(uv_loop_close(&f->loop), 0);
@@ -63,7 +63,7 @@ on_step(uv_timer_t *timer)
 	struct fixture *f = timer->data;
 
 	assert_true(clock_mono_ns() < f->deadline_ns);
-	if (gather_get(&f->recorder, "a")->sums.requests >= f->requests)
+	if (recorder_get(&f->recorder, "a")->sums.requests >= f->requests)
 		uv_stop(&f->loop);
 }
 
@@ -75,7 +75,7 @@ wait_requests(struct fixture *f, uint64_t n)
 	uv_timer_start(&f->step, on_step, STEP_MS, STEP_MS);
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	uv_timer_stop(&f->step);
-	assert_int_equal(gather_get(&f->recorder, "a")->sums.requests, n);
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, n);
 }
 
 static void
@@ -95,7 +95,7 @@ statsd_listens_on_udp_and_unix_sockets(void **state)
 	    "[{match: '*.ok', target: $1, signal: requests}]}", f->dir),
 	    &diag) != OK)
 		fail_msg("%s", diag.text);
-	udp.sin_port = htons((uint16_t)sources_statsd_port(f->collectors));
+	udp.sin_port = htons((uint16_t)collector_set_statsd_port(f->collectors));
 	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd",
 	    f->dir));
 	for (i = 0; i < 100; i++) { /* More than one read batch. */
@@ -131,7 +131,7 @@ stale_socket_file_is_replaced_and_removed(void **state)
 	close(fd);
 	assert_int_equal(try_open(f, yaml, &diag), OK);
 	assert_int_equal(access(path, F_OK), 0);
-	sources_close(f->collectors);
+	collector_set_close(f->collectors);
 	f->collectors = NULL;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	assert_int_not_equal(access(path, F_OK), 0);
@@ -182,7 +182,7 @@ example_config_is_valid(void **state)
 	bool start = true;
 
 	UNUSED(state);
-	for (c = sources_example; *c != '\0'; c++) {
+	for (c = collectors_example; *c != '\0'; c++) {
 		if (strncmp(c, "/run/regent-agent/", 18) == 0) {
 			buf_printf(&yaml, "%s/", f->dir);
 			c += 17;
@@ -207,9 +207,9 @@ empty_config_is_valid(void **state)
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(sources_open(&f->loop, VALUE_UNDEF, false,
+	assert_int_equal(collector_set_open(&f->loop, VALUE_UNDEF, false,
 	    &f->recorder.owner, &f->collectors, &diag), OK);
-	assert_int_equal(sources_statsd_port(f->collectors), 0);
+	assert_int_equal(collector_set_statsd_port(f->collectors), 0);
 	fixture_free(f);
 }
 
@@ -220,7 +220,7 @@ continuous_pushes_are_throttled(void **state)
 {
 	struct fixture *f = fixture_new();
 	char *text = mem_alloc(1 << 20);
-	const struct source_body body = { str_from(text, 1 << 20), "", true };
+	const struct push_body body = { str_from(text, 1 << 20), "", true };
 	struct buf response = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
@@ -233,18 +233,18 @@ continuous_pushes_are_throttled(void **state)
 	for (size_t i = 7; i < (1 << 20) - 3; i += 2)
 		memcpy(text + i, ",0", 2);
 	memcpy(text + (1 << 20) - 2, "]}", 2);
-	while ((e = sources_metrics(f->collectors, &body, &response, &diag)) ==
+	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) ==
 	    OK)
 		;
 	assert_int_equal(e, ERR_BUSY);
 	buf_clear(&response);
-	while ((e = sources_metrics(f->collectors, &body, &response, &diag)) ==
+	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) ==
 	    ERR_BUSY)
 		uv_sleep(STEP_MS);
 	assert_int_equal(e, OK);
 	assert_string_equal(buf_cstr(&response), "{}");
 	buf_fini(&response);
-	assert_int_equal(sources_write(f->collectors, STR(""), &diag),
+	assert_int_equal(collector_set_remote_write(f->collectors, STR(""), &diag),
 	    ERR_NOTFOUND);
 	mem_free(text);
 	fixture_free(f);

@@ -12,14 +12,14 @@ read_all(struct arena *arena, struct str text)
 {
 	static const char *const types[] = { "untyped", "counter", "gauge",
 		"histogram", "other" };
-	struct expose *parser = expose_new(text);
-	struct expose_sample s;
-	enum expose_step step;
+	struct exposition_parser *parser = exposition_new(text);
+	struct exposition_sample s;
+	enum exposition_step step;
 	struct buf out = { 0 };
 	const char *result;
 	size_t i;
 
-	while ((step = expose_next(parser, &s)) != EXPOSE_END) {
+	while ((step = exposition_next(parser, &s)) != EXPOSE_END) {
 		if (step == EXPOSE_BAD) {
 			buf_add_c(&out, "bad\n");
 			continue;
@@ -32,7 +32,7 @@ read_all(struct arena *arena, struct str text)
 			    STR_ARG(s.sample.labels[i].value));
 		buf_printf(&out, "} %g\n", s.value);
 	}
-	expose_free(parser);
+	exposition_free(parser);
 	result = arena_strdup(arena, buf_cstr(&out));
 	buf_fini(&out);
 	return result;
@@ -116,16 +116,17 @@ malformed_line_is_skipped(void **state)
 static void
 the_series_is_the_name_and_labels_as_written(void **state)
 {
-	struct expose *parser = expose_new(STR("m{a=\"b\"} 1\nn 2 3\n"));
-	struct expose_sample s;
+	struct exposition_parser *parser =
+	    exposition_new(STR("m{a=\"b\"} 1\nn 2 3\n"));
+	struct exposition_sample s;
 
 	UNUSED(state);
-	assert_int_equal(expose_next(parser, &s), EXPOSE_SAMPLE);
+	assert_int_equal(exposition_next(parser, &s), EXPOSE_SAMPLE);
 	assert_true(str_eq_c(s.series, "m{a=\"b\"}"));
-	assert_int_equal(expose_next(parser, &s), EXPOSE_SAMPLE);
+	assert_int_equal(exposition_next(parser, &s), EXPOSE_SAMPLE);
 	assert_true(str_starts_with(s.series, STR("n")));
-	assert_int_equal(expose_next(parser, &s), EXPOSE_END);
-	expose_free(parser);
+	assert_int_equal(exposition_next(parser, &s), EXPOSE_END);
+	exposition_free(parser);
 }
 
 static void
@@ -153,13 +154,13 @@ static void
 text_without_eof_is_incomplete(void **state)
 {
 	UNUSED(state);
-	assert_true(expose_is_whole(STR("a 1\n# EOF\n")));
-	assert_true(expose_is_whole(STR("a 1\n# EOF")));
-	assert_true(expose_is_whole(STR("# EOF\n")));
-	assert_false(expose_is_whole(STR("a 1\n")));
-	assert_false(expose_is_whole(STR("a 1\n# EO")));
-	assert_false(expose_is_whole(STR("a 1 # EOF\n")));
-	assert_false(expose_is_whole(STR("")));
+	assert_true(exposition_is_complete(STR("a 1\n# EOF\n")));
+	assert_true(exposition_is_complete(STR("a 1\n# EOF")));
+	assert_true(exposition_is_complete(STR("# EOF\n")));
+	assert_false(exposition_is_complete(STR("a 1\n")));
+	assert_false(exposition_is_complete(STR("a 1\n# EO")));
+	assert_false(exposition_is_complete(STR("a 1 # EOF\n")));
+	assert_false(exposition_is_complete(STR("")));
 }
 
 int

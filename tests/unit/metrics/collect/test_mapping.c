@@ -5,9 +5,9 @@
 
 struct fixture {
 	struct arena *arena;
-	struct source_rules rules;
+	struct mapping_rules rules;
 	struct buf to;
-	struct source_draft builder;
+	struct update_builder builder;
 };
 
 static struct fixture *
@@ -16,7 +16,7 @@ fixture_new(const char *yaml)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
 	f->arena = arena_new();
-	f->rules = gather_rules(f->arena, yaml, 1e3);
+	f->rules = fixture_rules(f->arena, yaml, 1e3);
 	return f;
 }
 
@@ -30,13 +30,13 @@ fixture_free(struct fixture *f)
 
 /* Returns the name that the first rule produces for a sample, or NULL. */
 static const char *
-mapped_name(struct fixture *f, const char *name, const struct source_label *labels,
+mapped_name(struct fixture *f, const char *name, const struct sample_label *labels,
     size_t n_labels)
 {
-	const struct source_sample sample = { str_from_c(name), labels,
+	const struct metric_sample sample = { str_from_c(name), labels,
 		n_labels };
 
-	return source_rule_wants(&f->rules.items[0], &sample,
+	return mapping_rule_matches(&f->rules.items[0], &sample,
 	    &f->to) ? buf_cstr(&f->to) : NULL;
 }
 
@@ -76,7 +76,7 @@ tags_are_matched_and_expanded(void **state)
 {
 	struct fixture *f = fixture_new("[{match: calls, tags: {code: '5*', "
 	    "zone: '*'}, circuit: 'pay-${zone}$$', signal: errors}]");
-	struct source_label labels[] = {
+	struct sample_label labels[] = {
 		{ STR("zone"), STR("a.b") }, { STR("code"), STR("503") },
 		{ STR("x"), STR("") },
 	};
@@ -94,11 +94,11 @@ invalid_template_does_not_match(void **state)
 {
 	static const char *const targets[] = { "$2", "${none}", "$", "${", "$x",
 		"$1$1" };
-	char yaml[128], name[SOURCE_NAME_MAX + 8] = "m.";
+	char yaml[128], name[COLLECTOR_NAME_MAX + 8] = "m.";
 	size_t i;
 
 	UNUSED(state);
-	memset(name + 2, 'x', SOURCE_NAME_MAX);
+	memset(name + 2, 'x', COLLECTOR_NAME_MAX);
 	for (i = 0; i < ARRAY_LEN(targets); i++) {
 		struct fixture *f;
 
@@ -121,10 +121,10 @@ fractional_counts_carry_over(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < 10; i++) {
-		assert_true(source_draft_count(&f->rules.items[0], 0.75,
+		assert_true(update_from_count(&f->rules.items[0], 0.75,
 		    STR("t"), &f->builder));
-		requests += f->builder.take.sums.requests;
-		errors += f->builder.take.sums.errors;
+		requests += f->builder.update.sums.requests;
+		errors += f->builder.update.sums.errors;
 	}
 	assert_int_equal(requests, 7);
 	assert_int_equal(errors, 7);
@@ -142,14 +142,14 @@ invalid_numbers_are_rejected(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
-		assert_false(source_draft_count(&f->rules.items[0], bad[i],
+		assert_false(update_from_count(&f->rules.items[0], bad[i],
 		    STR("t"), &f->builder));
-		assert_false(source_draft_gauge(&f->rules.items[2], bad[i],
+		assert_false(update_from_gauge(&f->rules.items[2], bad[i],
 		    STR("t"), &f->builder));
 		if (i < 4) /* A huge duration is clamped instead. */
-			assert_false(source_draft_time(&f->rules.items[1],
+			assert_false(update_from_duration(&f->rules.items[1],
 			    bad[i], 1, STR("t"), &f->builder));
-		assert_false(source_draft_time(&f->rules.items[1], 1,
+		assert_false(update_from_duration(&f->rules.items[1], 1,
 		    bad[i], STR("t"), &f->builder));
 	}
 	fixture_free(f);
@@ -160,17 +160,17 @@ duration_goes_to_its_bucket(void **state)
 {
 	struct fixture *f = fixture_new("[{match: m, target: t, "
 	    "signal: calls, unit: s, slow_ms: 200}]");
-	const struct source_take *update = &f->builder.take;
+	const struct metric_update *update = &f->builder.update;
 
 	UNUSED(state);
-	assert_true(source_draft_time(&f->rules.items[0], 0.25, 4, STR("t"),
+	assert_true(update_from_duration(&f->rules.items[0], 0.25, 4, STR("t"),
 	    &f->builder));
 	assert_int_equal(update->n_latency, 1);
 	assert_int_equal(update->latency[0].index, hist_index(250000));
 	assert_int_equal(update->latency[0].count, 4);
 	assert_int_equal(update->sums.requests, 4);
 	assert_int_equal(update->sums.slow, 4);
-	assert_true(source_draft_time(&f->rules.items[0], 0.1, 1, STR("t"),
+	assert_true(update_from_duration(&f->rules.items[0], 0.1, 1, STR("t"),
 	    &f->builder));
 	assert_int_equal(update->sums.slow, 0);
 	fixture_free(f);
@@ -189,11 +189,11 @@ ranges_give_the_quantiles_of_prometheus(void **state)
 	size_t i;
 
 	UNUSED(state);
-	source_draft_times(&f->rules.items[0], STR("t"), &f->builder);
+	update_begin_histogram(&f->rules.items[0], STR("t"), &f->builder);
 	for (i = 0; i < ARRAY_LEN(ends); low = ends[i++])
-		assert_true(source_draft_range(&f->rules.items[0], low,
+		assert_true(update_add_range(&f->rules.items[0], low,
 		    ends[i], counts[i], &f->builder));
-	for (i = 0; i < f->builder.take.n_latency; i++)
+	for (i = 0; i < f->builder.update.n_latency; i++)
 		hist_add(hist, f->builder.pairs[i].index,
 		    f->builder.pairs[i].count);
 	assert_int_equal(hist->total, 1000);
@@ -239,11 +239,11 @@ invalid_rule_error_names_the_field(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
-		struct source_rules rules;
+		struct mapping_rules rules;
 		struct diag diag = { 0 };
 
-		assert_int_not_equal(source_rules_parse(arena,
-		    gather_yaml(arena, cases[i].yaml), 1, &rules, &diag), OK);
+		assert_int_not_equal(mapping_rules_parse(arena,
+		    fixture_yaml(arena, cases[i].yaml), 1, &rules, &diag), OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}

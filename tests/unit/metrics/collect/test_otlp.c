@@ -13,7 +13,7 @@
 
 struct fixture {
 	struct arena *arena;
-	struct gather recorder;
+	struct recorder recorder;
 	struct otlp *otlp;
 	int64_t now_ms;
 	bool in_json;
@@ -27,8 +27,8 @@ fixture_new(const char *rules)
 
 	f->arena = arena_new();
 	f->now_ms = T0;
-	gather_init(&f->recorder);
-	if (otlp_open(f->arena, gather_yaml(f->arena, arena_printf(
+	recorder_init(&f->recorder);
+	if (otlp_open(f->arena, fixture_yaml(f->arena, arena_printf(
 	    f->arena, "rules:\n%s", rules)), &f->recorder.owner,
 	    &f->otlp, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -60,7 +60,7 @@ static void
 send_metric(struct fixture *f, int since_s, const char *metric)
 {
 	struct buf json = { 0 }, message = { 0 };
-	struct source_body body = { .encoding = "", .is_json = true };
+	struct push_body body = { .encoding = "", .is_json = true };
 	struct diag diag = { 0 };
 	const char *p;
 
@@ -87,7 +87,7 @@ send_metric(struct fixture *f, int since_s, const char *metric)
 		body.is_json = false;
 	}
 	body.bytes = buf_str(body.is_json ? &json : &message);
-	if (otlp_take(f->otlp, &body, f->now_ms, &diag) != OK)
+	if (otlp_ingest(f->otlp, &body, f->now_ms, &diag) != OK)
 		fail_msg("%s: %s", diag.text, buf_cstr(&json));
 	buf_fini(&json);
 	buf_fini(&message);
@@ -107,10 +107,10 @@ static const char *const counting =
     "- {match: calls, target: '${service.name}', signal: requests}\n"
     "- {match: calls, tags: {status: '5*'}, target: web, signal: errors}\n";
 
-static const struct signal_sums *
+static const struct metric_sums *
 sums(const struct fixture *f)
 {
-	return &gather_get(&f->recorder, "web")->sums;
+	return &recorder_get(&f->recorder, "web")->sums;
 }
 
 static void
@@ -179,7 +179,7 @@ retried_deltas_count_once(void **state)
 	}
 	advance(f, 30);
 	assert_int_equal(sums(f)->requests, 10);
-	assert_int_equal(gather_get(&f->recorder, "web")->latency.total, 8);
+	assert_int_equal(recorder_get(&f->recorder, "web")->latency.total, 8);
 	fixture_free(f);
 }
 
@@ -188,7 +188,7 @@ non_monotonic_sum_is_a_gauge(void **state)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: queue.*, target: web, signal: gauge, name: depth}\n");
-	const struct gather_name *web;
+	const struct recorded_totals *web;
 
 	UNUSED(state);
 	send_metric(f, 9, "{'name':'queue.a','gauge':{'dataPoints':[{NOW,"
@@ -196,7 +196,7 @@ non_monotonic_sum_is_a_gauge(void **state)
 	send_metric(f, 9, "{'name':'queue.b','sum':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'asInt':1}]}}");
 	advance(f, 3);
-	web = gather_get(&f->recorder, "web");
+	web = recorder_get(&f->recorder, "web");
 	assert_true(web->gauge == 3.5);
 	send_metric(f, 9, "{'name':'queue.b','sum':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'flags':1}]}}");
@@ -228,7 +228,7 @@ histogram_yields_latencies_and_a_count(void **state)
 	assert_int_equal(sums(f)->requests, 20);
 	assert_int_equal(sums(f)->slow, 8);
 	assert_int_equal(sums(f)->health, 20);
-	assert_int_equal(gather_get(&f->recorder, "web")->latency.total, 20);
+	assert_int_equal(recorder_get(&f->recorder, "web")->latency.total, 20);
 	fixture_free(f);
 }
 
@@ -250,10 +250,10 @@ sum_with_a_histogram_name_is_rejected(void **state)
 	send_metric(f, 0, "{'name':'took','sum':{'aggregationTemporality':1,"
 	    "'isMonotonic':true,'dataPoints':[{START,NOW,'asInt':5}]}}");
 	advance(f, 10);
-	assert_int_equal(gather_get(&f->recorder, "web")->latency.total, 9);
+	assert_int_equal(recorder_get(&f->recorder, "web")->latency.total, 9);
 	assert_int_equal(sums(f)->requests, 0);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 1);
-	otlp_answer(f->otlp, true, &response);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
+	otlp_write_response(f->otlp, true, &response);
 	assert_non_null(strstr(buf_cstr(&response),
 	    "{\"partialSuccess\":{\"rejectedDataPoints\":\"1\","));
 	buf_fini(&response);
@@ -274,7 +274,7 @@ exponential_histograms_merge_exactly(void **state)
 	    "'aggregationTemporality':2,'dataPoints':[{START,NOW,'count':10,"
 	    "'scale':5,'zeroCount':1,'positive':{'offset':320,"
 	    "'bucketCounts':[4,0,0,3,2]}}]}}");
-	latency = &gather_get(&f->recorder, "web")->latency;
+	latency = &recorder_get(&f->recorder, "web")->latency;
 	assert_int_equal(latency->total, 10);
 	assert_int_equal(latency->counts[0], 1);
 	assert_int_equal(latency->counts[320], 4);
@@ -292,7 +292,7 @@ exponential_histograms_merge_exactly(void **state)
 	assert_int_equal(latency->counts[323], 3);
 	assert_int_equal(latency->counts[324], 2);
 	assert_int_equal(latency->counts[336] + latency->counts[337], 1);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
 	fixture_free(f);
 }
 
@@ -319,7 +319,7 @@ names_and_attributes_have_a_limit(void **state)
 		    name, points[i]));
 	advance(f, 10);
 	assert_int_equal(f->recorder.n_names, 0);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], ARRAY_LEN(points));
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], ARRAY_LEN(points));
 	fixture_free(f);
 }
 
@@ -340,7 +340,7 @@ attribute_may_exceed_the_key_limit(void **state)
 		    "'dataPoints':[{START,NOW,'asInt':5,'attributes':[{'key':"
 		    "'args','value':{'stringValue':'%s'}}]}]}}", text));
 	}
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
 	assert_int_equal(f->recorder.n_names, 1);
 	fixture_free(f);
 }
@@ -353,7 +353,7 @@ buckets_of_one_request_have_a_limit(void **state)
 	enum { EACH = 500, N = PUSH_BUCKETS_READ_MAX / EACH + 2 };
 	struct fixture *f = fixture_new(
 	    "- {match: other, target: web, signal: latency}\n");
-	struct source_body body = { .encoding = "" };
+	struct push_body body = { .encoding = "" };
 	struct buf message = { 0 };
 	struct diag diag = { 0 };
 	size_t resource = proto_begin(&message, 1);
@@ -370,10 +370,10 @@ buckets_of_one_request_have_a_limit(void **state)
 	}
 	proto_end(&message, scope);
 	proto_end(&message, resource);
-	assert_int_equal(otlp_take(f->otlp, &body, f->now_ms, &diag),
+	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag),
 	    OK);
 	body.bytes = buf_str(&message);
-	assert_int_equal(otlp_take(f->otlp, &body, f->now_ms, &diag),
+	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag),
 	    ERR_LIMIT);
 	assert_non_null(strstr(diag.text, "smaller batches"));
 	buf_fini(&message);
@@ -383,9 +383,9 @@ buckets_of_one_request_have_a_limit(void **state)
 static enum err
 post(struct fixture *f, struct str bytes, const char *encoding, bool is_json)
 {
-	const struct source_body body = { bytes, encoding, is_json };
+	const struct push_body body = { bytes, encoding, is_json };
 	struct diag diag = { 0 };
-	enum err e = otlp_take(f->otlp, &body, f->now_ms, &diag);
+	enum err e = otlp_ingest(f->otlp, &body, f->now_ms, &diag);
 
 	assert_true(e == OK || diag.text[0] != '\0');
 	return e;

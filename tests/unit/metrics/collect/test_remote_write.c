@@ -12,7 +12,7 @@
 
 struct fixture {
 	struct arena *arena;
-	struct gather recorder;
+	struct recorder recorder;
 	struct remote *remote;
 	struct buf request;
 	int64_t now_ms;
@@ -26,8 +26,8 @@ fixture_new(const char *rules)
 
 	f->arena = arena_new();
 	f->now_ms = T0;
-	gather_init(&f->recorder);
-	if (remote_open(f->arena, gather_yaml(f->arena, arena_printf(
+	recorder_init(&f->recorder);
+	if (remote_write_open(f->arena, fixture_yaml(f->arena, arena_printf(
 	    f->arena, "rules:\n%s", rules)), &f->recorder.owner,
 	    &f->remote, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -37,7 +37,7 @@ fixture_new(const char *rules)
 static void
 fixture_free(struct fixture *f)
 {
-	remote_close(f->remote);
+	remote_write_close(f->remote);
 	buf_fini(&f->request);
 	arena_free(f->arena);
 	mem_free(f);
@@ -73,7 +73,7 @@ post(struct fixture *f)
 
 	assert_int_equal(snappy_compress(buf_cstr(&f->request),
 	    f->request.len, body, &len), SNAPPY_OK);
-	e = remote_take(f->remote, str_from(body, len), f->now_ms,
+	e = remote_write_ingest(f->remote, str_from(body, len), f->now_ms,
 	    &diag);
 	mem_free(body);
 	return e;
@@ -91,7 +91,7 @@ advance(struct fixture *f, unsigned seconds)
 {
 	while (seconds-- > 0) {
 		f->now_ms += 1000;
-		remote_poll(f->remote, f->now_ms);
+		remote_write_poll(f->remote, f->now_ms);
 	}
 }
 
@@ -110,7 +110,7 @@ static void
 counter_increase_is_spread_over_its_interval(void **state)
 {
 	struct fixture *f = fixture_new(counting);
-	const struct signal_sums *a;
+	const struct metric_sums *a;
 
 	UNUSED(state);
 	send_sample(f, "__name__=r_total,job=a,pod=1", 1000);
@@ -119,7 +119,7 @@ counter_increase_is_spread_over_its_interval(void **state)
 	send_sample(f, "__name__=r_total,job=a,pod=1", 1015);
 	send_sample(f, "__name__=r_total,job=a,pod=2", 25);
 	advance(f, 5);
-	a = &gather_get(&f->recorder, "a")->sums;
+	a = &recorder_get(&f->recorder, "a")->sums;
 	assert_int_equal(a->requests, 10);
 	advance(f, 20);
 	assert_int_equal(a->requests, 30);
@@ -146,8 +146,8 @@ invalid_value_resets_the_baseline(void **state)
 		send_sample(f, "__name__=r_total,job=a", 1010);
 		advance(f, 15);
 	}
-	assert_int_equal(gather_get(&f->recorder, "a")->sums.requests, 30);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 3);
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 30);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 3);
 	fixture_free(f);
 }
 
@@ -165,7 +165,7 @@ duplicate_samples_count_once(void **state)
 	advance(f, 1);
 	assert_int_equal(post(f), OK);
 	advance(f, 30);
-	assert_int_equal(gather_get(&f->recorder, "a")->sums.requests, 7);
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 7);
 	fixture_free(f);
 }
 
@@ -183,8 +183,8 @@ old_backlog_is_dropped(void **state)
 		    (double)(time_ms - T0) / 1000, time_ms);
 	flush(f);
 	advance(f, 200);
-	assert_in_range(gather_get(&f->recorder, "a")->sums.requests, 15, 75);
-	assert_in_range(f->recorder.fates[SOURCE_LATE], 230, 240);
+	assert_in_range(recorder_get(&f->recorder, "a")->sums.requests, 15, 75);
+	assert_in_range(f->recorder.outcomes[SOURCE_LATE], 230, 240);
 	fixture_free(f);
 }
 
@@ -193,7 +193,7 @@ buckets_may_arrive_in_separate_requests(void **state)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: lat, target: a, signal: calls, slow_ms: 100}\n");
-	const struct gather_name *a;
+	const struct recorded_totals *a;
 	double round;
 
 	UNUSED(state);
@@ -210,12 +210,12 @@ buckets_may_arrive_in_separate_requests(void **state)
 		advance(f, 13);
 	}
 	advance(f, 15);
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.requests, 20);
 	assert_int_equal(a->sums.slow, 8);
 	assert_int_equal(a->latency.total, 20);
-	assert_int_equal(f->recorder.fates[SOURCE_UNUSED], 3);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 3);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
 	fixture_free(f);
 }
 
@@ -225,7 +225,7 @@ gauge_series_are_summed_across_requests(void **state)
 	struct fixture *f = fixture_new(
 	    "- {match: depth, target: a, signal: gauge, name: depth}\n"
 	    "- {match: cpu_total, target: a, signal: cpu}\n");
-	const struct gather_name *a;
+	const struct recorded_totals *a;
 	uint64_t stale = UINT64_C(0x7ff0000000000002);
 	size_t n_emitted;
 
@@ -235,7 +235,7 @@ gauge_series_are_summed_across_requests(void **state)
 	advance(f, 7);
 	send_sample(f, "__name__=depth,pod=2", 4);
 	advance(f, 3);
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_true(a->gauge == 7);
 	send_sample(f, "__name__=cpu_total", 105);
 	advance(f, 5);
@@ -274,9 +274,9 @@ series_cannot_change_its_type(void **state)
 			advance(f, 14);
 		}
 		advance(f, 15);
-		assert_int_equal(gather_get(&f->recorder, "a")->sums.requests,
+		assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests,
 		    20);
-		assert_int_equal(f->recorder.fates[SOURCE_BAD], 3);
+		assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 3);
 		fixture_free(f);
 	}
 }
@@ -298,7 +298,7 @@ names_and_labels_have_a_limit(void **state)
 	send_sample(f, labels, 16);
 	advance(f, 15);
 	assert_int_equal(f->recorder.n_names, 0);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 2);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 2);
 	fixture_free(f);
 }
 
@@ -336,7 +336,7 @@ invalid_requests_are_rejected(void **state)
 	size_t i;
 
 	UNUSED(state);
-	assert_int_equal(remote_take(f->remote, STR("{\"a\": 1}"), T0,
+	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), T0,
 	    &diag), ERR_SYNTAX);
 	buf_add_c(&f->request, "\x0a\x05zz");
 	assert_int_equal(post(f), ERR_SYNTAX);

@@ -10,7 +10,7 @@
 
 struct fixture {
 	struct arena *arena;
-	struct gather recorder;
+	struct recorder recorder;
 	struct groups *groups;
 	char dir[32];
 };
@@ -30,7 +30,7 @@ fixture_new(void)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
 	f->arena = arena_new();
-	gather_init(&f->recorder);
+	recorder_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	memcpy(f->dir, "/tmp/regent-group-XXXXXX", 25);
 	assert_non_null(mkdtemp(f->dir));
@@ -56,15 +56,15 @@ open_groups(struct fixture *f, const char *key, const char *rest)
 	const char *yaml = arena_printf(f->arena, "%s: [{interval_s: 1, "
 	    "target: a, %s}]", key, rest);
 
-	if (groups_open(f->arena, gather_yaml(f->arena, yaml),
+	if (groups_open(f->arena, fixture_yaml(f->arena, yaml),
 	    &f->recorder.owner, &f->groups, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
 
-static const struct signal_sums *
+static const struct metric_sums *
 sums(const struct fixture *f)
 {
-	return &gather_get(&f->recorder, "a")->sums;
+	return &recorder_get(&f->recorder, "a")->sums;
 }
 
 static void
@@ -84,7 +84,7 @@ static void
 cgroup_files_are_parsed(void **state)
 {
 	struct fixture *f = fixture_new();
-	struct group_seen usage;
+	struct resource_usage usage;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
@@ -125,8 +125,8 @@ usage_is_a_fraction_of_the_limit(void **state)
 	groups_poll(f->groups);
 	assert_int_equal(sums(f)->cpu_n, 1);
 	assert_true(sums(f)->cpu_sum > 0 && sums(f)->cpu_sum < 0.034);
-	assert_true(gather_fact(&f->recorder, "throttled") == 0.5);
-	assert_true(gather_fact(&f->recorder, "cpu_pressure") == 0.125);
+	assert_true(recorder_metric(&f->recorder, "throttled") == 0.5);
+	assert_true(recorder_metric(&f->recorder, "cpu_pressure") == 0.125);
 	fixture_free(f);
 }
 
@@ -173,13 +173,13 @@ missing_cgroup_is_down_until_it_appears(void **state)
 	open_groups(f, "cgroup",
 	    arena_printf(f->arena, "path: %s/late", f->dir));
 	groups_poll(f->groups);
-	assert_true(gather_fact(&f->recorder, "up") == 0);
-	assert_int_equal(gather_get(&f->recorder, "a")->takes, 0);
+	assert_true(recorder_metric(&f->recorder, "up") == 0);
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_updates, 0);
 	assert_int_equal(file_make_dirs(arena_printf(f->arena, "%s/late",
 	    f->dir), NULL), OK);
 	put(f, "late/cpu.stat", "usage_usec 1\n");
 	groups_poll(f->groups);
-	assert_true(gather_fact(&f->recorder, "up") == 1);
+	assert_true(recorder_metric(&f->recorder, "up") == 1);
 	fixture_free(f);
 }
 
@@ -187,7 +187,7 @@ static void
 a_process_is_found_by_its_pid_file(void **state)
 {
 	struct fixture *f = fixture_new();
-	struct group_seen usage;
+	struct resource_usage usage;
 	struct diag diag = { 0 };
 	const char *path = arena_printf(f->arena, "%s/pid", f->dir);
 	volatile double x = 1;
@@ -198,7 +198,7 @@ a_process_is_found_by_its_pid_file(void **state)
 	for (i = 0; i < 20000000; i++)
 		x = x * 1.0000001;
 	assert_int_equal(group_read_process(path, &usage, &diag), OK);
-	assert_true(usage.cpu_s >= 0 && usage.born > 0 && usage.cpus >= 1);
+	assert_true(usage.cpu_s >= 0 && usage.start_time > 0 && usage.cpus >= 1);
 	assert_true(usage.memory > 100000 && usage.memory < usage.memory_max);
 	open_groups(f, "process",
 	    arena_printf(f->arena, "pid_file: %s", path));
@@ -231,7 +231,7 @@ machine_reports_load_and_memory(void **state)
 static void
 a_real_cgroup_is_read(void **state)
 {
-	struct group_seen usage;
+	struct resource_usage usage;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
@@ -260,16 +260,16 @@ invalid_config_error_names_the_field(void **state)
 		    "machine[1]: \"interval_s\"" },
 	};
 	struct arena *arena = arena_new();
-	struct gather recorder;
+	struct recorder recorder;
 	size_t i;
 
 	UNUSED(state);
-	gather_init(&recorder);
+	recorder_init(&recorder);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct groups *groups;
 		struct diag diag = { 0 };
 
-		assert_int_not_equal(groups_open(arena, gather_yaml(arena,
+		assert_int_not_equal(groups_open(arena, fixture_yaml(arena,
 		    cases[i].yaml), &recorder.owner, &groups, &diag), OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);

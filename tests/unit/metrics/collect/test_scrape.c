@@ -10,7 +10,7 @@ enum { WAIT_MS = 20000, STEP_MS = 20 };
 struct fixture {
 	uv_loop_t loop;
 	struct arena *arena;
-	struct gather recorder;
+	struct recorder recorder;
 	struct http_server *server;
 	struct scrapes *scrapes;
 	const char *text; /* The response body. */
@@ -24,7 +24,7 @@ struct fixture {
 
 static void
 serve(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct fixture *f = owner;
 
@@ -36,23 +36,23 @@ serve(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/metrics", HTTP_ANYBODY, serve, "" },
+	{ "GET", "/metrics", HTTP_ANONYMOUS, serve, "" },
 };
 
 static struct fixture *
 fixture_new(const char *rules)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
-	struct http_config config = { .door.address = "127.0.0.1:0",
+	struct http_config config = { .listener.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = f };
+		.listener.owner = f };
 	struct diag diag = { 0 };
 	const char *yaml;
 
 	f->arena = arena_new();
 	f->status = 200;
 	f->type = "text/plain; version=0.0.4";
-	gather_init(&f->recorder);
+	recorder_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 	assert_int_equal(http_server_new(&f->loop, &config,
@@ -61,7 +61,7 @@ fixture_new(const char *rules)
 	    "  interval_s: 2s\n  bytes_max: 4096\n  rules:\n%s",
 	    http_server_port(f->server), rules);
 	if (scrapes_open(&f->loop, f->arena,
-	    gather_yaml(f->arena, yaml), false, &f->recorder.owner,
+	    fixture_yaml(f->arena, yaml), false, &f->recorder.owner,
 	    &f->scrapes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	assert_int_equal(uv_timer_init(&f->loop, &f->step), 0);
@@ -88,7 +88,7 @@ on_step(uv_timer_t *timer)
 	struct fixture *f = timer->data;
 
 	assert_true(clock_mono_ns() < f->deadline_ns);
-	if (gather_fact(&f->recorder, "up") >= 0)
+	if (recorder_metric(&f->recorder, "up") >= 0)
 		uv_stop(&f->loop);
 }
 
@@ -97,7 +97,7 @@ static void
 scrape(struct fixture *f, const char *text)
 {
 	f->text = text;
-	f->recorder.n_facts = 0;
+	f->recorder.n_metrics = 0;
 	scrapes_poll(f->scrapes); /* Starts the request. */
 	f->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 	uv_timer_start(&f->step, on_step, STEP_MS, STEP_MS);
@@ -106,10 +106,10 @@ scrape(struct fixture *f, const char *text)
 	scrapes_poll(f->scrapes);
 }
 
-static const struct signal_sums *
+static const struct metric_sums *
 sums(const struct fixture *f, const char *name)
 {
-	return &gather_get(&f->recorder, name)->sums;
+	return &recorder_get(&f->recorder, name)->sums;
 }
 
 static const char *const counting =
@@ -128,7 +128,7 @@ first_counter_value_is_the_baseline(void **state)
 	scrape(f, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
 	assert_int_equal(sums(f, "a")->requests, 14);
 	assert_int_equal(sums(f, "a")->errors, 4);
-	assert_true(gather_fact(&f->recorder, "up") == 1);
+	assert_true(recorder_metric(&f->recorder, "up") == 1);
 	fixture_free(f);
 }
 
@@ -183,13 +183,13 @@ gauges_are_averaged_and_replicas_summed(void **state)
 	    "  - {match: cpu, target: a, signal: cpu, scale: 0.01}\n"
 	    "  - {match: up, target: a, signal: replicas}\n"
 	    "  - {match: ready, target: a, signal: ready}\n");
-	const struct gather_name *a;
+	const struct recorded_totals *a;
 
 	UNUSED(state);
 	scrape(f, "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
 	    "up{pod=\"1\"} 1\nup{pod=\"2\"} 1\ncpu{pod=\"3\"} NaN\n"
 	    "ready{pod=\"1\"} 1\nready{pod=\"2\"} 0\n");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.cpu_n, 2);
 	assert_true(fabs(a->sums.cpu_sum - 0.8) < 1e-9);
 	assert_int_equal(a->replicas, 2);
@@ -203,26 +203,26 @@ custom_gauge_is_summed_and_repeated(void **state)
 	struct fixture *f = fixture_new(
 	    "  - {match: waiting, target: a, signal: gauge, name: depth,\n"
 	    "     scale: 2}\n");
-	const struct gather_name *a;
+	const struct recorded_totals *a;
 
 	UNUSED(state);
 	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
 	    "waiting{queue=\"2\"} 60\nwaiting{queue=\"3\"} NaN\n");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_true(a->gauge == 160);
 	assert_true(a->n_gauges >= 1);
 	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} -3\n");
-	assert_true(gather_get(&f->recorder, "a")->gauge == -6);
+	assert_true(recorder_get(&f->recorder, "a")->gauge == -6);
 	/* One unknown series makes the sum unknown. */
 	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 50\n"
 	    "waiting{queue=\"2\"} -1\nwaiting{queue=\"3\"} 50\n");
-	assert_true(gather_get(&f->recorder, "a")->gauge == -2);
+	assert_true(recorder_get(&f->recorder, "a")->gauge == -2);
 	/* An absent gauge is no longer emitted. */
 	scrape(f, "");
 	scrape(f, "");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	scrape(f, "");
-	assert_int_equal(gather_get(&f->recorder, "a")->n_gauges,
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges,
 	    a->n_gauges);
 	fixture_free(f);
 }
@@ -239,11 +239,11 @@ absent_gauge_expires_while_counters_continue(void **state)
 	scrape(f, "r_total 1\nwaiting 5\n");
 	scrape(f, "r_total 2\nwaiting 5\n");
 	scrape(f, "r_total 3\n");
-	n = gather_get(&f->recorder, "a")->n_gauges;
+	n = recorder_get(&f->recorder, "a")->n_gauges;
 	scrape(f, "r_total 4\n");
 	scrape(f, "r_total 5\n");
-	assert_int_equal(gather_get(&f->recorder, "a")->n_gauges, n);
-	assert_true(gather_get(&f->recorder, "a")->sums.requests >= 3);
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges, n);
+	assert_true(recorder_get(&f->recorder, "a")->sums.requests >= 3);
 	fixture_free(f);
 }
 
@@ -253,7 +253,7 @@ gauge_can_be_the_rate_of_a_counter(void **state)
 	struct fixture *f = fixture_new(
 	    "  - {match: cpu_seconds_total, target: a, signal: cpu}\n"
 	    "  - {match: raw, target: b, signal: cpu, counter: true}\n");
-	const struct gather_name *a;
+	const struct recorded_totals *a;
 
 	UNUSED(state);
 	scrape(f, "# TYPE cpu_seconds_total counter\n"
@@ -261,7 +261,7 @@ gauge_can_be_the_rate_of_a_counter(void **state)
 	assert_int_equal(sums(f, "a")->cpu_n, 0);
 	scrape(f, "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 101\nraw 5\n");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.cpu_n, 1);
 	assert_true(a->sums.cpu_sum > 0 && isfinite(a->sums.cpu_sum));
 	assert_true(sums(f, "b")->cpu_n == 1 &&
@@ -284,14 +284,14 @@ static void
 classic_histogram_is_converted(void **state)
 {
 	struct fixture *f = fixture_new(timing);
-	const struct gather_name *x;
+	const struct recorded_totals *x;
 
 	UNUSED(state);
 	scrape(f, HISTOGRAM(100, 100, 100));
-	assert_int_equal(gather_get(&f->recorder, "x")->latency.total, 0);
+	assert_int_equal(recorder_get(&f->recorder, "x")->latency.total, 0);
 	scrape(f, HISTOGRAM(150, 190, 200));
 	scrape(f, HISTOGRAM(150, 190, 200));
-	x = gather_get(&f->recorder, "x");
+	x = recorder_get(&f->recorder, "x");
 	assert_int_equal(x->latency.total, 100);
 	assert_int_equal(x->sums.requests, 100);
 	/* The slow calls are the 40 in (0.1 s, 1 s] that exceed 0.5 s, and the
@@ -325,11 +325,11 @@ inconsistent_histogram_is_rejected(void **state)
 	UNUSED(state);
 	scrape(f, HISTOGRAM(1, 1, 1));
 	scrape(f, HISTOGRAM(9, 5, 10)); /* Not cumulative. */
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
 	scrape(f, "# TYPE d histogram\nd_bucket{job=\"x\",le=\"7\"} 99\n");
 	scrape(f, "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
 	    "d_bucket{job=\"x\",le=\"NaN\"} 9\n");
-	assert_int_equal(gather_get(&f->recorder, "x")->latency.total, 0);
+	assert_int_equal(recorder_get(&f->recorder, "x")->latency.total, 0);
 	fixture_free(f);
 }
 
@@ -343,18 +343,18 @@ failing_endpoint_is_down_and_emits_nothing(void **state)
 	scrape(f, "r_total{code=\"200\"} 10\n");
 	f->status = 500;
 	scrape(f, "r_total{code=\"200\"} 20\n");
-	assert_true(gather_fact(&f->recorder, "up") == 0);
+	assert_true(recorder_metric(&f->recorder, "up") == 0);
 	f->status = 200;
 	f->type = "application/openmetrics-text; version=1.0.0";
 	scrape(f, "r_total{code=\"200\"} 30\n"); /* Truncated: no "# EOF". */
-	assert_true(gather_fact(&f->recorder, "up") == 0);
+	assert_true(recorder_metric(&f->recorder, "up") == 0);
 	memset(large, '\n', 8191);
 	large[8191] = '\0';
 	scrape(f, large);
-	assert_true(gather_fact(&f->recorder, "up") == 0);
+	assert_true(recorder_metric(&f->recorder, "up") == 0);
 	assert_int_equal(sums(f, "a")->requests, 0);
 	scrape(f, "r_total{code=\"200\"} 40\n# EOF\n");
-	assert_true(gather_fact(&f->recorder, "up") == 1);
+	assert_true(recorder_metric(&f->recorder, "up") == 1);
 	scrape(f, "# EOF\n");
 	assert_int_equal(sums(f, "a")->requests, 30);
 	mem_free(large);
@@ -379,19 +379,19 @@ invalid_config_error_names_the_field(void **state)
 		{ "- {rules: []}", "\"url\" is missing" },
 	};
 	struct arena *arena = arena_new();
-	struct gather recorder;
+	struct recorder recorder;
 	uv_loop_t loop;
 	size_t i;
 
 	UNUSED(state);
-	gather_init(&recorder);
+	recorder_init(&recorder);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct scrapes *scrapes;
 		struct diag diag = { 0 };
 
 		assert_int_not_equal(scrapes_open(&loop, arena,
-		    gather_yaml(arena, cases[i].yaml), false, &recorder.owner,
+		    fixture_yaml(arena, cases[i].yaml), false, &recorder.owner,
 		    &scrapes, &diag), OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
@@ -404,15 +404,15 @@ invalid_config_error_names_the_field(void **state)
 static const char *
 endpoint_id(struct arena *arena, const char *url, const char *rules, double started)
 {
-	struct source_place endpoint = { .url = url, .started = started,
-		.list = gather_yaml(arena, rules) };
+	struct scrape_endpoint endpoint = { .url = url, .started = started,
+		.list = fixture_yaml(arena, rules) };
 	struct buf name = { 0 };
 	const char *text;
 
-	assert_int_equal(source_rules_parse(arena, endpoint.list, 1,
+	assert_int_equal(mapping_rules_parse(arena, endpoint.list, 1,
 			     &endpoint.rules, NULL),
 	    OK);
-	source_endpoint(&endpoint, ROW_TARGET, STR("b"), &name);
+	scrape_endpoint_id(&endpoint, ROW_TARGET, STR("b"), &name);
 	text = arena_strdup(arena, buf_cstr(&name));
 	buf_fini(&name);
 	return text;
@@ -448,7 +448,7 @@ endpoint_id_is_stable_across_agents(void **state)
 	assert_string_equal(endpoint_id(arena, "http://app:80/m", rules, 7.5), id);
 	assert_string_not_equal(endpoint_id(arena, "http://app/m", rules, 8), id);
 	assert_int_equal(endpoint_id(arena, "http://app/m", rules, 0)[0],
-	    SIGNAL_UNSURE);
+	    METRIC_ENDPOINT_AMBIGUOUS);
 	arena_free(arena);
 }
 

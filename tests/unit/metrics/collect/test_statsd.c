@@ -19,8 +19,8 @@ static const char rules_yaml[] =
 
 struct fixture {
 	struct arena *arena;
-	struct source_rules rules;
-	struct gather recorder;
+	struct mapping_rules rules;
+	struct recorder recorder;
 	struct statsd *statsd;
 };
 
@@ -30,8 +30,8 @@ fixture_new(void)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 
 	f->arena = arena_new();
-	f->rules = gather_rules(f->arena, rules_yaml, 1e3);
-	gather_init(&f->recorder);
+	f->rules = fixture_rules(f->arena, rules_yaml, 1e3);
+	recorder_init(&f->recorder);
 	f->statsd = statsd_new(&f->rules, &f->recorder.owner);
 	return f;
 }
@@ -50,10 +50,10 @@ send_packet(struct fixture *f, const char *packet)
 	statsd_packet(f->statsd, str_from_c(packet));
 }
 
-static const struct signal_sums *
+static const struct metric_sums *
 sums(const struct fixture *f, const char *name)
 {
-	return &gather_get(&f->recorder, name)->sums;
+	return &recorder_get(&f->recorder, name)->sums;
 }
 
 static void
@@ -66,7 +66,7 @@ several_lines_come_in_one_packet(void **state)
 	assert_int_equal(sums(f, "a")->requests, 3);
 	assert_int_equal(sums(f, "a")->errors, 1);
 	assert_int_equal(sums(f, "b")->requests, 1);
-	assert_int_equal(f->recorder.fates[SOURCE_USED], 3);
+	assert_int_equal(f->recorder.outcomes[SOURCE_USED], 3);
 	fixture_free(f);
 }
 
@@ -87,18 +87,18 @@ static void
 timers_histograms_and_distributions_are_times(void **state)
 {
 	struct fixture *f = fixture_new();
-	const struct gather_name *a = NULL;
+	const struct recorded_totals *a = NULL;
 
 	UNUSED(state);
 	send_packet(f, "a.time:20|ms\na.time:30|h\na.time:250.5|d|@0.5");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.requests, 4);
 	assert_int_equal(a->sums.slow, 2);
 	assert_int_equal(a->latency.total, 4);
 	assert_int_equal(a->latency.counts[hist_index(20000)], 1);
 	assert_int_equal(a->latency.counts[hist_index(250500)], 2);
 	send_packet(f, "b.only:0.02|ms"); /* The rule sets the unit to seconds. */
-	assert_int_equal(gather_get(&f->recorder, "b")->latency.counts[
+	assert_int_equal(recorder_get(&f->recorder, "b")->latency.counts[
 	    hist_index(20000)], 1);
 	assert_int_equal(sums(f, "b")->requests, 0);
 	assert_int_equal(sums(f, "b")->health, 1);
@@ -113,7 +113,7 @@ several_values_come_in_one_line(void **state)
 	UNUSED(state);
 	send_packet(f, "a.time:1:2:3|ms\na.ok:1:2|c\na.mem:0.1:0.2|g");
 	assert_int_equal(sums(f, "a")->requests, 3 + 3);
-	assert_int_equal(gather_get(&f->recorder, "a")->latency.total, 3);
+	assert_int_equal(recorder_get(&f->recorder, "a")->latency.total, 3);
 	assert_int_equal(sums(f, "a")->memory_n, 1);
 	assert_true(sums(f, "a")->memory_sum == 0.2);
 	fixture_free(f);
@@ -126,11 +126,11 @@ signed_gauge_value_is_a_delta(void **state)
 
 	UNUSED(state);
 	send_packet(f, "a.n:3|g\na.n:+2|g\na.n:-1|g");
-	assert_int_equal(gather_get(&f->recorder, "a")->replicas, 4);
+	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 4);
 	send_packet(f, "a.n:-1|g|#zone:b"); /* A separate gauge, which becomes negative. */
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
 	send_packet(f, "a.n:0|g\na.n:-0|g");
-	assert_int_equal(gather_get(&f->recorder, "a")->replicas, 0);
+	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 0);
 	send_packet(f, "b.cpu:40|g");
 	assert_true(sums(f, "b")->cpu_sum == 0.4);
 	fixture_free(f);
@@ -147,8 +147,8 @@ tags_choose_the_circuit(void **state)
 	    "calls:2|c|@0.5|#env:x,ok:false,to:users|c:0a1b|T1656581400");
 	assert_int_equal(sums(f, "payments")->errors, 1);
 	assert_int_equal(sums(f, "users")->requests, 4);
-	assert_true(gather_get(&f->recorder, "users")->circuit);
-	assert_int_equal(f->recorder.fates[SOURCE_UNUSED], 1);
+	assert_true(recorder_get(&f->recorder, "users")->circuit);
+	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 1);
 	fixture_free(f);
 }
 
@@ -160,8 +160,8 @@ unsupported_types_are_ignored(void **state)
 	UNUSED(state);
 	send_packet(f, "a.ok:user1|s\n_e{5,4}:title|text\n_sc|db|0|#x:y\n"
 	    "a.ok:1|zz\nother:1|c\na.time:1|g");
-	assert_int_equal(f->recorder.fates[SOURCE_UNUSED], 6);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 6);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
 	assert_int_equal(f->recorder.n_names, 0);
 	fixture_free(f);
 }
@@ -180,10 +180,10 @@ malformed_lines_are_counted(void **state)
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		send_packet(f, bad[i]);
-		if (f->recorder.fates[SOURCE_BAD] != i + 1)
+		if (f->recorder.outcomes[SOURCE_BAD] != i + 1)
 			fail_msg("%s", bad[i]);
 	}
-	assert_int_equal(f->recorder.fates[SOURCE_USED], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_USED], 0);
 	fixture_free(f);
 }
 
@@ -194,7 +194,7 @@ nul_byte_does_not_end_the_packet(void **state)
 
 	UNUSED(state);
 	statsd_packet(f->statsd, STR("a.ok:1\0|c\na.ok:2|c"));
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
 	assert_int_equal(sums(f, "a")->requests, 2);
 	fixture_free(f);
 }
@@ -216,8 +216,8 @@ gauges_whose_tags_hold_a_nul_are_bad(void **state)
 	}
 	statsd_packet(f->statsd, buf_str(&packet));
 	statsd_packet(f->statsd, STR("a\0b.wait:1|g"));
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], MORE + 1);
-	assert_int_equal(gather_get(&f->recorder, "a")->n_gauges, MORE);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], MORE + 1);
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges, MORE);
 	buf_fini(&packet);
 	fixture_free(f);
 }
@@ -234,7 +234,7 @@ lines_values_tags_and_gauges_are_limited(void **state)
 		buf_add_c(&packet, "a.ok:1|c\n");
 	statsd_packet(f->statsd, buf_str(&packet));
 	assert_int_equal(sums(f, "a")->requests, STATSD_LINES_MAX);
-	assert_int_equal(f->recorder.fates[SOURCE_LIMIT], 1);
+	assert_int_equal(f->recorder.outcomes[SOURCE_LIMIT], 1);
 	buf_clear(&packet);
 	buf_add_c(&packet, "a.ok");
 	for (i = 0; i <= STATSD_VALUES_MAX; i++)
@@ -243,7 +243,7 @@ lines_values_tags_and_gauges_are_limited(void **state)
 	for (i = 0; i <= STATSD_TAGS_MAX; i++)
 		buf_add_c(&packet, "t:1,");
 	statsd_packet(f->statsd, buf_str(&packet));
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 2);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 2);
 	/* An evicted gauge restarts from 0. */
 	send_packet(f, "a.n:5|g|#i:first");
 	for (i = 0; i < STATSD_GAUGES_MAX; i++) {
@@ -252,7 +252,7 @@ lines_values_tags_and_gauges_are_limited(void **state)
 		statsd_packet(f->statsd, buf_str(&packet));
 	}
 	send_packet(f, "a.n:+1|g|#i:first");
-	assert_int_equal(gather_get(&f->recorder, "a")->replicas, 1);
+	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 1);
 	buf_fini(&packet);
 	fixture_free(f);
 }
@@ -261,11 +261,11 @@ static void
 custom_gauge_is_named_by_its_rule(void **state)
 {
 	struct fixture *f = fixture_new();
-	const struct gather_name *a = NULL;
+	const struct recorded_totals *a = NULL;
 
 	UNUSED(state);
 	send_packet(f, "a.wait:40|g");
-	a = gather_get(&f->recorder, "a");
+	a = recorder_get(&f->recorder, "a");
 	assert_true(a->gauge == 20);
 	assert_false(a->circuit);
 	/* Deltas apply to the unscaled value. */
@@ -280,7 +280,7 @@ custom_gauge_is_named_by_its_rule(void **state)
 	send_packet(f, "a.wait:1:2:12|g");
 	assert_true(a->gauge == 6);
 	assert_int_equal(a->sums.requests + a->sums.memory_n, 0);
-	assert_int_equal(f->recorder.fates[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
 	/* Other metric types and out-of-range values leave the gauge unchanged. */
 	send_packet(f, "a.wait:1|c\na.wait:5|ms\na.wait:1e300|g");
 	assert_true(a->gauge == 6);
@@ -295,7 +295,7 @@ unknown_targets_are_counted(void **state)
 	UNUSED(state);
 	f->recorder.unknown = "ghost";
 	send_packet(f, "ghost.ok:1|c");
-	assert_int_equal(f->recorder.fates[SOURCE_UNKNOWN], 1);
+	assert_int_equal(f->recorder.outcomes[SOURCE_UNKNOWN], 1);
 	fixture_free(f);
 }
 

@@ -34,7 +34,7 @@ response_yields_a_number_or_a_reason(void **state)
 	static const struct {
 		unsigned status;
 		const char *body;
-		enum promql_answer answer;
+		enum promql_result answer;
 		double number;
 		const char *why;
 	} cases[] = {
@@ -71,7 +71,7 @@ response_yields_a_number_or_a_reason(void **state)
 		{ 200, "[]", PROMQL_FAILED, 0,
 		    "not a Prometheus response: HTTP status 200" },
 	};
-	char why[PROMQL_WHY_MAX];
+	char why[PROMQL_REASON_MAX];
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

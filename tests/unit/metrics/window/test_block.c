@@ -7,21 +7,21 @@ static const char *const agents[] = { "n0", "n1", "n2", "n3", "n4" };
 static const unsigned windows[] = { 60, 200 };
 
 static void
-watch(struct fleet *store)
+watch(struct window_store *store)
 {
 	const struct str keys[] = { CIRCUIT, TARGET };
 	size_t i;
 
-	fleet_watch_begin(store);
+	window_store_watch_begin(store);
 	for (i = 0; i < ARRAY_LEN(keys); i++)
-		fleet_watch(store, &(struct signal_watch){ .key = keys[i],
+		window_store_watch(store, &(struct window_watch){ .key = keys[i],
 		    .windows_s = { windows[0], windows[1] },
 		    .n_windows = 2 });
-	fleet_watch_end(store);
+	window_store_watch_end(store);
 }
 
 static void
-report_second(struct fleet *store, int64_t s)
+report_second(struct window_store *store, int64_t s)
 {
 	size_t a, k;
 
@@ -34,7 +34,7 @@ report_second(struct fleet *store, int64_t s)
 			/* One agent dominates most intervals. */
 			bool dominant = a == 3 && s / 20 % 3 != 0;
 
-			struct sent spec = { .agent = agents[a], .epoch = 1,
+			struct report_spec spec = { .agent = agents[a], .epoch = 1,
 				.seq = (uint64_t)(2 * s) + k, .bucket = {
 				.key = k == 0 ? CIRCUIT : TARGET,
 				.start_s = s, .latency = &pair,
@@ -47,67 +47,72 @@ report_second(struct fleet *store, int64_t s)
 
 			if (dominant)
 				pair.count *= 100;
-			assert_int_equal(world_send(store, &spec, s + 1),
-			    SIGNAL_TAKEN);
+			assert_int_equal(send_report(store, &spec, s + 1),
+			    WINDOW_ACCEPTED);
 		}
 }
 
 /* Returns a store with SPAN seconds of reports, and writes its blocks to `disk`. */
-static struct fleet *
+static struct window_store *
 recorded(struct buf *disk)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 	int64_t s;
 
 	watch(store);
 	for (s = START; s < START + SPAN; s++) {
 		report_second(store, s);
-		fleet_listen(store, s + 1);
-		if ((s + 1) % SIGNAL_TEN_S != 0)
+		window_store_tick(store, s + 1);
+		if ((s + 1) % WINDOW_INTERVAL_S != 0)
 			continue;
-		assert_int_equal(fleet_slot_write(store, &(struct slot_span){
-		    s - 9, SIGNAL_TEN_S, fleet_heard_ten(store, s - 9) },
-		    true, disk), 2);
+		assert_int_equal(window_store_write_block(store,
+				     &(struct block_span){ s - 9,
+					 WINDOW_INTERVAL_S,
+					 window_store_interval_coverage(store,
+					     s - 9) },
+				     true, disk),
+		    2);
 	}
 	return store;
 }
 
 static enum err
-read_all(struct fleet *store, struct str disk, struct diag *diag)
+read_all(struct window_store *store, struct str disk, struct diag *diag)
 {
-	struct slot_span span;
+	struct block_span span;
 	size_t size;
 	enum err e = OK;
 
 	for (; e == OK && disk.len != 0; disk = str_from(disk.p + size,
 	    disk.len - size)) {
-		if (disk.len < SLOT_HEADER)
+		if (disk.len < BLOCK_HEADER_SIZE)
 			return ERR_CORRUPT;
-		e = slot_peek(disk, &size, &span, diag);
+		e = metric_block_peek(disk, &size, &span, diag);
 		if (e == OK && size > disk.len)
 			return ERR_CORRUPT;
 		if (e == OK)
-			e = fleet_slot_read(store, str_from(disk.p, size),
-			    diag);
+			e = window_store_restore_block(store,
+			    str_from(disk.p, size), diag);
 	}
 	return e;
 }
 
 static void
-assert_same(struct fleet *a, struct fleet *b, struct str key, unsigned window_s)
+assert_same(struct window_store *a, struct window_store *b, struct str key,
+    unsigned window_s)
 {
-	static struct signal_stats one;
-	struct signal_stats *other;
+	static struct window_stats one;
+	struct window_stats *other;
 
-	fleet_read(a, key, window_s, START + SPAN, &one);
-	other = world_read(b, key, window_s, START + SPAN);
+	window_store_read(a, key, window_s, START + SPAN, &one);
+	other = read_window(b, key, window_s, START + SPAN);
 	assert_memory_equal(&one.sums, &other->sums, sizeof(one.sums));
 	assert_memory_equal(&one.latency, &other->latency,
 	    offsetof(struct hist, from));
 	assert_int_equal(one.known_s, other->known_s);
 	assert_true(one.coverage == other->coverage);
-	assert_int_equal(one.agents_seen, other->agents_seen);
-	assert_int_equal(one.agents_now, other->agents_now);
+	assert_int_equal(one.agents_expected, other->agents_expected);
+	assert_int_equal(one.agents_active, other->agents_active);
 	assert_string_equal(one.capped, "n3");
 	assert_string_equal(other->capped, "n3");
 }
@@ -115,9 +120,10 @@ assert_same(struct fleet *a, struct fleet *b, struct str key, unsigned window_s)
 static void
 blocks_round_trip(void **state)
 {
-	struct signal_share before[5], after[5];
+	struct window_share before[5], after[5];
 	struct buf disk = { 0 };
-	struct fleet *store = recorded(&disk), *restored = fleet_new();
+	struct window_store *store = recorded(&disk),
+			    *restored = window_store_new();
 	struct diag diag = { 0 };
 	size_t i, round;
 
@@ -125,24 +131,25 @@ blocks_round_trip(void **state)
 	/* Restoring a block twice replaces it. */
 	for (round = 0; round < 2; round++) {
 		assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
-		fleet_slots_done(restored);
-		fleet_listen(restored, START + SPAN);
+		window_store_restore_end(restored);
+		window_store_tick(restored, START + SPAN);
 		for (i = 0; i < ARRAY_LEN(windows); i++) {
 			assert_same(store, restored, TARGET, windows[i]);
 			assert_same(store, restored, CIRCUIT, windows[i]);
 		}
 		watch(restored);
 	}
-	assert_int_equal(fleet_shares(store, CIRCUIT, 60, START + SPAN,
+	assert_int_equal(window_store_shares(store, CIRCUIT, 60, START + SPAN,
 	    before, 5), 5);
-	assert_int_equal(fleet_shares(restored, CIRCUIT, 60, START + SPAN, after,
-	    5), 5);
+	assert_int_equal(window_store_shares(restored, CIRCUIT, 60,
+			     START + SPAN, after, 5),
+	    5);
 	for (i = 0; i < 5; i++) {
 		assert_int_equal(before[i].requests, after[i].requests);
 		assert_int_equal(before[i].errors, after[i].errors);
 	}
-	fleet_free(store);
-	fleet_free(restored);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 }
 
@@ -151,27 +158,28 @@ static void
 restore_can_skip_unwatched_keys(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *store = recorded(&disk), *restored = fleet_new();
+	struct window_store *store = recorded(&disk),
+			    *restored = window_store_new();
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	fleet_watch_begin(restored);
-	fleet_watch(restored,
-	    &(struct signal_watch){ .key = TARGET,
+	window_store_watch_begin(restored);
+	window_store_watch(restored,
+	    &(struct window_watch){ .key = TARGET,
 		.windows_s = { windows[0], windows[1] },
 		.n_windows = 2 });
-	fleet_watch_end(restored);
-	fleet_slots_watched(restored);
+	window_store_watch_end(restored);
+	window_store_restore_watched(restored);
 	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
-	fleet_slots_done(restored);
-	fleet_listen(restored, START + SPAN);
+	window_store_restore_end(restored);
+	window_store_tick(restored, START + SPAN);
 	for (size_t i = 0; i < ARRAY_LEN(windows); i++)
 		assert_same(store, restored, TARGET, windows[i]);
-	assert_false(world_read(restored, CIRCUIT, 60, START + SPAN)->known);
-	assert_int_equal(fleet_counts(restored, START + SPAN).agents,
+	assert_false(read_window(restored, CIRCUIT, 60, START + SPAN)->known);
+	assert_int_equal(window_store_counters(restored, START + SPAN).agents,
 	    ARRAY_LEN(agents));
-	fleet_free(store);
-	fleet_free(restored);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 }
 
@@ -180,26 +188,27 @@ static void
 late_report_rewrites_its_block(void **state)
 {
 	struct buf disk = { 0 }, more = { 0 };
-	struct fleet *store = recorded(&disk), *restored = fleet_new();
-	struct slot_span span = { START + SPAN - 20, SIGNAL_TEN_S, 10 };
-	struct sent late = { .agent = "n0", .epoch = 9, .bucket = {
+	struct window_store *store = recorded(&disk),
+			    *restored = window_store_new();
+	struct block_span span = { START + SPAN - 20, WINDOW_INTERVAL_S, 10 };
+	struct report_spec late = { .agent = "n0", .epoch = 9, .bucket = {
 		.key = TARGET, .start_s = START + SPAN - 15,
 		.sums.requests = 77 } };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(fleet_slot_write(store, &span, true, &more), 0);
+	assert_int_equal(window_store_write_block(store, &span, true, &more), 0);
 	assert_int_equal(more.len, 0);
-	assert_int_equal(world_send(store, &late, START + SPAN), SIGNAL_TAKEN);
-	assert_int_equal(fleet_slot_write(store, &span, true, &more), 1);
+	assert_int_equal(send_report(store, &late, START + SPAN), WINDOW_ACCEPTED);
+	assert_int_equal(window_store_write_block(store, &span, true, &more), 1);
 	buf_add_str(&disk, buf_str(&more));
 	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
-	fleet_slots_done(restored);
-	fleet_listen(restored, START + SPAN);
+	window_store_restore_end(restored);
+	window_store_tick(restored, START + SPAN);
 	assert_same(store, restored, TARGET, 200);
 	assert_same(store, restored, TARGET, 60);
-	fleet_free(store);
-	fleet_free(restored);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 	buf_fini(&more);
 }
@@ -209,9 +218,10 @@ static void
 open_interval_continues_after_restart(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *store = recorded(&disk), *restored = fleet_new();
-	struct slot_span span = { START + SPAN, SIGNAL_TEN_S, 0 };
-	struct signal_stats *stats;
+	struct window_store *store = recorded(&disk),
+			    *restored = window_store_new();
+	struct block_span span = { START + SPAN, WINDOW_INTERVAL_S, 0 };
+	struct window_stats *stats;
 	uint64_t before;
 	int64_t s;
 	struct diag diag = { 0 };
@@ -219,28 +229,28 @@ open_interval_continues_after_restart(void **state)
 	UNUSED(state);
 	for (s = START + SPAN; s < START + SPAN + 4; s++) {
 		report_second(store, s);
-		fleet_listen(store, s + 1);
+		window_store_tick(store, s + 1);
 	}
-	span.known_s = fleet_heard_ten(store, span.start_s);
+	span.known_s = window_store_interval_coverage(store, span.start_s);
 	assert_int_equal(span.known_s, 4);
-	assert_int_equal(fleet_slot_write(store, &span, false, &disk), 2);
+	assert_int_equal(window_store_write_block(store, &span, false, &disk), 2);
 	/* Blocks have no per-second data, so start at an interval boundary. */
-	before = world_read(store, TARGET, 54, START + SPAN + 4)->sums.requests;
+	before = read_window(store, TARGET, 54, START + SPAN + 4)->sums.requests;
 	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
-	fleet_slots_done(restored);
-	fleet_listen(restored, START + SPAN + 7); /* Three seconds are missing. */
-	stats = world_read(restored, TARGET, 54, START + SPAN + 4);
+	window_store_restore_end(restored);
+	window_store_tick(restored, START + SPAN + 7); /* Three seconds are missing. */
+	stats = read_window(restored, TARGET, 54, START + SPAN + 4);
 	assert_int_equal(stats->sums.requests, before);
 	assert_int_equal(stats->known_s, 54);
 	for (s = START + SPAN + 7; s < START + SPAN + 10; s++) {
 		report_second(restored, s);
-		fleet_listen(restored, s + 1);
+		window_store_tick(restored, s + 1);
 	}
-	stats = world_read(restored, TARGET, 200, START + SPAN + 10);
+	stats = read_window(restored, TARGET, 200, START + SPAN + 10);
 	assert_int_equal(stats->known_s, 200 - 2);
-	assert_true(signal_whole(stats));
-	fleet_free(store);
-	fleet_free(restored);
+	assert_true(window_is_complete(stats));
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 }
 
@@ -248,66 +258,74 @@ static void
 corrupt_record_leaves_the_store_unchanged(void **state)
 {
 	struct buf disk = { 0 };
-	struct fleet *store = recorded(&disk), *restored = fleet_new();
-	struct slot_span span;
+	struct window_store *store = recorded(&disk),
+			    *restored = window_store_new();
+	struct block_span span;
 	size_t size, i;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(slot_peek(buf_str(&disk), &size, &span, &diag), OK);
+	assert_int_equal(metric_block_peek(buf_str(&disk), &size, &span, &diag),
+	    OK);
 	assert_int_equal(span.start_s, START);
-	assert_int_equal(span.width_s, SIGNAL_TEN_S);
+	assert_int_equal(span.width_s, WINDOW_INTERVAL_S);
 	for (i = 0; i < size; i++) {
 		disk.data[i] = (char)(disk.data[i] ^ 0x41);
-		assert_int_equal(fleet_slot_read(restored, str_from(disk.data,
-		    size), &diag), ERR_CORRUPT);
-		assert_int_equal(fleet_slot_read(restored, str_from(disk.data,
-		    i), &diag), ERR_CORRUPT);
+		assert_int_equal(window_store_restore_block(restored,
+				     str_from(disk.data, size), &diag),
+		    ERR_CORRUPT);
+		assert_int_equal(window_store_restore_block(restored,
+				     str_from(disk.data, i), &diag),
+		    ERR_CORRUPT);
 		disk.data[i] = (char)(disk.data[i] ^ 0x41);
 	}
-	assert_int_equal(fleet_counts(restored, START).keys, 0);
-	assert_int_equal(fleet_counts(restored, START).agents, 0);
-	assert_int_equal(fleet_slot_read(restored, str_from(disk.data, size),
-	    &diag), OK);
-	fleet_free(store);
-	fleet_free(restored);
+	assert_int_equal(window_store_counters(restored, START).keys, 0);
+	assert_int_equal(window_store_counters(restored, START).agents, 0);
+	assert_int_equal(window_store_restore_block(restored,
+			     str_from(disk.data, size), &diag),
+	    OK);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 }
 
 static void
 minute_block_restores_six_intervals(void **state)
 {
-	static struct signal_stats is;
-	struct fleet *restored = fleet_new();
+	static struct window_stats is;
+	struct window_store *restored = window_store_new();
 	uint64_t requests = 0;
 	struct buf disk = { 0 };
-	struct fleet *store = recorded(&disk);
-	struct slot_span span = { 0 }, minute = { START + 140, SLOT_MINUTE_S,
+	struct window_store *store = recorded(&disk);
+	struct block_span span = { 0 }, minute = { START + 140, BLOCK_MINUTE_S,
 		60 };
 	struct diag diag = { 0 };
 	size_t size;
 
 	UNUSED(state);
 	buf_clear(&disk);
-	assert_int_equal(minute.start_s % SLOT_MINUTE_S, 0);
-	assert_int_equal(fleet_slot_write(store, &minute, false, &disk), 2);
-	assert_int_equal(slot_peek(buf_str(&disk), &size, &span, &diag), OK);
+	assert_int_equal(minute.start_s % BLOCK_MINUTE_S, 0);
+	assert_int_equal(window_store_write_block(store, &minute, false, &disk), 2);
+	assert_int_equal(metric_block_peek(buf_str(&disk), &size, &span, &diag),
+	    OK);
 	assert_int_equal(size, disk.len);
-	assert_int_equal(span.width_s, SLOT_MINUTE_S);
+	assert_int_equal(span.width_s, BLOCK_MINUTE_S);
 	/* At the end of the minute, the window contains all of it. */
 	for (int64_t s = minute.start_s; s < minute.start_s + 60; s++)
 		for (uint64_t a = 0; a < ARRAY_LEN(agents); a++)
 			requests += 1000 + rng_mix((uint64_t)s * 10 + a) % 50;
-	assert_int_equal(fleet_slot_read(restored, buf_str(&disk), &diag), OK);
-	fleet_slots_done(restored);
-	fleet_read(restored, CIRCUIT, 60, minute.start_s + 60, &is);
+	assert_int_equal(window_store_restore_block(restored, buf_str(&disk),
+			     &diag),
+	    OK);
+	window_store_restore_end(restored);
+	window_store_read(restored, CIRCUIT, 60, minute.start_s + 60, &is);
 	assert_int_equal(is.sums.requests, requests);
-	assert_int_equal(is.agents_now, ARRAY_LEN(agents));
+	assert_int_equal(is.agents_active, ARRAY_LEN(agents));
 	assert_true(is.latency.total != 0);
-	fleet_read(restored, CIRCUIT, 10, minute.start_s + 60, &is);
+	window_store_read(restored, CIRCUIT, 10, minute.start_s + 60, &is);
 	assert_int_equal(is.sums.requests, requests / 6);
-	fleet_free(restored);
-	fleet_free(store);
+	window_store_free(restored);
+	window_store_free(store);
 	buf_fini(&disk);
 }
 
@@ -315,7 +333,8 @@ static void
 many_keys_take_several_records(void **state)
 {
 	enum { KEYS = 3000 };
-	struct fleet *store = fleet_new(), *restored = fleet_new();
+	struct window_store *store = window_store_new(),
+			    *restored = window_store_new();
 	struct hist_pair pairs[HIST_BUCKETS];
 	struct buf disk = { 0 };
 	struct diag diag = { 0 };
@@ -326,23 +345,26 @@ many_keys_take_several_records(void **state)
 	for (i = 0; i < HIST_BUCKETS; i++)
 		pairs[i] = (struct hist_pair){ (uint16_t)i, 1 };
 	for (i = 0; i < KEYS; i++) {
-		struct sent spec = { .agent = agents[i % 5], .epoch = i,
+		struct report_spec spec = { .agent = agents[i % 5], .epoch = i,
 			.bucket = { .start_s = START, .latency = pairs,
 			.n_latency = ARRAY_LEN(pairs),
 			.sums.requests = ARRAY_LEN(pairs) } };
 
 		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
 		spec.bucket.key = str_from_c(key);
-		IGNORE_RESULT(world_send(store, &spec, START));
+		IGNORE_RESULT(send_report(store, &spec, START));
 	}
-	assert_int_equal(fleet_slot_write(store, &(struct slot_span){ START,
-	    SIGNAL_TEN_S, 10 }, true, &disk), fleet_counts(store, START).keys);
+	assert_int_equal(window_store_write_block(store,
+			     &(struct block_span){
+				 START, WINDOW_INTERVAL_S, 10 },
+			     true, &disk),
+	    window_store_counters(store, START).keys);
 	assert_true(disk.len > 2 << 20);
 	assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
-	assert_int_equal(fleet_counts(restored, START).keys,
-	    fleet_counts(store, START).keys);
-	fleet_free(store);
-	fleet_free(restored);
+	assert_int_equal(window_store_counters(restored, START).keys,
+	    window_store_counters(store, START).keys);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 }
 
@@ -352,20 +374,21 @@ region_filter_hides_other_keys_and_agents(void **state)
 {
 	static const char *const keys[] = { "eu/a/b/c", "us/a/b/c",
 		"eu/a/b/d" };
-	const struct slot_span span = { START, SIGNAL_TEN_S, 10 };
-	struct fleet *store = fleet_new(), *restored = fleet_new();
+	const struct block_span span = { START, WINDOW_INTERVAL_S, 10 };
+	struct window_store *store = window_store_new(),
+			    *restored = window_store_new();
 	struct buf disk = { 0 }, part = { 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		for (size_t a = i; a < i + 2; a++) {
-			const struct signal_bucket bucket = {
+			const struct metric_bucket bucket = {
 				.key = str_from_c(keys[i]),
 				.start_s = START,
 				.sums.requests = 10 * (i + 1)
 			};
-			const struct signal_report report = {
+			const struct metric_report report = {
 				.agent = str_from_c(agents[a]),
 				.epoch = 1,
 				.seq = i + 1,
@@ -373,33 +396,40 @@ region_filter_hides_other_keys_and_agents(void **state)
 				.n_buckets = 1
 			};
 
-			assert_int_equal(fleet_add(store, &report, START + 1),
-			    SIGNAL_TAKEN);
+			assert_int_equal(window_store_add(store, &report,
+					     START + 1),
+			    WINDOW_ACCEPTED);
 		}
-	assert_int_equal(fleet_slot_write(store, &span, false, &disk), 3);
-	assert_int_equal(slot_of_region(buf_str(&disk), STR("us"), &part,
-			     &diag),
+	assert_int_equal(window_store_write_block(store, &span, false, &disk), 3);
+	assert_int_equal(metric_block_filter_region(buf_str(&disk), STR("us"),
+			     &part, &diag),
 	    OK);
 	assert_true(str_find(buf_str(&part), STR("eu/"), 0) < 0);
 	assert_true(str_find(buf_str(&part), STR("n0"), 0) < 0);
 	assert_true(str_find(buf_str(&part), STR("n3"), 0) < 0);
-	assert_int_equal(fleet_slot_read(restored, buf_str(&part), &diag), OK);
-	fleet_slots_done(restored);
-	assert_int_equal(fleet_counts(restored, START + 10).keys, 1);
-	assert_int_equal(fleet_counts(restored, START + 10).agents, 2);
-	assert_int_equal(world_read(restored, str_from_c(keys[1]), 10, START + 10)
+	assert_int_equal(window_store_restore_block(restored, buf_str(&part),
+			     &diag),
+	    OK);
+	window_store_restore_end(restored);
+	assert_int_equal(window_store_counters(restored, START + 10).keys, 1);
+	assert_int_equal(window_store_counters(restored, START + 10).agents, 2);
+	assert_int_equal(read_window(restored, str_from_c(keys[1]), 10, START + 10)
 			     ->sums.requests,
 	    40);
 	/* A region without data still yields a valid record. */
 	buf_clear(&part);
-	assert_int_equal(slot_of_region(buf_str(&disk), STR("e"), &part, &diag),
+	assert_int_equal(metric_block_filter_region(buf_str(&disk), STR("e"),
+			     &part, &diag),
 	    OK);
-	assert_int_equal(fleet_slot_read(restored, buf_str(&part), &diag), OK);
-	assert_int_equal(slot_of_region(str_from(disk.data, disk.len - 1),
+	assert_int_equal(window_store_restore_block(restored, buf_str(&part),
+			     &diag),
+	    OK);
+	assert_int_equal(metric_block_filter_region(str_from(disk.data,
+							disk.len - 1),
 			     STR("us"), &part, &diag),
 	    ERR_CORRUPT);
-	fleet_free(store);
-	fleet_free(restored);
+	window_store_free(store);
+	window_store_free(restored);
 	buf_fini(&disk);
 	buf_fini(&part);
 }

@@ -12,60 +12,61 @@ enum { NOW = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")
 
 static void
-send(struct fleet *store, const char *agent, uint64_t seq,
-    const struct signal_bucket *bucket)
+send(struct window_store *store, const char *agent, uint64_t seq,
+    const struct metric_bucket *bucket)
 {
-	struct signal_report report = { .agent = str_from_c(agent), .epoch = 1,
+	struct metric_report report = { .agent = str_from_c(agent), .epoch = 1,
 		.seq = seq, .buckets = bucket, .n_buckets = 1 };
 
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 }
 
 /* Reports `n` calls admitted under `generation`, `ago` seconds before the last
  * second. */
 static void
-admit(struct fleet *store, const char *agent, uint64_t seq, uint64_t generation,
-    uint64_t n, int64_t ago)
+admit(struct window_store *store, const char *agent, uint64_t seq,
+    uint64_t generation, uint64_t n, int64_t ago)
 {
-	struct signal_word entry = { generation, { .let = n, .good = n / 2,
-		.failed = n / 4, .answered = n / 2, .ended = n } };
-	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1 - ago,
-		.words = &entry, .n_words = 1 };
+	struct generation_flow entry = { generation, { .admitted = n, .good = n / 2,
+		.failed = n / 4, .succeeded = n / 2, .ended = n } };
+	struct metric_bucket bucket = { .key = KEY, .start_s = NOW - 1 - ago,
+		.flows = &entry, .n_flows = 1 };
 
 	send(store, agent, seq, &bucket);
 }
 
 static uint64_t
-admitted_under(const struct fleet *store, uint64_t generation, size_t n_agents)
+admitted_under(const struct window_store *store, uint64_t generation,
+    size_t n_agents)
 {
-	struct signal_flow flow[10];
+	struct metric_flow flow[10];
 	uint64_t sum = 0;
 
-	assert_int_equal(fleet_flow(store, KEY, generation, NOW - 10, NOW,
+	assert_int_equal(window_store_flow(store, KEY, generation, NOW - 10, NOW,
 	    flow), n_agents);
 	for (size_t i = 0; i < 10; i++)
-		sum += flow[i].let;
+		sum += flow[i].admitted;
 	return sum;
 }
 
 static void
 calls_are_counted_by_generation(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_flow flow[2];
+	struct window_store *store = window_store_new();
+	struct metric_flow flow[2];
 
 	UNUSED(state);
 	admit(store, "a", 1, 7, 100, 0);
 	admit(store, "b", 1, 7, 20, 0);
 	admit(store, "b", 2, 6, 8, 1);
-	assert_int_equal(fleet_flow(store, KEY, 7, NOW - 2, NOW, flow), 2);
-	assert_int_equal(flow[0].let, 0);
-	assert_int_equal(flow[1].let, 120);
+	assert_int_equal(window_store_flow(store, KEY, 7, NOW - 2, NOW, flow), 2);
+	assert_int_equal(flow[0].admitted, 0);
+	assert_int_equal(flow[1].admitted, 120);
 	assert_int_equal(flow[1].good, 60);
 	assert_int_equal(flow[1].failed, 30);
 	assert_int_equal(admitted_under(store, 6, 2), 8);
 	assert_int_equal(admitted_under(store, 0, 2), 128);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* Only the newest generations of a second are kept separately. */
@@ -77,7 +78,7 @@ generation_order_does_not_matter(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
-		struct fleet *store = fleet_new();
+		struct window_store *store = window_store_new();
 
 		for (size_t k = 0; k < 5; k++)
 			admit(store, "a", k, orders[i][k], 10 * orders[i][k], 0);
@@ -85,35 +86,35 @@ generation_order_does_not_matter(void **state)
 		assert_int_equal(admitted_under(store, 4, 1), 40);
 		assert_int_equal(admitted_under(store, 3, 1), 0);
 		assert_int_equal(admitted_under(store, 0, 1), 150);
-		fleet_free(store);
+		window_store_free(store);
 	}
 }
 
 static void
 plain_counters_match_every_generation(void **state)
 {
-	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1,
+	struct metric_bucket bucket = { .key = KEY, .start_s = NOW - 1,
 		.sums = { .requests = 10, .errors = 3, .slow = 5,
 			.rejected = 2 } };
-	struct fleet *store = fleet_new();
-	struct signal_flow flow;
+	struct window_store *store = window_store_new();
+	struct metric_flow flow;
 
 	UNUSED(state);
 	send(store, "a", 1, &bucket);
-	assert_int_equal(fleet_flow(store, KEY, 9, NOW - 1, NOW, &flow), 0);
-	assert_int_equal(flow.let, 10);
-	assert_int_equal(flow.denied, 2);
+	assert_int_equal(window_store_flow(store, KEY, 9, NOW - 1, NOW, &flow), 0);
+	assert_int_equal(flow.admitted, 10);
+	assert_int_equal(flow.rejected, 2);
 	assert_int_equal(flow.good, 5);
 	assert_int_equal(flow.failed, 3);
 	assert_int_equal(flow.late, 2);
-	assert_int_equal(flow.answered, 7);
+	assert_int_equal(flow.succeeded, 7);
 	assert_int_equal(flow.ended, 10);
 	/* Once an agent reports generations, a query for one generation
 	 * excludes the other agents. */
 	admit(store, "b", 1, 9, 4, 0);
 	assert_int_equal(admitted_under(store, 9, 1), 4);
 	assert_int_equal(admitted_under(store, 0, 1), 14);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* An instance's calls also count for the service, but without the instance
@@ -121,38 +122,40 @@ plain_counters_match_every_generation(void **state)
 static void
 instance_has_its_own_generations(void **state)
 {
-	const struct signal_watch watch = { .key = KEY, .by_instance = true };
-	struct signal_word entry = { SIGNAL_INSTANCE + 2, { .let = 7 } };
-	struct signal_bucket bucket = { .key = KEY, .start_s = NOW - 1,
-		.instance = STR("i-7"), .words = &entry, .n_words = 1,
+	const struct window_watch watch = { .key = KEY, .by_instance = true };
+	struct generation_flow entry = { METRIC_INSTANCE_GEN_MIN + 2,
+		{ .admitted = 7 } };
+	struct metric_bucket bucket = { .key = KEY, .start_s = NOW - 1,
+		.instance = STR("i-7"), .flows = &entry, .n_flows = 1,
 		.sums = { .requests = 5 } };
-	struct fleet *store = fleet_new();
-	struct str names[SIGNAL_ZONES_MAX];
-	char buffer[SIGNAL_ZONE_KEY_MAX];
-	struct signal_flow flow;
+	struct window_store *store = window_store_new();
+	struct str names[METRIC_ZONES_MAX];
+	char buffer[METRIC_ZONE_KEY_MAX];
+	struct metric_flow flow;
 	struct str key;
 
 	UNUSED(state);
-	fleet_watch_begin(store);
-	fleet_watch(store, &watch);
-	fleet_watch_end(store);
+	window_store_watch_begin(store);
+	window_store_watch(store, &watch);
+	window_store_watch_end(store);
 	send(store, "a", 1, &bucket);
 	bucket.instance = STR("");
-	bucket.n_words = 0;
+	bucket.n_flows = 0;
 	send(store, "a", 2, &bucket);
-	assert_int_equal(fleet_zones(store, KEY, names), 1);
+	assert_int_equal(window_store_zones(store, KEY, names), 1);
 	assert_true(str_eq_c(names[0], "i-7"));
-	key = signal_zone_key(buffer, KEY, names[0]);
-	assert_int_equal(fleet_flow(store, key, SIGNAL_INSTANCE + 2, NOW - 1,
-	    NOW, &flow), 1);
-	assert_int_equal(flow.let, 7);
+	key = metric_zone_key(buffer, KEY, names[0]);
+	assert_int_equal(window_store_flow(store, key,
+			     METRIC_INSTANCE_GEN_MIN + 2, NOW - 1, NOW, &flow),
+	    1);
+	assert_int_equal(flow.admitted, 7);
 	assert_int_equal(admitted_under(store, 0, 1), 7 + 5);
-	assert_int_equal(admitted_under(store, SIGNAL_INSTANCE + 2, 1), 0);
-	fleet_free(store);
+	assert_int_equal(admitted_under(store, METRIC_INSTANCE_GEN_MIN + 2, 1), 0);
+	window_store_free(store);
 }
 
 static enum err
-parse(struct arena *arena, struct value bucket, struct signal_report *ret)
+parse(struct arena *arena, struct value bucket, struct metric_report *ret)
 {
 	struct value_pair fields[] = {
 		{ value_string_c("agent"), value_string_c("a") },
@@ -161,28 +164,28 @@ parse(struct arena *arena, struct value bucket, struct signal_report *ret)
 		{ value_string_c("buckets"), value_array(&bucket, 1) },
 	};
 
-	return signal_report_parse(arena,
+	return metric_report_parse(arena,
 	    value_object_from(fields, ARRAY_LEN(fields)), ret, NULL);
 }
 
 static void
 flows_round_trip(void **state)
 {
-	struct signal_word words[] = { { UINT64_MAX, { 8, 7, 1, 2, 3, 4, 6 } },
-		{ 2, { .denied = SIGNAL_COUNT_MAX } } };
-	struct signal_bucket bucket = { .key = KEY, .start_s = 5,
-		.words = words, .n_words = ARRAY_LEN(words) };
+	struct generation_flow words[] = { { UINT64_MAX, { 8, 7, 1, 2, 3, 4, 6 } },
+		{ 2, { .rejected = METRIC_COUNT_MAX } } };
+	struct metric_bucket bucket = { .key = KEY, .start_s = 5,
+		.flows = words, .n_flows = ARRAY_LEN(words) };
 	struct arena *arena = arena_new();
-	struct signal_report report;
+	struct metric_report report;
 
 	UNUSED(state);
-	assert_int_equal(parse(arena, signal_bucket_value(arena, &bucket),
+	assert_int_equal(parse(arena, metric_bucket_to_value(arena, &bucket),
 	    &report), OK);
-	assert_int_equal(report.buckets[0].n_words, 2);
-	assert_memory_equal(report.buckets[0].words, words, sizeof(words));
+	assert_int_equal(report.buckets[0].n_flows, 2);
+	assert_memory_equal(report.buckets[0].flows, words, sizeof(words));
 	/* More calls succeeded or failed than ended. */
-	words[0].flow.answered = 5;
-	assert_int_equal(parse(arena, signal_bucket_value(arena, &bucket),
+	words[0].flow.succeeded = 5;
+	assert_int_equal(parse(arena, metric_bucket_to_value(arena, &bucket),
 	    &report), ERR_INVAL);
 	arena_free(arena);
 }

@@ -5,34 +5,34 @@ enum { NOW = 1000000 };
 #define DEPTH STR("queue_depth")
 
 static void
-watch_gauge(struct fleet *store, enum signal_merge merge)
+watch_gauge(struct window_store *store, enum metric_merge merge)
 {
-	struct signal_watch watch = { .key = TARGET, .windows_s = { 60, 10 },
+	struct window_watch watch = { .key = TARGET, .windows_s = { 60, 10 },
 		.n_windows = 2, .gauges = { { DEPTH, merge } },
 		.n_gauges = 1 };
 
-	fleet_watch_begin(store);
-	fleet_watch(store, &watch);
-	fleet_watch_end(store);
+	window_store_watch_begin(store);
+	window_store_watch(store, &watch);
+	window_store_watch_end(store);
 }
 
 static void
-send_gauge(struct fleet *store, const char *agent, struct str name, int64_t at_s,
-    double value)
+send_gauge(struct window_store *store, const char *agent, struct str name,
+    int64_t at_s, double value)
 {
-	const struct signal_gauge gauge = { name, value };
-	struct sent spec = { .agent = agent, .epoch = 1,
+	const struct metric_gauge gauge = { name, value };
+	struct report_spec spec = { .agent = agent, .epoch = 1,
 		.seq = (uint64_t)at_s, .bucket = { .key = TARGET,
 		.start_s = at_s, .gauges = &gauge, .n_gauges = 1 } };
 
-	assert_int_equal(world_send(store, &spec, at_s + 1), SIGNAL_TAKEN);
+	assert_int_equal(send_report(store, &spec, at_s + 1), WINDOW_ACCEPTED);
 }
 
 /* Returns the gauge, or -1 if it is unknown. */
 static double
-depth(struct fleet *store, unsigned window_s, int64_t at_s)
+depth(struct window_store *store, unsigned window_s, int64_t at_s)
 {
-	struct signal_stats *stats = world_read(store, TARGET, window_s, at_s);
+	struct window_stats *stats = read_window(store, TARGET, window_s, at_s);
 
 	if (stats->n_gauges == 0)
 		return -1;
@@ -45,15 +45,17 @@ static void
 values_are_combined_by_the_merge_function(void **state)
 {
 	static const struct {
-		enum signal_merge merge;
+		enum metric_merge merge;
 		double value;
 	} rules[] = {
-		{ SIGNAL_SUM, 30 + 7 }, { SIGNAL_MAX, 30 }, { SIGNAL_LAST, 9 },
+		{ METRIC_MERGE_SUM, 30 + 7 },
+		{ METRIC_MERGE_MAX, 30 },
+		{ METRIC_MERGE_LAST, 9 },
 	};
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-		struct fleet *store = fleet_new();
+		struct window_store *store = window_store_new();
 
 		watch_gauge(store, rules[i].merge);
 		send_gauge(store, "b", DEPTH, NOW + 4, 9);
@@ -63,87 +65,87 @@ values_are_combined_by_the_merge_function(void **state)
 		assert_true(depth(store, 60, NOW + 5) == rules[i].value);
 		/* Values after the window's end are excluded. */
 		assert_true(depth(store, 10, NOW + 2) == 20);
-		fleet_free(store);
+		window_store_free(store);
 	}
 }
 
 static void
 last_value_expires_after_a_minute(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
-	watch_gauge(store, SIGNAL_SUM);
+	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, 20);
 	assert_true(depth(store, 10, NOW + 30) == 20);
 	assert_true(depth(store, 10, NOW + 61) == -1); /* Expired, not 0. */
 	send_gauge(store, "a", DEPTH, NOW + 70, 0);
 	assert_true(depth(store, 10, NOW + 71) == 0);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* An exporter that lost its connection reports -1. */
 static void
 negative_value_is_ignored(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
-	watch_gauge(store, SIGNAL_SUM);
+	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, -1);
 	assert_true(depth(store, 10, NOW + 1) == -1);
 	send_gauge(store, "a", DEPTH, NOW + 1, 20);
 	send_gauge(store, "a", DEPTH, NOW + 2, -1);
 	assert_true(depth(store, 10, NOW + 3) == 20);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 unwatched_gauges_are_dropped(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
-	watch_gauge(store, SIGNAL_SUM);
+	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", STR("other"), NOW, 20);
 	assert_true(depth(store, 10, NOW + 1) == -1);
 	send_gauge(store, "a", DEPTH, NOW + 1, 3);
-	watch_gauge(store, SIGNAL_MAX); /* Changing the merge function keeps the values. */
+	watch_gauge(store, METRIC_MERGE_MAX); /* Changing the merge function keeps the values. */
 	assert_true(depth(store, 10, NOW + 2) == 3);
-	fleet_watch_begin(store);
-	fleet_watch_end(store);
+	window_store_watch_begin(store);
+	window_store_watch_end(store);
 	assert_true(depth(store, 10, NOW + 2) == -1);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 departed_agent_is_excluded(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
-	watch_gauge(store, SIGNAL_SUM);
+	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, 20);
 	send_gauge(store, "b", DEPTH, NOW, 5);
-	fleet_goodbye(store, STR("a"), 1);
+	window_store_agent_left(store, STR("a"), 1);
 	assert_true(depth(store, 10, NOW + 2) == 5);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 outlier_agent_is_capped(void **state)
 {
 	static const char *const names[] = { "a", "b", "c", "d" };
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
-	watch_gauge(store, SIGNAL_SUM);
+	watch_gauge(store, METRIC_MERGE_SUM);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		send_gauge(store, names[i], DEPTH, NOW, i == 2 ? 1e15 : 10);
 	assert_true(depth(store, 60, NOW + 1) == 60);
-	assert_string_equal(world_read(store, TARGET, 60, NOW + 1)->capped,
+	assert_string_equal(read_window(store, TARGET, 60, NOW + 1)->capped,
 	    "c");
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* Shuffles the reports and sends each twice. */
@@ -159,10 +161,10 @@ order_does_not_matter(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 7);
 	for (int round = 0; round < 10; round++) {
-		struct fleet *store = fleet_new();
+		struct window_store *store = window_store_new();
 		unsigned order[AGENTS * SECONDS];
 
-		watch_gauge(store, SIGNAL_SUM);
+		watch_gauge(store, METRIC_MERGE_SUM);
 		for (unsigned i = 0; i < ARRAY_LEN(order); i++)
 			order[i] = i;
 		for (unsigned i = ARRAY_LEN(order) - 1; i > 0; i--) {
@@ -174,23 +176,23 @@ order_does_not_matter(void **state)
 		}
 		for (unsigned i = 0; i < ARRAY_LEN(order); i++) {
 			int64_t at = NOW + order[i] % SECONDS;
-			struct signal_gauge gauge = { DEPTH,
+			struct metric_gauge gauge = { DEPTH,
 				(double)(order[i] * 7919 % 1000) / 7 };
-			struct sent spec = { .agent = names[order[i] /
+			struct report_spec spec = { .agent = names[order[i] /
 				SECONDS], .epoch = 1, .seq = (uint64_t)at,
 				.bucket = { .key = TARGET, .start_s = at,
 				.gauges = &gauge, .n_gauges = 1 } };
 
-			assert_int_equal(world_send(store, &spec,
-			    NOW + SECONDS), SIGNAL_TAKEN);
-			assert_int_equal(world_send(store, &spec,
-			    NOW + SECONDS), SIGNAL_REPEATED);
+			assert_int_equal(send_report(store, &spec,
+			    NOW + SECONDS), WINDOW_ACCEPTED);
+			assert_int_equal(send_report(store, &spec,
+			    NOW + SECONDS), WINDOW_DUPLICATE);
 		}
 		if (round == 0)
 			first = depth(store, 30, NOW + SECONDS);
 		assert_true(depth(store, 30, NOW + SECONDS) == first);
 		assert_true(first > 0);
-		fleet_free(store);
+		window_store_free(store);
 	}
 }
 

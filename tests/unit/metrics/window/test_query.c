@@ -49,7 +49,8 @@ enum { CALLS = 6000, AGENTS = 8 };
 
 /* Reports 50 seconds from eight agents with very different loads. */
 static void
-report_calls(struct fleet *store, struct rng *rng, unsigned kind, double all[])
+report_calls(struct window_store *store, struct rng *rng, unsigned kind,
+    double all[])
 {
 	static struct hist hists[AGENTS][50];
 	unsigned a, s;
@@ -65,10 +66,12 @@ report_calls(struct fleet *store, struct rng *rng, unsigned kind, double all[])
 	for (a = 0; a < AGENTS; a++)
 		for (s = 0; s < 50; s++) {
 			struct hist_pair pairs[HIST_BUCKETS];
-			struct sent spec = { .epoch = 1, .seq = s, .bucket = {
-				.key = TARGET, .start_s = NOW - 50 + s,
-				.sums.requests = hists[a][s].total,
-				.latency = pairs } };
+			struct report_spec spec = { .epoch = 1,
+				.seq = s,
+				.bucket = { .key = TARGET,
+				    .start_s = NOW - 50 + s,
+				    .sums.requests = hists[a][s].total,
+				    .latency = pairs } };
 			char name[4] = { 'a', (char)('0' + a), '\0' };
 
 			for (i = 0; i < HIST_BUCKETS; i++)
@@ -77,8 +80,8 @@ report_calls(struct fleet *store, struct rng *rng, unsigned kind, double all[])
 					    (struct hist_pair){ (uint16_t)i,
 					    (uint32_t)hists[a][s].counts[i] };
 			spec.agent = name;
-			assert_int_equal(world_send(store, &spec, NOW),
-			    SIGNAL_TAKEN);
+			assert_int_equal(send_report(store, &spec, NOW),
+			    WINDOW_ACCEPTED);
 		}
 }
 
@@ -91,14 +94,14 @@ percentiles_of_the_fleet_are_within_their_bound(void **state)
 
 	UNUSED(state);
 	for (seed = 0; seed < 60; seed++) {
-		struct fleet *store = fleet_new();
-		struct signal_stats *stats;
+		struct window_store *store = window_store_new();
+		struct window_stats *stats;
 		double q;
 
 		rng_seed(&rng, seed);
 		report_calls(store, &rng, (unsigned)(seed % 6), all);
 		qsort(all, CALLS, sizeof(*all), by_size);
-		stats = world_read(store, TARGET, 50, NOW);
+		stats = read_window(store, TARGET, 50, NOW);
 		assert_int_equal(stats->latency.total, CALLS);
 		for (q = 0.5; q < 1; q += (1 - q) / 3) {
 			double exact = all[(size_t)ceil(q * CALLS) - 1];
@@ -110,7 +113,7 @@ percentiles_of_the_fleet_are_within_their_bound(void **state)
 			if (CALLS * (1 - q) < 2)
 				break;
 		}
-		fleet_free(store);
+		window_store_free(store);
 	}
 }
 
@@ -119,37 +122,37 @@ percentiles_of_the_fleet_are_within_their_bound(void **state)
 static void
 rejections_and_health_checks_are_not_requests(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct sent spec = { .agent = "a", .epoch = 1, .bucket = {
+	struct window_store *store = window_store_new();
+	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
 		.key = CIRCUIT, .start_s = NOW, .sums = { .requests = 10,
 		.errors = 4, .slow = 3, .rejected = 500, .health = 60 } } };
-	struct signal_stats *stats;
+	struct window_stats *stats;
 
 	UNUSED(state);
-	assert_int_equal(world_send(store, &spec, NOW + 1), SIGNAL_TAKEN);
-	stats = world_read(store, CIRCUIT, 30, NOW + 1);
+	assert_int_equal(send_report(store, &spec, NOW + 1), WINDOW_ACCEPTED);
+	stats = read_window(store, CIRCUIT, 30, NOW + 1);
 	assert_int_equal(stats->sums.requests, 10);
 	assert_int_equal(stats->sums.errors, 4);
 	assert_int_equal(stats->sums.slow, 3);
 	assert_int_equal(stats->sums.rejected, 500);
 	assert_int_equal(stats->sums.health, 60);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* -- Per-agent cap -- */
 
-static struct fleet *
+static struct window_store *
 store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests,
     double cpu)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 	int64_t s;
 	size_t a;
 
 	for (s = NOW - seconds; s < NOW; s++)
 		for (a = 0; a < n; a++) {
 			char name[4] = { 'a', (char)('0' + a), '\0' };
-			struct sent spec = { .agent = name, .epoch = 1,
+			struct report_spec spec = { .agent = name, .epoch = 1,
 				.seq = (uint64_t)s, .bucket = { .key = key,
 				.start_s = s, .sums = { .requests = 10,
 				.errors = 1, .cpu_sum = 0.5, .cpu_n = 1 } } };
@@ -159,8 +162,8 @@ store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests,
 				spec.bucket.sums.errors = requests;
 				spec.bucket.sums.cpu_sum = cpu;
 			}
-			assert_int_equal(world_send(store, &spec, s + 1),
-			    SIGNAL_TAKEN);
+			assert_int_equal(send_report(store, &spec, s + 1),
+			    WINDOW_ACCEPTED);
 		}
 	return store;
 }
@@ -176,11 +179,11 @@ outlier_among_four_agents_is_capped(void **state)
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(outliers); i++)
 		for (k = 0; k < ARRAY_LEN(keys); k++) {
-			struct fleet *store = store_with_outlier(4, keys[k], 600,
-			    outliers[i], 1e6);
+			struct window_store *store = store_with_outlier(4,
+			    keys[k], 600, outliers[i], 1e6);
 
 			for (w = 0; w < ARRAY_LEN(windows); w++) {
-				struct signal_stats *stats = world_read(store,
+				struct window_stats *stats = read_window(store,
 				    keys[k], windows[w], NOW);
 
 				assert_string_equal(stats->capped, "a0");
@@ -195,7 +198,7 @@ outlier_among_four_agents_is_capped(void **state)
 				assert_int_equal(stats->sums.cpu_n,
 				    4 * windows[w]);
 			}
-			fleet_free(store);
+			window_store_free(store);
 		}
 }
 
@@ -203,46 +206,50 @@ outlier_among_four_agents_is_capped(void **state)
 static void
 latencies_without_requests_are_capped(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_stats *stats;
+	struct window_store *store = window_store_new();
+	struct window_stats *stats;
 	unsigned a;
 
 	UNUSED(state);
 	for (a = 0; a < 4; a++) {
 		struct hist_pair pair = { a == 2 ? 1000 : 100,
 			a == 2 ? 1000000000 : 10 };
-		struct sent spec = { .agent = (const char *[]){ "a", "b", "c",
-			"d" }[a], .epoch = 1, .bucket = { .key = CIRCUIT,
-			.start_s = NOW, .latency = &pair, .n_latency = 1,
-			.sums.requests = a == 2 ? 0 : 10 } };
+		struct report_spec spec = { .agent = (const char *[]){ "a", "b",
+						"c", "d" }[a],
+			.epoch = 1,
+			.bucket = { .key = CIRCUIT,
+			    .start_s = NOW,
+			    .latency = &pair,
+			    .n_latency = 1,
+			    .sums.requests = a == 2 ? 0 : 10 } };
 
-		assert_int_equal(world_send(store, &spec, NOW + 1),
-		    SIGNAL_TAKEN);
+		assert_int_equal(send_report(store, &spec, NOW + 1),
+		    WINDOW_ACCEPTED);
 	}
-	stats = world_read(store, CIRCUIT, 30, NOW + 1);
+	stats = read_window(store, CIRCUIT, 30, NOW + 1);
 	assert_string_equal(stats->capped, "c");
 	assert_int_equal(stats->sums.requests, 30);
 	assert_int_equal(stats->latency.total, 60);
 	assert_int_equal(stats->latency.counts[1000], 30);
 	assert_int_equal(stats->latency.counts[100], 30);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 fair_share_or_small_fleet_is_not_capped(void **state)
 {
-	struct fleet *store = store_with_outlier(4, TARGET, 60, 30, 0.5);
-	struct signal_stats *stats = world_read(store, TARGET, 60, NOW);
+	struct window_store *store = store_with_outlier(4, TARGET, 60, 30, 0.5);
+	struct window_stats *stats = read_window(store, TARGET, 60, NOW);
 
 	UNUSED(state);
 	assert_null(stats->capped);
 	assert_int_equal(stats->sums.requests, 60 * 60);
-	fleet_free(store);
+	window_store_free(store);
 	store = store_with_outlier(3, TARGET, 60, 1000, 3);
-	stats = world_read(store, TARGET, 60, NOW);
+	stats = read_window(store, TARGET, 60, NOW);
 	assert_null(stats->capped);
 	assert_int_equal(stats->sums.requests, 1020 * 60);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* -- Per-agent latency cap -- */
@@ -276,26 +283,26 @@ second_draw(struct rng *rng, unsigned agent, int64_t at, unsigned burst)
 }
 
 static void
-second_send(struct fleet *store, const struct second *s, int64_t now_s)
+second_send(struct window_store *store, const struct second *s, int64_t now_s)
 {
 	char name[4] = { 'a', (char)('0' + s->agent), '\0' };
-	struct sent spec = { .agent = name, .epoch = 1,
+	struct report_spec spec = { .agent = name, .epoch = 1,
 		.seq = (uint64_t)s->at, .bucket = { .key = TARGET,
 		.start_s = s->at, .latency = s->pairs, .n_latency = s->n,
 		.sums.requests = 30 } };
 
-	assert_int_equal(world_send(store, &spec, now_s), SIGNAL_TAKEN);
+	assert_int_equal(send_report(store, &spec, now_s), WINDOW_ACCEPTED);
 }
 
 static void
-watch_windows(struct fleet *store, const unsigned *windows, size_t n)
+watch_windows(struct window_store *store, const unsigned *windows, size_t n)
 {
-	struct signal_watch watch = { .key = TARGET, .n_windows = n };
+	struct window_watch watch = { .key = TARGET, .n_windows = n };
 
 	memcpy(watch.windows_s, windows, n * sizeof(*windows));
-	fleet_watch_begin(store);
-	fleet_watch(store, &watch);
-	fleet_watch_end(store);
+	window_store_watch_begin(store);
+	window_store_watch(store, &watch);
+	window_store_watch_end(store);
 }
 
 /* Asserts the bound on how far an agent with half of the samples can move a
@@ -330,7 +337,8 @@ outlier_has_bounded_effect_on_percentiles(void **state)
 
 	UNUSED(state);
 	for (seed = 0; seed < 30; seed++) {
-		struct fleet *store = fleet_new(), *late = fleet_new();
+		struct window_store *store = window_store_new(),
+				    *late = window_store_new();
 		unsigned agents, burst, a, w;
 		size_t i, k, n = 0;
 		struct rng rng;
@@ -363,7 +371,7 @@ outlier_has_bounded_effect_on_percentiles(void **state)
 				second_send(late, &all[k], s + 1);
 		}
 		for (w = 0; w < ARRAY_LEN(windows); w++) {
-			struct signal_stats *stats = world_read(store, TARGET,
+			struct window_stats *stats = read_window(store, TARGET,
 			    windows[w], NOW);
 
 			first[w] = stats->latency;
@@ -375,12 +383,12 @@ outlier_has_bounded_effect_on_percentiles(void **state)
 					hist_add(&honest, all[i].pairs[k].index,
 					    all[i].pairs[k].count);
 			assert_bounded(&stats->latency, &honest, seed);
-			stats = world_read(late, TARGET, windows[w], NOW);
+			stats = read_window(late, TARGET, windows[w], NOW);
 			assert_memory_equal(&stats->latency, &first[w],
 			    offsetof(struct hist, from));
 		}
-		fleet_free(store);
-		fleet_free(late);
+		window_store_free(store);
+		window_store_free(late);
 	}
 }
 
@@ -390,13 +398,14 @@ static void
 rolling_cap_equals_recomputed_cap(void **state)
 {
 	static const unsigned windows[] = { 30, 90, 120, 300 }, keep = 310;
-	static struct signal_stats moved;
+	static struct window_stats moved;
 	unsigned n_capped = 0;
 	uint64_t seed;
 
 	UNUSED(state);
 	for (seed = 0; seed < 8; seed++) {
-		struct fleet *store = fleet_new(), *reference = fleet_new();
+		struct window_store *store = window_store_new(),
+				    *reference = window_store_new();
 		unsigned heavy = 0, a, w;
 		struct rng rng;
 		int64_t s;
@@ -417,11 +426,11 @@ rolling_cap_equals_recomputed_cap(void **state)
 			}
 			for (w = 0; s % 7 == 0 && w < ARRAY_LEN(windows); w++) {
 				int64_t at = s - (int64_t)rng_below(&rng, 30);
-				struct signal_stats *other;
+				struct window_stats *other;
 
-				fleet_read(store, TARGET, windows[w], at,
+				window_store_read(store, TARGET, windows[w], at,
 				    &moved);
-				other = world_read(reference, TARGET, windows[w],
+				other = read_window(reference, TARGET, windows[w],
 				    at);
 				n_capped += other->capped != NULL;
 				assert_memory_equal(&moved.latency,
@@ -429,8 +438,8 @@ rolling_cap_equals_recomputed_cap(void **state)
 				    offsetof(struct hist, from));
 			}
 		}
-		fleet_free(store);
-		fleet_free(reference);
+		window_store_free(store);
+		window_store_free(reference);
 	}
 	assert_in_range(n_capped, 500, 5000);
 }
@@ -439,8 +448,8 @@ rolling_cap_equals_recomputed_cap(void **state)
 static void
 latencies_are_capped_by_the_window(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_stats *stats;
+	struct window_store *store = window_store_new();
+	struct window_stats *stats;
 	int64_t s;
 	unsigned a;
 
@@ -456,45 +465,45 @@ latencies_are_capped_by_the_window(void **state)
 		}
 	/* The agent has 100 against 30 samples, then 50 against 1500, so it is
 	 * not capped. */
-	stats = world_read(store, TARGET, 60, NOW);
+	stats = read_window(store, TARGET, 60, NOW);
 	assert_null(stats->capped);
 	assert_int_equal(stats->latency.total, 100 + 30 + 50 + 1500);
 	assert_int_equal(stats->latency.counts[900], 150);
 	/* It does dominate a window of only the first interval. */
-	stats = world_read(store, TARGET, 10, NOW - 50);
+	stats = read_window(store, TARGET, 10, NOW - 50);
 	assert_string_equal(stats->capped, "a0");
 	assert_int_equal(stats->latency.counts[900], 30);
 	assert_int_equal(stats->latency.counts[100], 30);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* -- Gaps -- */
 
 static void
-tick_range(struct fleet *store, int64_t from_s, int64_t to_s)
+tick_range(struct window_store *store, int64_t from_s, int64_t to_s)
 {
 	for (; from_s <= to_s; from_s++)
-		fleet_listen(store, from_s);
+		window_store_tick(store, from_s);
 }
 
 static unsigned
-known(struct fleet *store, unsigned window_s, int64_t at_s)
+known(struct window_store *store, unsigned window_s, int64_t at_s)
 {
-	return world_read(store, TARGET, window_s, at_s)->known_s;
+	return read_window(store, TARGET, window_s, at_s)->known_s;
 }
 
 static void
 seconds_without_ticks_are_gaps(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	UNUSED(state);
 	tick_range(store, NOW, NOW + 30);
 	assert_int_equal(known(store, 60, NOW + 30), 31);
-	assert_false(signal_whole(world_read(store, TARGET, 60, NOW + 30)));
+	assert_false(window_is_complete(read_window(store, TARGET, 60, NOW + 30)));
 	tick_range(store, NOW + 31, NOW + 60);
 	assert_int_equal(known(store, 60, NOW + 60), 60);
-	assert_true(signal_whole(world_read(store, TARGET, 60, NOW + 60)));
+	assert_true(window_is_complete(read_window(store, TARGET, 60, NOW + 60)));
 	tick_range(store, NOW + 61, NOW + 100);
 	assert_int_equal(known(store, 600, NOW + 100), 101);
 	tick_range(store, NOW + 104, NOW + 110); /* A short stall is not a gap. */
@@ -502,91 +511,91 @@ seconds_without_ticks_are_gaps(void **state)
 	tick_range(store, NOW + 130, NOW + 140); /* Suspended for 20 s. */
 	assert_int_equal(known(store, 60, NOW + 140), 60 - 19);
 	assert_int_equal(known(store, 600, NOW + 140), 141 - 19);
-	fleet_listen(store, NOW + 20); /* The clock moves back. */
-	fleet_listen(store, NOW + 4000);
+	window_store_tick(store, NOW + 20); /* The clock moves back. */
+	window_store_tick(store, NOW + 4000);
 	assert_int_equal(known(store, 60, NOW + 4000), 1);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* A gap is covered once half of the agents deliver their backlog for it. */
 static void
 late_reports_cover_a_gap(void **state)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 	int64_t s;
 	unsigned a;
 
 	UNUSED(state);
 	tick_range(store, NOW - 100, NOW);
 	for (a = 0; a < 4; a++)
-		world_calls(store, (const char *[]){ "a", "b", "c", "d" }[a],
+		send_calls(store, (const char *[]){ "a", "b", "c", "d" }[a],
 		    TARGET, NOW - 1, 5, 0);
 	tick_range(store, NOW + 21, NOW + 22);
 	assert_int_equal(known(store, 60, NOW + 22), 60 - 20);
 	for (a = 0; a < 2; a++) {
 		for (s = NOW; s < NOW + 20; s++) {
-			struct sent spec = { .agent = a == 0 ? "a" : "b",
+			struct report_spec spec = { .agent = a == 0 ? "a" : "b",
 				.epoch = 1, .seq = (uint64_t)s, .bucket = {
 				.key = TARGET, .start_s = s } };
 
 			/* Two reports of one second count as one agent. */
-			IGNORE_RESULT(world_send(store, &spec, NOW + 22));
+			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
 			spec.seq += 100;
-			IGNORE_RESULT(world_send(store, &spec, NOW + 22));
+			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
 		}
-		fleet_listen(store, NOW + 23 + a);
+		window_store_tick(store, NOW + 23 + a);
 		assert_int_equal(known(store, 60, NOW + 22),
 		    a == 0 ? 60 - 20 : 60);
 	}
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* Data from the future would block new buckets, so it is discarded. */
 static void
 clock_rewind_discards_all_data(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_stats *stats;
+	struct window_store *store = window_store_new();
+	struct window_stats *stats;
 	int64_t s;
 
 	UNUSED(state);
 	for (s = NOW; s < NOW + 100; s++) {
-		world_calls(store, "a", CIRCUIT, s, 10, 0);
-		fleet_listen(store, s + 1);
+		send_calls(store, "a", CIRCUIT, s, 10, 0);
+		window_store_tick(store, s + 1);
 	}
-	fleet_listen(store, NOW + 80); /* A small step back loses nothing. */
-	assert_int_equal(world_read(store, CIRCUIT, 60, NOW + 80)->
+	window_store_tick(store, NOW + 80); /* A small step back loses nothing. */
+	assert_int_equal(read_window(store, CIRCUIT, 60, NOW + 80)->
 	    sums.requests, 600);
-	fleet_listen(store, NOW - 3600);
-	stats = world_read(store, CIRCUIT, 60, NOW - 3600);
+	window_store_tick(store, NOW - 3600);
+	stats = read_window(store, CIRCUIT, 60, NOW - 3600);
 	assert_int_equal(stats->sums.requests, 0);
-	assert_int_equal(stats->agents_seen, 0);
-	assert_false(signal_whole(stats));
+	assert_int_equal(stats->agents_expected, 0);
+	assert_false(window_is_complete(stats));
 	for (s = NOW - 3600; s < NOW - 3500; s++) {
-		world_calls(store, "b", CIRCUIT, s, 5, 0);
-		fleet_listen(store, s + 1);
+		send_calls(store, "b", CIRCUIT, s, 5, 0);
+		window_store_tick(store, s + 1);
 	}
-	stats = world_read(store, CIRCUIT, 60, NOW - 3500);
+	stats = read_window(store, CIRCUIT, 60, NOW - 3500);
 	assert_int_equal(stats->sums.requests, 300);
-	assert_int_equal(stats->agents_now, 1);
-	assert_true(signal_whole(stats));
-	fleet_free(store);
+	assert_int_equal(stats->agents_active, 1);
+	assert_true(window_is_complete(stats));
+	window_store_free(store);
 }
 
 static void
 rates_use_only_covered_seconds(void **state)
 {
 	struct arena *arena = arena_new();
-	struct signal_stats stats = { .window_s = 60, .known_s = 50,
+	struct window_stats stats = { .window_s = 60, .known_s = 50,
 		.known = true, .sums.requests = 500 };
 	struct buf out = { 0 };
 
 	UNUSED(state);
-	value_to_json(*value_object_get_c(signal_metrics(arena, &stats),
+	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats),
 	    "request_rate"), JSON_COMPACT, &out);
 	buf_add_byte(&out, ' ');
 	stats.known_s = 1; /* The divisor is at least half the window. */
-	value_to_json(*value_object_get_c(signal_metrics(arena, &stats),
+	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats),
 	    "request_rate"), JSON_COMPACT, &out);
 	assert_string_equal(buf_cstr(&out), "10 16.6667");
 	buf_fini(&out);

@@ -20,12 +20,12 @@ enum {
 static char names[AGENTS][8];
 
 /* Returns a deterministic bucket for agent `a` and second `s`. */
-static struct signal_bucket
+static struct metric_bucket
 bucket_at(unsigned a, int64_t s)
 {
 	static struct hist_pair pair;
 	uint64_t mixed = rng_mix(a * 1000003u + (uint64_t)s);
-	struct signal_bucket bucket = { .key = KEY, .start_s = s };
+	struct metric_bucket bucket = { .key = KEY, .start_s = s };
 
 	bucket.sums.requests = mixed % 50;
 	bucket.sums.errors = bucket.sums.requests / 3;
@@ -49,33 +49,33 @@ agent_name(unsigned a)
 	return str_from_c(names[a]);
 }
 
-static enum signal_taken
-send(struct fleet *store, unsigned a, int64_t s, int64_t now)
+static enum window_add_result
+send(struct window_store *store, unsigned a, int64_t s, int64_t now)
 {
-	struct signal_bucket bucket = bucket_at(a, s);
-	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
+	struct metric_bucket bucket = bucket_at(a, s);
+	struct metric_report report = { .agent = agent_name(a), .epoch = 1,
 		.seq = (uint64_t)(s - (NOW - SPAN)), .buckets = &bucket,
 		.n_buckets = 1 };
 
-	return fleet_add(store, &report, now);
+	return window_store_add(store, &report, now);
 }
 
 /* Replaces the watched windows of KEY. */
 static void
-watch(struct fleet *store, const unsigned windows_s[], size_t n)
+watch(struct window_store *store, const unsigned windows_s[], size_t n)
 {
-	struct signal_watch watch = { .key = KEY, .n_windows = n };
+	struct window_watch watch = { .key = KEY, .n_windows = n };
 
 	memcpy(watch.windows_s, windows_s, n * sizeof(*windows_s));
-	fleet_watch_begin(store);
-	fleet_watch(store, &watch);
-	fleet_watch_end(store);
+	window_store_watch_begin(store);
+	window_store_watch(store, &watch);
+	window_store_watch_end(store);
 }
 
 /* Sends the whole history, shuffled in chunks of 50 seconds, with every report
  * twice. */
 static void
-fill(struct fleet *store, uint64_t seed)
+fill(struct window_store *store, uint64_t seed)
 {
 	struct rng rng;
 	int64_t minute;
@@ -99,39 +99,39 @@ fill(struct fleet *store, uint64_t seed)
 			int64_t s = minute + order[i] / AGENTS;
 
 			assert_int_equal(send(store, a, s, minute + 50),
-			    SIGNAL_TAKEN);
+			    WINDOW_ACCEPTED);
 			assert_int_equal(send(store, a, s, minute + 50),
-			    SIGNAL_REPEATED);
+			    WINDOW_DUPLICATE);
 		}
 	}
 }
 
-static struct fleet *
+static struct window_store *
 filled(uint64_t seed)
 {
-	struct fleet *store = fleet_new();
+	struct window_store *store = window_store_new();
 
 	fill(store, seed);
 	return store;
 }
 
 static uint64_t
-requests_of(struct fleet *store, unsigned window_s)
+requests_of(struct window_store *store, unsigned window_s)
 {
-	static struct signal_stats stats;
+	static struct window_stats stats;
 
-	fleet_read(store, KEY, window_s, NOW, &stats);
+	window_store_read(store, KEY, window_s, NOW, &stats);
 	return stats.sums.requests;
 }
 
 static void
-windows_equal_brute_force_until(struct fleet *store)
+windows_equal_brute_force_until(struct window_store *store)
 {
 	static const unsigned windows[] = { 1, 10, 30, 60, 120, 300, 590, 600 };
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(windows); i++) {
-		static struct signal_stats stats;
+		static struct window_stats stats;
 		static struct hist latency;
 		uint64_t requests = 0, errors = 0;
 		unsigned a;
@@ -151,7 +151,7 @@ windows_equal_brute_force_until(struct fleet *store)
 				hist_add(&latency,
 				    bucket_at(a, s).latency->index,
 				    bucket_at(a, s).latency->count);
-		fleet_read(store, KEY, windows[i], NOW, &stats);
+		window_store_read(store, KEY, windows[i], NOW, &stats);
 		assert_int_equal(stats.sums.requests, requests);
 		assert_int_equal(stats.sums.errors, errors);
 		assert_true(stats.known);
@@ -165,14 +165,14 @@ static void
 windows_equal_brute_force(void **state)
 {
 	static const unsigned some[] = { 120, 300 }, more[] = { 590, 60, 600 };
-	struct fleet *store = filled(0);
+	struct window_store *store = filled(0);
 
 	UNUSED(state);
 	windows_equal_brute_force_until(store);
 	watch(store, more, ARRAY_LEN(more));
 	windows_equal_brute_force_until(store);
-	fleet_free(store);
-	store = fleet_new();
+	window_store_free(store);
+	store = window_store_new();
 	watch(store, more, ARRAY_LEN(more));
 	fill(store, 4);
 	windows_equal_brute_force_until(store);
@@ -181,7 +181,7 @@ windows_equal_brute_force(void **state)
 	watch(store, more, ARRAY_LEN(more));
 	assert_true(requests_of(store, 300) > 0);
 	assert_int_equal(requests_of(store, 600), requests_of(store, 400));
-	fleet_free(store);
+	window_store_free(store);
 }
 
 /* A missed tick can be evaluated later with the same result. */
@@ -189,8 +189,8 @@ static void
 past_window_is_unchanged_by_new_reports(void **state)
 {
 	static const unsigned windows[] = { 60, 300, 600 };
-	static struct signal_stats then[3], later;
-	struct fleet *store = fleet_new();
+	static struct window_stats then[3], later;
+	struct window_store *store = window_store_new();
 	int64_t s;
 	unsigned a;
 	size_t i;
@@ -199,134 +199,134 @@ past_window_is_unchanged_by_new_reports(void **state)
 	watch(store, windows, ARRAY_LEN(windows));
 	fill(store, 0);
 	for (i = 0; i < ARRAY_LEN(windows); i++)
-		fleet_read(store, KEY, windows[i], NOW, &then[i]);
+		window_store_read(store, KEY, windows[i], NOW, &then[i]);
 	for (s = NOW; s < NOW + 30; s++)
 		for (a = 0; a < AGENTS; a++)
 			assert_int_equal(send(store, a, s, s + 1),
-			    SIGNAL_TAKEN);
+			    WINDOW_ACCEPTED);
 	for (i = 0; i < ARRAY_LEN(windows); i++) {
-		fleet_read(store, KEY, windows[i], NOW, &later);
+		window_store_read(store, KEY, windows[i], NOW, &later);
 		assert_memory_equal(&then[i].sums, &later.sums,
 		    sizeof(later.sums));
 		assert_memory_equal(&then[i].latency, &later.latency,
 		    offsetof(struct hist, from));
-		assert_int_equal(then[i].agents_now, later.agents_now);
+		assert_int_equal(then[i].agents_active, later.agents_active);
 	}
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 the_order_of_arrival_does_not_matter(void **state)
 {
-	struct fleet *in_order = filled(0), *shuffled = filled(9);
-	static struct signal_stats a, b;
+	struct window_store *in_order = filled(0), *shuffled = filled(9);
+	static struct window_stats a, b;
 	unsigned window;
 
 	UNUSED(state);
 	for (window = 1; window <= 600; window += 7) {
-		fleet_read(in_order, KEY, window, NOW, &a);
-		fleet_read(shuffled, KEY, window, NOW, &b);
+		window_store_read(in_order, KEY, window, NOW, &a);
+		window_store_read(shuffled, KEY, window, NOW, &b);
 		assert_memory_equal(&a.sums, &b.sums, sizeof(a.sums));
 		assert_memory_equal(&a.latency, &b.latency,
 		    offsetof(struct hist, from));
 	}
-	fleet_free(in_order);
-	fleet_free(shuffled);
+	window_store_free(in_order);
+	window_store_free(shuffled);
 }
 
 static void
 shares_add_up_to_the_window(void **state)
 {
-	struct fleet *store = filled(2);
-	struct signal_share shares[AGENTS];
-	static struct signal_stats stats;
+	struct window_store *store = filled(2);
+	struct window_share shares[AGENTS];
+	static struct window_stats stats;
 	uint64_t requests = 0;
 	size_t i;
 
 	UNUSED(state);
-	fleet_read(store, KEY, 30, NOW, &stats);
-	assert_int_equal(fleet_shares(store, KEY, 30, NOW, shares, AGENTS),
+	window_store_read(store, KEY, 30, NOW, &stats);
+	assert_int_equal(window_store_shares(store, KEY, 30, NOW, shares, AGENTS),
 	    AGENTS);
 	for (i = 0; i < AGENTS; i++) {
 		requests += shares[i].requests;
 		assert_true(str_eq(shares[i].agent, agent_name((unsigned)i)));
 	}
 	assert_int_equal(requests, stats.sums.requests);
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 late_and_future_buckets_are_counted(void **state)
 {
-	struct fleet *store = fleet_new();
-	static struct signal_stats stats;
+	struct window_store *store = window_store_new();
+	static struct window_stats stats;
 
 	UNUSED(state);
-	assert_int_equal(send(store, 0, NOW - 60, NOW), SIGNAL_TOO_LATE);
-	assert_int_equal(send(store, 0, NOW + 3, NOW), SIGNAL_TAKEN);
-	fleet_read(store, KEY, 1, NOW + 1, &stats);
+	assert_int_equal(send(store, 0, NOW - 60, NOW), WINDOW_TOO_LATE);
+	assert_int_equal(send(store, 0, NOW + 3, NOW), WINDOW_ACCEPTED);
+	window_store_read(store, KEY, 1, NOW + 1, &stats);
 	assert_int_equal(stats.sums.requests,
 	    bucket_at(0, NOW + 3).sums.requests);
-	assert_int_equal(fleet_counts(store, NOW).late, 1);
-	assert_int_equal(fleet_counts(store, NOW).ahead, 1);
-	fleet_free(store);
+	assert_int_equal(window_store_counters(store, NOW).late, 1);
+	assert_int_equal(window_store_counters(store, NOW).ahead, 1);
+	window_store_free(store);
 }
 
 static void
 coverage_is_active_over_expected_agents(void **state)
 {
-	struct fleet *store = fleet_new();
-	static struct signal_stats stats;
+	struct window_store *store = window_store_new();
+	static struct window_stats stats;
 	unsigned a;
 
 	UNUSED(state);
-	fleet_read(store, KEY, 10, NOW, &stats);
+	window_store_read(store, KEY, 10, NOW, &stats);
 	assert_false(stats.known);
 	for (a = 0; a < 4; a++)
 		IGNORE_RESULT(send(store, a, NOW - 20, NOW - 20));
 	IGNORE_RESULT(send(store, 0, NOW - 1, NOW));
-	fleet_read(store, KEY, 10, NOW, &stats);
-	assert_int_equal(stats.agents_seen, 4);
-	assert_int_equal(stats.agents_now, 1);
+	window_store_read(store, KEY, 10, NOW, &stats);
+	assert_int_equal(stats.agents_expected, 4);
+	assert_int_equal(stats.agents_active, 1);
 	assert_true(stats.coverage == 0.25);
-	fleet_goodbye(store, agent_name(3), 1);
-	fleet_goodbye(store, agent_name(2), 1);
-	fleet_read(store, KEY, 10, NOW, &stats);
+	window_store_agent_left(store, agent_name(3), 1);
+	window_store_agent_left(store, agent_name(2), 1);
+	window_store_read(store, KEY, 10, NOW, &stats);
 	assert_true(stats.coverage == 0.5);
-	fleet_expire(store, NOW + SIGNAL_SEEN_S);
-	assert_int_equal(fleet_counts(store, NOW).agents, 0);
-	assert_int_equal(fleet_counts(store, NOW).keys, 0);
-	fleet_free(store);
+	window_store_expire(store, NOW + WINDOW_EXPECTED_S);
+	assert_int_equal(window_store_counters(store, NOW).agents, 0);
+	assert_int_equal(window_store_counters(store, NOW).keys, 0);
+	window_store_free(store);
 }
 
 static void
 each_epoch_has_its_own_sequence(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_bucket bucket = bucket_at(0, NOW);
-	struct signal_report report = { .agent = agent_name(0), .epoch = 7,
+	struct window_store *store = window_store_new();
+	struct metric_bucket bucket = bucket_at(0, NOW);
+	struct metric_report report = { .agent = agent_name(0), .epoch = 7,
 		.seq = 500, .buckets = &bucket, .n_buckets = 1 };
 
 	UNUSED(state);
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 	report.epoch = 8;
 	report.seq = 0;
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 	report.epoch = 7;
 	report.seq = 499;
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_REPEATED);
-	report.seq = 500 - SIGNAL_SEQ_BITS;
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_REPEATED);
-	fleet_free(store);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_DUPLICATE);
+	report.seq = 500 - WINDOW_SEQ_BITS;
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_DUPLICATE);
+	window_store_free(store);
 }
 
 static void
 reports_are_read_back(void **state)
 {
 	struct arena *arena = arena_new();
-	struct signal_bucket bucket = bucket_at(1, NOW);
-	struct signal_report report;
+	struct metric_bucket bucket = bucket_at(1, NOW);
+	struct metric_report report;
 	struct value fields, list;
 	struct diag diag = { 0 };
 	struct buf json = { 0 };
@@ -334,7 +334,7 @@ reports_are_read_back(void **state)
 	UNUSED(state);
 	bucket.sums.cpu_sum = 0.5;
 	bucket.sums.cpu_n = 1;
-	list = signal_bucket_value(arena, &bucket);
+	list = metric_bucket_to_value(arena, &bucket);
 	value_to_json(list, JSON_COMPACT, &json);
 	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &list,
 	    &diag), OK);
@@ -345,7 +345,7 @@ reports_are_read_back(void **state)
 	buf_add_c(&json, "]}");
 	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields,
 	    &diag), OK);
-	assert_int_equal(signal_report_parse(arena, fields, &report, &diag),
+	assert_int_equal(metric_report_parse(arena, fields, &report, &diag),
 	    OK);
 	assert_true(report.epoch == UINT64_MAX);
 	assert_int_equal(report.n_buckets, 1);
@@ -373,7 +373,7 @@ implausible_reports_are_refused(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
-		struct signal_report report;
+		struct metric_report report;
 		struct value fields;
 		struct diag diag = { 0 };
 		struct buf json = { 0 };
@@ -382,7 +382,7 @@ implausible_reports_are_refused(void **state)
 		    "\"buckets\":[{\"key\":\"k\",\"start\":5,%s}]}", wrong[i]);
 		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
 		    &fields, &diag), OK);
-		assert_int_equal(signal_report_parse(arena, fields, &report,
+		assert_int_equal(metric_report_parse(arena, fields, &report,
 		    &diag), ERR_INVAL);
 		assert_int_not_equal(diag.text[0], '\0');
 		buf_fini(&json);
@@ -404,7 +404,7 @@ names_with_a_nul_are_refused(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i <= ARRAY_LEN(quoted); i++) {
-		struct signal_report report;
+		struct metric_report report;
 		struct value fields;
 		struct diag diag = { 0 };
 		struct buf json = { 0 };
@@ -416,7 +416,7 @@ names_with_a_nul_are_refused(void **state)
 		buf_add_c(&json, end);
 		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
 		    &fields, &diag), OK);
-		assert_int_equal(signal_report_parse(arena, fields, &report,
+		assert_int_equal(metric_report_parse(arena, fields, &report,
 		    &diag), i == 0 ? OK : ERR_INVAL);
 		buf_fini(&json);
 	}
@@ -427,20 +427,20 @@ static void
 unknown_metrics_are_absent(void **state)
 {
 	struct arena *arena = arena_new();
-	static struct signal_stats stats;
+	static struct window_stats stats;
 	struct buf out = { 0 };
 
 	UNUSED(state);
-	stats = (struct signal_stats){ .window_s = 10, .known_s = 10 };
-	assert_int_equal(signal_metrics(arena, &stats).len, 0);
+	stats = (struct window_stats){ .window_s = 10, .known_s = 10 };
+	assert_int_equal(window_stats_to_value(arena, &stats).len, 0);
 	/* Without an active agent, the rate is unknown instead of 0. */
 	stats.known = true;
-	assert_int_equal(signal_metrics(arena, &stats).len, 0);
-	stats.agents_now = 1;
-	assert_int_equal(signal_metrics(arena, &stats).len, 1);
-	stats.sums = (struct signal_sums){ .requests = 30, .errors = 1,
+	assert_int_equal(window_stats_to_value(arena, &stats).len, 0);
+	stats.agents_active = 1;
+	assert_int_equal(window_stats_to_value(arena, &stats).len, 1);
+	stats.sums = (struct metric_sums){ .requests = 30, .errors = 1,
 		.rejected = 10 };
-	value_to_json(signal_metrics(arena, &stats), JSON_COMPACT, &out);
+	value_to_json(window_stats_to_value(arena, &stats), JSON_COMPACT, &out);
 	assert_string_equal(buf_cstr(&out), "{\"error_rate\":0.0333333,"
 	    "\"rejected_rate\":0.25,\"request_rate\":3,\"slow_rate\":0}");
 	buf_fini(&out);
@@ -448,24 +448,24 @@ unknown_metrics_are_absent(void **state)
 }
 
 static void
-send_probes(struct fleet *store, unsigned a, uint64_t seq, int64_t s,
+send_probes(struct window_store *store, unsigned a, uint64_t seq, int64_t s,
     uint64_t generation, uint64_t ok, uint64_t failed)
 {
-	struct signal_bucket bucket = { .key = KEY, .start_s = s,
+	struct metric_bucket bucket = { .key = KEY, .start_s = s,
 		.sums.requests = ok + failed, .sums.errors = failed,
 		.probe_generation = generation, .probes_ok = ok,
 		.probes_failed = failed };
-	struct signal_report report = { .agent = agent_name(a), .epoch = 1,
+	struct metric_report report = { .agent = agent_name(a), .epoch = 1,
 		.seq = seq, .buckets = &bucket, .n_buckets = 1 };
 
-	assert_int_equal(fleet_add(store, &report, NOW), SIGNAL_TAKEN);
+	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 }
 
 static void
 probes_of_another_generation_do_not_count(void **state)
 {
-	struct fleet *store = fleet_new();
-	struct signal_probes probes[AGENTS];
+	struct window_store *store = window_store_new();
+	struct window_probes probes[AGENTS];
 	struct str names_now[AGENTS];
 
 	UNUSED(state);
@@ -474,39 +474,42 @@ probes_of_another_generation_do_not_count(void **state)
 	send_probes(store, 1, 3, NOW - 1, 6, 0, 9);
 	send_probes(store, 0, 1, NOW - 30, 7, 4, 0);
 	send_probes(store, 2, 1, NOW - 1, 6, 5, 5);
-	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 10, NOW, probes,
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 10, NOW, probes,
 	    AGENTS), 1);
 	assert_true(str_eq_c(probes[0].agent, "n1"));
 	assert_int_equal(probes[0].ok, 3);
 	assert_int_equal(probes[0].failed, 1);
-	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 40, NOW, probes,
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW, probes,
 	    AGENTS), 2);
-	assert_int_equal(fleet_probes(store, KEY, 7, NOW - 40, NOW - 3, probes,
-	    AGENTS), 1);
-	assert_int_equal(fleet_agents(store, KEY, NOW, names_now, AGENTS), 2);
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW - 3,
+			     probes, AGENTS),
+	    1);
+	assert_int_equal(window_store_agents(store, KEY, NOW, names_now,
+			     AGENTS),
+	    2);
 	assert_true(str_eq_c(names_now[0], "n1"));
 	assert_true(str_eq_c(names_now[1], "n2"));
-	fleet_free(store);
+	window_store_free(store);
 }
 
 static void
 probes_are_read_back(void **state)
 {
-	struct signal_bucket bucket = { .key = KEY, .start_s = 5,
+	struct metric_bucket bucket = { .key = KEY, .start_s = 5,
 		.probe_generation = UINT64_MAX, .probes_ok = 3 };
 	struct arena *arena = arena_new();
-	struct value map = signal_bucket_value(arena, &bucket);
+	struct value map = metric_bucket_to_value(arena, &bucket);
 	struct value_pair fields[] = {
 		{ value_string_c("agent"), value_string_c("a") },
 		{ value_string_c("epoch"), value_int(1) },
 		{ value_string_c("seq"), value_int(1) },
 		{ value_string_c("buckets"), value_array(&map, 1) },
 	};
-	struct signal_report report;
+	struct metric_report report;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(signal_report_parse(arena,
+	assert_int_equal(metric_report_parse(arena,
 	    value_object_from(fields, 4), &report, &diag), OK);
 	assert_true(report.buckets[0].probe_generation == UINT64_MAX);
 	assert_int_equal(report.buckets[0].probes_ok, 3);
@@ -535,7 +538,7 @@ numbers_are_rounded_to_six_digits(void **state)
 
 	UNUSED(state);
 	for (size_t k = 0; k < ARRAY_LEN(numbers); k++) {
-		struct value v = signal_rounded(arena, numbers[k].d);
+		struct value v = metric_round(arena, numbers[k].d);
 
 		assert_true(value_is_number(v));
 		if (!str_eq_c(value_number_text(v, scratch), numbers[k].text))
@@ -546,7 +549,7 @@ numbers_are_rounded_to_six_digits(void **state)
 	for (i = 0; i < 20000; i++) {
 		double d = ldexp(rng_double(&rng) - 0.5,
 		    (int)rng_below(&rng, 70) - 20);
-		double back = value_to_double(signal_rounded(arena, d));
+		double back = value_to_double(metric_round(arena, d));
 
 		if (fabs(back - d) > fabs(d) * 5.1e-6)
 			fail_msg("%.17g: %.17g", d, back);

@@ -24,7 +24,7 @@ enum {
 /* One client's behavior and results. */
 struct scenario {
 	const char *address;
-	struct http_door_config listener;
+	struct http_listener_config listener;
 	const char *cert; /* directory with a client certificate, or NULL */
 	const struct client_header *headers;
 	struct client client;
@@ -38,7 +38,7 @@ struct scenario {
 static void
 echo(struct grpc_call *call, struct str message)
 {
-	grpc_answer(call, message);
+	grpc_respond(call, message);
 }
 
 static struct grpc_call *open_call;
@@ -246,7 +246,7 @@ client_done(uv_async_t *done)
 static const struct client_call *
 serve(struct scenario *scenario)
 {
-	struct grpc_config config = { .door = scenario->listener,
+	struct grpc_config config = { .listener = scenario->listener,
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
 	struct grpc_server *server;
@@ -254,7 +254,7 @@ serve(struct scenario *scenario)
 	pthread_t thread;
 	uv_loop_t loop;
 
-	config.door.address = scenario->address;
+	config.listener.address = scenario->address;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	if (grpc_server_new(&loop, &config, &server, &diag) != OK)
 		fail_msg("%s", diag.text);
@@ -302,7 +302,7 @@ static enum http_role
 get_role(void *owner, const struct pki_identity *identity)
 {
 	UNUSED(owner);
-	return identity->kind == PKI_OPERATOR ? HTTP_CALLER : HTTP_ANYBODY;
+	return identity->kind == PKI_OPERATOR ? HTTP_CALLER : HTTP_ANONYMOUS;
 }
 
 static void
@@ -381,7 +381,7 @@ slow_handshakes_are_throttled(void **state)
 static void
 remote_address_requires_certificates(void **state)
 {
-	const struct grpc_config config = { .door.address = "0.0.0.0:0" };
+	const struct grpc_config config = { .listener.address = "0.0.0.0:0" };
 	struct grpc_server *server;
 	struct diag diag = { 0 };
 	uv_loop_t loop;
@@ -415,7 +415,7 @@ send_does_not_free_its_own_call(void **state)
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20 };
 	char address[64];
 	struct scenario scenario = { .address = address };
-	const struct grpc_config config = { .door.address = address,
+	const struct grpc_config config = { .listener.address = address,
 		.methods = methods, .n_methods = ARRAY_LEN(methods) };
 	struct grpc_server *server;
 	struct buf out = { 0 };

@@ -7,7 +7,7 @@
 struct fixture {
 	struct grpc_session *session;
 	struct client client;
-	struct http_door listener;
+	struct http_listener listener;
 	struct client_quota calls;
 	struct buf log; /* trace of handler callbacks */
 	struct grpc_call *open_call; /* call awaiting a deferred response */
@@ -17,7 +17,7 @@ struct fixture {
 static void
 echo(struct grpc_call *call, struct str message)
 {
-	grpc_answer(call, message);
+	grpc_respond(call, message);
 }
 
 static void
@@ -65,11 +65,11 @@ wake(void *data)
 }
 
 static void
-who(void *data, struct str authorization, struct http_who *ret)
+who(void *data, struct str authorization, struct http_principal *ret)
 {
 	UNUSED(data);
 	UNUSED(authorization);
-	*ret = (struct http_who){ .here = true };
+	*ret = (struct http_principal){ .same_host = true };
 }
 
 static int
@@ -79,8 +79,8 @@ setup(void **state)
 		.n_methods = ARRAY_LEN(methods) };
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct grpc_session_owner owner = { .config = &config,
-		.door = &f->listener, .calls = &f->calls, .wake = wake,
-		.who = who, .data = f };
+		.listener = &f->listener, .calls = &f->calls, .wake = wake,
+		.get_principal = who, .data = f };
 
 	f->listener.loopback = true;
 	f->calls = (struct client_quota){ .resource = "calls", .max = 10 };
@@ -143,7 +143,7 @@ unary_call_completes_immediately_or_later(void **state)
 	client_expect(empty, GRPC_OK, "", "");
 	assert_int_equal(later->status, -1);
 	assert_int_equal(f->woken, 0);
-	grpc_answer(f->open_call, STR("done"));
+	grpc_respond(f->open_call, STR("done"));
 	assert_int_equal(f->woken, 1);
 	pump(f);
 	client_expect(later, GRPC_OK, "", "done");
@@ -220,7 +220,7 @@ call_quota_is_enforced(void **state)
 	more = client_unary_call(client, "/t.T/Echo", STR("b"), NULL);
 	pump(f);
 	client_expect(more, GRPC_RESOURCE_EXHAUSTED, "too many concurrent", NULL);
-	grpc_answer(f->open_call, STR("c"));
+	grpc_respond(f->open_call, STR("c"));
 	pump(f);
 	client_expect(kept, GRPC_OK, "", "c");
 	more = client_unary_call(client, "/t.T/Echo", STR("d"), NULL);
@@ -285,7 +285,7 @@ gzip_message_is_decompressed(void **state)
 	struct client_call *call;
 
 	buf_add_c(&text, "hello");
-	gzip_pack(&text);
+	gzip_compress(&text);
 	client_frame(&bytes, buf_str(&text));
 	bytes.data[0] = 1;
 	call = client_call_raw(&f->client, "/t.T/Echo", buf_str(&bytes),
@@ -379,7 +379,7 @@ throttled_call_gets_backpressure(void **state)
 	struct str text = str_from(mem_zalloc(3 << 20), 3 << 20);
 
 	pump(f);
-	grpc_hold(f->open_call);
+	grpc_throttle(f->open_call);
 	client_send(client, call, text);
 	pump(f);
 	assert_true(call->request.len > 1 << 20);
@@ -414,7 +414,7 @@ http1_request_ends_session(void **state)
 	static const char other[] = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 	struct fixture *f = *state;
 
-	assert_false(grpc_session_has_begun(f->session));
+	assert_false(grpc_session_is_established(f->session));
 	assert_false(grpc_session_read(f->session, other, strlen(other)));
 }
 

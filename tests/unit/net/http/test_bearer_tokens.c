@@ -21,7 +21,7 @@ get_role(const struct tokens *tokens, struct str secret)
 	unsigned line;
 	enum http_role role = tokens_role(tokens, secret, &line);
 
-	assert_int_equal(line != 0, role != HTTP_ANYBODY);
+	assert_int_equal(line != 0, role != HTTP_ANONYMOUS);
 	return role;
 }
 
@@ -67,10 +67,10 @@ token_maps_to_its_role(void **state)
 	assert_int_equal(get_role(tokens, STR("fedcba9876543210")),
 	    HTTP_CALLER);
 	assert_int_equal(get_role(tokens, STR("0123456789abcdeF")),
-	    HTTP_ANYBODY);
+	    HTTP_ANONYMOUS);
 	assert_int_equal(get_role(tokens, STR("0123456789abcde")),
-	    HTTP_ANYBODY);
-	assert_int_equal(get_role(tokens, STR("")), HTTP_ANYBODY);
+	    HTTP_ANONYMOUS);
+	assert_int_equal(get_role(tokens, STR("")), HTTP_ANONYMOUS);
 	tokens_free(tokens);
 }
 
@@ -130,16 +130,16 @@ reload_accepts_only_valid_file(void **state)
 	write_tokens(*state, VIEWER_LINE);
 	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
 	write_tokens(*state, "caller aaaaaaaaaaaaaaaaaaaa\n");
-	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
 	assert_false(changed); /* The file is not yet known to be stable. */
-	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
 	assert_true(changed);
 	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
-	    HTTP_ANYBODY);
+	    HTTP_ANONYMOUS);
 	write_tokens(*state, "nonsense\n");
-	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
-	assert_int_equal(tokens_renew(tokens, &changed, &diag), ERR_INVAL);
-	assert_int_equal(tokens_renew(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_reload(tokens, &changed, &diag), ERR_INVAL);
+	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
 	assert_int_equal(get_role(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
 	    HTTP_CALLER);
 	tokens_free(tokens);
@@ -167,11 +167,11 @@ dotted_names_are_not_rebinding_safe(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
-		assert_int_equal(origin_is_plain(str_from_c(rows[i].host)),
+		assert_int_equal(origin_is_rebinding_safe(str_from_c(rows[i].host)),
 		    rows[i].plain);
-	assert_true(origin_url_is_of(STR("https://n1:80"), STR("n1:80")));
-	assert_false(origin_url_is_of(STR("https://n2:80"), STR("n1:80")));
-	assert_false(origin_url_is_of(STR("null"), STR("n1:80")));
+	assert_true(origin_url_matches(STR("https://n1:80"), STR("n1:80")));
+	assert_false(origin_url_matches(STR("https://n2:80"), STR("n1:80")));
+	assert_false(origin_url_matches(STR("null"), STR("n1:80")));
 }
 
 int

@@ -35,7 +35,7 @@ struct fixture {
 
 static void
 echo(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	buf_printf(&response->body, "%s %s ", request->method, request->rest);
@@ -44,7 +44,7 @@ echo(void *owner, const struct http_request *request,
 
 static void
 serve_large(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	size_t i;
 
@@ -57,7 +57,7 @@ serve_large(void *owner, const struct http_request *request,
 /* A response that is completed by a timer. */
 struct delay {
 	uv_timer_t timer;
-	struct http_later *later;
+	struct http_deferred *later;
 	struct buf text;
 };
 
@@ -74,23 +74,23 @@ static void
 delay_over(uv_timer_t *timer)
 {
 	struct delay *delay = timer->data;
-	struct http_answer response;
+	struct http_response response;
 
-	http_answer_init(&response);
+	http_response_init(&response);
 	buf_add_str(&response.body, buf_str(&delay->text));
-	http_later_end(delay->later, &response);
+	http_deferred_complete(delay->later, &response);
 	uv_close((uv_handle_t *)timer, delay_closed);
 }
 
 static void
 serve_later(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct delay *delay = mem_zalloc(sizeof(*delay));
 	struct fixture *f = owner;
 
 	buf_add_c(&response->body, "ignored");
-	delay->later = http_later(request);
+	delay->later = http_defer(request);
 	buf_add_c(&delay->text, request->rest);
 	assert_int_equal(uv_timer_init(&f->loop, &delay->timer), 0);
 	delay->timer.data = delay;
@@ -101,11 +101,11 @@ serve_later(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/later/*", HTTP_ANYBODY, serve_later, "" },
-	{ "POST", "/echo/*", HTTP_ANYBODY, echo, "" },
-	{ "GET", "/echo/*", HTTP_ANYBODY, echo, "" },
-	{ "PUT", "/echo/*", HTTP_ANYBODY, echo, "" },
-	{ "GET", "/large", HTTP_ANYBODY, serve_large, "" },
+	{ "GET", "/later/*", HTTP_ANONYMOUS, serve_later, "" },
+	{ "POST", "/echo/*", HTTP_ANONYMOUS, echo, "" },
+	{ "GET", "/echo/*", HTTP_ANONYMOUS, echo, "" },
+	{ "PUT", "/echo/*", HTTP_ANONYMOUS, echo, "" },
+	{ "GET", "/large", HTTP_ANONYMOUS, serve_large, "" },
 };
 
 static void
@@ -139,9 +139,9 @@ static struct fixture *
 fixture_new(void)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
-	struct http_config config = { .door.address = "127.0.0.1:0",
+	struct http_config config = { .listener.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = f };
+		.listener.owner = f };
 	struct diag diag = { 0 };
 
 	assert_int_equal(uv_loop_init(&f->loop), 0);
@@ -163,9 +163,9 @@ fixture_free(struct fixture *f)
 
 static void
 send_request(struct fixture *f, unsigned port, const char *path,
-    const struct http_ask *options, struct http_call **ret)
+    const struct http_call_options *options, struct http_call **ret)
 {
-	struct http_ask copy = *options;
+	struct http_call_options copy = *options;
 	char url[128];
 	struct diag diag = { 0 };
 
@@ -256,7 +256,7 @@ raw_stop(struct raw_server *raw)
 /* Sends one request to the scripted server and waits for the reply. */
 static void
 request_raw(struct fixture *f, struct raw_server *raw,
-    const struct http_ask *options)
+    const struct http_call_options *options)
 {
 	signal(SIGPIPE, SIG_IGN);
 	raw_start(raw);
@@ -273,7 +273,8 @@ get_returns_status_and_body(void **state)
 	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	send_request(f, server_port(f), "/echo/a", &(struct http_ask){ 0 }, NULL);
+	send_request(f, server_port(f), "/echo/a",
+	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 200);
@@ -291,13 +292,13 @@ request_past_deadline_is_not_sent(void **state)
 
 	UNUSED(state);
 	send_request(f, server_port(f), "/echo/a",
-	    &(struct http_ask){ .until_ns = now }, NULL);
+	    &(struct http_call_options){ .until_ns = now }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, ERR_CANCELLED);
 	assert_int_equal(f->results[0].status, 0);
 	assert_non_null(strstr(f->results[0].text, "deadline"));
 	send_request(f, server_port(f), "/echo/a",
-	    &(struct http_ask){ .until_ns = now + 60 * NS_PER_S }, NULL);
+	    &(struct http_call_options){ .until_ns = now + 60 * NS_PER_S }, NULL);
 	wait_replies(f, 2);
 	assert_int_equal(f->results[1].e, OK);
 	fixture_free(f);
@@ -310,11 +311,11 @@ body_defaults_to_post(void **state)
 
 	UNUSED(state);
 	send_request(f, server_port(f), "/echo/b",
-	    &(struct http_ask){ .body = STR("a\0b") }, NULL);
+	    &(struct http_call_options){ .body = STR("a\0b") }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].len, strlen("POST b ") + 3);
 	send_request(f, server_port(f), "/echo/b",
-	    &(struct http_ask){ .body = STR("x"), .method = "PUT" }, NULL);
+	    &(struct http_call_options){ .body = STR("x"), .method = "PUT" }, NULL);
 	wait_replies(f, 2);
 	assert_string_equal(f->results[1].body, "PUT b x");
 	fixture_free(f);
@@ -326,7 +327,8 @@ error_status_is_not_a_transport_error(void **state)
 	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	send_request(f, server_port(f), "/nothing", &(struct http_ask){ 0 }, NULL);
+	send_request(f, server_port(f), "/nothing",
+	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 404);
@@ -341,8 +343,8 @@ concurrent_requests_all_complete(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < REPLIES_MAX; i++)
-		send_request(f, server_port(f), "/echo/c", &(struct http_ask){ 0 },
-		    NULL);
+		send_request(f, server_port(f), "/echo/c",
+		    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, REPLIES_MAX);
 	for (i = 0; i < REPLIES_MAX; i++)
 		assert_int_equal(f->results[i].status, 200);
@@ -353,8 +355,9 @@ static void
 too_many_calls_return_busy(void **state)
 {
 	struct fixture *f = fixture_new();
-	struct http_ask options = { .url = "http://127.0.0.1:1/", .fn = on_reply,
-		.owner = f };
+	struct http_call_options options = {
+		.url = "http://127.0.0.1:1/", .fn = on_reply, .owner = f
+	};
 	struct diag diag = { 0 };
 	size_t i;
 
@@ -376,17 +379,17 @@ oversized_body_returns_limit(void **state)
 
 	UNUSED(state);
 	send_request(f, server_port(f), "/large",
-	    &(struct http_ask){ .reply_max = 9999 }, NULL);
+	    &(struct http_call_options){ .reply_max = 9999 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, ERR_LIMIT);
 	assert_string_equal(f->results[0].text, "the response is too large");
 	send_request(f, server_port(f), "/large",
-	    &(struct http_ask){ .reply_max = 10000 }, NULL);
+	    &(struct http_call_options){ .reply_max = 10000 }, NULL);
 	wait_replies(f, 2);
 	assert_int_equal(f->results[1].e, OK);
 	assert_int_equal(f->results[1].len, 10000);
 	f->n_results = 0;
-	request_raw(f, &endless, &(struct http_ask){ .reply_max = 5000 });
+	request_raw(f, &endless, &(struct http_call_options){ .reply_max = 5000 });
 	assert_int_equal(f->results[0].e, ERR_LIMIT);
 	fixture_free(f);
 }
@@ -400,7 +403,7 @@ oversized_headers_return_limit(void **state)
 		.times = 10000 };
 
 	UNUSED(state);
-	request_raw(f, &raw, &(struct http_ask){ 0 });
+	request_raw(f, &raw, &(struct http_call_options){ 0 });
 	assert_int_equal(f->results[0].e, ERR_LIMIT);
 	fixture_free(f);
 }
@@ -412,7 +415,7 @@ unresponsive_server_times_out(void **state)
 	struct raw_server raw = { 0 };
 
 	UNUSED(state);
-	request_raw(f, &raw, &(struct http_ask){ .timeout_ms = 100 });
+	request_raw(f, &raw, &(struct http_call_options){ .timeout_ms = 100 });
 	assert_int_equal(f->results[0].e, ERR_TIMEOUT);
 	assert_int_equal(f->results[0].status, 0);
 	assert_true(f->results[0].text[0] != '\0');
@@ -426,7 +429,7 @@ garbage_is_an_error(void **state)
 	struct raw_server raw = { .response = "ceci n'est pas HTTP\r\n" };
 
 	UNUSED(state);
-	request_raw(f, &raw, &(struct http_ask){ 0 });
+	request_raw(f, &raw, &(struct http_call_options){ 0 });
 	assert_int_equal(f->results[0].e, ERR_IO);
 	fixture_free(f);
 }
@@ -441,7 +444,7 @@ a_redirect_is_not_followed(void **state)
 	static const char *const headers[] = { "X-One: 1", NULL };
 
 	UNUSED(state);
-	request_raw(f, &raw, &(struct http_ask){ .headers = headers });
+	request_raw(f, &raw, &(struct http_call_options){ .headers = headers });
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 302);
 	assert_string_equal(f->results[0].etag, "\"v1\"");
@@ -458,7 +461,8 @@ proxy_environment_is_ignored(void **state)
 	assert_int_equal(setenv("http_proxy", "http://127.0.0.1:1", 1), 0);
 	assert_int_equal(setenv("no_proxy", "", 1), 0);
 	f = fixture_new();
-	send_request(f, server_port(f), "/echo/d", &(struct http_ask){ 0 }, NULL);
+	send_request(f, server_port(f), "/echo/d",
+	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	fixture_free(f);
@@ -474,7 +478,7 @@ other_schemes_are_refused(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(urls); i++) {
-		struct http_ask options = { .url = urls[i], .fn = on_reply,
+		struct http_call_options options = { .url = urls[i], .fn = on_reply,
 			.owner = f };
 		struct diag diag = { 0 };
 
@@ -496,11 +500,11 @@ canceled_call_gets_no_callback(void **state)
 	struct http_call *call;
 
 	UNUSED(state);
-	send_request(f, server_port(f), "/echo/gone", &(struct http_ask){ 0 },
-	    &call);
+	send_request(f, server_port(f), "/echo/gone",
+	    &(struct http_call_options){ 0 }, &call);
 	http_call_cancel(call);
-	send_request(f, server_port(f), "/echo/stays", &(struct http_ask){ 0 },
-	    &call);
+	send_request(f, server_port(f), "/echo/stays",
+	    &(struct http_call_options){ 0 }, &call);
 	wait_replies(f, 1);
 	assert_string_equal(f->results[0].body, "GET stays ");
 	fixture_free(f);
@@ -515,8 +519,8 @@ a_callback_may_free_the_client(void **state)
 	UNUSED(state);
 	f->free_in_callback = true;
 	for (i = 0; i < 5; i++)
-		send_request(f, server_port(f), "/echo/e", &(struct http_ask){ 0 },
-		    NULL);
+		send_request(f, server_port(f), "/echo/e",
+		    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	fixture_free(f);
 }
@@ -529,8 +533,8 @@ deferred_responses_arrive(void **state)
 
 	UNUSED(state);
 	for (i = 0; i < 10; i++)
-		send_request(f, server_port(f), "/later/x", &(struct http_ask){ 0 },
-		    NULL);
+		send_request(f, server_port(f), "/later/x",
+		    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 10);
 	for (i = 0; i < 10; i++)
 		assert_string_equal(f->results[i].body, "x");
@@ -543,7 +547,8 @@ server_stop_fails_deferred_requests(void **state)
 	struct fixture *f = fixture_new();
 
 	UNUSED(state);
-	send_request(f, server_port(f), "/later/x", &(struct http_ask){ 0 }, NULL);
+	send_request(f, server_port(f), "/later/x",
+	    &(struct http_call_options){ 0 }, NULL);
 	f->later_wanted = 1;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	assert_int_equal(f->n_results, 0);
@@ -561,11 +566,13 @@ deferred_response_survives_disconnect(void **state)
 	struct http_call *call;
 
 	UNUSED(state);
-	send_request(f, server_port(f), "/later/x", &(struct http_ask){ 0 }, &call);
+	send_request(f, server_port(f), "/later/x",
+	    &(struct http_call_options){ 0 }, &call);
 	f->later_wanted = 1;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	http_call_cancel(call);
-	send_request(f, server_port(f), "/later/y", &(struct http_ask){ 0 }, NULL);
+	send_request(f, server_port(f), "/later/y",
+	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_string_equal(f->results[0].body, "y");
 	fixture_free(f);

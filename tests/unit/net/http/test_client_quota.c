@@ -24,7 +24,7 @@ record_warning(const char *text)
 
 /* Acquires slots into `holders` until the quota refuses, and returns their number. */
 static unsigned
-acquire_all(struct client_quota *quota, const struct http_who *principal,
+acquire_all(struct client_quota *quota, const struct http_principal *principal,
     struct quota_holder *holders[ALL])
 {
 	struct quota_holder *holder;
@@ -40,15 +40,15 @@ acquire_all(struct client_quota *quota, const struct http_who *principal,
 static void
 one_client_gets_only_its_share(void **state)
 {
-	const struct http_who ann = { .certified = true,
+	const struct http_principal ann = { .certified = true,
 		.identity = { .kind = PKI_OPERATOR, .cluster = "c",
 		    .name = "ann" } };
-	const struct http_who others[] = {
+	const struct http_principal others[] = {
 		{ .certified = true, .identity = { .kind = PKI_OPERATOR,
 		    .cluster = "c", .name = "bob" } },
 		{ .token = HTTP_VIEWER, .token_line = 3 },
 		{ .local = true, .uid = 7 },
-		{ .machine = "10.0.0.1" },
+		{ .remote_host = "10.0.0.1" },
 	};
 
 	UNUSED(state);
@@ -75,7 +75,7 @@ one_client_gets_only_its_share(void **state)
 static void
 anonymous_client_has_only_total_limit(void **state)
 {
-	const struct http_who anonymous = { .here = true };
+	const struct http_principal anonymous = { .same_host = true };
 	struct client_quota quota = { .resource = "streams", .max = ALL };
 	struct quota_holder *holders[ALL];
 

@@ -11,15 +11,16 @@
 #include "net/http/http.h"
 
 static bool
-allows(const struct reach *reach, const char *address)
+allows(const struct egress_allowlist *reach, const char *address)
 {
 	struct sockaddr_in v4 = { .sin_family = AF_INET };
 	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
 
 	if (inet_pton(AF_INET, address, &v4.sin_addr) == 1)
-		return reach_allows(reach, (const struct sockaddr *)&v4);
+		return egress_allowlist_permits(reach,
+		    (const struct sockaddr *)&v4);
 	assert_int_equal(inet_pton(AF_INET6, address, &v6.sin6_addr), 1);
-	return reach_allows(reach, (const struct sockaddr *)&v6);
+	return egress_allowlist_permits(reach, (const struct sockaddr *)&v6);
 }
 
 static void
@@ -34,7 +35,7 @@ default_denies_local_and_metadata_addresses(void **state)
 	static const char *const allowed[] = { "10.0.0.1", "192.168.1.1", "8.8.8.8",
 		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1",
 		"fd00::1", "fec0::1", "64:ff9b::808:808" };
-	const struct reach reach = { .n = 0 };
+	const struct egress_allowlist reach = { .n = 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(denied); i++)
@@ -48,13 +49,13 @@ default_denies_local_and_metadata_addresses(void **state)
 static void
 explicit_list_allows_only_its_networks(void **state)
 {
-	struct reach reach = { .n = 0 };
+	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(reach_add(&reach, "10.1.0.0/15", &diag), OK);
-	assert_int_equal(reach_add(&reach, "127.0.0.1", &diag), OK);
-	assert_int_equal(reach_add(&reach, "fd00::/9", &diag), OK);
+	assert_int_equal(egress_allowlist_add(&reach, "10.1.0.0/15", &diag), OK);
+	assert_int_equal(egress_allowlist_add(&reach, "127.0.0.1", &diag), OK);
+	assert_int_equal(egress_allowlist_add(&reach, "fd00::/9", &diag), OK);
 	assert_true(allows(&reach, "10.0.255.1"));
 	assert_true(allows(&reach, "10.1.0.1"));
 	assert_false(allows(&reach, "10.2.0.1"));
@@ -65,7 +66,7 @@ explicit_list_allows_only_its_networks(void **state)
 	assert_true(allows(&reach, "fd7f::1"));
 	assert_false(allows(&reach, "fd80::1"));
 	reach.n = 0;
-	assert_int_equal(reach_add(&reach, "::/0", &diag), OK);
+	assert_int_equal(egress_allowlist_add(&reach, "::/0", &diag), OK);
 	assert_true(allows(&reach, "127.0.0.1"));
 }
 
@@ -75,16 +76,16 @@ invalid_networks_are_rejected(void **state)
 	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/",
 		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129",
 		"::/0000", "localhost", "1.2.3.4:80" };
-	struct reach reach = { .n = 0 };
+	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-		if (reach_add(&reach, bad[i], &diag) != ERR_INVAL)
+		if (egress_allowlist_add(&reach, bad[i], &diag) != ERR_INVAL)
 			fail_msg("%s is a network", bad[i]);
-	for (size_t i = 0; i < REACH_NETWORKS_MAX; i++)
-		assert_int_equal(reach_add(&reach, "::1", &diag), OK);
-	assert_int_equal(reach_add(&reach, "::1", &diag), ERR_LIMIT);
+	for (size_t i = 0; i < EGRESS_NETWORKS_MAX; i++)
+		assert_int_equal(egress_allowlist_add(&reach, "::1", &diag), OK);
+	assert_int_equal(egress_allowlist_add(&reach, "::1", &diag), ERR_LIMIT);
 }
 
 static void
@@ -104,12 +105,13 @@ url_with_denied_address_is_rejected(void **state)
 		{ "http://10.0.0.1/", OK },
 		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
-	const struct reach reach = { .n = 0 };
+	const struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		if (http_url_reach(cases[i].url, &reach, &diag) != cases[i].e)
+		if (http_url_check_allowlist(cases[i].url, &reach, &diag) !=
+		    cases[i].e)
 			fail_msg("%s", cases[i].url);
 }
 

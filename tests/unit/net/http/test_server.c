@@ -38,7 +38,7 @@ struct client {
 
 static void
 echo(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	assert_string_equal(owner, "owner");
 	buf_printf(&response->body, "%s %s [%s] ", request->method, request->path,
@@ -48,7 +48,7 @@ echo(void *owner, const struct http_request *request,
 
 static void
 refuse(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -58,17 +58,17 @@ refuse(void *owner, const struct http_request *request,
 
 static void
 serve_with_headers(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	static const struct http_field fields[] = { { "X-Frame-Options",
 							"DENY" },
 		{ "ETag", "\"7\"" }, { NULL, NULL } };
-	size_t len = http_query(request, "long") != NULL ? HTTP_PACK_MAX + 1 :
-	    HTTP_PACK_MIN;
+	size_t len = http_query(request, "long") != NULL ? HTTP_COMPRESS_MAX + 1 :
+	    HTTP_COMPRESS_MIN;
 
 	UNUSED(owner);
 	response->fields = fields;
-	response->pack = true;
+	response->compress = true;
 	for (size_t i = 0; i < len; i++)
 		buf_add_byte(&response->body, 'a');
 }
@@ -76,12 +76,12 @@ serve_with_headers(void *owner, const struct http_request *request,
 /* Two unread responses of this size exhaust the server's limit. */
 static void
 serve_large(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_reserve(&response->body, HTTP_ANSWERS_MAX / 2 + 1);
-	response->body.len = HTTP_ANSWERS_MAX / 2 + 1;
+	buf_reserve(&response->body, HTTP_UNSENT_BYTES_MAX / 2 + 1);
+	response->body.len = HTTP_UNSENT_BYTES_MAX / 2 + 1;
 	memset(response->body.data, 'a', response->body.len);
 }
 
@@ -121,7 +121,7 @@ on_stream_timer(uv_timer_t *timer)
 
 static void
 serve_stream(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	streamer.stream = http_stream(request, response);
@@ -144,7 +144,7 @@ on_iteration(uv_prepare_t *prepare)
 
 static void
 count_request(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -155,7 +155,7 @@ count_request(void *owner, const struct http_request *request,
 
 static void
 count_request_slowly(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	count_request(owner, request, response);
 	uv_sleep(LIMIT_LOOP_SLICE_MS + 1);
@@ -164,14 +164,14 @@ count_request_slowly(void *owner, const struct http_request *request,
 /* Completes a deferred response inside the handler, which is a bug. */
 static void
 complete_too_early(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	UNUSED(owner);
-	http_later_end(http_later(request), response);
+	http_deferred_complete(http_defer(request), response);
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/v1/hurry", HTTP_ANYBODY, complete_too_early,
+	{ "GET", "/v1/hurry", HTTP_ANONYMOUS, complete_too_early,
 	    "Misuses deferral." },
 	{ "POST", "/v1/echo", HTTP_CALLER, echo, "Echoes." },
 	{ "GET", "/v1/things/*", HTTP_VIEWER, echo,
@@ -179,7 +179,7 @@ static const struct http_route routes[] = {
 	{ "GET", "/v1/asked", HTTP_CALLER, echo, "Accepts any Host.", true },
 	{ "GET", "/v1/follow", HTTP_VIEWER, serve_stream, "Streams." },
 	{ "GET", "/v1/dress", HTTP_VIEWER, serve_with_headers, "Has headers." },
-	{ "GET", "/v1/refuse", HTTP_ANYBODY, refuse, "Refuses." },
+	{ "GET", "/v1/refuse", HTTP_ANONYMOUS, refuse, "Refuses." },
 	{ "GET", "/v1/fill", HTTP_VIEWER, serve_large, "Is long." },
 	{ "GET", "/v1/turn", HTTP_VIEWER, count_request, "Counts." },
 	{ "GET", "/v1/dawdle", HTTP_VIEWER, count_request_slowly,
@@ -271,9 +271,9 @@ exchange_with_extra(const char *address, struct str request, const char *extra_p
     unsigned n_extra)
 {
 	char name[] = "owner";
-	struct http_config config = { .door.address = address,
+	struct http_config config = { .listener.address = address,
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = name };
+		.listener.owner = name };
 	struct client client = { .request = request, .path = address + 5,
 		.extra_path = extra_path, .n_extra = n_extra };
 	struct http_server *server;
@@ -526,8 +526,8 @@ static enum err
 serve_at(const char *address, unsigned mode, struct http_server **ret,
     uv_loop_t *loop)
 {
-	struct http_config config = { .door.address = address,
-		.door.unix_mode = mode };
+	struct http_config config = { .listener.address = address,
+		.listener.unix_mode = mode };
 	struct diag diag = { 0 };
 
 	return http_server_new(loop, &config, ret, &diag);
@@ -592,7 +592,7 @@ static void
 slow_requests_are_scheduled_round_robin(void **state)
 {
 #define DAWDLE "GET /v1/dawdle HTTP/1.1\r\nHost: localhost\r\n\r\n"
-	const struct http_config config = { .door.address = "127.0.0.1:0",
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes) };
 	const struct str requests = STR(DAWDLE DAWDLE DAWDLE);
 	struct client client = { 0 };
@@ -647,7 +647,7 @@ a_wrong_address_is_refused(void **state)
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct http_config config = {
-			.door.address = wrong[i].address };
+			.listener.address = wrong[i].address };
 		struct diag diag = { 0 };
 
 		assert_int_equal(http_server_new(&loop, &config, &server,
@@ -682,10 +682,10 @@ static void
 stopping_server_calls_no_handler(void **state)
 {
 	struct metrics *metrics = metrics_new();
-	const struct http_config config = { .door.address = "127.0.0.1:0",
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
 		.metrics = metrics,
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = (char[]){ "owner" } };
+		.listener.owner = (char[]){ "owner" } };
 	const struct str request = STR("GET /v1/things/x HTTP/1.1\r\n"
 	    "Host: localhost\r\n\r\n");
 	struct client client = { 0 };

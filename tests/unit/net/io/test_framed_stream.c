@@ -396,7 +396,7 @@ batched_frames_use_one_write(void **state)
 	struct net_address address;
 
 	UNUSED(state);
-	gathers.gathers = true;
+	gathers.batch_writes = true;
 	listen_any(&server, &limits, &address);
 	dial(&address, &gathers, &client);
 	run_until(&client.n_opened, 1);

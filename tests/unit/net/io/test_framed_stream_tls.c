@@ -24,7 +24,7 @@ static struct fixture {
 	uv_loop_t loop;
 	struct pki *one, *two, *foreign;
 	struct net_listener *listener;
-	struct net_greeting *budget; /* the listener's handshake budget */
+	struct handshake_budget *budget; /* the listener's handshake budget */
 	struct net_address address;
 	struct end server, client;
 } w;
@@ -39,7 +39,7 @@ on_open(struct net_stream *stream, void *data)
 	if (net_stream_identity(stream) != NULL)
 		end->other = *net_stream_identity(stream);
 	if (end->keep)
-		net_stream_keep(stream);
+		net_stream_mark_authenticated(stream);
 }
 
 /* Records the frame. The server also echoes it. */
@@ -81,7 +81,7 @@ static const struct net_stream_ops ops = {
 	.on_open = on_open,
 	.on_frame = on_frame,
 	.on_close = on_close,
-	.on_stranger = on_stranger,
+	.on_auth_failure = on_stranger,
 };
 
 static struct net_stream_config
@@ -98,8 +98,8 @@ listen_to(unsigned strangers_max, unsigned connect_timeout_ms)
 {
 	struct net_listener_config config = {
 		.stream = limits(w.one, connect_timeout_ms),
-		.strangers_max = strangers_max,
-		.greeting = w.budget,
+		.unauthenticated_max = strangers_max,
+		.handshake_budget = w.budget,
 	};
 	char text[64];
 
@@ -342,15 +342,15 @@ handshake_flood_does_not_block_loop(void **state)
 static void
 handshake_budget_resets_each_window(void **state)
 {
-	struct net_greeting greeting = { 0 };
+	struct handshake_budget greeting = { 0 };
 
 	UNUSED(state);
-	assert_true(net_greeting_may(&greeting, 1000));
+	assert_true(handshake_budget_allows(&greeting, 1000));
 	greeting.spent_ns = 24 * NS_PER_MS;
-	assert_true(net_greeting_may(&greeting, 1050));
+	assert_true(handshake_budget_allows(&greeting, 1050));
 	greeting.spent_ns += 2 * NS_PER_MS;
-	assert_false(net_greeting_may(&greeting, 1099));
-	assert_true(net_greeting_may(&greeting, 1100));
+	assert_false(handshake_budget_allows(&greeting, 1099));
+	assert_true(handshake_budget_allows(&greeting, 1100));
 	assert_int_equal(greeting.spent_ns, 0);
 }
 
@@ -359,7 +359,7 @@ static void
 throttled_handshake_does_not_time_out(void **state)
 {
 	int64_t until_ns = clock_mono_ns() + NS_PER_S;
-	struct net_greeting busy = { 0 };
+	struct handshake_budget busy = { 0 };
 
 	UNUSED(state);
 	w.budget = &busy;
@@ -367,7 +367,7 @@ throttled_handshake_does_not_time_out(void **state)
 	w.server.keep = true;
 	dial(w.two);
 	while (clock_mono_ns() < until_ns) { /* Keep the budget exhausted. */
-		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
+		busy = (struct handshake_budget){ uv_now(&w.loop), NS_PER_S };
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
 	assert_int_equal(w.server.n_opened + w.server.n_auth_failures, 0);
@@ -400,7 +400,7 @@ static void
 closed_throttled_connection_is_released(void **state)
 {
 	int64_t until_ns = clock_mono_ns() + 20 * NS_PER_S;
-	struct net_greeting busy = { 0 };
+	struct handshake_budget busy = { 0 };
 	unsigned before;
 
 	UNUSED(state);
@@ -411,7 +411,7 @@ closed_throttled_connection_is_released(void **state)
 	for (int i = 0; i < 1000 || handles() > before; i++) {
 		assert_true(clock_mono_ns() < until_ns);
 		/* Keep the budget exhausted. */
-		busy = (struct net_greeting){ uv_now(&w.loop), NS_PER_S };
+		busy = (struct handshake_budget){ uv_now(&w.loop), NS_PER_S };
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 		if (i == 999)
 			net_stream_close(w.client.stream);

@@ -187,14 +187,14 @@ static unsigned n_wakeups;
 static void
 wakeup_closed(uv_handle_t *handle)
 {
-	net_bell_fini(handle->data);
+	wakeup_fini(handle->data);
 }
 
 static void
-on_wakeup(struct net_bell *wakeup)
+on_wakeup(struct wakeup *wakeup)
 {
 	if (++n_wakeups < 3)
-		net_bell_ring(wakeup);
+		wakeup_signal(wakeup);
 	else
 		uv_close((uv_handle_t *)&wakeup->poll, wakeup_closed);
 }
@@ -202,12 +202,12 @@ on_wakeup(struct net_bell *wakeup)
 static void
 signal_during_callback_is_not_lost(void **state)
 {
-	struct net_bell wakeup;
+	struct wakeup wakeup;
 
 	UNUSED(state);
-	net_bell_init(&wakeup, &loop, on_wakeup, NULL);
-	net_bell_ring(&wakeup);
-	net_bell_ring(&wakeup);
+	wakeup_init(&wakeup, &loop, on_wakeup, NULL);
+	wakeup_signal(&wakeup);
+	wakeup_signal(&wakeup);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(n_wakeups, 3);
 }

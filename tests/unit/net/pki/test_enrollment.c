@@ -7,7 +7,7 @@
 struct enrollment {
 	struct pki *member;
 	struct pki_token token;
-	char proof[PKI_PROOF_HEX], signature[PKI_PROVED_HEX];
+	char proof[PKI_PROOF_HEX], signature[PKI_TOKEN_SIGNATURE_HEX];
 	struct buf request, certificate;
 	struct diag diag;
 };
@@ -22,9 +22,9 @@ begin(struct pki_fixture *certs, struct enrollment *e, const char *region)
 	assert_int_equal(pki_issuer_new(certs_path(certs, "ours"), region,
 			     CERT_YEAR_NS, certs_path(certs, "member"), &e->diag),
 	    OK);
-	assert_true(pki_issues(e->member));
+	assert_true(pki_has_issuer(e->member));
 	pki_token_new(&e->token, e->proof);
-	pki_authority_print(e->member, e->token.print);
+	pki_authority_fingerprint(e->member, e->token.fingerprint);
 	assert_int_equal(pki_request(certs_path(certs, "n1"), &e->request,
 			     &e->diag), OK);
 	pki_token_sign(&e->token, "eu", "n1", buf_str(&e->request), e->signature);
@@ -52,7 +52,7 @@ static enum err
 install(struct pki_fixture *certs, struct enrollment *e, const struct pki_token *token,
     const char *authorities)
 {
-	return pki_answered(certs_path(certs, "n1"), "eu", "n1", token,
+	return pki_install_certificate(certs_path(certs, "n1"), "eu", "n1", token,
 	    buf_str(&e->certificate), str_from_c(authorities), &e->diag);
 }
 
@@ -103,7 +103,7 @@ installed_certificate_is_trusted(void **state)
 	struct pki *agent;
 
 	begin(certs, &e, NULL);
-	assert_false(pki_is_there(certs_path(certs, "n1")));
+	assert_false(pki_has_certificate(certs_path(certs, "n1")));
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
 	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
 	    OK);
@@ -146,7 +146,7 @@ foreign_certificate_is_not_installed(void **state)
 	assert_int_equal(issue(&e, "eu", "n2"), OK);
 	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
 	    ERR_DENIED);
-	assert_false(pki_is_there(certs_path(certs, "n1")));
+	assert_false(pki_has_certificate(certs_path(certs, "n1")));
 	buf_fini(&theirs);
 	end(certs, &e);
 }

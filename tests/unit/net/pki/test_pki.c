@@ -21,8 +21,8 @@ issued_credentials_load_with_identity(void **state)
 	assert_string_equal(pki_self(pki)->name, "n1");
 	assert_string_equal(pki_self(pki)->cluster, "shop");
 	assert_true(pki_from_ns(pki) < now && pki_until_ns(pki) > now);
-	assert_false(pki_is_due(pki, now));
-	assert_true(pki_is_due(pki, now + CERT_YEAR_NS * 9 / 20));
+	assert_false(pki_needs_renewal(pki, now));
+	assert_true(pki_needs_renewal(pki, now + CERT_YEAR_NS * 9 / 20));
 	assert_non_null(strstr(pki_pem(pki).key, "PRIVATE KEY"));
 	pki_close(pki);
 	assert_int_equal(stat(certs_path(certs, "n1/key.pem"), &st), 0);
@@ -102,9 +102,9 @@ cert_manager_file_names_are_supported(void **state)
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
 	assert_int_equal(mkdir(certs_path(certs, "secret"), 0700), 0);
 	copy(certs, "one/ca.pem", "secret/ca.crt");
-	assert_false(pki_is_there(certs_path(certs, "secret")));
+	assert_false(pki_has_certificate(certs_path(certs, "secret")));
 	copy(certs, "one/cert.pem", "secret/tls.crt");
-	assert_true(pki_is_there(certs_path(certs, "secret")));
+	assert_true(pki_has_certificate(certs_path(certs, "secret")));
 	assert_refused(certs, "secret", "secret/tls.key", "No such file");
 	copy(certs, "one/key.pem", "secret/tls.key");
 	pki_close(certs_open(certs, "secret"));
@@ -267,7 +267,7 @@ expired_certificate_is_denied(void **state)
 	certs_issue(certs, "ours", "member/1", -NS_PER_S, "one");
 	pki = certs_open(certs, "one");
 	assert_true(pki_until_ns(pki) < clock_wall_ns());
-	assert_true(pki_is_due(pki, clock_wall_ns()));
+	assert_true(pki_needs_renewal(pki, clock_wall_ns()));
 	assert_int_equal(pki_peer_new(pki, pki_chain(pki), &peer, &diag),
 	    ERR_DENIED);
 	assert_non_null(strstr(diag.text, "expired"));

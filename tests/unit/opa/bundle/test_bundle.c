@@ -162,7 +162,7 @@ static void
 packing_gives_the_same_bytes_and_the_same_bundle(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how options = { .unverified = true };
+	const struct bundle_options options = { .unverified = true };
 	struct buf out[2] = { { 0 }, { 0 } };
 
 	put_a_bundle(f);
@@ -188,7 +188,7 @@ packing_gives_the_same_bytes_and_the_same_bundle(void **state)
 static void
 the_folder_with_the_manifest_is_the_root(void **state)
 {
-	const struct bundle_how options = { 0 };
+	const struct bundle_options options = { 0 };
 	struct fixture *f = *state;
 	const char *root, *const *above;
 
@@ -205,7 +205,7 @@ the_folder_with_the_manifest_is_the_root(void **state)
 	assert_int_equal(f->bundle.n_sources, 1);
 	assert_string_equal(f->bundle.sources[0].file, "p.rego");
 	expect_data(&f->bundle, "{\"c\":2,\"top\":1}");
-	assert_int_equal(bundle_list_above(f->arena, f->dir, &options, &root,
+	assert_int_equal(bundle_list_outside_root(f->arena, f->dir, &options, &root,
 	    &above), 3);
 	assert_true(str_ends_with(str_from_c(root), STR("/a/b")));
 	assert_true(str_ends_with(str_from_c(above[0]), STR("/data.json")));
@@ -239,7 +239,7 @@ the_manifest_of_an_archive_is_at_its_top(void **state)
 static void
 archive_has_no_trailing_padding(void **state)
 {
-	const struct bundle_how options = { .unverified = true };
+	const struct bundle_options options = { .unverified = true };
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
@@ -257,7 +257,7 @@ archive_has_no_trailing_padding(void **state)
 static void
 concatenated_archives_are_read(void **state)
 {
-	const struct bundle_how options = { .unverified = true };
+	const struct bundle_options options = { .unverified = true };
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
@@ -334,16 +334,16 @@ links_and_devices_are_refused(void **state)
 static void
 file_links_are_followed_only_on_request(void **state)
 {
-	const struct bundle_how options = { .unverified = true, .links = true };
+	const struct bundle_options options = { .unverified = true, .links = true };
 	struct fixture *f = *state;
 
 	put(f, "x.rego", "package x");
 	link_to(f, "x.rego", "y.rego");
-	assert_int_equal(bundle_read_how(f->arena, f->dir, &options, &f->bundle,
+	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle,
 	    &f->diag), OK);
 	assert_int_equal(f->bundle.n_sources, 2);
 	link_to(f, ".", "more");
-	assert_int_equal(bundle_read_how(f->arena, f->dir, &options, &f->bundle,
+	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle,
 	    &f->diag), ERR_REFUSED);
 	assert_string_equal(f->diag.file, "more");
 }

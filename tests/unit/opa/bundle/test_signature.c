@@ -160,10 +160,10 @@ sign(struct fixture *f)
 static enum err
 read_as(struct fixture *f, const struct bundle_verifier *v)
 {
-	const struct bundle_how options = { .verifier = v };
+	const struct bundle_options options = { .verifier = v };
 	struct bundle bundle;
 
-	return bundle_read_how(f->arena, f->dir, &options, &bundle, &f->diag);
+	return bundle_read_with(f->arena, f->dir, &options, &bundle, &f->diag);
 }
 
 static void
@@ -238,7 +238,7 @@ static void
 a_signed_folder_may_be_moved(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how options = { .verifier = &verifier };
+	const struct bundle_options options = { .verifier = &verifier };
 	struct bundle bundle;
 
 	assert_int_equal(mkdir(at(f, "a"), 0755), 0);
@@ -250,7 +250,7 @@ a_signed_folder_may_be_moved(void **state)
 	    at(f, "a/.signatures.json")), 0);
 	assert_int_equal(read_as(f, &verifier), OK);
 	assert_int_equal(rename(at(f, "a"), at(f, "b")), 0);
-	assert_int_equal(bundle_read_how(f->arena, at(f, "b"), &options, &bundle,
+	assert_int_equal(bundle_read_with(f->arena, at(f, "b"), &options, &bundle,
 	    &f->diag), OK);
 	put(f, "b/sub/p.rego", STR("package q\n"));
 	assert_int_equal(read_as(f, &verifier), ERR_REFUSED);
@@ -261,7 +261,7 @@ static void
 packing_uses_the_verified_files(void **state)
 {
 	struct fixture *f = *state;
-	const struct bundle_how options = { .verifier = &verifier };
+	const struct bundle_options options = { .verifier = &verifier };
 	struct buf out = { 0 };
 	struct bundle bundle;
 
@@ -294,21 +294,22 @@ several_bundles_are_placed_below_their_paths(void **state)
 		{ "./a//b/", "a/b" }, { "/tmp/a", "/tmp/a" }, { ".", "." },
 	};
 	struct fixture *f = *state;
-	struct bundle_places prefixes = { 0 };
+	struct bundle_prefixes prefixes = { 0 };
 	const char *place;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(bundle_place(f->arena, &prefixes, cases[i].path,
-		    &place, &f->diag), OK);
+		assert_int_equal(bundle_assign_prefix(f->arena, &prefixes,
+				     cases[i].path, &place, &f->diag),
+		    OK);
 		assert_string_equal(place, cases[i].place);
 	}
 	assert_string_equal(bundle_path_in(f->arena, "/tmp/a", "p.rego"),
 	    "tmp/a/p.rego");
-	assert_int_equal(bundle_place(f->arena, &prefixes, "a/b", &place,
+	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "a/b", &place,
 	    &f->diag), ERR_REFUSED);
 	assert_string_equal(f->diag.text, "bundles \"./a//b/\" and \"a/b\" "
 	    "would both be placed under \"a/b\"");
-	assert_int_equal(bundle_place(f->arena, &prefixes, "../x", &place,
+	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "../x", &place,
 	    &f->diag), OK);
 	assert_null(strstr(place, ".."));
 	assert_true(str_ends_with(str_from_c(place), STR("/x")));
@@ -347,7 +348,7 @@ a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
 		.n_sources = ARRAY_LEN(sources),
 		.data = value_object_from(NULL, 0),
 		.manifest = value_object_from(NULL, 0), .signer = &signer };
-	const struct bundle_how options = { .verifier = &verifier };
+	const struct bundle_options options = { .verifier = &verifier };
 	struct buf one = { 0 }, two = { 0 };
 	struct bundle bundle;
 
@@ -355,7 +356,7 @@ a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
 	assert_int_equal(bundle_write(&parts, &two, &f->diag), OK);
 	assert_true(str_eq(buf_str(&one), buf_str(&two)));
 	put(f, "x.tar.gz", buf_str(&one));
-	assert_int_equal(bundle_read_how(f->arena, at(f, "x.tar.gz"), &options,
+	assert_int_equal(bundle_read_with(f->arena, at(f, "x.tar.gz"), &options,
 	    &bundle, &f->diag), OK);
 	assert_int_equal(bundle.n_sources, 2);
 	assert_string_equal(bundle.sources[0].file, "a/p.rego");
@@ -379,14 +380,14 @@ static enum err
 patch(struct fixture *f, const char *before, const char *operations,
     struct buf *out)
 {
-	const struct bundle_how options = { .unverified = true, .delta = true };
+	const struct bundle_options options = { .unverified = true, .delta = true };
 	struct value data = json(f, before);
 	struct bundle bundle;
 	enum err e;
 
 	put(f, "patch.json",
 	    str_from_c(arena_printf(f->arena, "{\"data\": [%s]}", operations)));
-	e = bundle_read_how(f->arena, f->dir, &options, &bundle, &f->diag);
+	e = bundle_read_with(f->arena, f->dir, &options, &bundle, &f->diag);
 	if (e == OK)
 		e = bundle_patch(f->arena, bundle.patch, &data, &f->diag);
 	buf_clear(out);

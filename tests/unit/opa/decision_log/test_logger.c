@@ -22,7 +22,7 @@ struct fixture {
 	char dir[64], url[64];
 	struct metrics *metrics;
 	struct http_server *server;
-	struct ledger *logger;
+	struct decision_logger *logger;
 	unsigned n_failures; /* Uploads to fail before accepting one. */
 	unsigned n_uploads; /* Accepted uploads. */
 	size_t largest; /* Largest compressed upload. */
@@ -32,7 +32,7 @@ struct fixture {
 
 static void
 collect(void *owner, const struct http_request *request,
-    struct http_answer *response)
+    struct http_response *response)
 {
 	struct fixture *f = owner;
 	struct buf text = { 0 };
@@ -46,7 +46,7 @@ collect(void *owner, const struct http_request *request,
 		return;
 	}
 	assert_string_equal(http_header(request, "Content-Encoding"), "gzip");
-	assert_int_equal(gzip_unpack(request->body, ALL, &text, &diag), OK);
+	assert_int_equal(gzip_decompress(request->body, ALL, &text, &diag), OK);
 	assert_int_equal(text.data[0], '[');
 	assert_int_equal(text.data[text.len - 1], ']');
 	buf_add(&f->got, text.data + 1, text.len - 2);
@@ -57,16 +57,16 @@ collect(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "POST", "/c/logs", HTTP_ANYBODY, collect, "" },
+	{ "POST", "/c/logs", HTTP_ANONYMOUS, collect, "" },
 };
 
 static int
 setup(void **state)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
-	const struct http_config config = { .door.address = "127.0.0.1:0",
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
 		.routes = routes, .n_routes = ARRAY_LEN(routes),
-		.door.owner = f };
+		.listener.owner = f };
 	struct diag diag = { 0 };
 
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
@@ -88,7 +88,7 @@ teardown(void **state)
 	struct fixture *f = *state;
 	struct diag diag = { 0 };
 
-	ledger_free(f->logger);
+	decision_log_free(f->logger);
 	http_server_free(f->server);
 	assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
@@ -102,19 +102,19 @@ teardown(void **state)
 static void
 open_logger(struct fixture *f, const char *to, int stream, const char *token)
 {
-	const struct ledger_config config = { .to = to, .stream = stream,
+	const struct decision_log_config config = { .to = to, .stream = stream,
 		.directory = f->dir, .upload_max = 4096, .delay_min_ms = 1,
 		.delay_max_ms = 2, .token = token, .metrics = f->metrics };
 	struct diag diag = { 0 };
 
-	assert_int_equal(ledger_new(&f->loop, &config, &f->logger,
+	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger,
 	    &diag), OK);
 }
 
 static void
 close_logger(struct fixture *f)
 {
-	ledger_free(f->logger);
+	decision_log_free(f->logger);
 	f->logger = NULL;
 }
 
@@ -140,7 +140,7 @@ add(struct fixture *f, unsigned from, unsigned n)
 			buf_printf(&event, "%016llx",
 			    (unsigned long long)rng_u64(&rng));
 		buf_add_c(&event, "\"}");
-		ledger_add(f->logger, buf_str(&event));
+		decision_log_add(f->logger, buf_str(&event));
 	}
 	buf_fini(&event);
 }
@@ -174,12 +174,12 @@ file_gets_json_lines_and_can_be_rotated(void **state)
 	buf_printf(&path, "%s/log", f->dir);
 	buf_printf(&old, "%s/log.1", f->dir);
 	open_logger(f, buf_cstr(&path), -1, NULL);
-	ledger_add(f->logger, STR("{1}"));
+	decision_log_add(f->logger, STR("{1}"));
 	while (events(f, "written") < 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_int_equal(rename(buf_cstr(&path), buf_cstr(&old)), 0);
-	ledger_add(f->logger, STR("{2}"));
-	ledger_add(f->logger, STR("{3}"));
+	decision_log_add(f->logger, STR("{2}"));
+	decision_log_add(f->logger, STR("{3}"));
 	close_logger(f); /* Flushes the queue. */
 	assert_int_equal(file_read(buf_cstr(&path), ALL, &text, &diag), OK);
 	assert_string_equal(buf_cstr(&text), "{2}\n{3}\n");
@@ -214,7 +214,7 @@ fifo_without_reader_does_not_block(void **state)
 	buf_printf(&path, "%s/pipe", f->dir);
 	assert_int_equal(mkfifo(buf_cstr(&path), 0600), 0);
 	open_logger(f, buf_cstr(&path), -1, NULL);
-	ledger_add(f->logger, STR("{}"));
+	decision_log_add(f->logger, STR("{}"));
 	close_logger(f);
 	assert_int_equal(events(f, "lost"), 1);
 	buf_fini(&path);
@@ -296,7 +296,7 @@ only_the_oversized_event_is_lost(void **state)
 	for (unsigned i = 0; i < 10000; i++)
 		buf_printf(&event, "%016llx",
 		    (unsigned long long)rng_os_u64());
-	ledger_add(f->logger, buf_str(&event));
+	decision_log_add(f->logger, buf_str(&event));
 	add(f, 1, 1);
 	while (events(f, "written") < 2)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -312,11 +312,12 @@ lost_events_are_counted(void **state)
 	struct buf large = { 0 };
 
 	open_logger(f, "/dev/full", -1, NULL);
-	ledger_lose(f->logger, "%s", "no mask");
-	buf_reserve(&large, LEDGER_EVENT_MAX + 1);
-	memset(large.data, 'x', LEDGER_EVENT_MAX + 1);
-	ledger_add(f->logger, str_from(large.data, LEDGER_EVENT_MAX + 1));
-	ledger_add(f->logger, STR("{}")); /* Fails with ENOSPC. */
+	decision_log_count_lost(f->logger, "%s", "no mask");
+	buf_reserve(&large, DECISION_LOG_EVENT_MAX + 1);
+	memset(large.data, 'x', DECISION_LOG_EVENT_MAX + 1);
+	decision_log_add(f->logger,
+	    str_from(large.data, DECISION_LOG_EVENT_MAX + 1));
+	decision_log_add(f->logger, STR("{}")); /* Fails with ENOSPC. */
 	close_logger(f);
 	assert_int_equal(events(f, "lost"), 3);
 	assert_int_equal(events(f, "written"), 0);
@@ -327,11 +328,11 @@ static void
 non_http_url_is_rejected(void **state)
 {
 	struct fixture *f = *state;
-	const struct ledger_config config = { .to = "ftp://127.0.0.1/",
+	const struct decision_log_config config = { .to = "ftp://127.0.0.1/",
 		.directory = f->dir };
 	struct diag diag = { 0 };
 
-	assert_int_equal(ledger_new(&f->loop, &config, &f->logger,
+	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger,
 	    &diag), ERR_INVAL);
 	assert_null(f->logger);
 }

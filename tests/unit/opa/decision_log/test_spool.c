@@ -100,9 +100,9 @@ events_are_returned_in_order_until_acked(void **state)
 	add(f, "{3}\n");
 	expect(f, 7, "{1},{2}");
 	expect(f, 7, "{1},{2}");
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	expect(f, 1, "{3}"); /* At least one event is returned. */
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	expect(f, ALL, "");
 	assert_int_equal(spool_bytes(f->spool), 0);
 	add(f, "{4}\n");
@@ -117,7 +117,7 @@ restart_resumes_at_the_acked_offset(void **state)
 
 	add(f, "{1}\n{2}\n{3}\n");
 	expect(f, 1, "{1}");
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	expect(f, 1, "{2}"); /* Peeked but not acknowledged. */
 	reopen(f);
 	expect(f, ALL, "{2},{3}");
@@ -138,7 +138,7 @@ torn_line_does_not_affect_others(void **state)
 	reopen(f);
 	add(f, "{3}\n");
 	expect(f, ALL, "{1},{3}");
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	assert_int_equal(spool_lost(f->spool), 1);
 	expect(f, ALL, "");
 }
@@ -159,7 +159,7 @@ corrupt_line_is_skipped_and_counted(void **state)
 	assert_int_equal(fputc('x', file), 'x');
 	assert_int_equal(fclose(file), 0);
 	expect(f, ALL, "{1},{3}");
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	assert_int_equal(spool_lost(f->spool), 1);
 }
 
@@ -179,7 +179,7 @@ full_spool_evicts_the_oldest_events(void **state)
 	}
 	while ((n = spool_peek(f->spool, ALL, &found)) > 0) {
 		kept += n;
-		spool_take(f->spool);
+		spool_ack(f->spool);
 	}
 	assert_int_equal(kept + spool_lost(f->spool), 200);
 	assert_true(kept > 200 * SPOOL_BYTES / (200 * 1000) / 2);
@@ -200,7 +200,7 @@ ack_after_eviction_is_ignored(void **state)
 	IGNORE_RESULT(snprintf(event, sizeof(event), "{%0900u}\n", 0u));
 	for (unsigned i = 0; i < 200; i++)
 		add(f, event);
-	spool_take(f->spool);
+	spool_ack(f->spool);
 	event[strlen(event) - 1] = '\0';
 	expect(f, 1, event);
 }

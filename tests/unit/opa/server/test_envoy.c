@@ -87,27 +87,33 @@ a_decision_is_a_boolean_or_an_object(void **state)
 		"{\"allowed\":true,\"request_headers_to_remove\":{\"a\":\"b\"}}",
 		"{\"allowed\":true,\"dynamic_metadata\":[]}" };
 	struct arena *arena = arena_new();
-	struct opa_ruling result;
+	struct opa_authz_result result;
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	assert_int_equal(opa_envoy_answer(arena, value_bool(true), &result,
+	assert_int_equal(opa_envoy_parse_result(arena, value_bool(true), &result,
 	    &diag), OK);
 	assert_false(result.denied);
-	assert_int_equal(opa_envoy_answer(arena, value_bool(false), &result,
+	assert_int_equal(opa_envoy_parse_result(arena, value_bool(false), &result,
 	    &diag), OK);
 	assert_true(result.denied);
 	assert_int_equal(result.status, 403);
-	assert_int_equal(opa_envoy_answer(arena, json(arena, "{\"allowed\":false,"
-	    "\"http_status\":401,\"body\":\"no\",\"headers\":[{\"a\":\"b\"},"
-	    "{\"c\":[\"d\",\"e\"]}]}"), &result, &diag), OK);
+	assert_int_equal(
+	    opa_envoy_parse_result(arena,
+		json(arena,
+		    "{\"allowed\":false,"
+		    "\"http_status\":401,\"body\":\"no\",\"headers\":[{\"a\":\"b\"},"
+		    "{\"c\":[\"d\",\"e\"]}]}"),
+		&result, &diag),
+	    OK);
 	assert_int_equal(result.status, 401);
 	assert_true(str_eq_c(result.body, "no"));
 	assert_int_equal(result.lists[OPA_HEADERS].n, 3);
 	assert_string_equal(result.lists[OPA_HEADERS].items[2].value, "e");
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
-		assert_int_equal(opa_envoy_answer(arena, json(arena, wrong[i]),
-		    &result, &diag), ERR_INVAL);
+		assert_int_equal(opa_envoy_parse_result(arena,
+				     json(arena, wrong[i]), &result, &diag),
+		    ERR_INVAL);
 	arena_free(arena);
 }
 

@@ -22,9 +22,9 @@ call_api(struct opa *opa, const char *method, const char *target, const char *bo
 {
 	const struct opa_request request = { .method = str_from_c(method),
 		.target = str_from_c(target), .body = str_from_c(body) };
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 
-	opa_ask(opa, &request, NULL, &response);
+	opa_handle(opa, &request, NULL, &response);
 	buf_clear(out);
 	buf_add_str(out, buf_str(&response.body));
 	buf_fini(&response.body);
@@ -89,12 +89,12 @@ canceled_evaluation_returns_an_error(void **state)
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data/p/slow") };
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 	atomic_bool cancel = true;
 
 	UNUSED(state);
 	put_policy(opa);
-	opa_ask(opa, &request, &cancel, &response);
+	opa_handle(opa, &request, &cancel, &response);
 	assert_int_equal(response.status, 500);
 	assert_non_null(strstr(buf_cstr(&response.body), "eval_cancel_error"));
 	buf_fini(&response.body);
@@ -108,11 +108,11 @@ print_output_is_returned(void **state)
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data/p/say") };
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 
 	UNUSED(state);
 	put_policy(opa);
-	opa_ask(opa, &request, NULL, &response);
+	opa_handle(opa, &request, NULL, &response);
 	assert_string_equal(buf_cstr(&response.printed), "hello\n");
 	buf_fini(&response.body);
 	buf_fini(&response.printed);
@@ -127,28 +127,28 @@ fast_path_handles_only_cheap_queries(void **state)
 	struct opa_request request = { .method = STR("POST"),
 		.target = STR("/v1/data/p/x"),
 		.body = STR("{\"input\": 1}") };
-	struct opa_answer response = { 0 };
+	struct opa_response response = { 0 };
 	struct buf out = { 0 };
 
 	UNUSED(state);
 	put_policy(opa);
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/n", "7", &out), 204);
-	assert_false(opa_ask_quickly(opa, &request, &response)); /* Not compiled yet. */
+	assert_false(opa_handle_fast(opa, &request, &response)); /* Not compiled yet. */
 	assert_int_equal(call_api(opa, "POST", "/v1/data/p/x", "{}", &out), 200);
 	assert_int_equal(call_api(opa, "POST", "/v1/data/p/long", "{}", &out), 200);
-	assert_true(opa_ask_quickly(opa, &request, &response));
+	assert_true(opa_handle_fast(opa, &request, &response));
 	assert_int_equal(response.status, 200);
 	assert_string_equal(buf_cstr(&response.body), "{\"result\":7}\n");
 	buf_fini(&response.body);
-	response = (struct opa_answer){ 0 };
+	response = (struct opa_response){ 0 };
 	request.target = STR("/v1/data/p/long");
-	assert_false(opa_ask_quickly(opa, &request, &response));
+	assert_false(opa_handle_fast(opa, &request, &response));
 	assert_int_equal(response.status + response.body.len + response.printed.len,
 	    0);
 	request.target = STR("/v1/data/p/x");
-	for (unsigned i = 0; i < OPA_QUICK_SKIPS; i++)
-		assert_false(opa_ask_quickly(opa, &request, &response));
-	assert_true(opa_ask_quickly(opa, &request, &response));
+	for (unsigned i = 0; i < OPA_FAST_SKIPS; i++)
+		assert_false(opa_handle_fast(opa, &request, &response));
+	assert_true(opa_handle_fast(opa, &request, &response));
 	buf_fini(&response.body);
 	buf_fini(&response.printed);
 	buf_fini(&out);
@@ -307,31 +307,32 @@ nothing_is_logged_before_the_first_bundle(void **state)
 {
 	uv_loop_t loop;
 	struct metrics *metrics = metrics_new();
-	const struct ledger_config to = { .to = "/dev/null",
+	const struct decision_log_config to = { .to = "/dev/null",
 		.metrics = metrics };
 	struct opa_config config = { .version = REGO_V1 };
-	struct opa_parts parts = { .waits = true };
+	struct opa_parts parts = { .awaiting_bundle = true };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf out = { 0 };
 	struct opa *opa;
 
 	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(ledger_new(&loop, &to, &config.log.ledger, NULL), OK);
+	assert_int_equal(decision_log_new(&loop, &to, &config.log.logger, NULL),
+	    OK);
 	opa = opa_new(&config);
 	for (unsigned i = 0; i < 2; i++) {
 		assert_int_equal(opa_load(opa, &parts, &errors), OK);
 		assert_int_equal(call_api(opa, "POST", "/v1/data/p/x",
 		    "{\"input\":{\"password\":\"x\"}}", &out), 200);
-		parts.waits = false;
+		parts.awaiting_bundle = false;
 	}
-	ledger_stop(config.log.ledger);
+	decision_log_stop(config.log.logger);
 	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS, "lost",
 	    NULL), 1);
 	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS,
 	    "written", NULL), 1);
 	opa_free(opa);
-	ledger_free(config.log.ledger);
+	decision_log_free(config.log.logger);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	metrics_free(metrics);

@@ -85,7 +85,7 @@ call(struct arena *arena, const char *name, const char *args, struct buf *out)
 	case BUILTIN_HALT:
 		buf_printf(out, "halt: %s", ctx.diag.text);
 		break;
-	case BUILTIN_ABSENT:
+	case BUILTIN_UNIMPLEMENTED:
 		buf_add_c(out, "absent");
 		break;
 	}

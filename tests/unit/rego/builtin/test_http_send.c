@@ -44,11 +44,11 @@ addresses(void *ctx, const struct rego_host_call *call, struct value *ret,
 
 /* Evaluates a query and returns its result or error as text in the arena. */
 static const char *
-evaluate(struct fake_net *fake, struct rego_asked *memo, struct arena *arena,
+evaluate(struct fake_net *fake, struct rego_net_memo *memo, struct arena *arena,
     const char *text)
 {
 	const struct rego_net net = { send, addresses, fake };
-	const struct rego_host host = { .net = &net, .asked = memo };
+	const struct rego_host host = { .net = &net, .net_memo = memo };
 	const struct rego_eval eval = { .host = &host };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy;
@@ -114,7 +114,7 @@ equal_requests_are_sent_once(void **state)
 {
 	struct fake_net fake = { .reply = { .status = 500 } };
 	struct arena *arena = arena_new();
-	struct rego_asked memo = { .arena = arena };
+	struct rego_net_memo memo = { .arena = arena };
 	const char *twice =
 	    "[" SEND ", \"headers\": {\"a\": \"1\", \"b\": \"2\"}"
 	    ", \"cache_ignored_headers\": [\"a\"]}).status_code, " SEND

@@ -46,8 +46,10 @@ static void
 read_input(struct fixture *t, const char *json)
 {
 	t->eval.slots = t->slots;
-	assert_int_equal(value_parts_from_json(t->arena, str_from_c(json), NULL,
-	    rego_query_reads(t->query, t->arena), &t->eval.input, t->slots, NULL), OK);
+	assert_int_equal(projection_from_json(t->arena, str_from_c(json), NULL,
+			     rego_query_input_projection(t->query, t->arena),
+			     &t->eval.input, t->slots, NULL),
+	    OK);
 }
 
 /* Returns the value or the errors as text. */

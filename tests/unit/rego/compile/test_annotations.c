@@ -36,7 +36,7 @@ last_rule(struct arena *arena, const char *text)
 	assert_non_null(module);
 	list = &module->rules[module->n_rules - 1]->annotations;
 	for (size_t i = 0; i < list->n; i++) {
-		show_json_annotation(list->items[i], false, &out);
+		ast_dump_json_annotation(list->items[i], false, &out);
 		buf_add_byte(&out, '\n');
 	}
 	copy = arena_strndup(arena, out.data, out.len);
@@ -201,7 +201,7 @@ static void
 ast_sets_are_sorted(void **state)
 {
 	struct arena *arena = arena_new();
-	const struct show_options options = { .no_comments = true };
+	const struct ast_dump_options options = { .no_comments = true };
 	struct rego_errors errors;
 	struct ast_module *module = parsed(arena,
 	    "package t\np := {\"b\", [1], 1.0, x, 1}", &errors);
@@ -209,7 +209,7 @@ ast_sets_are_sorted(void **state)
 
 	UNUSED(state);
 	ast_sort_module(arena, module);
-	assert_true(show_json(module, &options, &out));
+	assert_true(ast_dump_json(module, &options, &out));
 	assert_non_null(strstr(buf_cstr(&out),
 	    "\"value\":{\"type\":\"set\",\"value\":["
 	    "{\"type\":\"number\",\"value\":1.0},"

@@ -340,7 +340,8 @@ var_sets_keep_order_and_copy_independently(void **state)
 
 	UNUSED(state);
 	for (unsigned n = 0; n < 300; n++) {
-		struct str name = ast_numbered(arena, STR("v"), n, STR("_same_end"));
+		struct str name = ast_numbered_name(arena, STR("v"), n,
+		    STR("_same_end"));
 		struct var_set copy = var_set_copy(arena, &set);
 
 		(void)var_set_add(arena, &copy, name);

@@ -274,7 +274,7 @@ changed_meaning_is_detected(void **state)
 		    str_from_c(text), REGO_V1, &module, &errors), OK);
 		text = arena_printf(arena, "package t\n%s\n",
 		    equivalence_cases[i].formatted);
-		if (format_check_meaning(arena, module, str_from_c(text),
+		if (format_check_equivalence(arena, module, str_from_c(text),
 			&options, &errors) !=
 		    (equivalence_cases[i].same ? OK : ERR_INVAL))
 			fail_msg("%s", equivalence_cases[i].formatted);

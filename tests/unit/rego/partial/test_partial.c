@@ -59,7 +59,7 @@ static enum err
 optimize(struct fixture *f, struct rego_source *source)
 {
 	static const struct rego_options options;
-	const struct tool_optimize how = { .options = &options,
+	const struct tool_optimize_options how = { .options = &options,
 		.level = f->level,
 		.data = f->data,
 		.roots = json(f, f->roots),
@@ -167,7 +167,7 @@ an_entry_point_is_needed(void **state)
 /* Partially evaluates a query against the rules of package t. */
 static enum err
 partial_eval(struct fixture *f, const char *rules, const char *query,
-    struct tool_rest *ret)
+    struct tool_residual *ret)
 {
 	static const struct rego_options options = { .partial_query = true };
 	static const char *const late = "data.late";
@@ -185,7 +185,7 @@ partial_eval(struct fixture *f, const char *rules, const char *query,
 	assert_int_equal(rego_compile(&source, 1, &options, &policy, &f->errors), OK);
 	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared,
 	    &f->errors), OK);
-	e = tool_rest(prepared, &f->how, &eval, f->arena, ret, &f->errors);
+	e = tool_partial_eval(prepared, &f->how, &eval, f->arena, ret, &f->errors);
 	rego_query_free(prepared);
 	rego_policy_unref(policy);
 	return e;
@@ -198,7 +198,7 @@ static void
 assert_residual(struct fixture *f, const char *rules, const char *query,
     const char *want)
 {
-	struct tool_rest rest;
+	struct tool_residual rest;
 	struct buf all = { 0 }, out = { 0 };
 	struct var_set generated = { 0 };
 
@@ -410,7 +410,7 @@ inlining_can_be_disabled(void **state)
 	f->how.shallow = true;
 	assert_residual(f, rules, "data.t.p",
 	    "data.partial.t.p\npackage partial.t\np if input.a > 5");
-	f->how = (struct tool_unknowns){ .whole = &n, .n_whole = 1 };
+	f->how = (struct tool_unknowns){ .no_inline = &n, .n_no_inline = 1 };
 	assert_residual(f, rules, "data.t.p", "input.a > data.n");
 }
 
@@ -453,7 +453,7 @@ rules_do_not_shadow_inlined_builtins(void **state)
 	const char *own = "package t\np if data.u.q\nstartswith(_, _) := true";
 	struct rego_source sources[] = { { "t.rego", str_from_c(own), REGO_V1 },
 		{ "u.rego", STR("package u\nq if startswith(input.a, \"a\")"), REGO_V1 } };
-	const struct tool_optimize how = { .options = &options, .level = 2,
+	const struct tool_optimize_options how = { .options = &options, .level = 2,
 		.entries = &f->entry, .n_entries = 1 };
 
 	assert_int_equal(tool_optimize(f->arena, sources, 2, &how, &f->errors, &f->diag),
@@ -468,7 +468,7 @@ static void
 error_in_known_expression_is_returned(void **state)
 {
 	struct fixture *f = *state;
-	struct tool_rest rest;
+	struct tool_residual rest;
 
 	assert_int_equal(partial_eval(f, "p := x if some x in [1, 2]",
 	    "input.a = data.t.p", &rest), ERR_EVAL);
@@ -500,7 +500,7 @@ static void
 exponential_growth_is_bounded(void **state)
 {
 	struct fixture *f = *state;
-	struct tool_rest rest;
+	struct tool_residual rest;
 
 	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
 	    "x+ := input.b[x#][x#]\n", 40, "x40 }"), "data.t.p", &rest), OK);
@@ -513,7 +513,7 @@ exponential_growth_is_bounded(void **state)
 			     "input.a = n }",
 			     "data.t.p", &rest),
 	    OK);
-	assert_true(rest.crowded);
+	assert_true(rest.too_many_queries);
 	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
 	    "x+ := [x#, x#]\n", 40, "x40 = input.b }"), "data.t.p", &rest), OK);
 	assert_int_equal(partial_eval(f,

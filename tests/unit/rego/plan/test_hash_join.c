@@ -53,7 +53,7 @@ measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
 	struct rego_eval eval = { .data = value_object_from(&pair, 1),
 		.strict_errors = strict,
 		.fuel_used = &steps };
-	struct rego_steady *steady = NULL;
+	struct rego_precomputed *steady = NULL;
 	struct value v;
 
 	if (rego_compile(&source, 1, &options, &policy, &errors) != OK)
@@ -62,12 +62,12 @@ measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
 			     &errors),
 	    OK);
 	if (mode == PRECOMPUTED)
-		eval.steady = steady = rego_steady_new(policy, eval.data);
+		eval.precomputed = steady = rego_precomputed_new(policy, eval.data);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) == OK)
 		value_to_rego(v, out);
 	else
 		buf_add_c(out, errors.list.items[0].text);
-	rego_steady_free(steady);
+	rego_precomputed_free(steady);
 	rego_query_free(query);
 	rego_policy_unref(policy);
 	arena_free(arena);

@@ -32,7 +32,7 @@ prepare(struct arena *arena, const char *rules, bool trace)
 /* Formats a projection: nothing for a whole value, braces around parts, and `*`
  * for all other members. */
 static void
-show(const struct value_parts *parts, struct buf *out)
+show(const struct projection *parts, struct buf *out)
 {
 	if (parts == NULL)
 		return;
@@ -50,12 +50,12 @@ expect(const char *rules, bool trace, const char *expected)
 {
 	struct arena *arena = arena_new();
 	struct rego_query *query = prepare(arena, rules, trace);
-	const struct value_parts *parts;
+	const struct projection *parts;
 	struct buf text = { 0 };
 
 	if (query == NULL)
 		fail_msg("%s does not compile", rules);
-	parts = rego_query_reads(query, arena);
+	parts = rego_query_input_projection(query, arena);
 	rego_query_free(query);
 	show(parts, &text);
 	assert_string_equal(buf_cstr(&text), expected);
@@ -106,7 +106,7 @@ cyclic_flow_widens_to_whole_value(void **state)
 	struct arena *arena = arena_new();
 	struct rego_query *query = prepare(arena,
 	    "f(x) := x\nq := [f(f(input.x).a).c, f(f(input.x).b).c]", false);
-	const struct value_parts *parts = rego_query_reads(query, arena);
+	const struct projection *parts = rego_query_input_projection(query, arena);
 
 	UNUSED(state);
 	assert_int_equal(parts->n, 1);
@@ -199,7 +199,7 @@ write_input(struct generator *w, unsigned depth)
  * in the arena. */
 static const char *
 evaluate(struct arena *arena, const struct rego_query *query, struct str text,
-    const struct value_parts *parts, bool strict)
+    const struct projection *parts, bool strict)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value slots[VALUE_SLOTS] = { 0 }, v = VALUE_UNDEF;
@@ -207,7 +207,7 @@ evaluate(struct arena *arena, const struct rego_query *query, struct str text,
 	struct buf out = { 0 };
 	const char *result;
 
-	assert_int_equal(value_parts_from_json(arena, text, NULL, parts,
+	assert_int_equal(projection_from_json(arena, text, NULL, parts,
 	    &eval.input, slots, NULL), OK);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) != OK)
 		rego_errors_format(&errors, &out);
@@ -245,9 +245,9 @@ projected_input_gives_same_result(void **state)
 	for (int i = 0; i < POLICIES; i++, arena_reset(arena)) {
 		const char *rules = write_policy(&w, arena);
 		struct rego_query *query = prepare(arena, rules, false);
-		const struct value_parts *parts = query == NULL ?
+		const struct projection *parts = query == NULL ?
 		    NULL :
-		    rego_query_reads(query, arena);
+		    rego_query_input_projection(query, arena);
 
 		for (int k = 0; parts != NULL && k < INPUTS; k++) {
 			const char *all, *some;

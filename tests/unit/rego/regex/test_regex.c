@@ -100,7 +100,7 @@ static void
 iterator_skips_adjacent_empty_matches(void **state)
 {
 	struct regex *regex = compiled("a*");
-	struct regex_walk walk = { .regex = regex, .text = STR("baac"),
+	struct regex_iterator walk = { .regex = regex, .text = STR("baac"),
 		.budget = &budget };
 	static const uint32_t want[][2] = { { 0, 0 }, { 1, 3 }, { 4, 4 } };
 	uint32_t captures[2];

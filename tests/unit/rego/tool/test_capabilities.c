@@ -123,7 +123,7 @@ types_round_trip_through_json(void **state)
 
 		assert_int_equal(value_from_json(arena, str_from_c(types[i]),
 		    &json_limits_default, &v, NULL), OK);
-		assert_int_equal(type_of_json(arena, v, &type, NULL), OK);
+		assert_int_equal(type_from_json(arena, v, &type, NULL), OK);
 		buf_clear(&out);
 		type_to_json(type, &out);
 		assert_string_equal(buf_cstr(&out), types[i]);

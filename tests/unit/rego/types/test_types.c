@@ -140,7 +140,7 @@ assert_text(const struct type *type, const char *want)
 static const struct type *
 read_type(struct arena *arena, const char *text)
 {
-	return type_of_decl(arena, arena_printf(arena, "() %s", text))
+	return type_from_decl(arena, arena_printf(arena, "() %s", text))
 	    ->function.result.type;
 }
 
@@ -154,7 +154,7 @@ all_builtin_signatures_parse(void **state)
 	UNUSED(state);
 	all = builtin_all(&n);
 	for (size_t i = 0; i < n; i++) {
-		const struct type *type = type_of_decl(arena, all[i].type);
+		const struct type *type = type_from_decl(arena, all[i].type);
 		bool is_void = (all[i].flags & BUILTIN_VOID) != 0;
 
 		assert_int_equal(type->kind, TYPE_FUNCTION);

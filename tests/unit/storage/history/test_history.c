@@ -73,7 +73,7 @@ new_decision(struct place *place, const char *key, struct str body)
 		.revision = revision,
 		.time_ns = (int64_t)revision * NS_PER_S,
 		.key = str_from_c(key),
-		.names = { STR(""), STR("") },
+		.blobs = { STR(""), STR("") },
 		.body = body };
 }
 
@@ -97,7 +97,7 @@ fill(struct place *place, const char *key)
 	struct diag diag = { 0 };
 
 	rng_seed(&rng, 7);
-	for (size_t all = 0; all <= CHAPTER_BYTES; all += PIECE) {
+	for (size_t all = 0; all <= SEGMENT_ROTATE_BYTES; all += PIECE) {
 		struct history_record record = new_decision(place, key,
 		    str_from((const char *)noise, PIECE));
 
@@ -114,7 +114,7 @@ compact(struct place *place, int64_t now_s)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(history_work(place->history, now_s * NS_PER_S, &diag),
+	assert_int_equal(history_compact(place->history, now_s * NS_PER_S, &diag),
 	    OK);
 }
 
@@ -310,30 +310,30 @@ blob_lives_as_long_as_its_records(void **state)
 	struct diag diag = { 0 };
 
 	sha256_hex("bundle", 6, digest);
-	assert_false(history_lacks(place->history, lacks));
-	record.names[0] = str_from_c(digest);
+	assert_false(history_find_missing_blob(place->history, lacks));
+	record.blobs[0] = str_from_c(digest);
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
-	assert_true(history_lacks(place->history, lacks));
+	assert_true(history_find_missing_blob(place->history, lacks));
 	assert_string_equal(lacks, digest);
-	assert_int_equal(history_keep(place->history, digest, STR("bundle"),
+	assert_int_equal(history_put_blob(place->history, digest, STR("bundle"),
 			     &diag),
 	    OK);
-	assert_false(history_lacks(place->history, lacks));
+	assert_false(history_find_missing_blob(place->history, lacks));
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
 	compact(place, 100);
 	reopen(place, &roomy);
-	assert_int_equal(history_named(place->history, str_from_c(digest),
+	assert_int_equal(history_get_blob(place->history, str_from_c(digest),
 			     &found, &diag),
 	    OK);
 	assert_string_equal(buf_cstr(&found), "bundle");
 	compact(place, 5000); /* deletes the record */
 	compact(place, 5000); /* deletes its blob */
-	assert_int_equal(history_named(place->history, str_from_c(digest),
+	assert_int_equal(history_get_blob(place->history, str_from_c(digest),
 			     &found, &diag),
 	    ERR_NOTFOUND);
-	assert_int_equal(history_named(place->history, STR("../../1"), &found,
+	assert_int_equal(history_get_blob(place->history, STR("../../1"), &found,
 			     &diag),
 	    ERR_INVAL);
 	buf_fini(&found);
@@ -347,18 +347,19 @@ blob_survives_until_its_record_arrives(void **state)
 	struct diag diag = { 0 };
 
 	sha256_hex("early", 5, digest);
-	assert_false(history_has(place->history, digest));
-	assert_int_equal(history_keep(place->history, digest, STR("early"), &diag),
+	assert_false(history_has_blob(place->history, digest));
+	assert_int_equal(history_put_blob(place->history, digest, STR("early"),
+			     &diag),
 	    OK);
 	compact(place, 1);
 	reopen(place, &roomy);
 	compact(place, 2);
-	assert_true(history_has(place->history, digest));
+	assert_true(history_has_blob(place->history, digest));
 	compact(place, 3);
-	assert_true(history_has(place->history, digest));
+	assert_true(history_has_blob(place->history, digest));
 	compact(place, 4);
 	compact(place, 5);
-	assert_false(history_has(place->history, digest));
+	assert_false(history_has_blob(place->history, digest));
 }
 
 static void
@@ -371,13 +372,13 @@ unavailable_blob_is_not_requested_again(void **state)
 	struct diag diag = { 0 };
 
 	sha256_hex("gone", 4, digest);
-	record.names[1] = str_from_c(digest);
+	record.blobs[1] = str_from_c(digest);
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
-	assert_true(history_lacks(place->history, lacks));
-	assert_int_equal(history_keep(place->history, lacks, STR(""), &diag),
+	assert_true(history_find_missing_blob(place->history, lacks));
+	assert_int_equal(history_put_blob(place->history, lacks, STR(""), &diag),
 	    OK);
-	assert_false(history_lacks(place->history, lacks));
+	assert_false(history_find_missing_blob(place->history, lacks));
 }
 
 static void

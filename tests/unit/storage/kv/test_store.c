@@ -77,7 +77,7 @@ hash_is_independent_of_write_order(void **state)
 	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL),
 	    ERR_NOTFOUND);
 	assert_int_equal(store_commit(txn, 5, 1, NULL), OK);
-	assert_int_equal(store_settle(two, NULL), OK);
+	assert_int_equal(store_sync(two, NULL), OK);
 	b = stamp_of(two);
 	assert_memory_equal(a.hash, b.hash, SHA256_SIZE);
 	assert_int_equal(a.bytes, b.bytes);
@@ -232,14 +232,14 @@ composite_keys_sort_and_decode(void **state)
 	store_key_add_u64(&b, 256);
 	assert_true(memcmp(a.bytes, b.bytes, b.len) < 0);
 	rest = str_from((const char *)a.bytes, a.len);
-	assert_true(store_key_take_str(&rest, &text));
+	assert_true(store_key_read_str(&rest, &text));
 	assert_true(str_eq_c(text, "eu"));
-	assert_true(store_key_take_u64(&rest, &n));
+	assert_true(store_key_read_u64(&rest, &n));
 	assert_int_equal(n, 255);
-	assert_true(store_key_take_u32(&rest, &m));
+	assert_true(store_key_read_u32(&rest, &m));
 	assert_int_equal(m, 3);
-	assert_false(store_key_take_u32(&rest, &m));
-	assert_false(store_key_take_str(&rest, &text));
+	assert_false(store_key_read_u32(&rest, &m));
+	assert_false(store_key_read_str(&rest, &text));
 }
 
 static void
@@ -496,7 +496,7 @@ low_space_write_waits_for_old_views(void **state)
 		    str_from(big, STORE_VALUE_MAX), NULL), OK);
 	}
 	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
-	assert_true(store_is_tight(looking.store));
+	assert_true(store_is_low_on_space(looking.store));
 	assert_int_equal(pthread_create(&thread, NULL, reader_main, &looking), 0);
 	for (uint64_t i = 2; i < 300; i++) {
 		assert_int_equal(store_begin(looking.store, &txn, NULL), OK);

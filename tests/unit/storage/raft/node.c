@@ -412,7 +412,7 @@ static const struct cluster_ops ops = {
 	.make_entry = make_entry,
 	.apply = apply,
 	.commit = commit,
-	.settle = sync_store,
+	.sync = sync_store,
 	.on_applied = on_applied,
 	.digest = digest,
 	.snapshot_open = snapshot_open,
@@ -421,7 +421,7 @@ static const struct cluster_ops ops = {
 	.on_restored = on_restored,
 	.on_role = on_role,
 	.on_request = on_request,
-	.on_note = on_log,
+	.on_log = on_log,
 	.die = on_die,
 	.lost = on_lost,
 };
@@ -470,7 +470,7 @@ node_main(uint64_t id)
 	uv_loop_init(&node.loop);
 	node.acks_fd = open_file("acks", O_APPEND);
 	node.notes_fd = open_file("notes", O_APPEND);
-	if (cluster_must_renew(node.dir) && cluster_rejoin(node.dir, id, "test",
+	if (cluster_must_rejoin(node.dir) && cluster_rejoin(node.dir, id, "test",
 	    node_peers, node_count, "state", &diag) != OK) {
 		write_line(node.notes_fd, diag.text);
 		_exit(4);

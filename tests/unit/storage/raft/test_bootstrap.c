@@ -50,7 +50,7 @@ init(uint64_t id, const char *name, const struct cluster_peer list[], size_t n,
 
 	snprintf(dir, sizeof(dir), "%s/%u", base, (unsigned)id);
 	e = cluster_init(dir, id, name, list, n, &diag);
-	assert_int_equal(cluster_is_initialised(dir), e == OK);
+	assert_int_equal(cluster_is_initialized(dir), e == OK);
 	if (e == OK && ret_member != NULL)
 		assert_int_equal(member_load(ret_member, dir, NULL), OK);
 	if (e != OK)
@@ -112,10 +112,10 @@ single_member_recovery_is_refused(void **state)
 	assert_int_equal(init(1, "x", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
 	assert_int_equal(member_save_group(dir, peers, 1, NULL), OK);
-	assert_int_equal(cluster_survive(dir, &diag), ERR_REFUSED);
+	assert_int_equal(cluster_force_recovery(dir, &diag), ERR_REFUSED);
 	assert_non_null(strstr(diag.text, "the only one"));
 	assert_int_equal(member_save_group(dir, peers, N, NULL), OK);
-	assert_int_equal(cluster_survive(dir, &diag), OK);
+	assert_int_equal(cluster_force_recovery(dir, &diag), OK);
 }
 
 static void
@@ -127,23 +127,23 @@ interrupted_rejoin_is_resumed(void **state)
 	UNUSED(state);
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
-	assert_false(cluster_must_renew(dir));
+	assert_false(cluster_must_rejoin(dir));
 	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
 	    OK);
-	assert_false(cluster_must_renew(dir));
+	assert_false(cluster_must_rejoin(dir));
 	/* A missing member file alone does not trigger a rejoin; an operator
 	 * must decide. */
 	snprintf(path, sizeof(path), "%s/member", dir);
 	assert_int_equal(unlink(path), 0);
-	assert_false(cluster_must_renew(dir));
+	assert_false(cluster_must_rejoin(dir));
 	snprintf(path, sizeof(path), "%s/renews", dir);
 	assert_int_equal(file_write_atomic(path, "", 0, NULL), OK);
-	assert_true(cluster_must_renew(dir));
+	assert_true(cluster_must_rejoin(dir));
 	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
 	    OK);
 	assert_int_equal(member_load(&member, dir, NULL), OK);
-	assert_int_equal(member.phase, MEMBER_REJOINS);
-	assert_false(cluster_must_renew(dir));
+	assert_int_equal(member.phase, MEMBER_REJOINING);
+	assert_false(cluster_must_rejoin(dir));
 }
 
 static void

@@ -15,7 +15,7 @@ static int
 setup(void **state)
 {
 	UNUSED(state);
-	guard_heap_install(); /* snapshot buffers move between allocators */
+	shim_heap_install(); /* snapshot buffers move between allocators */
 	return 0;
 }
 
@@ -224,35 +224,35 @@ huge_term_or_index_is_implausible(void **state)
 	UNUSED(state);
 	m.request_vote = (struct raft_request_vote){ 8 + far, 2, 5, 8, false,
 		false };
-	assert_true(codec_is_likely(&m, 8));
-	assert_false(codec_is_likely(&m, 7));
-	assert_true(codec_is_likely(&m, last)); /* an old term is plausible */
+	assert_true(codec_is_plausible(&m, 8));
+	assert_false(codec_is_plausible(&m, 7));
+	assert_true(codec_is_plausible(&m, last)); /* an old term is plausible */
 	m.request_vote.last_log_index = UINT64_C(1) << 62;
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 	m.request_vote = (struct raft_request_vote){ 8, 2, 5, 9, false, false };
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 
 	m.type = RAFT_IO_APPEND_ENTRIES;
 	m.append_entries = (struct raft_append_entries){ .term = 9,
 		.prev_log_index = 4, .prev_log_term = 2, .leader_commit = 4,
 		.entries = &entry, .n_entries = 1 };
-	assert_true(codec_is_likely(&m, 8));
+	assert_true(codec_is_plausible(&m, 8));
 	entry.term = last;
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 	m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
 	m.append_entries_result = (struct raft_append_entries_result){ last, 0,
 		1 };
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 	m.type = RAFT_IO_REQUEST_VOTE_RESULT;
 	m.request_vote_result.term = last;
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 	m.type = RAFT_IO_TIMEOUT_NOW;
 	m.timeout_now = (struct raft_timeout_now){ 8, last, 1 };
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 	m.type = RAFT_IO_INSTALL_SNAPSHOT;
 	m.install_snapshot = (struct raft_install_snapshot){ .term = 8,
 		.last_index = last, .last_term = 8 };
-	assert_false(codec_is_likely(&m, 8));
+	assert_false(codec_is_plausible(&m, 8));
 }
 
 int

@@ -11,7 +11,7 @@
 enum { TERM = 3 };
 
 static struct {
-	struct committed committed;
+	struct commit_notifier committed;
 	struct raft raft;
 	struct raft_io io;
 	struct raft_server servers[3];
@@ -64,14 +64,14 @@ acknowledge(raft_id id, raft_term term, raft_index index)
 
 	message.append_entries_result.term = term;
 	message.append_entries_result.last_log_index = index;
-	committed_heard(&w.committed, &w.raft, &message);
+	commit_notify_on_receive(&w.committed, &w.raft, &message);
 }
 
 static unsigned
 told(void)
 {
 	w.n_sent = 0;
-	committed_tell(&w.committed, &w.raft, &w.io);
+	commit_notify_flush(&w.committed, &w.raft, &w.io);
 	return w.n_sent;
 }
 
@@ -107,7 +107,7 @@ append_entries_replaces_notification(void **state)
 
 	UNUSED(state);
 	message.append_entries.leader_commit = 10;
-	committed_sent(&w.committed, &w.raft, &message);
+	commit_notify_on_send(&w.committed, &w.raft, &message);
 	acknowledge(2, TERM, 11);
 	assert_int_equal(told(), 0);
 	commit(11);

@@ -47,7 +47,7 @@ static int
 setup(void **state)
 {
 	UNUSED(state);
-	guard_heap_install();
+	shim_heap_install();
 	memset(&raft, 0, sizeof(raft));
 	memset(entries, 0, sizeof(entries));
 	conf = (struct conf){ .index = 0 };
@@ -82,10 +82,10 @@ receive_conflict(raft_index index)
 		.prev_log_index = index - 1, .prev_log_term = 2,
 		.entries = &entry, .n_entries = 1 };
 
-	raft_index cut = conf_cut(&raft, &append);
+	raft_index cut = conf_truncation_index(&raft, &append);
 
 	if (cut != 0)
-		conf_go_back(&conf, &raft, cut);
+		conf_rollback(&conf, &raft, cut);
 }
 
 static void
@@ -156,7 +156,7 @@ rollback_falls_back_to_snapshot(void **state)
 
 	UNUSED(state);
 	snapshot.configuration = members(2);
-	conf_keep(&conf, &snapshot);
+	conf_save_snapshot(&conf, &snapshot);
 	raft_configuration_close(&snapshot.configuration);
 	raft.log.offset = 4; /* entries 5 to 14 */
 	raft.log.snapshot.last_index = 4;
@@ -198,11 +198,11 @@ configuration_covered_by_snapshot_is_stuck(void **state)
 	UNUSED(state);
 	raft.configuration_uncommitted_index = 7;
 	raft.last_applied = 6;
-	assert_false(conf_is_passed(&raft));
+	assert_false(conf_is_stuck(&raft));
 	raft.last_applied = 7;
-	assert_true(conf_is_passed(&raft));
+	assert_true(conf_is_stuck(&raft));
 	raft.configuration_uncommitted_index = 0;
-	assert_false(conf_is_passed(&raft));
+	assert_false(conf_is_stuck(&raft));
 }
 
 int

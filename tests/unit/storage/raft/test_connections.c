@@ -35,7 +35,7 @@ static struct side {
 	struct cluster_reply *reply; /* saved if `keep` is set */
 	bool keep, lost, removed;
 	int64_t clock_ns; /* clock offset */
-	struct peers_vitals heard;
+	struct peer_status heard;
 	char notes[4096];
 } sides[3]; /* indexed by id; 0 is unused */
 
@@ -92,20 +92,20 @@ on_log(enum log_level level, const char *text, void *data)
 }
 
 static void
-vitals(struct peers_vitals *ret_vitals, void *data)
+vitals(struct peer_status *ret_vitals, void *data)
 {
 	const struct side *side = data;
 
-	*ret_vitals = (struct peers_vitals){ .role = CLUSTER_LEADER,
+	*ret_vitals = (struct peer_status){ .role = CLUSTER_LEADER,
 		.term = 7, .applied_index = side->last_index, .digest = 99,
 		.last_index = side->last_index,
 		.conf_index = side->conf_index,
-		.clock_ns = clock_machine_ns() + side->clock_ns,
-		.rejoins = side->member.phase != MEMBER_WHOLE };
+		.clock_ns = clock_system_ns() + side->clock_ns,
+		.rejoining = side->member.phase != MEMBER_HEALTHY };
 }
 
 static void
-on_status(uint64_t from, const struct peers_vitals *vitals, void *data)
+on_status(uint64_t from, const struct peer_status *vitals, void *data)
 {
 	struct side *side = data;
 
@@ -131,9 +131,9 @@ on_removed(const char *why, void *data)
 static const struct peers_events events = {
 	.on_message = on_message,
 	.on_request = on_request,
-	.on_note = on_log,
-	.vitals = vitals,
-	.on_vitals = on_status,
+	.on_log = on_log,
+	.get_status = vitals,
+	.on_status = on_status,
 	.on_lost = on_lost,
 	.on_removed = on_removed,
 };
@@ -182,7 +182,7 @@ stop(struct side *side)
 		peers_close(side->peers);
 		for (int i = 0; i < 10; i++)
 			uv_run(&loop, UV_RUN_NOWAIT);
-		peers_turn(side->peers);
+		peers_run_callbacks(side->peers);
 		peers_free(side->peers);
 		side->peers = NULL;
 	}
@@ -193,7 +193,7 @@ static int
 setup(void **state)
 {
 	UNUSED(state);
-	guard_heap_install();
+	shim_heap_install();
 	uv_loop_init(&loop);
 	memset(sides, 0, sizeof(sides));
 	memset(&answer, 0, sizeof(answer));
@@ -208,7 +208,7 @@ setup(void **state)
 		assert_int_equal(file_make_dirs(side->dir, NULL), OK);
 		snprintf(side->address.address, sizeof(side->address.address),
 		    "127.0.0.1:%u", free_port());
-		member_make(&side->member, side->dir, cluster_id, id);
+		member_create(&side->member, side->dir, cluster_id, id);
 		side->last_index = 10;
 	}
 	return 0;
@@ -236,7 +236,7 @@ teardown(void **state)
 			uv_run(&loop, UV_RUN_ONCE); \
 			for (int id_ = 1; id_ <= 2; id_++) \
 				if (sides[id_].peers != NULL) \
-					peers_turn(sides[id_].peers); \
+					peers_run_callbacks(sides[id_].peers); \
 		} \
 	} while (0)
 
@@ -508,7 +508,7 @@ shortened_log_requires_resync(void **state)
 
 	UNUSED(state);
 	connect_both();
-	member_note_acked(&sides[1].member, 2, 10);
+	member_record_acked(&sides[1].member, 2, 10);
 	stop(&sides[2]);
 	sides[2].last_index = 9;
 	start(&sides[2]);
@@ -536,12 +536,12 @@ old_disk_cannot_order_resync(void **state)
 	stop(old);
 	copy = old->member;
 	stop(other);
-	member_make(&other->member, other->dir, cluster_id, 2);
-	other->member.phase = MEMBER_REJOINS;
+	member_create(&other->member, other->dir, cluster_id, 2);
+	other->member.phase = MEMBER_REJOINING;
 	connect_both();
 	stop(old);
 	stop(other);
-	other->member.phase = MEMBER_WHOLE;
+	other->member.phase = MEMBER_HEALTHY;
 	old->member = copy;
 	/* Only member 2 dials, so member 1 validates first. */
 	strcpy(right, other->address.address);
@@ -656,7 +656,7 @@ joining_member_learns_cluster_id(void **state)
 	assert_memory_equal(sides[2].member.cluster_id, cluster_id,
 	    CLUSTER_ID_SIZE);
 	assert_int_equal(member_load(&loaded, sides[2].dir, NULL), OK);
-	assert_false(member_joins(&loaded));
+	assert_false(member_is_joining(&loaded));
 }
 
 static void

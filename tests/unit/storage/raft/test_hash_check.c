@@ -8,22 +8,23 @@
 
 #include "storage/raft/hash_check.h"
 
-static struct agree agree;
+static struct hash_check agree;
 
 static int
 setup(void **state)
 {
 	UNUSED(state);
-	agree = (struct agree){ .n = 0 };
+	agree = (struct hash_check){ .n = 0 };
 	for (uint64_t i = 1; i <= 100; i++)
-		agree_applied(&agree, i, 1000 + i);
+		hash_check_applied(&agree, i, 1000 + i);
 	return 0;
 }
 
 static void
 equal_digests_match(void **state)
 {
-	const struct agree_other *other = agree_heard(&agree, 2, 90, 1090);
+	const struct hash_check_peer *other = hash_check_report(&agree, 2, 90,
+	    1090);
 
 	UNUSED(state);
 	assert_int_equal(other->differs_at, 0);
@@ -33,48 +34,48 @@ equal_digests_match(void **state)
 static void
 mismatch_is_attributed_by_majority(void **state)
 {
-	const struct agree_other *wrong = agree_heard(&agree, 2, 90, 5);
+	const struct hash_check_peer *wrong = hash_check_report(&agree, 2, 90, 5);
 
 	UNUSED(state);
 	assert_int_equal(wrong->differs_at, 90);
 	/* Two of three members cannot decide which is wrong, nor can a third
 	 * that matched only earlier. */
-	assert_false(agree_is_majority(&agree, 3, wrong));
-	assert_int_equal(agree_heard(&agree, 3, 80, 1080)->differs_at, 0);
-	assert_false(agree_is_majority(&agree, 3, wrong));
-	assert_int_equal(agree_heard(&agree, 3, 91, 1091)->differs_at, 0);
-	assert_true(agree_is_majority(&agree, 3, wrong));
+	assert_false(hash_check_is_majority(&agree, 3, wrong));
+	assert_int_equal(hash_check_report(&agree, 3, 80, 1080)->differs_at, 0);
+	assert_false(hash_check_is_majority(&agree, 3, wrong));
+	assert_int_equal(hash_check_report(&agree, 3, 91, 1091)->differs_at, 0);
+	assert_true(hash_check_is_majority(&agree, 3, wrong));
 	/* The peer has resynchronized. */
-	assert_int_equal(agree_heard(&agree, 2, 100, 1100)->differs_at, 0);
+	assert_int_equal(hash_check_report(&agree, 2, 100, 1100)->differs_at, 0);
 }
 
 static void
 peer_ahead_of_leader_is_diverged(void **state)
 {
-	struct agree_other *wrong = agree_heard(&agree, 2, 103, 5);
+	struct hash_check_peer *wrong = hash_check_report(&agree, 2, 103, 5);
 
 	UNUSED(state);
 	assert_int_equal(wrong->differs_at, 0);
-	agree_foreign(&agree, wrong);
+	hash_check_mark_diverged(&agree, wrong);
 	assert_int_equal(wrong->differs_at, 100);
-	assert_false(agree_is_majority(&agree, 3, wrong));
-	assert_int_equal(agree_heard(&agree, 3, 100, 1100)->differs_at, 0);
-	assert_true(agree_is_majority(&agree, 3, wrong));
+	assert_false(hash_check_is_majority(&agree, 3, wrong));
+	assert_int_equal(hash_check_report(&agree, 3, 100, 1100)->differs_at, 0);
+	assert_true(hash_check_is_majority(&agree, 3, wrong));
 	/* Repeating the old digest does not clear the mismatch. */
-	assert_int_equal(agree_heard(&agree, 2, 103, 5)->differs_at, 100);
+	assert_int_equal(hash_check_report(&agree, 2, 103, 5)->differs_at, 100);
 }
 
 static void
 peer_ahead_is_compared_after_catching_up(void **state)
 {
-	struct agree_other *other = agree_heard(&agree, 2, 103, 5);
+	struct hash_check_peer *other = hash_check_report(&agree, 2, 103, 5);
 
 	UNUSED(state);
 	assert_int_equal(other->differs_at, 0);
 	for (uint64_t i = 101; i <= 110; i++)
-		agree_applied(&agree, i, 1000 + i);
+		hash_check_applied(&agree, i, 1000 + i);
 	/* The next report is ahead again, and the pending one is kept. */
-	IGNORE_RESULT(agree_heard(&agree, 2, 120, 6));
+	IGNORE_RESULT(hash_check_report(&agree, 2, 120, 6));
 	assert_int_equal(other->differs_at, 103);
 }
 
@@ -82,10 +83,10 @@ static void
 unknown_digest_is_not_compared(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(agree_heard(&agree, 2, 90, 0)->equal_at, 0);
-	for (uint64_t i = 101; i <= 90 + AGREE_ENTRIES; i++)
-		agree_applied(&agree, i, 1000 + i);
-	assert_int_equal(agree_heard(&agree, 2, 90, 5)->differs_at, 0);
+	assert_int_equal(hash_check_report(&agree, 2, 90, 0)->equal_at, 0);
+	for (uint64_t i = 101; i <= 90 + HASH_CHECK_ENTRIES; i++)
+		hash_check_applied(&agree, i, 1000 + i);
+	assert_int_equal(hash_check_report(&agree, 2, 90, 5)->differs_at, 0);
 }
 
 /* Two leaders of one term wrote a command and a no-op at one index, which Raft
@@ -94,10 +95,10 @@ static void
 command_on_one_member_only_is_detected(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(agree_heard(&agree, 2, 104, 1104)->differs_at, 0);
+	assert_int_equal(hash_check_report(&agree, 2, 104, 1104)->differs_at, 0);
 	agree.complete = 104;
-	assert_int_equal(agree_heard(&agree, 2, 104, 1104)->differs_at, 104);
-	assert_int_equal(agree_heard(&agree, 3, 103, 1100)->equal_at, 103);
+	assert_int_equal(hash_check_report(&agree, 2, 104, 1104)->differs_at, 104);
+	assert_int_equal(hash_check_report(&agree, 3, 103, 1100)->equal_at, 103);
 }
 
 /* This member never had the digests that the snapshot skipped. */
@@ -105,20 +106,20 @@ static void
 digests_before_restore_are_unknown(void **state)
 {
 	UNUSED(state);
-	agree_restored(&agree, 200, 1200);
-	assert_int_equal(agree_digest(&agree, 150), 0);
-	assert_int_equal(agree_digest(&agree, 200), 1200);
-	agree_applied(&agree, 199, 7); /* covered by the restored state */
-	assert_int_equal(agree_digest(&agree, 200), 1200);
-	assert_int_equal(agree_digest(&agree, 199), 0);
-	agree_applied(&agree, 201, 1201);
-	assert_int_equal(agree_digest(&agree, 201), 1201);
+	hash_check_restored(&agree, 200, 1200);
+	assert_int_equal(hash_check_digest(&agree, 150), 0);
+	assert_int_equal(hash_check_digest(&agree, 200), 1200);
+	hash_check_applied(&agree, 199, 7); /* covered by the restored state */
+	assert_int_equal(hash_check_digest(&agree, 200), 1200);
+	assert_int_equal(hash_check_digest(&agree, 199), 0);
+	hash_check_applied(&agree, 201, 1201);
+	assert_int_equal(hash_check_digest(&agree, 201), 1201);
 }
 
 static void
 set_clock(uint64_t id, int64_t ms)
 {
-	struct agree_other *other = agree_heard(&agree, id, 1, 0);
+	struct hash_check_peer *other = hash_check_report(&agree, id, 1, 0);
 
 	other->has_clock = true;
 	other->clock_ns = ms * NS_PER_MS;
@@ -130,16 +131,17 @@ median_clock_is_used(void **state)
 	enum { HOURS_3 = 3 * 3600 * 1000 };
 
 	UNUSED(state);
-	assert_int_equal(agree_clock_ns(&agree), 0);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 	/* One peer is ahead and one is behind, so the local clock is the median. */
 	set_clock(2, HOURS_3);
 	set_clock(3, 20);
-	assert_int_equal(agree_clock_ns(&agree), 0);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 	set_clock(2, -HOURS_3);
-	assert_int_equal(agree_clock_ns(&agree), 0);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 	/* Both peers report an earlier time. */
 	set_clock(3, -HOURS_3 + 50);
-	assert_int_equal(agree_clock_ns(&agree), (-HOURS_3 + 50) * NS_PER_MS);
+	assert_int_equal(hash_check_clock_offset_ns(&agree),
+	    (-HOURS_3 + 50) * NS_PER_MS);
 }
 
 static void
@@ -147,9 +149,9 @@ earlier_of_two_clocks_is_used(void **state)
 {
 	UNUSED(state);
 	set_clock(2, -60000);
-	assert_int_equal(agree_clock_ns(&agree), -60000 * NS_PER_MS);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), -60000 * NS_PER_MS);
 	set_clock(2, 60000);
-	assert_int_equal(agree_clock_ns(&agree), 0);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 }
 
 int

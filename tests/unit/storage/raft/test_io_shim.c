@@ -17,8 +17,8 @@ static struct node {
 	struct raft_io io;
 	struct raft_fsm fsm;
 	struct raft raft;
-	struct guard *guard;
-	struct guard_options options;
+	struct raft_shim *guard;
+	struct shim_options options;
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
 	raft_time now;
@@ -293,8 +293,8 @@ start(unsigned off)
 		node.options.off[off] = true;
 	if (node.disk_term == 0)
 		node.disk_term = 1;
-	node.guard = guard_new(&node.io, &node.options);
-	assert_int_equal(raft_init(&node.raft, guard_io(node.guard),
+	node.guard = shim_new(&node.io, &node.options);
+	assert_int_equal(raft_init(&node.raft, shim_io(node.guard),
 	    &node.fsm, 1, "a"), 0);
 	assert_int_equal(raft_start(&node.raft), 0);
 }
@@ -524,7 +524,7 @@ teardown(void **state)
 		node.put_cb(node.put, RAFT_CANCELED);
 	raft_close(&node.raft, on_closed);
 	end_sends();
-	guard_free(node.guard);
+	shim_free(node.guard);
 	while (blocks != NULL)
 		heap_free(NULL, (char *)blocks + BLOCK_SIZE);
 	return 0;
@@ -550,7 +550,7 @@ on_proposed(enum err e, raft_index index, void *data)
 static enum err
 propose(size_t len)
 {
-	enum err e = guard_propose(node.guard, raft_calloc(1, len), len,
+	enum err e = shim_propose(node.guard, raft_calloc(1, len), len,
 	    on_proposed, NULL);
 
 	end_sends();
@@ -569,7 +569,7 @@ new_leader_drops_acks_until_noop_is_stored(void **state)
 	assert_int_equal(raft_last_index(&node.raft), 3);
 	acknowledge(2, 2); /* the old entry is on a majority now */
 	assert_int_equal(node.raft.commit_index, 1);
-	assert_true(guard_struck(node.guard, GUARD_NOOP) >= 2);
+	assert_true(shim_rule_hits(node.guard, GUARD_NOOP) >= 2);
 	append_done(0);
 	assert_int_equal(node.n_noops, 0);
 	acknowledge(2, 3);
@@ -605,7 +605,7 @@ follower_acks_only_matched_entries(void **state)
 	assert_non_null(result);
 	assert_int_equal(result->append_entries_result.rejected, 0);
 	assert_int_equal(result->append_entries_result.last_log_index, 1);
-	assert_int_equal(guard_struck(node.guard, GUARD_CLAMP), 1);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_CLAMP), 1);
 	send_entries(2, 3, 1, 1, 1);
 	append_done(0);
 	result = last_sent(RAFT_IO_APPEND_ENTRIES_RESULT);
@@ -637,7 +637,7 @@ matching_log_is_acked_in_full(void **state)
 	append_done(0);
 	result = last_sent(RAFT_IO_APPEND_ENTRIES_RESULT);
 	assert_int_equal(result->append_entries_result.last_log_index, 4);
-	assert_int_equal(guard_struck(node.guard, GUARD_CLAMP), 0);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_CLAMP), 0);
 }
 
 static void
@@ -651,11 +651,11 @@ second_proposal_is_busy(void **state)
 	assert_int_equal(propose(8), ERR_BUSY); /* the no-op is not applied */
 	append_done(0);
 	acknowledge(2, 2);
-	assert_true(guard_may_propose(node.guard));
+	assert_true(shim_can_propose(node.guard));
 	assert_int_equal(propose(12), ERR_INVAL);
 	assert_int_equal(propose(8), OK);
 	assert_int_equal(propose(8), ERR_BUSY);
-	assert_int_equal(guard_barrier(node.guard, on_proposed, NULL),
+	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL),
 	    ERR_BUSY);
 	append_done(0);
 	acknowledge(2, 3);
@@ -663,7 +663,7 @@ second_proposal_is_busy(void **state)
 	assert_int_equal(proposed.e, OK);
 	assert_int_equal(proposed.index, 3);
 	assert_int_equal(node.n_applied, 1);
-	assert_int_equal(guard_barrier(node.guard, on_proposed, NULL), OK);
+	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL), OK);
 	append_done(0);
 	acknowledge(3, 4);
 	assert_int_equal(proposed.n, 2);
@@ -694,9 +694,9 @@ failed_write_stops_node(void **state)
 	start(GUARD__COUNT);
 	win_election();
 	append_done(RAFT_NOSPACE);
-	assert_true(guard_dead(node.guard));
+	assert_true(shim_is_dead(node.guard));
 	assert_non_null(strstr(node.died, "writing the log failed"));
-	assert_int_equal(guard_struck(node.guard, GUARD_STORAGE), 1);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_STORAGE), 1);
 	/* The node sends nothing more. */
 	node.n_sent = 0;
 	node.now += 5000;
@@ -712,7 +712,7 @@ unstartable_write_stops_node(void **state)
 	start(GUARD__COUNT);
 	node.append_status = RAFT_IOERR;
 	win_election();
-	assert_true(guard_dead(node.guard));
+	assert_true(shim_is_dead(node.guard));
 }
 
 static void
@@ -723,7 +723,7 @@ failed_term_write_stops_node(void **state)
 	node.set_term_status = RAFT_IOERR;
 	node.now += 2001;
 	tick();
-	assert_true(guard_dead(node.guard));
+	assert_true(shim_is_dead(node.guard));
 	assert_non_null(strstr(node.died, "writing the term failed"));
 }
 
@@ -739,11 +739,11 @@ candidate_advertises_only_durable_log(void **state)
 	vote = last_sent(RAFT_IO_REQUEST_VOTE);
 	assert_int_equal(vote->request_vote.last_log_index, 1);
 	assert_int_equal(vote->request_vote.last_log_term, 1);
-	assert_true(guard_struck(node.guard, GUARD_STORED_VOTE) > 0);
+	assert_true(shim_rule_hits(node.guard, GUARD_STORED_VOTE) > 0);
 	/* It is not elected until they are written. */
 	vote_from(3);
 	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
-	assert_int_equal(guard_struck(node.guard, GUARD_PENDING), 1);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_PENDING), 1);
 	append_done(0);
 	vote_from(3);
 	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
@@ -762,7 +762,7 @@ transfer_waits_for_pending_writes(void **state)
 	message.timeout_now.last_log_term = 2;
 	receive(&message, 2);
 	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
-	assert_int_equal(guard_struck(node.guard, GUARD_PENDING), 1);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_PENDING), 1);
 	append_done(0);
 	receive(&message, 2);
 	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
@@ -797,7 +797,7 @@ transfer_gets_no_second_vote(void **state)
 	message.request_vote.disrupt_leader = true;
 	receive(&message, 2);
 	assert_int_equal(node.raft.voted_for, 1);
-	assert_int_equal(guard_struck(node.guard, GUARD_SECOND_VOTE), 1);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_SECOND_VOTE), 1);
 	assert_int_equal(count_sent(RAFT_IO_REQUEST_VOTE_RESULT), 0);
 	node.raft.transfer = NULL; /* lives in this function */
 }
@@ -823,7 +823,7 @@ no_election_during_snapshot_install(void **state)
 		tick();
 		assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
 	}
-	assert_int_equal(guard_struck(node.guard, GUARD_INSTALLING), 2);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_INSTALLING), 2);
 	node.put_cb(node.put, 0);
 	node.put = NULL;
 	assert_int_equal(last_sent(RAFT_IO_APPEND_ENTRIES_RESULT)
@@ -887,8 +887,8 @@ conflicting_old_snapshot_stops_node(void **state)
 	node.disk_term = 3;
 	start(GUARD__COUNT);
 	send_snapshot(2, 4, 2, 2);
-	assert_true(guard_dead(node.guard));
-	assert_int_equal(guard_struck(node.guard, GUARD_SNAPSHOT_TERM), 1);
+	assert_true(shim_is_dead(node.guard));
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_SNAPSHOT_TERM), 1);
 	assert_int_equal(count_sent(RAFT_IO_APPEND_ENTRIES_RESULT), 0);
 }
 
@@ -927,7 +927,7 @@ entries_covered_by_snapshot_are_skipped(void **state)
 	assert_int_equal(count_blocks(), n_blocks);
 	assert_int_equal(node.n_appends, 0);
 	assert_int_equal(raft_last_index(&node.raft), 12);
-	assert_int_equal(guard_struck(node.guard, GUARD_SKIP_SNAPSHOT), 2);
+	assert_int_equal(shim_rule_hits(node.guard, GUARD_SKIP_SNAPSHOT), 2);
 }
 
 static void
@@ -936,7 +936,7 @@ leader_conflicting_with_snapshot_stops_node(void **state)
 	UNUSED(state);
 	start_with_snapshot();
 	send_entries(2, 3, 8, 2, 4); /* entry 10 is of term 3 there */
-	assert_true(guard_dead(node.guard));
+	assert_true(shim_is_dead(node.guard));
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }
 
@@ -945,25 +945,25 @@ no_snapshot_during_config_change(void **state)
 {
 	UNUSED(state);
 	start(GUARD__COUNT);
-	assert_true(guard_may_snapshot(node.guard));
+	assert_true(shim_can_snapshot(node.guard));
 	node.raft.configuration_uncommitted_index = 7;
-	assert_false(guard_may_snapshot(node.guard));
+	assert_false(shim_can_snapshot(node.guard));
 	node.raft.configuration_uncommitted_index = 0;
 }
 
 static void
 rule_names_round_trip(void **state)
 {
-	enum guard_rule rule;
+	enum shim_rule rule;
 
 	UNUSED(state);
 	for (unsigned i = 0; i < GUARD__COUNT; i++) {
-		assert_true(guard_rule_parse(
-		    guard_rule_name((enum guard_rule)i), &rule));
+		assert_true(shim_rule_parse(
+		    shim_rule_name((enum shim_rule)i), &rule));
 		assert_int_equal(rule, i);
-		assert_true(guard_rule_text(rule)[0] != 0);
+		assert_true(shim_rule_text(rule)[0] != 0);
 	}
-	assert_false(guard_rule_parse("noop", &rule));
+	assert_false(shim_rule_parse("noop", &rule));
 	start(GUARD__COUNT);
 }
 

@@ -15,7 +15,7 @@
 static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
 static char dir[64];
 static struct member member;
-static struct member_claim claim;
+static struct member_hello claim;
 static bool connected;
 
 static int
@@ -24,8 +24,8 @@ setup(void **state)
 	UNUSED(state);
 	strcpy(dir, "/tmp/member_XXXXXX");
 	assert_non_null(mkdtemp(dir));
-	member_make(&member, dir, cluster_id, 1);
-	claim = (struct member_claim){ .from = 2, .to = 1, .starts = 5,
+	member_create(&member, dir, cluster_id, 1);
+	claim = (struct member_hello){ .from = 2, .to = 1, .starts = 5,
 		.last_index = 100 };
 	memcpy(claim.cluster_id, cluster_id, sizeof(cluster_id));
 	memset(claim.incarnation, 7, sizeof(claim.incarnation));
@@ -87,9 +87,9 @@ member_file_round_trips(void **state)
 
 	UNUSED(state);
 	meet();
-	assert_true(member_note_acked(&member, 2, 77));
-	assert_false(member_note_acked(&member, 2, 76));
-	member.phase = MEMBER_REJOINS;
+	assert_true(member_record_acked(&member, 2, 77));
+	assert_false(member_record_acked(&member, 2, 76));
+	member.phase = MEMBER_REJOINING;
 	assert_int_equal(member_save(&member, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
 	assert_int_equal(loaded.id, 1);
@@ -100,7 +100,7 @@ member_file_round_trips(void **state)
 	assert_int_equal(loaded.peers[0].acked, 77);
 	assert_int_equal(loaded.peers[0].starts, 5);
 	assert_memory_equal(loaded.peers[0].run, claim.run, MEMBER_RANDOM_SIZE);
-	assert_int_equal(loaded.phase, MEMBER_REJOINS);
+	assert_int_equal(loaded.phase, MEMBER_REJOINING);
 }
 
 static void
@@ -111,7 +111,7 @@ acked_indexes_are_saved_separately(void **state)
 	UNUSED(state);
 	meet();
 	assert_int_equal(member_save(&member, NULL), OK);
-	assert_true(member_note_acked(&member, 2, 77));
+	assert_true(member_record_acked(&member, 2, 77));
 	assert_int_equal(member_save_acked(&member, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
 	assert_int_equal(loaded.peers[0].acked, 77);
@@ -137,8 +137,8 @@ old_format_is_loaded(void **state)
 	snprintf(path, sizeof(path), "%s/member", dir);
 	assert_int_equal(file_write_atomic(path, text, strlen(text), NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
-	assert_true(loaded.old);
-	assert_int_equal(loaded.phase, MEMBER_WHOLE);
+	assert_true(loaded.legacy_format);
+	assert_int_equal(loaded.phase, MEMBER_HEALTHY);
 	assert_int_equal(loaded.peers[0].acked, 77);
 	assert_int_equal(loaded.peers[0].starts, 5);
 	/* The peer's previous run is unknown, so it is accepted. */
@@ -156,14 +156,14 @@ forced_recovery_invalidates_peers(void **state)
 
 	UNUSED(state);
 	meet();
-	member_survive(&member);
+	member_mark_sole_survivor(&member);
 	assert_int_equal(member_save(&member, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
-	assert_true(loaded.alone && loaded.takes_over);
+	assert_true(loaded.sole_survivor && loaded.recovery_pending);
 	/* A peer that returns with its old disk must resynchronize. */
 	assert_int_equal(check(&(bool){ false }, &diag), ERR_STALE);
 	assert_non_null(strstr(diag.text, "recovered"));
-	claim.rejoins = true;
+	claim.rejoining = true;
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
@@ -174,8 +174,8 @@ removed_id_can_be_reused(void **state)
 	meet();
 	claim.incarnation[0] ^= 1;
 	assert_int_equal(check(&(bool){ false }, NULL), ERR_CONFLICT);
-	assert_true(member_forget(&member, claim.from));
-	assert_false(member_forget(&member, claim.from));
+	assert_true(member_remove_peer(&member, claim.from));
+	assert_false(member_remove_peer(&member, claim.from));
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
@@ -301,13 +301,13 @@ static void
 often_started_clone_must_resync(void **state)
 {
 	UNUSED(state);
-	memcpy(claim.lives[0], claim.run, MEMBER_LIFE_SIZE);
+	memcpy(claim.recent_runs[0], claim.run, MEMBER_RUN_PREFIX_SIZE);
 	meet();
 	claim.starts += 2;
 	memset(claim.run, 9, sizeof(claim.run));
-	memset(claim.lives, 9, sizeof(claim.lives));
+	memset(claim.recent_runs, 9, sizeof(claim.recent_runs));
 	expect_lost("older copy");
-	memset(claim.lives[2], 8, MEMBER_LIFE_SIZE);
+	memset(claim.recent_runs[2], 8, MEMBER_RUN_PREFIX_SIZE);
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
@@ -347,9 +347,9 @@ wiped_disk_must_resync(void **state)
 	claim.incarnation[0] ^= 1;
 	claim.starts = 1;
 	expect(ERR_CONFLICT, "reinitialized"); /* or the local disk is old */
-	claim.rejoins = true;
+	claim.rejoining = true;
 	meet();
-	claim.rejoins = false; /* it has caught up */
+	claim.rejoining = false; /* it has caught up */
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
@@ -400,7 +400,7 @@ log_shorter_than_acked_must_resync(void **state)
 {
 	UNUSED(state);
 	meet();
-	member_note_acked(&member, 2, 100);
+	member_record_acked(&member, 2, 100);
 	claim.last_index = 99;
 	/* The hello was sent before the acknowledgment. */
 	assert_int_equal(check(&(bool){ false }, NULL), OK);

@@ -32,10 +32,10 @@ setup(void **state)
 }
 
 static void
-newcomer(enum cluster_part part, uint64_t last_index)
+newcomer(enum cluster_suffrage part, uint64_t last_index)
 {
 	group.members[group.n_members++] = (struct cluster_member){ .id = 4,
-		.address = "127.0.0.1:7004", .connected = true, .part = part,
+		.address = "127.0.0.1:7004", .connected = true, .suffrage = part,
 		.last_index = last_index };
 }
 
@@ -45,7 +45,7 @@ add(uint64_t id, const char *address, bool local)
 	struct cluster_peer peer = { .id = id };
 
 	snprintf(peer.address, sizeof(peer.address), "%s", address);
-	return change_may_add(&group, &peer, local, &diag);
+	return membership_check_add(&group, &peer, local, &diag);
 }
 
 static void
@@ -69,19 +69,19 @@ static void
 removal_that_breaks_quorum_is_refused(void **state)
 {
 	UNUSED(state);
-	assert_int_equal(change_may_remove(&group, 3, &diag), OK);
-	assert_int_equal(change_may_remove(&group, 9, &diag), ERR_NOTFOUND);
+	assert_int_equal(membership_check_remove(&group, 3, &diag), OK);
+	assert_int_equal(membership_check_remove(&group, 9, &diag), ERR_NOTFOUND);
 	group.members[1].connected = false;
-	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_remove(&group, 3, &diag), ERR_REFUSED);
 	assert_non_null(strstr(diag.text, "only 1 of 2"));
 	assert_non_null(strstr(diag.text, "member 2"));
 	/* The unavailable member can be removed. */
-	assert_int_equal(change_may_remove(&group, 2, &diag), OK);
+	assert_int_equal(membership_check_remove(&group, 2, &diag), OK);
 	/* A non-voter can always be removed. */
 	newcomer(CLUSTER_LEARNER, 0);
-	assert_int_equal(change_may_remove(&group, 4, &diag), OK);
+	assert_int_equal(membership_check_remove(&group, 4, &diag), OK);
 	group.n_members = 1;
-	assert_int_equal(change_may_remove(&group, 1, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_remove(&group, 1, &diag), ERR_REFUSED);
 	assert_non_null(strstr(diag.text, "the last voter"));
 }
 
@@ -89,13 +89,13 @@ static void
 diverged_or_rejoining_member_is_unavailable(void **state)
 {
 	UNUSED(state);
-	group.members[1].rejoins = true;
-	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
-	assert_int_equal(change_may_lead(&group, 2, &diag), ERR_REFUSED);
-	group.members[1].rejoins = false;
+	group.members[1].rejoining = true;
+	assert_int_equal(membership_check_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_leader(&group, 2, &diag), ERR_REFUSED);
+	group.members[1].rejoining = false;
 	group.members[1].differs_at = 7;
-	assert_int_equal(change_may_remove(&group, 3, &diag), ERR_REFUSED);
-	assert_int_equal(change_heir(&group), 3);
+	assert_int_equal(membership_check_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(membership_best_successor(&group), 3);
 }
 
 static void
@@ -103,53 +103,53 @@ successor_has_longest_log(void **state)
 {
 	UNUSED(state);
 	group.members[1].last_index = 8000;
-	assert_int_equal(change_heir(&group), 3);
+	assert_int_equal(membership_best_successor(&group), 3);
 	group.members[2].connected = false;
-	assert_int_equal(change_heir(&group), 2);
-	assert_int_equal(change_may_lead(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(membership_best_successor(&group), 2);
+	assert_int_equal(membership_check_leader(&group, 3, &diag), ERR_REFUSED);
 	group.members[1].connected = false;
 	newcomer(CLUSTER_LEARNER, 9000);
-	assert_int_equal(change_heir(&group), 0);
-	assert_int_equal(change_may_lead(&group, 4, &diag), ERR_REFUSED);
-	assert_int_equal(change_may_lead(&group, 5, &diag), ERR_NOTFOUND);
+	assert_int_equal(membership_best_successor(&group), 0);
+	assert_int_equal(membership_check_leader(&group, 4, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_leader(&group, 5, &diag), ERR_NOTFOUND);
 }
 
 static void
 new_member_becomes_learner_then_voter(void **state)
 {
-	enum cluster_part part;
+	enum cluster_suffrage part;
 	uint64_t id;
 
 	UNUSED(state);
-	assert_false(change_next(&group, &id, &part));
+	assert_false(membership_next_promotion(&group, &id, &part));
 	newcomer(CLUSTER_SPARE, 0);
 	group.members[3].connected = false;
-	assert_false(change_next(&group, &id, &part));
+	assert_false(membership_next_promotion(&group, &id, &part));
 	group.members[3].connected = true;
-	assert_true(change_next(&group, &id, &part));
+	assert_true(membership_next_promotion(&group, &id, &part));
 	assert_int_equal(id, 4);
 	assert_int_equal(part, CLUSTER_LEARNER);
-	group.members[3].part = CLUSTER_LEARNER;
-	assert_false(change_next(&group, &id, &part));
-	group.members[3].last_index = 9000 - CHANGE_NEAR;
-	assert_true(change_next(&group, &id, &part));
+	group.members[3].suffrage = CLUSTER_LEARNER;
+	assert_false(membership_next_promotion(&group, &id, &part));
+	group.members[3].last_index = 9000 - PROMOTION_LAG_MAX;
+	assert_true(membership_next_promotion(&group, &id, &part));
 	assert_int_equal(part, CLUSTER_VOTER);
-	group.members[3].rejoins = true;
-	assert_false(change_next(&group, &id, &part));
+	group.members[3].rejoining = true;
+	assert_false(membership_next_promotion(&group, &id, &part));
 }
 
 static void
 promotion_that_breaks_quorum_is_refused(void **state)
 {
-	enum cluster_part part;
+	enum cluster_suffrage part;
 	uint64_t id;
 
 	UNUSED(state);
 	newcomer(CLUSTER_LEARNER, 9000);
 	group.members[1].connected = false;
-	assert_true(change_next(&group, &id, &part)); /* 3 of 4 */
+	assert_true(membership_next_promotion(&group, &id, &part)); /* 3 of 4 */
 	group.members[2].connected = false;
-	assert_false(change_next(&group, &id, &part)); /* 2 of 4 */
+	assert_false(membership_next_promotion(&group, &id, &part)); /* 2 of 4 */
 }
 
 /* Member 2 was promoted without its own acknowledgment, and member 3 is to be
@@ -159,10 +159,10 @@ change_waits_for_configuration_to_replicate(void **state)
 {
 	UNUSED(state);
 	group.members[1].last_index = 8999;
-	assert_true(change_is_known(&group, 0, 9000));
-	assert_false(change_is_known(&group, 3, 9000));
+	assert_true(membership_config_replicated(&group, 0, 9000));
+	assert_false(membership_config_replicated(&group, 3, 9000));
 	group.members[1].last_index = 9000;
-	assert_true(change_is_known(&group, 3, 9000));
+	assert_true(membership_config_replicated(&group, 3, 9000));
 }
 
 int

@@ -14,7 +14,7 @@
 static struct rejoin rejoin;
 static struct raft raft;
 static struct raft_entry entries[16];
-static struct rejoin_other others[4];
+static struct rejoin_peer others[4];
 
 static int
 setup(void **state)
@@ -22,7 +22,7 @@ setup(void **state)
 	UNUSED(state);
 	memset(&raft, 0, sizeof(raft));
 	memset(others, 0, sizeof(others));
-	rejoin = (struct rejoin){ .phase = REJOIN_DEAF };
+	rejoin = (struct rejoin){ .phase = REJOIN_AWAIT_TERMS };
 	/* Creates a follower in term 7 with 10 entries, the last of term 7. */
 	raft.state = RAFT_FOLLOWER;
 	raft.current_term = 7;
@@ -41,8 +41,8 @@ setup(void **state)
 static void
 receive_status(unsigned i, bool whole, raft_term term, raft_index last_index)
 {
-	others[i].heard = true;
-	others[i].whole = whole;
+	others[i].received = true;
+	others[i].healthy = whole;
 	others[i].term = term;
 	others[i].last_index = last_index;
 }
@@ -58,25 +58,25 @@ is_blocked(unsigned short type, raft_term term, raft_id candidate)
 		message.request_vote.term = term;
 		message.request_vote.candidate_id = candidate;
 	}
-	return rejoin_holds_back(&rejoin, &message);
+	return rejoin_blocks_message(&rejoin, &message);
 }
 
 static void
 messages_are_dropped_until_terms_are_known(void **state)
 {
 	UNUSED(state);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 9, 0));
 	receive_status(0, true, 6, 9);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_int_equal(rejoin.phase, REJOIN_DEAF);
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
+	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
 	/* Another rejoining member's term does not count. */
 	receive_status(1, false, 7, 1);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_int_equal(rejoin.phase, REJOIN_DEAF);
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
+	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
 	receive_status(1, true, 7, 10);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	/* The leader of term 6 is outdated. */
 	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 6, 0));
 	assert_false(is_blocked(RAFT_IO_APPEND_ENTRIES, 7, 0));
@@ -89,16 +89,16 @@ votes_after_catching_up(void **state)
 	UNUSED(state);
 	receive_status(0, true, 7, 10);
 	receive_status(1, true, 7, 4);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	raft.commit_index = 8; /* of an earlier term */
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	raft.commit_index = 9;
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	raft.commit_index = 10;
 	raft.last_stored = 9;
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	raft.last_stored = 10;
-	assert_true(rejoin_turn(&rejoin, &raft, others, 2));
+	assert_true(rejoin_step(&rejoin, &raft, others, 2));
 	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 }
 
@@ -109,14 +109,14 @@ of_five_needs_three_to_follow_and_all_to_vote(void **state)
 	raft.commit_index = 10;
 	receive_status(0, true, 7, 10);
 	receive_status(1, true, 7, 10);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
-	assert_int_equal(rejoin.phase, REJOIN_DEAF);
+	assert_false(rejoin_step(&rejoin, &raft, others, 4));
+	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
 	receive_status(2, true, 7, 10);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
-	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 4));
+	assert_false(rejoin_step(&rejoin, &raft, others, 4));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
+	assert_false(rejoin_step(&rejoin, &raft, others, 4));
 	receive_status(3, false, 1, 1);
-	assert_true(rejoin_turn(&rejoin, &raft, others, 4));
+	assert_true(rejoin_step(&rejoin, &raft, others, 4));
 }
 
 /* A permanently lost peer would otherwise block the rejoin forever. */
@@ -131,15 +131,15 @@ non_voter_need_not_wait_for_all_peers(void **state)
 	raft.commit_index = 10;
 	receive_status(0, true, 7, 10);
 	receive_status(1, true, 7, 10);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 3));
-	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
+	assert_false(rejoin_step(&rejoin, &raft, others, 3));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	self.role = RAFT_VOTER;
-	assert_false(rejoin_turn(&rejoin, &raft, others, 3));
+	assert_false(rejoin_step(&rejoin, &raft, others, 3));
 	self.role = RAFT_STANDBY;
 	raft.configuration_uncommitted_index = 11;
-	assert_false(rejoin_turn(&rejoin, &raft, others, 3));
+	assert_false(rejoin_step(&rejoin, &raft, others, 3));
 	raft.configuration_uncommitted_index = 0;
-	assert_true(rejoin_turn(&rejoin, &raft, others, 3));
+	assert_true(rejoin_step(&rejoin, &raft, others, 3));
 }
 
 static void
@@ -147,8 +147,8 @@ only_peer_gets_the_vote(void **state)
 {
 	UNUSED(state);
 	receive_status(0, true, 7, 10);
-	assert_false(rejoin_turn(&rejoin, &raft, others, 1));
-	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
+	assert_false(rejoin_step(&rejoin, &raft, others, 1));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 }
 
@@ -158,9 +158,9 @@ sole_survivor_gets_the_vote(void **state)
 	UNUSED(state);
 	receive_status(0, true, 7, 10);
 	receive_status(1, false, 1, 1);
-	others[0].alone = true;
-	assert_false(rejoin_turn(&rejoin, &raft, others, 2));
-	assert_int_equal(rejoin.phase, REJOIN_LEARNS);
+	others[0].sole_survivor = true;
+	assert_false(rejoin_step(&rejoin, &raft, others, 2));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
 	assert_true(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 2));
 }

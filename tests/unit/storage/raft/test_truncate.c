@@ -83,8 +83,8 @@ new_segment_is_deleted_if_original_exists(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 21, 30 });
-	assert_int_equal(cut_begin(dir, 15, NULL), OK);
-	assert_int_equal(cut_mend(dir, NULL), OK);
+	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
+	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 20, 30);
 }
 
@@ -93,8 +93,8 @@ segments_after_gap_are_deleted(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 21, 30 }, { 31, 40 });
-	assert_int_equal(cut_begin(dir, 15, NULL), OK);
-	assert_int_equal(cut_mend(dir, NULL), OK);
+	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
+	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 14);
 }
 
@@ -103,8 +103,8 @@ truncation_at_segment_boundary_is_clean(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 21, 30 });
-	assert_int_equal(cut_begin(dir, 11, NULL), OK);
-	assert_int_equal(cut_mend(dir, NULL), OK);
+	assert_int_equal(truncation_begin(dir, 11, NULL), OK);
+	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10);
 }
 
@@ -113,8 +113,8 @@ appends_after_truncation_are_kept(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 15, 30 }, { 31, 40 });
-	assert_int_equal(cut_begin(dir, 15, NULL), OK);
-	assert_int_equal(cut_mend(dir, NULL), OK);
+	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
+	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 14, 30, 40);
 }
 
@@ -124,7 +124,7 @@ nothing_is_deleted_without_intent_file(void **state)
 {
 	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 31, 40 });
-	assert_int_equal(cut_mend(dir, NULL), OK);
+	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 14, 20, 40);
 }
 

@@ -375,10 +375,10 @@ duplicate_command_is_applied_once(void **state)
 	    "{\"key\":\"eu/a/b/c\"}"), STR(""), "c1", 2);
 
 	apply_entry(f, entry(f, &c, 1));
-	assert_false(f->results->items[0].repeated);
+	assert_false(f->results->items[0].duplicate);
 	put_target(f, CHECKOUT, 2, 3);
 	apply_entry(f, entry(f, &c, 1));
-	assert_true(f->results->items[0].repeated);
+	assert_true(f->results->items[0].duplicate);
 	assert_int_equal(f->results->items[0].code, OK);
 	assert_int_equal(f->results->items[0].revision, 1);
 	assert_int_equal(wire_u64_or(f->results->items[0].value, "revision", 0),
@@ -390,7 +390,7 @@ duplicate_command_is_applied_once(void **state)
 		assert_int_equal(f->results->items[0].code, ERR_NOTFOUND);
 		assert_string_equal(f->results->items[0].text,
 		    "there is no target eu/a/b/c");
-		assert_int_equal(f->results->items[0].repeated, i == 1);
+		assert_int_equal(f->results->items[0].duplicate, i == 1);
 	}
 }
 
@@ -781,9 +781,9 @@ late_retry_is_refused(void **state)
 	apply_entry(f, entry(f, commands, 3));
 	/* The outcome is unknown, so the command is not applied again. */
 	assert_int_equal(f->results->items[0].code, ERR_REFUSED);
-	assert_true(f->results->items[0].repeated);
-	assert_true(f->results->items[1].repeated);
-	assert_true(f->results->items[2].repeated);
+	assert_true(f->results->items[0].duplicate);
+	assert_true(f->results->items[1].duplicate);
+	assert_true(f->results->items[2].duplicate);
 }
 
 /* Applies commands that each have their own client, like CLI calls. */
@@ -811,7 +811,7 @@ retry(struct fixture *f, unsigned client)
 	    arena_printf(f->arena, "s%u", client), 1);
 
 	apply_entry(f, entry(f, &c, 1));
-	assert_true(f->results->items[0].repeated);
+	assert_true(f->results->items[0].duplicate);
 	return f->results->items[0].code;
 }
 

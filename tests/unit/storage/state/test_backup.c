@@ -86,7 +86,7 @@ restore_into_empty_state_has_all_configuration(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(same); i++)
 		assert_true(value_eq(list_of(old, same[i]),
 		    list_of(new, same[i])));
-	assert_int_equal(list_of(new, STATE_TABLE_HELD).len, 1);
+	assert_int_equal(list_of(new, STATE_TABLE_OVERRIDE).len, 1);
 	assert_int_equal(number_of(new, STATE_TABLE_TARGET, CHECKOUT,
 	    "desired"), 2);
 	assert_int_equal(number_of(new, STATE_TABLE_TARGET, "us/a/b/c",
@@ -101,7 +101,9 @@ restore_into_empty_state_has_all_configuration(void **state)
 	    &size, &new->diag), OK);
 	assert_int_equal(size, 1000);
 	assert_int_equal(bundle.data[999], 'b');
-	assert_int_equal(state_was(view, new->arena, &was, &new->diag), OK);
+	assert_int_equal(state_ancestor_clusters(view, new->arena, &was,
+			     &new->diag),
+	    OK);
 	assert_int_equal(was.len, 1);
 	state_view_close(view);
 	buf_fini(&bundle);
@@ -137,7 +139,7 @@ unfinished_upload_does_not_corrupt_bundle(void **state)
 	assert_int_equal(bundle.len, 1000);
 	assert_int_equal(bundle.data[0], 'a');
 	buf_fini(&bundle);
-	assert_int_equal(state_judge_backup(backup_of(f, &made), &f->diag), OK);
+	assert_int_equal(state_verify_backup(backup_of(f, &made), &f->diag), OK);
 }
 
 static void
@@ -231,14 +233,14 @@ agents_get_snapshot_after_restore(void **state)
 	before = status_of(f);
 	must_restore(f, file);
 	feed = feed_since(f, before.timeline, before.revision);
-	assert_true(feed.whole);
+	assert_true(feed.snapshot);
 	assert_int_equal(feed.changes.len, 4);
 	revision = feed.revision;
 	put_target(f, CHECKOUT, 3, 10);
 	assert_int_equal(f->results->n_streams, 1);
 	assert_int_equal(f->results->streams[0].previous, revision);
 	feed = feed_since(f, feed.timeline, revision);
-	assert_false(feed.whole);
+	assert_false(feed.snapshot);
 	assert_int_equal(feed.changes.len, 1);
 }
 
@@ -293,7 +295,7 @@ forged_backup_never_stops_a_member(void **state)
 		memcpy(copy, file.p, file.len);
 		copy[at] = (char)(copy[at] ^ 1 << rng_below(&rng, 8));
 		sha256_bytes(copy, len, (unsigned char *)copy + len);
-		if (state_judge_backup(str_from(copy, file.len), &f->diag) !=
+		if (state_verify_backup(str_from(copy, file.len), &f->diag) !=
 		    OK)
 			continue;
 		must_restore(f, str_from(copy, file.len));
@@ -360,7 +362,7 @@ oversized_row_is_refused(void **state)
 	fill(f);
 	file = backup_of(f, &made);
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-		assert_int_equal(state_judge_backup(with_long_row(f, file,
+		assert_int_equal(state_verify_backup(with_long_row(f, file,
 		    tables[i]), &f->diag), ERR_INVAL);
 		assert_non_null(strstr(f->diag.text, "too large"));
 	}

@@ -35,7 +35,7 @@ apply_page(struct fixture *f, struct follower *follower, struct value place,
 		.region = str_from_c(follower->region),
 		.timeline = follower->timeline,
 		.revision = follower->revision,
-		.place = place,
+		.cursor = place,
 		.bytes = bytes,
 	};
 	struct state_view *view = view_of(f);
@@ -44,16 +44,16 @@ apply_page(struct fixture *f, struct follower *follower, struct value place,
 	if (state_feed(view, &query, f->arena, &feed, &f->diag) != OK)
 		fail_msg("%s", f->diag.text);
 	state_view_close(view);
-	if (feed.whole && !value_defined(place)) {
+	if (feed.snapshot && !value_defined(place)) {
 		follower->all = value_object_from(NULL, 0);
 		follower->wholes++;
 	}
 	apply_changes(f, follower, feed.changes);
-	if (!value_defined(feed.place)) {
+	if (!value_defined(feed.cursor)) {
 		follower->timeline = feed.timeline;
 		follower->revision = feed.revision;
 	}
-	return feed.place;
+	return feed.cursor;
 }
 
 static void
@@ -198,7 +198,7 @@ query_after(struct fixture *f, const char *region, unsigned long long timeline,
 {
 	const struct state_feed_query query = { .bytes = 1,
 		.region = str_from_c(region),
-		.place = json(f, "{\"generation\":%llu,\"at\":%d,\"since\":0,"
+		.cursor = json(f, "{\"generation\":%llu,\"at\":%d,\"since\":0,"
 		    "\"kind\":\"target\",\"key\":\"%s\"}", timeline, at, key) };
 	struct state_view *view = view_of(f);
 	enum err e = state_feed(view, &query, f->arena, ret, &f->diag);

@@ -121,7 +121,7 @@ entry_uses_lowest_possible_format(void **state)
 	struct str commands[2];
 
 	commands[0] = command(f, STATE_DECIDE, decided, STR(""), "", 0);
-	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_USUAL);
+	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_BASELINE);
 	commands[0] = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
 	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
 	commands[1] = command(f, STATE_RESTORE, args, STR(""), "", 0);

@@ -28,7 +28,7 @@ n_overridden(struct fixture *f)
 	struct state_view *view = view_of(f);
 	struct value rows;
 
-	assert_int_equal(state_list(view, STATE_TABLE_HELD, NULL, f->arena,
+	assert_int_equal(state_list(view, STATE_TABLE_OVERRIDE, NULL, f->arena,
 	    &rows, &f->diag), OK);
 	state_view_close(view);
 	return rows.len;

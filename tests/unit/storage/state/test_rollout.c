@@ -174,14 +174,14 @@ canary_is_stable_and_never_empty(void **state)
 	UNUSED(state);
 	for (int i = 0; i < 1000; i++) {
 		snprintf(key, sizeof(key), "eu/shop/deployment/t%d", i);
-		n += state_rollout_has(&rollout, str_from_c(key), VALUE_UNDEF);
+		n += state_rollout_controls(&rollout, str_from_c(key), VALUE_UNDEF);
 	}
 	assert_in_range(n, 70, 130);
 	first = STR(WEB);
 	rollout.release.canary_percent = 0;
-	assert_false(state_rollout_has(&rollout, first, VALUE_UNDEF));
-	rollout.compared.first = state_rollout_place(first) + 1;
-	assert_true(state_rollout_has(&rollout, first, VALUE_UNDEF));
+	assert_false(state_rollout_controls(&rollout, first, VALUE_UNDEF));
+	rollout.compared.first = state_canary_position(first) + 1;
+	assert_true(state_rollout_controls(&rollout, first, VALUE_UNDEF));
 }
 
 static void
@@ -207,9 +207,9 @@ canary_can_be_selected_by_zone(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct value row = json(f, "{\"spec\":%s}", cases[i].spec);
 
-		assert_int_equal(state_rollout_has(&rollout, STR(WEB), row),
+		assert_int_equal(state_rollout_controls(&rollout, STR(WEB), row),
 		    cases[i].has);
-		assert_true(state_rollout_has(&rollout, STR(API), row));
+		assert_true(state_rollout_controls(&rollout, STR(API), row));
 	}
 }
 
