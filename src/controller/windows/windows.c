@@ -93,6 +93,7 @@ windows_blocks(const struct windows *windows)
 	return windows->blocks;
 }
 
+/* Exports the growth of the bucket counts. The field names are the label values. */
 static void
 count_buckets(struct windows *windows, const struct window_counters *counts)
 {
