@@ -86,7 +86,7 @@ public final class Sequences {
 	// Makes one second's calls and returns true if any was rejected.
 	boolean second(Client c, Segment s, double failing) {
 		boolean anyRejected = false;
-		for (c.pending += s.rate / CLIENTS; c.pending >= 1; c.owed--) {
+		for (c.pending += s.rate / CLIENTS; c.pending >= 1; c.pending--) {
 			c.failing += failing;
 			c.slow += s.slow;
 			boolean fails = c.failing >= 1, slow = c.slow >= 1;

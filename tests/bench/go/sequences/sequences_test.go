@@ -70,7 +70,7 @@ func accumulate(pending *float64, share float64) bool {
 // second makes one second's calls and reports whether any was rejected.
 func (c *client) second(s segment, failing float64, f *stats) bool {
 	anyRejected := false
-	for c.pending += s.rate / clients; c.pending >= 1; c.owed-- {
+	for c.pending += s.rate / clients; c.pending >= 1; c.pending-- {
 		fails, slow := accumulate(&c.failing, failing), accumulate(&c.slow, s.slow)
 		half := c.breaker.State() == gobreaker.StateHalfOpen
 		done, err := c.breaker.Allow()
