@@ -236,7 +236,7 @@ actuator_confirm_leases(struct actuator *actuator, struct value leases,
 static uint64_t
 override_revision(const struct row_target *row)
 {
-	return row->hold.kind == ROW_AT_SIZE ? row->changed.revision : 0;
+	return row->hold.kind == ROW_OVERRIDE_SET ? row->changed.revision : 0;
 }
 
 static bool

@@ -18,7 +18,7 @@ mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 	    (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
 	int64_t until = row->hold.until;
 
-	if (row->mode == ROW_HELD_OPEN)
+	if (row->mode == ROW_FORCED_OPEN)
 		return until == INT64_MAX ? until : until + grace_ns;
 	if (strcmp(breakers->runtime->config->on_disconnect, "closed") == 0)
 		return 0;
@@ -52,7 +52,7 @@ mode_effective(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
 	if (row->mode != ROW_AUTO && !override_is_expired(breakers, row, now_ns))
-		return row->mode == ROW_HELD_OPEN ? BREAKER_FORCED_OPEN :
+		return row->mode == ROW_FORCED_OPEN ? BREAKER_FORCED_OPEN :
 		    BREAKER_FORCED_CLOSED;
 	return mode_is_shadow(row) ? BREAKER_SHADOW : BREAKER_AUTO;
 }

@@ -164,8 +164,8 @@ static const unsigned state_numbers[] = {
 };
 static const unsigned mode_numbers[] = {
 	[ROW_AUTO] = REGENT_CIRCUIT_AUTO,
-	[ROW_HELD_OPEN] = REGENT_CIRCUIT_FORCED_OPEN,
-	[ROW_HELD_CLOSED] = REGENT_CIRCUIT_FORCED_CLOSED,
+	[ROW_FORCED_OPEN] = REGENT_CIRCUIT_FORCED_OPEN,
+	[ROW_FORCED_CLOSED] = REGENT_CIRCUIT_FORCED_CLOSED,
 };
 
 static bool

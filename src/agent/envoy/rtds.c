@@ -26,7 +26,7 @@
 #define FILE_LAYER "regent" /* Name of the layer in the file. */
 
 /* The field of the policy's caller settings that RTDS supports. */
-#define SETTINGS(FIELD) FIELD(retries, U64, UNSAID, "maximum number of retries")
+#define SETTINGS(FIELD) FIELD(retries, U64, NO_DEFAULT, "maximum number of retries")
 WIRE_STRUCT(caller_settings, SETTINGS)
 
 struct watcher {

@@ -15,12 +15,12 @@
 	FIELD(ok, MAYBE, OPTIONAL, "the call succeeded") \
 	FIELD(error, MAYBE, OPTIONAL, "the call failed") \
 	FIELD(duration_ms, ANY, OPTIONAL, "duration of the call") \
-	FIELD(count, U64, UNSAID, "number of identical calls") \
+	FIELD(count, U64, NO_DEFAULT, "number of identical calls") \
 	FIELD(slow, BOOL, OPTIONAL, "the caller considers the call slow") \
 	FIELD(rejected, BOOL, OPTIONAL, "a breaker rejected the call") \
 	FIELD(health, BOOL, OPTIONAL, "the call was a health check") \
 	FIELD(neutral, BOOL, OPTIONAL, "the call was abandoned or never made") \
-	FIELD(generation, U64, UNSAID, "generation returned by the check")
+	FIELD(generation, U64, NO_DEFAULT, "generation returned by the check")
 WIRE_STRUCT(outcome_body, OUTCOME_FIELDS)
 const struct wire_spec push_api_outcome_fields[] = { OUTCOME_FIELDS(WIRE_SPEC) };
 const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
@@ -29,8 +29,8 @@ const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 	FIELD(target, STR, REQUIRED, "key or unique key suffix") \
 	FIELD(cpu, ANY, OPTIONAL, "CPU utilization") \
 	FIELD(memory, ANY, OPTIONAL, "memory utilization") \
-	FIELD(replicas, U64, UNSAID, "running replicas") \
-	FIELD(ready, U64, UNSAID, "ready replicas") \
+	FIELD(replicas, U64, NO_DEFAULT, "running replicas") \
+	FIELD(ready, U64, NO_DEFAULT, "ready replicas") \
 	FIELD(gauges, MAP, OPTIONAL, "map of gauge names to numbers")
 WIRE_STRUCT(signal_body, SIGNAL_FIELDS)
 const struct wire_spec push_api_signal_fields[] = { SIGNAL_FIELDS(WIRE_SPEC) };
@@ -147,7 +147,7 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	posted.name = posted.object == ROW_CIRCUIT ? decoded.circuit :
 						     decoded.target;
 	e = name_check(NAME_TEXT, posted.name,
-	    row_word(ROW_WORDS_object, (int)posted.object), diag);
+	    row_enum_name(ROW_WORDS_object, (int)posted.object), diag);
 	if (e != OK)
 		return e;
 	posted.instance = decoded.instance;

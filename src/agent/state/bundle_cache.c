@@ -458,7 +458,7 @@ update_metrics(struct bundle_cache *cache)
 	struct metrics *metrics = cache->runtime->metrics;
 	bool none = cache->current == NULL;
 
-	metric_set(metrics, METRIC_POLICY_REFUSED, NULL, NULL,
+	metric_set(metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL,
 	    cache->error[0] != '\0');
 	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL,
 	    none ? 0 : (double)cache->external);

@@ -128,7 +128,7 @@ with_state(struct value row, struct value part, struct arena *arena)
 
 	row_breaker_state_read(part, &breaker);
 	return ROW_REWRITE(arena, row, breaker_state,
-	    .state = row_word_value(ROW_WORDS_state, (int)breaker.state),
+	    .state = row_enum_value(ROW_WORDS_state, (int)breaker.state),
 	    .since = value_int(breaker.since),
 	    .opens = wire_u64(arena, breaker.opens),
 	    .open_until = value_int(breaker.open_until),
@@ -345,11 +345,11 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 WIRE_STRUCT(needed, NEEDED)
 
 static bool
-is_enum_name(struct str text, enum row_words words)
+is_enum_name(struct str text, enum row_enum_id words)
 {
 	int number;
 
-	return row_word_read(words, text, &number);
+	return row_enum_parse(words, text, &number);
 }
 
 /* Returns true unless `rows` is a map with a member that has no valid state. */

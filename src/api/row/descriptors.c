@@ -20,13 +20,13 @@ static const struct {
 };
 
 const char *
-row_word(enum row_words words, int word)
+row_enum_name(enum row_enum_id words, int word)
 {
 	return enum_tables[words].texts[word];
 }
 
 bool
-row_word_read(enum row_words words, struct str text, int *ret)
+row_enum_parse(enum row_enum_id words, struct str text, int *ret)
 {
 	for (size_t i = 0; i < enum_tables[words].n; i++)
 		if (str_eq_c(text, enum_tables[words].texts[i])) {

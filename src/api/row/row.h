@@ -37,28 +37,28 @@
 #define ROW_STATES(X) /* breaker states */ \
 	X(CLOSED, "closed") X(OPEN, "open") X(HALF_OPEN, "half_open")
 #define ROW_MODES(X) /* override modes */ \
-	X(AUTO, "auto") X(HELD_OPEN, "forced_open") \
-	X(HELD_CLOSED, "forced_closed")
+	X(AUTO, "auto") X(FORCED_OPEN, "forced_open") \
+	X(FORCED_CLOSED, "forced_closed")
 #define ROW_SCOPES(X) /* breaker scopes */ \
 	X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
-#define ROW_DUTIES(X) /* enforcement modes */ \
+#define ROW_ENFORCEMENTS(X) /* enforcement modes */ \
 	X(ENFORCE, "enforce") X(OBSERVE, "observe") X(SHADOW, "shadow")
-#define ROW_HOLDS(X) /* kinds of target override */ \
-	X(AS_IS, "pause") X(AT_SIZE, "set")
+#define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
+	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
 	X(ADMIN, "admin")
 #define ROW_STEPS(X) /* rollout steps */ \
 	X(STEP_REPLAY, "replay") \
 	X(STEP_SHADOW, "shadow") X(STEP_CANARY, "canary") X(STEP_ALL, "all")
-#define ROW_COURSES(X) /* rollout phases */ \
-	X(GOING, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
+#define ROW_PHASES(X) /* rollout phases */ \
+	X(IN_PROGRESS, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 
 /* Calls W(name, LIST) for every enumeration. */
 #define ROW_WORDS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
-	W(duty, ROW_DUTIES) W(held, ROW_HOLDS) W(role, ROW_ROLES) \
-	W(step, ROW_STEPS) W(course, ROW_COURSES)
+	W(duty, ROW_ENFORCEMENTS) W(held, ROW_OVERRIDE_KINDS) W(role, ROW_ROLES) \
+	W(step, ROW_STEPS) W(course, ROW_PHASES)
 
 #define ROW_IDENT(ident, text) ROW_##ident,
 #define ROW_ENUM(words, LIST) enum row_##words{ LIST(ROW_IDENT) };
@@ -66,19 +66,19 @@ ROW_WORDS(ROW_ENUM)
 #undef ROW_ENUM
 #undef ROW_IDENT
 
-enum row_words {
+enum row_enum_id {
 #define ROW_LIST(words, LIST) ROW_WORDS_##words,
 	ROW_WORDS(ROW_LIST)
 #undef ROW_LIST
 };
 /* Returns the stored name of an enum value as a static string. */
-const char *row_word(enum row_words words, int word);
+const char *row_enum_name(enum row_enum_id words, int word);
 
 /* Returns the stored name of an enum value as a string value. */
 static inline struct value
-row_word_value(enum row_words words, int word)
+row_enum_value(enum row_enum_id words, int word)
 {
-	return value_string_c(row_word(words, word));
+	return value_string_c(row_enum_name(words, word));
 }
 /* Returns `text` as a string value, or undefined if it is empty, so that rows
  * omit it. */
@@ -88,7 +88,7 @@ row_text(struct str text)
 	return text.len == 0 ? VALUE_UNDEF : value_string(text);
 }
 /* Parses the stored name of an enum value. Returns false if the name is unknown. */
-bool row_word_read(enum row_words words, struct str text, int *ret);
+bool row_enum_parse(enum row_enum_id words, struct str text, int *ret);
 
 /* Row kinds */
 
@@ -222,7 +222,7 @@ struct row_field {
 	union {
 		uint64_t count; /* default value */
 		int64_t number;
-		int enum_id; /* enum row_words */
+		int enum_id; /* enum row_enum_id */
 		const struct row_table *part;
 	};
 };

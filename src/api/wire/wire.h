@@ -131,7 +131,7 @@ enum wire_field_type {
 enum wire_need {
 	WIRE_FIELD_OPTIONAL,
 	WIRE_FIELD_REQUIRED,
-	WIRE_FIELD_UNSAID = WIRE_FIELD_OPTIONAL, /* validated as optional */
+	WIRE_FIELD_NO_DEFAULT = WIRE_FIELD_OPTIONAL, /* validated as optional */
 };
 
 struct wire_spec {
@@ -202,7 +202,7 @@ wire_text_c(const char *text)
 /* Pass one of these macros as FIELD to a field table to generate struct
  * members, specs for wire_check(), or statements that decode `from` into `ret`.
  * Decoding cannot fail: an absent or mistyped string reads as { NULL, 0 }, and
- * a number as 0, or as UINT64_MAX if `need` is UNSAID. */
+ * a number as 0, or as UINT64_MAX if `need` is NO_DEFAULT. */
 #define WIRE_MEMBER(name, type, need, help) WIRE_AS_##type name;
 #define WIRE_SPEC(name, type, need, help) \
 	WIRE_SPEC_AS(name, #name, type, need, help)
@@ -237,7 +237,7 @@ wire_text_c(const char *text)
 #define WIRE_AS_ANY struct value
 #define WIRE_ABSENT_REQUIRED 0
 #define WIRE_ABSENT_OPTIONAL 0
-#define WIRE_ABSENT_UNSAID UINT64_MAX
+#define WIRE_ABSENT_NO_DEFAULT UINT64_MAX
 #define WIRE_READ_STR(from, name, need) \
 	wire_str_or(from, name, str_from(NULL, 0))
 #define WIRE_READ_NAME(from, name, need) \
@@ -274,7 +274,7 @@ wire_text_c(const char *text)
 /* Output of the --observe-command program. Other fields are ignored. */
 #define WIRE_COUNTED(FIELD) \
 	FIELD(replicas, U64, REQUIRED, "current replica count") \
-	FIELD(ready, U64, UNSAID, "number of ready replicas")
+	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas")
 WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 
 /* Message structs */

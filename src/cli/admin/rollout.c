@@ -111,7 +111,7 @@ WIRE_STRUCT(example, EXAMPLE)
 static void
 add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 {
-	const char *step = row_word(ROW_WORDS_step, (int)r->step);
+	const char *step = row_enum_name(ROW_WORDS_step, (int)r->step);
 
 	switch (r->course) {
 	case ROW_DONE:
@@ -123,10 +123,10 @@ add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 		buf_printf(out, "stopped at %s: " STR_FMT, step,
 		    STR_ARG(r->reason));
 		break;
-	case ROW_GOING:
+	case ROW_IN_PROGRESS:
 	case ROW_WAITING:
 		buf_printf(out, "%s, %s", step,
-		    r->course == ROW_GOING ? "in progress" : "paused");
+		    r->course == ROW_IN_PROGRESS ? "in progress" : "paused");
 		if (r->step != ROW_STEP_REPLAY)
 			buf_printf(out, ", %" PRIu64 " of %" PRIu64 " s",
 			    r->compared.seconds,
@@ -201,7 +201,7 @@ add_history(const struct row_rollout *r, struct buf *out)
 
 		row_rollout_step_read(steps.items[i], &step);
 		buf_printf(out, "  %s for %" PRIu64 " s",
-		    row_word(ROW_WORDS_step, (int)step.step),
+		    row_enum_name(ROW_WORDS_step, (int)step.step),
 		    step.compared.seconds);
 		if (step.compared.ticks == 0)
 			buf_add_c(out, ": no data to compare");

@@ -32,7 +32,7 @@ void bundle_note_source(struct request *request);
 	FIELD(activate, ANY, OPTIONAL, "false stores without activating") \
 	FIELD(careful, BOOL, OPTIONAL, "stop if the dry run differs") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
-	FIELD(change, U64, UNSAID, "tolerated change, in percent") \
+	FIELD(change, U64, NO_DEFAULT, "tolerated change, in percent") \
 	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \

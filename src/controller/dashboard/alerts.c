@@ -240,10 +240,10 @@ add_override_notice(struct alert_list *alerts, struct value row)
 	override = circuit.mode == ROW_AUTO ? &target.hold : &circuit.hold;
 	if (circuit.mode != ROW_AUTO)
 		alert.title = arena_printf(arena, "%s is forced %s", name,
-		    circuit.mode == ROW_HELD_OPEN ? "open" : "closed");
+		    circuit.mode == ROW_FORCED_OPEN ? "open" : "closed");
 	else
 		alert.title = arena_printf(arena, "%s is %s %llu", name,
-		    override->kind == ROW_AS_IS ? "paused at" : "set to",
+		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
 		    (unsigned long long)target.desired);
 	alert.text = arena_printf(arena, "By " STR_FMT "%s" STR_FMT,
 	    STR_ARG(override->by), override->note.len == 0 ? "" : ": ",
@@ -309,7 +309,7 @@ add_stopped_rollout(struct alert_list *alerts, const struct row_active *active)
 		    (unsigned long long)rollout->version,
 		    STR_ARG(active->region)),
 		.text = arena_printf(arena, "At %s: " STR_FMT,
-		    row_word(ROW_WORDS_step, (int)rollout->step),
+		    row_enum_name(ROW_WORDS_step, (int)rollout->step),
 		    STR_ARG(rollout->reason)),
 		.command = arena_printf(arena,
 		    "regent rollout status --region " STR_FMT,

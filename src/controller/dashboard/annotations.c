@@ -7,7 +7,7 @@ enum { ANNOTATIONS_MAX = 40 };
 
 #define AUDIT_ARGS(FIELD) \
 	FIELD(version, U64, OPTIONAL, "bundle version") \
-	FIELD(replicas, U64, UNSAID, "replicas of a target override") \
+	FIELD(replicas, U64, NO_DEFAULT, "replicas of a target override") \
 	FIELD(state, STR, OPTIONAL, "state of a circuit override")
 WIRE_STRUCT(audit_args, AUDIT_ARGS)
 

@@ -351,7 +351,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 
 	if (!viewer->rbac_enforced)
 		return value_object_with(arena, roles, value_string_c("*"),
-		    row_word_value(ROW_WORDS_role,
+		    row_enum_value(ROW_WORDS_role,
 		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
 		return roles;
@@ -359,7 +359,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		NULL) == OK &&
 	    least != STATE_NO_ROLE)
 		roles = value_object_with(arena, roles, value_string_c("*"),
-		    row_word_value(ROW_WORDS_role, least));
+		    row_enum_value(ROW_WORDS_role, least));
 	if (state_regions(view, arena, &names, NULL) != OK)
 		names = value_array(NULL, 0);
 	for (uint32_t i = 0; i < names.len; i++)
@@ -367,7 +367,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		    value_str(names.items[i]), &role, NULL) == OK &&
 		    role > least)
 			roles = value_object_with(arena, roles, names.items[i],
-			    row_word_value(ROW_WORDS_role, role));
+			    row_enum_value(ROW_WORDS_role, role));
 	state_view_close(view);
 	return roles;
 }

@@ -25,7 +25,7 @@ RPC_ARGS(objects_args, OBJECTS_ARGS)
 #define SERIES_ARGS(FIELD) \
 	FIELD(begin, I64, OPTIONAL, "start, in Unix seconds") \
 	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
-	FIELD(points, U64, UNSAID, "points per series")
+	FIELD(points, U64, NO_DEFAULT, "points per series")
 RPC_ARGS(series_args, SERIES_ARGS)
 
 /* Returns the guard that limited a decision. In the trace "raw 7 (...)", "rates
@@ -61,7 +61,7 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 	row_status_read(row.status, &status);
 	if (kind == ROW_CIRCUIT)
 		return (struct status_step){ .tick_s = row.tick / NS_PER_S,
-			.guard = "", .state = row_word_read(ROW_WORDS_state,
+			.guard = "", .state = row_enum_parse(ROW_WORDS_state,
 			status.state, &state) ? (enum row_state)state :
 			breaker.state };
 	if (!value_to_int64(row.proposed, &proposed))
@@ -249,7 +249,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		{ "guard", row_text(str_from_c(step->guard)) },
 		{ "state",
 		    is_circuit ?
-			row_word_value(ROW_WORDS_state, (int)step->state) :
+			row_enum_value(ROW_WORDS_state, (int)step->state) :
 			VALUE_UNDEF },
 		{ "reason",
 		    row_text(is_circuit ? circuit.reason : target.reason) },

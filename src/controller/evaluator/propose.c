@@ -21,7 +21,7 @@ log_result(struct tick_job *job, const struct tick_outcome *outcome)
 	if (job->kind == TICK_CIRCUITS)
 		return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
 		    .circuit = ROW_WRITE(arena, circuit, .state =
-			row_word_value(ROW_WORDS_state, result->state)));
+			row_enum_value(ROW_WORDS_state, result->state)));
 	trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	for (size_t i = 0; i < result->n_trace; i++)
 		trace[i] = value_string_c(result->trace[i]);

@@ -83,7 +83,7 @@ set_phase(struct request *request, enum row_course to, bool next)
 	    wire_object(request->arena,
 		ARGS_FIELDS(turn_rollout,
 		    .region = wire_text(request->routing.region),
-		    .to = row_word_value(ROW_WORDS_course, (int)to),
+		    .to = row_enum_value(ROW_WORDS_course, (int)to),
 		    .next = value_bool(next), .if_revision = args.if_revision,
 		    .note = wire_text(args.note))));
 }
@@ -97,7 +97,7 @@ run_rollout_pause(struct request *request)
 static void
 run_rollout_resume(struct request *request)
 {
-	set_phase(request, ROW_GOING, get_rollout_args(request).next);
+	set_phase(request, ROW_IN_PROGRESS, get_rollout_args(request).next);
 }
 
 static void

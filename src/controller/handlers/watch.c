@@ -6,7 +6,7 @@
 
 #define WATCH_ARGS(FIELD) \
 	FIELD(before, U64, OPTIONAL, "only revisions below this one") \
-	FIELD(since, U64, UNSAID, "only changes after this revision") \
+	FIELD(since, U64, NO_DEFAULT, "only changes after this revision") \
 	FIELD(follow, BOOL, OPTIONAL, "keep streaming updates")
 RPC_ARGS(watch_args, WATCH_ARGS)
 

@@ -237,7 +237,7 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 {
 	struct value region_value = value_copy(arena, value_string(region));
 	struct value activation = wire_u64(arena, row->activation);
-	struct value step = row_word_value(ROW_WORDS_step, (int)row->step);
+	struct value step = row_enum_value(ROW_WORDS_step, (int)row->step);
 
 	if (reason != NULL)
 		log_warn("stopping rollout: region=" STR_FMT
@@ -253,8 +253,8 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(turn_rollout, .region = region_value,
 			.activation = activation, .step = step,
-			.to = row_word_value(ROW_WORDS_course,
-			    reason != NULL ? ROW_STOPPED : ROW_GOING),
+			.to = row_enum_value(ROW_WORDS_course,
+			    reason != NULL ? ROW_STOPPED : ROW_IN_PROGRESS),
 			.next = value_bool(reason == NULL),
 			.text = reason == NULL ? VALUE_UNDEF :
 						 value_string_c(reason))) };
@@ -295,7 +295,7 @@ rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
 	pipeline_compare_end(sums, tick->period_ns);
 	divergence_log_store(&rollout->divergence,
 	    (uint64_t)(tick->tick_ns / NS_PER_S), rollout->arena, sums);
-	over = rollout->row.course == ROW_GOING &&
+	over = rollout->row.course == ROW_IN_PROGRESS &&
 	    sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->seconds >= (rollout->row.step == ROW_STEP_SHADOW ?
 				     rollout->row.release.shadow_s :

@@ -305,7 +305,7 @@ find_rollout(struct backtester *backtester)
 
 			row_active_read(rows.items[i], &active);
 			found = active.rollout.known &&
-			    active.rollout.course == ROW_GOING &&
+			    active.rollout.course == ROW_IN_PROGRESS &&
 			    active.rollout.step == ROW_STEP_REPLAY;
 			if (found)
 				e = read_region(job, backtester, view,

@@ -84,7 +84,7 @@ struct rpc_command {
 	FIELD(region, STR, OPTIONAL, "region name, or *") \
 	FIELD(stale, BOOL, OPTIONAL, "allow a stale local read") \
 	FIELD(cursor, STR, OPTIONAL, "`next` of the previous page") \
-	FIELD(limit, U64, UNSAID, "maximum number of rows")
+	FIELD(limit, U64, NO_DEFAULT, "maximum number of rows")
 WIRE_STRUCT(request_routing, REQUEST_ROUTING)
 /* Sends a response to the client. If `more` is set, further responses follow;
  * otherwise the callback frees the request. `text` is a message for the user,

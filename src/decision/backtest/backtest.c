@@ -64,7 +64,7 @@ add_decision(struct backtest *c, const struct row_decision *decision,
 	row_circuit_read(decision->circuit, &circuit);
 	if (circuit.known && circuit.state != ROW_CLOSED &&
 	    value_eq(decision->before,
-		row_word_value(ROW_WORDS_state, ROW_CLOSED)) &&
+		row_enum_value(ROW_WORDS_state, ROW_CLOSED)) &&
 	    change.tick_s >= c->options.from_s)
 		c->coverage.opened++;
 	if (target == NULL || decision->desired > SCALE_REPLICAS_MAX)

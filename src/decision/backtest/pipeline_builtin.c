@@ -255,10 +255,10 @@ kind_read(struct series *s, struct value kind)
 {
 	int index = ROW_TARGET;
 	bool known = kind.tag == VALUE_STRING &&
-	    row_word_read(ROW_WORDS_object, value_str(kind), &index);
+	    row_enum_parse(ROW_WORDS_object, value_str(kind), &index);
 
 	s->kind = (enum row_object)index;
-	s->kind_name = row_word(ROW_WORDS_object, index);
+	s->kind_name = row_enum_name(ROW_WORDS_object, index);
 	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
 	    "target.kind: expected \"target\" or \"circuit\"");
 }

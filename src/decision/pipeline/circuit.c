@@ -343,7 +343,7 @@ encode_breaker(struct circuit_ctx *d, struct value input)
 	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED;
 
 	return ROW_WRITE(arena, breaker_state,
-	    .state = row_word_value(ROW_WORDS_state, (int)b->state),
+	    .state = row_enum_value(ROW_WORDS_state, (int)b->state),
 	    .since = value_int(b->since_ns),
 	    .opens = value_number_from_u64(arena, b->opens),
 	    .open_until = value_int(b->open_until_ns),
@@ -471,7 +471,7 @@ build_zones_input(struct breaker_set *set)
 	for (size_t i = 1; i < set->n; i++)
 		pairs[i - 1] = (struct value_pair){
 			value_string(set->items[i].zone), OBJECT(arena,
-			{ "state", row_word_value(ROW_WORDS_state,
+			{ "state", row_enum_value(ROW_WORDS_state,
 			(int)set->items[i].breaker.state) },
 			{ "metrics", window_stats_to_value(arena,
 			&set->items[i].stats) }) };
@@ -668,7 +668,7 @@ status_value(const struct circuit_ctx *primary, const char *limited_by)
 
 	return ROW_WRITE(primary->object.arena, status,
 	    .held = row_text(str_from_c(limited_by)),
-	    .state = !overridden ? VALUE_UNDEF : row_word_value(ROW_WORDS_state,
+	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_WORDS_state,
 		(int)breaker_effective(mode, primary->breaker.state)),
 	    .failure = !failed ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(primary->object.failure)));
@@ -886,7 +886,7 @@ build_explanation(struct breaker_set *set)
 	for (size_t i = 0; i < set->n; i++)
 		lines[i] = prefix_scope(&set->items[i],
 		    circuit_explain(&set->items[i]));
-	return OBJECT(arena, { "state", row_word_value(ROW_WORDS_state,
+	return OBJECT(arena, { "state", row_enum_value(ROW_WORDS_state,
 	    (int)circuit_effective_state(&set->row)) },
 	    { "why", texts_value(arena, lines, set->n) },
 	    { "input", build_policy_input(&set->items[0]) });

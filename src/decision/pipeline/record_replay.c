@@ -193,7 +193,7 @@ comparable_trace(struct arena *arena, struct str kind, struct value trace)
 	struct value *lines;
 
 	if (trace.tag != VALUE_ARRAY ||
-	    str_eq_c(kind, row_word(ROW_WORDS_object, ROW_CIRCUIT)))
+	    str_eq_c(kind, row_enum_name(ROW_WORDS_object, ROW_CIRCUIT)))
 		return VALUE_UNDEF;
 	lines = arena_array(arena, trace.len, sizeof(*lines));
 	for (uint32_t i = 0; i < trace.len; i++) {
@@ -326,7 +326,7 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	fleet = window_store_from_recording(arena, recording.signals);
 	tick = restore_tick(policy, &decision, &recording, fleet, arena);
 	observed = decode_observed(recording.observed);
-	if (str_eq_c(decision.kind, row_word(ROW_WORDS_object, ROW_CIRCUIT)))
+	if (str_eq_c(decision.kind, row_enum_name(ROW_WORDS_object, ROW_CIRCUIT)))
 		pipeline_circuit(&tick, entry.was, arena, &result);
 	else
 		pipeline_target(&tick, entry.was, &observed, arena, &result);

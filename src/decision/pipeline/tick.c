@@ -198,9 +198,9 @@ static const char *
 override_name(const struct object *object, const struct row_override *override)
 {
 	if (object->circuit != NULL)
-		return object->circuit->mode == ROW_HELD_OPEN ?
+		return object->circuit->mode == ROW_FORCED_OPEN ?
 		    "forced open" : "forced closed";
-	return override->kind == ROW_AT_SIZE ? "set" : "paused";
+	return override->kind == ROW_OVERRIDE_SET ? "set" : "paused";
 }
 
 static const char *
@@ -332,7 +332,7 @@ object_row(struct object *object, bool quiet,
 		row.external = value_string_c(arena_strdup(object->arena,
 		    external));
 	row.key = value_string(object->key);
-	row.kind = row_word_value(ROW_WORDS_object,
+	row.kind = row_enum_value(ROW_WORDS_object,
 	    object->circuit != NULL ? ROW_CIRCUIT : ROW_TARGET);
 	if (quiet)
 		row.quiet = value_bool(true);

@@ -273,14 +273,14 @@ describe_state(const struct regent *r)
 		detail = arena_printf(arena, " %llu permits",
 		    (unsigned long long)row.permits.total);
 	return arena_printf(arena, "%s%s: " STR_FMT,
-	    row_word(ROW_WORDS_state, (int)all->state), detail,
+	    row_enum_name(ROW_WORDS_state, (int)all->state), detail,
 	    STR_ARG(row.reason));
 }
 
 static struct value
 state_value(const struct verdict *verdict)
 {
-	return value_string_c(row_word(ROW_WORDS_state, (int)verdict->state));
+	return value_string_c(row_enum_name(ROW_WORDS_state, (int)verdict->state));
 }
 
 /* Reports the state changes of the newest decision. Instance states are

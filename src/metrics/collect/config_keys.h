@@ -38,9 +38,9 @@
 	FIELD(url, STR, REQUIRED, "URL of the metrics endpoint") \
 	FIELD(interval_s, ANY, OPTIONAL, "scrape interval, 1s to 60s; " \
 	    "default 5") \
-	FIELD(timeout_ms, U64, UNSAID, "timeout for the whole response in " \
+	FIELD(timeout_ms, U64, NO_DEFAULT, "timeout for the whole response in " \
 	    "milliseconds; default 2000") \
-	FIELD(bytes_max, U64, UNSAID, "maximum response size in bytes; default " \
+	FIELD(bytes_max, U64, NO_DEFAULT, "maximum response size in bytes; default " \
 	    "1 MiB") \
 	FIELD(rules, LIST, REQUIRED, "rules that map metrics to targets and " \
 	    "circuits")
@@ -63,7 +63,7 @@
 	    "(default), pressure or none") \
 	FIELD(cpus, ANY, OPTIONAL, "CPU limit in cores; overrides the kernel's " \
 	    "value") \
-	FIELD(memory_bytes, U64, UNSAID, "memory limit in bytes; overrides the " \
+	FIELD(memory_bytes, U64, NO_DEFAULT, "memory limit in bytes; overrides the " \
 	    "kernel's value") \
 	FIELD(interval_s, ANY, OPTIONAL, "polling interval, 1s to 60s; " \
 	    "default 5")

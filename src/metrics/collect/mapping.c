@@ -446,7 +446,7 @@ check_names(const struct mapping_rule *rule, struct str target,
 		    "exactly one of \"target\" and \"circuit\" is required");
 	if (rule->to.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"%s\": must be 1 to %d bytes",
-		    row_word(ROW_WORDS_object, (int)rule->object),
+		    row_enum_name(ROW_WORDS_object, (int)rule->object),
 		    COLLECTOR_NAME_MAX);
 	if (rule->object == ROW_CIRCUIT && rule->kind == SOURCE_KIND_GAUGE)
 		return err_set(diag, ERR_INVAL,

@@ -210,7 +210,7 @@ check_rows(struct value value, struct diag *diag)
 		if (e != OK)
 			return e;
 		checked_read(rows.items[i], &row);
-		if (!row_word_read(ROW_WORDS_object, row.kind, &kind))
+		if (!row_enum_parse(ROW_WORDS_object, row.kind, &kind))
 			return err_set(diag, ERR_INVAL,
 			    "the kind of a decision must be target or circuit");
 		e = state_object_key(row.key, (enum row_object)kind, &key,
@@ -430,7 +430,7 @@ check_grant(const struct state_command *c, const struct args_common *common,
 	if (e == OK && common->region.p != NULL)
 		e = state_name_check(common->region, "region", true, diag);
 	if (e != OK || c->kind == STATE_REVOKE ||
-	    row_word_read(ROW_WORDS_role, args.role, &known))
+	    row_enum_parse(ROW_WORDS_role, args.role, &known))
 		return e;
 	return err_set(diag, ERR_INVAL, "role: expected viewer, operator, "
 	    "author or admin, got %.*s", (int)MIN(args.role.len, (size_t)64),

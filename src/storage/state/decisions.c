@@ -77,7 +77,7 @@ check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 		return "the circuit has unknown fields";
 	args_breaker_read(breaker, ret);
 	if (ret->state.p != NULL &&
-	    !row_word_read(ROW_WORDS_state, ret->state, &state))
+	    !row_enum_parse(ROW_WORDS_state, ret->state, &state))
 		return "the circuit has an unknown state";
 	return NULL;
 }
@@ -193,7 +193,7 @@ previous_value(struct apply *a, const struct decision_ctx *d)
 		return wire_u64(a->arena, d->target.desired);
 	row_status_read(d->circuit.status, &status);
 	return status.state.len != 0 ? value_string(status.state) :
-	    value_string_c(row_word(ROW_WORDS_state, (int)d->circuit.state));
+	    value_string_c(row_enum_name(ROW_WORDS_state, (int)d->circuit.state));
 }
 
 static struct value
@@ -361,7 +361,7 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 			e = decision_put(a, d, buf_str(&decision));
 			avec_push(a->arena, &a->decided, committed);
 			feed_record_change(a, d->parts.region,
-			    row_word(ROW_WORDS_object, (int)d->kind), d->row.key);
+			    row_enum_name(ROW_WORDS_object, (int)d->kind), d->row.key);
 		}
 	}
 	buf_fini(&object);

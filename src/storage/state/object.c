@@ -106,7 +106,7 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 		e = override_index_update(a, &o->key, has_override(row, kind));
 	if (e == OK)
 		feed_record_change(a, o->parts.region,
-		    row_word(ROW_WORDS_object, kind), o->text);
+		    row_enum_name(ROW_WORDS_object, kind), o->text);
 	return e;
 }
 
@@ -120,13 +120,13 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 	if (e != OK)
 		return e;
 	if (!value_defined(o.row))
-		return no_object(a, &o, row_word(ROW_WORDS_object, kind));
+		return no_object(a, &o, row_enum_name(ROW_WORDS_object, kind));
 	e = store_delete(a->txn, object_table(kind), &o.key, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o.key, false);
 	if (e != OK)
 		return e;
-	feed_record_change(a, o.parts.region, row_word(ROW_WORDS_object, kind),
+	feed_record_change(a, o.parts.region, row_enum_name(ROW_WORDS_object, kind),
 	    o.text);
 	*ret = key_and_revision(a, o.text);
 	return OK;
@@ -157,7 +157,7 @@ override_clear(struct apply *a, struct value object, enum row_object kind)
 	if (kind == ROW_TARGET)
 		return ROW_REWRITE(a->arena, object, target, .hold = VALUE_NIL);
 	return ROW_REWRITE(a->arena, object, circuit, .hold = VALUE_NIL,
-	    .mode = row_word_value(ROW_WORDS_mode, ROW_AUTO));
+	    .mode = row_enum_value(ROW_WORDS_mode, ROW_AUTO));
 }
 
 enum err
@@ -303,8 +303,8 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 		    (unsigned long long)clamp(UINT32_MAX, spec));
 	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note),
 	    override, .replicas = wire_u64(a->arena, replicas),
-	    .kind = row_word_value(ROW_WORDS_held,
-		set ? ROW_AT_SIZE : ROW_AS_IS));
+	    .kind = row_enum_value(ROW_WORDS_held,
+		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .hold = hold, .desired = wire_u64(a->arena, replicas),
 	    .changed = changed_by(a)));
@@ -406,10 +406,10 @@ apply_force_circuit(struct apply *a, const struct state_command *c,
 		return e;
 	if (!value_defined(o.row))
 		return no_object(a, &o, "circuit");
-	mode = str_eq_c(args.state, "open") ? ROW_HELD_OPEN : ROW_HELD_CLOSED;
+	mode = str_eq_c(args.state, "open") ? ROW_FORCED_OPEN : ROW_FORCED_CLOSED;
 	hold = new_override(a, args.for_ns, args.note);
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
-	    .mode = value_string_c(row_word(ROW_WORDS_mode, mode)),
+	    .mode = value_string_c(row_enum_name(ROW_WORDS_mode, mode)),
 	    .hold = hold,
 	    .changed = changed_by(a)));
 	if (e == OK)
@@ -438,7 +438,7 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	/* Calls succeeded while the circuit was forced closed. Keep it closed
 	 * until the breaker has evaluated them, rather than returning to an
 	 * outdated open state. */
-	closed = o.circuit.mode == ROW_HELD_CLOSED;
+	closed = o.circuit.mode == ROW_FORCED_CLOSED;
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
 	    .mode = value_string(STR("auto")), .hold = VALUE_NIL,
@@ -487,7 +487,7 @@ static enum err
 circuit_restore(struct apply *a, struct object *o, struct value previous)
 {
 	struct row_circuit saved;
-	bool closed = o->circuit.mode == ROW_HELD_CLOSED;
+	bool closed = o->circuit.mode == ROW_FORCED_CLOSED;
 
 	row_circuit_read(previous, &saved);
 	/* A recreated circuit starts closed. Using the revision as its permit
@@ -499,7 +499,7 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = row_word_value(ROW_WORDS_mode, (int)saved.mode),
+	    .mode = row_enum_value(ROW_WORDS_mode, (int)saved.mode),
 	    .hold = saved.hold.known ? saved.hold.raw : VALUE_NIL,
 	    .changed = saved.changed.raw));
 }

@@ -24,7 +24,7 @@ bool
 state_rollout_in_progress(const struct row_rollout *rollout)
 {
 	return rollout->known &&
-	    (rollout->course == ROW_GOING || rollout->course == ROW_WAITING);
+	    (rollout->course == ROW_IN_PROGRESS || rollout->course == ROW_WAITING);
 }
 
 /* Returns true if `names` lists the object, by its key without the region or by
@@ -136,7 +136,7 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	    e :
 	    rollout_put(a, &active,
 		ROW_REWRITE(a->arena, rollout, rollout,
-		    .course = row_word_value(ROW_WORDS_course, ROW_DONE)));
+		    .course = row_enum_value(ROW_WORDS_course, ROW_DONE)));
 }
 
 /* Returns the completed steps, with the current one appended. */
@@ -150,7 +150,7 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 		avec_push(a->arena, &steps, current->passed.items[i]);
 	avec_push(a->arena, &steps,
 	    ROW_WRITE(a->arena, rollout_step,
-		.step = row_word_value(ROW_WORDS_step, (int)current->step),
+		.step = row_enum_value(ROW_WORDS_step, (int)current->step),
 		.since = value_int(current->since), .until = value_int(a->time),
 		.compared = current->compared.raw,
 		.reason = row_text(current->reason),
@@ -170,8 +170,8 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	row_rollout_read(rollout, &current);
 	step = step_from(&current.release, step);
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
-	    .step = row_word_value(ROW_WORDS_step, (int)step),
-	    .course = row_word_value(ROW_WORDS_course, ROW_GOING),
+	    .step = row_enum_value(ROW_WORDS_step, (int)step),
+	    .course = row_enum_value(ROW_WORDS_course, ROW_IN_PROGRESS),
 	    .reason = VALUE_NIL, .taken_back = VALUE_NIL,
 	    .since = value_int(a->time),
 	    .compared = ROW_WRITE(a->arena, rollout_comparison,
@@ -183,7 +183,7 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current.version),
-	    .step = row_word_value(ROW_WORDS_step, (int)step));
+	    .step = row_enum_value(ROW_WORDS_step, (int)step));
 	return e;
 }
 
@@ -243,7 +243,7 @@ set_phase(struct apply *a, const struct row_active *active, enum row_course to,
 	const struct row_rollout *current = &active->rollout;
 	enum err e = rollout_put(a, active,
 	    ROW_REWRITE(a->arena, current->raw, rollout,
-		.course = row_word_value(ROW_WORDS_course, (int)to),
+		.course = row_enum_value(ROW_WORDS_course, (int)to),
 		.turned = value_int(a->time),
 		.reason = reason.len == 0 ? VALUE_NIL : value_string(reason)));
 
@@ -251,7 +251,7 @@ set_phase(struct apply *a, const struct row_active *active, enum row_course to,
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current->version),
-	    .step = row_word_value(ROW_WORDS_step, (int)current->step));
+	    .step = row_enum_value(ROW_WORDS_step, (int)current->step));
 	return e;
 }
 
@@ -283,9 +283,9 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 	if (leader &&
 	    (current->activation != args->activation ||
 		!str_eq_c(args->step,
-		    row_word(ROW_WORDS_step, (int)current->step)) ||
+		    row_enum_name(ROW_WORDS_step, (int)current->step)) ||
 		!state_rollout_in_progress(current) ||
-		(args->next && current->course != ROW_GOING)))
+		(args->next && current->course != ROW_IN_PROGRESS)))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
 	if (!current->known || current->course == ROW_DONE)
@@ -305,11 +305,11 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 		    "; use `regent rollout resume --force` to continue with "
 		    "the next step",
 		    (unsigned long long)current->version,
-		    row_word(ROW_WORDS_step, (int)current->step),
+		    row_enum_name(ROW_WORDS_step, (int)current->step),
 		    STR_ARG(current->reason));
 	return err_set(a->diag, ERR_REFUSED, "version %llu is %s already",
 	    (unsigned long long)current->version,
-	    row_word(ROW_WORDS_course, (int)to));
+	    row_enum_name(ROW_WORDS_course, (int)to));
 }
 
 enum err
@@ -318,14 +318,14 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 {
 	struct args_turn_rollout args;
 	struct row_active active;
-	int to = ROW_GOING;
+	int to = ROW_IN_PROGRESS;
 	enum err e;
 
 	args_turn_rollout_read(c->args, &args);
 	e = active_get_own(a, args.region, &active);
 	if (e == OK &&
-	    (!row_word_read(ROW_WORDS_course, args.to, &to) || to == ROW_DONE ||
-		(args.next && to != ROW_GOING)))
+	    (!row_enum_parse(ROW_WORDS_course, args.to, &to) || to == ROW_DONE ||
+		(args.next && to != ROW_IN_PROGRESS)))
 		e = err_set(a->diag, ERR_INVAL,
 		    "the phase must be going, waiting or stopped");
 	if (e == OK)
@@ -360,7 +360,7 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 	if (!state_rollout_in_progress(&active.rollout) ||
 	    active.rollout.activation != args.activation ||
 	    !str_eq_c(args.step,
-		row_word(ROW_WORDS_step, (int)active.rollout.step)))
+		row_enum_name(ROW_WORDS_step, (int)active.rollout.step)))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
 	return rollout_put(a, &active,

@@ -47,7 +47,7 @@ fields_and_nested_rows_are_decoded(void **state)
 	    "\"agents\": {\"n1\": 10}}, \"spec\": {\"scope\": \"zone\"}}"),
 	    &c);
 	assert_true(c.known && str_eq_c(c.key, "eu/shop/circuit/db"));
-	assert_int_equal(c.mode, ROW_HELD_OPEN);
+	assert_int_equal(c.mode, ROW_FORCED_OPEN);
 	assert_int_equal(c.state, ROW_HALF_OPEN);
 	assert_int_equal(c.since, 12);
 	assert_int_equal(c.generation, 3);
@@ -97,7 +97,7 @@ static void
 encoded_row_uses_decoder_keys(void **state)
 {
 	struct value row = ROW_WRITE(arena, circuit,
-	    .state = row_word_value(ROW_WORDS_state, ROW_OPEN),
+	    .state = row_enum_value(ROW_WORDS_state, ROW_OPEN),
 	    .opens = value_int(0), .reason = VALUE_UNDEF,
 	    .hold = ROW_WRITE(arena, override, .by = value_string(STR("ann"))));
 	struct row_circuit c;
@@ -131,9 +131,9 @@ enum_names_round_trip(void **state)
 
 	UNUSED(state);
 #define X(ident, text) \
-	assert_true(row_word_read(LIST, STR(text), &word)); \
+	assert_true(row_enum_parse(LIST, STR(text), &word)); \
 	assert_int_equal(word, ROW_##ident); \
-	assert_string_equal(row_word(LIST, word), text);
+	assert_string_equal(row_enum_name(LIST, word), text);
 #define LIST ROW_WORDS_state
 	ROW_STATES(X)
 #undef LIST
@@ -141,7 +141,7 @@ enum_names_round_trip(void **state)
 	ROW_MODES(X)
 #undef LIST
 #undef X
-	assert_false(row_word_read(ROW_WORDS_state, STR("opened"), &word));
+	assert_false(row_enum_parse(ROW_WORDS_state, STR("opened"), &word));
 }
 
 int

@@ -332,10 +332,10 @@ roll_out_halving(struct scenario *p, struct rng *rng, const char *release)
 	int s = 0;
 
 	start_rollout(p, rng, "ceil(data.sizes[input.deployment] / 2)", release);
-	for (; rollout().course == ROW_GOING; s++) {
+	for (; rollout().course == ROW_IN_PROGRESS; s++) {
 		assert_true(s < 600);
 		run_1_s(p);
-		if (rollout().course == ROW_GOING)
+		if (rollout().course == ROW_IN_PROGRESS)
 			peak = MAX(peak, count_changed(p));
 	}
 	assert_int_equal(rollout().course, ROW_STOPPED);

@@ -132,7 +132,7 @@ backtest_against(const char *now, const char *replicas)
 	push_version(replicas);
 	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0;
-	     rollout().step == ROW_STEP_REPLAY && rollout().course == ROW_GOING;
+	     rollout().step == ROW_STEP_REPLAY && rollout().course == ROW_IN_PROGRESS;
 	     ms++) {
 		assert_true(ms < WAIT_MS);
 		fire_timer();
@@ -174,7 +174,7 @@ equivalent_version_advances_to_shadow(void **state)
 	UNUSED(state);
 	store_traffic(PAST_S);
 	going = backtest("input.metrics.request_rate + 0");
-	assert_int_equal(going.course, ROW_GOING);
+	assert_int_equal(going.course, ROW_IN_PROGRESS);
 	assert_int_equal(going.step, ROW_STEP_SHADOW);
 	row_rollout_step_read(going.passed.items[0], &passed);
 	assert_true(passed.compared.targets > 50);

@@ -68,7 +68,7 @@ stop_reason(struct fixture *w, struct pipeline_version_result now,
 
 	row_rollout_read(ROW_WRITE(w->arena, rollout,
 			     .by = value_string_c("ann"),
-			     .step = row_word_value(ROW_WORDS_step,
+			     .step = row_enum_value(ROW_WORDS_step,
 				 ROW_STEP_SHADOW)),
 	    &rollout);
 	for (int t = 0; t < ticks; t++) {

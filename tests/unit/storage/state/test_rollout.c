@@ -92,17 +92,17 @@ rollout_advances_through_steps(void **state)
 	struct fixture *f = *state;
 
 	begin_test_rollout(f, "{}");
-	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
 	assert_int_equal(leader_set_phase(f, "replay",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	/* Results for the previous step are rejected. */
 	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"stopped\","
@@ -124,9 +124,9 @@ zero_duration_steps_are_skipped(void **state)
 	struct fixture *f = *state;
 
 	begin_test_rollout(f, "{" NO_REPLAY "}");
-	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0}");
-	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0,\"canary_s\":0}");
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
 }
@@ -235,7 +235,7 @@ failed_step_needs_note_to_advance(void **state)
 			     "\"note\":\"it is meant\"")
 			     ->code,
 	    OK);
-	expect_phase(f, 1, ROW_STEP_CANARY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	assert_int_equal(active(f).rollout.reason.len, 0);
 	/* The completed step records the user and note. */
 	assert_int_equal(active(f).rollout.passed.len, 1);
@@ -279,7 +279,7 @@ pause_keeps_step(void **state)
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_WAITING);
 	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, ERR_REFUSED);
 	assert_int_equal(set_phase(f, "\"to\":\"going\"")->code, OK);
-	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 }
 
 static void
@@ -327,7 +327,7 @@ push_with_rules_starts_rollout(void **state)
 	push_by_rules(f, 'a');
 	assert_int_equal(active(f).version, 1);
 	push_by_rules(f, 'b');
-	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_GOING);
+	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
 	assert_int_equal(apply(f, STATE_DELETE_BUNDLE,
 			     json(f, "{\"region\":\"eu\",\"version\":2}"))
 			     ->code,
