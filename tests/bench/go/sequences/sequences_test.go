@@ -63,7 +63,7 @@ func accumulate(pending *float64, share float64) bool {
 	if *pending < 1 {
 		return false
 	}
-	*owed--
+	*pending--
 	return true
 }
 
