@@ -269,7 +269,7 @@ static const struct entry source_signals[] = {
 #define TYPE_ANY "number"
 #define NEED_REQUIRED "required"
 #define NEED_OPTIONAL ""
-#define NEED_UNSAID ""
+#define NEED_NO_DEFAULT ""
 #define FIELD(name, type, need, description) FIELD_AS(name, #name, type, need, description)
 #define FIELD_AS(name, key, type, need, description) \
 	{ key, TYPE_##type, NEED_##need, description },
