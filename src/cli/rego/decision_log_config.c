@@ -188,6 +188,6 @@ decision_log_config_read(struct arena *arena, struct value config,
 	if (e == OK)
 		e = configure(arena, &s, ret_logger, ret_log, diag);
 	if (e == OK)
-		ret_log->labels = opa_config_get(config, "labels");
+		ret_log->labels = opa_config_member(config, "labels");
 	return e;
 }

@@ -139,7 +139,7 @@ read_service(struct reader *r)
 		return err_set(r->diag, ERR_INVAL, "%s/service: missing",
 		    r->config_path);
 	r->config_path = arena_printf(r->arena, "services/%s", o->service);
-	service = opa_config_get(r->services, o->service);
+	service = opa_config_member(r->services, o->service);
 	e = value_defined(service) ? read_key(r, service_keys, "", service) : OK;
 	if (e == OK && o->url == NULL)
 		e = err_set(r->diag, ERR_INVAL, "%s/url: missing", r->config_path);
@@ -250,13 +250,13 @@ read_log(struct arena *arena, struct value all, struct exec_config *config,
 {
 	static const char *const handled[] = { "bundles", "services",
 		"default_decision" };
-	struct value log = opa_config_get(all, "decision_logs");
+	struct value log = opa_config_member(all, "decision_logs");
 
 	/* Without console=true, OPA would upload the logs to a configured service. */
-	if (value_defined(opa_config_get(log, "service")) ||
+	if (value_defined(opa_config_member(log, "service")) ||
 	    (value_defined(log) &&
-		value_defined(opa_config_get(all, "services")) &&
-		opa_config_get(log, "console").tag != VALUE_TRUE))
+		value_defined(opa_config_member(all, "services")) &&
+		opa_config_member(log, "console").tag != VALUE_TRUE))
 		return err_set(diag, ERR_INVAL, "decision_logs: exec cannot "
 		    "upload to a service; set decision_logs.console=true");
 	for (size_t i = 0; i < ARRAY_LEN(handled); i++)
@@ -285,13 +285,13 @@ exec_config_read(struct arena *arena,
 		e = read_log(arena, all, &config, diag);
 	if (e != OK)
 		return e;
-	decision = opa_config_get(all, "default_decision");
+	decision = opa_config_member(all, "default_decision");
 	config.decision = scalar_text(arena, decision);
 	if (value_defined(decision) && config.decision == NULL)
 		return err_set(diag, ERR_INVAL, "default_decision: expected a "
 		    "string, got %s", value_type_name(decision));
-	r.services = opa_config_get(all, "services");
-	bundles = opa_config_get(all, "bundles");
+	r.services = opa_config_member(all, "services");
+	bundles = opa_config_member(all, "bundles");
 	if (value_defined(bundles) && bundles.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "bundles: expected an object, "
 		    "got %s", value_type_name(bundles));

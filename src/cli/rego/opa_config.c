@@ -14,7 +14,7 @@ enum {
 };
 
 struct value
-opa_config_get(struct value object, const char *name)
+opa_config_member(struct value object, const char *name)
 {
 	return value_path_c(object, (const char *const[]){ name, NULL });
 }
@@ -172,13 +172,13 @@ set_all(struct arena *arena, const struct option_list *list, bool from_file,
 static enum err
 name_services(struct arena *arena, struct value *config, struct diag *diag)
 {
-	struct value list = opa_config_get(*config, "services");
+	struct value list = opa_config_member(*config, "services");
 	struct value named = value_object_from(NULL, 0);
 
 	if (list.tag != VALUE_ARRAY)
 		return OK;
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct value name = opa_config_get(list.items[i], "name");
+		struct value name = opa_config_member(list.items[i], "name");
 
 		if (name.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,

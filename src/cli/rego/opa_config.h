@@ -44,4 +44,4 @@ MUST_CHECK enum err opa_config_read_file(struct arena *arena, const char *path,
     struct str *ret, struct diag *diag);
 /* Returns the member `name` of `object`, or VALUE_UNDEF if it is missing or
  * `object` is not an object. */
-struct value opa_config_get(struct value object, const char *name);
+struct value opa_config_member(struct value object, const char *name);
