@@ -309,7 +309,7 @@ document_is_loaded(struct fixture *fixture)
 static bool
 policy_is_rejected(struct fixture *fixture)
 {
-	return metric_value(fixture->runtime->metrics, METRIC_POLICY_REFUSED,
+	return metric_value(fixture->runtime->metrics, METRIC_POLICY_UNSUPPORTED,
 	    NULL, NULL) == 1;
 }
 
