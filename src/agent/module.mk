@@ -61,8 +61,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/server/listeners.h \
 	src/agent/state/agent_state.c \
 	src/agent/state/agent_state.h \
-	src/agent/state/buckets.c \
-	src/agent/state/buckets.h \
+	src/agent/state/metric_buckets.c \
+	src/agent/state/metric_buckets.h \
 	src/agent/state/bundle_cache.c \
 	src/agent/state/bundle_cache.h \
 	src/agent/state/connectivity.c \

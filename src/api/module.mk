@@ -1,7 +1,7 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
-	src/api/output_keys.c \
-	src/api/output_keys.h \
+	src/api/deprecated_keys.c \
+	src/api/deprecated_keys.h \
 	src/api/row/active_bundle.def \
 	src/api/row/actuator.def \
 	src/api/row/agent.def \

@@ -34,7 +34,7 @@
 #include "controller/runtime/runtime.h"
 #include "controller/server/opa_api.h"
 #include "controller/server/server.h"
-#include "controller/windows/prometheus.h"
+#include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 #include "opa/bundle/bundle.h"
 #include "regent/version.h"

@@ -137,8 +137,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/observed_replicas.h \
 	src/controller/windows/block_store.c \
 	src/controller/windows/block_store.h \
-	src/controller/windows/prometheus.c \
-	src/controller/windows/prometheus.h \
+	src/controller/windows/promql_queries.c \
+	src/controller/windows/promql_queries.h \
 	src/controller/windows/windows.c \
 	src/controller/windows/windows.h
 

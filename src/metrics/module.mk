@@ -32,7 +32,7 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/statsd.h \
 	src/metrics/promql/promql.c \
 	src/metrics/promql/promql.h \
-	src/metrics/window/agent_cap.c \
+	src/metrics/window/dominant_agent.c \
 	src/metrics/window/block.c \
 	src/metrics/window/call_outcomes.c \
 	src/metrics/window/gauge.c \

@@ -172,7 +172,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/host/http_client.c \
 	src/rego/host/http_client.h \
 	src/rego/ir_export/call.c \
-	src/rego/ir_export/document.c \
+	src/rego/ir_export/data_ref.c \
 	src/rego/ir_export/internal.h \
 	src/rego/ir_export/emit.c \
 	src/rego/ir_export/plan.c \

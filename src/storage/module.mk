@@ -66,7 +66,7 @@ src_storage_libstorage_la_SOURCES = \
 	src/storage/state/common_args.def \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
-	src/storage/state/audit_dedup.c \
+	src/storage/state/audit_and_dedup.c \
 	src/storage/state/backup.c \
 	src/storage/state/backup_verify.c \
 	src/storage/state/blob.c \

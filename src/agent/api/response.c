@@ -1,7 +1,7 @@
 /* Encodes the agent's HTTP responses as JSON and counts them by status code. */
 #include "agent/api/response.h"
 
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 
 #include <stdio.h>
 

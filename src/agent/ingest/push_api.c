@@ -1,5 +1,5 @@
-/* Parsing, validation and rate limiting of the outcomes and signals that
- * applications push.
+/* Parsing, validation and fixed-window rate limiting of the outcomes and
+ * signals that applications push.
  *
  * One invalid field rejects the whole body, with the name of that field. Valid
  * items are counted individually: an outcome of an old generation is stale, and

@@ -1,6 +1,6 @@
 /* regent decisions: lists recent scaling and circuit decisions, and optionally
  * streams new ones. */
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "cli/admin/explain.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"

@@ -2,7 +2,7 @@
  * table, JSON, CSV or SVG. */
 #include <math.h>
 
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "cli/core/chart.h"
 #include "cli/client/client.h"
 #include "cli/admin/explain.h"

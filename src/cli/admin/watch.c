@@ -2,7 +2,7 @@
  * Catches up page by page, then follows the controller's change feed. */
 #include <inttypes.h>
 
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "api/row/row.h"
 #include "cli/client/client.h"
 

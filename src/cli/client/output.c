@@ -1,5 +1,5 @@
 /* Prints responses as aligned tables, YAML-like text or JSON. */
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "cli/client/client.h"
 
 /* Returns the value at a dotted path, or VALUE_UNDEF. */

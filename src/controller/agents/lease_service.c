@@ -1,5 +1,6 @@
 /* Leases with fencing tokens, which elect one agent as the actuator of a target
- * that selects agents by label.
+ * that selects agents by label (leader election among agents, safe against
+ * split brain).
  *
  * Only the leader grants and confirms leases. Candidate agents ask every
  * second, and may start an actuation only shortly after a confirmation; wire.h

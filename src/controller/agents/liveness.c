@@ -1,6 +1,6 @@
-/* Agent liveness, per-agent report rate limiting (GCRA) and duplicate ID
- * detection. Every agent reports to every member, so none of this is
- * replicated.
+/* Agent liveness, per-agent report rate limiting (GCRA, equivalent to a token
+ * bucket or leaky bucket) and duplicate ID detection. Every agent reports to
+ * every member, so none of this is replicated.
  *
  * Each report carries its process's epoch. Two processes with one ID, as on a
  * cloned host, make the epoch alternate. A restart changes it only once. */

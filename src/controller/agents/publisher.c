@@ -1,4 +1,5 @@
-/* Publishes applied changes to agents, with batching (write coalescing).
+/* Publishes applied changes to agents (publish-subscribe, pub/sub), with
+ * batching (write coalescing).
  *
  * Signing a publication costs more than applying its changes. The first change
  * therefore goes out at once, and those of the next BATCH_MS go out together,

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "controller/rpc/rpc.h"
-#include "controller/windows/prometheus.h"
+#include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 
 struct bundle_service;

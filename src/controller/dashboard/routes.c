@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "controller/rpc/http_bridge.h"
 
 enum {

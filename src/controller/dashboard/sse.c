@@ -3,7 +3,7 @@
  *
  * Clients with the same permissions form one audience and share one poll
  * (fan-out). */
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 #include "controller/dashboard/routes.h"
 
 enum {

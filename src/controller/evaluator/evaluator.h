@@ -8,7 +8,7 @@
 #pragma once
 
 #include "controller/evaluator/status_cache.h"
-#include "controller/windows/prometheus.h"
+#include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 
 struct evaluator;

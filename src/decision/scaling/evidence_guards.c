@@ -1,5 +1,7 @@
 /* The scaling guards that check the evidence for a proposal, in the order of
- * guard.def. limit_guards.c has those that apply regardless of evidence.
+ * guard.def. They include the tolerance (deadband), separate scale-in and
+ * scale-out thresholds (hysteresis) and N of M ticks (debouncing).
+ * limit_guards.c has those that apply regardless of evidence.
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */

@@ -1,4 +1,4 @@
-/* The guard chain: passes a proposal through each scaling guard, builds the
+/* The guard chain: passes a proposal through each autoscaling guard, builds the
  * trace, and updates the persisted state. */
 #include <assert.h>
 

@@ -1,5 +1,5 @@
-/* The hourly replica baseline for anomaly detection, stored with the target as
- * a compact string:
+/* The hourly replica baseline for anomaly detection (with hysteresis), stored
+ * with the target as a compact string:
  *
  *   472221 7%(((''%%...
  *

@@ -1,4 +1,5 @@
-/* Exponential latency histograms: quantiles, merging and compact storage. */
+/* Exponential latency histograms: quantiles (percentiles), merging and compact
+ * storage. */
 #include "metrics/window/hist.h"
 
 #include <assert.h>

@@ -293,7 +293,7 @@ part_shares(const struct prefix *ring, int64_t from, int64_t to)
 void series_fill_seconds(struct series *series, int64_t partial_step,
     unsigned partial_s);
 
-/* -- Dominant agent per interval (agent_cap.c) -- */
+/* -- Dominant agent per interval (dominant_agent.c) -- */
 
 /* Returns the latencies of an interval, which must be in the ring. */
 struct interval_latency *series_interval(const struct series *series, int64_t step);

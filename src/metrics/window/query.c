@@ -374,7 +374,7 @@ read_own_latency(const struct series *series, const struct weights *weights,
 }
 
 /* Reduces the dominant agent's samples to the number that all others have.
- * Thinning only the known samples is sufficient, as agent_cap.c explains. */
+ * Thinning only the known samples is sufficient, as dominant_agent.c explains. */
 static bool
 thin_latency(const struct series *series, const struct weights *weights,
     unsigned window_s, int64_t at_s, struct hist *hist)

@@ -1,7 +1,7 @@
-/* TLS handshake throttling against denial of service. Any client can start a
- * handshake, which costs the server more than the client. libmicrohttpd would
- * process all pending handshakes in one run, and would busy-poll a client that
- * stalls in one.
+/* TLS handshake throttling against denial of service (DoS). Any client can
+ * start a handshake, which costs the server more than the client. libmicrohttpd
+ * would process all pending handshakes in one run, and would busy-poll a client
+ * that stalls in one.
  *
  * So a connection stays suspended until its handshake completes, and its socket
  * is watched here. Ready connections are resumed for one run each, one per loop

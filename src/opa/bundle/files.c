@@ -1,4 +1,5 @@
-/* The in-memory file list of a bundle, with path traversal checks and size limits. */
+/* The in-memory file list of a bundle, with path traversal (Zip Slip) checks
+ * and size limits. */
 #include "opa/bundle/files.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* Decision log masking: erases or replaces sensitive fields of an event. */
+/* Decision log masking (redaction): erases or replaces sensitive fields of an
+ * event. */
 #include "opa/server/internal.h"
 
 enum { MASK_PARTS_MAX = 64 };

@@ -1,5 +1,6 @@
 /* Bytecode generation: flattens IR blocks into instructions and jumps, with
- * instruction selection. */
+ * instruction selection. Fuses a statement with the test of its result
+ * (superinstructions), and assigns inline cache entries. */
 #include <assert.h>
 
 #include "rego/bytecode/peephole.h"

@@ -1,5 +1,5 @@
-/* Formatter entry points. Analyzes a module, selects the output style, and
- * writes the package, imports and rules in source order. */
+/* Formatter (pretty-printer) entry points. Analyzes a module, selects the
+ * output style, and writes the package, imports and rules in source order. */
 #include "rego/format/format.h"
 
 #include <assert.h>

@@ -34,7 +34,7 @@ struct export_func {
 	const char *name; /* "g0.data.authz.allow" */
 };
 
-/* A position in data. See document.c. */
+/* A position in data. See data_ref.c. */
 struct export_cursor {
 	uint32_t base, node; /* locals */
 	VEC(int32_t) nodes; /* the nodes that it may be at */
@@ -173,7 +173,7 @@ void export_rule(struct exporter *x, const struct ir_func *rule, uint32_t result
 /* Exports IR_CALL and IR_CALL_BUILTIN. */
 void export_call(struct exporter *x, const struct ir_stmt *s);
 
-/* -- document.c -- */
+/* -- data_ref.c -- */
 
 /* Loads the base document at the path of a rule tree node. The emitted code
  * fails if there is none. */

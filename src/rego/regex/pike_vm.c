@@ -1,5 +1,6 @@
 /* The Pike VM: simulates the NFA in one pass over the text, keeping all live
- * threads in priority order and tracking their capture groups. */
+ * threads in priority order and tracking their capture groups. It never
+ * backtracks, so matching takes linear time (no ReDoS). */
 #include <assert.h>
 
 #include "rego/regex/internal.h"

@@ -1,4 +1,4 @@
-/* Hand-written lexer for Rego.
+/* Hand-written lexer (tokenizer, scanner) for Rego.
  *
  * Scanning finds the end of a token from its bytes alone.
  * lexer_update_position() then updates the row and column and checks for

@@ -1,5 +1,5 @@
 /* The bytecode interpreter: a threaded dispatch loop (computed goto) for the
- * code that bytecode/bytecode.h describes.
+ * code that bytecode/bytecode.h describes. Key lookups use inline caches.
  *
  * It handles small operands inline. Anything that is unusual, raises an error
  * or costs fuel goes through the same functions as the IR interpreter, so both

@@ -1,5 +1,5 @@
-/* Evaluation setup and teardown, and the enforcement of resource limits: fuel,
- * memory, value size and cancellation. */
+/* Evaluation setup and teardown, and the enforcement of resource limits: fuel
+ * (gas metering), memory, value size and cancellation. */
 #include "rego/vm/vm.h"
 
 #include <assert.h>

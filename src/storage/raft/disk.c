@@ -1,6 +1,6 @@
-/* Wraps raft_uv for write-ahead log storage only. Its own transport would trust
- * any client and unchecked lengths, so a stub replaces it. Term and vote are
- * also written to a checksummed file. */
+/* Wraps raft_uv for write-ahead log (WAL) storage only. Its own transport would
+ * trust any client and unchecked lengths, so a stub replaces it. Term and vote
+ * are also written to a checksummed file. */
 #include "storage/raft/disk.h"
 
 #include <stdio.h>

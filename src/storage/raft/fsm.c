@@ -1,4 +1,5 @@
-/* raft_fsm callbacks: apply, asynchronous snapshot and restore.
+/* raft_fsm callbacks: apply, asynchronous snapshot (for log compaction) and
+ * restore.
  *
  * A snapshot is taken at libraft's applied index, which the apply thread may
  * not have reached. A queued job therefore opens the view, and a libuv worker

@@ -1,5 +1,6 @@
 /* Raft node: wires together storage, the I/O shim, libraft, the state machine
- * and peers, and batches proposals.
+ * and peers, and batches proposals. The consensus algorithm itself, including
+ * leader election with pre-vote and log replication, is libraft's.
  *
  * Invariants:
  * 1. libraft is never reentered. It is called from step(), which runs before

@@ -51,7 +51,7 @@ enum counter {
 	COUNTER_DEDUP_NEXT,
 	COUNTER_DECISIONS,
 	COUNTER_DECISION_BYTES,
-	COUNTER_WATERMARK_FIRST, /* deduplication watermarks (audit_dedup.c) */
+	COUNTER_WATERMARK_FIRST, /* deduplication watermarks (audit_and_dedup.c) */
 	COUNTER_WATERMARK_NEXT,
 	COUNTER__COUNT
 };

@@ -16,7 +16,7 @@ agent_tests = \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_push_api \
-	tests/unit/agent/state/test_buckets \
+	tests/unit/agent/state/test_metric_buckets \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_program
@@ -85,7 +85,7 @@ tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_pus
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_push_api_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
-tests_unit_agent_state_test_buckets_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+tests_unit_agent_state_test_metric_buckets_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_state_cache.c \
 	tests/unit/agent/fixture.c

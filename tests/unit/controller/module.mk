@@ -31,7 +31,7 @@ controller_tests = \
 	tests/unit/controller/runtime/test_credentials \
 	tests/unit/controller/windows/test_observed_replicas \
 	tests/unit/controller/windows/test_block_store \
-	tests/unit/controller/windows/test_prometheus
+	tests/unit/controller/windows/test_promql_queries
 check_PROGRAMS += $(controller_tests)
 TESTS += $(controller_tests)
 EXTRA_DIST += \
@@ -86,4 +86,4 @@ tests_unit_controller_runtime_test_credentials_LDADD = $(CONTROLLER_LIBS) $(TEST
 tests_unit_controller_windows_test_observed_replicas_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_block_store_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_block_store_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns
-tests_unit_controller_windows_test_prometheus_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_windows_test_promql_queries_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -1,5 +1,5 @@
-/* Client request deduplication (exactly-once semantics, Raft dissertation
- * section 6.3) and the hash-chained, tamper-evident audit log. */
+/* Client request deduplication (idempotency, exactly-once semantics, Raft
+ * dissertation section 6.3) and the hash-chained, tamper-evident audit log. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 

@@ -5,7 +5,7 @@
  * what they receive. Late data is counted in the oldest open second. A recently
  * used key yields a bucket every second, even an empty one, because the
  * controllers must distinguish no traffic from no data. */
-#include "agent/state/buckets.h"
+#include "agent/state/metric_buckets.h"
 
 enum {
 	GENERATIONS_MAX = METRIC_FLOWS_MAX - 1

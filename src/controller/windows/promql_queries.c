@@ -7,7 +7,7 @@
  * the same results. Identical queries are deduplicated. The request rate is
  * also queried for BEFORE_S earlier, so the traffic drop guard needs no stored
  * state. */
-#include "controller/windows/prometheus.h"
+#include "controller/windows/promql_queries.h"
 
 #include <stdio.h>
 

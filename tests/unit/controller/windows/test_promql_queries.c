@@ -1,7 +1,7 @@
 /* Tests the Prometheus queries of a tick: deduplication, timing, concurrency
  * and failures. */
 #include "unit/controller/fake_http_client.h"
-#include "controller/windows/prometheus.h"
+#include "controller/windows/promql_queries.h"
 
 enum { TICK_S = 1700000010 };
 

@@ -1,5 +1,5 @@
 /* Recursive translation of deprecated JSON keys in API and CLI output. */
-#include "api/output_keys.h"
+#include "api/deprecated_keys.h"
 
 #include "base/deprecated.h"
 
