@@ -1,4 +1,4 @@
-# policies: the library, with its tests and each region's data
+# The policy library, with its tests and the data of each region.
 EXTRA_DIST += \
 	policies/README.md \
 	policies/business_hours/business_hours.rego \

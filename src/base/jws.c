@@ -183,7 +183,7 @@ parse_key(const struct jws_alg *alg, struct str text, bool private_only,
 	    (alg->curve != NULL && !has_curve(key, alg->curve))) {
 		EVP_PKEY_free(key);
 		return err_set(diag, ERR_REFUSED,
-		    "the key is not one for %s: %s%s%s is required", alg->name,
+		    "wrong key type for %s: %s%s%s is required", alg->name,
 		    kinds[alg->kind].name, alg->curve == NULL ? "" :
 		    " on the curve ", alg->curve == NULL ? "" : alg->curve);
 	}

@@ -9,9 +9,9 @@
 /* A regent_memory is an arena, and a regent_value is a struct value. The
  * helpers below only reinterpret them. */
 _Static_assert(sizeof(struct regent_value) == sizeof(struct value),
-    "a public value holds a value");
+    "regent_value must have the size of struct value");
 _Static_assert(_Alignof(struct regent_value) == _Alignof(struct value),
-    "arrays of public values are arrays of values");
+    "regent_value must have the alignment of struct value");
 
 static inline struct arena *
 arena_of(struct regent_memory *memory)

@@ -61,10 +61,12 @@ copy_text(struct arena *arena, const char *text)
 static MUST_CHECK enum err
 invalid_builtin(const struct regent_builtin *builtin, struct diag *diag)
 {
-	return err_set(diag, ERR_INVAL, "builtin %s cannot be used: it needs a "
-	    "name of its own such as acme.lookup, a function, at most %d "
-	    "operands, and a type for them such as \"(string) number\", or "
-	    "NULL", builtin->name != NULL ? builtin->name : "without a name",
+	return err_set(diag, ERR_INVAL,
+	    "cannot register builtin %s: it needs "
+	    "a unique name such as acme.lookup, a function, at most %d "
+	    "operands, and a type that is NULL or a signature such as "
+	    "\"(string) number\"",
+	    builtin->name != NULL ? builtin->name : "without a name",
 	    REGENT_BUILTIN_ARGS_MAX);
 }
 
@@ -169,7 +171,7 @@ check_roots(const struct bundle *bundle, const struct rego_policy *policy,
 		return OK;
 	rego_error_add(errors, REGO_COMPILE,
 	    &(struct ast_loc){ .file = rule.file, .row = rule.row, .col = 1 },
-	    "%s lies outside of the bundle's roots", rule.package);
+	    "%s is outside the bundle's roots", rule.package);
 	return ERR_SYNTAX;
 }
 

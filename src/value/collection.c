@@ -489,7 +489,7 @@ value_set_from(struct value *items, size_t n)
 }
 
 _Static_assert(sizeof(struct value_pair) == 2 * sizeof(struct value),
-    "a pair is sorted as two values");
+    "a pair must have the size of two values");
 
 /* Sorts pairs and removes duplicate keys. Returns false if `strict` is set and
  * a key has two different values. */

@@ -24,7 +24,7 @@ scenarios:
 SCALING = """\
 package scaling
 desired_replicas := ceil(input.metrics.request_rate / 15)
-reasons contains "so many calls"
+reasons contains "high call volume"
 """
 CIRCUIT = """\
 package circuit_breaker
@@ -63,7 +63,7 @@ def test_both_policies_get_the_same_load(folder):
     targets = [[d for d in f["decisions"] if d["object"] == "target"]
                for f in (grows, stays)]
     assert targets[1] == [] and targets[0][0]["was"] == 4 < targets[0][0]["is"]
-    assert "so many calls" in targets[0][0]["reason"]
+    assert "high call volume" in targets[0][0]["reason"]
     assert any(d["object"] == "circuit" and d["was"] == "closed"
                for d in stays["decisions"])
 

@@ -560,7 +560,7 @@ run_case(struct case_run *t)
 		if (run_variant(t))
 			continue;
 		if (i > 0)
-			buf_printf(&t->failure, "  when it is %s\n",
+			buf_printf(&t->failure, "  in variant: %s\n",
 			    variant_names[i]);
 		return false;
 	}

@@ -638,9 +638,9 @@ def write(folder, name, text):
 
 
 def make_bundle(folder, files=None, data=None, manifest=None):
-    """The project's policies as a bundle in `folder`; `files` come on top.
-    Their tests of the whole pipeline stay away: under a sanitizer they take
-    longer than a controller waits for a bundle's tests."""
+    """Copies the policy library and `files` into `folder` as a bundle. Omits the pipeline
+    tests, which exceed the controller's test timeout under a sanitizer.
+    """
     for part in ("lib", "scaling", "circuit_breaker"):
         shutil.copytree(os.path.join(POLICIES, part),
                         os.path.join(folder, part), dirs_exist_ok=True,

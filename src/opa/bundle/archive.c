@@ -59,8 +59,8 @@ read_entry(struct archive *a, struct archive_entry *entry,
 	if (archive_entry_filetype(entry) != AE_IFREG ||
 	    archive_entry_hardlink(entry) != NULL)
 		return err_at(diag, ERR_REFUSED, name, 0, 0,
-		    "neither a file nor a directory: links and devices are "
-		    "refused");
+		    "not a regular file or directory: links and devices are "
+		    "not allowed");
 	if (name[0] == '/') /* `opa build` writes paths with a leading slash. */
 		name++;
 	e = bundle_files_begin(files, name, &path, diag);

@@ -148,8 +148,8 @@ build(struct bundle_files *files, const struct bundle_options *options,
 	if (e != OK)
 		return e;
 	if (files->list.n == 0 && !options->empty)
-		return err_set(diag, ERR_REFUSED, "the bundle is empty: there "
-		    "is no .rego, data or .manifest file in it");
+		return err_set(diag, ERR_REFUSED, "the bundle is empty: it "
+		    "contains no .rego, data or .manifest file");
 	*ret = bundle;
 	return OK;
 }

@@ -139,12 +139,12 @@ bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
 		buf_clear(&path);
 		if (find_conflict(data, v, &path))
 			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
-			    "data%s has two values", buf_cstr(&path));
+			    "data%s has conflicting values", buf_cstr(&path));
 		data = value_merge(files->arena, data, v);
 		buf_clear(&path);
 		if (e == OK && find_outside_roots(bundle, v, &path))
 			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
-			    "data/%s lies outside of the roots",
+			    "data/%s is outside the manifest's roots",
 			    buf_cstr(&path));
 	}
 	buf_fini(&path);

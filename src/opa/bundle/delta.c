@@ -49,18 +49,18 @@ check(struct arena *arena, const struct bundle *bundle, uint32_t i,
 	op = value_object_get_c(operation, "op");
 	path = value_object_get_c(operation, "path");
 	if (op == NULL || op->tag != VALUE_STRING)
-		return refuse(diag, i, "there is no op");
+		return refuse(diag, i, "field \"op\" is missing");
 	if (!str_eq_c(value_str(*op), "upsert") &&
 	    !str_eq_c(value_str(*op), "replace") &&
 	    !str_eq_c(value_str(*op), "remove"))
 		return refuse(diag, i, "op is not upsert, replace or remove");
 	if (path == NULL || path->tag != VALUE_STRING)
-		return refuse(diag, i, "there is no path");
+		return refuse(diag, i, "field \"path\" is missing");
 	s = operation_path(operation);
 	for (size_t k = 0; k < s.len; k++)
 		depth += s.p[k] == '/';
 	if (s.len == 0)
-		return refuse(diag, i, "the path is that of all data");
+		return refuse(diag, i, "the path must not be the root of data");
 	if (s.len > BUNDLE_PATH_MAX || depth > BUNDLE_PATH_DEPTH_MAX)
 		return refuse(diag, i, "the path is too long");
 	if (memchr(s.p, '\0', s.len) != NULL)
@@ -99,7 +99,7 @@ bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
 		return OK;
 	if (list->len > BUNDLE_PATCHES_MAX)
 		return err_at(diag, ERR_LIMIT, PATCH, 0, 0,
-		    "there are more than %d operations", BUNDLE_PATCHES_MAX);
+		    "the patch has more than %d operations", BUNDLE_PATCHES_MAX);
 	bundle->patch = *list;
 	for (uint32_t i = 0; i < list->len && e == OK; i++)
 		e = check(files->arena, bundle, i, diag);

@@ -75,8 +75,8 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 		return OK;
 	if (!S_ISREG(st.st_mode))
 		return err_at(diag, ERR_REFUSED, relative, 0, 0,
-		    "neither a file nor a directory: links and devices are "
-		    "refused");
+		    "not a regular file or directory: links and devices are "
+		    "not allowed");
 	return read_one(files, full, relative, diag);
 }
 

@@ -114,10 +114,10 @@ path_error(struct str path)
 			continue;
 		part = str_from(path.p + begin, i - begin);
 		if (str_eq_c(part, ".."))
-			return "the path leaves the bundle";
+			return "the path points outside the bundle";
 		if (part.len == 0 || str_eq_c(part, "."))
 			return begin == 0 ? "the path is absolute" :
-			    "the path is not normal";
+			    "the path is not normalized";
 		if (++depth > BUNDLE_PATH_DEPTH_MAX)
 			return "the path has too many components";
 		begin = i + 1;
@@ -143,7 +143,7 @@ bundle_files_begin(struct bundle_files *files, const char *path,
 	copy = arena_strdup(files->arena, path);
 	if (map_has(&files->paths, str_from_c(copy)))
 		return err_at(diag, ERR_REFUSED, path, 0, 0,
-		    "the path is in the bundle twice");
+		    "duplicate path in the bundle");
 	IGNORE_RESULT(map_put(&files->paths, str_from_c(copy), copy));
 	*ret_path = copy;
 	return OK;
@@ -158,7 +158,7 @@ bundle_files_grow(struct bundle_files *files, const char *path, size_t len,
 		    "the file is larger than %d bytes", BUNDLE_FILE_BYTES_MAX);
 	if (more > BUNDLE_BYTES_MAX - files->bytes)
 		return err_set(diag, ERR_LIMIT,
-		    "the bundle's files are larger than %d bytes in all",
+		    "the bundle's files are larger than %d bytes in total",
 		    BUNDLE_BYTES_MAX);
 	files->bytes += more;
 	return OK;

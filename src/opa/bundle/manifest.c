@@ -143,7 +143,7 @@ read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 	if (roots->tag != VALUE_ARRAY)
 		return refuse(diag, "roots must be an array of strings", "");
 	if (roots->len > BUNDLE_ROOTS_MAX)
-		return refuse(diag, "there are too many roots", "");
+		return refuse(diag, "the manifest has too many roots", "");
 	list = arena_array(arena, roots->len + 1, sizeof(*list));
 	for (uint32_t i = 0; i < roots->len; i++) {
 		if (roots->items[i].tag != VALUE_STRING ||
@@ -309,8 +309,8 @@ read_entries(struct arena *arena, struct bundle *bundle, struct diag *diag)
 		*entry_at(bundle,
 		    i) = v->tag != VALUE_STRING ? NULL : parse_entry(arena, *v);
 		if (*entry_at(bundle, i) == NULL)
-			return refuse(diag, "metadata.regent: not the path of "
-			    "a package or rule", entries[i].key);
+			return refuse(diag, "metadata.regent: expected the "
+			    "path of a package or rule", entries[i].key);
 	}
 	if (bundle->request == NULL) /* Defaults to the circuit entry point. */
 		bundle->request = bundle->circuit;
@@ -412,7 +412,8 @@ check_rule(const struct rego_policy *policy, size_t entry, const char *path,
 	buf_add(&package, path, (size_t)(strrchr(path, '.') - path));
 	if (has_decision_rule(policy, entry, buf_cstr(&package), &names))
 		e = err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s names the rule %s: name its package, %s",
+		    "metadata.regent.%s refers to the rule %s: specify its "
+		    "package, %s",
 		    entries[entry].key, path, buf_cstr(&package));
 	buf_fini(&package);
 	buf_fini(&names);
@@ -430,8 +431,8 @@ check_entry(const struct rego_policy *policy, size_t entry, const char *path,
 	if (!rego_policy_has_path(policy, path)) {
 		nearest = nearest_path(policy, path);
 		return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s names %s, but there is no such package "
-		    "or rule%s%s%s", entries[entry].key, path,
+		    "metadata.regent.%s refers to %s, but there is no such "
+		    "package or rule%s%s%s", entries[entry].key, path,
 		    nearest == NULL ? "" : ": did you mean ",
 		    nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
 	}
@@ -441,8 +442,8 @@ check_entry(const struct rego_policy *policy, size_t entry, const char *path,
 		e = check_rule(policy, entry, path, diag);
 	else
 		e = err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s names %s, which has none of the rules "
-		    "%s", entries[entry].key, path, buf_cstr(&names));
+		    "metadata.regent.%s refers to %s, which has none of the "
+		    "rules %s", entries[entry].key, path, buf_cstr(&names));
 	buf_fini(&names);
 	return e;
 }

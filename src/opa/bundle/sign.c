@@ -53,7 +53,7 @@ add_payload(const struct bundle_files *files,
 			value_string_c(signer->key_id));
 	if (value_object_get(claims, files_key) != NULL)
 		return err_set(diag, ERR_REFUSED,
-		    "the claims may not name the files");
+		    "the claims must not contain \"files\"");
 	buf_add_byte(out, '{');
 	for (bool done = false; e == OK && (i < claims.len || !done);) {
 		if (out->data[out->len - 1] != '{')

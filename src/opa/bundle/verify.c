@@ -96,7 +96,7 @@ split(struct str token, struct str *ret_signed, struct str *ret_payload,
 		second = str_find(token, STR("."), (size_t)first + 1);
 	if (second < 0 || str_find(token, STR("."), (size_t)second + 1) >= 0)
 		return err_set(diag, ERR_REFUSED,
-		    "failed to split compact JWT: it has not three parts");
+		    "failed to split compact JWT: expected three parts");
 	*ret_signed = str_from(token.p, (size_t)second);
 	*ret_payload = str_from(token.p + first + 1,
 	    (size_t)(second - first - 1));
@@ -166,8 +166,8 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 	if (files == NULL || files->tag == VALUE_NULL)
 		return OK;
 	if (files->tag != VALUE_ARRAY || files->len > BUNDLE_ENTRIES_MAX)
-		return err_set(diag, ERR_REFUSED, "the signature's files are "
-		    "not a list of at most %d", BUNDLE_ENTRIES_MAX);
+		return err_set(diag, ERR_REFUSED, "the signature's \"files\" "
+		    "must be a list of at most %d entries", BUNDLE_ENTRIES_MAX);
 	for (uint32_t i = 0; i < files->len; i++) {
 		const struct value *file = &files->items[i];
 		struct str name;
@@ -175,7 +175,8 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 
 		if (file->tag != VALUE_OBJECT)
 			return err_set(diag, ERR_REFUSED,
-			    "a file of the signature is not an object");
+			    "an entry of the signature's \"files\" is not an "
+			    "object");
 		e = get_string(*file, "name", &name, diag);
 		if (e != OK)
 			return e;

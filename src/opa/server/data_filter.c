@@ -86,8 +86,7 @@ add_target(struct filter *filter, const char *dialect, struct diag *diag)
 		i++;
 	if (i == FILTER__COUNT)
 		return err_set(diag, ERR_INVAL,
-		    "options.targetDialects: there "
-		    "is no \"%.100s\"",
+		    "options.targetDialects: unknown dialect \"%.100s\"",
 		    dialect);
 	for (size_t k = 0; k < filter->n; k++)
 		if (filter->targets[k] == i)

@@ -465,8 +465,8 @@ write_patch(struct exchange *x)
 	bool ok = read_json(x, arena, &list);
 
 	if (ok && (list.tag != VALUE_ARRAY || list.len > PATCHES_MAX)) {
-		reply_fail(x, 400, "invalid_parameter", NULL, "a patch is a list "
-		    "of at most %d operations", PATCHES_MAX);
+		reply_fail(x, 400, "invalid_parameter", NULL, "a patch must be "
+		    "a list of at most %d operations", PATCHES_MAX);
 		ok = false;
 	}
 	operations = arena_array(x->arena, ok ? list.len : 0,

@@ -90,7 +90,7 @@ read_mask(struct arena *arena, struct value rule, struct mask *ret,
 	if (rule.tag == VALUE_STRING)
 		return read_path(arena, value_str(rule), ret, diag);
 	if (rule.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "a mask is a path or an "
+		return err_set(diag, ERR_INVAL, "a mask must be a path or an "
 		    "object, not %s", value_type_name(rule));
 	ret->upsert = str_eq_c(op, "upsert");
 	if (!ret->upsert && !str_eq_c(op, "remove"))
@@ -211,7 +211,7 @@ mask_event(struct arena *arena, struct value rules, struct value *event,
 	enum err e = OK;
 
 	if (rules.tag != VALUE_ARRAY && rules.tag != VALUE_SET)
-		return err_set(diag, ERR_INVAL, "masks are a set, not %s",
+		return err_set(diag, ERR_INVAL, "masks must be a set, not %s",
 		    value_type_name(rules));
 	for (uint32_t i = 0; i < rules.len && e == OK; i++)
 		e = read_mask(arena, rules.items[i], &masks[i], diag);

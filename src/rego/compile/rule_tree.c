@@ -229,7 +229,7 @@ compile_builtin(struct compiler *c, const struct ast_term *operator)
 	const struct builtin_set *own = &c->compiled->custom_builtins;
 	struct str name;
 
-	/* None of the table has such a name, which would be long to put together. */
+	/* Skip building the name if no built-in function can match it. */
 	if (own->n == 0 && own->capabilities == NULL && operator->kind == TERM_REF &&
 	    ast_is_var(operator->list.items[0], "data"))
 		return NULL;

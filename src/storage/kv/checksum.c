@@ -41,7 +41,7 @@ stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 		    (unsigned)bytes_get_u32(p), STORE_SCHEMA);
 	if (bytes.len != STAMP_SIZE)
 		return err_set(diag, ERR_CORRUPT,
-		    "the stamp of the state has %zu bytes, not %d", bytes.len,
+		    "the state's stamp has %zu bytes, expected %d", bytes.len,
 		    STAMP_SIZE);
 	ret_stamp->index = bytes_get_u64(p + 4);
 	ret_stamp->term = bytes_get_u64(p + 12);

@@ -125,7 +125,7 @@ store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
 	if (dump.len < DUMP_HEADER + SHA256_SIZE ||
 	    !str_starts_with(dump, DUMP_MAGIC))
 		return err_set(diag, ERR_CORRUPT,
-		    "%zu bytes that are not a dump of a state", dump.len);
+		    "not a state dump: invalid header in %zu bytes", dump.len);
 	return stamp_decode(str_from(dump.p + DUMP_MAGIC.len, STAMP_SIZE),
 	    ret_stamp, diag);
 }
@@ -167,7 +167,7 @@ static enum err
 truncated_error(struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
-	    "a dump of a state ends in the middle of a table");
+	    "the state dump is truncated inside a table");
 }
 
 static bool
@@ -197,7 +197,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	if (key.len == 0 || key.len > STORE_KEY_MAX ||
 	    value.len > STORE_VALUE_MAX)
 		return err_set(diag, ERR_CORRUPT,
-		    "a dump holds a row of table %s that is too long",
+		    "the state dump has an oversized row in table %s",
 		    store_table_name(table));
 	stamp_add(&loader->stamp, table, key, value, &loader->scratch);
 	if (loader->txn == NULL)
@@ -208,7 +208,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	    MDB_APPEND);
 	if (rc == MDB_KEYEXIST)
 		return err_set(diag, ERR_CORRUPT,
-		    "a dump holds rows of table %s out of order",
+		    "the state dump has unsorted rows in table %s",
 		    store_table_name(table));
 	return rc == 0 ? OK : store_failed(diag, "restore", rc);
 }
@@ -226,7 +226,7 @@ load_table(struct loader *loader, enum store_table table, struct diag *diag)
 		return truncated_error(diag);
 	if (!str_eq_c(name, store_table_name(table)))
 		return err_set(diag, ERR_VERSION,
-		    "a dump holds table \"" STR_FMT "\" instead of \"%s\"",
+		    "the state dump has table \"" STR_FMT "\" instead of \"%s\"",
 		    STR_ARG(name), store_table_name(table));
 	rows = bytes_get_u64((const unsigned char *)count.p);
 	for (uint64_t i = 0; e == OK && i < rows; i++)
@@ -249,7 +249,7 @@ load_rows(struct loader *loader, const struct store_stamp *stamp,
 	    (!loader->is_old && loader->stamp.bytes != stamp->bytes) ||
 	    memcmp(loader->stamp.hash, stamp->hash, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT,
-		    "the rows of a dump do not match its stamp");
+		    "the rows of the state dump do not match its stamp");
 	if (loader->txn == NULL)
 		return OK;
 	loader->stamp.index = stamp->index;
@@ -344,7 +344,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 	sha256_bytes(dump.p, dump.len - SHA256_SIZE, digest);
 	if (memcmp(digest, dump.p + dump.len - SHA256_SIZE, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT,
-		    "a dump of a state does not match its digest");
+		    "the state dump does not match its digest");
 	e = loader_init(&loader, dump, diag);
 	if (e != OK)
 		return e;

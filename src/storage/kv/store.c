@@ -118,7 +118,7 @@ env_allocate(MDB_env *env, uint64_t map_bytes, struct diag *diag)
 
 	rc = mdb_env_get_fd(env, &fd);
 	if (rc != 0)
-		return store_failed(diag, "find the map's file", rc);
+		return store_failed(diag, "get the database file descriptor", rc);
 	do
 		rc = posix_fallocate(fd, 0, (off_t)map_bytes);
 	while (rc == EINTR);
@@ -402,7 +402,7 @@ store_view(struct store *store, struct store_txn **ret_view, struct diag *diag)
 	pthread_mutex_unlock(&store->mutex);
 	if (full)
 		return err_set(diag, ERR_BUSY,
-		    "store: more than %d views at one time", STORE_VIEWS_MAX);
+		    "store: more than %d concurrent views", STORE_VIEWS_MAX);
 	e = txn_begin(store, false, ret_view, diag);
 	if (e != OK)
 		view_release(store);
@@ -444,7 +444,7 @@ static enum err
 bad_key(enum store_table table, struct diag *diag)
 {
 	return err_set(diag, ERR_LIMIT,
-	    "a key of table %s is longer than %d bytes or holds a NUL",
+	    "a key of table %s is longer than %d bytes or contains a NUL",
 	    table_names[table], STORE_KEY_MAX);
 }
 
@@ -491,7 +491,7 @@ store_put(struct store_txn *txn, enum store_table table,
 	assert(txn->write && table != STORE_META);
 	if (value.len > STORE_VALUE_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "a row of table %s has %zu bytes, %d are allowed",
+		    "a row of table %s has %zu bytes; the limit is %d",
 		    table_names[table], value.len, STORE_VALUE_MAX);
 	e = store_get(txn, table, key, &old, NULL);
 	if (e == OK)

@@ -45,11 +45,12 @@ check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
 			    "a member id must be above 0");
 		if (i != 0 && peers[i].id == peers[i - 1].id)
 			return err_set(diag, ERR_INVAL,
-			    "member %" PRIu64 " is named twice", peers[i].id);
+			    "member %" PRIu64 " is listed twice", peers[i].id);
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(peers[i].address, peers[k].address) == 0)
 				return err_set(diag, ERR_INVAL,
-				    "two members are at %s", peers[i].address);
+				    "two members have the address %s",
+				    peers[i].address);
 		found = found || peers[i].id == id;
 	}
 	if (!found)

@@ -103,7 +103,7 @@ damaged(const char *dir, const char *name, size_t offset, const char *problem,
 	    name, offset, problem);
 }
 
-/* Checks that a closed segment holds the entries that its name promises. */
+/* Checks that a closed segment contains the entries in its file name's range. */
 static enum err
 scan_closed(const char *dir, const struct scan_segment *segment,
     const unsigned char *p, size_t len, struct diag *diag)
@@ -116,8 +116,8 @@ scan_closed(const char *dir, const struct scan_segment *segment,
 
 		if (batch == 0)
 			return damaged(dir, segment->name, at,
-			    "no valid batch where the file's name promises "
-			    "one", diag);
+			    "fewer valid entries than the file name indicates",
+			    diag);
 		at += batch;
 		have += n;
 	}
@@ -149,7 +149,7 @@ scan_open(const char *dir, const struct scan_segment *segment,
 	for (tail = at + 8; tail + BATCH_HEADER <= len; tail += 8)
 		if (batch_at(p + tail, len - tail, &n) != 0)
 			return damaged(dir, segment->name, at,
-			    "a damaged batch with valid ones behind it", diag);
+			    "a damaged batch is followed by valid batches", diag);
 	return OK;
 }
 
@@ -242,7 +242,8 @@ scan_segment(const char *dir, const struct scan_segment *segment,
 	e = scan_open(dir, segment, p, buf.len, &at, &n, diag);
 	if (e == OK && n != 0 && *bad != NULL)
 		e = damaged(dir, (*bad)->name, *bad_at,
-		    "a damaged batch with valid ones in the next file", diag);
+		    "a damaged batch is followed by valid batches in the next "
+		    "file", diag);
 	if (at != 0) {
 		*bad = segment;
 		*bad_at = at;
@@ -285,9 +286,9 @@ enum {
 	FRAME_MAGIC = 0x184d2204,
 	FRAME_HEADER = 7, /* magic, flags, block size, header's checksum */
 	FRAME_DICTIONARY = 1 << 0, /* flags: 4 bytes more in the header */
-	FRAME_SUM = 1 << 2, /* 4 bytes behind the last block */
+	FRAME_SUM = 1 << 2, /* 4 bytes after the last block */
 	FRAME_LENGTH = 1 << 3, /* 8 bytes more in the header */
-	FRAME_BLOCK_SUMS = 1 << 4, /* 4 bytes behind each block */
+	FRAME_BLOCK_SUMS = 1 << 4, /* 4 bytes after each block */
 };
 
 /* Returns false if the file's LZ4 frame is truncated. Other formats are left to

@@ -480,8 +480,8 @@ member_check(struct member *member, const struct member_hello *hello,
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64
 		    " belongs to another cluster", hello->from);
 	if (hello->to != member->id)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " looks "
-		    "for member %" PRIu64 ", this is member %" PRIu64,
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " expected "
+		    "to reach member %" PRIu64 ", but this is member %" PRIu64,
 		    hello->from, hello->to, member->id);
 	if (peer != NULL) {
 		e = check_known(peer, hello, connected, diag);

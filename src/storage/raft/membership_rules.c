@@ -59,12 +59,12 @@ membership_check_add(const struct cluster_status *status,
 		    peer->address);
 	if (find_member(status, peer->id) != NULL)
 		return err_set(diag, ERR_EXISTS,
-		    "member %" PRIu64 " is in the cluster already, at %s",
+		    "member %" PRIu64 " is already in the cluster, at %s",
 		    peer->id, find_member(status, peer->id)->address);
 	for (size_t i = 0; i < status->n_members; i++)
 		if (strcmp(status->members[i].address, peer->address) == 0)
 			return err_set(diag, ERR_EXISTS,
-			    "member %" PRIu64 " is at %s already",
+			    "member %" PRIu64 " already has the address %s",
 			    status->members[i].id, peer->address);
 	if (status->n_members == CLUSTER_MEMBERS_MAX)
 		return err_set(diag, ERR_LIMIT, "a cluster has at most %d "
@@ -128,7 +128,7 @@ membership_check_leader(const struct cluster_status *status, uint64_t id,
 		    "member %" PRIu64 " is not in the cluster", id);
 	if (member->suffrage != CLUSTER_VOTER)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64
-		    " does not vote yet, and cannot lead", id);
+		    " is not a voter yet, so it cannot be the leader", id);
 	if (!is_available(member))
 		return err_set(diag, ERR_REFUSED,
 		    "member %" PRIu64 " is unavailable and cannot lead", id);

@@ -612,7 +612,8 @@ load_error(struct cluster *cluster, int status, struct diag *diag)
 	char snapshot[PATH_MAX] = "";
 
 	if (strstr(reason, "past last snapshot") != NULL)
-		diagnosis = " is the newest snapshot, and there was a newer one";
+		diagnosis = " is the newest snapshot on disk, but a newer one "
+		    "is missing";
 	else if (strstr(reason, "segment") != NULL ||
 	    strstr(reason, "metadata") != NULL)
 		diagnosis = NULL;

@@ -647,7 +647,7 @@ static enum err
 args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 {
 	return err_set(diag, ERR_LIMIT,
-	    "command %s has %zu bytes of arguments, %zu are allowed",
+	    "command %s has %zu bytes of arguments; the limit is %zu",
 	    commands[kind].name, len, args_max(kind));
 }
 
@@ -698,7 +698,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 	    len + c->body.len > STATE_COMMAND_MAX - COMMAND_HEADER) {
 		out->len = begin;
 		return err_set(diag, ERR_LIMIT,
-		    "command %s has %zu bytes, %d are allowed",
+		    "command %s has %zu bytes; the limit is %d",
 		    commands[c->kind].name, len + c->body.len,
 		    STATE_COMMAND_MAX);
 	}

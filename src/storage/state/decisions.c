@@ -134,14 +134,14 @@ stale_reason(const struct decision_ctx *d)
 		return "the object was deleted";
 	if (d->row.revision !=
 	    (d->kind == ROW_CIRCUIT ? d->circuit.revision : d->target.revision))
-		return "the object changed in between";
+		return "the object changed after the evaluation";
 	if (d->row.activation !=
 	    (is_canary(d) ? d->active.rollout.activation :
 			    d->active.activation))
-		return "another bundle version was activated in between";
+		return "another bundle version was activated after the evaluation";
 	if (d->row.tick <=
 	    (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
-		return "a later tick was decided already";
+		return "a later tick was already decided";
 	overridden = override_in_effect(get_override(d), d->row.tick);
 	reason = check_override(d, overridden);
 	if (reason != NULL)

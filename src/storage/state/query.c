@@ -61,13 +61,13 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 				    text.len - (size_t)slash - 1),
 			&number))
 			return err_set(diag, ERR_INVAL,
-			    "a bundle version is REGION/NUMBER");
+			    "a bundle version must have the form REGION/NUMBER");
 		*ret = key_from_version(str_from(text.p, (size_t)slash), number);
 		return OK;
 	case STATE_TABLE_AUDIT:
 		if (!str_to_u64(text, &number))
 			return err_set(diag, ERR_INVAL,
-			    "an audit row is a number");
+			    "the key of an audit entry must be a number");
 		*ret = (struct store_key){ 0 };
 		store_key_add_u64(ret, number);
 		return OK;

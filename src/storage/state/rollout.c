@@ -307,7 +307,7 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 		    (unsigned long long)current->version,
 		    row_enum_name(ROW_WORDS_step, (int)current->step),
 		    STR_ARG(current->reason));
-	return err_set(a->diag, ERR_REFUSED, "version %llu is %s already",
+	return err_set(a->diag, ERR_REFUSED, "version %llu is already %s",
 	    (unsigned long long)current->version,
 	    row_enum_name(ROW_WORDS_course, (int)to));
 }

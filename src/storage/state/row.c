@@ -110,7 +110,7 @@ row_put(struct store_txn *txn, enum store_table table,
 	row_encode(row, &bytes);
 	if (bytes.len > STATE_ROW_MAX)
 		e = err_set(diag, ERR_LIMIT,
-		    "a row of table %s would have %zu bytes, %d are allowed",
+		    "a row of table %s would have %zu bytes; the limit is %d",
 		    store_table_name(table), bytes.len, STATE_ROW_MAX);
 	else
 		e = store_put(txn, table, key, buf_str(&bytes), diag);

@@ -23,7 +23,7 @@ state_path_check(struct str path, struct diag *diag)
 
 	if (path.len > STATE_DATA_PATH_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "a path of %zu bytes is too long, %d are allowed", path.len,
+		    "a path of %zu bytes is too long; the limit is %d", path.len,
 		    STATE_DATA_PATH_MAX);
 	for (;;) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 0);
@@ -400,7 +400,7 @@ check_spec(enum spec_kind kind, struct value spec, struct diag *diag)
 #define TARGET_FIELDS(FIELD) \
 	FIELD(min, I64, REQUIRED, "minimum replicas") \
 	FIELD(max, I64, REQUIRED, "maximum replicas") \
-	FIELD(replicas, ANY, OPTIONAL, "before the first decision") \
+	FIELD(replicas, ANY, OPTIONAL, "replica count before the first decision") \
 	FIELD(depends_on, LIST, OPTIONAL, "keys of circuits")
 WIRE_STRUCT(target_fields, TARGET_FIELDS)
 #define CIRCUIT_FIELDS(FIELD) \

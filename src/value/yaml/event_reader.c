@@ -191,7 +191,7 @@ read_stream(struct yaml_reader *r, union yaml_result *ret)
 			e = yaml_next(r);
 	}
 	if (e == OK && !r->go_compat && r->event.type != YAML_STREAM_END_EVENT)
-		return yaml_fail(r, ERR_SYNTAX, "a second document");
+		return yaml_fail(r, ERR_SYNTAX, "only one document is allowed");
 	while (e == OK && r->validate_rest && r->event.type != YAML_STREAM_END_EVENT)
 		e = yaml_next(r);
 	return e;

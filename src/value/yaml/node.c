@@ -37,7 +37,7 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 		return e;
 	if (!scalar.is_text && !value_defined(scalar.value))
 		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are no JSON numbers");
+		    "infinity and NaN are not valid JSON numbers");
 	node = node_new(r, YAML_KIND_SCALAR, scalar.tag);
 	node->text = str_from(arena_strndup(r->arena, scalar.text.p,
 	    scalar.text.len), scalar.text.len);

@@ -36,7 +36,7 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 		ret->value = text_value(r, &scalar);
 	else if (!value_defined(scalar.value))
 		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are no JSON numbers");
+		    "infinity and NaN are not valid JSON numbers");
 	else
 		ret->value = scalar.value;
 	return OK;
@@ -90,7 +90,7 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
 		return yaml_fail(r, ERR_SYNTAX, "a key must not be null");
 	if (!r->go_compat && !value_defined(scalar->value))
 		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are no JSON numbers");
+		    "infinity and NaN are not valid JSON numbers");
 	*ret = scalar->value;
 	if (ret->tag == VALUE_STRING)
 		return OK;
@@ -232,7 +232,7 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 		return merge(r, &merges, pairs, n, ret);
 	if (value_object_from_strict(pairs, n, ret) != OK)
 		return yaml_fail(r, ERR_SYNTAX,
-		    "a key in this mapping has two values");
+		    "duplicate key in this mapping");
 	return OK;
 }
 

@@ -166,7 +166,7 @@ enum err
 cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 {
 	UNUSED(cluster);
-	return err_set(diag, ERR_REFUSED, "member 2 was heard");
+	return err_set(diag, ERR_REFUSED, "member 2 is reachable");
 }
 
 uint64_t

@@ -310,8 +310,8 @@ a_policy_outside_of_its_bundle_s_roots_is_refused(void **state)
 	assert_int_equal(regent_policy_open(folder, NULL, &policy, &errors),
 	    REGENT_SYNTAX);
 	assert_non_null(strstr(regent_errors_text(errors),
-	    "y.rego:3: rego_compile_error: data.a.b lies outside of the "
-	    "bundle's roots"));
+	    "y.rego:3: rego_compile_error: data.a.b is outside the bundle's "
+	    "roots"));
 	regent_errors_free(errors);
 	snprintf(command, sizeof(command), "rm -r %s", folder);
 	assert_int_equal(system(command), 0);

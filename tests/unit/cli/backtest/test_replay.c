@@ -386,7 +386,7 @@ active_policy_reproduces_its_history(void **state)
 	target = backtest_get_targets(live.told, &n);
 	assert_true(target->recorded.stats.changes > 4);
 	if (target->n_divergences != 0)
-		fail_msg("%lld s: %u, and again %u: %s",
+		fail_msg("at %lld s: recorded %u, replayed %u: %s",
 		    (long long)(target->first.tick_ns / NS_PER_S - T0),
 		    target->first.recorded, target->first.candidate,
 		    target->first.reason);

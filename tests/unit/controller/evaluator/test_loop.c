@@ -308,7 +308,7 @@ count_changed(const struct scenario *p)
 			continue;
 		if (!state_rollout_controls(&now, str_from_c(p->keys[i]),
 			VALUE_UNDEF))
-			fail_msg("seed %u: %s is not of the canary", p->seed,
+			fail_msg("seed %u: %s is not in the canary", p->seed,
 			    p->keys[i]);
 		n++;
 	}

@@ -550,7 +550,7 @@ random_histories_recover(void **state)
 		for (int i = 0; i < 200; i++)
 			pass(&loop);
 		if (b->breaker.state != ROW_CLOSED)
-			fail_msg("seed %llu: not closed, %.3g %% pass",
+			fail_msg("seed %llu: not closed, %.3g%% of calls admitted",
 			    (unsigned long long)seed, b->breaker.share);
 		bench_free(b);
 	}

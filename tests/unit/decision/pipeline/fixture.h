@@ -130,7 +130,7 @@ fixture_int(struct value v, const char *name)
 	int64_t i = 0;
 
 	if (!value_to_int64(fixture_get(v, name), &i))
-		fail_msg("no whole number \"%s\"", name);
+		fail_msg("not an integer: \"%s\"", name);
 	return i;
 }
 
@@ -198,9 +198,9 @@ fixture_assert_replays(struct fixture *w, enum row_object kind)
 	buf_fini(&bytes);
 	if (pipeline_replay(w->tick.active.policy, past, w->arena, &again,
 		&diag) != OK)
-		fail_msg("made again: %s", diag.text);
+		fail_msg("replay failed: %s", diag.text);
 	if (again.difference != NULL)
-		fail_msg("made again: %s", again.difference);
+		fail_msg("replay failed: %s", again.difference);
 }
 
 /* Decides at the tick, commits, and advances the time. */

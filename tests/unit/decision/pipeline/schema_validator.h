@@ -117,8 +117,8 @@ schema_keyword(struct value schema, const char *keyword, struct value is,
 	if (strcmp(keyword, "minLength") == 0)
 		return (int64_t)v.len >= is.i;
 	if (strcmp(keyword, "items") != 0)
-		fail_msg("the validator does not know %s (of %u)", keyword,
-		    schema.len);
+		fail_msg("unsupported schema keyword %s (schema has %u keys)",
+		    keyword, schema.len);
 	return true;
 }
 

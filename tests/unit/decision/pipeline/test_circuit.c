@@ -686,7 +686,7 @@ expect_why(struct fixture *w, const char *part)
 
 	assert_int_equal(why.len, 1);
 	if (str_find(value_str(why.items[0]), str_from_c(part), 0) < 0)
-		fail_msg("%.*s\nhas no: %s", (int)why.items[0].len,
+		fail_msg("%.*s\ndoes not contain: %s", (int)why.items[0].len,
 		    why.items[0].text, part);
 }
 

@@ -163,7 +163,7 @@ new_outliers_do_not_open_the_service(void **state)
 		for (int i = 0; i < 60; i++) {
 			called(&w, bad);
 			if (strcmp(state_of(&w), "closed") != 0)
-				fail_msg("%u bad, after %d s: %s", n, i,
+				fail_msg("%u bad instances, after %d s: %s", n, i,
 				    fixture_text(&w, w.row, "reason"));
 		}
 		assert_int_equal(count_open(&w), MIN(n, 2));

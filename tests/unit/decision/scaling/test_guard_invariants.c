@@ -237,10 +237,11 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 		high = MAX(high, narrow.replicas);
 	}
 	if (is < MIN(low, was) || is > MAX(high, was))
-		fail_msg("round %u: %u to %u asked for, %u stood: %u", round,
-		    low, high, was, is);
+		fail_msg("round %u: proposed %u to %u, previous %u, decided %u",
+		    round, low, high, was, is);
 	if (is > was && in->observed_known && high <= in->observed)
-		fail_msg("round %u: %u asked for, %u there, %u stood: %u",
+		fail_msg("round %u: proposed %u, observed %u, previous %u, "
+		    "decided %u",
 		    round, high, in->observed, was, is);
 }
 
@@ -270,11 +271,11 @@ check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 	uint32_t is = f->b.decision.desired;
 
 	if (is < was && !is_evident(f))
-		fail_msg("round %u: %u stood, %u without evidence", round, was,
-		    is);
+		fail_msg("round %u: scaled in from %u to %u without evidence",
+		    round, was, is);
 	if (is < was && in->evidence.missing_agents != NULL &&
 	    (filled.outcome != POLICY_DEFINED || is < filled.replicas))
-		fail_msg("round %u: %u stood, %u though agents are silent",
+		fail_msg("round %u: scaled in from %u to %u with missing agents",
 		    round, was, is);
 }
 
@@ -358,7 +359,8 @@ a_rolling_update_changes_nothing(void **state)
 				f.b.input.observed_since_ns =
 				    f.b.input.tick_ns + S(PERIOD_S - 1);
 			if (tick(&f) != 20)
-				fail_msg("policy %d, tick %zu: %u of 20", kind,
+				fail_msg("policy %d, tick %zu: decided %u, "
+				    "expected 20", kind,
 				    i, f.b.decision.desired);
 		}
 		bench_fini(&f.b);

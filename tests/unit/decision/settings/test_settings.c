@@ -209,7 +209,7 @@ errors_give_position_and_suggestion(void **state)
 
 		if (layer_try(mistakes[i].kind, mistakes[i].text, &l, &diag) !=
 		    ERR_INVAL)
-			fail_msg("%s was read", mistakes[i].text);
+			fail_msg("%s was accepted", mistakes[i].text);
 		if (strstr(diag.text, mistakes[i].says) == NULL ||
 		    strstr(diag.text, mistakes[i].near) == NULL)
 			fail_msg("%s: %s", mistakes[i].text, diag.text);

@@ -266,7 +266,7 @@ concatenated_archives_are_read(void **state)
 	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
 	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
 	    &f->bundle, &f->diag), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "the path is in the bundle twice");
+	assert_string_equal(f->diag.text, "duplicate path in the bundle");
 	buf_fini(&out);
 }
 
@@ -367,7 +367,7 @@ duplicate_path_is_refused(void **state)
 	tar_add_c(f, "a.rego", "package a");
 	tar_add_c(f, "./a.rego", "package b");
 	assert_int_equal(read_tar(f), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "the path is in the bundle twice");
+	assert_string_equal(f->diag.text, "duplicate path in the bundle");
 }
 
 static void
@@ -414,7 +414,7 @@ decompression_bomb_hits_the_limit(void **state)
 	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
 	    &f->bundle, &f->diag), ERR_LIMIT);
 	assert_string_equal(f->diag.text,
-	    "the bundle's files are larger than 67108864 bytes in all");
+	    "the bundle's files are larger than 67108864 bytes in total");
 	buf_fini(&out);
 }
 
@@ -493,7 +493,7 @@ conflicting_data_is_refused(void **state)
 	expect_data(&f->bundle, "{\"a\":{\"x\":1,\"y\":2}}");
 	put(f, "a/data.yaml", "x: 2\n");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "data/a/x has two values");
+	assert_string_equal(f->diag.text, "data/a/x has conflicting values");
 }
 
 static void
@@ -509,7 +509,8 @@ data_outside_the_roots_is_refused(void **state)
 	assert_false(bundle_covers(&f->bundle, "a"));
 	put(f, "data.json", "{\"a\": {\"b\": 1, \"z\": 3}}");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "data/a/z lies outside of the roots");
+	assert_string_equal(f->diag.text, "data/a/z is outside the manifest's "
+	    "roots");
 }
 
 static void

@@ -503,6 +503,6 @@ node_try(uint64_t id, const char *sub, uint64_t applied)
 	options.applied_index = applied;
 	e = cluster_start(&node.loop, &options, &ops, NULL, &node.cluster,
 	    &diag);
-	publish("told", diag.text);
+	publish("error", diag.text);
 	return e;
 }

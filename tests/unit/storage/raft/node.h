@@ -25,5 +25,5 @@ void node_path(uint64_t id, const char *name, char out[256]);
 /* Runs the node and never returns. */
 void node_main(uint64_t id) NORETURN;
 /* Starts a node in BASE/`sub` with this applied index, writes any error to the
- * file `told`, and returns the result. */
+ * file `error`, and returns the result. */
 enum err node_try(uint64_t id, const char *sub, uint64_t applied);

@@ -935,7 +935,7 @@ leader_conflicting_with_snapshot_stops_node(void **state)
 {
 	UNUSED(state);
 	start_with_snapshot();
-	send_entries(2, 3, 8, 2, 4); /* entry 10 is of term 3 there */
+	send_entries(2, 3, 8, 2, 4); /* there, entry 10 has term 3 */
 	assert_true(shim_is_dead(node.guard));
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }

@@ -105,7 +105,7 @@ valid_batch_after_bad_one_is_corrupt(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 3, 8 + 1 * BATCH + 50);
-	expect_damage("open-1, byte 64", "valid ones behind");
+	expect_damage("open-1, byte 64", "followed by valid batches");
 }
 
 static void
@@ -113,7 +113,7 @@ corrupt_header_is_detected(void **state)
 {
 	UNUSED(state);
 	write_open("open-1", 3, 8 + 8); /* the number of entries */
-	expect_damage("open-1, byte 8", "valid ones behind");
+	expect_damage("open-1, byte 8", "followed by valid batches");
 }
 
 static void
@@ -134,12 +134,12 @@ incomplete_closed_segment_is_corrupt(void **state)
 	memcpy(bytes, first_segment, sizeof(bytes));
 	bytes[50] ^= 1;
 	write_file("0000000000000001-0000000000000001", bytes, sizeof(bytes));
-	expect_damage("0000000000000001-0000000000000001", "promises");
+	expect_damage("0000000000000001-0000000000000001", "fewer valid entries");
 	write_file("0000000000000001-0000000000000001", first_segment,
 	    sizeof(first_segment));
 	write_file("0000000000000002-0000000000000003", first_segment,
 	    sizeof(first_segment));
-	expect_damage("0000000000000002-0000000000000003", "promises");
+	expect_damage("0000000000000002-0000000000000003", "fewer valid entries");
 }
 
 static void

@@ -336,7 +336,7 @@ wrong_destination_id_is_refused(void **state)
 {
 	UNUSED(state);
 	claim.to = 3;
-	expect_refused("looks for member 3");
+	expect_refused("expected to reach member 3");
 }
 
 static void

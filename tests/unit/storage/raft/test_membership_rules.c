@@ -59,7 +59,7 @@ id_and_address_must_be_unique(void **state)
 	assert_int_equal(add(0, "127.0.0.1:7004", true), ERR_INVAL);
 	assert_int_equal(add(3, "127.0.0.1:7004", true), ERR_EXISTS);
 	assert_int_equal(add(4, "127.0.0.1:7002", true), ERR_EXISTS);
-	assert_non_null(strstr(diag.text, "member 2 is at"));
+	assert_non_null(strstr(diag.text, "member 2 already has the address"));
 	assert_int_not_equal(add(4, "nowhere", true), OK);
 	group.n_members = CLUSTER_MEMBERS_MAX;
 	assert_int_equal(add(99, "127.0.0.1:7099", true), ERR_LIMIT);

@@ -610,7 +610,7 @@ log_behind_applied_index_refuses_to_start(void **state)
 
 	UNUSED(state);
 	assert_int_equal(try_start(1, "1", 1000), ERR_CORRUPT);
-	read_file(1, "told", &told);
+	read_file(1, "error", &told);
 	assert_non_null(strstr(buf_cstr(&told), "entry 1000 was applied"));
 	assert_non_null(strstr(buf_cstr(&told), "regentd rejoin"));
 	buf_fini(&told);

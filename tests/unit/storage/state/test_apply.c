@@ -158,15 +158,15 @@ stale_decision_is_dropped_with_reason(void **state)
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "");
 	/* This decision was computed before the previous one. */
 	assert_string_equal(decide(f, decision(f, 1, 0, 20, 8)),
-	    "the object changed in between");
+	    "the object changed after the evaluation");
 	assert_string_equal(decide(f, decision(f, 2, 0, 10, 8)),
-	    "a later tick was decided already");
+	    "a later tick was already decided");
 	put_target(f, CHECKOUT, 1, 10);
 	assert_string_equal(decide(f, decision(f, 2, 0, 20, 8)),
-	    "the object changed in between");
+	    "the object changed after the evaluation");
 	push(f, "eu", 'a', true);
 	assert_string_equal(decide(f, decision(f, revision_of(f), 0, 20, 8)),
-	    "another bundle version was activated in between");
+	    "another bundle version was activated after the evaluation");
 	assert_int_equal(desired_of(f), 7);
 }
 
@@ -282,7 +282,7 @@ override_invalidates_older_circuit_decision(void **state)
 	    "\"state\":\"closed\",\"note\":\"deploy\"}"));
 	assert_string_equal(decide(f, circuit_row(f, 2, 2,
 	    "{\"state\":\"half_open\",\"generation\":1}")),
-	    "the object changed in between");
+	    "the object changed after the evaluation");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "state", "open");
 	assert_text(row, "mode", "forced_closed");

@@ -48,8 +48,7 @@ invalid_argument_is_named_in_error(void **state)
 	    "\"" PAYMENTS "\": a target cannot be of kind circuit");
 	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
 	    "\"spec\":{\"x\":\"%s\"}}", long_text), ERR_LIMIT,
-	    "command put_target has 24643 bytes of arguments, "
-	    "24576 are allowed");
+	    "command put_target has 24643 bytes of arguments; the limit is 24576");
 	expect_refused(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"ajar\"}"), ERR_INVAL,
 	    "a circuit can only be forced open or closed");

@@ -112,7 +112,7 @@ decision_cannot_contradict_override(void **state)
 	/* Try a decision computed before the override, and a wrong one computed
 	 * after it. */
 	assert_string_equal(decide(f, before, 10, ",\"desired\":3"),
-	    "the object changed in between");
+	    "the object changed after the evaluation");
 	assert_string_equal(decide(f, target(f), 10, ",\"desired\":3"),
 	    "an override sets a different replica count");
 	assert_int_equal(desired(f), 6);
@@ -172,7 +172,7 @@ old_expiry_does_not_end_new_override(void **state)
 	until = wire_i64_or(wire_get(before, "pin"), "until", 0);
 	pin(f, ",\"for_ns\":100000000000");
 	assert_string_equal(decide(f, before, until, ",\"ended\":true"),
-	    "the object changed in between");
+	    "the object changed after the evaluation");
 	assert_true(value_defined(wire_get(target(f), "pin")));
 }
 

@@ -117,13 +117,13 @@ strict_mode_rejects_unsafe_features(void **state)
 	expect_error(*state, "a: &x [1]\nb: *x", ERR_SYNTAX, 2, 4,
 	    "aliases are not supported");
 	expect_error(*state, "--- 1\n--- 2", ERR_SYNTAX, 2, 1,
-	    "a second document");
+	    "only one document is allowed");
 	expect_error(*state, "[.inf]", ERR_SYNTAX, 1, 2,
-	    "infinity and NaN are no JSON numbers");
+	    "infinity and NaN are not valid JSON numbers");
 	expect_error(*state, "[+.Inf]", ERR_SYNTAX, 1, 2,
-	    "infinity and NaN are no JSON numbers");
+	    "infinity and NaN are not valid JSON numbers");
 	expect_error(*state, "[+.INF]", ERR_SYNTAX, 1, 2,
-	    "infinity and NaN are no JSON numbers");
+	    "infinity and NaN are not valid JSON numbers");
 	expect_error(*state, "? [1]\n: 2", ERR_SYNTAX, 1, 3,
 	    "a key must be a scalar");
 	expect_error(*state, "1e999999999", ERR_LIMIT, 1, 1, "number too big");
@@ -142,7 +142,7 @@ conflicting_duplicate_key_is_rejected(void **state)
 
 	assert_int_equal(yaml_to_value(*state, STR("a: 1\na: 2\n"), NULL, &v,
 	    &diag), ERR_SYNTAX);
-	assert_string_equal(diag.text, "a key in this mapping has two values");
+	assert_string_equal(diag.text, "duplicate key in this mapping");
 }
 
 static void
