@@ -105,7 +105,7 @@ def test_lost_data_dir_is_rebuilt_after_init(make_fleet):
     shutil.rmtree(third.folder)
     third.init()
     third.start(wait=False)
-    wait_until(lambda: "has caught up" in third.log_text(), 60, "the member catches up")
+    wait_until(lambda: "votes again" in third.log_text(), 60, "the member catches up")
     one.kill()  # Member 3 is now needed for a quorum.
     wait_until(lambda: healthy(third) and has_target(third), 30,
                "two members form a quorum")

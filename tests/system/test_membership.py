@@ -94,7 +94,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     two.regent_json("target", "put", KEY + "2", "-", stdin=SPEC)
     four.argv += ["--peers", f"2=127.0.0.1:{two.peer_port}"]
     four.start(wait=False)
-    wait_until(lambda: four.is_running() and "has caught up" in four.log_text(), 60,
+    wait_until(lambda: four.is_running() and "votes again" in four.log_text(), 60,
                "member 4 catches up without member 3")
     two.regent_json("cluster", "remove", "3")
     wait_until(lambda: is_cluster_healthy(two, 2, 4), 60, "two members vote")

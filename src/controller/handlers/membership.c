@@ -231,8 +231,9 @@ run_cluster_recover(struct request *request)
 	}
 	log_warn("recovering from quorum loss, restarting as the only voter: "
 	    "user=" STR_FMT, STR_ARG(request->principal));
-	respond_member(request, get_handlers(request)->rt->config->id);
+	/* The restart is delayed, so the response, which frees the request, is sent first. */
 	replica_restart(request->replica);
+	respond_member(request, get_handlers(request)->rt->config->id);
 }
 
 const struct rpc_command membership_commands[] = {
