@@ -12,7 +12,7 @@ enum {
 struct daemon_credentials {
 	struct pki *pki;
 	struct net_timer *timer;
-	void (*tell)(const struct pki *pki, void *data);
+	void (*on_reload)(const struct pki *pki, void *data);
 	void *data;
 	int64_t warn_ns; /* Wall-clock time of the next warning. */
 };
@@ -54,7 +54,7 @@ poll_pki_dir(void *data)
 		clock_format_rfc3339(pki_until_ns(credentials->pki), until);
 		log_info("loaded new credentials: expires=%s", until);
 		credentials->warn_ns = 0;
-		credentials->tell(credentials->pki, credentials->data);
+		credentials->on_reload(credentials->pki, credentials->data);
 	}
 	warn_if_expiring(credentials);
 }
@@ -67,7 +67,7 @@ daemon_credentials_new(uv_loop_t *loop, struct pki *pki,
 	    mem_zalloc(sizeof(*credentials));
 
 	credentials->pki = pki;
-	credentials->tell = on_change;
+	credentials->on_reload = on_change;
 	credentials->data = data;
 	credentials->timer = net_timer_new(loop, poll_pki_dir, credentials);
 	net_timer_start(credentials->timer, POLL_INTERVAL_MS, POLL_INTERVAL_MS);

@@ -90,9 +90,9 @@ add_limits(struct buf *out)
 {
 	static const struct {
 		long long value;
-		const char *unit, *what, *why;
+		const char *unit, *description, *rationale;
 	} limits[] = {
-#define LIMIT(ident, value, unit, what, why) { value, unit, what, why },
+#define LIMIT(ident, value, unit, description, rationale) { value, unit, description, rationale },
 #include "base/resource_limits.def"
 #undef LIMIT
 	};
@@ -102,9 +102,9 @@ add_limits(struct buf *out)
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
 		buf_printf(out, ".TP\n.B %lld %s\n", limits[i].value,
 		    limits[i].unit);
-		add_roff(out, limits[i].what);
+		add_roff(out, limits[i].description);
 		buf_add_c(out, ". ");
-		add_roff(out, limits[i].why);
+		add_roff(out, limits[i].rationale);
 		buf_add_c(out, ".\n");
 	}
 }

@@ -26,7 +26,7 @@ typedef void guard_function(struct guard_ctx *g);
 /* Keeps the current desired count, for the given reason. */
 void guard_keep(struct guard_ctx *g, const char *reason);
 
-#define GUARD(name, what) guard_function guard_##name;
+#define GUARD(name, description) guard_function guard_##name;
 #include "decision/scaling/guard.def"
 
 /* Records a scaling event of `n` replicas at `now_ns`, in slots that divide

@@ -79,10 +79,10 @@ run_session(const uint8_t *data, size_t size, size_t chunk_size)
 	    "\0\0\0\4\0\0\0\0";
 	const struct grpc_config config = { .methods = methods,
 		.n_methods = ARRAY_LEN(methods) };
-	const struct http_listener door = { .loopback = true };
+	const struct http_listener local_listener = { .loopback = true };
 	struct client_quota calls = { .resource = "calls", .max = 4 };
 	const struct grpc_session_owner owner = { .config = &config,
-		.listener = &door,
+		.listener = &local_listener,
 		.calls = &calls,
 		.wake = wake,
 		.get_principal = identify };

@@ -7,7 +7,7 @@
 /* The fields of all messages in one array. An entry without a name starts the
  * next message. */
 static const struct wire_spec specs[] = {
-#define MESSAGE(ident, name, channel, what) { 0 },
+#define MESSAGE(ident, name, channel, description) { 0 },
 #define FIELD WIRE_SPEC
 #define FIELD_AS WIRE_SPEC_AS
 #define END
@@ -22,10 +22,10 @@ static const struct {
 	const char *name;
 	enum wire_channel channel;
 } messages[WIRE__COUNT] = {
-#define MESSAGE(ident, id, channel, what) \
+#define MESSAGE(ident, id, channel, description) \
 	[WIRE_##ident] = { #id, WIRE_CHANNEL_##channel },
-#define FIELD(name, type, need, what)
-#define FIELD_AS(name, key, type, need, what)
+#define FIELD(name, type, need, description)
+#define FIELD_AS(name, key, type, need, description)
 #define END
 #include "api/wire/message.def"
 #undef MESSAGE

@@ -154,25 +154,37 @@ MUST_CHECK enum err wire_check_types(struct value object,
 
 /* Field accessors */
 
-/* Read a required field of the given type. Return ERR_INVAL, naming the field,
+/* Reads a required string field. Returns ERR_INVAL, naming the field,
  * if it is absent, null or of another type. */
 MUST_CHECK enum err wire_get_str(struct value object, const char *name,
     struct str *ret, struct diag *diag);
+
+/* Reads a required unsigned integer field. Fails like wire_get_str(). */
 MUST_CHECK enum err wire_get_u64(struct value object, const char *name,
     uint64_t *ret, struct diag *diag);
+
+/* Reads a required signed integer field. Fails like wire_get_str(). */
 MUST_CHECK enum err wire_get_i64(struct value object, const char *name,
     int64_t *ret, struct diag *diag);
+
+/* Reads a required boolean field. Fails like wire_get_str(). */
 MUST_CHECK enum err wire_get_bool(struct value object, const char *name,
     bool *ret, struct diag *diag);
 /* Returns a field of any type, or VALUE_UNDEF if it is absent. */
 struct value wire_get(struct value object, const char *name);
 
-/* Return a field of an already validated object, or `fallback` if it is absent
- * or of another type. */
+/* Returns a string field of an already validated object, or `fallback` if it is
+ * absent or of another type. */
 struct str wire_str_or(struct value object, const char *name,
     struct str fallback);
+
+/* Returns an unsigned integer field, or `fallback` as in wire_str_or(). */
 uint64_t wire_u64_or(struct value object, const char *name, uint64_t fallback);
+
+/* Returns a signed integer field, or `fallback` as in wire_str_or(). */
 int64_t wire_i64_or(struct value object, const char *name, int64_t fallback);
+
+/* Returns a boolean field, or `fallback` as in wire_str_or(). */
 bool wire_bool_or(struct value object, const char *name, bool fallback);
 
 /* Builds an object in `arena` from fields terminated by { NULL }. Undefined

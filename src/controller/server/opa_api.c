@@ -157,11 +157,11 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name,
 /* Returns true if the principal has a role in the region. An empty name may see
  * all regions. */
 static bool
-is_visible(struct state_view *view, struct str who, struct str region)
+is_visible(struct state_view *view, struct str user_name, struct str region)
 {
 	int role = STATE_NO_ROLE;
 
-	return who.len == 0 || (state_get_role(view, who, region, &role, NULL) ==
+	return user_name.len == 0 || (state_get_role(view, user_name, region, &role, NULL) ==
 	    OK && role != STATE_NO_ROLE);
 }
 
@@ -171,7 +171,7 @@ struct region_list {
 };
 
 static enum err
-list_regions(struct state_view *view, struct str who, struct arena *arena,
+list_regions(struct state_view *view, struct str user_name, struct arena *arena,
     struct region_list *ret, struct diag *diag)
 {
 	struct value regions = value_array(NULL, 0), row;
@@ -183,7 +183,7 @@ list_regions(struct state_view *view, struct str who, struct arena *arena,
 		if (state_active(view, name, arena, &row, NULL) != OK)
 			continue;
 		ret->n++;
-		if (is_visible(view, who, name))
+		if (is_visible(view, user_name, name))
 			avec_push(arena, &ret->names, name);
 	}
 	return e;
@@ -388,7 +388,7 @@ opa_api_serve(struct opa_api *api, const struct http_request *request,
 
 /* Finds the active bundle for a file name of the form REGION.tar.gz. */
 static enum err
-bundle_find(struct state_view *view, struct str who, struct str file,
+bundle_find(struct state_view *view, struct str user_name, struct str file,
     struct arena *arena, struct row_active *ret, struct diag *diag)
 {
 	const struct str end = STR(".tar.gz");
@@ -400,9 +400,9 @@ bundle_find(struct state_view *view, struct str who, struct str file,
 	    state_name_check(region, "region", false, NULL) != OK)
 		return err_set(diag, ERR_NOTFOUND, "the path must be "
 		    "/bundles/REGION.tar.gz");
-	if (!is_visible(view, who, region))
+	if (!is_visible(view, user_name, region))
 		return err_set(diag, ERR_DENIED, STR_FMT " has no role in "
-		    "region " STR_FMT, STR_ARG(who), STR_ARG(region));
+		    "region " STR_FMT, STR_ARG(user_name), STR_ARG(region));
 	e = state_active(view, region, arena, &row, diag);
 	row_active_read(row, ret);
 	return e;
@@ -410,7 +410,7 @@ bundle_find(struct state_view *view, struct str who, struct str file,
 
 /* Serves the archive unchanged, so that its signature stays valid. */
 static enum err
-respond_bundle(struct state_view *view, struct str who,
+respond_bundle(struct state_view *view, struct str user_name,
     const struct http_request *request, struct http_response *response,
     struct diag *diag)
 {
@@ -418,7 +418,7 @@ respond_bundle(struct state_view *view, struct str who,
 	    sizeof(*fields));
 	struct row_active active;
 	uint64_t size;
-	enum err e = bundle_find(view, who, str_from_c(request->rest),
+	enum err e = bundle_find(view, user_name, str_from_c(request->rest),
 	    response->arena, &active, diag);
 
 	if (e != OK)

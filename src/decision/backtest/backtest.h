@@ -36,7 +36,7 @@ enum {
 	X(short_minutes, "minutes below the recorded policy's proposal")
 
 struct backtest_stats {
-#define X(name, what) double name;
+#define X(name, description) double name;
 	BACKTEST_STATS(X)
 #undef X
 };
@@ -139,4 +139,6 @@ void backtest_end(struct backtest *backtest);
 /* Returns the results per target, which the backtest owns. */
 const struct backtest_target *
 backtest_get_targets(const struct backtest *backtest, size_t *ret_n);
+
+/* Returns the replayed time range, its gaps, and the counts of circuit openings. */
 struct backtest_coverage backtest_get_coverage(const struct backtest *backtest);

@@ -43,11 +43,11 @@ struct series {
 	struct diag *diag;
 };
 
-/* Returns ERR_INVAL for tick `i` of the series; `what` is appended to its position. */
+/* Returns ERR_INVAL for tick `i` of the series; `problem` is appended to its position. */
 static inline enum err
-series_fail(const struct series *s, uint32_t i, const char *what)
+series_fail(const struct series *s, uint32_t i, const char *problem)
 {
-	return err_set(s->diag, ERR_INVAL, "series[%u]%s", i, what);
+	return err_set(s->diag, ERR_INVAL, "series[%u]%s", i, problem);
 }
 
 /* Circuits */

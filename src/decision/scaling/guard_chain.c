@@ -8,7 +8,7 @@ static const struct {
 	const char *name;
 	guard_function *run;
 } guards[] = {
-#define GUARD(name, what) { #name, guard_##name },
+#define GUARD(name, description) { #name, guard_##name },
 #include "decision/scaling/guard.def"
 };
 

@@ -11,19 +11,19 @@ struct key {
 	bool integer; /* The value must be an integer. */
 	bool flag; /* A boolean is accepted. */
 };
-#define KEY(struct_, name, unit, initial, least, most) \
-	{ #name, offsetof(struct struct_, name), initial, least, most, \
-	    sizeof(unit) == 1 && most > 1, \
-	    sizeof(unit) == 1 && most == 1 && initial == 0 },
+#define KEY(struct_, name, unit, initial, minimum, maximum) \
+	{ #name, offsetof(struct struct_, name), initial, minimum, maximum, \
+	    sizeof(unit) == 1 && maximum > 1, \
+	    sizeof(unit) == 1 && maximum == 1 && initial == 0 },
 
 static const struct key scenario_keys[] = {
-#define SCENARIO(name, unit, initial, least, most, help) \
-	KEY(sim_scenario, name, unit, initial, least, most)
+#define SCENARIO(name, unit, initial, minimum, maximum, help) \
+	KEY(sim_scenario, name, unit, initial, minimum, maximum)
 #include "decision/sim/scenario.def"
 };
 static const struct key event_keys[] = {
-#define EVENT(name, unit, initial, least, most, help) \
-	KEY(sim_event, name, unit, initial, least, most)
+#define EVENT(name, unit, initial, minimum, maximum, help) \
+	KEY(sim_event, name, unit, initial, minimum, maximum)
 #include "decision/sim/scenario.def"
 };
 
@@ -81,13 +81,13 @@ unknown(const struct reader *r, const char *at, struct str name,
     const struct key *keys, size_t n)
 {
 	const struct key *nearest = &keys[0];
-	unsigned least = UINT_MAX;
+	unsigned minimum = UINT_MAX;
 
 	for (size_t i = 0; i < n; i++) {
 		unsigned distance = str_distance(name, str_from_c(keys[i].name));
 
-		if (distance < least) {
-			least = distance;
+		if (distance < minimum) {
+			minimum = distance;
 			nearest = &keys[i];
 		}
 	}

@@ -397,22 +397,22 @@ EACH_COUNT(subtract_2, uint16_t, -=)
 EACH_COUNT(subtract_4, uint32_t, -=)
 EACH_COUNT(subtract_8, uint64_t, -=)
 
-#define EACH_CELL(what) \
+#define EACH_CELL(operation) \
 	do { \
 		uint64_t *counts = hist->counts + cells->from; \
 		const void *from = cells->counts; \
 		switch (cells->width) { \
 		case 1: \
-			what##_1(counts, from, cells->n); \
+			operation##_1(counts, from, cells->n); \
 			break; \
 		case 2: \
-			what##_2(counts, from, cells->n); \
+			operation##_2(counts, from, cells->n); \
 			break; \
 		case 4: \
-			what##_4(counts, from, cells->n); \
+			operation##_4(counts, from, cells->n); \
 			break; \
 		default: \
-			what##_8(counts, from, cells->n); \
+			operation##_8(counts, from, cells->n); \
 			break; \
 		} \
 	} while (0)

@@ -387,32 +387,53 @@ void zones_free(struct series *series);
 
 /* -- Queries -- */
 
-/* These implement the window_store_* queries of window.h, which recording.c
- * wraps to record or replay their results. */
+/* The following functions compute the queries of window.h from live data.
+ * recording.c wraps them to record or replay their results. */
+
+/* Computes the result of window_store_read(). */
 void window_read(const struct window_store *store, struct str key,
     unsigned window_s, int64_t at_s, struct window_stats *ret);
+
+/* Computes the result of window_store_sums(). */
 bool window_sums(const struct window_store *store, struct str key,
     unsigned window_s, int64_t at_s, struct metric_sums *ret);
+
+/* Computes the result of window_store_shares(). */
 size_t window_shares(const struct window_store *store, struct str key,
     unsigned window_s, int64_t at_s, struct window_share *shares, size_t max);
+
+/* Computes the result of window_store_agents(). */
 size_t window_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max);
+
+/* Computes the result of window_store_probes(). */
 size_t window_probes(const struct window_store *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s,
     struct window_probes *probes, size_t max);
+
+/* Computes the result of window_store_flow(). */
 size_t window_flow(const struct window_store *store, struct str key,
     uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret);
+
+/* Computes the result of window_store_zones(). */
 size_t window_zones(const struct window_store *store, struct str key,
     struct str zones[METRIC_ZONES_MAX]);
+
+/* Computes the result of window_store_rates(). */
 bool window_rates(const struct window_store *store, struct str key, int64_t at_s,
     struct window_rates *ret);
+
+/* Computes the result of window_store_streak(). */
 uint64_t window_streak(const struct window_store *store, struct str key,
     unsigned max_s, int64_t at_s);
+
+/* Computes the result of window_store_streaks(). */
 size_t window_streaks(const struct window_store *store, struct str key,
     unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max);
 
-/* Releases a recording's heap memory; the rest is in its arena. Accepts NULL. */
 struct window_recording;
+
+/* Releases a recording's heap memory; the rest is in its arena. Accepts NULL. */
 void window_recording_fini(struct window_recording *recording);
 
 /* The number of agents that reported a second of a gap. */

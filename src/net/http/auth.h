@@ -63,24 +63,24 @@ struct http_listener { /* Zero-initialize before opening. */
  * must close the listener even after an error. The pointers in `config` must
  * outlive it. Returns ERR_DENIED for a non-loopback address without `pki` or
  * `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err http_listener_open(struct http_listener *door,
+MUST_CHECK enum err http_listener_open(struct http_listener *listener,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag);
 
 /* Frees the tokens and unlinks the Unix socket. */
-void http_listener_close(struct http_listener *door);
+void http_listener_close(struct http_listener *listener);
 /* Reloads the token file if it changed. Call this about once a second. */
-void http_listener_poll(struct http_listener *door);
+void http_listener_poll(struct http_listener *listener);
 
 /* Determines the role from the listener type and the Authorization header.
  * Returns false if the client certificate must decide. */
-bool http_listener_get_role(const struct http_listener *door,
+bool http_listener_get_role(const struct http_listener *listener,
     struct str authorization, enum http_role *ret);
 /* Identifies the peer of `fd` from the socket and the Authorization header. The
  * server adds the certificate identity. */
-void http_listener_get_principal(const struct http_listener *door, int fd,
+void http_listener_get_principal(const struct http_listener *listener, int fd,
     struct str authorization, struct http_principal *ret);
 /* Checks the Host and Origin headers, which are empty if absent, against
  * cross-site requests and DNS rebinding. Returns NULL or a static error
  * message. */
-const char *http_listener_check_origin(const struct http_listener *door,
+const char *http_listener_check_origin(const struct http_listener *listener,
     struct str host, struct str origin);

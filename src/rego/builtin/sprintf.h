@@ -45,6 +45,7 @@ const char *format_json_type(struct value v);
 /* Formats a string. Returns false if the verb does not apply to strings. */
 bool format_string(struct format *f, struct str s, uint32_t verb);
 
+/* Formats one operand according to `verb`, as Go's fmt package does. */
 void format_arg(struct format *f, const struct format_arg *arg, uint32_t verb);
 /* Returns the operand's Go type name, such as "int64" or "*big.Int". */
 const char *format_type(const struct format_arg *arg);

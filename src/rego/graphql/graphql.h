@@ -104,11 +104,12 @@ struct value gql_value(struct gql_parser *p, bool constant);
 struct value gql_directives(struct gql_parser *p, bool constant);
 
 /* A description string and the comments before it. */
-/* Parses an optional description. */
+/* The description that may precede a definition. */
 struct gql_description {
 	struct value text, comment;
 	bool present;
 };
+/* Parses an optional description. */
 struct gql_description gql_description(struct gql_parser *p);
 
 /* Normalizes a query AST from a policy by filling in default fields. Returns
@@ -230,8 +231,8 @@ void gql_error(struct gql_check *c, struct value node, const char *fmt, ...)
 /* Returns the first fragment with this name, or NULL. */
 const struct value *gql_fragment(const struct gql_check *c, struct value name);
 /* The kinds of selection: a field, an inline fragment or a fragment spread. */
-/* Returns the kind of a selection node. */
 enum gql_selection { GQL_FIELD, GQL_INLINE, GQL_FRAGMENT_SPREAD };
+/* Returns the kind of a selection node. */
 enum gql_selection gql_selection(const struct gql_check *c, struct value node);
 /* Returns the definition of a type's field, including __typename, or NULL. */
 const struct value *gql_find_field(const struct gql_check *c,

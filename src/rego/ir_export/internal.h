@@ -124,10 +124,20 @@ void export_block(struct exporter *x, const char *stmts);
 
 /* Each of these functions emits one common statement. Integer parameters are
  * plan locals, and strings are JSON operands. */
+
+/* Emits a ResetLocalStmt, which makes `local` undefined. */
 void export_reset(struct exporter *x, uint32_t local);
+
+/* Emits an IsDefinedStmt for `local`. */
 void export_defined(struct exporter *x, uint32_t local);
+
+/* Emits an IsUndefinedStmt for `local`. */
 void export_undefined(struct exporter *x, uint32_t local);
+
+/* Emits an EqualStmt that compares `a` with `b`. */
 void export_equal(struct exporter *x, const char *a, const char *b);
+
+/* Emits an AssignVarStmt that copies `from` to `to`. */
 void export_assign(struct exporter *x, uint32_t from, uint32_t to);
 /* Assigns like export_assign(), but leaves `to` undefined if `from` is undefined. */
 void export_copy(struct exporter *x, uint32_t from, uint32_t to);

@@ -61,6 +61,7 @@ const char *lsp_uri(struct arena *arena, const char *path);
 
 /* -- workspace.c -- */
 
+/* Returns the workspace's file with this path, or NULL. The workspace owns it. */
 struct lsp_file *lsp_file(struct lsp *lsp, const char *path);
 /* Replaces the file's text. If the text parses, it also becomes the text for
  * the symbol index. */

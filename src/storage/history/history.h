@@ -145,4 +145,6 @@ struct history_counts {
 	int64_t from_ns; /* time of the oldest record; 0 = none */
 	uint64_t damaged; /* unreadable segments found at startup */
 };
+
+/* Returns the size and age of the stored history. Takes the history's lock. */
 struct history_counts history_counts(struct history *history);

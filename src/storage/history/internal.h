@@ -30,9 +30,13 @@ struct history_decoder {
 /* Returns a reader over `bytes`. */
 struct history_decoder decoder_from_bytes(struct str bytes);
 
-/* Read a number or `n` raw bytes. */
+/* Reads a 32-bit number. */
 uint32_t decoder_u32(struct history_decoder *reader);
+
+/* Reads a 64-bit number. */
 uint64_t decoder_u64(struct history_decoder *reader);
+
+/* Reads `n` raw bytes. */
 struct str decoder_bytes(struct history_decoder *reader, size_t n);
 /* Reads a length-prefixed string of at most `max` bytes. */
 struct str decoder_string(struct history_decoder *reader, size_t max);

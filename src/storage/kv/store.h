@@ -56,16 +56,26 @@ struct store_key {
 	bool bad;
 };
 
-/* Append one part to a key. */
+/* Appends a string part to a key. */
 void store_key_add_str(struct store_key *key, struct str part);
+
+/* Appends a 64-bit number to a key. */
 void store_key_add_u64(struct store_key *key, uint64_t part);
+
+/* Appends a 32-bit number to a key. */
 void store_key_add_u32(struct store_key *key, uint32_t part);
+
+/* Appends `len` raw bytes to a key. */
 void store_key_add_bytes(struct store_key *key, const void *p, size_t len);
 
-/* Consume the next part of an encoded key, returning false if it is missing.
- * String parts borrow from the key. */
+/* Consumes a string part of an encoded key. Returns false if it is missing.
+ * The part borrows from the key. */
 bool store_key_read_str(struct str *key, struct str *ret_part);
+
+/* Consumes a 64-bit number of an encoded key. Returns false if it is missing. */
 bool store_key_read_u64(struct str *key, uint64_t *ret_part);
+
+/* Consumes a 32-bit number of an encoded key. Returns false if it is missing. */
 bool store_key_read_u32(struct str *key, uint32_t *ret_part);
 
 /* Store */

@@ -166,8 +166,10 @@ bool read_index_respond(struct cluster *cluster, const unsigned char *bytes,
 
 /* peer_monitor.c */
 
-/* Implement peers_events.get_status and on_status. */
+/* Fills in the status that this member sends to its peers (the get_status callback). */
 void peer_monitor_get_status(struct peer_status *ret_status, void *data);
+
+/* Handles the status received from member `from` (the on_status callback). */
 void peer_monitor_on_status(uint64_t from, const struct peer_status *status,
     void *data);
 /* Advances this member's rejoin. Must not be called from within libraft. */

@@ -15,13 +15,13 @@
 #include "storage/raft/rejoin.h"
 
 enum shim_rule {
-#define X(name, what) GUARD_##name,
+#define X(name, description) GUARD_##name,
 #include "storage/raft/io_shim_rules.def"
 #undef X
 };
 enum {
 	GUARD__COUNT = 0
-#define X(name, what) +1
+#define X(name, description) +1
 #include "storage/raft/io_shim_rules.def"
 #undef X
 };

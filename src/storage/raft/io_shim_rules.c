@@ -6,7 +6,7 @@
 static const struct {
 	const char *name, *text;
 } rules[GUARD__COUNT] = {
-#define X(name, what) [GUARD_##name] = { #name, what },
+#define X(name, description) [GUARD_##name] = { #name, description },
 #include "storage/raft/io_shim_rules.def"
 #undef X
 };

@@ -277,6 +277,7 @@ struct cluster_status {
 	struct cluster_member members[CLUSTER_MEMBERS_MAX];
 };
 
+/* Fills `ret_status` with this member's current view of the cluster. */
 void cluster_status(const struct cluster *cluster,
     struct cluster_status *ret_status);
 /* Returns the milliseconds since the last contact with a leader: 0 on the

@@ -26,7 +26,7 @@ enum {
 /* The arguments of all commands in one array. An entry without a name starts
  * the next command. */
 static const struct wire_spec args_specs[] = {
-#define COMMAND(ident, id, audited, what) { 0 },
+#define COMMAND(ident, id, audited, description) { 0 },
 #define ARG WIRE_SPEC
 #define END
 #include "storage/state/command.def"
@@ -35,9 +35,9 @@ static const struct wire_spec args_specs[] = {
 #undef END
 };
 
-#define COMMAND(ident, name, audited, what) \
+#define COMMAND(ident, name, audited, description) \
 	const char *const args_##name##_names[] = {
-#define ARG(name, type, need, what) #name,
+#define ARG(name, type, need, description) #name,
 #define END NULL };
 #include "storage/state/command.def"
 #undef COMMAND
@@ -54,11 +54,11 @@ static const struct {
 	const char *name;
 	bool audited, frees;
 } commands[STATE__COMMAND_COUNT] = {
-#define COMMAND(ident, id, audited, what) \
+#define COMMAND(ident, id, audited, description) \
 	[STATE_##ident] = { #id, audited, false },
-#define FREEING(ident, id, audited, what) \
+#define FREEING(ident, id, audited, description) \
 	[STATE_##ident] = { #id, audited, true },
-#define ARG(id, type, need, what)
+#define ARG(id, type, need, description)
 #define END
 #include "storage/state/command.def"
 #undef COMMAND

@@ -63,8 +63,8 @@ static const char *
 check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 {
 	static const struct wire_spec fields[] = {
-#define ARG(name, type, need, what) \
-	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, what },
+#define ARG(name, type, need, description) \
+	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, description },
 #include "storage/state/breaker_args.def"
 #undef ARG
 	};

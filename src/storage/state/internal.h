@@ -71,10 +71,16 @@ MUST_CHECK enum err counters_write(struct store_txn *txn,
 
 /* Rows */
 
-/* Build the store keys of the tables. */
+/* Builds a store key that has one text part. */
 struct store_key key_from_text(struct str text);
+
+/* Builds the store key of a target or circuit. */
 struct store_key key_from_object(const struct state_key *key);
+
+/* Builds the store key of a region's bundle version. */
 struct store_key key_from_version(struct str region, uint64_t version);
+
+/* Builds a store key that has two text parts. */
 struct store_key key_from_pair(struct str region, struct str path);
 /* Builds a chunk's key. `sha256` must be valid hexadecimal. */
 struct store_key key_from_chunk(struct str sha256, uint32_t chunk);

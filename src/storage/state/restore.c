@@ -341,11 +341,11 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
 
 	for (uint32_t i = 0; e == OK && file->len < size; i++) {
 		struct store_key key = key_from_chunk(sha256, i);
-		struct str piece;
+		struct str chunk_data;
 
-		e = store_get(a->txn, STORE_BLOB, &key, &piece, a->diag);
+		e = store_get(a->txn, STORE_BLOB, &key, &chunk_data, a->diag);
 		if (e == OK)
-			buf_add_str(file, piece);
+			buf_add_str(file, chunk_data);
 	}
 	if (e == OK)
 		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup,

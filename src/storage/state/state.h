@@ -317,6 +317,8 @@ struct state_status {
 	char hash[SHA256_HEX_SIZE];
 	uint64_t digest; /* prefix of `hash` */
 };
+
+/* Reads the view's applied index, revision, size and hash. Always returns OK. */
 MUST_CHECK enum err state_status(struct state_view *view,
     struct state_status *ret, struct diag *diag);
 

@@ -317,7 +317,7 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 {
 	char dir[] = "/tmp/regent-bundle-XXXXXX";
 	char hex[SHA256_HEX_SIZE];
-	const struct bundle_options how = { .unverified = true };
+	const struct bundle_options pack_options = { .unverified = true };
 	struct buf path = { 0 }, archive = { 0 };
 	struct diag diag = { 0 };
 
@@ -325,7 +325,7 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 	buf_printf(&path, "%s/policy.rego", dir);
 	assert_int_equal(file_write_atomic(buf_cstr(&path), policy,
 	    strlen(policy), &diag), OK);
-	if (bundle_pack_path(dir, &how, &archive, &diag) != OK)
+	if (bundle_pack_path(dir, &pack_options, &archive, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sha256_hex(archive.data, archive.len, hex);
 	fixture->bundle = str_from(arena_memdup(fixture->arena, archive.data,

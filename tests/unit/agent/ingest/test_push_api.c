@@ -129,7 +129,7 @@ probe(struct fixture *fixture)
 }
 
 #define MANY(...) "{\"outcomes\":[" __VA_ARGS__ "]}"
-#define ENDED(how) "{\"circuit\":\"payments\"," how "}"
+#define ENDED(fields) "{\"circuit\":\"payments\"," fields "}"
 
 /* An application that sends no generations can still close a circuit. */
 static void

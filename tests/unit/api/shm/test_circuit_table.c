@@ -331,14 +331,14 @@ damaged_or_deleted_table_is_recreated(void **state)
 	struct diag diag = { 0 };
 	char path[128];
 	struct shm_env env;
-	int how;
+	int variant;
 
 	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	assert_false(circuit_table_repair(env.table, &diag));
-	for (how = 0; how < 2; how++) {
-		assert_int_equal(how == 0 ? truncate(path, 0) : unlink(path),
+	for (variant = 0; variant < 2; variant++) {
+		assert_int_equal(variant == 0 ? truncate(path, 0) : unlink(path),
 		    0);
 		circuit_table_heartbeat(env.table, clock_mono_ns());
 		assert_true(circuit_table_repair(env.table, &diag));

@@ -10,7 +10,7 @@
 
 #include "api/shm/layout.h"
 
-enum { CROWD = 4, HALF_OPEN = 2, ROUNDS = 50 };
+enum { N_PROBERS = 4, HALF_OPEN = 2, ROUNDS = 50 };
 
 static void
 grant(struct shm_env *env, unsigned n)
@@ -163,7 +163,7 @@ probe_report_is_flagged(void **state)
 
 /* -- at once -------------------------------------------------------------- */
 
-struct crowd {
+struct probers {
 	struct shm_env env;
 	atomic_uint allowed[ROUNDS + 1]; /* by generation - 2 */
 	atomic_bool stop;
@@ -172,38 +172,38 @@ struct crowd {
 static void *
 prober_main(void *data)
 {
-	struct crowd *crowd = data;
-	struct regent_circuit *circuit = shm_env_open(&crowd->env, "payments");
+	struct probers *probers = data;
+	struct regent_circuit *circuit = shm_env_open(&probers->env, "payments");
 	struct regent_circuit_decision answer;
 
-	while (!atomic_load(&crowd->stop))
+	while (!atomic_load(&probers->stop))
 		if (regent_circuit_check(circuit, &answer) && answer.probe)
 			/* The ticket identifies the generation. */
-			atomic_fetch_add(&crowd->allowed[
-			    ((answer.ticket >> 12) - crowd->env.stamp) &
+			atomic_fetch_add(&probers->allowed[
+			    ((answer.ticket >> 12) - probers->env.stamp) &
 			    (CIRCUIT_STAMPS - 1)], 1);
 	regent_circuit_close(circuit);
 	return NULL;
 }
 
 static void
-spawn_probers(struct crowd *crowd)
+spawn_probers(struct probers *probers)
 {
 	unsigned i, k;
 
 	fflush(stdout);
-	for (i = 0; i < CROWD; i++) {
-		pthread_t threads[CROWD];
+	for (i = 0; i < N_PROBERS; i++) {
+		pthread_t threads[N_PROBERS];
 		pid_t pid = fork();
 
 		assert_true(pid >= 0);
 		if (pid != 0)
 			continue;
-		for (k = 0; k < CROWD; k++)
-			if (pthread_create(&threads[k], NULL, prober_main, crowd) !=
+		for (k = 0; k < N_PROBERS; k++)
+			if (pthread_create(&threads[k], NULL, prober_main, probers) !=
 			    0)
 				_exit(1);
-		for (k = 0; k < CROWD; k++)
+		for (k = 0; k < N_PROBERS; k++)
 			IGNORE_RESULT(pthread_join(threads[k], NULL));
 		_exit(0);
 	}
@@ -214,9 +214,9 @@ spawn_probers(struct crowd *crowd)
 static void
 permits_are_exact_under_concurrency(void **state)
 {
-	struct crowd *crowd = mmap(NULL, sizeof(*crowd), PROT_READ | PROT_WRITE,
+	struct probers *probers = mmap(NULL, sizeof(*probers), PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	struct shm_env *env = &crowd->env;
+	struct shm_env *env = &probers->env;
 	struct circuit_slot_info place;
 	unsigned round, i, given, out[ROUNDS];
 	int status;
@@ -224,7 +224,7 @@ permits_are_exact_under_concurrency(void **state)
 	UNUSED(state);
 	shm_env_init(env, "");
 	env->stamp = shm_env_slot(env).stamp + 1;
-	spawn_probers(crowd);
+	spawn_probers(probers);
 	for (round = 0; round < ROUNDS; round++) {
 		shm_env_publish(env, HALF_OPEN, 2 + round);
 		place = shm_env_slot(env);
@@ -247,16 +247,16 @@ permits_are_exact_under_concurrency(void **state)
 		    place.stamp, &given), out[round]);
 	}
 	shm_env_publish(env, 0, 2 + ROUNDS);
-	atomic_store(&crowd->stop, true);
-	for (i = 0; i < CROWD; i++) {
+	atomic_store(&probers->stop, true);
+	for (i = 0; i < N_PROBERS; i++) {
 		assert_true(wait(&status) > 0);
 		assert_int_equal(status, 0);
 	}
 	for (round = 0; round < ROUNDS; round++)
-		assert_int_equal(atomic_load(&crowd->allowed[round]),
+		assert_int_equal(atomic_load(&probers->allowed[round]),
 		    out[round]);
 	shm_env_fini(env);
-	assert_int_equal(munmap(crowd, sizeof(*crowd)), 0);
+	assert_int_equal(munmap(probers, sizeof(*probers)), 0);
 }
 
 int

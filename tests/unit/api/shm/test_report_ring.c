@@ -346,7 +346,7 @@ file_lease_does_not_block_agent(void **state)
 
 /* Concurrency */
 
-enum { CROWD = 4, CROWD_CALLS = 50000 };
+enum { N_WRITERS = 4, WRITER_CALLS = 50000 };
 
 /* Reports calls of many latencies; returns how many were dropped. */
 static uint64_t
@@ -382,7 +382,7 @@ work(void *data)
 {
 	struct worker *worker = data;
 
-	worker->dropped = report_many(worker->env, worker->seed, CROWD_CALLS);
+	worker->dropped = report_many(worker->env, worker->seed, WRITER_CALLS);
 	return NULL;
 }
 
@@ -402,27 +402,27 @@ concurrent_reports_are_counted_once(void **state)
 	shm_env_init(&env, "");
 	usleep(1000000);
 	fflush(stdout);
-	for (i = 0; i < CROWD; i++) {
+	for (i = 0; i < N_WRITERS; i++) {
 		pid = fork();
 		assert_true(pid >= 0);
 		if (pid == 0) {
-			struct worker workers[CROWD];
+			struct worker workers[N_WRITERS];
 
-			for (k = 0; k < CROWD; k++) {
+			for (k = 0; k < N_WRITERS; k++) {
 				workers[k] = (struct worker){ &env,
-					i * CROWD + k, 0, 0 };
+					i * N_WRITERS + k, 0, 0 };
 				if (pthread_create(&workers[k].thread, NULL,
 				    work, &workers[k]) != 0)
 					_exit(1);
 			}
-			for (k = 0; k < CROWD; k++) {
+			for (k = 0; k < N_WRITERS; k++) {
 				IGNORE_RESULT(pthread_join(workers[k].thread, NULL));
 				dropped[i] += workers[k].dropped;
 			}
 			_exit(0);
 		}
 	}
-	while (ended < CROWD) {
+	while (ended < N_WRITERS) {
 		int status;
 
 		assert_true(shm_env_drain(&env));
@@ -433,9 +433,9 @@ concurrent_reports_are_counted_once(void **state)
 		usleep(1000);
 	}
 	assert_true(shm_env_drain(&env));
-	for (i = 1; i < CROWD; i++)
+	for (i = 1; i < N_WRITERS; i++)
 		dropped[0] += dropped[i];
-	assert_int_equal(env.calls + dropped[0], CROWD * CROWD * CROWD_CALLS);
+	assert_int_equal(env.calls + dropped[0], N_WRITERS * N_WRITERS * WRITER_CALLS);
 	assert_int_equal(env.dropped, dropped[0]);
 	assert_int_equal(env.bad, 0);
 	assert_int_equal(munmap(dropped, 4096), 0);

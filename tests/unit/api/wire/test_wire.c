@@ -62,14 +62,14 @@ fields_use_their_wire_keys(void **state)
 	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
 	    .agent = value_string(STR("a1")), .timeline = value_int(4),
 	    .revision = value_int(0)));
-	struct wire_catch_up said;
+	struct wire_catch_up decoded;
 	struct buf out = { 0 };
 
 	UNUSED(state);
 	assert_true(value_eq(fields,
 	    json("{\"agent\":\"a1\",\"generation\":4,\"revision\":0}")));
-	wire_catch_up_read(fields, &said);
-	assert_int_equal(said.timeline, 4);
+	wire_catch_up_read(fields, &decoded);
+	assert_int_equal(decoded.timeline, 4);
 	assert_int_equal(wire_encode_fields(WIRE_ENROLLED, WIRE_FIELDS(enrolled,
 	    .code = value_string(STR("OK")), .cluster = value_string(STR("c")),
 	    .member = value_int(1), .timeline = value_int(4)), STR(""), &out,

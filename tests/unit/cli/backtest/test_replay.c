@@ -280,7 +280,7 @@ struct live {
 	struct pipeline_tick tick;
 	struct value row, spec;
 	uint32_t desired;
-	struct backtest *told; /* receives everything that the history would record */
+	struct backtest *recorder; /* receives everything that the history would record */
 	struct buf slots;
 };
 
@@ -289,7 +289,7 @@ add_history(struct live *live, const char *row)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(backtest_add_history(live->told, json(live->arena, row),
+	assert_int_equal(backtest_add_history(live->recorder, json(live->arena, row),
 			     &diag),
 	    OK);
 }
@@ -375,15 +375,15 @@ active_policy_reproduces_its_history(void **state)
 	    "\"spec\": {\"min\": 1, \"max\": 20}}]");
 	live.row = rows.items[0];
 	live.spec = json(live.arena, "{\"min\": 1, \"max\": 20}");
-	assert_int_equal(backtest_new(&options, rows, &live.told, &diag), OK);
+	assert_int_equal(backtest_new(&options, rows, &live.recorder, &diag), OK);
 	for (int64_t s = T0; s < T0 + HOUR_S; s += WINDOW_INTERVAL_S)
 		live_ten(&live, s);
-	backtest_begin(live.told, policy);
-	assert_int_equal(backtest_add_metrics(live.told, buf_str(&live.slots),
+	backtest_begin(live.recorder, policy);
+	assert_int_equal(backtest_add_metrics(live.recorder, buf_str(&live.slots),
 			     &diag),
 	    OK);
-	backtest_end(live.told);
-	target = backtest_get_targets(live.told, &n);
+	backtest_end(live.recorder);
+	target = backtest_get_targets(live.recorder, &n);
 	assert_true(target->recorded.stats.changes > 4);
 	if (target->n_divergences != 0)
 		fail_msg("at %lld s: recorded %u, replayed %u: %s",
@@ -391,7 +391,7 @@ active_policy_reproduces_its_history(void **state)
 		    target->first.recorded, target->first.candidate,
 		    target->first.reason);
 	buf_fini(&live.slots);
-	backtest_free(live.told);
+	backtest_free(live.recorder);
 	pipeline_policy_free(policy);
 	window_store_free(live.fleet);
 	arena_free(live.arena);

@@ -112,7 +112,7 @@ results_pass_through_the_guards(void **state)
 #define TICK(more) "{\"time\": 5, \"input\": {}" more "}"
 
 static const struct {
-	const char *expr, *says;
+	const char *expr, *expected_error;
 } mistakes[] = {
 	{ "regent.pipeline(1, [])", "invalid argument(s)" },
 	{ "regent.pipeline({}, {})", "invalid argument(s)" },
@@ -178,7 +178,7 @@ invalid_step_fails_with_its_position(void **state)
 
 		fixture_init(&w, NULL, NULL, "{}");
 		got = evaluate(&w, POLICY, mistakes[i].expr, true);
-		if (strstr(got, mistakes[i].says) == NULL)
+		if (strstr(got, mistakes[i].expected_error) == NULL)
 			fail_msg("%s\n  %s", mistakes[i].expr, got);
 		fixture_fini(&w);
 	}
@@ -186,7 +186,7 @@ invalid_step_fails_with_its_position(void **state)
 
 /* Circuits */
 
-#define JUDGE "package circuit_breaker\n" \
+#define BREAKER_POLICY "package circuit_breaker\n" \
 	"open := input.metrics.error_rate > 0.1\n" \
 	"settings := {\"limit\": 0.1}\n" \
 	"other.decision := \"open_circuit\"\n" \
@@ -287,7 +287,7 @@ circuit_runs_the_state_machine(void **state)
 		const char *got;
 
 		fixture_init(&w, NULL, NULL, "{}");
-		got = evaluate(&w, JUDGE, machines[i].expr, true);
+		got = evaluate(&w, BREAKER_POLICY, machines[i].expr, true);
 		if (strcmp(got, machines[i].want) != 0)
 			fail_msg("%s\n  %s", machines[i].expr, got);
 		fixture_fini(&w);

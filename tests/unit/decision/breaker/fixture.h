@@ -25,7 +25,7 @@ struct bench {
 	struct breaker_decision decision;
 	enum policy_outcome answer;
 	bool open; /* The policy's verdict on the whole fleet. */
-	unsigned asked; /* Number of evaluations. */
+	unsigned n_evaluations; /* Number of evaluations. */
 	struct window_share shares[AGENTS];
 	size_t n_shares;
 	unsigned votes;
@@ -39,12 +39,12 @@ struct bench {
 static char names[AGENTS][24];
 
 static inline enum policy_outcome
-judge(void *ctx, bool sudden, struct breaker_verdict *ret)
+fake_evaluate(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct bench *b = ctx;
 
 	UNUSED(sudden);
-	b->asked++;
+	b->n_evaluations++;
 	ret->open = b->open;
 	ret->has_admit = b->admit >= 0;
 	ret->admit = b->admit;
@@ -134,7 +134,7 @@ bench_new(size_t n, size_t sick)
 	b->input = (struct breaker_input){ .settings = &b->settings,
 		.key = KEY, .tick_ns = S(START_S + 1000), .evidence = {
 		.warm = true, .samples = 1000, .coverage = 1,
-		.agents_now = 3 }, .evaluate = judge,
+		.agents_now = 3 }, .evaluate = fake_evaluate,
 		.flows = flows, .voters = voters, .agrees = agrees, .agents = agents,
 		.demands = demands, .rate = 300000,
 		.ctx = b };

@@ -272,7 +272,7 @@ an_idle_service_never_opens(void **state)
 			b->input.evidence.samples = 0;
 			assert_int_equal(tick(b), ROW_CLOSED);
 		}
-		assert_int_equal(b->asked, 0);
+		assert_int_equal(b->n_evaluations, 0);
 		bench_free(b);
 	}
 }

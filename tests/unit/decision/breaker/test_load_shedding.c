@@ -103,7 +103,7 @@ pass(struct loop *loop)
 	uint64_t generation = loop->b->breaker.generation;
 	bool probes = loop->b->breaker.state == ROW_HALF_OPEN &&
 	    loop->b->breaker.stage == BREAKER_PROBES;
-	uint64_t well = loop->queue >= loop->capacity ? 0 :
+	uint64_t n_ok = loop->queue >= loop->capacity ? 0 :
 	    (uint64_t)(10 * (1 - loop->fails) + 0.5);
 
 	memmove(flows->all, flows->all + 1,
@@ -115,8 +115,8 @@ pass(struct loop *loop)
 	    loop->b->breaker.share / 100 ? f : (struct metric_flow){ 0 };
 	window(loop);
 	loop->b->input.demand = true;
-	loop->b->input.probes_ok = probes ? well : 0;
-	loop->b->input.probes_failed = probes ? 10 - well : 0;
+	loop->b->input.probes_ok = probes ? n_ok : 0;
+	loop->b->input.probes_failed = probes ? 10 - n_ok : 0;
 	tick(loop->b);
 	publish(loop, generation);
 	loop->seconds++;

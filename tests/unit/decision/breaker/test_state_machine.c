@@ -28,7 +28,7 @@ policy_is_not_evaluated_without_evidence(void **state)
 		assert_string_equal(b->decision.limited_by,
 		    poor[i].samples == 0 ? "" : "evidence");
 	}
-	assert_int_equal(b->asked, 0);
+	assert_int_equal(b->n_evaluations, 0);
 	b->input.evidence = (struct decision_evidence){ true, 100, 0.5, 1 };
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
@@ -50,7 +50,7 @@ no_verdict_changes_nothing(void **state)
 	b->open = false;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->votes, 0);
-	assert_int_equal(b->asked, 3);
+	assert_int_equal(b->n_evaluations, 3);
 	bench_free(b);
 }
 
@@ -396,7 +396,7 @@ forced_circuit_does_not_change(void **state)
 		assert_int_equal(tick(b), ROW_CLOSED);
 		assert_false(b->decision.changed);
 	}
-	assert_int_equal(b->asked, 0);
+	assert_int_equal(b->n_evaluations, 0);
 	b->breaker.mode = BREAKER_AUTO;
 	assert_int_equal(tick(b), ROW_OPEN);
 	b->breaker.mode = BREAKER_FORCED_OPEN;
@@ -439,7 +439,7 @@ consecutive_failures_count_below_min_volume(void **state)
 	b->shares[1].requests = b->shares[1].errors = 3;
 	b->input.evidence.samples = b->input.consecutive_failures = 7;
 	assert_int_equal(tick(b), ROW_CLOSED);
-	assert_int_equal(b->asked, 0); /* The setting is off. */
+	assert_int_equal(b->n_evaluations, 0); /* The setting is off. */
 	b->settings.consecutive_failures = 8;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	b->settings.consecutive_failures = 7;

@@ -149,7 +149,7 @@ fixture_commit(struct fixture *w)
 {
 	static const char *const always[] = { "tick", "status", "memory",
 		"usual" };
-	static const char *const told[] = { "desired", "version", "reason" };
+	static const char *const fields[] = { "desired", "version", "reason" };
 	struct value row = w->result.row, machine = fixture_get(row, "circuit");
 	size_t i;
 
@@ -160,10 +160,10 @@ fixture_commit(struct fixture *w)
 			w->row = value_object_with(w->arena, w->row,
 			    value_string_c(always[i]),
 			    fixture_get(row, always[i]));
-	for (i = 0; !w->result.quiet && i < ARRAY_LEN(told); i++)
-		if (value_defined(fixture_get(row, told[i])))
+	for (i = 0; !w->result.quiet && i < ARRAY_LEN(fields); i++)
+		if (value_defined(fixture_get(row, fields[i])))
 			w->row = value_object_with(w->arena, w->row,
-			    value_string_c(told[i]), fixture_get(row, told[i]));
+			    value_string_c(fields[i]), fixture_get(row, fields[i]));
 	if (!w->result.quiet)
 		w->row = value_object_with(w->arena, w->row,
 		    value_string_c("decided"), value_object_from(NULL, 0));

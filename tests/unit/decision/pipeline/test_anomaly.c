@@ -97,7 +97,7 @@ static void
 constant_size_can_be_anomalous(void **state)
 {
 	struct fixture w;
-	int told = 0;
+	int n_published = 0;
 
 	UNUSED(state);
 	begin(&w, DAILY);
@@ -106,10 +106,10 @@ constant_size_can_be_anomalous(void **state)
 	hours(&w, 1);
 	for (int i = 13; i < 24; i++) {
 		hours(&w, 1);
-		told += value_defined(w.result.row) && !w.result.quiet;
+		n_published += value_defined(w.result.row) && !w.result.quiet;
 		assert_int_equal(w.result.anomaly != NULL, i > 20);
 	}
-	assert_int_equal(told, 1);
+	assert_int_equal(n_published, 1);
 	/* Yesterday's size is part of the baseline. */
 	hours(&w, 24);
 	assert_null(w.result.anomaly);

@@ -422,7 +422,7 @@ limiting_reason_is_recorded_once_per_change(void **state)
 {
 	static const double cpu[] = { 0.1, 0.1, 0.1, 0.9, 0.9, 0.1 };
 	struct fixture w;
-	unsigned told = 0;
+	unsigned n_published = 0;
 
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
@@ -433,10 +433,10 @@ limiting_reason_is_recorded_once_per_change(void **state)
 		report(&w, 10, 0, 0, cpu[i]);
 		assert_int_equal(decide(&w, 6), 6);
 		if (value_defined(w.result.row) && !w.result.quiet)
-			told++;
+			n_published++;
 	}
 	/* Stabilization, then a failure, then stabilization. */
-	assert_int_equal(told, 3);
+	assert_int_equal(n_published, 3);
 	fixture_fini(&w);
 }
 

@@ -74,7 +74,7 @@ count_open(struct fixture *w)
 static void
 outlier_is_ejected(void **state)
 {
-	const uint64_t bad[INSTANCES] = { [3] = 10 }, well[INSTANCES] = { 0 };
+	const uint64_t bad[INSTANCES] = { [3] = 10 }, no_failures[INSTANCES] = { 0 };
 	struct fixture w;
 	int i;
 
@@ -93,7 +93,7 @@ outlier_is_ejected(void **state)
 		assert_int_equal(count_open(&w), 1);
 	}
 	for (i = 0; i < 60 && count_open(&w) != 0; i++)
-		called(&w, well);
+		called(&w, no_failures);
 	assert_int_equal(count_open(&w), 0);
 	assert_string_equal(state_of(&w), "closed");
 	fixture_fini(&w);
@@ -124,7 +124,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 {
 	const uint64_t bad[INSTANCES] = { 10, 0, 10, 0, 10, 0, 10 };
 	struct fixture w;
-	unsigned told = 0, held = 0;
+	unsigned n_published = 0, held = 0;
 
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
@@ -132,7 +132,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 		called(&w, bad);
 		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
 		    "held"), "max_open") == 0;
-		told += !w.result.quiet && strstr(fixture_text(&w, w.row,
+		n_published += !w.result.quiet && strstr(fixture_text(&w, w.row,
 		    "reason"), "max_ejection_percent is reached") != NULL;
 		assert_string_equal(state_of(&w), "closed");
 		assert_in_range(count_open(&w), i < 5 ? 0 : 2, 2);
@@ -140,7 +140,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 			assert_string_equal(instance_state(&w, k), "closed");
 	}
 	assert_in_range(held, 110, 120);
-	assert_in_range(told, 1, 2);
+	assert_in_range(n_published, 1, 2);
 	fixture_fini(&w);
 }
 
@@ -148,7 +148,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 static void
 new_outliers_do_not_open_the_service(void **state)
 {
-	const uint64_t well[INSTANCES] = { 0 };
+	const uint64_t no_failures[INSTANCES] = { 0 };
 
 	UNUSED(state);
 	for (unsigned n = 1; n <= 4; n++) {
@@ -159,7 +159,7 @@ new_outliers_do_not_open_the_service(void **state)
 			bad[2 * i] = 10;
 		circuit_fixture(&w, BY_ERRORS, EACH(""));
 		for (int i = 0; i < 60; i++)
-			called(&w, well);
+			called(&w, no_failures);
 		for (int i = 0; i < 60; i++) {
 			called(&w, bad);
 			if (strcmp(state_of(&w), "closed") != 0)

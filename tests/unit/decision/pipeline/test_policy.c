@@ -185,7 +185,7 @@ the_policies_of_the_project_decide(void **state)
 	static const struct hist_pair slow = { 700, 10 };
 	/* The manifests there belong to the regions' bundles. */
 	static const char *const manifest = ".manifest";
-	const struct bundle_options how = { .unverified = true,
+	const struct bundle_options pack_options = { .unverified = true,
 		.ignore = &manifest, .n_ignore = 1 };
 	const char *srcdir = getenv("srcdir");
 	struct rego_errors errors = { 0 };
@@ -198,7 +198,7 @@ the_policies_of_the_project_decide(void **state)
 	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
 	assert_int_equal(bundle_read_with(w.arena, arena_printf(w.arena,
-	    "%s/policies", srcdir == NULL ? "." : srcdir), &how, &bundle,
+	    "%s/policies", srcdir == NULL ? "." : srcdir), &pack_options, &bundle,
 	    &diag), OK);
 	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors,
 	    &diag), OK);

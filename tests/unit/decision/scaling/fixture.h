@@ -29,7 +29,7 @@ struct bench {
 	int narrow;
 	/* If nonzero, the cpu_avg per replica that the policy targets. */
 	double per_replica, cpu_avg;
-	unsigned asked; /* Number of evaluations. */
+	unsigned n_evaluations; /* Number of evaluations. */
 };
 
 static inline struct scale_proposal
@@ -44,7 +44,7 @@ propose(void *ctx, const struct scale_variant *question)
 {
 	struct bench *b = ctx;
 
-	b->asked++;
+	b->n_evaluations++;
 	if (question->short_window && b->narrow < 0)
 		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 	if (question->short_window)

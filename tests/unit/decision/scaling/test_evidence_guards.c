@@ -55,7 +55,7 @@ short_window_is_skipped_if_irrelevant(void **state)
 	b.settings.windows = SCALE_WINDOWS_IN;
 	propose_count(&b, 10);
 	propose_count(&b, 12);
-	assert_int_equal(b.asked, 0);
+	assert_int_equal(b.n_evaluations, 0);
 	bench_fini(&b);
 }
 
@@ -251,7 +251,7 @@ scale_in_stops_before_triggering_scale_out(void **state)
 	assert_int_equal(propose_count(&b, 2), 5);
 	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would "
 	    "propose 5) → final 5");
-	assert_in_range(b.asked, 1, SCALE_WHAT_IF_MAX);
+	assert_in_range(b.n_evaluations, 1, SCALE_WHAT_IF_MAX);
 	assert_int_equal(propose_count(&b, 5), 5);
 	bench_fini(&b);
 }
@@ -269,7 +269,7 @@ a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
 	b.per_replica = 0.6;
 	b.cpu_avg = 0.3;
 	assert_int_equal(propose_count(&b, 2), 2);
-	assert_int_equal(b.asked, 0);
+	assert_int_equal(b.n_evaluations, 0);
 	bench_fini(&b);
 }
 
@@ -289,7 +289,7 @@ scale_in_is_never_reversed_immediately(void **state)
 		b.per_replica = 0.1 + rng_double(&rng);
 		b.cpu_avg = rng_double(&rng);
 		n = propose_count(&b, (uint32_t)rng_below(&rng, desired + 1));
-		assert_in_range(b.asked, 0, SCALE_WHAT_IF_MAX);
+		assert_in_range(b.n_evaluations, 0, SCALE_WHAT_IF_MAX);
 		if (n < desired && n != 0)
 			assert_true(ceil(b.cpu_avg * desired /
 			    b.per_replica - 1e-9) <= n);

@@ -122,18 +122,18 @@ absolute_proposal_ignores_tolerance(void **state)
 
 /* Computes stabilization directly from all recommendations. */
 static uint32_t
-brute_force(const uint32_t *asked, unsigned now, uint32_t desired, int64_t up_s,
+brute_force(const uint32_t *proposals, unsigned now, uint32_t desired, int64_t up_s,
     int64_t down_s)
 {
-	uint32_t low = asked[now], high = asked[now];
+	uint32_t low = proposals[now], high = proposals[now];
 
 	for (unsigned i = 0; i < now; i++) {
 		int64_t age_s = (int64_t)(now - i) * PERIOD_S;
 
 		if (age_s < up_s)
-			low = MIN(low, asked[i]);
+			low = MIN(low, proposals[i]);
 		if (age_s < down_s)
-			high = MAX(high, asked[i]);
+			high = MAX(high, proposals[i]);
 	}
 	return MIN(MAX(desired, low), high);
 }
@@ -146,7 +146,7 @@ stabilization_equals_brute_force(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 42);
 	for (unsigned round = 0; round < ROUNDS; round++) {
-		uint32_t asked[TICKS + 1], spread;
+		uint32_t proposals[TICKS + 1], spread;
 		struct bench b;
 
 		bench_init(&b, 50);
@@ -154,13 +154,13 @@ stabilization_equals_brute_force(void **state)
 		b.settings.scale_down_stabilization_s = (int64_t)rng_below(&rng, 31) * 10;
 		spread = 1 + (uint32_t)rng_below(&rng, 20);
 		/* A new target's size counts as its first recommendation. */
-		asked[0] = 50;
+		proposals[0] = 50;
 		for (unsigned i = 1; i <= TICKS; i++) {
 			uint32_t desired = b.input.desired;
 
-			asked[i] = rng_below(&rng, 3) == 0 ? asked[i - 1] :
+			proposals[i] = rng_below(&rng, 3) == 0 ? proposals[i - 1] :
 			    40 + (uint32_t)rng_below(&rng, spread);
-			assert_int_equal(propose_count(&b, asked[i]), brute_force(asked,
+			assert_int_equal(propose_count(&b, proposals[i]), brute_force(proposals,
 			    i, desired, b.settings.scale_up_stabilization_s,
 			    b.settings.scale_down_stabilization_s));
 		}
@@ -173,7 +173,7 @@ static void
 long_windows_are_never_too_short(void **state)
 {
 	enum { LONG = 1200 };
-	static uint32_t asked[LONG + 1];
+	static uint32_t proposals[LONG + 1];
 	struct bench b;
 	struct rng rng;
 
@@ -181,15 +181,15 @@ long_windows_are_never_too_short(void **state)
 	rng_seed(&rng, 5);
 	bench_init(&b, 50);
 	b.settings.scale_down_stabilization_s = 3600;
-	asked[0] = 50;
+	proposals[0] = 50;
 	for (unsigned i = 1; i <= LONG; i++) {
 		uint32_t desired = b.input.desired, got;
 
-		asked[i] = 1 +
+		proposals[i] = 1 +
 		    (uint32_t)(rng_below(&rng, 10) * rng_below(&rng, 10));
-		got = propose_count(&b, asked[i]);
-		assert_true(got >= brute_force(asked, i, desired, 0, 3600));
-		assert_true(got <= brute_force(asked, i, desired, 0, 3720));
+		got = propose_count(&b, proposals[i]);
+		assert_true(got >= brute_force(proposals, i, desired, 0, 3600));
+		assert_true(got <= brute_force(proposals, i, desired, 0, 3720));
 		assert_true(b.memory.n_slots <= SCALE_SLOTS_MAX);
 	}
 	bench_fini(&b);

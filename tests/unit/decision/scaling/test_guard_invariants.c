@@ -53,17 +53,17 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed,
 }
 
 static struct scale_proposal
-ask_policy(void *ctx, const struct scale_variant *question)
+evaluate_policy(void *ctx, const struct scale_variant *variant)
 {
 	const struct fixture *f = ctx;
-	const struct policy *policy = question->impute ||
-		question->omit_utilization || question->omit_queries ||
-		question->ignored_bad_calls != 0 ?
+	const struct policy *policy = variant->impute ||
+		variant->omit_utilization || variant->omit_queries ||
+		variant->ignored_bad_calls != 0 ?
 	    &f->otherwise :
-	    question->short_window ? &f->narrow :
+	    variant->short_window ? &f->narrow :
 				     &f->wide;
 
-	return answer(f->kind, policy, question->observed, question->load);
+	return answer(f->kind, policy, variant->observed, variant->load);
 }
 
 static bool
@@ -86,7 +86,7 @@ fixture_init(struct fixture *f, enum kind kind, uint32_t desired)
 	bench_init(&f->b, desired);
 	scale_settings_init(&f->b.settings);
 	f->b.input.settings = &f->b.settings;
-	f->b.input.propose = ask_policy;
+	f->b.input.propose = evaluate_policy;
 	f->b.input.ctx = f;
 	f->b.input.metric = metric_of;
 }

@@ -156,7 +156,7 @@ lists_are_replaced_as_a_whole(void **state)
 /* Invalid settings, and the text that the error must contain. */
 static const struct {
 	enum row_object kind;
-	const char *text, *says, *near;
+	const char *text, *expected_error, *near;
 } mistakes[] = {
 	{ ROW_TARGET, "{\"cooldown_s\": 1, \"up_tolerence\": 3}",
 	    "\"up_tolerence\"", "\"up_tolerance\"" },
@@ -210,7 +210,7 @@ errors_give_position_and_suggestion(void **state)
 		if (layer_try(mistakes[i].kind, mistakes[i].text, &l, &diag) !=
 		    ERR_INVAL)
 			fail_msg("%s was accepted", mistakes[i].text);
-		if (strstr(diag.text, mistakes[i].says) == NULL ||
+		if (strstr(diag.text, mistakes[i].expected_error) == NULL ||
 		    strstr(diag.text, mistakes[i].near) == NULL)
 			fail_msg("%s: %s", mistakes[i].text, diag.text);
 		assert_null(l);

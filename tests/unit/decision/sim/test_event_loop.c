@@ -8,12 +8,12 @@ struct totals {
 
 static void
 count_second(void *ctx, int64_t at_s, const struct sim_second *s,
-    const char *says)
+    const char *expected_error)
 {
 	struct totals *seen = ctx;
 
 	UNUSED(at_s);
-	assert_non_null(says);
+	assert_non_null(expected_error);
 	seen->made += s->calls;
 	seen->sent += s->sent;
 	seen->good += s->good;
@@ -134,7 +134,7 @@ static struct pipeline_policy *
 policy_of(struct arena *arena)
 {
 	static const char *const ignore[] = { "regions" };
-	const struct bundle_options how = { .ignore = ignore, .n_ignore = 1 };
+	const struct bundle_options pack_options = { .ignore = ignore, .n_ignore = 1 };
 	const char *top = getenv("srcdir");
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy = NULL;
@@ -142,7 +142,7 @@ policy_of(struct arena *arena)
 	struct bundle bundle;
 
 	if (bundle_read_with(arena, arena_printf(arena, "%s/policies",
-	    top == NULL ? "." : top), &how, &bundle, &diag) != OK ||
+	    top == NULL ? "." : top), &pack_options, &bundle, &diag) != OK ||
 	    pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return policy;

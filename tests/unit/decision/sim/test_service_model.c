@@ -4,7 +4,7 @@
 enum { SLOT_MS = SIM_SLOT_MS };
 
 struct served {
-	unsigned well, refused;
+	unsigned succeeded, refused;
 	int64_t longest_ms;
 };
 
@@ -21,13 +21,13 @@ serve(struct service *service, int64_t from_ms, int64_t to_ms, unsigned each)
 		for (unsigned i = 0; i < each; i++) {
 			struct call call = { 0 };
 			int64_t ms;
-			bool well;
+			bool succeeded;
 
 			service_pick(service, &call, 0);
-			well = service_serve(service, &call, &rng, &ms);
-			ret.well += well;
-			ret.refused += !well;
-			ret.longest_ms = MAX(ret.longest_ms, well ? ms : 0);
+			succeeded = service_serve(service, &call, &rng, &ms);
+			ret.succeeded += succeeded;
+			ret.refused += !succeeded;
+			ret.longest_ms = MAX(ret.longest_ms, succeeded ? ms : 0);
 		}
 	}
 	return ret;
@@ -43,7 +43,7 @@ load_below_capacity_is_served_immediately(void **state)
 	struct served served = serve(service, 0, 60000, 1);
 
 	UNUSED(state);
-	assert_int_equal(served.well, 6000);
+	assert_int_equal(served.succeeded, 6000);
 	assert_true(served.longest_ms < 500);
 	/* Utilization is 70%, and no work remains a second later. */
 	assert_true(service_busy(service) >= 1);
@@ -67,7 +67,7 @@ overload_queues_and_then_rejects(void **state)
 
 	UNUSED(state);
 	/* The capacity, plus the final queue. */
-	assert_in_range(served.well, 2950, 3250);
+	assert_in_range(served.succeeded, 2950, 3250);
 	assert_in_range(served.longest_ms, 2000, 2400);
 	/* Work for timed-out calls is still done. */
 	served = serve(service, 60000, 60010, 1);
@@ -136,16 +136,16 @@ events_start_and_end(void **state)
 
 	UNUSED(state);
 	assert_int_equal(serve(service, 9000, 10000, 1).refused, 0);
-	assert_int_equal(serve(service, 10000, 20000, 1).well, 0);
+	assert_int_equal(serve(service, 10000, 20000, 1).succeeded, 0);
 	/* The service restarts with a fifth of its capacity. */
 	service_advance(service, 20000);
 	assert_true(service_capacity(service) < 71);
 	service_advance(service, 30000);
 	assert_true(service_capacity(service) > 349);
 	assert_in_range(serve(service, 30000, 37000, 1).refused, 99, 101);
-	assert_int_equal(serve(service, 50000, 52000, 1).well, 0);
+	assert_int_equal(serve(service, 50000, 52000, 1).succeeded, 0);
 	assert_int_equal(serve(service, 52000, 54000, 1).refused, 0);
-	assert_int_equal(serve(service, 54000, 56000, 1).well, 0);
+	assert_int_equal(serve(service, 54000, 56000, 1).succeeded, 0);
 	service_free(service);
 	arena_free(arena);
 }

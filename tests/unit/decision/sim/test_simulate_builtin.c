@@ -10,7 +10,7 @@
 	"package scaling\n" \
 	"desired_replicas := 3 if regent.simulate({}).good > 0\n"
 /* The load triples after a minute. */
-#define CROWD \
+#define LOAD_SPIKE \
 	"{\"length_s\": 300, \"to_s\": 300, \"load\": 60, " \
 	"\"capacity\": 20, \"instances\": 4, \"start_s\": 10, " \
 	"\"events\": [{\"from_s\": 60, \"load\": 3}], \"target\": {"
@@ -65,24 +65,24 @@ static const struct {
 	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, "
 	  "count(r.minutes), r.minutes[0].desired, r.minutes[4].desired, "
 	  "r.decisions[0].object, r.decisions[0].was] | "
-	  "r := regent.simulate(" CROWD "\"max\": 20}})][0]",
+	  "r := regent.simulate(" LOAD_SPIKE "\"max\": 20}})][0]",
 	    "[true,true,0,0,5,4,13,\"target\",4]" },
 	/* The policy sees the test's data. */
-	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
+	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired "
 	  "with data.each as 30",
 	    "7" },
-	{ "regent.simulate(" CROWD "\"max\": 20}}).minutes[4].desired "
+	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired "
 	  "with data.regent as {\"targets\": {\"*\": {\"max\": 5}}}",
 	    "5" },
 	/* Another package, and an explicit target key. */
-	{ "regent.simulate(" CROWD "\"entry\": \"scaling.hand\"}})"
+	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.hand\"}})"
 	  ".minutes[4].desired",
 	    "9" },
-	{ "regent.simulate(" CROWD "\"entry\": \"scaling.mine\", "
+	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.mine\", "
 	  "\"key\": \"eu/shop/deployment/checkout\"}}).minutes[4].desired",
 	    "7" },
 	/* The seed is fixed. */
-	{ "regent.simulate(" CROWD "}}) == regent.simulate(" CROWD "}})",
+	{ "regent.simulate(" LOAD_SPIKE "}}) == regent.simulate(" LOAD_SPIKE "}})",
 	    "true" },
 };
 
@@ -101,7 +101,7 @@ simulation_uses_the_tested_policies(void **state)
 }
 
 static const struct {
-	const char *expr, *says;
+	const char *expr, *expected_error;
 } mistakes[] = {
 	{ "regent.simulate(1)", "type" },
 	{ "regent.simulate({\"lod\": 1})",
@@ -129,7 +129,7 @@ invalid_scenario_fails_with_its_position(void **state)
 		struct arena *arena = arena_new();
 		const char *got = evaluate(arena, POLICY, mistakes[i].expr, 0);
 
-		if (strstr(got, mistakes[i].says) == NULL)
+		if (strstr(got, mistakes[i].expected_error) == NULL)
 			fail_msg("%s\n  %s", mistakes[i].expr, got);
 		arena_free(arena);
 	}

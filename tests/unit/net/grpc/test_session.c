@@ -65,7 +65,7 @@ wake(void *data)
 }
 
 static void
-who(void *data, struct str authorization, struct http_principal *ret)
+fake_get_principal(void *data, struct str authorization, struct http_principal *ret)
 {
 	UNUSED(data);
 	UNUSED(authorization);
@@ -80,7 +80,7 @@ setup(void **state)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct grpc_session_owner owner = { .config = &config,
 		.listener = &f->listener, .calls = &f->calls, .wake = wake,
-		.get_principal = who, .data = f };
+		.get_principal = fake_get_principal, .data = f };
 
 	f->listener.loopback = true;
 	f->calls = (struct client_quota){ .resource = "calls", .max = 10 };

@@ -69,7 +69,7 @@ on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
 }
 
 static void
-on_stranger(const struct diag *diag, void *data)
+record_auth_failure(const struct diag *diag, void *data)
 {
 	struct end *end = data;
 
@@ -81,7 +81,7 @@ static const struct net_stream_ops ops = {
 	.on_open = on_open,
 	.on_frame = on_frame,
 	.on_close = on_close,
-	.on_auth_failure = on_stranger,
+	.on_auth_failure = record_auth_failure,
 };
 
 static struct net_stream_config

@@ -64,20 +64,20 @@ static void
 nng_accepts_own_ca_and_rejects_others(void **state)
 {
 	struct pki_fixture *certs = *state;
-	struct pki *member, *agent, *stranger;
+	struct pki *member, *agent, *untrusted;
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
 	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
 	certs_issue(certs, "theirs", "agent/eu/n1", CERT_YEAR_NS / 2, "stranger");
 	member = certs_open(certs, "one");
 	agent = certs_open(certs, "n1");
-	stranger = certs_open(certs, "stranger");
+	untrusted = certs_open(certs, "stranger");
 	assert_true(arrives(member, agent, 30000));
-	assert_false(arrives(member, stranger, 1000));
-	assert_false(arrives(stranger, agent, 1000));
+	assert_false(arrives(member, untrusted, 1000));
+	assert_false(arrives(untrusted, agent, 1000));
 	pki_close(member);
 	pki_close(agent);
-	pki_close(stranger);
+	pki_close(untrusted);
 }
 
 int

@@ -16,7 +16,7 @@ struct fixture {
 	const char *roots; /* JSON. */
 	const char *entry;
 	unsigned level;
-	struct tool_unknowns how;
+	struct tool_unknowns tool_options;
 	struct rego_errors errors;
 	struct diag diag;
 };
@@ -59,14 +59,14 @@ static enum err
 optimize(struct fixture *f, struct rego_source *source)
 {
 	static const struct rego_options options;
-	const struct tool_optimize_options how = { .options = &options,
+	const struct tool_optimize_options tool_options = { .options = &options,
 		.level = f->level,
 		.data = f->data,
 		.roots = json(f, f->roots),
 		.entries = &f->entry,
 		.n_entries = f->entry != NULL };
 
-	return tool_optimize(f->arena, source, 1, &how, &f->errors, &f->diag);
+	return tool_optimize(f->arena, source, 1, &tool_options, &f->errors, &f->diag);
 }
 
 /* Asserts that optimization rewrites the rules of package t to `want`. */
@@ -180,12 +180,12 @@ partial_eval(struct fixture *f, const char *rules, const char *query,
 	struct rego_query *prepared;
 	enum err e;
 
-	f->how.refs = value_defined(f->input) ? &late : NULL;
-	f->how.n_refs = 1;
+	f->tool_options.refs = value_defined(f->input) ? &late : NULL;
+	f->tool_options.n_refs = 1;
 	assert_int_equal(rego_compile(&source, 1, &options, &policy, &f->errors), OK);
 	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared,
 	    &f->errors), OK);
-	e = tool_partial_eval(prepared, &f->how, &eval, f->arena, ret, &f->errors);
+	e = tool_partial_eval(prepared, &f->tool_options, &eval, f->arena, ret, &f->errors);
 	rego_query_free(prepared);
 	rego_policy_unref(policy);
 	return e;
@@ -407,10 +407,10 @@ inlining_can_be_disabled(void **state)
 	const char *rules = "p if input.a > data.n";
 
 	f->data = json(f, "{\"n\": 5}");
-	f->how.shallow = true;
+	f->tool_options.shallow = true;
 	assert_residual(f, rules, "data.t.p",
 	    "data.partial.t.p\npackage partial.t\np if input.a > 5");
-	f->how = (struct tool_unknowns){ .no_inline = &n, .n_no_inline = 1 };
+	f->tool_options = (struct tool_unknowns){ .no_inline = &n, .n_no_inline = 1 };
 	assert_residual(f, rules, "data.t.p", "input.a > data.n");
 }
 
@@ -453,10 +453,10 @@ rules_do_not_shadow_inlined_builtins(void **state)
 	const char *own = "package t\np if data.u.q\nstartswith(_, _) := true";
 	struct rego_source sources[] = { { "t.rego", str_from_c(own), REGO_V1 },
 		{ "u.rego", STR("package u\nq if startswith(input.a, \"a\")"), REGO_V1 } };
-	const struct tool_optimize_options how = { .options = &options, .level = 2,
+	const struct tool_optimize_options tool_options = { .options = &options, .level = 2,
 		.entries = &f->entry, .n_entries = 1 };
 
-	assert_int_equal(tool_optimize(f->arena, sources, 2, &how, &f->errors, &f->diag),
+	assert_int_equal(tool_optimize(f->arena, sources, 2, &tool_options, &f->errors, &f->diag),
 	    OK);
 	assert_string_equal(sources[0].text.p, own);
 	assert_residual(f, "default max := 0\nmax := input.a", "data.t.max > 1",

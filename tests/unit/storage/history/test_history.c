@@ -91,17 +91,17 @@ add(struct place *place, const char *key, const char *body)
 static void
 fill(struct place *place, const char *key)
 {
-	enum { PIECE = 128 << 10 };
+	enum { CHUNK_BYTES = 128 << 10 };
 	struct rng rng;
-	uint64_t *noise = mem_alloc(PIECE);
+	uint64_t *noise = mem_alloc(CHUNK_BYTES);
 	struct diag diag = { 0 };
 
 	rng_seed(&rng, 7);
-	for (size_t all = 0; all <= SEGMENT_ROTATE_BYTES; all += PIECE) {
+	for (size_t all = 0; all <= SEGMENT_ROTATE_BYTES; all += CHUNK_BYTES) {
 		struct history_record record = new_decision(place, key,
-		    str_from((const char *)noise, PIECE));
+		    str_from((const char *)noise, CHUNK_BYTES));
 
-		for (size_t i = 0; i < PIECE / sizeof(uint64_t); i++)
+		for (size_t i = 0; i < CHUNK_BYTES / sizeof(uint64_t); i++)
 			noise[i] = rng_u64(&rng);
 		history_add(place->history, &record);
 		assert_int_equal(history_write(place->history, &diag), OK);

@@ -68,7 +68,7 @@ acknowledge(raft_id id, raft_term term, raft_index index)
 }
 
 static unsigned
-told(void)
+count_notifications(void)
 {
 	w.n_sent = 0;
 	commit_notify_flush(&w.committed, &w.raft, &w.io);
@@ -81,22 +81,22 @@ up_to_date_follower_is_notified_once(void **state)
 	const struct raft_append_entries *append = &w.sent[0].append_entries;
 
 	UNUSED(state);
-	assert_int_equal(told(), 0); /* no follower has acknowledged yet */
+	assert_int_equal(count_notifications(), 0); /* no follower has acknowledged yet */
 	acknowledge(2, TERM, 10);
 	acknowledge(3, TERM, 9);
-	assert_int_equal(told(), 1);
+	assert_int_equal(count_notifications(), 1);
 	assert_int_equal(w.sent[0].server_id, 2);
 	assert_int_equal(append->term, TERM);
 	assert_int_equal(append->n_entries, 0);
 	assert_int_equal(append->prev_log_index, 10);
 	assert_int_equal(append->prev_log_term, TERM);
 	assert_int_equal(append->leader_commit, 10);
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 	acknowledge(3, TERM, 10);
-	assert_int_equal(told(), 1);
+	assert_int_equal(count_notifications(), 1);
 	assert_int_equal(w.sent[0].server_id, 3);
 	commit(11);
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 }
 
 static void
@@ -109,9 +109,9 @@ append_entries_replaces_notification(void **state)
 	message.append_entries.leader_commit = 10;
 	commit_notify_on_send(&w.committed, &w.raft, &message);
 	acknowledge(2, TERM, 11);
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 	commit(11);
-	assert_int_equal(told(), 1);
+	assert_int_equal(count_notifications(), 1);
 }
 
 static void
@@ -119,13 +119,13 @@ only_current_leader_notifies(void **state)
 {
 	UNUSED(state);
 	acknowledge(2, TERM - 1, 10); /* a result from another term */
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 	acknowledge(2, TERM, 10);
 	w.raft.state = RAFT_FOLLOWER;
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 	w.raft.state = RAFT_LEADER;
 	w.raft.current_term = TERM + 1;
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 0);
 }
 
 /* The next heartbeat carries the index. */
@@ -135,8 +135,8 @@ failed_notification_is_not_retried(void **state)
 	UNUSED(state);
 	w.status = RAFT_NOCONNECTION;
 	acknowledge(2, TERM, 10);
-	assert_int_equal(told(), 1);
-	assert_int_equal(told(), 0);
+	assert_int_equal(count_notifications(), 1);
+	assert_int_equal(count_notifications(), 0);
 }
 
 int

@@ -35,7 +35,7 @@ static struct side {
 	struct cluster_reply *reply; /* saved if `keep` is set */
 	bool keep, lost, removed;
 	int64_t clock_ns; /* clock offset */
-	struct peer_status heard;
+	struct peer_status last_status;
 	char notes[4096];
 } sides[3]; /* indexed by id; 0 is unused */
 
@@ -111,7 +111,7 @@ on_status(uint64_t from, const struct peer_status *vitals, void *data)
 
 	assert_int_equal(from, 3 - side->id);
 	if (vitals->has_clock)
-		side->heard = *vitals;
+		side->last_status = *vitals;
 }
 
 static void
@@ -665,11 +665,11 @@ clock_offset_is_estimated(void **state)
 	UNUSED(state);
 	sides[2].clock_ns = 3600 * NS_PER_S;
 	connect_both();
-	RUN_UNTIL(sides[1].heard.has_clock && sides[2].heard.has_clock);
-	assert_true(llabs(sides[1].heard.clock_ns - 3600 * NS_PER_S) <
+	RUN_UNTIL(sides[1].last_status.has_clock && sides[2].last_status.has_clock);
+	assert_true(llabs(sides[1].last_status.clock_ns - 3600 * NS_PER_S) <
 	    NS_PER_S);
-	assert_true(llabs(sides[2].heard.clock_ns) < NS_PER_S);
-	assert_int_equal(sides[1].heard.digest, 99);
+	assert_true(llabs(sides[2].last_status.clock_ns) < NS_PER_S);
+	assert_int_equal(sides[1].last_status.digest, 99);
 }
 
 /* Sends invalid bytes, and checks that the endpoint disconnects and survives. */

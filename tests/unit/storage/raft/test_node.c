@@ -606,14 +606,14 @@ try_start(uint64_t id, const char *sub, uint64_t applied)
 static void
 log_behind_applied_index_refuses_to_start(void **state)
 {
-	struct buf told = { 0 };
+	struct buf error_text = { 0 };
 
 	UNUSED(state);
 	assert_int_equal(try_start(1, "1", 1000), ERR_CORRUPT);
-	read_file(1, "error", &told);
-	assert_non_null(strstr(buf_cstr(&told), "entry 1000 was applied"));
-	assert_non_null(strstr(buf_cstr(&told), "regentd rejoin"));
-	buf_fini(&told);
+	read_file(1, "error", &error_text);
+	assert_non_null(strstr(buf_cstr(&error_text), "entry 1000 was applied"));
+	assert_non_null(strstr(buf_cstr(&error_text), "regentd rejoin"));
+	buf_fini(&error_text);
 }
 
 static void
