@@ -1,6 +1,6 @@
 /* Failure detector for the agent's connection to the controllers, and the lease that
  * makes this process the only actuator with its agent ID. The subscription feeds it
- * through the connectivity_on functions. Call on the event loop thread. */
+ * through the connectivity_on_*() functions. Call on the event loop thread. */
 #pragma once
 
 #include "agent/runtime/runtime.h"

@@ -711,6 +711,6 @@ throttle_tick(struct breaker_ctx *m)
 		policy_share_tick(m);
 		break;
 	case BREAKER_PROBES:
-		break; /* probe.c */
+		break; /* Handled in half_open.c. */
 	}
 }

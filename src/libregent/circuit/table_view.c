@@ -73,7 +73,7 @@ map_over(void *at, size_t size, int fd, int prot, const struct stat *st,
 static bool
 is_table(int fd, const struct stat *st)
 {
-	struct { /* The version-independent prefix of circuit_head. */
+	struct { /* The version-independent prefix of circuit_table_header. */
 		uint64_t magic;
 		uint32_t version, lanes;
 	} head;

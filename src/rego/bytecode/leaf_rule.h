@@ -46,14 +46,14 @@ enum leaf_base {
 	LEAF_BASES,
 };
 
-/* Returns the operand for value `number` of a base. */
+/* The location of a constant, input slot or local. */
 struct leaf_operand {
-	uint16_t base; /* enum straight_base */
+	uint16_t base; /* enum leaf_base */
 	uint16_t at; /* The byte offset from the base. */
 };
 
 struct leaf_instr {
-	uint8_t op; /* enum straight_op */
+	uint8_t op; /* enum leaf_op */
 	uint8_t mode; /* As in struct code_instr. */
 	uint8_t n_args; /* Operands, or strings of a TEXT. */
 	union {

@@ -313,7 +313,7 @@ void source_term_set(struct compiler *c, struct str var,
     const struct ast_term *term);
 
 /* Returns the term that a generated variable replaces, or NULL if there is none
- * or `show_subjects` is false. */
+ * or `show_source_terms` is false. */
 const struct ast_term *source_term_get(const struct compiler *c, struct str var);
 
 /* Returns true if the expression calls the operator with that one-part name. */
