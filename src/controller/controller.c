@@ -70,10 +70,10 @@ struct controller {
 	struct evaluator *evaluator;
 	struct handlers *handlers;
 	struct dashboard *dashboard;
-	struct decision_logger *ledger; /* NULL if the decision log is disabled */
+	struct decision_logger *decision_logger; /* NULL if the decision log is disabled */
 	struct opa_api *opa_api;
 	struct api_server *api;
-	struct otlp_exporter *exports; /* NULL if OTLP export is disabled */
+	struct otlp_exporter *otlp_exporter; /* NULL if OTLP export is disabled */
 	struct admin_server *admin;
 	struct daemon_signals *signals;
 	struct net_timer *stop_timer;
@@ -223,7 +223,7 @@ exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
-	decision_log_stop(c->ledger);
+	decision_log_stop(c->decision_logger);
 	remove_temporary(c->rt.config);
 	log_info("stopped");
 	_exit(STATUS_OK);
@@ -253,7 +253,7 @@ on_leadership_transferred(void *data)
 	prometheus_stop(c->prometheus);
 	http_client_free(c->rt.http);
 	c->rt.http = NULL;
-	otlp_exporter_free(c->exports);
+	otlp_exporter_free(c->otlp_exporter);
 	admin_server_close(c->admin);
 	windows_flush(c->windows);
 	agent_server_close(c->agents);
@@ -294,7 +294,7 @@ log_startup(const struct controller *c)
 }
 
 static enum err
-open_exports(struct controller *c, struct diag *diag)
+open_otlp_exporter(struct controller *c, struct diag *diag)
 {
 	struct buf instance = { 0 };
 	enum err e;
@@ -304,7 +304,7 @@ open_exports(struct controller *c, struct diag *diag)
 	e = otlp_exporter_new(&c->loop, &c->rt.config->otlp,
 	    &(struct otlp_resource){ .service = "regentd",
 	    .instance = buf_cstr(&instance) },
-	    c->rt.metrics, &c->exports, diag);
+	    c->rt.metrics, &c->otlp_exporter, diag);
 	buf_fini(&instance);
 	return e;
 }
@@ -349,11 +349,11 @@ start_policy_services(struct controller *c, struct diag *diag)
 
 	log.directory = rt->config->data_dir;
 	log.metrics = rt->metrics;
-	e = decision_log_new(rt->loop, &log, &c->ledger, diag);
+	e = decision_log_new(rt->loop, &log, &c->decision_logger, diag);
 	if (e != OK)
 		return e;
-	c->opa_api = opa_api_new(rt, c->replica, c->rpc, c->ledger);
-	logger.log = c->ledger;
+	c->opa_api = opa_api_new(rt, c->replica, c->rpc, c->decision_logger);
+	logger.log = c->decision_logger;
 	logger.data = c->opa_api;
 
 	c->prometheus = prometheus_new(rt, c->replica);
@@ -383,7 +383,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	if (e != OK)
 		return e;
 	c->rt.url = api_server_url(c->api);
-	e = open_exports(c, diag);
+	e = open_otlp_exporter(c, diag);
 	if (e != OK)
 		return e;
 	return admin_server_open(rt, c->replica, c->rpc, &c->admin, diag);

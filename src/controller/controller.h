@@ -6,7 +6,7 @@
  * runtime, replica, rpc, windows, agents, bundles, rollout, evaluator,
  * handlers, dashboard, server. Only controller.c sees all of them.
  *
- * One event loop thread owns Raft, the sockets and the components. The store
+ * One event loop thread owns Raft, the sockets and the components. The applier
  * thread applies log entries. Worker threads validate bundles and evaluate
  * ticks on read snapshots of the state. A client sees only what this member has
  * applied. */

@@ -11,7 +11,7 @@
 
 /* Per-follower progress. Initialize it with zeros. */
 struct commit_notifier {
-	raft_term term; /* term of the leadership that `others` describes */
+	raft_term term; /* term of the leadership that `followers` describes */
 	struct follower_progress {
 		raft_id id;
 		raft_index stored; /* highest index that it acknowledged */
