@@ -208,7 +208,9 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 		while (i < ARRAY_LEN(units) && (strlen(units[i].name) != len ||
 		    strncmp(units[i].name, end, len) != 0))
 			i++;
-		if (i == ARRAY_LEN(units) || end == at)
+		/* strtod() also accepts exponents and hexadecimal numbers. */
+		if (i == ARRAY_LEN(units) || end == at ||
+		    end != at + strspn(at, "0123456789."))
 			break;
 		total += number * units[i].ns;
 		at = end + len;

@@ -243,6 +243,11 @@ load_file(struct loader *loader, const char *file,
 		if (key == NULL)
 			return unknown_key(loader->program->keys, name, file,
 			    diag);
+		if (!str_eq_c(name, key->name) &&
+		    value_object_find(root, key->name) != NULL)
+			return err_at(diag, ERR_INVAL, file, 0, 0, STR_FMT
+			    " is a deprecated alias of %s: set only one of them",
+			    STR_ARG(name), key->name);
 		e = set_from_file(arena, config, key, root.pairs[i].val, file,
 		    diag);
 	}

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from fleet import OK, http_get, program, run_regent
+from fleet import OK, REFUSED, http_get, program, run_regent
 
 TABLE = os.path.join(os.path.dirname(__file__), "..", "..", "src", "base",
                      "deprecated.def")
@@ -69,6 +69,17 @@ def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
             result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
             assert result.code == OK, result
         assert f"name={old} replacement={new}" in fleet.any().log_text()
+        spec = {**bounds, "settings": {old: value, new: value}}
+        result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
+        assert result.code == REFUSED and "set only one" in result.err, result
+
+
+def test_old_and_new_key_in_one_file_are_rejected(tmp_path):
+    config = tmp_path / "config.yaml"
+    config.write_text("data-dir: /a\ndirectory: /b\n")
+    result = subprocess.run([program("regentd"), f"--config={config}"],
+                            capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode != OK and "set only one" in result.stderr
 
 
 def test_old_urls_respond_like_the_new_ones(make_fleet):

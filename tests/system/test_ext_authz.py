@@ -26,6 +26,9 @@ JSON, FORM = "application/json", "application/x-www-form-urlencoded"
 # Each row has a request target, a content type, a body and the expected status.
 REQUESTS = [
     ("/public", JSON, b"[1]", 200),
+    ("/", JSON, b"", 200),
+    ("/public", "Application/JSON", b"[1,-1]", 403),
+    ("/public", f"{JSON}; x={FORM}", b"[1,-1]", 403),
     ("/admin/users", JSON, b"", 403),
     ("//admin/users", JSON, b"", 403),
     ("/%2Fadmin/users", JSON, b"", 403),

@@ -306,6 +306,7 @@ static const struct http_route serve_routes[] = {
 	{ "POST", "/v1/metrics", HTTP_CALLER, serve_otlp,
 	    "Send OpenTelemetry metrics (OTLP) to `sources`." },
 	{ "*", "/v1/authz", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
+	{ "*", "/v1/authz/", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	{ "*", "/v1/authz/*", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	OPA_ROUTES(HTTP_VIEWER, serve_opa),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,

@@ -85,7 +85,7 @@ run_bundle_push(const struct call *call)
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
 		code = confirm_and_call(&options->confirm, &client, call->arena,
-		    "bundle push",
+		    options->confirm.dry_run ? "bundle dry-run" : "bundle push",
 		    resource_args(call,
 			(struct wire_field[]){
 			    { "activate", value_bool(!options->no_activate) },

@@ -140,9 +140,6 @@ confirm_and_call(const struct confirm_options *confirm,
 	struct value result;
 	enum exit_code code;
 
-	if (confirm->dry_run)
-		args = value_object_with(arena, args, value_string_c("dry_run"),
-		    value_bool(true));
 	if (confirm->change != UINT64_MAX)
 		args = value_object_with(arena, args, value_string_c("change"),
 		    wire_u64(arena, confirm->change));

@@ -598,7 +598,19 @@ run_bundle_push(struct request *request)
 	bundle_push(request->service, request, 0);
 }
 
+/* A dry run is a separate command, because an older controller ignores unknown
+ * arguments and would activate the bundle. It rejects an unknown command. */
+static void
+run_bundle_dry_run(struct request *request)
+{
+	request->args = value_object_with(request->arena, request->args,
+	    value_string_c("dry_run"), value_bool(true));
+	run_bundle_push(request);
+}
+
 const struct rpc_command push_commands[] = {
+	{ "bundle dry-run", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_bundle_dry_run, push_args_specs },
 	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_bundle_push, push_args_specs },
 	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,

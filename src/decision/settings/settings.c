@@ -186,6 +186,22 @@ pairs_check(enum row_object kind, struct value map, struct diag *diag)
 	return OK;
 }
 
+/* Rejects a map that has a setting under both its name and its deprecated alias. */
+static enum err
+aliases_check(struct value map, struct diag *diag)
+{
+	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len; i++) {
+		const struct deprecated_name *alias = deprecated_find(
+		    DEPRECATED_SETTING, value_str(map.pairs[i].key));
+
+		if (alias != NULL && value_object_find(map, alias->new_name) != NULL)
+			return err_set(diag, ERR_INVAL,
+			    "%s is a deprecated alias of %s: set only one of them",
+			    alias->old_name, alias->new_name);
+	}
+	return OK;
+}
+
 enum err
 setting_layer_new(enum row_object kind, struct value map,
     struct setting_layer **ret, struct diag *diag)
@@ -203,6 +219,8 @@ setting_layer_new(enum row_object kind, struct value map,
 		e = layer_set(layer, kind, &map.pairs[k], diag);
 	if (e == OK)
 		e = pairs_check(kind, map, diag);
+	if (e == OK)
+		e = aliases_check(map, diag);
 	if (e != OK) {
 		setting_layer_free(layer);
 		return e;

@@ -1,5 +1,7 @@
 /* The input and result formats of the OPA-Envoy plugin, so that policies
  * written for it run unchanged. */
+#include <strings.h>
+
 #include "opa/server/internal.h"
 #include "api/wire/wire.h"
 
@@ -112,6 +114,20 @@ read_path(struct arena *arena, struct str target, struct value *ret_path,
 	return OK;
 }
 
+/* Returns true if a Content-Type header contains the lowercase media type `name`.
+ * Case and parameters are ignored (RFC 9110, section 8.3.1), so that a client cannot
+ * make the agent and the upstream service parse a body differently. */
+static bool
+has_media_type(struct str header, struct str name)
+{
+	struct str type = opa_cut(&header, ';');
+
+	for (size_t i = 0; i + name.len <= type.len; i++)
+		if (strncasecmp(type.p + i, name.p, name.len) == 0)
+			return true;
+	return false;
+}
+
 static enum err
 read_body(struct arena *arena, struct value http, struct value *ret,
     bool *ret_truncated, struct diag *diag)
@@ -120,14 +136,13 @@ read_body(struct arena *arena, struct value http, struct value *ret,
 	struct value headers = member(http, "headers");
 	struct str type = text_at(headers, "content-type");
 	struct str body = text_at(http, "body"), len;
-	bool form = str_find(type,
-	    STR("application/x-www-form-urlencoded"), 0) >= 0;
+	bool form = has_media_type(type, STR("application/x-www-form-urlencoded"));
+	bool json = has_media_type(type, STR("application/json"));
 	uint64_t content_length = 0;
 
 	*ret = VALUE_NIL;
 	*ret_truncated = false;
-	if (body.len == 0 || (!form &&
-	    str_find(type, STR("application/json"), 0) < 0))
+	if (body.len == 0 || (!form && !json))
 		return OK;
 	len = text_at(headers, "content-length");
 	for (size_t i = 0; i < len.len && i < 18; i++)
@@ -135,7 +150,7 @@ read_body(struct arena *arena, struct value http, struct value *ret,
 	*ret_truncated = content_length > body.len;
 	if (*ret_truncated)
 		return OK;
-	if (!form)
+	if (json)
 		return value_from_json(arena, body, &limits, ret, diag);
 	if (!read_form(arena, body, ret))
 		return err_set(diag, ERR_SYNTAX,

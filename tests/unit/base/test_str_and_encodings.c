@@ -187,7 +187,8 @@ duration_sums_its_components(void **state)
 		{ "250ms", 250000000 }, { "7us", 7000 }, { "0s", 0 },
 	};
 	static const char *const bad[] = { "", "s", "5", "-1s", "1 s", "1w",
-		"2h30", "1d x", ".", ".s", "9999999999h", "1e400d", "nans" };
+		"2h30", "1d x", ".", ".s", "9999999999h", "1e400d", "nans",
+		"1e3s", "0x10s" };
 	int64_t ns = 7;
 
 	UNUSED(state);

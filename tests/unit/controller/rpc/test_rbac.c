@@ -22,7 +22,7 @@ static const struct role_commands {
 	{ ROW_AUTHOR, { "bundle push", "rollout start", "rollout resume",
 	    "bundle pull", "bundle pull stop", "bundle activate", "target put",
 	    "target delete", "circuit put", "circuit delete", "data put",
-	    "data pull", "data delete", "bundle delete" } },
+	    "data pull", "data delete", "bundle delete", "bundle dry-run" } },
 	{ ROW_ADMIN, { "role grant", "role revoke", "key put", "key delete",
 	    "region delete", "agent delete", "agent lease",
 	    "agent register", "backup", "backup read", "restore put",
