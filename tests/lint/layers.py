@@ -43,7 +43,7 @@ FOLDER_ORDER = {
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
             "plan bytecode vm explain partial . host tool lsp ir_export",
-    "opa": "bundle decision_log server config",
+    "opa": "bundle decision_log server",
     "metrics": "window collect promql",
     "decision": "settings scaling breaker memory pipeline backtest sim",
     "storage": "kv raft state history",

@@ -145,8 +145,8 @@ def decode_points(body):
 def example(url):
     """Returns the man page's example, with `url` and an interval of one second."""
     text = manual_example("regent-agent", "OPENTELEMETRY EXPORT")
-    assert "http://127.0.0.1:4318/" in text and "15000" in text
-    return text.replace("http://127.0.0.1:4318/", url).replace("15000", "1000")
+    assert "http://127.0.0.1:4318/" in text and "15s" in text
+    return text.replace("http://127.0.0.1:4318/", url).replace("15s", "1s")
 
 
 def test_both_daemons_export_valid_otlp(make_fleet, tmp_path):

@@ -368,9 +368,10 @@ class Controller(Process):
                        capture_output=True, timeout=60)
 
     def regent(self, *args, stdin=None, timeout=None):
+        # The process may run longer than any --timeout that a test passes.
         return run_regent(*args, "--socket", self.socket, "--timeout",
                           timeout or f"{10 * SLOW:.0f}s", stdin=stdin,
-                          seconds=60 * SLOW)
+                          seconds=150 * SLOW)
 
     def regent_json(self, *args, stdin=None):
         """Runs `regent --json`, asserts success and returns the parsed output."""

@@ -29,8 +29,8 @@ def commands():
               encoding="utf-8") as file:
         names = re.findall(r"^X\((\w+)\)", file.read(), re.M)
     assert "bundle_push" in names
-    # OPA spells this command with a hyphen.
-    return [name.replace("_", " ").replace("find definition", "find-definition")
+    hyphenated = "find definition|signing key|transfer leader"
+    return [re.sub(hyphenated, lambda match: match[0].replace(" ", "-"), name.replace("_", " "))
             for name in names]
 
 
